@@ -61,7 +61,7 @@ func (s *stuckFollower) check(n *Node) {
 func (n *Node) restartIfDeposed() {
 	seen := n.transport.Matches().Term()
 	byHeartbeat := n.raft.State() == raft.Leader && seen > n.raft.CurrentTerm()
-	byEntries := n.leading.Load() && seen > n.term.Load() // raft takes their term at once, but tells us later
+	byEntries := n.Leading() && seen > n.leadership.term.Load() // raft takes their term at once, but tells us later
 	if n.o.Restart == nil || !byHeartbeat && !byEntries || !n.thread.AwaitsRoom() || !n.o.Log.Full() {
 		return
 	}

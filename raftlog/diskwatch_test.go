@@ -25,8 +25,7 @@ func TestTheFirstWriteIsNoHungDisk(t *testing.T) {
 	if err := thread.Append([]*record.Batch{b}); err != nil {
 		t.Fatal(err)
 	}
-	n := &Node{o: Options{Log: log, Fatal: func(err error) { t.Error(err) }}}
-	n.o.setDefaults()
+	n := newNode(Options{Log: log, Fatal: func(err error) { t.Error(err) }})
 	var d diskWatch
 	for range 3 {
 		d.check(n)

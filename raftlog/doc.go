@@ -3,6 +3,7 @@
 //
 //	node.go       a member of the cluster: start and stop; bootstrap.go creates a cluster
 //	leadership.go winning and losing it, and linearizable reads; transfer.go hands it over
+//	membership.go who belongs to the cluster; roster.go: addresses, priorities and versions
 //	proposer.go   a loop's way in: batches become entries
 //	store.go      raft.LogStore over the log; stable.go: term, vote and configuration
 //	fsm.go        committed entries on their way to the engine

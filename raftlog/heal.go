@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"math"
 	"slices"
-	"time"
 
 	"ayder/aof"
 	"ayder/aof/repair"
@@ -168,70 +167,5 @@ func (h *healing) check() {
 	}
 	if h.stable.change(func(s *state) { s.Lost = nil }) == nil {
 		h.o.Logger.Info("the damaged log has been repaired", "node", h.o.NodeID, "index", index, "had", bound.String())
-	}
-}
-
-// scrub reads all sealed segments, at a tenth of what the disk can do: at the start, then once in scrubEvery, and when
-// somebody met damage. What a start has not read is found here. A damaged log is repaired by a start (Quarantine), so
-// then the program starts over.
-func (n *Node) scrub() {
-	for {
-		for next := uint64(1); next != 0; {
-			began := time.Now()
-			after, err := n.o.Log.Verify(next)
-			if errors.Is(err, aof.ErrDamaged) {
-				n.damaged(err)
-			} else if err != nil {
-				n.o.Logger.Warn("cannot verify a segment", "from", next, "error", err)
-			}
-			if next = after; !n.pause(scrubRest * time.Since(began)) {
-				return
-			}
-		}
-		select {
-		case <-n.stop:
-			return
-		case <-n.damageSeen:
-		case <-time.After(scrubEvery):
-		}
-	}
-}
-
-// pause waits; false: the node stops.
-func (n *Node) pause(d time.Duration) bool {
-	select {
-	case <-n.stop:
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
-// Damaged is for aof.Options.OnDamage: somebody met an entry that cannot be read. Never blocks.
-func (r *Recovery) Damaged(error) {
-	select {
-	case r.damageSeen <- struct{}{}:
-	default:
-	}
-}
-
-// damaged has the next start find the damage, and starts the program over, unless the others could not do without this
-// node.
-func (n *Node) damaged(damage error) {
-	n.o.Logger.Error("the log is damaged", "node", n.o.NodeID, "error", damage)
-	var d *aof.Damage
-	s := n.stable.get()
-	if !errors.As(damage, &d) || n.o.Restart == nil || !s.othersVote(n.o.NodeID) {
-		return
-	}
-	if n.leading.Load() {
-		n.handOver("")
-	}
-	if err := n.o.Log.RemoveSidecar(d.Index); err != nil {
-		n.o.Logger.Warn("the damage was not repaired", "error", err)
-		return
-	}
-	if err := n.o.Restart(); err != nil {
-		n.o.Logger.Warn("the damage will remain until the next start", "error", err)
 	}
 }

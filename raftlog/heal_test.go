@@ -348,10 +348,8 @@ func TestBounds(t *testing.T) {
 
 // A damaged node votes as the log that it lost would have, whoever asks, and is no candidate, whoever wants it.
 func TestTheVoteOfADamagedNode(t *testing.T) {
-	n := &Node{
-		o: Options{NodeID: "n1"}, stable: &stable{s: state{Lost: &logEnd{20, 3}}},
-		known: map[string]Peer{"n1": {RaftAddr: "a:1"}},
-	}
+	n := newNode(Options{NodeID: "n1", Peers: []Peer{{ID: "n1", RaftAddr: "a:1"}}})
+	n.stable = &stable{s: state{Lost: &logEnd{20, 3}}}
 	n.makeParts()
 	h := n.healing
 	n.identity.cluster.Store(&[16]byte{1})

@@ -184,7 +184,7 @@ func (i *identity) join() error {
 
 // hello is what this node says of itself.
 func (n *Node) hello() transport.Hello {
-	p, s := n.peer(n.o.NodeID), n.stable.get()
+	p, s := n.roster.peer(n.o.NodeID), n.stable.get()
 	h := transport.Hello{
 		Cluster: n.identity.clusterID(), Incarnation: idBytes(s.Incarnation), Founding: s.Founding,
 		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
@@ -205,27 +205,14 @@ func (n *Node) accept(peer transport.Hello) error {
 	}
 	n.leases.observe(peer)
 	n.clocks.observe(raft.ServerID(peer.NodeID), peer.ClockMs)
-	n.updatePeer(&peer)
+	n.roster.update(&peer)
 	return nil
-}
-
-// updatePeer takes over what a peer says of itself. Of what its version does not say the configuration's word stands.
-func (n *Node) updatePeer(h *transport.Hello) {
-	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
-	p.KafkaAddr, p.KafkaTLSAddr = h.KafkaAddr, h.KafkaTLSAddr
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if h.Minor() < transport.MinorHTTPS {
-		p.HTTPSAddr = n.known[p.ID].HTTPSAddr
-	}
-	n.known[p.ID] = p
-	n.minors.Store(p.ID, int(h.Minor()))
 }
 
 // mayVote refuses the votes that identity does, and this node's for itself as long as its log lacks what it had. The
 // candidate is an id, or this node's address.
 func (n *Node) mayVote(candidate string) error {
-	if candidate == n.peer(n.o.NodeID).RaftAddr {
+	if candidate == n.roster.peer(n.o.NodeID).RaftAddr {
 		if err := n.healing.mayCampaign(); err != nil {
 			return err
 		}

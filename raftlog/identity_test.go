@@ -191,7 +191,7 @@ func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
 		go func() { ended <- m.propose("v", 0) }()
 		<-applying
 		go func() { ended <- m.node.Add(context.Background(), Peer{ID: "n9", RaftAddr: inside}) }()
-		testkit.Eventually(t, "a member", func() bool { return m.node.isMember("n9") })
+		testkit.Eventually(t, "a member", func() bool { return m.node.members.has("n9") })
 		peer := transport.Hello{
 			NodeID: "n9", RaftAddr: inside, Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2},
 		}
@@ -209,20 +209,20 @@ func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
 
 // What an older node's hello does not say, the configuration knows; what a node says of itself counts more.
 func TestWhatAHelloTeaches(t *testing.T) {
-	n := &Node{known: map[string]Peer{"n2": {ID: "n2", HTTPAddr: "a:1", HTTPSAddr: "a:2"}}}
+	r := newRoster("n1", []Peer{{ID: "n2", HTTPAddr: "a:1", HTTPSAddr: "a:2"}})
 	h := transport.Hello{NodeID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", Version: transport.VersionMajor << 16}
-	n.updatePeer(&h)
-	if p := n.peer("n2"); p != (Peer{ID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", HTTPSAddr: "a:2"}) {
+	r.update(&h)
+	if p := r.peer("n2"); p != (Peer{ID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", HTTPSAddr: "a:2"}) {
 		t.Errorf("from an older node: %+v", p)
 	}
 	h.Version, h.HTTPSAddr = transport.VersionMajor<<16|transport.MinorHTTPS, "b:2"
-	n.updatePeer(&h)
-	if p := n.peer("n2"); p.HTTPSAddr != "b:2" {
+	r.update(&h)
+	if p := r.peer("n2"); p.HTTPSAddr != "b:2" {
 		t.Errorf("from a newer node: %+v", p)
 	}
 	h.HTTPSAddr = ""
-	n.updatePeer(&h)
-	if p := n.peer("n2"); p.HTTPSAddr != "" {
+	r.update(&h)
+	if p := r.peer("n2"); p.HTTPSAddr != "" {
 		t.Errorf("from one that has ceased to serve TLS: %+v", p)
 	}
 }

@@ -61,8 +61,9 @@ func (f *offerFile) request() string {
 
 // snapshots is raft.SnapshotStore. To raft, the newest snapshot is the newest checkpoint.
 type snapshots struct {
-	node *Node
-	base base // where this run began
+	node     *Node
+	base     base          // where this run began
+	offering chan struct{} // held while files for another node are prepared
 }
 
 // base is a point from which raft can go on.
@@ -81,7 +82,7 @@ func (b *base) meta() *raft.SnapshotMeta {
 
 // List implements raft.SnapshotStore.
 func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
-	if err := s.node.prepareOffer(s.base.index); err != nil {
+	if err := s.prepareOffer(); err != nil {
 		return nil, err
 	}
 	b := s.base
@@ -120,22 +121,23 @@ func (s *snapshots) Create(
 	return &sink{node: s.node, index: index, configuration: c, configIndex: configIndex}, nil
 }
 
-// prepareOffer makes sure, on a leader, that there are files to offer: the newest checkpoint, which began at index from
-// if there was none since, is at the end of a sealed segment.
-func (n *Node) prepareOffer(from uint64) error {
+// prepareOffer makes sure, on a leader, that there are files to offer: the newest checkpoint, or else the one
+// that this run began with, is at the end of a sealed segment.
+func (s *snapshots) prepareOffer() error {
+	n := s.node
 	founding := n.stable.get().Founding // it will lead once another node has the files
-	if !n.running() || !n.leading.Load() && !founding || n.o.Checkpoint == nil {
+	if !n.running() || !n.Leading() && !founding || n.o.Checkpoint == nil {
 		return nil
 	}
 	select { // a turn: several peers may be far behind
-	case n.offering <- struct{}{}:
-		defer func() { <-n.offering }()
+	case s.offering <- struct{}{}:
+		defer func() { <-s.offering }()
 	case <-n.stop:
 		return ErrStopped
 	}
 	sealed := founding
-	for end := time.Now().Add(offerWait); (founding || n.leading.Load()) && time.Now().Before(end); {
-		_, err := n.o.Log.Files(max(from, n.checkpoint.Load()))
+	for end := time.Now().Add(offerWait); (founding || n.Leading()) && time.Now().Before(end); {
+		_, err := n.o.Log.Files(max(s.base.index, n.checkpoint.Load()))
 		if !isNotFound(err) {
 			return err
 		}

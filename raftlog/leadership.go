@@ -3,59 +3,76 @@ package raftlog
 import (
 	"context"
 	"errors"
-	"syscall"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// followLeadership acts on raft's word about this node, in order.
-func (n *Node) followLeadership() {
+// leadership tracks whether this node leads, and whether it admits writes.
+type leadership struct {
+	node *Node
+
+	// gate is held by Append while it proposes, and taken to stop proposals: afterwards raft knows of all there are.
+	gate      sync.RWMutex
+	accepting atomic.Bool   // this node leads and admits writes
+	leading   atomic.Bool   // this node leads and has applied everything before its term
+	term      atomic.Uint64 // in which it leads
+
+	notify  chan bool     // raft reports wins and losses here
+	resumed chan struct{} // a transfer has ended, and this node may still lead
+}
+
+// follow acts on raft's word about this node, in order.
+func (l *leadership) follow() {
 	for {
 		select {
-		case won := <-n.notify:
-			n.lead(won)
-		case <-n.transferEnded:
-			if n.leading.Load() && !n.accepting.Load() && n.raft.State() == raft.Leader {
-				n.lead(true)
+		case won := <-l.notify:
+			l.change(won)
+		case <-l.resumed:
+			if l.leading.Load() && !l.accepting.Load() && l.node.raft.State() == raft.Leader {
+				l.change(true)
 			}
-		case <-n.stop:
+		case <-l.node.stop:
 			return
 		}
 	}
 }
 
-// lead follows a change of leadership. After a win, a barrier brings everything committed earlier to the state machine;
+// change acts on a win or a loss. After a win, a barrier brings everything committed earlier to the state machine;
 // only then are reads linearizable and writes admitted. After a loss, proposals under way end with an unknown outcome.
-func (n *Node) lead(won bool) {
+func (l *leadership) change(won bool) {
+	n := l.node
 	n.timeouts.adapt()
 	if !won {
-		n.stopAccepting()
-		n.leading.Store(false)
+		l.stopAccepting()
+		l.leading.Store(false)
 		n.proposals.loseAll(ErrLeadershipLost)
 		n.o.Leading(false)
 		n.o.Logger.Info("no longer leader", "node", n.o.NodeID, "term", n.raft.CurrentTerm())
 		return
 	}
 	term := n.raft.CurrentTerm()
-	if !n.awaitBarrier(term) {
+	if !l.awaitBarrier(term) {
 		return
 	}
 	n.o.Leading(true)
-	n.noteConnected()
-	n.term.Store(term)
-	n.leading.Store(true)
-	n.accepting.Store(true)
+	n.handover.noteConnected()
+	l.term.Store(term)
+	l.leading.Store(true)
+	l.accepting.Store(true)
 	if n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term { // the loss is in the channel
-		n.accepting.Store(false)
-		n.leading.Store(false)
+		l.accepting.Store(false)
+		l.leading.Store(false)
 		return
 	}
 	n.o.Logger.Info("leader", "node", n.o.NodeID, "term", term)
 }
 
 // awaitBarrier waits until everything before this term has reached the state machine.
-func (n *Node) awaitBarrier(term uint64) bool {
+func (l *leadership) awaitBarrier(term uint64) bool {
+	n := l.node
 	for n.raft.State() == raft.Leader && n.raft.CurrentTerm() == term {
 		done := make(chan error, 1)
 		barrier := n.raft.Barrier(barrierTimeout)
@@ -77,19 +94,28 @@ func (n *Node) awaitBarrier(term uint64) bool {
 	return false
 }
 
-// stopAccepting ends proposing; afterwards every proposal there is has been given to raft.
-func (n *Node) stopAccepting() {
-	n.gate.Lock()
-	n.accepting.Store(false)
-	n.gate.Unlock()
+// resume has this node begin its term anew if it still leads after an attempt to hand over: batches that came
+// meanwhile were lost, and the loops write nothing before they are told.
+func (l *leadership) resume() {
+	select {
+	case l.resumed <- struct{}{}:
+	default:
+	}
 }
 
-// Leading tells that this node leads and that everything committed before its term has been applied.
-func (n *Node) Leading() bool { return n.leading.Load() }
+// stopAccepting ends proposing; afterwards every proposal there is has been given to raft.
+func (l *leadership) stopAccepting() {
+	l.gate.Lock()
+	l.accepting.Store(false)
+	l.gate.Unlock()
+}
 
-// Leased tells that no other node can lead at this moment, so that a read of the state is linearizable.
+// Leading reports whether this node leads and everything committed before its term has been applied.
+func (n *Node) Leading() bool { return n.leadership.leading.Load() }
+
+// Leased reports whether no other node can lead at this moment, so that a read of the state is linearizable.
 func (n *Node) Leased() bool {
-	if !n.leading.Load() {
+	if !n.Leading() {
 		return false
 	}
 	// By the wall clock, too: the monotonic one stands still while a machine is suspended.
@@ -103,11 +129,11 @@ func (n *Node) ReadBarrier(ctx context.Context) error {
 	if n.Leased() {
 		return nil
 	}
-	if !n.leading.Load() {
+	if !n.Leading() {
 		return ErrNotLeader
 	}
 	commit := n.committed()
-	if err := n.confirm(ctx); err != nil {
+	if err := n.leadership.confirm(ctx); err != nil {
 		return err
 	}
 	if !n.AwaitApplied(commit, ctx.Done()) {
@@ -119,20 +145,38 @@ func (n *Node) ReadBarrier(ctx context.Context) error {
 // confirm returns when a majority has agreed that this node leads to requests that were sent from now on. Raft's
 // VerifyLeader alone counts answers to requests that were under way: while such an answer is late, another node can be
 // elected.
-func (n *Node) confirm(ctx context.Context) error {
+func (l *leadership) confirm(ctx context.Context) error {
 	for asked := time.Now(); ; {
-		if err := n.verify(ctx); err != nil {
+		if err := l.verify(ctx); err != nil {
 			return err
 		}
-		if !n.transport.Matches().AgreedSince().Before(asked) {
+		if !l.node.transport.Matches().AgreedSince().Before(asked) {
 			return nil
 		}
 	}
 }
 
 // verify sends heartbeats and waits until a majority has answered.
-func (n *Node) verify(ctx context.Context) error {
-	return n.wait(ctx, func() error { return n.raft.VerifyLeader().Error() })
+func (l *leadership) verify(ctx context.Context) error {
+	return l.node.wait(ctx, func() error { return l.node.raft.VerifyLeader().Error() })
+}
+
+// sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the
+// process is most of what an idle node costs.
+func (l *leadership) sendHeartbeats() {
+	n := l.node
+	tick := time.NewTicker(n.timeouts.heartbeatInterval())
+	defer tick.Stop()
+	for {
+		select {
+		case <-n.stop:
+			return
+		case <-tick.C:
+		}
+		if n.raft.State() == raft.Leader {
+			_ = l.verify(context.Background()) // raft tells of a lost term by itself
+		}
+	}
 }
 
 // wait is what raft answers, or gives up when the node stops or ctx ends.
@@ -155,10 +199,10 @@ func (n *Node) wait(ctx context.Context, ask func() error) error {
 // Leader is the node that leads, as far as this one knows.
 func (n *Node) Leader() (Peer, bool) {
 	_, id := n.raft.LeaderWithID()
-	return n.peer(string(id)), id != ""
+	return n.roster.peer(string(id)), id != ""
 }
 
-// mayOvertake tells whether a heartbeat may be handled while raft's goroutine is inside a leader's request. It may if
+// mayOvertake reports whether a heartbeat may be handled while raft's goroutine is inside a leader's request. It may if
 // it changes neither role, term nor leader, which that goroutine may be changing, too. One that waits for disk space is
 // past that point, and the node must hear of a new leader (discard.go).
 func (n *Node) mayOvertake(from raft.ServerID, term uint64) bool {
@@ -168,67 +212,3 @@ func (n *Node) mayOvertake(from raft.ServerID, term uint64) bool {
 	_, leader := n.raft.LeaderWithID()
 	return n.raft.State() == raft.Follower && leader == from && term == n.raft.CurrentTerm() || n.thread.AwaitsRoom()
 }
-
-// peerGone is called when a leader's connection breaks. If the leader's machine closed it and refuses a new one, the
-// process is dead, and this node starts an election; higher-ranked nodes start sooner. A reset followed by a refused
-// dial could come from a firewall, with the leader alive and holding its lease, so in that case this node waits like
-// any follower.
-func (n *Node) peerGone(id raft.ServerID, closed bool) {
-	if !n.running() || !closed {
-		return
-	}
-	if _, leader := n.raft.LeaderWithID(); leader != id || n.failed.Load() {
-		return
-	}
-	turn := candidacyStagger + n.timeouts.voteTime() // a candidate may store its own vote before it asks
-	if !n.pause(time.Duration(n.rankAmongOthers(string(id))) * turn) {
-		return
-	}
-	if !n.refusedEverywhere(n.transport.AddressesOf(id, raft.ServerAddress(n.peer(string(id)).RaftAddr))) {
-		return
-	}
-	if _, now := n.raft.LeaderWithID(); now == id && n.votes() && n.healing.lost() == nil {
-		n.o.Logger.Info("the leader's process is gone: starting an election", "leader", id)
-		n.transport.InjectTimeoutNow()
-	}
-}
-
-// refusedEverywhere tells whether nobody listens in any of the places where a node may be, although their machines
-// answer.
-func (n *Node) refusedEverywhere(targets []string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), n.o.Heartbeat)
-	defer cancel()
-	for _, target := range targets {
-		c, err := n.o.Dial(ctx, target)
-		if err == nil {
-			_ = c.Close()
-			return false
-		}
-		if !refused(err) {
-			return false
-		}
-	}
-	return true
-}
-
-// rankAmongOthers is this node's place in the order of priority without node id.
-func (n *Node) rankAmongOthers(id string) int {
-	rank, mine, gone := n.rank(), n.peer(n.o.NodeID), n.peer(id)
-	if gone.Priority > mine.Priority || gone.Priority == mine.Priority && gone.ID < mine.ID {
-		rank--
-	}
-	return rank
-}
-
-// votes tells whether this node is a voter.
-func (n *Node) votes() bool {
-	for _, id := range n.voters() {
-		if string(id) == n.o.NodeID {
-			return true
-		}
-	}
-	return false
-}
-
-// refused tells that nobody listens there although the machine answers.
-func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

@@ -3,7 +3,9 @@ package raftlog
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,13 +13,57 @@ import (
 	"ayder/internal/record"
 )
 
-// changeMembers runs one membership change at a time, so that its checks still hold when it is applied. A change keeps
+// membership reads raft's latest configuration, and changes it.
+type membership struct {
+	node       *Node
+	turn       chan struct{} // held while the members are changed
+	correcting atomic.Bool   // a member's address is being changed
+}
+
+// has reports whether the latest configuration names a node.
+func (m *membership) has(id raft.ServerID) bool {
+	return m.any(func(s raft.Server) bool { return s.ID == id })
+}
+
+func (m *membership) hasAt(id raft.ServerID, addr raft.ServerAddress) bool {
+	return m.any(func(s raft.Server) bool { return s.ID == id && s.Address == addr })
+}
+
+func (m *membership) any(is func(raft.Server) bool) bool {
+	return m.node.running() && slices.ContainsFunc(m.node.raft.GetConfiguration().Configuration().Servers, is)
+}
+
+// voters is who votes in the latest configuration; nobody, while raft is being started.
+func (m *membership) voters() []raft.ServerID {
+	if !m.node.running() {
+		return nil
+	}
+	var ids []raft.ServerID
+	for _, s := range m.node.raft.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// votes reports whether this node is a voter.
+func (m *membership) votes() bool {
+	for _, id := range m.voters() {
+		if string(id) == m.node.o.NodeID {
+			return true
+		}
+	}
+	return false
+}
+
+// change runs one membership change at a time, so that its checks still hold when it is applied. A change keeps
 // its turn even if ctx ends, because raft continues with it.
-func (n *Node) changeMembers(ctx context.Context, change func() error) error {
+func (m *membership) change(ctx context.Context, change func() error) error {
 	select {
-	case n.changing <- struct{}{}:
-		return n.wait(ctx, func() error {
-			defer func() { <-n.changing }()
+	case m.turn <- struct{}{}:
+		return m.node.wait(ctx, func() error {
+			defer func() { <-m.turn }()
 			return change()
 		})
 	case <-ctx.Done():
@@ -29,72 +75,70 @@ func (n *Node) changeMembers(ctx context.Context, change func() error) error {
 //
 // It is promoted when it has nearly the whole log: a voter that lags would count in every majority and help in none.
 func (n *Node) Add(ctx context.Context, p Peer) error {
-	return n.changeMembers(ctx, func() error { return n.add(p) })
+	return n.members.change(ctx, func() error { return n.members.add(p) })
 }
 
-func (n *Node) add(p Peer) error {
+func (m *membership) add(p Peer) error {
+	n := m.node
 	if p.ID == "" || p.RaftAddr == "" {
 		return fmt.Errorf("%w: a member needs an id and an address", ErrConflict)
 	}
-	m, err := n.member(p.ID)
+	member, err := m.status(p.ID)
 	switch {
-	case err == nil && m.Voter:
+	case err == nil && member.Voter:
 		return fmt.Errorf("%w: node %q is already a voter", ErrConflict, p.ID)
 	case err != nil: // what an earlier disk of that name held is gone
 		n.transport.Matches().Reset(raft.ServerID(p.ID))
 	}
 	added := n.raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr), 0, changeTimeout)
-	if err := n.change(added); err != nil {
+	if err := m.await(added); err != nil {
 		return err
 	}
-	n.mu.Lock()
-	if old, ok := n.known[p.ID]; !ok || old.HTTPAddr == "" {
-		n.known[p.ID] = p
-	}
-	n.mu.Unlock()
+	n.roster.add(p)
 	return nil
 }
 
 // Promote gives a member a vote.
 func (n *Node) Promote(ctx context.Context, id string) error {
-	return n.changeMembers(ctx, func() error { return n.promote(id) })
+	return n.members.change(ctx, func() error { return n.members.promote(id) })
 }
 
-func (n *Node) promote(id string) error {
-	m, err := n.member(id)
+func (m *membership) promote(id string) error {
+	member, err := m.status(id)
 	if err != nil {
 		return err
 	}
-	if m.Voter {
+	if member.Voter {
 		return nil
 	}
-	if m.Lag > transferLagMax || !m.Connected {
-		return fmt.Errorf("%w: node %q is %d entries behind", ErrNotCurrent, id, m.Lag)
+	if member.Lag > transferLagMax || !member.Connected {
+		return fmt.Errorf("%w: node %q is %d entries behind", ErrNotCurrent, id, member.Lag)
 	}
-	return n.change(n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(m.RaftAddr), 0, changeTimeout))
+	return m.await(m.node.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(member.RaftAddr), 0, changeTimeout))
 }
 
 // Remove takes a member out. A leader that removes itself steps down.
 func (n *Node) Remove(ctx context.Context, id string) error {
-	return n.changeMembers(ctx, func() error { return n.remove(id) })
+	return n.members.change(ctx, func() error { return n.members.remove(id) })
 }
 
-func (n *Node) remove(id string) error {
-	if err := n.mayRemove(id); err != nil {
+func (m *membership) remove(id string) error {
+	if err := m.mayRemove(id); err != nil {
 		return err
 	}
-	if err := n.change(n.raft.RemoveServer(raft.ServerID(id), 0, changeTimeout)); err != nil {
+	if err := m.await(m.node.raft.RemoveServer(raft.ServerID(id), 0, changeTimeout)); err != nil {
 		return err
 	}
-	return n.stable.change(func(s *state) { delete(s.Peers, id) })
+	return m.node.stable.change(func(s *state) { delete(s.Peers, id) })
 }
 
 // correctAddress has the configuration name a member where it was found, if that is another place than before: machines
 // get new addresses, and a list may have been wrong at the beginning.
-func (n *Node) correctAddress() {
+func (m *membership) correctAddress() {
+	n := m.node
 	s := n.stable.get()
 	at := s.newestConfiguration()
-	if !n.leading.Load() || n.correcting.Load() || at == 0 {
+	if !n.Leading() || m.correcting.Load() || at == 0 {
 		return
 	}
 	targets := make(map[raft.ServerID]string)
@@ -103,18 +147,18 @@ func (n *Node) correctAddress() {
 			targets[p.ID] = p.DialedAddr
 		}
 	}
-	for _, m := range n.raft.GetConfiguration().Configuration().Servers {
-		target := targets[m.ID]
-		if target == "" || target == string(m.Address) {
+	for _, member := range n.raft.GetConfiguration().Configuration().Servers {
+		target := targets[member.ID]
+		if target == "" || target == string(member.Address) {
 			continue
 		}
 		n.o.Logger.Info("a node's address has changed: updating the cluster configuration",
-			"peer", m.ID, "was", m.Address, "is", target)
-		n.correcting.Store(true)
+			"peer", member.ID, "was", member.Address, "is", target)
+		m.correcting.Store(true)
 		n.tasks.Go(func() {
-			defer n.correcting.Store(false)
-			if err := n.correct(m, target, at); err != nil {
-				n.o.Logger.Warn("cannot update a node's address", "peer", m.ID, "error", err)
+			defer m.correcting.Store(false)
+			if err := m.correct(member, target, at); err != nil {
+				n.o.Logger.Warn("cannot update a node's address", "peer", member.ID, "error", err)
 			}
 		})
 		return
@@ -126,35 +170,36 @@ func (n *Node) correctAddress() {
 //
 // While raft overwrites its record of the member, its replication may read it without the lock (hashicorp/raft issue
 // 681). It uses only the id, which stays the same, and may log a garbled address.
-func (n *Node) correct(m raft.Server, target string, at uint64) error {
-	change := n.raft.AddVoter
-	if m.Suffrage != raft.Voter {
-		change = n.raft.AddNonvoter
+func (m *membership) correct(member raft.Server, target string, at uint64) error {
+	change := m.node.raft.AddVoter
+	if member.Suffrage != raft.Voter {
+		change = m.node.raft.AddNonvoter
 	}
-	return n.change(change(m.ID, raft.ServerAddress(target), at, changeTimeout))
+	return m.await(change(member.ID, raft.ServerAddress(target), at, changeTimeout))
 }
 
 // mayRemove refuses a removal after which those that answer would be no majority: nothing could be written then, not
 // even another change of the members.
-func (n *Node) mayRemove(id string) error {
-	gone, err := n.member(id)
+func (m *membership) mayRemove(id string) error {
+	n := m.node
+	gone, err := m.status(id)
 	if err != nil || !gone.Voter {
 		return err
 	}
 	voters, answer := 0, 0
 	var silent []string
-	for _, m := range n.Status().Members {
+	for _, member := range n.Status().Members {
 		switch {
-		case !m.Voter || m.ID == id:
+		case !member.Voter || member.ID == id:
 			continue
-		case m.ID == n.o.NodeID || m.Connected && time.Since(m.LastContact) < n.o.Heartbeat:
+		case member.ID == n.o.NodeID || member.Connected && time.Since(member.LastContact) < n.o.Heartbeat:
 			answer++
 		default:
-			silent = append(silent, m.ID)
+			silent = append(silent, member.ID)
 		}
 		voters++
 	}
-	if answer > voters/2 || !n.leading.Load() {
+	if answer > voters/2 || !n.Leading() {
 		return nil
 	}
 	return fmt.Errorf("%w: without node %q only %d of the %d others would respond, which is not a majority, "+
@@ -162,12 +207,14 @@ func (n *Node) mayRemove(id string) error {
 		ErrConflict, id, answer, voters, strings.Join(silent, ", "))
 }
 
-func (n *Node) change(f raft.IndexFuture) error { return n.wait(context.Background(), f.Error) }
+func (m *membership) await(f raft.IndexFuture) error {
+	return m.node.wait(context.Background(), f.Error)
+}
 
-func (n *Node) member(id string) (MemberStatus, error) {
-	for _, m := range n.Status().Members {
-		if m.ID == id {
-			return m, nil
+func (m *membership) status(id string) (MemberStatus, error) {
+	for _, member := range m.node.Status().Members {
+		if member.ID == id {
+			return member, nil
 		}
 	}
 	return MemberStatus{}, fmt.Errorf("%w: %q", ErrUnknownNode, id)

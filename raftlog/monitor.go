@@ -26,7 +26,9 @@ func (n *Node) monitor() {
 		}
 		n.timeouts.noteStall(time.Since(asleep) - monitorEvery)
 		n.timeouts.adapt()
-		n.wakeRefused()
+		if n.room() || n.Shortage() != aof.NoShortage {
+			n.proposers.wakeRefused()
+		}
 		n.healing.check()
 		n.leaders.check(n)
 		disk.check(n)
@@ -35,7 +37,7 @@ func (n *Node) monitor() {
 		n.restartIfDeposed()
 		if i%priorityTicks == 0 {
 			better.check(n)
-			n.correctAddress()
+			n.members.correctAddress()
 		}
 	}
 }
@@ -44,21 +46,6 @@ func (n *Node) monitor() {
 // that StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
 func (n *Node) room() bool {
 	return n.o.Log.Room() && n.o.Log.LastIndex()-n.o.Log.Durable() < backlogAdmitMax
-}
-
-// wakeRefused wakes the loops that had no room.
-func (n *Node) wakeRefused() {
-	if !n.room() && n.Shortage() == aof.NoShortage {
-		return
-	}
-	n.mu.Lock()
-	all := n.proposers
-	n.mu.Unlock()
-	for _, p := range all {
-		if p.refused.Swap(false) {
-			p.wake()
-		}
-	}
 }
 
 // diskWatch detects a disk that hangs without failing. Nothing else would, because the leader does not wait for its own
@@ -78,11 +65,11 @@ func (d *diskWatch) check(n *Node) {
 	switch stuck := now.Sub(d.since); {
 	case stuck > diskHangsExit:
 		n.fatal(fmt.Errorf("no write has reached the disk for %v", stuck.Round(time.Second)))
-	case stuck > diskHangsTransfer && !d.moved && n.leading.Load():
+	case stuck > diskHangsTransfer && !d.moved && n.Leading():
 		d.moved = true
 		n.o.Logger.Warn("the disk is stalled: transferring leadership", "for", stuck.Round(time.Millisecond))
 		// A timeout means that raft itself waits for the disk. Once this process is gone the others can elect.
-		if err := n.handOver(""); errors.Is(err, context.DeadlineExceeded) {
+		if err := n.handover.attempt(""); errors.Is(err, context.DeadlineExceeded) {
 			n.fatal(fmt.Errorf("no write has reached the disk for %v, and leadership cannot be transferred: %w",
 				stuck.Round(time.Second), err))
 		}

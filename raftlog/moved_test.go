@@ -79,9 +79,9 @@ func TestWhoWasRemovedIsNotCorrected(t *testing.T) {
 		s := l.node.stable.get()
 		at := s.newestConfiguration()
 		testkit.Eventually(t, "removal", func() bool { return l.node.Remove(t.Context(), gone.id) == nil })
-		if err := l.node.correct(raft.Server{
+		if err := l.node.members.correct(raft.Server{
 			ID: raft.ServerID(gone.id), Suffrage: raft.Voter,
-		}, gone.addr, at); err == nil || l.node.isMember(raft.ServerID(gone.id)) {
+		}, gone.addr, at); err == nil || l.node.members.has(raft.ServerID(gone.id)) {
 			t.Errorf("it is a member again: %v", err)
 		}
 	})
@@ -196,7 +196,7 @@ func TestACopyIsRefused(t *testing.T) {
 			err := l.node.accept(copied)
 			return err != nil && strings.Contains(err.Error(), "copy")
 		})
-		if addr := l.node.peer(original.id).RaftAddr; addr != original.addr {
+		if addr := l.node.roster.peer(original.id).RaftAddr; addr != original.addr {
 			t.Errorf("the copy's address %s was believed", addr)
 		}
 	})
@@ -217,7 +217,7 @@ func TestTheLastMajorityStays(t *testing.T) {
 		dead, wrong := others[0], others[1]
 		dead.stop()
 		testkit.Eventually(t, "silence", func() bool {
-			m, err := l.node.member(dead.id)
+			m, err := l.node.members.status(dead.id)
 			return err == nil && time.Since(m.LastContact) > l.node.o.Heartbeat
 		})
 		if err := l.node.Remove(ctx, wrong.id); err == nil || !strings.Contains(err.Error(), dead.id) {
@@ -387,7 +387,8 @@ func (c *testCluster) startBehindAProxy() (l, follower *member) {
 			}
 		}
 		m.start(i == 0)
-		m.node.correcting.Store(true) // or another node that leads for a moment would correct the first one's address
+		// Another node that leads for a moment would correct the first one's address.
+		m.node.members.correcting.Store(true)
 	}
 	testkit.Eventually(t, "the first one leads", func() bool {
 		if l = c.leader(); l != c.members[0] {

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -40,37 +40,26 @@ type Node struct {
 	store     *store
 	stable    *stable
 	proposals *proposals
-	identity  *identity
-	healing   *healing
-	leases    *leases
-	clocks    clocks
-	leaders   leaderHistory
-	minors    sync.Map // node id to the minor version of its last hello
-	timeouts  *timeouts
-	space     space
-	incoming  *incoming
-	outgoing  *outgoing
+	proposers proposerList
 
-	// gate is held by Append while it proposes, and taken to stop proposals: afterwards raft knows of all there are.
-	gate          sync.RWMutex
-	accepting     atomic.Bool                     // this node leads and admits writes
-	transferring  atomic.Bool                     // leadership is being handed over
-	correcting    atomic.Bool                     // a member's address is being changed
-	term          atomic.Uint64                   // of this node's leadership
-	leading       atomic.Bool                     // this node leads and has applied everything before its term
-	connected     atomic.Pointer[map[string]bool] // peers connected when this node won; immutable, set before leading
-	applied       atomic.Uint64
-	caughtUp      atomic.Bool
-	checkpoint    atomic.Uint64 // index of the newest checkpoint
-	notify        chan bool     // raft's word about this node
-	transferEnded chan struct{} // leadership was not handed over
-	changing      chan struct{} // held while the members are changed
-	offering      chan struct{} // held while files for another node are prepared
-	damageSeen    chan struct{} // the log was found to be damaged
+	roster     *roster
+	members    membership
+	leadership leadership
+	handover   handover
+	leaders    leaderHistory
+	identity   *identity
+	healing    *healing
+	scrubber   scrubber
+	leases     *leases
+	clocks     clocks
+	timeouts   *timeouts
+	space      space
+	incoming   *incoming
+	outgoing   *outgoing
 
-	mu        sync.Mutex
-	proposers []*Proposer
-	known     map[string]Peer // by id: configured, and as the nodes themselves say
+	applied    atomic.Uint64
+	caughtUp   atomic.Bool
+	checkpoint atomic.Uint64 // index of the newest checkpoint
 
 	started  chan struct{} // closed when raft and transport are set: some callbacks come earlier
 	stopping atomic.Bool   // stop is closed, or is being
@@ -82,17 +71,7 @@ type Node struct {
 // Start brings a node up. The log must be open, with o.Recovery as its replay; Start appends through a thread of
 // its own from now on.
 func Start(o Options) (*Node, error) {
-	o.setDefaults()
-	n := &Node{
-		o: o, proposals: newProposals(), stop: make(chan struct{}),
-		notify: make(chan bool, 64), transferEnded: make(chan struct{}, 1),
-		known: make(map[string]Peer), started: make(chan struct{}), changing: make(chan struct{}, 1),
-	}
-	n.damageSeen, n.offering = n.o.Recovery.damageSeen, make(chan struct{}, 1)
-	n.clocks.self, n.clocks.voters, n.clocks.logger = raft.ServerID(o.NodeID), n.voters, n.o.Logger
-	for _, p := range o.Peers {
-		n.known[p.ID] = p
-	}
+	n := newNode(o)
 	if err := n.prepare(); err != nil {
 		return nil, errors.Join(err, n.release())
 	}
@@ -101,22 +80,47 @@ func Start(o Options) (*Node, error) {
 	}
 	close(n.started)
 	n.transport.Matches().NoteLocal() // what was missed
-	n.tasks.Go(n.followLeadership)
+	n.tasks.Go(n.leadership.follow)
 	n.tasks.Go(n.monitor)
-	n.tasks.Go(n.sendHeartbeats)
-	n.tasks.Go(n.scrub)
+	n.tasks.Go(n.leadership.sendHeartbeats)
+	n.tasks.Go(n.scrubber.run)
 	n.tasks.Go(n.greet)
 	return n, nil
 }
 
-// running tells whether raft has been started. Its own goroutines, the transport's and the log's begin before Start has
-// them all.
+// newNode makes the parts that need neither the disk nor the network.
+func newNode(o Options) *Node {
+	o.setDefaults()
+	n := &Node{
+		o: o, proposals: newProposals(), roster: newRoster(o.NodeID, o.Peers),
+		started: make(chan struct{}), stop: make(chan struct{}),
+	}
+	n.members = membership{node: n, turn: make(chan struct{}, 1)}
+	n.leadership = leadership{node: n, notify: make(chan bool, 64), resumed: make(chan struct{}, 1)}
+	n.handover = handover{node: n}
+	n.scrubber = scrubber{node: n, damageSeen: o.Recovery.damageSeen}
+	n.clocks = clocks{self: raft.ServerID(o.NodeID), voters: n.members.voters, logger: o.Logger}
+	return n
+}
+
+// running reports whether raft has been started. Its own goroutines, the transport's and the log's begin before Start
+// has them all.
 func (n *Node) running() bool {
 	select {
 	case <-n.started:
 		return true
 	default:
 		return false
+	}
+}
+
+// pause waits; false: the node stops.
+func (n *Node) pause(d time.Duration) bool {
+	select {
+	case <-n.stop:
+		return false
+	case <-time.After(d):
+		return true
 	}
 }
 
@@ -158,10 +162,10 @@ func (n *Node) prepare() error {
 func (n *Node) makeParts() {
 	o := &n.o
 	n.leases = &leases{o: o, stable: n.stable}
-	n.timeouts = &timeouts{o: o, stable: n.stable, rank: n.rank}
+	n.timeouts = &timeouts{o: o, stable: n.stable, rank: n.roster.rank}
 	n.healing = &healing{o: o, stable: n.stable, failed: n.failed.Load}
 	n.identity = &identity{
-		o: o, stable: n.stable, isMember: n.isMember,
+		o: o, stable: n.stable, isMember: n.members.has,
 		elsewhere: func(h *transport.Hello) bool { return n.running() && n.transport.Elsewhere(h, o.Heartbeat) },
 		peers:     func() []transport.PeerStatus { return n.transport.Peers() },
 	}
@@ -220,7 +224,7 @@ func (n *Node) startRaft() error {
 	c.NoSnapshotRestoreOnStart = true
 	c.ShutdownOnRemove = false // a leader that was removed can be added again
 	c.NoLegacyTelemetry = true
-	c.NotifyCh = n.notify
+	c.NotifyCh = n.leadership.notify
 	c.Logger = newHclog(o.Logger)
 	return n.newRaft(c, w, b)
 }
@@ -232,7 +236,8 @@ func (n *Node) newRaft(c *raft.Config, w *wiring, b base) (err error) {
 			err = fmt.Errorf("raftlog: cannot start raft: %v", p)
 		}
 	}()
-	if n.raft, err = raft.NewRaft(c, w.fsm, w.logs, n.stable, &snapshots{n, b}, n.transport); err != nil {
+	snaps := &snapshots{node: n, base: b, offering: make(chan struct{}, 1)}
+	if n.raft, err = raft.NewRaft(c, w.fsm, w.logs, n.stable, snaps, n.transport); err != nil {
 		return fmt.Errorf("raftlog: %w", err)
 	}
 	n.timeouts.attach(n.raft)
@@ -257,28 +262,6 @@ func (n *Node) baseAt(index uint64) (base, error) {
 // Checkpointed tells the node that the program's state at index is in a file.
 func (n *Node) Checkpointed(index uint64) { n.checkpoint.Store(index) }
 
-// rank is this node's place in the order of priority, 0 for the best.
-func (n *Node) rank() int {
-	mine, rank := n.peer(n.o.NodeID), 0
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, p := range n.known {
-		if p.Priority > mine.Priority || p.Priority == mine.Priority && p.ID < mine.ID {
-			rank++
-		}
-	}
-	return rank
-}
-
-// peer is what is known of a node.
-func (n *Node) peer(id string) Peer {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := n.known[id]
-	p.ID = id
-	return p
-}
-
 // contiguousEntry is an entry of the log after which none is missing: segments are rewritten where much is dead, so
 // there are gaps.
 func (n *Node) contiguousEntry(index uint64, l *raft.Log) error {
@@ -288,34 +271,10 @@ func (n *Node) contiguousEntry(index uint64, l *raft.Log) error {
 	return n.store.GetLog(index, l)
 }
 
-// isMember tells whether the latest configuration names a node.
-func (n *Node) isMember(id raft.ServerID) bool {
-	return n.anyMember(func(s raft.Server) bool { return s.ID == id })
-}
-
-func (n *Node) isMemberAt(id raft.ServerID, addr raft.ServerAddress) bool {
-	return n.anyMember(func(s raft.Server) bool { return s.ID == id && s.Address == addr })
-}
-
-func (n *Node) anyMember(is func(raft.Server) bool) bool {
-	return n.running() && slices.ContainsFunc(n.raft.GetConfiguration().Configuration().Servers, is)
-}
-
 // onLeaderContact is called when the node that leads is heard of.
 func (n *Node) onLeaderContact(h *transport.Hello) {
-	n.updatePeer(h)
+	n.roster.update(h)
 	n.identity.noteLeader()
-}
-
-// addressesOf are where the settings of this node have another one, and where that one says that it is.
-func (n *Node) addressesOf(id raft.ServerID) []string {
-	listed := ""
-	for _, p := range n.o.Peers {
-		if p.ID == string(id) {
-			listed = p.RaftAddr
-		}
-	}
-	return []string{listed, n.peer(string(id)).RaftAddr}
 }
 
 // committed is what others may be told (gate R2).
@@ -326,37 +285,13 @@ func (n *Node) committed() uint64 {
 	return min(n.raft.CommitIndex(), n.transport.Matches().Safe())
 }
 
-// voters is who votes in the latest configuration; nobody, while raft is being started.
-func (n *Node) voters() []raft.ServerID {
-	if !n.running() {
-		return nil
-	}
-	var ids []raft.ServerID
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			ids = append(ids, s.ID)
-		}
-	}
-	return ids
-}
-
 // durable is called by the log's thread whenever more is on the disk.
 func (n *Node) durable(uint64) {
 	if !n.running() {
 		return
 	}
 	n.transport.Matches().NoteLocal()
-	n.progress(true)
-}
-
-// progress wakes the loops that wait for a disk.
-func (n *Node) progress(durable bool) {
-	n.mu.Lock()
-	all := n.proposers
-	n.mu.Unlock()
-	for _, p := range all {
-		p.progress(durable)
-	}
+	n.proposers.progress(true)
 }
 
 // fatal ends what cannot go on.
@@ -365,8 +300,8 @@ func (n *Node) fatal(err error) {
 		return
 	}
 	n.o.Logger.Error("fatal error on this node", "error", err)
-	n.accepting.Store(false)
-	n.leading.Store(false)
+	n.leadership.accepting.Store(false)
+	n.leadership.leading.Store(false)
 	if n.o.Fatal == nil {
 		panic("raftlog: " + err.Error())
 	}
@@ -379,8 +314,8 @@ func (n *Node) Applied() uint64 { return n.applied.Load() }
 // Shutdown stops the node: leadership is not handed over (see Transfer), proposals end with ErrLeadershipLost, the
 // log's thread writes what is queued, if the disk does that before ctx ends. The log stays open.
 func (n *Node) Shutdown(ctx context.Context) error {
-	n.stopAccepting()
-	n.leading.Store(false)
+	n.leadership.stopAccepting()
+	n.leadership.leading.Store(false)
 	if n.stopping.Swap(true) {
 		return nil // somebody else waits for the end
 	}

@@ -46,9 +46,7 @@ type pendingBatch struct {
 // anybody who proposes.
 func (n *Node) NewProposer(wake func()) *Proposer {
 	p := &Proposer{node: n, wake: wake, losses: make(map[uint64]error), indexes: make(map[uint64]uint64)}
-	n.mu.Lock()
-	n.proposers = append(n.proposers, p)
-	n.mu.Unlock()
+	n.proposers.add(p)
 	return p
 }
 
@@ -59,7 +57,7 @@ func (p *Proposer) Admit() error {
 	if err := n.o.Log.Err(); err != nil {
 		return err
 	}
-	if !n.accepting.Load() {
+	if !n.leadership.accepting.Load() {
 		return ErrNotLeader
 	}
 	short := n.Shortage() != aof.NoShortage
@@ -78,16 +76,16 @@ func (p *Proposer) Admit() error {
 func (p *Proposer) Append(b *record.Batch) {
 	f := p.park(b)
 	n := p.node
-	n.gate.RLock()
-	defer n.gate.RUnlock()
-	if !n.accepting.Load() {
+	n.leadership.gate.RLock()
+	defer n.leadership.gate.RUnlock()
+	if !n.leadership.accepting.Load() {
 		p.lost(f.id, ErrNotProposed)
 		return
 	}
 	if f.synced {
 		p.wantSynced.Store(true)
 	}
-	n.proposals.add(&proposal{id: f.id, term: n.term.Load(), owner: p, batch: b})
+	n.proposals.add(&proposal{id: f.id, term: n.leadership.term.Load(), owner: p, batch: b})
 	var number [8]byte
 	binary.LittleEndian.PutUint64(number[:], f.id)
 	n.raft.ApplyLog(raft.Log{Extensions: number[:]}, 0)
@@ -213,5 +211,39 @@ func (p *Proposer) progress(durable bool) {
 	if want := p.wantEverywhere.Load(); want != 0 && p.Everywhere() >= want &&
 		p.wantEverywhere.CompareAndSwap(want, 0) {
 		p.wake()
+	}
+}
+
+// proposerList holds the proposers of all loops. It only grows.
+type proposerList struct {
+	mu   sync.Mutex
+	list []*Proposer
+}
+
+func (ps *proposerList) add(p *Proposer) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.list = append(ps.list, p)
+}
+
+func (ps *proposerList) all() []*Proposer {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return ps.list
+}
+
+// progress wakes the loops that wait for a disk. durable is set if it is this node's that has more.
+func (ps *proposerList) progress(durable bool) {
+	for _, p := range ps.all() {
+		p.progress(durable)
+	}
+}
+
+// wakeRefused wakes the loops that had no room.
+func (ps *proposerList) wakeRefused() {
+	for _, p := range ps.all() {
+		if p.refused.Swap(false) {
+			p.wake()
+		}
 	}
 }

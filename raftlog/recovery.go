@@ -71,3 +71,11 @@ func (r *Recovery) Applied() uint64 { return r.last }
 
 // Committed is for aof.Options: how far the commit has come, as every frame notes it. The node moves it on.
 func (r *Recovery) Committed() uint64 { return r.known.Load() }
+
+// Damaged is for aof.Options.OnDamage: somebody met an entry that cannot be read. Never blocks.
+func (r *Recovery) Damaged(error) {
+	select {
+	case r.damageSeen <- struct{}{}:
+	default:
+	}
+}

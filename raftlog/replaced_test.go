@@ -35,7 +35,7 @@ func TestANewDiskHoldsNothing(t *testing.T) {
 		if l.node.Status().Term != term {
 			t.Fatal("another term began")
 		}
-		if m, err := l.node.member(replaced.id); err != nil || m.Match != 0 || m.Lag < 20 {
+		if m, err := l.node.members.status(replaced.id); err != nil || m.Match != 0 || m.Lag < 20 {
 			t.Errorf("an empty disk counts for %d entries: %+v, %v", m.Match, m, err)
 		}
 	})

@@ -199,7 +199,7 @@ func TestSimPromotedWhileRemoved(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		n, ctx := leader.node(), context.Background()
-		p := n.peer(s.other(leader).name)
+		p := n.roster.peer(s.other(leader).name)
 		time.Sleep(time.Second)
 		leader.disk.slowDown(20 * time.Millisecond)
 		n.raft.DemoteVoter(raft.ServerID(p.ID), 0, 0)

@@ -64,7 +64,7 @@ func (n *Node) Shortage() aof.Shortage {
 
 // majorityShortage counts only the voters that answer. It never refuses deletions: trying one costs nothing.
 func (n *Node) majorityShortage() aof.Shortage {
-	if !n.leading.Load() || !n.space.anyShort() {
+	if !n.Leading() || !n.space.anyShort() {
 		return aof.NoShortage
 	}
 	var levels []aof.Shortage
@@ -74,7 +74,7 @@ func (n *Node) majorityShortage() aof.Shortage {
 		}
 	}
 	slices.Sort(levels)
-	if i := len(n.voters()) / 2; i < len(levels) {
+	if i := len(n.members.voters()) / 2; i < len(levels) {
 		return min(levels[i], aof.NoKeyDeletes)
 	}
 	return aof.NoShortage
@@ -93,17 +93,17 @@ func (f *fullDisk) check(n *Node) {
 	n.space.observe(raft.ServerID(n.o.NodeID), own)
 	majority := n.majorityShortage()
 	n.space.majority.Store(uint32(majority))
-	if !n.leading.Load() || own <= majority {
+	if !n.Leading() || own <= majority {
 		f.since = time.Now()
 	}
 	if time.Since(f.since) < fullDiskGrace || time.Since(f.tried) < fullDiskRetry {
 		return
 	}
 	for _, m := range n.Status().Members {
-		if m.Voter && n.canLead(&m) && n.space.of(m.ID) <= majority {
+		if m.Voter && n.handover.canLead(&m) && n.space.of(m.ID) <= majority {
 			f.tried = time.Now()
 			n.o.Logger.Warn("the disk is full: transferring leadership", "node", n.o.NodeID)
-			_ = n.handOver(m.ID)
+			_ = n.handover.attempt(m.ID)
 			return
 		}
 	}

@@ -123,7 +123,7 @@ func TestAFollowerThatWaitsForRoomSeesItsLeaderGo(t *testing.T) {
 		s.a.starve(s.f, s.term)
 		s.a.stop()
 		testkit.Eventually(t, "the end of the leader's connections", func() bool {
-			m, err := s.f.node.member(s.a.id)
+			m, err := s.f.node.members.status(s.a.id)
 			return err == nil && !m.Connected
 		})
 	})

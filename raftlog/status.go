@@ -91,7 +91,7 @@ func (n *Node) Status() *Status {
 		n.caughtUp.Store(true)
 	}
 	s.CaughtUp = n.caughtUp.Load()
-	n.members(s)
+	n.addMembers(s)
 	return s
 }
 
@@ -102,19 +102,19 @@ func (n *Node) role() Role {
 	case raft.Candidate:
 		return RoleCandidate
 	}
-	if !n.votes() {
+	if !n.members.votes() {
 		return RoleLearner
 	}
 	return RoleFollower
 }
 
-func (n *Node) members(s *Status) {
+func (n *Node) addMembers(s *Status) {
 	seen := make(map[string]transport.PeerStatus)
 	for _, p := range n.transport.Peers() {
 		seen[string(p.ID)] = p
 	}
 	for _, m := range n.raft.GetConfiguration().Configuration().Servers {
-		x := MemberStatus{Peer: n.peer(string(m.ID)), Voter: m.Suffrage == raft.Voter}
+		x := MemberStatus{Peer: n.roster.peer(string(m.ID)), Voter: m.Suffrage == raft.Voter}
 		x.RaftAddr = string(m.Address)
 		if x.ID == n.o.NodeID {
 			x.Match, x.Connected = s.DurableIndex, true

@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"context"
 	"reflect"
 	"sync"
 	"sync/atomic"
@@ -102,20 +101,3 @@ func (t *timeouts) electionTime() time.Duration { return t.o.Election + 2*t.vote
 // heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's heartbeat
 // timeout.
 func (t *timeouts) heartbeatInterval() time.Duration { return min(t.o.Heartbeat*3/10, t.o.Lease*9/20) }
-
-// sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the
-// process is most of what an idle node costs.
-func (n *Node) sendHeartbeats() {
-	tick := time.NewTicker(n.timeouts.heartbeatInterval())
-	defer tick.Stop()
-	for {
-		select {
-		case <-n.stop:
-			return
-		case <-tick.C:
-		}
-		if n.raft.State() == raft.Leader {
-			_ = n.verify(context.Background()) // raft tells of a lost term by itself
-		}
-	}
-}

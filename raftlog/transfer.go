@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,31 +12,41 @@ import (
 	"ayder/aof"
 )
 
+// handover transfers leadership to another node.
+type handover struct {
+	node      *Node
+	underWay  atomic.Bool
+	connected atomic.Pointer[map[string]bool] // peers connected when this node won; immutable, set before it leads
+}
+
 // Transfer hands leadership to the node id, or to the best candidate if id is empty. It returns ErrNotLeader, or the
 // reason that the transfer failed, in which case this node remains the leader.
 //
 // Proposals are stopped first, so that raft does not reject any as too late. Raft's own LeadershipTransfer is not used:
 // if the term ends while it waits for a slow follower it never returns, and raft then refuses every entry until the
 // process ends, in later terms too.
-func (n *Node) Transfer(ctx context.Context, id string) error {
-	if !n.leading.Load() {
+func (n *Node) Transfer(ctx context.Context, id string) error { return n.handover.transfer(ctx, id) }
+
+func (h *handover) transfer(ctx context.Context, id string) error {
+	n := h.node
+	if !n.Leading() {
 		return ErrNotLeader
 	}
-	to, err := n.successor(id)
+	to, err := h.successor(id)
 	if err != nil {
 		return err
 	}
-	if !n.transferring.CompareAndSwap(false, true) {
+	if !h.underWay.CompareAndSwap(false, true) {
 		return errors.New("a leadership transfer is already in progress")
 	}
-	defer n.transferring.Store(false)
-	n.stopAccepting()
-	defer n.resumeLeading()
+	defer h.underWay.Store(false)
+	n.leadership.stopAccepting()
+	defer n.leadership.resume()
 	for until := time.Now().Add(transferDrain); n.proposals.count() > 0 && time.Now().Before(until); {
 		time.Sleep(transferPoll)
 	}
 	n.o.Logger.Info("transferring leadership", "node", n.o.NodeID, "to", to.ID)
-	if err := n.transferTo(ctx, &to); err != nil {
+	if err := h.transferTo(ctx, &to); err != nil {
 		return fmt.Errorf("transfer leadership to %s: %w", to.ID, err)
 	}
 	return nil
@@ -43,10 +54,11 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 
 // transferTo waits until a node has everything, has it stand for election, and waits for the end of this node's term:
 // for as long as an election may take each time.
-func (n *Node) transferTo(ctx context.Context, to *Peer) error {
+func (h *handover) transferTo(ctx context.Context, to *Peer) error {
+	n := h.node
 	id, term := raft.ServerID(to.ID), n.raft.CurrentTerm()
 	current := func() bool { return n.transport.Matches().Of(id) >= n.raft.LastIndex() }
-	if !n.pollUntil(ctx, n.timeouts.electionTime(), current) {
+	if !h.pollUntil(ctx, n.timeouts.electionTime(), current) {
 		last := n.raft.LastIndex()
 		missing := last - min(n.transport.Matches().Of(id), last)
 		return errors.Join(ctx.Err(), fmt.Errorf("it is %d entries behind", missing))
@@ -57,11 +69,11 @@ func (n *Node) transferTo(ctx context.Context, to *Peer) error {
 	ended := func() bool { // the transport hears of a new term even while raft waits for its disk
 		return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term || n.transport.Matches().Term() > term
 	}
-	if n.pollUntil(ctx, n.timeouts.electionTime(), ended) {
+	if h.pollUntil(ctx, n.timeouts.electionTime(), ended) {
 		return nil
 	}
 	// If raft waits for its disk, this does not end before ctx.
-	switch err := n.confirm(ctx); {
+	switch err := n.leadership.confirm(ctx); {
 	case errors.Is(err, ErrNotLeader):
 		return nil
 	case err != nil:
@@ -71,13 +83,13 @@ func (n *Node) transferTo(ctx context.Context, to *Peer) error {
 }
 
 // pollUntil polls until ok says so, for a time; false: it did not, or ctx or the node has ended.
-func (n *Node) pollUntil(ctx context.Context, most time.Duration, ok func() bool) bool {
+func (h *handover) pollUntil(ctx context.Context, most time.Duration, ok func() bool) bool {
 	for until := time.Now().Add(most); !ok(); {
 		select {
 		case <-time.After(transferPoll):
 		case <-ctx.Done():
 			return ok()
-		case <-n.stop:
+		case <-h.node.stop:
 			return false
 		}
 		if time.Now().After(until) {
@@ -89,10 +101,9 @@ func (n *Node) pollUntil(ctx context.Context, most time.Duration, ok func() bool
 
 // mayTakeOver refuses to stand for election on the word of a node that does not lead, as far as this one knows: it was
 // long under way, and whoever leads by now holds a lease that an election at somebody's word would not wait for.
-func (n *Node) mayTakeOver(id string) error {
-	select {
-	case <-n.started:
-	default:
+func (h *handover) mayTakeOver(id string) error {
+	n := h.node
+	if !n.running() {
 		return errors.New("raftlog: the node is still starting")
 	}
 	if leader, _ := n.Leader(); leader.ID != id {
@@ -101,17 +112,9 @@ func (n *Node) mayTakeOver(id string) error {
 	return n.healing.mayCampaign()
 }
 
-// resumeLeading has this node begin its term anew if it still leads after an attempt to hand over: batches that came
-// meanwhile were lost, and the loops write nothing before they are told.
-func (n *Node) resumeLeading() {
-	select {
-	case n.transferEnded <- struct{}{}:
-	default:
-	}
-}
-
 // successor is the node that leadership may go to: a voter that has almost everything and answered within a heartbeat.
-func (n *Node) successor(id string) (Peer, error) {
+func (h *handover) successor(id string) (Peer, error) {
+	n := h.node
 	if id == n.o.NodeID {
 		return Peer{}, fmt.Errorf("node %q is already the leader", id)
 	}
@@ -122,7 +125,7 @@ func (n *Node) successor(id string) (Peer, error) {
 			continue
 		}
 		found = true
-		if n.canLead(&m) && (best.ID == "" || m.Priority > best.Priority) {
+		if h.canLead(&m) && (best.ID == "" || m.Priority > best.Priority) {
 			best = m.Peer
 		}
 	}
@@ -135,18 +138,18 @@ func (n *Node) successor(id string) (Peer, error) {
 	return best, nil
 }
 
-// canLead tells whether leadership can go to m without stopping writes for long.
-func (n *Node) canLead(m *MemberStatus) bool {
-	return m.Connected && time.Since(m.LastContact) < n.o.Heartbeat && m.Lag <= transferLagMax
+// canLead reports whether leadership can go to m without stopping writes for long.
+func (h *handover) canLead(m *MemberStatus) bool {
+	return m.Connected && time.Since(m.LastContact) < h.node.o.Heartbeat && m.Lag <= transferLagMax
 }
 
-// handOver is Transfer for this node's own reasons. Its time runs out only if raft itself is stuck.
-func (n *Node) handOver(id string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout+4*n.timeouts.voteTime())
+// attempt is Transfer for this node's own reasons. Its time runs out only if raft itself is stuck.
+func (h *handover) attempt(id string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout+4*h.node.timeouts.voteTime())
 	defer cancel()
-	err := n.Transfer(ctx, id)
+	err := h.transfer(ctx, id)
 	if err != nil {
-		n.o.Logger.Warn("leadership transfer failed", "to", id, "error", err)
+		h.node.o.Logger.Warn("leadership transfer failed", "to", id, "error", err)
 	}
 	return err
 }
@@ -162,7 +165,7 @@ type priorityWatch struct {
 }
 
 func (b *priorityWatch) check(n *Node) {
-	if !n.leading.Load() {
+	if !n.Leading() {
 		b.id = ""
 		if p, ok := n.Leader(); ok && p.ID != n.o.NodeID {
 			b.before = p.ID
@@ -170,10 +173,10 @@ func (b *priorityWatch) check(n *Node) {
 		return
 	}
 	s := n.Status()
-	b.updateBackoffs(s, *n.connected.Load())
-	mine, best := n.peer(n.o.NodeID), Peer{}
+	b.updateBackoffs(s, *n.handover.connected.Load())
+	mine, best := n.roster.peer(n.o.NodeID), Peer{}
 	for _, m := range s.Members {
-		if m.Voter && m.Priority > mine.Priority && m.Priority > best.Priority && n.canLead(&m) &&
+		if m.Voter && m.Priority > mine.Priority && m.Priority > best.Priority && n.handover.canLead(&m) &&
 			b.backoffUntil[m.ID].IsZero() && n.space.of(m.ID) == aof.NoShortage {
 			best = m.Peer
 		}
@@ -185,7 +188,7 @@ func (b *priorityWatch) check(n *Node) {
 		b.id, b.since = best.ID, now
 	case now.Sub(b.since) >= n.o.PriorityHold:
 		b.id = ""
-		if n.handOver(best.ID) != nil {
+		if n.handover.attempt(best.ID) != nil {
 			b.backOff(best.ID, refusedHolds*n.o.PriorityHold)
 		}
 	}
@@ -201,12 +204,12 @@ func (b *priorityWatch) backOff(id string, d time.Duration) {
 
 // noteConnected notes who is connected as this node begins to lead. Whoever led before and is among them has given
 // leadership away; one whose process had died is not, however soon it comes back.
-func (n *Node) noteConnected() {
+func (h *handover) noteConnected() {
 	ids := make(map[string]bool)
-	for _, p := range n.transport.Peers() {
+	for _, p := range h.node.transport.Peers() {
 		ids[string(p.ID)] = p.Connected
 	}
-	n.connected.Store(&ids)
+	h.connected.Store(&ids)
 }
 
 // updateBackoffs notes at the beginning of a term that its predecessor was alive then (connected), and forgets who went

@@ -24,13 +24,10 @@ const (
 	FeatureQueues  Feature = transport.MinorQueues
 )
 
-// AllKnow tells whether f may be written: the last hello of every other member said that it knows it.
-func (n *Node) AllKnow(f Feature) bool { return n.allKnow(int(f)) }
-
-// allKnow tells whether the last hello of every other member had at least that minor version.
-func (n *Node) allKnow(minor int) bool {
-	return n.running() && !n.anyMember(func(s raft.Server) bool {
-		said, ok := n.minors.Load(string(s.ID))
-		return string(s.ID) != n.o.NodeID && (!ok || said.(int) < minor)
+// AllKnow reports whether f may be written: the last hello of every other member said that it knows it.
+func (n *Node) AllKnow(f Feature) bool {
+	return n.running() && !n.members.any(func(s raft.Server) bool {
+		minor, _ := n.roster.minor(string(s.ID))
+		return string(s.ID) != n.o.NodeID && minor < int(f)
 	})
 }

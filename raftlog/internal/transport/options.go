@@ -62,7 +62,7 @@ type Options struct {
 	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft
 	// offers a snapshot is always sent it.
 	Entry func(index uint64, l *raft.Log) error
-	// Have reports whether this node has applied index: a snapshot up to there is agreed to and not installed. Nil: never.
+	// Have reports whether index is applied here: a snapshot up to there is accepted but not installed. Nil: never.
 	Have func(index uint64) bool
 	// OnPeerGone is told, once per connection, that one broke on which a node had sent AppendEntries. It may block
 	// until the node is stopped. closed: the peer's machine said so, as it does when a process ends; no firewall does.

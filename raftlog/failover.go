@@ -1,0 +1,55 @@
+package raftlog
+
+import (
+	"context"
+	"errors"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// peerGone is called when a leader's connection breaks. If the leader's machine closed it and refuses a new one, the
+// process is dead, and this node starts an election; higher-ranked nodes start sooner. A reset followed by a refused
+// dial could come from a firewall, with the leader alive and holding its lease, so in that case this node waits like
+// any follower.
+func (n *Node) peerGone(id raft.ServerID, closed bool) {
+	if !n.running() || !closed {
+		return
+	}
+	if _, leader := n.raft.LeaderWithID(); leader != id || n.failed.Load() {
+		return
+	}
+	turn := candidacyStagger + n.timeouts.voteTime() // a candidate may store its own vote before it asks
+	if !n.pause(time.Duration(n.roster.rankWithout(string(id))) * turn) {
+		return
+	}
+	if !n.refusedEverywhere(n.transport.AddressesOf(id, raft.ServerAddress(n.roster.peer(string(id)).RaftAddr))) {
+		return
+	}
+	if _, now := n.raft.LeaderWithID(); now == id && n.members.votes() && n.healing.lost() == nil {
+		n.o.Logger.Info("the leader's process is gone: starting an election", "leader", id)
+		n.transport.InjectTimeoutNow()
+	}
+}
+
+// refusedEverywhere tells whether nobody listens in any of the places where a node may be, although their machines
+// answer.
+func (n *Node) refusedEverywhere(targets []string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), n.o.Heartbeat)
+	defer cancel()
+	for _, target := range targets {
+		c, err := n.o.Dial(ctx, target)
+		if err == nil {
+			_ = c.Close()
+			return false
+		}
+		if !refused(err) {
+			return false
+		}
+	}
+	return true
+}
+
+// refused tells that nobody listens there although the machine answers.
+func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

@@ -1,0 +1,103 @@
+package raftlog
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"ayder/raftlog/internal/transport"
+)
+
+// roster holds the addresses, priorities and versions of all nodes, this one included. It begins with this node's
+// settings, and takes over what each node says of itself.
+type roster struct {
+	self   string
+	listed []Peer   // in the settings
+	minors sync.Map // node id to the minor version of its last hello
+
+	mu    sync.Mutex
+	known map[string]Peer // by id
+}
+
+func newRoster(self string, listed []Peer) *roster {
+	r := &roster{self: self, listed: listed, known: make(map[string]Peer)}
+	for _, p := range listed {
+		r.known[p.ID] = p
+	}
+	return r
+}
+
+// peer returns what is known of a node.
+func (r *roster) peer(id string) Peer {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.known[id]
+	p.ID = id
+	return p
+}
+
+// update takes over what a peer says of itself. If its version reports no HTTPS address, the known one stays.
+func (r *roster) update(h *transport.Hello) {
+	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
+	p.KafkaAddr, p.KafkaTLSAddr = h.KafkaAddr, h.KafkaTLSAddr
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if h.Minor() < transport.MinorHTTPS {
+		p.HTTPSAddr = r.known[p.ID].HTTPSAddr
+	}
+	r.known[p.ID] = p
+	r.minors.Store(p.ID, int(h.Minor()))
+}
+
+// add enters a new member, unless its addresses are known already.
+func (r *roster) add(p Peer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.known[p.ID].HTTPAddr == "" {
+		r.known[p.ID] = p
+	}
+}
+
+// minor returns the minor version of a node's last hello; heard is false if there was none.
+func (r *roster) minor(id string) (minor int, heard bool) {
+	said, heard := r.minors.Load(id)
+	minor, _ = said.(int)
+	return minor, heard
+}
+
+// addressesOf returns where this node's settings have another node, and where that one says that it is.
+func (r *roster) addressesOf(id raft.ServerID) []string {
+	listed := ""
+	for _, p := range r.listed {
+		if p.ID == string(id) {
+			listed = p.RaftAddr
+		}
+	}
+	return []string{listed, r.peer(string(id)).RaftAddr}
+}
+
+// rank returns this node's place in the order of priority, 0 for the best.
+func (r *roster) rank() int {
+	mine, rank := r.peer(r.self), 0
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.known {
+		if p.outranks(&mine) {
+			rank++
+		}
+	}
+	return rank
+}
+
+// rankWithout is rank if the node id does not count.
+func (r *roster) rankWithout(id string) int {
+	rank, mine, gone := r.rank(), r.peer(r.self), r.peer(id)
+	if gone.outranks(&mine) {
+		rank--
+	}
+	return rank
+}
+
+func (p *Peer) outranks(other *Peer) bool {
+	return p.Priority > other.Priority || p.Priority == other.Priority && p.ID < other.ID
+}
