@@ -20,7 +20,7 @@ func (c *churner) step() error {
 	q := get("/broker/consume/%s/%s/%d?encoding=b64&limit=20&offset=earliest", topic, c.name, partition)
 	switch n := c.random.IntN(100); {
 	case n < 2:
-		q = request{method: "DELETE", target: "/broker/topics/" + topic}
+		q = remove("/broker/topics/" + topic)
 	case n < 4:
 		q = post("/broker/topics", `{"name":%q,"partitions":%d}`, topic, 1+c.random.IntN(64))
 	case n < 5:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -18,10 +19,11 @@ import (
 // before sending it properly.
 type client struct {
 	*trial
-	name     string
-	random   *rand.Rand
-	patience time.Duration // how long it waits at most before it hangs up
-	conn     *testkit.Client
+	kind, name string
+	random     *rand.Rand
+	patience   time.Duration // how long it waits at most before it hangs up
+	conn       *testkit.Client
+	kafkaConn  net.Conn
 }
 
 // request is what a client asks. Header are further lines, each with CRLF.
@@ -37,6 +39,8 @@ func get(format string, args ...any) request {
 func post(target, format string, args ...any) request {
 	return request{method: "POST", target: target, body: fmt.Appendf(nil, format, args...)}
 }
+
+func remove(target string) request { return request{method: "DELETE", target: target} }
 
 // zipped is the same request with a compressed body.
 func (q request) zipped() request {
@@ -58,6 +62,17 @@ func (c *client) one(n int) bool { return c.random.IntN(n) == 0 }
 // audit has nothing to compare, unless a kind says otherwise.
 func (c *client) audit() error { return nil }
 
+// did counts a piece of work that the client's kind names.
+func (c *client) did(work string) { c.count(c.kind + " " + work) }
+
+// steps continues a workload for a moment.
+func (c *client) steps(w workload) (err error) {
+	for i := 0; i < auditSteps && err == nil; i++ {
+		err = w.step()
+	}
+	return err
+}
+
 // dial opens the connection if there is none.
 func (c *client) dial() (err error) {
 	if c.conn == nil {
@@ -72,6 +87,10 @@ func (c *client) hangUp() {
 	if c.conn != nil {
 		c.conn.Close()
 		c.conn = nil
+	}
+	if c.kafkaConn != nil {
+		_ = c.kafkaConn.Close()
+		c.kafkaConn = nil
 	}
 }
 

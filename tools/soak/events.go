@@ -41,7 +41,7 @@ func (e *eventClient) next() error {
 	if err := e.audit(); err != nil {
 		return err
 	}
-	_, err := e.do(request{method: "DELETE", target: "/broker/topics/" + e.topic()}, 200)
+	_, err := e.do(remove("/broker/topics/"+e.topic()), 200)
 	e.topics++
 	clear(e.places)
 	return err

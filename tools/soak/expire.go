@@ -35,7 +35,7 @@ func (e *expirer) step() error {
 		case page.Count < expireMessages && after < expireAfter:
 			return fmt.Errorf("%s has %d messages of %d after %v", topic, page.Count, expireMessages, after)
 		case page.Count == 0:
-			_, err := e.do(request{method: "DELETE", target: "/broker/topics/" + topic}, 200)
+			_, err := e.do(remove("/broker/topics/"+topic), 200)
 			return err
 		case asked.Sub(began) > expireAfter+answerWait:
 			return fmt.Errorf("%s still has %d messages after %v", topic, page.Count, after)

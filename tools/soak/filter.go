@@ -74,7 +74,7 @@ func (f *queryClient) add() error {
 // fill makes the topic anew, with some thousand messages.
 func (f *queryClient) fill() error {
 	if f.counts != nil {
-		if _, err := f.do(request{method: "DELETE", target: "/broker/topics/" + f.topic}, 200); err != nil {
+		if _, err := f.do(remove("/broker/topics/"+f.topic), 200); err != nil {
 			return err
 		}
 	}

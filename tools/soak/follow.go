@@ -34,7 +34,7 @@ func (f *follower) step() error {
 		if err := f.audit(); err != nil {
 			return err
 		}
-		if _, err := f.do(request{method: "DELETE", target: "/broker/topics/" + f.topic}, 200); err != nil {
+		if _, err := f.do(remove("/broker/topics/"+f.topic), 200); err != nil {
 			return err
 		}
 		f.parts[0], f.read, f.fed, f.cursor = part{}, 0, 0, ""

@@ -10,6 +10,7 @@ import (
 type kind struct {
 	name string
 	open func(c *client) workload
+	work []string // what its clients must have done besides taking steps; see client.did
 }
 
 // workload is what a client does.
@@ -17,22 +18,25 @@ type workload interface {
 	// step does one thing, and returns what was wrong with the answers. After an error the client has ended.
 	step() error
 	// audit compares everything that the client owns with what it knows. It is called when all clients have come to
-	// their ends, and again after a restart.
+	// their ends, and again after a kill and after a restart.
 	audit() error
 }
 
 var kinds = []kind{
-	{"log", newLogClient},
-	{"filter", newQueryClient},
-	{"events", newEventClient},
-	{"churn", newChurner},
-	{"wait", newWaiter},
-	{"kv", newKvClient},
-	{"follow", newFollower},
-	{"group", newGroupClient},
-	{"pipe", newPipelineClient},
-	{"expire", newExpirer},
-	{"look", newStatusClient},
+	{"log", newLogClient, nil},
+	{"filter", newQueryClient, nil},
+	{"events", newEventClient, nil},
+	{"churn", newChurner, nil},
+	{"wait", newWaiter, nil},
+	{"kv", newKvClient, nil},
+	{"follow", newFollower, nil},
+	{"group", newGroupClient, nil},
+	{"pipe", newPipelineClient, nil},
+	{"expire", newExpirer, nil},
+	{"queue", newQueueClient, queueWork},
+	{"stream", newDurableClient, durableWork},
+	{"kafka", newKafkaClient, kafkaWork},
+	{"look", newStatusClient, nil},
 }
 
 func names(list []kind) string {

@@ -87,7 +87,7 @@ func (k *kvClient) put(key string) error {
 
 func (k *kvClient) remove(key string) error {
 	was := k.keys[key]
-	q := request{method: "DELETE", target: k.target(key)}
+	q := remove(k.target(key))
 	if was.n == 0 {
 		_, err := k.do(q, 200)
 		return err

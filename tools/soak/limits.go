@@ -16,7 +16,7 @@ const (
 )
 
 const (
-	serverArgs = "--tail-bytes 32MiB --commit-timeout 60s"
+	serverArgs = "--tail-bytes 32MiB --commit-timeout 60s --stream-poll-timeout 60s"
 	deathWait  = 2 * time.Second // a server that ends breaks its connections first
 	restWait   = 60 * time.Second
 	restPause  = 200 * time.Millisecond
@@ -32,4 +32,17 @@ const (
 	pipeMessagesMax   = 2000
 	expireAfter       = time.Second
 	expireMessages    = 20
+	auditSteps        = 20
+)
+
+const (
+	queueJobsMax     = 100 // of a group, which is then made anew
+	queueAttemptsMax = 3
+	queueDelayMsMax  = 50 // of delays, and of leases that are abandoned
+	longLeaseMs      = 12 * 3600 * 1000
+	clockSlackMs     = 2 // two clocks are read for a lease, and each is rounded
+
+	streamsMax        = 5 // of a client
+	streamMessagesMax = 200
+	forkDepthMax      = 8
 )

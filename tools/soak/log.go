@@ -14,7 +14,8 @@ import (
 type logClient struct {
 	*client
 	owned
-	n int // messages so far, of all topics
+	n         int // messages so far, of all topics
+	noRockets bool
 }
 
 var (
@@ -50,12 +51,12 @@ func (l *logClient) anew() error {
 		if err := l.compareAll(l.client); err != nil {
 			return err
 		}
-		if _, err := l.do(request{method: "DELETE", target: "/broker/topics/" + l.topic}, 200); err != nil {
+		if _, err := l.do(remove("/broker/topics/"+l.topic), 200); err != nil {
 			return err
 		}
 	}
 	mode := "sealed"
-	if l.rocket = l.one(4); l.rocket {
+	if l.rocket = !l.noRockets && l.one(4); l.rocket {
 		mode = "rocket"
 	}
 	l.parts = make([]part, 1+l.random.IntN(12))

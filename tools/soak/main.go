@@ -1,16 +1,17 @@
 // Command soak exercises all of a server's features at once, and checks every response.
 //
 //	soak -duration 60s [-seed N] [-loops 4] [-backend uring|evio] [-clients N] [-only filter,events] [-bin PATH]
+//	     [-- flags of the server]
 //
 // Every client owns something that nobody else writes to (topics, keys, groups), so each response can be checked as it
 // arrives. All clients share loops, buffers, commits and workers, and some delete and recreate what others are using.
 // Messages describe themselves (payload.go), so any mix-up shows wherever it is read. Clients constantly hang up in the
 // middle of requests and responses.
 //
-// At the end everything is read back, and the server must become idle. It is then restarted and read again, and its
-// data directory is checked. The exit status is 1 for a wrong or missing response, a server that exits, or an error,
-// panic or race in its log. The seed is printed first; it determines what clients do, but not how their requests
-// interleave.
+// At the end everything is read back, and the server must become idle. It is then killed and read again, restarted and
+// read again, and its data directory is checked. The exit status is 1 for a wrong or missing response, a kind of work
+// that was never done, a server that exits, or an error, panic or race in its log. The seed is printed first; it
+// determines what clients do, but not how their requests interleave.
 //
 //	main.go     flags          client.go   a connection, and how it is used
 //	trial.go    one run        payload.go  what a message says of itself
@@ -61,6 +62,7 @@ type options struct {
 	clients  int
 	kinds    []kind
 	bin      string
+	flags    []string // of the server
 }
 
 func parse(args []string, stderr io.Writer) (o options, err error) {
@@ -70,7 +72,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	f.Uint64Var(&o.seed, "seed", 0, "of everything that is random; 0: a new one")
 	f.IntVar(&o.loops, "loops", 4, "event loops of the server")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
-	f.IntVar(&o.clients, "clients", 48, "clients at the same time")
+	f.IntVar(&o.clients, "clients", 4*len(kinds), "clients at the same time")
 	f.StringVar(&o.bin, "bin", "", "the server's program; without one it is built")
 	only := f.String("only", "", "kinds of clients, joined by commas; without one all: "+kindNames())
 	if err := f.Parse(args); err != nil {
@@ -82,8 +84,8 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	if o.kinds, err = chooseKinds(*only); err != nil {
 		return o, err
 	}
-	switch {
-	case f.NArg() > 0:
+	switch o.flags = f.Args(); {
+	case len(o.flags) > 0 && !strings.HasPrefix(o.flags[0], "-"):
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case o.clients < 1 || o.loops < 1 || o.duration <= 0:
 		return o, errors.New("clients, loops and duration are above 0")
@@ -112,7 +114,7 @@ func soak(o options, out io.Writer) (err error) {
 			return err
 		}
 	}
-	t := &trial{options: o, out: out, dir: work + "/data"}
+	t := &trial{options: o, out: out, dir: work + "/data", overtime: busyWait}
 	err = t.run()
 	if killed := t.kill(); err == nil {
 		err = killed

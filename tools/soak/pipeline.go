@@ -115,7 +115,7 @@ func (p *pipelineClient) end() error {
 		"/broker/pipelines/" + p.called("pipe"), "/broker/topics/" + p.called("from"),
 		"/broker/topics/" + p.called("into"),
 	} {
-		if _, err := p.do(request{method: "DELETE", target: what}, 200); err != nil {
+		if _, err := p.do(remove(what), 200); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
@@ -76,18 +77,34 @@ func TestAtRest(t *testing.T) {
 	}
 }
 
+func TestWorkThatIsNeverDoneFailsTheTrial(t *testing.T) {
+	testkit.Slow(t)
+	var out bytes.Buffer
+	lazy := &trial{out: &out, dir: t.TempDir(), options: options{
+		bin: proc.Binary(t), duration: time.Millisecond, loops: 1, clients: 1,
+		kinds: []kind{{"look", newStatusClient, []string{"closely"}}},
+		flags: []string{"--segment-bytes=4MiB", "--body-bytes=1MiB"},
+	}}
+	err := lazy.run()
+	if killed := lazy.kill(); err == nil || killed != nil || !strings.Contains(out.String(), "never done: look") {
+		t.Errorf("%v, %v: %s", err, killed, &out)
+	}
+}
+
 func TestSoak(t *testing.T) {
+	testkit.Slow(t)
 	duration := testkit.BriefOrLong("2s", "15s")
 	loopCounts := []string{"4", "1"}
 	for i, backend := range proc.Backends(t) {
 		for _, loops := range testkit.BriefOrLong(loopCounts[i:i+1], loopCounts) {
 			t.Run(backend+" "+loops, func(t *testing.T) {
 				t.Setenv("TMPDIR", t.TempDir())
-				var out, errs bytes.Buffer
+				var out bytes.Buffer
 				code := run([]string{
 					"-bin", proc.Binary(t), "-duration", duration, "-backend", backend, "-loops", loops,
-				}, &out, &errs)
-				if t.Logf("%s%s", out.String(), errs.String()); code != 0 {
+					"--", "--segment-bytes=8MiB", "--body-bytes=2MiB",
+				}, &out, &out)
+				if t.Log(&out); code != 0 {
 					t.Errorf("exit status %d", code)
 				}
 			})

@@ -12,61 +12,103 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
-// trial is one run: clients at work, rest, audit, restart, audit, check. A client stops at its first fault, because its
-// model is no longer valid; the others continue as long as the server does. The server's log is searched for faults
-// that no client can see.
+// trial is one run: clients at work, audit, kill, audit, restart, audit, check. A client stops at its first fault,
+// because its model is no longer valid; the others continue as long as the server does. The server's log is searched
+// for faults that no client can see.
 type trial struct {
 	options
 	out       io.Writer
 	dir       string
 	server    *proc.Server
+	kafkaAddr string
+	overtime  time.Duration // how much longer the load may last while some work has not been done
 	began     time.Time
 	restarted bool // since the load
 	refused   atomic.Int64
-	steps     atomic.Int64
 
 	mu     sync.Mutex
 	faults int
+	work   map[string]int // how often each kind of client has done each thing
 }
 
 func (t *trial) run() (err error) {
+	if t.kafkaAddr, err = testkit.FreeAddr(); err != nil {
+		return err
+	}
 	if err := t.start(0); err != nil {
 		return err
 	}
-	t.began = time.Now()
 	clients := t.newMembers()
-	t.all(clients, func(c *client, p workload) error {
-		for time.Since(t.began) < t.duration && t.sound() {
-			if err := p.step(); err != nil {
-				return err
-			}
-			t.steps.Add(1)
-		}
-		return nil
-	})
-	fmt.Fprintf(t.out, "%v: %d steps; %d requests were refused by a busy server\n",
-		t.since(), t.steps.Load(), t.refused.Load())
+	t.load(clients)
 	t.audit(clients)
 	if err := t.err(); err != nil {
 		return err
 	}
-	if err := errors.Join(t.stop(), t.start(t.server.Port)); err != nil {
-		return fmt.Errorf("restart: %w", err)
-	}
 	t.restarted = true
-	t.audit(clients)
-	if err := errors.Join(t.err(), t.stop()); err != nil {
-		return fmt.Errorf("after a restart: %w", err)
+	for _, end := range []struct {
+		name string
+		do   func() error
+	}{{"kill", t.kill}, {"restart", t.stop}} {
+		if err := errors.Join(end.do(), t.start(t.server.Port)); err != nil {
+			return fmt.Errorf("%s: %w", end.name, err)
+		}
+		t.audit(clients)
+		if err := t.err(); err != nil {
+			return fmt.Errorf("after a %s: %w", end.name, err)
+		}
 	}
-	return t.server.CheckData()
+	return errors.Join(t.stop(), t.server.CheckData())
+}
+
+// load lets the clients work for the duration, and then until every kind of work has been done, so that a short run on
+// a slow machine cannot pass by leaving something out.
+func (t *trial) load(clients []member) {
+	t.began = time.Now()
+	t.all(clients, func(c *client, p workload) error {
+		for t.sound() && (t.since() < t.duration || len(t.undone()) > 0 && t.since() < t.duration+t.overtime) {
+			if err := p.step(); err != nil {
+				return err
+			}
+			t.count(c.kind)
+		}
+		return nil
+	})
+	fmt.Fprintf(t.out, "%v: %d requests were refused by a busy server; done: %v\n", t.since(), t.refused.Load(), t.work)
+	if undone := t.undone(); len(undone) > 0 {
+		t.fault("load", fmt.Errorf("never done: %s", strings.Join(undone, ", ")))
+	}
+}
+
+func (t *trial) count(work string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.work[work]++
+}
+
+// undone lists the work that no client has done yet. A fault excuses it, because its client has stopped.
+func (t *trial) undone() (names []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, n := range t.work {
+		if n == 0 && t.faults == 0 {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func (t *trial) start(port int) (err error) {
-	args := append(strings.Fields(serverArgs), "--loops", strconv.Itoa(t.loops))
-	t.server, err = proc.Start(proc.Options{Bin: t.bin, Dir: t.dir, Port: port, Backend: t.backend, Args: args})
+	args := append(strings.Fields(serverArgs), "--loops", strconv.Itoa(t.loops), "--kafka-listen", t.kafkaAddr)
+	server, err := proc.Start(proc.Options{
+		Bin: t.bin, Dir: t.dir, Port: port, Backend: t.backend, Args: append(args, t.flags...),
+	})
+	if err == nil {
+		t.server = server
+	}
 	return err
 }
 
@@ -86,13 +128,18 @@ type member struct {
 
 func (t *trial) newMembers() []member {
 	all := make([]member, t.clients)
+	t.work = map[string]int{}
 	for i := range all {
 		k := t.kinds[i%len(t.kinds)]
 		c := &client{
-			trial: t, name: fmt.Sprintf("%s%d", k.name, i/len(t.kinds)),
+			trial: t, kind: k.name, name: fmt.Sprintf("%s%d", k.name, i/len(t.kinds)),
 			random: rand.New(rand.NewPCG(t.seed, uint64(i))), patience: patienceMax,
 		}
 		all[i] = member{client: c, workload: k.open(c)}
+		t.work[k.name] = 0
+		for _, work := range k.work {
+			t.work[k.name+" "+work] = 0
+		}
 	}
 	return all
 }

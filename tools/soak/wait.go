@@ -19,7 +19,7 @@ func (w *waiter) step() error {
 	var q request
 	switch n := w.random.IntN(20); {
 	case n == 0:
-		q = request{method: "DELETE", target: "/broker/topics/" + topic}
+		q = remove("/broker/topics/" + topic)
 	case n < 3:
 		q = post("/broker/topics", `{"name":%q,"partitions":%d}`, topic, 2)
 	case n == 3:

@@ -1,0 +1,287 @@
+package main
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/testkit"
+)
+
+// kafkaClient is a logClient that also speaks Kafka's protocol. Both protocols work on one model of the topic, so what
+// is written or committed through either is checked through both.
+type kafkaClient struct {
+	logClient
+	producer int64
+	last     map[int]kafkaBatch // the producer's last batch in each partition
+}
+
+type kafkaBatch struct {
+	notes            []note
+	sequence, offset int // a negative sequence: not idempotent
+}
+
+const (
+	offsetOutOfRange   = 1
+	outOfOrderSequence = 45
+
+	batchLengthEnd = 12 // a batch's length counts the bytes after it
+	batchCRCEnd    = 21 // and so does its checksum
+)
+
+var kafkaWork = []string{"produce", "idempotent", "repeat", "fetch", "commit", "http"}
+
+func newKafkaClient(c *client) workload {
+	return &kafkaClient{logClient: logClient{client: c, owned: owned{topic: c.name}, noRockets: true}}
+}
+
+func (k *kafkaClient) step() error {
+	if len(k.parts) == 0 || k.messages() > logMessagesMax {
+		return k.anew()
+	}
+	partition := k.random.IntN(len(k.parts))
+	switch n := k.random.IntN(100); {
+	case n < 30:
+		return k.produce(partition)
+	case n < 40:
+		return k.repeat(partition)
+	case n < 65:
+		return k.fetch(partition)
+	case n < 70:
+		return k.commit(partition)
+	case n < 75:
+		return k.compareCommit(partition)
+	}
+	k.did("http")
+	return k.logClient.step()
+}
+
+// audit also repeats the producer's last batches, which must be recognized after a restart too.
+func (k *kafkaClient) audit() error {
+	for partition := range k.parts {
+		if err := cmp.Or(k.repeat(partition), k.compareCommit(partition)); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(k.logClient.audit(), k.steps(k), k.logClient.audit())
+}
+
+func (k *kafkaClient) anew() error {
+	r, err := ask[*kmsg.InitProducerIDResponse](k.client, &kmsg.InitProducerIDRequest{Version: 1})
+	if err != nil {
+		return err
+	}
+	k.producer, k.last = r.ProducerID, map[int]kafkaBatch{}
+	return cmp.Or(wantCode("a producer id", r.ErrorCode, 0), k.logClient.anew())
+}
+
+func (k *kafkaClient) produce(partition int) error {
+	b := kafkaBatch{notes: make([]note, 1+k.random.IntN(10)), sequence: -1, offset: len(k.parts[partition].notes)}
+	for i := range b.notes {
+		k.n++
+		b.notes[i] = note{
+			Topic: k.topic, Writer: k.name, N: k.n, Key: k.one(2), Header: k.one(2), Pad: k.random.IntN(padMax),
+		}
+	}
+	if k.one(20) {
+		b.notes[0].Pad = k.random.IntN(largePad)
+	}
+	k.did("produce")
+	if k.one(2) {
+		k.did("idempotent")
+		b.sequence = k.last[partition].sequence + len(k.last[partition].notes)
+		k.last[partition] = b
+	}
+	return cmp.Or(k.sendBatch(partition, b, 0), k.stored(b.notes, partition, uint64(b.offset), true))
+}
+
+// repeat sends batches that must not be stored: the producer's last one, and one after a gap.
+func (k *kafkaClient) repeat(partition int) error {
+	b, ok := k.last[partition]
+	if !ok {
+		return nil
+	}
+	k.did("repeat")
+	gap := kafkaBatch{notes: b.notes, sequence: b.sequence + len(b.notes) + 1, offset: -1}
+	return cmp.Or(k.sendBatch(partition, b, 0), k.sendBatch(partition, gap, outOfOrderSequence))
+}
+
+func (k *kafkaClient) sendBatch(partition int, b kafkaBatch, code int16) error {
+	r, err := ask[*kmsg.ProduceResponse](k.client, &kmsg.ProduceRequest{
+		Version: 8, Acks: -1, TimeoutMillis: int32(answerWait.Milliseconds()),
+		Topics: []kmsg.ProduceRequestTopic{{Topic: k.topic, Partitions: []kmsg.ProduceRequestTopicPartition{
+			{Partition: int32(partition), Records: b.encode(k.producer)},
+		}}},
+	})
+	if err != nil {
+		return err
+	}
+	if got := r.Topics[0].Partitions[0]; got.ErrorCode != code || got.BaseOffset != int64(b.offset) {
+		return fmt.Errorf("%s, partition %d, sequence %d: error %d and offset %d, not %d and %d",
+			k.topic, partition, b.sequence, got.ErrorCode, got.BaseOffset, code, b.offset)
+	}
+	return nil
+}
+
+func (k *kafkaClient) fetch(partition int) error {
+	at := k.random.IntN(k.parts[partition].sure + 1)
+	r, err := ask[*kmsg.FetchResponse](k.client, &kmsg.FetchRequest{
+		Version: 8, ReplicaID: -1, MinBytes: 1, MaxBytes: 1 << 20, MaxWaitMillis: k.random.Int32N(20), SessionEpoch: -1,
+		Topics: []kmsg.FetchRequestTopic{{Topic: k.topic, Partitions: []kmsg.FetchRequestTopicPartition{
+			{Partition: int32(partition), FetchOffset: int64(at), PartitionMaxBytes: 1 + k.random.Int32N(1<<15)},
+		}}},
+	})
+	if err != nil {
+		return err
+	}
+	k.did("fetch")
+	return k.fetched(partition, at, &r.Topics[0].Partitions[0])
+}
+
+// fetched checks the response to a fetch from an offset.
+func (o *owned) fetched(partition, at int, got *kmsg.FetchResponseTopicPartition) error {
+	p := &o.parts[partition]
+	if at < p.floor {
+		return wantCode("a fetch of deleted messages", got.ErrorCode, offsetOutOfRange)
+	}
+	messages, err := decodeBatches(partition, got.RecordBatches)
+	end := int(got.HighWatermark)
+	if err == nil && (end < p.sure || end > len(p.notes) || len(messages) == 0 && at < p.sure) {
+		err = fmt.Errorf("%s, partition %d: %d records from offset %d, and the end is %d, not %d to %d",
+			o.topic, partition, len(messages), at, end, p.sure, len(p.notes))
+	}
+	return cmp.Or(wantCode("a fetch", got.ErrorCode, 0), err, o.compare(partition, at, messages))
+}
+
+// commit may also move the group back, as far as the floor, which a commit over HTTP does not.
+func (k *kafkaClient) commit(partition int) error {
+	p := &k.parts[partition]
+	offset := k.random.IntN(p.sure + 1)
+	if offset < p.committed {
+		p.committed = max(offset, p.floor)
+	} else {
+		p.committed = offset
+	}
+	r, err := ask[*kmsg.OffsetCommitResponse](k.client, &kmsg.OffsetCommitRequest{
+		Version: 5, Group: k.name, Generation: -1,
+		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: k.topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{
+			{Partition: int32(partition), Offset: int64(offset)},
+		}}},
+	})
+	if err != nil {
+		return err
+	}
+	k.did("commit")
+	return wantCode("a commit", r.Topics[0].Partitions[0].ErrorCode, 0)
+}
+
+func (k *kafkaClient) compareCommit(partition int) error {
+	r, err := ask[*kmsg.OffsetFetchResponse](k.client, &kmsg.OffsetFetchRequest{
+		Version: 5, Group: k.name,
+		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: k.topic, Partitions: []int32{int32(partition)}}},
+	})
+	if err != nil {
+		return err
+	}
+	page, err := k.page(get("/broker/consume/%s/%s/%d?offset=latest", k.topic, k.name, partition))
+	got, want := r.Topics[0].Partitions[0], k.parts[partition].committed
+	if err == nil && (max(got.Offset, 0) != int64(want) || page.Committed != uint64(want)) {
+		err = fmt.Errorf("%s, partition %d: the group is at %d, and over HTTP at %d, not at %d",
+			k.topic, partition, got.Offset, page.Committed, want)
+	}
+	return cmp.Or(wantCode("committed offsets", got.ErrorCode, 0), err)
+}
+
+func wantCode(what string, got, want int16) error {
+	if got != want {
+		return fmt.Errorf("%s: error code %d, not %d", what, got, want)
+	}
+	return nil
+}
+
+// ask sends a request in a version without tagged fields, and returns the response. Like send, it occasionally hangs up
+// in the middle of the request first.
+func ask[R kmsg.Response](c *client, q kmsg.Request) (r R, err error) {
+	raw := kmsg.NewRequestFormatter().AppendRequest(nil, q, 0)
+	if c.kafkaConn != nil && c.one(hangUpEvery) {
+		_, _ = c.kafkaConn.Write(raw[:c.random.IntN(len(raw))])
+		c.hangUp()
+	}
+	if c.kafkaConn == nil {
+		if c.kafkaConn, err = net.Dial("tcp", c.kafkaAddr); err != nil {
+			return r, err
+		}
+	}
+	_ = c.kafkaConn.SetDeadline(time.Now().Add(answerWait))
+	var head struct{ Size, CorrelationID uint32 }
+	if _, err = c.kafkaConn.Write(raw); err == nil {
+		err = binary.Read(c.kafkaConn, binary.BigEndian, &head)
+	}
+	if err != nil {
+		return r, fmt.Errorf("no response to %T: %w", q, err)
+	}
+	body, err := io.ReadAll(io.LimitReader(c.kafkaConn, int64(head.Size)-4))
+	r = q.ResponseKind().(R)
+	return r, cmp.Or(err, r.ReadFrom(body))
+}
+
+// encode gives each record its note's number as its time, as logClient does.
+func (b kafkaBatch) encode(producer int64) []byte {
+	batch := kmsg.RecordBatch{
+		Magic: 2, ProducerID: producer, FirstSequence: int32(b.sequence), FirstTimestamp: int64(b.notes[0].N),
+		NumRecords: int32(len(b.notes)), LastOffsetDelta: int32(len(b.notes) - 1),
+	}
+	if b.sequence < 0 {
+		batch.ProducerID, batch.ProducerEpoch = -1, -1
+	}
+	for i, n := range b.notes {
+		r := kmsg.Record{OffsetDelta: int32(i), TimestampDelta64: int64(i), Value: n.value()}
+		if n.Key {
+			r.Key = []byte(n.id())
+		}
+		if n.Header {
+			r.Headers = []kmsg.Header{{Key: "Id", Value: []byte(n.id())}}
+		}
+		r.Length = int32(len(r.AppendTo(nil)) - 1) // a length of 0 takes one byte
+		batch.Records = r.AppendTo(batch.Records)
+	}
+	raw := batch.AppendTo(nil)
+	batch.Length, batch.CRC = int32(len(raw)-batchLengthEnd), batchCRC(raw)
+	return batch.AppendTo(raw[:0])
+}
+
+func batchCRC(raw []byte) int32 {
+	return int32(crc32.Checksum(raw[batchCRCEnd:], crc32.MakeTable(crc32.Castagnoli)))
+}
+
+func decodeBatches(partition int, raw []byte) (all []testkit.Message, err error) {
+	for len(raw) > 0 {
+		var b kmsg.RecordBatch
+		if b.ReadFrom(raw) != nil || b.CRC != batchCRC(raw[:batchLengthEnd+b.Length]) {
+			return nil, errors.New("a record batch is corrupt")
+		}
+		for raw = raw[batchLengthEnd+b.Length:]; len(b.Records) > 0; {
+			var r kmsg.Record
+			if err := r.ReadFrom(b.Records); err != nil {
+				return nil, err
+			}
+			b.Records = b.Records[len(r.AppendTo(nil)):]
+			m := testkit.Message{
+				Partition: partition, Offset: uint64(b.FirstOffset) + uint64(r.OffsetDelta),
+				KeyB64: r.Key, ValueB64: r.Value, Headers: map[string]string{},
+			}
+			for _, h := range r.Headers {
+				m.Headers[h.Key] = string(h.Value)
+			}
+			all = append(all, m)
+		}
+	}
+	return all, nil
+}
