@@ -3,6 +3,8 @@ package engine
 import (
 	"encoding/binary"
 	"fmt"
+
+	"ayder/internal/codec"
 )
 
 // extension is a kind of state that a checkpoint holds besides topics and partitions.
@@ -14,7 +16,7 @@ type extension struct {
 	tag uint32 // on disk, never used again for anything else
 	// of one shard, of all where owner is nil; nil: there is none
 	capture func(e *Engine, owner *Shard) capturedExtension
-	restore func(e *Engine, d *decoder) error // takes all of d
+	restore func(e *Engine, d *codec.Reader) error // takes all of d
 }
 
 // capturedExtension encodes state as it was when it was captured.
@@ -76,11 +78,11 @@ func (c *Capture) appendExtensions(dst []byte) []byte {
 }
 
 // restoreExtensions takes what appendExtensions wrote.
-func (e *Engine) restoreExtensions(d *decoder) error {
-	for range d.u32() {
-		tag := d.u32()
-		body := decoder{left: d.bytes(d.u64()), version: d.version}
-		if d.failed {
+func (e *Engine) restoreExtensions(d *codec.Reader) error {
+	for range d.Uint32() {
+		tag := d.Uint32()
+		body := codec.NewReader(d.Bytes(d.Uint64()))
+		if d.Failed() {
 			return errShort
 		}
 		if err := e.restoreExtension(tag, &body); err != nil {
@@ -90,7 +92,7 @@ func (e *Engine) restoreExtensions(d *decoder) error {
 	return nil
 }
 
-func (e *Engine) restoreExtension(tag uint32, d *decoder) error {
+func (e *Engine) restoreExtension(tag uint32, d *codec.Reader) error {
 	for _, x := range extensionTable() {
 		if x.tag != tag {
 			continue
@@ -98,7 +100,7 @@ func (e *Engine) restoreExtension(tag uint32, d *decoder) error {
 		if err := x.restore(e, d); err != nil {
 			return err
 		}
-		return d.end()
+		return checkEnd(d)
 	}
 	return fmt.Errorf("unknown: written by a newer version")
 }

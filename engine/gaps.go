@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sort"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -68,11 +69,11 @@ func captureGaps(e *Engine, owner *Shard) capturedExtension {
 	return func(dst []byte) []byte { return append(le.AppendUint32(dst, count), body...) }
 }
 
-func restoreGaps(e *Engine, d *decoder) error {
-	for range d.u32() {
-		s, g := record.Stream{Topic: d.u32(), Partition: d.u32()}, Gap{d.u64(), d.u64()}
+func restoreGaps(e *Engine, d *codec.Reader) error {
+	for range d.Uint32() {
+		s, g := record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}, Gap{d.Uint64(), d.Uint64()}
 		switch p := e.catalogue.partition(s); {
-		case d.failed:
+		case d.Failed():
 			return errShort
 		case e.catalogue.deleted(s.Topic):
 		case p == nil || g.First >= g.Next || g.Next > p.Next() || len(e.Gaps(s, g.First)) > 0:

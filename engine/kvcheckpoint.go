@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"ayder/internal/codec"
 )
 
 // kvExtension is the tag of the store's part of a checkpoint.
@@ -92,11 +94,11 @@ func (c *capturedKV) appendTo(dst []byte) []byte {
 }
 
 // restoreKV is an extension's restore.
-func restoreKV(e *Engine, d *decoder) error {
+func restoreKV(e *Engine, d *codec.Reader) error {
 	last := -1
-	for range d.u32() {
-		number := d.u32()
-		if d.failed || number >= KVBuckets || int(number) <= last {
+	for range d.Uint32() {
+		number := d.Uint32()
+		if d.Failed() || number >= KVBuckets || int(number) <= last {
 			return fmt.Errorf("bucket %d after %d is impossible", number, last)
 		}
 		last = int(number)
@@ -107,10 +109,10 @@ func restoreKV(e *Engine, d *decoder) error {
 	return nil
 }
 
-func (k *kvBucket) restore(d *decoder) error {
-	asOf, next, base, keys := d.u64(), d.u64(), d.u64(), d.u64()
+func (k *kvBucket) restore(d *codec.Reader) error {
+	asOf, next, base, keys := d.Uint64(), d.Uint64(), d.Uint64(), d.Uint64()
 	switch {
-	case d.failed || keys > uint64(len(d.left))/kvKeyBytesMin:
+	case d.Failed() || keys > uint64(d.Len())/kvKeyBytesMin:
 		return errShort
 	case k.asOf != 0 || asOf == 0 || next == 0:
 		return fmt.Errorf("as of %d, ends at %d: duplicate or empty", asOf, next)
@@ -140,21 +142,21 @@ type kvRestorer struct {
 	dead  int
 }
 
-func (r *kvRestorer) key(d *decoder, bucket uint32) error {
-	head, size := d.varint(), d.varint()
-	rest := d.bytes(size)
-	behind, cas := d.varint(), d.varint()
+func (r *kvRestorer) key(d *codec.Reader, bucket uint32) error {
+	head, size := d.Uvarint(), d.Uvarint()
+	rest := d.Bytes(size)
+	behind, cas := d.Uvarint(), d.Uvarint()
 	it := kvItem{cas: cas, dead: head&1 == 1}
 	if !it.dead {
-		it.expiry = d.varint()
-		value := d.varint()
+		it.expiry = d.Uvarint()
+		value := d.Uvarint()
 		if value > KVValueBytesMax {
 			return fmt.Errorf("a value of %d bytes", value)
 		}
 		it.size = uint32(value)
 	}
 	shared := head >> 1
-	if d.failed || shared > uint64(len(r.full)) || behind == 0 || behind > r.next || cas == 0 {
+	if d.Failed() || shared > uint64(len(r.full)) || behind == 0 || behind > r.next || cas == 0 {
 		return errShort
 	}
 	it.offset = r.next - behind

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -281,24 +282,24 @@ func (c *membersCommand) appendTo(dst []byte) []byte {
 
 // readMembers decodes all of b and checks that there may be such a command.
 func readMembers(b []byte) (c membersCommand, err error) {
-	d := decoder{left: b}
-	head := decoder{left: d.bytes(membersBytes)}
-	c.kind = head.u8()
-	size, members, topics := head.u8(), head.u16(), head.u16()
-	zero := uint32(head.u16())
-	c.sessionMs = head.u32()
-	zero |= head.u32()
-	c.acknowledged = head.u64()
-	c.group = string(d.bytes(uint64(size)))
+	d := codec.NewReader(b)
+	head := codec.NewReader(d.Bytes(membersBytes))
+	c.kind = head.Uint8()
+	size, members, topics := head.Uint8(), head.Uint16(), head.Uint16()
+	zero := uint32(head.Uint16())
+	c.sessionMs = head.Uint32()
+	zero |= head.Uint32()
+	c.acknowledged = head.Uint64()
+	c.group = string(d.Bytes(uint64(size)))
 	for range members {
-		c.members = append(c.members, string(d.bytes(uint64(d.u8()))))
+		c.members = append(c.members, string(d.Bytes(uint64(d.Uint8()))))
 	}
 	for range topics {
-		t := topicSize{id: d.u32(), partitions: d.u32()}
-		t.name = string(d.bytes(uint64(d.u8())))
+		t := topicSize{id: d.Uint32(), partitions: d.Uint32()}
+		t.name = string(d.Bytes(uint64(d.Uint8())))
 		c.topics = append(c.topics, t)
 	}
-	if d.failed || head.failed || len(d.left) > 0 || zero != 0 {
+	if !d.Done() || zero != 0 {
 		return c, fmt.Errorf("command about members of %d bytes: %w", len(b), record.ErrMalformed)
 	}
 	return c, c.validate()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"ayder/internal/codec"
 )
 
 const (
@@ -81,15 +83,15 @@ func (t *sharedTopic) appendTo(dst []byte) []byte {
 }
 
 // restoreMembers takes what captureMembers encoded.
-func restoreMembers(e *Engine, d *decoder) error {
+func restoreMembers(e *Engine, d *codec.Reader) error {
 	g := &e.memberships
-	asOf, groups := d.u64(), d.u32()
+	asOf, groups := d.Uint64(), d.Uint32()
 	switch {
-	case d.failed:
+	case d.Failed():
 		return errShort
 	case g.asOf != 0 || asOf == 0:
 		return fmt.Errorf("coordinated groups as of %d: duplicate or too early", asOf)
-	case uint64(groups)*groupBytesMin > uint64(len(d.left)):
+	case uint64(groups)*groupBytesMin > uint64(d.Len()):
 		return errShort
 	}
 	g.asOf, g.skipTo = asOf, asOf
@@ -108,11 +110,11 @@ func restoreMembers(e *Engine, d *decoder) error {
 	return nil
 }
 
-func restoreMembership(d *decoder, asOf uint64) (*Membership, error) {
-	m := &Membership{generation: d.u64()}
-	size, members, topics := d.u8(), d.u16(), d.u16()
-	m.name = string(d.bytes(uint64(size)))
-	if d.failed || uint64(members)*memberBytesMin+uint64(topics) > uint64(len(d.left)) {
+func restoreMembership(d *codec.Reader, asOf uint64) (*Membership, error) {
+	m := &Membership{generation: d.Uint64()}
+	size, members, topics := d.Uint8(), d.Uint16(), d.Uint16()
+	m.name = string(d.Bytes(uint64(size)))
+	if d.Failed() || uint64(members)*memberBytesMin+uint64(topics) > uint64(d.Len()) {
 		return nil, errShort
 	}
 	if !ValidName(m.name) || members < 1 || members > groupMembersMax || m.generation == 0 || m.generation > asOf {
@@ -127,7 +129,7 @@ func restoreMembership(d *decoder, asOf uint64) (*Membership, error) {
 			return nil, fmt.Errorf("group %q: %w", m.name, err)
 		}
 	}
-	if d.failed {
+	if d.Failed() {
 		return nil, errShort
 	}
 	for i, list := range numbers {
@@ -142,33 +144,33 @@ func restoreMembership(d *decoder, asOf uint64) (*Membership, error) {
 }
 
 // restoreMember takes a member, whose topics are known by number yet.
-func restoreMember(d *decoder, numbers *[]uint16) Member {
-	a := Member{SessionMs: d.u32()}
-	size, topics := d.u8(), d.u16()
-	a.ID = string(d.bytes(uint64(size)))
-	if uint64(topics)*2 > uint64(len(d.left)) {
-		d.failed = true
+func restoreMember(d *codec.Reader, numbers *[]uint16) Member {
+	a := Member{SessionMs: d.Uint32()}
+	size, topics := d.Uint8(), d.Uint16()
+	a.ID = string(d.Bytes(uint64(size)))
+	if uint64(topics)*2 > uint64(d.Len()) {
+		d.Fail()
 		return a
 	}
 	for range topics {
-		*numbers = append(*numbers, d.u16())
+		*numbers = append(*numbers, d.Uint16())
 	}
 	return a
 }
 
-func (m *Membership) restoreTopic(d *decoder) error {
-	t := sharedTopic{id: d.u32()}
-	partitions := d.u32()
-	t.name = string(d.bytes(uint64(d.u8())))
-	if d.failed || uint64(partitions)*shareBytes > uint64(len(d.left)) {
+func (m *Membership) restoreTopic(d *codec.Reader) error {
+	t := sharedTopic{id: d.Uint32()}
+	partitions := d.Uint32()
+	t.name = string(d.Bytes(uint64(d.Uint8())))
+	if d.Failed() || uint64(partitions)*shareBytes > uint64(d.Len()) {
 		return errShort
 	}
 	if partitions > TopicPartitionsMax || t.id == 0 && partitions > 0 {
 		return fmt.Errorf("topic %q number %d of %d partitions", t.name, t.id, partitions)
 	}
 	for range partitions {
-		t.shares = append(t.shares,
-			share{owner: int32(int16(d.u16())), target: int32(int16(d.u16())), since: d.u64(), moved: d.u64()})
+		owner, target := int32(int16(d.Uint16())), int32(int16(d.Uint16()))
+		t.shares = append(t.shares, share{owner: owner, target: target, since: d.Uint64(), moved: d.Uint64()})
 	}
 	m.topics = append(m.topics, t)
 	return nil

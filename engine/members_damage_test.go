@@ -6,6 +6,7 @@ import (
 	"errors"
 	"testing"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -25,11 +26,11 @@ func one(edit func(m *Membership)) []byte {
 
 func restoreOne(b []byte) error {
 	e := New(Config{})
-	d := decoder{left: b}
+	d := codec.NewReader(b)
 	if err := restoreMembers(e, &d); err != nil {
 		return err
 	}
-	return d.end()
+	return checkEnd(&d)
 }
 
 func TestImpossibleGroupsAreErrors(t *testing.T) {
@@ -81,10 +82,10 @@ func TestImpossibleGroupsAreErrors(t *testing.T) {
 		t.Fatal("groups as of no frame")
 	}
 	e := New(Config{})
-	if err := restoreMembers(e, &decoder{left: good}); err != nil {
+	if err := restoreMembers(e, new(codec.NewReader(good))); err != nil {
 		t.Fatal(err)
 	}
-	if err := restoreMembers(e, &decoder{left: good}); err == nil {
+	if err := restoreMembers(e, new(codec.NewReader(good))); err == nil {
 		t.Fatal("groups in two parts")
 	}
 }

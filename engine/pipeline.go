@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -372,31 +373,31 @@ func (p *PipelineSpec) appendTo(dst []byte) []byte {
 
 // readPipeline decodes all of b, copied, and checks that there may be such a pipeline.
 func readPipeline(id, created uint64, b []byte) (*Pipeline, error) {
-	d := decoder{left: b}
-	head := decoder{left: d.bytes(pipelineHeadBytes)}
-	version, inputs, name, zero := head.u8(), head.u8(), head.u8(), head.u8()
-	text := head.u32()
+	d := codec.NewReader(b)
+	head := codec.NewReader(d.Bytes(pipelineHeadBytes))
+	version, inputs, name, zero := head.Uint8(), head.Uint8(), head.Uint8(), head.Uint8()
+	text := head.Uint32()
 	p := &Pipeline{id: uint32(id), created: created}
-	p.spec.Into = record.Stream{Topic: head.u32(), Partition: head.u32()}
-	p.spec.Name = strings.Clone(string(d.bytes(uint64(name))))
+	p.spec.Into = record.Stream{Topic: head.Uint32(), Partition: head.Uint32()}
+	p.spec.Name = strings.Clone(string(d.Bytes(uint64(name))))
 	for range inputs {
 		zero |= p.spec.readInput(&d)
 	}
-	p.spec.Text = bytes.Clone(d.bytes(uint64(text)))
-	if d.failed || len(d.left) > 0 || version != pipelineVersion || zero != 0 || id < 1 || id > pipelineIDMax {
+	p.spec.Text = bytes.Clone(d.Bytes(uint64(text)))
+	if !d.Done() || version != pipelineVersion || zero != 0 || id < 1 || id > pipelineIDMax {
 		return nil, fmt.Errorf("pipeline %d in %d bytes: %w", id, len(b), record.ErrMalformed)
 	}
 	return p, p.spec.validate()
 }
 
 // readInput decodes an input; what it returns must be zero.
-func (p *PipelineSpec) readInput(d *decoder) (zero byte) {
-	in := PipelineInput{Topic: d.u32(), Partition: d.u32()}
-	all := d.u8()
-	zero = d.u8() | all&^1
+func (p *PipelineSpec) readInput(d *codec.Reader) (zero byte) {
+	in := PipelineInput{Topic: d.Uint32(), Partition: d.Uint32()}
+	all := d.Uint8()
+	zero = d.Uint8() | all&^1
 	in.All = all == 1
-	for range d.u16() {
-		in.Start = append(in.Start, d.u64())
+	for range d.Uint16() {
+		in.Start = append(in.Start, d.Uint64())
 	}
 	p.Inputs = append(p.Inputs, in)
 	return zero

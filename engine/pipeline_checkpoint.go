@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -43,20 +44,20 @@ func capturePipelines(e *Engine, owner *Shard) capturedExtension {
 }
 
 // restorePipelines takes what capturePipelines encoded.
-func restorePipelines(e *Engine, d *decoder) error {
+func restorePipelines(e *Engine, d *codec.Reader) error {
 	ps := &e.pipelines
-	asOf, last, count := d.u64(), d.u32(), d.u32()
+	asOf, last, count := d.Uint64(), d.Uint32(), d.Uint32()
 	switch {
-	case d.failed || uint64(count)*pipelineBytesMin > uint64(len(d.left)):
+	case d.Failed() || uint64(count)*pipelineBytesMin > uint64(d.Len()):
 		return errShort
 	case ps.asOf != 0 || asOf == 0 || last == 0 || last > pipelineIDMax:
 		return fmt.Errorf("pipelines up to %d as of %d: duplicate or too early", last, asOf)
 	}
 	list := &pipelineList{}
 	for range count {
-		id, created := d.u32(), d.u64()
-		body := d.bytes(uint64(d.u32()))
-		if d.failed {
+		id, created := d.Uint32(), d.Uint64()
+		body := d.Bytes(uint64(d.Uint32()))
+		if d.Failed() {
 			return errShort
 		}
 		p, err := readPipeline(uint64(id), created, body)
@@ -147,11 +148,11 @@ func (c *capturedProgress) appendTo(dst []byte) []byte {
 // The list of pipelines (from the catalogue's shard) and their progress (from the shard of each output) may have been
 // captured at different moments. Progress of a pipeline that is not known yet waits for replay to create it; that of a
 // deleted one is dropped.
-func restoreProgress(e *Engine, d *decoder) error {
+func restoreProgress(e *Engine, d *codec.Reader) error {
 	last := uint32(0)
-	for range d.u32() {
-		c := capturedProgress{id: d.u32()}
-		if d.failed || c.id <= last || c.id > pipelineIDMax {
+	for range d.Uint32() {
+		c := capturedProgress{id: d.Uint32()}
+		if d.Failed() || c.id <= last || c.id > pipelineIDMax {
 			return fmt.Errorf("progress of pipeline %d after %d", c.id, last)
 		}
 		last = c.id
@@ -175,15 +176,15 @@ func (e *Engine) progressOf(id uint32) bool {
 	return slices.ContainsFunc(e.shards, func(s *Shard) bool { return s.steps.pipelines[id] != nil })
 }
 
-func (c *capturedProgress) restore(d *decoder) error {
-	c.into = record.Stream{Topic: d.u32(), Partition: d.u32()}
-	c.Steps, c.Rows, c.Lost = d.u64(), d.u64(), d.u64()
-	positions, journal, state := d.u32(), d.u32(), d.u32()
-	if d.failed || uint64(positions)*positionBytes+uint64(journal)*journalBytesMin+uint64(state) > uint64(len(d.left)) {
+func (c *capturedProgress) restore(d *codec.Reader) error {
+	c.into = record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}
+	c.Steps, c.Rows, c.Lost = d.Uint64(), d.Uint64(), d.Uint64()
+	positions, journal, state := d.Uint32(), d.Uint32(), d.Uint32()
+	if d.Failed() || uint64(positions)*positionBytes+uint64(journal)*journalBytesMin+uint64(state) > uint64(d.Len()) {
 		return errShort
 	}
 	for range positions {
-		at := PipelinePosition{Source: d.u8(), Partition: d.u32(), Offset: d.u64()}
+		at := PipelinePosition{Source: d.Uint8(), Partition: d.Uint32(), Offset: d.Uint64()}
 		i, ok := findPosition(c.Positions, at.Source, at.Partition)
 		if ok || i != len(c.Positions) || int(at.Source) >= PipelineInputsMax {
 			return fmt.Errorf("position %+v is out of place", at)
@@ -195,8 +196,8 @@ func (c *capturedProgress) restore(d *decoder) error {
 			return err
 		}
 	}
-	c.State = append([]byte(nil), d.bytes(uint64(state))...)
-	if d.failed {
+	c.State = append([]byte(nil), d.Bytes(uint64(state))...)
+	if d.Failed() {
 		return errShort
 	}
 	if positions == 0 || uint64(journal) > c.Steps || c.Steps == 0 {
@@ -206,10 +207,10 @@ func (c *capturedProgress) restore(d *decoder) error {
 }
 
 // restoreRead takes one element of the journal.
-func (c *capturedProgress) restoreRead(d *decoder) error {
-	read := PipelineRead{Schemas: d.u32()}
-	count := d.u32()
-	if d.failed || uint64(count)*stepPageBytes > uint64(len(d.left)) {
+func (c *capturedProgress) restoreRead(d *codec.Reader) error {
+	read := PipelineRead{Schemas: d.Uint32()}
+	count := d.Uint32()
+	if d.Failed() || uint64(count)*stepPageBytes > uint64(d.Len()) {
 		return errShort
 	}
 	pages, ok := readPages(d, int(count))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -383,15 +384,15 @@ func appendPages(dst []byte, pages []PipelinePage) []byte {
 }
 
 // readPages takes count pages; what else they could be is not checked, but that each is of something.
-func readPages(d *decoder, count int) (pages []PipelinePage, ok bool) {
-	if count*stepPageBytes > len(d.left) {
+func readPages(d *codec.Reader, count int) (pages []PipelinePage, ok bool) {
+	if count*stepPageBytes > d.Len() {
 		return nil, false
 	}
 	pages = make([]PipelinePage, 0, count)
 	for range count {
-		page := PipelinePage{Partition: d.u32()}
-		source := d.u32()
-		page.Source, page.From, page.To = uint8(source), d.u64(), d.u64()
+		page := PipelinePage{Partition: d.Uint32()}
+		source := d.Uint32()
+		page.Source, page.From, page.To = uint8(source), d.Uint64(), d.Uint64()
 		if source >= PipelineInputsMax || page.From >= page.To ||
 			len(pages) > 0 && pages[len(pages)-1].compare(&page) >= 0 {
 			return nil, false
@@ -403,15 +404,15 @@ func readPages(d *decoder, count int) (pages []PipelinePage, ok bool) {
 
 // readStep decodes a step; its state aliases the section.
 func readStep(sec *record.Section) (t PipelineStep, rows uint32, err error) {
-	d := decoder{left: sec.Body}
+	d := codec.NewReader(sec.Body)
 	t.Number = sec.Base
-	t.Pipeline, t.Schemas, t.Lost = d.u32(), d.u32(), d.u64()
-	rows = d.u32()
-	count, has, zero := d.u16(), d.u8(), d.u8()
+	t.Pipeline, t.Schemas, t.Lost = d.Uint32(), d.Uint32(), d.Uint64()
+	rows = d.Uint32()
+	count, has, zero := d.Uint16(), d.Uint8(), d.Uint8()
 	ok := false
 	t.Pages, ok = readPages(&d, int(count))
-	t.HasState, t.State = has == 1, d.left
-	if !ok || d.failed || count == 0 && !t.HasState || has > 1 || zero != 0 || !t.HasState && len(t.State) > 0 {
+	t.HasState, t.State = has == 1, d.Rest()
+	if !ok || d.Failed() || count == 0 && !t.HasState || has > 1 || zero != 0 || !t.HasState && len(t.State) > 0 {
 		return t, 0, fmt.Errorf("step of a pipeline in %d bytes: %w", len(sec.Body), record.ErrMalformed)
 	}
 	return t, rows, nil

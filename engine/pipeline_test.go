@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -675,11 +676,11 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			d := decoder{left: b}
+			d := codec.NewReader(b)
 			if err := x.restore(e, &d); err != nil {
 				return err
 			}
-			return d.end()
+			return checkEnd(&d)
 		}
 		if err := restore(good); err != nil {
 			t.Fatal(name, err)
@@ -696,7 +697,7 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 				_ = restore(bad)
 			}
 		}
-		d := decoder{left: good}
+		d := codec.NewReader(good)
 		if err := x.restore(w.e, &d); err == nil {
 			t.Fatal(name, "in two parts")
 		}
@@ -723,7 +724,7 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 			Journal: []PipelineRead{page(1, 0, 2), page(0, 0, 4)}, State: []byte("s"),
 		}}
 		edit(&c)
-		err := restoreProgress(e, &decoder{left: c.appendTo(binary.LittleEndian.AppendUint32(nil, 1))})
+		err := restoreProgress(e, new(codec.NewReader(c.appendTo(binary.LittleEndian.AppendUint32(nil, 1)))))
 		if (err == nil) != (name == "nothing") {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -290,12 +291,12 @@ func (t *producerTable) appendTo(dst []byte) []byte {
 	return dst
 }
 
-func restoreProducers(e *Engine, d *decoder) error {
-	for range d.u32() {
-		stream := record.Stream{Topic: d.u32(), Partition: d.u32()}
+func restoreProducers(e *Engine, d *codec.Reader) error {
+	for range d.Uint32() {
+		stream := record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}
 		p := e.restored(stream)
 		switch {
-		case d.failed:
+		case d.Failed():
 			return errShort
 		case p == nil || p.owner.producers.tables[p] != nil:
 			return fmt.Errorf("producers of %v: no such partition, or duplicate", stream)
@@ -307,15 +308,15 @@ func restoreProducers(e *Engine, d *decoder) error {
 	return nil
 }
 
-func (t *producerTable) restore(d *decoder) error {
-	t.forgotten = d.u64()
-	for i := range d.u32() {
-		r := producer{id: d.u64(), timeMs: d.u64(), epoch: d.u16()}
+func (t *producerTable) restore(d *codec.Reader) error {
+	t.forgotten = d.Uint64()
+	for i := range d.Uint32() {
+		r := producer{id: d.Uint64(), timeMs: d.Uint64(), epoch: d.Uint16()}
 		for i := range r.batches {
-			r.batches[i] = sequenced{d.u64(), d.u32(), d.u32()}
+			r.batches[i] = sequenced{d.Uint64(), d.Uint32(), d.Uint32()}
 		}
 		switch {
-		case d.failed:
+		case d.Failed():
 			return errShort
 		case i > 0 && r.id <= t.list[i-1].id:
 			return fmt.Errorf("producer %d is out of place", r.id)

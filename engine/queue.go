@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -66,10 +67,11 @@ func (s *QueueSettings) appendTo(b []byte) []byte {
 	return appendShortName(append(b, flags), s.DeadTopic)
 }
 
-func (d *decoder) queueSettings() QueueSettings {
+func readQueueSettings(d *codec.Reader) QueueSettings {
 	return QueueSettings{
-		LeaseMs: d.u64(), BackoffMs: d.u64(), BackoffMaxMs: d.u64(), MaxAttempts: d.u32(), MaxInFlight: d.u32(),
-		Ordered: d.u8()&1 != 0, DeadTopic: string(d.shortName()),
+		LeaseMs: d.Uint64(), BackoffMs: d.Uint64(), BackoffMaxMs: d.Uint64(),
+		MaxAttempts: d.Uint32(), MaxInFlight: d.Uint32(), Ordered: d.Uint8()&1 != 0,
+		DeadTopic: string(readShortName(d)),
 	}
 }
 
@@ -77,10 +79,10 @@ func appendShortName(b []byte, name string) []byte {
 	return append(append(b, byte(len(name))), name...)
 }
 
-// shortName reads what appendShortName wrote, and fails if it is not a valid name.
-func (d *decoder) shortName() []byte {
-	name := d.bytes(uint64(d.u8()))
-	d.failed = d.failed || !ValidName(name)
+// readShortName reads what appendShortName wrote, and fails if it is not a valid name.
+func readShortName(d *codec.Reader) []byte {
+	name := d.Bytes(uint64(d.Uint8()))
+	d.Require(ValidName(name))
 	return name
 }
 
@@ -223,11 +225,11 @@ func (q *Queue) remove() {
 
 // applyQueue applies any command about a queue group.
 func (p *Partition) applyQueue(f *record.Frame, sec *record.Section, live bool) error {
-	d := decoder{left: sec.Body}
-	name := d.shortName()
+	d := codec.NewReader(sec.Body)
+	name := readShortName(&d)
 	q := p.Queue(name)
 	switch exists := q != nil && q.state.ID != 0; {
-	case d.failed || p.stream.Partition != 0 || p.rocket != nil:
+	case d.Failed() || p.stream.Partition != 0 || p.rocket != nil:
 		return fmt.Errorf("command about queue group %q: %w", name, record.ErrMalformed)
 	case !exists && sec.Base == 0 && sec.Type == record.SectionQueueSettings:
 		q = p.openQueue(string(name))
@@ -243,18 +245,18 @@ func (p *Partition) applyQueue(f *record.Frame, sec *record.Section, live bool) 
 	case record.SectionQueueDelete:
 		q.remove()
 	case record.SectionQueueSettings:
-		q.configure(d.queueSettings())
-		for sec.Base == 0 && len(d.left) > 0 && !d.failed && len(q.state.lanes) < TopicPartitionsMax {
-			q.state.lane(record.Stream{Topic: p.stream.Topic, Partition: uint32(len(q.state.lanes))}).next = d.varint()
+		q.configure(readQueueSettings(&d))
+		for sec.Base == 0 && d.Len() > 0 && len(q.state.lanes) < TopicPartitionsMax {
+			q.state.lane(record.Stream{Topic: p.stream.Topic, Partition: uint32(len(q.state.lanes))}).next = d.Uvarint()
 		}
 	default:
-		for c := range d.queueChanges {
+		for c := range readQueueChanges(&d) {
 			if err := q.state.apply(&c); err != nil {
 				return fmt.Errorf("queue group %q, change %d at %v: %w", name, c.kind, c.ref, err)
 			}
 		}
 	}
-	if d.end() != nil {
+	if !d.Done() {
 		return fmt.Errorf("command about queue group %q: %w", name, record.ErrMalformed)
 	}
 	return nil

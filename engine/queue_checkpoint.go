@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -31,7 +32,7 @@ func (c *Capture) queues() capturedExtension {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Name, b.Name))
 	})
 	return func(dst []byte) []byte {
-		dst = appendVarints(dst, uint64(len(all)))
+		dst = appendUvarints(dst, uint64(len(all)))
 		for i := range all {
 			dst = all[i].appendTo(dst)
 		}
@@ -39,7 +40,7 @@ func (c *Capture) queues() capturedExtension {
 	}
 }
 
-func appendVarints(b []byte, numbers ...uint64) []byte {
+func appendUvarints(b []byte, numbers ...uint64) []byte {
 	for _, n := range numbers {
 		b = binary.AppendUvarint(b, n)
 	}
@@ -47,43 +48,44 @@ func appendVarints(b []byte, numbers ...uint64) []byte {
 }
 
 func (s *QueueState) appendTo(b []byte) []byte {
-	b = appendVarints(appendShortName(appendVarints(b, uint64(s.Topic)), s.Name), s.ID)
+	b = appendUvarints(appendShortName(appendUvarints(b, uint64(s.Topic)), s.Name), s.ID)
 	t, at := s.Totals, s.burial
-	b = appendVarints(s.Settings.appendTo(b), t.Delivered, t.Retried, t.Acked, t.Dead, t.Expired,
+	b = appendUvarints(s.Settings.appendTo(b), t.Delivered, t.Retried, t.Acked, t.Dead, t.Expired,
 		uint64(at.Stream.Topic), uint64(at.Stream.Partition), at.Offset, uint64(len(s.lanes)), uint64(len(s.dead)))
 	for l := range s.allLanes {
 		jobs := 0
 		for _, page := range l.jobs.pages {
 			jobs += len(page.jobs)
 		}
-		b = appendVarints(b,
+		b = appendUvarints(b,
 			uint64(l.stream.Topic), uint64(l.stream.Partition), l.next, l.end, l.written, l.letters, uint64(jobs))
 		before := uint64(0)
 		for j := range l.jobs.all {
-			b = appendVarints(b, j.offset-before, uint64(j.state), uint64(j.attempts), j.atMs, j.key)
+			b = appendUvarints(b, j.offset-before, uint64(j.state), uint64(j.attempts), j.atMs, j.key)
 			if before = j.offset; j.state == jobDying {
 				reason := s.reasons[QueueRef{l.stream, j.offset}]
-				b = append(appendVarints(b, uint64(len(reason))), reason...)
+				b = append(appendUvarints(b, uint64(len(reason))), reason...)
 			}
 		}
 	}
 	return b
 }
 
-func restoreQueues(e *Engine, d *decoder) error {
-	for range d.varint() {
+func restoreQueues(e *Engine, d *codec.Reader) error {
+	for range d.Uvarint() {
 		s := QueueState{
-			Topic: uint32(d.varint()), Name: string(d.shortName()), ID: d.varint(), Settings: d.queueSettings(),
-			Totals: QueueTotals{d.varint(), d.varint(), d.varint(), d.varint(), d.varint()}, burial: d.queueRef(),
+			Topic: uint32(d.Uvarint()), Name: string(readShortName(d)), ID: d.Uvarint(), Settings: readQueueSettings(d),
+			Totals: QueueTotals{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()},
+			burial: readQueueRef(d),
 		}
-		lanes, dead := d.varint(), d.varint()
+		lanes, dead := d.Uvarint(), d.Uvarint()
 		for i := uint64(0); i < lanes+dead; i++ {
 			if err := s.restoreLane(d, i >= lanes); err != nil {
 				return fmt.Errorf("queue group %q: %w", s.Name, err)
 			}
 		}
 		switch host := e.catalogue.partition(record.Stream{Topic: s.Topic}); {
-		case d.failed:
+		case d.Failed():
 			return errShort
 		case e.catalogue.deleted(s.Topic):
 		case host == nil || host.rocket != nil || host.queues[s.Name] != nil || s.ID == 0 || host.asOf == 0:
@@ -95,26 +97,26 @@ func restoreQueues(e *Engine, d *decoder) error {
 	return nil
 }
 
-func (s *QueueState) restoreLane(d *decoder, dead bool) error {
-	at := d.queueRef()
-	l := lane{stream: at.Stream, next: at.Offset, end: d.varint(), written: d.varint(), letters: d.varint()}
+func (s *QueueState) restoreLane(d *codec.Reader, dead bool) error {
+	at := readQueueRef(d)
+	l := lane{stream: at.Stream, next: at.Offset, end: d.Uvarint(), written: d.Uvarint(), letters: d.Uvarint()}
 	offset := uint64(0)
-	for i := range d.varint() {
-		gap := d.varint()
-		j := job{offset: offset + gap, state: jobState(d.u8()), attempts: uint32(d.varint())}
-		j.atMs, j.key = d.varint(), d.varint()
+	for i := range d.Uvarint() {
+		gap := d.Uvarint()
+		j := job{offset: offset + gap, state: jobState(d.Uint8()), attempts: uint32(d.Uvarint())}
+		j.atMs, j.key = d.Uvarint(), d.Uvarint()
 		if j.state < jobWaiting || j.state > jobDying || j.offset < offset || gap == 0 && i > 0 || j.offset >= l.next {
 			return fmt.Errorf("job %d of stream %v is impossible", i, l.stream)
 		}
 		if offset = j.offset; j.state == jobDying {
-			s.setReason(QueueRef{l.stream, offset}, string(d.bytes(d.varint())))
+			s.setReason(QueueRef{l.stream, offset}, string(d.Prefixed()))
 		}
 		l.jobs.push(j)
 		s.counts[j.state]++
 	}
 	own := record.Stream{Topic: s.Topic, Partition: uint32(len(s.lanes))}
 	switch {
-	case d.failed:
+	case d.Failed():
 		return errShort
 	case !dead && l.stream == own && own.Partition < TopicPartitionsMax && l.end|l.written|l.letters == 0:
 		s.lanes = append(s.lanes, l)

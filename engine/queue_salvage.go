@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -34,9 +35,9 @@ func (v *Salvager) ReserveForQueues(index uint64) error {
 // prepareQueue brings a queue group into a state to which the command applies. If the missing frames leave a message's
 // fate in doubt, it is handed out again.
 func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
-	d := decoder{left: sec.Body}
-	name := string(d.shortName())
-	if d.failed || host.stream.Partition != 0 || host.rocket != nil {
+	d := codec.NewReader(sec.Body)
+	name := string(readShortName(&d))
+	if d.Failed() || host.stream.Partition != 0 || host.rocket != nil {
 		return record.ErrMalformed
 	}
 	if q := host.queues[name]; q != nil && q.state.ID != sec.Base { // its deletion is missing
@@ -55,9 +56,9 @@ func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
 		return nil
 	}
 	// Each change may need its own preparation, so they are applied here and removed from the section.
-	sec.Body = sec.Body[:len(sec.Body)-len(d.left)]
+	sec.Body = sec.Body[:len(sec.Body)-d.Len()]
 	var failed error
-	for c := range d.queueChanges {
+	for c := range readQueueChanges(&d) {
 		err := v.prepareChange(&q.state, &c)
 		if err == nil {
 			err = q.state.apply(&c)
@@ -70,10 +71,10 @@ func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
 }
 
 // prepareStarts makes sure that the offsets at which a new group begins are not given again.
-func (v *Salvager) prepareStarts(host *Partition, d *decoder) error {
-	d.queueSettings()
-	for s := host.stream; len(d.left) > 0 && !d.failed; s.Partition++ {
-		if err := v.Reserve(s, d.varint(), v.index); err != nil {
+func (v *Salvager) prepareStarts(host *Partition, d *codec.Reader) error {
+	readQueueSettings(d)
+	for s := host.stream; d.Len() > 0; s.Partition++ {
+		if err := v.Reserve(s, d.Uvarint(), v.index); err != nil {
 			return err
 		}
 	}

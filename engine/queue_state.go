@@ -3,10 +3,12 @@ package engine
 import (
 	"cmp"
 	"encoding/binary"
+	"iter"
 	"maps"
 	"math"
 	"slices"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -154,21 +156,23 @@ func (c *queueChange) appendTo(b []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(c.text))), c.text...)
 }
 
-// queueChanges yields changes until nothing is left or one does not decode.
-func (d *decoder) queueChanges(yield func(queueChange) bool) {
-	for len(d.left) > 0 {
-		c := queueChange{
-			kind: changeKind(d.u8()), ref: d.queueRef(), n: d.varint(), to: d.varint(), key: d.varint(),
-			text: string(d.bytes(d.varint())),
-		}
-		if d.failed || !yield(c) {
-			return
+// readQueueChanges yields changes until nothing is left or one does not decode.
+func readQueueChanges(d *codec.Reader) iter.Seq[queueChange] {
+	return func(yield func(queueChange) bool) {
+		for d.Len() > 0 {
+			c := queueChange{
+				kind: changeKind(d.Uint8()), ref: readQueueRef(d), n: d.Uvarint(), to: d.Uvarint(), key: d.Uvarint(),
+				text: string(d.Prefixed()),
+			}
+			if d.Failed() || !yield(c) {
+				return
+			}
 		}
 	}
 }
 
-func (d *decoder) queueRef() QueueRef {
-	return QueueRef{record.Stream{Topic: uint32(d.varint()), Partition: uint32(d.varint())}, d.varint()}
+func readQueueRef(d *codec.Reader) QueueRef {
+	return QueueRef{record.Stream{Topic: uint32(d.Uvarint()), Partition: uint32(d.Uvarint())}, d.Uvarint()}
 }
 
 // apply makes a change. The error is ErrDiverged.

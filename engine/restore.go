@@ -1,10 +1,10 @@
 package engine
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -17,28 +17,35 @@ func (e *Engine) Restore(payload []byte) error {
 	if e.catalogue.topics().last > 0 || e.replayed > 0 {
 		panic("bug: restore into an engine that is not empty")
 	}
-	d := decoder{left: payload}
-	magic, version, parts := d.u32(), d.u32(), d.u32()
-	if d.failed || magic != checkpointMagic || version < 1 || version > checkpointVersion {
+	d := codec.NewReader(payload)
+	magic, version, parts := d.Uint32(), d.Uint32(), d.Uint32()
+	if d.Failed() || magic != checkpointMagic || version < 1 || version > checkpointVersion {
 		return fmt.Errorf("magic %#x version %d: %w", magic, version, errCheckpoint)
 	}
 	for i := range parts {
-		part := decoder{left: d.bytes(d.partSize(version)), version: version}
-		if d.failed {
+		part := codec.NewReader(readPart(&d, version))
+		if d.Failed() {
 			return fmt.Errorf("part %d of %d is cut short: %w", i, parts, errCheckpoint)
 		}
-		if err := e.restorePart(&part); err != nil {
+		if err := e.restorePart(&part, version); err != nil {
 			return fmt.Errorf("part %d: %w: %w", i, err, errCheckpoint)
 		}
 	}
 	for _, s := range e.shards {
 		s.dropDeleted()
 	}
-	return d.end()
+	return checkEnd(&d)
 }
 
-func (e *Engine) restorePart(d *decoder) error {
-	timeMs, topics, partitions := d.u64(), d.u32(), d.u32()
+func readPart(d *codec.Reader, version uint32) []byte {
+	if version == 1 {
+		return d.Bytes(uint64(d.Uint32()))
+	}
+	return d.Bytes(d.Uint64())
+}
+
+func (e *Engine) restorePart(d *codec.Reader, version uint32) error {
+	timeMs, topics, partitions := d.Uint64(), d.Uint32(), d.Uint32()
 	for _, s := range e.shards {
 		s.timeMs = max(s.timeMs, timeMs)
 	}
@@ -54,19 +61,19 @@ func (e *Engine) restorePart(d *decoder) error {
 			return fmt.Errorf("partition %d of %d: %w", i, partitions, err)
 		}
 	}
-	if d.version > 1 {
+	if version > 1 {
 		if err := e.restoreExtensions(d); err != nil {
 			return err
 		}
 	}
-	return d.end()
+	return checkEnd(d)
 }
 
 // restoreTopic takes the entry of the topics behind id before and returns the last one's id.
-func (e *Engine) restoreTopic(d *decoder, before uint32) (id uint32, err error) {
-	created, size := d.u64(), d.u32()
-	body := d.bytes(uint64(size))
-	if d.failed {
+func (e *Engine) restoreTopic(d *codec.Reader, before uint32) (id uint32, err error) {
+	created, size := d.Uint64(), d.Uint32()
+	body := d.Bytes(uint64(size))
+	if d.Failed() {
 		return 0, errShort
 	}
 	if size == 0 {
@@ -105,13 +112,13 @@ func (e *Engine) restoreDeleted(before uint32, count uint64) (id uint32, err err
 	return id, nil
 }
 
-func (e *Engine) restorePartition(d *decoder) error {
-	stream := record.Stream{Topic: d.u32(), Partition: d.u32()}
-	asOf, floor, next, size := d.u64(), d.u64(), d.u64(), d.u64()
-	groups, keys := d.u32(), d.u32()
+func (e *Engine) restorePartition(d *codec.Reader) error {
+	stream := record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}
+	asOf, floor, next, size := d.Uint64(), d.Uint64(), d.Uint64(), d.Uint64()
+	groups, keys := d.Uint32(), d.Uint32()
 	p := e.restored(stream)
 	switch {
-	case d.failed:
+	case d.Failed():
 		return errShort
 	case p == nil:
 		return fmt.Errorf("stream %v does not exist", stream)
@@ -153,12 +160,12 @@ func (e *Engine) restored(stream record.Stream) *Partition {
 	return p
 }
 
-func (p *Partition) restoreGroups(d *decoder, groups uint32) error {
+func (p *Partition) restoreGroups(d *codec.Reader, groups uint32) error {
 	before := ""
 	for range groups {
-		offset := d.u64()
-		name := d.bytes(uint64(d.u16()))
-		if d.failed {
+		offset := d.Uint64()
+		name := d.Bytes(uint64(d.Uint16()))
+		if d.Failed() {
 			return errShort
 		}
 		if !ValidName(name) || string(name) <= before || offset > p.next.Load() {
@@ -170,8 +177,8 @@ func (p *Partition) restoreGroups(d *decoder, groups uint32) error {
 	return nil
 }
 
-func (p *Partition) restoreKeys(d *decoder, keys uint32) error {
-	if uint64(keys)*keyBytesMin > uint64(len(d.left)) {
+func (p *Partition) restoreKeys(d *codec.Reader, keys uint32) error {
+	if uint64(keys)*keyBytesMin > uint64(d.Len()) {
 		return errShort
 	}
 	if keys == 0 {
@@ -181,9 +188,9 @@ func (p *Partition) restoreKeys(d *decoder, keys uint32) error {
 	offset, timeMs, next := uint64(0), uint64(0), p.next.Load()
 	read := make([]entry, 0, rememberKeys)
 	for i := range keys {
-		hash := keyHash{d.u64(), d.u64()}
-		gap, count, later := d.varint(), d.varint(), d.varint()
-		if d.failed {
+		hash := keyHash{d.Uint64(), d.Uint64()}
+		gap, count, later := d.Uvarint(), d.Uvarint(), d.Uvarint()
+		if d.Failed() {
 			return errShort
 		}
 		first := offset + gap
@@ -203,73 +210,10 @@ func (p *Partition) restoreKeys(d *decoder, keys uint32) error {
 
 var errShort = errors.New("cut short")
 
-// decoder reads values from the front of left. Once input runs out, it sets failed and returns only zeros.
-type decoder struct {
-	left    []byte
-	failed  bool
-	version uint32 // of the checkpoint
-}
-
-// partSize takes the size of a part.
-func (d *decoder) partSize(version uint32) uint64 {
-	if version == 1 {
-		return uint64(d.u32())
-	}
-	return d.u64()
-}
-
-func (d *decoder) bytes(n uint64) []byte {
-	if d.failed || n > uint64(len(d.left)) {
-		d.failed = true
-		return nil
-	}
-	b := d.left[:n]
-	d.left = d.left[n:]
-	return b
-}
-
-func (d *decoder) u8() uint8 {
-	if b := d.bytes(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (d *decoder) u16() uint16 {
-	if b := d.bytes(2); b != nil {
-		return binary.LittleEndian.Uint16(b)
-	}
-	return 0
-}
-
-func (d *decoder) u32() uint32 {
-	if b := d.bytes(4); b != nil {
-		return binary.LittleEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (d *decoder) u64() uint64 {
-	if b := d.bytes(8); b != nil {
-		return binary.LittleEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (d *decoder) varint() uint64 {
-	v, n := binary.Uvarint(d.left)
-	if d.failed || n <= 0 {
-		d.failed = true
-		return 0
-	}
-	d.left = d.left[n:]
-	return v
-}
-
-// end is an error if bytes are left over or were missing.
-func (d *decoder) end() error {
-	if d.failed || len(d.left) > 0 {
-		return fmt.Errorf("%d bytes left over, cut short %v: %w", len(d.left), d.failed, errCheckpoint)
+// checkEnd returns an error if bytes are left over or were missing.
+func checkEnd(d *codec.Reader) error {
+	if !d.Done() {
+		return fmt.Errorf("%d bytes left over, cut short %v: %w", d.Len(), d.Failed(), errCheckpoint)
 	}
 	return nil
 }

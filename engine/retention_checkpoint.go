@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -118,9 +119,9 @@ func (l *capturedIndex) appendTo(dst []byte) []byte {
 	return dst
 }
 
-func restoreRetention(e *Engine, d *decoder) error {
-	switch has := d.bytes(1); {
-	case d.failed:
+func restoreRetention(e *Engine, d *codec.Reader) error {
+	switch has := d.Bytes(1); {
+	case d.Failed():
 		return errShort
 	case has[0] > 1:
 		return fmt.Errorf("%d policies", has[0])
@@ -129,7 +130,7 @@ func restoreRetention(e *Engine, d *decoder) error {
 			return err
 		}
 	}
-	for range d.u32() {
+	for range d.Uint32() {
 		if err := e.restoreIndex(d); err != nil {
 			return err
 		}
@@ -138,15 +139,15 @@ func restoreRetention(e *Engine, d *decoder) error {
 }
 
 // restorePolicies sets all policies of the topics that the catalogue's shard knew.
-func (e *Engine) restorePolicies(d *decoder) error {
-	last := d.u32()
-	if every := d.policy(); every != (Policy{}) {
+func (e *Engine) restorePolicies(d *codec.Reader) error {
+	last := d.Uint32()
+	if every := readPolicy(d); every != (Policy{}) {
 		e.catalogue.every.Store(&every)
 	}
 	policies := map[uint32]Policy{}
-	for range d.u32() {
-		id, p := d.u32(), d.policy()
-		if d.failed {
+	for range d.Uint32() {
+		id, p := d.Uint32(), readPolicy(d)
+		if d.Failed() {
 			return errShort
 		}
 		policies[id] = p
@@ -158,9 +159,9 @@ func (e *Engine) restorePolicies(d *decoder) error {
 			e.catalogue.replace(t)
 		}
 	}
-	for range d.u32() {
-		id, partition, p := d.u32(), d.u32(), d.policy()
-		if d.failed {
+	for range d.Uint32() {
+		id, partition, p := d.Uint32(), d.Uint32(), readPolicy(d)
+		if d.Failed() {
 			return errShort
 		}
 		if t := e.catalogue.get(id); t != nil && partition < t.Partitions() {
@@ -170,15 +171,15 @@ func (e *Engine) restorePolicies(d *decoder) error {
 	return nil
 }
 
-func (d *decoder) policy() Policy { return Policy{d.u64(), d.u64()} }
+func readPolicy(d *codec.Reader) Policy { return Policy{d.Uint64(), d.Uint64()} }
 
-func (e *Engine) restoreIndex(d *decoder) error {
-	stream := record.Stream{Topic: d.u32(), Partition: d.u32()}
-	l := sparseIndex{floor: mark{bytes: d.u64(), timeMs: d.u64()}, lastMs: d.u64()}
-	marks := d.u32()
+func (e *Engine) restoreIndex(d *codec.Reader) error {
+	stream := record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}
+	l := sparseIndex{floor: mark{bytes: d.Uint64(), timeMs: d.Uint64()}, lastMs: d.Uint64()}
+	marks := d.Uint32()
 	p := e.catalogue.partition(stream)
 	switch {
-	case d.failed || uint64(marks) > uint64(len(d.left))/3:
+	case d.Failed() || uint64(marks) > uint64(d.Len())/3:
 		return errShort
 	case p == nil && !e.catalogue.deleted(stream.Topic):
 		return fmt.Errorf("sparse index of stream %v, which does not exist", stream)
@@ -200,16 +201,16 @@ func (e *Engine) restoreIndex(d *decoder) error {
 	return nil
 }
 
-func (l *sparseIndex) restoreMarks(d *decoder, count uint32, next uint64) error {
+func (l *sparseIndex) restoreMarks(d *codec.Reader, count uint32, next uint64) error {
 	if l.total < l.floor.bytes || l.lastMs < l.floor.timeMs {
 		return errors.New("its end is below its floor")
 	}
 	l.marks = slices.Grow(l.marks, int(min(count, indexMarksMax)))
 	before := l.floor
 	for range count {
-		m := mark{before.offset + d.varint(), before.bytes + d.varint(), before.timeMs + d.varint()}
+		m := mark{before.offset + d.Uvarint(), before.bytes + d.Uvarint(), before.timeMs + d.Uvarint()}
 		switch {
-		case d.failed:
+		case d.Failed():
 			return errShort
 		case m.offset <= before.offset || m.offset > next || m.bytes < before.bytes || m.bytes > l.total ||
 			m.timeMs < before.timeMs || m.timeMs > l.lastMs:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -173,16 +174,16 @@ func (sc *Schema) validate() error {
 
 // readSchema decodes all of b, copied, and checks that there may be such a schema.
 func readSchema(id uint32, b []byte) (*Schema, error) {
-	d := decoder{left: b}
-	kind, zero := d.u8(), d.u8()
-	message, text := d.u16(), d.u32()
-	sc := &Schema{ID: id, Message: string(d.bytes(uint64(message))), Text: string(d.bytes(uint64(text)))}
-	if d.failed || zero != 0 || kind < 1 || int(kind) > len(schemaTypes) {
+	d := codec.NewReader(b)
+	kind, zero := d.Uint8(), d.Uint8()
+	message, text := d.Uint16(), d.Uint32()
+	sc := &Schema{ID: id, Message: string(d.Bytes(uint64(message))), Text: string(d.Bytes(uint64(text)))}
+	if d.Failed() || zero != 0 || kind < 1 || int(kind) > len(schemaTypes) {
 		return nil, fmt.Errorf("schema %d of type %d in %d bytes: %w", id, kind, len(b), record.ErrMalformed)
 	}
 	sc.Type = schemaTypes[kind-1]
-	if len(d.left) > 0 {
-		sc.DescriptorSet = append([]byte(nil), d.left...)
+	if d.Len() > 0 {
+		sc.DescriptorSet = append([]byte(nil), d.Rest()...)
 	}
 	return sc, sc.validate()
 }
@@ -258,18 +259,18 @@ func captureSchemas(e *Engine, owner *Shard) capturedExtension {
 }
 
 // restoreSchemas takes what captureSchemas encoded.
-func restoreSchemas(e *Engine, d *decoder) error {
+func restoreSchemas(e *Engine, d *codec.Reader) error {
 	r := &e.schemas
-	asOf, count := d.u64(), d.u32()
+	asOf, count := d.Uint64(), d.Uint32()
 	switch {
-	case d.failed:
+	case d.Failed():
 		return errShort
 	case r.asOf != 0 || asOf == 0 || count == 0:
 		return fmt.Errorf("%d schemas as of %d: duplicate or too early", count, asOf)
 	}
 	for i := range count {
-		body := d.bytes(uint64(d.u32()))
-		if d.failed {
+		body := d.Bytes(uint64(d.Uint32()))
+		if d.Failed() {
 			return errShort
 		}
 		if err := r.add(uint64(i)+1, body); err != nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -246,11 +247,11 @@ func TestImpossibleSchemasInACheckpoint(t *testing.T) {
 	w := sampleSchemas(t)
 	good := captureSchemas(w.e, nil)(nil)
 	restore := func(b []byte) error {
-		d := decoder{left: b}
+		d := codec.NewReader(b)
 		if err := restoreSchemas(New(Config{}), &d); err != nil {
 			return err
 		}
-		return d.end()
+		return checkEnd(&d)
 	}
 	if err := restore(good); err != nil {
 		t.Fatal(err)
@@ -270,7 +271,7 @@ func TestImpossibleSchemasInACheckpoint(t *testing.T) {
 	if err := restore(make([]byte, 12)); err == nil {
 		t.Fatal("no schemas as of no frame")
 	}
-	if err := restoreSchemas(w.e, &decoder{left: good}); err == nil {
+	if err := restoreSchemas(w.e, new(codec.NewReader(good))); err == nil {
 		t.Fatal("schemas in two parts")
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"unique"
+
+	"ayder/internal/codec"
 )
 
 const streamsTag = 8
@@ -42,7 +44,7 @@ func captureStreams(e *Engine, owner *Shard) capturedExtension {
 		var contentType unique.Handle[string]
 		table.ascend(nil, func(path []byte, s *DurableStream) bool {
 			shared := commonPrefix(before, path)
-			dst = s.appendTo(appendText(appendNumbers(dst, uint64(shared)), path[shared:]), contentType)
+			dst = s.appendTo(appendText(appendUvarints(dst, uint64(shared)), path[shared:]), contentType)
 			before, contentType = append(before[:0], path...), s.contentType
 			return true
 		})
@@ -55,26 +57,26 @@ func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) [
 		flagIf(s.closedByProducer, flagClosedByProducer) | flagIf(s.Sliding, flagSliding) |
 		flagIf(s.ExpiryMs != 0, flagExpires) | flagIf(s.fork != nil, flagFork) | flagIf(s.Closed, flagClosed) |
 		flagIf(s.Deleted, flagDeleted)
-	dst = appendNumbers(append(dst, flags), s.ID)
+	dst = appendUvarints(append(dst, flags), s.ID)
 	if flags&flagNewType != 0 {
 		dst = appendText(dst, s.ContentType())
 	}
 	if s.Sliding {
-		dst = appendNumbers(dst, s.TTLMs)
+		dst = appendUvarints(dst, s.TTLMs)
 	}
 	if s.ExpiryMs != 0 {
-		dst = appendNumbers(dst, s.ExpiryMs)
+		dst = appendUvarints(dst, s.ExpiryMs)
 	}
 	if s.fork != nil {
-		dst = appendNumbers(appendText(dst, s.fork.source), s.fork.position, s.fork.cut)
+		dst = appendUvarints(appendText(dst, s.fork.source), s.fork.position, s.fork.cut)
 	}
 	if s.writers != nil {
-		dst = appendNumbers(appendText(dst, s.writers.seq), uint64(len(s.writers.producers)))
+		dst = appendUvarints(appendText(dst, s.writers.seq), uint64(len(s.writers.producers)))
 		for _, p := range s.writers.producers {
-			dst = appendNumbers(appendText(dst, p.id), p.epoch, p.seq)
+			dst = appendUvarints(appendText(dst, p.id), p.epoch, p.seq)
 		}
 	}
-	dst = appendNumbers(dst, s.appends.len())
+	dst = appendUvarints(dst, s.appends.len())
 	end := s.ID - 1
 	for i := range s.appends.len() {
 		delta := uint64(0)
@@ -87,10 +89,10 @@ func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) [
 }
 
 // restoreStreams is an extension's restore.
-func restoreStreams(e *Engine, d *decoder) error {
+func restoreStreams(e *Engine, d *codec.Reader) error {
 	st := &e.streams
-	asOf, next, count := d.u64(), d.u64(), d.u64()
-	if d.failed || st.asOf != 0 || asOf == 0 {
+	asOf, next, count := d.Uint64(), d.Uint64(), d.Uint64()
+	if d.Failed() || st.asOf != 0 || asOf == 0 {
 		return fmt.Errorf("streams as of %d are duplicate, empty or truncated", asOf)
 	}
 	st.asOf, st.skipTo, st.next, st.assigned = asOf, asOf, next, next
@@ -99,7 +101,7 @@ func restoreStreams(e *Engine, d *decoder) error {
 	var contentType unique.Handle[string]
 	var forks []*DurableStream
 	for i := range count {
-		shared, rest := d.varint(), d.text(StreamPathBytesMax)
+		shared, rest := d.Uvarint(), readText(d, StreamPathBytesMax)
 		before = append(before[:0], path...)
 		path = append(path[:min(shared, uint64(len(path)))], rest...)
 		s := readStream(d, contentType, next)
@@ -123,23 +125,23 @@ func restoreStreams(e *Engine, d *decoder) error {
 }
 
 // readStream takes what appendTo wrote, of a StreamLog that ends at next. It returns nil for what cannot be.
-func readStream(d *decoder, contentType unique.Handle[string], next uint64) *DurableStream {
-	flags := d.u8()
+func readStream(d *codec.Reader, contentType unique.Handle[string], next uint64) *DurableStream {
+	flags := d.Uint8()
 	s := &DurableStream{
-		ID: d.varint(), contentType: contentType, Sliding: flags&flagSliding != 0, Closed: flags&flagClosed != 0,
+		ID: d.Uvarint(), contentType: contentType, Sliding: flags&flagSliding != 0, Closed: flags&flagClosed != 0,
 		Deleted: flags&flagDeleted != 0, closedByProducer: flags&flagClosedByProducer != 0,
 	}
 	if flags&flagNewType != 0 {
-		s.contentType = unique.Make(string(d.text(StreamTextBytesMax)))
+		s.contentType = unique.Make(string(readText(d, StreamTextBytesMax)))
 	}
 	if s.Sliding {
-		s.TTLMs = d.varint()
+		s.TTLMs = d.Uvarint()
 	}
 	if flags&flagExpires != 0 {
-		s.ExpiryMs = d.varint()
+		s.ExpiryMs = d.Uvarint()
 	}
 	if flags&flagFork != 0 {
-		s.fork = &streamFork{source: string(d.text(StreamPathBytesMax)), position: d.varint(), cut: d.varint()}
+		s.fork = &streamFork{source: string(readText(d, StreamPathBytesMax)), position: d.Uvarint(), cut: d.Uvarint()}
 	}
 	if flags&flagWriters != 0 {
 		s.writers = readWriters(d)
@@ -152,22 +154,23 @@ func readStream(d *decoder, contentType unique.Handle[string], next uint64) *Dur
 	return s
 }
 
-func readWriters(d *decoder) *streamWriters {
-	w := &streamWriters{seq: string(d.text(StreamTextBytesMax))}
-	for n := d.varint(); n > 0 && !d.failed; n-- {
-		w.producers = append(w.producers, producerEntry{string(d.text(StreamTextBytesMax)), d.varint(), d.varint()})
+func readWriters(d *codec.Reader) *streamWriters {
+	w := &streamWriters{seq: string(readText(d, StreamTextBytesMax))}
+	for n := d.Uvarint(); n > 0 && !d.Failed(); n-- {
+		id := string(readText(d, StreamTextBytesMax))
+		w.producers = append(w.producers, producerEntry{id, d.Uvarint(), d.Uvarint()})
 	}
 	return w
 }
 
-func (s *DurableStream) readAppends(d *decoder, next uint64) bool {
-	count, end := d.varint(), s.ID-1
-	if count > uint64(len(d.left)) {
+func (s *DurableStream) readAppends(d *codec.Reader, next uint64) bool {
+	count, end := d.Uvarint(), s.ID-1
+	if count > uint64(d.Len()) {
 		return false
 	}
 	s.appends.last = make([]uint64, 0, min(count, appendChunkLength))
 	for range count {
-		switch delta := d.varint(); {
+		switch delta := d.Uvarint(); {
 		case delta > next-end:
 			return false
 		case delta == 0:
@@ -177,5 +180,5 @@ func (s *DurableStream) readAppends(d *decoder, next uint64) bool {
 			s.appends.add(end - 1)
 		}
 	}
-	return !d.failed
+	return !d.Failed()
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/binary"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -81,39 +82,32 @@ func appendText[T string | []byte](dst []byte, text T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }
 
-func appendNumbers(dst []byte, numbers ...uint64) []byte {
-	for _, n := range numbers {
-		dst = binary.AppendUvarint(dst, n)
-	}
-	return dst
-}
-
-// text takes what appendText wrote, if it has at most so many bytes.
-func (d *decoder) text(most uint64) []byte {
-	size := d.varint()
-	d.failed = d.failed || size > most
-	return d.bytes(size)
+// readText takes what appendText wrote, which must be no longer than most.
+func readText(d *codec.Reader, most uint64) []byte {
+	size := d.Uvarint()
+	d.Require(size <= most)
+	return d.Bytes(size)
 }
 
 func (c *streamChange) appendHead(dst []byte) []byte {
 	flags := flagIf(c.json, flagJSON) | flagIf(len(c.producer.ID) > 0, flagProducer) | flagIf(len(c.seq) > 0, flagSeq) |
 		flagIf(c.spec.Sliding, flagSliding) | flagIf(c.spec.ExpiryMs != 0, flagExpires) |
 		flagIf(len(c.spec.Source) > 0, flagFork) | flagIf(c.closes, flagClosed)
-	dst = appendNumbers(append(dst, byte(c.op), flags), c.id, c.position)
+	dst = appendUvarints(append(dst, byte(c.op), flags), c.id, c.position)
 	if c.op == streamCreate {
 		dst = appendText(dst, c.spec.ContentType)
 	}
 	if flags&flagSliding != 0 {
-		dst = appendNumbers(dst, c.spec.TTLMs)
+		dst = appendUvarints(dst, c.spec.TTLMs)
 	}
 	if flags&flagExpires != 0 {
-		dst = appendNumbers(dst, c.spec.ExpiryMs)
+		dst = appendUvarints(dst, c.spec.ExpiryMs)
 	}
 	if flags&flagFork != 0 {
-		dst = appendNumbers(appendText(dst, c.spec.Source), c.spec.Cut)
+		dst = appendUvarints(appendText(dst, c.spec.Source), c.spec.Cut)
 	}
 	if flags&flagProducer != 0 {
-		dst = appendNumbers(appendText(dst, c.producer.ID), c.producer.Epoch, c.producer.Seq)
+		dst = appendUvarints(appendText(dst, c.producer.ID), c.producer.Epoch, c.producer.Seq)
 	}
 	if flags&flagSeq != 0 {
 		dst = appendText(dst, c.seq)
@@ -122,30 +116,30 @@ func (c *streamChange) appendHead(dst []byte) []byte {
 }
 
 func (c *streamChange) read(r *record.Record) (ok bool) {
-	d := decoder{left: r.Headers}
-	op, flags := streamOp(d.u8()), d.u8()
+	d := codec.NewReader(r.Headers)
+	op, flags := streamOp(d.Uint8()), d.Uint8()
 	*c = streamChange{
-		op: op, path: r.Key, data: r.Value, timeMs: r.TimeMs, id: d.varint(), position: d.varint(),
+		op: op, path: r.Key, data: r.Value, timeMs: r.TimeMs, id: d.Uvarint(), position: d.Uvarint(),
 		json: flags&flagJSON != 0, closes: flags&flagClosed != 0,
 	}
 	if op == streamCreate {
-		c.spec.ContentType = string(d.text(StreamTextBytesMax))
+		c.spec.ContentType = string(readText(&d, StreamTextBytesMax))
 	}
 	if c.spec.Sliding = flags&flagSliding != 0; c.spec.Sliding {
-		c.spec.TTLMs = d.varint()
+		c.spec.TTLMs = d.Uvarint()
 	}
 	if flags&flagExpires != 0 {
-		c.spec.ExpiryMs = d.varint()
+		c.spec.ExpiryMs = d.Uvarint()
 	}
 	if flags&flagFork != 0 {
-		c.spec.Source, c.spec.Cut = d.text(StreamPathBytesMax), d.varint()
+		c.spec.Source, c.spec.Cut = readText(&d, StreamPathBytesMax), d.Uvarint()
 	}
 	if flags&flagProducer != 0 {
-		c.producer = StreamProducer{d.text(StreamTextBytesMax), d.varint(), d.varint()}
+		c.producer = StreamProducer{readText(&d, StreamTextBytesMax), d.Uvarint(), d.Uvarint()}
 	}
 	if flags&flagSeq != 0 {
-		c.seq = d.text(StreamTextBytesMax)
+		c.seq = readText(&d, StreamTextBytesMax)
 	}
-	return !d.failed && len(d.left) == 0 && op >= streamCreate && op <= streamDelete && flags < flagClosed<<1 &&
+	return d.Done() && op >= streamCreate && op <= streamDelete && flags < flagClosed<<1 &&
 		len(c.path) > 0 && len(c.path) <= StreamPathBytesMax && (op <= streamAppend || len(c.data) == 0)
 }

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"unsafe"
+
+	"ayder/internal/codec"
 )
 
 // group is a set of equal values of the group_by fields.
@@ -441,10 +443,10 @@ func (a *aggregation) live() []uint32 {
 
 // groupValues takes a group's key apart.
 func (q *Query) groupValues(key string) []Value {
-	r := stateReader{left: []byte(key)}
+	r := codec.NewReader([]byte(key))
 	values := make([]Value, len(q.groups))
 	for i := range values {
-		values[i] = r.value()
+		values[i] = readValue(&r)
 	}
 	return values
 }

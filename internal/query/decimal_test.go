@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"ayder/internal/codec"
 )
 
 func numbersOf(texts string) (values []Value) {
@@ -83,7 +85,7 @@ func TestNumbersAgreeWithBig(t *testing.T) {
 				t.Fatalf("%s and %s: order %d, want %d; keys %x and %x",
 					text, other, v.Order(w), want, appendKey(nil, v), key)
 			}
-			stored := (&stateReader{left: key}).value()
+			stored := readValue(new(codec.NewReader(key)))
 			shown := string(stored.AppendJSON(nil))
 			if rational(shown).Cmp(rational(other)) != 0 || !bytes.Equal(appendStoredKey(nil, stored), key) {
 				t.Fatalf("%s comes back from its key as %s", other, shown)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"ayder/internal/codec"
 	"ayder/internal/jsonscan"
 )
 
@@ -168,13 +169,13 @@ func (o *joinOperator) appendWaiting(b []byte, d joinDue) []byte {
 
 // Restore implements Operator.
 func (o *joinOperator) Restore(state []byte) error {
-	r := stateReader{left: state}
-	version := r.u8()
-	if version == 0 || version > joinStateVersion || r.u64() != o.fingerprint() {
+	r := codec.NewReader(state)
+	version := r.Uint8()
+	if version == 0 || version > joinStateVersion || r.Uint64() != o.fingerprint() {
 		return errJoinState
 	}
 	for side := range o.tallies {
-		seen, latestMs := r.u8(), int64(r.u64())
+		seen, latestMs := r.Uint8(), int64(r.Uint64())
 		if seen > 1 || !inTime(latestMs) || version > 1 && !o.tallies[side].restoreCounts(&r) {
 			return errJoinState
 		}
@@ -183,34 +184,34 @@ func (o *joinOperator) Restore(state []byte) error {
 		}
 	}
 	var last joinDue
-	for count := r.uvarint(); count > 0; count-- {
+	for count := r.Uvarint(); count > 0; count-- {
 		d, ok := o.restoreWaiting(&r)
 		if !ok || o.buf.waiting > 1 && !o.buf.earlier(last, d) {
 			return errJoinState
 		}
 		last = d
 	}
-	if r.failed || len(r.left) > 0 {
+	if !r.Done() {
 		return errJoinState
 	}
 	return nil
 }
 
 // restoreCounts reads how many messages there were; false: they contradict each other.
-func (t *sideStats) restoreCounts(r *stateReader) bool {
-	scanned, skipped, late := r.uvarint(), r.uvarint(), r.uvarint()
+func (t *sideStats) restoreCounts(r *codec.Reader) bool {
+	scanned, skipped, late := r.Uvarint(), r.Uvarint(), r.Uvarint()
 	t.scanned, t.skipped, t.late = int(scanned), int(skipped), int(late)
 	return scanned <= math.MaxInt64/2 && skipped <= scanned && late <= scanned-skipped
 }
 
 // restoreWaiting reads what appendWaiting wrote.
-func (o *joinOperator) restoreWaiting(r *stateReader) (joinDue, bool) {
-	flags, timeMs := r.u8(), r.varint()
-	partition, offset, later := r.uvarint(), r.uvarint(), r.uvarint()
-	key, shown := r.text(), r.text()
+func (o *joinOperator) restoreWaiting(r *codec.Reader) (joinDue, bool) {
+	flags, timeMs := r.Uint8(), r.Varint()
+	partition, offset, later := r.Uvarint(), r.Uvarint(), r.Uvarint()
+	key, shown := r.Prefixed(), r.Prefixed()
 	var scan jsonscan.Scanner
 	switch {
-	case r.failed, flags > stateRight|stateMatched, o.once && flags&stateMatched != 0:
+	case r.Failed(), flags > stateRight|stateMatched, o.once && flags&stateMatched != 0:
 		return joinDue{}, false
 	case !inTime(timeMs), partition > math.MaxUint32, later > timeMsMax:
 		return joinDue{}, false
@@ -227,17 +228,17 @@ func (o *joinOperator) restoreWaiting(r *stateReader) (joinDue, bool) {
 
 // isKey tells whether key is one that messages of the side can have, and notes whether it is rounded.
 func (o *joinOperator) isKey(side uint8, key []byte) bool {
-	values := stateReader{left: key}
+	values := codec.NewReader(key)
 	var again []byte
 	for range o.sides[side].keys {
-		v := values.value()
+		v := readValue(&values)
 		if !joins(v) {
 			return false
 		}
 		o.roundedKeys = o.roundedKeys || v.kind == Float && v.isLarge()
 		again = appendStoredKey(again, v)
 	}
-	return !values.failed && string(again) == string(key)
+	return !values.Failed() && string(again) == string(key)
 }
 
 func inTime(ms int64) bool { return ms >= -timeMsMax && ms <= timeMsMax }

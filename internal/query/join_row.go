@@ -3,6 +3,7 @@ package query
 import (
 	"strconv"
 
+	"ayder/internal/codec"
 	"ayder/internal/jsonscan"
 )
 
@@ -41,12 +42,12 @@ func (r *rowRenderer) append(b []byte, p *pair) []byte {
 
 // appendKeys appends the key's values as JSON strings; what is missing is null.
 func (r *rowRenderer) appendKeys(b, key []byte) []byte {
-	values := stateReader{left: key}
-	for i := 0; len(values.left) > 0; i++ {
+	values := codec.NewReader(key)
+	for i := 0; values.Len() > 0; i++ {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		v := values.value()
+		v := readValue(&values)
 		if v.kind == Null {
 			b = append(b, "null"...)
 			continue
@@ -59,12 +60,12 @@ func (r *rowRenderer) appendKeys(b, key []byte) []byte {
 
 // appendJoinKey appends the key's values as text, joined by bars.
 func appendJoinKey(b, key []byte) []byte {
-	values := stateReader{left: key}
-	for i := 0; len(values.left) > 0; i++ {
+	values := codec.NewReader(key)
+	for i := 0; values.Len() > 0; i++ {
 		if i > 0 {
 			b = append(b, '|')
 		}
-		v := values.value()
+		v := readValue(&values)
 		b = v.appendText(b)
 	}
 	return b

@@ -11,6 +11,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"ayder/internal/codec"
 )
 
 var storedValues = map[string]struct {
@@ -94,9 +96,9 @@ func TestOlderNodesReadExactSumsAsFloats(t *testing.T) {
 	for _, v := range numbersOf("12345678901234567890123 -1e30 -19.5 1e-18") {
 		var a accumulator
 		a.add(measureSum, v)
-		r := stateReader{left: a.appendState(nil, measureSum)[1:]}
-		old := total{high: r.varint(), low: r.u64(), floats: r.bool()}
-		old.sum, old.rest = math.Float64frombits(r.u64()), math.Float64frombits(r.u64())
+		r := codec.NewReader(a.appendState(nil, measureSum)[1:])
+		old := total{high: r.Varint(), low: r.Uint64(), floats: r.Bool()}
+		old.sum, old.rest = math.Float64frombits(r.Uint64()), math.Float64frombits(r.Uint64())
 		if !old.floats || old.float() != v.Float() {
 			t.Errorf("%s is read as %+v", v.text, old)
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/codec"
 )
 
 // measured is a measure of values, as JSON.
@@ -108,7 +110,7 @@ func TestSumsAreExact(t *testing.T) {
 		parts[1].merge(measureSum, &parts[2])
 		parts[0].merge(measureSum, &parts[1])
 		var a accumulator
-		a.restore(&stateReader{left: parts[0].appendState(nil, measureSum)}, nil, measureSum)
+		a.restore(new(codec.NewReader(parts[0].appendState(nil, measureSum))), nil, measureSum)
 		if got, _ := a.appendJSON(nil, measureSum); rational(string(got)).Cmp(sum) != 0 {
 			t.Fatalf("seed %d case %d: %s, want %s", seed, n, got, sum.FloatString(sumPlaces))
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"ayder/internal/codec"
 	"ayder/internal/jsonscan"
 )
 
@@ -64,28 +65,28 @@ func (t *total) unpackFraction() {
 }
 
 // restore reads what appendState wrote.
-func (a *accumulator) restore(r *stateReader, scan *jsonscan.Scanner, op measureOp) {
+func (a *accumulator) restore(r *codec.Reader, scan *jsonscan.Scanner, op measureOp) {
 	switch op {
 	case measureCount:
-		a.count = r.uvarint()
+		a.count = r.Uvarint()
 		return
 	case measureMin, measureMax:
-		a.best = r.checked(scan).clone()
-		r.failed = r.failed || a.best.kind == Null
+		a.best = readCheckedValue(r, scan).clone()
+		r.Require(a.best.kind != Null)
 		return
 	}
-	a.count, a.high, a.low, a.floats = r.uvarint(), r.varint(), r.u64(), r.bool()
+	a.count, a.high, a.low, a.floats = r.Uvarint(), r.Varint(), r.Uint64(), r.Bool()
 	if a.floats {
-		a.sum, a.rest = math.Float64frombits(r.u64()), math.Float64frombits(r.u64())
+		a.sum, a.rest = math.Float64frombits(r.Uint64()), math.Float64frombits(r.Uint64())
 		a.unpackFraction()
 	}
 }
 
-// checked is value, of which an array or object is valid JSON.
-func (r *stateReader) checked(scan *jsonscan.Scanner) Value {
-	v := r.value()
+// readCheckedValue is readValue, and also requires an array or object to be valid JSON.
+func readCheckedValue(r *codec.Reader, scan *jsonscan.Scanner) Value {
+	v := readValue(r)
 	if v.kind == JSON && (len(v.text) == 0 || v.text[0] != '[' && v.text[0] != '{' || !scan.Valid(v.text)) {
-		r.failed = true
+		r.Fail()
 		return Value{}
 	}
 	return v

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ayder/internal/codec"
 	"ayder/internal/jsonscan"
 )
 
@@ -260,29 +261,29 @@ func (o *queryOperator) Restore(state []byte) error {
 	if len(state) == 0 {
 		return nil
 	}
-	r := stateReader{left: state}
-	version := r.u8()
+	r := codec.NewReader(state)
+	version := r.Uint8()
 	if version&^queryStatePending != queryStateVersion {
 		return fmt.Errorf("%w: version %d", errState, version)
 	}
-	if r.u64() != o.q.fingerprint() {
+	if r.Uint64() != o.q.fingerprint() {
 		return fmt.Errorf("%w: fingerprint mismatch", errState)
 	}
-	o.started, o.newest = r.bool(), r.varint()
+	o.started, o.newest = r.Bool(), r.Varint()
 	for _, n := range []*uint64{&o.counts.Scanned, &o.counts.Matched, &o.counts.Skipped, &o.counts.Late} {
-		*n = r.uvarint()
+		*n = r.Uvarint()
 	}
 	if o.newest < -timeMsMax || o.newest > timeMsMax || o.counts == (Counts{}) {
 		return errState
 	}
-	count := r.uvarint()
+	count := r.Uvarint()
 	if count > 0 && (o.groups == nil || !o.started) {
 		return errState
 	}
-	for ; count > 0 && !r.failed; count-- {
+	for ; count > 0 && !r.Failed(); count-- {
 		o.restoreCell(&r)
 	}
-	if r.failed || len(r.left) > 0 {
+	if !r.Done() {
 		return errState
 	}
 	if o.groups != nil && o.started {
@@ -295,18 +296,18 @@ func (o *queryOperator) Restore(state []byte) error {
 }
 
 // restoreCell reads one cell; what cannot be one makes r fail.
-func (o *queryOperator) restoreCell(r *stateReader) {
+func (o *queryOperator) restoreCell(r *codec.Reader) {
 	a := o.groups
-	key, start, length := r.text(), r.varint(), r.uvarint()
-	if r.failed || !o.checkKey(key) || start < -2*timeMsMax || start > timeMsMax || length > 2*timeMsMax {
-		r.failed = true
+	key, start, length := r.Prefixed(), r.Varint(), r.Uvarint()
+	if r.Failed() || !o.checkKey(key) || start < -2*timeMsMax || start > timeMsMax || length > 2*timeMsMax {
+		r.Fail()
 		return
 	}
 	a.key = append(a.key[:0], key...)
 	id := a.groupOf()
 	c, ok := o.placeCell(id, start, start+int64(length))
 	if !ok {
-		r.failed = true
+		r.Fail()
 		return
 	}
 	sums := a.sumsOf(c)
@@ -337,11 +338,11 @@ func (o *queryOperator) placeCell(id uint32, start, last int64) (c uint32, ok bo
 
 // checkKey tells whether b is a group's key.
 func (o *queryOperator) checkKey(b []byte) bool {
-	r := stateReader{left: b}
+	r := codec.NewReader(b)
 	var again []byte
 	for range o.q.groups {
-		v := r.checked(&o.scan)
+		v := readCheckedValue(&r, &o.scan)
 		again = appendStoredKey(again, v)
 	}
-	return !r.failed && string(again) == string(b)
+	return !r.Failed() && string(again) == string(b)
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"testing"
 	"time"
+
+	"ayder/internal/codec"
 )
 
 var writtenTimes = map[string]string{
@@ -49,8 +51,8 @@ func FuzzValueTexts(f *testing.F) {
 				t.Errorf("%s: %s %v", text, got.appendTime(nil), ok)
 			}
 		}
-		r := stateReader{left: appendKey(nil, StringValue(text))}
-		if v := r.value(); v.kind != String || !bytes.Equal(v.text, text) {
+		r := codec.NewReader(appendKey(nil, StringValue(text)))
+		if v := readValue(&r); v.kind != String || !bytes.Equal(v.text, text) {
 			t.Errorf("%q comes back as %+v", text, v)
 		}
 	})

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"ayder/internal/codec"
 )
 
 // numberSamples are numbers at the borders of what types hold exactly.
@@ -126,14 +128,14 @@ func TestValuesAsJSON(t *testing.T) {
 func TestValuesAsBytes(t *testing.T) {
 	for _, v := range append(numberSamples(), otherSamples()...) {
 		b := appendValue(nil, v)
-		r := stateReader{left: append(slices.Clone(b), 7)}
-		w := r.value()
-		if r.failed || len(r.left) != 1 || w.kind != v.kind || w.bits != v.bits || !bytes.Equal(w.text, v.text) {
+		r := codec.NewReader(append(slices.Clone(b), 7))
+		w := readValue(&r)
+		if r.Failed() || r.Len() != 1 || w.kind != v.kind || w.bits != v.bits || !bytes.Equal(w.text, v.text) {
 			t.Errorf("%+v became %+v", v, w)
 		}
 		for cut := range b {
-			r := stateReader{left: b[:cut]}
-			if w := r.value(); !r.failed || w.kind != Missing {
+			r := codec.NewReader(b[:cut])
+			if w := readValue(&r); !r.Failed() || w.kind != Missing {
 				t.Errorf("%d of %d bytes of %+v are %+v", cut, len(b), v, w)
 			}
 		}
@@ -145,8 +147,8 @@ func TestValuesAsBytes(t *testing.T) {
 		{byte(Float), 0, 0, 0, 0, 0, 0, 0xF0, 0x7F},
 		{byte(String), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1},
 	} {
-		r := stateReader{left: b}
-		if r.value(); !r.failed {
+		r := codec.NewReader(b)
+		if readValue(&r); !r.Failed() {
 			t.Errorf("%x is taken", b)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"ayder/internal/codec"
 	"ayder/internal/jsonscan"
 )
 
@@ -103,93 +104,33 @@ func appendBool(b []byte, v bool) []byte {
 	return append(b, 0)
 }
 
-// stateReader decodes saved state. It fails on truncated or invalid input, and then returns zeros.
-type stateReader struct {
-	left   []byte
-	failed bool
-}
-
-func (r *stateReader) bytes(n uint64) []byte {
-	if n > uint64(len(r.left)) {
-		r.failed, r.left = true, nil
-		return nil
-	}
-	b := r.left[:n:n]
-	r.left = r.left[n:]
-	return b
-}
-
-func (r *stateReader) u8() byte {
-	if b := r.bytes(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (r *stateReader) u64() uint64 {
-	if b := r.bytes(8); b != nil {
-		return binary.LittleEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (r *stateReader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.left)
-	r.skip(n)
-	return v
-}
-
-func (r *stateReader) varint() int64 {
-	v, n := binary.Varint(r.left)
-	r.skip(n)
-	return v
-}
-
-// skip passes over what encoding/binary has read; its n is 0 or negative where there is no number.
-func (r *stateReader) skip(n int) {
-	if n <= 0 {
-		r.failed, r.left = true, nil
-		return
-	}
-	r.left = r.left[n:]
-}
-
-func (r *stateReader) bool() bool {
-	b := r.u8()
-	r.failed = r.failed || b > 1
-	return b == 1
-}
-
-// text is a length and so many bytes, which are not copied.
-func (r *stateReader) text() []byte { return r.bytes(r.uvarint()) }
-
-// value reads what appendValue wrote, without copying text.
-func (r *stateReader) value() Value {
-	v := Value{kind: Kind(r.u8())}
+// readValue reads what appendValue wrote, without copying text.
+func readValue(r *codec.Reader) Value {
+	v := Value{kind: Kind(r.Uint8())}
 	switch v.kind {
 	case Missing, Null:
 	case Bool:
-		v.bits = uint64(r.u8())
-		r.failed = r.failed || v.bits > 1
+		v.bits = uint64(r.Uint8())
+		r.Require(v.bits <= 1)
 	case Time:
-		v = timeValue(int64(r.u64()))
+		v = timeValue(int64(r.Uint64()))
 	case Int:
-		v.bits = r.u64()
+		v.bits = r.Uint64()
 	case Uint:
-		v.bits = r.u64()
-		r.failed = r.failed || v.bits <= math.MaxInt64
+		v.bits = r.Uint64()
+		r.Require(v.bits > math.MaxInt64)
 	case Float:
-		v.bits = r.u64()
-		r.failed = r.failed || FloatValue(v.Float()).kind != Float
+		v.bits = r.Uint64()
+		r.Require(FloatValue(v.Float()).kind == Float)
 	case String, Bytes, JSON:
-		v.text = r.text()
+		v.text = r.Prefixed()
 		if inner, tagged := untag(v.text); tagged && v.kind == String {
 			v = inner
 		}
 	default:
-		r.failed = true
+		r.Fail()
 	}
-	if r.failed {
+	if r.Failed() {
 		return Value{}
 	}
 	return v
