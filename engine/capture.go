@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -39,7 +40,7 @@ type captured struct {
 	stream                  record.Stream
 	asOf, floor, next, size uint64
 	groups                  []capturedGroup
-	keys                    queue
+	keys                    dedupe.Snapshot
 	index                   *sparseIndex
 	queues                  []QueueState
 }
@@ -141,7 +142,7 @@ func (p *Partition) capture() captured {
 		}
 	}
 	if p.window != nil {
-		c.keys = p.window.queue.capture()
+		c.keys = p.window.Snapshot()
 	}
 	if p.index != nil {
 		c.index = new(p.index.capture())
@@ -152,10 +153,4 @@ func (p *Partition) capture() captured {
 		}
 	}
 	return c
-}
-
-// capture returns a queue of the same entries that stays as it is.
-func (q *queue) capture() queue {
-	q.shared = q.tail
-	return queue{head: q.head, tail: q.tail, chunks: slices.Clone(q.chunks)}
 }

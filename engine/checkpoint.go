@@ -4,7 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-	"sort"
+
+	"ayder/engine/internal/dedupe"
 )
 
 const (
@@ -101,7 +102,7 @@ func (c *Capture) appendTopics(dst []byte) (_ []byte, entries uint32) {
 
 func (c *captured) appendTo(dst []byte, timeMs, windowMs uint64) []byte {
 	le := binary.LittleEndian
-	first := c.keys.firstLive(timeMs, windowMs)
+	keys := c.keys.Unexpired(timeMs, windowMs)
 	dst = le.AppendUint32(dst, c.stream.Topic)
 	dst = le.AppendUint32(dst, c.stream.Partition)
 	dst = le.AppendUint64(dst, c.asOf)
@@ -109,8 +110,8 @@ func (c *captured) appendTo(dst []byte, timeMs, windowMs uint64) []byte {
 	dst = le.AppendUint64(dst, c.next)
 	dst = le.AppendUint64(dst, c.size)
 	dst = le.AppendUint32(dst, uint32(len(c.groups)))
-	dst = le.AppendUint32(dst, uint32(c.keys.tail-first))
-	return c.appendKeys(c.appendGroups(dst), first)
+	dst = le.AppendUint32(dst, uint32(keys.Len()))
+	return appendKeys(c.appendGroups(dst), keys)
 }
 
 func (c *captured) appendGroups(dst []byte) []byte {
@@ -129,24 +130,16 @@ func (c *captured) appendGroups(dst []byte) []byte {
 	return dst
 }
 
-func (c *captured) appendKeys(dst []byte, first uint64) []byte {
+func appendKeys(dst []byte, keys dedupe.Snapshot) []byte {
 	le := binary.LittleEndian
 	offset, timeMs := uint64(0), uint64(0)
-	for seq := first; seq < c.keys.tail; seq++ {
-		k := c.keys.at(seq)
-		dst = le.AppendUint64(dst, k.hash[0])
-		dst = le.AppendUint64(dst, k.hash[1])
-		dst = binary.AppendUvarint(dst, k.first-offset)
-		dst = binary.AppendUvarint(dst, uint64(k.count))
-		dst = binary.AppendUvarint(dst, k.timeMs-timeMs)
-		offset, timeMs = k.first, k.timeMs
+	for k := range keys.All {
+		dst = le.AppendUint64(dst, k.Hash[0])
+		dst = le.AppendUint64(dst, k.Hash[1])
+		dst = binary.AppendUvarint(dst, k.First-offset)
+		dst = binary.AppendUvarint(dst, uint64(k.Count))
+		dst = binary.AppendUvarint(dst, k.TimeMs-timeMs)
+		offset, timeMs = k.First, k.TimeMs
 	}
 	return dst
-}
-
-// firstLive returns the first entry that has not expired; times do not fall along the queue.
-func (q *queue) firstLive(now, windowMs uint64) uint64 {
-	return q.head + uint64(sort.Search(q.len(), func(i int) bool {
-		return !expired(q.at(q.head+uint64(i)).timeMs, now, windowMs)
-	}))
 }

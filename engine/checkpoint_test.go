@@ -5,9 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -156,8 +158,10 @@ func part(edit func(p *captured, topic *Topic)) []byte {
 	topic := &Topic{id: 1, created: 5, spec: TopicSpec{Name: "t", Partitions: 2}}
 	p := captured{stream: record.Stream{Topic: 1, Partition: 1}, asOf: 9, floor: 0, next: 10, size: 1000}
 	p.groups = []capturedGroup{{"g", 4}, {"h", 10}}
-	p.keys.push(entry{first: 0, timeMs: 100, count: 2})
-	p.keys.push(entry{first: 8, timeMs: 100, count: 2})
+	var keys dedupe.Window
+	keys.Put(dedupe.Entry{First: 0, TimeMs: 100, Count: 2}, 1000, 2)
+	keys.Put(dedupe.Entry{First: 8, TimeMs: 100, Count: 2}, 1000, 2)
+	p.keys = keys.Snapshot()
 	edit(&p, topic)
 	c := Capture{timeMs: 100, windowMs: 1000, topics: new(topicList).with(1, topic), partitions: [][]captured{{p}}}
 	c.extensions = make([]capturedExtension, len(extensionTable()))
@@ -166,6 +170,7 @@ func part(edit func(p *captured, topic *Topic)) []byte {
 
 func TestImpossibleCheckpointsAreErrors(t *testing.T) {
 	same := func(*captured, *Topic) {}
+	key := func(p *captured, i int) *dedupe.Entry { return slices.Collect(p.keys.All)[i] }
 	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(same)})); err != nil {
 		t.Fatal("the one that the others differ from:", err)
 	}
@@ -177,11 +182,11 @@ func TestImpossibleCheckpointsAreErrors(t *testing.T) {
 		"commit above end":   func(p *captured, _ *Topic) { p.groups[1].offset = 11 },
 		"group twice":        func(p *captured, _ *Topic) { p.groups[1].name = "g" },
 		"group name":         func(p *captured, _ *Topic) { p.groups[1].name = "g/h" },
-		"key above end":      func(p *captured, _ *Topic) { p.keys.at(1).count = 3 },
-		"key for none":       func(p *captured, _ *Topic) { p.keys.at(0).count = 0 },
-		"keys at one offset": func(p *captured, _ *Topic) { p.keys.at(1).first = 0 },
-		"keys out of order":  func(p *captured, _ *Topic) { p.keys.at(0).first = 9 },
-		"times out of order": func(p *captured, _ *Topic) { p.keys.at(0).timeMs = 101 },
+		"key above end":      func(p *captured, _ *Topic) { key(p, 1).Count = 3 },
+		"key for none":       func(p *captured, _ *Topic) { key(p, 0).Count = 0 },
+		"keys at one offset": func(p *captured, _ *Topic) { key(p, 1).First = 0 },
+		"keys out of order":  func(p *captured, _ *Topic) { key(p, 0).First = 9 },
+		"times out of order": func(p *captured, _ *Topic) { key(p, 0).TimeMs = 101 },
 		"topic name":         func(_ *captured, topic *Topic) { topic.spec.Name = "" },
 		"topic partitions":   func(_ *captured, topic *Topic) { topic.spec.Partitions = 1 << 20 },
 	} {

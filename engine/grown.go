@@ -3,6 +3,8 @@ package engine
 import (
 	"iter"
 	"slices"
+
+	"ayder/engine/internal/dedupe"
 )
 
 // formerSize is an earlier partition count of a topic, and the latest time at which it applied.
@@ -22,7 +24,7 @@ func (t *Topic) Grown() bool { return len(t.former) > 0 }
 func (e *Engine) FormerSizes(t *Topic, nowMs uint64) iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
 		for _, f := range slices.Backward(t.former) {
-			if expired(f.untilMs+growthSlackMs, nowMs, e.config.IdemWindowMs) || !yield(f.partitions) {
+			if dedupe.Expired(f.untilMs+growthSlackMs, nowMs, e.config.IdemWindowMs) || !yield(f.partitions) {
 				return
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -27,7 +28,7 @@ type idempotencyKeys struct {
 // pendingKey names an idempotency key among all partitions of a shard.
 type pendingKey struct {
 	stream record.Stream
-	hash   keyHash
+	hash   dedupe.Hash
 }
 
 // pendingProduce is where the first produce with a key is on its way.
@@ -38,24 +39,24 @@ type pendingProduce struct {
 }
 
 // find looks for an earlier produce with the same key.
-func (ks *idempotencyKeys) find(p *Partition, h keyHash, nowMs uint64) (Append, bool) {
+func (ks *idempotencyKeys) find(p *Partition, h dedupe.Hash, nowMs uint64) (Append, bool) {
 	if f, ok := ks.pending[pendingKey{p.stream, h}]; ok {
 		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, true
 	}
 	if p.window == nil {
 		return Append{}, false
 	}
-	k := p.window.lookup(h, nowMs, ks.shard.engine.config.IdemWindowMs)
+	k := p.window.Lookup(h, nowMs, ks.shard.engine.config.IdemWindowMs)
 	if k == nil {
 		return Append{}, false
 	}
-	return Append{Offset: k.first, Count: k.count, Duplicate: true}, true
+	return Append{Offset: k.First, Count: k.Count, Duplicate: true}, true
 }
 
 // Remembered is how many messages the partition has, or has in flight, under an idempotency key.
 // Any goroutine may ask.
 func (p *Partition) Remembered(key []byte, nowMs uint64) uint32 {
-	ks, h := &p.owner.keys, hashKey(key)
+	ks, h := &p.owner.keys, dedupe.Sum(key)
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
 	first, _ := ks.find(p, h, nowMs)
@@ -86,14 +87,14 @@ func decodeKey(b []byte) (count uint32, key []byte, ok bool) {
 func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
 	it := sec.Records()
 	offset, end := sec.Base, sec.Base+uint64(sec.Count)
-	keys := make([]entry, 0, rememberKeys)
+	keys := make([]dedupe.Entry, 0, rememberKeys)
 	for r, ok := it.Next(); ok; r, ok = it.Next() {
 		if r.HasIdem {
 			count, key, ok := decodeKey(r.Idem)
 			if !ok || uint64(count) > end-offset {
 				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
 			}
-			keys = append(keys, entry{hash: hashKey(key), first: offset, timeMs: f.TimeMs, count: count})
+			keys = append(keys, dedupe.Entry{Hash: dedupe.Sum(key), First: offset, TimeMs: f.TimeMs, Count: count})
 			if len(keys) == rememberKeys {
 				p.remember(keys)
 				keys = keys[:0]
@@ -109,7 +110,7 @@ func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
 }
 
 // remember puts keys into the window, and they are no longer in flight.
-func (p *Partition) remember(keys []entry) {
+func (p *Partition) remember(keys []dedupe.Entry) {
 	if len(keys) == 0 {
 		return
 	}
@@ -117,17 +118,17 @@ func (p *Partition) remember(keys []entry) {
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
 	w := p.openWindow()
-	w.table.prefetch(keys)
+	w.Prefetch(keys)
 	for _, k := range keys {
-		delete(ks.pending, pendingKey{p.stream, k.hash})
-		w.put(k, config.IdemWindowMs, config.IdemKeysMax)
+		delete(ks.pending, pendingKey{p.stream, k.Hash})
+		w.Put(k, config.IdemWindowMs, config.IdemKeysMax)
 	}
 }
 
 // openWindow returns the partition's window, made if need be.
-func (p *Partition) openWindow() *window {
+func (p *Partition) openWindow() *dedupe.Window {
 	if p.window == nil {
-		p.window = &window{}
+		p.window = &dedupe.Window{}
 		p.owner.keys.windows = append(p.owner.keys.windows, p)
 	}
 	return p.window
@@ -146,10 +147,10 @@ func (ks *idempotencyKeys) sweep() {
 	p.beforeChange()
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
-	if p.window.expire(ks.shard.timeMs, ks.shard.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {
+	if p.window.Expire(ks.shard.timeMs, ks.shard.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {
 		return // more of the same in the next frame
 	}
-	if p.window.queue.len() == 0 {
+	if p.window.Len() == 0 {
 		p.window = nil
 		last := len(ks.windows) - 1
 		ks.windows[ks.sweepAt], ks.windows[last] = ks.windows[last], nil

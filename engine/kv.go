@@ -3,6 +3,8 @@ package engine
 import (
 	"sync/atomic"
 
+	"ayder/engine/internal/btree"
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -17,7 +19,7 @@ type KV struct {
 	shard   *Shard
 	buckets []*kvBucket // by number
 
-	pending map[keyHash]kvPendingChange // keys with a change in flight
+	pending map[dedupe.Hash]kvPendingChange // keys with a change in flight
 	order   []kvPendingRef
 	applied int // how many changes at the front of order are no longer in flight
 
@@ -64,7 +66,7 @@ type kvBucket struct {
 	skipTo   uint64 // asOf when it was restored: replay leaves frames up to here out
 	base     uint64 // the highest cas of a deleted key that was dropped
 	dead     int    // deleted keys in the tree
-	tree     kvTree
+	tree     btree.Tree
 	keys     atomic.Int64  // that live; written by the owner alone
 	end      atomic.Uint64 // next, for other goroutines; written by the owner alone
 }
@@ -114,12 +116,11 @@ type KVEntry struct {
 	Size   uint32 // of the value, in bytes
 }
 
-func (it *kvItem) entry() KVEntry {
-	return KVEntry{Offset: it.offset, CAS: it.cas, Expiry: it.expiry, Size: it.size}
+func kvEntryOf(it *btree.Item) KVEntry {
+	return KVEntry{Offset: it.Offset, CAS: it.CAS, Expiry: it.Expiry, Size: it.Size}
 }
 
-// expired tells whether the key is due at now.
-func (it *kvItem) expired(now uint64) bool { return it.expiry != 0 && it.expiry <= now }
+func isDue(expiry, now uint64) bool { return expiry != 0 && expiry <= now }
 
 func (kv *KV) bucket(n uint32) *kvBucket {
 	k := &kv.shard.engine.kv[n]
@@ -142,19 +143,19 @@ const (
 // Get looks a key up among what was applied. now is the reader's clock, in Unix milliseconds; the shard's own time
 // counts where that is later. It does not allocate.
 func (kv *KV) Get(full []byte, bucket uint32, now uint64) (KVEntry, KVFound) {
-	it := kv.bucket(bucket).tree.get(full)
+	it := kv.bucket(bucket).tree.Get(full)
 	switch {
-	case it == nil || it.dead:
+	case it == nil || it.Dead:
 		return KVEntry{}, KVAbsent
-	case it.expired(max(now, kv.shard.timeMs)):
-		return it.entry(), KVDue
+	case isDue(it.Expiry, max(now, kv.shard.timeMs)):
+		return kvEntryOf(it), KVDue
 	}
-	return it.entry(), KVPresent
+	return kvEntryOf(it), KVPresent
 }
 
 // Pending tells whether a change of the key is in flight.
 func (kv *KV) Pending(full []byte) bool {
-	_, pending := kv.pending[hashKey(full)]
+	_, pending := kv.pending[dedupe.Sum(full)]
 	return pending
 }
 
@@ -173,11 +174,11 @@ func (kv *KV) List(namespace, prefix, after []byte, now uint64, fn func(key []by
 		}
 	}
 	now = max(now, kv.shard.timeMs)
-	kv.bucket(KVBucketOf(namespace)).tree.ascend(from, func(key []byte, it *kvItem) bool {
+	kv.bucket(KVBucketOf(namespace)).tree.Ascend(from, func(key []byte, it *btree.Item) bool {
 		if len(key) < len(full) || string(key[:len(full)]) != string(full) {
 			return false
 		}
-		return fn(key[len(namespace)+1:], it.entry(), !it.dead && (!it.expired(now) || kv.renewing(key, it)))
+		return fn(key[len(namespace)+1:], kvEntryOf(it), !it.Dead && (!isDue(it.Expiry, now) || kv.renewing(key, it)))
 	})
 }
 
@@ -191,11 +192,11 @@ func (e *Engine) KVKeys() (n int64) {
 
 // DueMs returns when the next key expires, or 0 if none does.
 func (kv *KV) DueMs() uint64 {
-	due := uint64(kvNone)
+	due := uint64(btree.Never)
 	for _, k := range kv.buckets {
-		due = min(due, k.tree.mins().due)
+		due = min(due, k.tree.NextDue())
 	}
-	if due == kvNone {
+	if due == btree.Never {
 		return 0
 	}
 	return due

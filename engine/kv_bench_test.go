@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"encoding/binary"
 	"fmt"
 	"testing"
 
@@ -19,7 +20,7 @@ func BenchmarkKVPut(b *testing.B) {
 			index := uint64(0)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				name = treeKeyOf(uint64(i%keys), name)
+				name = scatteredKey(uint64(i%keys), name)
 				full = AppendKVKey(full[:0], []byte("bench"), name[6:])
 				if _, err := s.KV().Put(batch, bucket, full, value, KVOptions{}); err != nil {
 					b.Fatal(err)
@@ -35,4 +36,9 @@ func BenchmarkKVPut(b *testing.B) {
 			}
 		})
 	}
+}
+
+// scatteredKey returns the key numbered i. Successive ones are far apart in a tree.
+func scatteredKey(i uint64, buf []byte) []byte {
+	return binary.BigEndian.AppendUint64(append(buf[:0], "bench\x00user:"...), i*0x9e3779b97f4a7c15)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -326,7 +327,7 @@ func (m *kvModel) expireDue() {
 	for key, v := range m.visible {
 		ns, name, _ := bytes.Cut([]byte(key), []byte("/"))
 		_, n := m.w.kvShard(string(ns))
-		_, pending := m.w.e.Shard(shard).kv.pending[hashKey(fullKey(string(ns), string(name)))]
+		_, pending := m.w.e.Shard(shard).kv.pending[dedupe.Sum(fullKey(string(ns), string(name)))]
 		if m.w.e.ShardOf(KVStream(n)) == shard && v.live && v.expiry != 0 && v.expiry <= now && !pending {
 			want[key] = true
 			m.decide(b, key, kvModelKey{cas: v.cas + 1})

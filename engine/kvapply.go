@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"ayder/engine/internal/btree"
 	"ayder/internal/record"
 )
 
@@ -74,16 +75,16 @@ func (k *kvBucket) apply(r *record.Record) error {
 	if namespace, _, valid := SplitKVKey(r.Key); !ok || !valid || KVBucketOf(namespace) != k.stream.Partition {
 		return record.ErrMalformed
 	}
-	before, had := k.tree.put(r.Key,
-		kvItem{offset: k.next, cas: h.cas, expiry: h.expiry, size: uint32(len(r.Value)), dead: h.op != kvPut})
-	live := had && !before.dead
+	before, had := k.tree.Put(r.Key,
+		btree.Item{Offset: k.next, CAS: h.cas, Expiry: h.expiry, Size: uint32(len(r.Value)), Dead: h.op != kvPut})
+	live := had && !before.Dead
 	switch {
-	case had && h.cas != before.cas+1:
-		return fmt.Errorf("cas %d follows %d: %w", h.cas, before.cas, ErrDiverged)
+	case had && h.cas != before.CAS+1:
+		return fmt.Errorf("cas %d follows %d: %w", h.cas, before.CAS, ErrDiverged)
 	case h.op != kvPut && !live:
 		return fmt.Errorf("removal of a key that does not exist: %w", ErrDiverged)
 	}
-	if before.dead {
+	if before.Dead {
 		k.dead--
 	}
 	switch {
@@ -103,10 +104,10 @@ func (k *kvBucket) addTombstone() {
 	if k.dead <= kvDeadMax {
 		return
 	}
-	key, it := k.tree.oldestDead(k.owner.key)
-	k.base = max(k.base, it.cas)
+	key, it := k.tree.OldestDead(k.owner.key)
+	k.base = max(k.base, it.CAS)
 	k.owner.key = key
-	k.tree.remove(key)
+	k.tree.Remove(key)
 	k.dead--
 }
 

@@ -3,6 +3,8 @@ package engine
 import (
 	"encoding/binary"
 
+	"ayder/engine/internal/btree"
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -27,7 +29,7 @@ type kvPendingChange struct {
 // kvPendingRef is one change in flight. They are kept in the order they were decided, so applying one needs no second
 // hash.
 type kvPendingRef struct {
-	hash   keyHash
+	hash   dedupe.Hash
 	offset uint64
 	bucket uint32
 }
@@ -50,7 +52,7 @@ type KVResult struct {
 // Errors: ErrCAS, ErrKVLimit.
 func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOptions) (KVResult, error) {
 	k := kv.bucket(bucket)
-	h := hashKey(full)
+	h := dedupe.Sum(full)
 	st := k.current(b, full, h)
 	if err := opt.check(&st); err != nil {
 		return KVResult{CAS: st.shown()}, err
@@ -68,7 +70,7 @@ func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOpti
 // Delete takes a key away with a record in b, if it is there. Errors: ErrCAS.
 func (kv *KV) Delete(b *record.Batch, bucket uint32, full []byte, opt KVOptions) (KVResult, error) {
 	k := kv.bucket(bucket)
-	h := hashKey(full)
+	h := dedupe.Sum(full)
 	st := k.current(b, full, h)
 	if err := opt.check(&st); err != nil {
 		return KVResult{CAS: st.shown()}, err
@@ -82,7 +84,7 @@ func (kv *KV) Delete(b *record.Batch, bucket uint32, full []byte, opt KVOptions)
 // Current is the cas that a change of the key in b would be judged by, 0 if the key does not exist. Like a change it
 // counts what is in flight, and logs the key's expiry in b if that is due.
 func (kv *KV) Current(b *record.Batch, bucket uint32, full []byte) uint64 {
-	st := kv.bucket(bucket).current(b, full, hashKey(full))
+	st := kv.bucket(bucket).current(b, full, dedupe.Sum(full))
 	return st.shown()
 }
 
@@ -90,12 +92,12 @@ func (kv *KV) Current(b *record.Batch, bucket uint32, full []byte) uint64 {
 // that has changed the key already.
 func (kv *KV) Expire(b *record.Batch, bucket uint32, full []byte) *record.Batch {
 	k := kv.bucket(bucket)
-	h := hashKey(full)
+	h := dedupe.Sum(full)
 	if f, ok := kv.pending[h]; ok {
 		return f.batch
 	}
-	if it := k.tree.get(full); it != nil && !it.dead {
-		k.change(b, full, h, kvExpire, it.cas, 0, nil)
+	if it := k.tree.Get(full); it != nil && !it.Dead {
+		k.change(b, full, h, kvExpire, it.CAS, 0, nil)
 	}
 	return b
 }
@@ -103,16 +105,16 @@ func (kv *KV) Expire(b *record.Batch, bucket uint32, full []byte) *record.Batch 
 // ExpireDue has up to most keys that are due at now expired in b, and returns how many.
 func (kv *KV) ExpireDue(b *record.Batch, now uint64, most int) (n int) {
 	for _, k := range kv.buckets {
-		if k.tree.mins().due > now {
+		if k.tree.NextDue() > now {
 			continue
 		}
-		k.tree.eachDue(now, func(key []byte, it *kvItem) bool {
+		k.tree.EachDue(now, func(key []byte, it *btree.Item) bool {
 			if n >= most {
 				return false
 			}
-			h := hashKey(key)
+			h := dedupe.Sum(key)
 			if _, ok := kv.pending[h]; !ok {
-				k.change(b, key, h, kvExpire, it.cas, 0, nil)
+				k.change(b, key, h, kvExpire, it.CAS, 0, nil)
 				n++
 			}
 			return true
@@ -137,27 +139,29 @@ func (st *kvState) shown() uint64 {
 }
 
 // current returns the key's state, in which it has not expired by the time of b: else its expiry is in b now.
-func (k *kvBucket) current(b *record.Batch, full []byte, h keyHash) kvState {
+func (k *kvBucket) current(b *record.Batch, full []byte, h dedupe.Hash) kvState {
 	st := k.state(full, h)
-	if st.live && st.expiry != 0 && st.expiry <= k.owner.shard.now(b) {
+	if st.live && isDue(st.expiry, k.owner.shard.now(b)) {
 		st = kvState{cas: k.change(b, full, h, kvExpire, st.cas, 0, nil), batch: b}
 	}
 	return st
 }
 
-func (k *kvBucket) state(full []byte, h keyHash) kvState {
+func (k *kvBucket) state(full []byte, h dedupe.Hash) kvState {
 	if f, ok := k.owner.pending[h]; ok {
 		return f.kvState
 	}
-	it := k.tree.get(full)
+	it := k.tree.Get(full)
 	if it == nil {
 		return kvState{cas: k.base}
 	}
-	return kvState{cas: it.cas, expiry: it.expiry, live: !it.dead}
+	return kvState{cas: it.CAS, expiry: it.Expiry, live: !it.Dead}
 }
 
 // change encodes the change that follows the one with cas and returns its own.
-func (k *kvBucket) change(b *record.Batch, full []byte, h keyHash, op kvOp, cas, expiry uint64, value []byte) uint64 {
+func (k *kvBucket) change(
+	b *record.Batch, full []byte, h dedupe.Hash, op kvOp, cas, expiry uint64, value []byte,
+) uint64 {
 	kv, le := k.owner, binary.LittleEndian
 	cas++
 	kv.head[0] = byte(op)
@@ -179,9 +183,9 @@ func (k *kvBucket) change(b *record.Batch, full []byte, h keyHash, op kvOp, cas,
 }
 
 // renewing tells whether a put is in flight that replaces the applied item before it expired.
-func (kv *KV) renewing(full []byte, it *kvItem) bool {
-	f, ok := kv.pending[hashKey(full)]
-	return ok && f.removed <= it.cas
+func (kv *KV) renewing(full []byte, it *btree.Item) bool {
+	f, ok := kv.pending[dedupe.Sum(full)]
+	return ok && f.removed <= it.CAS
 }
 
 func (kv *KV) rollback() {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ayder/engine/internal/btree"
 	"ayder/internal/codec"
 )
 
@@ -16,7 +17,7 @@ type capturedKV struct {
 	number           uint32
 	asOf, next, base uint64
 	keys             uint64
-	tree             kvTree
+	tree             btree.Tree
 }
 
 // captureKV is an extension's capture.
@@ -38,7 +39,7 @@ func captureKV(e *Engine, owner *Shard) capturedExtension {
 func (k *kvBucket) capture() capturedKV {
 	return capturedKV{
 		number: k.stream.Partition, asOf: k.asOf, next: k.next, base: k.base,
-		keys: uint64(k.keys.Load()) + uint64(k.dead), tree: k.tree.snapshot(),
+		keys: uint64(k.keys.Load()) + uint64(k.dead), tree: k.tree.Snapshot(),
 	}
 }
 
@@ -72,20 +73,20 @@ func (c *capturedKV) appendTo(dst []byte) []byte {
 	dst = le.AppendUint64(dst, c.base)
 	dst = le.AppendUint64(dst, c.keys)
 	var before []byte
-	c.tree.ascend(nil, func(key []byte, it *kvItem) bool {
-		shared := commonPrefix(before, key)
+	c.tree.Ascend(nil, func(key []byte, it *btree.Item) bool {
+		shared := btree.CommonPrefix(before, key)
 		head := uint64(shared) << 1
-		if it.dead {
+		if it.Dead {
 			head |= 1
 		}
 		dst = binary.AppendUvarint(dst, head)
 		dst = binary.AppendUvarint(dst, uint64(len(key)-shared))
 		dst = append(dst, key[shared:]...)
-		dst = binary.AppendUvarint(dst, c.next-it.offset)
-		dst = binary.AppendUvarint(dst, it.cas)
-		if !it.dead {
-			dst = binary.AppendUvarint(dst, it.expiry)
-			dst = binary.AppendUvarint(dst, uint64(it.size))
+		dst = binary.AppendUvarint(dst, c.next-it.Offset)
+		dst = binary.AppendUvarint(dst, it.CAS)
+		if !it.Dead {
+			dst = binary.AppendUvarint(dst, it.Expiry)
+			dst = binary.AppendUvarint(dst, uint64(it.Size))
 		}
 		before = append(before[:0], key...)
 		return true
@@ -124,7 +125,7 @@ func (k *kvBucket) restore(d *codec.Reader) error {
 		}
 	}
 	k.asOf, k.skipTo, k.next, k.assigned, k.base = asOf, asOf, next, next, base
-	k.dead, k.tree = r.dead, r.build.tree()
+	k.dead, k.tree = r.dead, r.build.Tree()
 	k.keys.Store(int64(keys) - int64(r.dead))
 	k.end.Store(next)
 	if k.dead > kvDeadMax {
@@ -136,7 +137,7 @@ func (k *kvBucket) restore(d *codec.Reader) error {
 // kvRestorer takes a bucket's keys and makes its tree.
 type kvRestorer struct {
 	next  uint64
-	build kvBuilder
+	build btree.Builder
 	full  []byte
 	found []byte // the key before
 	dead  int
@@ -146,29 +147,29 @@ func (r *kvRestorer) key(d *codec.Reader, bucket uint32) error {
 	head, size := d.Uvarint(), d.Uvarint()
 	rest := d.Bytes(size)
 	behind, cas := d.Uvarint(), d.Uvarint()
-	it := kvItem{cas: cas, dead: head&1 == 1}
-	if !it.dead {
-		it.expiry = d.Uvarint()
+	it := btree.Item{CAS: cas, Dead: head&1 == 1}
+	if !it.Dead {
+		it.Expiry = d.Uvarint()
 		value := d.Uvarint()
 		if value > KVValueBytesMax {
 			return fmt.Errorf("a value of %d bytes", value)
 		}
-		it.size = uint32(value)
+		it.Size = uint32(value)
 	}
 	shared := head >> 1
 	if d.Failed() || shared > uint64(len(r.full)) || behind == 0 || behind > r.next || cas == 0 {
 		return errShort
 	}
-	it.offset = r.next - behind
+	it.Offset = r.next - behind
 	r.found = append(r.found[:0], r.full...)
 	r.full = append(r.full[:shared], rest...)
 	namespace, _, ok := SplitKVKey(r.full)
 	if !ok || KVBucketOf(namespace) != bucket || string(r.full) <= string(r.found) {
 		return fmt.Errorf("key %q after %q is impossible", r.full, r.found)
 	}
-	if it.dead {
+	if it.Dead {
 		r.dead++
 	}
-	r.build.add(r.full, &it)
+	r.build.Add(r.full, &it)
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sort"
 
+	"ayder/engine/internal/btree"
 	"ayder/internal/record"
 )
 
@@ -12,7 +13,7 @@ type KVSnapshot struct {
 	bucket uint32
 	next   uint64
 	keys   int
-	tree   kvTree
+	tree   btree.Tree
 
 	streams *streamTable // of StreamLog
 }
@@ -33,7 +34,7 @@ func (s *Shard) KVSnapshots() (all []KVSnapshot) {
 // Snapshot is that of one of the shard's buckets.
 func (kv *KV) Snapshot(bucket uint32) KVSnapshot {
 	k := kv.bucket(bucket)
-	return KVSnapshot{bucket: bucket, next: k.next, keys: int(k.keys.Load()), tree: k.tree.snapshot()}
+	return KVSnapshot{bucket: bucket, next: k.next, keys: int(k.keys.Load()), tree: k.tree.Snapshot()}
 }
 
 // Next is the end of what was applied of the bucket's stream.
@@ -42,7 +43,7 @@ func (s *KVSnapshot) Next() uint64 { return s.next }
 // Ascend shows the keys that live from the first one not below from on, in order, until fn returns false. full is as
 // AppendKVKey has it, and valid during the call.
 func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
-	s.tree.ascend(from, func(key []byte, it *kvItem) bool { return it.dead || fn(key, it.entry()) })
+	s.tree.Ascend(from, func(key []byte, it *btree.Item) bool { return it.Dead || fn(key, kvEntryOf(it)) })
 }
 
 // KVAlive reports which records of the buckets' streams are still needed. It is immutable.
@@ -73,9 +74,9 @@ func (s *KVSnapshot) wanted() []uint64 {
 		return s.streams.offsets()
 	}
 	list := make([]uint64, 0, s.keys)
-	s.tree.ascend(nil, func(_ []byte, it *kvItem) bool {
-		if !it.dead {
-			list = append(list, it.offset)
+	s.tree.Ascend(nil, func(_ []byte, it *btree.Item) bool {
+		if !it.Dead {
+			list = append(list, it.Offset)
 		}
 		return true
 	})

@@ -1,6 +1,9 @@
 package engine
 
-import "ayder/internal/record"
+import (
+	"ayder/engine/internal/btree"
+	"ayder/internal/record"
+)
 
 // Limits of topics, partitions and what belongs to them.
 //
@@ -23,10 +26,6 @@ const (
 	idemWindowDefaultMs = 3_600_000 // how long a key is remembered: one hour
 	idemPrefixBytes     = 4         // the count before an idempotency key in a record
 	sweepKeysMax        = 256       // expired keys taken out of one idle window per applied frame
-	expireKeysMax       = 4         // expired keys taken out of a window per key put in
-	chunkBits           = 10        // log2 of the keys in one chunk of a window
-	chunkKeys           = 1 << chunkBits
-	chunkKeysInitial    = 8         // keys in a window's first chunk before it grows
 	rocketBytesDefault  = 256 << 20 // what a partition of a rocket topic without max_bytes holds
 	rocketTotalDefault  = 4 << 30   // bytes of all rocket topics together
 	chunkBytesMin       = 4 << 10   // a rocket partition's first block of memory
@@ -35,9 +34,7 @@ const (
 	indexParts          = 64        // what lies between two marks is about this part of all that is kept
 	indexBytesMin       = 4096      // bytes between two marks, at least
 	indexTimeMinMs      = 1000      // or milliseconds, at least
-	slotsMin            = 16        // slots in a window's smallest table
 	rememberKeys        = 16        // keys whose slots are fetched from memory together
-	migrateSlots        = 32        // slots moved to a resized table per operation
 )
 
 // Limits of coordinated groups.
@@ -99,21 +96,13 @@ const (
 	KVKeyBytesMax    = 1 << 10                          // a key of the key-value store
 	KVValueBytesMax  = 1 << 20                          // a value
 	kvFullKeyMax     = NameBytesMax + 1 + KVKeyBytesMax // a key with its namespace
-	kvLeafItems      = 64                               // keys in a leaf of a key-value tree
-	kvLeafBytes      = 16 << 10                         // bytes of its keys; two of these and a key must fit 16 bits
-	kvLeafFill       = 56                               // keys in a leaf that a checkpoint is restored to
-	kvItemsStep      = 8                                // by how many items a leaf grows
-	kvKeysStep       = 64                               // by how many bytes of keys a leaf grows, at least
-	kvChildren       = 64                               // children of an inner node
-	kvChildrenFill   = 56                               // children of an inner node that a checkpoint is restored to
 	kvKeysMax        = 1 << 28                          // keys that live in one bucket
 	kvDeadMax        = 1 << 14                          // tombstones per bucket: 64 MB in all 64, with short keys
 	kvSectionRecords = 64                               // changes per section: reading one skips those before it
 	kvOrderMin       = 1024                             // changes that were applied before their list is shortened
 	kvKeyBytesMin    = 5                                // a key in a checkpoint
 	kvKeyTypical     = 32                               // bytes of a key in a checkpoint, to begin with
-	kvChildrenStep   = 8                                // children that a new inner node has room for
 )
 
-// Two leaves' keys and one more are counted in 16 bits.
-const _ uint = 1<<16 - 1 - 2*kvLeafBytes - kvFullKeyMax
+// The longest key, and the longest path of a durable stream, fit a tree.
+const _ uint = btree.KeyBytesMax - max(kvFullKeyMax, StreamPathBytesMax)

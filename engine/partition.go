@@ -3,6 +3,7 @@ package engine
 import (
 	"sync/atomic"
 
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -30,7 +31,7 @@ type Partition struct {
 	asOf   uint64 // index of the last frame that changed this partition
 	skipTo uint64 // asOf when the partition was created or restored: replay leaves frames up to here out
 	groups map[string]*group
-	window *window
+	window *dedupe.Window
 	rocket *rocket           // nil: the messages are in the log. Set before anybody else knows the partition
 	queues map[string]*Queue // the topic's queue groups; only in partition 0
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -57,7 +58,7 @@ type BatchProduce struct {
 	count uint32
 	bytes uint64
 	idem  []byte // what the first record carries, nil without a key
-	hash  keyHash
+	hash  dedupe.Hash
 	nowMs uint64 // of a rocket topic
 }
 
@@ -76,7 +77,7 @@ func (s *Shard) BeginProduce(
 		if len(key) == 0 || len(key) > idemKeyBytesMax {
 			return BatchProduce{}, dup, errIdemKey
 		}
-		m.hash = hashKey(key)
+		m.hash = dedupe.Sum(key)
 		if dup, ok := s.keys.find(p, m.hash, s.now(b)); ok {
 			return BatchProduce{}, dup, nil
 		}

@@ -313,3 +313,28 @@ func TestSteadyStateAllocatesNothing(t *testing.T) {
 		t.Fatalf("%v allocations in 6,000 messages", n)
 	}
 }
+
+func TestIdleWindowIsGivenBack(t *testing.T) {
+	w := newWorld(t, Config{IdemWindowMs: 1000})
+	tp := w.topic("t", 2)
+	p, other := tp.Partition(0), tp.Partition(1)
+	for i := range 5000 {
+		w.must(p, "", string(rune(0x4e00+i)), Append{Offset: uint64(i), Count: 1})
+	}
+	w.commit()
+	w.later(1000)
+	// Nobody writes to p any more, and the traffic of another partition frees its window nonetheless.
+	for i := 0; p.window != nil; i++ {
+		if i > 100 {
+			t.Fatalf("%d keys left after %d frames", p.window.Len(), i)
+		}
+		w.produce(other, "tick", "")
+		w.commit()
+	}
+	if len(w.e.Shard(0).keys.windows) != 0 {
+		t.Fatal("an empty window is still swept")
+	}
+	w.must(p, "", string(rune(0x4e00)), Append{Offset: 5000, Count: 1})
+	w.commit()
+	sameState(t, w.e, w.recovered(Config{IdemWindowMs: 1000}, nil, 0))
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/codec"
 	"ayder/internal/record"
 )
@@ -184,11 +185,11 @@ func (p *Partition) restoreKeys(d *codec.Reader, keys uint32) error {
 	if keys == 0 {
 		return nil
 	}
-	p.openWindow().table.reserve(min(int(keys), p.owner.engine.config.IdemKeysMax))
+	p.openWindow().Reserve(min(int(keys), p.owner.engine.config.IdemKeysMax))
 	offset, timeMs, next := uint64(0), uint64(0), p.next.Load()
-	read := make([]entry, 0, rememberKeys)
+	read := make([]dedupe.Entry, 0, rememberKeys)
 	for i := range keys {
-		hash := keyHash{d.Uint64(), d.Uint64()}
+		hash := dedupe.Hash{d.Uint64(), d.Uint64()}
 		gap, count, later := d.Uvarint(), d.Uvarint(), d.Uvarint()
 		if d.Failed() {
 			return errShort
@@ -199,7 +200,7 @@ func (p *Partition) restoreKeys(d *codec.Reader, keys uint32) error {
 			return fmt.Errorf("key %d at offset %d for %d records is impossible", i, first, count)
 		}
 		offset, timeMs = first, timeMs+later
-		read = append(read, entry{hash: hash, first: first, timeMs: timeMs, count: uint32(count)})
+		read = append(read, dedupe.Entry{Hash: hash, First: first, TimeMs: timeMs, Count: uint32(count)})
 		if len(read) == rememberKeys || i == keys-1 {
 			p.remember(read)
 			read = read[:0]

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"ayder/engine/internal/btree"
 	"ayder/internal/record"
 )
 
@@ -205,11 +206,11 @@ func (v *Salvager) prepareKeys(sec *record.Section) {
 		if seen[string(r.Key)] = true; h.cas == 1 { // there was no change before
 			continue
 		}
-		before, had := k.tree.put(r.Key, kvItem{cas: h.cas - 1})
-		if before.dead {
+		before, had := k.tree.Put(r.Key, btree.Item{CAS: h.cas - 1})
+		if before.Dead {
 			k.dead--
 		}
-		if !had || before.dead {
+		if !had || before.Dead {
 			k.keys.Add(1)
 		}
 	}
@@ -240,7 +241,7 @@ func (v *Salvager) ResetWatchers(bucket uint32, index uint64) {
 // GiveUpKey deletes a live key whose value is gone. full is as AppendKVKey has it.
 func (v *Salvager) GiveUpKey(bucket uint32, full []byte, e KVEntry) {
 	k := &v.kv[bucket]
-	k.tree.put(full, kvItem{offset: e.Offset, cas: e.CAS + 1, dead: true})
+	k.tree.Put(full, btree.Item{Offset: e.Offset, CAS: e.CAS + 1, Dead: true})
 	k.keys.Add(-1)
 	k.addTombstone()
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"sync/atomic"
 
+	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
 
@@ -39,7 +40,7 @@ func newShard(e *Engine, number int) *Shard {
 	s.rockets = Rockets{shard: s, open: map[*Partition]struct{}{}}
 	s.queues = Queues{shard: s, hosts: map[*Partition]struct{}{}}
 	s.steps = Steps{shard: s, pipelines: map[uint32]*pipelineState{}}
-	s.kv = KV{shard: s, pending: map[keyHash]kvPendingChange{}}
+	s.kv = KV{shard: s, pending: map[dedupe.Hash]kvPendingChange{}}
 	return s
 }
 

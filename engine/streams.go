@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unique"
 
+	"ayder/engine/internal/btree"
 	"ayder/internal/record"
 )
 
@@ -188,7 +189,7 @@ func (st *Streams) Each(from []byte, fn func(path []byte, s *DurableStream) bool
 
 // DueMs is when the next stream expires, 0 if none does.
 func (st *Streams) DueMs() uint64 {
-	if due := st.table.paths.mins().due; due != kvNone {
+	if due := st.table.paths.NextDue(); due != btree.Never {
 		return due
 	}
 	return 0
@@ -196,7 +197,7 @@ func (st *Streams) DueMs() uint64 {
 
 // Due lists up to most streams that are due and have no change in flight.
 func (st *Streams) Due(nowMs uint64, most int) (paths []string) {
-	st.table.paths.eachDue(nowMs, func(path []byte, _ *kvItem) bool {
+	st.table.paths.EachDue(nowMs, func(path []byte, _ *btree.Item) bool {
 		if _, changing := st.pending[string(path)]; !changing {
 			paths = append(paths, string(path))
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unique"
 
+	"ayder/engine/internal/btree"
 	"ayder/internal/codec"
 )
 
@@ -43,7 +44,7 @@ func captureStreams(e *Engine, owner *Shard) capturedExtension {
 		var before []byte
 		var contentType unique.Handle[string]
 		table.ascend(nil, func(path []byte, s *DurableStream) bool {
-			shared := commonPrefix(before, path)
+			shared := btree.CommonPrefix(before, path)
 			dst = s.appendTo(appendText(appendUvarints(dst, uint64(shared)), path[shared:]), contentType)
 			before, contentType = append(before[:0], path...), s.contentType
 			return true
@@ -96,7 +97,7 @@ func restoreStreams(e *Engine, d *codec.Reader) error {
 		return fmt.Errorf("streams as of %d are duplicate, empty or truncated", asOf)
 	}
 	st.asOf, st.skipTo, st.next, st.assigned = asOf, asOf, next, next
-	var build kvBuilder
+	var build btree.Builder
 	var path, before []byte
 	var contentType unique.Handle[string]
 	var forks []*DurableStream
@@ -112,9 +113,9 @@ func restoreStreams(e *Engine, d *codec.Reader) error {
 		if contentType = s.contentType; s.fork != nil {
 			forks = append(forks, s)
 		}
-		build.add(path, new(s.item(st.table.place(s))))
+		build.Add(path, new(s.item(st.table.place(s))))
 	}
-	st.table.paths = build.tree()
+	st.table.paths = build.Tree()
 	slices.SortFunc(forks, func(a, b *DurableStream) int { return int(int64(a.ID - b.ID)) }) // sources first
 	for _, s := range forks {
 		if source := st.table.get([]byte(s.fork.source)); source == nil || !s.inherit(&st.table, source) {

@@ -3,6 +3,8 @@ package engine
 import (
 	"math"
 	"slices"
+
+	"ayder/engine/internal/btree"
 )
 
 const (
@@ -19,7 +21,7 @@ const LostAppend = math.MaxUint64
 // Like the tree, it is copy-on-write: a snapshot starts a new epoch, and a chunk or stream from an earlier epoch is
 // cloned before it changes.
 type streamTable struct {
-	paths  kvTree // an item's offset is the slot
+	paths  btree.Tree // an item's offset is the slot
 	chunks []*streamChunk
 	free   []uint64 // slots
 	count  int
@@ -32,7 +34,7 @@ type streamChunk struct {
 
 // snapshot is the table as it is now, for any goroutine to read.
 func (t *streamTable) snapshot() *streamTable {
-	return &streamTable{paths: t.paths.snapshot(), chunks: slices.Clone(t.chunks), count: t.count}
+	return &streamTable{paths: t.paths.Snapshot(), chunks: slices.Clone(t.chunks), count: t.count}
 }
 
 func (t *streamTable) at(slot uint64) *DurableStream {
@@ -41,48 +43,48 @@ func (t *streamTable) at(slot uint64) *DurableStream {
 
 func (t *streamTable) set(slot uint64, s *DurableStream) {
 	c := &t.chunks[slot/streamChunkSlots]
-	if (*c).epoch != t.paths.epoch {
-		*c = &streamChunk{t.paths.epoch, (*c).slots}
+	if (*c).epoch != t.paths.Epoch() {
+		*c = &streamChunk{t.paths.Epoch(), (*c).slots}
 	}
 	(*c).slots[slot%streamChunkSlots] = s
 }
 
 func (t *streamTable) get(path []byte) *DurableStream {
-	if it := t.paths.get(path); it != nil {
-		return t.at(it.offset)
+	if it := t.paths.Get(path); it != nil {
+		return t.at(it.Offset)
 	}
 	return nil
 }
 
 // edit is get for a stream that is about to change.
 func (t *streamTable) edit(path []byte) *DurableStream {
-	it := t.paths.get(path)
+	it := t.paths.Get(path)
 	if it == nil {
 		return nil
 	}
-	s := t.at(it.offset)
-	if s.epoch != t.paths.epoch {
+	s := t.at(it.Offset)
+	if s.epoch != t.paths.Epoch() {
 		s = s.clone()
-		s.epoch = t.paths.epoch
-		t.set(it.offset, s)
+		s.epoch = t.paths.Epoch()
+		t.set(it.Offset, s)
 	}
 	return s
 }
 
 // put adds a stream, or notes the new expiry of one that edit returned.
 func (t *streamTable) put(path []byte, s *DurableStream) {
-	if it := t.paths.get(path); it != nil {
-		t.paths.put(path, s.item(it.offset))
+	if it := t.paths.Get(path); it != nil {
+		t.paths.Put(path, s.item(it.Offset))
 	} else {
-		t.paths.put(path, s.item(t.place(s)))
+		t.paths.Put(path, s.item(t.place(s)))
 	}
 }
 
-func (s *DurableStream) item(slot uint64) kvItem {
+func (s *DurableStream) item(slot uint64) btree.Item {
 	if s.Deleted {
-		return kvItem{offset: slot, cas: 1}
+		return btree.Item{Offset: slot, CAS: 1}
 	}
-	return kvItem{offset: slot, cas: 1, expiry: s.ExpiryMs}
+	return btree.Item{Offset: slot, CAS: 1, Expiry: s.ExpiryMs}
 }
 
 // place gives a new stream a slot.
@@ -91,24 +93,24 @@ func (t *streamTable) place(s *DurableStream) uint64 {
 	if n := len(t.free) - 1; n >= 0 {
 		slot, t.free = t.free[n], t.free[:n]
 	} else if slot%streamChunkSlots == 0 {
-		t.chunks = append(t.chunks, &streamChunk{epoch: t.paths.epoch})
+		t.chunks = append(t.chunks, &streamChunk{epoch: t.paths.Epoch()})
 	}
-	s.epoch = t.paths.epoch
+	s.epoch = t.paths.Epoch()
 	t.set(slot, s)
 	t.count++
 	return slot
 }
 
 func (t *streamTable) remove(path []byte) {
-	slot := t.paths.get(path).offset
-	t.paths.remove(path)
+	slot := t.paths.Get(path).Offset
+	t.paths.Remove(path)
 	t.set(slot, nil)
 	t.free = append(t.free, slot)
 	t.count--
 }
 
 func (t *streamTable) ascend(from []byte, fn func(path []byte, s *DurableStream) bool) {
-	t.paths.ascend(from, func(path []byte, it *kvItem) bool { return fn(path, t.at(it.offset)) })
+	t.paths.Ascend(from, func(path []byte, it *btree.Item) bool { return fn(path, t.at(it.Offset)) })
 }
 
 // offsets lists where the appends of all streams are, in no order. LostAppend may be among them.

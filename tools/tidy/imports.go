@@ -61,7 +61,8 @@ var arrows = map[string][]string{
 	"broker/problem":    {},
 	"broker/brokertest": {"aof", "netpoll", "internal/record"},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
-	"engine": {"internal/codec", "internal/record"},
+	"engine":              {"engine/internal/...", "internal/codec", "internal/record"},
+	"engine/internal/...": {},
 	// Sockets in, bytes out; knows no HTTP.
 	"netpoll": {"internal/uring", "internal/mailbox"},
 	// Knows nobody.

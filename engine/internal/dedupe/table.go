@@ -1,8 +1,13 @@
-package engine
+package dedupe
 
 import "runtime"
 
-// table is a hash table with linear probing that finds a key's position in a window's queue.
+const (
+	slotsMin     = 16
+	migrateSlots = 32 // moved to a resized table per operation
+)
+
+// table is a hash table with linear probing that finds a key's position in a window's deque.
 //
 //	slot, 64 bits:  tag 31 (of the hash) | 1 | low 32 bits of the sequence number        0: empty
 //
@@ -13,7 +18,7 @@ import "runtime"
 // Resizing is incremental: the old table stays readable, every operation moves a few of its slots, and each slot is in
 // exactly one of the two. Nothing is added to the old table, so tombstones there do no harm.
 //
-//	Invariant: every slot names an entry between the queue's head and tail
+//	Invariant: every slot names an entry between the deque's head and tail
 type table struct {
 	slots []uint64 // a power of two, at most three quarters full
 	used  int      // slots in use, the old table's not counted
@@ -23,17 +28,17 @@ type table struct {
 
 const tombstone = 1 // in old: was here. Never a slot, whose bit 32 is set.
 
-func slotOf(h keyHash, seq uint64) uint64 { return h[0]>>33<<33 | 1<<32 | seq&(1<<32-1) }
+func slotOf(h Hash, seq uint64) uint64 { return h[0]>>33<<33 | 1<<32 | seq&(1<<32-1) }
 
 func sameTag(a, b uint64) bool { return a>>32 == b>>32 }
 
 func home(slots []uint64, slot uint64) int { return int(slot>>33) & (len(slots) - 1) }
 
 // seqOf completes the sequence number of a slot.
-func seqOf(slot uint64, q *queue) uint64 { return q.head + uint64(uint32(slot)-uint32(q.head)) }
+func seqOf(slot uint64, q *keyDeque) uint64 { return q.head + uint64(uint32(slot)-uint32(q.head)) }
 
 // find returns the sequence number of the key's newest entry.
-func (t *table) find(h keyHash, q *queue) (uint64, bool) {
+func (t *table) find(h Hash, q *keyDeque) (uint64, bool) {
 	if i := search(t.slots, h, q); i >= 0 {
 		return seqOf(t.slots[i], q), true
 	}
@@ -44,13 +49,13 @@ func (t *table) find(h keyHash, q *queue) (uint64, bool) {
 }
 
 // search returns where the hash's slot is, -1 if it has none.
-func search(slots []uint64, h keyHash, q *queue) int {
+func search(slots []uint64, h Hash, q *keyDeque) int {
 	if len(slots) == 0 {
 		return -1
 	}
 	want := slotOf(h, 0)
 	for i := home(slots, want); slots[i] != 0; i = (i + 1) & (len(slots) - 1) {
-		if sameTag(slots[i], want) && q.at(seqOf(slots[i], q)).hash == h {
+		if sameTag(slots[i], want) && q.at(seqOf(slots[i], q)).Hash == h {
 			return i
 		}
 	}
@@ -58,18 +63,18 @@ func search(slots []uint64, h keyHash, q *queue) int {
 }
 
 // prefetch loads the home slots of keys. In a large table each is a cache miss, and here the misses overlap.
-func (t *table) prefetch(keys []entry) {
+func (t *table) prefetch(keys []Entry) {
 	var sum uint64
 	for _, slots := range [...][]uint64{t.slots, t.old} {
 		for i := 0; i < len(keys) && len(slots) > 0; i++ {
-			sum += slots[home(slots, slotOf(keys[i].hash, 0))]
+			sum += slots[home(slots, slotOf(keys[i].Hash, 0))]
 		}
 	}
 	runtime.KeepAlive(sum) // or the compiler drops the loads
 }
 
 // put makes the hash's slot name seq.
-func (t *table) put(h keyHash, seq uint64, q *queue) {
+func (t *table) put(h Hash, seq uint64, q *keyDeque) {
 	t.migrate(migrateSlots)
 	if i := search(t.slots, h, q); i >= 0 {
 		t.slots[i] = slotOf(h, seq)
@@ -85,7 +90,7 @@ func (t *table) put(h keyHash, seq uint64, q *queue) {
 }
 
 // remove forgets an entry, unless the hash's slot names a newer one.
-func (t *table) remove(h keyHash, seq uint64) {
+func (t *table) remove(h Hash, seq uint64) {
 	t.migrate(migrateSlots)
 	slot := slotOf(h, seq)
 	if i := exact(t.slots, slot); i >= 0 {
@@ -121,7 +126,7 @@ func (t *table) insert(slot uint64) {
 	t.used++
 }
 
-// closeGap empties slot i and moves back those behind it that would no longer be found
+// closeGap empties slot i and moves back those after it that would no longer be found
 // (Knuth, The Art of Computer Programming 3, 6.4, algorithm R).
 func (t *table) closeGap(i int) {
 	mask := len(t.slots) - 1

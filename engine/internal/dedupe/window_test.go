@@ -1,19 +1,20 @@
-package engine
+package dedupe
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"runtime"
 	"testing"
 )
 
 // windowModel is a window as one would write it without a thought about memory.
-type windowModel []entry
+type windowModel []Entry
 
-func (m windowModel) lookup(h keyHash, now, windowMs uint64, most int) *entry {
+func (m windowModel) lookup(h Hash, now, windowMs uint64, most int) *Entry {
 	live := m[max(0, len(m)-most):]
 	for i := len(live) - 1; i >= 0; i-- {
-		if live[i].hash == h {
-			if expired(live[i].timeMs, now, windowMs) {
+		if live[i].Hash == h {
+			if Expired(live[i].TimeMs, now, windowMs) {
 				return nil
 			}
 			return &live[i]
@@ -22,32 +23,32 @@ func (m windowModel) lookup(h keyHash, now, windowMs uint64, most int) *entry {
 	return nil
 }
 
-// hashes come from few values, so that keys repeat, tags collide with different hashes behind them, and
+// hashes come from few values, so that keys repeat, tags collide with different hashes, and
 // everything wants to live in the same corner of the table.
-func crowdedHash(rng *rand.Rand, keys int) keyHash {
+func crowdedHash(rng *rand.Rand, keys int) Hash {
 	n := uint64(rng.IntN(keys))
-	return keyHash{(n % 7) << 34, n}
+	return Hash{(n % 7) << 34, n}
 }
 
-func spreadHash(rng *rand.Rand, keys int) keyHash {
+func spreadHash(rng *rand.Rand, keys int) Hash {
 	n := uint64(rng.IntN(keys))
-	return keyHash{n * 0x9E3779B97F4A7C15, n}
+	return Hash{n * 0x9E3779B97F4A7C15, n}
 }
 
 func TestWindowAgainstModel(t *testing.T) {
 	t.Parallel()
-	for name, hash := range map[string]func(*rand.Rand, int) keyHash{"crowded": crowdedHash, "spread": spreadHash} {
+	for name, hash := range map[string]func(*rand.Rand, int) Hash{"crowded": crowdedHash, "spread": spreadHash} {
 		for seed := range uint64(30) {
 			rng := rand.New(rand.NewPCG(seed, 1))
 			keys, most, windowMs := 1+rng.IntN(400), 1+rng.IntN(3000), uint64(1+rng.IntN(3000))
-			w, model, now := &window{}, windowModel{}, uint64(10)
+			w, model, now := &Window{}, windowModel{}, uint64(10)
 			for step := range 4000 {
 				now += uint64(rng.IntN(3))
 				if rng.IntN(500) == 0 {
 					now += windowMs / 2 // a pause: much expires at once, and the table shrinks
 				}
 				h := hash(rng, keys)
-				got, want := w.lookup(h, now, windowMs), model.lookup(h, now, windowMs, most)
+				got, want := w.Lookup(h, now, windowMs), model.lookup(h, now, windowMs, most)
 				if (got == nil) != (want == nil) || got != nil && *got != *want {
 					t.Fatalf("%s seed %d step %d: %+v, want %+v", name, seed, step, got, want)
 				}
@@ -55,11 +56,11 @@ func TestWindowAgainstModel(t *testing.T) {
 					got = nil
 				}
 				if got == nil {
-					k := entry{hash: h, first: uint64(step), timeMs: now, count: 1}
-					w.put(k, windowMs, most)
+					k := Entry{Hash: h, First: uint64(step), TimeMs: now, Count: 1}
+					w.Put(k, windowMs, most)
 					model = append(model, k)
 				} else if rng.IntN(3) == 0 {
-					w.expire(now, windowMs, rng.IntN(300))
+					w.Expire(now, windowMs, rng.IntN(300))
 				}
 				if step%64 == 0 {
 					checkWindow(t, w)
@@ -70,12 +71,12 @@ func TestWindowAgainstModel(t *testing.T) {
 }
 
 // checkWindow verifies the invariants of both parts and between them.
-func checkWindow(t *testing.T, w *window) {
+func checkWindow(t *testing.T, w *Window) {
 	t.Helper()
-	newest := map[keyHash]uint64{}
-	for seq := w.queue.head; seq < w.queue.tail; seq++ {
-		newest[w.queue.at(seq).hash] = seq
-		if seq > w.queue.head && w.queue.at(seq).timeMs < w.queue.at(seq-1).timeMs {
+	newest := map[Hash]uint64{}
+	for seq := w.keys.head; seq < w.keys.tail; seq++ {
+		newest[w.keys.at(seq).Hash] = seq
+		if seq > w.keys.head && w.keys.at(seq).TimeMs < w.keys.at(seq-1).TimeMs {
 			t.Fatalf("time falls at %d", seq)
 		}
 	}
@@ -97,7 +98,7 @@ func checkWindow(t *testing.T, w *window) {
 		t.Fatalf("%d slots for %d keys", slots, len(newest))
 	}
 	for h, seq := range newest {
-		if got, ok := w.table.find(h, &w.queue); !ok || got != seq {
+		if got, ok := w.table.find(h, &w.keys); !ok || got != seq {
 			t.Fatalf("key %v is at %d, found %d %v", h, seq, got, ok)
 		}
 	}
@@ -106,45 +107,33 @@ func checkWindow(t *testing.T, w *window) {
 // Sequence numbers are kept by their low 32 bits: nothing happens where those begin anew.
 func TestSequenceNumbersPass32Bits(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	w := &window{}
-	w.queue.head, w.queue.tail = 1<<32-5000, 1<<32-5000
-	w.queue.tail &^= chunkKeys - 1
-	w.queue.head = w.queue.tail
+	w := &Window{}
+	w.keys.head, w.keys.tail = 1<<32-5000, 1<<32-5000
+	w.keys.tail &^= chunkKeys - 1
+	w.keys.head = w.keys.tail
 	for i := range uint64(12_000) {
-		w.put(entry{hash: spreadHash(rng, 1<<40), first: i, timeMs: i, count: 1}, 1<<40, 2000)
+		w.Put(Entry{Hash: spreadHash(rng, 1<<40), First: i, TimeMs: i, Count: 1}, 1<<40, 2000)
 		if i%97 == 0 {
 			checkWindow(t, w)
 		}
 	}
 }
 
-func TestWindowShrinksAndGivesBack(t *testing.T) {
-	w := newWorld(t, Config{IdemWindowMs: 1000})
-	tp := w.topic("t", 2)
-	p, other := tp.Partition(0), tp.Partition(1)
+func TestTableShrinksAsKeysExpire(t *testing.T) {
+	w := &Window{}
+	w.Reserve(5000)
+	slots := len(w.table.slots)
 	for i := range 5000 {
-		w.must(p, "", string(rune(0x4e00+i)), Append{Offset: uint64(i), Count: 1})
+		k := []Entry{{Hash: Sum(fmt.Append(nil, i)), TimeMs: 1, Count: 1}}
+		w.Prefetch(k)
+		w.Put(k[0], 1000, 5000)
 	}
-	w.commit()
-	slots := len(p.window.table.slots)
-	w.later(1000)
-	// Nobody writes to p any more, and the traffic of another partition frees its window nonetheless.
-	for i := 0; p.window != nil; i++ {
-		if i > 100 {
-			t.Fatalf("%d keys left after %d frames", p.window.queue.len(), i)
-		}
-		if i == 19 && len(p.window.table.slots) >= slots {
-			t.Fatalf("%d keys in %d slots", p.window.queue.len(), len(p.window.table.slots))
-		}
-		w.produce(other, "tick", "")
-		w.commit()
+	if len(w.table.slots) != slots {
+		t.Fatalf("%d slots were reserved, and %d are needed", slots, len(w.table.slots))
 	}
-	if len(w.e.Shard(0).keys.windows) != 0 {
-		t.Fatal("an empty window is still swept")
+	if n := w.Expire(1001, 1000, 4900); n != 4900 || w.Len() != 100 || len(w.table.slots) >= slots {
+		t.Fatalf("%d keys expired, and %d are left in %d slots", n, w.Len(), len(w.table.slots))
 	}
-	w.must(p, "", string(rune(0x4e00)), Append{Offset: 5000, Count: 1})
-	w.commit()
-	sameState(t, w.e, w.recovered(Config{IdemWindowMs: 1000}, nil, 0))
 }
 
 func TestMemoryPerKey(t *testing.T) {
@@ -160,9 +149,9 @@ func TestMemoryPerKey(t *testing.T) {
 	}{{95_000, 64}, {99_000, 73}, {105_000, 64}, {300_000, 64}} { // the second is in the middle of a move
 		n := c.n
 		before := heap()
-		w := &window{}
+		w := &Window{}
 		for i := range n {
-			w.put(entry{hash: keyHash{i * 0x9E3779B97F4A7C15, i}, first: i, timeMs: 1, count: 1}, 1<<40, 1<<30)
+			w.Put(Entry{Hash: Hash{i * 0x9E3779B97F4A7C15, i}, First: i, TimeMs: 1, Count: 1}, 1<<40, 1<<30)
 		}
 		after := heap()
 		perKey := float64(after-before) / float64(n)
@@ -173,10 +162,10 @@ func TestMemoryPerKey(t *testing.T) {
 		}
 	}
 	before := heap()
-	small := make([]*window, 1000)
+	small := make([]*Window, 1000)
 	for i := range small {
-		small[i] = &window{}
-		small[i].put(entry{hash: keyHash{1, 2}, count: 1}, 1, 1)
+		small[i] = &Window{}
+		small[i].Put(Entry{Hash: Hash{1, 2}, Count: 1}, 1, 1)
 	}
 	perWindow := float64(heap()-before) / 1000
 	runtime.KeepAlive(small)
@@ -185,24 +174,25 @@ func TestMemoryPerKey(t *testing.T) {
 	}
 }
 
-// A capture keeps reading while the window goes on: the race detector watches, and the values must stay.
-func TestCapturedKeysStay(t *testing.T) {
-	w := &window{}
+// A snapshot is read while the window changes: the race detector watches, and the values must stay.
+func TestSnapshotStays(t *testing.T) {
+	w := &Window{}
 	put := func(i uint64) {
-		w.put(entry{hash: keyHash{i * 0x9E3779B97F4A7C15, i}, first: i, timeMs: i, count: 1}, 1<<40, 2500)
+		w.Put(Entry{Hash: Hash{i * 0x9E3779B97F4A7C15, i}, First: i, TimeMs: i, Count: 1}, 1<<40, 2500)
 	}
 	for i := range uint64(3000) {
 		put(i)
 	}
 	for round := range uint64(20) {
-		c := w.queue.capture()
-		head, tail := c.head, c.tail
+		s := w.Snapshot().Unexpired((round+1)*3000, 2000)
 		done := make(chan bool)
 		go func() {
-			good := true
+			good := s.Len() == 1999
 			for range 3 {
-				for seq := head; seq < tail; seq++ {
-					good = good && c.at(seq).first == seq && c.at(seq).hash[1] == seq
+				seq := (round+1)*3000 - 1999
+				for k := range s.All {
+					good = good && k.First == seq && k.Hash[1] == seq
+					seq++
 				}
 			}
 			done <- good
@@ -211,7 +201,7 @@ func TestCapturedKeysStay(t *testing.T) {
 			put(3000 + round*3000 + i)
 		}
 		if !<-done {
-			t.Fatal("captured entries were overwritten")
+			t.Fatal("the entries of a snapshot were overwritten")
 		}
 	}
 }

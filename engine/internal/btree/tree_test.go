@@ -1,4 +1,4 @@
-package engine
+package btree
 
 import (
 	"bytes"
@@ -14,16 +14,16 @@ import (
 // treeModel is a tree and what it must hold.
 type treeModel struct {
 	t    *testing.T
-	tree kvTree
-	want map[string]kvItem
+	tree Tree
+	want map[string]Item
 }
 
 // same holds the tree against want: order, items, minimum of every node, and looking every key up.
-func sameTree(t *testing.T, tree *kvTree, want map[string]kvItem) {
+func sameTree(t *testing.T, tree *Tree, want map[string]Item) {
 	t.Helper()
 	keys := slices.Sorted(maps.Keys(want))
 	i := 0
-	tree.ascend(nil, func(key []byte, it *kvItem) bool {
+	tree.Ascend(nil, func(key []byte, it *Item) bool {
 		if i >= len(keys) || string(key) != keys[i] {
 			t.Fatalf("key %d of %d is %q", i, len(keys), key)
 		}
@@ -32,7 +32,7 @@ func sameTree(t *testing.T, tree *kvTree, want map[string]kvItem) {
 		if got != w {
 			t.Fatalf("%q has %+v, want %+v", key, got, w)
 		}
-		if found := tree.get(key); found == nil || found.offset != w.offset {
+		if found := tree.Get(key); found == nil || found.Offset != w.Offset {
 			t.Fatalf("%q is not found: %+v", key, found)
 		}
 		i++
@@ -44,9 +44,9 @@ func sameTree(t *testing.T, tree *kvTree, want map[string]kvItem) {
 	checkMins(t, tree.root)
 }
 
-func checkMins(t *testing.T, n *kvNode) kvMins {
+func checkMins(t *testing.T, n *node) minimums {
 	t.Helper()
-	m := kvMins{kvNone, kvNone}
+	m := minimums{Never, Never}
 	if n == nil {
 		return m
 	}
@@ -81,13 +81,13 @@ func randomTreeKey(rng *rand.Rand) string {
 	return fmt.Sprintf("ns\x00%x", rng.IntN(2000))
 }
 
-func randomItem(rng *rand.Rand, n uint64) kvItem {
-	it := kvItem{offset: n, cas: 1 + rng.Uint64N(9), size: rng.Uint32N(1 << 20)}
+func randomItem(rng *rand.Rand, n uint64) Item {
+	it := Item{Offset: n, CAS: 1 + rng.Uint64N(9), Size: rng.Uint32N(1 << 20)}
 	switch rng.IntN(3) {
 	case 0:
-		it.expiry = 1 + rng.Uint64N(10_000)
+		it.Expiry = 1 + rng.Uint64N(10_000)
 	case 1:
-		it.dead = true
+		it.Dead = true
 	}
 	return it
 }
@@ -95,12 +95,12 @@ func randomItem(rng *rand.Rand, n uint64) kvItem {
 func (m *treeModel) step(rng *rand.Rand, n uint64, removes int) {
 	key := randomTreeKey(rng)
 	if _, ok := m.want[key]; ok && rng.IntN(100) < removes {
-		m.tree.remove([]byte(key))
+		m.tree.Remove([]byte(key))
 		delete(m.want, key)
 		return
 	}
 	it := randomItem(rng, n)
-	m.tree.put([]byte(key), it)
+	m.tree.Put([]byte(key), it)
 	m.want[key] = it
 }
 
@@ -108,10 +108,10 @@ func TestTreeIsASortedMap(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		m := &treeModel{t: t, want: map[string]kvItem{}}
+		m := &treeModel{t: t, want: map[string]Item{}}
 		type shot struct {
-			tree kvTree
-			want map[string]kvItem
+			tree Tree
+			want map[string]Item
 		}
 		var shots []shot
 		for n := range uint64(20_000) {
@@ -123,11 +123,11 @@ func TestTreeIsASortedMap(t *testing.T) {
 			if n%2500 == 0 {
 				sameTree(t, &m.tree, m.want)
 				m.scan(rng)
-				shots = append(shots, shot{m.tree.snapshot(), maps.Clone(m.want)})
+				shots = append(shots, shot{m.tree.Snapshot(), maps.Clone(m.want)})
 			}
 		}
 		for key := range maps.Clone(m.want) {
-			m.tree.remove([]byte(key))
+			m.tree.Remove([]byte(key))
 			delete(m.want, key)
 			if len(m.want)%500 == 0 {
 				sameTree(t, &m.tree, m.want)
@@ -150,23 +150,23 @@ func (m *treeModel) scan(rng *rand.Rand) {
 	from := randomTreeKey(rng)
 	at, _ := slices.BinarySearch(keys, from)
 	var got []string
-	m.tree.ascend([]byte(from), func(key []byte, _ *kvItem) bool {
+	m.tree.Ascend([]byte(from), func(key []byte, _ *Item) bool {
 		got = append(got, string(key))
 		return len(got) < 100
 	})
 	if want := keys[at:min(len(keys), at+100)]; !slices.Equal(got, want) {
 		m.t.Fatalf("from %q: %q, want %q", from, got, want)
 	}
-	now, due, dead := rng.Uint64N(10_000), map[string]bool{}, uint64(kvNone)
+	now, due, dead := rng.Uint64N(10_000), map[string]bool{}, uint64(Never)
 	for key, it := range m.want {
-		if !it.dead && it.expiry != 0 && it.expiry <= now {
+		if !it.Dead && it.Expiry != 0 && it.Expiry <= now {
 			due[key] = true
 		}
-		if it.dead {
-			dead = min(dead, it.offset)
+		if it.Dead {
+			dead = min(dead, it.Offset)
 		}
 	}
-	m.tree.eachDue(now, func(key []byte, _ *kvItem) bool {
+	m.tree.EachDue(now, func(key []byte, _ *Item) bool {
 		if !due[string(key)] {
 			m.t.Fatalf("%q is not due", key)
 		}
@@ -176,18 +176,18 @@ func (m *treeModel) scan(rng *rand.Rand) {
 	if len(due) > 0 {
 		m.t.Fatalf("%d due keys were not shown", len(due))
 	}
-	if dead != kvNone {
-		if key, it := m.tree.oldestDead(nil); it.offset != dead || m.want[string(key)].offset != dead {
-			m.t.Fatalf("the oldest dead key is %q at %d, want %d", key, it.offset, dead)
+	if dead != Never {
+		if key, it := m.tree.OldestDead(nil); it.Offset != dead || m.want[string(key)].Offset != dead {
+			m.t.Fatalf("the oldest dead key is %q at %d, want %d", key, it.Offset, dead)
 		}
 	}
 }
 
 // rebuilt is the tree as a checkpoint restores it.
-func rebuilt(tree *kvTree) *kvTree {
-	var b kvBuilder
-	tree.ascend(nil, func(key []byte, it *kvItem) bool { b.add(key, it); return true })
-	again := b.tree()
+func rebuilt(tree *Tree) *Tree {
+	var b Builder
+	tree.Ascend(nil, func(key []byte, it *Item) bool { b.Add(key, it); return true })
+	again := b.Tree()
 	return &again
 }
 
@@ -201,8 +201,8 @@ func treeKeyOf(i uint64, buf []byte) []byte {
 	return binary.BigEndian.AppendUint32(buf, uint32(i))
 }
 
-// BenchmarkKVTree says what a key costs: ten million of 16 bytes and more, in random order.
-func BenchmarkKVTree(b *testing.B) {
+// BenchmarkTree says what a key costs: two million of 16 bytes and more, in random order.
+func BenchmarkTree(b *testing.B) {
 	const keys = 2_000_000
 	heap := func() uint64 {
 		runtime.GC()
@@ -210,15 +210,15 @@ func BenchmarkKVTree(b *testing.B) {
 		runtime.ReadMemStats(&m)
 		return m.HeapAlloc
 	}
-	var tree kvTree
+	var tree Tree
 	var buf []byte
 	b.Run("insert", func(b *testing.B) {
 		for b.Loop() {
-			tree = kvTree{}
+			tree = Tree{}
 			before := heap()
 			for i := range uint64(keys) {
 				buf = treeKeyOf(i, buf)
-				tree.put(buf, kvItem{offset: i, cas: 1, size: 64})
+				tree.Put(buf, Item{Offset: i, CAS: 1, Size: 64})
 			}
 			b.ReportMetric(float64(heap()-before)/keys, "B/key")
 		}
@@ -228,7 +228,7 @@ func BenchmarkKVTree(b *testing.B) {
 	b.Run("get", func(b *testing.B) {
 		for b.Loop() {
 			buf = treeKeyOf(rng.Uint64N(keys), buf)
-			if tree.get(buf) == nil {
+			if tree.Get(buf) == nil {
 				b.Fatal("not found")
 			}
 		}
@@ -236,18 +236,18 @@ func BenchmarkKVTree(b *testing.B) {
 	b.Run("overwrite", func(b *testing.B) {
 		for b.Loop() {
 			buf = treeKeyOf(rng.Uint64N(keys), buf)
-			tree.put(buf, kvItem{offset: 1, cas: 2, size: 64})
+			tree.Put(buf, Item{Offset: 1, CAS: 2, Size: 64})
 		}
 	})
 	b.Run("overwrite behind a snapshot", func(b *testing.B) {
-		tree.snapshot()
+		tree.Snapshot()
 		for b.Loop() {
 			buf = treeKeyOf(rng.Uint64N(keys), buf)
-			tree.put(buf, kvItem{offset: 1, cas: 2, size: 64})
+			tree.Put(buf, Item{Offset: 1, CAS: 2, Size: 64})
 		}
 	})
 	b.Run("rebuild", func(b *testing.B) {
-		var again kvTree
+		var again Tree
 		for b.Loop() {
 			before := heap()
 			again = *rebuilt(&tree)
