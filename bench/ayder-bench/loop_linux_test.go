@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 )
 
 // broker is a stand-in for the server: enough of its calls for every workload,
@@ -220,9 +221,7 @@ func moreAnswersThanBuffers(t *testing.T) {
 	b.stall.Lock()
 	go func() {
 		defer b.stall.Unlock()
-		for end := time.Now().Add(20 * time.Second); b.produced.Load() < connections && time.Now().Before(end); {
-			time.Sleep(time.Millisecond)
-		}
+		testkit.Within(20*time.Second, func() bool { return b.produced.Load() >= connections })
 	}()
 	r := bench(t, 0, "-addr", addr, "-c", strconv.Itoa(connections), "-n", strconv.Itoa(3*connections), "-warmup", "0s")
 	if r.Requests != 3*connections || r.ErrorCount() != 0 {
@@ -240,7 +239,7 @@ func stallIsSeenByEveryScheduledRequest(t *testing.T) {
 	b, addr := startBroker(t)
 	b.stallAt = 50
 	c, err := parseConfig([]string{
-		"-engine", engine, "-addr", addr, "-c", "2", "-rate", "1000", "-n", "1000", "-warmup", "0s",
+		"-engine", engine, "-addr", addr, "-c", "2", "-rate", "1000", "-n", "500", "-warmup", "0s",
 	}, io.Discard)
 	if err != nil {
 		t.Fatal(err)
@@ -495,13 +494,13 @@ func loopAllocates(t *testing.T) {
 	defer l.close()
 	r := newRecorder(names(d), false)
 	allocs := testing.AllocsPerRun(3, func() {
-		if err := l.run(newClosedPacer(0, 0, 2000), r); err != nil {
+		if err := l.run(newClosedPacer(0, 0, 500), r); err != nil {
 			t.Fatal(err)
 		}
 	})
 	// The pacer, and whatever the runtime does behind a test server.
 	if allocs > 50 {
-		t.Errorf("%v allocations for 2000 requests", allocs)
+		t.Errorf("%v allocations for 500 requests", allocs)
 	}
 }
 

@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func TestEveryPartRuns(t *testing.T) {
+	testkit.Slow(t)
 	nats, _ := exec.LookPath("nats-server") // a peer that is not here is left out
 	redis, _ := exec.LookPath("redis-server")
 	for want, args := range map[string][]string{

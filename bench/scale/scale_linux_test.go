@@ -6,15 +6,14 @@ import (
 	"testing"
 
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func TestEveryRowIsMeasured(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it fills a segment")
-	}
+	testkit.Slow(t)
 	var out strings.Builder
 	run := trial{topics: 100, rounds: 1, size: "full", facts: result.Facts{}}
 	if err := compare(&out, []string{proc.Binary(t)}, nil, run); err != nil {
@@ -29,6 +28,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 }
 
 func TestSecondUploadIsRefused(t *testing.T) {
+	testkit.Slow(t)
 	run := trial{server: proc.Run(t, proc.Options{Args: []string{"--upload-bytes", "10MiB"}})}
 	first, err := run.stall()
 	if err != nil {

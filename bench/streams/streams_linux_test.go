@@ -7,15 +7,14 @@ import (
 	"testing"
 
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func TestEveryPartIsMeasured(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it starts many servers")
-	}
+	testkit.Slow(t)
 	parts, rows := []string{"readers", "many"}, 3+4
 	if _, err := exec.LookPath("wrk"); err == nil {
 		parts, rows = append(parts, "appends"), rows+5

@@ -14,9 +14,7 @@ import (
 // their shortest form, on the product and its load generator as they are built here. What they measure is not looked
 // at.
 func TestRealCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and starts the product")
-	}
+	testkit.Slow(t)
 	bin := t.TempDir()
 	if text, err := exec.Command("go", "build", "-o", bin+"/", "../ayder-bench", "../plot",
 		"../../cmd/ayder").CombinedOutput(); err != nil {

@@ -163,15 +163,14 @@ func start(t *testing.T, args ...string) *running {
 func (r *running) says(pattern string) []string {
 	r.t.Helper()
 	line := regexp.MustCompile(pattern)
-	deadline := time.Now().Add(testkit.HangGuard)
-	for time.Now().Before(deadline) {
-		if found := line.FindStringSubmatch(r.out.String()); found != nil {
-			return found
-		}
-		time.Sleep(10 * time.Millisecond)
+	var found []string
+	if !testkit.Within(testkit.HangGuard, func() bool {
+		found = line.FindStringSubmatch(r.out.String())
+		return found != nil
+	}) {
+		r.t.Fatalf("it does not say %s but\n%s", pattern, r.out)
 	}
-	r.t.Fatalf("it does not say %s but\n%s", pattern, r.out)
-	return nil
+	return found
 }
 
 // ends waits for the program and expects an exit status.
@@ -190,14 +189,8 @@ func (r *running) ends(want int) {
 // awaitAll waits until the three nodes have said everything: that one leads tells nothing of the others.
 func (r *running) awaitAll() {
 	r.t.Helper()
-	deadline := time.Now().Add(testkit.HangGuard)
 	for _, id := range []string{"node1", "node2", "node3"} {
-		for !strings.Contains(r.log(id), played) {
-			if time.Now().After(deadline) {
-				r.t.Fatalf("%s has said\n%s", id, r.log(id))
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
+		testkit.Eventually(r.t, id+" plays", func() bool { return strings.Contains(r.log(id), played) })
 	}
 }
 
@@ -260,6 +253,7 @@ func TestThreeNodesAreStartedAndStopped(t *testing.T) {
 }
 
 func TestChangesArePrinted(t *testing.T) {
+	t.Parallel()
 	r := start(t, "-tls=false")
 	r.says(`3 nodes, no TLS between the nodes`)
 	for _, step := range []struct{ file, want string }{
@@ -291,6 +285,7 @@ func TestChangesArePrinted(t *testing.T) {
 }
 
 func TestANodeThatCannotStartEndsTheCluster(t *testing.T) {
+	t.Parallel()
 	r := start(t, "--", "--fails")
 	r.ends(1)
 	r.says(`node\d \(pid \d+\) has ended: exit status 3; it said last:\n(    .*\n)*    it will not work\n`)
@@ -298,6 +293,7 @@ func TestANodeThatCannotStartEndsTheCluster(t *testing.T) {
 }
 
 func TestTheLastNodesEndIsTheEnd(t *testing.T) {
+	t.Parallel()
 	r := start(t)
 	r.says(`\^C ends all`)
 	for _, pid := range r.pids() {
@@ -310,6 +306,7 @@ func TestTheLastNodesEndIsTheEnd(t *testing.T) {
 }
 
 func TestASecondSignalDoesNotWait(t *testing.T) {
+	t.Parallel()
 	r := start(t, "--", "--stubborn")
 	r.says(`\^C ends all`)
 	r.signals <- syscall.SIGTERM
@@ -331,6 +328,7 @@ func TestWithoutADirectoryNothingIsLeft(t *testing.T) {
 }
 
 func TestAnotherRunKeepsTheAuthority(t *testing.T) {
+	t.Parallel()
 	r := start(t)
 	r.says(`\^C ends all`)
 	r.stops()

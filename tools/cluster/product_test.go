@@ -9,14 +9,13 @@ import (
 	"syscall"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
 // TestTheProduct starts real servers, kills the leader and sees another one lead.
 func TestTheProduct(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the program")
-	}
+	testkit.Slow(t)
 	r := start(t, "-bin", proc.Binary(t), "--", "--segment-bytes", "8MiB", "--body-bytes", "1MiB")
 	r.says(`\^C ends all`)
 	leaders := regexp.MustCompile(`(?m)^ *(node\d) .*leads, term \d+$`).FindAllStringSubmatch(r.out.String(), -1)

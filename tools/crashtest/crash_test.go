@@ -53,6 +53,7 @@ func crashes(t *testing.T, args ...string) {
 }
 
 func TestKill9(t *testing.T) {
+	testkit.Slow(t)
 	for _, backend := range proc.Backends(t) {
 		t.Run(backend, func(t *testing.T) {
 			crashes(t, "-mode", modeKill, "-rounds", testkit.BriefOrLong("2", "3"), "-backend", backend)
@@ -61,10 +62,12 @@ func TestKill9(t *testing.T) {
 }
 
 func TestKill9WithSeveralLoops(t *testing.T) {
+	testkit.Slow(t)
 	crashes(t, "-mode", modeIdempotent, "-rounds", testkit.BriefOrLong("1", "2"), "-args", serverArgs+" --loops 3")
 }
 
 func TestIdempotentRetries(t *testing.T) {
+	testkit.Slow(t)
 	for _, backend := range proc.Backends(t) {
 		t.Run(backend, func(t *testing.T) {
 			crashes(t, "-mode", modeIdempotent, "-rounds", testkit.BriefOrLong("1", "2"), "-backend", backend)
@@ -73,6 +76,7 @@ func TestIdempotentRetries(t *testing.T) {
 }
 
 func TestFileSystemShutdown(t *testing.T) {
+	testkit.Slow(t)
 	if err := proc.DiskTools("xfs_io"); err != nil {
 		t.Skip("no file system to shut down here: ", err)
 	}

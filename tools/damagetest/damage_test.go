@@ -3,12 +3,16 @@ package main
 import (
 	"bytes"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
 )
+
+func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 // Every finding rests on judge, so each thing that it must notice, or excuse, is planted here. The
 // log has offsets 1 to 9 at the same indexes, a checkpoint at 4, and frames 2 and 6 are destroyed.
@@ -58,12 +62,11 @@ func TestAServerThatEndsFailsTheTrial(t *testing.T) {
 
 // The rounds are limited so that a fast machine does not reach seeds that nobody has tried.
 func TestRoundsOfDamage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes up to a minute")
-	}
+	testkit.Slow(t)
 	var out bytes.Buffer
-	rounds := testkit.BriefOrLong("1", "20")
-	if code := run([]string{"-seed", "1", "-rounds", rounds, "-dir", t.TempDir()}, &out, &out); code != 0 {
+	rounds := testkit.BriefOrLong("3", "20")
+	args := []string{"-bin", proc.Binary(t), "-seed", "1", "-rounds", rounds, "-dir", t.TempDir()}
+	if code := run(args, &out, &out); code != 0 {
 		t.Errorf("exit status %d:\n%s", code, &out)
 	}
 }

@@ -68,6 +68,7 @@ func histories(t *testing.T, bin string, args ...string) (output string, code in
 }
 
 func TestThreeNodes(t *testing.T) {
+	testkit.Slow(t)
 	args, _ := faultsHere(t)
 	args = append(args, "-duration", testkit.BriefOrLong("8s", "12s")) // 8 s hold a fault of each track
 	if _, code := histories(t, proc.Binary(t), args...); code != 0 {
@@ -75,18 +76,10 @@ func TestThreeNodes(t *testing.T) {
 	}
 }
 
-// longOnly skips a test of which TestThreeNodes and the planted faults of the audit and the models are the brief form.
-func longOnly(t *testing.T) {
-	t.Helper()
-	if !testkit.Long() || testing.Short() {
-		t.Skip("runs with AYDER_TEST_LONG=1 and without -short")
-	}
-}
-
 // needSplits skips a test that calls splits, unless this is a long run in which a leader can be cut off.
 func needSplits(t *testing.T) {
 	t.Helper()
-	longOnly(t)
+	testkit.LongOnly(t)
 	if _, cut := faultsHere(t); !cut {
 		t.Skip("a leader must be cut off for this")
 	}
@@ -99,7 +92,7 @@ func splits(t *testing.T, bin, seed string, args ...string) (output string, code
 }
 
 func TestFiveNodesWithoutNamespaces(t *testing.T) {
-	longOnly(t)
+	testkit.LongOnly(t)
 	_, code := histories(t, proc.Binary(t), "-nodes", "5", "-netns=false", "-duration", "6s",
 		"-faults", "kill,pause,restart,kill-all")
 	if code != 0 {

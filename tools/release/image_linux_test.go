@@ -47,9 +47,7 @@ b run "$@" $c /ayder consume greetings -q --retry "$RETRY"
 
 // TestImage builds and runs the image with buildah, which needs no daemon, using the install page's settings.
 func TestImage(t *testing.T) {
-	if !testkit.Long() {
-		t.Skip("builds the image: AYDER_TEST_LONG=1")
-	}
+	testkit.LongOnly(t)
 	for _, tool := range []string{"buildah", "ip", "make"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip(err)

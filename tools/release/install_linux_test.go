@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // The Debian package on a bare Debian: debootstrap's minimum and systemd, in a tmpfs, started in namespaces of its own
@@ -24,8 +26,7 @@ import (
 // transcript.
 
 const (
-	bareWait  = 5 * time.Minute // for anything on the bare system; no test passes or fails by this
-	bareEvery = 100 * time.Millisecond
+	bareWait = 5 * time.Minute // for anything on the bare system; no test passes or fails by this
 )
 
 // bareInit makes a machine of a directory and becomes its first process. $1 is the directory.
@@ -153,10 +154,8 @@ func emptied(group string) bool {
 
 func (b *bare) until(what string, ok func() bool) {
 	b.t.Helper()
-	for deadline := time.Now().Add(bareWait); !ok(); time.Sleep(bareEvery) {
-		if time.Now().After(deadline) {
-			b.t.Fatal("not within ", bareWait, ": ", what)
-		}
+	if !testkit.Within(bareWait, ok) {
+		b.t.Fatal("not within ", bareWait, ": ", what)
 	}
 }
 

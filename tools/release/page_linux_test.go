@@ -18,9 +18,7 @@ import (
 
 // TestInstallPage runs the commands of docs/guide/install.md, and uses the program that each way installs.
 func TestInstallPage(t *testing.T) {
-	if !testkit.Long() {
-		t.Skip("builds a release: AYDER_TEST_LONG=1")
-	}
+	testkit.LongOnly(t)
 	for _, tool := range []string{"git", "make", "dpkg-deb"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip(err)

@@ -19,9 +19,7 @@ import (
 
 // The same source, in another directory and at another time, gives the same bytes.
 func TestTheSameSourceGivesTheSameFiles(t *testing.T) {
-	if !testkit.Long() {
-		t.Skip("builds the program four times: AYDER_TEST_LONG=1")
-	}
+	testkit.LongOnly(t)
 	root := inTree(t)
 	var sums [2]string
 	for i := range sums {

@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 
@@ -57,12 +56,14 @@ func TestGuideAnswerSurvivesAReload(t *testing.T) {
 		err := chromedp.Do(browser, chromedp.Navigate(app.URL))
 		_, _ = io.WriteString(tokens, words)
 		said += strings.ReplaceAll(words, "\n", "")
-		for shown := ""; shown != said; time.Sleep(20 * time.Millisecond) {
+		shown := ""
+		testkit.Eventually(t, "the page shows "+said, func() bool {
 			if err != nil {
 				t.Fatalf("the page shows %q, want %q: %v", shown, said, err)
 			}
 			shown, err = chromedp.Run(browser, chromedp.Evaluate[string](`answer.textContent`))
-		}
+			return shown == said
+		})
 	}
 	if _ = tokens.Close(); agent.Wait() != nil {
 		t.Error("the agent has failed")

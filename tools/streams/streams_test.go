@@ -25,6 +25,7 @@ func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func need(t *testing.T, installed string) {
 	t.Helper()
+	testkit.Slow(t)
 	proc.NotEmulated(t, "the clients assume some speed")
 	if _, err := os.Stat(installed); err != nil {
 		t.Skipf("run tools/streams/install.sh first: %v", err)

@@ -6,31 +6,34 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // catchAlls are package names so vague that everything ends up in them.
 var catchAlls = []string{"util", "utils", "common", "types", "helpers", "misc", "shared", "base", "lib"}
 
-// banned are texts that no file may contain. The patterns are put together from pieces, because
-// this file is checked too.
+// banned are texts that no file may contain, with the patterns that must stand before and after them. The texts are put
+// together from pieces, because this file is checked too.
 var banned = []struct {
-	pattern *regexp.Regexp
-	why     string
+	texts              []string
+	before, after, why string
 }{
-	{regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME)\b`), "a note to do something later: do it, or open an issue"},
-	{regexp.MustCompile(`(^|[^\w.~/-])/(wo` + `rk|fa` + `rm)/`), "a path of somebody's machine"},
+	{[]string{"TO" + "DO", "FIX" + "ME"}, `\b`, `\b`, "a note to do something later: do it, or open an issue"},
+	{[]string{"/wo" + "rk/", "/fa" + "rm/"}, `(^|[^\w.~/-])`, ``, "a path of somebody's machine"},
 }
 
-// checkTexts finds banned texts in any text file.
+// checkTexts finds banned texts in any text file. It searches for the bare texts first, which is many times faster.
 func checkTexts(t *tree) []fault {
 	var faults []fault
-	for _, s := range t.sources {
-		number := 0
-		for line := range bytes.Lines(s.text) {
-			number++
-			for _, b := range banned {
-				if b.pattern.Match(line) {
-					faults = append(faults, fault{s.path, number, b.why})
+	for _, b := range banned {
+		pattern := regexp.MustCompile(b.before + "(" + strings.Join(b.texts, "|") + ")" + b.after)
+		for _, s := range t.sources {
+			if !slices.ContainsFunc(b.texts, func(text string) bool { return bytes.Contains(s.text, []byte(text)) }) {
+				continue
+			}
+			for i, line := range bytes.Split(s.text, []byte("\n")) {
+				if pattern.Match(line) {
+					faults = append(faults, fault{s.path, i + 1, b.why})
 				}
 			}
 		}

@@ -42,9 +42,7 @@ func (h *host) String() string {
 
 // The phases that machines run, here, one after the other on one directory.
 func TestPhases(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and starts the program")
-	}
+	testkit.Slow(t)
 	h := &host{}
 	port, err := testkit.FreePort()
 	if err != nil {
