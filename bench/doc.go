@@ -9,7 +9,7 @@
 //	nethttp/       the consume page served the usual way, for comparison
 //	scale/         lists and starts with many topics, groups and keys; slow uploads
 //	streams/       durable streams: appends, many readers, a million streams
-//	queues/        queue groups: rate beside NATS and Redis, a large backlog, killed workers and nodes
+//	queues/        queue groups: rate beside NATS and Redis, and a large backlog
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
 //	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite

@@ -1,8 +1,7 @@
-// Command queues measures and checks queue groups on real servers.
+// Command queues measures queue groups on real servers.
 //
 //	queues rate    take and acknowledge beside synced produce, NATS and Redis
 //	queues scale   memory, restarts and the time of a take with a large backlog
-//	queues chaos   workers and nodes are killed; every delivery is checked
 package main
 
 import (
@@ -28,7 +27,6 @@ type config struct {
 	rounds             int
 	duration           time.Duration
 	connections        int
-	nodes              int
 	ordered            bool
 	out                io.Writer
 	facts              result.Facts
@@ -45,9 +43,9 @@ func run(args []string, out io.Writer) (err error) {
 	parts := map[string]struct {
 		run  func(*config) error
 		jobs int
-	}{"rate": {rate, 100_000}, "scale": {scale, 10_000_000}, "chaos": {chaos, 1_000_000}}
+	}{"rate": {rate, 100_000}, "scale": {scale, 10_000_000}}
 	if len(args) == 0 || parts[args[0]].run == nil {
-		return errors.New("usage: queues rate|scale|chaos [flags] [-- flags of ayder]")
+		return errors.New("usage: queues rate|scale [flags] [-- flags of ayder]")
 	}
 	c, part := &config{out: out, facts: result.Facts{}}, parts[args[0]]
 	f := flag.NewFlagSet("queues "+args[0], flag.ContinueOnError)
@@ -59,14 +57,13 @@ func run(args []string, out io.Writer) (err error) {
 	f.IntVar(&c.rounds, "rounds", 5, "rate: rounds")
 	f.DurationVar(&c.duration, "d", time.Minute, "rate: a round ends after this long, even if jobs are left")
 	f.IntVar(&c.connections, "connections", 64, "rate: connections")
-	f.IntVar(&c.nodes, "nodes", 3, "chaos: nodes")
-	f.BoolVar(&c.ordered, "ordered", false, "chaos, scale: the group keeps the order of each key")
+	f.BoolVar(&c.ordered, "ordered", false, "scale: the group keeps the order of each key")
 	file := f.String("json", "", "rate, scale: `file` for the figures")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
-	if c.flags = f.Args(); min(c.jobs, c.rounds, c.connections, c.nodes) < 1 {
-		return errors.New("jobs, rounds, connections and nodes are at least 1")
+	if c.flags = f.Args(); min(c.jobs, c.rounds, c.connections) < 1 {
+		return errors.New("jobs, rounds and connections are at least 1")
 	}
 	if c.dir, err = os.MkdirTemp(c.dir, "queues"); err != nil {
 		return err
@@ -101,19 +98,10 @@ func call(c *testkit.Client, method, target, body string, v any) error {
 }
 
 // taken is the answer to a take.
-type taken struct {
-	Messages []struct {
-		Value, Receipt string
-		Attempt        int
-	}
-	UntilMs int64 `json:"lease_until_ms"`
-}
+type taken struct{ Messages []struct{ Receipt string } }
 
 // description is what the server says about a queue group.
 type description struct {
 	Waiting, Delayed int
 	InFlight         int `json:"in_flight"`
-	DeadLetters      int `json:"dead_letters"`
-	DeadPending      int `json:"dead_pending"`
-	Totals           struct{ Delivered, Retried, Acked, Dead, Expired int }
 }

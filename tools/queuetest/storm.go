@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -18,29 +19,47 @@ import (
 )
 
 const (
-	chaosQueue      = "/broker/queues/jobs/g"
-	chaosWorkers    = 16
-	chaosPartitions = 8
+	group           = "/broker/queues/jobs/g"
+	workers         = 16
+	partitions      = 8
 	leaseMs         = 1500
 	killWorkerEvery = 2 * time.Second
 	killNodeEvery   = 3 * time.Second
 	stuckAfter      = 2 * time.Minute // without an answer, or without progress
 )
 
+// taken is the answer to a take.
+type taken struct {
+	Messages []struct {
+		Value, Receipt string
+		Attempt        int
+	}
+	UntilMs int64 `json:"lease_until_ms"`
+}
+
+// description is what the server says about a queue group.
+type description struct {
+	Waiting, Delayed int
+	InFlight         int `json:"in_flight"`
+	DeadLetters      int `json:"dead_letters"`
+	DeadPending      int `json:"dead_pending"`
+	Totals           struct{ Delivered, Retried, Acked, Dead, Expired int }
+}
+
 // storm is one run with failures.
 type storm struct {
-	*config
+	options
 	cluster proc.Cluster
 	servers []*proc.Server // only the goroutine that kills them uses them meanwhile
 	ledger  *ledger
-	doomed  [chaosWorkers]atomic.Bool // the worker dies with its next jobs in its hands
+	doomed  [workers]atomic.Bool // the worker dies with its next jobs in its hands
 
 	workerKills atomic.Int64
 	nodeKills   int
 }
 
-func chaos(c *config) (err error) {
-	s := &storm{config: c, ledger: newLedger(c.jobs, c.ordered)}
+func check(c options, out io.Writer) (err error) {
+	s := &storm{options: c, ledger: newLedger(c.jobs, c.ordered)}
 	if s.cluster, err = proc.LocalCluster(c.nodes); err != nil {
 		return err
 	}
@@ -50,7 +69,7 @@ func chaos(c *config) (err error) {
 		}
 	}()
 	for i, node := range s.cluster {
-		o := proc.Options{Bin: c.ayder, Dir: c.dir + "/data", Port: node.HTTPPort, Args: c.flags}
+		o := proc.Options{Bin: c.bin, Dir: c.dir + "/data", Port: node.HTTPPort, Args: c.flags}
 		if c.nodes > 1 {
 			o = s.cluster.Options(i, o)
 		}
@@ -65,10 +84,10 @@ func chaos(c *config) (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.out, "%d jobs on %d nodes in %.0f s, ordered %v: %d workers and %d nodes killed\n", c.jobs, c.nodes,
+	fmt.Fprintf(out, "%d jobs on %d nodes in %.0f s, ordered %v: %d workers and %d nodes killed\n", c.jobs, c.nodes,
 		time.Since(start).Seconds(), c.ordered, s.workerKills.Load(), s.nodeKills)
-	fmt.Fprintf(c.out, "the server counts %+v\n", d.Totals)
-	return s.ledger.audit(c.out)
+	fmt.Fprintf(out, "the server counts %+v\n", d.Totals)
+	return s.ledger.audit(out)
 }
 
 func (s *storm) run() (d description, err error) {
@@ -85,14 +104,14 @@ func (s *storm) run() (d description, err error) {
 	defer admin.hangUp()
 	settings := fmt.Sprintf(`{"lease_ms":%d,"max_attempts":0,"backoff_ms":10,"max_in_flight":100000,"ordered":%v}`,
 		leaseMs, s.ordered)
-	topic := fmt.Sprintf(`{"name":"jobs","partitions":%d}`, chaosPartitions)
+	topic := fmt.Sprintf(`{"name":"jobs","partitions":%d}`, partitions)
 	err = errors.Join(admin.insist("POST", "/broker/topics", topic, nil),
-		admin.insist("PUT", chaosQueue, settings, nil))
+		admin.insist("PUT", group, settings, nil))
 	if err != nil {
 		return d, err
 	}
 	tasks := []func(*caller) error{s.produce, s.killWorkers, s.killNodes}
-	for n := range chaosWorkers {
+	for n := range workers {
 		tasks = append(tasks, func(c *caller) error { return s.work(c, n) })
 	}
 	for _, task := range tasks {
@@ -111,7 +130,7 @@ func (s *storm) run() (d description, err error) {
 func (s *storm) finish(admin *caller) (d description, err error) {
 	await := func(done func() bool) error {
 		for before, since := d, time.Now(); !done(); time.Sleep(50 * time.Millisecond) {
-			if err := admin.insist("GET", chaosQueue+"?consistency=leader", "", &d); err != nil {
+			if err := admin.insist("GET", group+"?consistency=leader", "", &d); err != nil {
 				return err
 			}
 			if d.Totals.Acked != before.Totals.Acked {
@@ -136,7 +155,7 @@ func (s *storm) finish(admin *caller) (d description, err error) {
 		}
 	}
 	s.ledger.redrive()
-	if err := admin.insist("POST", chaosQueue+"/redrive", "", nil); err != nil {
+	if err := admin.insist("POST", group+"/redrive", "", nil); err != nil {
 		return d, err
 	}
 	err = await(func() bool { return d.Totals.Acked >= s.jobs })
@@ -159,7 +178,7 @@ func (s *storm) produce(c *caller) error {
 			fmt.Fprintf(&lines, `{"key":"%d","value":"%d"}`+"\n", n%keys, n)
 		}
 		target := fmt.Sprintf("/broker/topics/jobs/produce-ndjson?envelope=1&partition=%d&idempotency_key=%d",
-			from/1000%chaosPartitions, from)
+			from/1000%partitions, from)
 		if err := c.insist("POST", target, lines.String(), nil); err != nil {
 			return err
 		}
@@ -171,7 +190,7 @@ func (s *storm) produce(c *caller) error {
 func (s *storm) work(c *caller, n int) error {
 	for {
 		var got taken
-		if err := c.insist("POST", chaosQueue+"/take?limit=20&wait_ms=500", "", &got); err != nil {
+		if err := c.insist("POST", group+"/take?limit=20&wait_ms=500", "", &got); err != nil {
 			return err
 		}
 		jobs := map[string]map[string]*delivery{"ack": {}, "reject": {}} // by verb and receipt
@@ -204,7 +223,7 @@ func (s *storm) settle(c *caller, verb string, jobs map[string]*delivery) error 
 		receipts = append(receipts, receipt)
 	}
 	body, _ := json.Marshal(map[string]any{"receipts": receipts})
-	r, answered := c.try("POST", chaosQueue+"/"+verb, string(body))
+	r, answered := c.try("POST", group+"/"+verb, string(body))
 	result, answer := inDoubt, struct{ Stale []string }{}
 	if answered {
 		if result = settled; r.Status != 200 && r.ErrorCode() != "stale_receipt" || r.JSON(&answer) != nil {
@@ -222,7 +241,7 @@ func (s *storm) settle(c *caller, verb string, jobs map[string]*delivery) error 
 
 func (s *storm) killWorkers(c *caller) error {
 	for c.sleep(killWorkerEvery) {
-		s.doomed[rand.IntN(chaosWorkers)].Store(true)
+		s.doomed[rand.IntN(workers)].Store(true)
 	}
 	return nil
 }
