@@ -13,17 +13,17 @@ func (w *Writer) Admit() error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	if l.hasRoom() {
+	if l.space.hasRoom() {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.hasRoom() {
+	if l.space.hasRoom() {
 		return nil
 	}
-	l.refused |= w.bit
+	l.space.refused |= w.bit
 	l.stats.Refused.Add(1)
-	if l.full {
+	if l.space.full {
 		return ErrNoSpace
 	}
 	return ErrBusy
@@ -38,17 +38,17 @@ func (w *Writer) Claim(bytes int) bool {
 		return true
 	}
 	l.mu.Lock()
-	others, free := l.claimed-w.claim, l.capacity(l.active, l.ready)
+	others, free := l.space.claimed-w.claim, l.space.capacity(l.active, l.ready)
 	// The last room is for deletions on a full disk. Only a new batch may have it: one that is open may still take
 	// data.
-	if l.claimed > 0 || l.Shortage() == NoShortage {
-		free -= l.largest()
+	if l.space.claimed > 0 || l.Shortage() == NoShortage {
+		free -= l.space.largest()
 	}
-	ok := others+want <= free || others == 0 && l.hasRoom()
+	ok := others+want <= free || others == 0 && l.space.hasRoom()
 	if ok {
-		l.claimed, w.claim = others+want, want
+		l.space.claimed, w.claim = others+want, want
 	} else {
-		l.refused |= w.bit
+		l.space.refused |= w.bit
 	}
 	l.mu.Unlock()
 	return ok
@@ -67,34 +67,8 @@ func (w *Writer) Release() {
 func (w *Writer) release() (refused uint64) {
 	l := w.log
 	if w.claim > 0 {
-		l.claimed, w.claim = l.claimed-w.claim, 0
-		refused, l.refused = l.refused, 0
+		l.space.claimed, w.claim = l.space.claimed-w.claim, 0
+		refused, l.space.refused = l.space.refused, 0
 	}
 	return refused
-}
-
-// largest is the room that the largest frame takes.
-func (l *Log) largest() int64 { return disk.BlockUp(int64(l.o.FrameBytesMax)) }
-
-// capacity is how many bytes of frames are certain to fit, in any order, into the active segment (or nil) and these
-// spares. A roll leaves less than the largest frame unused. Under mu.
-func (l *Log) capacity(active *segment, spares []*segment) (bytes int64) {
-	last := int64(0)
-	if active != nil {
-		last = active.freeFrom(l.pos)
-	}
-	for _, s := range spares {
-		bytes += max(0, last-l.largest())
-		last = s.freeFrom(BlockBytes)
-	}
-	return bytes + last
-}
-
-// wakeRefused tells the writers that Admit turned away to ask again.
-func (l *Log) wakeRefused() {
-	l.mu.Lock()
-	refused := l.refused
-	l.refused = 0
-	l.mu.Unlock()
-	l.wakeWriters(refused)
 }

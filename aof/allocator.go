@@ -57,15 +57,15 @@ func (a *allocator) step() time.Duration {
 func (a *allocator) succeeded() {
 	l := a.l
 	l.mu.Lock()
-	relieved := l.full && !a.sparesDropped()
+	relieved := l.space.full && !a.sparesDropped()
 	a.failing = false
 	if relieved {
-		l.setFull(false)
+		l.space.setFull(false)
 	}
 	l.mu.Unlock()
 	if relieved {
 		l.o.Logger.Info("disk space is available again", "dir", l.dir)
-		l.wakeRefused()
+		l.space.wakeRefused()
 	}
 }
 
@@ -82,12 +82,12 @@ func (a *allocator) failed(op string, err error) time.Duration {
 		return 0
 	}
 	l.mu.Lock()
-	first, changed := !a.failing, l.full != NoSpace(err)
+	first, changed := !a.failing, l.space.full != NoSpace(err)
 	a.failing = true
-	l.setFull(NoSpace(err))
+	l.space.setFull(NoSpace(err))
 	l.mu.Unlock()
 	if changed {
-		l.wakeRefused() // those that wait get another answer now
+		l.space.wakeRefused() // those that wait get another answer now
 	}
 	if first {
 		l.o.Logger.Warn("cannot "+op+"; retrying", "dir", l.dir, "every", allocatorRetry, "err", err)
@@ -140,15 +140,15 @@ func (a *allocator) spareWanted() bool {
 	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a.sparesDropped() || a.shrunk && l.room.Load() >= l.need.Load() {
+	if a.sparesDropped() || a.shrunk && l.space.frames.Load() >= l.space.need.Load() {
 		return false
 	}
 	return (len(l.ready) < a.sparesWanted() || a.oversized() > 0) && l.failure.Load() == nil
 }
 
 func (a *allocator) sparesWanted() int {
-	perSegment := (a.l.o.SegmentBytes - BlockBytes) / a.l.largest()
-	return int(max(1, (a.l.need.Load()+perSegment-1)/perSegment))
+	perSegment := (a.l.o.SegmentBytes - BlockBytes) / a.l.space.largest()
+	return int(max(1, (a.l.space.need.Load()+perSegment-1)/perSegment))
 }
 
 // addSpare makes a spare and gives it to the writers.
@@ -162,7 +162,7 @@ func (a *allocator) addSpare() error {
 		return err
 	}
 	a.addReady(s)
-	a.l.wakeRefused()
+	a.l.space.wakeRefused()
 	return nil
 }
 
@@ -200,7 +200,7 @@ func (a *allocator) addReady(s *segment) {
 		at = 0 // a frame waits for it
 	}
 	l.ready = slices.Insert(l.ready, at, s)
-	l.countRoom()
+	l.space.recount()
 	l.wakeThread()
 }
 
@@ -301,7 +301,7 @@ func (a *allocator) paced(write func() error) error {
 	if a.stop != nil && a.halting() {
 		return ErrClosed
 	}
-	if a.l.room.Load() >= 2*a.l.need.Load() {
+	if a.l.space.frames.Load() >= 2*a.l.space.need.Load() {
 		time.Sleep(time.Since(started))
 	}
 	return nil

@@ -8,7 +8,6 @@ import (
 	"math"
 	"path/filepath"
 
-	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 )
 
@@ -53,7 +52,7 @@ func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 		committed = func() uint64 { return math.MaxUint64 }
 	}
 	for range contentsTries {
-		checkpoints, err := l.checkpointPieces()
+		checkpoints, err := l.checkpoints.pieces()
 		if err != nil {
 			return nil, fmt.Errorf("aof: %w", err)
 		}
@@ -61,7 +60,7 @@ func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 		if !c.follows(checkpoints) {
 			continue
 		}
-		switch err := l.finishContents(c, at); {
+		switch err := c.finish(l, at); {
 		case errors.Is(err, ErrNotFound) || errors.Is(err, format.ErrGone):
 			continue // the segment with the last frame was rewritten
 		case err != nil:
@@ -74,44 +73,6 @@ func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 		return c, nil
 	}
 	return nil, fmt.Errorf("%w: the log's files changed while they were listed", ErrBusy)
-}
-
-// checkpointPieces lists the checkpoints that have a good header.
-func (l *Log) checkpointPieces() ([]Piece, error) {
-	all := []Piece{} // not nil: it is shown as a list
-	indexes, err := listCheckpoints(l.fs, l.dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, index := range indexes {
-		p, err := checkpointPiece(l.fs, l.dir, index)
-		switch {
-		case errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion):
-			continue // replaced meanwhile, or of no use
-		case err != nil:
-			return nil, err
-		}
-		if p.Reach == 0 { // written by a version that did not say
-			p.Reach = max(p.Last, l.Durable())
-		}
-		all = append(all, p)
-	}
-	return all, nil
-}
-
-func checkpointPiece(fsys FS, dir string, index uint64) (p Piece, err error) {
-	path := format.CheckpointPath(dir, index)
-	f, err := fsys.Open(path, ReadOnly)
-	if err != nil {
-		return p, err
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return p, err
-	}
-	c, err := format.ReadCheckpointHeader(f)
-	return Piece{Name: filepath.Base(path), ID: c.ID, Size: size, First: index, Last: index, Reach: c.Reach}, err
 }
 
 // segmentPieces lists the segments up to the last frame that counts; at is the segment that it is in, nil if there is
@@ -151,8 +112,8 @@ func (c *Contents) follows(checkpoints []Piece) bool {
 	return true
 }
 
-// finishContents finds where the last frame ends, and its time.
-func (l *Log) finishContents(c *Contents, at *segment) error {
+// finish finds where the last frame ends, and its time.
+func (c *Contents) finish(l *Log, at *segment) error {
 	if at == nil {
 		return nil
 	}
@@ -161,7 +122,7 @@ func (l *Log) finishContents(c *Contents, at *segment) error {
 		c.TimeMs = at.MaxTime
 		return nil
 	}
-	f, err := l.frame(c.Index, nil, false)
+	f, err := l.frames.read(c.Index, nil, false)
 	if errors.Is(err, ErrDamaged) && at.Last == c.Index { // it was read from a file, so the segment is sealed
 		c.TimeMs = at.MaxTime
 		return nil
@@ -180,7 +141,7 @@ func (l *Log) finishContents(c *Contents, at *segment) error {
 // It verifies nothing: the copier has to check the checksums anyway.
 func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int, error) {
 	if index, ok := format.ParseCheckpointName(name); ok {
-		return l.readCheckpointPiece(index, id, p, off)
+		return l.checkpoints.readPiece(index, id, p, off)
 	}
 	first, ok := format.ParseSegmentName(name)
 	if !ok {
@@ -191,7 +152,7 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 		return 0, fmt.Errorf("%w: %s@%s no longer exists", ErrNotFound, name, id)
 	}
 	if limit = min(limit, l.Durable()); !s.Rewritten() && end.Index > limit {
-		f, err := l.frame(limit, nil, false)
+		f, err := l.frames.read(limit, nil, false)
 		if err != nil {
 			return 0, fmt.Errorf("aof: frame %d: %w", limit, err)
 		}
@@ -201,25 +162,9 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 		return 0, io.EOF
 	}
 	p = p[:min(int64(len(p)), end.Pos-off)]
-	n, err := l.readSegmentAt(s, p, off)
+	n, err := l.files.readAt(s, p, off)
 	if errors.Is(err, format.ErrGone) || errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %s@%s no longer exists", ErrNotFound, name, id)
-	}
-	return n, err
-}
-
-func (l *Log) readCheckpointPiece(index uint64, id string, p []byte, off int64) (int, error) {
-	f, err := (&disk.TolerantFS{FS: l.fs}).Open(format.CheckpointPath(l.dir, index), ReadOnly)
-	if err != nil {
-		return 0, fmt.Errorf("%w: checkpoint at index %d no longer exists", ErrNotFound, index)
-	}
-	defer f.Close()
-	if is, err := FileID(f); err != nil || is != id {
-		return 0, fmt.Errorf("%w: checkpoint at index %d was replaced", ErrNotFound, index)
-	}
-	n, err := f.ReadAt(p, off)
-	if n > 0 && errors.Is(err, io.EOF) {
-		err = nil
 	}
 	return n, err
 }
@@ -233,22 +178,4 @@ func (l *Log) pieceOf(first uint64, id string) (*segment, format.Mark) {
 		return nil, format.Mark{}
 	}
 	return s, format.Mark{Index: s.Last, Pos: s.End}
-}
-
-// readSegmentAt reads from memory where the segment is there, else from its file. The image's first block is not the
-// file's: it may never have been read or written.
-func (l *Log) readSegmentAt(s *segment, p []byte, off int64) (int, error) {
-	if off < BlockBytes {
-		return copy(p, s.Block()[off:]), nil
-	}
-	if img := s.acquireImage(); img != nil {
-		defer img.release()
-		return copy(p, img.mem[off:]), nil
-	}
-	f, err := l.openSegment(s)
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	return disk.ReadTolerantly(f, p, off)
 }

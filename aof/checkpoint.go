@@ -3,8 +3,10 @@ package aof
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -156,4 +158,59 @@ func LoadCheckpoint(fsys FS, dir string, logger *slog.Logger) (index uint64, pay
 		o.Logger.Warn("checkpoint skipped", "file", path, "err", err)
 	}
 	return 0, nil, nil
+}
+
+// pieces lists the checkpoints that have a good header.
+func (c *checkpoints) pieces() ([]Piece, error) {
+	l := c.l
+	all := []Piece{} // not nil: it is shown as a list
+	indexes, err := listCheckpoints(l.fs, l.dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, index := range indexes {
+		p, err := checkpointPiece(l.fs, l.dir, index)
+		switch {
+		case errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion):
+			continue // replaced meanwhile, or of no use
+		case err != nil:
+			return nil, err
+		}
+		if p.Reach == 0 { // written by a version that did not say
+			p.Reach = max(p.Last, l.Durable())
+		}
+		all = append(all, p)
+	}
+	return all, nil
+}
+
+func checkpointPiece(fsys FS, dir string, index uint64) (p Piece, err error) {
+	path := format.CheckpointPath(dir, index)
+	f, err := fsys.Open(path, ReadOnly)
+	if err != nil {
+		return p, err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return p, err
+	}
+	c, err := format.ReadCheckpointHeader(f)
+	return Piece{Name: filepath.Base(path), ID: c.ID, Size: size, First: index, Last: index, Reach: c.Reach}, err
+}
+
+func (c *checkpoints) readPiece(index uint64, id string, p []byte, off int64) (int, error) {
+	f, err := (&disk.TolerantFS{FS: c.l.fs}).Open(format.CheckpointPath(c.l.dir, index), ReadOnly)
+	if err != nil {
+		return 0, fmt.Errorf("%w: checkpoint at index %d no longer exists", ErrNotFound, index)
+	}
+	defer f.Close()
+	if is, err := FileID(f); err != nil || is != id {
+		return 0, fmt.Errorf("%w: checkpoint at index %d was replaced", ErrNotFound, index)
+	}
+	n, err := f.ReadAt(p, off)
+	if n > 0 && errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return n, err
 }

@@ -3,9 +3,10 @@
 //
 //	writer.go      a loop's access: Admit, Append, completion, Deliver
 //	thread.go      the same for a replicated log: one goroutine appends, waiting frames share a write
-//	place.go       where each frame goes, and the durable prefix
+//	place.go       where each frame goes; commit.go: the durable prefix; space.go: the room that is left
 //	truncate.go    truncating the log, for Raft followers; drop.go: removing old segments
-//	segment.go     a file in use; image.go: its copy in memory; allocator.go: preallocated spares
+//	segment.go     a file in use; image.go: its copy in memory; segment_files.go: reading it
+//	allocator.go   preallocated spares
 //	index.go       stream → segment → section; indexer.go: sidecars, the same on disk for sealed segments
 //	reader.go      reading by offset, from memory or files; frames.go: by index; backup.go: as files
 //	open.go        recovery, with recover.go

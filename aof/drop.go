@@ -21,9 +21,9 @@ func (l *Log) DropBefore(index uint64) error {
 	}
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
-	gone := l.unlinkBefore(min(index, limit))
+	gone := l.reclaimer.unlinkBefore(min(index, limit))
 	for _, s := range gone {
-		if err = l.removeSegment(s); err != nil {
+		if err = l.files.remove(s); err != nil {
 			break
 		}
 	}
@@ -40,7 +40,8 @@ func (l *Log) DropBefore(index uint64) error {
 }
 
 // unlinkBefore takes the segments that end before limit out of the log, in memory.
-func (l *Log) unlinkBefore(limit uint64) (gone []*segment) {
+func (r *reclaimer) unlinkBefore(limit uint64) (gone []*segment) {
+	l := r.l
 	l.cuts.Lock()
 	defer l.cuts.Unlock()
 	l.mu.Lock()
@@ -50,19 +51,19 @@ func (l *Log) unlinkBefore(limit uint64) (gone []*segment) {
 	}
 	gone = append(gone, l.segs[:n]...)
 	l.segs = append([]*segment(nil), l.segs[n:]...)
-	clear(l.hints[:])
+	l.frames.forgetHints()
 	if n > 0 {
 		l.wholeFrom = l.durable.Load()
 	}
 	l.mu.Unlock()
 	for _, s := range gone {
 		l.index.drop(s)
-		l.markRemoved(s)
+		s.markRemoved()
 		s.dropImage()
 	}
 	if n > 0 {
 		l.frames.close()
-		l.closeReaders()
+		l.files.closeReaders()
 	}
 	return gone
 }

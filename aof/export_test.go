@@ -63,7 +63,7 @@ func (l *Log) ImageBytes() int64 { return l.pool.mapped.Load() }
 // ReadFrame returns the frame with this index, which must be durable, verified; its bytes are in buf, or in new memory
 // where that is too small. ErrNotFound: not in the log. It may read a file. Any goroutine.
 func (l *Log) ReadFrame(index uint64, buf []byte) (record.Frame, error) {
-	f, err := l.frame(index, buf, false)
+	f, err := l.frames.read(index, buf, false)
 	return f.Frame, err
 }
 

@@ -15,11 +15,13 @@ type hint struct {
 	format.Mark
 }
 
-// frameReader reads frames of segments that have no image: one cold reader behind a lock.
+// frameReader reads frames by index.
 type frameReader struct {
-	l  *Log
+	l     *Log
+	hints [hintSlots]hint // by index modulo their number; under Log.mu
+
 	mu sync.Mutex
-	r  *Reader
+	r  *Reader // for segments that have no image
 }
 
 // Entry returns the header and payload of the frame with this index. The frame must be durable, or have been appended
@@ -27,19 +29,20 @@ type frameReader struct {
 // ErrNotFound for an index outside the log. Old frames are read from a file; frames in memory are not verified, as with
 // a Reader. It may be called from any goroutine.
 func (l *Log) Entry(index uint64, buf []byte) (record.Header, []byte, error) {
-	f, err := l.frame(index, buf, true)
+	f, err := l.frames.read(index, buf, true)
 	return f.Header, f.Payload, err
 }
 
-// frame finds a frame and copies its payload to buf. With entry set, the frame need not be durable, and is not verified
+// read finds a frame and copies its payload to buf. With entry set, the frame need not be durable, and is not verified
 // if it is in memory.
 //
 // A segment has about one mark (index → position) per 64 KiB, on the heap while it is new and in its sidecar later. The
 // headers are walked from there.
-func (l *Log) frame(index uint64, buf []byte, entry bool) (f format.Frame, err error) {
+func (x *frameReader) read(index uint64, buf []byte, entry bool) (f format.Frame, err error) {
+	l := x.l
 	l.cuts.RLock()
 	defer l.cuts.RUnlock()
-	s, from := l.locate(index, entry)
+	s, from := x.locate(index, entry)
 	if s == nil {
 		return f, fmt.Errorf("%w: index %d", ErrNotFound, index)
 	}
@@ -50,17 +53,18 @@ func (l *Log) frame(index uint64, buf []byte, entry bool) (f format.Frame, err e
 		if img != nil {
 			img.release()
 		}
-		f, err = l.frames.find(s, from, index, buf)
+		f, err = x.find(s, from, index, buf)
 	}
 	if err == nil {
-		l.storeHint(s, format.Mark{Index: index + 1, Pos: f.End()})
+		x.storeHint(s, format.Mark{Index: index + 1, Pos: f.End()})
 	}
 	return f, l.reportDamage(err)
 }
 
 // locate returns the segment of an index, nil if the log does not have it, and a mark at or before it; the mark's index
 // is 0 if only the sidecar has one.
-func (l *Log) locate(index uint64, entry bool) (*segment, format.Mark) {
+func (x *frameReader) locate(index uint64, entry bool) (*segment, format.Mark) {
+	l := x.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	end := l.durable.Load()
@@ -74,7 +78,7 @@ func (l *Log) locate(index uint64, entry bool) (*segment, format.Mark) {
 	if s != nil && s.Rewritten() {
 		return nil, format.Mark{}
 	}
-	if h := &l.hints[index%hintSlots]; s != nil && h.seg == s && h.Index == index {
+	if h := &x.hints[index%hintSlots]; s != nil && h.seg == s && h.Index == index {
 		return s, h.Mark
 	}
 	if s == nil || len(s.Marks) == 0 {
@@ -83,10 +87,13 @@ func (l *Log) locate(index uint64, entry bool) (*segment, format.Mark) {
 	return s, format.MarkBefore(s.Marks, index)
 }
 
-// storeHint keeps a hint.
-func (l *Log) storeHint(s *segment, m format.Mark) {
+// forgetHints must be called when segments leave the log. Under Log.mu.
+func (x *frameReader) forgetHints() { clear(x.hints[:]) }
+
+func (x *frameReader) storeHint(s *segment, m format.Mark) {
+	l := x.l
 	l.mu.Lock()
-	l.hints[m.Index%hintSlots] = hint{s, m}
+	x.hints[m.Index%hintSlots] = hint{s, m}
 	l.mu.Unlock()
 }
 
@@ -96,7 +103,7 @@ func (x *frameReader) find(s *segment, from format.Mark, index uint64, buf []byt
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if from.Index == 0 {
-		side, err := x.l.sidecar(s)
+		side, err := x.l.files.sidecar(s)
 		if err != nil {
 			return f, err
 		}

@@ -94,7 +94,7 @@ func TestSidecarOfAGoneSegment(t *testing.T) {
 	s.Note(1, BlockBytes, 2*BlockBytes, 0)
 	c := format.EncodeSidecar(s.Segment)
 	s.side.Store(c)
-	l.markRemoved(s)
+	s.markRemoved()
 	if _, err := c.MarkBefore(s.First); !errors.Is(err, format.ErrGone) {
 		t.Error(err)
 	}
@@ -102,7 +102,7 @@ func TestSidecarOfAGoneSegment(t *testing.T) {
 		t.Error(err)
 	}
 	s.side.Store(nil)
-	if _, err := l.sidecar(s); !errors.Is(err, format.ErrGone) {
+	if _, err := l.files.sidecar(s); !errors.Is(err, format.ErrGone) {
 		t.Error(err)
 	}
 }

@@ -40,6 +40,6 @@ const (
 	deadShare       = 4                      // a segment is rewritten when one part of so many is dead
 	smallFilesMax   = 4                      // neighbouring small segments: so many become one
 	gainBytesMin    = 64 << 10               // that rewriting must free
-	pauseFactor     = 3                      // times as long as it works, rewriting rests
+	pauseFactor     = 3                      // rewriting pauses for this multiple of the time it worked
 	pauseMax        = 100 * time.Millisecond // of one rest while segments are rewritten
 )

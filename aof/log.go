@@ -35,14 +35,6 @@ type Log struct {
 	failure atomic.Pointer[error]
 	// kernelWrites counts writes handed to submitters and not completed: while there are any, images stay mapped.
 	kernelWrites atomic.Int64
-	// room is how many frames of the largest size can still be placed. Written under mu; Admit reads it without.
-	room atomic.Int64
-	// need is the room that Admit keeps.
-	need atomic.Int64
-	// prepared: room has reached need at some time. Written under mu.
-	prepared atomic.Bool
-	// shortage is a Shortage. Written under mu, with room.
-	shortage atomic.Uint32
 	// expected are the writers, one bit each, whose batches have just become durable. The next commit waits for what
 	// they have gathered meanwhile. Written under mu; Flush reads it without.
 	expected atomic.Uint64
@@ -52,34 +44,25 @@ type Log struct {
 	active      *segment   // nil in an empty log
 	pos         int64      // where the last frame of the active segment ends
 	last        uint64     // index of the last frame placed
-	copied      uint64     // a Thread's frames up to this index are in their images: Entry may read them
 	timeMs      uint64     // its time
+	copied      uint64     // a Thread's frames up to this index are in their images: Entry may read them
 	queue       commitQueue
-	claimed     int64      // bytes that open batches may still take
-	refused     uint64     // writers that wait for room, one bit each
 	ready       []*segment // spares
-	full        bool       // the allocator's last attempt failed for want of space
-	awaited     int64      // bytes of the frame for which the Thread waits; 0: it does not
 	writers     []*Writer  // by id; the first writerCount are set, and constant from then on
 	writerCount int
-	truncations uint64          // how often the end was cut
-	thread      *Thread         // instead of writers
-	hints       [hintSlots]hint // of readers by index, by index modulo
-	wholeFrom   uint64          // see Contents.WholeFrom; 0: nothing was ever removed
+	truncations uint64  // how often the end was cut
+	thread      *Thread // instead of writers
+	wholeFrom   uint64  // see Contents.WholeFrom; 0: nothing was ever removed
 
 	// maintenance is held for any operation on a segment other than appending and reading: renaming, writing its
 	// sidecar, dropping its image, truncating. It is taken before mu and before cuts.
 	maintenance sync.Mutex
 	// cuts is held by readers during a lookup by index, and by operations that remove frames.
 	cuts sync.RWMutex
-	// swaps is held while a segment's file is opened by name, and while another file takes over that name. It is taken
-	// before a segment's loading, and after cuts.
-	swaps sync.RWMutex
 
-	openReaders sync.Mutex
-	readers     map[*Reader]struct{} // those that have a file open; under openReaders
-
-	frames      frameReader // for reads by index
+	space       space
+	files       segmentFiles
+	frames      frameReader
 	allocator   allocator
 	reserve     reserve
 	indexer     indexer
@@ -239,7 +222,7 @@ func (l *Log) Close() error {
 	l.mu.Unlock()
 	l.frames.close()
 	for _, s := range all {
-		errs = append(errs, l.closeSegment(s, idle))
+		errs = append(errs, s.close(idle))
 	}
 	l.pool.trim(0)
 	errs = append(errs, l.lock.Close())
@@ -264,17 +247,4 @@ func (l *Log) waitIdle() bool {
 		}
 	}
 	return true
-}
-
-func (l *Log) closeSegment(s *segment, idle bool) error {
-	if idle {
-		s.dropImage()
-	}
-	if side := s.side.Swap(nil); side != nil {
-		side.Close()
-	}
-	if s.file != nil {
-		return s.file.Close()
-	}
-	return nil
 }

@@ -1,11 +1,9 @@
 package aof
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
@@ -25,14 +23,14 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 		return nil, fmt.Errorf("aof: %w", err)
 	}
 	l := &Log{
-		o: o, fs: o.FS, dir: o.Dir, lock: lock, index: newIndex(), readers: make(map[*Reader]struct{}),
-		writers: make([]*Writer, o.WritersMax),
+		o: o, fs: o.FS, dir: o.Dir, lock: lock, index: newIndex(), writers: make([]*Writer, o.WritersMax),
 	}
+	l.files = segmentFiles{fs: o.FS, dir: o.Dir, logger: o.Logger, readers: make(map[*Reader]struct{})}
 	l.allocator = allocator{worker: newWorker(), l: l}
 	l.indexer = indexer{worker: newWorker(), l: l}
 	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it
-	l.frames.l, l.reserve.l, l.reclaimer.l = l, l, l
-	if err := l.recover(apply); err != nil {
+	l.space.l, l.frames.l, l.reserve.l, l.reclaimer.l = l, l, l, l
+	if err := (&recovery{l: l, apply: apply}).run(); err != nil {
 		return nil, errors.Join(fmt.Errorf("aof: open %s: %w", o.Dir, err), l.Close())
 	}
 	if !o.manual {
@@ -40,43 +38,6 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 		l.indexer.start(l.indexer.step)
 	}
 	return l, nil
-}
-
-// recover is recovery as FORMAT.md numbers it.
-func (l *Log) recover(apply func(record.Frame) error) error {
-	started := time.Now()
-	v, err := format.ReadInventory(l.fs, l.dir, func(err error) error { return err }) // 2
-	if err != nil {
-		return err
-	}
-	l.takeIdentity(v)
-	r := &recovery{l: l, files: v, apply: apply}
-	if err := r.walk(); err != nil { // 3, 4
-		return err
-	}
-	if err := r.searchWitness(); err != nil { // 5
-		return err
-	}
-	if err := r.cut(); err != nil { // 6, 7
-		return err
-	}
-	if err := r.index(); err != nil { // 8
-		return err
-	}
-	if err := r.resume(); err != nil { // 9
-		return err
-	}
-	l.o.Logger.Info("log open", "dir", l.dir, "segments", len(l.segs), "scanned", r.scanned,
-		"first", l.FirstIndex(), "last", l.last, "replayed", r.replayed, "took", time.Since(started))
-	return nil
-}
-
-// takeIdentity takes over identity and counters.
-func (l *Log) takeIdentity(v *format.Inventory) {
-	l.id, l.allocator.sequence = v.Id, v.Sequence
-	if l.id == (format.LogID{}) {
-		rand.Read(l.id[:])
-	}
 }
 
 // OpenQuiet is Open for a read-only tool: it starts no goroutines to prepare for writing. It ignores o's segment size

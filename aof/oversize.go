@@ -13,7 +13,7 @@ import (
 // allocator then creates one segment that is large enough.
 func (a *allocator) oversized() int64 {
 	l := a.l
-	size := BlockBytes + disk.BlockUp(l.awaited)
+	size := BlockBytes + disk.BlockUp(l.space.awaited)
 	if size <= l.o.SegmentBytes || len(l.ready) > 0 && size <= l.ready[0].Size {
 		return 0
 	}
@@ -33,7 +33,7 @@ func (a *allocator) nextSpareBytes() (int64, error) {
 		gone = append(gone, s)
 		l.segs, l.active, l.pos = slices.Clone(l.segs[:len(l.segs)-1]), nil, 0
 		a.unnamed = slices.DeleteFunc(a.unnamed, func(u *segment) bool { return u == s })
-		l.countRoom()
+		l.space.recount()
 	}
 	l.mu.Unlock()
 	return max(size, l.o.SegmentBytes), a.removeSpares(gone)

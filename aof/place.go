@@ -52,7 +52,7 @@ func (l *Log) place(n int64, timeMs uint64) place {
 	l.timeMs = max(l.timeMs, timeMs)
 	l.pos = pos + n
 	l.active.Note(l.last, pos, l.pos, l.timeMs)
-	l.countRoom()
+	l.space.recount()
 	// under the lock: the next frame may be copied there before this one
 	clear(l.active.img.Load().mem[l.pos:disk.BlockUp(l.pos)])
 	return place{l.active, pos, l.enqueue(pos).number, l.last, l.timeMs, l.durable.Load(), skipped}
@@ -91,25 +91,6 @@ func (l *Log) roll() (unused int64) {
 	return unused
 }
 
-// countRoom recomputes how many largest frames fit. Frames are placed first-come into one segment after the other, and
-// a segment is left only when less than one largest frame is free in it, so each holds at least
-// its free blocks divided by the largest frame's.
-func (l *Log) countRoom() {
-	largest := l.largest()
-	n := int64(0)
-	if l.active != nil {
-		n = l.active.freeFrom(l.pos) / largest
-	}
-	for _, s := range l.ready {
-		n += s.freeFrom(BlockBytes) / largest
-	}
-	l.room.Store(n)
-	if need := l.need.Load(); need > 0 && n >= need && !l.prepared.Load() {
-		l.prepared.Store(true)
-	}
-	l.shortage.Store(uint32(l.computeShortage()))
-}
-
 // header is the frame header of b at p; size, sections and flags come from the batch.
 func (l *Log) header(p *place, b *record.Batch) record.Header {
 	h := record.Header{
@@ -122,12 +103,4 @@ func (l *Log) header(p *place, b *record.Batch) record.Header {
 		h.Staged = l.o.Committed()
 	}
 	return h
-}
-
-// activeRoom is how many of the largest frames the active segment has room for. Under mu.
-func (l *Log) activeRoom() int64 {
-	if l.active == nil {
-		return 0
-	}
-	return l.active.freeFrom(l.pos) / l.largest()
 }

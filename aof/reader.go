@@ -2,8 +2,6 @@ package aof
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 
 	"ayder/aof/internal/format"
@@ -52,24 +50,7 @@ func (r *Reader) closeFile() {
 	}
 	_ = r.file.Close() // it was only read
 	r.seg, r.file, r.at = nil, nil, 0
-	r.log.openReaders.Lock()
-	delete(r.log.readers, r)
-	r.log.openReaders.Unlock()
-}
-
-// closeReaders closes what readers have open of segments that are gone: a file lives as long as somebody has it open,
-// and a reader may not be asked again for hours.
-func (l *Log) closeReaders() {
-	l.openReaders.Lock()
-	all := slices.Collect(maps.Keys(l.readers))
-	l.openReaders.Unlock()
-	for _, r := range all {
-		r.mu.Lock()
-		if r.seg != nil && r.seg.removed.Load() {
-			r.closeFile()
-		}
-		r.mu.Unlock()
-	}
+	r.log.files.removeReader(r)
 }
 
 // Read calls fn, in offset order, for each section of s that holds offsets in [offset, end). end must not be past the
@@ -167,7 +148,7 @@ func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]format.
 	if !block {
 		return nil, ErrCold
 	}
-	side, err := r.log.sidecar(sp.seg)
+	side, err := r.log.files.sidecar(sp.seg)
 	if err != nil {
 		return nil, err
 	}
@@ -242,10 +223,8 @@ func (r *Reader) open(s *segment) error {
 	}
 	buf, ahead := r.w.Mem[:0], max(readAheadMin, r.w.Ahead)
 	r.closeFile()
-	r.log.openReaders.Lock()
-	r.log.readers[r] = struct{}{} // before the file is open: whoever makes the segment gone meanwhile waits for mu
-	r.log.openReaders.Unlock()
-	f, err := r.log.openSegment(s)
+	r.log.files.addReader(r) // before the file is open: whoever removes the segment meanwhile waits for mu
+	f, err := r.log.files.open(s)
 	if err != nil {
 		return fmt.Errorf("aof: %w", err)
 	}
@@ -253,16 +232,6 @@ func (r *Reader) open(s *segment) error {
 	r.w.Seed = s.Seed
 	r.w.Window = format.Window{File: f, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.growReadAhead}
 	return nil
-}
-
-// openSegment opens a segment's file, unless it is not the segment's any more.
-func (l *Log) openSegment(s *segment) (File, error) {
-	l.swaps.RLock()
-	defer l.swaps.RUnlock()
-	if s.removed.Load() {
-		return nil, format.ErrGone
-	}
-	return l.fs.Open(s.Path(), ReadOnly)
 }
 
 // growReadAhead counts a read and lengthens the next one, since sequential readers tend to continue.

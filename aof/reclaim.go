@@ -237,28 +237,28 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 // Any goroutine may call it.
 func (l *Log) Roll() bool {
 	if l.Full() { // the usual room will not come, and a new node with a larger disk may be waiting for the files
-		return l.rollEarly(l.need.Load() / 2)
+		return l.rollEarly(l.space.need.Load() / 2)
 	}
-	return l.rollEarly(l.need.Load())
+	return l.rollEarly(l.space.need.Load())
 }
 
 // rollEarly is Roll if the spares have room for so many of the largest frames.
 func (l *Log) rollEarly(need int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure.Load() != nil || l.active == nil || l.active.Last == 0 || l.awaited > 0 {
+	if l.failure.Load() != nil || l.active == nil || l.active.Last == 0 || l.space.awaited > 0 {
 		return false
 	}
 	room := int64(0)
 	for _, s := range l.ready {
-		room += s.freeFrom(BlockBytes) / l.largest()
+		room += s.freeFrom(BlockBytes) / l.space.largest()
 	}
-	if room < max(1, need) || l.capacity(nil, l.ready) < l.claimed {
+	if room < max(1, need) || l.space.capacity(nil, l.ready) < l.space.claimed {
 		return false
 	}
 	l.roll()
 	l.pos = BlockBytes
-	l.countRoom()
+	l.space.recount()
 	l.indexer.kick()
 	return true
 }

@@ -58,7 +58,8 @@ func runKeptBytes(r *format.Run, sections int, live Liveness) int64 {
 }
 
 // activeKeptBytes is keptBytes for the active segment, whose runs still grow.
-func (l *Log) activeKeptBytes(live Liveness) (bytes int64) {
+func (r *reclaimer) activeKeptBytes(live Liveness) (bytes int64) {
+	l := r.l
 	l.mu.Lock()
 	s := l.active
 	l.mu.Unlock()

@@ -1,8 +1,10 @@
 package aof
 
 import (
+	"crypto/rand"
 	"fmt"
 	"slices"
+	"time"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
@@ -30,6 +32,37 @@ type recovery struct {
 	empty    map[*format.Segment]bool
 	replayed uint64
 	scanned  int
+}
+
+// run is recovery as FORMAT.md numbers it.
+func (r *recovery) run() error {
+	l, started := r.l, time.Now()
+	v, err := format.ReadInventory(l.fs, l.dir, func(err error) error { return err }) // 2
+	if err != nil {
+		return err
+	}
+	r.files, l.id, l.allocator.sequence = v, v.Id, v.Sequence
+	if l.id == (format.LogID{}) {
+		rand.Read(l.id[:])
+	}
+	if err := r.walk(); err != nil { // 3, 4
+		return err
+	}
+	if err := r.searchWitness(); err != nil { // 5
+		return err
+	}
+	if err := r.cut(); err != nil { // 6, 7
+		return err
+	}
+	if err := r.index(); err != nil { // 8
+		return err
+	}
+	if err := r.resume(); err != nil { // 9
+		return err
+	}
+	l.o.Logger.Info("log open", "dir", l.dir, "segments", len(l.segs), "scanned", r.scanned,
+		"first", l.FirstIndex(), "last", l.last, "replayed", r.replayed, "took", time.Since(started))
+	return nil
 }
 
 // walk visits the chain.
@@ -167,7 +200,7 @@ func (r *recovery) searchWitness() error {
 	}
 	if r.open {
 		s := r.chain[len(r.chain)-1]
-		rest, err := r.l.residueOf(s.Segment, r.end.Pos, missing)
+		rest, err := r.residueOf(s.Segment, r.end.Pos, missing)
 		if err != nil {
 			return err
 		}
@@ -181,7 +214,7 @@ func (r *recovery) searchWitness() error {
 		if h, _, err := format.SidecarOf(r.l.fs, r.l.dir, s); err == nil {
 			return r.damage(h.Last, s.Path()+" has a sidecar, so it was durable")
 		}
-		rest, err := r.l.residueOf(s, BlockBytes, missing)
+		rest, err := r.residueOf(s, BlockBytes, missing)
 		if err != nil {
 			return err
 		}
@@ -220,8 +253,8 @@ func (r *recovery) damage(lost uint64, proof string) *Damage {
 	return d
 }
 
-func (l *Log) residueOf(s *format.Segment, pos int64, missing uint64) (format.Residue, error) {
-	f, err := disk.OpenSettled(l.fs, s.Path())
+func (r *recovery) residueOf(s *format.Segment, pos int64, missing uint64) (format.Residue, error) {
+	f, err := disk.OpenSettled(r.l.fs, s.Path())
 	if err != nil {
 		return format.Residue{}, err
 	}
@@ -250,7 +283,7 @@ func (r *recovery) cut() error {
 	}
 	for _, s := range r.files.Superseded {
 		l.o.Logger.Info("removed a segment that was replaced by a rewrite", "segment", s.Path())
-		if err := l.removeSegment(&segment{Segment: s}); err != nil {
+		if err := l.files.remove(&segment{Segment: s}); err != nil {
 			return err
 		}
 	}
@@ -301,7 +334,7 @@ func (r *recovery) loadActive(s *segment) (err error) {
 		return err
 	}
 	s.img.Store(img)
-	if err := l.readInto(img.mem[:r.end.Pos], s); err != nil {
+	if err := l.files.readInto(img.mem[:r.end.Pos], s); err != nil {
 		return err
 	}
 	clear(img.mem[r.end.Pos:disk.BlockUp(r.end.Pos)])
@@ -341,23 +374,6 @@ func (r *recovery) zeroRest(s *segment, mem []byte) error {
 	return nil
 }
 
-// readInto fills p with the start of the segment's file.
-func (l *Log) readInto(p []byte, s *segment) error {
-	f, err := l.fs.Open(s.Path(), ReadOnly)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	for at := 0; at < len(p); at += format.ScanAheadBytes {
-		part := p[at:min(at+format.ScanAheadBytes, len(p))]
-		if n, err := f.ReadAt(part, int64(at)); n < len(part) {
-			return fmt.Errorf("%s: read at %d: %w", s.Path(), at, err)
-		}
-	}
-	disk.DropCache(f)
-	return nil
-}
-
 // index makes the missing sidecars of sealed segments.
 func (r *recovery) index() error {
 	l := r.l
@@ -385,9 +401,10 @@ func (r *recovery) resume() error {
 		l.active = r.chain[len(r.chain)-1]
 		l.pos = r.end.Pos
 	}
-	l.countRoom()
+	l.space.recount()
 	if len(l.segs) > 0 && (l.segs[0].First > 1 || slices.ContainsFunc(l.segs, (*segment).Rewritten)) {
-		l.wholeFrom = l.last // when that was nobody knows
+		// Data was reclaimed at an unknown index, so assume the latest.
+		l.wholeFrom = l.last
 	}
 	if l.active != nil || len(l.ready) > 0 {
 		return nil

@@ -125,7 +125,7 @@ func (r *reserve) lend(write func() error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.l.allocator.kick() // takes the space back
-	if err := r.l.removeIfThere(r.path()); err != nil {
+	if err := r.l.files.removeIfThere(r.path()); err != nil {
 		return err
 	}
 	return write()
@@ -144,7 +144,7 @@ func (r *reserve) renew(live Liveness) error {
 		return nil
 	}
 	_, checkpoints := r.wanted()
-	keep := checkpoints + disk.BlockUp(l.activeKeptBytes(live))
+	keep := checkpoints + disk.BlockUp(l.reclaimer.activeKeptBytes(live))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if keep+l.o.SegmentBytes > r.size() {

@@ -171,7 +171,7 @@ func (w *rewriter) copyLive(s *segment, live Liveness) error {
 	if len(w.alive) == 0 {
 		return nil // it need not even be readable
 	}
-	file, err := w.l.openSegment(s)
+	file, err := w.l.files.open(s)
 	if err != nil {
 		return err
 	}
@@ -293,7 +293,7 @@ func (w *rewriter) install(side *format.Sidecar) error {
 	if err := w.exchange(side); err != nil {
 		return err
 	}
-	l.closeReaders()
+	l.files.closeReaders()
 	err := l.fs.SyncDir(l.dir)
 	if disk.Failed(err) {
 		return err
@@ -305,7 +305,7 @@ func (w *rewriter) install(side *format.Sidecar) error {
 // removeRest removes the segments that the new one stands for and does not replace.
 func (w *rewriter) removeRest() error {
 	for _, s := range w.in[1:] {
-		if err := w.l.removeSegment(s); err != nil {
+		if err := w.l.files.remove(s); err != nil {
 			return err
 		}
 	}
@@ -320,9 +320,9 @@ func (w *rewriter) exchange(side *format.Sidecar) error {
 	l, first := w.l, w.in[0].First
 	l.cuts.Lock()
 	defer l.cuts.Unlock()
-	l.swaps.Lock()
-	defer l.swaps.Unlock()
-	if !l.has(w.in) {
+	l.files.swaps.Lock()
+	defer l.files.swaps.Unlock()
+	if !w.inputIsCurrent() {
 		return format.ErrGone
 	}
 	if err := l.fs.Rename(w.filePath(), format.SegmentPath(l.dir, first)); err != nil {
@@ -334,31 +334,33 @@ func (w *rewriter) exchange(side *format.Sidecar) error {
 	}
 	w.installed = true
 	w.out.side.Store(side)
-	l.replace(w.in, w.out)
+	w.replaceInList()
 	l.index.replace(w.in, w.out)
 	for _, s := range w.in {
-		l.markRemoved(s)
+		s.markRemoved()
 		s.dropImage()
 	}
 	l.frames.close()
 	return nil
 }
 
-// has tells whether the segments are still the log's.
-func (l *Log) has(segs []*segment) bool {
+// inputIsCurrent reports whether the old segments are still the log's.
+func (w *rewriter) inputIsCurrent() bool {
+	l, segs := w.l, w.in
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.segs, segs[0])
 	return i >= 0 && len(l.segs)-i >= len(segs) && slices.Equal(l.segs[i:i+len(segs)], segs)
 }
 
-// replace puts one segment in the place of neighbours, in the list.
-func (l *Log) replace(olds []*segment, now *segment) {
+// replaceInList puts the new segment in the place of the old ones.
+func (w *rewriter) replaceInList() {
+	l := w.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	i := slices.Index(l.segs, olds[0])
-	l.segs = slices.Replace(slices.Clone(l.segs), i, i+len(olds), now)
-	clear(l.hints[:])
+	i := slices.Index(l.segs, w.in[0])
+	l.segs = slices.Replace(slices.Clone(l.segs), i, i+len(w.in), w.out)
+	l.frames.forgetHints()
 	l.wholeFrom = l.durable.Load()
 }
 
@@ -367,6 +369,6 @@ func (w *rewriter) discard(side *format.Sidecar) {
 	if side != nil {
 		side.Close()
 	}
-	_ = w.l.removeIfThere(w.filePath())
-	_ = w.l.removeIfThere(w.sidePath())
+	_ = w.l.files.removeIfThere(w.filePath())
+	_ = w.l.files.removeIfThere(w.sidePath())
 }

@@ -1,8 +1,6 @@
 package aof
 
 import (
-	"errors"
-	"io/fs"
 	"sync"
 	"sync/atomic"
 
@@ -45,8 +43,8 @@ func (s *segment) dropImage() {
 	}
 }
 
-// markRemoved marks a segment as gone, once the index has forgotten it, and closes its sidecar.
-func (l *Log) markRemoved(s *segment) {
+// markRemoved marks the segment as gone, once the index has forgotten it, and closes its sidecar.
+func (s *segment) markRemoved() {
 	s.loading.Lock()
 	defer s.loading.Unlock()
 	s.removed.Store(true)
@@ -55,70 +53,16 @@ func (l *Log) markRemoved(s *segment) {
 	}
 }
 
-// removeSegment closes and removes a segment, its sidecar first.
-func (l *Log) removeSegment(s *segment) error {
+// close releases what the segment holds. Its image stays mapped unless the disk is idle.
+func (s *segment) close(idle bool) error {
+	if idle {
+		s.dropImage()
+	}
+	if side := s.side.Swap(nil); side != nil {
+		side.Close()
+	}
 	if s.file != nil {
-		if err := s.file.Close(); err != nil {
-			return err
-		}
-	}
-	if err := l.removeIfThere(format.SidecarPath(l.dir, s.First)); err != nil {
-		return err
-	}
-	return l.fs.Remove(s.Path())
-}
-
-func (l *Log) removeIfThere(path string) error {
-	if err := l.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return s.file.Close()
 	}
 	return nil
-}
-
-// sidecar returns the sidecar of a sealed segment, loaded on first use; one that turns out to be damaged is made again
-// from the segment. Blocks.
-func (l *Log) sidecar(s *segment) (*format.Sidecar, error) {
-	if c := s.side.Load(); c != nil {
-		return c, nil
-	}
-	l.swaps.RLock()
-	defer l.swaps.RUnlock()
-	s.loading.Lock()
-	defer s.loading.Unlock()
-	if c := s.side.Load(); c != nil {
-		return c, nil
-	}
-	if s.removed.Load() {
-		return nil, format.ErrGone
-	}
-	c, err := format.ReadSidecar(l.fs, format.SidecarPath(l.dir, s.First))
-	if err == nil {
-		err = c.Matches(s.Segment)
-	}
-	if err != nil {
-		l.o.Logger.Warn("sidecar rebuilt from its segment", "segment", s.Path(), "err", err)
-		if c, err = l.rebuildSidecar(s); err != nil {
-			return nil, err
-		}
-	}
-	s.side.Store(c)
-	return c, nil
-}
-
-// rebuildSidecar reads the segment and makes its sidecar, in memory and, best effort, on disk.
-func (l *Log) rebuildSidecar(s *segment) (*format.Sidecar, error) {
-	file, err := l.fs.Open(s.Path(), ReadOnly)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	index := format.NewIndexBuilder(s.Segment)
-	if err := s.ScanAll(s.Walk(file), index.Add); err != nil {
-		return nil, err
-	}
-	c := format.EncodeSidecar(index.Segment)
-	if err := disk.WriteAtomically(l.fs, l.dir, format.SidecarPath(l.dir, s.First), c.Data); err != nil {
-		l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
-	}
-	return c, nil
 }

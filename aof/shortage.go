@@ -26,28 +26,16 @@ const (
 
 // Shortage returns the current level. When Admit returns ErrNoSpace, a writer with no open batch may still open one for
 // what the level allows. It is cheap, and any goroutine may call it.
-func (l *Log) Shortage() Shortage { return Shortage(l.shortage.Load()) }
-
-// hasRoom tells whether batches of any kind may be opened.
-func (l *Log) hasRoom() bool { return l.room.Load() >= l.need.Load() && l.Shortage() == NoShortage }
-
-// Prepared tells whether the spares that the first write needs have been made. It stays true. Any goroutine.
-func (l *Log) Prepared() bool { return l.prepared.Load() }
-
-// setFull notes whether the disk has space for the next spare. Under mu.
-func (l *Log) setFull(full bool) {
-	l.full = full
-	l.countRoom()
-}
+func (l *Log) Shortage() Shortage { return Shortage(l.space.shortage.Load()) }
 
 // computeShortage computes the level. Under mu.
-func (l *Log) computeShortage() Shortage {
+func (s *space) computeShortage() Shortage {
 	// A disk too small for all spares of a new log would otherwise never take a message.
-	if !l.full || len(l.segs) <= 1 && l.room.Load() >= max(1, l.need.Load()) {
+	if !s.full || len(s.l.segs) <= 1 && s.frames.Load() >= max(1, s.need.Load()) {
 		return NoShortage
 	}
-	step := l.o.SegmentBytes / levelShare
-	switch slack := l.slack(); {
+	step := s.l.o.SegmentBytes / levelShare
+	switch slack := s.slack(); {
 	case slack >= 2*step:
 		return NoData
 	case slack >= step:
@@ -60,16 +48,17 @@ func (l *Log) computeShortage() Shortage {
 
 // slack is how many bytes can be appended with room still left for the largest frame; negative if there is none now.
 // Under mu.
-func (l *Log) slack() int64 {
-	if l.room.Load() == 0 {
+func (s *space) slack() int64 {
+	l := s.l
+	if s.frames.Load() == 0 {
 		return -1
 	}
-	bytes := -l.largest()
+	bytes := -s.largest()
 	if l.active != nil {
 		bytes += l.active.freeFrom(l.pos)
 	}
-	for _, s := range l.ready {
-		bytes += s.freeFrom(BlockBytes)
+	for _, spare := range l.ready {
+		bytes += spare.freeFrom(BlockBytes)
 	}
 	return bytes
 }

@@ -55,7 +55,7 @@ func (r *Reader) ReadSince(
 // there is none.
 func (r *Reader) firstOffsetSince(st *stream, sp span, next, sinceMs uint64) (offset uint64, err error) {
 	first := sp.run.First
-	switch oldest, youngest := r.log.times(sp.seg); {
+	switch oldest, youngest := r.times(sp.seg); {
 	case oldest >= sinceMs:
 		return first, nil
 	case youngest < sinceMs:
@@ -73,9 +73,9 @@ func (r *Reader) firstOffsetSince(st *stream, sp span, next, sinceMs uint64) (of
 }
 
 // times are those of a segment's first and last frame.
-func (l *Log) times(s *segment) (oldest, youngest uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (r *Reader) times(s *segment) (oldest, youngest uint64) {
+	r.log.mu.Lock()
+	defer r.log.mu.Unlock()
 	return s.MinTime, s.MaxTime
 }
 

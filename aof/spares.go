@@ -30,15 +30,15 @@ func (a *allocator) shrinkWanted() (size int64, wanted bool) {
 	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	quiet := l.last == a.lastAtShrink && l.thread == nil && !l.full && l.failure.Load() == nil
+	quiet := l.last == a.lastAtShrink && l.thread == nil && !l.space.full && l.failure.Load() == nil
 	a.lastAtShrink = l.last
 	if !quiet || a.shrunk || len(l.ready) == 0 {
 		return 0, false
 	}
-	if l.activeRoom() >= l.need.Load() {
+	if l.space.activeRoom() >= l.space.need.Load() {
 		return 0, true
 	}
-	size = BlockBytes + l.need.Load()*l.largest()
+	size = BlockBytes + l.space.need.Load()*l.space.largest()
 	return size, size >= format.SegmentBytesMin && size <= l.o.SegmentBytes*3/4
 }
 
@@ -48,14 +48,15 @@ func (a *allocator) exchangeSpares(small *segment) (gone []*segment) {
 	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a.shrunk = l.last == a.lastAtShrink && l.claimed == 0 && (small != nil || l.activeRoom() >= l.need.Load())
+	enough := small != nil || l.space.activeRoom() >= l.space.need.Load()
+	a.shrunk = l.last == a.lastAtShrink && l.space.claimed == 0 && enough
 	if a.shrunk {
 		gone, l.ready = l.ready, nil
 	}
 	if small != nil {
 		l.ready = append(l.ready, small)
 	}
-	l.countRoom()
+	l.space.recount()
 	return gone
 }
 
@@ -72,7 +73,7 @@ func (a *allocator) dropSpares() error {
 	l.mu.Lock()
 	gone := l.ready
 	l.ready, a.shrunk = nil, true
-	l.setFull(true)
+	l.space.setFull(true)
 	l.mu.Unlock()
 	return a.removeSpares(gone)
 }

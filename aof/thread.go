@@ -62,8 +62,8 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 		panic("bug: a Thread beside a Writer or another Thread")
 	}
 	l.thread = t
-	l.need.Store(int64(o.OpenMax + threadReserve))
-	l.countRoom()
+	l.space.need.Store(int64(o.OpenMax + threadReserve))
+	l.space.recount()
 	l.mu.Unlock()
 	l.allocator.kick()
 	if !l.o.manual {
@@ -139,7 +139,7 @@ func (t *Thread) fits(n int64) bool {
 // awaitRoom waits, under the lock, until a frame of n bytes fits.
 func (t *Thread) awaitRoom(n int64) error {
 	l := t.log
-	defer func() { l.awaited = 0 }()
+	defer func() { l.space.awaited = 0 }()
 	for {
 		switch err := l.Err(); {
 		case err != nil:
@@ -149,13 +149,13 @@ func (t *Thread) awaitRoom(n int64) error {
 		case t.fits(n):
 			return nil
 		}
-		if l.awaited > 0 {
+		if l.space.awaited > 0 {
 			t.grown.Wait()
 			continue
 		}
-		l.awaited = n
+		l.space.awaited = n
 		l.allocator.restoreSpares()
-		full := l.full
+		full := l.space.full
 		l.mu.Unlock()
 		l.o.Logger.Warn("append is waiting for the next segment", "dir", l.dir, "disk_full", full)
 		l.mu.Lock()
@@ -166,7 +166,7 @@ func (t *Thread) awaitRoom(n int64) error {
 func (t *Thread) AwaitsRoom() bool {
 	t.log.mu.Lock()
 	defer t.log.mu.Unlock()
-	return t.log.awaited > 0
+	return t.log.space.awaited > 0
 }
 
 // publish makes the copied frames visible, and starts their write if none is in flight: on the thread's goroutine or,
@@ -319,22 +319,4 @@ func (t *Thread) Close() {
 		l.thread = nil
 	}
 	l.mu.Unlock()
-}
-
-// Room tells whether one of the largest frames can be given to Append without making it wait. It keeps room for those
-// that are on their way already, and for Raft's own. Any goroutine; cheap.
-func (l *Log) Room() bool { return l.hasRoom() && l.failure.Load() == nil }
-
-// Full tells whether the disk has no space for another segment: then Room will not become true before space is made.
-func (l *Log) Full() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.full
-}
-
-// Starved tells whether a full disk holds up the Thread's owner: an Append waits, or DropSpares was needed.
-func (l *Log) Starved() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.full && (l.awaited > 0 || l.allocator.sparesDropped())
 }

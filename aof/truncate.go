@@ -55,7 +55,7 @@ func (l *Log) Truncate(last uint64) error {
 	defer l.maintenance.Unlock()
 	l.cuts.Lock()
 	defer l.cuts.Unlock()
-	c, err := l.planTruncation(last)
+	c, err := planTruncation(l, last)
 	if disk.Failed(err) {
 		l.fail(fmt.Sprintf("truncate after index %d", last), err)
 	}
@@ -72,7 +72,7 @@ func (l *Log) Truncate(last uint64) error {
 	}
 	c.finish()
 	l.allocator.kick()
-	l.wakeRefused()
+	l.space.wakeRefused()
 	l.o.Logger.Info("log truncated",
 		"dir", l.dir, "last", last, "segments_removed", len(c.removed), "frames_zeroed", len(c.tail))
 	return nil
@@ -92,7 +92,7 @@ func (l *Log) quiesce() error {
 }
 
 // planTruncation works out what has to be done, or returns nil if there is nothing. It changes nothing but file names.
-func (l *Log) planTruncation(last uint64) (*truncation, error) {
+func planTruncation(l *Log, last uint64) (*truncation, error) {
 	if last >= l.LastIndex() {
 		return nil, nil
 	}
@@ -127,7 +127,7 @@ func (c *truncation) shorten() error {
 	t := &segment{Segment: kept.Segment}
 	t.Named = true
 	t.ReserveMarks()
-	img, err := c.l.imageOf(old)
+	img, err := c.oldImage()
 	if err != nil {
 		return err
 	}
@@ -152,8 +152,9 @@ func (c *truncation) shorten() error {
 	return nil
 }
 
-// imageOf returns the image of a segment, a new one read from its file if it has none.
-func (l *Log) imageOf(s *segment) (*image, error) {
+// oldImage returns the image of the segment with the cut, or a new one read from its file if it has none.
+func (c *truncation) oldImage() (*image, error) {
+	l, s := c.l, c.old
 	if img := s.img.Load(); img != nil {
 		return img, nil
 	}
@@ -161,7 +162,7 @@ func (l *Log) imageOf(s *segment) (*image, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.readInto(img.mem[:s.End], s); err != nil {
+	if err := l.files.readInto(img.mem[:s.End], s); err != nil {
 		img.release()
 		return nil, err
 	}
@@ -175,12 +176,12 @@ func (c *truncation) unindex() {
 	c.l.frames.close()
 	for _, s := range c.removed {
 		c.l.index.drop(s)
-		c.l.markRemoved(s)
+		s.markRemoved()
 		s.dropImage()
 	}
 	if s := c.old; s != nil {
 		c.l.index.replace([]*segment{s}, c.shortened)
-		c.l.markRemoved(s)
+		s.markRemoved()
 		if s.img.Load() == c.shortened.img.Load() {
 			s.img.Store(nil) // its reference is the shortened segment's now
 		}
@@ -198,12 +199,12 @@ func (c *truncation) writeToDisk() error {
 // removeFiles is step 1.
 func (c *truncation) removeFiles() error {
 	for _, s := range slices.Backward(c.removed) {
-		if err := c.l.removeSegment(s); err != nil {
+		if err := c.l.files.remove(s); err != nil {
 			return err
 		}
 	}
 	if c.old != nil {
-		if err := c.l.removeIfThere(format.SidecarPath(c.l.dir, c.old.First)); err != nil {
+		if err := c.l.files.removeIfThere(format.SidecarPath(c.l.dir, c.old.First)); err != nil {
 			return err
 		}
 	}
@@ -254,12 +255,12 @@ func (c *truncation) finish() {
 		l.timeMs = kept[n-1].MaxTime
 	}
 	clear(l.segs[len(kept):])
-	clear(l.hints[:])
+	l.frames.forgetHints()
 	l.segs = kept
 	l.indexer.forgetRemoved()
 	l.last, l.copied = c.last, c.last
 	l.truncations++
 	l.wakeThread()
 	l.durable.Store(c.last)
-	l.countRoom()
+	l.space.recount()
 }

@@ -77,8 +77,8 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	}
 	l.writers[l.writerCount] = w
 	l.writerCount++
-	l.need.Store(writersRoom)
-	l.countRoom()
+	l.space.need.Store(writersRoom)
+	l.space.recount()
 	sub.Start(w.complete)
 	l.allocator.kick()
 	return w

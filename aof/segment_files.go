@@ -1,0 +1,169 @@
+package aof
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
+)
+
+// segmentFiles opens, reads and removes the files of segments and their sidecars.
+type segmentFiles struct {
+	fs     FS
+	dir    string
+	logger *slog.Logger
+
+	// swaps is held while a segment's file is opened by name, and while another file takes over that name. It is taken
+	// before a segment's loading, and after Log.cuts.
+	swaps sync.RWMutex
+
+	readersMu sync.Mutex
+	readers   map[*Reader]struct{} // those that have a file open
+}
+
+// open opens a segment's file, unless it is not the segment's any more.
+func (sf *segmentFiles) open(s *segment) (File, error) {
+	sf.swaps.RLock()
+	defer sf.swaps.RUnlock()
+	if s.removed.Load() {
+		return nil, format.ErrGone
+	}
+	return sf.fs.Open(s.Path(), ReadOnly)
+}
+
+// addReader notes that r is about to open a file.
+func (sf *segmentFiles) addReader(r *Reader) {
+	sf.readersMu.Lock()
+	defer sf.readersMu.Unlock()
+	sf.readers[r] = struct{}{}
+}
+
+func (sf *segmentFiles) removeReader(r *Reader) {
+	sf.readersMu.Lock()
+	defer sf.readersMu.Unlock()
+	delete(sf.readers, r)
+}
+
+// closeReaders closes what readers have open of segments that are gone: a file lives as long as somebody has it open,
+// and a reader may not be asked again for hours.
+func (sf *segmentFiles) closeReaders() {
+	sf.readersMu.Lock()
+	all := slices.Collect(maps.Keys(sf.readers))
+	sf.readersMu.Unlock()
+	for _, r := range all {
+		r.mu.Lock()
+		if r.seg != nil && r.seg.removed.Load() {
+			r.closeFile()
+		}
+		r.mu.Unlock()
+	}
+}
+
+// readInto fills p with the start of the segment's file.
+func (sf *segmentFiles) readInto(p []byte, s *segment) error {
+	f, err := sf.fs.Open(s.Path(), ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for at := 0; at < len(p); at += format.ScanAheadBytes {
+		part := p[at:min(at+format.ScanAheadBytes, len(p))]
+		if n, err := f.ReadAt(part, int64(at)); n < len(part) {
+			return fmt.Errorf("%s: read at %d: %w", s.Path(), at, err)
+		}
+	}
+	disk.DropCache(f)
+	return nil
+}
+
+// readAt reads from memory where the segment is there, else from its file. The image's first block is not the
+// file's: it may never have been read or written.
+func (sf *segmentFiles) readAt(s *segment, p []byte, off int64) (int, error) {
+	if off < BlockBytes {
+		return copy(p, s.Block()[off:]), nil
+	}
+	if img := s.acquireImage(); img != nil {
+		defer img.release()
+		return copy(p, img.mem[off:]), nil
+	}
+	f, err := sf.open(s)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return disk.ReadTolerantly(f, p, off)
+}
+
+// remove closes and removes a segment, its sidecar first.
+func (sf *segmentFiles) remove(s *segment) error {
+	if s.file != nil {
+		if err := s.file.Close(); err != nil {
+			return err
+		}
+	}
+	if err := sf.removeIfThere(format.SidecarPath(sf.dir, s.First)); err != nil {
+		return err
+	}
+	return sf.fs.Remove(s.Path())
+}
+
+func (sf *segmentFiles) removeIfThere(path string) error {
+	if err := sf.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// sidecar returns the sidecar of a sealed segment, loaded on first use; one that turns out to be damaged is made again
+// from the segment. Blocks.
+func (sf *segmentFiles) sidecar(s *segment) (*format.Sidecar, error) {
+	if c := s.side.Load(); c != nil {
+		return c, nil
+	}
+	sf.swaps.RLock()
+	defer sf.swaps.RUnlock()
+	s.loading.Lock()
+	defer s.loading.Unlock()
+	if c := s.side.Load(); c != nil {
+		return c, nil
+	}
+	if s.removed.Load() {
+		return nil, format.ErrGone
+	}
+	c, err := format.ReadSidecar(sf.fs, format.SidecarPath(sf.dir, s.First))
+	if err == nil {
+		err = c.Matches(s.Segment)
+	}
+	if err != nil {
+		sf.logger.Warn("sidecar rebuilt from its segment", "segment", s.Path(), "err", err)
+		if c, err = sf.rebuildSidecar(s); err != nil {
+			return nil, err
+		}
+	}
+	s.side.Store(c)
+	return c, nil
+}
+
+// rebuildSidecar reads the segment and makes its sidecar, in memory and, best effort, on disk.
+func (sf *segmentFiles) rebuildSidecar(s *segment) (*format.Sidecar, error) {
+	file, err := sf.fs.Open(s.Path(), ReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	index := format.NewIndexBuilder(s.Segment)
+	if err := s.ScanAll(s.Walk(file), index.Add); err != nil {
+		return nil, err
+	}
+	c := format.EncodeSidecar(index.Segment)
+	if err := disk.WriteAtomically(sf.fs, sf.dir, format.SidecarPath(sf.dir, s.First), c.Data); err != nil {
+		sf.logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
+	}
+	return c, nil
+}

@@ -1,0 +1,112 @@
+package aof
+
+import (
+	"sync/atomic"
+
+	"ayder/aof/internal/disk"
+)
+
+// space accounts for the room in the active segment and the spares, and decides whether a batch may be opened.
+type space struct {
+	l *Log
+
+	// These are written under Log.mu, and Admit reads them without it.
+	frames   atomic.Int64  // how many frames of the largest size can still be placed
+	need     atomic.Int64  // how many Admit keeps room for
+	prepared atomic.Bool   // frames has reached need at some time
+	shortage atomic.Uint32 // a Shortage
+
+	// Under Log.mu.
+	claimed int64  // bytes that open batches may still take
+	refused uint64 // writers that wait for room, one bit each
+	full    bool   // the allocator's last attempt failed for want of space
+	awaited int64  // bytes of the frame for which the Thread waits; 0: it does not
+}
+
+// largest is the room that the largest frame takes.
+func (s *space) largest() int64 { return disk.BlockUp(int64(s.l.o.FrameBytesMax)) }
+
+// capacity is how many bytes of frames are certain to fit, in any order, into the active segment (or nil) and these
+// spares. A roll leaves less than the largest frame unused. Under Log.mu.
+func (s *space) capacity(active *segment, spares []*segment) (bytes int64) {
+	last := int64(0)
+	if active != nil {
+		last = active.freeFrom(s.l.pos)
+	}
+	for _, spare := range spares {
+		bytes += max(0, last-s.largest())
+		last = spare.freeFrom(BlockBytes)
+	}
+	return bytes + last
+}
+
+// wakeRefused tells the writers that Admit turned away to ask again.
+func (s *space) wakeRefused() {
+	l := s.l
+	l.mu.Lock()
+	refused := s.refused
+	s.refused = 0
+	l.mu.Unlock()
+	l.wakeWriters(refused)
+}
+
+// recount recomputes how many largest frames fit. Frames are placed first-come into one segment after the other, and
+// a segment is left only when less than one largest frame is free in it, so each holds at least
+// its free blocks divided by the largest frame's.
+func (s *space) recount() {
+	l := s.l
+	largest := s.largest()
+	n := int64(0)
+	if l.active != nil {
+		n = l.active.freeFrom(l.pos) / largest
+	}
+	for _, spare := range l.ready {
+		n += spare.freeFrom(BlockBytes) / largest
+	}
+	s.frames.Store(n)
+	if need := s.need.Load(); need > 0 && n >= need && !s.prepared.Load() {
+		s.prepared.Store(true)
+	}
+	s.shortage.Store(uint32(s.computeShortage()))
+}
+
+// activeRoom is how many of the largest frames the active segment has room for. Under Log.mu.
+func (s *space) activeRoom() int64 {
+	l := s.l
+	if l.active == nil {
+		return 0
+	}
+	return l.active.freeFrom(l.pos) / s.largest()
+}
+
+// hasRoom reports whether batches of any kind may be opened.
+func (s *space) hasRoom() bool {
+	return s.frames.Load() >= s.need.Load() && Shortage(s.shortage.Load()) == NoShortage
+}
+
+// setFull notes whether the disk has space for the next spare. Under Log.mu.
+func (s *space) setFull(full bool) {
+	s.full = full
+	s.recount()
+}
+
+// Room reports whether one of the largest frames can be given to Append without making it wait. It keeps room for those
+// that are on their way already, and for Raft's own. Any goroutine; cheap.
+func (l *Log) Room() bool { return l.space.hasRoom() && l.failure.Load() == nil }
+
+// Full reports whether the disk has no space for another segment: then Room will not become true before space is made.
+func (l *Log) Full() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.space.full
+}
+
+// Starved reports whether a full disk holds up the Thread's owner: an Append waits, or DropSpares was needed.
+func (l *Log) Starved() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.space.full && (l.space.awaited > 0 || l.allocator.sparesDropped())
+}
+
+// Prepared reports whether the spares that the first write needs have been made. It stays true. Any goroutine.
+func (l *Log) Prepared() bool { return l.space.prepared.Load() }
