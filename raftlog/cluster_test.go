@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/simnet"
@@ -33,7 +34,7 @@ type member struct {
 	c    *testCluster
 	host *simnet.Host
 	opts func(*Options)
-	fs   aof.FS // of the log; nil: the operating system's
+	fs   aof.FS
 
 	log  *aof.Log
 	node *Node
@@ -41,7 +42,8 @@ type member struct {
 	loop chan func()
 	done chan struct{}
 
-	sealed atomic.Uint64 // last index of the newest sealed segment
+	sealed   atomic.Uint64 // last index of the newest sealed segment
+	restarts atomic.Int32  // how often the node asked for one
 
 	mu      sync.Mutex
 	applied []string // values in order
@@ -71,8 +73,9 @@ func onCluster(t *testing.T, n int, test func(t *testing.T, c *testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &testCluster{t: t, net: simnet.New(1)}
 		for i := range n {
-			id, dir := fmt.Sprintf("n%d", i+1), filepath.Join(t.TempDir(), "data")
-			m := &member{t: t, id: id, dir: dir, addr: simAddr(id), c: c, host: c.net.Boot(id)}
+			id := fmt.Sprintf("n%d", i+1)
+			m := &member{t: t, id: id, dir: simDir, addr: simAddr(id), c: c, host: c.net.Boot(id)}
+			m.wipe()
 			c.members = append(c.members, m)
 		}
 		defer c.close()
@@ -114,6 +117,25 @@ func rpcHeader(id, addr string) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)}
 }
 
+// wipe gives a member an empty disk.
+func (m *member) wipe() { m.fs = aoftest.NewMemFS(1) }
+
+// useRealDisk gives a member an empty directory of the operating system's.
+func (m *member) useRealDisk() { m.fs, m.dir = aof.OS(), m.t.TempDir() }
+
+// files returns the paths of the member's files that match a pattern, in order.
+func (m *member) files(pattern string) (paths []string) {
+	pattern = filepath.Join(m.dir, pattern)
+	names, _ := m.fs.List(filepath.Dir(pattern)) // a missing directory has none
+	for _, name := range names {
+		if ok, _ := filepath.Match(filepath.Base(pattern), name); ok {
+			paths = append(paths, filepath.Join(filepath.Dir(pattern), name))
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}
+
 func (m *member) logOptions() aof.Options {
 	return aof.Options{Dir: m.dir, FS: m.fs, SegmentBytes: testSegmentBytes, FrameBytesMax: testFrameBytes}
 }
@@ -146,7 +168,7 @@ func (m *member) start(bootstrap bool) {
 	t := m.t
 	t.Helper()
 	m.applied, m.indexes = nil, nil
-	checkpoint, _, err := aof.LoadCheckpoint(aof.OS(), m.dir, testLogger(t, m.id))
+	checkpoint, _, err := aof.LoadCheckpoint(m.fs, m.dir, testLogger(t, m.id))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,10 +181,11 @@ func (m *member) start(bootstrap bool) {
 	}
 	m.log, m.loop, m.done = log, make(chan func(), 1024), make(chan struct{})
 	o := Options{
-		Log: log, Dir: m.dir, NodeID: m.id, Peers: m.c.peers(), Recovery: rec, Bootstrap: bootstrap,
+		Log: log, Dir: m.dir, FS: m.fs, NodeID: m.id, Peers: m.c.peers(), Recovery: rec, Bootstrap: bootstrap,
 		Listener: m.listen(), Dial: m.host.Dial,
 		Apply: m.committed, PriorityHold: time.Hour, Logger: testLogger(t, m.id),
-		Fatal: func(err error) { t.Logf("%s: fatal: %v", m.id, err) },
+		Restart: func() error { m.restarts.Add(1); return errNotRestarted },
+		Fatal:   func(err error) { t.Logf("%s: fatal: %v", m.id, err) },
 	}
 	if m.opts != nil {
 		m.opts(&o)
@@ -178,6 +201,34 @@ func (m *member) start(bootstrap bool) {
 			fn()
 		}
 	}()
+}
+
+var errNotRestarted = errors.New("the test starts it over")
+
+// awaitRestart waits until the member asks to be restarted. No other may have asked.
+func (m *member) awaitRestart() {
+	m.t.Helper()
+	if !testkit.Within(3*offerWait, func() bool { return m.restarts.Load() > 0 }) {
+		m.t.Fatalf("%s does not start over: %+v", m.id, m.node.Status())
+	}
+	for _, other := range m.c.others(m) {
+		if other.restarts.Load() > 0 {
+			m.t.Fatal(other.id, "starts over")
+		}
+	}
+}
+
+// install stops the member, and starts it with the files that it has fetched.
+func (m *member) install() {
+	m.t.Helper()
+	m.stop()
+	if installed, err := FinishInstall(m.fs, m.dir); !installed || err != nil {
+		m.t.Fatal(installed, err)
+	}
+	if again, err := FinishInstall(m.fs, m.dir); again || err != nil {
+		m.t.Fatal("twice", again, err)
+	}
+	m.start(false)
 }
 
 // post gives the loop something to do, unless it is gone.

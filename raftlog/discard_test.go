@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -24,7 +23,7 @@ type fullFS struct {
 }
 
 func (f *fullFS) Open(path string, mode aof.Mode) (aof.File, error) {
-	if _, err := os.Stat(path); err != nil && f.full.Load() && strings.HasPrefix(filepath.Base(path), "spare") {
+	if mode == aof.CreateBlocks && f.full.Load() && strings.HasPrefix(filepath.Base(path), "spare") {
 		return nil, syscall.ENOSPC
 	}
 	return f.FS.Open(path, mode)
@@ -34,18 +33,16 @@ func (f *fullFS) Open(path string, mode aof.Mode) (aof.File, error) {
 // a tiny log.
 type starved struct {
 	*member
-	leader    *transport.Transport
-	commit    atomic.Uint64 // of the leader
-	restarted atomic.Bool
+	leader *transport.Transport
+	commit atomic.Uint64 // of the leader
 }
 
 func (c *testCluster) startStarved() *starved {
 	t := c.t
-	s, disk := &starved{member: c.members[0]}, &fullFS{FS: aof.OS()}
+	s, disk := &starved{member: c.members[0]}, &fullFS{FS: c.members[0].fs}
 	s.fs = disk
 	s.opts = func(o *Options) {
 		o.Heartbeat, o.Election = time.Minute, time.Minute
-		o.Restart = func() error { s.restarted.Store(true); return errors.New("the test starts it over") }
 	}
 	s.start(false)
 	testkit.Eventually(t, "room", s.log.Room)
@@ -83,11 +80,10 @@ func (s *starved) heartbeat(term, commit uint64) {
 // nextStart tells whether the log is still there after what every version does at its start.
 func (s *starved) nextStart() (kept bool) {
 	s.stop()
-	if _, err := FinishInstall(aof.OS(), s.dir); err != nil {
+	if _, err := FinishInstall(s.fs, s.dir); err != nil {
 		s.t.Fatal(err)
 	}
-	segments, _ := filepath.Glob(filepath.Join(s.dir, "*.aof"))
-	return len(segments) > 0
+	return len(s.files("*.aof")) > 0
 }
 
 func TestDiscard(t *testing.T) {
@@ -99,7 +95,7 @@ func TestDiscard(t *testing.T) {
 		if bound := s.node.healing.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
 			t.Errorf("the log ended at index %d, and the node votes by %v", s.log.LastIndex(), bound)
 		}
-		if _, err := FinishInstall(aof.OS(), s.dir); !errors.Is(err, aof.ErrLocked) {
+		if _, err := FinishInstall(s.fs, s.dir); !errors.Is(err, aof.ErrLocked) {
 			t.Errorf("a second process on the directory: %v", err)
 		}
 		if s.nextStart() {
@@ -113,7 +109,7 @@ func TestDiscardWhileEntriesArrive(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
 		s := c.startStarved()
 		s.heartbeat(1, 1000)
-		testkit.Eventually(t, "a restart", s.restarted.Load)
+		s.awaitRestart()
 		if confirmed, err := s.send(1, tooMuch(1, 1)); confirmed || err != nil {
 			t.Errorf("the entries were confirmed: %v, %v", confirmed, err)
 		}
@@ -130,7 +126,7 @@ func TestNoDiscardForAnotherHistory(t *testing.T) {
 				s.heartbeat(1, 1000)
 				s.heartbeat(leader.Term, leader.Index)
 				if leader.Term > 1 {
-					testkit.Eventually(t, "a restart, after which raft compares the logs", s.restarted.Load)
+					s.awaitRestart() // after which raft compares the logs
 				} else {
 					time.Sleep(discardAfter + time.Second)
 				}
@@ -155,4 +151,3 @@ func TestAnEmptyNodeIsSentNoEntriesBeforeFiles(t *testing.T) {
 		}
 	})
 }
-

@@ -3,7 +3,6 @@ package raftlog
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/testkit"
 )
@@ -40,33 +40,16 @@ func (c *testCluster) agreeOnMuch(want []string) {
 	}
 }
 
-// segments are the paths of a member's segments, in order.
-func (m *member) segments() []string {
-	m.t.Helper()
-	paths, err := filepath.Glob(filepath.Join(m.dir, "0*.aof"))
-	if err != nil || len(paths) < 3 {
-		m.t.Fatal(paths, err)
-	}
-	slices.Sort(paths)
-	return paths
-}
-
 // rot changes a byte of the n-th segment.
 func (m *member) rot(n int) {
-	m.t.Helper()
-	path := m.segments()[n]
-	b, err := os.ReadFile(path)
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	disk, path := m.fs.(*aoftest.MemFS), m.files("0*.aof")[n]
+	b, _ := disk.Get(path)
 	b[testSegmentBytes*3/10] ^= 1
-	if err := os.WriteFile(path, b, 0o644); err != nil {
-		m.t.Fatal(err)
-	}
+	disk.Put(path, b)
 }
 
 func (m *member) quarantine() error {
-	return Quarantine(aof.OS(), m.dir, m.id, aof.ErrDamaged, false, testLogger(m.t, m.id))
+	return Quarantine(m.fs, m.dir, m.id, aof.ErrDamaged, false, testLogger(m.t, m.id))
 }
 
 // mustHeal starts a damaged member and waits until its log is whole.
@@ -82,8 +65,7 @@ func (m *member) mustHeal() {
 func (m *member) mustBeWhole() {
 	m.t.Helper()
 	testkit.Eventually(m.t, m.id+" is whole", func() bool { return m.node.Status().Lost == 0 })
-	aside, _ := os.ReadDir(filepath.Join(m.dir, "quarantine"))
-	if len(aside) == 0 {
+	if len(m.files("quarantine/*")) == 0 {
 		m.t.Error("nothing was kept")
 	}
 }
@@ -215,26 +197,13 @@ func TestNobodyIsElectedWithoutWhatWasConfirmed(t *testing.T) {
 // restore puts the files back from quarantine, the damage mended, as a person could from a backup of that segment.
 func restore(t *testing.T, m *member) {
 	t.Helper()
-	own, err := filepath.Glob(filepath.Join(m.dir, "*.aof"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	spares, err := filepath.Glob(filepath.Join(m.dir, "spare-*"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range append(own, spares...) {
-		if err := os.Remove(path); err != nil {
+	for _, path := range append(m.files("*.aof"), m.files("spare-*")...) {
+		if err := m.fs.Remove(path); err != nil {
 			t.Fatal(err)
 		}
 	}
-	aside := filepath.Join(m.dir, "quarantine")
-	entries, err := os.ReadDir(aside)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range entries {
-		if err := os.Rename(filepath.Join(aside, e.Name()), filepath.Join(m.dir, e.Name())); err != nil {
+	for _, path := range m.files("quarantine/*") {
+		if err := m.fs.Rename(path, filepath.Join(m.dir, filepath.Base(path))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -256,7 +225,7 @@ func TestASingleNodeKeepsItsDamage(t *testing.T) {
 		if err := m.quarantine(); !errors.Is(err, aof.ErrDamaged) || !strings.Contains(err.Error(), "no other node") {
 			t.Error("the only voter:", err)
 		}
-		if _, err := os.Stat(filepath.Join(m.dir, "quarantine")); err == nil {
+		if len(m.files("quarantine/*")) > 0 {
 			t.Error("something was moved")
 		}
 	})
@@ -265,31 +234,18 @@ func TestASingleNodeKeepsItsDamage(t *testing.T) {
 // A node that runs finds by itself what has changed on its disk, and starts over.
 func TestScrubbingFindsDamage(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
-		restarts := make(chan string, 100)
-		for i, m := range c.members {
-			m.opts = func(o *Options) {
-				o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
-			}
-			m.start(i == 0)
-		}
+		c.startAll()
 		want := c.writeMuch(0, 90)
 		c.agreeOnMuch(want)
 		m := c.members[1]
 		testkit.Eventually(t, "a sealed segment", func() bool { return m.sealed.Load() > 0 })
-		if id := nobody(restarts); id != "" {
-			t.Fatal(id, "starts over without reason")
+		if m.restarts.Load() > 0 {
+			t.Fatal("it starts over without reason")
 		}
 		m.rot(0)
 		m.node.o.Recovery.Damaged(nil)
 		m.node.o.Recovery.Damaged(nil)
-		select {
-		case id := <-restarts:
-			if id != m.id {
-				t.Fatal(id, "starts over")
-			}
-		case <-time.After(60 * time.Second):
-			t.Fatal("nothing was found")
-		}
+		m.awaitRestart()
 		m.stop()
 		if _, err := aof.Open(m.logOptions(), nil); !errors.Is(err, aof.ErrDamaged) {
 			t.Fatal("a start does not find it:", err)
@@ -297,15 +253,6 @@ func TestScrubbingFindsDamage(t *testing.T) {
 		m.mustHeal()
 		c.agreeOnMuch(want)
 	})
-}
-
-func nobody(c chan string) string {
-	select {
-	case id := <-c:
-		return id
-	default:
-		return ""
-	}
 }
 
 func TestBounds(t *testing.T) {
@@ -374,13 +321,7 @@ func TestTheVoteOfADamagedNode(t *testing.T) {
 // A damaged node that needs what the leader has dropped is given files, and is whole when it has what came after them.
 func TestADamagedNodeIsGivenFiles(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
-		restarts := make(chan string, 10)
-		for i, m := range c.members {
-			m.opts = func(o *Options) {
-				o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
-			}
-			m.start(i == 0)
-		}
+		c.startAll()
 		want := c.writeMuch(0, 90)
 		c.agreeOnMuch(want)
 		l := c.leader()
@@ -396,19 +337,8 @@ func TestADamagedNodeIsGivenFiles(t *testing.T) {
 		if lost == 0 || away.log.LastIndex() != 0 {
 			t.Fatal(lost, away.log.LastIndex())
 		}
-		select {
-		case id := <-restarts:
-			if id != away.id {
-				t.Fatal(id, "starts over")
-			}
-		case <-time.After(60 * time.Second):
-			t.Fatal("the files never came")
-		}
-		away.stop()
-		if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
-			t.Fatal(installed, err)
-		}
-		away.start(false)
+		away.awaitRestart()
+		away.install()
 		away.mustBeWhole()
 		testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= l.node.Applied() })
 		if got := away.values(); len(got) == 0 || got[len(got)-1] != want[len(want)-1] {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"syscall"
 	"testing"
 	"time"
@@ -24,9 +23,7 @@ func TestAWipedNodeIsNotTrusted(t *testing.T) {
 		l := c.leader()
 		wiped := c.besides(l)
 		wiped.stop()
-		if err := os.RemoveAll(wiped.dir); err != nil {
-			t.Fatal(err)
-		}
+		wiped.wipe()
 		wiped.start(false)
 		want = append(want, c.write(10, 10)...)
 		if got := wiped.values(); len(got) != 0 || wiped.node.Status().Cluster != "" {
@@ -50,9 +47,7 @@ func TestAWipedFounderIsRefused(t *testing.T) {
 		c.agree(want)
 		founder := c.members[0]
 		founder.stop()
-		if err := os.RemoveAll(founder.dir); err != nil {
-			t.Fatal(err)
-		}
+		founder.wipe()
 		founder.start(true)
 		rest := &testCluster{t: t, members: c.members[1:]}
 		want = append(want, rest.write(10, 10)...)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"ayder/aof"
 	"ayder/internal/record"
@@ -100,13 +99,10 @@ func TestAFollowerTooFarBehindIsGivenFiles(t *testing.T) {
 }
 
 func tooFarBehind(t *testing.T, c *testCluster, drop func(*aof.Log, uint64) error) {
-	restarts := make(chan string, 10)
-	for i, m := range c.members {
-		m.opts = func(o *Options) {
-			o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
-		}
-		m.start(i == 0)
+	for _, m := range c.members {
+		m.useRealDisk()
 	}
+	c.startAll()
 	want := c.write(0, 3)
 	c.agree(want)
 	l := c.leader()
@@ -114,26 +110,8 @@ func tooFarBehind(t *testing.T, c *testCluster, drop func(*aof.Log, uint64) erro
 	away.stop()
 	want = c.dropFront(want, drop)
 	away.start(false)
-	select {
-	case id := <-restarts:
-		if id != away.id {
-			t.Fatal(id, "starts over")
-		}
-	case <-time.After(3 * offerWait):
-		t.Fatal("the files never came")
-	}
-	away.stop()
-	if _, err := os.Stat(filepath.Join(away.dir, installDir, installList)); err != nil {
-		t.Fatal(err)
-	}
-	installed, err := FinishInstall(aof.OS(), away.dir)
-	if !installed || err != nil {
-		t.Fatal(installed, err)
-	}
-	if again, err := FinishInstall(aof.OS(), away.dir); again || err != nil {
-		t.Fatal("twice", again, err)
-	}
-	away.start(false)
+	away.awaitRestart()
+	away.install()
 	first := away.log.FirstIndex()
 	if first != l.log.FirstIndex() || !l.node.Offering() {
 		t.Fatal("begins at", first)
@@ -154,7 +132,6 @@ func tooFarBehind(t *testing.T, c *testCluster, drop func(*aof.Log, uint64) erro
 // A leader that has not filled a segment since its start makes files for a follower that needs them.
 func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
-		restarts := make(chan string, 10)
 		for i, m := range c.members {
 			m.opts = func(o *Options) {
 				o.Checkpoint = func(last uint64) {
@@ -162,7 +139,6 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 						m.node.Checkpointed(last)
 					}
 				}
-				o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
 			}
 			m.start(i == 0)
 		}
@@ -190,22 +166,11 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 		}
 		rolls := first.log.Stats().Rolls.Load()
 		away.start(false)
-		select {
-		case id := <-restarts:
-			if id != away.id {
-				t.Fatal(id, "starts over")
-			}
-		case <-time.After(3 * offerWait): // an offer that comes to nothing, because another one leads, takes as long
-			t.Fatalf("the files never came: %+v %+v", first.node.Status(), away.node.Status())
-		}
+		away.awaitRestart()
 		if now := first.log.Stats().Rolls.Load(); now > rolls+1 {
 			t.Error(now-rolls, "segments were sealed for one node")
 		}
-		away.stop()
-		if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
-			t.Fatal(installed, err)
-		}
-		away.start(false)
+		away.install()
 		testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= first.node.Applied() })
 		c.commit("after", len(want))
 		testkit.Eventually(t, "what comes after", func() bool {
@@ -219,7 +184,6 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 // two are kept, and what it was given is old when it starts over with it.
 func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
-		restarts := make(chan string, 1000)
 		var fetching atomic.Pointer[member]
 		turn := make(chan struct{}, 1) // waiting for a mutex would stop virtual time
 		var want []string
@@ -243,7 +207,6 @@ func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 		}
 		for i, m := range c.members {
 			m.opts = func(o *Options) {
-				o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
 				dial := o.Dial
 				o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 					if m == fetching.Load() { // it dials for every file
@@ -265,23 +228,17 @@ func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 		fill()
 		fetching.Store(away)
 		away.start(false)
-		select {
-		case <-restarts:
-		case <-time.After(3 * offerWait):
-			t.Fatal("the files never came together")
-		}
+		away.awaitRestart()
 		fetching.Store(nil)
 		away.stop()
+		away.restarts.Store(0)
 		fill()
-		if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
-			t.Fatal(installed, err)
-		}
-		away.start(false)
+		away.install()
 		testkit.Eventually(t, "the rest", func() bool {
 			got := away.values()
 			return len(got) > 0 && got[len(got)-1] == want[len(want)-1]
 		})
-		if len(restarts) > 0 {
+		if away.restarts.Load() > 0 {
 			t.Error("it was given files again")
 		}
 	})
@@ -291,13 +248,7 @@ func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 // entries.
 func TestAnInstallThatWasOvertaken(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
-		restarts := make(chan string, 1000)
-		for i, m := range c.members {
-			m.opts = func(o *Options) {
-				o.Restart = func() error { restarts <- m.id; return errors.New("no such file or directory") }
-			}
-			m.start(i == 0)
-		}
+		c.startAll()
 		want := c.write(0, 3)
 		c.agree(want)
 		l := c.leader()
@@ -311,11 +262,7 @@ func TestAnInstallThatWasOvertaken(t *testing.T) {
 		away.stop()
 		want = c.dropFront(want, (*aof.Log).DropBefore) // on the leader; the third node still has it all
 		away.start(false)
-		select {
-		case <-restarts:
-		case <-time.After(3 * offerWait):
-			t.Fatal("the files never came")
-		}
+		away.awaitRestart()
 		testkit.Eventually(t, "another leader", func() bool {
 			if l := c.leader(); l != third {
 				_ = l.node.Transfer(t.Context(), third.id)
@@ -325,7 +272,7 @@ func TestAnInstallThatWasOvertaken(t *testing.T) {
 		want = append(want, c.write(len(want), 50)...)
 		c.agree(want)
 		away.stop()
-		if installed, err := FinishInstall(aof.OS(), away.dir); installed || err != nil {
+		if installed, err := FinishInstall(away.fs, away.dir); installed || err != nil {
 			t.Error("files were put in the place of newer ones", err)
 		}
 		away.start(false)
@@ -442,6 +389,7 @@ func TestOnlyTheLogsFilesTravel(t *testing.T) {
 func TestFilesComeBehindTheirTerm(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
 		m := c.members[0]
+		m.opts = func(o *Options) { o.Restart = nil }
 		m.start(true)
 		c.agree(c.write(0, 3))
 		if err := m.node.stable.SetUint64([]byte(keyTerm), 99); err != nil {
@@ -451,7 +399,7 @@ func TestFilesComeBehindTheirTerm(t *testing.T) {
 		if err := s.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
 			t.Fatal(err)
 		}
-		st, _, err := openStable(aof.OS(), m.dir, m.id)
+		st, _, err := openStable(m.fs, m.dir, m.id)
 		if err != nil || st.get().Term != 99 {
 			t.Errorf("the term is %d, %v", st.get().Term, err)
 		}
@@ -464,14 +412,10 @@ func TestANodeJoinsWhoseFilesItTakes(t *testing.T) {
 		c.members[0].start(true)
 		c.members[1].start(false)
 		c.dropFront(nil, (*aof.Log).DropBefore)
-		var fetched atomic.Bool
 		late := c.members[2]
-		late.opts = func(o *Options) {
-			o.Restart = func() error { fetched.Store(true); return errors.New("the test does not start it over") }
-		}
 		late.start(false)
 		testkit.Eventually(t, "the files", func() bool {
-			return fetched.Load() || late.log.LastIndex() > 0
+			return late.restarts.Load() > 0 || late.log.LastIndex() > 0
 		}) // a new leader has entries
 		if late.node.stable.get().Cluster == "" {
 			t.Error("it has a cluster's log, and belongs to none")
@@ -487,7 +431,7 @@ func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
 		want := c.write(0, 3)
 		c.agree(want)
 		first := sink{node: m.node, body: []byte("{}")}
-		if err := first.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
+		if err := first.Close(); !errors.Is(err, errNotRestarted) {
 			t.Fatal(err)
 		}
 		second := sink{node: m.node, body: []byte(`{"files":[{"name":"other"}]}`)}
@@ -502,6 +446,7 @@ func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
 func TestEntriesCancelAnInstallThatFailedToComplete(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
 		m := c.members[0]
+		m.useRealDisk()
 		m.start(true)
 		want := c.write(0, 3)
 		list := filepath.Join(m.node.o.Dir, installDir, installList)

@@ -3,10 +3,8 @@ package raftlog
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"math"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -110,9 +108,7 @@ func TestAnEmptiedFounderJoins(t *testing.T) {
 		want := c.write(0, 5)
 		founder := c.members[0]
 		founder.stop()
-		if err := os.RemoveAll(founder.dir); err != nil {
-			t.Fatal(err)
-		}
+		founder.wipe()
 		ctx := context.Background()
 		testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, founder.id) == nil })
 		founder.start(true)
@@ -134,7 +130,7 @@ func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
 		late.c.write(0, 3)
 		late.stop()
 		late.c, c.stopped = c, late.c.stopped
-		if err := os.Remove(filepath.Join(late.dir, stateName)); err != nil {
+		if err := late.fs.Remove(filepath.Join(late.dir, stateName)); err != nil {
 			t.Fatal(err)
 		}
 		for i, m := range c.members[:2] {
@@ -146,15 +142,16 @@ func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = Start(Options{
-			Log: log, Dir: late.dir, NodeID: late.id, Peers: c.peers(), Bootstrap: true,
+			Log: log, Dir: late.dir, FS: late.fs, NodeID: late.id, Peers: c.peers(), Bootstrap: true,
 			Listener: late.listen(), Dial: late.host.Dial,
 		})
 		if err == nil || !strings.Contains(err.Error(), "or empty it") {
 			t.Fatal(err)
 		}
-		if err := errors.Join(log.Close(), os.RemoveAll(late.dir)); err != nil {
+		if err := log.Close(); err != nil {
 			t.Fatal(err)
 		}
+		late.wipe()
 		late.start(true)
 		c.agree(want)
 	})
@@ -167,9 +164,7 @@ func TestTwoEmptiedNodesFoundNothing(t *testing.T) {
 		c.agree(c.write(0, 5))
 		for _, m := range c.members[:2] {
 			m.stop()
-			if err := os.RemoveAll(m.dir); err != nil {
-				t.Fatal(err)
-			}
+			m.wipe()
 		}
 		for _, m := range c.members[:2] {
 			m.start(true)
@@ -324,11 +319,11 @@ func TestWhatWasCommittedIsNotCut(t *testing.T) {
 			t.Errorf("the node goes on: %v", err)
 		}
 		m.stop()
-		st, _, err := openStable(aof.OS(), m.dir, m.id)
+		st, _, err := openStable(m.fs, m.dir, m.id)
 		if err != nil || st.get().Contradicted != last-1 {
 			t.Errorf("%+v, %v", st.get(), err)
 		}
-		if VerifyState(aof.OS(), m.dir) == nil {
+		if VerifyState(m.fs, m.dir) == nil {
 			t.Error("a state that no start accepts is found sound")
 		}
 	})

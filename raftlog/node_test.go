@@ -122,8 +122,8 @@ func TestASingleNodesLogDoesNotJoin(t *testing.T) {
 		}
 		thread.Close()
 		defer log.Close()
-		l := m.listen()
-		if _, err := Start(Options{Log: log, Dir: m.dir, NodeID: "n1", Listener: l, Peers: c.peers()}); err == nil {
+		o := Options{Log: log, Dir: m.dir, FS: m.fs, NodeID: "n1", Listener: m.listen(), Peers: c.peers()}
+		if _, err := Start(o); err == nil {
 			t.Fatal("it would have lost its messages to a leader's log")
 		}
 	})

@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"context"
-	"os"
 	"sync"
 	"testing"
 	"time"
@@ -25,9 +24,7 @@ func TestANewDiskHoldsNothing(t *testing.T) {
 		replaced := c.besides(l)
 		term := l.node.Status().Term
 		replaced.stop()
-		if err := os.RemoveAll(replaced.dir); err != nil {
-			t.Fatal(err)
-		}
+		replaced.wipe()
 		testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, replaced.id) == nil })
 		testkit.Eventually(t, "adding", func() bool {
 			return c.leader().node.Add(ctx, Peer{ID: replaced.id, RaftAddr: replaced.addr}) == nil

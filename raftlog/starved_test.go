@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,7 +19,7 @@ func (s *stillCluster) quiet() *stillCluster {
 	return s
 }
 
-func onFullFS(m *member) { m.fs = &fullFS{FS: aof.OS()} }
+func onFullFS(m *member) { m.fs = &fullFS{FS: m.fs} }
 
 // overflow is a request with more entries than m's disk, which is full from now on, has room for.
 func (m *member) overflow(term uint64) *raft.AppendEntriesRequest {
@@ -154,10 +153,8 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onCluster(t, 3, func(t *testing.T, c *testCluster) {
-				var restarted atomic.Bool
 				for _, m := range c.members {
 					onFullFS(m)
-					m.opts = func(o *Options) { o.Restart = func() error { restarted.Store(true); return ErrStopped } }
 				}
 				c.startAll()
 				c.agree(c.write(0, 3))
@@ -167,7 +164,7 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 				next.node.raft.Shutdown()
 				testkit.Eventually(t, "it no longer leads", func() bool {
 					next.beat(old, term)
-					return restarted.Load() || !old.node.Leading()
+					return old.restarts.Load() > 0 || !old.node.Leading()
 				})
 			})
 		})
