@@ -15,7 +15,6 @@ import (
 	"ayder/internal/invariant"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
-	"ayder/internal/uring"
 	"ayder/netpoll"
 )
 
@@ -26,7 +25,8 @@ import (
 // diskLog gives every loop a writer of a real log on the loop's own ring.
 func diskLog(t *testing.T) func(*settings) {
 	t.Helper()
-	log, err := aof.Open(aof.Options{Dir: t.TempDir()}, func(record.Frame) error { return nil })
+	o := aof.Options{Dir: t.TempDir(), SegmentBytes: testkit.BriefOrLong[int64](16<<20, 0)}
+	log, err := aof.Open(o, func(record.Frame) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,9 +117,7 @@ func TestProduceAllocatesNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("many requests, for what the race detector cannot show")
 	}
-	if err := uring.Probe(); err != nil {
-		t.Skip("io_uring cannot be used here: ", err)
-	}
+	serial(t)
 	tokens, err := auth.Parse("dev@read+write+admin;rate=1M/s;burst=1M;bytes=1G/s") // limits cost nothing either
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +131,7 @@ func TestProduceAllocatesNothing(t *testing.T) {
 		"Content-Encoding: gzip\r\nHost", 1)
 	keyed := strings.Replace(post("/broker/topics/t/produce?key=user%207&timing=1&ts_ms=5&concern=async", value),
 		"Host", "X-Ayder-H-Trace: abc\r\nHost", 1)
-	f := newFixture(t, "uring", diskLog(t), func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
+	f := newFixture(t, readsOn(t), diskLog(t), func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":4}`)
 	f.call("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
 	f.warmUp()
@@ -166,7 +164,7 @@ func TestProduceAllocatesNothing(t *testing.T) {
 			}
 			c.t = t
 			request := []byte(tt.request)
-			requests := 6_000
+			requests := testkit.BriefOrLong(1_600, 6_000)
 			if tt.name == "plain" && testkit.Long() {
 				requests = 20_000
 			}

@@ -46,6 +46,7 @@ func goneConn(b *testing.B) (gone *conn) {
 			gone.net.Abort()
 		}
 	})
+	f.endReuse()
 	waitFor(b, "the end of the connection", func() bool { return f.net.Conns() == 0 })
 	return gone
 }

@@ -12,9 +12,8 @@ import (
 // The log has a frame from when a clock was an hour ahead, of this server's life or of one before it. What is to expire
 // does so all the same, and nothing that is not: the log's time goes on.
 func TestThingsExpireAfterAClockWasAhead(t *testing.T) {
-	t.Parallel()
 	for _, when := range []string{"while it runs", "before it began"} {
-		t.Run(when, func(t *testing.T) {
+		subtest(t, when, func(t *testing.T) {
 			ahead := uint64(time.Now().Add(time.Hour).UnixMilli())
 			f := newFixture(t, "auto", func(o *settings) {
 				o.RetentionNs = int64(10 * time.Millisecond)

@@ -429,7 +429,6 @@ func TestLargeAndCompressedEvents(t *testing.T) {
 }
 
 func TestCloudEventsAreWaitedForAndFollowed(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "evio")
 	f.createTopic("t", 1)
 	if events, next := f.events("t"); len(events) != 0 || next != "0" {

@@ -69,7 +69,7 @@ func answeredAt(m map[string]any, i int) string {
 // is.
 func TestCloudEventsCutDifferently(t *testing.T) {
 	for _, loops := range []int{1, 3} {
-		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
+		subtest(t, fmt.Sprint(loops, " loops"), func(t *testing.T) {
 			f := newFixture(t, "auto", func(o *settings) { o.Loops = loops })
 			f.createTopic("t", 8)
 			said := map[string]string{}

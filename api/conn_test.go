@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // HTTP on the wire: what the network does to requests, and what clients do to connections.
@@ -121,8 +123,9 @@ func TestBodiesInManySegments(t *testing.T) {
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 		c, r := f.dial()
 		var want []string
+		large := testkit.BriefOrLong(1<<18, 1<<20)
 		for i, sizes := range [][]int{
-			{9000, 11000}, {1, 20000}, {8191, 1, 1, 8193}, {100_000}, {1 << 20, 3 << 20}, {65536, 65536, 1},
+			{9000, 11000}, {1, 20000}, {8191, 1, 1, 8193}, {100_000}, {large, 3 * large}, {65536, 65536, 1},
 		} {
 			var body string
 			for j, size := range sizes {
@@ -373,6 +376,7 @@ func TestClientGoneWhileParked(t *testing.T) {
 // it; the last answer closes it. What is idle when the time is over is closed, and a request that meets that end meets
 // no reset.
 func TestLastCall(t *testing.T) {
+	serial(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.LastCallNs = int64(time.Hour) })
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
@@ -449,6 +453,7 @@ func TestIdleConnectionsEnd(t *testing.T) {
 // TestDraining: what is in flight at a shutdown is answered, then the connections are closed, and
 // nobody new is let in.
 func TestDraining(t *testing.T) {
+	serial(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
@@ -503,7 +508,6 @@ func TestDraining(t *testing.T) {
 // TestDeadlines: a head that does not end is answered 408, so is a body that stops, and an idle
 // connection is closed without a word.
 func TestDeadlines(t *testing.T) {
-	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) {
 			o.HeaderNs, o.IdleNs = int64(50*time.Millisecond), int64(time.Second) // so long a client may take to begin
@@ -554,7 +558,6 @@ func TestDeadlines(t *testing.T) {
 
 // TestParkedAnswersHaveNoDeadlineOfTheirOwn: waiting for a slow disk is neither idle nor slow.
 func TestParkedAnswersHaveNoDeadlineOfTheirOwn(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) {
 		o.HeaderNs, o.IdleNs = int64(10*time.Millisecond), int64(time.Second) // so long a client may take to begin
 	})
@@ -630,7 +633,6 @@ func TestManyPipelinedProduces(t *testing.T) {
 // TestBlankLineBehindABody: old clients send one. The connection is idle then, however long the next request is in
 // coming.
 func TestBlankLineBehindABody(t *testing.T) {
-	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.HeaderNs = int64(200 * time.Millisecond) })
 		c, r := f.dial()

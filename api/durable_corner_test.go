@@ -12,6 +12,7 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
+	"ayder/internal/testkit"
 )
 
 // onChat shows the stream at chat, with the changes in flight, on its loop. It may be nil.
@@ -119,6 +120,7 @@ func TestReadDuringAShutdownRenewsItsStream(t *testing.T) {
 
 // The log's expiry is all that the next leader, or this node after a restart, knows of a reader that was waiting.
 func TestFollowedStreamHasTimeLeftForAFailOver(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "auto")
 	began := time.Now()
 	f.onStream(201, "PUT", chat, "", "Stream-TTL", "5")

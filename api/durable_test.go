@@ -22,7 +22,7 @@ const chat = "/v1/stream/allowed.chat/1"
 // eachStreamSetup has the streams on the connection's loop, and mostly on another.
 func eachStreamSetup(t *testing.T, test func(t *testing.T, f *fixture)) {
 	for _, loops := range []int{1, 3} {
-		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
+		subtest(t, fmt.Sprint(loops, " loops"), func(t *testing.T) {
 			test(t, newFixture(t, "auto", func(o *settings) { o.Loops, o.StreamPollNs = loops, int64(hangGuard) }))
 		})
 	}
@@ -142,6 +142,7 @@ func TestOffsetOfADeletedStreamIsRefused(t *testing.T) {
 }
 
 func TestStreamsExpireByThemselvesUnlessFollowed(t *testing.T) {
+	testkit.Slow(t)
 	eachStreamSetup(t, func(t *testing.T, f *fixture) {
 		f.onStream(201, "PUT", chat, "", "Stream-TTL", "2")
 		c, r := f.dial()

@@ -13,6 +13,7 @@ import (
 	"ayder/api/page"
 	"ayder/api/wire"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // feedLine is one line of a feed as a client decodes it.
@@ -381,7 +382,6 @@ func TestFeedWaits(t *testing.T) {
 
 // TestFeedStream reads streams of both kinds of length, across growth, which ends them in good order.
 func TestFeedStream(t *testing.T) {
-	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) {
 			if backend == "uring" {
@@ -456,6 +456,7 @@ func readFeed(t *testing.T, s *live, count int) (events []feedLine, cursor strin
 // TestFeedStreamOfASlowReader: one who does not read is paused, retention overtakes him, and his stream ends
 // without a word that could be taken for an event; his next request says why.
 func TestFeedStreamOfASlowReader(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "evio")
 	f.createTopic("slow", 1)
 	token := f.discover("slow").Token
@@ -528,7 +529,6 @@ func TestFeedFromDisk(t *testing.T) {
 
 // TestFeedStreamEndsWithTheServer: a stop ends streams in good order.
 func TestFeedStreamEndsWithTheServer(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "evio")
 	f.createTopic("end", 1)
 	f.putOne("end", 0, "0")

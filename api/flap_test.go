@@ -150,6 +150,10 @@ func TestLeadershipThatComesAndGoes(t *testing.T) {
 			time.Sleep(time.Duration(p.rng.IntN(3000)) * time.Microsecond)
 			p.flap()
 		}
+		before := f.last()
+		waitFor(t, "writes in the last term, in case all others were too short", func() bool {
+			return f.last() > before+30
+		})
 		close(stop)
 		running.Wait()
 		f.commitRest()

@@ -14,6 +14,8 @@ import (
 	"net/http/httptest"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,10 +69,52 @@ type settings struct {
 
 // The parallel tests mostly wait for timers, so more of them may run at once than there are cores.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "8"); err != nil { // unless the command line says otherwise
+	if err := flag.Set("test.parallel", "16"); err != nil { // unless the command line says otherwise
 		panic(err)
 	}
 	m.Run()
+	for f := range unstopped.Range {
+		if err := f.(*fixture).stop(); err != nil {
+			panic(err)
+		}
+	}
+}
+
+var (
+	noUring    = uring.Probe()
+	isParallel sync.Map // by *testing.T, once that is decided
+
+	// unstopped holds the evio fixtures of parallel tests, which are stopped after the last test. When evio stops it
+	// closes each listener's descriptor twice, and the second time the number may be another test's connection.
+	unstopped sync.Map
+)
+
+// parallel lets a test run beside the others unless it is serial, and reports whether it does. Every test that starts a
+// fixture gets here. Without io_uring all are serial, or too many fixtures would stay unstopped.
+func parallel(tb testing.TB) bool {
+	t, ok := tb.(*testing.T)
+	if !ok || noUring != nil {
+		return false
+	}
+	is, decided := isParallel.LoadOrStore(t, true)
+	if !decided {
+		t.Parallel()
+	}
+	return is.(bool)
+}
+
+// serial keeps other tests from running beside one that measures the process, or that stops an evio server.
+func serial(t *testing.T) { isParallel.Store(t, false) }
+
+// subtest is t.Run for a subtest that is parallel if its parent is.
+func subtest(t *testing.T, name string, f func(*testing.T)) {
+	inherited := parallel(t)
+	t.Run(name, func(t *testing.T) {
+		if !inherited {
+			serial(t)
+		}
+		f(t)
+	})
 }
 
 // fixture is a server on a free port with a memLog.
@@ -83,6 +127,11 @@ type fixture struct {
 	url    string
 	addr   string
 	tls    *tls.Config // of the connections that dial opens; nil: plain ones
+	served chan error
+
+	// Requests of raw share a connection, which halves their cost, unless the test could tell.
+	idle    chan rawConn
+	noReuse atomic.Bool
 }
 
 // overTLS behind a backend's name has dial speak TLS.
@@ -108,9 +157,9 @@ func (f *fixture) listen(backend string, o netpoll.Options) {
 // eachBackend runs f on every backend that works here.
 func eachBackend(t *testing.T, f func(t *testing.T, backend string)) {
 	for _, b := range []string{"uring", "evio"} {
-		t.Run(b, func(t *testing.T) {
-			if err := uring.Probe(); b == "uring" && err != nil {
-				t.Skip("io_uring cannot be used here: ", err)
+		subtest(t, b, func(t *testing.T) {
+			if b == "uring" {
+				readsOn(t)
 			}
 			f(t, b)
 		})
@@ -121,14 +170,15 @@ func eachBackend(t *testing.T, f func(t *testing.T, backend string)) {
 // the bytes with the kernel, so there only what came in one segment overtakes a commit.
 func readsOn(t testing.TB) string {
 	t.Helper()
-	if err := uring.Probe(); err != nil {
-		t.Skip("io_uring cannot be used here: ", err)
+	if noUring != nil {
+		t.Skip("io_uring cannot be used here: ", noUring)
 	}
 	return "uring"
 }
 
 func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixture {
 	t.Helper()
+	besideOthers := parallel(t)
 	log := &memLog{}
 	exposition, err := metrics.NewExposition(metrics.Build{Version: "test"})
 	if err != nil {
@@ -142,7 +192,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	o.Options = Options{
 		Options: plain.Options{Exposition: exposition, Observe: func(*metrics.Sample) {}, Backup: oneFile{}},
 		Tokens:  auth.NewHolder(tokens), HTTP: httpparse.DefaultLimits(), ServerTiming: true,
-		HeaderNs: int64(30 * time.Second), IdleNs: int64(60 * time.Second),
+		HeaderNs: int64(30 * time.Second), IdleNs: int64(hangGuard),
 	}
 	o.Storage = noStorage{}
 	o.brokerOptions = broker.Options{
@@ -162,26 +212,77 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	}
 	o.FrameBytesMax = FrameBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax)
 	b := broker.New(o.brokerOptions)
-	f := &fixture{t: t, log: log, broker: b, server: NewServer(b, o.Options)}
+	f := &fixture{t: t, log: log, broker: b, server: NewServer(b, o.Options), served: make(chan error, 1)}
+	f.idle = make(chan rawConn, 1)
+	f.noReuse.Store(o.Loops > 1 || o.IdleNs < int64(hangGuard)) // new connections go to each loop in turn
 	f.listen(backend, netpoll.Options{Addr: "127.0.0.1:0", Loops: o.Loops, InputMax: 9 << 20, Logger: o.Logger})
-	n := f.net
-	served := make(chan error, 1)
-	go func() { served <- n.Serve() }()
+	go func() { f.served <- f.net.Serve() }()
 	t.Cleanup(func() {
 		log.Release()
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		defer cancel()
-		_ = n.Shutdown(ctx)
-		if err := <-served; err != nil {
+		f.endReuse()
+		if besideOthers && strings.HasPrefix(backend, "evio") {
+			unstopped.Store(f, nil)
+		} else if err := f.stop(); err != nil {
 			t.Error(err)
 		}
 	})
-	f.addr, f.url = n.Addr().String(), "http://"+n.Addr().String()
+	f.addr, f.url = f.net.Addr().String(), "http://"+f.net.Addr().String()
 	f.awaitLoops() // tests look at the loops
 	return f
 }
 
-// call makes one request on a connection of its own and decodes the JSON answer.
+func (f *fixture) stop() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	_ = f.net.Shutdown(ctx)
+	return <-f.served
+}
+
+// rawConn is a connection that raw uses.
+type rawConn struct {
+	net.Conn
+	responses *bufio.Reader
+}
+
+// endReuse closes the connection that raw has left open, and gives each later request its own.
+func (f *fixture) endReuse() {
+	f.noReuse.Store(true)
+	select {
+	case c := <-f.idle:
+		_ = c.Close()
+	default:
+	}
+}
+
+// roundTrip sends req on the idle connection, or on a new one, and reads the whole response.
+func (f *fixture) roundTrip(req *http.Request) (resp *http.Response, body []byte, err error) {
+	var c rawConn
+	select {
+	case c = <-f.idle:
+	default:
+		if c.Conn, err = net.Dial("tcp", f.addr); err != nil {
+			return nil, nil, err
+		}
+		c.responses = bufio.NewReader(c)
+	}
+	_ = c.SetDeadline(time.Now().Add(hangGuard))
+	req.Close = f.noReuse.Load()
+	sendErr := req.Write(c) // the server may refuse a body before it has all of it
+	if resp, err = http.ReadResponse(c.responses, req); err == nil {
+		body, err = io.ReadAll(resp.Body)
+	}
+	if err == nil && sendErr == nil && !resp.Close {
+		select {
+		case f.idle <- c:
+			return resp, body, nil
+		default:
+		}
+	}
+	_ = c.Close()
+	return resp, body, err
+}
+
+// call makes one request and decodes the JSON answer.
 func (f *fixture) call(method, path, body string, header ...string) (int, map[string]any) {
 	f.t.Helper()
 	status, text, _ := f.raw(method, path, body, header...)
@@ -207,15 +308,12 @@ func (f *fixture) raw(method, path, body string, header ...string) (int, []byte,
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: hangGuard}
-	resp, err := c.Do(req)
+	resp, text, err := f.roundTrip(req)
 	if err != nil {
-		f.t.Fatal(err)
+		f.t.Fatalf("%s %.200s: %v", method, path, err)
 	}
-	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		f.t.Fatal(err)
+	if to, err := resp.Location(); err == nil && resp.StatusCode/100 == 3 && to.Host == f.addr {
+		return f.raw(method, to.RequestURI(), body, header...)
 	}
 	return resp.StatusCode, text, resp.Header
 }
@@ -236,6 +334,7 @@ func (f *fixture) create(partitions int) {
 // dial opens a connection for requests written by hand.
 func (f *fixture) dial() (net.Conn, *bufio.Reader) {
 	f.t.Helper()
+	f.endReuse() // such a test may count connections
 	var c net.Conn
 	var err error
 	if f.tls != nil {

@@ -55,7 +55,6 @@ func (f *fixture) wakeLoops() {
 
 // TestHeldBackWritesAreGivenUp while the log takes nothing; they are not stored later.
 func TestHeldBackWritesAreGivenUp(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })
 	f.create(1)
 	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrBusy })
@@ -84,7 +83,7 @@ func TestRepeatedAfterAStorageFailure(t *testing.T) {
 		produceT + "&idempotency_key=a": "v",
 		"/kv/n/k":                       "v",
 	} {
-		t.Run(strings.ReplaceAll(path, "/", "_"), func(t *testing.T) {
+		subtest(t, strings.ReplaceAll(path, "/", "_"), func(t *testing.T) {
 			f := newFixture(t, "auto")
 			f.create(2)
 			f.call("POST", "/broker/topics", `{"name":"o","partitions":1}`)
@@ -113,7 +112,7 @@ func TestTopicMadeAnewOnTheWay(t *testing.T) {
 				`{"partition":2,"committed_offset":0}]`,
 		},
 	} {
-		t.Run(path[len("/broker/"):], func(t *testing.T) {
+		subtest(t, path[len("/broker/"):], func(t *testing.T) {
 			f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 			f.create(3)
 			last := 0 // the partition of the last loop

@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 func compress(t testing.TB, parts ...string) string {
@@ -35,15 +37,13 @@ func noise(size int) string {
 
 func TestGzipBodies(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *settings) { o.DefaultPartitions = 1 })
-		sizes := []int{0, 1, 1000, inlineInflateBytes - 1, inlineInflateBytes, inlineInflateBytes + 1, 1 << 20}
-		if !testing.Short() {
-			sizes = append(sizes, 8<<20)
-		}
+		limit := testkit.BriefOrLong(512<<10, 8<<20)
+		f := newFixture(t, backend, func(o *settings) { o.DefaultPartitions, o.HTTP.BodyMax = 1, int64(limit) })
+		sizes := []int{0, 1, 1000, inlineInflateBytes - 1, inlineInflateBytes, inlineInflateBytes + 1, limit / 2, limit}
 		for _, size := range sizes {
 			for _, body := range []string{noise(size), strings.Repeat("x", size)} {
 				z := compress(t, body)
-				if len(z) > 8<<20 { // the body limit holds for what is sent, too
+				if len(z) > limit { // the body limit holds for what is sent, too
 					f.refused("POST", "/broker/topics/t/produce", z, "Content-Encoding", "gzip").
 						want(t, "large", 413, "body_too_large", "")
 					continue

@@ -389,13 +389,13 @@ func TestConnectionsThatAreGone(t *testing.T) {
 func TestARemovedNodeBetweenChecks(t *testing.T) {
 	rarely := func(o *settings) { o.RetentionNs = int64(time.Hour) }
 	remove := func(c *fakeCluster) { c.status.Leader, c.status.Removed = "", true }
-	t.Run("restarted", func(t *testing.T) {
+	subtest(t, "restarted", func(t *testing.T) {
 		cluster := &fakeCluster{}
 		cluster.set(remove)
 		f := newFixture(t, "auto", rarely, func(o *settings) { o.Cluster = cluster })
 		f.refuses(503, "node_removed", "GET", "/broker/topics", "")
 	})
-	t.Run("added again", func(t *testing.T) {
+	subtest(t, "added again", func(t *testing.T) {
 		cluster := &fakeCluster{status: raftlog.Status{CaughtUp: true, FreshQuorum: true}}
 		cluster.set(remove)
 		f := newFixture(t, "auto", rarely, func(o *settings) { o.Cluster = cluster })

@@ -14,12 +14,8 @@ import (
 
 // eachWay runs f on every backend with one loop, and with three where a backend has them.
 func eachWay(t *testing.T, f func(t *testing.T, backend string, loops int)) {
-	eachBackend(t, func(t *testing.T, backend string) {
-		f(t, backend, 1)
-		if backend == "uring" {
-			t.Run("three loops", func(t *testing.T) { f(t, backend, 3) })
-		}
-	})
+	eachBackend(t, func(t *testing.T, backend string) { f(t, backend, 1) })
+	subtest(t, "three loops", func(t *testing.T) { f(t, readsOn(t), 3) })
 }
 
 // waiting is how many long-polls are waiting, streaming how many streams are open.
@@ -214,6 +210,7 @@ func TestManyLongPolls(t *testing.T) {
 
 // TestLongPollAtStop: a server that stops answers those who wait, with what there is: nothing.
 func TestLongPollAtStop(t *testing.T) {
+	serial(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)

@@ -98,8 +98,8 @@ func wantPlaces(t *testing.T, what string, got []place, want ...string) {
 
 // eachLoops runs f with one loop and with several.
 func eachLoops(t *testing.T, f func(t *testing.T, f *fixture)) {
-	t.Run("one loop", func(t *testing.T) { f(t, newFixture(t, "auto")) })
-	t.Run("three loops", func(t *testing.T) {
+	subtest(t, "one loop", func(t *testing.T) { f(t, newFixture(t, "auto")) })
+	subtest(t, "three loops", func(t *testing.T) {
 		f(t, newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 }))
 	})
 }
@@ -191,7 +191,6 @@ func TestMembersShareATopic(t *testing.T) {
 
 // A member that is not heard of is out after its session, and one that is stays.
 func TestSilentMemberExpires(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	f.must("POST", "/broker/groups/g/join", `{"member":"silent","topics":["t"],"session_ms":1000}`)
@@ -208,7 +207,6 @@ func TestSilentMemberExpires(t *testing.T) {
 
 // Members learn of a topic that did not exist when they joined.
 func TestTopicComesAfterItsMembers(t *testing.T) {
-	t.Parallel()
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		a := f.join("g", "a", "later")
 		if len(a.Assigned) != 0 {

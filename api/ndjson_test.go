@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // values are the messages of a partition as the bytes that were stored.
@@ -119,10 +121,10 @@ func TestNDJSONIsAllOrNothing(t *testing.T) {
 
 func TestNDJSONOfManyLines(t *testing.T) {
 	if testing.Short() {
-		t.Skip("reads 100,000 messages")
+		t.Skip("reads many thousand messages")
 	}
 	f := newFixture(t, "auto")
-	const n = 100_000
+	n := testkit.BriefOrLong(20_000, 100_000)
 	var body bytes.Buffer
 	for i := range n {
 		fmt.Fprintf(&body, "{\"n\":%d}\n", i)
@@ -156,8 +158,8 @@ func TestNDJSONTooLarge(t *testing.T) {
 			t.Errorf("%d lines: %d %v", lines, status, m)
 		}
 	}
-	if got := f.values("t", 0); len(got) != 110_000 {
-		t.Errorf("%d messages", len(got))
+	if _, m := f.call("GET", "/broker/consume/t/g/0?offset=109999", ""); m["count"] != 1.0 {
+		t.Error("the topic does not end after the body that fitted: ", m["count"])
 	}
 	big := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 6 << 20 })
 	status, m := big.call("POST", "/broker/topics/t/produce-ndjson", strings.Repeat("1\n", ndjsonLinesMax+1))

@@ -175,7 +175,7 @@ func TestATimeoutKeepsItsPlace(t *testing.T) {
 		"for offsets of a batch": strings.Replace(post("/cloudevents/fast?partition=0", "["+cloudEvent("1", "")+"]"),
 			"Host", "Content-Type: "+cloudBatchType+"\r\nHost", 1),
 	} {
-		t.Run(name, func(t *testing.T) {
+		subtest(t, name, func(t *testing.T) {
 			f := newFixture(t, readsOn(t), func(o *settings) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })
 			f.create(1)
 			waitFor(t, "the other topic", func() bool {

@@ -12,6 +12,7 @@ import (
 
 	"ayder/aof"
 	"ayder/broker/problem"
+	"ayder/internal/testkit"
 )
 
 // pipeline creates one and wants it to be new.
@@ -114,7 +115,6 @@ func TestPipelineFilters(t *testing.T) {
 // Several partitions, written side by side: windows see them in the order of time, so nothing is late when there is no
 // disorder in time.
 func TestPipelineWindowsOverPartitions(t *testing.T) {
-	t.Parallel() // it waits for idle partitions
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":5}`)
 	rng := rand.New(rand.NewPCG(5, 5))
@@ -137,7 +137,7 @@ func TestPipelineWindowsOverPartitions(t *testing.T) {
 			}
 		}
 	}
-	send(30_000)
+	send(testkit.BriefOrLong(12_000, 30_000))
 	window := `"window":{"type":"tumbling","size_ms":1000},"aggregate":{"group_by":["g"],"measures":[{"op":"count"},` +
 		`{"op":"sum","field":"n","as":"total"}]}`
 	f.pipeline("sums", `"query":{"source":{"topic":"in"},`+window+`}`, "out")
@@ -181,7 +181,6 @@ func canonical(t *testing.T, text string) string {
 // A join of sides that were written one after the other: the one that is behind is read first, so that little has to
 // wait.
 func TestPipelineJoins(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"orders","partitions":2}`)
 	f.call("POST", "/broker/topics", `{"name":"pays","partitions":1}`)
@@ -282,7 +281,6 @@ func TestPipelineOfATimeoutRuns(t *testing.T) {
 
 // Where reading begins: at what the group had committed when the pipeline was created, whatever it commits later.
 func TestPipelineBeginsWhereTheGroupWas(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":3}`)
 	for p := range 3 {
@@ -401,7 +399,7 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 
 // What ends a pipeline is said, and costs nothing else.
 func TestPipelinesThatFail(t *testing.T) {
-	t.Parallel() // it waits for idle partitions
+	testkit.Slow(t)
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	for _, name := range []string{"in", "in2", "out", "out2", "big"} {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":2}`, name))
@@ -488,7 +486,6 @@ func TestPipelineWaitsForSpace(t *testing.T) {
 // Terms of leadership end in the middle, again and again: whatever of the steps in flight was committed in the end, the
 // next term goes on where the log says, and no row is missing or there twice.
 func TestPipelinesOverTerms(t *testing.T) {
-	t.Parallel() // it waits for idle partitions
 	f := newLeader(t, "auto", 3, func(o *settings) { o.Loops = 2 })
 	f.pipeline("p", `"query":{"source":{"topic":"t"},"filter":[{"field":"n","op":"ge","value":0}]}`, "out")
 	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n",`+
@@ -496,7 +493,7 @@ func TestPipelinesOverTerms(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	n := 0
 	for range 25 {
-		count := 1 + rng.IntN(4000)
+		count := 1 + rng.IntN(testkit.BriefOrLong(1500, 4000))
 		f.produceTo("t", rng.IntN(3), numbered(n, n+count)...)
 		n += count
 		for range rng.IntN(400) {

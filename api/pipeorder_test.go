@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/raftlog"
 )
 
@@ -48,7 +49,6 @@ func (f *fixture) wantRows(name string, rows int) {
 }
 
 func TestImportedHistoryIsNotLate(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.topicsOf(3, "l", "r")
 	for p := range 3 {
@@ -73,7 +73,6 @@ func TestImportedHistoryIsNotLate(t *testing.T) {
 
 // Most of such a history is late, but the pipelines must live to see what follows it.
 func TestPipelinesOutliveAHistoryStoredNewestFirst(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.topicsOf(1, "l", "r")
 	var history []string
@@ -178,10 +177,10 @@ func TestJoinPipelineReadsASideThatFellBack(t *testing.T) {
 }
 
 func TestPipelinesOfLargeMessages(t *testing.T) {
+	testkit.Slow(t)
 	if testing.Short() {
 		t.Skip("decodes 100 MB")
 	}
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.topicsOf(8, "l", "r")
 	for i := range 12 {

@@ -82,12 +82,10 @@ func TestTimeouts(t *testing.T) {
 			t.Fatal(status, m)
 		}
 		f.log.Release()
-		for {
-			if _, m = f.call("GET", "/broker/consume/t/g/0", ""); m["count"] == 3.0 {
-				break
-			}
-			time.Sleep(time.Millisecond)
-		}
+		waitFor(t, "all three messages", func() bool {
+			_, m = f.call("GET", "/broker/consume/t/g/0", "")
+			return m["count"] == 3.0
+		})
 	})
 }
 

@@ -106,7 +106,6 @@ func (s *live) result() map[string]any {
 }
 
 func TestQueryProgress(t *testing.T) {
-	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := slowFixture(t, backend)
 		s := f.watchProgress("/broker/query", `{"transform":{"emit_rows":1},`+countOfT[1:], slowMessages)
@@ -126,7 +125,6 @@ func TestQueryProgress(t *testing.T) {
 }
 
 func TestJoinProgressEndsInAnError(t *testing.T) {
-	t.Parallel()
 	f := slowFixture(t, "auto")
 	s := f.watchProgress("/broker/join", `{"left":{"topic":"t","limit":10000},"right":{"topic":"t","limit":10000},
 		"on":{"left_key":"n","right_key":"none"}}`, 20000)
@@ -135,7 +133,6 @@ func TestJoinProgressEndsInAnError(t *testing.T) {
 }
 
 func TestQueryProgressEndsWithItsClient(t *testing.T) {
-	t.Parallel()
 	f := slowFixture(t, "auto")
 	_ = f.watchProgress("/broker/query", countOfT+strings.Repeat(" ", textBytesSmall), slowMessages).conn.Close()
 	waitFor(t, "it has ended", func() bool { return f.queries().Ended == 1 })

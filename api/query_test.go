@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // query asks and wants success.
@@ -193,6 +195,7 @@ func TestQueryOfManyPages(t *testing.T) {
 
 // TestQueryOfLargeMessages has a page be full of bytes long before it is full of messages.
 func TestQueryOfLargeMessages(t *testing.T) {
+	testkit.Slow(t)
 	if testing.Short() {
 		t.Skip("decodes 60 MB")
 	}
@@ -287,7 +290,6 @@ func TestQueryQueue(t *testing.T) {
 // TestQueryEndsWithItsClient holds a query up in the middle and ends its connection: in one way or the other it is not
 // read to its end.
 func TestQueryEndsWithItsClient(t *testing.T) {
-	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		for _, how := range []string{"reset", "closed"} {
 			f := newFixture(t, backend)
@@ -391,7 +393,6 @@ func TestQueryBugsCostTheRequest(t *testing.T) {
 
 // TestQueryStopsInTime lets a query have so little time that it ends in the middle, and goes on from there.
 func TestQueryStopsInTime(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.produceTo("t", 0, numbered(0, 2*scanPageMessages)...)

@@ -15,7 +15,6 @@ import (
 
 // The message was produced when the limit of bodies was higher. The log panics at a frame that is too large.
 func TestDeadLetterThatFitsNoFrameSaysSo(t *testing.T) {
-	t.Parallel()
 	f, other := newClusterFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 1 << 10 }), newOtherNode(1)
 	f.foreign(other.create(t, "t", 1), other.produce(t, "t", strings.Repeat("x", 2<<20), ""))
 	f.lead()
@@ -31,7 +30,6 @@ func TestDeadLetterThatFitsNoFrameSaysSo(t *testing.T) {
 }
 
 func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
-	t.Parallel()
 	f := newClusterFixture(t, "auto")
 	m := f.takeThenHoldCommits()
 	c, _ := f.dial()
@@ -64,7 +62,6 @@ func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
 }
 
 func TestWaitingTakesLeaveAFollowerConnectionsForWrites(t *testing.T) {
-	t.Parallel()
 	leader := newLeader(t, "auto", 1)
 	f := newForwarder(t, "auto", leader.addr)
 	for range 3 {
@@ -81,7 +78,6 @@ func TestWaitingTakesLeaveAFollowerConnectionsForWrites(t *testing.T) {
 }
 
 func TestTakeThatHasAcknowledgedIsNotSentToTheNextLeader(t *testing.T) {
-	t.Parallel()
 	f := newLeader(t, "auto", 1)
 	f.enqueue("", "v")
 	c, r := f.dial()
@@ -93,7 +89,6 @@ func TestTakeThatHasAcknowledgedIsNotSentToTheNextLeader(t *testing.T) {
 }
 
 func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	f.enqueue("", "small")
@@ -124,7 +119,6 @@ func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
 }
 
 func TestOneTakerIsWokenWhileTheLogIsBusy(t *testing.T) {
-	t.Parallel()
 	const takers = 2 * notifyPerTurn
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
@@ -164,7 +158,6 @@ func (r countedReader) Read(
 
 // Each read walks a section from its start, on the loop, and a section may have a million messages.
 func TestDueMessagesOfOneSectionAreReadTogether(t *testing.T) {
-	t.Parallel()
 	var reads atomic.Int64
 	f := newFixture(t, "auto", func(o *settings) {
 		log := o.NewReader()
@@ -195,7 +188,6 @@ func TestDueMessagesOfOneSectionAreReadTogether(t *testing.T) {
 }
 
 func TestMetricsOfQueuesDoNotWaitForBusyReaders(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	f.enqueue("", "v")
@@ -217,7 +209,6 @@ func TestMetricsOfQueuesDoNotWaitForBusyReaders(t *testing.T) {
 
 // Only one such message is kept from a read, so the take that goes on after it must ask for the same one.
 func TestLargeMessagesDueAtTheSameMomentAreTaken(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.queueFixture(2, "")
 	f.enqueue("partition=0", strings.Repeat("x", 300<<10))
@@ -250,7 +241,6 @@ func (r headlessReader) Read(
 // One produce may bring a million jobs. If every take walked them from the first, each would hold up its loop for
 // milliseconds.
 func TestTakesWalkALargeSectionOnce(t *testing.T) {
-	t.Parallel()
 	var hide atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) {
 		log := o.NewReader()
@@ -280,7 +270,6 @@ func TestTakesWalkALargeSectionOnce(t *testing.T) {
 
 // The loop that leases a job is not the one that has to keep the answer for a slow reader.
 func TestTakesFromAnotherLoopAreBounded(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.queueFixture(1, "")
 	f.enqueue("", "small")
@@ -304,7 +293,6 @@ func TestTakesFromAnotherLoopAreBounded(t *testing.T) {
 }
 
 func TestFollowerWithoutRoomRedirectsATake(t *testing.T) {
-	t.Parallel()
 	leader := newLeader(t, "auto", 1)
 	leader.enqueue("", "v")
 	f := newForwarder(t, "auto", leader.addr)
@@ -323,7 +311,6 @@ func TestFollowerWithoutRoomRedirectsATake(t *testing.T) {
 }
 
 func TestRefusedDelayCreatesNoRocketTopic(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.DefaultMode = engine.Rocket })
 	for path, body := range map[string]string{
 		"produce?delay_ms=1": "v", "produce-ndjson?envelope=1": `{"value":1,"deliver_at_ms":1}`,

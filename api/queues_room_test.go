@@ -8,11 +8,13 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // The leader has committed the leases and answered. It is not silent, so a new leader is no reason to give up on it.
 func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
-	t.Parallel()
+	testkit.Slow(t)
 	leader := newLeader(t, "auto", 1)
 	leader.queueFixture(1, "")
 	f := newForwarder(t, "auto", leader.addr)
@@ -42,7 +44,7 @@ func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
 // A worker that leaves while its job is read from the disk must not use up an attempt, whatever loop it is on.
 func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 	for name, elsewhere := range map[string]bool{"same loop": false, "another loop": true} {
-		t.Run(name, func(t *testing.T) {
+		subtest(t, name, func(t *testing.T) {
 			f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 			f.queueFixture(1, "")
 			host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
@@ -76,7 +78,6 @@ func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 
 // Room is about the bytes of the answer, which may be six times those of its messages.
 func TestTakeWithoutRoomIsSmallAsItIsSent(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	for range 5 {
@@ -92,7 +93,6 @@ func TestTakeWithoutRoomIsSmallAsItIsSent(t *testing.T) {
 
 // A message that is not due is part of no answer, so its size is no reason to refuse one.
 func TestLargeDelayedMessageNeedsNoRoom(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	f.enqueue("delay_ms=3600000", strings.Repeat("x", 2*unreadPageBytes))

@@ -109,8 +109,7 @@ func eachQueueServer(t *testing.T, test func(*testing.T, *fixture)) {
 		loops         int
 		cold          bool
 	}{{"evio", "evio", 1, false}, {"four loops", "auto", 4, false}, {"cold", "auto", 2, true}} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		subtest(t, c.name, func(t *testing.T) {
 			f := newFixture(t, c.backend, func(o *settings) { o.Loops = c.loops })
 			f.log.Set(func(l *memLog) { l.Cold = c.cold })
 			test(t, f)
@@ -318,7 +317,6 @@ func TestRetentionOvertakesQueue(t *testing.T) {
 }
 
 func TestDeadLettersWaitForTheirTopic(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	f.expect(201, "POST", "/broker/topics", `{"name":"t.g.dead","mode":"rocket"}`)
@@ -345,8 +343,7 @@ func (f *clusterFixture) takeThenHoldCommits() takenMessage {
 func TestDeadLetterIsWrittenOnceWhereverLeadershipIsLost(t *testing.T) {
 	for i := range 6 {
 		commits, committed := i/2, i%2 == 0
-		t.Run(fmt.Sprint(commits, committed), func(t *testing.T) {
-			t.Parallel()
+		subtest(t, fmt.Sprint(commits, committed), func(t *testing.T) {
 			f := newClusterFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 			m := f.takeThenHoldCommits()
 			c, r := f.dial()
@@ -374,7 +371,6 @@ func TestDeadLetterIsWrittenOnceWhereverLeadershipIsLost(t *testing.T) {
 }
 
 func TestTakeIsAnsweredOnlyWhenItsLeaseIsCommitted(t *testing.T) {
-	t.Parallel()
 	for _, committed := range []bool{false, true} {
 		f := newClusterFixture(t, "auto")
 		f.lead()
@@ -400,7 +396,6 @@ func TestTakeIsAnsweredOnlyWhenItsLeaseIsCommitted(t *testing.T) {
 }
 
 func TestQueuesWaitForEveryMemberOnce(t *testing.T) {
-	t.Parallel()
 	var known atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) {
 		o.AllKnow = func(feature raftlog.Feature) bool { return feature != raftlog.FeatureQueues || known.Load() }
@@ -419,7 +414,6 @@ func TestQueuesWaitForEveryMemberOnce(t *testing.T) {
 }
 
 func TestQueueRefusals(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	f.expect(201, "POST", "/broker/topics", `{"name":"r","mode":"rocket"}`)
@@ -459,7 +453,6 @@ func TestQueueRefusals(t *testing.T) {
 }
 
 func TestQueuesAreListedAndDeleted(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.create(1)
 	f.enqueue("ts_ms=1", "old")

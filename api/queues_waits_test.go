@@ -14,7 +14,6 @@ import (
 // What holds when a request arrives may not hold when it goes on.
 
 func TestCallThatOutlastsTheTermIsForwarded(t *testing.T) {
-	t.Parallel()
 	next := scriptedLeader(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"from":"n2"}`) })
 	f := newLeader(t, "auto", 1, func(o *settings) {
 		o.Proxy = proxy.New(proxy.Options{ConnsMax: 4, IdleTimeout: time.Second, Logger: slog.New(slog.DiscardHandler)})
@@ -33,7 +32,6 @@ func TestCallThatOutlastsTheTermIsForwarded(t *testing.T) {
 // A take that is refused after its commit has cost its jobs an attempt. With one node down, workers would turn the
 // whole queue into dead letters without seeing a job.
 func TestTakeDoesNotWaitForEveryVoter(t *testing.T) {
-	t.Parallel()
 	f := newLeader(t, "auto", 1, func(o *settings) { o.WriteDisks = 3 })
 	f.queueFixture(1, "")
 	f.enqueue("", "1")
@@ -53,7 +51,6 @@ func TestTakeDoesNotWaitForEveryVoter(t *testing.T) {
 }
 
 func TestWaitingTakesFromAnotherLoopAreBounded(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.queueFixture(1, "")
 	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
@@ -84,7 +81,6 @@ func TestWaitingTakesFromAnotherLoopAreBounded(t *testing.T) {
 
 // A connection follows its takes to the group's loop, and takes along the answer that it has just been given.
 func TestUnreadAnswerCountsAfterItsConnectionHasMoved(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.queueFixture(1, "")
 	f.enqueue("", strings.Repeat("x", 7<<20))
@@ -108,7 +104,6 @@ func TestUnreadAnswerCountsAfterItsConnectionHasMoved(t *testing.T) {
 
 // A follower cannot drop the jobs, so it leaves them with the leader, which then sees a slow reader.
 func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
-	t.Parallel()
 	leader := newLeader(t, "auto", 1)
 	leader.queueFixture(1, "")
 	f := newForwarder(t, "auto", leader.addr)
@@ -144,7 +139,6 @@ func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
 
 // Nothing but its own turn tells a loop that the slow readers are done.
 func TestWaitingTakeLearnsThatThereIsRoomAgain(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.queueFixture(1, "")
 	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]

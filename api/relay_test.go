@@ -120,7 +120,6 @@ func TestRelayOfGzip(t *testing.T) {
 }
 
 func TestRelayMakesOneHop(t *testing.T) {
-	t.Parallel()
 	leader := newLeader(t, "auto", 1)
 	f := newForwarder(t, "auto", newForwarder(t, "auto", leader.addr).addr)
 	c, r := f.dial()
@@ -136,7 +135,6 @@ func TestRelayMakesOneHop(t *testing.T) {
 }
 
 func TestRelayWithoutAnAnswer(t *testing.T) {
-	t.Parallel()
 	var requests atomic.Int32
 	f := newForwarder(t, "auto", scriptedLeader(t, func(_ http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
@@ -199,7 +197,6 @@ func TestRelayOfStreamsAndLongPolls(t *testing.T) {
 }
 
 func TestRelayToASlowReader(t *testing.T) {
-	t.Parallel()
 	stalled := make(chan bool, 1)
 	f := newForwarder(t, "auto", scriptedLeader(t, func(w http.ResponseWriter, _ *http.Request) {
 		line, control := strings.Repeat("1", 10_000)+"\n", http.NewResponseController(w)
@@ -260,7 +257,6 @@ func TestRelayToTheLeaderElectedMeanwhile(t *testing.T) {
 }
 
 func TestAnEventSourceOutlastsALeaderThatFailsLate(t *testing.T) {
-	t.Parallel()
 	unsure := newLeader(t, "auto", 1)
 	unsure.cluster.set(func(c *fakeCluster) { c.leased, c.refusal = false, raftlog.ErrNotLeader })
 	dies := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }

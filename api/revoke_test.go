@@ -43,9 +43,8 @@ func openEnded(t *testing.T, f *fixture) map[string][]string {
 
 // New tokens end what the old ones had open and they do not allow, and nothing else.
 func TestNewTokensEndWhatIsOpen(t *testing.T) {
-	t.Parallel()
 	for _, now := range []string{"", "leaver@write", "leaver@read/other"} {
-		t.Run(now, func(t *testing.T) {
+		subtest(t, now, func(t *testing.T) {
 			eachLoops(t, func(t *testing.T, f *fixture) { endWhatIsOpen(t, f, now) })
 		})
 	}

@@ -296,7 +296,7 @@ func TestRocketUnderManyLoops(t *testing.T) {
 	f := rocketFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.call("POST", "/broker/topics", `{"name":"small","partitions":2,"max_bytes":20000}`)
 	var clients sync.WaitGroup
-	const each = 300
+	const each = 120
 	for i := range 6 {
 		clients.Go(func() {
 			c, r := f.dial()

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // enveloped are lines of produce-ndjson?envelope=1: n messages with this key, this far apart.
@@ -54,6 +56,7 @@ func TestJoinReadsPartitionsByTime(t *testing.T) {
 
 // TestJoinOfLargeMessagesInManyPartitions has messages that are larger than a partition's share of memory.
 func TestJoinOfLargeMessagesInManyPartitions(t *testing.T) {
+	testkit.Slow(t)
 	f := newFixture(t, "auto")
 	for _, topic := range []string{"l", "r"} {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":64}`, topic))

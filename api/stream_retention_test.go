@@ -11,7 +11,6 @@ import (
 // TestStreamsOfDeletedTopic: those who wait for messages of a topic that is deleted are told so, whichever loop they
 // are on.
 func TestStreamsOfDeletedTopic(t *testing.T) {
-	t.Parallel()
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)

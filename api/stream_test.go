@@ -313,6 +313,7 @@ func TestStreamClientGone(t *testing.T) {
 
 // TestStreamsAtStop: a server that stops ends its streams in good order.
 func TestStreamsAtStop(t *testing.T) {
+	serial(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
@@ -337,7 +338,8 @@ func TestSlowFollower(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
-		const messages, size = 60, 250_000
+		const size = 250_000
+		messages := testkit.BriefOrLong(24, 60) // more than the sockets hold
 		for _, accept := range streamTypes {
 			slow := f.follow("/broker/consume/t/g/2?offset=latest", accept)
 			fast := f.follow("/broker/consume/t/g/2?offset=latest", accept)
@@ -513,7 +515,6 @@ func TestStreamOnFollower(t *testing.T) {
 // TestStreamWaitsForBusyReaders: where no goroutine is free to read what is cold, and no memory for large pieces, a
 // stream waits and tries again.
 func TestStreamWaitsForBusyReaders(t *testing.T) {
-	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.topic(1)

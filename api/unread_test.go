@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/internal/testkit"
 )
 
 // TestUnreadPagesAreBounded: clients that ask for large pages and do not read them are refused more once the loop keeps
@@ -15,18 +16,19 @@ import (
 // for long enough.
 func TestUnreadPagesAreBounded(t *testing.T) {
 	if testing.Short() {
-		t.Skip("renders a gigabyte of pages")
+		t.Skip("renders pages of ten megabytes")
 	}
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Hour) })
 		f.topic(3)
 		f.put(1, "small")
+		f.put(0, strings.Repeat("x", 7<<20))
 		for range 3 {
-			f.put(0, strings.Repeat("x", 7<<20))
 			f.put(2, strings.Repeat("y", 200<<10))
 		}
 		f.call("PUT", "/kv/n/k", "small")
 		l := f.server.loops[0]
+		l.on(func() { l.making += testkit.BriefOrLong(unreadBytesMax-10<<20, 0) }) // so that a few pages fill the rest
 		// stalled is for how long clients have taken nothing, whatever the machine needed to get here.
 		stalled := func(d time.Duration) {
 			l.on(func() {
@@ -113,7 +115,6 @@ func (f *fixture) hang(path string) net.Conn {
 // TestStreamsWithoutRoomShowThatTheyLive: a stream whose next message has no room may wait for minutes, in which its
 // client has to hear something.
 func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, "auto")
 	f.topic(1)
 	l := f.server.loops[0]

@@ -6,7 +6,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 )
 
 const uploadBytes = 200_000
@@ -29,16 +28,16 @@ func uploadFixture(t *testing.T, backend string) *fixture {
 func TestUploadsShareABudget(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := uploadFixture(t, backend)
-		admitted := func() (net.Conn, *bufio.Reader) {
-			for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-				c, r, head := f.announce(t, produceStart)
-				if strings.Contains(head, " 100 ") {
-					return c, r
+		admitted := func() (c net.Conn, r *bufio.Reader) {
+			waitFor(t, "room", func() bool {
+				var head string
+				if c, r, head = f.announce(t, produceStart); strings.Contains(head, " 100 ") {
+					return true
 				}
 				c.Close()
-			}
-			t.Fatal("no room comes free")
-			return nil, nil
+				return false
+			})
+			return c, r
 		}
 		finishes, r := admitted()
 		leaves, _ := admitted()

@@ -179,7 +179,7 @@ func TestFullBatches(t *testing.T) {
 		"large":   {3, 2, 3 << 20},
 		"waiters": {72, 250, 1},
 	} {
-		t.Run(name, func(t *testing.T) {
+		subtest(t, name, func(t *testing.T) {
 			f := newFixture(t, readsOn(t), func(o *settings) { o.CommitsInFlight = 1 })
 			f.call("POST", "/broker/topics", `{"name":"t","partitions":100}`)
 			f.log.Set(func(m *memLog) { m.Hold = true })

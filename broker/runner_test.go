@@ -11,6 +11,7 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/broker/eval"
 	"ayder/engine"
+	"ayder/internal/testkit"
 )
 
 // createPipeline creates one that writes into a topic of its own name.
@@ -89,7 +90,7 @@ func TestPipelineIsTakenUpAgain(t *testing.T) {
 		})
 	}
 	ts, produced := 0, 0
-	for range 60 {
+	for range testkit.BriefOrLong(20, 60) {
 		lines := make([]string, 0, 3000)
 		for range 1 + rng.IntN(3000) {
 			ts += rng.IntN(20)
