@@ -41,7 +41,7 @@ func (l *loop) authorize(x *exchange, r *route) (*auth.Scope, error) {
 func (l *loop) authenticate(x *exchange) (*auth.Scope, error) {
 	c, tokens, field := x.conn, l.server.options.Tokens.Load(), x.req.Authorization
 	if query, ticket := x.splitTicket(); ticket != nil {
-		return x.checkTicket(tokens, query, ticket)
+		return x.checkTicket(tokens, query, ticket, l.server.broker.Options().Clock.Now())
 	}
 	if c.loop == l && c.tokens == tokens && len(field) > 0 && bytes.Equal(c.authorization, field) {
 		return c.scope, nil

@@ -51,9 +51,9 @@ func (x *exchange) signed(query []byte) string {
 }
 
 // checkTicket checks the expiry only when a request arrives, so a stream or a long poll can outlast its ticket.
-func (x *exchange) checkTicket(tokens *auth.Tokens, query, ticket []byte) (*auth.Scope, error) {
+func (x *exchange) checkTicket(tokens *auth.Tokens, query, ticket []byte, now time.Time) (*auth.Scope, error) {
 	scope, expiresMs, err := tokens.CheckTicket(ticket, x.signed(query))
-	if expiresMs != 0 && !x.owned && uint64(time.Now().UnixMilli()) >= expiresMs {
+	if expiresMs != 0 && !x.owned && uint64(now.UnixMilli()) >= expiresMs {
 		return nil, errors.New("the ticket has expired")
 	}
 	return scope, err
@@ -92,7 +92,7 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 	}
 	expiresMs, expires := uint64(0), "null"
 	if ttlMs > 0 {
-		expiresMs = uint64(time.Now().UnixMilli()) + ttlMs
+		expiresMs = uint64(l.server.broker.Options().Clock.Now().UnixMilli()) + ttlMs
 		expires = strconv.FormatUint(expiresMs, 10)
 	}
 	signed, _ := wanted.splitTicket()

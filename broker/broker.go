@@ -9,6 +9,7 @@ import (
 
 	"ayder/broker/eval"
 	"ayder/engine"
+	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/netpoll"
 )
@@ -37,9 +38,10 @@ type Broker struct {
 
 // New returns a broker whose loops have yet to be started.
 func New(o Options) *Broker {
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
 	b.lifetime, b.end = context.WithCancel(context.Background())
-	b.clock.correction = o.ClockCorrection
+	b.clock.source, b.clock.correction = o.Clock, o.ClockCorrection
 	b.env = eval.Env{
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
 		Stamp: b.clock.stamp, Settled: b.settled, Produced: b.produced,
@@ -77,7 +79,7 @@ func (b *Broker) Start(n *netpoll.Loop, face Face, counters *metrics.Counters) *
 	if int(b.running.Add(1)) == len(b.loops) {
 		close(b.started)
 		if b.options.GroupRetention > 0 {
-			go b.expireGroups()
+			go b.options.Clock.Every(b.lifetime, b.options.GroupRetention/groupTicks, b.expireGroups)
 		}
 	}
 	<-b.started

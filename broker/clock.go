@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ayder/engine"
+	"ayder/internal/clock"
 	"ayder/internal/record"
 	"ayder/netpoll"
 )
@@ -17,6 +18,7 @@ const clockBackMsMax = 60e3
 // so waiting for the wall clock to catch up would stop all expiry; instead it advances from the log's time by the
 // monotonic clock. Messages without a time of their own still get the wall clock's.
 type logClock struct {
+	source     clock.Clock
 	ahead      atomic.Int64         // of the monotonic clock, in milliseconds, at least
 	correction func() time.Duration // of this machine's clock, if most nodes show another time; may be nil
 	stamped    atomic.Uint64        // the last time given to messages
@@ -24,7 +26,7 @@ type logClock struct {
 
 // wall is the wall clock in Unix milliseconds.
 func (c *logClock) wall() uint64 {
-	at := time.Now()
+	at := c.source.Now()
 	if c.correction != nil {
 		at = at.Add(c.correction())
 	}

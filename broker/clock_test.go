@@ -5,17 +5,18 @@ import (
 	"time"
 
 	"ayder/engine"
+	"ayder/internal/clock"
 	"ayder/internal/record"
 )
 
 func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
 	var by time.Duration
-	c := logClock{correction: func() time.Duration { return by }}
+	c := logClock{source: clock.System{}, correction: func() time.Duration { return by }}
 	before := c.stamp()
 	if by = -30 * time.Second; c.stamp() < before {
 		t.Error("the time of messages fell")
 	}
-	next := logClock{correction: c.correction}
+	next := logClock{source: clock.System{}, correction: c.correction}
 	next.reached(before)
 	if next.resume(); next.stamp() < before {
 		t.Error("it fell with a restart")

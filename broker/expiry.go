@@ -53,17 +53,9 @@ func (b *Broker) UnusedGroups() (names []string) {
 	return names
 }
 
-// expireGroups runs until the broker stops.
-func (b *Broker) expireGroups() {
-	for {
-		select {
-		case <-b.lifetime.Done():
-			return
-		case <-time.After(b.options.GroupRetention / groupTicks):
-		}
-		if err := b.SweepGroups(); err != nil && b.lifetime.Err() == nil {
-			b.options.Logger.Info("cannot delete the offsets of unused groups yet", "reason", err)
-		}
+func (b *Broker) expireGroups(time.Time) {
+	if err := b.SweepGroups(); err != nil && b.lifetime.Err() == nil {
+		b.options.Logger.Info("cannot delete the offsets of unused groups yet", "reason", err)
 	}
 }
 

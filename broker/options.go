@@ -8,6 +8,7 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/clock"
 	"ayder/internal/record"
 	"ayder/netpoll"
 	"ayder/raftlog"
@@ -17,6 +18,7 @@ import (
 type Options struct {
 	Engine *engine.Engine // with one shard per loop
 	Logger *slog.Logger
+	Clock  clock.Clock // nil: the machine's
 
 	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop
 	NewReader func() Reader
@@ -32,7 +34,7 @@ type Options struct {
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters
 	// AllKnow reports whether every member can apply a feature. Nil means yes.
 	AllKnow func(raftlog.Feature) bool
-	// ClockCorrection is added to this machine's clock. It is called often. May be nil.
+	// ClockCorrection is added to the clock. It is called often. May be nil.
 	ClockCorrection func() time.Duration
 
 	QueryWorkers int    // queries that run at a time; 0: QueryWorkersFor all processors

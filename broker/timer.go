@@ -3,6 +3,7 @@ package broker
 import (
 	"container/heap"
 	"slices"
+	"time"
 )
 
 // Timer calls a function on a loop at a given time. It is embedded in the waiter, because ten thousand consumers each
@@ -29,6 +30,23 @@ func (l *Loop) StopTimer(t *Timer) {
 	if t.slot != 0 {
 		heap.Remove(&l.timers, t.slot-1)
 	}
+}
+
+// AdvanceTimers brings the timers of all loops forward by d, and waits until those that are then due have fired. It is
+// for a test that has set Options.Clock forward. Timeouts of connections, sessions and commits are not affected.
+func (b *Broker) AdvanceTimers(d time.Duration) {
+	if !b.awaitStart() {
+		return
+	}
+	b.onLoops(b.loops, func(l *Loop) {
+		now := l.net.Now()
+		for _, t := range l.timers {
+			t.at = max(t.at-int64(d), min(t.at, now))
+		}
+		heap.Init(&l.timers)
+		l.checkKeysBy(now)
+		l.fireTimers(now)
+	})
 }
 
 func (l *Loop) fireTimers(now int64) {

@@ -18,7 +18,7 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/cmd/ayder/internal/backup"
+	"ayder/internal/backup"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )

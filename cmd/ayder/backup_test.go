@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/cmd/ayder/internal/backup"
 	"ayder/engine"
+	"ayder/internal/backup"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )

@@ -12,6 +12,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
+// expiryNotice is how long before a certificate expires the warnings start.
+const expiryNotice = 30 * 24 * time.Hour
+
 // httpsArgs are the flags of a server that shows the certificate "server" in dir.
 func httpsArgs(t *testing.T, dir string) []string {
 	return []string{

@@ -1,18 +1,15 @@
 package main
 
 import (
-	"crypto/x509"
 	"fmt"
 	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
-	"ayder/raftlog"
 )
 
 // newForwardingGroup prepares three nodes that forward, as nodes do by default.
@@ -65,30 +62,6 @@ func TestForwardingOverTLS(t *testing.T) {
 	g.eventually("the log says why", func() bool { return strings.Contains(wary.Log(), "unknown authority") })
 	if strings.Contains(wary.Log(), "s3cret") {
 		t.Error("the query is in the log:", wary.Log())
-	}
-}
-
-func TestWhichLeaderIsTrusted(t *testing.T) {
-	ours, theirs := t.TempDir(), t.TempDir()
-	authorities := map[string]*authority.Authority{ours: mustAuthority(t, ours), theirs: mustAuthority(t, theirs)}
-	pair := func(dir, id string) *keyPair {
-		issue(t, authorities[dir], id, time.Now().Add(-time.Hour), 24*time.Hour)
-		p, err := loadKeyPair(authority.CertFile(dir, id), authority.KeyFile(dir, id))
-		must(t, err)
-		return p
-	}
-	own, member, stranger := pair(theirs, "shared"), pair(ours, "n1"), pair(theirs, "n1")
-	nodes, err := raftlog.LoadTLS(authority.CAFile(ours), member.certFile, member.keyFile, "n1")
-	must(t, err)
-	s := &secrets{https: own, nodes: nodes}
-	for i, c := range []struct {
-		shown   *keyPair
-		host    string
-		trusted bool
-	}{{own, "other", true}, {member, "127.0.0.1", true}, {member, "other", false}, {stranger, "127.0.0.1", false}} {
-		if err := s.verifyLeader(c.host, []*x509.Certificate{c.shown.now.Load().Leaf}); (err == nil) != c.trusted {
-			t.Errorf("case %d: %v", i, err)
-		}
 	}
 }
 

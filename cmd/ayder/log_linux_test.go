@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/config"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )

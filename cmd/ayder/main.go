@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"ayder/cmd/ayder/internal/cli"
-	"ayder/cmd/ayder/internal/config"
-	"ayder/cmd/ayder/internal/manual"
+	"ayder/internal/config"
+	"ayder/internal/manual"
 	"ayder/internal/uring"
 	"ayder/raftlog"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"ayder/cmd/ayder/internal/cli"
-	"ayder/cmd/ayder/internal/config"
-	"ayder/cmd/ayder/internal/manual"
+	"ayder/internal/config"
+	"ayder/internal/manual"
 )
 
 // overview is what ayder --help prints.

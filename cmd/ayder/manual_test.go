@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"ayder/cmd/ayder/internal/cli"
-	"ayder/cmd/ayder/internal/config"
-	"ayder/cmd/ayder/internal/manual"
+	"ayder/internal/config"
+	"ayder/internal/manual"
 )
 
 // The manual names every command, flag and setting, and is a page that man can show.

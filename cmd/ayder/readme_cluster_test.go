@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/config"
 	"ayder/internal/testkit/proc"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/config"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )

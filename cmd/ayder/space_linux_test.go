@@ -66,7 +66,7 @@ const keptBytes = 20_000
 // removed.
 func (u *tenant) fill(target string) (count int) {
 	// Space of earlier deletions may still come back.
-	for body := counted(0, slabBytes); u.keep(); time.Sleep(reclaimLook * 5 / 4) {
+	for body := counted(0, slabBytes); u.keep(); time.Sleep(1250 * time.Millisecond) {
 		for u.write(fmt.Sprint(target, count), body) {
 			count++
 			u.keep()

@@ -10,10 +10,10 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
-	"ayder/cmd/ayder/internal/backup"
 	"ayder/cmd/ayder/internal/cli"
-	"ayder/cmd/ayder/internal/manual"
+	"ayder/internal/backup"
 	"ayder/internal/certs"
+	"ayder/internal/manual"
 )
 
 // dirTool is a command that works on directories.

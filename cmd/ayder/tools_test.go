@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,9 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/aof"
-	"ayder/cmd/ayder/internal/config"
-	"ayder/internal/record"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
@@ -93,21 +89,6 @@ func TestUsageErrorsNameTheMistake(t *testing.T) {
 		}
 		if strings.Contains(out, "goroutine ") {
 			t.Errorf("ayder %v: a stack trace:\n%s", c.args, out)
-		}
-	}
-}
-
-func TestSegmentsAreWholeBlocks(t *testing.T) {
-	for _, size := range []string{"4194304", "4200001"} {
-		c, err := config.Parse([]string{"--body-bytes=1MiB", "--segment-bytes=" + size}, os.Getenv)
-		if err = errors.Join(err, c.Resolve(), checkFrame(&c)); err != nil {
-			t.Fatal(err)
-		}
-		o := aof.Options{Dir: t.TempDir(), SegmentBytes: c.SegmentBytes, FrameBytesMax: frameBytesMax(&c)}
-		log, err := aof.Open(o, func(record.Frame) error { return nil })
-		must(t, err)
-		if err := log.Close(); err != nil {
-			t.Error(err)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func TestImports(t *testing.T) {
 		"bench/run/a.go", importing("ayder/bench/hgrm", "golang.org/x/sys/unix", "ayder/aof"),
 		"tools/tidy/a.go", importing("ayder/internal/record"),
 		"tools/crashtest/a.go", importing("ayder/internal/record"),
-		"cmd/ayder/a.go", importing("ayder/api", "ayder/cmd/ayder/internal/config", "ayder/bench"),
+		"cmd/ayder/a.go", importing("ayder/server", "ayder/internal/config", "ayder/bench"),
 		"elsewhere/a.go", importing("ayder/api"),
 		"internal/elsewhere/a.go", importing("os"),
 	)

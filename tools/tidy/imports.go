@@ -11,21 +11,25 @@ import (
 // ends in "/..." stands for all packages below it; a package belongs to the longest row that
 // matches. Everybody may import internal/invariant.
 var arrows = map[string][]string{
-	// The only place that reads flags and the environment and wires everything together.
-	"cmd/ayder/...": {
+	// The only place that reads flags and the environment.
+	"cmd/ayder/...": {"server", "aof", "aof/repair", "raftlog", "internal/...", "cmd/ayder/..."},
+	// Puts a node together.
+	"server": {
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
-		"kafka", "internal/...", "cmd/ayder/...",
+		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
+		"internal/record", "internal/uring",
 	},
+	"server/servertest": {"server", "aof", "aof/aoftest", "internal/config", "internal/uring", "internal/testkit/..."},
 	"cmd/ayder/internal/cli": {
-		"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "internal/textfile", "aof",
+		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
 		"broker", // for the partition of a key
 	},
-	"cmd/ayder/internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
-	"cmd/ayder/internal/manual": {},
+	"internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
+	"internal/manual": {},
 	// Reads each limit and default from the package that enforces it.
-	"cmd/ayder/internal/config": {
+	"internal/config": {
 		"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/record",
-		"internal/units", "internal/textfile", "cmd/ayder/internal/manual",
+		"internal/units", "internal/textfile", "internal/manual",
 	},
 	// The HTTP face. It writes only through the broker.
 	"api": {
@@ -52,7 +56,7 @@ var arrows = map[string][]string{
 	// What every face asks for; knows no HTTP.
 	"broker": {
 		"broker/eval", "broker/problem", "engine", "aof", "raftlog", "netpoll",
-		"internal/auth", "internal/metrics", "internal/query", "internal/record", "internal/schema",
+		"internal/auth", "internal/clock", "internal/metrics", "internal/query", "internal/record", "internal/schema",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll",
@@ -78,6 +82,7 @@ var arrows = map[string][]string{
 	"raftlog":                    {"aof", "aof/repair", "raftlog/internal/transport", "internal/record"},
 	"raftlog/internal/transport": {"internal/codec", "internal/record"},
 
+	"internal/clock":      {},
 	"internal/record":     {},
 	"internal/codec":      {},
 	"internal/uring":      {},
@@ -113,7 +118,7 @@ var modules = map[string][]string{
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
-	"github.com/spf13/pflag":                  {"cmd/ayder/..."},
+	"github.com/spf13/pflag":                  {"cmd/ayder/...", "internal/config"},
 	"github.com/klauspost/compress":           {"api", "internal/schema", "kafka/recordbatch"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
 	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak"}, // the codec of Kafka's protocol
@@ -121,7 +126,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"golang.org/x/sys": {
-		"internal/uring", "netpoll", "aof/...", "raftlog/...", "cmd/ayder/...", "bench/...", "tools/...",
+		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",
 	},
 	"go.yaml.in/yaml/v3":               {"docs"}, // the OpenAPI document
 	"modernc.org/sqlite":               {},       // what queries are compared with, in test files

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ayder/aof"
-	"ayder/cmd/ayder/internal/backup"
+	"ayder/internal/backup"
 )
 
 var backupCommands = []command{

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ayder/cmd/ayder/internal/manual"
+	"ayder/internal/manual"
 )
 
 // Describe lists the commands and their flags, for the manual and for shells.

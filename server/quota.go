@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/config"
 )
 
 // busyPollNs turns polling off in a cluster, where it gains nothing, and where the process has no core to spare. Under

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"ayder/cmd/ayder/internal/manual"
+	"ayder/internal/manual"
 )
 
 // Help writes every setting, grouped, with its flag, type, default and variable.

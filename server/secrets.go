@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"crypto/tls"
@@ -8,40 +8,48 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/cmd/ayder/internal/config"
 	"ayder/internal/auth"
+	"ayder/internal/clock"
+	"ayder/internal/config"
 	"ayder/raftlog"
 )
 
-// SIGHUP reloads the tokens, the certificate for clients, and the certificate and CA used between nodes. Each is
+// secrets are the tokens, the certificate for clients, and the certificate and CA used between nodes. Each is
 // reloaded independently: a bad file is logged, leaves the previous version in use, and does not affect the others. New
 // tokens end any activity that they no longer allow; certificates apply to new connections.
-
-// secrets is all of that.
 type secrets struct {
 	c      *config.Config
 	logger *slog.Logger
+	clock  clock.Clock
 	tokens *auth.Holder
 	https  *keyPair     // nil: no TLS for clients
 	nodes  *raftlog.TLS // nil: none between nodes
 }
 
+// loadSecrets loads what clients are shown. The certificates between nodes are added once Raft has started.
+func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
+	s = &secrets{c: &o.Config, logger: o.Logger, clock: o.Clock, tokens: tokens}
+	if s.c.TLSCert != "" {
+		s.https, err = loadKeyPair(s.c.TLSCert, s.c.TLSKey)
+	}
+	return s, err
+}
+
 // reload reads everything again.
 func (s *secrets) reload() {
 	if s.c.BearerTokensFile != "" {
-		s.took("tokens", s.reloadTokens())
+		s.logReload("tokens", s.reloadTokens())
 	}
 	if s.https != nil {
-		s.took("certificate for clients", s.https.reload())
+		s.logReload("certificate for clients", s.https.reload(s.clock.Now()))
 	}
 	if s.nodes != nil {
-		s.took("certificates between nodes", s.nodes.Reload())
+		s.logReload("certificates between nodes", s.nodes.Reload())
 	}
 	s.warnOfExpiry()
 }
 
-// took logs what became of one.
-func (s *secrets) took(what string, err error) {
+func (s *secrets) logReload(what string, err error) {
 	if err != nil {
 		s.logger.Error(what+" not reloaded; the previous version stays in use", "error", err)
 		return
@@ -96,12 +104,12 @@ func loadKeyPair(certFile, keyFile string) (*keyPair, error) {
 var errExpired = errors.New("the certificate has expired")
 
 // reload reloads the pair. An expired certificate does not replace the current one.
-func (c *keyPair) reload() error {
+func (c *keyPair) reload(now time.Time) error {
 	read, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		return err
 	}
-	if read.Leaf.NotAfter.Before(time.Now()) {
+	if read.Leaf.NotAfter.Before(now) {
 		return fmt.Errorf("%s: %w on %s", c.certFile, errExpired, read.Leaf.NotAfter.Format(time.DateTime))
 	}
 	c.now.Store(&read)

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package main
+package server
 
 // background does nothing: only Linux has SCHED_BATCH.
 func background() {}

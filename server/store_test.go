@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"errors"
@@ -8,34 +8,54 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
-	"ayder/cmd/ayder/internal/config"
 	"ayder/engine"
+	"ayder/internal/config"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
 
-// newStore opens a store in an empty directory, without loops.
-func newStore(t *testing.T) *store {
+func must(t *testing.T, err error) {
 	t.Helper()
-	c, err := config.Parse([]string{"--data-dir", t.TempDir(), "--segment-bytes", "64MiB", "--loops", "1"},
-		func(string) string { return "" })
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// storeOptions are for a store in an empty directory.
+func storeOptions(t *testing.T, args ...string) *Options {
+	t.Helper()
+	args = append([]string{"--segment-bytes=4MiB", "--body-bytes=64KiB", "--loops=1"}, args...)
+	c, err := config.Parse(args, func(string) string { return "" })
 	must(t, err)
-	st, err := openStore(&c, slog.New(slog.DiscardHandler))
+	o := &Options{Config: c, Logger: slog.New(slog.DiscardHandler), FS: aoftest.NewMemFS(1)}
+	_, err = settle(&o.Config, o.Logger)
+	must(t, err)
+	return o
+}
+
+// mustOpen opens a store without loops.
+func mustOpen(t *testing.T, o *Options) *store {
+	t.Helper()
+	st, err := openStore(o)
 	must(t, err)
 	return st
 }
 
+func TestSegmentsAreWholeBlocks(t *testing.T) {
+	must(t, mustOpen(t, storeOptions(t, "--body-bytes=1MiB", "--segment-bytes=4200001")).close())
+}
+
 // While nothing is written, the loops are not asked for their state again and again.
 func TestNoCheckpointOfWhatHasOne(t *testing.T) {
-	st := newStore(t)
+	st := mustOpen(t, storeOptions(t))
 	defer st.close()
 	asked := 0
 	checkpointer := func(done func([]byte)) {
 		asked++
 		done(nil)
 	}
-	st.checkpointer.Store(&checkpointer)
-	r := &reclaimer{st: st}
+	st.checkpoints.capture.Store(&checkpointer)
+	r := &reclaimer{st: st, now: time.Now()}
 	if r.checkpoint() || asked > 0 {
 		t.Errorf("asked %d times", asked)
 	}
@@ -43,7 +63,7 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 
 // A store that is closed does not wait until all space is given back.
 func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
-	st := newStore(t)
+	st := mustOpen(t, storeOptions(t))
 	st.tasks.Go(func() { // as if there were always more
 		for err := error(nil); !errors.Is(err, aof.ErrClosed); {
 			_, err = st.log.Reclaim(aof.Floors(func(record.Stream) uint64 { return 0 }), aof.ReclaimOptions{})
@@ -64,15 +84,8 @@ func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
 // A loop that has given up on a slow disk, or lost its ring, does not learn that another loop's write made its batch
 // durable.
 func TestLastCheckpointSkipsNoBatch(t *testing.T) {
-	args := []string{"--data-dir", t.TempDir(), "--segment-bytes", "4MiB", "--body-bytes", "64KiB", "--loops", "2"}
-	c, err := config.Parse(args, func(string) string { return "" })
-	must(t, err)
-	open := func() *store {
-		st, err := openStore(&c, slog.New(slog.DiscardHandler))
-		must(t, err)
-		return st
-	}
-	st := open()
+	o := storeOptions(t, "--loops=2")
+	st := mustOpen(t, o)
 	var disk [2]aoftest.Submitter
 	woken := make(chan struct{}, 16)
 	staying := st.log.NewWriter(&disk[0], func() { woken <- struct{}{} })
@@ -99,7 +112,7 @@ func TestLastCheckpointSkipsNoBatch(t *testing.T) {
 	staying.Flush()
 	disk[0].CompleteAll()
 	must(t, st.close())
-	st = open()
+	st = mustOpen(t, o)
 	defer st.close()
 	if st.engine.Topic([]byte("b")) == nil {
 		t.Errorf("the log has %d batches, and the second one's topic is missing", st.log.LastIndex())

@@ -29,7 +29,7 @@ func TestFilesStayWhileABackupIsRead(t *testing.T) {
 func TestRewrittenSegmentsHideNoTime(t *testing.T) {
 	dir := t.TempDir()
 	whole := File{Piece: aof.Piece{Name: "00000000000000000001.aof", ID: "1", First: 1}}
-	b, err := os.ReadFile(filepath.Join("../../../../aof/testdata/v1", whole.Name))
+	b, err := os.ReadFile(filepath.Join("../../aof/testdata/v1", whole.Name))
 	if err == nil {
 		err = os.WriteFile(whole.path(dir), b, 0o600)
 	}

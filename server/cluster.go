@@ -1,20 +1,16 @@
-package main
+package server
 
 import (
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
-	"os"
-	"os/signal"
 	"sync"
-	"syscall"
 	"time"
 
 	"ayder/broker"
-	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/config"
 	"ayder/raftlog"
 )
 
@@ -24,19 +20,19 @@ import (
 
 // cluster is this node's part in its cluster. It implements broker.Cluster.
 type cluster struct {
-	*raftlog.Node // set by startNode
-	logger        *slog.Logger
-	flushLog      func()       // before the process ends or starts over
-	tls           *raftlog.TLS // nil: plain TCP between the nodes
+	*raftlog.Node // set by start
+	o             *Options
+	recovery      *raftlog.Recovery // what of the log is known to be committed
+	tls           *raftlog.TLS      // nil: plain TCP between the nodes
 
 	broker *broker.Broker
-	mu     sync.Mutex // what is told to it comes one after the other
+	mu     sync.Mutex // orders the calls of the broker, which come from two goroutines
 }
 
-// startNode starts raft over the open log; b receives what is committed.
-func (st *store) startNode(c *config.Config, b *broker.Broker, flushLog func()) error {
-	h, cl := c.HA, st.cluster
-	cl.broker, cl.flushLog = b, flushLog
+// start starts Raft over the store's open log; b receives what is committed.
+func (cl *cluster) start(st *store, b *broker.Broker) error {
+	c, h := &cl.o.Config, cl.o.Config.HA
+	cl.broker = b
 	listener, dial, err := cl.peerNetwork(h)
 	if err != nil {
 		return err
@@ -52,12 +48,12 @@ func (st *store) startNode(c *config.Config, b *broker.Broker, flushLog func()) 
 		peers = append(peers, p)
 	}
 	cl.Node, err = raftlog.Start(raftlog.Options{
-		Log: st.log, Dir: c.DataDir, NodeID: h.NodeID, Peers: peers, Recovery: st.replay, Bootstrap: h.BootstrapLeader,
-		Listener: listener, Dial: dial,
+		Log: st.log, FS: cl.o.FS, Dir: c.DataDir, NodeID: h.NodeID, Peers: peers, Recovery: cl.recovery,
+		Bootstrap: h.BootstrapLeader, Listener: listener, Dial: dial,
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial",
-		Apply: cl.apply, Leading: cl.leading, Fatal: cl.fatal, Checkpoint: st.markSealed, Restart: cl.restart,
-		UnusedGroups: b.UnusedGroups, Logger: cl.logger,
+		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Checkpoint: st.checkpointSealed, Restart: cl.o.Restart,
+		UnusedGroups: b.UnusedGroups, Logger: cl.o.Logger,
 	})
 	return err
 }
@@ -68,13 +64,11 @@ func (cl *cluster) unusedElsewhere(ctx context.Context, groups []string) ([]stri
 
 // peerNetwork is how nodes reach each other: TCP, or TLS where it is configured.
 func (cl *cluster) peerNetwork(h *config.HA) (net.Listener, func(context.Context, string) (net.Conn, error), error) {
-	listener, err := net.Listen("tcp", h.RaftListen())
+	listener, err := cl.o.Peers.Listen(h.RaftListen())
 	if err != nil {
 		return nil, nil, fmt.Errorf("listen for the other nodes: %w", err)
 	}
-	plain := func(ctx context.Context, addr string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
-	}
+	plain := cl.o.Peers.Dial
 	if h.TLS == nil {
 		return listener, plain, nil
 	}
@@ -108,45 +102,19 @@ func (cl *cluster) leading(won bool) {
 	}
 }
 
-// fatal exits the process. A node whose disk has failed must not remain an active member, and another one takes over
-// immediately.
-func (cl *cluster) fatal(err error) {
-	cl.logger.Error("fatal cluster error, shutting down", "error", err)
-	cl.flushLog()
-	os.Exit(1)
-}
-
-// restart starts the program over in its process.
-func (cl *cluster) restart() error {
-	path, err := os.Executable()
-	if err != nil {
-		return fmt.Errorf("restart the node: %w", err)
-	}
-	cl.flushLog()
-	if stopping.Load() { // the new program would not know, and go on serving
-		return errors.New("restart the node: the server is stopping")
-	}
-	signal.Ignore(syscall.SIGHUP) // unlike a handler, this lasts until the new program has its own
-	defer signal.Notify(hangups, syscall.SIGHUP)
-	return fmt.Errorf("restart the node: %w", syscall.Exec(path, os.Args, os.Environ()))
-}
-
 // handOver makes another node the leader, if this one is.
 func (cl *cluster) handOver(timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	if cl.Leading() {
-		if err := cl.Transfer(ctx, ""); err != nil {
-			cl.logger.Warn("leadership transfer failed; the other nodes will elect a leader", "error", err)
-		}
+	if !cl.Leading() {
+		return
+	}
+	if err := within(timeout, func(ctx context.Context) error { return cl.Transfer(ctx, "") }); err != nil {
+		cl.o.Logger.Warn("leadership transfer failed; the other nodes will elect a leader", "error", err)
 	}
 }
 
-// stop ends raft; what is parked is answered on the way.
+// stop ends Raft. The requests that wait for it are answered on the way.
 func (cl *cluster) stop(timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	if err := cl.Shutdown(ctx); err != nil {
-		cl.logger.Warn("raft did not stop cleanly", "error", err)
+	if err := within(timeout, cl.Shutdown); err != nil {
+		cl.o.Logger.Warn("raft did not stop cleanly", "error", err)
 	}
 }

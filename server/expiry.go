@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"crypto/x509"
@@ -25,7 +25,7 @@ func (s *secrets) certificates() (all []metrics.Certificate) {
 
 func (s *secrets) warnOfExpiry() {
 	for _, c := range s.certificates() {
-		switch left := time.Until(c.NotAfter); {
+		switch left := c.NotAfter.Sub(s.clock.Now()); {
 		case left <= 0:
 			s.logger.Error("a certificate has expired: renew it and send SIGHUP", "use", c.Use, "not_after", c.NotAfter)
 		case left < expiryNotice:

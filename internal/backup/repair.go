@@ -80,7 +80,7 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 		defer pin(r.From)()
 	}
 	w := &repairRun{Repair: r, dir: dir, out: out}
-	if Unfinished(dir) {
+	if Unfinished(aof.OS(), dir) {
 		return false, w.printf("damage: a restore into %s was interrupted: empty it and restore again", dir)
 	}
 	if w.member, err = raftlog.HasState(r.FS, dir); err != nil {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"ayder/aof"
@@ -146,9 +147,9 @@ func (r *Restored) salvage(copies []repair.BackupFile, index uint64, dir string)
 }
 
 // Unfinished reports whether a restore into dir did not finish.
-func Unfinished(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, Marker))
-	return err == nil
+func Unfinished(fsys aof.FS, dir string) bool {
+	names, _ := fsys.List(dir) // whoever opens the log reports a directory that cannot be read
+	return slices.Contains(names, Marker)
 }
 
 // planTo finds what is to be restored.

@@ -1,11 +1,11 @@
-package main
+package server
 
 import (
 	"math"
 	"testing"
 	"testing/fstest"
 
-	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/config"
 )
 
 func TestCPUQuota(t *testing.T) {

@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"crypto/tls"
@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"ayder/api/proxy"
-	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/config"
 )
 
 const forwardConnsMax = 4096

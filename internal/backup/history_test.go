@@ -13,7 +13,7 @@ import (
 // A copy may be longer than the piece that the source lists without being of another history.
 func TestACopyThatIsLongerThanItsPiece(t *testing.T) {
 	data, dir := t.TempDir(), t.TempDir()
-	if err := os.CopyFS(data, os.DirFS("../../../../aof/testdata/v1")); err != nil {
+	if err := os.CopyFS(data, os.DirFS("../../aof/testdata/v1")); err != nil {
 		t.Fatal(err)
 	}
 	log, err := aof.OpenQuiet(aof.Options{Dir: data}, func(record.Frame) error { return nil })

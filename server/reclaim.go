@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"errors"
@@ -27,41 +27,25 @@ const (
 	reclaimEvery      = 10 * time.Second // between passes without a reason
 	reclaimCheckpoint = 20 * time.Second // between checkpoints made for the sake of space
 	reclaimKeys       = 30 * time.Second // between lists of the keys' values
-	reclaimKeysRest   = 50               // and besides so many times what the last one took
+	reclaimKeysRest   = 50               // in addition, this multiple of the time that the last list took
 	reclaimKeysWait   = time.Minute      // for the loops' snapshots
 	reclaimLagging    = 2                // segments that a cluster's node keeps for nodes that lag
 )
 
-// reclaimer is the goroutine's own.
+// reclaimer belongs to one goroutine. Its times are those of Clock.Every.
 type reclaimer struct {
-	st     *store
-	freed  uint64    // engine.Freed at the last pass
-	passed time.Time // the end of the last pass
-	marked time.Time // the last checkpoint for the sake of space
-	failed string    // the error that was logged last
+	st           *store
+	now          time.Time // of the current tick
+	freed        uint64    // engine.Freed at the last pass
+	passed       time.Time // when the last pass ended
+	checkpointed time.Time // when the last checkpoint was made for the sake of space
+	failed       string    // the error that was logged last
 
 	snapshots func(done func([]engine.KVSnapshot))
 	keys      *engine.KVAlive // nil: none is at hand
 	keysAt    uint64          // index of the last frame that may be in keys
 	keysEnd   uint64          // the ends of all buckets' streams when the last list was made, added up
 	keysMade  time.Time
-}
-
-// startReclaiming starts the goroutine; close waits for its end.
-func (st *store) startReclaiming(snapshots func(done func([]engine.KVSnapshot))) {
-	st.tasks.Go(func() {
-		r := &reclaimer{st: st, passed: time.Now(), snapshots: snapshots}
-		ticker := time.NewTicker(reclaimLook)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-st.closing:
-				return
-			case <-ticker.C:
-				r.tick()
-			}
-		}
-	})
 }
 
 // Synced implements plain.Storage.
@@ -81,28 +65,34 @@ func (st *store) Reclaim() <-chan struct{} {
 }
 
 // tick makes a pass if there is a reason for one.
-func (r *reclaimer) tick() {
+func (r *reclaimer) tick(now time.Time) {
+	if r.now.IsZero() {
+		r.passed = now
+	}
+	r.now = now
 	if r.st.passWanted.Load() != nil && !r.held() {
 		defer close(*r.st.passWanted.Swap(nil))
-		r.passed, r.marked, r.keysMade = time.Time{}, time.Time{}, time.Time{} // everything is due
+		r.passed, r.checkpointed, r.keysMade = time.Time{}, time.Time{}, time.Time{} // everything is due
 	}
 	if r.st.log.Full() {
 		r.report(r.urgentPass())
 		return
 	}
 	freed := r.st.engine.Freed()
-	if (freed == r.freed && time.Since(r.passed) < reclaimEvery) || r.held() {
+	if (freed == r.freed && r.now.Sub(r.passed) < reclaimEvery) || r.held() {
 		return
 	}
+	began := time.Now()
 	r.freed = freed
-	if r.keys == nil && time.Since(r.keysMade) >= reclaimKeys {
+	if r.keys == nil && r.now.Sub(r.keysMade) >= reclaimKeys {
 		r.listKeys()
 	}
 	waiting, err := r.pass()
-	if err == nil && waiting >= max(r.st.segmentBytes/2, r.st.weight.Load()) && r.checkpoint() {
+	much := max(r.st.o.Config.SegmentBytes/2, r.st.checkpoints.bytes.Load())
+	if err == nil && waiting >= much && r.checkpoint() {
 		_, err = r.pass()
 	}
-	r.passed = time.Now()
+	r.passed = now.Add(time.Since(began))
 	if r.keysUsable() {
 		r.keys = nil
 	}
@@ -118,7 +108,7 @@ func (r *reclaimer) urgentPass() error {
 	}
 	r.listKeys()
 	if r.keys != nil && !r.keysUsable() {
-		r.st.mark(r.st.applied())
+		r.st.checkpoint(r.st.applied())
 	}
 	e := r.st.engine
 	freed, err := r.reclaimAll(e.NeededFrom)
@@ -136,8 +126,8 @@ func (r *reclaimer) urgentPass() error {
 func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
 	done, err := r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
 	if index := r.st.applied(); done.Waiting > 0 && index > 0 {
-		r.st.mark(index - 1) // it takes two, and no further frame may come
-		r.st.mark(index)
+		r.st.checkpoint(index - 1) // it takes two, and no further frame may come
+		r.st.checkpoint(index)
 		done, err = r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
 	}
 	return done.Dropped+done.Rewritten > 0, err
@@ -149,38 +139,30 @@ func (r *reclaimer) listKeys() {
 	r.snapshots(func(all []engine.KVSnapshot) { taken <- all })
 	select {
 	case all := <-taken:
-		r.keysMade = time.Now()
+		began := time.Now()
 		end := uint64(0)
 		for i := range all {
 			end += all[i].Next()
 		}
 		if end != r.keysEnd {
 			r.keys, r.keysEnd, r.keysAt = engine.NewKVAlive(all), end, r.st.applied()
-			r.keysMade = r.keysMade.Add(reclaimKeysRest * time.Since(r.keysMade))
 		}
-	case <-r.st.closing:
+		r.keysMade = r.now.Add(reclaimKeysRest * time.Since(began))
+	case <-r.st.lifetime.Done():
 	case <-time.After(reclaimKeysWait):
 	}
 }
 
-// applied is an index after which nothing has been applied yet.
-func (st *store) applied() uint64 {
-	if st.cluster != nil {
-		return st.cluster.Applied()
-	}
-	return st.log.Durable()
-}
-
 // keysUsable tells whether the list may be used.
 func (r *reclaimer) keysUsable() bool {
-	return r.keys != nil && (r.st.cluster == nil || r.st.marked.Load() >= r.keysAt)
+	return r.keys != nil && (r.st.cluster == nil || r.st.checkpoints.newest.Load() >= r.keysAt)
 }
 
 // pass has the log free what it can; waiting is how much more a newer checkpoint would free.
 func (r *reclaimer) pass() (waiting int64, err error) {
 	o := aof.ReclaimOptions{Hold: r.held, ShrinkSpares: r.st.cluster == nil}
 	if r.st.cluster != nil {
-		o.KeepBytes = reclaimLagging * r.st.segmentBytes
+		o.KeepBytes = reclaimLagging * r.st.o.Config.SegmentBytes
 	}
 	done, err := r.st.log.Reclaim(r.alive(r.st.engine.NeededFrom), o)
 	return done.Waiting, err
@@ -196,23 +178,18 @@ func (r *reclaimer) alive(first firstKept) aliveNow {
 
 // held reports that the files must not change, because another node is fetching them or the server is stopping.
 func (r *reclaimer) held() bool {
-	select {
-	case <-r.st.closing:
-		return true
-	default:
-		return r.st.cluster != nil && r.st.cluster.Offering()
-	}
+	return r.st.lifetime.Err() != nil || r.st.cluster != nil && r.st.cluster.Offering()
 }
 
 // checkpoint makes one if that is allowed, not too soon, and something was written since the last one.
 func (r *reclaimer) checkpoint() bool {
-	if r.st.cluster != nil || time.Since(r.marked) < reclaimCheckpoint || r.st.log.Durable() <= r.st.marked.Load() {
+	before := r.st.checkpoints.newest.Load()
+	if r.st.cluster != nil || r.now.Sub(r.checkpointed) < reclaimCheckpoint || r.st.log.Durable() <= before {
 		return false
 	}
-	r.marked = time.Now()
-	before := r.st.marked.Load()
-	r.st.mark(r.st.log.Durable())
-	return r.st.marked.Load() > before
+	r.checkpointed = r.now
+	r.st.checkpoint(r.st.log.Durable())
+	return r.st.checkpoints.newest.Load() > before
 }
 
 // report logs an error, once for as long as it is the same.
@@ -222,7 +199,7 @@ func (r *reclaimer) report(err error) {
 		text = err.Error()
 	}
 	if text != "" && text != r.failed {
-		r.st.logger.Warn("cannot reclaim disk space", "error", err)
+		r.st.o.Logger.Warn("cannot reclaim disk space", "error", err)
 	}
 	r.failed = text
 }

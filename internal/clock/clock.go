@@ -1,0 +1,35 @@
+// Package clock is the seam through which a server sees long spans of time, so that a test can let a week pass in a
+// second. Timeouts and measured durations use package time directly.
+package clock
+
+import (
+	"context"
+	"time"
+)
+
+// Clock is the wall clock, and the schedule of background work. Any goroutine may use it.
+type Clock interface {
+	// Now returns the wall clock's time. It is called for every batch, and must not block.
+	Now() time.Time
+	// Every calls f once in each period, one call at a time, and returns when ctx has ended and f has returned. The
+	// argument of f never decreases, and is only for comparing with that of other calls.
+	Every(ctx context.Context, period time.Duration, f func(now time.Time))
+}
+
+// System is the machine's clock.
+type System struct{}
+
+// Now implements Clock.
+func (System) Now() time.Time { return time.Now() }
+
+// Every implements Clock. Calls that are missed, because f was slow or the machine was paused, are not made up for.
+func (System) Every(ctx context.Context, period time.Duration, f func(now time.Time)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(period):
+			f(time.Now())
+		}
+	}
+}

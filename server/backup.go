@@ -1,0 +1,43 @@
+package server
+
+import "ayder/internal/backup"
+
+// Contents implements plain.Backup.
+func (st *store) Contents() (any, error) {
+	c, err := st.log.Contents(st.committed())
+	if err == nil {
+		c.Incomplete = st.incomplete
+	}
+	return c, err
+}
+
+// noteMissing logs a message if the log that was just opened lacks its oldest messages.
+func (st *store) noteMissing() {
+	what := backup.Missing(st.engine, st.log)
+	if st.incomplete = what != ""; !st.incomplete {
+		return
+	}
+	if st.cluster != nil {
+		st.o.Logger.Warn("messages are missing, unless entries yet to be applied delete them; see ayder check",
+			"first", what)
+		return
+	}
+	st.o.Logger.Error("messages are missing from the log; stop the server and run ayder repair", "first", what)
+}
+
+// ReadPiece implements plain.Backup.
+func (st *store) ReadPiece(name, id string, p []byte, off int64) (int, error) {
+	limit := st.log.Durable()
+	if committed := st.committed(); committed != nil {
+		limit = committed()
+	}
+	return st.log.ReadPiece(name, id, p, off, limit)
+}
+
+// committed returns a function that gives the committed part of the durable log, or nil if all of it is committed.
+func (st *store) committed() func() uint64 {
+	if st.cluster == nil {
+		return nil
+	}
+	return st.cluster.Applied
+}

@@ -1,0 +1,44 @@
+package server
+
+import (
+	"ayder/aof/repair"
+	"ayder/api/plain"
+	"ayder/internal/metrics"
+)
+
+// observe adds to a sample of the metrics what the broker does not know: the log, the sockets and the certificates.
+func (s *Server) observe(m *metrics.Sample) {
+	log, dir := s.store.log, s.o.Config.DataDir
+	m.Log = metrics.Log{
+		LastIndex: log.LastIndex(), DurableIndex: log.Durable(), DiskBytes: uint64(log.DiskBytes()),
+		Failed: log.Err() != nil,
+	}
+	stats := log.Stats()
+	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
+	m.Log.FreeBytes, m.Log.SizeBytes = s.o.FS.Space(dir)
+	if _, bytes, err := repair.QuarantineUsage(s.o.FS, dir); err == nil { // a partial sum would mislead
+		m.Log.AsideBytes = uint64(bytes)
+	}
+
+	m.Backend, m.BackendReason = s.listener.Backend(), s.listener.Reason()
+	for _, l := range s.listener.Loops() {
+		st := l.Stats()
+		m.Network.Conns += uint64(st.Conns)
+		m.Network.ConnsAccepted += uint64(st.Accepted)
+		m.Network.ConnsRefused += uint64(st.Refused)
+		m.Network.BytesReceived += uint64(st.BytesIn)
+		m.Network.BytesSent += uint64(st.BytesOut)
+	}
+	m.Certificates = s.secrets.certificates()
+}
+
+// self is the node-local information that /metrics_ha adds to the cluster's status.
+func (s *Server) self() plain.Self {
+	c := &s.o.Config
+	self := plain.Self{Version: s.o.Version, DiskFull: s.store.log.Full()}
+	self.DiskFree, self.DiskSize = s.o.FS.Space(c.DataDir)
+	if c.HA != nil {
+		self.AdvertiseAddr = c.HA.Self().RaftAddr()
+	}
+	return self
+}

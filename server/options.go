@@ -1,0 +1,163 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"time"
+
+	"ayder/aof"
+	"ayder/api"
+	"ayder/api/plain"
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/httpparse"
+	"ayder/internal/auth"
+	"ayder/internal/clock"
+	"ayder/internal/config"
+	"ayder/internal/metrics"
+	"ayder/kafka"
+	"ayder/netpoll"
+	"ayder/raftlog"
+)
+
+// Options are a node's settings, and all that it takes from the process around it.
+type Options struct {
+	Config            config.Config // as parsed; Open resolves it
+	Logger            *slog.Logger  // must not block, because loops and Raft use it
+	Version, Revision string        // of the program
+
+	// Fatal is called when a cluster node must not continue, because its disk failed or hangs. It ends the node at
+	// once, so that another one takes over.
+	Fatal func(error)
+	// Restart ends a cluster node at once and opens it again, because its log must be replaced. If that works, the old
+	// node must never reach its disk or the other nodes again. A program achieves that by not returning.
+	Restart func() error
+	// BeforeReplay is called once the number of loops is settled, before the log is read. It may be nil.
+	BeforeReplay func(c *config.Config)
+
+	// The remaining fields are for tests. Their zero values stand for the machine and the usual pauses.
+	FS             aof.FS
+	Clock          clock.Clock
+	Peers          Network
+	RetentionPause time.Duration // between checks of the retention policies
+}
+
+// Network carries Raft's connections between nodes.
+type Network interface {
+	Listen(addr string) (net.Listener, error)
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+}
+
+type tcp struct{}
+
+func (tcp) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+
+func (tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+func (o *Options) setDefaults() {
+	o.FS = cmp.Or(o.FS, aof.OS())
+	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
+	o.Peers = cmp.Or[Network](o.Peers, tcp{})
+}
+
+// SettingsError is an error of Open that only other settings can mend, so trying again is pointless.
+type SettingsError struct{ Err error }
+
+// Error returns the text of the cause.
+func (e SettingsError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e SettingsError) Unwrap() error { return e.Err }
+
+// settle checks the settings together, logs any warnings, and loads the tokens.
+func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
+	if err := c.Resolve(); err != nil {
+		return nil, err
+	}
+	if err := checkFrame(c); err != nil {
+		return nil, err
+	}
+	for _, w := range c.Warnings() {
+		logger.Warn(w)
+	}
+	if c.DevMode() {
+		logger.Warn("no tokens are configured: the token is \"dev\" and has full access", "listen", c.Listen)
+	}
+	return loadTokens(c, logger)
+}
+
+func (s *Server) networkOptions() netpoll.Options {
+	c := &s.o.Config
+	o := netpoll.Options{
+		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
+		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: s.o.Logger, OwnFiles: forwardConns(c),
+		AltAddr: c.KafkaListen, AltTLSAddr: c.KafkaTLSListen,
+	}
+	if s.secrets.https != nil {
+		o.TLSAddr, o.TLSConfig = c.TLSListen, s.secrets.https.config()
+	}
+	return o
+}
+
+func (s *Server) brokerOptions() broker.Options {
+	c, st, cores := &s.o.Config, s.store, s.cores
+	o := broker.Options{
+		Engine: st.engine, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
+		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.Prepared,
+		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
+		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
+		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
+		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
+	}
+	if c.Rocket {
+		o.DefaultMode = engine.Rocket
+	}
+	if cl := st.cluster; cl != nil { // its node does not exist yet, so no method value may be taken
+		o.Cluster, o.WriteDisks = cl, c.HA.WriteConcern
+		o.ClockCorrection = func() time.Duration { return cl.ClockCorrection() }
+		o.AllKnow = func(f raftlog.Feature) bool { return cl.AllKnow(f) }
+		o.UnusedElsewhere = cl.unusedElsewhere
+	}
+	return o
+}
+
+// lastCall is how long idle connections stay open for one more request at shutdown. Most active clients send something
+// within it, and it is short enough for an operator.
+const lastCall = time.Second
+
+func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
+	c := &s.o.Config
+	return api.Options{
+		Options: plain.Options{
+			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe,
+			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(),
+		},
+		HTTP: httpparse.Limits{
+			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,
+			BodyMax: c.BodyBytesMax,
+		},
+		UploadBytes: c.UploadBytes, HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
+		LastCallNs:   int64(min(lastCall, c.ShutdownTimeout/4)),
+		StreamPollNs: int64(c.StreamPollTimeout), OpenStreams: c.OpenStreams(), Proxy: newProxy(c, s.secrets),
+		Tokens: s.secrets.tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",
+	}
+}
+
+// withKafka adds the Kafka front end to the HTTP front end's loops, if a Kafka listener is configured.
+func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
+	c := &s.o.Config
+	if c.KafkaListen == "" && c.KafkaTLSListen == "" {
+		return http
+	}
+	s.o.Logger.Info("serving Kafka's protocol", "listen", c.KafkaListen, "advertise", c.KafkaAdvertise,
+		"tls_listen", c.KafkaTLSListen, "tls_advertise", c.KafkaTLSAdvertise)
+	return netpoll.Split(http, kafka.NewServer(s.broker, kafka.Options{
+		Advertise: c.KafkaAdvertise, AdvertiseTLS: c.KafkaTLSAdvertise, LeaderTLS: s.secrets.leaderTLS,
+		Tokens: s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
+		BatchBytesMax: int(c.BodyBytesMax), UploadBytes: c.UploadBytes, HeadTimeout: c.HeadTimeout,
+	}))
+}

@@ -1,0 +1,148 @@
+// Package server puts a node together: the log and the engine with their checkpoints, the reclaiming of disk space,
+// Raft in a cluster, and the front ends on their loops. It reads no flags, handles no signals and never exits, so a
+// test can run whole nodes in its own process (package servertest).
+//
+// Open opens the store, the front ends and the listeners in that order, and Stop closes them in reverse, so a request
+// never reaches a missing part.
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+	"runtime"
+	"strconv"
+	"sync"
+	"time"
+
+	"ayder/api"
+	"ayder/broker"
+	"ayder/internal/auth"
+	"ayder/internal/metrics"
+	"ayder/internal/uring"
+	"ayder/netpoll"
+)
+
+// Server is one node. Its methods may be called from any goroutine.
+type Server struct {
+	o        Options
+	cores    int // that the process may use
+	secrets  *secrets
+	store    *store
+	broker   *broker.Broker
+	listener *netpoll.Server
+	aborting sync.Mutex // held by Abort until Raft has stopped, which must be before the log closes
+}
+
+// Open recovers the node's state from its directory and binds its addresses. A cluster node also starts Raft. Clients
+// wait until Serve is called, which must follow.
+func Open(o Options) (*Server, error) {
+	o.setDefaults()
+	// Unlike NumCPU, GOMAXPROCS respects a container's CPU limit. It is read first, because BeforeReplay may raise it.
+	s := &Server{o: o, cores: runtime.GOMAXPROCS(0)}
+	c := &s.o.Config
+	tokens, err := settle(c, o.Logger)
+	if err != nil {
+		return nil, SettingsError{err}
+	}
+	exposition, err := metrics.NewExposition(metrics.Build{
+		Version: o.Version, Revision: o.Revision, Ring: uring.Implementation(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	if s.secrets, err = loadSecrets(&s.o, auth.NewHolder(tokens)); err != nil {
+		return nil, err
+	}
+	network, err := netpoll.Prepare(s.networkOptions())
+	if err != nil {
+		return nil, err
+	}
+	c.Loops = network.Loops() // the store has one shard for each
+	if o.BeforeReplay != nil {
+		o.BeforeReplay(c)
+	}
+	if s.store, err = openStore(&s.o); err != nil {
+		network.Close()
+		return nil, err
+	}
+	s.broker = broker.New(s.brokerOptions())
+	if s.listener, err = network.Listen(s.withKafka(api.NewServer(s.broker, s.apiOptions(exposition)))); err != nil {
+		return nil, errors.Join(err, s.store.close())
+	}
+	if cl := s.store.cluster; cl != nil {
+		if err := cl.start(s.store, s.broker); err != nil {
+			return nil, errors.Join(err, s.listener.Shutdown(context.Background()), s.store.close())
+		}
+		s.secrets.nodes = cl.tls
+	}
+	s.secrets.warnOfExpiry()
+	s.store.startBackground(s.broker)
+	return s, nil
+}
+
+// Serve answers clients until the node has stopped, and then closes the log. Call it once.
+func (s *Server) Serve() error {
+	c, l := &s.o.Config, s.listener
+	s.o.Logger.Info("serving", "listen", l.Addr().String(), "backend", l.Backend(),
+		"reason", l.Reason(), "io_uring", uring.Implementation(),
+		"loops", c.Loops, "cores", s.cores, "data", c.DataDir, "console", consoleURL(l.Addr()))
+	err := l.Serve()
+	s.aborting.Lock()
+	defer s.aborting.Unlock()
+	return errors.Join(err, s.store.close())
+}
+
+// Reload reads the tokens and certificates again, and logs what became of each. Calls must not overlap.
+func (s *Server) Reload() { s.secrets.reload() }
+
+// Stop finishes the open requests and makes Serve return. A cluster node first transfers leadership and drains its
+// clients, which it can redirect for as long as Raft runs. Requests that are still pending when Raft stops are then
+// answered, so the loops must still be running.
+func (s *Server) Stop() {
+	timeout := s.o.Config.ShutdownTimeout
+	if cl := s.store.cluster; cl != nil {
+		cl.handOver(timeout)
+		if err := within(timeout/2, s.listener.Drain); err != nil {
+			s.o.Logger.Info("stopping replication with connections still open", "error", err)
+		}
+		cl.stop(timeout)
+		s.store.checkpoint(cl.Applied()) // now, because stopped loops may have missed the last commits
+	}
+	if err := within(timeout, s.listener.Shutdown); err != nil {
+		s.o.Logger.Warn("connections were cut off at shutdown", "error", err)
+	}
+}
+
+// Abort is Stop without any courtesy, for a test that kills the node. It cuts all clients off and returns as soon as
+// none can be answered any more. Serve returns later, once the writes in flight have ended.
+func (s *Server) Abort() {
+	s.aborting.Lock()
+	go within(0, s.listener.Shutdown) // its error says that connections were cut off, as is the purpose
+	_ = s.listener.Drain(context.Background())
+	go func() {
+		defer s.aborting.Unlock()
+		if cl := s.store.cluster; cl != nil {
+			cl.stop(s.o.Config.ShutdownTimeout)
+		}
+	}()
+}
+
+// Advance does the work that the loops would have done within d, for a test that has set the clock forward by that.
+func (s *Server) Advance(d time.Duration) { s.broker.AdvanceTimers(d) }
+
+// within calls f with a context that ends after the timeout.
+func within(timeout time.Duration, f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return f(ctx)
+}
+
+// consoleURL is where a browser on this machine finds the console of a server that listens at addr.
+func consoleURL(addr net.Addr) string {
+	host := addr.String()
+	if tcp, is := addr.(*net.TCPAddr); is && (tcp.IP == nil || tcp.IP.IsUnspecified()) {
+		host = net.JoinHostPort("localhost", strconv.Itoa(tcp.Port))
+	}
+	return "http://" + host + "/console"
+}

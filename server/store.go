@@ -1,0 +1,199 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/aof"
+	"ayder/api"
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/backup"
+	"ayder/internal/config"
+	"ayder/internal/record"
+	"ayder/netpoll"
+	"ayder/raftlog"
+)
+
+// store is the engine and its log, with the checkpoints that connect them. They are opened together, because the log's
+// tail completes the state that the newest checkpoint holds.
+type store struct {
+	o           *Options
+	engine      *engine.Engine
+	log         *aof.Log
+	cluster     *cluster // nil on a single node
+	checkpoints checkpoints
+	incomplete  bool // messages were missing at the start
+
+	lifetime context.Context // ends when no loop will answer any more
+	end      context.CancelFunc
+	tasks    sync.WaitGroup
+	pools    []*aof.PoolSubmitter // by loop; each loop sets its own, and close reads them after the loops have ended
+
+	passWanted atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
+}
+
+// openStore opens the store. A cluster node with a damaged log quarantines what it must, at worst everything, and
+// fetches it again from the other nodes.
+func openStore(o *Options) (*store, error) {
+	c := &o.Config
+	st, err := openOnce(o)
+	for _, all := range []bool{false, true} {
+		if c.HA == nil || !errors.Is(err, aof.ErrDamaged) {
+			break
+		}
+		if err := raftlog.Quarantine(o.FS, c.DataDir, c.HA.NodeID, err, all, o.Logger); err != nil {
+			return nil, err
+		}
+		st, err = openOnce(o)
+	}
+	return st, err
+}
+
+func openOnce(o *Options) (*store, error) {
+	began, c, logger := time.Now(), &o.Config, o.Logger
+	st := &store{o: o, pools: make([]*aof.PoolSubmitter, c.Loops)}
+	st.lifetime, st.end = context.WithCancel(context.Background())
+	st.engine = engine.New(engine.Config{
+		Shards: c.Loops, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
+		RocketBytesMax: c.RocketBytes, Memory: &blocks{},
+	})
+	if err := prepareDir(o); err != nil {
+		return nil, err
+	}
+	index, payload, err := aof.LoadCheckpoint(o.FS, c.DataDir, logger)
+	if err != nil {
+		return nil, fmt.Errorf("checkpoint: %w", err)
+	}
+	if payload != nil {
+		if err := st.engine.Restore(payload); err != nil {
+			return nil, fmt.Errorf("checkpoint at index %d: %w", index, err)
+		}
+	}
+	st.checkpoints.newest.Store(index)
+	st.checkpoints.bytes.Store(int64(len(payload)))
+	logOptions := aof.Options{
+		FS: o.FS, Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger,
+		WritersMax: c.Loops, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
+		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index,
+	}
+	replay := st.engine.ApplyReplay
+	if c.HA != nil {
+		recovery := raftlog.NewRecovery(index, replay)
+		st.cluster = &cluster{o: o, recovery: recovery}
+		replay, logOptions.Committed, logOptions.OnDamage = recovery.Frame, recovery.Committed, recovery.Damaged
+	}
+	st.log, err = aof.Open(logOptions, replay)
+	if err != nil {
+		return nil, err
+	}
+	if c.HA != nil && index > 0 && st.cluster.recovery.Applied() < st.log.FirstIndex() { // Raft needs that entry's term
+		damage := fmt.Errorf("%w: entry %d was reclaimed, and no newer checkpoint can be read", aof.ErrDamaged, index)
+		return nil, errors.Join(damage, st.log.Close())
+	}
+	st.noteMissing()
+	logger.Info("log opened",
+		"checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
+	return st, nil
+}
+
+// prepareDir checks what the directory was last used for. A cluster node may have started to replace its log.
+func prepareDir(o *Options) error {
+	c := &o.Config
+	if backup.Unfinished(o.FS, c.DataDir) {
+		return fmt.Errorf("%s: a restore into it did not finish: empty it and restore again", c.DataDir)
+	}
+	if c.HA != nil {
+		installed, err := raftlog.FinishInstall(o.FS, c.DataDir)
+		if installed {
+			o.Logger.Info("the log was replaced by the leader's", "dir", c.DataDir)
+		}
+		return err
+	}
+	member, err := raftlog.HasState(o.FS, c.DataDir)
+	if err == nil && member {
+		err = fmt.Errorf(
+			"%s belongs to a cluster node: its newest entries may not be committed; start it with AYDER_HA_ENABLED=1",
+			c.DataDir)
+	}
+	return err
+}
+
+// frameBytesMax is the largest frame that the HTTP front end can produce: one request's body as separate records, added
+// to a batch that was just under its normal limit.
+func frameBytesMax(c *config.Config) int { return api.FrameBytesMax(c.BodyBytesMax, c.HeadBytesMax) }
+
+// checkFrame rejects inconsistent sizes: the largest request must fit in a segment and in a frame.
+func checkFrame(c *config.Config) error {
+	over := int64(frameBytesMax(c)) - min(c.SegmentBytes-aof.BlockBytes, record.FrameBytesMax)
+	if over <= 0 {
+		return nil
+	}
+	return fmt.Errorf(
+		"body-bytes (%d) is too large for segment-bytes (%d) and head-bytes (%d): the maximum is %d",
+		c.BodyBytesMax, c.SegmentBytes, c.HeadBytesMax, c.BodyBytesMax-(over+1)/2)
+}
+
+// writeThreads is how many blocking writes one loop may have under way without a ring.
+const writeThreads = 4
+
+// openLog gives a loop its writer. That uses the loop's ring if there is one and the files are the kernel's, and
+// otherwise threads.
+func (st *store) openLog(l *netpoll.Loop, wake func()) (broker.Log, error) {
+	if st.cluster != nil {
+		return st.cluster.NewProposer(wake), nil
+	}
+	if st.o.FS == aof.OS() {
+		if ring := ringSubmitter(l); ring != nil {
+			return st.log.NewWriter(ring, wake), nil
+		}
+	}
+	pool := aof.NewPoolSubmitter(writeThreads, l.Post)
+	st.pools[l.Index()] = pool
+	return st.log.NewWriter(pool, wake), nil
+}
+
+// newReader returns a reader of the log for one goroutine.
+func (st *store) newReader() broker.Reader { return st.log.NewReader() }
+
+// shortage is what this node refuses for lack of space.
+func (st *store) shortage() aof.Shortage {
+	if st.cluster != nil {
+		return st.cluster.Shortage()
+	}
+	return st.log.Shortage()
+}
+
+// applied is an index after which nothing has been applied yet.
+func (st *store) applied() uint64 {
+	if st.cluster != nil {
+		return st.cluster.Applied()
+	}
+	return st.log.Durable()
+}
+
+// startBackground begins the checkpoints and the reclaiming, which need the broker's loops and, in a cluster, the node.
+func (st *store) startBackground(b *broker.Broker) {
+	st.checkpoints.capture.Store(new(b.Checkpoint))
+	r := &reclaimer{st: st, snapshots: b.KVSnapshots}
+	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, reclaimLook, r.tick) })
+}
+
+// close makes a last checkpoint and closes the log, after the loops have stopped.
+func (st *store) close() error {
+	st.end()
+	st.log.EndReclaim()
+	st.tasks.Wait()
+	st.lastCheckpoint()
+	err := st.log.Close()
+	for _, pool := range st.pools {
+		if pool != nil {
+			go pool.Close() // it waits for its writes, which never end if the disk hangs
+		}
+	}
+	return err
+}
