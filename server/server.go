@@ -117,8 +117,10 @@ func (s *Server) Stop() {
 // Abort is Stop without any courtesy, for a test that kills the node. It cuts all clients off and returns as soon as
 // none can be answered any more. Serve returns later, once the writes in flight have ended.
 func (s *Server) Abort() {
-	s.aborting.Lock()
-	go within(0, s.listener.Shutdown) // its error says that connections were cut off, as is the purpose
+	if !s.aborting.TryLock() {
+		return // the loops have ended, and Serve is closing the log
+	}
+	go func() { _ = within(0, s.listener.Shutdown) }() // its error says that connections were cut off
 	_ = s.listener.Drain(context.Background())
 	go func() {
 		defer s.aborting.Unlock()

@@ -5,8 +5,10 @@
 // The client deliberately avoids net/http: a test of a server's HTTP must control which bytes go out in which segment,
 // and must see responses exactly as they arrive.
 //
-// These variables choose how much is tested:
+// These variables choose what is tested:
 //
 //	AYDER_TEST_ALL=1    also run the tests that are too slow for a plain go test, as .ci/run does
 //	AYDER_TEST_LONG=1   run all tests in their long form, as .ci/run full does
+//	AYDER_TEST_LOOPS    event loops of servers whose test does not choose a number
+//	AYDER_SERVER_LOG=1  copy the servers' output to standard error
 package testkit

@@ -1,15 +1,12 @@
 package proc
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
-	"sync"
 	"syscall"
 	"time"
 
@@ -28,7 +25,7 @@ type Command struct {
 type Process struct {
 	cmd     *exec.Cmd
 	logFile string
-	said    output
+	said    testkit.Output
 	done    chan struct{}
 }
 
@@ -119,7 +116,7 @@ var ErrBug = errors.New("the server has a bug")
 func (p *Process) Exit(timeout time.Duration) (code int, err error) {
 	select {
 	case <-p.done:
-		if p.said.hasBug() {
+		if p.said.HasBug() {
 			err = fmt.Errorf("%w:\n%s", ErrBug, p.Log())
 		}
 		return p.cmd.ProcessState.ExitCode(), err
@@ -151,45 +148,4 @@ func (p *Process) Log() string {
 		return err.Error()
 	}
 	return string(text[max(0, len(text)-logBytesMax):])
-}
-
-// output keeps the last logBytesMax bytes written to it. The child's output is copied here by a
-// goroutine of exec, while tests read it.
-type output struct {
-	mu   sync.Mutex
-	kept []byte
-	bug  bool // one of bugs was said, maybe long ago
-}
-
-// bugs begin the race detector's report, after which a program goes on, and the last words of one that has crashed.
-var bugs = []string{"WARNING: DATA RACE\n", "panic: ", "fatal error: "}
-
-// Write keeps p.
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.kept = append(o.kept, p...)
-	// With the end of what came before: a word may come in two pieces.
-	news := o.kept[max(0, len(o.kept)-len(p)-len(bugs[0])):]
-	o.bug = o.bug || slices.ContainsFunc(bugs, func(bug string) bool { return bytes.Contains(news, []byte(bug)) })
-	if over := len(o.kept) - logBytesMax; over > 0 {
-		o.kept = append(o.kept[:0], o.kept[over:]...)
-	}
-	if os.Getenv("AYDER_SERVER_LOG") != "" {
-		return os.Stderr.Write(p)
-	}
-	return len(p), nil
-}
-
-func (o *output) hasBug() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.bug
-}
-
-// String returns what is kept.
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return string(o.kept)
 }

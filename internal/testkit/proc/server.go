@@ -71,10 +71,7 @@ func (o *Options) command(addr string) []string {
 	if o.Backend != "" {
 		words = append(words, "--backend", o.Backend)
 	}
-	if loops := os.Getenv("AYDER_TEST_LOOPS"); loops != "" {
-		words = append(words, "--loops", loops)
-	}
-	return append(words, o.Args...) // the last of a flag's values counts: a test's own
+	return slices.Concat(words, testkit.LoopsFlag(), o.Args) // the last of a flag's values counts: a test's own
 }
 
 // Environment is this process's, without the product's variables, so that a developer's settings do not leak in.
@@ -90,25 +87,13 @@ func Environment() []string {
 
 // WaitReady waits until /ready answers 200, or says that all the server lacks is disk space.
 func (s *Server) WaitReady(timeout time.Duration) error {
-	return s.poll(timeout, "is not ready", func() bool {
-		r, err := s.askReady()
-		return err == nil && (r.Status == 200 || strings.Contains(string(r.Body), "space is added"))
-	})
+	return s.poll(timeout, "is not ready", func() bool { return testkit.Ready(s.Addr) })
 }
 
 // Ready asks /ready over a connection of its own and returns the status.
 func (s *Server) Ready() (int, error) {
-	r, err := s.askReady()
+	r, err := testkit.Ask(s.Addr, "GET", "/ready", nil)
 	return r.Status, err
-}
-
-func (s *Server) askReady() (testkit.Response, error) {
-	c, err := testkit.Dial(s.Addr)
-	if err != nil {
-		return testkit.Response{}, err
-	}
-	defer c.Close()
-	return c.Get("/ready")
 }
 
 func (s *Server) poll(timeout time.Duration, what string, ok func() bool) error {
@@ -142,8 +127,8 @@ func (s *Server) WaitLog(text string, timeout time.Duration) error {
 	return s.poll(timeout, "has not said "+strconv.Quote(text), func() bool { return strings.Contains(s.Log(), text) })
 }
 
-// Run starts a server for a test and kills it when the test ends.
-func Run(tb testing.TB, o Options) *Server {
+// ForTest fills in the program and a temporary data directory, where they are missing.
+func (o Options) ForTest(tb testing.TB) Options {
 	tb.Helper()
 	if o.Bin == "" {
 		o.Bin = Binary(tb)
@@ -151,11 +136,23 @@ func Run(tb testing.TB, o Options) *Server {
 	if o.Dir == "" {
 		o.Dir = tb.TempDir()
 	}
-	s, err := Start(o)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	return o
+}
+
+// Begin starts a server for a test, does not wait, and kills it when the test ends.
+func Begin(tb testing.TB, o Options) *Server {
+	tb.Helper()
+	s, err := Launch(o.ForTest(tb))
+	testkit.Must(tb, err)
 	tb.Cleanup(func() { end(tb, s) })
+	return s
+}
+
+// Run is Begin, and waits until the server is ready.
+func Run(tb testing.TB, o Options) *Server {
+	tb.Helper()
+	s := Begin(tb, o)
+	testkit.Must(tb, s.WaitReady(testkit.HangGuard))
 	return s
 }
 
@@ -168,12 +165,7 @@ func (s *Server) Again(tb testing.TB) *Server {
 // Connect opens a connection to the server that is closed when the test ends.
 func (s *Server) Connect(tb testing.TB) *testkit.Client {
 	tb.Helper()
-	c, err := testkit.Dial(s.Addr)
-	if err != nil {
-		tb.Fatalf("%v\n%s", err, s.Log())
-	}
-	tb.Cleanup(c.Close)
-	return c
+	return testkit.Connect(tb, s.Addr)
 }
 
 func end(tb testing.TB, s *Server) {

@@ -153,22 +153,6 @@ func TestServersDoNotInheritTheProductsSettings(t *testing.T) {
 	}
 }
 
-func TestOutputKeepsTheNewestPart(t *testing.T) {
-	var o output
-	line := strings.Repeat("x", 999) + "\n"
-	for range logBytesMax/len(line) + 10 {
-		if n, err := o.Write([]byte(line)); n != len(line) || err != nil {
-			t.Fatal(n, err)
-		}
-	}
-	if _, err := o.Write([]byte("the end")); err != nil {
-		t.Fatal(err)
-	}
-	if s := o.String(); len(s) != logBytesMax || !strings.HasSuffix(s, "the end") {
-		t.Errorf("%d bytes kept, ending in %q", len(s), s[max(0, len(s)-20):])
-	}
-}
-
 // What needs an emulator is started by it, and stays one process with the given arguments.
 func TestEmulatorIsPutInFront(t *testing.T) {
 	NotEmulated(t, "plays an emulator itself")

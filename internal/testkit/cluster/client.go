@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/url"
+	"time"
+
+	"ayder/internal/testkit"
+)
+
+const (
+	attemptTimeout = 2 * time.Second // for one node's response, where others can be asked: it may be paused
+	redirectsMax   = 4
+)
+
+// Client sends requests to whichever node answers them. It is for one goroutine.
+type Client struct {
+	Header string // further lines of every request, each with CRLF
+
+	cluster *Cluster
+	next    int // the node that is asked first, modulo their number
+}
+
+// NewClient returns a client that begins with the node of that index.
+func (c *Cluster) NewClient(first int) *Client { return &Client{cluster: c, next: first} }
+
+// Do asks one node after the other, following redirects, until one responds with success or a refusal that is final.
+func (c *Client) Do(ctx context.Context, method, target string, body []byte) (r testkit.Response, err error) {
+	ended := testkit.Poll(ctx, func() bool {
+		addrs := c.cluster.Addrs()
+		r, err = Redirected(addrs[c.next%len(addrs)], func(addr string) (testkit.Response, error) {
+			return c.cluster.ask(addr, attemptTimeout, c.Header, method, target, body)
+		})
+		if err == nil && Final(&r) {
+			return true
+		}
+		c.next++
+		return false
+	})
+	if ended != nil {
+		return r, fmt.Errorf("%s %.200s: no node has answered: %w; the last said %s, %v",
+			method, target, ended, &r, err)
+	}
+	return r, nil
+}
+
+// Produce appends a message durably, exactly once.
+func (c *Client) Produce(ctx context.Context, topic string, partition int, body []byte) (a testkit.Append, err error) {
+	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%x", topic, partition, rand.Uint64())
+	r, err := c.Do(ctx, "POST", target, body)
+	if err == nil {
+		err = r.JSON(&a)
+	}
+	if err == nil && (r.Status != 200 || !a.Durable) {
+		err = fmt.Errorf("produce: %s", &r)
+	}
+	return a, err
+}
+
+// Final reports whether asking again, or elsewhere, would be pointless.
+func Final(r *testkit.Response) bool { return r.Status < 500 && r.Status != 307 && r.Status != 429 }
+
+// Redirected asks at addr, and wherever the response points to, as curl -L does.
+func Redirected(addr string, ask func(addr string) (testkit.Response, error)) (r testkit.Response, err error) {
+	for range redirectsMax {
+		if r, err = ask(addr); err != nil || r.Status != 307 {
+			return r, err
+		}
+		u, err := url.Parse(r.Header.Get("Location"))
+		if err != nil {
+			return r, err
+		}
+		addr = u.Host
+	}
+	return r, nil
+}
+
+func (c *Cluster) ask(
+	addr string, timeout time.Duration, header, method, target string, body []byte,
+) (testkit.Response, error) {
+	conn, err := c.Dial(addr)
+	if err != nil {
+		return testkit.Response{}, err
+	}
+	defer conn.Close()
+	conn.Timeout, conn.Header = timeout, conn.Header+header
+	return conn.Do(method, target, body)
+}

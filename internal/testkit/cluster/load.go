@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/internal/testkit"
+)
+
+// Load is a set of producers that never give up, each with a partition of its own.
+type Load struct {
+	f         *Fixture
+	topic     string
+	stopping  atomic.Bool
+	running   sync.WaitGroup
+	producers []*producer
+}
+
+type producer struct {
+	acked [][]byte     // by offset
+	times []time.Time  // of the responses
+	count atomic.Int64 // of acked, for other goroutines to see
+	err   error
+}
+
+// Load starts producers.
+func (f *Fixture) Load(topic string, producers int) *Load {
+	l := &Load{f: f, topic: topic}
+	for i := range producers {
+		p := &producer{}
+		l.producers = append(l.producers, p)
+		l.running.Go(func() { p.err = l.run(p, i) })
+	}
+	return l
+}
+
+func (l *Load) run(p *producer, partition int) error {
+	for client := l.f.NewClient(partition); !l.stopping.Load() && l.f.TB.Context().Err() == nil; p.count.Add(1) {
+		body := testkit.Counted(len(p.acked), 60)
+		ctx, cancel := context.WithTimeout(l.f.TB.Context(), testkit.HangGuard)
+		a, err := client.Produce(ctx, l.topic, partition, body)
+		if cancel(); err != nil {
+			return err
+		}
+		if a.Offset != uint64(len(p.acked)) {
+			return fmt.Errorf("message %d of partition %d is at offset %d", len(p.acked), partition, a.Offset)
+		}
+		p.acked, p.times = append(p.acked, body), append(p.times, time.Now())
+	}
+	return nil
+}
+
+// More waits until every producer has had count more responses.
+func (l *Load) More(count int64) {
+	l.f.TB.Helper()
+	want := make([]int64, len(l.producers))
+	for i, p := range l.producers {
+		want[i] = p.count.Load() + count
+	}
+	for i, p := range l.producers {
+		testkit.Eventually(l.f.TB, "the load continues", func() bool { return p.count.Load() >= want[i] })
+	}
+}
+
+// Stop ends the load and checks that every node that runs has all of it.
+func (l *Load) Stop() {
+	l.f.TB.Helper()
+	l.stopping.Store(true)
+	l.running.Wait()
+	for i, p := range l.producers {
+		testkit.Must(l.f.TB, p.err)
+		l.f.MustAllHold(l.topic, i, p.acked)
+	}
+}
+
+// Gaps returns, for each moment, the longest time without a response to anybody that ended between it and the next
+// moment. Call it after Stop.
+func (l *Load) Gaps(moments []time.Time) []time.Duration {
+	var times []time.Time
+	for _, p := range l.producers {
+		times = append(times, p.times...)
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	gaps := make([]time.Duration, len(moments))
+	for i := 1; i < len(times); i++ {
+		for m := range moments {
+			if times[i].After(moments[m]) && (m+1 == len(moments) || times[i].Before(moments[m+1])) {
+				gaps[m] = max(gaps[m], times[i].Sub(times[i-1]))
+			}
+		}
+	}
+	return gaps
+}

@@ -1,0 +1,84 @@
+package testkit
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// SmallLog are the flags for a test that does not depend on the size of segments. With the default size, a start first
+// writes over a hundred megabytes of zeros.
+var SmallLog = []string{"--segment-bytes=4MiB", "--body-bytes=1MiB", "--tail-bytes=1MiB"}
+
+// LoopsFlag is the flag that AYDER_TEST_LOOPS asks for, if any. A test's own flags must come after it.
+func LoopsFlag() []string {
+	if loops := os.Getenv("AYDER_TEST_LOOPS"); loops != "" {
+		return []string{"--loops", loops}
+	}
+	return nil
+}
+
+// IsReady reports whether a response of /ready says that the server is ready, or lacks nothing but disk space.
+func IsReady(r Response, err error) bool {
+	return err == nil && (r.Status == 200 || bytes.Contains(r.Body, []byte("space is added")))
+}
+
+// Ask sends one request over a connection of its own.
+func Ask(addr, method, target string, body []byte) (Response, error) {
+	c, err := Dial(addr)
+	if err != nil {
+		return Response{}, err
+	}
+	defer c.Close()
+	return c.Do(method, target, body)
+}
+
+// Ready asks the server at addr, and reports IsReady.
+func Ready(addr string) bool { return IsReady(Ask(addr, "GET", "/ready", nil)) }
+
+// Connect opens a connection that is closed when the test ends.
+func Connect(tb testing.TB, addr string) *Client {
+	tb.Helper()
+	c, err := Dial(addr)
+	Must(tb, err)
+	tb.Cleanup(c.Close)
+	return c
+}
+
+// Must fails the test if there is an error.
+func Must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// Counted is a message of at least size bytes, which follow from its number.
+func Counted(number, size int) []byte {
+	b := fmt.Appendf(nil, "message %d ", number)
+	return append(b, strings.Repeat(string(rune('a'+number%26)), max(0, size-len(b)))...)
+}
+
+// MustProduce appends a message and insists that it is durable.
+func (c *Client) MustProduce(tb testing.TB, topic string, partition int, body []byte) Append {
+	tb.Helper()
+	a, err := c.Produce(topic, partition, body)
+	Must(tb, err)
+	if !a.OK || !a.Durable || a.Synced == nil || !*a.Synced {
+		tb.Fatalf("not durable: %+v", a)
+	}
+	return a
+}
+
+// MustFind reads one message and compares it.
+func (c *Client) MustFind(tb testing.TB, topic string, partition int, offset uint64, want []byte) {
+	tb.Helper()
+	p, err := c.Consume(topic, partition, offset, "&limit=1&max_bytes=16777216")
+	Must(tb, err)
+	if p.Count != 1 || p.Messages[0].Offset != offset || !bytes.Equal(p.Messages[0].ValueB64, want) {
+		tb.Fatalf("at offset %d of %s/%d is not what was produced: count %d, next %d",
+			offset, topic, partition, p.Count, p.Next)
+	}
+}

@@ -1,0 +1,72 @@
+package servertest
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	hurry      = 100 // how many times as often background work runs as in the product
+	catchUpMax = 64  // calls of one job while time passes at once; they are spread over all of that time
+)
+
+// testClock implements clock.Clock. It is the machine's clock plus all the time that a test has let pass.
+type testClock struct {
+	ahead atomic.Int64 // nanoseconds
+
+	mu   sync.Mutex
+	jobs []*job
+}
+
+// job is one call of Every.
+type job struct {
+	ctx    context.Context
+	period time.Duration
+	f      func(now time.Time)
+
+	mu   sync.Mutex    // held while f runs
+	now  time.Time     // of the last call; it advances by whole periods, however long they really took
+	owed time.Duration // time that has passed and is less than a period
+}
+
+func (c *testClock) Now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
+
+func (c *testClock) Every(ctx context.Context, period time.Duration, f func(now time.Time)) {
+	j := &job{ctx: ctx, period: period, f: f, now: c.Now()}
+	c.mu.Lock()
+	c.jobs = append(c.jobs, j)
+	c.mu.Unlock()
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-time.After(period / hurry):
+		}
+		j.pass(period) // after the end it calls nothing, but waits for a call of catchUp's
+	}
+}
+
+// catchUp runs the background work that was due within d.
+func (c *testClock) catchUp(d time.Duration) {
+	c.mu.Lock()
+	c.jobs = slices.DeleteFunc(c.jobs, func(j *job) bool { return j.ctx.Err() != nil })
+	jobs := slices.Clone(c.jobs)
+	c.mu.Unlock()
+	for _, j := range jobs {
+		j.pass(d)
+	}
+}
+
+func (j *job) pass(d time.Duration) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	due := (j.owed + d) / j.period
+	j.owed = (j.owed + d) % j.period
+	for calls := min(due, catchUpMax); calls > 0 && j.ctx.Err() == nil; calls-- {
+		periods := due / calls
+		j.now, due = j.now.Add(periods*j.period), due-periods
+		j.f(j.now)
+	}
+}

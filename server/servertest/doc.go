@@ -1,0 +1,22 @@
+// Package servertest runs real nodes inside a test's own process. A node is ready in milliseconds, and everything
+// around it is the test's to control:
+//
+//   - Its disk is an aoftest.MemFS, which can fill up, fail, lose power, and count the bytes read and written.
+//   - Its wall clock runs as usual until the test lets time pass (Server.Pass), which takes microseconds. Meanwhile
+//     its background work, such as reclaiming space, runs a hundred times as often as in the product.
+//   - Raft's connections run over a simnet.Network, which the test can cut and slow down.
+//
+// Clients use real loopback sockets and the real backends. So do requests that a follower forwards to the leader, which
+// a cut therefore does not stop. A process's own affairs need package proc: signals, exit codes, limits, memory, and
+// writes to the disk through io_uring.
+//
+// A week in a quiet server's life looks like this:
+//
+//	s := servertest.Start(t, servertest.Options{})
+//	c := s.Connect(t)
+//	for i := range 7 * 24 * 60 {
+//		c.MustProduce(t, "sensor", 0, testkit.Counted(i, 100))
+//		s.Pass(time.Minute)
+//	}
+//	written := s.Disk().Traffic().WrittenBytes
+package servertest

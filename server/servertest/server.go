@@ -1,0 +1,269 @@
+package servertest
+
+import (
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ayder/aof/aoftest"
+	"ayder/internal/config"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/simnet"
+	"ayder/internal/uring"
+	"ayder/server"
+)
+
+// Dir is the data directory on every node's disk.
+const Dir = "data"
+
+// defaults come before a test's own flags. A default segment would take 64 MiB of memory, and polling a whole core.
+// Raft's timeouts are a third of the usual ones.
+var defaults = append([]string{
+	"--data-dir", Dir, "--busy-poll=0", "--raft-heartbeat-ms=100", "--raft-election-ms=100", "--raft-lease-ms=70",
+}, testkit.SmallLog...)
+
+// retentionPause is a hundredth of the product's, like the other pauses.
+const retentionPause = 2 * time.Second / hurry
+
+// Options are a node's settings, as an operator would give them.
+type Options struct {
+	Backend string   // "uring", "evio" or empty for the server's own choice
+	Args    []string // flags
+	Env     []string // variables, NAME=value; the last value counts
+}
+
+// Server is a machine: its disk, its address, and the node that runs on it, which can be started again after it has
+// ended. Its methods may be called from any goroutine, but those that fail the test only from the test's own.
+type Server struct {
+	Options        // for the next start
+	Addr    string // host:port of HTTP
+
+	tb       testing.TB
+	clock    *testClock
+	net      *simnet.Network // nil unless it is part of a cluster
+	raftAddr string
+	log      testkit.Output
+
+	mu      sync.Mutex // held while a node starts or ends
+	disk    *aoftest.MemFS
+	node    *node             // of the latest start
+	clients []*testkit.Client // from Connect
+	over    bool              // the test has ended, so nothing may start any more
+}
+
+// node is one run of a server.
+type node struct {
+	*server.Server
+	logger   *slog.Logger
+	host     *simnet.Host // nil unless it is part of a cluster
+	stopping bool         // the test has asked it to stop; under Server.mu
+	leaving  atomic.Bool  // it has asked to exit or to restart
+
+	isolated chan struct{} // closed when it has been killed, and nothing that it does can be noticed any more
+	done     chan struct{} // closed when Serve has returned
+	err      error         // of Serve; written before done is closed
+}
+
+// nodeOutput passes on what a node says until it is killed.
+type nodeOutput struct {
+	n   *node
+	log *testkit.Output
+}
+
+func (o nodeOutput) Write(p []byte) (int, error) {
+	if closed(o.n.isolated) {
+		return len(p), nil
+	}
+	return o.log.Write(p)
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// New prepares a machine with an empty disk, and starts nothing. Whatever runs on it is killed when the test ends.
+func New(tb testing.TB, o Options) *Server {
+	tb.Helper()
+	s := newServer(tb, &testClock{}, nil)
+	addr, err := testkit.FreeAddr()
+	testkit.Must(tb, err)
+	s.Options, s.Addr = o, addr
+	return s
+}
+
+func newServer(tb testing.TB, clock *testClock, network *simnet.Network) *Server {
+	s := &Server{tb: tb, clock: clock, net: network, disk: aoftest.NewMemFS(rand.Uint64())}
+	tb.Cleanup(func() {
+		s.mu.Lock()
+		s.over = true
+		s.mu.Unlock()
+		if err := s.Kill(); err != nil {
+			tb.Error(err)
+		}
+		if tb.Failed() {
+			tb.Logf("the server on %s said:\n%s", s.Addr, s.Log())
+		}
+	})
+	return s
+}
+
+// Start starts a single node on an empty disk, and waits until it is ready.
+func Start(tb testing.TB, o Options) *Server {
+	tb.Helper()
+	s := New(tb, o)
+	s.Start()
+	return s
+}
+
+// Backends are those that work on this machine: evio always, and io_uring where the kernel allows it.
+func Backends() []string {
+	if uring.Probe() != nil {
+		return []string{"evio"}
+	}
+	return []string{"uring", "evio"}
+}
+
+// Start starts a node on what the disk holds, and waits until it is ready, or lacks nothing but disk space.
+func (s *Server) Start() {
+	s.tb.Helper()
+	testkit.Must(s.tb, s.Launch())
+	testkit.Eventually(s.tb, "the server is ready", func() bool { return !s.Alive() || testkit.Ready(s.Addr) })
+	if !s.Alive() {
+		s.tb.Fatal("the server has ended")
+	}
+}
+
+// Launch starts a node and does not wait. Its error is the one that the program would print.
+func (s *Server) Launch() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.log.Reset()
+	return s.launch()
+}
+
+func (s *Server) launch() error {
+	if s.over || s.alive() {
+		return errors.New("the server is running already, or the test has ended")
+	}
+	c, err := s.parse()
+	if err != nil {
+		return err
+	}
+	n, level := &node{isolated: make(chan struct{}), done: make(chan struct{})}, slog.LevelInfo
+	_ = level.UnmarshalText([]byte(c.LogLevel)) // Parse has checked it
+	n.logger = slog.New(slog.NewTextHandler(nodeOutput{n, &s.log}, &slog.HandlerOptions{Level: level}))
+	o := server.Options{
+		Config: c, Logger: n.logger, Version: "test", FS: s.disk, Clock: s.clock, RetentionPause: retentionPause,
+		Fatal: func(err error) { s.exit(n, err) }, Restart: func() error { return s.restart(n) },
+	}
+	if s.net != nil {
+		n.host = s.net.Boot(machineOf(s.raftAddr))
+		o.Peers = peers{n.host}
+	}
+	if n.Server, err = server.Open(o); err != nil {
+		return err
+	}
+	s.node = n
+	go func() {
+		defer close(n.done)
+		n.err = n.Serve()
+	}()
+	return nil
+}
+
+func (s *Server) parse() (config.Config, error) {
+	args := slices.Concat(defaults, []string{"--listen", s.Addr}, testkit.LoopsFlag(), s.Args)
+	if s.Backend != "" {
+		args = append(args, "--backend", s.Backend)
+	}
+	return config.Parse(args, func(name string) (value string) {
+		for _, v := range s.Env {
+			if rest, ok := strings.CutPrefix(v, name+"="); ok {
+				value = rest
+			}
+		}
+		return value
+	})
+}
+
+// Alive reports whether a node is running. One that restarts itself counts as running throughout.
+func (s *Server) Alive() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.alive()
+}
+
+func (s *Server) alive() bool { return s.node != nil && !closed(s.node.done) }
+
+// Connect opens a connection that is closed when the node is stopped, or when the test ends. An idle connection would
+// hold up a stop for seconds; a test of that uses testkit.Connect.
+func (s *Server) Connect(tb testing.TB) *testkit.Client {
+	tb.Helper()
+	c := testkit.Connect(tb, s.Addr)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clients = append(s.clients, c)
+	return c
+}
+
+// Log is the end of what the node has said since the test last started it.
+func (s *Server) Log() string { return s.log.String() }
+
+// Disk is the machine's disk. Kill and PowerCut replace it by what is left of it, so ask again after those. A test
+// that makes it hang (MemFS.Pace) must let the writes go before the node can end.
+func (s *Server) Disk() *aoftest.MemFS {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.disk
+}
+
+// SetDisk gives a machine on which nothing runs another disk: an empty one, or the Clone of an earlier or another one.
+func (s *Server) SetDisk(disk *aoftest.MemFS) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.disk = disk
+}
+
+// Now is the time on the machine's wall clock.
+func (s *Server) Now() time.Time { return s.clock.Now() }
+
+// SetClock sets the wall clock, forwards or back, and does nothing else, as a time server would.
+func (s *Server) SetClock(t time.Time) { s.clock.ahead.Store(int64(t.Sub(time.Now().Round(0)))) }
+
+// Pass lets time pass at once. It sets the wall clock forward, and returns when the timers and the background work
+// that were due meanwhile have run. What those have begun to write may still be on its way to the disk.
+func (s *Server) Pass(d time.Duration) { pass(d, s.clock, s) }
+
+func pass(d time.Duration, clock *testClock, servers ...*Server) {
+	clock.ahead.Add(int64(d))
+	for _, s := range servers {
+		if n := s.running(); n != nil {
+			n.Advance(d)
+		}
+	}
+	clock.catchUp(d)
+}
+
+// running returns the node, or nil if none runs.
+func (s *Server) running() *node {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.alive() {
+		return nil
+	}
+	return s.node
+}
+
+// Reload does what SIGHUP does, and returns when it is done.
+func (s *Server) Reload() { s.running().Reload() }

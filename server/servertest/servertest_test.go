@@ -1,0 +1,145 @@
+package servertest
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ayder/aof"
+	"ayder/internal/testkit"
+)
+
+// These tests show that the harness has teeth. What the product does in it is tested in test/integration.
+
+func TestOnlyAPowerCutLosesWhatWasNotSynced(t *testing.T) {
+	t.Parallel()
+	s, unsynced := New(t, Options{}), bytes.Repeat([]byte("x"), 64<<10)
+	survives := func(end func() error) bool {
+		s.Start()
+		a := s.Connect(t).MustProduce(t, "t", 0, []byte("synced"))
+		f, err := s.Disk().Open("unsynced", aof.Create)
+		testkit.Must(t, err)
+		_, err = f.WriteAt(unsynced, 0)
+		testkit.Must(t, err)
+		testkit.Must(t, end())
+		s.Start()
+		s.Connect(t).MustFind(t, "t", 0, a.Offset, []byte("synced"))
+		testkit.Must(t, s.Stop())
+		left, _ := s.Disk().Get("unsynced")
+		return bytes.Equal(left, unsynced)
+	}
+	if !survives(s.Kill) {
+		t.Error("a kill lost what the system had been given")
+	}
+	testkit.Eventually(t, "a power cut that loses something", func() bool { return !survives(s.PowerCut) })
+}
+
+func TestAKillComesInTheMiddleOfAWrite(t *testing.T) {
+	t.Parallel()
+	for _, backend := range Backends() {
+		s := Start(t, Options{Backend: backend})
+		c := s.Connect(t)
+		c.MustProduce(t, "t", 0, []byte("first"))
+		var writing atomic.Bool
+		killed := s.running().isolated
+		s.Disk().Pace(func(bytes int) {
+			writing.CompareAndSwap(false, bytes > 0)
+			<-killed
+		})
+		testkit.Must(t, c.Send(c.AppendRequest(nil, "POST", "/broker/topics/t/produce?partition=0", []byte("x"))))
+		testkit.Eventually(t, "the write is at the disk", writing.Load)
+		testkit.Must(t, s.Kill())
+		if r, err := c.Receive("POST"); err == nil {
+			t.Errorf("%s: a killed server responded %s", backend, &r)
+		}
+		if s.Start(); !strings.Contains(s.Log(), "checkpoint=0") {
+			t.Errorf("%s: a killed server made a checkpoint:\n%s", backend, s.Log())
+		}
+	}
+}
+
+func TestTimePassesForTheClockTheTimersAndTheBackground(t *testing.T) {
+	t.Parallel()
+	s := Start(t, Options{})
+	c := s.Connect(t)
+	s.SetClock(time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC))
+	s.Pass(24 * time.Hour)
+	c.MustProduce(t, "t", 0, []byte("x"))
+	p, err := c.Consume("t", 0, 0, "")
+	testkit.Must(t, err)
+	if day := time.UnixMilli(int64(p.Messages[0].TimeMs)).UTC().Format(time.DateOnly); day != "2040-01-02" {
+		t.Error("the message is of", day)
+	}
+
+	var calls atomic.Int64
+	var first, last time.Time
+	go s.clock.Every(t.Context(), 24*time.Hour, func(now time.Time) {
+		if last = now; calls.Add(1) == 1 {
+			first = now
+		}
+	})
+	testkit.Eventually(t, "the job runs", func() bool { s.Pass(12 * time.Hour); return calls.Load() == 1 })
+	s.Pass(1000 * 24 * time.Hour)
+	if days := last.Sub(first).Hours() / 24; calls.Load() != 1+catchUpMax || days != 1000 {
+		t.Errorf("%d calls over %v days", calls.Load(), days)
+	}
+
+	poll := c.AppendRequest(nil, "GET", "/broker/consume/t/g/0?offset=1&wait_ms=60000", nil)
+	testkit.Must(t, c.Send(poll))
+	var ended atomic.Bool
+	go func() { _, err := c.Receive("GET"); ended.Store(err == nil) }()
+	testkit.Eventually(t, "the long poll ends", func() bool { s.Pass(time.Minute); return ended.Load() })
+}
+
+func TestAnIsolatedLeaderIsReplaced(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, 3, Options{})
+	want := c.ProduceCounted("t", 0, 3, 10)
+	old := c.Leader()
+	c.Isolate(old)
+	c.Leader(old)
+	want = append(want, c.ProduceCounted("t", 3, 3, 10)...)
+	if got := c.Holds(old, "t", 0, 0); len(got) > 3 {
+		t.Errorf("the isolated node has %d messages", len(got))
+	}
+	c.Heal()
+	c.MustAllHold("t", 0, want)
+
+	const delay = 20 * time.Millisecond
+	c.Delay(delay)
+	began := time.Now()
+	if c.Produce("t", 0, nil); time.Since(began) < 2*delay {
+		t.Errorf("a commit took %v, less than a round trip", time.Since(began))
+	}
+}
+
+func TestANodeExitsAndRestartsAsTheProgramWould(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, 3, Options{})
+	n := c.Follower()
+	c.Machine(n).Disk().FailWrite(1)
+	testkit.Eventually(t, "a failed disk ends the node", func() bool {
+		c.Produce("big", 1, nil)
+		return !n.Running()
+	})
+	if !strings.Contains(n.Server.Log(), "fatal cluster error") {
+		t.Error("it does not say why")
+	}
+
+	const size, count = 500 << 10, 40
+	c.ProduceCounted("big", 0, count, size)
+	c.Do("POST", "/broker/delete-before", fmt.Appendf(nil, `{"topic":"big","partition":0,"before_offset":%d}`, count))
+	for _, other := range c.Others(n) {
+		testkit.Eventually(t, "the log's beginning is gone", func() bool {
+			return strings.Contains(other.Server.Log(), "disk space reclaimed")
+		})
+	}
+	c.Start(n)
+	c.MustAllHold("t", 0, c.ProduceCounted("t", 0, 1, 10))
+	if !strings.Contains(n.Server.Log(), "the log was replaced by the leader's") {
+		t.Error("it did not restart with the leader's files")
+	}
+}
