@@ -10,7 +10,7 @@ PACKAGES  ?= ./...
 CLUSTER   ?= # flags of tools/cluster: make cluster CLUSTER='-ports 7000,8000,9000,10000,11000'
 SOAK      ?= -duration 1h # and other flags of tools/soak: make soak SOAK='-duration 5m -backend evio'
 VM        ?= # flags of tools/vm: make arm64-vm VM='-suite trixie -package linux-image-arm64-16k'
-VERSION   ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+VERSION   ?= $(shell sed -n 's/^[[:space:]]*version *= "\(.*\)"/\1/p' cmd/ayder/main.go)
 REVISION  ?= $(shell git rev-parse HEAD 2>/dev/null)
 
 # giouring exists on Linux only.

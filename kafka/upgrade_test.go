@@ -13,7 +13,7 @@ import (
 
 // While a member runs the last release, the log gets nothing that it could not apply, and all else is served.
 func TestClusterWithAReleasedMember(t *testing.T) {
-	older := proc.Released(t)
+	older := proc.V01.Binary(t)
 	t.Parallel()
 	layout, err := proc.LocalCluster(3)
 	must(t, err)

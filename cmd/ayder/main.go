@@ -17,16 +17,17 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/cmd/ayder/internal/cli"
+	"ayder/internal/cli"
 	"ayder/internal/config"
 	"ayder/internal/manual"
 	"ayder/internal/uring"
 	"ayder/raftlog"
 )
 
-// version and revision are set by the Makefile.
+// version is that of CHANGELOG.md's first section, with "-dev" until that is released. The Makefile reads it here. A
+// release build sets both.
 var (
-	version  = "devel"
+	version  = "0.3.0-dev"
 	revision = ""
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"ayder/cmd/ayder/internal/cli"
+	"ayder/internal/cli"
 	"ayder/internal/config"
 	"ayder/internal/manual"
 )

@@ -10,9 +10,9 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
-	"ayder/cmd/ayder/internal/cli"
 	"ayder/internal/backup"
 	"ayder/internal/certs"
+	"ayder/internal/cli"
 	"ayder/internal/manual"
 )
 

@@ -2,7 +2,7 @@ package config
 
 import "time"
 
-// Config holds every server setting, parsed and checked. It is plain data, with nothing open or running; cmd/ayder
+// Config holds every server setting, parsed and checked. It is plain data, with nothing open or running; package server
 // passes each package the part that it needs. Each field has one row in the table, except HA, which is derived from the
 // others.
 type Config struct {

@@ -27,6 +27,6 @@
 // All errors are reported at once, each with the flag or variable that carried the value, and what is allowed. An
 // unknown flag comes with the nearest known one. [Unused] names the variables that are ignored.
 //
-// Only cmd/ayder calls this package: libraries get what they need in their own Options and read
+// Only cmd/ayder and server use this package: others get what they need in their own Options and read
 // neither flags nor environment.
 package config

@@ -8,7 +8,7 @@ import (
 
 // Build identifies the running program. It never changes.
 type Build struct {
-	Version  string // release, "devel" without one
+	Version  string // of the program
 	Revision string // commit
 	Ring     string // uring.Implementation()
 }

@@ -1,7 +1,10 @@
 package testkit
 
 import (
+	"flag"
 	"os"
+	"runtime"
+	"strconv"
 	"testing"
 )
 
@@ -29,5 +32,15 @@ func LongOnly(tb testing.TB) {
 	tb.Helper()
 	if !Long() {
 		tb.Skip("long: AYDER_TEST_LONG=1 runs it")
+	}
+}
+
+// RunAtOnce lets at least n parallel tests run at a time, unless -parallel is given. Tests of servers wait for
+// elections, disks and clocks more than they work, so Go's default of one for each core is too few. Call it in
+// TestMain.
+func RunAtOnce(n int) {
+	flag.Parse()
+	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
+		_ = f.Value.Set(strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))) // it takes any number
 	}
 }

@@ -137,7 +137,8 @@ func TestANodeExitsAndRestartsAsTheProgramWould(t *testing.T) {
 			return strings.Contains(other.Server.Log(), "disk space reclaimed")
 		})
 	}
-	c.Start(n)
+	testkit.Must(t, c.Kill()) // or the entries would still be in the others' memory
+	c.Start(c.Nodes...)
 	c.MustAllHold("t", 0, c.ProduceCounted("t", 0, 1, 10))
 	if !strings.Contains(n.Server.Log(), "the log was replaced by the leader's") {
 		t.Error("it did not restart with the leader's files")

@@ -12,7 +12,7 @@ import (
 // matches. Everybody may import internal/invariant.
 var arrows = map[string][]string{
 	// The only place that reads flags and the environment.
-	"cmd/ayder/...": {"server", "aof", "aof/repair", "raftlog", "internal/...", "cmd/ayder/..."},
+	"cmd/ayder": {"server", "aof", "aof/repair", "raftlog", "internal/..."},
 	// Puts a node together.
 	"server": {
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
@@ -20,7 +20,7 @@ var arrows = map[string][]string{
 		"internal/record", "internal/uring",
 	},
 	"server/servertest": {"server", "aof", "aof/aoftest", "internal/config", "internal/uring", "internal/testkit/..."},
-	"cmd/ayder/internal/cli": {
+	"internal/cli": {
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
 		"broker", // for the partition of a key
 	},
@@ -104,6 +104,7 @@ var arrows = map[string][]string{
 	"internal/testkit/...": {"internal/testkit/..."}, // for tests and tools
 	"aof/aoftest":          {"aof"},                  // for tests: an aof.FS in memory
 
+	"test/...":   {},
 	"bench/...":  {"internal/testkit/...", "bench/..."},
 	"tools/...":  {"internal/record", "internal/certs/...", "internal/testkit/...", "tools/..."},
 	"tools/tidy": {},
@@ -118,7 +119,7 @@ var modules = map[string][]string{
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
-	"github.com/spf13/pflag":                  {"cmd/ayder/...", "internal/config"},
+	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
 	"github.com/klauspost/compress":           {"api", "internal/schema", "kafka/recordbatch"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
 	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak"}, // the codec of Kafka's protocol

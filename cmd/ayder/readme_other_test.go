@@ -1,8 +1,0 @@
-//go:build !linux
-
-package main
-
-import "errors"
-
-// inOwnNetwork has no counterpart here; f is not called.
-func inOwnNetwork(func()) error { return errors.New("no network namespaces on this system") }

@@ -1,0 +1,382 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// Clusters that are only their answers, in states that real ones are seldom in. Real ones:
+// test/e2e/cluster_command_test.go.
+
+// staged is a node that says what a test wants.
+type staged struct {
+	*httptest.Server
+	says    map[string]any
+	self    map[string]any // as a member
+	unready string
+	before  func() // called when it is asked
+	refuses bool   // the token
+}
+
+func (n *staged) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if n.before != nil {
+		n.before()
+	}
+	var answer any = n.says
+	switch {
+	case n.refuses:
+		w.WriteHeader(http.StatusUnauthorized)
+		answer = map[string]any{"ok": false, "error": "unauthorized", "message": "A valid token is required"}
+	case r.URL.Path == "/ready" && n.unready != "":
+		w.WriteHeader(http.StatusServiceUnavailable)
+		answer = map[string]any{"ready": false, "reason": n.unready}
+	case r.URL.Path == "/ready":
+		answer = map[string]any{"ready": true}
+	default:
+		if ahead, ok := n.says["ahead"].(time.Duration); ok {
+			says := maps.Clone(n.says) // it may be asked twice at a time
+			says["clock_ms"] = time.Now().Add(ahead).UnixMilli()
+			answer = says
+		}
+	}
+	_ = json.NewEncoder(w).Encode(answer)
+}
+
+// stage starts three nodes, all well, the first of which leads.
+func stage(t *testing.T) []*staged {
+	t.Helper()
+	var all []*staged
+	var members []any
+	for i, id := range []string{"n1", "n2", "n3"} {
+		n := &staged{}
+		n.Server = httptest.NewServer(n)
+		t.Cleanup(n.Close)
+		role := "follower"
+		if i == 0 {
+			role = "leader"
+		}
+		raft := id + ":7000"
+		n.self = map[string]any{
+			"node_id": id, "raft_addr": raft, "http_addr": n.Listener.Addr().String(), "voter": true,
+			"connected": true, "lag": i,
+		}
+		n.says = map[string]any{
+			"node_id": id, "role": role, "term": 3, "leader": map[string]any{"node_id": "n1"}, "advertise_addr": raft,
+			"version":         "1.2.3",
+			"disk_free_bytes": 5 << 30, "ahead": time.Duration(0),
+		}
+		members = append(members, n.self)
+		all = append(all, n)
+	}
+	for _, n := range all {
+		n.says["peers"] = members
+	}
+	return all
+}
+
+// downgrade makes it a node of the first release, which says nothing of itself.
+func (n *staged) downgrade() {
+	for _, name := range []string{"ahead", "advertise_addr", "version", "disk_free_bytes"} {
+		delete(n.says, name)
+	}
+}
+
+// run runs a command against a server; out is both of its outputs.
+func run(t *testing.T, server string, args ...string) (out string, code int) {
+	t.Helper()
+	var b bytes.Buffer
+	args = append(args, "--server", server)
+	code = Run(t.Context(), args, func(string) string { return "" }, Streams{Out: &b, Err: &b})
+	return b.String(), code
+}
+
+func TestClusterStatusNamesTheCause(t *testing.T) {
+	deposed := func(all []*staged) {
+		for _, n := range all {
+			n.says["role"], n.says["leader"], n.unready = "follower", nil, "no leader is known"
+		}
+	}
+	for name, c := range map[string]struct {
+		change func([]*staged)
+		want   []string // nothing: all is well
+		ask    int
+	}{
+		"all is well": {change: func([]*staged) {}},
+		"silent": {
+			func(a []*staged) { a[2].Close() },
+			[]string{"n3: it does not respond at 127", "refused", "ayder cluster remove n3"},
+			0,
+		},
+		"the leader is silent": {
+			func(a []*staged) { a[0].Close() }, []string{"\n\nn1: it does not respond at 127"}, 1,
+		},
+		"catching up": {
+			func(a []*staged) { a[1].unready = "catching up: 7 entries behind" },
+			[]string{"n2: catching up: 7 entries behind\n", "wait-ready --server http://127"},
+			0,
+		},
+		"damaged": {
+			func(a []*staged) { a[1].unready, a[1].says["lost_index"] = "entries were damaged", 9 },
+			[]string{"n2: entries were damaged\n", "wait"},
+			0,
+		},
+		"not connected": {
+			func(a []*staged) { a[1].unready, a[1].self["connected"] = "no leader is known", false },
+			[]string{"n2: no leader is known\n", "the leader, n1, has no connection", "n2:7000"},
+			0,
+		},
+		"full disk": {
+			func(a []*staged) { a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "free some space"}, 0,
+		},
+		"behind for want of space": {
+			func(a []*staged) { a[2].says["disk_full"], a[2].unready = true, "the disk is full: 3 entries" },
+			[]string{"n3: the disk is full: 3 entries\n", "free some space", "found: 1"},
+			0,
+		},
+		"clock ahead": {
+			func(a []*staged) { a[1].says["ahead"] = time.Hour }, []string{"n2: its clock is 1h0m0", "ahead\n"}, 0,
+		},
+		"leader's clock": {
+			func(a []*staged) { a[0].says["ahead"], a[0].says["clock_correction_ms"] = -time.Hour, 3600_000 },
+			[]string{"n1: its clock is 1h0m0s behind\n"},
+			0,
+		},
+		"this clock is off": {change: func(a []*staged) {
+			a[0].says["ahead"], a[1].says["ahead"], a[2].says["ahead"] = time.Hour, time.Hour, time.Hour
+		}},
+		"moved": {
+			func(a []*staged) { a[1].says["advertise_addr"], a[1].unready = "new:7000", "no leader is known" },
+			[]string{"n2: no leader is known\n", "configured at new:7000, but the cluster has it at n2:7000"},
+			0,
+		},
+		"behind a proxy": {change: func(a []*staged) { a[1].says["advertise_addr"] = "inside:7000" }},
+		"another one there": {
+			func(a []*staged) { a[2].says["node_id"] = "n2" }, []string{"n3: its address 127", "is answered by n2"}, 0,
+		},
+		"no address": {
+			func(a []*staged) { a[2].self["http_addr"] = "" }, []string{"n3: it has never responded"}, 0,
+		},
+		"another token": {
+			func(a []*staged) { a[2].refuses = true },
+			[]string{"n3: it rejects the token", "AYDER_BEARER_TOKENS"},
+			0,
+		},
+		"an election": {deposed, []string{"no leader is known, although 3 of 3 voters responded"}, 0},
+		"not a majority": {
+			func(a []*staged) { deposed(a); a[0].Close(); a[1].Close() },
+			[]string{
+				"1 of 3 voters responded, which is not a majority", "until 2 are running",
+				"n1: it does not", "n2: it does not",
+			},
+			2,
+		},
+		"no majority leader": {
+			func(a []*staged) { a[0].unready = "no recent contact with a majority" },
+			[]string{"n1: no recent contact with a majority\n"},
+			0,
+		},
+		"removed": {func(a []*staged) {
+			rest := []any{a[0].self, a[1].self}
+			a[0].says["peers"], a[1].says["peers"], a[2].says["peers"] = rest, rest, rest
+			a[2].says["leader"], a[2].unready = nil, "this node was removed from the cluster"
+		}, []string{"n3: this node was removed from the cluster\n", "ayder cluster add n3 n3:7000"}, 2},
+		"not in a cluster": {func(a []*staged) {
+			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
+		}, []string{"n3: no leader is known\n", "not in a cluster yet: ayder cluster add n3 n3:7000"}, 2},
+		"an address that only the leader knows": {change: func(a []*staged) {
+			unknown := maps.Clone(a[2].self)
+			unknown["http_addr"] = ""
+			a[1].says["peers"] = []any{a[0].self, a[1].self, unknown}
+		}, ask: 1},
+		"an older leader": {change: func(a []*staged) { a[0].downgrade() }},
+		"an older follower": {
+			func(a []*staged) { a[1].downgrade(); a[1].unready = "catching up" }, []string{"wait-ready"}, 0,
+		},
+		"an older node in no cluster": {func(a []*staged) {
+			a[2].downgrade()
+			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
+		}, []string{"ayder cluster add n3 RAFT_ADDR,"}, 2},
+		"an address that is out of date": {change: func(a []*staged) {
+			stale := maps.Clone(a[2].self)
+			stale["http_addr"] = a[0].self["http_addr"]
+			a[1].says["peers"] = []any{stale, a[0].self, a[1].self}
+		}, ask: 1},
+		"one node at two addresses": {
+			func(a []*staged) { deposed(a); a[0].Close(); a[2].says["node_id"] = "n2" },
+			[]string{"1 of 3 voters responded, which is not a majority"},
+			1,
+		},
+		"an old list": {
+			func(a []*staged) { a[1].says["peers"] = []any{a[0].self, a[1].self}; a[2].says["disk_full"] = true },
+			[]string{"n3: the disk is full", "free some space"},
+			1,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			all := stage(t)
+			c.change(all)
+			out, code := run(t, all[c.ask].URL, "cluster", "status", "--timeout", "1m")
+			want, wantCode := append(c.want, "faults found: "), 1
+			if len(c.want) == 0 {
+				want, wantCode = []string{"nothing is wrong\n"}, 0
+			}
+			for _, part := range want {
+				if code != wantCode || !strings.Contains(out, part) {
+					t.Errorf("exit status %d, want %d with %q:\n%s", code, wantCode, part, out)
+				}
+			}
+		})
+	}
+}
+
+// Each node of these answers when both others have been asked.
+func TestClusterStatusAsksAllNodesAtATime(t *testing.T) {
+	all := stage(t)
+	var asked sync.WaitGroup
+	asked.Add(2)
+	for _, n := range all[1:] {
+		var once sync.Once
+		n.before = func() { once.Do(asked.Done); asked.Wait() }
+	}
+	if out, code := run(t, all[0].URL, "cluster", "status", "--timeout", "1m"); code != 0 {
+		t.Errorf("exit status %d:\n%s", code, out)
+	}
+}
+
+func TestClusterStatusShowsASilentNode(t *testing.T) {
+	all := stage(t)
+	end := make(chan struct{})
+	defer close(end)
+	all[2].before = func() { <-end }
+	for timeout := time.Second; ; timeout *= 2 { // the others take what this machine needs
+		out, code := run(t, all[0].URL, "cluster", "status", "--timeout", timeout.String())
+		if strings.Count(out, "no response within") == 1 &&
+			strings.Contains(out, "n3: it does not respond") && code == 1 {
+			return
+		}
+		if timeout > time.Minute {
+			t.Fatalf("exit status %d:\n%s", code, out)
+		}
+	}
+}
+
+func TestClusterStatusAsJSON(t *testing.T) {
+	all := stage(t)
+	all[0].downgrade()
+	all[2].Close()
+	var got struct {
+		OK    bool
+		Nodes []nodeLine
+		Wrong []fault
+	}
+	out, code := run(t, all[0].URL, "cluster", "status", "--json-answer", "--timeout", "1m")
+	if err := json.NewDecoder(strings.NewReader(out)).Decode(&got); err != nil || code != 1 || got.OK {
+		t.Fatalf("exit status %d, %v:\n%s", code, err, out)
+	}
+	if len(got.Nodes) != 3 || *got.Nodes[1].Role != "follower" || *got.Nodes[1].DiskFree != 5<<30 ||
+		*got.Nodes[2].Lag != 2 || got.Nodes[2].Role != nil ||
+		got.Nodes[0].DiskFree != nil || got.Nodes[0].Version != nil || len(got.Wrong) != 1 ||
+		got.Wrong[0].NodeID != "n3" || got.Wrong[0].Next == "" {
+		t.Errorf("%s", out)
+	}
+}
+
+func TestPromoteWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
+	var asked atomic.Int64
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if asked.Add(1) < 3 {
+			w.WriteHeader(http.StatusConflict)
+			_, _ = w.Write([]byte(`{"ok":false,"error":"node_conflict","message":"node n4 is 7 entries behind"}`))
+			return
+		}
+		_, _ = w.Write([]byte(`{"ok":true,"node_id":"n4","voter":true}`))
+	}))
+	defer s.Close()
+	out, code := run(t, s.URL, "cluster", "promote", "n4")
+	if code != exitConflict || !strings.Contains(out, "7 entries behind") {
+		t.Errorf("without waiting: exit status %d: %s", code, out)
+	}
+	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait"); code != 0 ||
+		!strings.Contains(out, `"voter":true`) || asked.Load() != 3 {
+		t.Errorf("exit status %d after %d attempts: %s", code, asked.Load(), out)
+	}
+}
+
+func TestPromoteEndsWithItsTimeout(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		select {
+		case <-r.Context().Done():
+		case <-time.After(time.Minute):
+		}
+	}))
+	defer s.Close()
+	out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait", "--timeout", "50ms", "--retry", "5m")
+	if code != 1 || !strings.Contains(out, "deadline") {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+}
+
+func TestWaitReady(t *testing.T) {
+	n := stage(t)[1]
+	asked := 0
+	n.unready = "catching up: 7 entries behind the leader"
+	n.before = func() {
+		if asked++; asked == 3 {
+			n.unready = ""
+		}
+	}
+	if out, code := run(t, n.URL, "cluster", "wait-ready"); code != 0 || out != "{\"ready\":true}\n" || asked != 3 {
+		t.Errorf("exit status %d after %d attempts: %s", code, asked, out)
+	}
+}
+
+// What a server said last counts, not that the time was over before it said more.
+func TestWaitReadyEndsWithTheLastReason(t *testing.T) {
+	n := stage(t)[1]
+	n.unready = "catching up: 7 entries behind the leader"
+	one, err := newClient(n.URL, "", "", 0, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tried := 0
+	err = until(t.Context(), time.Millisecond, func(ctx context.Context) error {
+		if tried++; tried > 1 {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		_, _, err := one.do(t.Context(), call{method: http.MethodGet, path: "/ready"})
+		return err
+	}, func(error) bool { return true })
+	if err == nil || err.Error() != "not ready: "+n.unready {
+		t.Error(err)
+	}
+}
+
+// promote --wait waits out conflicts only, yet an attempt that is cut off must not hide the last of them.
+func TestWaitingKeepsTheReasonWhenAnAttemptIsCutOff(t *testing.T) {
+	ctx, cutOff := context.WithCancel(t.Context())
+	defer cutOff()
+	behind, tried := errors.New("7 entries behind"), 0
+	err := until(ctx, time.Hour, func(ctx context.Context) error {
+		if tried++; tried == 1 {
+			return behind
+		}
+		cutOff()
+		return ctx.Err()
+	}, func(err error) bool { return err == behind })
+	if err != behind {
+		t.Error(err)
+	}
+}

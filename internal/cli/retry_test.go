@@ -1,0 +1,208 @@
+package cli
+
+// Servers that fail at a chosen point, and input that does. The same commands against real
+// servers, behind a network that loses answers, are in test/e2e/client_faults_test.go. Limits of
+// silence are shortened here; on a slow machine that only causes more tries.
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
+)
+
+func serve(t *testing.T, h http.HandlerFunc) string {
+	s := httptest.NewServer(h)
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+func noEnv(string) string { return "" }
+
+func TestASilentServerIsLeft(t *testing.T) {
+	for _, silent := range []string{"from the start", "before the answer", "within the answer"} {
+		first := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.Method == http.MethodPut:
+				t.Error("a write that cannot be repeated went to a server that never answered")
+			case r.URL.Path == "/health" && silent != "from the start":
+				return
+			case silent == "within the answer":
+				fmt.Fprint(w, "half")
+				w.(http.Flusher).Flush()
+			}
+			<-r.Context().Done()
+		})
+		second := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "whole") })
+		c, err := newClient(first+","+second, "", "", time.Minute, t.Logf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.idleTimeout = 100 * time.Millisecond
+		q := getCall("/x", nil)
+		if silent == "from the start" {
+			q = call{method: http.MethodPut, path: "/x"}
+		}
+		if body, _, err := c.do(t.Context(), q); string(body) != "whole" {
+			t.Errorf("silent %s: %q, %v", silent, body, err)
+		}
+	}
+}
+
+// slowLink delivers every answer after the same delay.
+type slowLink time.Duration
+
+func (d slowLink) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !sleep(r.Context(), time.Duration(d)) {
+		return nil, context.Cause(r.Context())
+	}
+	return httptest.NewRecorder().Result(), nil
+}
+
+// An answer may take --retry plus 30 s, and only the first request has to find out that it does.
+func TestASlowServerGetsMoreTime(t *testing.T) {
+	for _, servers := range []string{"a", "a,b,c"} {
+		for _, retry := range []time.Duration{0, 5 * time.Second, retryDefault} {
+			for delay := 2500 * time.Millisecond; delay < retry+requestTimeout; delay += 3 * time.Second {
+				synctest.Test(t, func(t *testing.T) {
+					c, err := newClient(servers, "", "", retry, func(string, ...any) {})
+					if err != nil {
+						t.Fatal(err)
+					}
+					c.http.Transport = slowLink(delay)
+					for i := range 2 {
+						start := time.Now()
+						_, _, err := c.do(t.Context(), getCall("/x", nil))
+						if took := time.Since(start); err != nil || i > 0 && took != delay {
+							t.Fatalf("%s, retry %v, delay %v: call %d took %v: %v", servers, retry, delay, i, took, err)
+						}
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestWhatStoresNothingIsNotUncertain(t *testing.T) {
+	server := serve(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	for _, command := range []string{"query -", "produce t"} { // produce only gets to count the partitions
+		var said strings.Builder
+		code := Run(t.Context(), append(strings.Fields(command), "--retry=0s", "--server", server), noEnv,
+			Streams{In: strings.NewReader("{}"), Err: &said})
+		if code != 1 || strings.Contains(said.String(), errUncertain.Error()) {
+			t.Errorf("%s: exit status %d: %s", command, code, &said)
+		}
+	}
+}
+
+// Whether a 503 had an effect is said in its body.
+func TestAWriteIsNotRepeatedAfterHalfAnAnswer(t *testing.T) {
+	var asked atomic.Int32
+	out, code := run(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		asked.Add(1)
+		w.Header().Set("Content-Length", "100")
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprint(w, `{"ok":false,"error":"leadership_l`)
+	}), "kv", "put", "n", "k", "v")
+	if code != 1 || asked.Load() != 1 || !strings.Contains(out, errUncertain.Error()) {
+		t.Errorf("exit status %d after %d requests: %s", code, asked.Load(), out)
+	}
+}
+
+func TestWatchPrintsEachChangeOnceWhereverItBreaks(t *testing.T) {
+	const event = "id: 8\nevent: put\ndata: {\"key\":\"a\"}\n\n"
+	cuts := []int{0, len(event) - 5, len(event) - 1, len(event)}
+	var streams atomic.Int32
+	out, _ := run(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch last := r.Header.Get("Last-Event-ID"); {
+		case !r.URL.Query().Has("watch"):
+			fmt.Fprint(w, `{"last_event_id":"7"}`)
+		case last == "7":
+			fmt.Fprint(w, event[:cuts[streams.Add(1)-1]])
+		default:
+			fmt.Fprintf(w, "event: error\ndata: after %s\n\n", last)
+		}
+	}), "kv", "watch", "n")
+	if out != "{\"key\":\"a\"}\nayder: the server ended the stream: after 8\n" {
+		t.Errorf("%q", out)
+	}
+}
+
+func TestConsumeLeavesAFollowerThatIsBehind(t *testing.T) {
+	out, code := run(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch query := r.URL.Query(); {
+		case query.Get("offset") == "earliest":
+			fmt.Fprint(w, `{"messages":[{"value_b64":"YQ=="}],"next_offset":1}`)
+		case query.Has("consistency"):
+			fmt.Fprint(w, `{"messages":[{"value_b64":"Yg=="}],"next_offset":2}`)
+		default:
+			w.WriteHeader(http.StatusRequestedRangeNotSatisfiable)
+		}
+	}), "consume", "t", "--partition", "0", "--limit", "2")
+	if code != 0 || out != "a\nb\n" {
+		t.Errorf("exit status %d: %q", code, out)
+	}
+}
+
+// The input stays open: the failure alone has to end the run.
+func TestNoLineOfAKeyFollowsOneThatFailed(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch body, _ := io.ReadAll(r.Body); string(body) {
+		case "bad":
+			w.WriteHeader(http.StatusBadRequest)
+		case "later":
+			t.Error("a later line of the key was sent")
+		}
+		fmt.Fprint(w, "{}")
+	})
+	for _, text := range []string{"k:good\nk:bad\n", "k:good\nk:bad\nk:later\n"} {
+		open, w := io.Pipe()
+		var said strings.Builder
+		code := Run(t.Context(), []string{"produce", "t", "--key-separator", ":", "--server", server}, noEnv,
+			Streams{In: io.MultiReader(strings.NewReader(text), open), Err: &said})
+		if w.Close(); code != 1 || !strings.Contains(said.String(), "up to line 2 ") {
+			t.Errorf("exit status %d: %s", code, &said)
+		}
+	}
+}
+
+func TestAnInterruptEndsTheWaitForInput(t *testing.T) {
+	server := serve(t, func(_ http.ResponseWriter, r *http.Request) { t.Errorf("half the input went to %s", r.URL) })
+	for _, command := range []string{
+		"produce t", "produce t --whole", "produce t --key-separator :", "kv put n k", "query -", "schema add -",
+	} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		in, w := io.Pipe()
+		go func() {
+			fmt.Fprint(w, "k:half a li")
+			interrupt()
+		}()
+		var said strings.Builder
+		code := Run(ctx, append(strings.Fields(command), "--server", server), noEnv, Streams{In: in, Err: &said})
+		if w.Close(); code != 1 || !strings.Contains(said.String(), "interrupted") {
+			t.Errorf("%s: exit status %d: %s", command, code, &said)
+		}
+	}
+}
+
+func TestAPipeThatEndsJustBeforeTheSignalIsInterrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pipe, err := fstest.MapFS{"pipe": {Data: []byte("half"), Mode: fs.ModeNamedPipe}}.Open("pipe")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if _, err := io.ReadAll(newInterruptible(ctx, pipe)); err != errInterrupted {
+			t.Errorf("the input ended with %v", err)
+		}
+	})
+}

@@ -1,0 +1,161 @@
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"ayder/aof"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
+)
+
+// A server on a log from which a cut has taken commands, or the last messages of a partition. What was lost had given
+// out ids and offsets that clients and later commands still know, and none of them may come to mean something else.
+// The helpers are in repair_test.go.
+
+// crashAndCut kills the server, damages the first frame that has the text, gives it up, and starts the server again.
+func (r repairTest) crashAndCut(text, want string) {
+	r.Helper()
+	r.put("y z") // they prove that the frames before were durable
+	must(r.T, r.server.Kill())
+	files, err := filepath.Glob(filepath.Join(r.server.Dir, "*[0-9].[ar]*"))
+	must(r.T, err)
+	for _, path := range files {
+		b := mustRead(r.T, path)
+		if at := bytes.Index(b, []byte(text)); at >= 0 {
+			flipBit(r.T, path, int64(at))
+		}
+	}
+	r.repair(0, want, "--cut")
+	r.start()
+}
+
+func TestCutKeepsAPipelineOutOfTheNextTopic(t *testing.T) {
+	r := newRepairTest(t)
+	r.must("POST", "/broker/topics", `{"name":"in","partitions":1}`)
+	r.must("POST", "/broker/topics", `{"name":"results","partitions":1}`)
+	r.must("POST", "/broker/pipelines", `{"name":"p","into":"results","query":{"source":{"topic":"in"},
+		"filter":[{"field":"word","op":"ne","value":""}]}}`)
+	r.crashAndCut("results", "")
+	r.must("POST", "/broker/topics", `{"name":"payments","partitions":1}`)
+	r.stopped()
+	r.start()
+	mustProduce(t, r.c, "in", 0, []byte(`{"word":"a"}`))
+	testkit.Eventually(t, "the pipeline has read everything", func() bool {
+		return bytes.Contains(r.must("GET", "/broker/pipelines/p", "").Body, []byte(`"lag":0`))
+	})
+	if a := r.must("GET", "/broker/consume/payments/g/0", ""); !bytes.Contains(a.Body, []byte(`"count":0`)) {
+		t.Errorf("%s", a.Body)
+	}
+}
+
+func TestCutLeavesLongPollsWaiting(t *testing.T) {
+	r := newRepairTest(t)
+	r.must("POST", "/broker/topics", `{"name":"idle","partitions":1}`)
+	r.put("apples")
+	r.crashAndCut("apples", "topic idle partition 0 offsets 0 and later")
+	r.must("POST", "/broker/groups/g/join", `{"member":"m","topics":["idle"],"session_ms":300000}`)
+	r.must("GET", "/broker/groups/g/poll?member=m", "")
+	for _, path := range []string{"/broker/groups/g/poll?member=m&", "/broker/consume/idle/h/0?"} {
+		began := time.Now()
+		if a := r.must("GET", path+"wait_ms=300", ""); time.Since(began) < 200*time.Millisecond {
+			t.Errorf("%s did not wait: %s", path, a.Body)
+		}
+	}
+}
+
+// The watcher has seen a value that is gone now.
+func TestCutResetsWatchers(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{"before the checkpoint", "after it"} {
+		t.Run(where, func(t *testing.T) {
+			r := newRepairTest(t)
+			r.must("PUT", "/kv/n/k", "apples")
+			if where != "after it" {
+				r.stopped()
+				r.start()
+			}
+			r.crashAndCut("apples", "key")
+			r.must("PUT", "/kv/n/a", "1")
+			r.must("PUT", "/kv/n/b", "2")
+			q, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+r.server.Addr+"/kv/n?watch=1", nil)
+			must(t, err)
+			q.Header = http.Header{"Authorization": {"Bearer dev"}, "Last-Event-Id": {"0"}}
+			a, err := http.DefaultClient.Do(q)
+			must(t, err)
+			defer a.Body.Close()
+			lines := bufio.NewScanner(a.Body)
+			for lines.Scan() && !bytes.HasPrefix(lines.Bytes(), []byte("event:")) {
+			}
+			if lines.Text() != "event: reset" {
+				t.Errorf("the watch goes on with %q: %v", lines.Text(), lines.Err())
+			}
+		})
+	}
+}
+
+func TestCutNamesALostSchema(t *testing.T) {
+	r := newRepairTest(t)
+	for _, name := range []string{"Order", "Payment"} {
+		text := `{"type":"record","name":"` + name + `","fields":[{"name":"id","type":"long"}]}`
+		r.must("POST", "/broker/schemas", fmt.Sprintf(`{"type":"avro","schema_text":%q}`, text))
+	}
+	r.crashAndCut("Order", "lost: schema 1;")
+}
+
+// The frames that a cut adds must not be older than the state that they carry, or they look like another history.
+func TestRepairKnowsTheBackupOfALogWhoseEndWasCut(t *testing.T) {
+	r := newRepairTest(t)
+	r.put("a")
+	time.Sleep(5 * time.Millisecond)
+	r.put("b")
+	r.stopped()
+	r.rot("b")
+	r.repair(0, "offsets 1 to 1", "--cut")
+	added := filepath.Join(r.server.Dir, "00000000000000000004.aof")
+	r.start()
+	r.put("c d e")
+	r.backup()
+	must(t, r.server.Kill())
+	flipBit(t, added, 4096+64+20)
+	r.repair(0, "nothing is lost", "--from", r.dest)
+}
+
+// Nothing else proves that the last frame was acknowledged.
+func TestADamagedCheckpointShowsThatTheLogWasLonger(t *testing.T) {
+	r := newRepairTest(t)
+	r.put("a b")
+	r.stopped()
+	r.rot("b")
+	flipBit(t, filepath.Join(r.server.Dir, "checkpoint-00000000000000000003.ckp"), 70)
+	if _, err := aof.OpenQuiet(aof.Options{Dir: r.server.Dir}, nil); !errors.Is(err, aof.ErrDamaged) {
+		t.Fatal("a server would start: ", err)
+	}
+	r.tool(3, "ends before its newest checkpoint", "check", r.server.Dir)
+	r.repair(0, "topic t partition 0 offsets 1 and later", "--cut")
+	r.start()
+	r.has(r.c, "0a")
+}
+
+func TestACheckpointOfAnotherLogShowsNoLoss(t *testing.T) {
+	r := newRepairTest(t)
+	r.put("a")
+	r.stopped()
+	s := proc.Run(t, proc.Options{Args: smallSegments})
+	other := repairTest{&backupTest{T: t, server: s, c: s.Connect(t)}}
+	other.must("POST", "/broker/topics", `{"name":"t","partitions":1}`)
+	other.put("x y")
+	other.stopped()
+	const name = "checkpoint-00000000000000000003.ckp"
+	must(t, os.Rename(filepath.Join(s.Dir, name), filepath.Join(r.server.Dir, name)))
+	r.repair(0, "nothing is lost")
+	r.start()
+	r.has(r.c, "0a")
+}

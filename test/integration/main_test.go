@@ -1,0 +1,25 @@
+package integration
+
+import (
+	"os"
+	"testing"
+
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+func TestMain(m *testing.M) {
+	testkit.RunAtOnce(8)
+	os.Exit(m.Run())
+}
+
+// eachBackend runs a test once for every backend that works here, side by side.
+func eachBackend(t *testing.T, test func(t *testing.T, o servertest.Options)) {
+	t.Helper()
+	for _, b := range servertest.Backends() {
+		t.Run(b, func(t *testing.T) {
+			t.Parallel()
+			test(t, servertest.Options{Backend: b})
+		})
+	}
+}
