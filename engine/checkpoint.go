@@ -37,7 +37,7 @@ func (e *Engine) AppendState(dst []byte) []byte {
 //	             groups u32 | keys u32 | groups × group | keys × key
 //	group        offset u64 | size u16 | name; sorted by name
 //	key          hash 16 | varint first | varint count | varint time_ms; first and time_ms are deltas to the last key
-//	extension    tag u32 | size u64 | body, see extension.go
+//	extension    tag u32 | size u64 | body, see checkpoint_extension.go
 //
 // Version 1 had parts of size u32 and no extensions.
 //

@@ -26,6 +26,12 @@ type Config struct {
 	Memory         Memory // where that comes from; the Go heap if nil
 }
 
+// DefaultConfig returns the values that a zero Config stands for.
+func DefaultConfig() (c Config) {
+	c.setDefaults()
+	return c
+}
+
 func (c *Config) setDefaults() {
 	c.IdemWindowMs = cmp.Or(c.IdemWindowMs, idemWindowDefaultMs)
 	c.Shards = min(cmp.Or(max(c.Shards, 0), 1), ShardsMax)

@@ -257,7 +257,7 @@ func validTopics(topics []string) error {
 	return nil
 }
 
-// appendTo encodes a command as doc.go draws it.
+// appendTo encodes a command as docs/FORMAT.md specifies.
 func (c *membersCommand) appendTo(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = append(dst, c.kind, byte(len(c.group)))

@@ -347,7 +347,7 @@ const (
 	pipelineHeadBytes = 16 // a specification without its parts
 )
 
-// appendTo encodes a specification as doc.go draws it.
+// appendTo encodes a specification as docs/FORMAT.md specifies.
 func (p *PipelineSpec) appendTo(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = append(dst, pipelineVersion, byte(len(p.Inputs)), byte(len(p.Name)), 0)

@@ -355,7 +355,7 @@ const (
 	stepPageBytes = 24
 )
 
-// appendTo encodes a step as doc.go draws it.
+// appendTo encodes a step as docs/FORMAT.md specifies.
 func (t *PipelineStep) appendTo(dst []byte, rows int) []byte {
 	le := binary.LittleEndian
 	dst = slices.Grow(dst, stepHeadBytes+len(t.Pages)*stepPageBytes+len(t.State))

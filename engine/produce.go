@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"fmt"
+
 	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
@@ -123,4 +125,29 @@ func (m *BatchProduce) End() Append {
 		ks.mu.Unlock()
 	}
 	return Append{Offset: m.first, Count: m.count, Bytes: m.bytes}
+}
+
+func (p *Partition) applyRecords(f *record.Frame, sec *record.Section, live bool) error {
+	next := p.next.Load()
+	end := next + uint64(sec.Count)
+	switch {
+	case p.rocket != nil:
+		return fmt.Errorf("records of a rocket topic: %w", ErrDiverged)
+	case sec.Base != next:
+		return fmt.Errorf("records start at offset %d, not %d: %w", sec.Base, next, ErrDiverged)
+	case sec.Count == 0 || end < next || len(sec.Body) < int(sec.Count)*record.RecordHeaderBytes:
+		return fmt.Errorf("%d records in %d bytes: %w", sec.Count, len(sec.Body), record.ErrMalformed)
+	case live && end > p.assigned:
+		return fmt.Errorf("records end at offset %d, assigned %d: %w", end, p.assigned, ErrDiverged)
+	}
+	if sec.Flags&record.FlagSectionIdem != 0 {
+		if err := p.applyKeys(f, sec); err != nil {
+			return err
+		}
+	}
+	p.openIndex(f.TimeMs).add(next, uint64(len(sec.Body)), f.TimeMs)
+	p.next.Store(end)
+	p.bytes.Store(p.bytes.Load() + uint64(len(sec.Body)))
+	p.assigned = max(p.assigned, end)
+	return nil
 }

@@ -108,7 +108,7 @@ const (
 	fieldMaxBytes    = 2
 )
 
-// append encodes the update as doc.go draws it.
+// append encodes the update as docs/FORMAT.md specifies.
 func (u *RetentionUpdate) append(b []byte) []byte {
 	fields := byte(0)
 	if u.SetTTL {
@@ -190,7 +190,7 @@ func (t *Topic) withOwn(partition uint32, p Policy) *Topic {
 // starts over. It adds at most commandsMax commands, plus those of one more topic.
 //
 // Policies are ordinary commands and belong to the catalogue. Every few seconds the node that accepts writes evaluates
-// them and logs the result as a floor (floor.go). A message's age is measured from its frame's time, not from the time
+// them and logs the result as a floor (retention_floor.go). A message's age is measured from its frame's time, not from the time
 // that the client set.
 func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := fl.shard.engine, fl.shard.now(b)

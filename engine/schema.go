@@ -136,7 +136,7 @@ func (f *pendingSchemas) applied(key schemaKey, bytes int) {
 
 const schemaHeadBytes = 8 // an encoded schema without its parts
 
-// encode is the body of the command that registers sc; doc.go draws it. Equal bodies are the same schema.
+// encode is the body of the command that registers sc. Equal bodies are the same schema.
 func (sc *Schema) encode() ([]byte, error) {
 	if err := sc.validate(); err != nil {
 		return nil, err

@@ -306,6 +306,9 @@ func (e *Engine) Topic(name []byte) *Topic { return e.catalogue.names.get(name) 
 // TopicByID returns the topic with that number, nil if there is none. Any goroutine may ask.
 func (e *Engine) TopicByID(id uint32) *Topic { return e.catalogue.get(id) }
 
+// Partition finds a partition by its stream, or returns nil if its topic was deleted. Any goroutine may call it.
+func (e *Engine) Partition(s record.Stream) *Partition { return e.catalogue.partition(s) }
+
 // AllTopics yields the topics that exist now, oldest first. Any goroutine may ask.
 func (e *Engine) AllTopics() iter.Seq[*Topic] { return e.catalogue.topics().all }
 

@@ -130,7 +130,7 @@ const specVersion = 1
 
 const specBytes = 24 // an encoded TopicSpec without the name
 
-// appendSpec encodes a topic's settings as doc.go draws them.
+// appendSpec encodes a topic's settings as docs/FORMAT.md specifies.
 func appendSpec(dst []byte, t *TopicSpec) []byte {
 	le := binary.LittleEndian
 	dst = append(dst, specVersion, byte(t.Mode))
@@ -152,4 +152,40 @@ func readSpec(b []byte) (t TopicSpec, err error) {
 		Name: string(b[specBytes:]),
 	}
 	return t, t.validate()
+}
+
+// applyCreate adds a topic. One that a checkpoint brought already, perhaps with what became of it later, is recognized
+// by the frame that created it; one that was deleted before the checkpoint, by its id.
+func (e *Engine) applyCreate(f *record.Frame, sec *record.Section) error {
+	spec, err := readSpec(sec.Body)
+	if err != nil {
+		return fmt.Errorf("create topic: %w: %w", err, ErrDiverged)
+	}
+	id := sec.Stream.Topic
+	t := e.catalogue.get(id)
+	if t != nil && t.created == f.Index && t.spec.Name == spec.Name && t.spec.Mode == spec.Mode ||
+		t == nil && e.catalogue.deleted(id) {
+		return nil
+	}
+	if err := e.addTopic(id, spec, f.Index); err != nil {
+		return fmt.Errorf("create topic: %w: %w", err, ErrDiverged)
+	}
+	e.catalogue.pending.created(spec.Name)
+	return nil
+}
+
+// addTopic adds a topic from the log or a checkpoint, whose id must be the next one.
+func (e *Engine) addTopic(id uint32, spec TopicSpec, created uint64) error {
+	known := e.catalogue.topics()
+	switch {
+	case uint64(id) != uint64(known.last)+1:
+		return fmt.Errorf("topic %q has id %d, not %d", spec.Name, id, known.last+1)
+	case e.Topic([]byte(spec.Name)) != nil:
+		return fmt.Errorf("topic %q: %w", spec.Name, ErrTopicExists)
+	case known.count >= topicsTotalMax || id > topicIDMax ||
+		e.catalogue.partitions+int(spec.Partitions) > partitionsTotalMax:
+		return ErrTopicLimit
+	}
+	e.catalogue.add(e.newTopic(id, spec, created))
+	return nil
 }

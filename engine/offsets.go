@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"fmt"
+	"maps"
+
+	"ayder/internal/record"
+)
+
+// Offsets changes the committed offsets in a shard's partitions. The applied ones are in each Partition.
+type Offsets struct {
+	shard   *Shard
+	pending map[*group]pendingCommit // groups with a commit in flight
+}
+
+// Offsets returns the committed offsets of the shard's partitions.
+func (s *Shard) Offsets() *Offsets { return &s.offsets }
+
+// Commit is the result of Offsets.Commit.
+type Commit struct {
+	Changed bool          // a command is in the batch: answer when that is done
+	Pending *record.Batch // not changed, but only because of one in flight there: answer when that is done
+}
+
+// Commit moves a group's committed offset (the next one to read) forward with a command in b. An
+// offset at or below the committed one, applied or in flight, changes nothing. Errors: errGroupName,
+// ErrGroupLimit, ErrOffsetAbove when offset is above Assigned.
+func (o *Offsets) Commit(b *record.Batch, p *Partition, name []byte, offset uint64) (Commit, error) {
+	o.shard.mustOwn(p)
+	if offset > p.assigned {
+		return Commit{}, ErrOffsetAbove
+	}
+	g := p.groups[string(name)]
+	if g == nil {
+		if !ValidName(name) {
+			return Commit{}, errGroupName
+		}
+		if len(p.groups) >= groupsPerPartition {
+			return Commit{}, ErrGroupLimit
+		}
+		g = p.group(name)
+	}
+	if g.applied && offset <= g.committed {
+		return Commit{}, nil
+	}
+	if g.batch != nil && offset <= g.pending {
+		return Commit{Pending: g.batch}, nil
+	}
+	if g.batch == nil {
+		o.pending[g] = pendingCommitOf(p, g, name)
+	}
+	b.AppendCommand(record.SectionGroupCommit, p.stream, offset, name)
+	g.pending, g.batch = offset, b
+	return Commit{Changed: true}, nil
+}
+
+// pendingCommit is what Rollback needs to know of a group with a commit in flight.
+type pendingCommit struct {
+	partition *Partition
+	name      string // where the group exists only for the sake of that commit
+}
+
+func pendingCommitOf(p *Partition, g *group, name []byte) pendingCommit {
+	c := pendingCommit{partition: p}
+	if !g.applied {
+		c.name = string(name)
+	}
+	return c
+}
+
+func (o *Offsets) rollback() {
+	for g, c := range o.pending {
+		g.pending, g.batch = 0, nil
+		if !g.applied {
+			delete(c.partition.groups, c.name)
+		}
+	}
+	clear(o.pending)
+}
+
+func (o *Offsets) dropDeleted() {
+	maps.DeleteFunc(o.pending, func(_ *group, c pendingCommit) bool { return c.partition.GoneAt() != 0 })
+}
+
+// commit applies a commit; one that would go backward is without effect.
+func (g *group) commit(offset uint64) {
+	if !g.applied || offset > g.committed {
+		g.applied, g.committed = true, offset
+	}
+	if g.batch != nil && g.pending <= offset {
+		g.pending, g.batch = 0, nil
+	}
+}
+
+func (p *Partition) applyCommit(sec *record.Section) error {
+	switch {
+	case !ValidName(sec.Body):
+		return fmt.Errorf("commit of group %q: %w", sec.Body, record.ErrMalformed)
+	case sec.Base > p.next.Load():
+		return fmt.Errorf("group %q committed offset %d above %d: %w", sec.Body, sec.Base, p.next.Load(), ErrDiverged)
+	}
+	g := p.group(sec.Body)
+	if g.commit(sec.Base); g.batch == nil {
+		delete(p.owner.offsets.pending, g)
+	}
+	return nil
+}
+
+// Reset sets a group's committed offset, the next one to read, with a command in b. Errors: errGroupName,
+// ErrGroupLimit; ErrOffsetBelow and ErrOffsetAbove when offset is not between Floor and Next.
+//
+// Like Delete, it takes effect at its position in the log, whatever commits are in flight around it. A commit that
+// was ignored before a reset is answered as if the two had run in that order.
+func (o *Offsets) Reset(b *record.Batch, p *Partition, name []byte, offset uint64) error {
+	o.shard.mustOwn(p)
+	switch {
+	case offset < p.Floor():
+		return ErrOffsetBelow
+	case offset > p.Next():
+		return ErrOffsetAbove
+	case !ValidName(name):
+		return errGroupName
+	case p.groups[string(name)] == nil && len(p.groups) >= groupsPerPartition:
+		return ErrGroupLimit
+	}
+	b.AppendCommand(record.SectionGroupReset, p.stream, offset, name)
+	return nil
+}
+
+// Delete forgets what a group has committed in a partition with a command in b. False: it has nothing there.
+func (o *Offsets) Delete(b *record.Batch, p *Partition, name []byte) bool {
+	o.shard.mustOwn(p)
+	if p.groups[string(name)] == nil {
+		return false
+	}
+	b.AppendCommand(record.SectionGroupDelete, p.stream, 0, name)
+	return true
+}
+
+// HasGroup tells whether a group has committed in the partition, or is about to.
+func (p *Partition) HasGroup(name []byte) bool { return p.groups[string(name)] != nil }
+
+func (p *Partition) applyReset(sec *record.Section) error {
+	switch {
+	case !ValidName(sec.Body):
+		return fmt.Errorf("reset of group %q: %w", sec.Body, record.ErrMalformed)
+	case sec.Base > p.next.Load():
+		return fmt.Errorf("group %q reset to offset %d above %d: %w", sec.Body, sec.Base, p.next.Load(), ErrDiverged)
+	}
+	g := p.group(sec.Body)
+	g.applied, g.committed = true, sec.Base
+	return nil
+}
+
+// applyDelete forgets a group. One with a commit in flight stays, as if that were its first.
+func (p *Partition) applyDelete(sec *record.Section) error {
+	if !ValidName(sec.Body) {
+		return fmt.Errorf("deletion of group %q: %w", sec.Body, record.ErrMalformed)
+	}
+	g := p.groups[string(sec.Body)]
+	switch {
+	case g == nil:
+	case g.batch == nil:
+		delete(p.groups, string(sec.Body))
+	default:
+		g.applied, g.committed = false, 0
+		c := p.owner.offsets.pending[g]
+		c.name = string(sec.Body)
+		p.owner.offsets.pending[g] = c
+	}
+	return nil
+}
+
+// EachGroup calls visit for every group that has committed in the partition, in no particular order.
+func (p *Partition) EachGroup(visit func(name string, committed uint64)) {
+	for name, g := range p.groups {
+		if g.applied {
+			visit(name, g.committed)
+		}
+	}
+}
