@@ -174,8 +174,8 @@ func (b *Broker) Checkpoint(done func(payload []byte)) {
 	})
 }
 
-// KVSnapshots passes the keys of all loops to done, the same way as Checkpoint.
-func (b *Broker) KVSnapshots(done func([]engine.KVSnapshot)) {
-	take := func(l *Loop) []engine.KVSnapshot { return l.shard.KVSnapshots() }
-	collect(b, take, func(all [][]engine.KVSnapshot) { done(slices.Concat(all...)) })
+// LiveSnapshots passes the snapshots of all loops to done, the same way as Checkpoint.
+func (b *Broker) LiveSnapshots(done func([]engine.LiveSnapshot)) {
+	take := func(l *Loop) []engine.LiveSnapshot { return l.shard.LiveSnapshots() }
+	collect(b, take, func(all [][]engine.LiveSnapshot) { done(slices.Concat(all...)) })
 }

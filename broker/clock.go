@@ -73,7 +73,7 @@ func (c *logClock) follow(f *record.Frame) {
 	last := min(f.TimeMs, c.wall())
 	it := f.Iter()
 	for sec, ok := it.Next(); ok && last < f.TimeMs; sec, ok = it.Next() {
-		if sec.Type != record.SectionRecords || engine.IsKVStream(sec.Stream) {
+		if sec.Type != record.SectionRecords || engine.IsInternal(sec.Stream) {
 			continue
 		}
 		var m record.Record

@@ -81,6 +81,29 @@ func (s *Shard) finish(f *record.Frame) {
 	s.keys.sweep()
 }
 
+// dropDeleted releases what the shard keeps of deleted topics and pipelines, if there may be any.
+func (s *Shard) dropDeleted() {
+	n := s.engine.deletions.Load()
+	if n == s.deletionsSeen && !s.needsCleanup {
+		return
+	}
+	s.deletionsSeen, s.needsCleanup = n, false
+	for _, k := range kinds {
+		k.dropDeleted(s)
+	}
+}
+
+// section is a section together with what applying it needs of its frame. It is passed by value, because a pointer
+// given to a function in the table of kinds would move it to the heap.
+type section struct {
+	record.Section
+	index, timeMs uint64 // of the frame
+	live          bool   // the frame is this shard's own batch, so its changes are in flight
+}
+
+// restored reports whether state that was restored as of the given index already has the section's effect.
+func (s *section) restored(asOf uint64) bool { return !s.live && s.index <= asOf }
+
 // apply is the only place where state changes, both live and in recovery. It applies a frame section by section. A
 // section of records just advances its partition's end; the records are read only if a flag says that they include an
 // idempotency key. The only clock is the frame's time. The result depends on nothing but the frames, so the same log
@@ -89,69 +112,31 @@ func (s *Shard) finish(f *record.Frame) {
 // At run time, a section that is inconsistent with the state is a bug, and the loop panics rather than serve wrong
 // offsets. In recovery it may come from a damaged or foreign file, and is an error.
 func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
-	if isCatalogue(sec.Type) {
-		return e.applyCatalogue(f, sec, live)
+	s := section{*sec, f.Index, f.TimeMs, live}
+	if sec.Type != record.SectionRecords || IsInternal(sec.Stream) {
+		return handlerOf(sec).apply(e, s)
 	}
-	if sec.Type == record.SectionGroupMembers {
-		return e.applyMembers(f, sec, live)
-	}
-	if sec.Type == record.SectionSchema {
-		return e.applySchema(f, sec, live)
-	}
-	if sec.Stream == StreamLog {
-		return e.applyStreams(f, sec, live, nil)
-	}
-	if sec.Stream.Topic == kvTopic {
-		return e.applyKV(f, sec, live)
-	}
-	p := e.catalogue.partition(sec.Stream)
-	if p == nil && e.catalogue.deleted(sec.Stream.Topic) {
-		e.shards[e.ShardOf(sec.Stream)].needsCleanup = true
-		return nil
-	}
+	p, err := e.partitionToChange(&s) // messages take no indirect call
 	if p == nil {
-		return fmt.Errorf("no such partition: %w", ErrDiverged)
+		return err
 	}
-	if !live && f.Index <= p.skipTo {
-		return nil
-	}
-	p.beforeChange()
-	p.asOf = f.Index
-	switch sec.Type {
-	case record.SectionRecords:
-		return p.applyRecords(f, sec, live)
-	case record.SectionGroupCommit:
-		return p.applyCommit(sec)
-	case record.SectionBoot:
-		return p.applyRange(sec, live)
-	case record.SectionGroupReset:
-		return p.applyReset(sec)
-	case record.SectionGroupDelete:
-		return p.applyDelete(sec)
-	case record.SectionFloor:
-		return p.applyFloor(sec)
-	case record.SectionPipelineStep:
-		return p.applyStep(sec)
-	case record.SectionProducer:
-		return p.applyProducer(f, sec)
-	case record.SectionQueueSettings, record.SectionQueueDelete, record.SectionQueueChanges:
-		return p.applyQueue(f, sec, live)
-	}
-	return fmt.Errorf("section type %d: %w", sec.Type, ErrDiverged)
+	return p.applyRecords(s)
 }
 
-func (e *Engine) applyCatalogue(f *record.Frame, sec *record.Section, live bool) error {
-	switch sec.Type {
-	case record.SectionPipelineCreate:
-		return e.applyPipelineCreate(f, sec, live)
-	case record.SectionPipelineDelete:
-		return e.applyPipelineDelete(f, sec, live)
-	case record.SectionTopicDelete:
-		return e.applyDelete(f, sec)
-	case record.SectionTopicGrow:
-		return e.applyGrow(f, sec)
-	case record.SectionRetention:
-		return e.applyRetention(sec)
+// partitionToChange returns the partition that sec is about to change. It returns nil, and no error, if sec must be
+// skipped because its topic was deleted or a checkpoint already has its effect.
+func (e *Engine) partitionToChange(sec *section) (*Partition, error) {
+	p := e.catalogue.partition(sec.Stream)
+	switch {
+	case p == nil && e.catalogue.deleted(sec.Stream.Topic):
+		e.shards[e.ShardOf(sec.Stream)].needsCleanup = true
+		return nil, nil
+	case p == nil:
+		return nil, fmt.Errorf("no such partition: %w", ErrDiverged)
+	case sec.restored(p.skipTo):
+		return nil, nil
 	}
-	return e.applyCreate(f, sec)
+	p.beforeChange()
+	p.asOf = sec.index
+	return p, nil
 }

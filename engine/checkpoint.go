@@ -37,7 +37,7 @@ func (e *Engine) AppendState(dst []byte) []byte {
 //	             groups u32 | keys u32 | groups × group | keys × key
 //	group        offset u64 | size u16 | name; sorted by name
 //	key          hash 16 | varint first | varint count | varint time_ms; first and time_ms are deltas to the last key
-//	extension    tag u32 | size u64 | body, see checkpoint_extension.go
+//	extension    tag u32 | size u64 | body, as its kind of state defines it
 //
 // Version 1 had parts of size u32 and no extensions.
 //
@@ -75,6 +75,29 @@ func (c *Capture) appendTo(dst []byte) []byte {
 	}
 	le.PutUint32(dst[at+4:], partitions)
 	return c.appendExtensions(dst)
+}
+
+// appendExtensions encodes those that have any content.
+func (c *Capture) appendExtensions(dst []byte) []byte {
+	le := binary.LittleEndian
+	at, count := len(dst), uint32(0)
+	dst = le.AppendUint32(dst, 0)
+	for i, encode := range c.extensions {
+		if encode == nil {
+			continue
+		}
+		head := len(dst)
+		dst = le.AppendUint64(le.AppendUint32(dst, extensions[i].tag), 0)
+		start := len(dst)
+		if dst = encode(dst); len(dst) == start {
+			dst = dst[:head]
+			continue
+		}
+		le.PutUint64(dst[start-8:], uint64(len(dst)-start))
+		count++
+	}
+	le.PutUint32(dst[at:], count)
+	return dst
 }
 
 // appendTopics encodes the topics and says how many entries that took.

@@ -29,7 +29,7 @@ type Capture struct {
 	undo       int // growths of each topic to leave out: see formerParts
 	every      Policy
 	partitions [][]captured // a piece per Collect: growing a single slice would copy megabytes on the loop
-	extensions []capturedExtension
+	extensions []encoder    // in the order of the table
 
 	next  record.Stream           // the first partition that Collect has not reached
 	early map[*Partition]captured // those that changed before it did
@@ -67,12 +67,20 @@ func (s *Shard) BeginCapture() *Capture {
 }
 
 func (e *Engine) beginCapture(owner *Shard, timeMs uint64) *Capture {
-	return &Capture{
+	c := &Capture{
 		engine: e, owner: owner, timeMs: timeMs, windowMs: e.config.IdemWindowMs, topics: e.catalogue.topics(),
-		every: e.EveryPolicy(), extensions: e.captureExtensions(owner),
-		next: record.Stream{Topic: 1}, early: map[*Partition]captured{},
+		every: e.EveryPolicy(), next: record.Stream{Topic: 1}, early: map[*Partition]captured{},
 	}
+	for _, x := range extensions {
+		c.extensions = append(c.extensions, x.capture(c))
+	}
+	return c
 }
+
+// includes reports whether the capture is of that shard's state.
+func (c *Capture) includes(s *Shard) bool { return c.owner == nil || c.owner == s }
+
+func (c *Capture) includesCatalogue() bool { return c.owner == nil || c.owner.number == CatalogueShard }
 
 // Collect goes on for about so many steps, on the shard's loop, and tells whether the capture is complete.
 func (c *Capture) Collect(steps int) (complete bool) {
@@ -93,7 +101,7 @@ func (c *Capture) nextPiece(steps int) (piece []captured, last bool) {
 				c.next = p.stream
 				return piece, false
 			}
-			if c.owner != nil && p.owner != c.owner || p.asOf == t.created {
+			if !c.includes(p.owner) || p.asOf == t.created {
 				continue
 			}
 			state, changed := c.early[p]

@@ -70,6 +70,34 @@ func (e *Engine) restorePart(d *codec.Reader, version uint32) error {
 	return checkEnd(d)
 }
 
+// restoreExtensions takes what appendExtensions wrote.
+func (e *Engine) restoreExtensions(d *codec.Reader) error {
+	for range d.Uint32() {
+		tag := d.Uint32()
+		body := codec.NewReader(d.Bytes(d.Uint64()))
+		if d.Failed() {
+			return errShort
+		}
+		if err := e.restoreExtension(tag, &body); err != nil {
+			return fmt.Errorf("extension %d: %w", tag, err)
+		}
+	}
+	return nil
+}
+
+func (e *Engine) restoreExtension(tag uint32, d *codec.Reader) error {
+	for _, x := range extensions {
+		if x.tag != tag {
+			continue
+		}
+		if err := x.restore(e, d); err != nil {
+			return err
+		}
+		return checkEnd(d)
+	}
+	return fmt.Errorf("unknown: written by a newer version")
+}
+
 // restoreTopic takes the entry of the topics behind id before and returns the last one's id.
 func (e *Engine) restoreTopic(d *codec.Reader, before uint32) (id uint32, err error) {
 	created, size := d.Uint64(), d.Uint32()

@@ -164,7 +164,6 @@ func part(edit func(p *captured, topic *Topic)) []byte {
 	p.keys = keys.Snapshot()
 	edit(&p, topic)
 	c := Capture{timeMs: 100, windowMs: 1000, topics: new(topicList).with(1, topic), partitions: [][]captured{{p}}}
-	c.extensions = make([]capturedExtension, len(extensionTable()))
 	return c.appendTo(nil)
 }
 

@@ -10,6 +10,12 @@ import (
 // CatalogueShard is the shard that accepts commands about topics.
 const CatalogueShard = 0
 
+// internalTopic is the topic id of the streams in which features keep records of their own. Real topics start at 1.
+const internalTopic = 0
+
+// IsInternal reports whether a stream holds the records of a feature, such as keys, and not a topic's messages.
+func IsInternal(s record.Stream) bool { return s.Topic == internalTopic }
+
 // Config configures an engine; a zero field means its default.
 //
 // IdemWindowMs and IdemKeysMax decide which keys are remembered, so replicas must agree on them. The other fields only

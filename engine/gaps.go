@@ -12,6 +12,16 @@ import (
 	"ayder/internal/record"
 )
 
+var gapKind = stateKind{
+	name:        "gaps",
+	sections:    noSections,
+	rollback:    nothingInFlight,
+	dropDeleted: nothingToDrop,
+	checkpoint:  &extension{gapsTag, captureGaps, restoreGaps},
+	liveness:    needsNoRecords,
+	repair:      nothingToRepair,
+}
+
 const gapsTag = 7
 
 // Gap is the range of offsets from First up to but not including Next whose messages a repair has discarded. Readers
@@ -46,18 +56,18 @@ func (e *Engine) addGap(s record.Stream, g Gap) {
 // captureGaps leaves out the gaps that floors have passed.
 //
 //	extension 7  gaps u32 | × ( topic u32 | partition u32 | first u64 | next u64 ), by stream and offset
-func captureGaps(e *Engine, owner *Shard) capturedExtension {
+func captureGaps(c *Capture) encoder {
 	le := binary.LittleEndian
 	var body []byte
 	count := uint32(0)
-	for _, s := range slices.SortedFunc(maps.Keys(e.gaps), func(a, b record.Stream) int {
+	for _, s := range slices.SortedFunc(maps.Keys(c.engine.gaps), func(a, b record.Stream) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	}) {
-		p := e.catalogue.partition(s)
-		if p == nil || owner != nil && p.owner != owner {
+		p := c.engine.catalogue.partition(s)
+		if p == nil || !c.includes(p.owner) {
 			continue
 		}
-		for _, g := range e.Gaps(s, p.Floor()) {
+		for _, g := range c.engine.Gaps(s, p.Floor()) {
 			body = le.AppendUint32(le.AppendUint32(body, s.Topic), s.Partition)
 			body = le.AppendUint64(le.AppendUint64(body, g.First), g.Next)
 			count++

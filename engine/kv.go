@@ -8,11 +8,21 @@ import (
 	"ayder/internal/record"
 )
 
+var kvKind = stateKind{
+	name: "keys",
+	sections: []handler{
+		inInternalStreams(0, KVBuckets, (*Engine).applyKV, (*Salvager).salvageKV),
+	},
+	rollback:           func(s *Shard) { s.kv.rollback() },
+	survivesLogFailure: true,
+	dropDeleted:        nothingToDrop,
+	checkpoint:         &extension{kvTag, captureKV, restoreKV},
+	liveness:           liveness{snapshot: (*Shard).liveValues, hold: holdsNothing, missing: (*Engine).missingValues},
+	repair:             repair{reserve: nothingToReserve, giveUp: (*Salvager).giveUpKeys},
+}
+
 // KVBuckets is how many streams namespaces are spread over. It is part of the disk format.
 const KVBuckets = 64
-
-// kvTopic is the topic id of their streams; those of topics start at 1.
-const kvTopic = 0
 
 // KV is a shard's part of the key-value store.
 type KV struct {
@@ -84,7 +94,9 @@ func bucket(name []byte) byte {
 }
 
 // KVStream is the stream that a bucket's changes are in.
-func KVStream(bucket uint32) record.Stream { return record.Stream{Topic: kvTopic, Partition: bucket} }
+func KVStream(bucket uint32) record.Stream {
+	return record.Stream{Topic: internalTopic, Partition: bucket}
+}
 
 // AppendKVKey encodes a key of a namespace as streams and trees have it: the order of keys is kept, and a namespace's
 // are together.
@@ -200,6 +212,48 @@ func (kv *KV) DueMs() uint64 {
 		return 0
 	}
 	return due
+}
+
+// KVSnapshot is a bucket at one moment. Any goroutine may use it.
+type KVSnapshot struct {
+	next uint64
+	keys int
+	tree btree.Tree
+}
+
+// Snapshot returns a snapshot of one of the shard's buckets.
+func (kv *KV) Snapshot(bucket uint32) KVSnapshot {
+	k := kv.bucket(bucket)
+	return KVSnapshot{next: k.next, keys: int(k.keys.Load()), tree: k.tree.Snapshot()}
+}
+
+// Next is the end of what was applied of the bucket's stream.
+func (s *KVSnapshot) Next() uint64 { return s.next }
+
+// Ascend shows the keys that live from the first one not below from on, in order, until fn returns false. full is as
+// AppendKVKey has it, and valid during the call.
+func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
+	s.tree.Ascend(from, func(key []byte, it *btree.Item) bool { return it.Dead || fn(key, kvEntryOf(it)) })
+}
+
+// liveValues says that a bucket needs only each key's current value.
+func (s *Shard) liveValues() (all []LiveSnapshot) {
+	for _, k := range s.kv.buckets {
+		if k.next > 0 {
+			snapshot := s.kv.Snapshot(k.stream.Partition)
+			all = append(all, LiveSnapshot{k.stream, k.next, snapshot.offsets})
+		}
+	}
+	return all
+}
+
+func (s *KVSnapshot) offsets() []uint64 {
+	list := make([]uint64, 0, s.keys)
+	s.Ascend(nil, func(_ []byte, e KVEntry) bool {
+		list = append(list, e.Offset)
+		return true
+	})
+	return list
 }
 
 // The head of a record.

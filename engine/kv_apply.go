@@ -35,19 +35,16 @@ func readKVHead(r *record.Record) (h kvHead, ok bool) {
 //
 // It rejects a change that is inconsistent with the state, such as a cas that is not the next one or the removal of a
 // missing key, because that change was decided from a different state.
-func (e *Engine) applyKV(f *record.Frame, sec *record.Section, live bool) error {
-	if sec.Type != record.SectionRecords || sec.Stream.Partition >= KVBuckets {
-		return fmt.Errorf("section type %d of the key-value store: %w", sec.Type, ErrDiverged)
-	}
+func (e *Engine) applyKV(sec section) error {
 	k := &e.kv[sec.Stream.Partition]
-	if !live && f.Index <= k.skipTo {
+	if sec.restored(k.skipTo) {
 		return nil
 	}
 	end := k.next + uint64(sec.Count)
 	switch {
 	case sec.Base != k.next:
 		return fmt.Errorf("changes start at offset %d, not %d: %w", sec.Base, k.next, ErrDiverged)
-	case live && end > k.assigned:
+	case sec.live && end > k.assigned:
 		return fmt.Errorf("changes end at offset %d, assigned %d: %w", end, k.assigned, ErrDiverged)
 	case sec.Count == 0 || end < k.next:
 		return fmt.Errorf("%d changes: %w", sec.Count, record.ErrMalformed)
@@ -63,7 +60,7 @@ func (e *Engine) applyKV(f *record.Frame, sec *record.Section, live bool) error 
 	if it.Err() != nil || k.next != end {
 		return fmt.Errorf("%d changes expected from offset %d: %w", sec.Count, sec.Base, record.ErrMalformed)
 	}
-	k.asOf = f.Index
+	k.asOf = sec.index
 	k.end.Store(end)
 	k.assigned = max(k.assigned, end)
 	return nil

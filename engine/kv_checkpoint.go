@@ -9,8 +9,8 @@ import (
 	"ayder/internal/codec"
 )
 
-// kvExtension is the tag of the store's part of a checkpoint.
-const kvExtension = 3
+// kvTag is the tag of the store's part of a checkpoint.
+const kvTag = 3
 
 // capturedKV is a bucket at one moment.
 type capturedKV struct {
@@ -20,13 +20,11 @@ type capturedKV struct {
 	tree             btree.Tree
 }
 
-// captureKV is an extension's capture.
-//
-// A capture holds snapshots of the trees, which cost nothing; keys are encoded in order, with prefix compression.
-func captureKV(e *Engine, owner *Shard) capturedExtension {
+// captureKV takes snapshots of the trees, which cost nothing; keys are encoded in order, with prefix compression.
+func captureKV(c *Capture) encoder {
 	var all []capturedKV
-	for i := range e.kv {
-		if k := &e.kv[i]; (owner == nil || k.owner.shard == owner) && k.asOf > 0 {
+	for i := range c.engine.kv {
+		if k := &c.engine.kv[i]; c.includes(k.owner.shard) && k.asOf > 0 {
 			all = append(all, k.capture())
 		}
 	}
@@ -94,7 +92,6 @@ func (c *capturedKV) appendTo(dst []byte) []byte {
 	return dst
 }
 
-// restoreKV is an extension's restore.
 func restoreKV(e *Engine, d *codec.Reader) error {
 	last := -1
 	for range d.Uint32() {

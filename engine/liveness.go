@@ -2,103 +2,92 @@ package engine
 
 import (
 	"slices"
-	"sort"
 
-	"ayder/engine/internal/btree"
 	"ayder/internal/record"
 )
 
-// KVSnapshot is a snapshot of a bucket, usable from any goroutine. StreamLog counts as one more bucket, without keys.
-type KVSnapshot struct {
-	bucket uint32
-	next   uint64
-	keys   int
-	tree   btree.Tree
+// Freed is how many bytes of messages have ceased to be kept since the start, because their partition's floor moved or
+// their topic was deleted: when it grows, the log has space to give back. Any goroutine may ask.
+func (e *Engine) Freed() uint64 { return e.freed.Load() }
 
-	streams *streamTable // of StreamLog
+// FloorOf returns the first offset of a stream that is kept, and false where nothing of it is and never will be again.
+// What is below stays so, for good and on every node. A stream that is not known yet is kept whole. Any goroutine may
+// ask.
+func (e *Engine) FloorOf(s record.Stream) (offset uint64, kept bool) {
+	if p := e.catalogue.partition(s); p != nil {
+		return p.Floor(), true
+	}
+	return 0, !e.catalogue.deleted(s.Topic)
 }
 
-// KVSnapshots are those of the shard's buckets that anything has happened to. It takes microseconds.
-func (s *Shard) KVSnapshots() (all []KVSnapshot) {
-	for _, k := range s.kv.buckets {
-		if k.next > 0 {
-			all = append(all, s.kv.Snapshot(k.stream.Partition))
-		}
+// NeededFrom is FloorOf, or less while some state, such as a pipeline's journal, needs messages below the floor.
+func (e *Engine) NeededFrom(s record.Stream) (offset uint64, kept bool) {
+	floor, kept := e.FloorOf(s)
+	offset = floor
+	for _, k := range kinds {
+		offset = min(offset, k.liveness.hold(e, s, floor))
 	}
-	if st := &s.engine.streams; st.owner == s && st.next > 0 {
-		all = append(all, KVSnapshot{bucket: StreamLog.Partition, next: st.next, streams: st.table.snapshot()})
+	return offset, kept
+}
+
+// LiveSnapshot is the state behind an internal stream at one moment. Any goroutine may use it.
+type LiveSnapshot struct {
+	stream  record.Stream
+	next    uint64
+	offsets func() []uint64 // lists the records that are needed, in any order
+}
+
+// LiveSnapshots returns a snapshot for each of the shard's internal streams that has records. It takes microseconds.
+func (s *Shard) LiveSnapshots() (all []LiveSnapshot) {
+	for _, k := range kinds {
+		all = append(all, k.liveness.snapshot(s)...)
 	}
 	return all
 }
 
-// Snapshot is that of one of the shard's buckets.
-func (kv *KV) Snapshot(bucket uint32) KVSnapshot {
-	k := kv.bucket(bucket)
-	return KVSnapshot{bucket: bucket, next: k.next, keys: int(k.keys.Load()), tree: k.tree.Snapshot()}
-}
+// Next is the end of what was applied of the stream.
+func (s *LiveSnapshot) Next() uint64 { return s.next }
 
-// Next is the end of what was applied of the bucket's stream.
-func (s *KVSnapshot) Next() uint64 { return s.next }
-
-// Ascend shows the keys that live from the first one not below from on, in order, until fn returns false. full is as
-// AppendKVKey has it, and valid during the call.
-func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
-	s.tree.Ascend(from, func(key []byte, it *btree.Item) bool { return it.Dead || fn(key, kvEntryOf(it)) })
-}
-
-// KVAlive reports which records of the buckets' streams are still needed. It is immutable.
+// LiveRecords reports which records of the internal streams are still needed. It is immutable.
 //
-// Only each key's current value and the appends of existing durable streams are needed; the checkpoints hold the effect
-// of deletions and expiries. It is computed from snapshots, off the loops, as one sorted list of offsets per bucket: 8
-// bytes per record while it is in use. Records newer than the snapshot count as needed. Dead records never come back,
-// so a stale list errs on the safe side.
-type KVAlive struct {
-	next    [KVBuckets + 1]uint64 // what it knows of each stream ends here
-	offsets [KVBuckets + 1][]uint64
+// These streams have no floor: a record is needed while the state refers to it, and checkpoints hold the effect of all
+// others. The list takes 8 bytes per needed record. Records newer than the snapshot count as needed. Dead records never
+// come back, so a stale list errs on the safe side.
+type LiveRecords struct{ streams map[record.Stream]liveStream }
+
+type liveStream struct {
+	next    uint64   // what the list knows of the stream ends here
+	offsets []uint64 // sorted
 }
 
-// NewKVAlive makes it of the snapshots of all shards. It takes a second for ten million keys.
-func NewKVAlive(all []KVSnapshot) *KVAlive {
-	a := &KVAlive{}
-	for i := range all {
-		s := &all[i]
-		list := s.wanted()
-		slices.Sort(list)
-		a.next[s.bucket], a.offsets[s.bucket] = s.next, list
+// NewLiveRecords builds the list from the snapshots of all shards. It takes a second for ten million keys.
+func NewLiveRecords(all []LiveSnapshot) *LiveRecords {
+	a := &LiveRecords{streams: map[record.Stream]liveStream{}}
+	for _, s := range all {
+		offsets := s.offsets()
+		slices.Sort(offsets)
+		a.streams[s.stream] = liveStream{s.next, offsets}
 	}
 	return a
 }
 
-func (s *KVSnapshot) wanted() []uint64 {
-	if s.streams != nil {
-		return s.streams.offsets()
-	}
-	list := make([]uint64, 0, s.keys)
-	s.tree.Ascend(nil, func(_ []byte, it *btree.Item) bool {
-		if !it.Dead {
-			list = append(list, it.Offset)
-		}
-		return true
-	})
-	return list
+// in returns the listed offsets in [first, next), and where in that range the list's knowledge ends.
+func (a *LiveRecords) in(s record.Stream, first, next uint64) (known []uint64, end uint64) {
+	l := a.streams[s]
+	end = min(next, l.next)
+	from, _ := slices.BinarySearch(l.offsets, first)
+	to, _ := slices.BinarySearch(l.offsets, end)
+	return l.offsets[from:max(from, to)], max(first, end)
 }
 
-// in returns the wanted offsets in [first, next) below what it knows, and where that ends.
-func (a *KVAlive) in(s record.Stream, first, next uint64) (known []uint64, end uint64) {
-	list, end := a.offsets[s.Partition], min(next, a.next[s.Partition])
-	from := sort.Search(len(list), func(i int) bool { return list[i] >= first })
-	to := sort.Search(len(list), func(i int) bool { return list[i] >= end })
-	return list[from:max(from, to)], max(first, end)
-}
-
-// Count is how many offsets in [first, next) of a bucket's stream are wanted.
-func (a *KVAlive) Count(s record.Stream, first, next uint64) uint64 {
+// Count returns how many offsets in [first, next) of a stream are needed.
+func (a *LiveRecords) Count(s record.Stream, first, next uint64) uint64 {
 	known, end := a.in(s, first, next)
 	return uint64(len(known)) + next - end
 }
 
 // Each calls fn with the ranges that they form, which grow and do not touch.
-func (a *KVAlive) Each(s record.Stream, first, next uint64, fn func(first, next uint64)) {
+func (a *LiveRecords) Each(s record.Stream, first, next uint64, fn func(first, next uint64)) {
 	known, end := a.in(s, first, next)
 	for i := 0; i < len(known); {
 		from := i
@@ -116,5 +105,13 @@ func (a *KVAlive) Each(s record.Stream, first, next uint64, fn func(first, next 
 	}
 }
 
-// IsKVStream tells whether a stream is a bucket's, or StreamLog.
-func IsKVStream(s record.Stream) bool { return s.Topic == kvTopic }
+// Missing describes something that the state needs and the log lacks, or returns "". It judges by the ends of each
+// stream, which held returns. No loop may be running.
+func (e *Engine) Missing(held func(record.Stream) Range) string {
+	for _, k := range kinds {
+		if what := k.liveness.missing(e, held); what != "" {
+			return what
+		}
+	}
+	return ""
+}

@@ -7,7 +7,7 @@ import (
 )
 
 // Alive are the present values and whatever is newer than the snapshot, however it is asked.
-func TestKVAlive(t *testing.T) {
+func TestLiveRecords(t *testing.T) {
 	w := newWorld(t, Config{Shards: 3})
 	rng := rand.New(rand.NewPCG(3, 3))
 	change := func() {
@@ -22,9 +22,9 @@ func TestKVAlive(t *testing.T) {
 		change()
 	}
 	w.commit()
-	var all []KVSnapshot
+	var all []LiveSnapshot
 	for i := range 3 {
-		all = append(all, w.e.Shard(i).KVSnapshots()...)
+		all = append(all, w.e.Shard(i).LiveSnapshots()...)
 	}
 	s, bucket := w.kvShard("ns")
 	stream, next := KVStream(bucket), s.engine.KVEnd(bucket)
@@ -37,7 +37,7 @@ func TestKVAlive(t *testing.T) {
 		change()
 	}
 	w.commit()
-	a := NewKVAlive(all)
+	a := NewLiveRecords(all)
 	for range 500 {
 		first := rng.Uint64N(next + 10)
 		end := first + rng.Uint64N(next)

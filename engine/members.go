@@ -10,6 +10,18 @@ import (
 	"ayder/internal/record"
 )
 
+var memberKind = stateKind{
+	name: "group members",
+	sections: []handler{
+		onCatalogueShard(record.SectionGroupMembers, (*Engine).applyMembers, needsNothing),
+	},
+	rollback:    onlyOnCatalogueShard(func(e *Engine) { clear(e.memberships.pending) }),
+	dropDeleted: nothingToDrop, // a group learns of a deletion through a command: see Refresh
+	checkpoint:  &extension{membersTag, captureMembers, restoreMembers},
+	liveness:    needsNoRecords,
+	repair:      nothingToRepair,
+}
+
 // Change is the result of a command on a coordinated group. If neither field is set, the group is already as requested.
 //
 // Group commands are idempotent. Nothing is logged if the group is already as requested, and if one of its commands is

@@ -12,9 +12,9 @@ import (
 // A command carries everything that its effect depends on besides the group itself: the members, the topics and their
 // sizes. It also names the generation that it was based on, so a group's commands form a chain, and a frame that breaks
 // the chain is rejected before it changes anything.
-func (e *Engine) applyMembers(f *record.Frame, sec *record.Section, live bool) error {
+func (e *Engine) applyMembers(sec section) error {
 	g := &e.memberships
-	if !live && f.Index <= g.skipTo {
+	if sec.restored(g.skipTo) {
 		return nil
 	}
 	c, err := readMembers(sec.Body)
@@ -25,7 +25,7 @@ func (e *Engine) applyMembers(f *record.Frame, sec *record.Section, live bool) e
 	if old != nil {
 		generation = old.generation
 	}
-	if generation != sec.Base || generation >= f.Index || sec.Stream != (record.Stream{}) {
+	if generation != sec.Base || generation >= sec.index || sec.Stream != (record.Stream{}) {
 		return fmt.Errorf("group %q at generation %d has a command for %d: %w",
 			c.group, generation, sec.Base, ErrDiverged)
 	}
@@ -33,13 +33,13 @@ func (e *Engine) applyMembers(f *record.Frame, sec *record.Section, live bool) e
 	if old != nil {
 		next = old.clone()
 	}
-	next.generation = f.Index
+	next.generation = sec.index
 	if err := next.apply(&c); err != nil {
 		return fmt.Errorf("group %q: %w: %w", c.group, err, ErrDiverged)
 	}
 	next.assign()
 	g.put(next)
-	g.asOf = f.Index
+	g.asOf = sec.index
 	delete(g.pending, c.group)
 	return nil
 }

@@ -25,9 +25,9 @@ const (
 //	member       session_ms u32 | size u8 | topics u16 | id | topics × ( number u16 of the group's topics )
 //	topic        id u32 | partitions u32 | size u8 | name | partitions × share
 //	share        owner u16 | target u16 | since u64 | moved u64; a member by its number, 0xffff nobody
-func captureMembers(e *Engine, owner *Shard) capturedExtension {
-	g := &e.memberships
-	if owner != nil && owner.number != CatalogueShard || g.asOf == 0 {
+func captureMembers(c *Capture) encoder {
+	g := &c.engine.memberships
+	if !c.includesCatalogue() || g.asOf == 0 {
 		return nil
 	}
 	asOf, list := g.asOf, slices.Clone(g.list)

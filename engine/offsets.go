@@ -7,6 +7,21 @@ import (
 	"ayder/internal/record"
 )
 
+var offsetKind = stateKind{
+	name: "committed offsets",
+	sections: []handler{
+		inPartition(record.SectionGroupCommit, (*Partition).applyCommit, (*Salvager).prepareOffset),
+		inPartition(record.SectionGroupReset, (*Partition).applyReset, (*Salvager).prepareOffset),
+		inPartition(record.SectionGroupDelete, (*Partition).applyDelete, needsOnlyPartition),
+	},
+	rollback:           func(s *Shard) { s.offsets.rollback() },
+	survivesLogFailure: true,
+	dropDeleted:        func(s *Shard) { s.offsets.dropDeleted() },
+	checkpoint:         inMainPart,
+	liveness:           needsNoRecords,
+	repair:             nothingToRepair,
+}
+
 // Offsets changes the committed offsets in a shard's partitions. The applied ones are in each Partition.
 type Offsets struct {
 	shard   *Shard
@@ -92,7 +107,7 @@ func (g *group) commit(offset uint64) {
 	}
 }
 
-func (p *Partition) applyCommit(sec *record.Section) error {
+func (p *Partition) applyCommit(sec section) error {
 	switch {
 	case !ValidName(sec.Body):
 		return fmt.Errorf("commit of group %q: %w", sec.Body, record.ErrMalformed)
@@ -140,7 +155,7 @@ func (o *Offsets) Delete(b *record.Batch, p *Partition, name []byte) bool {
 // HasGroup tells whether a group has committed in the partition, or is about to.
 func (p *Partition) HasGroup(name []byte) bool { return p.groups[string(name)] != nil }
 
-func (p *Partition) applyReset(sec *record.Section) error {
+func (p *Partition) applyReset(sec section) error {
 	switch {
 	case !ValidName(sec.Body):
 		return fmt.Errorf("reset of group %q: %w", sec.Body, record.ErrMalformed)
@@ -153,7 +168,7 @@ func (p *Partition) applyReset(sec *record.Section) error {
 }
 
 // applyDelete forgets a group. One with a commit in flight stays, as if that were its first.
-func (p *Partition) applyDelete(sec *record.Section) error {
+func (p *Partition) applyDelete(sec section) error {
 	if !ValidName(sec.Body) {
 		return fmt.Errorf("deletion of group %q: %w", sec.Body, record.ErrMalformed)
 	}

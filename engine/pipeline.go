@@ -13,6 +13,19 @@ import (
 	"ayder/internal/record"
 )
 
+var pipelineKind = stateKind{
+	name: "pipelines",
+	sections: []handler{
+		inCatalogue(record.SectionPipelineCreate, (*Engine).applyPipelineCreate, (*Salvager).preparePipeline),
+		inCatalogue(record.SectionPipelineDelete, (*Engine).applyPipelineDelete, needsNothing),
+	},
+	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.pipelines.pending = pendingPipelines{} }),
+	dropDeleted: nothingToDrop,
+	checkpoint:  &extension{pipelinesTag, capturePipelines, restorePipelines},
+	liveness:    needsNoRecords,
+	repair:      repair{reserve: (*Salvager).reserveForPipelines, giveUp: nothingToGiveUp},
+}
+
 // PipelineInput is one input of a pipeline.
 type PipelineInput struct {
 	Topic     uint32
@@ -290,22 +303,22 @@ func withPending(m map[string]*record.Batch, name string, b *record.Batch) map[s
 }
 
 // applyPipelineCreate adds a pipeline.
-func (e *Engine) applyPipelineCreate(f *record.Frame, sec *record.Section, live bool) error {
+func (e *Engine) applyPipelineCreate(sec section) error {
 	ps := &e.pipelines
-	if !live && f.Index <= ps.skipTo {
+	if sec.restored(ps.skipTo) {
 		return nil
 	}
 	if sec.Stream != (record.Stream{}) {
 		return fmt.Errorf("create pipeline %d in stream %v: %w", sec.Base, sec.Stream, ErrDiverged)
 	}
-	p, err := readPipeline(sec.Base, f.Index, sec.Body)
+	p, err := readPipeline(sec.Base, sec.index, sec.Body)
 	if err == nil {
 		err = ps.add(p)
 	}
 	if err != nil {
 		return fmt.Errorf("create pipeline %d: %w: %w", sec.Base, err, ErrDiverged)
 	}
-	ps.asOf = f.Index
+	ps.asOf = sec.index
 	if fl := &ps.pending; fl.creating[p.spec.Name] != nil {
 		delete(fl.creating, p.spec.Name)
 		fl.bytes -= len(p.spec.Text)
@@ -324,9 +337,9 @@ func (ps *Pipelines) add(p *Pipeline) error {
 }
 
 // applyPipelineDelete takes a pipeline out; the shard that has its state gives that up in dropDeleted.
-func (e *Engine) applyPipelineDelete(f *record.Frame, sec *record.Section, live bool) error {
+func (e *Engine) applyPipelineDelete(sec section) error {
 	ps := &e.pipelines
-	if !live && f.Index <= ps.skipTo {
+	if sec.restored(ps.skipTo) {
 		return nil
 	}
 	list := ps.now()
@@ -336,7 +349,7 @@ func (e *Engine) applyPipelineDelete(f *record.Frame, sec *record.Section, live 
 			sec.Base, sec.Stream, len(sec.Body), ErrDiverged)
 	}
 	ps.list.Store(list.without(p))
-	ps.asOf = f.Index
+	ps.asOf = sec.index
 	delete(ps.pending.deleting, p.spec.Name)
 	e.deletions.Add(1)
 	return nil

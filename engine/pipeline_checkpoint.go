@@ -22,11 +22,11 @@ const (
 //
 //	extension 5  as_of u64 | last u32: the highest id that was given | pipelines u32 | × pipeline, by rising ids
 //	pipeline     id u32 | created u64 | size u32 | body as in the command that creates it
-func capturePipelines(e *Engine, owner *Shard) capturedExtension {
-	if owner != nil && owner.number != CatalogueShard || e.pipelines.asOf == 0 {
+func capturePipelines(c *Capture) encoder {
+	if !c.includesCatalogue() || c.engine.pipelines.asOf == 0 {
 		return nil
 	}
-	list, asOf := e.pipelines.now(), e.pipelines.asOf
+	list, asOf := c.engine.pipelines.now(), c.engine.pipelines.asOf
 	return func(dst []byte) []byte {
 		le := binary.LittleEndian
 		dst = le.AppendUint64(dst, asOf)
@@ -82,17 +82,17 @@ type capturedProgress struct {
 	PipelineProgress
 }
 
-// captureProgress captures the progress of owner's pipelines.
+// captureProgress captures the progress of the shard's pipelines.
 //
 //	extension 6  pipelines u32 | × progress, by rising ids
 //	progress     id u32 | topic u32 | partition u32: where it writes | steps u64 | rows u64 | lost u64
 //	             positions u32 | journal u32 | state_size u32 | positions | journal | state
 //	position     source u8 | partition u32 | offset u64; by source and partition
 //	journal      schemas u32 | pages u32 | pages × page, as in the command
-func captureProgress(e *Engine, owner *Shard) capturedExtension {
+func captureProgress(c *Capture) encoder {
 	var all []capturedProgress
-	for _, s := range e.shards {
-		if owner == nil || owner == s {
+	for _, s := range c.engine.shards {
+		if c.includes(s) {
 			all = s.steps.appendProgress(all)
 		}
 	}

@@ -2,14 +2,34 @@ package engine
 
 import "ayder/internal/record"
 
-// ReserveForPipelines is like ReserveForQueues, for the offsets that pipelines have read or started after. Positions
+// preparePipeline also creates the topics that the pipeline names, or their ids would go to the next new topics.
+func (v *Salvager) preparePipeline(sec *section) error {
+	list := v.pipelines.now()
+	p, err := readPipeline(sec.Base, v.index, sec.Body)
+	if err != nil || p.id <= list.last {
+		return err
+	}
+	if old := list.named(p.spec.Name); old != nil { // its deletion is missing
+		list = list.without(old)
+		v.deletions.Add(1)
+	}
+	v.pipelines.list.Store(&pipelineList{all: list.all, last: p.id - 1, bytes: list.bytes})
+	for _, in := range p.spec.Inputs {
+		if _, err := v.partition(record.Stream{Topic: in.Topic, Partition: in.Partition}, Sealed); err != nil {
+			return err
+		}
+	}
+	_, err = v.partition(p.spec.Into, Sealed)
+	return err
+}
+
+// reserveForPipelines is like reserveForQueues, for the offsets that pipelines have read or started after. Positions
 // are stored with the output and start offsets with the catalogue, so in a checkpoint either may be ahead of the input.
-func (v *Salvager) ReserveForPipelines(index uint64) error {
-	v.reservePipelineIDs(index)
+func (v *Salvager) reserveForPipelines() error {
 	for _, p := range v.Pipelines() {
 		for _, at := range v.passed(p) {
 			s := record.Stream{Topic: p.spec.Inputs[at.Source].Topic, Partition: at.Partition}
-			if err := v.Reserve(s, at.Offset, index); err != nil {
+			if err := v.reserve(s, at.Offset); err != nil {
 				return err
 			}
 		}
@@ -18,17 +38,18 @@ func (v *Salvager) ReserveForPipelines(index uint64) error {
 }
 
 // reservePipelineIDs counts a pipeline as deleted if its progress is known and its creation is missing. Otherwise the
-// next new pipeline would get its id, and go on from its positions.
-func (v *Salvager) reservePipelineIDs(index uint64) {
+// next new pipeline would get its id, and continue from its positions.
+func (v *Salvager) reservePipelineIDs() error {
 	ps := &v.pipelines
 	for _, s := range v.shards {
 		for id := range s.steps.pipelines {
 			if list := ps.now(); id > list.last {
 				ps.list.Store(&pipelineList{all: list.all, last: id, bytes: list.bytes})
-				ps.asOf = index - 1
+				ps.asOf = v.index - 1
 			}
 		}
 	}
+	return nil
 }
 
 // passed lists where a pipeline began, and where it is.

@@ -11,6 +11,19 @@ import (
 	"ayder/internal/record"
 )
 
+var stepKind = stateKind{
+	name: "pipeline steps",
+	sections: []handler{
+		inPartition(record.SectionPipelineStep, (*Partition).applyStep, needsOnlyPartition),
+	},
+	rollback:           func(s *Shard) { s.steps.rollback() },
+	survivesLogFailure: true,
+	dropDeleted:        func(s *Shard) { s.steps.dropDeleted() },
+	checkpoint:         &extension{progressTag, captureProgress, restoreProgress},
+	liveness:           liveness{snapshot: noSnapshots, hold: (*Engine).neededByJournals, missing: missesNothing},
+	repair:             repair{reserve: (*Salvager).reservePipelineIDs, giveUp: nothingToGiveUp},
+}
+
 // PipelinePage is a range of offsets in one input partition.
 type PipelinePage struct {
 	Source    uint8 // which input
@@ -241,9 +254,9 @@ func (st *pipelineState) follows(spec *PipelineSpec, pages []PipelinePage) bool 
 }
 
 // applyStep moves a pipeline on. What was in flight when it was deleted has no effect.
-func (p *Partition) applyStep(sec *record.Section) error {
+func (p *Partition) applyStep(sec section) error {
 	e, ss := p.owner.engine, &p.owner.steps
-	step, rows, err := readStep(sec)
+	step, rows, err := readStep(&sec.Section)
 	if err != nil {
 		return err
 	}
@@ -286,10 +299,10 @@ func (ps *Pipelines) noteJournal(id uint32, journal []PipelineRead) {
 	}
 }
 
-// needed is the first offset of a stream that a journal needs, or floor if that is lower. A pipeline that
-// the floor has overtaken loses messages anyway and keeps nothing, so one that has failed cannot fill the disk.
-func (ps *Pipelines) needed(s record.Stream, floor uint64) uint64 {
-	first := floor
+// neededByJournals returns the first offset of a stream that a journal needs, or floor if that is lower. A pipeline
+// that the floor has overtaken loses messages anyway and keeps nothing, so one that has failed cannot fill the disk.
+func (e *Engine) neededByJournals(s record.Stream, floor uint64) uint64 {
+	ps, first := &e.pipelines, floor
 	for id, journal := range ps.journals.Range {
 		p := ps.now().get(id.(uint32))
 		for source := 0; p != nil && source < len(p.spec.Inputs); source++ {

@@ -254,7 +254,7 @@ func TestPipelinesThatMayNotBe(t *testing.T) {
 		"many starts": {
 			func(p *PipelineSpec) { p.Inputs[0].Start = make([]uint64, TopicPartitionsMax+1) }, ErrPipelineInputs,
 		},
-		"keys":             {func(p *PipelineSpec) { p.Into.Topic = kvTopic }, ErrPipelineInputs},
+		"keys":             {func(p *PipelineSpec) { p.Into.Topic = internalTopic }, ErrPipelineInputs},
 		"no output":        {func(p *PipelineSpec) { p.Into.Topic = 9 }, ErrNoTopic},
 		"output partition": {func(p *PipelineSpec) { p.Into.Partition = 1 }, ErrNoPartition},
 		"rocket output":    {func(p *PipelineSpec) { p.Into.Topic = rocket.ID() }, errNotSealed},
@@ -668,7 +668,7 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 		"list":     {capture: capturePipelines, restore: restorePipelines},
 		"progress": {capture: captureProgress, restore: restoreProgress},
 	} {
-		good := x.capture(w.e, nil)(nil)
+		good := x.capture(&Capture{engine: w.e})(nil)
 		restore := func(b []byte) error {
 			e := New(Config{Shards: 2})
 			for id := uint32(1); id <= 3; id++ {
@@ -757,7 +757,8 @@ func TestPipelinesAreCapturedAsTheyWere(t *testing.T) {
 
 // A journal keeps its messages until the floor overtakes the pipeline, or a state takes its place.
 func TestJournalKeepsItsMessages(t *testing.T) {
-	var ps Pipelines
+	e := New(Config{})
+	ps := &e.pipelines
 	ps.list.Store(noPipelines.with(&Pipeline{
 		id: 1, spec: PipelineSpec{Inputs: []PipelineInput{{Topic: 1, All: true}}},
 	}))
@@ -767,11 +768,11 @@ func TestJournalKeepsItsMessages(t *testing.T) {
 	})
 	read, other := record.Stream{Topic: 1}, record.Stream{Topic: 1, Partition: 1}
 	for floor, want := range map[uint64]uint64{5: 5, 15: 10, 30: 10, 31: 31} {
-		if got := ps.needed(read, floor); got != want || ps.needed(other, floor) != floor {
+		if got := e.neededByJournals(read, floor); got != want || e.neededByJournals(other, floor) != floor {
 			t.Errorf("floor %d: kept from %d, want %d", floor, got, want)
 		}
 	}
-	if ps.noteJournal(1, nil); ps.needed(read, 30) != 30 {
+	if ps.noteJournal(1, nil); e.neededByJournals(read, 30) != 30 {
 		t.Error("messages are kept without a journal")
 	}
 }

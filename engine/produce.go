@@ -7,6 +7,20 @@ import (
 	"ayder/internal/record"
 )
 
+// messageKind is the ends of partitions and their idempotency keys. The log keeps every message from the floor on.
+var messageKind = stateKind{
+	name: "messages",
+	sections: []handler{
+		inPartition(record.SectionRecords, (*Partition).applyRecords, (*Salvager).prepareOffset),
+	},
+	rollback:           (*Shard).rollbackMessages,
+	survivesLogFailure: true,
+	dropDeleted:        func(s *Shard) { s.keys.dropDeleted() },
+	checkpoint:         inMainPart,
+	liveness:           liveness{snapshot: noSnapshots, hold: holdsNothing, missing: (*Engine).missingMessages},
+	repair:             repair{reserve: nothingToReserve, giveUp: (*Salvager).giveUpMessages},
+}
+
 // ProduceOptions are the optional parameters of a produce.
 type ProduceOptions struct {
 	ExpectedOffset uint64 // must be the next offset, if HasExpected
@@ -127,7 +141,7 @@ func (m *BatchProduce) End() Append {
 	return Append{Offset: m.first, Count: m.count, Bytes: m.bytes}
 }
 
-func (p *Partition) applyRecords(f *record.Frame, sec *record.Section, live bool) error {
+func (p *Partition) applyRecords(sec section) error {
 	next := p.next.Load()
 	end := next + uint64(sec.Count)
 	switch {
@@ -137,17 +151,29 @@ func (p *Partition) applyRecords(f *record.Frame, sec *record.Section, live bool
 		return fmt.Errorf("records start at offset %d, not %d: %w", sec.Base, next, ErrDiverged)
 	case sec.Count == 0 || end < next || len(sec.Body) < int(sec.Count)*record.RecordHeaderBytes:
 		return fmt.Errorf("%d records in %d bytes: %w", sec.Count, len(sec.Body), record.ErrMalformed)
-	case live && end > p.assigned:
+	case sec.live && end > p.assigned:
 		return fmt.Errorf("records end at offset %d, assigned %d: %w", end, p.assigned, ErrDiverged)
 	}
 	if sec.Flags&record.FlagSectionIdem != 0 {
-		if err := p.applyKeys(f, sec); err != nil {
+		if err := p.applyKeys(sec); err != nil {
 			return err
 		}
 	}
-	p.openIndex(f.TimeMs).add(next, uint64(len(sec.Body)), f.TimeMs)
+	p.openIndex(sec.timeMs).add(next, uint64(len(sec.Body)), sec.timeMs)
 	p.next.Store(end)
 	p.bytes.Store(p.bytes.Load() + uint64(len(sec.Body)))
 	p.assigned = max(p.assigned, end)
 	return nil
+}
+
+// rollbackMessages walks all partitions, about 10 ms for a million. Tracking those in flight would slow every produce.
+func (s *Shard) rollbackMessages() {
+	s.keys.rollback()
+	for t := range s.engine.catalogue.topics().all {
+		for _, p := range t.partitions {
+			if p.owner == s {
+				p.assigned = p.next.Load()
+			}
+		}
+	}
 }

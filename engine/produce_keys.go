@@ -84,7 +84,7 @@ func decodeKey(b []byte) (count uint32, key []byte, ok bool) {
 }
 
 // applyKeys remembers the idempotency keys of a section.
-func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
+func (p *Partition) applyKeys(sec section) error {
 	it := sec.Records()
 	offset, end := sec.Base, sec.Base+uint64(sec.Count)
 	keys := make([]dedupe.Entry, 0, rememberKeys)
@@ -94,7 +94,7 @@ func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
 			if !ok || uint64(count) > end-offset {
 				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
 			}
-			keys = append(keys, dedupe.Entry{Hash: dedupe.Sum(key), First: offset, TimeMs: f.TimeMs, Count: count})
+			keys = append(keys, dedupe.Entry{Hash: dedupe.Sum(key), First: offset, TimeMs: sec.timeMs, Count: count})
 			if len(keys) == rememberKeys {
 				p.remember(keys)
 				keys = keys[:0]

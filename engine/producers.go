@@ -13,6 +13,19 @@ import (
 	"ayder/internal/record"
 )
 
+var producerKind = stateKind{
+	name: "producers",
+	sections: []handler{
+		inPartition(record.SectionProducer, (*Partition).applyProducer, needsOnlyPartition),
+	},
+	rollback:           func(s *Shard) { s.producers.rollback() },
+	survivesLogFailure: true,
+	dropDeleted:        func(s *Shard) { s.producers.dropDeleted() },
+	checkpoint:         &extension{producersTag, captureProducers, restoreProducers},
+	liveness:           needsNoRecords,
+	repair:             nothingToRepair,
+}
+
 // An idempotent producer numbers the messages that it sends to a partition. The partition remembers where its last
 // batches went, so a retry is stored once and a batch cannot overtake another. Each batch's records are followed, in
 // the same frame, by
@@ -184,7 +197,7 @@ func (p *Partition) producerTable() *producerTable {
 }
 
 // applyProducer does not ask whether the batch follows the last one: a repair may have taken that out.
-func (p *Partition) applyProducer(f *record.Frame, sec *record.Section) error {
+func (p *Partition) applyProducer(sec section) error {
 	if len(sec.Body) == 0 {
 		p.producerTable()
 		return nil
@@ -198,7 +211,7 @@ func (p *Partition) applyProducer(f *record.Frame, sec *record.Section) error {
 		return fmt.Errorf("producer %d wrote %d records at %d, the end is %d: %w",
 			q.Producer, q.Count, sec.Base, p.Next(), ErrDiverged)
 	}
-	p.producerTable().put(q, sec.Base, f.TimeMs)
+	p.producerTable().put(q, sec.Base, sec.timeMs)
 	key, pending := producerKey{p, q.Producer}, p.owner.producers.pending
 	if pending[key].batches[0].offset <= sec.Base { // no later batch is in flight
 		delete(pending, key)
@@ -246,14 +259,14 @@ func (all *producers) dropDeleted() {
 //
 //	extension 9  partitions u32 | × ( topic u32 | partition u32 | forgotten u64 | producers u32 |
 //	             × ( id u64 | time_ms u64 | epoch u16 | 5 × ( offset u64 | sequence u32 | count u32 ) ) )
-func captureProducers(e *Engine, owner *Shard) capturedExtension {
+func captureProducers(c *Capture) encoder {
 	type captured struct {
 		stream record.Stream
 		producerTable
 	}
 	var all []captured
-	for _, s := range e.shards {
-		if owner != nil && s != owner {
+	for _, s := range c.engine.shards {
+		if !c.includes(s) {
 			continue
 		}
 		for p, t := range s.producers.tables {
@@ -272,8 +285,8 @@ func captureProducers(e *Engine, owner *Shard) capturedExtension {
 		})
 		le := binary.LittleEndian
 		dst = le.AppendUint32(dst, uint32(len(all)))
-		for _, c := range all {
-			dst = c.appendTo(le.AppendUint32(le.AppendUint32(dst, c.stream.Topic), c.stream.Partition))
+		for _, t := range all {
+			dst = t.appendTo(le.AppendUint32(le.AppendUint32(dst, t.stream.Topic), t.stream.Partition))
 		}
 		return dst
 	}

@@ -8,6 +8,20 @@ import (
 	"ayder/internal/record"
 )
 
+var queueKind = stateKind{
+	name: "queue groups",
+	sections: []handler{
+		inPartition(record.SectionQueueSettings, (*Partition).applyQueue, (*Salvager).prepareQueue),
+		inPartition(record.SectionQueueDelete, (*Partition).applyQueue, (*Salvager).prepareQueue),
+		inPartition(record.SectionQueueChanges, (*Partition).applyQueue, (*Salvager).prepareQueue),
+	},
+	rollback:    func(s *Shard) { s.queues.rollback() },
+	dropDeleted: func(s *Shard) { s.queues.dropDeleted() },
+	checkpoint:  &extension{queuesTag, captureQueues, restoreQueues},
+	liveness:    needsNoRecords,
+	repair:      repair{reserve: (*Salvager).reserveForQueues, giveUp: nothingToGiveUp},
+}
+
 // QueueSettings say how a queue group hands out messages.
 type QueueSettings struct {
 	LeaseMs      uint64
@@ -224,7 +238,7 @@ func (q *Queue) remove() {
 }
 
 // applyQueue applies any command about a queue group.
-func (p *Partition) applyQueue(f *record.Frame, sec *record.Section, live bool) error {
+func (p *Partition) applyQueue(sec section) error {
 	d := codec.NewReader(sec.Body)
 	name := readShortName(&d)
 	q := p.Queue(name)
@@ -234,11 +248,11 @@ func (p *Partition) applyQueue(f *record.Frame, sec *record.Section, live bool) 
 	case !exists && sec.Base == 0 && sec.Type == record.SectionQueueSettings:
 		q = p.openQueue(string(name))
 		// The section's place in the log is a unique id, even if an earlier group had the same name.
-		q.create(QueueState{Name: q.state.Name, Topic: p.stream.Topic, ID: f.Index<<24 | uint64(sec.Pos)>>3})
+		q.create(QueueState{Name: q.state.Name, Topic: p.stream.Topic, ID: sec.index<<24 | uint64(sec.Pos)>>3})
 	case !exists || sec.Base != q.state.ID:
 		return fmt.Errorf("queue group %q with id %d does not exist: %w", name, sec.Base, ErrDiverged)
 	}
-	if !live {
+	if !sec.live {
 		q.dispatcher, q.pending = nil, nil
 	}
 	switch sec.Type {

@@ -12,7 +12,9 @@ import (
 
 const queuesTag = 10
 
-// queues is extension 10 of a complete capture: the queue groups, as of the same frame as their hosts.
+func captureQueues(c *Capture) encoder { return c.appendQueues }
+
+// appendQueues encodes the queue groups, which were collected with their hosts and so are as of the same frame.
 // Numbers are varints.
 //
 //	extension 10  groups | × group, by topic and name
@@ -20,24 +22,22 @@ const queuesTag = 10
 //	              expired | burial: topic, partition, offset | lanes | dead lanes | × lane
 //	lane          topic | partition | next | end | written | letters | jobs | × job
 //	job           offset, less the one's before | state | attempts | at_ms | key | and if dying: size, reason
-func (c *Capture) queues() capturedExtension {
+func (c *Capture) appendQueues(dst []byte) []byte {
 	var all []QueueState
 	for p := range c.eachPartition {
 		all = append(all, p.queues...)
 	}
 	if len(all) == 0 {
-		return nil
+		return dst
 	}
 	slices.SortFunc(all, func(a, b QueueState) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Name, b.Name))
 	})
-	return func(dst []byte) []byte {
-		dst = appendUvarints(dst, uint64(len(all)))
-		for i := range all {
-			dst = all[i].appendTo(dst)
-		}
-		return dst
+	dst = appendUvarints(dst, uint64(len(all)))
+	for i := range all {
+		dst = all[i].appendTo(dst)
 	}
+	return dst
 }
 
 func appendUvarints(b []byte, numbers ...uint64) []byte {

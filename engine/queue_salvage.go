@@ -11,19 +11,19 @@ import (
 // cursor stays, so the group hands out everything from there again.
 var errTooFarAhead = errors.New("the change is too far ahead of the cursor")
 
-// ReserveForQueues makes sure that no offset which a queue group has seen is given again: the group would pass over the
+// reserveForQueues makes sure that no offset which a queue group has seen is given again: the group would pass over the
 // new message. A checkpoint may hold a group as of a later frame than a partition of another shard, so this is needed
-// even if no command of the group was replayed. index is above all that was applied.
-func (v *Salvager) ReserveForQueues(index uint64) error {
+// even if no command of the group was replayed.
+func (v *Salvager) reserveForQueues() error {
 	for _, shard := range v.shards {
 		for q := range shard.queues.All {
 			for l := range q.state.allLanes {
-				if err := v.Reserve(l.stream, max(l.next, l.written), index); err != nil {
+				if err := v.reserve(l.stream, max(l.next, l.written)); err != nil {
 					return err
 				}
 			}
 			if b := q.state.burial; b != (QueueRef{}) {
-				if err := v.Reserve(b.Stream, b.Offset, index); err != nil {
+				if err := v.reserve(b.Stream, b.Offset); err != nil {
 					return err
 				}
 			}
@@ -34,7 +34,7 @@ func (v *Salvager) ReserveForQueues(index uint64) error {
 
 // prepareQueue brings a queue group into a state to which the command applies. If the missing frames leave a message's
 // fate in doubt, it is handed out again.
-func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
+func (v *Salvager) prepareQueue(host *Partition, sec *section) error {
 	d := codec.NewReader(sec.Body)
 	name := string(readShortName(&d))
 	if d.Failed() || host.stream.Partition != 0 || host.rocket != nil {
@@ -74,7 +74,7 @@ func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
 func (v *Salvager) prepareStarts(host *Partition, d *codec.Reader) error {
 	readQueueSettings(d)
 	for s := host.stream; d.Len() > 0; s.Partition++ {
-		if err := v.Reserve(s, d.Uvarint(), v.index); err != nil {
+		if err := v.reserve(s, d.Uvarint()); err != nil {
 			return err
 		}
 	}
@@ -91,9 +91,9 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 	case changeSkip:
 		seen = c.to
 	case changeBury:
-		return v.Reserve(c.ref.Stream, c.ref.Offset, v.index)
+		return v.reserve(c.ref.Stream, c.ref.Offset)
 	case changeLetters:
-		return v.Reserve(c.ref.Stream, c.to, v.index)
+		return v.reserve(c.ref.Stream, c.to)
 	default:
 		return nil
 	}
@@ -101,7 +101,7 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 	if l == nil {
 		return ErrDiverged
 	}
-	if err := v.Reserve(l.stream, seen, v.index); err != nil {
+	if err := v.reserve(l.stream, seen); err != nil {
 		return err
 	}
 	if l.stream.Topic != s.Topic { // a redrive may be missing

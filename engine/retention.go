@@ -8,6 +8,20 @@ import (
 	"ayder/internal/record"
 )
 
+var retentionKind = stateKind{
+	name: "retention",
+	sections: []handler{
+		inCatalogue(record.SectionRetention, (*Engine).applyRetention, (*Salvager).preparePartition),
+		inPartition(record.SectionFloor, (*Partition).applyFloor, (*Salvager).prepareFloor),
+	},
+	rollback:           func(s *Shard) { s.floors.rollback() },
+	survivesLogFailure: true,
+	dropDeleted:        func(s *Shard) { s.floors.dropDeleted() },
+	checkpoint:         &extension{retentionTag, captureRetention, restoreRetention},
+	liveness:           needsNoRecords,
+	repair:             nothingToRepair,
+}
+
 // Policy is a retention policy. A zero field is unset.
 type Policy struct {
 	TTLMs    uint64 // age from which on messages may go
@@ -143,7 +157,7 @@ func (u *RetentionUpdate) change(p Policy) Policy {
 }
 
 // applyRetention changes a policy. Applying a row of them again that was applied already leads to the same.
-func (e *Engine) applyRetention(sec *record.Section) error {
+func (e *Engine) applyRetention(sec section) error {
 	u, err := readRetention(sec.Body)
 	if err != nil {
 		return err

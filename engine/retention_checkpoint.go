@@ -39,10 +39,12 @@ type capturedRetention struct {
 	indexes []capturedIndex
 }
 
-// retention is extension 1 of a complete capture.
-func (c *Capture) retention() capturedExtension {
+func captureRetention(c *Capture) encoder { return c.appendRetention }
+
+// appendRetention encodes the policies, and the indexes that were collected with their partitions.
+func (c *Capture) appendRetention(dst []byte) []byte {
 	var r capturedRetention
-	if (c.owner == nil || c.owner.number == CatalogueShard) && (c.topics.last > 0 || c.every != (Policy{})) {
+	if c.includesCatalogue() && (c.topics.last > 0 || c.every != (Policy{})) {
 		r.topics, r.every = c.topics, c.every
 	}
 	for p := range c.eachPartition {
@@ -51,9 +53,9 @@ func (c *Capture) retention() capturedExtension {
 		}
 	}
 	if r.topics == nil && len(r.indexes) == 0 {
-		return nil
+		return dst
 	}
-	return r.appendTo
+	return r.appendTo(dst)
 }
 
 func (c *capturedRetention) appendTo(dst []byte) []byte {

@@ -73,7 +73,7 @@ func (fl *Floors) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error)
 }
 
 // applyFloor moves the floor.
-func (p *Partition) applyFloor(sec *record.Section) error {
+func (p *Partition) applyFloor(sec section) error {
 	if len(sec.Body) != 8 {
 		return fmt.Errorf("floor with a body of %d bytes: %w", len(sec.Body), record.ErrMalformed)
 	}
@@ -109,22 +109,14 @@ func (fl *Floors) dropDeleted() {
 	maps.DeleteFunc(fl.pending, func(p *Partition, _ pendingFloor) bool { return p.GoneAt() != 0 })
 }
 
-// Freed is how many bytes of messages have ceased to be kept since the start, because their partition's floor moved or
-// their topic was deleted: when it grows, the log has space to give back. Any goroutine may ask.
-func (e *Engine) Freed() uint64 { return e.freed.Load() }
-
-// FloorOf returns the first offset of a stream that is kept, and false where nothing of it is and never will be again.
-// What is below stays so, for good and on every node. A stream that is not known yet is kept whole. Any goroutine may
-// ask.
-func (e *Engine) FloorOf(s record.Stream) (offset uint64, kept bool) {
-	if p := e.catalogue.partition(s); p != nil {
-		return p.Floor(), true
+// prepareFloor corrects the count of bytes below a floor, where the partition's own count lacks missing messages.
+func (v *Salvager) prepareFloor(p *Partition, sec *section) error {
+	if v.skip(p, sec.Base); v.skipped[p] {
+		bytes := p.index.below(sec.Base).bytes
+		if sec.Base == p.Next() {
+			bytes = p.index.total
+		}
+		sec.Body = binary.LittleEndian.AppendUint64(nil, bytes)
 	}
-	return 0, !e.catalogue.deleted(s.Topic)
-}
-
-// NeededFrom is FloorOf, or less while a pipeline would have to read messages below the floor again after a restart.
-func (e *Engine) NeededFrom(s record.Stream) (offset uint64, kept bool) {
-	floor, kept := e.FloorOf(s)
-	return e.pipelines.needed(s, floor), kept
+	return nil
 }

@@ -6,6 +6,19 @@ import (
 	"ayder/internal/record"
 )
 
+var rocketKind = stateKind{
+	name: "rocket ranges",
+	sections: []handler{
+		inPartition(record.SectionBoot, (*Partition).applyRange, (*Salvager).prepareRange),
+	},
+	rollback:           func(s *Shard) { s.rockets.rollback() },
+	survivesLogFailure: true,
+	dropDeleted:        func(s *Shard) { s.rockets.dropDeleted() },
+	checkpoint:         inMainPart,
+	liveness:           needsNoRecords,
+	repair:             nothingToRepair,
+}
+
 // Rockets writes to a shard's partitions of rocket topics.
 type Rockets struct {
 	shard *Shard
@@ -92,7 +105,7 @@ func (rs *Rockets) TakeRange(b *record.Batch, p *Partition) *record.Batch {
 }
 
 // applyRange applies the taking of a range: ours, if this shard's own batch had it.
-func (p *Partition) applyRange(sec *record.Section, live bool) error {
+func (p *Partition) applyRange(sec section) error {
 	r := p.rocket
 	switch {
 	case r == nil:
@@ -102,12 +115,20 @@ func (p *Partition) applyRange(sec *record.Section, live bool) error {
 	}
 	r.batch = nil
 	r.ranges++
-	if live { // where offsets of the range before are being given, they just go on
+	if sec.live { // where offsets of the range before are being given, they just go on
 		r.open = true
 		p.owner.rockets.open[p] = struct{}{}
 		return nil
 	}
 	r.clear(p)
+	return nil
+}
+
+// prepareRange counts the earlier ranges as taken.
+func (v *Salvager) prepareRange(p *Partition, sec *section) error {
+	if p.rocket != nil {
+		p.rocket.ranges = max(p.rocket.ranges, sec.Base)
+	}
 	return nil
 }
 

@@ -27,20 +27,10 @@ func (e *Engine) ShardsOf(f record.Frame) (set ShardSet) {
 
 // shardOf is the number of the shard that a section is for.
 func (e *Engine) shardOf(sec *record.Section) int {
-	if isCatalogue(sec.Type) || sec.Type == record.SectionGroupMembers || sec.Type == record.SectionSchema {
+	if handlers[sec.Type].route != toStreamOwner {
 		return CatalogueShard
 	}
 	return e.ShardOf(sec.Stream)
-}
-
-// isCatalogue tells whether sections of this type change the catalogue, of topics or of pipelines.
-func isCatalogue(t record.SectionType) bool {
-	switch t {
-	case record.SectionTopicCreate, record.SectionTopicDelete, record.SectionTopicGrow, record.SectionRetention,
-		record.SectionPipelineCreate, record.SectionPipelineDelete:
-		return true
-	}
-	return false
 }
 
 // HasCatalogue tells whether f changes the catalogue: every shard may need what it does before it can apply later
@@ -48,7 +38,7 @@ func isCatalogue(t record.SectionType) bool {
 func HasCatalogue(f record.Frame) bool {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
-		if isCatalogue(sec.Type) {
+		if handlers[sec.Type].route == toCatalogue {
 			return true
 		}
 	}

@@ -3,8 +3,6 @@ package engine
 import (
 	"math/rand/v2"
 	"testing"
-
-	"ayder/internal/record"
 )
 
 // The model's logs have every kind of command. With any frames left out, a Salvager takes all records that are left
@@ -29,10 +27,11 @@ func TestSalvageOfRandomLogs(t *testing.T) {
 			for _, topic := range v.Topics() {
 				if p := topic.Partition(0); topic.Mode() == Sealed {
 					g := Gap{p.Next(), p.Next() + 5}
-					if err := v.Reserve(record.Stream{Topic: topic.ID()}, g.Next, uint64(len(m.frames)+1)); err != nil {
+					v.index = uint64(len(m.frames) + 1)
+					if err := v.reserve(p.stream, g.Next); err != nil {
 						t.Fatal(err)
 					}
-					v.GiveUp(p, g)
+					v.addGap(p.stream, g)
 				}
 			}
 			again := New(m.e.Config())

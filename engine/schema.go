@@ -10,6 +10,18 @@ import (
 	"ayder/internal/record"
 )
 
+var schemaKind = stateKind{
+	name: "schemas",
+	sections: []handler{
+		onCatalogueShard(record.SectionSchema, (*Engine).applySchema, (*Salvager).prepareSchema),
+	},
+	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.schemas.pending = pendingSchemas{} }),
+	dropDeleted: nothingToDrop,
+	checkpoint:  &extension{schemasTag, captureSchemas, restoreSchemas},
+	liveness:    needsNoRecords,
+	repair:      repair{reserve: nothingToReserve, giveUp: (*Salvager).giveUpSchemas},
+}
+
 // The types of schemas, by their names in the HTTP interface.
 const (
 	schemaAvro  = "avro"
@@ -189,9 +201,9 @@ func readSchema(id uint32, b []byte) (*Schema, error) {
 }
 
 // applySchema adds a schema.
-func (e *Engine) applySchema(f *record.Frame, sec *record.Section, live bool) error {
+func (e *Engine) applySchema(sec section) error {
 	r := &e.schemas
-	if !live && f.Index <= r.skipTo {
+	if sec.restored(r.skipTo) {
 		return nil
 	}
 	if sec.Stream != (record.Stream{}) {
@@ -200,7 +212,7 @@ func (e *Engine) applySchema(f *record.Frame, sec *record.Section, live bool) er
 	if err := r.add(sec.Base, sec.Body); err != nil {
 		return fmt.Errorf("%w: %w", err, ErrDiverged)
 	}
-	r.asOf = f.Index
+	r.asOf = sec.index
 	return nil
 }
 
@@ -237,11 +249,11 @@ func (r *Schemas) add(id uint64, body []byte) error {
 const schemasTag uint32 = 4
 
 // captureSchemas captures the registry, if there is anything in it.
-func captureSchemas(e *Engine, owner *Shard) capturedExtension {
-	if owner != nil && owner.number != CatalogueShard || e.schemas.asOf == 0 {
+func captureSchemas(c *Capture) encoder {
+	if !c.includesCatalogue() || c.engine.schemas.asOf == 0 {
 		return nil
 	}
-	list, asOf := e.Schemas(), e.schemas.asOf
+	list, asOf := c.engine.Schemas(), c.engine.schemas.asOf
 	return func(dst []byte) []byte {
 		le := binary.LittleEndian
 		dst = le.AppendUint64(dst, asOf)
@@ -279,4 +291,26 @@ func restoreSchemas(e *Engine, d *codec.Reader) error {
 	}
 	r.asOf, r.skipTo = asOf, asOf
 	return nil
+}
+
+// prepareSchema fills the ids of missing schemas: messages name the later ones by id.
+func (v *Salvager) prepareSchema(sec *section) error {
+	for next := uint64(len(v.Schemas())) + 1; next < sec.Base; next++ {
+		empty := Schema{Type: schemaAvro, Text: fmt.Sprintf(`{"type":"record","name":"lost%d","fields":[]}`, next)}
+		body, err := empty.encode()
+		if err == nil {
+			err = v.schemas.add(next, body)
+		}
+		if err != nil {
+			return err
+		}
+		v.blank = append(v.blank, next)
+	}
+	return nil
+}
+
+func (v *Salvager) giveUpSchemas() {
+	for _, id := range v.blank {
+		v.lose("schema %d; its id now refers to a record without fields", id)
+	}
 }

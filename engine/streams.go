@@ -11,9 +11,21 @@ import (
 	"ayder/internal/record"
 )
 
+var streamKind = stateKind{
+	name: "durable streams",
+	sections: []handler{
+		inInternalStreams(StreamLog.Partition, 1, (*Engine).applyStreams, (*Salvager).salvageStreams),
+	},
+	rollback:    (*Shard).rollbackStreams,
+	dropDeleted: nothingToDrop,
+	checkpoint:  &extension{streamsTag, captureStreams, restoreStreams},
+	liveness:    liveness{snapshot: (*Shard).liveAppends, hold: holdsNothing, missing: (*Engine).missingAppends},
+	repair:      repair{reserve: nothingToReserve, giveUp: (*Salvager).giveUpAppends},
+}
+
 // StreamLog is where all durable streams are in the log: one record for each change of one of them. They share it, and
 // so one shard, because a fork and its source change together. docs/decisions/0020 says why they are not topics.
-var StreamLog = record.Stream{Topic: kvTopic, Partition: KVBuckets}
+var StreamLog = record.Stream{Topic: internalTopic, Partition: KVBuckets}
 
 // Limits of durable streams.
 const (
@@ -235,6 +247,14 @@ func (st *Streams) Parts(stream *DurableStream, from uint64, most int) []StreamP
 		}
 		stream = st.Get([]byte(stream.fork.source))
 	}
+}
+
+// liveAppends says that StreamLog needs only the appends of the streams that are kept.
+func (s *Shard) liveAppends() []LiveSnapshot {
+	if st := &s.engine.streams; st.owner == s && st.next > 0 {
+		return []LiveSnapshot{{StreamLog, st.next, st.table.snapshot().offsets}}
+	}
+	return nil
 }
 
 // StreamFeed is what to subscribe to for changes of one durable stream. It belongs to the shard of StreamLog. Two

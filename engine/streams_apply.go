@@ -204,15 +204,17 @@ func deleteStream(set streamSet, path []byte, s *DurableStream) {
 	}
 }
 
-// applyStreams applies a section of StreamLog. A repair gives fit, which brings the state to where a change follows.
-func (e *Engine) applyStreams(f *record.Frame, sec *record.Section, live bool, fit func(*streamChange)) error {
+func (e *Engine) applyStreams(sec section) error { return e.changeStreams(sec, nil) }
+
+// changeStreams applies a section of StreamLog. A repair gives fit, which brings the state to where a change follows.
+func (e *Engine) changeStreams(sec section, fit func(*streamChange)) error {
 	st := &e.streams
-	if !live && f.Index <= st.skipTo {
+	if sec.restored(st.skipTo) {
 		return nil
 	}
 	end := st.next + uint64(sec.Count)
 	switch {
-	case sec.Type != record.SectionRecords || sec.Base != st.next || live && end > st.assigned:
+	case sec.Base != st.next || sec.live && end > st.assigned:
 		return fmt.Errorf("changes of streams start at offset %d, not %d: %w", sec.Base, st.next, ErrDiverged)
 	case sec.Count == 0 || end < st.next:
 		return fmt.Errorf("%d changes of streams: %w", sec.Count, record.ErrMalformed)
@@ -238,7 +240,7 @@ func (e *Engine) applyStreams(f *record.Frame, sec *record.Section, live bool, f
 	if it.Err() != nil || st.next != end {
 		return fmt.Errorf("change of a stream at offset %d: %w", st.next, record.ErrMalformed)
 	}
-	st.asOf, st.assigned = f.Index, max(st.assigned, end)
+	st.asOf, st.assigned = sec.index, max(st.assigned, end)
 	return nil
 }
 

@@ -20,7 +20,7 @@ const (
 	flagDeleted uint8 = 1 << 7
 )
 
-// captureStreams is an extension's capture. Numbers after the head are uvarints, and strings are length-prefixed.
+// captureStreams takes a snapshot of the table. Numbers after the head are uvarints, and strings are length-prefixed.
 //
 //	extension 8  as_of u64 | next u64 | streams u64 | stream …, by path
 //	stream       shared | rest | flags u8 | id | what the flags add | appends | × delta
@@ -30,9 +30,9 @@ const (
 //	  fork       source | position | cut
 //	  writers    sequence | producers | × ( id | epoch | seq )
 //	delta        one above the offset of an append, less that of the one before, or the id − 1; 0: lost
-func captureStreams(e *Engine, owner *Shard) capturedExtension {
-	st := &e.streams
-	if owner != nil && st.owner != owner || st.asOf == 0 {
+func captureStreams(c *Capture) encoder {
+	st := &c.engine.streams
+	if !c.includes(st.owner) || st.asOf == 0 {
 		return nil
 	}
 	asOf, next, table := st.asOf, st.next, st.table.snapshot()
@@ -89,7 +89,6 @@ func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) [
 	return dst
 }
 
-// restoreStreams is an extension's restore.
 func restoreStreams(e *Engine, d *codec.Reader) error {
 	st := &e.streams
 	asOf, next, count := d.Uint64(), d.Uint64(), d.Uint64()

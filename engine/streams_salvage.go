@@ -7,19 +7,18 @@ import (
 	"ayder/internal/record"
 )
 
-// StreamLoss is the part of one durable stream that a repair has discarded.
-type StreamLoss struct {
-	Path     string
-	Appends  int
-	Settings bool // its creation: content type, expiry, and what it was forked from
+// streamLoss is the part of one durable stream that a repair has discarded.
+type streamLoss struct {
+	appends  int
+	settings bool // its creation: content type, expiry, and what it was forked from
 }
 
 // salvageStreams applies a section of StreamLog, whatever is missing before it.
-func (v *Salvager) salvageStreams(f *record.Frame, sec *record.Section) error {
-	if st := &v.streams; f.Index > st.skipTo {
+func (v *Salvager) salvageStreams(sec section) error {
+	if st := &v.streams; !sec.restored(st.skipTo) {
 		st.next = max(st.next, sec.Base)
 	}
-	return v.applyStreams(f, sec, false, v.fitStream)
+	return v.changeStreams(sec, v.fitStream)
 }
 
 // fitStream makes up for the lost changes that c proves.
@@ -50,11 +49,11 @@ func (v *Salvager) extendStream(path []byte, end StreamOffset, contentType strin
 		v.purgeStream(path)
 		s = &DurableStream{ID: end.ID, contentType: unique.Make(contentType)}
 		st.table.put(path, s)
-		v.streamLoss(path).Settings = true
+		v.streamLoss(path).settings = true
 	}
 	for ; s.Length < end.Position; s.Length++ {
 		s.appends.add(LostAppend)
-		v.streamLoss(path).Appends++
+		v.streamLoss(path).appends++
 	}
 }
 
@@ -79,40 +78,51 @@ func (v *Salvager) purgeStream(path []byte) {
 	delete(v.streamLosses, string(path))
 }
 
-func (v *Salvager) streamLoss(path []byte) *StreamLoss {
+func (v *Salvager) streamLoss(path []byte) *streamLoss {
 	if v.streamLosses[string(path)] == nil {
-		v.streamLosses[string(path)] = &StreamLoss{Path: string(path)}
+		v.streamLosses[string(path)] = &streamLoss{}
 	}
 	return v.streamLosses[string(path)]
 }
 
-// GiveUpAppends gives up the appends whose records are not held, and lists all that streams have lost, by path.
-func (v *Salvager) GiveUpAppends(held func(offset uint64) bool) (losses []StreamLoss) {
+// giveUpAppends gives up the appends whose records are not held, and reports all that each stream has lost.
+func (v *Salvager) giveUpAppends() {
+	held := v.held[StreamLog].ranges
 	v.streams.table.ascend(nil, func(path []byte, s *DurableStream) bool {
 		for i := range s.appends.len() {
-			if offset := s.appends.entry(i); *offset != LostAppend && !held(*offset) {
+			if offset := s.appends.entry(i); *offset != LostAppend && !contains(held, *offset) {
 				*offset = LostAppend
-				v.streamLoss(path).Appends++
+				v.streamLoss(path).appends++
 			}
 		}
-		if loss := v.streamLosses[string(path)]; loss != nil {
-			losses = append(losses, *loss)
+		loss := v.streamLosses[string(path)]
+		if loss != nil && loss.settings {
+			v.lose("the content type and expiry of stream %s; its appends are kept", path)
+		}
+		if loss != nil && loss.appends > 0 {
+			v.lose("%d of the appends to stream %s", loss.appends, path)
 		}
 		return true
 	})
-	return losses
 }
 
-// LacksAppends tells whether a durable stream has an append below first in StreamLog. No loop may run.
-func (e *Engine) LacksAppends(first uint64) (lacks bool) {
+func (e *Engine) missingAppends(held func(record.Stream) Range) string {
+	if h := held(StreamLog); h.Next == 0 && e.hasAppendBelow(LostAppend) || h.First > 0 && e.hasAppendBelow(h.First) {
+		return "appends to streams"
+	}
+	return ""
+}
+
+// hasAppendBelow reports whether a durable stream has an append below first in StreamLog.
+func (e *Engine) hasAppendBelow(first uint64) (found bool) {
 	e.streams.table.ascend(nil, func(_ []byte, s *DurableStream) bool {
 		for i := range s.appends.len() {
 			if offset := s.appends.at(i); offset != LostAppend {
-				lacks = offset < first
+				found = offset < first
 				break
 			}
 		}
-		return !lacks
+		return !found
 	})
-	return lacks
+	return found
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -183,7 +184,7 @@ func TestStreamsAgainstAModel(t *testing.T) {
 			t.Fatalf("seed %d: %d streams, %d in flight; want %d", seed, st.table.count, len(st.pending), len(model))
 		}
 		shard, _ := w.streamShard()
-		alive, before := NewKVAlive(shard.KVSnapshots()), len(values)
+		alive, before := NewLiveRecords(shard.LiveSnapshots()), len(values)
 		maps.DeleteFunc(values, func(at uint64, _ string) bool { return alive.Count(StreamLog, at, at+1) == 0 })
 		if sameContents(t, contentsOf(w.e, values), model.contents()); len(values) > before/2 {
 			t.Fatalf("seed %d: %d of %d records are kept", seed, len(values), before)
@@ -199,13 +200,13 @@ func TestSalvagedStreamsKeepWhatIsLeft(t *testing.T) {
 		for i, frame := range w.frames {
 			if random.IntN(8) > 0 {
 				left.frames = append(left.frames, frame)
-				if err := v.Apply(w.frame(i + 1)); err != nil {
+				if err := errors.Join(v.Hold(w.frame(i+1)), v.Apply(w.frame(i+1))); err != nil {
 					t.Fatalf("seed %d: %v", seed, err)
 				}
 			}
 		}
 		values := left.streamRecords()
-		v.GiveUpAppends(func(at uint64) bool { _, held := values[at]; return held })
+		v.giveUpAppends()
 		e := New(Config{})
 		if err := e.Restore(checkpointOf(v.Engine)); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

@@ -9,6 +9,20 @@ import (
 	"ayder/internal/record"
 )
 
+var topicKind = stateKind{
+	name: "topics",
+	sections: []handler{
+		inCatalogue(record.SectionTopicCreate, (*Engine).applyCreate, (*Salvager).prepareCreate),
+		inCatalogue(record.SectionTopicDelete, (*Engine).applyDelete, (*Salvager).preparePartition),
+		inCatalogue(record.SectionTopicGrow, (*Engine).applyGrow, (*Salvager).preparePartition),
+	},
+	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.catalogue.pending = pendingTopics{} }),
+	dropDeleted: nothingToDrop,
+	checkpoint:  inMainPart,
+	liveness:    needsNoRecords,
+	repair:      repair{reserve: nothingToReserve, giveUp: (*Salvager).giveUpTopicNames},
+}
+
 // Mode is a topic's durability guarantee.
 type Mode uint8
 

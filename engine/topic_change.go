@@ -94,17 +94,17 @@ func (c *pendingTopics) grown(t *Topic) {
 }
 
 // applyDelete takes a topic out, unless a checkpoint knew that already.
-func (e *Engine) applyDelete(f *record.Frame, sec *record.Section) error {
+func (e *Engine) applyDelete(sec section) error {
 	t := e.catalogue.get(sec.Stream.Topic)
 	switch {
 	case len(sec.Body) > 0:
 		return fmt.Errorf("delete topic with a body of %d bytes: %w", len(sec.Body), record.ErrMalformed)
 	case t == nil && e.catalogue.deleted(sec.Stream.Topic):
 		return nil
-	case t == nil || f.Index <= t.created:
+	case t == nil || sec.index <= t.created:
 		return fmt.Errorf("delete topic: no such topic: %w", ErrDiverged)
 	}
-	e.deleteTopic(t, f.Index)
+	e.deleteTopic(t, sec.index)
 	c := &e.catalogue.pending
 	c.grown(t)
 	delete(c.deleting, t.id)
@@ -122,7 +122,7 @@ func (e *Engine) deleteTopic(t *Topic, index uint64) {
 }
 
 // applyGrow adds partitions. A checkpoint may have brought them already.
-func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
+func (e *Engine) applyGrow(sec section) error {
 	if len(sec.Body) != 4 {
 		return fmt.Errorf("grow topic with a body of %d bytes: %w", len(sec.Body), record.ErrMalformed)
 	}
@@ -131,10 +131,10 @@ func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
 	switch {
 	case t == nil && e.catalogue.deleted(sec.Stream.Topic):
 		return nil
-	case t == nil || f.Index <= t.created:
+	case t == nil || sec.index <= t.created:
 		return fmt.Errorf("grow topic: no such topic: %w", ErrDiverged)
 	}
-	if err := e.growTopic(t, partitions, f.TimeMs); err != nil {
+	if err := e.growTopic(t, partitions, sec.timeMs); err != nil {
 		return fmt.Errorf("grow topic: %w: %w", err, ErrDiverged)
 	}
 	e.catalogue.pending.grown(t)
@@ -160,21 +160,4 @@ func (e *Engine) growTopic(t *Topic, partitions uint32, timeMs uint64) error {
 	wider.partitions = e.appendPartitions(t.partitions, t, partitions)
 	e.catalogue.replace(&wider)
 	return nil
-}
-
-// dropDeleted gives up what the shard keeps of partitions whose topics were deleted, and of pipelines that were, if
-// there may be any.
-func (s *Shard) dropDeleted() {
-	n := s.engine.deletions.Load()
-	if n == s.deletionsSeen && !s.needsCleanup {
-		return
-	}
-	s.deletionsSeen, s.needsCleanup = n, false
-	s.keys.dropDeleted()
-	s.offsets.dropDeleted()
-	s.floors.dropDeleted()
-	s.steps.dropDeleted()
-	s.producers.dropDeleted()
-	s.queues.dropDeleted()
-	s.rockets.dropDeleted()
 }

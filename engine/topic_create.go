@@ -156,18 +156,18 @@ func readSpec(b []byte) (t TopicSpec, err error) {
 
 // applyCreate adds a topic. One that a checkpoint brought already, perhaps with what became of it later, is recognized
 // by the frame that created it; one that was deleted before the checkpoint, by its id.
-func (e *Engine) applyCreate(f *record.Frame, sec *record.Section) error {
+func (e *Engine) applyCreate(sec section) error {
 	spec, err := readSpec(sec.Body)
 	if err != nil {
 		return fmt.Errorf("create topic: %w: %w", err, ErrDiverged)
 	}
 	id := sec.Stream.Topic
 	t := e.catalogue.get(id)
-	if t != nil && t.created == f.Index && t.spec.Name == spec.Name && t.spec.Mode == spec.Mode ||
+	if t != nil && t.created == sec.index && t.spec.Name == spec.Name && t.spec.Mode == spec.Mode ||
 		t == nil && e.catalogue.deleted(id) {
 		return nil
 	}
-	if err := e.addTopic(id, spec, f.Index); err != nil {
+	if err := e.addTopic(id, spec, sec.index); err != nil {
 		return fmt.Errorf("create topic: %w: %w", err, ErrDiverged)
 	}
 	e.catalogue.pending.created(spec.Name)

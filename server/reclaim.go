@@ -41,10 +41,10 @@ type reclaimer struct {
 	checkpointed time.Time // when the last checkpoint was made for the sake of space
 	failed       string    // the error that was logged last
 
-	snapshots func(done func([]engine.KVSnapshot))
-	keys      *engine.KVAlive // nil: none is at hand
-	keysAt    uint64          // index of the last frame that may be in keys
-	keysEnd   uint64          // the ends of all buckets' streams when the last list was made, added up
+	snapshots func(done func([]engine.LiveSnapshot))
+	keys      *engine.LiveRecords // nil: none is at hand
+	keysAt    uint64              // index of the last frame that may be in keys
+	keysEnd   uint64              // the ends of all buckets' streams when the last list was made, added up
 	keysMade  time.Time
 }
 
@@ -135,8 +135,8 @@ func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
 
 // listKeys makes a new list of the keys' values, if something has happened since the last one.
 func (r *reclaimer) listKeys() {
-	taken := make(chan []engine.KVSnapshot, 1)
-	r.snapshots(func(all []engine.KVSnapshot) { taken <- all })
+	taken := make(chan []engine.LiveSnapshot, 1)
+	r.snapshots(func(all []engine.LiveSnapshot) { taken <- all })
 	select {
 	case all := <-taken:
 		began := time.Now()
@@ -145,7 +145,7 @@ func (r *reclaimer) listKeys() {
 			end += all[i].Next()
 		}
 		if end != r.keysEnd {
-			r.keys, r.keysEnd, r.keysAt = engine.NewKVAlive(all), end, r.st.applied()
+			r.keys, r.keysEnd, r.keysAt = engine.NewLiveRecords(all), end, r.st.applied()
 		}
 		r.keysMade = r.now.Add(reclaimKeysRest * time.Since(began))
 	case <-r.st.lifetime.Done():
@@ -207,12 +207,12 @@ func (r *reclaimer) report(err error) {
 // aliveNow is what the engine still wants of the log.
 type aliveNow struct {
 	aof.Floors
-	keys *engine.KVAlive // nil: all of them
+	keys *engine.LiveRecords // nil: all of them
 }
 
 // Count implements aof.Liveness.
 func (a aliveNow) Count(s record.Stream, first, next uint64) uint64 {
-	if a.keys != nil && engine.IsKVStream(s) {
+	if a.keys != nil && engine.IsInternal(s) {
 		return a.keys.Count(s, first, next)
 	}
 	return a.Floors.Count(s, first, next)
@@ -220,7 +220,7 @@ func (a aliveNow) Count(s record.Stream, first, next uint64) uint64 {
 
 // Alive implements aof.Liveness.
 func (a aliveNow) Alive(dst []aof.Range, s record.Stream, first, next uint64) []aof.Range {
-	if a.keys == nil || !engine.IsKVStream(s) {
+	if a.keys == nil || !engine.IsInternal(s) {
 		return a.Floors.Alive(dst, s, first, next)
 	}
 	a.keys.Each(s, first, next, func(first, next uint64) { dst = append(dst, aof.Range{First: first, Next: next}) })

@@ -179,7 +179,7 @@ func (st *store) applied() uint64 {
 // startBackground begins the checkpoints and the reclaiming, which need the broker's loops and, in a cluster, the node.
 func (st *store) startBackground(b *broker.Broker) {
 	st.checkpoints.capture.Store(new(b.Checkpoint))
-	r := &reclaimer{st: st, snapshots: b.KVSnapshots}
+	r := &reclaimer{st: st, snapshots: b.LiveSnapshots}
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, reclaimLook, r.tick) })
 }
 

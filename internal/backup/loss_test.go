@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -97,7 +98,7 @@ func (l *sampleLog) cut(index int, checkpoint ...*engine.Capture) (e *engine.Eng
 func (l *sampleLog) wantFirstOffsetLost(e *engine.Engine, lost []string, p *engine.Partition) {
 	l.Helper()
 	s := p.Stream()
-	name := partitionName{e.TopicByID(s.Topic).Name(), s.Partition}.String()
+	name := fmt.Sprintf("topic %s partition %d", e.TopicByID(s.Topic).Name(), s.Partition)
 	if next := e.Partition(s).Next(); next != 1 || e.SkipGaps(s, 0) != 1 {
 		l.Errorf("%s goes on at offset %d, and has the gaps %v", name, next, e.Gaps(s, 0))
 	}

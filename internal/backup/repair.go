@@ -190,7 +190,8 @@ func (w *repairRun) salvage() (s *repair.Salvage, t *lossReport, err error) {
 		}
 	}
 	if s, t, err = salvage(o); err == nil && w.diverged && len(t.lost) == 0 {
-		t.lose("any commands and changes of keys that the checkpoint at log index %d lacks", s.Checkpoint)
+		t.lost = append(t.lost,
+			fmt.Sprintf("any commands and changes of keys that the checkpoint at log index %d lacks", s.Checkpoint))
 	}
 	return s, t, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
+	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
 )
@@ -241,8 +242,8 @@ func (r *Restored) open(dir string, index uint64) (err error) {
 		return fmt.Errorf("%w: it lacks %s", errDamaged, o.missing)
 	}
 	r.Index, r.TimeMs, r.Keys, r.Topics = index, o.log.LastTimeMs(), o.state.KVKeys(), len(o.state.Topics())
-	for _, p := range partitions(o.state.AllTopics()) {
-		for _, g := range missing(o.state, p, nil) { // all but its gaps
+	for p := range engine.SealedPartitions(o.state.AllTopics()) {
+		for _, g := range p.Except(nil) { // all but its gaps
 			r.Messages += g.Next - g.First
 		}
 	}

@@ -1,0 +1,230 @@
+package engine
+
+import (
+	"fmt"
+
+	"ayder/internal/record"
+)
+
+// kindCase is a short life of one kind of state. It begins with the topics "t" and "out", and two messages in "t".
+type kindCase struct {
+	// Each step puts a change into one shard's open batch. Together they use every section of the kind.
+	steps []func(*world)
+	// show describes the kind's applied state without the help of a checkpoint.
+	show func(*Engine) any
+	// live lists the records that the log must keep after the last step, as topic/partition@offset.
+	live string
+	// cut is what a repair reports if the messages and all steps but the last are lost.
+	cut []string
+}
+
+const (
+	bothMessages = "1/0@0 1/0@1"
+	lostMessages = "topic t partition 0 offsets 0 to 1"
+	lostCommand  = "a command at log index %d, which depends on a lost one"
+)
+
+var (
+	groupG = []byte("g")
+	pathS  = []byte("s")
+)
+
+func partitionT(e *Engine) *Partition { return e.Partition(record.Stream{Topic: 1}) }
+
+// onT makes a step of a change to partition 0 of "t".
+func onT(change func(*Shard, *record.Batch, *Partition)) func(*world) {
+	return func(w *world) {
+		p := partitionT(w.e)
+		change(p.owner, w.open[p.Shard()], p)
+	}
+}
+
+func createTopic(spec TopicSpec) func(*world) {
+	return func(w *world) { w.catalogue().CreateTopic(w.open[CatalogueShard], spec) }
+}
+
+func takeRange(w *world) {
+	p := w.e.Topic([]byte("r")).Partition(0)
+	p.owner.Rockets().TakeRange(w.open[p.Shard()], p)
+}
+
+func createPipeline(name string, start uint64) func(*world) {
+	spec := &PipelineSpec{Name: name, Text: []byte("text"), Into: record.Stream{Topic: 2}}
+	spec.Inputs = []PipelineInput{{Topic: 1, Start: []uint64{start}}}
+	return func(w *world) { w.coordinator().Pipelines().Create(w.opener(), spec) }
+}
+
+func stepPipeline(n uint64) func(*world) {
+	step := PipelineStep{Number: n, PipelineRead: PipelineRead{Pages: []PipelinePage{{From: n, To: n + 1}}}}
+	return func(w *world) { w.step(w.e.PipelineByID(1), step) }
+}
+
+func joinGroup(id string) func(*world) {
+	member := Member{ID: id, SessionMs: 5000, Topics: []string{"t"}}
+	return func(w *world) { w.memberships().Join(w.opener(), groupG, member) }
+}
+
+func configureQueue(name string) func(*world) {
+	return onT(func(s *Shard, b *record.Batch, _ *Partition) {
+		s.Queues().Configure(b, s.engine.TopicByID(1), name, DefaultQueueSettings("t", name), false)
+	})
+}
+
+func onStreams(change func(*Streams, *record.Batch)) func(*world) {
+	return func(w *world) {
+		s, b := w.streamShard()
+		change(s.Streams(), b)
+	}
+}
+
+var cutFirstMessage = onT(func(s *Shard, b *record.Batch, p *Partition) {
+	s.Floors().CutBefore(b, p, Mark{1, p.Bytes() / 2})
+})
+
+var kindCases = map[*stateKind]kindCase{
+	&schemaKind: {
+		steps: []func(*world){
+			func(w *world) { w.register(Schema{Type: schemaAvro, Text: `"int"`}) },
+			func(w *world) { w.register(Schema{Type: schemaAvro, Text: `"long"`}) },
+		},
+		show: func(e *Engine) any { return []any{e.SchemaByID(1), e.SchemaByID(2)} },
+		live: bothMessages,
+		cut:  []string{"schema 1; its id now refers to a record without fields"},
+	},
+	&topicKind: {
+		steps: []func(*world){
+			createTopic(TopicSpec{Name: "new", Partitions: 1}),
+			func(w *world) { w.catalogue().DeleteTopic(w.open[CatalogueShard], []byte("t")) },
+			func(w *world) { w.catalogue().GrowTopic(w.open[CatalogueShard], []byte("new"), 3) },
+		},
+		show: func(e *Engine) any {
+			var specs []TopicSpec
+			for t := range e.AllTopics() {
+				specs = append(specs, t.Spec())
+			}
+			return specs
+		},
+		cut: []string{"the name and settings of a topic; its messages are kept in recovered-3"},
+	},
+	&messageKind: {
+		steps: []func(*world){func(w *world) { w.produce(partitionT(w.e), "v", "key") }},
+		show: func(e *Engine) any {
+			return []any{partitionT(e).Stats(), partitionT(e).Remembered([]byte("key"), 0)}
+		},
+		live: bothMessages + " 1/0@2",
+		cut:  []string{lostMessages},
+	},
+	&gapKind: {
+		steps: []func(*world){func(w *world) { w.e.gaps = map[record.Stream][]Gap{{Topic: 1}: {{0, 1}}} }},
+		show:  func(e *Engine) any { return e.Gaps(record.Stream{Topic: 1}, 0) },
+		live:  bothMessages,
+	},
+	&rocketKind: {
+		steps: []func(*world){createTopic(TopicSpec{Name: "r", Partitions: 1, Mode: Rocket}), takeRange, takeRange},
+		show: func(e *Engine) any {
+			if t := e.Topic([]byte("r")); t != nil {
+				return t.Partition(0).rocket.ranges
+			}
+			return nil
+		},
+		live: bothMessages,
+		cut:  []string{"the name and settings of a topic; its messages are kept in recovered-3"},
+	},
+	&retentionKind: {
+		steps: []func(*world){
+			func(w *world) {
+				u := RetentionUpdate{Scope: OnePartition, Topic: []byte("t"), SetTTL: true, Policy: Policy{TTLMs: 9}}
+				w.catalogue().SetRetention(w.open[CatalogueShard], &u)
+			},
+			cutFirstMessage,
+		},
+		show: func(e *Engine) any { return []any{e.Retention(e.TopicByID(1), 0), partitionT(e).MarkBelow(1)} },
+		live: "1/0@1",
+	},
+	&producerKind: {
+		steps: []func(*world){
+			func(w *world) { w.sequenced(partitionT(w.e), Sequence{Producer: 7, Count: 1}) },
+			func(w *world) { w.sequenced(partitionT(w.e), Sequence{Producer: 7, First: 1, Count: 1}) },
+		},
+		show: func(e *Engine) any { return fmt.Sprint(partitionT(e).producer(7)) },
+		live: bothMessages + " 1/0@2 1/0@3",
+		cut:  []string{"topic t partition 0 offsets 0 to 2"},
+	},
+	&offsetKind: {
+		steps: []func(*world){
+			onT(func(s *Shard, b *record.Batch, p *Partition) { s.Offsets().Commit(b, p, groupG, 1) }),
+			onT(func(s *Shard, b *record.Batch, p *Partition) { s.Offsets().Delete(b, p, groupG) }),
+			onT(func(s *Shard, b *record.Batch, p *Partition) { s.Offsets().Reset(b, p, groupG, 2) }),
+		},
+		show: func(e *Engine) any { return fmt.Sprint(partitionT(e).Committed(groupG)) },
+		live: bothMessages,
+		cut:  []string{lostMessages},
+	},
+	&memberKind: {
+		steps: []func(*world){joinGroup("a"), joinGroup("b")},
+		show:  func(e *Engine) any { return e.memberships.Get(groupG) },
+		live:  bothMessages,
+		cut:   []string{fmt.Sprintf(lostCommand, 5)},
+	},
+	&queueKind: {
+		steps: []func(*world){
+			configureQueue("g"), configureQueue("other"),
+			func(w *world) { w.take(partitionT(w.e).Queue(groupG), "", 0) },
+			onT(func(_ *Shard, b *record.Batch, p *Partition) { p.Queue([]byte("other")).Delete(b) }),
+			func(w *world) { w.take(partitionT(w.e).Queue(groupG), "", 0) },
+		},
+		show: func(e *Engine) any {
+			if q := partitionT(e).Queue(groupG); q != nil {
+				return []any{e.QueueCount(), q.Snapshot().Counts(e, 0)}
+			}
+			return nil
+		},
+		live: bothMessages,
+		cut:  []string{lostMessages},
+	},
+	&pipelineKind: {
+		steps: []func(*world){
+			createPipeline("p", 0),
+			func(w *world) { w.coordinator().Pipelines().Delete(w.opener(), []byte("p")) },
+			createPipeline("p", 2),
+		},
+		show: func(e *Engine) any { return e.Pipeline([]byte("p")) },
+		live: bothMessages,
+		cut:  []string{lostMessages},
+	},
+	&stepKind: {
+		steps: []func(*world){createPipeline("p", 0), stepPipeline(0), cutFirstMessage, stepPipeline(1)},
+		show: func(e *Engine) any {
+			out := e.Partition(record.Stream{Topic: 2})
+			return out.owner.Steps().Progress(out, 1)
+		},
+		live: bothMessages, // the journal holds the first one below the floor
+		cut:  []string{fmt.Sprintf(lostCommand, 7)},
+	},
+	&kvKind: {
+		steps: []func(*world){
+			func(w *world) { w.kvPut("ns", "k", "old", KVOptions{}) },
+			func(w *world) { w.kvPut("ns", "k", "new", KVOptions{}) },
+		},
+		show: func(e *Engine) any { return fmt.Sprint((&world{e: e}).kvGet("ns", "k")) },
+		live: fmt.Sprintf("%s 0/%d@1", bothMessages, KVBucketOf([]byte("ns"))),
+	},
+	&streamKind: {
+		steps: []func(*world){
+			onStreams(func(st *Streams, b *record.Batch) {
+				st.Create(b, &StreamSpec{ContentType: "a/b"}, &StreamWrite{Path: pathS})
+			}),
+			onStreams(func(st *Streams, b *record.Batch) {
+				st.Append(b, &StreamWrite{Path: pathS, Data: []byte("v"), ContentType: "a/b"})
+			}),
+		},
+		show: func(e *Engine) any {
+			if s := e.streams.Get(pathS); s != nil {
+				return []any{s.Tail(), e.streams.Parts(s, 0, 9)}
+			}
+			return nil
+		},
+		live: bothMessages + " 0/64@1",
+		cut:  []string{"the content type and expiry of stream s; its appends are kept"},
+	},
+}

@@ -1,0 +1,113 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+
+	"ayder/internal/record"
+)
+
+// skip moves the end of a partition up to next.
+func (v *Salvager) skip(p *Partition, next uint64) {
+	if p.rocket == nil && next > p.Next() {
+		p.openIndex(p.owner.timeMs)
+		p.next.Store(next)
+		p.assigned, p.asOf, v.skipped[p] = next, v.index, true
+	}
+}
+
+// prepareOffset is for a section whose base is an offset that the partition had reached.
+func (v *Salvager) prepareOffset(p *Partition, sec *section) error {
+	v.skip(p, sec.Base)
+	return nil
+}
+
+// reserve makes sure that no offset of a topic's stream below next is assigned again.
+func (v *Salvager) reserve(s record.Stream, next uint64) error {
+	p, err := v.partition(s, Sealed)
+	if p != nil {
+		v.skip(p, next)
+	}
+	return err
+}
+
+// giveUpMessages makes gaps of the messages that are not held, and of those that a hole may have had after them.
+func (v *Salvager) giveUpMessages() {
+	for p := range SealedPartitions(slices.Values(v.Topics())) {
+		for _, g := range p.Except(v.held[p.stream].ranges) {
+			v.lose("%s offsets %d to %d", p.name(), g.First, g.Next-1)
+			v.addGap(p.stream, Gap(g))
+		}
+		open, room := v.unknownEnd(p)
+		if open || v.damage.EndUnknown {
+			v.lose("%s offsets %d and later", p.name(), p.Next())
+		}
+		if g := (Gap{p.Next(), p.Next() + room}); room > 0 {
+			v.skip(p, g.Next)
+			v.addGap(p.stream, g)
+		}
+	}
+}
+
+// unknownEnd reports whether holes may have held a partition's last messages, and how many messages fit into those
+// that are not at the end of the log.
+func (v *Salvager) unknownEnd(p *Partition) (open bool, room uint64) {
+	known := max(v.held[p.stream].index, v.TopicByID(p.stream.Topic).created)
+	for _, h := range v.damage.Holes {
+		if h.Last > known && h.Ends == nil {
+			if open = true; h.Last < v.damage.End {
+				room += h.BytesMax / record.RecordHeaderBytes
+			}
+		}
+	}
+	return open, room
+}
+
+func (e *Engine) missingMessages(held func(record.Stream) Range) string {
+	for p := range SealedPartitions(e.AllTopics()) {
+		if p.Floor() == p.Next() {
+			continue
+		}
+		if gone := p.Except([]Range{held(p.stream)}); len(gone) > 0 {
+			return fmt.Sprintf("%s offsets %d to %d", p.name(), gone[0].First, gone[0].Next-1)
+		}
+	}
+	return ""
+}
+
+// SealedPartitions yields the topics' partitions whose messages are in the log.
+func SealedPartitions(topics iter.Seq[*Topic]) iter.Seq[*Partition] {
+	return func(yield func(*Partition) bool) {
+		for t := range topics {
+			for _, p := range t.partitions {
+				if p.rocket == nil && !yield(p) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Except lists the offsets of the partition's messages that are not in the given ranges. Gaps have no messages.
+func (p *Partition) Except(ranges []Range) (rest []Range) {
+	at := p.Floor()
+	ranges = append(slices.Clone(ranges), Range{p.Next(), p.Next()})
+	for _, g := range p.owner.engine.Gaps(p.stream, at) {
+		ranges = append(ranges, Range(g))
+	}
+	slices.SortFunc(ranges, func(a, b Range) int { return cmp.Compare(a.First, b.First) })
+	for _, r := range ranges {
+		if at < r.First && at < p.Next() {
+			rest = append(rest, Range{at, r.First})
+		}
+		at = max(at, r.Next)
+	}
+	return rest
+}
+
+// name is what people call a partition, whose topic must exist.
+func (p *Partition) name() string {
+	return fmt.Sprintf("topic %s partition %d", p.owner.engine.TopicByID(p.stream.Topic).Name(), p.stream.Partition)
+}
