@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // The random walk of model_test.go on the leader of a cluster: now and then leadership moves. Then the log is cut
@@ -135,10 +136,7 @@ func (m *clusterModel) take(f *followerNode) {
 
 func TestRandomWalksWithElections(t *testing.T) {
 	t.Parallel()
-	walks, elections, foreign, lost := uint64(30), 0, 0, 0
-	if testing.Short() {
-		walks = 5
-	}
+	walks, elections, foreign, lost := testkit.BriefOrLong[uint64](6, 30), 0, 0, 0
 	for seed := range walks {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			m := newClusterModel(t, seed)

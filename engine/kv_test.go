@@ -11,6 +11,7 @@ import (
 
 	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 func fullKey(namespace, key string) []byte {
@@ -492,10 +493,7 @@ func (m *kvModel) captureKV() {
 
 func TestKVRandomWalks(t *testing.T) {
 	t.Parallel()
-	walks, counts := uint64(30), map[string]int{}
-	if testing.Short() {
-		walks = 5
-	}
+	walks, counts := testkit.BriefOrLong[uint64](8, 30), map[string]int{}
 	for seed := range walks {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			m := newKVModel(t, seed)

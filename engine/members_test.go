@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // opener gives out the open batch of the catalogue's shard.
@@ -478,10 +479,7 @@ func (g *groupWalk) balanced(m *Membership) {
 
 func TestRandomGroups(t *testing.T) {
 	t.Parallel()
-	walks, moves := uint64(40), 0
-	if testing.Short() {
-		walks = 8
-	}
+	walks, moves := testkit.BriefOrLong[uint64](10, 40), 0
 	for seed := range walks {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 11))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // A random walk over everything the engine can do, beside a model made of plain maps and lists.
@@ -606,10 +607,7 @@ func run(t *testing.T, seed uint64, steps int) *model {
 
 func TestRandomWalks(t *testing.T) {
 	t.Parallel()
-	walks, frames, duplicates, seen := uint64(60), 0, 0, modelCounts{}
-	if testing.Short() {
-		walks = 10
-	}
+	walks, frames, duplicates, seen := testkit.BriefOrLong[uint64](12, 60), 0, 0, modelCounts{}
 	for seed := range walks {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			m := run(t, seed, 3000)

@@ -339,6 +339,7 @@ func TestPipelinesAreCreatedOnce(t *testing.T) {
 }
 
 func TestPipelineLimits(t *testing.T) {
+	sheerSize(t)
 	w := newWorld(t, Config{})
 	from, to := w.topic("from", 1), w.topic("to", 1)
 	create := func(name string, text int) error {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // A queue group against a reference that keeps a line for every message and looks at all of them each time. The engine
@@ -373,7 +374,7 @@ func runQueueModel(t *testing.T, seed uint64, steps int) *queueModel {
 func TestQueueAgainstModel(t *testing.T) {
 	t.Parallel()
 	var sum QueueTotals
-	for seed := range queueSeeds() {
+	for seed := range testkit.BriefOrLong[uint64](10, 400) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			got := runQueueModel(t, seed, 3000).ahead.totals
 			sum = QueueTotals{
@@ -391,7 +392,7 @@ func TestQueueAgainstModel(t *testing.T) {
 // is passed over.
 func TestSalvageOfQueues(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(20) {
+	for seed := range testkit.BriefOrLong[uint64](10, 20) {
 		m := runQueueModel(t, seed, 1000)
 		for _, percent := range []int{0, 5, 30} {
 			v := NewSalvager(New(Config{}))

@@ -5,20 +5,12 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"ayder/internal/record"
 )
-
-func queueSeeds() uint64 {
-	if os.Getenv("AYDER_TEST_LONG") != "" {
-		return 400
-	}
-	return 40
-}
 
 // queueOf is a group with the default settings, of a new topic that has so many messages.
 func (w *world) queueOf(topic string, messages int, change func(*QueueSettings)) *Queue {
@@ -103,6 +95,7 @@ func TestOneStuckMessageCostsOneJob(t *testing.T) {
 }
 
 func TestQueueLimitsAreNamed(t *testing.T) {
+	sheerSize(t)
 	for _, c := range []struct {
 		limit, key string
 		dueMs      uint64

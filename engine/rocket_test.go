@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // rocketTopic creates a rocket topic and waits for it.
@@ -405,7 +406,7 @@ func TestRocketCheckpointsHoldEndsOfRanges(t *testing.T) {
 // TestRocketModel holds a partition against a list, step by step.
 func TestRocketModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(20) {
+	for seed := range testkit.BriefOrLong[uint64](6, 20) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		w := newWorld(t, Config{})
 		limit := uint64(1 + rng.IntN(60_000))

@@ -3,13 +3,15 @@ package engine
 import (
 	"math/rand/v2"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // The model's logs have every kind of command. With any frames left out, a Salvager takes all records that are left
 // and ends in a state that a server can start from. With none left out it is a plain replay.
 func TestSalvageOfRandomLogs(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(40) {
+	for seed := range testkit.BriefOrLong[uint64](15, 40) {
 		m, random := run(t, seed, 600).w, rand.New(rand.NewPCG(seed, 0))
 		for _, percent := range []int{0, 2, 10, 50} {
 			v := NewSalvager(New(m.e.Config()))

@@ -112,6 +112,7 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 }
 
 func TestSchemaLimits(t *testing.T) {
+	sheerSize(t)
 	w := newWorld(t, Config{})
 	large := strings.Repeat("x", schemaBytesMax-5)
 	n := 0

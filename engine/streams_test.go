@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 func (w *world) streamShard() (*Shard, *record.Batch) {
@@ -176,7 +177,7 @@ func randomStreams(t testing.TB, seed uint64, steps int) (*world, streamModels) 
 }
 
 func TestStreamsAgainstAModel(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range testkit.BriefOrLong[uint64](30, 100) {
 		w, model := randomStreams(t, seed, 400)
 		values := w.streamRecords()
 		sameContents(t, contentsOf(w.e, values), model.contents())
@@ -194,7 +195,7 @@ func TestStreamsAgainstAModel(t *testing.T) {
 
 // Whichever frames are lost, the rest replays, and no append of a stream that still exists is given up with them.
 func TestSalvagedStreamsKeepWhatIsLeft(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testkit.BriefOrLong[uint64](60, 200) {
 		w, model := randomStreams(t, seed, 200)
 		random, v, left := rand.New(rand.NewPCG(seed, 2)), NewSalvager(New(Config{})), &world{t: t}
 		for i, frame := range w.frames {

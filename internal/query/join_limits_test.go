@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // lookedAt are the messages that a run took, which are the first of each side.
@@ -201,7 +203,7 @@ func TestJoinInPages(t *testing.T) {
 			t.Errorf("rows are %v, want %v", got, modelJoin(all, j))
 		}
 	})
-	if paged < 300 {
+	if paged < testkit.BriefOrLong(75, 300) {
 		t.Errorf("only %d answers were truncated", paged)
 	}
 }

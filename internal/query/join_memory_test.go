@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // joinerOf is a joiner whose rows nobody wants, and a way to give it a message with a key, of so many bytes.
@@ -26,6 +28,7 @@ func joinerOf(t *testing.T, more string) (w *joiner, push func(side uint8, timeM
 
 // TestLongLivedMessagesHoldTheirOwnMemory: a small message that waits for long stays among thousands that come and go.
 func TestLongLivedMessagesHoldTheirOwnMemory(t *testing.T) {
+	testkit.Slow(t)
 	if testing.Short() {
 		t.Skip("measures memory, on one goroutine")
 	}

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // joinRecord is a message of a test, with what the model has to know of it.
@@ -199,9 +201,10 @@ func (r *rowsOf) sorted() []string {
 	return r.names
 }
 
+// seeds runs test with n seeds, or with a quarter of them in its brief form.
 func seeds(t *testing.T, n int, test func(t *testing.T, rng *rand.Rand)) {
 	t.Helper()
-	for seed := range uint64(n) {
+	for seed := range uint64(testkit.BriefOrLong(n/4, n)) {
 		test(t, rand.New(rand.NewPCG(seed, 5)))
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)

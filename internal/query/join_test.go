@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 const joinSources = `"left":{"topic":"orders"},"right":{"topic":"pays"}`
@@ -150,6 +152,7 @@ func TestJoinPoisonedStreams(t *testing.T) {
 // TestJoinOfOneHotKey has all messages of one key in one window: a hundred million pairs, of which the limits let
 // through what they do.
 func TestJoinOfOneHotKey(t *testing.T) {
+	testkit.Slow(t)
 	const n = 10_000
 	hot := func(yield func(*Message) bool) {
 		for i := range uint64(n) {

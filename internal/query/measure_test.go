@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ayder/internal/codec"
+	"ayder/internal/testkit"
 )
 
 // measured is a measure of values, as JSON.
@@ -126,7 +127,7 @@ func TestSumsAreExact(t *testing.T) {
 func TestSumsOfFractionsAreCompensated(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
-	for n := range 300 {
+	for n := range testkit.BriefOrLong(100, 300) {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
 		exactly := new(big.Rat)
 		var a accumulator

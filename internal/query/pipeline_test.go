@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // continuous is a query as it runs in a pipeline, with what it gave out.
@@ -120,11 +122,7 @@ func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 func TestContinuousEqualsBatch(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
-	cases := 300
-	if testing.Short() {
-		cases = 50
-	}
-	for n := range cases {
+	for n := range testkit.BriefOrLong(50, 300) {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
 		lateness := rng.IntN(300)
 		window := pick(rng, fmt.Sprintf(`"size_ms":%d`, 1+rng.IntN(100)),
@@ -206,6 +204,7 @@ func TestClosedWindowsAreForgotten(t *testing.T) {
 // TestOpenWindowsAreBounded: each user is in 360 windows that slide, so a few thousand new ones are gigabytes. What may
 // be saved fits, and what is far from it ends the query before it takes the memory.
 func TestOpenWindowsAreBounded(t *testing.T) {
+	testkit.Slow(t)
 	measures := `{"op":"count"},{"op":"max","field":"name"}`
 	for i := range 30 {
 		measures += fmt.Sprintf(`,{"op":"sum","field":"n%d"}`, i)
@@ -237,6 +236,7 @@ func TestOpenWindowsAreBounded(t *testing.T) {
 // TestABurstGoesThrough: what is remembered is saved once in 65 steps of 2048 messages, so a nightly import with a
 // key for each message may be over by then.
 func TestABurstGoesThrough(t *testing.T) {
+	testkit.Slow(t)
 	const count = 50_000
 	f := runContinuous(t, compiled(t, `"window":{"size_ms":60000},"aggregate":{"group_by":["shop","customer","order"],
 		"measures":[{"op":"count"},{"op":"sum","field":"n"},{"op":"avg","field":"n"},{"op":"min","field":"at"},{"op":"max","field":"at"}]}`))

@@ -10,11 +10,13 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"ayder/internal/query"
+	"ayder/internal/testkit"
 )
 
 // TestPlansAreBounded: a schema with thousands of fields that are the record itself, and paths through them, have a
 // plan of all fields for each name in a path.
 func TestPlansAreBounded(t *testing.T) {
+	testkit.Slow(t)
 	var avro, proto strings.Builder
 	avro.WriteString(`{"type":"record","name":"R","fields":[{"name":"z","type":["null","R"]}`)
 	proto.WriteString("syntax = \"proto3\";\nmessage R {\n R z = 1;\n")
@@ -49,6 +51,7 @@ func TestPlansAreBounded(t *testing.T) {
 // TestPlansOfOtherSchemasAreLeft: a message whose schema leads everywhere takes nothing from those of others, before it
 // or behind.
 func TestPlansOfOtherSchemasAreLeft(t *testing.T) {
+	testkit.Slow(t)
 	var wide strings.Builder
 	wide.WriteString(`{"type":"record","name":"R","fields":[{"name":"z","type":["null","R"]}`)
 	for i := range 5000 {
@@ -160,6 +163,7 @@ func TestBundledFilesAreTakenOnce(t *testing.T) {
 // TestRepeatedPartsOfMessages: a part of a message may be there a million times, and thousands of paths may lead into
 // it. Nothing here is timed, but what takes minutes would be seen.
 func TestRepeatedPartsOfMessages(t *testing.T) {
+	testkit.Slow(t)
 	const fields = 5000
 	var proto, oneof strings.Builder
 	proto.WriteString("syntax = \"proto3\"; message T { R a = 1; } message R {\n")

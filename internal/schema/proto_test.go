@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"ayder/internal/query"
+	"ayder/internal/testkit"
 )
 
 type protoFixture struct {
@@ -413,6 +414,7 @@ func TestProtoSchemasThatAreRefused(t *testing.T) {
 
 // The largest schemas compile; nothing here is timed, but what took minutes would be seen.
 func TestProtoLargeSchemas(t *testing.T) {
+	testkit.Slow(t)
 	var fields, messages, names, ladder strings.Builder
 	for i := 1; fields.Len() < textBytesMax-100; i++ {
 		fmt.Fprintf(&fields, "int32 f%d=%d;\n", i, i+20_000)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"ayder/internal/query"
+	"ayder/internal/testkit"
 )
 
 // inflating is a message of a few bytes that stands for very much text, with the schema that makes it so.
@@ -67,6 +68,7 @@ func TestShownMessagesAreBounded(t *testing.T) {
 
 // TestAskedPartsAreBounded is the same for what a query's fields are.
 func TestAskedPartsAreBounded(t *testing.T) {
+	testkit.Slow(t)
 	for _, c := range inflatingMessages() {
 		d := compile(t, &c.decode, none).NewDecoder([]query.Path{c.path})
 		if err := d.Decode(c.message, make([]query.Value, 1)); err == nil {

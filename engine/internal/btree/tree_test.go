@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // treeModel is a tree and what it must hold.
@@ -106,7 +108,7 @@ func (m *treeModel) step(rng *rand.Rand, n uint64, removes int) {
 
 func TestTreeIsASortedMap(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(6) {
+	for seed := range testkit.BriefOrLong[uint64](1, 6) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		m := &treeModel{t: t, want: map[string]Item{}}
 		type shot struct {
