@@ -82,7 +82,7 @@ func (c *Capture) includes(s *Shard) bool { return c.owner == nil || c.owner == 
 
 func (c *Capture) includesCatalogue() bool { return c.owner == nil || c.owner.number == CatalogueShard }
 
-// Collect goes on for about so many steps, on the shard's loop, and tells whether the capture is complete.
+// Collect does about that many steps of work, on the shard's loop, and reports whether the capture is complete.
 func (c *Capture) Collect(steps int) (complete bool) {
 	piece, complete := c.nextPiece(steps)
 	if len(piece) > 0 {

@@ -98,7 +98,7 @@ func (e *Engine) restoreExtension(tag uint32, d *codec.Reader) error {
 	return fmt.Errorf("unknown: written by a newer version")
 }
 
-// restoreTopic takes the entry of the topics behind id before and returns the last one's id.
+// restoreTopic reads the entry that follows id before, and returns the last one's id.
 func (e *Engine) restoreTopic(d *codec.Reader, before uint32) (id uint32, err error) {
 	created, size := d.Uint64(), d.Uint32()
 	body := d.Bytes(uint64(size))
@@ -125,7 +125,7 @@ func (e *Engine) restoreTopic(d *codec.Reader, before uint32) (id uint32, err er
 	return id, e.growTopic(t, spec.Partitions, e.shards[CatalogueShard].timeMs)
 }
 
-// restoreDeleted takes out the topics of count ids behind before, which other parts may know.
+// restoreDeleted removes the topics of the count ids after before, which other parts may know.
 func (e *Engine) restoreDeleted(before uint32, count uint64) (id uint32, err error) {
 	if count == 0 || count > topicIDMax || uint64(before)+count > topicIDMax {
 		return 0, fmt.Errorf("%d deleted topics behind %d", count, before)

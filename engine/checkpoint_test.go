@@ -132,6 +132,7 @@ func TestCaptureIsEncodedElsewhere(t *testing.T) {
 }
 
 func TestDamagedCheckpointsAreErrors(t *testing.T) {
+	notInShortRun(t)
 	w := sampleWorld(t, 2)
 	good := w.checkpoint()
 	for n := range good {

@@ -21,19 +21,23 @@ func golden(t *testing.T, name string) []byte {
 	return b
 }
 
-func TestLogOfVersion1(t *testing.T) {
-	want := sampleWorld(t, 1)
+// replayGolden wants a stored log to lead to want's state.
+func replayGolden(t *testing.T, name string, want *world) {
+	t.Helper()
 	e := New(want.e.Config())
-	index := uint64(0)
-	fuzzFrames(golden(t, "v1/log"), func(f record.Frame) bool {
-		index++
-		f.TimeMs = want.frame(int(index)).TimeMs
+	fuzzFrames(golden(t, name), func(f record.Frame) bool {
+		f.TimeMs = want.frame(int(f.Index)).TimeMs
 		if err := e.ApplyReplay(f); err != nil {
 			t.Fatal(err)
 		}
 		return true
 	})
 	sameState(t, want.e, e)
+}
+
+func TestLogOfVersion1(t *testing.T) {
+	want := sampleWorld(t, 1)
+	replayGolden(t, "v1/log", want)
 	if !bytes.Equal(golden(t, "v1/log"), fuzzSeed(want)) {
 		t.Fatal("commands are encoded differently now: a new version of the body is needed")
 	}
@@ -42,18 +46,8 @@ func TestLogOfVersion1(t *testing.T) {
 // A log and a checkpoint with every kind of command about groups, of sampleGroups.
 func TestGroupsOfVersion2(t *testing.T) {
 	want := sampleGroups(t)
+	replayGolden(t, "groups/log", want)
 	e := New(Config{})
-	index := uint64(0)
-	fuzzFrames(golden(t, "groups/log"), func(f record.Frame) bool {
-		index++
-		f.TimeMs = want.frame(int(index)).TimeMs
-		if err := e.ApplyReplay(f); err != nil {
-			t.Fatal(err)
-		}
-		return true
-	})
-	sameState(t, want.e, e)
-	e = New(Config{})
 	if err := e.Restore(golden(t, "v3/groups")); err != nil {
 		t.Fatal(err)
 	}
@@ -97,16 +91,8 @@ func TestSchemasAndPipelinesOfVersion2(t *testing.T) {
 
 // goldenLog wants want's log and checkpoint to be those of a directory.
 func goldenLog(t *testing.T, name string, want *world) {
+	replayGolden(t, name+"/log", want)
 	e := New(Config{})
-	fuzzFrames(golden(t, name+"/log"), func(f record.Frame) bool {
-		f.TimeMs = want.frame(int(f.Index)).TimeMs
-		if err := e.ApplyReplay(f); err != nil {
-			t.Fatal(err)
-		}
-		return true
-	})
-	sameState(t, want.e, e)
-	e = New(Config{})
 	if err := e.Restore(golden(t, name+"/checkpoint")); err != nil {
 		t.Fatal(err)
 	}

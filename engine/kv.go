@@ -165,7 +165,7 @@ func (kv *KV) Get(full []byte, bucket uint32, now uint64) (KVEntry, KVFound) {
 	return kvEntryOf(it), KVPresent
 }
 
-// Pending tells whether a change of the key is in flight.
+// Pending reports whether a change of the key is in flight.
 func (kv *KV) Pending(full []byte) bool {
 	_, pending := kv.pending[dedupe.Sum(full)]
 	return pending
@@ -268,7 +268,7 @@ const (
 
 const kvHeadBytes = 17
 
-// KVChange is one change as a record tells of it; its slices alias the record.
+// KVChange is one change as its record has it; its slices alias the record.
 type KVChange struct {
 	Namespace, Key []byte
 	CAS            uint64

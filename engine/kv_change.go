@@ -41,7 +41,7 @@ type KVOptions struct {
 	TTLMs  uint64 // from the batch's time on, 0: for ever
 }
 
-// KVResult tells what became of a change.
+// KVResult is the outcome of a change.
 type KVResult struct {
 	CAS     uint64 // of the change; of the key as it is, beside ErrCAS, 0: it does not exist
 	Changed bool   // false: there was nothing to delete
@@ -182,7 +182,7 @@ func (k *kvBucket) change(
 	return cas
 }
 
-// renewing tells whether a put is in flight that replaces the applied item before it expired.
+// renewing reports whether a put is in flight that replaces the applied item before it expired.
 func (kv *KV) renewing(full []byte, it *btree.Item) bool {
 	f, ok := kv.pending[dedupe.Sum(full)]
 	return ok && f.removed <= it.CAS

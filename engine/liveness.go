@@ -30,7 +30,7 @@ func (e *Engine) NeededFrom(s record.Stream) (offset uint64, kept bool) {
 	return offset, kept
 }
 
-// LiveSnapshot is the state behind an internal stream at one moment. Any goroutine may use it.
+// LiveSnapshot is the state that refers to an internal stream, at one moment. Any goroutine may use it.
 type LiveSnapshot struct {
 	stream  record.Stream
 	next    uint64

@@ -3,8 +3,6 @@ package engine
 import (
 	"runtime/debug"
 	"testing"
-
-	"ayder/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -13,9 +11,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// sheerSize marks a test that fills a limit of the product. It runs on one goroutine, so the race run leaves it out.
-func sheerSize(t *testing.T) {
-	if testkit.Slow(t); testing.Short() {
-		t.Skip("a test of sheer size")
+// notInShortRun keeps a costly test that uses one goroutine out of the race run.
+func notInShortRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("costly, and on one goroutine")
 	}
 }

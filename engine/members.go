@@ -179,7 +179,7 @@ func (g *Memberships) Acknowledge(open Opener, group, member []byte, generation 
 	return g.change(open, m, &c)
 }
 
-// Outdated tells whether topics that the group handles have come, gone or grown.
+// Outdated reports whether topics that the group handles have come, gone or grown.
 func (g *Memberships) Outdated(m *Membership) bool {
 	for i := range m.topics {
 		if id, n := g.sizeOf(m.topics[i].name); id != m.topics[i].id || int(n) != len(m.topics[i].shares) {
@@ -241,7 +241,7 @@ func (g *Memberships) sizeOf(topic string) (id, partitions uint32) {
 	return 0, 0
 }
 
-// validate tells whether there may be such a member.
+// validate reports whether there may be such a member.
 func (m *Member) validate(group []byte) error {
 	switch {
 	case !ValidName(group):
@@ -317,7 +317,7 @@ func readMembers(b []byte) (c membersCommand, err error) {
 	return c, c.validate()
 }
 
-// validate tells whether there may be such a command, whatever the group.
+// validate reports whether there may be such a command, whatever the group.
 func (c *membersCommand) validate() error {
 	if !ValidName(c.group) {
 		return errGroupName

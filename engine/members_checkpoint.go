@@ -207,7 +207,7 @@ func (m *Membership) check() error {
 	return nil
 }
 
-// possible tells whether a share of m may be like that.
+// possible reports whether a share of m may be like that.
 func (s *share) possible(m *Membership) bool {
 	members := int32(len(m.members))
 	return s.owner >= nobody && s.owner < members && s.target >= nobody && s.target < members &&

@@ -184,7 +184,7 @@ func (m *Membership) Revoked(s record.Stream) bool {
 	return at != nil && at.moved != 0
 }
 
-// Fence tells whether a member may commit an offset of s, knowing the group as it was in generation: nil, ErrNoMember
+// Fence reports whether a member may commit an offset of s, knowing the group as it was in generation: nil, ErrNoMember
 // or ErrFenced. One that is to give the partition up and has not acknowledged that yet may.
 func (m *Membership) Fence(id []byte, generation uint64, s record.Stream) error {
 	if m == nil {
@@ -210,7 +210,7 @@ func (m *Membership) share(s record.Stream) *share {
 	return nil
 }
 
-// acknowledges tells whether naming generation acknowledges that member i lost something.
+// acknowledges reports whether naming generation acknowledges that member i lost something.
 func (m *Membership) acknowledges(i int, generation uint64) bool {
 	for t := range m.topics {
 		for _, s := range m.topics[t].shares {

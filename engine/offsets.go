@@ -33,8 +33,8 @@ func (s *Shard) Offsets() *Offsets { return &s.offsets }
 
 // Commit is the result of Offsets.Commit.
 type Commit struct {
-	Changed bool          // a command is in the batch: answer when that is done
-	Pending *record.Batch // not changed, but only because of one in flight there: answer when that is done
+	Changed bool          // a command is in the batch: respond once that is done
+	Pending *record.Batch // not changed, but only because of one in flight there: respond once that is done
 }
 
 // Commit moves a group's committed offset (the next one to read) forward with a command in b. An
@@ -152,7 +152,7 @@ func (o *Offsets) Delete(b *record.Batch, p *Partition, name []byte) bool {
 	return true
 }
 
-// HasGroup tells whether a group has committed in the partition, or is about to.
+// HasGroup reports whether a group has committed in the partition, or is about to.
 func (p *Partition) HasGroup(name []byte) bool { return p.groups[string(name)] != nil }
 
 func (p *Partition) applyReset(sec section) error {

@@ -46,7 +46,7 @@ func (in *PipelineInput) start(partition uint32) uint64 {
 	return 0
 }
 
-// reads tells whether a partition is part of the input.
+// reads reports whether a partition is part of the input.
 func (in *PipelineInput) reads(partition uint32) bool { return in.All || in.Partition == partition }
 
 // PipelineSpec defines a pipeline.
@@ -60,14 +60,14 @@ type PipelineSpec struct {
 	Inputs []PipelineInput // one, or two of a join
 }
 
-// Reads tells whether s is part of an input.
+// Reads reports whether s is part of an input.
 func (p *PipelineSpec) Reads(s record.Stream) bool {
 	return slices.ContainsFunc(p.Inputs, func(in PipelineInput) bool {
 		return in.Topic == s.Topic && in.reads(s.Partition)
 	})
 }
 
-// same tells whether two specifications ask for the same, wherever they begin.
+// same reports whether two specifications ask for the same, wherever they begin.
 func (p *PipelineSpec) same(q *PipelineSpec) bool {
 	return p.Name == q.Name && p.Into == q.Into && bytes.Equal(p.Text, q.Text) &&
 		slices.EqualFunc(p.Inputs, q.Inputs, func(a, b PipelineInput) bool {
@@ -146,7 +146,7 @@ func (l *pipelineList) named(name string) *Pipeline {
 	return nil
 }
 
-// deleted tells whether there once was a pipeline with that id.
+// deleted reports whether there once was a pipeline with that id.
 func (l *pipelineList) deleted(id uint32) bool { return id != 0 && id <= l.last && l.get(id) == nil }
 
 // with is the list with one more.
@@ -242,7 +242,7 @@ func (ps *Pipelines) Create(open Opener, spec *PipelineSpec) (Change, error) {
 	return Change{Made: b}, nil
 }
 
-// checkPipelineTopics tells whether the topics are such that a pipeline can be between them.
+// checkPipelineTopics reports whether the topics are such that a pipeline can be between them.
 func (e *Engine) checkPipelineTopics(spec *PipelineSpec) error {
 	into := e.TopicByID(spec.Into.Topic)
 	switch {

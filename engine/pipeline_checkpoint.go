@@ -171,7 +171,7 @@ func restoreProgress(e *Engine, d *codec.Reader) error {
 	return nil
 }
 
-// progressOf tells whether some shard has the progress of a pipeline.
+// progressOf reports whether some shard has the progress of a pipeline.
 func (e *Engine) progressOf(id uint32) bool {
 	return slices.ContainsFunc(e.shards, func(s *Shard) bool { return s.steps.pipelines[id] != nil })
 }

@@ -28,7 +28,7 @@ var stepKind = stateKind{
 type PipelinePage struct {
 	Source    uint8 // which input
 	Partition uint32
-	From, To  uint64 // To is the first offset behind it
+	From, To  uint64 // To is the first offset after it
 }
 
 // PipelinePosition is how far an input partition has been read.
@@ -98,7 +98,7 @@ func (p *PipelineSpec) position(g *PipelineProgress, source uint8, partition uin
 	return p.Inputs[source].start(partition)
 }
 
-// reads tells whether pages are of the pipeline's inputs, of something each, and in order.
+// reads reports whether pages are of the pipeline's inputs, of something each, and in order.
 func (p *PipelineSpec) reads(pages []PipelinePage) bool {
 	for i := range pages {
 		a := &pages[i]
@@ -110,7 +110,7 @@ func (p *PipelineSpec) reads(pages []PipelinePage) bool {
 	return len(pages) > 0
 }
 
-// allows tells whether a step reads the pipeline's inputs. One that reads nothing needs a state.
+// allows reports whether a step reads the pipeline's inputs. One that reads nothing needs a state.
 func (p *PipelineSpec) allows(step *PipelineStep) bool {
 	return p.reads(step.Pages) || len(step.Pages) == 0 && step.HasState
 }
@@ -213,7 +213,7 @@ func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []r
 	return nil
 }
 
-// admits tells whether a step may be next.
+// admits reports whether a step may be next.
 func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) error {
 	if !pipe.spec.allows(step) || len(step.Pages) > PipelinePagesMax {
 		panic("bug: pipeline step reads something other than its inputs")
@@ -236,7 +236,7 @@ func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) e
 	return nil
 }
 
-// follows tells whether pages begin where those before, in flight included, end.
+// follows reports whether pages begin where those before, in flight included, end.
 func (st *pipelineState) follows(spec *PipelineSpec, pages []PipelinePage) bool {
 	for i := range pages {
 		page := &pages[i]

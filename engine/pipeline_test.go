@@ -10,6 +10,7 @@ import (
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // pipe creates a pipeline that reads all of topic from and writes to partition 0 of topic into.
@@ -339,7 +340,8 @@ func TestPipelinesAreCreatedOnce(t *testing.T) {
 }
 
 func TestPipelineLimits(t *testing.T) {
-	sheerSize(t)
+	testkit.Slow(t)
+	notInShortRun(t)
 	w := newWorld(t, Config{})
 	from, to := w.topic("from", 1), w.topic("to", 1)
 	create := func(name string, text int) error {
@@ -664,6 +666,7 @@ func TestPipelineCommandsThatDoNotFollow(t *testing.T) {
 }
 
 func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
+	notInShortRun(t)
 	w := samplePipelines(t, 2)
 	for name, x := range map[string]extension{
 		"list":     {capture: capturePipelines, restore: restorePipelines},

@@ -27,13 +27,13 @@ type ProduceOptions struct {
 	HasExpected    bool
 }
 
-// Append tells where a produce went, or where its first try went.
+// Append says where a produce went, or where its first try went.
 type Append struct {
 	Offset    uint64 // of the first record
 	Count     uint32
 	Bytes     uint64 // of keys and values; of a duplicate 0
 	Duplicate bool
-	Pending   *record.Batch // of a duplicate: the first try is still in flight there; answer when that is done
+	Pending   *record.Batch // of a duplicate: the first try is still in flight there; respond once that is done
 }
 
 // Produce gives r the partition's next offset and encodes it into b. The caller has checked that b has
@@ -80,7 +80,7 @@ type BatchProduce struct {
 
 // BeginProduce starts a produce of exactly count records under one idempotency key, if has is set. Where the key
 // is known, dup says so and there is nothing to add. All or nothing is up to the caller: once Add was called, it
-// must go on to End. Errors: errCount, errIdemKey, ErrOffset.
+// must continue to End. Errors: errCount, errIdemKey, ErrOffset.
 func (s *Shard) BeginProduce(
 	b *record.Batch, p *Partition, count uint32, key []byte, has bool, opt ProduceOptions,
 ) (m BatchProduce, dup Append, err error) {

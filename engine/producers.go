@@ -99,7 +99,7 @@ type producers struct {
 	used    atomic.Bool // a section was applied; all loops read it
 }
 
-// ProducersInUse tells whether the log has sections about producers. Any goroutine may ask.
+// ProducersInUse reports whether the log has sections about producers. Any goroutine may ask.
 func (e *Engine) ProducersInUse() bool {
 	return slices.ContainsFunc(e.shards, func(s *Shard) bool { return s.producers.used.Load() })
 }
@@ -109,7 +109,7 @@ func (p *Partition) MarkProducers(b *record.Batch) {
 	b.AppendCommand(record.SectionProducer, p.stream, 0, nil)
 }
 
-// CheckSequence tells whether a batch may be appended, or is a duplicate. Errors: ErrSequence, ErrNoProducer,
+// CheckSequence reports whether a batch may be appended, or is a duplicate. Errors: ErrSequence, ErrNoProducer,
 // ErrStaleEpoch.
 func (p *Partition) CheckSequence(q Sequence) (dup Append, err error) {
 	last, known := p.producer(q.Producer)

@@ -104,6 +104,7 @@ func TestSequences(t *testing.T) {
 }
 
 func TestProducersAreForgotten(t *testing.T) {
+	notInShortRun(t)
 	w := newWorld(t, Config{})
 	p := w.topic("a", 1).Partition(0)
 	w.wantSequenced(p, Sequence{5, 0, 0, 1}, 0, false)

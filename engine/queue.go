@@ -134,7 +134,7 @@ func (qs *Queues) All(yield func(*Queue) bool) {
 	}
 }
 
-// Any tells whether the shard has a queue group.
+// Any reports whether the shard has a queue group.
 func (qs *Queues) Any() bool { return len(qs.hosts) > 0 }
 
 // QueueCount is how many queue groups the log has created and not deleted. Any goroutine may ask.

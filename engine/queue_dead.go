@@ -15,7 +15,7 @@ type Dying struct {
 	Reason string
 }
 
-// HasDying tells whether there is anything to bury.
+// HasDying reports whether there is anything to bury.
 func (d *Dispatcher) HasDying() bool { return d.state.counts[jobDying] > 0 }
 
 // Dying lists at most n messages that wait for their burial, oldest first.

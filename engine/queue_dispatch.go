@@ -101,7 +101,7 @@ func QueueChangesBytes(changes, reasonBytes int) int {
 	return 1 + NameBytesMax + changes*(queueChangeBytes+reasonBytes)
 }
 
-// Flush appends the changes since the last call to b, and tells whether there were any.
+// Flush appends the changes since the last call to b, and reports whether there were any.
 func (d *Dispatcher) Flush(b *record.Batch) bool {
 	if len(d.body) == 0 {
 		return false
@@ -167,7 +167,7 @@ func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 
 func (d *Dispatcher) orders(key uint64) bool { return key != 0 && d.state.Settings.Ordered }
 
-// joinKey puts a job behind the others of its key, and tells whether it is the first.
+// joinKey puts a job behind the others of its key, and reports whether it is the first.
 func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
 	if !d.orders(key) {
 		return true

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // queueOf is a group with the default settings, of a new topic that has so many messages.
@@ -79,6 +80,7 @@ func sampleQueues(t testing.TB) *world {
 func TestQueuesOfVersion2(t *testing.T) { goldenLog(t, "queues", sampleQueues(t)) }
 
 func TestOneStuckMessageCostsOneJob(t *testing.T) {
+	notInShortRun(t)
 	w := newWorld(t, Config{})
 	q := w.queueOf("t", 50_000, nil)
 	w.take(q, "", 0)
@@ -95,7 +97,8 @@ func TestOneStuckMessageCostsOneJob(t *testing.T) {
 }
 
 func TestQueueLimitsAreNamed(t *testing.T) {
-	sheerSize(t)
+	testkit.Slow(t)
+	notInShortRun(t)
 	for _, c := range []struct {
 		limit, key string
 		dueMs      uint64

@@ -72,7 +72,7 @@ func (t *Topic) retaining() int64 {
 	return 0
 }
 
-// Retains tells whether there is any policy. Any goroutine may ask.
+// Retains reports whether there is any policy. Any goroutine may ask.
 func (e *Engine) Retains() bool {
 	return e.EveryPolicy() != (Policy{}) || e.catalogue.retaining.Load() > 0
 }
@@ -204,8 +204,8 @@ func (t *Topic) withOwn(partition uint32, p Policy) *Topic {
 // starts over. It adds at most commandsMax commands, plus those of one more topic.
 //
 // Policies are ordinary commands and belong to the catalogue. Every few seconds the node that accepts writes evaluates
-// them and logs the result as a floor (retention_floor.go). A message's age is measured from its frame's time, not from the time
-// that the client set.
+// them and logs the result as a floor (retention_floor.go). A message's age is measured from its frame's time, not from
+// the time that the client set.
 func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := fl.shard.engine, fl.shard.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})

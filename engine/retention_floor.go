@@ -31,7 +31,7 @@ type pendingFloor struct {
 type Cut struct {
 	Messages uint64        // that fall below it
 	Bytes    uint64        // of these
-	Batch    *record.Batch // answer when that is done; nil: nothing changed
+	Batch    *record.Batch // respond once that is done; nil: nothing changed
 }
 
 // MarkBelow returns a place at or below offset that is known, at the floor or above it: the nearest one that the

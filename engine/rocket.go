@@ -83,10 +83,10 @@ func (r *rocket) retain(p *Partition, policy Policy, nowMs uint64) {
 	}
 }
 
-// Rocket tells whether the partition's messages are in memory only. Any goroutine may ask.
+// Rocket reports whether the partition's messages are in memory only. Any goroutine may ask.
 func (p *Partition) Rocket() bool { return p.rocket != nil }
 
-// RocketReady tells whether count messages may be produced now. Otherwise a range must be taken first.
+// RocketReady reports whether count messages may be produced now. Otherwise a range must be taken first.
 func (p *Partition) RocketReady(count int) bool {
 	r := p.rocket
 	return r.open && r.ranges<<rangeBits-p.assigned >= uint64(count)
@@ -115,7 +115,7 @@ func (p *Partition) applyRange(sec section) error {
 	}
 	r.batch = nil
 	r.ranges++
-	if sec.live { // where offsets of the range before are being given, they just go on
+	if sec.live { // offsets that are being assigned from the previous range just continue
 		r.open = true
 		p.owner.rockets.open[p] = struct{}{}
 		return nil
@@ -205,8 +205,8 @@ func (r *rocket) add(p *Partition, m *record.Record, nowMs uint64) {
 	p.bytes.Store(p.bytes.Load() + uint64(size))
 }
 
-// mustEvict tells whether the oldest chunk must go before a message of size bytes comes. The last one stays while there
-// is room in it, unless all of it is too old.
+// mustEvict reports whether the oldest chunk must go before a message of size bytes comes. The last one stays while
+// there is room in it, unless all of it is too old.
 func (r *rocket) mustEvict(p *Partition, size int, nowMs uint64) bool {
 	c := &r.chunks
 	if r.ttlMs > 0 && nowMs >= r.ttlMs && c.list[0].newestMs <= nowMs-r.ttlMs { // of which the largest means never
@@ -246,7 +246,7 @@ func (rs *Rockets) DropBefore(p *Partition, offset uint64) (messages uint64) {
 
 // ReadRocket visits the sections of memory that hold offsets of [offset, end), in order, until visit returns false;
 // they are valid during the call. It stops where messages are gone that were there before, so there are no gaps. It
-// returns the offset behind the last section that was visited. Any goroutine may call it.
+// returns the offset after the last section that was visited. Any goroutine may call it.
 func (p *Partition) ReadRocket(offset, end uint64, visit func(record.Section) bool) (next uint64) {
 	for offset < end {
 		c := p.rocket.chunks.pin(offset)

@@ -46,7 +46,7 @@ type chunk struct {
 	newestMs  uint64 // when the last message came
 }
 
-// fits tells whether a message of size bytes finds room.
+// fits reports whether a message of size bytes finds room.
 func (c *chunk) fits(size int) bool { return len(c.buf)-c.used >= size }
 
 // section is what is in the chunk, as a section of the log would have it.
@@ -123,7 +123,7 @@ func (l *chunks) open(offset uint64, size int, most uint64) *chunk {
 	return c
 }
 
-// more tells whether there is a chunk besides the one that is being filled.
+// more reports whether there is a chunk besides the one that is being filled.
 func (l *chunks) more() bool { return len(l.list) > 1 }
 
 // dropOldest forgets the oldest chunk and returns its size and the first offset that is left: end if none is.

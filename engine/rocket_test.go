@@ -229,6 +229,17 @@ func TestRocketEndsWithTheTerm(t *testing.T) {
 	}
 }
 
+// The partition's shard has applied no frame since the deletion, so it has not released the messages yet.
+func TestRollbackFreesADeletedRocketTopic(t *testing.T) {
+	w := newWorld(t, Config{Shards: 2})
+	p := w.rocketTopic("r", 1, 0).Partition(0)
+	w.rocket(p, "v")
+	w.drop("r")
+	if p.owner.Rollback(); p.Shard() == CatalogueShard || w.e.RocketBytes() != 0 {
+		t.Errorf("shard %d keeps %d bytes", p.Shard(), w.e.RocketBytes())
+	}
+}
+
 func TestRocketIsBounded(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.rocketTopic("r", 1, 10_000).Partition(0)

@@ -7,7 +7,7 @@ type ShardSet [ShardsMax / 64]uint64
 
 func (s *ShardSet) add(shard int) { s[shard>>6] |= 1 << (shard & 63) }
 
-// Has tells whether a shard is in the set.
+// Has reports whether a shard is in the set.
 func (s *ShardSet) Has(shard int) bool { return s[shard>>6]>>(shard&63)&1 == 1 }
 
 // ShardsOf returns the shards that own a section of f. A frame without sections goes to the catalogue's shard, because
@@ -33,7 +33,7 @@ func (e *Engine) shardOf(sec *record.Section) int {
 	return e.ShardOf(sec.Stream)
 }
 
-// HasCatalogue tells whether f changes the catalogue: every shard may need what it does before it can apply later
+// HasCatalogue reports whether f changes the catalogue: every shard may need what it does before it can apply later
 // frames.
 func HasCatalogue(f record.Frame) bool {
 	it := f.Iter()

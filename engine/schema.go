@@ -81,7 +81,7 @@ type pendingSchema struct {
 type Registration struct {
 	ID    uint32
 	Made  bool          // it is new: a command is in Batch
-	Batch *record.Batch // answer when that is done; nil: the schema is there
+	Batch *record.Batch // respond once that is done; nil: the schema is there
 }
 
 // SchemaByID returns the schema with that id, nil if there is none. Any goroutine may ask; it takes no lock.
@@ -102,9 +102,8 @@ func (r *Schemas) all() []*Schema {
 	return nil
 }
 
-// Register gives sc an id with a command in the batch that open returns, unless it has one; sc.ID does not count,
-// and what sc refers to is not kept. Errors: errSchemaType, ErrSchemaSize,
-// ErrSchemaLimit, and those of open.
+// Register gives sc an id with a command in the batch that open returns, unless it has one; sc.ID does not count, and
+// what sc refers to is not kept. Errors: errSchemaType, ErrSchemaSize, ErrSchemaLimit, and those of open.
 func (r *Schemas) Register(open Opener, sc *Schema) (Registration, error) {
 	body, err := sc.encode()
 	if err != nil {

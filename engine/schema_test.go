@@ -11,6 +11,7 @@ import (
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // register has a schema registered, without waiting for it.
@@ -112,7 +113,8 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 }
 
 func TestSchemaLimits(t *testing.T) {
-	sheerSize(t)
+	testkit.Slow(t)
+	notInShortRun(t)
 	w := newWorld(t, Config{})
 	large := strings.Repeat("x", schemaBytesMax-5)
 	n := 0

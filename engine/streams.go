@@ -75,8 +75,8 @@ type DurableStream struct {
 // streamFork is what a fork inherits. It never changes.
 type streamFork struct {
 	source   string // no other stream gets this path while the fork exists
-	position uint64 // so many whole appends,
-	cut      uint64 // and so many bytes or messages of the next one
+	position uint64 // this many whole appends,
+	cut      uint64 // and this many bytes or messages of the next one
 	depth    int
 	id       uint64 // of the offset at position
 }
@@ -89,8 +89,8 @@ type StreamOffset struct{ ID, Position uint64 }
 // StreamPart says where one append is.
 type StreamPart struct {
 	Offset uint64 // in StreamLog, or LostAppend
-	Cut    uint64 // only so many of its bytes or messages count; 0: all
-	ID     uint64 // of the StreamOffset behind it
+	Cut    uint64 // only this many of its bytes or messages count; 0: all
+	ID     uint64 // of the StreamOffset after it
 }
 
 // Tail is the end of the stream.
@@ -129,12 +129,12 @@ func (s *DurableStream) position(set streamSet, o StreamOffset) (uint64, error) 
 	return 0, ErrOffsetAbove
 }
 
-// Due tells whether the stream has expired by the clock. It is gone only once the log says so.
+// Due reports whether the stream has expired by the clock. It is gone only once the log says so.
 func (s *DurableStream) Due(nowMs uint64) bool {
 	return !s.Deleted && s.ExpiryMs != 0 && s.ExpiryMs <= nowMs
 }
 
-// NeedsRenewal tells whether a use at this time must be logged. A renewal adds some slack to the TTL, so that most
+// NeedsRenewal reports whether a use at this time must be logged. A renewal adds some slack to the TTL, so that most
 // reads write nothing, and still no restart or fail-over ends a stream early.
 func (s *DurableStream) NeedsRenewal(nowMs uint64) bool {
 	return s.Sliding && !s.Deleted && s.ExpiryMs < nowMs+s.TTLMs
@@ -179,10 +179,10 @@ func (s *Shard) Streams() *Streams {
 	return &s.engine.streams
 }
 
-// OwnsStreams tells whether the durable streams are this shard's.
+// OwnsStreams reports whether the durable streams are this shard's.
 func (s *Shard) OwnsStreams() bool { return s.engine.streams.owner == s }
 
-// Used tells whether the log has ever had a durable stream.
+// Used reports whether the log has ever had a durable stream.
 func (st *Streams) Used() bool { return st.next > 0 }
 
 // Get finds a durable stream among what was applied; nil if there is none.
@@ -229,7 +229,7 @@ func (st *Streams) OffsetAt(stream *DurableStream, position uint64) StreamOffset
 	return stream.offsetAt(&st.table, position)
 }
 
-// Parts tells where up to most appends of an applied stream are, from a position on.
+// Parts returns where up to most appends of an applied stream are, from a position on.
 func (st *Streams) Parts(stream *DurableStream, from uint64, most int) []StreamPart {
 	end := min(stream.Length, from+uint64(most))
 	parts := make([]StreamPart, end-from)

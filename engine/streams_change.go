@@ -164,7 +164,7 @@ func (s *DurableStream) checkProducer(p *StreamProducer, got *StreamResult) (dup
 	return false, nil
 }
 
-// closedBy tells whether p repeats the request that closed the stream.
+// closedBy reports whether p repeats the request that closed the stream.
 func (s *DurableStream) closedBy(p *StreamProducer) bool {
 	if !s.closedByProducer {
 		return false

@@ -251,6 +251,7 @@ func sampleStreams(t testing.TB) *world {
 func TestStreamsOfVersion2(t *testing.T) { goldenLog(t, "streams", sampleStreams(t)) }
 
 func TestLongStreamWithManyProducers(t *testing.T) {
+	notInShortRun(t)
 	w := newWorld(t, Config{})
 	shard, b := w.streamShard()
 	_, err := shard.Streams().Create(b, &StreamSpec{ContentType: "a/b"}, &StreamWrite{Path: []byte("s")})

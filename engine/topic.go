@@ -74,7 +74,7 @@ func (t *TopicSpec) validate() error {
 	return nil
 }
 
-// ValidName tells whether a topic or group may be called so.
+// ValidName reports whether a topic or group may be called so.
 func ValidName[T string | []byte](name T) bool {
 	if len(name) < 1 || len(name) > NameBytesMax || string(name) == "." || string(name) == ".." {
 		return false
@@ -218,7 +218,7 @@ func (l *topicList) with(id uint32, t *Topic) *topicList {
 	return n
 }
 
-// append adds the topic of the next id to the newest list. Nobody reads behind the last id of a list, so the chunk
+// append adds the topic of the next id to the newest list. Nobody reads beyond the last id of a list, so the chunk
 // need not be copied.
 func (l *topicList) append(t *Topic) *topicList {
 	at := int(l.last / topicsPerChunk)
@@ -239,7 +239,7 @@ func (c *Catalogue) topics() *topicList {
 
 func (c *Catalogue) get(id uint32) *Topic { return c.topics().get(id) }
 
-// deleted tells whether there once was a topic with that id.
+// deleted reports whether there once was a topic with that id.
 func (c *Catalogue) deleted(id uint32) bool {
 	l := c.topics()
 	return id != 0 && id <= l.last && l.get(id) == nil

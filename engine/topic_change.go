@@ -10,7 +10,7 @@ import (
 
 // TopicChange is the outcome of a request to change a topic.
 type TopicChange struct {
-	Batch *record.Batch // the command is in it: answer when that is done; nil: there is nothing to change
+	Batch *record.Batch // the command is in it: respond once that is done; nil: there is nothing to change
 	Again bool          // it is not: something else in the way is in Batch; ask again when that is done
 }
 
@@ -47,7 +47,7 @@ func (c *Catalogue) DeleteTopic(b *record.Batch, name []byte) (TopicChange, erro
 	return TopicChange{Batch: b}, nil
 }
 
-// GrowTopic adds a command to b that gives a topic so many partitions in all.
+// GrowTopic adds a command to b that gives a topic that many partitions in all.
 // Errors: ErrNoTopic, ErrPartitions, ErrShrink, ErrTopicLimit.
 func (c *Catalogue) GrowTopic(b *record.Batch, name []byte, partitions uint32) (TopicChange, error) {
 	if partitions < 1 || partitions > TopicPartitionsMax {
@@ -141,7 +141,7 @@ func (e *Engine) applyGrow(sec section) error {
 	return nil
 }
 
-// growTopic gives t so many partitions, if it has fewer.
+// growTopic gives t that many partitions, if it has fewer.
 //
 // More partitions make another Topic that shares the old one's *Partition; nobody who holds one of them notices.
 func (e *Engine) growTopic(t *Topic, partitions uint32, timeMs uint64) error {

@@ -14,7 +14,7 @@ type CreationState uint8
 const (
 	Created  CreationState = iota + 1 // the command is in Creation.Batch; the topic is visible after its Apply
 	Exists                            // Creation.Topic has what is asked for
-	Pending                           // such a topic is being created in Creation.Batch: answer when that is done
+	Pending                           // such a topic is being created in Creation.Batch: respond once that is done
 	Changing                          // the topic is being deleted or grown in Creation.Batch: ask again afterwards
 )
 
@@ -66,7 +66,7 @@ func (c *Catalogue) CreatingTopic(name []byte) *record.Batch {
 	return c.pending.creating[string(name)].batch
 }
 
-// knownTopic answers where the name is taken already, by an applied topic or one in flight.
+// knownTopic returns the outcome if the name is taken already, by an applied topic or one in flight.
 func (c *Catalogue) knownTopic(spec *TopicSpec) (Creation, bool, error) {
 	res := Creation{State: Exists, Topic: c.names.get([]byte(spec.Name))}
 	var have TopicSpec
@@ -91,7 +91,7 @@ func (c *Catalogue) knownTopic(spec *TopicSpec) (Creation, bool, error) {
 	return res, true, nil
 }
 
-// satisfies tells whether a topic with these settings is what want asks for. It may have been given more partitions
+// satisfies reports whether a topic with these settings is what want asks for. It may have been given more partitions
 // since it was created with that, and limits where want has none: whoever asks again, as scripts do at every start,
 // finds the topic that he made.
 func (t *TopicSpec) satisfies(want *TopicSpec) bool {

@@ -16,7 +16,7 @@ type formerSize struct {
 // growthSlackMs allows for writes that were given their partition before a growth and committed after it.
 const growthSlackMs = 60_000
 
-// Grown tells whether FormerSizes may yield anything.
+// Grown reports whether FormerSizes may yield anything.
 func (t *Topic) Grown() bool { return len(t.former) > 0 }
 
 // FormerSizes yields the numbers of partitions that t has had within the idempotency window, the latest first.

@@ -37,8 +37,8 @@ const _ uint = 1<<16 - 1 - 2*leafBytesMax - KeyBytesMax
 //	└───────┴──────┘        └───────┴──────┘       keys:  the leaf's common prefix | the suffixes, concatenated
 //
 // One structure serves lookups, ordered listing and expiry. A hash table would look up in one step instead of four or
-// five, but listing by prefix would need a second copy of every key, or sorting ten million of them. BenchmarkTree measures
-// what a key costs.
+// five, but listing by prefix would need a second copy of every key, or sorting ten million of them. BenchmarkTree
+// measures what a key costs.
 //
 // A parent stores two minimums for each child: the earliest expiry, and the stream position of the oldest deletion.
 // Descending the tree therefore finds the next key of either kind, with no separate heap or list that would duplicate

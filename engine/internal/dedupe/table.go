@@ -126,8 +126,8 @@ func (t *table) insert(slot uint64) {
 	t.used++
 }
 
-// closeGap empties slot i and moves back those after it that would no longer be found
-// (Knuth, The Art of Computer Programming 3, 6.4, algorithm R).
+// closeGap empties slot i and moves back those after it that would no longer be found (Knuth, The Art of Computer
+// Programming 3, 6.4, algorithm R).
 func (t *table) closeGap(i int) {
 	mask := len(t.slots) - 1
 	for j := (i + 1) & mask; t.slots[j] != 0; j = (j + 1) & mask {

@@ -51,8 +51,8 @@ func Expired(timeMs, now, windowMs uint64) bool { return now > timeMs && now-tim
 // migrates its slots a few at a time.
 //
 // A key is forgotten when it is older than the window, by the current frame's time, or is no longer among the newest
-// that Put is told to keep. Expired entries are removed lazily over later frames. Every reader compares times, so the lag is
-// invisible, and what a checkpoint holds depends only on the log.
+// that Put is told to keep. Expired entries are removed lazily over later frames. Every reader compares times, so the
+// lag is invisible, and what a checkpoint holds depends only on the log.
 type Window struct {
 	keys  keyDeque
 	table table
