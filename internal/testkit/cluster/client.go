@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"slices"
 	"time"
 
 	"ayder/internal/testkit"
@@ -18,9 +20,13 @@ const (
 // Client sends requests to whichever node answers them. It is for one goroutine.
 type Client struct {
 	Header string // further lines of every request, each with CRLF
+	// KeepAlive keeps the connection between requests, until Close. A node's restart then costs an attempt.
+	KeepAlive bool
 
-	cluster *Cluster
-	next    int // the node that is asked first, modulo their number
+	cluster  *Cluster
+	next     int // the node that is asked first, modulo their number
+	conn     *testkit.Client
+	connAddr string
 }
 
 // NewClient returns a client that begins with the node of that index.
@@ -29,21 +35,54 @@ func (c *Cluster) NewClient(first int) *Client { return &Client{cluster: c, next
 // Do asks one node after the other, following redirects, until one responds with success or a refusal that is final.
 func (c *Client) Do(ctx context.Context, method, target string, body []byte) (r testkit.Response, err error) {
 	ended := testkit.Poll(ctx, func() bool {
-		addrs := c.cluster.Addrs()
-		r, err = Redirected(addrs[c.next%len(addrs)], func(addr string) (testkit.Response, error) {
-			return c.cluster.ask(addr, attemptTimeout, c.Header, method, target, body)
-		})
-		if err == nil && Final(&r) {
-			return true
-		}
-		c.next++
-		return false
+		r, err = c.Try(method, target, body)
+		return err == nil
 	})
 	if ended != nil {
-		return r, fmt.Errorf("%s %.200s: no node has answered: %w; the last said %s, %v",
-			method, target, ended, &r, err)
+		return r, fmt.Errorf("%s %.200s: no node has answered: %w; the last said %v", method, target, ended, err)
 	}
 	return r, nil
+}
+
+// Try asks one node, following redirects. Anything but a final response is an error: the request may or may not have
+// taken effect, and the next one goes to another node.
+func (c *Client) Try(method, target string, body []byte) (testkit.Response, error) {
+	addrs, last := c.cluster.Addrs(), ""
+	r, err := Redirected(addrs[c.next%len(addrs)], func(addr string) (testkit.Response, error) {
+		last = addr
+		return c.send(addr, method, target, body)
+	})
+	if err == nil && !Final(&r) {
+		err = errors.New(r.String())
+	}
+	if err != nil {
+		c.next++
+	} else if i := slices.Index(addrs, last); i >= 0 {
+		c.next = i
+	}
+	return r, err
+}
+
+func (c *Client) send(addr, method, target string, body []byte) (r testkit.Response, err error) {
+	if c.conn == nil || c.connAddr != addr {
+		c.Close()
+		if c.conn, err = c.cluster.Dial(addr); err != nil {
+			return r, err
+		}
+		c.connAddr, c.conn.Timeout, c.conn.Header = addr, attemptTimeout, c.conn.Header+c.Header
+	}
+	if r, err = c.conn.Do(method, target, body); err != nil || !c.KeepAlive {
+		c.Close()
+	}
+	return r, err
+}
+
+// Close closes the connection that KeepAlive has kept.
+func (c *Client) Close() {
+	if c.conn != nil {
+		c.conn.Close()
+		c.conn = nil
+	}
 }
 
 // Produce appends a message durably, exactly once.

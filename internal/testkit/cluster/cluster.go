@@ -39,7 +39,7 @@ type Node struct {
 	HTTPSPort          int // that the node list names; 0: none
 	Priority           int
 	Bootstrap          bool    // as in a deployment, the first node has that flag at every start
-	Members            []*Node // that its node list names, itself included
+	Members            []*Node // that its node list names, itself included; none: it is a single server
 
 	// Options are the remaining settings. Their variables override those that follow from the fields above.
 	Options proc.Options
@@ -71,6 +71,9 @@ func (n *Node) Settings() proc.Options {
 	env := []string{"RF_HA_ENABLED=1", "RF_HA_NODE_ID=" + n.ID, "RF_HA_NODES=" + strings.Join(list, ",")}
 	if n.Bootstrap {
 		env = append(env, "RF_HA_BOOTSTRAP_LEADER=1")
+	}
+	if len(n.Members) == 0 {
+		env = nil
 	}
 	o := n.Options
 	o.Host, o.Port, o.Env = n.Host, n.HTTPPort, append(env, o.Env...)
