@@ -20,6 +20,7 @@ import (
 	"ayder/bench/peers"
 	"ayder/bench/result"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
@@ -99,35 +100,23 @@ func measure(work string) (err error) {
 }
 
 func startAyder(work string) (http, kafka []string, stop func(), err error) {
-	var servers []*proc.Server
-	stop = func() {
-		for _, s := range servers {
-			_ = s.Kill()
-		}
+	c, err := cluster.New(*nodes, proc.Options{Bin: *ayder, Dir: filepath.Join(work, "ayder")})
+	if err != nil {
+		return nil, nil, func() {}, err
 	}
-	layout, err := proc.LocalCluster(*nodes)
-	for i := range layout {
+	if *nodes == 1 {
+		c.Nodes[0].Members = nil
+	}
+	for _, n := range c.Nodes {
 		addr, err := testkit.FreeAddr()
 		if err != nil {
-			return nil, nil, stop, err
+			return nil, nil, func() {}, err
 		}
-		o := proc.Options{
-			Bin: *ayder, Dir: filepath.Join(work, "ayder"),
-			Args: []string{"--kafka-listen", addr},
-		}
-		if *nodes > 1 {
-			o = layout.Options(i, o)
-		}
-		s, err := proc.Launch(o)
-		if err != nil {
-			return nil, nil, stop, err
-		}
-		servers, http, kafka = append(servers, s), append(http, s.Addr), append(kafka, addr)
+		n.Options.Args, kafka = []string{"--kafka-listen", addr}, append(kafka, addr)
 	}
-	for _, s := range servers {
-		err = errors.Join(err, s.WaitReady(testkit.HangGuard))
-	}
-	return http, kafka, stop, err
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.HangGuard)
+	defer cancel()
+	return c.Addrs(), kafka, func() { _ = c.Kill() }, c.Boot(ctx, c.Nodes...)
 }
 
 func startKafka(work string) (addrs []string, stop func(), err error) {

@@ -8,20 +8,24 @@ import (
 	"strconv"
 	"strings"
 
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
 // place gives count nodes addresses, and directories below dir that are named after them.
-func place(dir string, count int) (proc.Cluster, error) {
-	nodes, err := proc.LocalCluster(count)
-	for _, n := range nodes {
-		err = errors.Join(err, os.MkdirAll(filepath.Join(dir, n.ID), 0o755))
+func place(dir string, count int) ([]*cluster.Node, error) {
+	c, err := cluster.New(count, proc.Options{Dir: dir})
+	if err != nil {
+		return nil, err
 	}
-	return nodes, err
+	for _, n := range c.Nodes {
+		err = errors.Join(err, os.MkdirAll(n.Options.Dir, 0o755))
+	}
+	return c.Nodes, err
 }
 
 // list joins a text of every node.
-func list(nodes proc.Cluster, text func(n proc.Node) string) string {
+func list(nodes []*cluster.Node, text func(n *cluster.Node) string) string {
 	texts := make([]string, len(nodes))
 	for i, n := range nodes {
 		texts[i] = text(n)
@@ -31,7 +35,7 @@ func list(nodes proc.Cluster, text func(n proc.Node) string) string {
 
 // specs makes a Spec of every node. The first node of a cluster has the first Spec. A node's Spec holds all that it
 // needs, so a node that was killed comes back by starting the same Spec again.
-func specs(nodes proc.Cluster, spec func(i int, n proc.Node) (Spec, error)) ([]Spec, error) {
+func specs(nodes []*cluster.Node, spec func(i int, n *cluster.Node) (Spec, error)) ([]Spec, error) {
 	all := make([]Spec, len(nodes))
 	for i, n := range nodes {
 		s, err := spec(i, n)
@@ -43,22 +47,19 @@ func specs(nodes proc.Cluster, spec func(i int, n proc.Node) (Spec, error)) ([]S
 	return all, nil
 }
 
-// AyderCluster is count nodes of the server under test, of which the first founds the cluster and has the highest
-// priority. With certs, a directory with ca.crt and ID.crt and ID.key of every node n1, n2, …, they speak TLS with each
-// other.
-func AyderCluster(name, binary, dir, certs string, count int, flags ...string) ([]Spec, error) {
-	nodes, err := place(dir, count)
+// AyderCluster prepares count nodes of the server under test. Each runs as a *Process, whose log is in logDir.
+func AyderCluster(name string, count int, o proc.Options, logDir string) (*cluster.Cluster, error) {
+	c, err := cluster.New(count, o)
 	if err != nil {
 		return nil, err
 	}
-	return specs(nodes, func(i int, n proc.Node) (Spec, error) {
-		s := Ayder(name+"-"+n.ID, binary, n.Addr(), filepath.Join(dir, n.ID), flags...)
-		s.Env = nodes.Env(i)
-		if certs != "" {
-			s.Env = append(s.Env, n.TLSEnv(certs)...)
-		}
-		return s, nil
-	})
+	c.Launcher = func(n *cluster.Node) (cluster.Server, error) {
+		o := n.Settings()
+		s := Ayder(name+"-"+n.ID, o.Bin, n.Addr(), o.Dir, o.Args...)
+		s.Env = o.Env
+		return launch(s, logDir)
+	}
+	return c, nil
 }
 
 // FloorCluster is the floor program, first, and its followers. It connects to them once, so they need StartBackwards.
@@ -68,8 +69,8 @@ func FloorCluster(binary, dir string, count int) ([]Spec, error) {
 		return nil, err
 	}
 	const mib = 128 // a full file is written again from its start, so a larger one only takes longer to make
-	return specs(nodes, func(i int, n proc.Node) (Spec, error) {
-		s, err := Floor(binary, n.Addr(), filepath.Join(dir, n.ID), mib)
+	return specs(nodes, func(i int, n *cluster.Node) (Spec, error) {
+		s, err := Floor(binary, n.Addr(), n.Options.Dir, mib)
 		if err != nil {
 			return s, err
 		}
@@ -91,9 +92,9 @@ func NATSCluster(binary, dir string, count int) ([]Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	routes := list(nodes, func(n proc.Node) string { return fmt.Sprintf("%q", "nats://"+n.RaftAddr()) })
-	return specs(nodes, func(_ int, n proc.Node) (Spec, error) {
-		s, err := NATS(binary, n.Addr(), filepath.Join(dir, n.ID))
+	routes := list(nodes, func(n *cluster.Node) string { return fmt.Sprintf("%q", "nats://"+n.RaftAddr()) })
+	return specs(nodes, func(_ int, n *cluster.Node) (Spec, error) {
+		s, err := NATS(binary, n.Addr(), n.Options.Dir)
 		if err != nil {
 			return s, err
 		}
@@ -123,8 +124,8 @@ func EtcdCluster(binary, dir string, count int) ([]Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	members := list(nodes, func(n proc.Node) string { return n.ID + "=http://" + n.RaftAddr() })
-	return specs(nodes, func(_ int, n proc.Node) (Spec, error) {
+	members := list(nodes, func(n *cluster.Node) string { return n.ID + "=http://" + n.RaftAddr() })
+	return specs(nodes, func(_ int, n *cluster.Node) (Spec, error) {
 		client, peer := "http://"+n.Addr(), "http://"+n.RaftAddr()
 		return Spec{Name: "etcd-" + n.ID, Addr: n.Addr(), Ready: etcdReady, Argv: []string{
 			binary, "--name", n.ID, "--data-dir", filepath.Join(dir, n.ID, "data"), "--log-level", "warn",

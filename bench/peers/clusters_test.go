@@ -4,49 +4,9 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
-
-func TestAyderCluster(t *testing.T) {
-	dir := t.TempDir()
-	all, err := AyderCluster("ayder-3", "bin/ayder", dir, "", 3, "--backend", "uring")
-	if err != nil || len(all) != 3 {
-		t.Fatalf("%v, %v", all, err)
-	}
-	members := ""
-	for i, s := range all {
-		id := []string{"n1", "n2", "n3"}[i]
-		if s.Name != "ayder-3-"+id || !strings.Contains(strings.Join(s.Argv, " "),
-			"--data-dir "+filepath.Join(dir, id)+" --listen "+s.Addr+" --backend uring") {
-			t.Errorf("%+v", s)
-		}
-		text := strings.Join(s.Env, "\n") + "\n"
-		if !strings.Contains(text, "RF_HA_NODE_ID="+id+"\n") || strings.Contains(text, "BOOTSTRAP") != (i == 0) ||
-			strings.Contains(text, "TLS") {
-			t.Errorf("%s: environment %q", id, s.Env)
-		}
-		_, list, _ := strings.Cut(text, "RF_HA_NODES=")
-		list, _, _ = strings.Cut(list, "\n")
-		if members = list; list == "" || i > 0 && list != members {
-			t.Errorf("%s: nodes %q", id, list)
-		}
-	}
-	entries := strings.Split(members, ",")
-	for i, s := range all {
-		_, port, _ := strings.Cut(s.Addr, ":")
-		priority := []string{":30:", ":20:", ":10:"}[i]
-		if !strings.HasPrefix(entries[i], "n"+string(rune('1'+i))+":127.0.0.1:") ||
-			!strings.HasSuffix(entries[i], priority+port) {
-			t.Errorf("entry %q of %s", entries[i], s.Addr)
-		}
-	}
-	all, err = AyderCluster("x", "bin/ayder", dir, "/certs", 3)
-	if err != nil || !slices.Contains(all[1].Env, "RF_HA_TLS_KEY=/certs/n2.key") {
-		t.Errorf("%v, %v", all, err)
-	}
-}
 
 func TestNATSCluster(t *testing.T) {
 	all, err := NATSCluster("nats-server", t.TempDir(), 3)
@@ -89,7 +49,7 @@ func TestNoPlaceForACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, err := range map[string]error{
-		"ayder": second(AyderCluster("x", "ayder", file, "", 3)), "nats": second(NATSCluster("nats", file, 3)),
+		"nats": second(NATSCluster("nats", file, 3)),
 		"etcd": second(EtcdCluster("etcd", file, 3)),
 	} {
 		if err == nil {

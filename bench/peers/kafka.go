@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/cluster"
 )
 
 // kafkaProperties only says who the node is and where the others are.
@@ -33,9 +33,9 @@ func Kafka(jars, dir string, count int) ([]Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	id := func(n proc.Node) string { return strings.TrimPrefix(n.ID, "n") }
-	voters := list(nodes, func(n proc.Node) string { return id(n) + "@" + n.RaftAddr() })
-	return specs(nodes, func(_ int, n proc.Node) (Spec, error) {
+	id := func(n *cluster.Node) string { return strings.TrimPrefix(n.ID, "n") }
+	voters := list(nodes, func(n *cluster.Node) string { return id(n) + "@" + n.RaftAddr() })
+	return specs(nodes, func(_ int, n *cluster.Node) (Spec, error) {
 		file := filepath.Join(dir, n.ID+".properties")
 		text := fmt.Appendf(nil, kafkaProperties, id(n), n.Addr(), n.RaftAddr(), voters, filepath.Join(dir, n.ID))
 		return Spec{

@@ -55,14 +55,18 @@ func Start(ctx context.Context, s Spec, logDir string) (*Process, error) {
 
 // StartAll starts the nodes of a cluster, none of which is ready before the others run.
 func StartAll(ctx context.Context, all []Spec, logDir string) ([]*Process, error) {
-	list, err := Launch(all, logDir)
-	for _, p := range list {
-		if err == nil {
-			err = p.WaitReady(ctx)
+	var list []*Process
+	for _, s := range all {
+		p, err := launch(s, logDir)
+		if err != nil {
+			return nil, errors.Join(err, KillAll(list))
 		}
+		list = append(list, p)
 	}
-	if err != nil {
-		return nil, errors.Join(err, KillAll(list))
+	for _, p := range list {
+		if err := p.WaitReady(ctx); err != nil {
+			return nil, errors.Join(err, KillAll(list))
+		}
 	}
 	return list, nil
 }
@@ -76,19 +80,6 @@ func StartBackwards(ctx context.Context, all []Spec, logDir string) ([]*Process,
 			return nil, errors.Join(err, KillAll(list))
 		}
 		list = slices.Insert(list, 0, p)
-	}
-	return list, nil
-}
-
-// Launch starts servers without waiting. With an error it returns those that run.
-func Launch(all []Spec, logDir string) ([]*Process, error) {
-	var list []*Process
-	for _, s := range all {
-		p, err := launch(s, logDir)
-		if err != nil {
-			return list, err
-		}
-		list = append(list, p)
 	}
 	return list, nil
 }

@@ -23,8 +23,8 @@ func TestEveryPartRuns(t *testing.T) {
 		t.Run(args[0], func(t *testing.T) {
 			t.Parallel()
 			var out strings.Builder
-			err := run(append(args, "-ayder="+proc.Binary(t), "-dir="+t.TempDir(),
-				"--", "--segment-bytes=4MiB", "--body-bytes=1MiB"), &out)
+			args = append(args, "-ayder="+proc.Binary(t), "-dir="+t.TempDir(), "--")
+			err := run(append(args, testkit.SmallLog...), &out)
 			if t.Log(&out); err != nil || !strings.Contains(out.String(), want) {
 				t.Error(err)
 			}

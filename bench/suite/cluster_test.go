@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -16,8 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/bench/peers"
 	"ayder/bench/result"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 )
 
 // trio is a cluster of three in this process: one log in memory, which every node serves and the leader alone writes.
@@ -55,11 +56,13 @@ func startTrio(t *testing.T) *trio {
 	return c
 }
 
-func (c *trio) addrs() (list []string) {
+func (c *trio) group() *group {
+	g := &group{Cluster: &cluster.Cluster{Dial: testkit.Dial}}
 	for _, s := range c.servers {
-		list = append(list, strings.TrimPrefix(s.URL, "http://"))
+		port := s.Listener.Addr().(*net.TCPAddr).Port
+		g.Nodes = append(g.Nodes, &cluster.Node{Host: testkit.Loopback, HTTPPort: port})
 	}
-	return list
+	return g
 }
 
 func (c *trio) metrics(w http.ResponseWriter, node int) {
@@ -128,75 +131,9 @@ func (c *trio) set(change func()) {
 	change()
 }
 
-func TestPatientFindsTheLeader(t *testing.T) {
-	c := startTrio(t)
-	p := newFailoverClient(c.addrs())
-	defer p.close()
-	for leader := range 3 {
-		c.set(func() { c.leader = leader })
-		text, err := p.do(context.Background(), "POST", "/broker/topics/x/produce?partition=0", []byte("m"))
-		if err != nil || p.at != leader {
-			t.Errorf("leader %d: %q, %v; at node %d", leader, text, err, p.at)
-		}
-	}
-	c.servers[2].Close()
-	c.set(func() { c.leader, c.refuse[503], c.refuse[429], c.refuse[504] = 0, 3, 2, 1 })
-	if _, err := p.do(context.Background(), "POST", "/broker/topics/x/produce?partition=0", []byte("m")); err != nil ||
-		p.at != 0 {
-		t.Errorf("after the leader's end: %v, at node %d", err, p.at)
-	}
-	c.set(func() { c.refuse[400] = 1 })
-	if _, err := p.do(context.Background(), "POST", "/broker/topics/x/produce", nil); !errors.Is(err, errRefused) {
-		t.Errorf("refused for good: %v", err)
-	}
-}
-
-func TestPatienceEnds(t *testing.T) {
-	c := startTrio(t)
-	c.refuse[503] = 1 << 30
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	p := newFailoverClient(c.addrs())
-	if _, err := p.do(ctx, "POST", "/broker/topics/x/produce", nil); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error %v", err)
-	}
-}
-
-// TestRedirectsInACircle: two nodes that each take the other one for the leader are not asked without a pause.
-func TestRedirectsInACircle(t *testing.T) {
-	var asked [2]int
-	var mu sync.Mutex
-	var servers []*httptest.Server
-	for i := range 2 {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			mu.Lock()
-			defer mu.Unlock()
-			asked[i]++
-			if asked[0]+asked[1] > 10 {
-				return
-			}
-			w.Header().Set("Location", servers[1-i].URL)
-			w.WriteHeader(http.StatusTemporaryRedirect)
-		}))
-		defer s.Close()
-		servers = append(servers, s)
-	}
-	p := newFailoverClient([]string{hostOf(servers[0].URL), hostOf(servers[1].URL)})
-	begin := time.Now()
-	if _, err := p.do(context.Background(), "POST", "/", nil); err != nil {
-		t.Error(err)
-	}
-	if time.Since(begin) < 2*tryRest {
-		t.Error("ten redirects without a pause")
-	}
-	if hostOf("://") != "" {
-		t.Error("a broken location has a host")
-	}
-}
-
 func TestWritersOutliveLeaders(t *testing.T) {
 	c := startTrio(t)
-	ws, err := startWriters(context.Background(), c.addrs(), 3)
+	ws, err := startWriters(context.Background(), c.group(), 3)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +147,7 @@ func TestWritersOutliveLeaders(t *testing.T) {
 	if err := ws.stop(); err != nil || longest <= 0 || slowest <= 0 || ws.acked() < 180 {
 		t.Errorf("%v; %d acknowledged, longest gap %v, slowest %v", err, ws.acked(), longest, slowest)
 	}
-	for _, addr := range c.addrs() {
+	for _, addr := range c.group().Addrs() {
 		v, err := ws.audit(addr)
 		if err != nil || v.lost != 0 || v.twice != 0 || v.messages != ws.acked()+v.unasked || v.unasked > 3 {
 			t.Errorf("%+v of %d, %v", v, ws.acked(), err)
@@ -244,7 +181,7 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 		"one again": {func(m []string) []string { return append(m, m[2]) }, verdict{messages: 5, twice: 1}},
 	} {
 		c.set(func() { c.twist = test.twist })
-		if v, err := w.audit(c.addrs()[0]); err != nil || v != test.want {
+		if v, err := w.audit(c.group().Addrs()[0]); err != nil || v != test.want {
 			t.Errorf("%s: %+v, %v; want %+v", name, v, err, test.want)
 		}
 	}
@@ -252,7 +189,7 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 		"somebody else's": numbered(1, 0), "not ours": "x", "no number": "0 x", "below 0": "0 -1 x",
 	} {
 		c.set(func() { c.twist = func([]string) []string { return []string{text} } })
-		if _, err := w.audit(c.addrs()[0]); err == nil {
+		if _, err := w.audit(c.group().Addrs()[0]); err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
@@ -263,7 +200,7 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 
 func TestWriterStopsAtARefusal(t *testing.T) {
 	c := startTrio(t)
-	ws, err := startWriters(context.Background(), c.addrs(), 1)
+	ws, err := startWriters(context.Background(), c.group(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -272,7 +209,7 @@ func TestWriterStopsAtARefusal(t *testing.T) {
 	}
 	c.set(func() { c.refuse[404] = 1 })
 	ws.running.Wait()
-	if err := ws.stop(); !errors.Is(err, errRefused) {
+	if err := ws.stop(); err == nil || !strings.Contains(err.Error(), "404") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -301,20 +238,22 @@ func TestCaughtUp(t *testing.T) {
 	c.lag = 3
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Millisecond)
 	defer cancel()
-	follower := c.addrs()[1]
-	if err := caughtUp(ctx, follower, 5); err == nil {
+	g := c.group()
+	follower := g.Nodes[1]
+	if err := g.caughtUp(ctx, follower, 5); err == nil {
 		t.Error("a follower with a lag has caught up")
 	}
 	c.set(func() { c.lag = 0 })
-	if err := caughtUp(context.Background(), follower, 10); err != nil {
+	if err := g.caughtUp(context.Background(), follower, 10); err != nil {
 		t.Error(err)
 	}
 	gone, end := context.WithTimeout(context.Background(), 30*time.Millisecond)
 	defer end()
-	if err := caughtUp(gone, follower, 11); err == nil {
+	if err := g.caughtUp(gone, follower, 11); err == nil {
 		t.Error("an index that nobody has is applied")
 	}
-	if err := caughtUp(gone, "127.0.0.1:1", 0); err == nil {
+	c.servers[1].Close()
+	if err := g.caughtUp(gone, follower, 0); err == nil {
 		t.Error("nobody has caught up")
 	}
 }
@@ -349,22 +288,6 @@ func TestSettle(t *testing.T) {
 	}
 	if after, busy, err := filesOf(dir); after == before || busy || err != nil {
 		t.Errorf("%q, %t, %v", after, busy, err)
-	}
-}
-
-func TestClusterSpecs(t *testing.T) {
-	l := testLab(t, settings{bench: "x", ayder: "/no/ayder", nats: "nats-server", nodeFlags: []string{"--flag"}})
-	for name, want := range map[string]int{threePlain: 3, natsR3: 3, etcdThree: 0} {
-		specs, isCluster, err := l.clusterSpecs(name, t.TempDir())
-		if err != nil || !isCluster || len(specs) != want {
-			t.Errorf("%s: %d nodes, %t, %v", name, len(specs), isCluster, err)
-		}
-	}
-	if _, isCluster, err := l.clusterSpecs(uring, t.TempDir()); isCluster || err != nil {
-		t.Errorf("a single node: %t, %v", isCluster, err)
-	}
-	if _, _, err := l.clusterSpecs(threeTLS, t.TempDir()); err == nil {
-		t.Error("certificates without a program")
 	}
 }
 
@@ -423,30 +346,26 @@ func TestTargetsOfAGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := l.groups[threePlain]
-	if err := g.nodes[1].Kill(); err != nil {
+	if err := g.Nodes[1].Server.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	args := g.target()
-	if strings.Contains(args[1], g.nodes[1].Addr) || strings.Count(args[1], ",") != 1 || len(g.addrs()) != 3 {
+	if strings.Contains(args[1], g.Nodes[1].Addr()) || strings.Count(args[1], ",") != 1 {
 		t.Errorf("without a node: %q", args)
 	}
-	if err := g.restart(context.Background(), 1, l.out); err != nil || len(g.alive()) != 3 {
-		t.Errorf("%d alive, %v", len(g.alive()), err)
+	if err := g.boot(t.Context(), g.Nodes[1]); err != nil || strings.Count(g.target()[1], ",") != 2 {
+		t.Errorf("%q, %v", g.target(), err)
 	}
 	l.groups[natsR3] = g
 	if args := l.target(natsR3); !slices.Equal(args[4:], []string{"-target", "nats"}) {
 		t.Errorf("nats: %q", args)
 	}
 	delete(l.groups, natsR3)
-	nodes := g.nodes
 	if err := l.stop(threePlain); err != nil {
 		t.Error(err)
 	}
-	if (&group{nodes: nodes}).alive() != nil {
+	if slices.ContainsFunc(g.Nodes, (*cluster.Node).Running) {
 		t.Error("a node is left running")
-	}
-	if err := peers.KillAll(nodes); err != nil {
-		t.Error(err)
 	}
 }
 

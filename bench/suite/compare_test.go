@@ -22,7 +22,7 @@ func TestBuildsAlternate(t *testing.T) {
 		if len(l.groups) != 1 {
 			t.Errorf("%d clusters run at once", len(l.groups))
 		}
-		order = append(order, l.groups[server].nodes[2].Spec.Argv[0])
+		order = append(order, l.groups[server].processes()[2].Spec.Argv[0])
 		return nil
 	})
 	if want := fmt.Sprint([]string{a, b, b, a}); err != nil || fmt.Sprint(order) != want {

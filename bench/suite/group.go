@@ -2,18 +2,19 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"ayder/bench/peers"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/internal/testkit/proc"
 )
 
 // Names of the clusters, as they stand in tables.
@@ -31,40 +32,32 @@ const (
 // clusterNodes is how many processes a cluster has.
 const clusterNodes = 3
 
-// Waiting times.
-const (
-	askMax      = time.Second      // one question to a node
-	electionMax = 60 * time.Second // for a leader, for a follower that catches up
-	pollStep    = 2 * time.Millisecond
-)
+// electionMax bounds the wait for a leader, or for a follower that catches up.
+const electionMax = 2 * time.Minute
 
 // group is a cluster that runs. Load generators get the addresses and processes of all nodes that live, and look for
-// the leader themselves; the parts that kill nodes ask ayder's own /metrics_ha here.
+// the leader themselves.
 type group struct {
-	nodes []*peers.Process // some may have been killed
+	*cluster.Cluster                  // nil unless it is ayder's
+	peers            []*peers.Process // otherwise
 }
 
-// clusterSpecs describes a cluster's nodes; none if its program is not there. isCluster is false for single servers.
-func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool, err error) {
+// startGroup runs a cluster, unless its program is not there. isCluster is false for single servers.
+func (l *lab) startGroup(name, dir string) (isCluster bool, err error) {
+	var specs []peers.Spec
+	start := peers.StartAll
 	single, isThree := strings.CutSuffix(name, timesThree)
 	switch {
 	case isThree && l.build(single) != "":
-		specs, err = peers.AyderCluster(fileName(name), l.build(single), dir, "", clusterNodes, l.nodeFlags...)
-		for i := range specs {
-			specs[i] = traced(specs[i])
-		}
-	case name == threePlain:
-		specs, err = peers.AyderCluster("ayder-3", l.ayder, dir, "", clusterNodes, l.nodeFlags...)
-	case name == threeTLS:
-		certs := filepath.Join(dir, "certs")
-		if err = l.certify(certs); err == nil {
-			specs, err = peers.AyderCluster("ayder-3-tls", l.ayder, dir, certs, clusterNodes, l.nodeFlags...)
-		}
+		return true, l.startAyders(name, proc.Options{Bin: l.build(single), Dir: dir, Env: []string{traceGC}})
+	case name == threePlain || name == threeTLS:
+		return true, l.startAyders(name, proc.Options{Bin: l.ayder, Dir: dir})
 	case name == natsR3 && l.nats != "":
 		specs, err = peers.NATSCluster(l.nats, dir, clusterNodes)
 	case name == etcdThree && l.etcd != "" && l.etcdBench != "":
 		specs, err = peers.EtcdCluster(l.etcd, dir, clusterNodes)
 	case name == floorThree && l.floor != "":
+		start = peers.StartBackwards
 		specs, err = peers.FloorCluster(l.floor, dir, clusterNodes)
 	case name == kafka && l.kafka != "": // a cluster of one
 		specs, err = peers.Kafka(l.kafka, dir, 1)
@@ -72,17 +65,45 @@ func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool
 		specs, err = peers.Kafka(l.kafka, dir, clusterNodes)
 	case isThree || name == natsR3:
 		fmt.Fprintf(l.log, "%s is not here and is left out\n", name)
+		return true, nil
 	default:
-		return nil, false, nil
+		return false, nil
 	}
-	return specs, true, err
+	if err != nil {
+		return true, err
+	}
+	nodes, err := start(l.ctx, specs, l.out)
+	if err == nil {
+		l.groups[name] = &group{peers: nodes}
+	}
+	return true, err
 }
 
-// certify makes the certificates of a cluster's nodes.
-func (l *lab) certify(dir string) error {
+func (l *lab) startAyders(name string, o proc.Options) error {
+	o.Args = l.nodeFlags
+	c, err := peers.AyderCluster(fileName(name), clusterNodes, o, l.out)
+	if err != nil {
+		return err
+	}
+	if name == threeTLS {
+		if err := l.certify(c, filepath.Join(o.Dir, "certs")); err != nil {
+			return err
+		}
+	}
+	g := &group{Cluster: c}
+	if err := g.boot(l.ctx, c.Nodes...); err != nil {
+		return errors.Join(err, c.Kill())
+	}
+	l.groups[name] = g
+	return nil
+}
+
+// certify makes the certificates of a cluster's nodes, and has them use those.
+func (l *lab) certify(c *cluster.Cluster, dir string) error {
 	args := []string{"certs", "--dir", dir}
-	for i := range clusterNodes {
-		args = append(args, fmt.Sprintf("n%d=127.0.0.1", i+1))
+	for _, n := range c.Nodes {
+		args = append(args, n.ID+"="+n.Host)
+		n.UseTLS(dir)
 	}
 	if text, err := exec.CommandContext(l.ctx, l.ayder, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("certificates: %w: %s", err, text)
@@ -90,159 +111,84 @@ func (l *lab) certify(dir string) error {
 	return nil
 }
 
-// startGroup runs a cluster.
-func (l *lab) startGroup(name string, specs []peers.Spec) error {
-	start := peers.StartAll
-	if name == floorThree {
-		start = peers.StartBackwards
+func process(n *cluster.Node) *peers.Process { return n.Server.(*peers.Process) }
+
+// processes are those of all nodes. Some may have been killed.
+func (g *group) processes() []*peers.Process {
+	if g.Cluster == nil {
+		return g.peers
 	}
-	nodes, err := start(l.ctx, specs, l.out)
-	if err != nil {
-		return err
+	var list []*peers.Process
+	for _, n := range g.Nodes {
+		list = append(list, process(n))
 	}
-	l.groups[name] = &group{nodes: nodes}
-	return nil
+	return list
 }
 
 // stop ends what lives, the last node first: the first one leads if nothing has happened, and would hand over to
 // nodes that are about to end.
 func (g *group) stop() error {
 	var faults []error
-	for i := range g.nodes {
-		faults = append(faults, g.nodes[len(g.nodes)-1-i].Stop())
+	for _, p := range slices.Backward(g.processes()) {
+		faults = append(faults, p.Stop())
 	}
 	return errors.Join(faults...)
-}
-
-// alive are the nodes that run.
-func (g *group) alive() (list []*peers.Process) {
-	for _, p := range g.nodes {
-		if p.Alive() {
-			list = append(list, p)
-		}
-	}
-	return list
-}
-
-// addrs are where clients find all nodes, those too that do not run.
-func (g *group) addrs() (list []string) {
-	for _, p := range g.nodes {
-		list = append(list, p.Addr)
-	}
-	return list
 }
 
 // target points a load generator at the nodes that run.
 func (g *group) target() []string {
 	var addrs, pids []string
-	for _, p := range g.alive() {
-		addrs, pids = append(addrs, p.Addr), append(pids, strconv.Itoa(p.Pid()))
+	for _, p := range g.processes() {
+		if p.Alive() {
+			addrs, pids = append(addrs, p.Addr), append(pids, strconv.Itoa(p.Pid()))
+		}
 	}
 	return []string{"-addr", strings.Join(addrs, ","), "-pid", strings.Join(pids, ",")}
 }
 
-// restart runs a node again on its data, and waits until it is ready.
-func (g *group) restart(ctx context.Context, i int, logDir string) error {
-	p, err := peers.Start(ctx, g.nodes[i].Spec, logDir)
-	if err != nil {
-		return err
-	}
-	g.nodes[i] = p
-	return nil
+// boot starts nodes on their data, and waits until they are ready.
+func (g *group) boot(ctx context.Context, nodes ...*cluster.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, electionMax)
+	defer cancel()
+	return g.Boot(ctx, nodes...)
 }
 
-// nodeStatus is what matters here of a node's /metrics_ha.
-type nodeStatus struct {
-	Role    string `json:"role"`
-	Term    uint64 `json:"term"`
-	Fresh   bool   `json:"fresh_quorum"`
-	Applied uint64 `json:"applied_index"`
-	Last    uint64 `json:"last_index"`
-	Lag     uint64 `json:"lag"`
+// client goes to the leader itself, so that no follower's forwarding is part of what it measures.
+func (g *group) client() *cluster.Client {
+	c := g.NewClient(0)
+	c.Header, c.KeepAlive = "Ayder-Forward: 0\r\n", true
+	return c
 }
 
-// statusOf asks one node of ayder.
-func statusOf(addr string) (s nodeStatus, err error) {
-	text, err := get(addr, "/metrics_ha")
-	if err != nil {
-		return s, err
-	}
-	return s, json.Unmarshal(text, &s)
-}
-
-// get does one request and wants 200.
-func get(addr, target string) ([]byte, error) {
-	client := http.Client{Timeout: askMax, Transport: &http.Transport{DisableKeepAlives: true}}
-	request, err := http.NewRequest(http.MethodGet, "http://"+addr+target, nil)
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Authorization", "Bearer dev")
-	request.Header.Set("Accept", "application/json")
-	response, err := client.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, 1<<20))
-	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("GET %s: %s: %s", target, response.Status, text)
-	}
-	return text, err
-}
-
-// leader waits until a node of ayder leads, and returns its index.
-func (g *group) leader(ctx context.Context) (leader int, s nodeStatus, err error) {
-	err = eventually(ctx, "a node leads", func() (bool, error) {
-		for i, p := range g.nodes {
-			if !p.Alive() {
-				continue
-			}
-			if s, err = statusOf(p.Addr); err == nil && s.Role == "leader" && s.Fresh {
-				leader = i
-				return true, nil
-			}
-		}
-		return false, err
-	})
-	return leader, s, err
+// leader waits until a node leads with a majority behind it.
+func (g *group) leader(ctx context.Context) (n *cluster.Node, s cluster.Status, err error) {
+	err = await(ctx, "a node leads", func() bool { n, s = g.FindLeader(time.Second); return s.Fresh })
+	return n, s, err
 }
 
 // quiet waits until the leader has nothing in flight and says where its log ends. Nobody may write meanwhile.
 func (g *group) quiet(ctx context.Context) (index uint64, err error) {
-	err = eventually(ctx, "nothing is in flight", func() (bool, error) {
-		_, s, err := g.leader(ctx)
+	err = await(ctx, "nothing is in flight", func() bool {
+		_, s := g.FindLeader(time.Second)
 		index = s.Last
-		return err == nil && s.Applied == s.Last, err
+		return s.Fresh && s.Applied == s.Last
 	})
 	return index, err
 }
 
 // caughtUp waits until a node is ready, has applied everything up to an index, and knows of nothing that it lacks.
-func caughtUp(ctx context.Context, addr string, index uint64) error {
-	return eventually(ctx, addr+" has caught up", func() (bool, error) {
-		s, err := statusOf(addr)
-		if err != nil || s.Lag > 0 || s.Applied < index {
-			return false, err
-		}
-		_, err = get(addr, "/ready")
-		return err == nil, err
+func (g *group) caughtUp(ctx context.Context, n *cluster.Node, index uint64) error {
+	return await(ctx, n.ID+" has caught up", func() bool {
+		s, err := g.Status(n)
+		return err == nil && s.Lag == 0 && s.Applied >= index && testkit.Ready(n.Addr())
 	})
 }
 
-// eventually polls until ok. What ok returns as an error is told if it lasts.
-func eventually(ctx context.Context, what string, ok func() (bool, error)) error {
+func await(ctx context.Context, what string, ok func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, electionMax)
 	defer cancel()
-	for {
-		done, err := ok()
-		if done {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("waiting until %s: %w", what, errors.Join(ctx.Err(), err))
-		case <-time.After(pollStep):
-		}
+	if err := testkit.Poll(ctx, ok); err != nil {
+		return fmt.Errorf("waiting until %s: %w", what, err)
 	}
+	return nil
 }

@@ -125,12 +125,8 @@ func (l *lab) start(names ...string) error {
 // startIn runs one server on a directory that may already hold its data.
 func (l *lab) startIn(name, dir string) error {
 	l.dirs[name] = dir
-	specs, isCluster, err := l.clusterSpecs(name, dir)
-	if err != nil || isCluster && specs == nil {
+	if isCluster, err := l.startGroup(name, dir); isCluster {
 		return err
-	}
-	if isCluster {
-		return l.startGroup(name, specs)
 	}
 	addr, err := testkit.FreeAddr()
 	if err != nil {
@@ -158,7 +154,9 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 	case name == evio:
 		return peers.Ayder("ayder-evio", l.ayder, addr, dir, "--backend", "evio"), nil
 	case l.build(name) != "":
-		return traced(peers.Ayder(fileName(name), l.build(name), addr, dir, l.nodeFlags...)), nil
+		s := peers.Ayder(fileName(name), l.build(name), addr, dir, l.nodeFlags...)
+		s.Env = []string{traceGC}
+		return s, nil
 	case name == redis && l.redis != "":
 		return peers.Redis(l.redis, addr, dir)
 	case name == nats && l.nats != "":
@@ -175,7 +173,9 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 }
 
 // fileName is a server's name as part of a file's.
-func fileName(server string) string { return strings.NewReplacer(" ", "-", "×", "").Replace(server) }
+func fileName(server string) string {
+	return strings.NewReplacer(" ", "-", "×", "", ",", "").Replace(server)
+}
 
 // withFresh runs a server on new data for as long as use takes. If it is not installed, nothing happens.
 func (l *lab) withFresh(server string, use func() error) error {
@@ -189,7 +189,7 @@ func (l *lab) withFresh(server string, use func() error) error {
 // firstAddr is the address of a server, or of a cluster's first node.
 func (l *lab) firstAddr(server string) string {
 	if g := l.groups[server]; g != nil {
-		return g.nodes[0].Addr
+		return g.processes()[0].Addr
 	}
 	return l.servers[server].Addr
 }

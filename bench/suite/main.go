@@ -6,7 +6,7 @@
 //	parts.go    the parts, and the plan of the run that the page shows
 //	lab.go      starting servers and running the load generator
 //	group.go    clusters; rest.go waits until they have nothing to do
-//	writers.go  a load that outlives its leaders, through client.go; audit.go looks for what it wrote
+//	writers.go  a load that outlives its leaders; audit.go looks for what it wrote
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
 //	summary.go  medians
 //	part_*.go   what each part measures, and its tables in the report

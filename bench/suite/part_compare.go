@@ -147,7 +147,7 @@ func (c comparison) runTails(l *lab) error {
 			if err != nil {
 				return err
 			}
-			node = g.nodes[leader]
+			node = process(leader)
 		}
 		if err := errors.Join(fillOrders(node.Addr), l.settle(l.dirs[server])); err != nil {
 			return err
@@ -174,11 +174,8 @@ func runCollector(l *lab) error {
 	return collector.runTails(l)
 }
 
-// traced makes a build log each garbage collection.
-func traced(s peers.Spec) peers.Spec {
-	s.Env = append(s.Env, "GODEBUG=gctrace=1")
-	return s
-}
+// traceGC makes a build log each garbage collection.
+const traceGC = "GODEBUG=gctrace=1"
 
 // collections is how many a traced node has logged.
 func (l *lab) collections(node *peers.Process) int {

@@ -33,7 +33,7 @@ func runFailover(l *lab) error {
 	if err := l.settle(l.dirs[threePlain]); err != nil {
 		return err
 	}
-	ws, err := startWriters(l.ctx, g.addrs(), failoverWriters)
+	ws, err := startWriters(l.ctx, g, failoverWriters)
 	if err != nil {
 		return err
 	}
@@ -54,12 +54,12 @@ func (l *lab) killLeader(g *group, ws *writers) error {
 	if err != nil {
 		return err
 	}
-	i, _, err := g.leader(l.ctx)
+	leader, _, err := g.leader(l.ctx)
 	if err != nil {
 		return err
 	}
 	ws.ackGaps.reset()
-	if err := g.nodes[i].Kill(); err != nil {
+	if err := leader.Server.Kill(); err != nil {
 		return err
 	}
 	longest, slowest, err := l.observe(ws)
@@ -70,8 +70,8 @@ func (l *lab) killLeader(g *group, ws *writers) error {
 	l.fact("failover gap ms", ms(longest))
 	l.fact("failover slowest ms", ms(slowest))
 	fmt.Fprintf(l.log, "kill -9 of %s: %.1f ms without an acknowledgement, slowest write %.1f ms\n",
-		g.nodes[i].Name, ms(longest), ms(slowest))
-	return g.restart(l.ctx, i, l.out)
+		leader.ID, ms(longest), ms(slowest))
+	return g.boot(l.ctx, leader)
 }
 
 // observe lets the load go on for a while and tells what the pulse has seen since its last reset.
@@ -92,18 +92,18 @@ func (l *lab) auditAll(g *group, ws *writers) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range g.nodes {
-		if err := caughtUp(l.ctx, p.Addr, last); err != nil {
+	for _, n := range g.Nodes {
+		if err := g.caughtUp(l.ctx, n, last); err != nil {
 			return err
 		}
-		v, err := ws.audit(p.Addr)
+		v, err := ws.audit(n.Addr())
 		if err != nil {
-			return fmt.Errorf("audit of %s: %w", p.Name, err)
+			return fmt.Errorf("audit of %s: %w", n.ID, err)
 		}
 		l.fact("failover lost", float64(v.lost))
 		l.fact("failover twice", float64(v.twice))
 		fmt.Fprintf(l.log, "%s: %d acknowledged, %d in the log, %d lost, %d twice, %d never acknowledged\n",
-			p.Name, ws.acked(), v.messages, v.lost, v.twice, v.unasked)
+			n.ID, ws.acked(), v.messages, v.lost, v.twice, v.unasked)
 	}
 	return nil
 }

@@ -139,7 +139,7 @@ func runIdleCluster(l *lab) error {
 	if err := l.settle(l.dirs[threePlain]); err != nil {
 		return err
 	}
-	percents, err := idlePercents(idleClusterTime, g.nodes...)
+	percents, err := idlePercents(idleClusterTime, g.processes()...)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func runIdleCluster(l *lab) error {
 	}
 	for i, percent := range percents {
 		role := "follower"
-		if i == leader {
+		if g.Nodes[i] == leader {
 			role = "leader"
 		}
 		l.fact("idle percent "+role, percent)

@@ -63,7 +63,7 @@ func (m kafkaMatch) run(l *lab) error {
 	return l.withFresh(m.theirs, func() error {
 		err := l.withFresh(m.ours, func() error { return m.measure(l) })
 		// Asked to stop, the last broker would wait minutes for controllers that are gone.
-		return errors.Join(err, peers.KillAll(l.groups[m.theirs].nodes))
+		return errors.Join(err, peers.KillAll(l.groups[m.theirs].peers))
 	})
 }
 
@@ -136,7 +136,7 @@ func (m kafkaMatch) warmUp(l *lab) error {
 func compilerPercent(g *group, load func() error) (float64, error) {
 	var compilers, all time.Duration
 	add := func(sign time.Duration) (err error) {
-		for _, p := range g.nodes {
+		for _, p := range g.peers {
 			part, partErr := procfs.RunTimeOf(p.Pid(), "Compiler")
 			whole, wholeErr := procfs.RunTime(p.Pid())
 			compilers, all, err = compilers+sign*part, all+sign*whole, errors.Join(err, partErr, wholeErr)

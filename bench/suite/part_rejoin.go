@@ -1,9 +1,8 @@
 package main
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -58,8 +57,8 @@ func (l *lab) rejoin(g *group) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	i := (leader + 1) % len(g.nodes)
-	if err := g.nodes[i].Kill(); err != nil {
+	follower := g.Others(leader)[0]
+	if err := follower.Server.Kill(); err != nil {
 		return 0, err
 	}
 	n, err := l.fill(g, l.rejoinMessages)
@@ -71,16 +70,16 @@ func (l *lab) rejoin(g *group) (int64, error) {
 		return n, err
 	}
 	begin := time.Now()
-	if err := g.restart(l.ctx, i, l.out); err != nil {
+	if err := g.boot(l.ctx, follower); err != nil {
 		return n, err
 	}
-	if err := caughtUp(l.ctx, g.nodes[i].Addr, last); err != nil {
+	if err := g.caughtUp(l.ctx, follower, last); err != nil {
 		return n, err
 	}
 	l.fact("rejoin missed", float64(n))
 	l.fact("rejoin seconds", time.Since(begin).Seconds())
 	fmt.Fprintf(l.log, "%s missed %d messages and was healthy %.3f s after its start\n",
-		g.nodes[i].Name, n, time.Since(begin).Seconds())
+		follower.ID, n, time.Since(begin).Seconds())
 	return n, nil
 }
 
@@ -113,33 +112,25 @@ func (l *lab) outage(g *group) error {
 	if err := l.settle(l.dirs[threePlain]); err != nil {
 		return err
 	}
-	var specs []peers.Spec
-	for _, p := range g.nodes {
-		specs = append(specs, p.Spec)
-	}
-	if err := peers.KillAll(g.nodes); err != nil {
+	if err := peers.KillAll(g.processes()); err != nil {
 		return err
 	}
 	begin := time.Now()
-	nodes, err := peers.Launch(specs, l.out)
-	copy(g.nodes, nodes) // those that were not launched are still known as ended
-	if err != nil {
-		return err
+	for _, n := range g.Nodes {
+		if err := g.Launch(n); err != nil {
+			return err
+		}
 	}
-	p := newFailoverClient(g.addrs())
-	defer p.close()
-	const target = "/broker/topics/after/produce?partition=0"
-	if _, err := p.do(l.ctx, http.MethodPost, target, []byte("accepted")); err != nil {
+	ctx, cancel := context.WithTimeout(l.ctx, electionMax)
+	defer cancel()
+	c := g.client()
+	defer c.Close()
+	if _, err := c.Produce(ctx, "after", 0, []byte("accepted")); err != nil {
 		return fmt.Errorf("first write: %w", err)
 	}
 	l.fact("outage seconds", time.Since(begin).Seconds())
 	fmt.Fprintf(l.log, "a write was acknowledged %.3f s after the start of all nodes\n", time.Since(begin).Seconds())
-	for _, node := range g.nodes {
-		if err := node.WaitReady(l.ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+	return g.AwaitReady(ctx, g.Nodes...)
 }
 
 // countMessages asks the leader how many messages there are.
@@ -148,7 +139,7 @@ func (l *lab) countMessages(g *group, want int64) error {
 	if err != nil {
 		return err
 	}
-	text, err := get(g.nodes[leader].Addr, "/broker/topics/bench")
+	r, err := g.Ask(leader, "GET", "/broker/topics/bench", nil)
 	if err != nil {
 		return err
 	}
@@ -157,7 +148,7 @@ func (l *lab) countMessages(g *group, want int64) error {
 			Messages int64 `json:"messages"`
 		} `json:"partition_list"`
 	}
-	if err := json.Unmarshal(text, &topic); err != nil {
+	if err := r.JSON(&topic); err != nil {
 		return fmt.Errorf("describe topic: %w", err)
 	}
 	got := int64(0)

@@ -10,9 +10,8 @@ import (
 	"ayder/internal/testkit"
 )
 
-// TestRealCluster runs the parts that need the product itself: queries, and a cluster which really loses nodes, in
-// their shortest form, on the product and its load generator as they are built here. What they measure is not looked
-// at.
+// TestRealCluster runs the parts that need the product itself, in their shortest form. What they measure is not
+// looked at.
 func TestRealCluster(t *testing.T) {
 	testkit.Slow(t)
 	bin := t.TempDir()
@@ -22,10 +21,10 @@ func TestRealCluster(t *testing.T) {
 	}
 	l := testLab(t, settings{
 		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), plot: filepath.Join(bin, "plot"),
-		nodeFlags: []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB"},
+		nodeFlags: testkit.SmallLog,
 		rounds:    1, duration: time.Second, leaderTime: 300 * time.Millisecond, kills: 1,
 		rejoinMessages: 2000, messages: 5000,
-		parts:  testkit.BriefOrLong([]string{"failover"}, []string{"tails", "leader", "failover", "rejoin"}),
+		parts:  append([]string{"leader", "failover", "rejoin"}, testkit.BriefOrLong(nil, []string{"tails"})...),
 		builds: []string{filepath.Join(bin, "ayder")},
 	})
 	for _, name := range l.parts {

@@ -1,15 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"ayder/internal/testkit/cluster"
 )
 
 const (
@@ -19,9 +20,8 @@ const (
 
 // writer appends to one partition. Its fields are its goroutine's until the load has ended.
 type writer struct {
-	client    *failoverClient
+	client    *cluster.Client
 	partition int
-	run       int64   // makes keys different from those of other runs
 	acked     []int64 // offsets by number
 	err       error   // what ended it, if nobody asked it to end
 }
@@ -37,17 +37,15 @@ type writers struct {
 }
 
 // startWriters makes the topic and begins.
-func startWriters(ctx context.Context, addrs []string, count int) (*writers, error) {
-	p := newFailoverClient(addrs)
-	defer p.close()
-	settings := fmt.Sprintf(`{"name":%q,"partitions":%d}`, writersTopic, count)
-	if _, err := p.do(ctx, http.MethodPost, "/broker/topics", []byte(settings)); err != nil {
-		return nil, fmt.Errorf("create topic: %w", err)
+func startWriters(ctx context.Context, g *group, count int) (*writers, error) {
+	settings := fmt.Appendf(nil, `{"name":%q,"partitions":%d}`, writersTopic, count)
+	if r, err := g.NewClient(0).Do(ctx, "POST", "/broker/topics", settings); err != nil || r.Status >= 300 {
+		return nil, cmp.Or(err, fmt.Errorf("create topic: %s", &r))
 	}
 	ws := &writers{ackGaps: ackGaps{last: time.Now()}}
 	ctx, ws.cancel = context.WithCancel(ctx)
 	for i := range count {
-		w := &writer{client: newFailoverClient(addrs), partition: i, run: time.Now().UnixNano()}
+		w := &writer{client: g.client(), partition: i}
 		ws.list = append(ws.list, w)
 		ws.running.Go(func() { w.write(ctx, &ws.ackGaps) })
 	}
@@ -61,7 +59,7 @@ func (ws *writers) stop() error {
 	var faults []error
 	for _, w := range ws.list {
 		faults = append(faults, w.err)
-		w.client.close()
+		w.client.Close()
 	}
 	return errors.Join(faults...)
 }
@@ -77,14 +75,14 @@ func (ws *writers) acked() (n int64) {
 // more waits until count more messages are acknowledged.
 func (ws *writers) more(ctx context.Context, count int64) error {
 	want := ws.ackGaps.count() + count
-	return eventually(ctx, "writes are acknowledged", func() (bool, error) { return ws.ackGaps.count() >= want, nil })
+	return await(ctx, "writes are acknowledged", func() bool { return ws.ackGaps.count() >= want })
 }
 
 // write appends until ctx is over.
 func (w *writer) write(ctx context.Context, p *ackGaps) {
 	for number := 0; ; number++ {
 		begin := time.Now()
-		offset, err := w.append(ctx, number)
+		a, err := w.client.Produce(ctx, writersTopic, w.partition, []byte(numbered(w.partition, number)))
 		if ctx.Err() != nil {
 			return
 		}
@@ -92,30 +90,9 @@ func (w *writer) write(ctx context.Context, p *ackGaps) {
 			w.err = fmt.Errorf("partition %d, message %d: %w", w.partition, number, err)
 			return
 		}
-		w.acked = append(w.acked, offset)
+		w.acked = append(w.acked, int64(a.Offset))
 		p.record(begin, time.Now())
 	}
-}
-
-// append puts one message into the log and returns its offset.
-func (w *writer) append(ctx context.Context, number int) (int64, error) {
-	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d-%d-%d",
-		writersTopic, w.partition, w.run, w.partition, number)
-	text, err := w.client.do(ctx, http.MethodPost, target, []byte(numbered(w.partition, number)))
-	if err != nil {
-		return 0, err
-	}
-	var answer struct {
-		Offset  int64 `json:"offset"`
-		Durable bool  `json:"durable"`
-	}
-	if err := json.Unmarshal(text, &answer); err != nil {
-		return 0, fmt.Errorf("answer %q: %w", text, err)
-	}
-	if !answer.Durable {
-		return 0, fmt.Errorf("acknowledged and not durable: %s", text)
-	}
-	return answer.Offset, nil
 }
 
 // numbered is a message that tells which one it is.

@@ -15,8 +15,7 @@ import (
 	"time"
 
 	"ayder/internal/certs/authority"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/cluster"
 )
 
 const nodesMax = 9
@@ -48,7 +47,7 @@ func run(args []string, signals <-chan os.Signal, stdout, stderr io.Writer) int 
 type options struct {
 	bin          string
 	dir          string
-	nodes        proc.Cluster
+	ports        []int // of each node, for the other nodes
 	tls          bool
 	writeConcern string
 	args         []string // for every server
@@ -67,11 +66,11 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 		return o, err
 	}
 	o.args = f.Args()
-	o.nodes, err = parsePorts(*ports)
+	o.ports, err = parsePorts(*ports)
 	return o, err
 }
 
-func parsePorts(list string) (nodes proc.Cluster, err error) {
+func parsePorts(list string) (ports []int, err error) {
 	taken := make(map[int]bool)
 	for _, text := range strings.Split(list, ",") {
 		port, err := strconv.Atoi(text)
@@ -80,16 +79,15 @@ func parsePorts(list string) (nodes proc.Cluster, err error) {
 		}
 		if taken[port] || taken[port+1] {
 			return nil, fmt.Errorf("-ports %s: %d and %d, which node %d needs, are not both free",
-				list, port, port+1, len(nodes)+1)
+				list, port, port+1, len(ports)+1)
 		}
 		taken[port], taken[port+1] = true, true
-		id := "node" + strconv.Itoa(len(nodes)+1)
-		nodes = append(nodes, proc.Node{ID: id, Host: testkit.Loopback, RaftPort: port, HTTPPort: port + 1})
+		ports = append(ports, port)
 	}
-	if len(nodes) > nodesMax {
-		return nil, fmt.Errorf("-ports: %d nodes, the limit is %d", len(nodes), nodesMax)
+	if len(ports) > nodesMax {
+		return nil, fmt.Errorf("-ports: %d nodes, the limit is %d", len(ports), nodesMax)
 	}
-	return nodes, nil
+	return ports, nil
 }
 
 // serve runs the cluster until a signal.
@@ -103,22 +101,23 @@ func (o *options) serve(signals <-chan os.Signal, stdout io.Writer) (err error) 
 	if err != nil {
 		return err
 	}
-	if err := o.prepare(); err != nil {
+	c, err := o.newCluster()
+	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "starting %d nodes; their logs are %s\n", len(o.nodes), filepath.Join(o.dir, "*.log"))
-	var members []*member
-	for i := range o.nodes {
-		m, err := o.start(i)
-		if err != nil {
-			return errors.Join(err, stopAll(members, signals))
-		}
-		members = append(members, m)
+	if err := o.prepare(c.Nodes); err != nil {
+		return err
 	}
-	w := watcher{o: o, members: members, out: stdout}
+	fmt.Fprintf(stdout, "starting %d nodes; their logs are %s\n", len(c.Nodes), filepath.Join(o.dir, "*.log"))
+	for i, n := range c.Nodes {
+		if err := c.Launch(n); err != nil {
+			return errors.Join(err, stopAll(c.Nodes[:i], signals))
+		}
+	}
+	w := watcher{Cluster: c, o: o, out: stdout}
 	err = w.watch(signals)
 	fmt.Fprintln(stdout, "stopping the nodes")
-	return errors.Join(err, stopAll(members, signals))
+	return errors.Join(err, stopAll(c.Nodes, signals))
 }
 
 // certs is where the certificates are.
@@ -126,8 +125,8 @@ func (o *options) certs() string { return filepath.Join(o.dir, "certs") }
 
 // prepare sees that the ports are free and makes the certificates; those of an earlier run are renewed, by the same
 // authority.
-func (o *options) prepare() error {
-	for _, m := range o.nodes {
+func (o *options) prepare(nodes []*cluster.Node) error {
+	for _, m := range nodes {
 		for _, addr := range []string{m.RaftAddr(), m.Addr()} {
 			l, err := net.Listen("tcp", addr)
 			if err != nil {
@@ -146,7 +145,7 @@ func (o *options) prepare() error {
 	if err != nil {
 		return err
 	}
-	for _, m := range o.nodes {
+	for _, m := range nodes {
 		n := authority.Node{
 			ID: m.ID, Hosts: []string{m.Host}, From: time.Now().Add(-time.Hour), Valid: year, Replace: true,
 		}

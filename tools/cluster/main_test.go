@@ -84,17 +84,16 @@ func answerMetrics(w http.ResponseWriter, r *http.Request, id, dir string) {
 		w.WriteHeader(http.StatusUnauthorized)
 		return
 	}
-	role, term := 1, "1"
+	role, term := "follower", "1"
 	text, err := os.ReadFile(filepath.Join(dir, leaderFile))
 	leader, its, _ := strings.Cut(string(text), " ")
 	if err == nil && leader == id || err != nil && os.Getenv("RF_HA_BOOTSTRAP_LEADER") == "1" {
-		role = 0
+		role = "leader"
 	}
 	if err == nil {
 		term = its
 	}
-	fmt.Fprintf(w, "# HELP ramforge_ha_role it\nramforge_ha_role{node=\"%s\"} %d\nramforge_ha_term %s\n",
-		id, role, term)
+	fmt.Fprintf(w, `{"role":%q,"term":%s}`, role, term)
 }
 
 // playedAddr is where the node serves HTTP according to RF_HA_NODES.

@@ -16,7 +16,7 @@ import (
 // TestTheProduct starts real servers, kills the leader and sees another one lead.
 func TestTheProduct(t *testing.T) {
 	testkit.Slow(t)
-	r := start(t, "-bin", proc.Binary(t), "--", "--segment-bytes", "8MiB", "--body-bytes", "1MiB")
+	r := start(t, append([]string{"-bin", proc.Binary(t), "--"}, testkit.SmallLog...)...)
 	r.says(`\^C ends all`)
 	leaders := regexp.MustCompile(`(?m)^ *(node\d) .*leads, term \d+$`).FindAllStringSubmatch(r.out.String(), -1)
 	leader := leaders[len(leaders)-1][1] // on a slow machine it may not be the first any more

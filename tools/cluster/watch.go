@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 )
 
 const (
@@ -17,21 +17,21 @@ const (
 
 // watcher prints changes: a node that has exited, or a new leader. The cluster is up once it has its first leader.
 type watcher struct {
-	o       *options
-	members []*member
-	out     io.Writer
+	*cluster.Cluster
+	o   *options
+	out io.Writer
 
-	leader *member
+	leader *cluster.Node
 	term   uint64
 	up     bool // the addresses are printed
-	gone   map[*member]bool
+	gone   map[*cluster.Node]bool
 }
 
 var errAllGone = errors.New("all nodes have ended")
 
 // watch returns at a signal, or with an error when no node is left, or when one ended before the cluster was up.
 func (w *watcher) watch(signals <-chan os.Signal) error {
-	w.gone = make(map[*member]bool)
+	w.gone = make(map[*cluster.Node]bool)
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
 	for {
@@ -48,24 +48,22 @@ func (w *watcher) watch(signals <-chan os.Signal) error {
 
 // look prints what has changed since the last time.
 func (w *watcher) look() error {
-	for _, m := range w.members {
-		if m.Alive() || w.gone[m] {
+	for _, m := range w.Nodes {
+		if m.Running() || w.gone[m] {
 			continue
 		}
 		w.gone[m] = true
-		fmt.Fprintf(w.out, "%s (pid %d) has ended: %s; it said last:\n%s\n", m.ID, m.Pid(), m.State(), m.logTail())
+		fmt.Fprintf(w.out, "%s (pid %d) has ended: %s; it said last:\n%s\n",
+			m.ID, m.Process().Pid(), m.Process().State(), logTail(m))
 		switch {
-		case len(w.gone) == len(w.members):
+		case len(w.gone) == len(w.Nodes):
 			return errAllGone
 		case !w.up:
 			return fmt.Errorf("%s ended before the cluster was up", m.ID)
 		}
 	}
-	var leader *member
-	i, term := w.o.nodes.Leader(testkit.Dial, askTimeout)
-	if i >= 0 {
-		leader = w.members[i]
-	}
+	leader, status := w.FindLeader(askTimeout)
+	term := status.Term
 	if leader == w.leader && term == w.term {
 		return nil
 	}
@@ -88,13 +86,14 @@ func (w *watcher) introduce() {
 	if !w.o.tls {
 		security = "no TLS between the nodes"
 	}
-	fmt.Fprintf(w.out, "%d nodes, %s, token dev; data and logs in %s\n\n", len(w.members), security, w.o.dir)
-	for _, m := range w.members {
+	fmt.Fprintf(w.out, "%d nodes, %s, token dev; data and logs in %s\n\n", len(w.Nodes), security, w.o.dir)
+	for _, m := range w.Nodes {
 		role := ""
 		if m == w.leader {
 			role = fmt.Sprintf("  leads, term %d", w.term)
 		}
-		fmt.Fprintf(w.out, "  %s  http://%s  raft %s  pid %d%s\n", m.ID, m.Addr(), m.RaftAddr(), m.Pid(), role)
+		fmt.Fprintf(w.out, "  %s  http://%s  raft %s  pid %d%s\n",
+			m.ID, m.Addr(), m.RaftAddr(), m.Process().Pid(), role)
 	}
 	fmt.Fprintf(w.out, `
 write through any node (a follower forwards to the leader), read from any:
@@ -104,5 +103,5 @@ write through any node (a follower forwards to the leader), read from any:
   curl -s -H 'Authorization: Bearer dev' -H 'Accept: application/json' 'http://%[1]s/metrics_ha'
 
 kill -9 %[2]d shows what happens when the leader dies; ^C ends all
-`, w.members[len(w.members)-1].Addr(), w.leader.Pid())
+`, w.Nodes[len(w.Nodes)-1].Addr(), w.leader.Process().Pid())
 }

@@ -59,7 +59,7 @@ func (r *trial) readLeader() (contents, error) {
 			var pg testkit.Page
 			if !testkit.Within(settleWait, func() bool {
 				// Leadership may still move to the node with the highest priority.
-				address := r.cluster.nodes[random.IntN(len(r.cluster.nodes))].address
+				address := r.cluster.nodes[random.IntN(len(r.cluster.nodes))].Addr()
 				var out outcome
 				answer, out = c.ask(address, "GET", consumeTarget(p, len(log[p]))+"&consistency=leader", nil)
 				return out == outcomeOK
@@ -139,7 +139,7 @@ func (r *trial) stop() error {
 	if err := r.cluster.each(r.cluster.stop); err != nil {
 		return err
 	}
-	return r.cluster.each(func(node int) error { return r.cluster.nodes[node].options.CheckData() })
+	return r.cluster.each(func(node int) error { return r.cluster.nodes[node].Options.CheckData() })
 }
 
 // create makes the topic, with as many tries as it takes for a leader to be there.
@@ -150,7 +150,7 @@ func (r *trial) create() error {
 	var answer testkit.Response
 	if !testkit.Within(settleWait, func() bool {
 		var out outcome
-		answer, out = c.ask(r.cluster.nodes[0].address, "POST", "/broker/topics", body)
+		answer, out = c.ask(r.cluster.nodes[0].Addr(), "POST", "/broker/topics", body)
 		return out == outcomeOK
 	}) {
 		return fmt.Errorf("the topic cannot be created for %v: %s", settleWait, &answer)

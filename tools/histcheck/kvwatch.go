@@ -176,7 +176,7 @@ func (r *trial) lastChange() (last int64, err error) {
 		Last string `json:"last_event_id"`
 	}
 	if !testkit.Within(settleWait, func() bool {
-		answer, out := c.ask(r.cluster.nodes[0].address, "GET", "/kv/"+group+"?consistency=leader", nil)
+		answer, out := c.ask(r.cluster.nodes[0].Addr(), "GET", "/kv/"+group+"?consistency=leader", nil)
 		return out == outcomeOK && json.Unmarshal(answer.Body, &list) == nil
 	}) {
 		return 0, errors.New("the keys are not listed")
@@ -198,10 +198,10 @@ func (r *trial) finalChanges(last int64) (all []kvEvent, err error) {
 	for _, n := range r.cluster.nodes {
 		w := newKVWatcher(r.world, r.network.dial, nil)
 		if !testkit.Within(settleWait, func() bool {
-			err = w.follow(n.address, nil, last)
+			err = w.follow(n.Addr(), nil, last)
 			return err == nil || errors.Is(err, errReset)
 		}) {
-			return nil, fmt.Errorf("changes of %s, of which %d of %d came: %w", n.address, w.last.Load(), last, err)
+			return nil, fmt.Errorf("changes of %s, of which %d of %d came: %w", n.Addr(), w.last.Load(), last, err)
 		}
 		if err != nil {
 			compacted++
@@ -211,7 +211,7 @@ func (r *trial) finalChanges(last int64) (all []kvEvent, err error) {
 			all = w.until(last)
 		}
 		if changes := w.until(last); !slices.Equal(all, changes) {
-			r.faults.Addf("%s has %d changes, there are %d others", n.address, len(changes), len(all))
+			r.faults.Addf("%s has %d changes, there are %d others", n.Addr(), len(changes), len(all))
 		}
 	}
 	if compacted > 0 {

@@ -14,7 +14,7 @@ import (
 // prints each action as it happens, because the seed does not determine which node is hit. At the end it heals
 // everything, whether broken or not.
 type nemesis struct {
-	cluster *cluster
+	cluster *testbed
 	began   time.Time
 
 	mu   sync.Mutex // tracks are played side by side

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/cluster"
 )
 
 // namespaces is a network that can be cut. Every node has its own network namespace, and all are joined by one more,
@@ -95,8 +95,8 @@ func (n *namespaces) join(node int) error {
 
 func host(node int) string { return fmt.Sprintf("10.77.%d.2", node+1) }
 
-func (n *namespaces) endpoint(node int) proc.Node {
-	return proc.Node{ID: name(node), Host: host(node), RaftPort: 7000, HTTPPort: 1109}
+func (n *namespaces) place(node int, at *cluster.Node) {
+	at.Host, at.RaftPort, at.HTTPPort, at.Options.Wrap = host(node), 7000, 1109, n.wrap(node)
 }
 
 func (n *namespaces) wrap(node int) []string { return enter(n.nodes[node]) }

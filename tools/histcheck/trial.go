@@ -28,7 +28,7 @@ type trial struct {
 	out     io.Writer
 	network network
 	disks   *throttle.Disks
-	cluster *cluster
+	cluster *testbed
 	world   *world
 	keys    *kvWorld
 	faults  *audit.Faults
@@ -49,13 +49,10 @@ type trial struct {
 func newTrial(o options, out io.Writer) (r *trial, err error) {
 	r = &trial{options: o, out: out, faults: &audit.Faults{}, made: make(map[faultKind]int)}
 	wantedSlow := o.faults[faultSlow]
-	if o.netns {
-		r.network, err = newNamespaces(o.nodes)
-	} else {
-		r.network, err = newLoopback(o.nodes)
-	}
-	if err != nil {
-		return nil, err
+	if r.network = (loopback{}); o.netns {
+		if r.network, err = newNamespaces(o.nodes); err != nil {
+			return nil, err
+		}
 	}
 	processes := choose(processFaults, o.faults)
 	if wantedSlow {
@@ -64,14 +61,16 @@ func newTrial(o options, out io.Writer) (r *trial, err error) {
 			processes = drop(processes, faultSlow)
 		}
 	}
-	r.cluster = newCluster(&r.options, r.network, r.disks, r.faults)
+	if r.cluster, err = newTestbed(&r.options, r.network, r.disks, r.faults); err != nil {
+		return nil, errors.Join(err, r.network.close())
+	}
 	r.tracks = [][]step{
 		newTrack(o.seed, 1, processes, o.duration),
 		newTrack(o.seed, 2, choose(r.network.faults(), o.faults), o.duration),
 	}
 	pause := time.Duration(o.clients) * time.Second / time.Duration(o.rate)
 	operations := int64(o.duration.Seconds()*float64(o.rate)) + 1
-	r.world = newWorld(o.seed, r.cluster.addresses(), operations, pause, r.faults)
+	r.world = newWorld(o.seed, r.cluster.Addrs(), operations, pause, r.faults)
 	r.keys, r.unwatch = newKVWorld(r.world), make(chan struct{})
 	return r, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
@@ -20,54 +21,34 @@ const (
 	partitions = 6
 )
 
-type cluster struct {
-	t      *testing.T
-	layout proc.Cluster
-	nodes  []*proc.Server
-	addrs  []string
+// brokers is a cluster, and the addresses of its listeners for Kafka's clients.
+type brokers struct {
+	*cluster.Fixture
+	t     *testing.T
+	addrs []string
 }
 
-func runCluster(t *testing.T) *cluster {
-	layout, err := proc.LocalCluster(3)
-	must(t, err)
-	c, dir := &cluster{t: t, layout: layout, nodes: make([]*proc.Server, 3)}, t.TempDir()
-	for i := range layout {
-		o, addr := withListener(t, proc.Options{Bin: proc.Binary(t), Dir: dir})
-		c.addrs = append(c.addrs, addr)
-		c.launch(i, layout.Options(i, o))
+func runCluster(t *testing.T) *brokers {
+	c := &brokers{Fixture: cluster.Prepare(t, 3, proc.Options{}), t: t, addrs: make([]string, 3)}
+	for i, n := range c.Nodes {
+		n.Options, c.addrs[i] = withListener(t, n.Options)
 	}
-	for _, n := range c.nodes {
-		must(t, n.WaitReady(patience))
-	}
+	c.Start(c.Nodes...)
 	return c
-}
-
-func (c *cluster) launch(i int, o proc.Options) {
-	s, err := proc.Launch(o)
-	must(c.t, err)
-	c.t.Cleanup(func() { must(c.t, s.End(c.t)) })
-	c.nodes[i] = s
 }
 
 // killLeaders kills the leader and starts it again, each time that done has come another part of the way to total.
 // The work may go only as far as allowed says, so that no kill finds it over.
-func (c *cluster) killLeaders(done, allowed *atomic.Int64, total int64) {
+func (c *brokers) killLeaders(done, allowed *atomic.Int64, total int64) {
 	for k := range int64(kills) {
-		leader := -1
-		testkit.Eventually(c.t, "there is a leader", func() bool {
-			leader, _ = c.layout.Leader(testkit.Dial, time.Second)
-			return leader >= 0
-		})
+		leader := c.Leader()
 		allowed.Store((k + 1) * total / kills)
-		for end := time.Now().Add(patience); done.Load() < (2*k+1)*total/(2*kills); time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
-				c.t.Fatalf("it stands at %d of %d after %d kills", done.Load(), total, k)
-			}
+		if !testkit.Within(patience, func() bool { return done.Load() >= (2*k+1)*total/(2*kills) }) {
+			c.t.Fatalf("it stands at %d of %d after %d kills", done.Load(), total, k)
 		}
-		must(c.t, c.nodes[leader].Kill())
-		c.t.Logf("%s killed at %d", c.layout[leader].ID, done.Load())
-		c.launch(leader, c.nodes[leader].Options)
-		must(c.t, c.nodes[leader].WaitReady(patience))
+		must(c.t, leader.Server.Kill())
+		c.t.Logf("%s killed at %d", leader.ID, done.Load())
+		c.Start(leader)
 	}
 }
 
@@ -82,7 +63,7 @@ func numbered(topic string, n int64) *kgo.Record {
 }
 
 // readAll visits every record of a topic, with its number.
-func (c *cluster) readAll(topic string, visit func(r *kgo.Record, n int64)) {
+func (c *brokers) readAll(topic string, visit func(r *kgo.Record, n int64)) {
 	reader := connect(c.t, c.addrs, append(eager, kgo.ConsumeTopics(topic))...)
 	left := int64(0)
 	testkit.Eventually(c.t, "the ends are known", func() bool {
@@ -117,9 +98,7 @@ func TestLeadersAreKilled(t *testing.T) {
 	defer running.Wait()
 	defer cancel()
 	await := func(n int64) {
-		for n >= allowed.Load() && allowed.Load() < total && ctx.Err() == nil {
-			time.Sleep(time.Millisecond)
-		}
+		_ = testkit.Poll(ctx, func() bool { return n < allowed.Load() || allowed.Load() == total })
 	}
 
 	// An idempotent producer: each record is stored once, in order, where it was said to be.

@@ -15,10 +15,8 @@ func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 func TestAnOrderedGroupOnThreeNodes(t *testing.T) {
 	testkit.Slow(t)
 	var out strings.Builder
-	err := run([]string{
-		"-jobs=20000", "-ordered", "-bin", proc.Binary(t), "-dir", t.TempDir(),
-		"--", "--segment-bytes=4MiB", "--body-bytes=1MiB",
-	}, &out)
+	args := []string{"-jobs=20000", "-ordered", "-bin", proc.Binary(t), "-dir", t.TempDir(), "--"}
+	err := run(append(args, testkit.SmallLog...), &out)
 	if t.Log(&out); err != nil || !strings.Contains(out.String(), "no fault") {
 		t.Error(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
@@ -49,8 +50,7 @@ type description struct {
 // storm is one run with failures.
 type storm struct {
 	options
-	cluster proc.Cluster
-	servers []*proc.Server // only the goroutine that kills them uses them meanwhile
+	cluster *cluster.Cluster
 	ledger  *ledger
 	doomed  [workers]atomic.Bool // the worker dies with its next jobs in its hands
 
@@ -60,24 +60,17 @@ type storm struct {
 
 func check(c options, out io.Writer) (err error) {
 	s := &storm{options: c, ledger: newLedger(c.jobs, c.ordered)}
-	if s.cluster, err = proc.LocalCluster(c.nodes); err != nil {
+	if s.cluster, err = cluster.New(c.nodes, proc.Options{Bin: c.bin, Dir: c.dir, Args: c.flags}); err != nil {
 		return err
 	}
-	defer func() {
-		for _, server := range s.servers {
-			err = errors.Join(err, server.Kill())
-		}
-	}()
-	for i, node := range s.cluster {
-		o := proc.Options{Bin: c.bin, Dir: c.dir + "/data", Port: node.HTTPPort, Args: c.flags}
-		if c.nodes > 1 {
-			o = s.cluster.Options(i, o)
-		}
-		server, err := proc.Launch(o)
-		if err != nil {
-			return err
-		}
-		s.servers = append(s.servers, server)
+	if c.nodes == 1 {
+		s.cluster.Nodes[0].Members = nil
+	}
+	defer func() { err = errors.Join(err, s.cluster.Kill()) }()
+	ctx, cancel := context.WithTimeout(context.Background(), stuckAfter)
+	defer cancel()
+	if err := s.cluster.Boot(ctx, s.cluster.Nodes...); err != nil {
+		return err
 	}
 	start := time.Now()
 	d, err := s.run()
@@ -100,8 +93,8 @@ func (s *storm) run() (d description, err error) {
 			err = cause
 		}
 	}()
-	admin := &caller{ctx: ctx, storm: s}
-	defer admin.hangUp()
+	admin := s.newCaller(ctx)
+	defer admin.Close()
 	settings := fmt.Sprintf(`{"lease_ms":%d,"max_attempts":0,"backoff_ms":10,"max_in_flight":100000,"ordered":%v}`,
 		leaseMs, s.ordered)
 	topic := fmt.Sprintf(`{"name":"jobs","partitions":%d}`, partitions)
@@ -116,8 +109,8 @@ func (s *storm) run() (d description, err error) {
 	}
 	for _, task := range tasks {
 		all.Go(func() {
-			c := &caller{ctx: ctx, storm: s}
-			defer c.hangUp()
+			c := s.newCaller(ctx)
+			defer c.Close()
 			if err := task(c); err != nil {
 				stop(err)
 			}
@@ -202,7 +195,7 @@ func (s *storm) work(c *caller, n int) error {
 		}
 		if len(got.Messages) > 0 && s.doomed[n].Swap(false) {
 			s.workerKills.Add(1)
-			c.hangUp()
+			c.Close()
 			continue
 		}
 		for verb, some := range jobs {
@@ -223,9 +216,9 @@ func (s *storm) settle(c *caller, verb string, jobs map[string]*delivery) error 
 		receipts = append(receipts, receipt)
 	}
 	body, _ := json.Marshal(map[string]any{"receipts": receipts})
-	r, answered := c.try("POST", group+"/"+verb, string(body))
+	r, err := c.Try("POST", group+"/"+verb, body)
 	result, answer := inDoubt, struct{ Stale []string }{}
-	if answered {
+	if err == nil {
 		if result = settled; r.Status != 200 && r.ErrorCode() != "stale_receipt" || r.JSON(&answer) != nil {
 			return fmt.Errorf("%s: %s", verb, &r)
 		}
@@ -249,39 +242,34 @@ func (s *storm) killWorkers(c *caller) error {
 // killNodes kills the leader twice, then any node, and so on.
 func (s *storm) killNodes(c *caller) error {
 	for ; c.sleep(killNodeEvery); s.nodeKills++ {
-		n := rand.IntN(len(s.servers))
-		if leader, _ := s.cluster.Leader(testkit.Dial, time.Second); leader >= 0 && s.nodeKills%3 < 2 {
+		n := s.cluster.Nodes[rand.IntN(s.nodes)]
+		if leader, _ := s.cluster.FindLeader(time.Second); leader != nil && s.nodeKills%3 < 2 {
 			n = leader
 		}
-		old := s.servers[n]
-		if !old.Alive() {
-			return fmt.Errorf("node %d has ended by itself: %s", n, old.Log())
+		if !n.Running() {
+			return fmt.Errorf("%s has ended by itself: %s", n.ID, n.Server.Log())
 		}
-		if err := old.Kill(); err != nil {
+		if err := n.Server.Kill(); err != nil {
 			return err
 		}
 		c.sleep(killNodeEvery / 6)
-		server, err := proc.Launch(old.Options)
-		if err != nil {
+		if err := s.cluster.Launch(n); err != nil {
 			return err
 		}
-		s.servers[n] = server
 	}
 	return nil
 }
 
-// caller is a connection to any node, which is made anew when it fails.
+// caller is a client that ends with the run.
 type caller struct {
-	ctx    context.Context
-	storm  *storm
-	client *testkit.Client
+	*cluster.Client
+	ctx context.Context
 }
 
-func (c *caller) hangUp() {
-	if c.client != nil {
-		c.client.Close()
-		c.client = nil
-	}
+func (s *storm) newCaller(ctx context.Context) *caller {
+	c := &caller{s.cluster.NewClient(rand.IntN(s.nodes)), ctx}
+	c.KeepAlive = true
+	return c
 }
 
 func (c *caller) sleep(d time.Duration) (goOn bool) {
@@ -293,33 +281,16 @@ func (c *caller) sleep(d time.Duration) (goOn bool) {
 	}
 }
 
-// try makes a request once. Unless it is answered, it may or may not have taken effect.
-func (c *caller) try(method, target, body string) (r testkit.Response, answered bool) {
-	var err error
-	if c.client == nil {
-		c.client, err = testkit.Dial(c.storm.cluster[rand.IntN(c.storm.nodes)].Addr())
-	}
-	if err == nil {
-		r, err = c.client.Do(method, target, []byte(body))
-	}
-	if err != nil || r.Status == 307 || r.Status == 503 || r.Status == 504 {
-		c.hangUp()
-		return r, false
-	}
-	return r, true
-}
-
-// insist makes a request until it is answered.
+// insist makes a request until it is answered, which must be with success, and decodes that into v unless it is nil.
 func (c *caller) insist(method, target, body string, v any) error {
-	for start := time.Now(); c.ctx.Err() == nil; c.sleep(20 * time.Millisecond) {
-		switch r, answered := c.try(method, target, body); {
-		case answered && r.Status < 300 && v == nil:
-			return nil
-		case answered && r.Status < 300:
-			return r.JSON(v)
-		case answered || time.Since(start) > stuckAfter:
-			return fmt.Errorf("%s %s: %s", method, target, &r)
-		}
+	ctx, cancel := context.WithTimeout(c.ctx, stuckAfter)
+	defer cancel()
+	r, err := c.Do(ctx, method, target, []byte(body))
+	switch {
+	case err == nil && r.Status >= 300:
+		return fmt.Errorf("%s %s: %s", method, target, &r)
+	case err == nil && v != nil:
+		err = r.JSON(v)
 	}
-	return c.ctx.Err()
+	return cmp.Or(err, ctx.Err())
 }

@@ -83,7 +83,7 @@ func TestWorkThatIsNeverDoneFailsTheTrial(t *testing.T) {
 	lazy := &trial{out: &out, dir: t.TempDir(), options: options{
 		bin: proc.Binary(t), duration: time.Millisecond, loops: 1, clients: 1,
 		kinds: []kind{{"look", newStatusClient, []string{"closely"}}},
-		flags: []string{"--segment-bytes=4MiB", "--body-bytes=1MiB"},
+		flags: testkit.SmallLog,
 	}}
 	err := lazy.run()
 	if killed := lazy.kill(); err == nil || killed != nil || !strings.Contains(out.String(), "never done: look") {

@@ -35,7 +35,7 @@ func TestGuideAnswerSurvivesAReload(t *testing.T) {
 
 	// Each line of the input is a token of the model's answer. The first line of the output is the ticket's URL.
 	agent := exec.CommandContext(t.Context(), "node", "--input-type=module", "-e",
-		strings.ReplaceAll(string(programs[0][1]), "http://127.0.0.1:1109", s.url(0))+`
+		strings.ReplaceAll(string(programs[0][1]), "http://127.0.0.1:1109", urlOf(s.Nodes[0]))+`
 		const lines = (await import("node:readline")).createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 		console.log(await answer("42", lines));`)
 	agent.Env, agent.Stderr = append(os.Environ(), "AYDER_TOKEN=secret"), os.Stderr

@@ -13,12 +13,13 @@ import (
 	"time"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
 var (
 	writeFor = flag.Duration("write-for", 5*time.Second, "how long the clients would write if nothing held them up")
-	killsMax = flag.Int("kills", 5, "after so many the clients finish in peace")
+	killsMax = flag.Int("kills", testkit.BriefOrLong(2, 5), "after so many the clients finish in peace")
 )
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
@@ -33,66 +34,30 @@ func need(t *testing.T, installed string) {
 }
 
 // site is one server or a cluster.
-type site struct {
-	*testing.T
-	cluster proc.Cluster
-	servers []*proc.Server
-}
+type site struct{ *cluster.Fixture }
 
-func start(t *testing.T, nodes int, o proc.Options) *site {
-	s := &site{T: t}
-	var err error
-	if s.cluster, err = proc.LocalCluster(nodes); err != nil {
-		t.Fatal(err)
-	}
-	o.Bin = proc.Binary(t)
+func start(t *testing.T, nodes int, o proc.Options) site {
 	o.Args = append(o.Args, "--cors-origin", "*", "--stream-poll-timeout", "500ms", "--segment-bytes", "32MiB")
-	s.servers = make([]*proc.Server, nodes)
-	for i := range nodes {
-		o.Dir, o.Port = t.TempDir(), s.cluster[i].HTTPPort
-		if nodes == 1 {
-			s.launch(i, o)
-		} else {
-			s.launch(i, s.cluster.Options(i, o))
-		}
+	s := site{cluster.Prepare(t, nodes, o)}
+	if nodes == 1 {
+		s.Nodes[0].Members = nil
 	}
-	for _, server := range s.servers {
-		if err := server.WaitReady(testkit.HangGuard); err != nil {
-			t.Fatal(err)
-		}
-	}
+	s.Start(s.Nodes...)
 	return s
 }
 
-func (s *site) launch(i int, o proc.Options) {
-	server, err := proc.Launch(o)
-	if err != nil {
-		s.Fatal(err)
+func (s site) leader() *cluster.Node {
+	if len(s.Nodes) == 1 {
+		return s.Nodes[0]
 	}
-	s.servers[i] = server
-	s.Cleanup(func() {
-		if err := server.End(s); err != nil {
-			s.Error(err)
-		}
-	})
+	return s.Leader()
 }
 
-func (s *site) leader() int {
-	for end := time.Now().Add(testkit.HangGuard); len(s.servers) > 1; time.Sleep(50 * time.Millisecond) {
-		if i, _ := s.cluster.Leader(testkit.Dial, time.Second); i >= 0 {
-			return i
-		}
-		if time.Now().After(end) {
-			s.Fatal("there is no leader")
-		}
-	}
-	return 0
-}
-
-func (s *site) url(i int) string { return "http://" + s.cluster[i].Addr() }
+func urlOf(n *cluster.Node) string { return "http://" + n.Addr() }
 
 // The suite has 338 cases. Six are about subscriptions, which the server does not offer.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	need(t, "node_modules/.bin/vitest")
 	if testing.Short() {
 		t.Skip("its cases have time limits")
@@ -106,9 +71,9 @@ func TestConformance(t *testing.T) {
 				s := start(t, nodes, proc.Options{Backend: backend})
 				node := s.leader()
 				if where == "follower" {
-					node = (node + 1) % 3
+					node = s.Follower()
 				}
-				conform(t, s.url(node))
+				conform(t, urlOf(node))
 			})
 		}
 	}
@@ -130,10 +95,12 @@ func conform(t *testing.T, url string) {
 }
 
 func TestOfficialClientsOutliveKills(t *testing.T) {
+	t.Parallel()
 	need(t, "node_modules/@durable-streams/client")
 	need(t, "site-packages/durable_streams")
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			t.Parallel()
 			s := start(t, nodes, proc.Options{})
 			ctx, cancel := context.WithTimeout(t.Context(), *writeFor+2*testkit.HangGuard)
 			defer cancel()
@@ -143,11 +110,9 @@ func TestOfficialClientsOutliveKills(t *testing.T) {
 			kills := 0
 			for ; len(done) < 2 && kills < *killsMax; kills++ {
 				time.Sleep(2500 * time.Millisecond)
-				i := s.leader()
-				if err := s.servers[i].Kill(); err != nil {
-					t.Error(err)
-				}
-				s.launch(i, s.servers[i].Options)
+				leader := s.leader()
+				testkit.Must(t, leader.Server.Kill())
+				s.Begin(leader)
 			}
 			if err := errors.Join(<-done, <-done); err != nil {
 				t.Fatal(err)
@@ -157,20 +122,17 @@ func TestOfficialClientsOutliveKills(t *testing.T) {
 	}
 }
 
-func (s *site) runClient(ctx context.Context, program, script string) error {
-	streams := 100
-	if testing.Short() {
-		streams = 10
-	}
+func (s site) runClient(ctx context.Context, program, script string) error {
+	streams := testkit.BriefOrLong(10, 100)
 	cmd := exec.CommandContext(ctx, program, script, fmt.Sprint(streams), fmt.Sprint(writeFor.Seconds()))
-	for i := range s.cluster {
-		cmd.Args = append(cmd.Args, s.url(i))
+	for _, n := range s.Nodes {
+		cmd.Args = append(cmd.Args, urlOf(n))
 	}
 	cmd.Env = append(os.Environ(), "PYTHONPATH=site-packages", "NO_PROXY=*")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s: %w\n%s", script, err, out)
 	}
-	s.Logf("%s: %s", script, out)
+	s.TB.Logf("%s: %s", script, out)
 	return nil
 }
