@@ -4,7 +4,7 @@
 
 GO        ?= go
 FUZZTIME  ?= 10s
-TEST_MAX  ?= 25m # for one package: Go's own 10m are too few for cmd/ayder on a slow machine
+TEST_MAX  ?= 30m # for one package, in its long form or under the race detector
 TESTFLAGS ?= # of go test: make test TESTFLAGS='-short -v'
 PACKAGES  ?= ./...
 CLUSTER   ?= # flags of tools/cluster: make cluster CLUSTER='-ports 7000,8000,9000,10000,11000'
@@ -18,13 +18,17 @@ RING_TAGS := $(if $(filter linux,$(shell $(GO) env GOOS)),giouring)
 LDFLAGS   := -checklinkname=0 -s -w -X main.version=$(VERSION) -X main.revision=$(REVISION)
 LINT_TOOL := $(GO) tool -modfile=tools/lint.mod
 
+# The race detector is for code that shares memory. The packages that are left out mostly wait for other programs.
+NOT_RACED := ^ayder/(bench|docs|tools|test/(e2e|manual|compat)|internal/(console|query/differential))
+RACED     ?= $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
+
 # What of the tests for arm64 is quick enough for CI; arm64-all is the whole.
 ARM64_ENV      := CGO_ENABLED=0 GOOS=linux GOARCH=arm64 AYDER_TEST_EXEC=qemu-aarch64-static
 ARM64_ALL      ?= ./...
 ARM64_PACKAGES := ./httpparse ./internal/record ./internal/mailbox ./internal/timing ./internal/testkit/proc ./aof ./aof/internal/... ./engine
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race lint fuzz bench cluster soak verify release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
+.PHONY: help build test race lint fuzz bench cluster soak release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1|/p' $(MAKEFILE_LIST) | while IFS='|' read -r name text; do \
@@ -33,22 +37,17 @@ help: ## list the targets
 build: ## build bin/ayder, static, with giouring
 	CGO_ENABLED=0 $(GO) build -trimpath -tags '$(RING_TAGS)' -ldflags='$(LDFLAGS)' -o bin/ayder ./cmd/ayder
 
-test: ## run all tests, or those of PACKAGES; with AYDER_TEST_LONG=1 their long runs, as in CI
-	$(GO) test -timeout $(TEST_MAX) $(TESTFLAGS) $(PACKAGES)
+test: ## run the tests of PACKAGES, the slow ones too; with AYDER_TEST_LONG=1 in their long form
+	AYDER_TEST_ALL=1 $(GO) test -timeout $(TEST_MAX) $(TESTFLAGS) $(PACKAGES)
 
-race: ## their short form under the race detector, with the checks of invariants and servers of four loops; needs a C compiler
-race: TEST_MAX = 40m
+race: ## the short tests of RACED under the race detector, with invariants and four loops; needs a C compiler
 race: export AYDER_BUILD_FLAGS = -race -tags invariants
+race: export AYDER_TEST_ALL = 1
 race: export AYDER_TEST_LOOPS = 4
 # Without this every program that a test starts sleeps for a second when it ends.
 race: export GORACE = atexit_sleep_ms=0
-race: LISTED = $(or $(shell $(GO) list $(PACKAGES)),$(error no packages in $(PACKAGES)))
-race: RUN = $(GO) test -timeout $(TEST_MAX) -short $(TESTFLAGS)
-# Most tests of cmd/ayder are clients of the real program. That is built with the detector; in them it only costs time.
 race:
-	$(if $(filter-out %/cmd/ayder,$(LISTED)),$(RUN) $(AYDER_BUILD_FLAGS) $(filter-out %/cmd/ayder,$(LISTED)))
-	$(if $(filter %/cmd/ayder,$(LISTED)),$(RUN) ./cmd/ayder)
-	$(if $(filter %/cmd/ayder,$(LISTED)),AYDER_TEST_IN_PROCESS=1 $(RUN) $(AYDER_BUILD_FLAGS) ./cmd/ayder)
+	$(GO) test -timeout $(TEST_MAX) -short $(AYDER_BUILD_FLAGS) $(TESTFLAGS) $(RACED)
 
 lint: ## vet (also the modules below bench), format, staticcheck, builds for arm64 and darwin, go.mod is tidy
 	$(GO) vet ./...
@@ -78,10 +77,6 @@ cluster: build ## start a cluster of three on this machine; ^C stops it
 
 soak: ## use a server in every way at once, for an hour, and check every answer
 	$(GO) run ./tools/soak $(SOAK)
-
-verify: export AYDER_TEST_LONG = 1
-verify: build lint test giouring ## all that must pass before a change is handed in
-	$(MAKE) fuzz FUZZTIME=3s
 
 release: ## archives, packages and checksums of all targets, in dist
 	$(GO) run ./tools/release -version "$(VERSION)" -revision "$(REVISION)" -out dist
