@@ -33,7 +33,7 @@ func textOf(t *testing.T, file string) string {
 }
 
 func TestPagesStayShort(t *testing.T) {
-	limits := map[string]int{"README.md": 120, "ARCHITECTURE.md": 120}
+	limits := map[string]int{"README.md": 120, "ARCHITECTURE.md": 120, "CONTRIBUTING.md": 50, "SECURITY.md": 50}
 	for _, p := range decisions {
 		limits[p.file] = 20
 	}
@@ -44,12 +44,12 @@ func TestPagesStayShort(t *testing.T) {
 	}
 }
 
-var sourcePath = regexp.MustCompile(
-	"`((?:aof|api|bench|broker|cmd|deploy|docs|engine|httpparse|internal|netpoll|raftlog|tools)/[\\w./*-]+)`")
+var sourcePath = regexp.MustCompile("`((?:aof|api|bench|broker|cmd|deploy|docs|engine|httpparse|internal|kafka|" +
+	"netpoll|raftlog|server|test|tools)/[\\w./*-]+)`")
 
 // The maps of the code are useless once a file they name has moved.
 func TestNamedFilesExist(t *testing.T) {
-	files := []string{"README.md", "ARCHITECTURE.md", "docs/internals.md", "docs/testing.md"}
+	files := []string{"README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals.md", "docs/testing.md"}
 	for _, p := range decisions {
 		files = append(files, p.file)
 	}

@@ -88,12 +88,14 @@ func table() []section {
 			{name: "reference", label: "Every call", body: reference},
 			{name: "errors", label: "Error codes"}, // served by package api, which has the table
 			{name: "deploy", label: "Deployment files", file: "deploy/README.md"},
+			{name: "security", label: "Security", file: "SECURITY.md"},
 			{name: "format", label: "On-disk format", file: "docs/FORMAT.md"},
 			{name: "changelog", label: "Changes", file: "CHANGELOG.md"},
 		}},
 		{"Inside", []*page{
 			{name: "architecture", label: "Architecture", file: "ARCHITECTURE.md"},
 			{name: "internals", label: "Internals", file: "docs/internals.md"},
+			{name: "contributing", label: "Contributing", file: "CONTRIBUTING.md"},
 			{name: "testing", label: "Testing", file: "docs/testing.md"},
 			{name: "results", label: "Every measurement", file: "BENCHMARKS.md"},
 			{name: "decisions", label: "Decisions", body: decisionList},
