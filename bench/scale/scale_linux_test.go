@@ -29,7 +29,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 
 func TestSecondUploadIsRefused(t *testing.T) {
 	testkit.Slow(t)
-	run := trial{server: proc.Run(t, proc.Options{Args: []string{"--upload-bytes", "10MiB"}})}
+	run := trial{server: proc.Run(t, proc.Options{DefaultSizes: true, Args: []string{"--upload-bytes", "10MiB"}})}
 	first, err := run.stall()
 	if err != nil {
 		t.Fatal(err)

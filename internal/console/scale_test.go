@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp"
+
 	"ayder/bench/procfs"
 	"ayder/internal/testkit/proc"
-
-	"github.com/chromedp/chromedp"
 )
 
 // A measurement, which judges no time: how fast the pages of a large server are, and what a producer notices of them.
@@ -48,7 +48,7 @@ func TestAtScale(t *testing.T) {
 	if os.Getenv("AYDER_CONSOLE_SCALE") == "" {
 		t.Skip("AYDER_CONSOLE_SCALE is not set")
 	}
-	s := proc.Run(t, proc.Options{Env: tokens})
+	s := proc.Run(t, proc.Options{DefaultSizes: true, Env: tokens})
 	fillAtScale(t, s)
 	p := newTab(t)
 	p.open(s.Addr, "dev", "#/kv")

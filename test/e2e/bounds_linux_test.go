@@ -73,6 +73,7 @@ func TestSlowReadersCostABoundedAmount(t *testing.T) {
 	const bound = 32*mib + readers*2*24*mib + 160*mib
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		o.Args = []string{"--tail-bytes", "32MiB"}
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		for i := range count {
@@ -140,6 +141,7 @@ func TestTenThousandIdleConnections(t *testing.T) {
 	count := min(wanted, int(files)-500)
 	t.Logf("%d connections (%d files may be open)", count, files)
 	eachBackend(t, func(t *testing.T, o proc.Options) {
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		mustServe(t, s)
 		before := memory(t, s, "before", bound)
@@ -212,6 +214,7 @@ func TestGigabyteUploadIsRefusedEarly(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			eachBackend(t, func(t *testing.T, o proc.Options) {
+				o.DefaultSizes = true
 				s := proc.Run(t, o)
 				mustServe(t, s)
 				stop := bystander(t, s)
@@ -269,6 +272,7 @@ func TestThreeHundredHalfOpenHeads(t *testing.T) {
 	const count, bound = 300, 300 * mib
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		o.Args = []string{"--head-timeout", "1s"}
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		mustServe(t, s)
 		stop := bystander(t, s)
@@ -315,6 +319,7 @@ func TestSilentConnectionsAreClosed(t *testing.T) {
 func TestResetsInTheMiddle(t *testing.T) {
 	const count, bound = 400, 300 * mib
 	eachBackend(t, func(t *testing.T, o proc.Options) {
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		mustServe(t, s)
 		stop := bystander(t, s)

@@ -32,6 +32,7 @@ func curl(t *testing.T, args ...string) string {
 func TestFirstMessageWithCurl(t *testing.T) {
 	t.Parallel()
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		base := "http://" + s.Addr
 		produced := curl(t, "--data", "hello", base+"/broker/topics/greetings/produce?partition=0")

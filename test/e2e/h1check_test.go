@@ -109,6 +109,7 @@ func TestH1Cases(t *testing.T) {
 	t.Parallel()
 	dir, bin := h1check(t)
 	eachBackend(t, func(t *testing.T, o proc.Options) {
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		out := runs(t, h1Patience, bin, "-cases", filepath.Join(dir, "cases.jsonl"), "-get", "/health",
 			"-post", "/broker/topics/h1/produce?partition=0", "-auth", h1Auth,

@@ -302,6 +302,7 @@ func TestTLS(t *testing.T) {
 		port := freePort(t)
 		o.Env = []string{"RF_TLS_CERT=" + filepath.Join(dir, "cert.pem"), "RF_TLS_KEY=" + filepath.Join(dir, "key.pem")}
 		o.Args = []string{"--tls-listen", fmt.Sprintf("127.0.0.1:%d", port)}
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		client := &http.Client{
 			Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: testkit.HangGuard,

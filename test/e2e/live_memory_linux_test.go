@@ -16,6 +16,7 @@ import (
 func TestTenThousandWait(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		count := waitersPossible(t)
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		k := s.Connect(t)
 		must(t, k.CreateTopic("live", 1))

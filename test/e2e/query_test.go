@@ -280,6 +280,7 @@ func TestPoisonedStream(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		o.Args = append(o.Args, "--body-bytes=16MiB")
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		must(t, c.CreateTopic("p", 1))

@@ -193,6 +193,7 @@ func TestAHundredThousandLines(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		const lines = 100_000
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		var body []byte
@@ -238,6 +239,7 @@ func TestPagesLargerThanAnyBuffer(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		const count, size = 20, 1_000_000
 		o.Args = []string{"--tail-bytes", "1MiB"} // so that after the restart all is read from disk
+		o.DefaultSizes = true
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		for i := range count {
@@ -339,7 +341,7 @@ func TestLargeDataDirectory(t *testing.T) {
 	t.Parallel()
 	const lines, size = 7, 1 << 20
 	requests := scale(600, 30, 5)
-	s := proc.Run(t, proc.Options{Args: []string{"--tail-bytes", "32MiB"}})
+	s := proc.Run(t, proc.Options{DefaultSizes: true, Args: []string{"--tail-bytes", "32MiB"}})
 	c := s.Connect(t)
 	for i := range requests {
 		var body []byte

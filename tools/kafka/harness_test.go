@@ -49,6 +49,7 @@ func withListener(t testing.TB, o proc.Options) (proc.Options, string) {
 	addr, err := testkit.FreeAddr()
 	must(t, err)
 	o.Args = append([]string{"--kafka-listen", addr, "--segment-bytes", "32MiB"}, o.Args...)
+	o.DefaultSizes = true
 	return o, addr
 }
 

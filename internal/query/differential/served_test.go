@@ -36,7 +36,7 @@ type served struct {
 }
 
 func startServer(t *testing.T) *testkit.Client {
-	return proc.Run(t, proc.Options{Bin: proc.Binary(t), Dir: t.TempDir()}).Connect(t)
+	return proc.Run(t, proc.Options{DefaultSizes: true}).Connect(t)
 }
 
 // load deals the messages out to the partitions.

@@ -22,7 +22,6 @@ type Fixture struct {
 // Prepare is New for a test whose nodes are processes. They have small segments, and are killed when the test ends.
 func Prepare(tb testing.TB, nodes int, o proc.Options) *Fixture {
 	tb.Helper()
-	o.Args = slices.Concat(testkit.SmallLog, o.Args)
 	c, err := New(nodes, o.ForTest(tb))
 	testkit.Must(tb, err)
 	c.Launcher = func(n *Node) (Server, error) { return proc.Begin(tb, n.Settings()), nil }

@@ -28,6 +28,12 @@ type Options struct {
 	Args    []string // further flags
 	Env     []string // further variables, NAME=value
 	Wrap    []string // a command that starts the program: its words are put before the program's
+
+	// DefaultSizes keeps testkit.SmallLog from a test's server. It is for tests of the default sizes, and for those
+	// that set sizes by variables, which flags would override.
+	DefaultSizes bool
+
+	forTest bool
 }
 
 // Server is one process of ayder.
@@ -70,6 +76,9 @@ func (o *Options) command(addr string) []string {
 	words := []string{o.Bin, "serve", "--data-dir", o.Dir, "--listen", addr}
 	if o.Backend != "" {
 		words = append(words, "--backend", o.Backend)
+	}
+	if o.forTest && !o.DefaultSizes {
+		words = append(words, testkit.SmallLog...)
 	}
 	return slices.Concat(words, testkit.LoopsFlag(), o.Args) // the last of a flag's values counts: a test's own
 }
@@ -127,9 +136,11 @@ func (s *Server) WaitLog(text string, timeout time.Duration) error {
 	return s.poll(timeout, "has not said "+strconv.Quote(text), func() bool { return strings.Contains(s.Log(), text) })
 }
 
-// ForTest fills in the program and a temporary data directory, where they are missing.
+// ForTest fills in the program and a temporary data directory, where they are missing, and has the flags of
+// testkit.SmallLog come before the test's own.
 func (o Options) ForTest(tb testing.TB) Options {
 	tb.Helper()
+	o.forTest = true
 	if o.Bin == "" {
 		o.Bin = Binary(tb)
 	}
@@ -139,7 +150,7 @@ func (o Options) ForTest(tb testing.TB) Options {
 	return o
 }
 
-// Begin starts a server for a test, does not wait, and kills it when the test ends.
+// Begin starts a server with o.ForTest, does not wait, and kills it when the test ends.
 func Begin(tb testing.TB, o Options) *Server {
 	tb.Helper()
 	s, err := Launch(o.ForTest(tb))

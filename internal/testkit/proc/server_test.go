@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -47,6 +48,17 @@ func TestLoopsByTheVariable(t *testing.T) {
 	got := strings.Join(o.command("here:1"), " ")
 	if strings.Contains(got, "--loops 4") || strings.Contains(got, "--loops  ") {
 		t.Errorf("without the variable a server is started by %s", got)
+	}
+}
+
+func TestOnlyTestsGetSmallSegments(t *testing.T) {
+	o := options(t)
+	small := func(o Options) bool { return slices.Contains(o.command("here:1"), testkit.SmallLog[0]) }
+	if small(o) || !small(o.ForTest(t)) {
+		t.Errorf("small segments for a tool: %v, for a test: %v", small(o), small(o.ForTest(t)))
+	}
+	if o.DefaultSizes = true; small(o.ForTest(t)) {
+		t.Error("a test of the default sizes gets small segments")
 	}
 }
 
