@@ -98,11 +98,13 @@ var arrows = map[string][]string{
 	"internal/cloudevent": {"internal/jsonscan", "internal/record", "internal/textfile"}, // events as messages
 	"internal/strictjson": {"internal/jsonscan", "internal/textfile"},
 	// Records in, rows out.
-	"internal/query":       {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
-	"internal/schema":      {"internal/query", "internal/jsonscan", "internal/textfile"}, // decodes its input
-	"internal/invariant":   {},
-	"internal/testkit/...": {"internal/testkit/..."}, // for tests and tools
-	"aof/aoftest":          {"aof"},                  // for tests: an aof.FS in memory
+	"internal/query":           {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
+	"internal/schema":          {"internal/query", "internal/jsonscan", "internal/textfile"}, // decodes its input
+	"internal/invariant":       {},
+	"internal/testkit/...":     {"internal/testkit/..."}, // for tests and tools
+	"internal/cli/clitest":     {"internal/cli", "internal/testkit"},
+	"internal/certs/certstest": {"internal/certs/authority", "internal/testkit/..."},
+	"aof/aoftest":              {"aof"}, // for tests: an aof.FS in memory
 
 	"test/...":   {},
 	"bench/...":  {"internal/testkit/...", "bench/..."},

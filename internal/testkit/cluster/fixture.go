@@ -5,11 +5,19 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
+)
+
+const (
+	// IgnorePriorities is a flag that keeps a node with a higher priority from taking leadership back.
+	IgnorePriorities = "--raft-priority-hold-ms=1h"
+	// Redirecting is a variable that turns forwarding off, so that a test knows which node has responded.
+	Redirecting = "RF_HA_FORWARD=0"
 )
 
 // Fixture is a Cluster for a test: its methods fail the test instead of returning errors, and wait up to
@@ -61,6 +69,32 @@ func (f *Fixture) Begin(nodes ...*Node) {
 func (f *Fixture) WaitReady(nodes ...*Node) {
 	f.TB.Helper()
 	testkit.Must(f.TB, f.AwaitReady(guarded(f.TB), nodes...))
+}
+
+// Stop asks nodes to stop, all at the same moment, and waits until they have.
+func (f *Fixture) Stop(nodes ...*Node) {
+	f.TB.Helper()
+	errs := make(chan error, len(nodes))
+	for _, n := range nodes {
+		go func() { errs <- n.Server.Stop() }()
+	}
+	for range nodes {
+		testkit.Must(f.TB, <-errs)
+	}
+}
+
+// Crash kills nodes.
+func (f *Fixture) Crash(nodes ...*Node) {
+	f.TB.Helper()
+	for _, n := range nodes {
+		testkit.Must(f.TB, n.Server.Kill())
+	}
+}
+
+// WaitLog waits until a node has logged the text since the test last started it.
+func (f *Fixture) WaitLog(n *Node, text string) {
+	f.TB.Helper()
+	testkit.Eventually(f.TB, n.ID+" says "+text, func() bool { return strings.Contains(n.Server.Log(), text) })
 }
 
 // Leader is AwaitLeader.
@@ -131,6 +165,16 @@ func (f *Fixture) Do(method, target string, body []byte) testkit.Response {
 	f.TB.Helper()
 	r, err := f.NewClient(0).Do(guarded(f.TB), method, target, body)
 	testkit.Must(f.TB, err)
+	return r
+}
+
+// MustDo is Do for a request that must succeed.
+func (f *Fixture) MustDo(method, target, body string) testkit.Response {
+	f.TB.Helper()
+	r := f.Do(method, target, []byte(body))
+	if r.Status/100 != 2 {
+		f.TB.Fatalf("%s %s %.200s: %s", method, target, body, &r)
+	}
 	return r
 }
 
