@@ -39,7 +39,8 @@ func Await(tb testing.TB, server string, args []string, code int, parts ...strin
 	var got int
 	if !testkit.Within(testkit.HangGuard, func() bool {
 		out, got = Run(tb, server, "", args...)
-		return got == code && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(out, part) })
+		missing := func(part string) bool { return !strings.Contains(out, part) }
+		return got == code && !slices.ContainsFunc(parts, missing)
 	}) {
 		tb.Fatalf("ayder %v: exit status %d, want %d and %q:\n%s", args, got, code, parts, out)
 	}

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"ayder/internal/testkit"
@@ -16,6 +18,10 @@ const (
 	attemptTimeout = 2 * time.Second // for one node's response, where others can be asked: it may be paused
 	redirectsMax   = 4
 )
+
+// InUse is how recently a connection must have had a response to count as being in use. It is a fraction of the time
+// for which a stopping server leaves idle connections open.
+const InUse = 200 * time.Millisecond
 
 // Client sends requests to whichever node answers them. It is for one goroutine.
 type Client struct {
@@ -27,6 +33,8 @@ type Client struct {
 	next     int // the node that is asked first, modulo their number
 	conn     *testkit.Client
 	connAddr string
+	answered time.Time // when the last request was sent that conn has had a response to
+	broken   int       // requests under which a connection in use was closed
 }
 
 // NewClient returns a client that begins with the node of that index.
@@ -71,7 +79,17 @@ func (c *Client) send(addr, method, target string, body []byte) (r testkit.Respo
 		}
 		c.connAddr, c.conn.Timeout, c.conn.Header = addr, attemptTimeout, c.conn.Header+c.Header
 	}
-	if r, err = c.conn.Do(method, target, body); err != nil || !c.KeepAlive {
+	sent := time.Now()
+	err = c.conn.Send(c.conn.AppendRequest(nil, method, target, body))
+	inUse := time.Since(c.answered) < InUse // only now, because this process may have been held up
+	if err == nil {
+		r, err = c.conn.Receive(method)
+	}
+	if err != nil && inUse && !errors.Is(err, os.ErrDeadlineExceeded) {
+		c.broken++
+	}
+	c.answered = sent
+	if err != nil || !c.KeepAlive || strings.EqualFold(r.Header.Get("Connection"), "close") {
 		c.Close()
 	}
 	return r, err
@@ -81,7 +99,7 @@ func (c *Client) send(addr, method, target string, body []byte) (r testkit.Respo
 func (c *Client) Close() {
 	if c.conn != nil {
 		c.conn.Close()
-		c.conn = nil
+		c.conn, c.answered = nil, time.Time{}
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"ayder/internal/testkit"
 )
 
-// Load is a set of producers that never give up, each with a partition of its own.
+// Load is a set of producers that never give up, each with a partition and a connection of its own.
 type Load struct {
 	f         *Fixture
 	topic     string
@@ -21,17 +21,19 @@ type Load struct {
 }
 
 type producer struct {
-	acked [][]byte     // by offset
-	times []time.Time  // of the responses
-	count atomic.Int64 // of acked, for other goroutines to see
-	err   error
+	client *Client
+	acked  [][]byte     // by offset
+	times  []time.Time  // of the responses
+	count  atomic.Int64 // of acked, for other goroutines to see
+	err    error
 }
 
 // Load starts producers.
 func (f *Fixture) Load(topic string, producers int) *Load {
 	l := &Load{f: f, topic: topic}
 	for i := range producers {
-		p := &producer{}
+		p := &producer{client: f.NewClient(i)}
+		p.client.KeepAlive = true
 		l.producers = append(l.producers, p)
 		l.running.Go(func() { p.err = l.run(p, i) })
 	}
@@ -39,10 +41,11 @@ func (f *Fixture) Load(topic string, producers int) *Load {
 }
 
 func (l *Load) run(p *producer, partition int) error {
-	for client := l.f.NewClient(partition); !l.stopping.Load() && l.f.TB.Context().Err() == nil; p.count.Add(1) {
+	defer p.client.Close()
+	for ; !l.stopping.Load() && l.f.TB.Context().Err() == nil; p.count.Add(1) {
 		body := testkit.Counted(len(p.acked), 60)
 		ctx, cancel := context.WithTimeout(l.f.TB.Context(), testkit.HangGuard)
-		a, err := client.Produce(ctx, l.topic, partition, body)
+		a, err := p.client.Produce(ctx, l.topic, partition, body)
 		if cancel(); err != nil {
 			return err
 		}
@@ -50,6 +53,7 @@ func (l *Load) run(p *producer, partition int) error {
 			return fmt.Errorf("message %d of partition %d is at offset %d", len(p.acked), partition, a.Offset)
 		}
 		p.acked, p.times = append(p.acked, body), append(p.times, time.Now())
+		time.Sleep(time.Duration(partition) * time.Millisecond) // some are busy, and some are not
 	}
 	return nil
 }
@@ -74,6 +78,16 @@ func (l *Load) Stop() {
 	for i, p := range l.producers {
 		testkit.Must(l.f.TB, p.err)
 		l.f.MustAllHold(l.topic, i, p.acked)
+	}
+}
+
+// MustBeUnbroken checks that no connection in use was closed under a request, as a stop promises. Call it after Stop.
+func (l *Load) MustBeUnbroken() {
+	l.f.TB.Helper()
+	for i, p := range l.producers {
+		if n := p.client.broken; n > 0 {
+			l.f.TB.Errorf("producer %d: %d requests on a connection in use had no response", i, n)
+		}
 	}
 }
 
