@@ -93,27 +93,3 @@ func TestStreamsWaitForTheLastNodesUpgrade(t *testing.T) {
 	g.start(last)
 	g.eventually("the stream is created", func() bool { return create().Status/100 == 2 })
 }
-
-// streamCalls are for TestOpenAPIDocument.
-var streamCalls = []documentCall{
-	{201, "PUT", "/v1/stream/j", "[1,2]", "Content-Type: application/json; Stream-TTL: 3600"},
-	{200, "PUT", "/v1/stream/j", "", "Content-Type: application/json; Stream-TTL: 3600"},
-	{
-		201, "PUT", "/v1/stream/fork", "",
-		"Stream-Forked-From: /v1/stream/j; Stream-Fork-Offset: -1; Stream-Fork-Sub-Offset: 1; Stream-Closed: true",
-	},
-	{201, "PUT", "/v1/stream/b", "text", "Stream-Expires-At: 2999-01-01T00:00:00Z"},
-	{
-		200, "POST", "/v1/stream/b", "\xff",
-		"Content-Type: application/octet-stream; Producer-Id: p; Producer-Epoch: 0; Producer-Seq: 0; Stream-Seq: a",
-	},
-	{204, "POST", "/v1/stream/b", "", "Stream-Closed: true"},
-	{200, "GET", "/v1/stream/b", "", ""},
-	{304, "GET", "/v1/stream/b", "", "If-None-Match: *"},
-	{204, "GET", "/v1/stream/b?offset=now&live=long-poll&cursor=1", "", ""},
-	{200, "GET", "/v1/stream/fork?offset=-1&live=sse", "", ""},
-	{200, "GET", "/broker/streams?prefix=&after=a&limit=2", "", ""},
-	{200, "GET", "/broker/streams/b?offset=0&limit=2", "", ""},
-	{200, "GET", "/broker/streams/fork", "", ""},
-	{204, "DELETE", "/v1/stream/j", "", ""},
-}

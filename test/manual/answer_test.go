@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"encoding/json"
@@ -198,6 +198,7 @@ func folded(v, indent string) string {
 }
 
 func TestAnswersAreCompared(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		kind, shown, got string
 		same             bool
@@ -234,4 +235,21 @@ func TestAnswersAreCompared(t *testing.T) {
 	if d != "" || !strings.Contains(shownAs("json", long), ",\n \"count\":2}") {
 		t.Errorf("%s\n%s", d, shownAs("json", long))
 	}
+}
+
+// succeeded reports whether answers are a success: JSON that does not say otherwise, metrics, events with a message, or
+// the value that was stored.
+func succeeded(answer string) bool {
+	values, err := jsonValues(answer)
+	if err != nil {
+		return answer == "green" || strings.HasPrefix(answer, "# HELP ") ||
+			strings.HasPrefix(answer, "retry: ") && strings.Contains(answer, "\ndata: {\"offset\":")
+	}
+	for _, v := range values {
+		m, _ := v.(map[string]any)
+		if ok, has := m["ok"]; has && ok != true {
+			return false
+		}
+	}
+	return len(values) > 0
 }

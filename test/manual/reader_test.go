@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"context"
@@ -19,11 +19,10 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A reader does what a Markdown page tells him to type: what starts a server is started and kept, everything else is
+// A reader types what a Markdown page says: what starts a server is started and kept, everything else is
 // given to a shell as it stands there, and what the shell prints is compared with the answer that the page shows.
-// README, the guide and the deployment page are all read in this way, each in a copy of the tree and, where the system
-// allows it, in a network of its own, so that the ports that they name are free and nobody else's server answers
-// (readme_linux_test.go).
+// README, the guide and the deployment page are all read in this way, each in a directory of its own and, where the
+// system allows it, in a network of its own, so that the ports that they name are free and no other server answers.
 //
 // A page has its commands in blocks marked sh. A block marked json or text right behind one of them is the answer.
 // Tables may have commands too, in backquotes (README does that). The rest of a page's code, within sentences, is not
@@ -91,7 +90,7 @@ func (m *commandPage) sentence(page string, i int, line string) {
 	}
 }
 
-// isCommand tells whether code in a table is there to be executed.
+// isCommand reports whether code in a table is there to be executed.
 func isCommand(code string) bool {
 	word, rest, _ := strings.Cut(code, " ")
 	return rest != "" && slices.Contains([]string{"curl", "printf", "go"}, word) || startsNode.MatchString(code)
@@ -122,7 +121,7 @@ var instead = []struct {
 		regexp.MustCompile(`^PARTS=.* bench/run\.sh$`),
 		"it measures for minutes, beside other servers that need not be here", nil,
 	},
-	{regexp.MustCompile(`^go test -timeout 25m \./\.\.\.$`), "this is a part of it", nil},
+	{regexp.MustCompile(`^go test \./\.\.\.$`), "this is a part of it", nil},
 	{
 		regexp.MustCompile(`^(sudo )?(docker|podman|apt|apt-get|dpkg|systemctl|journalctl) .*$`),
 		"there is no container engine, and no package is installed, in a test", nil,
@@ -160,7 +159,7 @@ var (
 // pageReader follows a page. Its methods may run on a goroutine other than the test's and so report with Errorf.
 type pageReader struct {
 	t       *testing.T
-	dir     string // where commands are executed: a copy of the tree
+	dir     string // where commands are executed
 	servers []*served
 	cluster bool   // nodes have been started: a command is repeated until it succeeds
 	exports string // what the page has put into the environment of its commands
@@ -171,32 +170,37 @@ type served struct {
 	script string
 	cmd    *exec.Cmd
 	said   *strings.Builder
-	done   chan struct{}
+	ended  context.Context // done when the process has ended
 }
 
-// How long a page may take in all, and a command until its answer is the one that is shown.
-const (
-	readerHangs = 10 * time.Minute
-	answerHangs = time.Minute
-)
+// readerHangs is how long a page may take in all.
+const readerHangs = 10 * time.Minute
 
-// newPageReader makes a copy of the tree to work in, with the program in bin. It skips a page whose tools are missing.
+// newPageReader copies what the page needs of the tree, and puts the program in bin. It skips a page whose tools are
+// missing.
 func newPageReader(t *testing.T, page *commandPage) *pageReader {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("runs servers from a copy of the tree")
+		t.Skip("runs servers with their default segments")
+	}
+	uses := func(command string) bool {
+		return slices.ContainsFunc(page.steps, func(s *step) bool { return strings.Contains(s.script, command+" ") })
 	}
 	tool(t, "curl")
 	tool(t, "od")
 	for _, name := range []string{"jq", "kcat", "lsof"} {
-		if slices.ContainsFunc(page.steps, func(s *step) bool { return strings.Contains(s.script, name+" ") }) {
+		if uses(name) {
 			tool(t, name)
 		}
 	}
 	r := &pageReader{t: t, dir: t.TempDir()}
-	proc.CopySource(t, r.dir)
-	must(t, os.Mkdir(filepath.Join(r.dir, "bin"), 0o755))
-	must(t, os.Symlink(proc.Binary(t), filepath.Join(r.dir, "bin", "ayder")))
+	if uses("go run") {
+		proc.CopySource(t, r.dir)
+	} else {
+		proc.CopySource(t, r.dir, "deploy")
+	}
+	testkit.Must(t, os.Mkdir(filepath.Join(r.dir, "bin"), 0o755))
+	testkit.Must(t, os.Symlink(proc.Binary(t), filepath.Join(r.dir, "bin", "ayder")))
 	return r
 }
 
@@ -216,7 +220,7 @@ func (r *pageReader) alone(f func()) {
 	if err != nil {
 		r.t.Skip("the port is taken: ", err)
 	}
-	must(r.t, l.Close())
+	testkit.Must(r.t, l.Close())
 	f()
 }
 
@@ -274,7 +278,7 @@ func (r *pageReader) do(ctx context.Context, s *step) {
 
 func starts(line string) bool { return startsServer.MatchString(line) || startsNode.MatchString(line) }
 
-// special tells whether a line is not simply given to a shell.
+// special reports whether a line is not simply given to a shell.
 func special(line string) bool {
 	for _, c := range instead {
 		if c.command.MatchString(line) {
@@ -295,8 +299,9 @@ func (r *pageReader) start(ctx context.Context, s *step, command string) {
 		r.t.Errorf("%s:%d: %v", s.page, s.line, err)
 		return
 	}
-	n := &served{script: command, cmd: cmd, said: said, done: make(chan struct{})}
-	go func() { _ = cmd.Wait(); close(n.done) }()
+	ended, end := context.WithCancel(context.Background())
+	n := &served{script: command, cmd: cmd, said: said, ended: ended}
+	go func() { _ = cmd.Wait(); end() }()
 	r.servers = append(r.servers, n)
 	if startsNode.MatchString(command) {
 		r.cluster = true
@@ -314,45 +319,31 @@ func (r *pageReader) start(ctx context.Context, s *step, command string) {
 // listens waits until a server answers; false: it has ended, or the time is over. To connect is not enough: the kernel
 // closes the listener of a killed server's ring only some time after the process has ended.
 func (n *served) listens(ctx context.Context, addr string) bool {
-	for ctx.Err() == nil {
-		if c, err := testkit.Dial(addr); err == nil {
-			_, err = c.Get("/health")
-			if c.Close(); err == nil {
-				return true
-			}
-		}
-		select {
-		case <-n.done:
-			return false
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
-	return false
+	err := testkit.Poll(ctx, func() bool {
+		_, err := testkit.Ask(addr, "GET", "/health", nil)
+		return err == nil || n.ended.Err() != nil
+	})
+	return err == nil && n.ended.Err() == nil
 }
 
 // ask runs a script. One that only reads is repeated until its answer is the one that is shown, and where there is a
 // cluster any: a reader too would ask again while there is no leader yet, or before a node has caught up. The last
 // answer counts.
 func (r *pageReader) ask(ctx context.Context, s *step, script string) {
-	end := time.Now().Add(answerHangs)
-	for {
+	asks := strings.Contains(script, "curl ") || strings.Contains(script, "produce.sh") ||
+		strings.Contains(script, "bin/ayder cluster ")
+	changes := strings.Contains(script, " --data") || strings.Contains(script, " -X ")
+	var fault string
+	testkit.Within(testkit.HangGuard, func() bool {
 		out, err := shell(ctx, r.dir, r.exports+script)
-		s.got = out
-		fault := judgeAnswer(s, out, err)
-		asks := strings.Contains(script, "curl ") || strings.Contains(script, "produce.sh") ||
-			strings.Contains(script, "bin/ayder cluster ")
+		s.got, fault = out, judgeAnswer(s, out, err)
 		if *rewrite && s.kind != "" && s.answer == "" && (!asks || succeeded(out)) {
-			return // the answer is written into the page
+			fault = "" // the answer is written into the page
 		}
-		if fault == "" {
-			return
-		}
-		changes := strings.Contains(script, " --data") || strings.Contains(script, " -X ")
-		if !asks || changes && !r.cluster || ctx.Err() != nil || time.Now().After(end) {
-			r.t.Errorf("%s:%d: %s\n%s\ngot: %s", s.page, s.line, fault, script, out)
-			return
-		}
-		time.Sleep(100 * time.Millisecond)
+		return fault == "" || !asks || changes && !r.cluster || ctx.Err() != nil
+	})
+	if fault != "" {
+		r.t.Errorf("%s:%d: %s\n%s\ngot: %s", s.page, s.line, fault, script, s.got)
 	}
 }
 
@@ -389,11 +380,11 @@ func (r *pageReader) end(by syscall.Signal, dirs string) {
 	}
 	for _, n := range ending {
 		select {
-		case <-n.done:
+		case <-n.ended.Done():
 		case <-time.After(testkit.HangGuard):
 			r.t.Errorf("%s does not stop", n.script)
 			_ = syscall.Kill(-n.cmd.Process.Pid, syscall.SIGKILL)
-			<-n.done
+			<-n.ended.Done()
 		}
 		// "go run" fails when it was interrupted, whatever the program did, but tells if that failed.
 		state, said := n.cmd.ProcessState, n.said.String()
@@ -420,7 +411,7 @@ func (r *pageReader) remind(dirs string) {
 	}
 }
 
-// holds tells whether a server's data directory matches a shell's pattern. The empty pattern matches all.
+// holds reports whether a server's data directory matches a shell's pattern. The empty pattern matches all.
 func (r *pageReader) holds(n *served, dirs string) bool {
 	dir := "data"
 	if m := dataDirIn.FindStringSubmatch(n.script); m != nil {
@@ -439,4 +430,27 @@ func (m *commandPage) find(text string) *step {
 		}
 	}
 	return &step{got: fmt.Sprintf("no command has %q in it", text)}
+}
+
+// shellCommand is a shell in dir without the product's settings and without proxies.
+func shellCommand(ctx context.Context, dir, command string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "sh", "-ec", command)
+	cmd.Dir = dir
+	cmd.Env = slices.Concat(proc.Environment(), proc.BuildEnv(), []string{"no_proxy=*", "NO_PROXY=*"})
+	return cmd
+}
+
+func shell(ctx context.Context, dir, command string) (string, error) {
+	out, err := shellCommand(ctx, dir, command).CombinedOutput()
+	return string(out), err
+}
+
+// startShell starts a command in a process group of its own. What it said may be read once it has ended,
+// or when a test has failed anyway.
+func startShell(ctx context.Context, dir, command string) (*exec.Cmd, *strings.Builder, error) {
+	cmd := shellCommand(ctx, dir, command)
+	var said strings.Builder
+	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return cmd, &said, cmd.Start()
 }

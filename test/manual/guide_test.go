@@ -1,9 +1,8 @@
-package e2e
+package manual
 
 import (
 	"flag"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,21 +10,19 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // Every page of the guide is followed from its first to its last command, each on servers of its own.
-//
-// Answers that are wrong, or are not written yet (an empty block), are put into the page by
-// go test ./test/e2e -run TestGuide -rewrite.
 
 var rewrite = flag.Bool("rewrite", false,
 	"write the answers that come into the pages of the guide where others are shown")
 
 // guidePages are the pages that are executed, by their paths in the repository.
-func guidePages(t *testing.T) (root string, pages []string) {
+func guidePages(t *testing.T) []string {
 	t.Helper()
-	root = moduleRoot(t)
 	pages, err := filepath.Glob(filepath.Join(root, "docs", "guide", "*.md"))
 	if err != nil || len(pages) == 0 {
 		t.Fatal(len(pages), err)
@@ -33,24 +30,26 @@ func guidePages(t *testing.T) (root string, pages []string) {
 	for i := range pages {
 		pages[i] = "docs/guide/" + filepath.Base(pages[i])
 	}
-	return root, append(pages, "deploy/README.md")
+	return append(pages, "deploy/README.md")
 }
 
 func TestGuideWordForWord(t *testing.T) {
 	t.Parallel()
-	root, pages := guidePages(t)
-	for _, name := range pages {
+	for _, name := range guidePages(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(name), ".md"), func(t *testing.T) {
-			text := mustRead(t, filepath.Join(root, name))
-			m := readPage(name, string(text))
+			text := read(t, name)
+			m := readPage(name, text)
 			if len(m.steps) == 0 {
 				t.Skip("it has no commands")
+			}
+			if name != "docs/guide/quickstart.md" && !*rewrite {
+				testkit.Slow(t)
 			}
 			t.Parallel()
 			r := newPageReader(t, m)
 			r.alone(func() { r.follow(m.steps, nil) })
 			if *rewrite {
-				rewritePage(t, filepath.Join(root, name), string(text), m)
+				rewritePage(t, filepath.Join(root, name), text, m)
 			}
 		})
 	}
@@ -59,14 +58,13 @@ func TestGuideWordForWord(t *testing.T) {
 // Ending a process by its name would hit other servers on the machine too.
 func TestServersAreFoundByTheirLock(t *testing.T) {
 	t.Parallel()
-	root, pages := guidePages(t)
 	byName := regexp.MustCompile(`pkill|killall|pgrep|pidof`)
-	for _, page := range append(pages, "README.md") {
-		if command := byName.Find(mustRead(t, filepath.Join(root, page))); command != nil {
+	for _, page := range append(guidePages(t), "README.md") {
+		if command := byName.FindString(read(t, page)); command != "" {
 			t.Errorf("%s uses %s", page, command)
 		}
 	}
-	lsof, s := tool(t, "lsof"), runSmall(t, proc.Options{})
+	lsof, s := tool(t, "lsof"), proc.Run(t, proc.Options{})
 	if got := strings.TrimSpace(mustRun(t, s.Dir, lsof, "-t", "LOCK")); got != strconv.Itoa(s.Pid()) {
 		t.Errorf("lsof finds %q, the server is %d", got, s.Pid())
 	}
@@ -83,12 +81,11 @@ func rewritePage(t *testing.T, path, text string, m *commandPage) {
 		answer := strings.Split(shownAs(s.kind, s.got), "\n")
 		lines = slices.Replace(lines, s.from, s.to, answer...)
 	}
-	must(t, os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644))
+	testkit.Must(t, os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644))
 }
 
 // names is what a page may name within its sentences.
 type names struct {
-	root    string
 	manual  string // of all commands and settings
 	openapi string
 	metrics map[string]bool
@@ -111,11 +108,8 @@ var foreign = []string{
 // sentences of the guide name do exist.
 func TestPagesNameWhatThereIs(t *testing.T) {
 	t.Parallel()
-	root, pages := guidePages(t)
-	openapi := mustRead(t, filepath.Join(root, "docs", "openapi.yaml"))
-	man, err := exec.CommandContext(t.Context(), proc.Binary(t), "man").Output()
-	must(t, err)
-	n := names{root, strings.ReplaceAll(string(man), `\-`, "-"), string(openapi), metricsThatThereAre(t)}
+	man := mustRun(t, root, proc.Binary(t), "man")
+	n := names{strings.ReplaceAll(man, `\-`, "-"), read(t, "docs/openapi.yaml"), metricsThatThereAre(t)}
 	for _, none := range []string{
 		"--no-such-flag", "AYDER_NO_SUCH", "RF_NO_SUCH=1", "ayder_no_such_total", "GET /no/such", "no_such_code",
 		"deploy/none.yml", "ayder nonesuch",
@@ -124,9 +118,8 @@ func TestPagesNameWhatThereIs(t *testing.T) {
 			t.Errorf("there is `%s`", none)
 		}
 	}
-	for _, page := range pages {
-		text := mustRead(t, filepath.Join(root, page))
-		m := readPage(page, string(text))
+	for _, page := range guidePages(t) {
+		m := readPage(page, read(t, page))
 		for _, code := range m.inline {
 			if !slices.Contains(foreign, code) && !n.has(t, code) {
 				t.Errorf("%s names `%s`, which there is not", page, code)
@@ -134,20 +127,20 @@ func TestPagesNameWhatThereIs(t *testing.T) {
 		}
 		for _, s := range m.steps {
 			if target, ok := strings.CutPrefix(s.script, "make "); ok {
-				dry(t, root, []string{"make", "-n", target})
+				dry(t, "make", "-n", target)
 			}
 		}
 	}
 }
 
-// has tells whether there is what a piece of code names; true also for what names nothing.
+// has reports whether there is what a piece of code names; true also for what names nothing.
 func (n *names) has(t *testing.T, code string) bool {
 	words := strings.Fields(code)
 	switch {
 	case len(words) == 0:
 		return false
 	case words[0] == "make" && len(words) > 1:
-		dry(t, n.root, append([]string{"make", "-n"}, words[1:]...))
+		dry(t, append([]string{"make", "-n"}, words[1:]...)...)
 		return true
 	case words[0] == "ayder" && len(words) > 1:
 		return strings.Contains(n.manual, words[1])
@@ -160,7 +153,7 @@ func (n *names) has(t *testing.T, code string) bool {
 		name := metricName.FindString(code)
 		return n.metrics[name] || n.metrics[metricSuffix.ReplaceAllString(name, "")]
 	case fileName.MatchString(code):
-		_, err := os.Stat(filepath.Join(n.root, code))
+		_, err := os.Stat(filepath.Join(root, code))
 		return err == nil
 	case pathName.MatchString(code):
 		return strings.Contains(n.openapi, "  "+pathName.FindStringSubmatch(code)[1]) ||
@@ -169,4 +162,38 @@ func (n *names) has(t *testing.T, code string) bool {
 		return strings.Contains(n.openapi, code)
 	}
 	return true
+}
+
+// The workers of the guide do every job and acknowledge it.
+func TestGuideWorkers(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	page := read(t, "docs/guide/queues.md")
+	for _, w := range []struct{ language, file, command, needs string }{
+		{"bash", "worker.sh", "sh", "jq"},
+		{"python", "worker.py", "python3", "python3"},
+		{"js", "worker.mjs", "node", "node"},
+		{"go", "worker.go", "go run", "go"},
+	} {
+		t.Run(w.language, func(t *testing.T) {
+			t.Parallel()
+			tool(t, w.needs)
+			s, dir := servertest.Start(t, servertest.Options{}), t.TempDir()
+			c := s.Connect(t)
+			c.MustProduce(t, "jobs", 0, []byte(`one \n "job"`))
+			c.MustProduce(t, "jobs", 0, []byte("another"))
+			_, code, _ := strings.Cut(page, "```"+w.language+"\n")
+			code, _, _ = strings.Cut(code, "```")
+			code = strings.ReplaceAll(code, "localhost:1109", s.Addr)
+			testkit.Must(t, os.WriteFile(filepath.Join(dir, w.file), []byte(code), 0o600))
+			out, err := shell(t.Context(), dir, w.command+" "+w.file)
+			if err != nil || out != `one \n "job"`+"\nanother\n" {
+				t.Fatalf("%v: %s", err, out)
+			}
+			r, err := c.Get("/broker/queues/jobs/mail")
+			if err != nil || !strings.Contains(string(r.Body), `"acked":2`) {
+				t.Error(&r, err)
+			}
+		})
+	}
 }

@@ -1,8 +1,9 @@
-package e2e
+package manual
 
 import (
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -11,42 +12,17 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"ayder/internal/certs/authority"
+	"ayder/internal/config"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // What is in deploy/ beside the scripts of the cluster: dashboards and alerts name only metrics that a server has;
 // rules, configurations and container files are read by the programs that they are for, where those are installed.
-
-// deployed is the path of a file of the repository.
-func deployed(t *testing.T, path string) string {
-	t.Helper()
-	return filepath.Join(moduleRoot(t), path)
-}
-
-// tool is the path of a program, or the test is skipped.
-func tool(t *testing.T, name string) string {
-	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		t.Skip("not here: ", err)
-	}
-	return path
-}
-
-// mustRun runs a program in a directory.
-func mustRun(t *testing.T, dir, program string, args ...string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program, args...)
-	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), proc.BuildEnv()...)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s %v: %v\n%s", program, args, err, out)
-	}
-	return string(out)
-}
 
 var (
 	metricName   = regexp.MustCompile(`\b(?:ayder|ramforge|process)_[a-z0-9_]+`)
@@ -58,10 +34,17 @@ var (
 func metricsThatThereAre(t *testing.T) map[string]bool {
 	t.Helper()
 	dir := t.TempDir()
-	expired(t, mustAuthority(t, dir), "server")
-	s := runSmall(t, proc.Options{Args: httpsArgs(t, dir)})
+	ca, err := authority.Create(dir, 48*time.Hour, false)
+	testkit.Must(t, err)
+	node := authority.Node{ID: "server", Hosts: []string{testkit.Loopback}, From: time.Now(), Valid: time.Hour}
+	_, err = ca.Issue(node)
+	testkit.Must(t, err)
+	s := servertest.Start(t, servertest.Options{Args: []string{
+		"--tls-cert", authority.CertFile(dir, "server"), "--tls-key", authority.KeyFile(dir, "server"),
+		"--tls-listen", freeAddr(t),
+	}})
 	c := s.Connect(t)
-	mustProduce(t, c, "t", 0, []byte("v"))
+	c.MustProduce(t, "t", 0, []byte("v"))
 	r, err := c.Post("/broker/commit", []byte(`{"topic":"t","group":"g","partition":0,"offset":1}`))
 	if err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
@@ -83,22 +66,22 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 }
 
 func TestDashboardsAndAlertsNameMetricsThatThereAre(t *testing.T) {
+	t.Parallel()
 	there := metricsThatThereAre(t)
 	for _, pattern := range []string{"deploy/grafana/dashboards/*.json", "deploy/prometheus/alerts.yml"} {
-		files, err := filepath.Glob(deployed(t, pattern))
+		files, err := fs.Glob(os.DirFS(root), pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatal(pattern, files, err)
 		}
 		for _, file := range files {
-			text := mustRead(t, file)
-			named := metricName.FindAllString(string(text), -1)
+			named := metricName.FindAllString(read(t, file), -1)
 			for _, name := range named {
 				if !there[name] && !there[metricSuffix.ReplaceAllString(name, "")] {
-					t.Errorf("%s names %s, which no server has", filepath.Base(file), name)
+					t.Errorf("%s names %s, which no server has", file, name)
 				}
 			}
 			if len(named) < 8 {
-				t.Errorf("%s names %d metrics", filepath.Base(file), len(named))
+				t.Errorf("%s names %d metrics", file, len(named))
 			}
 		}
 	}
@@ -106,7 +89,8 @@ func TestDashboardsAndAlertsNameMetricsThatThereAre(t *testing.T) {
 
 // The dashboard is what Grafana expects: every panel has its place, a query, and an id of its own.
 func TestDashboardIsWhole(t *testing.T) {
-	text := mustRead(t, deployed(t, "deploy/grafana/dashboards/ayder.json"))
+	t.Parallel()
+	text := read(t, "deploy/grafana/dashboards/ayder.json")
 	var d struct {
 		UID, Title string
 		Panels     []struct {
@@ -116,7 +100,7 @@ func TestDashboardIsWhole(t *testing.T) {
 			Targets     []struct{ Expr string }
 		}
 	}
-	must(t, json.Unmarshal(text, &d))
+	testkit.Must(t, json.Unmarshal([]byte(text), &d))
 	ids, places := map[int]bool{}, map[string]string{}
 	for _, p := range d.Panels {
 		if ids[p.ID] || p.Title == "" || p.Type != "row" && (len(p.Targets) == 0 || p.Targets[0].Expr == "") ||
@@ -140,44 +124,47 @@ func TestDashboardIsWhole(t *testing.T) {
 }
 
 func TestAlertRules(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
 	promtool := tool(t, "promtool")
-	dir := deployed(t, "deploy/prometheus")
+	dir := filepath.Join(root, "deploy/prometheus")
 	mustRun(t, dir, promtool, "check", "config", "prometheus.yml")
 	t.Log(mustRun(t, dir, promtool, "test", "rules", "alerts_test.yml"))
 }
 
 // Prometheus, with the configuration that is shipped, scrapes a server and finds nothing to alert anybody for.
 func TestPrometheusScrapesWithTheShippedConfiguration(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	prometheus := tool(t, "prometheus")
-	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev"}})
+	s := servertest.Start(t, servertest.Options{Env: []string{"RF_BEARER_TOKENS=dev"}})
 	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS(deployed(t, "deploy/prometheus"))))
-	config := filepath.Join(dir, "prometheus.yml")
-	text := mustRead(t, config)
-	if strings.Count(string(text), "ayder:1109") < 2 {
+	testkit.Must(t, os.CopyFS(dir, os.DirFS(filepath.Join(root, "deploy/prometheus"))))
+	file := filepath.Join(dir, "prometheus.yml")
+	text := read(t, "deploy/prometheus/prometheus.yml")
+	if strings.Count(text, "ayder:1109") < 2 {
 		t.Fatal("the configuration names no server")
 	}
-	must(t, os.WriteFile(config, []byte(strings.ReplaceAll(string(text), "ayder:1109", s.Addr)), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(strings.ReplaceAll(text, "ayder:1109", s.Addr)), 0o600))
 	addr := freeAddr(t)
-	cmd := exec.CommandContext(t.Context(), prometheus, "--config.file="+config,
+	cmd := exec.CommandContext(t.Context(), prometheus, "--config.file="+file,
 		"--storage.tsdb.path="+filepath.Join(dir, "tsdb"), "--web.listen-address="+addr)
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	testkit.Eventually(t, "two scrapes", func() bool { return len(ask1(addr, `up == 1`)) == 2 })
+	testkit.Eventually(t, "two scrapes", func() bool { return len(promQuery(addr, `up == 1`)) == 2 })
 	testkit.Eventually(t, "the server's metrics", func() bool {
-		return len(ask1(addr, `ayder_ready == 1`)) == 1 && len(ask1(addr, `ramforge_ha_role == 0`)) == 1
+		return len(promQuery(addr, `ayder_ready == 1`)) == 1 && len(promQuery(addr, `ramforge_ha_role == 0`)) == 1
 	})
-	if alerts := ask1(addr, `ALERTS{alertstate="firing"}`); len(alerts) != 0 {
+	if alerts := promQuery(addr, `ALERTS{alertstate="firing"}`); len(alerts) != 0 {
 		t.Errorf("alerts: %v", alerts)
 	}
 }
 
-// ask1 asks Prometheus for the present value of an expression; nothing where it does not answer.
-func ask1(addr, query string) []any {
+// promQuery asks Prometheus for the present value of an expression; nothing where it does not answer.
+func promQuery(addr, query string) []any {
 	resp, err := http.Get("http://" + addr + "/api/v1/query?query=" + url.QueryEscape(query))
 	if err != nil {
 		return nil
@@ -193,25 +180,28 @@ func ask1(addr, query string) []any {
 }
 
 func TestComposeFiles(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
 	compose := tool(t, "docker-compose")
-	mustRun(t, deployed(t, "."), compose, "-f", "docker-compose.yml", "config", "-q")
-	mustRun(t, deployed(t, "deploy"), compose, "-f", "compose-cluster.yml", "config", "-q")
+	mustRun(t, root, compose, "-f", "docker-compose.yml", "config", "-q")
+	mustRun(t, filepath.Join(root, "deploy"), compose, "-f", "compose-cluster.yml", "config", "-q")
 }
 
 var straced = regexp.MustCompile(`(?m)^\d+ +(?:<\.\.\. )?([a-z0-9_]+)(?:\(| resumed)`)
 
 // The profile for containers allows every system call that a server makes, with io_uring as without.
 func TestSeccompProfile(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	strace := tool(t, "strace")
-	text := mustRead(t, deployed(t, "deploy/seccomp.json"))
+	text := read(t, "deploy/seccomp.json")
 	var profile struct {
 		Syscalls []struct {
 			Names  []string
 			Action string
 		}
 	}
-	must(t, json.Unmarshal(text, &profile))
+	testkit.Must(t, json.Unmarshal([]byte(text), &profile))
 	allowed := map[string]bool{}
 	for _, s := range profile.Syscalls {
 		for _, name := range s.Names {
@@ -222,18 +212,20 @@ func TestSeccompProfile(t *testing.T) {
 		s := proc.Run(t, proc.Options{Backend: backend})
 		trace := filepath.Join(t.TempDir(), "trace")
 		tracer := exec.CommandContext(t.Context(), strace, "-f", "-qq", "-o", trace, "-p", fmt.Sprint(s.Pid()))
-		must(t, tracer.Start())
+		testkit.Must(t, tracer.Start())
 		testkit.Eventually(t, "the tracer", func() bool { _, err := os.Stat(trace); return err == nil })
 		c := s.Connect(t)
 		for i := range 50 {
-			mustProduce(t, c, "t", 0, counted(i, 100))
+			c.MustProduce(t, "t", 0, testkit.Counted(i, 100))
 		}
 		if r, err := c.Get("/metrics"); err != nil || r.Status != 200 {
 			t.Fatal(&r, err)
 		}
-		mustStop(t, s)
+		c.Close() // an idle connection would hold up the stop
+		testkit.Must(t, s.Stop())
 		_ = tracer.Wait()
-		calls := mustRead(t, trace)
+		calls, err := os.ReadFile(trace)
+		testkit.Must(t, err)
 		seen := map[string]bool{}
 		for _, m := range straced.FindAllStringSubmatch(string(calls), -1) {
 			if seen[m[1]] = true; !allowed[m[1]] {
@@ -248,13 +240,14 @@ func TestSeccompProfile(t *testing.T) {
 
 // Whatever the image is made of is what the build context lets through.
 func TestImageContextHasWhatTheBuildNeeds(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("builds the program from a copy of the tree")
 	}
-	text := mustRead(t, deployed(t, ".dockerignore"))
+	text := read(t, ".dockerignore")
 	dir := t.TempDir()
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		name, ok := strings.CutPrefix(strings.TrimSpace(line), "!")
 		if !ok {
 			continue
@@ -264,5 +257,44 @@ func TestImageContextHasWhatTheBuildNeeds(t *testing.T) {
 	mustRun(t, dir, "make", "build", "VERSION=image", "REVISION=")
 	if out := mustRun(t, dir, filepath.Join(dir, "bin/ayder"), "version"); !strings.Contains(out, "image") {
 		t.Error(out)
+	}
+}
+
+// TestClusterEnvironment reads the example's settings as the server does.
+func TestClusterEnvironment(t *testing.T) {
+	t.Parallel()
+	text := read(t, "deploy/cluster/cluster.env")
+	env := map[string]string{
+		"AYDER_HA_NODE_ID": "node2", "AYDER_HA_TLS_CA": "/dev/zero", "AYDER_HA_TLS_CERT": "/dev/zero",
+		"AYDER_HA_TLS_KEY": "/dev/zero",
+	}
+	for line := range strings.Lines(text) {
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(name, "#") {
+			env[name] = value
+		}
+	}
+	c, err := config.Parse(nil, func(name string) string { return env[name] })
+	if err == nil {
+		err = c.Resolve()
+	}
+	testkit.Must(t, err)
+	w := c.Warnings()
+	if w != nil || c.HA == nil || len(c.HA.Nodes) != 3 || c.HA.WriteConcern != 2 || c.HA.TLS == nil ||
+		c.Listen != "127.0.0.1:8001" {
+		t.Errorf("%+v, listening on %s, %q", c.HA, c.Listen, w)
+	}
+}
+
+// TestUnit has systemd read the unit, with a program that exists.
+func TestUnit(t *testing.T) {
+	t.Parallel()
+	analyze := tool(t, "systemd-analyze")
+	text := read(t, "deploy/systemd/ayder.service")
+	unit := filepath.Join(t.TempDir(), "ayder.service")
+	text = strings.Replace(text, "/usr/local/bin/ayder", proc.Binary(t), 1)
+	testkit.Must(t, os.WriteFile(unit, []byte(text), 0o644))
+	out, err := exec.CommandContext(t.Context(), analyze, "verify", "--man=no", unit).CombinedOutput()
+	if err != nil || len(out) > 0 {
+		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"strings"
@@ -32,7 +32,7 @@ func (d *documentTest) queues() {
 		d.call(documentCall{200, "POST", q + "/" + verdict + "receipt=" + receipt, "", ""})
 		d.call(documentCall{409, "POST", q + "/" + verb, `{"receipts":["1-1-1-1-1"]}`, ""})
 	}
-	testkit.Eventually(d.T, "a failed burial", func() bool {
+	testkit.Eventually(d.T, "a dead letter that cannot be written", func() bool {
 		return strings.Contains(string(d.send("GET", q, "", "").Body), "dead_letter_error")
 	})
 	for _, call := range []documentCall{

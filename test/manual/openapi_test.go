@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // The OpenAPI document against the running server: every operation is called, as the lists below say. A call whose
@@ -30,6 +30,8 @@ type documentCall struct {
 	body   string
 	header string // lines without the CRLF, separated by "; "
 }
+
+const batchType = "Content-Type: application/cloudevents-batch+json"
 
 // eventBatch has an event without data for each id.
 func eventBatch(source string, ids ...int) string {
@@ -291,6 +293,30 @@ var singleCalls = []documentCall{
 	{404, "GET", "/docs/none", "", ""},
 }
 
+// streamCalls drive Durable Streams.
+var streamCalls = []documentCall{
+	{201, "PUT", "/v1/stream/j", "[1,2]", "Content-Type: application/json; Stream-TTL: 3600"},
+	{200, "PUT", "/v1/stream/j", "", "Content-Type: application/json; Stream-TTL: 3600"},
+	{
+		201, "PUT", "/v1/stream/fork", "",
+		"Stream-Forked-From: /v1/stream/j; Stream-Fork-Offset: -1; Stream-Fork-Sub-Offset: 1; Stream-Closed: true",
+	},
+	{201, "PUT", "/v1/stream/b", "text", "Stream-Expires-At: 2999-01-01T00:00:00Z"},
+	{
+		200, "POST", "/v1/stream/b", "\xff",
+		"Content-Type: application/octet-stream; Producer-Id: p; Producer-Epoch: 0; Producer-Seq: 0; Stream-Seq: a",
+	},
+	{204, "POST", "/v1/stream/b", "", "Stream-Closed: true"},
+	{200, "GET", "/v1/stream/b", "", ""},
+	{304, "GET", "/v1/stream/b", "", "If-None-Match: *"},
+	{204, "GET", "/v1/stream/b?offset=now&live=long-poll&cursor=1", "", ""},
+	{200, "GET", "/v1/stream/fork?offset=-1&live=sse", "", ""},
+	{200, "GET", "/broker/streams?prefix=&after=a&limit=2", "", ""},
+	{200, "GET", "/broker/streams/b?offset=0&limit=2", "", ""},
+	{200, "GET", "/broker/streams/fork", "", ""},
+	{204, "DELETE", "/v1/stream/j", "", ""},
+}
+
 // documentTest is one run of the calls.
 type documentTest struct {
 	*testing.T
@@ -302,7 +328,8 @@ type documentTest struct {
 }
 
 func TestOpenAPIDocument(t *testing.T) {
-	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"}})
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{Env: []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"}})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
 	for _, call := range slices.Concat(singleCalls, streamCalls) {
@@ -405,28 +432,25 @@ func memberCalls(addr string) []documentCall {
 }
 
 func TestOpenAPIDocumentOfACluster(t *testing.T) {
-	g := runGroup(t, 3, proc.Options{})
-	var d *documentTest
-	on := func(n *groupNode) {
-		c, err := testkit.Dial(n.http)
-		must(t, err)
-		if d == nil {
-			d = newDocumentTest(t, c)
-		}
-		d.c = c
-	}
-	leader := g.leader()
-	on(leader)
+	testkit.Slow(t)
+	t.Parallel()
+	c := servertest.StartCluster(t, 3, servertest.Options{
+		// The calls cannot be repeated after an election, so the nodes are patient.
+		Args: []string{"--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=1500"},
+		Env:  []string{"RF_HA_FORWARD=0"},
+	})
+	leader := c.Leader()
+	d := newDocumentTest(t, c.Machine(leader).Connect(t))
 	for _, call := range slices.Concat(leaderCalls, memberCalls(freeAddr(t))) {
 		d.call(call)
 	}
-	follower := g.others(leader)[0]
-	g.eventually("the follower has what the leader has", func() bool {
-		s, err := leader.status()
-		f, errF := follower.status()
+	follower := c.Others(leader)[0]
+	testkit.Eventually(t, "the follower has what the leader has", func() bool {
+		s, err := c.Status(leader)
+		f, errF := c.Status(follower)
 		return err == nil && errF == nil && f.Applied >= s.Applied
 	})
-	on(follower)
+	d.c = c.Machine(follower).Connect(t)
 	for _, call := range followerCalls {
 		d.call(call)
 	}
@@ -474,7 +498,7 @@ func newDocumentTest(t *testing.T, c *testkit.Client) *documentTest {
 		t.Fatalf("%d %v", r.Status, err)
 	}
 	doc, err := parseDocument(r.Body)
-	must(t, err)
+	testkit.Must(t, err)
 	return &documentTest{t, doc, c, map[string]bool{}, map[string]bool{}, map[string]bool{}}
 }
 
@@ -655,7 +679,7 @@ func (d *documentTest) each(visit func(name, method string, op map[string]any)) 
 	}
 }
 
-// elsewhere tells whether other tests meet something: those of a cluster, of its faults, of a disk's.
+// elsewhere reports whether other tests meet something: those of a cluster, of its faults, of a disk's.
 func elsewhere(what string) bool {
 	return slices.ContainsFunc(clusterOnly, func(suffix string) bool {
 		return strings.HasSuffix(what, suffix) || strings.HasPrefix(what, suffix)

@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"encoding/json"
@@ -168,7 +168,7 @@ func (d *apiDocument) checkOneOf(schemas []any, value any, where string) (faults
 	return faults
 }
 
-// admits tells whether a schema lets a value be of a type.
+// admits reports whether a schema lets a value be of a type.
 func admits(schema map[string]any, name string) bool {
 	switch t := schema["type"].(type) {
 	case string:
@@ -179,7 +179,7 @@ func admits(schema map[string]any, name string) bool {
 	return schema["properties"] != nil
 }
 
-// hasType tells whether a value is of one of the types that "type" names.
+// hasType reports whether a value is of one of the types that "type" names.
 func hasType(arg, value any) bool {
 	names, ok := arg.([]any)
 	if !ok {
