@@ -89,6 +89,9 @@ func TestEveryKindOfState(t *testing.T) {
 			}
 			c.requireSections(t, k)
 			t.Run("rollback", c.testRollback)
+			if !k.survivesLogFailure {
+				t.Run("log failure", c.testLogFailure)
+			}
 			t.Run("checkpoint", c.testCheckpoint)
 			t.Run("topic deletion", c.testTopicDeletion)
 			t.Run("liveness", c.testLiveness)
@@ -144,15 +147,21 @@ func (c kindCase) requireSections(t *testing.T, k *stateKind) {
 	}
 }
 
-// A step that was rolled back leaves no trace: the same step again writes the same log.
-func (c kindCase) testRollback(t *testing.T) {
+func (c kindCase) testRollback(t *testing.T)   { c.undoEachStep(t, (*Shard).Rollback) }
+func (c kindCase) testLogFailure(t *testing.T) { c.undoEachStep(t, (*Shard).RollbackCommands) }
+
+// A step that was undone leaves no trace: the same step again writes the same log.
+func (c kindCase) undoEachStep(t *testing.T, undo func(*Shard)) {
 	want := c.after(t, len(c.steps))
 	for i, step := range c.steps {
 		w := c.after(t, i)
 		step(w)
-		w.lose()
+		w.start(w.e) // discards the batches
+		for _, s := range w.e.shards {
+			undo(s)
+		}
 		if w.run(c.steps[i:]); !slices.EqualFunc(w.frames, want.frames, bytes.Equal) {
-			t.Fatalf("the log differs after step %d was rolled back", i)
+			t.Fatalf("the log differs after step %d was undone", i)
 		}
 		sameState(t, w.e, want.e)
 	}
