@@ -23,10 +23,8 @@ import (
 	"time"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
-
-func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 // served is a topic and the table m (body), with the same messages.
 type served struct {
@@ -36,7 +34,7 @@ type served struct {
 }
 
 func startServer(t *testing.T) *testkit.Client {
-	return proc.Run(t, proc.Options{DefaultSizes: true}).Connect(t)
+	return servertest.Start(t, servertest.Options{}).Connect(t)
 }
 
 // load deals the messages out to the partitions.
@@ -204,7 +202,7 @@ func aggregate(groupBy string, measures ...string) string {
 
 func TestServedQueriesAreThoseOfSQLite(t *testing.T) {
 	if os.Getenv("AYDER_QUERY_CASES") == "" {
-		t.Setenv("AYDER_QUERY_CASES", testkit.BriefOrLong("10", "60")) // each waits for the disk
+		t.Setenv("AYDER_QUERY_CASES", testkit.BriefOrLong("10", "60"))
 	}
 	client, lines := startServer(t), 0
 	eachCase(t, func(t testing.TB, rng *rand.Rand, db *sql.Tx) {
