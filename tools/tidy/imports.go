@@ -124,7 +124,7 @@ var modules = map[string][]string{
 	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
 	"github.com/klauspost/compress":           {"api", "internal/schema", "kafka/recordbatch"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
-	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak"}, // the codec of Kafka's protocol
+	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak", "internal/testkit/kafkawire"},
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},

@@ -1,0 +1,129 @@
+package compat
+
+import (
+	"encoding/json"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/kafkawire"
+)
+
+// kafkaArgs are the arguments of all calls.
+type kafkaArgs struct {
+	Topic, Group string
+	Partition    int32
+	Offset       int64
+	TimeMs       int64 `json:"ts_ms"`
+	Producer     int64
+	Epoch        int16
+	Sequence     int32
+	Records      []kafkaRecord
+}
+
+// kafkaRecord is [key, value, headers] in a file, and each header [name, value].
+type kafkaRecord kmsg.Record
+
+func (r *kafkaRecord) UnmarshalJSON(text []byte) error {
+	var headers [][2]latin1
+	err := json.Unmarshal(text, &[]any{(*latin1)(&r.Key), (*latin1)(&r.Value), &headers})
+	for _, h := range headers {
+		r.Headers = append(r.Headers, kmsg.Header{Key: string(h[0]), Value: h[1]})
+	}
+	return err
+}
+
+// askKafka logs in on a connection of its own, and sends one request.
+func askKafka[R kmsg.Response](n node, req kmsg.Request) R {
+	conn, err := net.Dial("tcp", n.kafka)
+	testkit.Must(n.t, err)
+	defer conn.Close()
+	testkit.Must(n.t, conn.SetDeadline(time.Now().Add(testkit.HangGuard)))
+	for _, login := range []kmsg.Request{
+		&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"},
+		&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00compat\x00dev")},
+	} {
+		_, err = kafkawire.Ask[kmsg.Response](conn, login)
+		testkit.Must(n.t, err)
+	}
+	resp, err := kafkawire.Ask[R](conn, req)
+	testkit.Must(n.t, err)
+	return resp
+}
+
+// kafkaCall makes a call about one partition, in a fixed and old version of its request.
+func (n node) kafkaCall(call, args string) map[string]any {
+	a := kafkaArgs{Producer: -1, Epoch: -1, Sequence: -1}
+	testkit.Must(n.t, json.Unmarshal([]byte(args), &a))
+	switch call {
+	case "produce":
+		return n.produce(a)
+	case "fetch":
+		return n.fetch(a)
+	case "offset":
+		r := askKafka[*kmsg.ListOffsetsResponse](n, &kmsg.ListOffsetsRequest{
+			Version: 1, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
+				Topic:      a.Topic,
+				Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: a.Partition, Timestamp: a.TimeMs}},
+			}},
+		}).Topics[0].Partitions[0]
+		return map[string]any{"error": r.ErrorCode, "offset": r.Offset}
+	case "committed":
+		r := askKafka[*kmsg.OffsetFetchResponse](n, &kmsg.OffsetFetchRequest{
+			Version: 1, Group: a.Group,
+			Topics: []kmsg.OffsetFetchRequestTopic{{Topic: a.Topic, Partitions: []int32{a.Partition}}},
+		}).Topics[0].Partitions[0]
+		return map[string]any{"error": r.ErrorCode, "offset": r.Offset}
+	}
+	n.t.Fatalf("unknown call %q", call)
+	return nil
+}
+
+func (n node) produce(a kafkaArgs) map[string]any {
+	var records []kmsg.Record
+	for _, r := range a.Records {
+		records = append(records, kmsg.Record(r))
+	}
+	batch := kafkawire.EncodeBatch(kmsg.RecordBatch{
+		FirstTimestamp: a.TimeMs, MaxTimestamp: a.TimeMs,
+		ProducerID: a.Producer, ProducerEpoch: a.Epoch, FirstSequence: a.Sequence,
+	}, records...)
+	r := askKafka[*kmsg.ProduceResponse](n, &kmsg.ProduceRequest{
+		Version: 3, Acks: -1, TimeoutMillis: int32(testkit.HangGuard.Milliseconds()),
+		Topics: []kmsg.ProduceRequestTopic{{
+			Topic: a.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: a.Partition, Records: batch}},
+		}},
+	}).Topics[0].Partitions[0]
+	return map[string]any{"error": r.ErrorCode, "offset": r.BaseOffset}
+}
+
+// fetch lists the records from an offset to the end as [offset, time, key, value, headers], however they are batched.
+func (n node) fetch(a kafkaArgs) map[string]any {
+	for all := []any{}; ; {
+		r := askKafka[*kmsg.FetchResponse](n, &kmsg.FetchRequest{
+			Version: 4, ReplicaID: -1, MaxBytes: 1 << 20, Topics: []kmsg.FetchRequestTopic{{
+				Topic: a.Topic, Partitions: []kmsg.FetchRequestTopicPartition{
+					{Partition: a.Partition, FetchOffset: a.Offset, PartitionMaxBytes: 1 << 20},
+				},
+			}},
+		}).Topics[0].Partitions[0]
+		records, err := kafkawire.DecodeBatches(r.RecordBatches)
+		testkit.Must(n.t, err)
+		from := a.Offset
+		for _, m := range records {
+			headers := [][2]latin1{}
+			for _, h := range m.Headers {
+				headers = append(headers, [2]latin1{latin1(h.Key), h.Value})
+			}
+			if m.Offset >= from {
+				all = append(all, []any{m.Offset, m.TimeMs, latin1(m.Key), latin1(m.Value), headers})
+				a.Offset = m.Offset + 1
+			}
+		}
+		if a.Offset == from || a.Offset >= r.HighWatermark {
+			return map[string]any{"error": r.ErrorCode, "end": r.HighWatermark, "records": all}
+		}
+	}
+}

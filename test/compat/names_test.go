@@ -1,0 +1,182 @@
+package compat
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/config"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
+)
+
+var record = flag.String("record", "", "write this tree's names into the set of this `version`")
+
+// names are sorted lists by kind, such as "flags": ["serve --loops", …].
+type names map[string][]string
+
+func (n names) add(kind string, all ...string) {
+	for _, name := range all {
+		if i, found := slices.BinarySearch(n[kind], name); !found {
+			n[kind] = slices.Insert(n[kind], i, name)
+		}
+	}
+}
+
+// without lists the names that others lack.
+func (n names) without(others names) (rest []string) {
+	for _, kind := range slices.Sorted(maps.Keys(n)) {
+		for _, name := range n[kind] {
+			if _, found := slices.BinarySearch(others[kind], name); !found {
+				rest = append(rest, kind+": "+name)
+			}
+		}
+	}
+	return rest
+}
+
+// Wherever the program can be asked, it is: a flag that works but is hidden counts, and a route that is documented but
+// not served does not.
+func TestNames(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	promised, have := names{}, names{}
+	for _, r := range proc.Releases {
+		if s := setOf(t, r); s.has("names.json.zst") {
+			var its names
+			s.decode(t, "names.json.zst", &its)
+			for kind, all := range its {
+				promised.add(kind, all...)
+			}
+		}
+	}
+	if runtime.GOOS != "linux" { // Prometheus's library has other metrics of the process there
+		have.add("metrics", matches(`(?m)^(/metrics process_.*)`, strings.Join(promised["metrics"], "\n"))...)
+	}
+	have.addCommands(t, promised)
+	have.addVariables(t)
+
+	args, env, kafka := new(set).settings(t)
+	single := servertest.Start(t, servertest.Options{Args: args, Env: env})
+	have.addAPI(t, single.Connect(t))
+	versions := askKafka[*kmsg.ApiVersionsResponse](node{t: t, kafka: kafka}, &kmsg.ApiVersionsRequest{})
+	for _, k := range versions.ApiKeys {
+		for v := k.MinVersion; v <= k.MaxVersion; v++ {
+			have.add("kafka", fmt.Sprintf("key %d version %d", k.ApiKey, v))
+		}
+	}
+
+	pair, series := busyCluster(t), names{"metrics": promised["metrics"], "metric labels": promised["metric labels"]}
+	testkit.Within(testkit.HangGuard, func() bool { // some series appear a moment later
+		for _, addr := range append(pair.Addrs(), single.Addr) {
+			have.addMetrics(t, addr)
+		}
+		return len(series.without(have)) == 0
+	})
+	if gone := promised.without(have); len(gone) > 0 {
+		t.Fatalf("%d names are gone:\n%s", len(gone), strings.Join(gone, "\n"))
+	}
+	if *record != "" {
+		text, err := json.MarshalIndent(have, "", "")
+		testkit.Must(t, err)
+		file := filepath.Join("testdata", *record, "names.json.zst")
+		testkit.Must(t, os.WriteFile(file, zstd.EncodeTo(nil, text), 0o644))
+	}
+}
+
+// matches returns what the pattern's groups match, everywhere in a text.
+func matches(pattern, text string) (all []string) {
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		all = append(all, slices.DeleteFunc(m[1:], func(group string) bool { return group == "" })...)
+	}
+	return all
+}
+
+// addCommands adds the commands and flags that the help lists, and the promised ones that work all the same.
+func (n names) addCommands(t *testing.T, promised names) {
+	help := func(words string) (string, error) { return ayder(t, append(strings.Fields(words), "--help")...) }
+	accepts := func(commandAndFlag string) bool {
+		out, err := help(commandAndFlag + "=1")
+		return err == nil || !strings.Contains(out, "unknown")
+	}
+	for _, unknown := range []string{"no-such-command", "topic no-such-command"} {
+		if _, err := help(unknown); err == nil {
+			t.Fatalf("%q has help, so commands cannot be told apart", unknown)
+		}
+	}
+	candidates := names{"commands": slices.Clone(promised["commands"])}
+	candidates.add("commands", matches(`(?m)^  ([a-z-]+)  +\w`, mustAyder(t, "--help"))...)
+	candidates.add("commands", matches(`(?m)^  ayder ([a-z-]+(?: [a-z][a-z-]*)?)`, mustAyder(t, "client"))...)
+	for _, command := range candidates["commands"] {
+		if text, err := help(command); err == nil {
+			n.add("commands", command)
+			for _, f := range matches(`(?m)^ +(?:(-\w), )?(--[a-z][\w-]*)|\(or (--?[\w-]+)\)`, text) {
+				n.add("flags", command+" "+f)
+			}
+		}
+	}
+	for _, f := range promised["flags"] {
+		command, _, _ := strings.Cut(f, " -")
+		if !slices.Contains(n["flags"], f) && accepts(f) && !accepts(command+" --no-such-flag") {
+			n.add("flags", f)
+		}
+	}
+}
+
+// addVariables adds the client's variables, and those that the server's settings ask the environment for.
+func (n names) addVariables(t *testing.T) {
+	n.add("variables", matches(`\[(AYDER_\w+)\]`, mustAyder(t, "consume", "--help"))...)
+	_, err := config.Parse(nil, func(name string) string {
+		n.add("variables", matches(`^(\w+)$`, name)...) // it also tries each name after a byte order mark
+		return ""
+	})
+	testkit.Must(t, err)
+}
+
+// busyCluster has certificates and something of every kind, so that every metric has a series.
+func busyCluster(t *testing.T) *cluster.Fixture {
+	c, certs := servertest.NewCluster(t, 2, servertest.Options{}), t.TempDir()
+	for _, n := range c.Nodes {
+		mustAyder(t, "certs", "--dir", certs, n.ID+"="+n.Host)
+		n.UseTLS(certs)
+	}
+	c.Start(c.Nodes...)
+	for _, call := range [][3]string{
+		{"POST", "/broker/topics/t/produce?partition=0", `{"n":1}`},
+		{"POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`},
+		{"POST", "/broker/queues/t/q/take"},
+		{"POST", "/broker/pipelines", `{"name":"p","into":"rows","query":{"source":{"topic":"t"}}}`},
+	} {
+		c.Do(call[0], call[1], []byte(call[2]))
+	}
+	return c.Fixture
+}
+
+func (n names) addMetrics(t *testing.T, addr string) {
+	for _, path := range []string{"/metrics", "/metrics_ha"} {
+		r, err := testkit.Ask(addr, "GET", path, nil)
+		testkit.Must(t, err)
+		for _, nameAndType := range matches(`(?m)^# TYPE (\S+ \w+)`, string(r.Body)) {
+			n.add("metrics", path+" "+nameAndType)
+		}
+		for _, series := range matches(`(?m)^(\w+\{.*)\} `, string(r.Body)) {
+			metric, labels, _ := strings.Cut(series, "{")
+			for _, label := range matches(`(?:^|,)(\w+)="`, labels) {
+				n.add("metric labels", metric+" "+label)
+			}
+		}
+	}
+}
