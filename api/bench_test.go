@@ -71,9 +71,10 @@ func BenchmarkProduce(b *testing.B) {
 			l.on(func() {
 				for i := 1; b.Loop(); i++ {
 					n, err := l.parser.Head(request, &l.server.options.HTTP)
-					if err != nil || l.run(c.exchange(&l.parser.Request, request[:n], request[n:])) {
-						panic(fmt.Sprint("bug: the request was not run: ", err))
+					if err != nil {
+						panic(fmt.Sprint("bug: the request does not parse: ", err))
 					}
+					l.serve(c.exchange(&l.parser.Request, request[:n], request[n:]))
 					if i%64 == 0 {
 						l.endTurn()
 					}

@@ -205,7 +205,7 @@ func TestCloudEventsHeldBack(t *testing.T) {
 	f.log.Release()
 	waitFor(t, "the second part to be held back", func() bool { return f.heldBack() == 1 })
 	second.on(func() {
-		from := second.peek("waits", "retries").Index(0).FieldByName("deadline").Int() - 600_000*1e6
+		from := second.peek("waits", "retries").Index(0).FieldByName("Deadline").Int() - 600_000*1e6
 		if from < sent || from > seen {
 			t.Errorf("its time counts from %d, it came between %d and %d", from, sent, seen)
 		}

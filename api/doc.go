@@ -8,7 +8,7 @@
 //	                                        the batch is committed ──> ack.Done ──> one send per connection
 //
 // A handler that cannot proceed returns the broker's error unchanged. Its request is then rerun from the start, either
-// on another loop or once the awaited event has happened (rerun.go).
+// on another loop or once the awaited event has happened (broker.Loop.Run, rerun.go).
 //
 // Every other call is in package plain, as sequential code on a goroutine (call.go).
 //

@@ -75,33 +75,74 @@ func (l *loop) execute(x *exchange) {
 	}
 }
 
-// serve runs a request on this loop, and queues it if no batch has room.
+// serve runs a request on this loop.
 func (l *loop) serve(x *exchange) {
-	if l.run(x) {
-		l.retry(x)
-	}
+	l.broker.Run(x)
 	l.spoil()
 }
 
-// run decodes x, calls its handler and acts on the result. It returns true if x has to wait for room in a batch.
-func (l *loop) run(x *exchange) (stalled bool) {
-	r, err := l.dispatch(x)
-	switch e := err.(type) {
-	case nil:
-		if !r.later {
-			l.finish(x.conn, &x.meta, 0, &r)
+// on returns the HTTP side of the loop that runs x.
+func (x *exchange) on(b *broker.Loop) *loop { return x.conn.loop.server.loops[b.Index()] }
+
+// Begin implements broker.Task. It finds the route of x, and checks what every request must pass.
+func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
+	l := x.on(b)
+	if x.owned {
+		l.spoil()
+		l.decode(x)
+		x.started = now()
+	}
+	if err := l.resolve(x); err != nil {
+		return nil, err
+	}
+	if !x.owned {
+		if err := l.limitRate(x); err != nil {
+			return nil, err
 		}
-	case broker.Elsewhere:
-		l.forward(l.server.loops[e], x)
-	case *broker.Wait:
-		l.await(e, x)
+	}
+	if x.route == nil {
+		return &x.Request, nil
+	}
+	if err := l.decodeQuery(x); err != nil {
+		return nil, err
+	}
+	if x.args.timing {
+		x.flags |= wantsTiming
+	}
+	x.Consistent = x.args.has(pConsistency)
+	return &x.Request, nil
+}
+
+// Try implements broker.Task. It calls the handler.
+func (x *exchange) Try(b *broker.Loop) error {
+	l := x.on(b)
+	if x.route == nil {
+		l.finish(x.conn, &x.meta, 0, &reply{status: 204, header: x.conn.preflight})
+		return nil
+	}
+	r, err := l.inflate(x)
+	if err == nil && !r.later {
+		r, err = x.route.handler(l, x)
+	}
+	if err == nil && !r.later {
+		l.finish(x.conn, &x.meta, 0, &r)
+	}
+	return err
+}
+
+// Refuse implements broker.Task.
+func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
+	l := x.on(b)
+	switch there, elsewhere := err.(broker.Elsewhere); {
+	case elsewhere:
+		l.forward(l.server.loops[there], x)
+	case after != nil:
+		l.acknowledge(x, after, &ack{refusal: err}, broker.Waiter{})
+	case x.owned:
+		l.refuseKept(kept{x}, err)
 	default:
-		if err == broker.ErrStall {
-			return true
-		}
 		l.refuse(x, err)
 	}
-	return false
 }
 
 // refuse answers x with an error, or sends it to the leader.
@@ -121,47 +162,6 @@ func (l *loop) refuse(x *exchange, err error) {
 	if !l.outlastElection(x, err) {
 		l.finishError(x.conn, &x.meta, err)
 	}
-}
-
-// dispatch finds the route of x, checks what every request must pass, and calls the handler.
-func (l *loop) dispatch(x *exchange) (reply, error) {
-	if x.owned {
-		l.decode(x)
-		x.started = now()
-	}
-	if err := l.resolve(x); err != nil {
-		return reply{}, err
-	}
-	if !x.owned {
-		if err := l.limitRate(x); err != nil {
-			return reply{}, err
-		}
-	}
-	if x.route == nil {
-		return reply{status: 204, header: x.conn.preflight}, nil
-	}
-	if err := l.decodeQuery(x); err != nil {
-		return reply{}, err
-	}
-	if x.args.timing {
-		x.flags |= wantsTiming
-	}
-	x.Consistent = x.args.has(pConsistency)
-	if err := l.broker.Enter(&x.Request); err != nil {
-		return reply{}, err
-	}
-	if r, err := l.inflate(x); r.later || err != nil {
-		return r, err
-	}
-	r, err := x.route.handler(l, x)
-	if err == nil {
-		return r, nil
-	}
-	batch, err := l.broker.Verify(&x.Request, err)
-	if batch != nil {
-		return l.acknowledge(x, batch, &ack{refusal: err}, broker.Waiter{}), nil
-	}
-	return r, err
 }
 
 func (l *loop) decodeQuery(x *exchange) error {

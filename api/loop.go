@@ -95,6 +95,7 @@ func (l *loop) endTurn() {
 	}
 	l.broker.EndTurn()
 	l.tails.release(l.broker)
+	l.spoil()   // The broker may have run requests again.
 	l.mayMake() // keeps l.full current
 	if cap(l.body) > answerBytesKept {
 		l.body = nil

@@ -41,16 +41,12 @@ func take(l *loop, x *exchange) (reply, error) {
 		return l.handOut(x, q, got.Batch, x.waited.acked), nil
 	case got.Large:
 		return reply{}, errUnread
-	case got.Again:
-		k := l.keep(x)
-		q.Resume(func(err error) { l.rerunUnless(k, err) })
 	case l.mayWait(x):
 		lp := l.newLongPoll(x, cursor{})
 		q.Await(&lp.taker, func() { lp.wake(false) })
-	default:
-		return reply{status: 200, body: l.body}, nil
+		return reply{later: true}, nil
 	}
-	return reply{later: true}, nil
+	return reply{status: 200, body: l.body}, nil
 }
 
 // lease takes what x asks for, and renders the answer into l.body.
@@ -102,20 +98,7 @@ func (l *loop) ackAndTake(x *exchange, q *broker.Queue) (reply, error) {
 		return l.handOut(x, q, got.Batch, got.Batch != batch), nil
 	}
 	x.waited.acked = true
-	w := q.Waiter()
-	w.To, w.Deadline = takeAfterAck{l, l.keep(x)}, x.started+l.server.broker.Options().CommitTimeoutNs
-	l.broker.Park(batch, w)
-	return reply{later: true}, nil
-}
-
-type takeAfterAck struct {
-	loop *loop
-	x    kept
-}
-
-// Done implements broker.Receiver.
-func (t takeAfterAck) Done(_ broker.Outcome, _ int64, err error) {
-	t.loop.net.Post(func() { t.loop.rerunUnless(t.x, err) })
+	return reply{}, q.AfterCommit(batch)
 }
 
 // settle is the handler that passes a worker's verdict on.

@@ -65,47 +65,23 @@ func (l *loop) forward(there *loop, x *exchange) {
 	l.counters.ForwardedOut.Add(1)
 }
 
-// await reruns x on its connection's loop when the wait is over. If the client has left, only a write continues.
-func (l *loop) await(w *broker.Wait, x *exchange) {
-	k, home := l.keep(x), x.conn.loop
-	then := func(err error) {
-		home.net.Post(func() {
-			if k.Access == broker.LeaderOnly || !k.conn.gone() {
-				home.rerunUnless(k, err)
-			}
-		})
+// Keep implements broker.Task. After a Wait the request continues on its connection's loop.
+func (x *exchange) Keep(b *broker.Loop) broker.Kept {
+	l := x.on(b)
+	k := broker.Kept{Task: l.keep(x).exchange, Home: x.conn.loop.broker}
+	k.Deadline = x.complete + l.server.broker.Options().CommitTimeoutNs
+	if x.args.timeoutMs > 0 { // A timeout of 0 is for the commit alone: the write must still get into a batch.
+		k.Deadline = x.complete + x.args.timeoutMs*1e6
 	}
-	if ms := cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs); ms > 0 && x.route.params&pReadTimeout != 0 {
-		then = withReadTimeout(time.Duration(ms)*time.Millisecond, then)
+	if x.route.params&pReadTimeout != 0 {
+		k.Timeout = time.Duration(cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs)) * time.Millisecond
 	}
-	l.broker.Await(w, then)
+	return k
 }
 
-// withReadTimeout calls then exactly once: either through the function that it returns, or when the time is up.
-func withReadTimeout(d time.Duration, then func(error)) func(error) {
-	timer := time.AfterFunc(d, func() {
-		then(problem.NoLeader.With("this node could not confirm within %v that it is up to date", d))
-	})
-	return func(err error) {
-		if timer.Stop() {
-			then(err)
-		}
-	}
-}
-
-// retry reruns x when a batch may have room, until its time is up.
-func (l *loop) retry(x *exchange) {
-	deadline := x.complete + l.server.broker.Options().CommitTimeoutNs
-	if x.args.timeoutMs > 0 { // 0 is for the commit alone: the write is still to get into a batch
-		deadline = x.complete + x.args.timeoutMs*1e6
-	}
-	k := l.keep(x)
-	try := func() (stalled bool) {
-		defer l.spoil()
-		gone := k.conn.loop == l && k.conn.gone()
-		return !gone && l.run(k.exchange)
-	}
-	l.broker.Retry(deadline, try, func(err error) { l.finishError(k.conn, &k.meta, err) })
+// Abandon implements broker.Task. If the client has left, only a write continues, and only after a Wait.
+func (x *exchange) Abandon(b *broker.Loop, stalled bool) bool {
+	return (stalled || x.Access != broker.LeaderOnly) && x.conn.loop.broker == b && x.conn.gone()
 }
 
 // prepare does work on a body that would stall the loop, and reruns x afterwards. A body that was inflated needs a

@@ -94,7 +94,7 @@ type command struct {
 // step makes a decision on a loop, and may run several times. It returns the same errors as any operation of a Loop.
 type step func(*Loop) (command, error)
 
-// errRerun stays between attempt and run.
+// errRerun asks run to repeat a step whose command was lost.
 var errRerun = errors.New("run the step again")
 
 // write runs s on the loop that owns a stream, and waits until its command is committed.
@@ -122,56 +122,58 @@ func find[T any](c *Call, lookup func() (T, error)) (found T, err error) {
 
 func (c *Call) run(l *Loop, s step) error {
 	for {
-		err := c.post(l, func(done func(error)) {
-			if c.attempt(l, s, done) {
-				l.Retry(l.commitDeadline(), func() bool { return c.retry(l, s, done) }, done)
-			}
-		})
-		if err != errRerun {
+		if err := c.post(l, func(done func(error)) { l.Run(&stepTask{c, s, done}) }); err != errRerun {
 			return err
 		}
 	}
 }
 
-// retry is attempt after a stall. It gives up if the client has gone, unless an earlier step may have written.
-func (c *Call) retry(l *Loop, s step, done func(error)) (stalled bool) {
-	if c.ctx.Err() != nil && c.CommitNs == 0 {
-		done(errCancelled)
-		return false
-	}
-	return c.attempt(l, s, done)
+// stepTask is a step as a Task. It calls done once, now or later.
+type stepTask struct {
+	call *Call
+	step step
+	done func(error)
 }
 
-// attempt runs s once, on l. Unless that stalls, done is called, now or later.
-func (c *Call) attempt(l *Loop, s step, done func(error)) (stalled bool) {
-	var cmd command
-	err := l.Enter(&c.Request)
+func (t *stepTask) Begin(*Loop) (*Request, error) { return &t.call.Request, nil }
+func (t *stepTask) Keep(*Loop) Kept               { return Kept{Task: t} }
+
+func (t *stepTask) Try(l *Loop) error {
+	cmd, err := t.step(l)
 	if err == nil {
-		cmd, err = s(l)
+		t.conclude(l, cmd, nil)
 	}
-	if err != nil {
-		cmd = command{}
-		cmd.batch, err = l.Verify(&c.Request, err)
+	return err
+}
+
+func (t *stepTask) Refuse(l *Loop, err error, after *record.Batch) {
+	t.conclude(l, command{batch: after}, err)
+}
+
+// Abandon gives up a stalled step if the client has left, unless an earlier step may have written.
+func (t *stepTask) Abandon(_ *Loop, stalled bool) bool {
+	gone := stalled && t.call.ctx.Err() != nil && t.call.CommitNs == 0
+	if gone {
+		t.done(errCancelled)
 	}
-	switch wait, waits := err.(*Wait); {
-	case err == ErrStall:
-		return true
-	case waits:
-		l.Await(wait, func(err error) { done(cmp.Or(err, errRerun)) })
-	case cmd.batch == nil:
-		done(cmd.finish(err))
-	default:
-		parked := netpoll.Now()
-		told := func(failed error) {
-			c.CommitNs += netpoll.Now() - parked
-			done(cmd.finish(cmp.Or(failed, err)))
-		}
-		l.Park(cmd.batch, Waiter{
-			To: errorFunc(told), Target: cmd.target, Deadline: l.commitDeadline(), Concern: cmd.concern,
-			Partial: cmd.shared || cmd.repeatable,
-		})
+	return gone
+}
+
+// conclude ends the step with err once cmd is committed.
+func (t *stepTask) conclude(l *Loop, cmd command, err error) {
+	if cmd.batch == nil {
+		t.done(cmd.finish(err))
+		return
 	}
-	return false
+	parked := netpoll.Now()
+	told := func(failed error) {
+		t.call.CommitNs += netpoll.Now() - parked
+		t.done(cmd.finish(cmp.Or(failed, err)))
+	}
+	l.Park(cmd.batch, Waiter{
+		To: errorFunc(told), Target: cmd.target, Deadline: l.commitDeadline(), Concern: cmd.concern,
+		Partial: cmd.shared || cmd.repeatable,
+	})
 }
 
 func (cmd *command) finish(err error) error {

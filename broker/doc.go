@@ -16,12 +16,10 @@
 //	keys              Key, PutKey, DeleteKey, GetKey
 //	durable streams   Streams
 //
-// An operation that cannot complete here and now returns one of these errors, and the front end reruns the request:
+// A front end gives such a request to [Loop.Run] as a [Task]. An operation that cannot complete here and now returns
+// one of these errors, and the request is run again from its start:
 //
-//	Elsewhere   on that loop
-//	ErrStall    when Retry calls back
-//	*Wait       when Await calls back
-//
-// A request starts with Enter, and a refusal must pass through Verify before the client sees it. A Call does all of
-// this automatically.
+//	Elsewhere   on that loop, by the front end
+//	ErrStall    when a batch has room
+//	*Wait       when what it depends on is certain
 package broker

@@ -114,21 +114,11 @@ func (f *fixture) on(s record.Stream, do func(*Loop)) { f.onLoops([]*Loop{f.owne
 // write runs an operation as a face would, and tells what becomes of its batch.
 func (f *fixture) write(s record.Stream, operation func(*Loop) (*record.Batch, error)) <-chan error {
 	result := make(chan error, 1)
-	done := func(err error) { result <- err }
-	f.on(s, func(l *Loop) {
-		try := func() (stalled bool) {
-			b, err := operation(l)
-			if err == nil && b != nil {
-				l.Park(b, Waiter{To: errorFunc(done), Deadline: l.commitDeadline()})
-			} else if err != ErrStall {
-				done(err)
-			}
-			return err == ErrStall
-		}
-		if try() {
-			l.Retry(l.commitDeadline(), try, done)
-		}
-	})
+	task := &stepTask{call: f.call(), done: func(err error) { result <- err }, step: func(l *Loop) (command, error) {
+		b, err := operation(l)
+		return command{batch: b}, err
+	}}
+	f.on(s, func(l *Loop) { l.Run(task) })
 	return result
 }
 

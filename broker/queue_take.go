@@ -32,10 +32,10 @@ type Taken struct {
 	UntilMs uint64        // when their lease ends, by the wall clock
 	Limit   string        // the limit that keeps further messages back, if one does
 	Large   bool          // nothing was taken, because the next message has more than Most bytes
-	Again   bool          // nothing was taken, but there may be something: run the request again after Resume
 }
 
-// Take leases messages and hands each to deliver, which returns the size of the response so far.
+// Take leases messages and hands each to deliver, which returns the size of the response so far. It returns a *Wait if
+// it has taken nothing although there may be something: the next message is still being read, or too many were gone.
 func (q *Queue) Take(want Take, deliver func(*Delivery) int) (got Taken, err error) {
 	l := q.loop
 	q.used = true
@@ -58,7 +58,7 @@ func (q *Queue) Take(want Take, deliver func(*Delivery) int) (got Taken, err err
 	if got.Count == 0 { // else the next take meets the failure again
 		return got, cmp.Or(err, failed)
 	}
-	got.Batch, got.Again = batch, false
+	got.Batch = batch
 	return got, nil
 }
 
@@ -77,16 +77,16 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			got.Limit = d.Limit()
 			break
 		}
-		if got.Again = passed == queueStepChanges; got.Again {
-			break
+		if passed == queueStepChanges {
+			return got, &Wait{queue: q}
 		}
 		if d.Drop(ref) {
 			passed++
 			continue
 		}
 		m, err := q.message(ref, isNew, want.Limit-got.Count, nowMs)
-		if got.Again = m == nil; got.Again {
-			return got, err
+		if m == nil {
+			return got, cmp.Or[error](err, &Wait{queue: q})
 		}
 		size := len(m.Key) + len(m.Value) + len(m.Headers)
 		large := want.Most > 0 && rendered+size > want.Most && m.DeliverAtMs <= wallMs
@@ -130,17 +130,17 @@ func (q *Queue) offer(
 	return leased
 }
 
-// Resume calls back, on this loop, when a take that was told Again can go on: with nil, or with its answer.
-func (q *Queue) Resume(then func(error)) {
-	q.resumes = append(q.resumes, then)
+// awaitMessages continues a take once nothing is being read.
+func (q *Queue) awaitMessages(take Kept) {
+	q.resumes = append(q.resumes, take)
 	q.markSoon()
 }
 
 func (q *Queue) resume(err error) {
 	all := q.resumes
 	q.resumes = nil
-	for _, then := range all {
-		then(err)
+	for _, take := range all {
+		take.resume(q.loop, err)
 	}
 }
 

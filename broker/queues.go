@@ -40,7 +40,7 @@ type Queue struct {
 
 	takers        list.List // of *Taker, longest waiting first
 	subscriptions []Subscription
-	resumes       []func(error) // takes that go on once nothing is being read
+	resumes       []Kept // takes that continue once nothing is being read
 	messages      queueMessages
 	burial        burial
 }
@@ -213,6 +213,10 @@ func (q *Queue) Settle(
 func (q *Queue) Waiter() Waiter {
 	return Waiter{Target: q.group.Host(), Concern: q.loop.CommandConcern()}
 }
+
+// AfterCommit returns a *Wait for a request that is to be run again once b, which Settle has returned to it, is
+// committed. If b is lost, the request fails like any write.
+func (q *Queue) AfterCommit(b *record.Batch) error { return &Wait{batch: b, queue: q} }
 
 func (q *Queue) mark() {
 	if !q.marked {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,20 +18,21 @@ type Elsewhere int
 // Error implements error.
 func (e Elsewhere) Error() string { return "the request belongs on loop " + strconv.Itoa(int(e)) }
 
-// ErrStall says that no batch has room just now. See Loop.Retry.
+// ErrStall says that no batch has room just now. The request is run again at the end of each turn until one has.
 var ErrStall = errors.New("the request must wait for a batch")
 
-// Wait says that the request depends on something that is not certain yet. See Loop.Await.
+// Wait says that the request depends on something that is not certain or not at hand yet, and is to be run again once
+// it is. With no field set it waits for proof that this node still leads.
 type Wait struct {
-	// With neither field set it waits for proof that this node still leads.
-	batch *record.Batch // for this batch
-	loop  *Loop         // for all that this loop has in flight
+	batch *record.Batch // the commit of this batch
+	loop  *Loop         // the commit of all that this loop has in flight
+	queue *Queue        // the messages that this group is reading; with batch, the commit of the request's own verdict
 }
 
 // Error implements error.
 func (*Wait) Error() string { return "the request must wait for a commit" }
 
-// waitFor is a Wait for b, or nil if there is no batch.
+// waitFor returns a Wait for b, or nil if there is no batch.
 func waitFor(b *record.Batch) error {
 	if b == nil {
 		return nil
@@ -38,64 +40,154 @@ func waitFor(b *record.Batch) error {
 	return &Wait{batch: b}
 }
 
-// Await calls then once: with nil if the request should be rerun, and otherwise with its error. It must be called in
-// the same turn, right after w was returned. The callback may run immediately, and on another loop.
-func (l *Loop) Await(w *Wait, then func(error)) {
-	switch {
-	case w.batch != nil:
-		l.awaitBatch(w.batch, then)
-	case w.loop != nil:
-		w.loop.net.Post(func() { w.loop.awaitBatch(w.loop.LastBatch(), then) })
-	default:
-		l.waits.awaitBarrier(then)
+// Task is a request that Loop.Run runs from its start, as often as it takes. Its methods are called on the loop that
+// they are given, one at a time, and must not block.
+type Task interface {
+	// Begin prepares a run without looking at the broker's state. An error refuses the request.
+	Begin(*Loop) (*Request, error)
+
+	// Try does the work. It returns nil if it has responded or will, and otherwise an operation's error, unwrapped.
+	Try(*Loop) error
+
+	// Refuse ends the request with err, or sends it on if that is Elsewhere or ErrNotLeader. If after is not nil, err
+	// holds only once that batch is committed, so the response must be parked on it.
+	Refuse(l *Loop, err error, after *record.Batch)
+
+	// Keep is called before the request waits, and returns it in a form that outlives the run.
+	Keep(*Loop) Kept
+
+	// Abandon is called after a stall or a Wait. It may end a request whose client has left, and reports whether it did.
+	Abandon(l *Loop, stalled bool) bool
+}
+
+// Kept is a Task that waits to be run again.
+type Kept struct {
+	Task
+	Home     *Loop         // where it continues after a Wait; nil: where it has waited
+	Timeout  time.Duration // of a Wait, besides the commit timeout; 0: none
+	Deadline int64         // of a stall, by netpoll.Now; 0: the commit timeout from now
+}
+
+// Run runs t, now and after every stall or Wait, until it has responded or is refused. Each run passes Enter, and a
+// refusal passes Verify. Unlike a write that times out waiting for its commit, one that times out in a stall is never
+// stored.
+func (l *Loop) Run(t Task) {
+	if l.attempt(t) {
+		l.waits.stall(t.Keep(l))
 	}
 }
 
-func (l *Loop) awaitBatch(b *record.Batch, then func(error)) {
+// attempt runs t once, and acts on every result but a stall.
+func (l *Loop) attempt(t Task) (stalled bool) {
+	r, err := t.Begin(l)
+	if err != nil {
+		t.Refuse(l, err, nil)
+		return false
+	}
+	if err = l.Enter(r); err == nil {
+		err = t.Try(l)
+	}
+	if err == nil || err == ErrStall {
+		return err != nil
+	}
+	after, err := l.Verify(r, err)
+	if w, waits := err.(*Wait); waits {
+		l.waits.await(w, t.Keep(l))
+	} else {
+		t.Refuse(l, err, after)
+	}
+	return false
+}
+
+// resume continues k on l after a Wait that ended with err.
+func (k Kept) resume(l *Loop, err error) {
+	switch {
+	case k.Abandon(l, false):
+	case err != nil:
+		k.Refuse(l, err, nil)
+	default:
+		l.Run(k.Task)
+	}
+}
+
+// resumeOn returns a function that has k continue on l. Any goroutine may call it, once.
+func (k Kept) resumeOn(l *Loop) func(error) {
+	post := func(err error) { l.net.Post(func() { k.resume(l, err) }) }
+	if k.Timeout == 0 {
+		return post
+	}
+	timer := time.AfterFunc(k.Timeout, func() {
+		post(problem.NoLeader.With("this node could not confirm within %v that it is up to date", k.Timeout))
+	})
+	return func(err error) {
+		if timer.Stop() {
+			post(err)
+		}
+	}
+}
+
+// await continues k when w is over. A take stays on its group's loop, where it goes before the takes that came later.
+func (q *waits) await(w *Wait, k Kept) {
+	l := q.loop
+	switch home := cmp.Or(k.Home, l); {
+	case w.queue != nil && w.batch != nil:
+		own := w.queue.Waiter()
+		own.To, own.Deadline = errorFunc(k.resumeOn(l)), l.commitDeadline()
+		l.Park(w.batch, own)
+	case w.queue != nil:
+		w.queue.awaitMessages(k)
+	case w.batch != nil:
+		q.awaitBatch(w.batch, k.resumeOn(home))
+	case w.loop != nil:
+		then := k.resumeOn(home)
+		w.loop.net.Post(func() { w.loop.waits.awaitBatch(w.loop.LastBatch(), then) })
+	default:
+		q.awaitBarrier(k.resumeOn(home))
+	}
+}
+
+func (q *waits) awaitBatch(b *record.Batch, then func(error)) {
 	if b == nil {
 		then(nil)
 		return
 	}
-	l.Park(b, Waiter{Deadline: l.commitDeadline(), Partial: true, To: errorFunc(func(err error) {
+	q.loop.Park(b, Waiter{Deadline: q.loop.commitDeadline(), Partial: true, To: errorFunc(func(err error) {
 		if err == problem.LeadershipLost {
-			err = nil // run again, the request finds out who leads now
+			err = nil // The next run finds out who leads now.
 		}
 		then(err)
 	})})
 }
 
-type retry struct {
-	deadline int64
-	try      func() (stalled bool)
-	giveUp   func(error)
-}
-
-// Retry queues a request that got ErrStall. It calls try at the end of each turn until it no longer stalls, or giveUp
-// at the deadline. Unlike a write that times out waiting for its commit, a write abandoned here is never stored.
-func (l *Loop) Retry(deadline int64, try func() (stalled bool), giveUp func(error)) {
-	q := &l.waits
+// stall queues k until a batch has room.
+func (q *waits) stall(k Kept) {
 	if len(q.retries) >= retriesMax {
-		giveUp(problem.Overloaded)
+		k.Refuse(q.loop, problem.Overloaded, nil)
 		return
 	}
-	q.retries = append(q.retries, retry{deadline, try, giveUp})
-	q.scanBy(deadline)
+	k.Deadline = cmp.Or(k.Deadline, q.loop.commitDeadline())
+	q.retries = append(q.retries, k)
+	q.scanBy(k.Deadline)
 }
 
+// retry runs the stalled requests in order, until one stalls again.
 func (q *waits) retry() {
-	for len(q.retries) > 0 && !q.retries[0].try() {
+	for len(q.retries) > 0 {
+		if t := q.retries[0].Task; !t.Abandon(q.loop, true) && q.loop.attempt(t) {
+			return
+		}
 		q.retries = slices.Delete(q.retries, 0, 1)
 	}
 }
 
 func (q *waits) scanRetries(at int64) {
-	q.retries = slices.DeleteFunc(q.retries, func(r retry) bool {
-		if r.deadline > at {
-			q.scanBy(r.deadline)
+	q.retries = slices.DeleteFunc(q.retries, func(k Kept) bool {
+		if k.Deadline > at {
+			q.scanBy(k.Deadline)
 			return false
 		}
-		r.giveUp(problem.Overloaded.With(
-			"the log accepted no writes before the timeout, so this write was dropped; try again"))
+		k.Refuse(q.loop, problem.Overloaded.With(
+			"the log accepted no writes before the timeout, so this write was dropped; try again"), nil)
 		return true
 	})
 }
@@ -137,7 +229,7 @@ func (q *waits) beginBarrier() {
 		ctx, cancel := context.WithTimeout(l.broker.lifetime, barrierTimeout)
 		defer cancel()
 		err := confirmLeader(ctx, l.broker.options.Cluster)
-		l.net.Post(func() { b.end(err) }) // behind the frames that were committed before it
+		l.net.Post(func() { b.end(err) }) // It follows the frames that were committed before it.
 	}()
 }
 

@@ -54,7 +54,7 @@ type waits struct {
 	scans    uint64
 	trailing []trailing // in log order
 	wanted   uint64     // the log wakes the loop when this index is everywhere; 0: none
-	retries  []retry    // for room in a batch, oldest first
+	retries  []Kept     // for room in a batch, oldest first
 	barrier  barrier
 }
 

@@ -78,38 +78,48 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	}
 	c.begin()
 	c.fetch = f
-	f.run(nil)
+	f.run()
 }
 
-// run looks at the partitions, and answers or waits. failed is the error for all of them.
-func (f *fetch) run(failed error) {
-	c, l := f.conn, f.conn.loop
-	if !c.checkToken() {
-		c.end("its token was removed")
-		c.finish()
-		return
+// run looks at the partitions, and responds or waits.
+func (f *fetch) run() {
+	if l := f.conn.loop.broker; !f.Abandon(l, false) {
+		l.Run(f)
 	}
-	if f.request.Scope = c.scope; c.net.Closed() {
-		return
-	}
-	if failed == nil {
-		failed = l.broker.Enter(&f.request)
-	}
-	if wait, waits := failed.(*broker.Wait); waits {
-		l.await(wait, f.run)
-		return
-	}
+}
+
+// Begin, Try, Refuse, Keep and Abandon implement broker.Task.
+func (f *fetch) Begin(*broker.Loop) (*broker.Request, error) { return &f.request, nil }
+func (f *fetch) Keep(*broker.Loop) broker.Kept               { return broker.Kept{Task: f} }
+
+func (f *fetch) Try(*broker.Loop) error {
 	for i := range f.reads {
 		r := &f.reads[i]
-		if r.from, r.to, r.err = 0, 0, failed; failed == nil {
-			r.err = f.open(r)
-		}
-		if wait, waits := r.err.(*broker.Wait); waits {
-			l.await(wait, f.run)
-			return
+		r.err = f.open(r)
+		if _, waits := r.err.(*broker.Wait); waits {
+			return r.err
 		}
 	}
 	f.read()
+	return nil
+}
+
+func (f *fetch) Refuse(_ *broker.Loop, err error, _ *record.Batch) {
+	for i := range f.reads {
+		f.reads[i].err = err
+	}
+	f.read()
+}
+
+func (f *fetch) Abandon(*broker.Loop, bool) bool {
+	c := f.conn
+	if !c.checkToken() {
+		c.end("its token was removed")
+		c.finish()
+		return true
+	}
+	f.request.Scope = c.scope
+	return c.net.Closed()
 }
 
 func (f *fetch) open(r *read) (err error) {
@@ -285,7 +295,7 @@ func (f *fetch) notify(r *read) {
 
 func (f *fetch) wake() {
 	if f.stopWaiting() {
-		f.run(nil)
+		f.run()
 	}
 }
 

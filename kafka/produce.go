@@ -55,6 +55,7 @@ type write struct {
 	reader  recordbatch.Reader
 
 	partition *engine.Partition
+	concern   broker.Concern
 	offset    uint64
 	err       error
 }
@@ -234,7 +235,7 @@ func (p *produce) place(wellFormed bool) {
 func (p *produce) placeOn(l *loop) {
 	for i := range p.writes {
 		if w := &p.writes[i]; w.loop == l {
-			w.run()
+			l.broker.Run(w)
 		}
 	}
 	p.placed(l)
@@ -247,45 +248,39 @@ func (w *write) find() *engine.Partition {
 	return nil
 }
 
-func (w *write) run() {
-	if w.attempt() {
-		w.loop.broker.Retry(w.deadline(), w.attempt, w.fail)
-	}
-}
+// Begin, Try, Refuse, Keep and Abandon implement broker.Task.
+func (w *write) Begin(*broker.Loop) (*broker.Request, error) { return &w.request, w.err }
+func (w *write) Keep(*broker.Loop) broker.Kept               { return broker.Kept{Task: w} }
+func (w *write) Abandon(*broker.Loop, bool) bool             { return false }
 
-func (w *write) deadline() int64 {
-	return w.loop.net.Now() + w.loop.server.broker.Options().CommitTimeoutNs
-}
-
-// attempt places the write or refuses it, now or after a wait, unless it stalls.
-func (w *write) attempt() (stalled bool) {
-	l := w.loop
+func (w *write) Try(l *broker.Loop) (err error) {
 	var batch *record.Batch
-	var concern broker.Concern
-	err := w.err
-	if err == nil {
-		if batch, concern, err = w.append(); err != nil {
-			batch, err = l.broker.Verify(&w.request, err)
-		}
+	if batch, w.concern, err = w.append(l); err != nil {
+		return err
 	}
-	switch wait, waits := err.(*broker.Wait); {
-	case err == broker.ErrStall:
-		return true
-	case waits:
-		l.await(wait, func(err error) {
-			w.err = err
-			w.run()
-		})
-	case batch == nil || err == nil && w.produce.req.Acks == acksNone:
-		w.fail(err)
-	default:
-		w.err = err // a refusal holds once the batch is committed
-		l.broker.Park(batch, broker.Waiter{
-			To: w, Target: w.partition, Deadline: w.deadline(), Concern: concern,
-		})
-		w.produce.placed(l)
+	if w.produce.req.Acks == acksNone {
+		batch = nil
 	}
-	return false
+	w.conclude(batch)
+	return nil
+}
+
+func (w *write) Refuse(_ *broker.Loop, err error, after *record.Batch) {
+	w.err = err
+	w.conclude(after)
+}
+
+// conclude counts the write as placed, and as finished once batch is committed, or now if that is nil.
+func (w *write) conclude(batch *record.Batch) {
+	p, l := w.produce, w.loop
+	if batch == nil {
+		p.placed(l)
+		p.committed(l)
+		return
+	}
+	deadline := l.net.Now() + l.server.broker.Options().CommitTimeoutNs
+	l.broker.Park(batch, broker.Waiter{To: w, Target: w.partition, Deadline: deadline, Concern: w.concern})
+	p.placed(l)
 }
 
 var (
@@ -295,11 +290,8 @@ var (
 )
 
 // append puts the records into a batch of the log. It returns what to wait for.
-func (w *write) append() (*record.Batch, broker.Concern, error) {
-	l, p, b := w.loop.broker, w.partition, &w.batch
-	if err := l.Enter(&w.request); err != nil {
-		return nil, 0, err
-	}
+func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
+	p, b := w.partition, &w.batch
 	if p == nil || p.GoneAt() != 0 { // the client asks for metadata and tries again
 		return nil, 0, errUnknownPartition
 	}
@@ -334,14 +326,6 @@ func (w *write) append() (*record.Batch, broker.Concern, error) {
 		return to.Batch(), l.CommandConcern(), err
 	}
 	return to.Batch(), l.WriteConcern(broker.ConcernAsync, true, false), err
-}
-
-// fail ends a write that waits for no batch. err may be nil.
-func (w *write) fail(err error) {
-	p, l := w.produce, w.loop
-	w.err = err
-	p.placed(l)
-	p.committed(l)
 }
 
 // Done implements broker.Receiver.

@@ -142,11 +142,6 @@ func (l *loop) drain() {
 	}
 }
 
-// await runs then on this loop when w is over.
-func (l *loop) await(w *broker.Wait, then func(error)) {
-	l.broker.Await(w, func(err error) { l.net.Post(func() { then(err) }) })
-}
-
 // budget is the memory that large requests share. Any goroutine may use it.
 type budget struct {
 	limit int64
