@@ -8,9 +8,11 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=devel
+# Without --build-arg VERSION=…, the program has the version that its source names. Even an empty variable would override that.
+ARG VERSION=
 ARG REVISION=
-RUN make build VERSION="$VERSION" REVISION="$REVISION" && mkdir -p /image/data /image/tmp && chmod 1777 /image/tmp && cp bin/ayder /image/ayder
+RUN [ -n "$VERSION" ] || unset VERSION; make build
+RUN mkdir -p /image/data /image/tmp && chmod 1777 /image/tmp && cp bin/ayder /image/ayder
 
 # Makes the certificates for mutual TLS between cluster nodes; deploy/compose-cluster.yml runs it first.
 FROM build AS certs

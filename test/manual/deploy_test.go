@@ -209,7 +209,7 @@ func TestSeccompProfile(t *testing.T) {
 		}
 	}
 	for _, backend := range proc.Backends(t) {
-		s := proc.Run(t, proc.Options{Backend: backend})
+		s := proc.Run(t, proc.Options{Backend: backend, DefaultSizes: true})
 		trace := filepath.Join(t.TempDir(), "trace")
 		tracer := exec.CommandContext(t.Context(), strace, "-f", "-qq", "-o", trace, "-p", fmt.Sprint(s.Pid()))
 		testkit.Must(t, tracer.Start())
@@ -235,28 +235,6 @@ func TestSeccompProfile(t *testing.T) {
 		if len(seen) < 10 {
 			t.Skip("nothing can be traced here: ", string(calls))
 		}
-	}
-}
-
-// Whatever the image is made of is what the build context lets through.
-func TestImageContextHasWhatTheBuildNeeds(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("builds the program from a copy of the tree")
-	}
-	text := read(t, ".dockerignore")
-	dir := t.TempDir()
-	for line := range strings.Lines(text) {
-		name, ok := strings.CutPrefix(strings.TrimSpace(line), "!")
-		if !ok {
-			continue
-		}
-		proc.CopySource(t, dir, name)
-	}
-	mustRun(t, dir, "make", "build", "VERSION=image", "REVISION=")
-	if out := mustRun(t, dir, filepath.Join(dir, "bin/ayder"), "version"); !strings.Contains(out, "image") {
-		t.Error(out)
 	}
 }
 

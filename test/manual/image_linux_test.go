@@ -13,15 +13,57 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
+// imageBuild is the Dockerfile's command that builds the program, after the defaults of its arguments.
+func imageBuild(t *testing.T) (defaults, command string) {
+	t.Helper()
+	for line := range strings.Lines(read(t, "Dockerfile")) {
+		if arg, ok := strings.CutPrefix(line, "ARG "); ok {
+			defaults += "export " + arg
+		}
+		if run, ok := strings.CutPrefix(line, "RUN "); ok && strings.Contains(run, "make build") {
+			return defaults, run
+		}
+	}
+	t.Fatal("the Dockerfile builds nothing")
+	return "", ""
+}
+
+func TestImageHasTheVersionOfItsSource(t *testing.T) {
+	t.Parallel()
+	tool(t, "make")
+	version := strings.Fields(mustRun(t, root, proc.Binary(t), "version"))[1]
+	defaults, command := imageBuild(t)
+	out := mustRun(t, root, "sh", "-c", defaults+"export MAKEFLAGS=n; "+command)
+	if !strings.Contains(out, " main.version="+version+" ") {
+		t.Errorf("it is not built as %s: %s", version, out)
+	}
+}
+
+// buildImage builds the program as the Dockerfile does, from what .dockerignore lets through, and returns a directory
+// that holds nothing else.
+func buildImage(t *testing.T) string {
+	t.Helper()
+	source := t.TempDir()
+	for line := range strings.Lines(read(t, ".dockerignore")) {
+		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "!"); ok {
+			proc.CopySource(t, source, name)
+		}
+	}
+	defaults, command := imageBuild(t)
+	mustRun(t, source, "sh", "-c", defaults+"VERSION=given; "+command)
+	if out := mustRun(t, source, "bin/ayder", "version"); !strings.Contains(out, "given") {
+		t.Errorf("it lacks the version that was given: %s", out)
+	}
+	return filepath.Join(source, "bin")
+}
+
 // The image, without an engine: a root directory with what the Dockerfile puts there and nothing else, its user, its
 // environment, its entry point, and its health check.
 func TestImageServesFromAnEmptyRoot(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	proc.NotEmulated(t, "the emulator is not in the image")
-	if os.Getuid() != 0 {
-		t.Skip("changing the root takes root")
-	}
+	tool(t, "make")
 	text := read(t, "Dockerfile")
 	for _, line := range []string{
 		"FROM scratch", "USER 65532:65532", `ENTRYPOINT ["/ayder"]`, `CMD ["serve"]`, `CMD ["/ayder", "health"]`,
@@ -31,9 +73,10 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 			t.Fatalf("the Dockerfile lacks %q", line)
 		}
 	}
-	image := t.TempDir()
-	// proc.BuildEnv turns cgo off: the image has nothing to link with.
-	mustRun(t, root, "go", "build", "-o", filepath.Join(image, "ayder"), "./cmd/ayder")
+	image := buildImage(t)
+	if os.Getuid() != 0 {
+		t.Skip("changing the root takes root")
+	}
 	for _, dir := range []string{"data", "tmp"} {
 		testkit.Must(t, os.Mkdir(filepath.Join(image, dir), 0o777))
 		testkit.Must(t, os.Chown(filepath.Join(image, dir), 65532, 65532))
