@@ -2,8 +2,10 @@ package servertest
 
 import (
 	"errors"
+	"io/fs"
 	"log/slog"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -233,6 +235,20 @@ func (s *Server) SetDisk(disk *aoftest.MemFS) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.disk = disk
+}
+
+// LoadDir gives a machine on which nothing runs a new disk, with a copy of a data directory.
+func (s *Server) LoadDir(dir fs.FS) {
+	s.tb.Helper()
+	disk := aoftest.NewMemFS(rand.Uint64())
+	files, err := fs.ReadDir(dir, ".")
+	testkit.Must(s.tb, err)
+	for _, f := range files {
+		content, err := fs.ReadFile(dir, f.Name())
+		testkit.Must(s.tb, err)
+		disk.Put(path.Join(Dir, f.Name()), content)
+	}
+	s.SetDisk(disk)
 }
 
 // Now is the time on the machine's wall clock.
