@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -22,8 +21,7 @@ func (s *set) soon() time.Time { return s.Written.Add(time.Hour) }
 func (s *set) settings(t *testing.T) (args, env []string, kafka string) {
 	kafka, err := testkit.FreeAddr()
 	testkit.Must(t, err)
-	args = slices.Concat(testkit.SmallLog, s.Args, []string{"--kafka-listen", kafka})
-	return args, []string{"RF_BEARER_TOKENS=dev"}, kafka
+	return append([]string{"--kafka-listen", kafka}, s.Args...), []string{"RF_BEARER_TOKENS=dev"}, kafka
 }
 
 // open starts a node on a copy of a data directory, with its clock set to now.
@@ -31,13 +29,7 @@ func (s *set) open(t *testing.T, dir fs.FS, now time.Time) (*servertest.Server, 
 	t.Helper()
 	args, env, kafka := s.settings(t)
 	server := servertest.New(t, servertest.Options{Args: args, Env: env})
-	files, err := fs.ReadDir(dir, ".")
-	testkit.Must(t, err)
-	for _, f := range files {
-		content, err := fs.ReadFile(dir, f.Name())
-		testkit.Must(t, err)
-		server.Disk().Put(path.Join(servertest.Dir, f.Name()), content)
-	}
+	server.LoadDir(dir)
 	server.SetClock(now)
 	server.Start()
 	return server, node{t: t, addr: server.Addr, kafka: kafka, now: now}

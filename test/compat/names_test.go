@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/internal/certs/certstest"
 	"ayder/internal/config"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
@@ -148,11 +149,8 @@ func (n names) addVariables(t *testing.T) {
 
 // busyCluster has certificates and something of every kind, so that every metric has a series.
 func busyCluster(t *testing.T) *cluster.Fixture {
-	c, certs := servertest.NewCluster(t, 2, servertest.Options{}), t.TempDir()
-	for _, n := range c.Nodes {
-		mustAyder(t, "certs", "--dir", certs, n.ID+"="+n.Host)
-		n.UseTLS(certs)
-	}
+	c := servertest.NewCluster(t, 2, servertest.Options{})
+	certstest.New(t).Secure(c.Nodes...)
 	c.Start(c.Nodes...)
 	for _, call := range [][3]string{
 		{"POST", "/broker/topics/t/produce?partition=0", `{"n":1}`},

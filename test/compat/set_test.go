@@ -21,7 +21,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testkit.RunAtOnce(4)
+	testkit.RunAtOnce(8)
 	os.Exit(proc.Main(m))
 }
 
