@@ -47,6 +47,14 @@ func Connect(tb testing.TB, addr string) *Client {
 	return c
 }
 
+// MustFreeAddr is FreeAddr for a test.
+func MustFreeAddr(tb testing.TB) string {
+	tb.Helper()
+	addr, err := FreeAddr()
+	Must(tb, err)
+	return addr
+}
+
 // Must fails the test if there is an error.
 func Must(tb testing.TB, err error) {
 	tb.Helper()
@@ -59,6 +67,16 @@ func Must(tb testing.TB, err error) {
 func Counted(number, size int) []byte {
 	b := fmt.Appendf(nil, "message %d ", number)
 	return append(b, strings.Repeat(string(rune('a'+number%26)), max(0, size-len(b)))...)
+}
+
+// MustDo is Do for a request that must succeed.
+func (c *Client) MustDo(tb testing.TB, method, target, body string) Response {
+	tb.Helper()
+	r, err := c.Do(method, target, []byte(body))
+	if err != nil || r.Status/100 != 2 {
+		tb.Fatalf("%s %s %.200s: %s, %v", method, target, body, &r, err)
+	}
+	return r
 }
 
 // MustProduce appends a message and insists that it is durable.

@@ -44,9 +44,6 @@ func Scratch() (string, error) {
 // Binary returns the path of the program, built at the first call.
 func Binary(tb testing.TB) string {
 	tb.Helper()
-	if os.Getenv("AYDER_TEST_IN_PROCESS") == "1" {
-		tb.Skip("it starts the program, and AYDER_TEST_IN_PROCESS is set")
-	}
 	built.once.Do(buildOnce)
 	if built.err != nil {
 		tb.Fatal(built.err)
