@@ -36,7 +36,8 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 	}
 	group := []byte(*q.Group)
 	if q.Member != nil && x.pin != p.Stream() {
-		if err := l.broker.Fence(&x.Request, group, []byte(*q.Member), *q.Generation, p.Stream()); err != nil {
+		err := l.broker.Members().Fence(&x.Request, group, []byte(*q.Member), *q.Generation, p.Stream())
+		if err != nil {
 			return reply{}, err
 		}
 		if p.Shard() != l.index { // or it would be sent back and forth
@@ -94,7 +95,7 @@ func heartbeat(l *loop, x *exchange) (reply, error) {
 	if !engine.ValidName(q.Member) {
 		return reply{}, wire.ErrBadMemberID
 	}
-	a, err := l.broker.Heartbeat(&x.Request, x.args.group, []byte(q.Member), q.Generation, true)
+	a, err := l.broker.Members().Heartbeat(&x.Request, x.args.group, []byte(q.Member), q.Generation, true)
 	if err != nil {
 		return reply{}, err
 	}

@@ -24,7 +24,7 @@ func kvPut(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	got, err := l.broker.PutKey(key, x.body, x.args.kvOptions(), condition(x.req))
+	got, err := l.broker.Keys().Put(key, x.body, x.args.kvOptions(), condition(x.req))
 	if err != nil {
 		return reply{}, err
 	}
@@ -38,7 +38,7 @@ func kvDelete(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	got, err := l.broker.DeleteKey(&x.Request, key, x.args.kvOptions(), condition(x.req))
+	got, err := l.broker.Keys().Delete(&x.Request, key, x.args.kvOptions(), condition(x.req))
 	if err != nil {
 		return reply{}, err
 	}
@@ -47,7 +47,7 @@ func kvDelete(l *loop, x *exchange) (reply, error) {
 
 // kvKey is the request's key, valid until the loop's next request.
 func (l *loop) kvKey(x *exchange) (broker.Key, error) {
-	key, err := l.broker.Key(&x.Request, l.kvFull, x.args.namespace, x.args.kvKey)
+	key, err := l.broker.Keys().Route(&x.Request, l.kvFull, x.args.namespace, x.args.kvKey)
 	l.kvFull = key.Full
 	return key, err
 }
@@ -81,7 +81,7 @@ func (a *ack) appendKV(b []byte, o broker.Outcome) []byte {
 // kvFind looks the request's key up.
 func (l *loop) kvFind(x *exchange) (key broker.Key, e engine.KVEntry, err error) {
 	if key, err = l.kvKey(x); err == nil {
-		e, err = l.broker.GetKey(&x.Request, key)
+		e, err = l.broker.Keys().Get(&x.Request, key)
 	}
 	return key, e, err
 }
@@ -105,7 +105,7 @@ func (l *loop) appendTTL(b []byte, x *exchange, expiry uint64) []byte {
 	if expiry == 0 {
 		return append(b, `,"ttl_ms":null`...)
 	}
-	now := max(l.broker.KeyTime(&x.Request), l.broker.Shard().TimeMs())
+	now := max(l.broker.Keys().TimeMs(&x.Request), l.broker.Shard().TimeMs())
 	return jsonscan.AppendUintMember(b, "ttl_ms", max(expiry, now)-now)
 }
 

@@ -24,7 +24,7 @@ func kvList(l *loop, x *exchange) (reply, error) {
 		after = nil
 	}
 	pg := kvPage{loop: l, x: x, out: append(l.body[:0], `{"keys":[`...)}
-	l.broker.Shard().KV().List(a.namespace, a.prefix, after, l.broker.KeyTime(&x.Request), pg.add)
+	l.broker.Shard().KV().List(a.namespace, a.prefix, after, l.broker.Keys().TimeMs(&x.Request), pg.add)
 	l.body = pg.finish(int64(l.engine.KVEnd(at.Bucket)) - 1)
 	if !l.mayKeep(len(l.body)) {
 		return reply{}, errUnread

@@ -49,10 +49,10 @@ func poll(l *loop, x *exchange) (reply, error) {
 	}
 	if x.poll == nil {
 		if x.poll = (&memberPoll{known: a.generation}); !a.has(pGeneration) {
-			x.poll.known = l.broker.Told(a.group, a.member)
+			x.poll.known = l.broker.Members().Told(a.group, a.member)
 		}
 	}
-	mine, err := l.broker.Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
+	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
 	if err != nil {
 		return reply{}, err
 	}
@@ -66,7 +66,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 	}
 	pp := &pollPage{conn: x.conn, meta: x.meta, assignment: mine, limit: a.limit, bytes: a.maxBytes}
 	pp.page.Base64 = a.b64
-	if polls, list := l.broker.Polled(mine, !a.has(pGeneration)), x.poll.positions; len(list) > 0 {
+	if polls, list := l.broker.Members().Polled(mine, !a.has(pGeneration)), x.poll.positions; len(list) > 0 {
 		first := polls % uint32(len(list)) // another each time, because the first may take more than its share
 		pp.list = slices.Concat(list[first:], list[:first])
 	}

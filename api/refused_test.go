@@ -19,7 +19,7 @@ func (f *clusterFixture) heard() string {
 	l, heard := f.server.loops[engine.CatalogueShard], make(chan string)
 	l.net.Post(func() {
 		var all []string
-		for group, members := range l.peek("sessions", "groups").Seq2() {
+		for group, members := range l.peek("members", "groups").Seq2() {
 			for id, s := range members.Seq2() {
 				all = append(all, fmt.Sprint(group, "/", id, " ", s.Elem()))
 			}

@@ -22,10 +22,11 @@ func PartitionOfKey(key []byte, n uint32) uint32 {
 // spreading messages within a batch would only shrink its sections and every consumer's page. Each loop starts at its
 // own index.
 func (l *Loop) Turn() uint32 {
-	if l.open == nil || l.open.batch.Empty() {
-		l.turns++
+	bs := &l.batches
+	if bs.open == nil || bs.open.batch.Empty() {
+		bs.turns++
 	}
-	return l.turns - 1 + uint32(l.index)
+	return bs.turns - 1 + uint32(l.index)
 }
 
 // Appender is reserved space for one request's messages. It is valid until the loop's next operation.
@@ -40,7 +41,7 @@ type Appender struct {
 // change of leader waits for a commit, while the shard claims a range of offsets through the log.
 func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Appender, error) {
 	if !partitions[0].Rocket() {
-		c, err := l.room(aof.NoData, size)
+		c, err := l.batches.room(aof.NoData, size)
 		return Appender{l, c}, err
 	}
 	var last *record.Batch
@@ -48,7 +49,7 @@ func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Append
 		if p.RocketReady(count) {
 			continue
 		}
-		c, err := l.room(aof.NoCommits, 2*record.SectionHeaderBytes)
+		c, err := l.batches.room(aof.NoCommits, 2*record.SectionHeaderBytes)
 		if err != nil {
 			return Appender{}, err
 		}

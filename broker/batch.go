@@ -3,20 +3,66 @@ package broker
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/metrics"
 	"ayder/internal/record"
 	"ayder/netpoll"
 	"ayder/raftlog"
 )
 
-// commit is one batch and those who wait for it.
+// batcher collects a loop's writes in batches, and sees each through the log.
 //
 // Group commit paces itself by the disk. What arrived in one turn is in the open batch at EndTurn. That goes to the log
 // if fewer than Options.CommitsInFlight batches are under way, and else keeps filling (see also gather.go).
+type batcher struct {
+	loop   *Loop
+	log    Log
+	shared Shared // the log, if it is one
+	failed error  // why the log stopped
+	stats  *metrics.CommitStats
+
+	open     *commit       // being filled; nil until a request needs it
+	inFlight []*commit     // given to the log, oldest first
+	idle     []*commit     // for reuse
+	turns    uint32        // batches begun, for round robin
+	unseenMs atomic.Uint64 // read by workers: see Broker.settled
+
+	gathering   gathering
+	clients     closedLoop
+	slowCommits int // in a row, up to slowCommitsMax, that took longer than Options.BusyPollNs
+}
+
+func (bs *batcher) start(l *Loop) {
+	bs.loop, bs.stats = l, metrics.NewCommitStats()
+	var err error
+	wake := func() { l.net.Post(func() {}) } // Any post ends the wait, and EndTurn delivers.
+	if bs.log, err = l.broker.options.OpenLog(l.net, wake); err != nil {
+		bs.log = brokenLog{err}
+		bs.fail(fmt.Errorf("loop %d: %w", l.index, err))
+	}
+	bs.shared, _ = bs.log.(Shared)
+}
+
+// brokenLog refuses everything.
+type brokenLog struct{ err error }
+
+func (b brokenLog) Admit() error { return b.err }
+
+func (b brokenLog) Append(*record.Batch) { panic("bug: append to a log that admits nothing") }
+
+func (b brokenLog) Deliver() {}
+
+func (bs *batcher) busy() bool {
+	return len(bs.inFlight) > 0 || bs.open != nil || bs.shared != nil && bs.shared.Writing()
+}
+
+// commit is one batch and those who wait for it.
 type commit struct {
 	batch     *record.Batch
 	loop      *Loop
@@ -37,34 +83,34 @@ type commit struct {
 
 // room returns the open batch with room for size more bytes, and opens one if need be. On a full disk the log has space
 // for small commands only, so each write names the shortage from which on it is refused.
-func (l *Loop) room(refused aof.Shortage, size int) (*commit, error) {
-	if size > l.broker.options.FrameBytesMax-batchOverheadMax {
+func (bs *batcher) room(refused aof.Shortage, size int) (*commit, error) {
+	if size > bs.loop.broker.options.FrameBytesMax-batchOverheadMax {
 		return nil, problem.TooLarge.With(
 			"the lines with their keys and headers are too large for one batch; split them")
 	}
-	if l.failed != nil { // even if one is open: the batches that it builds on may have failed
+	if bs.failed != nil { // even if one is open: the batches that it builds on may have failed
 		return nil, problem.StorageFailed
 	}
-	c := l.open
+	c := bs.open
 	switch {
 	case c == nil:
 	case c.shortage >= refused:
 		return nil, problem.DiskFull
 	case c.takes(size):
-		if !l.claim(c.batch.Size() + size) {
+		if !bs.claim(c.batch.Size() + size) {
 			return nil, ErrStall
 		}
 		return c, nil
-	case !l.submit():
+	case !bs.submit():
 		return nil, ErrStall
 	}
-	return l.openCommit(refused, size)
+	return bs.openCommit(refused, size)
 }
 
 // opener is room for the engine's commands, which ask for a batch only if they have something to write.
-func (l *Loop) opener(refused aof.Shortage) engine.Opener {
+func (bs *batcher) opener(refused aof.Shortage) engine.Opener {
 	return func(size int) (*record.Batch, error) {
-		c, err := l.room(refused, size)
+		c, err := bs.room(refused, size)
 		if err != nil {
 			return nil, err
 		}
@@ -72,34 +118,35 @@ func (l *Loop) opener(refused aof.Shortage) engine.Opener {
 	}
 }
 
-func (l *Loop) openCommit(refused aof.Shortage, size int) (*commit, error) {
-	shortage, err := l.admit()
+func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
+	l := bs.loop
+	shortage, err := bs.admit()
 	switch {
 	case err != nil:
 		return nil, err
 	case shortage >= refused:
 		return nil, problem.DiskFull
-	case !l.claim(size):
+	case !bs.claim(size):
 		return nil, ErrStall
 	}
-	c := l.newCommit()
+	c := bs.newCommit()
 	c.shortage, c.term = shortage, l.term.number
-	c.wallMs = l.stamp()
+	c.wallMs = bs.stamp()
 	l.broker.clock.advance(c.batch)
 	if disks := l.broker.options.WriteDisks; disks > 0 && l.replicas != nil {
 		l.concern = concernOf(disks, l.replicas.Holders(0))
 	}
-	l.open = c
+	bs.open = c
 	return c, nil
 }
 
 // claim makes sure that the log has room for an open batch of size bytes. It asks in steps, so that most requests take
 // no lock.
-func (l *Loop) claim(size int) bool {
-	return l.shared == nil || l.shared.Claim((size/batchOverheadMax+2)*batchOverheadMax)
+func (bs *batcher) claim(size int) bool {
+	return bs.shared == nil || bs.shared.Claim((size/batchOverheadMax+2)*batchOverheadMax)
 }
 
-// takes tells whether a request of size bytes may still go into c.
+// takes reports whether a request of size bytes may still go into c.
 func (c *commit) takes(size int) bool {
 	if c.batch.Empty() && len(c.waiters) == 0 {
 		return true
@@ -112,11 +159,12 @@ func (c *commit) takes(size int) bool {
 }
 
 // admit asks the log whether another batch may be opened, and during what shortage.
-func (l *Loop) admit() (aof.Shortage, error) {
+func (bs *batcher) admit() (aof.Shortage, error) {
+	l := bs.loop
 	if l.term.over {
 		return aof.NoShortage, ErrNotLeader
 	}
-	err := l.log.Admit()
+	err := bs.log.Admit()
 	switch {
 	case err == nil:
 		return aof.NoShortage, nil
@@ -133,109 +181,111 @@ func (l *Loop) admit() (aof.Shortage, error) {
 		}
 		return aof.NoRoom, nil
 	}
-	l.fail(err)
+	bs.fail(err)
 	return aof.NoShortage, problem.StorageFailed.With("%v", err)
 }
 
-func (l *Loop) newCommit() *commit {
-	if n := len(l.idle); n > 0 {
-		c := l.idle[n-1]
-		l.idle = l.idle[:n-1]
+func (bs *batcher) newCommit() *commit {
+	if n := len(bs.idle); n > 0 {
+		c := bs.idle[n-1]
+		bs.idle = bs.idle[:n-1]
 		return c
 	}
-	c := &commit{batch: record.NewBatch(), loop: l}
+	c := &commit{batch: record.NewBatch(), loop: bs.loop}
 	c.batch.Tag = c
-	c.batch.Done = l.done
-	c.onSynced = func(*record.Batch) { c.synced = true; l.waits.scan(netpoll.Now()) }
+	c.batch.Done = bs.done
+	c.onSynced = func(*record.Batch) { c.synced = true; bs.loop.waits.scan(netpoll.Now()) }
 	return c
 }
 
 // inFlightMax is how many batches may be under way for c to follow them at once. A batch that nobody
 // waits for gains nothing from overlapping another: it goes on filling, which costs fewer commits.
-func (l *Loop) inFlightMax(c *commit) int {
+func (bs *batcher) inFlightMax(c *commit) int {
 	if len(c.waiters) == 0 && c.batch.Fits(0, BatchBytes) {
 		return 1
 	}
-	return l.broker.options.CommitsInFlight
+	return bs.loop.broker.options.CommitsInFlight
 }
 
 // submit gives the open batch to the log if that may take one more now.
-func (l *Loop) submit() bool {
-	c := l.open
-	if c == nil || len(l.inFlight) >= l.inFlightMax(c) {
+func (bs *batcher) submit() bool {
+	c := bs.open
+	if c == nil || len(bs.inFlight) >= bs.inFlightMax(c) {
 		return c == nil
 	}
-	l.open = nil
+	bs.open = nil
 	if c.batch.Empty() { // every request that wanted it was refused
-		if l.shared != nil {
-			l.shared.Release()
+		if bs.shared != nil {
+			bs.shared.Release()
 		}
-		l.idle = append(l.idle, c)
+		bs.idle = append(bs.idle, c)
 		return true
 	}
-	l.broker.clock.advance(c.batch) // idempotency keys and retention count from the frame's time
+	bs.loop.broker.clock.advance(c.batch) // idempotency keys and retention count from the frame's time
 	c.submitted = netpoll.Now()
-	l.inFlight = append(l.inFlight, c)
-	l.log.Append(c.batch)
+	bs.inFlight = append(bs.inFlight, c)
+	bs.log.Append(c.batch)
 	return true
 }
 
 // LastBatch is the newest batch that is not committed, nil if there is none.
 func (l *Loop) LastBatch() *record.Batch {
-	if l.open != nil && !l.open.batch.Empty() {
-		return l.open.batch
+	bs := &l.batches
+	if bs.open != nil && !bs.open.batch.Empty() {
+		return bs.open.batch
 	}
-	if n := len(l.inFlight); n > 0 {
-		return l.inFlight[n-1].batch
+	if n := len(bs.inFlight); n > 0 {
+		return bs.inFlight[n-1].batch
 	}
 	return nil
 }
 
 // uncommitted yields the batches in flight, oldest first, and then the open one.
-func (l *Loop) uncommitted(yield func(*commit) bool) {
-	for _, c := range l.inFlight {
+func (bs *batcher) uncommitted(yield func(*commit) bool) {
+	for _, c := range bs.inFlight {
 		if !yield(c) {
 			return
 		}
 	}
-	if l.open != nil {
-		yield(l.open)
+	if bs.open != nil {
+		yield(bs.open)
 	}
 }
 
 // done is called by the log, in log order: the batch is durable, or leadership was lost, or the log has stopped.
-func (l *Loop) done(b *record.Batch, err error) {
+func (bs *batcher) done(b *record.Batch, err error) {
+	l := bs.loop
 	c, lost := b.Tag.(*commit), errors.Is(err, raftlog.ErrLeadershipLost)
 	if lost && c.term == l.term.number {
 		l.endTermAt(c, err) // which fails the waiters of this batch and of all after it
 	}
-	i := slices.Index(l.inFlight, c)
-	if i < 0 || i > 0 && c.term == l.term.number && l.inFlight[i-1].term == c.term {
+	i := slices.Index(bs.inFlight, c)
+	if i < 0 || i > 0 && c.term == l.term.number && bs.inFlight[i-1].term == c.term {
 		panic("bug: batches became durable out of order")
 	}
-	l.inFlight = slices.Delete(l.inFlight, i, i+1)
+	bs.inFlight = slices.Delete(bs.inFlight, i, i+1)
 
 	at := netpoll.Now()
 	switch {
 	case err == nil:
-		l.gatherAfter(c, at)
-		l.timeCommit(at - c.submitted)
+		bs.gatherAfter(c, at)
+		bs.timeCommit(at - c.submitted)
 		l.apply(c)
-		l.commits.Observe(at-c.submitted, c.messages, b.Size())
+		bs.stats.Observe(at-c.submitted, c.messages, b.Size())
 		l.waits.committed(c, at)
 	case lost:
-		l.commits.Failures.Add(1)
+		bs.stats.Failures.Add(1)
 		c.fail(problem.LeadershipLost)
 	default:
-		l.commits.Failures.Add(1)
-		l.fail(err)
+		bs.stats.Failures.Add(1)
+		bs.fail(err)
 		l.waits.endTrailing()
 		l.shard.RollbackCommands()
 		c.fail(problem.StorageFailed)
 	}
-	l.recycle(c)
-	if len(l.inFlight) > 0 && l.inFlight[0].synced {
-		l.waits.scan(at) // what waited behind this batch's answers may go
+	bs.recycle(c)
+	if len(bs.inFlight) > 0 && bs.inFlight[0].synced {
+		l.waits.scan(at) // what waited for this batch's responses may go
 	}
 }
 
@@ -265,19 +315,19 @@ func (l *Loop) applied(f *record.Frame, err error) {
 	l.notifier.applied(f)
 }
 
-// recycle makes a commit that owes nothing ready for use again.
-func (l *Loop) recycle(c *commit) {
+// recycle makes a commit whose waiters were all told ready for use again.
+func (bs *batcher) recycle(c *commit) {
 	clear(c.waiters)
 	c.waiters, c.messages, c.synced, c.pipelines, c.expires = c.waiters[:0], 0, false, false, false
 	c.batch.Reset(batchBytesKept)
-	l.idle = append(l.idle, c)
+	bs.idle = append(bs.idle, c)
 }
 
 // fail notes that the log has stopped. The open batch goes to the log like any other: it comes back with the error
-// after those in flight, so that answers keep their order.
-func (l *Loop) fail(err error) {
-	l.failed = cmp.Or(l.failed, err)
-	if l.broker.failure.CompareAndSwap(nil, &err) {
-		l.broker.options.Logger.Error("the log has stopped: every write is refused from now on", "error", err)
+// after those in flight, so that responses keep their order.
+func (bs *batcher) fail(err error) {
+	bs.failed = cmp.Or(bs.failed, err)
+	if bs.loop.broker.failure.CompareAndSwap(nil, &err) {
+		bs.loop.broker.options.Logger.Error("the log has stopped: every write is refused from now on", "error", err)
 	}
 }

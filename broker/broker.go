@@ -158,7 +158,7 @@ func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
 func (b *Broker) Checkpoint(done func(payload []byte)) {
 	complete := make([]bool, len(b.loops))
 	begin := func(l *Loop) *engine.Capture {
-		l.log.Deliver() // applies what is durable
+		l.batches.log.Deliver() // applies what is durable
 		c := l.shard.BeginCapture()
 		complete[l.index] = c.Collect(captureSteps)
 		return c

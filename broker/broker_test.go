@@ -68,11 +68,11 @@ func (f *fixture) appendWaitAndRead(p *engine.Partition) {
 func (f *fixture) commitAsMember(p *engine.Partition, generation uint64) {
 	r, group, id := new(Request), []byte("g"), []byte("m")
 	f.on(Catalogue, func(l *Loop) {
-		_, err := l.Heartbeat(r, group, id, generation, true)
-		if err = errors.Join(err, l.Fence(r, group, id, generation, p.Stream())); err != nil {
+		_, err := l.members.Heartbeat(r, group, id, generation, true)
+		if err = errors.Join(err, l.members.Fence(r, group, id, generation, p.Stream())); err != nil {
 			f.t.Error(err)
 		}
-		if err := l.Fence(r, group, id, generation+1, p.Stream()); !errors.Is(err, problem.Fenced) {
+		if err := l.members.Fence(r, group, id, generation+1, p.Stream()); !errors.Is(err, problem.Fenced) {
 			f.t.Error("another generation: ", err)
 		}
 	})
@@ -89,7 +89,7 @@ func streamOf(namespace string) record.Stream {
 // withKey runs an operation on the key k of a namespace, and waits for its commit.
 func (f *fixture) withKey(namespace string, operation func(*Loop, Key) (Write, error)) error {
 	return <-f.write(streamOf(namespace), func(l *Loop) (*record.Batch, error) {
-		k, err := l.Key(new(Request), nil, []byte(namespace), []byte("k"))
+		k, err := l.keys.Route(new(Request), nil, []byte(namespace), []byte("k"))
 		if err != nil {
 			return nil, err
 		}
@@ -101,11 +101,11 @@ func (f *fixture) withKey(namespace string, operation func(*Loop, Key) (Write, e
 func (f *fixture) putGetAndDelete(namespace string) {
 	var entry engine.KVEntry
 	get := func(l *Loop, k Key) (_ Write, err error) {
-		entry, err = l.GetKey(new(Request), k)
+		entry, err = l.keys.Get(new(Request), k)
 		return Write{}, err
 	}
 	create := func(l *Loop, k Key) (Write, error) {
-		return l.PutKey(k, []byte("v"), engine.KVOptions{HasCAS: true}, nil)
+		return l.keys.Put(k, []byte("v"), engine.KVOptions{HasCAS: true}, nil)
 	}
 	f.must(f.withKey(namespace, create))
 	if err := f.withKey(namespace, create); !errors.Is(err, problem.CASMismatch) {
@@ -116,7 +116,7 @@ func (f *fixture) putGetAndDelete(namespace string) {
 		f.t.Errorf("the value is %q", got)
 	}
 	f.must(f.withKey(namespace, func(l *Loop, k Key) (Write, error) {
-		return l.DeleteKey(new(Request), k, engine.KVOptions{}, nil)
+		return l.keys.Delete(new(Request), k, engine.KVOptions{}, nil)
 	}))
 	if err := f.withKey(namespace, get); !errors.Is(err, problem.UnknownKey) {
 		f.t.Error("after the deletion: ", err)

@@ -33,7 +33,7 @@ func TestUndoneBeforeTheAnswer(t *testing.T) {
 		answered := f.begin(change)
 		f.awaitCommits(1)
 		f.releaseThen(func(l *Loop) error {
-			c, err := undo(l.shard, l.opener(aof.NoData))
+			c, err := undo(l.shard, l.batches.opener(aof.NoData))
 			if c.Made == nil {
 				return fmt.Errorf("it cannot be undone: %v", err)
 			}
@@ -90,7 +90,7 @@ func TestResetOfATopicMadeAnew(t *testing.T) {
 	deleted := f.begin(func(c *Call) error { return c.DeleteTopic("t") })
 	f.awaitCommits(2)
 	f.releaseThen(func(l *Loop) error {
-		c, err := l.room(aof.NoData, commandBytes)
+		c, err := l.batches.room(aof.NoData, commandBytes)
 		if err == nil {
 			_, err = l.shard.Catalogue().CreateTopic(c.batch, spec)
 		}

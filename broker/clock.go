@@ -88,22 +88,22 @@ func (c *logClock) follow(f *record.Frame) {
 }
 
 // stamp is the time for the messages of a batch that is being opened.
-func (l *Loop) stamp() uint64 {
-	if l.unseenMs.Load() == 0 { // before the stamp is taken, so that settled is never later than it
-		l.unseenMs.Store(l.broker.clock.stamped.Load())
+func (bs *batcher) stamp() uint64 {
+	if bs.unseenMs.Load() == 0 { // before the stamp is taken, so that settled is never later than it
+		bs.unseenMs.Store(bs.loop.broker.clock.stamped.Load())
 	}
-	return l.broker.clock.stamp()
+	return bs.loop.broker.clock.stamp()
 }
 
 // noteUnseen publishes the stamp of this loop's oldest batch that is not visible yet, 0 if there is none.
-func (l *Loop) noteUnseen() {
+func (bs *batcher) noteUnseen() {
 	switch {
-	case len(l.inFlight) > 0:
-		l.unseenMs.Store(l.inFlight[0].wallMs)
-	case l.open != nil:
-		l.unseenMs.Store(l.open.wallMs)
+	case len(bs.inFlight) > 0:
+		bs.unseenMs.Store(bs.inFlight[0].wallMs)
+	case bs.open != nil:
+		bs.unseenMs.Store(bs.open.wallMs)
 	default:
-		l.unseenMs.Store(0)
+		bs.unseenMs.Store(0)
 	}
 }
 
@@ -112,7 +112,7 @@ func (l *Loop) noteUnseen() {
 func (b *Broker) settled() uint64 {
 	at := b.clock.stamp()
 	for _, l := range b.loops {
-		if ms := l.unseenMs.Load(); ms != 0 {
+		if ms := l.batches.unseenMs.Load(); ms != 0 {
 			at = min(at, ms)
 		}
 	}

@@ -37,10 +37,10 @@ func (c *closedLoop) wrote(now int64) {
 }
 
 // observeClients takes the end of a commit, and decides whether the next one waits for its clients.
-func (l *Loop) observeClients(done *commit, at int64) {
-	c, took := &l.clients, at-done.submitted
+func (bs *batcher) observeClients(done *commit, at int64) {
+	c, took := &bs.clients, at-done.submitted
 	waiters := len(done.waiters)
-	for next := range l.uncommitted {
+	for next := range bs.uncommitted {
 		waiters += len(next.waiters)
 	}
 	same := waiters == c.waiters
@@ -53,8 +53,8 @@ func (l *Loop) observeClients(done *commit, at int64) {
 		return
 	}
 	closed := same && at-c.lastWrite >= took/4 && closedLoopClientsMin <= waiters && waiters <= closedLoopClientsMax
-	pays := (l.replicas != nil || took >= slowDiskNs) && done.batch.Size() <= closedLoopBytesMax
-	if closed && pays && len(l.inFlight) == 0 { // the clients of a batch in flight would not be back in time
+	pays := (bs.loop.replicas != nil || took >= slowDiskNs) && done.batch.Size() <= closedLoopBytesMax
+	if closed && pays && len(bs.inFlight) == 0 { // the clients of a batch in flight would not be back in time
 		c.trying, c.until = true, at+min(2*took, closedLoopWaitMaxNs)
 		c.returned, c.heldNs = 0, 0
 	}
@@ -69,7 +69,7 @@ func (c *closedLoop) check(hit bool) {
 	c.pause = c.backoff
 }
 
-// holds tells whether the open batch waits for more of the clients. A write with ConcernAsync is never held.
+// holds reports whether the open batch waits for more of the clients. A write with ConcernAsync is never held.
 func (c *closedLoop) holds(open *commit, now int64) bool {
 	if open == nil || len(open.waiters) == 0 || now >= c.until {
 		return false

@@ -47,8 +47,9 @@ func (m load) latency(waits bool) time.Duration {
 		return int64(float64(d) * (1 + spread*(2*random.Float64()-1)))
 	}
 	l := &Loop{broker: &Broker{options: Options{CommitsInFlight: m.inFlight}}, replicas: struct{ Replicated }{}}
+	bs := &batcher{loop: l}
 	if !waits {
-		l.clients.pause = math.MaxInt
+		bs.clients.pause = math.MaxInt
 	}
 	length := modelCommits * int64(m.commit)
 	due := m.arrivals(random, length)
@@ -56,9 +57,9 @@ func (m load) latency(waits bool) time.Duration {
 	var total, writes, lastEnd int64
 	for now := int64(0); now < length; now += modelStep {
 		for len(ends) > 0 && ends[0] <= now {
-			c := l.inFlight[0]
-			l.inFlight, ends = l.inFlight[1:], ends[1:]
-			l.observeClients(c, now)
+			c := bs.inFlight[0]
+			bs.inFlight, ends = bs.inFlight[1:], ends[1:]
+			bs.observeClients(c, now)
 			for _, w := range c.waiters {
 				from, back := w.To.(*modelClient), now+modelStep+about(m.away, 0.5)
 				if from.writes++; from.first && m.late > 0 && from.writes%m.lateIn == 0 {
@@ -70,13 +71,13 @@ func (m load) latency(waits bool) time.Duration {
 			}
 		}
 		for _, from := range due[now/modelStep] {
-			if l.open == nil {
-				l.open = &commit{batch: record.NewBatch(), loop: l}
+			if bs.open == nil {
+				bs.open = &commit{batch: record.NewBatch(), loop: l}
 			}
-			l.open.waiters, from.sent = append(l.open.waiters, Waiter{To: from}), now
-			l.clients.wrote(now)
+			bs.open.waiters, from.sent = append(bs.open.waiters, Waiter{To: from}), now
+			bs.clients.wrote(now)
 		}
-		if l.open == nil || l.clients.holds(l.open, now) || len(l.inFlight) == m.inFlight || !l.worthSubmitting() {
+		if bs.open == nil || bs.clients.holds(bs.open, now) || len(bs.inFlight) == m.inFlight || !bs.worthSubmitting() {
 			continue
 		}
 		if m.overlaps {
@@ -84,8 +85,8 @@ func (m load) latency(waits bool) time.Duration {
 		} else {
 			lastEnd = max(now, lastEnd) + about(m.commit, 0.1)
 		}
-		l.open.submitted = now
-		l.inFlight, ends, l.open = append(l.inFlight, l.open), append(ends, lastEnd), nil
+		bs.open.submitted = now
+		bs.inFlight, ends, bs.open = append(bs.inFlight, bs.open), append(ends, lastEnd), nil
 	}
 	return time.Duration(total / writes)
 }
@@ -155,16 +156,16 @@ func TestWhichClientsAreWaitedFor(t *testing.T) {
 	} {
 		done := &commit{batch: record.NewBatch(), waiters: make([]Waiter, c.clients)}
 		done.batch.Load(&record.Header{}, make([]byte, c.bytes))
-		l := &Loop{}
+		bs := &batcher{loop: &Loop{}}
 		if !c.alone {
-			l.replicas = struct{ Replicated }{}
+			bs.loop.replicas = struct{ Replicated }{}
 		}
 		if c.inFlight {
-			l.inFlight = []*commit{done}
+			bs.inFlight = []*commit{done}
 		}
-		l.observeClients(done, c.took)
-		l.observeClients(done, c.took)
-		if wait := max(l.clients.until-c.took, 0); wait != c.wait {
+		bs.observeClients(done, c.took)
+		bs.observeClients(done, c.took)
+		if wait := max(bs.clients.until-c.took, 0); wait != c.wait {
 			t.Errorf("%s: waits %d ns, want %d", why, wait, c.wait)
 		}
 	}
@@ -174,13 +175,15 @@ func TestWaitingForClientsEnds(t *testing.T) {
 	f := newFixture(t, 1)
 	p := f.create("t", 1).Partition(0)
 	expect := func(clients int, wait time.Duration) {
-		f.on(p.Stream(), func(l *Loop) { l.clients = closedLoop{waiters: clients, until: netpoll.Now() + int64(wait)} })
+		f.on(p.Stream(), func(l *Loop) {
+			l.batches.clients = closedLoop{waiters: clients, until: netpoll.Now() + int64(wait)}
+		})
 	}
 
 	expect(3, time.Hour)
 	first, second := f.append(p, "a"), f.append(p, "b")
 	f.on(p.Stream(), func(l *Loop) {
-		if l.submitGathered(); l.openWaiters() != 2 {
+		if l.batches.submitGathered(); l.batches.openWaiters() != 2 {
 			t.Error("the batch went without the third client")
 		}
 	})

@@ -10,10 +10,10 @@
 //	append            Reserve, Appender.Append, Park
 //	read              OpenPartition, Reader, Offload
 //	wait              Subscribe, SetTimer
-//	commit an offset  Fence, CommitOffset, Park
-//	stay in a group   Heartbeat
+//	commit an offset  Members.Fence, CommitOffset, Park
+//	stay in a group   Members
 //	work queues       OpenQueue, Queue.Take, Queue.Settle, Park
-//	keys              Key, PutKey, DeleteKey, GetKey
+//	keys              Keys
 //	durable streams   Streams
 //
 // A front end gives such a request to [Loop.Run] as a [Task]. An operation that cannot complete here and now returns

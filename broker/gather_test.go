@@ -38,7 +38,7 @@ func TestAStragglerWaitsForCompany(t *testing.T) {
 	})
 	second := f.append(p, "b")
 	f.on(p.Stream(), func(l *Loop) {
-		if l.submitGathered(); len(l.inFlight) != 1 {
+		if l.batches.submitGathered(); len(l.batches.inFlight) != 1 {
 			t.Error("one write was sent behind a batch of two")
 		}
 	})

@@ -171,6 +171,6 @@ func member(id string) engine.Member {
 }
 
 func (f *fixture) isMember(id string) (is bool) {
-	f.on(Catalogue, func(l *Loop) { is = l.assignment([]byte("g"), []byte(id)).Member != nil })
+	f.on(Catalogue, func(l *Loop) { is = l.members.assignment([]byte("g"), []byte(id)).Member != nil })
 	return is
 }

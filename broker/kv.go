@@ -17,16 +17,25 @@ const (
 	kvExpireIdle   = 100 * time.Millisecond // between looks while keys that may expire are in flight
 )
 
+// Keys is a loop's part of the key-value store: the buckets that it owns, and the expiry of their keys.
+type Keys struct {
+	loop    *Loop
+	checkAt int64 // when to look for keys that have expired; 0: none is known of
+}
+
+// Keys returns the loop's part of the key-value store.
+func (l *Loop) Keys() *Keys { return &l.keys }
+
 // Key names an entry of the key-value store. Keys live in the shard that owns their bucket, values in the log.
 type Key struct {
 	Bucket uint32
 	Full   []byte // namespace and key, as the engine has them
 }
 
-// Key encodes a key into buf, and routes r to its bucket.
-func (l *Loop) Key(r *Request, buf, namespace, key []byte) (Key, error) {
+// Route encodes a key into buf, and routes r to its bucket.
+func (ks *Keys) Route(r *Request, buf, namespace, key []byte) (Key, error) {
 	k := Key{engine.KVBucketOf(namespace), engine.AppendKVKey(buf[:0], namespace, key)}
-	return k, l.Route(r, engine.KVStream(k.Bucket))
+	return k, ks.loop.Route(r, engine.KVStream(k.Bucket))
 }
 
 // Condition may refuse a change to a key whose version, counting writes in flight, is cas (0 if the key does not
@@ -40,26 +49,27 @@ type Write struct {
 	CAS     uint64        // of a key, its new version
 }
 
-// PutKey gives a key a value. It may build on a write in flight without waiting for that.
-func (l *Loop) PutKey(k Key, value []byte, o engine.KVOptions, condition Condition) (Write, error) {
-	c, err := l.roomForKey(aof.NoData, k, len(value), condition)
+// Put gives a key a value. It may build on a write in flight without waiting for that.
+func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition) (Write, error) {
+	c, err := ks.room(aof.NoData, k, len(value), condition)
 	if err != nil {
 		return Write{}, err
 	}
-	got, err := l.shard.KV().Put(c.batch, k.Bucket, k.Full, value, o)
+	got, err := ks.loop.shard.KV().Put(c.batch, k.Bucket, k.Full, value, o)
 	if err != nil {
 		return Write{}, kvError(err, got.CAS)
 	}
 	if o.TTLMs > 0 {
-		l.checkKeysBy(l.net.Now() + int64(min(o.TTLMs, 1000))*1e6)
+		ks.checkBy(ks.loop.net.Now() + int64(min(o.TTLMs, 1000))*1e6)
 	}
 	c.messages++
 	return Write{c.batch, true, got.CAS}, nil
 }
 
-// DeleteKey removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see Verify).
-func (l *Loop) DeleteKey(r *Request, k Key, o engine.KVOptions, condition Condition) (Write, error) {
-	c, err := l.roomForKey(aof.NoKeyDeletes, k, 0, condition)
+// Delete removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see Verify).
+func (ks *Keys) Delete(r *Request, k Key, o engine.KVOptions, condition Condition) (Write, error) {
+	l := ks.loop
+	c, err := ks.room(aof.NoKeyDeletes, k, 0, condition)
 	if err != nil {
 		return Write{}, err
 	}
@@ -75,8 +85,9 @@ func (l *Loop) DeleteKey(r *Request, k Key, o engine.KVOptions, condition Condit
 	return Write{}, l.confirm(r)
 }
 
-func (l *Loop) roomForKey(refused aof.Shortage, k Key, valueBytes int, condition Condition) (*commit, error) {
-	c, err := l.room(refused, len(k.Full)+valueBytes+kvRecordsBytes)
+func (ks *Keys) room(refused aof.Shortage, k Key, valueBytes int, condition Condition) (*commit, error) {
+	l := ks.loop
+	c, err := l.batches.room(refused, len(k.Full)+valueBytes+kvRecordsBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -98,23 +109,24 @@ func kvError(err error, current uint64) error {
 	return err
 }
 
-// KeyTime is the time against which keys expire for r. On a follower only logged expiries count.
-func (l *Loop) KeyTime(r *Request) uint64 {
+// TimeMs is the time against which keys expire for r. On a follower only logged expiries count.
+func (ks *Keys) TimeMs(r *Request) uint64 {
 	if r.Follower {
 		return 0
 	}
-	return l.broker.clock.now()
+	return ks.loop.broker.clock.now()
 }
 
-// GetKey locates a key's committed value. If the key has expired by the clock, the expiry is logged first, so that no
+// Get locates a key's committed value. If the key has expired by the clock, the expiry is logged first, so that no
 // reader sees the key again under any leader.
-func (l *Loop) GetKey(r *Request, k Key) (engine.KVEntry, error) {
-	e, state := l.shard.KV().Get(k.Full, k.Bucket, l.KeyTime(r))
+func (ks *Keys) Get(r *Request, k Key) (engine.KVEntry, error) {
+	l := ks.loop
+	e, state := l.shard.KV().Get(k.Full, k.Bucket, ks.TimeMs(r))
 	switch {
 	case state == engine.KVPresent:
 		return e, nil
 	case state == engine.KVDue && !r.Follower:
-		switch c, err := l.roomForKey(aof.NoKeyDeletes, k, 0, nil); err {
+		switch c, err := ks.room(aof.NoKeyDeletes, k, 0, nil); err {
 		case nil:
 			return e, &Wait{batch: l.shard.KV().Expire(c.batch, k.Bucket, k.Full)}
 		case ErrStall, ErrNotLeader:
@@ -126,21 +138,22 @@ func (l *Loop) GetKey(r *Request, k Key) (engine.KVEntry, error) {
 	return e, problem.UnknownKey
 }
 
-// checkKeysBy schedules a check for expired keys no later than the monotonic time at.
-func (l *Loop) checkKeysBy(at int64) {
-	if l.keysAt == 0 || at < l.keysAt {
-		l.keysAt = at
+// checkBy schedules a check for expired keys no later than the monotonic time at.
+func (ks *Keys) checkBy(at int64) {
+	if ks.checkAt == 0 || at < ks.checkAt {
+		ks.checkAt = at
 	}
 }
 
-// expireKeys logs the end of keys that are due.
-func (l *Loop) expireKeys() {
+// expire logs the end of keys that are due.
+func (ks *Keys) expire() {
+	l := ks.loop
 	at := l.net.Now()
-	if l.keysAt == 0 || at < l.keysAt {
+	if ks.checkAt == 0 || at < ks.checkAt {
 		return
 	}
-	l.keysAt = 0
-	if l.failed != nil || l.term.over || l.net.Draining() {
+	ks.checkAt = 0
+	if l.batches.failed != nil || l.term.over || l.net.Draining() {
 		return
 	}
 	due := l.shard.KV().DueMs()
@@ -149,20 +162,20 @@ func (l *Loop) expireKeys() {
 	case due == 0 && l.LastBatch() == nil: // else one may be in flight
 		return
 	case due == 0:
-		l.checkKeysBy(at + int64(kvExpireIdle))
+		ks.checkBy(at + int64(kvExpireIdle))
 	case due > now:
-		l.checkKeysBy(at + int64(min(due-now, 1000))*1e6)
+		ks.checkBy(at + int64(min(due-now, 1000))*1e6)
 	default:
-		l.logExpiries(at, now)
+		ks.logExpiries(at, now)
 	}
 }
 
-func (l *Loop) logExpiries(at int64, now uint64) {
-	c, err := l.room(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes)
+func (ks *Keys) logExpiries(at int64, now uint64) {
+	c, err := ks.loop.batches.room(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes)
 	if err != nil {
-		l.checkKeysBy(at + int64(kvExpireIdle))
+		ks.checkBy(at + int64(kvExpireIdle))
 		return
 	}
-	c.messages += l.shard.KV().ExpireDue(c.batch, now, kvExpireTurn)
-	l.checkKeysBy(at + int64(kvExpireEvery))
+	c.messages += ks.loop.shard.KV().ExpireDue(c.batch, now, kvExpireTurn)
+	ks.checkBy(at + int64(kvExpireEvery))
 }

@@ -1,9 +1,6 @@
 package broker
 
 import (
-	"fmt"
-	"sync/atomic"
-
 	"ayder/engine"
 	"ayder/internal/metrics"
 	"ayder/internal/record"
@@ -21,78 +18,51 @@ type Loop struct {
 	shard    *engine.Shard
 	reader   Reader
 	counters *metrics.Counters
-	commits  *metrics.CommitStats
 
-	log      Log
-	shared   Shared     // the log, if it is one
-	replicas Replicated // likewise; nil: what is durable here is durable everywhere
-	failed   error      // why the log stopped
+	replicas Replicated // the log, if it is one; nil: what is durable here is durable everywhere
 	term     term
 	removed  bool    // this node has left the cluster
 	concern  Concern // the default; settled with each batch, as voters come and go
 
-	open     *commit       // being filled; nil until a request needs it
-	inFlight []*commit     // given to the log, oldest first
-	idle     []*commit     // for reuse
-	turns    uint32        // batches begun, for round robin
-	unseenMs atomic.Uint64 // read by workers: see Broker.settled
-
-	slowCommits int // in a row, up to slowCommitsMax, that took longer than Options.BusyPollNs
-
-	gathering gathering
-	clients   closedLoop
+	batches   batcher
 	waits     waits
 	timers    timers
 	notifier  notifier
-	sessions  sessions
+	members   Members
+	keys      Keys
 	pipelines runner
 	queues    queues
 	streams   Streams
-	retention Timer
-	keysAt    int64 // when to look for keys that have expired; 0: none is known of
+	retention retention
 }
 
 func newLoop(b *Broker, n *netpoll.Loop, face Face, counters *metrics.Counters) *Loop {
 	o := &b.options
 	l := &Loop{
 		broker: b, engine: o.Engine, net: n, faces: []Face{face}, index: n.Index(), shard: o.Engine.Shard(n.Index()),
-		reader: b.newReader(), counters: counters, commits: metrics.NewCommitStats(),
+		reader: b.newReader(), counters: counters,
 		term: term{over: o.Cluster != nil}, // until BeginTerm
 	}
 	l.waits.loop = l
 	l.notifier = notifier{loop: l, feeds: map[record.Stream]*feed{}, outbox: make([][]record.Stream, len(b.loops))}
-	l.sessions = sessions{loop: l, groups: map[string]map[string]*session{}}
+	l.keys.loop = l
+	l.members = Members{loop: l, groups: map[string]map[string]*session{}}
 	l.pipelines = runner{loop: l, running: map[uint32]*pipeline{}}
 
-	var err error
-	wake := func() { n.Post(func() {}) } // any post ends the wait, and EndTurn delivers
-	if l.log, err = o.OpenLog(n, wake); err != nil {
-		l.log = brokenLog{err}
-		l.fail(fmt.Errorf("loop %d: %w", l.index, err))
-	}
-	l.shared, _ = l.log.(Shared)
-	l.replicas, _ = l.log.(Replicated)
+	l.batches.start(l)
+	l.replicas, _ = l.batches.log.(Replicated)
 
 	b.clock.reached(l.shard.TimeMs())
 	b.clock.resume()
 	l.checkMembership()
-	l.SetTimer(&l.retention, n.Now()+o.retentionEvery(), l.retain)
+	l.retention.start(l)
 	l.pipelines.reconcileIn(pipelineLeadEvery)
-	l.checkKeysBy(n.Now())
+	l.keys.checkBy(n.Now())
 	l.queues.start(l)
 	l.streams = Streams{loop: l, unlogged: map[string]uint64{}}
 	l.streams.watchExpiry()
 	return l
 }
-
-// brokenLog refuses everything.
-type brokenLog struct{ err error }
-
-func (b brokenLog) Admit() error { return b.err }
-
-func (b brokenLog) Append(*record.Batch) { panic("bug: append to a log that admits nothing") }
-
-func (b brokenLog) Deliver() {}
 
 // Index is the number of the loop, and of its shard.
 func (l *Loop) Index() int { return l.index }
@@ -105,19 +75,19 @@ func (l *Loop) Shard() *engine.Shard { return l.shard }
 
 // EndTurn commits the turn's writes and notifies the waiters. It must be called before the loop waits.
 func (l *Loop) EndTurn() {
-	l.log.Deliver()
+	l.batches.log.Deliver()
 	l.pipelines.writeSteps() // before the batch goes, or a busy loop would never have one for them
-	l.expireKeys()
+	l.keys.expire()
 	l.queues.endTurn()
-	l.submitGathered()
+	l.batches.submitGathered()
 	l.waits.scanIfDue()
-	l.noteUnseen()
-	l.sessions.watch()
+	l.batches.noteUnseen()
+	l.members.watch()
 	l.fireTimers(l.net.Now())
 	l.notifier.flush()
 	l.waits.beginBarrier()
-	l.net.PollUntil(l.pollDeadline())
-	for _, at := range [...]int64{l.waits.deadline, l.keysAt} { // netpoll remembers only the earliest wish
+	l.net.PollUntil(l.batches.pollDeadline())
+	for _, at := range [...]int64{l.waits.deadline, l.keys.checkAt} { // netpoll remembers only the earliest wish
 		if at != 0 {
 			l.net.WakeAt(at)
 		}
@@ -125,9 +95,7 @@ func (l *Loop) EndTurn() {
 }
 
 // Busy reports that the loop must not exit yet, because writes are in flight.
-func (l *Loop) Busy() bool {
-	return len(l.inFlight) > 0 || l.open != nil || len(l.waits.retries) > 0 || l.shared != nil && l.shared.Writing()
-}
+func (l *Loop) Busy() bool { return l.batches.busy() || len(l.waits.retries) > 0 }
 
 // mayMaintain reports whether the loop may make background writes: floors, session expiries and pipeline rows.
-func (l *Loop) mayMaintain() bool { return l.leading() && l.failed == nil && !l.net.Draining() }
+func (l *Loop) mayMaintain() bool { return l.leading() && l.batches.failed == nil && !l.net.Draining() }

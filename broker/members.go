@@ -31,8 +31,8 @@ func (a Assignment) HeartbeatMs() uint64 {
 	return uint64(a.Member.SessionMs) / 3
 }
 
-func (l *Loop) assignment(group, member []byte) (a Assignment) {
-	if a.Group = l.shard.Memberships().Get(group); a.Group != nil {
+func (ms *Members) assignment(group, member []byte) (a Assignment) {
+	if a.Group = ms.loop.shard.Memberships().Get(group); a.Group != nil {
 		a.Index, a.Member = a.Group.Member(member)
 	}
 	return a
@@ -53,16 +53,16 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 	name, id := []byte(group), []byte(m.ID)
 	c.broker.UseGroup(name)
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		if err := c.checkMember(l.assignment(name, id).Member); err != nil {
+		if err := c.checkMember(l.members.assignment(name, id).Member); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.Memberships().Join(l.opener(aof.NoCommits), name, m)
+		change, err := l.shard.Memberships().Join(l.batches.opener(aof.NoCommits), name, m)
 		if accepted(err) { // one that comes back at once must not expire by its silence before it left
-			*l.sessions.of(group, m.ID) = session{heard: l.net.Now()}
+			*l.members.session(group, m.ID) = session{heard: l.net.Now()}
 		}
 		return command{batch: change.Made, repeatable: true, applied: func() {
-			if a = l.assignment(name, id); a.Member != nil {
-				*l.sessions.of(group, m.ID) = session{heard: l.net.Now(), told: a.Group.Generation()}
+			if a = l.members.assignment(name, id); a.Member != nil {
+				*l.members.session(group, m.ID) = session{heard: l.net.Now(), told: a.Group.Generation()}
 			}
 		}}, cmp.Or(memberError(err), waitFor(change.Pending))
 	})
@@ -82,35 +82,36 @@ func newMemberID() string {
 // Leave makes sure that a member is out of its group.
 func (c *Call) Leave(group, member string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if err := c.checkMember(l.assignment([]byte(group), []byte(member)).Member); err != nil {
+		if err := c.checkMember(l.members.assignment([]byte(group), []byte(member)).Member); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.Memberships().Leave(l.opener(aof.NoCommits), []byte(group), []string{member})
+		change, err := l.shard.Memberships().Leave(l.batches.opener(aof.NoCommits), []byte(group), []string{member})
 		return command{batch: change.Made, repeatable: true}, cmp.Or(err, waitFor(change.Pending))
 	})
 }
 
 // Heartbeat acknowledges that a member is acting on a generation, and so has stopped handling the partitions that this
 // generation revoked. alive renews its session; a poll that wakes up does not prove that its client is alive.
-func (l *Loop) Heartbeat(r *Request, group, member []byte, generation uint64, alive bool) (Assignment, error) {
+func (ms *Members) Heartbeat(r *Request, group, member []byte, generation uint64, alive bool) (Assignment, error) {
+	l := ms.loop
 	if err := l.Route(r, Catalogue); err != nil {
 		return Assignment{}, err
 	}
-	a := l.assignment(group, member)
+	a := ms.assignment(group, member)
 	if err := r.checkMember(a.Member); err != nil {
 		return a, err
 	}
-	change, err := l.shard.Memberships().Acknowledge(l.opener(aof.NoCommits), group, member, generation)
+	change, err := l.shard.Memberships().Acknowledge(l.batches.opener(aof.NoCommits), group, member, generation)
 	if a.Member != nil && alive && accepted(err) { // without a member its join may be in flight
-		l.sessions.of(a.Group.Name(), a.Member.ID).heard = l.net.Now()
+		ms.session(a.Group.Name(), a.Member.ID).heard = l.net.Now()
 	}
 	return a, cmp.Or(memberError(err), waitFor(change.Batch()))
 }
 
 // Told is the generation in the last response to a member's join or poll, which a poll without a generation
 // acknowledges. It is known only on the Catalogue's loop, and a new leader returns 0.
-func (l *Loop) Told(group, member []byte) uint64 {
-	if s := l.sessions.groups[string(group)][string(member)]; s != nil {
+func (ms *Members) Told(group, member []byte) uint64 {
+	if s := ms.groups[string(group)][string(member)]; s != nil {
 		return s.told
 	}
 	return 0
@@ -118,8 +119,8 @@ func (l *Loop) Told(group, member []byte) uint64 {
 
 // Polled records that a poll is answered with a, and whether it omitted the generation. It returns the number of
 // earlier polls.
-func (l *Loop) Polled(a Assignment, implicit bool) uint32 {
-	s := l.sessions.of(a.Group.Name(), a.Member.ID)
+func (ms *Members) Polled(a Assignment, implicit bool) uint32 {
+	s := ms.session(a.Group.Name(), a.Member.ID)
 	s.told, s.implicit = a.Group.Generation(), implicit
 	s.polls++
 	return s.polls - 1
@@ -131,11 +132,12 @@ func (l *Loop) Polled(a Assignment, implicit bool) uint32 {
 // A member that polls without a generation acknowledges the generation that it commits with, unless it is just
 // finishing a partition that it is losing. Other members may commit all their partitions, in any order, before
 // releasing some.
-func (l *Loop) Fence(r *Request, group, member []byte, generation uint64, s record.Stream) error {
+func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, s record.Stream) error {
+	l := ms.loop
 	if err := l.Route(r, Catalogue); err != nil {
 		return err
 	}
-	a := l.assignment(group, member)
+	a := ms.assignment(group, member)
 	switch err := a.Group.Fence(member, generation, s); {
 	case errors.Is(err, engine.ErrNoMember):
 		return problem.UnknownMember
@@ -144,15 +146,16 @@ func (l *Loop) Fence(r *Request, group, member []byte, generation uint64, s reco
 	case r.checkMember(a.Member) != nil:
 		return nil // the token may commit here, but not speak for the member
 	}
-	own := l.sessions.of(a.Group.Name(), a.Member.ID)
+	own := ms.session(a.Group.Name(), a.Member.ID)
 	own.heard = l.net.Now()
 	if own.implicit && !a.Group.Revoked(s) { // if this fails, its next poll does it
-		_, _ = l.shard.Memberships().Acknowledge(l.opener(aof.NoCommits), group, member, min(generation, own.told))
+		generation = min(generation, own.told)
+		_, _ = l.shard.Memberships().Acknowledge(l.batches.opener(aof.NoCommits), group, member, generation)
 	}
 	return nil
 }
 
-// accepted tells whether a request is executed, now or once there is room for it.
+// accepted reports whether a request is executed, now or once there is room for it.
 func accepted(err error) bool { return err == nil || err == ErrStall }
 
 func memberError(err error) error {

@@ -16,12 +16,12 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 		return Write{}, err
 	}
 	l.broker.UseGroup(group)
-	for c := range l.uncommitted {
+	for c := range l.batches.uncommitted {
 		if c.expires && c.term == l.term.number { // "it is committed already" might not hold for long
 			return Write{}, &Wait{batch: c.batch}
 		}
 	}
-	c, err := l.room(aof.NoCommits, commandBytes)
+	c, err := l.batches.room(aof.NoCommits, commandBytes)
 	if err != nil {
 		return Write{}, err
 	}
@@ -149,7 +149,7 @@ func (c *Call) DeleteGroup(group string) (found bool, err error) {
 		if !p.HasGroup(name) {
 			return nil, 0, nil
 		}
-		open, err := l.room(aof.NoCommits, commandBytes)
+		open, err := l.batches.room(aof.NoCommits, commandBytes)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -210,7 +210,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 	}
 	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
-		open, err := l.room(aof.NoCommits, commandBytes)
+		open, err := l.batches.room(aof.NoCommits, commandBytes)
 		if err != nil {
 			return nil, 0, err
 		}

@@ -30,7 +30,7 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 		if err := l.makeWayFor(spec, d.Into); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.Pipelines().Create(l.opener(aof.NoData), spec)
+		change, err := l.shard.Pipelines().Create(l.batches.opener(aof.NoData), spec)
 		cmd, err := pipelineCommand(change, err, name)
 		if created = change.Made != nil; err == nil && !created {
 			err = l.confirm(&c.Request)
@@ -106,7 +106,7 @@ func (c *Call) pipelineOutput(l *Loop, spec *engine.PipelineSpec, d *eval.Defini
 
 // makeWayFor rejects a cycle, and deletes the failed pipeline that spec replaces.
 func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
-	for c := range l.uncommitted {
+	for c := range l.batches.uncommitted {
 		if c.pipelines && c.term == l.term.number { // it may be the other half of a cycle
 			return &Wait{batch: c.batch}
 		}
@@ -116,7 +116,7 @@ func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
 	case closesCycle(l.engine.Pipelines(), spec):
 		return problem.BadQuery.With("into is %q, which would create a cycle of pipelines", into)
 	case have != nil:
-		change, err := l.shard.Pipelines().Delete(l.opener(aof.NoCommits), []byte(spec.Name))
+		change, err := l.shard.Pipelines().Delete(l.batches.opener(aof.NoCommits), []byte(spec.Name))
 		return cmp.Or(pipelineError(err, spec.Name), waitFor(change.Batch()))
 	}
 	return nil
@@ -152,7 +152,7 @@ func (c *Call) DeletePipeline(name string) error {
 		if err := c.checkPipeline(l.engine.Pipeline([]byte(name))); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.Pipelines().Delete(l.opener(aof.NoCommits), []byte(name))
+		change, err := l.shard.Pipelines().Delete(l.batches.opener(aof.NoCommits), []byte(name))
 		return pipelineCommand(change, err, name)
 	})
 }

@@ -7,16 +7,16 @@ import (
 
 func TestPollsOnlyForQuickCommitsThatAFewAwait(t *testing.T) {
 	const most = int64(time.Millisecond)
-	l := &Loop{broker: &Broker{options: Options{BusyPollNs: most}}}
+	bs := &batcher{loop: &Loop{broker: &Broker{options: Options{BusyPollNs: most}}}}
 	want := func(why string, deadline int64) {
 		t.Helper()
-		if got := l.pollDeadline(); got != deadline {
+		if got := bs.pollDeadline(); got != deadline {
 			t.Errorf("%s: polls until %d, want %d", why, got, deadline)
 		}
 	}
 	want("nothing in flight", 0)
 	oldest := &commit{submitted: 100}
-	l.inFlight = []*commit{oldest, {submitted: 200}}
+	bs.inFlight = []*commit{oldest, {submitted: 200}}
 	want("a background write", 0)
 	oldest.waiters = make([]Waiter, pollWaitersMax+1)
 	want("a large commit", 0)
@@ -24,16 +24,16 @@ func TestPollsOnlyForQuickCommitsThatAFewAwait(t *testing.T) {
 	want("somebody waits", 100+most)
 
 	for range slowCommitsMax - 1 {
-		l.timeCommit(most + 1)
+		bs.timeCommit(most + 1)
 	}
 	want("a few slow commits", 100+most)
 	for range 2 {
-		l.timeCommit(most + 1)
+		bs.timeCommit(most + 1)
 		want("a slow disk", 0)
 	}
-	l.timeCommit(most)
+	bs.timeCommit(most)
 	want("the disk is quick again", 100+most)
 
-	l.broker.options.BusyPollNs = 0
+	bs.loop.broker.options.BusyPollNs = 0
 	want("turned off", 0)
 }

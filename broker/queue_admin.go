@@ -20,7 +20,7 @@ func (c *Call) onQueue(topic, group string, s func(l *Loop, t *engine.Topic, q *
 			return err
 		}
 		err = c.write(t.Partition(0).Stream(), func(l *Loop) (command, error) {
-			t, q, err := l.findQueue(&c.Request, []byte(topic), []byte(group))
+			t, q, err := l.queues.find(&c.Request, []byte(topic), []byte(group))
 			if err != nil {
 				return command{}, err
 			}
@@ -72,7 +72,7 @@ func (c *Call) ConfigureQueue(
 		if !created && s == q.Settings() {
 			return command{}, l.confirm(&c.Request)
 		}
-		b, err := l.configureQueue(t, group, s, latest)
+		b, err := l.queues.configure(t, group, s, latest)
 		return command{batch: b}, err
 	})
 	return s, created, err
@@ -84,7 +84,7 @@ func (c *Call) DeleteQueue(topic, group string) error {
 		if q == nil {
 			return command{}, unknownQueue([]byte(topic), []byte(group))
 		}
-		open, err := l.room(aof.NoCommits, commandBytes)
+		open, err := l.batches.room(aof.NoCommits, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

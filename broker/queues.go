@@ -106,9 +106,9 @@ func (b *Broker) CheckDelay(p *engine.Partition) error {
 	return b.requireQueues()
 }
 
-// findQueue routes r to the loop of a topic's queue groups. The group is nil if it does not exist.
-func (l *Loop) findQueue(r *Request, topic, group []byte) (*engine.Topic, *engine.Queue, error) {
-	t, err := l.broker.Topic(topic)
+// find routes r to the loop of a topic's queue groups. The group is nil if it does not exist.
+func (qs *queues) find(r *Request, topic, group []byte) (*engine.Topic, *engine.Queue, error) {
+	t, err := qs.loop.broker.Topic(topic)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -116,7 +116,7 @@ func (l *Loop) findQueue(r *Request, topic, group []byte) (*engine.Topic, *engin
 	if host.Rocket() {
 		return nil, nil, problem.NeedsSealed.With("a queue group needs a sealed topic: a rocket topic loses jobs")
 	}
-	if err := l.Route(r, host.Stream()); err != nil {
+	if err := qs.loop.Route(r, host.Stream()); err != nil {
 		return nil, nil, err
 	}
 	q := host.Queue(group)
@@ -133,7 +133,7 @@ func unknownQueue(topic, group []byte) error {
 // OpenQueue finds a queue group and routes r, which must be LeaderOnly, to it. With create, a missing group is created
 // with the default settings, and r has to Wait. The result is valid until the loop's next operation.
 func (l *Loop) OpenQueue(r *Request, topic, group []byte, create bool) (*Queue, error) {
-	t, q, err := l.findQueue(r, topic, group)
+	t, q, err := l.queues.find(r, topic, group)
 	switch {
 	case err != nil:
 		return nil, err
@@ -145,20 +145,21 @@ func (l *Loop) OpenQueue(r *Request, topic, group []byte, create bool) (*Queue, 
 		return nil, problem.Forbidden.With(
 			"topic %q has no queue group %q, and a take needs the write role to create one", topic, group)
 	}
-	b, err := l.configureQueue(t, string(group), engine.DefaultQueueSettings(t.Name(), string(group)), false)
+	b, err := l.queues.configure(t, string(group), engine.DefaultQueueSettings(t.Name(), string(group)), false)
 	if err != nil {
 		return nil, err
 	}
 	return nil, &Wait{batch: b}
 }
 
-func (l *Loop) configureQueue(
+func (qs *queues) configure(
 	t *engine.Topic, group string, s engine.QueueSettings, latest bool,
 ) (*record.Batch, error) {
+	l := qs.loop
 	if err := l.broker.requireQueues(); err != nil {
 		return nil, err
 	}
-	open, err := l.room(aof.NoData, 2*commandBytes+10*int(t.Partitions()))
+	open, err := l.batches.room(aof.NoData, 2*commandBytes+10*int(t.Partitions()))
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +176,7 @@ func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)
 	if size > aof.ShortBatchBytes {
 		refused = aof.NoData
 	}
-	open, err := l.room(refused, size)
+	open, err := l.batches.room(refused, size)
 	if err != nil {
 		return nil, err
 	}

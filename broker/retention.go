@@ -21,23 +21,35 @@ const (
 
 func (o *Options) retentionEvery() int64 { return cmp.Or(o.RetentionNs, int64(retentionEvery)) }
 
-// retain applies the retention policies to this loop's partitions, on the leader. The next leader does the same, so a
+// retention applies the retention policies to a loop's partitions, on the leader. The next leader does the same, so a
 // floor that is lost with its batch is decided again.
-func (l *Loop) retain(now int64) {
+type retention struct {
+	loop  *Loop
+	timer Timer
+}
+
+func (r *retention) start(l *Loop) {
+	r.loop = l
+	l.SetTimer(&r.timer, l.net.Now()+l.broker.options.retentionEvery(), r.retain)
+}
+
+func (r *retention) retain(now int64) {
+	l := r.loop
 	l.checkMembership() // this is the one timer that every loop always has
 	pause := l.broker.options.retentionEvery()
-	if !l.retainSome() {
+	if !r.retainSome() {
 		pause = int64(retentionStep)
 	}
-	l.SetTimer(&l.retention, now+pause, l.retain)
+	l.SetTimer(&r.timer, now+pause, r.retain)
 }
 
 // retainSome moves some floors. It returns false if there are topics left to check.
-func (l *Loop) retainSome() (done bool) {
+func (r *retention) retainSome() (done bool) {
+	l := r.loop
 	if !l.engine.Retains() || !l.mayMaintain() {
 		return true
 	}
-	c, err := l.room(aof.NoRoom, retentionBytes)
+	c, err := l.batches.room(aof.NoRoom, retentionBytes)
 	if err != nil {
 		return err != ErrStall
 	}
@@ -49,7 +61,7 @@ func (l *Loop) retainSome() (done bool) {
 // SetRetention changes the policy of a partition, a topic or all topics, and returns the resulting policy.
 func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		open, err := l.room(aof.NoRoom, commandBytes)
+		open, err := l.batches.room(aof.NoRoom, commandBytes)
 		if err != nil {
 			return command{}, err
 		}
@@ -149,7 +161,7 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 			bytes = before - p.Bytes()
 			return command{}, nil
 		}
-		open, err := l.room(aof.NoRoom, commandBytes)
+		open, err := l.batches.room(aof.NoRoom, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

@@ -64,7 +64,7 @@ func (r *runner) reconcile() {
 	all := l.engine.Pipelines()
 	if !l.mayMaintain() {
 		r.stopAll()
-		if len(all) > 0 && !l.term.over && !l.net.Draining() && l.failed == nil {
+		if len(all) > 0 && !l.term.over && !l.net.Draining() && l.batches.failed == nil {
 			r.reconcileIn(pipelineLeadEvery) // the term has begun and this node is about to lead
 		}
 		return
@@ -120,7 +120,7 @@ func (r *runner) status(of *engine.Pipeline) PipelineStatus {
 	switch p := r.running[of.ID()]; {
 	case !l.Leads(spec.Into):
 		s.Reason = "this node is not the leader"
-	case l.failed != nil:
+	case l.batches.failed != nil:
 		s.Reason = problem.StorageFailed.Message
 	case p != nil:
 		s.State, s.Reason, s.Counts = p.state, p.reason, new(p.counts)
@@ -270,7 +270,7 @@ func (p *pipeline) write() (done bool) {
 		p.reason = "a window's rows exceed one batch: all nodes must be up and upgraded"
 		return false
 	}
-	c, err := l.room(aof.NoData, step.Size+batchOverheadMax)
+	c, err := l.batches.room(aof.NoData, step.Size+batchOverheadMax)
 	switch {
 	case err == ErrStall:
 		return false

@@ -28,7 +28,7 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 		return 0, false, err
 	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		got, err := l.shard.Schemas().Register(l.opener(aof.NoData), s)
+		got, err := l.shard.Schemas().Register(l.batches.opener(aof.NoData), s)
 		id, created = got.ID, got.Made
 		switch {
 		case errors.Is(err, engine.ErrSchemaSize):

@@ -13,7 +13,8 @@ const (
 	sessionsLate  = time.Second            // a look so late means that this node stood still
 )
 
-// sessions tracks when each group member was last heard from. It lives in memory, on the leader's catalogue loop.
+// Members serves the members of consumer groups, and tracks when each was last heard from. These sessions live in
+// memory, on the leader's catalogue loop.
 //
 // A heartbeat is not logged; the end of a session is. So an idle group costs no disk, yet all nodes agree on who is a
 // member. This is safe because:
@@ -26,51 +27,54 @@ const (
 //   - While a command about the group is in flight its members' requests wait: a member is never told to continue while
 //     its expiry is in flight.
 //   - After the loop has stalled (a paused machine), all sessions restart.
-type sessions struct {
+type Members struct {
 	loop   *Loop
 	groups map[string]map[string]*session // by group and member
 	timer  Timer
 }
 
+// Members returns the loop's part of the consumer groups.
+func (l *Loop) Members() *Members { return &l.members }
+
 // session is the leader's local state for a member, apart from the replicated state.
 type session struct {
 	heard int64  // when it was last heard of, monotonic nanoseconds
-	polls uint32 // so many of its polls were answered with messages
+	polls uint32 // how many of its polls were answered with messages
 
-	told     uint64 // generation of the last answer to its join or poll; 0: there was none in this term
+	told     uint64 // generation of the last response to its join or poll; 0: there was none in this term
 	implicit bool   // its last poll named no generation
 }
 
-// of returns a member's session, and begins it if need be.
-func (s *sessions) of(group, member string) *session {
-	members := s.groups[group]
+// session returns a member's session, and begins it if need be.
+func (ms *Members) session(group, member string) *session {
+	members := ms.groups[group]
 	if members == nil {
 		members = make(map[string]*session)
-		s.groups[group] = members
+		ms.groups[group] = members
 	}
 	if members[member] == nil {
-		members[member] = &session{heard: s.loop.net.Now()}
+		members[member] = &session{heard: ms.loop.net.Now()}
 	}
 	return members[member]
 }
 
 // watch keeps the timer set for as long as any group has members.
-func (s *sessions) watch() {
-	if l := s.loop; l.index == engine.CatalogueShard && s.timer.slot == 0 && len(l.shard.Memberships().All()) > 0 {
-		l.SetTimer(&s.timer, l.net.Now()+int64(sessionsEvery), s.expire)
+func (ms *Members) watch() {
+	if l := ms.loop; l.index == engine.CatalogueShard && ms.timer.slot == 0 && len(l.shard.Memberships().All()) > 0 {
+		l.SetTimer(&ms.timer, l.net.Now()+int64(sessionsEvery), ms.expire)
 	}
 }
 
 // expire ends the expired sessions, and updates groups whose topics have changed.
-func (s *sessions) expire(now int64) {
-	l, late := s.loop, time.Duration(now-s.timer.at)
-	s.watch()
+func (ms *Members) expire(now int64) {
+	l, late := ms.loop, time.Duration(now-ms.timer.at)
+	ms.watch()
 	if !l.mayMaintain() {
-		clear(s.groups)
+		clear(ms.groups)
 		return
 	}
 	if late > sessionsLate {
-		for _, members := range s.groups {
+		for _, members := range ms.groups {
 			for _, one := range members {
 				one.heard = now
 			}
@@ -78,37 +82,37 @@ func (s *sessions) expire(now int64) {
 	}
 	groups := l.shard.Memberships().All()
 	for _, m := range groups {
-		s.expireGroup(m, now)
+		ms.expireGroup(m, now)
 	}
-	if len(s.groups) > len(groups) {
-		maps.DeleteFunc(s.groups, func(name string, _ map[string]*session) bool {
+	if len(ms.groups) > len(groups) {
+		maps.DeleteFunc(ms.groups, func(name string, _ map[string]*session) bool {
 			return l.shard.Memberships().Get([]byte(name)) == nil
 		})
 	}
-	l.submit()
+	l.batches.submit()
 }
 
 // expireGroup ignores errors: what cannot be logged now can be next time.
-func (s *sessions) expireGroup(m *engine.Membership, now int64) {
+func (ms *Members) expireGroup(m *engine.Membership, now int64) {
 	var over []string
 	for _, member := range m.Members() {
-		if now-s.of(m.Name(), member.ID).heard > int64(member.SessionMs)*1e6 {
+		if now-ms.session(m.Name(), member.ID).heard > int64(member.SessionMs)*1e6 {
 			over = append(over, member.ID)
 		}
 	}
-	if known := s.groups[m.Name()]; len(known) > len(m.Members()) {
+	if known := ms.groups[m.Name()]; len(known) > len(m.Members()) {
 		maps.DeleteFunc(known, func(id string, _ *session) bool {
 			_, member := m.Member([]byte(id))
 			return member == nil
 		})
 	}
-	switch l := s.loop; {
+	switch l := ms.loop; {
 	case len(over) > 0:
-		c, err := l.shard.Memberships().Leave(l.opener(aof.NoCommits), []byte(m.Name()), over)
+		c, err := l.shard.Memberships().Leave(l.batches.opener(aof.NoCommits), []byte(m.Name()), over)
 		if err == nil && c.Made != nil {
 			l.counters.MembersExpired.Add(uint64(len(over)))
 		}
 	case l.shard.Memberships().Outdated(m):
-		_, _ = l.shard.Memberships().Refresh(l.opener(aof.NoCommits), m)
+		_, _ = l.shard.Memberships().Refresh(l.batches.opener(aof.NoCommits), m)
 	}
 }

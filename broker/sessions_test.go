@@ -12,10 +12,10 @@ func TestStandstillExpiresNobody(t *testing.T) {
 	f.must(joinAs("a")(f.call()))
 	f.on(Catalogue, func(l *Loop) { // which looks five minutes late, and has heard of nobody since
 		const late = int64(301 * time.Second)
-		l.sessions.of("g", "a").heard -= late
-		l.StopTimer(&l.sessions.timer)
-		l.sessions.timer.at = l.net.Now() - late
-		l.sessions.expire(l.net.Now())
+		l.members.session("g", "a").heard -= late
+		l.StopTimer(&l.members.timer)
+		l.members.timer.at = l.net.Now() - late
+		l.members.expire(l.net.Now())
 	})
 	f.create("later", 1) // an expiry would be committed before this
 	if !f.isMember("a") {
@@ -28,12 +28,12 @@ func TestSessionBeginsWithTheJoin(t *testing.T) {
 	f := newFixture(t, 1)
 	f.create("t", 1)
 	f.must(joinAs("other")(f.call()))
-	f.on(Catalogue, func(l *Loop) { l.sessions.of("g", "a").heard -= int64(time.Hour) })
+	f.on(Catalogue, func(l *Loop) { l.members.session("g", "a").heard -= int64(time.Hour) })
 	f.hold()
 	joined := f.begin(joinAs("a"))
 	f.awaitCommits(1)
 	f.on(Catalogue, func(l *Loop) {
-		if silent := time.Duration(l.net.Now() - l.sessions.of("g", "a").heard); silent > time.Hour/2 {
+		if silent := time.Duration(l.net.Now() - l.members.session("g", "a").heard); silent > time.Hour/2 {
 			t.Errorf("a member that joins now has been silent for %v", silent)
 		}
 	})

@@ -28,7 +28,7 @@ func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, offset uint
 		_, err := l.CommitOffset(&c.Request, p, group, offset)
 		return err
 	}
-	open, err := l.room(aof.NoCommits, commandBytes)
+	open, err := l.batches.room(aof.NoCommits, commandBytes)
 	if err != nil {
 		return err
 	}

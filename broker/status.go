@@ -166,14 +166,14 @@ func (b *Broker) spaceUnready(st *Status) string {
 // Queues tells how many requests wait on this loop, and for what.
 func (l *Loop) Queues() []metrics.Queue {
 	parked := len(l.waits.trailing)
-	for c := range l.uncommitted {
+	for c := range l.batches.uncommitted {
 		for range c.waiting {
 			parked++
 		}
 	}
 	return []metrics.Queue{
 		{Name: "parked_replies", Loop: l.index, Depth: parked},
-		{Name: "commits_in_flight", Loop: l.index, Depth: len(l.inFlight)},
+		{Name: "commits_in_flight", Loop: l.index, Depth: len(l.batches.inFlight)},
 		{Name: "held_back", Loop: l.index, Depth: len(l.waits.retries)},
 		{Name: "reads_unconfirmed", Loop: l.index, Depth: l.waits.barrier.len()},
 	}
@@ -183,7 +183,7 @@ func (l *Loop) Queues() []metrics.Queue {
 func (b *Broker) Observe(s *metrics.Sample) {
 	for _, l := range b.loops {
 		s.Counters = append(s.Counters, l.counters)
-		s.Commits = append(s.Commits, l.commits)
+		s.Commits = append(s.Commits, l.batches.stats)
 	}
 	e := b.options.Engine
 	s.Keys, s.RocketBytes = e.KVKeys(), e.RocketBytes()

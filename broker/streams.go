@@ -103,7 +103,7 @@ func (s *Streams) Delete(r *Request, path []byte) (StreamChange, error) {
 
 // room gives w a time and a batch, and first ends its stream in that batch if the stream has expired.
 func (s *Streams) room(refused aof.Shortage, w *engine.StreamWrite) (*commit, error) {
-	c, err := s.loop.room(refused, len(w.Data)+3*engine.StreamRecordBytes) // two expiries may come first
+	c, err := s.loop.batches.room(refused, len(w.Data)+3*engine.StreamRecordBytes) // two expiries may come first
 	if err == nil {
 		w.NowMs = s.loop.broker.clock.now()
 		s.expireIfDue(c, w.Path, w.NowMs)
@@ -193,7 +193,7 @@ func (s *Streams) expire(at int64) {
 	if s.watchExpiry(); due == 0 || due > now || !l.mayMaintain() {
 		return
 	}
-	if c, err := l.room(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64)); err == nil {
+	if c, err := l.batches.room(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64)); err == nil {
 		for _, path := range l.shard.Streams().Due(now, streamsExpireTurn) {
 			s.expireIfDue(c, []byte(path), now)
 		}

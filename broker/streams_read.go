@@ -67,7 +67,7 @@ func (s *Streams) renew(path []byte) {
 	if stream := l.shard.Streams().Pending(path); stream == nil || !stream.NeedsRenewal(now) || !l.leading() {
 		return
 	}
-	if c, err := l.room(aof.NoCommits, engine.StreamRecordBytes); err != nil {
+	if c, err := l.batches.room(aof.NoCommits, engine.StreamRecordBytes); err != nil {
 		s.unlogged[string(path)] = now
 	} else {
 		l.shard.Streams().Renew(c.batch, path, now)

@@ -32,7 +32,7 @@ func (b *Broker) BeginTerm() {
 	b.onLoops(b.loops, func(l *Loop) {
 		l.endTerm()
 		l.term.over = false
-		l.checkKeysBy(l.net.Now())
+		l.keys.checkBy(l.net.Now())
 		l.streams.watchExpiry()
 		l.pipelines.reconcileIn(pipelineLeadEvery)
 	})
@@ -46,7 +46,7 @@ func (b *Broker) EndTerm() {
 }
 
 func (l *Loop) endTerm() {
-	l.log.Deliver() // which knows what was never proposed
+	l.batches.log.Deliver() // which knows what was never proposed
 	l.endTermAt(nil, nil)
 }
 
@@ -56,8 +56,8 @@ func (l *Loop) endTermAt(lost *commit, err error) {
 	l.term.number++
 	l.waits.endTrailing()
 	proposed := true
-	for c := range l.uncommitted {
-		if c == l.open || c == lost && errors.Is(err, raftlog.ErrNotProposed) {
+	for c := range l.batches.uncommitted {
+		if c == l.batches.open || c == lost && errors.Is(err, raftlog.ErrNotProposed) {
 			proposed = false // nor was any later one
 		}
 		for w := range c.waiting {
@@ -68,12 +68,12 @@ func (l *Loop) endTermAt(lost *commit, err error) {
 			}
 		}
 	}
-	if l.open != nil {
-		l.recycle(l.open)
-		l.open = nil
+	if l.batches.open != nil {
+		l.batches.recycle(l.batches.open)
+		l.batches.open = nil
 	}
 	l.shard.Rollback()
-	clear(l.sessions.groups)
+	clear(l.members.groups)
 	l.pipelines.stopAll()
 	for _, f := range l.faces {
 		f.TermEnded()

@@ -44,7 +44,7 @@ func (b *Broker) AdvanceTimers(d time.Duration) {
 			t.at = max(t.at-int64(d), min(t.at, now))
 		}
 		heap.Init(&l.timers)
-		l.checkKeysBy(now)
+		l.keys.checkBy(now)
 		l.fireTimers(now)
 	})
 }

@@ -71,7 +71,7 @@ func TestWakeUpAfterAnEarlierOne(t *testing.T) {
 		f := newFixture(t, 1, quiet)
 		f.must(f.withKey("n", func(l *Loop, k Key) (Write, error) {
 			l.net.WakeAt(netpoll.Now() + earlier)
-			return l.PutKey(k, nil, engine.KVOptions{TTLMs: laterMs}, nil)
+			return l.keys.Put(k, nil, engine.KVOptions{TTLMs: laterMs}, nil)
 		}))
 		f.await("the expiry", func() bool { return f.Engine().KVKeys() == 0 })
 	})

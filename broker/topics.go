@@ -58,7 +58,7 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 	if spec.Mode == engine.Rocket {
 		size = 0 // its messages need no room in a batch
 	}
-	c, err := l.room(aof.NoData, max(size, commandBytes))
+	c, err := l.batches.room(aof.NoData, max(size, commandBytes))
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (c *Call) Topics(yield func(*engine.Topic) bool) {
 // CreateTopic ensures that a topic matching spec exists, and returns its partition count.
 func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bool, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		open, err := l.room(aof.NoData, commandBytes)
+		open, err := l.batches.room(aof.NoData, commandBytes)
 		if err != nil {
 			return command{}, err
 		}
@@ -125,7 +125,7 @@ func (c *Call) changeTopic(
 	name string, refused aof.Shortage, change func(*engine.Shard, *record.Batch) (engine.TopicChange, error),
 ) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		open, err := l.room(refused, commandBytes)
+		open, err := l.batches.room(refused, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

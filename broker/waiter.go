@@ -62,7 +62,7 @@ type waits struct {
 func (l *Loop) Park(b *record.Batch, w Waiter) {
 	c := b.Tag.(*commit)
 	c.waiters = append(c.waiters, w)
-	l.clients.wrote(l.net.Now())
+	l.batches.clients.wrote(l.net.Now())
 	if w.Concern == ConcernAsync {
 		b.Synced = c.onSynced
 	}
@@ -141,7 +141,7 @@ func (q *waits) scan(at int64) {
 	q.scans++
 	q.deadline = 0
 	q.scanTrailing(at)
-	for c := range q.loop.uncommitted {
+	for c := range q.loop.batches.uncommitted {
 		for w := range c.waiting {
 			q.scanWaiter(c, w, at)
 		}
