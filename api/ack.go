@@ -24,9 +24,15 @@ type ack struct {
 	status              int
 	contentType, header string
 
-	body   []byte  // of a take; it counts in loop.making until it is sent
+	body   []byte  // of a take; it counts in unreadResponses.making until it is sent
 	places *places // of ackEvents
 	rest   kept    // the request, if other loops have yet to store some of its events
+}
+
+// acks parks a loop's responses to writes until their batches are committed.
+type acks struct {
+	loop *loop
+	idle []*ack // for reuse
 }
 
 type ackKind uint8
@@ -46,14 +52,15 @@ const (
 var alreadyDurable = broker.Outcome{Durable: true, Synced: true}
 
 // acknowledge answers x with a when b is committed, or now if there is no batch or the client does not wait for it.
-func (l *loop) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) reply {
+func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) reply {
+	l := as.loop
 	a.keyed = x.args.has(pIdem)
 	w.Soft = x.args.has(pTimeout) && a.refusal == nil && a.kind != ackCommit // whose answer cannot say "not yet"
 	switch {
 	case b == nil:
-		return l.acknowledgeNow(x, a, alreadyDurable)
+		return as.acknowledgeNow(x, a, alreadyDurable)
 	case w.Soft && x.args.timeoutMs == 0 && !a.duplicate:
-		return l.acknowledgeNow(x, a, broker.Outcome{})
+		return as.acknowledgeNow(x, a, broker.Outcome{})
 	case w.Soft, a.kind == ackCommit && x.args.timeoutMs > 0:
 		w.Deadline = x.started + x.args.timeoutMs*1e6
 	default:
@@ -65,8 +72,8 @@ func (l *loop) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter
 		}
 	}
 	var parked *ack
-	if n := len(l.acks) - 1; n >= 0 {
-		parked, l.acks = l.acks[n], l.acks[:n]
+	if n := len(as.idle) - 1; n >= 0 {
+		parked, as.idle = as.idle[n], as.idle[:n]
 	} else {
 		parked = new(ack)
 	}
@@ -78,8 +85,8 @@ func (l *loop) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter
 	return reply{later: true}
 }
 
-func (l *loop) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
-	a.meta, a.loop = x.meta, l
+func (as *acks) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
+	a.meta, a.loop = x.meta, as.loop
 	a.appended = now()
 	return a.reply(o, a.appended)
 }
@@ -87,17 +94,17 @@ func (l *loop) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
 // Done implements broker.Receiver.
 func (a *ack) Done(o broker.Outcome, at int64, err error) {
 	l := a.loop
-	l.making -= len(a.body)
+	l.unread.making -= len(a.body)
 	if err == nil {
 		err = a.refusal
 	}
 	if err != nil {
-		l.finishError(a.conn, &a.meta, err)
+		l.responder.finishError(a.conn, &a.meta, err)
 	} else if r := a.reply(o, at); !r.later {
-		l.finish(a.conn, &a.meta, at, &r)
+		l.responder.finish(a.conn, &a.meta, at, &r)
 	}
-	if *a = (ack{}); len(l.acks) < acksKept {
-		l.acks = append(l.acks, a)
+	if *a = (ack{}); len(l.acks.idle) < acksKept {
+		l.acks.idle = append(l.acks.idle, a)
 	}
 }
 

@@ -10,15 +10,21 @@ import (
 	"ayder/internal/auth"
 )
 
+// gate decides which of a loop's requests the tokens allow.
+type gate struct {
+	loop   *loop
+	tokens *auth.Tokens // that long polls and streams were last checked against
+}
+
 // authorize checks the request's token or ticket against the route.
-func (l *loop) authorize(x *exchange, r *route) (*auth.Scope, error) {
+func (g *gate) authorize(x *exchange, r *route) (*auth.Scope, error) {
 	if r.role == 0 && !r.is(anyToken) {
 		return nil, nil
 	}
-	if r.is(durableStreams) && l.server.options.OpenStreams && x.req.Authorization == nil {
+	if r.is(durableStreams) && g.loop.server.options.OpenStreams && x.req.Authorization == nil {
 		return nil, nil
 	}
-	scope, err := l.authenticate(x)
+	scope, err := g.authenticate(x)
 	switch {
 	case err != nil:
 		e := wire.ErrUnauthorized.With("%v", err)
@@ -33,12 +39,13 @@ func (l *loop) authorize(x *exchange, r *route) (*auth.Scope, error) {
 	default:
 		return scope, nil
 	}
-	l.counters.AuthFailures.Add(1)
+	g.loop.counters.AuthFailures.Add(1)
 	return nil, err
 }
 
 // authenticate remembers its last result per connection: a producer sends the same token with every request.
-func (l *loop) authenticate(x *exchange) (*auth.Scope, error) {
+func (g *gate) authenticate(x *exchange) (*auth.Scope, error) {
+	l := g.loop
 	c, tokens, field := x.conn, l.server.options.Tokens.Load(), x.req.Authorization
 	if query, ticket := x.splitTicket(); ticket != nil {
 		return x.checkTicket(tokens, query, ticket, l.server.broker.Options().Clock.Now())
@@ -61,7 +68,7 @@ func fromBrowser(req *httpparse.Request) bool {
 }
 
 // limitRate charges a request to its token's limits, on its first run only.
-func (l *loop) limitRate(x *exchange) error {
+func (g *gate) limitRate(x *exchange) error {
 	if x.Scope == nil || x.Scope.Limit() == nil {
 		return nil
 	}
@@ -69,7 +76,7 @@ func (l *loop) limitRate(x *exchange) error {
 	if wait == 0 {
 		return nil
 	}
-	l.counters.RateLimited.Add(1)
+	g.loop.counters.RateLimited.Add(1)
 	e := *wire.ErrRateLimited
 	e.RetryAfter = int((wait + time.Second - 1) / time.Second)
 	return &e
@@ -77,15 +84,16 @@ func (l *loop) limitRate(x *exchange) error {
 
 // checkTokens ends whatever the reloaded tokens no longer allow. Long polls are rerun, and keep waiting if still
 // allowed. Every waiter has a subscription, and while there are any the loop turns once a second.
-func (l *loop) checkTokens() {
-	if tokens := l.server.options.Tokens.Load(); tokens != l.tokens {
-		l.tokens = tokens
-		l.wakeLongPolls(false)
+func (g *gate) checkTokens() {
+	l := g.loop
+	if tokens := l.server.options.Tokens.Load(); tokens != g.tokens {
+		g.tokens = tokens
+		l.longPolls.wakeAll(false)
 		l.endStreams((*stream).revoked)
 	}
 }
 
-// revoked tells whether the current tokens would refuse the stream's request.
+// revoked reports whether the current tokens would refuse the stream's request.
 func (s *stream) revoked() bool {
 	l, x := s.conn.loop, &exchange{conn: s.conn, head: s.head, owned: true}
 	l.decode(x)

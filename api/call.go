@@ -25,7 +25,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	}
 	reserved := 0
 	if x.route.params&pMaxBytes != 0 {
-		if reserved = x.args.maxBytes; !l.mayMake() {
+		if reserved = x.args.maxBytes; !l.unread.mayMake() {
 			return reply{}, errUnread
 		}
 	}
@@ -43,13 +43,13 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	r.Call, c.cancel = l.broker.NewCall(x.Request)
 	x.conn.call = c
 	l.calls++
-	l.making += reserved
+	l.unread.making += reserved
 	go func() {
 		response, err := handler.Serve(r)
 		c.cancel()
 		l.net.Post(func() {
 			l.calls--
-			l.making -= reserved
+			l.unread.making -= reserved
 			c.x.conn.call, c.x.Stream = nil, r.Stream
 			c.finish(l, &response, r.CommitNs, err)
 		})
@@ -59,7 +59,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 
 func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err error) {
 	x, body := c.x, response.Body[response.Headroom:]
-	if response.Headroom > 0 && !l.mayKeep(len(body)) {
+	if response.Headroom > 0 && !l.unread.mayKeep(len(body)) {
 		err = errUnread
 	}
 	r := reply{status: response.Status, contentType: response.ContentType, header: response.Header, body: body}
@@ -73,12 +73,12 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 	case err != nil:
 		l.refuseKept(x, err)
 	case response.Headroom > 0:
-		l.finishInPlace(x.conn, &x.meta, &r, response.Body)
+		l.responder.finishInPlace(x.conn, &x.meta, &r, response.Body)
 	case commitNs > 0:
 		x.appended = x.started
-		l.finish(x.conn, &x.meta, x.appended+commitNs, &r)
+		l.responder.finish(x.conn, &x.meta, x.appended+commitNs, &r)
 	default:
-		l.finish(x.conn, &x.meta, 0, &r)
+		l.responder.finish(x.conn, &x.meta, 0, &r)
 	}
 }
 

@@ -32,13 +32,13 @@ func produceCloudEvents(l *loop, x *exchange) (reply, error) {
 				return err
 			})
 		}
-		if l.events == nil {
-			l.events = new(cloudevent.Reader)
+		if l.events.reader == nil {
+			l.events.reader = new(cloudevent.Reader)
 		}
-		l.events.Reset()
+		l.events.reader.Reset()
 		var err error
 		// this reads into the loop's memory, which x must not keep, because x may move to another loop
-		if call, err = readEvents(l.events, x); err != nil {
+		if call, err = readEvents(l.events.reader, x); err != nil {
 			return reply{}, err
 		}
 	}
@@ -46,7 +46,7 @@ func produceCloudEvents(l *loop, x *exchange) (reply, error) {
 		l.body = append(l.body[:0], `{"ok":true,"count":0}`...)
 		return reply{status: 200, body: l.body}, nil
 	}
-	return l.storeEvents(x, call)
+	return l.events.store(x, call)
 }
 
 // cloudMode says how to read a body of this media type: 0 as data, 1 as an event, 2 as a batch, -1 not at all.

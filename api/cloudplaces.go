@@ -15,6 +15,13 @@ import (
 	"ayder/internal/record"
 )
 
+// eventWriter stores the CloudEvents of a loop's requests. The next request reuses its memory.
+type eventWriter struct {
+	loop   *loop
+	reader *cloudevent.Reader
+	key    []byte // the idempotency key of the event being appended
+}
+
 // places records where a request's events are stored, and where the remaining ones will go.
 type places struct {
 	topic      uint32         // its number: another one of that name is not meant
@@ -28,9 +35,10 @@ type places struct {
 // unplaced is the offset of an event that is not appended yet.
 const unplaced = 1<<64 - 1
 
-// storeEvents appends this loop's remaining events in one batch. Once that is durable, the request moves to the next
+// store appends this loop's remaining events in one batch. Once that is durable, the request moves to the next
 // loop. If it fails in between, some events are stored, and resending it stores the rest.
-func (l *loop) storeEvents(x *exchange, call *cloudCall) (_ reply, err error) {
+func (w *eventWriter) store(x *exchange, call *cloudCall) (_ reply, err error) {
+	l := w.loop
 	t, at := l.engine.Topic(x.args.topic), x.places
 	switch {
 	case at != nil && (t == nil || t.ID() != at.topic):
@@ -39,7 +47,7 @@ func (l *loop) storeEvents(x *exchange, call *cloudCall) (_ reply, err error) {
 	case t == nil:
 		return reply{}, l.autoCreate(x, x.eventBytes(call.events, l.server.broker.Options().DefaultPartitions))
 	default:
-		if at, err = l.placeEvents(x, t, call.events); err != nil {
+		if at, err = w.place(x, t, call.events); err != nil {
 			return reply{}, err
 		}
 	}
@@ -47,7 +55,7 @@ func (l *loop) storeEvents(x *exchange, call *cloudCall) (_ reply, err error) {
 	if len(partitions) == 0 {
 		return reply{}, l.broker.Route(&x.Request, at.nextStream())
 	}
-	to, err := l.reserveEvents(x, call, t, partitions)
+	to, err := w.reserve(x, call, t, partitions)
 	if err != nil {
 		return reply{}, err
 	}
@@ -56,7 +64,7 @@ func (l *loop) storeEvents(x *exchange, call *cloudCall) (_ reply, err error) {
 	}
 	x.places = at
 	known, a := at.known, ack{kind: ackProduce, places: at}
-	got := l.appendEvents(x, call, to, partitions, events)
+	got := w.append(x, call, to, partitions, events)
 	if at.left > 0 {
 		x.flags |= inParts
 		a.rest = l.keep(x)
@@ -71,17 +79,17 @@ func (l *loop) storeEvents(x *exchange, call *cloudCall) (_ reply, err error) {
 	return l.appended(x, partitions[0], to, got, &a), nil
 }
 
-// reserveEvents asks for enough room for all events, including those of other loops, so a request that cannot fit is
+// reserve asks for enough room for all events, including those of other loops, so a request that cannot fit is
 // refused before anything is stored.
-func (l *loop) reserveEvents(
+func (w *eventWriter) reserve(
 	x *exchange, call *cloudCall, t *engine.Topic, partitions []*engine.Partition,
 ) (to broker.Appender, err error) {
 	for _, p := range partitions {
-		if err := l.routeWrite(x, p); err != nil {
+		if err := w.loop.routeWrite(x, p); err != nil {
 			return to, err
 		}
 	}
-	return l.broker.Reserve(len(call.events), x.eventBytes(call.events, t.Partitions()), partitions...)
+	return w.loop.broker.Reserve(len(call.events), x.eventBytes(call.events, t.Partitions()), partitions...)
 }
 
 // nextStream is the partition of the first event that is left.
@@ -111,22 +119,22 @@ func (at *places) share(t *engine.Topic, loop int) (partitions []*engine.Partiti
 // dedupes reports whether events that are already stored are to be skipped.
 func (a *args) dedupes() bool { return !a.has(pIdem) && (!a.has(pDedupe) || a.dedupe) }
 
-// placeEvents decides where each event goes.
+// place decides where each event goes.
 //
 // With partition= or key=, all events go to that partition. Otherwise each is routed by its partitionkey, or by its
 // source and id. Source and id are also its idempotency key, which only that partition knows, so an event is stored
 // once however the sender rebatches a retry. With dedupe=0 or an idempotency_key, events without a key stay together.
-func (l *loop) placeEvents(x *exchange, t *engine.Topic, events []cloudevent.Event) (*places, error) {
+func (w *eventWriter) place(x *exchange, t *engine.Topic, events []cloudevent.Event) (*places, error) {
 	a, n := &x.args, t.Partitions()
 	led := !a.has(pPartition | pKey)
 	together := uint32(0) // where those go that nothing of their own leads
 	if first := slices.IndexFunc(events, func(e cloudevent.Event) bool { return e.HasKey }); led && first >= 0 {
 		if a.has(pIdem) && t.Grown() {
-			n = l.server.broker.SizeAtFirstTry(t, partitionKeys(events, events[first].Key), a.idem)
+			n = w.loop.server.broker.SizeAtFirstTry(t, partitionKeys(events, events[first].Key), a.idem)
 		}
 		together = broker.PartitionOfKey(events[first].Key, n)
 	} else if !led || !a.dedupes() {
-		together = l.choosePartition(x, t)
+		together = w.loop.choosePartition(x, t)
 		if _, err := broker.PartitionOf(t, together); err != nil {
 			return nil, err
 		}
@@ -140,7 +148,7 @@ func (l *loop) placeEvents(x *exchange, t *engine.Topic, events []cloudevent.Eve
 		at.offsets[i], at.partitions[i] = unplaced, together
 		switch {
 		case a.dedupes() && !a.has(pPartition):
-			at.partitions[i] = l.partitionOfEvent(a, t, e)
+			at.partitions[i] = w.partitionOf(a, t, e)
 		case led && e.HasKey:
 			at.partitions[i] = broker.PartitionOfKey(e.Key, n)
 		}
@@ -148,16 +156,16 @@ func (l *loop) placeEvents(x *exchange, t *engine.Topic, events []cloudevent.Eve
 	return at, nil
 }
 
-// partitionOfEvent places an event whose source and id are its idempotency key.
-func (l *loop) partitionOfEvent(a *args, t *engine.Topic, e *cloudevent.Event) uint32 {
-	l.eventKey = appendEventKey(l.eventKey[:0], e)
-	key := l.eventKey
+// partitionOf places an event whose source and id are its idempotency key.
+func (w *eventWriter) partitionOf(a *args, t *engine.Topic, e *cloudevent.Event) uint32 {
+	w.key = appendEventKey(w.key[:0], e)
+	key := w.key
 	if a.has(pKey) {
 		key = a.key
 	} else if e.HasKey {
 		key = e.Key
 	}
-	return l.server.broker.PartitionOfWrite(t, key, l.eventKey)
+	return w.loop.server.broker.PartitionOfWrite(t, key, w.key)
 }
 
 // partitionKeys lists the keys of events, with fallback for those that have none.
@@ -206,8 +214,8 @@ func appendEventKey(b []byte, e *cloudevent.Event) []byte {
 	return hex.AppendEncode(append(b[:from], "ce\x00#"...), sum[:])
 }
 
-// appendEvents appends the events of this loop, and notes where they are.
-func (l *loop) appendEvents(
+// append appends the events of this loop, and notes where they are.
+func (w *eventWriter) append(
 	x *exchange, call *cloudCall, to broker.Appender, partitions []*engine.Partition, events [][]int,
 ) engine.Append {
 	all := engine.Append{Duplicate: true}
@@ -223,7 +231,7 @@ func (l *loop) appendEvents(
 	}
 	for i, p := range partitions {
 		mine := events[i]
-		message := func(n int) *record.Record { return l.eventRecord(x, to, &call.events[mine[n]]) }
+		message := func(n int) *record.Record { return w.loop.eventRecord(x, to, &call.events[mine[n]]) }
 		if p.Rocket() || !x.args.dedupes() {
 			got, err := to.AppendAll(p, len(mine), x.args.idem, engine.ProduceOptions{}, message)
 			note(mine, got, err)
@@ -231,14 +239,14 @@ func (l *loop) appendEvents(
 		}
 		for n := range mine {
 			m := message(n)
-			l.eventKey = appendEventKey(l.eventKey[:0], &call.events[mine[n]])
-			m.HasIdem, m.Idem = true, l.eventKey
+			w.key = appendEventKey(w.key[:0], &call.events[mine[n]])
+			m.HasIdem, m.Idem = true, w.key
 			got, err := to.Append(p, m, engine.ProduceOptions{})
 			note(mine[n:n+1], got, err)
 		}
 	}
 	if all.Offset = x.places.offsets[0]; call.batch && all.Pending != nil {
-		all.Pending = l.broker.LastBatch() // the first tries may be in several
+		all.Pending = w.loop.broker.LastBatch() // the first tries may be in several
 	}
 	return all
 }

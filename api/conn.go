@@ -298,7 +298,7 @@ func (c *conn) refuse(err error, head bool, have int) int {
 	c.closing = true
 	c.release()
 	c.owe()
-	c.loop.finishError(c, &m, err)
+	c.loop.responder.finishError(c, &m, err)
 	return have
 }
 
@@ -363,7 +363,7 @@ func (c *conn) deliver(answer []byte, closes bool) {
 	}
 	c.endIdleWait()
 	c.net.Write(answer)
-	c.loop.noteUnread(c, len(answer))
+	c.loop.unread.note(c, len(answer))
 	c.answered(closes)
 }
 

@@ -62,7 +62,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	}
 	pg.First = x.waited.resumeAt(p, pg.First, a.start == startLatest)
 
-	switch mayCatchUp := x.Follower && (streams || l.mayWait(x)); {
+	switch mayCatchUp := x.Follower && (streams || l.longPolls.mayWait(x)); {
 	case pg.First < p.Floor():
 		return reply{}, problem.OffsetGone.WithOffsets(p.Floor(), pg.End)
 	case pg.First > pg.End && !mayCatchUp:
@@ -96,12 +96,12 @@ func (a *args) repeated() (query []byte) {
 // answerPage waits for messages if x may, and builds the page. That happens on the loop if the messages are in memory,
 // as they are for consumers that keep up.
 func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
-	if l.mayWait(x) { // a gap is no reason to end a long poll
+	if l.longPolls.mayWait(x) { // a gap is no reason to end a long poll
 		if first := l.engine.SkipGaps(pg.Stream, pg.First); first >= pg.End {
-			return l.beginLongPoll(x, cursor{pg.Stream, first}), nil
+			return l.longPolls.begin(x, cursor{pg.Stream, first}), nil
 		}
 	}
-	pg.Bytes = l.pageBytes(x.conn, pg.Bytes)
+	pg.Bytes = l.unread.pageBytes(x.conn, pg.Bytes)
 	if pg.Bytes > wire.PageBytes && pg.End > pg.First+consumeLimit { // it would hold up the loop
 		return l.answerColdPage(x, pg)
 	}
@@ -113,7 +113,7 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 	if err := l.checkPage(pg, err); err != nil {
 		return reply{}, err
 	}
-	if pg.Count == 0 && pg.Next > pg.First && l.mayWait(x) { // all were filtered out
+	if pg.Count == 0 && pg.Next > pg.First && l.longPolls.mayWait(x) { // all were filtered out
 		pg.First = pg.Next
 		return l.answerPage(x, pg)
 	}
@@ -124,19 +124,20 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 func (l *loop) answerColdPage(x *exchange, pg *page.Page) (reply, error) {
 	k, known := l.keep(x), bytes.Clone(x.req.IfNoneMatch)
 	pg.Reset(nil)
-	return reply{later: true}, l.offload(pg.Bytes, readCold(pg), func(err error) {
+	return reply{later: true}, l.unread.offload(pg.Bytes, readCold(pg), func(err error) {
 		if err = l.checkPage(pg, err); err == nil && pg.Missing() {
 			err = l.server.broker.WhyMissing(pg.Stream, pg.Next)
 		}
 		switch {
 		case err != nil:
-			l.finishError(k.conn, &k.meta, err)
-		case pg.Count == 0 && l.mayWait(k.exchange): // all were too old or filtered out: go on after what was searched
+			l.responder.finishError(k.conn, &k.meta, err)
+		case pg.Count == 0 && l.longPolls.mayWait(k.exchange):
+			// All were too old or filtered out, so continue after what was searched.
 			k.waited.at = cursor{pg.Stream, pg.Next}
 			l.rerun(k)
 		default:
 			r := l.pageReply(pg, known)
-			l.finish(k.conn, &k.meta, 0, &r)
+			l.responder.finish(k.conn, &k.meta, 0, &r)
 		}
 	})
 }
@@ -150,7 +151,7 @@ func (l *loop) checkPage(pg *page.Page, err error) error {
 	switch {
 	case err != nil:
 		return problem.Damaged.With("%v", err)
-	case len(pg.Out) > pg.Bytes && !l.mayKeep(len(pg.Out)):
+	case len(pg.Out) > pg.Bytes && !l.unread.mayKeep(len(pg.Out)):
 		return errUnread
 	}
 	return nil

@@ -159,8 +159,8 @@ func TestPagesBecomeSmallOnEveryLoop(t *testing.T) {
 			c, r = f.dial()
 		}
 		f.onLoops(func(l *loop) {
-			if l.making = 0; l == home {
-				l.making = unreadBytesMax
+			if l.unread.making = 0; l == home {
+				l.unread.making = unreadBytesMax
 			}
 		})
 		for _, path := range []string{chat, "/broker/consume/t/g/0?offset=0"} {

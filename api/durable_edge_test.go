@@ -132,7 +132,7 @@ func TestUnreadPagesOfStreamsAreBoundedOnEveryLoop(t *testing.T) {
 		c, r = f.dial()
 	}
 	home := f.home(c)
-	home.on(func() { home.making += unreadBytesMax })
+	home.on(func() { home.unread.making += unreadBytesMax })
 	fmt.Fprint(c, get(chat))
 	if status, body := answer(t, r, "GET"); status != 503 {
 		t.Errorf("a loop without room took an answer of %d bytes: %d", len(body), status)

@@ -122,7 +122,7 @@ func (f *streamFollower) read() {
 		}
 		f.send(piece)
 	}
-	if l.offload(streamPieceBytes, read, done) != nil {
+	if l.unread.offload(streamPieceBytes, read, done) != nil {
 		l.at(f.home, f.retry)
 	}
 }
@@ -145,7 +145,7 @@ func (f *streamFollower) render(p *broker.StreamPage, body *durable.Body) stream
 func (f *streamFollower) send(piece streamPiece) {
 	f.owner.at(f.home, func() {
 		l, s := f.home, f.stream
-		if !l.mayKeep(len(piece.events)) {
+		if !l.unread.mayKeep(len(piece.events)) {
 			f.retry()
 			return
 		}

@@ -78,20 +78,20 @@ func readStream(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	if q.Live == durable.Events || p.AtTail() && !s.Closed && l.mayWait(x) {
+	if q.Live == durable.Events || p.AtTail() && !s.Closed && l.longPolls.mayWait(x) {
 		x.waited.durable = &durableWait{streams: streams, path: bytes.Clone(x.args.stream), id: s.ID, at: p.End}
 		if q.Live == durable.Events {
 			return l.followStream(x, s.ContentType()), nil
 		}
 		x.waited.durable.keepAlive(l.broker)
-		return l.beginLongPoll(x, cursor{stream: l.engine.StreamFeed(x.args.stream)}), nil
+		return l.longPolls.begin(x, cursor{stream: l.engine.StreamFeed(x.args.stream)}), nil
 	}
 	return l.answerStreamPage(x, streams, p)
 }
 
 // answerStreamPage reads a page on the loop if it is in memory, as it is for readers that keep up.
 func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.StreamPage) (reply, error) {
-	limit := l.pageBytes(x.conn, wire.PageBytes)
+	limit := l.unread.pageBytes(x.conn, wire.PageBytes)
 	if limit < wire.PageBytes {
 		limit /= 2 // a body ends with the append that passes its limit
 	}
@@ -103,18 +103,18 @@ func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.
 	body.Detach()
 	k, q, known, path := l.keep(x), x.args.read, bytes.Clone(x.req.IfNoneMatch), bytes.Clone(x.args.stream)
 	read := func(r broker.Reader) error { return p.Read(r, true, body.Add) }
-	return reply{later: true}, l.offload(limit, read, func(err error) {
+	return reply{later: true}, l.unread.offload(limit, read, func(err error) {
 		var r reply
 		if err == nil {
 			r, err = l.streamPageReply(p, &q, known, body.Finish(), body.Appends, limit)
 		}
 		switch {
 		case err == nil:
-			l.finish(k.conn, &k.meta, 0, &r)
+			l.responder.finish(k.conn, &k.meta, 0, &r)
 		case streams.Outdated(path, p):
 			l.rerun(k)
 		default:
-			l.finishError(k.conn, &k.meta, err)
+			l.responder.finishError(k.conn, &k.meta, err)
 		}
 	})
 }
@@ -122,7 +122,7 @@ func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.
 func (l *loop) streamPageReply(
 	p *broker.StreamPage, q *durable.Query, known, body []byte, appends, limit int,
 ) (reply, error) {
-	if len(body) > 2*limit && !l.mayKeep(len(body)) {
+	if len(body) > 2*limit && !l.unread.mayKeep(len(body)) {
 		return reply{}, errUnread
 	}
 	r := reply{contentType: p.Stream.ContentType(), exact: true}

@@ -163,5 +163,5 @@ func (l *loop) streamChanged(x *exchange, got *broker.StreamChange, r reply) (re
 		kind: ackDurable, status: r.status, contentType: r.contentType, header: r.header,
 		duplicate: !got.Changed, refusal: got.Refusal,
 	}
-	return l.acknowledge(x, got.Batch, &a, broker.Waiter{Concern: l.broker.WriteConcern(0, false, true)}), nil
+	return l.acks.acknowledge(x, got.Batch, &a, broker.Waiter{Concern: l.broker.WriteConcern(0, false, true)}), nil
 }

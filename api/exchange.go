@@ -96,7 +96,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		return nil, err
 	}
 	if !x.owned {
-		if err := l.limitRate(x); err != nil {
+		if err := l.gate.limitRate(x); err != nil {
 			return nil, err
 		}
 	}
@@ -117,7 +117,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 func (x *exchange) Try(b *broker.Loop) error {
 	l := x.on(b)
 	if x.route == nil {
-		l.finish(x.conn, &x.meta, 0, &reply{status: 204, header: x.conn.preflight})
+		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 204, header: x.conn.preflight})
 		return nil
 	}
 	r, err := l.inflate(x)
@@ -125,7 +125,7 @@ func (x *exchange) Try(b *broker.Loop) error {
 		r, err = x.route.handler(l, x)
 	}
 	if err == nil && !r.later {
-		l.finish(x.conn, &x.meta, 0, &r)
+		l.responder.finish(x.conn, &x.meta, 0, &r)
 	}
 	return err
 }
@@ -137,7 +137,7 @@ func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 	case elsewhere:
 		l.forward(l.server.loops[there], x)
 	case after != nil:
-		l.acknowledge(x, after, &ack{refusal: err}, broker.Waiter{})
+		l.acks.acknowledge(x, after, &ack{refusal: err}, broker.Waiter{})
 	case x.owned:
 		l.refuseKept(kept{x}, err)
 	default:
@@ -150,7 +150,7 @@ func (l *loop) refuse(x *exchange, err error) {
 	switch {
 	case err != broker.ErrNotLeader:
 	case x.waited.acked: // the next leader would call its receipt stale
-		l.finish(x.conn, &x.meta, 0, &reply{status: 200, body: nothingTaken})
+		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 200, body: nothingTaken})
 		return
 	case x.flags&inParts != 0: // a client that follows a redirect does not learn that some may be stored
 		err = problem.LeadershipLost
@@ -160,7 +160,7 @@ func (l *loop) refuse(x *exchange, err error) {
 		}
 	}
 	if !l.outlastElection(x, err) {
-		l.finishError(x.conn, &x.meta, err)
+		l.responder.finishError(x.conn, &x.meta, err)
 	}
 }
 
@@ -202,7 +202,7 @@ func (l *loop) resolve(x *exchange) (err error) {
 		r = x.routeLikeC(r)
 	}
 	x.route, x.meta.route, x.Access = r, uint16(r.id), r.access
-	if x.Scope, err = l.authorize(x, r); err != nil {
+	if x.Scope, err = l.gate.authorize(x, r); err != nil {
 		return err
 	}
 	if r.is(plainLane) {

@@ -136,7 +136,7 @@ func (f *follower) sendOwn(l *loop, end uint64) bool {
 		return f.send(l, pg, err)
 	}
 	pg.Reset(nil)
-	err = l.offload(pg.Bytes, readCold(pg), func(err error) {
+	err = l.unread.offload(pg.Bytes, readCold(pg), func(err error) {
 		if f.reading = false; !f.stream.over && f.send(l, pg, err) {
 			f.more(l, f.stream)
 		}
@@ -154,7 +154,7 @@ func (f *follower) send(l *loop, pg *page.Page, err error) bool {
 		f.fail(problem.Damaged.With("%v", err))
 	case pg.Next == f.next:
 		f.fail(l.server.broker.WhyMissing(f.Stream, f.next))
-	case !l.mayKeep(len(pg.Out)):
+	case !l.unread.mayKeep(len(pg.Out)):
 		f.stream.retryLater()
 	default:
 		l.consumed(pg.Count, pg.Payload)
@@ -189,7 +189,7 @@ func (f *follower) sendShared(l *loop, end uint64) bool {
 		tail.End = end
 		_ = tail.Read(l.broker.Reader(), false) // what cannot be had here is left to sendOwn
 	}
-	if f.next >= tail.Next || !l.mayKeep(len(tail.Out)) {
+	if f.next >= tail.Next || !l.unread.mayKeep(len(tail.Out)) {
 		return false
 	}
 	var from page.Mark

@@ -15,12 +15,19 @@ import (
 	"ayder/internal/record"
 )
 
+// keyValues serves a loop's part of the key-value store. The next request reuses its memory.
+type keyValues struct {
+	loop    *loop
+	fullKey []byte // the namespace and key of the current request
+	value   kvValue
+}
+
 // kvPut gives a key a value.
 func kvPut(l *loop, x *exchange) (reply, error) {
 	if len(x.body) > engine.KVValueBytesMax {
 		return reply{}, problem.TooLarge.With("a value is limited to %d bytes", engine.KVValueBytesMax)
 	}
-	key, err := l.kvKey(x)
+	key, err := l.kv.key(x)
 	if err != nil {
 		return reply{}, err
 	}
@@ -29,12 +36,12 @@ func kvPut(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	l.counters.BytesAppended.Add(uint64(len(x.args.kvKey) + len(x.body)))
-	return l.kvChanged(x, got, ackKV), nil
+	return l.kv.changed(x, got, ackKV), nil
 }
 
 // kvDelete takes a key away; one that is not there is no error.
 func kvDelete(l *loop, x *exchange) (reply, error) {
-	key, err := l.kvKey(x)
+	key, err := l.kv.key(x)
 	if err != nil {
 		return reply{}, err
 	}
@@ -42,13 +49,13 @@ func kvDelete(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	return l.kvChanged(x, got, ackKVDelete), nil
+	return l.kv.changed(x, got, ackKVDelete), nil
 }
 
-// kvKey is the request's key, valid until the loop's next request.
-func (l *loop) kvKey(x *exchange) (broker.Key, error) {
-	key, err := l.broker.Keys().Route(&x.Request, l.kvFull, x.args.namespace, x.args.kvKey)
-	l.kvFull = key.Full
+// key is the request's key, valid until the loop's next request.
+func (kv *keyValues) key(x *exchange) (broker.Key, error) {
+	key, err := kv.loop.broker.Keys().Route(&x.Request, kv.fullKey, x.args.namespace, x.args.kvKey)
+	kv.fullKey = key.Full
 	return key, err
 }
 
@@ -56,15 +63,15 @@ func (a *args) kvOptions() engine.KVOptions {
 	return engine.KVOptions{CAS: a.cas, HasCAS: a.has(pCAS), TTLMs: a.ttlMs}
 }
 
-// kvChanged answers a put or a delete.
-func (l *loop) kvChanged(x *exchange, got broker.Write, kind ackKind) reply {
+// changed answers a put or a delete.
+func (kv *keyValues) changed(x *exchange, got broker.Write, kind ackKind) reply {
 	var w broker.Waiter
 	if a := &x.args; got.Changed {
-		w.Concern = l.broker.WriteConcern(a.concern, a.has(pConcern), a.has(pCAS) || hasPreconditions(x.req))
+		w.Concern = kv.loop.broker.WriteConcern(a.concern, a.has(pConcern), a.has(pCAS) || hasPreconditions(x.req))
 	} else {
 		a.set &^= pTimeout // which is for a change of its own: of this one there is nothing to say yet
 	}
-	return l.acknowledge(x, got.Batch, &ack{kind: kind, offset: got.CAS, duplicate: !got.Changed}, w)
+	return kv.loop.acks.acknowledge(x, got.Batch, &ack{kind: kind, offset: got.CAS, duplicate: !got.Changed}, w)
 }
 
 // appendKV renders the answer to a change of a key.
@@ -78,78 +85,79 @@ func (a *ack) appendKV(b []byte, o broker.Outcome) []byte {
 	return jsonscan.AppendUintMember(b, "batch_id", o.Index)
 }
 
-// kvFind looks the request's key up.
-func (l *loop) kvFind(x *exchange) (key broker.Key, e engine.KVEntry, err error) {
-	if key, err = l.kvKey(x); err == nil {
-		e, err = l.broker.Keys().Get(&x.Request, key)
+// find looks the request's key up.
+func (kv *keyValues) find(x *exchange) (key broker.Key, e engine.KVEntry, err error) {
+	if key, err = kv.key(x); err == nil {
+		e, err = kv.loop.broker.Keys().Get(&x.Request, key)
 	}
 	return key, e, err
 }
 
 // kvMeta tells what is known of a key besides its value.
 func kvMeta(l *loop, x *exchange) (reply, error) {
-	_, e, err := l.kvFind(x)
+	_, e, err := l.kv.find(x)
 	if err != nil {
 		return reply{}, err
 	}
 	b := append(l.body[:0], `{"cas":`...)
 	b = strconv.AppendUint(b, e.CAS, 10)
-	b = l.appendTTL(b, x, e.Expiry)
+	b = l.kv.appendTTL(b, x, e.Expiry)
 	b = jsonscan.AppendUintMember(b, "size", uint64(e.Size))
 	l.body = append(page.AppendFollower(b, x.Follower), '}')
 	return reply{status: 200, body: l.body}, nil
 }
 
 // appendTTL renders the time that a key has left.
-func (l *loop) appendTTL(b []byte, x *exchange, expiry uint64) []byte {
+func (kv *keyValues) appendTTL(b []byte, x *exchange, expiry uint64) []byte {
 	if expiry == 0 {
 		return append(b, `,"ttl_ms":null`...)
 	}
-	now := max(l.broker.Keys().TimeMs(&x.Request), l.broker.Shard().TimeMs())
+	now := max(kv.loop.broker.Keys().TimeMs(&x.Request), kv.loop.broker.Shard().TimeMs())
 	return jsonscan.AppendUintMember(b, "ttl_ms", max(expiry, now)-now)
 }
 
 // kvGet answers with a key's value.
 func kvGet(l *loop, x *exchange) (reply, error) {
-	key, e, err := l.kvFind(x)
+	key, e, err := l.kv.find(x)
 	switch {
 	case err != nil:
 		return reply{}, err
 	case x.args.raw && x.req.IfNoneMatch != nil && wire.NotModified(x.req.IfNoneMatch, kvTag(e.CAS)):
 		return reply{status: 304, header: etag(e.CAS)}, nil
-	case !l.mayKeep(int(e.Size)):
+	case !l.unread.mayKeep(int(e.Size)):
 		return reply{}, errUnread
 	}
-	v := &l.kvValue
+	v := &l.kv.value
 	v.begin(&key, e, x.args.raw)
 	v.out = l.body[:0]
 	switch err := v.read(l.broker.Reader(), false); {
 	case err != nil && !errors.Is(err, broker.ErrCold):
 		return reply{}, problem.Damaged.With("%v", err)
 	case !v.found: // it is on the disk, or on its way to another segment
-		return l.kvGetCold(x, broker.Key{Bucket: key.Bucket, Full: bytes.Clone(key.Full)}, e)
+		return l.kv.getCold(x, broker.Key{Bucket: key.Bucket, Full: bytes.Clone(key.Full)}, e)
 	}
 	l.body = v.finish(x.Follower)
 	return v.reply(l.body), nil
 }
 
-// kvGetCold reads a value off the loop. If the key changes meanwhile and its old value is reclaimed, x is rerun.
-func (l *loop) kvGetCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, error) {
+// getCold reads a value off the loop. If the key changes meanwhile and its old value is reclaimed, x is rerun.
+func (kv *keyValues) getCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, error) {
+	l := kv.loop
 	k, v := l.keep(x), new(kvValue)
 	v.begin(&key, e, x.args.raw)
-	return reply{later: true}, l.offload(int(e.Size), v.find, func(err error) {
+	return reply{later: true}, l.unread.offload(int(e.Size), v.find, func(err error) {
 		switch again, state := l.broker.Shard().KV().Get(key.Full, key.Bucket, 0); {
 		case err == nil && v.found:
 			r := v.reply(v.finish(k.Follower))
-			l.finish(k.conn, &k.meta, 0, &r)
+			l.responder.finish(k.conn, &k.meta, 0, &r)
 		case state == engine.KVAbsent || again.Offset != e.Offset:
 			l.rerun(k)
 		case err != nil:
-			l.finishError(k.conn, &k.meta, problem.Damaged.With("%v", err))
+			l.responder.finishError(k.conn, &k.meta, problem.Damaged.With("%v", err))
 		case k.Follower: // it restarted, and has yet to hear of the changes that made this value useless
-			l.finishError(k.conn, &k.meta, problem.Starting)
+			l.responder.finishError(k.conn, &k.meta, problem.Starting)
 		default:
-			l.finishError(k.conn, &k.meta, problem.Damaged.With("the key's value is missing from the log"))
+			l.responder.finishError(k.conn, &k.meta, problem.Damaged.With("the key's value is missing from the log"))
 		}
 	})
 }

@@ -12,9 +12,9 @@ import (
 // including expired ones, so that it cannot stall the loop.
 func kvList(l *loop, x *exchange) (reply, error) {
 	if x.args.watch {
-		return l.kvWatch(x)
+		return l.kv.watch(x)
 	}
-	at, err := l.kvKey(x)
+	at, err := l.kv.key(x)
 	if err != nil {
 		return reply{}, err
 	}
@@ -26,7 +26,7 @@ func kvList(l *loop, x *exchange) (reply, error) {
 	pg := kvPage{loop: l, x: x, out: append(l.body[:0], `{"keys":[`...)}
 	l.broker.Shard().KV().List(a.namespace, a.prefix, after, l.broker.Keys().TimeMs(&x.Request), pg.add)
 	l.body = pg.finish(int64(l.engine.KVEnd(at.Bucket)) - 1)
-	if !l.mayKeep(len(l.body)) {
+	if !l.unread.mayKeep(len(l.body)) {
 		return reply{}, errUnread
 	}
 	return reply{status: 200, body: l.body}, nil
@@ -59,7 +59,7 @@ func (pg *kvPage) add(key []byte, e engine.KVEntry, live bool) bool {
 	}
 	b := page.AppendBytes(append(pg.out, '{'), "key", key, false)
 	b = jsonscan.AppendUintMember(b, "cas", e.CAS)
-	b = pg.loop.appendTTL(b, pg.x, e.Expiry)
+	b = pg.loop.kv.appendTTL(b, pg.x, e.Expiry)
 	pg.out = append(jsonscan.AppendUintMember(b, "size", uint64(e.Size)), '}')
 	return true
 }

@@ -40,8 +40,9 @@ type kvState struct {
 	from     []byte // the key to go on with
 }
 
-// kvWatch begins a stream of changes.
-func (l *loop) kvWatch(x *exchange) (reply, error) {
+// watch begins a stream of changes.
+func (kv *keyValues) watch(x *exchange) (reply, error) {
+	l := kv.loop
 	a := &x.args
 	if a.has(pLimit) || a.has(pAfter) {
 		return reply{}, wire.ErrBadParameter.With("limit and after do not apply to watch=1")
@@ -125,7 +126,7 @@ func (w *kvWatcher) elsewhere(l *loop, work func(broker.Reader) (kvPiece, error)
 		p, err = work(r)
 		return err
 	}
-	err := l.offload(streamPieceBytes, job, func(err error) {
+	err := l.unread.offload(streamPieceBytes, job, func(err error) {
 		switch w.busy = false; {
 		case w.stream.over:
 		case w.take(l, &p, err):
@@ -140,7 +141,7 @@ func (w *kvWatcher) elsewhere(l *loop, work func(broker.Reader) (kvPiece, error)
 
 // take sends a piece; false: there is no room for it.
 func (w *kvWatcher) take(l *loop, p *kvPiece, err error) bool {
-	if !l.mayKeep(len(p.out)) {
+	if !l.unread.mayKeep(len(p.out)) {
 		return false
 	}
 	switch {

@@ -35,6 +35,12 @@ type longPoll struct {
 	taker         broker.Taker // instead of those, of a take
 }
 
+// longPolls are those that wait on one loop.
+type longPolls struct {
+	loop    *loop
+	waiting map[*longPoll]struct{}
+}
+
 // waited is what a request remembers of waiting for messages.
 type waited struct {
 	until    int64        // when it is answered anyhow; 0: it has not asked to wait
@@ -45,12 +51,12 @@ type waited struct {
 	acked    bool         // it is a take, and has acknowledged the job before
 }
 
-// mayWait tells whether x has time left to wait for messages.
-func (l *loop) mayWait(x *exchange) bool {
+// mayWait reports whether x has time left to wait for messages.
+func (ps *longPolls) mayWait(x *exchange) bool {
 	if x.waited.until == 0 && x.args.waitMs > 0 {
 		x.waited.until = x.complete + x.args.waitMs*1e6
 	}
-	return x.waited.until != 0 && !x.waited.finished && !l.draining && x.waited.until > now()
+	return x.waited.until != 0 && !x.waited.finished && !ps.loop.draining && x.waited.until > now()
 }
 
 // resumeAt returns the offset in p at which a request continues. If the topic was deleted and recreated while it
@@ -67,8 +73,9 @@ func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64
 	return first
 }
 
-// newLongPoll reruns x when its time is up, unless something wakes it before.
-func (l *loop) newLongPoll(x *exchange, at cursor) *longPoll {
+// add reruns x when its time is up, unless something wakes it before.
+func (ps *longPolls) add(x *exchange, at cursor) *longPoll {
+	l := ps.loop
 	l.exclude(x.conn)
 	lp := &longPoll{
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), began: now(),
@@ -76,15 +83,15 @@ func (l *loop) newLongPoll(x *exchange, at cursor) *longPoll {
 	}
 	lp.waited.at = at
 	l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
-	l.longPolls[lp] = struct{}{}
+	ps.waiting[lp] = struct{}{}
 	l.counters.Waiting.Add(1)
 	l.at(x.conn.loop, lp.attach)
 	return lp
 }
 
-// beginLongPoll reruns x when there is a message at the cursor, or something new for its poll or merge.
-func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
-	lp := l.newLongPoll(x, at)
+// begin reruns x when there is a message at the cursor, or something new for its poll or merge.
+func (ps *longPolls) begin(x *exchange, at cursor) reply {
+	lp := ps.add(x, at)
 	var positions []position
 	if x.poll != nil {
 		positions = x.poll.positions
@@ -99,7 +106,7 @@ func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
 	lp.subscriptions[0].Group = string(x.args.group)
 	notify := lp.notify
 	for i, s := range streams {
-		l.broker.Subscribe(&lp.subscriptions[i], s, notify)
+		ps.loop.broker.Subscribe(&lp.subscriptions[i], s, notify)
 	}
 	return reply{later: true}
 }
@@ -139,10 +146,10 @@ func (lp *longPoll) ready() bool {
 // end unregisters lp from everything that could wake it. It returns false if lp had already ended.
 func (lp *longPoll) end() bool {
 	l := lp.loop
-	if _, waiting := l.longPolls[lp]; !waiting {
+	if _, waiting := l.longPolls.waiting[lp]; !waiting {
 		return false
 	}
-	delete(l.longPolls, lp)
+	delete(l.longPolls.waiting, lp)
 	if w := lp.waited.durable; w != nil {
 		w.leave(l.broker)
 	}
@@ -174,8 +181,8 @@ func (lp *longPoll) wake(finished bool) {
 	lp.loop.rerun(x)
 }
 
-func (l *loop) wakeLongPolls(finished bool) {
-	for _, lp := range slices.Collect(maps.Keys(l.longPolls)) { // those that wait again are not woken twice
+func (ps *longPolls) wakeAll(finished bool) {
+	for _, lp := range slices.Collect(maps.Keys(ps.waiting)) { // those that wait again are not woken twice
 		lp.wake(finished)
 	}
 }

@@ -142,29 +142,29 @@ func (m *merge) ready(e *engine.Engine) bool {
 // answer waits for messages if x may, and makes the page: on the loop if it is small and they are in memory.
 func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	some := slices.ContainsFunc(m.positions, func(p position) bool { return p.first < p.end })
-	if !some && l.mayWait(x) {
-		return l.beginLongPoll(x, cursor{stream: broker.Catalogue}), nil
+	if !some && l.longPolls.mayWait(x) {
+		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
 	for _, p := range m.positions {
 		mp.Parts = append(mp.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
 	}
 	pg := &mp.Page
-	if pg.Bytes = l.pageBytes(x.conn, pg.Bytes); pg.Bytes <= wire.PageBytes {
+	if pg.Bytes = l.unread.pageBytes(x.conn, pg.Bytes); pg.Bytes <= wire.PageBytes {
 		err := l.checkPage(pg, mp.Read(l.body, l.broker.Reader(), false))
 		if l.body = pg.Out; err == nil && mp.Lost == nil && (pg.Count > 0 || !some) {
 			return l.mergeReply(mp), nil
 		}
 	}
-	mayWait := l.mayWait(x)
+	mayWait := l.longPolls.mayWait(x)
 	k := l.keep(x)
 	read := func(r broker.Reader) error { return mp.Read(nil, r, true) }
-	return reply{later: true}, l.offload(pg.Bytes, read, func(err error) {
+	return reply{later: true}, l.unread.offload(pg.Bytes, read, func(err error) {
 		if err = l.checkPage(pg, err); err == nil && mp.Lost != nil {
 			err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
 		}
 		switch overtaken := errors.Is(err, problem.OffsetGone); { // the next run, or request, deals with that
 		case err != nil && !overtaken:
-			l.finishError(k.conn, &k.meta, err)
+			l.responder.finishError(k.conn, &k.meta, err)
 		case pg.Count == 0 && (overtaken || mayWait):
 			for i, p := range mp.Parts {
 				m.positions[i].first = p.Next
@@ -172,7 +172,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 			l.rerun(k)
 		default:
 			r := l.mergeReply(mp)
-			l.finish(k.conn, &k.meta, 0, &r)
+			l.responder.finish(k.conn, &k.meta, 0, &r)
 		}
 	})
 }

@@ -61,8 +61,8 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return reply{later: true}, nil
 	}
 	a.waitMs = min(a.waitMs, int64(mine.Member.SessionMs)/3)
-	if some := x.poll.refresh(l.engine); !some && x.poll.known == generation && l.mayWait(x) {
-		return l.beginLongPoll(x, cursor{stream: broker.Catalogue}), nil
+	if some := x.poll.refresh(l.engine); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
+		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
 	pp := &pollPage{conn: x.conn, meta: x.meta, assignment: mine, limit: a.limit, bytes: a.maxBytes}
 	pp.page.Base64 = a.b64
@@ -161,13 +161,14 @@ type pollPage struct {
 
 func (pp *pollPage) make() {
 	l := pp.conn.loop
-	pp.bytes = l.pageBytes(pp.conn, pp.bytes)
+	pp.bytes = l.unread.pageBytes(pp.conn, pp.bytes)
 	if err := pp.read(l.body, l.broker.Reader(), false); !errors.Is(err, broker.ErrCold) {
 		pp.answer(err)
 		return
 	}
-	if err := l.offload(pp.bytes, func(r broker.Reader) error { return pp.read(nil, r, true) }, pp.answer); err != nil {
-		l.finishError(pp.conn, &pp.meta, err)
+	read := func(r broker.Reader) error { return pp.read(nil, r, true) }
+	if err := l.unread.offload(pp.bytes, read, pp.answer); err != nil {
+		l.responder.finishError(pp.conn, &pp.meta, err)
 	}
 }
 
@@ -202,7 +203,7 @@ func (pp *pollPage) read(buf []byte, r broker.Reader, block bool) error {
 func (pp *pollPage) answer(err error) {
 	l, pg := pp.conn.loop, &pp.page
 	if err := l.checkPage(pg, err); err != nil {
-		l.finishError(pp.conn, &pp.meta, err)
+		l.responder.finishError(pp.conn, &pp.meta, err)
 		return
 	}
 	l.consumed(pg.Count, pg.Payload)
@@ -222,5 +223,5 @@ func (pp *pollPage) answer(err error) {
 	}
 	b = strconv.AppendBool(append(b, `],"truncated":`...), truncated)
 	l.body = append(appendAssignment(b, pp.assignment), '}')
-	l.finish(pp.conn, &pp.meta, 0, &reply{status: 200, body: l.body})
+	l.responder.finish(pp.conn, &pp.meta, 0, &reply{status: 200, body: l.body})
 }

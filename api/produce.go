@@ -241,14 +241,14 @@ func (l *loop) appended(x *exchange, p *engine.Partition, to broker.Appender, go
 	a.duplicate, a.partition, a.offset, a.count = got.Duplicate, p.Stream().Partition, got.Offset, got.Count
 	switch {
 	case p.Rocket():
-		return l.acknowledgeNow(x, a, broker.Outcome{Rocket: true})
+		return l.acks.acknowledgeNow(x, a, broker.Outcome{Rocket: true})
 	case !got.Duplicate:
 		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), x.args.has(pIdem) || x.args.durable)
-		return l.acknowledge(x, to.Batch(), a, broker.Waiter{Target: p, Concern: concern})
+		return l.acks.acknowledge(x, to.Batch(), a, broker.Waiter{Target: p, Concern: concern})
 	case a.kind != ackEvents: // which are counted one by one
 		l.counters.Duplicates.Add(1)
 	}
-	return l.acknowledge(x, got.Pending, a, broker.Waiter{Target: p})
+	return l.acks.acknowledge(x, got.Pending, a, broker.Waiter{Target: p})
 }
 
 // appendProduce renders the answer to a produce.

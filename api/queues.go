@@ -15,52 +15,64 @@ import (
 
 var nothingTaken = []byte(`{"ok":true,"messages":[],"count":0}`)
 
-// take leases messages of a queue group. The answer is rendered at once, and sent when the leases are committed.
+// worker is a request to a queue group, for one run on the group's loop.
+type worker struct {
+	loop  *loop
+	x     *exchange
+	queue *broker.Queue
+}
+
+// openQueue finds the group of x. With create, a missing one is created.
+func openQueue(l *loop, x *exchange, create bool) (worker, error) {
+	q, err := l.broker.OpenQueue(&x.Request, x.args.topic, x.args.group, create)
+	return worker{l, x, q}, err
+}
+
+// take leases messages of a queue group. The response is rendered at once, and sent when the leases are committed.
 func take(l *loop, x *exchange) (reply, error) {
-	a := &x.args
 	if len(x.body) > 0 { // options in a body must not be ignored
 		if err := wire.DecodeCommand(x.body, &struct{}{}); err != nil {
 			return reply{}, err
 		}
 	}
-	q, err := l.broker.OpenQueue(&x.Request, a.topic, a.group, true)
+	w, err := openQueue(l, x, true)
 	if err != nil {
 		return reply{}, err
 	}
 	if c := x.conn; c.closed.Load() || c.loop == l && c.gone() { // it would use up an attempt
 		return reply{status: 204}, nil
 	}
-	if a.has(pAck) && !x.waited.acked {
-		return l.ackAndTake(x, q)
+	if x.args.has(pAck) && !x.waited.acked {
+		return w.ackAndTake()
 	}
-	got, err := l.lease(x, q)
+	got, err := w.lease()
 	switch {
 	case err != nil:
 		return reply{}, err
 	case got.Count > 0:
-		return l.handOut(x, q, got.Batch, x.waited.acked), nil
+		return w.handOut(got.Batch, x.waited.acked), nil
 	case got.Large:
 		return reply{}, errUnread
-	case l.mayWait(x):
-		lp := l.newLongPoll(x, cursor{})
-		q.Await(&lp.taker, func() { lp.wake(false) })
+	case l.longPolls.mayWait(x):
+		lp := l.longPolls.add(x, cursor{})
+		w.queue.Await(&lp.taker, func() { lp.wake(false) })
 		return reply{later: true}, nil
 	}
 	return reply{status: 200, body: l.body}, nil
 }
 
-// lease takes what x asks for, and renders the answer into l.body.
-func (l *loop) lease(x *exchange, q *broker.Queue) (broker.Taken, error) {
-	a := &x.args
+// lease takes what the worker asks for, and renders the response into the loop's body.
+func (w worker) lease() (broker.Taken, error) {
+	l, a := w.loop, &w.x.args
 	want := broker.Take{Limit: 1, Bytes: a.maxBytes, LeaseMs: a.leaseMs}
-	if !l.mayAnswer(x.conn) { // dropping the answer later would cost its jobs an attempt
+	if !l.unread.mayMakeFor(w.x.conn) { // dropping the response later would cost its jobs an attempt
 		want.Most = unreadPageBytes - 1
 	}
 	if a.has(pLimit) {
 		want.Limit = a.limit
 	}
 	b := append(l.body[:0], `{"ok":true,"messages":[`...)
-	got, err := q.Take(want, func(d *broker.Delivery) int {
+	got, err := w.queue.Take(want, func(d *broker.Delivery) int {
 		if b[len(b)-1] != '[' {
 			b = append(b, ',')
 		}
@@ -78,27 +90,28 @@ func (l *loop) lease(x *exchange, q *broker.Queue) (broker.Taken, error) {
 	return got, err
 }
 
-// handOut sends what lease has rendered once b is committed. partial: x has written to an earlier batch, too.
-func (l *loop) handOut(x *exchange, q *broker.Queue, b *record.Batch, partial bool) reply {
-	w := q.Waiter()
-	w.Partial = partial
-	w.Concern = broker.ConcernMajority // a 504 for a voter that is down would cost each job an attempt
-	l.making += len(l.body)
-	return l.acknowledge(x, b, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, w)
+// handOut sends what lease has rendered once b is committed. partial says that it has written to an earlier batch.
+func (w worker) handOut(b *record.Batch, partial bool) reply {
+	l, waiter := w.loop, w.queue.Waiter()
+	waiter.Partial = partial
+	waiter.Concern = broker.ConcernMajority // a 504 for a voter that is down would cost each job an attempt
+	l.unread.making += len(l.body)
+	return l.acks.acknowledge(w.x, b, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, waiter)
 }
 
-// ackAndTake acknowledges the last job and takes the next with one commit. If there is none at hand, the request goes
-// on as a plain take once the acknowledgement is committed.
-func (l *loop) ackAndTake(x *exchange, q *broker.Queue) (reply, error) {
-	batch, stale, err := q.Settle(&x.Request, []engine.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
+// ackAndTake acknowledges the last job and takes the next with one commit. If there is none at hand, the request
+// continues as a plain take once the acknowledgement is committed.
+func (w worker) ackAndTake() (reply, error) {
+	x := w.x
+	batch, stale, err := w.queue.Settle(&x.Request, []engine.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
 	if err != nil || len(stale) > 0 {
-		return l.settled(x, q, batch, 0, stale, err)
+		return w.settled(batch, 0, stale, err)
 	}
-	if got, _ := l.lease(x, q); got.Count > 0 { // the plain take meets an error again
-		return l.handOut(x, q, got.Batch, got.Batch != batch), nil
+	if got, _ := w.lease(); got.Count > 0 { // the plain take meets an error again
+		return w.handOut(got.Batch, got.Batch != batch), nil
 	}
 	x.waited.acked = true
-	return reply{}, q.AfterCommit(batch)
+	return reply{}, w.queue.AfterCommit(batch)
 }
 
 // settle is the handler that passes a worker's verdict on.
@@ -110,21 +123,19 @@ func settle(kind engine.VerdictKind) handler {
 		if err != nil {
 			return reply{}, err
 		}
-		q, err := l.broker.OpenQueue(&x.Request, a.topic, a.group, false)
+		w, err := openQueue(l, x, false)
 		if err != nil {
 			return reply{}, err
 		}
 		v := engine.Verdict{Kind: kind, Ms: a.delayMs + a.leaseMs, HasMs: a.has(pDelay | pLease)}
 		v.Reason = string(a.reason)
-		batch, stale, err := q.Settle(&x.Request, receipts, v)
-		return l.settled(x, q, batch, len(receipts)-len(stale), stale, err)
+		batch, stale, err := w.queue.Settle(&x.Request, receipts, v)
+		return w.settled(batch, len(receipts)-len(stale), stale, err)
 	}
 }
 
-// settled answers with the result of Queue.Settle. Without a batch every receipt was stale.
-func (l *loop) settled(
-	x *exchange, q *broker.Queue, batch *record.Batch, count int, stale []engine.Receipt, err error,
-) (reply, error) {
+// settled responds with the result of Queue.Settle. Without a batch every receipt was stale.
+func (w worker) settled(batch *record.Batch, count int, stale []engine.Receipt, err error) (reply, error) {
 	answer := ack{kind: ackQueue, count: uint32(count)}
 	if len(stale) > 0 {
 		answer.refusal = staleReceipts(stale, answer.count)
@@ -132,7 +143,7 @@ func (l *loop) settled(
 	if batch == nil {
 		return reply{}, cmp.Or(err, answer.refusal)
 	}
-	return l.acknowledge(x, batch, &answer, q.Waiter()), nil
+	return w.loop.acks.acknowledge(w.x, batch, &answer, w.queue.Waiter()), nil
 }
 
 // receipts appends those of the request: one in the query, or a list in the body. One that occurs twice counts once.
@@ -179,7 +190,7 @@ func staleReceipts(stale []engine.Receipt, others uint32) error {
 	return &e
 }
 
-// queueReply is the answer to a take or a verdict.
+// queueReply is the response to a take or a verdict.
 func (a *ack) queueReply() reply {
 	if a.body != nil {
 		return reply{status: 200, body: a.body}

@@ -95,7 +95,7 @@ func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
 	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
 	l := f.server.loops[0]
 	making := func(more int) (n int) {
-		l.on(func() { l.making += more; n = l.making })
+		l.on(func() { l.unread.making += more; n = l.unread.making })
 		return n
 	}
 	making(unreadBytesMax)
@@ -280,14 +280,14 @@ func TestTakesFromAnotherLoopAreBounded(t *testing.T) {
 		c, r = f.dial()
 	}
 	home := f.home(c)
-	home.on(func() { home.making += unreadBytesMax })
+	home.on(func() { home.unread.making += unreadBytesMax })
 	fmt.Fprint(c, post(queuePath+"/take?limit=2", ""))
 	if status, body := answer(t, r, "POST"); !strings.Contains(body, `"count":1`) {
 		t.Fatal(status, len(body), "bytes")
 	}
 	fmt.Fprint(c, post(queuePath+"/take", ""))
 	expect(t, r, "503 slow readers")
-	home.on(func() { home.making -= unreadBytesMax })
+	home.on(func() { home.unread.making -= unreadBytesMax })
 	fmt.Fprint(c, post(queuePath+"/take", ""))
 	expect(t, r, `200 "attempt":1`)
 }
@@ -297,14 +297,14 @@ func TestFollowerWithoutRoomRedirectsATake(t *testing.T) {
 	leader.enqueue("", "v")
 	f := newForwarder(t, "auto", leader.addr)
 	l := f.server.loops[0]
-	l.on(func() { l.making += unreadBytesMax })
+	l.on(func() { l.unread.making += unreadBytesMax })
 	if status, text, _ := f.rawNoFollow("POST", queuePath+"/take", ""); status != 307 {
 		t.Errorf("a take: %d %s", status, text)
 	}
 	if status, text, _ := f.rawNoFollow("POST", relayedWrite, "v"); status != 200 {
 		t.Errorf("a produce: %d %s", status, text)
 	}
-	l.on(func() { l.making -= unreadBytesMax })
+	l.on(func() { l.unread.making -= unreadBytesMax })
 	if _, text, _ := f.rawNoFollow("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"offset":0`) {
 		t.Errorf("with room: %s", text)
 	}

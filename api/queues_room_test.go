@@ -22,7 +22,7 @@ func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
 	c, r := f.dial()
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 	leader.awaitWaiting(1)
-	l.on(func() { l.making += unreadBytesMax })
+	l.on(func() { l.unread.making += unreadBytesMax })
 	leader.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
 	waitFor(t, "the answer", func() (left bool) {
 		l.on(func() {
@@ -34,7 +34,7 @@ func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
 	})
 	f.believeIn("127.0.0.1") // without a port, so no connection is made
 	time.Sleep(3 * relayCheckEvery)
-	l.on(func() { l.making -= unreadBytesMax })
+	l.on(func() { l.unread.making -= unreadBytesMax })
 	if status, body := answer(t, r, "POST"); status != 200 {
 		leader.awaitQueue(`"in_flight":1`)
 		t.Errorf("the job is leased, and its worker got %d %s", status, body)
@@ -57,7 +57,7 @@ func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 			f.awaitWaiting(1)
 			var worker *conn
 			host.on(func() {
-				for lp := range host.longPolls {
+				for lp := range host.longPolls.waiting {
 					worker = lp.conn
 				}
 			})
@@ -84,7 +84,7 @@ func TestTakeWithoutRoomIsSmallAsItIsSent(t *testing.T) {
 		f.enqueue("", strings.Repeat("\x01", 40<<10))
 	}
 	l := f.server.loops[0]
-	l.on(func() { l.making += unreadBytesMax })
+	l.on(func() { l.unread.making += unreadBytesMax })
 	_, page, _ := f.raw("GET", "/broker/consume/t/g/0?offset=0", "")
 	if status, text, _ := f.raw("POST", queuePath+"/take?limit=5", ""); len(text) > 2*unreadPageBytes {
 		t.Errorf("a take: %d with %d bytes; a read has %d", status, len(text), len(page))
@@ -98,7 +98,7 @@ func TestLargeDelayedMessageNeedsNoRoom(t *testing.T) {
 	f.enqueue("delay_ms=3600000", strings.Repeat("x", 2*unreadPageBytes))
 	f.enqueue("", "small")
 	l := f.server.loops[0]
-	l.on(func() { l.making += unreadBytesMax })
+	l.on(func() { l.unread.making += unreadBytesMax })
 	if status, text, _ := f.raw("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"small"`) {
 		t.Errorf("%d %s", status, text)
 	}

@@ -63,10 +63,10 @@ func TestWaitingTakesFromAnotherLoopAreBounded(t *testing.T) {
 			f.awaitWaiting(len(answers))
 		}
 	}
-	home.on(func() { home.making += unreadBytesMax - unreadPageBytes })
+	home.on(func() { home.unread.making += unreadBytesMax - unreadPageBytes })
 	f.enqueue("", strings.Repeat("x", 7<<20))
 	waitFor(t, "an answer that is not read", func() (kept bool) {
-		home.on(func() { kept = len(home.unread) > 0 })
+		home.on(func() { kept = len(home.unread.conns) > 0 })
 		return kept
 	})
 	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
@@ -90,7 +90,7 @@ func TestUnreadAnswerCountsAfterItsConnectionHasMoved(t *testing.T) {
 	for f.home(c) == host {
 		c, r = f.dial()
 	}
-	host.on(func() { host.making += unreadBytesMax - unreadPageBytes })
+	host.on(func() { host.unread.making += unreadBytesMax - unreadPageBytes })
 	fmt.Fprint(c, post(queuePath+"/take?encoding=b64", "")+get("/health"))
 	waitFor(t, "the move", func() bool { return f.home(c) == host })
 	if status, text, _ := f.raw("POST", queuePath+"/take", ""); status != 503 {
@@ -111,28 +111,28 @@ func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
 	c, r := f.dial()
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000&encoding=b64", ""))
 	leader.awaitWaiting(1)
-	l.on(func() { l.making += unreadBytesMax })
+	l.on(func() { l.unread.making += unreadBytesMax })
 	leader.enqueue("", strings.Repeat("x", 7<<20))
 	var kept, left bool
 	waitFor(t, "the answer", func() bool {
 		l.on(func() {
-			kept = len(l.unread) > 0
+			kept = len(l.unread.conns) > 0
 			for c := range l.conns {
 				left = left || c.call != nil && c.call.wanted > 0
 			}
 		})
 		return kept || left
 	})
-	if host.on(func() { host.hasRoom(); left = len(host.unread) > 0 }); kept || !left {
+	if host.on(func() { host.unread.hasRoom(); left = len(host.unread.conns) > 0 }); kept || !left {
 		t.Fatalf("the follower keeps the answer: %v; the leader does: %v", kept, left)
 	}
-	l.on(func() { l.making -= unreadBytesMax })
+	l.on(func() { l.unread.making -= unreadBytesMax })
 	if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, `"attempt":1`) {
 		t.Error(status, len(body), "bytes")
 	}
 	l.on(func() {
-		if l.making != 0 {
-			t.Error(l.making, "bytes still count")
+		if l.unread.making != 0 {
+			t.Error(l.unread.making, "bytes still count")
 		}
 	})
 }
@@ -149,9 +149,9 @@ func TestWaitingTakeLearnsThatThereIsRoomAgain(t *testing.T) {
 	home := f.home(c)
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 	f.awaitWaiting(1)
-	home.on(func() { home.making += unreadBytesMax; home.hasRoom() })
-	home.on(func() { home.making -= unreadBytesMax })
-	waitFor(t, "room", func() bool { return !home.full.Load() })
+	home.on(func() { home.unread.making += unreadBytesMax; home.unread.hasRoom() })
+	home.on(func() { home.unread.making -= unreadBytesMax })
+	waitFor(t, "room", func() bool { return !home.unread.full.Load() })
 	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
 	if status, body := answer(t, r, "POST"); status != 200 {
 		t.Error(status, body)

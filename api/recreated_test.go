@@ -17,7 +17,7 @@ import (
 
 func (f *fixture) eachLongPoll(do func(*longPoll)) {
 	f.onLoops(func(l *loop) {
-		for lp := range l.longPolls {
+		for lp := range l.longPolls.waiting {
 			do(lp)
 		}
 	})
@@ -169,7 +169,7 @@ func (f *fixture) leaveWhileReading(p, before int) {
 	})
 	goOn <- struct{}{}
 	waitFor(f.t, "what was read", func() (taken bool) {
-		home.on(func() { taken = home.making == 0 })
+		home.on(func() { taken = home.unread.making == 0 })
 		return taken
 	})
 	close(free)

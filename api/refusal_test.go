@@ -20,7 +20,7 @@ func TestARefusalWaitsForWhatItCountsOn(t *testing.T) {
 	f.await(1)
 	other, ro := f.dial()
 	parked := new(ack)
-	f.onLoops(func(l *loop) { l.acks = append(l.acks, parked) }) // the next one to be used
+	f.onLoops(func(l *loop) { l.acks.idle = append(l.acks.idle, parked) }) // the next one to be used
 	fmt.Fprint(other, post("/broker/topics/t/produce?expected_offset=7", "b"))
 	waitFor(t, "the refusal to be parked", func() bool { return f.parked() == 2 })
 	f.server.loops[0].on(func() {

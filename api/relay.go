@@ -37,7 +37,7 @@ type relay struct {
 	deposed bool          // at the last check, to did not lead any more
 	room    chan struct{} // tells the goroutine that there is room for a piece of a stream, or for a write's answer
 	blocked bool          // it waits for the stream
-	counted int           // bytes of the answer in loop.making
+	counted int           // bytes of the answer in unreadResponses.making
 }
 
 // forwards reports whether x is forwarded, rather than redirected, if it needs the leader.
@@ -55,7 +55,7 @@ func (l *loop) refusalOfHead(x *exchange) error {
 // toLeader forwards x. If it does not, it returns the answer.
 func (l *loop) toLeader(x *exchange) error {
 	leases := x.route.params == takeParams // they would run out while the answer waits for room here
-	if !l.server.forwards(x) || leases && !l.mayAnswer(x.conn) {
+	if !l.server.forwards(x) || leases && !l.unread.mayMakeFor(x.conn) {
 		return l.server.redirect(x)
 	}
 	to, err := l.server.leaderOf(x)
@@ -113,9 +113,9 @@ func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) error {
 }
 
 func (r *relay) offerRoom(l *loop) {
-	if r.wanted > 0 && l.mayMake() {
+	if r.wanted > 0 && l.unread.mayMake() {
 		r.counted, r.wanted = r.wanted, 0
-		l.making += r.counted
+		l.unread.making += r.counted
 		r.room <- struct{}{}
 	}
 }
@@ -143,7 +143,7 @@ func (r *relay) replaced(l *loop) bool {
 func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	x := r.x
 	l.broker.StopTimer(&r.timer)
-	l.making -= r.counted
+	l.unread.making -= r.counted
 	if x.conn.call == &r.call { // after the HEAD of a stream the connection has gone on
 		x.conn.call = nil
 	}
@@ -163,8 +163,8 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 			err = problem.NoLeader
 		}
 		l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayPause), func(int64) { l.rerunUnless(x, err) })
-	case !r.request.Write && !l.mayKeep(len(a.Body)):
-		l.finishError(x.conn, &x.meta, errUnread)
+	case !r.request.Write && !l.unread.mayKeep(len(a.Body)):
+		l.responder.finishError(x.conn, &x.meta, errUnread)
 	default:
 		r.answer(l, a)
 	}
@@ -197,7 +197,7 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 	case r.request.Write && x.conn.owed == 1: // otherwise finish has to hold it back, which it does with no commit
 		x.appended = x.started
 	}
-	l.finish(x.conn, &x.meta, at,
+	l.responder.finish(x.conn, &x.meta, at,
 		&reply{status: a.Status, contentType: a.ContentType, header: a.Header, body: a.Body, exact: true})
 }
 

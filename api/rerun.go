@@ -56,7 +56,7 @@ func (l *loop) forward(there *loop, x *exchange) {
 	k := l.keep(x)
 	c, writes := x.conn, x.Access == broker.LeaderOnly // once posted, x may be the other loop's
 	if !there.net.TryPost(func() { there.rerun(k) }) {
-		l.finishError(c, &x.meta, problem.Overloaded)
+		l.responder.finishError(c, &x.meta, problem.Overloaded)
 		return
 	}
 	if writes && c.loop == l {

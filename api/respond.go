@@ -3,6 +3,7 @@ package api
 import (
 	"slices"
 	"strconv"
+	"time"
 
 	"ayder/api/durable"
 	"ayder/api/wire"
@@ -18,7 +19,7 @@ type reply struct {
 	body        []byte // may alias the loop's scratch
 	exact       bool   // the body gets no ending
 	endless     bool   // the head of a stream (stream.go)
-	later       bool   // an ack, another goroutine or another loop will answer
+	later       bool   // an ack, another goroutine or another loop will respond
 }
 
 // ending follows the body. JSON ends with a newline, so that the shell prompt starts on a new line.
@@ -30,26 +31,34 @@ func (r *reply) ending() string {
 	return ""
 }
 
-// finish renders an answer, records its timings and sends it, or takes it to the loop that owns
-// the connection. durable is when its batch became durable, 0 if it waited for none.
-func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
-	if c.loop == l {
+// responder renders a loop's responses, records their timings and sends them.
+type responder struct {
+	loop     *loop
+	recorder *timing.Recorder
+	date     []byte // "Date: …\r\n"
+	dateAt   int64
+}
+
+// finish sends a response, or takes it to the loop that owns the connection.
+// durable is when its batch became durable, 0 if it waited for none.
+func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
+	if c.loop == w.loop {
 		if c.gone() {
 			c.owed--
 			return
 		}
-		if c.owed > 1 && m.appended == 0 { // answers before this one are still owed: keep it until they are out
-			c.held = l.render(c.held, m, durable, r)
+		if c.owed > 1 && m.appended == 0 { // Earlier responses are pending, so keep it until they are out.
+			c.held = w.render(c.held, m, durable, r)
 			c.hold(m.flags&wantsClose != 0)
 			return
 		}
 		c.endIdleWait()
-		c.net.SetBuffer(l.render(c.net.Reserve(headBytesTypical+len(r.body)), m, durable, r))
-		l.noteUnread(c, len(r.body))
+		c.net.SetBuffer(w.render(c.net.Reserve(headBytesTypical+len(r.body)), m, durable, r))
+		w.loop.unread.note(c, len(r.body))
 		c.answered(m.flags&wantsClose != 0)
 		return
 	}
-	out := l.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
+	out := w.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
 	closes := m.flags&wantsClose != 0
 	home := c.loop
 	if len(r.body) < unreadPageBytes || routes[m.route].method != httpparse.GET {
@@ -57,17 +66,18 @@ func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
 		return
 	}
 	refused := *m
-	home.net.Post(func() { // only the loop that will keep a large answer knows whether it has room
-		if home.mayMake() {
+	home.net.Post(func() { // only the loop that will keep a large response knows whether it has room
+		if home.unread.mayMake() {
 			c.deliver(out, closes)
 		} else {
-			home.finishError(c, &refused, errUnread)
+			home.responder.finishError(c, &refused, errUnread)
 		}
 	})
 }
 
 // finishError is finish for an error.
-func (l *loop) finishError(c *conn, m *meta, err error) {
+func (w *responder) finishError(c *conn, m *meta, err error) {
+	l := w.loop
 	e := wire.From(err)
 	if m.flags&likeC != 0 {
 		e = errorLikeC(e, m)
@@ -84,17 +94,18 @@ func (l *loop) finishError(c *conn, m *meta, err error) {
 	if e.RetryAfter > 0 {
 		r.header += "Retry-After: " + strconv.Itoa(e.RetryAfter) + "\r\n"
 	}
-	l.finish(c, m, 0, &r)
+	w.finish(c, m, 0, &r)
 }
 
 // finishInPlace is finish for a body at the end of buf, which it takes over. A large body is sent straight from buf,
 // because copying would stall the loop for a millisecond per megabyte.
-func (l *loop) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
+func (w *responder) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
+	l := w.loop
 	if len(r.body) < unreadPageBytes || c.gone() || c.owed > 1 || c.net.Queued() > 0 || m.flags&isHead != 0 {
-		l.finish(c, m, 0, r)
+		w.finish(c, m, 0, r)
 		return
 	}
-	l.body = l.renderHead(l.body[:0], m, 0, r)
+	l.body = w.renderHead(l.body[:0], m, 0, r)
 	if at := len(buf) - len(r.body) - len(l.body); at >= 0 {
 		buf = buf[at:]
 		copy(buf, l.body)
@@ -103,13 +114,13 @@ func (l *loop) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
 	}
 	c.endIdleWait()
 	c.net.SetBuffer(append(buf, r.ending()...))
-	l.noteUnread(c, len(r.body))
+	l.unread.note(c, len(r.body))
 	c.answered(m.flags&wantsClose != 0)
 }
 
-// render appends the whole HTTP answer to dst.
-func (l *loop) render(dst []byte, m *meta, durable int64, r *reply) []byte {
-	dst = l.renderHead(dst, m, durable, r)
+// render appends the whole HTTP response to dst.
+func (w *responder) render(dst []byte, m *meta, durable int64, r *reply) []byte {
+	dst = w.renderHead(dst, m, durable, r)
 	if m.flags&isHead == 0 {
 		dst = append(append(dst, r.body...), r.ending()...)
 	}
@@ -117,19 +128,19 @@ func (l *loop) render(dst []byte, m *meta, durable int64, r *reply) []byte {
 }
 
 // renderHead appends the status line and headers, and counts the response.
-func (l *loop) renderHead(dst []byte, m *meta, durable int64, r *reply) []byte {
-	l.refreshDate()
+func (w *responder) renderHead(dst []byte, m *meta, durable int64, r *reply) []byte {
+	w.refreshDate()
 	at := now()
 	dst = append(dst, statusLine(r.status)...)
-	dst = append(dst, l.date...)
+	dst = append(dst, w.date...)
 	switch {
 	case r.endless:
 		dst = appendEndless(dst, m, r)
 	case r.status != 204 && r.status != 304: // which have neither (RFC 9110 section 8.6)
 		dst = appendContent(dst, r)
 	}
-	dst = l.appendTimings(dst, m, durable, at)
-	dst = append(dst, l.server.cors.header(m.origin)...)
+	dst = w.appendTimings(dst, m, durable, at)
+	dst = append(dst, w.loop.server.cors.header(m.origin)...)
 	dst = append(dst, r.header...)
 	switch {
 	case m.flags&wantsClose != 0:
@@ -138,8 +149,19 @@ func (l *loop) renderHead(dst []byte, m *meta, durable int64, r *reply) []byte {
 		dst = append(dst, "Connection: keep-alive\r\n"...)
 	}
 	dst = append(dst, '\r', '\n')
-	l.counters.CountRequest(int(m.route), r.status)
+	w.loop.counters.CountRequest(int(m.route), r.status)
 	return dst
+}
+
+// refreshDate renews the Date field when it may have gone stale.
+func (w *responder) refreshDate() {
+	t := w.loop.net.Now()
+	if t-w.dateAt < dateEvery && len(w.date) > 0 {
+		return
+	}
+	w.dateAt = t
+	w.date = append(w.date[:0], "Date: "...)
+	w.date = time.Now().UTC().AppendFormat(w.date, "Mon, 02 Jan 2006 15:04:05 GMT\r\n")
 }
 
 // appendContent appends the fields that describe the body.
@@ -167,27 +189,27 @@ func appendEndless(dst []byte, m *meta, r *reply) []byte {
 }
 
 // appendTimings records how long each stage took and appends the Server-Timing field, so that the two agree.
-func (l *loop) appendTimings(dst []byte, m *meta, durable, at int64) []byte {
+func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64) []byte {
 	recv, queue := m.complete-m.first, m.started-m.complete
 	server, commit := at-m.started, timing.Skip
 	if durable != 0 && m.appended != 0 {
 		commit = durable - m.appended
 		server -= commit
-		l.recorder.Record(int(m.route), timing.Commit, commit)
+		w.recorder.Record(int(m.route), timing.Commit, commit)
 	}
 	route := int(m.route)
-	l.recorder.Record(route, timing.RecvParse, recv)
-	l.recorder.Record(route, timing.Queue, queue)
-	l.recorder.Record(route, timing.Server, server)
-	l.recorder.Record(route, timing.Total, at-m.first)
-	if !l.server.options.ServerTiming {
+	w.recorder.Record(route, timing.RecvParse, recv)
+	w.recorder.Record(route, timing.Queue, queue)
+	w.recorder.Record(route, timing.Server, server)
+	w.recorder.Record(route, timing.Total, at-m.first)
+	if !w.loop.server.options.ServerTiming {
 		return dst
 	}
 	dst = timing.AppendServerTiming(dst, recv, queue, commit, server)
 	return append(dst, '\r', '\n')
 }
 
-// statusLine is the first line of an answer, with its CRLF.
+// statusLine is the first line of a response, with its CRLF.
 func statusLine(status int) string {
 	switch status {
 	case 200:

@@ -70,7 +70,8 @@ func (l *loop) outlastElection(x *exchange, err error) bool {
 		wire.Preferred(x.req.Accept) != wire.EventsType {
 		return false
 	}
-	l.finish(x.conn, &x.meta, 0, &reply{status: 200, contentType: wire.EventsType, body: []byte(": no leader\n")})
+	r := reply{status: 200, contentType: wire.EventsType, body: []byte(": no leader\n")}
+	l.responder.finish(x.conn, &x.meta, 0, &r)
 	return true
 }
 

@@ -42,7 +42,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	s.plain = &plain.Server{Options: o.Options, Broker: b, Routes: routeNames}
 	for i := range b.Loops() {
 		l := newLoop(s, i)
-		s.loops, s.plain.Recorders = append(s.loops, l), append(s.plain.Recorders, l.recorder)
+		s.loops, s.plain.Recorders = append(s.loops, l), append(s.plain.Recorders, l.responder.recorder)
 	}
 	return s
 }
@@ -64,7 +64,7 @@ func (s *Server) Open(n *netpoll.Conn) {
 	c := &conn{net: n, loop: l}
 	if old, moved := n.Context.(*conn); moved {
 		c.served, c.burst = true, old.burst
-		l.noteUnread(c, n.Queued()) // its last answer has come along
+		l.unread.note(c, n.Queued()) // its last answer has come along
 	}
 	if l.draining { // it was waiting to be accepted
 		l.lastCall = max(l.lastCall, l.net.Now()+s.options.LastCallNs)
@@ -89,7 +89,7 @@ func (s *Server) Close(n *netpoll.Conn, _ error) {
 	c := n.Context.(*conn)
 	c.closed.Store(true)
 	delete(c.loop.conns, c)
-	delete(c.loop.unread, c)
+	delete(c.loop.unread.conns, c)
 	c.held, c.chunked = nil, nil
 	c.release()
 	if c.stream != nil {

@@ -65,7 +65,7 @@ func (l *loop) streamWith(x *exchange, r reply, source streamSource) reply {
 		panic("bug: a stream on another loop's connection, or beside other answers")
 	case x.flags&isHead != 0 || c.gone():
 		source.gone(l)
-		l.finish(c, &x.meta, 0, &r)
+		l.responder.finish(c, &x.meta, 0, &r)
 	default:
 		l.openStream(&stream{
 			conn: c, head: bytes.Clone(x.head), source: source, sse: sse, chunked: x.flags&isHTTP10 == 0,
@@ -82,7 +82,7 @@ func (l *loop) openStream(s *stream, x *exchange, r *reply) {
 	c.stream, c.closing = s, true // what the client still sends is thrown away
 	c.endIdleWait()
 	c.net.LimitOutput(streamQueuedMax)
-	c.net.SetBuffer(l.render(c.net.Reserve(headBytesTypical), &m, 0, r))
+	c.net.SetBuffer(l.responder.render(c.net.Reserve(headBytesTypical), &m, 0, r))
 	c.net.Hold(-1) // the client's end of stream is the end of this one
 	if c.paused {
 		c.paused = false
@@ -133,7 +133,7 @@ func (s *stream) write(p []byte) {
 	s.given += uint64(len(b) - before)
 	s.wroteAt, s.padded = s.conn.loop.net.Now(), p[len(p)-1] == ' '
 	s.conn.net.SetBuffer(b)
-	s.conn.loop.noteUnread(s.conn, len(p))
+	s.conn.loop.unread.note(s.conn, len(p))
 }
 
 // pad sends a space, which becomes part of the next line. JSON parsers skip it, whereas an empty line is an error to

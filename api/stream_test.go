@@ -531,10 +531,10 @@ func TestStreamWaitsForBusyReaders(t *testing.T) {
 			})
 			return starved
 		})
-		f.onLoops(func(l *loop) { l.making += unreadBytesMax })
+		f.onLoops(func(l *loop) { l.unread.making += unreadBytesMax })
 		free()
 		f.log.Set(func(m *memLog) { m.Cold = false })
-		f.onLoops(func(l *loop) { l.making -= unreadBytesMax })
+		f.onLoops(func(l *loop) { l.unread.making -= unreadBytesMax })
 		s.message(0)
 		s.message(1)
 	})

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"sync/atomic"
 	"time"
 
 	"ayder/broker"
@@ -8,22 +9,30 @@ import (
 )
 
 const (
-	unreadPageBytes = 256 << 10        // an answer from this size on counts as unread until the kernel has taken it
-	unreadBytesMax  = 256 << 20        // large answers that one loop keeps for slow readers and in the making
+	unreadPageBytes = 256 << 10        // a response from this size on counts as unread until the kernel has taken it
+	unreadBytesMax  = 256 << 20        // large responses that one loop keeps for slow readers and in the making
 	unreadStallMax  = 30 * time.Second // after which a client that takes nothing may be cut off
 )
 
-// unread is a connection with a large response that its client may not have read.
-type unread struct {
-	queued int   // bytes that were left when this was last looked at,
-	since  int64 // and since when there are so many
+// unreadResponses bounds the memory that a loop's large responses hold until their clients have read them.
+type unreadResponses struct {
+	loop   *loop
+	conns  map[*conn]unreadConn
+	making int         // bytes of large responses that are being made off the loop
+	full   atomic.Bool // what hasRoom last found; other loops read it
 }
 
-// noteUnread remembers a connection that was given a large answer.
-func (l *loop) noteUnread(c *conn, size int) {
+// unreadConn is a connection with a large response that its client may not have read.
+type unreadConn struct {
+	queued int   // bytes that were left when this was last looked at,
+	since  int64 // and since when there are that many
+}
+
+// note remembers a connection that was given a large response.
+func (u *unreadResponses) note(c *conn, size int) {
 	if size >= unreadPageBytes {
-		l.unread[c] = unread{c.net.Queued(), l.net.Now()}
-		l.hasRoom() // other loops must learn if that was the last room
+		u.conns[c] = unreadConn{c.net.Queued(), u.loop.net.Now()}
+		u.hasRoom() // other loops must learn if that was the last room
 	}
 }
 
@@ -32,48 +41,48 @@ func (l *loop) noteUnread(c *conn, size int) {
 // Reading slowly costs a client nothing, so a loop bounds the total that it buffers for all clients. When that is used
 // up, pages shrink, only messages that are large on their own are refused, and connections that have read nothing for a
 // while are closed.
-func (l *loop) mayMake() bool {
-	if l.hasRoom() {
+func (u *unreadResponses) mayMake() bool {
+	if u.hasRoom() {
 		return true
 	}
-	for c, u := range l.unread {
-		if l.net.Now()-u.since >= int64(unreadStallMax) {
+	for c, was := range u.conns {
+		if u.loop.net.Now()-was.since >= int64(unreadStallMax) {
 			c.net.Abort()
 		}
 	}
 	return false
 }
 
-// hasRoom adds up the large answers that the loop keeps, and publishes the result in l.full.
-func (l *loop) hasRoom() bool {
-	total := l.making
-	for c, u := range l.unread {
+// hasRoom adds up the large responses that the loop keeps, and publishes the result in u.full.
+func (u *unreadResponses) hasRoom() bool {
+	total := u.making
+	for c, was := range u.conns {
 		n := c.net.Queued()
 		if n < unreadPageBytes {
-			delete(l.unread, c)
+			delete(u.conns, c)
 			continue
 		}
-		if n != u.queued {
-			l.unread[c] = unread{n, l.net.Now()}
+		if n != was.queued {
+			u.conns[c] = unreadConn{n, u.loop.net.Now()}
 		}
 		total += n
 	}
 	full := total >= unreadBytesMax
-	if full != l.full.Load() {
-		l.full.Store(full)
+	if full != u.full.Load() {
+		u.full.Store(full)
 	}
 	return !full
 }
 
 // mayKeep reports whether there is room to buffer size bytes of a response.
-func (l *loop) mayKeep(size int) bool { return size < unreadPageBytes || l.mayMake() }
+func (u *unreadResponses) mayKeep(size int) bool { return size < unreadPageBytes || u.mayMake() }
 
-// mayAnswer is mayMake for a response to c, which is made on this loop and then kept by c's.
-func (l *loop) mayAnswer(c *conn) bool { return l.mayMake() && !c.loop.full.Load() }
+// mayMakeFor is mayMake for a response to c, which is made on this loop and then kept by c's.
+func (u *unreadResponses) mayMakeFor(c *conn) bool { return u.mayMake() && !c.loop.unread.full.Load() }
 
 // pageBytes is the allowed size of a page for c, whose client asked for up to most bytes.
-func (l *loop) pageBytes(c *conn, most int) int {
-	if most < unreadPageBytes || l.mayAnswer(c) {
+func (u *unreadResponses) pageBytes(c *conn, most int) int {
+	if most < unreadPageBytes || u.mayMakeFor(c) {
 		return most
 	}
 	return unreadPageBytes - 1
@@ -81,14 +90,14 @@ func (l *loop) pageBytes(c *conn, most int) int {
 
 var errUnread = problem.Overloaded.With("too many large responses are waiting for slow readers")
 
-// offload is broker.Loop.Offload for a job that makes an answer of about size bytes.
-func (l *loop) offload(size int, job func(broker.Reader) error, done func(error)) error {
-	err := l.broker.Offload(job, func(err error) {
-		l.making -= size
+// offload is broker.Loop.Offload for a job that makes a response of about size bytes.
+func (u *unreadResponses) offload(size int, job func(broker.Reader) error, done func(error)) error {
+	err := u.loop.broker.Offload(job, func(err error) {
+		u.making -= size
 		done(err)
 	})
 	if err == nil {
-		l.making += size
+		u.making += size
 	}
 	return err
 }

@@ -28,12 +28,13 @@ func TestUnreadPagesAreBounded(t *testing.T) {
 		}
 		f.call("PUT", "/kv/n/k", "small")
 		l := f.server.loops[0]
-		l.on(func() { l.making += testkit.BriefOrLong(unreadBytesMax-10<<20, 0) }) // so that a few pages fill the rest
+		taken := testkit.BriefOrLong(unreadBytesMax-10<<20, 0) // so that a few pages fill the rest
+		l.on(func() { l.unread.making += taken })
 		// stalled is for how long clients have taken nothing, whatever the machine needed to get here.
 		stalled := func(d time.Duration) {
 			l.on(func() {
-				for c, u := range l.unread {
-					l.unread[c] = unread{u.queued, l.net.Now() - int64(d)}
+				for c, u := range l.unread.conns {
+					l.unread.conns[c] = unreadConn{u.queued, l.net.Now() - int64(d)}
 				}
 			})
 		}
@@ -42,10 +43,10 @@ func TestUnreadPagesAreBounded(t *testing.T) {
 			for before := -1; ; time.Sleep(50 * time.Millisecond) {
 				queued := 0
 				l.on(func() {
-					for c := range l.unread {
+					for c := range l.unread.conns {
 						queued += c.net.Queued()
 					}
-					full = !l.mayMake()
+					full = !l.unread.mayMake()
 				})
 				if !full || queued == before {
 					return full
@@ -119,7 +120,7 @@ func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
 	f.topic(1)
 	l := f.server.loops[0]
 	s := f.follow("/broker/consume/t/g/0?offset=latest", wire.EventsType)
-	l.on(func() { l.making += unreadBytesMax })
+	l.on(func() { l.unread.making += unreadBytesMax })
 	f.put(0, strings.Repeat("x", 2*unreadPageBytes))
 	waitFor(t, "the stream to lack room", func() (starved bool) {
 		l.on(func() {
@@ -138,6 +139,6 @@ func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
 			t.Fatal("instead of a comment: ", err)
 		}
 	}
-	l.on(func() { l.making -= unreadBytesMax })
+	l.on(func() { l.unread.making -= unreadBytesMax })
 	s.message(0)
 }
