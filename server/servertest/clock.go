@@ -16,6 +16,7 @@ const (
 // testClock implements clock.Clock. It is the machine's clock plus all the time that a test has let pass.
 type testClock struct {
 	ahead atomic.Int64 // nanoseconds
+	held  atomic.Bool  // jobs run only while a test lets time pass
 
 	mu   sync.Mutex
 	jobs []*job
@@ -44,8 +45,11 @@ func (c *testClock) Every(ctx context.Context, period time.Duration, f func(now 
 		case <-ctx.Done():
 		case <-time.After(period / hurry):
 		}
-		j.pass(period) // after the end it calls nothing, but waits for a call of catchUp's
+		if !c.held.Load() {
+			j.pass(period)
+		}
 	}
+	j.pass(0) // it calls nothing, but waits for a call of catchUp's
 }
 
 // catchUp runs the background work that was due within d.

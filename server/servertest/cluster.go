@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 	"ayder/internal/testkit/simnet"
@@ -87,6 +88,14 @@ func (c *Cluster) Heal() { c.net.Heal() }
 
 // Delay sets how long Raft's messages travel, one way. At first they take no time.
 func (c *Cluster) Delay(d time.Duration) { c.net.SetDelay(d, d) }
+
+// DialRaft connects to a node's Raft port, from a machine of the simulated network that is no node.
+func (c *Cluster) DialRaft(n *cluster.Node) net.Conn {
+	c.TB.Helper()
+	conn, err := peers{c.net.Boot("visitor")}.Dial(c.TB.Context(), n.RaftAddr())
+	testkit.Must(c.TB, err)
+	return conn
+}
 
 // machineOf names a machine in the simulated network by its Raft port, because all nodes share the loopback address.
 func machineOf(raftAddr string) string {

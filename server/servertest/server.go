@@ -261,6 +261,13 @@ func (s *Server) SetClock(t time.Time) { s.clock.ahead.Store(int64(t.Sub(time.No
 // that were due meanwhile have run. What those have begun to write may still be on its way to the disk.
 func (s *Server) Pass(d time.Duration) { pass(d, s.clock, s) }
 
+// HoldBackground has the background work run only within Pass from now on, on all nodes that share the clock. A run
+// that has begun is finished first.
+func (s *Server) HoldBackground() {
+	s.clock.held.Store(true)
+	s.clock.catchUp(0)
+}
+
 func pass(d time.Duration, clock *testClock, servers ...*Server) {
 	clock.ahead.Add(int64(d))
 	for _, s := range servers {
