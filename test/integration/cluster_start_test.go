@@ -1,0 +1,171 @@
+package integration
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/server/servertest"
+)
+
+// How a cluster starts, and what its nodes say to clients.
+
+func TestClusterFromEmptyDirectories(t *testing.T) {
+	t.Parallel()
+	eachBackend(t, func(t *testing.T, o servertest.Options) {
+		c := startThree(t, o)
+		var want [][]byte
+		for i := range 30 { // through every node in turn
+			want = append(want, testkit.Counted(i, 50))
+			_, err := c.NewClient(i).Produce(t.Context(), "first", 0, want[i])
+			testkit.Must(t, err)
+		}
+		c.MustAllHold("first", 0, want)
+		c.Steadily(c.rolesAreReported)
+		c.powerCut(c.Nodes...)
+		c.Start(c.Nodes...)
+		c.MustAllHold("first", 0, want)
+		c.MustAllHold("first", 0, c.more("first", want, 3))
+	})
+}
+
+// rolesAreReported checks what every node says of itself and the others: in its status, in a page, and as metrics.
+func (c testCluster) rolesAreReported(leader *cluster.Node) error {
+	for _, n := range c.Nodes {
+		role, gauge := "follower", "ramforge_ha_role 1\n"
+		if n == leader {
+			role, gauge = "leader", "ramforge_ha_role 0\n"
+		}
+		s, err := c.Status(n)
+		if err != nil || s.Role != role || len(s.Peers) != 3 || s.NodeID != n.ID || s.Leader == nil ||
+			s.Leader.HTTP != leader.Addr() {
+			return fmt.Errorf("%s: %+v, %w", n.ID, s, err)
+		}
+		for _, p := range s.Peers {
+			if !p.Voter {
+				return fmt.Errorf("%s says that %s has no vote", n.ID, p.NodeID)
+			}
+		}
+		r, err := c.Ask(n, "GET", "/broker/consume/first/readers/0?offset=0", nil)
+		if err != nil || r.Status != 200 || bodyHas(r, `"role":"follower"`) != (n != leader) {
+			return fmt.Errorf("a page of the %s %s: %s, %w", role, n.ID, &r, err)
+		}
+		r, err = c.Ask(n, "GET", "/metrics_ha", nil)
+		if err != nil || !bodyHas(r, gauge, "ramforge_ha_fresh_quorum 1\n") {
+			return fmt.Errorf("%s: %s, %w", n.ID, r.Body, err)
+		}
+	}
+	return nil
+}
+
+// The flag that founds the cluster stays in the settings of a deployment, and founds nothing twice.
+func TestBootstrapIsHarmlessWhenRepeated(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, servertest.Options{})
+	founder, want := c.Nodes[0], c.more("boot", nil, 5)
+	for range 2 {
+		before, err := c.Status(c.Leader())
+		testkit.Must(t, err)
+		c.powerCut(founder)
+		c.Start(founder)
+		want = c.more("boot", want, 5)
+		c.MustAllHold("boot", 0, want)
+		after, err := c.Status(founder)
+		if err != nil || after.Term < before.Term || after.Last < before.Last || len(after.Peers) != 3 {
+			t.Errorf("before %+v, after %+v, %v", before, after, err)
+		}
+		if strings.Contains(founder.Server.Log(), "cluster founded") {
+			t.Error("the cluster was founded once more")
+		}
+	}
+}
+
+// A node without the flag and without a cluster waits, says so, and does not take writes.
+func TestNodeWithoutAClusterWaits(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, servertest.Options{})
+	lone := c.Nodes[1]
+	c.Begin(lone)
+	c.await(lone, "/health", 200)
+	c.await(lone, "/ready", 503, "leader")
+	c.awaitNoLeader(lone)
+	c.Start(c.Others(lone)...)
+	c.WaitReady(lone)
+	c.MustAllHold("late", 0, c.more("late", nil, 3))
+}
+
+// awaitNoLeader waits until a node refuses a write for want of a leader. It must take none meanwhile.
+func (c testCluster) awaitNoLeader(n *cluster.Node) {
+	c.t.Helper()
+	testkit.Eventually(c.t, n.ID+" says that it has no leader, and when to retry", func() bool {
+		r, err := c.Ask(n, "POST", "/broker/topics/none/produce?partition=0", []byte("x"))
+		if err != nil || r.Status == 200 {
+			c.t.Fatalf("a write without a leader: %s, %v", &r, err)
+		}
+		return r.Status == 503 && r.ErrorCode() == "no_leader" && r.Header.Get("Retry-After") != ""
+	})
+}
+
+// Without a majority there is no leader, and the node that is left says so. It still serves what it has.
+func TestMinorityRefusesWrites(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, servertest.Options{})
+	want := c.more("minor", nil, 3)
+	c.MustAllHold("minor", 0, want)
+	left := c.Leader()
+	c.powerCut(c.Others(left)...)
+	c.await(left, "/ready", 503)
+	c.awaitNoLeader(left)
+	c.MustAllHold("minor", 0, want)
+	r, err := c.Ask(left, "GET", "/broker/consume/minor/g/0?offset=0&consistency=leader", nil)
+	if err != nil || r.Status != 503 {
+		t.Errorf("a read that asks for the leader: %s, %v", &r, err)
+	}
+	c.Start(c.Others(left)...)
+	c.MustAllHold("minor", 0, c.more("minor", want, 1))
+}
+
+func TestFollowersRedirect(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, notForwarding)
+	c.more("way", nil, 1)
+	for call, body := range map[string]string{
+		"POST /broker/topics/way/produce?partition=0&key=a%20b%2F%C3%BC": "x",
+		"POST /broker/topics/way/produce-ndjson?partition=0":             "{}\n",
+		"POST /broker/topics": `{"name":"more","partitions":2}`,
+		"POST /broker/commit": `{"topic":"way","group":"g","partition":0,"offset":1}`,
+		"GET /broker/consume/way/g/0?offset=0&consistency=leader": "",
+	} {
+		c.Steadily(func(leader *cluster.Node) error { return c.redirects(leader, call, body) })
+	}
+	c.awaitOffset("way", 2, c.Nodes...)
+	if _, err := exec.LookPath("curl"); err != nil {
+		return
+	}
+	c.Steadily(func(leader *cluster.Node) error {
+		out, err := exec.Command("curl", "-sS", "--noproxy", "*", "-H", "Authorization: Bearer dev", "-L",
+			"--location-trusted", "--data", "by curl",
+			"http://"+c.Others(leader)[0].Addr()+"/broker/topics/way/produce?partition=0").CombinedOutput()
+		if err != nil || !strings.Contains(string(out), `"durable":true`) {
+			return fmt.Errorf("curl -L: %s, %w", out, err)
+		}
+		return nil
+	})
+}
+
+// redirects makes a call that a follower must send to the leader, and then makes it there.
+func (c testCluster) redirects(leader *cluster.Node, call, body string) error {
+	method, target, _ := strings.Cut(call, " ")
+	r, err := c.Ask(c.Others(leader)[0], method, target, []byte(body))
+	if want := "http://" + leader.Addr() + target; err != nil || r.Status != 307 || r.Header.Get("Location") != want ||
+		r.ErrorCode() != "redirect_to_leader" || !bodyHas(r, `"leader":"`+leader.Addr()+`"`) {
+		return fmt.Errorf("%s: %s, Location %q, want %q: %w", call, &r, r.Header.Get("Location"), want, err)
+	}
+	if r, err := c.Ask(leader, method, target, []byte(body)); err != nil || r.Status/100 != 2 {
+		return fmt.Errorf("%s, at the leader: %s, %w", call, &r, err)
+	}
+	return nil
+}
