@@ -56,7 +56,7 @@ type Task interface {
 	// Keep is called before the request waits, and returns it in a form that outlives the run.
 	Keep(*Loop) Kept
 
-	// Abandon is called after a stall or a Wait. It may end a request whose client has left, and reports whether it did.
+	// Abandon is called after a stall or a Wait. It reports whether it has ended the request, as its client left.
 	Abandon(l *Loop, stalled bool) bool
 }
 
