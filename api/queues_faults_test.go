@@ -20,7 +20,7 @@ func TestDeadLetterThatFitsNoFrameSaysSo(t *testing.T) {
 	f.lead()
 	f.verdict(200, "reject", f.takeOne("lease_ms=3600000"), "")
 	var m map[string]any
-	waitFor(t, "the burial", func() bool {
+	waitFor(t, "the dead letters", func() bool {
 		m = f.expect(200, "GET", queuePath, "")
 		return m["dead_pending"] == 0.0 || m["dead_letter_error"] != nil
 	})
@@ -35,7 +35,7 @@ func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
 	c, _ := f.dial()
 	fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
 	proposed := func() { waitFor(t, "a proposal", func() bool { return f.rep.proposed() > 0 }) }
-	for range 3 { // the verdict, the beginning of the burial, the letter
+	for range 3 { // the verdict, the beginning of the move, the letter
 		proposed()
 		f.commit(1)
 	}

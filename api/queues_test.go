@@ -339,7 +339,8 @@ func (f *clusterFixture) takeThenHoldCommits() takenMessage {
 	return m
 }
 
-// Leadership is lost at each commit of a burial, which the next leader may find committed or not.
+// Leadership is lost at each commit of a move to the dead-letter topic, which the next leader may find committed or
+// not.
 func TestDeadLetterIsWrittenOnceWhereverLeadershipIsLost(t *testing.T) {
 	for i := range 6 {
 		commits, committed := i/2, i%2 == 0

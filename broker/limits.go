@@ -30,7 +30,7 @@ const (
 	queueReadBytes   = 256 << 10 // of messages that a group reads ahead, and one more message
 	queueSeekStep    = 256       // messages between the positions that a group remembers in a large section
 	queueAgeReads    = 32        // partitions whose next message is read to tell how long it has waited
-	burialLetters    = 1000      // dead letters that are written at once
+	deadLettersMax   = 1000      // dead letters that are written at once
 
 	queueAgeWait = 3 * time.Second // for those reads, of all groups of one answer together
 )

@@ -115,8 +115,8 @@ type QueueStatus struct {
 	Settings     engine.QueueSettings
 	Totals       engine.QueueTotals
 	engine.QueueCounts
-	OldestMs  uint64 // how long the oldest waiting message has waited
-	BurialErr error  // why dead letters cannot be written; only the leader knows
+	OldestMs      uint64 // how long the oldest waiting message has waited
+	DeadLetterErr error  // why dead letters cannot be written; only the leader knows
 
 	queue *engine.Queue
 	state *engine.QueueState
@@ -132,7 +132,7 @@ func (s *QueueStatus) capture(l *Loop) {
 	}
 	s.state = s.queue.Snapshot()
 	if q := l.queues.active[s.queue]; q != nil {
-		s.BurialErr = q.burial.err
+		s.DeadLetterErr = q.move.err
 	}
 }
 

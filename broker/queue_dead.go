@@ -26,11 +26,11 @@ const (
 	deadID        = deadPrefix + "id" // the receipt of its last delivery
 )
 
-const burialRetryAfter = time.Second
+const deadLetterRetryAfter = time.Second
 
-// burial tracks the copying of a group's failed messages to its dead-letter topic. engine/queue_dead.go explains why
-// each letter is written exactly once. That holds only if a group has one undertaker at a time.
-type burial struct {
+// deadLetterMove tracks the copying of a group's failed messages to its dead-letter topic. engine/queue_dead.go
+// explains why each letter is written exactly once. That holds only if a group has one writer at a time.
+type deadLetterMove struct {
 	running bool
 	after   int64 // the earliest time for the next try, after a failure
 	err     error // of the last try
@@ -52,7 +52,7 @@ func headersOf(m *record.Record) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// readLetter tells whether m is a dead letter of the queue group with that id.
+// readLetter reports whether m is a dead letter of the queue group with that id.
 func readLetter(m *record.Record, queue uint64) (l letter, ok bool) {
 	for name, value := range headersOf(m) {
 		switch string(name) {
@@ -68,81 +68,83 @@ func readLetter(m *record.Record, queue uint64) (l letter, ok bool) {
 	return l, l.id.Queue == queue
 }
 
-func (q *Queue) beginBurial() {
-	l, b := q.loop, &q.burial
-	if b.running || l.net.Now() < b.after || !q.group.Exists() {
+func (q *Queue) moveDeadLetters() {
+	l, m := q.loop, &q.move
+	if m.running || l.net.Now() < m.after || !q.group.Exists() {
 		return
 	}
 	t := l.engine.TopicByID(q.group.Host().Stream().Topic)
-	if t == nil || !q.group.Dispatcher().HasDying() {
-		b.err = nil
+	if t == nil || !q.group.Dispatcher().HasExhausted() {
+		m.err = nil
 		return
 	}
 	c, cancel := l.NewCall(Request{Access: LeaderOnly})
-	u := undertaker{Call: c, queue: q.group, topic: t, group: q.group.Name(), deadTopic: q.group.Settings().DeadTopic}
-	b.running = true
+	w := deadLetterWriter{
+		Call: c, queue: q.group, topic: t, group: q.group.Name(), deadTopic: q.group.Settings().DeadTopic,
+	}
+	m.running = true
 	go func() {
 		defer cancel()
-		err := u.bury()
+		err := w.move()
 		l.net.Post(func() {
-			if err != nil && b.err == nil && l.mayMaintain() && q.group.Exists() {
+			if err != nil && m.err == nil && l.mayMaintain() && q.group.Exists() {
 				l.broker.options.Logger.Warn("dead letters cannot be written yet",
-					"topic", t.Name(), "group", u.group, "error", err)
+					"topic", t.Name(), "group", w.group, "error", err)
 			}
-			if b.running, b.err = false, err; err != nil {
-				b.after = l.net.Now() + int64(burialRetryAfter)
+			if m.running, m.err = false, err; err != nil {
+				m.after = l.net.Now() + int64(deadLetterRetryAfter)
 			}
 			q.mark()
 		})
 	}()
 }
 
-// undertaker buries some of a group's dying messages, on a goroutine.
-type undertaker struct {
+// deadLetterWriter moves some of a group's exhausted messages, on a goroutine.
+type deadLetterWriter struct {
 	*Call
 	queue                   *engine.Queue
 	topic                   *engine.Topic
 	group, deadTopic        string
-	from                    engine.QueueRef // the open burial
+	from                    engine.QueueRef // the open move
 	into                    *engine.Partition
 	term                    uint32 // of into's loop, noted before into is read
 	id                      uint64 // the group's
-	dying                   []engine.Dying
-	buried                  []engine.Receipt
-	firstOffset, nextOffset uint64 // of the buried
+	exhausted               []engine.Exhausted
+	written                 []engine.Receipt
+	firstOffset, nextOffset uint64 // of the written letters
 }
 
-var errBurialOvertaken = errors.New("the leader or the dead-letter topic has changed")
+var errMoveOvertaken = errors.New("the leader or the dead-letter topic has changed")
 
-func (u *undertaker) bury() error {
-	for _, step := range [...]func() error{u.begin, u.awaitEarlier, u.findWritten, u.list, u.write} {
+func (w *deadLetterWriter) move() error {
+	for _, step := range [...]func() error{w.begin, w.awaitEarlier, w.findWritten, w.list, w.write} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	return u.whileOpen(len(u.buried)+1, func(d *engine.Dispatcher) {
-		d.EndBurial(u.buried, u.firstOffset, u.nextOffset)
+	return w.whileOpen(len(w.written)+1, func(d *engine.Dispatcher) {
+		d.EndMove(w.written, w.firstOffset, w.nextOffset)
 	})
 }
 
-// begin opens a burial, or finds one open.
-func (u *undertaker) begin() error {
-	if u.broker.Engine().Topic([]byte(u.deadTopic)) == nil {
-		_, _, err := u.CreateTopic(engine.TopicSpec{Name: u.deadTopic, Partitions: 1})
+// begin opens a move, or finds one open.
+func (w *deadLetterWriter) begin() error {
+	if w.broker.Engine().Topic([]byte(w.deadTopic)) == nil {
+		_, _, err := w.CreateTopic(engine.TopicSpec{Name: w.deadTopic, Partitions: 1})
 		if err != nil && !errors.Is(err, problem.TopicExists) {
 			return err
 		}
 	}
-	p, err := u.broker.Partition([]byte(u.deadTopic), 0)
+	p, err := w.broker.Partition([]byte(w.deadTopic), 0)
 	if err != nil {
 		return err
 	}
 	if p.Rocket() {
-		return errRocketLetters(u.deadTopic)
+		return errRocketLetters(w.deadTopic)
 	}
-	err = u.changeQueue(u.queue, 1, func(d *engine.Dispatcher) { u.from, u.id = d.BeginBurial(p), d.ID() })
-	if u.into = u.broker.Engine().Partition(u.from.Stream); err == nil && u.into == nil {
-		return errBurialOvertaken
+	err = w.changeQueue(w.queue, 1, func(d *engine.Dispatcher) { w.from, w.id = d.BeginMove(p), d.ID() })
+	if w.into = w.broker.Engine().Partition(w.from.Stream); err == nil && w.into == nil {
+		return errMoveOvertaken
 	}
 	return err
 }
@@ -152,18 +154,18 @@ func errRocketLetters(topic string) error {
 }
 
 // awaitEarlier waits for letters that a timed-out try may still have in flight, so that findWritten sees them.
-func (u *undertaker) awaitEarlier() error {
-	return u.Call.write(u.from.Stream, func(l *Loop) (command, error) {
-		u.term = l.term.number
+func (w *deadLetterWriter) awaitEarlier() error {
+	return w.Call.write(w.from.Stream, func(l *Loop) (command, error) {
+		w.term = l.term.number
 		return command{batch: l.LastBatch()}, nil
 	})
 }
 
-// whileOpen is changeQueue, unless another leader has ended the burial.
-func (u *undertaker) whileOpen(changes int, decide func(*engine.Dispatcher)) error {
-	overtaken := errBurialOvertaken
-	err := u.changeQueue(u.queue, changes, func(d *engine.Dispatcher) {
-		if from, open := d.Burial(); open && from == u.from {
+// whileOpen is changeQueue, unless another leader has ended the move.
+func (w *deadLetterWriter) whileOpen(changes int, decide func(*engine.Dispatcher)) error {
+	overtaken := errMoveOvertaken
+	err := w.changeQueue(w.queue, changes, func(d *engine.Dispatcher) {
+		if from, open := d.OpenMove(); open && from == w.from {
 			overtaken = nil
 			decide(d)
 		}
@@ -172,105 +174,106 @@ func (u *undertaker) whileOpen(changes int, decide func(*engine.Dispatcher)) err
 }
 
 // findWritten looks for letters that were written before a crash or a change of leaders.
-func (u *undertaker) findWritten() error {
-	from, end := max(u.from.Offset, u.into.Floor()), u.into.Next()
+func (w *deadLetterWriter) findWritten() error {
+	from, end := max(w.from.Offset, w.into.Floor()), w.into.Next()
 	if from >= end {
 		return nil
 	}
-	return u.Offload(func(r Reader) error {
-		next, err := r.Read(u.from.Stream, from, end, true, func(sec record.Section) bool {
+	return w.Offload(func(r Reader) error {
+		next, err := r.Read(w.from.Stream, from, end, true, func(sec record.Section) bool {
 			var m record.Record
 			for it, offset := sec.Records(), sec.Base; it.Read(&m); offset++ {
-				if l, ok := readLetter(&m, u.id); ok && offset >= from {
-					if u.buried = append(u.buried, l.id); len(u.buried) == 1 {
-						u.firstOffset = offset
+				if l, ok := readLetter(&m, w.id); ok && offset >= from {
+					if w.written = append(w.written, l.id); len(w.written) == 1 {
+						w.firstOffset = offset
 					}
-					u.nextOffset = offset + 1
+					w.nextOffset = offset + 1
 				}
 			}
-			return len(u.buried) == 0 // they were written together
+			return len(w.written) == 0 // they were written together
 		})
-		if err == nil && next < end && len(u.buried) == 0 {
-			return errBurialOvertaken
+		if err == nil && next < end && len(w.written) == 0 {
+			return errMoveOvertaken
 		}
 		return err
 	})
 }
 
-// list chooses the messages to bury, and waits until their failure is committed. It chooses none if findWritten has
-// found letters: their jobs must end as buried, even if retention has removed the messages since.
-func (u *undertaker) list() error {
-	if len(u.buried) > 0 {
+// list chooses the messages to move, and waits until their failure is committed. It chooses none if findWritten has
+// found letters: their jobs must end as moved, even if retention has removed the messages since.
+func (w *deadLetterWriter) list() error {
+	if len(w.written) > 0 {
 		return nil
 	}
-	return u.whileOpen(burialLetters, func(d *engine.Dispatcher) {
-		for _, m := range d.Dying(burialLetters) {
+	return w.whileOpen(deadLettersMax, func(d *engine.Dispatcher) {
+		for _, m := range d.Exhausted(deadLettersMax) {
 			if !d.Drop(m.QueueRef) {
-				u.dying = append(u.dying, m)
+				w.exhausted = append(w.exhausted, m)
 			}
 		}
 	})
 }
 
 // write appends the letters of the listed messages, all or none.
-func (u *undertaker) write() error {
-	if len(u.dying) == 0 {
+func (w *deadLetterWriter) write() error {
+	if len(w.exhausted) == 0 {
 		return nil
 	}
-	letters, size, err := u.compose()
+	letters, size, err := w.compose()
 	if err != nil {
 		return err
 	}
 	// With its new headers a letter may be larger than any request. It still fits a frame, unless its message was
 	// produced under a higher limit.
-	most := u.broker.options.FrameBytesMax - batchOverheadMax
+	most := w.broker.options.FrameBytesMax - batchOverheadMax
 	if size > most+batchOverheadMax/2 {
+		m := w.written[0]
 		return problem.TooLarge.With("the message at partition %d, offset %d has %d bytes: raise --body-bytes "+
-			"to the value it had when the message was produced", u.buried[0].Stream.Partition, u.buried[0].Offset, size)
+			"to the value it had when the message was produced", m.Stream.Partition, m.Offset, size)
 	}
 	size = min(size, most)
-	return u.Call.write(u.from.Stream, func(l *Loop) (command, error) {
-		if l.term.number != u.term {
-			return command{}, errBurialOvertaken
+	return w.Call.write(w.from.Stream, func(l *Loop) (command, error) {
+		if l.term.number != w.term {
+			return command{}, errMoveOvertaken
 		}
-		to, err := l.Reserve(len(letters), size, u.into)
+		to, err := l.Reserve(len(letters), size, w.into)
 		if err != nil {
 			return command{}, err
 		}
-		got, err := to.AppendAll(u.into, len(letters), nil, engine.ProduceOptions{},
+		got, err := to.AppendAll(w.into, len(letters), nil, engine.ProduceOptions{},
 			func(i int) *record.Record { return &letters[i] })
-		u.firstOffset, u.nextOffset = got.Offset, got.Offset+uint64(got.Count)
-		return command{batch: to.Batch(), target: u.into}, err
+		w.firstOffset, w.nextOffset = got.Offset, got.Offset+uint64(got.Count)
+		return command{batch: to.Batch(), target: w.into}, err
 	})
 }
 
 // compose reads as many of the listed messages as fit in half a batch, and makes their letters.
-func (u *undertaker) compose() (letters []record.Record, size int, err error) {
-	refs, dying := make([]engine.QueueRef, len(u.dying)), map[engine.QueueRef]engine.Dying{}
-	for i, m := range u.dying {
-		refs[i], dying[m.QueueRef] = m.QueueRef, m
+func (w *deadLetterWriter) compose() (letters []record.Record, size int, err error) {
+	refs, exhausted := make([]engine.QueueRef, len(w.exhausted)), map[engine.QueueRef]engine.Exhausted{}
+	for i, m := range w.exhausted {
+		refs[i], exhausted[m.QueueRef] = m.QueueRef, m
 	}
-	err = u.Offload(func(r Reader) error {
+	err = w.Offload(func(r Reader) error {
 		return readEach(r, refs, true, func(ref engine.QueueRef, encoded []byte) bool {
 			if len(letters) > 0 && size+len(encoded) > BatchBytes/2 {
 				return false
 			}
-			m := u.letterOf(new(queueMessages).decode(bytes.Clone(encoded)), dying[ref])
-			letters, u.buried, size = append(letters, m), append(u.buried, dying[ref].Receipt), size+m.Size()
+			m := w.letterOf(new(queueMessages).decode(bytes.Clone(encoded)), exhausted[ref])
+			letters, w.written, size = append(letters, m), append(w.written, exhausted[ref].Receipt), size+m.Size()
 			return true
 		})
 	})
 	if err == nil && len(letters) == 0 {
-		err = u.broker.WhyMissing(refs[0].Stream, refs[0].Offset)
+		err = w.broker.WhyMissing(refs[0].Stream, refs[0].Offset)
 	}
 	return letters, size, err
 }
 
 // letterOf makes the dead letter of m. A redriven letter that fails again keeps its original partition and offset.
-func (u *undertaker) letterOf(m *record.Record, d engine.Dying) record.Record {
+func (w *deadLetterWriter) letterOf(m *record.Record, d engine.Exhausted) record.Record {
 	from := letter{partition: d.Stream.Partition, offset: d.Offset}
-	if d.Stream.Topic != u.topic.ID() {
-		from, _ = readLetter(m, u.id)
+	if d.Stream.Topic != w.topic.ID() {
+		from, _ = readLetter(m, w.id)
 	}
 	var headers []byte
 	for name, value := range headersOf(m) {
@@ -279,10 +282,10 @@ func (u *undertaker) letterOf(m *record.Record, d engine.Dying) record.Record {
 		}
 	}
 	for _, h := range [...][2]string{
-		{deadTopic, u.topic.Name()},
+		{deadTopic, w.topic.Name()},
 		{deadPartition, fmt.Sprint(from.partition)},
 		{deadOffset, fmt.Sprint(from.offset)},
-		{deadGroup, u.group},
+		{deadGroup, w.group},
 		{deadAttempts, fmt.Sprint(d.Attempt)},
 		{deadReason, d.Reason},
 		{deadID, string(d.AppendTo(nil))},

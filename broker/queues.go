@@ -42,7 +42,7 @@ type Queue struct {
 	subscriptions []Subscription
 	resumes       []Kept // takes that continue once nothing is being read
 	messages      queueMessages
-	burial        burial
+	move          deadLetterMove
 }
 
 func (qs *queues) start(l *Loop) { qs.loop, qs.active = l, map[*engine.Queue]*Queue{} }
@@ -259,7 +259,7 @@ func (q *Queue) tend() {
 		err = q.dropGone()
 	}
 	q.wakeTakers()
-	q.beginBurial()
+	q.moveDeadLetters()
 	if err != nil {
 		q.wakeIn(queueRetryAfter)
 	} else if q.group.Exists() {
@@ -279,7 +279,7 @@ func (q *Queue) release() {
 
 // close forgets q, unless something still refers to it.
 func (q *Queue) close() {
-	if q.takers.Len() == 0 && len(q.resumes) == 0 && !q.messages.loading && !q.burial.running && !q.marked {
+	if q.takers.Len() == 0 && len(q.resumes) == 0 && !q.messages.loading && !q.move.running && !q.marked {
 		q.unsubscribe()
 		q.loop.StopTimer(&q.timer)
 		delete(q.loop.queues.active, q.group)

@@ -19,9 +19,9 @@ func captureQueues(c *Capture) encoder { return c.appendQueues }
 //
 //	extension 10  groups | × group, by topic and name
 //	group         topic | size u8, name | id | settings as in the command | delivered | retried | acked | dead |
-//	              expired | burial: topic, partition, offset | lanes | dead lanes | × lane
+//	              expired | move: topic, partition, offset | lanes | dead lanes | × lane
 //	lane          topic | partition | next | end | written | letters | jobs | × job
-//	job           offset, less the one's before | state | attempts | at_ms | key | and if dying: size, reason
+//	job           offset, less the one's before | state | attempts | at_ms | key | and if exhausted: size, reason
 func (c *Capture) appendQueues(dst []byte) []byte {
 	var all []QueueState
 	for p := range c.eachPartition {
@@ -49,7 +49,7 @@ func appendUvarints(b []byte, numbers ...uint64) []byte {
 
 func (s *QueueState) appendTo(b []byte) []byte {
 	b = appendUvarints(appendShortName(appendUvarints(b, uint64(s.Topic)), s.Name), s.ID)
-	t, at := s.Totals, s.burial
+	t, at := s.Totals, s.move
 	b = appendUvarints(s.Settings.appendTo(b), t.Delivered, t.Retried, t.Acked, t.Dead, t.Expired,
 		uint64(at.Stream.Topic), uint64(at.Stream.Partition), at.Offset, uint64(len(s.lanes)), uint64(len(s.dead)))
 	for l := range s.allLanes {
@@ -62,7 +62,7 @@ func (s *QueueState) appendTo(b []byte) []byte {
 		before := uint64(0)
 		for j := range l.jobs.all {
 			b = appendUvarints(b, j.offset-before, uint64(j.state), uint64(j.attempts), j.atMs, j.key)
-			if before = j.offset; j.state == jobDying {
+			if before = j.offset; j.state == jobExhausted {
 				reason := s.reasons[QueueRef{l.stream, j.offset}]
 				b = append(appendUvarints(b, uint64(len(reason))), reason...)
 			}
@@ -76,7 +76,7 @@ func restoreQueues(e *Engine, d *codec.Reader) error {
 		s := QueueState{
 			Topic: uint32(d.Uvarint()), Name: string(readShortName(d)), ID: d.Uvarint(), Settings: readQueueSettings(d),
 			Totals: QueueTotals{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()},
-			burial: readQueueRef(d),
+			move:   readQueueRef(d),
 		}
 		lanes, dead := d.Uvarint(), d.Uvarint()
 		for i := uint64(0); i < lanes+dead; i++ {
@@ -105,10 +105,11 @@ func (s *QueueState) restoreLane(d *codec.Reader, dead bool) error {
 		gap := d.Uvarint()
 		j := job{offset: offset + gap, state: jobState(d.Uint8()), attempts: uint32(d.Uvarint())}
 		j.atMs, j.key = d.Uvarint(), d.Uvarint()
-		if j.state < jobWaiting || j.state > jobDying || j.offset < offset || gap == 0 && i > 0 || j.offset >= l.next {
+		if j.state < jobWaiting || j.state > jobExhausted || j.offset < offset || gap == 0 && i > 0 ||
+			j.offset >= l.next {
 			return fmt.Errorf("job %d of stream %v is impossible", i, l.stream)
 		}
-		if offset = j.offset; j.state == jobDying {
+		if offset = j.offset; j.state == jobExhausted {
 			s.setReason(QueueRef{l.stream, offset}, string(d.Prefixed()))
 		}
 		l.jobs.push(j)

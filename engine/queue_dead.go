@@ -1,64 +1,64 @@
 package engine
 
-// The dead-letter topic may belong to another shard, so no single frame can move a message there. A burial takes three:
+// The dead-letter topic may belong to another shard, so no single frame can move a message there. A move takes three:
 //
-//  1. BeginBurial notes where that topic ends.
+//  1. BeginMove notes where that topic ends.
 //  2. The letters are appended to it, each with its receipt.
-//  3. EndBurial removes their jobs.
+//  3. EndMove removes their jobs.
 //
-// Whoever finds a burial open first reads the topic from the noted offset. If letters of this group are there, step 2
+// Whoever finds a move open first reads the topic from the noted offset. If letters of this group are there, step 2
 // is done. So no letter is lost or written twice, however long the server was down in between.
 
-// Dying is a message that was given up.
-type Dying struct {
+// Exhausted is a message that was given up.
+type Exhausted struct {
 	Receipt
 	Reason string
 }
 
-// HasDying reports whether there is anything to bury.
-func (d *Dispatcher) HasDying() bool { return d.state.counts[jobDying] > 0 }
+// HasExhausted reports whether there is anything to move to the dead-letter topic.
+func (d *Dispatcher) HasExhausted() bool { return d.state.counts[jobExhausted] > 0 }
 
-// Dying lists at most n messages that wait for their burial, oldest first.
-func (d *Dispatcher) Dying(n int) (all []Dying) {
-	for len(d.dying) > 0 && d.state.job(d.dying[0]).state != jobDying {
-		d.dying = d.dying[1:]
+// Exhausted lists at most n messages that wait to be moved, oldest first.
+func (d *Dispatcher) Exhausted(n int) (all []Exhausted) {
+	for len(d.exhausted) > 0 && d.state.job(d.exhausted[0]).state != jobExhausted {
+		d.exhausted = d.exhausted[1:]
 	}
-	for _, ref := range d.dying {
+	for _, ref := range d.exhausted {
 		if len(all) == n {
 			break
 		}
-		if j := d.state.job(ref); j.state == jobDying {
-			all = append(all, Dying{Receipt{d.state.ID, ref, j.attempts}, d.state.reasons[ref]})
+		if j := d.state.job(ref); j.state == jobExhausted {
+			all = append(all, Exhausted{Receipt{d.state.ID, ref, j.attempts}, d.state.reasons[ref]})
 		}
 	}
 	return all
 }
 
-// Burial is the earliest place where the open burial's letters can begin. It returns false if no burial is open, or if
+// OpenMove is the earliest place where the open move's letters can begin. It returns false if no move is open, or if
 // its topic was deleted.
-func (d *Dispatcher) Burial() (QueueRef, bool) {
-	b := d.state.burial
+func (d *Dispatcher) OpenMove() (QueueRef, bool) {
+	b := d.state.move
 	return b, b != QueueRef{} && d.engine().Partition(b.Stream) != nil
 }
 
-// BeginBurial opens a burial in p, unless one is open.
-func (d *Dispatcher) BeginBurial(p *Partition) QueueRef {
-	if _, open := d.Burial(); !open {
-		d.change(queueChange{kind: changeBury, ref: QueueRef{p.stream, p.Next()}})
+// BeginMove opens a move in p, unless one is open.
+func (d *Dispatcher) BeginMove(p *Partition) QueueRef {
+	if _, open := d.OpenMove(); !open {
+		d.change(queueChange{kind: changeMove, ref: QueueRef{p.stream, p.Next()}})
 	}
-	return d.state.burial
+	return d.state.move
 }
 
-// EndBurial closes the open burial, whose letters lie from offset first to before end.
-func (d *Dispatcher) EndBurial(letters []Receipt, first, end uint64) {
+// EndMove closes the open move, whose letters lie from offset first to before end.
+func (d *Dispatcher) EndMove(letters []Receipt, first, end uint64) {
 	n := uint64(0)
 	for _, r := range letters {
-		if j := d.state.job(r.QueueRef); j.state == jobDying {
-			d.finish(changeBuried, r.QueueRef, j)
+		if j := d.state.job(r.QueueRef); j.state == jobExhausted {
+			d.finish(changeMoved, r.QueueRef, j)
 			n++
 		}
 	}
-	d.change(queueChange{kind: changeLetters, ref: QueueRef{d.state.burial.Stream, first}, n: n, to: end})
+	d.change(queueChange{kind: changeLetters, ref: QueueRef{d.state.move.Stream, first}, n: n, to: end})
 }
 
 // Redrive gives the group its dead letters back, and returns their number. It makes at most DeadTopics changes.

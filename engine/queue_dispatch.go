@@ -24,11 +24,11 @@ type Dispatcher struct {
 	state QueueState
 	body  []byte // of the section that Flush appends
 
-	due    jobHeap    // waiting jobs whose key is free
-	leases jobHeap    // leased ones
-	dying  []QueueRef // oldest first; some may be buried by now
-	turn   int        // the lane that new messages are taken from
-	run    int        // how many in a row were taken from it
+	due       jobHeap    // waiting jobs whose key is free
+	leases    jobHeap    // leased ones
+	exhausted []QueueRef // oldest first; some may be moved by now
+	turn      int        // the lane that new messages are taken from
+	run       int        // how many in a row were taken from it
 
 	// Of an ordered group. Most keys have one job, so that one costs no slice.
 	first   map[uint64]QueueRef   // each key's first job, the only one that may be taken
@@ -75,11 +75,11 @@ func (d *Dispatcher) orderedJobs() (n int) {
 	return n
 }
 
-// Idle reports whether the group can do without a dispatcher until the next take: it has no leases, nothing to bury,
-// and no unfinished messages that retention has removed.
+// Idle reports whether the group can do without a dispatcher until the next take: it has no leases, no dead letters to
+// write, and no unfinished messages that retention has removed.
 func (q *Queue) Idle() bool {
 	s := &q.state
-	if q.dispatcher != nil || s.counts[jobLeased]+s.counts[jobDying] > 0 {
+	if q.dispatcher != nil || s.counts[jobLeased]+s.counts[jobExhausted] > 0 {
 		return false
 	}
 	for l := range s.allLanes {
@@ -130,8 +130,8 @@ func (d *Dispatcher) set(ref QueueRef, j job, reason string) {
 // index adds a job to the heap or list for its state. A job that waits for its key goes into none.
 func (d *Dispatcher) index(ref QueueRef, j job) {
 	switch {
-	case j.state == jobDying:
-		d.dying = append(d.dying, ref)
+	case j.state == jobExhausted:
+		d.exhausted = append(d.exhausted, ref)
 	case j.state == jobLeased:
 		d.leases.push(&d.state, timedRef{j.atMs, ref})
 	case !d.orders(j.key) || d.first[j.key] == ref:
@@ -194,10 +194,10 @@ func (d *Dispatcher) Limit() string {
 	return ""
 }
 
-// Full reports whether max_in_flight is reached. Dying jobs count too, so a group that cannot write its dead letters
-// stops instead of growing.
+// Full reports whether max_in_flight is reached. Exhausted jobs count too, so a group that cannot write its dead
+// letters stops instead of growing.
 func (d *Dispatcher) Full() bool {
-	return d.state.counts[jobLeased]+d.state.counts[jobDying] >= int(d.state.Settings.MaxInFlight)
+	return d.state.counts[jobLeased]+d.state.counts[jobExhausted] >= int(d.state.Settings.MaxInFlight)
 }
 
 // Next is the message to look at next: a job that is due, else a new one. The caller goes on with Drop, Skip or Offer.
@@ -244,7 +244,7 @@ func (d *Dispatcher) Due(nowMs uint64, n int) (refs []QueueRef) {
 	return refs
 }
 
-// Drop gives up a message that Next has returned, or a dying one, if it is gone from its partition.
+// Drop gives up a message that Next has returned, or an exhausted one, if it is gone from its partition.
 func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 	e := d.engine()
 	to := e.SkipGaps(ref.Stream, max(ref.Offset, e.floorOf(ref.Stream)))
@@ -348,7 +348,7 @@ func (d *Dispatcher) Settle(r Receipt, v Verdict, nowMs uint64) bool {
 		j.atMs = orElse(d.state.Settings.LeaseMs)
 		d.set(r.QueueRef, j, "")
 	case Reject:
-		j.state, j.atMs = jobDying, 0
+		j.state, j.atMs = jobExhausted, 0
 		d.set(r.QueueRef, j, v.because(reasonRejected))
 	}
 	return true
@@ -364,7 +364,7 @@ func (v *Verdict) because(reason string) string {
 // fail ends an attempt: the job waits until retryMs, or is given up.
 func (d *Dispatcher) fail(ref QueueRef, j job, retryMs uint64, reason string) {
 	if j.attempts >= cmp.Or(d.state.Settings.MaxAttempts, math.MaxUint32) {
-		j.state, j.atMs = jobDying, 0
+		j.state, j.atMs = jobExhausted, 0
 	} else {
 		j.state, j.atMs, reason = jobWaiting, retryMs, ""
 	}

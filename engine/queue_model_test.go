@@ -19,7 +19,7 @@ type refState int
 const (
 	refWaiting refState = iota
 	refLeased
-	refDying
+	refExhausted
 	refOver
 )
 
@@ -129,7 +129,7 @@ func (m *queueModel) fail(line *refMessage, fromMs uint64) {
 	backoff := min(m.settings.BackoffMs<<min(line.attempts-1, 9), m.settings.BackoffMaxMs)
 	line.state, line.atMs = refWaiting, fromMs+backoff
 	if m.settings.MaxAttempts > 0 && line.attempts >= m.settings.MaxAttempts {
-		line.state = refDying
+		line.state = refExhausted
 	}
 }
 
@@ -157,7 +157,7 @@ func (m *queueModel) sweep() {
 // eligible tells whether a message may be handed out, and whether it must. They differ where its key is in two lanes.
 func (m *queueModel) eligible(line *refMessage) (may, must bool) {
 	if line.state != refWaiting || line.atMs > m.now ||
-		m.ahead.count(refLeased)+m.ahead.count(refDying) >= uint64(m.settings.MaxInFlight) {
+		m.ahead.count(refLeased)+m.ahead.count(refExhausted) >= uint64(m.settings.MaxInFlight) {
 		return false, false
 	}
 	must = true
@@ -227,24 +227,24 @@ func (m *queueModel) settle() {
 	case v.Kind == Extend:
 		line.atMs = m.now + m.settings.LeaseMs
 	case v.Kind == Reject:
-		line.state = refDying
+		line.state = refExhausted
 	}
 	if v.HasMs {
 		line.atMs = m.now + v.Ms
 	}
 }
 
-func (m *queueModel) bury() {
+func (m *queueModel) move() {
 	p := m.e.Topic([]byte("dead")).Partition(0)
 	var letters []Receipt
 	m.decide(m.queue(), func(d *Dispatcher) {
-		d.BeginBurial(p)
-		for _, dying := range d.Dying(1 + m.random.IntN(4)) {
-			line := m.ahead.find(dying.QueueRef)
-			if line.state != refDying || line.attempts != dying.Attempt || dying.Reason == "" {
-				m.t.Fatalf("%+v is buried as %+v", *line, dying)
+		d.BeginMove(p)
+		for _, exhausted := range d.Exhausted(1 + m.random.IntN(4)) {
+			line := m.ahead.find(exhausted.QueueRef)
+			if line.state != refExhausted || line.attempts != exhausted.Attempt || exhausted.Reason == "" {
+				m.t.Fatalf("%+v is moved as %+v", *line, exhausted)
 			}
-			letters = append(letters, dying.Receipt)
+			letters = append(letters, exhausted.Receipt)
 		}
 	})
 	first := p.Next()
@@ -256,7 +256,7 @@ func (m *queueModel) bury() {
 		m.ahead.totals.Dead++
 	}
 	m.commit()
-	m.decide(m.queue(), func(d *Dispatcher) { d.EndBurial(letters, first, p.Next()) })
+	m.decide(m.queue(), func(d *Dispatcher) { d.EndMove(letters, first, p.Next()) })
 	m.commitAll()
 }
 
@@ -335,7 +335,7 @@ func (m *queueModel) compare() {
 	s, want := m.queue().Snapshot(), &m.ahead
 	c := s.Counts(m.e, m.now)
 	if s.Totals != want.totals || c.Waiting+c.Delayed != want.count(refWaiting) ||
-		c.InFlight != want.count(refLeased) || c.DeadPending != want.count(refDying) ||
+		c.InFlight != want.count(refLeased) || c.DeadPending != want.count(refExhausted) ||
 		c.DeadLetters != uint64(len(want.letters)) {
 		m.t.Fatalf("%+v %+v\nwant %+v", s.Totals, c, *want)
 	}
@@ -353,7 +353,7 @@ func runQueueModel(t *testing.T, seed uint64, steps int) *queueModel {
 		{45, m.settle},
 		{20, m.propose},
 		{8, func() { m.later(m.random.Uint64N(25)) }},
-		{4, m.bury},
+		{4, m.move},
 		{1, m.redrive},
 		{1, m.cut},
 		{3, m.lose},

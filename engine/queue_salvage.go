@@ -22,7 +22,7 @@ func (v *Salvager) reserveForQueues() error {
 					return err
 				}
 			}
-			if b := q.state.burial; b != (QueueRef{}) {
+			if b := q.state.move; b != (QueueRef{}) {
 				if err := v.reserve(b.Stream, b.Offset); err != nil {
 					return err
 				}
@@ -86,11 +86,11 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 	seen, upTo := c.ref.Offset+1, c.ref.Offset // the change proves that the partition reached offset seen
 	switch c.kind {
 	case changeWait, changeLease:
-	case changeDie, changeAck, changeBuried, changeExpire:
+	case changeExhaust, changeAck, changeMoved, changeExpire:
 		upTo++
 	case changeSkip:
 		seen = c.to
-	case changeBury:
+	case changeMove:
 		return v.reserve(c.ref.Stream, c.ref.Offset)
 	case changeLetters:
 		return v.reserve(c.ref.Stream, c.to)

@@ -44,11 +44,11 @@ type QueueState struct {
 	Settings QueueSettings
 	Totals   QueueTotals
 
-	lanes   []lane              // of the topic, by partition; a partition without a lane is at offset 0
-	dead    []lane              // of the topics that hold its dead letters, oldest first
-	burial  QueueRef            // where the letters of the open burial may begin; zero if none is open
-	reasons map[QueueRef]string // of the dying jobs
-	counts  [jobDying + 1]int   // of jobs, by state
+	lanes   []lane                // of the topic, by partition; a partition without a lane is at offset 0
+	dead    []lane                // of the topics that hold its dead letters, oldest first
+	move    QueueRef              // where the letters of the open move may begin; zero if none is open
+	reasons map[QueueRef]string   // of the exhausted jobs
+	counts  [jobExhausted + 1]int // of jobs, by state
 }
 
 // lane is a partition that a queue group reads.
@@ -126,13 +126,13 @@ type changeKind uint8
 const (
 	changeWait    changeKind = 1  // the message waits until atMs, after n attempts
 	changeLease   changeKind = 2  // it is leased until atMs, for attempt n
-	changeDie     changeKind = 3  // it is given up after n attempts, for the reason in text
+	changeExhaust changeKind = 3  // it is given up after n attempts, for the reason in text
 	changeAck     changeKind = 4  // it is done
-	changeBuried  changeKind = 5  // it is in the dead-letter topic
+	changeMoved   changeKind = 5  // it is in the dead-letter topic
 	changeExpire  changeKind = 6  // it is gone from its partition
 	changeSkip    changeKind = 7  // the cursor moves from ref to offset to, past n messages that are gone
-	changeBury    changeKind = 8  // a burial begins: its letters will be written at ref or later
-	changeLetters changeKind = 9  // the burial ends: n letters were written, from ref up to offset to
+	changeMove    changeKind = 8  // a move begins: its letters will be written at ref or later
+	changeLetters changeKind = 9  // the move ends: n letters were written, from ref up to offset to
 	changeRedrive changeKind = 10 // the dead letters in ref's stream are given back
 )
 
@@ -180,8 +180,8 @@ func (s *QueueState) apply(c *queueChange) error {
 	l := s.lane(c.ref.Stream)
 	dead := c.ref.Stream.Topic != s.Topic
 	switch {
-	case c.kind == changeBury && dead:
-		s.burial = c.ref
+	case c.kind == changeMove && dead:
+		s.move = c.ref
 	case c.kind == changeLetters && dead:
 		return s.addLetters(l, c)
 	case l == nil:
@@ -209,7 +209,7 @@ func (s *QueueState) apply(c *queueChange) error {
 }
 
 func (s *QueueState) addLetters(l *lane, c *queueChange) error {
-	s.burial = QueueRef{}
+	s.move = QueueRef{}
 	switch {
 	case c.n == 0:
 		return nil
@@ -235,7 +235,7 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 		j.key = c.key
 		l.jobs.push(j)
 		l.next++
-	case c.kind <= changeDie:
+	case c.kind <= changeExhaust:
 		l.jobs.replace(j)
 	default:
 		l.jobs.remove(j.offset)
@@ -243,10 +243,10 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	if old.state != 0 {
 		s.counts[old.state]--
 	}
-	if old.state == jobDying {
+	if old.state == jobExhausted {
 		delete(s.reasons, c.ref)
 	}
-	if c.kind <= changeDie {
+	if c.kind <= changeExhaust {
 		s.counts[j.state]++
 	}
 	switch c.kind {
@@ -255,11 +255,11 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 			s.Totals.Delivered++
 			s.Totals.Retried += min(c.n-1, 1)
 		}
-	case changeDie:
+	case changeExhaust:
 		s.setReason(c.ref, c.text)
 	case changeAck:
 		s.Totals.Acked++
-	case changeBuried:
+	case changeMoved:
 		s.Totals.Dead++
 	case changeExpire:
 		s.Totals.Expired++
@@ -288,7 +288,7 @@ type QueueCounts struct {
 
 // Counts walks all jobs. Any goroutine may call it on a snapshot.
 func (s *QueueState) Counts(e *Engine, nowMs uint64) QueueCounts {
-	c := QueueCounts{InFlight: uint64(s.counts[jobLeased]), DeadPending: uint64(s.counts[jobDying])}
+	c := QueueCounts{InFlight: uint64(s.counts[jobLeased]), DeadPending: uint64(s.counts[jobExhausted])}
 	for l := range s.allLanes {
 		floor := e.floorOf(l.stream)
 		c.Waiting += l.end - min(l.end, max(l.next, floor))

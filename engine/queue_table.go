@@ -9,9 +9,9 @@ import (
 type jobState uint8
 
 const (
-	jobWaiting jobState = 1 // for its time, or for its key
-	jobLeased  jobState = 2
-	jobDying   jobState = 3 // given up, and not yet in the dead-letter topic
+	jobWaiting   jobState = 1 // for its time, or for its key
+	jobLeased    jobState = 2
+	jobExhausted jobState = 3 // given up, and not yet in the dead-letter topic
 )
 
 // job is a message that a queue group has reached and not finished.

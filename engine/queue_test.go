@@ -56,10 +56,10 @@ func sampleQueues(t testing.TB) *world {
 		receipts = append(receipts, r)
 	}
 	for _, r := range receipts[3:5] {
-		w.decide(q, func(d *Dispatcher) { d.Redrive(); d.BeginBurial(dead) })
+		w.decide(q, func(d *Dispatcher) { d.Redrive(); d.BeginMove(dead) })
 		w.produce(dead, "v", "")
 		w.commit()
-		w.decide(q, func(d *Dispatcher) { d.EndBurial([]Receipt{r}, dead.Next()-1, dead.Next()) })
+		w.decide(q, func(d *Dispatcher) { d.EndMove([]Receipt{r}, dead.Next()-1, dead.Next()) })
 	}
 	q.host.owner.Floors().CutBefore(w.open[0], q.host, Mark{Offset: 7})
 	q.host.owner.Produce(w.open[0], q.host, &record.Record{Value: []byte("later"), DeliverAtMs: 5000}, ProduceOptions{})
@@ -68,7 +68,7 @@ func sampleQueues(t testing.TB) *world {
 		for _, ref := range d.Gone(10) {
 			d.Drop(ref)
 		}
-		d.BeginBurial(dead)
+		d.BeginMove(dead)
 	})
 	w.commit()
 	if want := (QueueTotals{Delivered: 6, Acked: 1, Dead: 2, Expired: 2}); q.state.Totals != want {

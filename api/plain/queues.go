@@ -51,8 +51,8 @@ func describeQueue(s *broker.QueueStatus) queueDescription {
 		OldestMs: s.OldestMs, DeadLetters: s.DeadLetters, DeadPending: s.DeadPending,
 		Totals: queueTotals(s.Totals), Settings: queueSettings(s.Settings),
 	}
-	if s.BurialErr != nil && s.DeadPending > 0 {
-		d.DeadLetterError = s.BurialErr.Error()
+	if s.DeadLetterErr != nil && s.DeadPending > 0 {
+		d.DeadLetterError = s.DeadLetterErr.Error()
 	}
 	return d
 }

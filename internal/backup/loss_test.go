@@ -125,10 +125,10 @@ func TestCutGivesNoOffsetAgainThatAQueueHasSeen(t *testing.T) {
 		ref, _, _ := d.Next(0)
 		r, _ = d.Offer(ref, &record.Record{}, 0, 0, 1)
 		d.Settle(r, engine.Verdict{Kind: engine.Reject}, 0)
-		d.BeginBurial(dead)
+		d.BeginMove(dead)
 	})
 	l.produce(dead)
-	l.decide(q, func(d *engine.Dispatcher) { d.EndBurial([]engine.Receipt{r}, 0, 1) })
+	l.decide(q, func(d *engine.Dispatcher) { d.EndMove([]engine.Receipt{r}, 0, 1) })
 
 	e, lost := l.cut(len(kept), early, l.e.Shard(host.Shard()).Capture())
 	l.wantFirstOffsetLost(e, lost, other)
