@@ -74,8 +74,8 @@ func (f *fixture) queries() metrics.Queries {
 	return s.Queries
 }
 
-// peek reads a private field of the broker's loop. It is for what the face may leave behind there that no answer
-// shows: the broker's own tests cannot see that, because they have no face.
+// peek reads a private field of the broker's loop. It is for what the front end may leave behind there that no answer
+// shows: the broker's own tests cannot see that, because they have no front end.
 func (l *loop) peek(path ...string) reflect.Value {
 	v := reflect.ValueOf(l.broker).Elem()
 	for _, name := range path {

@@ -93,13 +93,13 @@ func (l *loop) endTurn() {
 	}
 }
 
-// TermEnded implements broker.Face.
+// TermEnded implements broker.Frontend.
 func (l *loop) TermEnded() {
 	l.endStreams((*stream).lostLeader)
 	l.longPolls.wakeAll(false)
 }
 
-// Removed implements broker.Face.
+// Removed implements broker.Frontend.
 func (l *loop) Removed() {
 	l.endStreams(everyStream)
 	l.longPolls.wakeAll(false)

@@ -73,8 +73,8 @@ func (b *Broker) Loops() int { return len(b.loops) }
 func (b *Broker) NowMs() uint64 { return b.clock.now() }
 
 // Start is called once on every loop. It waits for the others: from the first request on, any of them may be needed.
-func (b *Broker) Start(n *netpoll.Loop, face Face, counters *metrics.Counters) *Loop {
-	l := newLoop(b, n, face, counters)
+func (b *Broker) Start(n *netpoll.Loop, frontend Frontend, counters *metrics.Counters) *Loop {
+	l := newLoop(b, n, frontend, counters)
 	b.loops[l.index] = l
 	if int(b.running.Add(1)) == len(b.loops) {
 		close(b.started)
@@ -88,9 +88,9 @@ func (b *Broker) Start(n *netpoll.Loop, face Face, counters *metrics.Counters) *
 
 // Attach adds a front end to a loop that another one has started, before the loop's first turn. The first front end
 // remains responsible for calling EndTurn and Stop.
-func (b *Broker) Attach(n *netpoll.Loop, face Face) *Loop {
+func (b *Broker) Attach(n *netpoll.Loop, frontend Frontend) *Loop {
 	l := b.loops[n.Index()]
-	l.faces = append(l.faces, face)
+	l.frontends = append(l.frontends, frontend)
 	return l
 }
 

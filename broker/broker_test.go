@@ -12,7 +12,7 @@ import (
 	"ayder/internal/record"
 )
 
-// All that a face needs works without HTTP.
+// All that a front end needs works without HTTP.
 func TestLifeWithoutHTTP(t *testing.T) {
 	for _, loops := range []int{1, 4} {
 		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {

@@ -24,19 +24,19 @@ type fixture struct {
 	log *brokertest.Log
 }
 
-// noFace runs a broker's loops. Nobody connects.
-type noFace struct {
+// noFrontend runs a broker's loops. Nobody connects.
+type noFrontend struct {
 	netpoll.Handler
 	broker *Broker
 }
 
-func (h noFace) Start(n *netpoll.Loop)    { n.Context = h.broker.Start(n, h, metrics.NewCounters(1)) }
-func (h noFace) Stop(*netpoll.Loop)       { h.broker.Stop() }
-func (noFace) BeforeWait(n *netpoll.Loop) { n.Context.(*Loop).EndTurn() }
-func (noFace) Open(c *netpoll.Conn)       { c.Abort() }
-func (noFace) Close(*netpoll.Conn, error) {}
-func (noFace) TermEnded()                 {}
-func (noFace) Removed()                   {}
+func (h noFrontend) Start(n *netpoll.Loop)    { n.Context = h.broker.Start(n, h, metrics.NewCounters(1)) }
+func (h noFrontend) Stop(*netpoll.Loop)       { h.broker.Stop() }
+func (noFrontend) BeforeWait(n *netpoll.Loop) { n.Context.(*Loop).EndTurn() }
+func (noFrontend) Open(c *netpoll.Conn)       { c.Abort() }
+func (noFrontend) Close(*netpoll.Conn, error) {}
+func (noFrontend) TermEnded()                 {}
+func (noFrontend) Removed()                   {}
 
 // leadingCluster is one that this node always leads.
 type leadingCluster struct {
@@ -66,7 +66,7 @@ func newFixture(t *testing.T, loops int, change ...func(*Options)) *fixture {
 	}
 	f := &fixture{New(o), t, log}
 	listen := netpoll.Options{Addr: "127.0.0.1:0", Backend: "auto", Loops: loops, Logger: o.Logger}
-	server, err := netpoll.Listen(listen, noFace{broker: f.Broker})
+	server, err := netpoll.Listen(listen, noFrontend{broker: f.Broker})
 	f.must(err)
 	served := make(chan error, 1)
 	go func() { served <- server.Serve() }()
@@ -111,7 +111,7 @@ func (f *fixture) begin(do func(*Call) error) <-chan error {
 // on runs do on the loop that owns a stream, and waits for it.
 func (f *fixture) on(s record.Stream, do func(*Loop)) { f.onLoops([]*Loop{f.owner(s)}, do) }
 
-// write runs an operation as a face would, and tells what becomes of its batch.
+// write runs an operation as a front end would, and tells what becomes of its batch.
 func (f *fixture) write(s record.Stream, operation func(*Loop) (*record.Batch, error)) <-chan error {
 	result := make(chan error, 1)
 	task := &stepTask{call: f.call(), done: func(err error) { result <- err }, step: func(l *Loop) (command, error) {

@@ -10,14 +10,14 @@ import (
 // Loop is one event loop's part of the broker: a shard of the engine, its batches, and their waiters. Only that loop's
 // thread may use it.
 type Loop struct {
-	broker   *Broker
-	engine   *engine.Engine
-	net      *netpoll.Loop
-	faces    []Face
-	index    int
-	shard    *engine.Shard
-	reader   Reader
-	counters *metrics.Counters
+	broker    *Broker
+	engine    *engine.Engine
+	net       *netpoll.Loop
+	frontends []Frontend
+	index     int
+	shard     *engine.Shard
+	reader    Reader
+	counters  *metrics.Counters
 
 	replicas Replicated // the log, if it is one; nil: what is durable here is durable everywhere
 	term     term
@@ -36,11 +36,11 @@ type Loop struct {
 	retention retention
 }
 
-func newLoop(b *Broker, n *netpoll.Loop, face Face, counters *metrics.Counters) *Loop {
+func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Counters) *Loop {
 	o := &b.options
 	l := &Loop{
-		broker: b, engine: o.Engine, net: n, faces: []Face{face}, index: n.Index(), shard: o.Engine.Shard(n.Index()),
-		reader: b.newReader(), counters: counters,
+		broker: b, engine: o.Engine, net: n, frontends: []Frontend{frontend}, index: n.Index(),
+		shard: o.Engine.Shard(n.Index()), reader: b.newReader(), counters: counters,
 		term: term{over: o.Cluster != nil}, // until BeginTerm
 	}
 	l.waits.loop = l
@@ -67,7 +67,7 @@ func newLoop(b *Broker, n *netpoll.Loop, face Face, counters *metrics.Counters) 
 // Index is the number of the loop, and of its shard.
 func (l *Loop) Index() int { return l.index }
 
-// Counters are the loop's, for all faces.
+// Counters are the loop's, for all front ends.
 func (l *Loop) Counters() *metrics.Counters { return l.counters }
 
 // Shard gives access to what only this loop may read. Changes go through the loop's operations.

@@ -123,9 +123,9 @@ type Cluster interface {
 	Transfer(ctx context.Context, id string) error
 }
 
-// Face is a protocol front end's side of one loop. It is notified, on that loop, when its waiting readers need to be
+// Frontend is one protocol's side of one loop. It is notified, on that loop, when its waiting readers need to be
 // rechecked.
-type Face interface {
+type Frontend interface {
 	// TermEnded: this node no longer leads.
 	TermEnded()
 	// Removed: this node is no longer in the cluster, and will see no more messages.

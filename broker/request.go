@@ -72,7 +72,8 @@ func (r *Request) onFollower() error {
 	return nil
 }
 
-// Leads tells whether this node accepts writes to a stream. Today one node leads them all; faces must not rely on that.
+// Leads reports whether this node accepts writes to a stream. Today one node leads them all; front ends must not rely
+// on that.
 func (l *Loop) Leads(record.Stream) bool { return l.leading() }
 
 // leading tells whether this node leads any stream.

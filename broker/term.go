@@ -75,7 +75,7 @@ func (l *Loop) endTermAt(lost *commit, err error) {
 	l.shard.Rollback()
 	clear(l.members.groups)
 	l.pipelines.stopAll()
-	for _, f := range l.faces {
+	for _, f := range l.frontends {
 		f.TermEnded()
 	}
 }
@@ -89,7 +89,7 @@ func (l *Loop) checkMembership() {
 	}
 	before := l.removed
 	if l.removed = l.broker.Status().removed(); l.removed && !before {
-		for _, f := range l.faces {
+		for _, f := range l.frontends {
 			f.Removed()
 		}
 	}

@@ -32,7 +32,7 @@ type Options struct {
 	Logger        *slog.Logger
 }
 
-// Server is a netpoll.Handler that speaks Kafka's protocol, on loops that another face runs: see netpoll.Split.
+// Server is a netpoll.Handler that speaks Kafka's protocol, on loops that another front end runs: see netpoll.Split.
 type Server struct {
 	options  Options
 	broker   *broker.Broker
@@ -98,7 +98,7 @@ func (s *Server) BeforeWait(n *netpoll.Loop) {
 	}
 }
 
-// Stop does nothing: the other face stops the broker.
+// Stop does nothing: the other front end stops the broker.
 func (s *Server) Stop(*netpoll.Loop) {}
 
 // loop is the Kafka side of one event loop. Only that loop's thread touches it.
@@ -117,7 +117,7 @@ type loop struct {
 	records  []byte               // of the Fetch being answered
 }
 
-// TermEnded implements broker.Face.
+// TermEnded implements broker.Frontend.
 func (l *loop) TermEnded() {
 	if l.net.Index() == engine.CatalogueShard {
 		l.server.groups.reset()
@@ -129,7 +129,7 @@ func (l *loop) TermEnded() {
 	}
 }
 
-// Removed implements broker.Face.
+// Removed implements broker.Frontend.
 func (l *loop) Removed() { l.TermEnded() }
 
 // drain answers whoever waits and closes all connections. Kafka's clients connect again by themselves.
