@@ -24,9 +24,9 @@ type ack struct {
 	status              int
 	contentType, header string
 
-	body   []byte  // of a take; it counts in unreadResponses.making until it is sent
-	places *places // of ackEvents
-	rest   kept    // the request, if other loops have yet to store some of its events
+	body   []byte        // of a take; it counts in unreadResponses.making until it is sent
+	stored *eventOffsets // of ackEvents
+	rest   kept          // the request, if other loops have yet to store some of its events
 }
 
 // acks parks a loop's responses to writes until their batches are committed.

@@ -34,7 +34,7 @@ type progress struct {
 	pin      record.Stream // the partition that a produce was given, or that a commit has passed the fence for
 	lines    ndjson.Lines  // of its body, once that was checked
 	cloud    *cloudCall    // its events, if they were read off the loop
-	places   *places       // where they are, once some are stored
+	stored   *eventOffsets // where they are, once some are stored
 	waited   waited        // for messages
 	poll     *memberPoll
 	durable  durableProgress
@@ -58,7 +58,7 @@ const (
 	isHTTP10
 	wantsClose
 	wantsTiming
-	inParts // it is written in several commits (cloudplaces.go)
+	inParts // it is written in several commits (cloudevents_batch.go)
 	likeC   // it is answered as by the C program (compat.go)
 )
 

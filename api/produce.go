@@ -260,7 +260,7 @@ func (a *ack) appendProduce(b []byte, o broker.Outcome) []byte {
 		b = jsonscan.AppendUintMember(b, "count", uint64(a.count))
 	}
 	if a.kind == ackEvents {
-		b = a.places.appendTo(b)
+		b = a.stored.appendTo(b)
 	}
 	b = strconv.AppendUint(append(b, `,"partition":`...), uint64(a.partition), 10)
 	b = strconv.AppendUint(append(b, `,"batch_id":`...), o.Index, 10)

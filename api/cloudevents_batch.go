@@ -22,8 +22,8 @@ type eventWriter struct {
 	key    []byte // the idempotency key of the event being appended
 }
 
-// places records where a request's events are stored, and where the remaining ones will go.
-type places struct {
+// eventOffsets records where a request's events are stored, and where the remaining ones will go.
+type eventOffsets struct {
 	topic      uint32         // its number: another one of that name is not meant
 	partitions []uint32       // of each event
 	offsets    []uint64       // of each event, or unplaced
@@ -39,7 +39,7 @@ const unplaced = 1<<64 - 1
 // loop. If it fails in between, some events are stored, and resending it stores the rest.
 func (w *eventWriter) store(x *exchange, call *cloudCall) (_ reply, err error) {
 	l := w.loop
-	t, at := l.engine.Topic(x.args.topic), x.places
+	t, at := l.engine.Topic(x.args.topic), x.stored
 	switch {
 	case at != nil && (t == nil || t.ID() != at.topic):
 		return reply{}, problem.UnknownTopic.With("the topic was deleted before all events were written")
@@ -59,11 +59,11 @@ func (w *eventWriter) store(x *exchange, call *cloudCall) (_ reply, err error) {
 	if err != nil {
 		return reply{}, err
 	}
-	if x.places != nil { // the client's time is for all of it
+	if x.stored != nil { // the client's time is for all of it
 		x.args.timeoutMs = max(0, x.args.timeoutMs-(x.started-x.complete)/1e6)
 	}
-	x.places = at
-	known, a := at.known, ack{kind: ackProduce, places: at}
+	x.stored = at
+	known, a := at.known, ack{kind: ackProduce, stored: at}
 	got := w.append(x, call, to, partitions, events)
 	if at.left > 0 {
 		x.flags |= inParts
@@ -93,12 +93,12 @@ func (w *eventWriter) reserve(
 }
 
 // nextStream is the partition of the first event that is left.
-func (at *places) nextStream() record.Stream {
+func (at *eventOffsets) nextStream() record.Stream {
 	return record.Stream{Topic: at.topic, Partition: at.partitions[slices.Index(at.offsets, unplaced)]}
 }
 
 // share returns one loop's remaining work: its partitions, in order, and the event indexes for each.
-func (at *places) share(t *engine.Topic, loop int) (partitions []*engine.Partition, events [][]int) {
+func (at *eventOffsets) share(t *engine.Topic, loop int) (partitions []*engine.Partition, events [][]int) {
 	var left []int
 	for i, offset := range at.offsets {
 		if offset == unplaced && t.Partition(at.partitions[i]).Shard() == loop {
@@ -124,7 +124,7 @@ func (a *args) dedupes() bool { return !a.has(pIdem) && (!a.has(pDedupe) || a.de
 // With partition= or key=, all events go to that partition. Otherwise each is routed by its partitionkey, or by its
 // source and id. Source and id are also its idempotency key, which only that partition knows, so an event is stored
 // once however the sender rebatches a retry. With dedupe=0 or an idempotency_key, events without a key stay together.
-func (w *eventWriter) place(x *exchange, t *engine.Topic, events []cloudevent.Event) (*places, error) {
+func (w *eventWriter) place(x *exchange, t *engine.Topic, events []cloudevent.Event) (*eventOffsets, error) {
 	a, n := &x.args, t.Partitions()
 	led := !a.has(pPartition | pKey)
 	together := uint32(0) // where those go that nothing of their own leads
@@ -139,7 +139,7 @@ func (w *eventWriter) place(x *exchange, t *engine.Topic, events []cloudevent.Ev
 			return nil, err
 		}
 	}
-	at := &places{
+	at := &eventOffsets{
 		topic: t.ID(), left: len(events), outcome: alreadyDurable,
 		partitions: make([]uint32, len(events)), offsets: make([]uint64, len(events)),
 	}
@@ -179,8 +179,8 @@ func partitionKeys(events []cloudevent.Event, fallback []byte) [][]byte {
 	return keys
 }
 
-// apart tells whether the events are in several partitions.
-func (at *places) apart() bool {
+// apart reports whether the events are in several partitions.
+func (at *eventOffsets) apart() bool {
 	return slices.ContainsFunc(at.partitions, func(n uint32) bool { return n != at.partitions[0] })
 }
 
@@ -224,7 +224,7 @@ func (w *eventWriter) append(
 			panic("bug: events that were checked cannot be appended: " + err.Error())
 		}
 		for n, i := range events {
-			x.places.put(i, got.Offset+uint64(n), got.Duplicate)
+			x.stored.put(i, got.Offset+uint64(n), got.Duplicate)
 		}
 		all.Duplicate, all.Pending = all.Duplicate && got.Duplicate, cmp.Or(got.Pending, all.Pending)
 		all.Count += got.Count
@@ -245,7 +245,7 @@ func (w *eventWriter) append(
 			note(mine[n:n+1], got, err)
 		}
 	}
-	if all.Offset = x.places.offsets[0]; call.batch && all.Pending != nil {
+	if all.Offset = x.stored.offsets[0]; call.batch && all.Pending != nil {
 		all.Pending = w.loop.broker.LastBatch() // the first tries may be in several
 	}
 	return all
@@ -265,7 +265,7 @@ func (s *scratch) eventRecord(x *exchange, to broker.Appender, e *cloudevent.Eve
 }
 
 // put notes where an event is.
-func (at *places) put(event int, offset uint64, known bool) {
+func (at *eventOffsets) put(event int, offset uint64, known bool) {
 	at.offsets[event] = offset
 	at.left--
 	if known {
@@ -276,7 +276,7 @@ func (at *places) put(event int, offset uint64, known bool) {
 // allPlaced adds the outcome of one loop's events. If none are left it returns true, and a and o cover them all;
 // otherwise the request continues on the next loop.
 func (a *ack) allPlaced(o *broker.Outcome) bool {
-	at, all := a.places, &a.places.outcome
+	at, all := a.stored, &a.stored.outcome
 	all.Index, all.Rocket = max(all.Index, o.Index), o.Rocket
 	all.Durable, all.Synced = all.Durable && o.Durable, all.Synced && o.Synced
 	if all.Acked == 0 || o.Acked > 0 && o.Acked < all.Acked {
@@ -293,7 +293,7 @@ func (a *ack) allPlaced(o *broker.Outcome) bool {
 }
 
 // appendTo renders where each event is.
-func (at *places) appendTo(b []byte) []byte {
+func (at *eventOffsets) appendTo(b []byte) []byte {
 	if at.known > 0 {
 		b = jsonscan.AppendUintMember(b, "duplicates", uint64(at.known))
 	}
