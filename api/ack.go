@@ -67,7 +67,7 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 		w.Deadline = x.started + l.server.broker.Options().CommitTimeoutNs
 	}
 	if x.conn.loop == l { // another loop's connection has one request here at most, and keeps the order itself
-		if w.Order = &x.conn.order; a.duplicate && x.conn.owed > 1 {
+		if w.Order = &x.conn.order; a.duplicate && x.conn.pending > 1 {
 			b = l.broker.LastBatch() // the answers before this one may be in later batches than the first try
 		}
 	}

@@ -25,7 +25,7 @@ type conn struct {
 	burst    burst
 	closed   atomic.Bool // tells other loops that it is gone, by the end of the turn
 
-	owed      int // answers not yet given to net
+	pending   int // responses not yet given to net
 	order     broker.Order
 	held      []byte // an answer that waits for those before it
 	holding   bool
@@ -66,7 +66,7 @@ type chunkedBody struct {
 func (c *conn) gone() bool { return c.net.Closed() }
 
 // idle reports that no request is arriving and no response is pending.
-func (c *conn) idle() bool { return c.owed == 0 && c.firstAt == 0 && c.chunked == nil }
+func (c *conn) idle() bool { return c.pending == 0 && c.firstAt == 0 && c.chunked == nil }
 
 // data is shown everything that came in and is not used yet.
 func (c *conn) data(buf []byte) (used int) {
@@ -74,7 +74,7 @@ func (c *conn) data(buf []byte) (used int) {
 		if c.net.Full() {
 			break
 		}
-		if c.exclusive || c.holding || c.owed >= owedPerConnMax {
+		if c.exclusive || c.holding || c.pending >= pendingPerConnMax {
 			c.pause()
 			break
 		}
@@ -143,7 +143,7 @@ func blankLines(buf []byte) (n int) {
 
 // await is called while a body is incomplete. What can be refused already is refused now.
 func (c *conn) await(req *httpparse.Request, head []byte, size, have int) int {
-	if c.owed > 0 && req.Expect100 {
+	if c.pending > 0 && req.Expect100 {
 		c.pause()
 		return 0
 	}
@@ -175,7 +175,7 @@ func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused boo
 	}
 	if err != nil {
 		x.flags |= wantsClose
-		c.owe()
+		c.addPending()
 		c.closing = true
 		l.refuse(x, err)
 		return true
@@ -190,7 +190,7 @@ func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused boo
 var continueLine = []byte("HTTP/1.1 100 Continue\r\n\r\n")
 
 func (c *conn) beginChunked(req *httpparse.Request, head []byte, have int) int {
-	if c.owed > 0 {
+	if c.pending > 0 {
 		c.pause()
 		return 0
 	}
@@ -232,7 +232,7 @@ func (c *conn) nextChunk(buf []byte) int {
 // responses. While draining, only the last request received closes the connection, so that none is dropped.
 func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have int) int {
 	l := c.loop
-	if c.owed > 0 && !mayPipeline(req) {
+	if c.pending > 0 && !mayPipeline(req) {
 		c.pause()
 		return 0
 	}
@@ -297,30 +297,30 @@ func (c *conn) refuse(err error, head bool, have int) int {
 	}
 	c.closing = true
 	c.release()
-	c.owe()
+	c.addPending()
 	c.loop.responder.finishError(c, &m, err)
 	return have
 }
 
-// owe counts one more answer that must be sent before the connection may be closed.
-func (c *conn) owe() {
-	c.owed++
-	if c.owed == 1 {
+// addPending counts one more response that must be sent before the connection may be closed.
+func (c *conn) addPending() {
+	c.pending++
+	if c.pending == 1 {
 		c.net.Hold(1)
 	}
 }
 
 // answered is called when the oldest pending response has been passed to net.
 func (c *conn) answered(closes bool) {
-	c.owed--
-	if c.holding && c.owed == 1 {
+	c.pending--
+	if c.holding && c.pending == 1 {
 		c.holding = false
-		c.owed = 0
+		c.pending = 0
 		c.net.Write(c.held)
 		c.held = c.held[:0]
 		closes = c.closing
 	}
-	if c.owed == 0 {
+	if c.pending == 0 {
 		if c.exclusive {
 			c.release()
 		}
@@ -332,14 +332,14 @@ func (c *conn) answered(closes bool) {
 		c.net.CloseWhenSent()
 		return
 	}
-	if c.owed == 0 {
+	if c.pending == 0 {
 		c.followWrites(c.paused)
 	}
-	if c.paused && !c.exclusive && c.owed <= owedPerConnMax/2 {
+	if c.paused && !c.exclusive && c.pending <= pendingPerConnMax/2 {
 		c.paused = false
 		c.net.Resume()
 	}
-	if c.owed == 0 {
+	if c.pending == 0 {
 		c.setDeadline()
 	}
 }
@@ -353,10 +353,10 @@ func (c *conn) hold(closes bool) {
 // deliver sends an answer that another goroutine or loop has rendered.
 func (c *conn) deliver(answer []byte, closes bool) {
 	if c.gone() {
-		c.owed--
+		c.pending--
 		return
 	}
-	if c.owed > 1 {
+	if c.pending > 1 {
 		c.held = append(c.held, answer...)
 		c.hold(closes)
 		return
@@ -396,7 +396,7 @@ func (c *conn) setDeadline() {
 	o := &c.loop.server.options
 	var d int64
 	switch t := c.loop.net.Now(); {
-	case c.owed > 0 || c.closing:
+	case c.pending > 0 || c.closing:
 		d = 0 // the commit timeout governs
 	case c.firstAt == 0:
 		d = t + o.IdleNs
@@ -420,7 +420,7 @@ func bodyGraceNs(c *conn) int64 {
 
 // timeout is called when the deadline has passed.
 func (c *conn) timeout() {
-	if c.owed > 0 || c.closing {
+	if c.pending > 0 || c.closing {
 		return
 	}
 	if c.firstAt == 0 {

@@ -72,7 +72,7 @@ func TestForkHasTheSettingsOfTheSourceThatItReads(t *testing.T) {
 		l := f.home(c)
 		l.on(func() {
 			for x := range l.conns {
-				owed = owed || x.net.RemoteAddr() == c.LocalAddr().String() && x.owed > 0
+				owed = owed || x.net.RemoteAddr() == c.LocalAddr().String() && x.pending > 0
 			}
 		})
 		return owed

@@ -64,7 +64,7 @@ const (
 
 // execute runs a request for the first time; from here on its response is pending.
 func (l *loop) execute(x *exchange) {
-	x.conn.owe()
+	x.conn.addPending()
 	x.conn.affinity.next()
 	l.serve(x)
 	if invariant.Enabled {

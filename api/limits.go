@@ -8,16 +8,16 @@ import (
 
 // Fixed limits of connections and loops. A full queue produces an error response; it never grows.
 const (
-	owedPerConnMax   = 256         // pipelined answers that one connection may be owed
-	moveAfterWrites  = 8           // in a row for one other loop, after which a connection moves there,
-	moveConnsMax     = 1024        // unless that has so many: then the other loops had better share the work on sockets
-	bodyRateMin      = 16 << 10    // bytes a second: a body that comes slower is given up
-	closeIdleEvery   = time.Second // while draining
-	dateEvery        = int64(250 * time.Millisecond)
-	headBytesTypical = 384      // room for an answer's head; a longer one grows the buffer
-	answerBytesKept  = 1 << 20  // scratch memory a loop keeps
-	callsMax         = 16 << 10 // plain calls under way per loop
-	acksKept         = 64 << 10 // for reuse, per loop
+	pendingPerConnMax = 256         // pipelined responses that may be pending on one connection
+	moveAfterWrites   = 8           // in a row for one other loop, after which a connection moves there,
+	moveConnsMax      = 1024        // unless it has this many: then the others had better share the work on sockets
+	bodyRateMin       = 16 << 10    // bytes a second: a body that comes slower is given up
+	closeIdleEvery    = time.Second // while draining
+	dateEvery         = int64(250 * time.Millisecond)
+	headBytesTypical  = 384      // room for an answer's head; a longer one grows the buffer
+	answerBytesKept   = 1 << 20  // scratch memory a loop keeps
+	callsMax          = 16 << 10 // plain calls under way per loop
+	acksKept          = 64 << 10 // for reuse, per loop
 )
 
 // Limits of writes.

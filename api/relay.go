@@ -194,7 +194,7 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 	switch took := at - x.started; {
 	case r.waits:
 		x.first, x.complete, x.started = x.first+took, x.complete+took, at
-	case r.request.Write && x.conn.owed == 1: // otherwise finish has to hold it back, which it does with no commit
+	case r.request.Write && x.conn.pending == 1: // otherwise finish has to hold it back, which it does with no commit
 		x.appended = x.started
 	}
 	l.responder.finish(x.conn, &x.meta, at,

@@ -44,10 +44,10 @@ type responder struct {
 func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 	if c.loop == w.loop {
 		if c.gone() {
-			c.owed--
+			c.pending--
 			return
 		}
-		if c.owed > 1 && m.appended == 0 { // Earlier responses are pending, so keep it until they are out.
+		if c.pending > 1 && m.appended == 0 { // Earlier responses are pending, so keep it until they are out.
 			c.held = w.render(c.held, m, durable, r)
 			c.hold(m.flags&wantsClose != 0)
 			return
@@ -101,7 +101,7 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 // because copying would stall the loop for a millisecond per megabyte.
 func (w *responder) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
 	l := w.loop
-	if len(r.body) < unreadPageBytes || c.gone() || c.owed > 1 || c.net.Queued() > 0 || m.flags&isHead != 0 {
+	if len(r.body) < unreadPageBytes || c.gone() || c.pending > 1 || c.net.Queued() > 0 || m.flags&isHead != 0 {
 		w.finish(c, m, 0, r)
 		return
 	}

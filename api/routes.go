@@ -159,7 +159,7 @@ const (
 	global         trait = 1 << iota // a token that reaches only names with a prefix does not suffice
 	gzipped                          // the body may be compressed
 	safe                             // a POST that changes nothing, so the method QUERY works too
-	pipelined                        // it may run while its connection is owed earlier answers; every hot write is
+	pipelined                        // it may run while its connection has responses pending; every hot write is
 	anyToken                         // it needs a token, though no role
 	durableStreams                   // of the Durable Streams protocol, which has its own rules for the query
 	plainLane

@@ -61,7 +61,7 @@ func (l *loop) streamWith(x *exchange, r reply, source streamSource) reply {
 	r.status, r.endless = 200, true
 	sse := r.contentType == wire.EventsType
 	switch c := x.conn; {
-	case c.loop != l || c.stream != nil || !c.gone() && c.owed != 1:
+	case c.loop != l || c.stream != nil || !c.gone() && c.pending != 1:
 		panic("bug: a stream on another loop's connection, or beside other answers")
 	case x.flags&isHead != 0 || c.gone():
 		source.gone(l)

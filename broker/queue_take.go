@@ -190,7 +190,7 @@ func (q *Queue) wakeTakers() {
 	}
 }
 
-// subscribe has q tended when any partition of its topic changes.
+// subscribe has q maintained when any partition of its topic changes.
 func (q *Queue) subscribe() {
 	t := q.loop.engine.TopicByID(q.group.Host().Stream().Topic)
 	if t == nil || int(t.Partitions()) == len(q.subscriptions) {

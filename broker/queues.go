@@ -21,7 +21,7 @@ const (
 type queues struct {
 	loop   *Loop
 	active map[*engine.Queue]*Queue
-	marked []*Queue // to be tended at the end of the turn
+	marked []*Queue // to be maintained at the end of the turn
 	sweep  Timer
 }
 
@@ -32,7 +32,7 @@ type Queue struct {
 	group *engine.Queue
 
 	marked bool
-	swept  bool // there was a sweep since it was last tended
+	swept  bool // there was a sweep since it was last maintained
 	used   bool // there was a take since the last sweep
 	timer  Timer
 
@@ -56,7 +56,7 @@ func (qs *queues) endTurn() {
 	for i := range n {
 		q := qs.marked[i]
 		q.marked = false
-		q.tend()
+		q.maintain()
 	}
 	if qs.marked = append(qs.marked[:0], qs.marked[n:]...); len(qs.marked) > 0 {
 		l.net.WakeAt(l.net.Now())
@@ -226,14 +226,14 @@ func (q *Queue) mark() {
 	}
 }
 
-// markSoon is like mark, but also wakes the loop, in case this turn has tended the queues already.
+// markSoon is like mark, but also wakes the loop, in case this turn has maintained the queues already.
 func (q *Queue) markSoon() {
 	q.mark()
 	q.loop.net.WakeAt(q.loop.net.Now())
 }
 
-// tend does what is due: it ends leases, wakes takers and starts writing dead letters.
-func (q *Queue) tend() {
+// maintain does what is due: it ends leases, wakes takers and starts writing dead letters.
+func (q *Queue) maintain() {
 	l, swept := q.loop, q.swept
 	if q.swept = false; swept {
 		q.release()
@@ -310,7 +310,7 @@ func (q *Queue) dropGone() error {
 	return err
 }
 
-// setTimer has q tended when the next lease ends, or when a job becomes due that somebody waits for.
+// setTimer has q maintained when the next lease ends, or when a job becomes due that somebody waits for.
 func (q *Queue) setTimer() {
 	d, nowMs := q.group.Dispatcher(), q.loop.broker.clock.now()
 	at := d.NextExpiry()

@@ -22,10 +22,10 @@ type conn struct {
 	upload   *upload      // a large request on its way
 	pause    broker.Timer // until its token's limit, or the budget for uploads, lets the next request in
 
-	busy   bool       // a request is under way that no other may overtake
-	owed   []*produce // oldest first
-	fetch  *fetch     // while busy with one
-	cancel func()     // while busy with a call
+	busy    bool       // a request is under way that no other may overtake
+	pending []*produce // oldest first
+	fetch   *fetch     // while busy with one
+	cancel  func()     // while busy with a call
 
 	refused bool // a batch was refused on it, and those behind that one are out of order
 }
@@ -58,7 +58,7 @@ func (c *conn) data(buf []byte) (used int) {
 // next begins the request at the start of buf. It returns 0 if that has to wait.
 func (c *conn) next(buf []byte) (used int) {
 	switch {
-	case c.busy || len(c.owed) == owedMax:
+	case c.busy || len(c.pending) == pendingMax:
 		c.net.Pause()
 		return 0
 	case c.step == rejected:
@@ -88,7 +88,7 @@ func (c *conn) next(buf []byte) (used int) {
 		return c.end("%s without authentication: use SASL/PLAIN with a token as the password", h.key.Name())
 	case h.key != kmsg.Produce && size > requestBytesMax:
 		return c.end("%s of %d bytes", h.key.Name(), size)
-	case h.key != kmsg.Produce && len(c.owed) > 0:
+	case h.key != kmsg.Produce && len(c.pending) > 0:
 		c.net.Pause()
 		return 0
 	case size > smallRequestBytes:
@@ -245,7 +245,7 @@ func (c *conn) end(format string, args ...any) (used int) {
 }
 
 func (c *conn) timeout() {
-	if c.upload == nil && (c.busy || len(c.owed) > 0) { // a member may wait long for its group
+	if c.upload == nil && (c.busy || len(c.pending) > 0) { // a member may wait long for its group
 		c.setIdle()
 		return
 	}

@@ -11,7 +11,7 @@ const (
 	decodedPerByte    = 64        // memory that a byte of a request can become when it is decoded
 	readersPart       = 4         // tokens that may not write have a budget of their own: Options.UploadBytes over this
 	bodyRateMin       = 16 << 10  // bytes a second: a request that comes slower is given up
-	owedMax           = 64        // Produce requests of one connection that wait for their commits
+	pendingMax        = 64        // Produce requests of one connection that wait for their commits
 
 	idleTimeout  = 10 * time.Minute // Kafka's, which clients know
 	uploadsRetry = 10 * time.Millisecond

@@ -93,7 +93,7 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 		request = p.small
 	}
 	c.begin()
-	c.owed = append(c.owed, p)
+	c.pending = append(c.pending, p)
 	r := broker.Request{Scope: c.scope, Access: broker.LeaderOnly}
 	if len(request) > inlineBytes {
 		p.offLoop(func() bool { return p.decode(request, r) && p.check() })
@@ -372,12 +372,12 @@ func (p *produce) letNextBegin() {
 func (p *produce) finish() {
 	c, n := p.conn, 0
 	p.finished = true
-	for ; n < len(c.owed) && c.owed[n].finished; n++ {
-		c.owed[n].answer()
-		c.owed[n].recycle()
+	for ; n < len(c.pending) && c.pending[n].finished; n++ {
+		c.pending[n].answer()
+		c.pending[n].recycle()
 		c.net.Hold(-1)
 	}
-	c.owed = slices.Delete(c.owed, 0, n)
+	c.pending = slices.Delete(c.pending, 0, n)
 	c.net.Resume()
 }
 

@@ -85,7 +85,7 @@ func (s *Server) Data(n *netpoll.Conn, buf []byte) int { return n.Context.(*conn
 // Timeout ends a connection that is silent or too slow.
 func (s *Server) Timeout(n *netpoll.Conn) { n.Context.(*conn).timeout() }
 
-// Close forgets a connection. Answers that are still owed to it find it gone.
+// Close forgets a connection. Its pending responses find it gone.
 func (s *Server) Close(n *netpoll.Conn, _ error) { n.Context.(*conn).closed() }
 
 // Writable does nothing: input is shown again by itself.
