@@ -89,12 +89,12 @@ func (g *gate) checkTokens() {
 	if tokens := l.server.options.Tokens.Load(); tokens != g.tokens {
 		g.tokens = tokens
 		l.longPolls.wakeAll(false)
-		l.endStreams((*stream).revoked)
+		l.endStreams((*eventStream).revoked)
 	}
 }
 
 // revoked reports whether the current tokens would refuse the stream's request.
-func (s *stream) revoked() bool {
+func (s *eventStream) revoked() bool {
 	l, x := s.conn.loop, &exchange{conn: s.conn, head: s.head, owned: true}
 	l.decode(x)
 	return l.resolve(x) != nil

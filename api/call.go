@@ -89,7 +89,7 @@ func (c *call) showProgress(l *loop, line []byte) {
 	if !c.streaming && c.lines && !conn.gone() && !l.draining {
 		c.streaming = true
 		c.x.Consistent = false // what it reads is fixed, whoever leads from now on
-		l.stream(c.x.exchange, false, c)
+		l.beginStream(c.x.exchange, false, c)
 	}
 	if !c.streaming {
 		conn.beginIdleWait()
@@ -99,5 +99,5 @@ func (c *call) showProgress(l *loop, line []byte) {
 }
 
 // more and gone implement streamSource.
-func (c *call) more(*loop, *stream) {}
-func (c *call) gone(*loop)          { c.cancel() }
+func (c *call) more(*loop, *eventStream) {}
+func (c *call) gone(*loop)               { c.cancel() }

@@ -43,7 +43,7 @@ type conn struct {
 	deadline int64
 
 	call     *call // under way in the plain lane, or at the leader
-	stream   *stream
+	stream   *eventStream
 	longPoll *longPoll // on any loop; it may have woken by now
 	idleWait bool      // see beginIdleWait
 

@@ -20,7 +20,7 @@ type streamFollower struct {
 	cursor      uint64
 
 	// Of the connection's loop.
-	stream  *stream
+	stream  *eventStream
 	timer   broker.Timer
 	next    engine.StreamOffset // what the client has
 	asked   bool
@@ -50,12 +50,12 @@ func (l *loop) followStream(x *exchange, contentType string) reply {
 	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader
 	r := reply{contentType: wire.EventsType, header: durable.EventsHeader(contentType)}
 	k := l.keep(x)
-	l.at(f.home, func() { f.home.streamWith(k.exchange, r, f) })
+	l.at(f.home, func() { f.home.beginStreamWith(k.exchange, r, f) })
 	return reply{later: true}
 }
 
 // more implements streamSource.
-func (f *streamFollower) more(l *loop, s *stream) {
+func (f *streamFollower) more(l *loop, s *eventStream) {
 	if f.stream == nil {
 		f.stream = s
 		l.broker.SetTimer(&f.timer, l.net.Now()+int64(eventsLast), func(int64) { s.end() })

@@ -14,7 +14,7 @@ import (
 // the next piece: from a tail that it shares with others, or rendered separately if it is behind them.
 type follower struct {
 	page.Source
-	stream       *stream
+	stream       *eventStream
 	subscription broker.Subscription
 	next         uint64 // offset
 	since        uint64 // as in page.Page
@@ -49,14 +49,14 @@ func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
 	}
 	home := x.conn.loop
 	if home == l {
-		return l.stream(x, f.Form == page.Events, f)
+		return l.beginStream(x, f.Form == page.Events, f)
 	}
 	k := l.keep(x)
-	home.net.Post(func() { home.stream(k.exchange, f.Form == page.Events, f) })
+	home.net.Post(func() { home.beginStream(k.exchange, f.Form == page.Events, f) })
 	return reply{later: true}
 }
 
-func (f *follower) begin(l *loop, s *stream) {
+func (f *follower) begin(l *loop, s *eventStream) {
 	f.stream = s
 	l.broker.Subscribe(&f.subscription, f.Stream, s.notify)
 	s.write(f.opening)
@@ -68,7 +68,7 @@ func (f *follower) begin(l *loop, s *stream) {
 }
 
 // more implements streamSource.
-func (f *follower) more(l *loop, s *stream) {
+func (f *follower) more(l *loop, s *eventStream) {
 	if f.stream == nil {
 		f.begin(l, s)
 	}

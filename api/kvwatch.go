@@ -23,7 +23,7 @@ import (
 // gets it all again. Offsets count the changes of all namespaces in the bucket, so a reset may be unnecessary, but is
 // never missed.
 type kvWatcher struct {
-	stream       *stream
+	stream       *eventStream
 	subscription broker.Subscription
 	bucket       uint32
 	ns           []byte
@@ -66,11 +66,11 @@ func (kv *keyValues) watch(x *exchange) (reply, error) {
 			return reply{}, wait
 		}
 	}
-	return l.stream(x, true, w), nil
+	return l.beginStream(x, true, w), nil
 }
 
 // begin sends an id, so that a client can resume if it is disconnected before the first change.
-func (w *kvWatcher) begin(l *loop, s *stream) {
+func (w *kvWatcher) begin(l *loop, s *eventStream) {
 	w.stream = s
 	l.broker.Subscribe(&w.subscription, engine.KVStream(w.bucket), s.notify)
 	if w.restored {
@@ -81,7 +81,7 @@ func (w *kvWatcher) begin(l *loop, s *stream) {
 }
 
 // more sends what there is.
-func (w *kvWatcher) more(l *loop, s *stream) {
+func (w *kvWatcher) more(l *loop, s *eventStream) {
 	if w.stream == nil {
 		w.begin(l, s)
 	}

@@ -95,7 +95,7 @@ func (l *loop) endTurn() {
 
 // TermEnded implements broker.Frontend.
 func (l *loop) TermEnded() {
-	l.endStreams((*stream).lostLeader)
+	l.endStreams((*eventStream).lostLeader)
 	l.longPolls.wakeAll(false)
 }
 

@@ -205,7 +205,7 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 func (r *relay) show(l *loop, piece *proxy.Answer) {
 	if !r.streaming {
 		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
-		l.streamWith(r.x.exchange, reply{contentType: piece.ContentType, header: piece.Header}, r)
+		l.beginStreamWith(r.x.exchange, reply{contentType: piece.ContentType, header: piece.Header}, r)
 	}
 	s := r.x.conn.stream
 	if s != nil {
@@ -217,7 +217,7 @@ func (r *relay) show(l *loop, piece *proxy.Answer) {
 }
 
 // more and gone implement streamSource.
-func (r *relay) more(*loop, *stream) {
+func (r *relay) more(*loop, *eventStream) {
 	if r.blocked {
 		r.blocked = false
 		r.room <- struct{}{}

@@ -275,11 +275,11 @@ func TestRelayEndsBehindAHeartbeat(t *testing.T) {
 	leader := newLeader(t, "auto", 1)
 	f := newForwarder(t, "auto", leader.addr)
 	lines := f.follow(relayedRead, wire.LinesType)
-	leader.eachStream(func(s *stream) { s.heartbeat(s.conn.loop) })
+	leader.eachStream(func(s *eventStream) { s.heartbeat(s.conn.loop) })
 	if b, err := lines.r.Peek(1); string(b) != " " {
 		t.Fatalf("%q, %v", b, err)
 	}
-	f.eachStream((*stream).end)
+	f.eachStream((*eventStream).end)
 	lines.ended("stream_ended")
 }
 

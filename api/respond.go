@@ -18,7 +18,7 @@ type reply struct {
 	header      string // further lines, each with CRLF
 	body        []byte // may alias the loop's scratch
 	exact       bool   // the body gets no ending
-	endless     bool   // the head of a stream (stream.go)
+	endless     bool   // the head of a stream (eventstream.go)
 	later       bool   // an ack, another goroutine or another loop will respond
 }
 

@@ -20,7 +20,7 @@ func (s *live) expect(want string) {
 }
 
 // eachStream runs do on the loop of every open stream.
-func (f *fixture) eachStream(do func(*stream)) {
+func (f *fixture) eachStream(do func(*eventStream)) {
 	for _, l := range f.server.loops {
 		done := make(chan struct{})
 		l.net.Post(func() {
@@ -120,7 +120,7 @@ func TestHeartbeatsOfLines(t *testing.T) {
 		f.create(1)
 		lines := f.follow("/broker/consume/t/g/0", wire.LinesType)
 		feed := f.follow(feedPath("t", "1-1", 0, "_last")+"&stream=y", wire.LinesType)
-		beQuiet := func(s *stream) {
+		beQuiet := func(s *eventStream) {
 			s.wroteAt -= int64(heartbeatEvery)
 			s.setHeartbeat()
 		}
@@ -136,7 +136,7 @@ func TestHeartbeatsOfLines(t *testing.T) {
 		lines.message(0)
 		f.eachStream(beQuiet)
 		awaitSpace()
-		f.eachStream(func(s *stream) { s.end() })
+		f.eachStream(func(s *eventStream) { s.end() })
 		rest, err := io.ReadAll(lines.r)
 		if err != nil || !json.Valid(rest) || !strings.Contains(string(rest), `"stream_ended"`) {
 			t.Errorf("%q, %v", rest, err)

@@ -15,7 +15,7 @@ type streamSource interface {
 	// more is called at the start and whenever the connection has room again. It writes whole events or lines, about
 	// streamPieceBytes at a time, until s.full() or there are none. If it finds no room to make them, it calls
 	// s.retryLater.
-	more(l *loop, s *stream)
+	more(l *loop, s *eventStream)
 	// gone is called once, when the stream is over for whatever reason. Work that comes back later must check s.over.
 	gone(l *loop)
 }
@@ -26,9 +26,9 @@ type lineSource interface {
 	heartbeat(l *loop)
 }
 
-// stream is an open-ended response, the last on its connection. It has no goroutine, and no buffer while nothing is
+// eventStream is an open-ended response, the last on its connection. It has no goroutine, and no buffer while nothing is
 // queued. Further input from the client is discarded, and a half-close counts as a disconnect.
-type stream struct {
+type eventStream struct {
 	timer      broker.Timer // for heartbeats, and to see whether the client reads
 	conn       *conn
 	head       []byte // of its request, to be checked again when tokens change
@@ -47,17 +47,17 @@ type stream struct {
 	takenAt int64  // when that was last seen to grow
 }
 
-// stream starts a streaming response to x: events if sse is set, otherwise lines. It must be called on the connection's
+// beginStream starts a streaming response to x: events if sse is set, otherwise lines. It must be called on the connection's
 // loop, after every check that could refuse the request, because the head is sent immediately.
-func (l *loop) stream(x *exchange, sse bool, source streamSource) reply {
+func (l *loop) beginStream(x *exchange, sse bool, source streamSource) reply {
 	if sse {
-		return l.streamWith(x, reply{contentType: wire.EventsType}, source)
+		return l.beginStreamWith(x, reply{contentType: wire.EventsType}, source)
 	}
-	return l.streamWith(x, reply{contentType: wire.LinesType}, source)
+	return l.beginStreamWith(x, reply{contentType: wire.LinesType}, source)
 }
 
-// streamWith is stream with the content type and the header lines of r.
-func (l *loop) streamWith(x *exchange, r reply, source streamSource) reply {
+// beginStreamWith is beginStream with the content type and the header lines of r.
+func (l *loop) beginStreamWith(x *exchange, r reply, source streamSource) reply {
 	r.status, r.endless = 200, true
 	sse := r.contentType == wire.EventsType
 	switch c := x.conn; {
@@ -67,7 +67,7 @@ func (l *loop) streamWith(x *exchange, r reply, source streamSource) reply {
 		source.gone(l)
 		l.responder.finish(c, &x.meta, 0, &r)
 	default:
-		l.openStream(&stream{
+		l.openStream(&eventStream{
 			conn: c, head: bytes.Clone(x.head), source: source, sse: sse, chunked: x.flags&isHTTP10 == 0,
 			of: x.Stream, consistent: x.Consistent,
 		}, x, &r)
@@ -76,7 +76,7 @@ func (l *loop) streamWith(x *exchange, r reply, source streamSource) reply {
 }
 
 // openStream takes the connection over and sends the head.
-func (l *loop) openStream(s *stream, x *exchange, r *reply) {
+func (l *loop) openStream(s *eventStream, x *exchange, r *reply) {
 	c, m := s.conn, x.meta
 	m.flags |= wantsClose
 	c.stream, c.closing = s, true // what the client still sends is thrown away
@@ -113,10 +113,10 @@ var (
 )
 
 // full reports that nothing more should be written now. Once there is room again, more is called.
-func (s *stream) full() bool { return s.over || s.conn.net.Full() }
+func (s *eventStream) full() bool { return s.over || s.conn.net.Full() }
 
 // write sends p, whole events or lines, as one chunk.
-func (s *stream) write(p []byte) {
+func (s *eventStream) write(p []byte) {
 	if s.over || len(p) == 0 {
 		return
 	}
@@ -138,27 +138,27 @@ func (s *stream) write(p []byte) {
 
 // pad sends a space, which becomes part of the next line. JSON parsers skip it, whereas an empty line is an error to
 // most readers of lines, and any value would be taken for a message.
-func (s *stream) pad() { s.write(padding) }
+func (s *eventStream) pad() { s.write(padding) }
 
 // chunkBytesMax is what a chunk has besides its data.
 const chunkBytesMax = len("ffffffff\r\n\r\n")
 
 // retryLater schedules another call of more, which found no room for what it needed.
-func (s *stream) retryLater() {
+func (s *eventStream) retryLater() {
 	s.starved = true
 	l := s.conn.loop
 	l.broker.SetTimer(&s.timer, l.net.Now()+int64(streamRetryEvery), s.tick)
 }
 
 // notify is for a source's subscription.
-func (s *stream) notify() {
+func (s *eventStream) notify() {
 	if !s.full() {
 		s.source.more(s.conn.loop, s)
 	}
 }
 
 // end ends the answer in good order.
-func (s *stream) end() {
+func (s *eventStream) end() {
 	if s.over {
 		return
 	}
@@ -175,7 +175,7 @@ func (s *stream) end() {
 }
 
 // fail is end after an event, or a line, that says why.
-func (s *stream) fail(err error) {
+func (s *eventStream) fail(err error) {
 	var b []byte
 	if s.sse {
 		b = append(b, "event: error\ndata: "...)
@@ -189,7 +189,7 @@ func (s *stream) fail(err error) {
 }
 
 // close is the end, on our side of the connection.
-func (s *stream) close(l *loop) {
+func (s *eventStream) close(l *loop) {
 	if s.over {
 		return
 	}
@@ -201,7 +201,7 @@ func (s *stream) close(l *loop) {
 }
 
 // tick is the heartbeat. It closes a client that has left pending output unread for the idle timeout.
-func (s *stream) tick(at int64) {
+func (s *eventStream) tick(at int64) {
 	l := s.conn.loop
 	if taken := s.given - min(s.given, uint64(s.conn.net.Queued())); taken != s.taken || taken == s.given {
 		s.taken, s.takenAt = taken, at
@@ -226,7 +226,7 @@ func (s *stream) tick(at int64) {
 }
 
 // heartbeat keeps proxies from cutting a quiet stream. A query needs none: it reports its progress.
-func (s *stream) heartbeat(l *loop) {
+func (s *eventStream) heartbeat(l *loop) {
 	if s.wroteAt = l.net.Now(); s.sse {
 		s.write(comment)
 	} else if source, ok := s.source.(lineSource); ok {
@@ -235,7 +235,7 @@ func (s *stream) heartbeat(l *loop) {
 }
 
 // endStreams ends this loop's streams for which ended returns true.
-func (l *loop) endStreams(ended func(*stream) bool) {
+func (l *loop) endStreams(ended func(*eventStream) bool) {
 	for c := range l.conns {
 		if c.stream != nil && ended(c.stream) {
 			c.stream.end()
@@ -243,13 +243,13 @@ func (l *loop) endStreams(ended func(*stream) bool) {
 	}
 }
 
-func everyStream(*stream) bool { return true }
+func everyStream(*eventStream) bool { return true }
 
 // lostLeader reports that the client reads only from the leader, and this node has lost leadership.
-func (s *stream) lostLeader() bool { return s.consistent && !s.conn.loop.broker.Leads(s.of) }
+func (s *eventStream) lostLeader() bool { return s.consistent && !s.conn.loop.broker.Leads(s.of) }
 
 // setHeartbeat sets the timer for the next heartbeat, or the next look at the client's progress.
-func (s *stream) setHeartbeat() {
+func (s *eventStream) setHeartbeat() {
 	l := s.conn.loop
 	from := l.net.Now()
 	if !s.conn.net.Full() {
