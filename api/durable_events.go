@@ -13,9 +13,9 @@ import (
 // checked again.
 const eventsLast = time.Minute
 
-// streamFollower sends a durable stream to one client as server-sent events. The connection's loop asks for one piece
-// at a time, whenever the client has room. The loop that owns the streams waits for data and renders the piece.
-type streamFollower struct {
+// durableSubscriber sends a durable stream to one client as server-sent events. The connection's loop asks for one
+// piece at a time, whenever the client has room. The loop that owns the streams waits for data and renders the piece.
+type durableSubscriber struct {
 	home, owner *loop
 	cursor      uint64
 
@@ -43,68 +43,68 @@ type streamPiece struct {
 
 // followStream starts the events for x at the position in x.waited. It runs on the loop that owns the streams.
 func (l *loop) followStream(x *exchange, contentType string) reply {
-	f := &streamFollower{
+	sub := &durableSubscriber{
 		home: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
 	}
-	f.next = f.wait.at
+	sub.next = sub.wait.at
 	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader
 	r := reply{contentType: wire.EventsType, header: durable.EventsHeader(contentType)}
 	k := l.keep(x)
-	l.at(f.home, func() { f.home.beginStreamWith(k.exchange, r, f) })
+	l.at(sub.home, func() { sub.home.beginStreamWith(k.exchange, r, sub) })
 	return reply{later: true}
 }
 
 // more implements streamSource.
-func (f *streamFollower) more(l *loop, s *eventStream) {
-	if f.stream == nil {
-		f.stream = s
-		l.broker.SetTimer(&f.timer, l.net.Now()+int64(eventsLast), func(int64) { s.end() })
-		l.at(f.owner, func() {
-			f.wait.streams.Subscribe(&f.subscription, f.wait.path, f.notify)
-			f.wait.keepAlive(f.owner.broker)
+func (sub *durableSubscriber) more(l *loop, s *eventStream) {
+	if sub.stream == nil {
+		sub.stream = s
+		l.broker.SetTimer(&sub.timer, l.net.Now()+int64(eventsLast), func(int64) { s.end() })
+		l.at(sub.owner, func() {
+			sub.wait.streams.Subscribe(&sub.subscription, sub.wait.path, sub.notify)
+			sub.wait.keepAlive(sub.owner.broker)
 		})
 	}
-	if f.asked || s.full() {
+	if sub.asked || s.full() {
 		return
 	}
-	f.asked = true
-	from, greeted := f.next, f.greeted
-	l.at(f.owner, func() {
-		f.wait.at = from
-		if f.waiting = greeted && !f.wait.ready(); !f.waiting {
-			f.read()
+	sub.asked = true
+	from, greeted := sub.next, sub.greeted
+	l.at(sub.owner, func() {
+		sub.wait.at = from
+		if sub.waiting = greeted && !sub.wait.ready(); !sub.waiting {
+			sub.read()
 		}
 	})
 }
 
 // gone implements streamSource.
-func (f *streamFollower) gone(l *loop) {
-	l.broker.StopTimer(&f.timer)
-	l.at(f.owner, func() {
-		f.wait.leave(f.owner.broker)
-		f.owner.broker.Unsubscribe(&f.subscription)
+func (sub *durableSubscriber) gone(l *loop) {
+	l.broker.StopTimer(&sub.timer)
+	l.at(sub.owner, func() {
+		sub.wait.leave(sub.owner.broker)
+		sub.owner.broker.Unsubscribe(&sub.subscription)
 	})
 }
 
-func (f *streamFollower) notify() {
-	if f.waiting && f.wait.ready() {
-		f.waiting = false
-		f.read()
+func (sub *durableSubscriber) notify() {
+	if sub.waiting && sub.wait.ready() {
+		sub.waiting = false
+		sub.read()
 	}
 }
 
 // read makes the next piece. If the stream is gone the events end, and the client's next request learns why.
-func (f *streamFollower) read() {
-	l, w := f.owner, &f.wait
+func (sub *durableSubscriber) read() {
+	l, w := sub.owner, &sub.wait
 	s := w.streams.Peek(w.path)
 	if s == nil || s.Deleted || s.ID != w.id {
-		f.send(streamPiece{})
+		sub.send(streamPiece{})
 		return
 	}
 	p, _ := w.streams.Page(s, w.at) // the offset is this stream's own
 	body := durable.NewBody(l.body, s.ContentType(), streamPieceBytes)
 	if p.Read(l.broker.Reader(), false, body.Add) == nil {
-		f.send(f.render(p, body))
+		sub.send(sub.render(p, body))
 		return
 	}
 	body.Detach()
@@ -112,7 +112,7 @@ func (f *streamFollower) read() {
 	read := func(r broker.Reader) error {
 		err := p.Read(r, true, body.Add)
 		if err == nil {
-			piece = f.render(p, body)
+			piece = sub.render(p, body)
 		}
 		return err
 	}
@@ -120,14 +120,14 @@ func (f *streamFollower) read() {
 		if !w.streams.Outdated(w.path, p) {
 			piece.err = err
 		}
-		f.send(piece)
+		sub.send(piece)
 	}
 	if l.unread.offload(streamPieceBytes, read, done) != nil {
-		l.at(f.home, f.retry)
+		l.at(sub.home, sub.retry)
 	}
 }
 
-func (f *streamFollower) render(p *broker.StreamPage, body *durable.Body) streamPiece {
+func (sub *durableSubscriber) render(p *broker.StreamPage, body *durable.Body) streamPiece {
 	const controlBytes = 192
 	data := body.Finish()
 	piece := streamPiece{
@@ -137,16 +137,16 @@ func (f *streamFollower) render(p *broker.StreamPage, body *durable.Body) stream
 	if body.Appends > 0 {
 		piece.events = durable.AppendDataEvent(piece.events, data, p.Stream.ContentType())
 	}
-	piece.events = durable.AppendControlEvent(piece.events, p, f.cursor)
+	piece.events = durable.AppendControlEvent(piece.events, p, sub.cursor)
 	return piece
 }
 
 // send takes a piece from the owner to the client.
-func (f *streamFollower) send(piece streamPiece) {
-	f.owner.at(f.home, func() {
-		l, s := f.home, f.stream
+func (sub *durableSubscriber) send(piece streamPiece) {
+	sub.owner.at(sub.home, func() {
+		l, s := sub.home, sub.stream
 		if !l.unread.mayKeep(len(piece.events)) {
-			f.retry()
+			sub.retry()
 			return
 		}
 		l.consumed(piece.appends, piece.bytes)
@@ -155,14 +155,14 @@ func (f *streamFollower) send(piece streamPiece) {
 		} else if piece.events == nil || piece.last {
 			s.end()
 		}
-		f.asked, f.greeted, f.next = false, true, piece.end
-		f.more(l, s)
+		sub.asked, sub.greeted, sub.next = false, true, piece.end
+		sub.more(l, s)
 	})
 }
 
 // retry tries again after a delay, when there was no room to build or buffer a piece.
-func (f *streamFollower) retry() {
-	if f.asked = false; !f.stream.over {
-		f.stream.retryLater()
+func (sub *durableSubscriber) retry() {
+	if sub.asked = false; !sub.stream.over {
+		sub.stream.retryLater()
 	}
 }

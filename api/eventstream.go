@@ -9,8 +9,8 @@ import (
 	"ayder/internal/record"
 )
 
-// streamSource supplies a stream's data; see follower for an example. Its methods run on the connection's loop and must
-// not block.
+// streamSource supplies a stream's data; see subscriber for an example. Its methods run on the connection's loop and
+// must not block.
 type streamSource interface {
 	// more is called at the start and whenever the connection has room again. It writes whole events or lines, about
 	// streamPieceBytes at a time, until s.full() or there are none. If it finds no room to make them, it calls
@@ -26,8 +26,8 @@ type lineSource interface {
 	heartbeat(l *loop)
 }
 
-// eventStream is an open-ended response, the last on its connection. It has no goroutine, and no buffer while nothing is
-// queued. Further input from the client is discarded, and a half-close counts as a disconnect.
+// eventStream is an open-ended response, the last on its connection. It has no goroutine, and no buffer while nothing
+// is queued. Further input from the client is discarded, and a half-close counts as a disconnect.
 type eventStream struct {
 	timer      broker.Timer // for heartbeats, and to see whether the client reads
 	conn       *conn
@@ -47,8 +47,8 @@ type eventStream struct {
 	takenAt int64  // when that was last seen to grow
 }
 
-// beginStream starts a streaming response to x: events if sse is set, otherwise lines. It must be called on the connection's
-// loop, after every check that could refuse the request, because the head is sent immediately.
+// beginStream starts a streaming response to x: events if sse is set, otherwise lines. It must be called on the
+// connection's loop, after every check that could refuse the request, because the head is sent immediately.
 func (l *loop) beginStream(x *exchange, sse bool, source streamSource) reply {
 	if sse {
 		return l.beginStreamWith(x, reply{contentType: wire.EventsType}, source)

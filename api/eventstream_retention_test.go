@@ -86,8 +86,8 @@ func (f *fixture) outrun(partition int) (messages int) {
 		for _, l := range f.server.loops {
 			l.on(func() {
 				for c := range l.conns {
-					if c.stream != nil && (!c.stream.full() || c.stream.source.(*follower).next != at) {
-						stood, at = 0, c.stream.source.(*follower).next
+					if c.stream != nil && (!c.stream.full() || c.stream.source.(*subscriber).next != at) {
+						stood, at = 0, c.stream.source.(*subscriber).next
 					}
 				}
 			})

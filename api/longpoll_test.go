@@ -306,7 +306,7 @@ func TestLongPollIsSmall(t *testing.T) {
 	if n := int(unsafe.Sizeof(longPoll{})+unsafe.Sizeof(broker.Subscription{})) + len(head) + 2*8; n > 400 {
 		t.Errorf("a long poll has %d bytes", n)
 	}
-	if n := unsafe.Sizeof(eventStream{}) + unsafe.Sizeof(follower{}) + 2*8; n > 400 {
+	if n := unsafe.Sizeof(eventStream{}) + unsafe.Sizeof(subscriber{}) + 2*8; n > 400 {
 		t.Errorf("a stream has %d bytes", n)
 	}
 }

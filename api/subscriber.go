@@ -1,0 +1,252 @@
+package api
+
+import (
+	"bytes"
+	"errors"
+
+	"ayder/api/page"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/internal/record"
+)
+
+// subscriber streams one partition to one client. When there are new messages, or its connection has room again, it
+// takes the next piece: from a tail that it shares with others, or rendered separately if it is behind them.
+type subscriber struct {
+	page.Source
+	stream       *eventStream
+	subscription broker.Subscription
+	next         uint64 // offset
+	since        uint64 // as in page.Page
+	left         int    // messages until the stream ends; -1: it does not
+	reading      bool   // a piece is being made off the loop
+	opening      []byte // what the stream begins with, until it is sent
+
+	// Of a feed.
+	token      []byte
+	durationMs int64
+	timer      broker.Timer
+}
+
+// follow starts a stream at pg's position, on the connection's loop. If that is not where the client left off, reset
+// gives the reason.
+func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
+	sub := &subscriber{
+		Source: pg.Source, next: pg.First, since: pg.Since, left: -1,
+		token: bytes.Clone(x.args.token), durationMs: x.args.streamMs,
+	}
+	sub.subscription.Group = string(x.args.group)
+	if x.args.has(pLimit) {
+		sub.left = x.args.streamLimit
+	}
+	if reset != "" {
+		sub.opening = appendReset(nil, reset)
+	}
+	// An id lets a client resume if it is disconnected before its first message. But it would also end a search by
+	// time, which needs no id as long as it restarts at the same place.
+	if sub.Form == page.Events && (sub.since == 0 || x.args.start == startLatest) {
+		sub.opening = sub.AppendEventID(sub.opening, sub.next)
+	}
+	home := x.conn.loop
+	if home == l {
+		return l.beginStream(x, sub.Form == page.Events, sub)
+	}
+	k := l.keep(x)
+	home.net.Post(func() { home.beginStream(k.exchange, sub.Form == page.Events, sub) })
+	return reply{later: true}
+}
+
+func (sub *subscriber) begin(l *loop, s *eventStream) {
+	sub.stream = s
+	l.broker.Subscribe(&sub.subscription, sub.Stream, s.notify)
+	s.write(sub.opening)
+	sub.opening = nil
+	sub.checkpoint(l) // for a client that began with _first or _last
+	if sub.Dialect == page.Feed && sub.durationMs != streamEndless {
+		l.broker.SetTimer(&sub.timer, l.net.Now()+sub.durationMs*1e6, func(int64) { s.end() })
+	}
+}
+
+// more implements streamSource.
+func (sub *subscriber) more(l *loop, s *eventStream) {
+	if sub.stream == nil {
+		sub.begin(l, s)
+	}
+	if sub.Dialect == page.Feed && !isTokenOf(sub.token, l.engine.TopicByID(sub.Stream.Topic)) {
+		s.end()
+	}
+	for !sub.reading && !s.full() && sub.left != 0 {
+		p := l.engine.Partition(sub.Stream)
+		if p == nil || sub.next < p.Floor() {
+			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
+			return
+		}
+		if end := p.Next(); sub.next >= end || !sub.sendShared(l, end) && !sub.sendOwn(l, end) {
+			return
+		}
+	}
+	if sub.left == 0 {
+		s.end()
+	}
+}
+
+// gone implements streamSource.
+func (sub *subscriber) gone(l *loop) {
+	l.broker.Unsubscribe(&sub.subscription)
+	l.broker.StopTimer(&sub.timer)
+}
+
+// heartbeat implements lineSource. A feed may repeat its cursor at any time.
+func (sub *subscriber) heartbeat(l *loop) {
+	if sub.Dialect == page.Feed {
+		sub.checkpoint(l)
+	} else {
+		sub.stream.pad()
+	}
+}
+
+// fail tells the client why the stream is ending. A feed's client would mistake that for an event, so it finds out from
+// its next request instead.
+func (sub *subscriber) fail(err error) {
+	if sub.Dialect == page.Feed {
+		sub.stream.end()
+	} else {
+		sub.stream.fail(err)
+	}
+}
+
+// piece is an empty page at the subscriber's offset.
+func (sub *subscriber) piece(buf []byte, end uint64) *page.Page {
+	pg := &page.Page{
+		Source: sub.Source, First: sub.next, End: end, Since: sub.since, Limit: sub.left, Bytes: streamPieceBytes,
+	}
+	if sub.left < 0 {
+		pg.Limit = streamPieceBytes
+	}
+	pg.Reset(buf)
+	return pg
+}
+
+// sendOwn renders a piece for sub alone. False: it comes later.
+func (sub *subscriber) sendOwn(l *loop, end uint64) bool {
+	pg := sub.piece(l.body, end)
+	err := pg.Read(l.broker.Reader(), false)
+	if l.body = pg.Out; errors.Is(err, broker.ErrCold) {
+		err = nil
+	}
+	if err != nil || pg.Next != sub.next {
+		return sub.send(l, pg, err)
+	}
+	pg.Reset(nil)
+	err = l.unread.offload(pg.Bytes, readCold(pg), func(err error) {
+		if sub.reading = false; !sub.stream.over && sub.send(l, pg, err) {
+			sub.more(l, sub.stream)
+		}
+	})
+	if sub.reading = err == nil; !sub.reading {
+		sub.stream.retryLater()
+	}
+	return false
+}
+
+// send writes a piece whose read ended with err. It returns false if the stream has ended or there was no room.
+func (sub *subscriber) send(l *loop, pg *page.Page, err error) bool {
+	switch {
+	case err != nil:
+		sub.fail(problem.Damaged.With("%v", err))
+	case pg.Next == sub.next:
+		sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
+	case !l.unread.mayKeep(len(pg.Out)):
+		sub.stream.retryLater()
+	default:
+		l.consumed(pg.Count, pg.Payload)
+		sub.stream.write(pg.Out)
+		if sub.next, sub.since = pg.Next, pg.Since; sub.left > 0 {
+			sub.left -= pg.Count
+		}
+		sub.checkpoint(l)
+		return true
+	}
+	return false
+}
+
+// checkpoint tells a feed's client where it is.
+func (sub *subscriber) checkpoint(l *loop) {
+	if sub.Dialect == page.Feed {
+		l.body = sub.AppendCheckpoint(l.body[:0], sub.next)
+		sub.stream.write(l.body)
+	}
+}
+
+// sendShared updates the shared tail and sends sub its part. It returns false if there was nothing for sub.
+func (sub *subscriber) sendShared(l *loop, end uint64) bool {
+	if sub.left >= 0 || sub.since != 0 || sub.Headers != nil || sub.Filter != nil {
+		return false
+	}
+	tail := l.tails.of(sub)
+	if sub.next < tail.First {
+		return false
+	}
+	if tail.Next < end {
+		tail.End = end
+		_ = tail.Read(l.broker.Reader(), false) // what cannot be had here is left to sendOwn
+	}
+	if sub.next >= tail.Next || !l.unread.mayKeep(len(tail.Out)) {
+		return false
+	}
+	var from page.Mark
+	if n := sub.next - tail.First; n > 0 {
+		from = tail.Ends[n-1]
+	}
+	l.consumed(int(tail.Next-sub.next), tail.Payload-from.Payload)
+	sub.stream.write(tail.Out[from.End:])
+	sub.next = tail.Next
+	sub.checkpoint(l)
+	return true
+}
+
+// tails are the newest messages of partitions, rendered once for all subscribers on a loop that want the same style.
+// With a thousand subscribers a message costs one rendering and a thousand copies, and a slow subscriber delays no
+// other.
+type tails struct {
+	active map[tailKey]*page.Page
+	idle   []*page.Page // for their memory
+}
+
+type tailKey struct {
+	stream record.Stream
+	style  page.Style
+}
+
+// of returns the tail for sub. The tail restarts at f's offset if sub is past it, or at the end of a long one.
+func (ts *tails) of(sub *subscriber) *page.Page {
+	key := tailKey{sub.Stream, sub.Style}
+	old := ts.active[key]
+	switch n := len(ts.idle) - 1; {
+	case old == nil && n < 0:
+		old = new(page.Page)
+	case old == nil:
+		old, ts.idle = ts.idle[n], ts.idle[:n]
+	case sub.next < old.Next, sub.next == old.Next && len(old.Out) < streamPieceBytes/2:
+		return old
+	}
+	tail := sub.piece(old.Out, sub.next)
+	tail.Ends, tail.Marked = old.Ends[:0], true
+	ts.active[key] = tail
+	return tail
+}
+
+// release drops the tails whose subscribers have all been notified.
+func (ts *tails) release(b *broker.Loop) {
+	if len(ts.active) == 0 {
+		return
+	}
+	for key, tail := range ts.active {
+		if b.Notifying(key.stream) {
+			continue
+		}
+		if delete(ts.active, key); len(ts.idle) < tailsKept && cap(tail.Out) <= 2*streamPieceBytes {
+			ts.idle = append(ts.idle, tail)
+		}
+	}
+}
