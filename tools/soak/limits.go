@@ -19,7 +19,6 @@ const (
 	serverArgs = "--tail-bytes 32MiB --commit-timeout 60s --stream-poll-timeout 60s"
 	deathWait  = 2 * time.Second // a server that ends breaks its connections first
 	restWait   = 60 * time.Second
-	restPause  = 200 * time.Millisecond
 )
 
 const (

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"ayder/internal/testkit"
 )
@@ -25,17 +24,16 @@ var restful = map[string]float64{
 
 // rest waits until the server holds nothing for clients that have gone.
 func (t *trial) rest() error {
-	var held error
-	for deadline := time.Now().Add(restWait); time.Now().Before(deadline); time.Sleep(restPause) {
-		text, err := t.metrics()
-		if err != nil {
-			return err
-		}
-		if held = atRest(text); held == nil {
-			return nil
-		}
+	var held, err error
+	if !testkit.Within(restWait, func() bool {
+		var text string
+		text, err = t.metrics()
+		held = atRest(text)
+		return err != nil || held == nil
+	}) {
+		return fmt.Errorf("after %v without clients: %w", restWait, held)
 	}
-	return fmt.Errorf("after %v without clients: %w", restWait, held)
+	return err
 }
 
 func (t *trial) metrics() (string, error) {

@@ -107,6 +107,12 @@ func TestOfficialClientsOutliveKills(t *testing.T) {
 			done := make(chan error, 2)
 			go func() { done <- s.runClient(ctx, "node", "crash.mjs") }()
 			go func() { done <- s.runClient(ctx, "python3", "crash.py") }()
+			// On a slow machine the kills would otherwise be over before the clients have started.
+			for _, stream := range []string{"js/0", "py/0"} {
+				testkit.Eventually(t, stream+" exists", func() bool {
+					return len(done) > 0 || s.Do("HEAD", "/v1/stream/"+stream, nil).Status == 200
+				})
+			}
 			kills := 0
 			for ; len(done) < 2 && kills < *killsMax; kills++ {
 				time.Sleep(2500 * time.Millisecond)
