@@ -292,6 +292,7 @@ func TestBadEnvelopes(t *testing.T) {
 		{`{"value":"\ud800\u0041"}`, "not valid Unicode text"},
 		{`{"value":"\udc00\ud800"}`, "not valid Unicode text"},
 		{`{"value":"\\\ud83d\ud83d\ude00"}`, "not valid Unicode text"},
+		{strings.Repeat(`{"value":`, 60_000) + "1" + strings.Repeat("}", 60_000), ""},
 		{`[1]`, "array"},
 		{`"text"`, "string"},
 		{`null`, "is required"},

@@ -1,7 +1,7 @@
 package cli
 
 // Servers that fail at a chosen point, and input that does. The same commands against real
-// servers, behind a network that loses answers, are in test/e2e/client_faults_test.go. Limits of
+// servers, behind a network that loses answers, are in test/integration/client_faults_test.go. Limits of
 // silence are shortened here; on a slow machine that only causes more tries.
 
 import (

@@ -50,7 +50,7 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestResolveFaults(t *testing.T) {
-	const exposed = ": without tokens the server listens on loopback only"
+	const exposed = ": without tokens the server listens on loopback only; set AYDER_BEARER_TOKENS, or pass --dev"
 	tests := []struct {
 		args string
 		env  []string

@@ -19,7 +19,9 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/backup"
+	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
@@ -29,14 +31,14 @@ import (
 // stocked is a server with some full segments and a bit of everything.
 func stocked(t *testing.T) *backupTest {
 	t.Helper()
-	b := newBackupTest(t, proc.Run(t, proc.Options{Args: smallSegments}))
+	b := newBackupTest(t)
 	b.change(1)
 	body := bytes.Repeat([]byte("load"), 10_000)
 	for sent := 0; len(b.now().Pieces) <= 5; sent++ {
 		if sent == 5000 {
 			t.Fatal("never: some segments are full")
 		}
-		mustProduce(t, b.c, "churn", sent%2, body)
+		b.c.MustProduce(t, "churn", sent%2, body)
 	}
 	b.change(2)
 	b.list()
@@ -47,9 +49,7 @@ func stocked(t *testing.T) *backupTest {
 func (b *backupTest) stopped() []byte {
 	b.Helper()
 	b.c.Close() // a stop waits for idle connections
-	if _, err := b.server.Terminate(testkit.HangGuard); err != nil {
-		b.Fatal(err)
-	}
+	testkit.Must(b, b.server.Stop())
 	return digest(b.T, b.server.Dir)
 }
 
@@ -73,6 +73,7 @@ func faultyProxy(t *testing.T, addr string, n int64, at func()) string {
 
 // A client that is killed has made no point, and the next run goes on where it was.
 func TestBackupClientIsKilled(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	b := stocked(t)
 	want := show(t, b.server.Addr)
@@ -86,16 +87,13 @@ func TestBackupClientIsKilled(t *testing.T) {
 		<-killed
 	})
 	cmd.Env = append(proc.Environment(), "AYDER_SERVER="+through)
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	close(started)
 	if err := cmd.Wait(); err == nil {
 		t.Error("it ended well")
 	}
 	close(killed)
-	out, code := ayder(t, nil, "restore", b.dest, filepath.Join(t.TempDir(), "x"))
-	if code == 0 || !strings.Contains(out, "has no backup.json") {
-		t.Errorf("an interrupted backup passes for one: %d %s", code, out)
-	}
+	mustExit(t, 1, "has no backup.json", "restore", b.dest, t.TempDir())
 	if out := b.backup(); strings.Contains(out, " 0 bytes; removed") {
 		t.Errorf("everything was fetched again: %s", out)
 	}
@@ -104,6 +102,7 @@ func TestBackupClientIsKilled(t *testing.T) {
 
 // A server that is killed and comes back is waited for.
 func TestBackupServerIsKilled(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	b := stocked(t)
 	want := show(t, b.server.Addr)
@@ -113,8 +112,19 @@ func TestBackupServerIsKilled(t *testing.T) {
 		}
 		b.server = b.server.Again(t)
 	})
-	mustAsk(t, strings.TrimPrefix(through, "http://"), "", "backup", b.dest)
+	clitest.Must(t, strings.TrimPrefix(through, "http://"), "", "backup", b.dest)
 	same(t, "restored", b.restored(), want)
+}
+
+func dirBytes(t *testing.T, dir string) (total int64) {
+	entries, err := os.ReadDir(dir)
+	testkit.Must(t, err)
+	for _, e := range entries {
+		info, err := e.Info()
+		testkit.Must(t, err)
+		total += info.Size()
+	}
+	return total
 }
 
 // failing is a log that cannot be read from some read on.
@@ -135,11 +145,12 @@ func (f *failing) Read(ctx context.Context, p *aof.Piece, b []byte, off int64) (
 // Broken off after every read in turn, the runs together copy what one would have, each of them more than the one
 // before.
 func TestBackupIsBrokenOffEverywhere(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	b := stocked(t)
 	want := b.stopped()
 	src, err := backup.OpenOffline(b.server.Dir)
-	must(t, err)
+	testkit.Must(t, err)
 	defer src.Close()
 	runs, had := 0, int64(-1)
 	for ; ; runs++ {
@@ -150,7 +161,7 @@ func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 		if !errors.Is(err, errBrokenOff) {
 			t.Fatal(runs, err)
 		}
-		has := bytesIn(t, b.dest, "")
+		has := dirBytes(t, b.dest)
 		if has <= had {
 			t.Fatalf("run %d left %d bytes, the one before it %d", runs, has, had)
 		}
@@ -159,10 +170,7 @@ func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 	if runs < 10 {
 		t.Errorf("only %d runs were broken off", runs)
 	}
-	dir := filepath.Join(t.TempDir(), "restored")
-	if _, err := backup.Restore(b.dest, dir, backup.Target{}); err != nil {
-		t.Fatal(err)
-	}
+	dir := b.restore()
 	if !bytes.Equal(digest(t, dir), want) {
 		t.Error("the states differ")
 	}
@@ -174,22 +182,9 @@ func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 	}
 }
 
-// flipBit changes one bit of a file.
-func flipBit(t *testing.T, path string, at int64) {
-	t.Helper()
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	must(t, err)
-	defer f.Close()
-	b := make([]byte, 1)
-	if _, err = f.ReadAt(b, at); err == nil {
-		b[0] ^= 8
-		_, err = f.WriteAt(b, at)
-	}
-	must(t, err)
-}
-
 // A bit that has changed in any file of a backup is found, by that file's name.
 func TestRestoreNamesDamage(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	b := stocked(t)
 	b.backup()
@@ -198,7 +193,7 @@ func TestRestoreNamesDamage(t *testing.T) {
 		t.Fatal(files, err)
 	}
 	l, err := backup.Load(b.dest)
-	must(t, err)
+	testkit.Must(t, err)
 	newest := uint64(0)
 	for _, f := range l.Files {
 		if f.IsCheckpoint() {
@@ -210,7 +205,7 @@ func TestRestoreNamesDamage(t *testing.T) {
 			continue // the end does not need it
 		}
 		info, err := os.Stat(path)
-		must(t, err)
+		testkit.Must(t, err)
 		flipBit(t, path, info.Size()/2)
 		dir := filepath.Join(t.TempDir(), "x")
 		r, err := backup.Restore(b.dest, dir, backup.Target{})
@@ -220,43 +215,33 @@ func TestRestoreNamesDamage(t *testing.T) {
 		flipBit(t, path, info.Size()/2)
 	}
 	// What was lost is fetched again.
-	must(t, os.Remove(files[0]))
+	testkit.Must(t, os.Remove(files[0]))
 	if out := b.backup(); strings.Contains(out, "fetched 0 files") {
 		t.Error(out)
 	}
-	if _, err := backup.Restore(b.dest, filepath.Join(t.TempDir(), "x"), backup.Target{}); err != nil {
-		t.Error(err)
-	}
+	b.restore()
 }
 
 // A directory has one backup of one log, and one writer.
 func TestBackupIntoTheWrongPlace(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	b := stocked(t)
 	b.backup()
 	lock, err := aof.OS().Lock(b.dest)
-	must(t, err)
-	if out, code := ask(t, b.server.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "another backup") {
-		t.Errorf("two at once: %d %s", code, out)
-	}
-	must(t, lock.Close())
-	other := runSmall(t, proc.Options{})
-	mustProduce(t, other.Connect(t), "t", 0, []byte("x"))
-	if out, code := ask(t, other.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "a different log") {
-		t.Errorf("another log: %d %s", code, out)
-	}
+	testkit.Must(t, err)
+	b.refusedBackup("another backup", b.dest)
+	testkit.Must(t, lock.Close())
+	other := onServer(t, proc.Run(t, proc.Options{}))
+	other.c.MustProduce(t, "t", 0, []byte("x"))
+	other.refusedBackup("a different log", b.dest)
 	full := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(full, "letter.txt"), nil, 0o600))
-	if out, code := ask(t, b.server.Addr, "", "backup", full); code != 1 || !strings.Contains(out, "letter.txt") {
-		t.Errorf("a directory in use: %d %s", code, out)
-	}
+	testkit.Must(t, os.WriteFile(filepath.Join(full, "letter.txt"), nil, 0o600))
+	b.refusedBackup("letter.txt", full)
 	// What is restored is another log, too.
-	dir := filepath.Join(t.TempDir(), "restored")
-	if _, err := backup.Restore(b.dest, dir, backup.Target{}); err != nil {
-		t.Fatal(err)
-	}
+	dir := b.restore()
 	src, err := backup.OpenOffline(dir)
-	must(t, err)
+	testkit.Must(t, err)
 	defer src.Close()
 	if _, err := backup.Run(t.Context(), src, b.dest, backup.Options{}); !errors.Is(err, backup.ErrForeign) {
 		t.Error(err)
@@ -265,6 +250,7 @@ func TestBackupIntoTheWrongPlace(t *testing.T) {
 
 // Of the newest points there are as many as are asked for, and no file that none of them needs.
 func TestBackupKeepsPoints(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	b := stocked(t)
 	for range 4 {
@@ -282,9 +268,7 @@ func TestBackupKeepsPoints(t *testing.T) {
 		t.Errorf("%d files, %d are listed: %v %v", len(entries), len(l.Files), entries, err)
 	}
 	b.restored("--index", fmt.Sprint(l.Points[0].Index))
-	if out, code := ask(t, b.server.Addr, "", "backup", b.dest, "--keep", "-1"); code != 2 {
-		t.Errorf("%d %s", code, out)
-	}
+	mustExit(t, 2, "", "backup", b.dest, "--keep", "-1", "--server", b.server.Addr)
 }
 
 // segmentsOf lists a directory's segments.
@@ -298,25 +282,16 @@ func segmentsOf(t *testing.T, dir string) []string {
 	return all
 }
 
-// mustRepair runs ayder repair.
-func mustRepair(t *testing.T, status int, want string, args ...string) string {
-	t.Helper()
-	out, code := ayder(t, nil, append([]string{"repair"}, args...)...)
-	if code != status || !strings.Contains(out, want) {
-		t.Fatalf("repair %v: %d, want %d and %q:\n%s", args, code, status, want, out)
-	}
-	return out
-}
-
 // Whatever a backup has is put in the place of what is damaged.
 func TestRepairFromABackup(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	b := stocked(t)
 	b.backup()
 	b.change(3)
-	mustRepair(t, 1, "in use", b.server.Dir)
+	mustExit(t, 1, "in use", "repair", b.server.Dir)
 	want, dir := b.stopped(), b.server.Dir
-	mustRepair(t, 0, "\nok\n", dir)
+	mustExit(t, 0, "\nok\n", "repair", dir)
 	all := segmentsOf(t, dir)
 	sealed, last := all[1], all[len(all)-1]
 	for _, c := range []struct {
@@ -331,9 +306,9 @@ func TestRepairFromABackup(t *testing.T) {
 		}},
 		{"a header", func() { flipBit(t, sealed, 30) }},
 		{"the last header", func() { flipBit(t, last, 30) }},
-		{"a missing segment", func() { must(t, os.Remove(sealed)) }},
-		{"the oldest segment", func() { must(t, os.Remove(all[0])) }},
-		{"a short one", func() { must(t, os.Truncate(sealed, 1_000_000)) }},
+		{"a missing segment", func() { testkit.Must(t, os.Remove(sealed)) }},
+		{"the oldest segment", func() { testkit.Must(t, os.Remove(all[0])) }},
+		{"a short one", func() { testkit.Must(t, os.Truncate(sealed, 1_000_000)) }},
 		{"all checkpoints", func() {
 			cs, _ := filepath.Glob(filepath.Join(dir, "*.ckp"))
 			for _, c := range cs {
@@ -344,10 +319,10 @@ func TestRepairFromABackup(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.damage()
-			mustRepair(t, 3, "nothing was changed", dir, "--from", b.dest)
-			mustRepair(t, 3, "damage", dir)
-			mustRepair(t, 0, "nothing is lost", dir, "--from", b.dest, "--yes")
-			mustRepair(t, 0, "\nok\n", dir)
+			mustExit(t, 3, "nothing was changed", "repair", dir, "--from", b.dest)
+			mustExit(t, 3, "damage", "repair", dir)
+			mustExit(t, 0, "nothing is lost", "repair", dir, "--from", b.dest, "--yes")
+			mustExit(t, 0, "\nok\n", "repair", dir)
 			if !bytes.Equal(digest(t, dir), want) {
 				t.Error("the state is another one")
 			}
@@ -357,25 +332,25 @@ func TestRepairFromABackup(t *testing.T) {
 	if err != nil || len(aside) < 7 {
 		t.Errorf("%v %v", aside, err)
 	}
-	mustRepair(t, 2, "usage", dir, dir)
-	mustRepair(t, 1, "holds no log", t.TempDir())
+	mustExit(t, 2, "usage", "repair", dir, dir)
+	mustExit(t, 1, "holds no log", "repair", t.TempDir())
 }
 
 // Any node of a cluster can be asked; what it has becomes a single node's log, or a new cluster's first node.
 func TestBackupOfAClustersFollower(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	// The test keeps its connection to the first leader, which must not lose its place on a busy machine.
-	patient := []string{ignorePriorities, "--raft-heartbeat-ms=2s", "--raft-election-ms=2s", "--raft-lease-ms=2s"}
-	g := runGroup(t, 3, proc.Options{Args: patient})
-	c, err := testkit.Dial(g.leader().http)
-	must(t, err)
-	b := &backupTest{T: t, c: c, server: g.leader().Server, dest: filepath.Join(t.TempDir(), "dest")}
+	g := cluster.Run(t, 3, proc.Options{Args: []string{
+		cluster.IgnorePriorities, "--raft-heartbeat-ms=2s", "--raft-election-ms=2s", "--raft-lease-ms=2s",
+	}})
+	b := onServer(t, g.Leader().Process())
 	b.fill()
 	b.change(1)
 	stop := b.load()
-	follower := g.others(g.leader())[0]
+	follower := g.Follower()
 	testkit.Eventually(t, "some segments are full", func() bool {
-		mustAsk(t, follower.http, "", "backup", b.dest)
+		clitest.Must(t, follower.Addr(), "", "backup", b.dest)
 		l, err := backup.Load(b.dest)
 		return err == nil && len(l.Files) > 4
 	})
@@ -384,33 +359,28 @@ func TestBackupOfAClustersFollower(t *testing.T) {
 	b.list()
 	index := b.now().Index
 	testkit.Eventually(t, "the follower has it all", func() bool {
-		s, err := follower.status()
+		s, err := g.Status(follower)
 		return err == nil && s.Applied >= index
 	})
-	want := show(t, g.leader().http)
-	mustAsk(t, follower.http, "", "backup", b.dest)
+	want := show(t, g.Leader().Addr())
+	clitest.Must(t, follower.Addr(), "", "backup", b.dest)
 	same(t, "a single node", b.restored("--index", fmt.Sprint(index)), want)
 
 	// A node's directory that was stopped says the same.
-	if _, err := follower.Terminate(testkit.HangGuard); err != nil {
-		t.Fatal(err)
-	}
-	mustAsk(t, follower.http, "", "backup", b.dest, "--data-dir", follower.Dir)
+	g.Stop(follower)
+	clitest.Must(t, follower.Addr(), "", "backup", b.dest, "--data-dir", follower.Process().Dir)
 	same(t, "of its directory", b.restored("--index", fmt.Sprint(index)), want)
 
-	dir := filepath.Join(t.TempDir(), "founder")
-	if _, err := backup.Restore(b.dest, dir, backup.Target{}); err != nil {
-		t.Fatal(err)
-	}
+	dir := b.restore()
 	if _, err := os.Stat(filepath.Join(dir, "raft.state")); err == nil {
 		t.Error("the restored directory knows a cluster")
 	}
-	again := newGroup(t, 3, proc.Options{})
-	must(t, os.CopyFS(again.nodes[0].options.Dir, os.DirFS(dir)))
-	again.start(again.nodes...)
+	again := cluster.Prepare(t, 3, proc.Options{})
+	testkit.Must(t, os.CopyFS(again.Nodes[0].Settings().Dir, os.DirFS(dir)))
+	again.Start(again.Nodes...)
 	var leads visible
-	again.eventually("a leader shows everything", func() bool {
-		leads = show(t, again.leader().http)
+	testkit.Eventually(t, "a leader shows everything", func() bool {
+		leads = show(t, again.Leader().Addr())
 		return leads["churn/0"] != ""
 	})
 	for _, path := range []string{"churn/0", "churn/1", "kept/0", "/broker/groups", "/broker/schemas"} {

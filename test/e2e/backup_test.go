@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,12 +10,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/backup"
+	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
@@ -34,17 +35,10 @@ var passing = regexp.MustCompile(`"ttl_ms":[0-9]+,?|"state":"[a-z]+",?|"role":"[
 // show asks a server for everything. Rocket topics have no messages after a restart, so theirs are left out.
 func show(t *testing.T, addr string) visible {
 	t.Helper()
-	c, err := testkit.Dial(addr)
-	must(t, err)
+	c := testkit.Connect(t, addr)
 	defer c.Close()
 	s := visible{}
-	get := func(path string) []byte {
-		r, err := c.Get(path)
-		if err != nil || r.Status != 200 {
-			t.Fatal(path, err, r.String())
-		}
-		return r.Body
-	}
+	get := func(path string) []byte { return c.MustDo(t, "GET", path, "").Body }
 	keep := func(path string) []byte {
 		b := get(path)
 		s[path] = string(passing.ReplaceAll(b, nil))
@@ -73,10 +67,7 @@ func show(t *testing.T, addr string) visible {
 func showMessages(t *testing.T, c *testkit.Client, s visible, topic string, keep func(string) []byte) {
 	t.Helper()
 	var d struct {
-		List []struct {
-			Partition int    `json:"partition"`
-			Earliest  uint64 `json:"earliest_offset"`
-		} `json:"partition_list"`
+		List []partitionState `json:"partition_list"`
 	}
 	decode(t, keep("/broker/topics/"+topic), &d)
 	for _, p := range d.List {
@@ -129,12 +120,43 @@ type backupTest struct {
 	loads  int
 }
 
-func newBackupTest(t *testing.T, s *proc.Server) *backupTest {
+// newBackupTest starts a server, and makes one of everything.
+func newBackupTest(t *testing.T) *backupTest {
 	t.Helper()
-	c := s.Connect(t)
-	b := &backupTest{T: t, server: s, c: c, dest: filepath.Join(t.TempDir(), "dest")}
+	b := onServer(t, proc.Run(t, proc.Options{}))
 	b.fill()
 	return b
+}
+
+func onServer(t *testing.T, s *proc.Server) *backupTest {
+	return &backupTest{T: t, server: s, c: s.Connect(t), dest: filepath.Join(t.TempDir(), "dest")}
+}
+
+func (b *backupTest) must(method, path, body string) testkit.Response {
+	b.Helper()
+	return b.c.MustDo(b, method, path, body)
+}
+
+// load produces megabytes until the result is called.
+func (b *backupTest) load() (stop func()) {
+	b.loads++
+	c, round := b.server.Connect(b), b.loads
+	var stopped atomic.Bool
+	done := make(chan error, 1)
+	go func() {
+		defer c.Close()
+		var err error
+		body := bytes.Repeat([]byte("load"), 10_000)
+		for i := 0; err == nil && !stopped.Load(); i++ {
+			_, err = c.Produce("churn", i%2, fmt.Appendf(body, "%d %d", round, i))
+			time.Sleep(2 * time.Millisecond) // at full speed it would write hundreds of megabytes
+		}
+		done <- err
+	}()
+	return func() {
+		stopped.Store(true)
+		testkit.Must(b, <-done)
+	}
 }
 
 // fill makes one of everything.
@@ -147,49 +169,6 @@ func (b *backupTest) fill() {
 	b.must("POST", "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`)
 	b.must("POST", "/broker/pipelines",
 		`{"name":"p","query":{"source":{"topic":"kept"},"filter":[{"field":"n","op":"ge","value":0}]},"into":"rows"}`)
-}
-
-func (b *backupTest) must(method, path, body string) testkit.Response {
-	b.Helper()
-	r, err := b.c.Do(method, path, []byte(body))
-	if err != nil || r.Status >= 300 {
-		b.Fatal(method, path, err, r.String())
-	}
-	return r
-}
-
-// load produces megabytes until the result is called.
-func (b *backupTest) load() (stop func()) {
-	b.loads++
-	ctx, cancel := context.WithCancel(b.Context())
-	done := make(chan error, 1)
-	c, err := testkit.Dial(b.server.Addr)
-	if err != nil {
-		b.Fatal(err)
-	}
-	round := b.loads
-	go func() {
-		defer c.Close()
-		body := bytes.Repeat([]byte("load"), 10_000)
-		for i := 0; ; i++ {
-			select {
-			case <-ctx.Done():
-				done <- nil
-				return
-			default:
-			}
-			if _, err := c.Produce("churn", i%2, fmt.Appendf(body, "%d %d", round, i)); err != nil {
-				done <- err
-				return
-			}
-		}
-	}()
-	return func() {
-		cancel()
-		if err := <-done; err != nil {
-			b.Fatal(err)
-		}
-	}
 }
 
 // change makes changes of every kind.
@@ -228,28 +207,69 @@ func (b *backupTest) now() *aof.Contents {
 
 func (b *backupTest) backup(more ...string) string {
 	b.Helper()
-	return mustAsk(b.T, b.server.Addr, "", append([]string{"backup", b.dest}, more...)...)
+	return clitest.Must(b.T, b.server.Addr, "", append([]string{"backup", b.dest}, more...)...)
 }
 
-// restored restores and starts a server from it.
-func (b *backupTest) restored(args ...string) visible {
+// refusedBackup runs a backup that must fail with the text.
+func (b *backupTest) refusedBackup(want string, args ...string) string {
 	b.Helper()
-	dir := filepath.Join(b.TempDir(), "restored")
-	out, code := ayder(b.T, nil, append([]string{"restore", b.dest, dir}, args...)...)
-	if code != 0 {
-		b.Fatalf("restore %v: %d %s", args, code, out)
-	}
-	s := proc.Run(b.T, proc.Options{Dir: dir, Args: smallSegments})
+	return mustExit(b.T, 1, want, append([]string{"backup", "--server", b.server.Addr}, args...)...)
+}
+
+// restore restores the backup into a new directory.
+func (b *backupTest) restore(flags ...string) (dir string) {
+	b.Helper()
+	dir = filepath.Join(b.TempDir(), "restored")
+	mustExit(b.T, 0, "restored into", append([]string{"restore", b.dest, dir}, flags...)...)
+	return dir
+}
+
+// restored is what a server shows that is started on the restored backup.
+func (b *backupTest) restored(flags ...string) visible {
+	b.Helper()
+	s := proc.Run(b, proc.Options{Dir: b.restore(flags...)})
 	got := show(b.T, s.Addr)
-	if out, code := ayderCheck(b.T, s); code != 0 {
-		b.Errorf("restored with %v: %s", args, out)
-	}
+	testkit.Must(b, s.Stop())
+	testkit.Must(b, s.CheckData())
 	return got
 }
 
+// partitions describes those of a topic.
+func (b *backupTest) partitions(topic string) []partitionState {
+	var d struct {
+		List []partitionState `json:"partition_list"`
+	}
+	decode(b.T, b.must("GET", "/broker/topics/"+topic, "").Body, &d)
+	return d.List
+}
+
+type partitionState struct {
+	Partition int
+	Earliest  uint64 `json:"earliest_offset"`
+	Next      uint64 `json:"next_offset"`
+	Bytes     uint64
+}
+
+// A restore refuses a point that the backup does not reach, and a place where it may not write.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
-	b := newBackupTest(t, proc.Run(t, proc.Options{Args: smallSegments}))
+	b := newBackupTest(t)
+	b.change(1)
+	b.list()
+	mustExit(t, 0, "index ", "backup", b.dest, "--server", b.server.Addr)
+	same(t, "restored", b.restored(), show(t, b.server.Addr))
+	mustExit(t, 1, "indexes 1 to ", "restore", b.dest, t.TempDir(), "--index", "1000000000")
+	mustExit(t, 1, "index 1 was written at ", "restore", b.dest, t.TempDir(), "--time", "2001-01-01T00:00:00Z")
+	mustExit(t, 1, "not empty", "restore", b.dest, b.dest)
+	mustExit(t, 1, "has no backup.json", "restore", filepath.Join(t.TempDir(), "none"), t.TempDir())
+	mustExit(t, 2, "--time", "restore", b.dest, t.TempDir(), "--time", "yesterday")
+	mustExit(t, 2, "usage", "restore", b.dest, t.TempDir(), "--time", "2001-01-01T00:00:00Z", "--index", "12")
+}
+
+func TestRestoreToAnIndexAndATime(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	b := newBackupTest(t)
 	b.change(1)
 	stop := b.load()
 	testkit.Eventually(t, "some segments are full", func() bool { return len(b.now().Pieces) > 4 })
@@ -269,22 +289,16 @@ func TestBackupAndRestore(t *testing.T) {
 	b.must("POST", "/broker/retention", `{"topic":"kept","max_bytes":4000}`)
 	stop = b.load()
 	testkit.Eventually(t, "a segment was rewritten or dropped", func() bool {
-		for p := range 2 {
-			var d described
-			decode(t, b.must("GET", "/broker/topics/churn", "").Body, &d)
+		for _, p := range b.partitions("churn") {
 			b.must("POST", "/broker/delete-before",
-				fmt.Sprintf(`{"topic":"churn","partition":%d,"before_offset":%d}`, p, d.Partitions[p].Next))
+				fmt.Sprintf(`{"topic":"churn","partition":%d,"before_offset":%d}`, p.Partition, p.Next))
 		}
 		b.backup()
 		return b.now().WholeFrom > early.Index
 	})
 	stop()
 	b.change(4)
-	testkit.Eventually(t, "the policy is done with", func() bool {
-		var d described
-		decode(t, b.must("GET", "/broker/topics/kept", "").Body, &d)
-		return d.Partitions[0].Bytes <= 4000
-	})
+	testkit.Eventually(t, "the policy is done with", func() bool { return b.partitions("kept")[0].Bytes <= 4000 })
 	late := b.list()
 	last := show(t, b.server.Addr)
 	if out := b.backup(); !strings.Contains(out, fmt.Sprintf("index %d,", late.Index)) {
@@ -296,33 +310,6 @@ func TestBackupAndRestore(t *testing.T) {
 	same(t, "the end", b.restored(), last)
 	same(t, "an index", b.restored("--index", fmt.Sprint(early.Index)), first)
 	same(t, "a time", b.restored("--time", quiet.UTC().Format(time.RFC3339Nano)), first)
-	refuses(t, b.dest)
-}
-
-// refuses restores to where a backup does not reach, and to where it may not.
-func refuses(t *testing.T, dest string) {
-	t.Helper()
-	for _, c := range []struct {
-		want string
-		args []string
-	}{
-		{"indexes 1 to ", []string{dest, "X", "--index", "1000000000"}},
-		{"index 1 was written at ", []string{dest, "X", "--time", "2001-01-01T00:00:00Z"}},
-		{"not empty", []string{dest, dest}},
-		{"has no backup.json", []string{"X", "Y"}},
-		{"--time", []string{dest, "X", "--time", "yesterday"}},
-		{"usage", []string{dest, "X", "--time", "2001-01-01T00:00:00Z", "--index", "12"}},
-	} {
-		for i, a := range c.args {
-			if len(a) == 1 {
-				c.args[i] = filepath.Join(t.TempDir(), a)
-			}
-		}
-		out, code := ayder(t, nil, append([]string{"restore"}, c.args...)...)
-		if code == 0 || !strings.Contains(out, c.want) {
-			t.Errorf("restore %v: %d %s", c.args, code, out)
-		}
-	}
 }
 
 // digest is the whole state of a stopped server's directory, with messages.
@@ -333,9 +320,9 @@ func digest(t *testing.T, dir string) []byte {
 	if err == nil && payload != nil {
 		err = e.Restore(payload)
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	l, err := aof.OpenQuiet(aof.Options{Dir: dir, ReplayAfter: index}, e.ApplyReplay)
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	return e.AppendState(nil)
 }
@@ -343,8 +330,9 @@ func digest(t *testing.T, dir string) []byte {
 // A stopped server's directory gives the same backup as the server did, and what is restored from it has the same
 // state, byte for byte.
 func TestBackupOfADirectory(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
-	b := newBackupTest(t, proc.Run(t, proc.Options{Args: smallSegments}))
+	b := newBackupTest(t)
 	stop := b.load()
 	b.change(1)
 	b.backup()
@@ -352,46 +340,24 @@ func TestBackupOfADirectory(t *testing.T) {
 	stop()
 	b.list() // when the pipeline has written its rows
 	want := show(t, b.server.Addr)
-	out, code := ask(t, b.server.Addr, "", "backup", b.dest, "--data-dir", b.server.Dir)
-	if code == 0 || !strings.Contains(out, "in use") {
-		t.Errorf("of a running server: %d %s", code, out)
-	}
-	must(t, b.server.Kill())
-	out = b.backup("--data-dir", b.server.Dir)
+	b.refusedBackup("in use", b.dest, "--data-dir", b.server.Dir)
+	testkit.Must(t, b.server.Kill())
+	out := b.backup("--data-dir", b.server.Dir)
 	if b.backup("--data-dir", b.server.Dir) == out {
 		t.Errorf("twice: %s", out)
 	}
-	dir := filepath.Join(t.TempDir(), "restored")
-	if _, err := backup.Restore(b.dest, dir, backup.Target{}); err != nil {
-		t.Fatal(err)
-	}
+	dir := b.restore()
 	if got, want := digest(t, dir), digest(t, b.server.Dir); !bytes.Equal(got, want) {
 		t.Errorf("the states differ: %d and %d bytes", len(got), len(want))
 	}
 	same(t, "restored", b.restored(), want)
 
 	// An interrupted restore is no directory to start from.
-	must(t, os.WriteFile(filepath.Join(dir, backup.Marker), nil, 0o600))
-	if out, code := ayder(t, nil, "--data-dir", dir); code == 0 || !strings.Contains(out, "restore again") {
-		t.Errorf("%d %s", code, out)
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, backup.Marker), nil, 0o600))
+	if said := refused(t, proc.Options{Dir: dir}); !strings.Contains(said, "restore again") {
+		t.Error(said)
 	}
 	if _, err := backup.OpenOffline(dir); err == nil {
 		t.Error("it can be backed up")
-	}
-}
-
-// Who is not an admin gets nothing.
-func TestBackupNeedsAnAdmin(t *testing.T) {
-	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:rw@read+write:part@admin/t"}})
-	dest := filepath.Join(t.TempDir(), "dest")
-	for _, token := range []string{"rw", "part"} {
-		out, code := ask(t, s.Addr, "", "backup", dest, "--token", token)
-		if code != 6 || !strings.Contains(out, "403") {
-			t.Errorf("%s: %d %s", token, code, out)
-		}
-	}
-	out, code := ask(t, s.Addr, "", "backup", dest, "--token", "nobody")
-	if code != 6 || !strings.Contains(out, "401") {
-		t.Errorf("%d %s", code, out)
 	}
 }

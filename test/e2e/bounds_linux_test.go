@@ -1,13 +1,13 @@
 package e2e
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -24,10 +24,9 @@ const mib = 1 << 20
 func memory(t *testing.T, s *proc.Server, when string, bound int64) proc.Usage {
 	t.Helper()
 	u, err := proc.UsageOf(s.Pid())
-	must(t, err)
+	testkit.Must(t, err)
 	t.Logf("%s: %s (bound %d MiB)", when, u, bound/mib)
-	// The race detector's shadow of the memory is several times what it shadows.
-	if u.RSSPeak > bound && !raced() {
+	if u.RSSPeak > bound {
 		t.Errorf("%s: the server held %s, more than %d MiB", when, u, bound/mib)
 	}
 	return u
@@ -43,7 +42,7 @@ func bystander(t *testing.T, s *proc.Server) (stop func()) {
 		n := 0
 		defer func() { served <- n }()
 		for {
-			if _, fault = c.Produce("bystander", 0, counted(n, 100)); fault != nil {
+			if _, fault = c.Produce("bystander", 0, testkit.Counted(n, 100)); fault != nil {
 				return
 			}
 			n++
@@ -67,17 +66,17 @@ func bystander(t *testing.T, s *proc.Server) (stop func()) {
 // Readers that ask for the largest pages, many at a time, and never read. A connection may owe one page
 // beyond its output limit; everything else waits in the client's own pipeline.
 func TestSlowReadersCostABoundedAmount(t *testing.T) {
+	testkit.Slow(t)
 	const readers, requests, count, size = 8, 200, 64, 400_000
 	// The tail, the page being made for each reader (16 MiB, a third more as base64, and as much again while it
 	// grows), and what a server holds anyway.
 	const bound = 32*mib + readers*2*24*mib + 160*mib
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		o.Args = []string{"--tail-bytes", "32MiB"}
-		o.DefaultSizes = true
+		o.DefaultSizes, o.Args = true, []string{"--tail-bytes", "32MiB"}
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		for i := range count {
-			mustProduce(t, c, "wide", 0, counted(i, size))
+			c.MustProduce(t, "wide", 0, testkit.Counted(i, size))
 		}
 		memory(t, s, "before", bound)
 		stop := bystander(t, s)
@@ -89,7 +88,7 @@ func TestSlowReadersCostABoundedAmount(t *testing.T) {
 				all = r.AppendRequest(all, "GET",
 					"/broker/consume/wide/g/0?offset=0&limit=1000&max_bytes=16777216&encoding=b64", nil)
 			}
-			must(t, r.Send(all))
+			testkit.Must(t, r.Send(all))
 			slow = append(slow, r)
 		}
 		steady(t, s)
@@ -108,7 +107,7 @@ func steady(t *testing.T, s *proc.Server) {
 	last := proc.Usage{}
 	for range 100 {
 		u, err := proc.UsageOf(s.Pid())
-		must(t, err)
+		testkit.Must(t, err)
 		if u.RSSPeak-last.RSSPeak < 4*mib {
 			return
 		}
@@ -132,104 +131,44 @@ func mustReadSlowly(t *testing.T, c *testkit.Client, count int) {
 	}
 }
 
-// Ten thousand connections that say nothing. They are made in this process, so that it needs as many
-// descriptors as the server.
-func TestTenThousandIdleConnections(t *testing.T) {
-	const wanted, bound, each = 10_000, 400 * mib, 8 << 10
-	files, err := proc.RaiseFiles(2*wanted + 5_000)
-	must(t, err)
-	count := min(wanted, int(files)-500)
-	t.Logf("%d connections (%d files may be open)", count, files)
-	eachBackend(t, func(t *testing.T, o proc.Options) {
-		o.DefaultSizes = true
-		s := proc.Run(t, o)
-		mustServe(t, s)
-		before := memory(t, s, "before", bound)
-		stop := bystander(t, s)
-		conns := connectMany(t, s, count)
-		after := memory(t, s, "with the connections", bound)
-		t.Logf("%.0f bytes a connection", float64(after.RSS-before.RSS)/float64(count))
-		if got := after.RSS - before.RSS; got > int64(count)*each+32*mib {
-			t.Errorf("%d connections cost %d bytes", count, got)
-		}
-		for i := 0; i < len(conns); i += 97 {
-			if r, err := conns[i].Get("/health"); err != nil || r.Status != 200 {
-				t.Fatalf("connection %d: %s, %v", i, r.String(), err)
-			}
-		}
-		stop()
-		memory(t, s, "after some of them spoke", bound)
-		for _, c := range conns {
-			c.Close()
-		}
-		mustServe(t, s)
-	})
-}
-
-// connectMany opens connections that have each made one request, as a client that keeps them for later.
-func connectMany(t *testing.T, s *proc.Server, count int) []*testkit.Client {
-	t.Helper()
-	conns := make([]*testkit.Client, count)
-	var running sync.WaitGroup
-	for w := range 8 {
-		running.Go(func() {
-			for i := w; i < count; i += 8 {
-				c, err := testkit.Dial(s.Addr)
-				if err != nil {
-					t.Errorf("connection %d: %v", i, err)
-					return
-				}
-				conns[i] = c
-				if i%2 == 0 {
-					if r, err := c.Get("/health"); err != nil || r.Status != 200 {
-						t.Errorf("connection %d: %s, %v", i, r.String(), err)
-						return
-					}
-				}
-			}
-		})
-	}
-	running.Wait()
-	t.Cleanup(func() {
-		for _, c := range conns {
-			if c != nil {
-				c.Close()
-			}
-		}
-	})
-	if t.Failed() {
-		t.FailNow()
-	}
-	return conns
-}
-
-// A body that is far too long is refused when its head, or the chunk that makes it too long, is there;
-// not after a gigabyte.
-func TestGigabyteUploadIsRefusedEarly(t *testing.T) {
-	const bound, acceptedMax = 300 * mib, 64 * mib
-	for what, head := range map[string]string{
-		"with its length":         "Content-Length: 1073741824\r\n\r\n",
-		"in chunks":               "Transfer-Encoding: chunked\r\n\r\n",
-		"with its length, asking": "Content-Length: 1073741824\r\nExpect: 100-continue\r\n\r\n",
+// Clients that break the rules leave nothing behind: no message, and no memory.
+func TestRudeClientsCostABoundedAmount(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	for name, misbehave := range map[string]func(*testing.T, *proc.Server){
+		"gigabytes": uploadGigabytes, "half-open heads": leaveHeadsOpen, "resets": resetInTheMiddle,
 	} {
-		t.Run(what, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			eachBackend(t, func(t *testing.T, o proc.Options) {
-				o.DefaultSizes = true
-				s := proc.Run(t, o)
-				mustServe(t, s)
-				stop := bystander(t, s)
-				for range 4 {
-					accepted, status := upload(t, s, head)
-					t.Logf("%d bytes were taken before the answer %d", accepted, status)
-					if status != 413 || accepted > acceptedMax {
-						t.Errorf("answer %d after %d bytes", status, accepted)
-					}
+				if o.DefaultSizes = true; name == "half-open heads" {
+					o.Args = []string{"--head-timeout", "1s"}
 				}
+				s := proc.Run(t, o)
+				stop := bystander(t, s)
+				misbehave(t, s)
 				stop()
-				memory(t, s, "after four uploads", bound)
-				mustFindNothing(t, s.Connect(t), "giga")
+				memory(t, s, "afterwards", 300*mib)
+				r, err := s.Connect(t).Get("/broker/consume/rude/g/0?offset=0")
+				if err != nil || r.Status != 404 && !strings.Contains(string(r.Body), `"count":0`) {
+					t.Errorf("something was appended: %s, %v", &r, err)
+				}
+				mustServe(t, s)
 			})
 		})
+	}
+}
+
+// A body that is far too long is refused when its head, or the chunk that makes it too long, is there.
+func uploadGigabytes(t *testing.T, s *proc.Server) {
+	for _, head := range []string{
+		"Content-Length: 1073741824\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n",
+		"Content-Length: 1073741824\r\nExpect: 100-continue\r\n\r\n",
+	} {
+		for range 4 {
+			if accepted, status := upload(t, s, head); status != 413 || accepted > 64*mib {
+				t.Errorf("%q: status %d after %d bytes", head, status, accepted)
+			}
+		}
 	}
 }
 
@@ -238,7 +177,7 @@ func upload(t *testing.T, s *proc.Server, head string) (accepted int64, status i
 	t.Helper()
 	c := s.Connect(t)
 	defer c.Close()
-	must(t, c.Send([]byte("POST /broker/topics/giga/produce-ndjson?partition=0 HTTP/1.1\r\n"+c.Header+head)))
+	testkit.Must(t, c.Send([]byte("POST /broker/topics/rude/produce-ndjson?partition=0 HTTP/1.1\r\n"+c.Header+head)))
 	piece := bytes.Repeat([]byte(`"`+strings.Repeat("x", 1021)+`"`+"\n"), 64)
 	if strings.Contains(head, "chunked") {
 		piece = append(fmt.Appendf(nil, "%x\r\n", len(piece)), append(piece, '\r', '\n')...)
@@ -268,135 +207,138 @@ func upload(t *testing.T, s *proc.Server, head string) (accepted int64, status i
 }
 
 // Heads that begin and never end are answered 408, all of them, and nobody waits for them.
-func TestThreeHundredHalfOpenHeads(t *testing.T) {
-	const count, bound = 300, 300 * mib
-	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
-		o.Args = []string{"--head-timeout", "1s"}
-		o.DefaultSizes = true
-		s := proc.Run(t, o)
-		mustServe(t, s)
-		stop := bystander(t, s)
-		var half []*testkit.Client
-		for i := range count {
-			c := s.Connect(t)
-			head := "GET /health HTTP/1.1\r\n" + c.Header + "X-Long: " + strings.Repeat("x", 100*(i%300))
-			must(t, c.Send([]byte(head[:1+i*(len(head)-1)/count])))
-			half = append(half, c)
-		}
-		for i, c := range half {
-			r, err := c.Receive("GET")
-			if err != nil || r.Status != 408 || r.Header.Get("Connection") != "close" {
-				t.Fatalf("head %d: %s, %v", i, r.String(), err)
-			}
-			if _, err := c.Receive("GET"); !errors.Is(err, io.EOF) {
-				t.Fatalf("head %d: the connection is not closed: %v", i, err)
-			}
-		}
-		stop()
-		memory(t, s, "after 300 half-open heads", bound)
-		mustServe(t, s)
-	})
-}
-
-// A connection that has said nothing at all ends without an answer: there is no request to answer.
-func TestSilentConnectionsAreClosed(t *testing.T) {
-	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
-		o.Args = []string{"--idle-timeout", "1s", "--head-timeout", "1s"}
-		s := runSmall(t, o)
-		silent, served := s.Connect(t), s.Connect(t)
-		if r, err := served.Get("/health"); err != nil || r.Status != 200 {
-			t.Fatal(r.String(), err)
-		}
-		for _, c := range []*testkit.Client{silent, served} {
-			if r, err := c.Receive("GET"); !errors.Is(err, io.EOF) {
-				t.Errorf("%s, %v; want the end of the connection", r.String(), err)
-			}
-		}
-	})
-}
-
-// Connections that are reset in the middle of a body leave nothing behind: no message, no memory.
-func TestResetsInTheMiddle(t *testing.T) {
-	const count, bound = 400, 300 * mib
-	eachBackend(t, func(t *testing.T, o proc.Options) {
-		o.DefaultSizes = true
-		s := proc.Run(t, o)
-		mustServe(t, s)
-		stop := bystander(t, s)
-		for i := range count {
-			c := s.Connect(t)
-			request := c.AppendRequest(nil, "POST", "/broker/topics/reset/produce?partition=0", counted(i, 200_000))
-			must(t, c.Send(request[:1+i*(len(request)-2)/count]))
-			must(t, c.Conn.SetLinger(0))
-			c.Close()
-		}
-		stop()
-		memory(t, s, "after 400 resets", bound)
-		mustFindNothing(t, s.Connect(t), "reset")
-		mustServe(t, s)
-	})
-}
-
-// Beyond the limit of connections the server stays well: those it has are served, and when one ends
-// another gets its place.
-func TestConnectionLimit(t *testing.T) {
-	eachBackend(t, func(t *testing.T, o proc.Options) {
-		const limit = 20
-		o.Args = []string{"--conns", fmt.Sprint(limit)}
-		s := runSmall(t, o)
-		var kept []*testkit.Client
-		for range 2 * limit {
-			c := s.Connect(t)
-			c.Timeout = 5 * time.Second // of those beyond the limit, which may be refused or kept waiting
-			if r, err := c.Get("/health"); err == nil && r.Status == 200 {
-				kept = append(kept, c)
-				continue
-			}
-			c.Close()
-			break
-		}
-		t.Logf("%d connections of %d are served", len(kept), limit)
-		if len(kept) == 0 || len(kept) > limit {
-			t.Errorf("%d connections are served, the limit is %d", len(kept), limit)
-		}
-		for _, c := range kept {
-			if r, err := c.Get("/health"); err != nil || r.Status != 200 {
-				t.Fatal(r.String(), err)
-			}
-			c.Close()
-		}
-		mustServeSoon(t, s)
-	})
-}
-
-// mustServeSoon waits until a new connection is served: the server may not have seen yet that others ended.
-func mustServeSoon(t *testing.T, s *proc.Server) {
-	t.Helper()
-	for began := time.Now(); ; {
+func leaveHeadsOpen(t *testing.T, s *proc.Server) {
+	const count = 300
+	var half []*testkit.Client
+	for i := range count {
 		c := s.Connect(t)
-		c.Timeout = 5 * time.Second
-		r, err := c.Get("/health")
-		c.Close()
-		if err == nil && r.Status == 200 {
-			break
+		head := "GET /health HTTP/1.1\r\n" + c.Header + "X-Long: " + strings.Repeat("x", 100*i)
+		testkit.Must(t, c.Send([]byte(head[:1+i*(len(head)-1)/count])))
+		half = append(half, c)
+	}
+	for i, c := range half {
+		r, err := c.Receive("GET")
+		if err != nil || r.Status != 408 || r.Header.Get("Connection") != "close" {
+			t.Fatalf("head %d: %s, %v", i, r.String(), err)
 		}
-		if time.Since(began) > testkit.HangGuard {
-			t.Fatalf("nobody is served any more: %v", err)
+		if _, err := c.Receive("GET"); !errors.Is(err, io.EOF) {
+			t.Fatalf("head %d: the connection is not closed: %v", i, err)
+		}
+	}
+}
+
+// Connections are reset at every point of a request.
+func resetInTheMiddle(t *testing.T, s *proc.Server) {
+	const count = 400
+	for i := range count {
+		c := s.Connect(t)
+		request := c.AppendRequest(nil, "POST", "/broker/topics/rude/produce?partition=0", testkit.Counted(i, 200_000))
+		testkit.Must(t, c.Send(request[:1+i*(len(request)-2)/count]))
+		testkit.Must(t, c.Conn.SetLinger(0))
+		c.Close()
+	}
+}
+
+// Ten thousand connections are idle at first. Then they wait for a message, each in a long poll or a stream, and all of
+// them get it. They are made in this process, which therefore needs as many descriptors as the server.
+func TestTenThousandConnections(t *testing.T) {
+	testkit.Slow(t)
+	files, err := proc.RaiseFiles(25_000)
+	testkit.Must(t, err)
+	count := min(10_000, int64(files)*3/4-500)
+	for _, backend := range proc.Backends(t) {
+		t.Run(backend, func(t *testing.T) {
+			idleAndWait(t, proc.Run(t, proc.Options{Backend: backend, DefaultSizes: true}), count)
+		})
+	}
+}
+
+func idleAndWait(t *testing.T, s *proc.Server, count int64) {
+	const bound, consume = 400 * mib, "GET /broker/consume/live/readers/0"
+	k := s.Connect(t)
+	k.MustProduce(t, "live", 1, []byte("creates the topic"))
+	before := memory(t, s, "before", bound).RSS
+	conns := make([]leanConn, count)
+	for i := range conns {
+		c, err := net.Dial("tcp", s.Addr)
+		testkit.Must(t, err)
+		defer c.Close()
+		conns[i] = leanConn{t, c, bufio.NewReaderSize(c, 512), k.Header}
+		if i%2 == 0 { // the others have said nothing at all
+			conns[i].ask("GET /health", "", `{"ok":true}`)
 		}
 	}
 	mustServe(t, s)
+	for i := 1; i < len(conns); i += 2 {
+		conns[i].ask("GET /health", "", `{"ok":true}`)
+	}
+	idle := memory(t, s, fmt.Sprintf("with %d idle connections", count), bound).RSS
+	if idle-before > count*8<<10+32*mib {
+		t.Errorf("%d idle connections cost %d bytes", count, idle-before)
+	}
+	for i, c := range conns {
+		if i%2 == 0 {
+			c.send(consume+"?wait_ms=30000", "")
+		} else {
+			c.ask(consume, "Accept: text/event-stream\r\n", "retry: 1000")
+		}
+	}
+	waiting := memory(t, s, "while they wait", bound).RSS // all streams are open; of the long polls nearly all wait
+	if each := (waiting - idle) / count; each > 2<<10 {   // of a heap whose collector is in no hurry
+		t.Errorf("waiting costs %d bytes each", each)
+	}
+	k.MustProduce(t, "live", 0, []byte("for all"))
+	for _, c := range conns {
+		const message, endOfPage = `"value":"for all"`, `"truncated":false}` + "\n"
+		for c.readUntil(message, endOfPage) != message { // the page is empty because its time was up
+			c.send(consume, "")
+		}
+	}
+}
+
+// leanConn is a client of which a test can afford thousands, and which can read a part of a response.
+type leanConn struct {
+	t      *testing.T
+	conn   net.Conn
+	r      *bufio.Reader
+	header string
+}
+
+func (c leanConn) send(call, header string) {
+	_, err := io.WriteString(c.conn, call+" HTTP/1.1\r\n"+c.header+header+"\r\n")
+	testkit.Must(c.t, err)
+}
+
+func (c leanConn) ask(call, header, want string) {
+	c.send(call, header)
+	c.readUntil(want)
+}
+
+// readUntil reads until one of the texts has come, and returns it.
+func (c leanConn) readUntil(texts ...string) string {
+	for all := (&strings.Builder{}); ; {
+		b, err := c.r.ReadByte()
+		if err != nil {
+			c.t.Fatalf("instead of %q: %q, %v", texts, all, err)
+		}
+		all.WriteByte(b)
+		for _, text := range texts {
+			if strings.HasSuffix(all.String(), text) {
+				return text
+			}
+		}
+	}
 }
 
 // A server that runs out of descriptors must not spin and must recover.
 func TestOutOfDescriptors(t *testing.T) {
-	if _, err := os.Stat("/proc/self/fd"); err != nil {
-		t.Skip("no /proc here: ", err)
-	}
+	testkit.Slow(t)
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		o.Wrap = []string{"sh", "-c", `ulimit -n 400 && exec "$@"`, "sh"}
-		s := runSmall(t, o)
+		s := proc.Run(t, o)
 		first := s.Connect(t)
-		mustProduce(t, first, "few", 0, []byte("x"))
+		first.MustProduce(t, "few", 0, []byte("x"))
 		var many []*testkit.Client
 		for range 800 {
 			c, err := testkit.Dial(s.Addr)
@@ -405,12 +347,11 @@ func TestOutOfDescriptors(t *testing.T) {
 			}
 			many = append(many, c)
 		}
-		if r, err := first.Get("/health"); err != nil || r.Status != 200 {
-			t.Fatalf("%s, %v", r.String(), err)
-		}
+		first.MustDo(t, "GET", "/health", "")
 		for _, c := range many {
 			c.Close()
 		}
-		mustServeSoon(t, s)
+		testkit.Must(t, s.WaitReady(testkit.HangGuard)) // it may not have seen yet that the others have ended
+		mustServe(t, s)
 	})
 }

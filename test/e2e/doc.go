@@ -1,3 +1,4 @@
-// Package e2e tests the program as a process: its commands, signals and exit codes, kill -9, real disks, limits
-// and memory. What a node inside the test's process can show belongs in test/integration.
+// Package e2e tests what needs the program or the kernel: flags and exit codes, signals, kill -9, real disks, limits
+// and memory, and the commands that work on directories. A plain go test runs a few smoke tests, and the others are
+// marked testkit.Slow. None of them measures speed; figures that matter, of memory above all, are logged.
 package e2e

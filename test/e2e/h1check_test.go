@@ -106,6 +106,7 @@ func worth(out string) string {
 }
 
 func TestH1Cases(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	dir, bin := h1check(t)
 	eachBackend(t, func(t *testing.T, o proc.Options) {
@@ -121,6 +122,7 @@ func TestH1Cases(t *testing.T) {
 
 // These checks judge by the clock, so they run beside each other but beside no other test.
 func TestH1Timed(t *testing.T) {
+	testkit.Slow(t)
 	t.Run("slow", h1Slow)
 	t.Run("answers", h1Answers)
 }
@@ -129,9 +131,9 @@ func TestH1Timed(t *testing.T) {
 func h1Slow(t *testing.T) {
 	t.Parallel()
 	_, bin := h1check(t)
-	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
+	eachBackend(t, func(t *testing.T, o proc.Options) {
 		o.Args = []string{"--head-timeout", "1s", "--idle-timeout", "2s"}
-		s := runSmall(t, o)
+		s := proc.Run(t, o)
 		out := runs(t, nil, bin, "-slow", "9s", "-get", "/health", "-post", "/broker/topics/h1/produce?partition=0",
 			"-auth", h1Auth, s.Addr)
 		t.Logf("h1check -slow:\n%s", out)
@@ -147,8 +149,8 @@ func h1Answers(t *testing.T) {
 	if err != nil {
 		t.Skip("no python3 here: ", err)
 	}
-	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
-		s := runSmall(t, o)
+	eachBackend(t, func(t *testing.T, o proc.Options) {
+		s := proc.Run(t, o)
 		mustServe(t, s)
 		out := runs(t, nil, python, filepath.Join(dir, "resplint.py"), s.Addr, "--auth", h1Auth,
 			"/health", "/metrics", "/broker/topics", "/nowhere")

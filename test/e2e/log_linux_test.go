@@ -3,88 +3,70 @@ package e2e
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"syscall"
 	"testing"
-	"time"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
-// A server without a terminal, whose output nobody reads any more, goes on.
+// A server without a terminal, whose output nobody reads any more, continues.
 func TestNobodyReadsTheLog(t *testing.T) {
-	r, w, err := os.Pipe()
-	must(t, err)
-	o := withBinary(t, proc.Options{})
-	o.Port = freePort(t)
-	cmd := exec.Command(o.Bin, "serve", "--data-dir", o.Dir, "--listen", "127.0.0.1:"+strconv.Itoa(o.Port),
-		"--log-level", "debug")
-	cmd.Env = proc.Environment()
-	cmd.Stderr = w
-	must(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it has ended already if the test failed
-		_ = cmd.Wait()
-	})
-	if _, err := r.Read(make([]byte, 1)); err != nil { // it has begun to speak
-		t.Fatal(err)
-	}
-	if r.Close() != nil || w.Close() != nil {
-		t.Fatal("close")
-	}
-	addr := "127.0.0.1:" + strconv.Itoa(o.Port)
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		c, err := testkit.Dial(addr)
-		if err == nil {
-			mustProduce(t, c, "quiet", 0, []byte("x"))
-			c.Close()
-			return
-		}
-		if time.Since(began) > testkit.HangGuard || !alive(cmd.Process.Pid) {
-			t.Fatal("the server does not serve: ", err)
-		}
-	}
+	testkit.Slow(t)
+	t.Parallel()
+	pipe := namedPipe(t)
+	r, err := os.OpenFile(pipe, os.O_RDWR, 0)
+	testkit.Must(t, err)
+	s := proc.Begin(t, proc.Options{Args: []string{"--log-level=debug"}, Wrap: stderrTo(pipe)})
+	_, err = r.Read(make([]byte, 1)) // it has begun to speak
+	testkit.Must(t, errors.Join(err, r.Close(), s.WaitReady(testkit.HangGuard)))
+	mustServe(t, s)
+	testkit.Must(t, s.Stop())
 }
+
+func stderrTo(path string) []string { return []string{"sh", "-c", `exec "$@" 2>"$0"`, path} }
 
 func namedPipe(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "pipe")
-	must(t, syscall.Mkfifo(path, 0o600))
+	testkit.Must(t, syscall.Mkfifo(path, 0o600))
 	return path
 }
 
 func TestFullStderrStopsNothing(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	pipe := namedPipe(t)
 	fd, err := syscall.Open(pipe, syscall.O_RDWR|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	defer syscall.Close(fd)
 	for err == nil {
 		_, err = syscall.Write(fd, make([]byte, 4096))
 	}
-	o := proc.Options{Args: tinyLog, Wrap: []string{"sh", "-c", `exec "$@" 2>"$0"`, pipe}}
-	g := runGroup(t, 3, o)
-	mustKill(t, g.leader().Server)
-	g.put("t", 0, []byte("x"))
+	o := proc.Options{Wrap: stderrTo(pipe)}
+	g := cluster.Run(t, 3, o)
+	g.Crash(g.Leader())
+	g.Produce("t", 0, []byte("x"))
 	s := proc.Run(t, o)
 	mustServe(t, s)
-	mustStop(t, s)
+	testkit.Must(t, s.Stop())
 }
 
 // The start is held up by a file of tokens that is a pipe.
 func TestSIGHUPDuringTheStart(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
 	pipe := namedPipe(t)
-	s := launched(t, proc.Options{Args: tinyLog, Env: []string{"RF_BEARER_TOKENS_FILE=" + pipe}})
+	s := proc.Begin(t, proc.Options{Env: []string{"RF_BEARER_TOKENS_FILE=" + pipe}})
 	var w *os.File
 	testkit.Eventually(t, "the server reads its tokens", func() bool {
 		w, _ = os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		return w != nil
 	})
 	_, err := w.WriteString("old\n")
-	must(t, errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600),
+	testkit.Must(t, errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600),
 		s.Signal(syscall.SIGHUP), w.Close()))
 	mustSay(t, s, "tokens reloaded")
 	mustServe(t, s)

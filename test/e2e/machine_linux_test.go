@@ -76,7 +76,6 @@ func (m machine) become(args []string) {
 // needMachines skips a test where they cannot be played.
 func needMachines(t *testing.T) {
 	t.Helper()
-	volume(t)
 	proc.NotEmulated(t, "no seccomp")
 	if err := uring.Probe(); err != nil {
 		t.Skip(err)
@@ -95,14 +94,10 @@ func ordinaryUser(n int) int { return 20_000 + os.Getpid()%200*200 + n }
 func (m machine) options(t *testing.T) proc.Options {
 	m.Dir = t.TempDir()
 	text, _ := json.Marshal(m)
-	o := proc.Options{
-		Dir: "data", Wrap: []string{proc.Self(t)}, Args: []string{"--loops=0"},
+	return proc.Options{
+		Dir: "data", Wrap: []string{proc.Self(t)}, Args: []string{"--loops=0", "--body-bytes=64KiB"},
 		Env: []string{machineVariable + "=" + string(text), fmt.Sprint("GOMAXPROCS=", m.Cores)},
 	}
-	if !full() {
-		o.Args = append(o.Args, tinyLog...)
-	}
-	return o
 }
 
 // serve starts a server, has it store a message, and returns what it runs with.
@@ -114,7 +109,7 @@ func (m machine) serve(t *testing.T) (s *proc.Server, backend string, loops int)
 		_, err := c.Produce("first", 0, []byte("x"))
 		return err == nil
 	})
-	mustFind(t, c, "first", 0, 0, []byte("x"))
+	c.MustFind(t, "first", 0, 0, []byte("x"))
 	c.Close()
 	mustSay(t, s, "msg=serving")
 	said := regexp.MustCompile(`msg=listening .* backend=(\w+) .* loops=(\d+)`).FindStringSubmatch(s.Log())
@@ -124,6 +119,7 @@ func (m machine) serve(t *testing.T) (s *proc.Server, backend string, loops int)
 }
 
 func TestStartsOnAnyMachine(t *testing.T) {
+	testkit.Slow(t)
 	needMachines(t)
 	for _, cores := range []int{1, 2, 16, 66, 128} {
 		for _, user := range []int{0, ordinaryUser(cores)} {
@@ -141,7 +137,7 @@ func TestStartsOnAnyMachine(t *testing.T) {
 						t.Errorf("the metrics lack %q: %v", threads, err)
 					}
 					c.Close()
-					mustStop(t, s)
+					testkit.Must(t, s.Stop())
 				})
 			}
 		}
@@ -149,6 +145,7 @@ func TestStartsOnAnyMachine(t *testing.T) {
 }
 
 func TestStartsWithLittleLockedMemory(t *testing.T) {
+	testkit.Slow(t)
 	needMachines(t)
 	for i, kib := range []uint64{0, 32, 64, 512} {
 		machine{Cores: 16, User: ordinaryUser(150 + i), LockedKiB: kib}.serve(t)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
@@ -15,27 +14,29 @@ import (
 // A process manager or a shell that starts the server may die alone. The server then goes on, its
 // directory stays taken, and whoever starts it again is told so, instead of two servers writing one log.
 func TestOnlyTheParentKilled(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		// The server must not be the shell itself, so the shell has something to do after it.
 		o.Wrap = []string{"sh", "-c", `"$@" & echo "child $!"; wait; echo over`, "sh"}
-		parent := runSmall(t, o)
+		parent := proc.Run(t, o)
 		child := childOf(t, parent)
 		t.Cleanup(func() { killPid(t, child) })
 		body := []byte("before")
-		offset := mustProduce(t, parent.Connect(t), "orphan", 0, body).Offset
-		must(t, parent.Signal(syscall.SIGKILL))
-		waitParent(t, parent)
-		again := withBinary(t, o)
-		again.Dir, again.Wrap, again.Port = parent.Dir, nil, 0
+		offset := parent.Connect(t).MustProduce(t, "orphan", 0, body).Offset
+		testkit.Must(t, parent.Signal(syscall.SIGKILL))
+		// The shell's pipes stay open in the child, so waiting for the end of its output would take for ever.
+		testkit.Eventually(t, "the parent ends", func() bool { return !alive(parent.Pid()) })
+		again := proc.Options{Backend: o.Backend, Dir: parent.Dir}
 		c := parent.Connect(t)
-		mustFind(t, c, "orphan", 0, offset, body)
-		mustProduce(t, c, "orphan", 0, []byte("after"))
+		c.MustFind(t, "orphan", 0, offset, body)
+		c.MustProduce(t, "orphan", 0, []byte("after"))
 		if said := refused(t, again); !strings.Contains(said, "in use by another process") {
 			t.Errorf("a second server is told: %s", said)
 		}
-		mustFind(t, c, "orphan", 0, offset+1, []byte("after"))
+		c.MustFind(t, "orphan", 0, offset+1, []byte("after"))
 		killPid(t, child)
-		mustFind(t, runSmall(t, again).Connect(t), "orphan", 0, offset+1, []byte("after"))
+		proc.Run(t, again).Connect(t).MustFind(t, "orphan", 0, offset+1, []byte("after"))
 	})
 }
 
@@ -51,18 +52,7 @@ func childOf(t *testing.T, s *proc.Server) int {
 	return pid
 }
 
-// waitParent waits until the shell is gone. Its pipes are still open, in the hands of the child, so
-// waiting for the end of its output would take for ever.
-func waitParent(t *testing.T, s *proc.Server) {
-	t.Helper()
-	for began := time.Now(); alive(s.Pid()); time.Sleep(time.Millisecond) {
-		if time.Since(began) > testkit.HangGuard {
-			t.Fatal("the parent does not end")
-		}
-	}
-}
-
-// alive tells whether a process runs: it exists, and is more than a zombie. The leader of a process can
+// alive reports whether a process runs: it exists, and is more than a zombie. The leader of a process can
 // be a zombie while its other threads still hold the files.
 func alive(pid int) bool {
 	dir := "/proc/" + strconv.Itoa(pid)
@@ -84,10 +74,5 @@ func killPid(t *testing.T, pid int) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Error(err)
 	}
-	for began := time.Now(); alive(pid); time.Sleep(time.Millisecond) {
-		if time.Since(began) > testkit.HangGuard {
-			t.Errorf("process %d does not end", pid)
-			return
-		}
-	}
+	testkit.Eventually(t, "the server ends", func() bool { return !alive(pid) })
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/pipetest"
 	"ayder/internal/testkit/proc"
 )
 
@@ -38,14 +39,14 @@ func TestWayOutOfADiskThatAPipelineHolds(t *testing.T) {
 	dir := filepath.Join(memoryDisk(t, 48<<20).Mount, "data")
 	s := proc.Run(t, proc.Options{Dir: dir, Args: append([]string{"--loops", "1"}, smallSegments...)})
 	u := &tenant{t: t, addr: s.Addr}
-	p := &pipeTest{T: t, ask: u.ask}
-	p.countByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
-	p.produceKeys(500, 1) // a state too large to be logged with every step
+	p := &pipetest.Driver{TB: t, Do: u.ask}
+	p.CountByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
+	p.ProduceKeys(500, 1) // a state too large to be logged with every step
 	for range 25 {
 		u.must("POST", "/broker/topics/in/produce?partition=0",
 			`{"k":0,"ts":1,"x":"`+strings.Repeat("x", slabBytes)+`"}`)
 	}
-	p.caughtUp("p")
+	p.CaughtUp("p")
 	u.fillTopic("other")
 	u.must("POST", "/broker/delete-before", `{"topic":"in","partition":0,"before_offset":525}`)
 	u.resumes("delete-before")

@@ -24,15 +24,8 @@ import (
 func (r repairTest) crashAndCut(text, want string) {
 	r.Helper()
 	r.put("y z") // they prove that the frames before were durable
-	must(r.T, r.server.Kill())
-	files, err := filepath.Glob(filepath.Join(r.server.Dir, "*[0-9].[ar]*"))
-	must(r.T, err)
-	for _, path := range files {
-		b := mustRead(r.T, path)
-		if at := bytes.Index(b, []byte(text)); at >= 0 {
-			flipBit(r.T, path, int64(at))
-		}
-	}
+	testkit.Must(r.T, r.server.Kill())
+	flipText(r.T, r.server.Dir, text)
 	r.repair(0, want, "--cut")
 	r.start()
 }
@@ -47,10 +40,8 @@ func TestCutKeepsAPipelineOutOfTheNextTopic(t *testing.T) {
 	r.must("POST", "/broker/topics", `{"name":"payments","partitions":1}`)
 	r.stopped()
 	r.start()
-	mustProduce(t, r.c, "in", 0, []byte(`{"word":"a"}`))
-	testkit.Eventually(t, "the pipeline has read everything", func() bool {
-		return bytes.Contains(r.must("GET", "/broker/pipelines/p", "").Body, []byte(`"lag":0`))
-	})
+	r.c.MustProduce(t, "in", 0, []byte(`{"word":"a"}`))
+	r.piped("p")
 	if a := r.must("GET", "/broker/consume/payments/g/0", ""); !bytes.Contains(a.Body, []byte(`"count":0`)) {
 		t.Errorf("%s", a.Body)
 	}
@@ -73,6 +64,7 @@ func TestCutLeavesLongPollsWaiting(t *testing.T) {
 
 // The watcher has seen a value that is gone now.
 func TestCutResetsWatchers(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for _, where := range []string{"before the checkpoint", "after it"} {
 		t.Run(where, func(t *testing.T) {
@@ -86,10 +78,10 @@ func TestCutResetsWatchers(t *testing.T) {
 			r.must("PUT", "/kv/n/a", "1")
 			r.must("PUT", "/kv/n/b", "2")
 			q, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+r.server.Addr+"/kv/n?watch=1", nil)
-			must(t, err)
+			testkit.Must(t, err)
 			q.Header = http.Header{"Authorization": {"Bearer dev"}, "Last-Event-Id": {"0"}}
 			a, err := http.DefaultClient.Do(q)
-			must(t, err)
+			testkit.Must(t, err)
 			defer a.Body.Close()
 			lines := bufio.NewScanner(a.Body)
 			for lines.Scan() && !bytes.HasPrefix(lines.Bytes(), []byte("event:")) {
@@ -123,7 +115,7 @@ func TestRepairKnowsTheBackupOfALogWhoseEndWasCut(t *testing.T) {
 	r.start()
 	r.put("c d e")
 	r.backup()
-	must(t, r.server.Kill())
+	testkit.Must(t, r.server.Kill())
 	flipBit(t, added, 4096+64+20)
 	r.repair(0, "nothing is lost", "--from", r.dest)
 }
@@ -148,14 +140,52 @@ func TestACheckpointOfAnotherLogShowsNoLoss(t *testing.T) {
 	r := newRepairTest(t)
 	r.put("a")
 	r.stopped()
-	s := proc.Run(t, proc.Options{Args: smallSegments})
-	other := repairTest{&backupTest{T: t, server: s, c: s.Connect(t)}}
+	s := proc.Run(t, proc.Options{})
+	other := repairTest{onServer(t, s)}
 	other.must("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	other.put("x y")
 	other.stopped()
 	const name = "checkpoint-00000000000000000003.ckp"
-	must(t, os.Rename(filepath.Join(s.Dir, name), filepath.Join(r.server.Dir, name)))
+	testkit.Must(t, os.Rename(filepath.Join(s.Dir, name), filepath.Join(r.server.Dir, name)))
 	r.repair(0, "nothing is lost")
 	r.start()
 	r.has(r.c, "0a")
+}
+
+// onStream sends text to the Durable Stream "chat".
+func (r repairTest) onStream(method, query, text string) testkit.Response {
+	r.Helper()
+	c := r.server.Connect(r)
+	defer c.Close()
+	c.Header += "Content-Type: text/plain\r\n"
+	return c.MustDo(r, method, "/v1/stream/chat"+query, text)
+}
+
+func TestCutCostsAStreamOnlyWhatIsLost(t *testing.T) {
+	r := newRepairTest(t)
+	r.onStream("PUT", "", "before ")
+	at := r.onStream("POST", "", "rotten ").Header.Get("Stream-Next-Offset")
+	r.onStream("POST", "", "after")
+	r.crashAndCut("rotten", "1 of the appends to stream chat")
+	for query, want := range map[string]string{"": "before after", "?offset=" + at: "after"} {
+		if got := r.onStream("GET", query, ""); string(got.Body) != want {
+			t.Errorf("%s, want %s", got.Body, want)
+		}
+	}
+}
+
+// What is lost is the end of all streams' records, in the middle of the log.
+func TestStreamsGoOnAfterTheirLastRecordIsCut(t *testing.T) {
+	r := newRepairTest(t)
+	r.onStream("PUT", "", "before ")
+	r.onStream("POST", "", "rotten ")
+	r.put("a")
+	r.bulk(10, 900<<10)
+	r.crashAndCut("rotten", "1 of the appends to stream chat")
+	r.onStream("POST", "", "after")
+	testkit.Must(t, r.server.Kill())
+	r.start()
+	if got := r.onStream("GET", "", ""); string(got.Body) != "before after" {
+		t.Errorf("%s", got.Body)
+	}
 }

@@ -14,7 +14,7 @@ const joinOverGaps = `"join":{"left":{"topic":"t"},"right":{"topic":"u"},"on":{"
 	"window":{"size_ms":5,"ts_field":"ts"}}`
 
 func (r repairTest) putAt(topic string, ms int, word string) {
-	mustProduce(r.T, r.c, topic, 0, fmt.Appendf(nil, `{"ts":%d,"word":%q}`, ms, word))
+	r.c.MustProduce(r.T, topic, 0, fmt.Appendf(nil, `{"ts":%d,"word":%q}`, ms, word))
 }
 
 // piped waits until a pipeline has read everything, and wants these members in its description.

@@ -12,6 +12,8 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/internal/testkit/pipetest"
 	"ayder/internal/testkit/proc"
 )
 
@@ -23,9 +25,9 @@ type repairTest struct{ *backupTest }
 
 func newRepairTest(t *testing.T) repairTest {
 	t.Helper()
+	testkit.Slow(t)
 	t.Parallel()
-	s := proc.Run(t, proc.Options{Args: smallSegments})
-	r := repairTest{&backupTest{T: t, server: s, c: s.Connect(t), dest: filepath.Join(t.TempDir(), "dest")}}
+	r := repairTest{onServer(t, proc.Run(t, proc.Options{}))}
 	r.must("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	return r
 }
@@ -33,14 +35,14 @@ func newRepairTest(t *testing.T) repairTest {
 // put produces a message for each word.
 func (r repairTest) put(words string) {
 	for word := range strings.FieldsSeq(words) {
-		mustProduce(r.T, r.c, "t", 0, fmt.Appendf(nil, `{"word":%q}`, word))
+		r.c.MustProduce(r.T, "t", 0, fmt.Appendf(nil, `{"word":%q}`, word))
 	}
 }
 
 // bulk fills segments, four messages to each.
 func (r repairTest) bulk(messages, size int) {
 	for range messages {
-		mustProduce(r.T, r.c, "bulk", 0, bytes.Repeat([]byte("x"), size))
+		r.c.MustProduce(r.T, "bulk", 0, bytes.Repeat([]byte("x"), size))
 	}
 }
 
@@ -52,15 +54,8 @@ func (r repairTest) start() {
 // rot damages the frames that have the words in quotes.
 func (r repairTest) rot(words string) {
 	r.Helper()
-	files, err := filepath.Glob(filepath.Join(r.server.Dir, "*[0-9].[ar]*"))
-	must(r.T, err)
-	for _, path := range files {
-		b := mustRead(r.T, path)
-		for word := range strings.FieldsSeq(words) {
-			if at := bytes.Index(b, fmt.Appendf(nil, ":%q}", word)); at >= 0 {
-				flipBit(r.T, path, int64(at))
-			}
-		}
+	for word := range strings.FieldsSeq(words) {
+		flipText(r.T, r.server.Dir, fmt.Sprintf(":%q}", word))
 	}
 }
 
@@ -79,15 +74,15 @@ func (r repairTest) has(c *testkit.Client, want string) {
 
 func (r repairTest) tool(status int, want string, args ...string) {
 	r.Helper()
-	out, code := ayder(r.T, []string{"AYDER_SERVER=http://" + r.server.Addr}, args...)
-	if code != status || !strings.Contains(out, want) {
-		r.Fatalf("%v: status %d, want %d and %q:\n%s", args, code, status, want, out)
+	if args[0] == "backup" {
+		args = append(args, "--server", r.server.Addr)
 	}
+	mustExit(r.T, status, want, args...)
 }
 
-func (r repairTest) repair(status int, want string, args ...string) {
+func (r repairTest) repair(status int, want string, flags ...string) {
 	r.Helper()
-	mustRepair(r.T, status, want, append(args, r.server.Dir, "--yes")...)
+	r.tool(status, want, append([]string{"repair", r.server.Dir, "--yes"}, flags...)...)
 }
 
 func TestRepairGivesUpNothingWithoutACut(t *testing.T) {
@@ -95,7 +90,7 @@ func TestRepairGivesUpNothingWithoutACut(t *testing.T) {
 	r.put("a b")
 	r.backup()
 	r.put("c d e f")
-	must(t, r.server.Kill())
+	testkit.Must(t, r.server.Kill())
 	r.rot("a d")
 	const lost = "lost: topic t partition 0 offsets 3 to 3\n"
 	r.repair(3, lost, "--from", r.dest)
@@ -138,12 +133,10 @@ func TestEveryReaderPassesOverAGap(t *testing.T) {
 			t.Errorf("%s: %s", c[1], a.Body)
 		}
 	}
-	testkit.Eventually(t, "the pipeline has read everything", func() bool {
-		return bytes.Contains(r.must("GET", "/broker/pipelines/p", "").Body, []byte(`"lag":0`))
-	})
+	r.piped("p")
 	r.put("f")
 	stream := r.server.Connect(t)
-	must(t, stream.Send([]byte("GET /broker/consume/t/h/0?offset=0&limit=3 HTTP/1.1\r\nHost: x\r\n"+
+	testkit.Must(t, stream.Send([]byte("GET /broker/consume/t/h/0?offset=0&limit=3 HTTP/1.1\r\nHost: x\r\n"+
 		"Authorization: Bearer dev\r\nAccept: text/event-stream\r\n\r\n")))
 	if a, err := stream.Receive("GET"); err != nil || !bytes.Contains(a.Body, []byte("id: 5\n")) {
 		t.Error(a.String(), err)
@@ -158,22 +151,19 @@ func TestOffsetsLostInTheMiddleAreNotGivenAgain(t *testing.T) {
 	r := newRepairTest(t)
 	r.put("a b")
 	r.bulk(2, 10)
-	must(t, r.server.Kill())
+	testkit.Must(t, r.server.Kill())
 	r.rot("b")
 	r.repair(0, "lost: topic t partition 0 offsets 1 and later\n", "--cut")
-	g := newGroup(t, 3, proc.Options{})
-	must(t, os.CopyFS(g.nodes[0].options.Dir, os.DirFS(r.server.Dir)))
+	g := cluster.Prepare(t, 3, proc.Options{})
+	testkit.Must(t, os.CopyFS(g.Nodes[0].Settings().Dir, os.DirFS(r.server.Dir)))
 	r.start()
 	if a, err := r.c.ProduceLines("t", 0, []byte("1")); err != nil || a.First < 2 {
 		t.Errorf("%+v, %v", a, err)
 	}
-	if testing.Short() {
-		return
-	}
-	g.start(g.nodes...)
-	second := g.others(g.leader())[0]
-	g.eventually("the second node has the log, with its gap", func() bool {
-		a, err := second.get("/broker/consume/t/g/0?offset=1")
+	g.Start(g.Nodes...)
+	second := g.Follower()
+	testkit.Eventually(t, "the second node has the log, with its gap", func() bool {
+		a, err := g.Ask(second, "GET", "/broker/consume/t/g/0?offset=1", nil)
 		return err == nil && a.Status == 200
 	})
 }
@@ -183,14 +173,14 @@ func TestHistoriesAreNotMixedAfterARollBack(t *testing.T) {
 	r.put("a b")
 	r.stopped()
 	snapshot := t.TempDir()
-	must(t, os.CopyFS(snapshot, os.DirFS(r.server.Dir)))
+	testkit.Must(t, os.CopyFS(snapshot, os.DirFS(r.server.Dir)))
 	r.start()
 	r.put("c d")
 	r.bulk(5, 900_000)
 	r.backup()
 	r.stopped()
-	must(t, os.RemoveAll(r.server.Dir))
-	must(t, os.CopyFS(r.server.Dir, os.DirFS(snapshot)))
+	testkit.Must(t, os.RemoveAll(r.server.Dir))
+	testkit.Must(t, os.CopyFS(r.server.Dir, os.DirFS(snapshot)))
 	r.start()
 	r.put("C D")
 	r.bulk(5, 900_000)
@@ -220,11 +210,11 @@ func TestBackupOfADamagedLog(t *testing.T) {
 	r.tool(3, lost, "check", r.dest)
 	dir := filepath.Join(t.TempDir(), "restored")
 	r.tool(3, lost, "restore", r.dest, dir)
-	r.has(proc.Run(t, proc.Options{Dir: dir, Args: smallSegments}).Connect(t), "0a 2c")
+	r.has(proc.Run(t, proc.Options{Dir: dir}).Connect(t), "0a 2c")
 
 	r.stopped()
-	must(t, os.Remove(oldest+".aof"))
-	must(t, os.Remove(oldest+".idx"))
+	testkit.Must(t, os.Remove(oldest+".aof"))
+	testkit.Must(t, os.Remove(oldest+".idx"))
 	const all = "lost: topic t partition 0 offsets 0 to 2\n"
 	r.tool(3, all, "check", r.server.Dir)
 	r.start()
@@ -240,9 +230,9 @@ func TestCheckReadsTheFilesBesideTheLog(t *testing.T) {
 		"checkpoint-00000000000000000000.ckp": "cannot be used",
 	} {
 		path := filepath.Join(r.server.Dir, name)
-		must(t, os.WriteFile(path, []byte("?"), 0o600))
+		testkit.Must(t, os.WriteFile(path, []byte("?"), 0o600))
 		r.tool(3, want, "check", r.server.Dir)
-		must(t, os.Remove(path))
+		testkit.Must(t, os.Remove(path))
 	}
 }
 
@@ -259,7 +249,7 @@ func TestRootLeavesFilesToTheDirectorysOwner(t *testing.T) {
 	for _, args := range [][]string{{"restore", r.dest, dir}, {"repair", dir, "--cut", "--yes"}} {
 		r.tool(0, "", args...)
 		entries, err := os.ReadDir(dir)
-		must(t, err)
+		testkit.Must(t, err)
 		if i := slices.IndexFunc(entries, func(e os.DirEntry) bool {
 			info, err := e.Info()
 			return err != nil || info.Sys().(*syscall.Stat_t).Uid != nobody
@@ -271,6 +261,8 @@ func TestRootLeavesFilesToTheDirectorysOwner(t *testing.T) {
 }
 
 func TestBackupOfADiskThatIsNotMounted(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
 	dir := t.TempDir()
 	out, code := ayder(t, nil, "backup", t.TempDir(), "--data-dir", dir)
 	if made, _ := os.ReadDir(dir); code != 1 || !strings.Contains(out, "holds no log") || len(made) > 0 {
@@ -285,13 +277,13 @@ func TestCheckReplaysAsAStartDoes(t *testing.T) {
 	r.start()
 	r.must("PUT", "/kv/n/a", "1")
 	r.must("PUT", "/kv/n/b", "2")
-	must(t, r.server.Kill())
+	testkit.Must(t, r.server.Kill())
 	index, state, err := aof.LoadCheckpoint(nil, r.server.Dir, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	log, err := aof.OpenQuiet(aof.Options{Dir: r.server.Dir}, nil)
-	must(t, err)
-	must(t, log.WriteCheckpoint(index+1, state))
-	must(t, log.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, log.WriteCheckpoint(index+1, state))
+	testkit.Must(t, log.Close())
 	r.tool(3, "replay index", "check", r.server.Dir)
 	r.repair(0, "lost:", "--cut")
 	r.start()
@@ -299,26 +291,25 @@ func TestCheckReplaysAsAStartDoes(t *testing.T) {
 }
 
 func TestSalvageKeepsWhatAPipelineReadsAgain(t *testing.T) {
-	volume(t)
 	r := newRepairTest(t)
-	p := &pipeTest{T: t, ask: func(method, target string, body []byte) testkit.Response {
+	p := &pipetest.Driver{TB: t, Do: func(method, target string, body []byte) testkit.Response {
 		a, err := r.c.Do(method, target, body)
-		must(t, err)
+		testkit.Must(t, err)
 		return a
 	}}
-	p.countByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
-	p.produceKeys(500, 1) // a state too large to be logged with every step
+	p.CountByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
+	p.ProduceKeys(500, 1) // a state too large to be logged with every step
 	for k := range 6 {
-		mustProduce(t, r.c, "in", 0, fmt.Appendf(nil, `{"k":%d,"ts":1,"x":%q}`, 500+k, strings.Repeat("x", 800_000)))
+		r.c.MustProduce(t, "in", 0, fmt.Appendf(nil, `{"k":%d,"ts":1,"x":%q}`, 500+k, strings.Repeat("x", 800_000)))
 	}
-	p.caughtUp("p")
+	p.CaughtUp("p")
 	r.must("POST", "/broker/delete-before", `{"topic":"in","partition":0,"before_offset":506}`)
 	r.stopped()
 	r.backup("--data-dir", r.server.Dir)
-	must(t, os.Truncate(filepath.Join(r.dest, "backup.json"), 10))
+	testkit.Must(t, os.Truncate(filepath.Join(r.dest, "backup.json"), 10))
 	dir := filepath.Join(t.TempDir(), "restored")
 	r.tool(3, "restored into", "restore", r.dest, dir)
-	r.c = proc.Run(t, proc.Options{Dir: dir, Args: smallSegments}).Connect(t)
-	p.produceKeys(1, 5000)
-	p.wantCounts(506, 1)
+	r.c = proc.Run(t, proc.Options{Dir: dir}).Connect(t)
+	p.ProduceKeys(1, 5000)
+	p.WantCounts(506, 1)
 }

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,31 +11,13 @@ import (
 
 	"ayder/internal/config"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
-// tinyLog makes a start cheap.
-var tinyLog = []string{"--segment-bytes=4MiB", "--body-bytes=64KiB"}
-
-func mustSay(t *testing.T, s *proc.Server, texts ...string) {
-	t.Helper()
-	for _, text := range texts {
-		must(t, s.WaitLog(text, testkit.HangGuard))
-	}
-}
-
-// launched starts a server for a test and does not wait for it.
-func launched(t *testing.T, o proc.Options) *proc.Server {
-	t.Helper()
-	s, err := proc.Launch(withBinary(t, o))
-	must(t, err)
-	t.Cleanup(func() { mustKill(t, s) })
-	return s
-}
-
 // The bounds are those that a refusal names, so a new setting is tried by itself.
 func TestStartsAtTheBoundsOfEverySetting(t *testing.T) {
-	volume(t)
+	testkit.Slow(t)
 	t.Parallel()
 	beside := map[string]string{ // what other settings must be, for the bounds of one to be allowed
 		"request-line-bytes": "--head-bytes=1MiB",
@@ -54,14 +37,15 @@ func TestStartsAtTheBoundsOfEverySetting(t *testing.T) {
 			for _, bound := range regexp.MustCompile(`from (\w+) to (\w+)`).FindStringSubmatch(refusal.Error())[1:] {
 				arg := "--" + f.Name + "=" + bound
 				t.Run(arg, func(t *testing.T) {
-					if arg == "--segment-bytes=1GiB" && !full() {
-						t.Skip("writes gigabytes")
+					if arg == "--segment-bytes=1GiB" {
+						testkit.LongOnly(t) // it writes gigabytes
 					}
-					o := proc.Options{Args: slices.Concat(tinyLog, strings.Fields(beside[f.Name]), []string{arg})}
+					t.Parallel()
+					o := proc.Options{Args: strings.Fields("--body-bytes=64KiB " + beside[f.Name] + " " + arg)}
 					if group.Title == "Cluster" {
-						o = newGroup(t, 1, o).nodes[0].options
+						o = cluster.Prepare(t, 1, o).Nodes[0].Settings()
 					}
-					s := launched(t, o)
+					s := proc.Begin(t, o)
 					mustSay(t, s, "msg=serving")
 					testkit.Eventually(t, "an answer", func() bool { _, err := s.Ready(); return err == nil })
 				})
@@ -71,8 +55,10 @@ func TestStartsAtTheBoundsOfEverySetting(t *testing.T) {
 }
 
 func TestEnvironmentOfAContainer(t *testing.T) {
-	s := proc.Run(t, proc.Options{Args: tinyLog, Env: []string{
-		"AYDER_PORT=tcp://10.43.5.6:1109", "AYDER_LOPS=2", "RF_BEARER_TOKENS=\"dev:one,two\"\n",
+	testkit.Slow(t)
+	t.Parallel()
+	s := proc.Run(t, proc.Options{Env: []string{
+		"AYDER_PORT=tcp://" + testkit.MustFreeAddr(t), "AYDER_LOPS=2", "RF_BEARER_TOKENS=\"dev:one,two\"\n",
 	}})
 	mustServe(t, s)
 	mustSay(t, s, "variables=[AYDER_PORT]", "did you mean AYDER_LOOPS?",
@@ -84,9 +70,11 @@ func TestEnvironmentOfAContainer(t *testing.T) {
 }
 
 func TestBlankTokensAreNotDevMode(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
 	for _, variable := range []string{"RF_BEARER_TOKENS", "RF_BEARER_TOKENS_FILE"} {
 		for _, blank := range []string{"\n", `""`} {
-			s := launched(t, proc.Options{Env: []string{variable + "=" + blank}})
+			s := proc.Begin(t, proc.Options{Env: []string{variable + "=" + blank}})
 			code, err := s.Exit(testkit.HangGuard)
 			if err != nil || code != exitSettings || !strings.Contains(s.Log(), variable[len("RF"):]+": ") {
 				t.Errorf("%s=%q: exit status %d, %v: %s", variable, blank, code, err, s.Log())
@@ -96,9 +84,11 @@ func TestBlankTokensAreNotDevMode(t *testing.T) {
 }
 
 func TestUnitRestartsACrashButNotWrongSettings(t *testing.T) {
-	unit := mustRead(t, deployed(t, "deploy/systemd/ayder.service"))
+	testkit.Slow(t)
+	t.Parallel()
+	unit := mustRead(t, "../../deploy/systemd/ayder.service")
 	_, wrong := ayder(t, nil, "--loops=many")
-	s := proc.Run(t, proc.Options{Args: tinyLog})
+	s := proc.Run(t, proc.Options{})
 	if err := s.Signal(syscall.SIGQUIT); err != nil { // ends a Go program as a panic does
 		t.Fatal(err)
 	}
@@ -109,15 +99,39 @@ func TestUnitRestartsACrashButNotWrongSettings(t *testing.T) {
 	}
 }
 
-func TestAddedMembersHaveIdsThatCanStart(t *testing.T) {
+func TestSecondServerOnADirectoryIsRefused(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
-	g := runGroup(t, 1, proc.Options{})
-	for id, want := range map[string]int{
-		"n 2": 400, "n:2": 400, "-n": 400, "nö": 400, strings.Repeat("n", 64): 400, "N1": 409,
-	} {
-		body := fmt.Appendf(nil, `{"node_id":%q,"advertise_addr":%q}`, id, freeAddr(t))
-		if r := g.any("POST", "/ha/membership/add", body); r.Status != want || !strings.Contains(string(r.Body), id) {
-			t.Errorf("%s: %s", id, &r)
+	eachBackend(t, func(t *testing.T, o proc.Options) {
+		s := proc.Run(t, o)
+		mustServe(t, s)
+		o.Dir = s.Dir
+		said := refused(t, o)
+		if !strings.Contains(said, "in use by another process") || !strings.Contains(said, s.Dir) {
+			t.Errorf("the refusal: %s", said)
 		}
-	}
+		mustExit(t, 1, "in use", "check", s.Dir)
+		mustServe(t, s)
+		testkit.Must(t, s.Kill())
+		mustServe(t, s.Again(t)) // a lock does not outlive its owner
+	})
+}
+
+// The port is taken by another server, or by another program.
+func TestTakenPortIsAClearError(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	eachBackend(t, func(t *testing.T, o proc.Options) {
+		s := proc.Run(t, o)
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		testkit.Must(t, err)
+		defer l.Close()
+		for _, o.Port = range []int{s.Port, l.Addr().(*net.TCPAddr).Port} {
+			said := refused(t, o)
+			if !strings.Contains(said, "address already in use") || !strings.Contains(said, fmt.Sprint(":", o.Port)) {
+				t.Errorf("the refusal: %s", said)
+			}
+		}
+		mustServe(t, s)
+	})
 }

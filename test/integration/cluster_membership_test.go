@@ -159,3 +159,16 @@ func TestWipedDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestAddedMembersHaveIdsThatCanStart(t *testing.T) {
+	t.Parallel()
+	g := servertest.StartCluster(t, 1, servertest.Options{})
+	for id, want := range map[string]int{
+		"n 2": 400, "n:2": 400, "-n": 400, "nö": 400, strings.Repeat("n", 64): 400, "N1": 409,
+	} {
+		body := fmt.Appendf(nil, `{"node_id":%q,"advertise_addr":%q}`, id, testkit.MustFreeAddr(t))
+		if r := g.Do("POST", "/ha/membership/add", body); r.Status != want || !strings.Contains(string(r.Body), id) {
+			t.Errorf("%s: %s", id, &r)
+		}
+	}
+}

@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
 )
 
 func TestMain(m *testing.M) {
 	testkit.RunAtOnce(8)
-	os.Exit(m.Run())
+	os.Exit(proc.Main(m))
 }
 
 // eachBackend runs a test once for every backend that works here, side by side.

@@ -1,4 +1,4 @@
-package e2e
+package integration
 
 import (
 	"bytes"
@@ -12,14 +12,16 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/cluster"
+	"ayder/server/servertest"
 )
 
-// Queries and joins against real servers: the examples of the contract, on both backends and in a cluster, and streams
-// that hold what nobody expects.
+// Queries and joins: the examples of the contract, on a single node and in a cluster, and streams that hold what nobody
+// expects.
 
-// want compares an answer's member with JSON; numbers by their text.
+// wantJSON compares an answer's member with JSON; numbers by their text.
 func wantJSON(t *testing.T, what string, answer []byte, member, want string) {
 	t.Helper()
 	var m map[string]json.RawMessage
@@ -30,7 +32,7 @@ func wantJSON(t *testing.T, what string, answer []byte, member, want string) {
 	if err := json.Compact(&got, m[member]); err != nil {
 		t.Fatalf("%s: %s: %v in %.500s", what, member, err, answer)
 	}
-	must(t, json.Compact(&compact, []byte(want)))
+	testkit.Must(t, json.Compact(&compact, []byte(want)))
 	if got.String() != compact.String() {
 		t.Errorf("%s: %s is %s\nwant %s", what, member, got.Bytes(), compact.Bytes())
 	}
@@ -71,22 +73,6 @@ func mustMatchQueryExample(t *testing.T, answer []byte) {
 	wantJSON(t, "query", answer, "stats", `{"scanned":8,"matched":4,"skipped":2,`+
 		`"fields":{"ts":6,"amount":7,"country":6,"id":7},`+firstSkipped(3, "not one JSON value")+`}`)
 	wantJSON(t, "query", answer, "truncated", `false`)
-}
-
-func TestQueryExample(t *testing.T) {
-	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := runSmall(t, o)
-		c := s.Connect(t)
-		must(t, c.CreateTopic("orders", 1))
-		for _, order := range orders {
-			mustProduce(t, c, "orders", 0, []byte(order))
-		}
-		r, err := c.Post("/broker/query", []byte(queryExample))
-		if err != nil || r.Status != 200 {
-			t.Fatal(r.Status, err, string(r.Body))
-		}
-		mustMatchQueryExample(t, r.Body)
-	})
 }
 
 // joinExample is the contract's.
@@ -144,232 +130,195 @@ func mustMatchJoinExample(t *testing.T, answer []byte) {
 }
 
 func TestJoinExample(t *testing.T) {
-	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := runSmall(t, o)
-		c := s.Connect(t)
-		for _, topic := range []string{"orders", "pays"} {
-			must(t, c.CreateTopic(topic, 1))
-		}
-		produceJoinExample(func(topic string, body []byte) { mustProduce(t, c, topic, 0, body) })
-		r, err := c.Post("/broker/join", []byte(joinExample))
-		if err != nil || r.Status != 200 {
-			t.Fatal(r.Status, err, string(r.Body))
-		}
-		mustMatchJoinExample(t, r.Body)
-		outer := strings.NewReplacer(`"inner"`, `"full"`, `"missing_as":"null"`, `"missing_as":"empty"`).
-			Replace(joinExample)
-		if r, err = c.Post("/broker/join", []byte(outer)); err != nil || r.Status != 200 {
-			t.Fatal(r.Status, err, string(r.Body))
-		}
-		var m struct{ Stats map[string]any }
-		err = json.Unmarshal(r.Body, &m)
-		if err != nil || m.Stats["outer_left"] != 1.0 || m.Stats["outer_right"] != 1.0 || m.Stats["rows"] != 4.0 {
-			t.Error(err, string(r.Body))
-		}
-		r, err = c.Post("/broker/join", []byte(strings.Replace(joinExample, `"inner"`, `"cross"`, 1)))
-		if err != nil || r.Status != 400 || r.ErrorCode() != "bad_query" {
-			t.Error(r.Status, err, string(r.Body))
-		}
-	})
+	t.Parallel()
+	s := startSingle(t, servertest.Options{Args: []string{"--partitions=1"}})
+	produceJoinExample(func(topic string, body []byte) { s.c.MustProduce(t, topic, 0, body) })
+	mustMatchJoinExample(t, s.must("POST", "/broker/join", joinExample).Body)
+	outer := strings.NewReplacer(`"inner"`, `"full"`, `"missing_as":"null"`, `"missing_as":"empty"`)
+	stats := s.joinStats(outer.Replace(joinExample))
+	if stats["outer_left"] != 1.0 || stats["outer_right"] != 1.0 || stats["rows"] != 4.0 {
+		t.Error(stats)
+	}
+	r := s.do("POST", "/broker/join", []byte(strings.Replace(joinExample, `"inner"`, `"cross"`, 1)))
+	if r.Status != 400 || r.ErrorCode() != "bad_query" {
+		t.Error(&r)
+	}
+}
+
+func (s *single) joinStats(request string) map[string]any {
+	s.t.Helper()
+	var m struct{ Stats map[string]any }
+	testkit.Must(s.t, json.Unmarshal(s.must("POST", "/broker/join", request).Body, &m))
+	return m.Stats
 }
 
 // mustAnswerEverywhere asks every node: the leader answers for all that was acknowledged, a follower for what it has
 // and says so.
-func (g *group) mustAnswerEverywhere(path, request string, match func(*testing.T, []byte)) {
-	g.t.Helper()
+func mustAnswerEverywhere(
+	t *testing.T, g *servertest.Cluster, path, request string, match func(*testing.T, []byte),
+) {
+	t.Helper()
 	var answers [][]byte
-	g.steadily(func(leader *groupNode) error {
+	g.Steadily(func(leader *cluster.Node) error {
 		answers = nil
-		for _, n := range g.nodes {
-			g.eventually(n.id+" has the messages", func() bool {
-				s, err := leader.status()
-				f, errF := n.status()
+		for _, n := range g.Nodes {
+			testkit.Eventually(t, n.ID+" has the messages", func() bool {
+				s, err := g.Status(leader)
+				f, errF := g.Status(n)
 				return err == nil && errF == nil && f.Applied >= s.Applied
 			})
-			r, err := n.ask("POST", path, []byte(request))
+			r, err := g.Ask(n, "POST", path, []byte(request))
 			if err != nil || r.Status != 200 || n != leader && !strings.Contains(string(r.Body), `"role":"follower"`) {
-				return fmt.Errorf("%s: %s, %v", n.id, r.String(), err)
+				return fmt.Errorf("%s: %s, %v", n.ID, r.String(), err)
 			}
 			answers = append(answers, r.Body)
-			r, err = n.ask("POST", path+"?consistency=leader", []byte(request))
+			r, err = g.Ask(n, "POST", path+"?consistency=leader", []byte(request))
 			if err != nil || r.Status != 307 && n != leader {
-				return fmt.Errorf("%s for the leader: %s, %v", n.id, r.String(), err)
+				return fmt.Errorf("%s for the leader: %s, %v", n.ID, r.String(), err)
 			}
 		}
 		return nil
 	})
 	for _, answer := range answers {
-		match(g.t, answer)
+		match(t, answer)
 	}
 }
 
 func TestQueriesAndJoinsInACluster(t *testing.T) {
 	t.Parallel()
-	g := runGroup(t, 3, proc.Options{})
+	g := servertest.StartCluster(t, 3, servertest.Options{Env: []string{cluster.Redirecting}})
 	for _, topic := range []string{"orders", "pays"} {
-		g.any("POST", "/broker/topics", []byte(`{"name":"`+topic+`","partitions":2}`))
+		g.Do("POST", "/broker/topics", []byte(`{"name":"`+topic+`","partitions":2}`))
 	}
 	for _, order := range orders {
-		g.put("orders", 0, []byte(order))
+		g.Produce("orders", 0, []byte(order))
 	}
-	g.mustAnswerEverywhere("/broker/query", queryExample, mustMatchQueryExample)
-	g.any("DELETE", "/broker/topics/orders", nil)
-	g.any("POST", "/broker/topics", []byte(`{"name":"orders","partitions":1}`))
-	produceJoinExample(func(topic string, body []byte) { g.put(topic, 0, body) })
-	g.mustAnswerEverywhere("/broker/join", joinExample, mustMatchJoinExample)
+	mustAnswerEverywhere(t, g, "/broker/query", queryExample, mustMatchQueryExample)
+	g.Do("DELETE", "/broker/topics/orders", nil)
+	g.Do("POST", "/broker/topics", []byte(`{"name":"orders","partitions":1}`))
+	produceJoinExample(func(topic string, body []byte) { g.Produce(topic, 0, body) })
+	mustAnswerEverywhere(t, g, "/broker/join", joinExample, mustMatchJoinExample)
 }
 
 func TestSchemasInACluster(t *testing.T) {
 	t.Parallel()
-	g := runGroup(t, 3, proc.Options{})
-	g.steadily(func(leader *groupNode) error {
-		for _, n := range g.others(leader) {
-			r, err := n.ask("POST", "/broker/schemas", []byte(`{"type":"avro","schema_text":"\"long\""}`))
+	g := servertest.StartCluster(t, 3, servertest.Options{Env: []string{cluster.Redirecting}})
+	g.Steadily(func(leader *cluster.Node) error {
+		for _, n := range g.Others(leader) {
+			r, err := g.Ask(n, "POST", "/broker/schemas", []byte(`{"type":"avro","schema_text":"\"long\""}`))
 			if err != nil || r.Status != 307 {
-				return fmt.Errorf("%s: %s, %v", n.id, r.String(), err)
+				return fmt.Errorf("%s: %s, %v", n.ID, r.String(), err)
 			}
 		}
 		return nil
 	})
-	if r := g.any("POST", "/broker/schemas", []byte(`{"type":"avro","schema_text":"\"long\""}`)); r.Status/100 != 2 {
-		t.Fatal(r.Status, string(r.Body))
-	}
-	for _, n := range g.nodes {
-		g.eventually("the node has the schema", func() bool {
-			r, err := n.ask("GET", "/broker/schemas/1", nil)
+	g.MustDo("POST", "/broker/schemas", `{"type":"avro","schema_text":"\"long\""}`)
+	for _, n := range g.Nodes {
+		testkit.Eventually(t, "the node has the schema", func() bool {
+			r, err := g.Ask(n, "GET", "/broker/schemas/1", nil)
 			return err == nil && r.Status == 200 && strings.Contains(string(r.Body), `"schema_text":"\"long\""`)
 		})
 	}
 }
 
-// TestSchemasSurviveARestart registers schemas, kills the server and finds them under their ids.
-func TestSchemasSurviveARestart(t *testing.T) {
-	o := proc.Options{Dir: t.TempDir()}
-	s := runSmall(t, o)
-	c := s.Connect(t)
-	for i, text := range []string{`\"long\"`, `\"string\"`} {
-		r, err := c.Post("/broker/schemas", []byte(`{"type":"avro","schema_text":"`+text+`"}`))
-		if err != nil || r.Status != 201 || !strings.Contains(string(r.Body), fmt.Sprintf(`"id":%d`, i+1)) {
-			t.Fatal(r.Status, err, string(r.Body))
+func TestSchemasKeepTheirIDsAfterACrash(t *testing.T) {
+	t.Parallel()
+	s := startSingle(t, servertest.Options{})
+	register := func(name string, status, id int) {
+		t.Helper()
+		r := s.must("POST", "/broker/schemas", `{"type":"avro","schema_text":"\"`+name+`\""}`)
+		if r.Status != status || !strings.Contains(string(r.Body), fmt.Sprintf(`"id":%d`, id)) {
+			t.Fatal(&r)
 		}
 	}
-	s.Kill()
-	c = runSmall(t, o).Connect(t)
-	r, err := c.Post("/broker/schemas", []byte(`{"type":"avro","schema_text":"\"string\""}`))
-	if err != nil || r.Status != 200 || !strings.Contains(string(r.Body), `"id":2`) {
-		t.Error(r.Status, err, string(r.Body))
-	}
+	register("long", 201, 1)
+	register("string", 201, 2)
+	s.crash()
+	register("string", 200, 2)
 }
 
-// poison is what a stream should not hold, and how often; the good messages are `{"n":1}`.
-func poison() (bad [][]byte) {
-	deep := strings.Repeat(`{"a":`, 20_000) + `1` + strings.Repeat(`}`, 20_000)
-	for _, text := range []string{
-		``, ` `, `{`, `{"n":1`, `{"n":1}}`, `{"n":01}`, `{n:1}`, "\x00\x00\x00\x00\x07\x02", "\xff\xfe{\"n\":1}", `nul`,
-		deep,
-		strings.Repeat("[", 1_000_000), `{"n":1,"pad":"` + strings.Repeat("x", 10<<20),
-	} {
-		bad = append(bad, []byte(text))
-	}
-	return bad
-}
-
-// TestPoisonedStream has broken messages of all kinds among good ones: none stops a query or a join, and all are
-// counted.
+// Broken messages of all kinds lie among good ones: none stops a query or a join, and all are counted.
 func TestPoisonedStream(t *testing.T) {
 	t.Parallel()
-	eachBackend(t, func(t *testing.T, o proc.Options) {
-		o.Args = append(o.Args, "--body-bytes=16MiB")
-		o.DefaultSizes = true
-		s := proc.Run(t, o)
-		c := s.Connect(t)
-		must(t, c.CreateTopic("p", 1))
-		bad, good := poison(), 0
-		for _, message := range bad {
-			mustProduce(t, c, "p", 0, message)
-			mustProduce(t, c, "p", 0, []byte(`{"n":1}`))
-			good++
-		}
-		// Large, and nothing is wrong with it.
-		mustProduce(t, c, "p", 0, []byte(`{"n":1,"pad":"`+strings.Repeat("x", 10<<20)+`"}`))
-		mustProduce(t, c, "p", 0, []byte(strings.Repeat(`[`, 9_999)+strings.Repeat(`]`, 9_999)))
-		r, err := c.Post("/broker/query", []byte(`{"source":{"topic":"p","partition":0},`+
-			`"aggregate":{"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`))
-		if err != nil || r.Status != 200 {
-			t.Fatal(r.Status, err, string(r.Body))
-		}
-		wantJSON(t, "poison", r.Body, "aggregates",
-			fmt.Sprintf(`[{"key":"","group":{},"count":%d,"sum_n":%d}]`, good+2, good+1))
-		wantJSON(t, "poison", r.Body, "stats",
-			fmt.Sprintf(`{"scanned":%d,"matched":%d,"skipped":%d,"fields":{"n":%d},%s}`,
-				2*good+2, good+2, len(bad), good+1, firstSkipped(0, "not one JSON value")))
-		r, err = c.Post("/broker/query",
-			[]byte(`{"source":{"topic":"p","partition":0,"decode":{"type":"avro","encoding":"confluent"}}}`))
-		if err != nil || r.Status != 200 {
-			t.Fatal(r.Status, err, string(r.Body))
-		}
-		wantJSON(t, "of no schema", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":0,"skipped":%d,%s}`,
-			2*good+2, 2*good+2, firstSkipped(0, "it has no Confluent header: a zero byte and a schema id")))
-		r, err = c.Post("/broker/join",
-			[]byte(`{"left":{"topic":"p","partition":0},"right":{"topic":"p","partition":0},`+
-				`"on":{"left_key":"n","right_key":"n"},`+
-				`"emit":{"left_fields":["n"],"right_fields":["n"]},"dedupe_once":true}`))
-		if err != nil || r.Status != 200 {
-			t.Fatal(r.Status, err, string(r.Body))
-		}
-		var m struct{ Stats map[string]int }
-		_ = json.Unmarshal(bytes.Replace(r.Body, []byte(`"dedupe_once":true`), []byte(`"dedupe_once":1`), 1), &m)
-		if m.Stats["rows"] != good+1 || m.Stats["left_skipped"] != len(bad) || m.Stats["right_skipped"] != len(bad) {
-			t.Errorf("join: %v", m.Stats)
-		}
-		mustProduce(t, c, "p", 0, []byte("still there"))
-	})
+	var o servertest.Options
+	if testkit.Long() {
+		o.Args = []string{"--segment-bytes=64MiB", "--body-bytes=16MiB"}
+	}
+	s := startSingle(t, o)
+	pad := strings.Repeat("x", testkit.BriefOrLong(1_000_000, 10<<20))
+	bad := []string{
+		``, ` `, `{`, `{"n":1`, `{"n":1}}`, `{"n":01}`, `{n:1}`, "\x00\x00\x00\x00\x07\x02", "\xff\xfe{\"n\":1}", `nul`,
+		strings.Repeat(`{"a":`, 20_000) + `1` + strings.Repeat(`}`, 20_000),
+		strings.Repeat("[", 1_000_000), `{"n":1,"pad":"` + pad,
+	}
+	n := len(bad)
+	for _, message := range bad {
+		s.c.MustProduce(t, "p", 0, []byte(message))
+		s.c.MustProduce(t, "p", 0, []byte(`{"n":1}`))
+	}
+	// These are large and deep, and nothing is wrong with them.
+	s.c.MustProduce(t, "p", 0, []byte(`{"n":1,"pad":"`+pad+`"}`))
+	s.c.MustProduce(t, "p", 0, []byte(strings.Repeat(`[`, 9_999)+strings.Repeat(`]`, 9_999)))
+	r := s.must("POST", "/broker/query",
+		`{"source":{"topic":"p","partition":0},"aggregate":{"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`)
+	wantJSON(t, "poison", r.Body, "aggregates", fmt.Sprintf(`[{"key":"","group":{},"count":%d,"sum_n":%d}]`, n+2, n+1))
+	wantJSON(t, "poison", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":%d,"skipped":%d,"fields":{"n":%d},%s}`,
+		2*n+2, n+2, n, n+1, firstSkipped(0, "not one JSON value")))
+	r = s.must("POST", "/broker/query",
+		`{"source":{"topic":"p","partition":0,"decode":{"type":"avro","encoding":"confluent"}}}`)
+	wantJSON(t, "of no schema", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":0,"skipped":%d,%s}`,
+		2*n+2, 2*n+2, firstSkipped(0, "it has no Confluent header: a zero byte and a schema id")))
+	stats := s.joinStats(`{"left":{"topic":"p","partition":0},"right":{"topic":"p","partition":0},` +
+		`"on":{"left_key":"n","right_key":"n"},"emit":{"left_fields":["n"],"right_fields":["n"]},"dedupe_once":true}`)
+	if stats["rows"] != float64(n+1) || stats["left_skipped"] != float64(n) || stats["right_skipped"] != float64(n) {
+		t.Errorf("join: %v", stats)
+	}
+	s.c.MustProduce(t, "p", 0, []byte("still there"))
 }
 
-// TestClientQueries runs the client's commands about queries and schemas.
 func TestClientQueries(t *testing.T) {
-	s := runSmall(t, proc.Options{})
+	u := newTypist(t)
 	dir := t.TempDir()
 	file := func(name, text string) string {
 		path := filepath.Join(dir, name)
-		must(t, os.WriteFile(path, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
-	mustAsk(t, s.Addr, "", "topic", "create", "orders", "--partitions", "1")
-	mustAsk(t, s.Addr, strings.Join(orders, "\n")+"\n", "produce", "orders", "--partition", "0")
-	mustMatchQueryExample(t, []byte(mustAsk(t, s.Addr, "", "query", file("q.json", queryExample))))
-	mustMatchQueryExample(t, []byte(mustAsk(t, s.Addr, queryExample, "query", "-", "--timeout", "20s")))
+	u.pipe("", "topic create orders --partitions 1")
+	clitest.Must(t, u.addr, strings.Join(orders, "\n")+"\n", "produce", "orders", "--partition", "0")
+	mustMatchQueryExample(t, []byte(clitest.Must(t, u.addr, "", "query", file("q.json", queryExample))))
+	mustMatchQueryExample(t, []byte(u.pipe(queryExample, "query - --timeout 20s")))
 	join := `{"left":{"topic":"orders"},"right":{"topic":"orders"},` +
 		`"on":{"left_key":"id","right_key":"id"},"dedupe_once":true}`
-	if out := mustAsk(t, s.Addr, join, "join", "-"); !strings.Contains(out, `"rows":7`) {
+	if out := u.pipe(join, "join -"); !strings.Contains(out, `"rows":7`) {
 		t.Errorf("join: %s", out)
 	}
 	avro, proto := `{"type":"record","name":"R","fields":[]}`, `syntax = "proto3"; message M {}`
 	for _, path := range []string{file("r.avsc", avro), file("m.proto", proto), file("r.avsc", avro)} {
-		mustAsk(t, s.Addr, "", "schema", "add", path)
+		clitest.Must(t, u.addr, "", "schema", "add", path)
 	}
-	if out := mustAsk(t, s.Addr, "", "schema", "list"); strings.Count(out, "\n") != 3 {
+	if out := u.pipe("", "schema list"); strings.Count(out, "\n") != 3 {
 		t.Errorf("list: %s", out)
 	}
 	for id, want := range map[string]string{"1": avro, "2": proto} {
-		if out := mustAsk(t, s.Addr, "", "schema", "get", id); out != want {
+		if out := clitest.Must(t, u.addr, "", "schema", "get", id); out != want {
 			t.Errorf("schema %s: %s", id, out)
 		}
 	}
-	mustAsk(t, s.Addr, "", "topic", "create", "rows", "--partitions", "1")
-	mustAsk(t, s.Addr, `{"name":"large","query":{"source":{"topic":"orders"},`+
+	u.pipe("", "topic create rows --partitions 1")
+	clitest.Must(t, u.addr, `{"name":"large","query":{"source":{"topic":"orders"},`+
 		`"filter":[{"field":"amount","op":"gt","value":20}],"transform":{"left_fields":["id"]}},"into":"rows"}`,
 		"pipeline", "create", "-")
 	testkit.Eventually(t, "the pipeline has come to the end", func() bool {
-		return strings.Contains(mustAsk(t, s.Addr, "", "pipeline", "describe", "large"), `"rows":3`)
+		return strings.Contains(u.pipe("", "pipeline describe large"), `"rows":3`)
 	})
-	if out := mustAsk(t, s.Addr, "", "consume", "rows"); out != `{"id":1}`+"\n"+`{"id":4}`+"\n"+`{"id":6}`+"\n" {
+	if out := u.pipe("", "consume rows"); out != `{"id":1}`+"\n"+`{"id":4}`+"\n"+`{"id":6}`+"\n" {
 		t.Errorf("the pipeline wrote %s", out)
 	}
-	if out := mustAsk(t, s.Addr, "", "pipeline", "list"); !strings.Contains(out, `"large"`) {
+	if out := u.pipe("", "pipeline list"); !strings.Contains(out, `"large"`) {
 		t.Errorf("list: %s", out)
 	}
-	mustAsk(t, s.Addr, "", "pipeline", "delete", "large")
+	u.pipe("", "pipeline delete large")
 	for _, c := range []struct {
 		code  int
 		input string
@@ -384,7 +333,7 @@ func TestClientQueries(t *testing.T) {
 		{4, `{"source":{"topic":"none"}}`, []string{"query", "-"}},
 		{2, "", []string{"query", filepath.Join(dir, "none")}},
 	} {
-		if out, code := ask(t, s.Addr, c.input, c.args...); code != c.code {
+		if out, code := clitest.Run(t, u.addr, c.input, c.args...); code != c.code {
 			t.Errorf("ayder %v: exit status %d: %s", c.args, code, out)
 		}
 	}

@@ -1,4 +1,4 @@
-package e2e
+package integration
 
 import (
 	"fmt"
@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
-// Durable streams on a real disk. Their protocol and its clients are tested in tools/streams.
+// The protocol of Durable Streams and its clients are tested in tools/streams.
 
 // onStream sends text to a stream and wants a status.
 func onStream(t *testing.T, c *testkit.Client, want int, method, path, body string, header ...string) testkit.Response {
@@ -26,7 +26,7 @@ func onStream(t *testing.T, c *testkit.Client, want int, method, path, body stri
 
 func TestDeletedStreamsGiveTheirSpaceBack(t *testing.T) {
 	t.Parallel()
-	s := runSmall(t, proc.Options{})
+	s := servertest.Start(t, servertest.Options{})
 	c, filler, want := s.Connect(t), strings.Repeat("x", 200<<10), ""
 	onStream(t, c, 201, "PUT", "source", "")
 	onStream(t, c, 201, "PUT", "large", "")
@@ -40,56 +40,19 @@ func TestDeletedStreamsGiveTheirSpaceBack(t *testing.T) {
 	onStream(t, c, 200, "POST", "fork", "end", producer...)
 	onStream(t, c, 204, "DELETE", "source", "")
 	onStream(t, c, 204, "DELETE", "large", "")
-	before := logBytes(t, s.Dir)
+	before := s.Disk().UsedBytes()
 	testkit.Eventually(t, "half of the deleted bytes are given back", func() bool {
-		_, err := c.Post("/admin/sealed/gc", nil)
-		must(t, err)
+		c.MustDo(t, "POST", "/admin/sealed/gc", "{}")
 		onStream(t, c, 201, "PUT", "tick", "") // it takes two checkpoints
 		onStream(t, c, 204, "DELETE", "tick", "")
-		return logBytes(t, s.Dir) < before-20<<20
+		return s.Disk().UsedBytes() < before-20<<20
 	})
-	mustKill(t, s)
-	c = s.Again(t).Connect(t)
+	testkit.Must(t, s.PowerCut())
+	s.Start()
+	c = s.Connect(t)
 	onStream(t, c, 204, "POST", "fork", "end", producer...)
 	onStream(t, c, 410, "GET", "source", "")
 	if got := onStream(t, c, 200, "GET", "fork", ""); string(got.Body) != want+"end" {
 		t.Errorf("%s", got.Body)
 	}
-}
-
-func TestCutCostsAStreamOnlyWhatIsLost(t *testing.T) {
-	r := newRepairTest(t)
-	onStream(t, r.c, 201, "PUT", "chat", "before ")
-	at := onStream(t, r.c, 204, "POST", "chat", "rotten ").Header.Get("Stream-Next-Offset")
-	onStream(t, r.c, 204, "POST", "chat", "after")
-	r.crashAndCut("rotten", "1 of the appends to stream chat")
-	for query, want := range map[string]string{"": "before after", "?offset=" + at: "after"} {
-		if got := onStream(t, r.c, 200, "GET", "chat"+query, ""); string(got.Body) != want {
-			t.Errorf("%s, want %s", got.Body, want)
-		}
-	}
-}
-
-func TestStreamsWaitForTheLastNodesUpgrade(t *testing.T) {
-	t.Parallel()
-	g := newGroup(t, 3, proc.Options{})
-	last, current := g.nodes[2], g.nodes[2].options.Bin
-	last.options.Bin = proc.V01.Binary(t)
-	g.start(g.nodes...)
-	g.lead(g.nodes[0])
-	create := func() testkit.Response {
-		r, _ := follow(g.nodes[0].http, "PUT", "/v1/stream/s", nil)
-		return r
-	}
-	g.eventually("the leader refuses", func() bool {
-		r := create()
-		if r.Status == 201 {
-			t.Fatal("a stream was written that a member cannot apply")
-		}
-		return r.ErrorCode() == "not_upgraded"
-	})
-	mustStop(t, last.Server)
-	last.options.Bin = current
-	g.start(last)
-	g.eventually("the stream is created", func() bool { return create().Status/100 == 2 })
 }

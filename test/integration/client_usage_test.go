@@ -1,21 +1,20 @@
-package e2e
+package integration
 
 import (
 	"bufio"
 	"bytes"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"io"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"ayder/internal/cli"
+	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/cluster"
+	"ayder/server/servertest"
 )
 
 // typist runs command lines of the client against one server.
@@ -26,12 +25,12 @@ type typist struct {
 
 func newTypist(t *testing.T) typist {
 	t.Parallel()
-	return typist{t, runSmall(t, proc.Options{}).Addr}
+	return typist{t, servertest.Start(t, servertest.Options{}).Addr}
 }
 
 func (u typist) pipe(input, command string) string {
 	u.t.Helper()
-	return mustAsk(u.t, u.addr, input, strings.Fields(command)...)
+	return clitest.Must(u.t, u.addr, input, strings.Fields(command)...)
 }
 
 // terminal returns what a terminal shows, with single spaces between words.
@@ -40,36 +39,6 @@ func (u typist) terminal(command string) string {
 	cli.Run(u.t.Context(), strings.Fields(command+" --server "+u.addr), func(string) string { return "" },
 		cli.Streams{Out: &out, Err: &out, OutTerminal: true})
 	return strings.Join(strings.Fields(out.String()), " ")
-}
-
-func TestHelpBeginsWithTheCommands(t *testing.T) {
-	t.Parallel()
-	overview := "Ayder is a durable event log"
-	for command, want := range map[string]string{
-		"--help": overview, "-h": overview, "help": overview, "--version": "ayder 0.",
-		"check --help": "ayder check DIR", "dump -h": "ayder dump DIR", "help topic create": "ayder topic create NAME",
-		"completion --help": "usage: ayder completion",
-	} {
-		if out, code := ayder(t, nil, strings.Fields(command)...); code != 0 || !strings.HasPrefix(out, want) {
-			t.Errorf("ayder %s: status %d: %s", command, code, out)
-		}
-	}
-}
-
-func TestCertsNeedsNoCheckout(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	for _, c := range []struct {
-		args string
-		code int
-	}{{"", 2}, {"n1", 0}, {"n1", 1}, {"n1=127.0.0.1 --renew", 0}} {
-		if out, code := ayder(t, nil, strings.Fields("certs --dir "+dir+" "+c.args)...); code != c.code {
-			t.Fatalf("%s: status %d: %s", c.args, code, out)
-		}
-	}
-	pair, err := tls.LoadX509KeyPair(dir+"/n1.crt", dir+"/n1.key")
-	must(t, err)
-	must(t, pair.Leaf.VerifyHostname("127.0.0.1"))
 }
 
 func TestClientPrintsTextAndKeepsBase64(t *testing.T) {
@@ -126,14 +95,14 @@ func TestClientSaysWhichEnvelopesWereStored(t *testing.T) {
 		{`{"partition":1}`, "of lines 1 to 3, only those for partitions [0] and those before line 2", "1\n3\n"},
 	} {
 		topic := fmt.Sprint("t", i)
-		out, code := ask(t, u.addr, `{"partition":0,"value":1}`+"\n"+c.second+"\n"+`{"partition":0,"value":3}`,
+		out, code := clitest.Run(t, u.addr, `{"partition":0,"value":1}`+"\n"+c.second+"\n"+`{"partition":0,"value":3}`,
 			"produce", topic, "--envelope", "--idempotency-prefix", "p")
 		if code != 1 || !strings.Contains(out, c.said) {
 			t.Errorf("%s: status %d: %s", c.second, code, out)
 		}
 		mustBeSameLines(t, u.pipe("", "consume "+topic), c.stored)
 	}
-	out, _ := ask(t, u.addr, `{"partition":0}`+"\n"+`{"partition":1}`,
+	out, _ := clitest.Run(t, u.addr, `{"partition":0}`+"\n"+`{"partition":1}`,
 		"produce", "none", "--envelope", "--idempotency-prefix", "p")
 	if !strings.HasSuffix(out, "nothing was appended (400 bad_ndjson)\n") {
 		t.Errorf("the first request is refused: %s", out)
@@ -222,36 +191,43 @@ func TestCompletionKnowsNames(t *testing.T) {
 		"topic create ": "", "produce orders ": "", "consume --limit ": "", "consume --token wrong ": "", "topic ": "",
 	} {
 		env := map[string]string{"AYDER_SERVER": u.addr}
-		eventuallyCompletes(t, want, func() string {
-			return strings.Join(cli.Complete(t.Context(), "ayder "+typed, func(v string) string { return env[v] }), " ")
+		var got string
+		testkit.Eventually(t, "a completion of "+typed, func() bool { // it gives up on a server that is slow
+			got = strings.Join(cli.Complete(t.Context(), "ayder "+typed, func(v string) string { return env[v] }), " ")
+			return got != "" || want == ""
 		})
-	}
-	for shell, script := range map[string]string{
-		"bash": `eval "$(ayder completion bash)"; COMP_LINE=$TYPED COMP_POINT=${#TYPED} COMP_WORDS=($TYPED); ` +
-			`COMP_CWORD=4; _ayder; echo "${COMPREPLY[@]}"`,
-		"fish": `ayder completion fish | source; complete -C $TYPED`,
-	} {
-		t.Run(shell, func(t *testing.T) {
-			eventuallyCompletes(t, "orders", func() string {
-				cmd := exec.CommandContext(t.Context(), tool(t, shell), "-c", script)
-				cmd.Dir = t.TempDir()
-				cmd.Env = append(proc.Environment(), "TYPED=ayder consume --server "+u.addr+" or",
-					"PATH="+filepath.Dir(proc.Binary(t))+":/usr/bin:/bin")
-				out, _ := cmd.Output()
-				return strings.TrimSpace(string(out))
-			})
-		})
+		if got != want {
+			t.Errorf("%q is completed to %q, want %q", typed, got, want)
+		}
 	}
 }
 
-// eventuallyCompletes asks again, because completion gives up on a server that is slow.
-func eventuallyCompletes(t *testing.T, want string, complete func() string) {
-	t.Helper()
-	got := complete()
-	for i := 0; i < 30 && got == "" && want != ""; i++ {
-		got = complete()
-	}
-	if got != want {
-		t.Errorf("completed to %q, want %q", got, want)
-	}
+func TestClientAndServerAgreeOnBlankLines(t *testing.T) {
+	u := newTypist(t)
+	u.pipe("1\n \r\n\uFEFF\n\uFEFF\uFEFF\n2\n", "produce t --json --idempotency-prefix p")
+	mustBeSameLines(t, u.pipe("", "consume t"), "1\n2\n")
+}
+
+// Only the leader has the messages of a rocket topic, and knows where they end.
+func TestClientReadsTheLastMessagesThroughAFollower(t *testing.T) {
+	t.Parallel()
+	g := servertest.StartCluster(t, 3, servertest.Options{Args: []string{cluster.IgnorePriorities}})
+	round := 0
+	g.Steadily(func(*cluster.Node) error {
+		round++
+		topic := fmt.Sprint("t", round)
+		for _, command := range []string{"topic create --mode rocket --partitions 1 ", "produce "} {
+			out, code := clitest.Run(t, g.Nodes[1].Addr(), "1\n2\n3\n", strings.Fields(command+topic)...)
+			if code != 0 {
+				return fmt.Errorf("%s: %s", command, out)
+			}
+		}
+		for _, n := range g.Nodes {
+			clitest.Await(t, n.Addr(), []string{"topic", "describe", topic}, 0)
+			if out, _ := clitest.Run(t, n.Addr(), "", "consume", topic, "--offset=-1"); out != "3\n" {
+				return fmt.Errorf("%s: %q", n.ID, out)
+			}
+		}
+		return nil
+	})
 }

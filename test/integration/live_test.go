@@ -1,4 +1,4 @@
-package e2e
+package integration
 
 import (
 	"bufio"
@@ -7,19 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
-// Consumers that follow a partition while the server is killed and started again under them: what a browser's
+// Consumers that follow a partition while the server loses power and starts again: what a browser's
 // EventSource does, written out, beside one that reads lines and one that polls with wait_ms. Each must get every
 // message once, in order, and no message that is not there afterwards.
 
@@ -56,22 +54,20 @@ var errBroken = errors.New("broken promise")
 
 // run reads until it has all, connecting again as often as it takes.
 func (c *liveConsumer) run(ctx context.Context, addr string) error {
-	for len(c.got) < c.want {
-		if err := c.once(ctx, c, addr); errors.Is(err, errBroken) {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s has %d of %d messages: %w", c.name, len(c.got), c.want, ctx.Err())
-		case <-time.After(10 * time.Millisecond):
-		}
+	var err error
+	ended := testkit.Poll(ctx, func() bool {
+		err = c.once(ctx, c, addr)
+		return err == nil || errors.Is(err, errBroken)
+	})
+	if ended != nil {
+		return fmt.Errorf("%s has %d of %d messages: %w", c.name, len(c.got), c.want, ended)
 	}
-	return nil
+	return err
 }
 
 const livePath = "/broker/consume/live/readers/0"
 
-// open sends a request and returns the body of its answer, which must be a 200.
+// openLive sends a request and returns the body of its answer, which must be a 200.
 func openLive(ctx context.Context, addr, path string, header ...string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, "GET", "http://"+addr+path, nil)
 	if err != nil {
@@ -81,7 +77,7 @@ func openLive(ctx context.Context, addr, path string, header ...string) (io.Read
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: (&net.Dialer{}).DialContext}}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
@@ -185,39 +181,32 @@ func readPages(ctx context.Context, c *liveConsumer, addr string) error {
 
 // liveProducer writes count messages, each until it is acknowledged.
 func liveProducer(ctx context.Context, addr, name string, count int) error {
-	var c *testkit.Client
-	for i := 0; i < count && ctx.Err() == nil; {
-		var err error
-		if c == nil {
-			if c, err = testkit.Dial(addr); err != nil {
-				time.Sleep(10 * time.Millisecond)
-				continue
+	next := 0
+	return testkit.Poll(ctx, func() bool {
+		c, err := testkit.Dial(addr)
+		if err != nil {
+			return false
+		}
+		defer c.Close()
+		for ; next < count; next++ {
+			value := fmt.Sprint(name, "-", next)
+			r, err := c.Post("/broker/topics/live/produce?partition=0&idempotency_key="+value, []byte(value))
+			if err != nil || r.Status/100 != 2 {
+				return false
 			}
 		}
-		r, err := c.Post(fmt.Sprintf("/broker/topics/live/produce?partition=0&idempotency_key=%s-%d", name, i),
-			fmt.Appendf(nil, "%s-%d", name, i))
-		if err != nil || r.Status/100 != 2 {
-			c.Close()
-			c = nil
-			time.Sleep(time.Millisecond)
-			continue
-		}
-		i++
-	}
-	if c != nil {
-		c.Close()
-	}
-	return ctx.Err()
+		return true
+	})
 }
 
-func TestFollowersSurviveKills(t *testing.T) {
+func TestLiveConsumersSurvivePowerCuts(t *testing.T) {
 	t.Parallel()
-	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
-		const producers, kills = 3, 6
-		each := scale(1500, 1500, 500)
-		s := runSmall(t, o)
-		must(t, s.Connect(t).CreateTopic("live", 1))
-		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	eachBackend(t, func(t *testing.T, o servertest.Options) {
+		const producers, cuts = 3, 6
+		each := testkit.BriefOrLong(300, 1500)
+		s := servertest.Start(t, o)
+		testkit.Must(t, s.Connect(t).CreateTopic("live", 1))
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testkit.HangGuard)
 		defer cancel()
 		addr := s.Addr
 		all := liveConsumers(producers * each)
@@ -234,15 +223,10 @@ func TestFollowersSurviveKills(t *testing.T) {
 		for _, c := range all {
 			running.Go(func() { check(c.run(ctx, addr)) })
 		}
-		for i := 1; i <= kills && ctx.Err() == nil; i++ {
-			for ctx.Err() == nil && slowest(all) < int64(i*producers*each/(kills+1)) {
-				time.Sleep(time.Millisecond)
-			}
-			must(t, s.Kill())
-			s = s.Again(t)
-			if s.Addr != addr {
-				t.Fatal("another port")
-			}
+		for i := 1; i <= cuts; i++ {
+			check(testkit.Poll(ctx, func() bool { return fewestReceived(all) >= int64(i*producers*each/(cuts+1)) }))
+			testkit.Must(t, s.PowerCut())
+			s.Start()
 		}
 		running.Wait()
 		if !t.Failed() {
@@ -251,8 +235,8 @@ func TestFollowersSurviveKills(t *testing.T) {
 	})
 }
 
-// slowest is how many messages the consumer that has fewest has.
-func slowest(all []*liveConsumer) int64 {
+// fewestReceived is how many messages the consumer that has fewest has.
+func fewestReceived(all []*liveConsumer) int64 {
 	n := all[0].n.Load()
 	for _, c := range all {
 		n = min(n, c.n.Load())
@@ -261,7 +245,7 @@ func slowest(all []*liveConsumer) int64 {
 }
 
 // sameAsStored compares what consumers got with what is stored, and that with what was produced.
-func sameAsStored(t *testing.T, s *proc.Server, all []*liveConsumer, producers, each int) {
+func sameAsStored(t *testing.T, s *servertest.Server, all []*liveConsumer, producers, each int) {
 	t.Helper()
 	var stored []string
 	next := make(map[string]int)

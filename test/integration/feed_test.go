@@ -1,4 +1,4 @@
-package e2e
+package integration
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // A feed read as a FeedAPI client does: discovery, then a page after the other for every partition, with the cursor
@@ -142,17 +142,17 @@ func (f *feedReader) through(events int, happens func()) {
 	}
 }
 
-func TestFeedSurvivesKills(t *testing.T) {
+func TestFeedSurvivesPowerCuts(t *testing.T) {
 	t.Parallel()
-	k := keepUp(t, proc.Options{Args: smallSegments}, "")
-	f := &feedReader{T: t, topic: "numbers", ask: k.ask}
-	f.through(scale(100_000, 10_000, 2000), func() { mustKill(t, k.Server) })
+	s := startSingle(t, servertest.Options{})
+	f := &feedReader{T: t, topic: "numbers", ask: s.do}
+	f.through(testkit.BriefOrLong(2000, 10_000), s.crash)
 }
 
-// TestFeedSurvivesFailOver: cursors are good on every node, and after a change of leaders.
+// Cursors are good on every node, and after a change of leaders.
 func TestFeedSurvivesFailOver(t *testing.T) {
 	t.Parallel()
-	g := runGroup(t, 3, proc.Options{})
+	g := servertest.StartCluster(t, 3, servertest.Options{})
 	f := &feedReader{T: t, topic: "numbers", ask: func(method, target string, body []byte) testkit.Response {
 		if method == "GET" {
 			target += "&consistency=leader"
@@ -160,19 +160,19 @@ func TestFeedSurvivesFailOver(t *testing.T) {
 				target = "/feed/numbers?consistency=leader"
 			}
 		}
-		return g.any(method, target, body)
+		return g.Do(method, target, body)
 	}}
-	f.through(scale(20_000, 4000, 1000), func() {
-		leader := g.leader()
-		mustKill(t, leader.Server)
+	f.through(testkit.BriefOrLong(1000, 4000), func() {
+		leader := g.Leader()
+		g.Crash(leader)
 		for p := range f.cursors {
 			f.page(p)
 		}
-		g.start(leader)
+		g.Start(leader)
 	})
 	f.ask = func(method, target string, body []byte) testkit.Response { // everywhere, also where one may be behind
-		r, err := g.nodes[rand.IntN(3)].ask(method, target, body)
-		must(t, err)
+		r, err := g.Ask(g.Nodes[rand.IntN(3)], method, target, body)
+		testkit.Must(t, err)
 		return r
 	}
 	clear(f.read)

@@ -1,8 +1,4 @@
-package e2e
-
-// The client against real servers when things go wrong: lost answers, interrupts, a frozen leader.
-// Every line must come out exactly once. What does not need a cluster also runs against the last
-// release, because clients are upgraded before their servers.
+package integration
 
 import (
 	"bufio"
@@ -17,22 +13,30 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"ayder/internal/cli"
+	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
+// The client when things go wrong: lost responses, interrupts, a lost leader. Every line must come out exactly once.
+
+// eachRelease runs a test against this server and the released ones, because clients are upgraded before their servers.
+// Those are processes, but the client, which is what is tested, runs in this one.
 func eachRelease(t *testing.T, flags string, test func(t *testing.T, addr string)) {
 	t.Parallel()
-	o := proc.Options{Args: strings.Fields("--segment-bytes 4MiB --body-bytes 64KiB " + flags)}
-	t.Run("this", func(t *testing.T) { test(t, proc.Run(t, o).Addr) })
-	if !testing.Short() {
-		t.Run("released", func(t *testing.T) {
-			o.Bin = proc.V01.Binary(t)
-			test(t, proc.Run(t, o).Addr)
+	args := strings.Fields("--body-bytes 64KiB " + flags)
+	t.Run("this", func(t *testing.T) { test(t, servertest.Start(t, servertest.Options{Args: args}).Addr) })
+	for _, r := range proc.Releases {
+		t.Run(r.Version, func(t *testing.T) {
+			if testing.Short() {
+				t.Skip("builds a release")
+			}
+			test(t, proc.Run(t, proc.Options{Bin: r.Binary(t), Args: args}).Addr)
 		})
 	}
 }
@@ -110,14 +114,14 @@ func (c *clientRun) rest() string {
 func TestClientOutlivesLostAnswers(t *testing.T) {
 	eachRelease(t, "", func(t *testing.T, addr string) {
 		way := losingAnswers(t, addr)
-		mustAsk(t, way, countedLines(0, 2500), "produce", "t")
-		mustAsk(t, way, "2500", "produce", "t", "--whole")
-		mustAsk(t, way, "a:2501\nb:2502\n", "produce", "t", "--key-separator", ":")
-		mustAsk(t, way, "", "topic", "create", "u")
-		mustAsk(t, way, "", "topic", "grow", "t", "9")
-		mustAsk(t, way, `{"source":{"topic":"u"}}`, "query", "-")
-		mustBeSameLines(t, mustAsk(t, way, "", "consume", "t", "--group", "g", "--commit"), countedLines(0, 2503))
-		mustBeSameLines(t, mustAsk(t, addr, "", "consume", "t", "--group", "g"), "")
+		clitest.Must(t, way, countedLines(0, 2500), "produce", "t")
+		clitest.Must(t, way, "2500", "produce", "t", "--whole")
+		clitest.Must(t, way, "a:2501\nb:2502\n", "produce", "t", "--key-separator", ":")
+		clitest.Must(t, way, "", "topic", "create", "u")
+		clitest.Must(t, way, "", "topic", "grow", "t", "9")
+		clitest.Must(t, way, `{"source":{"topic":"u"}}`, "query", "-")
+		mustBeSameLines(t, clitest.Must(t, way, "", "consume", "t", "--group", "g", "--commit"), countedLines(0, 2503))
+		mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t", "--group", "g"), "")
 	})
 }
 
@@ -125,7 +129,7 @@ func TestClientOutlivesLostAnswers(t *testing.T) {
 func TestClientSendsBatchesToPartitionsInTurn(t *testing.T) {
 	eachRelease(t, "--partitions 7", func(t *testing.T, addr string) {
 		for _, topic := range []string{"new", "existing"} {
-			out := mustAsk(t, addr, countedLines(0, 14), "produce", "t", "--batch", "1", "--json-answer")
+			out := clitest.Must(t, addr, countedLines(0, 14), "produce", "t", "--batch", "1", "--json-answer")
 			for p := range 7 {
 				if strings.Count(out, fmt.Sprintf(`"partition":%d,`, p)) != 2 {
 					t.Fatalf("%s topic: partition %d did not get two batches:\n%s", topic, p, out)
@@ -137,18 +141,18 @@ func TestClientSendsBatchesToPartitionsInTurn(t *testing.T) {
 
 func TestClientProducesToATopicThatIsMadeAnew(t *testing.T) {
 	t.Parallel()
-	s := runSmall(t, proc.Options{Args: []string{"--partitions", "1"}})
-	mustAsk(t, s.Addr, "", "topic", "create", "t", "--partitions", "4")
+	s := servertest.Start(t, servertest.Options{Args: []string{"--partitions", "1"}})
+	clitest.Must(t, s.Addr, "", "topic", "create", "t", "--partitions", "4")
 	c := startClient(t, s.Addr, "produce t --batch 1 --json-answer")
 	fmt.Fprintln(c.in, "old")
 	c.line()
-	mustAsk(t, s.Addr, "", "topic", "delete", "t")
+	clitest.Must(t, s.Addr, "", "topic", "delete", "t")
 	fmt.Fprint(c.in, countedLines(0, 4))
 	c.in.Close()
 	if c.rest(); c.code != 0 {
 		t.Fatal(&c.said)
 	}
-	mustBeSameLines(t, mustAsk(t, s.Addr, "", "consume", "t"), countedLines(0, 4))
+	mustBeSameLines(t, clitest.Must(t, s.Addr, "", "consume", "t"), countedLines(0, 4))
 }
 
 // The first runs end within a batch, and the later ones have to split it.
@@ -157,12 +161,12 @@ func TestClientCompletesARunThatEndedEarly(t *testing.T) {
 		var input string
 		for _, n := range []int{3, 700, 2100, 2100} {
 			input = strings.ReplaceAll(countedLines(0, n), "\n", strings.Repeat("x", 100)+"\r\n")
-			mustAsk(t, addr, input, "produce", "t", "--idempotency-prefix", "run")
+			clitest.Must(t, addr, input, "produce", "t", "--idempotency-prefix", "run")
 		}
 		escaped := strings.Repeat("<", 60_000) + "\n"
-		mustAsk(t, addr, escaped, "produce", "t")
-		mustBeSameLines(t, mustAsk(t, addr, "", "consume", "t"), input+escaped)
-		out, code := ask(t, addr, "1\n\n\r\n\n2\n\n{\n", "produce", "t", "--json", "--batch=2",
+		clitest.Must(t, addr, escaped, "produce", "t")
+		mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), input+escaped)
+		out, code := clitest.Run(t, addr, "1\n\n\r\n\n2\n\n{\n", "produce", "t", "--json", "--batch=2",
 			"--idempotency-prefix=j")
 		if code != 1 || !strings.Contains(out, "appended 2 messages") || !strings.Contains(out, "lines 1 to 6 were") {
 			t.Errorf("blank lines: exit status %d: %s", code, out)
@@ -175,14 +179,14 @@ func TestClientCommitsWhatItPrinted(t *testing.T) {
 	for _, is := range []string{"next", "last"} {
 		t.Run(is, func(t *testing.T) {
 			eachRelease(t, "--commit-is "+is, func(t *testing.T, addr string) {
-				mustAsk(t, addr, countedLines(0, 200), "produce", "t", "--batch", "25")
+				clitest.Must(t, addr, countedLines(0, 200), "produce", "t", "--batch", "25")
 				const command = "consume t --group g --commit"
 				c := startClient(t, addr, command+" --follow")
 				got := c.line()
 				c.interrupt()
 				got += c.rest()
 				for _, limit := range []string{"1", "2", "60", "60", "0", "0"} {
-					got += mustAsk(t, addr, "", strings.Fields(command+" --limit "+limit)...)
+					got += clitest.Must(t, addr, "", strings.Fields(command+" --limit "+limit)...)
 				}
 				mustBeSameLines(t, got, countedLines(0, 200))
 			})
@@ -199,39 +203,59 @@ func TestClientStoresWhatItReadBeforeAnInterrupt(t *testing.T) {
 		if c.rest(); c.code != 1 || !strings.Contains(c.said.String(), "lines 1 to 1500 were appended") {
 			t.Errorf("exit status %d: %s", c.code, &c.said)
 		}
-		mustBeSameLines(t, mustAsk(t, addr, "", "consume", "t"), countedLines(0, 1500))
+		mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), countedLines(0, 1500))
 	})
 }
 
 func TestClientFollowsNewPartitions(t *testing.T) {
 	t.Parallel()
-	s := runSmall(t, proc.Options{Args: []string{"--partitions", "1"}})
-	mustAsk(t, s.Addr, "skipped\nold\n", "produce", "t")
+	s := servertest.Start(t, servertest.Options{Args: []string{"--partitions", "1"}})
+	clitest.Must(t, s.Addr, "skipped\nold\n", "produce", "t")
 	c := startClient(t, s.Addr, "consume t --follow --offset 1 --limit 2")
 	got := c.line()
-	mustAsk(t, s.Addr, "", "topic", "grow", "t", "2")
-	mustAsk(t, s.Addr, "new\n", "produce", "t", "--partition", "1")
+	clitest.Must(t, s.Addr, "", "topic", "grow", "t", "2")
+	clitest.Must(t, s.Addr, "new\n", "produce", "t", "--partition", "1")
 	mustBeSameLines(t, got+c.rest(), "old\nnew\n")
 }
 
-// The leader stands still with requests in its sockets, and then dies.
+func TestClientOutlivesPowerCuts(t *testing.T) {
+	t.Parallel()
+	s := startSingle(t, servertest.Options{Args: []string{"--partitions=1"}})
+	c := startClient(t, s.Addr, "produce t --batch 10 --retry 5m")
+	for i := range 600 {
+		fmt.Fprintln(c.in, i)
+		if i%200 == 100 {
+			s.crash()
+		}
+	}
+	c.in.Close()
+	if c.rest(); c.code != 0 {
+		t.Fatal(&c.said)
+	}
+	if got := clitest.Must(t, s.Addr, "", "consume", "t"); got != countedLines(0, 600) {
+		t.Errorf("%d lines came back, not the 600 that went in", strings.Count(got, "\n"))
+	}
+}
+
+// The leader is cut off with requests that it cannot commit, and then dies.
 func TestClientOutlivesAFailOver(t *testing.T) {
 	t.Parallel()
-	g := runGroup(t, 3, proc.Options{})
-	leader := g.leader()
-	servers := leader.Addr + "," + g.others(leader)[0].Addr + "," + g.others(leader)[1].Addr
-	mustAsk(t, servers, "0\n", "produce", "t")
+	g := servertest.StartCluster(t, 3, servertest.Options{Env: []string{cluster.Redirecting}})
+	leader := g.Leader()
+	servers := leader.Addr() + "," + g.Others(leader)[0].Addr() + "," + g.Others(leader)[1].Addr()
+	clitest.Must(t, servers, "0\n", "produce", "t")
 	consumer := startClient(t, servers, "consume t --group g --commit --follow --limit 3000 --retry 5m")
 	producer := startClient(t, servers, "produce t --batch 100 --retry 5m")
 	fmt.Fprint(producer.in, countedLines(1, 1500))
 	got := consumer.line() + consumer.line()
-	must(t, leader.Signal(syscall.SIGSTOP))
+	g.Isolate(leader)
 	fmt.Fprint(producer.in, countedLines(1500, 3000))
 	producer.in.Close()
-	mustKill(t, leader.Server)
+	g.Crash(leader)
 	got += consumer.rest() + producer.rest()
 	if consumer.code != 0 || producer.code != 0 {
 		t.Errorf("consume: %s; produce: %s", &consumer.said, &producer.said)
 	}
-	mustBeSameLines(t, got+mustAsk(t, servers, "", "consume", "t", "--group", "g", "--commit"), countedLines(0, 3000))
+	got += clitest.Must(t, servers, "", "consume", "t", "--group", "g", "--commit")
+	mustBeSameLines(t, got, countedLines(0, 3000))
 }

@@ -1,4 +1,4 @@
-package e2e
+package integration
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // CloudEvents that are sent again and again, in batches that are cut differently each time, to a server that is killed
@@ -18,8 +18,8 @@ import (
 // eventSender sends numbered events.
 type eventSender struct {
 	*testing.T
-	ask    func(method, target string, body []byte) testkit.Response // retries until it is answered
-	places map[int]float64                                           // where an event is, as it was told
+	ask     func(method, target string, body []byte) testkit.Response // retries until it is answered
+	offsets map[int]float64                                           // where an event is, as it was told
 }
 
 // batch sends events from first on as one batch of partition 0.
@@ -45,10 +45,10 @@ func (s *eventSender) batch(first, count int) {
 		if a.Offsets != nil {
 			at = a.Offsets[i]
 		}
-		if was, ok := s.places[first+i]; ok && was != at {
+		if was, ok := s.offsets[first+i]; ok && was != at {
 			s.Fatalf("event %d was at offset %v and is at %v", first+i, was, at)
 		}
-		s.places[first+i] = at
+		s.offsets[first+i] = at
 	}
 }
 
@@ -75,8 +75,8 @@ func (s *eventSender) through(events int, happens func()) {
 			s.Fatalf("%d of %d events: %s %v", seen, sent, r.String(), err)
 		}
 		for _, e := range page {
-			if e.ID != strconv.Itoa(e.Data.N) || s.places[e.Data.N] != float64(offset) {
-				s.Fatalf("event %+v is at offset %d, not %v", e, offset, s.places[e.Data.N])
+			if e.ID != strconv.Itoa(e.Data.N) || s.offsets[e.Data.N] != float64(offset) {
+				s.Fatalf("event %+v is at offset %d, not %v", e, offset, s.offsets[e.Data.N])
 			}
 			offset++
 			seen++
@@ -88,45 +88,37 @@ func (s *eventSender) through(events int, happens func()) {
 	}
 }
 
-const (
-	batchType   = "Content-Type: application/cloudevents-batch+json"
-	eventHeader = batchType + "\r\n"
-)
+const eventBatchHeader = "Content-Type: application/cloudevents-batch+json\r\n"
 
-func TestCloudEventsSurviveKills(t *testing.T) {
+func TestCloudEventsSurvivePowerCuts(t *testing.T) {
 	t.Parallel()
-	k := keepUp(t, proc.Options{Args: smallSegments}, eventHeader)
-	e := &eventSender{T: t, places: map[int]float64{}, ask: k.ask}
-	e.through(scale(100_000, 10_000, 3000), func() { mustKill(t, k.Server) })
+	s := startSingle(t, servertest.Options{})
+	s.c.Header += eventBatchHeader
+	e := &eventSender{T: t, offsets: map[int]float64{}, ask: s.do}
+	e.through(testkit.BriefOrLong(2000, 10_000), func() {
+		s.crash()
+		s.c.Header += eventBatchHeader
+	})
 }
 
 func TestCloudEventsSurviveFailOver(t *testing.T) {
 	t.Parallel()
-	g := runGroup(t, 3, proc.Options{})
-	e := &eventSender{T: t, places: map[int]float64{}, ask: func(method, target string,
-		body []byte,
-	) (r testkit.Response) {
-		g.eventually(method+" is answered", func() bool {
-			for _, n := range g.nodes {
-				c, err := testkit.Dial(n.http)
-				if err != nil {
-					continue
-				}
-				c.Header += eventHeader
-				r, err = c.Do(method, target, body)
-				c.Close()
-				if err == nil && final(&r) {
-					return true
-				}
-			}
-			return false
+	g := servertest.StartCluster(t, 3, servertest.Options{})
+	c := g.NewClient(0)
+	c.Header = eventBatchHeader
+	e := &eventSender{T: t, offsets: map[int]float64{}}
+	e.ask = func(method, target string, body []byte) (r testkit.Response) {
+		testkit.Eventually(t, "a node responds", func() bool {
+			var err error
+			r, err = c.Try(method, target, body)
+			return err == nil
 		})
 		return r
-	}}
-	e.through(scale(20_000, 4000, 2000), func() {
-		leader := g.leader()
-		mustKill(t, leader.Server)
+	}
+	e.through(testkit.BriefOrLong(1200, 4000), func() {
+		leader := g.Leader()
+		g.Crash(leader)
 		e.batch(0, 10) // known to the next one
-		g.start(leader)
+		g.Start(leader)
 	})
 }

@@ -1,0 +1,41 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"ayder/aof"
+	"ayder/internal/backup"
+	"ayder/internal/cli/clitest"
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+// Backups are taken while segments are filled, rewritten and dropped. Restoring needs real directories, and is tested
+// in test/e2e.
+func TestBackupWhileSpaceComesBack(t *testing.T) {
+	t.Parallel()
+	s := startSingle(t, servertest.Options{})
+	dest, c := t.TempDir(), s.Connect(t)
+	written := make(chan error, 1)
+	for round := 1; ; round++ {
+		go func() {
+			_, err := c.Produce("t", 0, testkit.Counted(round, 900_000))
+			written <- err
+		}()
+		clitest.Must(t, s.Addr, "", "backup", dest)
+		testkit.Must(t, <-written)
+		s.must("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"t","partition":0,"before_offset":%d}`, round-1))
+		var contents aof.Contents
+		testkit.Must(t, json.Unmarshal(s.must("GET", "/admin/backup", "").Body, &contents))
+		if contents.WholeFrom > 1 && round >= 12 {
+			break
+		} else if round == 500 {
+			t.Fatal("no space has come back")
+		}
+	}
+	if found, err := backup.Verify(dest); err != nil || !found.OK() {
+		t.Errorf("%+v, %v", found, err)
+	}
+}

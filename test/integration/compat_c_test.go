@@ -1,0 +1,54 @@
+package integration
+
+import (
+	"strings"
+	"testing"
+
+	"ayder/internal/cli/clitest"
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+func TestServerLikeC(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{
+		Env: []string{"RF_COMPAT=c", "RF_BEARER_TOKENS=dev@50000:50000:1000000"},
+	})
+	c := s.Connect(t)
+	var got struct {
+		Batch    uint64 `json:"batch_id"`
+		Synced   uint64 `json:"last_synced_batch_id"`
+		Bytes    int64  `json:"sealed_bytes_after"`
+		Finished bool
+		Count    int
+	}
+	ask := func(method, path, body string) {
+		t.Helper()
+		r := c.MustDo(t, method, path, body)
+		testkit.Must(t, r.JSON(&got))
+	}
+	ask("POST", "/broker/topics/t/produce?partition=0", "kept")
+	ask("GET", "/admin/sealed/status", "")
+	testkit.Eventually(t, "a pass", func() bool {
+		ask("POST", "/admin/sealed/gc", `{"max_age_ms":1,"max_bytes":1}`)
+		return got.Finished
+	})
+	ask("GET", "/broker/consume/t/g/0", "")
+	if got.Batch == 0 || got.Synced != got.Batch || got.Bytes == 0 || got.Count != 1 {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestClientIsNotMisledByCompat(t *testing.T) {
+	t.Parallel()
+	u := typist{t, servertest.Start(t, servertest.Options{Env: []string{"RF_COMPAT=c"}}).Addr}
+	u.pipe("", "kv put n k v")
+	for command, want := range map[string]int{
+		"kv get n missing": 4, "kv put n k v --cas 0": 5, "consume missing --partition 0": 4, "produce t --json": 1,
+	} {
+		out, code := clitest.Run(t, u.addr, "no JSON", strings.Fields(command)...)
+		if code != want || want == 4 && !strings.Contains(out, "404") {
+			t.Errorf("%s: status %d: %s", command, code, out)
+		}
+	}
+}
