@@ -1,4 +1,4 @@
-package kafka
+package kafka_test
 
 import (
 	"bytes"
@@ -11,8 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/kafkawire"
+	"ayder/kafka"
 	"ayder/kafka/recordbatch"
+	"ayder/server/servertest"
 )
 
 func framed(request []byte) []byte {
@@ -20,13 +22,13 @@ func framed(request []byte) []byte {
 }
 
 func TestBadRequestsEndTheirConnection(t *testing.T) {
-	eachSetup(t, func(t *testing.T, o proc.Options) {
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		o.Args = append(o.Args, "--head-timeout", "1s")
 		s := run(t, o)
 		good := encode(&kmsg.MetadataRequest{Version: 1, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}})
 		const produceHead = "\x00\x00\x00\x03\x00\x00\x00\x07\x00\x00" + "\xff\xff\x00\x01\x00\x00\x00\x00"
 		echo := producing(strings.Repeat("t", 30_000))
-		echo.Topics = slices.Repeat(echo.Topics, requestBytesMax/30_000+1)
+		echo.Topics = slices.Repeat(echo.Topics, kafka.RequestBytesMax/30_000+1)
 		cases := map[string][]byte{
 			"nothing":              nil,
 			"half a size":          good[:2],
@@ -58,19 +60,20 @@ func TestBadRequestsEndTheirConnection(t *testing.T) {
 
 func TestBadBatchesAreRefused(t *testing.T) {
 	t.Parallel()
-	s := run(t, proc.Options{})
+	s := run(t, servertest.Options{})
 	p := dial(t, s.kafka)
 	want(t, "creation", p.create("t", 4), 0)
 	changed := values("a")
 	changed[len(changed)-2]++
 	var zeros bytes.Buffer
 	w := gzip.NewWriter(&zeros)
-	_, _ = w.Write(make([]byte, 64<<20))
-	must(t, w.Close())
+	_, _ = w.Write(make([]byte, 8<<20))
+	testkit.Must(t, w.Close())
 	bomb := append(values("a")[:61], zeros.Bytes()...)
 	bomb[22] = byte(recordbatch.Gzip)
+	large := values(strings.Repeat("v", 1<<20+1))
 	got := ask[*kmsg.ProduceResponse](p,
-		producing("t", changed, reseal(bomb), values(strings.Repeat("v", 9<<20)), values("good"), values("nowhere")))
+		producing("t", changed, kafkawire.Seal(bomb), large, values("good"), values("nowhere")))
 	for i, code := range []int16{corruptMessage, messageTooLarge, messageTooLarge, 0, unknownTopicOrPartition} {
 		want(t, "error", got.Topics[0].Partitions[i].ErrorCode, code)
 	}
@@ -79,15 +82,15 @@ func TestBadBatchesAreRefused(t *testing.T) {
 	inTransaction := producing("t", values("a"))
 	inTransaction.TransactionID = new("x")
 	r := ask[*kmsg.ProduceResponse](p, inTransaction).Topics[0].Partitions[0]
-	want(t, "a transaction", text(r.ErrorMessage), errTransactions.Error())
+	want(t, "a transaction", *r.ErrorMessage, kafka.ErrTransactions.Error())
 }
 
 // A request larger than the whole budget for uploads is served while it is alone. Others wait their turn.
 func TestUploadsTakeTurns(t *testing.T) {
 	t.Parallel()
-	s := run(t, proc.Options{Args: []string{"--upload-bytes", "1MiB"}})
+	s := run(t, servertest.Options{Args: []string{"--upload-bytes", "1MiB"}})
 	want(t, "creation", dial(t, s.kafka).create("t", 3), 0)
-	req := producing("t", slices.Repeat([][]byte{values(strings.Repeat("v", 4<<20))}, 3)...)
+	req := producing("t", slices.Repeat([][]byte{values(strings.Repeat("v", 1<<19))}, 3)...)
 	var peers []peer
 	for range 3 {
 		p, request := dial(t, s.kafka), encode(req)
@@ -100,46 +103,16 @@ func TestUploadsTakeTurns(t *testing.T) {
 	want(t, "records", len(peers[0].valuesIn("t", 2)), 3)
 }
 
-// The parts of a request that are not left to kmsg: its header, the counts of a Produce, the topics of a member.
-func FuzzRequest(f *testing.F) {
-	for version := range int16(12) {
-		req := producing("t", values("a"), nil)
-		req.Version = max(version, produceVersionMin)
-		f.Add(encode(req)[sizeBytes:])
-	}
-	f.Add(encode(&kmsg.JoinGroupRequest{
-		ProtocolType: consumerProtocol, Protocols: []kmsg.JoinGroupRequestProtocol{{Metadata: subscription("t")}},
-	})[sizeBytes:])
-	f.Fuzz(func(t *testing.T, request []byte) {
-		if len(request) < headerBytesMin || findAPI(readHeader(request)) == nil {
-			return
-		}
-		req := kmsg.RequestForKey(int16(readHeader(request).key))
-		_, body, ok := splitRequest(request, req)
-		switch req := req.(type) {
-		case *kmsg.ProduceRequest:
-			plausible := plausibleProduce(body, req.IsFlexible())
-			if ok && req.ReadFrom(body) == nil && !plausible && len(body) < produceEntriesMax {
-				t.Fatal("a Produce that kmsg decodes is not plausible")
-			}
-		case *kmsg.JoinGroupRequest:
-			if ok && req.ReadFrom(body) == nil && len(subscribed(req)) > len(body) {
-				t.Fatal("more topics than bytes")
-			}
-		}
-	})
-}
-
 // A member may wait for its group for minutes. If it kept its share of the budget for uploads meanwhile, it would hold
 // up all large writes, and the very members that it waits for.
 func TestWaitingMembersHoldUpNoUploads(t *testing.T) {
 	t.Parallel()
-	s := run(t, proc.Options{Args: []string{"--upload-bytes", "1MiB"}})
+	s := run(t, servertest.Options{Args: []string{"--upload-bytes", "1MiB"}})
 	first, second, writer := dial(t, s.kafka), dial(t, s.kafka), dial(t, s.kafka)
 	want(t, "creation", writer.create("t", 1), 0)
-	large := strings.Repeat("v", 2*smallRequestBytes)
+	large := strings.Repeat("v", 2*kafka.SmallRequestBytes)
 	join := func(id string) *kmsg.JoinGroupRequest {
-		req := joining(id, "t")
+		req := kafka.Joining(id, "t")
 		req.Version, req.Protocols[0].Metadata = 3, append(req.Protocols[0].Metadata, large...)
 		return req
 	}
@@ -156,7 +129,7 @@ func TestWaitingMembersHoldUpNoUploads(t *testing.T) {
 // A fetch that waits keeps a subscription for each of its partitions. Only the number of partitions bounds that.
 func TestFetchReadsARepeatedPartitionOnce(t *testing.T) {
 	t.Parallel()
-	p := dial(t, run(t, proc.Options{}).kafka)
+	p := dial(t, run(t, servertest.Options{}).kafka)
 	want(t, "creation", p.create("t", 1), 0)
 	req := fetching("t", 0, 0, 1)
 	req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, 30_000)

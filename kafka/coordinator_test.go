@@ -11,6 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+func want[T comparable](t *testing.T, what string, got, wanted T) {
+	t.Helper()
+	if got != wanted {
+		t.Fatalf("%s: %v, want %v", what, got, wanted)
+	}
+}
+
 func subscription(topics ...string) []byte {
 	return (&kmsg.ConsumerMemberMetadata{Topics: topics}).AppendTo(nil)
 }

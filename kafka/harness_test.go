@@ -1,8 +1,8 @@
-package kafka
+package kafka_test
 
 import (
 	"encoding/binary"
-	"hash/crc32"
+	"fmt"
 	"io"
 	"math"
 	"net"
@@ -14,54 +14,85 @@ import (
 
 	"ayder/internal/record"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/kafkawire"
 	"ayder/internal/testkit/proc"
+	"ayder/kafka"
 	"ayder/kafka/recordbatch"
+	"ayder/server/servertest"
 )
 
-// These tests speak the protocol to the real program, request by request. Real clients are in tools/kafka.
+// These tests speak the protocol to whole nodes, request by request. Real clients are in tools/kafka.
 
-func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestMain(m *testing.M) {
+	testkit.RunAtOnce(8)
+	os.Exit(proc.Main(m))
 }
+
+// Values of the protocol, by their names in it.
+const (
+	acksAll    = -1
+	acksNone   = 0
+	acksLeader = 1
+
+	offsetOutOfRange         = 1
+	corruptMessage           = 2
+	unknownTopicOrPartition  = 3
+	notLeaderOrFollower      = 6
+	messageTooLarge          = 10
+	notCoordinator           = 16
+	notEnoughReplicas        = 19
+	invalidRequiredAcks      = 21
+	rebalanceInProgress      = 27
+	topicAuthorizationFailed = 29
+	groupAuthorizationFailed = 30
+	outOfOrderSequenceNumber = 45
+	saslAuthenticationFailed = 58
+	unknownProducerID        = 59
+)
 
 func want[T comparable](t testing.TB, what string, got, wanted T) {
 	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: %v, want %v", what, got, wanted)
-	}
+	testkit.Must(t, differs(what, got, wanted))
 }
 
-// server is the program with a listener for Kafka's clients.
+func differs[T comparable](what string, got, wanted T) error {
+	if got != wanted {
+		return fmt.Errorf("%s: %v, want %v", what, got, wanted)
+	}
+	return nil
+}
+
+// listen adds a flag with a free address to a node's, and returns the address.
+func listen(t testing.TB, args *[]string, flag string) string {
+	addr := testkit.MustFreeAddr(t)
+	*args = append(*args, flag, addr)
+	return addr
+}
+
+// server is a node with a listener for Kafka's clients.
 type server struct {
-	*proc.Server
+	*servertest.Server
 	kafka string
 }
 
-func withListener(t testing.TB, o proc.Options) (proc.Options, string) {
-	addr, err := testkit.FreeAddr()
-	must(t, err)
-	o.Args = append([]string{"--kafka-listen", addr, "--segment-bytes", "32MiB"}, o.Args...)
-	o.DefaultSizes = true
-	return o, addr
+func run(t testing.TB, o servertest.Options) server {
+	addr := listen(t, &o.Args, "--kafka-listen")
+	return server{servertest.Start(t, o), addr}
 }
 
-func run(t testing.TB, o proc.Options) server {
-	o, addr := withListener(t, o)
-	return server{proc.Run(t, o), addr}
-}
-
-// eachSetup runs a test on each backend, and on io_uring with four loops too.
-func eachSetup(t *testing.T, test func(*testing.T, proc.Options)) {
+// eachSetup runs a test on each backend, and on io_uring with four loops too, side by side.
+func eachSetup(t *testing.T, test func(*testing.T, servertest.Options)) {
 	t.Parallel()
-	for _, backend := range proc.Backends(t) {
-		t.Run(backend, func(t *testing.T) { test(t, proc.Options{Backend: backend}) })
+	with := func(name string, o servertest.Options) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, o)
+		})
+	}
+	for _, backend := range servertest.Backends() {
+		with(backend, servertest.Options{Backend: backend})
 		if backend == "uring" {
-			t.Run("four loops", func(t *testing.T) { test(t, proc.Options{Args: []string{"--loops", "4"}}) })
+			with("four loops", servertest.Options{Args: []string{"--loops", "4"}})
 		}
 	}
 }
@@ -75,42 +106,31 @@ type peer struct {
 func dial(t testing.TB, addr string) peer {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
-	must(t, conn.SetDeadline(time.Now().Add(3*testkit.HangGuard)))
+	testkit.Must(t, conn.SetDeadline(time.Now().Add(3*testkit.HangGuard)))
 	return peer{conn, t}
 }
 
 // encode frames a request, in the highest version that is served unless it has one.
 func encode(req kmsg.Request) []byte {
-	for _, a := range apis {
-		if int16(a.key) == req.Key() && req.GetVersion() == 0 {
-			req.SetVersion(a.max)
-		}
+	if req.GetVersion() == 0 {
+		req.SetVersion(kafka.VersionMax(req))
 	}
-	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("test")).AppendRequest(nil, req, 7)
+	return kafkawire.Encode(req)
 }
 
 func (p peer) send(req kmsg.Request) {
 	p.t.Helper()
 	_, err := p.Write(encode(req))
-	must(p.t, err)
+	testkit.Must(p.t, err)
 }
 
 func receive[A kmsg.Response](p peer, req kmsg.Request) A {
 	p.t.Helper()
-	var size [sizeBytes]byte
-	_, err := io.ReadFull(p, size[:])
-	must(p.t, err)
-	b := make([]byte, binary.BigEndian.Uint32(size[:]))
-	_, err = io.ReadFull(p, b)
-	must(p.t, err)
-	resp := req.ResponseKind()
-	if b = b[4:]; resp.IsFlexible() && req.Key() != int16(kmsg.ApiVersions) {
-		b = b[1:]
-	}
-	must(p.t, resp.ReadFrom(b))
-	return resp.(A)
+	resp, err := kafkawire.Receive[A](p, req)
+	testkit.Must(p.t, err)
+	return resp
 }
 
 func ask[A kmsg.Response](p peer, req kmsg.Request) A {
@@ -151,18 +171,12 @@ func values(all ...string) []byte {
 	return batchOf(records...)
 }
 
-func reseal(batch []byte) []byte {
-	binary.BigEndian.PutUint32(batch[8:], uint32(len(batch)-12))
-	binary.BigEndian.PutUint32(batch[17:], crc32.Checksum(batch[21:], crc32.MakeTable(crc32.Castagnoli)))
-	return batch
-}
-
 // from makes a batch that of an idempotent producer.
 func from(producer int64, sequence int, batch []byte) []byte {
 	binary.BigEndian.PutUint64(batch[43:], uint64(producer))
 	binary.BigEndian.PutUint16(batch[51:], 0)
 	binary.BigEndian.PutUint32(batch[53:], uint32(sequence))
-	return reseal(batch)
+	return kafkawire.Seal(batch)
 }
 
 // producing writes a batch to each partition from 0 on.
@@ -192,22 +206,10 @@ func (p peer) fetch(topic string, partition int32, offset int64) kmsg.FetchRespo
 	return ask[*kmsg.FetchResponse](p, fetching(topic, partition, offset, 0)).Topics[0].Partitions[0]
 }
 
-// recordsOf decodes the batches of an answer with kmsg, which shares no code with package recordbatch.
-func recordsOf(t testing.TB, batches []byte) (all []kmsg.Record) {
+func recordsOf(t testing.TB, batches []byte) []kafkawire.Record {
 	t.Helper()
-	for len(batches) > 0 {
-		var b kmsg.RecordBatch
-		must(t, b.ReadFrom(batches))
-		batches = batches[12+b.Length:]
-		for rest := b.Records; len(rest) > 0; {
-			size, n := binary.Varint(rest)
-			var r kmsg.Record
-			must(t, r.ReadFrom(rest[:n+int(size)]))
-			r.TimestampDelta64 += b.FirstTimestamp
-			r.OffsetDelta += int32(b.FirstOffset)
-			all, rest = append(all, r), rest[n+int(size):]
-		}
-	}
+	all, err := kafkawire.DecodeBatches(batches)
+	testkit.Must(t, err)
 	return all
 }
 
@@ -218,7 +220,7 @@ func (p peer) valuesIn(topic string, partition int32) (all []string) {
 		got := p.fetch(topic, partition, int64(len(all)))
 		want(p.t, "error of a fetch", got.ErrorCode, 0)
 		for _, r := range recordsOf(p.t, got.RecordBatches) {
-			want(p.t, "offset", int(r.OffsetDelta), len(all))
+			want(p.t, "offset", int(r.Offset), len(all))
 			all = append(all, string(r.Value))
 		}
 		if int64(len(all)) == got.HighWatermark {
@@ -247,7 +249,7 @@ func (p peer) commit(group, topic string, offset int64) int16 {
 
 func (p peer) logIn(password string) int16 {
 	p.t.Helper()
-	handshake := &kmsg.SASLHandshakeRequest{Mechanism: mechanism}
+	handshake := &kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}
 	want(p.t, "handshake", ask[*kmsg.SASLHandshakeResponse](p, handshake).ErrorCode, 0)
 	req := &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00anybody\x00" + password)}
 	return ask[*kmsg.SASLAuthenticateResponse](p, req).ErrorCode

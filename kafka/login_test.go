@@ -1,26 +1,27 @@
-package kafka
+package kafka_test
 
 import (
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/kafkawire"
+	"ayder/kafka"
+	"ayder/server/servertest"
 )
 
 func TestTokens(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
 	const tokens = "root\nreader@read\nshop@read+write/shop.\nslow@write;rate=20/s;burst=1\n"
-	must(t, os.WriteFile(file, []byte(tokens), 0o600))
-	s := run(t, proc.Options{Args: []string{"--bearer-tokens-file", file}})
+	testkit.Must(t, os.WriteFile(file, []byte(tokens), 0o600))
+	s := run(t, servertest.Options{Args: []string{"--bearer-tokens-file", file}})
 	as := func(token string) peer {
 		p := dial(t, s.kafka)
 		want(t, "login", p.logIn(token), 0)
@@ -46,15 +47,15 @@ func TestTokens(t *testing.T) {
 	want(t, "a write beyond it", shop.produce("bank", values("v")).ErrorCode, topicAuthorizationFailed)
 	want(t, "a read beyond it", shop.fetch("bank", 0, 0).ErrorCode, topicAuthorizationFailed)
 	want(t, "a commit beyond it", shop.commit("g", "bank", 0), topicAuthorizationFailed)
-	want(t, "a member beyond it", ask[*kmsg.JoinGroupResponse](shop, joining("", "bank")).ErrorCode,
+	want(t, "a member beyond it", ask[*kmsg.JoinGroupResponse](shop, kafka.Joining("", "bank")).ErrorCode,
 		groupAuthorizationFailed)
-	first := joining("", "bank")
+	first := kafka.Joining("", "bank")
 	first.Version, first.RebalanceTimeoutMillis = 3, 1
 	want(t, "a member", ask[*kmsg.JoinGroupResponse](reader, first).ErrorCode, 0)
 	first.RebalanceTimeoutMillis = 60_000
 	reader.send(first)
 	testkit.Eventually(t, "the group of others is closed to a prefix", func() bool {
-		return ask[*kmsg.JoinGroupResponse](shop, joining("", "shop.a")).ErrorCode == groupAuthorizationFailed
+		return ask[*kmsg.JoinGroupResponse](shop, kafka.Joining("", "shop.a")).ErrorCode == groupAuthorizationFailed
 	})
 
 	slow := as("slow")
@@ -62,9 +63,8 @@ func TestTokens(t *testing.T) {
 		want(t, "a write over the rate", slow.produce("bank", values("v")).ErrorCode, 0)
 	}
 
-	must(t, os.WriteFile(file, []byte("root\n"), 0o600))
-	must(t, s.Signal(syscall.SIGHUP))
-	must(t, s.WaitLog("tokens reloaded", testkit.HangGuard))
+	testkit.Must(t, os.WriteFile(file, []byte("root\n"), 0o600))
+	s.Reload()
 	shop.send(&kmsg.MetadataRequest{})
 	shop.wantEnd("a token that is gone")
 	want(t, "a token that has stayed", root.fetch("bank", 0, 0).HighWatermark, 5)
@@ -72,22 +72,22 @@ func TestTokens(t *testing.T) {
 
 func TestHandshakeOfVersion0(t *testing.T) {
 	t.Parallel()
-	p := dial(t, run(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=root"}}).kafka)
-	_, err := exchange(p, &kmsg.SASLHandshakeRequest{Mechanism: mechanism})
-	must(t, err)
+	p := dial(t, run(t, servertest.Options{Env: []string{"RF_BEARER_TOKENS=root"}}).kafka)
+	_, err := kafkawire.Ask[kmsg.Response](p, &kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"})
+	testkit.Must(t, err)
 	_, err = p.Write(framed([]byte("\x00\x00root")))
-	must(t, err)
-	_, err = io.ReadFull(p, make([]byte, sizeBytes))
-	must(t, err)
+	testkit.Must(t, err)
+	_, err = io.ReadFull(p, make([]byte, 4))
+	testkit.Must(t, err)
 	want(t, "creation", p.create("t", 1), 0)
 }
 
 // A request that comes slowly keeps its share of the budget for uploads, a large one for over an hour.
 func TestReadersHoldUpNoWrites(t *testing.T) {
 	t.Parallel()
-	s := run(t, proc.Options{
+	s := run(t, servertest.Options{
 		Env:  []string{"RF_BEARER_TOKENS=root:reader@read"},
-		Args: []string{"--upload-bytes", "1MiB", "--head-timeout", "1h"},
+		Args: []string{"--upload-bytes=1MiB", "--body-bytes=2MiB", "--segment-bytes=8MiB", "--head-timeout=1h"},
 	})
 	as := func(token string) peer {
 		p := dial(t, s.kafka)
@@ -96,16 +96,16 @@ func TestReadersHoldUpNoWrites(t *testing.T) {
 	}
 	root, large := as("root"), strings.Repeat("v", 1<<20)
 	want(t, "creation", root.create("t", 1), 0)
-	join := joining("", "t")
-	join.Protocols[0].Metadata = append(join.Protocols[0].Metadata, large[:2*smallRequestBytes]...)
+	join := kafka.Joining("", "t")
+	join.Protocols[0].Metadata = append(join.Protocols[0].Metadata, large[:2*kafka.SmallRequestBytes]...)
 	for _, req := range []kmsg.Request{producing("t", values(large)), join} {
 		// The beginning comes with another request, whose answer shows that the server has seen it.
 		reader, first, request := as("reader"), &kmsg.ApiVersionsRequest{}, encode(req)
 		_, err := reader.Write(append(encode(first), request[:100]...))
-		must(t, err)
+		testkit.Must(t, err)
 		receive[*kmsg.ApiVersionsResponse](reader, first)
-		must(t, root.SetDeadline(time.Now().Add(testkit.HangGuard)))
+		testkit.Must(t, root.SetDeadline(time.Now().Add(testkit.HangGuard)))
 		want(t, "a large write meanwhile", root.produce("t", values(large)).ErrorCode, 0)
-		must(t, reader.Close())
+		testkit.Must(t, reader.Close())
 	}
 }

@@ -1,4 +1,4 @@
-package kafka
+package kafka_test
 
 import (
 	"encoding/json"
@@ -10,13 +10,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/internal/backup"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/kafka"
+	"ayder/server/servertest"
 )
 
-func TestBothFacesShowTheSameRecords(t *testing.T) {
-	eachSetup(t, func(t *testing.T, o proc.Options) {
+func TestBothFrontEndsShowTheSameRecords(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
 		p, http := dial(t, s.kafka), s.Connect(t)
 		want(t, "creation", p.create("t", 1), 0)
@@ -27,12 +29,12 @@ func TestBothFacesShowTheSameRecords(t *testing.T) {
 			record.Record{TimeMs: 4},
 		)).ErrorCode, 0)
 		_, err := http.Post("/broker/topics/t/produce?key=web&ts_ms=9", []byte("from HTTP"))
-		must(t, err)
+		testkit.Must(t, err)
 
 		var lines []string
 		for _, r := range recordsOf(t, p.fetch("t", 0, 0).RecordBatches) {
 			lines = append(lines, fmt.Sprintf("%d %q %t %q %t %q",
-				r.TimestampDelta64, r.Key, r.Key == nil, r.Value, r.Value == nil, r.Headers))
+				r.TimeMs, r.Key, r.Key == nil, r.Value, r.Value == nil, r.Headers))
 		}
 		want(t, "records", strings.Join(lines, "\n"), `5 "k" false "v" false [{"h" "1"} {"h" "2"}]
 3 "" false "" true []
@@ -40,9 +42,9 @@ func TestBothFacesShowTheSameRecords(t *testing.T) {
 9 "web" false "from HTTP" false []`)
 
 		r, err := http.Get("/broker/consume/t/g/0?offset=0&limit=3")
-		must(t, err)
+		testkit.Must(t, err)
 		var page struct{ Messages json.RawMessage }
-		must(t, r.JSON(&page))
+		testkit.Must(t, r.JSON(&page))
 		want(t, "page", string(page.Messages), `[`+
 			`{"offset":0,"partition":0,"value":"v","key":"k","ts_ms":5,"headers":{"h":"1","h":"2"}},`+
 			`{"offset":1,"partition":0,"value":null,"key":"","ts_ms":3},`+
@@ -51,10 +53,10 @@ func TestBothFacesShowTheSameRecords(t *testing.T) {
 		for _, offset := range []int64{3, 1} { // unlike a commit over HTTP, one may go back
 			want(t, "commit", p.commit("g", "t", offset), 0)
 			got, err := http.Consume("t", 0, 0, "")
-			must(t, err)
+			testkit.Must(t, err)
 			r, err := http.Get("/broker/consume/t/g/0")
-			must(t, err)
-			must(t, r.JSON(&got))
+			testkit.Must(t, err)
+			testkit.Must(t, r.JSON(&got))
 			want(t, "committed", got.Committed, uint64(offset))
 		}
 		want(t, "commit beyond the end", p.commit("g", "t", 5), offsetOutOfRange)
@@ -64,8 +66,9 @@ func TestBothFacesShowTheSameRecords(t *testing.T) {
 // Requests that are sent without waiting are stored and answered in order, over all loops and in any size, and each
 // batch once however often it comes: before its commit, after it, and after a crash.
 func TestPipelinedBatchesAreStoredOnce(t *testing.T) {
-	eachSetup(t, func(t *testing.T, o proc.Options) {
-		const partitions, rounds = 5, 60
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
+		const partitions = 5
+		rounds := testkit.BriefOrLong(14, 60)
 		s := run(t, o)
 		p := dial(t, s.kafka)
 		want(t, "creation", p.create("t", partitions), 0)
@@ -73,7 +76,7 @@ func TestPipelinedBatchesAreStoredOnce(t *testing.T) {
 		value := func(round int) string { return strconv.Itoa(round) + strings.Repeat(".", round%7*round%4*100_000) }
 		request := func(round int) *kmsg.ProduceRequest {
 			req := producing("t", slices.Repeat([][]byte{from(id, round, values(value(round)))}, partitions)...)
-			req.Version = int16(produceVersionMin + round%9)
+			req.Version = int16(kafka.ProduceVersionMin + round%9)
 			return req
 		}
 		check := func(p peer, round int) {
@@ -90,8 +93,8 @@ func TestPipelinedBatchesAreStoredOnce(t *testing.T) {
 			check(p, i/2)
 		}
 
-		must(t, s.Kill())
-		s.Server = s.Again(t)
+		testkit.Must(t, s.PowerCut())
+		s.Start()
 		p = dial(t, s.kafka)
 		p.send(request(rounds - 5))
 		check(p, rounds-5)
@@ -100,9 +103,9 @@ func TestPipelinedBatchesAreStoredOnce(t *testing.T) {
 		want(t, "a stranger behind a refusal", p.produce("t", from(id+1, 1, values("x"))).ErrorCode,
 			outOfOrderSequenceNumber)
 
-		must(t, s.Stop()) // with a checkpoint
-		must(t, s.CheckData())
-		s.Server = s.Again(t)
+		testkit.Must(t, s.Stop()) // with a checkpoint
+		s.repair(t, backup.Repair{})
+		s.Start()
 		p = dial(t, s.kafka)
 		p.send(request(rounds - 1))
 		check(p, rounds-1)
@@ -118,7 +121,7 @@ func TestPipelinedBatchesAreStoredOnce(t *testing.T) {
 
 func TestAcks(t *testing.T) {
 	t.Parallel()
-	s := run(t, proc.Options{})
+	s := run(t, servertest.Options{})
 	p := dial(t, s.kafka)
 	want(t, "creation", p.create("t", 1), 0)
 	with := func(acks int16, topic string) *kmsg.ProduceRequest {
@@ -134,7 +137,7 @@ func TestAcks(t *testing.T) {
 	want(t, "acks=2", result(with(2, "t")).ErrorCode, invalidRequiredAcks)
 
 	_, err := s.Connect(t).Post("/broker/topics", []byte(`{"name":"fast","partitions":1,"mode":"rocket"}`))
-	must(t, err)
+	testkit.Must(t, err)
 	want(t, "acks=all in memory", result(with(acksAll, "fast")).ErrorCode, invalidRequiredAcks)
 	got := result(with(acksLeader, "fast"))
 	want(t, "acks=1 in memory", got.ErrorCode, 0)
@@ -145,7 +148,7 @@ func TestAcks(t *testing.T) {
 }
 
 func TestFetchWaits(t *testing.T) {
-	eachSetup(t, func(t *testing.T, o proc.Options) {
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
 		writer, p := dial(t, s.kafka), dial(t, s.kafka)
 		want(t, "creation", p.create("t", 1), 0)
@@ -177,39 +180,38 @@ func TestFetchWaits(t *testing.T) {
 		want(t, "creation", p.create("t", 1), 0)
 		req = fetching("t", 0, 0, 60_000)
 		p.send(req)
-		s.awaitWaiting(t, 1)
+		awaitWaiting(t, s.Addr, 1)
 		stopped := make(chan error)
 		go func() { stopped <- s.Stop() }()
 		want(t, "error when the server stops", answer(req).ErrorCode, 0)
-		must(t, <-stopped)
+		testkit.Must(t, <-stopped)
 	})
 }
 
-// awaitWaiting waits until the metrics count so many long polls.
-func (s server) awaitWaiting(t *testing.T, n int) {
+// awaitWaiting waits until the metrics count n long polls.
+func awaitWaiting(t *testing.T, addr string, n int) {
 	t.Helper()
-	http := s.Connect(t)
 	testkit.Eventually(t, "the fetches wait", func() bool {
-		r, err := http.Get("/metrics")
-		must(t, err)
+		r, err := testkit.Ask(addr, "GET", "/metrics", nil)
+		testkit.Must(t, err)
 		return strings.Contains(string(r.Body), fmt.Sprintf("\nayder_long_polls_waiting %d\n", n))
 	})
 }
 
 // A client with acks=0 hangs up as soon as it has sent everything.
 func TestWritesBeforeAHangUpAreStored(t *testing.T) {
-	eachSetup(t, func(t *testing.T, o proc.Options) {
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		const count = 500
 		s := run(t, o)
 		p, writer := dial(t, s.kafka), dial(t, s.kafka)
 		want(t, "creation", p.create("t", 2), 0)
 		for i := range count {
-			batch := values(strings.Repeat("v", i%50/49*2*smallRequestBytes))
+			batch := values(strings.Repeat("v", i%50/49*2*kafka.SmallRequestBytes))
 			req := producing("t", batch, batch)
 			req.Acks = acksNone
 			writer.send(req)
 		}
-		must(t, writer.Close())
+		testkit.Must(t, writer.Close())
 		testkit.Eventually(t, "all are stored", func() bool {
 			return p.fetch("t", 0, 0).HighWatermark == count && p.fetch("t", 1, 0).HighWatermark == count
 		})
@@ -218,7 +220,7 @@ func TestWritesBeforeAHangUpAreStored(t *testing.T) {
 
 // What comes in several partitions, of several loops, adds up to min_bytes.
 func TestFetchWaitsForSeveralPartitions(t *testing.T) {
-	eachSetup(t, func(t *testing.T, o proc.Options) {
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		const partitions = 4
 		s := run(t, o)
 		writer, p := dial(t, s.kafka), dial(t, s.kafka)
@@ -229,7 +231,7 @@ func TestFetchWaitsForSeveralPartitions(t *testing.T) {
 		}
 		req.MinBytes = 2 * partitions * 1000
 		p.send(req)
-		s.awaitWaiting(t, 1)
+		awaitWaiting(t, s.Addr, 1)
 		for range 2 {
 			batches := slices.Repeat([][]byte{values(strings.Repeat("v", 1000))}, partitions)
 			ask[*kmsg.ProduceResponse](writer, producing("t", batches...))

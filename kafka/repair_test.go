@@ -1,56 +1,55 @@
-package kafka
+package kafka_test
 
 import (
 	"bytes"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/internal/backup"
+	"ayder/internal/cli/clitest"
 	"ayder/internal/record"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
 )
 
-// tool runs a command of the program against the server.
-func (s server) tool(t *testing.T, args ...string) {
+// repair checks or repairs the data of a node that has ended, which must be sound afterwards.
+func (s server) repair(t *testing.T, r backup.Repair) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), s.Bin, args...)
-	cmd.Env = append(proc.Environment(), "AYDER_SERVER=http://"+s.Addr)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", args, err, out)
+	var out strings.Builder
+	r.FS = s.Disk()
+	if sound, err := r.Run(servertest.Dir, &out); err != nil || !sound {
+		t.Fatalf("the data is not sound: %v\n%s", err, &out)
 	}
 }
 
 // rot damages the frames that have these texts.
-func (s server) rot(t *testing.T, texts ...string) {
-	t.Helper()
-	files, err := filepath.Glob(filepath.Join(s.Dir, "*[0-9].[ar]*"))
-	must(t, err)
-	for _, path := range files {
-		b, err := os.ReadFile(path)
-		must(t, err)
+func (s server) rot(texts ...string) {
+	for _, path := range s.Disk().Paths() {
+		b, _ := s.Disk().Get(path)
 		for _, text := range texts {
 			if at := bytes.Index(b, []byte(text)); at >= 0 {
 				b[at]++
-				must(t, os.WriteFile(path, b, 0o600))
+				s.Disk().Put(path, b)
 			}
 		}
 	}
 }
 
-// listed is the offsets and values that one fetch brings.
-func (p peer) listed(topic string, offset int64) (all string) {
-	p.t.Helper()
-	got := p.fetch(topic, 0, offset)
-	want(p.t, "error of a fetch", got.ErrorCode, 0)
-	for _, r := range recordsOf(p.t, got.RecordBatches) {
+// listed is the offsets and values that a fetch has brought, or its error.
+func listed(t *testing.T, got kmsg.FetchResponseTopicPartition) (all string) {
+	t.Helper()
+	if got.ErrorCode != 0 {
+		return fmt.Sprint("error ", got.ErrorCode)
+	}
+	for _, r := range recordsOf(t, got.RecordBatches) {
 		if r.Value == nil {
 			r.Value = []byte("null")
 		}
-		all += fmt.Sprintf("%d:%s ", r.OffsetDelta, r.Value)
+		all += fmt.Sprintf("%d:%s ", r.Offset, r.Value)
 	}
 	return all
 }
@@ -61,9 +60,9 @@ func (p peer) wantOffset(what string, batch []byte, offset int64) {
 	want(p.t, "error and offset of "+what, [2]int64{int64(got.ErrorCode), got.BaseOffset}, [2]int64{0, offset})
 }
 
-func TestProducersGoOnAfterRestoreAndRepair(t *testing.T) {
+func TestProducersContinueAfterRestoreAndRepair(t *testing.T) {
 	t.Parallel()
-	s := run(t, proc.Options{})
+	s := run(t, servertest.Options{})
 	p := dial(t, s.kafka)
 	want(t, "creation", p.create("t", 1), 0)
 	id := ask[*kmsg.InitProducerIDResponse](p, &kmsg.InitProducerIDRequest{}).ProducerID
@@ -76,27 +75,29 @@ func TestProducersGoOnAfterRestoreAndRepair(t *testing.T) {
 	for n := range 5 {
 		p.wantOffset("a write", batch(n), int64(n))
 	}
-	backup := filepath.Join(t.TempDir(), "backup")
-	s.tool(t, "backup", backup)
-	must(t, s.Kill())
+	copied, restored := t.TempDir(), t.TempDir()
+	clitest.Must(t, s.Addr, "", "backup", copied)
+	testkit.Must(t, s.Kill())
 
-	s.Dir = filepath.Join(t.TempDir(), "restored")
-	s.tool(t, "restore", backup, s.Dir)
-	s.Server = s.Again(t)
+	result, err := backup.Restore(copied, restored, backup.Target{})
+	testkit.Must(t, err)
+	want(t, "the restore is whole", result.OK(), true)
+	s.LoadDir(os.DirFS(restored))
+	s.Start()
 	p = dial(t, s.kafka)
 	p.wantOffset("a retry after the restore", batch(4), 4)
 	p.wantOffset("the next write", batch(5), 5)
-	must(t, s.Stop())
+	testkit.Must(t, s.Stop())
 
-	s.rot(t, "word-0", "word-3", "word-5")
-	s.tool(t, "repair", s.Dir, "--cut", "--yes")
-	s.Server = s.Again(t)
+	s.rot("word-0", "word-3", "word-5")
+	s.repair(t, backup.Repair{Cut: true, Apply: true})
+	s.Start()
 	p = dial(t, s.kafka)
-	want(t, "records around the gaps", p.listed("t", 0), "1:word-1 2:null 4:word-4 ")
-	want(t, "records in the last gap", p.listed("t", 5), "")
+	want(t, "records around the gaps", listed(t, p.fetch("t", 0, 0)), "1:word-1 2:null 4:word-4 ")
+	want(t, "records in the last gap", listed(t, p.fetch("t", 0, 5)), "")
 	p.wantOffset("a retry after the repair", batch(4), 4)
 	p.wantOffset("the next write", batch(6), 6)
-	want(t, "records behind the last gap", p.listed("t", 5), "6:word-6 ")
+	want(t, "records behind the last gap", listed(t, p.fetch("t", 0, 5)), "6:word-6 ")
 	at := ask[*kmsg.ListOffsetsResponse](p, &kmsg.ListOffsetsRequest{Topics: []kmsg.ListOffsetsRequestTopic{
 		{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: 1}}},
 	}}).Topics[0].Partitions[0]

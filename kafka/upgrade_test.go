@@ -1,4 +1,4 @@
-package kafka
+package kafka_test
 
 import (
 	"fmt"
@@ -8,33 +8,24 @@ import (
 
 	"ayder/internal/record"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
-// While a member runs the last release, the log gets nothing that it could not apply, and all else is served.
+// While a member runs 0.1.0, the log gets nothing that it could not apply, and all else is served.
 func TestClusterWithAReleasedMember(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds two programs")
+	}
 	older := proc.V01.Binary(t)
 	t.Parallel()
-	layout, err := proc.LocalCluster(3)
-	must(t, err)
-	nodes := make([]server, 3)
-	launch := func(i int, o proc.Options) {
-		s, err := proc.Launch(o)
-		must(t, err)
-		t.Cleanup(func() { must(t, s.End(t)) })
-		nodes[i].Server = s
-	}
-	for i := range nodes {
-		o := proc.Options{Bin: older, Dir: t.TempDir(), Args: []string{"--segment-bytes", "32MiB"}}
-		if i < 2 {
-			o, nodes[i].kafka = withListener(t, proc.Options{Bin: proc.Binary(t), Dir: o.Dir})
-		}
-		launch(i, layout.Options(i, o))
-	}
-	for _, s := range nodes {
-		must(t, s.WaitReady(testkit.HangGuard))
-	}
-	p := dial(t, nodes[0].kafka)
+	c := cluster.Prepare(t, 3, proc.Options{})
+	old := c.Nodes[2]
+	old.Options.Bin = older
+	addr := listen(t, &c.Nodes[0].Options.Args, "--kafka-listen")
+	listen(t, &c.Nodes[1].Options.Args, "--kafka-listen")
+	c.Start(c.Nodes...)
+	p := dial(t, addr)
 	testkit.Eventually(t, "the first node leads", func() bool { return p.metadata(false).ControllerID == 1 })
 	want(t, "creation", p.create("t", 1), 0)
 	id := ask[*kmsg.InitProducerIDResponse](p, &kmsg.InitProducerIDRequest{}).ProducerID
@@ -44,20 +35,19 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 	p.wantOffset("a plain write", values("a", "b"), 0)
 	want(t, "a commit", p.commit("g", "t", 2), 0)
 	want(t, "a commit that goes back", p.commit("g", "t", 1), 0)
-	http := nodes[2].Connect(t)
+	http := testkit.Connect(t, old.Addr())
 	testkit.Eventually(t, "the older member has applied it all", func() bool {
 		var page testkit.Page
 		r, err := http.Get("/broker/consume/t/g/0")
-		must(t, err)
+		testkit.Must(t, err)
 		return r.JSON(&page) == nil && page.Committed == 1 && len(page.Messages) == 1
 	})
 
-	must(t, nodes[2].Stop())
-	must(t, nodes[2].CheckData())
+	c.Stop(old)
+	testkit.Must(t, old.Options.CheckData())
 	want(t, "an idempotent write while it is down", p.produce("t", first).ErrorCode, notEnoughReplicas)
-	o := nodes[2].Options
-	o.Bin = proc.Binary(t)
-	launch(2, o)
+	old.Options.Bin = proc.Binary(t)
+	c.Begin(old)
 	testkit.Eventually(t, "the write is taken after the upgrade", func() bool {
 		return p.produce("t", first).ErrorCode == 0
 	})

@@ -19,8 +19,7 @@ func (s *set) soon() time.Time { return s.Written.Add(time.Hour) }
 
 // settings returns what a node needs for a set's data, and its address for Kafka's clients.
 func (s *set) settings(t *testing.T) (args, env []string, kafka string) {
-	kafka, err := testkit.FreeAddr()
-	testkit.Must(t, err)
+	kafka = testkit.MustFreeAddr(t)
 	return append([]string{"--kafka-listen", kafka}, s.Args...), []string{"RF_BEARER_TOKENS=dev"}, kafka
 }
 
