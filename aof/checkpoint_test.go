@@ -12,6 +12,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
+	"ayder/internal/testkit"
 )
 
 func (r *rig) mustCheckpoint(index uint64, payload string) {
@@ -167,6 +168,7 @@ func (f holesFile) WriteAt(p []byte, off int64) (int, error) {
 
 // Tens of millions of keys are more than a gigabyte. Without checkpoints no space would come back.
 func TestCheckpointLargerThanAGigabyte(t *testing.T) {
+	testkit.Slow(t)
 	if testing.Short() {
 		t.Skip("writes a gigabyte")
 	}
@@ -242,7 +244,7 @@ func TestOnSealedFromTheLogsOwnGoroutine(t *testing.T) {
 	for sealed.Load() < 5 { // at most five frames fit a segment
 		select {
 		case <-told:
-		case <-time.After(hangGuard):
+		case <-time.After(testkit.HangGuard):
 			t.Fatal("never told")
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // The crash test: several lives of one log on a file system that loses what was not synced. In each life one to three
@@ -65,17 +66,29 @@ type crashLoop struct {
 	woken bool
 }
 
-func TestCrash(t *testing.T) {
+// withSeeds runs a test with the first eighth of n seeds, and then as a slow test with the others. The long form has
+// four times as many.
+func withSeeds(t *testing.T, n uint64, test func(t *testing.T, first, end uint64)) {
 	t.Parallel()
-	seeds := crashSeedsMin
-	if testing.Short() {
-		seeds /= 4
-	}
-	for seed := range uint64(seeds) {
-		if err := runCrash(seed, nil); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
+	few := max(1, n/8)
+	test(t, 0, few)
+	t.Run("more seeds", func(t *testing.T) {
+		testkit.Slow(t)
+		if testing.Short() {
+			t.Skip("one goroutine does everything")
 		}
-	}
+		test(t, few, testkit.BriefOrLong(n, 4*n))
+	})
+}
+
+func TestCrash(t *testing.T) {
+	withSeeds(t, crashSeedsMin, func(t *testing.T, first, end uint64) {
+		for seed := first; seed < end; seed++ {
+			if err := runCrash(seed, nil); err != nil {
+				t.Fatalf("seed %d: %v", seed, err)
+			}
+		}
+	})
 }
 
 // TestCrashNoticesEarlyAck proves that the test above has teeth.

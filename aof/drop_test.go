@@ -10,6 +10,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // checkpoint makes one after index, and after one frame less the one before.
@@ -220,7 +221,7 @@ func TestDropBeforeBesideReaders(t *testing.T) {
 		}
 		index := uint64(1)
 		// a segment stays until it has its sidecar
-		for guard := time.Now().Add(hangGuard); index <= frames || x.log.FirstIndex() < 200; index += 7 {
+		for guard := time.Now().Add(testkit.HangGuard); index <= frames || x.log.FirstIndex() < 200; index += 7 {
 			if err := x.log.DropBefore(min(index, frames)); err != nil {
 				t.Fatal(err)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // testLoop stands for a loop of the server: one goroutine to which everything about its writer is posted. The pool's
@@ -18,9 +19,6 @@ type testLoop struct {
 	stop  func()
 	pumps []func() // run when Admit is worth asking again
 }
-
-// hangGuard fails a test that would wait for ever; nothing depends on it otherwise.
-const hangGuard = 2 * time.Minute
 
 // woken is the writer's wake: from any thread.
 func (l *testLoop) woken() {
@@ -92,7 +90,7 @@ func (l *testLoop) produce(t testing.TB, s record.Stream, n, size int) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(hangGuard):
+	case <-time.After(testkit.HangGuard):
 		t.Errorf("stream %v: %d of %d acknowledged", s, acked, n)
 	}
 }

@@ -2,10 +2,10 @@ package aof_test
 
 import (
 	"testing"
-	"time"
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 func TestFrameLargerThanASegment(t *testing.T) {
@@ -13,11 +13,9 @@ func TestFrameLargerThanASegment(t *testing.T) {
 	sizes := []int{3 * rigSegment, 400, rigSegment, 2 * rigSegment, 400, 5 * rigSegment, 400}
 	within(t, "appending", func() {
 		x.append(x.batch(sizes[0]), x.batch(sizes[1]), x.batch(sizes[2]), x.batch(sizes[3]), x.batch(sizes[4]))
-		for !x.log.Roll() { // the next one meets an empty segment
-			time.Sleep(time.Millisecond)
-		}
-		x.append(x.batch(sizes[5]), x.batch(sizes[6]))
 	})
+	testkit.Eventually(t, "a roll", x.log.Roll) // the next one meets an empty segment
+	within(t, "appending", func() { x.append(x.batch(sizes[5]), x.batch(sizes[6])) })
 	x.close()
 	mustCheck(t, x.fs)
 	x.open(aof.ThreadOptions{})

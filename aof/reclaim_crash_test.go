@@ -6,6 +6,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // The crash test with space given back in between: messages die, from the front of a stream or one here and one there,
@@ -24,29 +25,31 @@ func reclaiming(r *crashRun) {
 const forever = 1 << 30
 
 func TestReclaimCrash(t *testing.T) {
-	t.Parallel()
-	seeds := crashSeedsMin
-	if testing.Short() {
-		seeds /= 4
-	}
-	var all aof.Reclaimed
-	for seed := range uint64(seeds) {
-		var run *crashRun
-		if err := runCrashOf(seed, nil, func(r *crashRun) { run = r; reclaiming(r) }); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
+	withSeeds(t, crashSeedsMin, func(t *testing.T, first, end uint64) {
+		var all aof.Reclaimed
+		for seed := first; seed < end; seed++ {
+			var run *crashRun
+			if err := runCrashOf(seed, nil, func(r *crashRun) { run = r; reclaiming(r) }); err != nil {
+				t.Fatalf("seed %d: %v", seed, err)
+			}
+			all.Dropped += run.gave.Dropped
+			all.Rewritten += run.gave.Rewritten
+			all.Files += run.gave.Files
 		}
-		all.Dropped += run.gave.Dropped
-		all.Rewritten += run.gave.Rewritten
-		all.Files += run.gave.Files
-	}
-	t.Logf("%d seeds: %d segments dropped, %d rewritten into %d", seeds, all.Dropped, all.Rewritten, all.Files)
-	if all.Dropped < seeds/4 || all.Rewritten < seeds/4 || all.Files == all.Rewritten {
-		t.Error("too little happened to show anything")
-	}
+		seeds := int(end - first)
+		t.Logf("%d seeds: %d segments dropped, %d rewritten into %d", seeds, all.Dropped, all.Rewritten, all.Files)
+		if all.Dropped < seeds/4 || all.Rewritten < seeds/4 || all.Files == all.Rewritten {
+			t.Error("too little happened to show anything")
+		}
+	})
 }
 
 // The test has teeth.
 func TestReclaimCrashNotices(t *testing.T) {
+	testkit.Slow(t)
+	if testing.Short() {
+		t.Skip("needs hundreds of seeds")
+	}
 	t.Parallel()
 	for what, bug := range map[string]func(*crashRun){
 		"a file that gets its name before it is durable":    func(r *crashRun) { r.tune = skipRewriteSync },

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // floors is a Liveness by floors that the test moves.
@@ -498,42 +498,39 @@ func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 // The power goes at every step. What is found is the log before or the log after, or one that has files of both;
 // afterwards the rest of it can be done.
 func TestReclaimPowerLoss(t *testing.T) {
-	t.Parallel()
-	seeds := uint64(6)
-	if testing.Short() {
-		seeds = 1
-	}
-	left := 0
-	for seed := range seeds {
-		for step := 1; ; step++ {
-			s := &stepFS{MemFS: aoftest.NewMemFS(seed), left: forever}
-			r := newRig(t, small, func(o *aof.Options) { o.FS = s })
-			r.fs = s.MemFS
-			r.mixed(9, 2000)
-			r.cover()
-			f := floors{one: r.next[one] - 2}
-			s.left = step
-			_, err := r.log.Reclaim(f.live(), aof.ReclaimOptions{})
-			if err == nil {
-				break
+	withSeeds(t, 6, func(t *testing.T, first, end uint64) {
+		left := 0
+		for seed := first; seed < end; seed++ {
+			for step := 1; ; step++ {
+				s := &stepFS{MemFS: aoftest.NewMemFS(seed), left: forever}
+				r := newRig(t, small, func(o *aof.Options) { o.FS = s })
+				r.fs = s.MemFS
+				r.mixed(9, 2000)
+				r.cover()
+				f := floors{one: r.next[one] - 2}
+				s.left = step
+				_, err := r.log.Reclaim(f.live(), aof.ReclaimOptions{})
+				if err == nil {
+					break
+				}
+				mustBe(t, err, errDark)
+				r.log.Abandon()
+				s.left = forever
+				if report := mustCheck(t, r.fs); strings.Contains(fmt.Sprint(report.Warnings), "replaced by") {
+					left++
+				}
+				r.mustOpen()
+				mustEqual(t, r.offsets(two), from(0, r.next[two]))
+				r.reclaim(f.live())
+				r.add(0, two, 600)
+				r.loops[0].sub.CompleteAll()
+				r.settle(map[record.Stream][]uint64{two: from(0, r.next[two])})
 			}
-			mustBe(t, err, errDark)
-			r.log.Abandon()
-			s.left = forever
-			if report := mustCheck(t, r.fs); strings.Contains(fmt.Sprint(report.Warnings), "replaced by") {
-				left++
-			}
-			r.mustOpen()
-			mustEqual(t, r.offsets(two), from(0, r.next[two]))
-			r.reclaim(f.live())
-			r.add(0, two, 600)
-			r.loops[0].sub.CompleteAll()
-			r.settle(map[record.Stream][]uint64{two: from(0, r.next[two])})
 		}
-	}
-	if left == 0 {
-		t.Error("the power never went between the new file's name and the removal of what it stands for")
-	}
+		if left == 0 {
+			t.Error("the power never went between the new file's name and the removal of what it stands for")
+		}
+	})
 }
 
 // Readers on other goroutines see every live message all the time, whether from memory or from files, and hold no
@@ -559,21 +556,14 @@ func TestReclaimBesideReaders(t *testing.T) {
 		for n := range 3 {
 			readers.Go(func() { readLive(t, x, stop, frames, n == 0) })
 		}
-		end := time.Now().Add(time.Minute)
 		for _, share := range []uint64{7, 5, 3, 2} {
 			live := set(func(n uint64) bool { return n%32 < 2 || (n/4)%share == 0 })
-			for { // the indexer may be behind
+			testkit.Eventually(t, "a log without its first half", func() bool { // the indexer may be behind
 				if _, err := x.log.Reclaim(live, aof.ReclaimOptions{}); err != nil {
 					t.Fatal(err)
 				}
-				if x.log.FirstIndex() >= frames/2 {
-					break
-				}
-				if time.Now().After(end) {
-					t.Fatalf("first index %d", x.log.FirstIndex())
-				}
-				time.Sleep(time.Millisecond)
-			}
+				return x.log.FirstIndex() >= frames/2
+			})
 		}
 		close(stop)
 		readers.Wait()

@@ -56,16 +56,13 @@ type replicaFrame struct {
 }
 
 func TestReplicaCrash(t *testing.T) {
-	t.Parallel()
-	seeds := crashSeedsMin
-	if testing.Short() {
-		seeds /= 8
-	}
-	for seed := range uint64(seeds) {
-		if err := runReplica(seed, nil, false); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
+	withSeeds(t, crashSeedsMin, func(t *testing.T, first, end uint64) {
+		for seed := first; seed < end; seed++ {
+			if err := runReplica(seed, nil, false); err != nil {
+				t.Fatalf("seed %d: %v", seed, err)
+			}
 		}
-	}
+	})
 }
 
 // The test has teeth: it notices acknowledgements before the write, and cuts that leave bytes behind.

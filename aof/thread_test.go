@@ -15,6 +15,7 @@ import (
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // threaded is a log on a MemFS with its goroutines running, written by a Thread.
@@ -93,7 +94,7 @@ func within(t *testing.T, what string, fn func()) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(hangGuard):
+	case <-time.After(testkit.HangGuard):
 		t.Fatal(what + " hangs")
 	}
 }
@@ -204,7 +205,7 @@ func TestThreadFailure(t *testing.T) {
 	select {
 	case err := <-failed:
 		mustBe(t, err, syscall.EIO)
-	case <-time.After(hangGuard):
+	case <-time.After(testkit.HangGuard):
 		t.Fatal("OnFail was not called")
 	}
 	mustBe(t, x.thread.Append([]*record.Batch{x.batch(300)}), aof.ErrFailed)
@@ -223,11 +224,7 @@ func TestThreadWaitsForRoom(t *testing.T) {
 	t.Parallel()
 	var lines lockedBuffer
 	x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.Logger = lines.logger() })
-	within(t, "room", func() {
-		for !x.log.Room() {
-			time.Sleep(time.Millisecond)
-		}
-	})
+	testkit.Eventually(t, "room", x.log.Room)
 	x.fs.SetSpace(0)
 	n := 0
 	for ; x.log.Room(); n++ {
@@ -236,11 +233,7 @@ func TestThreadWaitsForRoom(t *testing.T) {
 	if n == 0 || !x.thread.WaitDurable(uint64(n)) {
 		t.Fatal("no room to begin with")
 	}
-	within(t, "the allocator", func() {
-		for !x.log.Full() {
-			time.Sleep(time.Millisecond)
-		}
-	})
+	testkit.Eventually(t, "a full disk", x.log.Full)
 	// Raft's own entries still have room; then more than fits.
 	x.append(raftEntry("configuration"))
 	done := make(chan error)
@@ -249,10 +242,8 @@ func TestThreadWaitsForRoom(t *testing.T) {
 			x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame),
 		})
 	}()
-	within(t, "the log line", func() {
-		for !strings.Contains(lines.String(), "append is waiting for the next segment") {
-			time.Sleep(time.Millisecond)
-		}
+	testkit.Eventually(t, "the log line", func() bool {
+		return strings.Contains(lines.String(), "append is waiting for the next segment")
 	})
 	x.fs.SetSpace(-1)
 	select {
@@ -260,7 +251,7 @@ func TestThreadWaitsForRoom(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-	case <-time.After(hangGuard):
+	case <-time.After(testkit.HangGuard):
 		t.Fatal("Append hangs")
 	}
 	if !x.thread.WaitDurable(uint64(n) + 6) {
@@ -281,11 +272,7 @@ func TestThreadCloseEndsWaiting(t *testing.T) {
 			}
 		}
 	}()
-	within(t, "the allocator", func() {
-		for !x.log.Full() {
-			time.Sleep(time.Millisecond)
-		}
-	})
+	testkit.Eventually(t, "a full disk", x.log.Full)
 	within(t, "Close", x.thread.Close)
 	within(t, "Append", func() { mustBe(t, <-done, aof.ErrClosed) })
 	if x.thread.WaitDurable(1000) {

@@ -226,21 +226,18 @@ func (f *stepFile) WriteAt(p []byte, off int64) (int, error) {
 // between the new end and the old, nothing of it damaged; and after a second cut and other frames under the same
 // indexes these are what is found.
 func TestTruncatePowerLoss(t *testing.T) {
-	t.Parallel()
-	seeds := uint64(6)
-	if testing.Short() {
-		seeds = 1
-	}
-	ends := map[bool]int{}
-	for _, c := range cuts {
-		for seed := range seeds {
-			for step := 1; powerLoss(t, c.name, c.state, c.last, seed, step, ends); step++ {
+	withSeeds(t, 6, func(t *testing.T, first, end uint64) {
+		ends := map[bool]int{}
+		for _, c := range cuts {
+			for seed := first; seed < end; seed++ {
+				for step := 1; powerLoss(t, c.name, c.state, c.last, seed, step, ends); step++ {
+				}
 			}
 		}
-	}
-	if ends[true] == 0 || ends[false] == 0 {
-		t.Errorf("cuts done at once and half done: %v", ends)
-	}
+		if ends[true] == 0 || ends[false] == 0 {
+			t.Errorf("cuts done at once and half done: %v", ends)
+		}
+	})
 }
 
 // powerLoss is one run; false when the cut takes fewer steps.

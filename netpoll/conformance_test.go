@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -21,6 +22,13 @@ import (
 )
 
 // One suite for both backends: every test below runs on uring and on evio over real sockets.
+
+func TestMain(m *testing.M) {
+	// The parallel tests mostly wait for timeouts, so more of them run at once than there may be cores.
+	_ = flag.Set("test.parallel", "8")
+	patternPeriod() // not in the middle of a test that counts allocations or has a deadline
+	m.Run()
+}
 
 // backends runs a test on each backend that works here.
 func backends(t *testing.T, test func(t *testing.T, backend string)) {
@@ -107,7 +115,7 @@ func dial(t *testing.T, s *Server) *client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(hangGuard)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testkit.HangGuard)); err != nil {
 		t.Fatal(err)
 	}
 	return &client{t: t, TCPConn: c.(*net.TCPConn), r: bufio.NewReader(c)}
@@ -161,6 +169,7 @@ func TestEcho(t *testing.T) {
 }
 
 func TestLargeBodiesBothWays(t *testing.T) {
+	t.Parallel()
 	const size = 8<<20 - 16
 	body := string(pattern(size))
 	for _, verb := range []string{"echo", "part"} {
@@ -256,6 +265,7 @@ func TestRepliesFromOtherGoroutines(t *testing.T) {
 }
 
 func TestPauseAndResume(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
@@ -274,6 +284,7 @@ func TestPauseAndResume(t *testing.T) {
 
 // TestPauseBoundsInput: a paused connection does not gather what its peer sends for ever.
 func TestPauseBoundsInput(t *testing.T) {
+	t.Parallel()
 	const size = 64 << 20
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
@@ -303,6 +314,7 @@ func TestPauseBoundsInput(t *testing.T) {
 
 // TestSlowReader: output is bounded when the peer does not read, and complete when it does.
 func TestSlowReader(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		const piece, pieces, limit = 100_000, 400, 1 << 20
 		h := &script{}
@@ -351,6 +363,7 @@ func TestLargeAnswerIsSentInTurns(t *testing.T) {
 // TestWritable: a handler that sends until the connection is full is told when it may go on, until all is sent, also
 // when the peer does not read for a while.
 func TestWritable(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		const size = 12 << 20
 		h := &script{}
@@ -377,6 +390,7 @@ func TestWritable(t *testing.T) {
 
 // TestHalfClose: answers that are owed when the peer ends its stream are sent.
 func TestHalfClose(t *testing.T) {
+	t.Parallel()
 	const size = 6 << 20
 	for _, tc := range []struct {
 		name, send string
@@ -421,6 +435,7 @@ func TestHalfClose(t *testing.T) {
 
 // TestResetInTheMiddle: a peer that resets while much is queued or an answer is owed ends its connection alone.
 func TestResetInTheMiddle(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend, OutputMax: 64 << 20}, h)
@@ -442,6 +457,7 @@ func TestResetInTheMiddle(t *testing.T) {
 
 // TestManyShortConnections: 2,000 connections from 50 clients, ended in every way there is.
 func TestManyShortConnections(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
@@ -472,7 +488,7 @@ func shortConnection(addr string, way int) error {
 	}
 	c := conn.(*net.TCPConn)
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(hangGuard))
+	_ = c.SetDeadline(time.Now().Add(testkit.HangGuard))
 	request := []string{"hi\n", "bye 1000\n", "abort\n", "later x\n", ""}[way]
 	if _, err := io.WriteString(c, request); err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"testing"
-	"time"
 
 	"ayder/internal/testkit"
 )
@@ -51,18 +50,13 @@ func TestDrainServesWhoHasConnected(t *testing.T) {
 			c.send("again\n")
 			c.want("again\n")
 		}
-		for range 100 { // closed by now: they were all accepted, and it takes a turn
+		testkit.Eventually(t, "a refused connection", func() bool { // closing the listener takes a turn
 			c, err := net.Dial("tcp", s.Addr().String())
-			if err != nil {
-				break
+			if err == nil {
+				_ = c.Close()
 			}
-			_ = c.Close()
-			time.Sleep(10 * time.Millisecond)
-		}
-		if c, err := net.Dial("tcp", s.Addr().String()); err == nil {
-			t.Error("a new connection while draining")
-			_ = c.Close()
-		}
+			return err != nil
+		})
 		for _, c := range append(waiting, first) {
 			_ = c.Close()
 		}

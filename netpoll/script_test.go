@@ -303,10 +303,19 @@ func (s *script) closeErr(t *testing.T, n int) error {
 	return s.errs[n-1]
 }
 
+// patternPeriod is computed once: large responses would cost more to make than to send.
+var patternPeriod = sync.OnceValue(func() []byte {
+	b := make([]byte, 1<<24)
+	for i := range b {
+		b[i] = patternAt(i)
+	}
+	return b
+})
+
 // appendPattern appends n bytes whose position can be told from their values.
 func appendPattern(b []byte, n int) []byte {
-	for i := range n {
-		b = append(b, patternAt(i))
+	for period := patternPeriod(); n > 0; n -= len(period) {
+		b = append(b, period[:min(n, len(period))]...)
 	}
 	return b
 }
@@ -314,5 +323,3 @@ func appendPattern(b []byte, n int) []byte {
 func patternAt(i int) byte { return byte(i) ^ byte(i>>8)*31 ^ byte(i>>16)*17 }
 
 func pattern(n int) []byte { return appendPattern(make([]byte, 0, n), n) }
-
-const hangGuard = 60 * time.Second

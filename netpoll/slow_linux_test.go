@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/internal/testkit"
 )
 
 // closingConn is a connection on a loop without sockets that was closed with so many bytes to send.
@@ -64,6 +66,7 @@ func TestRefusedUploadIsWaitedFor(t *testing.T) {
 }
 
 func TestRefusedUploadOverTLS(t *testing.T) {
+	testkit.Slow(t)
 	if testing.Short() {
 		t.Skip("takes five seconds")
 	}

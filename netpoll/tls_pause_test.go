@@ -29,7 +29,7 @@ func TestTLSPeerMayPauseWhileTheLoopWaits(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		_ = c.SetDeadline(time.Now().Add(hangGuard))
+		_ = c.SetDeadline(time.Now().Add(testkit.HangGuard))
 		_ = c.NetConn().(*net.TCPConn).SetReadBuffer(256 << 10)
 
 		sendText(t, c, "make 4000000\n")

@@ -56,7 +56,7 @@ func startTLS(t *testing.T, o Options, h *script) (s *Server, connect func() *tl
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = c.Close() })
-		if err := c.SetDeadline(time.Now().Add(hangGuard)); err != nil {
+		if err := c.SetDeadline(time.Now().Add(testkit.HangGuard)); err != nil {
 			t.Fatal(err)
 		}
 		return c
@@ -79,6 +79,7 @@ func sendText(t *testing.T, c io.Writer, text string) {
 }
 
 func TestTLSEcho(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		const size = 3 << 20
 		_, connect := startTLS(t, Options{Backend: backend}, &script{})
@@ -117,6 +118,7 @@ func TestSecure(t *testing.T) {
 }
 
 func TestTLSHalfClose(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		_, connect := startTLS(t, Options{Backend: backend}, h)
@@ -288,6 +290,7 @@ func TestTLSShutdown(t *testing.T) {
 
 // TestTLSShutdownAborts: a peer that neither reads nor leaves does not hold up a shutdown that has run out of time.
 func TestTLSShutdownAborts(t *testing.T) {
+	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s, connect := startTLS(t, Options{Backend: backend, OutputMax: 64 << 20}, h)

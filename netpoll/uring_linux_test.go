@@ -228,7 +228,7 @@ func TestTurnAllocatesNothing(t *testing.T) {
 		defer unix.Close(fds[i])
 	}
 	request, reply := []byte("0123456789"), make([]byte, 64)
-	const rounds = 3000
+	rounds := testkit.BriefOrLong(1000, 3000)
 	round := func() {
 		for _, fd := range fds {
 			if _, err := unix.Write(fd, request); err != nil {

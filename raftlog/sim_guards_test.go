@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/testkit"
 )
 
 // The controls: without any one of the four gates that make a parallel sync safe (node.go), the same judge must find
@@ -103,6 +105,7 @@ func (s *sim) late(m *simMachine) {
 const simControlRuns = 60
 
 func TestSimWithoutAGate(t *testing.T) {
+	testkit.Slow(t)
 	if raceDetector {
 		t.Skip("what the schedules find does not depend on the race detector")
 	}
@@ -117,7 +120,7 @@ func TestSimWithoutAGate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			first, _ := simRuns(0)
+			first := firstSeed()
 			crashes := 0
 			for seed := first; seed < first+simControlRuns; seed++ {
 				r := simulate(t, seed, 3, c.unsafe, c.faults)
@@ -135,7 +138,7 @@ func TestSimWithoutAGate(t *testing.T) {
 // With the gates in place the same faults find nothing.
 func TestSimSlowAndDead(t *testing.T) {
 	t.Parallel()
-	runSims(t, 3, 1, slowAndDead)
+	runSims(t, 3, testkit.BriefOrLong(1, 10), slowAndDead)
 }
 
 // Without R4 two changes of membership can be made on the strength of a leader's copy that its disk does not have. The
@@ -143,6 +146,7 @@ func TestSimSlowAndDead(t *testing.T) {
 // power, and with it both changes. Now the old leader and n3 are a majority of the three they know of, and the others
 // one of five.
 func TestSimGateR4(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for _, noR4 := range []bool{true, false} {
 		var r simResult
@@ -193,9 +197,7 @@ func (s *sim) twoHalves(t *testing.T) {
 	s.split([]*simMachine{a, c}, []*simMachine{b, d, e})
 	a.boot()
 	stop := s.clients(simClients)
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end) && !s.ledger.harmed(); {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Within(10*time.Second, s.ledger.harmed)
 	stop()
 	for _, m := range s.machines {
 		s.ledger.event("%s", m.describe())

@@ -9,6 +9,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/simnet"
 )
 
@@ -106,7 +107,10 @@ func rot() faults {
 
 func TestSimRot(t *testing.T) {
 	t.Parallel()
-	first, n := simRuns(2)
+	withSeeds(t, testkit.BriefOrLong(1, 5), rotSeeds)
+}
+
+func rotSeeds(t *testing.T, first uint64, n int) {
 	seen := map[string]int{}
 	// Not every run has a sealed segment when the bits rot, so there are more until one had.
 	for i := 0; i < n || i < 20 && seen[wholeLine] == 0 && !raceDetector; i++ {
@@ -135,13 +139,14 @@ const (
 
 // Without the bound the same faults lose what was acknowledged.
 func TestSimRotWithoutTheBound(t *testing.T) {
+	testkit.Slow(t)
 	if raceDetector {
 		t.Skip("what the schedules find does not depend on the race detector")
 	}
 	t.Parallel()
 	f := rot()
 	f.odds = append([]odd{{6, witnessRots}}, f.odds...)
-	first, _ := simRuns(0)
+	first := firstSeed()
 	for seed := first; seed < first+simControlRuns; seed++ {
 		if r := simulate(t, seed, 3, unsafeOptions{noBound: true}, f); len(r.harm) > 0 {
 			t.Logf("found with seed %d: %s", seed, r.harm[0])

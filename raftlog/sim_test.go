@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/simnet"
 )
 
@@ -39,7 +40,7 @@ import (
 //	sim_log_test.go       what nodes log, counted
 //	sim_leaks_test.go     what raft leaves behind
 //
-// Twenty virtual seconds take well under a real one. `go test` runs a few seeds; AYDER_SIM_RUNS=n runs n seeds a test,
+// Twenty virtual seconds take about a real one. `go test` runs a few seeds; AYDER_SIM_RUNS=n runs n seeds a test,
 // from AYDER_SIM_SEED on (both optional), and AYDER_SIM_LOG=1 prints what the nodes log.
 //
 // Every goroutine of a bubble must block durably for time to move, and a mutex does not count: no code that runs
@@ -195,10 +196,7 @@ func (s *sim) heal() {
 
 // settle waits until every node has applied everything that any has, and nothing moves.
 func (s *sim) settle() {
-	deadline := time.Now().Add(simSettle)
-	for !s.agreed() && time.Now().Before(deadline) {
-		time.Sleep(50 * time.Millisecond)
-	}
+	testkit.Within(simSettle, s.agreed) // the judge reports if they do not
 }
 
 func (s *sim) agreed() bool {
@@ -310,22 +308,36 @@ func simulate(t *testing.T, seed uint64, nodes int, unsafe unsafeOptions, f faul
 	return r
 }
 
-// simRuns is how many seeds a test runs, and the first.
-func simRuns(short int) (first uint64, n int) {
-	n = short
-	if v, err := strconv.Atoi(os.Getenv("AYDER_SIM_RUNS")); err == nil {
-		n = v
-	}
-	first = 1
+// firstSeed is where a test's seeds begin.
+func firstSeed() uint64 {
 	if v, err := strconv.ParseUint(os.Getenv("AYDER_SIM_SEED"), 10, 64); err == nil {
-		first = v
+		return v
 	}
-	return first, n
+	return 1
 }
 
-// runSims runs seeds and fails for every violation, harm and danger.
-func runSims(t *testing.T, nodes, short int, f faults) {
-	first, n := simRuns(short)
+// withSeeds runs a test with one seed, and then as a slow test with more.
+func withSeeds(t *testing.T, more int, test func(t *testing.T, first uint64, n int)) {
+	if n, err := strconv.Atoi(os.Getenv("AYDER_SIM_RUNS")); err == nil {
+		test(t, firstSeed(), n)
+		return
+	}
+	test(t, firstSeed(), 1)
+	if !raceDetector {
+		t.Run("more seeds", func(t *testing.T) {
+			testkit.Slow(t)
+			test(t, firstSeed()+1, more)
+		})
+	}
+}
+
+// runSims simulates a cluster with one seed and then with more.
+func runSims(t *testing.T, nodes, more int, f faults) {
+	withSeeds(t, more, func(t *testing.T, first uint64, n int) { runSeeds(t, nodes, first, n, f) })
+}
+
+// runSeeds runs n seeds and fails for every violation, harm and danger.
+func runSeeds(t *testing.T, nodes int, first uint64, n int, f faults) {
 	if raceDetector { // it makes a simulation ten to fifty times slower
 		n, f.lasting = 1, f.lasting/4
 	}
@@ -377,10 +389,11 @@ func (r *simResult) explain() string {
 
 func TestSimThreeNodes(t *testing.T) {
 	t.Parallel()
-	runSims(t, 3, 3, everyFault)
+	runSims(t, 3, testkit.BriefOrLong(4, simManyRuns), everyFault)
 }
 
 func TestSimFiveNodes(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
-	runSims(t, 5, 1, everyFault)
+	runSims(t, 5, testkit.BriefOrLong(1, 5), everyFault)
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/testkit"
 )
 
 // On disks that take longer for a vote than the settings allow for an election, a leader that is gone is replaced all
@@ -102,9 +104,7 @@ func TestSimAFormerLeaderStandsInTime(t *testing.T) {
 		for _, m := range s.machines[1:] {
 			m.powerOff()
 		}
-		for n.raft.State() == raft.Leader {
-			time.Sleep(time.Millisecond)
-		}
+		testkit.Eventually(t, "the end of its term", func() bool { return n.raft.State() != raft.Leader })
 		time.Sleep(monitorEvery)
 		most := 2 * n.raft.ReloadableConfig().HeartbeatTimeout
 		time.Sleep(most)

@@ -130,7 +130,7 @@ func VerifyCheckpoint(fsys disk.FS, path string, index uint64) (c CheckpointInfo
 		return c, err
 	}
 	crc, payload := crc32.New(castagnoli), io.NewSectionReader(f, checkpointHeaderBytes, size-checkpointHeaderBytes)
-	n, err := io.CopyBuffer(crc, payload, make([]byte, ScanAheadBytes))
+	n, err := io.CopyBuffer(crc, payload, make([]byte, min(size, ScanAheadBytes)))
 	if err != nil {
 		return c, err
 	}

@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/testkit"
 )
 
 // testCA makes certificates.
@@ -169,16 +171,11 @@ func (n *tlsNode) beatTo(b *tlsNode) error {
 // logged waits until a node has logged something.
 func (n *tlsNode) logged() {
 	n.t.Helper()
-	for range 1000 {
+	testkit.Eventually(n.t, "a line in the log of "+n.id, func() bool {
 		n.lines.mu.Lock()
-		some := len(n.lines.lines) > 0
-		n.lines.mu.Unlock()
-		if some {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	n.t.Errorf("%s logged nothing", n.id)
+		defer n.lines.mu.Unlock()
+		return len(n.lines.lines) > 0
+	})
 }
 
 func TestTLS(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/internal/codec"
+	"ayder/internal/testkit"
 )
 
 // bytesConn is a connection on which everything has arrived already.
@@ -496,7 +497,7 @@ func TestRandomBytes(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 2))
 	message := seal(encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: testHeader, Entries: entries(1, 5)}, 0))
-	for range 20_000 {
+	for range testkit.BriefOrLong(4000, 20_000) {
 		b := bytes.Clone(message)
 		for range 1 + rng.IntN(3) {
 			b[wireCovered+rng.IntN(len(b)-wireCovered)] = byte(rng.Uint32())
