@@ -233,3 +233,21 @@ func TestANodeAloneWaits(t *testing.T) {
 		}
 	})
 }
+
+// Followers have nothing else to say to each other.
+func TestFollowersWithKafkaAddressesGreetEachOther(t *testing.T) {
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		for i, m := range c.members {
+			m.opts = func(o *Options) { o.Peers[i].KafkaAddr = m.id + ":9092" }
+			m.start(i == 0)
+		}
+		followers := c.others(c.leader())
+		n, other := followers[0].node, followers[1]
+		testkit.Eventually(t, "the other's address and version", func() bool {
+			return n.roster.peer(other.id).KafkaAddr == other.id+":9092" && n.AllKnow(FeatureQueues)
+		})
+		if n.AllKnow(transport.VersionMinor + 1) {
+			t.Error("all know what no version has")
+		}
+	})
+}

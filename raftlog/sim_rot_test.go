@@ -17,8 +17,8 @@ import (
 // aside and goes on by the bound in raft.state (heal.go), or finds it while it runs and starts over. It is always the
 // same machine, or what two had forgotten could have been acknowledged by them alone; and it waits until all have heard
 // from a leader, because one that has not gives no vote, so that there would be two that cannot be asked for what is
-// committed. Nothing is dropped from any log in such a run: files, by which a node too far behind would be helped, do
-// not travel on simulated disks.
+// committed. Nothing is dropped from any log in such a run: the simulation does not install the files by which a node
+// too far behind would be helped.
 
 // rotDisk ends the last machine's process, changes a byte, and boots it after a while.
 func rotDisk(s *sim, _ *simMachine) {

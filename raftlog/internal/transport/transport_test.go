@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/internal/codec"
+	"ayder/internal/testkit"
 )
 
 // TestCalls sends every kind of request and expects the other side to see it whole, and its answer to come back whole.
@@ -547,6 +548,10 @@ func TestLoopback(t *testing.T) {
 			t.Fatalf("answer %d: %+v, %v", i, f.Response(), f.Error())
 		}
 	}
+	w := p.(*pipeline).c.wire
+	testkit.Eventually(t, "the kernel's word that all has arrived", func() bool {
+		return w.arrived() == w.written.Load()
+	})
 	if got := a.match.Of("b"); got != 64001 {
 		t.Errorf("match index %d", got)
 	}
