@@ -37,7 +37,8 @@ func backends(t *testing.T, test func(t *testing.T, backend string)) {
 }
 
 // backendsAtOnce is backends for a test that mostly waits for a timeout: both backends wait at the same time, and
-// beside other such tests.
+// beside other such tests. It must open few descriptors: when evio stops, it closes its listener's twice, and the
+// second close hits whatever got that number in between.
 func backendsAtOnce(t *testing.T, test func(t *testing.T, backend string)) {
 	t.Parallel()
 	var both sync.WaitGroup // parallel subtests would each take one of the few slots
@@ -169,7 +170,6 @@ func TestEcho(t *testing.T) {
 }
 
 func TestLargeBodiesBothWays(t *testing.T) {
-	t.Parallel()
 	const size = 8<<20 - 16
 	body := string(pattern(size))
 	for _, verb := range []string{"echo", "part"} {
@@ -265,7 +265,6 @@ func TestRepliesFromOtherGoroutines(t *testing.T) {
 }
 
 func TestPauseAndResume(t *testing.T) {
-	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
@@ -284,7 +283,6 @@ func TestPauseAndResume(t *testing.T) {
 
 // TestPauseBoundsInput: a paused connection does not gather what its peer sends for ever.
 func TestPauseBoundsInput(t *testing.T) {
-	t.Parallel()
 	const size = 64 << 20
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
@@ -314,7 +312,6 @@ func TestPauseBoundsInput(t *testing.T) {
 
 // TestSlowReader: output is bounded when the peer does not read, and complete when it does.
 func TestSlowReader(t *testing.T) {
-	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		const piece, pieces, limit = 100_000, 400, 1 << 20
 		h := &script{}
@@ -363,7 +360,6 @@ func TestLargeAnswerIsSentInTurns(t *testing.T) {
 // TestWritable: a handler that sends until the connection is full is told when it may go on, until all is sent, also
 // when the peer does not read for a while.
 func TestWritable(t *testing.T) {
-	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		const size = 12 << 20
 		h := &script{}
@@ -390,7 +386,6 @@ func TestWritable(t *testing.T) {
 
 // TestHalfClose: answers that are owed when the peer ends its stream are sent.
 func TestHalfClose(t *testing.T) {
-	t.Parallel()
 	const size = 6 << 20
 	for _, tc := range []struct {
 		name, send string
@@ -435,7 +430,6 @@ func TestHalfClose(t *testing.T) {
 
 // TestResetInTheMiddle: a peer that resets while much is queued or an answer is owed ends its connection alone.
 func TestResetInTheMiddle(t *testing.T) {
-	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend, OutputMax: 64 << 20}, h)
@@ -457,7 +451,6 @@ func TestResetInTheMiddle(t *testing.T) {
 
 // TestManyShortConnections: 2,000 connections from 50 clients, ended in every way there is.
 func TestManyShortConnections(t *testing.T) {
-	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)

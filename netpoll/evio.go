@@ -33,6 +33,8 @@ type token [tokenBytes]byte
 //     three: writing a byte to its far end makes evio call us. (evio's own Wake can stall for 100 ms on Linux, because
 //     it resets the eventfd after taking its notes and so loses any wake-up in between.)
 //   - Its loop exits when accept runs out of descriptors, so ConnsMax is capped by the process's limit.
+//   - When it stops, it closes its listeners' descriptors twice. A descriptor that another goroutine opens in between
+//     may be closed. We have no remedy.
 //
 // The waker and bridged TLS connections arrive on a second, private Unix socket that only this user can use. Each
 // identifies itself with a random 16-byte token, registered before it dials.

@@ -79,7 +79,6 @@ func sendText(t *testing.T, c io.Writer, text string) {
 }
 
 func TestTLSEcho(t *testing.T) {
-	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		const size = 3 << 20
 		_, connect := startTLS(t, Options{Backend: backend}, &script{})
@@ -118,7 +117,6 @@ func TestSecure(t *testing.T) {
 }
 
 func TestTLSHalfClose(t *testing.T) {
-	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		_, connect := startTLS(t, Options{Backend: backend}, h)
@@ -290,7 +288,6 @@ func TestTLSShutdown(t *testing.T) {
 
 // TestTLSShutdownAborts: a peer that neither reads nor leaves does not hold up a shutdown that has run out of time.
 func TestTLSShutdownAborts(t *testing.T) {
-	t.Parallel()
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s, connect := startTLS(t, Options{Backend: backend, OutputMax: 64 << 20}, h)
