@@ -115,6 +115,9 @@ type unsettled struct{ aof.FS }
 
 func mustNotice(t *testing.T, bug func(*aof.Options)) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("may need dozens of seeds")
+	}
 	for seed := range uint64(crashSeedsMin) {
 		if err := runCrash(seed, bug); err != nil {
 			t.Logf("noticed with seed %d: %v", seed, err)

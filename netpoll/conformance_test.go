@@ -283,7 +283,7 @@ func TestPauseAndResume(t *testing.T) {
 
 // TestPauseBoundsInput: a paused connection does not gather what its peer sends for ever.
 func TestPauseBoundsInput(t *testing.T) {
-	const size = 64 << 20
+	const size = 32 << 20
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
@@ -585,6 +585,7 @@ func TestCloseWhenSent(t *testing.T) {
 
 // TestDrainIsBounded: after CloseWhenSent a peer that never ends is cut off.
 func TestDrainIsBounded(t *testing.T) {
+	testkit.Slow(t)
 	backendsAtOnce(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)

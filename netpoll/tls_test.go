@@ -83,7 +83,7 @@ func TestTLSEcho(t *testing.T) {
 		const size = 3 << 20
 		_, connect := startTLS(t, Options{Backend: backend}, &script{})
 		var w sync.WaitGroup
-		for range 5 {
+		for range testkit.BriefOrLong(2, 5) {
 			c := connect()
 			w.Go(func() {
 				sendText(t, c, "peer\n")

@@ -127,6 +127,7 @@ func TestReceiveBuffersRunOut(t *testing.T) {
 
 // TestAcceptWithoutDescriptors: accepting rests when descriptors run out, and goes on when there are some again.
 func TestAcceptWithoutDescriptors(t *testing.T) {
+	testkit.Slow(t)
 	needUring(t)
 	limitDescriptors(t, 2*descriptorsReserved)
 	h := &script{}

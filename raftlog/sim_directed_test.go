@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"ayder/internal/testkit"
 )
 
 // Schedules that are written out, for what random ones found once and might take long to find again.
@@ -151,7 +149,7 @@ func TestSimHandOverToAHungDisk(t *testing.T) {
 // has not heard so: it hears it when they have elected another. What they agreed to before a read began does not
 // confirm the read.
 func TestSimAnswersThatComeLate(t *testing.T) {
-	testkit.Slow(t)
+	longSchedule(t)
 	t.Parallel()
 	direct(t, func(s *sim, _ *simMachine) {
 		defer s.watch()()

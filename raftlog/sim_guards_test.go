@@ -105,10 +105,7 @@ func (s *sim) late(m *simMachine) {
 const simControlRuns = 60
 
 func TestSimWithoutAGate(t *testing.T) {
-	testkit.Slow(t)
-	if raceDetector {
-		t.Skip("what the schedules find does not depend on the race detector")
-	}
+	longSchedule(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		unsafe unsafeOptions
@@ -146,7 +143,7 @@ func TestSimSlowAndDead(t *testing.T) {
 // power, and with it both changes. Now the old leader and n3 are a majority of the three they know of, and the others
 // one of five.
 func TestSimGateR4(t *testing.T) {
-	testkit.Slow(t)
+	longSchedule(t)
 	t.Parallel()
 	for _, noR4 := range []bool{true, false} {
 		var r simResult

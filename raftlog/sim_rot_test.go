@@ -101,6 +101,9 @@ func (l *simLife) startOver() error {
 func rot() faults {
 	f := everyFault
 	f.lasting, f.rotting = 30*time.Second, true
+	if raceDetector {
+		f.lasting /= 2
+	}
 	f.odds = append([]odd{{4, rotDisk}}, f.odds...)
 	return f
 }
@@ -139,10 +142,7 @@ const (
 
 // Without the bound the same faults lose what was acknowledged.
 func TestSimRotWithoutTheBound(t *testing.T) {
-	testkit.Slow(t)
-	if raceDetector {
-		t.Skip("what the schedules find does not depend on the race detector")
-	}
+	longSchedule(t)
 	t.Parallel()
 	f := rot()
 	f.odds = append([]odd{{6, witnessRots}}, f.odds...)

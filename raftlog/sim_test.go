@@ -316,6 +316,15 @@ func firstSeed() uint64 {
 	return 1
 }
 
+// longSchedule marks a slow test that the race run skips, too: what it finds does not depend on the detector.
+func longSchedule(t *testing.T) {
+	t.Helper()
+	testkit.Slow(t)
+	if raceDetector {
+		t.Skip("too long for the race detector")
+	}
+}
+
 // withSeeds runs a test with one seed, and then as a slow test with more.
 func withSeeds(t *testing.T, more int, test func(t *testing.T, first uint64, n int)) {
 	if n, err := strconv.Atoi(os.Getenv("AYDER_SIM_RUNS")); err == nil {
