@@ -15,8 +15,8 @@ import (
 
 const ms = time.Millisecond
 
-func times(heartbeatMs, leaseMs time.Duration) transport.Times {
-	return transport.Times{HeartbeatTimeout: heartbeatMs * ms, Lease: leaseMs * ms}
+func times(heartbeatMs, leaseMs int) transport.Times {
+	return transport.Times{HeartbeatTimeout: time.Duration(heartbeatMs) * ms, Lease: time.Duration(leaseMs) * ms}
 }
 
 // A leader counts on each voter for what that voter's heartbeat timeout allows, and on one that did not say it not at
