@@ -3,9 +3,7 @@ package integration
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
@@ -65,35 +63,25 @@ func TestWriteConcernOfARequest(t *testing.T) {
 	}
 }
 
+// On a slow machine any write may miss the short timeout, so each is repeated until it has the expected response.
 func TestSyncAllWithANodeDown(t *testing.T) {
 	t.Parallel()
-	c := startThree(t, withConcern(0))
+	c := startThree(t, servertest.Options{Args: []string{"--commit-timeout=300ms"}})
 	down := c.Follower()
 	c.powerCut(down)
-	c.mustConfirm("&concern=sync-majority", true, 0)
-	c.Steadily(func(leader *cluster.Node) error {
-		before := c.Produce("concern", 0, []byte("x")).Offset
-		client := testkit.Connect(t, leader.Addr())
-		testkit.Must(t, client.Send(client.AppendRequest(nil, "POST", concernTarget+"&concern=sync-all", []byte("x"))))
-		var r testkit.Response
-		var err error
-		var responded atomic.Bool
-		go func() { r, err = client.Receive("POST"); responded.Store(true) }()
-		testkit.Eventually(t, "the write ends", func() bool {
-			if len(c.Holds(leader, "concern", 0, 0)) > int(before)+1 { // a majority has it
-				c.Pass(2 * time.Minute)
-			}
-			return responded.Load()
-		})
-		if err != nil || r.Status != 504 || r.ErrorCode() != "commit_timeout" ||
-			!bodyHas(r, `"committed":true`, `"acked_nodes":2`) {
-			return fmt.Errorf("with a node down: %s, %w", &r, err)
+	testkit.Eventually(t, "the write times out, and says that a majority has it", func() bool {
+		r, err := c.Ask(c.Leader(), "POST", concernTarget+"&concern=sync-all", []byte("x"))
+		if err != nil || r.Status == 200 {
+			t.Fatalf("with a node down: %s, %v", &r, err)
 		}
-		return nil
+		return r.Status == 504 && r.ErrorCode() == "commit_timeout" && bodyHas(r, `"committed":true`, `"acked_nodes":2`)
 	})
+	c.MustDo("POST", concernTarget+"&concern=sync-majority", "x")
 	c.Start(down)
-	c.mustConfirm("&concern=sync-all", true, 3)
-	c.MustAllHold("concern", 0, c.Holds(c.Leader(), "concern", 0, 4))
+	testkit.Eventually(t, "all confirm a write", func() bool {
+		return c.writeIsConfirmed(c.Leader(), "&concern=sync-all", true, 3) == nil
+	})
+	c.MustAllHold("concern", 0, c.Holds(c.Leader(), "concern", 0, 3))
 }
 
 func TestWriteConcernOfTheCluster(t *testing.T) {

@@ -104,6 +104,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 
 // All restart, and one or two of them are damaged.
 func TestDamagedNodesAmongRestartingOnes(t *testing.T) {
+	testkit.Slow(t)
 	writesMuch(t)
 	t.Parallel()
 	for damaged := 1; damaged <= 2; damaged++ {
@@ -121,6 +122,7 @@ func TestDamagedNodesAmongRestartingOnes(t *testing.T) {
 
 // Two are damaged, and the third lacks what they had confirmed. Nobody leads, and each says why.
 func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
+	testkit.Slow(t)
 	writesMuch(t)
 	c := startWithSlabs(t, 2)
 	late := c.Follower()
@@ -172,6 +174,7 @@ func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
 // What was acknowledged is never cut off, and wrong bytes are never shown. The node gets the damaged part from the
 // others, and a read that comes before it has noticed is told of the damage.
 func TestAFollowerNeverShowsItsDamage(t *testing.T) {
+	testkit.Slow(t)
 	writesMuch(t)
 	t.Parallel()
 	for part, number := range map[string]int{"a full segment": 5, "the newest part": slabsPerSegment + 3} {

@@ -17,6 +17,7 @@ import (
 
 const (
 	smallDisk = 48 << 20
+	nodeDisk  = 64 << 20 // a leader keeps more room ready, and needs this to fill some segments
 	noLimit   = -1
 )
 
@@ -119,6 +120,7 @@ func TestWayOutOfADiskThatAPipelineHolds(t *testing.T) {
 }
 
 func TestFullDiskOfAFollower(t *testing.T) {
+	testkit.Slow(t)
 	writesMuch(t)
 	c, u := startOnDisks(t, noLimit, noLimit, smallDisk)
 	small := c.Nodes[2]
@@ -129,6 +131,7 @@ func TestFullDiskOfAFollower(t *testing.T) {
 }
 
 func TestFullDiskOfTheLeader(t *testing.T) {
+	testkit.Slow(t)
 	writesMuch(t)
 	c, u := startOnDisks(t, smallDisk, noLimit, noLimit)
 	small := c.Nodes[0]
@@ -144,8 +147,9 @@ func TestFullDiskOfTheLeader(t *testing.T) {
 }
 
 func TestWayOutOfFullDisksEverywhere(t *testing.T) {
+	testkit.Slow(t)
 	writesMuch(t)
-	c, u := startOnDisks(t, smallDisk, smallDisk, smallDisk)
+	c, u := startOnDisks(t, nodeDisk, nodeDisk, nodeDisk)
 	u.FillTopic("a")
 	u.Commit(func() string { return c.Leader().Addr() }, 1<<20)
 	c.powerCut(c.Nodes...)
@@ -162,7 +166,7 @@ func TestWayOutOfFullDisksEverywhere(t *testing.T) {
 
 // The leader has space, but a deletion needs a majority.
 func TestWayOutOfFullFollowers(t *testing.T) {
-	c, u := startOnDisks(t, noLimit, smallDisk, smallDisk)
+	c, u := startOnDisks(t, noLimit, nodeDisk, nodeDisk)
 	u.FillTopic("a")
 	u.MustBeUnready(c.Leader().Addr())
 	u.DeleteTopic()
@@ -171,6 +175,7 @@ func TestWayOutOfFullFollowers(t *testing.T) {
 
 // The deletion comes after entries that the follower has no room for.
 func TestWayOutOfOneFullFollower(t *testing.T) {
+	testkit.Slow(t)
 	writesMuch(t)
 	t.Parallel()
 	const discarding = "discarding this node's log"

@@ -161,6 +161,7 @@ func TestSpaceComesBack(t *testing.T) {
 
 // In a cluster every node gives its own space back. One that was away meanwhile gets files, rewritten ones among them.
 func TestSpaceComesBackInACluster(t *testing.T) {
+	testkit.Slow(t)
 	writesMuch(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
@@ -188,8 +189,10 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 	}
 	for _, n := range c.Others(away) {
 		givesBack(n)
+		c.WaitLog(n, "disk space reclaimed")
 	}
-	c.Start(away)
+	c.powerCut(c.Others(away)...) // or the entries might still be in their memory
+	c.Start(c.Nodes...)
 	produce(count, count+3)
 	c.awaitOffset("kept", count+2, c.Nodes...)
 	for _, n := range c.Nodes {

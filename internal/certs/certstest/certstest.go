@@ -66,8 +66,7 @@ func (ca *CA) IssueFor(id string, from time.Time, valid time.Duration) {
 func (ca *CA) HTTPSFlags(id string) (flags []string, addr string) {
 	ca.tb.Helper()
 	ca.Issue(id)
-	addr, err := testkit.FreeAddr()
-	testkit.Must(ca.tb, err)
+	addr = testkit.MustFreeAddr(ca.tb)
 	return []string{"--tls-cert", ca.CertFile(id), "--tls-key", ca.KeyFile(id), "--tls-listen", addr}, addr
 }
 

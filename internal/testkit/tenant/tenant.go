@@ -75,6 +75,7 @@ func (u *Tenant) fill(target string) (count int) {
 			u.Keep()
 		}
 	}
+	u.TB.Logf("%d slabs have filled the disk", count)
 	return count
 }
 
