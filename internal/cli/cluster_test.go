@@ -17,7 +17,7 @@ import (
 )
 
 // Clusters that are only their answers, in states that real ones are seldom in. Real ones:
-// test/e2e/cluster_command_test.go.
+// test/integration/cluster_command_test.go.
 
 // staged is a node that says what a test wants.
 type staged struct {

@@ -4,33 +4,28 @@ import (
 	"fmt"
 	"os/exec"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 
-	"ayder/internal/certs/authority"
+	"ayder/internal/certs/certstest"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
 )
 
-// newForwardingGroup prepares three nodes that forward, as nodes do by default.
-func newForwardingGroup(t *testing.T) *group {
-	g := newGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
-	for _, n := range g.nodes {
-		n.options.Env = slices.DeleteFunc(n.options.Env, func(v string) bool { return v == redirecting })
-	}
-	return g
-}
+// forwarding is for nodes that forward to the leader, as they do by default, and keep that leader.
+var forwarding = proc.Options{Args: []string{cluster.IgnorePriorities}}
 
 func TestOrdinaryClients(t *testing.T) {
+	testkit.Slow(t)
 	proc.NotEmulated(t, "the script runs what it builds itself")
-	if _, err := exec.LookPath("python3"); err != nil || testing.Short() {
-		t.Skip("needs python3, and starts many programs")
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("not here: ", err)
 	}
 	t.Parallel()
-	g := newForwardingGroup(t)
-	g.start(g.nodes...)
-	g.steadily(func(*groupNode) error {
-		cmd := exec.Command("python3", "../../tools/clients/run.py", "--messages=12", g.addr(0), g.addr(1), g.addr(2))
+	c := cluster.Run(t, 3, forwarding)
+	c.Steadily(func(*cluster.Node) error {
+		cmd := exec.Command("python3", append([]string{"../../tools/clients/run.py", "--messages=12"}, c.Addrs()...)...)
 		cmd.Env = append(append(cmd.Environ(), proc.BuildEnv()...), "AYDER_TOKEN=dev")
 		out, err := cmd.CombinedOutput()
 		t.Logf("\n%s", out)
@@ -38,49 +33,44 @@ func TestOrdinaryClients(t *testing.T) {
 	})
 }
 
-// One follower trusts the leader's authority. The other does not, so it sends nothing there and redirects.
+// One follower's system trusts the leader's authority. The other's does not, so it sends nothing there and redirects.
 func TestForwardingOverTLS(t *testing.T) {
+	testkit.Slow(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("needs SSL_CERT_FILE")
 	}
 	t.Parallel()
-	g, dir := newForwardingGroup(t), t.TempDir()
-	a := mustAuthority(t, dir)
-	for _, n := range g.nodes {
-		n.serveHTTPS(t, a, dir)
-	}
-	leader, trusting, wary := g.nodes[0], g.nodes[1], g.nodes[2]
-	trusting.options.Env = append(trusting.options.Env, "SSL_CERT_FILE="+authority.CAFile(dir))
-	g.start(g.nodes...)
-	for n, want := range map[*groupNode]int{trusting: 200, wary: 307} {
-		g.eventually(fmt.Sprintf("%s answers %d", n.id, want), func() bool {
-			g.lead(leader)
-			r, _ := post(t, httpsClient(t, dir, false), "https://"+n.https+"/broker/topics/t/produce?key=s3cret", "x")
-			return r.StatusCode == want
+	c, ca := cluster.Prepare(t, 3, forwarding), certstest.New(t)
+	leader, trusting, wary := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	ca.ServeHTTPS(leader)
+	statuses := map[string]int{ca.ServeHTTPS(trusting): 200, ca.ServeHTTPS(wary): 307}
+	trusting.Options.Env = append(trusting.Options.Env, "SSL_CERT_FILE="+ca.File())
+	c.Start(c.Nodes...)
+	for addr, want := range statuses {
+		testkit.Eventually(t, fmt.Sprint(addr, " responds ", want), func() bool {
+			c.Lead(leader)
+			return ca.Post("https://"+addr+"/broker/topics/t/produce?key=s3cret", "x").Status == want
 		})
 	}
-	g.eventually("the log says why", func() bool { return strings.Contains(wary.Log(), "unknown authority") })
-	if strings.Contains(wary.Log(), "s3cret") {
-		t.Error("the query is in the log:", wary.Log())
+	if c.WaitLog(wary, "unknown authority"); strings.Contains(wary.Server.Log(), "s3cret") {
+		t.Error("the query is in the log")
 	}
 }
 
 func TestForwardingToTheReleasedProgram(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the released program")
-	}
 	t.Parallel()
-	g := newForwardingGroup(t)
-	old, follower := g.nodes[0], g.nodes[1]
-	old.options.Bin = proc.V01.Binary(t)
-	g.start(g.nodes...)
-	g.eventually("a write is forwarded", func() bool {
-		g.lead(old)
-		r, err := follower.ask("PUT", "/kv/n/k", []byte("forwarded"))
+	released := proc.V01.Binary(t)
+	c := cluster.Prepare(t, 3, forwarding)
+	old, follower := c.Nodes[0], c.Nodes[1]
+	old.Options.Bin = released
+	c.Start(c.Nodes...)
+	testkit.Eventually(t, "a write is forwarded", func() bool {
+		c.Lead(old)
+		r, err := c.Ask(follower, "PUT", "/kv/n/k", []byte("forwarded"))
 		return err == nil && r.Status == 200
 	})
-	g.eventually("the released client writes through the follower", func() bool {
-		client := exec.Command(old.options.Bin, "kv", "put", "n", "k", "v", "--server", follower.http, "--token", "dev")
+	testkit.Eventually(t, "the released client writes through the follower", func() bool {
+		client := exec.Command(released, "kv", "put", "n", "k", "v", "--server", follower.Addr(), "--token", "dev")
 		return client.Run() == nil
 	})
 }
