@@ -83,6 +83,13 @@ func TestSendSendsTheBytes(t *testing.T) {
 // depth of the stack, each on fresh ground, last at least as long as asked.
 func TestTimedWaitSurvivesStackGrowth(t *testing.T) {
 	r := newRing(t, Config{Entries: 8})
+	// The scheduler's signal would end a wait early. The ring has locked this thread.
+	var preempt, before unix.Sigset_t
+	preempt.Val[0] = 1 << (unix.SIGURG - 1)
+	if err := unix.PthreadSigmask(unix.SIG_BLOCK, &preempt, &before); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil) }()
 	const timeout = 200 * time.Microsecond
 	done := make(chan struct{})
 	go func() { // keeps the collector shrinking stacks meanwhile
