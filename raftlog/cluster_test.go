@@ -341,6 +341,17 @@ func (c *testCluster) leader() (l *member) {
 	return l
 }
 
+// elect has leadership handed over to m, and waits until m leads.
+func (c *testCluster) elect(m *member) {
+	c.t.Helper()
+	testkit.Eventually(c.t, m.id+" leads", func() bool {
+		if l := c.leader(); l != m {
+			_ = l.node.Transfer(c.t.Context(), m.id)
+		}
+		return m.node.Leading()
+	})
+}
+
 // write has values committed by whoever leads, each once.
 func (c *testCluster) write(first, n int) (want []string) {
 	c.t.Helper()
@@ -375,7 +386,7 @@ func (c *testCluster) agree(want []string) {
 		}
 		testkit.Eventually(c.t, m.id+" has everything", func() bool { return len(m.values()) >= len(want) })
 		if got := m.values(); !slices.Equal(got, want) {
-			c.t.Fatalf("%s has %v, want %v", m.id, got, want)
+			c.t.Fatalf("%s has %.10q, want %.10q", m.id, got, want)
 		}
 	}
 }

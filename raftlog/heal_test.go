@@ -26,20 +26,6 @@ func (c *testCluster) writeMuch(first, n int) (want []string) {
 	return want
 }
 
-// agreeOnMuch is agree without printing it.
-func (c *testCluster) agreeOnMuch(want []string) {
-	c.t.Helper()
-	for _, m := range c.members {
-		if m.node == nil {
-			continue
-		}
-		testkit.Eventually(c.t, m.id+" has everything", func() bool { return len(m.values()) >= len(want) })
-		if !slices.Equal(m.values(), want) {
-			c.t.Fatal(m.id, "has something else")
-		}
-	}
-}
-
 // rot changes a byte of the n-th segment.
 func (m *member) rot(n int) {
 	disk, path := m.fs.(*aoftest.MemFS), m.files("0*.aof")[n]
@@ -75,21 +61,21 @@ func TestADamagedFollowerHeals(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.startAll()
 		want := c.writeMuch(0, 90)
-		c.agreeOnMuch(want)
+		c.agree(want)
 		l := c.leader()
 		away := c.besides(l)
 		away.stop()
 		want = append(want, c.writeMuch(90, 5)...)
 		away.rot(1)
 		away.mustHeal()
-		c.agreeOnMuch(want)
+		c.agree(want)
 		away.stop()
 		away.start(false) // and stays whole
 		if away.node.Status().Lost != 0 {
 			t.Error("it has forgotten that it is whole")
 		}
 		want = append(want, c.writeMuch(95, 2)...)
-		c.agreeOnMuch(want)
+		c.agree(want)
 	})
 }
 
@@ -98,7 +84,7 @@ func TestADamagedNodeAmongRestartingOnes(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.startAll()
 		want := c.writeMuch(0, 90)
-		c.agreeOnMuch(want)
+		c.agree(want)
 		c.stopAll()
 		damaged := c.members[0]
 		damaged.rot(0)
@@ -109,9 +95,9 @@ func TestADamagedNodeAmongRestartingOnes(t *testing.T) {
 			m.start(m == damaged)
 		}
 		damaged.mustBeWhole()
-		c.agreeOnMuch(want)
+		c.agree(want)
 		want = append(want, c.writeMuch(90, 3)...)
-		c.agreeOnMuch(want)
+		c.agree(want)
 	})
 }
 
@@ -120,7 +106,7 @@ func TestTwoDamagedNodesOfThree(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.startAll()
 		want := c.writeMuch(0, 90)
-		c.agreeOnMuch(want)
+		c.agree(want)
 		c.stopAll()
 		for i, m := range c.members[:2] {
 			m.rot(i)
@@ -137,9 +123,9 @@ func TestTwoDamagedNodesOfThree(t *testing.T) {
 		for _, m := range c.members[:2] {
 			m.mustBeWhole()
 		}
-		c.agreeOnMuch(want)
+		c.agree(want)
 		want = append(want, c.writeMuch(90, 3)...)
-		c.agreeOnMuch(want)
+		c.agree(want)
 	})
 }
 
@@ -148,15 +134,9 @@ func TestNobodyIsElectedWithoutWhatWasConfirmed(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.startAll()
 		want := c.writeMuch(0, 80)
-		c.agreeOnMuch(want)
+		c.agree(want)
 		late := c.members[2]
-		testkit.Eventually(t, "a leader that is not the last one", func() bool {
-			if l := c.leader(); l == late {
-				_ = l.node.Transfer(t.Context(), "")
-				return false
-			}
-			return true
-		})
+		c.elect(c.members[0])
 		late.stop()
 		want = append(want, c.writeMuch(80, 3)...)
 		c.stopAll()
@@ -189,7 +169,7 @@ func TestNobodyIsElectedWithoutWhatWasConfirmed(t *testing.T) {
 		if l := c.leader(); l != m {
 			t.Fatal(l.id, "leads")
 		}
-		c.agreeOnMuch(want)
+		c.agree(want)
 		c.members[1].mustBeWhole()
 	})
 }
@@ -236,7 +216,7 @@ func TestScrubbingFindsDamage(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.startAll()
 		want := c.writeMuch(0, 90)
-		c.agreeOnMuch(want)
+		c.agree(want)
 		m := c.members[1]
 		testkit.Eventually(t, "a sealed segment", func() bool { return m.sealed.Load() > 0 })
 		if m.restarts.Load() > 0 {
@@ -251,7 +231,7 @@ func TestScrubbingFindsDamage(t *testing.T) {
 			t.Fatal("a start does not find it:", err)
 		}
 		m.mustHeal()
-		c.agreeOnMuch(want)
+		c.agree(want)
 	})
 }
 
@@ -323,7 +303,7 @@ func TestADamagedNodeIsGivenFiles(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		c.startAll()
 		want := c.writeMuch(0, 90)
-		c.agreeOnMuch(want)
+		c.agree(want)
 		l := c.leader()
 		away := c.besides(l)
 		away.stop()

@@ -145,22 +145,13 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 		want := c.write(0, 3)
 		c.agree(want)
 		first := c.members[0]
-		lead := func() {
-			testkit.Eventually(t, "the first one leads", func() bool {
-				l := c.leader()
-				if l != first {
-					_ = l.node.Transfer(t.Context(), first.id)
-				}
-				return l == first
-			})
-		}
-		lead()
+		c.elect(first)
 		away := c.members[2]
 		away.stop()
 		want = c.dropFront(want, (*aof.Log).DropBefore)
 		first.stop()
 		first.start(false)
-		lead()
+		c.elect(first)
 		if _, err := first.log.Files(first.node.checkpoint.Load()); !errors.Is(err, aof.ErrNotFound) {
 			t.Fatal("there are files already:", err)
 		}
@@ -263,12 +254,7 @@ func TestAnInstallThatWasOvertaken(t *testing.T) {
 		want = c.dropFront(want, (*aof.Log).DropBefore) // on the leader; the third node still has it all
 		away.start(false)
 		away.awaitRestart()
-		testkit.Eventually(t, "another leader", func() bool {
-			if l := c.leader(); l != third {
-				_ = l.node.Transfer(t.Context(), third.id)
-			}
-			return third.node.Leading()
-		})
+		c.elect(third)
 		want = append(want, c.write(len(want), 50)...)
 		c.agree(want)
 		away.stop()

@@ -73,12 +73,7 @@ func TestALeaderThatDidNotHandOverLeadsOn(t *testing.T) {
 			m.start(i == 0)
 		}
 		c.write(0, 3)
-		testkit.Eventually(t, "another leader", func() bool {
-			if l := c.leader(); l == to {
-				_ = l.node.Transfer(t.Context(), "")
-			}
-			return c.leader() != to
-		})
+		c.elect(c.members[0])
 		l := c.leader()
 		testkit.Eventually(t, "a lease", func() bool { return l.node.Status().FreshQuorum && l.node.Leased() })
 		term := l.node.Status().Term

@@ -367,7 +367,6 @@ const inside = "inside:1"
 
 // startBehindAProxy has the first node say that it is inside; the others' settings know better. It leads.
 func (c *testCluster) startBehindAProxy() (l, follower *member) {
-	t := c.t
 	for i, m := range c.members {
 		m.opts = func(o *Options) {
 			if i == 0 {
@@ -385,13 +384,8 @@ func (c *testCluster) startBehindAProxy() (l, follower *member) {
 		// Another node that leads for a moment would correct the first one's address.
 		m.node.members.correcting.Store(true)
 	}
-	testkit.Eventually(t, "the first one leads", func() bool {
-		if l = c.leader(); l != c.members[0] {
-			_ = l.node.Transfer(t.Context(), c.members[0].id)
-		}
-		return l == c.members[0]
-	})
-	return l, c.members[1]
+	c.elect(c.members[0])
+	return c.members[0], c.members[1]
 }
 
 // TestALeaderBehindAProxyLives although nobody listens where it says that it is.

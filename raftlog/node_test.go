@@ -65,12 +65,7 @@ func TestTransfer(t *testing.T) {
 		for range 4 {
 			l := c.leader()
 			to := c.members[(slices.Index(c.members, l)+1)%3]
-			testkit.Eventually(t, "the transfer", func() bool {
-				if l.node.Leading() {
-					_ = l.node.Transfer(context.Background(), to.id)
-				}
-				return to.node.Leading()
-			})
+			c.elect(to)
 			want = append(want, c.write(len(want), 3)...)
 		}
 		c.agree(want)

@@ -402,7 +402,7 @@ func TestSimThreeNodes(t *testing.T) {
 }
 
 func TestSimFiveNodes(t *testing.T) {
-	testkit.Slow(t)
+	longSchedule(t)
 	t.Parallel()
 	runSims(t, 5, testkit.BriefOrLong(1, 5), everyFault)
 }

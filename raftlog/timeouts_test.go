@@ -12,6 +12,7 @@ import (
 // On disks that take longer for a vote than the settings allow for an election, a leader that is gone is replaced all
 // the same.
 func TestSimFailOverOnSlowDisks(t *testing.T) {
+	longSchedule(t)
 	t.Parallel()
 	direct(t, func(s *sim, _ *simMachine) {
 		const sync = 250 * time.Millisecond
@@ -117,6 +118,7 @@ func TestSimAFormerLeaderStandsInTime(t *testing.T) {
 // When all disks hang for a few seconds, a leader that has stalled lately does not take the failed hand-over for a
 // reason to end.
 func TestSimAllDisksHangAfterAStall(t *testing.T) {
+	longSchedule(t)
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		leader.node().timeouts.noteStall(time.Second)
