@@ -14,6 +14,7 @@ import (
 	"ayder/docs"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // The console is for everybody: with the keyboard alone, on a phone, in the dark, by voice.
@@ -48,7 +49,7 @@ var views = []view{
 }
 
 // furnish gives a server something of everything.
-func furnish(t *testing.T, s *proc.Server) {
+func furnish(t *testing.T, s *servertest.Server) {
 	t.Helper()
 	post(t, s, "/broker/topics", `{"name":"orders","partitions":2}`)
 	for i := range 5 {
@@ -99,9 +100,8 @@ func (p *tab) eachDialog(v view, look func(name string)) {
 
 // TestKeyboardReachesEverything: in each view the tabulator comes to every control, and the focus can be seen there.
 func TestKeyboardReachesEverything(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	furnish(t, s)
-	p := newTab(t)
 	p.size(390, 800)
 	p.open(s.Addr, "dev", "#/cluster")
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]');
@@ -124,9 +124,8 @@ func TestKeyboardReachesEverything(t *testing.T) {
 
 // TestNothingScrollsSideways at the narrowest width that pages must still work at (WCAG 2.2, 1.4.10), and at others.
 func TestNothingScrollsSideways(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	furnish(t, s)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/cluster")
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
 	for _, width := range testkit.BriefOrLong([]int64{320}, []int64{320, 390, 700}) {
@@ -151,8 +150,7 @@ func TestNothingScrollsSideways(t *testing.T) {
 
 // TestKeyboardAlone does a day's work without a mouse.
 func TestKeyboardAlone(t *testing.T) {
-	s := ownServer(t)
-	p := newTab(t)
+	p, s := newTab(t), server(t)
 	p.do(navigate("http://" + s.Addr + "/console"))
 	p.until(`document.activeElement.type === "password"`)
 	p.keys("dev", enter)
@@ -228,10 +226,9 @@ func (p *tab) to(label string) {
 
 // TestAxe has axe-core look at every view and dialog, light and wide, dark and narrow: it finds nothing.
 func TestAxe(t *testing.T) {
+	p, s := newTab(t), server(t)
 	axe := axeCore(t)
-	s := ownServer(t)
 	furnish(t, s)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/cluster")
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
 	p.run(axe)
@@ -251,9 +248,8 @@ func TestAxe(t *testing.T) {
 
 // TestAxeDocs has it look at the pages of the documentation, which follow the system's colours.
 func TestAxeDocs(t *testing.T) {
+	p, s := newTab(t), server(t)
 	axe := axeCore(t)
-	s := ownServer(t)
-	p := newTab(t)
 	names := docs.Names()
 	for n, name := range testkit.BriefOrLong(names[:2], append(names, "errors")) {
 		p.do(chromedp.Navigate("http://" + s.Addr + strings.TrimSuffix("/docs/"+name, "/")))

@@ -6,24 +6,21 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
-// A headless Chromium for the tests of this package, and real servers. The browser starts with the first test that
-// needs it; each test has a tab of its own. Nothing here waits for a time: a test waits until a condition holds, for as
-// long as a machine under load may need.
-
-const patience = testkit.HangGuard
+// The tests share one headless Chromium, which starts with the first that needs it. Each has a tab and a server of its
+// own. They mostly wait for the console's next refresh, so they run side by side.
 
 var chromium struct {
 	once sync.Once
@@ -33,17 +30,23 @@ var chromium struct {
 }
 
 func TestMain(m *testing.M) {
-	code := m.Run()
+	testkit.RunAtOnce(8)
+	code := proc.Main(m)
 	for _, stop := range chromium.stop {
 		stop()
 	}
-	if shared.s != nil {
-		_ = shared.s.Kill()
-	}
-	if dir, err := proc.Scratch(); err == nil {
-		_ = os.RemoveAll(dir)
-	}
 	os.Exit(code)
+}
+
+// findChromium returns the path of a browser, or "". The headless shell has no interface of its own to draw, and so
+// needs half the processor time.
+func findChromium() string {
+	for _, name := range []string{"chromium-headless-shell", "chromium", "chromium-browser"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	return ""
 }
 
 func startChromium() {
@@ -54,8 +57,12 @@ func startChromium() {
 	}
 	options := append(
 		chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.DisableGPU, chromedp.UserDataDir(dir),
+		chromedp.ExecPath(findChromium()),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("force-prefers-reduced-motion", true),
 		chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1280, 900),
+		// The browser's own services reach nobody.
+		chromedp.Flag("no-proxy-server", true),
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE "+testkit.Loopback),
 	)
 	ctx, stopAllocator := chromedp.NewExecAllocator(context.Background(), options...)
 	ctx, stopBrowser := chromedp.NewContext(ctx)
@@ -76,27 +83,32 @@ type problems struct {
 	list []string
 }
 
-// newTab opens a tab, or skips the test where there is no Chromium.
+// newTab opens a tab, or skips the test where there is no Chromium. It makes the test Slow and parallel, so it comes
+// first.
 func newTab(t *testing.T) *tab {
+	t.Helper()
+	testkit.Slow(t)
+	t.Parallel()
+	return openTab(t)
+}
+
+func openTab(t *testing.T) *tab {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("a browser is slow, and the tests of api make the same calls")
 	}
-	if _, err := exec.LookPath("chromium"); err != nil {
-		if _, err = exec.LookPath("chromium-browser"); err != nil {
-			t.Skip("there is no chromium")
-		}
+	if findChromium() == "" {
+		t.Skip("there is no chromium")
 	}
 	chromium.once.Do(startChromium)
-	if chromium.err != nil {
-		t.Fatal(chromium.err)
-	}
+	testkit.Must(t, chromium.err)
 	ctx, stop := chromedp.NewContext(chromium.ctx)
 	t.Cleanup(stop)
 	p := &tab{t, ctx, &problems{}}
-	if err := chromedp.Do(ctx, chromedp.Navigate("about:blank")); err != nil {
-		t.Fatal(err)
-	}
+	// Only one tab can have the keyboard, but each must behave as if it had.
+	focus := emulation.SetFocusEmulationEnabledParams{Enabled: true}
+	_, err := chromedp.Call(ctx, emulation.SetFocusEmulationEnabled, focus)
+	testkit.Must(t, err)
 	go func() {
 		for m, err := range chromedp.Console(ctx) {
 			if err != nil {
@@ -126,7 +138,7 @@ func (p *tab) view(hash string) {
 
 func (p *tab) do(steps ...chromedp.Action[chromedp.Void]) {
 	p.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, testkit.HangGuard)
 	defer cancel()
 	if err := chromedp.Do(ctx, steps...); err != nil {
 		p.Fatal(err)
@@ -147,24 +159,29 @@ func (p *tab) ask(expression string) string {
 }
 
 func (p *tab) try(expression string) (string, error) {
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, testkit.HangGuard)
 	defer cancel()
 	return chromedp.Run(ctx,
 		chromedp.Evaluate[string](`Promise.resolve(`+expression+`).then(String)`, chromedp.EvalAwaitPromise))
 }
 
-// until waits until an expression is true.
+// until waits until an expression is true. The page itself keeps looking for a while, which costs far less than asking
+// it each time.
 func (p *tab) until(condition string) {
 	p.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(30 * time.Millisecond) {
-		v, err := p.try(`!!(` + condition + `)`)
-		if err == nil && v == "true" {
-			return
-		}
-		if time.Now().After(deadline) {
-			page, _ := p.try(`document.body.innerText`)
-			p.Fatalf("never true: %s (%v)\nproblems: %q\nthe page:\n%s", condition, err, p.problems(), page)
-		}
+	var err error
+	if !testkit.Within(testkit.HangGuard, func() bool {
+		var v string
+		v, err = p.try(`(async () => {
+			for (let looks = 0; looks < 50; looks++) {
+				if (` + condition + `) return true;
+				await new Promise((later) => setTimeout(later, 20));
+			}
+		})()`)
+		return err == nil && v == "true"
+	}) {
+		page, _ := p.try(`document.body.innerText`)
+		p.Fatalf("never true: %s (%v)\nproblems: %q\nthe page:\n%s", condition, err, p.problems(), page)
 	}
 }
 
@@ -252,42 +269,19 @@ const (
 // tokens are what the servers accept: "dev", and some that may do less.
 var tokens = []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write:scoped@read+write+admin/team-"}
 
-// smallSegments let a server start at once.
-var smallSegments = []string{"--segment-bytes", "8MiB", "--body-bytes", "2MiB", "--tail-bytes", "16MiB"}
-
-// shared is the server of the tests that do not mind each other's topics: starting one takes a second.
-var shared struct {
-	once sync.Once
-	s    *proc.Server
-	err  error
+// server starts a node for one test.
+func server(t *testing.T) *servertest.Server {
+	t.Helper()
+	return servertest.Start(t, servertest.Options{Env: tokens})
 }
 
-func server(t *testing.T) *proc.Server {
-	t.Helper()
-	bin := proc.Binary(t)
-	shared.once.Do(func() {
-		dir, err := proc.Scratch()
-		if err == nil {
-			shared.s, err = proc.Start(proc.Options{
-				Bin: bin, Dir: filepath.Join(dir, "console"), Args: smallSegments, Env: tokens,
-			})
-		}
-		shared.err = err
-	})
-	if shared.err != nil {
-		t.Fatal(shared.err)
-	}
-	return shared.s
-}
-
-// ownServer is for tests that count everything, or end it.
-func ownServer(t *testing.T) *proc.Server {
-	t.Helper()
-	return proc.Run(t, proc.Options{Args: smallSegments, Env: tokens})
+// node is a server, in this process or in another.
+type node interface {
+	Connect(testing.TB) *testkit.Client
 }
 
 // post calls the server, as a client besides the console would.
-func post(t *testing.T, s *proc.Server, target, body string) {
+func post(t *testing.T, s node, target, body string) {
 	t.Helper()
 	r, err := s.Connect(t).Post(target, []byte(body))
 	if err != nil || r.Status >= 300 {

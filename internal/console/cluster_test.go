@@ -4,53 +4,31 @@ import (
 	"testing"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/cluster"
+	"ayder/server/servertest"
 )
 
 // The console of a cluster: all nodes at a glance, and on a follower the way to the leader.
 
-// cluster starts three nodes and returns them, the leader first. They wait for each other longer than usual, so that a
-// machine under load does not make another node the leader.
-// A fourth is started by spare; the others do not know it.
-func cluster(t *testing.T) (nodes []*proc.Server, spare func() proc.Node) {
+// startCluster starts three nodes, and prepares a fourth that they do not know. They wait for each other longer than
+// usual, so that a machine under load does not make another node the leader.
+func startCluster(t *testing.T) *servertest.Cluster {
 	t.Helper()
-	all, err := proc.LocalCluster(4)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := all[:3]
-	timeouts := []string{"AYDER_RAFT_HEARTBEAT_MS=2000", "AYDER_RAFT_ELECTION_MS=2000", "AYDER_RAFT_LEASE_MS=1500"}
-	o := proc.Options{Bin: proc.Binary(t), Dir: t.TempDir(), Args: smallSegments, Env: append(timeouts, tokens...)}
-	o.Env = append(o.Env, "RF_HA_FORWARD=0") // a follower that forwards refuses nothing
-	launch := func(c proc.Cluster, i int) *proc.Server {
-		s, err := proc.Launch(c.Options(i, o))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = s.Kill() })
-		return s
-	}
-	for i := range c {
-		nodes = append(nodes, launch(c, i))
-	}
-	for _, s := range nodes {
-		if err := s.WaitReady(testkit.HangGuard); err != nil {
-			t.Fatal(err)
-		}
-	}
-	leader, _ := c.Leader(testkit.Dial, testkit.HangGuard)
-	if leader < 0 {
-		t.Skip("the leader changed while it was looked for")
-	}
-	nodes[0], nodes[leader] = nodes[leader], nodes[0]
-	return nodes, func() proc.Node { launch(all, 3); return all[3] }
+	c := servertest.NewCluster(t, 4, servertest.Options{
+		Args: []string{"--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=1500"},
+		Env:  append([]string{"RF_HA_FORWARD=0"}, tokens...), // a follower that forwards refuses nothing
+	})
+	cluster.Introduce(c.Nodes[:3]...)
+	c.Start(c.Nodes[:3]...)
+	c.Lead(c.Nodes[0])
+	return c
 }
 
 func TestCluster(t *testing.T) {
-	nodes, _ := cluster(t)
-	leader, follower := nodes[0], nodes[1]
-	post(t, leader, "/broker/topics", `{"name":"orders","partitions":1}`)
 	p := newTab(t)
+	c := startCluster(t)
+	leader, follower := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[1])
+	post(t, leader, "/broker/topics", `{"name":"orders","partitions":1}`)
 	p.open(leader.Addr, "dev", "#/")
 	p.until(`[...document.querySelectorAll("tbody tr")]
 		.filter((row) => /follower\s+0\s/.test(row.innerText)).length === 2`)
@@ -85,13 +63,14 @@ func (p *tab) row(node, pattern string) {
 }
 
 func TestClusterChanged(t *testing.T) {
-	nodes, spare := cluster(t)
 	p := newTab(t)
+	c := startCluster(t)
+	leader, next, dead, fourth := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
 	p.size(390, 800)
-	p.open(nodes[0].Addr, "dev", "#/cluster")
+	p.open(leader.Addr(), "dev", "#/cluster")
 	p.sees("leader · ready")
-	leader := p.ask(`document.getElementById("node").textContent.split(",")[0]`)
-	fourth := spare()
+	p.until(`document.getElementById("node").textContent.split(",")[0] === ` + quoted(leader.ID))
+	c.Begin(fourth)
 	p.press("Add a node")
 	p.fill("Node id", fourth.ID)
 	p.fill("Address for the other nodes", fourth.RaftAddr())
@@ -112,23 +91,20 @@ func TestClusterChanged(t *testing.T) {
 	p.press("Remove the node")
 	p.sees(fourth.ID + " is removed.")
 
-	name := func(s *proc.Server) string {
-		return p.ask(`document.querySelector(` + quoted(`a[href*="`+s.Addr+`/"]`) + `).textContent`)
+	for _, n := range []*cluster.Node{next, dead} {
+		p.until(`document.querySelector(` + quoted(`a[href*="`+n.Addr()+`/"]`) + `).textContent === ` + quoted(n.ID))
 	}
-	next, dead := name(nodes[1]), name(nodes[2])
-	if err := nodes[2].Kill(); err != nil {
-		t.Fatal(err)
-	}
-	p.row(dead, `no contact\s+unknown`)
-	p.press("Remove " + next)
+	testkit.Must(t, dead.Server.Kill())
+	p.row(dead.ID, `no contact\s+unknown`)
+	p.press("Remove " + next.ID)
 	p.sees("Only 1 of them can be reached now, so writes would stop.")
 	p.press("Cancel")
-	p.press("Remove " + leader)
+	p.press("Remove " + leader.ID)
 	p.sees("Another node takes over as leader, so rocket topics start empty.")
 	p.press("Cancel")
-	p.press("Make leader " + next)
+	p.press("Make leader " + next.ID)
 	p.press("Transfer leadership")
-	p.sees(next + " leads now.")
-	p.until(`new RegExp(` + quoted(next+`\s+`+leader+`\s+\d+\s+about`) + `).test(document.body.innerText)`)
+	p.sees(next.ID + " leads now.")
+	p.until(`new RegExp(` + quoted(next.ID+`\s+`+leader.ID+`\s+\d+\s+about`) + `).test(document.body.innerText)`)
 	p.mustBeClean()
 }

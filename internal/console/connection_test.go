@@ -11,17 +11,16 @@ import (
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // How the console gets to its server, and what it does when it cannot.
 
 func TestDevModeSignsInByItself(t *testing.T) {
-	s := proc.Run(t, proc.Options{Args: smallSegments})
-	address := "http://" + s.Addr + "/console"
-	if err := s.WaitLog("console="+address, testkit.HangGuard); err != nil {
-		t.Fatal(err)
-	}
 	p := newTab(t)
+	s := servertest.Start(t, servertest.Options{})
+	address := "http://" + s.Addr + "/console"
+	testkit.Eventually(t, "the console's address", func() bool { return strings.Contains(s.Log(), "console="+address) })
 	p.do(navigate(address))
 	p.sees("There is no topic yet.")
 	p.until(`!document.querySelector("dialog") && document.getElementById("sign-out").hidden`)
@@ -34,7 +33,7 @@ func TestDevModeSignsInByItself(t *testing.T) {
 
 // Every request goes to the page's own origin, below the prefix.
 func TestUnderAPrefix(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	furnish(t, s)
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.Addr})
 	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(502) }
@@ -46,7 +45,6 @@ func TestUnderAPrefix(t *testing.T) {
 		upstream.ServeHTTP(w, r)
 	}))
 	defer proxy.Close()
-	p := newTab(t)
 	root := proxy.URL + "/tools/ayder/"
 	p.do(navigate(root))
 	p.fill("Token", "dev")
@@ -67,27 +65,21 @@ func TestUnderAPrefix(t *testing.T) {
 	}
 	p.mustBeClean()
 	p.view("#/topics")
-	if err := s.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, s.Kill())
 	p.sees("The server cannot be reached.") // though the proxy answers
 }
 
 // A process that is frozen keeps its connections open, as a machine without power does.
 func TestFrozenServer(t *testing.T) {
-	s := ownServer(t)
 	p := newTab(t)
+	s := proc.Run(t, proc.Options{Env: tokens})
 	p.open(s.Addr, "dev", "#/topics")
 	p.sees("single node · ready")
-	if err := s.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, s.Signal(syscall.SIGSTOP))
 	defer func() { _ = s.SignalIfAlive(syscall.SIGCONT) }()
 	p.sees("not reachable")
 	p.sees("The server cannot be reached.")
-	if err := s.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, s.Signal(syscall.SIGCONT))
 	post(t, s, "/broker/topics", `{"name":"thawed","partitions":1}`)
 	p.sees("single node · ready")
 	p.sees("thawed")

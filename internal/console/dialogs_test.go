@@ -6,13 +6,12 @@ import "testing"
 
 // A limit that a topic does not set comes from the policy for all topics, and a partition's own goes before both.
 func TestRetentionPreviewKnowsAllPolicies(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics", `{"name":"t","partitions":2,"max_bytes":1073741824}`)
 	post(t, s, "/broker/retention", `{"topic":"*","max_bytes":1}`)
 	post(t, s, "/broker/retention", `{"topic":"t","partition":1,"max_bytes":1073741824}`)
 	post(t, s, "/broker/topics/t/produce-ndjson?partition=0&envelope=1", numbered(0, 100))
 	post(t, s, "/broker/topics/t/produce-ndjson?partition=1&envelope=1", numbered(0, 50))
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/topics/t")
 	p.press("Change retention")
 	p.sees("No stored message is deleted now.")
@@ -43,10 +42,9 @@ func (p *tab) release() {
 
 // A dialog that is slow to open must not appear over another topic's page, where it would be taken for that topic's.
 func TestDialogStaysWithItsTopic(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/left/produce", "x")
 	post(t, s, "/broker/topics/reached/produce", "x")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/topics")
 	for _, button := range []string{"Delete old messages", "Change retention", "Delete"} {
 		p.view("#/topics/left")
@@ -68,9 +66,8 @@ func TestDialogStaysWithItsTopic(t *testing.T) {
 
 // Once a change is sent, the dialog neither offers to cancel it nor sends it again.
 func TestDialogWhileItsChangeIsUnderWay(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/underway/produce-ndjson?partition=0&envelope=1", numbered(0, 10))
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/topics/underway")
 	p.press("Delete old messages")
 	p.sees("10 of 10 messages")
@@ -83,16 +80,18 @@ func TestDialogWhileItsChangeIsUnderWay(t *testing.T) {
 		t.Errorf("it offers: %s", offered)
 	}
 	p.keys(escape)
-	p.release()
+	p.run(`release()`) // the announcement fades, so it is looked for at once
 	p.sees("Deleted 10 messages")
+	if sent := p.ask(`held.length`); sent != "1" {
+		t.Errorf("it was sent %s times", sent)
+	}
 	p.mustBeClean()
 }
 
 // After a refusal, the plan of an earlier preview cannot be sent while the fields say something else.
 func TestDialogSendsNoStalePlan(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/stale/produce-ndjson?partition=0&envelope=1", numbered(0, 10))
-	p := newTab(t)
 	p.open(s.Addr, "reader", "#/topics/stale")
 	p.press("Delete old messages")
 	p.sees("10 of 10 messages")
@@ -109,11 +108,10 @@ func TestDialogSendsNoStalePlan(t *testing.T) {
 
 // Retention does not wait for a queue, and a topic takes its queues with it.
 func TestDeletionsNameQueues(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	deadLetter(t, s)
 	post(t, s, "/broker/topics/jobs2/produce", "x")
 	post(t, s, "/broker/queues/jobs2/other/take", "")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/topics/jobs")
 	p.press("Delete old messages")
 	p.fill("Delete before", "end")

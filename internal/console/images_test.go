@@ -17,7 +17,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // Pictures of the console for the documentation, of a cluster at work:
@@ -31,10 +31,11 @@ func TestImages(t *testing.T) {
 	if dir == "" {
 		t.Skip("AYDER_IMAGES is not set")
 	}
-	nodes, _ := cluster(t)
-	atWork(t, nodes[0])
-	p := newTab(t)
-	p.open(nodes[0].Addr, "dev", "#/")
+	c := startCluster(t)
+	leader := c.Machine(c.Nodes[0])
+	atWork(t, leader)
+	p := openTab(t)
+	p.open(leader.Addr, "dev", "#/")
 	shoot := func(name, theme string, width, height int64, ready string) {
 		p.size(width, height)
 		p.run(`document.documentElement.dataset.theme = ` + quoted(theme) +
@@ -68,10 +69,11 @@ func TestImagesOfAll(t *testing.T) {
 	if dir == "" {
 		t.Skip("AYDER_IMAGES_ALL is not set")
 	}
-	nodes, _ := cluster(t)
-	furnish(t, nodes[0])
-	p := newTab(t)
-	p.open(nodes[0].Addr, "dev", "#/cluster")
+	c := startCluster(t)
+	leader := c.Machine(c.Nodes[0])
+	furnish(t, leader)
+	p := openTab(t)
+	p.open(leader.Addr, "dev", "#/cluster")
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
 	for theme, width := range map[string]int64{"light": 1280, "dark": 390} {
 		p.size(width, 900)
@@ -88,7 +90,7 @@ func TestImagesOfAll(t *testing.T) {
 // picture saves what is to be seen, with a palette: that makes it small.
 func (p *tab) picture(path string) {
 	p.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, testkit.HangGuard)
 	defer cancel()
 	shot, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
 	if err != nil {
@@ -150,7 +152,7 @@ func mostOf(times map[color.RGBA]int, count int) (p color.Palette) {
 }
 
 // atWork gives a server some hours of a shop's data, and producers and consumers that go on until the test ends.
-func atWork(t *testing.T, s *proc.Server) {
+func atWork(t *testing.T, s *servertest.Server) {
 	t.Helper()
 	for _, topic := range []string{
 		`{"name":"orders","partitions":4}`, `{"name":"payments","partitions":4,"ttl_ms":604800000}`,

@@ -9,7 +9,7 @@ import (
 // The manual's script is tested here because this package has the browser.
 
 func TestManualSearch(t *testing.T) {
-	s, p := server(t), newTab(t)
+	p, s := newTab(t), server(t)
 	search := func(text string) {
 		p.Helper()
 		p.run(`const input = document.querySelector('input[type=search]'); input.focus(); input.select()`)
@@ -38,16 +38,18 @@ func TestManualSearch(t *testing.T) {
 }
 
 func TestManualCopyButton(t *testing.T) {
-	s, p := server(t), newTab(t)
+	p, s := newTab(t), server(t)
 	p.do(chromedp.Navigate("http://" + s.Addr + "/docs"))
 	// Reading the clipboard needs a permission, so watch what goes into it, by either route.
 	p.run(`navigator.clipboard.writeText = async (text) => { window.copied = text };
 		document.addEventListener('copy', () => { window.copied = getSelection().toString().trimEnd() })`)
+	// What the button says lasts only two seconds.
+	p.run(`const button = document.querySelector('button.copy');
+		new MutationObserver(() => { window.said += button.textContent }).observe(button, { childList: true })`)
 	for _, before := range []string{``, `Object.defineProperty(navigator, 'clipboard', {value: undefined})`} {
-		p.run(before + `; window.copied = ''; document.querySelector('button.copy').focus()`)
+		p.run(before + `; window.copied = window.said = ''; document.querySelector('button.copy').focus()`)
 		p.keys(enter)
-		p.until(`window.copied === 'make build'`)
-		p.sees("Copied")
+		p.until(`window.copied === 'make build' && window.said.includes('Copied')`)
 	}
 	p.mustBeClean()
 }

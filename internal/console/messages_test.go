@@ -10,6 +10,9 @@ import (
 	"github.com/chromedp/cdproto/heapprofiler"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
 )
 
 // The messages of a topic: live, paged, searched, opened, and what happens when the server goes.
@@ -46,9 +49,8 @@ func numbered(from, to int) string {
 var startOf2024 = time.Date(2024, 1, 1, 0, 0, 0, 0, time.Local)
 
 func TestMessagesLive(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/live/produce?partition=3&ts_ms=1", "old")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/tail/live")
 	p.sees("Live: 1 message")
 	post(t, s, "/broker/topics/live/produce?partition=5&ts_ms=2", "\xff\xfe\x00")
@@ -75,9 +77,8 @@ func TestMessagesLive(t *testing.T) {
 }
 
 func TestMessagesPaged(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/paged/produce-ndjson?partition=0&envelope=1", numbered(0, 120))
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/paged")
 	p.spans("0/119", "0/70")
 	p.press("Older")
@@ -101,13 +102,12 @@ func TestMessagesPaged(t *testing.T) {
 }
 
 func TestMessagesSearched(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/searched/produce-ndjson?partition=1&envelope=1",
 		`{"value":"a needle here","key":"k1","ts_ms":1}`+"\n"+
 			`{"value":{"user":{"id":"7"}},"headers":{"Trace":"abc"},"ts_ms":2}`+"\n"+
 			`{"value":{"user":{"id":7}},"key":"k2","ts_ms":3}`)
 	post(t, s, "/broker/topics/searched/produce-ndjson?partition=0&envelope=1", numbered(0, 20000))
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/searched")
 	for _, c := range [][4]string{
 		{"text", "", "needle", "1/0"},
@@ -130,11 +130,10 @@ func TestMessagesSearched(t *testing.T) {
 // A long search comes in steps, shows how far it is, and can be stopped and taken up again. Here each step is given a
 // millisecond, and waits until the test lets it go.
 func TestLongSearch(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	for i := range 10 {
 		post(t, s, "/broker/topics/long/produce-ndjson?partition=0&envelope=1", numbered(i*20000, (i+1)*20000))
 	}
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/")
 	p.run(`const real = window.real = fetch;
 		window.fetch = async (url, options) => {
@@ -157,12 +156,11 @@ func TestLongSearch(t *testing.T) {
 }
 
 func TestMessageOpened(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	long := strings.Repeat("x", 5000)
 	value := `{"n":12345678901234567890,"list":[` + strings.Repeat("1,", 149) + `2],"long":"` + long + `END"}`
 	post(t, s, "/broker/topics/opened/produce-ndjson?partition=2&envelope=1",
 		`{"value":`+value+`,"key":"k","headers":{"Source":"shop"},"ts_ms":1700000000000}`)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/opened")
 	p.sees("Live")
 	p.openFirst()
@@ -179,7 +177,7 @@ func TestMessageOpened(t *testing.T) {
 	p.sees("goes to the end of opened")
 	p.press("Send")
 	p.sees("Written to partition 2 at offset 1.")
-	mustFind(t, s, "opened", 2, 1, []byte(value))
+	s.Connect(t).MustFind(t, "opened", 2, 1, []byte(value))
 
 	p.press("Go live")
 	p.lists("2/1 2/0")
@@ -192,17 +190,16 @@ func TestMessageOpened(t *testing.T) {
 		t.Errorf("downloaded: %.300s", saved)
 	}
 	post(t, s, "/broker/topics/opened/produce-ndjson?partition=0&envelope=1", saved)
-	mustFind(t, s, "opened", 0, 1, []byte(value))
+	s.Connect(t).MustFind(t, "opened", 0, 1, []byte(value))
 	p.mustBeClean()
 }
 
 func TestMessagesDecoded(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/schemas", avroSchema)
 	post(t, s, "/broker/schemas", `{"type":"proto","schema_text":"syntax=\"proto3\"; message M { string who = 1; }"}`)
 	post(t, s, "/broker/topics/t/produce?partition=0", "\x00\x00\x00\x00\x01\x54")
 	post(t, s, "/broker/topics/t/produce?partition=0", "\x0a\x03ada")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/t")
 	p.sees(`{"id":42}`)
 	p.until(`document.querySelector("option[value=proto-2]")`)
@@ -216,11 +213,10 @@ func TestMessagesDecoded(t *testing.T) {
 }
 
 func TestMessageWithAnOddTime(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	for _, ms := range []string{"1700000000000", "1700000000000000001", "0"} {
 		post(t, s, "/broker/topics/odd/produce?partition=0&ts_ms="+ms, "v")
 	}
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/odd")
 	p.lists("0/2 0/1 0/0")
 	p.sees("1700000000000000001")
@@ -239,12 +235,12 @@ func (p *tab) heapBytes() float64 {
 }
 
 func TestLargeMessagesTakeLittleMemory(t *testing.T) {
-	s := ownServer(t)
+	p := newTab(t)
+	s := servertest.Start(t, servertest.Options{Args: []string{"--segment-bytes=8MiB", "--body-bytes=2MiB"}})
 	value := "[" + strings.Repeat(`{"a":1},`, 1<<17) + "0]"
 	for range 50 {
 		post(t, s, "/broker/topics/large/produce?partition=0", value)
 	}
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/large")
 	p.spans("0/49", "0/0")
 	p.openFirst()
@@ -258,9 +254,8 @@ func TestLargeMessagesTakeLittleMemory(t *testing.T) {
 
 // The topic is deleted and made anew: none of the new one's messages is skipped.
 func TestMessagesOfATopicMadeAnew(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/anew/produce?partition=0", "old")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/anew")
 	p.sees("Live: 1 message")
 	p.run(`Object.defineProperty(document, "hidden", { value: true, configurable: true })`)
@@ -277,18 +272,15 @@ func TestMessagesOfATopicMadeAnew(t *testing.T) {
 
 // The server is killed and comes back: every message is shown once, in order.
 func TestMessagesSurviveTheServer(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/orders/produce?partition=0", "first")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/orders")
 	p.sees("Live: 1 message")
-	if err := s.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, s.Kill())
 	p.sees("The server cannot be reached.")
 	p.until(`document.querySelector("#node").className.includes("bad")`)
-	again := s.Again(t)
-	post(t, again, "/broker/topics/orders/produce?partition=0", "second")
+	s.Start()
+	post(t, s, "/broker/topics/orders/produce?partition=0", "second")
 	p.lists("0/1 0/0")
 	p.until(`document.querySelector("#node").className.includes("good") && ` +
 		`document.querySelector("main > .notice").hidden`)
@@ -297,10 +289,9 @@ func TestMessagesSurviveTheServer(t *testing.T) {
 // A field that is removed while somebody types in it reports a change. That must not start a search for a view that is
 // gone.
 func TestLeavingMessagesWhileTyping(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics/typed/produce", "x")
 	post(t, s, "/broker/topics/typed2/produce", "x")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/typed")
 	p.sees("Live: 1 message")
 	p.run(`const topic = document.querySelector("input[list]"); topic.focus(); topic.setSelectionRange(5, 5)`)
@@ -315,10 +306,9 @@ func TestLeavingMessagesWhileTyping(t *testing.T) {
 
 // A key that is not text chooses the partition like any other.
 func TestSendAgainByABinaryKey(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics", `{"name":"keyed","partitions":64}`)
 	post(t, s, "/broker/topics/keyed/produce?key=%FF%01", "v")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/keyed")
 	p.openFirst()
 	partition := strings.TrimSuffix(p.ask(`document.querySelector(".messages .partition").textContent`), "/")
@@ -331,16 +321,14 @@ func TestSendAgainByABinaryKey(t *testing.T) {
 
 // A rocket topic's offsets jump when its server starts again. What lies between them is not counted as messages.
 func TestLiveOverAJumpOfOffsets(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
 	post(t, s, "/broker/topics/r/produce", "needle before")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/r?for=needle")
 	p.sees("Live: 1 match in 1 message.")
-	if err := s.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	post(t, s.Again(t), "/broker/topics/r/produce", "needle after")
+	testkit.Must(t, s.Kill())
+	s.Start()
+	post(t, s, "/broker/topics/r/produce", "needle after")
 	p.sees("needle after")
 	p.sees("Live: 1 match in 1 message.")
 }

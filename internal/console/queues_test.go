@@ -3,11 +3,11 @@ package console_test
 import (
 	"testing"
 
-	"ayder/internal/testkit/proc"
+	"ayder/server/servertest"
 )
 
 // deadLetter makes the queue jobs/mail: one message was rejected, one is in flight, and one waits.
-func deadLetter(t *testing.T, s *proc.Server) {
+func deadLetter(t *testing.T, s *servertest.Server) {
 	t.Helper()
 	const queue = "/broker/queues/jobs/mail"
 	post(t, s, "/broker/topics/jobs/produce-ndjson?partition=0", "\"poison\"\n2\n3\n")
@@ -20,9 +20,8 @@ func deadLetter(t *testing.T, s *proc.Server) {
 }
 
 func TestQueues(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	deadLetter(t, s)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/queues")
 	for _, waitingInFlightAndDead := range []int{1, 2, 5} {
 		p.column("Queues", waitingInFlightAndDead, "1")

@@ -50,7 +50,7 @@ func TestAtScale(t *testing.T) {
 	}
 	s := proc.Run(t, proc.Options{DefaultSizes: true, Env: tokens})
 	fillAtScale(t, s)
-	p := newTab(t)
+	p := openTab(t)
 	p.open(s.Addr, "dev", "#/kv")
 	for _, page := range scalePages {
 		var times, work []float64

@@ -4,15 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"ayder/internal/testkit/proc"
 )
 
 // Every view does its job, in a real browser against a real server.
 
 func TestSignIn(t *testing.T) {
-	s := server(t)
-	p := newTab(t)
+	p, s := newTab(t), server(t)
 	p.do(navigate("http://" + s.Addr + "/console"))
 	p.until(`document.activeElement.type === "password"`)
 	p.keys("wrong", enter)
@@ -31,8 +28,7 @@ func TestSignIn(t *testing.T) {
 
 // A token that stops being accepted is asked for again, over the view that is open.
 func TestTokenThatIsReplaced(t *testing.T) {
-	s := server(t)
-	p := newTab(t)
+	p, s := newTab(t), server(t)
 	p.open(s.Addr, "dev", "#/topics")
 	p.sees("Sort by")
 	p.run(`sessionStorage.setItem("ayder.token", "expired")`)
@@ -44,24 +40,20 @@ func TestTokenThatIsReplaced(t *testing.T) {
 }
 
 func TestOverview(t *testing.T) {
-	s := ownServer(t)
-	p := newTab(t)
+	p, s := newTab(t), server(t)
 	p.open(s.Addr, "dev", "")
 	p.sees("single (this node)")
 	p.sees(" free")
 	c := s.Connect(t)
 	for range 50 {
-		if _, err := c.Produce("busy", 0, []byte("message")); err != nil {
-			t.Fatal(err)
-		}
+		c.MustProduce(t, "busy", 0, []byte("message"))
 	}
 	p.sees("50 since the start")
 	p.mustBeClean()
 }
 
 func TestTopics(t *testing.T) {
-	s := server(t)
-	p := newTab(t)
+	p, s := newTab(t), server(t)
 	p.open(s.Addr, "dev", "#/topics")
 	p.press("Create a topic")
 	p.fill("Name", "orders")
@@ -95,9 +87,8 @@ func TestTopics(t *testing.T) {
 
 // What the server refuses is said in its words, and the dialog stays.
 func TestTopicThatIsRefused(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics", `{"name":"taken","partitions":1}`)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/topics")
 	p.press("Create a topic")
 	p.fill("Name", "taken")
@@ -109,8 +100,7 @@ func TestTopicThatIsRefused(t *testing.T) {
 }
 
 func TestProduce(t *testing.T) {
-	s := server(t)
-	p := newTab(t)
+	p, s := newTab(t), server(t)
 	p.open(s.Addr, "dev", "#/produce")
 	p.fill("Topic", "letters")
 	p.fill("Partition", "2")
@@ -139,25 +129,16 @@ func TestProduce(t *testing.T) {
 	p.run(`document.querySelector("textarea").value = "00 FF 10"`)
 	p.press("Produce")
 	p.sees("Partition 2, offset 1.")
-	mustFind(t, s, "letters", 2, 1, []byte{0, 255, 16})
+	s.Connect(t).MustFind(t, "letters", 2, 1, []byte{0, 255, 16})
 	p.mustBeClean()
 }
 
-func mustFind(t *testing.T, s *proc.Server, topic string, partition int, offset uint64, want []byte) {
-	t.Helper()
-	page, err := s.Connect(t).Consume(topic, partition, offset, "&limit=1")
-	if err != nil || page.Count != 1 || string(page.Messages[0].ValueB64) != string(want) {
-		t.Fatalf("%+v %v", page, err)
-	}
-}
-
 func TestKeys(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	for i := range 60 {
 		post(t, s, fmt.Sprintf("/kv/settings/app/%03d", i), `{"on":true}`)
 	}
 	post(t, s, "/kv/settings/odd%FFkey", "\x00\x01binary")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/kv")
 	p.fill("Namespace", "settings")
 	p.fill("Prefix", "app/")
@@ -196,14 +177,11 @@ func TestKeys(t *testing.T) {
 }
 
 func TestLatency(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	c := s.Connect(t)
 	for range 200 {
-		if _, err := c.Produce("busy", 0, []byte("message")); err != nil {
-			t.Fatal(err)
-		}
+		c.MustProduce(t, "busy", 0, []byte("message"))
 	}
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/latency")
 	p.until(`document.querySelectorAll(".plot polyline").length >= 4`)
 	p.until(`document.querySelector("select").value === "POST /broker/topics/{topic}/produce"`)
@@ -218,12 +196,11 @@ func TestLatency(t *testing.T) {
 
 // TestHostileTexts: whatever a name or a value is, it is shown and does nothing.
 func TestHostileTexts(t *testing.T) {
+	p, s := newTab(t), server(t)
 	const hostile = `"><img src=x onerror="window.hit=1"><script>window.hit=1</script>`
-	s := server(t)
 	escaped := `%22%3E%3Cimg%20src=x%20onerror=%22window.hit=1%22%3E%3Cscript%3Ewindow.hit=1%3C%2Fscript%3E`
 	post(t, s, "/broker/topics/hostile/produce?partition=0&key="+escaped, hostile)
 	post(t, s, "/kv/hostile/"+escaped, hostile)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/hostile/0")
 	p.sees(`<script>window.hit=1`)
 	p.run(`document.querySelector("details").open = true`)
@@ -244,9 +221,8 @@ func TestHostileTexts(t *testing.T) {
 
 // What a token may not do is said in words, and the rest works.
 func TestScopesThatAreMissing(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics", `{"name":"rights","partitions":1}`)
-	p := newTab(t)
 	p.open(s.Addr, "reader", "#/topics")
 	p.press("Create a topic")
 	p.fill("Name", "x")
@@ -264,11 +240,10 @@ func TestScopesThatAreMissing(t *testing.T) {
 
 // Two namespaces have a key of the same name: its link leads into the one that is listed.
 func TestKeyOfAnotherNamespace(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/kv/production/flag", "of production")
 	post(t, s, "/kv/staging/flag", "of staging")
 	post(t, s, "/kv/staging/other", "x")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/kv/production")
 	p.sees("1 key")
 	p.fill("Namespace", "staging")
@@ -281,9 +256,8 @@ func TestKeyOfAnotherNamespace(t *testing.T) {
 
 // A text field turns CR LF into LF, so such a value is not edited as text.
 func TestKeyKeepsItsLineEnds(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/kv/lines/k", "a\r\nb")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/kv/lines/k")
 	p.press("Change")
 	p.fill("Expires in (seconds)", "3600")

@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
 )
 
 // The daily work on topics, groups, queries and schemas. What a dialog promises is compared with what the server does.
@@ -22,7 +23,7 @@ func (p *tab) column(caption string, index int, cells string) {
 }
 
 // mustSay wants a part in the server's answer.
-func mustSay(t *testing.T, s *proc.Server, target, part string) {
+func mustSay(t *testing.T, s *servertest.Server, target, part string) {
 	t.Helper()
 	if r, err := s.Connect(t).Get(target); err != nil || !strings.Contains(string(r.Body), part) {
 		t.Errorf("%s lacks %s: %s %v", target, part, r.Body, err)
@@ -30,15 +31,12 @@ func mustSay(t *testing.T, s *proc.Server, target, part string) {
 }
 
 func TestTopicsSearchedAndPaged(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	c := s.Connect(t)
 	for i := range 60 {
-		if err := c.CreateTopic(fmt.Sprintf("t%02d", i), 1); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, c.CreateTopic(fmt.Sprintf("t%02d", i), 1))
 	}
 	post(t, s, "/broker/topics/t57/produce", "x")
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/topics")
 	p.sees("1–50 of 60 topics")
 	p.press("Next")
@@ -57,12 +55,11 @@ func TestTopicsSearchedAndPaged(t *testing.T) {
 }
 
 func TestTopicChanged(t *testing.T) {
-	s := server(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics", `{"name":"changed","partitions":2}`)
 	post(t, s, "/broker/topics/changed/produce-ndjson?partition=0&envelope=1", numbered(0, 100))
 	post(t, s, "/broker/topics/changed/produce-ndjson?partition=1", "1\n2\n3\n")
 	post(t, s, "/broker/commit", `{"topic":"changed","group":"slow","partition":0,"offset":10}`)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/topics/changed")
 	p.sees("the slowest is 93 behind")
 	p.press("Add partitions")
@@ -94,13 +91,12 @@ func TestTopicChanged(t *testing.T) {
 }
 
 func TestGroups(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	post(t, s, "/broker/topics", `{"name":"bills","partitions":2}`)
 	post(t, s, "/broker/topics/bills/produce-ndjson?partition=0&envelope=1", numbered(0, 10))
 	post(t, s, "/broker/topics/bills/produce-ndjson?partition=1&envelope=1", numbered(0, 20))
 	post(t, s, "/broker/commit", `{"topic":"bills","group":"payers","partition":0,"offset":6}`)
 	post(t, s, "/broker/groups/team/join", `{"member":"worker-1","topics":["bills"],"session_ms":300000}`)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/groups")
 	p.column("Groups", 0, "team payers")
 	p.column("Groups", 4, "30 24") // payers has never been to partition 1
@@ -141,7 +137,7 @@ func TestGroups(t *testing.T) {
 }
 
 // shop fills the topics orders and payments.
-func shop(t *testing.T, s *proc.Server) {
+func shop(t *testing.T, s *servertest.Server) {
 	t.Helper()
 	var orders, payments []byte
 	for n := range 40 {
@@ -157,9 +153,8 @@ func shop(t *testing.T, s *proc.Server) {
 }
 
 func TestQueriesAndPipelines(t *testing.T) {
-	s := ownServer(t)
+	p, s := newTab(t), server(t)
 	shop(t, s)
-	p := newTab(t)
 	p.open(s.Addr, "dev", "#/queries")
 	p.until(`[...document.querySelectorAll("option")].some((o) => o.text.startsWith("Join"))`)
 	for _, c := range []struct{ example, shows string }{
@@ -210,8 +205,7 @@ func TestQueriesAndPipelines(t *testing.T) {
 }
 
 func TestSchemas(t *testing.T) {
-	s := ownServer(t)
-	p := newTab(t)
+	p, s := newTab(t), server(t)
 	p.open(s.Addr, "dev", "#/schemas")
 	p.press("Add a schema")
 	p.fill("Schema", `{"type":"recrod"}`)
