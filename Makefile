@@ -25,7 +25,7 @@ RACED     ?= $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
 # What of the tests for arm64 is quick enough for CI; arm64-all is the whole.
 ARM64_ENV      := CGO_ENABLED=0 GOOS=linux GOARCH=arm64 AYDER_TEST_EXEC=qemu-aarch64-static
 ARM64_ALL      ?= ./...
-ARM64_PACKAGES := ./httpparse ./internal/record ./internal/mailbox ./internal/timing ./internal/testkit/proc ./aof ./aof/internal/... ./engine
+ARM64_PACKAGES := ./httpparse ./internal/record ./internal/mailbox ./internal/timing ./internal/testkit/proc ./aof ./aof/internal/... ./engine/... ./internal/codec
 
 .DEFAULT_GOAL := help
 .PHONY: help build test race lint fuzz bench cluster soak release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean

@@ -33,8 +33,8 @@ type token [tokenBytes]byte
 //     three: writing a byte to its far end makes evio call us. (evio's own Wake can stall for 100 ms on Linux, because
 //     it resets the eventfd after taking its notes and so loses any wake-up in between.)
 //   - Its loop exits when accept runs out of descriptors, so ConnsMax is capped by the process's limit.
-//   - When it stops, it closes its listeners' descriptors twice. A descriptor that another goroutine opens in between
-//     may be closed. We have no remedy.
+//   - When it stops, it closes its listeners' descriptors twice, which could close one that another goroutine has
+//     opened in between. See decoys.
 //
 // The waker and bridged TLS connections arrive on a second, private Unix socket that only this user can use. Each
 // identifies itself with a random 16-byte token, registered before it dials.
@@ -46,6 +46,7 @@ type evioEngine struct {
 	started  bool   // Handler.Start was called
 	stopping bool   // Handler.Stop was called, evio is to end; until it does, it goes on with what it has read
 
+	decoys          decoys
 	listeners       []int // descriptors of the listeners, until they are closed (evio_listener.go)
 	listenerClosed  bool  // it is closed, as far as that can be done
 	closeListenerBy int64 // when it is closed in any case, 0: not draining yet
@@ -120,6 +121,7 @@ func (e *evioEngine) run() {
 	for _, addr := range e.srv.opts.plainAddrs() {
 		addrs = append(addrs, "tcp://"+addr)
 	}
+	e.decoys.open()
 	err := evio.Serve(evio.Events{
 		NumLoops: 1,
 		Serving:  e.onServing,
@@ -143,6 +145,7 @@ func (e *evioEngine) run() {
 func (e *evioEngine) socketPath() string { return filepath.Join(e.dir, "s") }
 
 func (e *evioEngine) cleanUp() {
+	e.decoys.close()
 	e.timer.Stop()
 	if far := e.far.Load(); far != nil {
 		_ = far.Close()
@@ -160,16 +163,22 @@ func (e *evioEngine) onServing(server evio.Server) evio.Action {
 	e.bound <- nil
 	<-e.srv.gate
 	if !e.srv.served {
-		return evio.Shutdown
+		return e.shutdown()
 	}
 	far, id, err := e.dial(origin{})
 	if err != nil {
 		e.err = err
-		return evio.Shutdown
+		return e.shutdown()
 	}
 	e.wakerID = id
 	e.far.Store(far)
 	return evio.None
+}
+
+// shutdown is the action that ends evio.
+func (e *evioEngine) shutdown() evio.Action {
+	e.decoys.close()
+	return evio.Shutdown
 }
 
 // dial makes a connection of the private listener.
@@ -340,7 +349,7 @@ func (e *evioEngine) turn() evio.Action {
 		e.stopping = true
 		l.stop()
 		close(e.stopped)
-		return evio.Shutdown
+		return e.shutdown()
 	}
 	e.sleep(l.sleepFor())
 	return evio.None

@@ -2,7 +2,10 @@ package netpoll
 
 import (
 	"fmt"
+	"log/slog"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -41,4 +44,31 @@ func TestManySlowReaders(t *testing.T) {
 		}
 		testkit.Eventually(t, "the end of all connections", func() bool { return s.Conns() == 0 })
 	})
+}
+
+// evio closes the descriptors of its listeners twice. Nobody may get their numbers in between.
+func TestEvioClosesNoDescriptorOfOthers(t *testing.T) {
+	for range testkit.BriefOrLong(200, 2000) {
+		s, err := Listen(Options{Addr: "127.0.0.1:0", Backend: BackendEvio, Logger: slog.New(slog.DiscardHandler)}, nil)
+		testkit.Must(t, err)
+		var ended atomic.Bool
+		var other sync.WaitGroup
+		other.Go(func() {
+			for !ended.Load() {
+				var held [4]int
+				for i := range held {
+					held[i], _ = unix.Dup(0)
+				}
+				for _, fd := range held {
+					if err := unix.Close(fd); err != nil {
+						t.Error("another goroutine's descriptor:", err)
+					}
+				}
+			}
+		})
+		err = s.Shutdown(t.Context())
+		ended.Store(true)
+		other.Wait()
+		testkit.Must(t, err)
+	}
 }

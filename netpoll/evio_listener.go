@@ -3,6 +3,7 @@ package netpoll
 import (
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -78,4 +79,24 @@ func hasBacklog(listener int) bool {
 	p := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
 	n, err := unix.Poll(p, 0)
 	return err == nil && n > 0 && p[0].Revents&unix.POLLIN != 0
+}
+
+// decoys are descriptors that are opened just before evio's listeners, and closed just before those. The kernel always
+// hands out the lowest free number. So whoever opens a file between evio's two closes of a listener gets a decoy's
+// number, and not the one that is about to be closed again.
+type decoys []int
+
+func (d *decoys) open() {
+	for range decoysMax {
+		if fd, err := unix.Open(os.DevNull, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
+			*d = append(*d, fd)
+		}
+	}
+}
+
+func (d *decoys) close() {
+	for _, fd := range *d {
+		_ = unix.Close(fd)
+	}
+	*d = nil
 }

@@ -32,8 +32,7 @@ func backends(t *testing.T, test func(t *testing.T, backend string)) {
 }
 
 // backendsAtOnce is backends for a test that mostly waits for a timeout: both backends wait at the same time, and
-// beside other such tests. It must open few descriptors: when evio stops, it closes its listener's twice, and the
-// second close hits whatever got that number in between.
+// beside other such tests.
 func backendsAtOnce(t *testing.T, test func(t *testing.T, backend string)) {
 	t.Parallel()
 	var both sync.WaitGroup // parallel subtests would each take one of the few slots

@@ -72,6 +72,8 @@ const (
 	lastAcceptsMax = 4096
 	// listenerFdsMax is up to where the descriptors of the listener are looked for (evio only).
 	listenerFdsMax = 4096
+	// decoysMax is how many descriptors others may open while evio closes its listeners, without risk to them.
+	decoysMax = 16
 	// evioEndMs bounds the wait for evio's own end.
 	evioEndMs = 2000
 	// connSlotsMax is how many connections one loop can number, see slots.go.
