@@ -106,7 +106,7 @@ func matches(pattern, text string) (all []string) {
 	return all
 }
 
-// addCommands adds the commands and flags that the help lists, and the promised ones that work all the same.
+// addCommands adds the commands and flags that the help lists, and the aliases and hidden ones that work.
 func (n names) addCommands(t *testing.T, promised names) {
 	help := func(words string) (string, error) { return ayder(t, append(strings.Fields(words), "--help")...) }
 	accepts := func(commandAndFlag string) bool {
@@ -118,18 +118,21 @@ func (n names) addCommands(t *testing.T, promised names) {
 			t.Fatalf("%q has help, so commands cannot be told apart", unknown)
 		}
 	}
-	candidates := names{"commands": slices.Clone(promised["commands"])}
+	candidates := names{"commands": slices.Clone(promised["commands"]), "flags": slices.Clone(promised["flags"])}
 	candidates.add("commands", matches(`(?m)^  ([a-z-]+)  +\w`, mustAyder(t, "--help"))...)
 	candidates.add("commands", matches(`(?m)^  ayder ([a-z-]+(?: [a-z][a-z-]*)?)`, mustAyder(t, "client"))...)
 	for _, command := range candidates["commands"] {
 		if text, err := help(command); err == nil {
 			n.add("commands", command)
-			for _, f := range matches(`(?m)^ +(?:(-\w), )?(--[a-z][\w-]*)|\(or (--?[\w-]+)\)`, text) {
+			for _, f := range matches(`(?m)^ +(?:(-\w), )?(--[a-z][\w-]*)`, text) {
 				n.add("flags", command+" "+f)
+			}
+			for _, alias := range matches(`\(or (--?[\w-]+)\)`, text) {
+				candidates.add("flags", command+" "+alias)
 			}
 		}
 	}
-	for _, f := range promised["flags"] {
+	for _, f := range candidates["flags"] {
 		command, _, _ := strings.Cut(f, " -")
 		if !slices.Contains(n["flags"], f) && accepts(f) && !accepts(command+" --no-such-flag") {
 			n.add("flags", f)
