@@ -54,7 +54,10 @@ func TestBadRequestsEndTheirConnection(t *testing.T) {
 		for name, p := range peers {
 			p.wantEnd(name)
 		}
-		want(t, "nodes afterwards", len(dial(t, s.kafka).metadata(false).Brokers), 1)
+		testkit.Eventually(t, "a good request is served", func() bool { // on a slow machine, it can be too late too
+			m, err := kafkawire.Ask[*kmsg.MetadataResponse](dial(t, s.kafka), &kmsg.MetadataRequest{Version: 1})
+			return err == nil && len(m.Brokers) == 1
+		})
 	})
 }
 

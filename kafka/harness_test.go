@@ -62,10 +62,11 @@ func differs[T comparable](what string, got, wanted T) error {
 	return nil
 }
 
-// listen adds a flag with a free address to a node's, and returns the address.
+// listen adds a flag with a free address to a node's, and returns the address. Unless the test says otherwise, a
+// connection may be silent for as long as a slow machine takes.
 func listen(t testing.TB, args *[]string, flag string) string {
 	addr := testkit.MustFreeAddr(t)
-	*args = append(*args, flag, addr)
+	*args = append([]string{flag, addr, "--head-timeout=1h"}, *args...)
 	return addr
 }
 

@@ -87,7 +87,7 @@ func TestReadersHoldUpNoWrites(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{
 		Env:  []string{"RF_BEARER_TOKENS=root:reader@read"},
-		Args: []string{"--upload-bytes=1MiB", "--body-bytes=2MiB", "--segment-bytes=8MiB", "--head-timeout=1h"},
+		Args: []string{"--upload-bytes=1MiB", "--body-bytes=2MiB", "--segment-bytes=8MiB"},
 	})
 	as := func(token string) peer {
 		p := dial(t, s.kafka)
