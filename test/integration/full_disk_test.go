@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/pipetest"
 	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
 )
@@ -95,25 +96,14 @@ func TestWayOutOfADiskFullOfOldValues(t *testing.T) {
 func TestWayOutOfADiskThatAPipelineHolds(t *testing.T) {
 	writesMuch(t)
 	_, u := startOnDisk(t, oneLoop, smallDisk)
-	u.Must("POST", "/broker/topics", `{"name":"in","partitions":1}`)
-	u.Must("POST", "/broker/pipelines", `{"name":"p","into":"rows.p","query":{"source":{"topic":"in"},`+
-		`"window":{"size_ms":1000,"ts_field":"ts"},"aggregate":{"group_by":["k"],"measures":[{"op":"count"}]}}}`)
-	awaitCaughtUp := func() {
-		testkit.Eventually(t, "the pipeline reads everything", func() bool {
-			return bodyHas(u.Must("GET", "/broker/pipelines/p", ""), `"lag":0,`)
-		})
-	}
-	var keys strings.Builder
-	for k := range 500 { // a state too large to be logged with every step
-		fmt.Fprintf(&keys, `{"k":%d,"ts":1}`+"\n", k)
-	}
-	u.Must("POST", "/broker/topics/in/produce-ndjson?partition=0", keys.String())
-	awaitCaughtUp()
+	p := &pipetest.Driver{TB: t, Do: u.Ask}
+	p.CountByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
+	p.ProduceKeys(500, 1) // a state too large to be logged with every step
 	for range 25 {
 		u.Must("POST", "/broker/topics/in/produce?partition=0",
 			`{"k":0,"ts":1,"x":"`+strings.Repeat("x", len(tenant.Slab))+`"}`)
 	}
-	awaitCaughtUp()
+	p.CaughtUp("p")
 	u.FillTopic("other")
 	deleteBefore(u, "in", 525)
 	u.Resumes("delete-before")

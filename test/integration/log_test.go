@@ -81,6 +81,7 @@ func mustReadNumbers(t *testing.T, c *testkit.Client, count int) {
 // checkpoint covers; the page that needs the damaged message is an error that says so, and
 // everything else continues.
 func TestDamageInAnOldSegmentIsNeverServed(t *testing.T) {
+	writesMuch(t)
 	t.Parallel()
 	const count, size = 40, 500_000
 	s := startSingle(t, servertest.Options{})

@@ -19,8 +19,8 @@ func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 		s.Start()
 		c := s.Connect(t)
 		first := life << 32
-		for i := range uint64(210) {
-			a, err := c.Produce("r", 0, []byte(strings.Repeat(marker, 100)))
+		for i := range uint64(30) {
+			a, err := c.Produce("r", 0, []byte(strings.Repeat(marker, 1000)))
 			if err != nil || a.Offset != first+i || a.Durable || a.Sealed || a.Mode != "rocket" || a.BatchID != 0 ||
 				a.Synced == nil || *a.Synced {
 				t.Fatalf("life %d, message %d: %+v %v", life, i, a, err)
@@ -38,9 +38,9 @@ func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 		if err != nil || !strings.Contains(string(p.Body), fmt.Sprintf(`"offset":%d,`, first)) {
 			t.Fatalf("life %d: %s %v", life, p.String(), err)
 		}
-		testkit.Must(t, c.Commit("r", "g", 0, first+200))
+		testkit.Must(t, c.Commit("r", "g", 0, first+20))
 		p, err = c.Get("/broker/consume/r/g/0?limit=1")
-		if err != nil || !strings.Contains(string(p.Body), fmt.Sprintf(`"offset":%d,`, first+200)) {
+		if err != nil || !strings.Contains(string(p.Body), fmt.Sprintf(`"offset":%d,`, first+20)) {
 			t.Fatalf("life %d: %s %v", life, p.String(), err)
 		}
 		testkit.Must(t, []func() error{s.PowerCut, s.Stop, s.Kill, s.Stop}[life]())

@@ -41,7 +41,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	testkit.Must(t, err)
 	s := servertest.Start(t, servertest.Options{Args: []string{
 		"--tls-cert", authority.CertFile(dir, "server"), "--tls-key", authority.KeyFile(dir, "server"),
-		"--tls-listen", freeAddr(t),
+		"--tls-listen", testkit.MustFreeAddr(t),
 	}})
 	c := s.Connect(t)
 	c.MustProduce(t, "t", 0, []byte("v"))
@@ -146,7 +146,7 @@ func TestPrometheusScrapesWithTheShippedConfiguration(t *testing.T) {
 		t.Fatal("the configuration names no server")
 	}
 	testkit.Must(t, os.WriteFile(file, []byte(strings.ReplaceAll(text, "ayder:1109", s.Addr)), 0o600))
-	addr := freeAddr(t)
+	addr := testkit.MustFreeAddr(t)
 	cmd := exec.CommandContext(t.Context(), prometheus, "--config.file="+file,
 		"--storage.tsdb.path="+filepath.Join(dir, "tsdb"), "--web.listen-address="+addr)
 	testkit.Must(t, cmd.Start())

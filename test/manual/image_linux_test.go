@@ -81,7 +81,7 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		testkit.Must(t, os.Mkdir(filepath.Join(image, dir), 0o777))
 		testkit.Must(t, os.Chown(filepath.Join(image, dir), 65532, 65532))
 	}
-	addr := freeAddr(t)
+	addr := testkit.MustFreeAddr(t)
 	environment := []string{"AYDER_LISTEN=" + addr, "RF_BEARER_TOKENS=dev", "AYDER_SERVER=http://" + addr}
 	environment = append(environment, regexp.MustCompile(`AYDER_DATA_DIR=\S+`).FindAllString(text, -1)...)
 	command := func(args ...string) *exec.Cmd {

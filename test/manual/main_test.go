@@ -62,10 +62,3 @@ func dry(t *testing.T, words ...string) {
 		t.Errorf("%q: %v\n%s", words, err, out)
 	}
 }
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	addr, err := testkit.FreeAddr()
-	testkit.Must(t, err)
-	return addr
-}

@@ -441,7 +441,7 @@ func TestOpenAPIDocumentOfACluster(t *testing.T) {
 	})
 	leader := c.Leader()
 	d := newDocumentTest(t, c.Machine(leader).Connect(t))
-	for _, call := range slices.Concat(leaderCalls, memberCalls(freeAddr(t))) {
+	for _, call := range slices.Concat(leaderCalls, memberCalls(testkit.MustFreeAddr(t))) {
 		d.call(call)
 	}
 	follower := c.Others(leader)[0]
