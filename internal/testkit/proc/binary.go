@@ -64,6 +64,10 @@ func buildOnce() {
 	built.bin, built.err = Build(dir)
 }
 
+// copyProgram has go run copy a program to its first argument instead of running it. Unlike go build, go run keeps the
+// linked program in the build cache, so only the first package pays for linking.
+const copyProgram = `sh -c 'cp "$0" "$1"'`
+
 // Build compiles the program into dir and returns its path, or that of a script that starts it under the emulator.
 func Build(dir string) (string, error) {
 	root, err := ModuleRoot()
@@ -71,9 +75,7 @@ func Build(dir string) (string, error) {
 		return "", err
 	}
 	bin := filepath.Join(dir, "ayder")
-	// Unlike go build, go run keeps the linked program in the build cache, so only the first package pays for linking.
-	// Instead of running the program, it has a shell copy it.
-	args := append([]string{"run", "-exec", `sh -c 'cp "$0" "$1"'`}, strings.Fields(os.Getenv("AYDER_BUILD_FLAGS"))...)
+	args := append([]string{"run", "-exec", copyProgram}, strings.Fields(os.Getenv("AYDER_BUILD_FLAGS"))...)
 	cmd := exec.Command("go", append(args, "./cmd/ayder", bin)...)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {

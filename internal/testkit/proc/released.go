@@ -53,11 +53,11 @@ func (r *Release) build() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	source := filepath.Join(dir, r.Version)
+	source, ldflags := filepath.Join(dir, r.Version), "-s -w -X main.version="+r.Version
 	for _, words := range [][]string{
 		{"git", "-C", root, "archive", "--prefix", r.Version + "/", "-o", source + ".tar", r.Commit},
 		{"tar", "-C", dir, "-xf", source + ".tar"},
-		{"go", "-C", source, "build", "-ldflags", "-s -w -X main.version=" + r.Version, "./cmd/ayder"},
+		{"go", "-C", source, "run", "-exec", copyProgram, "-ldflags", ldflags, "./cmd/ayder", "ayder"},
 	} {
 		cmd := exec.Command(words[0], words[1:]...)
 		cmd.Env = append(cmd.Environ(), BuildEnv()...)
