@@ -91,7 +91,7 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		return cmd
 	}
 	server := command("serve")
-	server.Stderr = os.Stderr
+	server.Stderr = t.Output()
 	testkit.Must(t, server.Start())
 	t.Cleanup(func() {
 		_ = server.Process.Kill()
