@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -127,9 +128,9 @@ func TestSyncAllWaitsForEveryVoter(t *testing.T) {
 			if _, m := f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d", p), ""); m["count"] == 0.0 {
 				t.Fatal("it is committed and not shown: ", m)
 			}
-			waitForAnswers := make(chan struct{})
+			var answered atomic.Bool
 			go func() { // as the followers go on
-				defer close(waitForAnswers)
+				defer answered.Store(true)
 				for range 2 {
 					status, body := answer(t, r, "POST")
 					if status != 200 ||
@@ -139,14 +140,10 @@ func TestSyncAllWaitsForEveryVoter(t *testing.T) {
 					}
 				}
 			}()
-			for done := false; !done; {
+			waitFor(t, "both responses", func() bool {
 				f.reach(f.last())
-				select {
-				case <-waitForAnswers:
-					done = true
-				case <-time.After(time.Millisecond):
-				}
-			}
+				return answered.Load()
+			})
 		}
 		f.onLoops(func(l *loop) {
 			if l.depth("parked_replies") != 0 || l.peek("waits", "wanted").Uint() != 0 {

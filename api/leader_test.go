@@ -295,16 +295,15 @@ func TestReadsWaitForABarrier(t *testing.T) {
 			}
 			waitFor(t, "the next barrier", func() bool { return f.cluster.barriers() == 1 })
 			f.cluster.pass(nil)
-			for served := 0; served < len(later); { // the last of them may have come after that barrier began
-				select {
-				case body := <-later[served]:
-					if served++; !strings.Contains(body, `"count":1`) {
-						t.Fatal(body)
-					}
-				case <-time.After(time.Millisecond):
-					if f.cluster.barriers() > 0 {
+			for _, response := range later {
+				waitFor(t, "a response", func() bool {
+					if f.cluster.barriers() > 0 { // the last of them may have come after that barrier began
 						f.cluster.pass(nil)
 					}
+					return len(response) > 0
+				})
+				if body := <-response; !strings.Contains(body, `"count":1`) {
+					t.Fatal(body)
 				}
 			}
 			continue
