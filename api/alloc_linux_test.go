@@ -114,9 +114,7 @@ func (c *rawClient) round(request []byte, answers int) {
 }
 
 func TestProduceAllocatesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("many requests, for what the race detector cannot show")
-	}
+	bulky(t)
 	serial(t)
 	tokens, err := auth.Parse("dev@read+write+admin;rate=1M/s;burst=1M;bytes=1G/s") // limits cost nothing either
 	if err != nil {

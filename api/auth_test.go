@@ -11,6 +11,7 @@ import (
 )
 
 func TestAuthOfEveryRoute(t *testing.T) {
+	bulky(t)
 	f := everyRouteFixture(t)
 	tokens, err := auth.Parse("dev:r@read:w@write:a@admin:rw@read+write:p@read+write+admin/t:q@read+write+admin/other")
 	if err != nil {

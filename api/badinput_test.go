@@ -256,6 +256,7 @@ var badValues = map[string][]string{
 }
 
 func TestParametersOfEveryRoute(t *testing.T) {
+	bulky(t)
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.RequestLineMax, o.HTTP.HeadMax = 128<<10, 256<<10 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	eachRoute(func(r *route, path, body string) {

@@ -118,6 +118,7 @@ func (f *fixture) settled(i int) {
 
 // TestBodiesInManySegments sends large bodies in pieces of sizes that meet no buffer's end by design.
 func TestBodiesInManySegments(t *testing.T) {
+	bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
@@ -576,6 +577,7 @@ func TestParkedAnswersHaveNoDeadlineOfTheirOwn(t *testing.T) {
 // TestSlowReader: what a client does not read is not rendered without bound, and all of it comes
 // once the client reads.
 func TestSlowReader(t *testing.T) {
+	bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)

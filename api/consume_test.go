@@ -87,6 +87,7 @@ func stripTimes(page string) string {
 // TestMaxBytes: an answer is never larger than asked for unless one message alone is, and holds as
 // much as may be.
 func TestMaxBytes(t *testing.T) {
+	bulky(t)
 	f := newFixture(t, "auto")
 	f.sections(5, 1, 6)
 	sizes := map[int]int{} // of the answer with that many messages

@@ -92,6 +92,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		l.decode(x)
 		x.started = now()
 	}
+	l.used = invariant.Enabled
 	if err := l.resolve(x); err != nil {
 		return nil, err
 	}

@@ -51,9 +51,7 @@ func TestFeedFiltersByType(t *testing.T) {
 
 // A page ends after a long run of unwanted events, with a cursor that has moved on.
 func TestFeedFilterBoundsItsSearch(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it needs many messages")
-	}
+	bulky(t)
 	f := newFixture(t, "auto")
 	f.create(1)
 	f.call("POST", "/broker/topics/t/produce-ndjson", strings.Repeat("1\n", 300_000))

@@ -106,6 +106,14 @@ func parallel(tb testing.TB) bool {
 // serial keeps other tests from running beside one that measures the process, or that stops an evio server.
 func serial(t *testing.T) { isParallel.Store(t, false) }
 
+// bulky keeps a test of megabytes, or of thousands of requests, out of the race detector's run.
+func bulky(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too many bytes or requests for a short run")
+	}
+}
+
 // subtest is t.Run for a subtest that is parallel if its parent is.
 func subtest(t *testing.T, name string, f func(*testing.T)) {
 	inherited := parallel(t)

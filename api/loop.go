@@ -48,17 +48,18 @@ type scratch struct {
 	headers   []byte // of its messages
 	message   record.Record
 	body      []byte // its response
+	used      bool   // a request has run since spoil
 }
 
 // spoil overwrites the memory of the last request in builds with invariants, so that a late read fails every time.
 func (l *loop) spoil() {
-	if !invariant.Enabled {
+	if !invariant.Enabled || !l.used {
 		return
 	}
 	for _, b := range [...][]byte{l.unescaped, l.headers, l.inflated, l.body, l.events.key, l.kv.fullKey} {
 		invariant.Spoil(b)
 	}
-	l.message = record.Record{}
+	l.message, l.used = record.Record{}, false
 }
 
 func newLoop(s *Server, index int) *loop {

@@ -20,9 +20,7 @@ import (
 const countOfT = `{"source":{"topic":"t"},"aggregate":{"measures":[{"op":"count"}]}}`
 
 func TestQueryOfAWholeTopic(t *testing.T) {
-	if testing.Short() {
-		t.Skip("reads 200,000 messages")
-	}
+	bulky(t)
 	f := newFixture(t, "auto")
 	f.topic(3)
 	for i := range 21 {
