@@ -89,6 +89,9 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 		"stopped": (*servertest.Server).Stop, "without power": (*servertest.Server).PowerCut,
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "stopped" { // one of the two is enough for the race detector
+				writesMuch(t)
+			}
 			c := startWithSlabs(t, 2)
 			n := c.Follower()
 			testkit.Must(t, end(c.Machine(n)))
@@ -146,6 +149,7 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 // On a full disk, the segment that ends at the older checkpoint may be reclaimed when only one entry follows. If the
 // newer checkpoint is lost then, the log opens, but lacks the entry that Raft starts from.
 func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
+	writesMuch(t)
 	c := startWithSlabs(t, 1)
 	n := c.Follower()
 	s := c.Machine(n)

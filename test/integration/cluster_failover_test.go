@@ -27,6 +27,7 @@ func TestLeaderLosesPowerUnderLoad(t *testing.T) {
 }
 
 func TestFollowerCatchesUp(t *testing.T) {
+	writesMuch(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
 	early := c.more("early", nil, 10)

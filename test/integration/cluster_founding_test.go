@@ -50,12 +50,13 @@ func firstSegmentIsGone(s *servertest.Server) bool {
 	return len(data) < 200_000
 }
 
-// crashAfter runs a node until it has logged the text.
+// crashAfter runs a node until it has logged the text, and kills it. It keeps its power, because a fetch that resumes
+// trusts the bytes that it has, synced or not.
 func (c testCluster) crashAfter(n *cluster.Node, text string) {
 	c.t.Helper()
 	c.Begin(n)
 	c.WaitLog(n, text)
-	c.powerCut(n)
+	c.Crash(n)
 }
 
 func TestSingleNodeBecomesTheFirstOfACluster(t *testing.T) {

@@ -16,6 +16,9 @@ import (
 // It needs Linux, because elsewhere loopback has a single address.
 func TestOperatorsWeek(t *testing.T) {
 	testkit.Slow(t)
+	if testing.Short() {
+		t.Skip("restarts many nodes under load")
+	}
 	t.Parallel()
 	c := testCluster{servertest.NewCluster(t, 5, servertest.Options{}), t}
 	all := c.Nodes

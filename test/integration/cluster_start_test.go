@@ -25,6 +25,9 @@ func TestClusterFromEmptyDirectories(t *testing.T) {
 		}
 		c.MustAllHold("first", 0, want)
 		c.Steadily(c.rolesAreReported)
+		for _, n := range c.Nodes {
+			c.await(n, "/metrics_ha", 200, "ramforge_ha_fresh_quorum 1\n")
+		}
 		c.powerCut(c.Nodes...)
 		c.Start(c.Nodes...)
 		c.MustAllHold("first", 0, want)
@@ -54,7 +57,7 @@ func (c testCluster) rolesAreReported(leader *cluster.Node) error {
 			return fmt.Errorf("a page of the %s %s: %s, %w", role, n.ID, &r, err)
 		}
 		r, err = c.Ask(n, "GET", "/metrics_ha", nil)
-		if err != nil || !bodyHas(r, gauge, "ramforge_ha_fresh_quorum 1\n") {
+		if err != nil || !bodyHas(r, gauge) {
 			return fmt.Errorf("%s: %s, %w", n.ID, r.Body, err)
 		}
 	}

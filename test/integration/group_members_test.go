@@ -19,7 +19,7 @@ import (
 // names a generation when it has stopped handling what that takes away, and holds itself for out when its last answered
 // request is older than its session. By one clock, that of this process, no two may then ever handle one partition.
 
-const memberSession = time.Second
+const memberSession = 3 * time.Second
 
 // tenure is the time for which a member handled a partition.
 type tenure struct {
@@ -121,9 +121,11 @@ func (w *worker) turn() error {
 	if err := r.JSON(&a); err != nil {
 		return err
 	}
-	w.learn(&a)
+	if w.learn(&a); time.Since(w.answered) >= memberSession {
+		return nil // the response came too late: the member handles nothing, so it must commit nothing
+	}
 	for _, m := range a.Messages {
-		if _, mine := w.since[m.Partition]; mine && time.Since(w.answered) < memberSession {
+		if _, mine := w.since[m.Partition]; mine {
 			w.crew.handle(position{m.Partition, m.Offset})
 		}
 	}

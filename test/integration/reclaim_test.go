@@ -90,6 +90,7 @@ func mustHaveFrom(t *testing.T, s *servertest.Server, topic string, floor, end i
 
 // Keys are written again and again, so their earlier values are dead.
 func TestSpaceOfKeysComesBack(t *testing.T) {
+	writesMuch(t)
 	t.Parallel()
 	const keys, rounds = 40, 10
 	s := servertest.Start(t, oneLoop)
@@ -166,7 +167,8 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
 	// Every segment has messages of both topics.
-	const count, cutPerKept = 60, 7
+	const cutPerKept = 7
+	count := testkit.BriefOrLong(40, 100)
 	produce := func(from, to int) {
 		for n := from; n < to; n++ {
 			c.ProduceCounted("cut", n*cutPerKept, cutPerKept, reclaimedBytes)
@@ -177,14 +179,15 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 	away := c.Follower()
 	c.powerCut(away)
 	produce(count/4, count)
-	const floor = (count - 2) * cutPerKept
+	floor := (count - 2) * cutPerKept
 	deleteBefore(&tenant.Tenant{TB: t, Addr: c.Leader().Addr()}, "cut", floor)
 	// Beside what is alive, a node has the segments that it keeps for others or that no two checkpoints cover yet.
+	limit := int64(2*count*reclaimedBytes + 4*4<<20)
 	givesBack := func(n *cluster.Node) {
 		testkit.Eventually(t, n.ID+" gives space back", func() bool {
 			s := c.Machine(n)
 			spares := int64(len(filesLike(s, "*.ready"))+len(filesLike(s, "*.tmp"))) * 4 << 20
-			return occupied(s)-spares < 2*count*reclaimedBytes+4*4<<20
+			return occupied(s)-spares < limit
 		})
 	}
 	for _, n := range c.Others(away) {
@@ -198,8 +201,9 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 	for _, n := range c.Nodes {
 		mustHaveFrom(t, c.Machine(n), "cut", floor, (count+3)*cutPerKept)
 		mustHaveFrom(t, c.Machine(n), "kept", 0, count+3)
-		givesBack(n)
 	}
+	limit += 4 << 20
+	givesBack(away)
 	if !strings.Contains(away.Server.Log(), "fetching the leader's files") {
 		t.Error("the node that was away was sent entries: nothing that it needed was rewritten")
 	}

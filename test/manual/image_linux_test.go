@@ -91,7 +91,7 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		return cmd
 	}
 	server := command("serve")
-	server.Stderr = t.Output()
+	server.Stderr = os.Stderr
 	testkit.Must(t, server.Start())
 	t.Cleanup(func() {
 		_ = server.Process.Kill()
