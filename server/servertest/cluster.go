@@ -15,6 +15,9 @@ import (
 	"ayder/internal/testkit/simnet"
 )
 
+// quickRaft makes Raft's timeouts a third of the usual ones, unless a test sets its own.
+var quickRaft = []string{"--raft-heartbeat-ms=100", "--raft-election-ms=100", "--raft-lease-ms=70"}
+
 // Cluster is a cluster.Fixture whose nodes run in this process. They share one clock.
 type Cluster struct {
 	*cluster.Fixture
@@ -54,7 +57,7 @@ func (c *Cluster) launch(n *cluster.Node) (cluster.Server, error) {
 	s, o := c.Machine(n), n.Settings()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.Options, s.Addr, s.raftAddr = Options{o.Backend, o.Args, o.Env}, n.Addr(), n.RaftAddr()
+	s.Options, s.Addr, s.raftAddr = Options{o.Backend, slices.Concat(quickRaft, o.Args), o.Env}, n.Addr(), n.RaftAddr()
 	s.log.Reset()
 	return s, s.launch()
 }

@@ -25,10 +25,7 @@ import (
 const Dir = "data"
 
 // defaults come before a test's own flags. A default segment would take 64 MiB of memory, and polling a whole core.
-// Raft's timeouts are a third of the usual ones.
-var defaults = append([]string{
-	"--data-dir", Dir, "--busy-poll=0", "--raft-heartbeat-ms=100", "--raft-election-ms=100", "--raft-lease-ms=70",
-}, testkit.SmallLog...)
+var defaults = append([]string{"--data-dir", Dir, "--busy-poll=0"}, testkit.SmallLog...)
 
 // retentionPause is a hundredth of the product's, like the other pauses.
 const retentionPause = 2 * time.Second / hurry
