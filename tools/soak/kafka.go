@@ -2,17 +2,14 @@ package main
 
 import (
 	"cmp"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/kafkawire"
 )
 
 // kafkaClient is a logClient that also speaks Kafka's protocol. Both protocols work on one model of the topic, so what
@@ -31,9 +28,6 @@ type kafkaBatch struct {
 const (
 	offsetOutOfRange   = 1
 	outOfOrderSequence = 45
-
-	batchLengthEnd = 12 // a batch's length counts the bytes after it
-	batchCRCEnd    = 21 // and so does its checksum
 )
 
 var kafkaWork = []string{"produce", "idempotent", "repeat", "fetch", "commit", "http"}
@@ -206,11 +200,10 @@ func wantCode(what string, got, want int16) error {
 	return nil
 }
 
-// ask sends a request in a version without tagged fields, and returns the response. Like send, it occasionally hangs up
-// in the middle of the request first.
+// ask sends a request and returns the response. Like send, it occasionally hangs up in the middle of the request first.
 func ask[R kmsg.Response](c *client, q kmsg.Request) (r R, err error) {
-	raw := kmsg.NewRequestFormatter().AppendRequest(nil, q, 0)
 	if c.kafkaConn != nil && c.one(hangUpEvery) {
+		raw := kafkawire.Encode(q)
 		_, _ = c.kafkaConn.Write(raw[:c.random.IntN(len(raw))])
 		c.hangUp()
 	}
@@ -220,68 +213,45 @@ func ask[R kmsg.Response](c *client, q kmsg.Request) (r R, err error) {
 		}
 	}
 	_ = c.kafkaConn.SetDeadline(time.Now().Add(answerWait))
-	var head struct{ Size, CorrelationID uint32 }
-	if _, err = c.kafkaConn.Write(raw); err == nil {
-		err = binary.Read(c.kafkaConn, binary.BigEndian, &head)
-	}
-	if err != nil {
+	if r, err = kafkawire.Ask[R](c.kafkaConn, q); err != nil {
 		return r, fmt.Errorf("no response to %T: %w", q, err)
 	}
-	body, err := io.ReadAll(io.LimitReader(c.kafkaConn, int64(head.Size)-4))
-	r = q.ResponseKind().(R)
-	return r, cmp.Or(err, r.ReadFrom(body))
+	return r, nil
 }
 
 // encode gives each record its note's number as its time, as logClient does.
 func (b kafkaBatch) encode(producer int64) []byte {
 	batch := kmsg.RecordBatch{
-		Magic: 2, ProducerID: producer, FirstSequence: int32(b.sequence), FirstTimestamp: int64(b.notes[0].N),
-		NumRecords: int32(len(b.notes)), LastOffsetDelta: int32(len(b.notes) - 1),
+		ProducerID: producer, FirstSequence: int32(b.sequence), FirstTimestamp: int64(b.notes[0].N),
 	}
 	if b.sequence < 0 {
 		batch.ProducerID, batch.ProducerEpoch = -1, -1
 	}
+	var records []kmsg.Record
 	for i, n := range b.notes {
-		r := kmsg.Record{OffsetDelta: int32(i), TimestampDelta64: int64(i), Value: n.value()}
+		r := kmsg.Record{TimestampDelta64: int64(i), Value: n.value()}
 		if n.Key {
 			r.Key = []byte(n.id())
 		}
 		if n.Header {
 			r.Headers = []kmsg.Header{{Key: "Id", Value: []byte(n.id())}}
 		}
-		r.Length = int32(len(r.AppendTo(nil)) - 1) // a length of 0 takes one byte
-		batch.Records = r.AppendTo(batch.Records)
+		records = append(records, r)
 	}
-	raw := batch.AppendTo(nil)
-	batch.Length, batch.CRC = int32(len(raw)-batchLengthEnd), batchCRC(raw)
-	return batch.AppendTo(raw[:0])
-}
-
-func batchCRC(raw []byte) int32 {
-	return int32(crc32.Checksum(raw[batchCRCEnd:], crc32.MakeTable(crc32.Castagnoli)))
+	return kafkawire.EncodeBatch(batch, records...)
 }
 
 func decodeBatches(partition int, raw []byte) (all []testkit.Message, err error) {
-	for len(raw) > 0 {
-		var b kmsg.RecordBatch
-		if b.ReadFrom(raw) != nil || b.CRC != batchCRC(raw[:batchLengthEnd+b.Length]) {
-			return nil, errors.New("a record batch is corrupt")
+	records, err := kafkawire.DecodeBatches(raw)
+	for _, r := range records {
+		m := testkit.Message{
+			Partition: partition, Offset: uint64(r.Offset),
+			KeyB64: r.Key, ValueB64: r.Value, Headers: map[string]string{},
 		}
-		for raw = raw[batchLengthEnd+b.Length:]; len(b.Records) > 0; {
-			var r kmsg.Record
-			if err := r.ReadFrom(b.Records); err != nil {
-				return nil, err
-			}
-			b.Records = b.Records[len(r.AppendTo(nil)):]
-			m := testkit.Message{
-				Partition: partition, Offset: uint64(b.FirstOffset) + uint64(r.OffsetDelta),
-				KeyB64: r.Key, ValueB64: r.Value, Headers: map[string]string{},
-			}
-			for _, h := range r.Headers {
-				m.Headers[h.Key] = string(h.Value)
-			}
-			all = append(all, m)
+		for _, h := range r.Headers {
+			m.Headers[h.Key] = string(h.Value)
 		}
+		all = append(all, m)
 	}
-	return all, nil
+	return all, err
 }

@@ -90,7 +90,7 @@ func TestWrongFetchesShow(t *testing.T) {
 	o := owned{topic: "t", parts: []part{{sure: 2, notes: []note{a, b}}}}
 	batch := func(notes ...note) []byte { return kafkaBatch{notes: notes}.encode(7) }
 	corrupt := batch(a, b)
-	corrupt[batchCRCEnd]++
+	corrupt[len(corrupt)-2]++
 	type fetched = kmsg.FetchResponseTopicPartition
 	for name, c := range map[string]struct {
 		fetched
