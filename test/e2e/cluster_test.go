@@ -115,8 +115,8 @@ func TestFurtherSignalsDoNotBreakAStopOff(t *testing.T) {
 	load.MustBeUnbroken()
 }
 
-// A node starts its program over when it meets damage, but not while it stops: the new program would know nothing of the
-// SIGTERM. The damage is then no matter for "ayder repair", and the next start mends it.
+// A node starts its program over when it meets damage, but not while it stops: the new program would know nothing of
+// the SIGTERM. The damage is then no matter for "ayder repair", and the next start mends it.
 func TestStoppingNodeDoesNotStartOver(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
