@@ -271,7 +271,7 @@ func newClusterFixture(t *testing.T, backend string, change ...func(*settings)) 
 	}}
 	f := &clusterFixture{rep: rep, cluster: cluster, pumped: make(chan struct{})}
 	stop := make(chan struct{})
-	t.Cleanup(func() { close(stop); <-f.pumped }) // after the server has stopped: until then batches are committed
+	cleanup(t, func() { close(stop); <-f.pumped }) // after the server has stopped: until then batches are committed
 	f.fixture = newFixture(t, backend, append(change, func(o *settings) {
 		o.Cluster = cluster
 		o.NewReader = func() broker.Reader { return rep.memLog }
@@ -283,7 +283,7 @@ func newClusterFixture(t *testing.T, backend string, change ...func(*settings)) 
 	})...)
 	f.log = rep.memLog
 	go f.pump(stop)
-	t.Cleanup(func() { f.rep.with(func() { f.rep.manual = false }) })
+	cleanup(t, func() { f.rep.with(func() { f.rep.manual = false }) })
 	return f
 }
 

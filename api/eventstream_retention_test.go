@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/api/wire"
+	"ayder/internal/testkit"
 )
 
 // TestStreamsOfDeletedTopic: those who wait for messages of a topic that is deleted are told so, whichever loop they
@@ -43,6 +44,7 @@ func TestStreamsOfDeletedTopic(t *testing.T) {
 // TestStreamOvertakenByTheFloor: a reader that is too slow for retention gets what was sent, and then hears what it
 // missed.
 func TestStreamOvertakenByTheFloor(t *testing.T) {
+	testkit.Slow(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(len(streamTypes))

@@ -335,6 +335,7 @@ func TestStreamsAtStop(t *testing.T) {
 
 // TestSlowFollower: who does not read is kept little for, and gets everything when it reads; others do not wait for it.
 func TestSlowFollower(t *testing.T) {
+	testkit.Slow(t)
 	bulky(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })

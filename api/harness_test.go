@@ -225,7 +225,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	f.noReuse.Store(o.Loops > 1 || o.IdleNs < int64(hangGuard)) // new connections go to each loop in turn
 	f.listen(backend, netpoll.Options{Addr: "127.0.0.1:0", Loops: o.Loops, InputMax: 9 << 20, Logger: o.Logger})
 	go func() { f.served <- f.net.Serve() }()
-	t.Cleanup(func() {
+	cleanup(t, func() {
 		log.Release()
 		f.endReuse()
 		if besideOthers && strings.HasPrefix(backend, "evio") {
@@ -237,6 +237,15 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	f.addr, f.url = f.net.Addr().String(), "http://"+f.net.Addr().String()
 	f.awaitLoops() // tests look at the loops
 	return f
+}
+
+// cleanup is t.Cleanup for a function that refers to a fixture. Package testing keeps the functions of parallel tests
+// until the last test has ended, and the fixtures would add up to a gigabyte.
+func cleanup(t testing.TB, f func()) {
+	t.Cleanup(func() {
+		f()
+		f = nil
+	})
 }
 
 func (f *fixture) stop() error {

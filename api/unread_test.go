@@ -15,6 +15,7 @@ import (
 // enough for them. All others go on with what is small; what is large waits until those clients read, go, or have hung
 // for long enough.
 func TestUnreadPagesAreBounded(t *testing.T) {
+	testkit.Slow(t)
 	bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Hour) })
