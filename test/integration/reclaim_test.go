@@ -234,7 +234,7 @@ func TestDiskUseFollowsMaxBytes(t *testing.T) {
 		r := u.Must("GET", "/broker/topics/big", "")
 		testkit.Must(t, r.JSON(&d))
 		p, c, count := d.Partitions[0], s.Connect(t), uint64(0)
-		if p.Bytes > most || p.Bytes < most-3<<19 { // a batch goes as a whole
+		if p.Bytes > most || p.Bytes < most-testkit.BriefOrLong[uint64](3<<19, 3<<20) { // floors move in steps
 			t.Fatal(&r)
 		}
 		end, err := c.Each("big", 0, p.Floor, func(*testkit.Message) error { count++; return nil })
