@@ -454,6 +454,7 @@ func TestIdleConnectionsEnd(t *testing.T) {
 // TestDraining: what is in flight at a shutdown is answered, then the connections are closed, and
 // nobody new is let in.
 func TestDraining(t *testing.T) {
+	testkit.Slow(t) // It waits for seconds, and nothing may run beside it.
 	serial(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
