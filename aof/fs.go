@@ -88,7 +88,7 @@ func DirUsage(fsys FS, dir string) (files int, bytes int64, err error) {
 		return 0, 0, nil
 	}
 	for _, name := range names {
-		size, sizeErr := sizeOf(fsys, filepath.Join(dir, name))
+		size, sizeErr := FileSize(fsys, filepath.Join(dir, name))
 		if errors.Is(sizeErr, fs.ErrNotExist) {
 			continue // removed just now
 		}
@@ -97,7 +97,8 @@ func DirUsage(fsys FS, dir string) (files int, bytes int64, err error) {
 	return files, bytes, err
 }
 
-func sizeOf(fsys FS, path string) (int64, error) {
+// FileSize is the length of a file in bytes.
+func FileSize(fsys FS, path string) (int64, error) {
 	f, err := fsys.Open(path, ReadOnly)
 	if err != nil {
 		return 0, err

@@ -140,6 +140,7 @@ func (in *incoming) fetch(from Peer, o *offer) error {
 // removeOthers removes what came of other offers.
 func removeOthers(fsys aof.FS, dir string, o *offer) error {
 	return removeFiles(fsys, dir, func(name string) bool {
+		name = strings.TrimSuffix(name, partSuffix)
 		return !slices.ContainsFunc(o.Files, func(f offerFile) bool { return f.request() == name })
 	})
 }
@@ -159,29 +160,40 @@ func resume(fsys aof.FS, path string, size int64) (f aof.File, have int64, err e
 	return f, 0, err
 }
 
-func (in *incoming) fetchFile(path string, from Peer, f offerFile) (err error) {
-	out, have, err := resume(in.o.FS, path, f.Size)
+// fetchFile gives a file its name only once it is whole and synced. Until then its size says how much has arrived, but
+// only to this process: after a power cut there may be holes in it, so FinishInstall removes it.
+func (in *incoming) fetchFile(path string, from Peer, f offerFile) error {
+	if size, err := aof.FileSize(in.o.FS, path); err == nil && size == f.Size {
+		return nil
+	}
+	part := path + partSuffix
+	out, have, err := resume(in.o.FS, part, f.Size)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, out.Close()) }()
-	if have < f.Size {
-		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
-		defer cancel()
-		body, _, err := in.pull(ctx, from, f.request(), have)
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		if _, err := io.Copy(io.NewOffsetWriter(out, have), io.LimitReader(body, f.Size-have)); err != nil {
-			return err
-		}
+	if err := in.pullRest(out, have, from, f); err != nil {
+		return errors.Join(err, out.Close())
 	}
-	if err := out.Sync(); err != nil {
+	if err := errors.Join(out.Sync(), out.Close()); err != nil {
+		return errors.Join(err, in.o.FS.Remove(part)) // a second sync would succeed without writing anything
+	}
+	return in.o.FS.Rename(part, path)
+}
+
+func (in *incoming) pullRest(out aof.File, have int64, from Peer, f offerFile) error {
+	if have == f.Size {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
+	defer cancel()
+	body, _, err := in.pull(ctx, from, f.request(), have)
+	if err != nil {
 		return err
 	}
-	if size, err := out.Size(); err != nil || size != f.Size {
-		return errors.Join(fmt.Errorf("%s does not have the offered size", f.Name), err)
+	defer body.Close()
+	n, err := io.Copy(io.NewOffsetWriter(out, have), io.LimitReader(body, f.Size-have))
+	if err == nil && have+n != f.Size {
+		err = fmt.Errorf("%s does not have the offered size", f.Name)
 	}
-	return nil
+	return err
 }

@@ -32,6 +32,7 @@ import (
 const (
 	installDir    = "incoming"
 	installList   = "complete.json"
+	partSuffix    = ".part" // of a file that is still arriving
 	offerBytesMax = 8 << 20
 )
 
@@ -234,7 +235,7 @@ func FinishInstall(fsys aof.FS, dir string) (installed bool, err error) {
 	defer lock.Close()
 	body, err := aof.ReadFile(fsys, filepath.Join(from, installList))
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+		return false, removeFiles(fsys, from, func(name string) bool { return strings.HasSuffix(name, partSuffix) })
 	}
 	var o offer
 	if err == nil {

@@ -50,13 +50,12 @@ func firstSegmentIsGone(s *servertest.Server) bool {
 	return len(data) < 200_000
 }
 
-// crashAfter runs a node until it has logged the text, and kills it. It keeps its power, because a fetch that resumes
-// trusts the bytes that it has, synced or not.
+// crashAfter runs a node until it has logged the text, and cuts its power.
 func (c testCluster) crashAfter(n *cluster.Node, text string) {
 	c.t.Helper()
 	c.Begin(n)
 	c.WaitLog(n, text)
-	c.Crash(n)
+	c.powerCut(n)
 }
 
 func TestSingleNodeBecomesTheFirstOfACluster(t *testing.T) {
