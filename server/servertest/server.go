@@ -113,6 +113,11 @@ func newServer(tb testing.TB, clock *testClock, network *simnet.Network) *Server
 		if tb.Failed() {
 			tb.Logf("the server on %s said:\n%s", s.Addr, s.Log())
 		}
+		// Package testing keeps this function until the last parallel test has ended, and with it the server.
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.node, s.disk = nil, aoftest.NewMemFS(0)
+		s.log.Reset()
 	})
 	return s
 }
