@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -69,31 +68,20 @@ type settings struct {
 
 // The parallel tests mostly wait for timers, so more of them may run at once than there are cores.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "16"); err != nil { // unless the command line says otherwise
-		panic(err)
-	}
+	testkit.RunAtOnce(16)
 	m.Run()
-	for f := range unstopped.Range {
-		if err := f.(*fixture).stop(); err != nil {
-			panic(err)
-		}
-	}
 }
 
 var (
 	noUring    = uring.Probe()
 	isParallel sync.Map // by *testing.T, once that is decided
-
-	// unstopped holds the evio fixtures of parallel tests, which are stopped after the last test. When evio stops it
-	// closes each listener's descriptor twice, and the second time the number may be another test's connection.
-	unstopped sync.Map
 )
 
 // parallel lets a test run beside the others unless it is serial, and reports whether it does. Every test that starts a
-// fixture gets here. Without io_uring all are serial, or too many fixtures would stay unstopped.
+// fixture gets here.
 func parallel(tb testing.TB) bool {
 	t, ok := tb.(*testing.T)
-	if !ok || noUring != nil {
+	if !ok {
 		return false
 	}
 	is, decided := isParallel.LoadOrStore(t, true)
@@ -103,7 +91,7 @@ func parallel(tb testing.TB) bool {
 	return is.(bool)
 }
 
-// serial keeps other tests from running beside one that measures the process, or that stops an evio server.
+// serial keeps other tests from running beside one that measures the process.
 func serial(t *testing.T) { isParallel.Store(t, false) }
 
 // bulky keeps a test of megabytes, or of thousands of requests, out of the race detector's run.
@@ -186,7 +174,7 @@ func readsOn(t testing.TB) string {
 
 func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixture {
 	t.Helper()
-	besideOthers := parallel(t)
+	parallel(t)
 	log := &memLog{}
 	exposition, err := metrics.NewExposition(metrics.Build{Version: "test"})
 	if err != nil {
@@ -228,9 +216,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	cleanup(t, func() {
 		log.Release()
 		f.endReuse()
-		if besideOthers && strings.HasPrefix(backend, "evio") {
-			unstopped.Store(f, nil)
-		} else if err := f.stop(); err != nil {
+		if err := f.stop(); err != nil {
 			t.Error(err)
 		}
 	})

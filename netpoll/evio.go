@@ -163,22 +163,18 @@ func (e *evioEngine) onServing(server evio.Server) evio.Action {
 	e.bound <- nil
 	<-e.srv.gate
 	if !e.srv.served {
-		return e.shutdown()
+		e.decoys.close()
+		return evio.Shutdown
 	}
 	far, id, err := e.dial(origin{})
 	if err != nil {
 		e.err = err
-		return e.shutdown()
+		e.decoys.close()
+		return evio.Shutdown
 	}
 	e.wakerID = id
 	e.far.Store(far)
 	return evio.None
-}
-
-// shutdown is the action that ends evio.
-func (e *evioEngine) shutdown() evio.Action {
-	e.decoys.close()
-	return evio.Shutdown
 }
 
 // dial makes a connection of the private listener.
@@ -349,7 +345,7 @@ func (e *evioEngine) turn() evio.Action {
 		e.stopping = true
 		l.stop()
 		close(e.stopped)
-		return e.shutdown()
+		return evio.Shutdown
 	}
 	e.sleep(l.sleepFor())
 	return evio.None
@@ -374,6 +370,9 @@ func (e *evioEngine) sleep(d int64) {
 
 // onClosed is called after evio has closed the descriptor, for whatever reason.
 func (e *evioEngine) onClosed(ec evio.Conn, err error) evio.Action {
+	if e.stopping && ec.Context() == nil {
+		e.decoys.close() // evio closes the waker on its way out, just before the listeners
+	}
 	c, ok := ec.Context().(*Conn)
 	if !ok {
 		return evio.None
