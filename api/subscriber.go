@@ -218,7 +218,7 @@ type tailKey struct {
 	style  page.Style
 }
 
-// of returns the tail for sub. The tail restarts at f's offset if sub is past it, or at the end of a long one.
+// of returns the tail for sub. The tail restarts at sub's offset if sub is past it, or at the end of a long one.
 func (ts *tails) of(sub *subscriber) *page.Page {
 	key := tailKey{sub.Stream, sub.Style}
 	old := ts.active[key]

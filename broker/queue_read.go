@@ -45,7 +45,7 @@ func (c *queueMessages) find(ref engine.QueueRef) *record.Record {
 }
 
 // message returns a message that Next has named, the first of so many that are wanted. Nil without an error: look
-// again after Resume.
+// again once nothing is being read.
 func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint64) (m *record.Record, err error) {
 	c, r := &q.messages, &q.messages.reader
 	r.Reader = q.loop.reader
