@@ -131,6 +131,8 @@ func (e *Engine) partitionToChange(sec *section) (*Partition, error) {
 	case p == nil && e.catalogue.deleted(sec.Stream.Topic):
 		e.shards[e.ShardOf(sec.Stream)].needsCleanup = true
 		return nil, nil
+	case p == nil && IsInternal(sec.Stream):
+		return nil, fmt.Errorf("section type %d of the key-value store: %w", sec.Type, ErrDiverged)
 	case p == nil:
 		return nil, fmt.Errorf("no such partition: %w", ErrDiverged)
 	case sec.restored(p.skipTo):

@@ -88,6 +88,14 @@ func TestReplayRefusesWhatDoesNotFollow(t *testing.T) {
 	}
 }
 
+// A newer version may add a command that names no stream. The error must lead the operator to it.
+func TestReplayNamesAnUnknownCommandWithoutAStream(t *testing.T) {
+	f := frameOf(1, 20, func(b *record.Batch) { b.AppendCommand(99, record.Stream{}, 0, nil) })
+	if err := New(Config{}).ApplyReplay(f); !errors.Is(err, ErrDiverged) || !strings.Contains(err.Error(), "type 99") {
+		t.Fatal(err)
+	}
+}
+
 func TestReplayRefusesAnOlderFrame(t *testing.T) {
 	e := oneTopic(t)
 	nothing := func(*record.Batch) {}
