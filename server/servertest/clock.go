@@ -50,12 +50,14 @@ func (c *testClock) Every(ctx context.Context, period time.Duration, f func(now 
 		}
 	}
 	j.pass(0) // it calls nothing, but waits for a call of catchUp's
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.jobs = slices.DeleteFunc(c.jobs, func(other *job) bool { return other == j }) // f holds on to a whole node
 }
 
 // catchUp runs the background work that was due within d.
 func (c *testClock) catchUp(d time.Duration) {
 	c.mu.Lock()
-	c.jobs = slices.DeleteFunc(c.jobs, func(j *job) bool { return j.ctx.Err() != nil })
 	jobs := slices.Clone(c.jobs)
 	c.mu.Unlock()
 	for _, j := range jobs {

@@ -3,10 +3,12 @@ package servertest
 import (
 	"bytes"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+	"weak"
 
 	"ayder/aof"
 	"ayder/internal/testkit"
@@ -143,4 +145,14 @@ func TestANodeExitsAndRestartsAsTheProgramWould(t *testing.T) {
 	if !strings.Contains(n.Server.Log(), "the log was replaced by the leader's") {
 		t.Error("it did not restart with the leader's files")
 	}
+}
+
+// Package testing keeps a test's Server for as long as any parallel test runs.
+func TestAServerKeepsNothingOfAnEndedNode(t *testing.T) {
+	t.Parallel()
+	s := Start(t, Options{})
+	disk := weak.Make(s.Disk())
+	testkit.Must(t, s.Kill())
+	s.Start()
+	testkit.Eventually(t, "the first node's disk is freed", func() bool { runtime.GC(); return disk.Value() == nil })
 }
