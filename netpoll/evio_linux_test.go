@@ -21,6 +21,13 @@ func TestEvioNeedsNoTemporaryDirectory(t *testing.T) {
 	wantText(t, c, "hello\n")
 }
 
+func TestEvioServesUnderAVeryLowLimitOfDescriptors(t *testing.T) {
+	limitDescriptors(t, 20)
+	c := dial(t, start(t, Options{Backend: BackendEvio}, &script{}))
+	c.send("hello\n")
+	c.want("hello\n")
+}
+
 func TestManySlowReaders(t *testing.T) {
 	const readers, size = 40, 1 << 20
 	limitDescriptors(t, 2*descriptorsReserved)

@@ -86,8 +86,9 @@ func hasBacklog(listener int) bool {
 // number, and not the one that is about to be closed again.
 type decoys []int
 
+// open takes few or none under a low limit, where the log and the connections need every descriptor.
 func (d *decoys) open() {
-	for range decoysMax {
+	for range min(decoysMax, openFilesMax()/64) {
 		if fd, err := unix.Open(os.DevNull, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
 			*d = append(*d, fd)
 		}
