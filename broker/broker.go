@@ -104,6 +104,9 @@ func (b *Broker) Stop() {
 	}
 }
 
+// Abandon releases whoever waits for loops that will never begin. After the last Stop it does nothing.
+func (b *Broker) Abandon() { b.end() }
+
 func (b *Broker) allRunning() bool { return int(b.running.Load()) == len(b.loops) }
 
 // produced counts the messages from producers. Pipeline output is excluded, or pipelines would throttle themselves.

@@ -88,6 +88,7 @@ func (s *Server) Serve() error {
 		"reason", l.Reason(), "io_uring", uring.Implementation(),
 		"loops", c.Loops, "cores", s.cores, "data", c.DataDir, "console", consoleURL(l.Addr()))
 	err := l.Serve()
+	s.broker.Abandon() // the node may have been stopped before its loops began
 	s.aborting.Lock()
 	defer s.aborting.Unlock()
 	return errors.Join(err, s.store.close())
