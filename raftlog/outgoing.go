@@ -64,9 +64,6 @@ func (out *outgoing) bulk(peer transport.Hello, name string, offset int64) (io.R
 	if err == nil && id != "" {
 		err = mustBeFile(f, name, id)
 	}
-	if err == nil && offset < 0 {
-		err = fmt.Errorf("%s has no offset %d", name, offset)
-	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
 	}

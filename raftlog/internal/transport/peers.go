@@ -37,7 +37,7 @@ type peerTable struct {
 
 type peerRecord struct {
 	table      *peerTable
-	Hello      Hello        // under mu
+	hello      Hello        // under mu
 	open       int          // connections, under mu
 	dialedAddr string       // where it was dialed last, under mu
 	contact    atomic.Int64 // nanoseconds after epoch, on the monotonic clock; any connection's goroutine
@@ -52,7 +52,7 @@ func (b *peerTable) connected(h Hello) *peerRecord {
 		r = &peerRecord{table: b}
 		b.add(h.NodeID, r)
 	}
-	r.Hello = h
+	r.hello = h
 	r.open++
 	r.touch()
 	return r
@@ -64,7 +64,7 @@ func (t *Transport) Elsewhere(h *Hello, lately time.Duration) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	r := b.peers[h.NodeID]
-	return r != nil && r.open > 0 && r.Hello.RaftAddr != h.RaftAddr &&
+	return r != nil && r.open > 0 && r.hello.RaftAddr != h.RaftAddr &&
 		time.Since(b.epoch)-time.Duration(r.contact.Load()) < lately
 }
 
@@ -112,7 +112,7 @@ func (t *Transport) Peers() []PeerStatus {
 	for id, r := range b.peers {
 		list = append(list, PeerStatus{
 			ID: raft.ServerID(id), LastContact: b.epoch.Add(time.Duration(r.contact.Load())),
-			Connected: r.open > 0, Hello: r.Hello, DialedAddr: r.dialedAddr,
+			Connected: r.open > 0, Hello: r.hello, DialedAddr: r.dialedAddr,
 		})
 	}
 	b.mu.Unlock()
