@@ -211,6 +211,7 @@ func TestLiveConsumersSurvivePowerCuts(t *testing.T) {
 		addr := s.Addr
 		all := liveConsumers(producers * each)
 		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
 		check := func(err error) {
 			if err != nil {
 				t.Error(err)
