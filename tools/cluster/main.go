@@ -16,6 +16,7 @@ import (
 
 	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/cluster"
+	"ayder/tools/internal/program"
 )
 
 const nodesMax = 9
@@ -28,19 +29,8 @@ func main() {
 
 // run is the program. What arrives on signals ends it.
 func run(args []string, signals <-chan os.Signal, stdout, stderr io.Writer) int {
-	o, err := parse(args, stderr)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		return 0
-	case err != nil:
-		fmt.Fprintln(stderr, "cluster:", err)
-		return 2
-	}
-	if err := o.serve(signals, stdout); err != nil {
-		fmt.Fprintln(stderr, "cluster:", err)
-		return 1
-	}
-	return 0
+	serve := func(o options, out io.Writer) error { return o.serve(signals, out) }
+	return program.Program[options]{Name: "cluster", Parse: parse, Do: serve}.Run(args, stdout, stderr)
 }
 
 // options are the command-line settings.
@@ -53,9 +43,7 @@ type options struct {
 	args         []string // for every server
 }
 
-func parse(args []string, stderr io.Writer) (o options, err error) {
-	f := flag.NewFlagSet("cluster", flag.ContinueOnError)
-	f.SetOutput(stderr)
+func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.StringVar(&o.bin, "bin", "bin/ayder", "the server")
 	f.StringVar(&o.dir, "dir", "",
 		"where data, logs and certificates are kept; default a temporary directory, removed at the end")

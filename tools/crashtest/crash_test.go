@@ -14,21 +14,15 @@ func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func TestUsageErrors(t *testing.T) {
 	for want, args := range map[string][]string{
-		`unknown mode "power"`:    {"-mode", "power"},
-		"not defined: -bogus":     {"-bogus"},
-		"rounds and conns":        {"-rounds", "0"},
-		"unexpected argument":     {"now"},
-		"load is at least":        {"-load", "1ms"},
-		`invalid value "several"`: {"-conns", "several"},
+		`unknown mode "power"`: {"-mode", "power"},
+		"rounds and conns":     {"-rounds", "0"},
+		"unexpected argument":  {"now"},
+		"load is at least":     {"-load", "1ms"},
 	} {
 		var out, errs bytes.Buffer
 		if code := run(args, &out, &errs); code != 2 || !strings.Contains(errs.String(), want) {
 			t.Errorf("%v: exit status %d and %q, want 2 and something with %q", args, code, errs.String(), want)
 		}
-	}
-	var out, errs bytes.Buffer
-	if code := run([]string{"-h"}, &out, &errs); code != 0 {
-		t.Errorf("-h: exit status %d", code)
 	}
 }
 

@@ -27,39 +27,24 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/tools/internal/program"
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// run is the program: 0 kept its word, 1 did not (or could not be tested), 2 wrong usage.
-func run(args []string, stdout, stderr io.Writer) int {
-	o, err := parse(args, stderr)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		return 0
-	case err != nil:
-		fmt.Fprintln(stderr, "crashtest:", err)
-		return 2
-	}
-	if err := runTrial(o, stdout); err != nil {
-		fmt.Fprintln(stdout, "FAILED:", err)
-		return 1
-	}
-	fmt.Fprintln(stdout,
-		"PASSED: every acknowledged message was at its offset with its bytes; no gap, no duplicate, no torn batch")
-	return 0
-}
+var run = program.Program[options]{
+	Name: "crashtest", Parse: parse, Do: runTrial,
+	Proves: "every acknowledged message was at its offset with its bytes; no gap, no duplicate, no torn batch",
+}.Run
 
 // options are one run's.
 type options struct {
+	program.Workplace
 	rounds  int
 	conns   int
 	seed    uint64
 	mode    string
 	backend string
-	bin     string
-	dir     string // for the data and, in mode fs, the disk's file
 	args    []string
 	loadMax time.Duration // longest time between the first produce and the crash
 }
@@ -74,16 +59,13 @@ const (
 // see many segments.
 const serverArgs = "--segment-bytes 8MiB --body-bytes 1MiB --tail-bytes 8MiB"
 
-func parse(args []string, stderr io.Writer) (o options, err error) {
-	f := flag.NewFlagSet("crashtest", flag.ContinueOnError)
-	f.SetOutput(stderr)
+func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.IntVar(&o.rounds, "rounds", 20, "how often the server crashes")
 	f.IntVar(&o.conns, "conns", 16, "connections that produce at the same time")
 	f.Uint64Var(&o.seed, "seed", 0, "of everything that is random; 0: a new one")
 	f.StringVar(&o.mode, "mode", modeKill, "kill9, idempotent or fs")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
-	f.StringVar(&o.bin, "bin", "", "the server's program; without one it is built")
-	f.StringVar(&o.dir, "dir", "", "directory to work in, which is left behind; without one a temporary one")
+	o.Flags(f)
 	f.DurationVar(&o.loadMax, "load", 1500*time.Millisecond, "longest time that a round produces")
 	words := f.String("args", serverArgs, "further flags of the server")
 	if err := f.Parse(args); err != nil {
@@ -110,32 +92,14 @@ func (o *options) check(rest []string) error {
 	return nil
 }
 
-// runTrial prepares program and directory, runs the rounds and cleans up. What a failed run wrote is
-// kept: it is the evidence.
-func runTrial(o options, out io.Writer) (err error) {
-	work := o.dir
-	if work == "" {
-		if work, err = os.MkdirTemp("", "crashtest-"); err != nil {
-			return err
-		}
-		defer func() {
-			if err == nil {
-				err = os.RemoveAll(work)
-			} else {
-				fmt.Fprintln(out, "the data is left in", work)
-			}
-		}()
-	}
-	if o.bin == "" {
-		if o.bin, err = proc.Build(work); err != nil {
-			return err
-		}
-	}
+func runTrial(o options, out io.Writer) error {
 	fmt.Fprintf(out, "crashtest: mode %s, %d rounds, %d connections, seed %d\n", o.mode, o.rounds, o.conns, o.seed)
-	b, err := newCrash(&o, work)
-	if err != nil {
-		return err
-	}
-	t := newTrial(o, b, out)
-	return errors.Join(t.run(), t.kill(), b.close())
+	return o.Use(out, func() error {
+		b, err := newCrash(&o, o.Dir)
+		if err != nil {
+			return err
+		}
+		t := newTrial(o, b, out)
+		return errors.Join(t.run(), t.kill(), b.close())
+	})
 }

@@ -67,7 +67,7 @@ func (t *trial) rounds() error {
 // start starts the server, on the port it had before if there was one.
 func (t *trial) start(port int) (err error) {
 	t.server, err = proc.Start(proc.Options{
-		Bin: t.bin, Dir: t.crash.dataDir(), Port: port, Backend: t.backend, Args: t.args,
+		Bin: t.Bin, Dir: t.crash.dataDir(), Port: port, Backend: t.backend, Args: t.args,
 	})
 	return err
 }

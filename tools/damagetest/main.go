@@ -9,7 +9,8 @@
 // oracle knows what was acknowledged (ledger.go) and what the damage has spared (survey.go).
 //
 // Round n has the seed N+n, so `-seed S -duration 0` repeats the round of a finding. When the server makes checkpoints
-// and rewrites segments is up to the machine. The exit status is 1 if there is any finding.
+// and rewrites segments is up to the machine. The exit status is 1 if there is any finding. It is fastest with
+// TMPDIR=/dev/shm.
 package main
 
 import (
@@ -25,34 +26,19 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/tools/internal/program"
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// run is the program: 0 nothing was found, 1 something was (or could not be tested), 2 wrong usage.
-func run(args []string, stdout, stderr io.Writer) int {
-	o, err := parse(args, stderr)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		return 0
-	case err != nil:
-		fmt.Fprintln(stderr, "damagetest:", err)
-		return 2
-	}
-	t := &trial{options: o, out: stdout, done: map[string]int{}, found: map[string]int{}}
-	if err := t.run(); err != nil {
-		fmt.Fprintln(stdout, "FAILED:", err)
-		return 1
-	}
-	fmt.Fprintln(stdout, "PASSED: what was readable was kept, and what was lost was named")
-	return 0
-}
+var run = program.Program[options]{
+	Name: "damagetest", Parse: parse, Do: runTrial,
+	Proves: "what was readable was kept, and what was lost was named",
+}.Run
 
 // options are one run's.
 type options struct {
-	bin       string
-	dir       string
+	program.Workplace
 	args      []string
 	duration  time.Duration
 	seed      uint64
@@ -62,11 +48,8 @@ type options struct {
 	verbose   bool
 }
 
-func parse(args []string, stderr io.Writer) (o options, err error) {
-	f := flag.NewFlagSet("damagetest", flag.ContinueOnError)
-	f.SetOutput(stderr)
-	f.StringVar(&o.bin, "bin", "", "the program to test; without one it is built")
-	f.StringVar(&o.dir, "dir", "", "where the working directory is made; /dev/shm is fastest")
+func parse(f *flag.FlagSet, args []string) (o options, err error) {
+	o.Flags(f)
 	f.DurationVar(&o.duration, "duration", time.Minute, "no round begins after this time; 0: one round")
 	f.Uint64Var(&o.seed, "seed", 0, "of the first round; 0: a new one")
 	f.IntVar(&o.rounds, "rounds", 0, "stop after this many, even if there is time left; 0: no limit")
@@ -96,24 +79,20 @@ type trial struct {
 	found map[string]int // findings by kind
 }
 
+func runTrial(o options, out io.Writer) error {
+	t := &trial{options: o, out: out, done: map[string]int{}, found: map[string]int{}}
+	return t.Use(out, t.run)
+}
+
 // run plays rounds until the time is up. The files of a round that ends the run are kept as evidence.
 func (t *trial) run() error {
-	work, err := os.MkdirTemp(t.dir, "damagetest-")
-	if err != nil {
-		return err
-	}
-	if t.bin == "" {
-		if t.bin, err = proc.Build(work); err != nil {
-			return err
-		}
-	}
 	fmt.Fprintf(t.out, "damagetest: %v, seed %d\n", t.duration, t.seed)
-	if t.noEIO = tryBadBlocks(work); t.noEIO != nil {
+	if t.noEIO = tryBadBlocks(t.Dir); t.noEIO != nil {
 		fmt.Fprintln(t.out, "bad blocks give wrong bytes instead of EIO:", t.noEIO)
 	}
 	end := time.Now().Add(t.duration)
 	for seed := t.seed; seed == t.seed || time.Now().Before(end) && seed != t.seed+uint64(t.rounds); seed++ {
-		r := newRound(t, seed, filepath.Join(work, "round"))
+		r := newRound(t, seed, filepath.Join(t.Dir, "round"))
 		if err := r.play(); err != nil && (!t.keepGoing || !errors.Is(err, errFound)) {
 			fmt.Fprint(t.out, r.story.String())
 			return fmt.Errorf("seed %d: %w; the files are in %s", seed, err, r.work)
@@ -125,9 +104,9 @@ func (t *trial) run() error {
 	t.table("done", t.done)
 	if len(t.found) > 0 {
 		t.table("found", t.found)
-		err = fmt.Errorf("findings of %d kinds", len(t.found))
+		return fmt.Errorf("findings of %d kinds", len(t.found))
 	}
-	return errors.Join(err, os.RemoveAll(work))
+	return nil
 }
 
 func (t *trial) table(title string, counts map[string]int) {

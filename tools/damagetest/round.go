@@ -139,7 +139,7 @@ func (r *round) need(err error, who, what string) {
 }
 
 func (r *round) tryStart(dir string) (*node, error) {
-	s, err := proc.Start(proc.Options{Bin: r.bin, Dir: r.path(dir), Args: r.args})
+	s, err := proc.Start(proc.Options{Bin: r.Bin, Dir: r.path(dir), Args: r.args})
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +186,7 @@ func (r *round) tool(args ...string) outcome {
 	ctx, cancel := context.WithTimeout(context.Background(), testkit.HangGuard)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, r.bin, args...)
+	cmd := exec.CommandContext(ctx, r.Bin, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = proc.Environment(), &stdout, &stderr
 	var err error
 	if len(r.badBlocks) > 0 && r.noEIO == nil {

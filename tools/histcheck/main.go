@@ -32,36 +32,23 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/tools/internal/program"
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// run is the program: 0 kept its word, 1 did not (or could not be tested), 2 wrong usage.
-func run(args []string, stdout, stderr io.Writer) int {
-	o, err := parse(args, stderr)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		return 0
-	case err != nil:
-		fmt.Fprintln(stderr, "histcheck:", err)
-		return 2
-	}
-	if err := check(o, stdout); err != nil {
-		fmt.Fprintln(stdout, "FAILED:", err)
-		return 1
-	}
-	fmt.Fprintln(stdout, "PASSED: every history is linearizable; every acknowledged message is on every node, "+
-		"at its offset, with its bytes, once")
-	return 0
-}
+var run = program.Program[options]{
+	Name: "histcheck", Parse: parse, Do: check,
+	Proves: "every history is linearizable; every acknowledged message is on every node, " +
+		"at its offset, with its bytes, once",
+}.Run
 
 // options are one run's.
 type options struct {
+	program.Workplace
 	nodes     int
 	clients   int
 	kvClients int
@@ -72,9 +59,7 @@ type options struct {
 	faults    map[faultKind]bool
 	netns     bool
 	backend   string
-	bin       string
 	build     string
-	dir       string
 	args      []string
 	// firstArgs are for the first node alone.
 	firstArgs []string
@@ -83,9 +68,7 @@ type options struct {
 // serverArgs make the log roll often and keep little of it in memory.
 const serverArgs = "--segment-bytes 4MiB --body-bytes 1MiB --tail-bytes 8MiB --raft-priority-hold-ms 3000"
 
-func parse(args []string, stderr io.Writer) (o options, err error) {
-	f := flag.NewFlagSet("histcheck", flag.ContinueOnError)
-	f.SetOutput(stderr)
+func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.IntVar(&o.nodes, "nodes", 3, "nodes of the cluster")
 	f.IntVar(&o.clients, "clients", 12, "clients, each of which does one thing at a time")
 	f.IntVar(&o.kvClients, "kv-clients", 4, "further clients, of keys and values, each as fast as the others")
@@ -97,9 +80,8 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 		"all, none or a list of kill kill-all pause restart slow transfer split mute deaf one-way bridge")
 	f.BoolVar(&o.netns, "netns", true, "nodes in network namespaces; false: on loopback, without network faults")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
-	f.StringVar(&o.bin, "bin", "", "the server's program; without one it is built")
-	f.StringVar(&o.build, "build-flags", "", "flags for building it")
-	f.StringVar(&o.dir, "dir", "", "directory to work in, which is left behind; without one a temporary one")
+	o.Flags(f)
+	f.StringVar(&o.build, "build-flags", "", "flags for building the server")
 	words := f.String("args", serverArgs, "further flags of the servers")
 	first := f.String("first-args", "", "further flags of the first of them")
 	if err := f.Parse(args); err != nil {
@@ -131,43 +113,19 @@ func (o *options) check(rest []string) error {
 	return nil
 }
 
-// check prepares directory and program, runs, and cleans up. What a failed run wrote is kept: it is the evidence.
-func check(o options, out io.Writer) (err error) {
-	if o.dir == "" {
-		if o.dir, err = os.MkdirTemp("", "histcheck-"); err != nil {
-			return err
-		}
-		defer func() {
-			if err == nil {
-				err = os.RemoveAll(o.dir)
-			} else {
-				fmt.Fprintln(out, "logs, data and pictures are left in", o.dir)
-			}
-		}()
-	}
-	if o.dir, err = filepath.Abs(o.dir); err != nil {
-		return err
-	}
-	if o.bin == "" {
-		if o.bin, err = build(o.dir, o.build); err != nil {
+func check(o options, out io.Writer) error {
+	if o.build != "" {
+		if err := os.Setenv("AYDER_BUILD_FLAGS", o.build); err != nil {
 			return err
 		}
 	}
 	fmt.Fprintf(out, "histcheck: seed %d, %d nodes, %d clients, %d operations a second, %v\n",
 		o.seed, o.nodes, o.clients, o.rate, o.duration)
-	r, err := newTrial(o, out)
-	if err != nil {
-		return err
-	}
-	return errors.Join(r.run(), r.close())
-}
-
-// build compiles the server with flags of its own.
-func build(dir, flags string) (string, error) {
-	if flags != "" {
-		if err := os.Setenv("AYDER_BUILD_FLAGS", flags); err != nil {
-			return "", err
+	return o.Use(out, func() error {
+		r, err := newTrial(o, out)
+		if err != nil {
+			return err
 		}
-	}
-	return proc.Build(dir)
+		return errors.Join(r.run(), r.close())
+	})
 }

@@ -43,7 +43,7 @@ type node struct {
 func newTestbed(o *options, net network, slow *throttle.Disks, f *audit.Faults) (c *testbed, err error) {
 	c = &testbed{net: net, slow: slow, faults: f}
 	c.Cluster, err = cluster.New(o.nodes, proc.Options{
-		Bin: o.bin, Dir: o.dir, Backend: o.backend, Args: append([]string{"--dev"}, o.args...),
+		Bin: o.Bin, Dir: o.Dir, Backend: o.backend, Args: append([]string{"--dev"}, o.args...),
 		Env: []string{fmt.Sprintf("RF_HA_WRITE_CONCERN=%d", o.nodes/2+1), "RF_COMMIT_TIMEOUT_MS=" + commitTimeout},
 	})
 	if err != nil {

@@ -56,7 +56,7 @@ func newTrial(o options, out io.Writer) (r *trial, err error) {
 	}
 	processes := choose(processFaults, o.faults)
 	if wantedSlow {
-		if r.disks, err = throttle.New(o.dir, o.nodes); err != nil {
+		if r.disks, err = throttle.New(o.Dir, o.nodes); err != nil {
 			fmt.Fprintln(out, "no slow disks:", err)
 			processes = drop(processes, faultSlow)
 		}
@@ -208,11 +208,11 @@ func (r *trial) judge() error {
 	fmt.Fprintf(r.out, "longest time without an acknowledged write: %v, from %.2f s on; %d partitions; %d messages\n",
 		time.Duration(gap).Round(time.Millisecond), time.Duration(at).Seconds(), r.used(), len(r.places))
 	began := time.Now()
-	bad, count, err := search(r.history.resolve(r.places), r.dir)
+	bad, count, err := search(r.history.resolve(r.places), r.Dir)
 	fmt.Fprintf(r.out, "%d histories searched in %v, %d not found linearizable\n",
 		count, time.Since(began).Round(time.Millisecond), len(bad))
 	printKV(r.out, r.kvOps)
-	badKeys, keys := searchKV(resolveKV(r.kvOps, r.changes), r.dir)
+	badKeys, keys := searchKV(resolveKV(r.kvOps, r.changes), r.Dir)
 	fmt.Fprintf(r.out, "%d keys searched, %d not found linearizable\n", keys, len(badKeys))
 	var f audit.Faults
 	for _, text := range badKeys {
@@ -230,7 +230,7 @@ func (r *trial) judge() error {
 // evidence leaves the nodes' logs and the history beside the data, which is kept if the run failed or was given a
 // directory.
 func (r *trial) evidence() error {
-	f, err := os.Create(filepath.Join(r.dir, "history.txt"))
+	f, err := os.Create(filepath.Join(r.Dir, "history.txt"))
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func (r *trial) evidence() error {
 			time.Duration(o.call).Seconds(), time.Duration(o.ret).Seconds(),
 			o.partition, o.client, name(o.node), o.id, o.outcome, o.describe())
 	}
-	return errors.Join(f.Close(), r.cluster.logs(r.dir))
+	return errors.Join(f.Close(), r.cluster.logs(r.Dir))
 }
 
 // close ends whatever still runs and gives back what was taken.

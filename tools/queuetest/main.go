@@ -10,49 +10,36 @@ package main
 import (
 	"errors"
 	"flag"
-	"fmt"
 	"io"
 	"os"
 
-	"ayder/internal/testkit/proc"
+	"ayder/tools/internal/program"
 )
 
 type options struct {
-	bin, dir    string
+	program.Workplace
 	flags       []string // of the server
 	jobs, nodes int
 	ordered     bool
 }
 
-func main() {
-	if err := run(os.Args[1:], os.Stdout); err != nil && !errors.Is(err, flag.ErrHelp) {
-		fmt.Fprintln(os.Stderr, "queuetest:", err)
-		os.Exit(1)
-	}
-}
+func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-func run(args []string, out io.Writer) (err error) {
-	var o options
-	f := flag.NewFlagSet("queuetest", flag.ContinueOnError)
-	f.StringVar(&o.bin, "bin", "", "the server; without one it is built")
-	f.StringVar(&o.dir, "dir", "", "where the working directory is made")
+var run = program.Program[options]{
+	Name: "queuetest", Parse: parse, Proves: "no job was lost or held twice at once",
+	Do: func(o options, out io.Writer) error { return o.Use(out, func() error { return check(o, out) }) },
+}.Run
+
+func parse(f *flag.FlagSet, args []string) (o options, err error) {
+	o.Flags(f)
 	f.IntVar(&o.jobs, "jobs", 1_000_000, "how many jobs there are")
 	f.IntVar(&o.nodes, "nodes", 3, "of the cluster; 1 is a single server")
 	f.BoolVar(&o.ordered, "ordered", false, "the group keeps the order of each key")
 	if err := f.Parse(args); err != nil {
-		return err
+		return o, err
 	}
 	if o.flags = f.Args(); min(o.jobs, o.nodes) < 1 {
-		return errors.New("jobs and nodes are at least 1")
+		return o, errors.New("jobs and nodes are at least 1")
 	}
-	if o.dir, err = os.MkdirTemp(o.dir, "queuetest-"); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
-	if o.bin == "" {
-		if o.bin, err = proc.Build(o.dir); err != nil {
-			return err
-		}
-	}
-	return check(o, out)
+	return o, nil
 }

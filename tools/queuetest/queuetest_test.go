@@ -16,9 +16,9 @@ func TestAnOrderedGroupOnThreeNodes(t *testing.T) {
 	testkit.Slow(t)
 	var out strings.Builder
 	args := []string{"-jobs=20000", "-ordered", "-bin", proc.Binary(t), "-dir", t.TempDir(), "--"}
-	err := run(append(args, testkit.SmallLog...), &out)
-	if t.Log(&out); err != nil || !strings.Contains(out.String(), "no fault") {
-		t.Error(err)
+	code := run(append(args, testkit.SmallLog...), &out, &out)
+	if t.Log(&out); code != 0 || !strings.Contains(out.String(), "no fault") {
+		t.Errorf("exit status %d", code)
 	}
 }
 

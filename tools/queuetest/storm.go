@@ -60,7 +60,7 @@ type storm struct {
 
 func check(c options, out io.Writer) (err error) {
 	s := &storm{options: c, ledger: newLedger(c.jobs, c.ordered)}
-	if s.cluster, err = cluster.New(c.nodes, proc.Options{Bin: c.bin, Dir: c.dir, Args: c.flags}); err != nil {
+	if s.cluster, err = cluster.New(c.nodes, proc.Options{Bin: c.Bin, Dir: c.Dir, Args: c.flags}); err != nil {
 		return err
 	}
 	if c.nodes == 1 {

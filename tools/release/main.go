@@ -20,26 +20,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"ayder/tools/internal/program"
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-func run(args []string, stdout, stderr io.Writer) int {
-	r, err := parse(args, stderr)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		return 0
-	case err != nil:
-		fmt.Fprintln(stderr, "release:", err)
-		return 2
-	}
-	r.say = func(format string, a ...any) { fmt.Fprintf(stdout, format+"\n", a...) }
-	if err := r.make(); err != nil {
-		fmt.Fprintln(stderr, "release:", err)
-		return 1
-	}
-	return 0
-}
+var run = program.Program[*release]{Name: "release", Parse: parse, Do: (*release).make}.Run
 
 // release is one run.
 type release struct {
@@ -66,9 +53,7 @@ type file struct {
 	data []byte
 }
 
-func parse(args []string, stderr io.Writer) (*release, error) {
-	f := flag.NewFlagSet("release", flag.ContinueOnError)
-	f.SetOutput(stderr)
+func parse(f *flag.FlagSet, args []string) (*release, error) {
 	r := &release{}
 	f.StringVar(&r.out, "out", "dist", "directory of the results, made if it is missing")
 	f.StringVar(&r.version, "version", "", "what the program calls itself, and the files")
@@ -92,7 +77,8 @@ func parse(args []string, stderr io.Writer) (*release, error) {
 	return r, nil
 }
 
-func (r *release) make() error {
+func (r *release) make(stdout io.Writer) error {
+	r.say = func(format string, a ...any) { fmt.Fprintf(stdout, format+"\n", a...) }
 	if err := r.date(); err != nil {
 		return err
 	}

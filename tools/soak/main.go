@@ -21,59 +21,46 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/tools/internal/program"
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// run is the program: 0 all was right, 1 something was not (or could not be tested), 2 wrong usage.
-func run(args []string, stdout, stderr io.Writer) int {
-	o, err := parse(args, stderr)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		return 0
-	case err != nil:
-		fmt.Fprintln(stderr, "soak:", err)
-		return 2
-	}
-	if err := soak(o, stdout); err != nil {
-		fmt.Fprintln(stdout, "FAILED:", err)
-		return 1
-	}
-	fmt.Fprintln(stdout, "PASSED: every answer was right, and everything was there in the end")
-	return 0
-}
+var run = program.Program[options]{
+	Name: "soak", Parse: parse, Do: soak,
+	Proves: "every answer was right, and everything was there in the end",
+}.Run
 
 // options are one run's.
 type options struct {
+	program.Workplace
 	duration time.Duration
 	seed     uint64
 	loops    int
 	backend  string
 	clients  int
 	kinds    []kind
-	bin      string
 	flags    []string // of the server
 }
 
-func parse(args []string, stderr io.Writer) (o options, err error) {
-	f := flag.NewFlagSet("soak", flag.ContinueOnError)
-	f.SetOutput(stderr)
+func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.DurationVar(&o.duration, "duration", time.Minute, "how long the clients are at work")
 	f.Uint64Var(&o.seed, "seed", 0, "of everything that is random; 0: a new one")
 	f.IntVar(&o.loops, "loops", 4, "event loops of the server")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	f.IntVar(&o.clients, "clients", 4*len(kinds), "clients at the same time")
-	f.StringVar(&o.bin, "bin", "", "the server's program; without one it is built")
+	o.Flags(f)
 	only := f.String("only", "", "kinds of clients, joined by commas; without one all: "+kindNames())
 	if err := f.Parse(args); err != nil {
 		return o, err
@@ -93,31 +80,11 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	return o, nil
 }
 
-// soak prepares program and directory, runs the trial and cleans up. What a failed run wrote is kept: it is the
-// evidence.
-func soak(o options, out io.Writer) (err error) {
+func soak(o options, out io.Writer) error {
 	fmt.Fprintf(out, "soak: seed %d, %v, %d clients (%s), %d loops, back end %s\n",
 		o.seed, o.duration, o.clients, names(o.kinds), o.loops, strings.TrimSpace(o.backend+" "))
-	work, err := os.MkdirTemp("", "soak-")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err == nil {
-			err = os.RemoveAll(work)
-		} else {
-			fmt.Fprintln(out, "the data is left in", work)
-		}
-	}()
-	if o.bin == "" {
-		if o.bin, err = proc.Build(work); err != nil {
-			return err
-		}
-	}
-	t := &trial{options: o, out: out, dir: work + "/data", overtime: busyWait}
-	err = t.run()
-	if killed := t.kill(); err == nil {
-		err = killed
-	}
-	return err
+	return o.Use(out, func() error {
+		t := &trial{options: o, out: out, dir: filepath.Join(o.Dir, "data"), overtime: busyWait}
+		return cmp.Or(t.run(), t.kill())
+	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
+	"ayder/tools/internal/program"
 )
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
@@ -81,7 +82,7 @@ func TestWorkThatIsNeverDoneFailsTheTrial(t *testing.T) {
 	testkit.Slow(t)
 	var out bytes.Buffer
 	lazy := &trial{out: &out, dir: t.TempDir(), options: options{
-		bin: proc.Binary(t), duration: time.Millisecond, loops: 1, clients: 1,
+		Workplace: program.Workplace{Bin: proc.Binary(t)}, duration: time.Millisecond, loops: 1, clients: 1,
 		kinds: []kind{{"look", newStatusClient, []string{"closely"}}},
 		flags: testkit.SmallLog,
 	}}

@@ -104,7 +104,7 @@ func (t *trial) undone() (names []string) {
 func (t *trial) start(port int) (err error) {
 	args := append(strings.Fields(serverArgs), "--loops", strconv.Itoa(t.loops), "--kafka-listen", t.kafkaAddr)
 	server, err := proc.Start(proc.Options{
-		Bin: t.bin, Dir: t.dir, Port: port, Backend: t.backend, Args: append(args, t.flags...),
+		Bin: t.Bin, Dir: t.dir, Port: port, Backend: t.backend, Args: append(args, t.flags...),
 	})
 	if err == nil {
 		t.server = server

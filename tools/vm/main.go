@@ -28,27 +28,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"ayder/tools/internal/program"
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-func run(args []string, stdout, stderr io.Writer) int {
-	o, err := parse(args, stderr)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		return 0
-	case err != nil:
-		fmt.Fprintln(stderr, "vm:", err)
-		return 2
-	}
-	o.say = func(format string, a ...any) { fmt.Fprintf(stdout, format+"\n", a...) }
-	if err := o.all(context.Background()); err != nil {
-		fmt.Fprintln(stdout, "FAILED:", err)
-		return 1
-	}
-	fmt.Fprintln(stdout, "PASSED")
-	return 0
-}
+var run = program.Program[*options]{
+	Name: "vm", Parse: parse, Do: (*options).all,
+	Proves: "everything that was run on ARM64",
+}.Run
 
 // options are the command line's.
 type options struct {
@@ -59,9 +48,7 @@ type options struct {
 	say                      func(format string, a ...any)
 }
 
-func parse(args []string, stderr io.Writer) (*options, error) {
-	f := flag.NewFlagSet("vm", flag.ContinueOnError)
-	f.SetOutput(stderr)
+func parse(f *flag.FlagSet, args []string) (*options, error) {
 	o := &options{}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -86,7 +73,9 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	return o, nil
 }
 
-func (o *options) all(ctx context.Context) error {
+func (o *options) all(stdout io.Writer) error {
+	ctx := context.Background()
+	o.say = func(format string, a ...any) { fmt.Fprintf(stdout, format+"\n", a...) }
 	dir, err := os.MkdirTemp("", "ayder-vm-")
 	if err != nil {
 		return err

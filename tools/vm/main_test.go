@@ -316,13 +316,7 @@ esac`
 
 func TestUsage(t *testing.T) {
 	var said bytes.Buffer
-	if code := run([]string{"-nothing"}, &said, &said); code != 2 {
-		t.Errorf("exit status %d", code)
-	}
 	if code := run([]string{"more"}, &said, &said); code != 2 {
-		t.Errorf("exit status %d", code)
-	}
-	if code := run([]string{"-h"}, &said, &said); code != 0 {
 		t.Errorf("exit status %d", code)
 	}
 }
