@@ -111,7 +111,7 @@ func TestLeadershipThatMovesIsTold(t *testing.T) {
 	if err := c.pin(); err != nil || c.addr != g.addrs[0] {
 		t.Fatalf("pinned to %s, %v", c.addr, err)
 	}
-	if request := string(newTemplate(c, "POST", "/", nil).bytes); !strings.Contains(request, "Ayder-Forward: 0\r\n") {
+	if request := string(newRequest(c, "POST", "/", nil)); !strings.Contains(request, "Ayder-Forward: 0\r\n") {
 		t.Errorf("a deposed leader would forward %q", request)
 	}
 	g.leader.Store(2)

@@ -18,7 +18,6 @@ type config struct {
 	nodes             []node // of the cluster it belongs to; alone, itself
 
 	workload   string
-	mix        string
 	topic      string
 	token      string
 	query      string
@@ -26,10 +25,7 @@ type config struct {
 	size       int // bytes of a message
 	lines      int // of one NDJSON request
 	limit      int // messages of one page
-	base64     bool
 	partitions int
-	keys       int
-	idempotent bool
 	prefill    int64 // messages per partition
 
 	kafkaConfig string
@@ -40,7 +36,6 @@ type config struct {
 	requests    int64   // instead of duration
 	duration    time.Duration
 	warmup      time.Duration
-	spin        time.Duration
 	engine      string
 
 	stages      bool
@@ -105,8 +100,7 @@ func (c *config) targetFlags(f *flag.FlagSet) {
 	f.StringVar(&c.topic, "topic", "bench", "topic, stream or subject; created if missing")
 	f.StringVar(&c.kafkaConfig, "kafka-config", "",
 		"`settings` of a Kafka topic that is created, separated by blanks; flush.messages=1 syncs every write")
-	f.StringVar(&c.workload, "workload", "produce", "produce, ndjson, consume, commit, kv, kv-get, health or mixed")
-	f.StringVar(&c.mix, "mix", "produce=8,consume=1,commit=1", "shares of -workload mixed")
+	f.StringVar(&c.workload, "workload", "produce", "produce, ndjson, consume or health")
 	f.StringVar(&c.query, "query", "", "added to the query of every call, such as timeout_ms=0")
 	f.StringVar(&c.expect, "expect", "",
 		"`text` that the last 512 bytes of every good answer contain (default by workload; none: the status is enough)")
@@ -119,15 +113,11 @@ func (c *config) loadFlags(f *flag.FlagSet) {
 	f.DurationVar(&c.duration, "d", 10*time.Second, "how long to measure")
 	f.Int64Var(&c.requests, "n", 0, "requests to send, instead of -d")
 	f.DurationVar(&c.warmup, "warmup", time.Second, "the same load before, unmeasured")
-	f.DurationVar(&c.spin, "spin", 0, "busy-poll instead of sleeping for less than this")
 	f.StringVar(&c.engine, "engine", "auto", "uring, epoll, or auto: uring where the kernel allows it")
 	f.IntVar(&c.size, "size", 64, "`bytes` of a message")
 	f.IntVar(&c.lines, "lines", 100, "messages of one NDJSON request")
 	f.IntVar(&c.limit, "limit", 100, "messages of one page")
-	f.BoolVar(&c.base64, "b64", true, "read with encoding=b64")
 	f.IntVar(&c.partitions, "partitions", 1, "spread over so many; 0 leaves the choice to the server")
-	f.IntVar(&c.keys, "keys", 0, "use so many different keys")
-	f.BoolVar(&c.idempotent, "idempotent", false, "a new idempotency_key with every produce")
 	f.Int64Var(&c.prefill, "prefill", 0, "`messages` to put into each partition first")
 }
 
@@ -156,8 +146,7 @@ func (c *config) check() error {
 		{"-size", int64(c.size), 0, bodyBytesMax},
 		{"-lines", int64(c.lines), 1, 1 << 20},
 		{"-limit", int64(c.limit), 1, 1 << 20},
-		{"-partitions", int64(c.partitions), 0, templatesMax / pagesMax},
-		{"-keys", int64(c.keys), 0, templatesMax},
+		{"-partitions", int64(c.partitions), 0, requestsMax / pagesMax},
 		{"-prefill", c.prefill, 0, 1 << 40},
 		{"-n", c.requests, 0, 1 << 40},
 	} {
@@ -182,7 +171,7 @@ func (c *config) check() error {
 
 // checkWorkload refuses combinations.
 func (c *config) checkWorkload() error {
-	lines := c.workload == "ndjson" || c.workload == "mixed" && strings.Contains(c.mix, "ndjson")
+	lines := c.workload == "ndjson"
 	if c.size < 2 && (c.prefill > 0 || lines) {
 		return fmt.Errorf("-size %d: an NDJSON line is a JSON string of at least 2 bytes", c.size)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -61,7 +62,7 @@ func TestHelpShowsExamplesAndFlags(t *testing.T) {
 
 func TestDialectOfTarget(t *testing.T) {
 	for target, want := range map[string]string{
-		"ayder": "produce", "redis": "XADD", "nats": "publish", "floor": "floor",
+		"ayder": "POST /broker/topics/bench/produce", "redis": "XADD", "nats": "natsDialect", "floor": "POST / ",
 	} {
 		c := testConfig("produce")
 		c.target = target
@@ -69,8 +70,8 @@ func TestDialectOfTarget(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := names(d); len(got) != 1 || got[0] != want {
-			t.Errorf("%s: operations %v, want %s", target, got, want)
+		if got := fmt.Sprintf("%T %s", d, d.request(nil, 0)); !strings.Contains(got, want) {
+			t.Errorf("%s: %q, want %s", target, got, want)
 		}
 	}
 	c := testConfig("dance")

@@ -7,7 +7,6 @@ import "fmt"
 // per connection is enough and nothing has to be looked up.
 type inFlight struct {
 	start int64 // ns; its latency is counted from here
-	op    int
 }
 
 // conn is one connection of the loop: a queue of requests without an answer, the
@@ -56,15 +55,6 @@ func (c *conn) pop() inFlight {
 	return s
 }
 
-// oldest is the operation whose answer comes next; without any outstanding, the
-// first one, so that a stray answer can be parsed and reported.
-func (c *conn) oldest() int {
-	if c.count == 0 {
-		return 0
-	}
-	return c.shots[c.first].op
-}
-
 // sink is what parsing hands its findings to.
 type sink interface {
 	answered(s inFlight, failure string)
@@ -75,7 +65,7 @@ type sink interface {
 func (c *conn) consume(buf []byte, d dialect, to sink) (used int, err error) {
 	c.need = 0
 	for used < len(buf) {
-		r, err := d.reply(buf[used:], c.oldest())
+		r, err := d.reply(buf[used:])
 		if err != nil {
 			return used, err
 		}

@@ -12,22 +12,16 @@ func TestOutstandingQueue(t *testing.T) {
 			if !c.room() {
 				t.Fatal("no room")
 			}
-			c.push(inFlight{start: round*10 + i, op: int(i)})
+			c.push(inFlight{start: round*10 + i})
 		}
 		if c.room() {
 			t.Fatal("room for a fourth")
 		}
 		for i := range int64(3) {
-			if c.oldest() != int(i) {
-				t.Errorf("oldest operation %d, want %d", c.oldest(), i)
-			}
 			if s := c.pop(); s.start != round*10+i {
 				t.Errorf("popped %d, want %d", s.start, round*10+i)
 			}
 		}
-	}
-	if c.oldest() != 0 {
-		t.Error("an empty queue has an operation other than the first")
 	}
 }
 
@@ -84,7 +78,7 @@ type countingDialect struct {
 	calls int
 }
 
-func (d *countingDialect) reply(buf []byte, op int) (reply, error) {
+func (d *countingDialect) reply(buf []byte) (reply, error) {
 	d.calls++
-	return d.httpDialect.reply(buf, op)
+	return d.httpDialect.reply(buf)
 }

@@ -15,21 +15,13 @@ type dialect interface {
 	// greet does the handshake on a fresh connection; s is blocking, with a
 	// deadline.
 	greet(s io.ReadWriter, connection int) error
-	// request appends the next request to dst, and says which operation it is.
-	request(dst []byte, connection int) (out []byte, op int)
-	// reply looks at the unread input. buf is valid during the call only; op is
-	// the operation of the oldest request without an answer. An error means
-	// that the connection cannot be used any more.
-	reply(buf []byte, op int) (reply, error)
-	// operations lists the names that op is an index into, and how many
-	// messages one request of it carries.
-	operations() []operation
-}
-
-// operation is one kind of request.
-type operation struct {
-	name     string
-	messages int
+	// request appends the next request to dst.
+	request(dst []byte, connection int) []byte
+	// reply looks at the unread input, which is valid during the call only. An error means that the connection cannot
+	// be used any more.
+	reply(buf []byte) (reply, error)
+	// perRequest is how many messages one request carries.
+	perRequest() int
 }
 
 // reply is what the head of the input turned out to be.

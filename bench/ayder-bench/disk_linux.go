@@ -51,7 +51,7 @@ func measureDisk(c *config) (*measurement, error) {
 		return nil, err
 	}
 	m := &measurement{
-		total: r.all(), result: &result.Result{Target: "disk", Workload: "write", Connections: 1, Pipeline: 1},
+		total: r.latencies, result: &result.Result{Target: "disk", Workload: "write", Connections: 1, Pipeline: 1},
 	}
 	r.fill(m.result, 0)
 	return m, cpu.End(m.result)
@@ -94,7 +94,7 @@ func fillZeros(f *os.File) error {
 // writeBlocks writes for a time, or a number of writes, from the file's begin to
 // its end and again.
 func writeBlocks(f *os.File, block []byte, duration time.Duration, writes int64) (*recorder, error) {
-	r := newRecorder([]string{"write"}, false)
+	r := newRecorder(false)
 	base := time.Now()
 	p := newClosedPacer(0, duration, writes)
 	position := int64(0)
@@ -107,7 +107,7 @@ func writeBlocks(f *os.File, block []byte, duration time.Duration, writes int64)
 		if err != nil || n != len(block) {
 			return nil, fmt.Errorf("write %s at %d: %d bytes, %w", f.Name(), position, n, err)
 		}
-		r.answer(0, 1, start, int64(time.Since(base)))
+		r.answer(1, start, int64(time.Since(base)))
 		r.sent += int64(n)
 		position = (position + diskBlockBytes) % diskFileBytes
 	}

@@ -10,49 +10,28 @@ import (
 // sends one; and header fields are compared by their first letters before anything else, which is what keeps the client
 // cheaper than the server.
 //
-// Framing alone would let a server that answers 200 to everything look fast, so an operation may name a text which
+// Framing alone would let a server that answers 200 to everything look fast, so a workload may name a text which
 // every answer must contain near its end (`"synced":true` for a produce that waits, `"count":100` for a page).
 type httpDialect struct {
-	ops   []httpOperation
-	order []int // indexes into ops, walked round and round
-	turn  int
-}
-
-// httpOperation is one kind of request with its preformatted variants, which
-// take turns.
-type httpOperation struct {
-	operation
-	templates []template
-	expect    []byte // part of every good answer; empty: the status is enough
-	turn      int
-	rounds    uint64 // how often all templates have been sent
+	requests [][]byte // they take turns
+	turn     int
+	messages int    // of one request
+	expect   []byte // part of every good answer; empty: the status is enough
 }
 
 func (d *httpDialect) greet(io.ReadWriter, int) error { return nil }
 
-func (d *httpDialect) operations() []operation {
-	list := make([]operation, len(d.ops))
-	for i := range d.ops {
-		list[i] = d.ops[i].operation
-	}
-	return list
-}
+func (d *httpDialect) perRequest() int { return d.messages }
 
-func (d *httpDialect) request(dst []byte, _ int) ([]byte, int) {
-	index := d.order[d.turn]
-	if d.turn++; d.turn == len(d.order) {
+func (d *httpDialect) request(dst []byte, _ int) []byte {
+	dst = append(dst, d.requests[d.turn]...)
+	if d.turn++; d.turn == len(d.requests) {
 		d.turn = 0
 	}
-	op := &d.ops[index]
-	t := &op.templates[op.turn]
-	dst = t.append(dst, op.rounds)
-	if op.turn++; op.turn == len(op.templates) {
-		op.turn, op.rounds = 0, op.rounds+1
-	}
-	return dst, index
+	return dst
 }
 
-func (d *httpDialect) reply(buf []byte, op int) (reply, error) {
+func (d *httpDialect) reply(buf []byte) (reply, error) {
 	h, err := parseHead(buf)
 	if err != nil || h.size == 0 {
 		return reply{}, err
@@ -64,16 +43,16 @@ func (d *httpDialect) reply(buf []byte, op int) (reply, error) {
 	if total > len(buf) {
 		return reply{need: total}, nil
 	}
-	return reply{used: total, failure: d.verdict(h.status, buf[h.size:total], op)}, nil
+	return reply{used: total, failure: d.verdict(h.status, buf[h.size:total])}, nil
 }
 
 // verdict is empty for an answer as expected.
-func (d *httpDialect) verdict(status int, body []byte, op int) string {
+func (d *httpDialect) verdict(status int, body []byte) string {
 	if status > 299 {
 		return statusName(status)
 	}
 	body = body[max(len(body)-expectBytes, 0):]
-	if want := d.ops[op].expect; len(want) > 0 && !bytes.Contains(body, want) {
+	if len(d.expect) > 0 && !bytes.Contains(body, d.expect) {
 		return "unexpected body"
 	}
 	return ""

@@ -65,12 +65,7 @@ func everySplit(t *testing.T, d dialect, text string, want []string) {
 	}
 }
 
-func plainHTTP(expect string) *httpDialect {
-	return &httpDialect{
-		ops:   []httpOperation{{operation: operation{"x", 1}, expect: []byte(expect), templates: []template{{at: -1}}}},
-		order: []int{0},
-	}
-}
+func plainHTTP(expect string) *httpDialect { return &httpDialect{expect: []byte(expect)} }
 
 func TestHTTPAnswersCutAnywhere(t *testing.T) {
 	text := "HTTP/1.1 200 OK\r\nContent-Length: 11\r\nServer-Timing: commit;dur=0.1\r\n\r\n{\"ok\":true}" +
@@ -126,7 +121,7 @@ func TestReplyAllocates(t *testing.T) {
 	text := []byte("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 15\r\n\r\n{\"synced\":true}")
 	d := plainHTTP(`"synced":true`)
 	if n := testing.AllocsPerRun(100, func() {
-		if r, err := d.reply(text, 0); err != nil || r.used != len(text) {
+		if r, err := d.reply(text); err != nil || r.used != len(text) {
 			t.Fatal(r, err)
 		}
 	}); n != 0 {
@@ -145,7 +140,7 @@ func FuzzHTTPReply(f *testing.F) {
 // buffer.
 func fuzzReply(t *testing.T, d dialect, text []byte) {
 	t.Helper()
-	r, err := d.reply(text, 0)
+	r, err := d.reply(text)
 	if err != nil {
 		return
 	}
@@ -156,7 +151,7 @@ func fuzzReply(t *testing.T, d dialect, text []byte) {
 		t.Fatalf("nothing taken, and yet %+v", r)
 	}
 	if r.used > 0 {
-		again, err := d.reply(append(bytes.Clone(text), "trailing"...), 0)
+		again, err := d.reply(append(bytes.Clone(text), "trailing"...))
 		if err != nil || again.used != r.used || again.failure != r.failure {
 			t.Fatalf("%+v becomes %+v (%v) when more input follows", r, again, err)
 		}

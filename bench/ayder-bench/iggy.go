@@ -120,12 +120,12 @@ func (d *iggyDialect) greet(s io.ReadWriter, _ int) error {
 	return err
 }
 
-func (d *iggyDialect) operations() []operation { return []operation{{"SendMessages", d.messages}} }
+func (d *iggyDialect) perRequest() int { return d.messages }
 
-func (d *iggyDialect) request(dst []byte, _ int) ([]byte, int) { return append(dst, d.send...), 0 }
+func (d *iggyDialect) request(dst []byte, _ int) []byte { return append(dst, d.send...) }
 
 // reply expects no body, because neither a send nor a refusal has one.
-func (d *iggyDialect) reply(buf []byte, _ int) (reply, error) {
+func (d *iggyDialect) reply(buf []byte) (reply, error) {
 	if len(buf) < iggyHeadBytes {
 		return reply{need: iggyHeadBytes}, nil
 	}

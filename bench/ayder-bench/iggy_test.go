@@ -25,7 +25,7 @@ func TestIggyReply(t *testing.T) {
 	for status, failure := range map[int]string{0: "", 40: "status 40"} {
 		checkReply(t, d, iggyBytes{}.uint32(status).uint32(0), failure)
 	}
-	if _, err := d.reply([]byte("HTTP/1.1 400"), 0); !errors.Is(err, errNotIggy) {
+	if _, err := d.reply([]byte("HTTP/1.1 400")); !errors.Is(err, errNotIggy) {
 		t.Errorf("another protocol: %v", err)
 	}
 }

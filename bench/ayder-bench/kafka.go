@@ -80,11 +80,11 @@ func (d *kafkaDialect) greet(s io.ReadWriter, _ int) error {
 	return err
 }
 
-func (d *kafkaDialect) operations() []operation { return []operation{{"Produce", d.messages}} }
+func (d *kafkaDialect) perRequest() int { return d.messages }
 
-func (d *kafkaDialect) request(dst []byte, _ int) ([]byte, int) { return append(dst, d.produce...), 0 }
+func (d *kafkaDialect) request(dst []byte, _ int) []byte { return append(dst, d.produce...) }
 
-func (d *kafkaDialect) reply(buf []byte, _ int) (reply, error) {
+func (d *kafkaDialect) reply(buf []byte) (reply, error) {
 	if len(buf) < 4 {
 		return reply{}, nil
 	}
@@ -120,7 +120,7 @@ func (c *config) kafkaLeader() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		r, err := d.reply(answer, 0)
+		r, err := d.reply(answer)
 		if err != nil || r.failure == "" {
 			return n.addr, err
 		}

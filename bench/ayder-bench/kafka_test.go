@@ -25,11 +25,11 @@ func kafkaAnswer(code int) []byte {
 func checkReply(t *testing.T, d dialect, answer []byte, failure string) {
 	t.Helper()
 	for cut := range answer {
-		if r, err := d.reply(answer[:cut], 0); err != nil || r.used != 0 || r.need > len(answer) {
+		if r, err := d.reply(answer[:cut]); err != nil || r.used != 0 || r.need > len(answer) {
 			t.Errorf("failure %q, cut at %d: %+v, %v", failure, cut, r, err)
 		}
 	}
-	if r, err := d.reply(slices.Repeat(answer, 2), 0); err != nil || r.used != len(answer) || r.failure != failure {
+	if r, err := d.reply(slices.Repeat(answer, 2)); err != nil || r.used != len(answer) || r.failure != failure {
 		t.Errorf("failure %q: %+v, %v", failure, r, err)
 	}
 }
@@ -39,7 +39,7 @@ func TestKafkaReply(t *testing.T) {
 	for code, failure := range map[int]string{0: "", 6: "error code 6", -1: "error code -1"} {
 		checkReply(t, d, kafkaAnswer(code), failure)
 	}
-	if _, err := d.reply([]byte("HTTP/1.1 400"), 0); !errors.Is(err, errNotKafka) {
+	if _, err := d.reply([]byte("HTTP/1.1 400")); !errors.Is(err, errNotKafka) {
 		t.Errorf("another protocol: %v", err)
 	}
 }

@@ -9,7 +9,7 @@ const (
 	pipelineMax    = 4096   // requests outstanding on one connection
 	bodyBytesMax   = 64 << 20
 	nodesMax       = 16   // of a cluster
-	templatesMax   = 4096 // preformatted requests of one operation
+	requestsMax    = 4096 // preformatted requests of a workload
 
 	recvBytes     = 256 << 10 // epoll: the buffer shared by all connections
 	replyBytesMax = 64 << 20  // a larger answer is an error

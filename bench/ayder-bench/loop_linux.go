@@ -16,19 +16,16 @@ import (
 // (epoll_pwait2, or a timed io_uring_enter), with the thread's timer slack set to 1 ns
 // (the default lets the kernel be 50 µs late). epoll_wait's milliseconds, time.Sleep
 // and tickers were rejected: each puts a floor of about 1 ms under an open loop's
-// latencies, wrk2's does. Where a sleeping processor takes long to wake, -spin polls
-// through the last microseconds; on few cores that costs the server more than it
-// gains the client.
+// latencies, wrk2's does.
 //
-// Cost. Requests are copied from templates, input is parsed where the kernel put it,
+// Cost. Requests are formatted beforehand, input is parsed where the kernel put it,
 // and nothing is allocated. How bytes move is behind a seam with two sides.
 type loop struct {
 	dialect  dialect
-	ops      []operation
+	messages int // of one request
 	addr     unix.Sockaddr
 	base     time.Time // clock() counts from here
 	now      int64     // as of the latest clock()
-	spin     int64     // ns
 	patience int64     // ns, for answers that are late; drainMax outside of tests
 
 	transport transport
@@ -85,8 +82,8 @@ func newLoop(c *config, d dialect) (*loop, error) {
 		return nil, err
 	}
 	l := &loop{
-		dialect: d, ops: d.operations(), addr: addr, base: time.Now(),
-		spin: int64(c.spin), patience: int64(drainMax), free: make([]*conn, c.connections),
+		dialect: d, messages: d.perRequest(), addr: addr, base: time.Now(),
+		patience: int64(drainMax), free: make([]*conn, c.connections),
 	}
 	if l.transport, err = newTransport(c, l); err != nil {
 		return nil, err
@@ -217,8 +214,8 @@ func (l *loop) release(c *conn) {
 
 // add appends one request and notes that it is on its way.
 func (l *loop) add(dst []byte, c *conn, start int64) []byte {
-	dst, op := l.dialect.request(dst, c.index)
-	c.push(inFlight{start: start, op: op})
+	dst = l.dialect.request(dst, c.index)
+	c.push(inFlight{start: start})
 	if l.inFlight++; l.inFlight == 1 {
 		l.progress = l.now // patience begins with the request
 	}
@@ -257,9 +254,6 @@ func (l *loop) sleep() int64 {
 	if l.freeN > 0 && !l.pacer.done(l.now) {
 		ns = max(min(ns, l.pacer.wait(l.now)), 0)
 	}
-	if ns <= l.spin {
-		return 0
-	}
 	return ns
 }
 
@@ -297,7 +291,7 @@ func (l *loop) answered(s inFlight, failure string) {
 		l.recorder.failed(failure, l.now)
 		return
 	}
-	l.recorder.answer(s.op, l.ops[s.op].messages, s.start, l.now)
+	l.recorder.answer(l.messages, s.start, l.now)
 }
 
 // unsolicited is called by consume for input that is no answer; some want one.
@@ -333,10 +327,10 @@ func (l *loop) abandon() error {
 		for c.count > 0 {
 			s := c.pop()
 			l.inFlight--
-			l.recorder.unanswered(s.op, s.start, l.now)
+			l.recorder.unanswered(s.start, l.now)
 		}
 	}
-	l.pacer.unsent(func(start int64) { l.recorder.unanswered(0, start, l.now) })
+	l.pacer.unsent(func(start int64) { l.recorder.unanswered(start, l.now) })
 	l.recorder.last = l.now
 	return errUnanswered
 }

@@ -26,10 +26,10 @@ import (
 // broker is a stand-in for the server: enough of its calls for every workload,
 // kept in memory, over net/http.
 type broker struct {
-	produced, pages, commits, resets atomic.Int64
-	stall                            sync.RWMutex // held for writing: nobody is answered
-	refuse                           atomic.Bool
-	stallAt                          int64 // the request that holds all up for stallTime; 0: none
+	produced, pages, resets atomic.Int64
+	stall                   sync.RWMutex // held for writing: nobody is answered
+	refuse                  atomic.Bool
+	stallAt                 int64 // the request that holds all up for stallTime; 0: none
 }
 
 const stallTime = 400 * time.Millisecond
@@ -68,10 +68,6 @@ func (b *broker) handler() http.Handler {
 		b.pages.Add(1)
 		answer(w, `{"messages":[%s],"count":%s,"next_offset":1}`,
 			strings.Repeat("x", 300_000), r.URL.Query().Get("limit"))
-	})
-	mux.HandleFunc("POST /broker/commit", func(w http.ResponseWriter, _ *http.Request) {
-		b.commits.Add(1)
-		answer(w, `{"ok":true}`)
 	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) { answer(w, `{"ok":true}`) })
 	mux.HandleFunc("GET /admin/timing", func(w http.ResponseWriter, r *http.Request) {
@@ -189,11 +185,6 @@ func workloads(t *testing.T) {
 	ndjson := bench(t, 0, "-addr", addr, "-workload", "ndjson", "-lines", "7", "-n", "10", "-c", "2", "-warmup", "0s")
 	if ndjson.Messages != 70 || b.produced.Load() != 5070 {
 		t.Errorf("%d messages, the server has %d", ndjson.Messages, b.produced.Load())
-	}
-	mixed := bench(t, 0, "-addr", addr, "-workload", "mixed", "-n", "100", "-c", "2", "-warmup", "0s",
-		"-query", "timeout_ms=0")
-	if len(mixed.Operations) != 3 || b.commits.Load() != 10 || mixed.Operations[0].Requests != 80 {
-		t.Errorf("%+v, %d commits", mixed.Operations, b.commits.Load())
 	}
 	if health := bench(t, 0, "-addr", addr, "-workload", "health", "-n", "10", "-warmup", "0s"); health.Requests != 10 {
 		t.Errorf("%+v", health)
@@ -396,24 +387,14 @@ func silentServer(t *testing.T) {
 	}
 	defer l.close()
 	l.patience = int64(50 * time.Millisecond)
-	r := newRecorder(names(d), true)
+	r := newRecorder(true)
 	err = l.run(newOpenPacer(l.clock(), 1000, 100*time.Millisecond, 0), r)
 	if !errors.Is(err, errUnanswered) {
 		t.Fatalf("error %v, want %v", err, errUnanswered)
 	}
-	total := r.all()
+	total := r.latencies
 	if r.errors["unanswered"] != 100 || total.latency.TotalCount() != 100 || total.maximumNs < l.patience {
 		t.Errorf("%v, %d latencies up to %d ns", r.errors, total.latency.TotalCount(), total.maximumNs)
-	}
-}
-
-func TestSpin(t *testing.T) { eachEngine(t, spin) }
-
-func spin(t *testing.T) {
-	_, addr := startBroker(t)
-	r := bench(t, 0, "-addr", addr, "-workload", "health", "-rate", "500", "-n", "20", "-spin", "50us", "-warmup", "0s")
-	if r.Requests != 20 {
-		t.Errorf("%+v", r)
 	}
 }
 
@@ -492,7 +473,7 @@ func loopAllocates(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.close()
-	r := newRecorder(names(d), false)
+	r := newRecorder(false)
 	allocs := testing.AllocsPerRun(3, func() {
 		if err := l.run(newClosedPacer(0, 0, 500), r); err != nil {
 			t.Fatal(err)

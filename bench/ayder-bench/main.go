@@ -59,7 +59,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 // measurement is a result with the histogram behind it.
 type measurement struct {
 	result *result.Result
-	total  opRecorder
+	total  latencies
 }
 
 // measure does the whole run.
@@ -80,7 +80,7 @@ func measure(c *config) (*measurement, error) {
 	}
 	defer l.close()
 	if c.warmup > 0 {
-		if err := l.run(newClosedOrOpen(c, l.clock(), true), newRecorder(names(d), false)); err != nil {
+		if err := l.run(newClosedOrOpen(c, l.clock(), true), newRecorder(false)); err != nil {
 			return nil, fmt.Errorf("warming up: %w", err)
 		}
 	}
@@ -111,7 +111,7 @@ func measured(c *config, l *loop, d dialect) (*measurement, error) {
 	if err := resetStages(c); err != nil {
 		return nil, err
 	}
-	r := newRecorder(names(d), c.rate > 0)
+	r := newRecorder(c.rate > 0)
 	cpu, err := procfs.Begin(c.pids()...)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func measured(c *config, l *loop, d dialect) (*measurement, error) {
 	if err := l.run(newClosedOrOpen(c, begin, false), r); err != nil && !errors.Is(err, errUnanswered) {
 		return nil, err
 	}
-	m := &measurement{total: r.all(), result: &result.Result{
+	m := &measurement{total: r.latencies, result: &result.Result{
 		Engine: l.engine(), Target: c.target, Workload: c.workload, Connections: c.connections,
 		Pipeline: c.pipeline, RatePerS: c.rate,
 	}}
@@ -147,12 +147,4 @@ func newClosedOrOpen(c *config, begin int64, warmup bool) pacer {
 		return newOpenPacer(begin, c.rate, duration, requests)
 	}
 	return newClosedPacer(begin, duration, requests)
-}
-
-func names(d dialect) []string {
-	var list []string
-	for _, op := range d.operations() {
-		list = append(list, op.name)
-	}
-	return list
 }

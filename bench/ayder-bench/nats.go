@@ -39,7 +39,7 @@ func newNATSDialect(c *config) (*natsDialect, error) {
 	}, nil
 }
 
-func (d *natsDialect) operations() []operation { return []operation{{"publish", 1}} }
+func (d *natsDialect) perRequest() int { return 1 }
 
 // inbox is the subject that a connection's answers come to.
 func (d *natsDialect) inbox(connection int) string {
@@ -88,14 +88,14 @@ func readUntil(s io.Reader, texts ...string) ([]byte, error) {
 	return got, nil
 }
 
-func (d *natsDialect) request(dst []byte, connection int) ([]byte, int) {
-	return append(dst, d.publish[connection]...), 0
+func (d *natsDialect) request(dst []byte, connection int) []byte {
+	return append(dst, d.publish[connection]...)
 }
 
 var natsPong = []byte("PONG\r\n")
 
 // reply reads one protocol line, with the payload that MSG and HMSG announce.
-func (d *natsDialect) reply(buf []byte, _ int) (reply, error) {
+func (d *natsDialect) reply(buf []byte) (reply, error) {
 	end := bytes.IndexByte(buf, '\n')
 	if end < 0 {
 		return reply{}, nil

@@ -18,7 +18,7 @@ import (
 // them out would hide the worst latencies of all, so they are recorded with the
 // time they had waited when the run gave up (a lower bound) and counted as errors.
 type recorder struct {
-	ops      []opRecorder
+	latencies
 	lag      *hdrhistogram.Histogram // sent − scheduled; nil in a closed loop
 	errors   map[string]int64
 	messages int64
@@ -27,20 +27,16 @@ type recorder struct {
 	last     int64 // ns, when the last answer came
 }
 
-// opRecorder is the share of one operation.
-type opRecorder struct {
-	name      string
+// latencies are those of a phase's requests.
+type latencies struct {
 	latency   *hdrhistogram.Histogram
 	answered  int64
 	maximumNs int64 // exact; the histogram rounds up to three digits
 }
 
-// newRecorder prepares one histogram per operation.
-func newRecorder(names []string, open bool) *recorder {
-	r := &recorder{errors: map[string]int64{}}
-	for _, name := range names {
-		r.ops = append(r.ops, opRecorder{name: name, latency: newHistogram()})
-	}
+// newRecorder also prepares a histogram of the send lag if the loop is open.
+func newRecorder(open bool) *recorder {
+	r := &recorder{latencies: latencies{latency: newHistogram()}, errors: map[string]int64{}}
 	if open {
 		r.lag = newHistogram()
 	}
@@ -52,19 +48,18 @@ func newHistogram() *hdrhistogram.Histogram {
 }
 
 // answer counts a request that went well.
-func (r *recorder) answer(op, messages int, start, now int64) {
-	o := &r.ops[op]
-	o.answered++
-	o.record(now - start)
+func (r *recorder) answer(messages int, start, now int64) {
+	r.answered++
+	r.record(now - start)
 	r.messages += int64(messages)
 	r.last = now
 }
 
 // record clamps to the histogram's range, so it cannot fail.
-func (o *opRecorder) record(ns int64) {
+func (l *latencies) record(ns int64) {
 	ns = min(max(ns, 0), latencyNsMax)
-	o.maximumNs = max(o.maximumNs, ns)
-	if err := o.latency.RecordValue(ns); err != nil {
+	l.maximumNs = max(l.maximumNs, ns)
+	if err := l.latency.RecordValue(ns); err != nil {
 		panic("bug: latency outside the histogram: " + err.Error())
 	}
 }
@@ -76,9 +71,9 @@ func (r *recorder) failed(name string, now int64) {
 }
 
 // unanswered counts a request given up at now.
-func (r *recorder) unanswered(op int, start, now int64) {
+func (r *recorder) unanswered(start, now int64) {
 	r.errors["unanswered"]++
-	r.ops[op].record(now - start)
+	r.record(now - start)
 }
 
 // late notes how far behind its schedule a request was sent.
@@ -91,23 +86,11 @@ func (r *recorder) late(ns int64) {
 	}
 }
 
-// all merges the operations' histograms.
-func (r *recorder) all() opRecorder {
-	merged := opRecorder{name: "all", latency: newHistogram()}
-	for i := range r.ops {
-		o := &r.ops[i]
-		merged.latency.Merge(o.latency)
-		merged.answered += o.answered
-		merged.maximumNs = max(merged.maximumNs, o.maximumNs)
-	}
-	return merged
-}
-
 // summary is the percentiles with the exact maximum. The library reports the
 // upper edge of a value's bucket, which may lie above it.
-func (o *opRecorder) summary() result.Percentiles {
-	p := result.Of(o.latency)
-	p.Max = float64(o.maximumNs) / 1e3
+func (l *latencies) summary() result.Percentiles {
+	p := result.Of(l.latency)
+	p.Max = float64(l.maximumNs) / 1e3
 	for _, v := range []*float64{&p.P50, &p.P90, &p.P99, &p.P999, &p.P9999, &p.P99999} {
 		*v = min(*v, p.Max)
 	}
@@ -116,24 +99,16 @@ func (o *opRecorder) summary() result.Percentiles {
 
 // fill writes what was counted into out; the phase began at begin.
 func (r *recorder) fill(out *result.Result, begin int64) {
-	total := r.all()
 	out.ElapsedS = float64(max(r.last-begin, 1)) / 1e9
-	out.Requests, out.Messages = total.answered, r.messages
+	out.Requests, out.Messages = r.answered, r.messages
 	out.RequestsPerS = float64(out.Requests) / out.ElapsedS
 	out.MessagesPerS = float64(out.Messages) / out.ElapsedS
 	out.BytesSent, out.BytesRecv = r.sent, r.received
 	out.Errors = r.errors
-	out.Latency = total.summary()
+	out.Latency = r.summary()
 	if r.lag != nil {
 		lag := result.Of(r.lag)
 		out.SendLag = &lag
-	}
-	if len(r.ops) > 1 {
-		for i := range r.ops {
-			o := &r.ops[i]
-			out.Operations = append(out.Operations,
-				result.Operation{Name: o.name, Requests: o.answered, Latency: o.summary()})
-		}
 	}
 }
 

@@ -62,9 +62,6 @@ func printTable(w io.Writer, r *result.Result) error {
 	fmt.Fprintln(t, headline(r))
 	fmt.Fprintf(t, "\n\t%s\t\n", strings.Join(append([]string{"count"}, result.Columns...), "\t"))
 	row(t, "latency", r.Latency)
-	for _, op := range r.Operations {
-		row(t, op.Name, op.Latency)
-	}
 	if r.SendLag != nil {
 		row(t, "sent late by", *r.SendLag)
 	}

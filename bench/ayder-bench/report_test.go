@@ -14,17 +14,17 @@ import (
 
 // example is a measurement with everything in it.
 func example() *measurement {
-	r := newRecorder([]string{"produce", "consume"}, true)
+	r := newRecorder(true)
 	for i := range int64(1000) {
-		r.answer(int(i%2), 1, 0, 100_000+i*1000)
+		r.answer(1, 0, 100_000+i*1000)
 	}
 	r.failed("503", 2e9)
 	r.failed("503", 2e9)
 	r.late(1500)
 	r.sent, r.received = 120_000, 200_000
 	m := &measurement{
-		total:  r.all(),
-		result: &result.Result{Target: "ayder", Workload: "mixed", Connections: 64, Pipeline: 2, RatePerS: 5000},
+		total:  r.latencies,
+		result: &result.Result{Target: "ayder", Workload: "produce", Connections: 64, Pipeline: 2, RatePerS: 5000},
 	}
 	r.fill(m.result, 0)
 	m.result.ClientCPU = result.CPU{UserS: 0.1, SystemS: 0.3, PerMillionS: 4}
@@ -44,8 +44,8 @@ func TestTable(t *testing.T) {
 	}
 	text := out.String()
 	for _, want := range []string{
-		"ayder mixed, 64 connections, open loop at 5000/s, pipeline 2, 2.00 s",
-		"p99.999", "latency  ", "produce  ", "sent late by  ", "POST /x queue", "POST /x commit",
+		"ayder produce, 64 connections, open loop at 5000/s, pipeline 2, 2.00 s",
+		"p99.999", "latency  ", "sent late by  ", "POST /x queue", "POST /x commit",
 		"requests 1000, 500/s", "errors 2; 503: 2", "bytes sent 120000, received 200000",
 		"client CPU 0.10 s user, 0.30 s system, 4.00 s per million requests",
 		"follower CPU 0.00 s user, 0.00 s system, 7.00 s per million requests", "127.0.0.1:7 led in the beginning",

@@ -10,36 +10,6 @@ import (
 	"testing"
 )
 
-func TestFill(t *testing.T) {
-	for n, want := range map[uint64]string{
-		0: "0000000000000000", 255: "00000000000000ff", 1<<64 - 1: "ffffffffffffffff",
-	} {
-		field := []byte(numberField)
-		if fillHex(field, n); string(field) != want {
-			t.Errorf("%d in hex is %q, want %q", n, field, want)
-		}
-	}
-	for n, want := range map[uint64]string{0: "               0", 7: "               7", 1200: "            1200"} {
-		field := []byte(numberField)
-		if fillSpaced(field, n); string(field) != want {
-			t.Errorf("%d spaced is %q, want %q", n, field, want)
-		}
-	}
-}
-
-// Scattered numbers are all different, or fewer keys would be put than there are requests.
-func TestFillScattered(t *testing.T) {
-	seen := map[string]bool{}
-	for n := range uint64(10_000) {
-		field := []byte(numberField)
-		fillScattered(field, n)
-		seen[string(field)] = true
-	}
-	if len(seen) != 10_000 {
-		t.Error(len(seen), "different ones")
-	}
-}
-
 func TestPayload(t *testing.T) {
 	p := payload(1000)
 	if len(p) != 1000 || bytes.ContainsAny(p, "\"\\\r\n ") || bytes.Count(p, p[:1]) > 100 {
@@ -84,7 +54,7 @@ func readRequest(t *testing.T, text []byte) (*http.Request, []byte) {
 func testConfig(workload string) *config {
 	return &config{
 		target: "ayder", addr: "127.0.0.1:1109", workload: workload, topic: "bench", token: "dev",
-		size: 64, lines: 3, limit: 100, partitions: 1, connections: 1, pipeline: 1, base64: true,
+		size: 64, lines: 3, limit: 100, partitions: 1, connections: 1, pipeline: 1,
 	}
 }
 
@@ -96,7 +66,7 @@ func sent(t *testing.T, c *config, n int) (requests []*http.Request, bodies []st
 		t.Fatal(err)
 	}
 	for range n {
-		text, _ := d.request(nil, 0)
+		text := d.request(nil, 0)
 		r, body := readRequest(t, text)
 		requests, bodies = append(requests, r), append(bodies, string(body))
 	}
@@ -105,7 +75,7 @@ func sent(t *testing.T, c *config, n int) (requests []*http.Request, bodies []st
 
 func TestProduceRequests(t *testing.T) {
 	c := testConfig("produce")
-	c.partitions, c.keys, c.query = 2, 3, "timeout_ms=0"
+	c.partitions, c.query = 2, "timeout_ms=0"
 	requests, bodies := sent(t, c, 4)
 	for i, r := range requests {
 		q := r.URL.Query()
@@ -119,9 +89,6 @@ func TestProduceRequests(t *testing.T) {
 	if requests[0].URL.Query().Get("partition") == requests[1].URL.Query().Get("partition") {
 		t.Error("two requests in a row go to one partition")
 	}
-	if requests[2].URL.Query().Get("key") != "key-2" {
-		t.Errorf("third request %s, want key-2", requests[2].URL)
-	}
 }
 
 func TestPartitionLeftToServer(t *testing.T) {
@@ -130,20 +97,6 @@ func TestPartitionLeftToServer(t *testing.T) {
 	requests, _ := sent(t, c, 1)
 	if requests[0].URL.RawQuery != "" {
 		t.Errorf("query %q, want none", requests[0].URL.RawQuery)
-	}
-}
-
-func TestIdempotencyKeysDiffer(t *testing.T) {
-	c := testConfig("produce")
-	c.idempotent, c.partitions = true, 3
-	requests, _ := sent(t, c, 10)
-	seen := map[string]bool{}
-	for _, r := range requests {
-		key := r.URL.Query().Get("idempotency_key")
-		if seen[key] || key == "" || strings.Contains(key, "N") {
-			t.Errorf("key %q", key)
-		}
-		seen[key] = true
 	}
 }
 
@@ -182,29 +135,6 @@ func TestConsumeStaysInside(t *testing.T) {
 	}
 }
 
-func TestCommitMovesForwardToTheEnd(t *testing.T) {
-	c := testConfig("commit")
-	c.prefill = 2
-	_, bodies := sent(t, c, 4*commitGroups)
-	last := map[string]int64{}
-	for i, body := range bodies {
-		var commit struct {
-			Topic, Group string
-			Offset       int64
-		}
-		if err := json.Unmarshal([]byte(body), &commit); err != nil {
-			t.Fatalf("%v in %q", err, body)
-		}
-		if want := min(int64(i/commitGroups), 2); commit.Offset != want || commit.Topic != "bench" {
-			t.Errorf("commit %d is %+v, want offset %d", i, commit, want)
-		}
-		last[commit.Group] = commit.Offset
-	}
-	if len(last) != commitGroups {
-		t.Errorf("%d groups, want %d", len(last), commitGroups)
-	}
-}
-
 func TestHealthAndFloorRequests(t *testing.T) {
 	requests, _ := sent(t, testConfig("health"), 1)
 	if requests[0].Method != "GET" || requests[0].URL.Path != "/health" {
@@ -216,7 +146,7 @@ func TestHealthAndFloorRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, _ := d.request(nil, 0)
+	text := d.request(nil, 0)
 	if !bytes.Contains(text, []byte("\r\nContent-Length: 64\r\n\r\n")) ||
 		bytes.Contains(text, []byte("Authorization")) {
 		t.Errorf("floor request %q", text)

@@ -14,16 +14,15 @@ import (
 //	$15\r\n1700000000000-0\r\n
 type respDialect struct {
 	command []byte
-	name    string
 }
 
 // newRESPDialect formats the one command that the workload repeats.
 func newRESPDialect(c *config) (*respDialect, error) {
 	switch c.workload {
 	case "produce":
-		return &respDialect{name: "XADD", command: respCommand("XADD", c.topic, "*", "v", string(payload(c.size)))}, nil
+		return &respDialect{command: respCommand("XADD", c.topic, "*", "v", string(payload(c.size)))}, nil
 	case "health":
-		return &respDialect{name: "PING", command: respCommand("PING")}, nil
+		return &respDialect{command: respCommand("PING")}, nil
 	default:
 		return nil, fmt.Errorf("workload %q: the redis target has produce (XADD) and health (PING)", c.workload)
 	}
@@ -40,15 +39,15 @@ func respCommand(words ...string) []byte {
 }
 
 func (d *respDialect) greet(io.ReadWriter, int) error { return nil }
-func (d *respDialect) operations() []operation        { return []operation{{d.name, 1}} }
+func (d *respDialect) perRequest() int                { return 1 }
 
-func (d *respDialect) request(dst []byte, _ int) ([]byte, int) {
-	return append(dst, d.command...), 0
+func (d *respDialect) request(dst []byte, _ int) []byte {
+	return append(dst, d.command...)
 }
 
 // reply reads one simple string, error, integer or bulk string; the commands
 // above answer with nothing else.
-func (d *respDialect) reply(buf []byte, _ int) (reply, error) {
+func (d *respDialect) reply(buf []byte) (reply, error) {
 	end := bytes.IndexByte(buf, '\n')
 	if end < 0 {
 		return reply{}, nil

@@ -15,9 +15,9 @@ func TestRESPCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, op := d.request([]byte("before"), 3)
+	got := d.request([]byte("before"), 3)
 	want := "before*5\r\n$4\r\nXADD\r\n$5\r\nbench\r\n$1\r\n*\r\n$1\r\nv\r\n$4\r\n" + string(payload(4)) + "\r\n"
-	if string(got) != want || op != 0 {
+	if string(got) != want {
 		t.Errorf("request %q, want %q", got, want)
 	}
 	if _, err := newRESPDialect(redisConfig("ndjson")); err == nil {
@@ -51,7 +51,7 @@ func TestRESPBroken(t *testing.T) {
 }
 
 func TestRESPNeed(t *testing.T) {
-	r, err := (&respDialect{}).reply([]byte("$10\r\nabc"), 0)
+	r, err := (&respDialect{}).reply([]byte("$10\r\nabc"))
 	if err != nil || r.used != 0 || r.need != 5+10+2 {
 		t.Errorf("%+v, %v: want a need of 17", r, err)
 	}

@@ -55,7 +55,7 @@ func prefill(c *config) error {
 		return nil
 	}
 	fill := *c
-	fill.workload, fill.lines, fill.keys, fill.query, fill.expect = "ndjson", prefillLines, 0, "", ""
+	fill.workload, fill.lines, fill.query, fill.expect = "ndjson", prefillLines, "", ""
 	fill.partitions = max(c.partitions, 1)
 	fill.connections, fill.pipeline, fill.rate = 4, 1, 0
 	fill.requests = (c.prefill + prefillLines - 1) / prefillLines * int64(fill.partitions)
@@ -68,7 +68,7 @@ func prefill(c *config) error {
 		return err
 	}
 	defer l.close()
-	r := newRecorder(names(d), false)
+	r := newRecorder(false)
 	if err := l.run(newClosedPacer(0, 0, fill.requests), r); err != nil {
 		return fmt.Errorf("prefill: %w", err)
 	}

@@ -32,9 +32,8 @@ type Result struct {
 	BytesSent    int64            `json:"bytes_sent"`
 	BytesRecv    int64            `json:"bytes_received"`
 
-	Latency    Percentiles  `json:"latency"`
-	SendLag    *Percentiles `json:"send_lag,omitempty"`
-	Operations []Operation  `json:"operations,omitempty"` // of a mixed workload
+	Latency Percentiles  `json:"latency"`
+	SendLag *Percentiles `json:"send_lag,omitempty"`
 
 	ClientCPU CPU     `json:"client_cpu"`
 	Server    *Server `json:"server,omitempty"`
@@ -54,13 +53,6 @@ func (r *Result) ErrorCount() int64 {
 		n += count
 	}
 	return n
-}
-
-// Operation is the share of one kind of request in a mixed workload.
-type Operation struct {
-	Name     string      `json:"name"`
-	Requests int64       `json:"requests"`
-	Latency  Percentiles `json:"latency"`
 }
 
 // CPU is processor time used during the measured interval.

@@ -33,8 +33,8 @@ func TestOf(t *testing.T) {
 func TestJSONShape(t *testing.T) {
 	r := Result{
 		Errors: map[string]int64{"503": 2}, SendLag: &Percentiles{}, RatePerS: 5,
-		Server:     &Server{},
-		Operations: []Operation{{}}, Stages: []Route{{Stages: map[string]Percentiles{"commit": {}}}},
+		Server: &Server{},
+		Stages: []Route{{Stages: map[string]Percentiles{"commit": {}}}},
 	}
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -43,7 +43,7 @@ func TestJSONShape(t *testing.T) {
 	for _, name := range []string{
 		"target", "workload", "connections", "pipeline", "rate_per_s", "elapsed_s", "requests", "messages",
 		"requests_per_s", "messages_per_s", "errors", "bytes_sent", "bytes_received", "latency", "send_lag",
-		"operations", "client_cpu", "server", "stages", "p50_us", "p90_us", "p99_us", "p99_9_us", "p99_99_us",
+		"client_cpu", "server", "stages", "p50_us", "p90_us", "p99_us", "p99_9_us", "p99_99_us",
 		"p99_999_us", "max_us", "mean_us", "count", "user_s", "system_s", "per_million_s", "pid", "rss_bytes",
 		"rss_peak_bytes", "route",
 	} {
