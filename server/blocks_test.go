@@ -3,7 +3,8 @@ package server
 import (
 	"sync"
 	"testing"
-	"time"
+
+	"ayder/internal/testkit"
 )
 
 func TestBlocks(t *testing.T) {
@@ -26,18 +27,14 @@ func TestBlocks(t *testing.T) {
 	if again := b.Get(256 << 10); again[0] != 1 {
 		t.Error("a block that was kept is not used again")
 	}
-	deadline := time.Now().Add(30 * time.Second)
-	for busy := true; busy; time.Sleep(time.Millisecond) {
+	testkit.Eventually(t, "blocks are given back", func() bool {
 		b.mu.Lock()
-		busy = b.sweeping
+		defer b.mu.Unlock()
 		if b.kept > blocksKeptBytes {
 			t.Errorf("%d bytes are kept", b.kept)
 		}
-		b.mu.Unlock()
-		if time.Now().After(deadline) {
-			t.Fatal("blocks are not given back")
-		}
-	}
+		return !b.sweeping
+	})
 }
 
 func TestBlocksFromManyGoroutines(t *testing.T) {

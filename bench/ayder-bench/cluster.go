@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 )
 
 // node is one server of a cluster; pid is 0 where nobody wants to know what it used.
@@ -90,13 +92,9 @@ func (c *config) moved() (bool, error) {
 var errNoLeader = errors.New("no node leads")
 
 // await asks until there is an answer, for a while.
-func await[T any](ask func() (T, error)) (T, error) {
-	for begin := time.Now(); ; time.Sleep(electionStep) {
-		v, err := ask()
-		if err == nil || time.Since(begin) > setupMax {
-			return v, err
-		}
-	}
+func await[T any](ask func() (T, error)) (v T, err error) {
+	testkit.Within(setupMax, func() bool { v, err = ask(); return err == nil })
+	return v, err
 }
 
 // leader asks once who leads.
@@ -121,27 +119,18 @@ func (c *config) leader() (string, error) {
 
 // raftLeader is the node that says it leads, with a majority behind it.
 func (c *config) raftLeader() (string, error) {
-	err := errNoLeader
+	g := cluster.Cluster{Dial: c.dialHTTP}
 	for _, n := range c.nodes {
-		at := *c
-		at.addr = n.addr
-		status, text, failed := call(&at, "GET", "/metrics_ha", nil)
-		if failed != nil || status != http.StatusOK {
-			err = errors.Join(errNoLeader, failed)
-			continue
+		addr, err := net.ResolveTCPAddr("tcp", n.addr)
+		if err != nil {
+			return "", err
 		}
-		var answer struct {
-			Role  string `json:"role"`
-			Fresh bool   `json:"fresh_quorum"`
-		}
-		if failed := json.Unmarshal(text, &answer); failed != nil {
-			return "", fmt.Errorf("/metrics_ha of %s: %w", n.addr, failed)
-		}
-		if answer.Role == "leader" && answer.Fresh {
-			return n.addr, nil
-		}
+		g.Nodes = append(g.Nodes, &cluster.Node{ID: n.addr, Host: addr.IP.String(), HTTPPort: addr.Port})
 	}
-	return "", err
+	if leader, status := g.FindLeader(setupMax); status.Fresh {
+		return leader.ID, nil
+	}
+	return "", errNoLeader
 }
 
 // awaitStream makes the stream with a replica on every node, as soon as the nodes have found each other.

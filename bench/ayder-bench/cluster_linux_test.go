@@ -64,7 +64,7 @@ func startTrio(t *testing.T) *trio {
 			switch leads := g.leader.Load() == i; {
 			case r.URL.Path == "/metrics_ha" && r.Header.Get("Accept") == "application/json" &&
 				r.Header.Get("Authorization") == "Bearer dev":
-				fmt.Fprintf(w, `{"ok":true,"role":%q,"fresh_quorum":%t}`,
+				fmt.Fprintf(w, `{"ok":true,"term":1,"role":%q,"fresh_quorum":%t}`,
 					map[bool]string{true: "leader", false: "follower"}[leads], g.fresh.Load())
 			case leads && r.URL.Path == "/broker/topics" && g.unsure.Add(-1) >= 0:
 				w.WriteHeader(http.StatusServiceUnavailable)

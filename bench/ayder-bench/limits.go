@@ -27,8 +27,7 @@ const (
 	handshakeMax  = 5 * time.Second  // connecting and greeting
 	drainMax      = 10 * time.Second // for answers still due when a phase ends
 	setupMax      = 30 * time.Second // one call to create a topic or stream; a cluster without a leader
-	electionStep  = 20 * time.Millisecond
-	reconnectsMax = 1000 // per phase; a server that is gone ends the run
+	reconnectsMax = 1000             // per phase; a server that is gone ends the run
 
 	// Latencies are kept in ns with three significant digits up to 100 s.
 	latencyNsMax  = int64(100 * time.Second)

@@ -1,20 +1,19 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
 
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 )
 
 // setUp creates the topic or stream.
 //
-// What happens before and after the measured phase goes through net/http: it is not timed and may be as comfortable as
+// What happens before and after the measured phase goes through testkit's client: it is not timed and may be as comfortable as
 // it likes. Only the prefill uses the loop, since a comparison over millions of messages should not wait for its
 // preparation.
 func setUp(c *config, d dialect) error {
@@ -126,20 +125,23 @@ func parseStages(text []byte) ([]result.Route, error) {
 
 // call does one request on a connection of its own.
 func call(c *config, method, target string, body []byte) (int, []byte, error) {
-	client := http.Client{Timeout: setupMax, Transport: &http.Transport{DisableKeepAlives: true}}
-	request, err := http.NewRequest(method, "http://"+c.addr+target, bytes.NewReader(body))
+	client, err := c.dialHTTP(c.addr)
 	if err != nil {
 		return 0, nil, err
 	}
+	defer client.Close()
+	r, err := client.Do(method, target, body)
+	return r.Status, r.Body, err
+}
+
+func (c *config) dialHTTP(addr string) (*testkit.Client, error) {
+	client, err := testkit.Dial(addr)
+	if err != nil {
+		return nil, err
+	}
+	client.Timeout, client.Header = setupMax, "Host: "+addr+"\r\n"
 	if c.token != "" {
-		request.Header.Set("Authorization", "Bearer "+c.token)
+		client.Header += "Authorization: Bearer " + c.token + "\r\n"
 	}
-	request.Header.Set("Accept", "application/json") // /metrics_ha could answer in another format
-	response, err := client.Do(request)
-	if err != nil {
-		return 0, nil, err
-	}
-	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, replyBytesMax))
-	return response.StatusCode, answer, err
+	return client, nil
 }

@@ -90,12 +90,12 @@ func (t *trial) stall() (*testkit.Client, error) {
 }
 
 // awaitMemory returns how long the server takes to shrink to rss bytes, or returnMax.
-func (t *trial) awaitMemory(rss int64) (time.Duration, error) {
+func (t *trial) awaitMemory(rss int64) (_ time.Duration, err error) {
 	began := time.Now()
-	for ; time.Since(began) < returnMax; time.Sleep(100 * time.Millisecond) {
-		if u, err := proc.UsageOf(t.server.Pid()); err != nil || u.RSS <= rss {
-			return time.Since(began), err
-		}
-	}
-	return returnMax, nil
+	testkit.Within(returnMax, func() bool {
+		var u proc.Usage
+		u, err = proc.UsageOf(t.server.Pid())
+		return err != nil || u.RSS <= rss
+	})
+	return min(time.Since(began), returnMax), err
 }

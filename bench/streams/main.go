@@ -8,6 +8,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -103,13 +104,13 @@ func (s *settings) startReference(dir string) (*proc.Server, error) {
 		return nil, err
 	}
 	server := &proc.Server{Process: p, Addr: testkit.Loopback + ":" + strconv.Itoa(port)}
-	for ; p.Alive(); time.Sleep(50 * time.Millisecond) {
-		if c, err := testkit.Dial(server.Addr); err == nil {
+	return server, p.Await(context.Background(), func() bool {
+		c, err := testkit.Dial(server.Addr)
+		if err == nil {
 			c.Close()
-			return server, nil
 		}
-	}
-	return nil, fmt.Errorf("the reference server has ended: %s", p.Log())
+		return err == nil
+	})
 }
 
 var message = []byte(strings.Repeat("x", 64))

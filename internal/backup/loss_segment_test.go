@@ -5,11 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // A checkpoint is made when a segment is sealed, and has what the loops applied since: messages of the next segment.
@@ -35,9 +35,10 @@ func TestMessagesOfALostNewestSegmentAreMissing(t *testing.T) {
 		store()
 	}
 	var segments []string
-	for ; len(segments) < 2; time.Sleep(10 * time.Millisecond) { // they are named in the background
+	testkit.Eventually(t, "a second segment has been named", func() bool {
 		segments, _ = filepath.Glob(filepath.Join(dir, "0*.aof"))
-	}
+		return len(segments) >= 2
+	})
 	var newest uint64
 	_, err = fmt.Sscanf(filepath.Base(segments[1]), "%d.aof", &newest)
 	l.must(err)

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
-	"time"
+
+	"ayder/internal/testkit"
 )
 
 // pipelineClient runs a pipeline that copies one person's messages from one topic to another. It owns both, so it can
@@ -79,16 +81,14 @@ func (p *pipelineClient) audit() error {
 		State, Reason string
 		Lag, Rows     int
 	}
-	for deadline := time.Now().Add(busyWait); ; time.Sleep(busyPause) {
-		if err := p.json(get("/broker/pipelines/%s", p.called("pipe")), &now); err != nil {
-			return err
-		}
-		if now.Lag == 0 && now.Rows == len(p.want) {
-			break
-		}
-		if now.State == "failed" || time.Now().After(deadline) {
-			return fmt.Errorf("%s has to write %d rows: %+v", p.called("pipe"), len(p.want), now)
-		}
+	var err error
+	done := func() bool { return now.Lag == 0 && now.Rows == len(p.want) }
+	testkit.Within(busyWait, func() bool {
+		err = p.json(get("/broker/pipelines/%s", p.called("pipe")), &now)
+		return err != nil || done() || now.State == "failed"
+	})
+	if err != nil || !done() {
+		return cmp.Or(err, fmt.Errorf("%s has to write %d rows: %+v", p.called("pipe"), len(p.want), now))
 	}
 	for next := 0; next < len(p.want); {
 		page, err := p.page(get("/broker/consume/%s/p/0?encoding=b64&limit=1000&offset=%d", p.called("into"), next))

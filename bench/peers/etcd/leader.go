@@ -7,33 +7,27 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"ayder/internal/testkit"
 )
 
 // Waiting times.
 const (
-	dialMax      = 10 * time.Second
-	leaderMax    = 30 * time.Second // for an election
-	electionStep = 50 * time.Millisecond
+	dialMax   = 10 * time.Second
+	leaderMax = 30 * time.Second // for an election
 )
 
 // errNoLeader is no failure until it lasts.
 var errNoLeader = errors.New("no member leads")
 
 // awaitLeader is the leader's index in addrs.
-func awaitLeader(ctx context.Context, addrs []string) (int, error) {
+func awaitLeader(ctx context.Context, addrs []string) (i int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderMax)
 	defer cancel()
-	for {
-		i, err := findLeader(ctx, addrs)
-		if err == nil {
-			return i, nil
-		}
-		select {
-		case <-ctx.Done():
-			return 0, fmt.Errorf("find the leader: %w", err)
-		case <-time.After(electionStep):
-		}
+	if testkit.Poll(ctx, func() bool { i, err = findLeader(ctx, addrs); return err == nil }) != nil {
+		return 0, fmt.Errorf("find the leader: %w", err)
 	}
+	return i, nil
 }
 
 // findLeader asks every member once.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 )
 
 func TestParse(t *testing.T) {
@@ -103,7 +103,7 @@ func TestRealServer(t *testing.T) {
 	if err != nil {
 		t.Skipf("no etcd: %v\n%s", err, text)
 	}
-	client, peer := "http://"+freeAddr(t), "http://"+freeAddr(t)
+	client, peer := "http://"+testkit.MustFreeAddr(t), "http://"+testkit.MustFreeAddr(t)
 	server := exec.Command(
 		program, "--name", "n1", "--data-dir", filepath.Join(dir, "data"), "--log-level", "error",
 		"--listen-client-urls", client, "--advertise-client-urls", client,
@@ -132,14 +132,4 @@ func TestRealServer(t *testing.T) {
 	if r.Requests == 0 || r.ErrorCount() > 0 || r.Server == nil || r.LeaderMoved || r.Leader == "" {
 		t.Errorf("%s", out.Bytes())
 	}
-}
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }

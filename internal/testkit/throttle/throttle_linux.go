@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // Disks slows the nodes' disks.
@@ -99,10 +101,7 @@ func (d *Disks) Close() error {
 }
 
 // remove waits for the kernel, which counts a process in its group for a moment after its end.
-func remove(group string) error {
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		if err := os.Remove(group); !errors.Is(err, syscall.EBUSY) || time.Now().After(end) {
-			return err
-		}
-	}
+func remove(group string) (err error) {
+	testkit.Within(time.Minute, func() bool { err = os.Remove(group); return !errors.Is(err, syscall.EBUSY) })
+	return err
 }

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 	"ayder/tools/vm/console"
 )
@@ -22,7 +23,6 @@ import (
 const (
 	diskDevice = "/dev/vda"
 	diskWait   = time.Minute
-	diskEvery  = 20 * time.Millisecond
 )
 
 // flags are the server's: small segments, so that several are filled.
@@ -110,15 +110,13 @@ func load(path string) error {
 }
 
 // mountDisk waits for the disk, whose driver looks for it while we go on.
-func mountDisk() error {
-	for deadline := time.Now().Add(diskWait); ; time.Sleep(diskEvery) {
-		err := unix.Mount(diskDevice, "/data", "ext4", 0, "")
-		if err == nil {
-			break
-		}
-		if !errors.Is(err, unix.ENOENT) || time.Now().After(deadline) {
-			return fmt.Errorf("mount %s: %w", diskDevice, err)
-		}
+func mountDisk() (err error) {
+	testkit.Within(diskWait, func() bool {
+		err = unix.Mount(diskDevice, "/data", "ext4", 0, "")
+		return !errors.Is(err, unix.ENOENT)
+	})
+	if err != nil {
+		return fmt.Errorf("mount %s: %w", diskDevice, err)
 	}
 	return os.MkdirAll("/data/tmp", 0o700)
 }
