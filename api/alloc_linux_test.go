@@ -114,7 +114,7 @@ func (c *rawClient) round(request []byte, answers int) {
 }
 
 func TestProduceAllocatesNothing(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	serial(t)
 	tokens, err := auth.Parse("dev@read+write+admin;rate=1M/s;burst=1M;bytes=1G/s") // limits cost nothing either
 	if err != nil {

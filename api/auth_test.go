@@ -8,10 +8,11 @@ import (
 
 	"ayder/httpparse"
 	"ayder/internal/auth"
+	"ayder/internal/testkit"
 )
 
 func TestAuthOfEveryRoute(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := everyRouteFixture(t)
 	tokens, err := auth.Parse("dev:r@read:w@write:a@admin:rw@read+write:p@read+write+admin/t:q@read+write+admin/other")
 	if err != nil {

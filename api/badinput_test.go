@@ -12,6 +12,7 @@ import (
 	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/httpparse"
+	"ayder/internal/testkit"
 )
 
 // Everything a client can get wrong, over the whole table of routes: what holds for every route is
@@ -256,7 +257,7 @@ var badValues = map[string][]string{
 }
 
 func TestParametersOfEveryRoute(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.RequestLineMax, o.HTTP.HeadMax = 128<<10, 256<<10 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	eachRoute(func(r *route, path, body string) {

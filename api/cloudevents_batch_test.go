@@ -10,6 +10,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/cloudevent"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // Batches whose events go to several partitions, and so with several loops are several commits.
@@ -259,7 +260,7 @@ func TestCloudEventsTooLate(t *testing.T) {
 // TestCloudEventsHaveRoom: what a batch is expected to take in the log is no less than what it takes, or a frame could
 // be larger than the log takes.
 func TestCloudEventsHaveRoom(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "evio")
 	keyed := strings.ReplaceAll(batchOf(0, 2000), `"type":"t"`, `"type":"t","partitionkey":"k"`)
 	for i, query := range []string{
@@ -290,7 +291,7 @@ func TestCloudEventsHaveRoom(t *testing.T) {
 // TestLargeBatchesLeaveNoTopic: what is too large for a batch of the log as it is stored, though not as it came, is
 // refused before its topic is made. In memory there is room for it.
 func TestLargeBatchesLeaveNoTopic(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	key := "?key=" + strings.Repeat("k", 7000)
 	for _, mode := range []engine.Mode{engine.Sealed, engine.Rocket} {
 		f := newFixture(t, "evio", func(o *settings) { o.DefaultMode = mode })

@@ -118,7 +118,7 @@ func (f *fixture) settled(i int) {
 
 // TestBodiesInManySegments sends large bodies in pieces of sizes that meet no buffer's end by design.
 func TestBodiesInManySegments(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
@@ -472,7 +472,7 @@ func TestDraining(t *testing.T) {
 		}
 		stopped := make(chan error, 1)
 		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), hangGuard)
+			ctx, cancel := context.WithTimeout(context.Background(), testkit.HangGuard)
 			defer cancel()
 			stopped <- f.net.Shutdown(ctx)
 		}()
@@ -498,7 +498,7 @@ func TestDraining(t *testing.T) {
 			t.Error(err)
 		}
 		if c, err := net.Dial("tcp", f.addr); err == nil {
-			_ = c.SetReadDeadline(time.Now().Add(hangGuard))
+			_ = c.SetReadDeadline(time.Now().Add(testkit.HangGuard))
 			if _, err := c.Read(make([]byte, 1)); err == nil {
 				t.Error("a new connection is served after the shutdown")
 			}
@@ -578,7 +578,7 @@ func TestParkedAnswersHaveNoDeadlineOfTheirOwn(t *testing.T) {
 // TestSlowReader: what a client does not read is not rendered without bound, and all of it comes
 // once the client reads.
 func TestSlowReader(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"ayder/api/wire"
+	"ayder/internal/testkit"
 )
 
 // blocked is how many reads were made that may wait for the disk.
@@ -87,7 +88,7 @@ func stripTimes(page string) string {
 // TestMaxBytes: an answer is never larger than asked for unless one message alone is, and holds as
 // much as may be.
 func TestMaxBytes(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.sections(5, 1, 6)
 	sizes := map[int]int{} // of the answer with that many messages

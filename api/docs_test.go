@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"ayder/docs"
+	"ayder/internal/testkit"
 )
 
 // Every page is served, compressed where the client takes that, and not at all where it has the page.
 func TestDocsAreServed(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	paths := []string{"/openapi.json", "/docs/errors", "/docs"}
 	for _, name := range docs.Names() {

@@ -336,7 +336,7 @@ func TestStreamsAtStop(t *testing.T) {
 // TestSlowFollower: who does not read is kept little for, and gets everything when it reads; others do not wait for it.
 func TestSlowFollower(t *testing.T) {
 	testkit.Slow(t)
-	bulky(t)
+	testkit.Bulky(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
@@ -416,7 +416,7 @@ func TestColdFollower(t *testing.T) {
 
 // TestStreamHeartbeatAndStall drives the timer of a stream by hand.
 func TestStreamHeartbeatAndStall(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Minute) })
 		f.topic(1)

@@ -456,7 +456,7 @@ func readFeed(t *testing.T, s *live, count int) (events []feedLine, cursor strin
 // TestFeedStreamOfASlowReader: one who does not read is paused, retention overtakes him, and his stream ends
 // without a word that could be taken for an event; his next request says why.
 func TestFeedStreamOfASlowReader(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	testkit.Slow(t)
 	f := newFixture(t, "evio")
 	f.createTopic("slow", 1)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ayder/api/wire"
+	"ayder/internal/testkit"
 )
 
 // firstData reads a feed up to its first event.
@@ -51,7 +52,7 @@ func TestFeedFiltersByType(t *testing.T) {
 
 // A page ends after a long run of unwanted events, with a cursor that has moved on.
 func TestFeedFilterBoundsItsSearch(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.create(1)
 	f.call("POST", "/broker/topics/t/produce-ndjson", strings.Repeat("1\n", 300_000))

@@ -30,8 +30,6 @@ import (
 	"ayder/netpoll"
 )
 
-const hangGuard = testkit.HangGuard
-
 var waitFor = testkit.Eventually
 
 // Limits that other packages keep to themselves, as clients meet them.
@@ -93,14 +91,6 @@ func parallel(tb testing.TB) bool {
 
 // serial keeps other tests from running beside one that measures the process.
 func serial(t *testing.T) { isParallel.Store(t, false) }
-
-// bulky keeps a test of megabytes, or of thousands of requests, out of the race detector's run.
-func bulky(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("too many bytes or requests for a short run")
-	}
-}
 
 // subtest is t.Run for a subtest that is parallel if its parent is.
 func subtest(t *testing.T, name string, f func(*testing.T)) {
@@ -188,7 +178,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	o.Options = Options{
 		Options: plain.Options{Exposition: exposition, Observe: func(*metrics.Sample) {}, Backup: oneFile{}},
 		Tokens:  auth.NewHolder(tokens), HTTP: httpparse.DefaultLimits(), ServerTiming: true,
-		HeaderNs: int64(30 * time.Second), IdleNs: int64(hangGuard),
+		HeaderNs: int64(30 * time.Second), IdleNs: int64(testkit.HangGuard),
 	}
 	o.Storage = noStorage{}
 	o.brokerOptions = broker.Options{
@@ -210,7 +200,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	b := broker.New(o.brokerOptions)
 	f := &fixture{t: t, log: log, broker: b, server: NewServer(b, o.Options), served: make(chan error, 1)}
 	f.idle = make(chan rawConn, 1)
-	f.noReuse.Store(o.Loops > 1 || o.IdleNs < int64(hangGuard)) // new connections go to each loop in turn
+	f.noReuse.Store(o.Loops > 1 || o.IdleNs < int64(testkit.HangGuard)) // new connections go to each loop in turn
 	f.listen(backend, netpoll.Options{Addr: "127.0.0.1:0", Loops: o.Loops, InputMax: 9 << 20, Logger: o.Logger})
 	go func() { f.served <- f.net.Serve() }()
 	cleanup(t, func() {
@@ -268,7 +258,7 @@ func (f *fixture) roundTrip(req *http.Request) (resp *http.Response, body []byte
 		}
 		c.responses = bufio.NewReader(c)
 	}
-	_ = c.SetDeadline(time.Now().Add(hangGuard))
+	_ = c.SetDeadline(time.Now().Add(testkit.HangGuard))
 	req.Close = f.noReuse.Load()
 	sendErr := req.Write(c) // the server may refuse a body before it has all of it
 	if resp, err = http.ReadResponse(c.responses, req); err == nil {
@@ -349,7 +339,7 @@ func (f *fixture) dial() (net.Conn, *bufio.Reader) {
 		f.t.Fatal(err)
 	}
 	f.t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(hangGuard))
+	_ = c.SetDeadline(time.Now().Add(testkit.HangGuard))
 	return c, bufio.NewReader(c)
 }
 

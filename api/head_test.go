@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // TestRefusedChunkAfterAnothersHEAD: whether an answer has a body depends on its own request, not
@@ -25,7 +27,7 @@ func TestRefusedChunkAfterAnothersHEAD(t *testing.T) {
 
 // TestHEADIsGETWithoutBody compares the two, field by field, wherever GET works and where it fails.
 func TestHEADIsGETWithoutBody(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto", func(o *settings) { o.ServerTiming, o.CORSOrigin = false, "https://example.org" })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.call("POST", "/broker/topics/t/produce", "v")

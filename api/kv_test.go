@@ -11,6 +11,7 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
+	"ayder/internal/testkit"
 )
 
 // kv makes a call and compares the answer's status and some of its members.
@@ -104,7 +105,7 @@ func keyIn(t *testing.T, m map[string]any, name string) string {
 }
 
 func TestKVValues(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		for i, size := range []int{0, 1, 2, 3, 1000, 100_000, 1 << 20} {

@@ -15,6 +15,7 @@ import (
 	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // kvEvent is one event of a watch.
@@ -39,7 +40,7 @@ func (f *fixture) watch(query, last string) (next func() kvEvent) {
 	if last != "" {
 		req.Header.Set("Last-Event-ID", last)
 	}
-	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: hangGuard}
+	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testkit.HangGuard}
 	resp, err := c.Do(req)
 	if err != nil {
 		f.t.Fatal(err)

@@ -120,7 +120,7 @@ func TestNDJSONIsAllOrNothing(t *testing.T) {
 }
 
 func TestNDJSONOfManyLines(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	n := testkit.BriefOrLong(20_000, 100_000)
 	var body bytes.Buffer
@@ -146,7 +146,7 @@ func TestNDJSONOfManyLines(t *testing.T) {
 // TestNDJSONTooLarge: a body within its limit can still be more than a batch holds, because every
 // line costs a record header. It is refused as a whole, and what fits goes through.
 func TestNDJSONTooLarge(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 1 << 20 })
 	for lines, want := range map[int]int{110_000: 200, 150_000: 413, 524_288: 413, 524_289: 413} {
 		status, m := f.call("POST", "/broker/topics/t/produce-ndjson?partition=0", strings.Repeat("1\n", lines))

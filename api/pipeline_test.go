@@ -399,7 +399,7 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 
 // What ends a pipeline is said, and costs nothing else.
 func TestPipelinesThatFail(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	testkit.Slow(t)
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	for _, name := range []string{"in", "in2", "out", "out2", "big"} {

@@ -73,7 +73,7 @@ func TestImportedHistoryIsNotLate(t *testing.T) {
 
 // Most of such a history is late, but the pipelines must live to see what follows it.
 func TestPipelinesOutliveAHistoryStoredNewestFirst(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.topicsOf(1, "l", "r")
 	var history []string
@@ -179,7 +179,7 @@ func TestJoinPipelineReadsASideThatFellBack(t *testing.T) {
 
 func TestPipelinesOfLargeMessages(t *testing.T) {
 	testkit.Slow(t)
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.topicsOf(8, "l", "r")
 	for i := range 12 {
@@ -194,7 +194,7 @@ func TestPipelinesOfLargeMessages(t *testing.T) {
 
 // A window has rows for several batches. They wait for old members, and come once.
 func TestPipelineClosesAWindowInPieces(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	const groups = 3000
 	var upgraded atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax, o.AllKnow = 64<<10, knownOnce(&upgraded) })

@@ -15,12 +15,13 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/internal/testkit"
 )
 
 const countOfT = `{"source":{"topic":"t"},"aggregate":{"measures":[{"op":"count"}]}}`
 
 func TestQueryOfAWholeTopic(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.topic(3)
 	for i := range 21 {

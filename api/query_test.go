@@ -196,7 +196,7 @@ func TestQueryOfManyPages(t *testing.T) {
 // TestQueryOfLargeMessages has a page be full of bytes long before it is full of messages.
 func TestQueryOfLargeMessages(t *testing.T) {
 	testkit.Slow(t)
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	for i := range 20 {

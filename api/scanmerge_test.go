@@ -56,7 +56,7 @@ func TestJoinReadsPartitionsByTime(t *testing.T) {
 
 // TestJoinOfLargeMessagesInManyPartitions has messages that are larger than a partition's share of memory.
 func TestJoinOfLargeMessagesInManyPartitions(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	testkit.Slow(t)
 	f := newFixture(t, "auto")
 	for _, topic := range []string{"l", "r"} {

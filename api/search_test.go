@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 type searchAnswer struct {
@@ -42,7 +44,7 @@ func (a searchAnswer) values() (values []string) {
 
 // Pages of any size, in either direction, have every match once and in the order of time.
 func TestSearchPages(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(5)
 		rng := rand.New(rand.NewPCG(1, 2))
@@ -149,7 +151,7 @@ func TestSearchCutsAndDecodes(t *testing.T) {
 
 // Offsets that retention has passed stand for the floor, and a search that runs out of time says how far it came.
 func TestSearchBounds(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "auto")
 	f.create(1)
 	f.produceTo("t", 0, numbered(0, 50_000)...)

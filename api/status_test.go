@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/internal/metrics"
+	"ayder/internal/testkit"
 )
 
 // What Prometheus is shown.
@@ -25,7 +26,7 @@ func (f *fixture) metric(name string) map[string]string {
 
 // TestLargestLagsAreShown: where there are more than are shown, each scrape has the same ones, and those that matter.
 func TestLargestLagsAreShown(t *testing.T) {
-	bulky(t)
+	testkit.Bulky(t)
 	f := newFixture(t, "evio")
 	f.createTopic("t", 1)
 	f.call("POST", "/broker/topics/t/produce-ndjson?partition=0", strings.Repeat("1\n", 10))

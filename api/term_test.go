@@ -13,6 +13,7 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/raftlog"
 )
 
@@ -430,7 +431,7 @@ func TestShutdownWithWritesParked(t *testing.T) {
 		waitFor(t, "all to be parked", func() bool { return f.parked() == 6 })
 		stopped := make(chan error, 1)
 		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), hangGuard)
+			ctx, cancel := context.WithTimeout(context.Background(), testkit.HangGuard)
 			defer cancel()
 			stopped <- f.net.Shutdown(ctx)
 		}()

@@ -16,7 +16,7 @@ import (
 // for long enough.
 func TestUnreadPagesAreBounded(t *testing.T) {
 	testkit.Slow(t)
-	bulky(t)
+	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Hour) })
 		f.topic(3)
@@ -132,7 +132,7 @@ func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
 		return starved
 	})
 	for line := ""; line != ":\n"; {
-		_ = s.conn.SetReadDeadline(time.Now().Add(hangGuard))
+		_ = s.conn.SetReadDeadline(time.Now().Add(testkit.HangGuard))
 		var err error
 		if line, err = s.r.ReadString('\n'); err != nil {
 			t.Fatal("instead of a comment: ", err)

@@ -10,6 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // All that a front end needs works without HTTP.
@@ -19,7 +20,7 @@ func TestLifeWithoutHTTP(t *testing.T) {
 			f := newFixture(t, loops)
 			partitions := Partitions(f.create("t", 4))
 			joined, err := f.call().Join("g", member("m"))
-			f.must(err)
+			testkit.Must(f.t, err)
 			for i, p := range partitions {
 				f.appendWaitAndRead(p)
 				f.commitAsMember(p, joined.Group.Generation())
@@ -30,7 +31,7 @@ func TestLifeWithoutHTTP(t *testing.T) {
 			if err != nil || !slices.Equal(lags, []uint64{1, 1, 1, 1}) {
 				t.Errorf("lags %v: %v", lags, err)
 			}
-			f.must(errors.Join(f.call().Leave("g", "m"), f.call().DeleteTopic("t")))
+			testkit.Must(f.t, errors.Join(f.call().Leave("g", "m"), f.call().DeleteTopic("t")))
 			if _, err := f.call().Topic("t"); !errors.Is(err, problem.UnknownTopic) || f.isMember("m") {
 				t.Error("the topic or the member is still there: ", err)
 			}
@@ -57,8 +58,8 @@ func (f *fixture) appendWaitAndRead(p *engine.Partition) {
 		f.t.Error("answered or visible before the commit")
 	}
 	f.log.Release()
-	f.must(<-appended)
-	f.await("the notification", func() bool { return seen.Load() == 2 })
+	testkit.Must(f.t, <-appended)
+	testkit.Eventually(f.t, "the notification", func() bool { return seen.Load() == 2 })
 	f.on(Catalogue, func(l *Loop) { l.Unsubscribe(&sub) })
 	if got := f.read(p.Stream(), 0, 2); !slices.Equal(got, []string{"a", "b"}) {
 		f.t.Errorf("read %q", got)
@@ -76,7 +77,7 @@ func (f *fixture) commitAsMember(p *engine.Partition, generation uint64) {
 			f.t.Error("another generation: ", err)
 		}
 	})
-	f.must(<-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
+	testkit.Must(f.t, <-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
 		w, err := l.CommitOffset(r, p, group, 1)
 		return w.Batch, err
 	}))
@@ -107,15 +108,15 @@ func (f *fixture) putGetAndDelete(namespace string) {
 	create := func(l *Loop, k Key) (Write, error) {
 		return l.keys.Put(k, []byte("v"), engine.KVOptions{HasCAS: true}, nil)
 	}
-	f.must(f.withKey(namespace, create))
+	testkit.Must(f.t, f.withKey(namespace, create))
 	if err := f.withKey(namespace, create); !errors.Is(err, problem.CASMismatch) {
 		f.t.Error("created twice: ", err)
 	}
-	f.must(f.withKey(namespace, get))
+	testkit.Must(f.t, f.withKey(namespace, get))
 	if got := f.read(streamOf(namespace), entry.Offset, entry.Offset+1); !slices.Equal(got, []string{"v"}) {
 		f.t.Errorf("the value is %q", got)
 	}
-	f.must(f.withKey(namespace, func(l *Loop, k Key) (Write, error) {
+	testkit.Must(f.t, f.withKey(namespace, func(l *Loop, k Key) (Write, error) {
 		return l.keys.Delete(new(Request), k, engine.KVOptions{}, nil)
 	}))
 	if err := f.withKey(namespace, get); !errors.Is(err, problem.UnknownKey) {

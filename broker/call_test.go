@@ -8,6 +8,7 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // releaseThen lets the held commits go, and runs do right behind them, before anything that comes of them.
@@ -18,7 +19,7 @@ func (f *fixture) releaseThen(do func(*Loop) error) {
 		f.log.Release()
 		l.net.Post(func() { result <- do(l) })
 	})
-	f.must(<-result)
+	testkit.Must(f.t, <-result)
 }
 
 // Between a change's commit and its answer somebody else undoes it. It is not made again.
@@ -39,8 +40,8 @@ func TestUndoneBeforeTheAnswer(t *testing.T) {
 			}
 			return err
 		})
-		f.must(<-answered)
-		f.must(<-f.write(Catalogue, func(l *Loop) (*record.Batch, error) { return l.LastBatch(), nil }))
+		testkit.Must(f.t, <-answered)
+		testkit.Must(f.t, <-f.write(Catalogue, func(l *Loop) (*record.Batch, error) { return l.LastBatch(), nil }))
 	}
 
 	undone(create, func(s *engine.Shard, o engine.Opener) (engine.Change, error) {
@@ -50,7 +51,7 @@ func TestUndoneBeforeTheAnswer(t *testing.T) {
 		t.Error("the pipeline was created again")
 	}
 
-	f.must(create(f.call()))
+	testkit.Must(f.t, create(f.call()))
 	spec := f.Engine().Pipeline(name).Spec()
 	undone(func(c *Call) error { return c.DeletePipeline("p") },
 		func(s *engine.Shard, o engine.Opener) (engine.Change, error) { return s.Pipelines().Create(o, spec) })
@@ -66,7 +67,7 @@ func TestUndoneBeforeTheAnswer(t *testing.T) {
 		t.Error("the member joined again")
 	}
 
-	f.must(joinAs("m")(f.call()))
+	testkit.Must(f.t, joinAs("m")(f.call()))
 	undone(func(c *Call) error { return c.Leave("g", "m") },
 		func(s *engine.Shard, o engine.Opener) (engine.Change, error) {
 			return s.Memberships().Join(o, group, member("m"))
@@ -96,7 +97,7 @@ func TestResetOfATopicMadeAnew(t *testing.T) {
 		}
 		return err
 	})
-	f.must(errors.Join(<-deleted, <-reset))
+	testkit.Must(f.t, errors.Join(<-deleted, <-reset))
 	set := 0
 	_, err := f.call().Positions("g", func(Position) { set++ })
 	if err != nil || set != 6 || len(offsets) != 6 {

@@ -20,7 +20,7 @@ func TestStalledCallEndsWithItsClient(t *testing.T) {
 	c, cancel := f.loops[0].NewCall(Request{Access: Coordinated})
 	joined := make(chan error, 1)
 	go func() { joined <- joinAs("m")(c) }()
-	f.await("the join to stall", func() (stalled bool) {
+	testkit.Eventually(f.t, "the join to stall", func() (stalled bool) {
 		f.on(Catalogue, func(l *Loop) { stalled = len(l.waits.retries) == 1 })
 		return stalled
 	})
@@ -66,7 +66,7 @@ func TestCallReachesAnOverloadedLoop(t *testing.T) {
 		}
 	})
 	for range 5 {
-		f.must(f.call().OnEachLoop(func(*Loop) {}))
+		testkit.Must(f.t, f.call().OnEachLoop(func(*Loop) {}))
 	}
 }
 
@@ -83,14 +83,14 @@ func TestRocketQueryOnADeposedLeader(t *testing.T) {
 	cluster := new(deposableCluster)
 	f := newFixture(t, 1, func(o *Options) { o.Cluster = cluster })
 	_, _, err := f.call().CreateTopic(engine.TopicSpec{Name: "t", Partitions: 1, Mode: engine.Rocket})
-	f.must(err)
+	testkit.Must(f.t, err)
 	c, cancel := f.loops[0].NewCall(Request{Access: Linearizable})
 	defer cancel()
 	cluster.deposed.Store(true)
 	f.on(Catalogue, (*Loop).endTerm)
 
 	q, err := eval.ParseQuery([]byte(`{"source":{"topic":"t"}}`))
-	f.must(err)
+	testkit.Must(f.t, err)
 	task := &eval.Task{Evaluation: q, Began: netpoll.Now(), Timeout: testkit.HangGuard}
 	task.Progress = func(_, _ uint64) {}
 	if answer, err := c.Evaluate(task); err != ErrNotLeader {

@@ -7,6 +7,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/clock"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
@@ -54,8 +55,8 @@ func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
 	sent := time.Now()
 	first := f.write(p.Stream(), produce)
 	f.log.Release()
-	f.must(<-first)
-	f.must(<-f.write(p.Stream(), produce))
+	testkit.Must(f.t, <-first)
+	testkit.Must(f.t, <-f.write(p.Stream(), produce))
 	if after := time.Since(sent); !got.Duplicate && after < window {
 		t.Errorf("a retry after %v was stored again; the window is %v", after, window)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/netpoll"
 )
 
@@ -187,11 +188,11 @@ func TestWaitingForClientsEnds(t *testing.T) {
 			t.Error("the batch went without the third client")
 		}
 	})
-	f.must(errors.Join(<-f.append(p, "c"), <-first, <-second))
+	testkit.Must(f.t, errors.Join(<-f.append(p, "c"), <-first, <-second))
 
 	expect(3, 20*time.Millisecond)
-	f.must(<-f.append(p, "the others have left"))
+	testkit.Must(f.t, <-f.append(p, "the others have left"))
 
 	expect(3, time.Hour)
-	f.must(<-f.append(p, string(make([]byte, closedLoopBytesMax))))
+	testkit.Must(f.t, <-f.append(p, string(make([]byte, closedLoopBytesMax))))
 }

@@ -9,13 +9,14 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/raftlog"
 )
 
 func (f *fixture) commitAt(p *engine.Partition, offset uint64, groups ...string) {
 	f.t.Helper()
 	for _, group := range groups {
-		f.must(<-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
+		testkit.Must(f.t, <-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
 			w, err := l.CommitOffset(&Request{}, p, []byte(group), offset)
 			return w.Batch, err
 		}))
@@ -26,7 +27,7 @@ func (f *fixture) commitAt(p *engine.Partition, offset uint64, groups ...string)
 func (f *fixture) sweep(n int, p *engine.Partition, want ...string) {
 	f.t.Helper()
 	for range n {
-		f.must(f.SweepGroups())
+		testkit.Must(f.t, f.SweepGroups())
 	}
 	var got []string
 	f.on(p.Stream(), func(*Loop) { p.EachGroup(func(name string, _ uint64) { got = append(got, name) }) })
@@ -40,10 +41,10 @@ func TestOnlyUnusedGroupsExpire(t *testing.T) {
 		f := newFixture(t, loops)
 		topic := f.create("t", 2)
 		p, other := topic.Partition(0), topic.Partition(1)
-		f.must(<-f.append(p, "a", "b"))
+		testkit.Must(f.t, <-f.append(p, "a", "b"))
 		f.commitAt(p, 1, "commits", "elsewhere", "g", "reads", "unused")
 		f.commitAt(p, 2, "waits")
-		f.must(joinAs("m")(f.call()))
+		testkit.Must(f.t, joinAs("m")(f.call()))
 		stream := Subscription{Group: "waits"}
 		f.on(p.Stream(), func(l *Loop) { l.Subscribe(&stream, p.Stream(), func() {}) })
 		f.sweep(groupTicks, p, "commits", "elsewhere", "g", "reads", "unused", "waits")
@@ -53,7 +54,7 @@ func TestOnlyUnusedGroupsExpire(t *testing.T) {
 		f.UseGroup([]byte("reads"))
 		f.sweep(1, p, "commits", "elsewhere", "g", "reads", "waits")
 
-		f.must(f.call().Leave("g", "m"))
+		testkit.Must(f.t, f.call().Leave("g", "m"))
 		f.on(p.Stream(), func(l *Loop) { l.Unsubscribe(&stream) })
 		f.sweep(groupTicks, p, "g", "waits")
 		f.sweep(1, p)
@@ -112,7 +113,7 @@ func TestACommitThatMeetsItsGroupsExpiryIsKept(t *testing.T) {
 	})
 	<-tried
 	f.log.Release()
-	f.must(<-swept)
-	f.must(<-committed)
+	testkit.Must(f.t, <-swept)
+	testkit.Must(f.t, <-committed)
 	f.sweep(0, p, "g")
 }

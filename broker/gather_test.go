@@ -3,6 +3,8 @@ package broker
 import (
 	"errors"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 func TestGatheringEnds(t *testing.T) {
@@ -45,5 +47,5 @@ func TestAStragglerWaitsForCompany(t *testing.T) {
 	third := f.append(p, "c")
 	f.awaitCommits(2)
 	f.log.Release()
-	f.must(errors.Join(<-first, <-second, <-third))
+	testkit.Must(f.t, errors.Join(<-first, <-second, <-third))
 }

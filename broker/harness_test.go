@@ -67,24 +67,12 @@ func newFixture(t *testing.T, loops int, change ...func(*Options)) *fixture {
 	f := &fixture{New(o), t, log}
 	listen := netpoll.Options{Addr: "127.0.0.1:0", Backend: "auto", Loops: loops, Logger: o.Logger}
 	server, err := netpoll.Listen(listen, noFrontend{broker: f.Broker})
-	f.must(err)
+	testkit.Must(f.t, err)
 	served := make(chan error, 1)
 	go func() { served <- server.Serve() }()
-	t.Cleanup(func() { f.must(errors.Join(server.Shutdown(context.Background()), <-served)) })
+	t.Cleanup(func() { testkit.Must(f.t, errors.Join(server.Shutdown(context.Background()), <-served)) })
 	f.BeginTerm()
 	return f
-}
-
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
-func (f *fixture) await(what string, cond func() bool) {
-	f.t.Helper()
-	testkit.Eventually(f.t, what, cond)
 }
 
 // hold has commits wait for log.Release.
@@ -92,7 +80,7 @@ func (f *fixture) hold() { f.log.Set(func(l *brokertest.Log) { l.Hold = true }) 
 
 func (f *fixture) awaitCommits(n int) {
 	f.t.Helper()
-	f.await("commits to be held", func() bool { return f.log.Commits() == n })
+	testkit.Eventually(f.t, "commits to be held", func() bool { return f.log.Commits() == n })
 }
 
 func (f *fixture) call() *Call {
@@ -125,7 +113,7 @@ func (f *fixture) write(s record.Stream, operation func(*Loop) (*record.Batch, e
 func (f *fixture) create(name string, partitions uint32) *engine.Topic {
 	f.t.Helper()
 	_, _, err := f.call().CreateTopic(engine.TopicSpec{Name: name, Partitions: partitions})
-	f.must(err)
+	testkit.Must(f.t, err)
 	return f.Engine().Topic([]byte(name))
 }
 
@@ -154,7 +142,7 @@ func (f *fixture) read(s record.Stream, from, end uint64) (values []string) {
 			return true
 		})
 	})
-	f.must(err)
+	testkit.Must(f.t, err)
 	return values
 }
 

@@ -24,14 +24,14 @@ func createPipeline(name, query string) func(*Call) error {
 
 func (f *fixture) pipeline(name, query string) {
 	f.t.Helper()
-	f.must(createPipeline(name, query)(f.call()))
+	testkit.Must(f.t, createPipeline(name, query)(f.call()))
 }
 
 // caughtUp waits until a pipeline has read everything.
 func (f *fixture) caughtUp(name string) (s PipelineStatus) {
 	f.t.Helper()
 	c := f.call()
-	f.await("pipeline "+name, func() bool {
+	testkit.Eventually(f.t, "pipeline "+name, func() bool {
 		var err error
 		if s, err = c.Pipeline(name); err != nil || s.State == stateFailed {
 			f.t.Fatal(s.Reason, err)
@@ -97,7 +97,7 @@ func TestPipelineIsTakenUpAgain(t *testing.T) {
 			lines = append(lines,
 				fmt.Sprintf(`{"g":%d,"n":%d,"ts":%d}`, rng.IntN(200), rng.IntN(1000), ts-rng.IntN(100)))
 		}
-		f.must(<-f.append(in.Partition(uint32(rng.IntN(3))), lines...))
+		testkit.Must(f.t, <-f.append(in.Partition(uint32(rng.IntN(3))), lines...))
 		produced += len(lines)
 		for range rng.IntN(4) {
 			drop()
@@ -120,9 +120,9 @@ func TestPipelineCountsALossOnce(t *testing.T) {
 	in := f.create("in", 1).Partition(0)
 	f.pipeline("p", `{"source":{"topic":"in"},"window":{"size_ms":1000000,"ts_field":"n"},
 		"aggregate":{"group_by":["n"],"measures":[{"op":"count"}]}}`)
-	f.must(<-f.append(in, numbered(0, 1000)...)) // so much to remember that steps are read again after a restart
+	testkit.Must(f.t, <-f.append(in, numbered(0, 1000)...)) // so much to remember that steps are read again after a restart
 	f.caughtUp("p")
-	f.must(f.pipelineWorkers.Do(t.Context(), func(*eval.Worker) error { // the only one, so nothing is read meanwhile
+	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), func(*eval.Worker) error { // the only one, so nothing is read meanwhile
 		appended := <-f.append(in, numbered(1000, 1050)...)
 		_, _, err := f.call().DeleteBefore("in", 0, 1020)
 		return errors.Join(appended, err)
@@ -137,8 +137,8 @@ func TestPipelineCountsALossOnce(t *testing.T) {
 				p.wait("a test says so")
 			}
 		})
-		f.must(<-f.append(in, numbered(n-1, n)...))
-		f.await("one more", func() bool { return f.caughtUp("p").Counts.Scanned == uint64(n)-lost })
+		testkit.Must(f.t, <-f.append(in, numbered(n-1, n)...))
+		testkit.Eventually(f.t, "one more", func() bool { return f.caughtUp("p").Counts.Scanned == uint64(n)-lost })
 		if now := f.caughtUp("p").Progress.Lost; now != lost {
 			t.Fatalf("%d lost, and %d when it was taken up again", lost, now)
 		}
@@ -166,9 +166,9 @@ func TestPipelineWaitsForOlderBatches(t *testing.T) {
 		l.Held[1]()
 		l.Held = nil
 	})
-	f.must(errors.Join(<-answers[0], <-answers[2]))
+	testkit.Must(f.t, errors.Join(<-answers[0], <-answers[2]))
 	run := eval.NewRun(&f.env, f.Engine().Pipeline([]byte("p")), engine.PipelineProgress{})
-	f.must(f.pipelineWorkers.Do(t.Context(), func(w *eval.Worker) (err error) {
+	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), func(w *eval.Worker) (err error) {
 		for more := true; more; {
 			run.Work(w, func(r eval.Result) { more, err = r.More, r.Err })
 		}
@@ -178,7 +178,7 @@ func TestPipelineWaitsForOlderBatches(t *testing.T) {
 		t.Error("the last message was read before the second")
 	}
 	f.log.Release()
-	f.must(<-answers[1])
+	testkit.Must(f.t, <-answers[1])
 	if s := f.caughtUp("p"); s.Progress.Rows != 2 || s.Counts.Late != 0 {
 		t.Errorf("%d rows, %d messages were late", s.Progress.Rows, s.Counts.Late)
 	}

@@ -3,13 +3,15 @@ package broker
 import (
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // A stall of the whole loop is nobody's silence.
 func TestStandstillExpiresNobody(t *testing.T) {
 	f := newFixture(t, 1)
 	f.create("t", 1)
-	f.must(joinAs("a")(f.call()))
+	testkit.Must(f.t, joinAs("a")(f.call()))
 	f.on(Catalogue, func(l *Loop) { // which looks five minutes late, and has heard of nobody since
 		const late = int64(301 * time.Second)
 		l.members.session("g", "a").heard -= late
@@ -27,7 +29,7 @@ func TestStandstillExpiresNobody(t *testing.T) {
 func TestSessionBeginsWithTheJoin(t *testing.T) {
 	f := newFixture(t, 1)
 	f.create("t", 1)
-	f.must(joinAs("other")(f.call()))
+	testkit.Must(f.t, joinAs("other")(f.call()))
 	f.on(Catalogue, func(l *Loop) { l.members.session("g", "a").heard -= int64(time.Hour) })
 	f.hold()
 	joined := f.begin(joinAs("a"))
@@ -38,5 +40,5 @@ func TestSessionBeginsWithTheJoin(t *testing.T) {
 		}
 	})
 	f.log.Release()
-	f.must(<-joined)
+	testkit.Must(f.t, <-joined)
 }

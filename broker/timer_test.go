@@ -10,6 +10,7 @@ import (
 
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/testkit"
 	"ayder/netpoll"
 )
 
@@ -61,7 +62,7 @@ func TestWakeUpAfterAnEarlierOne(t *testing.T) {
 			to := errorFunc(func(err error) { told <- err })
 			l.Park(l.LastBatch(), Waiter{To: to, Deadline: netpoll.Now() + laterMs*1e6})
 		})
-		f.await("the deadline", func() bool { return len(told) > 0 })
+		testkit.Eventually(f.t, "the deadline", func() bool { return len(told) > 0 })
 		if err := <-told; !errors.Is(err, problem.CommitTimeout) {
 			t.Error(err)
 		}
@@ -69,10 +70,10 @@ func TestWakeUpAfterAnEarlierOne(t *testing.T) {
 
 	t.Run("key expiry", func(t *testing.T) {
 		f := newFixture(t, 1, quiet)
-		f.must(f.withKey("n", func(l *Loop, k Key) (Write, error) {
+		testkit.Must(f.t, f.withKey("n", func(l *Loop, k Key) (Write, error) {
 			l.net.WakeAt(netpoll.Now() + earlier)
 			return l.keys.Put(k, nil, engine.KVOptions{TTLMs: laterMs}, nil)
 		}))
-		f.await("the expiry", func() bool { return f.Engine().KVKeys() == 0 })
+		testkit.Eventually(f.t, "the expiry", func() bool { return f.Engine().KVKeys() == 0 })
 	})
 }

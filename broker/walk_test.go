@@ -6,6 +6,7 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // spreadGroup has group g commit in more partitions than any turn takes, and returns how many.
@@ -13,7 +14,7 @@ func (f *fixture) spreadGroup() (partitions int) {
 	for ; partitions <= captureSteps; partitions += engine.TopicPartitionsMax {
 		t := f.create(fmt.Sprint("t", partitions), engine.TopicPartitionsMax)
 		_, err := f.call().ResetGroup(Reset{Group: "g", Topic: t.Name()})
-		f.must(err)
+		testkit.Must(f.t, err)
 	}
 	return partitions
 }
@@ -25,7 +26,7 @@ func TestPositionsAreVisitedBesideTheLoops(t *testing.T) {
 		_, err := f.call().Positions("", func(p Position) {
 			if visits++; visits == 1 {
 				served := f.begin(func(c *Call) error { return c.OnEachLoop(func(*Loop) {}) })
-				f.await("the loops to serve somebody else", func() bool { return len(served) > 0 })
+				testkit.Eventually(f.t, "the loops to serve somebody else", func() bool { return len(served) > 0 })
 			}
 			seen[p.Partition] = true
 		})
@@ -33,9 +34,9 @@ func TestPositionsAreVisitedBesideTheLoops(t *testing.T) {
 			t.Fatalf("%d visits of %d partitions, want %d: %v", visits, len(seen), want, err)
 		}
 		_, err = f.call().DeleteGroup("g")
-		f.must(err)
+		testkit.Must(f.t, err)
 		_, err = f.call().Positions("g", func(p Position) { t.Fatal("not deleted:", p) })
-		f.must(err)
+		testkit.Must(f.t, err)
 	}
 }
 
@@ -43,7 +44,7 @@ func TestWritesCountTheirSteps(t *testing.T) {
 	f := newFixture(t, 1)
 	f.create("t", 3)
 	c, order := f.call(), ""
-	f.must(c.writeEach(c.allPartitions, func(l *Loop, _ *engine.Partition) (*record.Batch, int, error) {
+	testkit.Must(f.t, c.writeEach(c.allPartitions, func(l *Loop, _ *engine.Partition) (*record.Batch, int, error) {
 		order += "put "
 		l.net.Post(func() { order += "turn " })
 		return nil, walkSteps, nil
@@ -61,7 +62,7 @@ func TestCheckpointOfManyTurnsIsWhole(t *testing.T) {
 		payload := make(chan []byte)
 		f.Checkpoint(func(b []byte) { payload <- b })
 		e := engine.New(engine.Config{})
-		f.must(e.Restore(<-payload))
+		testkit.Must(f.t, e.Restore(<-payload))
 		for _, p := range Partitions(e.Topics()...) {
 			p.EachGroup(func(string, uint64) { missing-- })
 		}

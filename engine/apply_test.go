@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // frameOf seals sections into a frame of their own.
@@ -159,7 +160,7 @@ func TestLiveDivergenceIsABug(t *testing.T) {
 		w := newWorld(t, Config{})
 		p := w.topic("t", 1).Partition(0)
 		f := frameOf(2, 2000, func(b *record.Batch) { fill(b, p) })
-		mustPanic(t, name, func() { w.e.Shard(0).Apply(f) })
+		testkit.MustPanic(t, name, func() { w.e.Shard(0).Apply(f) })
 	}
 }
 

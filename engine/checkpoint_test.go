@@ -11,6 +11,7 @@ import (
 
 	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // sampleWorld has something of everything.
@@ -151,7 +152,7 @@ func TestDamagedCheckpointsAreErrors(t *testing.T) {
 			t.Fatalf("byte %d: %v", i, err)
 		}
 	}
-	mustPanic(t, "restore twice", func() { w.e.Restore(good) })
+	testkit.MustPanic(t, "restore twice", func() { w.e.Restore(good) })
 }
 
 // part builds one part of a checkpoint by hand: topic "t" with 2 partitions, created at 5, and one partition.

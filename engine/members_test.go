@@ -271,7 +271,7 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.join("g", "m000", "u") // who is in already may change
-	mustPanic(t, "another shard", func() { New(Config{Shards: 2}).Shard(1).Memberships() })
+	testkit.MustPanic(t, "another shard", func() { New(Config{Shards: 2}).Shard(1).Memberships() })
 	full := errors.New("full")
 	open := func(int) (*record.Batch, error) { return nil, full }
 	if _, err := w.memberships().Leave(open, []byte("g"), []string{"m001"}); err != full {

@@ -197,7 +197,7 @@ func TestStepsThatAreRefused(t *testing.T) {
 			_ = w.e.Shard(1-s.Shard()).Steps().Add(w.open[0], s, &PipelineStep{Pipeline: p.ID()}, nil)
 		},
 	} {
-		mustPanic(t, name, f)
+		testkit.MustPanic(t, name, f)
 	}
 }
 

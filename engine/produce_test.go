@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 func TestOffsetsAreGivenBeforeTheCommit(t *testing.T) {
@@ -173,7 +174,7 @@ func TestManyKeepsItsWord(t *testing.T) {
 		for range n {
 			m.Add(&record.Record{})
 		}
-		mustPanic(t, "a wrong number of records", func() { m.End() })
+		testkit.MustPanic(t, "a wrong number of records", func() { m.End() })
 	}
 }
 
@@ -205,12 +206,12 @@ func TestForeignPartitionsAreABug(t *testing.T) {
 	p := tp.Partition(0)
 	other := w.e.Shard(1 - p.Shard())
 	b := record.NewBatch()
-	mustPanic(t, "produce", func() { other.Produce(b, p, &record.Record{}, ProduceOptions{}) })
-	mustPanic(t, "many", func() { other.BeginProduce(b, p, 1, nil, false, ProduceOptions{}) })
-	mustPanic(t, "commit", func() { other.Offsets().Commit(b, p, []byte("g"), 0) })
+	testkit.MustPanic(t, "produce", func() { other.Produce(b, p, &record.Record{}, ProduceOptions{}) })
+	testkit.MustPanic(t, "many", func() { other.BeginProduce(b, p, 1, nil, false, ProduceOptions{}) })
+	testkit.MustPanic(t, "commit", func() { other.Offsets().Commit(b, p, []byte("g"), 0) })
 	w.must(p, "x", "", Append{Offset: 0, Count: 1})
 	w.open[p.Shard()].Seal(record.Header{Index: 9}, 1)
-	mustPanic(t, "apply", func() { other.Apply(w.open[p.Shard()].Frame()) })
+	testkit.MustPanic(t, "apply", func() { other.Apply(w.open[p.Shard()].Frame()) })
 }
 
 func TestCommitOffset(t *testing.T) {

@@ -107,7 +107,7 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 	if got := w.register(Schema{Type: schemaAvro, Text: "y"}); got.ID != 2 {
 		t.Fatalf("the id of a schema that found no batch is lost: %+v", got)
 	}
-	mustPanic(t, "another shard", func() {
+	testkit.MustPanic(t, "another shard", func() {
 		_, _ = w.e.Shard(1).Schemas().Register(w.opener(), &Schema{Type: schemaAvro, Text: "y"})
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 func TestNames(t *testing.T) {
@@ -129,7 +130,7 @@ func TestTopicsAreSorted(t *testing.T) {
 
 func TestTopicCommandsBelongToOneShard(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
-	mustPanic(t, "create on shard 1", func() {
+	testkit.MustPanic(t, "create on shard 1", func() {
 		w.e.Shard(1).Catalogue().CreateTopic(w.open[1], TopicSpec{Name: "t", Partitions: 1})
 	})
 }

@@ -187,15 +187,3 @@ func sameState(t testing.TB, a, b *Engine) {
 		t.Fatalf("states of %d and %d bytes differ from byte %d on", len(x), len(y), at)
 	}
 }
-
-// mustPanic runs f and expects a panic about a bug.
-func mustPanic(t *testing.T, what string, f func()) {
-	t.Helper()
-	defer func() {
-		t.Helper()
-		if s, ok := recover().(string); !ok || len(s) < 4 || s[:4] != "bug:" {
-			t.Fatalf("%s: panic %q, want one that starts with bug:", what, s)
-		}
-	}()
-	f()
-}

@@ -2,56 +2,31 @@ package netpoll
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"net"
 	"sync"
 	"testing"
 	"time"
 
+	"ayder/internal/certs/certstest"
 	"ayder/internal/testkit"
 )
-
-// certificate makes a self-signed one for 127.0.0.1 and the pool that trusts it.
-func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(leaf)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
-}
 
 // startTLS runs a server with a TLS listener; connect dials it.
 func startTLS(t *testing.T, o Options, h *script) (s *Server, connect func() *tls.Conn) {
 	t.Helper()
-	cert, pool := certificate(t)
+	ca := certstest.New(t)
+	ca.Issue("server")
+	cert, err := tls.LoadX509KeyPair(ca.CertFile("server"), ca.KeyFile("server"))
+	testkit.Must(t, err)
 	o.TLSAddr, o.TLSConfig = "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{cert}}
 	s = start(t, o, h)
 	return s, func() *tls.Conn {
 		t.Helper()
-		c, err := tls.Dial("tcp", s.TLSAddr().String(), &tls.Config{RootCAs: pool})
+		c, err := tls.Dial("tcp", s.TLSAddr().String(), &tls.Config{RootCAs: ca.Pool()})
 		if err != nil {
 			t.Fatal(err)
 		}

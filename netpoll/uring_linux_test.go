@@ -213,7 +213,7 @@ func useUpDescriptors(t *testing.T) (used []int) {
 // answers that a later turn gives. The client is system calls on plain descriptors, so that it allocates nothing.
 func TestTurnAllocatesNothing(t *testing.T) {
 	needUring(t)
-	if raceDetector {
+	if testkit.Race {
 		t.Skip("the race detector allocates")
 	}
 	h := &parking{}

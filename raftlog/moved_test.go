@@ -26,7 +26,7 @@ import (
 // own race (see correct), and a report cannot be suppressed.
 func skipUnderRace(t *testing.T) {
 	t.Helper()
-	if raceDetector {
+	if testkit.Race {
 		t.Skip("hashicorp/raft issue 681")
 	}
 }

@@ -101,7 +101,7 @@ func (l *simLife) startOver() error {
 func rot() faults {
 	f := everyFault
 	f.lasting, f.rotting = 30*time.Second, true
-	if raceDetector {
+	if testkit.Race {
 		f.lasting /= 2
 	}
 	f.odds = append([]odd{{4, rotDisk}}, f.odds...)
@@ -116,7 +116,7 @@ func TestSimRot(t *testing.T) {
 func rotSeeds(t *testing.T, first uint64, n int) {
 	seen := map[string]int{}
 	// Not every run has a sealed segment when the bits rot, so there are more until one had.
-	for i := 0; i < n || i < 20 && seen[wholeLine] == 0 && !raceDetector; i++ {
+	for i := 0; i < n || i < 20 && seen[wholeLine] == 0 && !testkit.Race; i++ {
 		seed := first + uint64(i)
 		r := simulate(t, seed, 3, unsafeOptions{}, rot())
 		if len(r.harm) > 0 {
@@ -128,7 +128,7 @@ func rotSeeds(t *testing.T, first uint64, n int) {
 	}
 	for _, what := range []string{quarantineLine, wholeLine} {
 		t.Logf("%d times: %s", seen[what], what)
-		if seen[what] == 0 && !raceDetector {
+		if seen[what] == 0 && !testkit.Race {
 			t.Errorf("never: %s", what)
 		}
 	}

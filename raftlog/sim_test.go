@@ -320,7 +320,7 @@ func firstSeed() uint64 {
 func longSchedule(t *testing.T) {
 	t.Helper()
 	testkit.Slow(t)
-	if raceDetector {
+	if testkit.Race {
 		t.Skip("too long for the race detector")
 	}
 }
@@ -332,7 +332,7 @@ func withSeeds(t *testing.T, more int, test func(t *testing.T, first uint64, n i
 		return
 	}
 	test(t, firstSeed(), 1)
-	if !raceDetector {
+	if !testkit.Race {
 		t.Run("more seeds", func(t *testing.T) {
 			testkit.Slow(t)
 			test(t, firstSeed()+1, more)
@@ -347,7 +347,7 @@ func runSims(t *testing.T, nodes, more int, f faults) {
 
 // runSeeds runs n seeds and fails for every violation, harm and danger.
 func runSeeds(t *testing.T, nodes int, first uint64, n int, f faults) {
-	if raceDetector { // it makes a simulation ten to fifty times slower
+	if testkit.Race { // it makes a simulation ten to fifty times slower
 		n, f.lasting = 1, f.lasting/4
 	}
 	total := simResult{answers: map[string]int{}, seen: map[string]int{}}

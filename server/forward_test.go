@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/internal/certs/authority"
+	"ayder/internal/testkit"
 	"ayder/raftlog"
 )
 
@@ -14,21 +15,21 @@ func TestWhichLeaderIsTrusted(t *testing.T) {
 	authorities := map[string]*authority.Authority{}
 	for _, dir := range []string{ours, theirs} {
 		a, err := authority.Create(dir, 48*time.Hour, false)
-		must(t, err)
+		testkit.Must(t, err)
 		authorities[dir] = a
 	}
 	pair := func(dir, id string) *keyPair {
 		_, err := authorities[dir].Issue(authority.Node{
 			ID: id, Hosts: []string{"127.0.0.1"}, From: time.Now().Add(-time.Hour), Valid: 24 * time.Hour,
 		})
-		must(t, err)
+		testkit.Must(t, err)
 		p, err := loadKeyPair(authority.CertFile(dir, id), authority.KeyFile(dir, id))
-		must(t, err)
+		testkit.Must(t, err)
 		return p
 	}
 	own, member, stranger := pair(theirs, "shared"), pair(ours, "n1"), pair(theirs, "n1")
 	nodes, err := raftlog.LoadTLS(authority.CAFile(ours), member.certFile, member.keyFile, "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	s := &secrets{https: own, nodes: nodes}
 	for i, c := range []struct {
 		shown   *keyPair

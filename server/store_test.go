@@ -14,22 +14,15 @@ import (
 	"ayder/internal/testkit"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // storeOptions are for a store in an empty directory.
 func storeOptions(t *testing.T, args ...string) *Options {
 	t.Helper()
 	args = append([]string{"--segment-bytes=4MiB", "--body-bytes=64KiB", "--loops=1"}, args...)
 	c, err := config.Parse(args, func(string) string { return "" })
-	must(t, err)
+	testkit.Must(t, err)
 	o := &Options{Config: c, Logger: slog.New(slog.DiscardHandler), FS: aoftest.NewMemFS(1)}
 	_, err = settle(&o.Config, o.Logger)
-	must(t, err)
+	testkit.Must(t, err)
 	return o
 }
 
@@ -37,12 +30,12 @@ func storeOptions(t *testing.T, args ...string) *Options {
 func mustOpen(t *testing.T, o *Options) *store {
 	t.Helper()
 	st, err := openStore(o)
-	must(t, err)
+	testkit.Must(t, err)
 	return st
 }
 
 func TestSegmentsAreWholeBlocks(t *testing.T) {
-	must(t, mustOpen(t, storeOptions(t, "--body-bytes=1MiB", "--segment-bytes=4200001")).close())
+	testkit.Must(t, mustOpen(t, storeOptions(t, "--body-bytes=1MiB", "--segment-bytes=4200001")).close())
 }
 
 // While nothing is written, the loops are not asked for their state again and again.
@@ -111,7 +104,7 @@ func TestLastCheckpointSkipsNoBatch(t *testing.T) {
 	create(ended, "b")
 	staying.Flush()
 	disk[0].CompleteAll()
-	must(t, st.close())
+	testkit.Must(t, st.close())
 	st = mustOpen(t, o)
 	defer st.close()
 	if st.engine.Topic([]byte("b")) == nil {

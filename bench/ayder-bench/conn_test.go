@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 func TestOutstandingQueue(t *testing.T) {
@@ -26,19 +28,10 @@ func TestOutstandingQueue(t *testing.T) {
 }
 
 func TestQueueBugsPanic(t *testing.T) {
-	for name, f := range map[string]func(*conn){
-		"push": func(c *conn) { c.push(inFlight{}); c.push(inFlight{}) },
-		"pop":  func(c *conn) { c.pop() },
-	} {
-		func() {
-			defer func() {
-				if text, ok := recover().(string); !ok || !strings.HasPrefix(text, "bug:") {
-					t.Errorf("%s: panic %v", name, text)
-				}
-			}()
-			f(newConn(0, 1))
-		}()
-	}
+	c := newConn(0, 1)
+	testkit.MustPanic(t, "pop", func() { c.pop() })
+	c.push(inFlight{})
+	testkit.MustPanic(t, "push", func() { c.push(inFlight{}) })
 }
 
 func TestKeepOfItself(t *testing.T) {

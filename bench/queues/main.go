@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -81,20 +80,6 @@ func run(args []string, out io.Writer) (err error) {
 func quantile[T cmp.Ordered](values []T, q float64) T {
 	slices.Sort(values)
 	return values[int(q*float64(len(values)-1)+0.5)]
-}
-
-// call makes a request that must succeed, and decodes the answer into v unless that is nil.
-func call(c *testkit.Client, method, target, body string, v any) error {
-	r, err := c.Do(method, target, []byte(body))
-	switch {
-	case err != nil:
-		return err
-	case r.Status >= 300:
-		return fmt.Errorf("%s %s: %s", method, target, &r)
-	case v == nil:
-		return nil
-	}
-	return r.JSON(v)
 }
 
 // taken is the answer to a take.

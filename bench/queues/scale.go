@@ -88,7 +88,7 @@ func (t *trial) run(waiting int, ordered bool) error {
 		func() error { return t.fill(delayed, delayed+waiting+inFlight+takes+3, "") },
 		func() error { return t.restart("the topic alone", t.server.Stop) },
 		func() error { return t.memory("resident, the topic alone") },
-		func() error { return call(t.client, "PUT", scaleQueue, settings, nil) },
+		func() error { return t.client.Call("PUT", scaleQueue, []byte(settings), nil) },
 		func() error { return t.timed("first take, past all delayed messages", t.job) },
 		func() error { return t.hold(inFlight) },
 		func() error { return t.timeTakes(takes) },
@@ -103,7 +103,7 @@ func (t *trial) run(waiting int, ordered bool) error {
 		}
 	}
 	var d description
-	err := call(t.client, "GET", scaleQueue, "", &d)
+	err := t.client.Call("GET", scaleQueue, nil, &d)
 	t.note("waiting", "", float64(d.Waiting))
 	t.note("in flight", "", float64(d.InFlight))
 	t.note("delayed", "", float64(d.Delayed))
@@ -122,7 +122,7 @@ func (t *trial) fill(from, to int, query string) error {
 			fmt.Fprintf(&lines, `{"key":"%d","value":%s}`+"\n", from, payload)
 		}
 		target := "/broker/topics/jobs/produce-ndjson?envelope=1" + query
-		if err := call(t.client, "POST", target, lines.String(), nil); err != nil {
+		if err := t.client.Call("POST", target, []byte(lines.String()), nil); err != nil {
 			return err
 		}
 	}
@@ -138,14 +138,14 @@ func (t *trial) restart(after string, end func() error) error {
 }
 
 func (t *trial) take(limit int) (got taken, err error) {
-	if err = call(t.client, "POST", fmt.Sprint(scaleQueue, "/take?limit=", limit), "", &got); len(got.Messages) == 0 {
+	if err = t.client.Call("POST", fmt.Sprint(scaleQueue, "/take?limit=", limit), nil, &got); len(got.Messages) == 0 {
 		err = cmp.Or(err, errors.New("a take has found nothing"))
 	}
 	return got, err
 }
 
 func (t *trial) ack(got taken) error {
-	return call(t.client, "POST", scaleQueue+"/ack?receipt="+got.Messages[0].Receipt, "", nil)
+	return t.client.Call("POST", scaleQueue+"/ack?receipt="+got.Messages[0].Receipt, nil, nil)
 }
 
 func (t *trial) job() error {

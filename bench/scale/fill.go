@@ -71,17 +71,10 @@ func (t *trial) send(from, to int, r request) error {
 			return err
 		}
 		for range n {
-			if err := succeeded(c.Receive("POST")); err != nil {
+			if err := testkit.Succeeded(c.Receive("POST")); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
-}
-
-func succeeded(r testkit.Response, err error) error {
-	if err == nil && r.Status/100 != 2 {
-		return fmt.Errorf("the server answered %s", &r)
-	}
-	return err
 }

@@ -122,7 +122,7 @@ func (t *trial) get(target string) error {
 		return errRefused
 	}
 	_, err = io.Copy(io.Discard, r.Body)
-	return succeeded(testkit.Response{Status: r.StatusCode}, err)
+	return testkit.Succeeded(testkit.Response{Status: r.StatusCode}, err)
 }
 
 // beside reports the server's processor time per round of work, and the producer's longest wait in the median round
@@ -160,7 +160,7 @@ func longestWait(c *testkit.Client, work func() error) (longest time.Duration, _
 	target, body := produce(0)
 	for {
 		began := time.Now()
-		if err := succeeded(c.Post(target, []byte(body))); err != nil {
+		if err := testkit.Succeeded(c.Post(target, []byte(body))); err != nil {
 			return 0, err
 		}
 		longest = max(longest, time.Since(began))

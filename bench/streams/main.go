@@ -104,13 +104,17 @@ func (s *settings) startReference(dir string) (*proc.Server, error) {
 		return nil, err
 	}
 	server := &proc.Server{Process: p, Addr: testkit.Loopback + ":" + strconv.Itoa(port)}
-	return server, p.Await(context.Background(), func() bool {
+	err = p.Await(context.Background(), func() bool {
 		c, err := testkit.Dial(server.Addr)
 		if err == nil {
 			c.Close()
 		}
 		return err == nil
 	})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s", err, p.Log())
+	}
+	return server, nil
 }
 
 var message = []byte(strings.Repeat("x", 64))
@@ -123,13 +127,6 @@ func dial(addr string) (*testkit.Client, error) {
 		c.Header += "Content-Type: text/plain\r\n"
 	}
 	return c, err
-}
-
-func succeeded(r testkit.Response, err error) error {
-	if err == nil && r.Status/100 != 2 {
-		return errors.New(r.String())
-	}
-	return err
 }
 
 // writeAll sends one request to each of so many streams, over 64 connections and depth requests deep.
@@ -151,7 +148,7 @@ func writeAll(addr, method string, streams, depth int, body []byte) error {
 					requests = c.AppendRequest(requests, method, pathOf(next), body)
 				}
 				for errs[n] = c.Send(requests); sent > 0 && errs[n] == nil; sent-- {
-					errs[n] = succeeded(c.Receive(method))
+					errs[n] = testkit.Succeeded(c.Receive(method))
 				}
 			}
 		})

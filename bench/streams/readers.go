@@ -85,7 +85,7 @@ func (s *settings) deliver(server *proc.Server) (times []float64, memory float64
 			err = errors.Join(err, awaitLine(r, message))
 		}
 		times = append(times, ms(time.Since(began)))
-		if err = errors.Join(err, succeeded(writer.Receive("POST"))); err != nil {
+		if err = errors.Join(err, testkit.Succeeded(writer.Receive("POST"))); err != nil {
 			return nil, 0, err
 		}
 	}

@@ -18,12 +18,12 @@ func TestMessagesOfALostNewestSegmentAreMissing(t *testing.T) {
 	p := l.topic("orders", 1).Partition(0)
 	dir := t.TempDir()
 	log, err := aof.Open(aof.Options{Dir: dir, SegmentBytes: 1 << 20, FrameBytesMax: 128 << 10}, nil)
-	l.must(err)
+	testkit.Must(l, err)
 	thread := log.NewThread(aof.ThreadOptions{})
 	store := func() {
 		f, b := l.frames[len(l.frames)-1], record.NewBatch()
 		b.Load(&f.Header, f.Payload)
-		l.must(thread.Append([]*record.Batch{b}))
+		testkit.Must(l, thread.Append([]*record.Batch{b}))
 		thread.WaitDurable(b.Index)
 	}
 	store()
@@ -41,18 +41,18 @@ func TestMessagesOfALostNewestSegmentAreMissing(t *testing.T) {
 	})
 	var newest uint64
 	_, err = fmt.Sscanf(filepath.Base(segments[1]), "%d.aof", &newest)
-	l.must(err)
+	testkit.Must(l, err)
 	state := engine.EncodeCaptures([]*engine.Capture{l.e.Shard(0).Capture(), l.e.Shard(1).Capture()})
-	l.must(log.WriteCheckpoint(newest-1, state))
+	testkit.Must(l, log.WriteCheckpoint(newest-1, state))
 	thread.Close()
-	l.must(log.Close())
-	l.must(os.Remove(segments[1]))
+	testkit.Must(l, log.Close())
+	testkit.Must(l, os.Remove(segments[1]))
 
 	o, err := OpenOffline(dir)
-	l.must(err)
+	testkit.Must(l, err)
 	defer o.Close()
 	c, err := o.Contents(t.Context())
-	l.must(err)
+	testkit.Must(l, err)
 	held, _ := o.log.Stream(p.Stream())
 	if o.missing == "" || !c.Incomplete {
 		t.Errorf("the state has offsets up to %d, the log up to %d: nothing is missing, and a backup is complete",

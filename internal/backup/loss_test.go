@@ -8,6 +8,7 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // sampleLog is an engine with two shards, and the frames that it has applied.
@@ -17,19 +18,13 @@ type sampleLog struct {
 	frames []record.Frame
 }
 
-func (l *sampleLog) must(err error) {
-	if l.Helper(); err != nil {
-		l.Fatal(err)
-	}
-}
-
 func (l *sampleLog) commit(shard int, fill func(*engine.Shard, *record.Batch) error) {
 	l.Helper()
 	b := record.NewBatch()
-	l.must(fill(l.e.Shard(shard), b))
+	testkit.Must(l, fill(l.e.Shard(shard), b))
 	f, err := record.ReadFrame(bytes.Clone(b.Seal(record.Header{Index: uint64(len(l.frames) + 1), Term: 1}, 1)), 1)
-	l.must(err)
-	l.must(l.e.Shard(shard).Apply(f))
+	testkit.Must(l, err)
+	testkit.Must(l, l.e.Shard(shard).Apply(f))
 	l.frames = append(l.frames, f)
 }
 
@@ -87,11 +82,11 @@ func (l *sampleLog) readFirst(pipe *engine.Pipeline, out *engine.Partition) {
 func (l *sampleLog) cut(index int, checkpoint ...*engine.Capture) (e *engine.Engine, lost []string) {
 	l.Helper()
 	report, err := newLossReport(uint64(index), engine.EncodeCaptures(checkpoint))
-	l.must(err)
-	l.must(report.finish(nil, uint64(len(l.frames)), true))
+	testkit.Must(l, err)
+	testkit.Must(l, report.finish(nil, uint64(len(l.frames)), true))
 	state := engine.EncodeCaptures([]*engine.Capture{report.state.Shard(0).Capture()})
 	e, err = restoreEngine(engine.Config{Shards: 2}, state)
-	l.must(err)
+	testkit.Must(l, err)
 	return e, report.lost
 }
 

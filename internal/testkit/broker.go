@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 )
@@ -42,40 +43,49 @@ type Page struct {
 
 // Produce appends body to a partition of topic.
 func (c *Client) Produce(topic string, partition int, body []byte) (a Append, err error) {
-	err = c.call(fmt.Sprintf("/broker/topics/%s/produce?partition=%d", topic, partition), body, &a)
+	err = c.Call("POST", fmt.Sprintf("/broker/topics/%s/produce?partition=%d", topic, partition), body, &a)
 	return a, err
 }
 
 // ProduceLines appends every line of body to a partition of topic.
 func (c *Client) ProduceLines(topic string, partition int, body []byte) (a Append, err error) {
-	err = c.call(fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d", topic, partition), body, &a)
+	err = c.Call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d", topic, partition), body, &a)
 	return a, err
 }
 
 // CreateTopic makes a topic; one that exists with the same settings is fine.
 func (c *Client) CreateTopic(topic string, partitions int) error {
 	var a struct{}
-	return c.call("/broker/topics", fmt.Appendf(nil, `{"name":%q,"partitions":%d}`, topic, partitions), &a)
+	return c.Call("POST", "/broker/topics", fmt.Appendf(nil, `{"name":%q,"partitions":%d}`, topic, partitions), &a)
 }
 
 // Commit stores a group's offset.
 func (c *Client) Commit(topic, group string, partition int, offset uint64) error {
 	var a struct{}
 	body := fmt.Appendf(nil, `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`, topic, group, partition, offset)
-	return c.call("/broker/commit", body, &a)
+	return c.Call("POST", "/broker/commit", body, &a)
 }
 
-// call posts a body and decodes the answer. Anything but success is an error here that shows the answer; a test that
-// expects a refusal uses Do. The types hold what the contract promises of an answer and ignore the rest.
-func (c *Client) call(target string, body []byte, v any) error {
-	r, err := c.Post(target, body)
-	if err != nil {
-		return err
+// Call makes a request, and decodes the answer into v unless that is nil. Anything but success is an error that shows
+// the answer; a test that expects a refusal uses Do. The types here hold what the contract promises of an answer and
+// ignore the rest.
+func (c *Client) Call(method, target string, body []byte, v any) error {
+	r, err := c.Do(method, target, body)
+	if err := Succeeded(r, err); err != nil {
+		return fmt.Errorf("%s %.200s: %w", method, target, err)
 	}
-	if r.Status/100 != 2 {
-		return fmt.Errorf("POST %.200s: %s", target, r.String())
+	if v == nil {
+		return nil
 	}
 	return r.JSON(v)
+}
+
+// Succeeded turns a response other than 2xx into an error.
+func Succeeded(r Response, err error) error {
+	if err == nil && r.Status/100 != 2 {
+		return errors.New(r.String())
+	}
+	return err
 }
 
 // Consume reads the page that starts at offset. more is appended to the query, "&limit=10".

@@ -63,6 +63,18 @@ func Must(tb testing.TB, err error) {
 	}
 }
 
+// MustPanic calls f, which must panic with a text that says that this is a bug.
+func MustPanic(tb testing.TB, what string, f func()) {
+	tb.Helper()
+	defer func() {
+		tb.Helper()
+		if p := recover(); !strings.HasPrefix(fmt.Sprint(p), "bug:") {
+			tb.Errorf("%s: panic %v, want one that starts with bug:", what, p)
+		}
+	}()
+	f()
+}
+
 // Counted is a message of at least size bytes, which follow from its number.
 func Counted(number, size int) []byte {
 	b := fmt.Appendf(nil, "message %d ", number)

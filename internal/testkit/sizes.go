@@ -44,3 +44,11 @@ func RunAtOnce(n int) {
 		_ = f.Value.Set(strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))) // it takes any number
 	}
 }
+
+// Bulky keeps a test of megabytes, or of thousands of requests, out of the race detector's run, which has -short.
+func Bulky(tb testing.TB) {
+	tb.Helper()
+	if testing.Short() {
+		tb.Skip("too many bytes or requests for a short run")
+	}
+}

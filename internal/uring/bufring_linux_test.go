@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/internal/testkit"
 )
 
 func armRecv(r *Ring, fd int, b *BufRing, c *results) {
@@ -232,7 +234,7 @@ func TestReceiveAndPutAllocateNothing(t *testing.T) {
 		if _, err := unix.Write(peer, text); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.Wait(hangGuard); err != nil {
+		if err := r.Wait(testkit.HangGuard); err != nil {
 			t.Fatal(err)
 		}
 		r.Dispatch()

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/internal/testkit"
 )
 
 // The suite runs over whichever implementation is built in:
@@ -16,9 +18,6 @@ import (
 //	go test -tags giouring -ldflags=-checklinkname=0 ./internal/uring/
 //
 // It needs a kernel that allows io_uring and skips, with Probe's reason, where there is none.
-
-// hangGuard fails a test that would wait for ever; nothing depends on it otherwise.
-const hangGuard = 60 * time.Second
 
 func needRing(t testing.TB) {
 	t.Helper()
@@ -51,7 +50,7 @@ func closeRing(t testing.TB, r *Ring) {
 // turn waits and dispatches until done reports true.
 func turn(t testing.TB, r *Ring, done func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(hangGuard)
+	deadline := time.Now().Add(testkit.HangGuard)
 	for !done() {
 		if err := r.Wait(time.Second); err != nil {
 			t.Fatal(err)

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/internal/testkit"
 )
 
 func TestNopRoundTrip(t *testing.T) {
@@ -63,7 +64,7 @@ func TestDispatchByKind(t *testing.T) {
 	s.PrepNop()
 	seen := 0
 	for seen < kindsMax+1 {
-		if err := r.Wait(hangGuard); err != nil {
+		if err := r.Wait(testkit.HangGuard); err != nil {
 			t.Fatal(err)
 		}
 		seen += r.Dispatch()
@@ -73,20 +74,7 @@ func TestDispatchByKind(t *testing.T) {
 			t.Errorf("kind %d got %d", i, got[i])
 		}
 	}
-	mustPanic(t, "a kind too many", func() { r.Handle(func(uint64, int32, uint32) {}) })
-}
-
-func mustPanic(t *testing.T, what string, fn func()) {
-	t.Helper()
-	defer func() {
-		t.Helper()
-		if p := recover(); p == nil {
-			t.Errorf("%s: no panic", what)
-		} else if s, ok := p.(string); !ok || !strings.HasPrefix(s, "bug:") {
-			t.Errorf("%s: panic %v", what, p)
-		}
-	}()
-	fn()
+	testkit.MustPanic(t, "a kind too many", func() { r.Handle(func(uint64, int32, uint32) {}) })
 }
 
 func TestCompletionOfUnknownKindIsABug(t *testing.T) {
@@ -94,10 +82,10 @@ func TestCompletionOfUnknownKindIsABug(t *testing.T) {
 	s := r.SQE()
 	s.PrepNop()
 	s.UserData = Kind(7).UserData(0)
-	if err := r.Wait(hangGuard); err != nil {
+	if err := r.Wait(testkit.HangGuard); err != nil {
 		t.Fatal(err)
 	}
-	mustPanic(t, "kind 7", func() { r.Dispatch() })
+	testkit.MustPanic(t, "kind 7", func() { r.Dispatch() })
 	r.dispatching = false // so that the ring can be closed
 }
 
@@ -106,8 +94,8 @@ func TestHandlersMayNotDispatchOrClose(t *testing.T) {
 	calls := 0
 	k := r.Handle(func(uint64, int32, uint32) {
 		calls++
-		mustPanic(t, "dispatch", func() { r.Dispatch() })
-		mustPanic(t, "close", func() { _ = r.Close() })
+		testkit.MustPanic(t, "dispatch", func() { r.Dispatch() })
+		testkit.MustPanic(t, "close", func() { _ = r.Close() })
 	})
 	s := r.SQE()
 	s.PrepNop()
@@ -132,7 +120,7 @@ func TestDispatchEnds(t *testing.T) {
 	})
 	next()
 	for range 10 {
-		if err := r.Wait(hangGuard); err != nil {
+		if err := r.Wait(testkit.HangGuard); err != nil {
 			t.Fatal(err)
 		}
 		if n := r.Dispatch(); n != 1 {
@@ -330,7 +318,7 @@ func TestSubmitCollects(t *testing.T) {
 	if _, err := unix.Write(b, []byte{1}); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(hangGuard); len(c.all) == 0; {
+	for end := time.Now().Add(testkit.HangGuard); len(c.all) == 0; {
 		if err := r.Submit(); err != nil {
 			t.Fatal(err)
 		}
@@ -387,7 +375,7 @@ func TestEverySetup(t *testing.T) {
 func submitOnly(t *testing.T, r *Ring, c *results, n int) {
 	t.Helper()
 	queueNops(r, c.kind, 0, n)
-	for end := time.Now().Add(hangGuard); len(c.all) < n; {
+	for end := time.Now().Add(testkit.HangGuard); len(c.all) < n; {
 		if err := r.Submit(); err != nil {
 			t.Fatal(err)
 		}
@@ -443,8 +431,8 @@ func TestClose(t *testing.T) {
 	if r.descriptor() != -1 {
 		t.Errorf("descriptor %d", r.descriptor())
 	}
-	mustPanic(t, "dispatch", func() { r.Dispatch() })
-	mustPanic(t, "an entry", func() { r.SQE() })
+	testkit.MustPanic(t, "dispatch", func() { r.Dispatch() })
+	testkit.MustPanic(t, "an entry", func() { r.SQE() })
 }
 
 // Close with everything in flight that never ends by itself: it returns, and sockets are let go of, which the other
@@ -473,7 +461,7 @@ func TestCloseCancels(t *testing.T) {
 	}
 	for _, peer := range peers {
 		fds := []unix.PollFd{{Fd: int32(peer), Events: unix.POLLIN}}
-		if n, err := unix.Poll(fds, int(hangGuard/time.Millisecond)); n != 1 || err != nil {
+		if n, err := unix.Poll(fds, int(testkit.HangGuard/time.Millisecond)); n != 1 || err != nil {
 			t.Errorf("the kernel keeps the socket: %d, %v", n, err)
 		}
 	}

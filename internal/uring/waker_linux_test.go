@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/internal/testkit"
 )
 
 // 10,000 wake-ups from many goroutines: after the last one, the function has seen everything done before it.
@@ -202,7 +204,7 @@ func TestWakeAllocatesNothing(t *testing.T) {
 	}
 	n := testing.AllocsPerRun(100, func() {
 		w.Wake()
-		if err := r.Wait(hangGuard); err != nil {
+		if err := r.Wait(testkit.HangGuard); err != nil {
 			t.Fatal(err)
 		}
 		r.Dispatch()

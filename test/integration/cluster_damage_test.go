@@ -90,7 +90,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name == "stopped" { // one of the two is enough for the race detector
-				writesMuch(t)
+				testkit.Bulky(t)
 			}
 			c := startWithSlabs(t, 2)
 			n := c.Follower()
@@ -108,7 +108,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 // All restart, and one or two of them are damaged.
 func TestDamagedNodesAmongRestartingOnes(t *testing.T) {
 	testkit.Slow(t)
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	for damaged := 1; damaged <= 2; damaged++ {
 		t.Run(fmt.Sprint(damaged), func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestDamagedNodesAmongRestartingOnes(t *testing.T) {
 // Two are damaged, and the third lacks what they had confirmed. Nobody leads, and each says why.
 func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 	testkit.Slow(t)
-	writesMuch(t)
+	testkit.Bulky(t)
 	c := startWithSlabs(t, 2)
 	late := c.Follower()
 	c.powerCut(late)
@@ -149,7 +149,7 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 // On a full disk, the segment that ends at the older checkpoint may be reclaimed when only one entry follows. If the
 // newer checkpoint is lost then, the log opens, but lacks the entry that Raft starts from.
 func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
-	writesMuch(t)
+	testkit.Bulky(t)
 	c := startWithSlabs(t, 1)
 	n := c.Follower()
 	s := c.Machine(n)
@@ -179,7 +179,7 @@ func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
 // others, and a read that comes before it has noticed is told of the damage.
 func TestAFollowerNeverShowsItsDamage(t *testing.T) {
 	testkit.Slow(t)
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	for part, number := range map[string]int{"a full segment": 5, "the newest part": slabsPerSegment + 3} {
 		t.Run(part, func(t *testing.T) {

@@ -27,7 +27,7 @@ func TestLeaderLosesPowerUnderLoad(t *testing.T) {
 }
 
 func TestFollowerCatchesUp(t *testing.T) {
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
 	early := c.more("early", nil, 10)

@@ -101,11 +101,3 @@ func mustPassCheck(t *testing.T, s *servertest.Server) {
 		t.Errorf("check of %s: %v\n%s", s.Addr, err, &out)
 	}
 }
-
-// writesMuch skips a test under -short, which is for the race detector: that finds nothing in sheer bytes.
-func writesMuch(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("writes much data")
-	}
-}

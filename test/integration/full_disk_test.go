@@ -94,7 +94,7 @@ func TestWayOutOfADiskFullOfOldValues(t *testing.T) {
 
 // A pipeline lets go of deleted messages with its next step, and on a full disk there is none.
 func TestWayOutOfADiskThatAPipelineHolds(t *testing.T) {
-	writesMuch(t)
+	testkit.Bulky(t)
 	_, u := startOnDisk(t, oneLoop, smallDisk)
 	p := &pipetest.Driver{TB: t, Do: u.Ask}
 	p.CountByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
@@ -111,7 +111,7 @@ func TestWayOutOfADiskThatAPipelineHolds(t *testing.T) {
 
 func TestFullDiskOfAFollower(t *testing.T) {
 	testkit.Slow(t)
-	writesMuch(t)
+	testkit.Bulky(t)
 	c, u := startOnDisks(t, noLimit, noLimit, smallDisk)
 	small := c.Nodes[2]
 	overfill(u)
@@ -122,7 +122,7 @@ func TestFullDiskOfAFollower(t *testing.T) {
 
 func TestFullDiskOfTheLeader(t *testing.T) {
 	testkit.Slow(t)
-	writesMuch(t)
+	testkit.Bulky(t)
 	c, u := startOnDisks(t, smallDisk, noLimit, noLimit)
 	small := c.Nodes[0]
 	overfill(u)
@@ -138,7 +138,7 @@ func TestFullDiskOfTheLeader(t *testing.T) {
 
 func TestWayOutOfFullDisksEverywhere(t *testing.T) {
 	testkit.Slow(t)
-	writesMuch(t)
+	testkit.Bulky(t)
 	c, u := startOnDisks(t, nodeDisk, nodeDisk, nodeDisk)
 	u.FillTopic("a")
 	u.Commit(func() string { return c.Leader().Addr() }, 1<<20)
@@ -166,7 +166,7 @@ func TestWayOutOfFullFollowers(t *testing.T) {
 // The deletion comes after entries that the follower has no room for.
 func TestWayOutOfOneFullFollower(t *testing.T) {
 	testkit.Slow(t)
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	const discarding = "discarding this node's log"
 	for _, restart := range []bool{false, true} {

@@ -47,7 +47,7 @@ func TestManyLoopsShareTwoSpares(t *testing.T) {
 func TestManyMessagesInOnePartition(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	writesMuch(t)
+	testkit.Bulky(t)
 	const lines = 100_000
 	count := testkit.BriefOrLong(lines, 5*lines)
 	s := startSingle(t, servertest.Options{Args: []string{"--segment-bytes=16MiB", "--body-bytes=4MiB"}})
@@ -81,7 +81,7 @@ func mustReadNumbers(t *testing.T, c *testkit.Client, count int) {
 // checkpoint covers; the page that needs the damaged message is an error that says so, and
 // everything else continues.
 func TestDamageInAnOldSegmentIsNeverServed(t *testing.T) {
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	const count, size = 40, 500_000
 	s := startSingle(t, servertest.Options{})

@@ -107,7 +107,7 @@ func (s *single) halveLog(method, target, body string) {
 
 // The steps since the last state are read again after a restart, so their deleted messages stay on the disk.
 func TestPipelineCountsWhatWasDeletedBehindIt(t *testing.T) {
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	s := startSingle(t, servertest.Options{Args: []string{"--loops=1"}})
 	p := &pipetest.Driver{TB: t, Do: s.do}

@@ -90,7 +90,7 @@ func mustHaveFrom(t *testing.T, s *servertest.Server, topic string, floor, end i
 
 // Keys are written again and again, so their earlier values are dead.
 func TestSpaceOfKeysComesBack(t *testing.T) {
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	const keys, rounds = 40, 10
 	s := servertest.Start(t, oneLoop)
@@ -129,7 +129,7 @@ func TestSpaceOfKeysComesBack(t *testing.T) {
 // One topic is cut, and the other one is kept whole. The segments, which have both, are rewritten, while the server
 // loses power again and again.
 func TestSpaceComesBack(t *testing.T) {
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	const step = 150
 	cuts := testkit.BriefOrLong(1, 4)
@@ -163,7 +163,7 @@ func TestSpaceComesBack(t *testing.T) {
 // In a cluster every node gives its own space back. One that was away meanwhile gets files, rewritten ones among them.
 func TestSpaceComesBackInACluster(t *testing.T) {
 	testkit.Slow(t)
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
 	// Every segment has messages of both topics.
@@ -216,7 +216,7 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 // A topic has far more than it may keep. What the directory occupies falls to what is kept and a little, reads continue
 // right at the floor, and so it is after a restart.
 func TestDiskUseFollowsMaxBytes(t *testing.T) {
-	writesMuch(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	const segment = 4 << 20
 	mebibytes, most := testkit.BriefOrLong(32, 96), testkit.BriefOrLong[uint64](6<<20, 16<<20)

@@ -81,7 +81,7 @@ func (r *round) put(key place, value []byte) (index uint64) {
 
 func (r *round) change(method, target string, body []byte) (index uint64) {
 	var a testkit.Append
-	r.need(r.server.call(method, target, body, &a), "server", "refuses a write")
+	r.need(r.server.Call(method, target, body, &a), "server", "refuses a write")
 	return a.BatchID
 }
 

@@ -87,7 +87,7 @@ type contents struct {
 func (n *node) contents() (contents, error) {
 	c := contents{map[string]bool{}, map[place]sum{}}
 	var list struct{ Topics []struct{ Topic string } }
-	if err := n.call("GET", "/broker/topics", nil, &list); err != nil {
+	if err := n.Call("GET", "/broker/topics", nil, &list); err != nil {
 		return c, err
 	}
 	for _, t := range list.Topics {
@@ -120,7 +120,7 @@ func (n *node) spans(topic string) ([]span, error) {
 	var t struct {
 		List []span `json:"partition_list"`
 	}
-	err := n.call("GET", "/broker/topics/"+topic, nil, &t)
+	err := n.Call("GET", "/broker/topics/"+topic, nil, &t)
 	return t.List, err
 }
 
@@ -133,15 +133,4 @@ func (n *node) readTopic(topic string, into map[place]sum) error {
 		})
 	}
 	return err
-}
-
-func (n *node) call(method, target string, body []byte, answer any) error {
-	a, err := n.Do(method, target, body)
-	if err != nil {
-		return err
-	}
-	if a.Status/100 != 2 {
-		return fmt.Errorf("%s %s: %s", method, target, a.String())
-	}
-	return a.JSON(answer)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -37,17 +36,6 @@ func redirect(address *string, behind string) http.HandlerFunc {
 		w.Header().Set("Location", "http://"+*address+r.URL.RequestURI()+behind)
 		w.WriteHeader(307)
 	}
-}
-
-// silent is an address where nothing listens.
-func silent(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
-	return l.Addr().String()
 }
 
 func TestAnswersAreJudged(t *testing.T) {
@@ -88,7 +76,7 @@ func TestAnswersAreJudged(t *testing.T) {
 		caller.close()
 	}
 	caller := newCaller(testkit.Dial, &audit.Faults{})
-	if _, got := caller.ask(silent(t), "POST", "/", nil); got != outcomeRefused {
+	if _, got := caller.ask(testkit.MustFreeAddr(t), "POST", "/", nil); got != outcomeRefused {
 		t.Errorf("nobody there: %s", got)
 	}
 }

@@ -150,7 +150,7 @@ func (s step) cut(node, count int) (links []link) {
 	return across(append([]int{node}, others[:side-1]...), others[side-1:], true, true)
 }
 
-func without(list []int, x int) (rest []int) {
+func without[T comparable](list []T, x T) (rest []T) {
 	for _, v := range list {
 		if v != x {
 			rest = append(rest, v)

@@ -58,7 +58,7 @@ func newTrial(o options, out io.Writer) (r *trial, err error) {
 	if wantedSlow {
 		if r.disks, err = throttle.New(o.Dir, o.nodes); err != nil {
 			fmt.Fprintln(out, "no slow disks:", err)
-			processes = drop(processes, faultSlow)
+			processes = without(processes, faultSlow)
 		}
 	}
 	if r.cluster, err = newTestbed(&r.options, r.network, r.disks, r.faults); err != nil {
@@ -73,15 +73,6 @@ func newTrial(o options, out io.Writer) (r *trial, err error) {
 	r.world = newWorld(o.seed, r.cluster.Addrs(), operations, pause, r.faults)
 	r.keys, r.unwatch = newKVWorld(r.world), make(chan struct{})
 	return r, nil
-}
-
-func drop(kinds []faultKind, k faultKind) (rest []faultKind) {
-	for _, x := range kinds {
-		if x != k {
-			rest = append(rest, x)
-		}
-	}
-	return rest
 }
 
 // run is the trial.

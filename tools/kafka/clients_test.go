@@ -160,12 +160,12 @@ func TestGroups(t *testing.T) {
 
 func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string) {
 	const partitions = 6
-	must(t, s.Connect(t).CreateTopic(name, partitions))
+	testkit.Must(t, s.Connect(t).CreateTopic(name, partitions))
 	admin, rounds := kadm.NewClient(connect(t, []string{addr})), 0
 	var members []*proc.Process
 	start := func() {
 		p, err := proc.Spawn(proc.Command{Argv: argv, Env: os.Environ()})
-		must(t, err)
+		testkit.Must(t, err)
 		members = append(members, p)
 		t.Cleanup(func() {
 			if _ = p.Kill(); t.Failed() {
@@ -186,7 +186,7 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 		t.Helper()
 		testkit.Eventually(t, fmt.Sprint("the group is stable with ", size), func() bool {
 			groups, err := admin.DescribeGroups(t.Context(), name)
-			must(t, err)
+			testkit.Must(t, err)
 			g := groups[name]
 			return g.State == "Stable" && len(g.Members) == size && len(g.AssignedPartitions()[name]) == partitions &&
 				!slices.ContainsFunc(g.Members, func(m kadm.DescribedGroupMember) bool {
@@ -197,15 +197,15 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 		http := s.Connect(t)
 		for p := range partitions {
 			_, err := http.Produce(name, p, fmt.Append(nil, rounds*partitions+p))
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		rounds++
 		testkit.Eventually(t, "HTTP shows that all is committed", func() bool {
 			for p := range partitions {
 				var page testkit.Page
 				r, err := http.Get(fmt.Sprintf("/broker/consume/%s/%[1]s/%d", name, p))
-				must(t, err)
-				if must(t, r.JSON(&page)); page.Committed != uint64(rounds) || readers((rounds-1)*partitions+p) == 0 {
+				testkit.Must(t, err)
+				if testkit.Must(t, r.JSON(&page)); page.Committed != uint64(rounds) || readers((rounds-1)*partitions+p) == 0 {
 					return false
 				}
 			}
@@ -216,7 +216,7 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 		start()
 	}
 	settle(3)
-	must(t, members[0].Kill())
+	testkit.Must(t, members[0].Kill())
 	settle(2)
 	start()
 	settle(3)

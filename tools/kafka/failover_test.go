@@ -46,7 +46,7 @@ func (c *brokers) killLeaders(done, allowed *atomic.Int64, total int64) {
 		if !testkit.Within(patience, func() bool { return done.Load() >= (2*k+1)*total/(2*kills) }) {
 			c.t.Fatalf("it stands at %d of %d after %d kills", done.Load(), total, k)
 		}
-		must(c.t, leader.Server.Kill())
+		testkit.Must(c.t, leader.Server.Kill())
 		c.t.Logf("%s killed at %d", leader.ID, done.Load())
 		c.Start(leader)
 	}
@@ -76,7 +76,7 @@ func (c *brokers) readAll(topic string, visit func(r *kgo.Record, n int64)) {
 	defer cancel()
 	for left > 0 {
 		fetches := reader.PollFetches(ctx)
-		must(c.t, fetches.Err())
+		testkit.Must(c.t, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) {
 			visit(r, int64(binary.BigEndian.Uint64(r.Value)))
 			left--
@@ -90,8 +90,8 @@ func TestLeadersAreKilled(t *testing.T) {
 	producer := connect(t, c.addrs,
 		append(eager, kgo.StopProducerOnDataLossDetected(), kgo.MaxBufferedRecords(5000))...)
 	created, err := kadm.NewClient(producer).CreateTopics(t.Context(), partitions, 3, nil, "from", "to")
-	must(t, err)
-	must(t, created.Error())
+	testkit.Must(t, err)
+	testkit.Must(t, created.Error())
 	var done, allowed atomic.Int64
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())

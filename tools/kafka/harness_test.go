@@ -26,18 +26,11 @@ func TestMain(m *testing.M) {
 	os.Exit(proc.Main(m))
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // installed returns the directory that install.sh has made for something, or skips the test.
 func installed(t *testing.T, what string) string {
 	t.Helper()
 	dir, err := filepath.Abs(filepath.Join("..", "..", "bin", "kafka", what))
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := os.Stat(dir); err != nil {
 		t.Skipf("%s is not installed: run tools/kafka/install.sh", what)
 	}
@@ -46,8 +39,7 @@ func installed(t *testing.T, what string) string {
 
 // withListener adds a listener for Kafka's clients to o, and returns its address.
 func withListener(t testing.TB, o proc.Options) (proc.Options, string) {
-	addr, err := testkit.FreeAddr()
-	must(t, err)
+	addr := testkit.MustFreeAddr(t)
 	o.Args = append([]string{"--kafka-listen", addr, "--segment-bytes", "32MiB"}, o.Args...)
 	o.DefaultSizes = true
 	return o, addr
@@ -61,7 +53,7 @@ func run(t testing.TB) (*proc.Server, string) {
 func connect(t testing.TB, addrs []string, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(addrs...))...)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(c.Close)
 	return c
 }

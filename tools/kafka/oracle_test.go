@@ -43,16 +43,16 @@ func TestAgainstKafka(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	specs, err := peers.Kafka(installed(t, "broker"), dir, 1)
-	must(t, err)
+	testkit.Must(t, err)
 	file := filepath.Join(dir, "n1.properties")
 	properties, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	properties = append(properties, "offsets.topic.replication.factor=1\noffsets.topic.num.partitions=1\n"...)
-	must(t, os.WriteFile(file, properties, 0o600))
+	testkit.Must(t, os.WriteFile(file, properties, 0o600))
 	specs[0].Env = append(specs[0].Env, "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1")
 	real, err := peers.StartAll(t.Context(), specs, dir)
-	must(t, err)
-	t.Cleanup(func() { must(t, peers.KillAll(real)) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, peers.KillAll(real)) })
 	o, addr := withListener(t, proc.Options{Args: []string{"--partitions", "1"}})
 	proc.Run(t, o)
 
@@ -87,9 +87,9 @@ type script struct {
 
 func play(t *testing.T, addr string, now int64) map[string]string {
 	conn, err := net.Dial("tcp", addr)
-	must(t, err)
+	testkit.Must(t, err)
 	defer conn.Close()
-	must(t, conn.SetDeadline(time.Now().Add(patience)))
+	testkit.Must(t, conn.SetDeadline(time.Now().Add(patience)))
 	s := &script{t, conn, now, map[string]string{}}
 	s.topics()
 	s.records()
@@ -104,20 +104,20 @@ func play(t *testing.T, addr string, now int64) map[string]string {
 func (s *script) request(key kmsg.Key, version int16, format string, args ...any) kmsg.Request {
 	req := key.Request()
 	req.SetVersion(version)
-	must(s.t, json.Unmarshal(fmt.Appendf(nil, format, args...), req))
+	testkit.Must(s.t, json.Unmarshal(fmt.Appendf(nil, format, args...), req))
 	return req
 }
 
 func (s *script) exchange(req kmsg.Request) kmsg.Response {
 	_, err := s.conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("oracle")).AppendRequest(nil, req, 1))
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	var size int32
 	if err := binary.Read(s.conn, binary.BigEndian, &size); err != nil {
 		s.t.Fatalf("%s: no answer to %T%+[2]v: %v", s.conn.RemoteAddr(), req, err)
 	}
 	b := make([]byte, size)
 	_, err = io.ReadFull(s.conn, b)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	resp := req.ResponseKind()
 	if req.Key() == int16(kmsg.ApiVersions) && b[5] != 0 {
 		resp.SetVersion(0)
@@ -125,18 +125,18 @@ func (s *script) exchange(req kmsg.Request) kmsg.Response {
 	if b = b[4:]; resp.IsFlexible() && req.Key() != int16(kmsg.ApiVersions) {
 		b = b[1:]
 	}
-	must(s.t, resp.ReadFrom(b))
+	testkit.Must(s.t, resp.ReadFrom(b))
 	return resp
 }
 
 // note flattens an answer into fields.
 func (s *script) note(step string, answer any) {
 	text, err := json.Marshal(answer)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	d := json.NewDecoder(strings.NewReader(string(text)))
 	d.UseNumber()
 	var tree any
-	must(s.t, d.Decode(&tree))
+	testkit.Must(s.t, d.Decode(&tree))
 	var walk func(path string, v any)
 	walk = func(path string, v any) {
 		switch v := v.(type) {
@@ -245,7 +245,7 @@ func (s *script) batch(change func(*kmsg.RecordBatch), records ...kmsg.Record) [
 
 func (s *script) produce(step string, version int16, acks int, topic string, partition int, batch []byte) {
 	records, err := json.Marshal(batch)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	s.ask(step, kmsg.Produce, version, `{"Acks":%d,"TimeoutMillis":30000,"Topics":[{"Topic":%q,"Partitions":[`+
 		`{"Partition":%d,"Records":%s}]}]}`, acks, topic, partition, records)
 }
@@ -259,11 +259,11 @@ func (s *script) fetch(step string, version int16, topic string, partition int, 
 	p := &resp.Topics[0].Partitions[0]
 	for data := p.RecordBatches; len(data) > 0; {
 		var b kmsg.RecordBatch
-		must(s.t, b.ReadFrom(data))
+		testkit.Must(s.t, b.ReadFrom(data))
 		for data = data[12+b.Length:]; len(b.Records) > 0; {
 			size, n := binary.Varint(b.Records)
 			var r kmsg.Record
-			must(s.t, r.ReadFrom(b.Records[:n+int(size)]))
+			testkit.Must(s.t, r.ReadFrom(b.Records[:n+int(size)]))
 			b.Records = b.Records[n+int(size):]
 			if at := b.FirstOffset + int64(r.OffsetDelta); at >= offset {
 				s.note(fmt.Sprint(step, ", record ", at), map[string]any{
@@ -356,7 +356,7 @@ func (s *script) offsets() {
 
 func (s *script) group() {
 	subscription, err := json.Marshal((&kmsg.ConsumerMemberMetadata{Topics: []string{"t"}}).AppendTo(nil))
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	join := func(step, member string, sessionMs int, protocol string) string {
 		return s.ask(step, kmsg.JoinGroup, 9, `{"Group":"g","MemberID":%q,"SessionTimeoutMillis":%d,`+
 			`"RebalanceTimeoutMillis":60000,"ProtocolType":"consumer","Protocols":[{"Name":%q,"Metadata":%s}]}`,

@@ -93,17 +93,23 @@ func (ca *CA) Secure(nodes ...*cluster.Node) {
 	}
 }
 
-// Post sends a request with the dev token over a connection of its own, trusting only this authority. It follows no
-// redirect.
-func (ca *CA) Post(url, body string) testkit.Response {
+// Pool has the authority's certificate, as its file is now.
+func (ca *CA) Pool() *x509.CertPool {
 	ca.tb.Helper()
 	text, err := os.ReadFile(ca.File())
 	testkit.Must(ca.tb, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(text)
+	return roots
+}
+
+// Post sends a request with the dev token over a connection of its own, trusting only this authority. It follows no
+// redirect.
+func (ca *CA) Post(url, body string) testkit.Response {
+	ca.tb.Helper()
 	client := &http.Client{
 		Timeout:       testkit.HangGuard,
-		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true},
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	request, err := http.NewRequest("POST", url, strings.NewReader(body))
@@ -112,7 +118,7 @@ func (ca *CA) Post(url, body string) testkit.Response {
 	r, err := client.Do(request)
 	testkit.Must(ca.tb, err)
 	defer r.Body.Close()
-	text, err = io.ReadAll(r.Body)
+	text, err := io.ReadAll(r.Body)
 	testkit.Must(ca.tb, err)
 	return testkit.Response{Proto: r.Proto, Status: r.StatusCode, Header: map[string][]string(r.Header), Body: text}
 }

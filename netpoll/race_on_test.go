@@ -1,6 +1,0 @@
-//go:build race
-
-package netpoll
-
-// raceDetector tells that the detector is built in; it allocates.
-const raceDetector = true
