@@ -25,11 +25,7 @@ func (f *fixture) send(path, body string, status int, header ...string) map[stri
 	if len(header) == 0 {
 		header = []string{"Content-Type", cloudType}
 	}
-	got, m := f.call("POST", "/cloudevents/"+path, body, header...)
-	if got != status {
-		f.t.Fatalf("POST %s %.200s: %d %v", path, body, got, m)
-	}
-	return m
+	return f.expect(status, "POST", "/cloudevents/"+path, body, header...)
 }
 
 func (f *fixture) sendBatch(path, body string, status int) map[string]any {

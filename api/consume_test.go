@@ -31,9 +31,7 @@ func (f *fixture) sections(sizes ...int) (values []string) {
 			values = append(values, v)
 			body.WriteString(v + "\n")
 		}
-		if status, m := f.call("POST", "/broker/topics/t/produce-ndjson?partition=0", body.String()); status != 200 {
-			f.t.Fatal(status, m)
-		}
+		f.expect(200, "POST", "/broker/topics/t/produce-ndjson?partition=0", body.String())
 		f.call("POST", "/broker/topics/t/produce?partition=1", "elsewhere")
 	}
 	return values

@@ -146,7 +146,7 @@ func TestFollowedStreamHasTimeLeftForAFailOver(t *testing.T) {
 // Without room pages become small, and only a message that is large by itself is refused: see mayMake.
 func TestPagesBecomeSmallOnEveryLoop(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 3 })
-	f.topic(1)
+	f.createTopic("t", 1)
 	f.onStream(201, "PUT", chat, "", "Content-Type", "text/plain")
 	for range 20 {
 		small := strings.Repeat("x", 30_000)

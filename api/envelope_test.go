@@ -10,10 +10,7 @@ import (
 func (f *fixture) messageLines(topic, query string) (lines string) {
 	f.t.Helper()
 	var page struct{ Messages []json.RawMessage }
-	status, text, _ := f.raw("GET", "/broker/consume/"+topic+"/g/0"+query, "")
-	if err := json.Unmarshal(text, &page); err != nil || status != 200 {
-		f.t.Fatalf("%d %s: %v", status, text, err)
-	}
+	f.decode(&page, "GET", "/broker/consume/"+topic+"/g/0"+query, "")
 	for _, m := range page.Messages {
 		lines += string(m) + "\n"
 	}

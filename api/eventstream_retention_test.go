@@ -14,7 +14,7 @@ import (
 func TestStreamsOfDeletedTopic(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		var all []*live
 		for p := range 3 {
 			f.put(p, "zero")
@@ -47,7 +47,7 @@ func TestStreamOvertakenByTheFloor(t *testing.T) {
 	testkit.Slow(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(len(streamTypes))
+		f.createTopic("t", len(streamTypes))
 		for p, accept := range streamTypes {
 			path := fmt.Sprintf("/broker/consume/t/g/%d?offset=0", p)
 			s := f.follow(path, accept)
@@ -103,7 +103,7 @@ func (f *fixture) outrun(partition int) (messages int) {
 func TestStreamOfWhatIsNotThere(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
-		f.topic(1)
+		f.createTopic("t", 1)
 		f.put(0, "zero", "one")
 		f.log.Set(func(m *memLog) { m.Frames = m.Frames[:len(m.Frames)-1] })
 		for _, accept := range streamTypes {

@@ -135,7 +135,7 @@ var streamTypes = []string{wire.EventsType, wire.LinesType}
 func TestStreamIsWhatPagesAre(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		f.call("POST", "/broker/topics/t/produce?partition=1&key=k%00&ts_ms=77", "a\nb\r\n\"c\u2028",
 			"X-Ayder-H-N", "v")
 		f.call("POST", "/broker/topics/t/produce?partition=1&key=%ff", "\xff\xfe")
@@ -171,7 +171,7 @@ func TestStreamIsWhatPagesAre(t *testing.T) {
 func TestStreamFollows(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		var all [3][]*live
 		for p := range 3 {
 			f.put(p, "zero")
@@ -208,7 +208,7 @@ func TestStreamFollows(t *testing.T) {
 func TestLastEventID(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
-		f.topic(1)
+		f.createTopic("t", 1)
 		f.put(0, "0", "1", "2")
 		for _, query := range []string{"", "?offset=0", "?offset=latest"} {
 			s := f.follow("/broker/consume/t/g/0"+query, wire.EventsType, "Last-Event-ID", "0")
@@ -236,7 +236,7 @@ func TestLastEventID(t *testing.T) {
 
 func TestStreamRefusals(t *testing.T) {
 	f := newFixture(t, "auto")
-	f.topic(1)
+	f.createTopic("t", 1)
 	for query, status := range map[string]int{
 		"t/g/0?wait_ms=5": 400, "t/g/0?max_bytes=100": 400, "t/g/0?limit=0": 400, "t/g/0?offset=1": 416, "t/g/1": 404,
 		"u/g/0": 404, "t/g/0?x=1": 400,
@@ -259,7 +259,7 @@ func TestStreamRefusals(t *testing.T) {
 func TestStreamHTTP10(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
-		f.topic(1)
+		f.createTopic("t", 1)
 		f.put(0, "zero", "one")
 		c, r := f.dial()
 		fmt.Fprint(c, "GET /broker/consume/t/g/0?limit=2 HTTP/1.0\r\nAuthorization: Bearer dev\r\n"+
@@ -288,7 +288,7 @@ func TestStreamHTTP10(t *testing.T) {
 func TestStreamClientGone(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		for _, leave := range []func(*net.TCPConn){
 			func(c *net.TCPConn) { _ = c.Close() },
 			func(c *net.TCPConn) { _ = c.CloseWrite() },
@@ -316,7 +316,7 @@ func TestStreamsAtStop(t *testing.T) {
 	serial(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		var all []*live
 		for p := range 3 {
 			f.put(p, "last")
@@ -339,7 +339,7 @@ func TestSlowFollower(t *testing.T) {
 	testkit.Bulky(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		const size = 250_000
 		messages := testkit.BriefOrLong(24, 60) // more than the sockets hold
 		for _, accept := range streamTypes {
@@ -386,7 +386,7 @@ func (f *fixture) queuedMost() (most int) {
 func TestColdFollower(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		for i := range 40 {
 			f.put(1, fmt.Sprint(i))
 		}
@@ -419,7 +419,7 @@ func TestStreamHeartbeatAndStall(t *testing.T) {
 	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Minute) })
-		f.topic(1)
+		f.createTopic("t", 1)
 		s := f.follow("/broker/consume/t/g/0", wire.EventsType)
 		tick := func(after time.Duration) {
 			l := f.server.loops[0]
@@ -475,7 +475,7 @@ func TestStreamOfDeposedLeader(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newClusterFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.lead()
-		f.topic(3)
+		f.createTopic("t", 3)
 		for _, accept := range streamTypes {
 			s := f.follow("/broker/consume/t/g/1?consistency=leader&offset=latest", accept)
 			s2 := f.follow("/broker/consume/t/g/1?offset=latest", accept)
@@ -520,7 +520,7 @@ func TestStreamOnFollower(t *testing.T) {
 func TestStreamWaitsForBusyReaders(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
-		f.topic(1)
+		f.createTopic("t", 1)
 		f.put(0, "zero", "one")
 		f.log.Set(func(m *memLog) { m.Cold = true })
 		free := f.occupyReaders()

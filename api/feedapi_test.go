@@ -37,10 +37,7 @@ type discovered struct {
 
 func (f *fixture) discover(topic string) (d discovered) {
 	f.t.Helper()
-	status, text, _ := f.raw("GET", "/feed/"+topic, "")
-	if err := json.Unmarshal(text, &d); status != 200 || err != nil {
-		f.t.Fatalf("%d %s %v", status, text, err)
-	}
+	f.decode(&d, "GET", "/feed/"+topic, "")
 	return d
 }
 
@@ -84,19 +81,13 @@ func decodeFeedLine(t testing.TB, line []byte) (one feedLine) {
 
 func (f *fixture) createTopic(topic string, partitions int) {
 	f.t.Helper()
-	status, m := f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":%d}`, topic, partitions))
-	if status != 201 {
-		f.t.Fatalf("%d %v", status, m)
-	}
+	f.expect(201, "POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":%d}`, topic, partitions))
 }
 
 func (f *fixture) putOne(topic string, partition int, value string, header ...string) {
 	f.t.Helper()
-	status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce?partition=%d", topic, partition),
+	f.expect(200, "POST", fmt.Sprintf("/broker/topics/%s/produce?partition=%d", topic, partition),
 		value, header...)
-	if status != 200 {
-		f.t.Fatalf("%d %v", status, m)
-	}
 }
 
 func feedPath(topic, token string, partition int, cursor string) string {

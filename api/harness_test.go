@@ -288,6 +288,25 @@ func (f *fixture) call(method, path, body string, header ...string) (int, map[st
 	return status, m
 }
 
+// expect makes a call that must be answered with this status, and decodes the answer.
+func (f *fixture) expect(status int, method, path, body string, header ...string) map[string]any {
+	f.t.Helper()
+	got, m := f.call(method, path, body, header...)
+	if got != status {
+		f.t.Fatalf("%s %s: %d %v, want %d", method, path, got, m, status)
+	}
+	return m
+}
+
+// decode makes a call that must be answered with 200, and decodes the answer into v.
+func (f *fixture) decode(v any, method, path, body string) {
+	f.t.Helper()
+	status, text, _ := f.raw(method, path, body)
+	if err := json.Unmarshal(text, v); err != nil || status != 200 {
+		f.t.Fatalf("%s %s %.200s: %d %.300s %v", method, path, body, status, text, err)
+	}
+}
+
 func (f *fixture) raw(method, path, body string, header ...string) (int, []byte, http.Header) {
 	f.t.Helper()
 	req, err := http.NewRequest(method, f.url+path, strings.NewReader(body))

@@ -17,10 +17,7 @@ import (
 // kv makes a call and compares the answer's status and some of its members.
 func (f *fixture) kv(method, path, body string, status int, want ...any) map[string]any {
 	f.t.Helper()
-	got, m := f.call(method, "/kv/"+path, body)
-	if got != status {
-		f.t.Fatalf("%s %s: %d %v, want %d", method, path, got, m, status)
-	}
+	m := f.expect(status, method, "/kv/"+path, body)
 	for i := 0; i < len(want); i += 2 {
 		if fmt.Sprint(m[want[i].(string)]) != fmt.Sprint(want[i+1]) {
 			f.t.Fatalf("%s %s: %v, want %v %v", method, path, m, want[i], want[i+1])

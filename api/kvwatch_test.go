@@ -1,13 +1,11 @@
 package api
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/base64"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"strconv"
 	"strings"
 	"testing"
@@ -32,62 +30,30 @@ func (e kvEvent) String() string {
 // watch opens a watch; next returns its next event.
 func (f *fixture) watch(query, last string) (next func() kvEvent) {
 	f.t.Helper()
-	req, err := http.NewRequest("GET", f.url+"/kv/"+query, nil)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	req.Header.Set("Authorization", "Bearer dev")
+	var header []string
 	if last != "" {
-		req.Header.Set("Last-Event-ID", last)
+		header = []string{"Last-Event-ID", last}
 	}
-	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testkit.HangGuard}
-	resp, err := c.Do(req)
-	if err != nil {
-		f.t.Fatal(err)
+	s := f.follow("/kv/"+query, "", header...) // a watch sends events whatever is accepted
+	if s.sse = s.resp.Header.Get("Content-Type") == wire.EventsType; !s.sse {
+		f.t.Fatal(s.resp.Header)
 	}
-	f.t.Cleanup(func() { _ = resp.Body.Close() })
-	if resp.StatusCode != 200 || resp.Header.Get("Content-Type") != "text/event-stream" {
-		f.t.Fatal(resp.Status, resp.Header)
-	}
-	r := bufio.NewReaderSize(resp.Body, 1<<20)
-	return func() kvEvent { return readKVEvent(f.t, r) }
+	return s.nextOfWatch
 }
 
-func readKVEvent(t testing.TB, r *bufio.Reader) (e kvEvent) {
-	t.Helper()
-	for {
-		line, err := r.ReadString('\n')
-		if err != nil {
-			if err == io.EOF {
-				return kvEvent{name: "end"}
-			}
-			t.Fatal(err)
-		}
-		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
-		switch name {
-		case "id":
-			e.id = value
-		case "event":
-			e.name = value
-		case "data":
-			var m map[string]any
-			if err := json.Unmarshal([]byte(value), &m); err != nil {
-				t.Fatal(value, err)
-			}
-			e.key, _ = m["key"].(string)
-			e.cas, _ = m["cas"].(float64)
-			text, _ := m["value"].(string)
-			b, err := base64.StdEncoding.DecodeString(text)
-			if err != nil {
-				t.Fatal(err)
-			}
-			e.value = string(b)
-		case "":
-			if e.name != "" {
-				return e
-			}
-		}
+func (s *live) nextOfWatch() kvEvent {
+	s.t.Helper()
+	e, err := s.next()
+	if err == io.EOF {
+		return kvEvent{name: "end"}
 	}
+	var data struct {
+		Key   string
+		CAS   float64
+		Value []byte
+	}
+	testkit.Must(s.t, cmp.Or(err, json.Unmarshal([]byte(e.data), &data)))
+	return kvEvent{e.id, e.name, data.Key, data.CAS, string(data.Value)}
 }
 
 func wantEvents(t *testing.T, next func() kvEvent, want ...string) {

@@ -9,10 +9,7 @@ import (
 // listed asks for a list, and tells some members of each item and the total.
 func (f *fixture) listed(path, list string, members ...string) string {
 	f.t.Helper()
-	status, m := f.call("GET", path, "")
-	if status != 200 {
-		f.t.Fatal(path, status, m)
-	}
+	m := f.expect(200, "GET", path, "")
 	var words []string
 	for _, item := range m[list].([]any) {
 		for _, name := range members {

@@ -47,24 +47,14 @@ func (f *fixture) awaitStreaming(n int) {
 func (f *fixture) put(p int, values ...string) {
 	f.t.Helper()
 	for _, v := range values {
-		if status, m := f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), v); status != 200 {
-			f.t.Fatal(status, m)
-		}
-	}
-}
-
-func (f *fixture) topic(partitions int) {
-	f.t.Helper()
-	status, m := f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":"t","partitions":%d}`, partitions))
-	if status != 201 {
-		f.t.Fatal(status, m)
+		f.putOne("t", p, v)
 	}
 }
 
 func TestLongPollIsAnsweredByTheMessage(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(6)
+		f.createTopic("t", 6)
 		c, r := f.dial() // one connection for all: each answer leaves it as any other does
 		for partition := range 6 {
 			for i, start := range []string{"", "&offset=1", "&offset=latest"} {
@@ -93,7 +83,7 @@ func TestLongPollIsAnsweredByTheMessage(t *testing.T) {
 func TestLongPollEndsEmpty(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		for p := range 3 {
 			began := time.Now()
 			status, m := f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=50", p), "")
@@ -129,7 +119,7 @@ func TestLongPollEndsEmpty(t *testing.T) {
 func TestLongPollerGone(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		for _, leave := range []func(*net.TCPConn){
 			func(c *net.TCPConn) { _ = c.Close() },
 			func(c *net.TCPConn) { _ = c.CloseWrite() },
@@ -158,7 +148,7 @@ func TestLongPollerGone(t *testing.T) {
 func TestLongPollPipelined(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		for p := range 3 {
 			c, r := f.dial()
 			fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=30000", p)), get("/health"),
@@ -179,7 +169,7 @@ func TestLongPollPipelined(t *testing.T) {
 func TestManyLongPolls(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(2)
+		f.createTopic("t", 2)
 		c, r := f.dial()
 		fmt.Fprint(c, get("/broker/consume/t/g/1?wait_ms=30000"))
 		done := make(chan string)
@@ -213,7 +203,7 @@ func TestLongPollAtStop(t *testing.T) {
 	serial(t)
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(3)
+		f.createTopic("t", 3)
 		c, r := f.dial()
 		fmt.Fprint(c, get("/broker/consume/t/g/1?wait_ms=30000"))
 		f.awaitWaiting(1)
@@ -274,7 +264,7 @@ func TestLongPollOfDeposedLeader(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newClusterFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.lead()
-		f.topic(3)
+		f.createTopic("t", 3)
 		for _, leader := range []string{"n2", ""} {
 			c, r := f.dial()
 			c2, r2 := f.dial()

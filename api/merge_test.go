@@ -1,7 +1,6 @@
 package api
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -31,10 +30,7 @@ func (p topicPage) values() (all string) {
 
 func (f *fixture) topicPage(query string) (p topicPage) {
 	f.t.Helper()
-	status, text, _ := f.raw("GET", wholeTopic+query, "")
-	if err := json.Unmarshal(text, &p); status != 200 || err != nil {
-		f.t.Fatalf("%s: %d %s", query, status, text)
-	}
+	f.decode(&p, "GET", wholeTopic+query, "")
 	return p
 }
 
@@ -50,9 +46,7 @@ func (f *fixture) wantTopic(query, want string) topicPage {
 func (f *fixture) putTimed(partition, timeMs int, value string) {
 	f.t.Helper()
 	path := fmt.Sprintf("/broker/topics/t/produce?partition=%d&ts_ms=%d", partition, timeMs)
-	if status, m := f.call("POST", path, value); status != 200 {
-		f.t.Fatal(status, m)
-	}
+	f.expect(200, "POST", path, value)
 }
 
 // wantWoken checks that a request waits, and that its answer has want in it after wake.

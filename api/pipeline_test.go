@@ -18,20 +18,13 @@ import (
 // pipeline creates one and wants it to be new.
 func (f *fixture) pipeline(name, what, into string) {
 	f.t.Helper()
-	status, m := f.call("POST", "/broker/pipelines", fmt.Sprintf(`{"name":%q,%s,"into":%q}`, name, what, into))
-	if status != 201 {
-		f.t.Fatalf("pipeline %s: %d %v", name, status, m)
-	}
+	f.expect(201, "POST", "/broker/pipelines", fmt.Sprintf(`{"name":%q,%s,"into":%q}`, name, what, into))
 }
 
 // describePipeline is what a pipeline's description says.
 func (f *fixture) describePipeline(name string) map[string]any {
 	f.t.Helper()
-	status, m := f.call("GET", "/broker/pipelines/"+name, "")
-	if status != 200 {
-		f.t.Fatalf("pipeline %s: %d %v", name, status, m)
-	}
-	return m
+	return f.expect(200, "GET", "/broker/pipelines/"+name, "")
 }
 
 // caughtUp waits until a pipeline has read everything.
@@ -51,11 +44,8 @@ func (f *fixture) caughtUp(name string) (m map[string]any) {
 func (f *fixture) stored(topic string, partition int) (values, keys []string, times []float64) {
 	f.t.Helper()
 	for offset := 0; ; {
-		status, m := f.call("GET",
+		m := f.expect(200, "GET",
 			fmt.Sprintf("/broker/consume/%s/g/%d?offset=%d&limit=1000", topic, partition, offset), "")
-		if status != 200 {
-			f.t.Fatal(status, m)
-		}
 		for _, v := range m["messages"].([]any) {
 			values = append(values, at(v, "value").(string))
 			key, _ := at(v, "key").(string)

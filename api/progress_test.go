@@ -23,7 +23,7 @@ const countOfT = `{"source":{"topic":"t"},"aggregate":{"measures":[{"op":"count"
 func TestQueryOfAWholeTopic(t *testing.T) {
 	testkit.Bulky(t)
 	f := newFixture(t, "auto")
-	f.topic(3)
+	f.createTopic("t", 3)
 	for i := range 21 {
 		f.produceTo("t", i%3, numbered(5000*i, 5000*(i+1))...)
 	}
@@ -38,7 +38,7 @@ func TestQueryOfAWholeTopic(t *testing.T) {
 
 func TestQuerySaysWhyItSkipped(t *testing.T) {
 	f := newFixture(t, "auto")
-	f.topic(2)
+	f.createTopic("t", 2)
 	for _, message := range []string{`{"at":1}`, `broken`, `{}`, `{"at":"soon"}`} {
 		f.call("POST", "/broker/topics/t/produce?partition=1", message)
 	}
@@ -59,7 +59,7 @@ const slowMessages = 60 * scanTurnMessages
 // slowFixture has a topic t that takes 18 s to read, until the log's gate is taken away.
 func slowFixture(t *testing.T, backend string) *fixture {
 	f := newFixture(t, backend, func(o *settings) { o.QueryWorkers = 1 })
-	f.topic(2)
+	f.createTopic("t", 2)
 	f.call("POST", "/broker/topics/t/produce?partition=0", "{\n\"n\":0\r\n}")
 	f.produceTo("t", 0, numbered(1, slowMessages/2)...)
 	f.produceTo("t", 1, numbered(slowMessages/2, slowMessages)...)

@@ -16,11 +16,7 @@ import (
 // query asks and wants success.
 func (f *fixture) query(body string) map[string]any {
 	f.t.Helper()
-	status, m := f.call("POST", "/broker/query", body)
-	if status != 200 {
-		f.t.Fatalf("%s: %d %v", body, status, m)
-	}
-	return m
+	return f.expect(200, "POST", "/broker/query", body)
 }
 
 // at leads into an answer: names of members.
@@ -47,11 +43,8 @@ func wantAt(t *testing.T, m any, want string, path ...string) {
 // produceTo puts lines into a partition.
 func (f *fixture) produceTo(topic string, partition int, lines ...string) {
 	f.t.Helper()
-	status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d", topic, partition),
+	f.expect(200, "POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d", topic, partition),
 		strings.Join(lines, "\n"))
-	if status != 200 {
-		f.t.Fatal(status, m)
-	}
 }
 
 func numbered(from, to int) (lines []string) {
@@ -326,7 +319,7 @@ func TestQueryEndsWithItsClient(t *testing.T) {
 // then.
 func TestQueryWhoseClientGoesEarly(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
-	f.topic(2)
+	f.createTopic("t", 2)
 	f.put(0, "a")
 	c, _ := f.dial()
 	home := f.home(c)

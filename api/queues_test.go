@@ -28,22 +28,9 @@ type takenPage struct {
 	Limited  string
 }
 
-// expect makes a call that must be answered with this status, and decodes the answer.
-func (f *fixture) expect(status int, method, path, body string, header ...string) map[string]any {
-	f.t.Helper()
-	got, m := f.call(method, path, body, header...)
-	if got != status {
-		f.t.Fatalf("%s %s: %d %v, want %d", method, path, got, m, status)
-	}
-	return m
-}
-
 func (f *fixture) messagesOf(method, path string) (p takenPage) {
 	f.t.Helper()
-	status, text, _ := f.raw(method, path, "")
-	if err := json.Unmarshal(text, &p); err != nil || status != 200 {
-		f.t.Fatalf("%s: %d %s", path, status, text)
-	}
+	f.decode(&p, method, path, "")
 	return p
 }
 

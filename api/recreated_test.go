@@ -28,10 +28,8 @@ func (f *fixture) eachLongPoll(do func(*longPoll)) {
 func (f *fixture) remake(partitions int, values ...string) {
 	f.t.Helper()
 	f.eachLongPoll(func(lp *longPoll) { lp.loop.broker.Unsubscribe(&lp.subscriptions[0]) })
-	if status, m := f.call("DELETE", "/broker/topics/t", ""); status != 200 {
-		f.t.Fatal(status, m)
-	}
-	f.topic(partitions)
+	f.expect(200, "DELETE", "/broker/topics/t", "")
+	f.createTopic("t", partitions)
 	f.put(partitions-1, values...)
 	f.eachLongPoll(func(lp *longPoll) {
 		lp.loop.broker.Subscribe(&lp.subscriptions[0], lp.waited.at.stream, lp.notify)
@@ -54,7 +52,7 @@ func (f *fixture) awaitOneTopic() {
 func TestWaitingForATopicMadeAnew(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(4)
+		f.createTopic("t", 4)
 		f.put(3, "a", "b", "c", "d", "e")
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":3,"offset":5}`)
 		var answers []*bufio.Reader
@@ -82,7 +80,7 @@ func TestWaitingForATopicMadeAnew(t *testing.T) {
 func TestLeavingATopicMadeAnew(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(2)
+		f.createTopic("t", 2)
 		for range 4 {
 			var all []net.Conn
 			for range 9 {
@@ -125,7 +123,7 @@ func (f *fixture) home(c net.Conn) (home *loop) {
 func TestLeavingBeforeTheWait(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(6)
+		f.createTopic("t", 6)
 		topic := f.broker.Engine().Topic([]byte("t"))
 		for p := range 6 {
 			f.put(p, "old")

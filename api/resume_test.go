@@ -103,7 +103,7 @@ func TestKVWatchAfterARestore(t *testing.T) {
 		f.kv("PUT", "ns/a", "1", 200)
 		s := f.follow("/kv/ns?watch=1", wire.EventsType, "Last-Event-ID", "1")
 		s.expect(resetText("restored") + "\nid:-1\n\n")
-		next := func() kvEvent { return readKVEvent(t, s.r) }
+		next := s.nextOfWatch
 		wantEvents(t, next, " put a=1@1", "0 synced =@0")
 		f.kv("PUT", "ns/a", "2", 200)
 		wantEvents(t, next, "1 put a=2@2")

@@ -19,10 +19,7 @@ import (
 // partitionOf describes one partition.
 func (f *fixture) partitionOf(topic string, n int) map[string]any {
 	f.t.Helper()
-	status, m := f.call("GET", "/broker/topics/"+topic, "")
-	if status != 200 {
-		f.t.Fatal(status, m)
-	}
+	m := f.expect(200, "GET", "/broker/topics/"+topic, "")
 	return m["partition_list"].([]any)[n].(map[string]any)
 }
 

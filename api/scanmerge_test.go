@@ -21,11 +21,8 @@ func enveloped(key, from, to, stepMs int) (lines []string) {
 func (f *fixture) produceEnveloped(topic string, partition int, lines ...string) {
 	f.t.Helper()
 	for page := range slices.Chunk(lines, 1000) {
-		status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?envelope=1&partition=%d", topic,
+		f.expect(200, "POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?envelope=1&partition=%d", topic,
 			partition), strings.Join(page, "\n"))
-		if status != 200 {
-			f.t.Fatal(status, m)
-		}
 	}
 }
 

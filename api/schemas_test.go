@@ -21,11 +21,7 @@ func (f *fixture) register(text string, status int) map[string]any {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	got, m := f.call("POST", "/broker/schemas", `{"type":"avro","schema_text":`+string(quoted)+`}`)
-	if got != status {
-		f.t.Fatalf("%s: %d %v, want %d", text, got, m, status)
-	}
-	return m
+	return f.expect(status, "POST", "/broker/schemas", `{"type":"avro","schema_text":`+string(quoted)+`}`)
 }
 
 func TestSchemaRegistry(t *testing.T) {

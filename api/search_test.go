@@ -28,10 +28,7 @@ type searchAnswer struct {
 // search looks into the topic t; members follow its name in the request.
 func (f *fixture) search(members string) (a searchAnswer) {
 	f.t.Helper()
-	status, text, _ := f.raw("POST", "/broker/search", `{"topic":"t"`+members+`}`)
-	if err := json.Unmarshal(text, &a); err != nil || status != 200 {
-		f.t.Fatalf("%s: %d %.300s %v", members, status, text, err)
-	}
+	f.decode(&a, "POST", "/broker/search", `{"topic":"t"`+members+`}`)
 	return a
 }
 

@@ -12,17 +12,14 @@ import (
 func (f *fixture) putAt(p int, times ...int) {
 	f.t.Helper()
 	for _, ms := range times {
-		status, m := f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&ts_ms=%d", p, ms), "v")
-		if status != 200 {
-			f.t.Fatal(status, m)
-		}
+		f.putTimed(p, ms, "v")
 	}
 }
 
 func TestFromTime(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(2)
+		f.createTopic("t", 2)
 		f.putAt(1, 50, 10, 40, 30, 60, 20)
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":1,"offset":5}`)
 		for query, want := range map[string]int{
@@ -59,7 +56,7 @@ func TestFromTime(t *testing.T) {
 func TestFromTimeWaits(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
-		f.topic(2)
+		f.createTopic("t", 2)
 		for p := range 2 {
 			f.putAt(p, 10)
 			c, r := f.dial()

@@ -12,10 +12,7 @@ import (
 
 func (f *fixture) ticket(token, body string) string {
 	f.t.Helper()
-	status, m := f.call("POST", "/broker/tickets", body, "Authorization", "Bearer "+token)
-	if status != 200 {
-		f.t.Fatal(status, m)
-	}
+	m := f.expect(200, "POST", "/broker/tickets", body, "Authorization", "Bearer "+token)
 	return m["url"].(string)
 }
 

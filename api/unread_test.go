@@ -19,7 +19,7 @@ func TestUnreadPagesAreBounded(t *testing.T) {
 	testkit.Bulky(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Hour) })
-		f.topic(3)
+		f.createTopic("t", 3)
 		f.put(1, "small")
 		f.put(0, strings.Repeat("x", 7<<20))
 		for range 3 {
@@ -116,7 +116,7 @@ func (f *fixture) hang(path string) net.Conn {
 // client has to hear something.
 func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
 	f := newFixture(t, "auto")
-	f.topic(1)
+	f.createTopic("t", 1)
 	l := f.server.loops[0]
 	s := f.follow("/broker/consume/t/g/0?offset=latest", wire.EventsType)
 	l.on(func() { l.unread.making += unreadBytesMax })
