@@ -10,7 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
@@ -28,18 +27,13 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 	c := cluster.Run(t, 3, proc.Options{})
 	load := c.Load("kill", 4)
 	load.More(20)
-	var killed []time.Time
 	for range testkit.BriefOrLong(1, 10) {
 		leader := c.Leader()
-		killed = append(killed, time.Now())
 		c.Crash(leader)
 		load.More(20) // with two nodes
 		c.Start(leader)
 	}
 	load.Stop()
-	gaps := slices.Sorted(slices.Values(load.Gaps(killed)))
-	t.Logf("write gap after kill -9 of the leader, %d times: median %v, longest %v",
-		len(gaps), gaps[len(gaps)/2], gaps[len(gaps)-1])
 }
 
 // A leader that was paused for a while believes that it leads when it continues. What has been written meanwhile must

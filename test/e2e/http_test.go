@@ -23,6 +23,7 @@ func TestServeKillRecoverAndStop(t *testing.T) {
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		c.MustProduce(t, "pipe", 0, []byte("m0"))
+		mustSay(t, s, `the token is \"dev\"`)
 
 		// Responses come in request order, whatever takes how long: a produce waits for the disk, and an error is known
 		// at once. Each call sees the effect of those before it.

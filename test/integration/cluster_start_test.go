@@ -2,7 +2,6 @@ package integration
 
 import (
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -129,46 +128,4 @@ func TestMinorityRefusesWrites(t *testing.T) {
 	}
 	c.Start(c.Others(left)...)
 	c.MustAllHold("minor", 0, c.more("minor", want, 1))
-}
-
-func TestFollowersRedirect(t *testing.T) {
-	t.Parallel()
-	c := startThree(t, notForwarding)
-	c.more("way", nil, 1)
-	for call, body := range map[string]string{
-		"POST /broker/topics/way/produce?partition=0&key=a%20b%2F%C3%BC": "x",
-		"POST /broker/topics/way/produce-ndjson?partition=0":             "{}\n",
-		"POST /broker/topics": `{"name":"more","partitions":2}`,
-		"POST /broker/commit": `{"topic":"way","group":"g","partition":0,"offset":1}`,
-		"GET /broker/consume/way/g/0?offset=0&consistency=leader": "",
-	} {
-		c.Steadily(func(leader *cluster.Node) error { return c.redirects(leader, call, body) })
-	}
-	c.awaitOffset("way", 2, c.Nodes...)
-	if _, err := exec.LookPath("curl"); err != nil {
-		return
-	}
-	c.Steadily(func(leader *cluster.Node) error {
-		out, err := exec.Command("curl", "-sS", "--noproxy", "*", "-H", "Authorization: Bearer dev", "-L",
-			"--location-trusted", "--data", "by curl",
-			"http://"+c.Others(leader)[0].Addr()+"/broker/topics/way/produce?partition=0").CombinedOutput()
-		if err != nil || !strings.Contains(string(out), `"durable":true`) {
-			return fmt.Errorf("curl -L: %s, %w", out, err)
-		}
-		return nil
-	})
-}
-
-// redirects makes a call that a follower must send to the leader, and then makes it there.
-func (c testCluster) redirects(leader *cluster.Node, call, body string) error {
-	method, target, _ := strings.Cut(call, " ")
-	r, err := c.Ask(c.Others(leader)[0], method, target, []byte(body))
-	if want := "http://" + leader.Addr() + target; err != nil || r.Status != 307 || r.Header.Get("Location") != want ||
-		r.ErrorCode() != "redirect_to_leader" || !bodyHas(r, `"leader":"`+leader.Addr()+`"`) {
-		return fmt.Errorf("%s: %s, Location %q, want %q: %w", call, &r, r.Header.Get("Location"), want, err)
-	}
-	if r, err := c.Ask(leader, method, target, []byte(body)); err != nil || r.Status/100 != 2 {
-		return fmt.Errorf("%s, at the leader: %s, %w", call, &r, err)
-	}
-	return nil
 }

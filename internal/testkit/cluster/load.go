@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,7 +22,6 @@ type Load struct {
 type producer struct {
 	client *Client
 	acked  [][]byte     // by offset
-	times  []time.Time  // of the responses
 	count  atomic.Int64 // of acked, for other goroutines to see
 	err    error
 }
@@ -52,7 +50,7 @@ func (l *Load) run(p *producer, partition int) error {
 		if a.Offset != uint64(len(p.acked)) {
 			return fmt.Errorf("message %d of partition %d is at offset %d", len(p.acked), partition, a.Offset)
 		}
-		p.acked, p.times = append(p.acked, body), append(p.times, time.Now())
+		p.acked = append(p.acked, body)
 		time.Sleep(time.Duration(partition) * time.Millisecond) // some are busy, and some are not
 	}
 	return nil
@@ -89,23 +87,4 @@ func (l *Load) MustBeUnbroken() {
 			l.f.TB.Errorf("producer %d: %d requests on a connection in use had no response", i, n)
 		}
 	}
-}
-
-// Gaps returns, for each moment, the longest time without a response to anybody that ended between it and the next
-// moment. Call it after Stop.
-func (l *Load) Gaps(moments []time.Time) []time.Duration {
-	var times []time.Time
-	for _, p := range l.producers {
-		times = append(times, p.times...)
-	}
-	slices.SortFunc(times, time.Time.Compare)
-	gaps := make([]time.Duration, len(moments))
-	for i := 1; i < len(times); i++ {
-		for m := range moments {
-			if times[i].After(moments[m]) && (m+1 == len(moments) || times[i].Before(moments[m+1])) {
-				gaps[m] = max(gaps[m], times[i].Sub(times[i-1]))
-			}
-		}
-	}
-	return gaps
 }

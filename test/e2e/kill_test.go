@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"net/http"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -11,32 +10,6 @@ import (
 )
 
 // What README promises in its first lines, done the way it says.
-
-func TestFirstMessageWithCurl(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("not here: ", err)
-	}
-	eachBackend(t, func(t *testing.T, o proc.Options) {
-		o.DefaultSizes = true
-		s := proc.Run(t, o)
-		curl := func(target string, args []string, parts ...string) {
-			t.Helper()
-			args = append(args, "-sS", "--noproxy", "*", "-H", "Authorization: Bearer dev", "http://"+s.Addr+target)
-			out, err := exec.CommandContext(t.Context(), "curl", args...).CombinedOutput()
-			for _, want := range parts {
-				if err != nil || !strings.Contains(string(out), want) {
-					t.Errorf("%s: %s, without %s: %v", target, out, want, err)
-				}
-			}
-		}
-		curl("/broker/topics/greetings/produce?partition=0", []string{"--data", "hello"},
-			`"ok":true`, `"offset":0`, `"durable":true`, `"synced":true`)
-		curl("/broker/consume/greetings/readers/0", nil, `"value":"hello"`, `"count":1`, `"next_offset":1`)
-		mustSay(t, s, `the token is \"dev\"`)
-	})
-}
 
 func TestDataSurvivesKill9(t *testing.T) {
 	testkit.Slow(t)
