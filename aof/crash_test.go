@@ -35,6 +35,7 @@ const (
 
 // crashRun is one run.
 type crashRun struct {
+	diskFaults
 	fs       *aoftest.MemFS
 	rng      *rand.Rand
 	tune     func(*aof.Options)
@@ -47,9 +48,7 @@ type crashRun struct {
 	acked      uint64
 	next       map[record.Stream]uint64 // offsets, as after the last open
 	checkpoint uint64                   // index of the newest that was written without an error, or found
-	failed     bool                     // the log was told to fail
 	killed     bool                     // the last life ended by a kill, not by a power cut
-	full       bool                     // the disk was full at some time in this life
 
 	power *stepFS // nil: nothing is given back in this run
 	dead  map[record.Stream]map[uint64]bool
@@ -311,25 +310,31 @@ func (r *crashRun) step() error {
 	case n < 97:
 		return r.readAll()
 	default:
-		r.fault()
+		r.fault(r.fs, r.rng, r.segment)
 	}
 	return r.checkErr()
 }
 
+// diskFaults is what was done to the disk in this life.
+type diskFaults struct {
+	failed bool // it was told to fail
+	full   bool // it was full at some time
+}
+
 // fault makes the disk fail, or fill up, or have room again.
-func (r *crashRun) fault() {
-	switch n := r.rng.IntN(10); {
+func (d *diskFaults) fault(fs *aoftest.MemFS, rng *rand.Rand, segment int64) {
+	switch n := rng.IntN(10); {
 	case n == 0:
-		r.failed = true
-		r.fs.FailWrite(1 + r.rng.IntN(3))
+		d.failed = true
+		fs.FailWrite(1 + rng.IntN(3))
 	case n == 1:
-		r.failed = true
-		r.fs.FailSync(1 + r.rng.IntN(3))
+		d.failed = true
+		fs.FailSync(1 + rng.IntN(3))
 	case n < 5:
-		r.full = true
-		r.fs.SetSpace(r.rng.Int64N(2 * r.segment))
+		d.full = true
+		fs.SetSpace(rng.Int64N(2 * segment))
 	default: // the log notices at its next attempt
-		r.fs.SetSpace(-1)
+		fs.SetSpace(-1)
 	}
 }
 

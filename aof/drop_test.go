@@ -52,14 +52,14 @@ func TestDropBefore(t *testing.T) {
 	} {
 		x.mustDrop(c.index)
 		x.drop(c.first)
-		if got := x.log.FirstIndex(); got != c.first || x.count(".aof") != c.segments ||
+		if got := x.log.FirstIndex(); got != c.first || countFiles(x.fs, ".aof") != c.segments ||
 			x.log.Segments() != int64(c.segments) {
 			t.Fatalf("before %d: first index %d, %d segments, want %d and %d",
-				c.index, got, x.count(".aof"), c.first, c.segments)
+				c.index, got, countFiles(x.fs, ".aof"), c.first, c.segments)
 		}
 		x.verify()
 	}
-	if x.count(".idx") != 3 {
+	if countFiles(x.fs, ".idx") != 3 {
 		t.Errorf("sidecars left: %v", x.fs.Paths())
 	}
 	x.put(300)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"ayder/aof"
@@ -239,16 +238,6 @@ func (x *follower) compareStream() error {
 		return fmt.Errorf("usage %+v with %d messages", u, len(want))
 	}
 	return nil
-}
-
-// count is how many files there are whose names end so.
-func (x *follower) count(suffix string) (n int) {
-	for _, p := range x.fs.Paths() {
-		if strings.HasSuffix(p, suffix) {
-			n++
-		}
-	}
-	return n
 }
 
 // mustCheck runs Check on the directory, which must not be in use.

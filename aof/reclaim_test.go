@@ -344,7 +344,7 @@ func TestReclaimEndsInTheMiddleOfASegment(t *testing.T) {
 	live := floors{one: r.next[one] - 2}.live()
 	done, err := r.log.Reclaim(ending{live, r.log}, aof.ReclaimOptions{})
 	mustBe(t, err, aof.ErrClosed)
-	mustEqual(t, []int{done.Rewritten, r.count(".tmp")}, []int{0, 0})
+	mustEqual(t, []int{done.Rewritten, countFiles(r.fs, ".tmp")}, []int{0, 0})
 	mustEqual(t, r.offsets(two), from(0, r.next[two]))
 	r.reopen()
 	if r.reclaim(live).Rewritten == 0 {
@@ -490,7 +490,7 @@ func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 	if _, err := r.log.Reclaim(floors{one: r.next[one] - 2}.live(), aof.ReclaimOptions{}); err == nil {
 		t.Fatal("no segment was rewritten")
 	}
-	mustEqual(t, r.count(".aof"), r.log.Segments())
+	mustEqual(t, countFiles(r.fs, ".aof"), r.log.Segments())
 	fs.noSync = ""
 	r.settle(map[record.Stream][]uint64{two: from(0, r.next[two])})
 }
@@ -668,7 +668,7 @@ func TestRoll(t *testing.T) {
 	}
 	r.log.Step()
 	r.log.Step()
-	mustEqual(t, r.count(".idx"), 1)
+	mustEqual(t, countFiles(r.fs, ".idx"), 1)
 	r.crash()
 	r.mustOpen()
 	r.put(600)
@@ -729,9 +729,9 @@ func TestReclaimShrinksSpares(t *testing.T) {
 	}
 }
 
-// count is how many files have this suffix.
-func (r *rig) count(suffix string) (n int) {
-	for _, p := range r.fs.Paths() {
+// countFiles is how many files have this suffix.
+func countFiles(fs *aoftest.MemFS, suffix string) (n int) {
+	for _, p := range fs.Paths() {
 		if strings.HasSuffix(p, suffix) {
 			n++
 		}

@@ -143,7 +143,7 @@ func TestSpareThatCannotBeUsedIsRemoved(t *testing.T) {
 			for range 5 {
 				r.log.Step()
 			}
-			mustEqual(t, r.count(".ready"), r.log.SparesReady())
+			mustEqual(t, countFiles(r.fs, ".ready"), r.log.SparesReady())
 			fs.noOpen, fs.noSync = false, ""
 			r.log.Step()
 			r.put(7000)

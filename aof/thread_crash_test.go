@@ -23,6 +23,7 @@ import (
 
 // replicaRun is one run.
 type replicaRun struct {
+	diskFaults
 	fs     *stepFS
 	rng    *rand.Rand
 	tune   func(*aof.Options)
@@ -41,8 +42,6 @@ type replicaRun struct {
 	committed  uint64
 	first      uint64 // FirstIndex is at most this
 	checkpoint uint64
-	failed     bool
-	full       bool
 	killed     bool
 	dark       bool // the power went in the middle of a cut
 	halfCut    bool // a cut failed: the log has stopped with its index cut and its files not
@@ -237,7 +236,7 @@ func (r *replicaRun) step() error {
 	case n < 98:
 		return r.readAll()
 	default:
-		r.fault()
+		r.fault(r.fs.MemFS, r.rng, r.segment)
 	}
 	return r.allowed(r.log.Err())
 }
@@ -248,22 +247,6 @@ func (r *replicaRun) allowed(err error) error {
 		return nil
 	}
 	return err
-}
-
-func (r *replicaRun) fault() {
-	switch n := r.rng.IntN(10); {
-	case n == 0:
-		r.failed = true
-		r.fs.FailWrite(1 + r.rng.IntN(3))
-	case n == 1:
-		r.failed = true
-		r.fs.FailSync(1 + r.rng.IntN(3))
-	case n < 5:
-		r.full = true
-		r.fs.SetSpace(r.rng.Int64N(2 * r.segment))
-	default:
-		r.fs.SetSpace(-1)
-	}
 }
 
 // append gives the thread a few frames.
