@@ -23,7 +23,9 @@ const chat = "/v1/stream/allowed.chat/1"
 func eachStreamSetup(t *testing.T, test func(t *testing.T, f *fixture)) {
 	for _, loops := range []int{1, 3} {
 		subtest(t, fmt.Sprint(loops, " loops"), func(t *testing.T) {
-			test(t, newFixture(t, "auto", func(o *settings) { o.Loops, o.StreamPollNs = loops, int64(testkit.HangGuard) }))
+			test(t, newFixture(t, "auto", func(o *settings) {
+				o.Loops, o.StreamPollNs = loops, int64(testkit.HangGuard)
+			}))
 		})
 	}
 }

@@ -120,9 +120,11 @@ func TestPipelineCountsALossOnce(t *testing.T) {
 	in := f.create("in", 1).Partition(0)
 	f.pipeline("p", `{"source":{"topic":"in"},"window":{"size_ms":1000000,"ts_field":"n"},
 		"aggregate":{"group_by":["n"],"measures":[{"op":"count"}]}}`)
-	testkit.Must(f.t, <-f.append(in, numbered(0, 1000)...)) // so much to remember that steps are read again after a restart
+	// So much to remember that steps are read again after a restart.
+	testkit.Must(f.t, <-f.append(in, numbered(0, 1000)...))
 	f.caughtUp("p")
-	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), func(*eval.Worker) error { // the only one, so nothing is read meanwhile
+	// This is the only worker, so nothing is read meanwhile.
+	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), func(*eval.Worker) error {
 		appended := <-f.append(in, numbered(1000, 1050)...)
 		_, _, err := f.call().DeleteBefore("in", 0, 1020)
 		return errors.Join(appended, err)

@@ -13,9 +13,8 @@ import (
 
 // setUp creates the topic or stream.
 //
-// What happens before and after the measured phase goes through testkit's client: it is not timed and may be as comfortable as
-// it likes. Only the prefill uses the loop, since a comparison over millions of messages should not wait for its
-// preparation.
+// What happens before and after the measured phase goes through testkit's client, because it is not timed. Only the
+// prefill uses the loop, since a comparison over millions of messages should not wait for its preparation.
 func setUp(c *config, d dialect) error {
 	if nats, ok := d.(*natsDialect); ok {
 		return nats.createStream(c.addr)

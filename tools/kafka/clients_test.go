@@ -205,7 +205,8 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 				var page testkit.Page
 				r, err := http.Get(fmt.Sprintf("/broker/consume/%s/%[1]s/%d", name, p))
 				testkit.Must(t, err)
-				if testkit.Must(t, r.JSON(&page)); page.Committed != uint64(rounds) || readers((rounds-1)*partitions+p) == 0 {
+				testkit.Must(t, r.JSON(&page))
+				if page.Committed != uint64(rounds) || readers((rounds-1)*partitions+p) == 0 {
 					return false
 				}
 			}
