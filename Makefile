@@ -82,7 +82,7 @@ release: ## archives, packages and checksums of all targets, in dist
 	$(GO) run ./tools/release -version "$(VERSION)" -revision "$(REVISION)" -out dist
 
 kafka: ## Kafka's clients and tools against the server, and the server against Kafka; after tools/kafka/install.sh
-	$(GO) test -C tools/kafka -timeout $(TEST_MAX) -parallel 16 .
+	$(GO) test -C tools/kafka -count=1 -timeout $(TEST_MAX) -parallel 16 .
 
 giouring: ## run the tests of everything that touches a ring, over giouring
 	$(GO) test -tags giouring -ldflags=-checklinkname=0 ./internal/uring ./netpoll ./aof

@@ -3,9 +3,11 @@ package proc
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -74,6 +76,7 @@ func Build(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	dependOnTree(root)
 	bin := filepath.Join(dir, "ayder")
 	args := append([]string{"run", "-exec", copyProgram}, strings.Fields(os.Getenv("AYDER_BUILD_FLAGS"))...)
 	cmd := exec.Command("go", append(args, "./cmd/ayder", bin)...)
@@ -83,6 +86,19 @@ func Build(dir string) (string, error) {
 	}
 	return runnable(dir, bin)
 }
+
+// dependOnTree lists the module's directories, which ties go test's cached result to the files in them. Otherwise a
+// test that does not import the changed code would pass from the cache, without trying the new program.
+func dependOnTree(root string) {
+	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && path != root && noSource.MatchString(d.Name()) {
+			return fs.SkipDir
+		}
+		return nil // what cannot be read is not compiled either
+	})
+}
+
+var noSource = regexp.MustCompile(`^(\..*|bin|testdata|node_modules|site-packages)$`)
 
 var errNoModule = errors.New("the working directory is not inside the module ayder")
 

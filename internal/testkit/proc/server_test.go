@@ -206,3 +206,20 @@ func TestBuildNeedsTheModule(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// go test runs a test again only if something has changed that is named in the test's log of opened files.
+func TestACachedResultDependsOnTheProgramsSource(t *testing.T) {
+	if os.Getenv("ONLY_BUILD") != "" {
+		t.Setenv("PATH", "") // the compiler need not run
+		_, _ = Build(t.TempDir())
+		return
+	}
+	NotEmulated(t, "the test starts itself")
+	log := filepath.Join(t.TempDir(), "log")
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.testlogfile="+log)
+	cmd.Env = append(cmd.Environ(), "ONLY_BUILD=1")
+	testkit.Must(t, cmd.Run())
+	if opened, err := os.ReadFile(log); !strings.Contains(string(opened), "/cmd/ayder\n") {
+		t.Errorf("cmd/ayder is not among %q, %v", opened, err)
+	}
+}
