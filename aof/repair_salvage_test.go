@@ -12,7 +12,7 @@ import (
 )
 
 // The logs here are damageRig's: 22 frames, five to a segment. Whole repairs, with the state of a server, are tested in
-// cmd/ayder and by tools/damagetest; these are the cases that need a certain place in a file, or a power cut at a
+// test/e2e and by tools/damagetest; these are the cases that need a certain place in a file, or a power cut at a
 // certain moment.
 
 const inSecondFrame = aof.BlockBytes + 7500

@@ -255,7 +255,7 @@ func TestStreamRefusals(t *testing.T) {
 	}
 }
 
-// TestStreamHTTP10 ends with its connection, without chunks; TestStreamHead has only the head.
+// Over HTTP/1.0 a stream has no chunks, and ends with its connection. A HEAD gets only the head.
 func TestStreamHTTP10(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)

@@ -101,7 +101,7 @@ func TestInject(t *testing.T) {
 	wantText(t, f, "hello\n")
 }
 
-// TestHundredsAtOnce: more arrivals in one turn than there are receive buffers lose nothing.
+// More arrivals in one turn than there are receive buffers lose nothing.
 func TestReceiveBuffersRunOut(t *testing.T) {
 	needUring(t)
 	h := &script{}

@@ -19,4 +19,16 @@
 //		s.Pass(time.Minute)
 //	}
 //	written := s.Disk().Traffic().WrittenBytes
+//
+// A Cluster gets most of its methods from the Fixture of ayder/internal/testkit/cluster. A leader is cut off like this:
+//
+//	c := servertest.StartCluster(t, 3, servertest.Options{})
+//	old := c.Leader()
+//	c.Isolate(old)
+//	c.Machine(c.Leader(old)).Connect(t).MustProduce(t, "t", 0, []byte("x")) // to the leader among the others
+//	c.Heal()
+//	c.MustAllHold("t", 0, [][]byte{[]byte("x")})
+//
+// Nodes have small segments and take only small bodies (testkit.SmallLog), unless Options.Args says otherwise. Clients
+// send the token "dev". After a node has started again, connect again.
 package servertest
