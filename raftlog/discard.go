@@ -32,8 +32,7 @@ type stuckFollower struct {
 func (s *stuckFollower) check(n *Node) {
 	log := n.o.Log
 	last := log.LastIndex()
-	if n.o.Restart == nil || !log.Starved() || last == 0 || n.space.leaderCommit.Load() <= last ||
-		time.Since(n.raft.LastContact()) > n.o.Heartbeat {
+	if n.o.Restart == nil || !log.Starved() || last == 0 || n.space.leaderCommit.Load() <= last {
 		*s = stuckFollower{}
 		return
 	}
@@ -43,7 +42,9 @@ func (s *stuckFollower) check(n *Node) {
 		*s = stuckFollower{last, bytes, time.Now()}
 	}
 	needed := n.space.leaderBytes.Load()
-	if time.Since(s.since) < discardAfter || needed <= 0 || needed > bytes {
+	// A late heartbeat only postpones the decision. If it restarted the wait, a loaded node would wait forever.
+	leaderSilent := time.Since(n.raft.LastContact()) > n.o.Heartbeat
+	if time.Since(s.since) < discardAfter || leaderSilent || needed <= 0 || needed > bytes {
 		return
 	}
 	if err := n.discard(); err != nil {

@@ -37,12 +37,14 @@ type starved struct {
 	commit atomic.Uint64 // of the leader
 }
 
-func (c *testCluster) startStarved() *starved {
+func (c *testCluster) startStarved() *starved { return c.startStarvedWith(time.Minute) }
+
+func (c *testCluster) startStarvedWith(heartbeatTimeout time.Duration) *starved {
 	t := c.t
 	s, disk := &starved{member: c.members[0]}, &fullFS{FS: c.members[0].fs}
 	s.fs = disk
 	s.opts = func(o *Options) {
-		o.Heartbeat, o.Election = time.Minute, time.Minute
+		o.Heartbeat, o.Election = heartbeatTimeout, time.Minute
 	}
 	s.start(false)
 	testkit.Eventually(t, "room", s.log.Room)
@@ -105,6 +107,20 @@ func TestDiscard(t *testing.T) {
 }
 
 // The leader repeats the request of which a part was stored, before the program has started over.
+// On an overloaded machine, heartbeats are often late. That must not keep a node from ever discarding its log, but it
+// does so only while it hears from the leader.
+func TestDiscardBetweenLateHeartbeats(t *testing.T) {
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		s := c.startStarvedWith(discardAfter / 3)
+		s.heartbeat(1, 1000)
+		if time.Sleep(2 * discardAfter); s.node.failed.Load() {
+			t.Fatal("the log was discarded without a leader")
+		}
+		s.heartbeat(1, 1000)
+		testkit.Eventually(t, "a restart that fails", s.node.failed.Load)
+	})
+}
+
 func TestDiscardWhileEntriesArrive(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
 		s := c.startStarved()
