@@ -55,13 +55,18 @@ func (c testCluster) agree(what string, want func(*topicDescription) bool) (d to
 		var first []testkit.Message
 		for i, n := range running {
 			client := c.Machine(n).Connect(c.t)
-			page, err := client.Consume("big", partition, p.Floor, "&limit=5")
+			var page testkit.Page
+			testkit.Eventually(c.t, n.ID+" serves its floor", func() bool { // it refuses during an election
+				var err error
+				page, err = client.Consume("big", partition, p.Floor, "&limit=5")
+				return err == nil
+			})
 			if i == 0 {
 				first = page.Messages
 			}
-			if err != nil || p.Next > p.Floor && (page.Count == 0 || page.Messages[0].Offset != p.Floor) ||
+			if p.Next > p.Floor && (page.Count == 0 || page.Messages[0].Offset != p.Floor) ||
 				!reflect.DeepEqual(page.Messages, first) {
-				c.t.Fatalf("%s at the floor %d: %+v, %v; the first node has %+v", n.ID, p.Floor, page, err, first)
+				c.t.Fatalf("%s at the floor %d: %+v; the first node has %+v", n.ID, p.Floor, page, first)
 			}
 			mustBeginAt(c.t, client, "big", partition, p.Floor)
 		}
@@ -75,7 +80,12 @@ func mustBeginAt(t *testing.T, c *testkit.Client, topic string, partition int, f
 	if floor == 0 {
 		return
 	}
-	r, err := c.Get(fmt.Sprintf("/broker/consume/%s/g/%d?offset=%d", topic, partition, floor-1))
+	var r testkit.Response
+	var err error
+	testkit.Eventually(t, "a response other than no_leader", func() bool {
+		r, err = c.Get(fmt.Sprintf("/broker/consume/%s/g/%d?offset=%d", topic, partition, floor-1))
+		return r.ErrorCode() != "no_leader"
+	})
 	if err != nil || r.Status != 410 || !bodyHas(r, fmt.Sprintf(`"earliest_offset":%d,`, floor)) {
 		t.Fatalf("below the floor %d: %s, %v", floor, &r, err)
 	}
