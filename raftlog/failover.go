@@ -10,9 +10,9 @@ import (
 )
 
 // peerGone is called when a leader's connection breaks. If the leader's machine closed it and refuses a new one, the
-// process is dead, and this node starts an election; higher-ranked nodes start sooner. A reset followed by a refused
-// dial could come from a firewall, with the leader alive and holding its lease, so in that case this node waits like
-// any follower.
+// process is most likely dead, and this node starts an election; higher-ranked nodes start sooner. That is a guess: a
+// live leader closes connections too, and a firewall or a proxy refuses them. A wrong guess costs only an election,
+// because the winner waits out the old leader's lease. After a reset this node waits like any follower.
 func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	if !n.running() || !closed {
 		return

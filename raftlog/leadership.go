@@ -40,8 +40,9 @@ func (l *leadership) follow() {
 	}
 }
 
-// change acts on a win or a loss. After a win, a barrier brings everything committed earlier to the state machine;
-// only then are reads linearizable and writes admitted. After a loss, proposals under way end with an unknown outcome.
+// change acts on a win or a loss. After a win, the leases of earlier leaders run out, and a barrier brings everything
+// committed earlier to the state machine; only then are reads linearizable and writes admitted. After a loss, proposals
+// under way end with an unknown outcome.
 func (l *leadership) change(won bool) {
 	n := l.node
 	n.timeouts.adapt()
@@ -54,7 +55,7 @@ func (l *leadership) change(won bool) {
 		return
 	}
 	term := n.raft.CurrentTerm()
-	if !l.awaitBarrier(term) {
+	if !l.holds(term) || !n.pause(n.transport.LeasesLeft(term)) || !l.awaitBarrier(term) {
 		return
 	}
 	n.o.Leading(true)
@@ -62,7 +63,7 @@ func (l *leadership) change(won bool) {
 	l.term.Store(term)
 	l.leading.Store(true)
 	l.accepting.Store(true)
-	if n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term { // the loss is in the channel
+	if !l.holds(term) { // the loss is in the channel
 		l.accepting.Store(false)
 		l.leading.Store(false)
 		return
@@ -70,10 +71,16 @@ func (l *leadership) change(won bool) {
 	n.o.Logger.Info("leader", "node", n.o.NodeID, "term", term)
 }
 
+// holds reports whether raft leads in term. The field leading follows raft only when its goroutine gets to run, and by
+// then raft may have voted for another node, or have lost this term and won a later one.
+func (l *leadership) holds(term uint64) bool {
+	return l.node.raft.State() == raft.Leader && l.node.raft.CurrentTerm() == term
+}
+
 // awaitBarrier waits until everything before this term has reached the state machine.
 func (l *leadership) awaitBarrier(term uint64) bool {
 	n := l.node
-	for n.raft.State() == raft.Leader && n.raft.CurrentTerm() == term {
+	for l.holds(term) {
 		done := make(chan error, 1)
 		barrier := n.raft.Barrier(barrierTimeout)
 		go func() { done <- barrier.Error() }()
@@ -118,10 +125,11 @@ func (n *Node) Leased() bool {
 	if !n.Leading() {
 		return false
 	}
-	// By the wall clock, too: the monotonic one stands still while a machine is suspended.
-	end := n.transport.Matches().LeaseEnd()
+	term, end := n.leadership.term.Load(), n.transport.Matches().LeaseEnd()
+	// By the wall clock, too: the monotonic one stands still while a machine is suspended. Raft is asked last, so that
+	// end is known to belong to term.
 	now := time.Now()
-	return now.Before(end) && now.UnixNano() < end.UnixNano()
+	return now.Before(end) && now.UnixNano() < end.UnixNano() && n.leadership.holds(term)
 }
 
 // ReadBarrier returns when a read of what is applied then is linearizable. Errors: ErrNotLeader, ErrStopped, ctx's.
@@ -132,9 +140,12 @@ func (n *Node) ReadBarrier(ctx context.Context) error {
 	if !n.Leading() {
 		return ErrNotLeader
 	}
-	commit := n.committed()
+	term, commit := n.leadership.term.Load(), n.committed()
 	if err := n.leadership.confirm(ctx); err != nil {
 		return err
+	}
+	if !n.leadership.holds(term) { // the majority has agreed to a later term, for which this node is not ready
+		return ErrNotLeader
 	}
 	if !n.AwaitApplied(commit, ctx.Done()) {
 		return errors.Join(ctx.Err(), ErrStopped)

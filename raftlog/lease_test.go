@@ -138,7 +138,7 @@ func TestWhoMayBeSucceeded(t *testing.T) {
 			leader := c.leader()
 			term, followers := leader.node.raft.CurrentTerm(), c.others(leader)
 			to := followers[1]
-			err := followers[0].node.transport.SendTimeoutNow(raft.ServerID(to.id), raft.ServerAddress(to.addr))
+			err := followers[0].node.transport.SendTimeoutNow(raft.ServerID(to.id), raft.ServerAddress(to.addr), 0)
 			return err != nil && strings.Contains(err.Error(), "cannot take over") &&
 				c.leader() == leader && leader.node.raft.CurrentTerm() == term
 		})

@@ -25,6 +25,7 @@ type simMachine struct {
 	s        *sim
 	name     string
 	disk     *simDisk
+	stalls   simStalls
 
 	mu      sync.Mutex
 	life    *simLife // nil: down
@@ -146,7 +147,7 @@ func (l *simLife) start() error {
 		Listener: listener, Dial: l.host.Dial,
 		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m),
 		Apply: l.apply, Leading: l.leading, Fatal: l.fatal,
-		Restart: l.startOver, Logger: s.logger(name), rewire: s.unsafe.rewire,
+		Restart: l.startOver, Logger: s.logger(name), rewire: l.rewire,
 	}
 	if p := l.m.patience; p != 0 {
 		o.Heartbeat, o.Election, o.Lease = p, p, p

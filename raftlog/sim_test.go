@@ -30,6 +30,7 @@ import (
 //	sim_faults_test.go    random faults
 //	sim_guards_test.go    the same without one of the gates R1 to R4: the judge must notice
 //	sim_directed_test.go  schedules that are written out
+//	sim_stalls_test.go    goroutines that stand still, and leaders that are taken for dead
 //	sim_rot_test.go       bits that rot
 //	sim_machine_test.go   a computer and its process
 //	sim_disk_test.go      its disk

@@ -44,22 +44,16 @@ func (m *simMachine) each(end <-chan struct{}, every time.Duration, look func(l 
 }
 
 func (m *simMachine) checkLease(l *simLife, n *Node) {
-	newest := m.s.ledger.acknowledged()
-	if n.Leased() {
-		l.mustHaveApplied(newest, "has a lease")
-	}
+	m.checkRead(l, n, "has a lease", n.Leased)
 }
 
 func (m *simMachine) checkBarrier(l *simLife, n *Node) {
 	if !n.Leading() {
 		return
 	}
-	newest := m.s.ledger.acknowledged()
 	ctx, cancel := context.WithTimeout(context.Background(), simBarrierWait)
 	defer cancel()
-	if n.ReadBarrier(ctx) == nil {
-		l.mustHaveApplied(newest, "passed a read barrier")
-	}
+	m.checkRead(l, n, "passed a read barrier", func() bool { return n.ReadBarrier(ctx) == nil })
 }
 
 func (l *simLife) mustHaveApplied(index uint64, because string) {

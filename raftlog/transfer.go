@@ -56,18 +56,18 @@ func (h *handover) transfer(ctx context.Context, id string) error {
 // for as long as an election may take each time.
 func (h *handover) transferTo(ctx context.Context, to *Peer) error {
 	n := h.node
-	id, term := raft.ServerID(to.ID), n.raft.CurrentTerm()
+	id, term := raft.ServerID(to.ID), n.leadership.term.Load()
 	current := func() bool { return n.transport.Matches().Of(id) >= n.raft.LastIndex() }
 	if !h.pollUntil(ctx, n.timeouts.electionTime(), current) {
 		last := n.raft.LastIndex()
 		missing := last - min(n.transport.Matches().Of(id), last)
 		return errors.Join(ctx.Err(), fmt.Errorf("it is %d entries behind", missing))
 	}
-	if err := n.transport.SendTimeoutNow(id, raft.ServerAddress(to.RaftAddr)); err != nil {
+	if err := n.transport.SendTimeoutNow(id, raft.ServerAddress(to.RaftAddr), term); err != nil {
 		return err
 	}
 	ended := func() bool { // the transport hears of a new term even while raft waits for its disk
-		return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term || n.transport.Matches().Term() > term
+		return !n.leadership.holds(term) || n.transport.Matches().Term() > term
 	}
 	if h.pollUntil(ctx, n.timeouts.electionTime(), ended) {
 		return nil
@@ -100,7 +100,7 @@ func (h *handover) pollUntil(ctx context.Context, most time.Duration, ok func() 
 }
 
 // mayTakeOver refuses to stand for election on the word of a node that does not lead, as far as this one knows: it was
-// long under way, and whoever leads by now holds a lease that an election at somebody's word would not wait for.
+// long under way, and would depose whoever leads by now.
 func (h *handover) mayTakeOver(id string) error {
 	n := h.node
 	if !n.running() {

@@ -65,8 +65,7 @@ type Options struct {
 	// Have reports whether index is applied here: a snapshot up to there is accepted but not installed. Nil: never.
 	Have func(index uint64) bool
 	// OnPeerGone is told, once per connection, that one broke on which a node had sent AppendEntries. It may block
-	// until the node is stopped. closed: the peer's machine said so, as it does when a process ends; no firewall does.
-	// May be nil.
+	// until the node is stopped. closed: the peer's machine said so, as it does when a process ends. May be nil.
 	OnPeerGone func(id raft.ServerID, closed bool)
 	// OnProgress is told that Safe or Everywhere may have grown. Must not block. May be nil.
 	OnProgress func()

@@ -37,6 +37,7 @@ type inbound struct {
 	// read's own
 	name     []byte                // the peer's id
 	leads    bool                  // AppendEntries came
+	promise  time.Duration         // that each of them gets
 	deadline *time.Timer           // of the request that waits for raft
 	response chan raft.RPCResponse // of call
 
@@ -128,7 +129,7 @@ func (c *inbound) handshake() error {
 	deadline, _ := ctx.Deadline()
 	var err error
 	c.peer, err = c.t.serverHello(c.wire, deadline)
-	c.name = []byte(c.peer.NodeID)
+	c.name, c.promise = []byte(c.peer.NodeID), promiseTo(c.peer.Times, c.t.o.Self().Times.HeartbeatTimeout)
 	return err
 }
 
@@ -181,6 +182,7 @@ func (c *inbound) handle(k kind, f *codec.Reader) error {
 	case kindTimeoutNow:
 		r := new(raft.TimeoutNowRequest)
 		decodeTimeoutNow(f, r)
+		c.t.promises.released.Store(readOptional(f))
 		return c.dispatch(k, f, &r.RPCHeader, r)
 	case kindInstall:
 		r := new(raft.InstallSnapshotRequest)
@@ -203,6 +205,7 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 		return fmt.Errorf("%w: kind %d with %d entries", errMalformed, k, len(a.Entries))
 	}
 	c.leads = true
+	c.t.extend(&c.t.promises.own, c.promise) // before raft agrees, so that no later vote can miss it
 	c.t.match.observe(a.Term)
 	c.t.observeCommit(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
@@ -381,6 +384,9 @@ func (c *inbound) answer(p pending) error {
 		}
 	}
 	c.out = encodeAnswer(c.out, p.kind, said)
+	if _, voted := said.Response.(*raft.RequestVoteResponse); voted {
+		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(c.t.left(&c.t.promises.own)))
+	}
 	if appended && p.last == 0 {
 		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(time.Now().UnixMilli()))
 		if c.t.o.Shortage != nil {

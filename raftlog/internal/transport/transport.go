@@ -23,6 +23,7 @@ var ErrStopped = errors.New("the node is stopping")
 type Transport struct {
 	o         Options
 	match     *Matches
+	promises  promises
 	peerTable peerTable
 	refusals  refusalLog
 	consume   chan raft.RPC
@@ -276,7 +277,11 @@ func (t *Transport) RequestVote(
 	return t.call(id, addr, t.beatTimeout()+VoteSyncMax, exchange{ // the voter writes to its disk first
 		request: func(b []byte) []byte { return encodeVote(b, args) },
 		answer:  kindVoted,
-		decode:  func(f *codec.Reader) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
+		decode: func(f *codec.Reader) {
+			if decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted); resp.Granted {
+				t.noteVote(id, f)
+			}
+		},
 	})
 }
 
@@ -294,13 +299,20 @@ func (t *Transport) RequestPreVote(
 	})
 }
 
-// TimeoutNow implements raft.Transport. The lease is over before the peer can hear of it.
+// TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(
 	id raft.ServerID, addr raft.ServerAddress, args *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse,
 ) error {
+	return t.timeoutNow(id, addr, args, 0)
+}
+
+// timeoutNow ends the lease before the peer can hear of it.
+func (t *Transport) timeoutNow(
+	id raft.ServerID, addr raft.ServerAddress, r *raft.TimeoutNowRequest, term uint64,
+) error {
 	t.match.voidLease()
 	return t.call(id, addr, t.beatTimeout(), exchange{
-		request: func(b []byte) []byte { return encodeTimeoutNow(b, args) },
+		request: func(b []byte) []byte { return binary.LittleEndian.AppendUint64(encodeTimeoutNow(b, r), term) },
 		answer:  kindTimedOut,
 	})
 }
@@ -382,9 +394,10 @@ func (t *Transport) install(
 	}
 }
 
-// SendTimeoutNow has a node stand for election at once, in agreement with this one, which leads.
-func (t *Transport) SendTimeoutNow(id raft.ServerID, addr raft.ServerAddress) error {
-	return t.TimeoutNow(id, addr, &raft.TimeoutNowRequest{RPCHeader: t.header()}, nil)
+// SendTimeoutNow has a node stand for election at once. This node must have served as the leader of term: whenever the
+// message arrives, it says that no lease of that term or an earlier one is left.
+func (t *Transport) SendTimeoutNow(id raft.ServerID, addr raft.ServerAddress, term uint64) error {
+	return t.timeoutNow(id, addr, &raft.TimeoutNowRequest{RPCHeader: t.header()}, term)
 }
 
 // header is what raft itself puts before its messages.
@@ -393,8 +406,8 @@ func (t *Transport) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(own.NodeID), Addr: []byte(own.RaftAddr)}
 }
 
-// InjectTimeoutNow makes this node stand for election at once, as if the leader had handed over to it. It returns when
-// raft has taken note, or the transport is closed.
+// InjectTimeoutNow makes this node stand for election at once, although the leader has not given up its lease. It
+// returns when raft has taken note, or the transport is closed.
 func (t *Transport) InjectTimeoutNow() {
 	answer := make(chan raft.RPCResponse, 1)
 	select {

@@ -6,13 +6,14 @@ package transport
 
 // The minor versions, by what each has added.
 const (
-	MinorHTTPS   = 1 + iota // the HTTPS address in the hello
-	MinorTimes              // heartbeat timeout and lease in the hello
-	MinorMembers            // the clock, and what the node knows of the members, in the hello
-	MinorPieces             // steps of pipelines that read nothing, and states with pending rows
-	MinorStreams            // Durable Streams
-	MinorKafka              // producers' sequences, null values, and the Kafka address in the hello
-	MinorQueues             // queue groups and delayed messages
+	MinorHTTPS    = 1 + iota // the HTTPS address in the hello
+	MinorTimes               // heartbeat timeout and lease in the hello
+	MinorMembers             // the clock, and what the node knows of the members, in the hello
+	MinorPieces              // steps of pipelines that read nothing, and states with pending rows
+	MinorStreams             // Durable Streams
+	MinorKafka               // producers' sequences, null values, and the Kafka address in the hello
+	MinorQueues              // queue groups and delayed messages
+	MinorRecovery            // votes tell what their voter has promised, and a TimeoutNow whose lease was given up
 	minorEnd
 )
 

@@ -1,0 +1,70 @@
+package transport
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
+)
+
+// promises tells a new leader how long an earlier one may still count on its lease.
+//
+// A node that agrees to a leader's request promises that no other node will serve for the length of that leader's
+// lease. Raft keeps the promise only as a rule: it votes at once for a node that was told to stand, and afterwards for
+// anybody. So each vote says how long its voter's promises still run, and the winner waits them out. The majority that
+// elected it shares a node with the majority behind any lease. If that node is the old leader itself, it has stepped
+// down to vote, which ends its lease.
+//
+// Times count from the peer table's epoch.
+type promises struct {
+	own      atomic.Int64  // when this node's end
+	voters   atomic.Int64  // when those of the nodes that have voted for it end
+	released atomic.Uint64 // a term whose leader has given up its lease, after waiting out all earlier ones
+}
+
+// driftShare is the share of a promise that is added to it, because clocks do not run at quite the same rate.
+const driftShare = 32
+
+// promiseTo is the longest that a leader counts on a request to a node with that heartbeat timeout.
+func promiseTo(leader Times, heartbeat time.Duration) time.Duration {
+	d := min(cmp.Or(leader.Lease, heartbeat), heartbeat)
+	return d + d/driftShare
+}
+
+// extend moves end to d from now, unless it is later already.
+func (t *Transport) extend(end *atomic.Int64, d time.Duration) {
+	to := int64(time.Since(t.peerTable.epoch) + d)
+	for old := end.Load(); to > old && !end.CompareAndSwap(old, to); {
+		old = end.Load()
+	}
+}
+
+// left is the time until end.
+func (t *Transport) left(end *atomic.Int64) time.Duration {
+	return max(time.Duration(end.Load())-time.Since(t.peerTable.epoch), 0)
+}
+
+// noteVote reads the rest of a vote for this node. A voter that does not say what it has promised may just have
+// promised all that it can.
+func (t *Transport) noteVote(id raft.ServerID, rest *codec.Reader) {
+	if rest.Len() >= 8 {
+		t.extend(&t.promises.voters, time.Duration(rest.Uint64()))
+		return
+	}
+	for _, p := range t.Peers() {
+		if p.ID == id {
+			t.extend(&t.promises.voters, promiseTo(Times{}, p.Hello.Times.HeartbeatTimeout))
+		}
+	}
+}
+
+// LeasesLeft is how long this node, which has won term, must wait until no earlier leader has a lease.
+func (t *Transport) LeasesLeft(term uint64) time.Duration {
+	if released := t.promises.released.Load(); released != 0 && term == released+1 {
+		return 0
+	}
+	return max(t.left(&t.promises.own), t.left(&t.promises.voters))
+}
