@@ -136,6 +136,7 @@ func (r *repLog) with(f func()) {
 
 // fakeCluster is the Cluster that the server asks.
 type fakeCluster struct {
+	changed func() // Broker.LeaderChanged
 	mu      sync.Mutex
 	status  raftlog.Status
 	leading bool
@@ -154,7 +155,11 @@ type fakeCluster struct {
 func (c *fakeCluster) set(f func(c *fakeCluster)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	leader, addr, term, leading := c.status.Leader, c.status.LeaderHTTP, c.status.Term, c.leading
 	f(c)
+	if st := &c.status; st.Leader != leader || st.LeaderHTTP != addr || st.Term != term || c.leading != leading {
+		c.changed()
+	}
 }
 
 func (c *fakeCluster) Status() *raftlog.Status {
@@ -281,7 +286,7 @@ func newClusterFixture(t *testing.T, backend string, change ...func(*settings)) 
 			return w, nil
 		}
 	})...)
-	f.log = rep.memLog
+	f.log, cluster.changed = rep.memLog, f.broker.LeaderChanged
 	go f.pump(stop)
 	cleanup(t, func() { f.rep.with(func() { f.rep.manual = false }) })
 	return f

@@ -209,9 +209,17 @@ func (bs *batcher) inFlightMax(c *commit) int {
 
 // submit gives the open batch to the log if that may take one more now.
 func (bs *batcher) submit() bool {
+	if c := bs.open; c != nil && len(bs.inFlight) >= bs.inFlightMax(c) {
+		return false
+	}
+	bs.submitNow()
+	return true
+}
+
+func (bs *batcher) submitNow() {
 	c := bs.open
-	if c == nil || len(bs.inFlight) >= bs.inFlightMax(c) {
-		return c == nil
+	if c == nil {
+		return
 	}
 	bs.open = nil
 	if c.batch.Empty() { // every request that wanted it was refused
@@ -219,13 +227,12 @@ func (bs *batcher) submit() bool {
 			bs.shared.Release()
 		}
 		bs.idle = append(bs.idle, c)
-		return true
+		return
 	}
 	bs.loop.broker.clock.advance(c.batch) // idempotency keys and retention count from the frame's time
 	c.submitted = netpoll.Now()
 	bs.inFlight = append(bs.inFlight, c)
 	bs.log.Append(c.batch)
-	return true
 }
 
 // LastBatch is the newest batch that is not committed, nil if there is none.

@@ -21,6 +21,7 @@ type Broker struct {
 	clock   logClock
 	env     eval.Env
 	groups  groupAges
+	leaders epochs
 
 	// Three pools, so that neither a consumer of old messages nor a pipeline waits behind a query.
 	readers, queryWorkers, pipelineWorkers *eval.Pool
@@ -41,6 +42,7 @@ func New(o Options) *Broker {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
 	b.lifetime, b.end = context.WithCancel(context.Background())
+	b.LeaderChanged()
 	b.clock.source, b.clock.correction = o.Clock, o.ClockCorrection
 	b.env = eval.Env{
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,

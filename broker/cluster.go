@@ -14,7 +14,6 @@ const (
 	changesMax    = 16               // changes of the cluster under way
 	changeTimeout = 30 * time.Second // for a change of the cluster
 	successorWait = 5 * time.Second  // for a leader's successor to be heard of
-	successorPoll = 5 * time.Millisecond
 )
 
 // AddNode adds a node that receives the log but does not vote yet.
@@ -47,7 +46,7 @@ func (c *Call) Transfer(id string) (leader string, err error) {
 		if err := cl.Transfer(ctx, id); err != nil {
 			return err
 		}
-		leader = successor(ctx, cl, before)
+		leader = c.broker.successor(ctx, before)
 		return nil
 	})
 	return leader, err
@@ -55,15 +54,16 @@ func (c *Call) Transfer(id string) (leader string, err error) {
 
 // successor waits until this node learns the new leader after a transfer; there is none until that node announces
 // itself. It returns "" on timeout.
-func successor(ctx context.Context, c Cluster, before *raftlog.Status) string {
+func (b *Broker) successor(ctx context.Context, before *raftlog.Status) string {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 	for {
-		if st := c.Status(); st.Leader != "" && (st.Leader != before.NodeID || st.Term > before.Term) {
+		epoch := b.LeaderEpoch()
+		if st := b.Status(); st.Leader != "" && (st.Leader != before.NodeID || st.Term > before.Term) {
 			return st.Leader
 		}
 		select {
-		case <-time.After(successorPoll):
+		case <-epoch.Done():
 		case <-ctx.Done():
 			return ""
 		}
@@ -74,9 +74,13 @@ func successor(ctx context.Context, c Cluster, before *raftlog.Status) string {
 func elected(c Cluster) bool { return c.Status().Role == raftlog.RoleLeader }
 
 // confirmLeader is ReadBarrier for a node that may still be about to serve.
-func confirmLeader(ctx context.Context, c Cluster) error {
-	for !c.Leading() && elected(c) && ctx.Err() == nil {
-		time.Sleep(successorPoll)
+func (b *Broker) confirmLeader(ctx context.Context) error {
+	c := b.options.Cluster
+	for epoch := b.LeaderEpoch(); !c.Leading() && elected(c) && ctx.Err() == nil; epoch = b.LeaderEpoch() {
+		select {
+		case <-epoch.Done():
+		case <-ctx.Done():
+		}
 	}
 	return c.ReadBarrier(ctx)
 }

@@ -10,16 +10,17 @@ import (
 // TestTransferWithoutASuccessor says so by not naming one.
 func TestTransferWithoutASuccessor(t *testing.T) {
 	c := &leadingCluster{status: raftlog.Status{NodeID: "n1", Term: 3}}
+	b := &Broker{options: Options{Cluster: c}}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if got := successor(ctx, c, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}); got != "" {
+	if got := b.successor(ctx, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}); got != "" {
 		t.Error(got)
 	}
 	c.status.Leader = "n1" // it has not noticed yet
-	if got := successor(ctx, c, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}); got != "" {
+	if got := b.successor(ctx, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}); got != "" {
 		t.Error(got)
 	}
-	if c.status.Term = 4; successor(ctx, c, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}) != "n1" {
+	if c.status.Term = 4; b.successor(ctx, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}) != "n1" {
 		t.Error("it leads again")
 	}
 }

@@ -228,7 +228,7 @@ func (q *waits) beginBarrier() {
 	go func() {
 		ctx, cancel := context.WithTimeout(l.broker.lifetime, barrierTimeout)
 		defer cancel()
-		err := confirmLeader(ctx, l.broker.options.Cluster)
+		err := l.broker.confirmLeader(ctx)
 		l.net.Post(func() { b.end(err) }) // It follows the frames that were committed before it.
 	}()
 }

@@ -45,6 +45,14 @@ func (b *Broker) EndTerm() {
 	}
 }
 
+// SubmitOpen gives the open batches to the log, however many are in flight, and returns when they are there. It is for
+// a leader that admits no more batches and is about to hand over: their writes would otherwise fail.
+func (b *Broker) SubmitOpen() {
+	if b.awaitStart() {
+		b.onLoops(b.loops, func(l *Loop) { l.batches.submitNow() })
+	}
+}
+
 func (l *Loop) endTerm() {
 	l.batches.log.Deliver() // which knows what was never proposed
 	l.endTermAt(nil, nil)

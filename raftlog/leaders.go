@@ -20,6 +20,14 @@ type LeaderChange struct {
 	Gap      time.Duration // since the previous one was last heard from, give or take monitorEvery
 }
 
+// observeLeader is the filter of an observer without a channel. Raft calls it in place, so it can miss no change.
+func (n *Node) observeLeader(o *raft.Observation) bool {
+	if _, is := o.Data.(raft.LeaderObservation); is {
+		n.o.LeaderChanged()
+	}
+	return false
+}
+
 // leaderHistory remembers who has led since this process began. Only the monitor writes it.
 type leaderHistory struct {
 	changes atomic.Pointer[[]LeaderChange] // newest first; a list never changes once it is stored

@@ -68,6 +68,7 @@ func (l *leadership) change(won bool) {
 		l.leading.Store(false)
 		return
 	}
+	n.o.LeaderChanged()
 	n.o.Logger.Info("leader", "node", n.o.NodeID, "term", term)
 }
 

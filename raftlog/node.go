@@ -241,6 +241,8 @@ func (n *Node) newRaft(c *raft.Config, w *wiring, b base) (err error) {
 		return fmt.Errorf("raftlog: %w", err)
 	}
 	n.timeouts.attach(n.raft)
+	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.observeLeader))
+	n.o.LeaderChanged() // raft runs already
 	return nil
 }
 

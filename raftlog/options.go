@@ -46,6 +46,11 @@ type Options struct {
 	// Leading is called on one goroutine when leadership was won (everything committed before has been given to
 	// Apply) or lost. Writes are admitted after it has returned from won.
 	Leading func(won bool)
+	// LeaderChanged is called when Leader has changed, when this node begins to admit writes, and before and after an
+	// attempt to hand over. Any goroutine calls it, raft's too, so it must not block.
+	LeaderChanged func()
+	// HandingOver is called once Admit refuses for a transfer. Batches that are appended before it returns still count.
+	HandingOver func()
 	// Checkpoint makes a checkpoint at the last index of a sealed segment, once it is applied, and reports it by
 	// Checkpointed. It may block. Nil: there are only those that the program makes by itself.
 	Checkpoint func(last uint64)
@@ -86,6 +91,12 @@ func (o *Options) setDefaults() {
 	}
 	if o.Leading == nil {
 		o.Leading = func(bool) {}
+	}
+	if o.LeaderChanged == nil {
+		o.LeaderChanged = func() {}
+	}
+	if o.HandingOver == nil {
+		o.HandingOver = func() {}
 	}
 	if o.Recovery == nil {
 		o.Recovery = NewRecovery(0, func(record.Frame) error { return nil })

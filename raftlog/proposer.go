@@ -57,7 +57,7 @@ func (p *Proposer) Admit() error {
 	if err := n.o.Log.Err(); err != nil {
 		return err
 	}
-	if !n.leadership.accepting.Load() {
+	if !n.leadership.accepting.Load() || n.handover.underWay.Load() {
 		return ErrNotLeader
 	}
 	short := n.Shortage() != aof.NoShortage

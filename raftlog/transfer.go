@@ -39,7 +39,10 @@ func (h *handover) transfer(ctx context.Context, id string) error {
 	if !h.underWay.CompareAndSwap(false, true) {
 		return errors.New("a leadership transfer is already in progress")
 	}
+	n.o.LeaderChanged()
+	defer n.o.LeaderChanged()
 	defer h.underWay.Store(false)
+	n.o.HandingOver()
 	n.leadership.stopAccepting()
 	defer n.leadership.resume()
 	for until := time.Now().Add(transferDrain); n.proposals.count() > 0 && time.Now().Before(until); {

@@ -53,6 +53,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial",
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Checkpoint: st.checkpointSealed, Restart: cl.o.Restart,
+		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
 		UnusedGroups: b.UnusedGroups, Logger: cl.o.Logger,
 	})
 	return err
