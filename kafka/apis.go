@@ -68,6 +68,16 @@ func findAPI(h header) *api {
 
 func (a *api) serves(version int16) bool { return a.min <= version && version <= a.max }
 
+// anyNode reports whether clients send this request to any node, although its response depends on the leader.
+func (a *api) anyNode() bool {
+	switch a.key {
+	case kmsg.Metadata, kmsg.FindCoordinator, kmsg.DescribeCluster, kmsg.DescribeConfigs, kmsg.AlterConfigs,
+		kmsg.IncrementalAlterConfigs, kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions:
+		return true
+	}
+	return false
+}
+
 // apiVersions lists what is served. To a version that is too new it answers in version 0, with the ones to ask in.
 func apiVersions(version int16) kmsg.Response {
 	resp := kmsg.NewPtrApiVersionsResponse()

@@ -13,36 +13,37 @@ import (
 // call is a request that is served on a goroutine.
 type call struct {
 	*broker.Call
-	server   *Server
-	client   string // the id that the client gives itself
-	host     string
-	secure   bool
-	password []byte // nil: it needs none
-	release  func() // gives back the request's share of the budget for uploads
+	server  *Server
+	client  string // the id that the client gives itself
+	host    string
+	secure  bool
+	release func() // gives back the request's share of the budget for uploads
 }
 
 // beginCall serves req on a goroutine, and calls release when it is done with it.
 func (c *conn) beginCall(h header, req kmsg.Request, client string, release func()) {
 	l, a := c.loop, findAPI(h)
-	k := &call{server: l.server, client: client, secure: c.net.Secure(), password: c.password, release: release}
+	k := &call{server: l.server, client: client, secure: c.net.Secure(), release: release}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
 	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})
 	cancel := c.cancel
 	go func() {
 		defer cancel()
-		resp := k.forward(req)
-		if resp == nil {
-			resp = req.ResponseKind()
-			a.serve(k, req, resp)
+		resp, leave := k.serve(a, req)
+		var answer []byte
+		if resp != nil {
+			answer = appendAnswer(nil, h.correlation, resp)
 		}
-		answer := appendAnswer(nil, h.correlation, resp)
 		l.net.Post(func() {
 			release()
 			if len(answer) > fetchBytesMax && !l.mayKeep() {
 				c.end("too many large responses are waiting for slow readers")
 			} else {
 				c.net.Write(answer)
+			}
+			if leave {
+				c.end("this node cannot reach a leader")
 			}
 			c.finish()
 		})

@@ -38,10 +38,17 @@ type node struct {
 // noNode stands for the id of a node where there is none, and for an epoch that is not known.
 const noNode = -1
 
-func (c *call) cluster() *cluster {
-	st, o := c.server.broker.Status(), &c.server.options
+func (c *call) cluster() *cluster { return c.clusterOf(c.server.broker.Status()) }
+
+func (c *call) clusterOf(st *broker.Status) *cluster {
+	o := &c.server.options
 	view := &cluster{id: cmp.Or(st.Cluster, "ayder"), epoch: noNode, offline: []int32{}}
 	ids, leader := nodeIDs(st), -1
+	// Only the leader hears from all. If it hears from nobody it is about to step down, and clients need the others.
+	knows := false
+	for _, m := range st.Members {
+		knows = knows || st.Leader == st.NodeID && m.ID != st.NodeID && m.Connected
+	}
 	for i, m := range st.Members {
 		n := node{id: ids[i], addr: m.KafkaAddr, self: m.ID == st.NodeID}
 		switch {
@@ -52,7 +59,7 @@ func (c *call) cluster() *cluster {
 		case c.secure:
 			n.addr = m.KafkaTLSAddr
 		}
-		up := m.Connected || st.Leader != st.NodeID // only the leader hears from all
+		up := m.Connected || !knows
 		if m.Voter {
 			view.replicas = append(view.replicas, n.id)
 		}

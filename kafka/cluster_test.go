@@ -32,7 +32,7 @@ func withLeader(c *servertest.Cluster, check func(leader *cluster.Node) error) {
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	c := servertest.NewCluster(t, 3, servertest.Options{
-		Env: []string{"RF_BEARER_TOKENS=dev:reader@read"}, Args: []string{cluster.IgnorePriorities},
+		Env: []string{"RF_BEARER_TOKENS=dev:reader@read"}, Args: []string{cluster.IgnorePriorities, patient},
 	})
 	ca := certstest.New(t)
 	var secure []string
@@ -107,7 +107,8 @@ func TestCluster(t *testing.T) {
 func TestFetchAtOffsetsOfAcks1(t *testing.T) {
 	t.Parallel()
 	const partitions = 8
-	c := servertest.NewCluster(t, 3, servertest.Options{Args: []string{"--loops", "4", cluster.IgnorePriorities}})
+	args := []string{"--loops", "4", cluster.IgnorePriorities, patient}
+	c := servertest.NewCluster(t, 3, servertest.Options{Args: args})
 	var addrs []string
 	for _, n := range c.Nodes {
 		addrs = append(addrs, listen(t, &n.Options.Args, "--kafka-listen"))

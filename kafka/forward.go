@@ -1,102 +1,116 @@
 package kafka
 
 import (
-	"crypto/tls"
+	"context"
 	"encoding/binary"
 	"errors"
-	"io"
-	"net"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
 )
 
-// forwarder is the client id of a request that a node has forwarded. Such a request is not forwarded again.
-const forwarder = "ayder-forward"
+// A follower has the leader serve what clients ask of any node although it changes something, as Kafka's brokers do
+// with their controller. It uses the nodes' own connections, since the advertised addresses are for clients.
+//
+//	request:   | 1 if the client has TLS, else 0 | size of the ticket 1 | ticket | Kafka's request, without its size
+//	response:  | the leader's commit index 8 | the body of Kafka's response
+//
+// The ticket stands in for the client's token in this one request. So the leader decides on the client's rights, and
+// the token stays secret even if the nodes have no TLS between them. A client that needs no token has no ticket.
 
-var errLeaderAnswer = errors.New("the leader's response is malformed")
+var errForwarded = errors.New("a forwarded Kafka request or its response is malformed")
 
-// forward has the leader serve what clients ask of any node although it changes something, as Kafka's brokers do with
-// their controller. It returns nil if the request is to be served here; a follower then has the client try again.
-func (c *call) forward(req kmsg.Request) kmsg.Response {
+// signed is what a ticket is made for. No HTTP request begins like this.
+func signed(request []byte) string { return "\x00kafka" + string(request) }
+
+// forwards reports whether a follower asks the leader about req.
+func (c *call) forwards(req kmsg.Request, st *broker.Status) bool {
 	switch req := req.(type) {
 	case *kmsg.MetadataRequest:
-		missing := func(t kmsg.MetadataRequestTopic) bool {
+		missing := func(t kmsg.MetadataRequestTopic) bool { // it may have to be created, or just has been
 			return t.Topic != nil && c.server.broker.Engine().Topic([]byte(*t.Topic)) == nil
 		}
-		if !slices.ContainsFunc(req.Topics, missing) { // one may have to be created, or just has been
-			return nil
-		}
-	case *kmsg.DescribeConfigsRequest: // a client expects to see what it has just altered
-	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest,
-		*kmsg.AlterConfigsRequest, *kmsg.IncrementalAlterConfigsRequest:
-	default:
-		return nil
+		return c.behind(st) || slices.ContainsFunc(req.Topics, missing)
+	case *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest:
+		return false
 	}
-	view := c.cluster()
-	if view.leader == nil || view.leader.self || c.client == forwarder {
-		return nil
+	return true
+}
+
+// behind reports whether this node may lack what a forwarded request has changed or seen.
+func (c *call) behind(st *broker.Status) bool {
+	index := c.server.forwarded.Load()
+	if index == 0 || !st.CaughtUp {
+		return !st.CaughtUp
 	}
+	if st.AppliedIndex < index || c.OnEachLoop(func(*broker.Loop) {}) != nil { // the loops apply a moment later
+		return true
+	}
+	c.server.forwarded.CompareAndSwap(index, 0)
+	return false
+}
+
+// forward returns the leader's response to req.
+func (c *call) forward(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	s := c.server
+	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
+	defer cancel()
 	select {
-	case c.server.forwards <- struct{}{}:
-		defer func() { <-c.server.forwards }()
-	default:
-		return nil
+	case s.forwards <- struct{}{}:
+		defer func() { <-s.forwards }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
-	resp, err := c.askLeader(view.leader, req)
-	if err != nil {
-		c.server.options.Logger.Debug("cannot forward a Kafka request", "to", view.leader.addr, "error", err)
-		return nil
-	}
-	return resp
-}
-
-// askLeader sends req over a connection of its own, in the client's name and as securely as it came.
-func (c *call) askLeader(leader *node, req kmsg.Request) (kmsg.Response, error) {
-	conn, err := net.DialTimeout("tcp", leader.addr, forwardTimeout/4)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(forwardTimeout)); err != nil {
-		return nil, err
-	}
+	request, head := kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:], []byte{0, 0}
 	if c.secure {
-		conn = tls.Client(conn, c.server.options.LeaderTLS(leader.host))
+		head[0] = 1
 	}
-	if c.password != nil {
-		if _, err := exchange(conn, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism}); err != nil {
-			return nil, err
-		}
-		login := &kmsg.SASLAuthenticateRequest{SASLAuthBytes: append([]byte("\x00"+forwarder+"\x00"), c.password...)}
-		if _, err := exchange(conn, login); err != nil { // after a refusal the leader hangs up
-			return nil, err
-		}
+	if c.Scope != nil {
+		head = append(head, c.Scope.Ticket(signed(request), 0)...)
+		head[1] = byte(len(head) - 2)
 	}
-	return exchange(conn, req)
-}
-
-// exchange sends a request and reads its answer.
-func exchange(conn io.ReadWriter, req kmsg.Request) (kmsg.Response, error) {
-	format := kmsg.NewRequestFormatter(kmsg.FormatterClientID(forwarder))
-	if _, err := conn.Write(format.AppendRequest(nil, req, 0)); err != nil {
-		return nil, err
-	}
-	var size [sizeBytes]byte
-	if _, err := io.ReadFull(conn, size[:]); err != nil {
-		return nil, err
-	}
-	n := int64(binary.BigEndian.Uint32(size[:]))
-	answer, err := io.ReadAll(io.LimitReader(conn, min(n, forwardBytesMax)))
+	answer, err := s.options.Relay(ctx, append(head, request...))
 	if err != nil {
 		return nil, err
 	}
-	resp := req.ResponseKind()
-	r := reader{rest: answer, flexible: resp.IsFlexible()}
-	r.take(4) // the correlation id
-	if r.skipTags(); r.failed || int64(len(answer)) != n || resp.ReadFrom(r.rest) != nil {
-		return nil, errLeaderAnswer
+	r, resp := reader{rest: answer}, req.ResponseKind()
+	committed := r.take(8)
+	if r.failed || resp.ReadFrom(r.rest) != nil {
+		return nil, errForwarded
 	}
-	return resp, nil
+	for index := binary.BigEndian.Uint64(committed); ; {
+		if old := s.forwarded.Load(); old >= index || s.forwarded.CompareAndSwap(old, index) {
+			return resp, nil
+		}
+	}
+}
+
+// ServeRelayed serves what another node has given to Options.Relay. It blocks; any goroutine may call it.
+func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
+	r := reader{rest: message}
+	secure := r.length(1) == 1
+	ticket := r.take(r.length(1))
+	if r.failed || len(r.rest) < headerBytesMin {
+		return nil, errForwarded
+	}
+	h := readHeader(r.rest)
+	a, req := findAPI(h), kmsg.RequestForKey(int16(h.key))
+	if a == nil || !a.anyNode() {
+		return nil, errForwarded
+	}
+	if _, body, ok := splitRequest(r.rest, req); !ok || req.ReadFrom(body) != nil {
+		return nil, errForwarded
+	}
+	scope, _, err := s.options.Tokens.Load().CheckTicket(ticket, signed(r.rest))
+	if err != nil && (len(ticket) > 0 || !s.options.TrustLoopback) {
+		return nil, errors.New("the leader does not know the client's token")
+	}
+	s.started.Wait()
+	inner, cancel := s.loops[0].broker.NewCall(broker.Request{Scope: scope, Access: a.access})
+	defer cancel()
+	resp := req.ResponseKind()
+	a.serve(&call{Call: inner, server: s, secure: secure}, req, resp)
+	return resp.AppendTo(binary.BigEndian.AppendUint64(nil, s.broker.Status().CommitIndex)), nil
 }

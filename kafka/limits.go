@@ -54,7 +54,7 @@ const (
 // Limits of the other requests.
 const (
 	entriesMax      = 10_000 // resources that a request may have described
-	forwardsMax     = 64     // requests on their way to the leader
+	forwardsMax     = 8      // requests on their way to the leader, each on a connection to its Raft port
 	forwardTimeout  = 15 * time.Second
-	forwardBytesMax = 64 << 20 // the leader's answer
+	electionWaitMax = 5 * time.Second // well within the clients' timeouts for a request
 )

@@ -1,7 +1,7 @@
 package kafka
 
 import (
-	"crypto/tls"
+	"context"
 	"log/slog"
 	"runtime"
 	"sync"
@@ -20,8 +20,10 @@ import (
 type Options struct {
 	// Advertise and AdvertiseTLS are host:port, where clients find this node; empty: nowhere.
 	Advertise, AdvertiseTLS string
-	// LeaderTLS is for a connection to the TLS listener of the leader at host.
-	LeaderTLS func(host string) *tls.Config
+	// Relay has the leader's ServeRelayed serve a request, and blocks. Only a follower calls it.
+	Relay func(ctx context.Context, request []byte) ([]byte, error)
+	// Election is how long a node waits for a leader before it sends its clients elsewhere.
+	Election time.Duration
 
 	Tokens        *auth.Holder
 	TrustLoopback bool // clients on this machine may do everything without a token
@@ -43,6 +45,8 @@ type Server struct {
 	readers  budget        // for the uploads of tokens that may not write, which must not hold up those that may
 	checkers chan struct{} // a slot for each goroutine that checks a large Produce
 	forwards chan struct{} // and for each request on its way to the leader
+
+	forwarded atomic.Uint64 // the leader's commit index after a forwarded request; 0 once it is applied here
 }
 
 // NewServer returns a server for the loops of b.

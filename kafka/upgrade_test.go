@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -53,4 +54,31 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 	})
 	p.wantOffset("a null value", null, 3)
 	want(t, "values", fmt.Sprint(p.valuesIn("t", 0)), "[a b c ]")
+}
+
+// A leader of 0.2.0 takes no forwarded requests, so a follower sends its clients on. In the other direction the
+// follower still forwards to the advertised address.
+func TestForwardingDuringAnUpgrade(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds two programs")
+	}
+	older := proc.V02.Binary(t)
+	t.Parallel()
+	c := cluster.Prepare(t, 3, proc.Options{Args: []string{cluster.IgnorePriorities, patient}})
+	old, upgraded := c.Nodes[0], c.Nodes[1]
+	old.Options.Bin = older
+	addrs := map[*cluster.Node]string{}
+	for _, n := range c.Nodes {
+		addrs[n] = listen(t, &n.Options.Args, "--kafka-listen")
+	}
+	c.Start(c.Nodes...)
+	c.Under(old, func() error {
+		p := dial(t, addrs[upgraded])
+		named := p.metadata(true, "t").ControllerID
+		_, err := try[kmsg.Response](p, &kmsg.MetadataRequest{})
+		return errors.Join(differs("the leader", named, 1), differs("the client is disconnected", err != nil, true))
+	})
+	c.Under(upgraded, func() error {
+		return differs("creation by the older follower", dial(t, addrs[old]).metadata(true, "t").Topics[0].ErrorCode, 0)
+	})
 }

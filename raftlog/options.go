@@ -59,6 +59,8 @@ type Options struct {
 	Restart func() error
 	// UnusedGroups is this node's answer to UnusedElsewhere. Any goroutine calls it. Nil: it gives none.
 	UnusedGroups func() []string
+	// Relayed serves, on the leader, what a follower has given to Relay. It may block. Nil: nothing is served.
+	Relayed func(request []byte) ([]byte, error)
 	// Fatal is called when the node must not go on: its disk failed or hangs. Nil: panic.
 	Fatal func(error)
 

@@ -32,8 +32,9 @@ func (n *Node) newWiring() *wiring {
 		Shortage:   func() uint64 { return uint64(o.Log.Shortage()) },
 		OnShortage: func(id raft.ServerID, level uint64) { n.space.observe(id, aof.Shortage(level)) },
 		OfferBytes: n.outgoing.offerBytes, OnOfferBytes: n.space.offered,
-		Bulk:  withUnusedGroups(o.UnusedGroups, n.outgoing.bulk),
-		Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
+		Bulk:    withUnusedGroups(o.UnusedGroups, n.outgoing.bulk),
+		Relayed: n.relayed,
+		Entry:   n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
 	}
 	if o.rewire != nil {
 		o.rewire(n, w)

@@ -25,6 +25,8 @@ type cluster struct {
 	recovery      *raftlog.Recovery // what of the log is known to be committed
 	tls           *raftlog.TLS      // nil: plain TCP between the nodes
 
+	relayed func(request []byte) ([]byte, error) // serves forwarded Kafka requests; nil without a Kafka listener
+
 	broker *broker.Broker
 	mu     sync.Mutex // orders the calls of the broker, which come from two goroutines
 }
@@ -54,7 +56,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial",
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Checkpoint: st.checkpointSealed, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
-		UnusedGroups: b.UnusedGroups, Logger: cl.o.Logger,
+		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger,
 	})
 	return err
 }

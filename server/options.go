@@ -155,9 +155,15 @@ func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
 	}
 	s.o.Logger.Info("serving Kafka's protocol", "listen", c.KafkaListen, "advertise", c.KafkaAdvertise,
 		"tls_listen", c.KafkaTLSListen, "tls_advertise", c.KafkaTLSAdvertise)
-	return netpoll.Split(http, kafka.NewServer(s.broker, kafka.Options{
-		Advertise: c.KafkaAdvertise, AdvertiseTLS: c.KafkaTLSAdvertise, LeaderTLS: s.secrets.leaderTLS,
+	cl := s.store.cluster
+	front := kafka.NewServer(s.broker, kafka.Options{
+		Advertise: c.KafkaAdvertise, AdvertiseTLS: c.KafkaTLSAdvertise, Election: c.RaftHeartbeat + c.RaftElection,
+		Relay:  func(ctx context.Context, request []byte) ([]byte, error) { return cl.Relay(ctx, request) },
 		Tokens: s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
 		BatchBytesMax: int(c.BodyBytesMax), UploadBytes: c.UploadBytes, HeadTimeout: c.HeadTimeout,
-	}))
+	})
+	if cl != nil {
+		cl.relayed = front.ServeRelayed
+	}
+	return netpoll.Split(http, front)
 }

@@ -19,6 +19,8 @@ const (
 	appendBodyMax      = record.FrameBytesMax + 64<<10 // body of an AppendEntries
 	smallBodyMax       = 16 << 10                      // body of a hello, a vote, an answer
 	installBodyMax     = 1 << 20                       // body of an InstallSnapshot: it carries a configuration
+	relayBodyMax       = 1<<20 + 4<<10                 // a relayed request
+	relayedBytesMax    = 64 << 20                      // its response
 	chunkBytes         = 256 << 10                     // of a bulk transfer, in one message, at most
 	pieceBytes         = 64 << 10                      // sent at a time: what a slow link must take within a timeout
 	textBytesMax       = 1 << 10                       // a node's id, an address, a name, an error

@@ -69,6 +69,8 @@ type Options struct {
 	OnPeerGone func(id raft.ServerID, closed bool)
 	// OnProgress is told that Safe or Everywhere may have grown. Must not block. May be nil.
 	OnProgress func()
+	// Relayed serves what another node has given to Relay. It may block. Nil: nothing is served.
+	Relayed func(peer Hello, request []byte) ([]byte, error)
 	// Bulk opens what another node pulls, at an offset; size is that of the whole. Nil: nothing is served.
 	Bulk     func(peer Hello, name string, offset int64) (r io.ReadCloser, size int64, err error)
 	Timeout  time.Duration // of a call, and of each chunk of a transfer; 0: rpcTimeoutDefault

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -54,6 +55,7 @@ type pending struct {
 	busy     bool   // may take longer than a call's deadline
 	name     string // kindPulled: what of, and from where
 	offset   int64
+	request  []byte // kindRelayed
 }
 
 func newInbound(t *Transport, w *wire) *inbound {
@@ -190,6 +192,8 @@ func (c *inbound) handle(k kind, f *codec.Reader) error {
 		return c.install(f, r)
 	case kindPull:
 		return c.pull(f)
+	case kindRelay:
+		return c.enqueue(pending{kind: kindRelayed, request: bytes.Clone(f.Bytes(uint64(f.Len())))})
 	}
 	return fmt.Errorf("%w: kind %d is not a request", errMalformed, k)
 }
@@ -372,6 +376,9 @@ func (c *inbound) respond() {
 func (c *inbound) answer(p pending) error {
 	if p.kind == kindPulled {
 		return c.servePull(p.name, p.offset)
+	}
+	if p.kind == kindRelayed {
+		return c.serveRelay(p.request)
 	}
 	said, err := c.await(p)
 	if err != nil {

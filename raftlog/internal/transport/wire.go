@@ -44,6 +44,7 @@ const (
 	kindTimeoutNow kind = 8
 	kindInstall    kind = 9 // a bulk transfer follows
 	kindPull       kind = 10
+	kindRelay      kind = 11 // a client's request for the other node's program
 
 	kindChunk  kind = 32 // bytes of a bulk transfer; none: the end
 	kindBroken kind = 33 // text: why the transfer ends early
@@ -55,6 +56,7 @@ const (
 	kindTimedOut  kind = 64 + kindTimeoutNow
 	kindInstalled kind = 64 + kindInstall
 	kindPulled    kind = 64 + kindPull
+	kindRelayed   kind = 64 + kindRelay
 )
 
 const (
@@ -75,8 +77,12 @@ func bodyMax(k kind) int {
 		return appendBodyMax
 	case kindInstall:
 		return installBodyMax
+	case kindRelay:
+		return relayBodyMax
 	case kindChunk:
 		return chunkBytes
+	case kindRelayed:
+		return smallBodyMax
 	case kindHello, kindRefused, kindAnnounce, kindHeartbeat, kindVote, kindPreVote, kindTimeoutNow, kindPull,
 		kindBroken, kindBusy, kindAppended, kindVoted, kindPreVoted, kindTimedOut, kindInstalled, kindPulled:
 		return smallBodyMax

@@ -1,0 +1,57 @@
+package kafka
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/netpoll"
+)
+
+// Clients ask for the leader wherever they are connected, and stay there for as long as they get answers. So a node
+// that cannot lead them to the leader hangs up. It needs to do that only after the requests that any node may get:
+// the end of a term refuses every produce, fetch, join and heartbeat, also those that wait, and clients then ask.
+
+// serve returns the response to req. With leave, the client must be disconnected after it, and it may be nil.
+func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) {
+	for a.anyNode() {
+		st, epoch := c.server.awaitElection()
+		leader := c.clusterOf(st).leader
+		if leave = leader == nil; leave || leader.self || !c.forwards(req, st) {
+			break
+		}
+		resp, err := c.forward(epoch, req)
+		if err == nil {
+			return resp, false
+		}
+		c.server.options.Logger.Debug("cannot forward a Kafka request", "to", st.Leader, "error", err)
+		if a.key != kmsg.Metadata && a.key != kmsg.DescribeConfigs {
+			return nil, true // the leader may have done it, and a refusal would say that it has not
+		}
+		if leave = epoch.Err() == nil; leave { // otherwise the next leader is asked
+			break
+		}
+	}
+	// A client that must leave gets its response too: it may know no other node yet.
+	resp = req.ResponseKind()
+	a.serve(c, req, resp)
+	return resp, leave
+}
+
+// awaitElection returns the cluster's status, once this node knows a leader or has known none for Options.Election. So
+// a short election disconnects nobody, and clients hear of its winner at once.
+func (s *Server) awaitElection() (*broker.Status, *broker.Epoch) {
+	for {
+		epoch := s.broker.LeaderEpoch()
+		st := s.broker.Status()
+		left := min(s.options.Election, electionWaitMax) - time.Duration(netpoll.Now()-epoch.Began)
+		if st.Leader != "" || left <= 0 {
+			return st, epoch
+		}
+		select {
+		case <-epoch.Done():
+		case <-time.After(left):
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package raftlog
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"ayder/raftlog/internal/transport"
+)
+
+// Relay has the leader's Options.Relayed serve a request, over the nodes' own connections. It waits until ctx ends,
+// which it must. After an error the request may or may not have been served.
+func (n *Node) Relay(ctx context.Context, request []byte) ([]byte, error) {
+	leader, ok := n.Leader()
+	if !ok {
+		return nil, ErrNotLeader
+	}
+	if minor, _ := n.roster.minor(leader.ID); minor < transport.MinorRecovery { // spare it the connection
+		return nil, fmt.Errorf("the leader, %s, is not upgraded", leader.ID)
+	}
+	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
+		if string(s.ID) == leader.ID { // the pool of connections goes by the configuration's addresses
+			return n.transport.Relay(ctx, s.ID, s.Address, request)
+		}
+	}
+	return nil, ErrNotLeader
+}
+
+// relayed serves members only, and only once this node has been elected.
+func (n *Node) relayed(peer transport.Hello, request []byte) ([]byte, error) {
+	switch {
+	case !n.running() || n.raft.State() != raft.Leader:
+		return nil, ErrNotLeader
+	case n.o.Relayed == nil || !n.members.has(raft.ServerID(peer.NodeID)):
+		return nil, fmt.Errorf("%s serves no requests of %s", n.o.NodeID, peer.NodeID)
+	}
+	return n.o.Relayed(request)
+}
