@@ -6,8 +6,6 @@ import "github.com/hashicorp/raft"
 type unsafeOptions struct{ noR1, noR2, noR3, noR4, noBound bool }
 
 func (u unsafeOptions) rewire(n *Node, w *wiring) {
-	// The simulated state makes no checkpoints to offer, so a node that discarded its log would never get another.
-	w.transport.OfferBytes = func() int64 { return 0 }
 	if u.noR1 {
 		w.transport.WaitDurable = func(uint64) bool { return true }
 	}

@@ -32,6 +32,8 @@ type simDisk struct {
 	held   bool // the machine is paused: its process waits for its writes
 	fuse   int  // operations until blow is called; 0: never
 	blow   func()
+	ambush int // changes of names in installDir until spring is called; 0: never
+	spring func()
 }
 
 func newSimDisk(seed uint64) *simDisk {
@@ -135,6 +137,26 @@ func (d *simDisk) blowAt(n int, blow func()) {
 	d.set(func(d *simDisk) { d.fuse, d.blow = n, blow })
 }
 
+// ambushAt has spring called before an install changes a name for the n-th time from now, in this life or a later one.
+func (d *simDisk) ambushAt(n int, spring func()) {
+	d.set(func(d *simDisk) { d.ambush, d.spring = n, spring })
+}
+
+// renaming counts a change of a name.
+func (d *simDisk) renaming(path string) {
+	var spring func()
+	d.set(func(d *simDisk) {
+		if d.ambush > 0 && strings.Contains(path, installDir) {
+			if d.ambush--; d.ambush == 0 {
+				spring = d.spring
+			}
+		}
+	})
+	if spring != nil {
+		spring()
+	}
+}
+
 // ailing tells whether a fault is on.
 func (d *simDisk) ailing() bool {
 	d.mu.Lock()
@@ -161,9 +183,22 @@ func (d *simDisk) kill() {
 
 // mount is the disk as one process has it. When the process is dead its state file takes everything without an error:
 // raft panics when it cannot save its term, and nobody hears of it any more.
-func (d *simDisk) mount() aof.FS { return simMount{d.fs.Mount()} }
+func (d *simDisk) mount() aof.FS { return simMount{d.fs.Mount(), d} }
 
-type simMount struct{ aof.FS }
+type simMount struct {
+	aof.FS
+	disk *simDisk
+}
+
+func (o simMount) Rename(from, to string) error {
+	o.disk.renaming(from)
+	return o.FS.Rename(from, to)
+}
+
+func (o simMount) Remove(path string) error {
+	o.disk.renaming(path)
+	return o.FS.Remove(path)
+}
 
 func (o simMount) Open(path string, mode aof.Mode) (aof.File, error) {
 	f, err := o.FS.Open(path, mode)

@@ -13,7 +13,8 @@ type faults struct {
 	pauseMin time.Duration // between two faults
 	pauseMax time.Duration
 	odds     []odd
-	rotting  bool // disks may forget: see sim_rot_test.go
+	rotting  bool     // disks may forget: see sim_rot_test.go
+	coverage []string // what a long series of runs must have seen, besides simCoverage
 }
 
 // odd is a fault and its weight.

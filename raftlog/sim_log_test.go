@@ -34,13 +34,18 @@ func (h simLog) Enabled(_ context.Context, level slog.Level) bool {
 
 // Handle counts a message.
 func (h simLog) Handle(ctx context.Context, r slog.Record) error {
-	h.s.mu.Lock()
-	h.s.seen[r.Message]++
-	h.s.mu.Unlock()
+	h.s.note(r.Message)
 	if !h.Handler.Enabled(ctx, r.Level) {
 		return nil
 	}
 	return h.Handler.Handle(ctx, r)
+}
+
+// note counts a message, or an event of the simulation's own.
+func (s *sim) note(what string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.seen[what]++
 }
 
 // logged is how often nodes have said so.
@@ -64,9 +69,9 @@ var simCoverage = []string{
 	"the leader's process is gone: starting an election",
 }
 
-// unseen are the messages of simCoverage that were not logged.
-func (r *simResult) unseen() (all []string) {
-	for _, m := range simCoverage {
+// unseen are the messages that were not logged.
+func (r *simResult) unseen(messages []string) (all []string) {
+	for _, m := range messages {
 		if r.seen[m] == 0 {
 			all = append(all, m)
 		}
@@ -74,10 +79,10 @@ func (r *simResult) unseen() (all []string) {
 	return all
 }
 
-// events is simCoverage with numbers.
-func (r *simResult) events() string {
+// events is the messages with numbers.
+func (r *simResult) events(messages []string) string {
 	var all []string
-	for _, m := range simCoverage {
+	for _, m := range messages {
 		all = append(all, fmt.Sprintf("%s: %d", m, r.seen[m]))
 	}
 	slices.Sort(all)

@@ -21,11 +21,14 @@ import (
 // A crash is one instant: from then on nothing that the process still does counts (its disk and its network refuse, its
 // callbacks are ignored), and its goroutines are shut down in the background while the next life may already begin.
 type simMachine struct {
-	patience time.Duration // 0: as usual; heartbeat, election and lease
-	s        *sim
-	name     string
-	disk     *simDisk
-	stalls   simStalls
+	patience  time.Duration // 0: as usual; heartbeat, election and lease
+	s         *sim
+	name      string
+	disk      *simDisk
+	stalls    simStalls
+	gone      atomic.Bool // it does not boot, and what it has does not count
+	unplugged atomic.Bool // it does not boot, because its disk is being worked on
+	wiped     atomic.Bool // its disk has been replaced, so it must not found a cluster
 
 	mu      sync.Mutex
 	life    *simLife // nil: down
@@ -44,6 +47,9 @@ type simLife struct {
 	loop   *simLoop
 	state  simState
 	skewMs uint64 // of its clock
+
+	checkpointing sync.Mutex
+	checkpointed  uint64 // index of the newest checkpoint
 
 	pausing sync.Mutex
 	resumed chan struct{} // nil: not paused
@@ -64,7 +70,7 @@ func simAddr(name string) string { return name + ":7000" }
 func (m *simMachine) boot() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.life != nil || m.s.stopping.Load() {
+	if m.life != nil || m.gone.Load() || m.unplugged.Load() || m.s.stopping.Load() {
 		return
 	}
 	l := &simLife{m: m, host: m.s.net.Boot(m.name), fsys: m.disk.mount(), dead: make(chan struct{}), skewMs: m.s.skew()}
@@ -111,6 +117,9 @@ func (l *simLife) close() {
 		if err := n.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
 			l.m.s.ledger.reportHarm("%s does not shut down: %v", l.m.name, err)
 		}
+		if !l.over() {
+			l.checkpoint(n, n.Applied())
+		}
 		answerStuck(n.raft)
 		l.m.s.bury(n.raft)
 	}
@@ -143,10 +152,10 @@ func (l *simLife) start() error {
 	}
 	o := Options{
 		Log: log, Dir: simDir, FS: l.fsys, NodeID: name, Peers: s.peersOf(l.m),
-		Recovery: recovery, Bootstrap: l.m == s.machines[0],
+		Recovery: recovery, Bootstrap: l.m == s.machines[0] && !l.m.wiped.Load(),
 		Listener: listener, Dial: l.host.Dial,
 		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m),
-		Apply: l.apply, Leading: l.leading, Fatal: l.fatal,
+		Apply: l.apply, Leading: l.leading, Fatal: l.fatal, Checkpoint: l.checkpointSealed,
 		Restart: l.startOver, Logger: s.logger(name), rewire: l.rewire,
 	}
 	if p := l.m.patience; p != 0 {
@@ -184,35 +193,43 @@ func (l *simLife) leading(won bool) {
 	l.loop.call(func() { l.loop.assigned = next })
 }
 
-// sealed is aof.Options.OnSealed: the moment for a checkpoint, and for giving up what nobody needs any more.
+// sealed is aof.Options.OnSealed: the moment for a checkpoint, and for retention.
 func (l *simLife) sealed(last uint64) {
+	l.checkpointSealed(last)
 	n := l.node.Load()
-	if n == nil || !n.AwaitApplied(last, l.dead) {
+	if n == nil {
 		return
 	}
-	log := l.log.Load()
-	index, err := l.state.save(log)
-	if err == nil {
-		n.Checkpointed(index)
-		err = l.reclaim(log)
+	var live aof.Liveness = everyFourth{} // so segments are rewritten; in every other run they are dropped
+	if l.m.s.seed%2 == 0 || l.m.s.purging.Load() {
+		live = aof.Floors(func(record.Stream) uint64 { return aof.AllDead })
 	}
-	if err != nil {
-		l.m.s.ledger.event("%s: checkpoint at index %d: %v", l.m.name, index, err)
+	_, err := n.o.Log.Reclaim(live, aof.ReclaimOptions{KeepBytes: 2 * simSegmentBytes, Hold: n.Offering})
+	if err != nil && !l.over() {
+		l.m.s.ledger.event("%s: reclaim: %v", l.m.name, err)
 	}
 }
 
-// reclaim gives up what all machines have: by dropping it, or, in every other run, by rewriting it, with some of it
-// alive.
-func (l *simLife) reclaim(log *aof.Log) error {
-	floor := l.m.s.floor()
-	if l.m.s.seed%2 == 0 || floor == 0 {
-		return log.DropBefore(floor)
+// checkpointSealed is Options.Checkpoint.
+func (l *simLife) checkpointSealed(last uint64) {
+	if n := l.node.Load(); n != nil && n.AwaitApplied(last, l.dead) {
+		l.checkpoint(n, last)
 	}
-	_, err := log.Reclaim(everyFourth{}, aof.ReclaimOptions{Before: floor})
-	if errors.Is(err, aof.ErrClosed) || errors.Is(err, aof.ErrFailed) {
-		return nil // the process is ending
+}
+
+// checkpoint makes one at an index that is applied, unless there is a newer one.
+func (l *simLife) checkpoint(n *Node, index uint64) {
+	l.checkpointing.Lock()
+	defer l.checkpointing.Unlock()
+	if index <= l.checkpointed {
+		return
 	}
-	return err
+	if err := l.state.save(n.o.Log, index); err != nil {
+		l.m.s.ledger.event("%s: checkpoint at index %d: %v", l.m.name, index, err)
+		return
+	}
+	l.checkpointed = index
+	n.Checkpointed(index)
 }
 
 // fatal is Options.Fatal: the process ends, as the program would end it.

@@ -1,56 +1,226 @@
 package raftlog
 
 import (
+	"cmp"
+	"context"
 	"errors"
-	"path/filepath"
-	"strings"
+	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/internal/testkit/bitrot"
 	"ayder/internal/testkit/simnet"
 )
 
-// Bits that rot: while a machine is down, a byte of one of its sealed segments changes. Its next life puts the damage
-// aside and goes on by the bound in raft.state (heal.go), or finds it while it runs and starts over. It is always the
-// same machine, or what two had forgotten could have been acknowledged by them alone; and it waits until all have heard
-// from a leader, because one that has not gives no vote, so that there would be two that cannot be asked for what is
-// committed. Nothing is dropped from any log in such a run: the simulation does not install the files by which a node
-// too far behind would be helped.
+// Disks that forget: bits flip in a machine's log while it is down, or it gets an empty disk. Old segments rot on any
+// number of machines, as long as every frame keeps a good copy. Only one machine at a time loses its tail or its disk,
+// or what two had forgotten could have been acknowledged by them alone.
 
-// rotDisk ends the last machine's process, changes a byte, and boots it after a while.
-func rotDisk(s *sim, _ *simMachine) {
+// simDamage is what the schedule has done to the disks. It belongs to the schedule's goroutine.
+type simDamage struct {
+	founded bool
+	rot     bitrot.Rot
+	flips   []simFlip
+
+	tailless *simMachine // the last one that lost its tail
+	had      logEnd      // where its log ended then
+
+	replaced atomic.Pointer[simMachine] // has lost its disk, and is no voter again yet
+}
+
+type simFlip struct {
+	*bitrot.Flip
+	m *simMachine
+}
+
+// unmended are the flips that are still in a log.
+func (s *sim) unmended() []simFlip {
+	s.damage.flips = slices.DeleteFunc(s.damage.flips, func(f simFlip) bool { return f.Mended(f.m.disk.fs) })
+	return s.damage.flips
+}
+
+// sound reports whether all damage has been made good.
+func (s *sim) sound() bool { return len(s.unmended()) == 0 && s.forgetful() == nil }
+
+// forgetful is the machine that lacks entries which it has acknowledged, nil for none.
+func (s *sim) forgetful() *simMachine {
+	d := &s.damage
+	if d.tailless != nil && d.tailless.logEnd().reaches(d.had) {
+		d.tailless = nil
+	}
+	return cmp.Or(d.tailless, d.replaced.Load())
+}
+
+// logEnd is where a running machine's log ends on its disk.
+func (m *simMachine) logEnd() logEnd {
+	n := m.node()
+	if n == nil {
+		return logEnd{}
+	}
+	h, _, _ := n.o.Log.Entry(n.o.Log.Durable(), nil)
+	return logEnd{h.Index, h.Term}
+}
+
+// elsewhere is an index up to which a machine other than those has the committed frames.
+func (s *sim) elsewhere(than ...*simMachine) (index uint64) {
 	for _, m := range s.machines {
-		if st, _, err := openStable(m.disk.fs, simDir, m.name); err != nil || st.get().Cluster == "" {
-			return
+		if !slices.Contains(than, m) && !m.gone.Load() {
+			index = max(index, m.settled())
 		}
 	}
-	m := s.machines[len(s.machines)-1]
-	m.powerOff()
-	fs := m.disk.fs
-	var sealed []string
-	for _, path := range fs.Paths() {
-		if side := strings.TrimSuffix(path, ".aof") + ".idx"; strings.HasSuffix(path, ".aof") &&
-			filepath.Dir(path) == simDir {
-			if _, ok := fs.Get(side); ok {
-				sealed = append(sealed, path)
-			}
+	return index
+}
+
+// hasCopies reports whether every damaged frame has a good copy on a machine that is neither gone nor m.
+func (s *sim) hasCopies(m *simMachine) bool {
+	return !slices.ContainsFunc(s.unmended(), func(f simFlip) bool {
+		return !f.m.gone.Load() && f.m != m && f.Last > s.elsewhere(f.m, m)
+	})
+}
+
+// founded reports whether every machine has heard from a leader. One that has not gives no vote: it cannot tell that
+// its disk has not been emptied.
+func (s *sim) founded() bool {
+	for _, m := range s.machines {
+		if s.damage.founded {
+			break
+		}
+		if st, _, err := openStable(m.disk.fs.Clone(), simDir, m.name); err != nil || st.get().Cluster == "" {
+			return false
 		}
 	}
-	if len(sealed) > 0 {
-		path := sealed[s.rng.IntN(len(sealed))]
-		data, _ := fs.Get(path)
-		at := s.rng.IntN(len(data))
-		data[at] ^= 1 << s.rng.IntN(8)
-		fs.Put(path, data)
-		s.ledger.event("byte %d of %s of %s rots", at, filepath.Base(path), m.name)
+	s.damage.founded = true
+	return true
+}
+
+// mayForget reports whether the cluster can do without what a machine has.
+func (s *sim) mayForget(m *simMachine) bool {
+	return s.founded() && cmp.Or(s.forgetful(), m) == m && s.damage.replaced.Load() == nil && s.hasCopies(m)
+}
+
+// flip flips a bit on a machine that is down.
+func (s *sim) flip(m *simMachine, part bitrot.Part) bool {
+	f, err := s.damage.rot.Flip(m.disk.fs, simDir, part, s.elsewhere(m), s.rng)
+	if err != nil {
+		s.ledger.reportHarm("%s cannot be damaged: %v", m.name, err)
 	}
+	if f != nil {
+		s.ledger.event("%v rots on %s", f, m.name)
+		s.damage.flips = append(s.damage.flips, simFlip{f, m})
+		s.note("a bit flips in the " + string(part))
+	}
+	return f != nil
+}
+
+// whileOff cuts the power of machines, keeps them down while f runs, and boots them, at once or after a while.
+func (s *sim) whileOff(machines []*simMachine, f func()) {
+	var off []*simMachine
+	for _, m := range machines {
+		if m != s.damage.replaced.Load() {
+			off = append(off, m)
+			m.unplugged.Store(true)
+			m.powerOff()
+		}
+	}
+	synctest.Wait() // until their processes have let go of the disks
+	f()
 	if s.rng.IntN(2) == 0 {
 		s.while()
 	}
-	m.boot()
+	for _, m := range off {
+		m.unplugged.Store(false)
+		m.boot()
+	}
+}
+
+// rotOld flips a bit in an old segment of one machine or more.
+func rotOld(s *sim, m *simMachine) {
+	some := slices.DeleteFunc(slices.Clone(s.machines), func(x *simMachine) bool {
+		return x == s.damage.replaced.Load() || x != m && s.rng.IntN(2) == 0
+	})
+	s.whileOff(some, func() {
+		for _, x := range some {
+			s.flip(x, bitrot.Old)
+		}
+	})
+}
+
+// rotTail flips a bit in a machine's tail.
+func rotTail(s *sim, m *simMachine) {
+	if !s.mayForget(m) {
+		return
+	}
+	s.whileOff([]*simMachine{m}, func() {
+		var had logEnd
+		_, _ = repair.Check(m.disk.fs, simDir, func(f record.Frame) { had = logEnd{f.Index, f.Term} })
+		if s.flip(m, bitrot.Tail) {
+			if d := &s.damage; d.tailless != m || had.reaches(d.had) {
+				d.tailless, d.had = m, had
+			}
+			m.forget()
+		}
+	})
+}
+
+// forget has a machine that is down count as having nothing.
+func (m *simMachine) forget() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.durable, m.applied = 0, 0
+}
+
+// replaceDisk gives a machine an empty disk. An operator then follows the guide, while other things happen.
+func replaceDisk(s *sim, m *simMachine) {
+	if !s.mayForget(m) {
+		return
+	}
+	s.ledger.event("%s loses its disk", m.name)
+	s.damage.tailless = nil
+	s.damage.replaced.Store(m)
+	m.unplugged.Store(true)
+	m.powerOff()
+	m.wiped.Store(true)
+	m.forget()
+	for _, path := range m.disk.fs.Paths() {
+		m.disk.fs.Delete(path)
+	}
+	s.running.Go(func() {
+		s.insist(m.name+" is removed", func(ctx context.Context, n *Node) error {
+			if err := n.Remove(ctx, m.name); !errors.Is(err, ErrUnknownNode) {
+				return err
+			}
+			return nil // by an earlier attempt
+		})
+		m.unplugged.Store(false)
+		m.boot()
+		p := s.peers[slices.Index(s.machines, m)]
+		s.insist(m.name+" is added", func(ctx context.Context, n *Node) error { return n.Add(ctx, p) })
+		s.insist(m.name+" is promoted", func(ctx context.Context, n *Node) error { return n.Promote(ctx, m.name) })
+		s.note(replacedLine)
+		s.damage.replaced.Store(nil)
+	})
+}
+
+// insist asks whoever leads for a change until it is made.
+func (s *sim) insist(what string, change func(context.Context, *Node) error) {
+	for ; !s.stopping.Load(); time.Sleep(100 * time.Millisecond) {
+		m := s.leader()
+		if m == nil {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), simAnswerWait)
+		n := m.node()
+		done := n != nil && change(ctx, n) == nil
+		if cancel(); done {
+			s.ledger.event("%s", what)
+			return
+		}
+	}
 }
 
 // openLog opens a machine's log as the program does.
@@ -70,12 +240,19 @@ func (l *simLife) openLog() (*aof.Log, *Recovery, error) {
 
 func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 	l.state.mu.Lock()
-	l.state.last, l.state.next = 0, map[uint32]uint64{}
+	l.state.last, l.state.loaded, l.state.next = 0, 0, map[uint32]uint64{}
 	l.state.mu.Unlock()
+	installed, err := FinishInstall(l.fsys, simDir)
+	if err != nil {
+		return nil, nil, err
+	} else if installed {
+		l.m.s.note(installedLine)
+	}
 	index, err := l.state.load(l.fsys)
 	if err != nil {
 		return nil, nil, err
 	}
+	l.checkpointed = index
 	recovery := NewRecovery(index, func(f record.Frame) error { l.state.take(&f); return nil })
 	log, err := aof.Open(aof.Options{
 		Dir: simDir, FS: l.fsys, SegmentBytes: simSegmentBytes,
@@ -89,6 +266,9 @@ func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 // startOver is Options.Restart.
 func (l *simLife) startOver() error {
 	l.m.s.ledger.event("%s starts over", l.m.name)
+	if n := l.node.Load(); n != nil && n.healing.lost() != nil { // it discards its log
+		l.m.s.rotting.Store(true)
+	}
 	l.m.s.running.Go(func() {
 		l.m.end(l, (*simnet.Host).Kill, (*simDisk).kill)
 		l.m.boot()
@@ -97,48 +277,13 @@ func (l *simLife) startOver() error {
 	return errors.New("it has ended")
 }
 
-// rot is everyFault with rotting bits, and more time without one, so that logs become whole.
+// rot is everyFault with tails that rot.
 func rot() faults {
 	f := everyFault
 	f.lasting, f.rotting = 30*time.Second, true
-	if testkit.Race {
-		f.lasting /= 2
-	}
-	f.odds = append([]odd{{4, rotDisk}}, f.odds...)
+	f.odds = append([]odd{{4, rotTail}}, f.odds...)
 	return f
 }
-
-func TestSimRot(t *testing.T) {
-	t.Parallel()
-	withSeeds(t, testkit.BriefOrLong(1, 5), rotSeeds)
-}
-
-func rotSeeds(t *testing.T, first uint64, n int) {
-	seen := map[string]int{}
-	// Not every run has a sealed segment when the bits rot, so there are more until one had.
-	for i := 0; i < n || i < 20 && seen[wholeLine] == 0 && !testkit.Race; i++ {
-		seed := first + uint64(i)
-		r := simulate(t, seed, 3, unsafeOptions{}, rot())
-		if len(r.harm) > 0 {
-			t.Errorf("seed %d:\n%s", seed, r.explain())
-		}
-		for what, n := range r.seen {
-			seen[what] += n
-		}
-	}
-	for _, what := range []string{quarantineLine, wholeLine} {
-		t.Logf("%d times: %s", seen[what], what)
-		if seen[what] == 0 && !testkit.Race {
-			t.Errorf("never: %s", what)
-		}
-	}
-}
-
-const (
-	quarantineLine = "the log is damaged: moving the unreadable part and everything after it to quarantine; " +
-		"the other nodes have a copy"
-	wholeLine = "the damaged log has been repaired"
-)
 
 // Without the bound the same faults lose what was acknowledged.
 func TestSimRotWithoutTheBound(t *testing.T) {
@@ -168,7 +313,7 @@ func witnessRots(s *sim, _ *simMachine) {
 	time.Sleep(2 * time.Second)
 	other.powerOff()
 	late.powerOff()
-	rotDisk(s, last)
+	rotTail(s, last)
 	late.boot()
 	s.net.Heal()
 	s.late(other)

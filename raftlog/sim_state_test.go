@@ -14,9 +14,10 @@ import (
 type simState struct {
 	m *simMachine
 
-	mu   sync.Mutex
-	last uint64            // highest index applied, raft's own not counted
-	next map[uint32]uint64 // by topic
+	mu     sync.Mutex
+	last   uint64            // highest index applied, raft's own not counted
+	loaded uint64            // what last was in the checkpoint, which may be after the checkpoint's index
+	next   map[uint32]uint64 // by topic
 }
 
 // simCheckpoint is a checkpoint's payload.
@@ -35,20 +36,20 @@ func (st *simState) load(fsys aof.FS) (index uint64, err error) {
 	if err := json.Unmarshal(payload, &c); err != nil {
 		return 0, err
 	}
-	st.last, st.next = c.Last, c.Next
+	st.last, st.loaded, st.next = c.Last, c.Last, c.Next
 	return index, nil
 }
 
-// save writes a checkpoint.
-func (st *simState) save(log *aof.Log) (index uint64, err error) {
+// save writes a checkpoint at an index that is applied.
+func (st *simState) save(log *aof.Log, index uint64) error {
 	st.mu.Lock()
 	c := simCheckpoint{st.last, maps.Clone(st.next)}
 	st.mu.Unlock()
 	payload, err := json.Marshal(c)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	return c.Last, log.WriteCheckpoint(c.Last, payload)
+	return log.WriteCheckpoint(index, payload)
 }
 
 // offsets are where a new leader goes on.
@@ -73,6 +74,10 @@ func (st *simState) take(f *record.Frame) {
 	x := factOf(f)
 	st.mu.Lock()
 	defer st.mu.Unlock()
+	if f.Index <= st.loaded {
+		st.m.s.ledger.applied(st.m.name, f.Index, x)
+		return
+	}
 	st.checkOrder(f.Index)
 	st.checkSafe(f.Index, &x)
 	st.m.s.ledger.applied(st.m.name, f.Index, x)

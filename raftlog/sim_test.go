@@ -3,7 +3,6 @@ package raftlog
 import (
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -31,6 +30,7 @@ import (
 //	sim_guards_test.go    the same without one of the gates R1 to R4: the judge must notice
 //	sim_directed_test.go  schedules that are written out
 //	sim_stalls_test.go    goroutines that stand still, and leaders that are taken for dead
+//	sim_live_test.go      a majority must come back, whoever else is gone
 //	sim_rot_test.go       bits that rot
 //	sim_machine_test.go   a computer and its process
 //	sim_disk_test.go      its disk
@@ -61,7 +61,9 @@ type sim struct {
 	crashes  atomic.Int64
 	watching sync.WaitGroup
 	stopping atomic.Bool // nothing boots any more
-	rotting  atomic.Bool // a disk may have less than it says; nothing is dropped
+	rotting  atomic.Bool // a disk may have less than it says
+	purging  atomic.Bool // retention keeps nothing
+	damage   simDamage
 
 	mu      sync.Mutex
 	answers map[string]int
@@ -82,8 +84,7 @@ type simResult struct {
 const (
 	simSettle   = 30 * time.Second // virtual; healed nodes agree within that time, or never
 	simClients  = 6
-	simManyRuns = 20  // so many must have seen everything
-	simKept     = 100 // indexes that are kept although all have them
+	simManyRuns = 20 // so many must have seen everything
 )
 
 // newSim makes a cluster of n machines. Those whose number is below up run.
@@ -108,18 +109,6 @@ func (s *sim) holders(asker *simMachine, index uint64, x *fact) (n int) {
 		}
 	}
 	return n
-}
-
-// floor is an index below which no machine needs anything: all have it applied and on disk.
-func (s *sim) floor() uint64 {
-	if s.rotting.Load() {
-		return 0
-	}
-	floor := uint64(math.MaxUint64)
-	for _, m := range s.machines {
-		floor = min(floor, m.settled())
-	}
-	return floor - min(floor, simKept)
 }
 
 // skew draws how far a process's clock is ahead: mostly not at all, else up to an hour.
@@ -197,7 +186,7 @@ func (s *sim) heal() {
 
 // settle waits until every node has applied everything that any has, and nothing moves.
 func (s *sim) settle() {
-	testkit.Within(simSettle, s.agreed) // the judge reports if they do not
+	s.supervise(simSettle, func() bool { return s.agreed() && s.sound() }) // the judge reports if they do not
 }
 
 func (s *sim) agreed() bool {
@@ -224,6 +213,9 @@ func (s *sim) judge() {
 			s.ledger.reportHarm("after healing: %s", m.describe())
 		}
 		return
+	}
+	for _, f := range s.unmended() {
+		s.ledger.reportHarm("%s has not mended %v", f.m.name, f.Flip)
 	}
 	first := s.machines[0].node().o.Log
 	from := uint64(1)
@@ -294,12 +286,11 @@ func simulate(t *testing.T, seed uint64, nodes int, unsafe unsafeOptions, f faul
 			return
 		}
 		s.heal()
-		before := s.answered("acknowledged")
-		time.Sleep(5 * time.Second)
-		stop()
-		if s.answered("acknowledged") == before {
-			s.ledger.reportHarm("nothing is acknowledged after healing")
+		if !s.writes() {
+			s.reportStuck("after healing")
 		}
+		time.Sleep(2 * time.Second)
+		stop()
 		watched()
 		s.settle()
 		s.judge()
@@ -370,8 +361,9 @@ func runSeeds(t *testing.T, nodes int, first uint64, n int, f faults) {
 	}
 	t.Logf("%d runs of %d nodes: %d crashes, %d acknowledged, answers %v",
 		n, nodes, total.crashes, total.acks, total.answers)
-	t.Logf("%s", total.events())
-	if missing := total.unseen(); n >= simManyRuns && len(missing) > 0 {
+	coverage := slices.Concat(simCoverage, f.coverage)
+	t.Logf("%s", total.events(append(coverage, excusedLine)))
+	if missing := total.unseen(coverage); n >= simManyRuns && len(missing) > 0 {
 		t.Errorf("never seen in %d runs: %q", n, missing)
 	}
 	if total.crashes < n || total.acks < 100*n {

@@ -64,13 +64,13 @@ func (l *simLife) mustHaveApplied(index uint64, because string) {
 
 // checkHolders looks at the newest index that the node says is everywhere, and at one that is on some disks.
 func (m *simMachine) checkHolders(l *simLife, n *Node) {
-	if !n.Leading() || m.s.changing {
+	if !n.Leading() || m.s.changing || m.s.rotting.Load() {
 		return
 	}
 	everywhere, durable := n.Everywhere(), n.o.Log.Durable()
 	holders, have := n.Holders(durable), 0
 	for _, x := range m.s.machines {
-		if at := x.onDisk(); at < everywhere && !l.over() {
+		if at := x.onDisk(); at < everywhere && !l.over() && !m.s.rotting.Load() {
 			m.s.ledger.reportDanger("%s says that index %d is everywhere, %s has %d", m.name, everywhere, x.name, at)
 		}
 		if x.onDisk() >= durable {

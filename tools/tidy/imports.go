@@ -102,6 +102,7 @@ var arrows = map[string][]string{
 	"internal/schema":          {"internal/query", "internal/jsonscan", "internal/textfile"}, // decodes its input
 	"internal/invariant":       {},
 	"internal/testkit/...":     {"internal/testkit/..."}, // for tests and tools
+	"internal/testkit/bitrot":  {"aof", "aof/repair", "internal/record"},
 	"internal/cli/clitest":     {"internal/cli", "internal/testkit"},
 	"internal/certs/certstest": {"internal/certs/authority", "internal/testkit/..."},
 	"aof/aoftest":              {"aof"}, // for tests: an aof.FS in memory
