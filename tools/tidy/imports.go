@@ -131,6 +131,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"golang.org/x/sys": {
 		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",
+		"internal/testkit/netns",
 	},
 	"go.yaml.in/yaml/v3":               {"docs"}, // the OpenAPI document
 	"modernc.org/sqlite":               {},       // what queries are compared with, in test files

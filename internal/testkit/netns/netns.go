@@ -1,20 +1,18 @@
-package main
+// Package netns gives the nodes of a cluster a real network that can be cut. It needs Linux and root.
+package netns
 
 import (
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"runtime"
 	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
 )
 
-// namespaces is a network that can be cut. Every node has its own network namespace, and all are joined by one more,
+// Network is a network that can be cut. Every node has its own network namespace, and all are joined by one more,
 // where a router forwards between them and where the clients are:
 //
 //	           router: 10.77.1.1  10.77.2.1  10.77.3.1      clients dial from here
@@ -28,28 +26,31 @@ import (
 // The namespaces have no names. Open files of this process hold them, so the kernel removes them, with their
 // interfaces, when it ends, however it ends. Go moves goroutines between threads and a namespace belongs to a thread;
 // so whatever enters one does so on a thread that is discarded afterwards.
-type namespaces struct {
+type Network struct {
 	router *os.File
 	nodes  []*os.File
-	closed []link // what is cut
+	closed []Link // what is cut
 }
 
-func newNamespaces(nodes int) (network, error) {
+// Link is a direction between two nodes, which are counted from 0.
+type Link struct{ From, To int }
+
+// New makes a network for so many nodes.
+func New(nodes int) (*Network, error) {
 	for _, tool := range []string{"ip", "nsenter"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return nil, fmt.Errorf("network namespaces need %s (packages iproute2, util-linux); "+
-				"-netns=false does without them: %w", tool, err)
+			return nil, fmt.Errorf("network namespaces need %s (packages iproute2, util-linux): %w", tool, err)
 		}
 	}
-	n := &namespaces{}
+	n := &Network{}
 	err := n.build(nodes)
 	if err != nil {
-		return nil, errors.Join(err, n.close())
+		return nil, errors.Join(err, n.Close())
 	}
 	return n, nil
 }
 
-func (n *namespaces) build(nodes int) (err error) {
+func (n *Network) build(nodes int) (err error) {
 	if n.router, err = newNamespace(); err != nil {
 		return err
 	}
@@ -73,7 +74,7 @@ func (n *namespaces) build(nodes int) (err error) {
 }
 
 // join lays the line between a node and the router.
-func (n *namespaces) join(node int) error {
+func (n *Network) join(node int) error {
 	number := node + 1
 	err := ip(
 		n.router,
@@ -95,16 +96,29 @@ func (n *namespaces) join(node int) error {
 
 func host(node int) string { return fmt.Sprintf("10.77.%d.2", node+1) }
 
-func (n *namespaces) place(node int, at *cluster.Node) {
-	at.Host, at.RaftPort, at.HTTPPort, at.Options.Wrap = host(node), 7000, 1109, n.wrap(node)
+// Place gives a node its address, and the command that starts it there.
+func (n *Network) Place(node int, at *cluster.Node) {
+	at.Host, at.RaftPort, at.HTTPPort, at.Options.Wrap = host(node), 7000, 1109, enter(n.nodes[node])
 }
 
-func (n *namespaces) wrap(node int) []string { return enter(n.nodes[node]) }
+// Client returns the words that make a command run where the clients are.
+func (n *Network) Client() []string { return enter(n.router) }
 
-func (n *namespaces) faults() []faultKind { return networkFaults }
+// Received is how many bytes have reached a node so far, with the headers of their packets.
+func (n *Network) Received(node int) (bytes int64, err error) {
+	err = within(n.nodes[node], func() error {
+		table, err := os.ReadFile("/proc/thread-self/net/dev")
+		if err == nil {
+			_, counters, _ := strings.Cut(string(table), "eth0:")
+			_, err = fmt.Sscan(counters, &bytes)
+		}
+		return err
+	})
+	return bytes, err
+}
 
-// dial makes the socket in the router's namespace; it stays there.
-func (n *namespaces) dial(address string) (c *testkit.Client, err error) {
+// Dial makes the socket in the router's namespace; it stays there.
+func (n *Network) Dial(address string) (c *testkit.Client, err error) {
 	err = within(n.router, func() error {
 		c, err = testkit.Dial(address)
 		return err
@@ -112,8 +126,9 @@ func (n *namespaces) dial(address string) (c *testkit.Client, err error) {
 	return c, err
 }
 
-// cut replaces the rules, one by one: there is no moment at which other packets have no way to go.
-func (n *namespaces) cut(links []link) error {
+// Cut drops what goes along these links, and nothing else any more. It replaces the rules one by one, so there is no
+// moment at which other packets have no way to go.
+func (n *Network) Cut(links []Link) error {
 	var changes []string
 	for _, l := range n.closed {
 		changes = append(changes, "rule del "+blackhole(l))
@@ -125,11 +140,12 @@ func (n *namespaces) cut(links []link) error {
 	return ip(n.router, changes...)
 }
 
-func blackhole(l link) string {
-	return fmt.Sprintf("from %s to %s priority 100 blackhole", host(l.from), host(l.to))
+func blackhole(l Link) string {
+	return fmt.Sprintf("from %s to %s priority 100 blackhole", host(l.From), host(l.To))
 }
 
-func (n *namespaces) close() error {
+// Close removes the network, once its processes have ended.
+func (n *Network) Close() error {
 	var errs []error
 	for _, f := range append(n.nodes, n.router) {
 		if f != nil {
@@ -137,41 +153,6 @@ func (n *namespaces) close() error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// newNamespace makes an empty network namespace.
-func newNamespace() (f *os.File, err error) {
-	onThread(func() {
-		if err = unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			err = fmt.Errorf("a network namespace cannot be made: %w; run as root, or with -netns=false", err)
-			return
-		}
-		f, err = os.Open("/proc/thread-self/ns/net")
-	})
-	return f, err
-}
-
-// within runs f on a thread in a namespace.
-func within(ns *os.File, f func() error) (err error) {
-	onThread(func() {
-		if err = unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
-			err = fmt.Errorf("enter a network namespace: %w", err)
-			return
-		}
-		err = f()
-	})
-	return err
-}
-
-// onThread runs f on a thread that ends with it: a goroutine that ends locked takes its thread along.
-func onThread(f func()) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		runtime.LockOSThread()
-		f()
-	}()
-	<-done
 }
 
 // forward makes the namespace of this thread a router.

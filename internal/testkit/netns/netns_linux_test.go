@@ -1,4 +1,4 @@
-package main
+package netns
 
 import (
 	"maps"
@@ -6,28 +6,30 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // What the faults rest on: a line that is cut drops packets in one direction only, without an answer, and
 // works again when it is mended.
 
 // lines makes namespaces, or skips.
-func lines(t *testing.T, nodes int) *namespaces {
+func lines(t *testing.T, nodes int) *Network {
 	t.Helper()
-	n, err := newNamespaces(nodes)
+	n, err := New(nodes)
 	if err != nil {
 		t.Skip("no namespaces here: ", err)
 	}
 	t.Cleanup(func() {
-		if err := n.close(); err != nil {
+		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	return n.(*namespaces)
+	return n
 }
 
 // station is a socket of a node that keeps what it gets.
-func station(t *testing.T, n *namespaces, node int) *net.UDPConn {
+func station(t *testing.T, n *Network, node int) *net.UDPConn {
 	t.Helper()
 	var c *net.UDPConn
 	err := within(n.nodes[node], func() (err error) {
@@ -45,13 +47,13 @@ func station(t *testing.T, n *namespaces, node int) *net.UDPConn {
 // cut, so that what does not come need not be waited for. What is wanted is waited for: packets may overtake, and the
 // first ones over a new line may be dropped, so they are sent again.
 func hears(
-	t *testing.T, n *namespaces, stations []*net.UDPConn, node int, round byte, wanted map[byte]bool,
+	t *testing.T, n *Network, stations []*net.UDPConn, node int, round byte, wanted map[byte]bool,
 ) (from map[byte]bool) {
 	t.Helper()
 	from = make(map[byte]bool)
 	call(t, n, stations, node, round)
-	for missing, end := len(wanted), time.Now().Add(settleWait); missing > 0; {
-		if err := stations[node].SetReadDeadline(time.Now().Add(settleWait / 100)); err != nil {
+	for missing, end := len(wanted), time.Now().Add(testkit.HangGuard); missing > 0; {
+		if err := stations[node].SetReadDeadline(time.Now().Add(testkit.HangGuard / 100)); err != nil {
 			t.Fatal(err)
 		}
 		var b [2]byte
@@ -73,7 +75,7 @@ func hears(
 }
 
 // call has everybody send to node: who it is, and the round.
-func call(t *testing.T, n *namespaces, stations []*net.UDPConn, node int, round byte) {
+func call(t *testing.T, n *Network, stations []*net.UDPConn, node int, round byte) {
 	t.Helper()
 	to := stations[node].LocalAddr().(*net.UDPAddr)
 	for i, s := range stations {
@@ -108,7 +110,7 @@ func TestLinesAreCutInOneDirection(t *testing.T) {
 		stations[i] = station(t, n, i)
 	}
 	round := byte(0)
-	for name, cut := range map[string][]link{
+	for name, cut := range map[string][]Link{
 		"none":            nil,
 		"one direction":   {{0, 1}},
 		"the other":       {{1, 0}},
@@ -117,13 +119,13 @@ func TestLinesAreCutInOneDirection(t *testing.T) {
 		"none once more":  {},
 		"everything else": {{0, 1}, {1, 0}, {0, 2}, {2, 0}, {1, 2}, {2, 1}},
 	} {
-		if err := n.cut(cut); err != nil {
+		if err := n.Cut(cut); err != nil {
 			t.Fatal(name, err)
 		}
 		for to := range nodes {
 			wanted := map[byte]bool{clients: true}
 			for from := range nodes {
-				if from != to && !slices.Contains(cut, link{from, to}) {
+				if from != to && !slices.Contains(cut, Link{from, to}) {
 					wanted[byte(from)] = true
 				}
 			}
@@ -147,7 +149,7 @@ func TestACutLineIsSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if err := n.cut([]link{{0, 1}}); err != nil {
+	if err := n.Cut([]Link{{0, 1}}); err != nil {
 		t.Fatal(err)
 	}
 	dial := func(wait time.Duration) error {
@@ -163,10 +165,10 @@ func TestACutLineIsSilent(t *testing.T) {
 	if e, ok := err.(net.Error); !ok || !e.Timeout() {
 		t.Errorf("a connection over a cut line: %v, want a timeout", err)
 	}
-	if err := n.cut(nil); err != nil {
+	if err := n.Cut(nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := dial(settleWait); err != nil {
+	if err := dial(testkit.HangGuard); err != nil {
 		t.Error(err)
 	}
 }
