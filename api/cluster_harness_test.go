@@ -157,7 +157,8 @@ func (c *fakeCluster) set(f func(c *fakeCluster)) {
 	defer c.mu.Unlock()
 	leader, addr, term, leading := c.status.Leader, c.status.LeaderHTTP, c.status.Term, c.leading
 	f(c)
-	if st := &c.status; st.Leader != leader || st.LeaderHTTP != addr || st.Term != term || c.leading != leading {
+	st := &c.status
+	if c.changed != nil && (st.Leader != leader || st.LeaderHTTP != addr || st.Term != term || c.leading != leading) {
 		c.changed()
 	}
 }
