@@ -1,6 +1,7 @@
 package aof
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 
@@ -30,6 +31,11 @@ type frameReader struct {
 // a Reader. It may be called from any goroutine.
 func (l *Log) Entry(index uint64, buf []byte) (record.Header, []byte, error) {
 	f, err := l.frames.read(index, buf, true)
+	if errors.Is(err, ErrDamaged) { // perhaps only a frame on the way to it is
+		if x, failed := l.Excerpt(index, index); failed == nil && !x.Reduced {
+			f.Frame, err = record.ReadFrame(x.Frames, 0)
+		}
+	}
 	return f.Header, f.Payload, err
 }
 
@@ -58,7 +64,7 @@ func (x *frameReader) read(index uint64, buf []byte, entry bool) (f format.Frame
 	if err == nil {
 		x.storeHint(s, format.Mark{Index: index + 1, Pos: f.End()})
 	}
-	return f, l.reportDamage(err)
+	return f, l.reportDamage(s, err)
 }
 
 // locate returns the segment of an index, nil if the log does not have it, and a mark at or before it; the mark's index

@@ -75,12 +75,17 @@ func (st *stream) attach(seg *segment, r *format.Run) bool {
 	return true
 }
 
-// replace replaces a stream's runs in neighbouring segments with its run in a new segment, or with nothing if that run
-// is nil.
+// replace replaces a stream's runs in neighbouring segments with its run in a new segment. There may be no old runs, or
+// no new one.
 func (st *stream) replace(olds []*format.Run, now span) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	i := slices.IndexFunc(st.spans, func(sp span) bool { return sp.run == olds[0] })
+	var i int
+	if len(olds) > 0 {
+		i = slices.IndexFunc(st.spans, func(sp span) bool { return sp.run == olds[0] })
+	} else {
+		i = sort.Search(len(st.spans), func(i int) bool { return st.spans[i].seg.First > now.seg.First })
+	}
 	for _, r := range olds {
 		st.messages -= r.Messages
 		st.bytes -= r.Bytes
@@ -172,6 +177,9 @@ func (x *index) replace(olds []*segment, now *segment) {
 	has := make(map[record.Stream]*format.Run)
 	for _, r := range now.Runs() {
 		has[r.Stream] = r
+		if had[r.Stream] == nil { // a refill has brought it
+			x.getOrAdd(r.Stream).replace(nil, span{now, r})
+		}
 	}
 	for s, runs := range had {
 		x.get(s).replace(runs, span{now, has[s]})

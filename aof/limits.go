@@ -42,4 +42,6 @@ const (
 	gainBytesMin    = 64 << 10               // that rewriting must free
 	pauseFactor     = 3                      // rewriting pauses for this multiple of the time it worked
 	pauseMax        = 100 * time.Millisecond // of one rest while segments are rewritten
+	excerptBytes    = 1 << 20                // of frames, at which an excerpt ends
+	quarantineRoom  = 2                      // segments that must fit beside a copy in the quarantine
 )

@@ -27,6 +27,9 @@ type Log struct {
 	stats Stats
 	pool  imagePool
 	index *index
+	blind []*segment // stand-ins without an index, also those that have been replaced; constant after Open
+
+	everDamaged atomic.Bool // spares a sound log the search for damaged segments
 
 	// durable is the end of the contiguous prefix of completed commits. Written under mu, read anywhere: it only grows,
 	// but for Truncate.

@@ -12,7 +12,7 @@ import (
 // Open recovers or creates the log in o.Dir, and calls apply for every frame after o.ReplayAfter, in order. The frame
 // is valid only during the call, and an error from apply aborts Open. recover.go follows the numbered recovery steps in
 // docs/FORMAT.md. An error that wraps ErrDamaged means that acknowledged data is unreadable; in that case nothing was
-// changed.
+// removed.
 func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -30,8 +30,13 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l.indexer = indexer{worker: newWorker(), l: l}
 	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it
 	l.space.l, l.frames.l, l.reserve.l, l.reclaimer.l = l, l, l, l
-	if err := (&recovery{l: l, apply: apply}).run(); err != nil {
-		return nil, errors.Join(fmt.Errorf("aof: open %s: %w", o.Dir, err), l.Close())
+	r := &recovery{l: l, apply: apply}
+	if err := r.run(); err != nil {
+		split, closed := errors.Is(err, ErrDamaged) && r.splitAtCheckpoint(), l.Close()
+		if split && closed == nil {
+			return Open(o, apply)
+		}
+		return nil, errors.Join(fmt.Errorf("aof: open %s: %w", o.Dir, err), closed)
 	}
 	if !o.manual {
 		l.allocator.start(l.allocator.step)

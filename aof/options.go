@@ -37,9 +37,11 @@ type Options struct {
 	// OnCommit is called on the writer's loop, or the Thread's goroutine, when one of its writes succeeds.
 	OnCommit func(ns int64, bytes int)
 
-	// OnDamage is called when a reader, or the log itself, meets a frame that was acknowledged and cannot be read. The
-	// error wraps ErrDamaged. Any goroutine; must not block. May be nil.
+	// OnDamage is called when a segment is first found to be damaged: by Open, Verify, a reader or a rewrite. The error
+	// wraps ErrDamaged. Any goroutine; must not block. May be nil.
 	OnDamage func(err error)
+	// Refillable says that other replicas have the same frames, so that Open accepts damage before ReplayAfter.
+	Refillable bool
 
 	manual  bool          // start no background goroutines
 	newSeed func() uint64 // of segments

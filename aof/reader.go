@@ -64,11 +64,11 @@ func (r *Reader) closeFile() {
 func (r *Reader) Read(
 	s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool,
 ) (next uint64, err error) {
-	st := r.log.index.get(s)
-	if st == nil {
-		return offset, nil
-	}
 	for offset < end {
+		st, err := r.log.streamAt(s, offset)
+		if st == nil {
+			return offset, err
+		}
 		sp, ok := st.find(offset)
 		if !ok || sp.run.First >= end {
 			return offset, nil
@@ -80,7 +80,7 @@ func (r *Reader) Read(
 			continue // what the index has now is elsewhere
 		}
 		if err != nil || !more {
-			return offset, r.log.reportDamage(err)
+			return offset, r.log.reportDamage(sp.seg, err)
 		}
 		if offset == before {
 			return offset, nil

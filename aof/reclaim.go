@@ -2,6 +2,7 @@ package aof
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,9 +51,12 @@ type candidate struct {
 // gain is what rewriting frees, in bytes.
 func (c *candidate) gain() int64 { return c.s.Size - disk.BlockUp(BlockBytes+c.live) }
 
+// stuck reports that the segment cannot be rewritten, because live data in it may be unreadable.
+func (c *candidate) stuck() bool { return c.live > 0 && (c.s.malformed || c.s.damage.Load() != nil) }
+
 // Reclaim frees the disk space of data that live reports as dead, and returns when there is nothing more to gain for
 // now. It is deliberately slow and mostly sleeps. Any goroutine may call it, one at a time. It returns an error if the
-// log has failed or is closing. A damaged segment is logged and left alone.
+// log has failed or is closing. A damaged segment is left alone until nothing in it is live.
 //
 // Raising a floor or deleting a topic takes effect immediately for clients. The space is freed here, a segment at a
 // time:
@@ -150,6 +154,9 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool) (cs 
 		if full {
 			c.live = min(c.live, keptBytes(s, live))
 		}
+		if slices.Contains(r.l.blind, s) {
+			c.live = s.Size
+		}
 		switch {
 		case i < covered:
 			cs = append(cs, c)
@@ -219,7 +226,7 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 	}
 	for _, c := range cs {
 		waste := c.gain() >= max(c.s.Size/deadShare, min(gainBytesMin, segmentBytes/8))
-		if c.s.damaged || (!waste && c.s.Size > segmentBytes/4) {
+		if c.stuck() || (!waste && c.s.Size > segmentBytes/4) {
 			end()
 			continue
 		}

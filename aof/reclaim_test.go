@@ -429,6 +429,7 @@ func TestReclaimMeetsDamage(t *testing.T) {
 	was, _ := r.fs.Get(path)
 	live := floors{one: r.next[one]}.live()
 	r.reclaim(live)
+	r.reclaim(live) // its neighbours
 	if now, _ := r.fs.Get(path); !bytes.Equal(was, now) {
 		t.Error("the damaged segment was replaced")
 	}

@@ -15,7 +15,7 @@ const urgentDeadShare = 16 // on a full disk a segment is rewritten when one par
 // is large: most segments have one.
 func (c *candidate) worthUrgentRewrite() bool {
 	dead := c.s.End - BlockBytes - c.live
-	return !c.s.damaged && c.gain() > 0 && (dead >= c.s.Size/urgentDeadShare || c.gain() >= c.s.Size/deadShare)
+	return !c.stuck() && c.gain() > 0 && (dead >= c.s.Size/urgentDeadShare || c.gain() >= c.s.Size/deadShare)
 }
 
 // rewriteUrgently rewrites segments one by one, the emptiest first: it needs the least space, and frees some for the

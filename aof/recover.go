@@ -22,22 +22,23 @@ type recovery struct {
 	files *format.Inventory
 	apply func(record.Frame) error
 
-	chain    []*segment     // the log
-	end      format.ScanEnd // of the chain
-	open     bool           // the chain's last segment was scanned, not attached: it can be appended to
-	timeMs   uint64
-	headless *format.Segment   // its name continues the chain, but its first frame is missing
-	pastEnd  []*format.Segment // segments after the end
-	residue  format.Residue    // of the last segment
-	empty    map[*format.Segment]bool
-	replayed uint64
-	scanned  int
+	chain      []*segment     // the log
+	end        format.ScanEnd // of the chain
+	open       bool           // the chain's last segment was scanned, not attached: it can be appended to
+	timeMs     uint64
+	headless   *format.Segment   // its name continues the chain, but its first frame is missing
+	pastEnd    []*format.Segment // segments after the end
+	residue    format.Residue    // of the last segment
+	empty      map[*format.Segment]bool
+	unreadable map[uint64]*Damage // segments without a header or a file, by first index (standin.go)
+	replayed   uint64
+	scanned    int
 }
 
 // run is recovery as FORMAT.md numbers it.
 func (r *recovery) run() error {
 	l, started := r.l, time.Now()
-	v, err := format.ReadInventory(l.fs, l.dir, func(err error) error { return err }) // 2
+	v, err := r.readInventory() // 2
 	if err != nil {
 		return err
 	}
@@ -85,12 +86,20 @@ func (r *recovery) walk() error {
 			return nil
 		case i == 0:
 			r.end.Expect = s.First
+		case s.First < r.end.Expect && r.unreadable[s.First] != nil: // what is left of one that was replaced
+			continue
 		case s.First != r.end.Expect:
 			r.pastEnd = append(r.pastEnd, r.files.Segments[i:]...)
 			return nil
 		}
 		end, open := r.end, r.open
 		seg := &segment{Segment: s}
+		if rest := r.files.Segments[i+1:]; r.l.o.Refillable && s.Named && len(rest) > 0 && rest[0].First <= after+1 {
+			if err := r.visitCovered(seg, rest[0].First); err != nil {
+				return err
+			}
+			continue
+		}
 		if err := r.visit(seg); err != nil {
 			return err
 		}

@@ -50,7 +50,7 @@ func TestQuarantine(t *testing.T) {
 		reason string
 	}{
 		{
-			"a frame of a sealed segment", 22, func(r *rig) { r.edit(r.path(".aof", 2), flip(frame)) },
+			"a frame of a sealed segment", 0, func(r *rig) { r.edit(r.path(".aof", 2), flip(frame)) },
 			repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
 			10, "checksum",
 		},
@@ -61,7 +61,7 @@ func TestQuarantine(t *testing.T) {
 			5, "checksum",
 		},
 		{
-			"the first frame of all", 22, func(r *rig) { r.edit(r.path(".aof", 0), flip(aof.BlockBytes+100)) },
+			"the first frame of all", 0, func(r *rig) { r.edit(r.path(".aof", 0), flip(aof.BlockBytes+100)) },
 			repair.Loss{From: 1, Index: 22, Seen: 22, Term: 1},
 			0, "checksum",
 		},
@@ -78,12 +78,12 @@ func TestQuarantine(t *testing.T) {
 			21, "",
 		},
 		{
-			"a header", 22, func(r *rig) { r.edit(r.path(".aof", 2), flip(30)) },
+			"a header", 0, func(r *rig) { r.edit(r.path(".aof", 2), flip(30)) },
 			repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
 			10, "header",
 		},
 		{
-			"the first header", 22, func(r *rig) { r.edit(r.path(".aof", 0), flip(30)) },
+			"the first header", 0, func(r *rig) { r.edit(r.path(".aof", 0), flip(30)) },
 			repair.Loss{From: 1, Index: 22, Seen: 22, Term: 1},
 			0, "header",
 		},
@@ -167,7 +167,7 @@ func files(r *rig) string {
 
 // A log whose front was dropped needs a checkpoint that stays; without one all of it goes.
 func TestQuarantineOfALogWithoutItsFront(t *testing.T) {
-	for _, c := range []struct{ older, newer, last uint64 }{{16, 22, 0}, {12, 22, 15}} {
+	for _, c := range []struct{ older, newer, last uint64 }{{21, 22, 0}, {12, 22, 20}} {
 		r := damageRig(t)
 		for _, index := range []uint64{c.older, c.newer} {
 			if err := r.log.WriteCheckpoint(index, []byte("state")); err != nil {
@@ -179,7 +179,7 @@ func TestQuarantineOfALogWithoutItsFront(t *testing.T) {
 		}
 		mustEqual(t, r.log.FirstIndex(), 11)
 		r.mustClose()
-		r.edit(r.path(".aof", 1), flip(aof.BlockBytes+100)) // 16 to 20
+		r.edit(r.path(".aof", 2), flip(aof.BlockBytes+100)) // 21
 		loss := r.diagnosed(false)
 		mustEqual(t, loss.Index, 22)
 		mustEqual(t, loss.From, c.last+1)
@@ -196,7 +196,7 @@ func TestQuarantineOfALogWithoutItsFront(t *testing.T) {
 
 // What was taken out of rewritten segments is in a checkpoint: without one that covers them they are no beginning.
 func TestQuarantineOfARewrittenLog(t *testing.T) {
-	for _, c := range []struct{ damaged, last uint64 }{{1, 0}, {18, 0}, {26, 25}, {36, 35}} {
+	for _, c := range []struct{ damaged, last uint64 }{{1, 40}, {18, 40}, {26, 25}, {36, 35}} {
 		r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax = 16<<10, 8<<10 })
 		r.mustClose()
 		for _, p := range r.fs.Paths() {
@@ -228,7 +228,7 @@ func TestQuarantineOfARewrittenLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.o.ReplayAfter = index
+		r.o.ReplayAfter, r.o.Refillable = index, true
 		log, err := aof.Open(r.o, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -307,7 +307,7 @@ func (f *faultyNames) Rename(from, to string) error {
 func TestQuarantineInterrupted(t *testing.T) {
 	for moves := range 12 {
 		r := damageRig(t)
-		if err := r.log.WriteCheckpoint(22, []byte("state")); err != nil {
+		if err := r.log.WriteCheckpoint(12, []byte("state")); err != nil {
 			t.Fatal(err)
 		}
 		r.mustClose()
@@ -333,42 +333,21 @@ func TestQuarantineInterrupted(t *testing.T) {
 
 func TestVerify(t *testing.T) {
 	r := damageRig(t)
-	var seen []uint64
-	verify := func() (damage error) {
-		seen = nil
-		for next := uint64(1); next != 0; {
-			var err error
-			seen = append(seen, next)
-			if next, err = r.log.Verify(next); err != nil && damage == nil {
-				damage = err
-			}
-		}
-		return damage
-	}
-	if err := verify(); err != nil || fmt.Sprint(seen) != "[1 6 11 16 21]" {
-		t.Error(err, seen)
-	}
-	r.edit(r.path(".aof", 2), flip(aof.BlockBytes+6000))
+	mustEqual(t, r.log.Verifiable(), []uint64{1, 6, 11, 16})
+	r.verifyAll()
+	mustEqual(t, len(r.log.Damaged()), 0)
+	r.edit(r.segment(11), flip(aof.BlockBytes+6000))
 	var d *aof.Damage
-	if err := verify(); !errors.As(err, &d) || d.Index != 12 || d.Lost != 15 || len(seen) != 5 {
-		t.Error(d, seen)
+	if err := r.log.Verify(11); !errors.As(err, &d) || d.Index != 12 || d.Lost != 15 {
+		t.Error(err)
 	}
-	if err := r.log.RemoveSidecar(12); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.log.RemoveSidecar(12); err != nil {
-		t.Error("twice:", err)
-	}
-	mustBe(t, r.log.RemoveSidecar(99), aof.ErrNotFound)
-	if err := r.log.WriteCheckpoint(22, []byte("state")); err != nil {
-		t.Fatal(err)
-	}
-	r.mustClose()
-	r.o.ReplayAfter = 22
-	mustBe(t, r.open(), aof.ErrDamaged)
+	mustEqual(t, r.log.Damaged(), []uint64{11})
+	r.edit(r.segment(11), flip(aof.BlockBytes+6000)) // as a read error may pass
+	r.verifyAll()
+	mustEqual(t, len(r.log.Damaged()), 0)
 }
 
-// Who meets damage while reading says so.
+// Who meets damage while reading says so, once for a segment.
 func TestOnDamage(t *testing.T) {
 	var noticed []error
 	r := newRig(t, func(o *aof.Options) {
@@ -387,7 +366,7 @@ func TestOnDamage(t *testing.T) {
 	reader := r.log.NewReader()
 	defer reader.Close()
 	_, err := reader.Read(one, 0, 5, true, func(record.Section) bool { return true })
-	if !errors.Is(err, aof.ErrDamaged) || len(noticed) != 2 {
+	if !errors.Is(err, aof.ErrDamaged) || len(noticed) != 1 {
 		t.Error(err, noticed)
 	}
 }

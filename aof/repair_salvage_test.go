@@ -122,30 +122,6 @@ func TestPowerCutDuringRebuild(t *testing.T) {
 	}
 }
 
-// A node of a cluster heals by removing the sidecar at the index that Verify reports.
-func TestAllDamageThatVerifyFindsNamesItsSegment(t *testing.T) {
-	for _, damage := range []string{"unreadable", "short", "missing"} {
-		disk := &deadBlocks{dead: map[string][2]int64{}}
-		r := newRig(t, func(o *aof.Options) { disk.FS, o.FS = o.FS, disk })
-		r.fill(4, 5000)
-		switch path := r.path(".aof", 1); damage {
-		case "unreadable":
-			disk.dead[filepath.Base(path)] = [2]int64{3 * aof.BlockBytes, 4 * aof.BlockBytes}
-		case "short":
-			b, _ := r.fs.Get(path)
-			r.fs.Put(path, b[:inSecondFrame])
-		default:
-			r.fs.Delete(path)
-		}
-		_, err := r.log.Verify(2)
-		d, ok := errors.AsType[*aof.Damage](err)
-		if !ok {
-			t.Fatalf("%s: %v", damage, err)
-		}
-		mustBe(t, r.log.RemoveSidecar(d.Index), nil)
-	}
-}
-
 func TestABackupReadsAroundABadBlock(t *testing.T) {
 	disk := &deadBlocks{dead: map[string][2]int64{}}
 	r := newRig(t, func(o *aof.Options) { disk.FS, o.FS = o.FS, disk })

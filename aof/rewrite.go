@@ -43,17 +43,27 @@ type rewriter struct {
 	alive  map[record.Stream][]Range // in the segment that is being read
 	read   int64                     // bytes of frames since the last rest
 
-	installed bool // the new file is the log's
+	reading   *segment // of in
+	whole     bool     // the new file has every frame as it was written, so it is an ordinary segment (refill.go)
+	installed bool     // the new file is the log's
+}
+
+func newRewriter(l *Log, in ...*segment) *rewriter {
+	return &rewriter{l: l, in: in, pace: pacer{l, time.Now()}}
 }
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others.
 func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
 	l := r.l
-	w := &rewriter{l: l, pace: pacer{l, time.Now()}}
+	if !group[0].s.replacing.CompareAndSwap(false, true) {
+		return nil, nil
+	}
+	defer group[0].s.replacing.Store(false)
+	w := newRewriter(l)
 	for _, c := range group {
 		w.in = append(w.in, c.s)
 	}
-	side, err := w.writeFiles(live)
+	side, err := w.writeFiles(func() error { return w.copyAllLive(live) })
 	if err == nil {
 		err = w.install(side)
 	}
@@ -66,12 +76,12 @@ func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (
 		return nil, err
 	}
 	w.discard(side)
-	if errors.Is(err, ErrDamaged) || errors.Is(err, record.ErrMalformed) {
-		l.o.Logger.Error("segments are not rewritten", "first", w.in[0].First, "err", err)
-		for _, s := range w.in {
-			s.damaged = true
-		}
-		_ = l.reportDamage(err)
+	if w.reading != nil && errors.Is(l.reportDamage(w.reading, err), ErrDamaged) {
+		return nil, nil // the next pass does without it
+	}
+	if w.reading != nil && errors.Is(err, record.ErrMalformed) {
+		l.o.Logger.Error("a segment is not rewritten", "segment", w.reading.Path(), "err", err)
+		w.reading.malformed = true
 		return nil, nil
 	}
 	if errors.Is(err, format.ErrGone) {
@@ -89,18 +99,17 @@ func (w *rewriter) sidePath() string {
 	return format.SegmentPath(w.l.dir, w.in[0].First) + format.SidecarSuffix + disk.TmpSuffix
 }
 
-// writeFiles writes the new segment and its sidecar under temporary names, durably.
-func (w *rewriter) writeFiles(live Liveness) (side *format.Sidecar, err error) {
+// writeFiles writes the new segment and its sidecar under temporary names, durably. fill adds the frames.
+func (w *rewriter) writeFiles(fill func() error) (side *format.Sidecar, err error) {
 	first := w.in[0].First
 	h := format.SegmentHeader{Seed: w.l.o.newSeed(), CreatedMs: uint64(time.Now().UnixMilli()), Log: w.l.id}
 	h.Extent = format.Extent{First: first, End: BlockBytes}
 	w.index = format.NewIndexBuilder(format.NewSegment(h, format.SegmentPath(w.l.dir, first), first))
 	w.out = &segment{Segment: w.index.Segment, indexed: true}
 	w.out.Named = true
-	if err := w.writeSegment(live); err != nil {
+	if err := w.writeSegment(fill); err != nil {
 		return nil, err
 	}
-	w.out.Last, w.out.End = w.out.Extent.Last, w.out.Extent.End
 	side = format.EncodeSidecar(w.out.Segment)
 	if err := disk.WriteSynced(w.l.fs, w.sidePath(), side.Data); err != nil {
 		return side, err
@@ -116,7 +125,7 @@ func (w *rewriter) writeFiles(live Liveness) (side *format.Sidecar, err error) {
 	return mapped, nil
 }
 
-func (w *rewriter) writeSegment(live Liveness) (err error) {
+func (w *rewriter) writeSegment(fill func() error) (err error) {
 	w.blocks, err = uring.Anon(zeroChunkBytes)
 	if err != nil {
 		return fmt.Errorf("aof: memory to rewrite a segment: %w", err)
@@ -127,20 +136,18 @@ func (w *rewriter) writeSegment(live Liveness) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.file.Close()) }()
-	for i, s := range w.in {
-		if i > 0 && w.full(s) {
-			w.in = w.in[:i]
-			break
-		}
-		w.out.Extent.Last = s.Last
-		if err := w.copyLive(s, live); err != nil {
-			return err
-		}
+	if err := fill(); err != nil {
+		return err
+	}
+	w.out.Last, w.out.End = w.out.Extent.Last, w.out.Extent.End
+	if w.whole {
+		w.out.Extent = format.Extent{}
+		w.fill += copy(w.blocks[w.fill:], make([]byte, max(0, format.SegmentBytesMin-w.out.End)))
 	}
 	if err := w.flush(); err != nil {
 		return err
 	}
-	w.out.Size = disk.BlockUp(w.out.Extent.End)
+	w.out.Size = w.at
 	clear(w.blocks[:BlockBytes])
 	w.out.SegmentHeader.Put(w.blocks)
 	if err := disk.WriteBlocks(w.file, w.blocks[:BlockBytes], 0); err != nil {
@@ -150,6 +157,22 @@ func (w *rewriter) writeSegment(live Liveness) (err error) {
 		return err
 	}
 	disk.DropCache(w.file)
+	return nil
+}
+
+// copyAllLive adds what is alive in the old segments, or in as many as fill the file.
+func (w *rewriter) copyAllLive(live Liveness) error {
+	for i, s := range w.in {
+		if i > 0 && w.full(s) {
+			w.in = w.in[:i]
+			break
+		}
+		w.out.Extent.Last, w.reading = s.Last, s
+		if err := w.copyLive(s, live); err != nil {
+			return err
+		}
+	}
+	w.reading = nil
 	return nil
 }
 
@@ -361,7 +384,9 @@ func (w *rewriter) replaceInList() {
 	i := slices.Index(l.segs, w.in[0])
 	l.segs = slices.Replace(slices.Clone(l.segs), i, i+len(w.in), w.out)
 	l.frames.forgetHints()
-	l.wholeFrom = l.durable.Load()
+	if !w.whole {
+		l.wholeFrom = l.durable.Load()
+	}
 }
 
 // discard removes the files of a failed rewrite. It is best effort, since the next start does it too.

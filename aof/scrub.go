@@ -5,91 +5,131 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 )
 
-// Verify checks the oldest sealed segment that starts at or after index from, and returns the first index of the next
-// one, or 0 if there is none. The error wraps ErrDamaged if acknowledged data is unreadable. It blocks, and may be
-// called from any goroutine.
-//
-// Open trusts the sidecars of segments that a checkpoint covers, and an old segment may go unread for months. A replica
-// should find damage early, before a second copy is damaged too.
-func (l *Log) Verify(from uint64) (next uint64, err error) {
-	s, next, cuts := l.sealedFrom(from)
-	if s == nil {
-		return 0, nil
-	}
-	f, err := l.fs.Open(s.Path(), ReadOnly)
-	if err == nil {
-		err = s.ScanAll(s.Walk(f), format.CheckSections)
-		disk.DropCache(f)
-		err = errors.Join(err, f.Close())
-	}
-	if err != nil && l.changed(s, cuts) {
-		return next, nil // cut or dropped meanwhile
-	}
-	var d *Damage
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = &Damage{File: s.Path(), Reason: err.Error()}
-	}
-	if errors.As(err, &d) && d.Index == 0 { // RemoveSidecar finds the segment by it
-		d.Index = s.First
-	}
-	if err != nil {
-		return next, fmt.Errorf("aof: %w", err)
-	}
-	return next, nil
+// Verifiable lists the first indexes of the sealed segments, oldest first.
+func (l *Log) Verifiable() []uint64 {
+	return l.firstIndexes(func(s *segment) bool { return s.indexed })
 }
 
-// sealedFrom returns the segment, the first index of the next one, and the number of truncations so far.
-func (l *Log) sealedFrom(from uint64) (s *segment, next, cuts uint64) {
+// Damaged lists the first indexes of the segments that are known to be damaged, oldest first.
+func (l *Log) Damaged() []uint64 {
+	if !l.everDamaged.Load() {
+		return nil
+	}
+	return l.firstIndexes(func(s *segment) bool { return s.damage.Load() != nil })
+}
+
+func (l *Log) firstIndexes(wanted func(*segment) bool) (firsts []uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.segs {
-		if s.First >= from && s != l.active && s.indexed {
-			return s, s.Last + 1, l.truncations
+		if wanted(s) {
+			firsts = append(firsts, s.First)
 		}
 	}
-	return nil, 0, 0
+	return firsts
 }
 
-// changed reports whether s has changed since the truncation count was cuts.
-func (l *Log) changed(s *segment, cuts uint64) bool {
-	l.maintenance.Lock() // a cut that is going on has counted itself afterwards
+// Verify reads the sealed segment that starts at index first, if there still is one. The error wraps ErrDamaged if
+// acknowledged data is unreadable, and Damaged lists the segment from then on. It blocks, and may be called from any
+// goroutine.
+//
+// Open trusts the sidecars of segments that a checkpoint covers, and an old segment may go unread for months. Damage
+// should be found early, while there is another copy.
+func (l *Log) Verify(first uint64) error {
+	s := l.sealedAt(first)
+	if s == nil {
+		return nil
+	}
+	if s.standIn {
+		return fmt.Errorf("aof: %w", s.damage.Load())
+	}
+	err := l.files.verify(s)
+	if err == nil {
+		s.damage.Store(nil) // a read error may pass
+		return nil
+	}
+	l.maintenance.Lock() // a cut or a drop that is going on marks the segment as removed
 	defer l.maintenance.Unlock()
+	if s.removed.Load() {
+		return nil
+	}
+	return fmt.Errorf("aof: %w", l.reportDamage(s, err))
+}
+
+// sealedAt returns the sealed segment that starts at first, or nil.
+func (l *Log) sealedAt(first uint64) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return s.removed.Load() || l.truncations != cuts
-}
-
-// RemoveSidecar removes the sidecar of the segment that holds index, so that the next Open reads that segment, and
-// finds its damage. The running log is unaffected.
-func (l *Log) RemoveSidecar(index uint64) error {
-	l.mu.Lock()
-	s := l.segmentOf(index)
-	known := s != nil && index <= s.Last
-	l.mu.Unlock()
-	if !known {
-		return fmt.Errorf("%w: index %d", ErrNotFound, index)
-	}
-	l.maintenance.Lock()
-	defer l.maintenance.Unlock()
-	err := l.fs.Remove(format.SidecarPath(l.dir, s.First))
-	if err == nil || format.SidecarMissing(err) {
-		err = l.fs.SyncDir(l.dir)
-	}
-	if err != nil {
-		return fmt.Errorf("aof: %w", err)
+	if s := l.segmentOf(first); s != nil && s.First == first && s.indexed {
+		return s
 	}
 	return nil
 }
 
-// reportDamage passes on that somebody met damage.
-func (l *Log) reportDamage(err error) error {
-	if err != nil && l.o.OnDamage != nil && errors.Is(err, ErrDamaged) {
-		l.o.OnDamage(err)
+// verify reads all that a start or a reader may need of a sealed segment's file.
+func (sf *segmentFiles) verify(s *segment) error {
+	f, err := sf.open(s)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	defer disk.DropCache(f)
+	if _, err := format.ReadSegmentHeader(f, s.Path()); err != nil {
+		return err
+	}
+	if _, err := f.ReadAt(make([]byte, 1), s.Size-1); errors.Is(err, io.EOF) {
+		return io.ErrUnexpectedEOF
+	}
+	return s.ScanAll(s.Walk(f), format.CheckSections)
+}
+
+// VerifyCheckpoints reads the checkpoints, and returns the indexes of the damaged ones. Those no longer count when
+// space is reclaimed, until WriteCheckpoint replaces them. It blocks, and may be called from any goroutine.
+func (l *Log) VerifyCheckpoints() (damaged []uint64, err error) {
+	c := &l.checkpoints
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.valid)
+	if _, err := c.newestValid(); err != nil {
+		return nil, err
+	}
+	for index, sound := range c.valid {
+		if !sound {
+			damaged = append(damaged, index)
+		}
+	}
+	slices.Sort(damaged)
+	return damaged, nil
+}
+
+// reportDamage takes an error from reading s, and returns it. If it means that the segment is damaged, that is noted
+// and, the first time, told.
+func (l *Log) reportDamage(s *segment, err error) error {
+	if err == nil || s.removed.Load() {
+		return err
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = &Damage{File: s.Path(), Reason: err.Error()}
+	}
+	if !errors.Is(err, ErrDamaged) {
+		return err
+	}
+	var d *Damage
+	if !errors.As(err, &d) {
+		d = &Damage{File: s.Path(), Reason: err.Error()}
+	}
+	l.everDamaged.Store(true)
+	if s.damage.CompareAndSwap(nil, d) {
+		l.o.Logger.Error("a segment is damaged", "err", d)
+		if l.o.OnDamage != nil {
+			l.o.OnDamage(d)
+		}
 	}
 	return err
 }

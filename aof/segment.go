@@ -18,7 +18,12 @@ type segment struct {
 	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
 	side    atomic.Pointer[format.Sidecar]
 
-	damaged bool // could not be rewritten, being damaged; under reclaimer.mu
+	damage    atomic.Pointer[Damage]      // the first that was met; nil: none is known
+	standIn   bool                        // Open could not read it (standin.go); constant
+	excerpted atomic.Pointer[format.Mark] // a frame that Excerpt has passed, for when there is no sidecar
+	replacing atomic.Bool                 // a rewrite or a refill is using the temporary names that follow from First
+	wanted    uint64                      // the index of which the last Refill found no copy; Refill's own
+	malformed bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
 
 	loading sync.Mutex  // held to load or rebuild the sidecar, and to set gone
 	removed atomic.Bool // no longer part of the log; set once, after it was taken out of the index

@@ -93,6 +93,10 @@ func (sf *segmentFiles) readAt(s *segment, p []byte, off int64) (int, error) {
 		return copy(p, img.mem[off:]), nil
 	}
 	f, err := sf.open(s)
+	if errors.Is(err, fs.ErrNotExist) && s.damage.Load() != nil { // checksums show the copy to be damaged, too
+		clear(p)
+		return len(p), nil
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -110,7 +114,7 @@ func (sf *segmentFiles) remove(s *segment) error {
 	if err := sf.removeIfThere(format.SidecarPath(sf.dir, s.First)); err != nil {
 		return err
 	}
-	return sf.fs.Remove(s.Path())
+	return sf.removeIfThere(s.Path()) // its absence may be the damage
 }
 
 func (sf *segmentFiles) removeIfThere(path string) error {
@@ -139,6 +143,9 @@ func (sf *segmentFiles) sidecar(s *segment) (*format.Sidecar, error) {
 	c, err := format.ReadSidecar(sf.fs, format.SidecarPath(sf.dir, s.First))
 	if err == nil {
 		err = c.Matches(s.Segment)
+	}
+	if d := s.damage.Load(); err != nil && d != nil {
+		return nil, d // reading it all again would not help
 	}
 	if err != nil {
 		sf.logger.Warn("sidecar rebuilt from its segment", "segment", s.Path(), "err", err)

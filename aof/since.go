@@ -22,11 +22,11 @@ import (
 func (r *Reader) ReadSince(
 	s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool,
 ) (next uint64, err error) {
-	st := r.log.index.get(s)
-	if st == nil {
-		return offset, nil
-	}
 	for offset < end {
+		st, err := r.log.streamAt(s, offset)
+		if st == nil {
+			return offset, err
+		}
 		sp, ok := st.find(offset)
 		if !ok || sp.run.First >= end {
 			return offset, nil
@@ -41,7 +41,7 @@ func (r *Reader) ReadSince(
 			continue // what the index has now is elsewhere
 		}
 		if err != nil || !more {
-			return offset, r.log.reportDamage(err)
+			return offset, r.log.reportDamage(sp.seg, err)
 		}
 		offset = max(offset, young)
 		if young < last {

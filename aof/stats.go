@@ -13,6 +13,7 @@ type Stats struct {
 	Refused       atomic.Uint64 // Admit answered ErrBusy or ErrNoSpace
 	FramesRead    atomic.Uint64 // verified by cold readers
 	ColdBytes     atomic.Uint64 // read from files by cold readers
+	Refilled      atomic.Uint64 // damaged segments that were replaced
 }
 
 // Stats gives the log's counters.

@@ -2660,5 +2660,6 @@ components:
         disk_free_bytes: {type: integer, description: for the data directory's file system; 0 if unknown}
         disk_size_bytes: {type: integer}
         disk_full: {type: boolean, description: 'there is no space for another segment, so writes get 507 `disk_full`'}
+        damaged_segments: {type: integer, description: segments of its log that are known to be damaged}
         clock_ms: {type: integer, description: "this machine's clock, in Unix milliseconds"}
         clock_correction_ms: {type: integer, description: 'what this node adds to its clock when it leads, because most nodes report a different time'}

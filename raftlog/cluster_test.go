@@ -175,6 +175,7 @@ func (m *member) start(bootstrap bool) {
 	rec := NewRecovery(checkpoint, func(f record.Frame) error { m.apply(f); return nil })
 	logOptions := m.logOptions()
 	logOptions.Logger, logOptions.ReplayAfter, logOptions.OnSealed = testLogger(t, m.id), checkpoint, m.sealed.Store
+	logOptions.OnDamage, logOptions.Refillable = rec.Damaged, true
 	log, err := aof.Open(logOptions, rec.Frame)
 	if err != nil {
 		t.Fatal(err)

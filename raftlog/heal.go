@@ -11,9 +11,9 @@ import (
 	"ayder/aof/repair"
 )
 
-// Healing recovers a node whose log is damaged, so that acknowledged entries in the middle of it are unreadable. The
-// other nodes have those entries, so the node can rejoin. But it acknowledged entries that it no longer has, and
-// majorities were counted on that basis.
+// Healing recovers a node that cannot start, because entries that it must replay are unreadable. (Damage before
+// the checkpoint is refilled while the node runs: refill.go.) The other nodes have those entries, so the node can
+// rejoin. But it acknowledged entries that it no longer has, and majorities were counted on that basis.
 //
 // Before the log is opened, Quarantine records in raft.state how far the log reached (the bound: the term and index of
 // its last entry). Only then does it move the damaged segment and all later ones aside (repair.Quarantine). The node
@@ -41,9 +41,6 @@ import (
 //
 // The entries arrive as they do for any lagging follower: one by one, or as files if the other nodes have dropped them
 // (install.go).
-//
-// Rejected: filling the gap in place from entries that others know to be committed. It moves fewer bytes, but needs a
-// second way to transfer entries, and a rule for damage in entries that are not known to be committed.
 
 // logEnd is the place of a log's last entry, in Raft's order: by term, then by index.
 type logEnd struct {
@@ -121,6 +118,18 @@ type healing struct {
 	o      *Options
 	stable *stable
 	failed func() bool // the node cannot go on
+	led    func() bool // it knows the leader of its term
+}
+
+// emptyQuarantine gives up the files there, for their space. While the log lacks what it had, they may hold the last
+// copy of something, until there is a leader: that one has all that was committed.
+func (h *healing) emptyQuarantine() {
+	if h.lost() != nil && !h.led() {
+		return
+	}
+	if files, err := repair.EmptyQuarantine(h.o.FS, h.o.Dir); files > 0 && err == nil {
+		h.o.Logger.Warn("the disk is full: removed the files in quarantine", "node", h.o.NodeID, "files", files)
+	}
 }
 
 // lost is the bound that the log has still to reach, nil for none.

@@ -211,30 +211,6 @@ func TestASingleNodeKeepsItsDamage(t *testing.T) {
 	})
 }
 
-// A node that runs finds by itself what has changed on its disk, and starts over.
-func TestScrubbingFindsDamage(t *testing.T) {
-	onCluster(t, 3, func(t *testing.T, c *testCluster) {
-		c.startAll()
-		want := c.writeMuch(0, 90)
-		c.agree(want)
-		m := c.members[1]
-		testkit.Eventually(t, "a sealed segment", func() bool { return m.sealed.Load() > 0 })
-		if m.restarts.Load() > 0 {
-			t.Fatal("it starts over without reason")
-		}
-		m.rot(0)
-		m.node.o.Recovery.Damaged(nil)
-		m.node.o.Recovery.Damaged(nil)
-		m.awaitRestart()
-		m.stop()
-		if _, err := aof.Open(m.logOptions(), nil); !errors.Is(err, aof.ErrDamaged) {
-			t.Fatal("a start does not find it:", err)
-		}
-		m.mustHeal()
-		c.agree(want)
-	})
-}
-
 func TestBounds(t *testing.T) {
 	for _, c := range []struct {
 		loss repair.Loss

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"time"
 
+	"ayder/internal/record"
 	"ayder/raftlog/internal/transport"
 )
 
@@ -37,20 +38,21 @@ const (
 	barrierTimeout    = 5 * time.Second
 	changeTimeout     = 5 * time.Second // a membership change waits as long for its turn
 	transferTimeout   = 3 * time.Second
-	transferPoll      = time.Millisecond      // between looks at who leads
-	transferDrain     = time.Second           // proposals under way are waited for
-	transferLagMax    = 1000                  // entries that a successor may lack
-	candidacyStagger  = 60 * time.Millisecond // between candidates when a leader's process died
-	offerWait         = time.Minute           // for a checkpoint that another node needs
-	offerPoll         = 20 * time.Millisecond //
-	fetchTries        = 20                    // faults that fetching one file survives
-	fetchPause        = time.Second           // after one
-	fetchTimeout      = 10 * time.Minute      // of one file, from where it stopped
-	offerPause        = 30 * time.Second      // for which files stay as they are after one was fetched
-	logRepeat         = 10 * time.Second      // the same line about the same node is not repeated within
-	logLinesMax       = 1000                  // lines that are remembered for that
-	scrubEvery        = 24 * time.Hour        // all sealed segments are read again
-	scrubRest         = 9                     // times as long as reading one took, before the next
+	transferPoll      = time.Millisecond       // between looks at who leads
+	transferDrain     = time.Second            // proposals under way are waited for
+	transferLagMax    = 1000                   // entries that a successor may lack
+	candidacyStagger  = 60 * time.Millisecond  // between candidates when a leader's process died
+	offerWait         = time.Minute            // for a checkpoint that another node needs
+	offerPoll         = 20 * time.Millisecond  //
+	fetchTries        = 20                     // faults that fetching one file survives
+	fetchPause        = time.Second            // after one
+	fetchTimeout      = 10 * time.Minute       // of one file, from where it stopped
+	offerPause        = 30 * time.Second       // for which files stay as they are after one was fetched
+	logRepeat         = 10 * time.Second       // the same line about the same node is not repeated within
+	logLinesMax       = 1000                   // lines that are remembered for that
+	refillPauseMin    = 250 * time.Millisecond // after a damaged segment could not be refilled; it doubles
+	refillPauseMax    = time.Minute
+	excerptBytesMax   = 2 * record.FrameBytesMax // of one answer with frames for a damaged segment
 	appliedPoll       = 20 * time.Millisecond
 	monitorEvery      = heartbeatDefault * 3 / 10 // with the heartbeats, so that an idle process wakes once for both
 	priorityTicks     = 6                         // looks at priorities every half second

@@ -30,6 +30,9 @@ func (n *Node) monitor() {
 			n.proposers.wakeRefused()
 		}
 		n.healing.check()
+		if n.o.Log.Full() {
+			n.healing.emptyQuarantine()
+		}
 		n.leaders.check(n)
 		disk.check(n)
 		full.check(n)

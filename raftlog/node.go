@@ -49,7 +49,7 @@ type Node struct {
 	leaders    leaderHistory
 	identity   *identity
 	healing    *healing
-	scrubber   scrubber
+	refilling  refilling
 	leases     *leases
 	clocks     clocks
 	timeouts   *timeouts
@@ -83,7 +83,7 @@ func Start(o Options) (*Node, error) {
 	n.tasks.Go(n.leadership.follow)
 	n.tasks.Go(n.monitor)
 	n.tasks.Go(n.leadership.sendHeartbeats)
-	n.tasks.Go(n.scrubber.run)
+	n.tasks.Go(n.refilling.run)
 	n.tasks.Go(n.greet)
 	return n, nil
 }
@@ -98,7 +98,7 @@ func newNode(o Options) *Node {
 	n.members = membership{node: n, turn: make(chan struct{}, 1)}
 	n.leadership = leadership{node: n, notify: make(chan bool, 64), resumed: make(chan struct{}, 1)}
 	n.handover = handover{node: n}
-	n.scrubber = scrubber{node: n, damageSeen: o.Recovery.damageSeen}
+	n.refilling.node = n
 	n.clocks = clocks{self: raft.ServerID(o.NodeID), voters: n.members.voters, logger: o.Logger}
 	return n
 }
@@ -136,6 +136,7 @@ func (n *Node) prepare() error {
 	n.store = &store{
 		log: o.Log, thread: n.thread, cache: newEntryCache(cacheEntries, cacheBytes), proposals: n.proposals,
 		serial: o.SerialSync, fatal: n.fatal, prepare: n.beforeStoring, mayTruncate: n.mayTruncate,
+		beyondRepair: n.refilling.stuck.Load,
 	}
 	n.makeParts()
 	if index := n.stable.get().Contradicted; index != 0 {
@@ -164,6 +165,7 @@ func (n *Node) makeParts() {
 	n.leases = &leases{o: o, stable: n.stable}
 	n.timeouts = &timeouts{o: o, stable: n.stable, rank: n.roster.rank}
 	n.healing = &healing{o: o, stable: n.stable, failed: n.failed.Load}
+	n.healing.led = func() bool { _, known := n.Leader(); return known }
 	n.identity = &identity{
 		o: o, stable: n.stable, isMember: n.members.has,
 		elsewhere: func(h *transport.Hello) bool { return n.running() && n.transport.Elsewhere(h, o.Heartbeat) },

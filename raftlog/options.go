@@ -33,6 +33,8 @@ type Options struct {
 	Recovery *Recovery
 	// Bootstrap makes this node found the cluster of Peers if it belongs to none yet.
 	Bootstrap bool
+	// Incomplete says that the log may lack live messages, so what it lacks must not be passed off as dead (refill.go).
+	Incomplete bool
 
 	Listener net.Listener
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
@@ -61,6 +63,9 @@ type Options struct {
 	UnusedGroups func() []string
 	// Relayed serves, on the leader, what a follower has given to Relay. It may block. Nil: nothing is served.
 	Relayed func(request []byte) ([]byte, error)
+	// CheckpointAt makes a checkpoint at an index that is applied, for a refill. It may block. Nil: such a refill waits
+	// for the program's own checkpoints.
+	CheckpointAt func(index uint64)
 	// Fatal is called when the node must not go on: its disk failed or hangs. Nil: panic.
 	Fatal func(error)
 

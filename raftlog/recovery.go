@@ -2,10 +2,12 @@ package raftlog
 
 import (
 	"bytes"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
+	"ayder/aof"
 	"ayder/internal/record"
 )
 
@@ -19,7 +21,7 @@ type Recovery struct {
 	held       []record.Frame // not known to be committed; their payloads are copies
 	last       uint64         // index of the last frame passed on, or where the state began
 	known      atomic.Uint64  // Committed
-	damageSeen chan struct{}  // somebody met damage (heal.go)
+	damageSeen chan struct{}  // somebody met damage (refill.go)
 	committed  uint64
 	configs    []foundConfiguration
 }
@@ -66,13 +68,25 @@ func (r *Recovery) pass(f *record.Frame) error {
 	return r.apply(*f)
 }
 
+// Check reports damage if the open log lacks the entry at which the state ends, because Raft needs its term.
+func (r *Recovery) Check(log *aof.Log) error {
+	if r.last == 0 {
+		return nil
+	}
+	_, _, err := log.Entry(r.last, nil)
+	if isNotFound(err) {
+		return fmt.Errorf("%w: entry %d was reclaimed, and no newer checkpoint can be read", aof.ErrDamaged, r.last)
+	}
+	return err
+}
+
 // Applied is the index up to which frames were passed on.
 func (r *Recovery) Applied() uint64 { return r.last }
 
 // Committed is for aof.Options: how far the commit has come, as every frame notes it. The node moves it on.
 func (r *Recovery) Committed() uint64 { return r.known.Load() }
 
-// Damaged is for aof.Options.OnDamage: somebody met an entry that cannot be read. Never blocks.
+// Damaged is for aof.Options.OnDamage: there is a segment to refill. Never blocks.
 func (r *Recovery) Damaged(error) {
 	select {
 	case r.damageSeen <- struct{}{}:

@@ -258,9 +258,18 @@ func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 		Dir: simDir, FS: l.fsys, SegmentBytes: simSegmentBytes,
 		FrameBytesMax: simFrameBytes, TailBytes: 4 * simSegmentBytes,
 		Logger: l.m.s.logger(l.m.name), Committed: recovery.Committed,
-		ReplayAfter: index, OnSealed: l.sealed, OnDamage: recovery.Damaged,
+		ReplayAfter: index, OnSealed: l.sealed, OnDamage: recovery.Damaged, Refillable: true,
 	}, recovery.Frame)
-	return log, recovery, err
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := recovery.Check(log); err != nil {
+		return nil, nil, errors.Join(err, log.Close())
+	}
+	for _, first := range log.Verifiable() { // as the program's scrubber does after a start
+		_ = log.Verify(first)
+	}
+	return log, recovery, nil
 }
 
 // startOver is Options.Restart.

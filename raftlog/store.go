@@ -27,14 +27,15 @@ import (
 // StoreLogs by stepping down and being elected again (hashicorp/raft issue 614).
 
 type store struct {
-	log         *aof.Log
-	thread      *aof.Thread
-	cache       *entryCache
-	proposals   *proposals
-	serial      bool // wait for every entry
-	fatal       func(error)
-	prepare     func(last uint64) error  // called before entries up to an index are stored
-	mayTruncate func(first uint64) error // refuses a truncation from an index on
+	log          *aof.Log
+	thread       *aof.Thread
+	cache        *entryCache
+	proposals    *proposals
+	serial       bool // wait for every entry
+	fatal        func(error)
+	prepare      func(last uint64) error  // called before entries up to an index are stored
+	mayTruncate  func(first uint64) error // refuses a truncation from an index on
+	beyondRepair func() bool              // no copy was found of what is damaged
 
 	stopped bool            // the thread was closed, perhaps mid-call: raft does not know where the log ends
 	last    time.Time       // when the newest entries were placed
@@ -168,7 +169,8 @@ func (s *store) GetLog(index uint64, l *raft.Log) error {
 	}
 	h, payload, err := s.log.Entry(index, nil)
 	if err != nil {
-		if isNotFound(err) {
+		// A follower that needs an entry which nobody can read is offered files, damage and all, so that it can vote.
+		if isNotFound(err) || errors.Is(err, aof.ErrDamaged) && s.beyondRepair() {
 			return raft.ErrLogNotFound
 		}
 		return fmt.Errorf("entry %d: %w", index, err)

@@ -57,6 +57,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Checkpoint: st.checkpointSealed, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
 		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger,
+		CheckpointAt: st.checkpoint, Incomplete: st.incomplete,
 	})
 	return err
 }

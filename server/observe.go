@@ -11,7 +11,7 @@ func (s *Server) observe(m *metrics.Sample) {
 	log, dir := s.store.log, s.o.Config.DataDir
 	m.Log = metrics.Log{
 		LastIndex: log.LastIndex(), DurableIndex: log.Durable(), DiskBytes: uint64(log.DiskBytes()),
-		Failed: log.Err() != nil,
+		Failed: log.Err() != nil, Damaged: len(log.Damaged()), Refilled: log.Stats().Refilled.Load(),
 	}
 	stats := log.Stats()
 	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
@@ -35,7 +35,7 @@ func (s *Server) observe(m *metrics.Sample) {
 // self is the node-local information that /metrics_ha adds to the cluster's status.
 func (s *Server) self() plain.Self {
 	c := &s.o.Config
-	self := plain.Self{Version: s.o.Version, DiskFull: s.store.log.Full()}
+	self := plain.Self{Version: s.o.Version, DiskFull: s.store.log.Full(), Damaged: len(s.store.log.Damaged())}
 	self.DiskFree, self.DiskSize = s.o.FS.Space(c.DataDir)
 	if c.HA != nil {
 		self.AdvertiseAddr = c.HA.Self().RaftAddr()

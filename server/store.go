@@ -37,8 +37,8 @@ type store struct {
 	passWanted atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
 }
 
-// openStore opens the store. A cluster node with a damaged log quarantines what it must, at worst everything, and
-// fetches it again from the other nodes.
+// openStore opens the store. A cluster node that cannot replay its log quarantines what it must, at worst everything,
+// and fetches it again from the other nodes.
 func openStore(o *Options) (*store, error) {
 	c := &o.Config
 	st, err := openOnce(o)
@@ -79,7 +79,7 @@ func openOnce(o *Options) (*store, error) {
 	logOptions := aof.Options{
 		FS: o.FS, Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger,
 		WritersMax: c.Loops, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
-		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index,
+		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {
@@ -91,9 +91,10 @@ func openOnce(o *Options) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.HA != nil && index > 0 && st.cluster.recovery.Applied() < st.log.FirstIndex() { // Raft needs that entry's term
-		damage := fmt.Errorf("%w: entry %d was reclaimed, and no newer checkpoint can be read", aof.ErrDamaged, index)
-		return nil, errors.Join(damage, st.log.Close())
+	if c.HA != nil {
+		if err := st.cluster.recovery.Check(st.log); err != nil {
+			return nil, errors.Join(err, st.log.Close())
+		}
 	}
 	st.noteMissing()
 	logger.Info("log opened",
@@ -176,11 +177,12 @@ func (st *store) applied() uint64 {
 	return st.log.Durable()
 }
 
-// startBackground begins the checkpoints and the reclaiming, which need the broker's loops and, in a cluster, the node.
+// startBackground begins checkpoints, reclaiming and scrubbing, which need the loops and, in a cluster, the node.
 func (st *store) startBackground(b *broker.Broker) {
 	st.checkpoints.capture.Store(new(b.Checkpoint))
 	r := &reclaimer{st: st, snapshots: b.LiveSnapshots}
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, reclaimLook, r.tick) })
+	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, scrubLook, (&scrubber{st: st}).tick) })
 }
 
 // close makes a last checkpoint and closes the log, after the loops have stopped.

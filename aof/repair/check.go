@@ -49,7 +49,7 @@ func (r *Report) Print(w io.Writer) error {
 	if r.Quarantined > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf(
 			"%d files of %d bytes are in %s: nothing reads them; remove them when you no longer need them",
-			r.Quarantined, r.QuarantinedBytes, quarantineName))
+			r.Quarantined, r.QuarantinedBytes, aof.QuarantineDir))
 	}
 	for _, s := range r.Warnings {
 		if err == nil {

@@ -1,19 +1,20 @@
 package repair
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 
 	"ayder/aof"
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 )
-
-// quarantineName is the directory beside the log.
-const quarantineName = "quarantine"
 
 // Loss describes what a damaged log loses when its bad files are removed.
 type Loss struct {
@@ -24,6 +25,8 @@ type Loss struct {
 	EndUnknown bool   // something cannot be read that may have held frames after Seen: a file without a header, a block
 	Files      []string
 	Reason     string
+
+	cut *format.Segment // the one of Files whose frames before From stay, because a checkpoint needs them; or nil
 }
 
 // diagnosis is the state of one DiagnoseLoss.
@@ -33,18 +36,18 @@ type diagnosis struct {
 	r     *Loss
 	files *format.Inventory
 	bad   map[string]*aof.Damage // segments and spares without a readable header, by name
+	start int                    // segments from the front that a checkpoint covers, and that are not looked at
 	kept  int                    // segments from the front that stay
 	end   uint64                 // the index after them
-	first uint64                 // of the log
 
 	hidden []uint64 // first indexes of what unreadable blocks may have held, after the last frame of their file
 }
 
-// DiagnoseLoss reads the whole log in dir, which must not be in use, and reports which files must be removed so that
-// the rest can be opened. That is all of them if nothing less works, or if the caller asks for it. It changes nothing.
+// DiagnoseLoss reports which files of the log in dir, which must not be in use, must be removed so that the rest can be
+// opened. That is all of them if nothing less works, or if the caller asks for it. It changes nothing.
 //
-// The loss starts at the first segment that cannot be read to its end, and includes everything after it. Unlike Open,
-// it also reads the segments that a checkpoint covers, so all damage is found at once.
+// It reads the log from the newest checkpoint whose own frame is sound. The loss starts at the first segment that
+// cannot be read to its end, and includes everything after it. Damage in earlier segments is left to aof.Log.Refill.
 func DiagnoseLoss(fsys aof.FS, dir string, everything bool) (*Loss, error) {
 	lock, err := fsys.Lock(dir)
 	if err != nil {
@@ -62,18 +65,15 @@ func (x *diagnosis) run(everything bool) error {
 	if x.files, err = format.ReadInventory(x.fs, x.dir, x.collect); err != nil {
 		return err
 	}
-	if err := x.walk(); err != nil {
-		return err
-	}
-	if err := x.measure(); err != nil {
-		return err
-	}
-	base, err := x.base()
+	base, err := x.findBase()
 	if err != nil {
 		return err
 	}
 	if everything || !base {
-		x.kept, x.end = 0, 0
+		x.start, x.kept, x.end, x.r.cut = 0, 0, 0, nil
+	}
+	if err := x.measure(); err != nil {
+		return err
 	}
 	x.r.From = max(x.end, 1)
 	x.r.EndUnknown = x.endUnknown()
@@ -98,30 +98,60 @@ func (x *diagnosis) noteReason(reason, file string) {
 	}
 }
 
-// walk finds the segments that can stay: each good to its end and followed by the next.
-func (x *diagnosis) walk() error {
+// findBase finds where replay can begin, and what can stay after that: at a checkpoint or, failing that, at index 1.
+func (x *diagnosis) findBase() (found bool, err error) {
 	segments := x.files.Segments
-	if len(segments) == 0 {
-		return nil
-	}
-	x.first, x.end = segments[0].First, segments[0].First
-	for name := range x.bad { // one that is missing at the front is no front
-		if first, ok := format.ParseSegmentName(name); ok && first < x.first {
-			return nil
+	for _, index := range slices.Backward(x.files.Checkpoints) {
+		_, err := format.VerifyCheckpoint(x.fs, format.CheckpointPath(x.dir, index), index)
+		if err != nil && !errors.Is(err, aof.ErrDamaged) {
+			return false, err
+		}
+		start := sort.Search(len(segments), func(i int) bool { return segments[i].First > index }) - 1
+		if err != nil || start < 0 {
+			continue
+		}
+		sound, err := x.walk(start)
+		if err != nil || x.end > index {
+			return true, err
+		}
+		if sound > index {
+			x.r.cut, x.end = segments[start], sound
+			return true, nil
 		}
 	}
-	for i, s := range segments {
+	if len(segments) == 0 || segments[0].First != 1 {
+		return false, nil
+	}
+	_, err = x.walk(0)
+	return x.kept > 0, err
+}
+
+// walk finds the segments from the start-th on that can stay and be replayed: each good to its end and followed by the
+// next. sound is the index after the last good frame, which may lie in the first segment that cannot stay.
+func (x *diagnosis) walk(start int) (sound uint64, err error) {
+	segments := x.files.Segments
+	x.start, x.kept, x.end = start, start, segments[start].First
+	for _, s := range segments[start:] {
 		if s.First != x.end {
 			x.noteReason(fmt.Sprintf("it starts with index %d where %d was expected", s.First, x.end), s.Path())
-			return nil
+			break
 		}
-		end, whole, err := x.whole(s, segments[i+1:])
+		if s.Rewritten() {
+			x.noteReason("it was compacted, and no later checkpoint can be used", s.Path())
+			break
+		}
+		end, whole, err := x.whole(s, segments[x.kept+1:])
 		if err != nil || !whole {
-			return err
+			return end, err
 		}
-		x.kept, x.end = i+1, end
+		x.kept, x.end = x.kept+1, end
 	}
-	return nil
+	return x.end, nil
+}
+
+// covered reports whether a segment with this first index lies before those that were looked at.
+func (x *diagnosis) covered(first uint64) bool {
+	return x.end > 0 && first < x.files.Segments[x.start].First
 }
 
 // whole reads a segment and tells where it ends, and whether nothing that was acknowledged is missing there.
@@ -131,11 +161,16 @@ func (x *diagnosis) whole(s *format.Segment, behind []*format.Segment) (end uint
 		return 0, false, err
 	}
 	defer f.Close()
-	at, err := s.Scan(s.Walk(f), format.CheckSections)
+	w := s.Walk(f)
+	w.Ahead = aof.BlockBytes // a longer read would fail at an unreadable block before its frames are needed
+	at, err := s.Scan(w, func(f *format.Frame) error {
+		end = f.Index + 1
+		return format.CheckSections(f)
+	})
 	switch {
 	case errors.Is(err, aof.ErrDamaged):
 		x.noteReason(err.Error(), s.Path())
-		return 0, false, nil
+		return end, false, nil
 	case err != nil:
 		return 0, false, err
 	}
@@ -152,7 +187,7 @@ func (x *diagnosis) whole(s *format.Segment, behind []*format.Segment) (end uint
 		rest, err := s.SearchResidue(f, at.Pos, at.Expect)
 		if errors.Is(err, aof.ErrDamaged) {
 			x.noteReason(err.Error(), s.Path())
-			return 0, false, nil
+			return end, false, nil
 		} else if err != nil {
 			return 0, false, err
 		}
@@ -172,7 +207,7 @@ func (x *diagnosis) measure() error {
 	for _, index := range x.files.Checkpoints {
 		x.r.Index = max(x.r.Index, index)
 	}
-	for _, s := range append(slices.Clone(x.files.Segments), x.files.Spares...) {
+	for _, s := range slices.Concat(x.files.Segments[x.start:], x.files.Spares) {
 		if h, _, err := format.SidecarOf(x.fs, x.dir, s); err == nil {
 			x.r.Index = max(x.r.Index, h.Last)
 		}
@@ -194,33 +229,6 @@ func (x *diagnosis) measure() error {
 		}
 	}
 	return nil
-}
-
-// base tells whether what would stay is a log that can be opened: it begins at the beginning, whole, or there is a
-// checkpoint in it that covers what is missing before it or was taken out of it by rewriting.
-func (x *diagnosis) base() (bool, error) {
-	if x.kept == 0 {
-		return false, nil
-	}
-	covered := x.first - 1
-	for _, s := range x.files.Segments[:x.kept] {
-		covered = max(covered, s.Extent.Last)
-	}
-	if covered == 0 {
-		return true, nil
-	}
-	for _, index := range x.files.Checkpoints {
-		if index <= covered || index >= x.end {
-			continue
-		}
-		switch _, err := format.VerifyCheckpoint(x.fs, format.CheckpointPath(x.dir, index), index); {
-		case err == nil:
-			return true, nil
-		case !errors.Is(err, aof.ErrDamaged):
-			return false, err
-		}
-	}
-	return false, nil
 }
 
 // endUnknown tells whether a file without a readable header, or blocks that cannot be read, may have had the newest
@@ -248,7 +256,9 @@ func (x *diagnosis) list() error {
 		}
 	}
 	for _, h := range x.files.Orphans {
-		front = append(front, format.SidecarPath("", h.First))
+		if !x.covered(h.First) {
+			front = append(front, format.SidecarPath("", h.First))
+		}
 	}
 	spares, err := x.used()
 	if err != nil {
@@ -263,10 +273,10 @@ func (x *diagnosis) list() error {
 		}
 	}
 	for name := range x.bad {
-		if strings.HasSuffix(name, format.SegmentSuffix) {
-			back = append(back, name)
-		} else {
+		if first, ok := format.ParseSegmentName(name); !ok {
 			spares = append(spares, name)
+		} else if !x.covered(first) {
+			back = append(back, name)
 		}
 	}
 	slices.Sort(spares)
@@ -310,13 +320,26 @@ func (x *diagnosis) used() (names []string, err error) {
 	return names, nil
 }
 
-// QuarantineUsage tells how much is in the quarantine of a log's directory, which may be in use. Nothing empties it:
-// what is there may be the only copy of something, so whoever has made sure that the others have it removes the files.
+// QuarantineUsage tells how much is in the quarantine of a log's directory, which may be in use.
 func QuarantineUsage(fsys aof.FS, dir string) (files int, bytes int64, err error) {
-	if files, bytes, err = aof.DirUsage(fsys, filepath.Join(dir, quarantineName)); err != nil {
+	if files, bytes, err = aof.DirUsage(fsys, filepath.Join(dir, aof.QuarantineDir)); err != nil {
 		return files, bytes, fmt.Errorf("aof: list quarantine: %w", err)
 	}
 	return files, bytes, nil
+}
+
+// EmptyQuarantine removes the files in the quarantine, and returns how many there were. One of them may be the only
+// copy of something, so the caller must know that it is not.
+func EmptyQuarantine(fsys aof.FS, dir string) (files int, err error) {
+	quarantine := filepath.Join(dir, aof.QuarantineDir)
+	names, err := fsys.List(quarantine)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	for _, name := range names {
+		err = errors.Join(err, fsys.Remove(filepath.Join(quarantine, name)))
+	}
+	return len(names), err
 }
 
 // Quarantine moves the files of a Loss to the quarantine directory, where they keep their names. The log then opens and
@@ -330,14 +353,45 @@ func Quarantine(fsys aof.FS, dir string, r *Loss) error {
 	if err != nil {
 		return fmt.Errorf("aof: %w", err)
 	}
-	if err := errors.Join(moveToQuarantine(fsys, dir, r.Files), lock.Close()); err != nil {
+	// Without room for the copy, the checkpoint is left without its frame, and the next diagnosis does without both.
+	cut := r.cut != nil && copyFront(fsys, r.cut, r.From) == nil
+	err = moveToQuarantine(fsys, dir, r.Files)
+	if err == nil && cut {
+		path := format.SegmentPath(dir, r.cut.First)
+		err = errors.Join(fsys.Rename(path+disk.TmpSuffix, path), fsys.SyncDir(dir))
+	}
+	if err := errors.Join(err, lock.Close()); err != nil {
 		return fmt.Errorf("aof: quarantine in %s: %w", dir, err)
 	}
 	return nil
 }
 
+// copyFront copies the frames of a segment before index end to a temporary file, which is a segment of its own.
+func copyFront(fsys aof.FS, s *format.Segment, end uint64) error {
+	in, err := (&disk.TolerantFS{FS: fsys}).Open(s.Path(), aof.ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	w := s.Walk(in)
+	for index := s.First; index < end; index++ {
+		if _, ok, err := w.Next(index, index); !ok {
+			return errors.Join(err, w.Reason)
+		}
+	}
+	h := s.SegmentHeader
+	h.Size = max(disk.BlockUp(w.Pos), format.SegmentBytesMin)
+	out, err := fsys.Open(format.SegmentPath(filepath.Dir(s.Path()), s.First)+disk.TmpSuffix, aof.Create)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.MultiReader(bytes.NewReader(h.Block()),
+		io.NewSectionReader(in, aof.BlockBytes, w.Pos-aof.BlockBytes), bytes.NewReader(make([]byte, h.Size-w.Pos))))
+	return errors.Join(err, out.Sync(), out.Close())
+}
+
 func moveToQuarantine(fsys aof.FS, dir string, files []string) error {
-	quarantine := filepath.Join(dir, quarantineName)
+	quarantine := filepath.Join(dir, aof.QuarantineDir)
 	if err := fsys.MakeDir(quarantine); err != nil {
 		return err
 	}

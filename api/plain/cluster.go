@@ -22,6 +22,7 @@ type Self struct {
 	DiskFree      uint64 `json:"disk_free_bytes"` // 0: not known
 	DiskSize      uint64 `json:"disk_size_bytes"`
 	DiskFull      bool   `json:"disk_full"` // there is no space for another segment
+	Damaged       int    `json:"damaged_segments"`
 }
 
 type selfAndClock struct {

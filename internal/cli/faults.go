@@ -39,6 +39,13 @@ func (v *survey) faults() (all []fault) {
 		if n.says.DiskFull && n.unready == "" {
 			add("the disk is full: there is no space for another segment", makeSpace)
 		}
+		if n.says.Damaged > 0 {
+			next := "stop the server and run ayder repair, with a backup if there is one"
+			if len(v.nodes) > 1 {
+				next = "wait: it refills them from any node that has a copy; if this lasts, its log says why"
+			}
+			add(fmt.Sprintf("its log has damaged segments: %d", n.says.Damaged), next)
+		}
 		if ahead, _ := v.clock(n); ahead.Abs() >= clockTolerance {
 			add("its clock is "+describeSkew(ahead),
 				"correct the clock and keep it in sync (NTP): expiry follows the leader's clock")

@@ -31,6 +31,7 @@ type nodeStatus struct {
 	AdvertiseAddr   string   `json:"advertise_addr"`
 	DiskFree        uint64   `json:"disk_free_bytes"`
 	DiskFull        bool     `json:"disk_full"`
+	Damaged         int      `json:"damaged_segments"`
 	ClockMs         int64    `json:"clock_ms"` // 0: an older version, which does not say
 	ClockCorrection int64    `json:"clock_correction_ms"`
 }

@@ -78,6 +78,8 @@ type Log struct {
 	FreeBytes     uint64 // what the file system has left for it
 	SizeBytes     uint64 // the file system's size; 0: not known
 	AsideBytes    uint64 // size of the files in quarantine
+	Damaged       int    // segments that are known to be damaged
+	Refilled      uint64 // damaged segments that were replaced
 	Failed        bool   // a sync failed: the log has stopped for good
 }
 

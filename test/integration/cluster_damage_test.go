@@ -13,9 +13,9 @@ import (
 	"ayder/server/servertest"
 )
 
-// A disk that gives back other bytes than it was given, on a node of a cluster. The node puts the damaged part aside,
-// gets it again from the others, byte for byte, and is not ready before that. A start does not see damage in what a
-// checkpoint covers: the node finds that while it runs, and restarts itself.
+// A disk that gives back other bytes than it was given, on a node of a cluster. If a start must replay the damaged
+// part, the node puts it aside, gets it again from the others, byte for byte, and is not ready before that. Damage in
+// what a checkpoint covers is refilled while the node runs (cluster_refill_test.go).
 
 const (
 	slabBytes       = 120_000
@@ -84,25 +84,18 @@ func (c *slabCluster) mustHeal(nodes ...*cluster.Node) {
 }
 
 func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
-	t.Parallel()
-	for name, end := range map[string]func(*servertest.Server) error{
-		"stopped": (*servertest.Server).Stop, "without power": (*servertest.Server).PowerCut,
-	} {
-		t.Run(name, func(t *testing.T) {
-			if name == "stopped" { // one of the two is enough for the race detector
-				testkit.Bulky(t)
-			}
-			c := startWithSlabs(t, 2)
-			n := c.Follower()
-			testkit.Must(t, end(c.Machine(n)))
-			c.add(5)
-			c.rot(n, slabsPerSegment+8)
-			c.Begin(n)
-			c.mustHeal(n)
-			c.Stop(n)
-			mustPassCheck(t, c.Machine(n))
-		})
+	c := startWithSlabs(t, 2)
+	n := c.Follower()
+	c.powerCut(n)
+	c.add(5)
+	c.rot(n, 2*slabsPerSegment)
+	c.Begin(n)
+	c.mustHeal(n)
+	if aside := filesLike(c.Machine(n), "quarantine/*.aof"); len(aside) != 1 {
+		t.Error("more than the tail was put aside:", aside)
 	}
+	c.Stop(n)
+	mustPassCheck(t, c.Machine(n))
 }
 
 // All restart, and one or two of them are damaged.
@@ -115,7 +108,7 @@ func TestDamagedNodesAmongRestartingOnes(t *testing.T) {
 			c := startWithSlabs(t, 2)
 			c.powerCut(c.Nodes...)
 			for i, n := range c.Nodes[:damaged] {
-				c.rot(n, i*slabsPerSegment+8)
+				c.rot(n, 2*slabsPerSegment+i)
 			}
 			c.Begin(c.Nodes...)
 			c.mustHeal(c.Nodes[:damaged]...)
@@ -132,12 +125,8 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 	c.powerCut(late)
 	c.add(3)
 	c.powerCut(c.Others(late)...)
-	// Each finds its damage alone. Otherwise one might be elected before it knows, and the cluster would heal.
 	for i, n := range c.Others(late) {
-		c.rot(n, i*slabsPerSegment+8)
-		c.Begin(n)
-		c.await(n, "/ready", 503, "was damaged", "no leader is known")
-		c.powerCut(n)
+		c.rot(n, 2*slabsPerSegment+i)
 	}
 	c.Begin(c.Nodes...)
 	for _, n := range c.Others(late) {

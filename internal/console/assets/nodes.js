@@ -52,6 +52,7 @@ function heard(p) {
 }
 
 function disk({ self, status }) {
+  if (self && status.damaged_segments) return `damaged segments: ${status.damaged_segments}`;
   if (!self || !status.disk_size_bytes) return 'unknown';
   return status.disk_full ? 'full' : `${bytes(status.disk_free_bytes)} free`;
 }

@@ -13,7 +13,7 @@ const (
 	MinorStreams             // Durable Streams
 	MinorKafka               // producers' sequences, null values, and the Kafka address in the hello
 	MinorQueues              // queue groups and delayed messages
-	MinorRecovery            // votes tell their voter's promise, a TimeoutNow whose lease was given up; relays
+	MinorRecovery            // promises in votes, a TimeoutNow whose lease was given up; relays; excerpts
 	minorEnd
 )
 

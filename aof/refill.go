@@ -1,0 +1,175 @@
+package aof
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
+	"ayder/internal/record"
+)
+
+// QuarantineDir is the directory beside the log in which damaged files are kept.
+const QuarantineDir = "quarantine"
+
+// Source returns an Excerpt of another replica's log. It must return only frames that both logs have in common, and a
+// reduced excerpt only once what it lacks is dead here, too. It may block.
+type Source func(from, to uint64) (*Excerpt, error)
+
+// refiller replaces a damaged sealed segment with a sound one of the same indexes.
+//
+// Segments end at different indexes on every replica, so the new file is put together from excerpts. The damaged file
+// itself is asked first, and the other replicas where it fails. So a frame needs only one good copy, wherever that is.
+//
+// If all frames are as they were written, the result is an ordinary segment, whose frames are still Raft's entries.
+// Otherwise it is a rewritten one, which needs a checkpoint after it. Either takes the old file's place as a rewrite
+// does (rewrite.go).
+type refiller struct {
+	*rewriter
+	old     *segment
+	sources []Source
+	reduced bool
+}
+
+// Refill replaces the segment that starts at index first, if it is still damaged. If the sources have reclaimed space
+// there, it calls checkpoint, which must make one of the present state. It blocks, and may be called from one goroutine
+// at a time.
+func (l *Log) Refill(first uint64, others []Source, checkpoint func() error) error {
+	s := l.sealedAt(first)
+	if s == nil || s.damage.Load() == nil {
+		return nil
+	}
+	if !s.replacing.CompareAndSwap(false, true) {
+		return fmt.Errorf("aof: refill %s: it is being rewritten", s.Path())
+	}
+	defer s.replacing.Store(false)
+	r := &refiller{old: s, sources: append([]Source{l.Excerpt}, others...)}
+	err := r.run(l, checkpoint)
+	if err != nil && !errors.Is(err, format.ErrGone) {
+		return fmt.Errorf("aof: refill %s: %w", s.Path(), err)
+	}
+	return nil
+}
+
+func (r *refiller) run(l *Log, checkpoint func() error) error {
+	if r.old.wanted != 0 { // asking is cheaper than copying up to there again
+		if _, err := r.fetch(r.old.wanted); err != nil {
+			return err
+		}
+	}
+	var side *format.Sidecar
+	err := l.WithReserve(func() (err error) {
+		r.rewriter, r.reduced = newRewriter(l, r.old), r.old.Rewritten() && !r.old.standIn
+		if side, err = r.writeFiles(r.copyAll); err != nil {
+			r.discard(side)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if r.reduced {
+		if err = checkpoint(); err == nil && l.checkpoints.newest.Load() <= r.old.Last {
+			err = errors.New("there is no checkpoint after it yet")
+		}
+	}
+	kept := "no"
+	if err == nil {
+		kept = r.keepOld()
+		err = r.install(side)
+	}
+	if !r.installed {
+		r.discard(side)
+		return err
+	}
+	if disk.Failed(err) {
+		l.fail("refill a segment", err)
+	}
+	l.stats.Refilled.Add(1)
+	l.o.Logger.Info("a damaged segment has been refilled", "segment", r.old.Path(), "quarantine", kept)
+	return err
+}
+
+// copyAll adds the frames of all the old segment's indexes.
+func (r *refiller) copyAll() error {
+	out := r.out
+	out.Extent.Last = r.old.Last
+	for next := r.old.First; next <= r.old.Last; {
+		x, err := r.fetch(next)
+		if err != nil {
+			r.old.wanted = next
+			return err
+		}
+		err = x.each(next, r.old.Last, func(f *record.Frame) error {
+			r.frame = appendSealed(r.frame[:0], f, out.Seed)
+			return r.appendFrame(&f.Header)
+		})
+		if err != nil {
+			return err
+		}
+		next, r.reduced = x.Last+1, r.reduced || x.Reduced
+	}
+	r.whole = !r.reduced
+	return nil
+}
+
+// fetch returns an excerpt that begins at from. It prefers frames as they were written, while that can still give an
+// ordinary segment.
+func (r *refiller) fetch(from uint64) (found *Excerpt, err error) {
+	var errs []error
+	for _, source := range r.sources {
+		x, err := source(from, r.old.Last)
+		if err == nil {
+			err = x.each(from, r.old.Last, func(*record.Frame) error { return nil })
+		}
+		switch {
+		case err != nil:
+			errs = append(errs, err)
+		case !x.Reduced || r.reduced:
+			return x, nil
+		default:
+			found = cmp.Or(found, x)
+		}
+	}
+	if found == nil {
+		return nil, fmt.Errorf("no copy of index %d can be read: %v", from, errors.Join(errs...))
+	}
+	return found, nil
+}
+
+// keepOld copies the damaged file to the quarantine, for whoever wants to know what the disk did, and says where it is
+// or why not. Moving the file would leave a moment in which the log lacks its sound frames.
+func (r *refiller) keepOld() string {
+	l, s := r.l, r.old
+	if free, size := l.fs.Space(l.dir); size > 0 && int64(free) < s.Size+quarantineRoom*l.o.SegmentBytes {
+		return "no room"
+	}
+	in, err := l.files.open(s)
+	if err != nil {
+		return "no file"
+	}
+	defer in.Close()
+	path := filepath.Join(l.dir, QuarantineDir, filepath.Base(s.Path())+"."+format.SeedID(s.Seed))
+	if err := copyReadable(l.fs, path, in); err != nil {
+		_ = l.fs.Remove(path) // there may be none
+		return err.Error()
+	}
+	return path
+}
+
+// copyReadable copies a file, with zeros for what cannot be read.
+func copyReadable(fsys FS, path string, in File) error {
+	size, err := in.Size()
+	if err = errors.Join(err, fsys.MakeDir(filepath.Dir(path))); err != nil {
+		return err
+	}
+	out, err := fsys.Open(path, Create)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.NewSectionReader(zeroFilled{in}, 0, size))
+	return errors.Join(err, out.Close())
+}

@@ -1,0 +1,214 @@
+package aof
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"path/filepath"
+	"slices"
+	"sort"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
+	"ayder/internal/record"
+)
+
+// A log that can be refilled (Options.Refillable) opens despite damage before its checkpoint, because nothing there is
+// replayed. What it cannot read is represented by a stand-in: a damaged segment that covers the same indexes, until
+// Refill replaces it.
+//
+// If the sidecar is sound, the stand-in has the segment's index, and its sound frames can be read. Otherwise it is
+// blind: nobody knows which messages it held, so every offset that it may have held reads as damaged, and it is never
+// reclaimed. Without the header it is unknown whether the frames are still Raft's entries, so it counts as rewritten.
+
+// readInventory lists the directory. Segments before the checkpoint that lack their header or their file are listed as
+// stand-ins.
+func (r *recovery) readInventory() (*format.Inventory, error) {
+	l := r.l
+	r.unreadable = make(map[uint64]*Damage)
+	v, err := format.ReadInventory(l.fs, l.dir, func(err error) error {
+		var d *Damage
+		if l.o.Refillable && errors.As(err, &d) {
+			if first, ok := format.ParseSegmentName(filepath.Base(d.File)); ok {
+				r.unreadable[first] = d
+				return nil
+			}
+		}
+		return err
+	})
+	if err != nil || !l.o.Refillable {
+		return v, err
+	}
+	covered := uint64(0) // all segments that start before it end at or before the checkpoint
+	for _, s := range v.Segments {
+		if d := r.unreadable[s.First]; d != nil {
+			return nil, d // there are two of them
+		}
+		if s.First <= l.o.ReplayAfter+1 {
+			covered = s.First
+		}
+	}
+	for _, h := range v.Orphans {
+		if h.First < covered {
+			r.unreadable[h.First] = &Damage{File: format.SegmentPath(l.dir, h.First), Reason: "the file is missing"}
+		}
+	}
+	for first, d := range r.unreadable {
+		if first >= covered {
+			return nil, d
+		}
+		s := format.NewSegment(format.SegmentHeader{}, d.File, first)
+		s.Named, v.Segments = true, append(v.Segments, s)
+	}
+	slices.SortFunc(v.Segments, func(a, b *format.Segment) int { return cmp.Compare(a.First, b.First) })
+	return v, nil
+}
+
+// visitCovered adds a segment to the chain whose successor starts at next, at or before the checkpoint. Stand-ins take
+// the place of whatever cannot be read up to there.
+func (r *recovery) visitCovered(s *segment, next uint64) error {
+	visit := r.visitOrBlind
+	if r.unreadable[s.First] != nil {
+		visit = r.standInBySidecar
+	}
+	if err := visit(s, next); err != nil {
+		return err
+	}
+	if first := r.end.Expect; first < next {
+		missing := &Damage{File: format.SegmentPath(r.l.dir, first), Index: first, Reason: "the file is missing"}
+		h := r.unknownHeader(first, next-1, BlockBytes+record.FrameHeaderBytes)
+		r.addBlind(h, first, next-1, cmp.Or(r.unreadable[first], missing))
+	}
+	return nil
+}
+
+// visitOrBlind adds a segment that has its header, or a blind stand-in if it has no sidecar and cannot be read.
+func (r *recovery) visitOrBlind(s *segment, next uint64) error {
+	err := r.visit(s)
+	if err == nil && !s.indexed && !s.Rewritten() && r.end.Expect < next {
+		err = &Damage{File: s.Path(), Pos: r.end.Pos, Index: r.end.Expect, Reason: r.end.Reason.Error()}
+	}
+	switch {
+	case err == nil:
+		r.chain = append(r.chain, s)
+	case s.indexed || !errors.Is(err, ErrDamaged):
+		return err
+	default:
+		r.l.index.drop(s)
+		r.addBlind(s.SegmentHeader, s.First, cmp.Or(s.Extent.Last, next-1), err)
+	}
+	return nil
+}
+
+// standInBySidecar adds a stand-in for a segment without a header, if its sidecar is sound.
+func (r *recovery) standInBySidecar(s *segment, next uint64) error {
+	first := s.First
+	side, runs, err := format.ReadSidecarHead(r.l.fs, format.SidecarPath(r.l.dir, first))
+	if err != nil || side.First != first || side.Last >= next || side.Log != r.l.id {
+		return nil
+	}
+	h := r.unknownHeader(first, side.Last, side.End)
+	h.Seed = side.Seed
+	return r.attach(r.addStandIn(h, first, r.unreadable[first]), &side, runs)
+}
+
+// unknownHeader makes up a header. It claims more frames than there can be, so that a copy of the segment is found to
+// be damaged, too.
+func (r *recovery) unknownHeader(first, last uint64, end int64) format.SegmentHeader {
+	h := format.SegmentHeader{Size: disk.BlockUp(end), Seed: r.l.o.newSeed(), Log: r.l.id}
+	h.Extent = format.Extent{First: first, Last: last, End: end}
+	if end > BlockBytes {
+		h.Extent.Frames = math.MaxUint64
+	}
+	return h
+}
+
+func (r *recovery) addStandIn(h format.SegmentHeader, first uint64, damage error) *segment {
+	s := &segment{Segment: format.NewSegment(h, format.SegmentPath(r.l.dir, first), first)}
+	s.Named, s.indexed, s.standIn = true, true, true
+	r.chain = append(r.chain, s)
+	_ = r.l.reportDamage(s, damage)
+	return s
+}
+
+func (r *recovery) addBlind(h format.SegmentHeader, first, last uint64, damage error) {
+	s := r.addStandIn(h, first, damage)
+	s.Last, s.End = last, cmp.Or(s.End, s.Size)
+	r.l.blind = append(r.l.blind, s)
+	r.end, r.open = format.ScanEnd{Pos: s.End, Expect: last + 1}, false
+}
+
+// streamAt returns the stream in which to look for an offset, or nil if there is none. It fails if a blind stand-in may
+// hold the offset, which a reader would otherwise take for a dead one and skip.
+func (l *Log) streamAt(id record.Stream, offset uint64) (*stream, error) {
+	for _, s := range l.blind {
+		if s.removed.Load() {
+			continue
+		}
+		if st := l.index.get(id); st == nil || st.mayBeIn(s, offset) {
+			return nil, s.damage.Load()
+		}
+	}
+	return l.index.get(id), nil
+}
+
+// mayBeIn reports whether offset is in no run, and s lies between the runs around it.
+func (st *stream) mayBeIn(s *segment, offset uint64) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	i := sort.Search(len(st.spans), func(i int) bool { return st.spans[i].run.Next > offset })
+	return (i == 0 || st.spans[i-1].seg.First < s.First) &&
+		(i == len(st.spans) || st.spans[i].run.First > offset && st.spans[i].seg.First > s.First)
+}
+
+// splitAtCheckpoint is for a segment that is damaged before the checkpoint and sound from there on. It copies the
+// frames from the checkpoint's on to a segment of their own, so that the next attempt to open the log can use a
+// stand-in for the others. It reports whether it did.
+func (r *recovery) splitAtCheckpoint() bool {
+	l, after := r.l, r.l.o.ReplayAfter
+	if !l.o.Refillable || r.files == nil || r.replayed > 0 {
+		return false
+	}
+	i := sort.Search(len(r.files.Segments), func(i int) bool { return r.files.Segments[i].First > after }) - 1
+	if i < 0 || r.files.Segments[i].Rewritten() || !r.files.Segments[i].Named {
+		return false
+	}
+	path := format.SegmentPath(l.dir, after)
+	w := newRewriter(l, &segment{Segment: format.NewSegment(format.SegmentHeader{}, path, after)})
+	w.whole = true
+	side, err := w.writeFiles(func() error { return w.copyTail(r.files.Segments[i]) })
+	if err == nil {
+		err = errors.Join(l.fs.Rename(w.filePath(), path), l.fs.SyncDir(l.dir))
+	}
+	w.discard(side)
+	return err == nil
+}
+
+// copyTail adds the frames of s from the new file's first index on. It fails unless the damage lies before them alone.
+func (w *rewriter) copyTail(s *format.Segment) error {
+	file, err := disk.OpenSettled(w.l.fs, s.Path())
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	walker, first, sound := s.Walk(zeroFilled{file}), w.out.First, uint64(0)
+	f, ok, err := walker.Sweep()
+	for ; ok && f.Index < first; sound++ {
+		f, ok, err = walker.Sweep()
+	}
+	if !ok || f.Index != first || sound == first-s.First {
+		return cmp.Or(err, ErrNotFound)
+	}
+	for ; ok; f, ok, err = walker.Next(f.Index+1, f.Index+1) {
+		w.out.Extent.Last, w.frame = f.Index, appendSealed(w.frame[:0], &f.Frame, w.out.Seed)
+		if err := w.appendFrame(&f.Header); err != nil {
+			return err
+		}
+	}
+	rest, restErr := s.SearchResidue(file, walker.Pos, w.out.Extent.Last+1)
+	if side, _, none := format.SidecarOf(w.l.fs, w.l.dir, s); rest.Witness != 0 ||
+		none == nil && side.Last > w.out.Extent.Last {
+		return ErrDamaged
+	}
+	return errors.Join(err, restErr)
+}

@@ -1,0 +1,96 @@
+package server
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"ayder/aof"
+)
+
+// Scrubbing reads the checkpoints and all sealed segments once a day, so that damage is found while there still is
+// another copy: on another node (raftlog/refill.go), or in a backup. The segments of a round are spread over its day,
+// and reading takes at most a tenth of the time.
+//
+// A start verifies a few segments at once, which is all of a small log. Its round begins at a random segment. So a
+// server that restarts often neither reads everything each time, nor always the same part, and nothing has to be
+// remembered.
+
+const (
+	scrubLook       = time.Second
+	scrubRound      = 24 * time.Hour
+	scrubShare      = 10        // reading takes one part of so many of the time
+	scrubStartBytes = 256 << 20 // of segments that a start verifies without spreading them
+)
+
+// scrubber belongs to one goroutine. Its times are those of Clock.Every.
+type scrubber struct {
+	st       *store
+	began    time.Time // of the round; zero before the first
+	segments []uint64  // of the round, by first index
+	done     int       // how many of them
+	early    int       // how many of them are due at once
+	rested   time.Time // up to when the time has been spent on reading and resting
+}
+
+// tick verifies what is due.
+func (s *scrubber) tick(now time.Time) {
+	if s.began.IsZero() {
+		s.rested = now.Add(-scrubLook)
+		s.beginRound(now)
+		s.early = int(max(1, scrubStartBytes/s.st.o.Config.SegmentBytes))
+	} else if s.done == len(s.segments) && now.Sub(s.began) >= scrubRound {
+		s.beginRound(now)
+	}
+	due := s.early + int(float64(len(s.segments))*float64(now.Sub(s.began))/float64(scrubRound))
+	for s.done < min(due, len(s.segments)) {
+		if !s.rested.Before(now) || s.st.lifetime.Err() != nil {
+			return
+		}
+		began := time.Now()
+		if err := s.st.log.Verify(s.segments[s.done]); err != nil && !errors.Is(err, aof.ErrDamaged) { // the log tells
+			s.st.o.Logger.Warn("cannot verify a segment", "error", err)
+		}
+		s.done++
+		s.rested = s.rested.Add(scrubShare * time.Since(began))
+	}
+	if s.rested.Before(now) {
+		s.rested = now // time in which nothing was due is not saved up
+	}
+}
+
+func (s *scrubber) beginRound(now time.Time) {
+	all := s.st.log.Verifiable()
+	at := rand.IntN(len(all) + 1)
+	if len(s.segments) > 0 { // where the last round began, so that each segment keeps its time of day
+		at, _ = slices.BinarySearch(all, s.segments[0])
+	}
+	s.segments, s.began, s.done, s.early = slices.Concat(all[at:], all[:at]), now, 0, 0
+	s.verifyCheckpoints()
+}
+
+// verifyCheckpoints replaces the damaged ones. The present state will do for an earlier index, because replay skips
+// what a checkpoint has already.
+func (s *scrubber) verifyCheckpoints() {
+	st := s.st
+	damaged, err := st.log.VerifyCheckpoints()
+	if err != nil {
+		st.o.Logger.Warn("cannot verify the checkpoints", "error", err)
+	}
+	for _, index := range damaged {
+		st.o.Logger.Error("a checkpoint is damaged: writing it again", "index", index)
+		if st.cluster != nil && st.applied() < index {
+			continue // the start has skipped it, and later ones will take its place
+		}
+		taken := make(chan []byte, 1)
+		(*st.checkpoints.capture.Load())(func(payload []byte) { taken <- payload })
+		select {
+		case payload := <-taken:
+			if err := st.log.WriteCheckpoint(index, payload); err != nil {
+				st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
+			}
+		case <-st.lifetime.Done():
+		}
+	}
+}
