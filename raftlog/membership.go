@@ -111,7 +111,8 @@ func (m *membership) promote(id string) error {
 	if member.Voter {
 		return nil
 	}
-	if member.Lag > transferLagMax || !member.Connected {
+	// A node that has stored nothing gives no vote (identity.go), however short the log is.
+	if member.Match == 0 || member.Lag > transferLagMax || !member.Connected {
 		return fmt.Errorf("%w: node %q is %d entries behind", ErrNotCurrent, id, member.Lag)
 	}
 	return m.await(m.node.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(member.RaftAddr), 0, changeTimeout))

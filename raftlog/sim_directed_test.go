@@ -217,3 +217,20 @@ func TestSimPromotedWhileRemoved(t *testing.T) {
 		}
 	})
 }
+
+// A member that has stored nothing is not promoted, however short the log is: it would count in every majority, and
+// give no vote if the leader failed.
+func TestSimPromotedBeforeItHasStoredAnything(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, leader *simMachine) {
+		n, m, ctx := leader.node(), s.other(leader), context.Background()
+		s.rotting.Store(true) // the observer does not know what a majority is
+		time.Sleep(100 * time.Millisecond)
+		m.disk.hang()
+		err := errors.Join(n.Remove(ctx, m.name), n.Add(ctx, n.roster.peer(m.name)))
+		time.Sleep(200 * time.Millisecond)
+		if promotion := n.Promote(ctx, m.name); err != nil || !errors.Is(promotion, ErrNotCurrent) {
+			s.ledger.reportHarm("added: %v; promoted: %v", err, promotion)
+		}
+	})
+}
