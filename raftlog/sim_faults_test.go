@@ -170,6 +170,9 @@ func failDisk(s *sim, m *simMachine) {
 
 // fillDisk leaves less room on the disk than a segment or two need.
 func fillDisk(s *sim, m *simMachine) {
+	if m == s.damage.replaced.Load() { // no node starts on a disk that is both empty and full
+		return
+	}
 	s.ledger.event("disk of %s is full", m.name)
 	m.disk.fill(s.rng.Int64N(2 * simSegmentBytes))
 }

@@ -127,8 +127,8 @@ func outrun(s *sim, m *simMachine) {
 func overfill(s *sim, m *simMachine) {
 	s.heal()
 	fillDisk(s, m)
-	s.purging.Store(true)
-	defer s.purging.Store(false)
+	s.overfull.Store(m)
+	defer s.overfull.Store(nil)
 	life := m.current()
 	testkit.Within(2*discardAfter, func() bool { return m.current() != life })
 }

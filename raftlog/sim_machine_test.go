@@ -156,7 +156,8 @@ func (l *simLife) start() error {
 		Listener: listener, Dial: l.host.Dial,
 		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m),
 		Apply: l.apply, Leading: l.leading, Fatal: l.fatal, Checkpoint: l.checkpointSealed,
-		Restart: l.startOver, Logger: s.logger(name), rewire: l.rewire,
+		CheckpointAt: l.checkpointSealed,
+		Restart:      l.startOver, Logger: s.logger(name), rewire: l.rewire,
 	}
 	if p := l.m.patience; p != 0 {
 		o.Heartbeat, o.Election, o.Lease = p, p, p
@@ -197,11 +198,12 @@ func (l *simLife) leading(won bool) {
 func (l *simLife) sealed(last uint64) {
 	l.checkpointSealed(last)
 	n := l.node.Load()
-	if n == nil {
+	overfull := l.m.s.overfull.Load()
+	if n == nil || overfull == l.m {
 		return
 	}
 	var live aof.Liveness = everyFourth{} // so segments are rewritten; in every other run they are dropped
-	if l.m.s.seed%2 == 0 || l.m.s.purging.Load() {
+	if l.m.s.seed%2 == 0 || overfull != nil {
 		live = aof.Floors(func(record.Stream) uint64 { return aof.AllDead })
 	}
 	_, err := n.o.Log.Reclaim(live, aof.ReclaimOptions{KeepBytes: 2 * simSegmentBytes, Hold: n.Offering})

@@ -184,6 +184,7 @@ func replaceDisk(s *sim, m *simMachine) {
 	s.damage.replaced.Store(m)
 	m.unplugged.Store(true)
 	m.powerOff()
+	m.disk.recover()
 	m.wiped.Store(true)
 	m.forget()
 	for _, path := range m.disk.fs.Paths() {

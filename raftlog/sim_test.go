@@ -60,9 +60,9 @@ type sim struct {
 	rng      *rand.Rand     // the schedule's
 	crashes  atomic.Int64
 	watching sync.WaitGroup
-	stopping atomic.Bool // nothing boots any more
-	rotting  atomic.Bool // a disk may have less than it says
-	purging  atomic.Bool // retention keeps nothing
+	stopping atomic.Bool                // nothing boots any more
+	rotting  atomic.Bool                // a disk may have less than it says
+	overfull atomic.Pointer[simMachine] // reclaims nothing, while the others keep nothing
 	damage   simDamage
 
 	mu      sync.Mutex
