@@ -52,15 +52,20 @@ const (
 var alreadyDurable = broker.Outcome{Durable: true, Synced: true}
 
 // acknowledge answers x with a when b is committed, or now if there is no batch or the client does not wait for it.
-func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) reply {
+func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) (reply, error) {
 	l := as.loop
+	if err := l.broker.Vouch(&x.Request, b); err != nil {
+		return reply{}, err
+	}
 	a.keyed = x.args.has(pIdem)
 	w.Soft = x.args.has(pTimeout) && a.refusal == nil && a.kind != ackCommit // whose answer cannot say "not yet"
 	switch {
+	case b == nil && a.refusal != nil:
+		return reply{}, a.refusal
 	case b == nil:
-		return as.acknowledgeNow(x, a, alreadyDurable)
+		return as.acknowledgeNow(x, a, alreadyDurable), nil
 	case w.Soft && x.args.timeoutMs == 0 && !a.duplicate:
-		return as.acknowledgeNow(x, a, broker.Outcome{})
+		return as.acknowledgeNow(x, a, broker.Outcome{}), nil
 	case w.Soft, a.kind == ackCommit && x.args.timeoutMs > 0:
 		w.Deadline = x.started + x.args.timeoutMs*1e6
 	default:
@@ -81,14 +86,17 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	parked.meta, parked.loop, parked.conn = x.meta, l, x.conn
 	parked.appended = now()
 	w.To, w.Partial = parked, w.Partial || a.duplicate || a.kind == ackEvents || x.flags&inParts != 0
+	l.unread.making += len(a.body)
 	l.broker.Park(b, w)
-	return reply{later: true}
+	return reply{later: true}, nil
 }
 
 func (as *acks) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
 	a.meta, a.loop = x.meta, as.loop
 	a.appended = now()
-	return a.reply(o, a.appended)
+	r := a.reply(o, a.appended)
+	r.tentative = !o.Durable
+	return r
 }
 
 // Done implements broker.Receiver.

@@ -23,6 +23,9 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query or schema, "+
 			"and %d for any other command", n, wire.TextBytesMax, wire.CommandBytesMax)
 	}
+	if err := l.broker.Vouch(&x.Request, nil); err != nil { // beforehand, because a call cannot be run again
+		return reply{}, err
+	}
 	reserved := 0
 	if x.route.params&pMaxBytes != 0 {
 		if reserved = x.args.maxBytes; !l.unread.mayMake() {

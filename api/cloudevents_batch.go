@@ -63,7 +63,7 @@ func (w *eventWriter) store(x *exchange, call *cloudCall) (_ reply, err error) {
 		x.args.timeoutMs = max(0, x.args.timeoutMs-(x.started-x.complete)/1e6)
 	}
 	x.stored = at
-	known, a := at.known, ack{kind: ackProduce, stored: at}
+	known, flags, a := at.known, x.flags, ack{kind: ackProduce, stored: at}
 	got := w.append(x, call, to, partitions, events)
 	if at.left > 0 {
 		x.flags |= inParts
@@ -72,11 +72,18 @@ func (w *eventWriter) store(x *exchange, call *cloudCall) (_ reply, err error) {
 	switch {
 	case call.batch && (at.apart() || at.known > 0 && x.args.dedupes()):
 		a.kind = ackEvents
-		l.counters.Duplicates.Add(uint64(at.known - known))
 	case call.batch:
 		a.kind = ackNDJSON
 	}
-	return l.appended(x, partitions[0], to, got, &a), nil
+	found := at.known - known // the next loop may go on with at as soon as this one has answered
+	r, err := l.appended(x, partitions[0], to, got, &a)
+	if err != nil { // all were there before, and are looked up again
+		x.flags = flags
+		at.forget(slices.Concat(events...))
+	} else if a.kind == ackEvents {
+		l.counters.Duplicates.Add(uint64(found))
+	}
+	return r, err
 }
 
 // reserve asks for enough room for all events, including those of other loops, so a request that cannot fit is
@@ -271,6 +278,14 @@ func (at *eventOffsets) put(event int, offset uint64, known bool) {
 	if known {
 		at.known++
 	}
+}
+
+// forget undoes put for events that were known.
+func (at *eventOffsets) forget(events []int) {
+	for _, i := range events {
+		at.offsets[i] = unplaced
+	}
+	at.left, at.known = at.left+len(events), at.known-len(events)
 }
 
 // allPlaced adds the outcome of one loop's events. If none are left it returns true, and a and o cover them all;

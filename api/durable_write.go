@@ -38,7 +38,7 @@ func createStream(l *loop, x *exchange) (reply, error) {
 	if r, err := l.takeMessages(x, spec.ContentType, &w); r.later || err != nil {
 		return r, err
 	}
-	got, err := streams.Create(&x.Request, &spec, &w)
+	got, err := streams.Create(&spec, &w)
 	if err != nil {
 		return reply{}, err
 	}
@@ -130,7 +130,7 @@ func appendStream(l *loop, x *exchange) (reply, error) {
 	if len(w.Data) == 0 && len(x.body) > 0 {
 		return reply{}, wire.ErrStreamBody.With("an empty array appends nothing")
 	}
-	got, err := streams.Append(&x.Request, &w)
+	got, err := streams.Append(&w)
 	if err != nil {
 		return reply{}, err
 	}
@@ -146,7 +146,7 @@ func deleteStream(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	got, err := streams.Delete(&x.Request, x.args.stream)
+	got, err := streams.Delete(x.args.stream)
 	if err != nil {
 		return reply{}, err
 	}
@@ -156,12 +156,9 @@ func deleteStream(l *loop, x *exchange) (reply, error) {
 // streamChanged responds with r, or with the refusal, once the changes that it depends on are committed. The protocol
 // cannot say "not durable yet", so every write is treated as conditional.
 func (l *loop) streamChanged(x *exchange, got *broker.StreamChange, r reply) (reply, error) {
-	if got.Batch == nil {
-		return r, got.Refusal
-	}
 	a := ack{
 		kind: ackDurable, status: r.status, contentType: r.contentType, header: r.header,
 		duplicate: !got.Changed, refusal: got.Refusal,
 	}
-	return l.acks.acknowledge(x, got.Batch, &a, broker.Waiter{Concern: l.broker.WriteConcern(0, false, true)}), nil
+	return l.acks.acknowledge(x, got.Batch, &a, broker.Waiter{Concern: l.broker.WriteConcern(0, false, true)})
 }

@@ -125,6 +125,9 @@ func (x *exchange) Try(b *broker.Loop) error {
 	if err == nil && !r.later {
 		r, err = x.route.handler(l, x)
 	}
+	if err == nil && !r.later && !r.tentative {
+		err = b.Vouch(&x.Request, nil)
+	}
 	if err == nil && !r.later {
 		l.responder.finish(x.conn, &x.meta, 0, &r)
 	}
@@ -138,7 +141,7 @@ func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 	case elsewhere:
 		l.forward(l.server.loops[there], x)
 	case after != nil:
-		l.acks.acknowledge(x, after, &ack{refusal: err}, broker.Waiter{})
+		_, _ = l.acks.acknowledge(x, after, &ack{refusal: err}, broker.Waiter{}) // Verify has vouched for it
 	case x.owned:
 		l.refuseKept(kept{x}, err)
 	default:

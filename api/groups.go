@@ -57,7 +57,7 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 	if got.Changed {
 		w.Concern = l.broker.CommandConcern()
 	}
-	return l.acks.acknowledge(x, got.Batch, &ack{kind: ackCommit, duplicate: !got.Changed}, w), nil
+	return l.acks.acknowledge(x, got.Batch, &ack{kind: ackCommit, duplicate: !got.Changed}, w)
 }
 
 // commitRequest reads and checks the body.

@@ -36,7 +36,7 @@ func kvPut(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	l.counters.BytesAppended.Add(uint64(len(x.args.kvKey) + len(x.body)))
-	return l.kv.changed(x, got, ackKV), nil
+	return l.kv.changed(x, got, ackKV)
 }
 
 // kvDelete takes a key away; one that is not there is no error.
@@ -45,11 +45,11 @@ func kvDelete(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	got, err := l.broker.Keys().Delete(&x.Request, key, x.args.kvOptions(), condition(x.req))
+	got, err := l.broker.Keys().Delete(key, x.args.kvOptions(), condition(x.req))
 	if err != nil {
 		return reply{}, err
 	}
-	return l.kv.changed(x, got, ackKVDelete), nil
+	return l.kv.changed(x, got, ackKVDelete)
 }
 
 // key is the request's key, valid until the loop's next request.
@@ -64,7 +64,7 @@ func (a *args) kvOptions() engine.KVOptions {
 }
 
 // changed answers a put or a delete.
-func (kv *keyValues) changed(x *exchange, got broker.Write, kind ackKind) reply {
+func (kv *keyValues) changed(x *exchange, got broker.Write, kind ackKind) (reply, error) {
 	var w broker.Waiter
 	if a := &x.args; got.Changed {
 		w.Concern = kv.loop.broker.WriteConcern(a.concern, a.has(pConcern), a.has(pCAS) || hasPreconditions(x.req))

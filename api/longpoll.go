@@ -49,6 +49,7 @@ type waited struct {
 	durable  *durableWait // where it stands, if it reads a durable stream
 	finished bool         // it must not wait again
 	acked    bool         // it is a take, and has acknowledged the job before
+	unproven bool         // it is a take, and this node has yet to prove that it leads
 }
 
 // mayWait reports whether x has time left to wait for messages.
@@ -81,7 +82,7 @@ func (ps *longPolls) add(x *exchange, at cursor) *longPoll {
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), began: now(),
 		waited: x.waited, poll: x.poll,
 	}
-	lp.waited.at = at
+	lp.waited.at, lp.waited.unproven = at, x.Access == broker.LeaderOnly && !x.Confirmed
 	l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
 	ps.waiting[lp] = struct{}{}
 	l.counters.Waiting.Add(1)
@@ -168,7 +169,7 @@ func (lp *longPoll) wake(finished bool) {
 		return
 	}
 	x := kept{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}}
-	x.Confirmed, x.waited = true, lp.waited
+	x.Confirmed, x.waited = !lp.waited.unproven, lp.waited
 	x.waited.finished = finished
 	if lp.poll != nil {
 		x.poll = &memberPoll{known: lp.poll.known, woken: true}

@@ -30,7 +30,7 @@ func produce(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	return l.appended(x, p, to, got, &ack{kind: ackProduce}), nil
+	return l.appended(x, p, to, got, &ack{kind: ackProduce})
 }
 
 // produceNDJSON appends every line of the body as a message, all or none, to one partition. A large body is checked
@@ -74,7 +74,7 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if err != nil {
 		return reply{}, err
 	}
-	return l.appended(x, p, to, got, &ack{kind: ackNDJSON}), nil
+	return l.appended(x, p, to, got, &ack{kind: ackNDJSON})
 }
 
 // reserve finds the partition of a produce, and reserves room for count messages totalling size bytes.
@@ -237,18 +237,22 @@ func hasHeader(headers, name []byte) bool {
 }
 
 // appended answers every kind of produce that the broker has accepted.
-func (l *loop) appended(x *exchange, p *engine.Partition, to broker.Appender, got engine.Append, a *ack) reply {
+func (l *loop) appended(
+	x *exchange, p *engine.Partition, to broker.Appender, got engine.Append, a *ack,
+) (reply, error) {
 	a.duplicate, a.partition, a.offset, a.count = got.Duplicate, p.Stream().Partition, got.Offset, got.Count
 	switch {
 	case p.Rocket():
-		return l.acks.acknowledgeNow(x, a, broker.Outcome{Rocket: true})
+		return l.acks.acknowledgeNow(x, a, broker.Outcome{Rocket: true}), nil
 	case !got.Duplicate:
 		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), x.args.has(pIdem) || x.args.durable)
 		return l.acks.acknowledge(x, to.Batch(), a, broker.Waiter{Target: p, Concern: concern})
-	case a.kind != ackEvents: // which are counted one by one
+	}
+	r, err := l.acks.acknowledge(x, got.Pending, a, broker.Waiter{Target: p})
+	if err == nil && a.kind != ackEvents { // which are counted one by one
 		l.counters.Duplicates.Add(1)
 	}
-	return l.acks.acknowledge(x, got.Pending, a, broker.Waiter{Target: p})
+	return r, err
 }
 
 // appendProduce renders the answer to a produce.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"cmp"
 
 	"ayder/api/page"
 	"ayder/api/wire"
@@ -50,7 +49,7 @@ func take(l *loop, x *exchange) (reply, error) {
 	case err != nil:
 		return reply{}, err
 	case got.Count > 0:
-		return w.handOut(got.Batch, x.waited.acked), nil
+		return w.handOut(got.Batch, x.waited.acked)
 	case got.Large:
 		return reply{}, errUnread
 	case l.longPolls.mayWait(x):
@@ -91,11 +90,10 @@ func (w worker) lease() (broker.Taken, error) {
 }
 
 // handOut sends what lease has rendered once b is committed. partial says that it has written to an earlier batch.
-func (w worker) handOut(b *record.Batch, partial bool) reply {
+func (w worker) handOut(b *record.Batch, partial bool) (reply, error) {
 	l, waiter := w.loop, w.queue.Waiter()
 	waiter.Partial = partial
 	waiter.Concern = broker.ConcernMajority // a 504 for a voter that is down would cost each job an attempt
-	l.unread.making += len(l.body)
 	return l.acks.acknowledge(w.x, b, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, waiter)
 }
 
@@ -103,14 +101,14 @@ func (w worker) handOut(b *record.Batch, partial bool) reply {
 // continues as a plain take once the acknowledgement is committed.
 func (w worker) ackAndTake() (reply, error) {
 	x := w.x
-	batch, stale, err := w.queue.Settle(&x.Request, []engine.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
+	batch, stale, err := w.queue.Settle([]engine.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
 	if err != nil || len(stale) > 0 {
 		return w.settled(batch, 0, stale, err)
 	}
 	if got, _ := w.lease(); got.Count > 0 { // the plain take meets an error again
-		return w.handOut(got.Batch, got.Batch != batch), nil
+		return w.handOut(got.Batch, got.Batch != batch)
 	}
-	x.waited.acked = true
+	x.waited.acked, x.Confirmed = true, true // it goes on only after that commit
 	return reply{}, w.queue.AfterCommit(batch)
 }
 
@@ -129,21 +127,21 @@ func settle(kind engine.VerdictKind) handler {
 		}
 		v := engine.Verdict{Kind: kind, Ms: a.delayMs + a.leaseMs, HasMs: a.has(pDelay | pLease)}
 		v.Reason = string(a.reason)
-		batch, stale, err := w.queue.Settle(&x.Request, receipts, v)
+		batch, stale, err := w.queue.Settle(receipts, v)
 		return w.settled(batch, len(receipts)-len(stale), stale, err)
 	}
 }
 
 // settled responds with the result of Queue.Settle. Without a batch every receipt was stale.
 func (w worker) settled(batch *record.Batch, count int, stale []engine.Receipt, err error) (reply, error) {
+	if err != nil {
+		return reply{}, err
+	}
 	answer := ack{kind: ackQueue, count: uint32(count)}
 	if len(stale) > 0 {
 		answer.refusal = staleReceipts(stale, answer.count)
 	}
-	if batch == nil {
-		return reply{}, cmp.Or(err, answer.refusal)
-	}
-	return w.loop.acks.acknowledge(w.x, batch, &answer, w.queue.Waiter()), nil
+	return w.loop.acks.acknowledge(w.x, batch, &answer, w.queue.Waiter())
 }
 
 // receipts appends those of the request: one in the query, or a list in the body. One that occurs twice counts once.

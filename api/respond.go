@@ -19,6 +19,7 @@ type reply struct {
 	body        []byte // may alias the loop's scratch
 	exact       bool   // the body gets no ending
 	endless     bool   // the head of a stream (eventstream.go)
+	tentative   bool   // it says that the write is not durable, which any node may say
 	later       bool   // an ack, another goroutine or another loop will respond
 }
 

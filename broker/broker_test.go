@@ -117,7 +117,7 @@ func (f *fixture) putGetAndDelete(namespace string) {
 		f.t.Errorf("the value is %q", got)
 	}
 	testkit.Must(f.t, f.withKey(namespace, func(l *Loop, k Key) (Write, error) {
-		return l.keys.Delete(new(Request), k, engine.KVOptions{}, nil)
+		return l.keys.Delete(k, engine.KVOptions{}, nil)
 	}))
 	if err := f.withKey(namespace, get); !errors.Is(err, problem.UnknownKey) {
 		f.t.Error("after the deletion: ", err)

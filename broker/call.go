@@ -108,9 +108,9 @@ func (c *Call) write(stream record.Stream, s step) error {
 }
 
 // find calls lookup, which reads only state that any goroutine may read. If lookup fails, it is repeated until the
-// refusal is certain.
+// refusal is certain. A write may be answered from what it finds, so there a success has to be certain too.
 func find[T any](c *Call, lookup func() (T, error)) (found T, err error) {
-	if found, err = lookup(); err == nil {
+	if found, err = lookup(); err == nil && (c.Access != LeaderOnly || c.Confirmed) {
 		return found, nil
 	}
 	err = c.run(c.home, func(*Loop) (_ command, err error) {
@@ -140,6 +140,9 @@ func (t *stepTask) Keep(*Loop) Kept               { return Kept{Task: t} }
 
 func (t *stepTask) Try(l *Loop) error {
 	cmd, err := t.step(l)
+	if err == nil {
+		err = l.Vouch(&t.call.Request, cmd.batch)
+	}
 	if err == nil {
 		t.conclude(l, cmd, nil)
 	}

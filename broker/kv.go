@@ -67,7 +67,7 @@ func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition
 }
 
 // Delete removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see Verify).
-func (ks *Keys) Delete(r *Request, k Key, o engine.KVOptions, condition Condition) (Write, error) {
+func (ks *Keys) Delete(k Key, o engine.KVOptions, condition Condition) (Write, error) {
 	l := ks.loop
 	c, err := ks.room(aof.NoKeyDeletes, k, 0, condition)
 	if err != nil {
@@ -79,10 +79,8 @@ func (ks *Keys) Delete(r *Request, k Key, o engine.KVOptions, condition Conditio
 	case got.Changed:
 		c.messages++
 		return Write{c.batch, true, got.CAS}, nil
-	case l.LastBatch() != nil:
-		return Write{Batch: l.LastBatch()}, nil
 	}
-	return Write{}, l.confirm(r)
+	return Write{Batch: l.LastBatch()}, nil
 }
 
 func (ks *Keys) room(refused aof.Shortage, k Key, valueBytes int, condition Condition) (*commit, error) {

@@ -30,10 +30,9 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 		return Write{}, offsetError(err, p)
 	case got.Changed:
 		return Write{Batch: c.batch, Changed: true}, nil
-	case got.Pending != nil:
+	default:
 		return Write{Batch: got.Pending}, nil
 	}
-	return Write{}, l.confirm(r)
 }
 
 func offsetError(err error, p *engine.Partition) error {

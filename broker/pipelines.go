@@ -32,9 +32,7 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 		}
 		change, err := l.shard.Pipelines().Create(l.batches.opener(aof.NoData), spec)
 		cmd, err := pipelineCommand(change, err, name)
-		if created = change.Made != nil; err == nil && !created {
-			err = l.confirm(&c.Request)
-		}
+		created = change.Made != nil
 		cmd.applied = func() { id = l.engine.Pipeline([]byte(name)).ID() }
 		return cmd, err
 	})

@@ -70,7 +70,7 @@ func (c *Call) ConfigureQueue(
 			return command{}, errRocketLetters(s.DeadTopic)
 		}
 		if !created && s == q.Settings() {
-			return command{}, l.confirm(&c.Request)
+			return command{}, nil
 		}
 		b, err := l.queues.configure(t, group, s, latest)
 		return command{batch: b}, err
@@ -101,10 +101,7 @@ func (c *Call) Redrive(topic, group string) (letters uint64, err error) {
 		}
 		size := engine.QueueChangesBytes(q.Dispatcher().DeadTopics(), 0)
 		_, err := l.queues.of(q).change(size, func(d *engine.Dispatcher, _ uint64) { letters = d.Redrive() })
-		if last := l.LastBatch(); last != nil || err != nil {
-			return command{batch: last}, err
-		}
-		return command{}, l.confirm(&c.Request)
+		return command{batch: l.LastBatch()}, err
 	})
 	return letters, err
 }

@@ -192,7 +192,7 @@ func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)
 // Settle acts on a worker's verdict about some deliveries, and returns the receipts that came too late. The result
 // is final once the returned batch is committed, or at once if that is nil.
 func (q *Queue) Settle(
-	r *Request, receipts []engine.Receipt, v engine.Verdict,
+	receipts []engine.Receipt, v engine.Verdict,
 ) (_ *record.Batch, stale []engine.Receipt, err error) {
 	_, err = q.change(engine.QueueChangesBytes(len(receipts), len(v.Reason)), func(d *engine.Dispatcher, nowMs uint64) {
 		for _, receipt := range receipts {
@@ -204,10 +204,7 @@ func (q *Queue) Settle(
 	if err != nil {
 		return nil, nil, err
 	}
-	if last := q.loop.LastBatch(); last != nil { // a receipt may be stale because of a change in flight
-		return last, stale, nil
-	}
-	return nil, stale, q.loop.confirm(r)
+	return q.loop.LastBatch(), stale, nil // a receipt may be stale because of a change in flight
 }
 
 // Waiter is what to Park on a batch that the group has returned.

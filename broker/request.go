@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"errors"
 
 	"ayder/broker/problem"
@@ -36,7 +35,7 @@ const (
 	Local                      // any member, from what it has
 	Linearizable               // the leader once it is certain to lead; a follower from what it has
 	Coordinated                // only the leader, once it is certain to lead
-	LeaderOnly                 // only the leader; the commit is its proof
+	LeaderOnly                 // only the leader; a commit is its proof, if it has one (see Vouch)
 )
 
 // ErrNotLeader means that nothing was done because the request needs the leader. It is never wrapped.
@@ -114,7 +113,6 @@ func (l *Loop) notLeading(r *Request) error {
 	if err == nil || r.Confirmed || !elected(l.broker.options.Cluster) {
 		return err
 	}
-	r.Confirmed = true
 	return &Wait{}
 }
 
@@ -136,8 +134,23 @@ func (l *Loop) confirm(r *Request) error {
 	if c := l.broker.options.Cluster; c == nil || r.Confirmed || c.Leased() {
 		return nil
 	}
-	r.Confirmed = true // if not, it is not run again
 	return &Wait{}
+}
+
+// Vouch decides whether r may be answered: once batch is committed, or now if that is nil. Otherwise it returns a
+// *Wait. Every Task passes it before it answers, so operations and handlers need not care.
+//
+// A LeaderOnly request runs without proof that this node still leads, because its commit will be that proof. But only
+// the open batch proves anything. One in flight may have reached a majority before r came, and this node may hear of
+// that long after another has taken over. A request that is not in the open batch has written nothing, so its answer
+// is a read: it needs the lease, or runs again after a barrier.
+func (l *Loop) Vouch(r *Request, batch *record.Batch) error {
+	if open := l.batches.open; r.Access != LeaderOnly || open != nil && open.batch == batch {
+		return nil
+	}
+	err := l.confirm(r)
+	r.Confirmed = err == nil
+	return err
 }
 
 // Verify decides whether r may be refused with err. It returns the error to use, which may be a *Wait. If it also
@@ -149,7 +162,7 @@ func (l *Loop) confirm(r *Request) error {
 //   - Not applied yet. The client may have seen a write on another node that this one has yet to apply, and denying it
 //     would suggest that it was lost. The request is rerun once everything that could contain it is applied.
 //   - Too new. The refusal depends on batches that may never be committed, so it waits for the last of them.
-//   - Too old. Another node may lead by now. The lease rules that out, or the request is rerun after a barrier.
+//   - Too old. Another node may lead by now. Vouch rules that out.
 func (l *Loop) Verify(r *Request, err error) (*record.Batch, error) {
 	if _, elsewhere := err.(Elsewhere); elsewhere || l.broker.options.Cluster == nil {
 		return nil, err
@@ -162,10 +175,11 @@ func (l *Loop) Verify(r *Request, err error) (*record.Batch, error) {
 	if e, ok := errors.AsType[*problem.Error](err); !ok || !e.FromState || r.Access != LeaderOnly {
 		return nil, err
 	}
-	if last := l.LastBatch(); last != nil {
-		return last, err
+	last := l.LastBatch()
+	if wait := l.Vouch(r, last); wait != nil {
+		return nil, wait
 	}
-	return nil, cmp.Or(l.confirm(r), err)
+	return last, err
 }
 
 // mayBring returns the loop whose writes could create what err reports as missing, or nil if err is not of that kind.

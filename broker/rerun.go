@@ -46,7 +46,8 @@ type Task interface {
 	// Begin prepares a run without looking at the broker's state. An error refuses the request.
 	Begin(*Loop) (*Request, error)
 
-	// Try does the work. It returns nil if it has responded or will, and otherwise an operation's error, unwrapped.
+	// Try does the work, and asks Loop.Vouch before it answers. It returns nil if it has responded or will, and
+	// otherwise the error of Vouch or of an operation, unwrapped.
 	Try(*Loop) error
 
 	// Refuse ends the request with err, or sends it on if that is Elsewhere or ErrNotLeader. If after is not nil, err
@@ -142,8 +143,20 @@ func (q *waits) await(w *Wait, k Kept) {
 		then := k.resumeOn(home)
 		w.loop.net.Post(func() { w.loop.waits.awaitBatch(w.loop.LastBatch(), then) })
 	default:
+		k.Task = confirmed{k.Task}
 		q.awaitBarrier(k.resumeOn(home))
 	}
+}
+
+// confirmed is a Task after a barrier. One that failed leaves no mark, because a Call may go on with further steps.
+type confirmed struct{ Task }
+
+func (t confirmed) Begin(l *Loop) (*Request, error) {
+	r, err := t.Task.Begin(l)
+	if err == nil {
+		r.Confirmed = true
+	}
+	return r, err
 }
 
 func (q *waits) awaitBatch(b *record.Batch, then func(error)) {

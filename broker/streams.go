@@ -54,7 +54,7 @@ type StreamChange struct {
 }
 
 // Create makes sure that a stream exists as spec says.
-func (s *Streams) Create(r *Request, spec *engine.StreamSpec, w *engine.StreamWrite) (StreamChange, error) {
+func (s *Streams) Create(spec *engine.StreamSpec, w *engine.StreamWrite) (StreamChange, error) {
 	l := s.loop
 	if !l.shard.Streams().Used() {
 		if err := l.broker.options.require(raftlog.FeatureStreams); err != nil {
@@ -76,21 +76,21 @@ func (s *Streams) Create(r *Request, spec *engine.StreamSpec, w *engine.StreamWr
 	if spec.Sliding || spec.ExpiryMs != 0 {
 		s.watchExpiry()
 	}
-	return s.changed(r, c, w, got, err)
+	return s.changed(c, w, got, err), nil
 }
 
 // Append appends to a stream, closes it, or both.
-func (s *Streams) Append(r *Request, w *engine.StreamWrite) (StreamChange, error) {
+func (s *Streams) Append(w *engine.StreamWrite) (StreamChange, error) {
 	c, err := s.room(aof.NoData, w)
 	if err != nil {
 		return StreamChange{}, err
 	}
 	got, err := s.loop.shard.Streams().Append(c.batch, w)
-	return s.changed(r, c, w, got, err)
+	return s.changed(c, w, got, err), nil
 }
 
 // Delete ends a stream.
-func (s *Streams) Delete(r *Request, path []byte) (StreamChange, error) {
+func (s *Streams) Delete(path []byte) (StreamChange, error) {
 	w := &engine.StreamWrite{Path: path}
 	c, err := s.room(aof.NoKeyDeletes, w)
 	if err != nil {
@@ -98,7 +98,7 @@ func (s *Streams) Delete(r *Request, path []byte) (StreamChange, error) {
 	}
 	delete(s.unlogged, string(path))
 	err = s.loop.shard.Streams().Delete(c.batch, path, w.NowMs)
-	return s.changed(r, c, w, engine.StreamResult{Changed: err == nil}, err)
+	return s.changed(c, w, engine.StreamResult{Changed: err == nil}, err), nil
 }
 
 // room gives w a time and a batch, and first ends its stream in that batch if the stream has expired.
@@ -111,9 +111,7 @@ func (s *Streams) room(refused aof.Shortage, w *engine.StreamWrite) (*commit, er
 	return c, err
 }
 
-func (s *Streams) changed(
-	r *Request, c *commit, w *engine.StreamWrite, got engine.StreamResult, refusal error,
-) (StreamChange, error) {
+func (s *Streams) changed(c *commit, w *engine.StreamWrite, got engine.StreamResult, refusal error) StreamChange {
 	l := s.loop
 	switch {
 	case got.Changed && len(w.Data) > 0:
@@ -123,11 +121,7 @@ func (s *Streams) changed(
 	case !got.Changed && refusal == nil: // a repeat is a use, too
 		l.shard.Streams().Renew(c.batch, w.Path, w.NowMs)
 	}
-	change := StreamChange{got, l.LastBatch(), streamProblem(refusal)}
-	if change.Batch == nil {
-		return change, l.confirm(r)
-	}
-	return change, nil
+	return StreamChange{got, l.LastBatch(), streamProblem(refusal)}
 }
 
 func streamProblem(err error) error {

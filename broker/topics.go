@@ -96,7 +96,7 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 		case err != nil:
 			return command{}, topicError(err, spec.Name)
 		case got.State == engine.Exists:
-			return command{}, l.confirm(&c.Request)
+			return command{}, nil
 		case got.State == engine.Changing:
 			return command{}, &Wait{batch: got.Batch}
 		case got.State == engine.Pending:
@@ -134,7 +134,7 @@ func (c *Call) changeTopic(
 		case err != nil:
 			return command{}, topicError(err, name)
 		case got.Batch == nil:
-			return command{}, l.confirm(&c.Request)
+			return command{}, nil
 		case got.Again:
 			return command{}, &Wait{batch: got.Batch}
 		}

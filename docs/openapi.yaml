@@ -1514,7 +1514,7 @@ paths:
       security: []
       responses:
         '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: true}}}}}}
-        '503': {description: It is not the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: false}}}}}}
+        '503': {description: It is not the leader or cannot be certain of it, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: false}}}}}}
   /metrics:
     get:
       summary: Metrics in Prometheus text format

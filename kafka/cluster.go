@@ -164,6 +164,9 @@ func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*eng
 		return c.topicByID(asked.TopicID)
 	}
 	b, name := c.server.broker, *asked.Topic
+	if t := b.Engine().Topic([]byte(name)); t != nil && c.Reaches(name) { // any node may tell
+		return t, nil
+	}
 	t, err := c.topic(name, 0)
 	if codeOf(err) != unknownTopicOrPartition || !create || !b.Options().AutoCreate || !c.allows(auth.Write) {
 		return t, err

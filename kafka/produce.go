@@ -255,7 +255,10 @@ func (w *write) Abandon(*broker.Loop, bool) bool             { return false }
 
 func (w *write) Try(l *broker.Loop) (err error) {
 	var batch *record.Batch
-	if batch, w.concern, err = w.append(l); err != nil {
+	if batch, w.concern, err = w.append(l); err == nil && !w.partition.Rocket() { // which promises nothing
+		err = l.Vouch(&w.request, batch)
+	}
+	if err != nil {
 		return err
 	}
 	if w.produce.req.Acks == acksNone {

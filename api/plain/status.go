@@ -25,12 +25,12 @@ func Ready(r *Request) (any, error) {
 }
 
 // Leader responds 200 only on the leader, for load balancers. Unlike Ready it does so even with a full disk, because
-// the deletions that free space have to reach the leader.
+// the deletions that free space have to reach the leader. It is as certain as a read with consistency=leader.
 func Leader(r *Request) (any, error) {
 	type answer struct {
 		Leader bool `json:"leader"`
 	}
-	if r.Server.Broker.Status().Role != raftlog.RoleLeader {
+	if r.Access = broker.Coordinated; r.Server.Broker.Status().Role != raftlog.RoleLeader || r.Confirm() != nil {
 		return Response{Status: 503, value: answer{}}, nil
 	}
 	return answer{Leader: true}, nil
