@@ -3,12 +3,15 @@
 #
 #   bench/publish.sh [DIR]           the run in DIR (default: OUT, or bench/out)
 #   bench/publish.sh bench/results   the published run again, after a change to bench/suite/page.tmpl
+#   bench/publish.sh -add [DIR]      only the parts in DIR; the others stay, and the page says which are from where
 set -eu
 refuse() {
 	echo "$1" >&2
 	exit 1
 }
-[ $# -le 1 ] || refuse "usage: bench/publish.sh [DIR]"
+add=
+[ "${1:-}" != -add ] || { add=1 && shift; }
+[ $# -le 1 ] || refuse "usage: bench/publish.sh [-add] [DIR]"
 run=${1:+$(realpath "$1")}
 cd "$(dirname "$0")/.."
 run=${run:-$(realpath "${OUT:-bench/out}")}
@@ -19,11 +22,17 @@ grep -Eq '^- ayder: .*[0-9a-f]{40}' "$run/report.md" && ! grep -q '^- ayder: .*d
 new=$(mktemp -d)
 trap 'rm -rf "$new"' EXIT
 mkdir "$new/pictures" "$new/results"
-go run ./bench/suite -from "$run/run.json" -out "$new/results"
+if [ "$add" ]; then
+	go run ./bench/suite -from bench/results/run.json -out "$new/results" -add "$run/run.json"
+else
+	go run ./bench/suite -from "$run/run.json" -out "$new/results"
+fi
 mv "$new/results/page.md" "$new/page"
-pictures=$run
-[ "$run" != "$(realpath bench/results)" ] || pictures=bench/pictures
 for picture in $(sed -n 's|^!\[.*](bench/pictures/\(.*\))$|\1|p' "$new/page"); do
+	pictures=$run
+	if [ "$run" = "$(realpath bench/results)" ] || { [ "$add" ] && [ ! -f "$run/$picture" ]; }; then
+		pictures=bench/pictures
+	fi
 	cp "$pictures/$picture" "$new/pictures" || refuse "ayder does not build without its picture: run the part open"
 done
 

@@ -7,6 +7,7 @@
 #
 #   PARTS     one node: produce async open ndjson consume loops idle restart kafka iggy
 #             three nodes: cluster leader failover rejoin idle3 kafka3
+#             three nodes in network namespaces, as root: pauses catchup
 #             against 0.1.0, or COMPARE: compare compare3 tails tails3 collector
 #             other tools: scale queues backlog appends readers streams clients
 #             only if named: clients3
@@ -15,7 +16,8 @@
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
 #   MESSAGES  of the parts restart and rejoin (8000000)
-#   LEADER_D  how long the part leader lasts (10s), KILLS of the part failover (10)
+#   LEADER_D  how long the part leader lasts (10s), KILLS of the parts failover and pauses (10)
+#   STORE_MIB  the larger store of the part catchup (5120), GAP_MIB what a follower misses there (200)
 #   REJOIN_MESSAGES  that a follower misses in the part rejoin (1000000)
 #   SHRINK    divides the other tools' numbers of topics, jobs, streams and records (1)
 #   OUT       where page.md, report.md, run.json, pictures and logs go, and data while it runs (bench/out)
@@ -90,7 +92,7 @@ get_floor() {
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
 go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/nethttp ./bench/plot ./bench/suite \
 	./bench/scale ./bench/queues ./bench/streams
-case " ${PARTS:-clients} " in *" clients"*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
+case " ${PARTS:-clients} " in *" clients"* | *" pauses "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
 for peer in ${PEERS-release redis nats etcd kafka floor reference}; do
 	"get_$peer" || echo "$peer is not available and is left out" >&2
 done
@@ -100,6 +102,7 @@ exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$ROUN
 	${WARMUP:+-warmup "$WARMUP"} ${PAUSE:+-pause "$PAUSE"} ${CALM:+-calm "$CALM"} \
 	${MESSAGES:+-messages "$MESSAGES"} \
 	${LEADER_D:+-leader-d "$LEADER_D"} ${KILLS:+-kills "$KILLS"} \
+	${STORE_MIB:+-store-mib "$STORE_MIB"} ${GAP_MIB:+-gap-mib "$GAP_MIB"} \
 	${REJOIN_MESSAGES:+-rejoin-messages "$REJOIN_MESSAGES"} \
 	-ayder "$AYDER" -compare "${COMPARE:-}" -node-flags "${NODE_FLAGS:-}" -bench "$BIN/ayder-bench" -wrk "$WRK" \
 	-nethttp "$BIN/nethttp" -plot "$BIN/plot" \

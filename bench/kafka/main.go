@@ -3,6 +3,8 @@
 //
 //	make build && go build -o bin/ ./bench/ayder-bench && tools/kafka/install.sh
 //	go run -C bench/kafka . -nodes 1
+//
+// With the arguments "lines BROKERS TOPIC" it is only a producer, for the suite's part pauses.
 package main
 
 import (
@@ -47,7 +49,12 @@ type load struct {
 }
 
 func main() {
-	flag.Parse()
+	if flag.Parse(); flag.Arg(0) == "lines" {
+		if err := produceLines(flag.Arg(1), flag.Arg(2)); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	work, err := os.MkdirTemp(*dir, "kafka-bench")
 	if err == nil {
 		err = errors.Join(measure(work), os.RemoveAll(work))

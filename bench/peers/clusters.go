@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -56,7 +57,7 @@ func AyderCluster(name string, count int, o proc.Options, logDir string) (*clust
 	c.Launcher = func(n *cluster.Node) (cluster.Server, error) {
 		o := n.Settings()
 		s := Ayder(name+"-"+n.ID, o.Bin, n.Addr(), o.Dir, o.Args...)
-		s.Env = o.Env
+		s.Argv, s.Env = slices.Concat(o.Wrap, s.Argv), o.Env
 		return launch(s, logDir)
 	}
 	return c, nil

@@ -176,12 +176,14 @@ func (g *group) quiet(ctx context.Context) (index uint64, err error) {
 	return index, err
 }
 
-// caughtUp waits until a node is ready, has applied everything up to an index, and knows of nothing that it lacks.
+// hasAll reports whether a node is ready, has applied everything up to an index, and knows of nothing that it lacks.
+func (g *group) hasAll(n *cluster.Node, index uint64) bool {
+	s, err := g.Status(n)
+	return err == nil && s.Lag == 0 && s.Applied >= index && testkit.IsReady(g.Ask(n, "GET", "/ready", nil))
+}
+
 func (g *group) caughtUp(ctx context.Context, n *cluster.Node, index uint64) error {
-	return await(ctx, n.ID+" has caught up", func() bool {
-		s, err := g.Status(n)
-		return err == nil && s.Lag == 0 && s.Applied >= index && testkit.Ready(n.Addr())
-	})
+	return await(ctx, n.ID+" has caught up", func() bool { return g.hasAll(n, index) })
 }
 
 func await(ctx context.Context, what string, ok func() bool) error {

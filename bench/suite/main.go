@@ -6,6 +6,7 @@
 //	parts.go    the parts, and the plan of the run that the page shows
 //	lab.go      starting servers and running the load generator
 //	group.go    clusters; rest.go waits until they have nothing to do
+//	apart.go    a cluster in network namespaces
 //	writers.go  a load that outlives its leaders; audit.go looks for what it wrote
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
 //	summary.go  medians
@@ -52,6 +53,7 @@ type settings struct {
 	brief    bool          // leave out the servers and loads that the page does not show
 	shrink   int           // divides the sizes of the tools
 	from     string        // a run.json to make the report and the page of, instead of measuring
+	add      string        // another run.json, whose parts replace those of from
 	warmup   time.Duration
 	pause    time.Duration
 	out      string
@@ -59,11 +61,12 @@ type settings struct {
 
 	calm time.Duration // files at rest for so long before a cluster is measured
 
-	leaderTime     time.Duration // of the leader part
-	kills          int           // of the failover part
-	rejoinMessages int64         // that a follower misses
-	nodeFlags      []string      // of every node of a cluster of ayder, and of builds
-	builds         []string      // of ayder, to compare with the first
+	leaderTime       time.Duration // of the leader part
+	kills            int           // of the parts failover and pauses
+	storeMiB, gapMiB int           // of the catchup part
+	rejoinMessages   int64         // that a follower misses
+	nodeFlags        []string      // of every node of a cluster of ayder, and of builds
+	builds           []string      // of ayder, to compare with the first
 
 	kafka       string        // directory of its jars
 	kafkaWarmup time.Duration // at most
@@ -89,6 +92,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
 	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of topics, jobs, streams and records by this")
 	f.StringVar(&s.from, "from", "", "measure nothing, and make the report and the page of this run.json `file`")
+	f.StringVar(&s.add, "add", "", "with -from: take over the parts of this run.json `file` of another run")
 	f.StringVar(&s.tools, "tools", "", "`directory` with the programs scale, queues, streams and kafka-clients")
 	f.StringVar(&s.reference, "reference", "", "`script` that starts the reference server of Durable Streams")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
@@ -125,7 +129,9 @@ func (s *settings) clusterFlags(f *flag.FlagSet) {
 	f.DurationVar(&s.calm, "calm", 200*time.Millisecond,
 		"files are unchanged for so long before a cluster is measured; 0: do not wait")
 	f.DurationVar(&s.leaderTime, "leader-d", 10*time.Second, "of the leader part")
-	f.IntVar(&s.kills, "kills", 10, "of leaders in the failover part")
+	f.IntVar(&s.kills, "kills", 10, "of leaders in the parts failover and pauses, and as many cuts")
+	f.IntVar(&s.storeMiB, "store-mib", 5120, "of the larger store in the catchup part; the other has a tenth")
+	f.IntVar(&s.gapMiB, "gap-mib", 200, "that a follower misses there")
 	f.Int64Var(&s.rejoinMessages, "rejoin-messages", 1_000_000, "that a follower misses")
 	f.StringVar(&s.etcd, "etcd", "", "etcd `program`")
 	f.StringVar(&s.etcdBench, "etcd-bench", "", "its load generator, a `program`")
@@ -161,6 +167,9 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 	}
 	if s.from != "" {
 		r, err := readRecord(s.from)
+		if err == nil && s.add != "" {
+			err = r.add(s.add)
+		}
 		if err != nil {
 			return err
 		}

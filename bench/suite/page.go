@@ -55,6 +55,7 @@ func (r record) render(w io.Writer, name string) error {
 		"most":     l.most,
 		"times":    func(name string) int { return len(l.facts[name]) },
 		"count":    l.count,
+		"figure":   l.figure,
 		"warm":     func(part string) bool { return l.median(part+" compiler percent") <= warmPercent },
 		"rate":     func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
 		"cpu":      func(part, server, load string) float64 { return l.find(part, server, load).totalCPU() },
@@ -99,6 +100,14 @@ func (l *lab) count(name string) string {
 	return withCommas(l.median(name))
 }
 
+// figure shows a fact that may be zero.
+func (l *lab) figure(name string) string {
+	if v := l.median(name); v != 0 || len(l.facts[name]) == 0 {
+		return number(v)
+	}
+	return "0"
+}
+
 // tail is p50, p99 and p99.9 in milliseconds at a fixed rate.
 func (l *lab) tail(part, server string, rate int) string {
 	s := l.find(part, server, rateLoad(rate))
@@ -116,6 +125,9 @@ func (r record) problems() (list []string) {
 	builds := strings.NewReplacer(buildName(0), baseline, buildName(1), versionOf(r.Host["ayder"]))
 	for _, name := range pageParts() {
 		p := r.Parts[name]
+		if p.Apart != "" {
+			list = append(list, fmt.Sprintf("Part `%s` is from another run: %s.", name, p.Apart))
+		}
 		if p.Error != "" {
 			list = append(list, fmt.Sprintf("Part `%s` **failed**; its figures may be incomplete.", name))
 		}

@@ -34,6 +34,25 @@ func TestWhatIsPublishedIsGenerated(t *testing.T) {
 	}
 }
 
+func TestPartsOfAnotherRunAreAdded(t *testing.T) {
+	other, out := t.TempDir(), t.TempDir()
+	r := &record{Date: "2001-02-03", Host: map[string]string{"ayder": "ayder v9.9.9 (abc)", "processor": "Z80"}}
+	r.Parts = map[string]partRecord{"pauses": {Facts: result.Facts{pauseFact("cut", "Java"): {700, 900, 800}}}}
+	args := []string{"-from", "../results/" + recordFile, "-add", filepath.Join(other, recordFile), "-out", out}
+	if err := errors.Join(r.save(other), run(t.Context(), args, io.Discard)); err != nil {
+		t.Fatal(err)
+	}
+	page := contents(filepath.Join(out, "page.md"))
+	before, _, _ := strings.Cut(contents("../../BENCHMARKS.md"), "## Setup")
+	for _, want := range []string{
+		before, "| Kafka, Java | – | – | 800 | 900 |", "`pauses` is from another run: Ayder 9.9.9, 2001-02-03, Z80.",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("no %q in\n%s", want, page)
+		}
+	}
+}
+
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {
 	text := pageOf(t, &record{})
 	for _, claim := range []string{"| met |", "**missed**", "NaN", "Inf", "<no value>", "faster"} {

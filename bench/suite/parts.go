@@ -33,6 +33,8 @@ func parts() []part {
 		{"iggy", "Beside Iggy, one node", iggyAbout, runIggy, reportIggy},
 		{"leader", "A leader at a fixed rate", leaderAbout, runLeader, reportLeader},
 		{"failover", "The leader is killed", failoverAbout, runFailover, reportFailover},
+		{"pauses", "Clients in a failover", pausesAbout, runPauses, reportPauses},
+		{"catchup", "Catching up and repair", catchupAbout, runCatchup, reportCatchup},
 		{"rejoin", "Nodes come back", rejoinAbout, runRejoin, reportRejoin},
 		{"idle3", "Idle cluster", idleClusterAbout, runIdleCluster, reportIdleCluster},
 	}, comparisons(), toolParts())
@@ -44,7 +46,7 @@ type step struct {
 	rounds int
 }
 
-// plan is the run that the page shows. It takes about 40 minutes on two cores, so only the rates and tails
+// plan is the run that the page shows. It takes about 45 minutes on two cores, so only the rates and tails
 // with the main targets get five rounds. They come first, in case a run is cut short.
 var plan = []step{
 	{"produce", 5},
@@ -62,6 +64,8 @@ var plan = []step{
 	{"kafka3", 3},
 	{"iggy", 3},
 	{"failover", 1},
+	{"pauses", 1},
+	{"catchup", 1},
 	{"restart", 3},
 	{"rejoin", 3},
 	{"leader", 1},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/netns"
 )
 
 // TestRealCluster runs the parts that need the product itself, in their shortest form. What they measure is not
@@ -19,12 +20,23 @@ func TestRealCluster(t *testing.T) {
 		"../../cmd/ayder").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, text)
 	}
+	names := append([]string{"leader", "failover", "rejoin"}, testkit.BriefOrLong(nil, []string{"tails"})...)
+	if network, err := netns.New(1); err != nil {
+		t.Log("the parts in network namespaces are left out:", err)
+	} else {
+		testkit.Must(t, network.Close())
+		names = append(names, "pauses", "catchup")
+		build := exec.Command("go", "build", "-C", "../kafka", "-buildvcs=false", "-o", bin+"/kafka-clients")
+		if text, err := build.CombinedOutput(); err != nil {
+			t.Fatalf("go build: %v\n%s", err, text)
+		}
+	}
 	l := testLab(t, settings{
 		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), plot: filepath.Join(bin, "plot"),
 		nodeFlags: testkit.SmallLog,
 		rounds:    1, duration: time.Second, leaderTime: 300 * time.Millisecond, kills: 1,
 		rejoinMessages: 2000, messages: 5000,
-		parts:  append([]string{"leader", "failover", "rejoin"}, testkit.BriefOrLong(nil, []string{"tails"})...),
+		tools: bin, storeMiB: 10, gapMiB: 20, parts: names,
 		builds: []string{filepath.Join(bin, "ayder")},
 	})
 	for _, name := range l.parts {
@@ -37,7 +49,12 @@ func TestRealCluster(t *testing.T) {
 		"tails":    {"| 5 k/s, beside queries | ayder A |"},
 		"leader":   {"## A leader at a fixed rate", "| commit |", "leader-5000.svg"},
 		"failover": {"| 1 kills |", "missing on any node | ≤ 0 | 0 | met |"},
+		"pauses":   {"| franz-go | cut | 1 |", "| ayder produce | kill | 1 |"},
+		"catchup":  {"| 10 | missed 20 MiB, ", "| 10 | one bit | "},
 		"rejoin":   {"missed 2000 messages", "| messages still there | ≥ 5000 | 5000 | met |"},
+	}
+	if lost, twice := l.most("pauses lost"), l.most("pauses twice"); lost+twice > 0 {
+		t.Errorf("of what real clients wrote, %v messages are lost and %v are there twice", lost, twice)
 	}
 	text := l.report()
 	for _, name := range l.parts {

@@ -30,8 +30,9 @@ type record struct {
 
 type partRecord struct {
 	Rounds    int          `json:"rounds"`
-	DurationS float64      `json:"duration_s"` // of one measurement
-	ElapsedS  float64      `json:"elapsed_s"`  // of the whole part
+	DurationS float64      `json:"duration_s"`      // of one measurement
+	ElapsedS  float64      `json:"elapsed_s"`       // of the whole part
+	Apart     string       `json:"apart,omitempty"` // what was measured where and when, if not in this run
 	Error     string       `json:"error,omitempty"`
 	Printed   string       `json:"printed,omitempty"` // by a tool
 	Facts     result.Facts `json:"facts,omitempty"`
@@ -48,6 +49,22 @@ func readRecord(file string) (*record, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return r, nil
+}
+
+// add takes over the parts of another run, and notes where they come from.
+func (r *record) add(file string) error {
+	other, err := readRecord(file)
+	if err != nil {
+		return err
+	}
+	for name, p := range other.Parts {
+		if isComparison(name) {
+			return fmt.Errorf("part %s cannot be added: the report names the programs of one run", name)
+		}
+		p.Apart = fmt.Sprintf("Ayder %s, %s, %s", versionOf(other.Host["ayder"]), other.Date, other.Host["processor"])
+		r.Parts[name] = p
+	}
+	return nil
 }
 
 // openRecord continues the run in the output directory if it measured the same programs on the same machine.
@@ -135,6 +152,9 @@ func (r *record) writeReport(w io.Writer, dir string) error {
 	for _, name := range l.parts {
 		p := r.Parts[name]
 		rows = append(rows, []string{name, fmt.Sprint(p.Rounds), fmt.Sprint(p.DurationS), fmt.Sprint(p.ElapsedS)})
+		if p.Apart != "" {
+			fmt.Fprintf(&b, "Part %s is from another run: %s.\n\n", name, p.Apart)
+		}
 		if p.Error != "" {
 			fmt.Fprintf(&b, "**Failed:** part %s: %s\n\n", name, p.Error)
 		}
