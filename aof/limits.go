@@ -43,5 +43,6 @@ const (
 	pauseFactor     = 3                      // rewriting pauses for this multiple of the time it worked
 	pauseMax        = 100 * time.Millisecond // of one rest while segments are rewritten
 	excerptBytes    = 1 << 20                // of frames, at which an excerpt ends
+	refillPatience  = 4                      // attempts for which a refill waits for frames as they were written
 	quarantineRoom  = 2                      // segments that must fit beside a copy in the quarantine
 )

@@ -55,14 +55,15 @@ func (l *Log) Refill(first uint64, others []Source, checkpoint func() error) err
 }
 
 func (r *refiller) run(l *Log, checkpoint func() error) error {
-	if r.old.wanted != 0 { // asking is cheaper than copying up to there again
+	r.reduced = r.old.Rewritten() && !r.old.standIn
+	if r.old.attempts++; r.old.wanted != 0 { // asking is cheaper than copying up to there again
 		if _, err := r.fetch(r.old.wanted); err != nil {
 			return err
 		}
 	}
 	var side *format.Sidecar
 	err := l.WithReserve(func() (err error) {
-		r.rewriter, r.reduced = newRewriter(l, r.old), r.old.Rewritten() && !r.old.standIn
+		r.rewriter = newRewriter(l, r.old)
 		if side, err = r.writeFiles(r.copyAll); err != nil {
 			r.discard(side)
 		}
@@ -117,24 +118,25 @@ func (r *refiller) copyAll() error {
 }
 
 // fetch returns an excerpt that begins at from. It prefers frames as they were written, while that can still give an
-// ordinary segment.
+// ordinary segment, and for the first few attempts even from a replica that does not answer: all may be starting.
 func (r *refiller) fetch(from uint64) (found *Excerpt, err error) {
 	var errs []error
-	for _, source := range r.sources {
+	silent := false
+	for i, source := range r.sources {
 		x, err := source(from, r.old.Last)
 		if err == nil {
 			err = x.each(from, r.old.Last, func(*record.Frame) error { return nil })
 		}
 		switch {
 		case err != nil:
-			errs = append(errs, err)
+			errs, silent = append(errs, err), silent || i > 0
 		case !x.Reduced || r.reduced:
 			return x, nil
 		default:
 			found = cmp.Or(found, x)
 		}
 	}
-	if found == nil {
+	if found == nil || silent && r.old.attempts <= refillPatience {
 		return nil, fmt.Errorf("no copy of index %d can be read: %v", from, errors.Join(errs...))
 	}
 	return found, nil

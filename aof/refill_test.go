@@ -211,6 +211,22 @@ func TestRefillFromAReplicaThatHasReclaimed(t *testing.T) {
 	}
 }
 
+// The frames behind a damaged header are sound, but only another replica knows that they are as they were written.
+func TestRefillWaitsALittleForAReplica(t *testing.T) {
+	r := replica(t, rigSegment)
+	r.mustClose()
+	r.edit(r.segment(11), flip(30))
+	r.mustOpen()
+	down := []aof.Source{func(_, _ uint64) (*aof.Excerpt, error) { return nil, errNames }}
+	failed := 0
+	for failed < 10 && r.log.Refill(11, down, func() error { return nil }) != nil {
+		failed++
+	}
+	mustEqual(t, failed, 4)
+	mustEqual(t, r.log.FirstIndex(), 16)
+	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
+}
+
 // A rewritten segment skips indexes, so damage in it must not pass for frames that were dead.
 func TestRefillOfARewrittenSegment(t *testing.T) {
 	for n := range 5 {

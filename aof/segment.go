@@ -23,6 +23,7 @@ type segment struct {
 	excerpted atomic.Pointer[format.Mark] // a frame that Excerpt has passed, for when there is no sidecar
 	replacing atomic.Bool                 // a rewrite or a refill is using the temporary names that follow from First
 	wanted    uint64                      // the index of which the last Refill found no copy; Refill's own
+	attempts  int                         // to refill it; Refill's own
 	malformed bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
 
 	loading sync.Mutex  // held to load or rebuild the sidecar, and to set gone

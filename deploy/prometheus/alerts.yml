@@ -33,6 +33,14 @@ groups:
           summary: "{{ $labels.instance }} has stopped its log after a failed write or sync"
           description: No acknowledged write is lost. Fix or replace the disk before you restart the node.
 
+      - alert: AyderLogDamaged
+        expr: ayder_log_damaged_segments > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged segments"
+          description: Repair a single server from a backup. A cluster node has found no copy yet, and its log says why.
+
       - alert: AyderReplicaLags
         expr: ramforge_ha_lag > 10000
         for: 1m

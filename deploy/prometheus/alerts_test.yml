@@ -83,6 +83,20 @@ tests:
               summary: a has stopped its log after a failed write or sync
               description: No acknowledged write is lost. Fix or replace the disk before you restart the node.
 
+  - name: damage that is refilled, and damage that stays
+    interval: 15s
+    input_series:
+      - {series: 'ayder_log_damaged_segments{instance="a"}', values: '0x4 1x40'}
+      - {series: 'ayder_log_damaged_segments{instance="b"}', values: '0x4 1x2 0x38'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: AyderLogDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: a has damaged segments
+              description: Repair a single server from a backup. A cluster node has found no copy yet, and its log says why.
+
   - name: each node of a cluster reports a group's lag, and one that was removed what it was then
     interval: 15s
     input_series:

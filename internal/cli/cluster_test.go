@@ -139,6 +139,11 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		"full disk": {
 			func(a []*staged) { a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "free some space"}, 0,
 		},
+		"damage": {
+			func(a []*staged) { a[2].says["damaged_segments"] = 2 },
+			[]string{"n3: its log has damaged segments: 2", "refills them"},
+			0,
+		},
 		"behind for want of space": {
 			func(a []*staged) { a[2].says["disk_full"], a[2].unready = true, "the disk is full: 3 entries" },
 			[]string{"n3: the disk is full: 3 entries\n", "free some space", "found: 1"},

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// readError turns EIO into damage like any other, so that a node that can get its frames again quarantines the file.
+// readError turns EIO into damage like any other, so that a node that can get its frames again replaces the file.
 func readError(err error, file string, pos int64) error {
 	if errors.Is(err, syscall.EIO) {
 		return &Damage{File: file, Pos: pos, Reason: "cannot be read: " + err.Error()}
