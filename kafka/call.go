@@ -43,7 +43,7 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, release func
 				c.net.Write(answer)
 			}
 			if leave {
-				c.end("this node cannot reach a leader")
+				c.leave()
 			}
 			c.finish()
 		})

@@ -55,3 +55,11 @@ func (s *Server) awaitElection() (*broker.Status, *broker.Epoch) {
 		}
 	}
 }
+
+// leave serves nothing more, and disconnects the client a moment later. librdkafka reads the response on another
+// thread, and must have learned of the other nodes first: otherwise it reports that all are down, at which kcat exits.
+func (c *conn) leave() {
+	l := c.loop
+	c.step = rejected
+	l.broker.SetTimer(&c.pause, l.net.Now()+int64(leaveAfter), func(int64) { c.end("this node cannot reach a leader") })
+}

@@ -56,5 +56,6 @@ const (
 	entriesMax      = 10_000 // resources that a request may have described
 	forwardsMax     = 8      // requests on their way to the leader, each on a connection to its Raft port
 	forwardTimeout  = 15 * time.Second
-	electionWaitMax = 5 * time.Second // well within the clients' timeouts for a request
+	leaveAfter      = 100 * time.Millisecond // from the last response to a client that must leave
+	electionWaitMax = 5 * time.Second        // well within the clients' timeouts for a request
 )
