@@ -92,7 +92,7 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 }
 
 func (as *acks) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
-	a.meta, a.loop = x.meta, as.loop
+	a.meta, a.loop, a.conn = x.meta, as.loop, x.conn
 	a.appended = now()
 	r := a.reply(o, a.appended)
 	r.tentative = !o.Durable
@@ -117,17 +117,23 @@ func (a *ack) Done(o broker.Outcome, at int64, err error) {
 }
 
 func (a *ack) reply(o broker.Outcome, at int64) reply {
-	if a.kind == ackDurable {
-		return reply{status: a.status, contentType: a.contentType, header: a.header}
-	}
-	if a.kind == ackQueue {
-		return a.queueReply()
-	}
 	if a.duplicate { // it may have waited for a later batch than the one that it is in
 		o.Index = 0
 	}
 	if a.kind == ackEvents && !a.allPlaced(&o) {
 		return reply{later: true}
+	}
+	r := a.render(o, at)
+	r.batch = a.batch(o)
+	return r
+}
+
+func (a *ack) render(o broker.Outcome, at int64) reply {
+	if a.kind == ackDurable {
+		return reply{status: a.status, contentType: a.contentType, header: a.header}
+	}
+	if a.kind == ackQueue {
+		return a.queueReply()
 	}
 	b := append(a.loop.body[:0], `{"ok":true`...)
 	switch a.kind {

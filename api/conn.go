@@ -23,7 +23,8 @@ type conn struct {
 	loop     *loop
 	affinity affinity
 	burst    burst
-	closed   atomic.Bool // tells other loops that it is gone, by the end of the turn
+	closed   atomic.Bool   // tells other loops that it is gone, by the end of the turn
+	wrote    atomic.Uint64 // index of a write that its reads must wait for; set by the loop that has its request
 
 	pending   int // responses not yet given to net
 	order     broker.Order
@@ -177,7 +178,7 @@ func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused boo
 		x.flags |= wantsClose
 		c.addPending()
 		c.closing = true
-		l.refuse(x, err)
+		l.responder.finishError(c, &x.meta, err)
 		return true
 	}
 	if req.Expect100 && !c.continued && have == len(head) {

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"errors"
+
 	"ayder/api/ndjson"
 	"ayder/api/wire"
 	"ayder/broker"
@@ -24,13 +26,13 @@ type exchange struct {
 	// Decoded anew for each run.
 	req   *httpparse.Request
 	route *route // a kept one has it from the start, because it may be refused without a run
-	args  args
+	args  args   // and of these its time limits, for the same reason
 }
 
 // progress is the state that a request keeps across reruns.
 type progress struct {
 	inflated bool          // body is no longer compressed
-	declined uint8         // how often it was forwarded to a node that did not lead
+	fresh    freshness     // of a read
 	pin      record.Stream // the partition that a produce was given, or that a commit has passed the fence for
 	lines    ndjson.Lines  // of its body, once that was checked
 	cloud    *cloudCall    // its events, if they were read off the loop
@@ -58,8 +60,9 @@ const (
 	isHTTP10
 	wantsClose
 	wantsTiming
-	inParts // it is written in several commits (cloudevents_batch.go)
-	likeC   // it is answered as by the C program (compat.go)
+	inParts  // it is written in several commits (cloudevents_batch.go)
+	likeC    // it is answered as by the C program (compat.go)
+	hasBatch // its response has Ayder-Batch-Id (ownwrites.go)
 )
 
 // execute runs a request for the first time; from here on its response is pending.
@@ -110,7 +113,14 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 	if x.args.timing {
 		x.flags |= wantsTiming
 	}
-	x.Consistent = x.args.has(pConsistency)
+	if !x.owned {
+		if err := x.readClusterFields(); err != nil {
+			return nil, err
+		}
+	}
+	if x.Consistent = x.args.has(pConsistency) || x.waited.leaderOnly; x.waited.stays {
+		x.Access, x.Consistent = broker.Local, false
+	}
 	return &x.Request, nil
 }
 
@@ -120,6 +130,14 @@ func (x *exchange) Try(b *broker.Loop) error {
 	if x.route == nil {
 		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 204, header: x.conn.preflight})
 		return nil
+	}
+	if x.fresh != (freshness{}) {
+		if later, err := x.awaitWrites(l); later || err != nil {
+			return err
+		}
+	}
+	if x.Access == broker.LeaderOnly || x.Access == broker.Coordinated || x.Consistent {
+		x.flags |= hasBatch
 	}
 	r, err := l.inflate(x)
 	if err == nil && !r.later {
@@ -152,17 +170,26 @@ func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 // refuse answers x with an error, or sends it to the leader.
 func (l *loop) refuse(x *exchange, err error) {
 	switch {
-	case err != broker.ErrNotLeader:
+	case err != broker.ErrNotLeader && !errors.Is(err, problem.NoLeader):
 	case x.waited.acked: // the next leader would call its receipt stale
 		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 200, body: nothingTaken})
 		return
 	case x.flags&inParts != 0: // a client that follows a redirect does not learn that some may be stored
 		err = problem.LeadershipLost
+	case x.beganAtEnd() && !x.waited.stays:
+		x.waited.stays, x.waited.finished = true, true
+		l.rerun(l.keep(x))
+		return
 	default:
-		if err = l.toLeader(x); err == nil {
+		if err = l.toLeader(x, err); err == nil {
 			return
 		}
 	}
+	l.fail(x, err)
+}
+
+// fail answers x with an error.
+func (l *loop) fail(x *exchange, err error) {
 	if !l.outlastElection(x, err) {
 		l.responder.finishError(x.conn, &x.meta, err)
 	}

@@ -346,7 +346,7 @@ func TestReadsAreGivenUp(t *testing.T) {
 	}
 }
 
-// TestALeaderWithoutALeaseIsDeposed while a read waits: the read says so, later ones are a follower's.
+// TestALeaderWithoutALeaseIsDeposed while a read waits: the read goes to the next leader, later ones are a follower's.
 func TestALeaderWithoutALeaseIsDeposed(t *testing.T) {
 	f := newClusterFixture(t, readsOn(t))
 	f.lead()
@@ -357,7 +357,7 @@ func TestALeaderWithoutALeaseIsDeposed(t *testing.T) {
 	waitFor(t, "a barrier", func() bool { return f.cluster.barriers() == 1 })
 	f.depose("n2")
 	f.cluster.pass(raftlog.ErrNotLeader)
-	if status, body := answer(t, r, "GET"); status != 503 || !strings.Contains(body, "no_leader") {
+	if status, body := answer(t, r, "GET"); status != 307 {
 		t.Error(status, body)
 	}
 	if status, body := answer(t, r, "GET"); status != 200 || !strings.Contains(body, `"role":"follower"`) {

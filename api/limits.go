@@ -20,6 +20,12 @@ const (
 	acksKept          = 64 << 10 // for reuse, per loop
 )
 
+// Limits of held requests (hold.go), for all loops together.
+const (
+	heldBytesMax      = 16 << 20 // unless one request by itself is larger
+	heldOverheadBytes = 2 << 10  // counted for each besides its head and body, which also bounds their number
+)
+
 // Limits of writes.
 const (
 	idemBytesMax       = 512      // an idempotency key

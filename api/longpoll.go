@@ -27,7 +27,6 @@ type longPoll struct {
 	loop          *loop
 	conn          *conn
 	head          []byte
-	began         int64
 	waited        waited
 	poll          *memberPoll // of a member of a group, which waits for several partitions
 	timer         broker.Timer
@@ -43,6 +42,7 @@ type longPolls struct {
 
 // waited is what a request remembers of waiting for messages.
 type waited struct {
+	since    int64        // when it came to the first node
 	until    int64        // when it is answered anyhow; 0: it has not asked to wait
 	at       cursor       // where it stood; zero: it has not waited yet
 	merge    *merge       // where it stands, if it reads several partitions
@@ -50,14 +50,28 @@ type waited struct {
 	finished bool         // it must not wait again
 	acked    bool         // it is a take, and has acknowledged the job before
 	unproven bool         // it is a take, and this node has yet to prove that it leads
+
+	leaderOnly bool // a follower has passed it on, or was too far behind for it
+	stays      bool // it is answered here, although this node does not lead any more: see beganAtEnd
 }
 
 // mayWait reports whether x has time left to wait for messages.
 func (ps *longPolls) mayWait(x *exchange) bool {
 	if x.waited.until == 0 && x.args.waitMs > 0 {
-		x.waited.until = x.complete + x.args.waitMs*1e6
+		x.waited.until = x.waited.since + x.args.waitMs*1e6
 	}
 	return x.waited.until != 0 && !x.waited.finished && !ps.loop.draining && x.waited.until > now()
+}
+
+// beganAtEnd reports that x has waited here for whatever comes next. The next leader would start at its own end and
+// skip the messages in between, so the client must be told its position instead.
+func (x *exchange) beganAtEnd() bool {
+	a := &x.args
+	last := a.start == startLatest || a.read.Now || string(a.cursor) == lastCursor
+	for _, cursor := range a.cursors {
+		last = last || string(cursor) == lastCursor
+	}
+	return last && (x.waited.at != cursor{} || x.waited.merge != nil)
 }
 
 // resumeAt returns the offset in p at which a request continues. If the topic was deleted and recreated while it
@@ -79,8 +93,7 @@ func (ps *longPolls) add(x *exchange, at cursor) *longPoll {
 	l := ps.loop
 	l.exclude(x.conn)
 	lp := &longPoll{
-		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), began: now(),
-		waited: x.waited, poll: x.poll,
+		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), waited: x.waited, poll: x.poll,
 	}
 	lp.waited.at, lp.waited.unproven = at, x.Access == broker.LeaderOnly && !x.Confirmed
 	l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
@@ -174,7 +187,7 @@ func (lp *longPoll) wake(finished bool) {
 	if lp.poll != nil {
 		x.poll = &memberPoll{known: lp.poll.known, woken: true}
 	}
-	took := now() - lp.began // which is not what the stages of a request are measured for
+	took := now() - lp.meta.started // which is not what the stages of a request are measured for
 	x.first, x.complete = x.first+took, x.complete+took
 	if lp.loop.draining {
 		x.flags |= wantsClose

@@ -29,6 +29,7 @@ type loop struct {
 	acks      acks
 	unread    unreadResponses
 	longPolls longPolls
+	holds     holds
 	tails     tails
 	events    eventWriter
 	kv        keyValues
@@ -67,7 +68,7 @@ func newLoop(s *Server, index int) *loop {
 		server: s, engine: s.broker.Engine(), index: index, counters: metrics.NewCounters(len(routeNames)),
 		conns: map[*conn]struct{}{}, tails: tails{active: map[tailKey]*page.Page{}},
 	}
-	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop = l, l, l, l
+	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop, l.holds.loop = l, l, l, l, l
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
 	l.unread = unreadResponses{loop: l, conns: map[*conn]unreadConn{}}
 	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}

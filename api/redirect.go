@@ -34,6 +34,10 @@ func (s *Server) redirect(x *exchange) error {
 	if err != nil {
 		return err
 	}
+	return redirectTo(x, to)
+}
+
+func redirectTo(x *exchange, to proxy.Target) error {
 	location, addr := "http://", to.Addr
 	if to.TLS {
 		location = "https://"

@@ -13,11 +13,8 @@ import (
 	"ayder/httpparse"
 )
 
-const (
-	relayCheckEvery = time.Second            // whether an answer is still worth waiting for
-	relayPause      = 100 * time.Millisecond // to hear of the new leader, when the old one has declined a request
-	relayDeclineMax = 3                      // after so many the client is told that there is no leader
-)
+// relayCheckEvery is how often a relay asks whether its answer is still worth waiting for.
+const relayCheckEvery = time.Second
 
 // These two codes tell clients whether a request is safe to resend.
 var (
@@ -31,7 +28,9 @@ var (
 type relay struct {
 	call
 	to      proxy.Target
+	epoch   *broker.Epoch // in which to was the leader
 	request *proxy.Request
+	hurried bool // this node stops, so the leader was told not to wait
 	waits   bool // a long poll
 	timer   broker.Timer
 	deposed bool          // at the last check, to did not lead any more
@@ -46,29 +45,58 @@ func (s *Server) forwards(x *exchange) bool { return s.options.Proxy != nil && !
 // refusalOfHead returns the reason not to send a write's body to this node, or nil.
 func (l *loop) refusalOfHead(x *exchange) error {
 	err := l.broker.Enter(&x.Request)
-	if _, waits := err.(*broker.Wait); waits || err == broker.ErrNotLeader && l.server.forwards(x) {
+	if err == broker.ErrNotLeader && !l.server.forwards(x) {
+		err = l.server.redirect(x)
+	}
+	if _, waits := err.(*broker.Wait); waits || err == broker.ErrNotLeader || errors.Is(err, problem.NoLeader) {
 		return nil
 	}
 	return err
 }
 
-// toLeader forwards x. If it does not, it returns the answer.
-func (l *loop) toLeader(x *exchange) error {
-	leases := x.route.params == takeParams // they would run out while the answer waits for room here
-	if !l.server.forwards(x) || leases && !l.unread.mayMakeFor(x.conn) {
-		return l.server.redirect(x)
-	}
+// toLeader forwards x, which this node has refused with why, or holds it until there is a leader. If it does neither,
+// it returns the answer.
+func (l *loop) toLeader(x *exchange, why error) error {
+	epoch := l.server.broker.LeaderEpoch()
 	to, err := l.server.leaderOf(x)
+	if errors.Is(err, problem.NoLeader) {
+		return l.withoutLeader(x, epoch, why)
+	}
 	if err != nil {
 		return err
 	}
-	r := &relay{call: call{x: l.keep(x)}, to: to, waits: x.args.waitMs > 0, room: make(chan struct{}, 1)}
-	r.request = proxy.NewRequest(x.req, to, r.x.body, x.inflated)
+	leases := x.route.params == takeParams // they would run out while the answer waits for room here
+	if !l.server.forwards(x) || leases && !l.unread.mayMakeFor(x.conn) {
+		return redirectTo(x, to)
+	}
+	r := &relay{call: call{x: l.keep(x)}, to: to, epoch: epoch, waits: x.args.waitMs > 0, room: make(chan struct{}, 1)}
+	waited := time.Duration(now() - x.waited.since)
+	if r.hurried = l.server.stopping.Load(); r.hurried {
+		waited = proxy.WaitedMax
+	}
+	r.request = proxy.NewRequest(x.req, to, r.x.body, x.inflated, waited)
 	r.request.Write = x.req.Method != httpparse.GET && x.flags&isHead == 0 && x.Access != broker.Linearizable
-	r.request.Waits = r.waits
+	r.request.Waits, r.request.Leadership = r.waits, epoch
 	home := x.conn.loop
 	l.at(home, func() { r.begin(home) })
 	return nil
+}
+
+// withoutLeader is toLeader while no other node is known to lead.
+func (l *loop) withoutLeader(x *exchange, epoch *broker.Epoch, why error) error {
+	if _, forwarded := proxy.Forwarded(x.req); forwarded {
+		// This node may be cut off. The follower holds the request itself, and may hear of the next leader sooner.
+		if st := l.server.broker.Status(); st.Leader != st.NodeID {
+			return wire.ErrRedirect
+		}
+	}
+	switch {
+	case l.holds.forLeader(x, epoch, epoch.Began):
+		return nil
+	case why == broker.ErrNotLeader:
+		return problem.NoLeader
+	}
+	return why
 }
 
 func (r *relay) begin(l *loop) {
@@ -144,6 +172,9 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	x := r.x
 	l.broker.StopTimer(&r.timer)
 	l.unread.making -= r.counted
+	if at := now(); r.waits { // a long poll's wait is not timed
+		x.first, x.complete, x.started = x.first+at-x.started, x.complete+at-x.started, at
+	}
 	if x.conn.call == &r.call { // after the HEAD of a stream the connection has gone on
 		x.conn.call = nil
 	}
@@ -154,15 +185,11 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	case r.streaming: // without the last chunk, so that the client sees it break off
 		s.close(l)
 		x.conn.net.CloseWhenSent()
-	case errors.Is(err, proxy.ErrNotSent) && r.replaced(l):
-		l.rerun(x)
-	case err != nil:
-		l.refuseKept(x, r.failure(l, err))
-	case a.Status == wire.ErrRedirect.Status: // that node has done nothing
-		if x.declined++; x.declined == relayDeclineMax {
-			err = problem.NoLeader
+	case err != nil, a.Status == wire.ErrRedirect.Status: // with that status the other node has done nothing
+		if !r.retry(l, err) {
+			l.decode(x.exchange)
+			l.fail(x.exchange, r.failure(l, err))
 		}
-		l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayPause), func(int64) { l.rerunUnless(x, err) })
 	case !r.request.Write && !l.unread.mayKeep(len(a.Body)):
 		l.responder.finishError(x.conn, &x.meta, errUnread)
 	default:
@@ -170,10 +197,26 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	}
 }
 
+// retry runs the request again, now or once there is another leader, unless it may have changed something.
+func (r *relay) retry(l *loop, err error) bool {
+	unsent := errors.Is(err, proxy.ErrNotSent)
+	switch {
+	case errors.Is(err, proxy.ErrFull), err != nil && !unsent && r.request.Write:
+		return false
+	case r.epoch.Err() != nil, r.waits && l.draining && !r.hurried:
+		l.rerun(r.x)
+		return true
+	case unsent && !proxy.Unreachable(err): // an election would not help
+		return false
+	}
+	return l.holds.afterFailure(r.x.exchange, r.epoch)
+}
+
 func (r *relay) failure(l *loop, err error) error {
 	switch {
+	case err == nil:
+		return problem.NoLeader
 	case errors.Is(err, proxy.ErrNotSent): // the client may reach what this node cannot
-		l.decode(r.x.exchange)
 		return l.server.redirect(r.x.exchange)
 	case errors.Is(err, proxy.ErrFull):
 		return problem.Overloaded.With("%v", err)
@@ -183,20 +226,19 @@ func (r *relay) failure(l *loop, err error) error {
 	return errReadUnanswered
 }
 
-// answer sends the leader's response. The wait is timed as the commit stage for a write, and not at all for a long
-// poll.
+// answer sends the leader's response. The wait for a write is timed as its commit stage.
 func (r *relay) answer(l *loop, a *proxy.Answer) {
 	x, at := r.x, now()
 	if a.Status == 201 { // its Location must be where the client asked
 		l.decode(x.exchange)
 		a.Header = strings.Replace(a.Header, "://"+r.to.Addr+"/", "://"+string(x.req.Host)+"/", 1)
 	}
-	switch took := at - x.started; {
-	case r.waits:
-		x.first, x.complete, x.started = x.first+took, x.complete+took, at
-	case r.request.Write && x.conn.pending == 1: // otherwise finish has to hold it back, which it does with no commit
+	if r.request.Write && !r.waits && x.conn.pending == 1 { // otherwise finish holds it back, which needs no commit
 		x.appended = x.started
 	}
+	r.noteBatch(a)
+	x.flags &^= hasBatch // the leader's is in a.Header
+	l.holds.failingIn = nil
 	l.responder.finish(x.conn, &x.meta, at,
 		&reply{status: a.Status, contentType: a.ContentType, header: a.Header, body: a.Body, exact: true})
 }

@@ -22,6 +22,7 @@ func (l *loop) keep(x *exchange) kept {
 	return kept{&exchange{
 		meta: x.meta, Request: x.Request, progress: x.progress, conn: x.conn, owned: true, route: x.route,
 		head: bytes.Clone(x.head), body: bytes.Clone(x.body),
+		args: args{timeoutMs: x.args.timeoutMs, readTimeoutMs: x.args.readTimeoutMs, waitMs: x.args.waitMs},
 	}}
 }
 

@@ -17,6 +17,7 @@ type reply struct {
 	contentType string // empty: application/json
 	header      string // further lines, each with CRLF
 	body        []byte // may alias the loop's scratch
+	batch       uint64 // for Ayder-Batch-Id; 0: all that this node has applied; unknownBatch: none
 	exact       bool   // the body gets no ending
 	endless     bool   // the head of a stream (eventstream.go)
 	tentative   bool   // it says that the write is not durable, which any node may say
@@ -143,6 +144,9 @@ func (w *responder) renderHead(dst []byte, m *meta, durable int64, r *reply) []b
 	dst = w.appendTimings(dst, m, durable, at)
 	dst = append(dst, w.loop.server.cors.header(m.origin)...)
 	dst = append(dst, r.header...)
+	if m.flags&hasBatch != 0 {
+		dst = w.appendBatch(dst, r)
+	}
 	switch {
 	case m.flags&wantsClose != 0:
 		dst = append(dst, "Connection: close\r\n"...)

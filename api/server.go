@@ -1,6 +1,8 @@
 package api
 
 import (
+	"sync/atomic"
+
 	"ayder/api/plain"
 	"ayder/api/proxy"
 	"ayder/broker"
@@ -19,6 +21,8 @@ type Options struct {
 	HeaderNs     int64 // time for a request's head to arrive
 	IdleNs       int64 // time between requests
 	LastCallNs   int64 // once the server stops, time for one more request on an idle connection
+	ElectionNs   int64 // how long a request is held when there is no leader for it
+	CatchUpNs    int64 // how long a read waits here for its client's write, before it goes to the leader
 	StreamPollNs int64 // how long a long poll of a durable stream waits
 	OpenStreams  bool  // durable streams need no token
 	ServerTiming bool
@@ -34,6 +38,9 @@ type Server struct {
 	loops   []*loop
 	cors    corsLines
 	uploads uploads
+
+	heldBytes atomic.Int64 // of all loops' held requests
+	stopping  atomic.Bool  // see BeginStop
 }
 
 // NewServer returns a server that is ready to be given to netpoll.Listen.
@@ -46,6 +53,10 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	}
 	return s
 }
+
+// BeginStop tells a node that it is about to hand over and drain. The long polls that it forwards from now on do not
+// wait at the leader, because it would have to break them off.
+func (s *Server) BeginStop() { s.stopping.Store(true) }
 
 // Start prepares a loop and waits for the others.
 func (s *Server) Start(n *netpoll.Loop) {
@@ -64,6 +75,7 @@ func (s *Server) Open(n *netpoll.Conn) {
 	c := &conn{net: n, loop: l}
 	if old, moved := n.Context.(*conn); moved {
 		c.served, c.burst = true, old.burst
+		c.wrote.Store(old.wrote.Load())
 		l.unread.note(c, n.Queued()) // its last answer has come along
 	}
 	if l.draining { // it was waiting to be accepted

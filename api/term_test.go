@@ -341,7 +341,9 @@ func TestAutoCreateIsLost(t *testing.T) {
 				t.Fatalf("%d: %+v %v", i, resp, err)
 			}
 		}
-		expect(t, r, lostEitherWay)
+		if status, body := answer(t, r, "POST"); status != 307 && !strings.Contains(body, "leadership_lost") {
+			t.Fatal(status, body) // which of them depends on whether its batch was proposed
+		}
 		f.rep.with(func() { f.rep.manual = false })
 		f.lead()
 		if status, m := f.call("POST", "/broker/topics", `{"name":"new","partitions":3}`); status != 201 {

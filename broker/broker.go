@@ -21,7 +21,9 @@ type Broker struct {
 	clock   logClock
 	env     eval.Env
 	groups  groupAges
-	leaders epochs
+
+	leaders  epochs // see LeaderEpoch
+	progress epochs // one ends when a loop has applied committed frames
 
 	// Three pools, so that neither a consumer of old messages nor a pipeline waits behind a query.
 	readers, queryWorkers, pipelineWorkers *eval.Pool

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"sync/atomic"
+
 	"ayder/engine"
 	"ayder/internal/metrics"
 	"ayder/internal/record"
@@ -19,7 +21,8 @@ type Loop struct {
 	reader    Reader
 	counters  *metrics.Counters
 
-	replicas Replicated // the log, if it is one; nil: what is durable here is durable everywhere
+	replicas Replicated    // the log, if it is one; nil: what is durable here is durable everywhere
+	posted   atomic.Uint64 // index of the last frame that ApplyCommitted has posted here; any goroutine reads it
 	term     term
 	removed  bool    // this node has left the cluster
 	concern  Concern // the default; settled with each batch, as voters come and go

@@ -16,9 +16,10 @@ import (
 
 // Options are a broker's dependencies and settings. All fields are required unless stated otherwise.
 type Options struct {
-	Engine *engine.Engine // with one shard per loop
-	Logger *slog.Logger
-	Clock  clock.Clock // nil: the machine's
+	Engine    *engine.Engine // with one shard per loop
+	Recovered uint64         // index of the checkpoint that Engine was restored from; 0: none
+	Logger    *slog.Logger
+	Clock     clock.Clock // nil: the machine's
 
 	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop
 	NewReader func() Reader

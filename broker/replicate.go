@@ -54,6 +54,11 @@ func (b *Broker) route(parts [][]raftlog.Committed, f *raftlog.Committed) {
 // postParts gives every loop its part and empties them.
 func (b *Broker) postParts(parts [][]raftlog.Committed) {
 	for n, part := range parts {
+		if len(part) > 0 {
+			b.loops[n].posted.Store(part[len(part)-1].Frame.Index)
+		}
+	}
+	for n, part := range parts {
 		if len(part) == 0 {
 			continue
 		}
@@ -72,6 +77,7 @@ func (l *Loop) applyCommitted(frames []raftlog.Committed) {
 		}
 		l.applyForeign(frames[i].Frame)
 	}
+	l.broker.progress.advance(nil)
 }
 
 // awaitStart waits until every loop has begun; false: they have stopped.
@@ -86,3 +92,35 @@ func (b *Broker) awaitStart() bool {
 
 // awaitLoops waits until the loops have done everything posted so far; false: they have stopped.
 func (b *Broker) awaitLoops(loops ...*Loop) bool { return b.onLoops(loops, func(*Loop) {}) }
+
+// Applied is a log index that covers every write that this node has applied on any loop. Any goroutine may ask.
+func (b *Broker) Applied() uint64 {
+	index := b.options.Recovered
+	for i := range b.loops {
+		index = max(index, b.options.Engine.Shard(i).LastApplied())
+	}
+	return index
+}
+
+// Reached reports whether all loops have applied the log up to index. If not, it is worth asking again when the epoch
+// ends. Any goroutine may ask once the loops run.
+func (b *Broker) Reached(index uint64) (bool, *Epoch) {
+	if b.reached(index) {
+		return true, nil
+	}
+	epoch := b.progress.current()
+	return b.reached(index), epoch
+}
+
+// reached relies on postParts, which notes every loop's share of the frames before any loop can apply one.
+func (b *Broker) reached(index uint64) bool {
+	if b.Applied() < index && b.Status().AppliedIndex < index { // Raft's own entries reach no loop
+		return false
+	}
+	for _, l := range b.loops {
+		if l.shard.LastApplied() < min(index, l.posted.Load()) {
+			return false
+		}
+	}
+	return true
+}

@@ -47,10 +47,7 @@ func (b *Broker) Status() *Status {
 }
 
 func (b *Broker) soloStatus() *Status {
-	index := uint64(0)
-	for i := range b.loops {
-		index = max(index, b.options.Engine.Shard(i).LastApplied())
-	}
+	index := b.Applied()
 	self := raftlog.MemberStatus{Peer: raftlog.Peer{ID: soloNode}, Voter: true, Connected: true, Match: index}
 	return &Status{WriteDisks: 1, Status: raftlog.Status{
 		NodeID: soloNode, Role: raftlog.RoleLeader, Term: soloTerm, Leader: soloNode,

@@ -12,6 +12,10 @@ info:
     ignored, except in keys and in place of a name. A request that breaks HTTP's framing or limits gets 400, 408, 413, 414, 431,
     501 or 505, and its connection is closed.
 
+    The response to a write, or to a read that only the leader serves, has the header `Ayder-Batch-Id`: a log index that covers
+    what the request wrote or saw. Streams, 307, 5xx and writes that `timeout_ms` ended early have none. Any read accepts it as
+    `Ayder-Min-Batch-Id`. A connection sees its own writes without that, on any node.
+
     A token over its rate limits gets 429 with `Retry-After`. Web pages from the origins in `--cors-origin` may call with any
     request header.
   license: {name: MIT, identifier: MIT}
@@ -104,6 +108,7 @@ paths:
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/TopicPage'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -152,6 +157,7 @@ paths:
         - {name: from_ts_ms, in: query, description: 'start at the first message, in offset order, with at least this ts_ms; later ones may be older. The search starts at `offset`, or else at the floor', schema: {type: integer, minimum: 0}}
         - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
         - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
       responses:
         '200':
@@ -198,6 +204,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Query'}}}}
       responses:
         '200':
@@ -221,6 +228,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       requestBody:
         required: true
         content:
@@ -298,6 +306,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Join'}}}}
       responses:
         '200':
@@ -335,6 +344,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
           description: All schemas, without their texts
@@ -362,6 +372,7 @@ paths:
       parameters:
         - {name: schema, in: path, required: true, description: its id, schema: {type: integer, minimum: 1}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
           description: The schema as it was registered
@@ -429,6 +440,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
           description: Sorted by name. A follower runs no pipelines, and reports all as waiting
@@ -451,6 +463,7 @@ paths:
       parameters:
         - {name: pipeline, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
           description: The pipeline
@@ -506,6 +519,7 @@ paths:
         - {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}}
         - {name: after, in: query, description: the last `topic/group` of the previous page, schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {const: true}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer}, truncated: {type: boolean}, role: {const: follower}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -518,6 +532,7 @@ paths:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/group'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: The group, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/Queue'}, {type: object, required: [ok], properties: {ok: {const: true}, role: {const: follower}}}]}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -684,6 +699,7 @@ paths:
         - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
         - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: Sorted by name by default, content: {application/json: {schema: {$ref: '#/components/schemas/Groups'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -696,6 +712,7 @@ paths:
         - $ref: '#/components/parameters/whole_topics'
         - $ref: '#/components/parameters/group'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: The group, content: {application/json: {schema: {$ref: '#/components/schemas/Group'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -881,6 +898,7 @@ paths:
         - $ref: '#/components/parameters/list_offset'
         - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
           description: The list
@@ -916,6 +934,7 @@ paths:
         - {name: from_ts_ms, in: query, description: 'adds `offset_at_time` to every partition', schema: {type: integer, minimum: 0}}
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
           description: The topic
@@ -1127,6 +1146,7 @@ paths:
         - $ref: '#/components/parameters/kv_key'
         - {name: raw, in: query, description: 'return the raw bytes, with an `ETag`; supports `If-None-Match`', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: The value, content: {application/json: {schema: {$ref: '#/components/schemas/KVValue'}}, application/octet-stream: {}}}
         '304': {description: 'With `raw=1`, the key still has the cas that `If-None-Match` names'}
@@ -1156,6 +1176,7 @@ paths:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: It exists, content: {application/json: {schema: {$ref: '#/components/schemas/KVMeta'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -1180,6 +1201,7 @@ paths:
         - {name: after, in: query, description: "list only keys after this one: the previous page's `next_after`", schema: {type: string, maxLength: 1024}}
         - {name: watch, in: query, description: 'stream changes instead, as server-sent events; not with limit or after', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200': {description: A page; it can be truncated even with fewer than `limit` keys, content: {application/json: {schema: {$ref: '#/components/schemas/KVPage'}}, text/event-stream: {}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -1390,6 +1412,7 @@ paths:
         - {name: from_ts_ms, in: query, description: start at the first message with at least this time, schema: {type: integer, minimum: 0}}
         - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
         - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
       responses:
         '200':
@@ -1437,6 +1460,7 @@ paths:
         - {name: n, in: query, description: 'version 1: the number of partitions in the feed', schema: {type: integer, minimum: 1}}
         - {name: cursor0, in: query, description: 'version 1: `cursor0`, `cursor1` and so on, one for each partition to read. The page merges them by time, and ends with a cursor for each', schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
       responses:
         '200':
           description: The discovery document, or events
@@ -1791,6 +1815,7 @@ components:
     whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit or a member", schema: {type: boolean, default: false}}
     query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
+    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, 504 if it is not committed in time", schema: {type: integer, minimum: 0}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, minimum: 0}}
   responses:
     Redirect:
@@ -2528,6 +2553,7 @@ components:
             - unexpected_offset # 412
             - body_too_large # 413
             - offset_out_of_range # 416
+            - unknown_batch # 416
             - unsupported_encoding # 415
             - precondition_failed # 412
             - rate_limited # 429

@@ -112,6 +112,7 @@ func (s *Server) brokerOptions() broker.Options {
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
 		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
+		Recovered: st.checkpoints.newest.Load(),
 	}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket
@@ -129,6 +130,14 @@ func (s *Server) brokerOptions() broker.Options {
 // within it, and it is short enough for an operator.
 const lastCall = time.Second
 
+const (
+	// electionRounds, times Raft's two timeouts, is how long a request is held for want of a leader. Raft stretches
+	// each by up to as much again, and a split vote needs a second round.
+	electionRounds = 3
+	// catchUp is how long a follower may need to apply a write, once the leader has told it of the commit.
+	catchUp = 100 * time.Millisecond
+)
+
 func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 	c := &s.o.Config
 	return api.Options{
@@ -142,6 +151,8 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 		},
 		UploadBytes: c.UploadBytes, HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
 		LastCallNs:   int64(min(lastCall, c.ShutdownTimeout/4)),
+		ElectionNs:   int64(electionRounds * (c.RaftHeartbeat + c.RaftElection)),
+		CatchUpNs:    int64(catchUp + 2*c.RaftCommitTimeout),
 		StreamPollNs: int64(c.StreamPollTimeout), OpenStreams: c.OpenStreams(), Proxy: newProxy(c, s.secrets),
 		Tokens: s.secrets.tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",
 	}

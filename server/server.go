@@ -30,6 +30,7 @@ type Server struct {
 	secrets  *secrets
 	store    *store
 	broker   *broker.Broker
+	http     *api.Server
 	listener *netpoll.Server
 	aborting sync.Mutex // held by Abort until Raft has stopped, which must be before the log closes
 }
@@ -67,7 +68,8 @@ func Open(o Options) (*Server, error) {
 		return nil, err
 	}
 	s.broker = broker.New(s.brokerOptions())
-	if s.listener, err = network.Listen(s.withKafka(api.NewServer(s.broker, s.apiOptions(exposition)))); err != nil {
+	s.http = api.NewServer(s.broker, s.apiOptions(exposition))
+	if s.listener, err = network.Listen(s.withKafka(s.http)); err != nil {
 		return nil, errors.Join(err, s.store.close())
 	}
 	if cl := s.store.cluster; cl != nil {
@@ -103,6 +105,7 @@ func (s *Server) Reload() { s.secrets.reload() }
 func (s *Server) Stop() {
 	timeout := s.o.Config.ShutdownTimeout
 	if cl := s.store.cluster; cl != nil {
+		s.http.BeginStop()
 		cl.handOver(timeout)
 		if err := within(timeout/2, s.listener.Drain); err != nil {
 			s.o.Logger.Info("stopping replication with connections still open", "error", err)

@@ -2,11 +2,14 @@ package proxy
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"ayder/api/wire"
 	"ayder/httpparse"
@@ -16,11 +19,26 @@ import (
 // only one hop.
 func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward")) == "0" }
 
+// WaitedMax is more than any long poll waits.
+const WaitedMax = (1<<31 - 1) * time.Millisecond
+
+// Forwarded reports whether r comes from a follower, and for how many milliseconds its client has waited already.
+// Followers of older versions do not say so.
+func Forwarded(r *httpparse.Request) (waitedMs int64, ok bool) {
+	field := r.Lookup("ayder-forwarded")
+	if field == nil {
+		return 0, false
+	}
+	ms, err := strconv.ParseUint(string(field), 10, 31)
+	return int64(ms), err == nil
+}
+
 // Request is a client's request as it is sent to the leader.
 type Request struct {
 	Write      bool                 // it may change something
 	Waits      bool                 // it is a long poll, even if it is a write
 	AwaitRoom  func(size int) error // if set, the body of the answer is not read before this returns
+	Leadership context.Context      // if set, its end stops an attempt to connect: a dead machine does not refuse
 	method     string
 	head, body []byte
 }
@@ -28,7 +46,7 @@ type Request struct {
 // hopFields describe how a request came to this node, and are not passed on.
 var hopFields = []string{
 	"host", "connection", "keep-alive", "upgrade", "http2-settings", "te", "trailer", "transfer-encoding",
-	"content-length", "expect", "ayder-forward",
+	"content-length", "expect", "ayder-forward", "ayder-forwarded",
 }
 
 // IsHopField tells that the leader would not see this field as the client sent it.
@@ -37,10 +55,10 @@ func IsHopField(name []byte) bool {
 }
 
 // NewRequest copies the head and keeps body. inflated says that body has lost its Content-Encoding.
-func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool) *Request {
-	head := fmt.Appendf(make([]byte, 0, r.HeadSize+64),
-		"%s %s HTTP/1.1\r\nHost: %s\r\nAyder-Forward: 0\r\nContent-Length: %d\r\n",
-		r.MethodText, r.Target, to.Addr, len(body))
+func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, waited time.Duration) *Request {
+	head := fmt.Appendf(make([]byte, 0, r.HeadSize+96),
+		"%s %s HTTP/1.1\r\nHost: %s\r\nAyder-Forward: 0\r\nAyder-Forwarded: %d\r\nContent-Length: %d\r\n",
+		r.MethodText, r.Target, to.Addr, min(waited, WaitedMax).Milliseconds(), len(body))
 	for _, f := range r.Fields {
 		if IsHopField(f.Name) || inflated && httpparse.EqualFold(f.Name, "content-encoding") {
 			continue
@@ -57,6 +75,7 @@ type Answer struct {
 	Header      string // further lines, each with CRLF
 	Body        []byte // after HEAD, only its length counts
 	Stream      bool
+	BatchID     uint64 // from Ayder-Batch-Id, which is in Header too; 0: there is none
 }
 
 // respell undoes what net/http does to the names that scripts look for.
@@ -64,6 +83,7 @@ var respell = map[string]string{"Etag": "ETag", "Www-Authenticate": "WWW-Authent
 
 func answerOf(r *http.Response) *Answer {
 	a := &Answer{Status: r.StatusCode, ContentType: r.Header.Get("Content-Type"), Stream: len(r.TransferEncoding) > 0}
+	a.BatchID, _ = strconv.ParseUint(r.Header.Get("Ayder-Batch-Id"), 10, 63)
 	for name, values := range r.Header {
 		switch {
 		case name == "Date", name == "Server-Timing", name == "Connection", name == "Vary", name == "Content-Type",

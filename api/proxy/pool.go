@@ -34,8 +34,8 @@ func (c *conn) quiet() (quiet bool) {
 }
 
 // get returns a connection, which must be given to put.
-func (p *Proxy) get(ctx context.Context, to Target, write bool) (*conn, error) {
-	c, err := p.take(to, write)
+func (p *Proxy) get(ctx context.Context, to Target, r *Request) (*conn, error) {
+	c, err := p.take(to, r.Write && !r.Waits)
 	if err != nil {
 		p.warn(to, err)
 		return nil, err
@@ -45,6 +45,11 @@ func (p *Proxy) get(ctx context.Context, to Target, write bool) (*conn, error) {
 			return c, nil
 		}
 		c.close()
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if r.Leadership != nil {
+		defer context.AfterFunc(r.Leadership, cancel)()
 	}
 	if c, err = p.dial(ctx, to); err != nil {
 		p.dialFailed(to, err)

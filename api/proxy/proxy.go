@@ -34,6 +34,12 @@ var (
 	ErrFull = errors.New("too much data is in transit to and from the leader")
 )
 
+// Unreachable reports whether an ErrNotSent is the network's doing, as it is when the leader has died.
+func Unreachable(err error) bool {
+	_, is := errors.AsType[*net.OpError](err)
+	return is
+}
+
 // Options are a Proxy's settings.
 type Options struct {
 	ConnsMax    int
@@ -75,7 +81,7 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	if !held.resize(len(r.body)) {
 		return nil, ErrFull
 	}
-	c, err := p.get(ctx, to, r.Write && !r.Waits)
+	c, err := p.get(ctx, to, r)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
 	}

@@ -28,7 +28,7 @@ func start(t *testing.T) (*Proxy, *httptest.Server, func(write bool, size int) e
 	return p, leader, func(write bool, size int) error {
 		to := Target{Addr: leader.Listener.Addr().String()}
 		head := &httpparse.Request{MethodText: []byte("POST"), Target: []byte("/")}
-		r := NewRequest(head, to, make([]byte, size), false)
+		r := NewRequest(head, to, make([]byte, size), false, 0)
 		r.Write = write
 		_, err := p.Do(t.Context(), to, r, nil)
 		return err
@@ -37,7 +37,7 @@ func start(t *testing.T) (*Proxy, *httptest.Server, func(write bool, size int) e
 
 func TestAClosedConnectionIsNotUsed(t *testing.T) {
 	p, leader, ask := start(t)
-	c, err := p.get(t.Context(), Target{Addr: leader.Listener.Addr().String()}, true)
+	c, err := p.get(t.Context(), Target{Addr: leader.Listener.Addr().String()}, &Request{Write: true})
 	if err != nil || !c.quiet() {
 		t.Fatal("no usable connection:", err)
 	}

@@ -26,6 +26,7 @@ type Counters struct {
 
 	Streams atomic.Int64 // answers without an end that are open
 	Waiting atomic.Int64 // long-polls that wait for messages
+	Held    atomic.Int64 // requests that wait for a leader, or for a write that they must see
 
 	// requests counts answers, route-major: route*statusKinds + kind of status.
 	requests []atomic.Uint64

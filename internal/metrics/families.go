@@ -77,6 +77,8 @@ var families = []family{
 		gaugeOf(func(c *Counters) int64 { return c.Streams.Load() })),
 	gauge("long_polls_waiting", "Long polls waiting for messages.",
 		gaugeOf(func(c *Counters) int64 { return c.Waiting.Load() })),
+	gauge("requests_held", "Requests waiting for a leader, or for this node to apply a write that they must see.",
+		gaugeOf(func(c *Counters) int64 { return c.Held.Load() })),
 	labelled("queue_depth", "Entries in a bounded queue.", collectQueues, "queue", "loop"),
 
 	gauge("queries_running", "Queries and joins in progress.",

@@ -18,6 +18,7 @@ type kvClient struct {
 	keys    map[string]held
 	watched string // the last change that it has seen
 	changes []change
+	batch   string // of its last change, which its reads name, also after a restart
 }
 
 // held is what a key has; one that was deleted goes on counting.
@@ -97,8 +98,15 @@ func (k *kvClient) remove(key string) error {
 
 func (k *kvClient) changed(q request, key string, now held) error {
 	var a struct{ Cas int }
-	if err := k.json(q, &a); err != nil {
+	r, err := k.do(q, 200)
+	if err == nil {
+		err = r.JSON(&a)
+	}
+	if err != nil {
 		return err
+	}
+	if k.batch = r.Header.Get("Ayder-Batch-Id"); k.batch == "" {
+		return fmt.Errorf("%v names no batch", q)
 	}
 	if a.Cas != now.cas {
 		return fmt.Errorf("%v: cas %d, not %d", q, a.Cas, now.cas)
@@ -118,6 +126,9 @@ func (k *kvClient) look(key string) error {
 		want = 404
 	}
 	q := get("%s", k.target(key))
+	if k.batch != "" {
+		q.header = "Ayder-Min-Batch-Id: " + k.batch + "\r\n"
+	}
 	r, err := k.do(q, want)
 	if err != nil || h.n == 0 {
 		return err

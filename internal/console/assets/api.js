@@ -63,10 +63,16 @@ export async function call(method, path, options = {}) {
   }
 }
 
+// The newest write of this page. A browser has several connections, so a follower could not tell what a read must see.
+// It is soon forgotten, because a server that was restored from a backup refuses numbers that it does not have.
+const ownWritesMs = 2000;
+let written = null;
+
 async function send(method, path, used, options) {
   const { body, signal, onProgress, safe = method === 'GET', silenceMs = safe ? readSilenceMs : writeSilenceMs } = options;
   const headers = { ...options.headers, 'Ayder-Compat': 'off' }; // or a refusal may have the status 200
   if (used) headers.Authorization = `Bearer ${used}`;
+  if (safe && written && performance.now() < written.until) headers['Ayder-Min-Batch-Id'] = written.batch;
   if (onProgress) headers.Accept = 'application/x-ndjson';
   signal?.throwIfAborted();
   const request = new AbortController(), abort = () => request.abort();
@@ -79,6 +85,8 @@ async function send(method, path, used, options) {
   try {
     heard();
     const response = await fetch(root + path, { method, body, headers, signal: request.signal, redirect: 'manual', cache: 'no-store', credentials: 'omit' });
+    const batch = response.headers.get('Ayder-Batch-Id');
+    if (!safe && batch) written = { batch, until: performance.now() + ownWritesMs };
     const content = await read(response, heard, onProgress);
     signal?.throwIfAborted();
     return { response, content };

@@ -1,0 +1,80 @@
+package api
+
+import (
+	"cmp"
+	"context"
+
+	"ayder/broker"
+)
+
+// holds keeps a loop's requests that cannot go on until something changes in the cluster: there is no leader to serve
+// them, or this node lacks a write that they must see (ownwrites.go). Nothing of a held request has been done, and its
+// connection runs nothing else, so it can be run again from the start.
+type holds struct {
+	loop *loop
+
+	failingIn    *broker.Epoch // in which forwarding last failed; nil once it has worked again
+	failingSince int64
+}
+
+// add reruns x when the epoch ends, or at the latest at until. It returns false if that time has passed, or too much is
+// held already.
+func (hs *holds) add(x *exchange, epoch *broker.Epoch, until int64) bool {
+	if until <= now() {
+		return false
+	}
+	l, size := hs.loop, int64(heldOverheadBytes+len(x.head)+len(x.body))
+	if held := l.server.heldBytes.Add(size); held > heldBytesMax && held > size {
+		l.server.heldBytes.Add(-size)
+		return false
+	}
+	h := &hold{x: l.keep(x), size: size}
+	home := x.conn.loop
+	l.at(home, func() {
+		home.counters.Held.Add(1)
+		home.broker.SetTimer(&h.timer, until, func(int64) { h.end(home) })
+		h.forget = context.AfterFunc(epoch, func() { home.net.Post(func() { h.end(home) }) })
+	})
+	return true
+}
+
+// hold is one held request. It belongs to its connection's loop.
+type hold struct {
+	x      kept
+	size   int64 // its share of heldBytesMax; 0: it has ended
+	timer  broker.Timer
+	forget func() bool
+}
+
+// end drops the request if its client has left, which may have sent it to another node by now.
+func (h *hold) end(l *loop) {
+	if h.size == 0 {
+		return
+	}
+	l.server.heldBytes.Add(-h.size)
+	h.size = 0
+	l.counters.Held.Add(-1)
+	l.broker.StopTimer(&h.timer)
+	if h.forget(); !h.x.conn.gone() {
+		l.rerun(h.x)
+	}
+}
+
+// forLeader holds x for the rest of the election that began at since. So a node that has long been without a leader
+// holds nothing.
+func (hs *holds) forLeader(x *exchange, epoch *broker.Epoch, since int64) bool {
+	until := min(since, x.complete) + hs.loop.server.options.ElectionNs
+	if ms := cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs); ms > 0 {
+		until = min(until, x.complete+ms*1e6)
+	}
+	return hs.add(x, epoch, until)
+}
+
+// afterFailure is forLeader for a request that could not be forwarded. The leader has probably died, and Raft has yet
+// to notice. If it is only its HTTP port that cannot be reached, the failures outlast an election.
+func (hs *holds) afterFailure(x *exchange, epoch *broker.Epoch) bool {
+	if hs.failingIn != epoch {
+		hs.failingIn, hs.failingSince = epoch, now()
+	}
+	return hs.forLeader(x, epoch, hs.failingSince)
+}

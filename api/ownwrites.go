@@ -1,0 +1,128 @@
+package api
+
+import (
+	"math"
+	"strconv"
+
+	"ayder/api/proxy"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+)
+
+// A client reads its own writes on any node. Each response that only the leader can give has Ayder-Batch-Id, a log
+// index that covers whatever the request has written or seen. A connection remembers that of its last forwarded write,
+// and a client may name one in Ayder-Min-Batch-Id. A read then waits until this node has applied so much. A follower
+// that is too far behind for that leaves the read to the leader.
+
+// unknownBatch stands for the index of a write whose response had none: the leader is of an older version, or has not
+// waited for the commit. The connection's reads go to the leader until one of them returns an index.
+const unknownBatch = math.MaxUint64
+
+// freshness is how much of the log a read must see. It is zero once this node has that.
+type freshness struct {
+	named uint64 // by the client
+	wrote uint64 // on its connection
+}
+
+// readClusterFields reads the header fields that say where and when x may be served, on its first run.
+func (x *exchange) readClusterFields() error {
+	x.waited.since = x.complete
+	if x.Access == broker.Anywhere || x.Access == broker.LeaderOnly && x.args.waitMs == 0 {
+		return nil
+	}
+	if ms, forwarded := proxy.Forwarded(x.req); forwarded {
+		x.waited.since -= ms * 1e6
+		x.waited.leaderOnly = true
+	}
+	if x.Access == broker.LeaderOnly {
+		return nil
+	}
+	if v := x.req.Lookup("ayder-min-batch-id"); v != nil {
+		var ok bool
+		if x.fresh.named, ok = parseUint(v, 1<<63-1); !ok {
+			return wire.ErrBadParameter.With("Ayder-Min-Batch-Id has an invalid value %q", v)
+		}
+	}
+	if x.fresh.wrote = x.conn.wrote.Load(); x.fresh.wrote == unknownBatch {
+		x.waited.leaderOnly = true
+	}
+	return nil
+}
+
+// awaitWrites returns true if x is run again later, because this node lacks a write that it must see.
+func (x *exchange) awaitWrites(l *loop) (later bool, err error) {
+	if x.waited.leaderOnly { // so this is the leader, which has every write that was committed
+		later, err = x.awaitNamed(l)
+	} else if reached, epoch := l.server.broker.Reached(max(x.fresh.named, x.fresh.wrote)); !reached {
+		if !l.holds.add(x, epoch, x.complete+l.server.options.CatchUpNs) {
+			k := l.keep(x)
+			k.waited.leaderOnly = true
+			l.rerun(k)
+		}
+		later = true
+	}
+	if !later && err == nil {
+		x.fresh = freshness{}
+		x.conn.wrote.Store(0)
+	}
+	return later, err
+}
+
+// awaitNamed is the leader's last word on the batch that the client has named.
+func (x *exchange) awaitNamed(l *loop) (later bool, err error) {
+	b, named := l.server.broker, x.fresh.named
+	reached, epoch := b.Reached(named)
+	if reached {
+		return false, nil
+	}
+	if last := b.Status().LastIndex; named > last {
+		return false, wire.ErrUnknownBatch.With("Ayder-Min-Batch-Id is %d, but the log ends at %d: the batch belongs "+
+			"to another server, or was lost to a restore, or to a failover before its commit", named, last)
+	}
+	if l.holds.add(x, epoch, x.complete+b.Options().CommitTimeoutNs) {
+		return true, nil
+	}
+	return false, problem.CommitTimeout.With("batch %d was not committed in time", named)
+}
+
+// noteBatch remembers what the connection's later reads must see, from the leader's answer.
+func (r *relay) noteBatch(a *proxy.Answer) {
+	wrote := &r.x.conn.wrote
+	switch before := wrote.Load(); {
+	case !r.request.Write:
+		if a.BatchID != 0 && before != 0 && r.x.waited.leaderOnly { // if that is lower, a failover has lost the write
+			wrote.Store(a.BatchID)
+		}
+	case a.BatchID != 0 && (before == unknownBatch || a.BatchID > before):
+		wrote.Store(a.BatchID)
+	case a.BatchID == 0 && a.Status < 300:
+		wrote.Store(unknownBatch)
+	}
+}
+
+// batch returns a write's reply.batch.
+func (a *ack) batch(o broker.Outcome) uint64 {
+	switch {
+	case o.Rocket, o.Durable && a.kind == ackEvents: // some events may be duplicates of a later batch
+		return 0
+	case o.Durable:
+		return o.Index
+	case o.Index == 0:
+		return unknownBatch
+	}
+	a.conn.wrote.Store(o.Index) // it is on the leader's disk, and cannot be read before its commit
+	return o.Index
+}
+
+// appendBatch appends Ayder-Batch-Id, unless the request has come to no decision.
+func (w *responder) appendBatch(dst []byte, r *reply) []byte {
+	batch := r.batch
+	if r.endless || r.status == 307 || r.status >= 500 || batch == unknownBatch {
+		return dst
+	}
+	if batch == 0 {
+		batch = w.loop.server.broker.Applied()
+	}
+	return append(strconv.AppendUint(append(dst, "Ayder-Batch-Id: "...), batch, 10), '\r', '\n')
+}

@@ -1,0 +1,170 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/server/servertest"
+)
+
+// What a client notices of a cluster when it talks to any node: nothing, if possible.
+
+// slowToElect lets a transfer take its time on a loaded machine, and makes requests wait long for a leader.
+var slowToElect = servertest.Options{Args: []string{cluster.IgnorePriorities, "--raft-election-ms=3000"}}
+
+func TestAClientOfAFollowerSeesItsOwnWrites(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, keepingTheLeader)
+	followers := c.Others(c.Leader())
+	own, other := c.Machine(followers[0]).Connect(t), c.Machine(followers[1]).Connect(t)
+	header := other.Header
+	const queue, commit = "/broker/queues/t/q", `{"topic":"t","group":"g","partition":0,"offset":1}`
+	for _, step := range []struct{ write, body, read, want string }{
+		{"POST /broker/topics", `{"name":"t","partitions":1}`, "/broker/topics/t", `"topic":"t"`},
+		{"POST /broker/topics/t/produce", "a", "/broker/consume/t/g/0", `"count":1`},
+		{"POST /broker/topics/t/produce?concern=async", "b", "/broker/consume/t/g", `"count":2`},
+		{"POST /broker/commit", commit, "/broker/consume/t/g/0", `"count":1`},
+		{"POST /broker/groups/m/join", `{"member":"one","topics":["t"]}`, "/broker/groups/m", `"one"`},
+		{"PUT /kv/n/k", "v", "/kv/n", `"key":"k"`},
+		{"DELETE /kv/n/k", "", "/kv/n", `"count":0`},
+		{"POST " + queue + "/take", "", queue, `"in_flight":1`},
+		{"PUT /v1/stream/s", "", "/broker/streams", `"s"`},
+		{"POST /broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`, "/broker/topics", `"r"`},
+		{"POST /broker/topics/r/produce", "fast", "/broker/consume/r/g/0", "fast"},
+	} {
+		method, target, _ := strings.Cut(step.write, " ")
+		var wrote testkit.Response
+		testkit.Eventually(t, step.write, func() bool {
+			r, err := own.Do(method, target, []byte(step.body))
+			wrote = r
+			return err == nil && r.Status != 503
+		})
+		other.Header = header + "Ayder-Min-Batch-Id: " + wrote.Header.Get("Ayder-Batch-Id") + "\r\n"
+		readers := []*testkit.Client{own, other}
+		if len(step.body)%2 == 0 { // the first one's wait would hide the second one's fault
+			readers = []*testkit.Client{other, own}
+		}
+		for _, reader := range readers {
+			if r, err := reader.Do("GET", step.read, nil); err != nil || !bodyHas(r, step.want) {
+				t.Errorf("%s: %s\nthen %s: %s, %v", step.write, &wrote, step.read, &r, err)
+			}
+		}
+	}
+}
+
+func TestWritesWaitForTheNextLeader(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, slowToElect)
+	old := c.Leader()
+	client := c.Machine(c.Follower()).Connect(t)
+	c.Crash(old)
+	if r, err := client.Do("PUT", "/kv/n/k", []byte("v")); err != nil || r.Status != 200 {
+		t.Error(&r, err)
+	}
+}
+
+// waiters starts every kind of long poll on each of the nodes, and returns their connections once all wait.
+func (c testCluster) waiters(leader *cluster.Node, nodes ...*cluster.Node) (all []*testkit.Client) {
+	c.MustDo("POST", "/broker/topics", `{"name":"t","partitions":1}`)
+	c.MustDo("PUT", "/v1/stream/s", "")
+	for _, n := range nodes {
+		var joined struct{ Generation int }
+		r := c.MustDo("POST", "/broker/groups/"+n.ID+"/join", `{"member":"m","topics":["t"],"session_ms":120000}`)
+		testkit.Must(c.t, r.JSON(&joined))
+		for _, request := range []string{
+			"POST /broker/queues/t/" + n.ID + "/take?wait_ms=30000",
+			"GET /broker/consume/t/g/0?wait_ms=30000&consistency=leader",
+			fmt.Sprintf("GET /broker/groups/%s/poll?member=m&generation=%d&wait_ms=30000", n.ID, joined.Generation),
+			"GET /v1/stream/s?offset=-1&live=long-poll",
+		} {
+			method, target, _ := strings.Cut(request, " ")
+			client := testkit.Connect(c.t, n.Addr())
+			testkit.Must(c.t, client.Send(client.AppendRequest(nil, method, target, nil)))
+			all = append(all, client)
+		}
+	}
+	testkit.Eventually(c.t, "all wait at the leader", func() bool {
+		c.Lead(leader)
+		r, err := c.Ask(leader, "GET", "/metrics", nil)
+		return err == nil && bodyHas(r, fmt.Sprintf("ayder_long_polls_waiting %d\n", len(all)))
+	})
+	return all
+}
+
+func (c testCluster) wakeWaiters() {
+	c.Produce("t", 0, []byte("news"))
+	client := c.Machine(c.Leader()).Connect(c.t)
+	client.Header += "Content-Type: application/octet-stream\r\n"
+	client.MustDo(c.t, "POST", "/v1/stream/s", "news")
+}
+
+func TestATransferFailsNoWaiter(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, slowToElect)
+	old := c.Leader()
+	all := c.waiters(old, c.Nodes...)
+	c.Lead(c.Others(old)[0])
+	c.wakeWaiters()
+	for i, client := range all {
+		if r, err := client.Receive("GET"); err != nil || r.Status != 200 || !bodyHas(r, "news") {
+			t.Errorf("waiter %d: %s, %v", i, &r, err)
+		}
+	}
+}
+
+func TestAStoppingLeaderFailsNoWaiter(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, slowToElect)
+	old := c.Leader()
+	all := c.waiters(old, old, c.Others(old)[0])
+	c.Stop(old)
+	c.wakeWaiters()
+	for i, client := range all {
+		if r, err := client.Receive("GET"); err != nil || r.Status/100 != 2 {
+			t.Errorf("waiter %d: %s, %v", i, &r, err)
+		}
+	}
+}
+
+// The writes are pipelined, so there is always a batch that is open when the transfer begins. On a loaded machine an
+// election or a slow commit may come in between, so one transfer without a failure is enough.
+func TestATransferFailsNoWrite(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, slowToElect)
+	c.MustDo("POST", "/broker/topics", `{"name":"t","partitions":1}`)
+	c.Delay(5 * time.Millisecond)
+	testkit.Eventually(t, "a transfer fails no write", func() bool {
+		old := c.Leader()
+		client := c.Machine(old).Connect(t)
+		write := client.AppendRequest(nil, "POST", "/broker/topics/t/produce", []byte("v"))
+		var stop atomic.Bool
+		var answered, failed atomic.Int32
+		var both sync.WaitGroup
+		sent := make(chan struct{}, 50)
+		both.Go(func() {
+			for ; !stop.Load() && client.Send(write) == nil; time.Sleep(100 * time.Microsecond) {
+				sent <- struct{}{}
+			}
+			close(sent)
+		})
+		both.Go(func() {
+			for range sent {
+				if r, err := client.Receive("POST"); err != nil || r.Status != 200 {
+					failed.Add(1)
+				}
+				answered.Add(1)
+			}
+		})
+		testkit.Eventually(t, "writes are under way", func() bool { return answered.Load() > 20 })
+		c.Lead(c.Others(old)[0])
+		stop.Store(true)
+		both.Wait()
+		return failed.Load() == 0
+	})
+}
