@@ -110,16 +110,20 @@ func (co *coordinator) settle(g *group) {
 	co.groups[g.name] = g
 	if !co.watching {
 		co.watching = true
-		time.AfterFunc(groupsCheckEvery, func() { co.check(time.Now()) })
+		due := time.Now().Add(groupsCheckEvery)
+		time.AfterFunc(groupsCheckEvery, func() { co.check(due, time.Now()) })
 	}
 }
 
-// check acts on the deadlines that have passed.
-func (co *coordinator) check(now time.Time) {
+// check acts on the deadlines that have passed. If it is late, this node stood still, and could hear nobody meanwhile.
+func (co *coordinator) check(due, now time.Time) {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	co.watching = false
 	for _, g := range co.groups {
+		if late := now.Sub(due); late > groupsCheckLate {
+			g.postpone(late)
+		}
 		g.check(now)
 		co.settle(g)
 	}

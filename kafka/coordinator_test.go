@@ -36,7 +36,10 @@ type scene struct {
 	t *testing.T
 }
 
-func (s *scene) after(d time.Duration) { s.check(time.Now().Add(d)) }
+func (s *scene) after(d time.Duration) {
+	then := time.Now().Add(d)
+	s.check(then, then)
+}
 
 func (s *scene) enter(req *kmsg.JoinGroupRequest) <-chan joined {
 	return s.join(req, client{id: "c", topics: subscribed(req)})
@@ -143,4 +146,12 @@ func TestMemberDoesNotKeepItsRequest(t *testing.T) {
 	runtime.GC()
 	want(t, "request and client id are kept", [2]bool{kept[0].Value() != nil, kept[1].Value() != nil}, [2]bool{})
 	runtime.KeepAlive(m)
+}
+
+// A node that was paused could not hear the heartbeats.
+func TestAPauseEndsNoSession(t *testing.T) {
+	s := &scene{t: t}
+	a, _ := s.pair(joining("", "t"))
+	s.check(time.Now(), time.Now().Add(time.Hour))
+	want(t, "a heartbeat after the pause", s.beat(a), 0)
 }

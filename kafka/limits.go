@@ -49,6 +49,7 @@ const (
 	firstJoinDelay   = 3 * time.Second  // a new group waits for more members
 	formerMembersFor = 45 * time.Second // after a fail-over, members of before may still commit
 	groupsCheckEvery = 100 * time.Millisecond
+	groupsCheckLate  = time.Second // by which a check is late only if the node was paused
 )
 
 // Limits of the other requests.

@@ -327,6 +327,14 @@ func (g *group) remove(gone func(*member) bool, now time.Time) {
 	}
 }
 
+// postpone gives the members more time.
+func (g *group) postpone(by time.Duration) {
+	g.deadline = g.deadline.Add(by)
+	for _, m := range g.members {
+		m.heard = m.heard.Add(by)
+	}
+}
+
 // check removes the members whose sessions are over, and those that a rebalance has waited for in vain.
 func (g *group) check(now time.Time) {
 	maps.DeleteFunc(g.promised, func(_ string, until time.Time) bool { return now.After(until) })

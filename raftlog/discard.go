@@ -39,12 +39,12 @@ func (s *stuckFollower) check(n *Node) {
 	_, fetched, _ := aof.DirUsage(n.o.FS, filepath.Join(n.o.Dir, installDir)) // as far as it can be seen
 	bytes := log.DiskBytes() + fetched
 	if last != s.last || bytes > s.bytes {
-		*s = stuckFollower{last, bytes, time.Now()}
+		*s = stuckFollower{last, bytes, n.awake()}
 	}
 	needed := n.space.leaderBytes.Load()
 	// A late heartbeat only postpones the decision. If it restarted the wait, a loaded node would wait forever.
 	leaderSilent := time.Since(n.raft.LastContact()) > n.o.Heartbeat
-	if time.Since(s.since) < discardAfter || leaderSilent || needed <= 0 || needed > bytes {
+	if n.awake().Sub(s.since) < discardAfter || leaderSilent || needed <= 0 || needed > bytes {
 		return
 	}
 	if err := n.discard(); err != nil {

@@ -24,6 +24,7 @@ func (n *Node) monitor() {
 			return
 		case <-tick.C:
 		}
+		n.ticks.Add(1)
 		n.timeouts.noteStall(time.Since(asleep) - monitorEvery)
 		n.timeouts.adapt()
 		if n.room() || n.Shortage() != aof.NoShortage {
@@ -45,6 +46,25 @@ func (n *Node) monitor() {
 	}
 }
 
+// awake is the clock of the watchdogs. It counts the monitor's ticks, so it stands still while the process does: a
+// paused machine has had no time to write, or to free space.
+func (n *Node) awake() time.Time { return time.Unix(0, n.ticks.Load()*int64(monitorEvery)) }
+
+// whileAwake returns a context that is cancelled once the process has run for d. The monitor may be waiting for it.
+func whileAwake(d time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer cancel()
+		for ; d > 0 && ctx.Err() == nil; d -= monitorEvery {
+			select {
+			case <-time.After(monitorEvery):
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return ctx, cancel
+}
+
 // room tells whether a batch may be proposed: there is a place for it in the log, and the disk is not so far behind
 // that StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
 func (n *Node) room() bool {
@@ -60,7 +80,7 @@ type diskWatch struct {
 }
 
 func (d *diskWatch) check(n *Node) {
-	durable, now := n.o.Log.Durable(), time.Now()
+	durable, now := n.o.Log.Durable(), n.awake()
 	if d.since.IsZero() || durable != d.durable || n.o.Log.LastIndex() == durable {
 		*d = diskWatch{durable: durable, since: now}
 		return
@@ -72,7 +92,7 @@ func (d *diskWatch) check(n *Node) {
 		d.moved = true
 		n.o.Logger.Warn("the disk is stalled: transferring leadership", "for", stuck.Round(time.Millisecond))
 		// A timeout means that raft itself waits for the disk. Once this process is gone the others can elect.
-		if err := n.handover.attempt(""); errors.Is(err, context.DeadlineExceeded) {
+		if err := n.handover.attempt(""); errors.Is(err, context.Canceled) {
 			n.fatal(fmt.Errorf("no write has reached the disk for %v, and leadership cannot be transferred: %w",
 				stuck.Round(time.Second), err))
 		}

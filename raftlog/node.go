@@ -59,6 +59,7 @@ type Node struct {
 
 	applied    atomic.Uint64
 	caughtUp   atomic.Bool
+	ticks      atomic.Int64  // of the monitor
 	checkpoint atomic.Uint64 // index of the newest checkpoint
 
 	started  chan struct{} // closed when raft and transport are set: some callbacks come earlier

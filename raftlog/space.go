@@ -94,9 +94,9 @@ func (f *fullDisk) check(n *Node) {
 	majority := n.majorityShortage()
 	n.space.majority.Store(uint32(majority))
 	if !n.Leading() || own <= majority {
-		f.since = time.Now()
+		f.since = n.awake()
 	}
-	if time.Since(f.since) < fullDiskGrace || time.Since(f.tried) < fullDiskRetry {
+	if n.awake().Sub(f.since) < fullDiskGrace || time.Since(f.tried) < fullDiskRetry {
 		return
 	}
 	for _, m := range n.Status().Members {

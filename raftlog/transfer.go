@@ -148,7 +148,7 @@ func (h *handover) canLead(m *MemberStatus) bool {
 
 // attempt is Transfer for this node's own reasons. Its time runs out only if raft itself is stuck.
 func (h *handover) attempt(id string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout+4*h.node.timeouts.voteTime())
+	ctx, cancel := whileAwake(transferTimeout + 4*h.node.timeouts.voteTime())
 	defer cancel()
 	err := h.transfer(ctx, id)
 	if err != nil {
