@@ -98,6 +98,17 @@ func TestQuarantine(t *testing.T) {
 			20, "header",
 		},
 		{
+			"the header of an unused spare", 0, func(r *rig) { r.edit(r.path(".ready", 0), flip(30)) },
+			repair.Loss{From: 23, Index: 22, Seen: 22, Term: 1},
+			22, "header",
+		},
+		{
+			"the header of a spare that may have had frames", 0,
+			func(r *rig) { r.edit(r.path(".ready", 0), func(b []byte) { b[30], b[aof.BlockBytes] = ^b[30], 1 }) },
+			repair.Loss{From: 23, Index: 22, Seen: 22, Term: 1, EndUnknown: true},
+			22, "header",
+		},
+		{
 			"a segment is gone", 0, func(r *rig) { r.fs.Delete(r.path(".aof", 2)) },
 			repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
 			10, "index 16 where 11",

@@ -239,12 +239,27 @@ func (x *diagnosis) endUnknown() bool {
 			return true
 		}
 	}
-	for name := range x.bad {
-		if first, ok := format.ParseSegmentName(name); !ok || first > x.r.Seen {
+	for name, d := range x.bad {
+		if first, ok := format.ParseSegmentName(name); first > x.r.Seen || !ok && !x.neverUsed(d.File) {
 			return true
 		}
 	}
 	return false
+}
+
+// neverUsed reports whether a spare has the remains of a header, and only zeros after it.
+func (x *diagnosis) neverUsed(path string) bool {
+	f, err := disk.OpenSettled(x.fs, path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil || size < format.SegmentBytesMin {
+		return false
+	}
+	_, to, err := format.NewWalker(f, size, 0).NonZero(0)
+	return err == nil && to > 0 && to <= aof.BlockBytes
 }
 
 // list names the files that go, in the order in which they do.
