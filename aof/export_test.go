@@ -78,3 +78,6 @@ func (l *Log) SparesReady() int64 {
 	defer l.mu.Unlock()
 	return int64(len(l.ready))
 }
+
+// Roll seals the active segment before it is full.
+func (l *Log) Roll() bool { return l.rollEarly() }

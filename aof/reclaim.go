@@ -2,6 +2,7 @@ package aof
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,17 +14,17 @@ import (
 
 // ReclaimOptions configure one call of Reclaim.
 type ReclaimOptions struct {
-	// Before, if not 0, and all indexes after it stay as they are.
-	Before uint64
+	// Needed is called before every step. The segments from that index on stay as they are, because another node needs
+	// their frames as entries. It may be nil.
+	Needed func() uint64
+	// NeededBytes limits the dead data that is kept for Needed. Beyond it, the oldest segments go all the same.
+	NeededBytes int64
 	// KeepBytes of the newest sealed segments stay as they are.
 	KeepBytes int64
 	// ShrinkSpares releases the spares of a log that has had no appends since the last Reclaim, as far as there is room
 	// without them. It is meant for a single node's log, whose size is managed by others. The next frame brings them
 	// back.
 	ShrinkSpares bool
-	// Hold is called before every step. Returning true ends the pass, because the files must stay as they are. It may
-	// be nil.
-	Hold func() bool
 }
 
 // Reclaimed is what a pass did.
@@ -86,6 +87,11 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	full := l.Full()
 	defer l.allocator.kick() // it may be waiting for the space
 	cs, waiting, err := r.candidates(live, &o, full)
+	spared := o.oldestSpared(cs)
+	needed := func(c candidate) bool { return c.s.Last >= spared && c.s.Last >= o.Needed() }
+	if i := slices.IndexFunc(cs, needed); i >= 0 {
+		cs = cs[:i]
+	}
 	if err == nil {
 		cs, err = r.dropDead(cs, &done)
 	}
@@ -93,7 +99,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		cs, err = nil, r.rewriteUrgently(cs, live, &done)
 	}
 	groups := rewriteGroups(cs, l.o.SegmentBytes)
-	for err == nil && len(groups) > 0 && !l.Full() && (o.Hold == nil || !o.Hold()) {
+	for err == nil && len(groups) > 0 && !l.Full() && !needed(groups[0][len(groups[0])-1]) {
 		var rest []candidate
 		rest, err = r.rewrite(groups[0], live, &done)
 		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
@@ -115,6 +121,18 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		return done, fmt.Errorf("aof: reclaim disk space: %w", err)
 	}
 	return done, nil
+}
+
+// oldestSpared is the index from which the candidates may stay if they are needed.
+func (o *ReclaimOptions) oldestSpared(cs []candidate) uint64 {
+	oldest, dead := uint64(math.MaxUint64), int64(0)
+	for _, c := range slices.Backward(cs) {
+		if dead += c.gain(); o.Needed == nil || dead > o.NeededBytes {
+			break
+		}
+		oldest = c.s.First
+	}
+	return oldest
 }
 
 // EndReclaim aborts a running Reclaim, even in the middle of a segment, and all later ones, because the log is about to
@@ -141,9 +159,6 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool) (cs 
 	limit, err := r.l.checkpoints.covered(format.CheckpointsKept)
 	if err != nil {
 		return nil, 0, err
-	}
-	if o.Before > 0 {
-		limit = min(limit, o.Before)
 	}
 	segs, covered := r.sealedSegments(limit, o.KeepBytes)
 	for i, s := range segs {
@@ -239,18 +254,9 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 	return groups
 }
 
-// Roll seals the active segment early, because its owner wants a checkpoint at the end of a sealed segment. The unused
-// part stays zero until it is rewritten. It returns false if the segment is empty or there is not enough room after it.
-// Any goroutine may call it.
-func (l *Log) Roll() bool {
-	if l.Full() { // the usual room will not come, and a new node with a larger disk may be waiting for the files
-		return l.rollEarly(l.space.need.Load() / 2)
-	}
-	return l.rollEarly(l.space.need.Load())
-}
-
-// rollEarly is Roll if the spares have room for so many of the largest frames.
-func (l *Log) rollEarly(need int64) bool {
+// rollEarly seals the active segment before it is full. The unused part stays zero until it is rewritten. It returns
+// false if the segment is empty or there is not enough room after it.
+func (l *Log) rollEarly() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failure.Load() != nil || l.active == nil || l.active.Last == 0 || l.space.awaited > 0 {
@@ -260,7 +266,7 @@ func (l *Log) rollEarly(need int64) bool {
 	for _, s := range l.ready {
 		room += s.freeFrom(BlockBytes) / l.space.largest()
 	}
-	if room < max(1, need) || l.space.capacity(nil, l.ready) < l.space.claimed {
+	if room == 0 || l.space.capacity(nil, l.ready) < l.space.claimed {
 		return false
 	}
 	l.roll()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -397,13 +398,31 @@ func TestReclaimSurvivesADamagedCheckpoint(t *testing.T) {
 	}
 }
 
+// Dead data is kept for another node only within a budget, and what that node will need last stays longest.
+func TestReclaimKeepsNeededEntriesWithinABudget(t *testing.T) {
+	r := newRig(t, small)
+	r.fill(10, 3000)
+	r.cover()
+	segments, needed := r.log.Segments(), uint64(15)
+	o := aof.ReclaimOptions{Needed: func() uint64 { return needed }, NeededBytes: math.MaxInt64}
+	_, err := r.log.Reclaim(floors{one: r.next[one]}.live(), o)
+	if first := r.log.FirstIndex(); err != nil || first == 1 || first > needed {
+		t.Fatal("the log begins at", first, err)
+	}
+	o.NeededBytes = 3 * rigSegment
+	_, err = r.log.Reclaim(floors{one: r.next[one]}.live(), o)
+	if left := r.log.Segments(); err != nil || left != 3+1 { // and the active one
+		t.Fatal(left, "segments are left of", segments, err)
+	}
+}
+
 // What others may need as it is stays: the newest segments of a replicated log, and all of them while somebody says so.
 func TestReclaimKeepsAndHolds(t *testing.T) {
 	r := newRig(t, small)
 	r.mixed(8, 2000)
 	r.cover()
 	live := floors{one: r.next[one]}.live()
-	done, err := r.log.Reclaim(live, aof.ReclaimOptions{Hold: func() bool { return true }})
+	done, err := r.log.Reclaim(live, aof.ReclaimOptions{Needed: func() uint64 { return 1 }, NeededBytes: math.MaxInt64})
 	mustEqual(t, []any{done.Rewritten, err}, []any{0, nil})
 	if done, err = r.log.Reclaim(live, aof.ReclaimOptions{KeepBytes: 4*rigSegment + 1}); err != nil ||
 		done.Rewritten == 0 {

@@ -14,7 +14,7 @@ import (
 
 // recovery is the state of one Open. It follows the chain of indexes from segment to segment. Where the chain ends, it
 // searches the remaining data for a witness: evidence that acknowledged data is missing. Only if there is none does it
-// change anything. It removes the files after the end, then zeroes the stale bytes in the last segment, and syncs both
+// change anything but sidecars. It removes the files after the end, then zeroes the stale bytes in the last segment, and syncs both
 // before the first append. So an unacknowledged frame cannot reappear when its index is reused. After a crash in
 // between, recovery finds the same end, because nothing was appended.
 type recovery struct {
@@ -55,8 +55,10 @@ func (r *recovery) run() error {
 	if err := r.cut(); err != nil { // 6, 7
 		return err
 	}
-	if err := r.index(); err != nil { // 8
-		return err
+	for i, s := range r.chain { // 8
+		if !r.open || i < len(r.chain)-1 {
+			r.seal(s)
+		}
 	}
 	if err := r.resume(); err != nil { // 9
 		return err
@@ -91,6 +93,10 @@ func (r *recovery) walk() error {
 		case s.First != r.end.Expect:
 			r.pastEnd = append(r.pastEnd, r.files.Segments[i:]...)
 			return nil
+		}
+		// Sealing cannot wait for the end, or the indexes of all segments without a sidecar would be in memory at once.
+		if n := len(r.chain); n >= 2 && r.chain[n-2].Named {
+			r.seal(r.chain[n-2])
 		}
 		end, open := r.end, r.open
 		seg := &segment{Segment: s}
@@ -281,7 +287,7 @@ func (r *recovery) cut() error {
 	l := r.l
 	l.segs = r.chain
 	for _, path := range r.files.Leftovers {
-		if err := l.fs.Remove(path); err != nil {
+		if err := l.files.removeIfThere(path); err != nil { // a new sidecar may have used the name
 			return err
 		}
 	}
@@ -383,20 +389,18 @@ func (r *recovery) zeroRest(s *segment, mem []byte) error {
 	return nil
 }
 
-// index makes the missing sidecars of sealed segments.
-func (r *recovery) index() error {
-	l := r.l
-	for i, s := range r.chain {
-		if s.indexed || (r.open && i == len(r.chain)-1) {
-			continue
-		}
-		if err := l.indexer.writeSidecar(s); err != nil {
-			l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
-		}
-		s.indexed = true
-		l.index.dropHeapEntries(s)
+// seal makes the sidecar of a segment that is no longer appended to, if it has none, and frees the segment's index.
+func (r *recovery) seal(s *segment) {
+	if s.indexed {
+		return
 	}
-	return nil
+	if err := r.l.indexer.writeSidecar(s); err != nil {
+		r.l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
+	} else {
+		s.side.Swap(nil).Close() // its first reader maps it again
+	}
+	s.indexed, s.Marks = true, nil
+	r.l.index.dropHeapEntries(s)
 }
 
 // resume sets up the log to continue after its end, with a spare ready if nothing else has room.

@@ -10,6 +10,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // Each case of recovery under its own name. Sizes are such that a segment takes five frames of 5000 bytes.
@@ -570,4 +571,24 @@ func TestSidecarOfACutSegmentNeverExists(t *testing.T) {
 // resealHeader puts the right checksum into a changed header block.
 func resealHeader(b []byte) {
 	binary.LittleEndian.PutUint32(b[4092:], castagnoli(b[:4092]))
+}
+
+// Without sidecars, a start holds the index of no more than a few segments at a time.
+func TestAStartWritesSidecarsAsItGoes(t *testing.T) {
+	r := newRig(t)
+	r.fill(10, 3000)
+	r.mustClose()
+	for countFiles(r.fs, ".idx") > 0 {
+		r.fs.Delete(r.path(".idx", 0))
+	}
+	written := 0
+	l, err := aof.Open(r.o, func(record.Frame) error {
+		written = countFiles(r.fs, ".idx")
+		return nil
+	})
+	testkit.Must(t, err)
+	if r.log = l; written < 8 {
+		t.Errorf("%d sidecars were there when the tenth segment was read", written)
+	}
+	r.read(one, r.next[one])
 }

@@ -157,6 +157,6 @@ func (r *reserve) renew(live Liveness) error {
 	if err := l.allocator.addSpare(); err != nil {
 		return err
 	}
-	l.rollEarly(0) // the new spare has the room that is given up
+	l.rollEarly() // the new spare has the room that is given up
 	return nil
 }

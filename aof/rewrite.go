@@ -31,6 +31,7 @@ import (
 // sorting by stream (it helps a partition that is read alone, but hurts all other reads and loses the log's order).
 type rewriter struct {
 	l      *Log
+	dir    string // of the new files
 	in     []*segment
 	out    *segment             // the new one
 	index  *format.IndexBuilder // of out alone
@@ -49,7 +50,7 @@ type rewriter struct {
 }
 
 func newRewriter(l *Log, in ...*segment) *rewriter {
-	return &rewriter{l: l, in: in, pace: pacer{l, time.Now()}}
+	return &rewriter{l: l, dir: l.dir, in: in, pace: pacer{l, time.Now()}}
 }
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others.
@@ -92,11 +93,11 @@ func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (
 
 // paths of what is being made.
 func (w *rewriter) filePath() string {
-	return format.SegmentPath(w.l.dir, w.in[0].First) + disk.TmpSuffix
+	return format.SegmentPath(w.dir, w.in[0].First) + disk.TmpSuffix
 }
 
 func (w *rewriter) sidePath() string {
-	return format.SegmentPath(w.l.dir, w.in[0].First) + format.SidecarSuffix + disk.TmpSuffix
+	return format.SegmentPath(w.dir, w.in[0].First) + format.SidecarSuffix + disk.TmpSuffix
 }
 
 // writeFiles writes the new segment and its sidecar under temporary names, durably. fill adds the frames.

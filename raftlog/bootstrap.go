@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -56,10 +55,10 @@ func (b *bootstrapper) bootstrap(fresh bool) error {
 	if err != nil {
 		return err
 	}
-	if len(o.Peers) > 1 && index > 0 {
-		if err := b.sealForOffer(index); err != nil {
-			return err
-		}
+	// The log that a cluster is founded on counts as committed. Where its first entries are gone, the others need its
+	// files before they can commit anything.
+	if err := o.Recovery.CommittedUpTo(index); err != nil {
+		return err
 	}
 	term = max(term, 1)
 	entry := &raft.Log{Index: index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
@@ -107,17 +106,4 @@ func (b *bootstrapper) probePeer(addr string) error {
 		return fmt.Errorf("node %q belongs to a cluster", peer.NodeID)
 	}
 	return nil
-}
-
-// sealForOffer applies and seals the log that a cluster is founded on, up to its end at index. Where its first entries
-// are gone, or go while the founder waits, the others need its files before they can commit anything.
-func (b *bootstrapper) sealForOffer(index uint64) error {
-	for end := time.Now().Add(offerWait); b.o.Log.Sealed() < index && !b.o.Log.Roll(); time.Sleep(offerPoll) {
-		if time.Now().After(end) {
-			return errors.New(
-				"raftlog: cannot create the spare segments needed to bootstrap the cluster: is the disk full?")
-		}
-	}
-	b.o.Recovery.committed = index
-	return b.o.Recovery.passCommitted()
 }

@@ -209,7 +209,7 @@ var errNotRestarted = errors.New("the test starts it over")
 // awaitRestart waits until the member asks to be restarted. No other may have asked.
 func (m *member) awaitRestart() {
 	m.t.Helper()
-	if !testkit.Within(3*offerWait, func() bool { return m.restarts.Load() > 0 }) {
+	if !testkit.Within(3*time.Minute, func() bool { return m.restarts.Load() > 0 }) {
 		m.t.Fatalf("%s does not start over: %+v", m.id, m.node.Status())
 	}
 	for _, other := range m.c.others(m) {
@@ -223,10 +223,10 @@ func (m *member) awaitRestart() {
 func (m *member) install() {
 	m.t.Helper()
 	m.stop()
-	if installed, err := FinishInstall(m.fs, m.dir); !installed || err != nil {
+	if installed, err := FinishInstall(m.fs, m.dir); installed == 0 || err != nil {
 		m.t.Fatal(installed, err)
 	}
-	if again, err := FinishInstall(m.fs, m.dir); again || err != nil {
+	if again, err := FinishInstall(m.fs, m.dir); again != 0 || err != nil {
 		m.t.Fatal("twice", again, err)
 	}
 	m.start(false)

@@ -20,7 +20,10 @@ import (
 //
 // Discarding is an install with no files (install.go), so any version of the server completes it at the next start.
 
-const discardAfter = 3 * time.Second // without progress: the node may be about to free space by itself
+const (
+	discardAfter      = 3 * time.Second // without progress: the node may be about to free space by itself
+	leaderlessRestart = 2 * discardAfter
+)
 
 // stuckFollower notices that discarding the log is the way out.
 type stuckFollower struct {
@@ -67,6 +70,18 @@ func (n *Node) restartIfDeposed() {
 		return
 	}
 	n.o.Logger.Warn("the disk is full and another node leads now: restarting as a follower", "node", n.o.NodeID)
+	n.fatal(n.o.Restart())
+}
+
+// restartToVote ends a follower that has lost its leader while raft's goroutine waits for disk space. It could never
+// vote, and the others may need that vote to elect the leader which would free its disk.
+func (n *Node) restartToVote(started time.Time) {
+	silence := min(time.Since(started), time.Since(n.raft.LastContact()))
+	if n.o.Restart == nil || silence < n.o.Heartbeat+leaderlessRestart || n.raft.State() == raft.Leader ||
+		!n.thread.AwaitsRoom() || !n.o.Log.Full() || n.failed.Load() {
+		return
+	}
+	n.o.Logger.Warn("the disk is full and no leader is heard: restarting to take part in elections", "node", n.o.NodeID)
 	n.fatal(n.o.Restart())
 }
 

@@ -50,7 +50,10 @@ func (c *testCluster) startStarvedWith(heartbeatTimeout time.Duration) *starved 
 	testkit.Eventually(t, "room", s.log.Room)
 	disk.full.Store(true)
 	s.leader = c.stranger(transport.Hello{NodeID: "leader", Version: transport.Version},
-		transport.Options{Committed: s.commit.Load, OfferBytes: func() int64 { return 1 }})
+		transport.Options{
+			Committed: func() uint64 { return 0 }, // it has just started, and needs this follower to commit
+			Offer:     func() (int64, uint64) { return 1, s.commit.Load() },
+		})
 	go func() { _, _ = s.send(1, tooMuch(1, 1)) }()
 	testkit.Eventually(t, "a full disk", s.log.Starved)
 	return s
@@ -106,7 +109,6 @@ func TestDiscard(t *testing.T) {
 	})
 }
 
-// The leader repeats the request of which a part was stored, before the program has started over.
 // On an overloaded machine, heartbeats are often late. That must not keep a node from ever discarding its log, but it
 // does so only while it hears from the leader.
 func TestDiscardBetweenLateHeartbeats(t *testing.T) {
@@ -121,6 +123,19 @@ func TestDiscardBetweenLateHeartbeats(t *testing.T) {
 	})
 }
 
+// The others may need this node's vote, which raft cannot give while it waits for room.
+func TestAStarvedFollowerWithoutALeaderRestarts(t *testing.T) {
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		s := c.startStarvedWith(time.Second)
+		s.heartbeat(1, 0)
+		s.awaitRestart()
+		if !s.nextStart() {
+			t.Error("the log was discarded")
+		}
+	})
+}
+
+// The leader repeats the request of which a part was stored, before the program has started over.
 func TestDiscardWhileEntriesArrive(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
 		s := c.startStarved()
@@ -162,8 +177,8 @@ func TestAnEmptyNodeIsSentNoEntriesBeforeFiles(t *testing.T) {
 		c.dropFront(c.write(0, 3), rewriteMiddle)
 		n := c.leader().node
 		err := n.store.GetLog(1, new(raft.Log))
-		if n.outgoing.offerBytes() == 0 || !errors.Is(err, raft.ErrLogNotFound) {
-			t.Errorf("%d bytes are offered; the first entry: %v", n.outgoing.offerBytes(), err)
+		if bytes, _ := n.heartbeatOffer(); bytes == 0 || !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("%d bytes are offered; the first entry: %v", bytes, err)
 		}
 	})
 }

@@ -2,10 +2,10 @@ package raftlog
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,8 +22,10 @@ type incoming struct {
 	o    *Options
 	stop <-chan struct{}
 	pull func(ctx context.Context, from Peer, name string, offset int64) (io.ReadCloser, int64, error)
+	// heard is when the leader last sent a heartbeat.
+	heard func() time.Time
 
-	installable bool // raft's goroutine's own: a whole install may be in installDir, and nothing newer was stored
+	cleared bool // raft's goroutine's own: installDir is known not to exist
 
 	mu        sync.Mutex
 	discarded bool // no other install may begin or end
@@ -46,11 +48,9 @@ func (in *incoming) change(fn func(dir string) error) error {
 }
 
 // complete has the next start install the files of list, which were all fetched.
-func (in *incoming) complete(list []byte) error {
-	return in.change(func(dir string) error {
-		in.installable = true // first: a sync that fails leaves the list in place
-		return writeList(in.o.FS, dir, list)
-	})
+func (in *incoming) complete(list *offer) error {
+	in.cleared = false
+	return in.change(func(dir string) error { return writeList(in.o.FS, dir, list) })
 }
 
 // discardLog completes an install of no files, and allows no other after it.
@@ -60,18 +60,22 @@ func (in *incoming) discardLog() error {
 		if names, _ := in.o.FS.List(dir); slices.Contains(names, installList) {
 			return nil // the leader's files have just arrived, and replace the log anyway
 		}
-		if err := removeOthers(in.o.FS, dir, &offer{}); err != nil { // which makes space for the list
+		if err := removeFiles(in.o.FS, dir, anyName); err != nil { // which makes space for the list
 			return err
 		}
-		return writeList(in.o.FS, dir, []byte("{}"))
+		return writeList(in.o.FS, dir, &offer{})
 	})
 }
 
 // writeList completes an install. The list gets its name last: one that a crash or a full disk cut short would keep the
 // node from starting.
-func writeList(fsys aof.FS, dir string, list []byte) error {
+func writeList(fsys aof.FS, dir string, list *offer) error {
 	path := filepath.Join(dir, installList)
-	if err := aof.WriteSynced(fsys, path+".tmp", list); err != nil {
+	body, err := json.Marshal(list)
+	if err != nil {
+		return err
+	}
+	if err := aof.WriteSynced(fsys, path+".tmp", body); err != nil {
 		return err
 	}
 	if err := fsys.Rename(path+".tmp", path); err != nil {
@@ -80,69 +84,85 @@ func writeList(fsys aof.FS, dir string, list []byte) error {
 	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)))
 }
 
-// cancel gives up an install that was to begin with a start that did not happen: what is stored from now on, and
-// confirmed, is not in those files. They stay, because another offer may name them.
+// cancel gives up an install that entries have overtaken, because another leader has them or a restart did not happen.
+// What is stored from now on, and confirmed, is not in those files, and they would take their space for ever.
 func (in *incoming) cancel() error {
-	if !in.installable {
+	if in.cleared {
 		return nil
 	}
-	dir := filepath.Join(in.o.Dir, installDir)
-	err := in.o.FS.Remove(filepath.Join(dir, installList))
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = in.o.FS.SyncDir(dir)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.discarded {
+		return nil // the log's thread is closed, and stores nothing
 	}
-	if err != nil {
+	if err := removeDir(in.o.FS, filepath.Join(in.o.Dir, installDir)); err != nil {
 		return fmt.Errorf("raftlog: abandon an install: %w", err)
 	}
-	in.installable = false
+	in.cleared = true
 	return nil
 }
 
-// fetch brings every file of a node's offer into installDir and syncs it. What is there already is kept, if the offer
-// is the same.
-func (in *incoming) fetch(from Peer, o *offer) error {
-	err := in.change(func(dir string) error {
-		if err := in.cancel(); err != nil { // an earlier install's list must go before its files do
-			return err
-		}
-		return removeOthers(in.o.FS, dir, o)
-	})
-	if err != nil {
-		return err
+// fetch brings what this node lacks of an offer into installDir, and returns the list of the new log's files. The own
+// log is known to be committed up to an index.
+func (in *incoming) fetch(from Peer, o *offer, committed uint64) (*offer, error) {
+	in.cleared = false
+	if err := in.change(func(dir string) error { return prepareFetch(in.o.FS, dir, o) }); err != nil {
+		return nil, err
 	}
 	dir := filepath.Join(in.o.Dir, installDir)
-	for _, f := range slices.Backward(o.Files) { // the checkpoint first: the leader makes new ones and drops the old
-		if f.Name != filepath.Base(f.Name) || !offered(f.Name) || strings.Trim(f.ID, "0123456789abcdef") != "" {
-			return fmt.Errorf("the offer names %q", f.request())
-		}
-		for tries := 0; ; tries++ {
-			err := in.fetchFile(filepath.Join(dir, f.request()), from, f)
-			if err == nil {
-				break
-			}
-			if aof.NoSpace(err) {
-				err = errors.Join(err, in.o.Log.DropSpares())
-			}
-			if tries == fetchTries || transport.Declined(err) {
-				return err // the leader does not have it any more: its next offer names what there is
-			}
-			in.o.Logger.Warn("retrying the fetch after an error", "file", f.Name, "error", err)
-			select {
-			case <-in.stop:
-				return ErrStopped
-			case <-time.After(fetchPause):
-			}
-		}
+	names, err := in.o.Log.Splice(aof.SpliceOptions{
+		Files: o.Files, Last: o.Index, Committed: committed, Dir: dir,
+		Fetch: func(f aof.FileInfo) (string, error) {
+			path := filepath.Join(dir, request(f)+partSuffix)
+			return path, in.fetchPatiently(path, from, f)
+		},
+	})
+	if aof.NoSpace(err) {
+		err = errors.Join(err, in.o.Log.DropSpares())
 	}
-	return in.o.FS.SyncDir(dir)
+	list := &offer{Index: o.Index, Term: o.Term}
+	for _, name := range names {
+		list.Files = append(list.Files, aof.FileInfo{Name: name})
+	}
+	return list, err
 }
 
-// removeOthers removes what came of other offers.
-func removeOthers(fsys aof.FS, dir string, o *offer) error {
-	return removeFiles(fsys, dir, func(name string) bool {
-		name = strings.TrimSuffix(name, partSuffix)
-		return !slices.ContainsFunc(o.Files, func(f offerFile) bool { return f.request() == name })
-	})
+// prepareFetch removes an earlier install's list, which must go before its files do, and the unfinished files that the
+// offer does not continue.
+func prepareFetch(fsys aof.FS, dir string, o *offer) error {
+	parts := make(map[string]bool, len(o.Files))
+	for _, f := range o.Files {
+		if !aof.Owns(f.Name) || strings.Trim(f.ID, "0123456789abcdef") != "" {
+			return fmt.Errorf("the offer names %q", request(f))
+		}
+		parts[request(f)+partSuffix] = true
+	}
+	if err := removeList(fsys, dir); err != nil {
+		return err
+	}
+	return removeFiles(fsys, dir, func(name string) bool { return !aof.Owns(name) && !parts[name] })
+}
+
+// fetchPatiently tries again after an error, as long as the sender leads. This node cannot vote meanwhile.
+func (in *incoming) fetchPatiently(path string, from Peer, f aof.FileInfo) error {
+	for tries := 0; ; tries++ {
+		err := in.fetchFile(path, from, f)
+		if err == nil || tries == fetchTries || transport.Declined(err) { // the next offer names what there is
+			return err
+		}
+		if aof.NoSpace(err) {
+			err = errors.Join(err, in.o.Log.DropSpares())
+		}
+		in.o.Logger.Warn("retrying the fetch after an error", "file", f.Name, "error", err)
+		select {
+		case <-in.stop:
+			return ErrStopped
+		case <-time.After(fetchPause):
+		}
+		if time.Since(in.heard()) > fetchPause {
+			return err
+		}
+	}
 }
 
 // resume opens a file for the rest of its size bytes, and returns how many it has.
@@ -160,33 +180,23 @@ func resume(fsys aof.FS, path string, size int64) (f aof.File, have int64, err e
 	return f, 0, err
 }
 
-// fetchFile gives a file its name only once it is whole and synced. Until then its size says how much has arrived, but
-// only to this process: after a power cut there may be holes in it, so FinishInstall removes it.
-func (in *incoming) fetchFile(path string, from Peer, f offerFile) error {
-	if size, err := aof.FileSize(in.o.FS, path); err == nil && size == f.Size {
-		return nil
-	}
-	part := path + partSuffix
-	out, have, err := resume(in.o.FS, part, f.Size)
+// fetchFile continues a file where it broke off. Its size says how much has arrived, but only to this process: after a
+// power cut there may be holes in it, so FinishInstall removes it.
+func (in *incoming) fetchFile(path string, from Peer, f aof.FileInfo) error {
+	out, have, err := resume(in.o.FS, path, f.Size)
 	if err != nil {
 		return err
 	}
-	if err := in.pullRest(out, have, from, f); err != nil {
-		return errors.Join(err, out.Close())
-	}
-	if err := errors.Join(out.Sync(), out.Close()); err != nil {
-		return errors.Join(err, in.o.FS.Remove(part)) // a second sync would succeed without writing anything
-	}
-	return in.o.FS.Rename(part, path)
+	return errors.Join(in.pullRest(out, have, from, f), out.Close())
 }
 
-func (in *incoming) pullRest(out aof.File, have int64, from Peer, f offerFile) error {
+func (in *incoming) pullRest(out aof.File, have int64, from Peer, f aof.FileInfo) error {
 	if have == f.Size {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
-	body, _, err := in.pull(ctx, from, f.request(), have)
+	body, _, err := in.pull(ctx, from, request(f), have)
 	if err != nil {
 		return err
 	}

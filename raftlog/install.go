@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -17,17 +16,14 @@ import (
 )
 
 // An install catches up a follower that is too far behind. The leader no longer has the entries that it needs, so the
-// follower fetches the leader's checkpoint and sealed segments as files and continues from there.
+// follower fetches them as files, together with a checkpoint, and continues from there.
 //
-// Raft's snapshot is just the offer: a list of files and their sizes. The follower pulls each file in a bulk transfer
-// into a directory next to its log, resuming after broken connections. It syncs the files and writes the list last,
-// which marks the directory as complete. The program then restarts (Options.Restart), because its whole in-memory state
-// belongs to the old log, and FinishInstall moves the files into place before the log is opened. A crash at any point
-// leaves either the old log or a complete list from which to finish. The contents are verified when the files are
-// opened, since every frame has a checksum.
-//
-// A checkpoint is made at the end of every full segment. If a recently started leader has no such checkpoint when a
-// follower needs one, it seals its active segment and makes one (prepareOffer).
+// Raft's snapshot is just the offer: a list of the leader's files up to what it has applied. Making it takes no commit,
+// which the leader may need this very follower for. The follower keeps its own committed segments, and pulls the later
+// files into a directory next to its log (aof.Log.Splice), resuming after broken connections. It writes the list of the
+// new log's files last, which marks the directory as complete. The program then restarts (Options.Restart), because its
+// whole in-memory state belongs to the old log, and FinishInstall moves the files into place before the log is opened.
+// A crash at any point leaves either the old log or a complete list from which to finish.
 
 const (
 	installDir    = "incoming"
@@ -36,130 +32,67 @@ const (
 	offerBytesMax = 8 << 20
 )
 
-// offer is what a snapshot consists of.
+// offer is what a snapshot consists of. The list that completes an install has the same form.
 type offer struct {
-	Index uint64      `json:"index"` // of the checkpoint
-	Term  uint64      `json:"term"`
-	Files []offerFile `json:"files"` // oldest segment first, the checkpoint last
+	Index uint64         `json:"index"` // at which the files end
+	Term  uint64         `json:"term"`
+	Files []aof.FileInfo `json:"files"` // oldest segment first, the checkpoint last
 }
 
-// offerFile is one of them. ID is empty where an older version makes the offer.
-type offerFile struct {
-	Name string `json:"name"`
-	Size int64  `json:"size"`
-	ID   string `json:"id,omitempty"`
-}
-
-// request is how the file is asked for, and its name among what has come: by its id too, because a leader gives space
-// back by putting another file in the place of a segment, and another leader's file of that name is another one. What
-// came of one must not go on with the other.
-func (f *offerFile) request() string {
+// request is how a file is asked for: by its id too, because a leader gives space back by putting another file in the
+// place of a segment, and another leader's file of that name is another one. What came of one must not go on with the
+// other.
+func request(f aof.FileInfo) string {
 	if f.ID == "" {
 		return f.Name
 	}
 	return f.Name + "@" + f.ID
 }
 
-// snapshots is raft.SnapshotStore. To raft, the newest snapshot is the newest checkpoint.
-type snapshots struct {
-	node     *Node
-	base     base          // where this run began
-	offering chan struct{} // held while files for another node are prepared
-}
-
-// base is a point from which raft can go on.
-type base struct {
-	index, term   uint64
-	configuration raft.Configuration
-	configIndex   uint64
-}
-
-func (b *base) meta() *raft.SnapshotMeta {
-	return &raft.SnapshotMeta{
-		Version: 1, ID: fmt.Sprint(b.index), Index: b.index, Term: b.term,
-		Configuration: b.configuration, ConfigurationIndex: b.configIndex,
-	}
-}
+// snapshots is raft.SnapshotStore. To raft, the newest snapshot is whatever has been applied.
+type snapshots struct{ node *Node }
 
 // List implements raft.SnapshotStore.
-func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
-	if err := s.prepareOffer(); err != nil {
-		return nil, err
-	}
-	b := s.base
-	if mark := s.node.checkpoint.Load(); mark > b.index {
-		newer, err := s.node.baseAt(mark)
-		if err != nil {
-			return nil, err
-		}
-		b = newer
-	}
-	if b.index == 0 {
+func (s snapshots) List() ([]*raft.SnapshotMeta, error) {
+	index := s.node.Applied()
+	if index == 0 {
 		return nil, nil
 	}
-	return []*raft.SnapshotMeta{b.meta()}, nil
+	m, err := s.metaAt(index)
+	return []*raft.SnapshotMeta{m}, err
 }
 
-// Open implements raft.SnapshotStore.
-func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	all, err := s.List()
-	if err != nil || len(all) == 0 || all[0].ID != id {
-		return nil, nil, errors.Join(fmt.Errorf("raftlog: no snapshot %s", id), err)
+// Open implements raft.SnapshotStore. Raft goes by the snapshot that it gets, which may be later than the one listed.
+func (s snapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	files, index, err := s.node.o.Log.Files(s.node.Applied)
+	if err != nil {
+		return nil, nil, fmt.Errorf("raftlog: offer: %w", err)
 	}
-	m := all[0]
-	body, err := s.node.outgoing.offer(m)
+	m, err := s.metaAt(index)
 	if err != nil {
 		return nil, nil, err
 	}
+	body, err := json.Marshal(&offer{Index: index, Term: m.Term, Files: files})
 	m.Size = int64(len(body))
-	return m, io.NopCloser(bytes.NewReader(body)), nil
+	return m, io.NopCloser(bytes.NewReader(body)), err
+}
+
+// metaAt describes the point after index, which must be applied.
+func (s snapshots) metaAt(index uint64) (*raft.SnapshotMeta, error) {
+	h, _, err := s.node.o.Log.Entry(index, nil)
+	if err != nil {
+		return nil, fmt.Errorf("raftlog: entry %d, where the state ends: %w", index, err)
+	}
+	m := &raft.SnapshotMeta{Version: 1, ID: fmt.Sprint(index), Index: index, Term: h.Term}
+	m.Configuration, m.ConfigurationIndex, _ = s.node.stable.configurationAt(index)
+	return m, nil
 }
 
 // Create implements raft.SnapshotStore: a leader sends an offer.
-func (s *snapshots) Create(
+func (s snapshots) Create(
 	_ raft.SnapshotVersion, index, _ uint64, c raft.Configuration, configIndex uint64, _ raft.Transport,
 ) (raft.SnapshotSink, error) {
 	return &sink{node: s.node, index: index, configuration: c, configIndex: configIndex}, nil
-}
-
-// prepareOffer makes sure, on a leader, that there are files to offer: the newest checkpoint, or else the one
-// that this run began with, is at the end of a sealed segment.
-func (s *snapshots) prepareOffer() error {
-	n := s.node
-	founding := n.stable.get().Founding // it will lead once another node has the files
-	if !n.running() || !n.Leading() && !founding || n.o.Checkpoint == nil {
-		return nil
-	}
-	select { // a turn: several peers may be far behind
-	case s.offering <- struct{}{}:
-		defer func() { <-s.offering }()
-	case <-n.stop:
-		return ErrStopped
-	}
-	sealed := founding
-	for end := time.Now().Add(offerWait); (founding || n.Leading()) && time.Now().Before(end); {
-		_, err := n.o.Log.Files(max(s.base.index, n.checkpoint.Load()))
-		if !isNotFound(err) {
-			return err
-		}
-		last := n.o.Log.Sealed()
-		if sealed = sealed || n.o.Log.Roll() || last == n.o.Log.LastIndex(); sealed && last > n.checkpoint.Load() {
-			n.o.Checkpoint(last)
-		}
-		if !n.pause(offerPoll) {
-			return ErrStopped
-		}
-	}
-	return errors.New("raftlog: there is no checkpoint at the end of a segment yet")
-}
-
-// Offering tells that a node fetched one of this node's files a moment ago: they should stay as they are for now. (An
-// offer alone says nothing, for raft makes one again and again to a node that is not there.)
-func (n *Node) Offering() bool { return n.outgoing.fetchedLately() }
-
-// offered tells whether a file of that name is the log's to give away.
-func offered(name string) bool {
-	return strings.HasSuffix(name, ".aof") || strings.HasPrefix(name, "checkpoint-") && strings.HasSuffix(name, ".ckp")
 }
 
 // sink receives an offer and, when it is complete, everything that it lists.
@@ -203,16 +136,24 @@ func (s *sink) Close() error {
 		return errors.New("raftlog: an offer without a sender")
 	}
 	n.o.Logger.Info("too far behind: fetching the leader's files",
-		"node", n.o.NodeID, "leader", leader.ID, "files", len(o.Files), "index", o.Index)
+		"node", n.o.NodeID, "leader", leader.ID, "has", n.Applied(), "index", o.Index)
 	n.space.storingTerm.Store(n.raft.CurrentTerm())
-	if err := n.incoming.fetch(leader, &o); err != nil {
-		return fmt.Errorf("raftlog: fetch: %w", err)
-	}
-	err := errors.Join(n.stable.syncTerm(), n.identity.join(), n.stable.configured(s.configIndex, s.configuration))
-	if err != nil {
+	if err := errors.Join(n.stable.syncTerm(), n.identity.join()); err != nil {
 		return err
 	}
-	if err := n.incoming.complete(s.body); err != nil {
+	// Nothing is committed here while raft waits for this call. So from now on no checkpoint reaches beyond the
+	// segments that are kept, and the reclaimer cannot merge one of them with one that is replaced.
+	if !n.AwaitApplied(n.raft.CommitIndex(), nil) {
+		return ErrStopped
+	}
+	list, err := n.incoming.fetch(leader, &o, n.Applied())
+	if err != nil {
+		return fmt.Errorf("raftlog: fetch: %w", err)
+	}
+	if err := n.stable.configured(s.configIndex, s.configuration); err != nil {
+		return err
+	}
+	if err := n.incoming.complete(list); err != nil {
 		return fmt.Errorf("raftlog: %w", err)
 	}
 	if n.o.Restart == nil {
@@ -221,33 +162,34 @@ func (s *sink) Close() error {
 	return n.o.Restart()
 }
 
-// FinishInstall puts files that were fetched completely in the place of the log in dir. To be called before anything in
-// dir is opened. It can be interrupted and called again. After a discard it removes the log and installs nothing.
-func FinishInstall(fsys aof.FS, dir string) (installed bool, err error) {
+// FinishInstall puts files that were fetched completely in the place of the log in dir, and returns the index at which
+// they end, for Recovery.CommittedUpTo; 0 if there were none. To be called before anything in dir is opened. It can be
+// interrupted and called again. After a discard it removes the log and installs nothing.
+func FinishInstall(fsys aof.FS, dir string) (last uint64, err error) {
 	from := filepath.Join(dir, installDir)
 	if _, err := fsys.List(from); errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+		return 0, nil
 	}
 	lock, err := fsys.Lock(dir)
 	if err != nil {
-		return false, fmt.Errorf("raftlog: install: %w", err)
+		return 0, fmt.Errorf("raftlog: install: %w", err)
 	}
 	defer lock.Close()
 	body, err := aof.ReadFile(fsys, filepath.Join(from, installList))
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, removeFiles(fsys, from, func(name string) bool { return strings.HasSuffix(name, partSuffix) })
+		return 0, removeFiles(fsys, from, func(name string) bool { return strings.HasSuffix(name, partSuffix) })
 	}
 	var o offer
 	if err == nil {
 		err = json.Unmarshal(body, &o)
 	}
 	if err != nil {
-		return false, fmt.Errorf("raftlog: install: %w", err)
+		return 0, fmt.Errorf("raftlog: install: %w", err)
 	}
 	if err := replaceLog(fsys, dir, from, &o); err != nil {
-		return false, fmt.Errorf("raftlog: install: %w", err)
+		return 0, fmt.Errorf("raftlog: install: %w", err)
 	}
-	return len(o.Files) > 0, nil
+	return o.Index, nil
 }
 
 func replaceLog(fsys aof.FS, dir, from string, o *offer) error {
@@ -259,22 +201,41 @@ func replaceLog(fsys aof.FS, dir, from string, o *offer) error {
 		return err
 	}
 	for _, f := range o.Files {
-		err := fsys.Rename(filepath.Join(from, f.request()), filepath.Join(dir, f.Name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // moved before an interruption
+		err := fsys.Rename(filepath.Join(from, request(f)), filepath.Join(dir, f.Name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node's own, or moved before an interruption
 			return err
 		}
 	}
 	if err := fsys.SyncDir(dir); err != nil {
 		return err
 	}
-	if err := removeOthers(fsys, from, &offer{}); err != nil {
-		return err
-	}
-	if err := fsys.Remove(from); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return removeDir(fsys, from)
 }
+
+// removeDir removes installDir, if it is there. The list goes first, so that it never outlives one of its files.
+func removeDir(fsys aof.FS, dir string) error {
+	err := removeList(fsys, dir)
+	if err == nil {
+		err = removeFiles(fsys, dir, anyName)
+	}
+	if err == nil {
+		err = fsys.Remove(dir)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// removeList durably makes the install in dir an incomplete one.
+func removeList(fsys aof.FS, dir string) error {
+	if err := removeFiles(fsys, dir, func(name string) bool { return name == installList }); err != nil {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}
+
+func anyName(string) bool { return true }
 
 // removeFiles removes the files of dir whose names match.
 func removeFiles(fsys aof.FS, dir string, match func(name string) bool) error {

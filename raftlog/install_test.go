@@ -66,16 +66,10 @@ func (c *testCluster) dropFront(want []string, drop func(*aof.Log, uint64) error
 	}
 	l := c.leader()
 	testkit.Eventually(c.t, "a sealed segment", func() bool {
-		return l.sealed.Load() > 0 && l.sealed.Load() == l.log.Sealed() && l.node.AwaitApplied(l.sealed.Load(), nil)
+		return l.log.LastIndex()-l.sealed.Load() <= 2 && l.node.AwaitApplied(l.sealed.Load(), nil)
 	})
 	index := l.sealed.Load()
-	if err := l.log.WriteCheckpoint(index, []byte("state")); err != nil {
-		c.t.Fatal(err)
-	}
-	if _, err := l.log.Files(index); err != nil {
-		c.t.Fatal(err)
-	}
-	l.node.Checkpointed(index)
+	testkit.Must(c.t, l.log.WriteCheckpoint(index, []byte("state")))
 	if err := drop(l.log, index); err != nil {
 		c.t.Fatal(err)
 	}
@@ -113,7 +107,7 @@ func tooFarBehind(t *testing.T, c *testCluster, drop func(*aof.Log, uint64) erro
 	away.awaitRestart()
 	away.install()
 	first := away.log.FirstIndex()
-	if first != l.log.FirstIndex() || !l.node.Offering() {
+	if first != l.log.FirstIndex() {
 		t.Fatal("begins at", first)
 	}
 	testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= l.node.Applied() })
@@ -127,48 +121,6 @@ func tooFarBehind(t *testing.T, c *testCluster, drop func(*aof.Log, uint64) erro
 	}
 	c.commit("after", len(want))
 	testkit.Eventually(t, "what comes after", func() bool { got := away.values(); return got[len(got)-1] == "after" })
-}
-
-// A leader that has not filled a segment since its start makes files for a follower that needs them.
-func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
-	onCluster(t, 3, func(t *testing.T, c *testCluster) {
-		for i, m := range c.members {
-			m.opts = func(o *Options) {
-				o.Checkpoint = func(last uint64) {
-					if m.node.AwaitApplied(last, nil) && m.log.WriteCheckpoint(last, []byte("state")) == nil {
-						m.node.Checkpointed(last)
-					}
-				}
-			}
-			m.start(i == 0)
-		}
-		want := c.write(0, 3)
-		c.agree(want)
-		first := c.members[0]
-		c.elect(first)
-		away := c.members[2]
-		away.stop()
-		want = c.dropFront(want, (*aof.Log).DropBefore)
-		first.stop()
-		first.start(false)
-		c.elect(first)
-		if _, err := first.log.Files(first.node.checkpoint.Load()); !errors.Is(err, aof.ErrNotFound) {
-			t.Fatal("there are files already:", err)
-		}
-		rolls := first.log.Stats().Rolls.Load()
-		away.start(false)
-		away.awaitRestart()
-		if now := first.log.Stats().Rolls.Load(); now > rolls+1 {
-			t.Error(now-rolls, "segments were sealed for one node")
-		}
-		away.install()
-		testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= first.node.Applied() })
-		c.commit("after", len(want))
-		testkit.Eventually(t, "what comes after", func() bool {
-			got := away.values()
-			return len(got) > 0 && got[len(got)-1] == "after"
-		})
-	})
 }
 
 // A node that was away comes back while others write: every segment that they fill brings a new checkpoint, of which
@@ -194,7 +146,6 @@ func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 			if err := l.log.WriteCheckpoint(last, []byte("state")); err != nil {
 				t.Error(err)
 			}
-			l.node.Checkpointed(last)
 		}
 		for i, m := range c.members {
 			m.opts = func(o *Options) {
@@ -258,7 +209,10 @@ func TestAnInstallThatWasOvertaken(t *testing.T) {
 		want = append(want, c.write(len(want), 50)...)
 		c.agree(want)
 		away.stop()
-		if installed, err := FinishInstall(away.fs, away.dir); installed || err != nil {
+		if left, _ := away.fs.List(filepath.Join(away.dir, installDir)); len(left) > 0 {
+			t.Error("files take space for ever:", left)
+		}
+		if installed, err := FinishInstall(away.fs, away.dir); installed != 0 || err != nil {
 			t.Error("files were put in the place of newer ones", err)
 		}
 		away.start(false)
@@ -276,7 +230,6 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 	for moved := 0; moved <= len(files); moved++ {
 		dir := t.TempDir()
 		from := filepath.Join(dir, installDir)
-		var o offer
 		write := func(path, s string) {
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
 				os.WriteFile(path, []byte(s), 0o644)); err != nil {
@@ -284,7 +237,6 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 			}
 		}
 		for i, name := range files {
-			o.Files = append(o.Files, offerFile{Name: name, Size: 3})
 			if i < moved {
 				write(filepath.Join(dir, name), "new")
 			} else {
@@ -296,9 +248,9 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 		}
 		write(filepath.Join(dir, stateName), "state")
 		write(filepath.Join(from, installList),
-			`{"files":[{"name":"`+strings.Join(files, `","size":3},{"name":"`)+`","size":3}]}`)
-		if ok, err := FinishInstall(aof.OS(), dir); !ok || err != nil {
-			t.Fatal(ok, err)
+			`{"index":12,"files":[{"name":"`+strings.Join(files, `","size":3},{"name":"`)+`","size":3}]}`)
+		if last, err := FinishInstall(aof.OS(), dir); last != 12 || err != nil {
+			t.Fatal(last, err)
 		}
 		entries, _ := os.ReadDir(dir)
 		var names []string
@@ -320,34 +272,33 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 		c.members[0].start(true)
 		c.dropFront(c.write(0, 3), rewriteFront)
 		l := c.leader()
-		files, err := l.log.Files(l.node.checkpoint.Load())
+		files, _, err := l.log.Files(l.node.Applied)
 		if err != nil || len(files) < 2 {
 			t.Fatal(files, err)
 		}
 		for _, f := range files {
-			of := offerFile{f.Name, f.Size, f.ID}
-			r, size, err := l.node.outgoing.bulk(transport.Hello{}, of.request(), 0)
+			r, size, err := l.node.outgoing.bulk(transport.Hello{}, request(f), 0)
 			if err != nil || size != f.Size {
 				t.Fatal(f, size, err)
 			}
 			_ = r.Close()
-			of.ID = strings.Repeat("0", len(of.ID))
-			if _, _, err := l.node.outgoing.bulk(transport.Hello{}, of.request(), 0); err == nil {
+			f.ID = "00000000" + f.ID[8:]
+			if _, _, err := l.node.outgoing.bulk(transport.Hello{}, request(f), 0); err == nil {
 				t.Error(f.Name, "is given away under another id")
 			}
 		}
 		dir := filepath.Join(t.TempDir(), installDir)
-		kept := offerFile{files[0].Name, files[0].Size, files[0].ID}
-		for _, name := range []string{files[0].Name, files[0].Name + "@00", kept.request(), "other"} {
+		kept := request(files[0]) + partSuffix
+		for _, name := range []string{installList, files[0].Name + "@00" + partSuffix, kept, "other"} {
 			err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), nil, 0o644))
 			if err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := removeOthers(aof.OS(), dir, &offer{Files: []offerFile{kept}}); err != nil {
+		if err := prepareFetch(aof.OS(), dir, &offer{Files: files}); err != nil {
 			t.Fatal(err)
 		}
-		if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != kept.request() {
+		if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != kept {
 			t.Error("left of other offers:", left)
 		}
 	})
@@ -357,16 +308,17 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 func TestOnlyTheLogsFilesTravel(t *testing.T) {
 	o := &Options{FS: aof.OS(), Dir: t.TempDir(), Log: new(aof.Log)}
 	sender, receiver := &outgoing{o: o, space: new(space)}, &incoming{o: o}
-	for _, name := range []string{stateName, "../x.aof", "/etc/passwd", "tokens", "checkpoint-1.tmp", ""} {
+	for _, name := range []string{
+		stateName, "../x.aof", "/etc/passwd", "tokens", "checkpoint-1.tmp", "", "00000000000000000001.aof@/../../x",
+	} {
 		if _, _, err := sender.bulk(transport.Hello{}, name, 0); err == nil {
 			t.Error(name, "was given away")
 		}
-		if err := receiver.fetch(Peer{}, &offer{Files: []offerFile{{Name: name, Size: 1}}}); err == nil {
-			t.Error(name, "was taken")
+		name, id, _ := strings.Cut(name, "@")
+		_, err := receiver.fetch(Peer{}, &offer{Files: []aof.FileInfo{{Name: name, Size: 1, ID: id}}}, 0)
+		if err == nil || !strings.Contains(err.Error(), "the offer names") {
+			t.Error(name, "was taken:", err)
 		}
-	}
-	if err := receiver.fetch(Peer{}, &offer{Files: []offerFile{{"1.aof", 1, "/../../x"}}}); err == nil {
-		t.Error("a path was taken for an id")
 	}
 }
 
@@ -375,15 +327,14 @@ func TestOnlyTheLogsFilesTravel(t *testing.T) {
 func TestFilesComeBehindTheirTerm(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
 		m := c.members[0]
-		m.opts = func(o *Options) { o.Restart = nil }
 		m.start(true)
 		c.agree(c.write(0, 3))
 		if err := m.node.stable.SetUint64([]byte(keyTerm), 99); err != nil {
 			t.Fatal(err)
 		}
 		s := sink{node: m.node, body: []byte("{}")}
-		if err := s.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
-			t.Fatal(err)
+		if err := s.Close(); err == nil {
+			t.Fatal("an offer of nothing was taken")
 		}
 		st, _, err := openStable(m.fs, m.dir, m.id)
 		if err != nil || st.get().Term != 99 {
@@ -416,10 +367,7 @@ func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
 		m.start(true)
 		want := c.write(0, 3)
 		c.agree(want)
-		first := sink{node: m.node, body: []byte("{}")}
-		if err := first.Close(); !errors.Is(err, errNotRestarted) {
-			t.Fatal(err)
-		}
+		testkit.Must(t, m.node.incoming.complete(&offer{}))
 		second := sink{node: m.node, body: []byte(`{"files":[{"name":"other"}]}`)}
 		if err := second.Close(); err == nil || !strings.Contains(err.Error(), "the offer names") {
 			t.Fatal(err)
@@ -436,10 +384,10 @@ func TestEntriesCancelAnInstallThatFailedToComplete(t *testing.T) {
 		m.start(true)
 		want := c.write(0, 3)
 		list := filepath.Join(m.node.o.Dir, installDir, installList)
-		if err := errors.Join(os.MkdirAll(list+".tmp/in the way", 0o755), os.WriteFile(list, nil, 0o644)); err != nil {
+		if err := errors.Join(os.MkdirAll(list+".tmp", 0o755), os.WriteFile(list, nil, 0o644)); err != nil {
 			t.Fatal(err)
 		}
-		if m.node.incoming.complete([]byte("{}")) == nil {
+		if m.node.incoming.complete(&offer{}) == nil {
 			t.Fatal("the list was written")
 		}
 		c.agree(append(want, c.write(3, 6)...))

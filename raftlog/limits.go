@@ -42,12 +42,9 @@ const (
 	transferDrain     = time.Second            // proposals under way are waited for
 	transferLagMax    = 1000                   // entries that a successor may lack
 	candidacyStagger  = 60 * time.Millisecond  // between candidates when a leader's process died
-	offerWait         = time.Minute            // for a checkpoint that another node needs
-	offerPoll         = 20 * time.Millisecond  //
 	fetchTries        = 20                     // faults that fetching one file survives
 	fetchPause        = time.Second            // after one
-	fetchTimeout      = 10 * time.Minute       // of one file, from where it stopped
-	offerPause        = 30 * time.Second       // for which files stay as they are after one was fetched
+	fetchTimeout      = 10 * time.Minute       // of one file; a follower without progress for so long is not waited for
 	logRepeat         = 10 * time.Second       // the same line about the same node is not repeated within
 	logLinesMax       = 1000                   // lines that are remembered for that
 	refillPauseMin    = 250 * time.Millisecond // after a damaged segment could not be refilled; it doubles

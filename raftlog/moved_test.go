@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"context"
-	"encoding/json"
 	"math"
 	"net"
 	"path/filepath"
@@ -407,18 +406,11 @@ func TestFilesComeFromBehindAProxy(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		l, follower := c.startBehindAProxy()
 		c.dropFront(c.write(0, 3), (*aof.Log).DropBefore)
-		body, err := l.node.outgoing.offer(&raft.SnapshotMeta{Index: l.node.checkpoint.Load()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var o offer
-		if err := json.Unmarshal(body, &o); err != nil {
-			t.Fatal(err)
-		}
+		files, last, err := l.log.Files(l.node.Applied)
+		testkit.Must(t, err)
 		leader, _ := follower.node.Leader()
-		if err := follower.node.incoming.fetch(leader, &o); err != nil || len(o.Files) == 0 {
-			t.Errorf("%d files: %v", len(o.Files), err)
-		}
+		_, err = follower.node.incoming.fetch(leader, &offer{Index: last, Files: files}, 0)
+		testkit.Must(t, err)
 	})
 }
 

@@ -57,10 +57,9 @@ type Node struct {
 	incoming   *incoming
 	outgoing   *outgoing
 
-	applied    atomic.Uint64
-	caughtUp   atomic.Bool
-	ticks      atomic.Int64  // of the monitor
-	checkpoint atomic.Uint64 // index of the newest checkpoint
+	applied  atomic.Uint64
+	caughtUp atomic.Bool
+	ticks    atomic.Int64 // of the monitor
 
 	started  chan struct{} // closed when raft and transport are set: some callbacks come earlier
 	stopping atomic.Bool   // stop is closed, or is being
@@ -173,9 +172,9 @@ func (n *Node) makeParts() {
 		peers:     func() []transport.PeerStatus { return n.transport.Peers() },
 	}
 	n.identity.load()
-	n.outgoing = &outgoing{o: o, space: &n.space}
+	n.outgoing = &outgoing{o: o, space: &n.space, followers: make(map[string]progress)}
 	n.incoming = &incoming{
-		o: o, stop: n.stop,
+		o: o, stop: n.stop, heard: func() time.Time { return n.raft.LastContact() },
 		pull: func(ctx context.Context, from Peer, name string, offset int64) (io.ReadCloser, int64, error) {
 			return n.transport.Pull(ctx, raft.ServerID(from.ID), from.RaftAddr, name, offset)
 		},
@@ -211,11 +210,10 @@ func contradicted(index uint64) error {
 func (n *Node) startRaft() error {
 	o, w := &n.o, n.newWiring()
 	n.transport = transport.New(w.transport)
-	b, err := n.baseAt(o.Recovery.Applied())
-	if err != nil {
+	n.applied.Store(o.Recovery.Applied())
+	if _, err := (snapshots{n}).List(); err != nil { // raft would not pass on the cause
 		return err
 	}
-	n.applied.Store(b.index)
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(o.NodeID)
 	n.timeouts.set(c, 0)
@@ -229,18 +227,17 @@ func (n *Node) startRaft() error {
 	c.NoLegacyTelemetry = true
 	c.NotifyCh = n.leadership.notify
 	c.Logger = newHclog(o.Logger)
-	return n.newRaft(c, w, b)
+	return n.newRaft(c, w)
 }
 
 // newRaft makes raft. It panics where it cannot read an entry; that is an error like any other.
-func (n *Node) newRaft(c *raft.Config, w *wiring, b base) (err error) {
+func (n *Node) newRaft(c *raft.Config, w *wiring) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("raftlog: cannot start raft: %v", p)
 		}
 	}()
-	snaps := &snapshots{node: n, base: b, offering: make(chan struct{}, 1)}
-	if n.raft, err = raft.NewRaft(c, w.fsm, w.logs, n.stable, snaps, n.transport); err != nil {
+	if n.raft, err = raft.NewRaft(c, w.fsm, w.logs, n.stable, snapshots{n}, n.transport); err != nil {
 		return fmt.Errorf("raftlog: %w", err)
 	}
 	n.timeouts.attach(n.raft)
@@ -248,24 +245,6 @@ func (n *Node) newRaft(c *raft.Config, w *wiring, b base) (err error) {
 	n.o.LeaderChanged() // raft runs already
 	return nil
 }
-
-// baseAt is the point after index, which must be applied.
-func (n *Node) baseAt(index uint64) (base, error) {
-	b := base{index: index}
-	if index == 0 {
-		return b, nil
-	}
-	h, _, err := n.o.Log.Entry(index, nil)
-	if err != nil {
-		return b, fmt.Errorf("raftlog: entry %d, where the state ends: %w", index, err)
-	}
-	b.term = h.Term
-	b.configuration, b.configIndex, _ = n.stable.configurationAt(index)
-	return b, nil
-}
-
-// Checkpointed tells the node that the program's state at index is in a file.
-func (n *Node) Checkpointed(index uint64) { n.checkpoint.Store(index) }
 
 // contiguousEntry is an entry of the log after which none is missing: segments are rewritten where much is dead, so
 // there are gaps.

@@ -53,9 +53,6 @@ type Options struct {
 	LeaderChanged func()
 	// HandingOver is called once Admit refuses for a transfer. Batches that are appended before it returns still count.
 	HandingOver func()
-	// Checkpoint makes a checkpoint at the last index of a sealed segment, once it is applied, and reports it by
-	// Checkpointed. It may block. Nil: there are only those that the program makes by itself.
-	Checkpoint func(last uint64)
 	// Restart starts the program over after the log's files were replaced (install.go); it does not return unless it
 	// fails. Nil: such an install is refused.
 	Restart func() error

@@ -1,89 +1,95 @@
 package raftlog
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
-	"path/filepath"
+	"math"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"ayder/aof"
 	"ayder/raftlog/internal/transport"
 )
 
-// outgoing is the leader's side of an install (install.go): it lists the log's files and serves them.
+// outgoing is the leader's side of catching up. It serves the files of an install (install.go), and knows which entries
+// the followers still need.
 type outgoing struct {
-	o       *Options
-	space   *space
-	fetched atomic.Pointer[time.Time] // when another node was last given a file, by the monotonic clock
+	o     *Options
+	space *space
+
+	mu        sync.Mutex
+	followers map[string]progress
 }
 
-// offer lists the files that make up the state at m and the log before it, as JSON.
-func (out *outgoing) offer(m *raft.SnapshotMeta) ([]byte, error) {
-	files, err := out.o.Log.Files(m.Index)
-	if err != nil {
-		return nil, fmt.Errorf("raftlog: offer: %w", err)
-	}
-	o := offer{Index: m.Index, Term: m.Term}
-	for _, f := range files {
-		o.Files = append(o.Files, offerFile{f.Name, f.Size, f.ID})
-	}
-	return json.Marshal(&o)
+// progress is how a follower is getting on.
+type progress struct {
+	match    uint64
+	answered bool
+	moved    time.Time // when it last advanced, was level, or came back
+	pulled   time.Time // when it last began to fetch a file
 }
 
-// offerBytes is the space that an empty node needs for this node's files and one more segment. It is 0 while such a
-// node would be sent entries instead, which take as much space as they did before.
-func (out *outgoing) offerBytes() int64 {
-	if out.o.Log.FirstIndex() <= 1 {
-		return 0
+// heartbeatOffer tells followers with a full disk what discarding their log would get them (discard.go): the space that
+// an empty node needs for this node's files and one more segment, and the index up to which they reach. bytes is 0
+// while such a node would be sent entries instead, which take as much space as they did before.
+func (n *Node) heartbeatOffer() (bytes int64, index uint64) {
+	if n.o.Log.FirstIndex() > 1 {
+		bytes = n.o.Log.CopyBytes()
 	}
-	return out.o.Log.CopyBytes()
-}
-
-func (out *outgoing) fetchedLately() bool {
-	at := out.fetched.Load()
-	return at != nil && time.Since(*at) < offerPause
+	return bytes, n.Applied()
 }
 
 // bulk serves a pull: a file of the log.
-func (out *outgoing) bulk(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
-	name, id, _ := strings.Cut(name, "@")
-	if name != filepath.Base(name) || !offered(name) {
-		return nil, 0, fmt.Errorf("no file %q", name)
-	}
-	f, err := out.o.FS.Open(filepath.Join(out.o.Dir, name), aof.ReadOnly)
+func (out *outgoing) bulk(peer transport.Hello, request string, offset int64) (io.ReadCloser, int64, error) {
+	name, id, _ := strings.Cut(request, "@")
+	f, err := out.o.Log.OpenFile(name, id)
 	if err != nil {
 		return nil, 0, err
 	}
-	size, err := f.Size()
-	if err == nil && id != "" {
-		err = mustBeFile(f, name, id)
+	out.mu.Lock()
+	if p, known := out.followers[peer.NodeID]; known || len(out.followers) < transport.PeersKept {
+		p.pulled = time.Now()
+		out.followers[peer.NodeID] = p
 	}
-	if err != nil {
-		return nil, 0, errors.Join(err, f.Close())
-	}
-	if out.space.of(peer.NodeID) == aof.NoShortage { // else it may be waiting for this log to shrink
-		now := time.Now()
-		out.fetched.Store(&now)
-	}
+	out.mu.Unlock()
 	return struct {
 		io.Reader
 		io.Closer
-	}{io.NewSectionReader(f, offset, max(size-offset, 0)), f}, size, nil
+	}{io.NewSectionReader(f, offset, max(f.Size()-offset, 0)), f}, f.Size(), nil
 }
 
-// mustBeFile refuses a file that has taken the place of the one that was offered.
-func mustBeFile(f aof.File, name, id string) error {
-	switch is, err := aof.FileID(f); {
-	case err != nil:
-		return err
-	case is != id:
-		return fmt.Errorf("%s has been replaced", name)
+// Needed is the oldest index that a follower which is catching up still needs from this node, or math.MaxUint64. The
+// program should not reclaim from there on, as far as its disk allows, or the follower would have to fetch files again.
+//
+// A follower counts while it answers and advances. One that has been fetching files also counts while it is silent,
+// because it restarts to use them. One with a full disk does not: it may be waiting for this log to shrink.
+func (n *Node) Needed() uint64 {
+	s := n.Status()
+	if s.Role != RoleLeader {
+		s.Members = nil
 	}
-	return nil
+	return n.outgoing.needed(s.Members, time.Now())
+}
+
+func (out *outgoing) needed(members []MemberStatus, now time.Time) uint64 {
+	out.mu.Lock()
+	defer out.mu.Unlock()
+	oldest, followers := uint64(math.MaxUint64), make(map[string]progress, len(members))
+	for _, m := range members {
+		p, answers := out.followers[m.ID], m.Connected && now.Sub(m.LastContact) < rpcTimeout
+		if m.Match != p.match || m.Lag == 0 || !p.answered {
+			p.match, p.moved = m.Match, now
+		}
+		p.answered = answers
+		if answers && m.Lag < transferLagMax && m.Match >= out.o.Log.FirstIndex() {
+			p.pulled = time.Time{} // its install is over
+		}
+		followers[m.ID] = p
+		advances := answers && now.Sub(p.moved) < fetchTimeout || now.Sub(p.pulled) < fetchTimeout
+		if m.ID != out.o.NodeID && advances && out.space.of(m.ID) == aof.NoShortage {
+			oldest = min(oldest, max(m.Match, 1)) // 0: it has acknowledged nothing in this term, and may need anything
+		}
+	}
+	out.followers = followers
+	return oldest
 }

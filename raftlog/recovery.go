@@ -47,6 +47,12 @@ func (r *Recovery) Frame(f record.Frame) error {
 	return r.passCommitted()
 }
 
+// CommittedUpTo tells of frames that are known to be committed, although no later frame says so.
+func (r *Recovery) CommittedUpTo(index uint64) error {
+	r.committed = max(r.committed, index)
+	return r.passCommitted()
+}
+
 // passCommitted passes on the held frames that are known to be committed.
 func (r *Recovery) passCommitted() error {
 	n := 0

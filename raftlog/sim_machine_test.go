@@ -155,7 +155,7 @@ func (l *simLife) start() error {
 		Recovery: recovery, Bootstrap: l.m == s.machines[0] && !l.m.wiped.Load(),
 		Listener: listener, Dial: l.host.Dial,
 		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m),
-		Apply: l.apply, Leading: l.leading, Fatal: l.fatal, Checkpoint: l.checkpointSealed,
+		Apply: l.apply, Leading: l.leading, Fatal: l.fatal,
 		CheckpointAt: l.checkpointSealed,
 		Restart:      l.startOver, Logger: s.logger(name), rewire: l.rewire,
 	}
@@ -206,13 +206,14 @@ func (l *simLife) sealed(last uint64) {
 	if l.m.s.seed%2 == 0 || overfull != nil {
 		live = aof.Floors(func(record.Stream) uint64 { return aof.AllDead })
 	}
-	_, err := n.o.Log.Reclaim(live, aof.ReclaimOptions{KeepBytes: 2 * simSegmentBytes, Hold: n.Offering})
+	o := aof.ReclaimOptions{KeepBytes: 2 * simSegmentBytes, Needed: n.Needed, NeededBytes: 4 * simSegmentBytes}
+	_, err := n.o.Log.Reclaim(live, o)
 	if err != nil && !l.over() {
 		l.m.s.ledger.event("%s: reclaim: %v", l.m.name, err)
 	}
 }
 
-// checkpointSealed is Options.Checkpoint.
+// checkpointSealed makes a checkpoint at the end of a segment, once that is applied.
 func (l *simLife) checkpointSealed(last uint64) {
 	if n := l.node.Load(); n != nil && n.AwaitApplied(last, l.dead) {
 		l.checkpoint(n, last)
@@ -231,7 +232,6 @@ func (l *simLife) checkpoint(n *Node, index uint64) {
 		return
 	}
 	l.checkpointed = index
-	n.Checkpointed(index)
 }
 
 // fatal is Options.Fatal: the process ends, as the program would end it.

@@ -246,7 +246,7 @@ func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 	installed, err := FinishInstall(l.fsys, simDir)
 	if err != nil {
 		return nil, nil, err
-	} else if installed {
+	} else if installed > 0 {
 		l.m.s.note(installedLine)
 	}
 	index, err := l.state.load(l.fsys)
@@ -264,7 +264,7 @@ func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := recovery.Check(log); err != nil {
+	if err := errors.Join(recovery.CommittedUpTo(installed), recovery.Check(log)); err != nil {
 		return nil, nil, errors.Join(err, log.Close())
 	}
 	for _, first := range log.Verifiable() { // as the program's scrubber does after a start

@@ -18,7 +18,7 @@ import (
 // nothing: it falls behind, and recovers separately (discard.go).
 type space struct {
 	majority     atomic.Uint32 // the least aof.Shortage that a majority is within, while this node leads
-	leaderBytes  atomic.Int64  // offerBytes of the leader
+	leaderBytes  atomic.Int64  // see heartbeatOffer
 	leaderCommit atomic.Uint64 // in the newest heartbeat; it goes back if the others were put back to an earlier state
 	storingTerm  atomic.Uint64 // in which raft last agreed to store entries or files
 
@@ -39,7 +39,7 @@ func (s *space) observe(id raft.ServerID, level aof.Shortage) {
 	s.peers[id] = level
 }
 
-func (s *space) offered(commit uint64, bytes int64) {
+func (s *space) offered(bytes int64, commit uint64) {
 	s.leaderCommit.Store(commit)
 	s.leaderBytes.Store(bytes)
 }

@@ -31,7 +31,7 @@ func (n *Node) newWiring() *wiring {
 		MayElect: n.healing.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.handover.mayTakeOver,
 		Shortage:   func() uint64 { return uint64(o.Log.Shortage()) },
 		OnShortage: func(id raft.ServerID, level uint64) { n.space.observe(id, aof.Shortage(level)) },
-		OfferBytes: n.outgoing.offerBytes, OnOfferBytes: n.space.offered,
+		Offer:      n.heartbeatOffer, OnOffer: n.space.offered,
 		Bulk:    withUnusedGroups(o.UnusedGroups, n.refilling.withExcerpts(n.outgoing.bulk)),
 		Relayed: n.relayed,
 		Entry:   n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },

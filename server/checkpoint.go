@@ -37,13 +37,7 @@ func (st *store) sealed(last uint64) {
 		return
 	}
 	c.sealedBytes = 0
-	st.checkpointSealed(last)
-}
-
-// checkpointSealed makes a checkpoint at the end of a sealed segment or, on a single node, after it. Any goroutine may
-// call it.
-func (st *store) checkpointSealed(last uint64) {
-	if st.checkpoints.capture.Load() == nil {
+	if c.capture.Load() == nil {
 		return
 	}
 	index := st.log.Durable() // read before the shards are asked: what they encode includes all of it
@@ -51,7 +45,7 @@ func (st *store) checkpointSealed(last uint64) {
 		if !st.cluster.AwaitApplied(last, st.lifetime.Done()) {
 			return
 		}
-		index = last // so that the sealed segments and the checkpoint make a whole for a node that is far behind
+		index = last
 	}
 	st.checkpoint(index)
 }
@@ -109,11 +103,5 @@ func (st *store) writeCheckpoint(index uint64, payload []byte) {
 	}
 	newest := c.newest.Load()
 	c.older.Store(min(index, newest))
-	if index < newest {
-		return
-	}
-	c.newest.Store(index)
-	if st.cluster != nil {
-		st.cluster.Checkpointed(index)
-	}
+	c.newest.Store(max(index, newest))
 }

@@ -54,7 +54,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		Bootstrap: h.BootstrapLeader, Listener: listener, Dial: dial,
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial",
-		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Checkpoint: st.checkpointSealed, Restart: cl.o.Restart,
+		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
 		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger,
 		CheckpointAt: st.checkpoint, Incomplete: st.incomplete,

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"math"
 	"time"
 
 	"ayder/aof"
@@ -12,8 +13,8 @@ import (
 // Reclaiming disk space: the engine knows what is dead, and the log knows where it is. A goroutine runs a pass every
 // few seconds, and immediately when floors move or a topic is deleted. The log touches only what both checkpoints
 // cover. If that holds back much space, a single node makes a checkpoint, but not often, because it is work for the
-// loops. A cluster node makes checkpoints only at segment ends, since it sends them to nodes that are too far behind,
-// and it leaves its newest segments alone for nodes that lag a little.
+// loops. A cluster node makes checkpoints only at segment ends, and leaves its newest segments alone for nodes that lag
+// a little. The leader also keeps what a follower that is catching up still needs, within a budget of disk space.
 //
 // In the key-value store only current values are live. Their list is built from snapshots of the loops' trees, which
 // takes a second for ten million keys, so it is not rebuilt on every pass. A cluster node uses a list only once there
@@ -30,6 +31,7 @@ const (
 	reclaimKeysRest   = 50               // in addition, this multiple of the time that the last list took
 	reclaimKeysWait   = time.Minute      // for the loops' snapshots
 	reclaimLagging    = 2                // segments that a cluster's node keeps for nodes that lag
+	reclaimHeldShare  = 3                // the dead data that is kept for followers is at most the free space ÷ this
 )
 
 // reclaimer belongs to one goroutine. Its times are those of Clock.Every.
@@ -70,7 +72,7 @@ func (r *reclaimer) tick(now time.Time) {
 		r.passed = now
 	}
 	r.now = now
-	if r.st.passWanted.Load() != nil && !r.held() {
+	if r.st.passWanted.Load() != nil {
 		defer close(*r.st.passWanted.Swap(nil))
 		r.passed, r.checkpointed, r.keysMade = time.Time{}, time.Time{}, time.Time{} // everything is due
 	}
@@ -79,7 +81,7 @@ func (r *reclaimer) tick(now time.Time) {
 		return
 	}
 	freed := r.st.engine.Freed()
-	if (freed == r.freed && r.now.Sub(r.passed) < reclaimEvery) || r.held() {
+	if freed == r.freed && r.now.Sub(r.passed) < reclaimEvery {
 		return
 	}
 	began := time.Now()
@@ -160,9 +162,11 @@ func (r *reclaimer) keysUsable() bool {
 
 // pass has the log free what it can; waiting is how much more a newer checkpoint would free.
 func (r *reclaimer) pass() (waiting int64, err error) {
-	o := aof.ReclaimOptions{Hold: r.held, ShrinkSpares: r.st.cluster == nil}
-	if r.st.cluster != nil {
+	o := aof.ReclaimOptions{ShrinkSpares: r.st.cluster == nil}
+	if cl := r.st.cluster; cl != nil {
+		free, _ := r.st.o.FS.Space(r.st.o.Config.DataDir)
 		o.KeepBytes = reclaimLagging * r.st.o.Config.SegmentBytes
+		o.Needed, o.NeededBytes = cl.Needed, int64(min(free, math.MaxInt64)/reclaimHeldShare)
 	}
 	done, err := r.st.log.Reclaim(r.alive(r.st.engine.NeededFrom), o)
 	return done.Waiting, err
@@ -174,11 +178,6 @@ func (r *reclaimer) alive(first firstKept) aliveNow {
 		live.keys = r.keys
 	}
 	return live
-}
-
-// held reports that the files must not change, because another node is fetching them or the server is stopping.
-func (r *reclaimer) held() bool {
-	return r.st.lifetime.Err() != nil || r.st.cluster != nil && r.st.cluster.Offering()
 }
 
 // checkpoint makes one if that is allowed, not too soon, and something was written since the last one.

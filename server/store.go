@@ -62,7 +62,8 @@ func openOnce(o *Options) (*store, error) {
 		Shards: c.Loops, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
 		RocketBytesMax: c.RocketBytes, Memory: &blocks{},
 	})
-	if err := prepareDir(o); err != nil {
+	installed, err := prepareDir(o)
+	if err != nil {
 		return nil, err
 	}
 	index, payload, err := aof.LoadCheckpoint(o.FS, c.DataDir, logger)
@@ -92,7 +93,9 @@ func openOnce(o *Options) (*store, error) {
 		return nil, err
 	}
 	if c.HA != nil {
-		if err := st.cluster.recovery.Check(st.log); err != nil {
+		// Without an install's last entries, the state would still want messages that the leader has reclaimed.
+		recovery := st.cluster.recovery
+		if err := errors.Join(recovery.CommittedUpTo(installed), recovery.Check(st.log)); err != nil {
 			return nil, errors.Join(err, st.log.Close())
 		}
 	}
@@ -102,18 +105,18 @@ func openOnce(o *Options) (*store, error) {
 	return st, nil
 }
 
-// prepareDir checks what the directory was last used for. A cluster node may have started to replace its log.
-func prepareDir(o *Options) error {
+// prepareDir checks what the directory was last used for. A cluster node may have started to install the leader's
+// files: installed is the index at which they end.
+func prepareDir(o *Options) (installed uint64, err error) {
 	c := &o.Config
 	if backup.Unfinished(o.FS, c.DataDir) {
-		return fmt.Errorf("%s: a restore into it did not finish: empty it and restore again", c.DataDir)
+		return 0, fmt.Errorf("%s: a restore into it did not finish: empty it and restore again", c.DataDir)
 	}
 	if c.HA != nil {
-		installed, err := raftlog.FinishInstall(o.FS, c.DataDir)
-		if installed {
-			o.Logger.Info("the log was replaced by the leader's", "dir", c.DataDir)
+		if installed, err = raftlog.FinishInstall(o.FS, c.DataDir); installed > 0 {
+			o.Logger.Info("the leader's files are installed", "dir", c.DataDir, "index", installed)
 		}
-		return err
+		return installed, err
 	}
 	member, err := raftlog.HasState(o.FS, c.DataDir)
 	if err == nil && member {
@@ -121,7 +124,7 @@ func prepareDir(o *Options) error {
 			"%s belongs to a cluster node: its newest entries may not be committed; start it with AYDER_HA_ENABLED=1",
 			c.DataDir)
 	}
-	return err
+	return 0, err
 }
 
 // frameBytesMax is the largest frame that the HTTP front end can produce: one request's body as separate records, added

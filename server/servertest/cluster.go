@@ -92,6 +92,9 @@ func (c *Cluster) Heal() { c.net.Heal() }
 // Delay sets how long Raft's messages travel, one way. At first they take no time.
 func (c *Cluster) Delay(d time.Duration) { c.net.SetDelay(d, d) }
 
+// SentTo counts the bytes of Raft's traffic that the others have sent to a node.
+func (c *Cluster) SentTo(n *cluster.Node) int64 { return c.net.SentTo(machineOf(n.RaftAddr())) }
+
 // DialRaft connects to a node's Raft port, from a machine of the simulated network that is no node.
 func (c *Cluster) DialRaft(n *cluster.Node) net.Conn {
 	c.TB.Helper()

@@ -142,7 +142,7 @@ func TestANodeExitsAndRestartsAsTheProgramWould(t *testing.T) {
 	testkit.Must(t, c.Kill()) // or the entries would still be in the others' memory
 	c.Start(c.Nodes...)
 	c.MustAllHold("t", 0, c.ProduceCounted("t", 0, 1, 10))
-	if !strings.Contains(n.Server.Log(), "the log was replaced by the leader's") {
+	if !strings.Contains(n.Server.Log(), "the leader's files are installed") {
 		t.Error("it did not restart with the leader's files")
 	}
 }

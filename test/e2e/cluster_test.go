@@ -172,7 +172,7 @@ func TestANodeStartsOverWithTheLeadersFiles(t *testing.T) {
 	c.Crash(c.Nodes...) // or the entries would still be in the others' memory
 	c.Start(c.Nodes...)
 	c.MustAllHold("kept", 0, want)
-	c.WaitLog(away, "the log was replaced by the leader's")
+	c.WaitLog(away, "the leader's files are installed")
 	c.Stop(away)
 	mustExit(t, 0, "ok", "check", away.Options.Dir)
 }

@@ -30,7 +30,7 @@ func foundOn(t *testing.T, s *servertest.Server) (c testCluster, founder *cluste
 // withBulk returns a server whose first segments hold the topic "bulk", and are covered by two checkpoints.
 func withBulk(t *testing.T) *servertest.Server {
 	s := servertest.Start(t, servertest.Options{})
-	for range 2 {
+	for range 3 {
 		for range 6 {
 			s.Connect(t).MustProduce(t, "bulk", 0, tenant.Slab)
 		}

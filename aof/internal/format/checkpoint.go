@@ -42,15 +42,24 @@ func (c *CheckpointInfo) FileBytes() int64 { return checkpointHeaderBytes + int6
 
 // EncodeCheckpointHeader returns what precedes payload in the file.
 func EncodeCheckpointHeader(index, reach uint64, payload []byte, id LogID) []byte {
+	c := CheckpointInfo{
+		Index: index, Reach: reach, Log: id,
+		payloadBytes: uint64(len(payload)), payloadCRC: crc32.Checksum(payload, castagnoli),
+	}
+	return c.Header()
+}
+
+// Header encodes c.
+func (c *CheckpointInfo) Header() []byte {
 	b := make([]byte, checkpointHeaderBytes)
 	le := binary.LittleEndian
 	copy(b, checkpointMagic)
 	le.PutUint32(b[8:], formatVersion)
-	le.PutUint64(b[16:], index)
-	le.PutUint64(b[24:], uint64(len(payload)))
-	le.PutUint32(b[32:], crc32.Checksum(payload, castagnoli))
-	copy(b[40:], id[:])
-	le.PutUint64(b[56:], reach)
+	le.PutUint64(b[16:], c.Index)
+	le.PutUint64(b[24:], c.payloadBytes)
+	le.PutUint32(b[32:], c.payloadCRC)
+	copy(b[40:], c.Log[:])
+	le.PutUint64(b[56:], c.Reach)
 	le.PutUint32(b[12:], crc32.Checksum(b[16:], castagnoli))
 	return b
 }

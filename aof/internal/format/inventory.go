@@ -171,7 +171,7 @@ func (v *Inventory) open(fsys disk.FS, path string) (*Segment, error) {
 		return nil, err
 	}
 	b := make([]byte, min(size, disk.BlockBytes))
-	if _, err := f.ReadAt(b, 0); err != nil {
+	if n, err := f.ReadAt(b, 0); n < len(b) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	h, err := decodeSegmentHeader(b)

@@ -26,6 +26,7 @@ type machine struct {
 	dark  bool // no power: nothing answers
 	host  *Host
 	boots int
+	bytes int64 // that were sent to it
 }
 
 const (
@@ -126,4 +127,11 @@ func (n *Network) open(d direction) {
 // reachable tells whether both directions between two machines are open. Under the lock.
 func (n *Network) reachable(a, b string) bool {
 	return !n.blocked[direction{a, b}] && !n.blocked[direction{b, a}]
+}
+
+// SentTo counts the bytes that all others have sent to a machine that was booted.
+func (n *Network) SentTo(name string) int64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machines[name].bytes
 }

@@ -58,6 +58,7 @@ func (p *pipe) send(data []byte) {
 	at := p.due()
 	p.queue = append(p.queue, chunk{slices.Clone(data), at})
 	p.queued += len(data)
+	p.net.machines[p.to].bytes += int64(len(data))
 	p.wakeAt(at)
 	p.refuse()
 }

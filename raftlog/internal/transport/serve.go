@@ -215,8 +215,9 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 	if k == kindHeartbeat {
 		commit := readOptional(f)
 		c.t.observeCommit(commit)
-		if c.t.o.OnOfferBytes != nil {
-			c.t.o.OnOfferBytes(commit, int64(readOptional(f)))
+		if c.t.o.OnOffer != nil {
+			bytes := int64(readOptional(f))
+			c.t.o.OnOffer(bytes, max(commit, readOptional(f)))
 		}
 		c.t.commitKnown.Store(true)
 		if c.t.o.Leader != nil {

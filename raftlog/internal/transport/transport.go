@@ -203,8 +203,9 @@ func (t *Transport) appendEntries(
 			b = encodeAppend(b, args, t.commitToSend(args))
 			if beat && t.o.Committed != nil {
 				b = binary.LittleEndian.AppendUint64(b, t.o.Committed())
-				if t.o.OfferBytes != nil {
-					b = binary.LittleEndian.AppendUint64(b, uint64(t.o.OfferBytes()))
+				if t.o.Offer != nil {
+					bytes, index := t.o.Offer()
+					b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, uint64(bytes)), index)
 				}
 			}
 			return b

@@ -1,0 +1,251 @@
+package aof
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
+)
+
+// SpliceOptions describe another node's log, and how to get its files.
+type SpliceOptions struct {
+	Files     []FileInfo // as Log.Files lists them
+	Last      uint64     // the index at which they end
+	Committed uint64     // up to here this log is the same as the other; it must not grow meanwhile
+	Dir       string     // where the new files are collected, on the same file system
+	// Fetch brings a whole file into Dir, under a name that Owns does not know. It need not sync it.
+	Fetch func(FileInfo) (path string, err error)
+}
+
+// Splice prepares a log that continues this one with the files of another node, and fetches only those that it lacks.
+// It changes nothing in the running log. It returns the names of the new log's files: those that are in Dir must be
+// moved to the log's directory, in place of all that are not named, while the log is closed.
+//
+//	this log    ├── a ──┼── b ──┼─ c ─┤                         c is not sealed, or not committed
+//	the other   ├─ p ─┼─── q ───┼─── r ───┼─ s ─┤ checkpoint
+//	result      ├── a ──┼── b ──┼┼── r ───┼─ s ─┤ checkpoint    and the end of q, as a rewritten segment
+//
+// The own segments have everything that is alive, because what was dead in an earlier state stays dead. A fetched file
+// is verified, and given this log's id and a sidecar, so the next Open reads no more than any other. It holds committed
+// frames, so it counts as an own segment for a later call, even with the files of a third node.
+func (l *Log) Splice(o SpliceOptions) (names []string, err error) {
+	x := splicer{l: l, SpliceOptions: o}
+	if err := x.run(); err != nil {
+		return nil, fmt.Errorf("aof: %w", err)
+	}
+	return x.names, nil
+}
+
+type splicer struct {
+	SpliceOptions
+	l          *Log
+	firsts     []uint64 // of the other log's segments, and then Last + 1
+	checkpoint uint64
+	names      []string
+	next       uint64 // the first index that names do not cover
+}
+
+func (x *splicer) run() error {
+	if err := x.parse(); err != nil {
+		return err
+	}
+	if err := x.keepWhatIsHere(); err != nil {
+		return err
+	}
+	// The checkpoint comes first, because the other node keeps only its two newest.
+	if err := x.take(x.Files[len(x.Files)-1], x.adoptCheckpoint); err != nil {
+		return err
+	}
+	for i, f := range x.Files[:len(x.Files)-1] {
+		first, last := x.firsts[i], x.firsts[i+1]-1
+		if last < x.next {
+			continue
+		}
+		if err := x.take(f, func(path string) error { return x.adoptSegment(path, first, last) }); err != nil {
+			return err
+		}
+	}
+	return x.l.fs.SyncDir(x.Dir)
+}
+
+func (x *splicer) parse() error {
+	for i, f := range x.Files {
+		index, ok := format.ParseSegmentName(f.Name)
+		if i == len(x.Files)-1 {
+			x.checkpoint, ok = format.ParseCheckpointName(f.Name)
+			index = x.Last + 1
+		}
+		if !ok || i > 0 && index <= x.firsts[i-1] {
+			return fmt.Errorf("the offer names %q", f.Name)
+		}
+		x.firsts = append(x.firsts, index)
+	}
+	if len(x.firsts) < 2 || x.checkpoint > x.Last || x.checkpoint < x.firsts[0] {
+		return fmt.Errorf("the offer has no segment with its checkpoint's index, %d", x.checkpoint)
+	}
+	return nil
+}
+
+// keepWhatIsHere starts the new log with the own segments and those that an earlier call has fetched, and removes the
+// rest from Dir. The other node's segment with the checkpoint's index is always taken whole, because Raft and the
+// replay need original frames from there on.
+func (x *splicer) keepWhatIsHere() error {
+	at, _ := slices.BinarySearch(x.firsts, x.checkpoint+1)
+	oldest, limit := x.firsts[0], x.firsts[at-1]
+	x.next = oldest // the other node has dropped what came before, so it is dead
+	own, err := x.l.sealedUpTo(min(x.Committed, limit-1))
+	if err != nil {
+		return err
+	}
+	for _, s := range own {
+		if s.Last >= oldest {
+			x.add(s.First, s.Last)
+		}
+	}
+	kept := len(x.names)
+	fetched, err := format.ReadInventory(x.l.fs, x.Dir, func(error) error { return nil })
+	if err != nil {
+		return err
+	}
+	for _, s := range fetched.Segments {
+		h, _, err := format.SidecarOf(x.l.fs, x.Dir, s)
+		continues := s.First == x.next || len(x.names) == 0 && s.First < x.next
+		if err == nil && s.Log == x.l.id && continues && h.Last >= x.next && h.Last < limit {
+			x.add(s.First, h.Last)
+		}
+	}
+	all, err := x.l.fs.List(x.Dir)
+	for _, name := range all {
+		if err == nil && Owns(name) && !slices.Contains(x.names[kept:], name) {
+			err = x.l.fs.Remove(filepath.Join(x.Dir, name))
+		}
+	}
+	return err
+}
+
+// sealedUpTo lists the sealed segments that end at or before index.
+func (l *Log) sealedUpTo(index uint64) (all []format.Extent, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.segs {
+		if s == l.active || s.Last > index {
+			break
+		}
+		if !s.Named { // leaving it out would let the reclaimer merge it with one that is kept
+			return nil, fmt.Errorf("%w: %s is about to be renamed", ErrBusy, s.Path())
+		}
+		all = append(all, format.Extent{First: s.First, Last: s.Last})
+	}
+	return all, nil
+}
+
+func (x *splicer) add(first, last uint64) {
+	x.names = append(x.names, format.SegmentPath("", first), format.SidecarPath("", first))
+	x.next = last + 1
+}
+
+// take fetches a file and adopts it. Nothing is left of the fetched file, not even after an error: it is damaged, or a
+// second sync would succeed without writing anything.
+func (x *splicer) take(f FileInfo, adopt func(path string) error) error {
+	path, err := x.Fetch(f)
+	if err != nil {
+		return err
+	}
+	return errors.Join(adopt(path), x.l.files.removeIfThere(path))
+}
+
+func (x *splicer) adoptCheckpoint(path string) error {
+	c, err := format.VerifyCheckpoint(x.l.fs, path, x.checkpoint)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	c.Log = x.l.id
+	if err := x.setHeader(path, c.Header()); err != nil {
+		return err
+	}
+	x.names = append(x.names, format.CheckpointPath("", x.checkpoint))
+	return x.l.fs.Rename(path, format.CheckpointPath(x.Dir, x.checkpoint))
+}
+
+// adoptSegment gives a file its name last, so one that has a segment's name is whole and durable.
+func (x *splicer) adoptSegment(path string, first, last uint64) error {
+	to, sidecar := format.SegmentPath(x.Dir, x.next), format.SidecarPath(x.Dir, x.next)
+	path, err := x.indexSegment(path, sidecar, first, last)
+	if errors.Is(err, ErrDamaged) && last < x.checkpoint && x.l.o.Refillable {
+		// The sender may have the only copy, and no majority without this node. Open takes an empty file for a damaged
+		// segment, which is refilled with what any node can read of it (standin.go).
+		x.l.o.Logger.Warn("a fetched segment is damaged, and will be refilled", "err", err)
+		x.names, x.next = append(x.names, filepath.Base(to)), last+1
+		return disk.WriteSynced(x.l.fs, to)
+	}
+	if err != nil {
+		return err
+	}
+	x.add(x.next, last)
+	return x.l.fs.Rename(path, to)
+}
+
+// indexSegment verifies a fetched segment, makes one of this log from it that starts at x.next, and writes its sidecar.
+func (x *splicer) indexSegment(path, sidecar string, first, last uint64) (made string, err error) {
+	in, err := x.l.fs.Open(path, ReadOnly)
+	if err != nil {
+		return "", err
+	}
+	defer in.Close()
+	h, err := format.ReadSegmentHeader(in, path)
+	if err != nil {
+		return "", err
+	}
+	h.Log = x.l.id
+	s := format.NewSegment(h, path, first)
+	if s.Last = last; first < x.next {
+		return x.copyEnd(s, in, sidecar)
+	}
+	index := format.NewIndexBuilder(s)
+	if err := s.ScanAll(s.Walk(in), index.Add); err != nil {
+		return "", err
+	}
+	if err := x.setHeader(path, h.Block()); err != nil {
+		return "", err
+	}
+	return path, disk.WriteSynced(x.l.fs, sidecar, format.EncodeSidecar(index.Segment).Data)
+}
+
+// copyEnd writes the frames of s from x.next on to a rewritten segment.
+func (x *splicer) copyEnd(s *format.Segment, in File, sidecar string) (made string, err error) {
+	w := newRewriter(x.l, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", x.next)})
+	w.dir = x.Dir
+	side, err := w.writeFiles(func() error {
+		w.out.Extent.Last = s.Last
+		return s.ScanAll(s.Walk(in), func(f *format.Frame) error {
+			if f.Index < x.next {
+				return nil
+			}
+			w.frame = appendSealed(w.frame[:0], &f.Frame, w.out.Seed)
+			return w.appendFrame(&f.Header)
+		})
+	})
+	if err != nil {
+		w.discard(side)
+		return "", err
+	}
+	side.Close()
+	return w.filePath(), x.l.fs.Rename(w.sidePath(), sidecar)
+}
+
+// setHeader replaces the start of a file, and syncs all of it.
+func (x *splicer) setHeader(path string, header []byte) error {
+	f, err := x.l.fs.Open(path, Extend)
+	if err != nil {
+		return err
+	}
+	err = disk.WriteBlocks(f, header, 0)
+	if err == nil {
+		err = f.Sync()
+	}
+	disk.DropCache(f)
+	return errors.Join(err, f.Close())
+}

@@ -1,0 +1,181 @@
+package aof_test
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"ayder/aof"
+	"ayder/internal/record"
+	"ayder/internal/testkit"
+)
+
+const spliceDir = rigDir + "/incoming"
+
+// replicas are two logs with the same frames, whose segments end at different indexes.
+type replicas struct {
+	t                *testing.T
+	leader, follower *rig
+	fetched          []aof.FileInfo
+	change           func(f aof.FileInfo, b []byte) error // to a file on its way
+}
+
+// newReplicas gives both logs some frames, and then the leader more, of which it reclaims those of stream one.
+func newReplicas(t *testing.T, shared, missed int) *replicas {
+	x := &replicas{t: t, leader: newRig(t, small), follower: newRig(t, small, func(o *aof.Options) {
+		o.SegmentBytes += 2 * aof.BlockBytes
+	})}
+	putMixed(x.follower, shared)
+	putMixed(x.leader, shared+missed)
+	x.leader.cover()
+	x.leader.reclaim(floors{one: x.leader.next[one] - 2}.live())
+	putMixed(x.leader, 3)
+	return x
+}
+
+func putMixed(r *rig, frames int) {
+	for i := range frames {
+		r.add(0, []record.Stream{one, two}[i%2], 2000)
+		r.loops[0].sub.CompleteAll()
+		r.log.Step()
+	}
+	r.log.Step()
+}
+
+// splice has the follower fetch the leader's files up to an index.
+func (x *replicas) splice(upTo uint64) (names []string, err error) {
+	files, last, err := x.leader.log.Files(func() uint64 { return upTo })
+	testkit.Must(x.t, errors.Join(err, x.follower.fs.MakeDir(spliceDir)))
+	x.fetched = nil
+	return x.follower.log.Splice(aof.SpliceOptions{
+		Files: files, Last: last, Committed: x.follower.log.Durable(), Dir: spliceDir,
+		Fetch: func(f aof.FileInfo) (string, error) {
+			in, err := x.leader.log.OpenFile(f.Name, f.ID)
+			testkit.Must(x.t, err)
+			b := make([]byte, f.Size)
+			_, err = in.ReadAt(b, 0)
+			testkit.Must(x.t, errors.Join(err, in.Close()))
+			if x.change != nil {
+				if err := x.change(f, b); err != nil {
+					return "", err
+				}
+			}
+			x.fetched = append(x.fetched, f)
+			path := filepath.Join(spliceDir, f.Name+".part")
+			x.follower.fs.Put(path, b)
+			return path, nil
+		},
+	})
+}
+
+// install cuts the follower's power, moves the files into place, and checks that it has what is alive.
+func (x *replicas) install(names []string) {
+	f, l := x.follower, x.leader
+	f.crash()
+	for _, path := range f.fs.Paths() {
+		if dir, name := filepath.Split(path); dir == rigDir+"/" && aof.Owns(name) && !slices.Contains(names, name) {
+			f.fs.Delete(path)
+		}
+	}
+	for _, path := range f.fs.Paths() {
+		if filepath.Dir(path) == spliceDir {
+			testkit.Must(x.t, f.fs.Rename(path, filepath.Join(rigDir, filepath.Base(path))))
+		}
+	}
+	f.o.ReplayAfter, f.values, f.next = l.o.ReplayAfter, l.values, l.next
+	before := f.fs.Traffic()
+	f.mustOpen()
+	if read := f.fs.Traffic().Sub(before).ReadBytes; read > 2*rigSegment+int64(len(names))*aof.BlockBytes {
+		x.t.Errorf("the start has read %d bytes", read)
+	}
+	if got := f.offsets(one); !slices.Equal(got[len(got)-2:], from(f.next[one]-2, f.next[one])) {
+		x.t.Error("stream one:", got)
+	}
+	f.put(500)
+	f.settle(map[record.Stream][]uint64{two: from(0, f.next[two])})
+}
+
+// Wherever the follower's segments end among the leader's, it fetches no more than it has missed and two segments.
+func TestSplice(t *testing.T) {
+	const missed = 40
+	for shared := 0; shared < 200; shared += 6 {
+		x := newReplicas(t, shared, missed)
+		names, err := x.splice(x.leader.log.Durable())
+		testkit.Must(t, err)
+		bytes := int64(0)
+		for _, f := range x.fetched {
+			bytes += f.Size
+		}
+		if bytes > missed*2000+x.leader.o.SegmentBytes+x.follower.o.SegmentBytes {
+			t.Errorf("with %d frames of its own, the follower has fetched %d bytes", shared, bytes)
+		}
+		x.install(names)
+	}
+}
+
+// Frames that are not committed stay behind, even if they share a segment with those that are.
+func TestFilesEndWithWhatIsCommitted(t *testing.T) {
+	x := newReplicas(t, 20, 40)
+	committed, next := x.leader.log.Durable(), x.leader.next[one]
+	x.leader.put(500)
+	names, err := x.splice(committed)
+	testkit.Must(t, err)
+	x.leader.next[one] = next
+	x.install(names)
+	mustEqual(t, x.follower.log.LastIndex(), committed+1)
+}
+
+// What was fetched stays, even across a power cut.
+func TestSpliceContinues(t *testing.T) {
+	x := newReplicas(t, 40, 300)
+	broken := errors.New("broken")
+	x.change = func(aof.FileInfo, []byte) error {
+		if len(x.fetched) == 7 {
+			return broken
+		}
+		return nil
+	}
+	if _, err := x.splice(x.leader.log.Durable()); !errors.Is(err, broken) {
+		t.Fatal(err)
+	}
+	had := x.fetched[len(x.fetched)-1].Name
+	testkit.Must(t, x.follower.fs.SyncDir(spliceDir))
+	x.follower.crash()
+	x.follower.mustOpen()
+	x.change = nil
+	names, err := x.splice(x.leader.log.Durable())
+	testkit.Must(t, err)
+	if again := x.fetched[1].Name; again <= had {
+		t.Errorf("%s was fetched again", again)
+	}
+	x.install(names)
+}
+
+// A file that is damaged, or that could not be synced, never becomes part of the log.
+func TestSpliceVerifies(t *testing.T) {
+	for name, harm := range map[string]func(x *replicas, b []byte){
+		"flipped bit": func(_ *replicas, b []byte) { b[min(aof.BlockBytes+100, len(b)-1)] ^= 1 },
+		"failed sync": func(x *replicas, _ []byte) { x.follower.fs.FailSync(1) },
+	} {
+		for bad := range 4 { // the checkpoint, the segment of which only the end is needed, and whole ones
+			x := newReplicas(t, 40, 100)
+			x.change = func(_ aof.FileInfo, b []byte) error {
+				if len(x.fetched) == bad {
+					harm(x, b)
+				}
+				return nil
+			}
+			_, err := x.splice(x.leader.log.Durable())
+			isPart := func(path string) bool { return strings.HasSuffix(path, ".part") }
+			if err == nil || slices.ContainsFunc(x.follower.fs.Paths(), isPart) {
+				t.Fatalf("%s: file %d was accepted, or left to be continued: %v", name, bad, err)
+			}
+			x.change = nil
+			names, err := x.splice(x.leader.log.Durable())
+			testkit.Must(t, err)
+			x.install(names)
+		}
+	}
+}

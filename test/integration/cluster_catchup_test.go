@@ -1,0 +1,173 @@
+package integration
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/internal/testkit/tenant"
+)
+
+// A follower that has missed entries which the leader has reclaimed gets them as files. That costs what it has missed,
+// and needs no third node.
+
+const (
+	smallSegment = 4 << 20
+	fetching     = "too far behind"
+)
+
+// archive has a topic that is kept, and one whose messages are deleted soon.
+type archive struct {
+	testCluster
+	kept, busy int // messages
+}
+
+// add writes about so many segments, of which every second message is kept.
+func (a *archive) add(segments int) {
+	for range segments * smallSegment / (2 * reclaimedBytes) {
+		a.ProduceCounted("kept", a.kept, 1, reclaimedBytes)
+		a.ProduceCounted("busy", a.busy, 1, reclaimedBytes)
+		a.kept, a.busy = a.kept+1, a.busy+1
+	}
+}
+
+// expire deletes all that "busy" has, and has the nodes that run reclaim what they will.
+func (a *archive) expire(nodes ...*cluster.Node) {
+	deleteBefore(&tenant.Tenant{TB: a.t, Addr: nodes[0].Addr()}, "busy", a.busy)
+	a.add(1)
+	a.awaitOffset("kept", a.kept-1, nodes...)
+	for _, n := range nodes {
+		if r, err := a.Ask(n, "POST", "/admin/sealed/gc", []byte("{}")); err != nil || r.Status != 200 {
+			a.t.Fatal(&r, err)
+		}
+	}
+}
+
+// miss has a node that is down miss so many segments, which the others rewrite.
+func (a *archive) miss(away *cluster.Node, segments int) {
+	a.add(segments)
+	a.expire(a.Others(away)...)
+	for _, n := range a.Others(away) {
+		a.WaitLog(n, "disk space reclaimed")
+	}
+}
+
+func (a *archive) mustHaveAll(n *cluster.Node) {
+	a.t.Helper()
+	a.awaitOffset("kept", a.kept-1, n)
+	mustHaveFrom(a.t, a.Machine(n), "kept", 0, a.kept)
+	if log := n.Server.Log(); strings.Contains(log, "messages are missing") {
+		a.t.Error(log)
+	}
+}
+
+func TestCatchingUpCostsWhatWasMissed(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	const missed = 4
+	a := &archive{testCluster: startThree(t, keepingTheLeader)}
+	away := a.Follower()
+	for _, store := range []int{1, testkit.BriefOrLong(8, 40)} {
+		a.add(store)
+		a.mustHaveAll(away)
+		a.powerCut(away)
+		a.miss(away, missed)
+		a.powerCut(a.Others(away)...) // or the entries would still be in their memory
+		a.Start(a.Others(away)...)
+		disk := a.Machine(away).Disk()
+		sent, used, traffic := a.SentTo(away), disk.UsedBytes(), disk.Traffic()
+		var peak atomic.Int64
+		disk.Pace(func(int) { peak.Store(max(peak.Load(), disk.UsedBytes())) })
+		a.Start(away)
+		a.WaitLog(away, fetching)
+		a.awaitOffset("kept", a.kept-1, away)
+		const bound = (missed + 1 + 2) * smallSegment
+		if sent, extra := a.SentTo(away)-sent, peak.Load()-used; sent > bound || extra > 2*bound {
+			t.Errorf("with %d more segments, %d bytes were sent and %d more were on the disk; %+v",
+				store, sent, extra, disk.Traffic().Sub(traffic))
+		}
+		a.mustHaveAll(away)
+	}
+	a.Stop(away)
+	mustPassCheck(t, a.Machine(away))
+}
+
+// The third node is gone for good, and the leader has just started: it can commit nothing until the follower is back.
+func TestEveryWayBackWithTwoOfThree(t *testing.T) {
+	t.Parallel()
+	for name, leave := range map[string]func(a *archive, n *cluster.Node){
+		"far behind": func(a *archive, n *cluster.Node) { a.powerCut(n) },
+		"damaged": func(a *archive, n *cluster.Node) {
+			a.powerCut(n)
+			segments := filesLike(a.Machine(n), "*.aof")
+			for _, path := range segments[len(segments)-2:] {
+				flipBit(a.Machine(n), path)
+			}
+		},
+		"wiped and added again": func(a *archive, n *cluster.Node) {
+			a.wipe(n)
+			a.change("remove", n)
+			a.Begin(n)
+			a.change("add", n)
+			a.change("promote", n)
+			a.powerCut(n)
+		},
+		"with a full disk": func(a *archive, n *cluster.Node) {
+			for range 10 * smallSegment / reclaimedBytes { // far more than the leader will have
+				a.ProduceCounted("busy", a.busy, 1, reclaimedBytes)
+				a.busy++
+			}
+			a.awaitOffset("busy", a.busy-1, n)
+			a.powerCut(n)
+			a.Machine(n).Disk().SetSpace(0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "far behind" {
+				testkit.Slow(t)
+			}
+			testkit.Bulky(t)
+			t.Parallel()
+			a := &archive{testCluster: startThree(t, keepingTheLeader)}
+			a.Lead(a.Nodes[0])
+			survivor, away := a.Nodes[1], a.Nodes[2]
+			a.add(2)
+			a.mustHaveAll(away)
+			leave(a, away)
+			a.miss(away, 3)
+			a.powerCut(a.Others(away)...)
+			a.Begin(survivor, away)
+			a.ProduceCounted("kept", a.kept, 1, reclaimedBytes)
+			a.kept++
+			a.WaitLog(away, fetching)
+			a.mustHaveAll(away)
+		})
+	}
+}
+
+// The leader has the only copy of what the follower has missed, and a bit has flipped in it. That costs the messages
+// in that frame, not the majority.
+func TestAFollowerIsGivenDamagedFiles(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	a := &archive{testCluster: startThree(t, keepingTheLeader)}
+	a.Lead(a.Nodes[0])
+	survivor, away := a.Nodes[1], a.Nodes[2]
+	a.powerCut(away)
+	a.miss(away, 4)
+	a.powerCut(a.Others(away)...)
+	flipBit(a.Machine(survivor), filesLike(a.Machine(survivor), "*.aof")[0])
+	a.Begin(survivor, away)
+	a.ProduceCounted("kept", a.kept, 1, reclaimedBytes)
+	a.WaitLog(away, "a fetched segment is damaged")
+	a.kept++
+	a.Begin(a.Nodes[0])
+	for _, n := range []*cluster.Node{survivor, away} {
+		a.WaitLog(n, "has been refilled")
+		a.mustHaveAll(n)
+	}
+}
