@@ -199,3 +199,14 @@ func TestALongPollFromTheEndIsToldItsPosition(t *testing.T) {
 		f.lead()
 	}
 }
+
+// A follower that stops cannot wait for the leader's messages, so it asks again without waiting.
+func TestAStoppingFollowerEndsLongPollsInGoodOrder(t *testing.T) {
+	leader := newLeader(t, "auto", 1)
+	f := newForwarder(t, "auto", leader.addr)
+	c, r := f.dial()
+	fmt.Fprint(c, get(relayedRead+"&wait_ms=30000"))
+	leader.awaitWaiting(1)
+	go func() { _ = f.net.Drain(t.Context()) }()
+	expect(t, r, `200 "count":0`)
+}

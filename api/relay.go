@@ -13,8 +13,11 @@ import (
 	"ayder/httpparse"
 )
 
-// relayCheckEvery is how often a relay asks whether its answer is still worth waiting for.
-const relayCheckEvery = time.Second
+const (
+	relayCheckEvery = 250 * time.Millisecond // whether an answer is still worth waiting for
+	relayGrace      = time.Second            // for a node that does not lead any more to report a request's outcome
+	relayHurriedMax = 3 * time.Second        // for a long poll that was told not to wait, which older leaders ignore
+)
 
 // These two codes tell clients whether a request is safe to resend.
 var (
@@ -27,16 +30,16 @@ var (
 // runs nothing else meanwhile, so pipelined writes are stored and answered in their order.
 type relay struct {
 	call
-	to      proxy.Target
-	epoch   *broker.Epoch // in which to was the leader
-	request *proxy.Request
-	hurried bool // this node stops, so the leader was told not to wait
-	waits   bool // a long poll
-	timer   broker.Timer
-	deposed bool          // at the last check, to did not lead any more
-	room    chan struct{} // tells the goroutine that there is room for a piece of a stream, or for a write's answer
-	blocked bool          // it waits for the stream
-	counted int           // bytes of the answer in unreadResponses.making
+	to         proxy.Target
+	epoch      *broker.Epoch // in which to was the leader
+	request    *proxy.Request
+	hurried    bool // this node stops, so the leader was told not to wait
+	waits      bool // a long poll
+	timer      broker.Timer
+	replacedAt int64         // since when to is seen not to lead any more; 0: it leads
+	room       chan struct{} // tells the goroutine that there is room for a piece of a stream, or for a write's answer
+	blocked    bool          // it waits for the stream
+	counted    int           // bytes of the answer in unreadResponses.making
 }
 
 // forwards reports whether x is forwarded, rather than redirected, if it needs the leader.
@@ -71,7 +74,7 @@ func (l *loop) toLeader(x *exchange, why error) error {
 	}
 	r := &relay{call: call{x: l.keep(x)}, to: to, epoch: epoch, waits: x.args.waitMs > 0, room: make(chan struct{}, 1)}
 	waited := time.Duration(now() - x.waited.since)
-	if r.hurried = l.server.stopping.Load(); r.hurried {
+	if r.hurried = l.server.stopping.Load() || l.net.Draining(); r.hurried {
 		waited = proxy.WaitedMax
 	}
 	r.request = proxy.NewRequest(x.req, to, r.x.body, x.inflated, waited)
@@ -148,22 +151,29 @@ func (r *relay) offerRoom(l *loop) {
 	}
 }
 
-// check gives up on a node that is no longer the leader and is silent. If it is alive, it has until the next check to
-// report the request's outcome.
+// check gives up on a node that is no longer the leader and is silent, and on a long poll that holds up a stop.
 func (r *relay) check(at int64) {
 	l := r.x.conn.loop
 	silent := r.wanted == 0 // or else it has answered, and this node is the one that waits
-	replaced := silent && r.replaced(l)
-	if r.deposed && replaced || silent && r.waits && l.draining {
+	if !silent || !r.replaced(l) {
+		r.replacedAt = 0
+	} else if r.replacedAt == 0 {
+		r.replacedAt = at
+	} else if at-r.replacedAt >= int64(relayGrace) || r.x.route.is(pipelined) && l.server.broker.Status().Leader != "" {
+		r.cancel() // the answer to a plain write is small and comes at once, and its client could go on by now
+	}
+	if silent && r.waits && l.draining && (!r.hurried || at-r.x.started >= int64(relayHurriedMax)) {
 		r.cancel()
 	}
-	r.deposed = replaced
 	r.offerRoom(l)
 	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
 }
 
 // replaced reports that the node that the request was sent to is no longer the leader.
 func (r *relay) replaced(l *loop) bool {
+	if r.epoch.Err() == nil {
+		return false
+	}
 	to, _ := l.server.leaderOf(r.x.exchange)
 	return to != r.to
 }

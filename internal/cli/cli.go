@@ -61,17 +61,18 @@ func Words() (words []string) {
 type session struct {
 	ctx context.Context
 	Streams
-	client  *client
-	output  string // -o
-	json    bool   // answers are printed as they are
-	tables  bool   // a person reads them
-	quiet   bool
-	getenv  func(string) string
-	server  string
-	token   string
-	caFile  string
-	retry   time.Duration
-	command *command
+	client   *client
+	output   string // -o
+	json     bool   // answers are printed as they are
+	tables   bool   // a person reads them
+	quiet    bool
+	getenv   func(string) string
+	server   string
+	token    string
+	caFile   string
+	retry    time.Duration
+	minBatch uint64
+	command  *command
 }
 
 // Run runs a command; args starts with its first word. getenv gives the environment (AYDER_SERVER, AYDER_TOKEN,
@@ -173,6 +174,7 @@ func (s *session) setUp(flags *pflag.FlagSet) (err error) {
 	s.tables = !s.json && (s.OutTerminal || s.output == "table")
 	if s.client, err = newClient(s.server, s.token, s.caFile, s.retry, s.notice); err == nil {
 		s.client.failFast.Store(!flags.Changed("retry"))
+		s.client.minBatch = s.minBatch
 	}
 	return err
 }
@@ -218,6 +220,7 @@ func (s *session) common(f *pflag.FlagSet) {
 	f.StringVar(&s.caFile, "ca", s.env("AYDER_CA", ""), "file of certificates to trust for https [AYDER_CA]")
 	f.DurationVar(&s.retry, "retry", retryDefault,
 		"how long to retry while no server responds; reads wait for a server to start only if this is set")
+	f.Uint64Var(&s.minBatch, "min-batch-id", 0, "make reads see the write that returned this batch_id, on any node")
 	f.StringVarP(&s.output, "output", "o", "", "output format, `json|table`; "+
 		"the default depends on whether output is a terminal")
 	f.BoolVar(&s.json, "json-answer", false, "print the server's responses unchanged")

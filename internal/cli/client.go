@@ -71,6 +71,7 @@ type client struct {
 	idleTimeout time.Duration           // with a silent server
 	lag         atomic.Int64            // how long the last good answer took to begin, as a time.Duration
 	token       string
+	minBatch    uint64        // that reads must see; 0: none
 	retry       time.Duration // how long to go on trying
 	failFast    atomic.Bool   // reads give up if every server is down; cleared by the first connection
 	http        *http.Client
@@ -161,6 +162,9 @@ func (c *client) send(ctx context.Context, q call, at string, timeout time.Durat
 	}
 	req.Header.Set("Authorization", "Bearer "+c.token)
 	req.Header.Set("Ayder-Compat", "off") // under AYDER_COMPAT=c some refusals have the status 200
+	if c.minBatch > 0 {
+		req.Header.Set("Ayder-Min-Batch-Id", strconv.FormatUint(c.minBatch, 10))
+	}
 	for name, value := range q.header {
 		req.Header[name] = []string{value} // as it is spelt: a message header keeps its name
 	}

@@ -31,6 +31,23 @@ func TestDevModeSignsInByItself(t *testing.T) {
 	}
 }
 
+func TestReadsNameTheLastWrite(t *testing.T) {
+	p, s := newTab(t), server(t)
+	p.open(s.Addr, "dev", "#/topics")
+	named := p.ask(`(async () => {
+		const api = await import("/console/api.js"), send = fetch;
+		let named;
+		performance.now = () => 0;
+		window.fetch = (url, o) => { named = o.headers["Ayder-Min-Batch-Id"] ?? named; return send(url, o); };
+		const { batch_id } = await api.post("/kv/n/k", {});
+		await api.get("/kv/n/k");
+		return String(named == batch_id);
+	})()`)
+	if named != "true" {
+		t.Error("the read does not name the write's batch")
+	}
+}
+
 // Every request goes to the page's own origin, below the prefix.
 func TestUnderAPrefix(t *testing.T) {
 	p, s := newTab(t), server(t)

@@ -69,6 +69,16 @@ func TestForwardingToTheReleasedProgram(t *testing.T) {
 		r, err := c.Ask(follower, "PUT", "/kv/n/k", []byte("forwarded"))
 		return err == nil && r.Status == 200
 	})
+	client := testkit.Connect(t, follower.Addr())
+	for i := range 10 { // that leader names no batch, so the reads go to it
+		r, err := client.Do("PUT", "/kv/n/own", fmt.Append(nil, i))
+		if err != nil || r.Status != 200 {
+			continue
+		}
+		if r, err = client.Get("/kv/n/own?raw=1"); err != nil || r.Status != 503 && string(r.Body) != fmt.Sprint(i) {
+			t.Errorf("after write %d: %s, %v", i, &r, err)
+		}
+	}
 	testkit.Eventually(t, "the released client writes through the follower", func() bool {
 		client := exec.Command(released, "kv", "put", "n", "k", "v", "--server", follower.Addr(), "--token", "dev")
 		return client.Run() == nil

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
@@ -54,6 +55,20 @@ func TestAClientOfAFollowerSeesItsOwnWrites(t *testing.T) {
 			if r, err := reader.Do("GET", step.read, nil); err != nil || !bodyHas(r, step.want) {
 				t.Errorf("%s: %s\nthen %s: %s, %v", step.write, &wrote, step.read, &r, err)
 			}
+		}
+	}
+}
+
+// A node that starts from a checkpoint has applied no frame yet, but has all the batches.
+func TestABatchIsKnownAfterARestart(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	batch := s.Connect(t).MustProduce(t, "t", 0, []byte("v")).BatchID
+	testkit.Must(t, s.Stop())
+	s.Start()
+	for named, want := range map[uint64]int{batch: 0, batch + 100: 1} {
+		if out, got := clitest.Run(t, s.Addr, "", "consume", "t", "--min-batch-id", fmt.Sprint(named)); got != want {
+			t.Errorf("batch %d: exit code %d: %s", named, got, out)
 		}
 	}
 }

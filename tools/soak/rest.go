@@ -14,6 +14,7 @@ import (
 var restful = map[string]float64{
 	"ayder_http_connections":       1,
 	"ayder_long_polls_waiting":     0,
+	"ayder_requests_held":          0,
 	"ayder_streams_open":           0,
 	"ayder_queue_depth":            0,
 	"ayder_queries_running":        0,
