@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -99,7 +100,12 @@ func TestAnElectionDisconnectsNobody(t *testing.T) {
 			return err == nil && st.Leader == nil
 		})
 		p.send(req)
-		c.Heal()
+		testkit.Must(t, p.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
+		_, early := p.Read(make([]byte, 1))
+		testkit.Must(t, p.SetReadDeadline(time.Now().Add(testkit.HangGuard)))
+		if c.Heal(); !os.IsTimeout(early) {
+			return errors.New("the request was not held")
+		}
 		named := receive[*kmsg.MetadataResponse](p, req).ControllerID
 		_, err := try[*kmsg.MetadataResponse](p, req)
 		return errors.Join(err, differs("the leader", int(named), slices.Index(c.Nodes, leader)+1))
