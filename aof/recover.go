@@ -14,9 +14,9 @@ import (
 
 // recovery is the state of one Open. It follows the chain of indexes from segment to segment. Where the chain ends, it
 // searches the remaining data for a witness: evidence that acknowledged data is missing. Only if there is none does it
-// change anything but sidecars. It removes the files after the end, then zeroes the stale bytes in the last segment, and syncs both
-// before the first append. So an unacknowledged frame cannot reappear when its index is reused. After a crash in
-// between, recovery finds the same end, because nothing was appended.
+// change anything but sidecars. It removes the files after the end, then zeroes the stale bytes in the last segment,
+// and syncs both before the first append. So an unacknowledged frame cannot reappear when its index is reused. After a
+// crash in between, recovery finds the same end, because nothing was appended.
 type recovery struct {
 	l     *Log
 	files *format.Inventory

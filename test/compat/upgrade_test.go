@@ -8,6 +8,7 @@ import (
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/tenant"
 )
 
 // A cluster is upgraded node by node under load, and in a long run taken back again. In every mixture each node leads
@@ -58,4 +59,50 @@ func replaceProgram(t *testing.T, c *cluster.Fixture, load *cluster.Load, n *clu
 	c.Crash(leader)
 	load.More(20)
 	c.Start(leader)
+}
+
+// During an upgrade, a node that is too far behind takes the files of a leader of another version, newer or older.
+func TestFilesTravelBetweenVersions(t *testing.T) {
+	testkit.Slow(t)
+	for _, r := range proc.Releases {
+		r.Binary(t)
+	}
+	newer := proc.Binary(t)
+	t.Parallel()
+	for _, r := range proc.Releases {
+		older := r.Binary(t)
+		for name, bins := range map[string][2]string{"from ": {older, newer}, "to ": {newer, older}} {
+			t.Run(name+r.Version, func(t *testing.T) {
+				t.Parallel()
+				catchUpAcrossVersions(t, bins[0], bins[1])
+			})
+		}
+	}
+}
+
+func catchUpAcrossVersions(t *testing.T, leaders, follower string) {
+	c := cluster.Run(t, 3, proc.Options{Bin: leaders, Args: []string{cluster.IgnorePriorities}})
+	away := c.Follower()
+	var want [][]byte
+	write := func(rounds int) { // five of them fill a segment
+		for range rounds {
+			want = append(want, c.ProduceCounted("kept", len(want), 1, 50)...)
+			c.Produce("bulk", 0, tenant.Slab)
+		}
+	}
+	write(7)
+	c.MustAllHold("kept", 0, want)
+	c.Crash(away)
+	write(25)
+	c.Do("DELETE", "/broker/topics/bulk", nil)
+	for _, n := range c.Others(away) {
+		c.WaitLog(n, " rewritten=") // every release says so when it has reclaimed space
+	}
+	c.Crash(c.Nodes...) // or the entries would still be in the others' memory
+	away.Options.Bin = follower
+	c.Start(c.Nodes...)
+	c.WaitLog(away, "too far behind")
+	c.Lead(away)
+	write(1)
+	c.MustAllHold("kept", 0, want)
 }

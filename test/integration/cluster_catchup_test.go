@@ -4,10 +4,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/tenant"
+	"ayder/server/servertest"
 )
 
 // A follower that has missed entries which the leader has reclaimed gets them as files. That costs what it has missed,
@@ -170,4 +172,39 @@ func TestAFollowerIsGivenDamagedFiles(t *testing.T) {
 		a.WaitLog(n, "has been refilled")
 		a.mustHaveAll(n)
 	}
+}
+
+// The leader reclaims nothing that a slow follower still needs, and all of it once that follower has caught up.
+func TestTheLeaderKeepsEntriesForASlowFollower(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	const reclaimed = "disk space reclaimed"
+	patient := []string{cluster.IgnorePriorities, "--raft-heartbeat-ms=1000", "--raft-election-ms=1000"}
+	a := &archive{testCluster: startThree(t, servertest.Options{Args: patient})}
+	leader := a.Leader()
+	quick, slow := a.Others(leader)[0], a.Others(leader)[1]
+	began, _ := a.Status(leader)
+	release := make(chan struct{})
+	a.Machine(slow).Disk().Pace(func(int) {
+		select {
+		case <-release:
+		case <-time.After(5 * time.Second): // or the node would give its disk up
+		}
+	})
+	a.add(5)
+	a.expire(leader, quick)
+	a.WaitLog(quick, reclaimed)
+	early := strings.Contains(leader.Server.Log(), reclaimed)
+	now, _ := a.Status(leader)
+	behind, _ := a.Status(slow)
+	close(release)
+	if now.Term != began.Term || behind.Last > smallSegment/reclaimedBytes {
+		t.Skip("this machine is so slow that the leader has changed, or the follower has passed the first segment")
+	}
+	if early {
+		t.Error("the leader has reclaimed what the follower needs")
+	}
+	a.mustHaveAll(slow)
+	a.WaitLog(leader, reclaimed)
 }
