@@ -33,7 +33,7 @@ type simStalls struct {
 
 // simPlaces are those that matter most to a lease. The first ones are lines of the log.
 var simPlaces = []string{
-	"leader", "leader", "no longer leader", "transferring leadership", "entering follower state", "election won",
+	"leader", "no longer leader", "transferring leadership", "entering follower state", "election won",
 	"Leading", "Voters", "MayElect", "MayTakeOver", "OnProgress", "Leader", "read",
 }
 
@@ -120,6 +120,25 @@ func stallOne(s *sim, _ *simMachine) {
 	s.machines[s.rng.IntN(len(s.machines))].stallNext(simPlaces[s.rng.IntN(len(simPlaces))], s.upTo(2*simStallMax))
 }
 
+// stallSuccessor has the next leader's goroutine that follows raft stand still as soon as it serves.
+func stallSuccessor(s *sim, _ *simMachine) {
+	for _, m := range s.machines {
+		m.stallNext("leader", s.upTo(3*simStallMax))
+	}
+	if leader := s.leader(); leader != nil {
+		handOver(s, leader)
+	}
+}
+
+// usurp has a node stand for election as if a TimeoutNow had just arrived, from whenever.
+func usurp(s *sim, _ *simMachine) {
+	m := s.machines[s.rng.IntN(len(s.machines))]
+	if n := m.node(); n != nil && n.raft.State() == raft.Follower {
+		s.ledger.event("%s stands for election", m.name)
+		s.running.Go(n.transport.InjectTimeoutNow)
+	}
+}
+
 // starve has a machine's goroutines stand still here and there for a while.
 func starve(s *sim, m *simMachine) {
 	s.ledger.event("%s is starved", m.name)
@@ -183,6 +202,8 @@ var stallFaults = faults{
 	lasting: 20 * time.Second, pauseMin: 20 * time.Millisecond, pauseMax: 420 * time.Millisecond,
 	odds: []odd{
 		{8, stallOne},
+		{2, stallSuccessor},
+		{6, usurp},
 		{2, starve},
 		{2, freeze},
 		{2, takeForDead},
