@@ -24,6 +24,18 @@ func (l *Log) Damaged() []uint64 {
 	return l.firstIndexes(func(s *segment) bool { return s.damage.Load() != nil })
 }
 
+// DamagedUpTo is the last index of the newest segment that is known to be damaged, or 0.
+func (l *Log) DamagedUpTo() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range slices.Backward(l.segs) {
+		if s.damage.Load() != nil {
+			return s.Last
+		}
+	}
+	return 0
+}
+
 func (l *Log) firstIndexes(wanted func(*segment) bool) (firsts []uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

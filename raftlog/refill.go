@@ -64,6 +64,9 @@ func (r *refilling) run() {
 			if aof.NoSpace(err) {
 				n.healing.emptyQuarantine()
 			}
+			if pause == refillPauseMin { // so that neither a start nor a follower that takes files has to replay it
+				_ = r.checkpoint() // it fails only if the node stops
+			}
 			retry, pause = time.After(pause), min(2*pause, refillPauseMax)
 		}
 		select {

@@ -125,14 +125,16 @@ func TestDamageBesideOldVersions(t *testing.T) {
 		c.withOldSegments(70)
 		m, old := c.members[0], c.members[1]
 		old.watchPulls(func(name string, _ int64) error { return errors.New("no file " + name) })
+		var checkpoints atomic.Int32
+		m.opts = func(o *Options) { o.CheckpointAt = func(uint64) { checkpoints.Add(1) } }
 		m.rot(0)
 		m.start(false)
 		old.start(false)
 		m.scrub()
 		time.Sleep(30 * time.Second)
 		c.writeMuch(70, 3)
-		if m.scrub() {
-			t.Fatal("it is refilled")
+		if m.scrub() || checkpoints.Load() != 1 {
+			t.Fatal("it is refilled, or has not made one checkpoint after the damage:", checkpoints.Load())
 		}
 		old.stop()
 		old.opts = nil
@@ -197,7 +199,7 @@ func TestAnIncompleteLogVouchesForNothingDead(t *testing.T) {
 // has it, the follower takes the leader's files as they are, so that the two can go on.
 func TestALeaderGetsPastItsDamage(t *testing.T) {
 	t.Parallel()
-	for name, third := range map[string]bool{"the third has it": true} {
+	for name, third := range map[string]bool{"the third has it": true, "the third is gone": false} {
 		t.Run(name, func(t *testing.T) {
 			onCluster(t, 3, func(t *testing.T, c *testCluster) {
 				c.startAll()
