@@ -142,18 +142,15 @@ func (r *trial) stop() error {
 	return r.cluster.each(func(node int) error { return r.cluster.nodes[node].Options.CheckData() })
 }
 
-// create makes the topic, with as many tries as it takes for a leader to be there.
+// create makes the topics, with as many tries as it takes for a leader to be there.
 func (r *trial) create() error {
-	c := newCaller(r.network.dial, r.faults)
-	defer c.close()
-	body := fmt.Appendf(nil, `{"name":%q,"partitions":%d}`, topic, partitionsAll)
-	var answer testkit.Response
-	if !testkit.Within(settleWait, func() bool {
-		var out outcome
-		answer, out = c.ask(r.cluster.nodes[0].Addr(), "POST", "/broker/topics", body)
-		return out == outcomeOK
-	}) {
-		return fmt.Errorf("the topic cannot be created for %v: %s", settleWait, &answer)
+	for _, body := range []string{
+		fmt.Sprintf(`{"name":%q,"partitions":%d}`, topic, partitionsAll),
+		fmt.Sprintf(`{"name":%q,"partitions":1,"max_bytes":%d}`, ballast, ballastKept),
+	} {
+		if err := r.cluster.insist("/broker/topics", body); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -88,7 +88,15 @@ func splits(t *testing.T, bin, seed string, args ...string) (output string, code
 func TestFiveNodesWithoutNamespaces(t *testing.T) {
 	testkit.LongOnly(t)
 	_, code := histories(t, proc.Binary(t), "-nodes", "5", "-netns=false", "-duration", "6s",
-		"-faults", "kill,pause,restart,kill-all")
+		"-faults", "kill,pause,restart,kill-all,lose")
+	if code != 0 {
+		t.Errorf("exit status %d", code)
+	}
+}
+
+func TestWaysBack(t *testing.T) {
+	testkit.LongOnly(t)
+	_, code := histories(t, proc.Binary(t), "-netns=false", "-faults", "outrun,rot,rot-tail,wipe,lose")
 	if code != 0 {
 		t.Errorf("exit status %d", code)
 	}
@@ -106,6 +114,26 @@ func TestAcknowledgingEarlyIsCaught(t *testing.T) {
 		}
 	}
 	t.Error("it was not caught")
+}
+
+// Release 0.2.0 stops for good with a healthy majority: if a leader that has just started must install its files on a
+// follower, and if two nodes find a flipped bit in old segments. Little patience is enough, since it can only help.
+func TestAReleaseThatStopsIsFoundOut(t *testing.T) {
+	testkit.LongOnly(t)
+	for faults, reason := range map[string]string{
+		"outrun,lose": "about to become leader", "rot,lose": "was damaged",
+	} {
+		t.Run(faults, func(t *testing.T) {
+			for _, seed := range []string{"1", "2", "3"} {
+				output, _ := histories(t, proc.V02.Binary(t),
+					"-netns=false", "-faults", faults, "-seed", seed, "-patience", "15s")
+				if _, after, stuck := strings.Cut(output, "NOT live"); stuck && strings.Contains(after, reason) {
+					return
+				}
+			}
+			t.Error("it was not caught")
+		})
+	}
 }
 
 // faulty builds the server with a deliberate fault in it.

@@ -44,6 +44,18 @@ const (
 	holdMax  = 4 * time.Second
 )
 
+// Of the ballast, a topic whose retention makes the nodes reclaim their logs.
+const (
+	ballast         = "ballast"
+	ballastKept     = 1 << 20          // bytes, its max_bytes
+	ballastBytes    = 512 << 10        // of a message
+	ballastMessages = 56               // at a time: seven segments of serverArgs, of which a node keeps two to four
+	ballastWait     = 10 * time.Second // for them to be written; then the plan goes on
+	reclaimWait     = 3 * time.Second  // in which retention and reclaiming usually come round
+
+	loseAfterMax = 300 * time.Millisecond // after a node has come back, so that it may be in the middle of an install
+)
+
 // slowWrites are how many writes a second slow disks take.
 var slowWrites = []int{5, 20, 100}
 

@@ -5,20 +5,24 @@
 //	histcheck -nodes 3 -duration 60s [-seed N] [-faults all] [-backend uring|evio]
 //
 // Every node is a process in a network namespace of its own (root, Linux; -netns=false disables namespaces and network
-// faults). The faults are SIGKILL, SIGSTOP, SIGTERM and slow disks, partitions in both directions and in one; plan.go
-// lists them. Clients append messages, with idempotency keys, with expected_offset (compare and set) and without, read
-// the leader and the followers, and commit a group's offsets, through all nodes, following redirects by themselves.
-// Others put, compare and set, delete and read keys, some of which expire, and watchers follow the keys' changes from
-// node to node.
+// faults). The faults are SIGKILL, SIGSTOP, SIGTERM, slow, damaged and lost disks, absences that outlast retention, and
+// partitions in both directions and in one; plan.go lists them. Clients append messages, with idempotency keys, with
+// expected_offset (compare and set) and without, read the leader and the followers, and commit a group's offsets,
+// through all nodes, following redirects by themselves. Others put, compare and set, delete and read keys, some of
+// which expire, and watchers follow the keys' changes from node to node.
+//
+// After every other fault of a process or a disk, a minority is taken away, and the rest must accept writes.
 //
 // It fails if a history is not linearizable, and then leaves a picture of it; if an acknowledged message is not on
 // every node, at its offset, with its bytes; if one occurs twice; if a follower ever showed what is not in the log; if
-// a node exited on its own or would not stop; if ayder check finds fault with a directory. The seed is printed first:
-// the same seed makes the same plan of faults and the same load, though their interleaving is up to the machine.
+// a majority accepts no write; if damage is not mended; if a node exited on its own or would not stop; if ayder check
+// finds fault with a directory. The seed is printed first: the same seed makes the same plan of faults and the same
+// load, though their interleaving is up to the machine.
 //
-// Two runs must fail, to show that the tool works. One uses a server built with -tags ackearly, which acknowledges
-// before the commit. The other uses -tags leaseblind, with one node's lease set longer than the others honour it, which
-// serves stale reads but loses nothing:
+// Some runs must fail, to show that the tool works. Release 0.2.0 stops for good under "outrun,lose" and under
+// "rot,lose". Another run uses a server built with -tags ackearly, which acknowledges before the commit. A third
+// uses -tags leaseblind, with one node's lease set longer than the others honour it, which serves stale reads but loses
+// nothing:
 //
 //	histcheck -faults split -build-flags "-tags ackearly"
 //	histcheck -faults split -build-flags "-tags leaseblind" \
@@ -43,7 +47,7 @@ func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 var run = program.Program[options]{
 	Name: "histcheck", Parse: parse, Do: check,
 	Proves: "every history is linearizable; every acknowledged message is on every node, " +
-		"at its offset, with its bytes, once",
+		"at its offset, with its bytes, once; every majority that was tried accepted writes",
 }.Run
 
 // options are one run's.
@@ -55,6 +59,7 @@ type options struct {
 	watchers  int
 	rate      int // operations a second, of all clients
 	duration  time.Duration
+	patience  time.Duration
 	seed      uint64
 	faults    map[faultKind]bool
 	netns     bool
@@ -76,8 +81,8 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.IntVar(&o.rate, "rate", 500, "operations a second that all clients together aim at")
 	f.DurationVar(&o.duration, "duration", time.Minute, "how long faults are made")
 	f.Uint64Var(&o.seed, "seed", 0, "of the plan and the load; 0: a new one")
-	wanted := f.String("faults", "all",
-		"all, none or a list of kill kill-all pause restart slow transfer split mute deaf one-way bridge")
+	wanted := f.String("faults", "all", "all, none or a list of "+names(allFaults))
+	f.DurationVar(&o.patience, "patience", settleWait, "how long a majority may neither accept a write nor progress")
 	f.BoolVar(&o.netns, "netns", true, "nodes in network namespaces; false: on loopback, without network faults")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	o.Flags(f)

@@ -4,8 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -14,33 +15,59 @@ import (
 // prints each action as it happens, because the seed does not determine which node is hit. At the end it heals
 // everything, whether broken or not.
 type nemesis struct {
-	cluster *testbed
-	began   time.Time
+	cluster  *testbed
+	began    time.Time
+	lasting  time.Duration // no fault begins later, even if the plan is behind
+	losing   bool          // faultLose is wanted
+	patience time.Duration
+	damage   damage
+
+	failed atomic.Bool // one track has, so the other ends too
+	whole  sync.Mutex  // held while the network must not be cut
 
 	mu   sync.Mutex // tracks are played side by side
 	out  io.Writer
 	made map[faultKind]int
 }
 
-// play carries out one track. Faults that cannot be made are errors of the tool.
+// play carries out one track.
 func (n *nemesis) play(steps []step) error {
 	for _, s := range steps {
-		time.Sleep(time.Until(n.began.Add(s.at)))
-		undo, err := n.inject(s)
-		if err != nil {
-			return fmt.Errorf("%s: %w", s.kind, err)
+		if time.Since(n.began) > n.lasting || n.failed.Load() {
+			break
 		}
-		time.Sleep(s.hold)
-		if err := undo(); err != nil {
-			return fmt.Errorf("taking back %s: %w", s.kind, err)
+		time.Sleep(time.Until(n.began.Add(s.at)))
+		if err := n.carryOut(s); err != nil {
+			n.failed.Store(true)
+			return fmt.Errorf("%s: %w", s.kind, err)
 		}
 	}
 	return nil
 }
 
+// carryOut makes a fault and takes it back. The loss of a minority may take the place of that, or follow it closely.
+func (n *nemesis) carryOut(s step) error {
+	undo, err := n.inject(s)
+	if err != nil {
+		return err
+	}
+	time.Sleep(s.hold)
+	random := s.random(2)
+	if !n.losing || slices.Contains(networkFaults, s.kind) || random.IntN(2) == 0 {
+		return undo()
+	}
+	if needsNode := s.kind == faultWipe || s.kind == faultSlow; needsNode || random.IntN(3) == 0 {
+		if err := undo(); err != nil {
+			return err
+		}
+		time.Sleep(between(random, 0, loseAfterMax))
+	}
+	return n.lose(random)
+}
+
 // find chooses the node that a step is about.
 func (n *nemesis) find(s step) (node int, text string) {
-	random := rand.New(rand.NewPCG(s.pick, 0))
+	random := s.random(0)
 	count := len(n.cluster.nodes)
 	leader := n.cluster.leader()
 	node = random.IntN(count)
@@ -88,7 +115,19 @@ func (n *nemesis) inject(s step) (undo func() error, err error) {
 		text = fmt.Sprintf("%s, %d writes a second", text, writes)
 		undo = func() error { return c.slow.Limit(node, 0) }
 		err = c.slow.Limit(node, writes)
+	case faultOutrun:
+		err = n.outrun(node)
+	case faultRot:
+		undo = func() error { return c.each(c.start) }
+		text, err = n.rotOld(node, s.random(3))
+	case faultRotTail:
+		text, err = n.rotTail(node, s.random(3))
+	case faultWipe:
+		undo = func() error { return n.addAgain(node) }
+		err = n.wipe(node)
 	default:
+		n.whole.Lock()
+		defer n.whole.Unlock()
 		links := s.cut(node, len(c.nodes))
 		text += " " + describe(links)
 		undo = func() error { return c.net.cut(nil) }
@@ -123,11 +162,14 @@ func describe(links []link) (text string) {
 	return text
 }
 
-// heal takes everything back that may still be there.
-func (n *nemesis) heal() error {
+// heal takes everything back that may still be there, and starts all nodes but some.
+func (n *nemesis) heal(but ...int) error {
 	c := n.cluster
 	errs := []error{c.net.cut(nil)}
 	errs = append(errs, c.each(func(node int) error {
+		if slices.Contains(but, node) {
+			return nil
+		}
 		if c.slow != nil {
 			if err := c.slow.Limit(node, 0); err != nil {
 				return err

@@ -18,6 +18,13 @@ const (
 	faultStop    faultKind = "restart"  // SIGTERM, which must end it, then started again
 	faultSlow    faultKind = "slow"     // a disk that takes few writes a second
 	faultMove    faultKind = "transfer" // leadership is given to a node by POST /ha/transfer
+	faultOutrun  faultKind = "outrun"   // SIGKILL, and the others write and reclaim so much that it needs an install
+	faultRot     faultKind = "rot"      // SIGKILL to one node or more, and a bit flips in an old segment of each
+	faultRotTail faultKind = "rot-tail" // SIGKILL, and a bit flips in what the node will replay
+	faultWipe    faultKind = "wipe"     // the node loses its directory, and is removed, added and promoted
+
+	// faultLose comes at the end of others: a minority is gone until the rest has accepted writes (liveness.go).
+	faultLose faultKind = "lose"
 
 	faultSplit  faultKind = "split"   // one node or more cut off from the rest, both ways
 	faultMute   faultKind = "mute"    // one node is not heard by the others, but hears them
@@ -30,8 +37,11 @@ const (
 var (
 	processFaults = []faultKind{
 		faultKill, faultKill, faultPause, faultPause, faultStop, faultSlow, faultMove, faultKillAll,
+		faultOutrun, faultOutrun, faultRot, faultRotTail, faultWipe,
 	}
 	networkFaults = []faultKind{faultSplit, faultSplit, faultMute, faultDeaf, faultOneWay, faultBridge}
+
+	allFaults = slices.Concat(processFaults, networkFaults, []faultKind{faultLose})
 )
 
 // target says which node a fault is about.
@@ -52,6 +62,9 @@ type step struct {
 	target target
 	pick   uint64 // decides what is open when the time comes: which follower, which others
 }
+
+// random makes the choices of a step. stream distinguishes those that have nothing to do with each other.
+func (s step) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(s.pick, stream)) }
 
 // newTrack plans one track until the end. stream distinguishes the tracks of one seed. Without kinds there are no
 // faults.
@@ -95,20 +108,19 @@ func choose(all []faultKind, wanted map[faultKind]bool) (kinds []faultKind) {
 // parseFaults reads a list of faults, "all" or "none".
 func parseFaults(text string) (map[faultKind]bool, error) {
 	wanted := make(map[faultKind]bool)
-	known := append(append([]faultKind(nil), processFaults...), networkFaults...)
 	switch text {
 	case "none":
 		return wanted, nil
 	case "all":
-		for _, k := range known {
+		for _, k := range allFaults {
 			wanted[k] = true
 		}
 		return wanted, nil
 	}
 	for _, word := range strings.Split(text, ",") {
 		k := faultKind(strings.TrimSpace(word))
-		if !slices.Contains(known, k) {
-			return nil, fmt.Errorf("unknown fault %q: want all, none or a list of %s", k, names(known))
+		if !slices.Contains(allFaults, k) {
+			return nil, fmt.Errorf("unknown fault %q: want all, none or a list of %s", k, names(allFaults))
 		}
 		wanted[k] = true
 	}
@@ -133,7 +145,7 @@ type link struct{ from, to int }
 
 // cut returns the directions that a network fault closes, for a node and the number of nodes.
 func (s step) cut(node, count int) (links []link) {
-	random := rand.New(rand.NewPCG(s.pick, 1))
+	random := s.random(1)
 	others := without(random.Perm(count), node)
 	switch s.kind {
 	case faultMute:

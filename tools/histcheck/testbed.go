@@ -189,6 +189,19 @@ func (c *testbed) transfer(to int) (answer string) {
 	return answer
 }
 
+// insist posts to the cluster until the answer is a success, or has a status that means that it is done already.
+func (c *testbed) insist(target, body string, done ...int) (err error) {
+	client := c.NewClient(0)
+	if !testkit.Within(settleWait, func() bool {
+		r, errTry := client.Try("POST", target, []byte(body))
+		err = testkit.Succeeded(r, errTry)
+		return err == nil || slices.Contains(done, r.Status)
+	}) {
+		return fmt.Errorf("%s %s fails for %v: %w", target, body, settleWait, err)
+	}
+	return nil
+}
+
 // close ends all nodes.
 func (c *testbed) close() error { return c.each(c.kill) }
 

@@ -120,7 +120,10 @@ func (r *trial) load() error {
 func (r *trial) drive() error {
 	r.world.began = time.Now()
 	say(r.out, r.world.began, "load and faults begin at %s", r.world.began.UTC().Format("15:04:05.000"))
-	n := &nemesis{cluster: r.cluster, out: r.out, began: r.world.began, made: r.made}
+	n := &nemesis{
+		cluster: r.cluster, out: r.out, began: r.world.began, made: r.made,
+		lasting: r.duration, losing: r.options.faults[faultLose], patience: r.patience,
+	}
 	end := make(chan struct{})
 	lists := make([][]op, r.clients)
 	var clients, tracks sync.WaitGroup
@@ -144,13 +147,18 @@ func (r *trial) drive() error {
 	for i, t := range r.tracks {
 		tracks.Go(func() { errs[i] = n.play(t) })
 	}
-	time.Sleep(r.duration)
 	tracks.Wait()
+	if errors.Join(errs...) == nil {
+		time.Sleep(time.Until(n.began.Add(r.duration)))
+	}
 	close(end)
 	clients.Wait()
 	errs[len(r.tracks)] = n.heal()
 	r.history, r.kvOps = join(lists), slices.Concat(kvLists...)
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return errors.Join(n.mustWrite(), n.mustMend())
 }
 
 // watch starts the watchers.
