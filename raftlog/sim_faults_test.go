@@ -41,6 +41,7 @@ var everyFault = faults{
 		{4, healNetwork},
 		{2, pauseProcess},
 		{2, resumeAll},
+		{1, loseMinority},
 	},
 }
 

@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -148,7 +147,7 @@ func waysBack() faults {
 	f := everyFault
 	f.lasting, f.rotting = 30*time.Second, true
 	f.odds = append([]odd{
-		{13, loseMinority}, {6, outrun}, {4, ambush}, {2, overfill}, {5, rotOld}, {3, rotTail}, {1, replaceDisk},
+		{12, loseMinority}, {6, outrun}, {4, ambush}, {2, overfill}, {5, rotOld}, {3, rotTail}, {1, replaceDisk},
 	}, f.odds...)
 	f.coverage = []string{
 		survivedLine, installedLine, interruptedLine, replacedLine, quarantineLine, wholeLine, discardLine,
@@ -171,21 +170,12 @@ const (
 )
 
 func TestSimWaysBack(t *testing.T) {
-	onRequest(t)
 	t.Parallel()
 	runSims(t, 3, testkit.BriefOrLong(2, 2*simManyRuns), waysBack())
 }
 
 func TestSimWaysBackOfFive(t *testing.T) {
-	onRequest(t)
 	longSchedule(t)
 	t.Parallel()
 	runSims(t, 5, testkit.BriefOrLong(0, 5), waysBack())
-}
-
-// onRequest skips a schedule that the cluster does not survive yet, unless AYDER_SIM_RUNS asks for it.
-func onRequest(t *testing.T) {
-	if os.Getenv("AYDER_SIM_RUNS") == "" {
-		t.Skip("AYDER_SIM_RUNS=n runs it")
-	}
 }

@@ -383,7 +383,7 @@ func (m *simMachine) describe() string {
 	if n == nil {
 		return m.name + ": starting"
 	}
-	return fmt.Sprintf("%s: %v term %d leader %q, last %d durable %d commit %d applied %d",
+	return fmt.Sprintf("%s: %v term %d leader %q, last %d durable %d commit %d applied %d, damaged %v",
 		m.name, n.raft.State(), n.raft.CurrentTerm(),
-		n.raft.Leader(), log.LastIndex(), log.Durable(), n.raft.CommitIndex(), l.state.index())
+		n.raft.Leader(), log.LastIndex(), log.Durable(), n.raft.CommitIndex(), l.state.index(), log.Damaged())
 }

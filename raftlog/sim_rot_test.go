@@ -45,7 +45,15 @@ func (s *sim) unmended() []simFlip {
 }
 
 // sound reports whether all damage has been made good.
-func (s *sim) sound() bool { return len(s.unmended()) == 0 && s.forgetful() == nil }
+func (s *sim) sound() bool {
+	return len(s.unmended()) == 0 && s.forgetful() == nil && !slices.ContainsFunc(s.machines, (*simMachine).damaged)
+}
+
+// damaged reports whether a machine knows of damage, which may have come with an install.
+func (m *simMachine) damaged() bool {
+	n := m.node()
+	return n != nil && len(n.o.Log.Damaged()) > 0
+}
 
 // forgetful is the machine that lacks entries which it has acknowledged, nil for none.
 func (s *sim) forgetful() *simMachine {

@@ -214,8 +214,10 @@ func (s *sim) judge() {
 		}
 		return
 	}
-	for _, f := range s.unmended() {
-		s.ledger.reportHarm("%s has not mended %v", f.m.name, f.Flip)
+	if !s.sound() {
+		for _, m := range s.machines {
+			s.ledger.reportHarm("damage is left: %s", m.describe())
+		}
 	}
 	first := s.machines[0].node().o.Log
 	from := uint64(1)
