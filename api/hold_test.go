@@ -210,3 +210,16 @@ func TestAStoppingFollowerEndsLongPollsInGoodOrder(t *testing.T) {
 	go func() { _ = f.net.Drain(t.Context()) }()
 	expect(t, r, `200 "count":0`)
 }
+
+// A take cannot be broken off and sent again, so a leader that hands over in order to stop must not let it wait.
+func TestANodeThatIsAboutToStopForwardsTakesWithoutTheirWait(t *testing.T) {
+	var waited atomic.Value
+	f := newForwarder(t, "auto", scriptedLeader(t, func(_ http.ResponseWriter, r *http.Request) {
+		waited.Store(r.Header.Get("Ayder-Forwarded"))
+	}))
+	f.server.BeginStop()
+	f.rawNoFollow("POST", queuePath+"/take?wait_ms=30000", "")
+	if waited.Load() != fmt.Sprint(proxy.WaitedMax.Milliseconds()) {
+		t.Errorf("it has waited for %v ms", waited.Load())
+	}
+}

@@ -145,17 +145,16 @@ func TestABatchThatDoesNotCome(t *testing.T) {
 
 // The connection moves to the loop that it writes to, and must remember the write there.
 func TestAReadWaitsForAWriteThatWasAnsweredBeforeItsCommit(t *testing.T) {
-	f := newLeader(t, "auto", 4, patient, func(o *settings) { o.Loops = 3 })
+	f := newLeader(t, "auto", 1, patient, func(o *settings) { o.Loops = 3 })
 	f.manual()
-	for p := range 4 {
+	for i := range 3 { // they begin on one loop after the other
 		c, r := f.dial()
-		fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/t/produce?partition=%d&concern=async", p), "v")+
-			get(fmt.Sprint("/broker/consume/t/g/", p)))
+		fmt.Fprint(c, post(relayedWrite+"&concern=async", "v")+get("/broker/consume/t/g/0"))
 		waitFor(t, "the write to be proposed", func() bool { return f.rep.proposed() == 1 })
 		f.sync(1)
 		expect(t, r, `200 "durable":false`)
 		f.awaitHeld(1)
 		f.commit(1)
-		expect(t, r, `200 "count":1`)
+		expect(t, r, fmt.Sprint(`200 "count":`, i+1))
 	}
 }

@@ -147,30 +147,32 @@ func TestAStoppingLeaderFailsNoWaiter(t *testing.T) {
 	}
 }
 
-// The writes are pipelined, so there is always a batch that is open when the transfer begins. On a loaded machine an
-// election or a slow commit may come in between, so one transfer without a failure is enough.
+// The writes are pipelined, so a batch is often open when the transfer begins. On a loaded machine a commit may take
+// too long for it, or an election may come in between, and those may fail writes.
 func TestATransferFailsNoWrite(t *testing.T) {
 	t.Parallel()
 	c := startThree(t, slowToElect)
 	c.MustDo("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	c.Delay(5 * time.Millisecond)
-	testkit.Eventually(t, "a transfer fails no write", func() bool {
+	for range 6 {
 		old := c.Leader()
+		before, err := c.Status(old)
+		testkit.Must(t, err)
 		client := c.Machine(old).Connect(t)
 		write := client.AppendRequest(nil, "POST", "/broker/topics/t/produce", []byte("v"))
 		var stop atomic.Bool
 		var answered, failed atomic.Int32
 		var both sync.WaitGroup
-		sent := make(chan struct{}, 50)
+		sent := make(chan struct{}, 100)
 		both.Go(func() {
-			for ; !stop.Load() && client.Send(write) == nil; time.Sleep(100 * time.Microsecond) {
+			for ; !stop.Load() && client.Send(write) == nil; time.Sleep(time.Millisecond) {
 				sent <- struct{}{}
 			}
 			close(sent)
 		})
 		both.Go(func() {
 			for range sent {
-				if r, err := client.Receive("POST"); err != nil || r.Status != 200 {
+				if r, err := client.Receive("POST"); err == nil && bodyHas(r, "no_leader") {
 					failed.Add(1)
 				}
 				answered.Add(1)
@@ -180,6 +182,8 @@ func TestATransferFailsNoWrite(t *testing.T) {
 		c.Lead(c.Others(old)[0])
 		stop.Store(true)
 		both.Wait()
-		return failed.Load() == 0
-	})
+		if after, err := c.Status(c.Leader()); err == nil && after.Term == before.Term+1 && failed.Load() > 0 {
+			t.Fatalf("%d of %d writes failed", failed.Load(), answered.Load())
+		}
+	}
 }
