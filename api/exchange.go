@@ -171,6 +171,7 @@ func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 func (l *loop) refuse(x *exchange, err error) {
 	switch {
 	case err != broker.ErrNotLeader && !errors.Is(err, problem.NoLeader):
+	case x.waited.acked && err != broker.ErrNotLeader: // the batch with its acknowledgement was never proposed
 	case x.waited.acked: // the next leader would call its receipt stale
 		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 200, body: nothingTaken})
 		return

@@ -48,7 +48,7 @@ type waited struct {
 	merge    *merge       // where it stands, if it reads several partitions
 	durable  *durableWait // where it stands, if it reads a durable stream
 	finished bool         // it must not wait again
-	acked    bool         // it is a take, and has acknowledged the job before
+	acked    bool         // it is a take, and runs again only once its acknowledgement is committed
 	unproven bool         // it is a take, and this node has yet to prove that it leads
 
 	leaderOnly bool // a follower has passed it on, or was too far behind for it

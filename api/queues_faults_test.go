@@ -11,6 +11,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // The message was produced when the limit of bodies was higher. The log panics at a frame that is too large.
@@ -86,6 +87,17 @@ func TestTakeThatHasAcknowledgedIsNotSentToTheNextLeader(t *testing.T) {
 	f.depose("n2")
 	f.broker.EndTerm()
 	expect(t, r, `200 "messages":[],"count":0`)
+}
+
+func TestTakeWhoseAcknowledgementWasNotStoredSaysSo(t *testing.T) {
+	f := newClusterFixture(t, "auto")
+	m := f.takeThenHoldCommits()
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/take?ack="+m.Receipt, ""))
+	f.await(1)
+	p := f.rep.take(-1)[0]
+	p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrNotProposed) })
+	expect(t, r, "503 it was not stored")
 }
 
 func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
