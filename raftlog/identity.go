@@ -150,6 +150,19 @@ func (i *identity) saveIncarnations(s *state, peer *transport.Hello, counts bool
 	return i.stable.change(func(s *state) { maps.Copy(s.Peers, learned) })
 }
 
+// adopt takes over the incarnations that a leader knows, before an install skips to its configuration at an index. A
+// member may have been removed and added again on the way, and would be refused for ever by the one known here.
+func (i *identity) adopt(leader string, known map[string]string, configuration uint64) error {
+	if s := i.stable.get(); len(known) == 0 || configuration <= s.newestConfiguration() {
+		return nil
+	}
+	return i.stable.change(func(s *state) {
+		maps.DeleteFunc(s.Peers, func(id, _ string) bool { return id != leader })
+		maps.Copy(s.Peers, known)
+		delete(s.Peers, i.o.NodeID)
+	})
+}
+
 // mayVote refuses a vote of a node that belongs to no cluster, unless the candidate is founding one.
 func (i *identity) mayVote(candidate string) error {
 	if i.clusterID() != [16]byte{} {

@@ -37,6 +37,8 @@ type offer struct {
 	Index uint64         `json:"index"` // at which the files end
 	Term  uint64         `json:"term"`
 	Files []aof.FileInfo `json:"files"` // oldest segment first, the checkpoint last
+	// Peers are the incarnations that the leader knows, by node id (identity.adopt). An older version sends none.
+	Peers map[string]string `json:"peers,omitempty"`
 }
 
 // request is how a file is asked for: by its id too, because a leader gives space back by putting another file in the
@@ -72,7 +74,7 @@ func (s snapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	body, err := json.Marshal(&offer{Index: index, Term: m.Term, Files: files})
+	body, err := json.Marshal(&offer{Index: index, Term: m.Term, Files: files, Peers: s.node.stable.get().Peers})
 	m.Size = int64(len(body))
 	return m, io.NopCloser(bytes.NewReader(body)), err
 }
@@ -149,6 +151,9 @@ func (s *sink) Close() error {
 	list, err := n.incoming.fetch(leader, &o, n.Applied())
 	if err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
+	}
+	if err := n.identity.adopt(leader.ID, o.Peers, s.configIndex); err != nil {
+		return err
 	}
 	if err := n.stable.configured(s.configIndex, s.configuration); err != nil {
 		return err

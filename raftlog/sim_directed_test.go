@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/testkit"
 )
 
 // Schedules that are written out, for what random ones found once and might take long to find again.
@@ -15,9 +17,14 @@ import (
 // direct runs a schedule on a fresh cluster of three with clients, then heals it and judges as always.
 func direct(t *testing.T, schedule func(s *sim, leader *simMachine)) {
 	t.Helper()
+	directOf(t, 3, schedule)
+}
+
+func directOf(t *testing.T, nodes int, schedule func(s *sim, leader *simMachine)) {
+	t.Helper()
 	var r simResult
 	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1, 3, unsafeOptions{})
+		s := newSim(t, 1, nodes, unsafeOptions{})
 		for _, m := range s.machines {
 			m.boot()
 		}
@@ -232,5 +239,33 @@ func TestSimPromotedBeforeItHasStoredAnything(t *testing.T) {
 		if promotion := n.Promote(ctx, m.name); err != nil || !errors.Is(promotion, ErrNotCurrent) {
 			s.ledger.reportHarm("added: %v; promoted: %v", err, promotion)
 		}
+	})
+}
+
+// A node is away while another's disk is replaced, and an install takes it past the removal. When it leads, it must not
+// take the new disk for one that was emptied behind the cluster's back.
+func TestSimAnInstallSkipsAReplacement(t *testing.T) {
+	longSchedule(t)
+	t.Parallel()
+	directOf(t, 5, func(s *sim, _ *simMachine) {
+		away, replaced := s.machines[0], s.machines[4]
+		s.rotting.Store(true)
+		time.Sleep(time.Second)
+		away.powerOff()
+		replaceDisk(s, replaced)
+		testkit.Within(simLive, func() bool { return s.forgetful() == nil })
+		replaced.gone.Store(true)
+		replaced.powerOff()
+		away.gone.Store(true)
+		outrun(s, away)
+		time.Sleep(2 * time.Second) // in which the removal is reclaimed, too
+		blackout(s, nil)            // so that it is in nobody's cache
+		away.gone.Store(false)
+		away.boot()
+		s.awaitLeading(away)
+		if s.logged(replacedLine) == 0 || s.logged(installedLine) == 0 {
+			s.ledger.reportHarm("no disk was replaced, or nothing was installed")
+		}
+		replaced.gone.Store(false)
 	})
 }
