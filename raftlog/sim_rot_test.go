@@ -77,18 +77,16 @@ func (m *simMachine) logEnd() logEnd {
 // elsewhere is an index up to which a machine other than those has the committed frames.
 func (s *sim) elsewhere(than ...*simMachine) (index uint64) {
 	for _, m := range s.machines {
-		if !slices.Contains(than, m) && !m.gone.Load() {
+		if !slices.Contains(than, m) {
 			index = max(index, m.settled())
 		}
 	}
 	return index
 }
 
-// hasCopies reports whether every damaged frame has a good copy on a machine that is neither gone nor m.
+// hasCopies reports whether every frame that is damaged on another machine has a good copy elsewhere than on m.
 func (s *sim) hasCopies(m *simMachine) bool {
-	return !slices.ContainsFunc(s.unmended(), func(f simFlip) bool {
-		return !f.m.gone.Load() && f.m != m && f.Last > s.elsewhere(f.m, m)
-	})
+	return !slices.ContainsFunc(s.unmended(), func(f simFlip) bool { return f.m != m && f.Last > s.elsewhere(f.m, m) })
 }
 
 // founded reports whether every machine has heard from a leader. One that has not gives no vote: it cannot tell that
