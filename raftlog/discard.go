@@ -73,12 +73,16 @@ func (n *Node) restartIfDeposed() {
 	n.fatal(n.o.Restart())
 }
 
-// restartToVote ends a follower that has lost its leader while raft's goroutine waits for disk space. It could never
-// vote, and the others may need that vote to elect the leader which would free its disk.
-func (n *Node) restartToVote(started time.Time) {
-	silence := min(time.Since(started), time.Since(n.raft.LastContact()))
-	if n.o.Restart == nil || silence < n.o.Heartbeat+leaderlessRestart || n.raft.State() == raft.Leader ||
-		!n.thread.AwaitsRoom() || !n.o.Log.Full() || n.failed.Load() {
+// leaderlessFollower restarts a follower that has lost its leader while raft's goroutine waits for disk space. It could
+// never vote, and the others may need that vote to elect the leader which would free its disk.
+type leaderlessFollower struct{ heard, since time.Time }
+
+func (f *leaderlessFollower) check(n *Node) {
+	if heard := n.raft.LastContact(); f.since.IsZero() || !heard.Equal(f.heard) {
+		*f = leaderlessFollower{heard, n.awake()}
+	}
+	if n.o.Restart == nil || n.awake().Sub(f.since) < n.o.Heartbeat+leaderlessRestart ||
+		n.raft.State() == raft.Leader || !n.thread.AwaitsRoom() || !n.o.Log.Full() || n.failed.Load() {
 		return
 	}
 	n.o.Logger.Warn("the disk is full and no leader is heard: restarting to take part in elections", "node", n.o.NodeID)

@@ -135,6 +135,20 @@ func TestAStarvedFollowerWithoutALeaderRestarts(t *testing.T) {
 	})
 }
 
+// A node that stood still could hear no leader meanwhile. The monitor stands still here, where it wakes a loop.
+func TestAStarvedFollowerThatWasPausedDoesNotRestart(t *testing.T) {
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		s := c.startStarvedWith(time.Second)
+		s.heartbeat(1, 0)
+		resumed := make(chan struct{})
+		s.node.NewProposer(func() { time.Sleep(2 * leaderlessRestart); close(resumed) }).refused.Store(true)
+		<-resumed
+		if time.Sleep(time.Second); s.node.failed.Load() {
+			t.Error("the node has restarted")
+		}
+	})
+}
+
 // The leader repeats the request of which a part was stored, before the program has started over.
 func TestDiscardWhileEntriesArrive(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {

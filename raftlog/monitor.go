@@ -17,7 +17,7 @@ func (n *Node) monitor() {
 	var disk diskWatch
 	var full fullDisk
 	var stuck stuckFollower
-	started := time.Now()
+	var leaderless leaderlessFollower
 	for i := 0; ; i++ {
 		asleep := time.Now()
 		select {
@@ -40,7 +40,7 @@ func (n *Node) monitor() {
 		full.check(n)
 		stuck.check(n)
 		n.restartIfDeposed()
-		n.restartToVote(started)
+		leaderless.check(n)
 		if i%priorityTicks == 0 {
 			better.check(n)
 			n.members.correctAddress()
