@@ -12,11 +12,11 @@ import (
 
 // A node that has heard from a leader helps no other node to serve within its heartbeat timeout: either it does not
 // vote, or the winner waits (transport/promises.go). The leader's lease relies on that: for the length of the lease
-// after a request was sent, no other node commits a write, so a read needs no round trip.
+// after a request was sent, no other node accepts a write, so a read needs no round trip.
 //
-// Each node's own configuration keeps its lease within its heartbeat timeout. But the lease is the
-// leader's setting and the heartbeat timeout is each follower's, and an operator may set them differently. A lease
-// longer than the followers' heartbeat timeouts would let a partitioned leader serve stale reads.
+// Each node's own configuration keeps its lease within its heartbeat timeout. But the lease is the leader's setting and
+// the heartbeat timeout is each follower's, and an operator may set them differently. A lease longer than the
+// followers' heartbeat timeouts would let a partitioned leader serve stale reads.
 //
 // So every node reports its timeout in its hello. For a node with a shorter timeout, the leader scales its lease down
 // in proportion. It does not rely at all on a node that reports none (an older version); if such nodes are needed for a

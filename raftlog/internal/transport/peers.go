@@ -65,7 +65,7 @@ func (t *Transport) Elsewhere(h *Hello, lately time.Duration) bool {
 	defer b.mu.Unlock()
 	r := b.peers[h.NodeID]
 	return r != nil && r.open > 0 && r.hello.RaftAddr != h.RaftAddr &&
-		time.Since(b.epoch)-time.Duration(r.contact.Load()) < lately
+		b.now()-time.Duration(r.contact.Load()) < lately
 }
 
 // add adds a record, in place of one that is not connected if there are too many. Under mu.
@@ -101,8 +101,15 @@ func (b *peerTable) disconnected(r *peerRecord, gone *atomic.Bool) {
 	r.open--
 }
 
-// touch notes that the peer was heard of now.
-func (r *peerRecord) touch() { r.contact.Store(int64(time.Since(r.table.epoch))) }
+// now is the time since the epoch.
+func (b *peerTable) now() time.Duration { return time.Since(b.epoch) }
+
+// touch notes that the peer was heard of now, and returns that time.
+func (r *peerRecord) touch() time.Duration {
+	now := r.table.now()
+	r.contact.Store(int64(now))
+	return now
+}
 
 // Peers lists the nodes that this one has met, by id.
 func (t *Transport) Peers() []PeerStatus {

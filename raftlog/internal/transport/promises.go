@@ -20,7 +20,7 @@ import (
 //
 // Times count from the peer table's epoch.
 type promises struct {
-	own      atomic.Int64  // when this node's end
+	own      atomic.Int64  // when this node's promises end
 	voters   atomic.Int64  // when those of the nodes that have voted for it end
 	released atomic.Uint64 // a term whose leader has given up its lease, after waiting out all earlier ones
 }
@@ -34,29 +34,29 @@ func promiseTo(leader Times, heartbeat time.Duration) time.Duration {
 	return d + d/driftShare
 }
 
-// extend moves end to d from now, unless it is later already.
-func (t *Transport) extend(end *atomic.Int64, d time.Duration) {
-	to := int64(time.Since(t.peerTable.epoch) + d)
-	for old := end.Load(); to > old && !end.CompareAndSwap(old, to); {
+// extend moves end to a time, unless it is later already.
+func extend(end *atomic.Int64, to time.Duration) {
+	for old := end.Load(); int64(to) > old && !end.CompareAndSwap(old, int64(to)); {
 		old = end.Load()
 	}
 }
 
 // left is the time until end.
 func (t *Transport) left(end *atomic.Int64) time.Duration {
-	return max(time.Duration(end.Load())-time.Since(t.peerTable.epoch), 0)
+	return max(time.Duration(end.Load())-t.peerTable.now(), 0)
 }
 
 // noteVote reads the rest of a vote for this node. A voter that does not say what it has promised may just have
 // promised all that it can.
 func (t *Transport) noteVote(id raft.ServerID, rest *codec.Reader) {
+	now := t.peerTable.now()
 	if rest.Len() >= 8 {
-		t.extend(&t.promises.voters, time.Duration(rest.Uint64()))
+		extend(&t.promises.voters, now+time.Duration(rest.Uint64()))
 		return
 	}
 	for _, p := range t.Peers() {
 		if p.ID == id {
-			t.extend(&t.promises.voters, promiseTo(Times{}, p.Hello.Times.HeartbeatTimeout))
+			extend(&t.promises.voters, now+promiseTo(Times{}, p.Hello.Times.HeartbeatTimeout))
 		}
 	}
 }

@@ -39,6 +39,7 @@ type inbound struct {
 	name     []byte                // the peer's id
 	leads    bool                  // AppendEntries came
 	promise  time.Duration         // that each of them gets
+	heard    time.Duration         // when the last request came, since the peer table's epoch
 	deadline *time.Timer           // of the request that waits for raft
 	response chan raft.RPCResponse // of call
 
@@ -162,7 +163,7 @@ func (c *inbound) read() error {
 		if err != nil {
 			return err
 		}
-		c.record.touch()
+		c.heard = c.record.touch()
 		if err := c.handle(k, new(codec.NewReader(body))); err != nil {
 			return err
 		}
@@ -209,7 +210,7 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 		return fmt.Errorf("%w: kind %d with %d entries", errMalformed, k, len(a.Entries))
 	}
 	c.leads = true
-	c.t.extend(&c.t.promises.own, c.promise) // before raft agrees, so that no later vote can miss it
+	extend(&c.t.promises.own, c.heard+c.promise) // before raft agrees, so that no later vote can miss it
 	c.t.match.observe(a.Term)
 	c.t.observeCommit(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
