@@ -47,6 +47,7 @@ type reclaimer struct {
 type candidate struct {
 	s    *segment
 	live int64 // bytes of frames that would stay, about
+	seam bool  // it must be the first of its group (Log.atSeam)
 }
 
 // gain is what rewriting frees, in bytes.
@@ -165,7 +166,10 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool) (cs 
 		if err := r.ended(); err != nil {
 			return nil, 0, err
 		}
-		c := candidate{s, liveBytes(s, live)}
+		c := candidate{s: s, live: liveBytes(s, live)}
+		r.l.mu.Lock()
+		c.seam = r.l.atSeam(s)
+		r.l.mu.Unlock()
 		if full {
 			c.live = min(c.live, keptBytes(s, live))
 		}
@@ -245,7 +249,7 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 			end()
 			continue
 		}
-		if sum+c.live > segmentBytes-BlockBytes {
+		if c.seam || sum+c.live > segmentBytes-BlockBytes {
 			end()
 		}
 		group, sum, wasteful = append(group, c), sum+c.live, wasteful || waste

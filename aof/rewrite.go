@@ -368,13 +368,14 @@ func (w *rewriter) exchange(side *format.Sidecar) error {
 	return nil
 }
 
-// inputIsCurrent reports whether the old segments are still the log's.
+// inputIsCurrent reports whether the old segments are still the log's, and may still become one.
 func (w *rewriter) inputIsCurrent() bool {
 	l, segs := w.l, w.in
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.segs, segs[0])
-	return i >= 0 && len(l.segs)-i >= len(segs) && slices.Equal(l.segs[i:i+len(segs)], segs)
+	return i >= 0 && len(l.segs)-i >= len(segs) && slices.Equal(l.segs[i:i+len(segs)], segs) &&
+		!slices.ContainsFunc(segs[1:], l.atSeam)
 }
 
 // replaceInList puts the new segment in the place of the old ones.

@@ -14,14 +14,14 @@ import (
 type SpliceOptions struct {
 	Files     []FileInfo // as Log.Files lists them
 	Last      uint64     // the index at which they end
-	Committed uint64     // up to here this log is the same as the other; it must not grow meanwhile
+	Committed uint64     // up to here this log is the same as the other
 	Dir       string     // where the new files are collected, on the same file system
 	// Fetch brings a whole file into Dir, under a name that Owns does not know. It need not sync it.
 	Fetch func(FileInfo) (path string, err error)
 }
 
 // Splice prepares a log that continues this one with the files of another node, and fetches only those that it lacks.
-// It changes nothing in the running log. It returns the names of the new log's files: those that are in Dir must be
+// It changes no file of the running log. It returns the names of the new log's files: those that are in Dir must be
 // moved to the log's directory, in place of all that are not named, while the log is closed.
 //
 //	this log    ├── a ──┼── b ──┼─ c ─┤                         c is not sealed, or not committed
@@ -96,14 +96,8 @@ func (x *splicer) keepWhatIsHere() error {
 	at, _ := slices.BinarySearch(x.firsts, x.checkpoint+1)
 	oldest, limit := x.firsts[0], x.firsts[at-1]
 	x.next = oldest // the other node has dropped what came before, so it is dead
-	own, err := x.l.sealedUpTo(min(x.Committed, limit-1))
-	if err != nil {
+	if err := x.keepOwn(oldest, min(x.Committed, limit-1)); err != nil {
 		return err
-	}
-	for _, s := range own {
-		if s.Last >= oldest {
-			x.add(s.First, s.Last)
-		}
 	}
 	kept := len(x.names)
 	fetched, err := format.ReadInventory(x.l.fs, x.Dir, func(error) error { return nil })
@@ -126,21 +120,33 @@ func (x *splicer) keepWhatIsHere() error {
 	return err
 }
 
-// sealedUpTo lists the sealed segments that end at or before index.
-func (l *Log) sealedUpTo(index uint64) (all []format.Extent, err error) {
+// keepOwn adds the sealed segments that end between two indexes. The reclaimer goes on, and may still merge them with
+// each other: the file then has the name of the first, and the other names are ignored.
+func (x *splicer) keepOwn(from, to uint64) error {
+	l := x.l
+	l.cuts.RLock() // no rewrite is between its last look at the seams and its effect
+	defer l.cuts.RUnlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.segs {
-		if s == l.active || s.Last > index {
+		if s == l.active || !s.Named || s.Last > to {
 			break
 		}
-		if !s.Named { // leaving it out would let the reclaimer merge it with one that is kept
-			return nil, fmt.Errorf("%w: %s is about to be renamed", ErrBusy, s.Path())
+		if s.Last < from {
+			continue
 		}
-		all = append(all, format.Extent{First: s.First, Last: s.Last})
+		if len(x.names) == 0 {
+			l.seams[0] = s.First
+		}
+		x.add(s.First, s.Last)
+		l.seams[1] = x.next
 	}
-	return all, nil
+	return nil
 }
+
+// atSeam reports whether s must not be merged with the segment before it, because a splice keeps only one of the two.
+// Under l.mu.
+func (l *Log) atSeam(s *segment) bool { return slices.Contains(l.seams[:], s.First) }
 
 func (x *splicer) add(first, last uint64) {
 	x.names = append(x.names, format.SegmentPath("", first), format.SidecarPath("", first))

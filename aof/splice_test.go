@@ -179,3 +179,27 @@ func TestSpliceVerifies(t *testing.T) {
 		}
 	}
 }
+
+// The follower goes on reclaiming while it fetches. It may merge a segment that the leader has dropped with one that
+// the leader still has, and the file then has the name of the first.
+func TestSpliceWhileTheFollowerReclaims(t *testing.T) {
+	x := &replicas{t: t, leader: newRig(t, small), follower: newRig(t, small)}
+	old := record.Stream{Topic: 9}
+	for _, r := range []*rig{x.leader, x.follower} {
+		for r.log.Segments() < 2 {
+			r.add(0, old, 2000)
+			r.loops[0].sub.CompleteAll()
+			r.log.Step()
+		}
+		putMixed(r, 100)
+	}
+	putMixed(x.leader, 40)
+	x.leader.cover()
+	x.leader.reclaim(floors{old: aof.AllDead, one: x.leader.next[one] - 2}.live())
+	putMixed(x.leader, 3)
+	names, err := x.splice(x.leader.log.Durable())
+	testkit.Must(t, err)
+	x.follower.cover()
+	x.follower.reclaim(floors{old: x.follower.next[old] - 3, one: aof.AllDead}.live())
+	x.install(names)
+}

@@ -143,9 +143,7 @@ func (s *sink) Close() error {
 	if err := errors.Join(n.stable.syncTerm(), n.identity.join()); err != nil {
 		return err
 	}
-	// Nothing is committed here while raft waits for this call. So from now on no checkpoint reaches beyond the
-	// segments that are kept, and the reclaimer cannot merge one of them with one that is replaced.
-	if !n.AwaitApplied(n.raft.CommitIndex(), nil) {
+	if !n.AwaitApplied(n.raft.CommitIndex(), nil) { // what is applied need not be fetched
 		return ErrStopped
 	}
 	list, err := n.incoming.fetch(leader, &o, n.Applied())
