@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"ayder/aof/internal/format"
 )
@@ -57,6 +58,8 @@ func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 			return nil, fmt.Errorf("aof: %w", err)
 		}
 		c, at := l.segmentPieces(committed) // not before the checkpoints: nothing in them is of a later index
+		// Open may have skipped a damaged checkpoint, and then its index is not known to be committed yet.
+		checkpoints = slices.DeleteFunc(checkpoints, func(p Piece) bool { return p.Last > c.Index })
 		if !c.follows(checkpoints) {
 			continue
 		}
@@ -101,7 +104,7 @@ func (c *Contents) follows(checkpoints []Piece) bool {
 	for i := range checkpoints {
 		newest = max(newest, checkpoints[i].Last)
 	}
-	if newest > c.Index || len(c.Pieces) > 0 && c.Pieces[0].First > newest+1 {
+	if len(c.Pieces) > 0 && c.Pieces[0].First > newest+1 {
 		return false
 	}
 	for i := range c.Pieces {

@@ -85,7 +85,7 @@ func (l *Log) OpenFile(name, id string) (*OfferedFile, error) {
 	header := s.SegmentHeader
 	header.Size = offeredSize(end, s.Rewritten())
 	file, err := l.files.open(s)
-	if errors.Is(err, fs.ErrNotExist) && s.damage.Load() != nil {
+	if errors.Is(err, fs.ErrNotExist) && errors.Is(l.Verify(first), ErrDamaged) {
 		end = BlockBytes // the receiver finds it damaged, too
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrNotFound, name, err)

@@ -56,6 +56,9 @@ type Options struct {
 	// Restart starts the program over after the log's files were replaced (install.go); it does not return unless it
 	// fails. Nil: such an install is refused.
 	Restart func() error
+	// OfferFailed is called when a follower could not use this node's files, which may be damaged. Must not block. May
+	// be nil.
+	OfferFailed func()
 	// UnusedGroups is this node's answer to UnusedElsewhere. Any goroutine calls it. Nil: it gives none.
 	UnusedGroups func() []string
 	// Relayed serves, on the leader, what a follower has given to Relay. It may block. Nil: nothing is served.

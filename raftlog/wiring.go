@@ -35,6 +35,7 @@ func (n *Node) newWiring() *wiring {
 		Bulk:    withUnusedGroups(o.UnusedGroups, n.refilling.withExcerpts(n.outgoing.bulk)),
 		Relayed: n.relayed,
 		Entry:   n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
+		OnInstallFailed: o.OfferFailed,
 	}
 	if o.rewire != nil {
 		o.rewire(n, w)

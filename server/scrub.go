@@ -43,20 +43,49 @@ func (s *scrubber) tick(now time.Time) {
 	} else if s.done == len(s.segments) && now.Sub(s.began) >= scrubRound {
 		s.beginRound(now)
 	}
+	if s.rested.Before(now) && s.st.offerFailed.Swap(false) {
+		began := time.Now()
+		s.verifyOffer()
+		s.rested = s.rested.Add(scrubShare * time.Since(began))
+	}
 	due := s.early + int(float64(len(s.segments))*float64(now.Sub(s.began))/float64(scrubRound))
 	for s.done < min(due, len(s.segments)) {
 		if !s.rested.Before(now) || s.st.lifetime.Err() != nil {
 			return
 		}
 		began := time.Now()
-		if err := s.st.log.Verify(s.segments[s.done]); err != nil && !errors.Is(err, aof.ErrDamaged) { // the log tells
-			s.st.o.Logger.Warn("cannot verify a segment", "error", err)
-		}
+		s.verify(s.segments[s.done])
 		s.done++
 		s.rested = s.rested.Add(scrubShare * time.Since(began))
 	}
 	if s.rested.Before(now) {
 		s.rested = now // time in which nothing was due is not saved up
+	}
+}
+
+// verify reads a segment. If it is damaged, the log tells.
+func (s *scrubber) verify(first uint64) (damaged bool) {
+	err := s.st.log.Verify(first)
+	if damaged = errors.Is(err, aof.ErrDamaged); err != nil && !damaged {
+		s.st.o.Logger.Warn("cannot verify a segment", "error", err)
+	}
+	return damaged
+}
+
+// verifyOffer reads what a follower cannot start without: the checkpoint, and the segments from there on. That cannot
+// wait for its time of day, because nothing may be committed until the follower is back. A later checkpoint makes a
+// damaged segment one that the follower can refill.
+func (s *scrubber) verifyOffer() {
+	st := s.st
+	s.verifyCheckpoints()
+	for _, first := range slices.Backward(st.log.Verifiable()) {
+		if s.verify(first) {
+			st.checkpoint(st.applied())
+			return
+		}
+		if first <= st.checkpoints.newest.Load() {
+			return
+		}
 	}
 }
 

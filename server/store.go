@@ -34,7 +34,8 @@ type store struct {
 	tasks    sync.WaitGroup
 	pools    []*aof.PoolSubmitter // by loop; each loop sets its own, and close reads them after the loops have ended
 
-	passWanted atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
+	passWanted  atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
+	offerFailed atomic.Bool                   // set by raft, taken by the scrubber
 }
 
 // openStore opens the store. A cluster node that cannot replay its log quarantines what it must, at worst everything,

@@ -208,3 +208,54 @@ func TestTheLeaderKeepsEntriesForASlowFollower(t *testing.T) {
 	a.mustHaveAll(slow)
 	a.WaitLog(leader, reclaimed)
 }
+
+// A follower cannot use the files that it is offered. The leader cannot commit without it, so no later checkpoint comes
+// by itself.
+func TestTheLeaderDoesNotKnowOfDamage(t *testing.T) {
+	t.Parallel()
+	flip := func(pattern string, fromEnd int) func(*servertest.Server) {
+		return func(s *servertest.Server) {
+			all := filesLike(s, pattern)
+			flipBit(s, all[len(all)-fromEnd])
+		}
+	}
+	removeOldest := func(s *servertest.Server) { s.Disk().Delete(filesLike(s, "0*.aof")[0]) }
+	for name, c := range map[string]struct{ stopped, running func(*servertest.Server) }{
+		"the checkpoint of a clean stop": {stopped: flip("*.ckp", 1)},
+		"the newest checkpoint":          {running: flip("*.ckp", 1)},
+		"the checkpoint's segment":       {running: flip("0*.aof", 2)},
+		"an old segment is gone":         {running: removeOldest},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Slow(t)
+			testkit.Bulky(t)
+			t.Parallel()
+			a := &archive{testCluster: startThree(t, keepingTheLeader)}
+			a.Lead(a.Nodes[0])
+			survivor, away := a.Nodes[1], a.Nodes[2]
+			a.powerCut(away)
+			a.miss(away, 4)
+			a.ProduceCounted("busy", a.busy, 3, 50) // the last segment has frames that are known to be committed
+			a.awaitOffset("busy", a.busy+2, survivor)
+			a.powerCut(a.Nodes[0])
+			if c.stopped != nil {
+				a.Stop(survivor)
+				c.stopped(a.Machine(survivor))
+			} else {
+				a.powerCut(survivor)
+			}
+			a.Begin(survivor)
+			if c.running != nil {
+				a.WaitLog(survivor, "log opened")
+				a.Pass(time.Minute) // a start verifies a small log
+				c.running(a.Machine(survivor))
+			}
+			a.Begin(away)
+			a.ProduceCounted("kept", a.kept, 1, reclaimedBytes)
+			a.kept++
+			a.Begin(a.Nodes[0])
+			a.await(away, "/metrics", 200, "\nayder_log_damaged_segments 0\n")
+			a.mustHaveAll(away)
+		})
+	}
+}

@@ -156,7 +156,7 @@ func askPull(w *wire, name string, offset int64, deadline time.Time) (size int64
 // pullsBusy is in the answer to a pull that may be tried again.
 const pullsBusy = "pulls are under way, no more"
 
-// Declined reports whether a pull failed because the peer cannot give what was asked for, so that a retry is useless.
+// Declined reports whether a request failed because the peer cannot do what was asked for, so that a retry is useless.
 func Declined(err error) bool {
 	var remote remoteError
 	return errors.As(err, &remote) && !strings.Contains(err.Error(), pullsBusy)

@@ -335,6 +335,9 @@ func (t *Transport) InstallSnapshot(
 	}
 	defer t.disconnect(c)
 	if err := t.install(c, args, resp, data); err != nil {
+		if Declined(err) && t.o.OnInstallFailed != nil {
+			t.o.OnInstallFailed()
+		}
 		return fmt.Errorf("raftlog: install a snapshot on %s at %s: %w", id, addr, err)
 	}
 	if resp.Success && resp.Term == args.Term {
