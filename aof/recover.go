@@ -195,7 +195,7 @@ func (r *recovery) scan(s *segment, index bool) (format.ScanEnd, error) {
 				return err
 			}
 		}
-		if f.Index <= r.l.o.ReplayAfter {
+		if f.Index <= r.l.o.ReplayAfter+r.replayed { // after splitAtCheckpoint, two segments have the same frames
 			return nil
 		}
 		r.replayed++

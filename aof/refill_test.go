@@ -406,3 +406,24 @@ func (a aliveBut) Alive(dst []aof.Range, s record.Stream, first, next uint64) []
 	}
 	return a.Liveness.Alive(dst, s, first, next)
 }
+
+// The damaged file still claims the frames that were copied from it, until it is refilled.
+func TestAStartBetweenASplitAndItsRefill(t *testing.T) {
+	for name, meanwhile := range map[string]func(r *rig){
+		"a later checkpoint":    (*rig).cover,
+		"the damage has passed": func(r *rig) { r.edit(r.segment(37), flip(inFrame(1))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := replica(t, 64<<10)
+			r.fill(5, 5000) // the checkpoint's segment gets a sidecar
+			r.mustClose()
+			r.edit(r.segment(37), flip(inFrame(1)))
+			r.mustOpen()
+			meanwhile(r)
+			r.reopen()
+			r.mustNotSkip()
+			testkit.Must(t, r.refill(replica(t, rigSegment)))
+			r.mustBeWhole()
+		})
+	}
+}

@@ -85,18 +85,21 @@ func (r *recovery) visitCovered(s *segment, next uint64) error {
 // visitOrBlind adds a segment that has its header, or a blind stand-in if it has no sidecar and cannot be read.
 func (r *recovery) visitOrBlind(s *segment, next uint64) error {
 	err := r.visit(s)
-	if err == nil && !s.indexed && !s.Rewritten() && r.end.Expect < next {
-		err = &Damage{File: s.Path(), Pos: r.end.Pos, Index: r.end.Expect, Reason: r.end.Reason.Error()}
-	}
 	switch {
-	case err == nil:
-		r.chain = append(r.chain, s)
-	case s.indexed || !errors.Is(err, ErrDamaged):
-		return err
+	case err != nil:
+		if s.indexed || !errors.Is(err, ErrDamaged) {
+			return err
+		}
+	case !s.Rewritten() && r.end.Expect > next: // splitAtCheckpoint has copied its end
+		err = &Damage{File: s.Path(), Index: next, Reason: "the next segment has taken its frames from here on"}
+	case !s.Rewritten() && r.end.Expect < next && !s.indexed:
+		err = &Damage{File: s.Path(), Pos: r.end.Pos, Index: r.end.Expect, Reason: r.end.Reason.Error()}
 	default:
-		r.l.index.drop(s)
-		r.addBlind(s.SegmentHeader, s.First, cmp.Or(s.Extent.Last, next-1), err)
+		r.chain = append(r.chain, s)
+		return nil
 	}
+	r.l.index.drop(s)
+	r.addBlind(s.SegmentHeader, s.First, cmp.Or(s.Extent.Last, next-1), err)
 	return nil
 }
 
