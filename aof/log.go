@@ -27,7 +27,7 @@ type Log struct {
 	stats Stats
 	pool  imagePool
 	index *index
-	blind []*segment // stand-ins without an index, also those that have been replaced; constant after Open
+	blind []*segment // the blind stand-ins, also those that have been replaced; constant after Open
 
 	everDamaged atomic.Bool // spares a sound log the search for damaged segments
 

@@ -120,6 +120,9 @@ func (r *Reader) visit(
 	sp span, img *image, list []format.Entry, offset, end uint64, fn func(record.Section) bool,
 ) (next uint64, more bool, err error) {
 	for _, e := range list {
+		if e.Base > offset && offset < end && sp.seg.blind { // what is missing may be alive
+			return offset, false, sp.seg.damage.Load()
+		}
 		if e.Base >= end {
 			break
 		}

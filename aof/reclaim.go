@@ -173,7 +173,7 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool) (cs 
 		if full {
 			c.live = min(c.live, keptBytes(s, live))
 		}
-		if slices.Contains(r.l.blind, s) {
+		if s.blind {
 			c.live = s.Size
 		}
 		switch {

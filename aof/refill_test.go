@@ -3,6 +3,7 @@ package aof_test
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -425,5 +426,50 @@ func TestAStartBetweenASplitAndItsRefill(t *testing.T) {
 			testkit.Must(t, r.refill(replica(t, rigSegment)))
 			r.mustBeWhole()
 		})
+	}
+}
+
+// Without a sidecar, damage costs only the frames that it hits.
+func TestSoundFramesOfABlindStandInCanBeRead(t *testing.T) {
+	for n := range 5 {
+		r := replica(t, rigSegment)
+		r.mustClose()
+		r.edit(r.segment(11), flip(inFrame(n)))
+		r.fs.Delete(r.sidecar(11))
+		r.mustOpen()
+		mustEqual(t, r.mustNotSkip(), 1)
+		s, reader := []record.Stream{one, two}[n%2], r.log.NewReader()
+		next, err := reader.Read(s, 0, r.next[s], true, func(record.Section) bool { return true })
+		mustBe(t, err, aof.ErrDamaged)
+		mustEqual(t, next, 5+n/2)
+		_, err = reader.ReadSince(s, 0, r.next[s], math.MaxUint64, func(record.Section) bool { return true })
+		mustBe(t, err, aof.ErrDamaged)
+		reader.Close()
+		testkit.Must(t, r.refill(replica(t, 48<<10)))
+		r.mustBeWhole()
+	}
+}
+
+// A follower may become the last node to have what is sound in a segment that it has fetched.
+func TestSpliceKeepsWhatIsSoundInADamagedSegment(t *testing.T) {
+	for _, shared := range []int{0, 3} { // with 3, the follower has the beginning of that segment
+		l, f := replica(t, 48<<10), newRig(t, func(o *aof.Options) { o.Refillable = true })
+		x := &replicas{t: t, leader: l, follower: f}
+		for i := range shared {
+			f.add(0, []record.Stream{one, two}[i%2], 5000)
+			f.loops[0].sub.CompleteAll()
+			f.log.Step()
+		}
+		f.log.Roll()
+		f.log.Step()
+		l.edit(l.segment(1), flip(inFrame(5)))
+		names, err := x.splice(l.log.Durable())
+		testkit.Must(t, err)
+		x.moveIntoPlace(names)
+		f.mustOpen()
+		mustEqual(t, f.log.Damaged(), []int{shared + 1})
+		mustEqual(t, f.mustNotSkip(), 1)
+		testkit.Must(t, f.refill(replica(t, rigSegment)))
+		f.mustBeWhole()
 	}
 }

@@ -20,6 +20,7 @@ type segment struct {
 
 	damage    atomic.Pointer[Damage]      // the first that was met; nil: none is known
 	standIn   bool                        // Open could not read it (standin.go); constant
+	blind     bool                        // a stand-in whose index may lack messages; constant
 	excerpted atomic.Pointer[format.Mark] // a frame that Excerpt has passed, for when there is no sidecar
 	replacing atomic.Bool                 // a rewrite or a refill is using the temporary names that follow from First
 	wanted    uint64                      // the index of which the last Refill found no copy; Refill's own

@@ -31,6 +31,9 @@ func (r *Reader) ReadSince(
 		if !ok || sp.run.First >= end {
 			return offset, nil
 		}
+		if sp.seg.blind { // the times of what it lacks are unknown
+			return offset, sp.seg.damage.Load()
+		}
 		last := st.endOf(sp)
 		young, err := r.firstOffsetSince(st, sp, last, sinceMs)
 		more := true

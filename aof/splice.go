@@ -176,22 +176,22 @@ func (x *splicer) adoptCheckpoint(path string) error {
 	return x.l.fs.Rename(path, format.CheckpointPath(x.Dir, x.checkpoint))
 }
 
-// adoptSegment gives a file its name last, so one that has a segment's name is whole and durable.
+// adoptSegment gives a file its name last, so one that has a segment's name and a sidecar is whole and durable.
 func (x *splicer) adoptSegment(path string, first, last uint64) error {
 	to, sidecar := format.SegmentPath(x.Dir, x.next), format.SidecarPath(x.Dir, x.next)
-	path, err := x.indexSegment(path, sidecar, first, last)
+	made, err := x.indexSegment(path, sidecar, first, last)
 	if errors.Is(err, ErrDamaged) && last < x.checkpoint && x.l.o.Refillable {
-		// The sender may have the only copy, and no majority without this node. Open takes an empty file for a damaged
-		// segment, which is refilled with what any node can read of it (standin.go).
+		// The sender may have the only copy, and no majority without this node. For lack of a sidecar, Open
+		// reads the file and finds the damage (standin.go).
 		x.l.o.Logger.Warn("a fetched segment is damaged, and will be refilled", "err", err)
 		x.names, x.next = append(x.names, filepath.Base(to)), last+1
-		return disk.WriteSynced(x.l.fs, to)
+		return x.l.fs.Rename(path, to)
 	}
 	if err != nil {
 		return err
 	}
 	x.add(x.next, last)
-	return x.l.fs.Rename(path, to)
+	return x.l.fs.Rename(made, to)
 }
 
 // indexSegment verifies a fetched segment, makes one of this log from it that starts at x.next, and writes its sidecar.
@@ -206,15 +206,15 @@ func (x *splicer) indexSegment(path, sidecar string, first, last uint64) (made s
 		return "", err
 	}
 	h.Log = x.l.id
+	if err := x.setHeader(path, h.Block()); err != nil { // also of a file that turns out to be damaged
+		return "", err
+	}
 	s := format.NewSegment(h, path, first)
 	if s.Last = last; first < x.next {
 		return x.copyEnd(s, in, sidecar)
 	}
 	index := format.NewIndexBuilder(s)
 	if err := s.ScanAll(s.Walk(in), index.Add); err != nil {
-		return "", err
-	}
-	if err := x.setHeader(path, h.Block()); err != nil {
 		return "", err
 	}
 	return path, disk.WriteSynced(x.l.fs, sidecar, format.EncodeSidecar(index.Segment).Data)

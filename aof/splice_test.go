@@ -70,8 +70,8 @@ func (x *replicas) splice(upTo uint64) (names []string, err error) {
 	})
 }
 
-// install cuts the follower's power, moves the files into place, and checks that it has what is alive.
-func (x *replicas) install(names []string) {
+// moveIntoPlace cuts the follower's power, and gives it the new log.
+func (x *replicas) moveIntoPlace(names []string) {
 	f, l := x.follower, x.leader
 	f.crash()
 	for _, path := range f.fs.Paths() {
@@ -85,6 +85,12 @@ func (x *replicas) install(names []string) {
 		}
 	}
 	f.o.ReplayAfter, f.values, f.next = l.o.ReplayAfter, l.values, l.next
+}
+
+// install starts the follower with the new log, and checks that it has what is alive.
+func (x *replicas) install(names []string) {
+	f := x.follower
+	x.moveIntoPlace(names)
 	before := f.fs.Traffic()
 	f.mustOpen()
 	if read := f.fs.Traffic().Sub(before).ReadBytes; read > 2*rigSegment+int64(len(names))*aof.BlockBytes {

@@ -17,9 +17,10 @@ import (
 // replayed. What it cannot read is represented by a stand-in: a damaged segment that covers the same indexes, until
 // Refill replaces it.
 //
-// If the sidecar is sound, the stand-in has the segment's index, and its sound frames can be read. Otherwise it is
-// blind: nobody knows which messages it held, so every offset that it may have held reads as damaged, and it is never
-// reclaimed. Without the header it is unknown whether the frames are still Raft's entries, so it counts as rewritten.
+// If the sidecar is sound, the stand-in has the segment's index. Otherwise it is blind: it has an index of its sound
+// frames at most, and nobody knows which other messages it held. So every other offset that it may have held reads as
+// damaged, and it is never reclaimed. Without the header it is unknown whether the frames are still Raft's entries, so
+// it counts as rewritten.
 
 // readInventory lists the directory. Segments before the checkpoint that lack their header or their file are listed as
 // stand-ins.
@@ -99,8 +100,27 @@ func (r *recovery) visitOrBlind(s *segment, next uint64) error {
 		return nil
 	}
 	r.l.index.drop(s)
-	r.addBlind(s.SegmentHeader, s.First, cmp.Or(s.Extent.Last, next-1), err)
-	return nil
+	return r.indexSoundFrames(r.addBlind(s.SegmentHeader, s.First, cmp.Or(s.Extent.Last, next-1), err))
+}
+
+// indexSoundFrames makes what is left of a blind stand-in readable. Its index stays on the heap.
+func (r *recovery) indexSoundFrames(s *segment) error {
+	file, err := r.l.files.open(s)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	for w := s.Walk(zeroFilled{file}); ; {
+		f, ok, err := w.Sweep()
+		if !ok || f.Index > s.Last {
+			return err
+		}
+		if f.Index >= s.First && format.CheckSections(&f) == nil {
+			if err := r.l.index.addFrame(s, &f.Frame, f.Pos); err != nil {
+				return err
+			}
+		}
+	}
 }
 
 // standInBySidecar adds a stand-in for a segment without a header, if its sidecar is sound.
@@ -134,11 +154,12 @@ func (r *recovery) addStandIn(h format.SegmentHeader, first uint64, damage error
 	return s
 }
 
-func (r *recovery) addBlind(h format.SegmentHeader, first, last uint64, damage error) {
+func (r *recovery) addBlind(h format.SegmentHeader, first, last uint64, damage error) *segment {
 	s := r.addStandIn(h, first, damage)
-	s.Last, s.End = last, cmp.Or(s.End, s.Size)
+	s.Last, s.End, s.blind = last, cmp.Or(s.End, s.Size), true
 	r.l.blind = append(r.l.blind, s)
 	r.end, r.open = format.ScanEnd{Pos: s.End, Expect: last + 1}, false
+	return s
 }
 
 // streamAt returns the stream in which to look for an offset, or nil if there is none. It fails if a blind stand-in may
@@ -155,13 +176,13 @@ func (l *Log) streamAt(id record.Stream, offset uint64) (*stream, error) {
 	return l.index.get(id), nil
 }
 
-// mayBeIn reports whether offset is in no run, and s lies between the runs around it.
+// mayBeIn reports whether offset is in no run, and s is or lies between the segments of the runs around it.
 func (st *stream) mayBeIn(s *segment, offset uint64) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	i := sort.Search(len(st.spans), func(i int) bool { return st.spans[i].run.Next > offset })
-	return (i == 0 || st.spans[i-1].seg.First < s.First) &&
-		(i == len(st.spans) || st.spans[i].run.First > offset && st.spans[i].seg.First > s.First)
+	return (i == 0 || st.spans[i-1].seg.First <= s.First) &&
+		(i == len(st.spans) || st.spans[i].run.First > offset && st.spans[i].seg.First >= s.First)
 }
 
 // splitAtCheckpoint is for a segment that is damaged before the checkpoint and sound from there on. It copies the
