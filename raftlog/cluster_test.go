@@ -35,6 +35,7 @@ type member struct {
 	host *simnet.Host
 	opts func(*Options)
 	fs   aof.FS
+	tail int64 // aof.Options.TailBytes
 
 	log  *aof.Log
 	node *Node
@@ -137,7 +138,9 @@ func (m *member) files(pattern string) (paths []string) {
 }
 
 func (m *member) logOptions() aof.Options {
-	return aof.Options{Dir: m.dir, FS: m.fs, SegmentBytes: testSegmentBytes, FrameBytesMax: testFrameBytes}
+	return aof.Options{
+		Dir: m.dir, FS: m.fs, SegmentBytes: testSegmentBytes, FrameBytesMax: testFrameBytes, TailBytes: m.tail,
+	}
 }
 
 func (m *member) listen() net.Listener {

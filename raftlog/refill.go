@@ -47,6 +47,7 @@ func (r *refilling) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() { <-n.stop; cancel() }()
+	checkpointed := uint64(0)
 	for pause := refillPauseMin; ; {
 		var retry <-chan time.Time
 		var errs []error
@@ -64,7 +65,9 @@ func (r *refilling) run() {
 			if aof.NoSpace(err) {
 				n.healing.emptyQuarantine()
 			}
-			if pause == refillPauseMin { // so that neither a start nor a follower that takes files has to replay it
+			// Neither a start nor a follower that takes files should have to replay what is damaged.
+			if checkpointed <= n.o.Log.DamagedUpTo() {
+				checkpointed = n.appliedOf(n.knownCommitted())
 				_ = r.checkpoint() // it fails only if the node stops
 			}
 			retry, pause = time.After(pause), min(2*pause, refillPauseMax)

@@ -127,6 +127,7 @@ func TestDamageBesideOldVersions(t *testing.T) {
 		old.watchPulls(func(name string, _ int64) error { return errors.New("no file " + name) })
 		var checkpoints atomic.Int32
 		m.opts = func(o *Options) { o.CheckpointAt = func(uint64) { checkpoints.Add(1) } }
+		m.tail = 1 // or it would refill new segments from memory
 		m.rot(0)
 		m.start(false)
 		old.start(false)
@@ -135,6 +136,12 @@ func TestDamageBesideOldVersions(t *testing.T) {
 		c.writeMuch(70, 3)
 		if m.scrub() || checkpoints.Load() != 1 {
 			t.Fatal("it is refilled, or has not made one checkpoint after the damage:", checkpoints.Load())
+		}
+		c.writeMuch(73, 140)
+		m.rot(len(m.log.Verifiable()) - 2)
+		m.scrub()
+		if time.Sleep(5 * time.Minute); checkpoints.Load() != 2 {
+			t.Fatal("it has not made one more after later damage:", checkpoints.Load())
 		}
 		old.stop()
 		old.opts = nil
