@@ -2,7 +2,6 @@ package aof
 
 import (
 	"fmt"
-	"io"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
@@ -126,7 +125,7 @@ func (x *Excerpt) each(from, to uint64, visit func(*record.Frame) error) error {
 		next, rest = f.Index+1, rest[f.Size:]
 	}
 	if x.Last < max(from, next-1) || x.Last > to || x.Last >= next && !x.Reduced {
-		return fmt.Errorf("the excerpt from index %d claims to end at %d: %w", from, x.Last, io.ErrUnexpectedEOF)
+		return fmt.Errorf("the excerpt from index %d claims to end at %d", from, x.Last)
 	}
 	return nil
 }

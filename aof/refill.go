@@ -77,7 +77,7 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 			err = errors.New("there is no checkpoint after it yet")
 		}
 	}
-	kept := "no"
+	var kept string
 	if err == nil {
 		kept = r.keepOld()
 		err = r.install(side)
@@ -96,19 +96,14 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 
 // copyAll adds the frames of all the old segment's indexes.
 func (r *refiller) copyAll() error {
-	out := r.out
-	out.Extent.Last = r.old.Last
+	r.out.Extent.Last = r.old.Last
 	for next := r.old.First; next <= r.old.Last; {
 		x, err := r.fetch(next)
 		if err != nil {
 			r.old.wanted = next
 			return err
 		}
-		err = x.each(next, r.old.Last, func(f *record.Frame) error {
-			r.frame = appendSealed(r.frame[:0], f, out.Seed)
-			return r.appendFrame(&f.Header)
-		})
-		if err != nil {
+		if err := x.each(next, r.old.Last, r.copyWhole); err != nil {
 			return err
 		}
 		next, r.reduced = x.Last+1, r.reduced || x.Reduced

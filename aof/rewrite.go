@@ -264,6 +264,12 @@ func (w *rewriter) copySection(sec *record.Section) (n uint32, err error) {
 	return n, nil
 }
 
+// copyWhole adds a frame as it is.
+func (w *rewriter) copyWhole(f *record.Frame) error {
+	w.frame = appendSealed(w.frame[:0], f, w.out.Seed)
+	return w.appendFrame(&f.Header)
+}
+
 // appendFrame puts the frame after the last one and indexes it.
 func (w *rewriter) appendFrame(h *record.Header) error {
 	pos := w.out.Extent.End

@@ -230,8 +230,7 @@ func (x *splicer) copyEnd(s *format.Segment, in File, sidecar string) (made stri
 			if f.Index < x.next {
 				return nil
 			}
-			w.frame = appendSealed(w.frame[:0], &f.Frame, w.out.Seed)
-			return w.appendFrame(&f.Header)
+			return w.copyWhole(&f.Frame)
 		})
 	})
 	if err != nil {

@@ -224,8 +224,8 @@ func (w *rewriter) copyTail(s *format.Segment) error {
 		return cmp.Or(err, ErrNotFound)
 	}
 	for ; ok; f, ok, err = walker.Next(f.Index+1, f.Index+1) {
-		w.out.Extent.Last, w.frame = f.Index, appendSealed(w.frame[:0], &f.Frame, w.out.Seed)
-		if err := w.appendFrame(&f.Header); err != nil {
+		w.out.Extent.Last = f.Index
+		if err := w.copyWhole(&f.Frame); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -50,14 +51,7 @@ func (r *refilling) run() {
 	checkpointed := uint64(0)
 	for pause := refillPauseMin; ; {
 		var retry <-chan time.Time
-		var errs []error
-		for _, first := range n.o.Log.Damaged() {
-			errs = append(errs, ctx.Err())
-			if ctx.Err() == nil {
-				errs = append(errs, n.o.Log.Refill(first, r.sources(ctx), r.checkpoint))
-			}
-		}
-		err := errors.Join(errs...)
+		err := r.refillAll(ctx)
 		if r.stuck.Store(err != nil); err == nil {
 			pause = refillPauseMin
 		} else if ctx.Err() == nil {
@@ -81,6 +75,18 @@ func (r *refilling) run() {
 	}
 }
 
+// refillAll tries each damaged segment once.
+func (r *refilling) refillAll(ctx context.Context) (err error) {
+	log := r.node.o.Log
+	for _, first := range log.Damaged() {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		err = errors.Join(err, log.Refill(first, r.sources(ctx), r.checkpoint))
+	}
+	return err
+}
+
 // sources are the other members, the leader last because it has more to do. One that cannot be reached is not asked
 // again for the same segment.
 func (r *refilling) sources(ctx context.Context) (all []aof.Source) {
@@ -101,8 +107,10 @@ func (r *refilling) sources(ctx context.Context) (all []aof.Source) {
 			}
 			return x, err
 		}
-		if all = append(all, source); s.ID != leader {
-			all[0], all[len(all)-1] = source, all[0]
+		if s.ID == leader {
+			all = append(all, source)
+		} else {
+			all = slices.Insert(all, 0, source)
 		}
 	}
 	return all
