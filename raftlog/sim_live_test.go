@@ -90,11 +90,11 @@ func (s *sim) supervise(limit time.Duration, ok func() bool) bool {
 	})
 }
 
-// owesWrites is false if a machine that is left has lost the end of its log, and no other reaches that end.
+// owesWrites reports whether the machines that are not gone have, among them, all that they have ever stored.
 func (s *sim) owesWrites() bool {
 	m := s.forgetful()
 	whole := func(x *simMachine) bool { return x.logEnd().reaches(s.damage.had) }
-	return m == nil || m.gone.Load() || slices.ContainsFunc(s.machines, whole)
+	return s.hasCopies(nil) && (m == nil || m.gone.Load() || slices.ContainsFunc(s.machines, whole))
 }
 
 func (s *sim) reportStuck(when string) {
@@ -158,7 +158,7 @@ func waysBack() faults {
 
 const (
 	survivedLine    = "a bare majority writes"
-	excusedLine     = "a bare majority has lost the end of its log"
+	excusedLine     = "a bare majority lacks what it has stored"
 	installedLine   = "an install is finished"
 	interruptedLine = "an install is interrupted"
 	replacedLine    = "a disk has been replaced"

@@ -26,7 +26,7 @@ type simMachine struct {
 	name      string
 	disk      *simDisk
 	stalls    simStalls
-	gone      atomic.Bool // it does not boot, because the others must do without it
+	gone      atomic.Bool // it does not boot, and what it has does not count
 	unplugged atomic.Bool // it does not boot, because its disk is being worked on
 	wiped     atomic.Bool // its disk has been replaced, so it must not found a cluster
 

@@ -44,15 +44,16 @@ func (s *sim) unmended() []simFlip {
 	return s.damage.flips
 }
 
-// sound reports whether all damage has been made good.
+// sound reports whether all damage has been made good, unless it has reached every machine. That can happen, because a
+// discard or an install may replace the last good copy before the leader has refilled from it.
 func (s *sim) sound() bool {
-	return len(s.unmended()) == 0 && s.forgetful() == nil && !slices.ContainsFunc(s.machines, (*simMachine).damaged)
-}
-
-// damaged reports whether a machine knows of damage, which may have come with an install.
-func (m *simMachine) damaged() bool {
-	n := m.node()
-	return n != nil && len(n.o.Log.Damaged()) > 0
+	damaged := 0
+	for _, m := range s.machines {
+		if n := m.node(); n != nil && n.o.Log.DamagedUpTo() > 0 {
+			damaged++
+		}
+	}
+	return s.forgetful() == nil && (damaged == len(s.machines) || damaged == 0 && len(s.unmended()) == 0)
 }
 
 // forgetful is the machine that lacks entries which it has acknowledged, nil for none.
@@ -77,16 +78,18 @@ func (m *simMachine) logEnd() logEnd {
 // elsewhere is an index up to which a machine other than those has the committed frames.
 func (s *sim) elsewhere(than ...*simMachine) (index uint64) {
 	for _, m := range s.machines {
-		if !slices.Contains(than, m) {
+		if !slices.Contains(than, m) && !m.gone.Load() {
 			index = max(index, m.settled())
 		}
 	}
 	return index
 }
 
-// hasCopies reports whether every frame that is damaged on another machine has a good copy elsewhere than on m.
+// hasCopies reports whether every damaged frame has a good copy on a machine that is neither gone nor m.
 func (s *sim) hasCopies(m *simMachine) bool {
-	return !slices.ContainsFunc(s.unmended(), func(f simFlip) bool { return f.m != m && f.Last > s.elsewhere(f.m, m) })
+	return !slices.ContainsFunc(s.unmended(), func(f simFlip) bool {
+		return !f.m.gone.Load() && f.m != m && f.Last > s.elsewhere(f.m, m)
+	})
 }
 
 // founded reports whether every machine has heard from a leader. One that has not gives no vote: it cannot tell that

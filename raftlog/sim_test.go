@@ -222,7 +222,7 @@ func (s *sim) judge() {
 	first := s.machines[0].node().o.Log
 	from := uint64(1)
 	for _, m := range s.machines {
-		from = max(from, m.node().o.Log.FirstIndex())
+		from = max(from, m.node().o.Log.FirstIndex(), m.node().o.Log.DamagedUpTo()+1)
 	}
 	for _, m := range s.machines {
 		log := m.node().o.Log
