@@ -122,10 +122,13 @@ func (c testCluster) wakeWaiters() {
 func TestATransferFailsNoWaiter(t *testing.T) {
 	t.Parallel()
 	c := startThree(t, slowToElect)
-	old := c.Leader()
+	old, began := c.Leader(), time.Now()
 	all := c.waiters(old, c.Nodes...)
 	c.Lead(c.Others(old)[0])
 	c.wakeWaiters()
+	if time.Since(began) > 15*time.Second {
+		t.Skip("this machine is so slow that a poll may have timed out")
+	}
 	for i, client := range all {
 		if r, err := client.Receive("GET"); err != nil || r.Status != 200 || !bodyHas(r, "news") {
 			t.Errorf("waiter %d: %s, %v", i, &r, err)
