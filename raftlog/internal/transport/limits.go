@@ -28,6 +28,7 @@ const (
 	receiveBufferBytes = 64 << 10                      // read ahead of one connection
 	answersMax         = 128                           // requests of one connection that were taken and not answered
 	inboundMax         = 256                           // connections that others opened
+	quietProbe         = time.Millisecond              // for the end of an idle connection to be read
 	idlePerPeer        = 3                             // connections to one address kept for the next call
 	pullsMax           = 4                             // bulk pulls served at a time
 	refusalsKept       = 64                            // refusals remembered, so that one is logged once

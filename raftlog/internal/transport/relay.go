@@ -27,6 +27,11 @@ func (t *Transport) Relay(
 		return nil, fmt.Errorf("raftlog: relay: a request of %d bytes, the limit is %d", len(request), relayBodyMax)
 	}
 	c := t.takeIdle(id, addr)
+	if c != nil && !c.wire.quiet() { // unlike raft's calls, this one cannot be repeated if the peer has restarted
+		t.disconnect(c)
+		t.disconnectIdle(addr)
+		c = nil
+	}
 	if c == nil {
 		if c, err = t.dial(ctx, id, addr, time.Now().Add(t.o.Timeout)); err != nil {
 			return nil, err
@@ -43,6 +48,12 @@ func (t *Transport) Relay(
 	}
 	t.disconnect(c)
 	return nil, fmt.Errorf("raftlog: relay to %s: %w", id, errors.Join(ctx.Err(), err))
+}
+
+// quiet reports that nothing has arrived on an idle connection, in particular not its end.
+func (w *wire) quiet() bool {
+	_, _, err := w.receiveBy(time.Now().Add(quietProbe), smallBodyMax)
+	return isTimeout(err) && w.conn.SetReadDeadline(time.Time{}) == nil
 }
 
 func askRelay(w *wire, request []byte, timeout time.Duration) ([]byte, error) {

@@ -16,7 +16,7 @@ func TestRelay(t *testing.T) {
 		if _, err := a.Relay(t.Context(), "b", "b:1", nil); err == nil || !strings.Contains(err.Error(), "upgraded") {
 			t.Errorf("to an older node: %v", err)
 		}
-		b.restart(func(o *Options) {
+		upgraded := func(o *Options) {
 			hello := o.Self()
 			hello.Version = Version
 			o.Self = func() Hello { return hello }
@@ -29,13 +29,17 @@ func TestRelay(t *testing.T) {
 				}
 				return bytes.Repeat(request, 2), nil
 			}
-		})
+		}
 		relay := func(request []byte) ([]byte, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			return a.Relay(ctx, "b", "b:1", request)
 		}
 		for _, size := range []int{0, 1, relayBodyMax} {
+			if size <= 1 {
+				b.restart(upgraded) // which ends the idle connection, unnoticed
+				time.Sleep(2 * travel)
+			}
 			request := bytes.Repeat([]byte{'x'}, size)
 			if got, err := relay(request); err != nil || !bytes.Equal(got, bytes.Repeat(request, 2)) {
 				t.Errorf("%d bytes: got %d, %v", size, len(got), err)
