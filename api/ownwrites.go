@@ -31,9 +31,11 @@ func (x *exchange) readClusterFields() error {
 	if x.Access == broker.Anywhere || x.Access == broker.LeaderOnly && x.args.waitMs == 0 {
 		return nil
 	}
-	if ms, forwarded := proxy.Forwarded(x.req); forwarded {
-		x.waited.since -= ms * 1e6
-		x.waited.leaderOnly = true
+	client, forwarded := proxy.Forwarded(x.req)
+	if forwarded {
+		x.waited.since -= int64(client.Waited)
+	} else { // a follower's connection carries many clients' requests
+		client.Wrote = x.conn.wrote.Load()
 	}
 	if x.Access == broker.LeaderOnly {
 		return nil
@@ -44,16 +46,14 @@ func (x *exchange) readClusterFields() error {
 			return wire.ErrBadParameter.With("Ayder-Min-Batch-Id has an invalid value %q", v)
 		}
 	}
-	if x.fresh.wrote = x.conn.wrote.Load(); x.fresh.wrote == unknownBatch {
-		x.waited.leaderOnly = true
-	}
+	x.fresh.wrote, x.waited.leaderOnly = client.Wrote, forwarded || client.Wrote == unknownBatch
 	return nil
 }
 
 // awaitWrites returns true if x is run again later, because this node lacks a write that it must see.
 func (x *exchange) awaitWrites(l *loop) (later bool, err error) {
-	if x.waited.leaderOnly { // so this is the leader, which has every write that was committed
-		later, err = x.awaitNamed(l)
+	if x.waited.leaderOnly { // so this is the leader
+		later, err = x.awaitCommit(l)
 	} else if reached, epoch := l.server.broker.Reached(max(x.fresh.named, x.fresh.wrote)); !reached {
 		if !l.holds.add(x, epoch, x.complete+l.server.options.CatchUpNs) {
 			k := l.keep(x)
@@ -69,21 +69,23 @@ func (x *exchange) awaitWrites(l *loop) (later bool, err error) {
 	return later, err
 }
 
-// awaitNamed is the leader's last word on the batch that the client has named.
-func (x *exchange) awaitNamed(l *loop) (later bool, err error) {
-	b, named := l.server.broker, x.fresh.named
-	reached, epoch := b.Reached(named)
-	if reached {
+// awaitCommit is awaitWrites on the leader, which lacks only writes that were answered before their commit.
+func (x *exchange) awaitCommit(l *loop) (later bool, err error) {
+	b, index := l.server.broker, x.fresh.named
+	last := max(b.Status().LastIndex, b.Applied())
+	if x.fresh.wrote <= last { // otherwise it has no number, or a failover has lost it
+		index = max(index, x.fresh.wrote)
+	}
+	switch reached, epoch := b.Reached(index); {
+	case reached:
 		return false, nil
-	}
-	if last := b.Status().LastIndex; named > last {
+	case index > last:
 		return false, wire.ErrUnknownBatch.With("Ayder-Min-Batch-Id is %d, but the log ends at %d: the batch belongs "+
-			"to another server, or was lost to a restore, or to a failover before its commit", named, last)
-	}
-	if l.holds.add(x, epoch, x.complete+b.Options().CommitTimeoutNs) {
+			"to another server, or was lost to a restore, or to a failover before its commit", index, last)
+	case l.holds.add(x, epoch, x.complete+b.Options().CommitTimeoutNs):
 		return true, nil
 	}
-	return false, problem.CommitTimeout.With("batch %d was not committed in time", named)
+	return false, problem.CommitTimeout.With("batch %d was not committed in time", index)
 }
 
 // noteBatch remembers what the connection's later reads must see, from the leader's answer.

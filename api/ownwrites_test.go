@@ -158,3 +158,23 @@ func TestAReadWaitsForAWriteThatWasAnsweredBeforeItsCommit(t *testing.T) {
 		expect(t, r, fmt.Sprint(`200 "count":`, i+1))
 	}
 }
+
+// The followers' disks are slow, so the commit takes longer than a node waits before it asks the leader.
+func TestAReadWaitsForAWriteWhoseCommitIsSlow(t *testing.T) {
+	leader := newLeader(t, "auto", 1, func(o *settings) { o.CommitTimeoutNs = int64(time.Hour) })
+	leader.manual()
+	follower := newForwarder(t, "auto", leader.addr)
+	for i, f := range []*clusterFixture{leader, follower} {
+		c, r := f.dial()
+		fmt.Fprint(c, post(relayedWrite+"&concern=async", "v"))
+		leader.await(1)
+		leader.cluster.set(func(c *fakeCluster) { c.status.LastIndex = leader.broker.Applied() + 1 })
+		leader.sync(1)
+		expect(t, r, `200 "durable":false`)
+		follower.must("GET", relayedRead, "") // another client, on the same connection to the leader
+		fmt.Fprint(c, get("/broker/consume/t/g/0"))
+		leader.awaitHeld(1)
+		leader.commit(1)
+		expect(t, r, fmt.Sprint(`200 "count":`, i+1))
+	}
+}

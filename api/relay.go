@@ -73,11 +73,11 @@ func (l *loop) toLeader(x *exchange, why error) error {
 		return redirectTo(x, to)
 	}
 	r := &relay{call: call{x: l.keep(x)}, to: to, epoch: epoch, waits: x.args.waitMs > 0, room: make(chan struct{}, 1)}
-	waited := time.Duration(now() - x.waited.since)
+	client := proxy.Client{Waited: time.Duration(now() - x.waited.since), Wrote: x.fresh.wrote}
 	if r.hurried = l.server.stopping.Load() || l.net.Draining(); r.hurried {
-		waited = proxy.WaitedMax
+		client.Waited = proxy.WaitedMax
 	}
-	r.request = proxy.NewRequest(x.req, to, r.x.body, x.inflated, waited)
+	r.request = proxy.NewRequest(x.req, to, r.x.body, x.inflated, client)
 	r.request.Write = x.req.Method != httpparse.GET && x.flags&isHead == 0 && x.Access != broker.Linearizable
 	r.request.Waits, r.request.Leadership = r.waits, epoch
 	home := x.conn.loop

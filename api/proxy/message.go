@@ -22,15 +22,32 @@ func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward
 // WaitedMax is more than any long poll waits.
 const WaitedMax = (1<<31 - 1) * time.Millisecond
 
-// Forwarded reports whether r comes from a follower, and for how many milliseconds its client has waited already.
-// Followers of older versions do not say so.
-func Forwarded(r *httpparse.Request) (waitedMs int64, ok bool) {
+// Client is what a follower tells the leader about a request's client.
+type Client struct {
+	Waited time.Duration // since its request came
+	Wrote  uint64        // the index of a write on its connection, which a read must see; 0: none
+}
+
+// Forwarded reports whether r comes from a follower. Those of older versions do not say so.
+func Forwarded(r *httpparse.Request) (c Client, ok bool) {
 	field := r.Lookup("ayder-forwarded")
 	if field == nil {
-		return 0, false
+		return c, false
 	}
-	ms, err := strconv.ParseUint(string(field), 10, 31)
-	return int64(ms), err == nil
+	waited, wrote, _ := strings.Cut(string(field), " ")
+	ms, err := strconv.ParseUint(waited, 10, 31)
+	if c.Waited = time.Duration(ms) * time.Millisecond; err == nil && wrote != "" {
+		c.Wrote, err = strconv.ParseUint(wrote, 10, 64)
+	}
+	return c, err == nil
+}
+
+func (c Client) field() string {
+	field := strconv.FormatInt(min(c.Waited, WaitedMax).Milliseconds(), 10)
+	if c.Wrote != 0 {
+		field += " " + strconv.FormatUint(c.Wrote, 10)
+	}
+	return field
 }
 
 // Request is a client's request as it is sent to the leader.
@@ -55,10 +72,10 @@ func IsHopField(name []byte) bool {
 }
 
 // NewRequest copies the head and keeps body. inflated says that body has lost its Content-Encoding.
-func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, waited time.Duration) *Request {
+func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, c Client) *Request {
 	head := fmt.Appendf(make([]byte, 0, r.HeadSize+96),
-		"%s %s HTTP/1.1\r\nHost: %s\r\nAyder-Forward: 0\r\nAyder-Forwarded: %d\r\nContent-Length: %d\r\n",
-		r.MethodText, r.Target, to.Addr, min(waited, WaitedMax).Milliseconds(), len(body))
+		"%s %s HTTP/1.1\r\nHost: %s\r\nAyder-Forward: 0\r\nAyder-Forwarded: %s\r\nContent-Length: %d\r\n",
+		r.MethodText, r.Target, to.Addr, c.field(), len(body))
 	for _, f := range r.Fields {
 		if IsHopField(f.Name) || inflated && httpparse.EqualFold(f.Name, "content-encoding") {
 			continue

@@ -28,7 +28,7 @@ func start(t *testing.T) (*Proxy, *httptest.Server, func(write bool, size int) e
 	return p, leader, func(write bool, size int) error {
 		to := Target{Addr: leader.Listener.Addr().String()}
 		head := &httpparse.Request{MethodText: []byte("POST"), Target: []byte("/")}
-		r := NewRequest(head, to, make([]byte, size), false, 0)
+		r := NewRequest(head, to, make([]byte, size), false, Client{})
 		r.Write = write
 		_, err := p.Do(t.Context(), to, r, nil)
 		return err
