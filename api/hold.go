@@ -3,6 +3,8 @@ package api
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"ayder/broker"
 )
@@ -11,19 +13,20 @@ import (
 // them, or this node lacks a write that they must see (ownwrites.go). Nothing of a held request has been done, and its
 // connection runs nothing else, so it can be run again from the start.
 type holds struct {
-	loop *loop
+	loop    *loop
+	waiting map[*hold]struct{} // those of this loop's connections
 
 	failingIn    *broker.Epoch // in which forwarding last failed; nil once it has worked again
 	failingSince int64
 }
 
-// add reruns x when the epoch ends, or at the latest at until. It returns false if that time has passed, or too much is
-// held already.
+// add reruns x when the epoch ends, or at the latest at until. It returns false if that time has passed, too much is
+// held already, or the server stops and has made its last call.
 func (hs *holds) add(x *exchange, epoch *broker.Epoch, until int64) bool {
-	if until <= now() {
+	l, size := hs.loop, int64(heldOverheadBytes+len(x.head)+len(x.body))
+	if at := now(); until <= at || l.draining && l.lastCall <= at {
 		return false
 	}
-	l, size := hs.loop, int64(heldOverheadBytes+len(x.head)+len(x.body))
 	if held := l.server.heldBytes.Add(size); held > heldBytesMax && held > size {
 		l.server.heldBytes.Add(-size)
 		return false
@@ -31,6 +34,7 @@ func (hs *holds) add(x *exchange, epoch *broker.Epoch, until int64) bool {
 	h := &hold{x: l.keep(x), size: size}
 	home := x.conn.loop
 	l.at(home, func() {
+		home.holds.waiting[h] = struct{}{}
 		home.counters.Held.Add(1)
 		home.broker.SetTimer(&h.timer, until, func(int64) { h.end(home) })
 		h.forget = context.AfterFunc(epoch, func() { home.net.Post(func() { h.end(home) }) })
@@ -38,21 +42,28 @@ func (hs *holds) add(x *exchange, epoch *broker.Epoch, until int64) bool {
 	return true
 }
 
+// endAll reruns the held requests now.
+func (hs *holds) endAll() {
+	for _, h := range slices.Collect(maps.Keys(hs.waiting)) {
+		h.end(hs.loop)
+	}
+}
+
 // hold is one held request. It belongs to its connection's loop.
 type hold struct {
 	x      kept
-	size   int64 // its share of heldBytesMax; 0: it has ended
+	size   int64 // its share of heldBytesMax
 	timer  broker.Timer
 	forget func() bool
 }
 
-// end drops the request if its client has left, which may have sent it to another node by now.
+// end reruns the request, unless its connection is gone. A client that has only closed its end may still be reading.
 func (h *hold) end(l *loop) {
-	if h.size == 0 {
+	if _, waiting := l.holds.waiting[h]; !waiting {
 		return
 	}
+	delete(l.holds.waiting, h)
 	l.server.heldBytes.Add(-h.size)
-	h.size = 0
 	l.counters.Held.Add(-1)
 	l.broker.StopTimer(&h.timer)
 	if h.forget(); !h.x.conn.gone() {

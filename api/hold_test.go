@@ -223,3 +223,39 @@ func TestANodeThatIsAboutToStopForwardsTakesWithoutTheirWait(t *testing.T) {
 		t.Errorf("it has waited for %v ms", waited.Load())
 	}
 }
+
+// Its request was broken off by this node, which says nothing about the leader.
+func TestAClientThatLeavesIsNoFailureOfTheLeader(t *testing.T) {
+	leader := newLeader(t, "auto", 1)
+	f := newClusterFixture(t, "auto", patient, forwarding, func(o *settings) { o.Loops = 1 })
+	f.elect(leader.addr)
+	c, _ := f.dial()
+	fmt.Fprint(c, get(relayedRead+"&wait_ms=30000"))
+	leader.awaitWaiting(1)
+	l := f.server.loops[0]
+	var left *conn
+	runOn(l.net, func() {
+		for left = range l.conns {
+		}
+	})
+	c.Close()
+	waitFor(t, "the relay to end", func() (ended bool) {
+		runOn(l.net, func() { ended = left.call == nil })
+		return ended
+	})
+	runOn(l.net, func() {
+		if held := l.counters.Held.Load(); held != 0 || l.holds.failingIn != nil {
+			t.Errorf("%d requests are held, and forwarding has failed: %v", held, l.holds.failingIn != nil)
+		}
+	})
+}
+
+func TestHeldRequestsDoNotHoldUpAStop(t *testing.T) {
+	f := newClusterFixture(t, "auto", patient)
+	f.depose("")
+	c, r := f.dial()
+	fmt.Fprint(c, post(relayedWrite, "v"))
+	f.awaitHeld(1)
+	go func() { _ = f.net.Drain(t.Context()) }()
+	expect(t, r, "503 no_leader")
+}

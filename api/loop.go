@@ -68,7 +68,8 @@ func newLoop(s *Server, index int) *loop {
 		server: s, engine: s.broker.Engine(), index: index, counters: metrics.NewCounters(len(routeNames)),
 		conns: map[*conn]struct{}{}, tails: tails{active: map[tailKey]*page.Page{}},
 	}
-	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop, l.holds.loop = l, l, l, l, l
+	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop = l, l, l, l
+	l.holds = holds{loop: l, waiting: map[*hold]struct{}{}}
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
 	l.unread = unreadResponses{loop: l, conns: map[*conn]unreadConn{}}
 	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}
@@ -121,6 +122,7 @@ func (l *loop) drain() {
 		return
 	}
 	l.drainAt = at + int64(closeIdleEvery)
+	l.holds.endAll()
 	for c := range l.conns {
 		if c.idle() {
 			c.net.CloseWhenSent()

@@ -195,6 +195,7 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	case r.streaming: // without the last chunk, so that the client sees it break off
 		s.close(l)
 		x.conn.net.CloseWhenSent()
+	case x.conn.gone(): // which has cancelled the request, so an error says nothing about the leader
 	case err != nil, a.Status == wire.ErrRedirect.Status: // with that status the other node has done nothing
 		if !r.retry(l, err) {
 			l.decode(x.exchange)
@@ -257,6 +258,7 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 func (r *relay) show(l *loop, piece *proxy.Answer) {
 	if !r.streaming {
 		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
+		l.holds.failingIn = nil
 		l.beginStreamWith(r.x.exchange, reply{contentType: piece.ContentType, header: piece.Header}, r)
 	}
 	s := r.x.conn.stream
