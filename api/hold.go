@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"ayder/broker"
 )
@@ -72,9 +73,16 @@ func (h *hold) end(l *loop) {
 }
 
 // forLeader holds x for the rest of the election that began at since. So a node that has long been without a leader
-// holds nothing.
+// holds nothing. One that hears from nobody gives up after one round: it may be cut off, and its client could be using
+// the next leader by then.
 func (hs *holds) forLeader(x *exchange, epoch *broker.Epoch, since int64) bool {
-	until := min(since, x.complete) + hs.loop.server.options.ElectionNs
+	s, heard := hs.loop.server, since
+	for _, m := range s.broker.Status().Members {
+		if !m.LastContact.IsZero() {
+			heard = max(heard, now()-int64(time.Since(m.LastContact)))
+		}
+	}
+	until := min(heard+s.options.ElectionNs, min(since, x.complete)+electionRounds*s.options.ElectionNs)
 	if ms := cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs); ms > 0 {
 		until = min(until, x.complete+ms*1e6)
 	}

@@ -114,8 +114,20 @@ func TestHoldsAreBounded(t *testing.T) {
 func TestANodeLongWithoutALeaderHoldsNothing(t *testing.T) {
 	f := newClusterFixture(t, "auto", patient)
 	f.depose("")
+	f.broker.LeaderEpoch().Began -= electionRounds * int64(time.Hour)
+	f.awaitLoops()
+	f.refuses(503, "no_leader", "POST", relayedWrite, "v")
+}
+
+func TestOnlyANodeThatHearsOthersHoldsForASecondRound(t *testing.T) {
+	f := newClusterFixture(t, "auto", patient)
+	f.depose("")
 	f.broker.LeaderEpoch().Began -= int64(time.Hour)
 	f.awaitLoops()
+	c, _ := f.dial()
+	fmt.Fprint(c, post(relayedWrite, "v"))
+	f.awaitHeld(1)
+	f.cluster.set(func(c *fakeCluster) { c.status.Members[1].LastContact = time.Now().Add(-time.Hour) })
 	f.refuses(503, "no_leader", "POST", relayedWrite, "v")
 }
 
@@ -153,7 +165,7 @@ func TestALeaderThatStaysUnreachableIsNotWaitedFor(t *testing.T) {
 	fmt.Fprint(c, post(relayedWrite+"&timeout_ms=1", "a"))
 	expect(t, r, "307")
 	l := f.server.loops[0]
-	runOn(l.net, func() { l.holds.failingSince -= int64(time.Hour) })
+	runOn(l.net, func() { l.holds.failingSince -= electionRounds * int64(time.Hour) })
 	fmt.Fprint(c, post(relayedWrite, "b"))
 	expect(t, r, "307")
 }

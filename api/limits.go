@@ -26,6 +26,10 @@ const (
 	heldOverheadBytes = 2 << 10  // counted for each besides its head and body, which also bounds their number
 )
 
+// electionRounds, times Options.ElectionNs, is how long a request is held for want of a leader. Raft stretches each of
+// its timeouts by up to as much again, and a split vote needs a second round.
+const electionRounds = 3
+
 // Limits of writes.
 const (
 	idemBytesMax       = 512      // an idempotency key

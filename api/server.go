@@ -21,7 +21,7 @@ type Options struct {
 	HeaderNs     int64 // time for a request's head to arrive
 	IdleNs       int64 // time between requests
 	LastCallNs   int64 // once the server stops, time for one more request on an idle connection
-	ElectionNs   int64 // how long a request is held when there is no leader for it
+	ElectionNs   int64 // one round of an election: the sum of Raft's two timeouts
 	CatchUpNs    int64 // how long a read waits here for its client's write, before it goes to the leader
 	StreamPollNs int64 // how long a long poll of a durable stream waits
 	OpenStreams  bool  // durable streams need no token

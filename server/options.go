@@ -130,13 +130,8 @@ func (s *Server) brokerOptions() broker.Options {
 // within it, and it is short enough for an operator.
 const lastCall = time.Second
 
-const (
-	// electionRounds, times Raft's two timeouts, is how long a request is held for want of a leader. Raft stretches
-	// each by up to as much again, and a split vote needs a second round.
-	electionRounds = 3
-	// catchUp is how long a follower may need to apply a write, once the leader has told it of the commit.
-	catchUp = 100 * time.Millisecond
-)
+// catchUp is how long a follower may need to apply a write, once the leader has told it of the commit.
+const catchUp = 100 * time.Millisecond
 
 func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 	c := &s.o.Config
@@ -151,7 +146,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 		},
 		UploadBytes: c.UploadBytes, HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
 		LastCallNs:   int64(min(lastCall, c.ShutdownTimeout/4)),
-		ElectionNs:   int64(electionRounds * (c.RaftHeartbeat + c.RaftElection)),
+		ElectionNs:   int64(c.RaftHeartbeat + c.RaftElection),
 		CatchUpNs:    int64(catchUp + 2*c.RaftCommitTimeout),
 		StreamPollNs: int64(c.StreamPollTimeout), OpenStreams: c.OpenStreams(), Proxy: newProxy(c, s.secrets),
 		Tokens: s.secrets.tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",

@@ -53,3 +53,31 @@ func TestWritesMoveToTheLeader(t *testing.T) {
 		}
 	})
 }
+
+// cutOff is a network in which one server knows no leader.
+type cutOff string
+
+func (n cutOff) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	if r.URL.Host == string(n) && r.URL.Path != "/health" {
+		w.Header().Set("Retry-After", "1")
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
+	_, err := w.WriteString(`{"error":"no_leader"}`)
+	return w.Result(), err
+}
+
+func TestAServerWithoutALeaderDoesNotDelayTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := newClient("a,b", "", "", time.Minute, t.Logf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.http.Transport = cutOff("a")
+		began := time.Now()
+		_, _, err = c.do(t.Context(), call{method: http.MethodPut, path: "/x"})
+		if err != nil || time.Since(began) != retryPauseMin {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}

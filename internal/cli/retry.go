@@ -96,6 +96,9 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 		}
 		uncertain = uncertain || q.writes() && mayBeDone(err)
 		again, wait := q.mayRepeat(err)
+		if len(c.servers) > 1 && refusal(err).Code == "no_leader" {
+			wait = 0 // Retry-After is about this node, and the next may know the leader
+		}
 		if wait = max(wait, pause); again && ctx.Err() == nil && time.Until(until) > wait {
 			c.noticing.Lock()
 			c.notice("trying again: %v", err)
