@@ -53,10 +53,10 @@ type Log struct {
 	ready       []*segment // spares
 	writers     []*Writer  // by id; the first writerCount are set, and constant from then on
 	writerCount int
-	truncations uint64    // how often the end was cut
-	thread      *Thread   // instead of writers
-	wholeFrom   uint64    // see Contents.WholeFrom; 0: nothing was ever removed
-	seams       [2]uint64 // the first index that the last Splice has kept, and the one after its last
+	truncations uint64  // how often the end was cut
+	thread      *Thread // instead of writers
+	wholeFrom   uint64  // see Contents.WholeFrom; 0: nothing was ever removed
+	seam        uint64  // the index after the segments that the last Splice has kept
 
 	// maintenance is held for any operation on a segment other than appending and reading: renaming, writing its
 	// sidecar, dropping its image, truncating. It is taken before mu and before cuts.

@@ -24,9 +24,9 @@ type SpliceOptions struct {
 // It changes no file of the running log. It returns the names of the new log's files: those that are in Dir must be
 // moved to the log's directory, in place of all that are not named, while the log is closed.
 //
-//	this log    ├── a ──┼── b ──┼─ c ─┤                         c is not sealed, or not committed
-//	the other   ├─ p ─┼─── q ───┼─── r ───┼─ s ─┤ checkpoint
-//	result      ├── a ──┼── b ──┼┼── r ───┼─ s ─┤ checkpoint    and the end of q, as a rewritten segment
+//	this log    ├── a ──┼── b ──┼c┤                             c is not sealed
+//	the other   ├─ p ─┼───── q ─────┼─── r ───┼─ s ─┤ checkpoint
+//	result      ├── a ──┼── b ──┼c┼─┼─── r ───┼─ s ─┤ checkpoint    c and the end of q are rewritten segments
 //
 // The own segments have everything that is alive, because what was dead in an earlier state stays dead. A fetched file
 // is verified, and given this log's id and a sidecar, so the next Open reads no more than any other. It holds committed
@@ -94,11 +94,9 @@ func (x *splicer) parse() error {
 // replay need original frames from there on.
 func (x *splicer) keepWhatIsHere() error {
 	at, _ := slices.BinarySearch(x.firsts, x.checkpoint+1)
-	oldest, limit := x.firsts[0], x.firsts[at-1]
-	x.next = oldest // the other node has dropped what came before, so it is dead
-	if err := x.keepOwn(oldest, min(x.Committed, limit-1)); err != nil {
-		return err
-	}
+	limit := x.firsts[at-1]
+	own := min(x.Committed, limit-1)
+	x.keepOwn(own)
 	kept := len(x.names)
 	fetched, err := format.ReadInventory(x.l.fs, x.Dir, func(error) error { return nil })
 	if err != nil {
@@ -117,14 +115,25 @@ func (x *splicer) keepWhatIsHere() error {
 			err = x.l.fs.Remove(filepath.Join(x.Dir, name))
 		}
 	}
-	return err
+	if err != nil || x.next > own {
+		return err
+	}
+	// The other node has the own newest frames too, but its copy may turn out to be damaged.
+	made, err := x.rewrite(x.l.Excerpt, own)
+	if errors.Is(err, ErrDamaged) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return x.finish(made, own)
 }
 
-// keepOwn adds the sealed segments that end between two indexes. The reclaimer goes on, and may still merge them with
-// each other: the file then has the name of the first, and the other names are ignored.
-func (x *splicer) keepOwn(from, to uint64) error {
+// keepOwn adds the sealed segments that end at or before an index, unless they end before the other log begins. It also
+// keeps those that the other node no longer has: they should be dead, but that node may have lost them. The reclaimer
+// goes on, and may still merge them: the file then has the name of the first, and the other names are ignored.
+func (x *splicer) keepOwn(to uint64) {
 	l := x.l
-	l.cuts.RLock() // no rewrite is between its last look at the seams and its effect
+	l.cuts.RLock() // no rewrite is between its last look at the seam and its effect
 	defer l.cuts.RUnlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,21 +141,17 @@ func (x *splicer) keepOwn(from, to uint64) error {
 		if s == l.active || !s.Named || s.Last > to {
 			break
 		}
-		if s.Last < from {
-			continue
-		}
-		if len(x.names) == 0 {
-			l.seams[0] = s.First
-		}
 		x.add(s.First, s.Last)
-		l.seams[1] = x.next
 	}
-	return nil
+	l.seam = x.next
+	if x.next < x.firsts[0] {
+		x.names, x.next = nil, x.firsts[0]
+	}
 }
 
-// atSeam reports whether s must not be merged with the segment before it, because a splice keeps only one of the two.
+// atSeam reports whether s must not be merged with the segment before it, because a splice keeps only that one.
 // Under l.mu.
-func (l *Log) atSeam(s *segment) bool { return slices.Contains(l.seams[:], s.First) }
+func (l *Log) atSeam(s *segment) bool { return s.First == l.seam }
 
 func (x *splicer) add(first, last uint64) {
 	x.names = append(x.names, format.SegmentPath("", first), format.SidecarPath("", first))
@@ -176,26 +181,31 @@ func (x *splicer) adoptCheckpoint(path string) error {
 	return x.l.fs.Rename(path, format.CheckpointPath(x.Dir, x.checkpoint))
 }
 
-// adoptSegment gives a file its name last, so one that has a segment's name and a sidecar is whole and durable.
 func (x *splicer) adoptSegment(path string, first, last uint64) error {
-	to, sidecar := format.SegmentPath(x.Dir, x.next), format.SidecarPath(x.Dir, x.next)
-	made, err := x.indexSegment(path, sidecar, first, last)
+	made, err := x.indexSegment(path, first, last)
 	if errors.Is(err, ErrDamaged) && last < x.checkpoint && x.l.o.Refillable {
 		// The sender may have the only copy, and no majority without this node. For lack of a sidecar, Open
 		// reads the file and finds the damage (standin.go).
 		x.l.o.Logger.Warn("a fetched segment is damaged, and will be refilled", "err", err)
+		to := format.SegmentPath(x.Dir, x.next)
 		x.names, x.next = append(x.names, filepath.Base(to)), last+1
 		return x.l.fs.Rename(path, to)
 	}
 	if err != nil {
 		return err
 	}
+	return x.finish(made, last)
+}
+
+// finish adds a file that has its sidecar. It gets its name last, so one that has both is whole and durable.
+func (x *splicer) finish(path string, last uint64) error {
+	to := format.SegmentPath(x.Dir, x.next)
 	x.add(x.next, last)
-	return x.l.fs.Rename(made, to)
+	return x.l.fs.Rename(path, to)
 }
 
 // indexSegment verifies a fetched segment, makes one of this log from it that starts at x.next, and writes its sidecar.
-func (x *splicer) indexSegment(path, sidecar string, first, last uint64) (made string, err error) {
+func (x *splicer) indexSegment(path string, first, last uint64) (made string, err error) {
 	in, err := x.l.fs.Open(path, ReadOnly)
 	if err != nil {
 		return "", err
@@ -211,34 +221,42 @@ func (x *splicer) indexSegment(path, sidecar string, first, last uint64) (made s
 	}
 	s := format.NewSegment(h, path, first)
 	if s.Last = last; first < x.next {
-		return x.copyEnd(s, in, sidecar)
+		overlapping, walker := &segment{Segment: s}, s.Walk(in)
+		return x.rewrite(func(from, to uint64) (*Excerpt, error) {
+			return overlapping.excerpt(walker, walker.Pos, from, to)
+		}, last)
 	}
 	index := format.NewIndexBuilder(s)
 	if err := s.ScanAll(s.Walk(in), index.Add); err != nil {
 		return "", err
 	}
-	return path, disk.WriteSynced(x.l.fs, sidecar, format.EncodeSidecar(index.Segment).Data)
+	return path, disk.WriteSynced(x.l.fs, format.SidecarPath(x.Dir, first), format.EncodeSidecar(index.Segment).Data)
 }
 
-// copyEnd writes the frames of s from x.next on to a rewritten segment.
-func (x *splicer) copyEnd(s *format.Segment, in File, sidecar string) (made string, err error) {
+// rewrite makes a rewritten segment of the indexes from x.next to last, and its sidecar.
+func (x *splicer) rewrite(source Source, last uint64) (made string, err error) {
 	w := newRewriter(x.l, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", x.next)})
 	w.dir = x.Dir
 	side, err := w.writeFiles(func() error {
-		w.out.Extent.Last = s.Last
-		return s.ScanAll(s.Walk(in), func(f *format.Frame) error {
-			if f.Index < x.next {
-				return nil
+		w.out.Extent.Last = last
+		for next := x.next; next <= last; {
+			part, err := source(next, last)
+			if err == nil {
+				err = part.each(next, last, w.copyWhole)
 			}
-			return w.copyWhole(&f.Frame)
-		})
+			if err != nil {
+				return err
+			}
+			next = part.Last + 1
+		}
+		return nil
 	})
 	if err != nil {
 		w.discard(side)
 		return "", err
 	}
 	side.Close()
-	return w.filePath(), x.l.fs.Rename(w.sidePath(), sidecar)
+	return w.filePath(), x.l.fs.Rename(w.sidePath(), format.SidecarPath(x.Dir, x.next))
 }
 
 // setHeader replaces the start of a file, and syncs all of it.

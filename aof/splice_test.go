@@ -1,7 +1,9 @@
 package aof_test
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -110,12 +112,12 @@ func TestSplice(t *testing.T) {
 		x := newReplicas(t, shared, missed)
 		names, err := x.splice(x.leader.log.Durable())
 		testkit.Must(t, err)
-		bytes := int64(0)
+		sent := int64(0)
 		for _, f := range x.fetched {
-			bytes += f.Size
+			sent += f.Size
 		}
-		if bytes > missed*2000+x.leader.o.SegmentBytes+x.follower.o.SegmentBytes {
-			t.Errorf("with %d frames of its own, the follower has fetched %d bytes", shared, bytes)
+		if sent > missed*2000+x.leader.o.SegmentBytes+x.follower.o.SegmentBytes {
+			t.Errorf("with %d frames of its own, the follower has fetched %d bytes", shared, sent)
 		}
 		x.install(names)
 	}
@@ -162,7 +164,7 @@ func TestSpliceContinues(t *testing.T) {
 // A file that is damaged, or that could not be synced, never becomes part of the log.
 func TestSpliceVerifies(t *testing.T) {
 	for name, harm := range map[string]func(x *replicas, b []byte){
-		"flipped bit": func(_ *replicas, b []byte) { b[min(aof.BlockBytes+100, len(b)-1)] ^= 1 },
+		"flipped bit": func(_ *replicas, b []byte) { b[len(bytes.TrimRight(b, "\x00"))-1] ^= 1 },
 		"failed sync": func(x *replicas, _ []byte) { x.follower.fs.FailSync(1) },
 	} {
 		for bad := range 4 { // the checkpoint, the segment of which only the end is needed, and whole ones
@@ -207,5 +209,35 @@ func TestSpliceWhileTheFollowerReclaims(t *testing.T) {
 	testkit.Must(t, err)
 	x.follower.cover()
 	x.follower.reclaim(floors{old: x.follower.next[old] - 3, one: aof.AllDead}.live())
+	x.install(names)
+}
+
+// A leader that has lost its oldest segment looks like one that has dropped it. The follower's copy must survive.
+func TestSpliceKeepsWhatTheLeaderHasLost(t *testing.T) {
+	x := newReplicas(t, 200, 40)
+	x.leader.mustClose()
+	for range 2 {
+		x.leader.fs.Delete(x.leader.path(".aof", 0))
+		x.leader.fs.Delete(x.leader.path(".idx", 0))
+	}
+	x.leader.mustOpen()
+	names, err := x.splice(x.leader.log.Durable())
+	testkit.Must(t, err)
+	x.install(names)
+}
+
+// The follower may have the only good copy of a frame in its active segment.
+func TestSpliceKeepsTheOwnNewestFrames(t *testing.T) {
+	const shared = 48
+	x := newReplicas(t, shared, 100)
+	own := []byte(fmt.Sprintf("%v %d", two, x.follower.next[two]-2))
+	x.change = func(_ aof.FileInfo, b []byte) error {
+		if at := bytes.Index(b, append(own, '.')); at >= 0 {
+			b[at+100] ^= 1
+		}
+		return nil
+	}
+	names, err := x.splice(x.leader.log.Durable())
+	testkit.Must(t, err)
 	x.install(names)
 }

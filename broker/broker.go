@@ -146,22 +146,19 @@ func (b *Broker) postAll(f func(*Loop)) {
 	}
 }
 
-// collect runs take on each loop, and calls done with the results on a goroutine. It never calls done if the loops have
-// not started or are stopping.
+// collect runs take on each loop, and calls done with the results on a goroutine. It waits for loops that have yet to
+// start, and never calls done if they are stopping.
 func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
-	if !b.allRunning() {
-		return
-	}
 	go func() {
 		all := make([]T, len(b.loops))
-		if b.onLoops(b.loops, func(l *Loop) { all[l.index] = take(l) }) {
+		if b.awaitStart() && b.allRunning() && b.onLoops(b.loops, func(l *Loop) { all[l.index] = take(l) }) {
 			done(all)
 		}
 	}()
 }
 
 // Checkpoint encodes the state of every shard, including all that was durable before the call. Each loop captures its
-// part in short turns. It does not wait, and does not call done unless all loops run.
+// part in short turns. It does not wait, and does not call done if the loops are stopping.
 func (b *Broker) Checkpoint(done func(payload []byte)) {
 	complete := make([]bool, len(b.loops))
 	begin := func(l *Loop) *engine.Capture {

@@ -45,7 +45,7 @@ func (s *sim) unmended() []simFlip {
 }
 
 // sound reports whether all damage has been made good, unless it has reached every machine. That can happen, because a
-// discard or an install may replace the last good copy before the leader has refilled from it.
+// follower may discard the last good copy before the leader knows of its damage.
 func (s *sim) sound() bool {
 	damaged := 0
 	for _, m := range s.machines {

@@ -27,7 +27,8 @@ type store struct {
 	log         *aof.Log
 	cluster     *cluster // nil on a single node
 	checkpoints checkpoints
-	incomplete  bool // messages were missing at the start
+	incomplete  bool   // messages were missing at the start
+	installed   uint64 // the index up to which this start has installed the leader's files, or 0
 
 	lifetime context.Context // ends when no loop will answer any more
 	end      context.CancelFunc
@@ -63,8 +64,8 @@ func openOnce(o *Options) (*store, error) {
 		Shards: c.Loops, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
 		RocketBytesMax: c.RocketBytes, Memory: &blocks{},
 	})
-	installed, err := prepareDir(o)
-	if err != nil {
+	var err error
+	if st.installed, err = prepareDir(o); err != nil {
 		return nil, err
 	}
 	index, payload, err := aof.LoadCheckpoint(o.FS, c.DataDir, logger)
@@ -96,7 +97,7 @@ func openOnce(o *Options) (*store, error) {
 	if c.HA != nil {
 		// Without an install's last entries, the state would still want messages that the leader has reclaimed.
 		recovery := st.cluster.recovery
-		if err := errors.Join(recovery.CommittedUpTo(installed), recovery.Check(st.log)); err != nil {
+		if err := errors.Join(recovery.CommittedUpTo(st.installed), recovery.Check(st.log)); err != nil {
 			return nil, errors.Join(err, st.log.Close())
 		}
 	}
@@ -185,6 +186,9 @@ func (st *store) applied() uint64 {
 func (st *store) startBackground(b *broker.Broker) {
 	st.checkpoints.capture.Store(new(b.Checkpoint))
 	r := &reclaimer{st: st, snapshots: b.LiveSnapshots}
+	if st.installed > 0 { // only this start knows that those frames are committed, and reclaiming needs two checkpoints
+		st.tasks.Go(func() { st.checkpoint(st.installed) })
+	}
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, reclaimLook, r.tick) })
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, scrubLook, (&scrubber{st: st}).tick) })
 }

@@ -259,3 +259,25 @@ func TestTheLeaderDoesNotKnowOfDamage(t *testing.T) {
 		})
 	}
 }
+
+// The deletion is the last entry, so nothing in the log says that it is committed.
+func TestNothingIsMissingAfterAnInstallAndARestart(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	a := &archive{testCluster: startThree(t, keepingTheLeader)}
+	away := a.Follower()
+	a.powerCut(away)
+	a.add(10) // more than the leader keeps in memory
+	leader := a.Leader()
+	deleteBefore(&tenant.Tenant{TB: t, Addr: leader.Addr()}, "busy", a.busy)
+	for _, n := range a.Others(away) {
+		a.WaitLog(n, "disk space reclaimed")
+	}
+	a.Start(away)
+	a.WaitLog(away, fetching)
+	testkit.Eventually(t, "two checkpoints", func() bool { return len(filesLike(a.Machine(away), "*.ckp")) == 2 })
+	a.powerCut(away)
+	a.Start(away)
+	a.mustHaveAll(away)
+}
