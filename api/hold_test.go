@@ -212,6 +212,22 @@ func TestALongPollFromTheEndIsToldItsPosition(t *testing.T) {
 	}
 }
 
+// Only the leader knew that position, so an answer from the next one would hide a gap.
+func TestALongPollFromTheEndIsNotRepeatedAfterItsLeaderDied(t *testing.T) {
+	dies := scriptedLeader(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	f := newClusterFixture(t, "auto", patient, forwarding, func(o *settings) { o.StreamPollNs = int64(time.Hour) })
+	f.elect(dies)
+	c, r := f.dial()
+	for _, path := range []string{
+		"/broker/consume/t/g/0?offset=latest&wait_ms=30000&consistency=leader",
+		"/broker/consume/t/g?offset=latest&wait_ms=30000&consistency=leader",
+		"/v1/stream/s?offset=now&live=long-poll",
+	} {
+		fmt.Fprint(c, get(path))
+		expect(t, r, "503")
+	}
+}
+
 // A follower that stops cannot wait for the leader's messages, so it asks again without waiting.
 func TestAStoppingFollowerEndsLongPollsInGoodOrder(t *testing.T) {
 	leader := newLeader(t, "auto", 1)

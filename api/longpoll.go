@@ -52,6 +52,7 @@ type waited struct {
 	unproven bool         // it is a take, and this node has yet to prove that it leads
 
 	leaderOnly bool // a follower has passed it on, or was too far behind for it
+	fromEnd    bool // it has named no position, and asks for whatever comes next
 	stays      bool // it is answered here, although this node does not lead any more: see beganAtEnd
 }
 
@@ -66,12 +67,16 @@ func (ps *longPolls) mayWait(x *exchange) bool {
 // beganAtEnd reports that x has waited here for whatever comes next. The next leader would start at its own end and
 // skip the messages in between, so the client must be told its position instead.
 func (x *exchange) beganAtEnd() bool {
-	a := &x.args
+	return x.waited.fromEnd && (x.waited.at != cursor{} || x.waited.merge != nil)
+}
+
+// startsAtEnd reports that a read asks for whatever comes next, in any of its partitions.
+func (a *args) startsAtEnd() bool {
 	last := a.start == startLatest || a.read.Now || string(a.cursor) == lastCursor
 	for _, cursor := range a.cursors {
 		last = last || string(cursor) == lastCursor
 	}
-	return last && (x.waited.at != cursor{} || x.waited.merge != nil)
+	return last
 }
 
 // resumeAt returns the offset in p at which a request continues. If the topic was deleted and recreated while it

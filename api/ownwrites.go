@@ -31,6 +31,7 @@ func (x *exchange) readClusterFields() error {
 	if x.Access == broker.Anywhere || x.Access == broker.LeaderOnly && x.args.waitMs == 0 {
 		return nil
 	}
+	x.waited.fromEnd = x.args.startsAtEnd()
 	client, forwarded := proxy.Forwarded(x.req)
 	if forwarded {
 		x.waited.since -= int64(client.Waited)

@@ -208,11 +208,13 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	}
 }
 
-// retry runs the request again, now or once there is another leader, unless it may have changed something.
+// retry runs the request again, now or once there is another leader, unless it may have changed something, or
+// has waited at a position that only the leader knew: a second run would silently skip what has come since.
 func (r *relay) retry(l *loop, err error) bool {
 	unsent := errors.Is(err, proxy.ErrNotSent)
+	once := r.request.Write || r.waits && r.x.waited.fromEnd && !l.draining
 	switch {
-	case errors.Is(err, proxy.ErrFull), err != nil && !unsent && r.request.Write:
+	case errors.Is(err, proxy.ErrFull), err != nil && !unsent && once:
 		return false
 	case r.epoch.Err() != nil, r.waits && l.draining && !r.hurried:
 		l.rerun(r.x)
