@@ -70,7 +70,8 @@ func (sf *segmentFiles) positionBefore(s *segment, index uint64) int64 {
 	return BlockBytes
 }
 
-// excerpt walks from pos on, past any damage before index from.
+// excerpt walks from pos on, past any damage before index from. It leaves w before later damage, so that a caller who
+// continues from there meets it.
 func (s *segment) excerpt(w *format.Walker, pos int64, from, to uint64) (*Excerpt, error) {
 	x := &Excerpt{Last: from - 1, Reduced: s.Rewritten()}
 	for w.Pos = pos; x.Last < to && len(x.Frames) < excerptBytes; {
@@ -90,6 +91,7 @@ func (s *segment) excerpt(w *format.Walker, pos int64, from, to uint64) (*Excerp
 			break
 		}
 		if !ok || !adjacent && f.Index != x.Last+1 || format.CheckSections(&f) != nil {
+			w.Pos = before
 			break
 		}
 		x.Frames, x.Last = appendSealed(x.Frames, &f.Frame, 0), f.Index

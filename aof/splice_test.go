@@ -241,3 +241,18 @@ func TestSpliceKeepsTheOwnNewestFrames(t *testing.T) {
 	testkit.Must(t, err)
 	x.install(names)
 }
+
+// A rewritten segment skips indexes, so damage in the end that the follower needs must not pass for dead frames.
+func TestSpliceSkipsNothingInARewrittenSegment(t *testing.T) {
+	l, f := replica(t, 64<<10), newRig(t, func(o *aof.Options) { o.Refillable = true })
+	x := &replicas{t: t, leader: l, follower: f}
+	f.put(5000)
+	l.reclaim(floors{two: aof.AllDead}.live())
+	l.edit(l.segment(1), flip(inFrame(2)))
+	names, err := x.splice(l.log.Durable())
+	testkit.Must(t, err)
+	x.moveIntoPlace(names)
+	f.mustOpen()
+	testkit.Must(t, f.refill(replica(t, rigSegment)))
+	mustEqual(t, f.offsets(one), from(0, f.next[one]))
+}
