@@ -115,17 +115,25 @@ func (x *splicer) keepWhatIsHere() error {
 			err = x.l.fs.Remove(filepath.Join(x.Dir, name))
 		}
 	}
-	if err != nil || x.next > own {
+	if err != nil {
 		return err
 	}
-	// The other node has the own newest frames too, but its copy may turn out to be damaged.
-	made, err := x.rewrite(x.l.Excerpt, own)
+	return x.copyOwn(own)
+}
+
+// copyOwn adds this log's frames up to an index, unless they are damaged. The other node has them too, but its copy may
+// be damaged.
+func (x *splicer) copyOwn(to uint64) error {
+	if x.next > to {
+		return nil
+	}
+	made, err := x.rewrite(x.l.Excerpt, to)
 	if errors.Is(err, ErrDamaged) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	return x.finish(made, own)
+	return x.finish(made, to)
 }
 
 // keepOwn adds the sealed segments that end at or before an index, unless they end before the other log begins. It also
@@ -183,18 +191,39 @@ func (x *splicer) adoptCheckpoint(path string) error {
 
 func (x *splicer) adoptSegment(path string, first, last uint64) error {
 	made, err := x.indexSegment(path, first, last)
-	if errors.Is(err, ErrDamaged) && last < x.checkpoint && x.l.o.Refillable {
-		// The sender may have the only copy, and no majority without this node. For lack of a sidecar, Open
-		// reads the file and finds the damage (standin.go).
-		x.l.o.Logger.Warn("a fetched segment is damaged, and will be refilled", "err", err)
-		to := format.SegmentPath(x.Dir, x.next)
-		x.names, x.next = append(x.names, filepath.Base(to)), last+1
-		return x.l.fs.Rename(path, to)
+	if errors.Is(err, ErrDamaged) && first < x.checkpoint && x.l.o.Refillable {
+		return x.adoptDamaged(path, first, last, err)
 	}
 	if err != nil {
 		return err
 	}
 	return x.finish(made, last)
+}
+
+// adoptDamaged keeps a damaged file, because the sender may have the only copy, and no majority without this node. For
+// lack of a sidecar, Open reads it and finds the damage (standin.go). The frames from the checkpoint's on must be
+// sound, and get a segment of their own.
+func (x *splicer) adoptDamaged(path string, first, last uint64, damage error) error {
+	end := min(last+1, x.checkpoint)
+	if err := x.copyOwn(min(x.Committed, end-1)); err != nil {
+		return err
+	}
+	from := x.next
+	if x.next = end; end <= last {
+		made, err := x.indexSegment(path, first, last)
+		if err == nil {
+			err = x.finish(made, last)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if from == end {
+		return nil
+	}
+	x.l.o.Logger.Warn("a fetched segment is damaged, and will be refilled", "err", damage)
+	x.names = append(x.names, format.SegmentPath("", from))
+	return x.l.fs.Rename(path, format.SegmentPath(x.Dir, from))
 }
 
 // finish adds a file that has its sidecar. It gets its name last, so one that has both is whole and durable.
@@ -233,14 +262,18 @@ func (x *splicer) indexSegment(path string, first, last uint64) (made string, er
 	return path, disk.WriteSynced(x.l.fs, format.SidecarPath(x.Dir, first), format.EncodeSidecar(index.Segment).Data)
 }
 
-// rewrite makes a rewritten segment of the indexes from x.next to last, and its sidecar.
+// rewrite makes a segment of the indexes from x.next to last, and its sidecar. It is a rewritten one unless it reaches
+// the checkpoint.
 func (x *splicer) rewrite(source Source, last uint64) (made string, err error) {
 	w := newRewriter(x.l, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", x.next)})
-	w.dir = x.Dir
+	w.dir, w.whole = x.Dir, last >= x.checkpoint
 	side, err := w.writeFiles(func() error {
 		w.out.Extent.Last = last
 		for next := x.next; next <= last; {
 			part, err := source(next, last)
+			if err == nil && part.Reduced && w.whole {
+				err = fmt.Errorf("%w: the frames from index %d on are not as they were written", ErrDamaged, next)
+			}
 			if err == nil {
 				err = part.each(next, last, w.copyWhole)
 			}

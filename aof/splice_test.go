@@ -256,3 +256,57 @@ func TestSpliceSkipsNothingInARewrittenSegment(t *testing.T) {
 	testkit.Must(t, f.refill(replica(t, rigSegment)))
 	mustEqual(t, f.offsets(one), from(0, f.next[one]))
 }
+
+// A leader that needs this follower for its majority cannot move its checkpoint out of a damaged segment.
+func TestSpliceOfDamageBeforeTheCheckpointInItsSegment(t *testing.T) {
+	for _, after := range []int{0, 2, 9} { // frames after the checkpoint
+		l, f := replica(t, 64<<10), newRig(t, func(o *aof.Options) { o.Refillable = true })
+		x := &replicas{t: t, leader: l, follower: f}
+		for range after {
+			l.put(5000)
+			l.log.Step()
+		}
+		frame := 5 // which must be replayed
+		x.change = func(file aof.FileInfo, b []byte) error {
+			if file.Name == segmentName(37) {
+				flip(inFrame(frame))(b)
+			}
+			return nil
+		}
+		if after > 0 {
+			_, err := x.splice(l.log.Durable())
+			mustBe(t, err, aof.ErrDamaged)
+		}
+		frame = 1
+		names, err := x.splice(l.log.Durable())
+		testkit.Must(t, err)
+		x.moveIntoPlace(names)
+		f.mustOpen()
+		mustEqual(t, f.log.Damaged(), []int{37})
+		mustEqual(t, f.mustNotSkip(), 1)
+		testkit.Must(t, f.refill(l))
+		f.put(300)
+		f.mustBeWhole()
+	}
+}
+
+// The follower's copy of the beginning of the checkpoint's segment may be the only good one.
+func TestSplicePrefersOwnFramesToDamagedOnes(t *testing.T) {
+	for _, shared := range []int{38, 40} {
+		l, f := replica(t, 64<<10), newRig(t, func(o *aof.Options) { o.Refillable = true })
+		x := &replicas{t: t, leader: l, follower: f}
+		for i := range shared {
+			f.add(0, []record.Stream{one, two}[i%2], 5000)
+			f.loops[0].sub.CompleteAll()
+			f.log.Step()
+		}
+		l.edit(l.segment(37), flip(inFrame(1)))
+		names, err := x.splice(l.log.Durable())
+		testkit.Must(t, err)
+		x.moveIntoPlace(names)
+		f.mustOpen()
+		mustEqual(t, f.mustNotSkip(), 0)
+		testkit.Must(t, f.refill(l))
+		f.settle(map[record.Stream][]uint64{one: from(0, f.next[one]), two: from(0, f.next[two])})
+	}
+}
