@@ -473,3 +473,17 @@ func TestSpliceKeepsWhatIsSoundInADamagedSegment(t *testing.T) {
 		f.mustBeWhole()
 	}
 }
+
+// A blind stand-in excuses only the messages that it may hold, and not those of a lost oldest segment.
+func TestEndsOfAStreamWithABlindStandIn(t *testing.T) {
+	for blind, want := range map[int]uint64{6: 0, 11: 3} {
+		r := replica(t, rigSegment)
+		r.mustClose()
+		r.edit(r.segment(blind), flip(30))
+		for _, path := range []string{r.segment(1), r.sidecar(1), r.sidecar(blind)} {
+			r.fs.Delete(path)
+		}
+		r.mustOpen()
+		mustEqual(t, r.log.Ends(one), aof.Range{First: want, Next: r.next[one]})
+	}
+}

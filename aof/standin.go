@@ -176,6 +176,18 @@ func (l *Log) streamAt(id record.Stream, offset uint64) (*stream, error) {
 	return l.index.get(id), nil
 }
 
+// Ends returns the offsets between which the log may have messages of a stream, counting those that a refill may bring.
+func (l *Log) Ends(id record.Stream) Range {
+	u, _ := l.Stream(id)
+	if _, err := l.streamAt(id, 0); err != nil {
+		u.First = 0
+	}
+	if _, err := l.streamAt(id, u.Next); err != nil {
+		u.Next = math.MaxUint64
+	}
+	return Range{First: u.First, Next: u.Next}
+}
+
 // mayBeIn reports whether offset is in no run, and s is or lies between the segments of the runs around it.
 func (st *stream) mayBeIn(s *segment, offset uint64) bool {
 	st.mu.Lock()

@@ -13,9 +13,6 @@ func (st *store) Contents() (any, error) {
 
 // noteMissing logs a message if the log that was just opened lacks its oldest messages.
 func (st *store) noteMissing() {
-	if len(st.log.Damaged()) > 0 {
-		return // what is missing there will be refilled
-	}
 	what := backup.Missing(st.engine, st.log)
 	if st.incomplete = what != ""; !st.incomplete {
 		return

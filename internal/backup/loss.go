@@ -118,8 +118,5 @@ func (t *lossReport) rebuild(s *repair.Salvage, r repair.RebuildOptions) error {
 // Missing describes something that the state has but the open log lacks, judging by the ends of each stream, or returns
 // "". Opening cannot detect a lost oldest segment, because it looks like one that was dropped. No loop may be running.
 func Missing(e *engine.Engine, l *aof.Log) string {
-	return e.Missing(func(s record.Stream) engine.Range {
-		u, _ := l.Stream(s)
-		return engine.Range{First: u.First, Next: u.Next}
-	})
+	return e.Missing(func(s record.Stream) engine.Range { return engine.Range(l.Ends(s)) })
 }
