@@ -115,10 +115,13 @@ func (x *splicer) keepWhatIsHere() error {
 			err = x.l.fs.Remove(filepath.Join(x.Dir, name))
 		}
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = x.copyOwn(own)
 	}
-	return x.copyOwn(own)
+	if x.next < x.firsts[0] { // the own newest frames are damaged
+		x.startOver()
+	}
+	return err
 }
 
 // copyOwn adds this log's frames up to an index, unless they are damaged. The other node has them too, but its copy may
@@ -136,7 +139,7 @@ func (x *splicer) copyOwn(to uint64) error {
 	return x.finish(made, to)
 }
 
-// keepOwn adds the sealed segments that end at or before an index, unless they end before the other log begins. It also
+// keepOwn adds the sealed segments that end at or before an index, unless the other log begins later still. It also
 // keeps those that the other node no longer has: they should be dead, but that node may have lost them. The reclaimer
 // goes on, and may still merge them: the file then has the name of the first, and the other names are ignored.
 func (x *splicer) keepOwn(to uint64) {
@@ -151,11 +154,16 @@ func (x *splicer) keepOwn(to uint64) {
 		}
 		x.add(s.First, s.Last)
 	}
-	l.seam = x.next
-	if x.next < x.firsts[0] {
-		x.names, x.next = nil, x.firsts[0]
+	if l.seam = x.next; len(x.names) == 0 && len(l.segs) > 0 {
+		x.next = min(l.segs[0].First, x.firsts[0])
+	}
+	if len(l.segs) == 0 || to+1 < x.firsts[0] {
+		x.startOver()
 	}
 }
+
+// startOver gives up the own frames, because a gap would follow them.
+func (x *splicer) startOver() { x.names, x.next = nil, x.firsts[0] }
 
 // atSeam reports whether s must not be merged with the segment before it, because a splice keeps only that one.
 // Under l.mu.

@@ -310,3 +310,25 @@ func TestSplicePrefersOwnFramesToDamagedOnes(t *testing.T) {
 		f.settle(map[record.Stream][]uint64{one: from(0, f.next[one]), two: from(0, f.next[two])})
 	}
 }
+
+// What is left of the leader's log may begin within the follower's active segment, or right after it.
+func TestSpliceKeepsWhatTheLeaderHasLostUpToTheActiveSegment(t *testing.T) {
+	for _, shared := range []int{10, 12, 14} {
+		l, f := replica(t, rigSegment), newRig(t, func(o *aof.Options) { o.SegmentBytes = 48 << 10 })
+		x := &replicas{t: t, leader: l, follower: f}
+		for i := range shared {
+			f.add(0, []record.Stream{one, two}[i%2], 5000)
+			f.loops[0].sub.CompleteAll()
+			f.log.Step()
+		}
+		l.mustClose()
+		for _, first := range []int{1, 6} {
+			l.fs.Delete(l.segment(first))
+			l.fs.Delete(l.sidecar(first))
+		}
+		l.mustOpen()
+		names, err := x.splice(l.log.Durable())
+		testkit.Must(t, err)
+		x.install(names)
+	}
+}
