@@ -114,7 +114,9 @@ func tooFarBehind(t *testing.T, c *testCluster, drop func(*aof.Log, uint64) erro
 	testkit.Eventually(t, "the same messages", func() bool {
 		mine, _ := away.log.Stream(record.Stream{Topic: 1})
 		theirs, _ := l.log.Stream(record.Stream{Topic: 1})
-		return mine == theirs && mine.Messages > 0
+		// It has kept its own three, which the leader may have reclaimed.
+		return mine.First == theirs.First && mine.Next == theirs.Next && mine.Messages > 0 &&
+			mine.Messages-theirs.Messages <= 3
 	})
 	if got := away.values(); len(got) == 0 || got[len(got)-1] != want[len(want)-1] {
 		t.Fatal("has not the end of the log")
