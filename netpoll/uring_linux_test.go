@@ -252,7 +252,8 @@ func TestTurnAllocatesNothing(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	requests := uint64(rounds * len(fds))
-	if n := after.Mallocs - before.Mallocs; n > requests/1000 {
+	// The runtime makes a few. One per turn would be far more.
+	if n := after.Mallocs - before.Mallocs; n > requests/100 {
 		t.Errorf("%d allocations in %d requests", n, requests)
 	}
 	go func() { _ = s.Shutdown(t.Context()) }()

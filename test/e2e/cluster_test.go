@@ -109,34 +109,24 @@ func TestFurtherSignalsDoNotBreakAStopOff(t *testing.T) {
 	load.MustBeUnbroken()
 }
 
-// A node starts its program over when it meets damage, but not while it stops: the new program would know nothing of
-// the SIGTERM. The damage is then no matter for "ayder repair", and the next start mends it.
-func TestStoppingNodeDoesNotStartOver(t *testing.T) {
+// Damage in a cluster node's directory is no matter for "ayder repair": the next start mends it.
+func TestADamagedNodeIsStartedAndNotRepaired(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	const count, size = 75, 120_000 // two segments are full
-	c := cluster.Run(t, 3, proc.Options{Args: []string{"--head-timeout=1h", "--shutdown-timeout=1h"}})
+	c := cluster.Run(t, 3, proc.Options{})
 	want := c.ProduceCounted("slabs", 0, count, size)
 	n := c.Follower()
-	s, dir := n.Process(), n.Options.Dir
+	dir := n.Options.Dir
 	testkit.Eventually(t, "the follower has everything", func() bool {
 		r, err := c.Ask(n, "GET", fmt.Sprint("/broker/consume/slabs/g/0?offset=", count-1), nil)
 		return err == nil && bytes.Contains(r.Body, []byte(`"count":1`))
 	})
-	reader, holder := s.Connect(t), s.Connect(t) // unfinished requests hold up the stop
-	read := reader.AppendRequest(nil, "GET", "/broker/consume/slabs/g/0?offset=6&limit=6", nil)
-	testkit.Must(t, errors.Join(reader.Send(read[:1]), holder.Send(read[:1]), s.Signal(syscall.SIGTERM)))
-	mustSay(t, s, "finishing open requests first")
+	c.Stop(n)
 	segment, err := os.OpenFile(filepath.Join(dir, firstSegment), os.O_RDWR, 0)
 	testkit.Must(t, err)
 	_, err = segment.WriteAt([]byte("these are not the bytes that were written"), 1<<20+100)
-	testkit.Must(t, errors.Join(err, segment.Close(), reader.Send(read[1:])))
-	mustSay(t, s, "the damage will remain until the next start")
-	reader.Close()
-	holder.Close()
-	if code, err := s.Exit(testkit.HangGuard); err != nil || code != 0 {
-		t.Fatalf("exit status %d, %v", code, err)
-	}
+	testkit.Must(t, errors.Join(err, segment.Close()))
 
 	mustExit(t, 3, "damage:", "check", dir)
 	mustExit(t, 1, "must not discard entries it acknowledged", "repair", dir, "--cut", "--yes")
@@ -144,7 +134,7 @@ func TestStoppingNodeDoesNotStartOver(t *testing.T) {
 		t.Error("the repair that was refused has put something aside")
 	}
 	c.Begin(n)
-	c.WaitLog(n, "the damaged log has been repaired")
+	c.WaitLog(n, "has been refilled")
 	if got := c.Holds(n, "slabs", 0, count); !slices.EqualFunc(got, want, bytes.Equal) {
 		t.Error("the node holds other messages than were written")
 	}
@@ -155,10 +145,18 @@ func TestStoppingNodeDoesNotStartOver(t *testing.T) {
 const firstSegment = "00000000000000000001.aof"
 
 // A node that needs what the others have reclaimed fetches the leader's files, and starts its program over on them.
+// It does not while it stops, because the new program would know nothing of the SIGTERM.
 func TestANodeStartsOverWithTheLeadersFiles(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	c := cluster.Run(t, 3, proc.Options{})
+	for _, stopping := range []bool{false, true} {
+		t.Run(fmt.Sprint("stopping=", stopping), func(t *testing.T) { startOver(t, stopping) })
+	}
+}
+
+func startOver(t *testing.T, stopping bool) {
+	t.Parallel()
+	c := cluster.Run(t, 3, proc.Options{Args: []string{"--head-timeout=1h", "--shutdown-timeout=1h"}})
 	away := c.Follower()
 	c.Crash(away)
 	want := c.ProduceCounted("kept", 0, 3, 50)
@@ -170,7 +168,24 @@ func TestANodeStartsOverWithTheLeadersFiles(t *testing.T) {
 		c.WaitLog(n, "disk space reclaimed")
 	}
 	c.Crash(c.Nodes...) // or the entries would still be in the others' memory
-	c.Start(c.Nodes...)
+	if stopping {
+		c.Begin(away)
+		c.WaitLog(away, "serving")
+		s := away.Process()
+		holder := s.Connect(t) // an unfinished request holds up the stop
+		holder.MustDo(t, "GET", "/health", "")
+		testkit.Must(t, errors.Join(holder.Send([]byte("G")), s.Signal(syscall.SIGTERM)))
+		mustSay(t, s, "finishing open requests first")
+		c.Start(c.Others(away)...)
+		mustSay(t, s, "the server is stopping")
+		holder.Close()
+		if code, err := s.Exit(testkit.HangGuard); err != nil || code != 0 {
+			t.Fatalf("exit status %d, %v", code, err)
+		}
+		c.Start(away)
+	} else {
+		c.Start(c.Nodes...)
+	}
 	c.MustAllHold("kept", 0, want)
 	c.WaitLog(away, "the leader's files are installed")
 	c.Stop(away)
