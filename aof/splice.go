@@ -229,9 +229,32 @@ func (x *splicer) adoptDamaged(path string, first, last uint64, damage error) er
 	if from == end {
 		return nil
 	}
+	if from > first {
+		if err := x.moveStart(path, from); err != nil {
+			return err
+		}
+	}
 	x.l.o.Logger.Warn("a fetched segment is damaged, and will be refilled", "err", damage)
 	x.names = append(x.names, format.SegmentPath("", from))
 	return x.l.fs.Rename(path, format.SegmentPath(x.Dir, from))
+}
+
+// moveStart makes the header of a damaged rewritten segment agree with its new name. Open would otherwise reject the
+// header, and with it the sound frames.
+func (x *splicer) moveStart(path string, first uint64) error {
+	in, err := x.l.fs.Open(path, ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	h, err := format.ReadSegmentHeader(in, path)
+	if errors.Is(err, ErrDamaged) || err == nil && !h.Rewritten() {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	h.Extent.First = first
+	return x.setHeader(path, h.Block())
 }
 
 // finish adds a file that has its sidecar. It gets its name last, so one that has both is whole and durable.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -331,4 +333,193 @@ func TestSpliceKeepsWhatTheLeaderHasLostUpToTheActiveSegment(t *testing.T) {
 		testkit.Must(t, err)
 		x.install(names)
 	}
+}
+
+// An install never skips a live message, whatever was reclaimed, damaged or fetched before. After a refill from the
+// leader, only a message without any good copy is unreadable.
+func TestSpliceAtRandom(t *testing.T) {
+	for seed := range testkit.BriefOrLong[uint64](50, 3000) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { newRandomSplice(t, seed).run() })
+	}
+}
+
+// randomSplice is one history of two replicas.
+type randomSplice struct {
+	replicas
+	*rand.Rand
+	dead floors // in the leader's state, which is the later one
+}
+
+type message struct {
+	stream record.Stream
+	offset uint64
+}
+
+func newRandomSplice(t *testing.T, seed uint64) *randomSplice {
+	x := &randomSplice{Rand: rand.New(rand.NewPCG(seed, 0)), dead: floors{}}
+	tune := func(o *aof.Options) {
+		o.SegmentBytes, o.TailBytes, o.Refillable = rigSegment+x.Int64N(8)*aof.BlockBytes, 1, true
+		o.Seeds(x.Uint64)
+	}
+	x.replicas = replicas{t: t, leader: newRig(t, tune), follower: newRig(t, tune)}
+	return x
+}
+
+func (x *randomSplice) run() {
+	l, f := x.leader, x.follower
+	x.grow(x.IntN(50), l, f)
+	x.checkpoint(l, f)
+	x.retire()
+	deadEarlier := maps.Clone(x.dead)
+	x.mayReclaim(f, deadEarlier)
+	x.grow(x.IntN(12), l, f)
+	x.goOn()
+
+	x.flipBit([]*rig{l, l, f}[x.IntN(3)])
+	had := x.read(f)
+
+	broken := errors.New("broken")
+	for cuts := x.IntN(3); ; cuts-- {
+		cutAt := x.IntN(6)
+		x.change = func(aof.FileInfo, []byte) error {
+			if cuts > 0 && len(x.fetched) == cutAt {
+				return broken
+			}
+			x.mayReclaim(f, deadEarlier)
+			return nil
+		}
+		names, err := x.splice(l.log.Durable())
+		if err == nil && cuts <= 0 {
+			x.mayReclaim(f, deadEarlier)
+			x.moveIntoPlace(names)
+			break
+		}
+		// Damage from the checkpoint on is refused, until the leader has made a later one.
+		if err != nil && !errors.Is(err, broken) && (!errors.Is(err, aof.ErrDamaged) || cuts < 0) {
+			x.t.Fatal(err)
+		}
+		if x.IntN(3) > 0 {
+			f.crash()
+			f.mustOpen()
+		}
+		x.goOn()
+	}
+	f.mustOpen()
+	mustEqual(x.t, f.log.LastIndex(), l.log.LastIndex())
+	x.read(f)
+	f.verifyAll()
+	refillErr := f.refill(l) // which fails if a frame has no good copy
+	leaderHas := x.read(l)
+	for range 2 {
+		for m, sound := range x.read(f) {
+			if !sound && (had[m] || leaderHas[m]) {
+				x.t.Fatalf("%v has a good copy, but is damaged: %v", m, refillErr)
+			}
+		}
+		f.reopen()
+	}
+}
+
+// grow appends the same frames to some logs.
+func (x *randomSplice) grow(frames int, logs ...*rig) {
+	for range frames {
+		s, size := []record.Stream{one, two}[x.IntN(2)], 1000+8*x.IntN(700)
+		for _, r := range logs {
+			r.add(0, s, size)
+			r.loops[0].sub.CompleteAll()
+			r.log.Step()
+		}
+	}
+}
+
+func (x *randomSplice) checkpoint(logs ...*rig) {
+	for _, r := range logs {
+		r.cover()
+		r.log.Step()
+	}
+}
+
+// retire lets more messages die.
+func (x *randomSplice) retire() {
+	for _, s := range []record.Stream{one, two} {
+		if x.IntN(2) == 0 {
+			x.dead[s] += x.Uint64N(x.leader.next[s] - x.dead[s] + 1)
+		}
+	}
+}
+
+func (x *randomSplice) mayReclaim(r *rig, dead floors) {
+	if x.IntN(3) > 0 {
+		return
+	}
+	if _, err := r.log.Reclaim(dead.live(), aof.ReclaimOptions{}); err != nil {
+		mustBe(x.t, err, aof.ErrDamaged)
+	}
+}
+
+// goOn lets the leader continue alone.
+func (x *randomSplice) goOn() {
+	x.grow(x.IntN(30), x.leader)
+	x.checkpoint(x.leader)
+	x.retire()
+	x.mayReclaim(x.leader, x.dead)
+	x.mayReclaim(x.leader, x.dead)
+	x.grow(x.IntN(8), x.leader)
+}
+
+// flipBit damages a sealed segment or its sidecar. The log may then restart, and lose the sidecar. A log that is
+// damaged from its checkpoint on does not open, so that is left to a leader that keeps running.
+func (x *randomSplice) flipBit(r *rig) {
+	firsts := r.log.Verifiable()
+	covered, _ := slices.BinarySearch(firsts, r.o.ReplayAfter+1)
+	if covered < 2 {
+		return
+	}
+	restart := x.IntN(2) == 0
+	if restart || r == x.follower {
+		firsts = firsts[:covered-1]
+	}
+	first := int(firsts[x.IntN(len(firsts))])
+	path := r.segment(first)
+	if x.IntN(8) == 0 {
+		path = r.sidecar(first)
+	}
+	r.edit(path, func(b []byte) {
+		at := x.IntN(len(bytes.TrimRight(b, "\x00")))
+		if path == r.segment(first) && at < aof.BlockBytes {
+			at %= 64 // most of the header's block is unused
+		}
+		b[at] ^= 1 << x.IntN(8)
+	})
+	if restart {
+		r.mustClose()
+		if x.IntN(2) == 0 {
+			r.fs.Delete(r.sidecar(first))
+		}
+		r.mustOpen()
+	}
+}
+
+// read tells of each live message whether it is sound. It must be that, or reported as damaged.
+func (x *randomSplice) read(r *rig) map[message]bool {
+	x.t.Helper()
+	sound := map[message]bool{}
+	reader := r.log.NewReader()
+	defer reader.Close()
+	for _, s := range []record.Stream{one, two} {
+		for at := x.dead[s]; at < r.next[s]; at++ {
+			var value []byte
+			_, err := reader.Read(s, at, at+1, true, func(sec record.Section) bool {
+				records := sec.Records()
+				rec, _ := records.Next()
+				value = bytes.Clone(rec.Value)
+				return true
+			})
+			if !errors.Is(err, aof.ErrDamaged) && !bytes.HasPrefix(value, fmt.Appendf(nil, "%v %d.", s, at)) {
+				x.t.Fatalf("offset %d of %v holds %.20q: %v", at, s, value, err)
+			}
+			sound[message{s, at}] = err == nil
+		}
+	}
+	return sound
 }
