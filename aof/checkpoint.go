@@ -160,6 +160,13 @@ func LoadCheckpoint(fsys FS, dir string, logger *slog.Logger) (index uint64, pay
 	return 0, nil, nil
 }
 
+// CheckpointAhead reports whether a checkpoint may reflect frames after the log's end. That happens only with another
+// node's checkpoint (Splice), until those frames have arrived. It reads the checkpoints' headers.
+func (l *Log) CheckpointAhead() bool {
+	all, _ := l.checkpoints.pieces() // one that cannot be read has not been loaded
+	return slices.ContainsFunc(all, func(p Piece) bool { return p.Reach > l.LastIndex() })
+}
+
 // pieces lists the checkpoints that have a good header.
 func (c *checkpoints) pieces() ([]Piece, error) {
 	l := c.l

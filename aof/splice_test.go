@@ -24,6 +24,7 @@ type replicas struct {
 	leader, follower *rig
 	fetched          []aof.FileInfo
 	change           func(f aof.FileInfo, b []byte) error // to a file on its way
+	opened           func()                               // called when the follower has opened the new log
 }
 
 // newReplicas gives both logs some frames, and then the leader more, of which it reclaims those of stream one.
@@ -102,6 +103,9 @@ func (x *replicas) install(names []string) {
 	}
 	if got := f.offsets(one); !slices.Equal(got[len(got)-2:], from(f.next[one]-2, f.next[one])) {
 		x.t.Error("stream one:", got)
+	}
+	if x.opened != nil {
+		x.opened()
 	}
 	f.put(500)
 	f.settle(map[record.Stream][]uint64{two: from(0, f.next[two])})
@@ -522,4 +526,18 @@ func (x *randomSplice) read(r *rig) map[message]bool {
 		}
 	}
 	return sound
+}
+
+// A leader that has just started may not know that all of its checkpoint's state is committed.
+func TestACheckpointAheadOfTheFiles(t *testing.T) {
+	x := newReplicas(t, 20, 40)
+	committed, next := x.leader.log.Durable(), x.leader.next[one]
+	x.leader.put(500)
+	testkit.Must(t, x.leader.log.WriteCheckpoint(committed, []byte("state")))
+	x.leader.o.ReplayAfter = committed
+	names, err := x.splice(committed)
+	testkit.Must(t, err)
+	x.leader.next[one], x.opened = next, func() { mustEqual(t, x.follower.log.CheckpointAhead(), true) }
+	x.install(names)
+	mustEqual(t, x.follower.log.CheckpointAhead(), false)
 }

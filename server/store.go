@@ -101,7 +101,11 @@ func openOnce(o *Options) (*store, error) {
 			return nil, errors.Join(err, st.log.Close())
 		}
 	}
-	st.noteMissing()
+	if c.HA != nil && st.log.CheckpointAhead() {
+		st.installed = 0 // the state is not that of this index, and has messages that the leader has yet to send
+	} else {
+		st.noteMissing()
+	}
 	logger.Info("log opened",
 		"checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
 	return st, nil
