@@ -18,7 +18,7 @@ import (
 
 const (
 	smallDisk = 48 << 20
-	nodeDisk  = 64 << 20 // a leader keeps more room ready, and needs this to fill some segments
+	nodeDisk  = 64 << 20 // a node keeps more room ready, and needs this to fill some segments
 	noLimit   = -1
 )
 
@@ -45,10 +45,10 @@ func startOnDisks(t *testing.T, sizes ...int64) (testCluster, *tenant.Tenant) {
 	return c, &tenant.Tenant{TB: t, Addr: c.Nodes[0].Addr(), Settle: func() { c.Pass(time.Second) }}
 }
 
-// overfill writes more than a small disk holds, which a majority must take.
-func overfill(u *tenant.Tenant) {
+// overfill writes more than a disk of that size holds, which a majority must take.
+func overfill(u *tenant.Tenant, size int) {
 	u.TB.Helper()
-	for range smallDisk / len(tenant.Slab) {
+	for range size / len(tenant.Slab) {
 		testkit.Eventually(u.TB, "the majority takes two messages", func() bool {
 			return u.Write("/broker/topics/a/produce?partition=0", tenant.Slab) && u.Keep()
 		})
@@ -114,7 +114,7 @@ func TestFullDiskOfAFollower(t *testing.T) {
 	testkit.Bulky(t)
 	c, u := startOnDisks(t, noLimit, noLimit, smallDisk)
 	small := c.Nodes[2]
-	overfill(u)
+	overfill(u, smallDisk)
 	u.MustBeUnready(small.Addr())
 	c.Machine(small).Disk().SetSpace(noLimit)
 	c.MustAllHold("kept", 0, u.Kept)
@@ -125,7 +125,7 @@ func TestFullDiskOfTheLeader(t *testing.T) {
 	testkit.Bulky(t)
 	c, u := startOnDisks(t, smallDisk, noLimit, noLimit)
 	small := c.Nodes[0]
-	overfill(u)
+	overfill(u, smallDisk)
 	if c.Leader() == small {
 		t.Error("the node without room leads")
 	}
@@ -171,9 +171,9 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 	const discarding = "discarding this node's log"
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprint("restart=", restart), func(t *testing.T) {
-			c, u := startOnDisks(t, noLimit, noLimit, smallDisk)
+			c, u := startOnDisks(t, noLimit, noLimit, nodeDisk)
 			small := c.Nodes[2]
-			overfill(u)
+			overfill(u, nodeDisk)
 			u.MustBeUnready(small.Addr())
 			if strings.Contains(small.Server.Log(), discarding) {
 				t.Fatal("the log was discarded although the leader's does not fit")
