@@ -12,17 +12,17 @@ import (
 )
 
 // allocator is the log's file goroutine. It renames segments that came into use, keeps image memory within its limit,
-// and prepares spares in advance, handing them over in Log.ready.
+// and prepares spares in advance, handing them over in Log.ready. An idle log keeps its spares, because making one
+// again would cost a segment of zeros for every pause.
 type allocator struct {
 	worker
 	l *Log
 
 	// Under Log.mu, because placing a frame changes some of them.
-	unnamed      []*segment // in use under a spare's name
-	sequence     uint64     // of the last spare
-	failing      bool       // the last step could not do its work
-	shrunk       bool       // there are fewer spares than usual, until the next frame
-	lastAtShrink uint64     // Log.last at the previous shrinkSpares
+	unnamed  []*segment // in use under a spare's name
+	sequence uint64     // of the last spare
+	failing  bool       // the last step could not do its work
+	dropped  bool       // DropSpares was called, and no frame has come since
 }
 
 // step does all that is due, and returns when to retry what could not be done.
@@ -140,7 +140,7 @@ func (a *allocator) spareWanted() bool {
 	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a.sparesDropped() || a.shrunk && l.space.frames.Load() >= l.space.need.Load() {
+	if a.sparesDropped() {
 		return false
 	}
 	return (len(l.ready) < a.sparesWanted() || a.oversized() > 0) && l.failure.Load() == nil

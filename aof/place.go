@@ -45,7 +45,7 @@ func (l *Log) place(n int64, timeMs uint64) place {
 		skipped = l.roll()
 		pos = BlockBytes
 	}
-	if l.allocator.shrunk {
+	if l.allocator.dropped {
 		l.allocator.restoreSpares()
 	}
 	l.last++

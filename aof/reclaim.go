@@ -21,10 +21,6 @@ type ReclaimOptions struct {
 	NeededBytes int64
 	// KeepBytes of the newest sealed segments stay as they are.
 	KeepBytes int64
-	// ShrinkSpares releases the spares of a log that has had no appends since the last Reclaim, as far as there is room
-	// without them. It is meant for a single node's log, whose size is managed by others. The next frame brings them
-	// back.
-	ShrinkSpares bool
 }
 
 // Reclaimed is what a pass did.
@@ -106,9 +102,6 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
 	}
 	done.Freed, done.Waiting = before-l.DiskBytes(), waiting
-	if err == nil && o.ShrinkSpares {
-		err = l.allocator.shrinkSpares()
-	}
 	if done.Dropped+done.Rewritten > 0 {
 		l.o.Logger.Info("disk space reclaimed", "dir", l.dir, "bytes", done.Freed,
 			"dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,

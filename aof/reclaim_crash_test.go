@@ -105,9 +105,7 @@ func (r *crashRun) reclaim() error {
 	if r.rewriteAll {
 		reclaim = r.log.RewriteAll
 	}
-	done, err := reclaim(r, aof.ReclaimOptions{
-		KeepBytes: r.rng.Int64N(2) * r.segment, ShrinkSpares: r.rng.IntN(2) == 0,
-	})
+	done, err := reclaim(r, aof.ReclaimOptions{KeepBytes: r.rng.Int64N(2) * r.segment})
 	r.gave.Dropped += done.Dropped
 	r.gave.Rewritten += done.Rewritten
 	r.gave.Files += done.Files

@@ -70,15 +70,6 @@ func (s *space) recount() {
 	s.shortage.Store(uint32(s.computeShortage()))
 }
 
-// activeRoom is how many of the largest frames the active segment has room for. Under Log.mu.
-func (s *space) activeRoom() int64 {
-	l := s.l
-	if l.active == nil {
-		return 0
-	}
-	return l.active.freeFrom(l.pos) / s.largest()
-}
-
 // hasRoom reports whether batches of any kind may be opened.
 func (s *space) hasRoom() bool {
 	return s.frames.Load() >= s.need.Load() && Shortage(s.shortage.Load()) == NoShortage

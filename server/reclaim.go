@@ -162,7 +162,7 @@ func (r *reclaimer) keysUsable() bool {
 
 // pass has the log free what it can; waiting is how much more a newer checkpoint would free.
 func (r *reclaimer) pass() (waiting int64, err error) {
-	o := aof.ReclaimOptions{ShrinkSpares: r.st.cluster == nil}
+	o := aof.ReclaimOptions{}
 	if cl := r.st.cluster; cl != nil {
 		free, _ := r.st.o.FS.Space(r.st.o.Config.DataDir)
 		o.KeepBytes = reclaimLagging * r.st.o.Config.SegmentBytes
