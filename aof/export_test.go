@@ -81,3 +81,6 @@ func (l *Log) SparesReady() int64 {
 
 // Roll seals the active segment before it is full.
 func (l *Log) Roll() bool { return l.rollEarly() }
+
+// SetTime sets the time of the last frame.
+func (l *Log) SetTime(ms uint64) { l.timeMs = ms }

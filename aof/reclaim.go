@@ -21,6 +21,12 @@ type ReclaimOptions struct {
 	NeededBytes int64
 	// KeepBytes of the newest sealed segments stay as they are.
 	KeepBytes int64
+	// Floors, if set, lets segments wait for messages that are about to expire, instead of copying those.
+	Floors Floors
+	// ExpiringBytes limits the dead data in the segments that wait.
+	ExpiringBytes int64
+	// Now is compared with that of earlier calls, to tell for how long the floors have stood still.
+	Now time.Time
 }
 
 // Reclaimed is what a pass did.
@@ -44,6 +50,8 @@ type candidate struct {
 	s    *segment
 	live int64 // bytes of frames that would stay, about
 	seam bool  // it must be the first of its group (Log.atSeam)
+
+	expiring bool // it is not rewritten yet (awaitsExpiry)
 }
 
 // gain is what rewriting frees, in bytes.
@@ -71,7 +79,7 @@ func (c *candidate) stuck() bool { return c.live > 0 && (c.s.malformed || c.s.da
 // Rewriting live bytes is expensive, so a file is rewritten only once a quarter of it is dead. In the worst case, with
 // every file just below that threshold, the disk holds 4/3 of the live data. (A threshold of half would need a third of
 // the writes when messages die at random, but twice the live data in space.) Messages mostly die from the front, and
-// then only one segment per topic is partly dead.
+// then only one segment per topic is partly dead. That one waits for the rest to expire (reclaim_choice.go).
 func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
 	return l.reclaimer.run(live, o)
 }
@@ -169,9 +177,11 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool) (cs 
 		if s.blind {
 			c.live = s.Size
 		}
+		c.expiring = r.awaitsExpiry(&c, o)
 		switch {
 		case i < covered:
 			cs = append(cs, c)
+		case c.expiring:
 		case c.live == 0 || c.gain() >= s.Size/deadShare || full && c.worthUrgentRewrite():
 			waiting += c.gain()
 		}
@@ -224,31 +234,6 @@ func (r *reclaimer) dropDead(cs []candidate, done *Reclaimed) ([]candidate, erro
 	}
 	done.Dropped = n
 	return cs[n:], r.l.DropBefore(cs[n-1].s.Last + 1)
-}
-
-// rewriteGroups groups neighbours that should become one file.
-func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
-	var group []candidate
-	sum, wasteful := int64(0), false
-	end := func() {
-		if wasteful || len(group) >= smallFilesMax {
-			groups = append(groups, group)
-		}
-		group, sum, wasteful = nil, 0, false
-	}
-	for _, c := range cs {
-		waste := c.gain() >= max(c.s.Size/deadShare, min(gainBytesMin, segmentBytes/8))
-		if c.stuck() || (!waste && c.s.Size > segmentBytes/4) {
-			end()
-			continue
-		}
-		if c.seam || sum+c.live > segmentBytes-BlockBytes {
-			end()
-		}
-		group, sum, wasteful = append(group, c), sum+c.live, wasteful || waste
-	}
-	end()
-	return groups
 }
 
 // rollEarly seals the active segment before it is full. The unused part stays zero until it is rewritten. It returns

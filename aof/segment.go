@@ -26,6 +26,7 @@ type segment struct {
 	wanted    uint64                      // the index of which the last Refill found no copy; Refill's own
 	attempts  int                         // to refill it; Refill's own
 	malformed bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
+	expiry    expiry                      // under reclaimer.mu
 
 	loading sync.Mutex  // held to load or rebuild the sidecar, and to set gone
 	removed atomic.Bool // no longer part of the log; set once, after it was taken out of the index

@@ -31,13 +31,14 @@ const (
 	reclaimKeysRest   = 50               // in addition, this multiple of the time that the last list took
 	reclaimKeysWait   = time.Minute      // for the loops' snapshots
 	reclaimLagging    = 2                // segments that a cluster's node keeps for nodes that lag
-	reclaimHeldShare  = 3                // the dead data that is kept for followers is at most the free space ÷ this
+	reclaimHeldShare  = 3                // dead data kept for followers, or until the rest expires: free space ÷ this
 )
 
 // reclaimer belongs to one goroutine. Its times are those of Clock.Every.
 type reclaimer struct {
 	st           *store
 	now          time.Time // of the current tick
+	asked        bool      // somebody waits for it, so nothing is left for later
 	freed        uint64    // engine.Freed at the last pass
 	passed       time.Time // when the last pass ended
 	checkpointed time.Time // when the last checkpoint was made for the sake of space
@@ -72,7 +73,7 @@ func (r *reclaimer) tick(now time.Time) {
 		r.passed = now
 	}
 	r.now = now
-	if r.st.passWanted.Load() != nil {
+	if r.asked = r.st.passWanted.Load() != nil; r.asked {
 		defer close(*r.st.passWanted.Swap(nil))
 		r.passed, r.checkpointed, r.keysMade = time.Time{}, time.Time{}, time.Time{} // everything is due
 	}
@@ -162,11 +163,15 @@ func (r *reclaimer) keysUsable() bool {
 
 // pass has the log free what it can; waiting is how much more a newer checkpoint would free.
 func (r *reclaimer) pass() (waiting int64, err error) {
-	o := aof.ReclaimOptions{}
+	free, _ := r.st.o.FS.Space(r.st.o.Config.DataDir)
+	held := int64(min(free, math.MaxInt64) / reclaimHeldShare)
+	o := aof.ReclaimOptions{ExpiringBytes: held, Now: r.now}
+	if !r.asked {
+		o.Floors = floorsOf(r.st.engine.NeededFrom)
+	}
 	if cl := r.st.cluster; cl != nil {
-		free, _ := r.st.o.FS.Space(r.st.o.Config.DataDir)
 		o.KeepBytes = reclaimLagging * r.st.o.Config.SegmentBytes
-		o.Needed, o.NeededBytes = cl.Needed, int64(min(free, math.MaxInt64)/reclaimHeldShare)
+		o.Needed, o.NeededBytes = cl.Needed, held
 	}
 	done, err := r.st.log.Reclaim(r.alive(r.st.engine.NeededFrom), o)
 	return done.Waiting, err

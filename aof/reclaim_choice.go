@@ -1,0 +1,119 @@
+package aof
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Which segments are worth rewriting. Two kinds of copying are in vain: of messages that retention is about to delete,
+// and of the same survivors again and again.
+
+const (
+	expiringFront = 16 // the oldest part of so many of a stream whose floor moves is about to expire
+	expiringShare = 8  // a segment waits while one part of so many of its live data is about to expire
+
+	// It waits for the floors' next step for a part of its age. Retention steps by a 64th of what it keeps, but a topic
+	// that is written or trimmed once a day steps once a day.
+	patienceShare = 4
+	patienceMin   = 20 * time.Second
+	patienceMax   = 48 * time.Hour
+
+	mergeShare = 3 // small files are merged only if none is more than one part of so many of the result
+)
+
+// expiry is what Reclaim has seen of the messages in a segment that are about to expire.
+type expiry struct {
+	bytes int64
+	since time.Time // when bytes last changed
+}
+
+// wasteful reports that enough of the segment is dead to rewrite it.
+func (c *candidate) wasteful(segmentBytes int64) bool {
+	return c.gain() >= max(c.s.Size/deadShare, min(gainBytesMin, segmentBytes/8))
+}
+
+// small reports that the file may be merged with its neighbours although little of it is dead.
+func (c *candidate) small(segmentBytes int64) bool { return c.s.Size <= segmentBytes/4 }
+
+// awaitsExpiry reports whether c should stay as it is, because much of what would be copied is about to expire. If so,
+// it takes the dead data of c from o.ExpiringBytes.
+func (r *reclaimer) awaitsExpiry(c *candidate, o *ReclaimOptions) bool {
+	s, segmentBytes := c.s, r.l.o.SegmentBytes
+	if o.Floors == nil || c.live == 0 || !c.wasteful(segmentBytes) && !c.small(segmentBytes) {
+		return false
+	}
+	if bytes := r.expiringBytes(s, o.Floors); bytes != s.expiry.bytes {
+		s.expiry = expiry{bytes, o.Now}
+	}
+	ageMs := min(r.l.LastTimeMs()-s.MinTime, uint64(patienceShare*patienceMax.Milliseconds()))
+	patience := max(time.Duration(ageMs)*time.Millisecond/patienceShare, patienceMin)
+	if s.expiry.bytes*expiringShare < c.live || o.Now.Sub(s.expiry.since) >= patience || c.gain() > o.ExpiringBytes {
+		return false
+	}
+	o.ExpiringBytes -= max(0, c.gain())
+	return true
+}
+
+// expiringBytes estimates the part of s that is taken by live messages just above a floor that has moved. It looks
+// beyond the segment that a floor is in, because the partitions of a topic do not step together.
+func (r *reclaimer) expiringBytes(s *segment, floors Floors) int64 {
+	all, expiring := uint64(0), 0.0
+	for _, run := range s.Runs() {
+		all += run.Bytes
+		floor := floors(run.Stream)
+		if floor == 0 || floor >= run.Next {
+			continue
+		}
+		if u, ok := r.l.Stream(run.Stream); ok && run.First <= floor+(u.Next-floor)/expiringFront {
+			expiring += float64(run.Bytes) * float64(run.Next-max(floor, run.First)) / float64(run.Next-run.First)
+		}
+	}
+	return int64(expiring * float64(s.End-BlockBytes) / float64(max(1, all)))
+}
+
+// rewriteGroups groups neighbours that should become one file: wasteful segments with each other, and small files with
+// each other.
+func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
+	var group []candidate
+	sum, wasteful := int64(0), false
+	end := func() {
+		if wasteful && len(group) > 0 {
+			groups = append(groups, group)
+		} else {
+			groups = appendMerges(groups, group)
+		}
+		group, sum = nil, 0
+	}
+	for _, c := range cs {
+		waste := c.wasteful(segmentBytes)
+		if c.stuck() || c.expiring || !waste && !c.small(segmentBytes) {
+			end()
+			continue
+		}
+		if c.seam || waste != wasteful || sum+c.live > segmentBytes-BlockBytes {
+			end()
+		}
+		group, sum, wasteful = append(group, c), sum+c.live, waste
+	}
+	end()
+	return groups
+}
+
+// appendMerges adds the groups among small neighbours that are of like size. A message is therefore copied again only
+// when its file triples, and the number of files grows with the logarithm of their size.
+func appendMerges(groups [][]candidate, small []candidate) [][]candidate {
+	if len(small) < smallFilesMax {
+		return groups
+	}
+	largest := slices.MaxFunc(small, func(a, b candidate) int { return cmp.Compare(a.s.Size, b.s.Size) })
+	sum := int64(0)
+	for _, c := range small {
+		sum += c.s.Size
+	}
+	if largest.s.Size*mergeShare <= sum {
+		return append(groups, small)
+	}
+	i := slices.Index(small, largest)
+	return appendMerges(appendMerges(groups, small[:i]), small[i+1:])
+}

@@ -1,0 +1,97 @@
+package aof_test
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"ayder/aof"
+	"ayder/internal/record"
+)
+
+// reclaimAt is a pass that may leave up to budget bytes until the rest of their segments has expired.
+func (r *rig) reclaimAt(now time.Duration, f floors, budget int64) aof.Reclaimed {
+	r.t.Helper()
+	live := f.live().(aof.Floors)
+	done, err := r.log.Reclaim(live, aof.ReclaimOptions{Floors: live, ExpiringBytes: budget, Now: time.Time{}.Add(now)})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return done
+}
+
+// One stream's floor runs ahead of the other's, as those of a topic's partitions do.
+func TestReclaimCopiesNothingThatIsAboutToExpire(t *testing.T) {
+	r := newRig(t, small)
+	r.mixed(60, 2000)
+	r.cover()
+	r.log.SetTime(uint64(time.Hour.Milliseconds()))
+	dropped := 0
+	for floor := uint64(1); floor < 100; floor++ {
+		done := r.reclaimAt(time.Duration(floor)*10*time.Second, floors{one: floor + 10, two: floor}, math.MaxInt64)
+		if dropped += done.Dropped; done.Rewritten > 0 {
+			t.Fatalf("at floor %d: %+v", floor, done)
+		}
+	}
+	if dropped < 10 {
+		t.Errorf("%d segments were dropped", dropped)
+	}
+}
+
+func TestReclaimDoesNotWaitForExpiryForEver(t *testing.T) {
+	const day = 24 * time.Hour
+	for what, c := range map[string]struct {
+		age, waits, then time.Duration
+		budget           int64
+	}{
+		"new data":     {0, 10 * time.Second, time.Minute, math.MaxInt64},
+		"a week old":   {7 * day, day, 2 * day, math.MaxInt64},
+		"years old":    {1000 * day, day, 2 * day, math.MaxInt64},
+		"a short disk": {7 * day, day, day, rigSegment / 4},
+	} {
+		t.Run(what, func(t *testing.T) {
+			r := newRig(t, small)
+			r.fill(4, 2000)
+			r.cover()
+			r.log.SetTime(uint64(c.age.Milliseconds()))
+			f := floors{one: 8}
+			mustEqual(t, r.reclaimAt(0, f, math.MaxInt64), aof.Reclaimed{})
+			mustEqual(t, r.reclaimAt(c.waits, f, math.MaxInt64), aof.Reclaimed{})
+			mustEqual(t, r.reclaimAt(c.then, f, c.budget).Rewritten, 1)
+			r.settle(map[record.Stream][]uint64{one: from(8, r.next[one])})
+		})
+	}
+}
+
+// A stream whose floor moves holds back only the segments that it is about to leave.
+func TestReclaimDoesNotWaitForDistantExpiry(t *testing.T) {
+	r := newRig(t, small)
+	r.mixed(20, 2000)
+	r.cover()
+	if done := r.reclaimAt(0, floors{one: aof.AllDead, two: 1}, math.MaxInt64); done.Rewritten < 16 {
+		t.Errorf("%+v", done)
+	}
+}
+
+// Segments die one after the other, but for a few messages in each.
+func TestReclaimSeldomCopiesSurvivorsAgain(t *testing.T) {
+	const segmentBytes, survivorBytes, segments = 1 << 20, 8000, 64
+	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax = segmentBytes, segmentBytes/4 })
+	written := int64(0)
+	for range segments {
+		r.add(0, two, survivorBytes)
+		r.loops[0].sub.CompleteAll()
+		r.fill(r.log.Segments()+1, segmentBytes/8)
+		r.cover()
+		before := r.fs.Traffic()
+		r.reclaim(floors{one: aof.AllDead}.live())
+		written += r.fs.Traffic().Sub(before).WrittenBytes
+	}
+	if most := int64(6 * segments * survivorBytes); written > most {
+		t.Errorf("%d bytes were written, want at most %d", written, most)
+	}
+	if n := r.log.Segments(); n > segments/4 {
+		t.Errorf("%d files are left", n)
+	}
+	mustEqual(t, r.offsets(two), from(0, segments))
+}
