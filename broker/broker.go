@@ -180,6 +180,9 @@ func (b *Broker) Checkpoint(done func(payload []byte)) {
 
 // LiveSnapshots passes the snapshots of all loops to done, the same way as Checkpoint.
 func (b *Broker) LiveSnapshots(done func([]engine.LiveSnapshot)) {
-	take := func(l *Loop) []engine.LiveSnapshot { return l.shard.LiveSnapshots() }
+	take := func(l *Loop) []engine.LiveSnapshot {
+		l.batches.log.Deliver() // applies what is durable
+		return l.shard.LiveSnapshots()
+	}
 	collect(b, take, func(all [][]engine.LiveSnapshot) { done(slices.Concat(all...)) })
 }

@@ -21,7 +21,7 @@ type checkpoints struct {
 	capture atomic.Pointer[func(done func(payload []byte))]
 
 	newest  atomic.Uint64 // its index
-	older   atomic.Uint64 // the index of the one before it, or 0 if that is unknown
+	both    atomic.Uint64 // the index at which checkpointBoth last succeeded
 	bytes   atomic.Int64  // of the last one that was encoded, whether or not it could be written
 	writing sync.Mutex
 
@@ -50,29 +50,48 @@ func (st *store) sealed(last uint64) {
 	st.checkpoint(index)
 }
 
-// worthCheckpoint reports whether a checkpoint at index gains anything. On a full disk that includes one that only
-// replaces the older of the two, which decides what may be reclaimed.
-func (st *store) worthCheckpoint(index uint64) bool {
-	newest := st.checkpoints.newest.Load()
-	return index > newest || index+1 == newest && index > st.checkpoints.older.Load() && st.log.Full()
+// checkpoint makes one at index, which the loops have applied, unless there is one as new.
+func (st *store) checkpoint(index uint64) {
+	if index > st.checkpoints.newest.Load() {
+		st.captureState(func(payload []byte) { st.writeNewer(index, payload) })
+	}
 }
 
-// checkpoint makes one at index, which the loops have applied.
-func (st *store) checkpoint(index uint64) {
+// checkpointBoth replaces both checkpoints with the state as it is now, unless that is what they hold, and reports
+// whether they do afterwards. The older one decides what may be reclaimed, and no further frame may come. So the same
+// state is also stored under the index before, which is sound because replay skips what a checkpoint includes.
+func (st *store) checkpointBoth() bool {
+	c, index := &st.checkpoints, st.Synced()
+	// A state that is ahead of the log, after an install, has to wait for its frames.
+	if index > c.both.Load() && !st.log.CheckpointAhead() {
+		st.captureState(func(payload []byte) {
+			c.writing.Lock()
+			defer c.writing.Unlock()
+			replayable := index > 1 && index >= st.log.FirstIndex()
+			if (!replayable || st.writeCheckpoint(index-1, payload)) && st.writeCheckpoint(index, payload) {
+				c.both.Store(index)
+			}
+		})
+	}
+	return c.both.Load() >= index
+}
+
+// captureState gives the loops' state to write, and waits for that.
+func (st *store) captureState(write func(payload []byte)) {
 	capture := st.checkpoints.capture.Load()
-	if capture == nil || !st.worthCheckpoint(index) {
+	if capture == nil {
 		return
 	}
 	written := make(chan struct{})
 	(*capture)(func(payload []byte) {
-		st.writeCheckpoint(index, payload)
+		write(payload)
 		close(written)
 	})
 	select {
 	case <-written:
 	case <-st.lifetime.Done():
 	case <-time.After(captureTimeout):
-		st.o.Logger.Warn("checkpoint skipped: the loops did not respond", "index", index)
+		st.o.Logger.Warn("checkpoint skipped: the loops did not respond")
 	}
 }
 
@@ -86,22 +105,27 @@ func (st *store) lastCheckpoint() {
 	for i := range captures {
 		captures[i] = st.engine.Shard(i).Capture()
 	}
-	st.writeCheckpoint(st.log.Durable(), engine.EncodeCaptures(captures))
+	st.writeNewer(st.log.Durable(), engine.EncodeCaptures(captures))
 }
 
-func (st *store) writeCheckpoint(index uint64, payload []byte) {
+// writeNewer writes a checkpoint unless there is one as new.
+func (st *store) writeNewer(index uint64, payload []byte) {
 	c := &st.checkpoints
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if !st.worthCheckpoint(index) {
-		return
+	if index > c.newest.Load() {
+		st.writeCheckpoint(index, payload)
 	}
+}
+
+// writeCheckpoint reports whether it succeeded. Under checkpoints.writing.
+func (st *store) writeCheckpoint(index uint64, payload []byte) bool {
+	c := &st.checkpoints
 	c.bytes.Store(int64(len(payload)))
 	if err := st.log.WriteCheckpoint(index, payload); err != nil {
 		st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
-		return
+		return false
 	}
-	newest := c.newest.Load()
-	c.older.Store(min(index, newest))
-	c.newest.Store(max(index, newest))
+	c.newest.Store(max(index, c.newest.Load()))
+	return true
 }

@@ -45,7 +45,7 @@ type reclaimer struct {
 	failed       string    // the error that was logged last
 
 	snapshots func(done func([]engine.LiveSnapshot))
-	keys      *engine.LiveRecords // nil: none is at hand
+	keys      *engine.LiveRecords // nil: there has never been a key or a stream
 	keysAt    uint64              // index of the last frame that may be in keys
 	keysEnd   uint64              // the ends of all buckets' streams when the last list was made, added up
 	keysMade  time.Time
@@ -87,7 +87,7 @@ func (r *reclaimer) tick(now time.Time) {
 	}
 	began := time.Now()
 	r.freed = freed
-	if r.keys == nil && r.now.Sub(r.keysMade) >= reclaimKeys {
+	if r.now.Sub(r.keysMade) >= reclaimKeys {
 		r.listKeys()
 	}
 	waiting, err := r.pass()
@@ -96,9 +96,6 @@ func (r *reclaimer) tick(now time.Time) {
 		_, err = r.pass()
 	}
 	r.passed = now.Add(time.Since(began))
-	if r.keysUsable() {
-		r.keys = nil
-	}
 	r.report(err)
 }
 
@@ -106,12 +103,9 @@ func (r *reclaimer) tick(now time.Time) {
 // in a cluster too, and nothing is kept for other nodes.
 func (r *reclaimer) urgentPass() error {
 	r.passed = time.Time{} // a usual pass follows as soon as there is space
-	if r.keys == nil {
-		r.keysEnd = 0 // the last list may have been given up before checkpoints let all of it be used
-	}
 	r.listKeys()
 	if r.keys != nil && !r.keysUsable() {
-		r.st.checkpoint(r.st.applied())
+		r.st.checkpointBoth()
 	}
 	e := r.st.engine
 	freed, err := r.reclaimAll(e.NeededFrom)
@@ -128,16 +122,21 @@ func (r *reclaimer) urgentPass() error {
 // reclaimAll frees everything that is not live, and makes the checkpoints that this requires.
 func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
 	done, err := r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
-	if index := r.st.applied(); done.Waiting > 0 && index > 0 {
-		r.st.checkpoint(index - 1) // it takes two, and no further frame may come
-		r.st.checkpoint(index)
+	if done.Waiting > 0 && r.st.checkpointBoth() {
 		done, err = r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
 	}
 	return done.Dropped+done.Rewritten > 0, err
 }
 
-// listKeys makes a new list of the keys' values, if something has happened since the last one.
-func (r *reclaimer) listKeys() {
+// catchUp brings the list and both checkpoints up to all that was applied before the call, so that alive knows of every
+// deletion until then. It reports whether it could.
+func (r *reclaimer) catchUp() bool {
+	return r.listKeys() && r.st.checkpointBoth() && (r.keys == nil || r.keysUsable())
+}
+
+// listKeys makes a new list of the live records, if something has happened since the last one. False: the loops did not
+// answer.
+func (r *reclaimer) listKeys() bool {
 	taken := make(chan []engine.LiveSnapshot, 1)
 	r.snapshots(func(all []engine.LiveSnapshot) { taken <- all })
 	select {
@@ -148,12 +147,15 @@ func (r *reclaimer) listKeys() {
 			end += all[i].Next()
 		}
 		if end != r.keysEnd {
+			r.keys = nil // so that there are never two in memory
 			r.keys, r.keysEnd, r.keysAt = engine.NewLiveRecords(all), end, r.st.applied()
 		}
 		r.keysMade = r.now.Add(reclaimKeysRest * time.Since(began))
+		return true
 	case <-r.st.lifetime.Done():
 	case <-time.After(reclaimKeysWait):
 	}
+	return false
 }
 
 // keysUsable tells whether the list may be used.
