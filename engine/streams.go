@@ -249,7 +249,7 @@ func (st *Streams) Parts(stream *DurableStream, from uint64, most int) []StreamP
 	}
 }
 
-// liveAppends says that StreamLog needs only the appends of the streams that are kept.
+// liveAppends says that StreamLog needs only the appends that can be read.
 func (s *Shard) liveAppends() []LiveSnapshot {
 	if st := &s.engine.streams; st.owner == s && st.next > 0 {
 		return []LiveSnapshot{{StreamLog, st.next, st.table.snapshot().offsets}}

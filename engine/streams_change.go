@@ -173,7 +173,7 @@ func (s *DurableStream) closedBy(p *StreamProducer) bool {
 	return last.id == string(p.ID) && last.epoch == p.Epoch && last.seq == p.Seq
 }
 
-// Delete ends a stream. Its data stays while it has forks. Errors: ErrNoStream, ErrStreamDeleted.
+// Delete ends a stream. What its forks inherit stays. Errors: ErrNoStream, ErrStreamDeleted.
 func (st *Streams) Delete(b *record.Batch, path []byte, nowMs uint64) error {
 	stream, err := st.open(path)
 	if err == nil {

@@ -88,8 +88,8 @@ func (v *Salvager) streamLoss(path []byte) *streamLoss {
 // giveUpAppends gives up the appends whose records are not held, and reports all that each stream has lost.
 func (v *Salvager) giveUpAppends() {
 	held := v.held[StreamLog].ranges
-	v.streams.table.ascend(nil, func(path []byte, s *DurableStream) bool {
-		for i := range s.appends.len() {
+	v.streams.table.eachReadable(func(path []byte, s *DurableStream, own uint64) bool {
+		for i := range own {
 			if offset := s.appends.entry(i); *offset != LostAppend && !contains(held, *offset) {
 				*offset = LostAppend
 				v.streamLoss(path).appends++
@@ -113,10 +113,10 @@ func (e *Engine) missingAppends(held func(record.Stream) Range) string {
 	return ""
 }
 
-// hasAppendBelow reports whether a durable stream has an append below first in StreamLog.
+// hasAppendBelow reports whether a durable stream has a readable append below first in StreamLog.
 func (e *Engine) hasAppendBelow(first uint64) (found bool) {
-	e.streams.table.ascend(nil, func(_ []byte, s *DurableStream) bool {
-		for i := range s.appends.len() {
+	e.streams.table.eachReadable(func(_ []byte, s *DurableStream, own uint64) bool {
+		for i := range own {
 			if offset := s.appends.at(i); offset != LostAppend {
 				found = offset < first
 				break

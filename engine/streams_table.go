@@ -113,11 +113,38 @@ func (t *streamTable) ascend(from []byte, fn func(path []byte, s *DurableStream)
 	t.paths.Ascend(from, func(path []byte, it *btree.Item) bool { return fn(path, t.at(it.Offset)) })
 }
 
-// offsets lists where the appends of all streams are, in no order. LostAppend may be among them.
+// eachReadable shows every stream, with the number of its own appends that can still be read. Of a deleted stream those
+// are the ones that a live fork inherits, directly or through other deleted forks. That number never grows, because a
+// deleted stream cannot be forked.
+func (t *streamTable) eachReadable(fn func(path []byte, s *DurableStream, own uint64) bool) {
+	reach := map[uint64]uint64{} // by the id of a deleted stream: how many appends, inherited ones included
+	t.ascend(nil, func(_ []byte, s *DurableStream) bool {
+		for n, live := s.Length, !s.Deleted; live && s.fork != nil; {
+			n, s = min(n, s.inherited()), t.get([]byte(s.fork.source))
+			if !s.Deleted || n <= reach[s.ID] {
+				break
+			}
+			reach[s.ID] = n
+		}
+		return true
+	})
+	t.ascend(nil, func(path []byte, s *DurableStream) bool {
+		if s.Deleted {
+			return fn(path, s, max(reach[s.ID], s.inherited())-s.inherited())
+		}
+		return fn(path, s, s.appends.len())
+	})
+}
+
+// offsets lists where the appends are that can be read, in no order. LostAppend may be among them.
 func (t *streamTable) offsets() []uint64 {
 	var pieces [][]uint64
-	t.ascend(nil, func(_ []byte, s *DurableStream) bool {
-		pieces = append(append(pieces, s.appends.full...), s.appends.last)
+	t.eachReadable(func(_ []byte, s *DurableStream, own uint64) bool {
+		whole, rest := min(own/appendChunkLength, uint64(len(s.appends.full))), s.appends.last
+		if whole < uint64(len(s.appends.full)) {
+			rest = s.appends.full[whole]
+		}
+		pieces = append(append(pieces, s.appends.full[:whole]...), rest[:own-whole*appendChunkLength])
 		return true
 	})
 	return slices.Concat(pieces...)

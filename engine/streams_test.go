@@ -190,6 +190,52 @@ func TestStreamsAgainstAModel(t *testing.T) {
 		if sameContents(t, contentsOf(w.e, values), model.contents()); len(values) > before/2 {
 			t.Fatalf("seed %d: %d of %d records are kept", seed, len(values), before)
 		}
+		read := map[uint64]bool{}
+		shard.Streams().Each(nil, func(_ []byte, s *DurableStream) bool {
+			for _, part := range shard.Streams().Parts(s, 0, int(s.Length)) {
+				read[part.Offset] = read[part.Offset] || !s.Deleted
+			}
+			return true
+		})
+		for at := range values {
+			if !read[at] {
+				t.Fatalf("seed %d: record %d is kept, and no stream reads it", seed, at)
+			}
+		}
+	}
+}
+
+// What a fork cannot reach is dead, so neither a start nor a repair misses it.
+func TestForkKeepsOnlyWhatItInherits(t *testing.T) {
+	const length = 2 * appendChunkLength
+	for _, inherited := range []uint64{0, 1, appendChunkLength, length - 1, length} {
+		w := newWorld(t, Config{})
+		shard, b := w.streamShard()
+		st, spec := shard.Streams(), StreamSpec{ContentType: "a/b"}
+		write := &StreamWrite{Path: []byte("source"), Data: []byte("x"), ContentType: "a/b"}
+		_, err := st.Create(b, &spec, write)
+		for i := 1; i < length && err == nil; i++ {
+			_, err = st.Append(b, write)
+		}
+		testkit.Must(t, err)
+		spec.Source, spec.At = write.Path, &StreamOffset{1, inherited}
+		_, err = st.Create(b, &spec, &StreamWrite{Path: []byte("fork")})
+		testkit.Must(t, errors.Join(err, st.Delete(b, write.Path, 0)))
+		w.commit()
+		alive := NewLiveRecords(shard.LiveSnapshots())
+		if n := alive.Count(StreamLog, 0, st.next); n != inherited || alive.Count(StreamLog, 0, inherited) != n {
+			t.Errorf("%d appends are kept for a fork of %d", n, inherited)
+		}
+		held, v := Range{0, inherited}, NewSalvager(w.e)
+		if what := w.e.Missing(func(record.Stream) Range { return held }); what != "" {
+			t.Errorf("a fork of %d misses %s", inherited, what)
+		}
+		holding := v.held[StreamLog]
+		holding.ranges = []Range{held}
+		v.held[StreamLog] = holding
+		if v.giveUpAppends(); len(v.streamLosses) > 0 {
+			t.Errorf("a repair finds a loss beside a fork of %d", inherited)
+		}
 	}
 }
 
