@@ -15,7 +15,7 @@ type Range struct{ First, Next uint64 }
 // It is not asked about commands, because a checkpoint includes their effect.
 type Liveness interface {
 	// Count returns how many offsets in [first, next) of s are live. It is called for every stream of every segment on
-	// each pass, so it must be cheap.
+	// each pass, and for single offsets, so it must be cheap.
 	Count(s record.Stream, first, next uint64) uint64
 	// Alive appends those offsets to dst, as ascending, non-adjacent ranges. It is called for segments that are about
 	// to be rewritten.

@@ -27,6 +27,12 @@ type ReclaimOptions struct {
 	ExpiringBytes int64
 	// Now is compared with that of earlier calls, to tell for how long the floors have stood still.
 	Now time.Time
+	// SampleBytes limits the segments that are read only to learn how much of them is dead (weight.go). 0: no limit.
+	SampleBytes int64
+	// Dry frees nothing, and reports all that could be freed as Waiting.
+	Dry bool
+
+	sampled int64 // of SampleBytes
 }
 
 // Reclaimed is what a pass did.
@@ -36,6 +42,8 @@ type Reclaimed struct {
 	Files     int   // new files
 	Freed     int64 // bytes of disk
 	Waiting   int64 // bytes, about, that could be freed if both checkpoints were after the newest sealed segment
+	// Postponed says that a later pass may free more, even if nothing else dies and no checkpoint is made.
+	Postponed bool
 }
 
 // reclaimer chooses the segments to drop or rewrite. It works on the goroutine that calls Reclaim.
@@ -91,11 +99,11 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	began, before := time.Now(), l.DiskBytes()
 	full := l.Full()
 	defer l.allocator.kick() // it may be waiting for the space
-	cs, waiting, err := r.candidates(live, &o, full)
+	cs, err := r.candidates(live, &o, full, &done)
 	spared := o.oldestSpared(cs)
 	needed := func(c candidate) bool { return c.s.Last >= spared && c.s.Last >= o.Needed() }
 	if i := slices.IndexFunc(cs, needed); i >= 0 {
-		cs = cs[:i]
+		cs, done.Postponed = cs[:i], true
 	}
 	if err == nil {
 		cs, err = r.dropDead(cs, &done)
@@ -104,12 +112,13 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		cs, err = nil, r.rewriteUrgently(cs, live, &done)
 	}
 	groups := rewriteGroups(cs, l.o.SegmentBytes)
+	done.Postponed = done.Postponed || len(groups) > 0 // one may be given up, and new files may be merged
 	for err == nil && len(groups) > 0 && !l.Full() && !needed(groups[0][len(groups[0])-1]) {
 		var rest []candidate
 		rest, err = r.rewrite(groups[0], live, &done)
 		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
 	}
-	done.Freed, done.Waiting = before-l.DiskBytes(), waiting
+	done.Freed = before - l.DiskBytes()
 	if done.Dropped+done.Rewritten > 0 {
 		l.o.Logger.Info("disk space reclaimed", "dir", l.dir, "bytes", done.Freed,
 			"dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,
@@ -152,41 +161,43 @@ func (r *reclaimer) ended() error {
 	return nil
 }
 
-// candidates assesses the segments that may be touched, oldest first. waiting is how much could be freed from sealed
-// segments that first need a checkpoint.
-func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []candidate, waiting int64, err error) {
+// candidates assesses the segments that may be touched, oldest first, and notes in done what has to wait.
+func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool, done *Reclaimed) ([]candidate, error) {
 	if err := r.ended(); err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	limit, err := r.l.checkpoints.covered(format.CheckpointsKept)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
+	var cs []candidate
 	segs, covered := r.sealedSegments(limit, o.KeepBytes)
 	for i, s := range segs {
+		w, weighed := r.weigh(s, live, o)
 		if err := r.ended(); err != nil {
-			return nil, 0, err
+			return nil, err
 		}
-		c := candidate{s: s, live: liveBytes(s, live)}
+		c := candidate{s: s, live: w.liveBytes(s)}
 		r.l.mu.Lock()
 		c.seam = r.l.atSeam(s)
 		r.l.mu.Unlock()
 		if full {
-			c.live = min(c.live, keptBytes(s, live))
+			c.live = min(c.live, w.keptBytes())
 		}
 		if s.blind {
 			c.live = s.Size
 		}
 		c.expiring = r.awaitsExpiry(&c, o)
+		done.Postponed = done.Postponed || !weighed || c.expiring || c.live > 0 && s.damage.Load() != nil
 		switch {
-		case i < covered:
+		case i < covered && !o.Dry:
 			cs = append(cs, c)
-		case c.expiring:
-		case c.live == 0 || c.gain() >= s.Size/deadShare || full && c.worthUrgentRewrite():
-			waiting += c.gain()
+		case c.expiring || c.stuck():
+		case c.wasteful(r.l.o.SegmentBytes) || full && c.worthUrgentRewrite():
+			done.Waiting += c.gain()
 		}
 	}
-	return cs, waiting, nil
+	return cs, nil
 }
 
 // sealedSegments lists the sealed segments that have their sidecar, but for the newest ones of keep bytes; the first
@@ -206,21 +217,6 @@ func (r *reclaimer) sealedSegments(limit uint64, keep int64) (segs []*segment, c
 		covered++
 	}
 	return segs, covered
-}
-
-// liveBytes estimates the size of the frames of s without their dead data. Bytes outside sections (frame headers,
-// commands) are divided among the sections.
-func liveBytes(s *segment, live Liveness) int64 {
-	all, alive := uint64(0), 0.0
-	for _, r := range s.Runs() {
-		all += r.Bytes
-		n := live.Count(r.Stream, r.First, r.Next)
-		alive += float64(r.Bytes) * min(1, float64(n)/float64(r.Messages))
-	}
-	if alive == 0 {
-		return 0
-	}
-	return int64(alive * max(1, float64(s.End-BlockBytes)/float64(all)))
 }
 
 // dropDead removes the oldest segments if nothing in them is alive.

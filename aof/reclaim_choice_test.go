@@ -55,8 +55,8 @@ func TestReclaimDoesNotWaitForExpiryForEver(t *testing.T) {
 			r.cover()
 			r.log.SetTime(uint64(c.age.Milliseconds()))
 			f := floors{one: 8}
-			mustEqual(t, r.reclaimAt(0, f, math.MaxInt64), aof.Reclaimed{})
-			mustEqual(t, r.reclaimAt(c.waits, f, math.MaxInt64), aof.Reclaimed{})
+			mustEqual(t, r.reclaimAt(0, f, math.MaxInt64), aof.Reclaimed{Postponed: true})
+			mustEqual(t, r.reclaimAt(c.waits, f, math.MaxInt64), aof.Reclaimed{Postponed: true})
 			mustEqual(t, r.reclaimAt(c.then, f, c.budget).Rewritten, 1)
 			r.settle(map[record.Stream][]uint64{one: from(8, r.next[one])})
 		})

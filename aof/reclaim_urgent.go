@@ -2,11 +2,7 @@ package aof
 
 import (
 	"cmp"
-	"math"
 	"slices"
-
-	"ayder/aof/internal/format"
-	"ayder/internal/record"
 )
 
 const urgentDeadShare = 16 // on a full disk a segment is rewritten when one part of so many is dead
@@ -39,39 +35,4 @@ func (r *reclaimer) rewriteUrgently(cs []candidate, live Liveness, done *Reclaim
 		r.l.allocator.kick()
 	}
 	return nil
-}
-
-// keptBytes is about what rewriting keeps of s. Unlike liveBytes it counts commands and padding as dead, which is worth
-// the writing only on a full disk.
-func keptBytes(s *segment, live Liveness) (bytes int64) {
-	for _, r := range s.Runs() {
-		bytes += runKeptBytes(r, int(r.Count), live)
-	}
-	return bytes
-}
-
-// runKeptBytes is about what rewriting keeps of a run of so many sections, if each has a frame of its own.
-func runKeptBytes(r *format.Run, sections int, live Liveness) int64 {
-	share := min(1, float64(live.Count(r.Stream, r.First, r.Next))/float64(r.Messages))
-	// 0 would have it dropped
-	return int64(math.Ceil(share * float64(r.Bytes+uint64(sections)*record.FrameHeaderBytes)))
-}
-
-// activeKeptBytes is keptBytes for the active segment, whose runs still grow.
-func (r *reclaimer) activeKeptBytes(live Liveness) (bytes int64) {
-	l := r.l
-	l.mu.Lock()
-	s := l.active
-	l.mu.Unlock()
-	if s == nil {
-		return 0
-	}
-	for _, r := range s.Runs() {
-		st := l.index.getOrAdd(r.Stream)
-		st.mu.Lock()
-		now := format.Run{Stream: r.Stream, First: r.First, Next: r.Next, Messages: r.Messages, Bytes: r.Bytes}
-		st.mu.Unlock()
-		bytes += runKeptBytes(&now, int(now.Messages), live)
-	}
-	return bytes
 }

@@ -177,8 +177,7 @@ func (w *rewriter) copyAllLive(live Liveness) error {
 	return nil
 }
 
-// full reports whether the file should end before s. The live size was estimated from the message count, which is
-// unreliable if messages differ in size.
+// full reports whether the file should end before s. The live sizes by which it was planned are only estimates.
 func (w *rewriter) full(s *segment) bool {
 	end := w.out.Extent.End
 	return end >= w.l.o.SegmentBytes || end+s.End-BlockBytes > SegmentBytesMax

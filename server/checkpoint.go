@@ -20,10 +20,11 @@ type checkpoints struct {
 	// node. The log's goroutine reads it.
 	capture atomic.Pointer[func(done func(payload []byte))]
 
-	newest  atomic.Uint64 // its index
-	both    atomic.Uint64 // the index at which checkpointBoth last succeeded
-	bytes   atomic.Int64  // of the last one that was encoded, whether or not it could be written
-	writing sync.Mutex
+	newest   atomic.Uint64 // its index
+	both     atomic.Uint64 // the index at which checkpointBoth last succeeded
+	bytes    atomic.Int64  // of the last one that was encoded, whether or not it could be written
+	segments atomic.Uint64 // how many have been sealed since the start
+	writing  sync.Mutex
 
 	sealedBytes int64 // of the segments that were filled since sealed last made one; only the log's goroutine uses it
 }
@@ -33,6 +34,7 @@ type checkpoints struct {
 // MiB, and a start after a crash replays half as much as it loads, which takes about as long.
 func (st *store) sealed(last uint64) {
 	c := &st.checkpoints
+	c.segments.Add(1)
 	if c.sealedBytes += st.o.Config.SegmentBytes; 2*c.sealedBytes < c.bytes.Load() {
 		return
 	}

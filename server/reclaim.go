@@ -11,15 +11,15 @@ import (
 )
 
 // Reclaiming disk space: the engine knows what is dead, and the log knows where it is. A goroutine runs a pass every
-// few seconds, and immediately when floors move or a topic is deleted. The log touches only what both checkpoints
-// cover. If that holds back much space, a single node makes a checkpoint, but not often, because it is work for the
-// loops. A cluster node makes checkpoints only at segment ends, and leaves its newest segments alone for nodes that lag
-// a little. The leader also keeps what a follower that is catching up still needs, within a budget of disk space.
+// few seconds, and immediately when floors move or a topic is deleted, until nothing changes any more. The log touches
+// only what both checkpoints cover. If that holds back much space, the node renews them, but not often, because it is
+// work for the loops. A cluster node leaves its newest segments alone for nodes that lag a little. The leader also
+// keeps what a follower that is catching up still needs, within a budget of disk space.
 //
-// In the key-value store only current values are live. Their list is built from snapshots of the loops' trees, which
-// takes a second for ten million keys, so it is not rebuilt on every pass. A cluster node uses a list only once there
-// is a later checkpoint, because a restarted follower briefly serves the checkpoint's state, until it learns what is
-// committed.
+// Of keys and durable streams, only the records that the state refers to are live. Their list is built from snapshots
+// of the loops' trees, which takes a second for ten million keys, so it is kept, and not rebuilt on every pass. A
+// cluster node frees nothing by a list until there is a later checkpoint, because a restarted follower briefly serves
+// the checkpoint's state, until it learns what is committed.
 //
 // A pass is deliberately slow (see aof.Reclaim), and later passes pick up what it left.
 
@@ -30,6 +30,7 @@ const (
 	reclaimKeys       = 30 * time.Second // between lists of the keys' values
 	reclaimKeysRest   = 50               // in addition, this multiple of the time that the last list took
 	reclaimKeysWait   = time.Minute      // for the loops' snapshots
+	reclaimSample     = 256 << 20        // bytes of segments that a pass reads in order to weigh them
 	reclaimLagging    = 2                // segments that a cluster's node keeps for nodes that lag
 	reclaimHeldShare  = 3                // dead data kept for followers, or until the rest expires: free space ÷ this
 )
@@ -40,6 +41,7 @@ type reclaimer struct {
 	now          time.Time // of the current tick
 	asked        bool      // somebody waits for it, so nothing is left for later
 	freed        uint64    // engine.Freed at the last pass
+	settled      progress  // at which a pass has left nothing to do
 	passed       time.Time // when the last pass ended
 	checkpointed time.Time // when the last checkpoint was made for the sake of space
 	failed       string    // the error that was logged last
@@ -50,6 +52,9 @@ type reclaimer struct {
 	keysEnd   uint64              // the ends of all buckets' streams when the last list was made, added up
 	keysMade  time.Time
 }
+
+// progress is what gives a pass something new to find.
+type progress struct{ freed, applied, sealed, checkpoint uint64 }
 
 // Synced implements plain.Storage.
 func (st *store) Synced() uint64 { return min(st.log.Durable(), st.applied()) }
@@ -81,22 +86,32 @@ func (r *reclaimer) tick(now time.Time) {
 		r.report(r.urgentPass())
 		return
 	}
-	freed := r.st.engine.Freed()
-	if freed == r.freed && r.now.Sub(r.passed) < reclaimEvery {
+	c := &r.st.checkpoints
+	at := progress{r.st.engine.Freed(), r.st.applied(), c.segments.Load(), c.newest.Load()}
+	if !r.passed.IsZero() && (at == r.settled || at.freed == r.freed && r.now.Sub(r.passed) < reclaimEvery) {
 		return
 	}
 	began := time.Now()
-	r.freed = freed
-	if r.now.Sub(r.keysMade) >= reclaimKeys {
-		r.listKeys()
-	}
-	waiting, err := r.pass()
-	much := max(r.st.o.Config.SegmentBytes/2, r.st.checkpoints.bytes.Load())
-	if err == nil && waiting >= much && r.checkpoint() {
-		_, err = r.pass()
+	r.freed, r.settled = at.freed, progress{}
+	listed := r.now.Sub(r.keysMade) >= reclaimKeys && r.listKeys() // if so, the loops have caught up with at
+	finished, err := r.usualPass()
+	if listed && finished {
+		r.settled = at
 	}
 	r.passed = now.Add(time.Since(began))
 	r.report(err)
+}
+
+// usualPass frees what it can, with new checkpoints if they free much. finished: another pass would do nothing.
+func (r *reclaimer) usualPass() (finished bool, err error) {
+	c, dry := &r.st.checkpoints, r.keys != nil && !r.keysUsable()
+	done, err := r.pass(dry)
+	heldBack := done.Waiting >= max(r.st.o.Config.SegmentBytes/2, 2*c.bytes.Load())
+	postponed := dry && done.Postponed
+	if err == nil && (heldBack && r.checkpoint() || dry) {
+		done, err = r.pass(false)
+	}
+	return err == nil && !postponed && !done.Postponed && (!heldBack || c.both.Load() == r.st.applied()), err
 }
 
 // urgentPass is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help,
@@ -121,9 +136,10 @@ func (r *reclaimer) urgentPass() error {
 
 // reclaimAll frees everything that is not live, and makes the checkpoints that this requires.
 func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
-	done, err := r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
+	o := aof.ReclaimOptions{SampleBytes: reclaimSample}
+	done, err := r.st.log.Reclaim(r.alive(first), o)
 	if done.Waiting > 0 && r.st.checkpointBoth() {
-		done, err = r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
+		done, err = r.st.log.Reclaim(r.alive(first), o)
 	}
 	return done.Dropped+done.Rewritten > 0, err
 }
@@ -163,20 +179,23 @@ func (r *reclaimer) keysUsable() bool {
 	return r.keys != nil && (r.st.cluster == nil || r.st.checkpoints.newest.Load() >= r.keysAt)
 }
 
-// pass has the log free what it can; waiting is how much more a newer checkpoint would free.
-func (r *reclaimer) pass() (waiting int64, err error) {
+// pass has the log free what it can. A dry one only asks what could be freed, by a list that may not be usable yet.
+func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
 	free, _ := r.st.o.FS.Space(r.st.o.Config.DataDir)
 	held := int64(min(free, math.MaxInt64) / reclaimHeldShare)
-	o := aof.ReclaimOptions{ExpiringBytes: held, Now: r.now}
+	o := aof.ReclaimOptions{ExpiringBytes: held, Now: r.now, Dry: dry}
 	if !r.asked {
-		o.Floors = floorsOf(r.st.engine.NeededFrom)
+		o.Floors, o.SampleBytes = floorsOf(r.st.engine.NeededFrom), reclaimSample
 	}
 	if cl := r.st.cluster; cl != nil {
 		o.KeepBytes = reclaimLagging * r.st.o.Config.SegmentBytes
 		o.Needed, o.NeededBytes = cl.Needed, held
 	}
-	done, err := r.st.log.Reclaim(r.alive(r.st.engine.NeededFrom), o)
-	return done.Waiting, err
+	live := r.alive(r.st.engine.NeededFrom)
+	if dry {
+		live.keys = r.keys
+	}
+	return r.st.log.Reclaim(live, o)
 }
 
 func (r *reclaimer) alive(first firstKept) aliveNow {
@@ -187,15 +206,13 @@ func (r *reclaimer) alive(first firstKept) aliveNow {
 	return live
 }
 
-// checkpoint makes one if that is allowed, not too soon, and something was written since the last one.
+// checkpoint renews both if that is not too soon, and something was applied since the last time.
 func (r *reclaimer) checkpoint() bool {
-	before := r.st.checkpoints.newest.Load()
-	if r.st.cluster != nil || r.now.Sub(r.checkpointed) < reclaimCheckpoint || r.st.log.Durable() <= before {
+	if r.now.Sub(r.checkpointed) < reclaimCheckpoint || r.st.Synced() <= r.st.checkpoints.both.Load() {
 		return false
 	}
 	r.checkpointed = r.now
-	r.st.checkpoint(r.st.log.Durable())
-	return r.st.checkpoints.newest.Load() > before
+	return r.st.checkpointBoth()
 }
 
 // report logs an error, once for as long as it is the same.

@@ -54,6 +54,27 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 	}
 }
 
+// An idle node neither lists its keys nor looks at its segments, until something happens.
+func TestReclaimerSettles(t *testing.T) {
+	st := mustOpen(t, storeOptions(t))
+	defer st.close()
+	lists, now := 0, time.Now()
+	r := &reclaimer{st: st, snapshots: func(done func([]engine.LiveSnapshot)) { lists++; done(nil) }}
+	listsInAnHour := func() int {
+		lists = 0
+		for end := now.Add(time.Hour); now.Before(end); now = now.Add(reclaimLook) {
+			r.tick(now)
+		}
+		return lists
+	}
+	for range 2 {
+		st.sealed(0)
+		if first, second := listsInAnHour(), listsInAnHour(); first != 1 || second != 0 {
+			t.Fatalf("%d lists, and %d in the next hour", first, second)
+		}
+	}
+}
+
 // A store that is closed does not wait until all space is given back.
 func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
 	st := mustOpen(t, storeOptions(t))

@@ -30,6 +30,10 @@ var oneLoop = servertest.Options{Args: []string{"--loops", "1"}}
 // occupied is the size of the log's segments and spares.
 func occupied(s *servertest.Server) int64 { return segmentBytesOn(s.Disk()) }
 
+func withoutSpares(s *servertest.Server) int64 {
+	return occupied(s) - int64(len(filesLike(s, "*.ready"))+len(filesLike(s, "*.tmp")))*4<<20
+}
+
 func segmentBytesOn(disk *aoftest.MemFS) (total int64) {
 	for _, path := range disk.Paths() {
 		if !slices.Contains([]string{".aof", ".ready", ".tmp"}, filepath.Ext(path)) {
@@ -115,7 +119,7 @@ func TestSpaceOfKeysComesBack(t *testing.T) {
 	}
 	losePowerWhileShrinking(t, s, full*9/10)
 	check()
-	// A segment that ends exactly at the older checkpoint stays until there is another one, which takes another write.
+	// A segment that ends exactly at the older checkpoint stays until there is another write.
 	const mayStay = 4 << 20
 	shrinksTo(t, s, full/3+mayStay)
 	check()
@@ -184,11 +188,7 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 	// Beside what is alive, a node has the segments that it keeps for others or that no two checkpoints cover yet.
 	limit := int64(2*count*reclaimedBytes + 4*4<<20)
 	givesBack := func(n *cluster.Node) {
-		testkit.Eventually(t, n.ID+" gives space back", func() bool {
-			s := c.Machine(n)
-			spares := int64(len(filesLike(s, "*.ready"))+len(filesLike(s, "*.tmp"))) * 4 << 20
-			return occupied(s)-spares < limit
-		})
+		testkit.Eventually(t, n.ID+" gives space back", func() bool { return withoutSpares(c.Machine(n)) < limit })
 	}
 	for _, n := range c.Others(away) {
 		givesBack(n)
@@ -211,6 +211,58 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 	for _, n := range c.Nodes {
 		mustPassCheck(t, c.Machine(n))
 	}
+}
+
+// Deletions are the last thing that is ever written. Every node frees the space all the same.
+func TestSpaceComesBackInAQuietCluster(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	c := startThree(t, oneLoop)
+	var all []string
+	for i := range 80 {
+		all = append(all, fmt.Sprint("/v1/stream/s", i), fmt.Sprint("/kv/n/k", i))
+	}
+	for _, target := range all {
+		c.MustDo("PUT", target, strings.Repeat("x", 2*reclaimedBytes))
+		if target == all[len(all)/2] {
+			c.MustDo("PUT", "/kv/n/kept", "the value")
+		}
+	}
+	for _, target := range all {
+		c.Do("DELETE", target, nil) // 404 if it was repeated after an election
+	}
+	for _, n := range c.Nodes { // the active segment, two for nodes that lag, and what stays of the others
+		testkit.Eventually(t, n.ID+" gives space back", func() bool { return withoutSpares(c.Machine(n)) < 5*4<<20 })
+	}
+	c.powerCut(c.Nodes...)
+	c.Start(c.Nodes...)
+	for _, n := range c.Nodes {
+		c.await(n, "/kv/n/kept?raw=1", 200, "the value")
+	}
+	c.Stop(c.Nodes...)
+	for _, n := range c.Nodes {
+		mustPassCheck(t, c.Machine(n))
+	}
+}
+
+// A deleted stream takes too little of its segments to rewrite them. It goes when the topic beside it does.
+func TestDeadAppendsAreRemembered(t *testing.T) {
+	testkit.Bulky(t)
+	t.Parallel()
+	s := servertest.Start(t, oneLoop)
+	c := s.Connect(t)
+	onStream(t, c, 201, "PUT", "s", "")
+	for i := range 20 {
+		onStream(t, c, 204, "POST", "s", strings.Repeat("x", reclaimedBytes))
+		for j := range 7 {
+			c.MustProduce(t, "t", 0, testkit.Counted(7*i+j, reclaimedBytes))
+		}
+	}
+	onStream(t, c, 204, "DELETE", "s", "")
+	c.MustDo(t, "POST", "/admin/sealed/gc", "{}")
+	c.MustDo(t, "DELETE", "/broker/topics/t", "")
+	testkit.Eventually(t, "only the active segment is left", func() bool { return len(filesLike(s, "*.aof")) == 1 })
 }
 
 // A topic has far more than it may keep. What the directory occupies falls to what is kept and a little, reads continue

@@ -24,29 +24,29 @@ func onStream(t *testing.T, c *testkit.Client, want int, method, path, body stri
 	return r
 }
 
+// Few large appends die among many small ones, and so does what a fork does not inherit. Nothing is written afterwards.
 func TestDeletedStreamsGiveTheirSpaceBack(t *testing.T) {
 	t.Parallel()
-	s := servertest.Start(t, servertest.Options{})
+	s := servertest.Start(t, oneLoop)
 	c, filler, want := s.Connect(t), strings.Repeat("x", 200<<10), ""
 	onStream(t, c, 201, "PUT", "source", "")
 	onStream(t, c, 201, "PUT", "large", "")
 	for i := range 200 {
 		want += fmt.Sprint(i, " ")
 		onStream(t, c, 204, "POST", "source", fmt.Sprint(i, " "))
-		onStream(t, c, 204, "POST", "large", filler)
+		if i%10 == 0 {
+			onStream(t, c, 204, "POST", "large", strings.Repeat(filler, 4))
+		}
 	}
 	onStream(t, c, 201, "PUT", "fork", "", "Stream-Forked-From: /v1/stream/source")
+	for range 80 {
+		onStream(t, c, 204, "POST", "source", filler)
+	}
 	producer := []string{"Producer-Id: p", "Producer-Epoch: 1", "Producer-Seq: 0"}
 	onStream(t, c, 200, "POST", "fork", "end", producer...)
 	onStream(t, c, 204, "DELETE", "source", "")
 	onStream(t, c, 204, "DELETE", "large", "")
-	before := s.Disk().UsedBytes()
-	testkit.Eventually(t, "half of the deleted bytes are given back", func() bool {
-		c.MustDo(t, "POST", "/admin/sealed/gc", "{}")
-		onStream(t, c, 201, "PUT", "tick", "") // it takes two checkpoints
-		onStream(t, c, 204, "DELETE", "tick", "")
-		return s.Disk().UsedBytes() < before-20<<20
-	})
+	shrinksTo(t, s, occupied(s)-22<<20)
 	testkit.Must(t, s.PowerCut())
 	s.Start()
 	c = s.Connect(t)

@@ -1,0 +1,217 @@
+package aof
+
+import (
+	"errors"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
+	"ayder/internal/record"
+)
+
+// How many bytes of a segment are alive. A run that is all alive or all dead has a known size. Of any other, the number
+// of live records says nothing, because one may be 100,000 times as large as the next. So the segment is read once, to
+// note the record at every 512th part of its bytes. The share of those that are alive is the share of live bytes, to
+// within a few percent, and can be had again at any time without reading.
+//
+// Rejected: the size of every record in memory (it grows with the store), and reading again whenever some have died.
+
+const (
+	samplePoints = 512
+	sampleShare  = 2 * urgentDeadShare // partly dead runs below one part of so many of a segment cannot tip the scales
+)
+
+// sample is records of a segment, each chosen with a chance in proportion to its size.
+type sample struct {
+	of     uint64 // bytes of sections when it was taken; 0: there is none
+	points []samplePoint
+	alive  uint64  // live records of the segment when share was last computed
+	share  float64 // of the points in partly dead runs, those that are alive
+}
+
+type samplePoint struct {
+	stream record.Stream
+	offset uint64
+}
+
+// weight is what is alive of some runs.
+type weight struct {
+	all      uint64  // bytes of sections, dead or alive
+	whole    uint64  // of those, in runs that are all alive
+	mixed    uint64  // and in runs that are partly alive
+	share    float64 // how much of mixed is alive; by the number of records, until a sample corrects it
+	alive    uint64  // records
+	sections float64 // that hold them, about
+	partly   map[record.Stream]bool
+}
+
+// countLive weighs runs as far as that is possible without a sample.
+func countLive(runs []*format.Run, live Liveness) (w weight) {
+	mixedAlive := 0.0
+	for _, r := range runs {
+		n := min(live.Count(r.Stream, r.First, r.Next), r.Messages)
+		share := float64(n) / float64(r.Messages)
+		w.all, w.alive, w.sections = w.all+r.Bytes, w.alive+n, w.sections+share*float64(r.Count)
+		if n == r.Messages {
+			w.whole += r.Bytes
+		} else if n > 0 {
+			if w.partly == nil {
+				w.partly = map[record.Stream]bool{}
+			}
+			w.partly[r.Stream], w.mixed, mixedAlive = true, w.mixed+r.Bytes, mixedAlive+share*float64(r.Bytes)
+		}
+	}
+	w.share = mixedAlive / float64(max(1, w.mixed))
+	return w
+}
+
+// bytes is the size of the live sections. It is 0 only if nothing is alive, because that has a segment dropped.
+func (w *weight) bytes() float64 {
+	return max(float64(w.whole)+w.share*float64(w.mixed), float64(w.alive*record.RecordHeaderBytes))
+}
+
+// liveBytes is the size of the frames of s without their dead data. Bytes outside sections (frame headers, padding,
+// commands) are divided among the sections, up to a block for each. The rest can only be commands, which are dead.
+func (w *weight) liveBytes(s *segment) int64 {
+	spread := w.bytes() * max(1, float64(s.End-BlockBytes)/float64(max(1, w.all)))
+	return int64(min(spread, w.bytes()+math.Ceil(w.sections)*BlockBytes))
+}
+
+// keptBytes is about what rewriting keeps, if each section has a frame of its own. Unlike liveBytes it counts all
+// commands and padding as dead, which is worth the writing only on a full disk.
+func (w *weight) keptBytes() int64 { return int64(w.bytes() + w.sections*record.FrameHeaderBytes) }
+
+// needsSample reports whether the sizes of the records in s matter.
+func (w *weight) needsSample(s *segment) bool {
+	return int64(w.mixed) >= s.Size/sampleShare && s.damage.Load() == nil
+}
+
+// correct replaces the share by that of the sample, if that has anything to say.
+func (w *weight) correct(x *sample, live Liveness) {
+	if x.alive != w.alive {
+		points, alive := uint64(0), uint64(0)
+		for _, p := range x.points {
+			if w.partly[p.stream] {
+				points, alive = points+1, alive+live.Count(p.stream, p.offset, p.offset+1)
+			}
+		}
+		if x.alive, x.share = w.alive, w.share; points > 0 {
+			x.share = float64(alive) / float64(points)
+		}
+	}
+	w.share = x.share
+}
+
+// weigh weighs a sealed segment. Reading it for a sample counts towards o.SampleBytes, unless the number of its dead
+// records promises a gain. Once that is used up, what is partly alive counts as alive, and done is false.
+func (r *reclaimer) weigh(s *segment, live Liveness, o *ReclaimOptions) (w weight, done bool) {
+	if w = countLive(s.Runs(), live); !w.needsSample(s) {
+		return w, true
+	}
+	if s.sample.of != w.all {
+		if o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/deadShare {
+			if o.sampled >= o.SampleBytes {
+				w.share = 1
+				return w, false
+			}
+			o.sampled += s.Size
+		}
+		file, err := r.l.files.open(s)
+		if r.l.reportDamage(s, err) != nil {
+			return w, false
+		}
+		defer file.Close()
+		defer disk.DropCache(file)
+		walker, pace := s.Walk(file), pacer{r.l, time.Now()}
+		walker.Ahead = zeroChunkBytes
+		s.sample = takeSample(s, walker, s.Last, w.all, pace.pause)
+	}
+	w.correct(&s.sample, live)
+	return w, true
+}
+
+// activeKeptBytes is keptBytes for the active segment, whose runs still grow.
+func (r *reclaimer) activeKeptBytes(live Liveness) int64 {
+	l := r.l
+	l.cuts.RLock() // a truncation would clear frames in the image
+	defer l.cuts.RUnlock()
+	l.mu.Lock()
+	s, durable := l.active, l.durable.Load()
+	l.mu.Unlock()
+	if s == nil {
+		return 0
+	}
+	runs := s.Runs()
+	for i, run := range runs {
+		st := l.index.getOrAdd(run.Stream)
+		st.mu.Lock()
+		runs[i] = new(*run)
+		st.mu.Unlock()
+		runs[i].Count = uint32(runs[i].Messages) // only a sidecar counts the sections
+	}
+	w := countLive(runs, live)
+	if img := s.acquireImage(); img != nil {
+		defer img.release()
+		if w.needsSample(s) && s.First <= durable {
+			if s.sample.of != w.all {
+				s.sample = takeSample(s, format.ImageWalker(img.mem, s.Seed), durable, w.all, r.ended)
+			}
+			w.correct(&s.sample, live)
+		}
+	}
+	return w.keptBytes()
+}
+
+var errSampled = errors.New("the sample is complete")
+
+// takeSample reads the frames of s up to the index last, which hold that many bytes of sections. If it fails, the
+// sample has no points. The reason is left for a rewrite or the scrubber to find.
+func takeSample(s *segment, walker *format.Walker, last, bytes uint64, pause func() error) sample {
+	x := sampler{step: bytes/samplePoints + 1, random: rand.New(rand.NewPCG(s.First, 0))}
+	x.advance()
+	rested := int64(0)
+	_, err := s.Scan(walker, func(f *format.Frame) error {
+		_ = format.IndexSections(&f.Frame, x.add) // add refuses none
+		if f.Index >= last {
+			return errSampled
+		}
+		if f.Pos-rested < zeroChunkBytes {
+			return nil
+		}
+		rested = f.Pos
+		return pause()
+	})
+	if !errors.Is(err, errSampled) && x.seen < bytes {
+		x.points = nil
+	}
+	return sample{of: bytes, points: x.points}
+}
+
+// sampler takes one point from each step of bytes. Its place in the step is random, or a regular pattern of sizes could
+// hide from it.
+type sampler struct {
+	step   uint64
+	random *rand.Rand
+	seen   uint64 // bytes of the sections so far
+	next   uint64 // the byte of the next point
+	points []samplePoint
+}
+
+func (x *sampler) advance() { x.next = uint64(len(x.points))*x.step + x.random.Uint64N(x.step) }
+
+// add takes the points that fall into a section. Its header and padding count towards its first record.
+func (x *sampler) add(sec record.Section) bool {
+	x.seen += format.SectionBytes(&sec)
+	for offset, rest := sec.Base, sec.Body; x.next < x.seen; offset++ {
+		size, ok := record.SkipRecords(rest, 1)
+		if !ok {
+			break
+		}
+		for rest = rest[size:]; x.next < x.seen-uint64(len(rest)); x.advance() {
+			x.points = append(x.points, samplePoint{sec.Stream, offset})
+		}
+	}
+	return true
+}

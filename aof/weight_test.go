@@ -1,0 +1,135 @@
+package aof_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"ayder/aof"
+	"ayder/internal/record"
+)
+
+const (
+	weighedSegment = 1 << 20
+	largeEvery     = 21 // of so many records the first is large, and has 20 times the bytes of the others together
+)
+
+func isLarge(offset uint64) bool { return offset%largeEvery == 0 }
+
+// unevenly appends one large record and the small ones after it, in one section or each in a frame of its own.
+func (r *rig) unevenly(together bool) {
+	b := record.NewBatch()
+	for range largeEvery {
+		value := make([]byte, 16)
+		if isLarge(r.next[one]) {
+			value = make([]byte, 40_000)
+		}
+		copy(value, fmt.Sprintf("%v %d", one, r.next[one]))
+		b.AppendRecord(one, r.next[one], &record.Record{Value: value})
+		if r.next[one]++; !together || isLarge(r.next[one]) {
+			b.Done = func(_ *record.Batch, err error) { mustBe(r.t, err, nil) }
+			r.loops[0].w.Append(b)
+			r.finishAll()
+			r.log.Step()
+			b = record.NewBatch()
+		}
+	}
+}
+
+// unevenRig has four sealed segments of such records, which checkpoints cover.
+func unevenRig(t *testing.T, together bool) *rig {
+	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax = weighedSegment, 64<<10 })
+	for r.log.Segments() < 5 {
+		r.unevenly(together)
+	}
+	for range 2 {
+		r.many(two, 1, 200)
+		mustBe(t, r.log.WriteCheckpoint(r.log.LastIndex(), nil), nil)
+	}
+	r.o.ReplayAfter = r.log.LastIndex()
+	return r
+}
+
+func TestFewLargeDeadRecordsAreFreed(t *testing.T) {
+	for _, together := range []bool{false, true} {
+		r := unevenRig(t, together)
+		done := r.reclaim(set(func(offset uint64) bool { return !isLarge(offset) }))
+		if done.Rewritten != 4 || done.Freed < 3*weighedSegment {
+			t.Errorf("in one section %v: %+v", together, done)
+		}
+		mustEqual(t, slices.DeleteFunc(r.offsets(one), isLarge), slices.DeleteFunc(from(0, r.next[one]), isLarge))
+	}
+}
+
+// However often some die, a segment is read once.
+func TestManySmallDeadRecordsCauseNoRewrite(t *testing.T) {
+	for _, together := range []bool{false, true} {
+		r := unevenRig(t, together)
+		before := r.fs.Traffic()
+		for dead := range uint64(largeEvery) {
+			alive := set(func(offset uint64) bool { return isLarge(offset) || offset%largeEvery > dead })
+			mustEqual(t, r.reclaim(alive), aof.Reclaimed{})
+		}
+		if cost := r.fs.Traffic().Sub(before); cost.WrittenBytes > 0 || cost.ReadBytes > 6*weighedSegment {
+			t.Errorf("in one section %v: %+v", together, cost)
+		}
+	}
+}
+
+func TestFloorAfterFewLargeMessages(t *testing.T) {
+	r := newRig(t, small)
+	for range 3 {
+		r.put(7000)
+	}
+	r.fill(2, 200)
+	r.cover()
+	mustEqual(t, r.reclaim(floors{one: 3}.live()).Rewritten, 1)
+}
+
+func TestOneMessageDoesNotKeepASegmentOfCommands(t *testing.T) {
+	r := newRig(t, small)
+	r.put(200)
+	for r.log.Segments() < 2 {
+		r.command(r.loops[0], 2000)
+		r.log.Step()
+	}
+	r.cover()
+	mustEqual(t, r.reclaim(floors{}.live()).Rewritten, 1)
+	mustEqual(t, r.offsets(one), from(0, r.next[one]))
+}
+
+func TestWeighingIsSpreadOverPasses(t *testing.T) {
+	r := unevenRig(t, true)
+	for range 4 {
+		done, err := r.log.Reclaim(set(func(offset uint64) bool { return !isLarge(offset) }),
+			aof.ReclaimOptions{SampleBytes: weighedSegment})
+		if err != nil || done.Rewritten != 1 || !done.Postponed {
+			t.Fatalf("%+v, %v", done, err)
+		}
+	}
+}
+
+func TestDryPassFreesNothing(t *testing.T) {
+	r := unevenRig(t, true)
+	done, err := r.log.Reclaim(floors{one: aof.AllDead}.live(), aof.ReclaimOptions{Dry: true})
+	mustBe(t, err, nil)
+	mustEqual(t, done, aof.Reclaimed{Waiting: 4 * (weighedSegment - aof.BlockBytes)})
+}
+
+// The reserve pays for a new segment only if what is alive in the active one can be copied afterwards.
+func TestRenewWeighsTheActiveSegment(t *testing.T) {
+	for _, largeAlive := range []bool{false, true} {
+		r := fullRig(t, 1)
+		first := r.next[one]
+		for r.log.Shortage() == aof.NoData {
+			r.put(rigFrame)
+			for range 9 {
+				r.put(136)
+			}
+		}
+		segments := r.log.Segments()
+		alive := set(func(offset uint64) bool { return offset < first || ((offset-first)%10 == 0) == largeAlive })
+		mustBe(t, r.log.Renew(alive), nil)
+		mustEqual(t, r.log.Segments() > segments, !largeAlive)
+	}
+}
