@@ -50,7 +50,21 @@ func (r *reserve) fill() error {
 		return nil
 	}
 	whole, _ := r.wanted()
+	if r.mayKeep(r.size() - whole) {
+		return nil
+	}
 	return r.resize(whole)
+}
+
+// mayKeep reports whether the reserve may stay larger than wanted by so many bytes. It would grow again with the next
+// sealed segment, and that costs writing where the file system cannot preallocate.
+func (r *reserve) mayKeep(surplus int64) bool {
+	slack := 2 * r.l.o.SegmentBytes
+	if surplus <= 0 || surplus > slack || r.l.Full() {
+		return false
+	}
+	free, _ := r.l.fs.Space(r.l.dir)
+	return free >= uint64(slack)
 }
 
 func (r *reserve) path() string { return filepath.Join(r.l.dir, reserveName) }

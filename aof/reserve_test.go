@@ -119,3 +119,25 @@ func TestIncompleteReserveIsHeld(t *testing.T) {
 	r.log.Step()
 	mustBe(t, r.loops[0].w.Admit(), nil)
 }
+
+// Segments that die as soon as they are sealed make the reserve's wanted size go up and down.
+func TestReserveShrinksOnlyOnAShortDisk(t *testing.T) {
+	const segmentBytes = 1 << 20
+	r := newRig(t, func(o *aof.Options) {
+		o.SegmentBytes, o.CheckpointBytes = segmentBytes, func() int64 { return 100 }
+	})
+	size := func() int {
+		r.log.Step()
+		b, _ := r.fs.Get(r.path(".reserve", 0))
+		return len(b)
+	}
+	r.fill(2, 4000)
+	r.cover()
+	whole := size()
+	mustEqual(t, r.reclaim(floors{one: aof.AllDead}.live()).Dropped, 1)
+	mustEqual(t, size(), whole)
+	r.fs.SetSpace(segmentBytes)
+	if now := size(); now > whole-segmentBytes {
+		t.Errorf("the reserve has %d of %d bytes", now, whole)
+	}
+}
