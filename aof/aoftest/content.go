@@ -3,6 +3,7 @@ package aoftest
 import (
 	"bytes"
 	"maps"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 )
@@ -60,6 +61,16 @@ func (c *content) read(p []byte, off int64) (n int) {
 		n += copy(p[n:], c.view(off+int64(n), pageBytes))
 	}
 	return n
+}
+
+func (c *content) heapBytes() int64 {
+	bytes := cap(c.pages) * bits.UintSize / 8
+	for _, p := range c.pages {
+		if p != nil {
+			bytes += pageBytes
+		}
+	}
+	return int64(bytes)
 }
 
 func (c *content) clone() content {

@@ -69,6 +69,16 @@ func (m *MemFS) UsedBytes() int64 {
 	return m.used()
 }
 
+// HeapBytes is about what the files take of the Go heap, for a test that measures the rest of it.
+func (m *MemFS) HeapBytes() (bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, n := range m.names {
+		bytes += n.data.heapBytes() + n.disk.heapBytes()
+	}
+	return bytes
+}
+
 func (m *MemFS) used() (bytes int64) {
 	for _, n := range m.names {
 		bytes += n.data.size

@@ -305,3 +305,34 @@ func TestDiskUseFollowsMaxBytes(t *testing.T) {
 	testkit.Must(t, s.Stop())
 	mustPassCheck(t, s)
 }
+
+// The segment that a floor is in waits for the rest of it to go, but needs no further write to come back.
+func TestSpaceBehindAFloorThatHasStopped(t *testing.T) {
+	testkit.Bulky(t)
+	t.Parallel()
+	for what, c := range map[string]struct {
+		do   func(*servertest.Server, *tenant.Tenant)
+		step time.Duration
+	}{
+		"in time":      {func(*servertest.Server, *tenant.Tenant) {}, time.Hour},
+		"when asked":   {func(_ *servertest.Server, u *tenant.Tenant) { u.Must("POST", "/admin/compact", "{}") }, 0},
+		"a short disk": {func(s *servertest.Server, _ *tenant.Tenant) { s.Disk().SetSpace(5 << 20) }, 0},
+	} {
+		t.Run(what, func(t *testing.T) {
+			s := servertest.Start(t, oneLoop)
+			u, client := &tenant.Tenant{TB: t, Addr: s.Addr}, s.Connect(t)
+			rewritten := func() bool { return strings.Contains(s.Log(), "rewritten=1") }
+			for n := range 100 {
+				client.MustProduce(t, "t", 0, testkit.Counted(n, reclaimedBytes))
+			}
+			s.SetClock(s.Now().Add(30 * day))
+			deleteBefore(u, "t", 25)
+			if s.Pass(time.Hour); rewritten() {
+				t.Fatal("the segment did not wait")
+			}
+			c.do(s, u)
+			testkit.Eventually(t, "the segment is rewritten", func() bool { s.Pass(c.step); return rewritten() })
+			mustHaveFrom(t, s, "t", 25, 100)
+		})
+	}
+}
