@@ -314,7 +314,7 @@ func TestSpaceBehindAFloorThatHasStopped(t *testing.T) {
 		do   func(*servertest.Server, *tenant.Tenant)
 		step time.Duration
 	}{
-		"in time":      {func(*servertest.Server, *tenant.Tenant) {}, time.Hour},
+		"in time":      {func(*servertest.Server, *tenant.Tenant) {}, day},
 		"when asked":   {func(_ *servertest.Server, u *tenant.Tenant) { u.Must("POST", "/admin/compact", "{}") }, 0},
 		"a short disk": {func(s *servertest.Server, _ *tenant.Tenant) { s.Disk().SetSpace(5 << 20) }, 0},
 	} {
@@ -325,7 +325,7 @@ func TestSpaceBehindAFloorThatHasStopped(t *testing.T) {
 			for n := range 100 {
 				client.MustProduce(t, "t", 0, testkit.Counted(n, reclaimedBytes))
 			}
-			s.SetClock(s.Now().Add(30 * day))
+			s.Pass(30 * day)
 			deleteBefore(u, "t", 25)
 			if s.Pass(time.Hour); rewritten() {
 				t.Fatal("the segment did not wait")
