@@ -69,6 +69,34 @@ func TestDataDirectoryWithQuotesInItsNameIsKept(t *testing.T) {
 	}
 }
 
+func TestPathsWrittenForAShellAreRefusedUnlessTheyExist(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"a~b", "price$", "a#b", "/srv/$1"} {
+		if _, err := resolve(nil, "AYDER_DATA_DIR="+name); err != nil {
+			t.Error(err)
+		}
+	}
+	for name, cause := range map[string]string{
+		"~/x": "~", "~ayder/x": "~", "$HOME/x": "$HOME", "in/${USER}/x": "${USER}", "store # on the SSD": "#",
+	} {
+		for _, variable := range []string{"AYDER_DATA_DIR", "AYDER_BEARER_TOKENS_FILE"} {
+			_, err := resolve(nil, variable+`="`+name+`"`)
+			if err == nil || !strings.Contains(err.Error(), variable) || !strings.Contains(err.Error(), " "+cause+" ") {
+				t.Errorf("%s=%s: %v", variable, name, err)
+			}
+		}
+		if _, err := resolve([]string{"--data-dir=" + name}); err == nil {
+			t.Errorf("--data-dir=%s is accepted", name)
+		}
+		if err := os.MkdirAll(name, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if c, err := resolve(nil, "AYDER_DATA_DIR="+name); err != nil || c.DataDir != name {
+			t.Errorf("%s exists: %q, %v", name, c.DataDir, err)
+		}
+	}
+}
+
 func TestValuesThatDoNotCountAreWarnedOf(t *testing.T) {
 	for arg, want := range map[string]string{
 		"--idempotency-window=0": "idempotency-window is 0", "--idempotency-keys=0": "idempotency-keys is 0",

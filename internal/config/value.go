@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,6 +40,29 @@ func (v textValue) set(text string) error {
 type pathValue struct{ textValue }
 
 func path(to *string) value { return pathValue{textValue{to}} }
+
+func (v pathValue) set(text string) error {
+	if err := checkPath(text); err != nil {
+		return err
+	}
+	return v.textValue.set(text)
+}
+
+// shellSyntax is what a shell would have replaced or dropped: a home directory, a variable, a comment.
+var shellSyntax = regexp.MustCompile(`^~|\$[{(]?[A-Za-z_]\w*[})]?|\s#`)
+
+// checkPath refuses a path that was written for a shell and read by something else, such as systemd or Docker. The
+// server would start an empty log in a directory of that very name. A path that exists is meant as it is.
+func checkPath(text string) error {
+	found := strings.TrimSpace(shellSyntax.FindString(text))
+	if found == "" {
+		return nil
+	}
+	if _, err := os.Lstat(text); err == nil {
+		return nil
+	}
+	return fmt.Errorf("there is no such path, and only a shell understands the %s in it: write the full path", found)
+}
 
 // secretValue takes any text and never shows it.
 type secretValue struct{ to *Secret }
