@@ -147,8 +147,10 @@ func (r *reserve) lend(write func() error) error {
 
 // Renew keeps commands flowing on a full disk. When they have used up the active segment, it is sealed and a new one is
 // made from the reserve; Reclaim then pays the reserve back, since a checkpoint makes commands dead. Renew does nothing
-// unless enough space remains for that. Not at the same time as Reclaim.
+// unless enough space remains for that.
 func (l *Log) Renew(live Liveness) error {
+	l.reclaimer.mu.Lock()
+	defer l.reclaimer.mu.Unlock()
 	return l.reserve.renew(live)
 }
 

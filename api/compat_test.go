@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ayder/api/plain"
 )
 
 type noStorage struct{}
@@ -132,3 +134,5 @@ func TestAnswersLikeC(t *testing.T) {
 		differs("POST /broker/join {}", `"ok":false`, 400)
 	}
 }
+
+func eraseNothing() (plain.Erased, error) { return plain.Erased{Kept: []plain.Kept{}}, nil }

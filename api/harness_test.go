@@ -181,6 +181,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 		HeaderNs: int64(30 * time.Second), IdleNs: int64(testkit.HangGuard),
 	}
 	o.Storage = noStorage{}
+	o.Erase = eraseNothing
 	o.brokerOptions = broker.Options{
 		NewReader: func() broker.Reader { return log },
 		OpenLog:   func(l *netpoll.Loop, _ func()) (broker.Log, error) { return log.Writer(l), nil },

@@ -123,6 +123,7 @@ func serverRoutes() []route {
 		offLoop("GET /admin/sealed/status", plain.LogStatus, read, anywhere, 0),
 		offLoop("POST /admin/compact", plain.Compact, admin, anywhere, 0, global),
 		offLoop("POST /admin/sealed/gc", plain.CompactAndWait, admin, anywhere, 0, global),
+		offLoop("POST /admin/erase", plain.Erase, admin, anywhere, 0, global),
 		offLoop("POST /admin/sealed/release", plain.Release, admin, anywhere, 0, global),
 		offLoop("GET /admin/backup", plain.ListFiles, admin, anywhere, 0, global),
 		offLoop("GET /admin/backup/{piece}", plain.ReadFile, admin, anywhere, pOffset|pMaxBytes, global),

@@ -187,10 +187,19 @@ func (s *Streams) expire(at int64) {
 	if s.watchExpiry(); due == 0 || due > now || !l.mayMaintain() {
 		return
 	}
-	if c, err := l.batches.room(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64)); err == nil {
-		for _, path := range l.shard.Streams().Due(now, streamsExpireTurn) {
-			s.expireIfDue(c, []byte(path), now)
-		}
+	if s.logExpiries(now) == nil {
 		l.SetTimer(&s.expiry, at+int64(streamsExpireBusy), s.expire)
 	}
+}
+
+// logExpiries ends one turn's share of the streams that are due.
+func (s *Streams) logExpiries(nowMs uint64) error {
+	c, err := s.loop.batches.room(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64))
+	if err != nil {
+		return err
+	}
+	for _, path := range s.loop.shard.Streams().Due(nowMs, streamsExpireTurn) {
+		s.expireIfDue(c, []byte(path), nowMs)
+	}
+	return nil
 }

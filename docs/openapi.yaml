@@ -1680,6 +1680,39 @@ paths:
                   finished: {type: boolean, description: false if it is still running after 10 s}
                   limits_applied: {const: false}
         default: {$ref: '#/components/responses/Error'}
+  /admin/erase:
+    post:
+      summary: Remove deleted data from this node's files, and wait for it
+      description: |
+        Returns when nothing that was deleted before the call is left in this node's files, except what `kept` names. It is not
+        forwarded: call it on every node. It needs a leader, and all members upgraded. It goes on if the client leaves, and may be
+        repeated. With `Accept: application/x-ndjson`, a line `{"progress":{"elapsed_ms":…}}` comes every second before the result.
+        Needs a token without a prefix.
+      x-role: admin
+      requestBody: {required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      responses:
+        '200':
+          description: The result
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, complete, segments, kept]
+                properties:
+                  ok: {const: true}
+                  complete: {type: boolean, description: false if anything was kept}
+                  segments: {type: integer, description: how many were removed or rewritten}
+                  kept:
+                    type: array
+                    description: what may still hold deleted data
+                    items:
+                      type: object
+                      required: [kind, name, reason]
+                      properties:
+                        kind: {enum: [segment, file, stream, pipeline]}
+                        name: {type: string, description: empty for the streams after the first 100}
+                        reason: {type: string, description: 'why, and what to do about it'}
+        default: {$ref: '#/components/responses/Error'}
   /admin/sealed/release:
     post:
       summary: Does nothing

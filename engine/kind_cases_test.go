@@ -204,7 +204,12 @@ var kindCases = map[*stateKind]kindCase{
 	&kvKind: {
 		steps: []func(*world){
 			func(w *world) { w.kvPut("ns", "k", "old", KVOptions{}) },
-			func(w *world) { w.kvPut("ns", "k", "new", KVOptions{}) },
+			func(w *world) {
+				bucket := KVBucketOf([]byte("ns"))
+				shard := w.e.ShardOf(KVStream(bucket))
+				w.e.Shard(shard).KV().Forget(w.open[shard], bucket)
+				w.kvPut("ns", "k", "new", KVOptions{})
+			},
 		},
 		show: func(e *Engine) any { return fmt.Sprint((&world{e: e}).kvGet("ns", "k")) },
 		live: fmt.Sprintf("%s 0/%d@1", bothMessages, KVBucketOf([]byte("ns"))),

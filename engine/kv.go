@@ -12,6 +12,10 @@ var kvKind = stateKind{
 	name: "keys",
 	sections: []handler{
 		inInternalStreams(0, KVBuckets, (*Engine).applyKV, (*Salvager).salvageKV),
+		{
+			typ: record.SectionForgetKeys, apply: (*Engine).applyForget,
+			salvage: func(v *Salvager, sec section) error { return v.applyForget(sec) },
+		},
 	},
 	rollback:           func(s *Shard) { s.kv.rollback() },
 	survivesLogFailure: true,

@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"ayder/engine/internal/btree"
 	"ayder/internal/record"
@@ -97,15 +98,21 @@ func (k *kvBucket) apply(r *record.Record) error {
 
 // addTombstone counts a deleted key and drops the oldest where they are too many.
 func (k *kvBucket) addTombstone() {
-	k.dead++
-	if k.dead <= kvDeadMax {
-		return
+	if k.dead++; k.dead > kvDeadMax {
+		k.dropTombstone(math.MaxUint64)
 	}
+}
+
+// dropTombstone drops the oldest deleted key, if it was deleted below an offset. There must be one.
+func (k *kvBucket) dropTombstone(below uint64) bool {
 	key, it := k.tree.OldestDead(k.owner.key)
+	if k.owner.key = key; it.Offset >= below {
+		return false
+	}
 	k.base = max(k.base, it.CAS)
-	k.owner.key = key
 	k.tree.Remove(key)
 	k.dead--
+	return true
 }
 
 // clearPending forgets that the change at offset next was in flight. Changes are applied in the order in which they

@@ -39,7 +39,7 @@ func (s *stuckFollower) check(n *Node) {
 		*s = stuckFollower{}
 		return
 	}
-	_, fetched, _ := aof.DirUsage(n.o.FS, filepath.Join(n.o.Dir, installDir)) // as far as it can be seen
+	_, fetched, _ := aof.DirUsage(n.o.FS, filepath.Join(n.o.Dir, InstallDir)) // as far as it can be seen
 	bytes := log.DiskBytes() + fetched
 	if last != s.last || bytes > s.bytes {
 		*s = stuckFollower{last, bytes, n.awake()}

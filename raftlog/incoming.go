@@ -16,7 +16,7 @@ import (
 	"ayder/raftlog/internal/transport"
 )
 
-// incoming is the follower's side of an install (install.go). It owns installDir, which raft's goroutine fetches into,
+// incoming is the follower's side of an install (install.go). It owns InstallDir, which raft's goroutine fetches into,
 // and which a discard empties.
 type incoming struct {
 	o    *Options
@@ -25,20 +25,20 @@ type incoming struct {
 	// heard is when the leader last sent a heartbeat.
 	heard func() time.Time
 
-	cleared bool // raft's goroutine's own: installDir is known not to exist
+	cleared bool // raft's goroutine's own: InstallDir is known not to exist
 
 	mu        sync.Mutex
 	discarded bool // no other install may begin or end
 }
 
-// change makes installDir and runs fn on it, with the log's reserve if the disk is full.
+// change makes InstallDir and runs fn on it, with the log's reserve if the disk is full.
 func (in *incoming) change(fn func(dir string) error) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.discarded {
 		return ErrStopped
 	}
-	dir := filepath.Join(in.o.Dir, installDir)
+	dir := filepath.Join(in.o.Dir, InstallDir)
 	return in.o.Log.WithReserve(func() error {
 		if err := in.o.FS.MakeDir(dir); err != nil {
 			return err
@@ -95,21 +95,21 @@ func (in *incoming) cancel() error {
 	if in.discarded {
 		return nil // the log's thread is closed, and stores nothing
 	}
-	if err := removeDir(in.o.FS, filepath.Join(in.o.Dir, installDir)); err != nil {
+	if err := removeDir(in.o.FS, filepath.Join(in.o.Dir, InstallDir)); err != nil {
 		return fmt.Errorf("raftlog: abandon an install: %w", err)
 	}
 	in.cleared = true
 	return nil
 }
 
-// fetch brings what this node lacks of an offer into installDir, and returns the list of the new log's files. The own
+// fetch brings what this node lacks of an offer into InstallDir, and returns the list of the new log's files. The own
 // log is known to be committed up to an index.
 func (in *incoming) fetch(from Peer, o *offer, committed uint64) (*offer, error) {
 	in.cleared = false
 	if err := in.change(func(dir string) error { return prepareFetch(in.o.FS, dir, o) }); err != nil {
 		return nil, err
 	}
-	dir := filepath.Join(in.o.Dir, installDir)
+	dir := filepath.Join(in.o.Dir, InstallDir)
 	names, err := in.o.Log.Splice(aof.SpliceOptions{
 		Files: o.Files, Last: o.Index, Committed: committed, Dir: dir,
 		Fetch: func(f aof.FileInfo) (string, error) {

@@ -18,7 +18,7 @@ import (
 func TestAFetchTrustsOnlyWhatItKnows(t *testing.T) {
 	whole := bytes.Repeat([]byte("segment "), 8<<10)
 	file := aof.FileInfo{Name: "1.aof", Size: int64(len(whole))}
-	path := filepath.Join("data", installDir, file.Name+partSuffix)
+	path := filepath.Join("data", InstallDir, file.Name+partSuffix)
 	half := len(whole) / 2
 	for powerCut, resumes := range map[bool]int{false: half, true: 0} {
 		disk, end, began := aoftest.NewMemFS(1), half, -1

@@ -25,8 +25,10 @@ import (
 // whole in-memory state belongs to the old log, and FinishInstall moves the files into place before the log is opened.
 // A crash at any point leaves either the old log or a complete list from which to finish.
 
+// InstallDir is the directory beside the log that receives the files.
+const InstallDir = "incoming"
+
 const (
-	installDir    = "incoming"
 	installList   = "complete.json"
 	partSuffix    = ".part" // of a file that is still arriving
 	offerBytesMax = 8 << 20
@@ -169,7 +171,7 @@ func (s *sink) Close() error {
 // they end, for Recovery.CommittedUpTo; 0 if there were none. To be called before anything in dir is opened. It can be
 // interrupted and called again. After a discard it removes the log and installs nothing.
 func FinishInstall(fsys aof.FS, dir string) (last uint64, err error) {
-	from := filepath.Join(dir, installDir)
+	from := filepath.Join(dir, InstallDir)
 	if _, err := fsys.List(from); errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
@@ -215,7 +217,7 @@ func replaceLog(fsys aof.FS, dir, from string, o *offer) error {
 	return removeDir(fsys, from)
 }
 
-// removeDir removes installDir, if it is there. The list goes first, so that it never outlives one of its files.
+// removeDir removes InstallDir, if it is there. The list goes first, so that it never outlives one of its files.
 func removeDir(fsys aof.FS, dir string) error {
 	err := removeList(fsys, dir)
 	if err == nil {

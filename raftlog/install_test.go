@@ -211,7 +211,7 @@ func TestAnInstallThatWasOvertaken(t *testing.T) {
 		want = append(want, c.write(len(want), 50)...)
 		c.agree(want)
 		away.stop()
-		if left, _ := away.fs.List(filepath.Join(away.dir, installDir)); len(left) > 0 {
+		if left, _ := away.fs.List(filepath.Join(away.dir, InstallDir)); len(left) > 0 {
 			t.Error("files take space for ever:", left)
 		}
 		if installed, err := FinishInstall(away.fs, away.dir); installed != 0 || err != nil {
@@ -231,7 +231,7 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 	}
 	for moved := 0; moved <= len(files); moved++ {
 		dir := t.TempDir()
-		from := filepath.Join(dir, installDir)
+		from := filepath.Join(dir, InstallDir)
 		write := func(path, s string) {
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
 				os.WriteFile(path, []byte(s), 0o644)); err != nil {
@@ -289,7 +289,7 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 				t.Error(f.Name, "is given away under another id")
 			}
 		}
-		dir := filepath.Join(t.TempDir(), installDir)
+		dir := filepath.Join(t.TempDir(), InstallDir)
 		kept := request(files[0]) + partSuffix
 		for _, name := range []string{installList, files[0].Name + "@00" + partSuffix, kept, "other"} {
 			err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), nil, 0o644))
@@ -385,7 +385,7 @@ func TestEntriesCancelAnInstallThatFailedToComplete(t *testing.T) {
 		m.useRealDisk()
 		m.start(true)
 		want := c.write(0, 3)
-		list := filepath.Join(m.node.o.Dir, installDir, installList)
+		list := filepath.Join(m.node.o.Dir, InstallDir, installList)
 		if err := errors.Join(os.MkdirAll(list+".tmp", 0o755), os.WriteFile(list, nil, 0o644)); err != nil {
 			t.Fatal(err)
 		}

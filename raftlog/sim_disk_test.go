@@ -32,7 +32,7 @@ type simDisk struct {
 	held   bool // the machine is paused: its process waits for its writes
 	fuse   int  // operations until blow is called; 0: never
 	blow   func()
-	ambush int // changes of names in installDir until spring is called; 0: never
+	ambush int // changes of names in InstallDir until spring is called; 0: never
 	spring func()
 }
 
@@ -146,7 +146,7 @@ func (d *simDisk) ambushAt(n int, spring func()) {
 func (d *simDisk) renaming(path string) {
 	var spring func()
 	d.set(func(d *simDisk) {
-		if d.ambush > 0 && strings.Contains(path, installDir) {
+		if d.ambush > 0 && strings.Contains(path, InstallDir) {
 			if d.ambush--; d.ambush == 0 {
 				spring = d.spring
 			}

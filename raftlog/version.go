@@ -22,6 +22,7 @@ const (
 	FeatureStreams Feature = transport.MinorStreams
 	FeatureKafka   Feature = transport.MinorKafka
 	FeatureQueues  Feature = transport.MinorQueues
+	FeatureErase   Feature = transport.MinorRecovery
 )
 
 // AllKnow reports whether f may be written: the last hello of every other member said that it knows it.

@@ -32,7 +32,7 @@ func (n *Node) newWiring() *wiring {
 		Shortage:   func() uint64 { return uint64(o.Log.Shortage()) },
 		OnShortage: func(id raft.ServerID, level uint64) { n.space.observe(id, aof.Shortage(level)) },
 		Offer:      n.heartbeatOffer, OnOffer: n.space.offered,
-		Bulk:    withUnusedGroups(o.UnusedGroups, n.refilling.withExcerpts(n.outgoing.bulk)),
+		Bulk:    withUnusedGroups(o.UnusedGroups, n.withChores(n.refilling.withExcerpts(n.outgoing.bulk))),
 		Relayed: n.relayed,
 		Entry:   n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
 		OnInstallFailed: o.OfferFailed,

@@ -56,7 +56,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial",
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
-		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger,
+		UnusedGroups: b.UnusedGroups, DoChore: choresOf(b), Relayed: cl.relayed, Logger: cl.o.Logger,
 		CheckpointAt: st.checkpoint, Incomplete: st.incomplete, OfferFailed: func() { st.offerFailed.Store(true) },
 	})
 	return err

@@ -15,6 +15,7 @@ func (s *Server) observe(m *metrics.Sample) {
 	}
 	stats := log.Stats()
 	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
+	m.Log.Erasures, m.Log.Unerased = s.store.erasures.done.Load(), s.store.erasures.kept.Load()
 	m.Log.FreeBytes, m.Log.SizeBytes = s.o.FS.Space(dir)
 	if _, bytes, err := repair.QuarantineUsage(s.o.FS, dir); err == nil { // a partial sum would mislead
 		m.Log.AsideBytes = uint64(bytes)

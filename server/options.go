@@ -137,7 +137,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 	c := &s.o.Config
 	return api.Options{
 		Options: plain.Options{
-			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe,
+			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe, Erase: s.erase,
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(),
 		},
 		HTTP: httpparse.Limits{

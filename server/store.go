@@ -27,6 +27,7 @@ type store struct {
 	log         *aof.Log
 	cluster     *cluster // nil on a single node
 	checkpoints checkpoints
+	erasures    erasures
 	incomplete  bool   // messages were missing at the start
 	installed   uint64 // the index up to which this start has installed the leader's files, or 0
 
@@ -202,6 +203,8 @@ func (st *store) close() error {
 	st.end()
 	st.log.EndReclaim()
 	st.tasks.Wait()
+	st.erasures.running.Lock()
+	defer st.erasures.running.Unlock()
 	st.lastCheckpoint()
 	err := st.log.Close()
 	for _, pool := range st.pools {

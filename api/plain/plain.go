@@ -27,6 +27,7 @@ type Options struct {
 	Backup       Backup                // nil: the log cannot be copied
 	Self         func() Self           // may block, and may be nil
 	Storage      Storage
+	Erase        func() (Erased, error) // blocks
 	CommitIsLast wire.CommitIsLast
 	DevMode      bool // the token is "dev", and the console may know it
 }

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"fmt"
 	"time"
 
 	"ayder/api/wire"
@@ -9,6 +10,9 @@ import (
 // compactWait is how long a request waits for a pass, which is slow on purpose.
 const compactWait = 10 * time.Second
 
+// eraseProgress is the time between two signs of life while a request waits for erasing.
+const eraseProgress = time.Second
+
 // Storage is this node's log. Any goroutine may call its methods, and none waits for the disk.
 type Storage interface {
 	// Synced is the highest batch up to which everything is committed and on this node's disk.
@@ -16,6 +20,48 @@ type Storage interface {
 	DiskBytes() int64
 	// Reclaim requests a pass that frees the space of deleted data. The channel is closed when the pass ends.
 	Reclaim() <-chan struct{}
+}
+
+// Erased is the outcome of erasing.
+type Erased struct {
+	Segments int    `json:"segments"` // that were removed or rewritten
+	Kept     []Kept `json:"kept"`
+}
+
+// Kept is something that may still hold deleted data.
+type Kept struct {
+	Kind   string `json:"kind"` // segment, file, stream or pipeline
+	Name   string `json:"name"`
+	Reason string `json:"reason"` // and what to do about it
+}
+
+// Erase removes what was deleted from this node's files. It goes on if the client leaves.
+func Erase(r *Request) (any, error) {
+	var answer struct {
+		OK       ok   `json:"ok"`
+		Complete bool `json:"complete"`
+		Erased
+	}
+	if len(r.Body) > 0 {
+		if err := wire.DecodeCommand(r.Body, &struct{}{}); err != nil {
+			return nil, err
+		}
+	}
+	done := make(chan error)
+	go func() {
+		var err error
+		answer.Erased, err = r.Server.Erase()
+		done <- err
+	}()
+	for began := time.Now(); ; {
+		select {
+		case err := <-done:
+			answer.Complete = len(answer.Kept) == 0
+			return answer, err
+		case <-time.After(eraseProgress):
+			r.Progress(fmt.Appendf(nil, `{"progress":{"elapsed_ms":%d}}`+"\n", time.Since(began).Milliseconds()))
+		}
+	}
 }
 
 // LogStatus tells how far the log is durable.

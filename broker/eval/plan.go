@@ -74,6 +74,9 @@ func (p *Plan) Sources() []*query.Source {
 	return []*query.Source{&p.join.Left, &p.join.Right}
 }
 
+// Remembers reports whether the pipeline's state holds parts of messages: a join's rows, or the groups of windows.
+func (p *Plan) Remembers() bool { return p.join != nil || p.query.Window != nil }
+
 // NewOption names an option of the plan that was introduced in the same version as pieces, or returns "". An older
 // leader could not run such a pipeline.
 func (p *Plan) NewOption() string {

@@ -40,6 +40,7 @@ Data:
   restore     restore a data directory from a backup
   check       verify every checksum
   repair      repair a damaged log
+  erase       remove deleted data from a server's files
   dump        print a log's frames
 
 Other:

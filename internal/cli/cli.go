@@ -39,7 +39,7 @@ func commands() []command {
 	var all []command
 	for _, part := range [][]command{
 		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
-		queueCommands, backupCommands, clusterCommands,
+		queueCommands, backupCommands, eraseCommands, clusterCommands,
 	} {
 		all = append(all, part...)
 	}

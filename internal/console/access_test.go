@@ -44,7 +44,7 @@ var views = []view{
 	{"#/schemas/1", "Order", nil},
 	{"#/kv", "theme", nil},
 	{"#/kv/settings/theme", "Value (JSON)", nil},
-	{"#/cluster", "Commit index", nil},
+	{"#/cluster", "Commit index", []string{"Erase deleted data"}},
 	{"#/latency", "The same as a table", nil},
 }
 

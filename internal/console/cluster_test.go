@@ -108,3 +108,17 @@ func TestClusterChanged(t *testing.T) {
 	p.until(`new RegExp(` + quoted(next.ID+`\s+`+leader.ID+`\s+\d+\s+about`) + `).test(document.body.innerText)`)
 	p.mustBeClean()
 }
+
+func TestErase(t *testing.T) {
+	p := newTab(t)
+	s := servertest.Start(t, servertest.Options{})
+	s.Disk().Put(servertest.Dir+"/copy.aof", nil)
+	p.open(s.Addr, "dev", "#/cluster")
+	p.press("Erase deleted data")
+	p.press("Erase")
+	p.sees("Not erased: file copy.aof")
+	s.Disk().Delete(servertest.Dir + "/copy.aof")
+	p.press("Erase deleted data")
+	p.press("Erase")
+	p.sees("Nothing that was deleted is left")
+}

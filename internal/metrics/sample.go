@@ -80,6 +80,8 @@ type Log struct {
 	AsideBytes    uint64 // size of the files in quarantine
 	Damaged       int    // segments that are known to be damaged
 	Refilled      uint64 // damaged segments that were replaced
+	Erasures      uint64 // calls that have erased deleted data
+	Unerased      uint64 // what the last of them had to keep
 	Failed        bool   // a sync failed: the log has stopped for good
 }
 

@@ -31,6 +31,8 @@ const (
 	SectionQueueSettings SectionType = 20 // a queue group is created, or gets other settings
 	SectionQueueDelete   SectionType = 21 // a queue group is deleted
 	SectionQueueChanges  SectionType = 22 // messages of a queue group are taken, acknowledged and so on
+
+	SectionForgetKeys SectionType = 23 // the names of deleted keys are dropped
 )
 
 // Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.

@@ -270,6 +270,7 @@ var singleCalls = []documentCall{
 	{200, "POST", "/broker/commit?timeout_ms=600000", `{"topic":"c","group":"c","partition":0,"offset":1}`, ""},
 	{200, "GET", "/admin/sealed/status", "", ""},
 	{200, "POST", "/admin/compact", "", ""},
+	{200, "POST", "/admin/erase", `{}`, ""},
 	{200, "POST", "/admin/sealed/gc", `{"max_age_ms":1,"max_bytes":1}`, ""},
 	{200, "POST", "/admin/sealed/release", "", ""},
 	{200, "POST", "/broker/tickets", `{"url":"/kv/n/k","method":"GET","ttl_ms":1}`, ""},

@@ -32,6 +32,7 @@ const (
 	expireAfter       = time.Second
 	expireMessages    = 20
 	auditSteps        = 20
+	erasePause        = 20 * time.Second // a call seals the newest segment, and rewrites most others
 )
 
 const (

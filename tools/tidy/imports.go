@@ -17,7 +17,7 @@ var arrows = map[string][]string{
 	"server": {
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
-		"internal/record", "internal/uring",
+		"internal/record", "internal/uring", "broker/problem",
 	},
 	"server/servertest": {"server", "aof", "aof/aoftest", "internal/config", "internal/uring", "internal/testkit/..."},
 	"internal/cli": {

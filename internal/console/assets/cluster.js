@@ -28,7 +28,9 @@ export async function show({ main, signal, say }) {
   const add = button('Add a node', () => act(addNode), 'primary');
   const hint = h('p', { class: 'hint' }), history = panel('Leader changes since this node started', changes.node);
   add.hidden = history.hidden = true;
-  main.append(head('Cluster', add), notice.node, panel('This node', facts.node), panel('Nodes', nodes.node, hint), history);
+  const unerased = h('ul', { class: 'problem', role: 'status' });
+  const wipe = button('Erase deleted data', () => act(erase, unerased));
+  main.append(head('Cluster', wipe, add), notice.node, panel('This node', facts.node, unerased), panel('Nodes', nodes.node, hint), history);
 
   async function refresh() {
     const [status, ready] = await Promise.all([clusterStatus({ signal }), get('/ready', { any: true, signal })]);
@@ -70,6 +72,21 @@ function quorum(voters, status) {
 }
 
 const votersBesides = (p) => p.status.peers.filter((other) => other.voter && other.node_id !== p.node_id);
+
+// erase lists what it had to keep in unerased.
+async function erase(unerased) {
+  const done = await form({
+    title: 'Erase deleted data from this node’s files?', action: 'Erase',
+    cost: () => ({
+      says: ['Every segment that holds deleted data is rewritten, which can take minutes. Nothing that can still be read is touched.',
+        'Other nodes and backups keep their copies.'],
+    }),
+    submit: () => post('/admin/erase', {}, { onProgress() {} }),
+  });
+  if (!done) return undefined;
+  unerased.replaceChildren(...done.kept.map((k) => h('li', {}, `Not erased: ${k.kind} ${k.name}: ${k.reason}.`)));
+  return done.complete ? 'Nothing that was deleted is left in this node’s files.' : 'Some deleted data could not be erased.';
+}
 
 async function transfer(p) {
   const preferred = votersBesides(p).filter((other) => other.priority > p.priority).map((other) => other.node_id);

@@ -13,7 +13,7 @@ const (
 	MinorStreams             // Durable Streams
 	MinorKafka               // producers' sequences, null values, and the Kafka address in the hello
 	MinorQueues              // queue groups and delayed messages
-	MinorRecovery            // promises in votes, a TimeoutNow whose lease was given up; relays; excerpts
+	MinorRecovery            // promises in votes, a TimeoutNow whose lease was given up; relays; excerpts; erasing
 	minorEnd
 )
 

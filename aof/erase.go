@@ -1,0 +1,276 @@
+package aof
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"syscall"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
+	"ayder/internal/record"
+)
+
+// Erasure says what must leave the log's files. Erasing is reclaiming without a threshold, and takes the same steps on
+// the disk, so a crash may interrupt it anywhere. The owner
+//
+//  1. calls SealForErasure, which returns an index;
+//  2. has two more frames appended, unless there are some, and writes both checkpoints at those or later;
+//  3. calls Erase with that index.
+type Erasure struct {
+	Live Liveness
+	// Obsolete reports whether a command may hold something that was deleted. Other commands are no reason to rewrite.
+	Obsolete func(*record.Section) bool
+}
+
+// Unerased is a file that may still hold deleted data.
+type Unerased struct {
+	Name string // in the log's directory
+	Err  error  // wraps ErrDamaged, or is one for NoSpace
+}
+
+// SealForErasure prepares to erase the log up to index last, which is durable and committed. Checkpoints cannot cover
+// the segments of the last two frames, so it looks at those: upTo is the end of the newest that holds something dead,
+// or else the index before them. If that segment was the active one, it is sealed now, or left if the disk
+// has no space for another. It blocks.
+func (l *Log) SealForErasure(e Erasure, last uint64) (upTo uint64, left []Unerased, err error) {
+	r := &l.reclaimer
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for upTo = last; upTo > 0 && upTo+2 > last; {
+		s := l.segmentFrom(upTo)
+		if s == nil || s.First > upTo {
+			break
+		}
+		dead, err := r.holdsDead(s, e, last)
+		if dead || errors.Is(err, ErrDamaged) {
+			if upTo, err = r.seal(s, e.Live); NoSpace(err) {
+				return upTo, []Unerased{{filepath.Base(s.Path()), err}}, nil
+			}
+			return upTo, nil, err
+		}
+		if err != nil {
+			return 0, nil, fmt.Errorf("aof: erase: %w", err)
+		}
+		upTo = s.First - 1
+	}
+	return upTo, nil, nil
+}
+
+// seal makes sure that s takes no more frames, and returns its last index, or after an error the index before it.
+func (r *reclaimer) seal(s *segment, live Liveness) (last uint64, err error) {
+	l := r.l
+	l.reserve.mu.Lock() // waits for a spare that is being made
+	defer l.reserve.mu.Unlock()
+	l.mu.Lock()
+	active, spares := l.active == s, len(l.ready)
+	l.mu.Unlock()
+	if active && spares == 0 {
+		err = r.addSmallSpare(live)
+	}
+	if active && err == nil && !l.rollEarly() {
+		err = ErrBusy
+	}
+	if err != nil {
+		return s.First - 1, fmt.Errorf("aof: seal a segment: %w", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return s.Last, nil
+}
+
+// addSmallSpare makes a spare with room for commands. On a full disk it takes the space from the reserve, if that
+// leaves enough to rewrite the active segment, which pays it back. Under reserve.mu.
+func (r *reclaimer) addSmallSpare(live Liveness) error {
+	l := r.l
+	defer l.allocator.kick()
+	if l.Full() {
+		_, keep := l.reserve.wanted()
+		if keep += disk.BlockUp(r.activeKeptBytes(live)); keep > l.reserve.size() || l.Starved() {
+			return syscall.ENOSPC
+		}
+		if err := l.reserve.resize(keep); err != nil {
+			return err
+		}
+	}
+	size := disk.BlockUp(BlockBytes + l.space.largest() + 3*l.o.SegmentBytes/levelShare)
+	spare, err := l.allocator.makeSpare(min(max(size, format.SegmentBytesMin), l.o.SegmentBytes))
+	if err == nil {
+		l.allocator.addReady(spare)
+	}
+	return err
+}
+
+// Erase removes or rewrites each segment up to index upTo that holds something dead, and returns how many those were.
+// Nothing is kept for other nodes. It returns ErrBusy if checkpoints do not cover them. It blocks, and lets Reclaim
+// work between two segments.
+func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err error) {
+	if err = l.allocator.nameSegments(); err == nil {
+		for l.indexer.indexNext() != nil { // the indexer may be busy with a checkpoint
+			l.allocator.kick()
+		}
+	}
+	var done Reclaimed
+	for next := uint64(1); err == nil && next <= upTo; {
+		var s *segment
+		if s, err = l.reclaimer.eraseFrom(next, upTo, e, &done); s == nil {
+			break
+		}
+		if NoSpace(err) || errors.Is(err, ErrDamaged) {
+			left, err = append(left, Unerased{filepath.Base(s.Path()), err}), nil
+		}
+		next = s.Last + 1
+	}
+	if err == nil && done.Dropped+done.Rewritten > 0 {
+		err = l.fs.SyncDir(l.dir)
+	}
+	if disk.Failed(err) {
+		l.fail("erase", err)
+		err = l.Err()
+	}
+	if err != nil {
+		err = fmt.Errorf("aof: erase: %w", err)
+	}
+	return done.Dropped + done.Rewritten, left, err
+}
+
+// eraseFrom erases the segment that holds index, or the next one, and returns it; nil if it starts after upTo.
+func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*segment, error) {
+	l := r.l
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := l.segmentFrom(index)
+	if s == nil || s.First > upTo {
+		return nil, nil
+	}
+	limit, err := l.checkpoints.covered(format.CheckpointsKept)
+	if err != nil {
+		return nil, err
+	}
+	if l.sealedAt(s.First) != s || s.Last >= limit { // a new leader has cut it, or a checkpoint is missing
+		return nil, ErrBusy
+	}
+	if dead, err := r.holdsDead(s, e, s.Last); !dead && !errors.Is(err, ErrDamaged) {
+		return s, err
+	}
+	defer l.allocator.kick()
+	w := countLive(s.Runs(), e.Live)
+	switch c := (candidate{s: s, live: w.keptBytes()}); {
+	case s.blind || c.stuck():
+	case c.live == 0 && l.segmentFrom(0) == s:
+		_, err = r.dropDead([]candidate{c}, done)
+	default:
+		err = l.WithReserve(func() error {
+			_, err := r.rewrite([]candidate{c}, e.Live, done)
+			return err
+		})
+	}
+	if err == nil && !s.removed.Load() { // rewrite leaves alone what it cannot read, or what is being refilled
+		err = ErrDamaged
+	}
+	return s, err
+}
+
+// segmentFrom returns the segment that holds index or, if that was dropped, the oldest. It is nil in an empty log.
+func (l *Log) segmentFrom(index uint64) *segment {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.segs) == 0 {
+		return nil
+	}
+	return l.segmentOf(max(index, l.segs[0].First))
+}
+
+// holdsDead reports whether a frame of s up to index last has a dead record or an obsolete command. It reads the
+// segment unless the index can tell.
+func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) {
+	l := r.l
+	if err := r.ended(); err != nil {
+		return false, err
+	}
+	if s.blind {
+		return true, nil
+	}
+	if l.sealedAt(s.First) == s {
+		size := BlockBytes + record.FrameHeaderBytes*s.frames()
+		for _, run := range s.Runs() {
+			// Count includes any gaps above a floor, but then the first message is dead.
+			if e.Live.Count(run.Stream, run.First, run.Next) < run.Messages ||
+				e.Live.Count(run.Stream, run.First, run.First+1) == 0 {
+				return true, nil
+			}
+			size += run.Bytes
+		}
+		if size == uint64(s.End) { // there is no room for commands
+			return false, nil
+		}
+	}
+	err := l.visitFrames(s, last, func(f *format.Frame) error {
+		it := f.Iter()
+		for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+			if e.kills(&sec) {
+				return errDead
+			}
+		}
+		return r.ended()
+	})
+	if errors.Is(err, errDead) {
+		return true, nil
+	}
+	return false, l.reportDamage(s, err)
+}
+
+// These end a scan early.
+var (
+	errDead   = errors.New("a section is dead")
+	errEnough = errors.New("the last frame was visited")
+)
+
+// kills reports whether anything in a section must go.
+func (e *Erasure) kills(sec *record.Section) bool {
+	if sec.Type != record.SectionRecords {
+		return e.Obsolete(sec)
+	}
+	return e.Live.Count(sec.Stream, sec.Base, sec.Base+uint64(sec.Count)) < uint64(sec.Count)
+}
+
+// frames is how many a sealed segment has.
+func (s *segment) frames() uint64 {
+	if s.Rewritten() {
+		return s.Extent.Frames
+	}
+	return s.Last - s.First + 1
+}
+
+// visitFrames visits the frames of s up to index last, which is durable. The segment may be the active one.
+func (l *Log) visitFrames(s *segment, last uint64, visit func(*format.Frame) error) error {
+	l.mu.Lock()
+	last, end := min(last, s.Last), s.End
+	l.mu.Unlock()
+	var w *format.Walker
+	if img := s.acquireImage(); img != nil {
+		defer img.release()
+		w = format.ImageWalker(img.mem[:end], s.Seed)
+	} else {
+		file, err := l.files.open(s)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		defer disk.DropCache(file)
+		w = s.Walk(file)
+	}
+	stop, err := s.Scan(w, func(f *format.Frame) error {
+		if err := visit(f); err != nil || f.Index < last {
+			return err
+		}
+		return errEnough // a later frame may be half copied
+	})
+	switch {
+	case errors.Is(err, errEnough):
+		return nil
+	case err == nil && stop.Expect <= last:
+		return &Damage{File: s.Path(), Pos: stop.Pos, Index: stop.Expect, Lost: last, Reason: fmt.Sprint(stop.Reason)}
+	}
+	return err
+}

@@ -1,0 +1,126 @@
+package broker
+
+import (
+	"iter"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/eval"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
+
+// The broker's share of erasing is on the leader, whichever node erases: deleted data must leave the state, and that
+// takes commands. The files are the owner's affair. These methods block, and any goroutine may call them once the loops
+// run.
+
+// Purge removes from the state what it still has of deleted data: keys and streams that are due, and the names of
+// deleted keys. It returns an index that covers this, and every deletion that was answered before the call.
+func (b *Broker) Purge() (index uint64, err error) {
+	c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
+	defer cancel()
+	now := b.clock.now()
+	for _, l := range b.loops {
+		for again := true; again && err == nil; {
+			err = c.run(l, func(l *Loop) (_ command, err error) {
+				again, err = l.expireSome(now)
+				return command{batch: l.LastBatch(), repeatable: true}, err
+			})
+		}
+	}
+	for bucket := uint32(0); bucket < engine.KVBuckets && err == nil; bucket++ {
+		err = c.write(engine.KVStream(bucket), func(l *Loop) (command, error) {
+			if !l.shard.KV().Remembers(bucket) {
+				return command{}, nil
+			}
+			return l.forget(func(b *record.Batch) { l.shard.KV().Forget(b, bucket) })
+		})
+	}
+	return b.Applied(), err
+}
+
+// expireSome logs the end of some keys or streams that were due at a time, and reports whether there were any.
+func (l *Loop) expireSome(nowMs uint64) (some bool, err error) {
+	due := func(ms uint64) bool { return ms != 0 && ms <= nowMs }
+	var c *commit
+	switch {
+	case due(l.shard.KV().DueMs()):
+		if c, err = l.batches.room(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes); err == nil {
+			c.messages += l.shard.KV().ExpireDue(c.batch, nowMs, kvExpireTurn)
+		}
+	case l.shard.OwnsStreams() && due(l.shard.Streams().DueMs()):
+		return true, l.streams.logExpiries(nowMs)
+	default:
+		return false, nil
+	}
+	return true, err
+}
+
+// Pad writes a frame that changes nothing, and returns an index that covers it. A log must go on beyond a segment
+// before that can be rewritten.
+func (b *Broker) Pad() (index uint64, err error) {
+	c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
+	defer cancel()
+	err = c.write(engine.KVStream(0), func(l *Loop) (command, error) { return l.forget(l.shard.KV().Pad) })
+	return b.Applied(), err
+}
+
+// forget has add put a record.SectionForgetKeys into a batch, for which a full disk has room.
+func (l *Loop) forget(add func(*record.Batch)) (command, error) {
+	if err := l.broker.options.require(raftlog.FeatureErase); err != nil {
+		return command{}, err
+	}
+	c, err := l.batches.room(aof.NoRoom, commandBytes)
+	if err != nil {
+		return command{}, err
+	}
+	add(c.batch)
+	return command{batch: c.batch, repeatable: true}, nil
+}
+
+// Retained is what this node's state holds on to.
+type Retained struct {
+	Groups    map[string]bool  // the names of those with offsets
+	Streams   iter.Seq[string] // deleted, but read by their forks
+	Pipelines []string         // whose state may hold parts of deleted messages
+}
+
+// Retained may be asked on any node.
+func (b *Broker) Retained() (r Retained, err error) {
+	c, cancel := b.loops[0].NewCall(Request{})
+	defer cancel()
+	if !b.awaitLoops(b.loops...) { // they may not have applied all that was committed
+		return r, errStopped
+	}
+	r.Groups = map[string]bool{}
+	err = c.walk(c.allPartitions, func(p *engine.Partition) (steps int) {
+		p.EachGroup(func(name string, _ uint64) {
+			r.Groups[name] = true
+			steps++
+		})
+		return steps
+	})
+	if err == nil {
+		err = c.on(b.owner(engine.StreamLog), func(l *Loop) { r.Streams = l.shard.Streams().Sources() })
+	}
+	for _, p := range b.Engine().Pipelines() {
+		spec := p.Spec()
+		if !slices.ContainsFunc(spec.Inputs, b.lostMessages) {
+			continue
+		}
+		if plan, err := eval.ReadPlan(spec.Text); err != nil || plan.Remembers() {
+			r.Pipelines = append(r.Pipelines, spec.Name)
+		}
+	}
+	return r, err
+}
+
+// lostMessages reports whether messages of a pipeline's input were deleted.
+func (b *Broker) lostMessages(in engine.PipelineInput) bool {
+	streams := eval.Streams(b.Engine(), &in)
+	return len(streams) == 0 || slices.ContainsFunc(streams, func(s record.Stream) bool {
+		floor, kept := b.Engine().FloorOf(s)
+		return floor > 0 || !kept
+	})
+}

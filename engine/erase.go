@@ -1,0 +1,61 @@
+package engine
+
+import (
+	"iter"
+
+	"ayder/internal/record"
+)
+
+// Obsolete reports whether a command may hold a name or a text that the state no longer has. groups are the names of
+// all groups with offsets. Any goroutine may ask.
+func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
+	switch sec.Type {
+	case record.SectionTopicCreate:
+		return e.catalogue.deleted(sec.Stream.Topic)
+	case record.SectionPipelineCreate:
+		return e.pipelines.now().deleted(uint32(sec.Base))
+	case record.SectionGroupCommit, record.SectionGroupReset, record.SectionGroupDelete:
+		return !groups[string(sec.Body)]
+	case record.SectionTopicDelete, record.SectionTopicGrow, record.SectionFloor, record.SectionRetention,
+		record.SectionBoot, record.SectionPipelineDelete, record.SectionProducer, record.SectionForgetKeys:
+		return false // only numbers
+	case record.SectionSchema:
+		return false // never deleted
+	}
+	return true // members, queues' reasons and pipelines' states come and go, and a new type is safe here
+}
+
+// Remembers reports whether a bucket still has the names of deleted keys.
+func (kv *KV) Remembers(bucket uint32) bool { return kv.bucket(bucket).dead > 0 }
+
+// Forget has a bucket drop the names of the keys that are deleted by now, with a command in b. Their numbers go into
+// the base, as when there are too many.
+func (kv *KV) Forget(b *record.Batch, bucket uint32) {
+	k := kv.bucket(bucket)
+	b.AppendCommand(record.SectionForgetKeys, k.stream, k.next, nil)
+}
+
+// Pad adds a command to b that changes nothing. It belongs to the shard of bucket 0.
+func (kv *KV) Pad(b *record.Batch) {
+	b.AppendCommand(record.SectionForgetKeys, kv.bucket(0).stream, 0, nil)
+}
+
+// applyForget drops a bucket's deleted keys below an offset.
+func (e *Engine) applyForget(sec section) error {
+	if !IsInternal(sec.Stream) || sec.Stream.Partition >= KVBuckets || len(sec.Body) > 0 {
+		return record.ErrMalformed
+	}
+	k := &e.kv[sec.Stream.Partition]
+	for !sec.restored(k.skipTo) && k.dead > 0 && k.dropTombstone(sec.Base) {
+		k.asOf = sec.index
+	}
+	return nil
+}
+
+// Sources returns a sequence of the deleted streams that are kept for their forks. Any goroutine may use it.
+func (st *Streams) Sources() iter.Seq[string] {
+	table := st.table.snapshot()
+	return func(yield func(string) bool) {
+		table.ascend(nil, func(path []byte, s *DurableStream) bool { return !s.Deleted || yield(string(path)) })
+	}
+}

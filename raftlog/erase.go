@@ -1,0 +1,62 @@
+package raftlog
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+
+	"github.com/hashicorp/raft"
+
+	"ayder/raftlog/internal/transport"
+)
+
+// Chore is a write that a node needs of the leader in order to erase its own files. It is pulled like a file of that
+// name, which holds an index of 8 bytes. An older version declines.
+type Chore string
+
+// The chores.
+const (
+	Purge Chore = "purge"
+	Pad   Chore = "pad"
+)
+
+// withChores serves them besides files, to members.
+func (n *Node) withChores(files bulkOpener) bulkOpener {
+	return func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
+		chore := Chore(name)
+		if chore != Purge && chore != Pad || n.o.DoChore == nil {
+			return files(peer, name, offset)
+		}
+		if !n.Leading() || !n.members.has(raft.ServerID(peer.NodeID)) {
+			return nil, 0, ErrNotLeader
+		}
+		index, err := n.o.DoChore(chore)
+		if err != nil {
+			return nil, 0, err
+		}
+		return io.NopCloser(bytes.NewReader(binary.LittleEndian.AppendUint64(nil, index))), 8, nil
+	}
+}
+
+// AskLeader has the leader's Options.DoChore run, on this node or another, and returns its index.
+func (n *Node) AskLeader(ctx context.Context, chore Chore) (index uint64, err error) {
+	if n.Leading() {
+		return n.o.DoChore(chore)
+	}
+	addr, id := n.raft.LeaderWithID()
+	if id == "" || string(id) == n.o.NodeID {
+		return 0, ErrNotLeader
+	}
+	if minor, _ := n.roster.minor(string(id)); minor < int(FeatureErase) {
+		return 0, fmt.Errorf("the leader, %s, is not upgraded", id)
+	}
+	in, _, err := n.transport.Pull(ctx, id, string(addr), string(chore), 0)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = in.Close() }() // it was read, not written
+	err = binary.Read(in, binary.LittleEndian, &index)
+	return index, err
+}
