@@ -283,6 +283,7 @@ func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (err error)
 			return err
 		}
 		clear(chunk[:BlockBytes])
+		a.keepUp()
 	}
 	if err := f.Sync(); err != nil {
 		return err
@@ -320,17 +321,14 @@ func (a *allocator) evictImages() {
 		l.mu.Unlock()
 		s.dropImage()
 	}
-	l.pool.trim(imagesKept)
+	l.pool.trim(l.o.imagesKept())
 }
 
 func (a *allocator) imagesToDrop() (drop []*segment) {
 	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	total := l.o.SegmentBytes // the next spare's
-	for _, s := range l.ready {
-		total += s.Size
-	}
+	total := a.spareImageBytes()
 	for i := len(l.segs) - 1; i >= 0; i-- {
 		if l.segs[i].img.Load() == nil {
 			continue

@@ -14,6 +14,7 @@ type indexer struct {
 	worker
 	l      *Log
 	sealed []*segment // full segments that have no sidecar yet, oldest first; under Log.mu
+	done   []uint64   // the last indexes of those that have one, for OnSealed; under Log.mu
 }
 
 // add queues a segment that was just sealed. Under Log.mu.
@@ -34,15 +35,32 @@ func (x *indexer) forgetRemoved() {
 // step finishes every segment that is ready for it.
 func (x *indexer) step() time.Duration {
 	for {
-		s := x.indexNext()
-		if s == nil {
+		x.finishNext()
+		x.l.mu.Lock()
+		done := x.done
+		x.done = nil
+		x.l.mu.Unlock()
+		if len(done) == 0 {
 			return 0
 		}
-		x.l.allocator.kick()
-		if x.l.o.OnSealed != nil {
-			x.l.o.OnSealed(s.Last)
+		for _, last := range done {
+			if x.l.o.OnSealed != nil {
+				x.l.o.OnSealed(last)
+			}
 		}
 	}
+}
+
+// finishNext does all but call OnSealed for the oldest full segment, and reports whether one was ready for it.
+func (x *indexer) finishNext() bool {
+	if x.indexNext() == nil {
+		return false
+	}
+	if x.l.o.LowMemory {
+		x.l.allocator.evictImages() // the allocator may be busy with a spare for long
+	}
+	x.l.allocator.kick()
+	return true
 }
 
 // indexNext makes the sidecar of the oldest full segment and closes its file; nil if there is none that is ready for
@@ -100,6 +118,7 @@ func (x *indexer) writeSidecar(s *segment) error {
 func (x *indexer) retire(s *segment) error {
 	x.l.mu.Lock()
 	x.sealed = append(x.sealed[:0], x.sealed[1:]...)
+	x.done = append(x.done, s.Last)
 	s.indexed = true
 	f := s.file
 	s.file = nil

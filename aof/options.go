@@ -42,6 +42,8 @@ type Options struct {
 	OnDamage func(err error)
 	// Refillable says that other replicas have the same frames, so that Open accepts damage before ReplayAfter.
 	Refillable bool
+	// LowMemory trades speed for memory (lowmemory.go). TailBytes then counts only segments that are in use.
+	LowMemory bool
 
 	manual  bool          // start no background goroutines
 	newSeed func() uint64 // of segments

@@ -3,6 +3,7 @@ package aof
 import (
 	"fmt"
 	"sync"
+	"time"
 
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
@@ -30,6 +31,8 @@ type Reader struct {
 	w     format.Walker
 	frame record.Frame // the one at at, verified; it aliases the window
 	at    int64        // where frame is, 0 if none
+
+	release *time.Timer // see releaseLater
 }
 
 // NewReader returns a reader; Close gives its file and buffer back.
@@ -240,5 +243,6 @@ func (r *Reader) open(s *segment) error {
 // growReadAhead counts a read and lengthens the next one, since sequential readers tend to continue.
 func (r *Reader) growReadAhead(n int) {
 	r.log.stats.ColdBytes.Add(uint64(n))
+	r.releaseLater(n)
 	r.w.Ahead = min(2*r.w.Ahead, readAheadMax)
 }

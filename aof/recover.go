@@ -319,7 +319,26 @@ func (r *recovery) cut() error {
 	if !r.open {
 		return nil
 	}
-	return r.loadActive(r.chain[len(r.chain)-1])
+	s := r.chain[len(r.chain)-1]
+	if !r.outgrown(s) {
+		return r.loadActive(s, 0)
+	}
+	r.open = false
+	if err := r.loadActive(s, disk.BlockDown(r.end.Pos)); err != nil {
+		return err
+	}
+	s.dropImage()
+	f := s.file
+	s.file = nil
+	return f.Close()
+}
+
+// outgrown reports whether the last segment is too large for the memory, and has a successor. On a full disk it must
+// stay active, or nothing could be deleted.
+func (r *recovery) outgrown(s *segment) bool {
+	l := r.l
+	return l.o.LowMemory && s.Size > max(l.o.SegmentBytes, l.o.TailBytes) &&
+		(len(l.ready) > 0 || l.allocator.addSpare() == nil)
 }
 
 // recycle makes a segment that is not part of the log a spare again if it is all zeros and of the right size, and
@@ -341,15 +360,16 @@ func (r *recovery) recycle(s *format.Segment) error {
 	return l.allocator.adoptSpare(path, s.SegmentHeader)
 }
 
-// loadActive reads the last segment into its image and zeroes what is after its end, in memory and on disk.
-func (r *recovery) loadActive(s *segment) (err error) {
+// loadActive reads the last segment into its image, from a position on, and zeroes what is after its end, in memory and
+// on disk.
+func (r *recovery) loadActive(s *segment, from int64) (err error) {
 	l := r.l
 	img, err := l.pool.get(s.Size)
 	if err != nil {
 		return err
 	}
 	s.img.Store(img)
-	if err := l.files.readInto(img.mem[:r.end.Pos], s); err != nil {
+	if err := l.files.readInto(img.mem[:r.end.Pos], s, from); err != nil {
 		return err
 	}
 	clear(img.mem[r.end.Pos:disk.BlockUp(r.end.Pos)])

@@ -35,13 +35,13 @@ func (r *reserve) wanted() (whole, checkpoints int64) {
 	checkpoints = (format.CheckpointsKept*l.o.CheckpointBytes()/step + 2) * step
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	sealed := int64(0)
+	sealed, largest := int64(0), l.o.SegmentBytes // segments from earlier starts may be larger
 	for _, s := range l.segs {
 		if s != l.active {
-			sealed += s.Size
+			sealed, largest = sealed+s.Size, max(largest, s.Size)
 		}
 	}
-	return checkpoints + min(sealed, l.o.SegmentBytes)*5/4/step*step, checkpoints
+	return checkpoints + min(sealed, largest)*5/4/step*step, checkpoints
 }
 
 // fill gives the reserve its size. Under r.mu.

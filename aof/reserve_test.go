@@ -141,3 +141,14 @@ func TestReserveShrinksOnlyOnAShortDisk(t *testing.T) {
 		t.Errorf("the reserve has %d of %d bytes", now, whole)
 	}
 }
+
+// Rewriting a segment takes space in proportion to that segment, not to those that are made now.
+func TestReserveFollowsSegmentsOfEarlierStarts(t *testing.T) {
+	r := newRig(t, largeSegments, func(o *aof.Options) { o.CheckpointBytes = func() int64 { return 100 } })
+	r.fill(2, 4000)
+	r.o.SegmentBytes = rigSegment
+	r.reopen()
+	if b, _ := r.fs.Get(r.path(".reserve", 0)); len(b) < 8*rigSegment {
+		t.Errorf("the reserve has %d bytes", len(b))
+	}
+}

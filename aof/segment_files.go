@@ -65,14 +65,14 @@ func (sf *segmentFiles) closeReaders() {
 	}
 }
 
-// readInto fills p with the start of the segment's file.
-func (sf *segmentFiles) readInto(p []byte, s *segment) error {
+// readInto makes p[from:] equal to the same part of the segment's file.
+func (sf *segmentFiles) readInto(p []byte, s *segment, from int64) error {
 	f, err := sf.fs.Open(s.Path(), ReadOnly)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	for at := 0; at < len(p); at += format.ScanAheadBytes {
+	for at := int(from); at < len(p); at += format.ScanAheadBytes {
 		part := p[at:min(at+format.ScanAheadBytes, len(p))]
 		if n, err := f.ReadAt(part, int64(at)); n < len(part) {
 			return fmt.Errorf("%s: read at %d: %w", s.Path(), at, err)

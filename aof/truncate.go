@@ -162,7 +162,7 @@ func (c *truncation) oldImage() (*image, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.files.readInto(img.mem[:s.End], s); err != nil {
+	if err := l.files.readInto(img.mem[:s.End], s, 0); err != nil {
 		img.release()
 		return nil, err
 	}

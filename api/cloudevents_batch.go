@@ -96,6 +96,11 @@ func (w *eventWriter) reserve(
 			return to, err
 		}
 	}
+	if x.stored == nil && (x.args.dedupes() || x.args.has(pIdem)) {
+		if err := w.loop.server.broker.MayGrow(); err != nil {
+			return to, err
+		}
+	}
 	return w.loop.broker.Reserve(len(call.events), x.eventBytes(call.events, t.Partitions()), partitions...)
 }
 

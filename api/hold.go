@@ -28,7 +28,8 @@ func (hs *holds) add(x *exchange, epoch *broker.Epoch, until int64) bool {
 	if at := now(); until <= at || l.draining && l.lastCall <= at {
 		return false
 	}
-	if held := l.server.heldBytes.Add(size); held > heldBytesMax && held > size {
+	most := int64(l.server.broker.Options().Memory.Share(heldBytesMax))
+	if held := l.server.heldBytes.Add(size); held > most && held > size {
 		l.server.heldBytes.Add(-size)
 		return false
 	}

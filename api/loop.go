@@ -71,7 +71,7 @@ func newLoop(s *Server, index int) *loop {
 	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop = l, l, l, l
 	l.holds = holds{loop: l, waiting: map[*hold]struct{}{}}
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
-	l.unread = unreadResponses{loop: l, conns: map[*conn]unreadConn{}}
+	l.unread = unreadResponses{loop: l, memory: s.broker.Options().Memory, conns: map[*conn]unreadConn{}}
 	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}
 	return l
 }

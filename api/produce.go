@@ -92,6 +92,9 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 	if err = l.routeWrite(x, p); err == nil && x.delayed() {
 		err = l.server.broker.CheckDelay(p)
 	}
+	if err == nil && (x.delayed() || x.args.has(pIdem)) {
+		err = l.server.broker.MayGrow()
+	}
 	if err == nil {
 		to, err = l.broker.Reserve(count, size, p)
 	}

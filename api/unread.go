@@ -4,8 +4,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/budget"
 )
 
 const (
@@ -17,6 +19,7 @@ const (
 // unreadResponses bounds the memory that a loop's large responses hold until their clients have read them.
 type unreadResponses struct {
 	loop   *loop
+	memory budget.Budget
 	conns  map[*conn]unreadConn
 	making int         // bytes of large responses that are being made off the loop
 	full   atomic.Bool // what hasRoom last found; other loops read it
@@ -67,7 +70,7 @@ func (u *unreadResponses) hasRoom() bool {
 		}
 		total += n
 	}
-	full := total >= unreadBytesMax
+	full := total >= u.memory.Share(unreadBytesMax)
 	if full != u.full.Load() {
 		u.full.Store(full)
 	}
@@ -83,7 +86,7 @@ func (u *unreadResponses) mayMakeFor(c *conn) bool { return u.mayMake() && !c.lo
 // pageBytes is the allowed size of a page for c, whose client asked for up to most bytes.
 func (u *unreadResponses) pageBytes(c *conn, most int) int {
 	if most < unreadPageBytes || u.mayMakeFor(c) {
-		return most
+		return min(most, max(u.memory.Share(consumeBytesMax), wire.PageBytes))
 	}
 	return unreadPageBytes - 1
 }

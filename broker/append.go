@@ -44,6 +44,9 @@ func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Append
 		c, err := l.batches.room(aof.NoData, size)
 		return Appender{l, c}, err
 	}
+	if err := l.broker.mayAddToRockets(); err != nil {
+		return Appender{}, err
+	}
 	var last *record.Batch
 	for _, p := range partitions {
 		if p.RocketReady(count) {

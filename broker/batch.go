@@ -326,7 +326,7 @@ func (l *Loop) applied(f *record.Frame, err error) {
 func (bs *batcher) recycle(c *commit) {
 	clear(c.waiters)
 	c.waiters, c.messages, c.synced, c.pipelines, c.expires = c.waiters[:0], 0, false, false, false
-	c.batch.Reset(batchBytesKept)
+	c.batch.Reset(max(bs.loop.broker.options.Memory.Share(batchBytesKept), 2*BatchBytes))
 	bs.idle = append(bs.idle, c)
 }
 

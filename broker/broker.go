@@ -22,6 +22,8 @@ type Broker struct {
 	env     eval.Env
 	groups  groupAges
 
+	rocketBytesMax int64 // beyond which rocket topics take no messages
+
 	leaders  epochs // see LeaderEpoch
 	progress epochs // one ends when a loop has applied committed frames
 
@@ -48,14 +50,20 @@ func New(o Options) *Broker {
 	b.clock.source, b.clock.correction = o.Clock, o.ClockCorrection
 	b.env = eval.Env{
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
-		Stamp: b.clock.stamp, Settled: b.settled, Produced: b.produced,
+		Stamp: b.clock.stamp, Settled: b.settled, Produced: b.produced, Memory: o.Memory,
 	}
+	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))
+	readers, queries := readersMax, n*queriesPerWorker
+	if o.Memory.Small() { // every worker holds a frame, and a query its state
+		most := max(2, o.Memory.Share(smallWorkersMax))
+		n, readers, queries = min(n, most/2), min(readers, most/2), min(queries, most)
+	}
 	b.readers = eval.NewPool(eval.PoolOptions{
-		Parallel: readersMax, Started: readersMax, Queued: readQueueMax, NewReader: b.newReader,
+		Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader,
 	})
 	b.queryWorkers = eval.NewPool(eval.PoolOptions{
-		Parallel: n, Started: n * queriesPerWorker, Queued: queriesQueuedMax,
+		Parallel: n, Started: queries, Queued: queriesQueuedMax,
 		Prepare: o.Background, NewReader: b.newReader,
 	})
 	b.pipelineWorkers = eval.NewPool(eval.PoolOptions{

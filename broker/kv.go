@@ -55,6 +55,9 @@ func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition
 	if err != nil {
 		return Write{}, err
 	}
+	if err := ks.loop.broker.MayGrow(); err != nil && ks.loop.shard.KV().Current(c.batch, k.Bucket, k.Full) == 0 {
+		return Write{}, err
+	}
 	got, err := ks.loop.shard.KV().Put(c.batch, k.Bucket, k.Full, value, o)
 	if err != nil {
 		return Write{}, kvError(err, got.CAS)

@@ -8,6 +8,7 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/record"
 	"ayder/netpoll"
@@ -30,6 +31,9 @@ type Options struct {
 	Shortage        func() aof.Shortage
 	ShortBatchBytes int // the size of batches during a shortage
 	FrameBytesMax   int // the largest frame that the log takes
+
+	Memory     budget.Budget
+	MemoryFull func() bool // see MayGrow; may be nil
 
 	Cluster    Cluster // nil: a single node
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters

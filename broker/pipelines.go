@@ -30,7 +30,7 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 		if err := l.makeWayFor(spec, d.Into); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.Pipelines().Create(l.batches.opener(aof.NoData), spec)
+		change, err := l.shard.Pipelines().Create(l.batches.openerToGrow, spec)
 		cmd, err := pipelineCommand(change, err, name)
 		created = change.Made != nil
 		cmd.applied = func() { id = l.engine.Pipeline([]byte(name)).ID() }

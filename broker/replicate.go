@@ -30,7 +30,7 @@ func (b *Broker) ApplyCommitted(frames []raftlog.Committed) {
 		}
 	}
 	b.postParts(parts)
-	if b.unapplied > unappliedBytesMax {
+	if b.unapplied > b.options.Memory.Share(unappliedBytesMax) {
 		b.unapplied = 0
 		b.awaitLoops(b.loops...)
 	}

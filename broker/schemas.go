@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 
-	"ayder/aof"
 	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -28,7 +27,7 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 		return 0, false, err
 	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		got, err := l.shard.Schemas().Register(l.batches.opener(aof.NoData), s)
+		got, err := l.shard.Schemas().Register(l.batches.openerToGrow, s)
 		id, created = got.ID, got.Made
 		switch {
 		case errors.Is(err, engine.ErrSchemaSize):

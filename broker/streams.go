@@ -61,6 +61,9 @@ func (s *Streams) Create(spec *engine.StreamSpec, w *engine.StreamWrite) (Stream
 			return StreamChange{}, err
 		}
 	}
+	if err := l.broker.MayGrow(); err != nil {
+		return StreamChange{}, err
+	}
 	c, err := s.room(aof.NoData, w)
 	if err != nil {
 		return StreamChange{}, err
@@ -81,6 +84,9 @@ func (s *Streams) Create(spec *engine.StreamSpec, w *engine.StreamWrite) (Stream
 
 // Append appends to a stream, closes it, or both.
 func (s *Streams) Append(w *engine.StreamWrite) (StreamChange, error) {
+	if err := s.loop.broker.MayGrow(); err != nil && len(w.Data) > 0 { // the stream remembers where each append is
+		return StreamChange{}, err
+	}
 	c, err := s.room(aof.NoData, w)
 	if err != nil {
 		return StreamChange{}, err

@@ -58,7 +58,7 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 	if spec.Mode == engine.Rocket {
 		size = 0 // its messages need no room in a batch
 	}
-	c, err := l.batches.room(aof.NoData, max(size, commandBytes))
+	c, err := l.batches.roomToGrow(max(size, commandBytes))
 	if err != nil {
 		return err
 	}
@@ -86,6 +86,9 @@ func (c *Call) Topics(yield func(*engine.Topic) bool) {
 // CreateTopic ensures that a topic matching spec exists, and returns its partition count.
 func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bool, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
+		if err := l.broker.MayGrow(); err != nil && l.engine.Topic([]byte(spec.Name)) == nil {
+			return command{}, err
+		}
 		open, err := l.batches.room(aof.NoData, commandBytes)
 		if err != nil {
 			return command{}, err
@@ -117,6 +120,9 @@ func (c *Call) DeleteTopic(name string) error {
 // GrowTopic makes sure that a topic has so many partitions.
 func (c *Call) GrowTopic(name string, partitions uint32) error {
 	return c.changeTopic(name, aof.NoData, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
+		if err := c.broker.MayGrow(); err != nil {
+			return engine.TopicChange{}, err
+		}
 		return s.Catalogue().GrowTopic(b, []byte(name), partitions)
 	})
 }

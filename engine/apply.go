@@ -78,7 +78,7 @@ func (s *Shard) finish(f *record.Frame) {
 	s.timeMs = max(s.timeMs, f.TimeMs)
 	s.applied.Store(max(s.applied.Load(), f.Index))
 	s.dropDeleted()
-	s.keys.sweep()
+	s.keys.sweep(s.timeMs)
 }
 
 // dropDeleted releases what the shard keeps of deleted topics and pipelines, if there may be any.

@@ -30,6 +30,10 @@ type Config struct {
 	// memory of all rocket topics together, beyond which they keep one chunk per partition; 4 GiB if zero
 	RocketBytesMax int64
 	Memory         Memory // where that comes from; the Go heap if nil
+
+	// MemoryFull reports whether queue groups must stop piling up jobs. It affects only what a leader decides.
+	// It may be nil.
+	MemoryFull func() bool
 }
 
 // DefaultConfig returns the values that a zero Config stands for.

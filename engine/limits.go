@@ -26,6 +26,7 @@ const (
 	idemWindowDefaultMs = 3_600_000 // how long a key is remembered: one hour
 	idemPrefixBytes     = 4         // the count before an idempotency key in a record
 	sweepKeysMax        = 256       // expired keys taken out of one idle window per applied frame
+	sweepsMax           = 64        // such sweeps in one call of ExpireIdempotencyKeys
 	rocketBytesDefault  = 256 << 20 // what a partition of a rocket topic without max_bytes holds
 	rocketTotalDefault  = 4 << 30   // bytes of all rocket topics together
 	chunkBytesMin       = 4 << 10   // a rocket partition's first block of memory
@@ -81,6 +82,7 @@ const (
 	QueueRunMax       = 256              // new messages in a row from one partition, while others have some
 	queueInFlightMax  = 1_000_000        // what max_in_flight may be
 	queueWaitingMax   = 2_000_000        // waiting jobs of one group, from which on it looks at no new message
+	queueJobsFew      = 1024             // likewise, of all its jobs, while memory is full
 	queueBlockedMax   = 100_000          // likewise, of those that wait for their key
 	queueSalvagedMax  = 4_000_000        // waiting jobs of one group, beyond which a repair makes no more
 	queueChangeBytes  = 72               // one change, without a worker's reason

@@ -134,9 +134,17 @@ func (p *Partition) openWindow() *dedupe.Window {
 	return p.window
 }
 
+// ExpireIdempotencyKeys frees some keys that have expired at nowMs, without a frame. No later frame may have an earlier
+// time, and so no produce can tell.
+func (s *Shard) ExpireIdempotencyKeys(nowMs uint64) {
+	for range sweepsMax {
+		s.keys.sweep(nowMs)
+	}
+}
+
 // sweep takes expired keys out of one window after the other, so that partitions which nobody writes to
 // give their memory back too.
-func (ks *idempotencyKeys) sweep() {
+func (ks *idempotencyKeys) sweep(nowMs uint64) {
 	if len(ks.windows) == 0 {
 		return
 	}
@@ -147,7 +155,7 @@ func (ks *idempotencyKeys) sweep() {
 	p.beforeChange()
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
-	if p.window.Expire(ks.shard.timeMs, ks.shard.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {
+	if p.window.Expire(nowMs, ks.shard.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {
 		return // more of the same in the next frame
 	}
 	if p.window.Len() == 0 {

@@ -339,3 +339,16 @@ func TestIdleWindowIsGivenBack(t *testing.T) {
 	w.commit()
 	sameState(t, w.e, w.recovered(Config{IdemWindowMs: 1000}, nil, 0))
 }
+
+func TestWindowIsGivenBackWithoutFrames(t *testing.T) {
+	w := newWorld(t, Config{IdemWindowMs: 1000})
+	p, shard := w.topic("t", 1).Partition(0), w.e.Shard(0)
+	w.must(p, "", "key", Append{Count: 1})
+	w.commit()
+	if shard.ExpireIdempotencyKeys(shard.timeMs + 999); p.window == nil {
+		t.Fatal("a key is forgotten early")
+	}
+	if shard.ExpireIdempotencyKeys(shard.timeMs + 1000); p.window != nil {
+		t.Fatal("an expired key is kept")
+	}
+}

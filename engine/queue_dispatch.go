@@ -190,9 +190,13 @@ func (d *Dispatcher) Limit() string {
 		return "max_blocked"
 	case d.state.counts[jobWaiting] >= queueWaitingMax:
 		return "max_delayed"
+	case d.state.counts[jobWaiting]+d.state.counts[jobLeased] >= queueJobsFew && d.engine().memoryFull():
+		return "memory_full"
 	}
 	return ""
 }
+
+func (e *Engine) memoryFull() bool { return e.config.MemoryFull != nil && e.config.MemoryFull() }
 
 // Full reports whether max_in_flight is reached. Exhausted jobs count too, so a group that cannot write its dead
 // letters stops instead of growing.

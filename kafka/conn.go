@@ -295,7 +295,7 @@ func (l *loop) mayKeep() bool {
 		}
 		total += n
 	}
-	if total < unreadBytesMax {
+	if total < l.server.broker.Options().Memory.Share(unreadBytesMax) {
 		return true
 	}
 	for c, u := range l.unread {

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"crypto/rand"
 	"slices"
 	"sync"
@@ -26,6 +27,7 @@ type coordinator struct {
 	mu       sync.Mutex
 	groups   map[string]*group
 	bytes    int  // that members and assignments take
+	bytesMax int  // of those; 0: groupBytesMax
 	watching bool // a check of the deadlines is due
 	closed   bool
 	began    time.Time // when this node began to coordinate
@@ -81,7 +83,8 @@ func (co *coordinator) admit(g *group, req *kmsg.JoinGroupRequest, from client) 
 	switch {
 	case !g.accepts(m, req.ProtocolType):
 		return m, errProtocol
-	case co.bytes+m.size() > groupBytesMax, co.groups[g.name] == nil && len(co.groups) >= groupsMax,
+	case co.bytes+m.size() > cmp.Or(co.bytesMax, groupBytesMax),
+		co.groups[g.name] == nil && len(co.groups) >= groupsMax,
 		m.id == "" && len(g.members)+len(g.promised) >= groupMembersMax:
 		return m, errGroupsFull
 	case m.id != "":
@@ -161,7 +164,7 @@ func (co *coordinator) sync(req *kmsg.SyncGroupRequest) <-chan synced {
 	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType,
 		req.Protocol != nil && *req.Protocol != g.protocol:
 		answer <- synced{err: errProtocol}
-	case co.bytes+size > groupBytesMax:
+	case co.bytes+size > cmp.Or(co.bytesMax, groupBytesMax):
 		answer <- synced{err: errGroupsFull}
 	default:
 		g.sync(m, req.GroupAssignment, answer, time.Now())

@@ -90,6 +90,7 @@ var codes = []struct {
 	{problem.NotUpgraded, notEnoughReplicas},
 	{problem.StorageFailed, kafkaStorageError},
 	{problem.DiskFull, kafkaStorageError},
+	{problem.MemoryFull, policyViolation},
 	{problem.Damaged, kafkaStorageError},
 	{problem.UnknownTopic, unknownTopicOrPartition},
 	{problem.UnknownPartition, unknownTopicOrPartition},

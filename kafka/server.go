@@ -52,7 +52,8 @@ type Server struct {
 // NewServer returns a server for the loops of b.
 func NewServer(b *broker.Broker, o Options) *Server {
 	s := &Server{
-		options: o, broker: b, groups: coordinator{began: time.Now()},
+		options: o, broker: b,
+		groups:  coordinator{began: time.Now(), bytesMax: b.Options().Memory.Share(groupBytesMax)},
 		uploads: budget{limit: o.UploadBytes}, readers: budget{limit: o.UploadBytes / readersPart},
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}

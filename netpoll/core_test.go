@@ -520,7 +520,7 @@ func TestSlots(t *testing.T) {
 }
 
 func TestPool(t *testing.T) {
-	var p bufPool
+	p := bufPool{most: PoolBytesDefault}
 	for _, n := range []int{0, 1, 4096, 4097, 8192, 100_000, 1 << 20} {
 		b := p.get(n)
 		if cap(b) < n || len(b) != 0 {
@@ -537,11 +537,11 @@ func TestPool(t *testing.T) {
 	if b := p.get(4096); cap(b) != 5000 || p.held != 0 {
 		t.Errorf("got %d, %d held", cap(b), p.held)
 	}
-	for range poolBytesMax>>20 + 5 {
+	for range PoolBytesDefault>>20 + 5 {
 		p.put(make([]byte, 0, 1<<20))
 	}
-	if p.held > poolBytesMax {
-		t.Errorf("%d bytes held, the limit is %d", p.held, poolBytesMax)
+	if p.held > PoolBytesDefault {
+		t.Errorf("%d bytes held, the limit is %d", p.held, PoolBytesDefault)
 	}
 }
 

@@ -53,8 +53,8 @@ const (
 	sendBytesMax = 1 << 20
 	// tlsUnsentBytes is how much may wait unsent in the socket of a TLS connection.
 	tlsUnsentBytes = 256 << 10
-	// poolBytesMax is how much free buffer memory a loop keeps for reuse.
-	poolBytesMax = 32 << 20
+	// PoolBytesDefault is how much free buffer memory a loop keeps for reuse.
+	PoolBytesDefault = 32 << 20
 	// writableMax is how many sockets with room one wait reports (evio only).
 	writableMax = 128
 	// descriptorsReserved stay free for files when ConnsMax is fitted to the process's limit.

@@ -49,7 +49,7 @@ type Loop struct {
 func newLoop(s *Server, index int) *Loop {
 	return &Loop{
 		srv: s, index: index,
-		outputMax: s.opts.OutputMax, inputMax: s.opts.InputMax,
+		outputMax: s.opts.OutputMax, inputMax: s.opts.InputMax, pool: bufPool{most: s.opts.PoolBytes},
 		posts: mailbox.New[func()](math.MaxInt32), now: Now(),
 	}
 }

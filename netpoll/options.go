@@ -23,6 +23,9 @@ type Options struct {
 	OutputMax int    // bytes queued on a connection before it is not read any more
 	InputMax  int    // unconsumed bytes that a connection may hold; it is not read while it holds as many
 
+	PoolBytes      int // of free buffers that a loop keeps for reuse
+	ReceiveBuffers int // of one io_uring loop; a power of two
+
 	TLSAddr   string      // host:port of a second listener that speaks TLS; "" for none
 	TLSConfig *tls.Config // for TLSAddr and AltTLSAddr
 
@@ -41,6 +44,8 @@ func (o *Options) complete() error {
 	o.ConnsMax = cmp.Or(o.ConnsMax, ConnsMaxDefault)
 	o.OutputMax = cmp.Or(o.OutputMax, OutputMaxDefault)
 	o.InputMax = cmp.Or(o.InputMax, InputMaxDefault)
+	o.PoolBytes = cmp.Or(o.PoolBytes, PoolBytesDefault)
+	o.ReceiveBuffers = cmp.Or(o.ReceiveBuffers, ReceiveBuffers)
 	o.Backend = cmp.Or(o.Backend, BackendAuto)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	switch {

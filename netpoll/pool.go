@@ -22,8 +22,8 @@ const (
 // because handlers append to these slices, and an append that outgrows one must yield the same kind of slice.
 type bufPool struct {
 	free [poolBitsMax + 1 - poolBitsMin][][]byte
-	// held is the sum of the capacities in free. Invariant: held <= poolBytesMax.
-	held int
+	// held is the sum of the capacities in free. Invariant: held <= most.
+	held, most int
 }
 
 // get returns an empty slice with room for n bytes.
@@ -47,7 +47,7 @@ func (p *bufPool) get(n int) []byte {
 func (p *bufPool) put(b []byte) {
 	invariant.Spoil(b)
 	n := cap(b)
-	if n < 1<<poolBitsMin || n >= 2<<poolBitsMax || p.held+n > poolBytesMax {
+	if n < 1<<poolBitsMin || n >= 2<<poolBitsMax || p.held+n > p.most {
 		return
 	}
 	class := bits.Len(uint(n)) - 1 - poolBitsMin

@@ -161,7 +161,8 @@ func (u *uringLoop) setUp(entries uint32) (err error) {
 	if u.ring, err = newRing(uring.Config{Entries: entries}); err != nil {
 		return err
 	}
-	if u.bufs, err = u.ring.NewBufRing(ReceiveBuffers, ReceiveBufferBytes, receiveGroup); err != nil {
+	buffers := uint32(u.l.srv.opts.ReceiveBuffers)
+	if u.bufs, err = u.ring.NewBufRing(buffers, ReceiveBufferBytes, receiveGroup); err != nil {
 		return errors.Join(err, u.ring.Close())
 	}
 	if u.waker, err = u.ring.NewWaker(func() {}); err != nil {

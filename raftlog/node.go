@@ -134,7 +134,8 @@ func (n *Node) prepare() error {
 	}
 	n.thread = o.Log.NewThread(aof.ThreadOptions{OnDurable: n.durable, OnFail: n.fatal})
 	n.store = &store{
-		log: o.Log, thread: n.thread, cache: newEntryCache(cacheEntries, cacheBytes), proposals: n.proposals,
+		log: o.Log, thread: n.thread, proposals: n.proposals,
+		cache:  newEntryCache(cacheEntries, o.Memory.Share(cacheBytes)),
 		serial: o.SerialSync, fatal: n.fatal, prepare: n.beforeStoring, mayTruncate: n.mayTruncate,
 		beyondRepair: n.refilling.stuck.Load,
 	}

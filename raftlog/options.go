@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/internal/budget"
 	"ayder/internal/record"
 )
 
@@ -71,6 +72,11 @@ type Options struct {
 	CheckpointAt func(index uint64)
 	// Fatal is called when the node must not go on: its disk failed or hangs. Nil: panic.
 	Fatal func(error)
+
+	Memory budget.Budget
+	// MemoryFull reports whether this node has no memory for more state, which its leader is told. It must not block.
+	// May be nil.
+	MemoryFull func() bool
 
 	Logger *slog.Logger
 

@@ -22,8 +22,39 @@ type space struct {
 	leaderCommit atomic.Uint64 // in the newest heartbeat; it goes back if the others were put back to an earlier state
 	storingTerm  atomic.Uint64 // in which raft last agreed to store entries or files
 
+	memoryFull atomic.Pointer[time.Time] // when a follower last said that its memory is full; nil: not lately
+
 	mu    sync.Mutex
 	peers map[raft.ServerID]aof.Shortage // only those that are short
+}
+
+// memoryFullBit goes with the aof.Shortage in a heartbeat's response. Versions before 1.8 read only the lowest byte.
+const memoryFullBit = 1 << 8
+
+func (n *Node) reportShortage() uint64 {
+	report := uint64(n.o.Log.Shortage())
+	if n.o.MemoryFull != nil && n.o.MemoryFull() {
+		report |= memoryFullBit
+	}
+	return report
+}
+
+func (s *space) reported(id raft.ServerID, report uint64) {
+	s.observe(id, aof.Shortage(report))
+	if report&memoryFullBit != 0 {
+		s.memoryFull.Store(new(time.Now()))
+	}
+}
+
+// FollowerMemoryFull reports whether a follower has lately said that it has no memory for more state. One is enough:
+// unlike a full disk, that would not make it fall behind, but get it killed. Any goroutine; cheap.
+func (n *Node) FollowerMemoryFull() bool {
+	at := n.space.memoryFull.Load()
+	if at != nil && time.Since(*at) > rpcTimeout {
+		n.space.memoryFull.CompareAndSwap(at, nil)
+		return false
+	}
+	return at != nil
 }
 
 func (s *space) observe(id raft.ServerID, level aof.Shortage) {

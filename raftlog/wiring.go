@@ -3,7 +3,6 @@ package raftlog
 import (
 	"github.com/hashicorp/raft"
 
-	"ayder/aof"
 	"ayder/raftlog/internal/transport"
 )
 
@@ -29,8 +28,8 @@ func (n *Node) newWiring() *wiring {
 		Committed: n.committed, OnProgress: func() { n.proposers.progress(false) },
 		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe, MayOvertake: n.mayOvertake,
 		MayElect: n.healing.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.handover.mayTakeOver,
-		Shortage:   func() uint64 { return uint64(o.Log.Shortage()) },
-		OnShortage: func(id raft.ServerID, level uint64) { n.space.observe(id, aof.Shortage(level)) },
+		Shortage:   n.reportShortage,
+		OnShortage: n.space.reported,
 		Offer:      n.heartbeatOffer, OnOffer: n.space.offered,
 		Bulk:    withUnusedGroups(o.UnusedGroups, n.withChores(n.refilling.withExcerpts(n.outgoing.bulk))),
 		Relayed: n.relayed,

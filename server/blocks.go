@@ -3,6 +3,7 @@ package server
 import (
 	"sync"
 
+	"ayder/internal/budget"
 	"ayder/internal/uring"
 )
 
@@ -17,6 +18,7 @@ const (
 
 // blocks implements engine.Memory.
 type blocks struct {
+	memory   budget.Budget
 	mu       sync.Mutex
 	free     map[int][][]byte // by size
 	kept     int              // bytes in free
@@ -58,7 +60,7 @@ func (b *blocks) Put(block []byte) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.kept+len(block) <= blocksKeptBytes {
+	if b.kept+len(block) <= b.memory.Share(blocksKeptBytes) {
 		if b.free == nil {
 			b.free = make(map[int][][]byte)
 		}

@@ -20,7 +20,7 @@ func forwardConns(c *config.Config) int {
 	case syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil:
 		return forwardConnsMax
 	}
-	return int(min(files.Cur/4, forwardConnsMax))
+	return int(min(uint64(files.Cur)/4, uint64(c.Budget().Share(4*forwardConnsMax)), forwardConnsMax))
 }
 
 // newProxy returns nil if this node does not forward.
@@ -30,7 +30,7 @@ func newProxy(c *config.Config, held *secrets) *proxy.Proxy {
 		return nil
 	}
 	return proxy.New(proxy.Options{
-		ConnsMax: conns, IdleTimeout: c.IdleTimeout, TLS: held.leaderTLS, Logger: held.logger,
+		ConnsMax: conns, IdleTimeout: c.IdleTimeout, TLS: held.leaderTLS, Logger: held.logger, Memory: c.Budget(),
 	})
 }
 

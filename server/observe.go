@@ -30,6 +30,7 @@ func (s *Server) observe(m *metrics.Sample) {
 		m.Network.BytesReceived += uint64(st.BytesIn)
 		m.Network.BytesSent += uint64(st.BytesOut)
 	}
+	m.MemoryBudget, m.MemoryFull = s.o.Config.MemoryLimit, s.store.memoryFull()
 	m.Certificates = s.secrets.certificates()
 }
 

@@ -37,6 +37,10 @@ type Options struct {
 	// BeforeReplay is called once the number of loops is settled, before the log is read. It may be nil.
 	BeforeReplay func(c *config.Config)
 
+	MemoryBytes int64 // see MachineMemory; 0: unknown
+	// MemoryFull reports whether the heap has no room for more state. The loops call it often. Nil: it always has.
+	MemoryFull func() bool
+
 	// The remaining fields are for tests. Their zero values stand for the machine and the usual pauses.
 	FS             aof.FS
 	Clock          clock.Clock
@@ -62,6 +66,9 @@ func (o *Options) setDefaults() {
 	o.FS = cmp.Or(o.FS, aof.OS())
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	o.Peers = cmp.Or[Network](o.Peers, tcp{})
+	if o.MemoryFull == nil {
+		o.MemoryFull = func() bool { return false }
+	}
 }
 
 // SettingsError is an error of Open that only other settings can mend, so trying again is pointless.
@@ -81,6 +88,7 @@ func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if err := checkFrame(c); err != nil {
 		return nil, err
 	}
+	logSizes(c, logger)
 	for _, w := range c.Warnings() {
 		logger.Warn(w)
 	}
@@ -90,12 +98,17 @@ func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	return loadTokens(c, logger)
 }
 
+// receiveBuffersMin take in what a connection may send in one turn.
+const receiveBuffersMin = 128
+
 func (s *Server) networkOptions() netpoll.Options {
 	c := &s.o.Config
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
 		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: s.o.Logger, OwnFiles: forwardConns(c),
 		AltAddr: c.KafkaListen, AltTLSAddr: c.KafkaTLSListen,
+		PoolBytes:      c.Budget().Share(netpoll.PoolBytesDefault),
+		ReceiveBuffers: max(c.Budget().Share(netpoll.ReceiveBuffers), receiveBuffersMin),
 	}
 	if s.secrets.https != nil {
 		o.TLSAddr, o.TLSConfig = c.TLSListen, s.secrets.https.config()
@@ -112,7 +125,7 @@ func (s *Server) brokerOptions() broker.Options {
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
 		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
-		Recovered: st.checkpoints.newest.Load(),
+		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 	}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket

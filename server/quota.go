@@ -3,14 +3,19 @@ package server
 import (
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"math"
 	"os"
 	"path"
+	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 
+	"ayder/aof"
 	"ayder/internal/config"
+	"ayder/internal/units"
 )
 
 // busyPollNs turns polling off in a cluster, where it gains nothing, and where the process has no core to spare. Under
@@ -25,25 +30,76 @@ func busyPollNs(c *config.Config, cores int) int64 {
 // cpuQuota is how many cores' time the control groups of this process allow it; infinite if none sets a limit.
 // GOMAXPROCS cannot tell, because Go rounds a quota up to two.
 func cpuQuota(root fs.FS) float64 {
-	read := func(name ...string) string {
-		text, _ := fs.ReadFile(root, path.Join(name...)) // a missing file sets no limit
-		return string(text)
-	}
 	least := math.Inf(1)
-	for line := range strings.Lines(read("proc/self/cgroup")) {
-		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(fields) < 3 || fields[1] != "" && !slices.Contains(strings.Split(fields[1], ","), "cpu") {
-			continue
+	for _, limit := range groupLimits(root, "cpu", "cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us") {
+		var quota, period float64
+		if _, err := fmt.Sscan(limit, &quota, &period); err == nil && quota > 0 {
+			least = min(least, quota/period)
 		}
-		// A container sees its own group at the root of the mount, so the walk goes all the way up.
-		for group, last := path.Clean("/"+fields[2]), ""; group != last; group, last = path.Dir(group), group {
-			dir := path.Join("sys/fs/cgroup", fields[1], group)
-			limit := read(dir, "cpu.max") + read(dir, "cpu.cfs_quota_us") + read(dir, "cpu.cfs_period_us") // v2 or v1
-			var quota, period float64
-			if _, err := fmt.Sscan(limit, &quota, &period); err == nil && quota > 0 {
-				least = min(least, quota/period)
+	}
+	return least
+}
+
+// MachineMemory is how many bytes this process can have: the lowest limit of its control groups, or else the machine's
+// memory. It is 0 on systems other than Linux.
+func MachineMemory() int64 { return memoryQuota(os.DirFS("/")) }
+
+func memoryQuota(root fs.FS) int64 {
+	var least int64
+	info, _ := fs.ReadFile(root, "proc/meminfo")
+	if _, err := fmt.Sscanf(string(info), "MemTotal: %d kB", &least); err != nil {
+		return 0
+	}
+	least <<= 10
+	for _, limits := range groupLimits(root, "memory", "memory.max", "memory.high", "memory.limit_in_bytes") {
+		for limit := range strings.FieldsSeq(limits) {
+			if n, err := strconv.ParseInt(limit, 10, 64); err == nil && n > 0 {
+				least = min(least, n)
 			}
 		}
 	}
 	return least
+}
+
+// groupLimits returns a text for each control group of this process, of version 1 or 2, and for each of their parents.
+// It is the content of those of the named files that the group has.
+func groupLimits(root fs.FS, controller string, files ...string) (limits []string) {
+	read := func(name ...string) string {
+		text, _ := fs.ReadFile(root, path.Join(name...)) // a missing file sets no limit
+		return string(text)
+	}
+	for line := range strings.Lines(read("proc/self/cgroup")) {
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		if len(fields) < 3 || fields[1] != "" && !slices.Contains(strings.Split(fields[1], ","), controller) {
+			continue
+		}
+		// A container sees its own group at the root of the mount, so the walk goes all the way up.
+		for group, last := path.Clean("/"+fields[2]), ""; group != last; group, last = path.Dir(group), group {
+			limit := ""
+			for _, file := range files {
+				limit += read("sys/fs/cgroup", fields[1], group, file)
+			}
+			limits = append(limits, limit)
+		}
+	}
+	return limits
+}
+
+// volumeBytes is the size of the volume that dir is on, or will be on once it is made; 0 if that cannot be told.
+func volumeBytes(fsys aof.FS, dir string) int64 {
+	for last := ""; dir != last; dir, last = filepath.Dir(dir), dir {
+		if _, size := fsys.Space(dir); size > 0 {
+			return int64(min(size, math.MaxInt64))
+		}
+	}
+	return 0
+}
+
+// logSizes says what Fit has chosen.
+func logSizes(c *config.Config, logger *slog.Logger) {
+	size := units.FormatSize
+	logger.Info("sizes", "memory", size(c.MemoryLimit>>20<<20), "heap", size(c.HeapBytes()),
+		"segment", size(c.SegmentBytes), "tail", size(c.TailBytes), "body", size(c.BodyBytesMax),
+		"uploads", size(c.UploadBytes), "rocket", size(c.RocketBytes), "idempotency_keys", c.IdempotencyKeys,
+		"conns", c.ConnsMax)
 }

@@ -18,6 +18,7 @@ import (
 	"ayder/api"
 	"ayder/broker"
 	"ayder/internal/auth"
+	"ayder/internal/config"
 	"ayder/internal/metrics"
 	"ayder/internal/uring"
 	"ayder/netpoll"
@@ -42,6 +43,7 @@ func Open(o Options) (*Server, error) {
 	// Unlike NumCPU, GOMAXPROCS respects a container's CPU limit. It is read first, because BeforeReplay may raise it.
 	s := &Server{o: o, cores: runtime.GOMAXPROCS(0)}
 	c := &s.o.Config
+	c.Fit(config.Machine{MemoryBytes: o.MemoryBytes, VolumeBytes: volumeBytes(o.FS, c.DataDir)})
 	tokens, err := settle(c, o.Logger)
 	if err != nil {
 		return nil, SettingsError{err}

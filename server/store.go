@@ -63,7 +63,7 @@ func openOnce(o *Options) (*store, error) {
 	st.lifetime, st.end = context.WithCancel(context.Background())
 	st.engine = engine.New(engine.Config{
 		Shards: c.Loops, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
-		RocketBytesMax: c.RocketBytes, Memory: &blocks{},
+		RocketBytesMax: c.RocketBytes, Memory: &blocks{memory: c.Budget()}, MemoryFull: st.memoryFull,
 	})
 	var err error
 	if st.installed, err = prepareDir(o); err != nil {
@@ -84,6 +84,7 @@ func openOnce(o *Options) (*store, error) {
 		FS: o.FS, Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger,
 		WritersMax: c.Loops, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
 		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
+		LowMemory: c.Budget().Small(),
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {
@@ -177,6 +178,11 @@ func (st *store) shortage() aof.Shortage {
 		return st.cluster.Shortage()
 	}
 	return st.log.Shortage()
+}
+
+// memoryFull reports whether this node has no memory for more state or, if it leads, another one.
+func (st *store) memoryFull() bool {
+	return st.o.MemoryFull() || st.cluster != nil && st.cluster.FollowerMemoryFull()
 }
 
 // applied is an index after which nothing has been applied yet.

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ayder/internal/budget"
 )
 
 const (
@@ -46,6 +48,7 @@ type Options struct {
 	IdleTimeout time.Duration                 // after which the leader closes a connection
 	TLS         func(host string) *tls.Config // for the next connection
 	Logger      *slog.Logger
+	Memory      budget.Budget
 }
 
 // Target is a leader's port for clients.
@@ -76,7 +79,7 @@ func New(o Options) *Proxy { return &Proxy{options: o} }
 // After any error but ErrNotSent and ErrFull the leader may have executed the request. No error quotes the request,
 // whose query may hold a credential.
 func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answer)) (*Answer, error) {
-	held := reservation{total: &p.bytes}
+	held := reservation{total: &p.bytes, memory: p.options.Memory}
 	defer held.resize(0)
 	if !held.resize(len(r.body)) {
 		return nil, ErrFull
@@ -116,13 +119,14 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 
 // reservation is one request's part of bytesMax.
 type reservation struct {
-	total *atomic.Int64
-	size  int
+	total  *atomic.Int64
+	size   int
+	memory budget.Budget
 }
 
 // resize reports whether there is room. One request by itself always has room, however large it is.
 func (r *reservation) resize(size int) bool {
 	others := r.total.Add(int64(size-r.size)) - int64(size)
 	r.size = size
-	return size <= smallBytes || others < bytesMax
+	return size <= smallBytes || others < int64(r.memory.Share(bytesMax))
 }

@@ -33,7 +33,7 @@ var statuses = map[int][]*problem.Error{
 		problem.LeadershipLost, problem.ChangeFailed, problem.NotUpgraded,
 	},
 	504: {problem.CommitTimeout},
-	507: {problem.DiskFull},
+	507: {problem.DiskFull, problem.MemoryFull},
 }
 
 // ErrPrecondition is a problem.Error because it depends on what is stored, which the broker has to know.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/engine"
+	"ayder/internal/budget"
 	"ayder/internal/record"
 	"ayder/internal/schema"
 )
@@ -17,6 +18,7 @@ type Env struct {
 	Engine       *engine.Engine
 	Logger       *slog.Logger
 	StepBytesMax int // room in a batch for one step of a pipeline
+	Memory       budget.Budget
 
 	Stamp    func() uint64 // the time that a message would get now, in Unix milliseconds
 	Settled  func() uint64 // every message stamped before this time is visible

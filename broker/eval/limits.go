@@ -42,6 +42,7 @@ const (
 	pipeMessageRows  = 8 << 20                // bytes of rows that may come of one message
 	pipeArenaKept    = 4 << 20                // memory for rows that a pipeline at work keeps
 	pipeHeldBytes    = 8 << 20                // of messages at hand, shared among the partitions
+	pipeOpenBytesMin = 16 << 20               // of open windows, however small the budget
 	pipePageBytesMin = 16 << 10               // bytes of a partition that are read at a time, at least
 	pipePageEncoded  = 24                     // bytes of a page in a step
 	pipeStateSmall   = 4 << 10                // what a query remembers is logged with every step up to this size

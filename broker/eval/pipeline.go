@@ -134,6 +134,7 @@ func (r *Run) build() error {
 	if err != nil {
 		return failPipe("it no longer compiles: %v", err)
 	}
+	query.LimitOpen(op, max(r.env.Memory.Share(query.OpenBytesMax), pipeOpenBytesMin))
 	if len(r.from.State) > 0 {
 		if err := op.Restore(r.from.State); err != nil {
 			return failPipe("its state cannot be restored: %v", err)
@@ -319,7 +320,7 @@ func (r *Run) offer(cursors []*pipeCursor) error {
 	for _, c := range cursors {
 		s := &r.sources[c.source]
 		s.most, s.bytes = max(mergePageMessages, scanPageMessages/n), max(pipePageBytesMin, scanPageBytes/n)
-		c.page.large = max(s.bytes, pipeHeldBytes/n)
+		c.page.large = max(s.bytes, r.env.Memory.Share(pipeHeldBytes)/n)
 		there, err := r.place(c)
 		if err != nil {
 			return err

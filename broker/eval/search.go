@@ -28,7 +28,10 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 			return nil, err
 		}
 	}
-	s := &search{scan: t.scan(0, w), request: e.request, backward: e.request.Order != "oldest"}
+	s := &search{
+		scan: t.scan(0, w), request: e.request, backward: e.request.Order != "oldest",
+		outputMax: t.env.outputBytesMax(),
+	}
 	if s.judge, err = e.request.Compile(f); err != nil {
 		return nil, err
 	}
@@ -52,12 +55,13 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 // match. The partition that is next yields a match or, if it has none buffered, searches another chunk.
 type search struct {
 	*scan
-	request  *query.SearchRequest
-	judge    *query.Search
-	backward bool
-	expired  func() bool
-	cursors  []*searchCursor
-	message  query.Message
+	request   *query.SearchRequest
+	judge     *query.Search
+	backward  bool
+	outputMax int
+	expired   func() bool
+	cursors   []*searchCursor
+	message   query.Message
 
 	out     []byte
 	count   int
@@ -123,7 +127,7 @@ func (s *search) run() (limit string, err error) {
 		switch {
 		case s.count == *s.request.Limit:
 			return "limit", nil
-		case len(s.out) > queryOutputMax:
+		case len(s.out) > s.outputMax:
 			return "output", nil
 		case s.judge.Stopped() || s.expired():
 			return "time", nil

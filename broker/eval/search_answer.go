@@ -45,7 +45,7 @@ func (s *search) appendDecoded(b, value []byte) (_ []byte, whole bool) {
 	if s.request.Decode == nil && !schema.HasHeader(value) {
 		return b, true
 	}
-	text, err := s.judge.Decode(value, min(*s.request.ValueBytes, queryOutputMax))
+	text, err := s.judge.Decode(value, min(*s.request.ValueBytes, s.outputMax))
 	switch {
 	case err != nil:
 		reason := strings.ToValidUTF8(err.Error(), "\uFFFD")

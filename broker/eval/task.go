@@ -58,13 +58,19 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 		answer = append(answer, `,"role":"follower"`...)
 	}
 	return fmt.Appendf(answer, `,"limits":{"timeout_ms":%d,"memory_bytes":%d,"output_bytes":%d}}`,
-		t.Timeout.Milliseconds(), queryStateBytesMax, queryOutputMax), nil
+		t.Timeout.Milliseconds(), env.stateBytesMax(), env.outputBytesMax()), nil
 }
 
 func (t *Task) beginAnswer() []byte { return append(make([]byte, t.Headroom), `{"ok":true,`...) }
 
+// stateBytesMax and outputBytesMax shrink more slowly than the budget, because fewer queries run at a time as well.
+func (e *Env) stateBytesMax() int {
+	return min(queryStateBytesMax, e.Memory.Share(2*queryStateBytesMax))
+}
+func (e *Env) outputBytesMax() int { return min(queryOutputMax, e.Memory.Share(4*queryOutputMax)) }
+
 func (t *Task) limits() query.Limits {
-	return query.Limits{StateBytes: queryStateBytesMax, OutputBytes: queryOutputMax, Expired: func() bool {
+	return query.Limits{StateBytes: t.env.stateBytesMax(), OutputBytes: t.env.outputBytesMax(), Expired: func() bool {
 		t.pause() // here too, because one page may take long to decode
 		return t.ctx.Err() != nil || netpoll.Now()-t.Began >= int64(t.Timeout)
 	}}

@@ -70,6 +70,8 @@ var (
 	ChangeFailed  = define("change_failed", "The cluster could not be changed; try again")
 	CommitTimeout = define("commit_timeout", "The commit did not finish in time; it may still take effect")
 	DiskFull      = define("disk_full", "The disk is full; writes resume when data is deleted or space is added")
+	MemoryFull    = define("memory_full",
+		"Memory is full; delete keys, streams or topics, or give the server more (see --memory-limit)")
 )
 
 // Refusals about durable streams.

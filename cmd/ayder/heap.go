@@ -1,9 +1,14 @@
 package main
 
 import (
+	"log/slog"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 	"time"
+
+	"ayder/internal/config"
 )
 
 // Garbage is bounded in bytes, not as a percentage of the live heap. A broker's heap is usually small, and at 400
@@ -13,26 +18,86 @@ import (
 const (
 	heapSpareBytes = 256 << 20 // garbage at most
 	heapPercentMin = 25        // of the live heap, all the same
-	heapLookEvery  = time.Second
+
+	// The heap is full when so many sixteenths of its limit are live. The rest is for garbage and for checkpoints,
+	// which copy the state. It has room again somewhat lower, so that it does not alternate with every collection.
+	heapFullFrom  = 9
+	heapFullUntil = 8
+
+	// A full heap is collected now and then, because an idle server would not notice that something was deleted.
+	heapFullPause = time.Second
+	heapFullRest  = 20 // in addition, this multiple of the time that the last such collection took
 )
 
-// paceCollector adapts the collector's percentage to the live heap, at most to percent, for as long as the process
-// lives.
-func paceCollector(percent int) {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	inForce := percent
-	for range time.Tick(heapLookEvery) {
-		metrics.Read(live)
-		want := heapPercent(live[0].Value.Uint64(), percent)
+// heap follows the live heap from one collection to the next.
+type heap struct {
+	limit   uint64      // bytes
+	spare   uint64      // bytes of garbage
+	percent int         // at most
+	full    atomic.Bool // written by watch, read by the loops
+}
+
+// start sets the collector's limits, and watches the heap for as long as the process lives.
+func (h *heap) start(c *config.Config, logger *slog.Logger) {
+	limit := debug.SetMemoryLimit(-1) // GOMEMLIMIT counts if it is lower
+	if own := c.HeapBytes(); own > 0 {
+		limit = min(limit, own)
+	}
+	h.limit, h.spare, h.percent = uint64(limit), uint64(c.Budget().Share(heapSpareBytes)), c.GCPercent
+	debug.SetMemoryLimit(limit)
+	debug.SetGCPercent(h.percent)
+	go h.watch(logger)
+}
+
+func (h *heap) watch(logger *slog.Logger) {
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	inForce, rest := h.percent, time.Duration(0)
+	for {
+		var due <-chan time.Time
+		if h.full.Load() {
+			due = time.After(heapFullPause + rest)
+		}
+		select {
+		case <-nextCollection():
+		case <-due:
+			began := time.Now()
+			runtime.GC()
+			rest = heapFullRest * time.Since(began)
+		}
+		metrics.Read(sample)
+		live := sample[0].Value.Uint64()
+		want := h.percentFor(live)
 		if d := want - inForce; d > inForce/8 || -d > inForce/8 { // setting it stops the world for a moment
 			debug.SetGCPercent(want)
 			inForce = want
 		}
+		switch full := h.fullAt(live); {
+		case h.full.Swap(full) == full:
+		case full:
+			logger.Warn("memory is full: writes that need more are refused", "live_bytes", live, "heap_limit", h.limit)
+		default:
+			logger.Info("memory is available again", "live_bytes", live)
+		}
 	}
 }
 
-// heapPercent is the percentage for a live heap of so many bytes.
-func heapPercent(live uint64, most int) int {
-	n := uint64(heapSpareBytes) * 100 / max(live, 1)
-	return min(max(int(min(n, 1<<30)), heapPercentMin), most)
+// nextCollection returns a channel that is closed after the collector has run.
+func nextCollection() <-chan struct{} {
+	done := make(chan struct{})
+	runtime.AddCleanup(new(*int), func(c chan struct{}) { close(c) }, done)
+	return done
+}
+
+// percentFor is the collector's percentage for a live heap of so many bytes.
+func (h *heap) percentFor(live uint64) int {
+	n := h.spare * 100 / max(live, 1)
+	return min(max(int(min(n, 1<<30)), heapPercentMin), h.percent)
+}
+
+// fullAt reports whether a live heap of so many bytes is full.
+func (h *heap) fullAt(live uint64) bool {
+	if h.full.Load() {
+		return live > h.limit/16*heapFullUntil
+	}
+	return live > h.limit/16*heapFullFrom
 }

@@ -6,11 +6,23 @@ func TestHeapPercent(t *testing.T) {
 	for live, want := range map[uint64]int{
 		0: 400, 1 << 20: 400, 64 << 20: 400, 256 << 20: 100, 512 << 20: 50, 64 << 30: heapPercentMin,
 	} {
-		if got := heapPercent(live, 400); got != want {
+		if got := (&heap{spare: heapSpareBytes, percent: 400}).percentFor(live); got != want {
 			t.Errorf("%d bytes live: %d percent, want %d", live, got, want)
 		}
 	}
-	if heapPercent(64<<30, 10) != 10 {
+	if (&heap{spare: heapSpareBytes, percent: 10}).percentFor(64<<30) != 10 {
 		t.Error("more than was set")
+	}
+}
+
+func TestHeapIsFullUntilItHasShrunk(t *testing.T) {
+	h := &heap{limit: 160}
+	for i, step := range []struct {
+		live uint64
+		full bool
+	}{{0, false}, {90, false}, {91, true}, {85, true}, {80, false}, {85, false}} {
+		if h.full.Store(h.fullAt(step.live)); h.full.Load() != step.full {
+			t.Errorf("step %d: with %d bytes live, full is %v", i, step.live, !step.full)
+		}
 	}
 }

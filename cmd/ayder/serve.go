@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"runtime/debug"
 	"sync/atomic"
 	"syscall"
 
@@ -19,7 +18,8 @@ import (
 type process struct {
 	log      *logQueue
 	hangups  chan os.Signal // buffers a SIGHUP that arrives during startup, until there is something to reload
-	stopping atomic.Bool    // set by the first SIGTERM or SIGINT
+	heap     heap
+	stopping atomic.Bool // set by the first SIGTERM or SIGINT
 }
 
 // serve runs a server until SIGTERM or SIGINT, and returns the exit status.
@@ -49,7 +49,8 @@ func (p *process) run(c config.Config) error {
 	logUnusedVariables(p.log.logger) // first: a mistyped variable may be why the settings do not fit
 	s, err := server.Open(server.Options{
 		Config: c, Logger: p.log.logger, Version: version, Revision: commit(),
-		Fatal: p.fatal, Restart: p.restart, BeforeReplay: tuneRuntime,
+		Fatal: p.fatal, Restart: p.restart, BeforeReplay: p.tuneRuntime,
+		MemoryBytes: server.MachineMemory(), MemoryFull: p.heap.full.Load,
 	})
 	if err != nil {
 		return err
@@ -118,15 +119,11 @@ func (p *process) restart() error {
 // the kernel always finds one free. A cluster node gets one more for the log's writes, which spends most of its time in
 // the kernel. Another is for the threads of queries and pipelines, which hold on to theirs while the kernel runs other
 // threads. The collector has almost nothing to do.
-func tuneRuntime(c *config.Config) {
+func (p *process) tuneRuntime(c *config.Config) {
 	inKernel := c.Loops
 	if c.HA != nil {
 		inKernel++
 	}
 	runtime.GOMAXPROCS(inKernel + 1 + max(2, runtime.GOMAXPROCS(0)))
-	debug.SetGCPercent(c.GCPercent)
-	go paceCollector(c.GCPercent)
-	if c.MemoryLimit > 0 {
-		debug.SetMemoryLimit(c.MemoryLimit)
-	}
+	p.heap.start(c, p.log.logger)
 }

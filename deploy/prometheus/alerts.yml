@@ -66,6 +66,14 @@ groups:
           summary: "The disk of {{ $labels.instance }} is nearly full, or will be within four hours"
           description: Set or tighten retention (POST /broker/retention). On a full disk, writes get 507 and nothing is lost.
 
+      - alert: AyderMemoryFull
+        expr: ayder_memory_full == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The memory of {{ $labels.instance }} is full"
+          description: New keys, topics and delayed jobs get 507. Delete some, or give the server more memory.
+
       - alert: AyderSlowCommits
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(ayder_commit_sync_duration_seconds_bucket[1m]))) > 0.1
         for: 5m

@@ -233,3 +233,17 @@ tests:
             exp_annotations:
               summary: Queue group g of t has lost jobs to retention
               description: The topic's retention is shorter than this group's backlog or delays.
+
+  - name: full memory
+    interval: 1m
+    input_series:
+      - {series: 'ayder_memory_full{instance="small"}', values: '1x10'}
+      - {series: 'ayder_memory_full{instance="large"}', values: '0x10'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: AyderMemoryFull
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: small}
+            exp_annotations:
+              summary: The memory of small is full
+              description: New keys, topics and delayed jobs get 507. Delete some, or give the server more memory.

@@ -91,8 +91,9 @@ type Config struct {
 	LogFormat       string        // "text" or "json"
 	ShutdownTimeout time.Duration // longest wait for open requests at shutdown
 	GCPercent       int           // debug.SetGCPercent
-	MemoryLimit     int64         // debug.SetMemoryLimit, bytes; 0: none
+	MemoryLimit     int64         // the budget of the whole process, bytes; Fit fills it in
 
+	given        string // the flags whose settings were given, each between spaces
 	notes        string // warnings that came up in Resolve, a line each
 	clusterGiven string // the flags and variables of the cluster group but its switch that were given, joined by ", "
 }

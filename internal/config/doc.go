@@ -16,6 +16,11 @@
 // Sizes are bytes, or carry KiB, MiB or GiB (powers of 1024; KB, MB and GB are refused rather than
 // guessed at). Times are milliseconds, or carry ms, s, m or h.
 //
+// # Small machines
+//
+// The table's defaults are for a large machine. [Config.Fit] reduces those that were not given to what the memory and
+// the volume allow.
+//
 // # Clusters
 //
 // AYDER_HA_ENABLED makes a node part of a cluster. Resolve checks that group's settings together and puts the result in

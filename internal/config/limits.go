@@ -32,6 +32,22 @@ const (
 	// whose records take more room than their text, and should hold several.
 	bodiesPerSegmentMin = 4
 
+	// segmentBytesMin holds a body of 1 MiB, and with it the largest value of a key.
+	segmentBytesMin = 4 * mib
+
+	// segmentsPerVolumeMin keeps spares and the reserve to about a third of a small volume.
+	segmentsPerVolumeMin = 12
+
+	// memoryMin is the least budget that is meant to work, and heapBytesMin the least limit of the heap.
+	memoryMin    = 64 * mib
+	heapBytesMin = 24 * mib
+
+	// outputBytesLeast is as far as the budget reduces a connection's output.
+	outputBytesLeast = 256 * kib
+
+	// smallLoopsMax, of which a small budget has its share, bounds the loops: each has buffers of its own.
+	smallLoopsMax = 32
+
 	// haNodesMax bounds the nodes of a cluster. Every node has a vote, so more than a few make it slower and no safer.
 	haNodesMax = 31
 

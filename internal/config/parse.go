@@ -31,21 +31,22 @@ func Parse(args []string, env func(string) string) (Config, error) {
 	}
 	var faults []error
 	var given []string
-	isSet := map[string]bool{} // by flag
 	for _, g := range groups {
 		for i := range g.settings {
 			source, err := g.settings[i].fill(flags, env)
 			faults = append(faults, err)
-			isSet[g.settings[i].flag] = source != ""
+			if source != "" {
+				c.given += " " + g.settings[i].flag + " "
+			}
 			if g.title == clusterTitle && g.settings[i].flag != haSwitch && source != "" {
 				given = append(given, source)
 			}
 		}
 	}
-	if c.Compat == "c" && !isSet["commit-is"] {
+	if c.Compat == "c" && !c.gave("commit-is") {
 		c.CommitIs = "last"
 	}
-	if !isSet["listen"] && !isSet["port"] && !c.HAEnabled {
+	if !c.gave("listen") && !c.gave("port") && !c.HAEnabled {
 		c.takeFallbackPort(env)
 	}
 	c.clusterGiven = strings.Join(given, ", ")
@@ -54,6 +55,9 @@ func Parse(args []string, env func(string) string) (Config, error) {
 	}
 	return c, nil
 }
+
+// gave reports whether a setting was given, by its flag or by its variable.
+func (c *Config) gave(flag string) bool { return strings.Contains(c.given, " "+flag+" ") }
 
 // fill stores the setting's value from the source that wins, and returns the source: a flag, a variable, or ""
 // for the default.

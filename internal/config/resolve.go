@@ -35,6 +35,9 @@ func (c *Config) OpenStreams() bool {
 func (c *Config) Resolve() error {
 	if c.Loops == 0 {
 		c.Loops = min(max(1, runtime.GOMAXPROCS(0)-1), loopsMax)
+		if b := c.Budget(); b.Small() {
+			c.Loops = min(c.Loops, b.Share(smallLoopsMax))
+		}
 	}
 	if c.Loops > loopsMax {
 		c.note("loops is %d: the maximum is %d", c.Loops, loopsMax)

@@ -122,7 +122,8 @@ func storage(c *Config) []setting {
 		{"data-dir", "AYDER_DATA_DIR", "./data", path(&c.DataDir), "directory of the log, created if missing"},
 		{
 			"segment-bytes", "AYDER_SEGMENT_BYTES", units.FormatSize(aof.SegmentBytesDefault),
-			size(&c.SegmentBytes, 4*mib, aof.SegmentBytesMax), "size of one log segment, zero-filled ahead of use",
+			size(&c.SegmentBytes, segmentBytesMin, aof.SegmentBytesMax),
+			"size of one log segment, zero-filled ahead of use; less with little memory or disk",
 		},
 		{
 			"tail-bytes", "AYDER_TAIL_BYTES", units.FormatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib),
@@ -261,7 +262,8 @@ func limits(c *Config) []setting {
 		},
 		{
 			"body-bytes", "AYDER_BODY_BYTES", units.FormatSize(d.BodyMax),
-			size(&c.BodyBytesMax, 64*kib, bodyBytesMax()), "maximum request body size (413)",
+			size(&c.BodyBytesMax, 64*kib, bodyBytesMax()),
+			"maximum request body size (413); at most a quarter of a segment",
 		},
 		{
 			"upload-bytes", "AYDER_UPLOAD_BYTES", units.FormatSize(256 * mib), size(&c.UploadBytes, mib, 1024*gib),
@@ -309,7 +311,7 @@ func operation(c *Config) []setting {
 		},
 		{
 			"memory-limit", "AYDER_MEMORY_LIMIT", "0", size(&c.MemoryLimit, 0, 1024*gib),
-			"soft limit of the Go heap; 0: none",
+			"memory for the whole server, which other defaults follow; 0: the container's or machine's",
 		},
 	}
 }

@@ -155,6 +155,10 @@ var families = []family{
 
 	gauge("topics", "Topics.", func(s *Sample) float64 { return float64(s.Topics) }),
 	gauge("kv_keys", "Keys in the key-value store.", func(s *Sample) float64 { return float64(s.Keys) }),
+	gauge("memory_budget_bytes", "Memory that the server has sized itself for; 0 if that is unknown.",
+		func(s *Sample) float64 { return float64(s.MemoryBudget) }),
+	gauge("memory_full", "Whether writes that need more memory are refused (1) or not (0).",
+		func(s *Sample) float64 { return flag(s.MemoryFull) }),
 	gauge("rocket_memory_bytes", "Memory used by the messages of rocket topics.",
 		func(s *Sample) float64 { return float64(s.RocketBytes) }),
 	gauge("partitions", "Partitions.", func(s *Sample) float64 { return float64(s.partitions()) }),

@@ -35,6 +35,9 @@ type Sample struct {
 
 	RocketBytes int64 // memory that the messages of rocket topics take
 
+	MemoryBudget int64 // bytes; 0: unknown
+	MemoryFull   bool  // writes that need more are refused
+
 	// GroupLagsTotal is how many of them there are, if that is more than GroupLags holds.
 	GroupLagsTotal int
 

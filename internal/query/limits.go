@@ -1,5 +1,8 @@
 package query
 
+// OpenBytesMax is the memory for the open windows of a continuous query: more than can be saved, to let a burst pass.
+const OpenBytesMax = 256 << 20
+
 // Fixed limits.
 const (
 	pathNamesMax   = 32   // names in a path
@@ -20,7 +23,6 @@ const (
 	offsetsMax       = 1024          // partitions in source.offsets: as many as a topic has
 	scanMax          = 1 << 53       // messages that a query looks at: all there are
 	rowBytesMax      = 16 << 20      // bytes of a row that a continuous query gives out
-	openBytesMax     = 256 << 20     // memory of its open windows: more than can be saved, to let a burst pass
 	closingKept      = 1024          // entries of windows that are gone, which are kept until their time comes
 	rowsMax          = 100_000       // emit_rows
 	windowsPerMax    = 1000          // hopping windows that cover one instant

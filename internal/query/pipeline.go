@@ -42,6 +42,7 @@ type queryOperator struct {
 	stray        bool        // the message at hand does not move the watermark
 	pending      []rank      // closed cells, in the order of their rows
 	full         func() bool // may be nil
+	openMax      int         // bytes of open windows
 }
 
 // Operator makes what runs the query for good. The error is a *RequestError: the query has no end to wait for.
@@ -49,12 +50,19 @@ func (q *Query) Operator() (Operator, error) {
 	if len(q.measures) > 0 && q.window.none() {
 		return nil, badQuery("window", "is required: a continuous query emits one result per window")
 	}
-	o := &queryOperator{evaluator: newEvaluator(q)}
+	o := &queryOperator{evaluator: newEvaluator(q), openMax: OpenBytesMax}
 	if len(q.measures) > 0 {
 		o.groups = newAggregation(q)
 		o.groups.closing, o.groups.textMax = new(closeHeap), rowBytesMax
 	}
 	return o, nil
+}
+
+// LimitOpen replaces OpenBytesMax for op.
+func LimitOpen(op Operator, bytes int) {
+	if o, ok := op.(*queryOperator); ok {
+		o.openMax = bytes
+	}
 }
 
 // Counts implements Counted.
@@ -123,11 +131,11 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	default:
 		o.counts.Matched++
 	}
-	if err := o.advance(emit); err != nil || o.groups == nil || o.groups.memory <= openBytesMax {
+	if err := o.advance(emit); err != nil || o.groups == nil || o.groups.memory <= o.openMax {
 		return err
 	}
 	return fmt.Errorf("state too large: %d group windows are open, using over %d bytes of memory",
-		len(o.groups.cells)-len(o.groups.freeCells), openBytesMax)
+		len(o.groups.cells)-len(o.groups.freeCells), o.openMax)
 }
 
 // pass gives a match out as it is.

@@ -48,6 +48,7 @@ type Server struct {
 	net      *simnet.Network // nil unless it is part of a cluster
 	raftAddr string
 	log      testkit.Output
+	full     atomic.Bool // see SetMemoryFull
 
 	mu      sync.Mutex // held while a node starts or ends
 	disk    *aoftest.MemFS
@@ -170,6 +171,7 @@ func (s *Server) launch() error {
 	o := server.Options{
 		Config: c, Logger: n.logger, Version: "test", FS: s.disk, Clock: s.clock, RetentionPause: retentionPause,
 		Fatal: func(err error) { s.exit(n, err) }, Restart: func() error { return s.restart(n) },
+		MemoryFull: s.full.Load,
 	}
 	if s.net != nil {
 		n.host = s.net.Boot(machineOf(s.raftAddr))
@@ -252,6 +254,9 @@ func (s *Server) LoadDir(dir fs.FS) {
 	}
 	s.SetDisk(disk)
 }
+
+// SetMemoryFull says whether the machine's memory is full. A node cannot tell by itself: it shares the test's heap.
+func (s *Server) SetMemoryFull(full bool) { s.full.Store(full) }
 
 // Now is the time on the machine's wall clock.
 func (s *Server) Now() time.Time { return s.clock.Now() }

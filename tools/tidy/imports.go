@@ -17,7 +17,7 @@ var arrows = map[string][]string{
 	"server": {
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
-		"internal/record", "internal/uring", "broker/problem",
+		"internal/record", "internal/uring", "broker/problem", "internal/budget", "internal/units",
 	},
 	"server/servertest": {"server", "aof", "aof/aoftest", "internal/config", "internal/uring", "internal/testkit/..."},
 	"internal/cli": {
@@ -29,12 +29,13 @@ var arrows = map[string][]string{
 	// Reads each limit and default from the package that enforces it.
 	"internal/config": {
 		"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/record",
-		"internal/units", "internal/textfile", "internal/manual",
+		"internal/units", "internal/textfile", "internal/manual", "internal/budget",
 	},
 	// The HTTP face. It writes only through the broker.
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/cloudevent", "internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
+		"internal/budget",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs",
@@ -46,7 +47,7 @@ var arrows = map[string][]string{
 		"api/page", "api/wire", "broker", "broker/problem", "engine", "httpparse", "internal/jsonscan",
 		"internal/record",
 	},
-	"api/proxy": {"api/wire", "httpparse"},
+	"api/proxy": {"api/wire", "httpparse", "internal/budget"},
 	"api/wire":  {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {
@@ -55,11 +56,11 @@ var arrows = map[string][]string{
 	"kafka/recordbatch": {"internal/record"},
 	// What every face asks for; knows no HTTP.
 	"broker": {
-		"broker/eval", "broker/problem", "engine", "aof", "raftlog", "netpoll",
+		"broker/eval", "broker/problem", "engine", "aof", "raftlog", "netpoll", "internal/budget",
 		"internal/auth", "internal/clock", "internal/metrics", "internal/query", "internal/record", "internal/schema",
 	},
 	"broker/eval": {
-		"broker/problem", "engine", "netpoll",
+		"broker/problem", "engine", "netpoll", "internal/budget",
 		"internal/jsonscan", "internal/metrics", "internal/query", "internal/record", "internal/schema",
 	},
 	"broker/problem":    {},
@@ -79,9 +80,12 @@ var arrows = map[string][]string{
 	"aof/internal/format": {"aof/internal/disk", "internal/record"},
 	"aof/internal/disk":   {"internal/uring"},
 	// Raft around the same log.
-	"raftlog":                    {"aof", "aof/repair", "raftlog/internal/transport", "internal/record"},
+	"raftlog": {
+		"aof", "aof/repair", "raftlog/internal/transport", "internal/record", "internal/budget",
+	},
 	"raftlog/internal/transport": {"internal/codec", "internal/record"},
 
+	"internal/budget":     {},
 	"internal/clock":      {},
 	"internal/record":     {},
 	"internal/codec":      {},

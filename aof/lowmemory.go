@@ -1,0 +1,55 @@
+package aof
+
+import "time"
+
+// With Options.LowMemory, the log holds little more than what has been written to the active segment:
+//
+//   - Images are not reused. A spare's image is then a new mapping, which takes no memory until it is written to.
+//   - A full segment loses its image as soon as it is durable, however long spares and checkpoints take.
+//   - Readers do not hold on to the memory of a large frame.
+//   - Open seals a segment that was made for a larger machine, instead of loading it (recovery.outgrown).
+
+// largeFrameKept is how long a reader keeps a large frame, so that paging through it does not read it every time.
+const largeFrameKept = 250 * time.Millisecond
+
+func (o *Options) imagesKept() int {
+	if o.LowMemory {
+		return 0
+	}
+	return imagesKept
+}
+
+// spareImageBytes is the memory of the spares' images, and of the next one's. Under Log.mu.
+func (a *allocator) spareImageBytes() int64 {
+	if a.l.o.LowMemory {
+		return 0
+	}
+	total := a.l.o.SegmentBytes
+	for _, s := range a.l.ready {
+		total += s.Size
+	}
+	return total
+}
+
+// keepUp is called while a spare is being made. It frees the images of the segments that have been filled meanwhile,
+// because the indexer may be waiting for their names, or for OnSealed.
+func (a *allocator) keepUp() {
+	l := a.l
+	if !l.o.LowMemory || a.stop == nil || a.nameSegments() != nil { // the next step meets the error again
+		return
+	}
+	for l.indexer.finishNext() {
+		l.indexer.kick()
+	}
+}
+
+// releaseLater has a reader that has just read n bytes at once give them up soon. Under r.mu.
+func (r *Reader) releaseLater(n int) {
+	switch {
+	case !r.log.o.LowMemory || n <= 2*readAheadMax:
+	case r.release == nil:
+		r.release = time.AfterFunc(largeFrameKept, r.Close) // the next Read opens the file again
+	default:
+		r.release.Reset(largeFrameKept)
+	}
+}

@@ -1,0 +1,81 @@
+package aof_test
+
+import (
+	"testing"
+
+	"ayder/aof"
+	"ayder/aof/aoftest"
+	"ayder/internal/record"
+	"ayder/internal/testkit"
+)
+
+func lowMemory(o *aof.Options) {
+	o.LowMemory, o.SegmentBytes, o.TailBytes = true, rigSegment, rigSegment
+}
+
+func largeSegments(o *aof.Options) { o.SegmentBytes = 8 * rigSegment }
+
+func TestLowMemorySealsLargeSegment(t *testing.T) {
+	r := newRig(t, largeSegments)
+	for range 20 {
+		r.put(5000)
+	}
+	r.crash()
+	lowMemory(&r.o)
+	r.mustOpen()
+	mustEqual(t, r.log.ImageBytes(), r.log.SparesReady()*rigSegment)
+	r.put(5000)
+	mustEqual(t, r.log.Segments(), 2)
+	r.crash()
+	r.mustOpen()
+	mustEqual(t, r.log.LastIndex(), 21)
+	r.read(one, 21)
+}
+
+func TestLowMemoryKeepsNoImageForReuse(t *testing.T) {
+	r := newRig(t, lowMemory)
+	r.fill(5, 4096)
+	mustEqual(t, r.log.ImageBytes(), (r.log.SparesReady()+1)*rigSegment)
+}
+
+// openRunning opens a log with its goroutines, and returns a function that appends a message and waits for it.
+func openRunning(t *testing.T, o aof.Options) (l *aof.Log, put func(size int)) {
+	o.Dir, o.FS = rigDir, aoftest.NewMemFS(1)
+	l, err := aof.Open(o, nil)
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, l.Close()) })
+	thread, offset := l.NewThread(aof.ThreadOptions{OpenMax: 1}), uint64(0)
+	return l, func(size int) {
+		b := record.NewBatch()
+		b.AppendRecord(one, offset, &record.Record{Value: make([]byte, size)})
+		offset++
+		testkit.Must(t, thread.Append([]*record.Batch{b}))
+		thread.WaitDurable(b.Index)
+	}
+}
+
+func TestLowMemoryFreesImagesDuringSlowCheckpoint(t *testing.T) {
+	checkpoint := make(chan struct{})
+	defer close(checkpoint)
+	o := aof.Options{FrameBytesMax: rigFrame, OnSealed: func(uint64) { <-checkpoint }}
+	lowMemory(&o)
+	l, put := openRunning(t, o)
+	for l.Segments() < 20 {
+		put(7000)
+	}
+	testkit.Eventually(t, "few images are left", func() bool { return l.ImageBytes() <= 6*rigSegment })
+}
+
+func TestLowMemoryReaderGivesLargeFrameUp(t *testing.T) {
+	const size = 3 << 20
+	l, put := openRunning(t, aof.Options{LowMemory: true, SegmentBytes: 4 << 20, TailBytes: 1})
+	put(size)
+	put(size)
+	reader := l.NewReader()
+	defer reader.Close()
+	testkit.Eventually(t, "the frame is read from its file once more", func() bool {
+		_, err := reader.Read(one, 0, 1, true, func(record.Section) bool { return true })
+		testkit.Must(t, err)
+		return l.Stats().FramesRead.Load() >= 2
+	})
+}

@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/internal/record"
+)
+
+// Buffers and caches have their shares of the budget. What clients store has none: keys, topics, delayed jobs and the
+// like draw on one heap until that is full. Then whatever would add to them is refused. Plain messages add next to
+// nothing, so they keep flowing, and so does everything that deletes.
+
+// MayGrow returns problem.MemoryFull if nothing may be stored that stays in memory. It is cheap.
+func (b *Broker) MayGrow() error {
+	if full := b.options.MemoryFull; full != nil && full() {
+		return problem.MemoryFull
+	}
+	return nil
+}
+
+// roomToGrow is room for a write whose effect stays in memory.
+func (bs *batcher) roomToGrow(size int) (*commit, error) {
+	if err := bs.loop.broker.MayGrow(); err != nil {
+		return nil, err
+	}
+	return bs.room(aof.NoData, size)
+}
+
+// openerToGrow is roomToGrow as an engine.Opener.
+func (bs *batcher) openerToGrow(size int) (*record.Batch, error) {
+	c, err := bs.roomToGrow(size)
+	if err != nil {
+		return nil, err
+	}
+	return c.batch, nil
+}
+
+// rocketOverdraftBytes is by how much rocket topics may exceed their limit, since each partition keeps its last chunk.
+const rocketOverdraftBytes = 512 << 20
+
+var errRocketsFull = problem.MemoryFull.With(
+	"too many rocket partitions hold messages; delete some, or raise --rocket-bytes")
+
+// mayAddToRockets refuses messages for rocket topics when dropping older ones no longer keeps them within bounds.
+func (b *Broker) mayAddToRockets() error {
+	if b.options.Engine.RocketBytes() > b.rocketBytesMax {
+		return errRocketsFull
+	}
+	return nil
+}
+
+// relieveMemory forgets expired idempotency keys. Otherwise only writes do that, and they may all be refused.
+func (l *Loop) relieveMemory() {
+	if l.broker.MayGrow() != nil {
+		l.shard.ExpireIdempotencyKeys(l.broker.clock.now())
+	}
+}

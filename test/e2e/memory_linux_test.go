@@ -1,0 +1,368 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/internal/testkit/proc"
+)
+
+// Servers in control groups, with no flag about sizes. The kernel kills one that takes more than its group allows.
+
+// inGroup makes a control group below this process's own, and returns the options of a server that runs in it.
+func inGroup(t *testing.T, o proc.Options, limit int) proc.Options {
+	t.Helper()
+	proc.NotEmulated(t, "the emulator takes memory itself")
+	if os.Getenv("AYDER_BUILD_FLAGS") != "" {
+		t.Skip("the race detector takes memory itself")
+	}
+	own, _ := os.ReadFile("/proc/self/cgroup")
+	parent, file := "", "memory.limit_in_bytes"
+	if v1 := regexp.MustCompile(`(?m)^\d+:memory:(.*)`).FindSubmatch(own); v1 != nil {
+		parent = "/sys/fs/cgroup/memory" + string(v1[1])
+	} else if v2 := regexp.MustCompile(`(?m)^0::(.*)`).FindSubmatch(own); v2 != nil {
+		parent, file = "/sys/fs/cgroup"+string(v2[1]), "memory.max"
+	} else {
+		t.Skip("no control groups")
+	}
+	group, err := os.MkdirTemp(parent, "ayder-test-")
+	if err != nil {
+		t.Skip("no control group can be made: ", err)
+	}
+	t.Cleanup(func() { // after those that end the servers
+		testkit.Eventually(t, "the control group is removed", func() bool { return os.Remove(group) == nil })
+	})
+	if err := os.WriteFile(filepath.Join(group, file), []byte(strconv.Itoa(limit)), 0); err != nil {
+		t.Skip("the control group takes no limit: ", err)
+	}
+	o.DefaultSizes = true
+	o.Wrap = []string{"/bin/sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, group}
+	return o
+}
+
+// gaugeOf reads one series without labels.
+func gaugeOf(t *testing.T, addr, name string) int {
+	t.Helper()
+	r, err := testkit.Ask(addr, "GET", "/metrics", nil)
+	testkit.Must(t, testkit.Succeeded(r, err))
+	found := regexp.MustCompile(`(?m)^` + name + ` (.*)`).FindSubmatch(r.Body)
+	if found == nil {
+		t.Fatalf("the metrics lack %s", name)
+	}
+	value, err := strconv.ParseFloat(string(found[1]), 64)
+	testkit.Must(t, err)
+	return int(value)
+}
+
+// statusBytes is a size in the /proc/PID/status of a server that must be alive.
+func statusBytes(t *testing.T, s *proc.Server, name string) int {
+	t.Helper()
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.Pid()))
+	found := regexp.MustCompile(name + `:\s*(\d+) kB`).FindSubmatch(status)
+	if found == nil || !s.Alive() {
+		t.Fatalf("the server was killed:\n%s", s.Log())
+	}
+	kib, _ := strconv.Atoi(string(found[1]))
+	return kib << 10
+}
+
+func mustHaveSurvived(t *testing.T, s *proc.Server, limit int) {
+	t.Helper()
+	t.Logf("peak resident memory: %d of %d MiB", statusBytes(t, s, "VmHWM")/mib, limit/mib)
+	if got := gaugeOf(t, s.Addr, "ayder_memory_budget_bytes"); got != limit {
+		t.Errorf("the budget is %d bytes, want %d", got, limit)
+	}
+}
+
+// insist repeats a request for as long as the server is busy or has no leader.
+func insist(ctx context.Context, addr, method, target string, body []byte) (r testkit.Response, err error) {
+	for {
+		r, err = testkit.Ask(addr, method, target, body)
+		if err != nil || r.Status != 503 && r.Status != 504 || ctx.Err() != nil {
+			return r, err
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// traffic is what passes through a small server: producers, and all kinds of readers beside them.
+type traffic struct {
+	ctx                     context.Context
+	followed, jobs, queries atomic.Int64
+}
+
+// follow reads the event stream of a partition, and again if retention has overtaken it.
+func (tr *traffic) follow(addr string, partition int) {
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	defer context.AfterFunc(tr.ctx, func() { conn.Close() })()
+	fmt.Fprintf(conn, "GET /broker/consume/logs/follower/%d HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer dev\r\n"+
+		"Accept: text/event-stream\r\nConnection: close\r\n\r\n", partition)
+	n, _ := io.Copy(io.Discard, conn)
+	tr.followed.Add(n)
+}
+
+func (tr *traffic) work(addr string) {
+	var taken struct{ Messages []struct{ Receipt string } }
+	r, err := insist(tr.ctx, addr, "POST", "/broker/queues/logs/workers/take?limit=500&wait_ms=100", nil)
+	if err != nil || r.JSON(&taken) != nil || len(taken.Messages) == 0 {
+		return
+	}
+	var receipts []string
+	for _, m := range taken.Messages {
+		receipts = append(receipts, m.Receipt)
+	}
+	body, _ := json.Marshal(map[string]any{"receipts": receipts})
+	if testkit.Succeeded(insist(tr.ctx, addr, "POST", "/broker/queues/logs/workers/ack", body)) == nil {
+		tr.jobs.Add(int64(len(receipts)))
+	}
+}
+
+func (tr *traffic) query(addr string) {
+	const body = `{"source":{"topic":"logs"},"aggregate":{"group_by":["n"],"measures":[{"op":"count"}]}}`
+	if testkit.Succeeded(insist(tr.ctx, addr, "POST", "/broker/query", []byte(body))) == nil {
+		tr.queries.Add(1)
+	}
+}
+
+// passThrough produces total bytes to the first address, with readers at all of them.
+func passThrough(t *testing.T, total int, addrs ...string) {
+	ctx, cancel := context.WithCancel(t.Context())
+	tr, readers := &traffic{ctx: ctx}, sync.WaitGroup{}
+	defer readers.Wait()
+	defer cancel()
+	testkit.Must(t, testkit.Succeeded(insist(ctx, addrs[0], "POST", "/broker/topics",
+		[]byte(`{"name":"logs","partitions":4,"max_bytes":20971520}`))))
+	repeat := func(f func()) {
+		readers.Go(func() {
+			for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+				f()
+			}
+		})
+	}
+	for i := range 8 {
+		repeat(func() { tr.follow(addrs[i%len(addrs)], i%4) })
+	}
+	for _, addr := range addrs {
+		repeat(func() { tr.work(addr) })
+		repeat(func() { tr.query(addr) })
+	}
+	var lines []byte
+	for i := 0; len(lines) < mib-1024; i++ {
+		lines = fmt.Appendf(lines, `{"n":%d,"text":"%s"}`+"\n", i, strings.Repeat("x", 1000))
+	}
+	var producers sync.WaitGroup
+	for partition := range 4 {
+		producers.Go(func() {
+			target := fmt.Sprint("/broker/topics/logs/produce-ndjson?partition=", partition)
+			for sent := 0; sent < total/4; sent += len(lines) {
+				if err := testkit.Succeeded(insist(ctx, addrs[0], "POST", target, lines)); err != nil {
+					t.Errorf("after %d MiB: %v", 4*sent/mib, err)
+					return
+				}
+			}
+		})
+	}
+	producers.Wait()
+	if !t.Failed() {
+		testkit.Eventually(t, "jobs and a query are done", func() bool {
+			return tr.jobs.Load() > 0 && tr.queries.Load() > 0
+		})
+	}
+	cancel()
+	readers.Wait()
+	t.Logf("%d MiB produced, %d MiB followed, %d jobs, %d queries",
+		total/mib, tr.followed.Load()/mib, tr.jobs.Load(), tr.queries.Load())
+}
+
+func TestSmallMemoryPassesMuchData(t *testing.T) {
+	testkit.Slow(t)
+	for _, backend := range testkit.BriefOrLong([]string{"auto"}, proc.Backends(t)) {
+		t.Run(backend, func(t *testing.T) {
+			s := proc.Run(t, inGroup(t, proc.Options{Backend: backend}, 128*mib))
+			passThrough(t, testkit.BriefOrLong(160*mib, 2048*mib), s.Addr)
+			mustHaveSurvived(t, s, 128*mib)
+		})
+	}
+}
+
+// smallCluster starts three nodes, each in a group of its own. A limit of 0 leaves a node the whole machine.
+func smallCluster(t *testing.T, limits ...int) *cluster.Fixture {
+	var wraps [3][]string
+	for i, limit := range limits {
+		if limit > 0 {
+			wraps[i] = inGroup(t, proc.Options{}, limit).Wrap
+		}
+	}
+	c := cluster.Prepare(t, 3, proc.Options{DefaultSizes: true})
+	for i, n := range c.Nodes {
+		n.Options.Wrap = wraps[i]
+	}
+	c.Start(c.Nodes...)
+	return c
+}
+
+func TestSmallMemoryPassesMuchDataInCluster(t *testing.T) {
+	testkit.LongOnly(t)
+	c := smallCluster(t, 192*mib, 192*mib, 192*mib)
+	passThrough(t, 2048*mib, c.Addrs()...)
+	for _, n := range c.Nodes {
+		mustHaveSurvived(t, n.Process(), 192*mib)
+	}
+}
+
+// largestBody is as long as a large machine allows.
+var largestBody = bytes.Repeat([]byte("x"), 8*mib)
+
+func TestSmallMemoryFollowsLargeLeader(t *testing.T) {
+	testkit.LongOnly(t)
+	c := smallCluster(t, 0, 0, 192*mib)
+	small := c.Nodes[2]
+	produce := func() {
+		for range 40 {
+			c.MustDo("POST", "/broker/topics/large/produce?partition=0", string(largestBody))
+		}
+	}
+	produce()
+	mustHaveSurvived(t, small.Process(), 192*mib)
+	c.Crash(small)
+	produce()
+	c.Start(small)
+	c.Lead(small)
+	produce()
+	mustHaveSurvived(t, small.Process(), 192*mib)
+}
+
+func TestSmallMemoryOpensLargeSegments(t *testing.T) {
+	testkit.LongOnly(t)
+	o := proc.Options{DefaultSizes: true}.ForTest(t)
+	small := inGroup(t, o, 128*mib)
+	o.Args = []string{"--memory-limit=16GiB"}
+	s := proc.Run(t, o)
+	const count = 21 // three segments, the last one full
+	for c, i := s.Connect(t), 0; i < count; i++ {
+		c.MustProduce(t, "large", 0, largestBody)
+	}
+	testkit.Must(t, s.Kill())
+
+	s = proc.Run(t, small)
+	c := s.Connect(t)
+	for i := range uint64(count) {
+		c.MustFind(t, "large", 0, i, largestBody)
+	}
+	passThrough(t, 256*mib, s.Addr)
+	c.MustDo(t, "DELETE", "/broker/topics/large", "")
+	mustHaveSurvived(t, s, 128*mib)
+}
+
+var longName = strings.Repeat("k", 900)
+
+// hoards are the things that clients can pile up in memory. A %d in a request is its number.
+var hoards = []struct{ name, method, target, body, undo string }{
+	{"keys", "PUT", "/kv/ns/%d" + longName, "v", "/kv/ns/%d" + longName},
+	{"topics", "POST", "/broker/topics", `{"name":"t%d","partitions":64}`, "/broker/topics/t%d"},
+	{"streams", "PUT", "/v1/stream/%d" + longName, "", "/v1/stream/%d" + longName},
+	{"idempotency keys", "POST", "/broker/topics/t/produce?idempotency_key=%d", "v", ""},
+	{"rocket topics", "POST", "/broker/topics/t%d/produce", strings.Repeat("v", 60_000), "/broker/topics/t%d"},
+}
+
+// pipelined sends the requests from first to before end, and returns the first response that is no success.
+func pipelined(t *testing.T, c *testkit.Client, method, target, body string, first, end int) *testkit.Response {
+	t.Helper()
+	var raw []byte
+	for i := first; i < end; i++ {
+		numbered := func(s string) string { return strings.Replace(s, "%d", strconv.Itoa(i), 1) }
+		raw = c.AppendRequest(raw, method, numbered(target), []byte(numbered(body)))
+	}
+	testkit.Must(t, c.Send(raw))
+	var refused *testkit.Response
+	for range end - first {
+		r, err := c.Receive(method)
+		testkit.Must(t, err)
+		if r.Status/100 != 2 && refused == nil {
+			r.Body = bytes.Clone(r.Body)
+			refused = &r
+		}
+	}
+	return refused
+}
+
+func TestSmallMemoryRefusesWhatDoesNotFit(t *testing.T) {
+	testkit.LongOnly(t)
+	const step = 100
+	for _, h := range hoards {
+		t.Run(h.name, func(t *testing.T) {
+			o := proc.Options{Args: []string{"--partitions=64"}}
+			if h.name == "rocket topics" {
+				o.Args = []string{"--rocket"}
+			}
+			s := proc.Run(t, inGroup(t, o, 128*mib))
+			c, n := s.Connect(t), 0
+			var refused *testkit.Response
+			for ; refused == nil; n += step {
+				refused = pipelined(t, c, h.method, h.target, h.body, n, n+step)
+			}
+			if t.Logf("%d fit", n); refused.Status != 507 || refused.ErrorCode() != "memory_full" {
+				t.Fatal(refused)
+			}
+			mustHaveSurvived(t, s, 128*mib)
+			c.Close()
+			testkit.Must(t, s.Stop()) // which makes a checkpoint
+			s = s.Again(t)
+			c = s.Connect(t)
+			for i := 0; i < n-step && h.undo != ""; i += step {
+				if refused := pipelined(t, c, "DELETE", h.undo, "", i, i+step); refused != nil {
+					t.Fatal(refused)
+				}
+			}
+			if h.undo == "" {
+				c.MustDo(t, "DELETE", "/broker/topics/t", "")
+			}
+			testkit.Eventually(t, "there is room again", func() bool {
+				return gaugeOf(t, s.Addr, "ayder_memory_full") == 0 &&
+					pipelined(t, c, h.method, h.target, h.body, n, n+1) == nil
+			})
+			mustHaveSurvived(t, s, 128*mib)
+		})
+	}
+}
+
+func TestSmallMemoryLimitsDelayedJobs(t *testing.T) {
+	testkit.LongOnly(t)
+	s := proc.Run(t, inGroup(t, proc.Options{}, 128*mib))
+	c := s.Connect(t)
+	const produce = "/broker/topics/jobs/produce-ndjson?delay_ms=3600000"
+	for range 100 {
+		c.MustDo(t, "POST", produce, strings.Repeat("1\n", 19_000))
+	}
+	testkit.Eventually(t, "the group stops at a limit", func() bool {
+		r, err := c.Post("/broker/queues/jobs/workers/take", nil)
+		testkit.Must(t, err)
+		return bytes.Contains(r.Body, []byte(`"limited":"memory_full"`))
+	})
+	if r, err := c.Post(produce, []byte("1\n")); err != nil || r.ErrorCode() != "memory_full" {
+		t.Errorf("one more: %s, %v", &r, err)
+	}
+	for range 64 { // past several checkpoints
+		c.MustProduce(t, "jobs", 0, make([]byte, mib))
+	}
+	mustHaveSurvived(t, s, 128*mib)
+}

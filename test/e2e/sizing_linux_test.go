@@ -1,0 +1,136 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
+)
+
+// sized is a server in which something is measured.
+type sized struct {
+	t *testing.T
+	s *proc.Server
+	c *testkit.Client
+}
+
+// liveBytes scrapes the metrics until their garbage has caused collections, and returns the heap after the last one.
+func (z sized) liveBytes() int {
+	const cycles = "go_gc_duration_seconds_count"
+	for until := gaugeOf(z.t, z.s.Addr, cycles) + 3; gaugeOf(z.t, z.s.Addr, cycles) < until; {
+		z.c.MustDo(z.t, "POST", "/broker/query", `{"source":{"topic":"ballast"},"filter":[]}`)
+	}
+	return gaugeOf(z.t, z.s.Addr, "go_memstats_next_gc_bytes") * 10 / 11
+}
+
+// each sends n numbered requests over several connections.
+func (z sized) each(n int, method, target, body string) {
+	const conns, step = 20, 50
+	var wg sync.WaitGroup
+	for i := range conns {
+		c := z.s.Connect(z.t)
+		wg.Go(func() {
+			defer c.Close()
+			for at := i * step; at < n; at += conns * step {
+				if refused := pipelined(z.t, c, method, target, body, at, min(at+step, n)); refused != nil {
+					z.t.Error(refused)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func (z sized) topics(n, partitions int) {
+	z.each(n, "POST", "/broker/topics", fmt.Sprintf(`{"name":"topic-%%d","partitions":%d}`, partitions))
+}
+
+// jobs has a queue group look at n delayed messages.
+func (z sized) jobs(n int) {
+	const produce = "/broker/topics/t/produce-ndjson?partition=0"
+	z.each(n/10_000, "POST", produce+"&delay_ms=3600000", strings.Repeat("1\n", 10_000))
+	z.c.MustDo(z.t, "POST", produce, `"last"`)
+	testkit.Eventually(z.t, "the group is through", func() bool {
+		return strings.Contains(string(z.c.MustDo(z.t, "POST", "/broker/queues/t/w/take", "").Body), "last")
+	})
+}
+
+// connections opens n connections that each send a request and stay.
+func (z sized) connections(n int, target, header string) {
+	for range n {
+		c := z.s.Connect(z.t)
+		request := fmt.Sprintf("GET %s HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer dev\r\n%s\r\n", target, header)
+		testkit.Must(z.t, c.Send([]byte(request)))
+	}
+}
+
+// segments fills n segments, each with messages for so many partitions.
+func (z sized) segments(n, partitions int) {
+	z.c.MustDo(z.t, "POST", "/broker/topics", fmt.Sprintf(`{"name":"wide","partitions":%d}`, partitions))
+	for range n {
+		z.each(partitions, "POST", "/broker/topics/wide/produce?partition=%d", strings.Repeat("x", 4*mib/partitions))
+	}
+}
+
+// TestSizingTable measures the manual's table of what takes memory. Each row is the growth of the live heap, divided by
+// the number of things that were made.
+func TestSizingTable(t *testing.T) {
+	testkit.LongOnly(t)
+	proc.NotEmulated(t, "too slow")
+	manual, err := os.ReadFile("../../docs/guide/operations.md")
+	testkit.Must(t, err)
+	commit := `{"topic":"t","group":"group-%d","partition":0,"offset":0}`
+	for _, row := range []struct {
+		name string
+		n    int
+		make func(z sized, n int)
+	}{
+		{"Topic", 20_000, func(z sized, n int) { z.topics(n, 1) }},
+		{"Further partition", 200_000, func(z sized, n int) { z.topics(n/1000, 1000) }},
+		{"Partition's part of a segment", 40_000, func(z sized, n int) { z.segments(n/1000, 1000) }},
+		{"Key", 200_000, func(z sized, n int) { z.each(n, "PUT", "/kv/ns/key-%d", "v") }},
+		{"Idempotency key", 200_000, func(z sized, n int) {
+			z.each(n, "POST", "/broker/topics/t/produce?partition=0&idempotency_key=%d", "v")
+		}},
+		{"Delayed or leased job", 500_000, sized.jobs},
+		{"Queue group", 250, func(z sized, n int) { z.each(n, "POST", "/broker/queues/t/w%d/take", "") }},
+		{"Committed offset", 10_000, func(z sized, n int) { z.each(n, "POST", "/broker/commit", commit) }},
+		{"Group with a member", 5000, func(z sized, n int) {
+			z.each(n, "POST", "/broker/groups/g%d/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
+		}},
+		{"Durable stream", 20_000, func(z sized, n int) { z.each(n, "PUT", "/v1/stream/chat/%d", "") }},
+		{"Idle pipeline", 200, func(z sized, n int) {
+			z.c.MustDo(t, "POST", "/broker/topics", `{"name":"out","partitions":1}`)
+			z.each(n, "POST", "/broker/pipelines", `{"name":"p%d","into":"out","query":{"source":{"topic":"t"}}}`)
+		}},
+		{"Idle connection", 3000, func(z sized, n int) { z.connections(n, "/health", "") }},
+		{"Event stream", 3000, func(z sized, n int) {
+			z.connections(n, "/broker/consume/t/g/0", "Accept: text/event-stream\r\n")
+		}},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			s := proc.Run(t, proc.Options{Args: []string{"--gc-percent=10", "--loops=1", "--memory-limit=2GiB"}})
+			z := sized{t, s, s.Connect(t)}
+			z.c.MustDo(t, "POST", "/broker/topics", `{"name":"t","partitions":1}`)
+			z.each(1000, "POST", "/broker/topics/ballast/produce", `{"a":"`+strings.Repeat("x", 1000)+`"}`)
+			before := z.liveBytes()
+			row.make(z, row.n)
+			got := (z.liveBytes() - before) / row.n
+			t.Logf("%d bytes each", got)
+			said := regexp.MustCompile(`(?m)^\| ` + row.name + ` \| ([\d,]+) `).FindSubmatch(manual)
+			if said == nil {
+				t.Fatal("the manual has no such row")
+			}
+			if want, _ := strconv.Atoi(strings.ReplaceAll(string(said[1]), ",", "")); got > want*3/2 || got < want/2 {
+				t.Errorf("the manual says %d", want)
+			}
+		})
+	}
+}

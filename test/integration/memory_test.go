@@ -1,0 +1,111 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+func isMemoryFull(r testkit.Response, err error) bool {
+	return err == nil && r.Status == 507 && r.ErrorCode() == "memory_full"
+}
+
+func TestFullMemoryRefusesOnlyWhatNeedsMore(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	c := s.Connect(t)
+	const topic = `{"name":"old","partitions":1}`
+	c.MustDo(t, "POST", "/broker/topics", topic)
+	c.MustDo(t, "PUT", "/kv/ns/old", "1")
+	c.MustDo(t, "PUT", "/v1/stream/old", "")
+	c.MustDo(t, "POST", "/broker/topics", `{"name":"grows","partitions":1}`)
+	growing := [][3]string{
+		{"PUT", "/kv/ns/new", "1"},
+		{"PUT", "/v1/stream/new", ""},
+		{"POST", "/broker/topics", `{"name":"new"}`},
+		{"POST", "/broker/topics/automatic/produce", "1"},
+		{"POST", "/broker/topics/grows/produce?idempotency_key=k", "1"},
+		{"POST", "/broker/topics/grows/produce?delay_ms=1000", "1"},
+		{"POST", "/broker/topics/grows/produce-ndjson?envelope=1", `{"value":1,"delay_ms":1000}`},
+		{"POST", "/broker/pipelines", `{"name":"p","into":"old","query":{"source":{"topic":"grows"}}}`},
+	}
+
+	s.SetMemoryFull(true)
+	for _, call := range growing {
+		if r, err := c.Do(call[0], call[1], []byte(call[2])); !isMemoryFull(r, err) {
+			t.Errorf("%v: %s, %v", call, &r, err)
+		}
+	}
+	if r := c.MustDo(t, "GET", "/metrics", ""); !bytes.Contains(r.Body, []byte("\nayder_memory_full 1\n")) {
+		t.Error("the metrics do not say that memory is full")
+	}
+	c.MustDo(t, "POST", "/broker/topics", topic)
+	c.MustProduce(t, "old", 0, []byte("1"))
+	c.MustDo(t, "PUT", "/kv/ns/old", "2")
+	c.MustDo(t, "DELETE", "/kv/ns/old", "")
+	c.MustDo(t, "DELETE", "/v1/stream/old", "")
+
+	s.SetMemoryFull(false)
+	for _, call := range growing {
+		c.MustDo(t, call[0], call[1], call[2])
+	}
+	s.SetMemoryFull(true)
+	c.MustDo(t, "DELETE", "/broker/topics/new", "")
+}
+
+func TestFullMemoryStopsJobsFromPilingUp(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	c := s.Connect(t)
+	const produce, take = "/broker/topics/jobs/produce-ndjson?partition=0", "/broker/queues/jobs/w/take"
+	c.MustDo(t, "POST", produce+"&delay_ms=3600000", strings.Repeat("1\n", 2000))
+	c.MustDo(t, "POST", produce, `"due"`)
+	for _, step := range []struct {
+		full bool
+		want string
+	}{{true, `"limited":"memory_full"`}, {false, "due"}} {
+		s.SetMemoryFull(step.full)
+		testkit.Eventually(t, "a take says "+step.want, func() bool {
+			return bytes.Contains(c.MustDo(t, "POST", take, "").Body, []byte(step.want))
+		})
+	}
+}
+
+func TestRocketTopicsStayWithinTheBudget(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{Args: []string{"--rocket", "--memory-limit=32MiB"}})
+	c := s.Connect(t)
+	produce := func(i int) (testkit.Response, error) {
+		return c.Post(fmt.Sprintf("/broker/topics/t%d/produce", i), make([]byte, 1<<20))
+	}
+	n := 0
+	for ; !isMemoryFull(produce(n)); n++ {
+		if n == 16 {
+			t.Fatal("rocket topics take half of the budget")
+		}
+	}
+	for i := range n {
+		c.MustDo(t, "DELETE", fmt.Sprint("/broker/topics/t", i), "")
+	}
+	testkit.Eventually(t, "there is room again", func() bool { return testkit.Succeeded(produce(n)) == nil })
+}
+
+func TestLeaderSparesFollowerWhoseMemoryIsFull(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	c := servertest.StartCluster(t, 3, servertest.Options{})
+	follower, key := c.Follower(), 0
+	put := func() (testkit.Response, error) {
+		key++
+		return c.Ask(c.Leader(), "PUT", fmt.Sprint("/kv/ns/", key), []byte("1"))
+	}
+	c.Machine(follower).SetMemoryFull(true)
+	testkit.Eventually(t, "new keys are refused", func() bool { return isMemoryFull(put()) })
+	c.ProduceCounted("plain", 0, 1, 10)
+	c.Crash(follower)
+	testkit.Eventually(t, "a node that is gone has no say", func() bool { return testkit.Succeeded(put()) == nil })
+}
