@@ -11,6 +11,8 @@ import (
 	"ayder/raftlog"
 )
 
+const forgetTurn = 4096 // names of deleted keys at which a commit takes no further bucket
+
 // The broker's share of erasing is on the leader, whichever node erases: deleted data must leave the state, and that
 // takes commands. The files are the owner's affair. These methods block, and any goroutine may call them once the loops
 // run.
@@ -22,22 +24,35 @@ func (b *Broker) Purge() (index uint64, err error) {
 	defer cancel()
 	now := b.clock.now()
 	for _, l := range b.loops {
-		for again := true; again && err == nil; {
-			err = c.run(l, func(l *Loop) (_ command, err error) {
-				again, err = l.expireSome(now)
-				return command{batch: l.LastBatch(), repeatable: true}, err
-			})
+		if err := c.purge(l, now); err != nil {
+			return 0, err
 		}
 	}
-	for bucket := uint32(0); bucket < engine.KVBuckets && err == nil; bucket++ {
-		err = c.write(engine.KVStream(bucket), func(l *Loop) (command, error) {
-			if !l.shard.KV().Remembers(bucket) {
-				return command{}, nil
-			}
-			return l.forget(func(b *record.Batch) { l.shard.KV().Forget(b, bucket) })
+	return b.Applied(), nil
+}
+
+// purge is one loop's share, in commits that each take it a few milliseconds to apply.
+func (c *Call) purge(l *Loop, nowMs uint64) (err error) {
+	for again := true; again && err == nil; {
+		err = c.run(l, func(l *Loop) (_ command, err error) {
+			again, err = l.expireSome(nowMs)
+			return command{batch: l.LastBatch(), repeatable: true}, err
 		})
 	}
-	return b.Applied(), err
+	for bucket := uint32(0); bucket < engine.KVBuckets && err == nil; {
+		from, kv := bucket, l.shard.KV()
+		err = c.run(l, func(l *Loop) (cmd command, err error) {
+			names := 0
+			for bucket = from; bucket < engine.KVBuckets && names < forgetTurn && err == nil; bucket++ {
+				if l.broker.owner(engine.KVStream(bucket)) == l && kv.Deleted(bucket) > 0 {
+					names += kv.Deleted(bucket)
+					cmd, err = l.forget(func(b *record.Batch) { kv.Forget(b, bucket) })
+				}
+			}
+			return cmd, err
+		})
+	}
+	return err
 }
 
 // expireSome logs the end of some keys or streams that were due at a time, and reports whether there were any.

@@ -2603,6 +2603,7 @@ components:
             - stream_ended # 503
             - leadership_lost # 503
             - change_failed # 503
+            - erase_unfinished # 503
             - not_upgraded # 503
             - commit_timeout # 504
             - disk_full # 507

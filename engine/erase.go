@@ -25,8 +25,8 @@ func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
 	return true // members, queues' reasons and pipelines' states come and go, and a new type is safe here
 }
 
-// Remembers reports whether a bucket still has the names of deleted keys.
-func (kv *KV) Remembers(bucket uint32) bool { return kv.bucket(bucket).dead > 0 }
+// Deleted is how many names of deleted keys a bucket still has.
+func (kv *KV) Deleted(bucket uint32) int { return kv.bucket(bucket).dead }
 
 // Forget has a bucket drop the names of the keys that are deleted by now, with a command in b. Their numbers go into
 // the base, as when there are too many.

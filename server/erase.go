@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -162,17 +163,21 @@ func (e *eraser) askLeader(chore raftlog.Chore) (err error) {
 	var index uint64
 	e.await(func() bool {
 		index, err = cl.AskLeader(e.st.lifetime, chore)
-		return err == nil || errors.As(err, new(*problem.Error)) && !errors.Is(err, problem.LeadershipLost)
+		return err == nil || isLasting(err)
 	})
-	switch {
-	case errors.As(err, new(*problem.Error)):
-		return err
-	case err != nil:
-		return problem.NoLeader.With("erasing needs the leader, which knows what was deleted: %v", err)
-	case !e.await(func() bool { return cl.Status().AppliedIndex >= index }):
-		return problem.Overloaded.With("this node has not caught up with the leader; try again")
+	if err != nil {
+		return fmt.Errorf("it needs the leader: %w", err)
+	}
+	if !e.await(func() bool { return cl.Status().AppliedIndex >= index }) {
+		return errors.New("this node has not caught up with the leader")
 	}
 	return nil
+}
+
+// isLasting reports whether an error is a refusal that waiting for a moment would not change.
+func isLasting(err error) bool {
+	return errors.Is(err, problem.DiskFull) || errors.Is(err, problem.StorageFailed) ||
+		errors.Is(err, problem.NotUpgraded)
 }
 
 // await reports whether ok became true in time.
@@ -239,15 +244,15 @@ func (e *eraser) nameFiles() error {
 	return err
 }
 
-// refusal is what the client is told of an error.
+// refusal is what the client is told of an error. It is never problem.NoLeader, which would have the request forwarded.
 func (e *eraser) refusal(err error) error {
 	switch {
-	case errors.As(err, new(*problem.Error)):
-		return err
-	case e.st.lifetime.Err() != nil, errors.Is(err, aof.ErrClosed):
-		return problem.Overloaded.With("the server is stopping; erase again after its start")
+	case isLasting(err):
+		return problem.From(err)
+	case e.st.lifetime.Err() != nil:
+		return problem.EraseUnfinished.With("the server is stopping; erase again after its start")
 	case e.st.log.Err() != nil:
 		return problem.StorageFailed
 	}
-	return problem.Overloaded.With("erasing has not finished; try again: %v", err)
+	return problem.EraseUnfinished.With("erasing has not finished: %v; try again", err)
 }

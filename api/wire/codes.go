@@ -30,7 +30,7 @@ var statuses = map[int][]*problem.Error{
 	500: {problem.StorageFailed, problem.Damaged, problem.Internal},
 	503: {
 		problem.Overloaded, problem.Starting, problem.NoLeader, problem.NodeRemoved,
-		problem.LeadershipLost, problem.ChangeFailed, problem.NotUpgraded,
+		problem.LeadershipLost, problem.ChangeFailed, problem.NotUpgraded, problem.EraseUnfinished,
 	},
 	504: {problem.CommitTimeout},
 	507: {problem.DiskFull, problem.MemoryFull},

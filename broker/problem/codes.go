@@ -67,10 +67,11 @@ var (
 			"retry with the same idempotency_key")
 	NotUpgraded = define("not_upgraded",
 		"A cluster node runs an older version, or has not responded since startup; try again later")
-	ChangeFailed  = define("change_failed", "The cluster could not be changed; try again")
-	CommitTimeout = define("commit_timeout", "The commit did not finish in time; it may still take effect")
-	DiskFull      = define("disk_full", "The disk is full; writes resume when data is deleted or space is added")
-	MemoryFull    = define("memory_full",
+	EraseUnfinished = define("erase_unfinished", "Deleted data may still be in this node's files; try again")
+	ChangeFailed    = define("change_failed", "The cluster could not be changed; try again")
+	CommitTimeout   = define("commit_timeout", "The commit did not finish in time; it may still take effect")
+	DiskFull        = define("disk_full", "The disk is full; writes resume when data is deleted or space is added")
+	MemoryFull      = define("memory_full",
 		"Memory is full; delete keys, streams or topics, or give the server more (see --memory-limit)")
 )
 

@@ -14,6 +14,7 @@ import (
 	"ayder/aof/aoftest"
 	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
 )
@@ -31,8 +32,21 @@ type erased struct {
 
 func erase(t *testing.T, s *servertest.Server) (e erased) {
 	t.Helper()
-	testkit.Must(t, s.Connect(t).Call("POST", "/admin/erase", nil, &e))
+	r := askPatiently(t, s, "POST", "/admin/erase")
+	testkit.Must(t, r.JSON(&e))
 	return e
+}
+
+// askPatiently repeats a request while a slow machine or an election has it refused.
+func askPatiently(t *testing.T, s *servertest.Server, method, target string) (r testkit.Response) {
+	t.Helper()
+	var err error
+	testkit.Eventually(t, method+" "+target, func() bool {
+		r, err = testkit.Ask(s.Addr, method, target, nil)
+		return err != nil || r.Status != 503
+	})
+	testkit.Must(t, testkit.Succeeded(r, err))
+	return r
 }
 
 // secretsOn lists the secrets in a disk's files.
@@ -137,6 +151,7 @@ func fillSegments(t *testing.T, c *testkit.Client, segments int) {
 }
 
 func TestEraseLeavesNothing(t *testing.T) {
+	testkit.Bulky(t)
 	for _, backend := range servertest.Backends() {
 		t.Run(backend, func(t *testing.T) {
 			t.Parallel()
@@ -178,6 +193,7 @@ func mustEraseAgainForFree(t *testing.T, s *servertest.Server) {
 
 // A command alone is reason enough to rewrite a segment.
 func TestEraseFindsCommands(t *testing.T) {
+	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
 	c := s.Connect(t)
@@ -202,6 +218,7 @@ func TestEraseFindsCommands(t *testing.T) {
 
 // The record of a deletion may have been reclaimed long ago, while the state still has the key's name.
 func TestEraseForgetsNamesThatOnlyCheckpointsHave(t *testing.T) {
+	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
 	c := s.Connect(t)
@@ -217,6 +234,7 @@ func TestEraseForgetsNamesThatOnlyCheckpointsHave(t *testing.T) {
 
 func TestEraseSurvivesAPowerCutAtEveryStep(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
 	s.HoldBackground()
@@ -293,6 +311,7 @@ func TestEraseUnderLoad(t *testing.T) {
 }
 
 func TestEraseOnAFullDisk(t *testing.T) {
+	testkit.Bulky(t)
 	s, u := startOnDisk(t, servertest.Options{}, smallDisk)
 	plantSecrets(t, s.Connect(t))
 	u.FillTopic("a")
@@ -308,11 +327,23 @@ func TestEraseOnAFullDisk(t *testing.T) {
 	mustHaveTheRest(t, s)
 }
 
-func TestEraseOnEachNode(t *testing.T) {
+// startPatientThree starts nodes of which the first leads, even if the machine stalls.
+func startPatientThree(t *testing.T) testCluster {
+	t.Helper()
 	t.Parallel()
-	c := newThree(t, notForwarding)
+	c := newThree(t, servertest.Options{
+		Args: []string{
+			cluster.IgnorePriorities, "--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=1500",
+		},
+	})
 	c.Start(c.Nodes...)
 	c.Lead(c.Nodes[0])
+	return c
+}
+
+func TestEraseOnEachNode(t *testing.T) {
+	testkit.Slow(t)
+	c := startPatientThree(t)
 	leader, first, late := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[1]), c.Machine(c.Nodes[2])
 	plantSecrets(t, leader.Connect(t))
 	fillSegments(t, leader.Connect(t), 1)
@@ -337,13 +368,30 @@ func TestEraseOnEachNode(t *testing.T) {
 	mustHaveTheRest(t, c.Machine(c.Leader()))
 }
 
+// A leader writes nothing for erasing until it knows the version of every member. A follower must then refuse by
+// itself: the leader's answer to the same request would say nothing about the follower's files.
+func TestEraseIsNeverForwarded(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	c := startPatientThree(t)
+	doAll(t, c.Machine(c.Nodes[0]).Connect(t), "PUT /kv/people/secret secret", "DELETE /kv/people/secret")
+	for _, n := range c.Nodes {
+		testkit.Must(t, c.Machine(n).Kill())
+	}
+	c.Start(c.Nodes[:2]...)
+	c.Lead(c.Nodes[0])
+	for i, want := range []string{"not_upgraded", "erase_unfinished"} {
+		if r, err := c.Machine(c.Nodes[i]).Connect(t).Post("/admin/erase", nil); err != nil || r.ErrorCode() != want {
+			t.Errorf("want %s: %s, %v", want, &r, err)
+		}
+	}
+}
+
 // A node that was down through it all gets the leader's files, and erases those that it has kept.
 func TestEraseAfterAnInstall(t *testing.T) {
 	testkit.Slow(t)
-	t.Parallel()
-	c := newThree(t, notForwarding)
-	c.Start(c.Nodes...)
-	c.Lead(c.Nodes[0])
+	testkit.Bulky(t)
+	c := startPatientThree(t)
 	leader, late := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[2])
 	plantSecrets(t, leader.Connect(t))
 	fillSegments(t, leader.Connect(t), 1)
@@ -357,18 +405,27 @@ func TestEraseAfterAnInstall(t *testing.T) {
 
 func TestEraseOnFullNodes(t *testing.T) {
 	testkit.Slow(t)
-	c, u := startOnDisks(t, nodeDisk, nodeDisk, nodeDisk)
-	leader := c.Machine(c.Nodes[0])
-	doAll(t, leader.Connect(t), "PUT /kv/people/secret secret")
-	for u.Write("/broker/topics/a/produce?partition=0", tenant.Slab) {
+	testkit.Bulky(t)
+	t.Parallel()
+	c := newThree(t, servertest.Options{})
+	for _, n := range c.Nodes {
+		c.Machine(n).Disk().SetSpace(nodeDisk)
 	}
-	doAll(t, c.Machine(c.Leader()).Connect(t), "DELETE /kv/people/secret")
+	c.Start(c.Nodes...)
+	s := c.Machine(c.Nodes[0])
+	askPatiently(t, s, "PUT", "/kv/people/secret")
+	testkit.Eventually(t, "the disks are full", func() bool {
+		r, _ := testkit.Ask(s.Addr, "POST", "/broker/topics/a/produce?partition=0", tenant.Slab)
+		return r.Status == 507
+	})
+	askPatiently(t, s, "DELETE", "/kv/people/secret")
 	for _, n := range slices.Backward(c.Nodes) {
 		mustErase(t, c.Machine(n))
 	}
 }
 
 func TestEraseNamesWhatItKeeps(t *testing.T) {
+	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
 	s.HoldBackground()

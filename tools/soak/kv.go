@@ -108,6 +108,9 @@ func (k *kvClient) changed(q request, key string, now held) error {
 	if k.batch = r.Header.Get("Ayder-Batch-Id"); k.batch == "" {
 		return fmt.Errorf("%v names no batch", q)
 	}
+	if k.keys[key].n == 0 { // erasing may have made the server forget the key, which then starts higher
+		now.cas = max(now.cas, a.Cas)
+	}
 	if a.Cas != now.cas {
 		return fmt.Errorf("%v: cas %d, not %d", q, a.Cas, now.cas)
 	}
