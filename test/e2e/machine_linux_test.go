@@ -95,8 +95,9 @@ func (m machine) options(t *testing.T) proc.Options {
 	m.Dir = t.TempDir()
 	text, _ := json.Marshal(m)
 	return proc.Options{
-		Dir: "data", Wrap: []string{proc.Self(t)}, Args: []string{"--loops=0", "--body-bytes=64KiB"},
-		Env: []string{machineVariable + "=" + string(text), fmt.Sprint("GOMAXPROCS=", m.Cores)},
+		Dir: "data", Wrap: []string{proc.Self(t)},
+		Args: []string{"--loops=0", "--body-bytes=64KiB", "--memory-limit=16GiB"},
+		Env:  []string{machineVariable + "=" + string(text), fmt.Sprint("GOMAXPROCS=", m.Cores)},
 	}
 }
 

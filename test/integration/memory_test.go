@@ -103,9 +103,10 @@ func TestLeaderSparesFollowerWhoseMemoryIsFull(t *testing.T) {
 		key++
 		return c.Ask(c.Leader(), "PUT", fmt.Sprint("/kv/ns/", key), []byte("1"))
 	}
+	c.MustDo("POST", "/broker/topics", `{"name":"plain"}`)
 	c.Machine(follower).SetMemoryFull(true)
 	testkit.Eventually(t, "new keys are refused", func() bool { return isMemoryFull(put()) })
-	c.ProduceCounted("plain", 0, 1, 10)
+	c.MustDo("POST", "/broker/topics/plain/produce", "1")
 	c.Crash(follower)
 	testkit.Eventually(t, "a node that is gone has no say", func() bool { return testkit.Succeeded(put()) == nil })
 }
