@@ -46,7 +46,8 @@ func (r *reclaimer) awaitsExpiry(c *candidate, o *ReclaimOptions) bool {
 	if bytes := r.expiringBytes(s, o.Floors); bytes != s.expiry.bytes {
 		s.expiry = expiry{bytes, o.Now}
 	}
-	ageMs := min(r.l.LastTimeMs()-s.MinTime, uint64(patienceShare*patienceMax.Milliseconds()))
+	bornMs := cmp.Or(s.MinTime, s.MaxTime) // a cluster's first frames are Raft's own, which have no time
+	ageMs := min(r.l.LastTimeMs()-bornMs, uint64(patienceShare*patienceMax.Milliseconds()))
 	patience := max(time.Duration(ageMs)*time.Millisecond/patienceShare, patienceMin)
 	if s.expiry.bytes*expiringShare < c.live || o.Now.Sub(s.expiry.since) >= patience || c.gain() > o.ExpiringBytes {
 		return false
