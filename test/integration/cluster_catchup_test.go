@@ -50,9 +50,19 @@ func (a *archive) expire(nodes ...*cluster.Node) {
 // miss has a node that is down miss so many segments, which the others rewrite.
 func (a *archive) miss(away *cluster.Node, segments int) {
 	a.add(segments)
-	a.expire(a.Others(away)...)
+	a.awaitOffset("kept", a.kept-1, a.Others(away)...)
+	wanted := map[*cluster.Node]string{} // the first segment that it has missed
 	for _, n := range a.Others(away) {
-		a.WaitLog(n, "disk space reclaimed")
+		all := filesLike(a.Machine(n), "0*.aof")
+		wanted[n] = all[max(0, len(all)-1-segments)]
+	}
+	a.expire(a.Others(away)...)
+	for n, path := range wanted { // the leader keeps it until it has noticed that the node is down
+		testkit.Eventually(a.t, n.ID+" rewrites "+path, func() bool {
+			const versionAt, rewritten = 8, 2
+			data, _ := a.Machine(n).Disk().Get(path)
+			return len(data) == 0 || data[versionAt] == rewritten
+		})
 	}
 }
 
