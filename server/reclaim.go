@@ -144,12 +144,6 @@ func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
 	return done.Dropped+done.Rewritten > 0, err
 }
 
-// catchUp brings the list and both checkpoints up to all that was applied before the call, so that alive knows of every
-// deletion until then. It reports whether it could.
-func (r *reclaimer) catchUp() bool {
-	return r.listKeys() && r.st.checkpointBoth() && (r.keys == nil || r.keysUsable())
-}
-
 // listKeys makes a new list of the live records, if something has happened since the last one. False: the loops did not
 // answer.
 func (r *reclaimer) listKeys() bool {
