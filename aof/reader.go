@@ -167,6 +167,7 @@ func (r *Reader) section(sp span, img *image, e format.Entry) (record.Section, e
 	var err error
 	if img != nil {
 		sec, err = record.ReadSection(img.mem[int(e.Frame)+e.Pos():])
+		sec.FrameMs = record.FrameTimeMs(img.mem[e.Frame:])
 	} else {
 		sec, err = r.coldSection(sp.seg, e)
 	}
@@ -201,6 +202,7 @@ func (r *Reader) coldSection(s *segment, e format.Entry) (sec record.Section, er
 	if err != nil {
 		return sec, &Damage{File: s.Path(), Pos: int64(e.Frame), Index: r.frame.Index, Reason: err.Error()}
 	}
+	sec.FrameMs = r.frame.TimeMs
 	return sec, nil
 }
 

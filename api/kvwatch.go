@@ -222,15 +222,15 @@ func (p *kvPiece) section(s *record.Section) {
 			p.out = append(p.out, "id: "...)
 			p.out = strconv.AppendUint(p.out, offset, 10)
 			p.out = append(p.out, '\n')
-			p.out = appendKVEvent(p.out, &c)
+			p.out = p.w.appendEvent(p.out, &c)
 		}
 		offset++
 		p.next = offset
 	}
 }
 
-// appendKVEvent renders a change, but for its id.
-func appendKVEvent(b []byte, c *engine.KVChange) []byte {
+// appendEvent renders a change, but for its id.
+func (w *kvWatcher) appendEvent(b []byte, c *engine.KVChange) []byte {
 	switch {
 	case c.Put:
 		b = append(b, "event: put\ndata: {"...)
@@ -244,7 +244,7 @@ func appendKVEvent(b []byte, c *engine.KVChange) []byte {
 		if c.Expiry == 0 {
 			b = append(b, `,"expiry_ms":null`...)
 		} else {
-			b = jsonscan.AppendUintMember(b, "expiry_ms", c.Expiry)
+			b = jsonscan.AppendUintMember(b, "expiry_ms", w.stream.conn.loop.server.broker.DateMs(c.Expiry))
 		}
 		b = append(b, `,"value":"`...)
 		b = page.AppendBase64(b, c.Value)
@@ -294,7 +294,7 @@ func (p *kvPiece) present(r broker.Reader, full []byte, e engine.KVEntry) error 
 			return false
 		}
 		if c, ok := engine.ReadKVChange(&m); ok {
-			p.out = appendKVEvent(p.out, &c)
+			p.out = p.w.appendEvent(p.out, &c)
 		}
 		return false
 	})

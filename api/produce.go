@@ -24,7 +24,8 @@ func produce(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	m.TimeMs, m.DeliverAtMs, m.Value = x.args.eventTime(to), x.args.deliverAt(to), x.body
+	x.args.setTimes(m, to)
+	m.Value = x.body
 	m.HasIdem, m.Idem = x.args.has(pIdem), x.args.idem
 	got, err := to.Append(p, m, x.args.produceOptions())
 	if err != nil {
@@ -60,11 +61,11 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if err != nil {
 		return reply{}, err
 	}
-	m.TimeMs, m.DeliverAtMs = x.args.eventTime(to), x.args.deliverAt(to)
+	x.args.setTimes(m, to)
 	rest, nowMs := x.body, to.NowMs()
 	got, err := to.AppendAll(p, count, x.args.idem, x.args.produceOptions(), func(i int) *record.Record {
 		if x.args.envelope {
-			return x.lines.Envelope(i, m, nowMs)
+			return x.lines.Envelope(i, m, nowMs, !x.args.has(pTime))
 		}
 		if m.Value, rest = ndjson.Next(rest); x.flags&likeC != 0 {
 			m.Value = withoutQuotes(m.Value)
@@ -178,12 +179,13 @@ func (a *args) eventTime(to broker.Appender) uint64 {
 // delayed tells whether some message of a produce has a time of delivery.
 func (x *exchange) delayed() bool { return x.args.delayMs+x.args.deliverAtMs > 0 || x.lines.Delayed }
 
-// deliverAt is the request's time of delivery, 0 if it has none.
-func (a *args) deliverAt(to broker.Appender) uint64 {
+// setTimes gives m the request's time and its time of delivery. A delay is stored as the distance between the two, so
+// beside a time of the client's own it becomes a date.
+func (a *args) setTimes(m *record.Record, to broker.Appender) {
+	m.TimeMs, m.DeliverAtMs, m.IsDelay = a.eventTime(to), a.deliverAtMs, a.delayMs > 0 && !a.has(pTime)
 	if a.delayMs > 0 {
-		return to.NowMs() + a.delayMs
+		m.DeliverAtMs = to.NowMs() + a.delayMs
 	}
-	return a.deliverAtMs
 }
 
 const headerPrefix = "x-ayder-h-"

@@ -85,7 +85,7 @@ func (a Appender) Append(p *engine.Partition, m *record.Record, o engine.Produce
 	var got engine.Append
 	var err error
 	if a.commit == nil {
-		got, err = a.loop.shard.Rockets().Produce(p, m, o, a.loop.broker.clock.now())
+		got, err = a.loop.shard.Rockets().Produce(p, m, o, a.loop.broker.clock.tick())
 	} else {
 		got, err = a.loop.shard.Produce(a.commit.batch, p, m, o)
 	}
@@ -99,7 +99,7 @@ func (a Appender) AppendAll(
 ) (got engine.Append, err error) {
 	var all engine.BatchProduce
 	if a.commit == nil {
-		all, err = a.loop.shard.Rockets().Begin(p, uint32(count), o, a.loop.broker.clock.now())
+		all, err = a.loop.shard.Rockets().Begin(p, uint32(count), o, a.loop.broker.clock.tick())
 	} else {
 		all, got, err = a.loop.shard.BeginProduce(a.commit.batch, p, uint32(count), idem, len(idem) > 0, o)
 	}

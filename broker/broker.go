@@ -47,10 +47,12 @@ func New(o Options) *Broker {
 	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
 	b.lifetime, b.end = context.WithCancel(context.Background())
 	b.LeaderChanged()
-	b.clock.source, b.clock.correction = o.Clock, o.ClockCorrection
+	b.clock.source, b.clock.logger = o.Clock, o.Logger
+	b.clock.start(o.Engine.Shard(0).TimeMs(), o.ClockNotes, o.Cluster == nil)
+	b.clock.correction = o.ClockCorrection // only now, because the cluster's node starts after the broker
 	b.env = eval.Env{
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
-		Stamp: b.clock.stamp, Settled: b.settled, Produced: b.produced, Memory: o.Memory,
+		Now: b.clock.now, Stamp: b.clock.stamp, Settled: b.settled, Produced: b.produced, Memory: o.Memory,
 	}
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))
@@ -81,8 +83,16 @@ func (b *Broker) Engine() *engine.Engine { return b.options.Engine }
 // Loops is how many loops there are.
 func (b *Broker) Loops() int { return len(b.loops) }
 
-// NowMs is the time used for expiry, in Unix milliseconds.
+// NowMs is the log's time, by which spans are measured, in Unix milliseconds.
 func (b *Broker) NowMs() uint64 { return b.clock.now() }
+
+// DateMs is the date, by the clock as it is set now, at which the log's time is ms.
+func (b *Broker) DateMs(ms uint64) uint64 {
+	if _, leadMs := b.clock.nowAndLead(); leadMs >= jumpMsMin { // or rounding would change it from call to call
+		return max(ms, leadMs+1) - leadMs
+	}
+	return ms
+}
 
 // Start is called once on every loop. It waits for the others: from the first request on, any of them may be needed.
 func (b *Broker) Start(n *netpoll.Loop, frontend Frontend, counters *metrics.Counters) *Loop {

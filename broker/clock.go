@@ -1,52 +1,134 @@
 package broker
 
 import (
+	"log/slog"
+	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"ayder/engine"
 	"ayder/internal/clock"
 	"ayder/internal/record"
-	"ayder/netpoll"
 )
 
-// clockBackMsMax is how far the clock may be set back without message times decreasing.
-const clockBackMsMax = 60e3
+const (
+	clockBackMsMax = 60e3              // how far the clock may be set back without message times decreasing
+	clockSetMsMin  = 1_735_689_600_000 // 2025: a clock that shows an earlier date has never been set
+)
 
-// logClock is the clock that expires keys, messages and idempotency keys. It follows the wall clock unless the log
-// holds a later time, because this machine's clock or a former leader's was once ahead. The log's time never decreases,
-// so waiting for the wall clock to catch up would stop all expiry; instead it advances from the log's time by the
-// monotonic clock. Messages without a time of their own still get the wall clock's.
+// logClock keeps the two times of docs/internals.md: a date is the wall's, and a span is the log's.
+//
+// The wall's time is whatever the clock shows. The log's time never goes back, never stands still, and is never behind
+// the wall's: when the clock is set back, it goes on by the steady clock, and so has a lead. When the clock is set
+// forward it jumps along, and the jump is noted (clock_jumps.go).
 type logClock struct {
 	source     clock.Clock
-	ahead      atomic.Int64         // of the monotonic clock, in milliseconds, at least
 	correction func() time.Duration // of this machine's clock, if most nodes show another time; may be nil
-	stamped    atomic.Uint64        // the last time given to messages
+	logger     *slog.Logger
+
+	ahead   atomic.Int64  // of the steady clock, in milliseconds. Only frames raise it, not a follower's wall clock
+	firstMs atomic.Uint64 // from which on this process has seen frames being written; 0: not yet
+	stamped atomic.Uint64 // the last time given to messages
+
+	mu    sync.Mutex                 // held to change notes, which is rare
+	notes atomic.Pointer[ClockNotes] // replaced, never changed
 }
 
-// wall is the wall clock in Unix milliseconds.
-func (c *logClock) wall() uint64 {
-	at := c.source.Now()
+// start has the log's time go on from that of the last frame. Alone, a node knows its lead from its notes, and so how
+// long it was stopped. In a cluster the others may have gone on meanwhile.
+func (c *logClock) start(lastMs uint64, notes ClockNotes, alone bool) {
+	wall, steady := c.read()
+	c.notes.Store(&notes)
+	c.ahead.Store(int64(lastMs) - steady)
+	if alone && wall < lastMs && wall >= clockSetMsMin {
+		c.raise(wall+notes.LeadMs, steady)
+	}
+}
+
+func (c *logClock) read() (wallMs uint64, steadyMs int64) {
+	at, steady := c.source.Read()
 	if c.correction != nil {
 		at = at.Add(c.correction())
 	}
-	return uint64(at.UnixMilli())
+	return uint64(max(at.UnixMilli(), 1)), steady.Milliseconds()
 }
 
-// now is the time in Unix milliseconds.
-func (c *logClock) now() uint64 { return max(c.wall(), uint64(netpoll.Now()/1e6+c.ahead.Load())) }
+// wall is the wall's time in Unix milliseconds.
+func (c *logClock) wall() uint64 {
+	ms, _ := c.read()
+	return ms
+}
+
+// now is the log's time in Unix milliseconds.
+func (c *logClock) now() uint64 {
+	ms, _ := c.nowAndLead()
+	return ms
+}
+
+// nowAndLead is the log's time, and how far that is ahead of the wall's. The lead is only good for this moment: what is
+// converted by it must not be stored.
+func (c *logClock) nowAndLead() (nowMs, leadMs uint64) {
+	wall, steady := c.read()
+	nowMs = max(wall, uint64(max(steady+c.ahead.Load(), 0)))
+	return nowMs, nowMs - wall
+}
+
+// tick is now for something that is being written.
+func (c *logClock) tick() uint64 {
+	wall, steady := c.read()
+	ms := c.raise(wall, steady)
+	if c.firstMs.Load() == 0 {
+		c.firstMs.CompareAndSwap(0, ms)
+	}
+	return ms
+}
 
 // advance brings the time of an open batch up to now.
-func (c *logClock) advance(b *record.Batch) {
-	b.TimeMs = max(b.TimeMs, c.now())
-	c.reached(b.TimeMs)
+func (c *logClock) advance(b *record.Batch) { b.TimeMs = max(b.TimeMs, c.tick()) }
+
+// reached notes that the log has a frame of this time.
+func (c *logClock) reached(ms uint64) {
+	wall, steady := c.read()
+	if c.raise(ms, steady); c.firstMs.Load() == 0 && max(ms, wall)-min(ms, wall) < jumpMsMin { // it has caught up
+		c.firstMs.CompareAndSwap(0, ms)
+	}
 }
 
-// reached notes that the log has, or is about to have, a frame of this time.
-func (c *logClock) reached(ms uint64) {
-	ahead := int64(ms) - netpoll.Now()/1e6
-	for was := c.ahead.Load(); ahead > was && !c.ahead.CompareAndSwap(was, ahead); was = c.ahead.Load() {
+// raise makes the log's time at least ms, and returns it.
+func (c *logClock) raise(ms uint64, steady int64) uint64 {
+	if int64(ms)-steady-c.ahead.Load() >= jumpMsMin {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.noteJump(uint64(max(steady+c.ahead.Load(), 0)), ms) // first, so that nothing is judged without it
 	}
+	for {
+		if was, ahead := c.ahead.Load(), int64(ms)-steady; was >= ahead || c.ahead.CompareAndSwap(was, ahead) {
+			return uint64(steady + max(was, ahead))
+		}
+	}
+}
+
+// deliveryMs is the log's time at which a message of a frame may be handed to a worker.
+func (c *logClock) deliveryMs(m *record.Record, frameMs, nowMs, leadMs uint64) uint64 {
+	switch {
+	case m.DeliverAtMs == 0:
+		return min(m.TimeMs+leadMs, nowMs)
+	case m.IsDelay && frameMs != 0:
+		return c.notes.Load().written(frameMs, math.MaxUint64) + m.DeliverAtMs - m.TimeMs
+	}
+	return m.DeliverAtMs + leadMs
+}
+
+// misdated reports that a section was written before a past date, although its messages have a date in the future
+// from a clock that was ahead. They would end every later search by time.
+func misdated(sec *record.Section, sinceMs, wallMs, leadMs uint64) bool {
+	if sinceMs == 0 || sinceMs > wallMs || sec.FrameMs <= wallMs+clockBackMsMax || sec.FrameMs >= sinceMs+leadMs {
+		return false
+	}
+	it := sec.Records()
+	m, _ := it.Next()
+	return m.TimeMs <= sec.FrameMs && sec.FrameMs-m.TimeMs < jumpMsMin
 }
 
 // stamp returns the time for messages that have none. If the wall clock is set back a little, it holds still, or

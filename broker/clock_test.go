@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
 		t.Error("the time of messages fell")
 	}
 	next := logClock{source: clock.System{}, correction: c.correction}
-	next.reached(before)
+	next.start(before, ClockNotes{}, true)
 	if next.resume(); next.stamp() < before {
 		t.Error("it fell with a restart")
 	}
@@ -59,5 +60,26 @@ func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
 	testkit.Must(f.t, <-f.write(p.Stream(), produce))
 	if after := time.Since(sent); !got.Duplicate && after < window {
 		t.Errorf("a retry after %v was stored again; the window is %v", after, window)
+	}
+}
+
+// A board that boots in 1970 every day keeps few notes, and among them the jump that was undone.
+func TestNotesOfJumpsStayFew(t *testing.T) {
+	const day = 86_400_000
+	c := logClock{logger: slog.New(slog.DiscardHandler)}
+	c.notes.Store(&ClockNotes{Jumps: []ClockJump{{FromMs: day, ToMs: 2 * day, UndoneMs: day}}})
+	for i := uint64(3); i < 400; i++ {
+		c.firstMs.Store(i * day)
+		c.noteJump(i*day+1000, i*day+day/2)
+	}
+	if n := len(c.notes.Load().Jumps); n != jumpsMax {
+		t.Errorf("%d jumps are noted", n)
+	}
+	for frameMs, want := range map[uint64]uint64{
+		day: 2 * day, 399 * day: 399*day + day/2 - 1000, 400 * day: 400 * day,
+	} {
+		if got := c.written(frameMs, 401*day); got != want {
+			t.Errorf("a frame of %d counts from %d, want %d", frameMs, got, want)
+		}
 	}
 }

@@ -64,7 +64,7 @@ func (l *Loop) expireSome(nowMs uint64) (some bool, err error) {
 		if c, err = l.batches.room(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes); err == nil {
 			c.messages += l.shard.KV().ExpireDue(c.batch, nowMs, kvExpireTurn)
 		}
-	case l.shard.OwnsStreams() && due(l.shard.Streams().DueMs()):
+	case l.shard.OwnsStreams() && len(l.streams.due(nowMs, 1)) > 0:
 		return true, l.streams.logExpiries(nowMs)
 	default:
 		return false, nil

@@ -55,8 +55,8 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 	l.batches.start(l)
 	l.replicas, _ = l.batches.log.(Replicated)
 
-	b.clock.reached(l.shard.TimeMs())
 	b.clock.resume()
+	l.shard.Floors().SetWritten(b.clock.written)
 	l.checkMembership()
 	l.retention.start(l)
 	l.pipelines.reconcileIn(pipelineLeadEvery)

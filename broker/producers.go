@@ -40,7 +40,7 @@ func (b *Broker) NewProducerID() uint64 {
 	node := slices.IndexFunc(st.Members, func(m raftlog.MemberStatus) bool { return m.ID == st.NodeID })
 	for {
 		last := b.producer.Load()
-		ms := max(b.NowMs(), producerEpochMs) - producerEpochMs
+		ms := (max(b.NowMs(), producerEpochMs) - producerEpochMs) % (1 << 41) // the log's time may be far ahead
 		next := last + 1
 		if ms > last>>counterBits {
 			next = ms<<counterBits | rand.Uint64N(1<<counterBits)

@@ -198,10 +198,11 @@ func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, er
 // count fills in the counts of captured statuses. It gives up on messages that it cannot read in time: a scrape that
 // times out would lose all metrics, just when the disk is in trouble.
 func (c *Call) count(all ...*QueueStatus) {
-	nowMs, wallMs := c.broker.clock.now(), c.broker.clock.wall()
+	nowMs, leadMs := c.broker.clock.nowAndLead()
+	wallMs := nowMs - leadMs
 	for _, s := range all {
 		s.Settings, s.Totals = s.state.Settings, s.state.Totals
-		if s.QueueCounts, s.state = s.state.Counts(c.broker.Engine(), nowMs), nil; s.SinceMs != 0 {
+		if s.QueueCounts, s.state = s.state.Counts(c.broker.Engine(), nowMs, leadMs), nil; s.SinceMs != 0 {
 			s.OldestMs = nowMs - s.SinceMs
 		}
 	}
@@ -215,7 +216,7 @@ func (c *Call) count(all ...*QueueStatus) {
 		}
 		_ = c.broker.readers.Do(ctx, func(w *eval.Worker) error {
 			var decoder queueMessages
-			return readEach(w.Reader(), unread, true, func(_ engine.QueueRef, b []byte) bool {
+			return readEach(w.Reader(), unread, true, func(_ engine.QueueRef, b copied) bool {
 				m := decoder.decode(b)
 				s.OldestMs = max(s.OldestMs, wallMs-min(wallMs, cmp.Or(m.DeliverAtMs, m.TimeMs)))
 				return ctx.Err() == nil

@@ -254,11 +254,11 @@ func (w *deadLetterWriter) compose() (letters []record.Record, size int, err err
 		refs[i], exhausted[m.QueueRef] = m.QueueRef, m
 	}
 	err = w.Offload(func(r Reader) error {
-		return readEach(r, refs, true, func(ref engine.QueueRef, encoded []byte) bool {
-			if len(letters) > 0 && size+len(encoded) > BatchBytes/2 {
+		return readEach(r, refs, true, func(ref engine.QueueRef, found copied) bool {
+			if len(letters) > 0 && size+len(found.encoded) > BatchBytes/2 {
 				return false
 			}
-			m := w.letterOf(new(queueMessages).decode(bytes.Clone(encoded)), exhausted[ref])
+			m := w.letterOf(new(queueMessages).decode(copied{encoded: bytes.Clone(found.encoded)}), exhausted[ref])
 			letters, w.written, size = append(letters, m), append(w.written, exhausted[ref].Receipt), size+m.Size()
 			return true
 		})

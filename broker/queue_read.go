@@ -14,20 +14,29 @@ import (
 // one message would search a section of thousands, or wait for the disk.
 type queueMessages struct {
 	at      engine.QueueRef // of the first in ahead
-	ahead   []byte          // new messages, in a row
-	due     map[engine.QueueRef][]byte
+	ahead   []copied        // new messages, in a row
+	due     map[engine.QueueRef]copied
 	loading bool // a worker reads from the disk
 	reader  seekingReader
 
 	message  record.Record
+	frameMs  uint64 // of message
 	delivery Delivery
+}
+
+// copied is a row of messages from one frame.
+type copied struct {
+	encoded []byte
+	count   uint64
+	frameMs uint64
 }
 
 func (c *queueMessages) clear() { *c = queueMessages{loading: c.loading} }
 
 // decode returns the first message in b, valid until the next call.
-func (c *queueMessages) decode(b []byte) *record.Record {
-	section := record.Section{Type: record.SectionRecords, Body: b}
+func (c *queueMessages) decode(b copied) *record.Record {
+	c.frameMs = b.frameMs
+	section := record.Section{Type: record.SectionRecords, Body: b.encoded}
 	if it := section.Records(); !it.Read(&c.message) {
 		return nil
 	}
@@ -35,11 +44,14 @@ func (c *queueMessages) decode(b []byte) *record.Record {
 }
 
 func (c *queueMessages) find(ref engine.QueueRef) *record.Record {
-	if ref.Stream == c.at.Stream && ref.Offset >= c.at.Offset {
-		if pos, ok := record.SkipRecords(c.ahead, ref.Offset-c.at.Offset); ok && pos < len(c.ahead) {
-			c.at, c.ahead = ref, c.ahead[pos:]
-			return c.decode(c.ahead)
+	for ; ref.Stream == c.at.Stream && ref.Offset >= c.at.Offset && len(c.ahead) > 0; c.ahead = c.ahead[1:] {
+		row, n := &c.ahead[0], ref.Offset-c.at.Offset
+		if n < row.count {
+			pos, _ := record.SkipRecords(row.encoded, n)
+			c.at, row.encoded, row.count = ref, row.encoded[pos:], row.count-n
+			return c.decode(*row)
 		}
+		c.at.Offset += row.count
 	}
 	return nil
 }
@@ -50,10 +62,10 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 	c, r := &q.messages, &q.messages.reader
 	r.Reader = q.loop.reader
 	switch {
-	case !isNew && c.due[ref] != nil:
+	case !isNew && c.due[ref].count > 0:
 		return c.decode(c.due[ref]), nil
 	case !isNew:
-		var due map[engine.QueueRef][]byte
+		var due map[engine.QueueRef]copied
 		due, err = readSome(r, q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax)), false)
 		if m = c.decode(due[ref]); m != nil {
 			c.due = due
@@ -97,8 +109,8 @@ func (b *Broker) unreadable(ref engine.QueueRef, err error) error {
 // load has a worker read a message from the disk, and with it those that are likely to be taken next.
 func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	c := &q.messages
-	var ahead []byte
-	var due map[engine.QueueRef][]byte
+	var ahead []copied
+	var due map[engine.QueueRef]copied
 	end := q.end(ref, queueReadBytes/record.RecordHeaderBytes) // a trip to a worker is dear: fill the buffer
 	job := func(r Reader) (err error) {
 		ahead, err = readAhead(r, ref, end, true)
@@ -118,7 +130,7 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 		switch {
 		case len(ahead) > 0:
 			c.at, c.ahead, err = ref, ahead, nil
-		case due[ref] != nil:
+		case due[ref].count > 0:
 			c.due, err = due, nil
 		default:
 			err = q.loop.broker.unreadable(ref, err)
@@ -130,40 +142,43 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 }
 
 // readAhead copies the messages from ref to before end, as far as they follow each other and fit queueReadBytes.
-func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool) (ahead []byte, err error) {
-	next := ref.Offset
+func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool) (ahead []copied, err error) {
+	next, size := ref.Offset, 0
 	_, err = r.Read(ref.Stream, next, end, block, func(sec record.Section) bool {
 		if sec.Base > next {
 			return false
 		}
 		from, _ := record.SkipRecords(sec.Body, next-sec.Base)
-		to := from
-		for next < end && len(ahead)+to-from < queueReadBytes {
-			size, ok := record.SkipRecords(sec.Body[to:], 1)
+		first, to := next, from
+		for next < end && size+to-from < queueReadBytes {
+			n, ok := record.SkipRecords(sec.Body[to:], 1)
 			if !ok {
 				break
 			}
-			to, next = to+size, next+1
+			to, next = to+n, next+1
 		}
-		ahead = append(ahead, sec.Body[from:to]...)
-		return next < end && len(ahead) < queueReadBytes
+		if size += to - from; next > first {
+			ahead = append(ahead, copied{bytes.Clone(sec.Body[from:to]), next - first, sec.FrameMs})
+		}
+		return next < end && size < queueReadBytes
 	})
 	return ahead, err
 }
 
 // readSome copies the first of the messages, and as many of the others as fit queueReadBytes.
-func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef][]byte, error) {
-	found, size := map[engine.QueueRef][]byte{}, 0
-	return found, readEach(r, refs, block, func(ref engine.QueueRef, encoded []byte) bool {
-		found[ref] = bytes.Clone(encoded)
-		size += len(encoded)
+func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef]copied, error) {
+	found, size := map[engine.QueueRef]copied{}, 0
+	return found, readEach(r, refs, block, func(ref engine.QueueRef, m copied) bool {
+		m.encoded = bytes.Clone(m.encoded)
+		found[ref] = m
+		size += len(m.encoded)
 		return size < queueReadBytes
 	})
 }
 
 // readEach visits those of the messages that are there, until visit returns false. Neighbours in refs that lie in one
 // section, in rising order, cost one read.
-func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.QueueRef, []byte) bool) error {
+func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.QueueRef, copied) bool) error {
 	for more := true; more && len(refs) > 0; {
 		first, done := refs[0], 0
 		_, err := r.Read(first.Stream, first.Offset, first.Offset+1, block, func(sec record.Section) bool {
@@ -174,7 +189,7 @@ func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.Qu
 				if !ok {
 					break
 				}
-				more = visit(refs[done], body[from:from+size])
+				more = visit(refs[done], copied{body[from : from+size], 1, sec.FrameMs})
 				offset, body = refs[done].Offset+1, body[from+size:]
 			}
 			return false

@@ -63,14 +63,14 @@ func (q *Queue) Take(want Take, deliver func(*Delivery) int) (got Taken, err err
 }
 
 func (q *Queue) ready() bool {
-	_, _, ok := q.group.Dispatcher().Next(q.loop.broker.clock.now())
+	d, nowMs := q.dispatcher()
+	_, _, ok := d.Next(nowMs)
 	return ok
 }
 
 // lease looks at one message after the other. It passes over at most queueStepChanges, so that the loop goes on.
 func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver func(*Delivery) int) (got Taken, _ error) {
-	wallMs := min(nowMs, q.loop.broker.clock.wall())
-	got.UntilMs = wallMs + want.LeaseMs
+	got.UntilMs = nowMs - q.leadMs + want.LeaseMs
 	for passed, bytes, rendered := 0, 0, 0; got.Count < want.Limit; {
 		ref, isNew, ok := d.Next(nowMs)
 		if !ok {
@@ -89,12 +89,13 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			return got, cmp.Or[error](err, &Wait{queue: q})
 		}
 		size := len(m.Key) + len(m.Value) + len(m.Headers)
-		large := want.Most > 0 && rendered+size > want.Most && m.DeliverAtMs <= wallMs
+		dueMs := q.loop.broker.clock.deliveryMs(m, q.messages.frameMs, nowMs, q.leadMs)
+		large := want.Most > 0 && rendered+size > want.Most && dueMs <= nowMs
 		if large || got.Count > 0 && bytes+size > want.Bytes {
 			got.Large = got.Count == 0
 			break
 		}
-		if q.offer(d, ref, m, nowMs-wallMs, nowMs, want.LeaseMs) {
+		if q.offer(d, ref, m, dueMs, nowMs, want.LeaseMs) {
 			rendered = deliver(&q.messages.delivery)
 			got.Count++
 			bytes += size
@@ -107,16 +108,12 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 	return got, nil
 }
 
-// offer fills q.messages.delivery if it has leased m. The log's clock is aheadMs ahead of the times of messages.
+// offer fills q.messages.delivery if it has leased m.
 func (q *Queue) offer(
-	d *engine.Dispatcher, ref engine.QueueRef, m *record.Record, aheadMs, nowMs, leaseMs uint64,
+	d *engine.Dispatcher, ref engine.QueueRef, m *record.Record, dueMs, nowMs, leaseMs uint64,
 ) bool {
 	out := &q.messages.delivery
 	*out = Delivery{Partition: ref.Stream.Partition, Offset: ref.Offset, Message: m}
-	dueMs := min(m.TimeMs+aheadMs, nowMs)
-	if m.DeliverAtMs != 0 {
-		dueMs = m.DeliverAtMs + aheadMs
-	}
 	if ref.Stream.Topic != q.group.Host().Stream().Topic {
 		letter, ok := readLetter(m, d.ID())
 		if !ok {

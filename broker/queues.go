@@ -35,6 +35,7 @@ type Queue struct {
 	swept  bool // there was a sweep since it was last maintained
 	used   bool // there was a take since the last sweep
 	timer  Timer
+	leadMs uint64 // of the log's time, as the dispatcher was last told
 
 	stalled bool // the last take waits for room in a batch; a sweep resets this, as that take may have been given up
 
@@ -169,6 +170,14 @@ func (qs *queues) configure(
 	return open.batch, nil
 }
 
+// dispatcher returns the group's dispatcher and the log's time.
+func (q *Queue) dispatcher() (_ *engine.Dispatcher, nowMs uint64) {
+	d := q.group.Dispatcher()
+	nowMs, q.leadMs = q.loop.broker.clock.nowAndLead()
+	d.SetTime(nowMs, q.leadMs)
+	return d, nowMs
+}
+
 // change calls decide, which may make changes of up to size bytes, and puts them into the open batch. It returns that
 // batch, or nil if nothing has changed.
 func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)) (*record.Batch, error) {
@@ -180,8 +189,9 @@ func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)
 	if err != nil {
 		return nil, err
 	}
-	d := q.group.Dispatcher()
-	decide(d, l.broker.clock.now())
+	l.broker.clock.advance(open.batch) // a jump of the clock is noted before it decides anything
+	d, nowMs := q.dispatcher()
+	decide(d, nowMs)
 	if !d.Flush(open.batch) {
 		return nil, nil
 	}
@@ -309,7 +319,7 @@ func (q *Queue) dropGone() error {
 
 // setTimer has q maintained when the next lease ends, or when a job becomes due that somebody waits for.
 func (q *Queue) setTimer() {
-	d, nowMs := q.group.Dispatcher(), q.loop.broker.clock.now()
+	d, nowMs := q.dispatcher()
 	at := d.NextExpiry()
 	if due := d.NextDue(); q.takers.Len() > 0 && due != 0 && !d.Full() && (at == 0 || due < at) {
 		at = due

@@ -74,12 +74,15 @@ func SeekTime(r Reader, s record.Stream, from, end, timeMs uint64) (offset uint6
 	return offset, err
 }
 
-func (b *Broker) newReader() Reader { return topicReader{b.options.Engine, b.options.NewReader()} }
+func (b *Broker) newReader() Reader {
+	return topicReader{b.options.Engine, b.options.NewReader(), &b.clock}
+}
 
 // topicReader is a Reader that finds the messages of rocket topics where they are.
 type topicReader struct {
 	engine *engine.Engine
 	log    Reader
+	clock  *logClock
 }
 
 // Read is Reader's.
@@ -100,7 +103,10 @@ func (r topicReader) ReadSince(
 	visit = spoilSections(visit)
 	p := r.rocket(s)
 	if p == nil {
-		return r.log.ReadSince(s, offset, end, sinceMs, visit)
+		nowMs, leadMs := r.clock.nowAndLead()
+		return r.log.ReadSince(s, offset, end, sinceMs, func(sec record.Section) bool {
+			return misdated(&sec, sinceMs, nowMs-leadMs, leadMs) || visit(sec)
+		})
 	}
 	stopped := false
 	for !stopped && offset < end {

@@ -37,6 +37,7 @@ func (r *retention) retain(now int64) {
 	l := r.loop
 	l.checkMembership() // this is the one timer that every loop always has
 	l.relieveMemory()
+	l.broker.clock.review()
 	pause := l.broker.options.retentionEvery()
 	if !r.retainSome() {
 		pause = int64(retentionStep)

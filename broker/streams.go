@@ -161,7 +161,7 @@ func streamProblem(err error) error {
 func (s *Streams) expireIfDue(c *commit, path []byte, nowMs uint64) {
 	l := s.loop
 	switch stream := l.shard.Streams().Pending(path); {
-	case stream == nil || !stream.Due(nowMs):
+	case stream == nil || !stream.Due(nowMs, l.broker.clock.wall()):
 		return
 	case s.inUse(path, stream, nowMs):
 		l.shard.Streams().Renew(c.batch, path, nowMs)
@@ -186,11 +186,11 @@ func (s *Streams) watchExpiry() {
 
 func (s *Streams) expire(at int64) {
 	l := s.loop
-	due, now := l.shard.Streams().DueMs(), l.broker.clock.now()
-	if l.term.over || due == 0 && l.LastBatch() == nil {
+	if l.term.over || !l.shard.Streams().Expiring() && l.LastBatch() == nil {
 		return // the next term, or the next stream with an expiry, starts this again
 	}
-	if s.watchExpiry(); due == 0 || due > now || !l.mayMaintain() {
+	now := l.broker.clock.now()
+	if s.watchExpiry(); !l.mayMaintain() || len(s.due(now, 1)) == 0 {
 		return
 	}
 	if s.logExpiries(now) == nil {
@@ -204,8 +204,12 @@ func (s *Streams) logExpiries(nowMs uint64) error {
 	if err != nil {
 		return err
 	}
-	for _, path := range s.loop.shard.Streams().Due(nowMs, streamsExpireTurn) {
+	for _, path := range s.due(nowMs, streamsExpireTurn) {
 		s.expireIfDue(c, []byte(path), nowMs)
 	}
 	return nil
+}
+
+func (s *Streams) due(nowMs uint64, most int) []string {
+	return s.loop.shard.Streams().Due(nowMs, s.loop.broker.clock.wall(), most)
 }

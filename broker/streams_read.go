@@ -49,7 +49,7 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 
 // expired reports whether a stream's time is up, even if the log does not say so yet.
 func (s *Streams) expired(path []byte, stream *engine.DurableStream, nowMs uint64) bool {
-	return stream.Due(nowMs) && !s.inUse(path, stream, nowMs)
+	return stream.Due(nowMs, s.loop.broker.clock.wall()) && !s.inUse(path, stream, nowMs)
 }
 
 // Renew should be called periodically by a waiting reader. A draining loop writes only for requests.

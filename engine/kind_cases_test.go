@@ -175,7 +175,7 @@ var kindCases = map[*stateKind]kindCase{
 		},
 		show: func(e *Engine) any {
 			if q := partitionT(e).Queue(groupG); q != nil {
-				return []any{e.QueueCount(), q.Snapshot().Counts(e, 0)}
+				return []any{e.QueueCount(), q.Snapshot().Counts(e, 0, 0)}
 			}
 			return nil
 		},

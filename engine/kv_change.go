@@ -108,7 +108,7 @@ func (kv *KV) ExpireDue(b *record.Batch, now uint64, most int) (n int) {
 		if k.tree.NextDue() > now {
 			continue
 		}
-		k.tree.EachDue(now, func(key []byte, it *btree.Item) bool {
+		k.tree.EachDue(now, 0, func(key []byte, it *btree.Item) bool {
 			if n >= most {
 				return false
 			}

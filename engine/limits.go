@@ -87,6 +87,7 @@ const (
 	queueSalvagedMax  = 4_000_000        // waiting jobs of one group, beyond which a repair makes no more
 	queueChangeBytes  = 72               // one change, without a worker's reason
 	queuePageJobs     = 256              // jobs in a page: 8 KiB
+	queueLeadSlackMs  = 100              // by which a job may be late because the clock was set
 	queueHeapSlack    = 1024             // items that a heap may have in excess
 )
 

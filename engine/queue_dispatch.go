@@ -30,6 +30,9 @@ type Dispatcher struct {
 	turn      int        // the lane that new messages are taken from
 	run       int        // how many in a row were taken from it
 
+	leadMs, leadMsMax uint64 // of the log's time over the wall's: now, and the most that due counts on
+	timed             bool   // SetTime was called
+
 	// Of an ordered group. Most keys have one job, so that one costs no slice.
 	first   map[uint64]QueueRef   // each key's first job, the only one that may be taken
 	behind  map[uint64][]QueueRef // its other jobs, in order
@@ -58,6 +61,25 @@ func (q *Queue) Dispatcher() *Dispatcher {
 	}
 	q.dispatcher = d
 	return d
+}
+
+// SetTime tells d the log's time, and how far that is ahead of the wall's. When the lead shrinks, the jobs that wait
+// for a date are looked at again. The first call does that for far dates, because 0.2.0 has logged them with its lead.
+func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
+	shrunk := leadMs+queueLeadSlackMs < d.leadMsMax
+	if d.leadMs, d.leadMsMax = leadMs, max(d.leadMsMax, leadMs); d.timed && !shrunk {
+		return
+	}
+	d.timed, d.leadMsMax = true, leadMs
+	for i := range d.due.items {
+		item := &d.due.items[i]
+		if shrunk || item.atMs > nowMs+queueBackoffMsMax {
+			if j := d.state.job(item.ref); j.dated() {
+				item.atMs = min(item.atMs, nowMs)
+			}
+		}
+	}
+	d.due.order()
 }
 
 // orderedJobs counts the jobs that hold a key or wait for one.
@@ -283,7 +305,8 @@ func (d *Dispatcher) Skip(ref QueueRef) {
 }
 
 // Offer leases the message that Next has returned until untilMs, and returns the receipt. Before its first attempt, a
-// message may have to wait instead, for dueMs or for its key.
+// message may have to wait instead, for dueMs or for its key. That wait is logged as a date, which is never later than
+// the log's time for it, whatever becomes of the clock.
 func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
 	j := d.state.job(ref)
 	c := queueChange{kind: changeLease, ref: ref, n: min(uint64(j.attempts)+1, math.MaxUint32), to: untilMs}
@@ -294,11 +317,17 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 		}
 		j.key, blocked = c.key, !d.joinKey(ref, c.key)
 	}
-	if blocked || j.attempts == 0 && dueMs > nowMs { // a job that a repair has made does not know its time yet
-		c.kind, c.n, c.to = changeWait, 0, dueMs
+	if j.dated() && len(d.due.items) > 0 && d.due.items[0].ref == ref {
+		d.due.pop()
 	}
-	d.change(c)
-	j.state, j.atMs = jobState(c.kind), c.to
+	atMs := untilMs
+	if blocked || j.attempts == 0 && dueMs > nowMs { // a job that a repair has made does not know its time yet
+		c.kind, c.n, c.to, atMs = changeWait, 0, dueMs-min(dueMs, d.leadMs), dueMs
+	}
+	if c.kind != changeWait || j.state == 0 || j.atMs != c.to {
+		d.change(c)
+	}
+	j.state, j.atMs = jobState(c.kind), atMs
 	d.index(ref, j)
 	return Receipt{d.state.ID, ref, uint32(c.n)}, c.kind == changeLease
 }

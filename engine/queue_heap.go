@@ -22,9 +22,10 @@ func (a *timedRef) before(b *timedRef) bool {
 	return a.ref.Compare(b.ref) < 0
 }
 
+// stale goes by the time of a job, unless that is a date: then Offer removes the item itself.
 func (h *jobHeap) stale(s *QueueState, item timedRef) bool {
 	j := s.job(item.ref)
-	return j.state != h.state || j.atMs != item.atMs
+	return j.state != h.state || j.atMs != item.atMs && !j.dated()
 }
 
 // first returns the earliest job.
@@ -65,6 +66,10 @@ func (h *jobHeap) compact(s *QueueState) {
 			return again
 		})
 	}
+	h.order()
+}
+
+func (h *jobHeap) order() {
 	for i := len(h.items)/2 - 1; i >= 0; i-- {
 		h.down(i)
 	}

@@ -333,7 +333,7 @@ func (m *queueModel) compare() {
 	m.sweep()
 	m.commitAll()
 	s, want := m.queue().Snapshot(), &m.ahead
-	c := s.Counts(m.e, m.now)
+	c := s.Counts(m.e, m.now, 0)
 	if s.Totals != want.totals || c.Waiting+c.Delayed != want.count(refWaiting) ||
 		c.InFlight != want.count(refLeased) || c.DeadPending != want.count(refExhausted) ||
 		c.DeadLetters != uint64(len(want.letters)) {

@@ -135,7 +135,7 @@ func TestCutMakesNoJobsOfALongHistory(t *testing.T) {
 	w.commit()
 
 	q := w.cutOut(lost)
-	jobs, waiting := q.state.counts[jobWaiting], q.state.Counts(w.e, w.now).Waiting
+	jobs, waiting := q.state.counts[jobWaiting], q.state.Counts(w.e, w.now, 0).Waiting
 	if ref, _, ok := q.Dispatcher().Next(w.now); !ok || ref.Offset != 0 || jobs > 0 || waiting < history {
 		t.Errorf("next is %v, %v; %d jobs for %d waiting messages", ref, ok, jobs, waiting)
 	}

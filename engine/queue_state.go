@@ -286,14 +286,20 @@ type QueueCounts struct {
 	Unread  []QueueRef // the message at the cursor, for each partition that has one
 }
 
-// Counts walks all jobs. Any goroutine may call it on a snapshot.
-func (s *QueueState) Counts(e *Engine, nowMs uint64) QueueCounts {
+// dated tells that the job waits for its first attempt, so its time is the wall's. All other times are the log's.
+func (j *job) dated() bool { return j.state == jobWaiting && j.attempts == 0 }
+
+// Counts walks all jobs. The log's time is leadMs ahead of the wall's. Any goroutine may call it on a snapshot.
+func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 	c := QueueCounts{InFlight: uint64(s.counts[jobLeased]), DeadPending: uint64(s.counts[jobExhausted])}
 	for l := range s.allLanes {
 		floor := e.floorOf(l.stream)
 		c.Waiting += l.end - min(l.end, max(l.next, floor))
 		c.DeadLetters += l.deadLetters(floor)
 		for j := range l.jobs.all {
+			if j.dated() {
+				j.atMs += leadMs
+			}
 			switch {
 			case j.state != jobWaiting || j.offset < floor:
 			case j.atMs > nowMs:

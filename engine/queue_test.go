@@ -250,3 +250,33 @@ func TestNewSettingsKeepTheDispatcherUnlessOrderChanges(t *testing.T) {
 		t.Errorf("%+v has not waited for its key", r)
 	}
 }
+
+// Version 0.2.0 logged a job's time with the error of the clock added to it.
+func TestAJobThatWasPutOffForDecadesIsLookedAtAgain(t *testing.T) {
+	w := newWorld(t, Config{})
+	q := w.queueOf("t", 1, nil)
+	w.take(q, "", w.now+50*queueBackoffMsMax)
+	w.commit()
+	q.dispatcher = nil
+	q.Dispatcher().SetTime(w.now, 0)
+	if _, leased := w.take(q, "", w.now); !leased {
+		t.Error("the job still waits")
+	}
+}
+
+func TestLookingAtAJobAgainWritesNothing(t *testing.T) {
+	w := newWorld(t, Config{})
+	q, date := w.queueOf("t", 1, nil), w.now+1000
+	q.Dispatcher().SetTime(w.now, 5000)
+	w.take(q, "", date+5000)
+	w.commit()
+	d := q.Dispatcher()
+	d.SetTime(w.now, 0)
+	ref, _, ok := d.Next(w.now)
+	if !ok {
+		t.Fatal("the clock was set forward, and the job is not looked at")
+	}
+	if d.Offer(ref, &record.Record{}, date, w.now, w.now+1); d.Flush(record.NewBatch()) || d.NextDue() != date {
+		t.Errorf("a change was logged, or the job is due at %d and not at %d", d.NextDue(), date)
+	}
+}

@@ -199,6 +199,19 @@ func (t *Topic) withOwn(partition uint32, p Policy) *Topic {
 	return &n
 }
 
+// Written gives the time from which the age of a frame counts at nowMs, which is never before the frame's own.
+type Written func(frameMs, nowMs uint64) uint64
+
+func (w Written) at(frameMs, nowMs uint64) uint64 {
+	if w == nil {
+		return frameMs
+	}
+	return w(frameMs, nowMs)
+}
+
+// SetWritten has retention ask w. Only decisions depend on it, not what applying them does.
+func (fl *Floors) SetWritten(w Written) { fl.written = w }
+
 // Retain adds commands to b that move the floors of this shard's partitions as their policies require. Each call
 // handles some topics and resumes where the last one stopped; done reports that it reached the end, and the next call
 // starts over. It adds at most commandsMax commands, plus those of one more topic.
@@ -232,7 +245,7 @@ func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64) (commands i
 			p.rocket.retain(p, policy, now)
 			continue
 		}
-		m := p.index.expired(policy, p.Next(), now)
+		m := p.index.expired(policy, p.Next(), now, fl.written)
 		if m.offset <= p.Floor() || m.offset <= fl.pending[p].at.Offset {
 			continue
 		}

@@ -13,6 +13,7 @@ type Mark struct{ Offset, Bytes uint64 }
 
 // Floors moves the floors of a shard's partitions, on request or as their policies require.
 type Floors struct {
+	written Written // nil: the frame's time
 	shard   *Shard
 	pending map[*Partition]pendingFloor
 	cursor  uint32 // id of the last topic that Retain looked at

@@ -116,10 +116,10 @@ func (l *sparseIndex) end(next uint64) mark { return mark{next, l.total, l.lastM
 
 // expired returns the highest place below which every message is older than the policy wants, or beyond the size that
 // it allows. It is the floor itself where nothing is.
-func (l *sparseIndex) expired(p Policy, next, nowMs uint64) mark {
+func (l *sparseIndex) expired(p Policy, next, nowMs uint64, written Written) mark {
 	m := l.floor
 	if p.TTLMs > 0 && nowMs >= p.TTLMs {
-		m = l.olderThan(nowMs-p.TTLMs, next)
+		m = l.olderThan(nowMs-p.TTLMs, next, func(ms uint64) uint64 { return written.at(ms, nowMs) })
 	}
 	if p.MaxBytes > 0 && l.total-m.bytes > p.MaxBytes {
 		m = l.beyond(p.MaxBytes)
@@ -128,11 +128,11 @@ func (l *sparseIndex) expired(p Policy, next, nowMs uint64) mark {
 }
 
 // olderThan returns the highest place below which everything was written at timeMs or before.
-func (l *sparseIndex) olderThan(timeMs, next uint64) mark {
-	if l.lastMs <= timeMs {
+func (l *sparseIndex) olderThan(timeMs, next uint64, written func(uint64) uint64) mark {
+	if written(l.lastMs) <= timeMs {
 		return l.end(next)
 	}
-	n := sort.Search(len(l.marks), func(i int) bool { return l.marks[i].timeMs > timeMs })
+	n := sort.Search(len(l.marks), func(i int) bool { return written(l.marks[i].timeMs) > timeMs })
 	if n == 0 {
 		return l.floor
 	}

@@ -209,7 +209,8 @@ func (r *rocket) add(p *Partition, m *record.Record, nowMs uint64) {
 // there is room in it, unless all of it is too old.
 func (r *rocket) mustEvict(p *Partition, size int, nowMs uint64) bool {
 	c := &r.chunks
-	if r.ttlMs > 0 && nowMs >= r.ttlMs && c.list[0].newestMs <= nowMs-r.ttlMs { // of which the largest means never
+	if ms := c.list[0].newestMs; r.ttlMs > 0 && nowMs >= r.ttlMs && // of which the largest means never
+		ms <= nowMs-r.ttlMs && p.owner.floors.written.at(ms, nowMs) <= nowMs-r.ttlMs {
 		return true
 	}
 	return (c.more() || !c.last.fits(size)) && (p.bytes.Load()+uint64(size) > r.maxBytes || c.pool.full())

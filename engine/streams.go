@@ -57,7 +57,7 @@ type DurableStream struct {
 	ID       uint64 // one above the offset of the record that created it
 	Length   uint64 // appends, inherited ones included
 	TTLMs    uint64 // if Sliding
-	ExpiryMs uint64 // Unix milliseconds, 0: never
+	ExpiryMs uint64 // by the log's time if it is sliding, else by the wall's; 0: never
 
 	Sliding bool // each use puts off the expiry
 	Closed  bool
@@ -130,7 +130,10 @@ func (s *DurableStream) position(set streamSet, o StreamOffset) (uint64, error) 
 }
 
 // Due reports whether the stream has expired by the clock. It is gone only once the log says so.
-func (s *DurableStream) Due(nowMs uint64) bool {
+func (s *DurableStream) Due(nowMs, wallMs uint64) bool {
+	if !s.Sliding {
+		nowMs = wallMs
+	}
 	return !s.Deleted && s.ExpiryMs != 0 && s.ExpiryMs <= nowMs
 }
 
@@ -199,17 +202,12 @@ func (st *Streams) Each(from []byte, fn func(path []byte, s *DurableStream) bool
 	st.table.ascend(from, fn)
 }
 
-// DueMs is when the next stream expires, 0 if none does.
-func (st *Streams) DueMs() uint64 {
-	if due := st.table.paths.NextDue(); due != btree.Never {
-		return due
-	}
-	return 0
-}
+// Expiring tells whether any stream will expire.
+func (st *Streams) Expiring() bool { return st.table.paths.NextDue() != btree.Never }
 
 // Due lists up to most streams that are due and have no change in flight.
-func (st *Streams) Due(nowMs uint64, most int) (paths []string) {
-	st.table.paths.EachDue(nowMs, func(path []byte, _ *btree.Item) bool {
+func (st *Streams) Due(nowMs, wallMs uint64, most int) (paths []string) {
+	st.table.paths.EachDue(nowMs, wallMs, func(path []byte, _ *btree.Item) bool {
 		if _, changing := st.pending[string(path)]; !changing {
 			paths = append(paths, string(path))
 		}

@@ -84,7 +84,7 @@ func (s *DurableStream) item(slot uint64) btree.Item {
 	if s.Deleted {
 		return btree.Item{Offset: slot, CAS: 1}
 	}
-	return btree.Item{Offset: slot, CAS: 1, Expiry: s.ExpiryMs}
+	return btree.Item{Offset: slot, CAS: 1, Expiry: s.ExpiryMs, Dated: !s.Sliding}
 }
 
 // place gives a new stream a slot.

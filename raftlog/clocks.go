@@ -22,8 +22,43 @@ type clocks struct {
 	logger *slog.Logger
 
 	mu         sync.Mutex
-	ahead      map[raft.ServerID]time.Duration // by how much a node's clock is ahead of this one's
-	correction atomic.Int64                    // what is to be added to this node's clock, nanoseconds
+	seen       map[raft.ServerID]sighting
+	origin     atomic.Int64 // of this node's clock, as of which seen is: see clockOrigin
+	correction atomic.Int64 // what is to be added to this node's clock, nanoseconds
+}
+
+// sighting is by how much a node's clock was ahead of this one's.
+type sighting struct {
+	ahead time.Duration
+	at    time.Time
+}
+
+var processBegan = time.Now()
+
+// clockOrigin is when the process began by the clock as it is set now, in Unix milliseconds. It changes when the clock
+// is set.
+func clockOrigin() int64 {
+	now := time.Now()
+	return now.Add(-now.Sub(processBegan)).UnixMilli()
+}
+
+// follow keeps the sightings true when this node's clock is set. Until the next heartbeat, the correction would else
+// be added to a clock that has just been corrected. An old sighting is dropped: its node may have been set too.
+func (c *clocks) follow(origin int64) {
+	if (time.Duration(origin-c.origin.Load()) * time.Millisecond).Abs() < clockTolerance {
+		return
+	}
+	voters := c.voters()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	step := time.Duration(origin-c.origin.Load()) * time.Millisecond
+	for id, s := range c.seen {
+		if c.seen[id] = (sighting{s.ahead - step, s.at}); time.Since(s.at) > rpcTimeout {
+			delete(c.seen, id)
+		}
+	}
+	c.correct(voters)
+	c.origin.Store(origin)
 }
 
 // observe notes what a node's clock shows; 0: it did not say.
@@ -31,13 +66,19 @@ func (c *clocks) observe(id raft.ServerID, ms uint64) {
 	if ms == 0 {
 		return
 	}
-	voters := c.voters()
+	c.follow(clockOrigin())
+	voters, now := c.voters(), time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ahead == nil || len(c.ahead) >= transport.PeersKept {
-		c.ahead = make(map[raft.ServerID]time.Duration)
+	if c.seen == nil || len(c.seen) >= transport.PeersKept {
+		c.seen = make(map[raft.ServerID]sighting)
 	}
-	c.ahead[id] = time.Duration(int64(ms)-time.Now().UnixMilli()) * time.Millisecond
+	c.seen[id] = sighting{time.Duration(int64(ms)-now.UnixMilli()) * time.Millisecond, now}
+	c.correct(voters)
+}
+
+// correct sets the correction. Under mu.
+func (c *clocks) correct(voters []raft.ServerID) {
 	correction := c.median(voters)
 	if correction.Abs() < clockTolerance {
 		correction = 0
@@ -57,8 +98,8 @@ func (c *clocks) observe(id raft.ServerID, ms uint64) {
 func (c *clocks) median(voters []raft.ServerID) time.Duration {
 	var known []time.Duration
 	for _, id := range voters {
-		if ahead, ok := c.ahead[id]; ok || id == c.self {
-			known = append(known, ahead)
+		if s, ok := c.seen[id]; ok || id == c.self {
+			known = append(known, s.ahead)
 		}
 	}
 	if len(known) == 0 {
@@ -69,4 +110,7 @@ func (c *clocks) median(voters []raft.ServerID) time.Duration {
 }
 
 // ClockCorrection is what a leader adds to its clock, because most others show another time. It is cheap.
-func (n *Node) ClockCorrection() time.Duration { return time.Duration(n.clocks.correction.Load()) }
+func (n *Node) ClockCorrection() time.Duration {
+	n.clocks.follow(clockOrigin())
+	return time.Duration(n.clocks.correction.Load())
+}

@@ -300,6 +300,16 @@ func TestTheMiddleClockCounts(t *testing.T) {
 	near(0)
 	shows("stranger", time.Hour)
 	near(0)
+
+	t.Log("Its own clock is set, and no heartbeat has been answered since:")
+	const decades = 50 * 365 * 24 * time.Hour
+	shows("b", decades)
+	shows("c", decades)
+	near(decades)
+	c.follow(clockOrigin() + decades.Milliseconds())
+	near(0)
+	c.follow(clockOrigin() + (decades + time.Hour).Milliseconds())
+	near(-time.Hour)
 }
 
 // TestWhatWasCommittedIsNotCut at the word of a leader that has lost it: the node stops, and says so at every start.

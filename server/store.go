@@ -22,6 +22,7 @@ import (
 // store is the engine and its log, with the checkpoints that connect them. They are opened together, because the log's
 // tail completes the state that the newest checkpoint holds.
 type store struct {
+	clock       clockNotes
 	o           *Options
 	engine      *engine.Engine
 	log         *aof.Log
@@ -202,6 +203,8 @@ func (st *store) startBackground(b *broker.Broker) {
 	}
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, reclaimLook, r.tick) })
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, scrubLook, (&scrubber{st: st}).tick) })
+	st.clock = clockNotes{o: st.o, current: b.ClockNotes}
+	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, clockLook, st.clock.save) })
 }
 
 // close makes a last checkpoint and closes the log, after the loops have stopped.
@@ -209,6 +212,7 @@ func (st *store) close() error {
 	st.end()
 	st.log.EndReclaim()
 	st.tasks.Wait()
+	st.clock.save(time.Time{})
 	st.erasures.running.Lock()
 	defer st.erasures.running.Unlock()
 	st.lastCheckpoint()

@@ -48,13 +48,14 @@ func Next(body []byte) (value, rest []byte) {
 }
 
 // Envelope returns the i-th message. Fields that its line omits come from defaults. A delay counts from nowMs.
-func (l *Lines) Envelope(i int, defaults *record.Record, nowMs uint64) *record.Record {
+// stamped says that the default time is the server's.
+func (l *Lines) Envelope(i int, defaults *record.Record, nowMs uint64, stamped bool) *record.Record {
 	e := &l.Envelopes[i]
 	switch {
 	case e.DeliverAtMs == 0:
-		e.DeliverAtMs = defaults.DeliverAtMs
+		e.DeliverAtMs, e.IsDelay = defaults.DeliverAtMs, defaults.IsDelay && e.TimeMs == timeUnset
 	case e.DeliverAtMs&isDelay != 0:
-		e.DeliverAtMs = nowMs + e.DeliverAtMs&^isDelay
+		e.DeliverAtMs, e.IsDelay = nowMs+e.DeliverAtMs&^isDelay, stamped && e.TimeMs == timeUnset
 	}
 	if e.TimeMs == timeUnset {
 		e.TimeMs = defaults.TimeMs

@@ -31,7 +31,7 @@ func (r *Request) summarize(path string, s *engine.DurableStream) streamSummary 
 		summary.ExpiresMs = &s.ExpiryMs
 	}
 	if s.Sliding {
-		summary.TTLMs = &s.TTLMs
+		summary.TTLMs, summary.ExpiresMs = &s.TTLMs, new(r.Server.Broker.DateMs(s.ExpiryMs))
 	}
 	if r.Reaches(s.Source()) {
 		summary.ForkedFrom = s.Source()

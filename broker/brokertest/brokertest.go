@@ -131,7 +131,7 @@ func (l *Log) Read(s record.Stream, offset, end uint64, block bool, visit func(r
 			if visited++; l.Cold && !block && visited > l.Warm {
 				return offset, aof.ErrCold
 			}
-			if !visit(sec) {
+			if sec.FrameMs = h.TimeMs; !visit(sec) {
 				return offset, nil
 			}
 			offset = last

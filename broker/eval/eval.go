@@ -20,6 +20,7 @@ type Env struct {
 	StepBytesMax int // room in a batch for one step of a pipeline
 	Memory       budget.Budget
 
+	Now      func() uint64 // the log's time, which is at least what any clock has shown
 	Stamp    func() uint64 // the time that a message would get now, in Unix milliseconds
 	Settled  func() uint64 // every message stamped before this time is visible
 	Produced func() uint64 // how many messages producers have brought

@@ -53,6 +53,7 @@ const (
 	pipeHoldMax      = 30 * time.Second       // that one message waits for partitions which are behind
 	strayFutureMs    = 3600e3                 // ahead of the clock, beyond which an event time is suspect
 	strayJumpMs      = 366 * 864e5            // beyond which a jump into the future is never believed
+	rewindSlackMs    = 60e3                   // by which times may differ that are of the same clock
 	strayRun         = 16                     // rising suspect times in a row, after which they are believed
 	strayRunFirst    = 2                      // the same, where there never was another time
 )

@@ -42,6 +42,7 @@ type Run struct {
 	mustSave           bool   // the step cannot be replayed
 	restUntil          int64  // no step is made before, so that a large state is not logged all the time
 	retryAt            int64  // when to try again without new messages; 0: nothing is held back
+	logMs              uint64 // the log's time
 	settledMs, clockMs uint64 // messages stamped between these may have older ones still to come
 
 	reader  Reader // of the worker that has the run
@@ -216,7 +217,7 @@ func (r *Run) next() (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.clockMs = r.env.Stamp()
+	r.clockMs, r.logMs = r.env.Stamp(), r.env.Now()
 	if err := r.offer(cursors); err != nil {
 		return nil, err
 	}
@@ -355,6 +356,7 @@ func (r *Run) take(c *pipeCursor) (there bool, err error) {
 // push gives the query the message at hand.
 func (r *Run) push(c *pipeCursor) (err error) {
 	m := &r.message
+	r.rewind(c)
 	if r.room = pipeMessageRows; c.stray {
 		err = r.windows.PushStray(int(c.source), m, r.emit)
 	} else {

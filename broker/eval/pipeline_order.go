@@ -92,6 +92,25 @@ func (r *Run) believes(s *pipeSource, ms int64) bool {
 	return s.future >= strayRun && ms-int64(r.clockMs) <= strayJumpMs
 }
 
+// rewind takes the watermark back to c's message if a clock that was ahead has moved it, or all messages would be late
+// from then on. The log's time has then been as far, and the message is of the time at which it was written.
+func (r *Run) rewind(c *pipeCursor) {
+	if r.replaying || r.windows == nil || c.stray || c.placeMs == noTime {
+		return
+	}
+	s, ms, writtenMs := &r.sources[c.source], c.placeMs, int64(c.head().timeMs)
+	latest, ok := r.windows.Latest(s.index)
+	if !ok || latest <= int64(r.clockMs)+rewindSlackMs || latest > int64(r.logMs)+rewindSlackMs ||
+		ms > int64(r.clockMs)+rewindSlackMs || max(ms-writtenMs, writtenMs-ms) > rewindSlackMs {
+		return
+	}
+	r.windows.Rewind(s.index, ms)
+	r.mustSave, s.freeMs = true, math.MinInt64
+	for _, c := range s.cursors {
+		c.latestMs = min(c.latestMs, ms)
+	}
+}
+
 // unordered tells whether strays are the rule in c's partition, as in a history stored newest first. They close no
 // window, so the state would grow until the pipeline fails.
 func (r *Run) unordered(c *pipeCursor) bool {

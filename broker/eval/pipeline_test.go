@@ -28,7 +28,7 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 	clock := func() uint64 { return uint64(time.Now().UnixMilli()) }
 	f := &store{t: t, env: Env{
 		Engine: engine.New(engine.Config{Shards: 1}), Logger: slog.Default(), StepBytesMax: 1 << 20,
-		Stamp: clock, Settled: func() uint64 { return clock() + 1 },
+		Now: clock, Stamp: clock, Settled: func() uint64 { return clock() + 1 },
 	}}
 	for _, name := range append(topics, "out") {
 		f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {

@@ -99,6 +99,12 @@ func (o *joinOperator) Latest(source int) (int64, bool) {
 // Reach implements Windowed.
 func (o *joinOperator) Reach(ms int64) int64 { return ms + o.sizeMs + o.latenessMs }
 
+// Rewind implements Windowed.
+func (o *joinOperator) Rewind(source int, ms int64) {
+	o.tallies[source].seen = false
+	o.advance(uint8(source), ms)
+}
+
 // PushStray implements Windowed.
 func (o *joinOperator) PushStray(source int, m *Message, emit func(Row)) error {
 	o.stray = true

@@ -31,6 +31,8 @@ type Windowed interface {
 	Latest(source int) (ms int64, ok bool)
 	// Reach is the latest event time that can be pushed without harm to a message of ms that is still to come.
 	Reach(ms int64) int64
+	// Rewind takes a source back to an earlier event time, because the one that it has reached was wrong.
+	Rewind(source int, ms int64)
 	// PushStray is Push for a message whose time is not trusted: it does not move the watermark.
 	PushStray(source int, m *Message, emit func(Row)) error
 }

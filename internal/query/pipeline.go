@@ -102,6 +102,11 @@ func (o *queryOperator) Reach(ms int64) int64 {
 	return nextEnd - 1 + w.lateness
 }
 
+// Rewind implements Windowed.
+func (o *queryOperator) Rewind(_ int, ms int64) {
+	o.newest, o.groups.horizon = ms, ms-o.q.window.lateness
+}
+
 // PushStray implements Windowed.
 func (o *queryOperator) PushStray(source int, m *Message, emit func(Row)) error {
 	if !o.started { // a state with cells must have a time

@@ -129,3 +129,6 @@ func (f *Frame) Validate() error {
 	}
 	return nil
 }
+
+// FrameTimeMs is the time of the verified frame at the start of b.
+func FrameTimeMs(b []byte) uint64 { return binary.LittleEndian.Uint64(b[32:]) }

@@ -8,6 +8,7 @@ const (
 	FlagIdem  uint8 = 1 << 1 // has an idempotency key
 	FlagNull  uint8 = 1 << 2 // its value is null, not just empty
 	FlagDelay uint8 = 1 << 3 // has a time of delivery, in front of the value
+	FlagSpan  uint8 = 1 << 4 // that time was given as a delay from the record's own
 )
 
 // Record is one message. After decoding, its slices alias the frame; for encoding, they may alias anything.
@@ -16,6 +17,7 @@ type Record struct {
 	HasKey  bool
 	HasIdem bool
 	Null    bool // there is no value; Value is empty
+	IsDelay bool // DeliverAtMs was given as a delay, which counts from TimeMs
 	Key     []byte
 	Idem    []byte
 	Headers []byte // encoded by AppendHeader
@@ -51,7 +53,9 @@ func (r *Record) appendTo(b []byte) []byte {
 		h[4] |= FlagNull
 	}
 	if r.DeliverAtMs != 0 {
-		h[4] |= FlagDelay
+		if h[4] |= FlagDelay; r.IsDelay {
+			h[4] |= FlagSpan
+		}
 	}
 	le.PutUint16(h[6:], uint16(len(r.Idem)))
 	le.PutUint64(h[8:], r.TimeMs)
@@ -133,6 +137,7 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 	r.TimeMs = le.Uint64(b[8:])
 	r.HasKey, r.HasIdem, r.Null = b[4]&FlagKey != 0, b[4]&FlagIdem != 0, b[4]&FlagNull != 0
 	delayed := b[4]&FlagDelay != 0
+	r.IsDelay = b[4]&FlagSpan != 0
 	b = b[RecordHeaderBytes:size]
 	r.Key, b = b[:key:key], b[key:]
 	r.Idem, b = b[:idem:idem], b[idem:]

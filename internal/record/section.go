@@ -57,6 +57,8 @@ type Section struct {
 	Count  uint32 // records in Body, 1 for a command
 	Body   []byte
 	Pos    int // where the section starts, in bytes from the start of the frame
+
+	FrameMs uint64 // the time of its frame, if a reader of the log has found it; else 0
 }
 
 // SectionIter walks a frame's sections. The zero value is empty.

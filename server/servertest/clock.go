@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ayder/internal/clock"
 )
 
 const (
@@ -15,8 +17,9 @@ const (
 
 // testClock implements clock.Clock. It is the machine's clock plus all the time that a test has let pass.
 type testClock struct {
-	ahead atomic.Int64 // nanoseconds
-	held  atomic.Bool  // jobs run only while a test lets time pass
+	passed atomic.Int64 // nanoseconds that the test has let pass
+	set    atomic.Int64 // nanoseconds by which it has set the wall clock
+	held   atomic.Bool  // jobs run only while a test lets time pass
 
 	mu   sync.Mutex
 	jobs []*job
@@ -33,7 +36,16 @@ type job struct {
 	owed time.Duration // time that has passed and is less than a period
 }
 
-func (c *testClock) Now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
+func (c *testClock) Now() time.Time {
+	now, _ := c.Read()
+	return now
+}
+
+func (c *testClock) Read() (time.Time, time.Duration) {
+	now, steady := clock.System{}.Read()
+	passed := time.Duration(c.passed.Load())
+	return now.Add(passed + time.Duration(c.set.Load())), steady + passed
+}
 
 func (c *testClock) Every(ctx context.Context, period time.Duration, f func(now time.Time)) {
 	j := &job{ctx: ctx, period: period, f: f, now: c.Now()}

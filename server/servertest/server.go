@@ -262,7 +262,7 @@ func (s *Server) SetMemoryFull(full bool) { s.full.Store(full) }
 func (s *Server) Now() time.Time { return s.clock.Now() }
 
 // SetClock sets the wall clock, forwards or back, and does nothing else, as a time server would.
-func (s *Server) SetClock(t time.Time) { s.clock.ahead.Store(int64(t.Sub(time.Now().Round(0)))) }
+func (s *Server) SetClock(t time.Time) { s.clock.set.Add(int64(t.Sub(s.Now().Round(0)))) }
 
 // Pass lets time pass at once. It sets the wall clock forward, and returns when the timers and the background work
 // that were due meanwhile have run. What those have begun to write may still be on its way to the disk.
@@ -276,7 +276,7 @@ func (s *Server) HoldBackground() {
 }
 
 func pass(d time.Duration, clock *testClock, servers ...*Server) {
-	clock.ahead.Add(int64(d))
+	clock.passed.Add(int64(d))
 	for _, s := range servers {
 		if n := s.running(); n != nil {
 			n.Advance(d)

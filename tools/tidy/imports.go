@@ -19,7 +19,9 @@ var arrows = map[string][]string{
 		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
 		"internal/record", "internal/uring", "broker/problem", "internal/budget", "internal/units",
 	},
-	"server/servertest": {"server", "aof", "aof/aoftest", "internal/config", "internal/uring", "internal/testkit/..."},
+	"server/servertest": {
+		"server", "aof", "aof/aoftest", "internal/clock", "internal/config", "internal/uring", "internal/testkit/...",
+	},
 	"internal/cli": {
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
 		"broker", // for the partition of a key

@@ -79,7 +79,7 @@ func (t *Tree) fill(n *node, key []byte, it, old *Item) {
 	before, end := old.mins(), old.end
 	n.items[i] = *it
 	n.items[i].end = end
-	if now := it.mins(); now.due > before.due || now.dead > before.dead {
+	if now := it.mins(); now.due > before.due || now.date > before.date || now.dead > before.dead {
 		n.refresh()
 	} else {
 		n.mins = n.mins.with(now)

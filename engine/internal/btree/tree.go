@@ -40,9 +40,9 @@ const _ uint = 1<<16 - 1 - 2*leafBytesMax - KeyBytesMax
 // five, but listing by prefix would need a second copy of every key, or sorting ten million of them. BenchmarkTree
 // measures what a key costs.
 //
-// A parent stores two minimums for each child: the earliest expiry, and the stream position of the oldest deletion.
-// Descending the tree therefore finds the next key of either kind, with no separate heap or list that would duplicate
-// the keys. A change updates the minimums along its path only.
+// A parent stores three minimums for each child: the earliest expiry by each clock, and the stream position of the
+// oldest deletion. Descending the tree therefore finds the next key of any kind, with no separate heap or list that
+// would duplicate the keys. A change updates the minimums along its path only.
 //
 // Snapshots are copy-on-write: Snapshot returns the root and starts a new epoch, and a node from an older epoch is
 // copied before it is changed. A snapshot's nodes never change, so any goroutine may walk them.
@@ -61,11 +61,13 @@ type Item struct {
 	Size   uint32 // of the value, in bytes
 	end    uint16 // where the key's suffix ends in its leaf, counted from the end of the common prefix
 	Dead   bool   // a tombstone: the key was deleted or has expired, and only its version remains
+	Dated  bool   // Expiry is by the wall's time, not by the log's
 }
 
 // minimums summarize a subtree.
 type minimums struct {
 	due  uint64 // expiry of keys that live
+	date uint64 // the same, of dated ones
 	dead uint64 // offset of the deletion of dead keys
 }
 
@@ -75,14 +77,20 @@ const Never = math.MaxUint64
 func (it *Item) mins() minimums {
 	switch {
 	case it.Dead:
-		return minimums{Never, it.Offset}
+		return minimums{Never, Never, it.Offset}
+	case it.Expiry != 0 && it.Dated:
+		return minimums{Never, it.Expiry, Never}
 	case it.Expiry != 0:
-		return minimums{it.Expiry, Never}
+		return minimums{it.Expiry, Never, Never}
 	}
-	return minimums{Never, Never}
+	return minimums{Never, Never, Never}
 }
 
-func (m minimums) with(o minimums) minimums { return minimums{min(m.due, o.due), min(m.dead, o.dead)} }
+func (m minimums) with(o minimums) minimums {
+	return minimums{min(m.due, o.due), min(m.date, o.date), min(m.dead, o.dead)}
+}
+
+func (m minimums) dueAt(now, date uint64) bool { return m.due <= now || m.date <= date }
 
 // node is a leaf, or, with children, an inner node.
 type node struct {
@@ -123,7 +131,7 @@ func (t *Tree) NextDue() uint64 {
 	if t.root == nil {
 		return Never
 	}
-	return t.root.mins.due
+	return min(t.root.mins.due, t.root.mins.date)
 }
 
 // Epoch returns the number of snapshots taken so far.
@@ -138,7 +146,7 @@ func (t *Tree) Snapshot() Tree {
 // Put sets the key's item, and returns the previous one.
 func (t *Tree) Put(key []byte, it Item) (before Item, had bool) {
 	if t.root == nil {
-		t.root = &node{epoch: t.epoch, mins: minimums{Never, Never}}
+		t.root = &node{epoch: t.epoch, mins: minimums{Never, Never, Never}}
 	}
 	t.root = t.own(t.root)
 	right, sep := t.insert(t.root, key, &it, &before)
@@ -200,7 +208,8 @@ func (n *node) noteMins(i int) {
 		return
 	}
 	n.children[i].mins = now
-	if (before.due == n.mins.due && now.due > before.due) || (before.dead == n.mins.dead && now.dead > before.dead) {
+	if (before.due == n.mins.due && now.due > before.due) || (before.date == n.mins.date && now.date > before.date) ||
+		(before.dead == n.mins.dead && now.dead > before.dead) {
 		n.refresh()
 		return
 	}
@@ -209,7 +218,7 @@ func (n *node) noteMins(i int) {
 
 // refresh computes n's minimum anew.
 func (n *node) refresh() {
-	n.mins = minimums{Never, Never}
+	n.mins = minimums{Never, Never, Never}
 	for i := range n.items {
 		n.mins = n.mins.with(n.items[i].mins())
 	}
@@ -371,25 +380,25 @@ func (n *node) ascend(from []byte, key *[]byte, fn func([]byte, *Item) bool) boo
 	return true
 }
 
-// EachDue visits the live keys that expire at now or earlier, in order, until fn returns false.
-func (t *Tree) EachDue(now uint64, fn func(key []byte, it *Item) bool) {
+// EachDue visits the live keys that expire at now or earlier, dated ones at date, in order, until fn returns false.
+func (t *Tree) EachDue(now, date uint64, fn func(key []byte, it *Item) bool) {
 	if t.root != nil {
 		var key []byte
-		t.root.eachDue(now, &key, fn)
+		t.root.eachDue(now, date, &key, fn)
 	}
 }
 
-func (n *node) eachDue(now uint64, key *[]byte, fn func([]byte, *Item) bool) bool {
-	if n.mins.due > now {
+func (n *node) eachDue(now, date uint64, key *[]byte, fn func([]byte, *Item) bool) bool {
+	if !n.mins.dueAt(now, date) {
 		return true
 	}
 	for i := range n.children {
-		if n.children[i].mins.due <= now && !n.children[i].node.eachDue(now, key, fn) {
+		if n.children[i].mins.dueAt(now, date) && !n.children[i].node.eachDue(now, date, key, fn) {
 			return false
 		}
 	}
 	return n.each(key, func(key []byte, it *Item) bool {
-		return it.Dead || it.Expiry == 0 || it.Expiry > now || fn(key, it)
+		return !it.mins().dueAt(now, date) || fn(key, it)
 	})
 }
 

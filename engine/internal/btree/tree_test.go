@@ -48,7 +48,7 @@ func sameTree(t *testing.T, tree *Tree, want map[string]Item) {
 
 func checkMins(t *testing.T, n *node) minimums {
 	t.Helper()
-	m := minimums{Never, Never}
+	m := minimums{Never, Never, Never}
 	if n == nil {
 		return m
 	}
@@ -87,7 +87,7 @@ func randomItem(rng *rand.Rand, n uint64) Item {
 	it := Item{Offset: n, CAS: 1 + rng.Uint64N(9), Size: rng.Uint32N(1 << 20)}
 	switch rng.IntN(3) {
 	case 0:
-		it.Expiry = 1 + rng.Uint64N(10_000)
+		it.Expiry, it.Dated = 1+rng.Uint64N(10_000), rng.IntN(3) == 0
 	case 1:
 		it.Dead = true
 	}
@@ -161,14 +161,14 @@ func (m *treeModel) scan(rng *rand.Rand) {
 	}
 	now, due, dead := rng.Uint64N(10_000), map[string]bool{}, uint64(Never)
 	for key, it := range m.want {
-		if !it.Dead && it.Expiry != 0 && it.Expiry <= now {
+		if !it.Dead && it.Expiry != 0 && (it.Expiry <= now/2 || !it.Dated && it.Expiry <= now) {
 			due[key] = true
 		}
 		if it.Dead {
 			dead = min(dead, it.Offset)
 		}
 	}
-	m.tree.EachDue(now, func(key []byte, _ *Item) bool {
+	m.tree.EachDue(now, now/2, func(key []byte, _ *Item) bool {
 		if !due[string(key)] {
 			m.t.Fatalf("%q is not due", key)
 		}

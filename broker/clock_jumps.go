@@ -1,0 +1,97 @@
+package broker
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	jumpMsMin   = 10e3      // smaller changes of the clock are not noted
+	jumpTrialMs = 15 * 60e3 // for which a jump must last before retention believes it
+	jumpsMax    = 32
+)
+
+// ClockNotes are what a node has seen its clock do. They can only put off what a leader decides, and no state depends
+// on them, so they are not replicated, and a node can do without them.
+type ClockNotes struct {
+	LeadMs uint64      `json:"lead_ms"` // of the log's time over the wall's
+	Jumps  []ClockJump `json:"jumps"`   // oldest first
+}
+
+// ClockJump is a leap of the log's time. Either the clock was set forward, or the node has started after a pause.
+type ClockJump struct {
+	FirstMs  uint64 `json:"first_ms"` // from which on the same process had seen frames being written; 0: none
+	FromMs   uint64 `json:"from_ms"`
+	ToMs     uint64 `json:"to_ms"`
+	UndoneMs uint64 `json:"undone_ms"` // by which the clock was set back later
+}
+
+// written moves the time of a frame past the jumps that have not made it older. For the frames of the same process no
+// time has passed at all. For earlier ones the jump may be the time that the machine was off.
+func (n *ClockNotes) written(frameMs, nowMs uint64) uint64 {
+	ms := frameMs
+	for _, j := range n.Jumps {
+		switch {
+		case frameMs > j.FromMs:
+		case j.FirstMs != 0 && frameMs >= j.FirstMs, nowMs < j.ToMs+jumpTrialMs:
+			ms += j.ToMs - j.FromMs
+		default:
+			ms += j.UndoneMs
+		}
+	}
+	return ms
+}
+
+// written is the time from which retention counts the age of a frame.
+func (c *logClock) written(frameMs, nowMs uint64) uint64 {
+	return c.notes.Load().written(frameMs, nowMs)
+}
+
+// noteJump is called under mu.
+func (c *logClock) noteJump(fromMs, toMs uint64) {
+	n, firstMs := *c.notes.Load(), c.firstMs.Load()
+	if toMs < fromMs+jumpMsMin || firstMs == 0 && fromMs < jumpTrialMs { // another loop was faster, or the log is empty
+		return
+	}
+	if firstMs != 0 {
+		c.logger.Warn("the clock was set forward: keys, leases and streams that were to expire meanwhile do so now",
+			"by", time.Duration(toMs-fromMs)*time.Millisecond)
+	}
+	n.Jumps = slices.DeleteFunc(slices.Clone(n.Jumps), func(j ClockJump) bool {
+		return j.FirstMs == 0 && j.UndoneMs == 0 && fromMs >= j.ToMs+jumpTrialMs
+	})
+	if len(n.Jumps) >= jumpsMax { // one that was undone may protect a whole archive
+		i := max(slices.IndexFunc(n.Jumps, func(j ClockJump) bool { return j.UndoneMs == 0 }), 0)
+		n.Jumps = slices.Delete(n.Jumps, i, i+1)
+	}
+	n.Jumps = append(n.Jumps, ClockJump{FirstMs: firstMs, FromMs: fromMs, ToMs: toMs})
+	c.notes.Store(&n)
+}
+
+// review notes a new lead. A clock that has never been set says nothing about the jumps before.
+func (c *logClock) review() {
+	nowMs, leadMs := c.nowAndLead()
+	was := c.notes.Load()
+	if nowMs-leadMs < clockSetMsMin || max(leadMs, was.LeadMs)-min(leadMs, was.LeadMs) < jumpMsMin {
+		return
+	}
+	n := ClockNotes{LeadMs: leadMs, Jumps: slices.Clone(was.Jumps)}
+	backMs := leadMs - min(leadMs, was.LeadMs)
+	for i := len(n.Jumps) - 1; i >= 0 && backMs >= jumpMsMin; i-- {
+		j := &n.Jumps[i]
+		undone := min(backMs, j.ToMs-j.FromMs-j.UndoneMs)
+		j.UndoneMs, backMs = j.UndoneMs+undone, backMs-undone
+	}
+	if backMs >= jumpTrialMs { // it has gone back further than it ever jumped, so it is the clock of now that is wrong
+		n.Jumps = was.Jumps
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.notes.CompareAndSwap(was, &n)
+}
+
+// ClockNotes are for Options.ClockNotes of the next start. It returns the same pointer until they change.
+func (b *Broker) ClockNotes() *ClockNotes {
+	b.clock.review()
+	return b.clock.notes.Load()
+}
