@@ -241,7 +241,7 @@ func TestAnIdleServerWritesNothing(t *testing.T) {
 
 func TestAnIdleClusterWritesNothing(t *testing.T) {
 	t.Parallel()
-	c := startThree(t, servertest.Options{})
+	c := startThree(t, keepingTheLeader)
 	var all []*servertest.Server
 	for _, n := range c.Nodes {
 		all = append(all, c.Machine(n))
@@ -250,7 +250,7 @@ func TestAnIdleClusterWritesNothing(t *testing.T) {
 	mustFallSilent(t, c.Pass, all...)
 	testkit.Eventually(t, "a message after a pause costs each node a block or two", func() bool {
 		before := written(all...)
-		c.ProduceCounted("sensor", 0, 1, 64)
+		c.Produce("jobs", 0, []byte("x"))
 		c.Pass(time.Minute)
 		return written(all...)-before <= int64(len(all))*2*aof.BlockBytes
 	})
