@@ -196,16 +196,22 @@ func written(servers ...*servertest.Server) (bytes int64) {
 	return bytes
 }
 
-// fillForIdling leaves behind something of everything that has timers.
-func fillForIdling(t *testing.T, c *testkit.Client) {
-	c.MustDo(t, "POST", "/broker/topics", `{"name":"t","partitions":2,"ttl_ms":31536000000,"max_bytes":1000000}`)
-	for i := range 6 {
-		c.MustProduce(t, "t", 0, testkit.Counted(i, 900<<10))
+// fillForIdling leaves behind something of everything that has timers. A request is repeated if an election refuses it.
+func fillForIdling(t *testing.T, addr string) {
+	do := func(method, target, body string) {
+		t.Helper()
+		testkit.Eventually(t, method+" "+target, func() bool {
+			return testkit.Succeeded(testkit.Ask(addr, method, target, []byte(body))) == nil
+		})
 	}
-	c.MustDo(t, "POST", "/kv/n/k?ttl_ms=31536000000", "v")
-	c.MustDo(t, "POST", "/broker/topics/jobs/produce?delay_ms=2000000000", "later")
-	c.MustDo(t, "POST", "/broker/queues/jobs/mail/take", "")
-	c.MustDo(t, "PUT", "/v1/stream/s", "")
+	for i := range 6 {
+		do("POST", "/broker/topics/t/produce?partition=0", string(testkit.Counted(i, 900<<10)))
+	}
+	do("POST", "/broker/retention", `{"topic":"t","ttl_ms":31536000000,"max_bytes":1000000}`)
+	do("POST", "/kv/n/k?ttl_ms=31536000000", "v")
+	do("POST", "/broker/topics/jobs/produce?delay_ms=2000000000", "later")
+	do("POST", "/broker/queues/jobs/mail/take", "")
+	do("PUT", "/v1/stream/s", "")
 }
 
 // mustFallSilent lets days pass until the servers write nothing for three in a row. The first days may have work left,
@@ -227,7 +233,7 @@ func mustFallSilent(t *testing.T, pass func(time.Duration), servers ...*serverte
 func TestAnIdleServerWritesNothing(t *testing.T) {
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{})
-	fillForIdling(t, s.Connect(t))
+	fillForIdling(t, s.Addr)
 	mustFallSilent(t, s.Pass, s)
 	testkit.Eventually(t, "a pause and a restart cost only a few blocks", func() bool {
 		before := written(s)
@@ -246,7 +252,7 @@ func TestAnIdleClusterWritesNothing(t *testing.T) {
 	for _, n := range c.Nodes {
 		all = append(all, c.Machine(n))
 	}
-	fillForIdling(t, c.Machine(c.Leader()).Connect(t))
+	fillForIdling(t, c.Leader().Addr())
 	mustFallSilent(t, c.Pass, all...)
 	testkit.Eventually(t, "a message after a pause costs each node a block or two", func() bool {
 		before := written(all...)
