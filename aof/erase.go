@@ -160,10 +160,7 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 	case c.live == 0 && l.segmentFrom(0) == s:
 		_, err = r.dropDead([]candidate{c}, done)
 	default:
-		err = l.WithReserve(func() error {
-			_, err := r.rewrite([]candidate{c}, e.Live, done)
-			return err
-		})
+		_, err = r.rewrite([]candidate{c}, e.Live, done)
 	}
 	if err == nil && !s.removed.Load() { // rewrite leaves alone what it cannot read, or what is being refilled
 		err = ErrDamaged

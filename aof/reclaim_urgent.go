@@ -25,11 +25,7 @@ func (r *reclaimer) rewriteUrgently(cs []candidate, live Liveness, done *Reclaim
 		if c.gain() < c.s.Size/deadShare && !r.l.Full() {
 			continue
 		}
-		err := r.l.WithReserve(func() error {
-			_, err := r.rewrite(cs[i:i+1], live, done)
-			return err
-		})
-		if err != nil {
+		if _, err := r.rewrite(cs[i:i+1], live, done); err != nil {
 			return err
 		}
 		r.l.allocator.kick()

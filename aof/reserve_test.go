@@ -152,3 +152,17 @@ func TestReserveFollowsSegmentsOfEarlierStarts(t *testing.T) {
 		t.Errorf("the reserve has %d bytes", len(b))
 	}
 }
+
+// The disk has its spares, so it does not count as full, but a copy does not fit. Every pass would write one in vain.
+func TestReserveServesADiskThatIsNearlyFull(t *testing.T) {
+	r := newRig(t, func(o *aof.Options) {
+		o.SegmentBytes, o.CheckpointBytes = 1<<20, func() int64 { return 100 }
+	})
+	r.mixed(3, 4000)
+	r.cover()
+	r.log.Step()
+	r.fs.SetSpace(256 << 10)
+	mustEqual(t, r.log.Full(), false)
+	mustEqual(t, r.reclaim(floors{two: aof.AllDead}.live()).Rewritten, 2)
+	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one])})
+}

@@ -53,8 +53,17 @@ func newRewriter(l *Log, in ...*segment) *rewriter {
 	return &rewriter{l: l, dir: l.dir, in: in, pace: pacer{l, time.Now()}}
 }
 
-// rewrite makes one file of a group, or of its first segments if they fill it, and returns the others.
+// rewrite makes one file of a group, or of its first segments if they fill it, and returns the others. It may use the
+// reserve, because a disk can lack the room for a copy long before it counts as full.
 func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
+	err = r.l.WithReserve(func() error {
+		rest, err = r.tryRewrite(group, live, done)
+		return err
+	})
+	return rest, err
+}
+
+func (r *reclaimer) tryRewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
 	l := r.l
 	if !group[0].s.replacing.CompareAndSwap(false, true) {
 		return nil, nil
