@@ -39,7 +39,8 @@ func (c *checkpoints) write(index uint64, payload []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	path := format.CheckpointPath(l.dir, index)
-	header := format.EncodeCheckpointHeader(index, l.Durable(), payload, l.id)
+	// A state that began ahead of the log is still so, until those frames have arrived.
+	header := format.EncodeCheckpointHeader(index, max(l.Durable(), c.reach()), payload, l.id)
 	defer l.allocator.kick() // the reserve follows the size of checkpoints
 	write := func() error { return disk.WriteAtomically(l.fs, l.dir, path, header, payload) }
 	if err := l.WithReserve(write); err != nil {
@@ -160,11 +161,17 @@ func LoadCheckpoint(fsys FS, dir string, logger *slog.Logger) (index uint64, pay
 	return 0, nil, nil
 }
 
-// CheckpointAhead reports whether a checkpoint may reflect frames after the log's end. That happens only with another
-// node's checkpoint (Splice), until those frames have arrived. It reads the checkpoints' headers.
-func (l *Log) CheckpointAhead() bool {
-	all, _ := l.checkpoints.pieces() // one that cannot be read has not been loaded
-	return slices.ContainsFunc(all, func(p Piece) bool { return p.Reach > l.LastIndex() })
+// CheckpointAhead reports whether a checkpoint may reflect frames after the log's end. That happens with another node's
+// checkpoint (Splice) and after Truncate, until the log has grown again. It reads the checkpoints' headers.
+func (l *Log) CheckpointAhead() bool { return l.checkpoints.reach() > l.LastIndex() }
+
+// reach is the last index that any of the checkpoints may reflect.
+func (c *checkpoints) reach() (index uint64) {
+	all, _ := c.pieces() // one that cannot be read has not been loaded
+	for _, p := range all {
+		index = max(index, p.Reach)
+	}
+	return index
 }
 
 // pieces lists the checkpoints that have a good header.

@@ -64,8 +64,7 @@ func (st *store) checkpoint(index uint64) {
 // state is also stored under the index before, which is sound because replay skips what a checkpoint includes.
 func (st *store) checkpointBoth() bool {
 	c, index := &st.checkpoints, st.Synced()
-	// A state that is ahead of the log, after an install, has to wait for its frames.
-	if index > c.both.Load() && !st.log.CheckpointAhead() {
+	if index > c.both.Load() {
 		st.captureState(func(payload []byte) {
 			c.writing.Lock()
 			defer c.writing.Unlock()

@@ -54,6 +54,29 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 	}
 }
 
+// A deposed leader makes a checkpoint, and then loses the frames that were never committed. No others may come.
+func TestCheckpointsAreRenewedAfterATruncation(t *testing.T) {
+	st := mustOpen(t, storeOptions(t))
+	defer st.close()
+	st.checkpoints.capture.Store(new(func(done func([]byte)) { done(nil) }))
+	thread := st.log.NewThread(aof.ThreadOptions{})
+	defer thread.Close()
+	for range 5 {
+		b := record.NewBatch()
+		st.engine.Shard(0).KV().Pad(b)
+		testkit.Must(t, thread.Append([]*record.Batch{b}))
+	}
+	testkit.Eventually(t, "they are durable", func() bool { return st.log.Durable() == 5 })
+	st.checkpoint(1)
+	testkit.Must(t, st.log.Truncate(3))
+	if !st.checkpointBoth() {
+		t.Error("the checkpoints stay as they are")
+	}
+	if !st.log.CheckpointAhead() { // the same state, which may as well have come from another node
+		t.Error("the new checkpoints have forgotten how far the state may reach")
+	}
+}
+
 // An idle node neither lists its keys nor looks at its segments, until something happens.
 func TestReclaimerSettles(t *testing.T) {
 	st := mustOpen(t, storeOptions(t))
