@@ -21,7 +21,8 @@ type ReclaimOptions struct {
 	NeededBytes int64
 	// KeepBytes of the newest sealed segments stay as they are.
 	KeepBytes int64
-	// Floors, if set, lets segments wait for messages that are about to expire, instead of copying those.
+	// Floors, if set, lets segments wait for messages that are about to expire, instead of copying those. It says where
+	// each stream is losing its messages in order. Nothing is taken for dead because of it.
 	Floors Floors
 	// ExpiringBytes limits the dead data in the segments that wait.
 	ExpiringBytes int64

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"sync/atomic"
 
 	"ayder/engine/internal/btree"
@@ -251,13 +252,16 @@ func (s *Shard) liveValues() (all []LiveSnapshot) {
 	return all
 }
 
-func (s *KVSnapshot) offsets() []uint64 {
-	list := make([]uint64, 0, s.keys)
+func (s *KVSnapshot) offsets() (all []uint64, expiring uint64) {
+	all, expiring = make([]uint64, 0, s.keys), math.MaxUint64
 	s.Ascend(nil, func(_ []byte, e KVEntry) bool {
-		list = append(list, e.Offset)
+		all = append(all, e.Offset)
+		if e.Expiry != 0 {
+			expiring = min(expiring, e.Offset)
+		}
 		return true
 	})
-	return list
+	return all, expiring
 }
 
 // The head of a record.

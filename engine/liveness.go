@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"slices"
 
 	"ayder/internal/record"
@@ -32,9 +33,11 @@ func (e *Engine) NeededFrom(s record.Stream) (offset uint64, kept bool) {
 
 // LiveSnapshot is the state that refers to an internal stream, at one moment. Any goroutine may use it.
 type LiveSnapshot struct {
-	stream  record.Stream
-	next    uint64
-	offsets func() []uint64 // lists the records that are needed, in any order
+	stream record.Stream
+	next   uint64
+	// offsets lists the records that are needed, in any order. expiring is the first of them that will expire by
+	// itself, or math.MaxUint64.
+	offsets func() (all []uint64, expiring uint64)
 }
 
 // LiveSnapshots returns a snapshot for each of the shard's internal streams that has records. It takes microseconds.
@@ -56,19 +59,29 @@ func (s *LiveSnapshot) Next() uint64 { return s.next }
 type LiveRecords struct{ streams map[record.Stream]liveStream }
 
 type liveStream struct {
-	next    uint64   // what the list knows of the stream ends here
-	offsets []uint64 // sorted
+	next     uint64   // what the list knows of the stream ends here
+	offsets  []uint64 // sorted
+	expiring uint64   // see FirstExpiring
 }
 
 // NewLiveRecords builds the list from the snapshots of all shards. It takes a second for ten million keys.
 func NewLiveRecords(all []LiveSnapshot) *LiveRecords {
 	a := &LiveRecords{streams: map[record.Stream]liveStream{}}
 	for _, s := range all {
-		offsets := s.offsets()
+		offsets, expiring := s.offsets()
 		slices.Sort(offsets)
-		a.streams[s.stream] = liveStream{s.next, offsets}
+		a.streams[s.stream] = liveStream{s.next, offsets, expiring}
 	}
 	return a
+}
+
+// FirstExpiring is the first needed record of a stream that will expire by itself, or math.MaxUint64. Where records
+// have the same time to live, it moves as a topic's floor does under retention.
+func (a *LiveRecords) FirstExpiring(s record.Stream) uint64 {
+	if l, ok := a.streams[s]; ok {
+		return l.expiring
+	}
+	return math.MaxUint64
 }
 
 // in returns the listed offsets in [first, next), and where in that range the list's knowledge ends.

@@ -136,10 +136,14 @@ func (t *streamTable) eachReadable(fn func(path []byte, s *DurableStream, own ui
 	})
 }
 
-// offsets lists where the appends are that can be read, in no order. LostAppend may be among them.
-func (t *streamTable) offsets() []uint64 {
+// offsets is LiveSnapshot.offsets for the appends that can be read. LostAppend may be among them.
+func (t *streamTable) offsets() (all []uint64, expiring uint64) {
 	var pieces [][]uint64
+	expiring = math.MaxUint64
 	t.eachReadable(func(_ []byte, s *DurableStream, own uint64) bool {
+		if own > 0 && s.ExpiryMs != 0 && !s.Deleted {
+			expiring = min(expiring, s.appends.at(0))
+		}
 		whole, rest := min(own/appendChunkLength, uint64(len(s.appends.full))), s.appends.last
 		if whole < uint64(len(s.appends.full)) {
 			rest = s.appends.full[whole]
@@ -147,7 +151,7 @@ func (t *streamTable) offsets() []uint64 {
 		pieces = append(append(pieces, s.appends.full[:whole]...), rest[:own-whole*appendChunkLength])
 		return true
 	})
-	return slices.Concat(pieces...)
+	return slices.Concat(pieces...), expiring
 }
 
 // clone shares the index, of which only the newer copy may grow.

@@ -179,7 +179,7 @@ func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
 	held := int64(min(free, math.MaxInt64) / reclaimHeldShare)
 	o := aof.ReclaimOptions{ExpiringBytes: held, Now: r.now, Dry: dry}
 	if !r.asked {
-		o.Floors, o.SampleBytes = floorsOf(r.st.engine.NeededFrom), reclaimSample
+		o.Floors, o.SampleBytes = r.firstExpiring, reclaimSample
 	}
 	if cl := r.st.cluster; cl != nil {
 		o.KeepBytes = reclaimLagging * r.st.o.Config.SegmentBytes
@@ -190,6 +190,15 @@ func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
 		live.keys = r.keys
 	}
 	return r.st.log.Reclaim(live, o)
+}
+
+// firstExpiring is a partition's floor, or what takes its place for keys and durable streams. It only decides what is
+// left for later, so the list need not be usable.
+func (r *reclaimer) firstExpiring(s record.Stream) uint64 {
+	if r.keys != nil && engine.IsInternal(s) {
+		return r.keys.FirstExpiring(s)
+	}
+	return floorsOf(r.st.engine.NeededFrom)(s)
 }
 
 func (r *reclaimer) alive(first firstKept) aliveNow {

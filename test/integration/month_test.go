@@ -14,7 +14,7 @@ import (
 	"ayder/server/servertest"
 )
 
-// Costs follow the work: a month of each of four workloads stays within a budget of bytes written, bytes on the disk,
+// Costs follow the work: a month of each of these workloads stays within a budget of bytes written, bytes on the disk,
 // and heap. The brief forms live through a few days.
 //
 // The months do not run in parallel with other tests. The heap would not be their own, and each of their thousands of
@@ -60,10 +60,15 @@ func (m *month) heap() int64 {
 	return liveHeap() - m.heapBefore - min(before, m.s.Disk().HeapBytes())
 }
 
-// post sends a request that writes. Its body counts as payload.
 func (m *month) post(target string, body []byte) testkit.Response {
 	m.t.Helper()
-	r, err := m.c.Post(target, body)
+	return m.send("POST", target, body)
+}
+
+// send sends a request that writes. Its body counts as payload.
+func (m *month) send(method, target string, body []byte) testkit.Response {
+	m.t.Helper()
+	r, err := m.c.Do(method, target, body)
 	testkit.Must(m.t, testkit.Succeeded(r, err))
 	m.payload += int64(len(body))
 	m.writes++
@@ -139,6 +144,23 @@ func TestAMonthOfACronJob(t *testing.T) {
 	m.mustKeepToBudget(keys*size + 24*size/8)
 	if r := m.c.MustDo(t, "GET", "/kv/state/0?raw=1", ""); !bytes.Equal(r.Body, testkit.Counted(count-1, size)) {
 		t.Error("the last value is lost:", &r)
+	}
+}
+
+// Keys, or streams, that all expire after a day cost no more than a topic with retention.
+func TestAMonthOfACache(t *testing.T) {
+	const hourly, size = 4, 64 << 10
+	for what, target := range map[string]string{"keys": "/kv/cache/%d?ttl_ms=86400000", "streams": "/v1/stream/%d"} {
+		t.Run(what, func(t *testing.T) {
+			m := startMonth(t)
+			m.c.Header += "Stream-TTL: 86400\r\n"
+			m.live(4, time.Hour, func(i int) {
+				for n := i * hourly; n < (i+1)*hourly; n++ {
+					m.send("PUT", fmt.Sprintf(target, n), testkit.Counted(n, size))
+				}
+			})
+			m.mustKeepToBudget(27 * hourly * size)
+		})
 	}
 }
 
