@@ -104,11 +104,14 @@ func (r *reclaimer) tick(now time.Time) {
 
 // usualPass frees what it can, with new checkpoints if they free much. finished: another pass would do nothing.
 func (r *reclaimer) usualPass() (finished bool, err error) {
-	c, dry := &r.st.checkpoints, r.keys != nil && !r.keysUsable()
-	done, err := r.pass(dry)
+	c := &r.st.checkpoints
+	done, err := r.pass(false)
+	postponed := done.Postponed
+	if err == nil && r.keys != nil && !r.keysUsable() {
+		done, err = r.pass(true)
+	}
 	heldBack := done.Waiting >= max(r.st.o.Config.SegmentBytes/2, 2*c.bytes.Load())
-	postponed := dry && done.Postponed
-	if err == nil && (heldBack && r.checkpoint() || dry) {
+	if err == nil && heldBack && r.checkpoint() {
 		done, err = r.pass(false)
 	}
 	return err == nil && !postponed && !done.Postponed && (!heldBack || c.both.Load() == r.st.applied()), err

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -243,6 +244,36 @@ func TestSpaceComesBackInAQuietCluster(t *testing.T) {
 	c.Stop(c.Nodes...)
 	for _, n := range c.Nodes {
 		mustPassCheck(t, c.Machine(n))
+	}
+}
+
+// A key that was written since the last checkpoint is no reason to renew them for the space of a topic.
+func TestAClusterFreesMessagesWithoutNewCheckpoints(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	c := startThree(t, oneLoop)
+	s := c.Machine(c.Follower())
+	s.HoldBackground()
+	c.ProduceCounted("t", 0, 90, 2*reclaimedBytes) // four segments and a half
+	c.MustDo("PUT", "/kv/n/k", "v")
+	c.Do("DELETE", "/broker/topics/t", nil) // 404 if it was repeated after an election
+	for _, n := range c.Nodes {
+		c.await(n, "/broker/topics/t", 404)
+	}
+	var before []string
+	testkit.Eventually(t, "the last full segment has its checkpoint", func() bool {
+		segments := filesLike(s, "*.aof")
+		first, _ := strconv.Atoi(strings.TrimSuffix(filepath.Base(slices.Max(segments)), ".aof"))
+		before = filesLike(s, "*.ckp")
+		return len(segments) == 5 && len(before) == 2 && len(filesLike(s, fmt.Sprintf("*0%d.ckp", first-1))) == 1
+	})
+	testkit.Eventually(t, "two segments go", func() bool {
+		s.Pass(time.Minute)
+		return len(filesLike(s, "*.aof")) == 3
+	})
+	if after := filesLike(s, "*.ckp"); !slices.Equal(after, before) {
+		t.Errorf("the checkpoints were %v, and are %v", before, after)
 	}
 }
 
