@@ -416,11 +416,11 @@ func TestFilesComeFromBehindAProxy(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		l, follower := c.startBehindAProxy()
 		c.dropFront(c.write(0, 3), (*aof.Log).DropBefore)
-		files, last, err := l.log.Files(l.node.Applied)
+		files, _, err := l.log.Files(l.node.Applied)
 		testkit.Must(t, err)
 		leader, _ := follower.node.Leader()
-		_, err = follower.node.incoming.fetch(leader, &offer{Index: last, Files: files}, 0)
-		testkit.Must(t, err)
+		// The directory of an install will not do, since any entry that arrives clears it.
+		testkit.Must(t, follower.node.incoming.fetchFile("/data/fetched", leader, files[0]))
 	})
 }
 
