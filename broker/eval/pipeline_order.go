@@ -25,6 +25,7 @@ type pipeSource struct {
 
 	future   int   // rising times ahead of the clock, since the last time that was not
 	futureMs int64 // the last time ahead of the clock; not the highest, or nothing would rise after a wrong one
+	earlyMs  int64 // the last watermark that a message from the future has set, and not the server's clock
 }
 
 // pipeTurn is a source's part in the step being made.
@@ -95,13 +96,17 @@ func (r *Run) believes(s *pipeSource, ms int64) bool {
 // rewind takes the watermark back to c's message if a clock that was ahead has moved it, or all messages would be late
 // from then on. The log's time has then been as far, and the message is of the time at which it was written.
 func (r *Run) rewind(c *pipeCursor) {
-	if r.replaying || r.windows == nil || c.stray || c.placeMs == noTime {
+	presentMs, logMs := int64(r.clockMs)+rewindSlackMs, int64(r.logMs)
+	if logMs <= presentMs || r.replaying || r.windows == nil || c.stray || c.placeMs == noTime {
 		return
 	}
 	s, ms, writtenMs := &r.sources[c.source], c.placeMs, int64(c.head().timeMs)
 	latest, ok := r.windows.Latest(s.index)
-	if !ok || latest <= int64(r.clockMs)+rewindSlackMs || latest > int64(r.logMs)+rewindSlackMs ||
-		ms > int64(r.clockMs)+rewindSlackMs || max(ms-writtenMs, writtenMs-ms) > rewindSlackMs {
+	if ms > presentMs && ms > latest && ms-presentMs < logMs-ms { // nearer to the wall's time than to the log's
+		s.earlyMs = ms
+	}
+	if !ok || latest <= presentMs || latest > logMs+rewindSlackMs || latest == s.earlyMs ||
+		ms > presentMs || max(ms-writtenMs, writtenMs-ms) > rewindSlackMs {
 		return
 	}
 	r.windows.Rewind(s.index, ms)

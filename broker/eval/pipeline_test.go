@@ -142,6 +142,24 @@ func TestPipelineWaitsForAPartitionThatIsBehind(t *testing.T) {
 	}
 }
 
+// One producer's clock is fast. That is no reason to open windows again, whatever lead the log's time has.
+func TestAFastProducerRewindsNothing(t *testing.T) {
+	const now = 1_800_000_000_000
+	for _, c := range []struct{ leadMs, fastMs int }{{800, 60_500}, {86_400_000, 300_000}} {
+		f := newStore(t, 1, "l")
+		f.env.Stamp, f.env.Now = func() uint64 { return now }, func() uint64 { return now + uint64(c.leadMs) }
+		s := f.pipeline("counts", `"query":{"source":{"topic":"l"},"window":{"size_ms":1000,"ts_field":"ts"},
+			"aggregate":{"measures":[{"op":"count"}]}}`, "l")
+		for _, ms := range []int{now, now + c.fastMs, now} {
+			f.produceTo("l", 0, timed(ms, ms+1)...)
+			s.drain()
+		}
+		if counts, _ := s.Counts(); counts.Late != 1 {
+			t.Errorf("%+v: %d messages are late, so a window has a second row", c, counts.Late)
+		}
+	}
+}
+
 // Whatever order the steps chose, their state and journal give what the run remembers.
 func TestPipelineStepsReplayToTheSameState(t *testing.T) {
 	f := newStore(t, 3, "l", "r")
