@@ -36,12 +36,15 @@ type logClock struct {
 }
 
 // start has the log's time go on from that of the last frame. Alone, a node knows its lead from its notes, and so how
-// long it was stopped. In a cluster the others may have gone on meanwhile.
+// long it was stopped, unless most of the lead is gone: then the clock was probably corrected meanwhile. In a cluster
+// the others may have gone on.
 func (c *logClock) start(lastMs uint64, notes ClockNotes, alone bool) {
 	wall, steady := c.read()
 	c.notes.Store(&notes)
-	c.ahead.Store(int64(lastMs) - steady)
-	if alone && wall < lastMs && wall >= clockSetMsMin {
+	if c.ahead.Store(int64(lastMs) - steady); lastMs == 0 {
+		c.ahead.Store(math.MinInt64 / 2) // an empty log has no time to go on from
+	}
+	if alone && wall+notes.LeadMs/2 < lastMs && wall >= clockSetMsMin {
 		c.raise(wall+notes.LeadMs, steady)
 	}
 }
@@ -87,8 +90,11 @@ func (c *logClock) tick() uint64 {
 // advance brings the time of an open batch up to now.
 func (c *logClock) advance(b *record.Batch) { b.TimeMs = max(b.TimeMs, c.tick()) }
 
-// reached notes that the log has a frame of this time.
+// reached notes that the log has a frame of this time. The frames with which a cluster begins have none.
 func (c *logClock) reached(ms uint64) {
+	if ms == 0 {
+		return
+	}
 	wall, steady := c.read()
 	if c.raise(ms, steady); c.firstMs.Load() == 0 && max(ms, wall)-min(ms, wall) < jumpMsMin { // it has caught up
 		c.firstMs.CompareAndSwap(0, ms)
@@ -115,7 +121,7 @@ func (c *logClock) deliveryMs(m *record.Record, frameMs, nowMs, leadMs uint64) u
 	case m.DeliverAtMs == 0:
 		return min(m.TimeMs+leadMs, nowMs)
 	case m.IsDelay && frameMs != 0:
-		return c.notes.Load().written(frameMs, math.MaxUint64) + m.DeliverAtMs - m.TimeMs
+		return c.notes.Load().written(frameMs, nowMs, 0) + m.DeliverAtMs - m.TimeMs
 	}
 	return m.DeliverAtMs + leadMs
 }

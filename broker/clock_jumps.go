@@ -26,31 +26,42 @@ type ClockJump struct {
 	UndoneMs uint64 `json:"undone_ms"` // by which the clock was set back later
 }
 
+// setsClock reports that the log had only been written by a clock that was never set.
+func (j ClockJump) setsClock() bool { return j.FromMs < clockSetMsMin && j.ToMs >= clockSetMsMin }
+
+// pause reports that the jump is, for all that is known, time that has passed. It matters only during its trial.
+func (j ClockJump) pause() bool { return j.FirstMs == 0 && j.UndoneMs == 0 && !j.setsClock() }
+
 // written moves the time of a frame past the jumps that have not made it older. For the frames of the same process no
-// time has passed at all. For earlier ones the jump may be the time that the machine was off.
-func (n *ClockNotes) written(frameMs, nowMs uint64) uint64 {
+// time has passed at all. For earlier ones the jump may be the time that the machine was off, once it has lasted for
+// trialMs.
+//
+// A restart goes on from the last frame, and so takes back a jump that no frame has followed. The log's time may then
+// be short of that jump's end, or leap over the same span again, which counts once.
+func (n *ClockNotes) written(frameMs, nowMs, trialMs uint64) uint64 {
 	ms := frameMs
 	for _, j := range n.Jumps {
-		switch {
-		case frameMs > j.FromMs:
-		case j.FirstMs != 0 && frameMs >= j.FirstMs, nowMs < j.ToMs+jumpTrialMs:
-			ms += j.ToMs - j.FromMs
-		default:
-			ms += j.UndoneMs
+		if frameMs > j.FromMs || nowMs < j.ToMs {
+			continue
 		}
+		by := j.UndoneMs
+		if j.FirstMs != 0 && frameMs >= j.FirstMs || j.setsClock() && ms < clockSetMsMin || nowMs < j.ToMs+trialMs {
+			by = j.ToMs - j.FromMs
+		}
+		ms = max(ms, min(ms, j.FromMs)+by)
 	}
 	return ms
 }
 
 // written is the time from which retention counts the age of a frame.
 func (c *logClock) written(frameMs, nowMs uint64) uint64 {
-	return c.notes.Load().written(frameMs, nowMs)
+	return c.notes.Load().written(frameMs, nowMs, jumpTrialMs)
 }
 
 // noteJump is called under mu.
 func (c *logClock) noteJump(fromMs, toMs uint64) {
 	n, firstMs := *c.notes.Load(), c.firstMs.Load()
-	if toMs < fromMs+jumpMsMin || firstMs == 0 && fromMs < jumpTrialMs { // another loop was faster, or the log is empty
+	if toMs < fromMs+jumpMsMin || fromMs == 0 { // another loop was faster, or the log is empty
 		return
 	}
 	if firstMs != 0 {
@@ -58,10 +69,13 @@ func (c *logClock) noteJump(fromMs, toMs uint64) {
 			"by", time.Duration(toMs-fromMs)*time.Millisecond)
 	}
 	n.Jumps = slices.DeleteFunc(slices.Clone(n.Jumps), func(j ClockJump) bool {
-		return j.FirstMs == 0 && j.UndoneMs == 0 && fromMs >= j.ToMs+jumpTrialMs
+		return j.pause() && fromMs >= j.ToMs+jumpTrialMs
 	})
 	if len(n.Jumps) >= jumpsMax { // one that was undone may protect a whole archive
-		i := max(slices.IndexFunc(n.Jumps, func(j ClockJump) bool { return j.UndoneMs == 0 }), 0)
+		i := slices.IndexFunc(n.Jumps, ClockJump.pause)
+		if i < 0 {
+			i = max(slices.IndexFunc(n.Jumps, func(j ClockJump) bool { return j.UndoneMs == 0 }), 0)
+		}
 		n.Jumps = slices.Delete(n.Jumps, i, i+1)
 	}
 	n.Jumps = append(n.Jumps, ClockJump{FirstMs: firstMs, FromMs: fromMs, ToMs: toMs})

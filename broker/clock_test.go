@@ -65,10 +65,10 @@ func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
 
 // A board that boots in 1970 every day keeps few notes, and among them the jump that was undone.
 func TestNotesOfJumpsStayFew(t *testing.T) {
-	const day = 86_400_000
+	const day, d = 86_400_000, clockSetMsMin / 86_400_000
 	c := logClock{logger: slog.New(slog.DiscardHandler)}
-	c.notes.Store(&ClockNotes{Jumps: []ClockJump{{FromMs: day, ToMs: 2 * day, UndoneMs: day}}})
-	for i := uint64(3); i < 400; i++ {
+	c.notes.Store(&ClockNotes{Jumps: []ClockJump{{FromMs: d * day, ToMs: (d + 1) * day, UndoneMs: day}}})
+	for i := uint64(d + 3); i < d+400; i++ {
 		c.firstMs.Store(i * day)
 		c.noteJump(i*day+1000, i*day+day/2)
 	}
@@ -76,10 +76,23 @@ func TestNotesOfJumpsStayFew(t *testing.T) {
 		t.Errorf("%d jumps are noted", n)
 	}
 	for frameMs, want := range map[uint64]uint64{
-		day: 2 * day, 399 * day: 399*day + day/2 - 1000, 400 * day: 400 * day,
+		d * day: (d + 1) * day, (d + 399) * day: (d+399)*day + day/2 - 1000, (d + 400) * day: (d + 400) * day,
 	} {
-		if got := c.written(frameMs, 401*day); got != want {
+		if got := c.written(frameMs, (d+401)*day); got != want {
 			t.Errorf("a frame of %d counts from %d, want %d", frameMs, got, want)
 		}
+	}
+}
+
+// Each pause in the log is a jump for a follower that catches up.
+func TestCatchingUpKeepsTheNotesThatLast(t *testing.T) {
+	const hour, at = 3_600_000, clockSetMsMin
+	c := logClock{logger: slog.New(slog.DiscardHandler)}
+	c.notes.Store(&ClockNotes{Jumps: []ClockJump{{FirstMs: at, FromMs: at, ToMs: at + hour}}})
+	for ms := uint64(at + hour); ms < at+2*hour; ms += 15_000 {
+		c.noteJump(ms, ms+15_000)
+	}
+	if got := c.written(at, at+3*hour); got != at+hour {
+		t.Errorf("the frame counts from %d, want %d", got, at+hour)
 	}
 }

@@ -57,6 +57,7 @@ func (b *board) reboot(off, wrong time.Duration) {
 	b.Pass(off)
 	b.setWrong(wrong)
 	b.start()
+	b.Pass(3 * time.Second) // retention notes the pause, whose trial would else begin after the test's next Pass
 }
 
 func (b *board) produce(query, value string) {
@@ -241,6 +242,71 @@ func TestMessagesOfAFirstBootIn1970AreKept(t *testing.T) {
 		}
 		b.Pass(11 * time.Hour)
 		b.wantKept("")
+	}
+}
+
+// No frame has the wrong time, so the log's time does not go on from it after a restart.
+func TestAJumpThatNoFrameHasSeen(t *testing.T) {
+	t.Parallel()
+	for name, restart := range map[string]func(*board){
+		"corrected before": func(b *board) { b.setWrong(0); b.Pass(time.Minute); b.reboot(0, 0) },
+		"corrected by it":  func(b *board) { b.reboot(0, 0) },
+		"through 1970":     func(b *board) { b.reboot(0, to1970()); b.setWrong(0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := &board{single: startSingle(t, servertest.Options{})}
+			b.must("POST", "/broker/topics", `{"name":"t","partitions":1,"ttl_ms":36000000}`)
+			b.produce("delay_ms=1800000", "job")
+			b.setWrong(oneDecade)
+			b.Pass(time.Minute) // retention looks at the clock
+			restart(b)
+			b.Pass(time.Hour)
+			b.wantJobs("job")
+			b.Pass(11 * time.Hour)
+			b.wantKept("")
+		})
+	}
+}
+
+// The board writes only before its clock is set, so every boot begins from a log in 1970.
+func TestJumpsFromTheSameTimeDoNotAddUp(t *testing.T) {
+	t.Parallel()
+	b := &board{single: startSingle(t, servertest.Options{})}
+	b.reboot(0, to1970())
+	b.must("POST", "/broker/topics", `{"name":"t","partitions":1,"ttl_ms":36000000}`)
+	for _, value := range []string{"one", "two"} {
+		b.produce("", value)
+		b.Pass(time.Minute)
+		b.setWrong(0)
+		b.Pass(time.Minute)
+		b.reboot(time.Hour, time.Unix(60, 0).Sub(b.Now().Add(time.Hour)))
+	}
+	b.setWrong(0)
+	b.wantKept("one two")
+	b.Pass(11 * time.Hour)
+	b.wantKept("")
+}
+
+func TestTheClockIsCorrectedWhileTheServerIsStopped(t *testing.T) {
+	t.Parallel()
+	for name, errors := range map[string][2]time.Duration{
+		"1970": {to1970(), to1970()}, "a little fast, then a month behind": {10 * time.Minute, -30 * oneDay},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := &board{single: startSingle(t, servertest.Options{})}
+			b.reboot(0, errors[0])
+			b.must("POST", "/broker/topics", `{"name":"t","partitions":1,"ttl_ms":36000000}`)
+			b.produce("", "kept")
+			b.setWrong(errors[1])
+			b.reboot(0, 0)
+			b.wantKept("kept")
+			b.Pass(time.Hour)
+			b.wantKept("kept")
+			b.Pass(11 * time.Hour)
+			b.wantKept("")
+		})
 	}
 }
 
