@@ -77,8 +77,16 @@ func (a Appender) TimeMs() uint64 {
 	return a.commit.wallMs
 }
 
-// NowMs is the time from which a delay counts. It is later than TimeMs if the batch has been open for a while.
-func (a Appender) NowMs() uint64 { return max(a.TimeMs(), a.loop.broker.clock.wall()) }
+// NowMs is the time from which a delay counts. It is later than TimeMs if the batch has been open for a while, but
+// not by a step of the clock meanwhile, which would become part of the delay.
+func (a Appender) NowMs() uint64 {
+	ms := a.loop.broker.clock.wall()
+	if c := a.commit; c != nil {
+		openMs := uint64(a.loop.net.Now()-c.opened) / 1e6
+		return min(max(ms, c.wallMs), c.wallMs+openMs+jumpMsMin)
+	}
+	return ms
+}
 
 // Append copies one message to the end of p, unless its idempotency key is known there.
 func (a Appender) Append(p *engine.Partition, m *record.Record, o engine.ProduceOptions) (engine.Append, error) {

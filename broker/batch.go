@@ -72,6 +72,7 @@ type commit struct {
 
 	// As of when it was opened.
 	wallMs   uint64 // the time of messages that bring none
+	opened   int64  // by the loop's clock
 	term     uint32
 	shortage aof.Shortage
 
@@ -131,7 +132,7 @@ func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
 	}
 	c := bs.newCommit()
 	c.shortage, c.term = shortage, l.term.number
-	c.wallMs = bs.stamp()
+	c.wallMs, c.opened = bs.stamp(), l.net.Now()
 	l.broker.clock.advance(c.batch)
 	if disks := l.broker.options.WriteDisks; disks > 0 && l.replicas != nil {
 		l.concern = concernOf(disks, l.replicas.Holders(0))

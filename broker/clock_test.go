@@ -2,6 +2,7 @@ package broker
 
 import (
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -95,4 +96,23 @@ func TestCatchingUpKeepsTheNotesThatLast(t *testing.T) {
 	if got := c.written(at, at+3*hour); got != at+hour {
 		t.Errorf("the frame counts from %d, want %d", got, at+hour)
 	}
+}
+
+// A delay is stored as the distance from the batch's stamp, so it must not include a step of the clock.
+func TestADelayInABatchFromBeforeTheClockWasSet(t *testing.T) {
+	var by atomic.Int64
+	correction := func() time.Duration { return time.Duration(by.Load()) }
+	f := newFixture(t, 1, func(o *Options) { o.ClockCorrection = correction })
+	p := f.create("t", 1).Partition(0)
+	testkit.Must(t, <-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
+		to, err := l.Reserve(1, 100, p)
+		if err != nil {
+			return nil, err
+		}
+		if by.Store(int64(24 * time.Hour)); to.NowMs()-to.TimeMs() > 3_600_000 {
+			t.Errorf("a delay grows by %d ms", to.NowMs()-to.TimeMs())
+		}
+		_, err = to.Append(p, &record.Record{}, engine.ProduceOptions{})
+		return to.Batch(), err
+	}))
 }
