@@ -21,15 +21,7 @@ func (l *Log) DropBefore(index uint64) error {
 	}
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
-	gone := l.reclaimer.unlinkBefore(min(index, limit))
-	for _, s := range gone {
-		if err = l.files.remove(s); err != nil {
-			break
-		}
-	}
-	if err == nil && len(gone) > 0 {
-		err = l.fs.SyncDir(l.dir)
-	}
+	err = l.removeSegments(l.reclaimer.unlinkBefore(min(index, limit)))
 	if disk.Failed(err) {
 		l.fail("remove old segments", err)
 	}
@@ -37,6 +29,21 @@ func (l *Log) DropBefore(index uint64) error {
 		return fmt.Errorf("aof: remove segments before index %d: %w", index, err)
 	}
 	return nil
+}
+
+// removeSegments durably removes the files of segments that have left the log. One that cannot be removed holds up all
+// later ones, and is tried again by the next call: a start would take the gap after it for damage. Under maintenance.
+func (l *Log) removeSegments(gone []*segment) error {
+	if l.unremoved = append(l.unremoved, gone...); len(l.unremoved) == 0 {
+		return nil
+	}
+	for ; len(l.unremoved) > 0; l.unremoved = l.unremoved[1:] {
+		if err := l.files.remove(l.unremoved[0]); err != nil {
+			return err
+		}
+	}
+	l.unremoved = nil
+	return l.fs.SyncDir(l.dir)
 }
 
 // unlinkBefore takes the segments that end before limit out of the log, in memory.

@@ -121,8 +121,8 @@ func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err er
 		}
 		next = s.Last + 1
 	}
-	if err == nil && done.Dropped+done.Rewritten > 0 {
-		err = l.fs.SyncDir(l.dir)
+	if err == nil {
+		err = l.finishRemovals()
 	}
 	if disk.Failed(err) {
 		l.fail("erase", err)
@@ -132,6 +132,13 @@ func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err er
 		err = fmt.Errorf("aof: erase: %w", err)
 	}
 	return done.Dropped + done.Rewritten, left, err
+}
+
+// finishRemovals makes sure that no file is left of a segment that has gone, whenever that was, even after a power cut.
+func (l *Log) finishRemovals() error {
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	return errors.Join(l.removeSegments(nil), l.fs.SyncDir(l.dir))
 }
 
 // eraseFrom erases the segment that holds index, or the next one, and returns it; nil if it starts after upTo.

@@ -61,6 +61,7 @@ type Log struct {
 	// maintenance is held for any operation on a segment other than appending and reading: renaming, writing its
 	// sidecar, dropping its image, truncating. It is taken before mu and before cuts.
 	maintenance sync.Mutex
+	unremoved   []*segment // have left the log, but their files are still there; under maintenance
 	// cuts is held by readers during a lookup by index, and by operations that remove frames.
 	cuts sync.RWMutex
 

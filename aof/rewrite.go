@@ -337,20 +337,7 @@ func (w *rewriter) install(side *format.Sidecar) error {
 		return err
 	}
 	// also without a descriptor to sync with: names change in order, and nobody would come back for these files
-	return errors.Join(err, w.removeRest())
-}
-
-// removeRest removes the segments that the new one stands for and does not replace.
-func (w *rewriter) removeRest() error {
-	for _, s := range w.in[1:] {
-		if err := w.l.files.remove(s); err != nil {
-			return err
-		}
-	}
-	if len(w.in) == 1 {
-		return nil
-	}
-	return w.l.fs.SyncDir(w.l.dir)
+	return errors.Join(err, l.removeSegments(w.in[1:]))
 }
 
 // exchange makes the new file part of the log, on disk and in memory.

@@ -29,7 +29,8 @@ type MemFS struct {
 	failWrite  int   // fail the n-th durable write from now, 0: none
 	failSync   int
 	failOpen   error
-	shortOneIn int // one durable write of n is short, 0: none
+	busy       string // the path that cannot be removed
+	shortOneIn int    // one durable write of n is short, 0: none
 	traffic    Traffic
 
 	pace atomic.Pointer[func(bytes int)] // see Pace
@@ -105,6 +106,13 @@ func (m *MemFS) FailOpens(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.failOpen = err
+}
+
+// FailRemove makes every Remove of a path fail, until another is given: as when a program holds the file.
+func (m *MemFS) FailRemove(path string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.busy = path
 }
 
 // ShortWrites makes about one durable write in n stop at a block before its end, without an error.

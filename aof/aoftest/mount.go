@@ -144,6 +144,9 @@ func (o *mount) Remove(path string) error {
 	if n == nil {
 		return &fs.PathError{Op: "remove", Path: path, Err: fs.ErrNotExist}
 	}
+	if path == m.busy {
+		return &fs.PathError{Op: "remove", Path: path, Err: syscall.EBUSY}
+	}
 	m.change(nameChange{from: path})
 	return nil
 }

@@ -232,6 +232,43 @@ func TestEraseForgetsNamesThatOnlyCheckpointsHave(t *testing.T) {
 	mustErase(t, s)
 }
 
+// startWithDeadSegments starts a server whose log is a few segments of a deleted topic, and returns their paths.
+func startWithDeadSegments(t *testing.T) (s *servertest.Server, segments []string) {
+	t.Helper()
+	testkit.Bulky(t)
+	t.Parallel()
+	s = servertest.Start(t, servertest.Options{})
+	s.HoldBackground()
+	c := s.Connect(t)
+	c.MustProduce(t, "archive", 0, []byte(secret))
+	fillSegments(t, c, 2)
+	doAll(t, c, "DELETE /broker/topics/archive")
+	testkit.Eventually(t, "all segments have their names", func() bool {
+		segments = slices.DeleteFunc(s.Disk().Paths(), func(path string) bool { return filepath.Ext(path) != ".aof" })
+		return len(segments) == 3
+	})
+	return s, segments
+}
+
+// A file that stayed would keep its secrets, and the gap after it would stop the next start.
+func TestEraseComesBackForAFileThatItCouldNotRemove(t *testing.T) {
+	s, segments := startWithDeadSegments(t)
+	s.Disk().FailRemove(slices.Min(segments))
+	for range 4 {
+		if r, err := s.Connect(t).Post("/admin/erase", nil); err != nil || r.ErrorCode() != "erase_unfinished" {
+			t.Errorf("while the file stays: %s, %v", &r, err)
+		}
+	}
+	restarted, disk := servertest.New(t, servertest.Options{}), s.Disk().Clone()
+	disk.Crash()
+	restarted.SetDisk(disk)
+	if err := restarted.Launch(); err != nil {
+		t.Error(err)
+	}
+	s.Disk().FailRemove("")
+	mustErase(t, s)
+}
+
 func TestEraseSurvivesAPowerCutAtEveryStep(t *testing.T) {
 	testkit.Slow(t)
 	testkit.Bulky(t)
