@@ -229,7 +229,7 @@ func (r *reclaimer) dropDead(cs []candidate, done *Reclaimed) ([]candidate, erro
 	if n == 0 {
 		return cs, nil
 	}
-	done.Dropped = n
+	done.Dropped += n
 	return cs[n:], r.l.DropBefore(cs[n-1].s.Last + 1)
 }
 

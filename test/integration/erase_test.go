@@ -250,6 +250,13 @@ func startWithDeadSegments(t *testing.T) (s *servertest.Server, segments []strin
 	return s, segments
 }
 
+func TestEraseCountsTheSegmentsThatItRemoves(t *testing.T) {
+	s, segments := startWithDeadSegments(t)
+	if e := mustErase(t, s); e.Segments != len(segments) {
+		t.Errorf("%+v of %v", e, segments)
+	}
+}
+
 // A file that stayed would keep its secrets, and the gap after it would stop the next start.
 func TestEraseComesBackForAFileThatItCouldNotRemove(t *testing.T) {
 	s, segments := startWithDeadSegments(t)
