@@ -1,15 +1,14 @@
 package cli
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/spf13/pflag"
 )
-
-const eraseWait = 24 * time.Hour // a large log may have to be rewritten
 
 var eraseCommands = []command{
 	{
@@ -24,7 +23,6 @@ func erase(*pflag.FlagSet) func(*session, []string) error {
 		for _, server := range s.client.servers {
 			c := s.client.of(server)
 			c.retry = s.client.retry
-			c.failFast.Store(s.client.failFast.Load())
 			if failed := s.eraseOn(c); failed != nil {
 				err = errors.Join(err, fmt.Errorf("%s: %w", server.Host, failed))
 			}
@@ -33,15 +31,41 @@ func erase(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
+// eraseOn asks for lines of progress, which tell a server that works for hours from a frozen one, and keep a proxy from
+// cutting the request off. The result is the last line.
 func (s *session) eraseOn(c *client) error {
-	body, _, err := c.do(s.ctx, call{method: http.MethodPost, path: "/admin/erase", repeat: true, wait: eraseWait})
+	var last []byte
+	var answer struct {
+		answerError
+		OK   bool
+		Kept []struct{ Kind, Name, Reason string }
+	}
+	q := call{
+		method: http.MethodPost, path: "/admin/erase", repeat: true,
+		header: map[string]string{"Accept": "application/x-ndjson"},
+	}
+	err := c.exchange(s.ctx, q, func(resp *http.Response) error {
+		body, err := readAnswer(resp)
+		if err != nil {
+			return err
+		}
+		body, answer.answerError = bytes.TrimSpace(body), answerError{}
+		last = body[bytes.LastIndexByte(body, '\n')+1:]
+		switch err := decode(last, &answer); {
+		case err != nil, answer.OK:
+			return err
+		case answer.Code == "" || answer.Code == "erase_unfinished":
+			return errors.New(cmp.Or(answer.Message, "the server stopped before it had finished"))
+		}
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	var answer struct {
-		Kept []struct{ Kind, Name, Reason string }
+	if !answer.OK {
+		return fmt.Errorf("%s (%s)", answer.Message, answer.Code)
 	}
-	err = errors.Join(decode(body, &answer), s.printJSON(body))
+	err = s.printJSON(last)
 	for _, k := range answer.Kept {
 		err = errors.Join(err, fmt.Errorf("%s %s is not erased: %s", k.Kind, k.Name, k.Reason))
 	}
