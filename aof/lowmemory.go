@@ -1,6 +1,10 @@
 package aof
 
-import "time"
+import (
+	"time"
+
+	"ayder/aof/internal/disk"
+)
 
 // With Options.LowMemory, the log holds little more than what has been written to the active segment:
 //
@@ -35,8 +39,11 @@ func (a *allocator) spareImageBytes() int64 {
 // because the indexer may be waiting for their names, or for OnSealed.
 func (a *allocator) keepUp() {
 	l := a.l
-	if !l.o.LowMemory || a.stop == nil || a.nameSegments() != nil { // the next step meets the error again
+	if !l.o.LowMemory || a.stop == nil {
 		return
+	}
+	if err := a.nameSegments(); disk.Failed(err) { // the next step meets any other error again
+		l.fail("name a segment", err)
 	}
 	for l.indexer.finishNext() {
 		l.indexer.kick()

@@ -1,6 +1,7 @@
 package aof_test
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"ayder/aof"
@@ -78,4 +79,38 @@ func TestLowMemoryReaderGivesLargeFrameUp(t *testing.T) {
 		testkit.Must(t, err)
 		return l.Stats().FramesRead.Load() >= 2
 	})
+}
+
+// pausedSpares lets the first spare be made, and makes the others wait.
+type pausedSpares struct {
+	aof.FS
+	made           atomic.Int32
+	paused, resume chan struct{}
+}
+
+func (p *pausedSpares) Open(path string, mode aof.Mode) (aof.File, error) {
+	if mode == aof.CreateBlocks && p.made.Add(1) == 2 {
+		close(p.paused)
+		<-p.resume
+	}
+	return p.FS.Open(path, mode)
+}
+
+// A sync that has failed may succeed the next time, without having stored anything.
+func TestLowMemoryStopsAtFailedSyncOfName(t *testing.T) {
+	disk := aoftest.NewMemFS(1)
+	fs := &pausedSpares{FS: disk, paused: make(chan struct{}), resume: make(chan struct{})}
+	o := aof.Options{Dir: rigDir, FS: fs, FrameBytesMax: rigSegment / 2}
+	lowMemory(&o)
+	l, err := aof.Open(o, nil)
+	testkit.Must(t, err)
+	defer l.Close()
+	thread, b := l.NewThread(aof.ThreadOptions{OpenMax: 1}), record.NewBatch()
+	<-fs.paused
+	b.AppendRecord(one, 0, &record.Record{})
+	testkit.Must(t, thread.Append([]*record.Batch{b}))
+	thread.WaitDurable(b.Index)
+	disk.FailSync(1)
+	close(fs.resume)
+	testkit.Eventually(t, "the log has failed", func() bool { return l.Err() != nil })
 }
