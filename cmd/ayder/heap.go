@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"log/slog"
+	"math"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -39,12 +41,9 @@ type heap struct {
 
 // start sets the collector's limits, and watches the heap for as long as the process lives.
 func (h *heap) start(c *config.Config, logger *slog.Logger) {
-	limit := debug.SetMemoryLimit(-1) // GOMEMLIMIT counts if it is lower
-	if own := c.HeapBytes(); own > 0 {
-		limit = min(limit, own)
-	}
+	limit := cmp.Or(c.HeapBytes(), math.MaxInt64)
 	h.limit, h.spare, h.percent = uint64(limit), uint64(c.Budget().Share(heapSpareBytes)), c.GCPercent
-	debug.SetMemoryLimit(limit)
+	debug.SetMemoryLimit(min(limit, debug.SetMemoryLimit(-1))) // a lower GOMEMLIMIT hurries the collector, nothing else
 	debug.SetGCPercent(h.percent)
 	go h.watch(logger)
 }

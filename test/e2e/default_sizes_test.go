@@ -98,3 +98,12 @@ func TestLargeDataDirectory(t *testing.T) {
 	testkit.Must(t, s.Stop())
 	testkit.Must(t, s.CheckData())
 }
+
+// Go's own variable is a soft limit. The buffers alone may exceed it, since they are sized for the budget.
+func TestGOMEMLIMITRefusesNothing(t *testing.T) {
+	s := proc.Run(t, proc.Options{Env: []string{"GOMEMLIMIT=1MiB"}})
+	c := s.Connect(t)
+	for i := range 20 {
+		c.MustDo(t, "PUT", fmt.Sprint("/kv/ns/", i), "1")
+	}
+}
