@@ -40,19 +40,25 @@ func (c *Call) purge(l *Loop, nowMs uint64) (err error) {
 		})
 	}
 	for bucket := uint32(0); bucket < engine.KVBuckets && err == nil; {
-		from, kv := bucket, l.shard.KV()
+		from := bucket
 		err = c.run(l, func(l *Loop) (cmd command, err error) {
-			names := 0
-			for bucket = from; bucket < engine.KVBuckets && names < forgetTurn && err == nil; bucket++ {
-				if l.broker.owner(engine.KVStream(bucket)) == l && kv.Deleted(bucket) > 0 {
-					names += kv.Deleted(bucket)
-					cmd, err = l.forget(func(b *record.Batch) { kv.Forget(b, bucket) })
-				}
-			}
+			bucket, cmd, err = l.forgetSome(from)
 			return cmd, err
 		})
 	}
 	return err
+}
+
+// forgetSome has some of the loop's buckets forget their deleted keys, and returns the bucket to go on with.
+func (l *Loop) forgetSome(bucket uint32) (next uint32, cmd command, err error) {
+	kv := l.shard.KV()
+	for names := 0; bucket < engine.KVBuckets && names < forgetTurn && err == nil; bucket++ {
+		if l.broker.owner(engine.KVStream(bucket)) == l && kv.Deleted(bucket) > 0 {
+			names += kv.Deleted(bucket)
+			cmd, err = l.forget(func(b *record.Batch) { kv.Forget(b, bucket) })
+		}
+	}
+	return bucket, cmd, err
 }
 
 // expireSome logs the end of some keys or streams that were due at a time, and reports whether there were any.

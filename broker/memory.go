@@ -3,6 +3,7 @@ package broker
 import (
 	"ayder/aof"
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/internal/record"
 )
 
@@ -49,9 +50,21 @@ func (b *Broker) mayAddToRockets() error {
 	return nil
 }
 
-// relieveMemory forgets expired idempotency keys. Otherwise only writes do that, and they may all be refused.
-func (l *Loop) relieveMemory() {
-	if l.broker.MayGrow() != nil {
-		l.shard.ExpireIdempotencyKeys(l.broker.clock.now())
+// relieveMemory frees what otherwise only new writes would push out, since those may all be refused: expired
+// idempotency keys, and the names of deleted keys. It returns false if there are names left.
+func (r *retention) relieveMemory() (done bool) {
+	l := r.loop
+	if l.broker.MayGrow() == nil {
+		return true
 	}
+	l.shard.ExpireIdempotencyKeys(l.broker.clock.now())
+	if !l.mayMaintain() {
+		return true
+	}
+	next, cmd, err := l.forgetSome(r.bucket)
+	if cmd.batch != nil {
+		l.net.WakeAt(l.net.Now()) // the next turn submits it
+	}
+	r.bucket = next % engine.KVBuckets
+	return err != nil || r.bucket == 0
 }

@@ -24,8 +24,9 @@ func (o *Options) retentionEvery() int64 { return cmp.Or(o.RetentionNs, int64(re
 // retention applies the retention policies to a loop's partitions, on the leader. The next leader does the same, so a
 // floor that is lost with its batch is decided again.
 type retention struct {
-	loop  *Loop
-	timer Timer
+	loop   *Loop
+	timer  Timer
+	bucket uint32 // of keys, with which relieveMemory goes on
 }
 
 func (r *retention) start(l *Loop) {
@@ -36,10 +37,10 @@ func (r *retention) start(l *Loop) {
 func (r *retention) retain(now int64) {
 	l := r.loop
 	l.checkMembership() // this is the one timer that every loop always has
-	l.relieveMemory()
+	relieved := r.relieveMemory()
 	l.broker.clock.review()
 	pause := l.broker.options.retentionEvery()
-	if !r.retainSome() {
+	if !r.retainSome() || !relieved {
 		pause = int64(retentionStep)
 	}
 	l.SetTimer(&r.timer, now+pause, r.retain)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/internal/testkit"
 	"ayder/server/servertest"
@@ -55,6 +56,31 @@ func TestFullMemoryRefusesOnlyWhatNeedsMore(t *testing.T) {
 	}
 	s.SetMemoryFull(true)
 	c.MustDo(t, "DELETE", "/broker/topics/new", "")
+}
+
+// A deleted key takes as much memory as a live one, so deleting would not help while its name is kept.
+func TestFullMemoryForgetsDeletedKeys(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	c := s.Connect(t)
+	const namespaces = 10
+	for i := range namespaces {
+		c.MustDo(t, "PUT", fmt.Sprintf("/kv/ns%d/old", i), "1")
+		c.MustDo(t, "DELETE", fmt.Sprintf("/kv/ns%d/old", i), "")
+	}
+	for i := range namespaces {
+		key := 0
+		testkit.Eventually(t, "new keys start above the cas of the forgotten one", func() bool {
+			s.SetMemoryFull(true)
+			time.Sleep(time.Duration(key) * 10 * time.Millisecond)
+			s.SetMemoryFull(false)
+			key++
+			var put struct{ CAS int }
+			r := c.MustDo(t, "PUT", fmt.Sprintf("/kv/ns%d/new%d", i, key), "1")
+			testkit.Must(t, r.JSON(&put))
+			return put.CAS > 2
+		})
+	}
 }
 
 func TestFullMemoryStopsJobsFromPilingUp(t *testing.T) {
