@@ -23,7 +23,7 @@ type board struct {
 }
 
 // to1970 is the error of a clock that was never set.
-func to1970() time.Duration { return time.Unix(60, 0).Sub(time.Now()) }
+func to1970() time.Duration { return time.Until(time.Unix(60, 0)) }
 
 // eachError runs a test for each way in which a clock is wrong.
 func eachError(t *testing.T, test func(b *board, wrong time.Duration)) {
