@@ -47,7 +47,7 @@ func New(o Options) *Broker {
 	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
 	b.lifetime, b.end = context.WithCancel(context.Background())
 	b.LeaderChanged()
-	b.clock.source, b.clock.logger = o.Clock, o.Logger
+	b.clock.source, b.clock.keep, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
 	b.clock.start(o.Engine.Shard(0).TimeMs(), o.ClockNotes, o.Cluster == nil)
 	b.clock.correction = o.ClockCorrection // only now, because the cluster's node starts after the broker
 	b.env = eval.Env{

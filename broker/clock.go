@@ -24,15 +24,17 @@ const (
 // forward it jumps along, and the jump is noted (clock_jumps.go).
 type logClock struct {
 	source     clock.Clock
-	correction func() time.Duration // of this machine's clock, if most nodes show another time; may be nil
+	correction func() time.Duration    // of this machine's clock, if most nodes show another time; may be nil
+	keep       func(*ClockNotes) error // may be nil
 	logger     *slog.Logger
 
 	ahead   atomic.Int64  // of the steady clock, in milliseconds. Only frames raise it, not a follower's wall clock
 	firstMs atomic.Uint64 // from which on this process has seen frames being written; 0: not yet
 	stamped atomic.Uint64 // the last time given to messages
 
-	mu    sync.Mutex                 // held to change notes, which is rare
+	mu    sync.Mutex                 // held to change or save notes, which is rare
 	notes atomic.Pointer[ClockNotes] // replaced, never changed
+	saved *ClockNotes
 }
 
 // start has the log's time go on from that of the last frame. Alone, a node knows its lead from its notes, and so how
@@ -40,12 +42,13 @@ type logClock struct {
 // the others may have gone on.
 func (c *logClock) start(lastMs uint64, notes ClockNotes, alone bool) {
 	wall, steady := c.read()
+	c.saved = &notes
 	c.notes.Store(&notes)
 	if c.ahead.Store(int64(lastMs) - steady); lastMs == 0 {
 		c.ahead.Store(math.MinInt64 / 2) // an empty log has no time to go on from
 	}
 	if alone && wall+notes.LeadMs/2 < lastMs && wall >= clockSetMsMin {
-		c.raise(wall+notes.LeadMs, steady)
+		c.raise(wall+notes.LeadMs, steady, true)
 	}
 }
 
@@ -80,7 +83,7 @@ func (c *logClock) nowAndLead() (nowMs, leadMs uint64) {
 // tick is now for something that is being written.
 func (c *logClock) tick() uint64 {
 	wall, steady := c.read()
-	ms := c.raise(wall, steady)
+	ms := c.raise(wall, steady, true)
 	if c.firstMs.Load() == 0 {
 		c.firstMs.CompareAndSwap(0, ms)
 	}
@@ -96,17 +99,21 @@ func (c *logClock) reached(ms uint64) {
 		return
 	}
 	wall, steady := c.read()
-	if c.raise(ms, steady); c.firstMs.Load() == 0 && max(ms, wall)-min(ms, wall) < jumpMsMin { // it has caught up
+	c.raise(ms, steady, false)
+	if c.firstMs.Load() == 0 && max(ms, wall)-min(ms, wall) < jumpMsMin { // it has caught up
 		c.firstMs.CompareAndSwap(0, ms)
 	}
 }
 
-// raise makes the log's time at least ms, and returns it.
-func (c *logClock) raise(ms uint64, steady int64) uint64 {
+// raise makes the log's time at least ms, and returns it. A jump is noted and saved first, so that nothing is judged
+// without the note, even after a power cut. Only the pauses in another node's frames are too many to wait for the disk.
+func (c *logClock) raise(ms uint64, steady int64, own bool) uint64 {
 	if int64(ms)-steady-c.ahead.Load() >= jumpMsMin {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.noteJump(uint64(max(steady+c.ahead.Load(), 0)), ms) // first, so that nothing is judged without it
+		if lasting := c.noteJump(uint64(max(steady+c.ahead.Load(), 0)), ms); lasting || own {
+			c.save()
+		}
 	}
 	for {
 		if was, ahead := c.ahead.Load(), int64(ms)-steady; was >= ahead || c.ahead.CompareAndSwap(was, ahead) {

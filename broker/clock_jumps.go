@@ -58,11 +58,11 @@ func (c *logClock) written(frameMs, nowMs uint64) uint64 {
 	return c.notes.Load().written(frameMs, nowMs, jumpTrialMs)
 }
 
-// noteJump is called under mu.
-func (c *logClock) noteJump(fromMs, toMs uint64) {
+// noteJump reports that it has noted more than a pause. It is called under mu.
+func (c *logClock) noteJump(fromMs, toMs uint64) (lasting bool) {
 	n, firstMs := *c.notes.Load(), c.firstMs.Load()
 	if toMs < fromMs+jumpMsMin || fromMs == 0 { // another loop was faster, or the log is empty
-		return
+		return false
 	}
 	if firstMs != 0 {
 		c.logger.Warn("the clock was set forward: keys, leases and streams that were to expire meanwhile do so now",
@@ -80,6 +80,14 @@ func (c *logClock) noteJump(fromMs, toMs uint64) {
 	}
 	n.Jumps = append(n.Jumps, ClockJump{FirstMs: firstMs, FromMs: fromMs, ToMs: toMs})
 	c.notes.Store(&n)
+	return !n.Jumps[len(n.Jumps)-1].pause()
+}
+
+// save is called under mu. If it fails, the next call tries again; the log reports a disk that is full or broken.
+func (c *logClock) save() {
+	if n := c.notes.Load(); n != c.saved && c.keep != nil && c.keep(n) == nil {
+		c.saved = n
+	}
 }
 
 // review notes a new lead. A clock that has never been set says nothing about the jumps before.
@@ -104,8 +112,10 @@ func (c *logClock) review() {
 	c.notes.CompareAndSwap(was, &n)
 }
 
-// ClockNotes are for Options.ClockNotes of the next start. It returns the same pointer until they change.
-func (b *Broker) ClockNotes() *ClockNotes {
+// SaveClockNotes calls Options.KeepClockNotes if the notes have changed.
+func (b *Broker) SaveClockNotes() {
 	b.clock.review()
-	return b.clock.notes.Load()
+	b.clock.mu.Lock()
+	defer b.clock.mu.Unlock()
+	b.clock.save()
 }

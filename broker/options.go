@@ -41,7 +41,8 @@ type Options struct {
 	AllKnow func(raftlog.Feature) bool
 	// ClockCorrection is added to the clock. It is called often. May be nil.
 	ClockCorrection func() time.Duration
-	ClockNotes      ClockNotes // of the last run; may be empty
+	ClockNotes      ClockNotes              // of the last run; may be empty
+	KeepClockNotes  func(*ClockNotes) error // makes them durable for the next run; may be nil
 
 	QueryWorkers int    // queries that run at a time; 0: QueryWorkersFor all processors
 	Background   func() // makes the calling thread one that interrupts no other; may be nil

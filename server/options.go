@@ -126,7 +126,7 @@ func (s *Server) brokerOptions() broker.Options {
 		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
-		ClockNotes: loadClockNotes(&s.o),
+		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes,
 	}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket

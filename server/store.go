@@ -22,7 +22,6 @@ import (
 // store is the engine and its log, with the checkpoints that connect them. They are opened together, because the log's
 // tail completes the state that the newest checkpoint holds.
 type store struct {
-	clock       clockNotes
 	o           *Options
 	engine      *engine.Engine
 	log         *aof.Log
@@ -203,8 +202,10 @@ func (st *store) startBackground(b *broker.Broker) {
 	}
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, reclaimLook, r.tick) })
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, scrubLook, (&scrubber{st: st}).tick) })
-	st.clock = clockNotes{o: st.o, current: b.ClockNotes}
-	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, clockLook, st.clock.save) })
+	st.tasks.Go(func() {
+		st.o.Clock.Every(st.lifetime, clockLook, func(time.Time) { b.SaveClockNotes() })
+		b.SaveClockNotes()
+	})
 }
 
 // close makes a last checkpoint and closes the log, after the loops have stopped.
@@ -212,7 +213,6 @@ func (st *store) close() error {
 	st.end()
 	st.log.EndReclaim()
 	st.tasks.Wait()
-	st.clock.save(time.Time{})
 	st.erasures.running.Lock()
 	defer st.erasures.running.Unlock()
 	st.lastCheckpoint()

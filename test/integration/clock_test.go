@@ -235,13 +235,42 @@ func TestMessagesOfAFirstBootIn1970AreKept(t *testing.T) {
 		b.produce("", "on time")
 		b.wantKept("early on time")
 		if mode == "sealed" {
-			b.Pass(time.Minute) // for the notes to be saved
 			b.crash()
 			b.Pass(time.Hour)
 			b.wantKept("early on time")
 		}
 		b.Pass(11 * time.Hour)
 		b.wantKept("")
+	}
+}
+
+// The frame with the new time must not outlast the note of the jump.
+func TestAPowerCutJustAfterAJumpOfTheClock(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		before time.Duration
+		jump   func(*board)
+	}{
+		"from 1970":        {to1970(), func(b *board) { b.setWrong(0) }},
+		"ahead":            {0, func(b *board) { b.setWrong(oneDecade) }},
+		"ahead at a start": {0, func(b *board) { testkit.Must(b.t, b.Stop()); b.setWrong(oneDecade); b.start() }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := &board{single: startSingle(t, servertest.Options{})}
+			b.reboot(0, c.before)
+			b.must("POST", "/broker/topics", `{"name":"t","partitions":1,"ttl_ms":36000000}`)
+			b.produce("", "kept")
+			c.jump(b)
+			b.must("POST", "/broker/topics/other/produce", "x")
+			testkit.Must(t, b.PowerCut())
+			b.setWrong(0)
+			b.start()
+			b.Pass(time.Hour)
+			b.wantKept("kept")
+			b.Pass(11 * time.Hour)
+			b.wantKept("")
+		})
 	}
 }
 
@@ -356,7 +385,8 @@ func TestWindowsAfterTheClockWasWrong(t *testing.T) {
 	})
 }
 
-// All clocks are wrong at once, as with a bad time server, so the others cannot correct the leader's.
+// All clocks are wrong at once, as with a bad time server, so the others cannot correct the leader's. Then all lose
+// power.
 func TestANewLeaderKnowsThatTheClockWasAhead(t *testing.T) {
 	t.Parallel()
 	c := servertest.StartCluster(t, 3, servertest.Options{})
@@ -365,9 +395,14 @@ func TestANewLeaderKnowsThatTheClockWasAhead(t *testing.T) {
 	old := c.Leader()
 	m := c.Machine(old)
 	m.SetClock(m.Now().Add(oneDecade))
-	c.MustAllHold("other", 0, c.ProduceCounted("other", 0, 1, 10))
+	for _, topic := range []string{"first", "other"} { // a message can be read a moment before its jump is noted
+		c.MustAllHold(topic, 0, c.ProduceCounted(topic, 0, 1, 10))
+	}
+	for _, n := range c.Nodes {
+		c.Crash(n)
+	}
 	m.SetClock(m.Now().Add(-oneDecade))
-	c.Crash(old)
+	c.Start(c.Others(old)...)
 	c.Leader(old)
 	for range 2 {
 		c.Pass(time.Hour)
