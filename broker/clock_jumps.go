@@ -71,10 +71,10 @@ func (c *logClock) noteJump(fromMs, toMs uint64) (lasting bool) {
 	n.Jumps = slices.DeleteFunc(slices.Clone(n.Jumps), func(j ClockJump) bool {
 		return j.pause() && fromMs >= j.ToMs+jumpTrialMs
 	})
-	if len(n.Jumps) >= jumpsMax { // one that was undone may protect a whole archive
+	if len(n.Jumps) >= jumpsMax { // one that set the clock or was undone may protect a whole archive
 		i := slices.IndexFunc(n.Jumps, ClockJump.pause)
 		if i < 0 {
-			i = max(slices.IndexFunc(n.Jumps, func(j ClockJump) bool { return j.UndoneMs == 0 }), 0)
+			i = max(slices.IndexFunc(n.Jumps, func(j ClockJump) bool { return j.UndoneMs == 0 && !j.setsClock() }), 0)
 		}
 		n.Jumps = slices.Delete(n.Jumps, i, i+1)
 	}

@@ -64,11 +64,13 @@ func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
 	}
 }
 
-// A board that boots in 1970 every day keeps few notes, and among them the jump that was undone.
+// A board that boots in 1970 every day keeps few notes, and among them its first and the one that was undone.
 func TestNotesOfJumpsStayFew(t *testing.T) {
 	const day, d = 86_400_000, clockSetMsMin / 86_400_000
 	c := logClock{logger: slog.New(slog.DiscardHandler)}
-	c.notes.Store(&ClockNotes{Jumps: []ClockJump{{FromMs: d * day, ToMs: (d + 1) * day, UndoneMs: day}}})
+	c.notes.Store(&ClockNotes{Jumps: []ClockJump{
+		{FirstMs: 1, FromMs: 1000, ToMs: d * day}, {FromMs: d * day, ToMs: (d + 1) * day, UndoneMs: day},
+	}})
 	for i := uint64(d + 3); i < d+400; i++ {
 		c.firstMs.Store(i * day)
 		c.noteJump(i*day+1000, i*day+day/2)
@@ -77,7 +79,8 @@ func TestNotesOfJumpsStayFew(t *testing.T) {
 		t.Errorf("%d jumps are noted", n)
 	}
 	for frameMs, want := range map[uint64]uint64{
-		d * day: (d + 1) * day, (d + 399) * day: (d+399)*day + day/2 - 1000, (d + 400) * day: (d + 400) * day,
+		1000: (d + 1) * day, d * day: (d + 1) * day,
+		(d + 399) * day: (d+399)*day + day/2 - 1000, (d + 400) * day: (d + 400) * day,
 	} {
 		if got := c.written(frameMs, (d+401)*day); got != want {
 			t.Errorf("a frame of %d counts from %d, want %d", frameMs, got, want)
