@@ -332,3 +332,18 @@ func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
 		}
 	})
 }
+
+// A leader that wins a second term has not been given it by the one that died before its first.
+func TestOnlyTheLastLeaderIsSparedTheLead(t *testing.T) {
+	back := []MemberStatus{{Peer: Peer{ID: "n1"}, Connected: true}}
+	b := priorityWatch{before: "n1"}
+	b.updateBackoffs(&Status{Members: back}, nil)
+	b.updateBackoffs(&Status{Members: back}, map[string]bool{"n1": true})
+	if len(b.backoffUntil) > 0 {
+		t.Error("a node that had died is spared")
+	}
+	b.before = "n1"
+	if b.updateBackoffs(&Status{Members: back}, map[string]bool{"n1": true}); len(b.backoffUntil) == 0 {
+		t.Error("a node that gave the lead away is not spared")
+	}
+}

@@ -162,8 +162,7 @@ func (h *handover) attempt(id string) error {
 type priorityWatch struct {
 	id           string
 	since        time.Time
-	before       string               // who led before this node
-	term         uint64               // that before is of
+	before       string               // who led just before this node; empty once that has been considered
 	backoffUntil map[string]time.Time // until when
 }
 
@@ -223,9 +222,9 @@ func (b *priorityWatch) updateBackoffs(s *Status, connected map[string]bool) {
 		if !m.Connected || now.After(b.backoffUntil[m.ID]) {
 			delete(b.backoffUntil, m.ID)
 		}
-		if s.Term != b.term && m.ID == b.before && m.Connected && connected[m.ID] {
+		if m.ID == b.before && m.Connected && connected[m.ID] {
 			b.backOff(m.ID, handBackDelay)
 		}
 	}
-	b.term = s.Term
+	b.before = ""
 }
