@@ -106,7 +106,7 @@ func TestSizingTable(t *testing.T) {
 			z.each(n, "POST", "/broker/groups/g%d/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
 		}},
 		{"Durable stream", 20_000, func(z sized, n int) { z.each(n, "PUT", "/v1/stream/chat/%d", "") }},
-		{"Idle pipeline", 200, func(z sized, n int) {
+		{"Idle pipeline", 900, func(z sized, n int) {
 			z.c.MustDo(t, "POST", "/broker/topics", `{"name":"out","partitions":1}`)
 			z.each(n, "POST", "/broker/pipelines", `{"name":"p%d","into":"out","query":{"source":{"topic":"t"}}}`)
 		}},
