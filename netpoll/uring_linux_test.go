@@ -178,12 +178,12 @@ func limitDescriptors(t *testing.T, n int) {
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &old); err != nil {
 		t.Fatal(err)
 	}
-	highest, err := unix.Dup(0)
-	if err != nil {
-		t.Fatal(err)
+	var low unix.Rlimit
+	for low.Max = old.Max; n > 0; low.Cur++ { // earlier tests may have left numbers in use above the first free one
+		if _, err := unix.FcntlInt(uintptr(low.Cur), unix.F_GETFD, 0); err != nil {
+			n--
+		}
 	}
-	_ = unix.Close(highest)
-	low := unix.Rlimit{Cur: uint64(highest + n), Max: old.Max}
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &low); err != nil {
 		t.Fatal(err)
 	}
