@@ -114,6 +114,8 @@ func TestFetchAtOffsetsOfAcks1(t *testing.T) {
 		addrs = append(addrs, listen(t, &n.Options.Args, "--kafka-listen"))
 	}
 	c.Start(c.Nodes...)
+	// A follower hangs up on a Kafka client whose request it cannot forward.
+	c.MustDo("POST", "/broker/topics", fmt.Sprintf(`{"name":"t","partitions":%d}`, partitions))
 	c.Delay(time.Millisecond) // so that a fetch arrives before the commit
 	var peers []peer
 	for _, addr := range addrs {
@@ -139,7 +141,7 @@ func TestFetchAtOffsetsOfAcks1(t *testing.T) {
 	rounds, all := 0, testkit.BriefOrLong(30, 200)
 	testkit.Eventually(t, "the leader has served all rounds", func() bool {
 		for _, p := range peers {
-			for p.create("t", partitions); rounds < all && round(p); {
+			for rounds < all && round(p) {
 				rounds++
 			}
 		}
