@@ -44,9 +44,10 @@ func TestDeletedStreamsGiveTheirSpaceBack(t *testing.T) {
 	}
 	producer := []string{"Producer-Id: p", "Producer-Epoch: 1", "Producer-Seq: 0"}
 	onStream(t, c, 200, "POST", "fork", "end", producer...)
+	before := occupied(s) // reclaiming may begin at once
 	onStream(t, c, 204, "DELETE", "source", "")
 	onStream(t, c, 204, "DELETE", "large", "")
-	shrinksTo(t, s, occupied(s)-22<<20)
+	shrinksTo(t, s, before-22<<20)
 	testkit.Must(t, s.PowerCut())
 	s.Start()
 	c = s.Connect(t)
