@@ -164,8 +164,6 @@ func (r *reclaimer) activeKeptBytes(live Liveness) int64 {
 	return w.keptBytes()
 }
 
-var errSampled = errors.New("the sample is complete")
-
 // takeSample reads the frames of s up to the index last, which hold that many bytes of sections. If it fails, the
 // sample has no points. The reason is left for a rewrite or the scrubber to find.
 func takeSample(s *segment, walker *format.Walker, last, bytes uint64, pause func() error) sample {
@@ -175,7 +173,7 @@ func takeSample(s *segment, walker *format.Walker, last, bytes uint64, pause fun
 	_, err := s.Scan(walker, func(f *format.Frame) error {
 		_ = format.IndexSections(&f.Frame, x.add) // add refuses none
 		if f.Index >= last {
-			return errSampled
+			return errEnough
 		}
 		if f.Pos-rested < zeroChunkBytes {
 			return nil
@@ -183,7 +181,7 @@ func takeSample(s *segment, walker *format.Walker, last, bytes uint64, pause fun
 		rested = f.Pos
 		return pause()
 	})
-	if !errors.Is(err, errSampled) && x.seen < bytes {
+	if !errors.Is(err, errEnough) && x.seen < bytes {
 		x.points = nil
 	}
 	return sample{of: bytes, points: x.points}
