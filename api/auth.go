@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"ayder/api/wire"
-	"ayder/broker/problem"
 	"ayder/httpparse"
 	"ayder/internal/auth"
 )
@@ -16,31 +15,28 @@ type gate struct {
 	tokens *auth.Tokens // that long polls and streams were last checked against
 }
 
-// authorize checks the request's token or ticket against the route.
-func (g *gate) authorize(x *exchange, r *route) (*auth.Scope, error) {
-	if r.role == 0 && !r.is(anyToken) {
-		return nil, nil
+// authorize checks the request's token or ticket against the route, and sets x.Scope.
+func (g *gate) authorize(x *exchange, r *route) (err error) {
+	if x.Scope = nil; r.role == 0 && !r.is(anyToken) {
+		return nil
 	}
 	if r.is(durableStreams) && g.loop.server.options.OpenStreams && x.req.Authorization == nil {
-		return nil, nil
+		return nil
 	}
-	scope, err := g.authenticate(x)
-	switch {
-	case err != nil:
+	if x.Scope, err = g.authenticate(x); err != nil {
 		e := wire.ErrUnauthorized.With("%v", err)
 		if !fromBrowser(x.req) { // wget and Java send a password only when asked; a browser would open a dialog
 			e.Header += "WWW-Authenticate: Basic realm=\"ayder\"\r\n"
 		}
 		err = e
-	case !scope.Allows(r.role):
-		err = problem.Forbidden.With("the token lacks the %s role", r.role)
-	case r.is(global) && scope.Restricted():
-		err = problem.Forbidden.With("the token is limited to a prefix; this call needs access to all names")
-	default:
-		return scope, nil
+	} else if err = x.CheckRole(r.role); err == nil && r.is(global) {
+		err = x.CheckNoPrefix()
 	}
-	g.loop.counters.AuthFailures.Add(1)
-	return nil, err
+	if err != nil {
+		x.Scope = nil
+		g.loop.counters.AuthFailures.Add(1)
+	}
+	return err
 }
 
 // authenticate remembers its last result per connection: a producer sends the same token with every request.

@@ -55,7 +55,7 @@ func (x *exchange) forkSource(streams *broker.Streams, path []byte) (*engine.Dur
 	if err := x.CheckStream(path); err != nil {
 		return nil, err
 	}
-	if x.Scope != nil && !x.Scope.Allows(auth.Read) {
+	if !x.HasRole(auth.Read) {
 		return nil, problem.Forbidden.With("a fork reads its source, so the token needs the read role")
 	}
 	return streams.Source(path)

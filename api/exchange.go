@@ -234,7 +234,7 @@ func (l *loop) resolve(x *exchange) (err error) {
 		r = x.routeLikeC(r)
 	}
 	x.route, x.meta.route, x.Access = r, uint16(r.id), r.access
-	if x.Scope, err = l.gate.authorize(x, r); err != nil {
+	if err = l.gate.authorize(x, r); err != nil {
 		return err
 	}
 	if r.is(plainLane) {

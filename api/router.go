@@ -9,7 +9,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/httpparse"
-	"ayder/internal/auth"
 )
 
 // pathVarsMax is how many variables a path may have.
@@ -185,8 +184,10 @@ func (x *exchange) putPath(name string, v []byte) error {
 			return problem.BadGroup
 		}
 	case "ns":
-		a.namespace = v
-		return checkNamespace(v, x.Scope)
+		if a.namespace = v; !engine.ValidName(v) {
+			return wire.ErrBadNamespace
+		}
+		return x.CheckName("namespace", v)
 	case "key":
 		if a.kvKey = v; len(v) == 0 || len(v) > engine.KVKeyBytesMax {
 			return wire.ErrBadKey.With("a key must be 1 to %d bytes long", engine.KVKeyBytesMax)
@@ -202,17 +203,6 @@ func (x *exchange) putPath(name string, v []byte) error {
 		if a.partition = uint32(n); !ok {
 			return wire.ErrBadParameter.With("partition %q is not a number", v)
 		}
-	}
-	return nil
-}
-
-// checkNamespace checks that name is a valid key namespace, and that the token may access it.
-func checkNamespace(name []byte, scope *auth.Scope) error {
-	if !engine.ValidName(name) {
-		return wire.ErrBadNamespace
-	}
-	if scope != nil && !scope.AllowsName(name) {
-		return problem.Forbidden.With("the token has no access to namespace %q", name)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
-	"slices"
 
 	"ayder/aof"
 	"ayder/broker/problem"
@@ -41,7 +40,7 @@ func (ms *Members) assignment(group, member []byte) (a Assignment) {
 // checkMember checks that the token may access all of a member's topics. If not, a request on the member's behalf must
 // have no effect, and must not reveal its topics.
 func (r *Request) checkMember(m *engine.Member) error {
-	if m != nil && slices.ContainsFunc(m.Topics, func(topic string) bool { return !r.Reaches(topic) }) {
+	if m != nil && !r.ReachesAll(m.Topics) {
 		return problem.Forbidden.With("the token has no access to some topics of member %q", m.ID)
 	}
 	return nil

@@ -181,7 +181,7 @@ func pipelineError(err error, name string) error {
 
 // checkPipeline tells whether the token reaches all topics of a pipeline.
 func (r *Request) checkPipeline(p *engine.Pipeline) error {
-	if p == nil || r.Scope == nil || !r.Scope.Restricted() {
+	if p == nil || !r.HasPrefix() {
 		return nil
 	}
 	foreign := func(s *query.Source) bool { return !r.Reaches(s.Topic) }

@@ -44,24 +44,6 @@ var ErrNotLeader = raftlog.ErrNotLeader
 // Catalogue is the stream of the commands about topics, members of groups, schemas and pipelines.
 var Catalogue = record.Stream{}
 
-// CheckTopic checks that name is a valid topic name, and that the token may access it.
-func (r *Request) CheckTopic(name []byte) error {
-	switch {
-	case len(name) == 0:
-		return problem.MissingTopic
-	case !engine.ValidName(name):
-		return problem.BadTopic
-	case r.Scope != nil && !r.Scope.AllowsName(name):
-		return problem.Forbidden.With("the token has no access to topic %q", name)
-	}
-	return nil
-}
-
-// Reaches tells whether the token reaches a topic.
-func (r *Request) Reaches(topic string) bool {
-	return r.Scope == nil || r.Scope.AllowsName([]byte(topic))
-}
-
 // onFollower records that this node is not the leader for r.
 func (r *Request) onFollower() error {
 	if r.Access == LeaderOnly || r.Access == Coordinated || r.Consistent {

@@ -29,10 +29,7 @@ func (r *Request) CheckStream(path []byte) error {
 			return problem.BadStream
 		}
 	}
-	if r.Scope != nil && !r.Scope.AllowsName(path) {
-		return problem.Forbidden.With("the token has no access to stream %q", path)
-	}
-	return nil
+	return r.CheckName("stream", path)
 }
 
 // Streams are the operations on durable streams. One loop owns them all; see Loop.Streams.

@@ -182,11 +182,9 @@ type ListedStream struct {
 // ListStreams returns, in order, up to limit streams that the token may access, that start with prefix and that sort
 // after a path. If there may be more, next is the path to continue after.
 func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStream, next string, err error) {
-	if c.Scope != nil {
-		var reaches bool
-		if prefix, reaches = c.Scope.Narrow(prefix); !reaches {
-			return nil, "", nil
-		}
+	prefix, reaches := c.narrow(prefix)
+	if !reaches {
+		return nil, "", nil
 	}
 	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
 		now, seen, last := l.broker.clock.now(), 0, ""

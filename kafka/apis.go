@@ -4,12 +4,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/internal/auth"
 )
 
 // api is a kind of request.
 type api struct {
 	key      kmsg.Key
 	min, max int16
+	role     auth.Role // 0: any token will do
 	access   broker.Access
 	serve    handler // nil: it is served on the loop
 }
@@ -24,34 +26,37 @@ func handle[Q kmsg.Request, A kmsg.Response](f func(*call, Q, A)) handler {
 // apis is every request that is served. The versions end before those that name topics by id, or that belong to
 // transactions and to the newer protocol of groups.
 var apis = []api{
-	{key: kmsg.Produce, min: produceVersionMin, max: 11},
-	{key: kmsg.Fetch, min: 4, max: 12},
-	{kmsg.ListOffsets, 1, 6, broker.Coordinated, handle(listOffsets)},
-	{kmsg.Metadata, 0, 12, broker.LeaderOnly, handle(metadata)},
-	{kmsg.OffsetCommit, 2, 8, broker.Coordinated, handle(offsetCommit)},
-	{kmsg.OffsetFetch, 1, 8, broker.Coordinated, handle(offsetFetch)},
-	{kmsg.FindCoordinator, 0, 4, broker.Anywhere, handle(findCoordinator)},
-	{kmsg.JoinGroup, 0, 9, broker.Coordinated, handle(joinGroup)},
-	{kmsg.Heartbeat, 0, 4, broker.Coordinated, handle(heartbeat)},
-	{kmsg.LeaveGroup, 0, 5, broker.Coordinated, handle(leaveGroup)},
-	{kmsg.SyncGroup, 0, 5, broker.Coordinated, handle(syncGroup)},
-	{kmsg.DescribeGroups, 0, 5, broker.Coordinated, handle(describeGroups)},
-	{kmsg.ListGroups, 0, 5, broker.Coordinated, handle(listGroups)},
+	{key: kmsg.Produce, min: produceVersionMin, max: 11, role: produceRole},
+	{key: kmsg.Fetch, min: 4, max: 12, role: fetchRole},
+	{kmsg.ListOffsets, 1, 6, auth.Read, broker.Coordinated, handle(listOffsets)},
+	{kmsg.Metadata, 0, 12, 0, broker.LeaderOnly, handle(metadata)},
+	{kmsg.OffsetCommit, 2, 8, auth.Read, broker.Coordinated, handle(offsetCommit)},
+	{kmsg.OffsetFetch, 1, 8, auth.Read, broker.Coordinated, handle(offsetFetch)},
+	{kmsg.FindCoordinator, 0, 4, auth.Read, broker.Anywhere, handle(findCoordinator)},
+	{kmsg.JoinGroup, 0, 9, auth.Read, broker.Coordinated, handle(joinGroup)},
+	{kmsg.Heartbeat, 0, 4, auth.Read, broker.Coordinated, handle(heartbeat)},
+	{kmsg.LeaveGroup, 0, 5, auth.Read, broker.Coordinated, handle(leaveGroup)},
+	{kmsg.SyncGroup, 0, 5, auth.Read, broker.Coordinated, handle(syncGroup)},
+	{kmsg.DescribeGroups, 0, 5, auth.Read, broker.Coordinated, handle(describeGroups)},
+	{kmsg.ListGroups, 0, 5, auth.Read, broker.Coordinated, handle(listGroups)},
 	{key: kmsg.SASLHandshake, min: 0, max: 1},
 	{key: kmsg.ApiVersions, min: 0, max: 4},
-	{kmsg.CreateTopics, 0, 7, broker.LeaderOnly, handle(createTopics)},
-	{kmsg.DeleteTopics, 0, 6, broker.LeaderOnly, handle(deleteTopics)},
-	{kmsg.DeleteRecords, 0, 2, broker.LeaderOnly, handle(deleteRecords)},
-	{kmsg.InitProducerID, 0, 4, broker.Anywhere, handle(initProducerID)},
-	{kmsg.OffsetForLeaderEpoch, 0, 4, broker.Coordinated, handle(offsetForLeaderEpoch)},
-	{kmsg.DescribeConfigs, 0, 4, broker.Local, handle(describeConfigs)},
-	{kmsg.AlterConfigs, 0, 2, broker.LeaderOnly, handle(alterConfigs)},
+	{kmsg.CreateTopics, 0, 7, auth.Admin, broker.LeaderOnly, handle(createTopics)},
+	{kmsg.DeleteTopics, 0, 6, auth.Admin, broker.LeaderOnly, handle(deleteTopics)},
+	{kmsg.DeleteRecords, 0, 2, auth.Admin, broker.LeaderOnly, handle(deleteRecords)},
+	{kmsg.InitProducerID, 0, 4, auth.Write, broker.Anywhere, handle(initProducerID)},
+	{kmsg.OffsetForLeaderEpoch, 0, 4, auth.Read, broker.Coordinated, handle(offsetForLeaderEpoch)},
+	{kmsg.DescribeConfigs, 0, 4, 0, broker.Local, handle(describeConfigs)},
+	{kmsg.AlterConfigs, 0, 2, auth.Admin, broker.LeaderOnly, handle(alterConfigs)},
 	{key: kmsg.SASLAuthenticate, min: 0, max: 2},
-	{kmsg.CreatePartitions, 0, 3, broker.LeaderOnly, handle(createPartitions)},
-	{kmsg.DeleteGroups, 0, 2, broker.Coordinated, handle(deleteGroups)},
-	{kmsg.IncrementalAlterConfigs, 0, 1, broker.LeaderOnly, handle(incrementalAlterConfigs)},
-	{kmsg.DescribeCluster, 0, 1, broker.Anywhere, handle(describeCluster)},
+	{kmsg.CreatePartitions, 0, 3, auth.Admin, broker.LeaderOnly, handle(createPartitions)},
+	{kmsg.DeleteGroups, 0, 2, auth.Admin, broker.Coordinated, handle(deleteGroups)},
+	{kmsg.IncrementalAlterConfigs, 0, 1, auth.Admin, broker.LeaderOnly, handle(incrementalAlterConfigs)},
+	{kmsg.DescribeCluster, 0, 1, 0, broker.Anywhere, handle(describeCluster)},
 }
+
+// The roles of the requests that are served on the loop.
+const produceRole, fetchRole = auth.Write, auth.Read
 
 // produceVersionMin is the first version with record batches.
 const produceVersionMin = 3

@@ -14,7 +14,8 @@ import (
 type call struct {
 	*broker.Call
 	server  *Server
-	client  string // the id that the client gives itself
+	role    auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
+	client  string    // the id that the client gives itself
 	host    string
 	secure  bool
 	release func() // gives back the request's share of the budget for uploads
@@ -23,7 +24,7 @@ type call struct {
 // beginCall serves req on a goroutine, and calls release when it is done with it.
 func (c *conn) beginCall(h header, req kmsg.Request, client string, release func()) {
 	l, a := c.loop, findAPI(h)
-	k := &call{server: l.server, client: client, secure: c.net.Secure(), release: release}
+	k := &call{server: l.server, role: a.role, client: client, secure: c.net.Secure(), release: release}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
 	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})
@@ -50,21 +51,22 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, release func
 	}()
 }
 
-func (c *call) allows(role auth.Role) bool { return allows(&c.Request, role) }
+// permitted reports whether the token has the request's role.
+func (c *call) permitted() bool { return c.HasRole(c.role) }
 
-// topic finds a topic that the token may use in a role.
-func (c *call) topic(name string, role auth.Role) (*engine.Topic, error) {
-	if err := checkTopic(&c.Request, name, role); err != nil {
+// topic finds a topic that the token may use in the request's role.
+func (c *call) topic(name string) (*engine.Topic, error) {
+	if err := checkTopic(&c.Request, name, c.role); err != nil {
 		return nil, err
 	}
 	return c.Topic(name)
 }
 
 // partitions returns a function that finds the partitions of a topic, or says why none can be had. failed comes first.
-func (c *call) partitions(name string, role auth.Role, failed error) func(int32) (*engine.Partition, error) {
+func (c *call) partitions(name string, failed error) func(int32) (*engine.Partition, error) {
 	var t *engine.Topic
 	if failed == nil {
-		t, failed = c.topic(name, role)
+		t, failed = c.topic(name)
 	}
 	return func(index int32) (*engine.Partition, error) {
 		if failed != nil {

@@ -167,8 +167,8 @@ func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*eng
 	if t := b.Engine().Topic([]byte(name)); t != nil && c.Reaches(name) { // any node may tell
 		return t, nil
 	}
-	t, err := c.topic(name, 0)
-	if codeOf(err) != unknownTopicOrPartition || !create || !b.Options().AutoCreate || !c.allows(auth.Write) {
+	t, err := c.topic(name)
+	if codeOf(err) != unknownTopicOrPartition || !create || !b.Options().AutoCreate || !c.HasRole(auth.Write) {
 		return t, err
 	}
 	if _, _, err := c.CreateTopic(b.DefaultSpec(name)); err != nil && codeOf(err) != topicAlreadyExists {
@@ -218,7 +218,7 @@ func findCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindC
 		err = errTransactions
 	case req.CoordinatorType != ofGroup:
 		err = refuse(invalidRequest, "Ayder has no coordinators of type %d", req.CoordinatorType)
-	case !c.allows(auth.Read):
+	case !c.permitted():
 		err = errGroupRole
 	case leader == nil:
 		err = refuse(coordinatorNotAvailable, "the cluster currently has no leader with a Kafka address")

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/engine"
-	"ayder/internal/auth"
 )
 
 // The settings of a topic that can be changed.
@@ -125,7 +124,7 @@ func describeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.Descr
 			settings = c.brokerSettings()
 		case asked.ResourceType == kmsg.ConfigResourceTypeTopic:
 			var t *engine.Topic
-			if t, err = c.topic(asked.ResourceName, 0); err == nil {
+			if t, err = c.topic(asked.ResourceName); err == nil {
 				settings = c.topicSettings(t.Policy())
 			}
 		default:
@@ -202,7 +201,7 @@ func (c *call) alter(
 	if kind != kmsg.ConfigResourceTypeTopic {
 		return refuse(invalidRequest, "only the configs of topics can be altered")
 	}
-	_, err := c.topic(name, auth.Admin)
+	_, err := c.topic(name)
 	if err = cmp.Or(err, invalid); err != nil || validateOnly || !u.SetTTL && !u.SetMaxBytes {
 		return err
 	}

@@ -141,7 +141,7 @@ func (c *conn) setIdle() {
 func (c *conn) beginUpload(h header, size int) (used int) {
 	s := c.loop.server
 	u := &upload{size: size, share: share{budget: &s.uploads}, began: c.loop.net.Now()}
-	if c.scope != nil && !c.scope.Allows(auth.Write) {
+	if r := (broker.Request{Scope: c.scope}); !r.HasRole(auth.Write) {
 		u.share.budget = &s.readers
 	}
 	if h.key != kmsg.Produce {

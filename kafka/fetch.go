@@ -10,7 +10,6 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/auth"
 	"ayder/internal/record"
 	"ayder/kafka/recordbatch"
 )
@@ -124,7 +123,7 @@ func (f *fetch) Abandon(*broker.Loop, bool) bool {
 
 func (f *fetch) open(r *read) (err error) {
 	l := f.conn.loop
-	if err := checkTopic(&f.request, r.topic, auth.Read); err != nil {
+	if err := checkTopic(&f.request, r.topic, fetchRole); err != nil {
 		return err
 	}
 	if r.partition == nil {

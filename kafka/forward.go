@@ -111,6 +111,6 @@ func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 	inner, cancel := s.loops[0].broker.NewCall(broker.Request{Scope: scope, Access: a.access})
 	defer cancel()
 	resp := req.ResponseKind()
-	a.serve(&call{Call: inner, server: s, secure: secure}, req, resp)
+	a.serve(&call{Call: inner, server: s, role: a.role, secure: secure}, req, resp)
 	return resp.AppendTo(binary.BigEndian.AppendUint64(nil, s.broker.Status().CommitIndex)), nil
 }

@@ -10,7 +10,6 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/auth"
 )
 
 // consumerProtocol is the protocol type of groups whose members read topics.
@@ -24,7 +23,7 @@ var (
 // enterGroup tells whether this node coordinates a group, and whether the token may have to do with it.
 func (c *call) enterGroup(name string) error {
 	switch {
-	case !c.allows(auth.Read):
+	case !c.permitted():
 		return errGroupRole
 	case !engine.ValidName(name):
 		return refuse(invalidGroupID, "%s", problem.BadGroup.Message)
@@ -36,11 +35,7 @@ func (c *call) enterGroup(name string) error {
 
 // reachesGroup keeps a token for some topics out of the groups of others, whose assignments it could decide.
 func (c *call) reachesGroup(name string) bool {
-	return c.Scope == nil || !c.Scope.Restricted() || c.reachesAll(c.server.groups.topics(name))
-}
-
-func (c *call) reachesAll(topics []string) bool {
-	return !slices.ContainsFunc(topics, func(topic string) bool { return !c.Reaches(topic) })
+	return !c.HasPrefix() || c.ReachesAll(c.server.groups.topics(name))
 }
 
 // subscribed is the topics of a member that joins. If it does not say, they are a name that no prefix reaches.
@@ -68,7 +63,7 @@ func awaitGroup[Q, A any](c *call, req *Q, answer <-chan A) A {
 
 func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
 	err, topics, protocolType := c.enterGroup(req.Group), subscribed(req), req.ProtocolType
-	if err == nil && !c.reachesAll(topics) {
+	if err == nil && !c.ReachesAll(topics) {
 		err = errGroupReach
 	}
 	got := joined{err: err, member: req.MemberID}
@@ -150,7 +145,7 @@ func listGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRespo
 		return len(filter) == 0 ||
 			slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
 	}
-	if !c.allows(auth.Read) || !passes(req.TypesFilter, kind) || c.Confirm() != nil {
+	if !c.permitted() || !passes(req.TypesFilter, kind) || c.Confirm() != nil {
 		return
 	}
 	names, err := c.groupsWithOffsets()
@@ -179,7 +174,7 @@ func deleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroup
 
 func (c *call) deleteGroup(name string) error {
 	notFound := refuse(groupIDNotFound, "there is no such group")
-	if !c.allows(auth.Admin) || c.Scope != nil && c.Scope.Restricted() {
+	if !c.permitted() || c.HasPrefix() {
 		return refuse(groupAuthorizationFailed, "an admin token without a prefix is required")
 	}
 	switch err := c.Confirm(); {

@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
 )
@@ -113,13 +112,10 @@ func (c *conn) logIn(message []byte) bool {
 	return false
 }
 
-// allows tells whether r has a role.
-func allows(r *broker.Request, role auth.Role) bool { return r.Scope == nil || r.Scope.Allows(role) }
-
 // checkTopic tells whether r may use a topic in a role.
 func checkTopic(r *broker.Request, topic string, role auth.Role) error {
-	if !allows(r, role) {
-		return problem.Forbidden.With("the token lacks the %s role", role)
+	if err := r.CheckRole(role); err != nil {
+		return err
 	}
 	if engine.ValidName(topic) && r.Reaches(topic) {
 		return nil

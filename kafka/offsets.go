@@ -11,7 +11,6 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/auth"
 	"ayder/internal/record"
 )
 
@@ -25,7 +24,7 @@ const (
 func listOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	failed := c.Confirm()
 	for _, t := range req.Topics {
-		topic, find := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, auth.Read, failed)
+		topic, find := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
 		for _, asked := range t.Partitions {
 			r := kmsg.NewListOffsetsResponseTopicPartition()
 			p, err := find(asked.Partition)
@@ -79,7 +78,7 @@ func (c *call) offsetAt(p *engine.Partition, atMs int64) (offset, timeMs int64, 
 func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
 	failed, epoch := c.Confirm(), c.cluster().epoch
 	for _, t := range req.Topics {
-		topic, find := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, auth.Read, failed)
+		topic, find := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
 		for _, asked := range t.Partitions {
 			p, err := find(asked.Partition)
 			r := kmsg.OffsetForLeaderEpochResponseTopicPartition{
@@ -102,7 +101,7 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 	offsets, codes := map[*engine.Partition]uint64{}, map[*int16]*engine.Partition{}
 	for _, t := range req.Topics {
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
-		find := c.partitions(t.Topic, auth.Read, failed)
+		find := c.partitions(t.Topic, failed)
 		for i, asked := range t.Partitions {
 			p, err := find(asked.Partition)
 			results[i].Partition, results[i].ErrorCode = asked.Partition, groupCode(err)

@@ -12,7 +12,6 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/auth"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
 	"ayder/kafka/recordbatch"
@@ -133,7 +132,7 @@ func (p *produce) decode(request []byte, r broker.Request) bool {
 	}
 	for i := range p.req.Topics {
 		t := &p.req.Topics[i]
-		refused := cmp.Or(p.refusal(), checkTopic(&r, t.Topic, auth.Write))
+		refused := cmp.Or(p.refusal(), checkTopic(&r, t.Topic, produceRole))
 		for j := range t.Partitions {
 			w := write{produce: p, request: r, topic: t.Topic, index: t.Partitions[j].Partition, err: refused}
 			if w.err == nil {
@@ -445,7 +444,7 @@ func initProducerID(c *call, req *kmsg.InitProducerIDRequest, resp *kmsg.InitPro
 	switch {
 	case req.TransactionalID != nil:
 		resp.ErrorCode, resp.ProducerEpoch = codeOf(errTransactions), -1
-	case !c.allows(auth.Write):
+	case !c.permitted():
 		resp.ErrorCode, resp.ProducerEpoch = clusterAuthorizationFailed, -1
 	default:
 		resp.ProducerID = int64(c.server.broker.NewProducerID())

@@ -7,7 +7,6 @@ import (
 
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/auth"
 )
 
 // byDefault asks for the server's number of partitions or replicas.
@@ -44,7 +43,7 @@ func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, replicas int) (eng
 	if asked.NumPartitions != byDefault {
 		spec.Partitions = uint32(asked.NumPartitions)
 	}
-	switch err, factor := checkTopic(&c.Request, asked.Topic, auth.Admin), int(asked.ReplicationFactor); {
+	switch err, factor := checkTopic(&c.Request, asked.Topic, c.role), int(asked.ReplicationFactor); {
 	case err != nil:
 		return spec, err
 	case len(asked.ReplicaAssignment) > 0:
@@ -91,9 +90,9 @@ func deleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopic
 		var t *engine.Topic
 		var err error
 		if asked.Topic != nil {
-			t, err = c.topic(*asked.Topic, auth.Admin)
+			t, err = c.topic(*asked.Topic)
 		} else if t, err = c.topicByID(asked.TopicID); err == nil {
-			err = checkTopic(&c.Request, t.Name(), auth.Admin)
+			err = checkTopic(&c.Request, t.Name(), c.role)
 		}
 		if err == nil {
 			r.Topic, r.TopicID, err = new(t.Name()), topicID(t), c.DeleteTopic(t.Name())
@@ -106,7 +105,7 @@ func deleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopic
 func createPartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
 	assigns := func(a kmsg.CreatePartitionsRequestTopicAssignment) bool { return len(a.Replicas) > 0 }
 	for _, asked := range req.Topics {
-		t, err := c.topic(asked.Topic, auth.Admin)
+		t, err := c.topic(asked.Topic)
 		switch {
 		case err != nil:
 		case slices.ContainsFunc(asked.Assignment, assigns):
@@ -127,7 +126,7 @@ func createPartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.Cre
 func deleteRecords(c *call, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse) {
 	failed := c.Confirm()
 	for _, t := range req.Topics {
-		topic, find := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, auth.Admin, failed)
+		topic, find := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
 		for _, asked := range t.Partitions {
 			r := kmsg.DeleteRecordsResponseTopicPartition{Partition: asked.Partition, LowWatermark: none}
 			p, err := find(asked.Partition)

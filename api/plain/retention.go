@@ -95,7 +95,7 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 		return u, problem.BadJSON.With("partition must be an integer from 0 to 2^32-1, or -1 for all")
 	case all && q.Partition != nil:
 		return u, problem.BadJSON.With(`partition requires a single topic, not "*"`)
-	case all && r.Scope.Restricted():
+	case all && r.HasPrefix():
 		return u, problem.Forbidden.With(`the token is limited to a prefix, but "*" affects all topics`)
 	case all:
 		return u, nil

@@ -121,7 +121,7 @@ func appendPartitions(dst []metrics.Partition, t *engine.Topic) []metrics.Partit
 // Timing returns percentiles by route and stage. reset=1 clears them; the histograms of Metrics only grow.
 func Timing(r *Request) (any, error) {
 	reset := r.flag("reset")
-	if reset && !r.Scope.Allows(auth.Admin) {
+	if reset && !r.HasRole(auth.Admin) {
 		return nil, problem.Forbidden.With("reset requires the admin role")
 	}
 	var timings []*timing.Snapshot

@@ -264,3 +264,9 @@ func TestFaultsReadLikeCompilerErrors(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestRights(t *testing.T) {
+	const asks = "package x\n\nvar ok = scope.AllowsName(name)\n"
+	root := load(t, "kafka/a.go", asks, "kafka/a_test.go", asks, "broker/rights.go", asks, "internal/auth/a.go", asks)
+	wantFaults(t, checkRights(root), "kafka/a.go:3: AllowsName is only for broker/rights.go")
+}

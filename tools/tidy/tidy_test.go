@@ -28,6 +28,7 @@ func TestTree(t *testing.T) {
 		{"methods", checkMethods(root)},
 		{"package comments", checkPackageComments(root)},
 		{"exported", checkExported(root)},
+		{"rights", checkRights(root)},
 		{"texts", checkTexts(root)},
 		{"package names", checkPackageNames(root)},
 		{"format", checkFormat(root)},

@@ -1,0 +1,74 @@
+package broker
+
+import (
+	"slices"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/auth"
+)
+
+// Every protocol decides what a token may do through the methods in this file, and tools/tidy lets no other file ask a
+// scope. A request without a scope needs no token, and may do everything.
+//
+// A name is checked before it is looked up, so that a refusal does not tell whether it exists.
+
+// HasRole reports whether the token has every role of a set.
+func (r *Request) HasRole(role auth.Role) bool { return r.Scope == nil || r.Scope.Allows(role) }
+
+// CheckRole refuses a token that lacks a role of the set.
+func (r *Request) CheckRole(role auth.Role) error {
+	if r.HasRole(role) {
+		return nil
+	}
+	return problem.Forbidden.With("the token lacks the %s role", role)
+}
+
+// HasPrefix reports whether the token reaches only the names that begin with a prefix.
+func (r *Request) HasPrefix() bool { return r.Scope != nil && r.Scope.Restricted() }
+
+// CheckNoPrefix refuses a token with a prefix. It guards what affects the whole server.
+func (r *Request) CheckNoPrefix() error {
+	if r.HasPrefix() {
+		return problem.Forbidden.With("the token is limited to a prefix; this call needs access to all names")
+	}
+	return nil
+}
+
+// Reaches reports whether the token reaches a name.
+func (r *Request) Reaches(name string) bool {
+	return r.Scope == nil || r.Scope.AllowsName([]byte(name))
+}
+
+// ReachesAll reports whether the token reaches each of the names.
+func (r *Request) ReachesAll(names []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return !r.Reaches(name) })
+}
+
+// CheckName refuses a name that the token does not reach. kind is what the refusal calls it, such as "topic". The
+// refusal quotes the name, so it must be one that the client has sent.
+func (r *Request) CheckName(kind string, name []byte) error {
+	if r.Scope == nil || r.Scope.AllowsName(name) {
+		return nil
+	}
+	return problem.Forbidden.With("the token has no access to %s %q", kind, name)
+}
+
+// CheckTopic checks that name is a valid topic name, and that the token reaches it.
+func (r *Request) CheckTopic(name []byte) error {
+	switch {
+	case len(name) == 0:
+		return problem.MissingTopic
+	case !engine.ValidName(name):
+		return problem.BadTopic
+	}
+	return r.CheckName("topic", name)
+}
+
+// narrow returns the prefix of the names that begin with prefix and that the token reaches, if there are any.
+func (r *Request) narrow(prefix string) (string, bool) {
+	if r.Scope == nil {
+		return prefix, true
+	}
+	return r.Scope.Narrow(prefix)
+}
