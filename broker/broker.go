@@ -9,6 +9,7 @@ import (
 
 	"ayder/broker/eval"
 	"ayder/engine"
+	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/netpoll"
@@ -21,6 +22,7 @@ type Broker struct {
 	clock   logClock
 	env     eval.Env
 	groups  groupAges
+	room    *budget.Room
 
 	rocketBytesMax int64 // beyond which rocket topics take no messages
 
@@ -46,6 +48,7 @@ func New(o Options) *Broker {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
 	b.lifetime, b.end = context.WithCancel(context.Background())
+	b.room = newRoom(o.Memory)
 	b.LeaderChanged()
 	b.clock.source, b.clock.keep, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
 	b.clock.start(o.Engine.Shard(0).TimeMs(), o.ClockNotes, o.Cluster == nil)

@@ -11,10 +11,9 @@ func (l *Loop) closeIfDone(c *Conn) {
 	}
 }
 
-// checkProgress ends a closing connection whose peer has taken nothing for CloseFlushMs. The socket's own queue counts,
-// because the kernel asks for more only when a third of it is free, and that can be megabytes.
+// checkProgress ends a closing connection whose peer has taken nothing for CloseFlushMs.
 func (l *Loop) checkProgress(c *Conn) {
-	if n := c.Queued() + socketQueued(c.fd); n != c.undelivered {
+	if n := c.Undelivered(); n != c.undelivered {
 		c.undelivered, c.giveUpAt = n, l.now+ms(CloseFlushMs)
 	}
 	if l.now >= c.giveUpAt {

@@ -30,6 +30,8 @@ type Conn struct {
 	outHint   int // bytes of the last send: how large the next buffer should be
 	outMax    int // bytes of output from which on c is full
 
+	afterOut, afterSend []func() // see AfterSent: called when out, or sendBuf, is gone
+
 	holds     int // answers owed to the peer
 	discarded int // bytes thrown away since CloseWhenSent
 
@@ -123,6 +125,35 @@ func (c *Conn) Write(p []byte) {
 
 // Queued is how many bytes of output the kernel has not taken yet.
 func (c *Conn) Queued() int { return len(c.out) + len(c.sendBuf) - c.sentBytes }
+
+// Undelivered is Queued plus what the socket holds, and costs a system call. Only this shows a slow peer's progress,
+// because the kernel asks for more only when a third of the socket's queue is free, and that can be megabytes.
+func (c *Conn) Undelivered() int {
+	if c.fdClosed {
+		return 0
+	}
+	return c.Queued() + socketQueued(c.fd)
+}
+
+// AfterSent calls f once, when the memory of all that is queued now is free: the kernel has taken it, or c has ended.
+// That may be at once. f runs in the middle of the loop's own work, so it must not call methods of any connection.
+func (c *Conn) AfterSent(f func()) {
+	switch {
+	case len(c.out) > 0:
+		c.afterOut = append(c.afterOut, f)
+	case c.sendBuf != nil:
+		c.afterSend = append(c.afterSend, f)
+	default:
+		f()
+	}
+}
+
+func callAll(fs *[]func()) {
+	for _, f := range *fs {
+		f()
+	}
+	*fs = nil
+}
 
 // Full reports that more than OutputMax bytes (or what LimitOutput said) are queued, or were and not half of them are
 // gone. Data is not called while it is true; a handler in the middle of Data should stop using input. Writable is
@@ -273,12 +304,14 @@ func (c *Conn) dropOutput() {
 	if c.out != nil {
 		c.loop.pool.put(c.out)
 		c.out = nil
+		callAll(&c.afterOut)
 	}
 }
 
 // beginSend makes the gathered output the send buffer.
 func (c *Conn) beginSend() {
 	c.sendBuf, c.out = c.out, nil
+	c.afterSend, c.afterOut = c.afterOut, nil
 	c.sentBytes = 0
 	c.outHint = min(len(c.sendBuf), 1<<poolBitsMax)
 }
@@ -294,5 +327,6 @@ func (c *Conn) endSend() {
 	if c.sendBuf != nil {
 		c.loop.pool.put(c.sendBuf)
 		c.sendBuf, c.sentBytes = nil, 0
+		callAll(&c.afterSend)
 	}
 }

@@ -3,7 +3,6 @@ package budget
 import "testing"
 
 func TestShare(t *testing.T) {
-	const mib = 1 << 20
 	for b, want := range map[Budget]int{
 		0: 256, 1 << 40: 256, 3072 * mib: 256, 2048 * mib: 128, 1024 * mib: 64, 921 * mib: 64, 512 * mib: 32,
 		430 * mib: 32, 192 * mib: 16, 128 * mib: 8, 32 * mib: 2, 1: 2,

@@ -42,6 +42,7 @@ var arrows = map[string][]string{
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs",
 		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
+		"internal/budget",
 	},
 	"api/page":   {"broker", "broker/eval", "internal/cloudevent", "internal/jsonscan", "internal/record"},
 	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile"},
@@ -54,6 +55,7 @@ var arrows = map[string][]string{
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {
 		"kafka/...", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
+		"internal/budget",
 	},
 	"kafka/recordbatch": {"internal/record"},
 	// What every face asks for; knows no HTTP.

@@ -1,0 +1,61 @@
+package broker
+
+import (
+	"time"
+
+	"ayder/internal/auth"
+	"ayder/internal/budget"
+	"ayder/netpoll"
+)
+
+const (
+	// roomBytes is the memory for all answers that are being made or sent: an eighth of a small budget. A large machine
+	// has a sixteenth of its memory if that is more.
+	roomBytes = 512 << 20
+
+	// StallMax is the longest that a client which holds room can take nothing while others lack room. Half of it is
+	// always allowed.
+	StallMax = 30 * time.Second
+)
+
+func newRoom(b budget.Budget) *budget.Room { return budget.NewRoom(max(b.Share(roomBytes), int(b/16))) }
+
+// Room is the memory for the answers of all protocols and loops.
+func (b *Broker) Room() *budget.Room { return b.room }
+
+// Claim returns an empty claim on Room for a token. All who have no token count as one.
+func (b *Broker) Claim(token *auth.Scope) *budget.Claim { return b.room.Claim(token) }
+
+// delivery is room that a connection keeps for its output.
+type delivery struct {
+	loop        *Loop
+	conn        *netpoll.Conn
+	timer       Timer
+	undelivered int    // at the last look
+	denied      uint64 // budget.RoomStats.Denied at the last look
+}
+
+// ReleaseWhenSent takes over a claim, and releases it when the kernel has taken all that is queued on c now, or c has
+// ended. Reading slowly costs a client nothing, so one that stalls while others lack room is cut off.
+func (l *Loop) ReleaseWhenSent(c *netpoll.Conn, claim *budget.Claim) {
+	if claim.Bytes() == 0 {
+		claim.Release()
+		return
+	}
+	d := &delivery{loop: l, conn: c, undelivered: -1, denied: l.broker.room.Stats().Denied}
+	l.SetTimer(&d.timer, l.net.Now()+int64(StallMax/2), d.look)
+	c.AfterSent(func() {
+		l.StopTimer(&d.timer)
+		claim.Release()
+	})
+}
+
+func (d *delivery) look(now int64) {
+	room, n := d.loop.broker.room.Stats(), d.conn.Undelivered()
+	if n == d.undelivered && (room.Waiting > 0 || room.Denied != d.denied) {
+		d.conn.Abort()
+		return
+	}
+	d.undelivered, d.denied = n, room.Denied
+	d.loop.SetTimer(&d.timer, now+int64(StallMax/2), d.look)
+}
