@@ -223,7 +223,9 @@ func (f *fetch) collectFrom(
 	next = r.offset
 	_, err = reader.Read(r.partition.Stream(), next, r.stats.Next, block, func(sec record.Section) bool {
 		if sec.Count == 0 { // a gap that a repair has left
-			next = sec.Base
+			if next = sec.Base; next == r.stats.Next { // no record follows that would take the consumer across it
+				w.SkipTo(next)
+			}
 		}
 		if sec.Base > next { // the floor has overtaken this reader
 			return false

@@ -94,7 +94,11 @@ func TestProducersContinueAfterRestoreAndRepair(t *testing.T) {
 	s.Start()
 	p = dial(t, s.kafka)
 	want(t, "records around the gaps", listed(t, p.fetch("t", 0, 0)), "1:word-1 2:null 4:word-4 ")
-	want(t, "records in the last gap", listed(t, p.fetch("t", 0, 5)), "")
+	last := p.fetch("t", 0, 5)
+	want(t, "records in the last gap", listed(t, last), "")
+	var empty kmsg.RecordBatch
+	testkit.Must(t, empty.ReadFrom(last.RecordBatches))
+	want(t, "position behind the last gap", empty.FirstOffset+int64(empty.LastOffsetDelta)+1, last.HighWatermark)
 	p.wantOffset("a retry after the repair", batch(4), 4)
 	p.wantOffset("the next write", batch(6), 6)
 	want(t, "records behind the last gap", listed(t, p.fetch("t", 0, 5)), "6:word-6 ")

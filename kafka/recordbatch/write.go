@@ -51,17 +51,29 @@ func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
 	return true
 }
 
+// SkipTo appends a batch without records, after which a consumer continues at offset. Kafka leaves such batches
+// where it has compacted a log.
+func (w *Writer) SkipTo(offset uint64) {
+	w.Finish()
+	w.start, w.base, w.baseMs, w.maxMs = len(w.Out), offset-1, -1, -1
+	w.Out = append(w.Out, make([]byte, headerBytes)...)
+	w.seal()
+}
+
 // Finish completes the open batch, if there is one.
 func (w *Writer) Finish() {
-	if w.count == 0 {
-		return
+	if w.count > 0 {
+		w.seal()
 	}
+}
+
+func (w *Writer) seal() {
 	be, b := binary.BigEndian, w.Out[w.start:]
 	be.PutUint64(b, w.base)
 	be.PutUint32(b[lengthAt:], uint32(len(b)-lengthEnd))
 	be.PutUint32(b[12:], math.MaxUint32)
 	b[magicAt] = magic
-	be.PutUint32(b[23:], uint32(w.count-1))
+	be.PutUint32(b[23:], uint32(max(w.count-1, 0)))
 	be.PutUint64(b[27:], uint64(w.baseMs))
 	be.PutUint64(b[35:], uint64(w.maxMs))
 	for i := 43; i < 57; i++ { // producer, epoch and sequence are -1
