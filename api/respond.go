@@ -81,6 +81,9 @@ func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 func (w *responder) finishError(c *conn, m *meta, err error) {
 	l := w.loop
 	e := wire.From(err)
+	if turnsAway(err, e) {
+		l.warn(c, m, e)
+	}
 	if m.flags&likeC != 0 {
 		e = errorLikeC(e, m)
 	}

@@ -8,6 +8,7 @@ import (
 	"ayder/broker"
 	"ayder/httpparse"
 	"ayder/internal/auth"
+	"ayder/internal/warn"
 	"ayder/netpoll"
 )
 
@@ -39,6 +40,7 @@ type Server struct {
 	cors    corsLines
 	uploads uploads
 
+	refusals  warn.Refusals
 	heldBytes atomic.Int64 // of all loops' held requests
 	stopping  atomic.Bool  // see BeginStop
 }

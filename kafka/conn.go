@@ -71,7 +71,7 @@ func (c *conn) next(buf []byte) (used int) {
 	case !c.checkToken():
 		return c.end("its token was removed")
 	case size > produceBytesMax || !c.authenticated() && size > anonymousBytesMax:
-		return c.end("a request of %d bytes", size)
+		return c.end("a request of %d bytes is too large: is this another protocol, or TLS on a plain port?", size)
 	case c.step == awaitingBareToken:
 		return c.bareToken(buf, size)
 	case size < headerBytesMin:
@@ -121,6 +121,7 @@ func (c *conn) withinLimit(size int) bool {
 	wait := c.scope.Limit().Take(c.loop.net.Now(), size)
 	if wait > 0 {
 		c.loop.broker.Counters().RateLimited.Add(1)
+		c.warn("limit", "it is held back, because its token has exceeded its limit")
 		c.pauseFor(wait)
 	}
 	return wait == 0
@@ -237,17 +238,25 @@ func (c *conn) finish() {
 
 // end closes the connection for what the client did. The protocol has no other answer to a request that cannot be read.
 func (c *conn) end(format string, args ...any) (used int) {
-	c.loop.server.options.Logger.Debug("disconnected a Kafka client",
-		"remote", c.net.RemoteAddr(), "reason", fmt.Sprintf(format, args...))
+	c.warn(format, fmt.Sprintf(format, args...))
 	c.step = rejected
 	c.net.CloseWhenSent()
 	return 0
+}
+
+// warn logs why the client is turned away or held back. Many clients report nothing themselves, and only try again.
+func (c *conn) warn(kind, reason string) {
+	s := c.loop.server
+	s.refusals.Log(s.options.Logger, "Kafka client turned away", c.net.RemoteAddr(), kind, reason)
 }
 
 func (c *conn) timeout() {
 	if c.upload == nil && (c.busy || len(c.pending) > 0) { // a member may wait long for its group
 		c.setIdle()
 		return
+	}
+	if c.arriving || !c.authenticated() {
+		c.warn("slow", "its login or request took too long to arrive")
 	}
 	c.net.Abort()
 }

@@ -69,7 +69,7 @@ func (c *conn) handshake(h header, req *kmsg.SASLHandshakeRequest) {
 		c.step = awaitingToken
 	}
 	if c.answer(h, resp); resp.ErrorCode != 0 {
-		c.end("its SASL handshake was refused")
+		c.end("its SASL handshake for %q was refused: use PLAIN, once, with a token as the password", req.Mechanism)
 	}
 }
 

@@ -393,6 +393,12 @@ func (p *produce) answer() {
 		}
 		return
 	}
+	for i := range writes {
+		switch err := writes[i].err; codeOf(err) {
+		case topicAuthorizationFailed, messageTooLarge, policyViolation:
+			c.warn("produce", "Produce: "+err.Error())
+		}
+	}
 	resp := &c.loop.produced
 	resp.Version, resp.Topics = p.header.version, slices.Grow(resp.Topics[:0], len(p.req.Topics))[:len(p.req.Topics)]
 	for i := range resp.Topics {

@@ -13,6 +13,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/warn"
 	"ayder/netpoll"
 )
 
@@ -46,6 +47,7 @@ type Server struct {
 	checkers chan struct{} // a slot for each goroutine that checks a large Produce
 	forwards chan struct{} // and for each request on its way to the leader
 
+	refusals  warn.Refusals
 	forwarded atomic.Uint64 // the leader's commit index after a forwarded request; 0 once it is applied here
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
@@ -327,7 +328,8 @@ func shortConnection(addr string, way int) error {
 func TestConnsMax(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
-		s := start(t, Options{Backend: backend, ConnsMax: 3}, h)
+		var log testkit.Output
+		s := start(t, Options{Backend: backend, ConnsMax: 3, Logger: slog.New(slog.NewTextHandler(&log, nil))}, h)
 		var open []*client
 		for range 3 {
 			c := dial(t, s)
@@ -340,6 +342,9 @@ func TestConnsMax(t *testing.T) {
 			t.Errorf("a fourth connection got %d bytes", n)
 		}
 		testkit.Eventually(t, "the refusal to be counted", func() bool { return s.Loops()[0].Stats().Refused == 1 })
+		if !strings.Contains(log.String(), "the limit of connections") {
+			t.Errorf("the log has %q", log.String())
+		}
 		_ = open[0].Close()
 		testkit.Eventually(t, "room", func() bool { return s.Conns() == 2 })
 		c := dial(t, s)

@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+
+	"ayder/internal/warn"
 )
 
 const (
@@ -35,7 +37,8 @@ type Server struct {
 	engine  engine
 	fronts  []*tlsFront
 
-	phase         atomic.Int32  // only ever grows; written by Drain and Shutdown, read by the loops
+	phase         atomic.Int32 // only ever grows; written by Drain and Shutdown, read by the loops
+	refusals      warn.Refusals
 	conns         atomic.Int64  // admitted and not released; changed by loops and TLS goroutines
 	refused       atomic.Int64  // TLS connections refused or failed; changed by TLS goroutines
 	openListeners atomic.Int32  // listeners that are open
@@ -149,6 +152,7 @@ func (s *Server) admit() bool {
 	}
 	if s.conns.Add(1) > int64(s.opts.ConnsMax) {
 		s.release()
+		s.refusals.Log(s.log, "connection refused", "", "limit", "the limit of connections is reached")
 		return false
 	}
 	return true

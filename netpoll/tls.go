@@ -98,9 +98,16 @@ func (f *tlsFront) begin(c net.Conn) {
 		defer f.untrack(c)
 		if err := f.run(c); err != nil {
 			f.srv.refused.Add(1)
-			f.srv.log.Debug("TLS connection refused", "remote", c.RemoteAddr().String(), "error", err)
+			f.warn(c, err)
 		}
 	})
+}
+
+// warn logs why a connection did not begin. Health checks hang up without a word, which is no fault.
+func (f *tlsFront) warn(c net.Conn, err error) {
+	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && f.srv.phase.Load() == phaseServing {
+		f.srv.refusals.Log(f.srv.log, "TLS connection refused", c.RemoteAddr().String(), "handshake", err.Error())
+	}
 }
 
 // run is the life of one connection; the error is one of its beginning.

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -220,7 +222,8 @@ func TestTLSConnsMax(t *testing.T) {
 func TestTLSBadHandshake(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
-		s, _ := startTLS(t, Options{Backend: backend}, h)
+		var log testkit.Output
+		s, _ := startTLS(t, Options{Backend: backend, Logger: slog.New(slog.NewTextHandler(&log, nil))}, h)
 		c, err := net.Dial("tcp", s.TLSAddr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -229,8 +232,8 @@ func TestTLSBadHandshake(t *testing.T) {
 		sendText(t, c, "GET / HTTP/1.1\r\n\r\n")
 		_, _ = io.Copy(io.Discard, c)
 		testkit.Eventually(t, "all to be gone", func() bool { return s.Conns() == 0 })
-		if h.opened.Load() != 0 || s.RefusedTLS() != 1 {
-			t.Errorf("%d opened, %d refused", h.opened.Load(), s.RefusedTLS())
+		if h.opened.Load() != 0 || s.RefusedTLS() != 1 || !strings.Contains(log.String(), "like a TLS handshake") {
+			t.Errorf("%d opened, %d refused; the log has %q", h.opened.Load(), s.RefusedTLS(), log.String())
 		}
 	})
 }

@@ -89,3 +89,13 @@ var (
 	BadEpoch        = fromState("bad_epoch", "A producer's new epoch must start at sequence 0")
 	SequenceGap     = fromState("sequence_gap", "Earlier appends of this producer are missing: send them first")
 )
+
+// TurnsAway reports whether a code refuses a client for its rights or for a limit, which the operator should hear of.
+func TurnsAway(code string) bool {
+	switch code {
+	case Forbidden.Code, TooLarge.Code, LimitReached.Code, SchemaLimit.Code, PipelineLimit.Code, Overloaded.Code,
+		MemoryFull.Code:
+		return true
+	}
+	return false
+}

@@ -37,7 +37,7 @@ var arrows = map[string][]string{
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/cloudevent", "internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
-		"internal/budget",
+		"internal/budget", "internal/warn",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs",
@@ -54,6 +54,7 @@ var arrows = map[string][]string{
 	"api/wire":  {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {
+		"internal/warn",
 		"kafka/...", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
 		"internal/budget",
 	},
@@ -73,7 +74,7 @@ var arrows = map[string][]string{
 	"engine":              {"engine/internal/...", "internal/codec", "internal/record"},
 	"engine/internal/...": {},
 	// Sockets in, bytes out; knows no HTTP.
-	"netpoll": {"internal/uring", "internal/mailbox"},
+	"netpoll": {"internal/uring", "internal/mailbox", "internal/warn"},
 	// Knows nobody.
 	"httpparse": {},
 	// The documents that the server shows.
@@ -87,11 +88,12 @@ var arrows = map[string][]string{
 	"raftlog": {
 		"aof", "aof/repair", "raftlog/internal/transport", "internal/record", "internal/budget",
 	},
-	"raftlog/internal/transport": {"internal/codec", "internal/record"},
+	"raftlog/internal/transport": {"internal/codec", "internal/record", "internal/warn"},
 
 	"internal/budget":     {},
 	"internal/clock":      {},
 	"internal/record":     {},
+	"internal/warn":       {},
 	"internal/codec":      {},
 	"internal/uring":      {},
 	"internal/mailbox":    {},

@@ -39,7 +39,7 @@ func (t *Transport) dial(
 	if err != nil {
 		t.dialFailed(id, addr, target)
 		if isRefusal(err) {
-			t.refusals.note(t.o.Logger, target, err)
+			t.noteRefusal(target, err)
 		}
 		return nil, fmt.Errorf("raftlog: dial %s: %w", target, err)
 	}
@@ -50,7 +50,7 @@ func (t *Transport) dial(
 	if err := t.handshake(limited, c, id); err != nil {
 		t.release(conn, false)
 		t.dialFailed(id, addr, target)
-		t.refusals.note(t.o.Logger, target, err)
+		t.noteRefusal(target, err)
 		return nil, fmt.Errorf("raftlog: connect to %s: %w", target, err)
 	}
 	c.record = t.peerTable.connected(c.peer)

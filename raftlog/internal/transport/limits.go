@@ -31,8 +31,6 @@ const (
 	quietProbe         = time.Millisecond              // for the end of an idle connection to be read
 	idlePerPeer        = 3                             // connections to one address kept for the next call
 	pullsMax           = 4                             // bulk pulls served at a time
-	refusalsKept       = 64                            // refusals remembered, so that one is logged once
-	refusalLogEvery    = 10 * time.Second              // the same one again
 	forwardTimeouts    = 2                             // call timeouts that a request waits for raft
 	overtakePause      = 10 * time.Millisecond         // before a heartbeat asks again whether it may overtake
 	announceEvery      = time.Second                   // what a follower knows already is said again after

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -130,49 +128,17 @@ func (t *Transport) Peers() []PeerStatus {
 	return list
 }
 
-// refusalLog logs why connections were refused, rate-limited per reason and host, because a refused node retries many
-// times a second.
-type refusalLog struct {
-	mu   sync.Mutex
-	last map[refusalKey]time.Time
-}
-
-type refusalKey struct{ host, why string }
-
-// note logs err unless it is an ordinary end of a connection, or was logged just now.
-func (l *refusalLog) note(to *slog.Logger, addr string, err error) {
+// noteRefusal logs err, unless it is an ordinary end of a connection.
+func (t *Transport) noteRefusal(addr string, err error) {
 	if isOrdinaryEnd(err) {
 		return
 	}
-	host, _, splitErr := net.SplitHostPort(addr)
-	if splitErr != nil {
-		host = addr
-	}
 	why := refusalText(err)
-	key := refusalKey{host, why}
+	kind := why
 	if errors.Is(err, errMalformed) {
-		key.why = errMalformed.Error() // garbage is never the same twice
+		kind = errMalformed.Error() // garbage is never the same twice
 	}
-	if l.isNew(key, time.Now()) {
-		to.Warn("connection between nodes refused", "peer", addr, "reason", why)
-	}
-}
-
-func (l *refusalLog) isNew(k refusalKey, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if at, ok := l.last[k]; ok && now.Sub(at) < refusalLogEvery {
-		return false
-	}
-	if l.last == nil {
-		l.last = make(map[refusalKey]time.Time)
-	}
-	maps.DeleteFunc(l.last, func(_ refusalKey, at time.Time) bool { return now.Sub(at) >= refusalLogEvery })
-	if len(l.last) >= refusalsKept {
-		return false // the log says enough
-	}
-	l.last[k] = now
-	return true
+	t.refusals.Log(t.o.Logger, "connection between nodes refused", addr, kind, why)
 }
 
 // isOrdinaryEnd reports whether a connection failed as connections do when nodes or networks stop.

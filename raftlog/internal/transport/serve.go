@@ -92,7 +92,7 @@ func (t *Transport) accept() {
 func (t *Transport) startServing(conn net.Conn) {
 	if !t.register(conn, true) {
 		if t.ctx.Err() == nil {
-			t.refusals.note(t.o.Logger, conn.RemoteAddr().String(),
+			t.noteRefusal(conn.RemoteAddr().String(),
 				fmt.Errorf("%w: %d connections are open", ErrRefused, inboundMax))
 		}
 		return
@@ -107,7 +107,7 @@ func (t *Transport) serve(conn net.Conn) {
 	c := newInbound(t, newWire(conn))
 	defer c.deadline.Stop()
 	if err := c.handshake(); err != nil {
-		t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), err)
+		t.noteRefusal(conn.RemoteAddr().String(), err)
 		return
 	}
 	c.record = t.peerTable.connected(c.peer)
@@ -118,7 +118,7 @@ func (t *Transport) serve(conn net.Conn) {
 	err := c.read()
 	c.end()
 	t.release(conn, true)
-	t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), err)
+	t.noteRefusal(conn.RemoteAddr().String(), err)
 	c.onDisconnect(errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF))
 }
 

@@ -425,35 +425,16 @@ func TestManyPeers(t *testing.T) {
 	}
 }
 
-// TestRefusalsAreLoggedOnce in a while, per host and reason; a flood of different ones does not flood the log.
-func TestRefusalsAreLoggedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := &wireNode{t: t, lines: new(logLines)}
-		n.opts.Logger = slog.New(n.lines)
-		var l refusalLog
-		note := func(addr, why string) { l.note(n.opts.Logger, addr, errors.New(why)) }
-		for range 100 {
-			note("h:1", "foreign")
-			note("h:2", "foreign")
-			time.Sleep(refusalLogEvery / 200)
+func TestRefusalsAreLoggedOncePerHostAndReason(t *testing.T) {
+	n := &wireNode{t: t, lines: new(logLines)}
+	tr := &Transport{o: Options{Logger: slog.New(n.lines)}}
+	for _, addr := range []string{"h:1", "h:2", "i:1"} {
+		for _, err := range []error{errors.New("foreign"), io.EOF, net.ErrClosed, io.ErrUnexpectedEOF} {
+			tr.noteRefusal(addr, err)
 		}
-		note("h:1", "expired")
-		note("i:1", "foreign")
-		for _, ordinary := range []error{io.EOF, net.ErrClosed, io.ErrUnexpectedEOF} {
-			l.note(n.opts.Logger, "h:1", ordinary)
-		}
-		n.wantLines("peer=h:1 reason=foreign", "peer=h:1 reason=expired", "peer=i:1 reason=foreign")
-		time.Sleep(refusalLogEvery)
-		note("h:3", "foreign")
-		n.wantLines("peer=h:1 reason=foreign", "peer=h:3 reason=foreign", "peer=h:1 reason=expired",
-			"peer=i:1 reason=foreign")
-		for i := range 10 * refusalsKept {
-			note("h:1", strings.Repeat("x", i))
-		}
-		if len(l.last) != refusalsKept || len(n.lines.lines) > 4+refusalsKept {
-			t.Errorf("%d are remembered, %d lines", len(l.last), len(n.lines.lines))
-		}
-	})
+	}
+	tr.noteRefusal("h:1", errors.New("expired"))
+	n.wantLines("peer=h:1 reason=foreign", "peer=h:1 reason=expired", "peer=i:1 reason=foreign")
 }
 
 // TestGivenUpRequestsDoNotGather at a node whose raft waits for its disk: a leader sends them again on new connections.

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/internal/codec"
+	"ayder/internal/warn"
 )
 
 // ErrStopped means that the transport was closed.
@@ -25,7 +26,7 @@ type Transport struct {
 	match     *Matches
 	promises  promises
 	peerTable peerTable
-	refusals  refusalLog
+	refusals  warn.Refusals
 	consume   chan raft.RPC
 	inside    chan struct{}                  // a token, while raft handles a leader's request (forward.go)
 	beat      atomic.Pointer[func(raft.RPC)] // set by raft when it starts

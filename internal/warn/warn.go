@@ -1,0 +1,58 @@
+// Package warn tells the operator why clients and other nodes are turned away.
+//
+// Whoever is refused tries again, often many times a second, and anybody who reaches a port can be refused. So the log
+// gets few lines, and a flood of one kind does not hide another.
+package warn
+
+import (
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	period         = time.Minute
+	hostsMax       = 8   // that are logged in a period, for each kind
+	kindsMax       = 32  // in a period
+	reasonBytesMax = 300 // a reason may quote what the client has sent
+)
+
+// Refusals remembers what was logged lately. The zero value is ready, and any goroutine may use it.
+type Refusals struct {
+	mu    sync.Mutex
+	began time.Time           // of the period
+	hosts map[string][]string // by kind
+}
+
+// Log logs why the peer at remote was refused, unless its host was logged for that kind of refusal in this period.
+// remote is empty if it is not known.
+func (l *Refusals) Log(to *slog.Logger, message, remote, kind, reason string) {
+	host, _, err := net.SplitHostPort(remote)
+	if err != nil {
+		host = remote
+	}
+	if !l.isNew(host, kind) {
+		return
+	}
+	if reason = reason[:min(len(reason), reasonBytesMax)]; remote == "" {
+		to.Warn(message, "reason", reason)
+	} else {
+		to.Warn(message, "peer", remote, "reason", reason)
+	}
+}
+
+func (l *Refusals) isNew(host, kind string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.hosts == nil || time.Since(l.began) >= period {
+		l.began, l.hosts = time.Now(), map[string][]string{}
+	}
+	hosts := l.hosts[kind]
+	if slices.Contains(hosts, host) || len(hosts) == hostsMax || hosts == nil && len(l.hosts) == kindsMax {
+		return false
+	}
+	l.hosts[kind] = append(hosts, host)
+	return true
+}
