@@ -12,6 +12,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // Headers that a dead letter gets besides its own.
@@ -52,8 +53,9 @@ func headersOf(m *record.Record) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// readLetter reports whether m is a dead letter of the queue group with that id.
-func readLetter(m *record.Record, queue uint64) (l letter, ok bool) {
+// readLetter reports whether m is a dead letter of the queue group with that id. Any producer can write the headers,
+// so the group's state must say whether they count without the record's flag.
+func readLetter(m *record.Record, queue uint64, needsFlag bool) (l letter, ok bool) {
 	for name, value := range headersOf(m) {
 		switch string(name) {
 		case deadID:
@@ -65,7 +67,7 @@ func readLetter(m *record.Record, queue uint64) (l letter, ok bool) {
 			l.offset, _ = strconv.ParseUint(string(value), 10, 64)
 		}
 	}
-	return l, l.id.Queue == queue
+	return l, l.id.Queue == queue && (m.Letter || !needsFlag)
 }
 
 func (q *Queue) moveDeadLetters() {
@@ -106,6 +108,7 @@ type deadLetterWriter struct {
 	topic                   *engine.Topic
 	group, deadTopic        string
 	from                    engine.QueueRef // the open move
+	flagged                 bool            // its letters have record.FlagLetter
 	into                    *engine.Partition
 	term                    uint32 // of into's loop, noted before into is read
 	id                      uint64 // the group's
@@ -122,7 +125,7 @@ func (w *deadLetterWriter) move() error {
 			return err
 		}
 	}
-	return w.whileOpen(len(w.written)+1, func(d *engine.Dispatcher) {
+	return w.whileOpen(len(w.written)+2, func(d *engine.Dispatcher) {
 		d.EndMove(w.written, w.firstOffset, w.nextOffset)
 	})
 }
@@ -142,7 +145,10 @@ func (w *deadLetterWriter) begin() error {
 	if p.Rocket() {
 		return errRocketLetters(w.deadTopic)
 	}
-	err = w.changeQueue(w.queue, 1, func(d *engine.Dispatcher) { w.from, w.id = d.BeginMove(p), d.ID() })
+	err = w.changeQueue(w.queue, 1, func(d *engine.Dispatcher) {
+		w.id = d.ID()
+		w.from, w.flagged = d.BeginMove(p, w.broker.options.allKnow(raftlog.FeatureLetters))
+	})
 	if w.into = w.broker.Engine().Partition(w.from.Stream); err == nil && w.into == nil {
 		return errMoveOvertaken
 	}
@@ -183,7 +189,7 @@ func (w *deadLetterWriter) findWritten() error {
 		next, err := r.Read(w.from.Stream, from, end, true, func(sec record.Section) bool {
 			var m record.Record
 			for it, offset := sec.Records(), sec.Base; it.Read(&m); offset++ {
-				if l, ok := readLetter(&m, w.id); ok && offset >= from {
+				if l, ok := readLetter(&m, w.id, w.flagged); ok && offset >= from {
 					if w.written = append(w.written, l.id); len(w.written) == 1 {
 						w.firstOffset = offset
 					}
@@ -273,7 +279,7 @@ func (w *deadLetterWriter) compose() (letters []record.Record, size int, err err
 func (w *deadLetterWriter) letterOf(m *record.Record, d engine.Exhausted) record.Record {
 	from := letter{partition: d.Stream.Partition, offset: d.Offset}
 	if d.Stream.Topic != w.topic.ID() {
-		from, _ = readLetter(m, w.id)
+		from, _ = readLetter(m, w.id, false) // it was checked when it was taken
 	}
 	var headers []byte
 	for name, value := range headersOf(m) {
@@ -292,5 +298,7 @@ func (w *deadLetterWriter) letterOf(m *record.Record, d engine.Exhausted) record
 	} {
 		headers = record.AppendHeader(headers, []byte(h[0]), []byte(h[1]))
 	}
-	return record.Record{TimeMs: m.TimeMs, HasKey: m.HasKey, Key: m.Key, Headers: headers, Null: m.Null, Value: m.Value}
+	return record.Record{
+		TimeMs: m.TimeMs, HasKey: m.HasKey, Key: m.Key, Headers: headers, Null: m.Null, Value: m.Value, Letter: true,
+	}
 }

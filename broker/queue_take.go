@@ -115,7 +115,7 @@ func (q *Queue) offer(
 	out := &q.messages.delivery
 	*out = Delivery{Partition: ref.Stream.Partition, Offset: ref.Offset, Message: m}
 	if ref.Stream.Topic != q.group.Host().Stream().Topic {
-		letter, ok := readLetter(m, d.ID())
+		letter, ok := readLetter(m, d.ID(), d.NeedsFlag(ref))
 		if !ok {
 			d.Skip(ref)
 			return false

@@ -84,7 +84,7 @@ var (
 func init() {
 	kinds = []*stateKind{
 		&schemaKind, &topicKind, &messageKind, &gapKind, &rocketKind, &retentionKind, &producerKind, &offsetKind,
-		&memberKind, &queueKind, &pipelineKind, &stepKind, &kvKind, &streamKind,
+		&memberKind, &queueKind, &foreignKind, &pipelineKind, &stepKind, &kvKind, &streamKind,
 	}
 	for i := range handlers {
 		handlers[i] = &unknownSection

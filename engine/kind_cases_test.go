@@ -70,6 +70,19 @@ func configureQueue(name string) func(*world) {
 	})
 }
 
+// buryInOut notes a letter at an offset of "out", without writing it.
+func buryInOut(offset uint64) func(*world) {
+	return func(w *world) {
+		q := partitionT(w.e).Queue(groupG)
+		r, _ := w.take(q, "", 0)
+		w.settle(q, r, Verdict{Kind: Reject})
+		w.decide(q, func(d *Dispatcher) {
+			d.BeginMove(w.e.TopicByID(2).Partition(0), true)
+			d.EndMove([]Receipt{r}, offset, offset+1)
+		})
+	}
+}
+
 func onStreams(change func(*Streams, *record.Batch)) func(*world) {
 	return func(w *world) {
 		s, b := w.streamShard()
@@ -181,6 +194,17 @@ var kindCases = map[*stateKind]kindCase{
 		},
 		live: bothMessages,
 		cut:  []string{lostMessages},
+	},
+	&foreignKind: {
+		steps: []func(*world){configureQueue("g"), buryInOut(0), buryInOut(2)},
+		show: func(e *Engine) any {
+			if q := partitionT(e).Queue(groupG); q != nil {
+				return fmt.Sprint(q.state.flagged, q.state.dead)
+			}
+			return nil
+		},
+		live: bothMessages,
+		cut:  []string{"topic out partition 0 offsets 0 to 2", lostMessages},
 	},
 	&pipelineKind: {
 		steps: []func(*world){

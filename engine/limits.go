@@ -85,6 +85,7 @@ const (
 	queueJobsFew      = 1024             // likewise, of all its jobs, while memory is full
 	queueBlockedMax   = 100_000          // likewise, of those that wait for their key
 	queueSalvagedMax  = 4_000_000        // waiting jobs of one group, beyond which a repair makes no more
+	queueForeignMax   = 64               // spans of foreign messages that a group notes in a dead-letter topic: 1.5 KiB
 	queueChangeBytes  = 72               // one change, without a worker's reason
 	queuePageJobs     = 256              // jobs in a page: 8 KiB
 	queueLeadSlackMs  = 100              // by which a job may be late because the clock was set

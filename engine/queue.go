@@ -69,24 +69,35 @@ func (s *QueueSettings) backoff(attempts uint32) uint64 {
 	return s.BackoffMaxMs
 }
 
-func (s *QueueSettings) appendTo(b []byte) []byte {
+// The flags in encoded settings. Versions ignore those that they do not know.
+const (
+	queueOrdered = 1 << iota
+	queueFlagged // QueueState.flagged, only in checkpoints
+)
+
+func (s *QueueSettings) appendTo(b []byte, flagged bool) []byte {
 	for _, n := range [...]uint64{s.LeaseMs, s.BackoffMs, s.BackoffMaxMs} {
 		b = binary.LittleEndian.AppendUint64(b, n)
 	}
 	b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(b, s.MaxAttempts), s.MaxInFlight)
 	flags := byte(0)
 	if s.Ordered {
-		flags = 1
+		flags = queueOrdered
+	}
+	if flagged {
+		flags |= queueFlagged
 	}
 	return appendShortName(append(b, flags), s.DeadTopic)
 }
 
-func readQueueSettings(d *codec.Reader) QueueSettings {
-	return QueueSettings{
+func readQueueSettings(d *codec.Reader) (s QueueSettings, flagged bool) {
+	s = QueueSettings{
 		LeaseMs: d.Uint64(), BackoffMs: d.Uint64(), BackoffMaxMs: d.Uint64(),
-		MaxAttempts: d.Uint32(), MaxInFlight: d.Uint32(), Ordered: d.Uint8()&1 != 0,
-		DeadTopic: string(readShortName(d)),
+		MaxAttempts: d.Uint32(), MaxInFlight: d.Uint32(),
 	}
+	flags := d.Uint8()
+	s.Ordered, s.DeadTopic = flags&queueOrdered != 0, string(readShortName(d))
+	return s, flags&queueFlagged != 0
 }
 
 func appendShortName(b []byte, name string) []byte {
@@ -164,7 +175,7 @@ func (q *Queue) Snapshot() *QueueState { return new(q.state.clone()) }
 func (qs *Queues) Configure(b *record.Batch, t *Topic, name string, settings QueueSettings, latest bool) error {
 	host := t.partitions[0]
 	qs.shard.mustOwnSealed(host)
-	body := settings.appendTo(appendShortName(nil, name))
+	body := settings.appendTo(appendShortName(nil, name), false)
 	q := host.queues[name]
 	if q == nil {
 		if len(host.queues) >= queuesPerTopic || qs.shard.engine.QueueCount() >= queuesMax {
@@ -259,7 +270,8 @@ func (p *Partition) applyQueue(sec section) error {
 	case record.SectionQueueDelete:
 		q.remove()
 	case record.SectionQueueSettings:
-		q.configure(readQueueSettings(&d))
+		settings, _ := readQueueSettings(&d)
+		q.configure(settings)
 		for sec.Base == 0 && d.Len() > 0 && len(q.state.lanes) < TopicPartitionsMax {
 			q.state.lane(record.Stream{Topic: p.stream.Topic, Partition: uint32(len(q.state.lanes))}).next = d.Uvarint()
 		}

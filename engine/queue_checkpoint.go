@@ -23,21 +23,25 @@ func captureQueues(c *Capture) encoder { return c.appendQueues }
 //	lane          topic | partition | next | end | written | letters | jobs | × job
 //	job           offset, less the one's before | state | attempts | at_ms | key | and if exhausted: size, reason
 func (c *Capture) appendQueues(dst []byte) []byte {
-	var all []QueueState
-	for p := range c.eachPartition {
-		all = append(all, p.queues...)
-	}
+	all := c.sortedQueues()
 	if len(all) == 0 {
 		return dst
 	}
-	slices.SortFunc(all, func(a, b QueueState) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Name, b.Name))
-	})
 	dst = appendUvarints(dst, uint64(len(all)))
 	for i := range all {
 		dst = all[i].appendTo(dst)
 	}
 	return dst
+}
+
+func (c *Capture) sortedQueues() (all []QueueState) {
+	for p := range c.eachPartition {
+		all = append(all, p.queues...)
+	}
+	slices.SortFunc(all, func(a, b QueueState) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Name, b.Name))
+	})
+	return all
 }
 
 func appendUvarints(b []byte, numbers ...uint64) []byte {
@@ -50,7 +54,7 @@ func appendUvarints(b []byte, numbers ...uint64) []byte {
 func (s *QueueState) appendTo(b []byte) []byte {
 	b = appendUvarints(appendShortName(appendUvarints(b, uint64(s.Topic)), s.Name), s.ID)
 	t, at := s.Totals, s.move
-	b = appendUvarints(s.Settings.appendTo(b), t.Delivered, t.Retried, t.Acked, t.Dead, t.Expired,
+	b = appendUvarints(s.Settings.appendTo(b, s.flagged), t.Delivered, t.Retried, t.Acked, t.Dead, t.Expired,
 		uint64(at.Stream.Topic), uint64(at.Stream.Partition), at.Offset, uint64(len(s.lanes)), uint64(len(s.dead)))
 	for l := range s.allLanes {
 		jobs := 0
@@ -73,11 +77,10 @@ func (s *QueueState) appendTo(b []byte) []byte {
 
 func restoreQueues(e *Engine, d *codec.Reader) error {
 	for range d.Uvarint() {
-		s := QueueState{
-			Topic: uint32(d.Uvarint()), Name: string(readShortName(d)), ID: d.Uvarint(), Settings: readQueueSettings(d),
-			Totals: QueueTotals{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()},
-			move:   readQueueRef(d),
-		}
+		s := QueueState{Topic: uint32(d.Uvarint()), Name: string(readShortName(d)), ID: d.Uvarint()}
+		s.Settings, s.flagged = readQueueSettings(d)
+		s.Totals = QueueTotals{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()}
+		s.move = readQueueRef(d)
 		lanes, dead := d.Uvarint(), d.Uvarint()
 		for i := uint64(0); i < lanes+dead; i++ {
 			if err := s.restoreLane(d, i >= lanes); err != nil {

@@ -3,7 +3,7 @@ package engine
 // The dead-letter topic may belong to another shard, so no single frame can move a message there. A move takes three:
 //
 //  1. BeginMove notes where that topic ends.
-//  2. The letters are appended to it, each with its receipt.
+//  2. The letters are appended to it, each with its receipt and with record.FlagLetter.
 //  3. EndMove removes their jobs.
 //
 // Whoever finds a move open first reads the topic from the noted offset. If letters of this group are there, step 2
@@ -41,15 +41,21 @@ func (d *Dispatcher) OpenMove() (QueueRef, bool) {
 	return b, b != QueueRef{} && d.engine().Partition(b.Stream) != nil
 }
 
-// BeginMove opens a move in p, unless one is open.
-func (d *Dispatcher) BeginMove(p *Partition) QueueRef {
+// BeginMove opens a move in p, unless one is open. allFlag says that every node sets record.FlagLetter; the group
+// remembers that. flagged tells whether the move's letters can be known by that flag.
+func (d *Dispatcher) BeginMove(p *Partition, allFlag bool) (from QueueRef, flagged bool) {
 	if _, open := d.OpenMove(); !open {
-		d.change(queueChange{kind: changeMove, ref: QueueRef{p.stream, p.Next()}})
+		c := queueChange{kind: changeMove, ref: QueueRef{p.stream, p.Next()}}
+		if allFlag || d.state.flagged {
+			c.n = 1
+		}
+		d.change(c)
 	}
-	return d.state.move
+	return d.state.move, d.state.flagged
 }
 
-// EndMove closes the open move, whose letters lie from offset first to before end.
+// EndMove closes the open move, whose letters lie from offset first to before end. It makes at most two changes more
+// than there are letters.
 func (d *Dispatcher) EndMove(letters []Receipt, first, end uint64) {
 	n := uint64(0)
 	for _, r := range letters {
@@ -58,7 +64,14 @@ func (d *Dispatcher) EndMove(letters []Receipt, first, end uint64) {
 			n++
 		}
 	}
-	d.change(queueChange{kind: changeLetters, ref: QueueRef{d.state.move.Stream, first}, n: n, to: end})
+	behind := QueueRef{d.state.move.Stream, first} // the group's earlier letters
+	if l := d.state.findLane(behind.Stream); l != nil {
+		behind.Offset = l.written
+	}
+	d.change(queueChange{kind: changeLetters, ref: QueueRef{behind.Stream, first}, n: n, to: end})
+	if n > 0 && behind.Offset < first && d.state.flagged {
+		d.change(queueChange{kind: changeForeign, ref: behind, to: first})
+	}
 }
 
 // Redrive gives the group its dead letters back, and returns their number. It makes at most DeadTopics changes.

@@ -270,10 +270,11 @@ func (d *Dispatcher) Due(nowMs uint64, n int) (refs []QueueRef) {
 	return refs
 }
 
-// Drop gives up a message that Next has returned, or an exhausted one, if it is gone from its partition.
+// Drop gives up a message that Next has returned, or an exhausted one, if it is gone from its partition or
+// known to be foreign.
 func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
-	e := d.engine()
-	to := e.SkipGaps(ref.Stream, max(ref.Offset, e.floorOf(ref.Stream)))
+	e, l := d.engine(), d.state.lane(ref.Stream)
+	to := l.skipForeign(e.SkipGaps(ref.Stream, max(ref.Offset, e.floorOf(ref.Stream))))
 	if to == ref.Offset {
 		return false
 	}
@@ -281,10 +282,9 @@ func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 		d.finish(changeExpire, ref, j)
 		return true
 	}
-	l := d.state.lane(ref.Stream)
 	lost := to - l.next
 	if ref.Stream.Topic != d.state.Topic { // a dead letter counts as lost only if it was redriven
-		to, lost = min(to, l.written), min(to, l.end)-l.next
+		to, lost = min(to, l.written), l.own(l.next, min(to, l.end))
 	} else if to == math.MaxUint64 { // the group is about to go with its topic
 		return true
 	}

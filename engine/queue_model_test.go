@@ -238,7 +238,7 @@ func (m *queueModel) move() {
 	p := m.e.Topic([]byte("dead")).Partition(0)
 	var letters []Receipt
 	m.decide(m.queue(), func(d *Dispatcher) {
-		d.BeginMove(p)
+		d.BeginMove(p, false)
 		for _, exhausted := range d.Exhausted(1 + m.random.IntN(4)) {
 			line := m.ahead.find(exhausted.QueueRef)
 			if line.state != refExhausted || line.attempts != exhausted.Attempt || exhausted.Reason == "" {

@@ -47,6 +47,7 @@ type QueueState struct {
 	lanes   []lane                // of the topic, by partition; a partition without a lane is at offset 0
 	dead    []lane                // of the topics that hold its dead letters, oldest first
 	move    QueueRef              // where the letters of the open move may begin; zero if none is open
+	flagged bool                  // the open or last move's letters have record.FlagLetter, on any node
 	reasons map[QueueRef]string   // of the exhausted jobs
 	counts  [jobExhausted + 1]int // of jobs, by state
 }
@@ -63,8 +64,9 @@ type lane struct {
 	next   uint64 // the cursor
 	jobs   jobTable
 
-	end, written uint64 // only of dead letters
-	letters      uint64 // how many of the messages from end to written are this group's
+	end, written uint64        // only of dead letters
+	letters      uint64        // how many of the messages from end to written are this group's
+	foreign      []foreignSpan // in order; clones share it, so it is replaced and never changed
 }
 
 func (s *QueueState) clone() QueueState {
@@ -131,9 +133,10 @@ const (
 	changeMoved   changeKind = 5  // it is in the dead-letter topic
 	changeExpire  changeKind = 6  // it is gone from its partition
 	changeSkip    changeKind = 7  // the cursor moves from ref to offset to, past n messages that are gone
-	changeMove    changeKind = 8  // a move begins: its letters will be written at ref or later
+	changeMove    changeKind = 8  // a move begins: its letters will be written at ref or later, flagged if n is 1
 	changeLetters changeKind = 9  // the move ends: n letters were written, from ref up to offset to
 	changeRedrive changeKind = 10 // the dead letters in ref's stream are given back
+	changeForeign changeKind = 11 // the messages from ref up to offset to are not the group's letters
 )
 
 // queueChange is one step of a queue group. It holds the outcome of a decision, so applying it needs no clock, no
@@ -181,19 +184,20 @@ func (s *QueueState) apply(c *queueChange) error {
 	dead := c.ref.Stream.Topic != s.Topic
 	switch {
 	case c.kind == changeMove && dead:
-		s.move = c.ref
+		s.move, s.flagged = c.ref, c.n == 1
 	case c.kind == changeLetters && dead:
 		return s.addLetters(l, c)
 	case l == nil:
 		return ErrDiverged
+	case c.kind == changeForeign && dead:
+		return l.addForeign(foreignSpan{Range{c.ref.Offset, c.to}, c.to - c.ref.Offset})
 	case c.kind == changeRedrive && dead:
 		l.end, l.letters = l.written, 0
 	case c.kind == changeSkip && c.ref.Offset == l.next && c.to > l.next && (!dead || c.to <= l.written):
 		l.next = c.to
 		s.Totals.Expired += c.n
 		if dead {
-			l.end = max(l.end, l.next)
-			l.letters = min(l.letters, l.written-l.end)
+			l.letters, l.end = l.deadLetters(l.next), max(l.end, l.next)
 		}
 	case c.kind >= changeWait && c.kind <= changeExpire:
 		if err := s.changeJob(l, c); err != nil {
@@ -294,7 +298,7 @@ func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 	c := QueueCounts{InFlight: uint64(s.counts[jobLeased]), DeadPending: uint64(s.counts[jobExhausted])}
 	for l := range s.allLanes {
 		floor := e.floorOf(l.stream)
-		c.Waiting += l.end - min(l.end, max(l.next, floor))
+		c.Waiting += l.own(max(l.next, floor), l.end)
 		c.DeadLetters += l.deadLetters(floor)
 		for j := range l.jobs.all {
 			if j.dated() {
@@ -326,9 +330,12 @@ func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 	return c
 }
 
-// deadLetters is how many the lane could give back. It may be too high if retention has cut into a shared topic.
+// deadLetters is how many the lane could give back, from floor on.
 func (l *lane) deadLetters(floor uint64) uint64 {
-	return min(l.letters, l.written-min(l.written, floor))
+	if floor <= l.end {
+		return min(l.letters, l.written-l.end)
+	}
+	return min(l.letters, l.own(floor, l.written))
 }
 
 // floorOf is the first offset of a stream that is kept; above all offsets if its topic was deleted.

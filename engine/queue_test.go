@@ -56,7 +56,7 @@ func sampleQueues(t testing.TB) *world {
 		receipts = append(receipts, r)
 	}
 	for _, r := range receipts[3:5] {
-		w.decide(q, func(d *Dispatcher) { d.Redrive(); d.BeginMove(dead) })
+		w.decide(q, func(d *Dispatcher) { d.Redrive(); d.BeginMove(dead, false) })
 		w.produce(dead, "v", "")
 		w.commit()
 		w.decide(q, func(d *Dispatcher) { d.EndMove([]Receipt{r}, dead.Next()-1, dead.Next()) })
@@ -68,7 +68,7 @@ func sampleQueues(t testing.TB) *world {
 		for _, ref := range d.Gone(10) {
 			d.Drop(ref)
 		}
-		d.BeginMove(dead)
+		d.BeginMove(dead, false)
 	})
 	w.commit()
 	if want := (QueueTotals{Delivered: 6, Acked: 1, Dead: 2, Expired: 2}); q.state.Totals != want {

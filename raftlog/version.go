@@ -22,6 +22,7 @@ const (
 	FeatureStreams Feature = transport.MinorStreams
 	FeatureKafka   Feature = transport.MinorKafka
 	FeatureQueues  Feature = transport.MinorQueues
+	FeatureLetters Feature = transport.MinorRecovery
 	FeatureErase   Feature = transport.MinorRecovery
 )
 

@@ -9,6 +9,9 @@ const (
 	FlagNull  uint8 = 1 << 2 // its value is null, not just empty
 	FlagDelay uint8 = 1 << 3 // has a time of delivery, in front of the value
 	FlagSpan  uint8 = 1 << 4 // that time was given as a delay from the record's own
+
+	// FlagLetter says that a queue group wrote the record as a dead letter. No producer can set it.
+	FlagLetter uint8 = 1 << 5
 )
 
 // Record is one message. After decoding, its slices alias the frame; for encoding, they may alias anything.
@@ -18,6 +21,7 @@ type Record struct {
 	HasIdem bool
 	Null    bool // there is no value; Value is empty
 	IsDelay bool // DeliverAtMs was given as a delay, which counts from TimeMs
+	Letter  bool // see FlagLetter
 	Key     []byte
 	Idem    []byte
 	Headers []byte // encoded by AppendHeader
@@ -51,6 +55,9 @@ func (r *Record) appendTo(b []byte) []byte {
 	}
 	if r.Null {
 		h[4] |= FlagNull
+	}
+	if r.Letter {
+		h[4] |= FlagLetter
 	}
 	if r.DeliverAtMs != 0 {
 		if h[4] |= FlagDelay; r.IsDelay {
@@ -137,7 +144,7 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 	r.TimeMs = le.Uint64(b[8:])
 	r.HasKey, r.HasIdem, r.Null = b[4]&FlagKey != 0, b[4]&FlagIdem != 0, b[4]&FlagNull != 0
 	delayed := b[4]&FlagDelay != 0
-	r.IsDelay = b[4]&FlagSpan != 0
+	r.IsDelay, r.Letter = b[4]&FlagSpan != 0, b[4]&FlagLetter != 0
 	b = b[RecordHeaderBytes:size]
 	r.Key, b = b[:key:key], b[key:]
 	r.Idem, b = b[:idem:idem], b[idem:]
