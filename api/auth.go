@@ -65,10 +65,18 @@ func fromBrowser(req *httpparse.Request) bool {
 
 // limitRate charges a request to its token's limits, on its first run only.
 func (g *gate) limitRate(x *exchange) error {
-	if x.Scope == nil || x.Scope.Limit() == nil {
+	switch limit := x.Scope.Limit(); {
+	case limit == nil:
 		return nil
+	case x.route.is(upkeep):
+		return g.refuseFor(limit.TakeUpkeep(x.started, len(x.body)))
+	default:
+		return g.refuseFor(limit.Take(x.started, len(x.body)))
 	}
-	wait := x.Scope.Limit().Take(x.started, len(x.body))
+}
+
+// refuseFor returns the refusal of a request that must wait for its token's limit, if it must.
+func (g *gate) refuseFor(wait time.Duration) error {
 	if wait == 0 {
 		return nil
 	}

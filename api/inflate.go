@@ -82,6 +82,7 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 			l.inflater = new(inflater)
 		}
 		if l.inflated, err = l.inflater.inflate(l.inflated[:0], x.body, inlineInflateBytes); err != errInflated {
+			x.Scope.Limit().Charge(x.started, len(l.inflated)-len(x.body))
 			if x.body, x.inflated = l.inflated, true; x.owned {
 				x.body = bytes.Clone(x.body)
 			}
@@ -92,7 +93,9 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 	return l.prepare(x, func(k kept) (err error) {
 		f := inflaters.Get().(*inflater)
 		defer inflaters.Put(f)
-		if k.body, err = f.inflate(nil, k.body, most); err == errInflated {
+		sent := len(k.body)
+		k.body, err = f.inflate(nil, k.body, most)
+		if k.Scope.Limit().Charge(now(), len(k.body)-sent); err == errInflated {
 			return problem.TooLarge.With("the body decompresses to more than %d bytes", most)
 		}
 		k.inflated = true

@@ -47,12 +47,16 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if err := l.broker.Route(&x.Request, broker.Catalogue); err != nil {
 		return reply{}, err
 	}
-	if x.poll == nil {
+	first := x.poll == nil
+	if first {
 		if x.poll = (&memberPoll{known: a.generation}); !a.has(pGeneration) {
 			x.poll.known = l.broker.Members().Told(a.group, a.member)
 		}
 	}
 	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
+	if err == nil && first { // The heartbeat has come in as upkeep, but reading counts against the token's limits.
+		err = l.gate.refuseFor(x.Scope.Limit().Take(x.started, 0))
+	}
 	if err != nil {
 		return reply{}, err
 	}
@@ -67,8 +71,8 @@ func poll(l *loop, x *exchange) (reply, error) {
 	pp := &pollPage{conn: x.conn, meta: x.meta, assignment: mine, limit: a.limit, bytes: a.maxBytes}
 	pp.page.Base64 = a.b64
 	if polls, list := l.broker.Members().Polled(mine, !a.has(pGeneration)), x.poll.positions; len(list) > 0 {
-		first := polls % uint32(len(list)) // another each time, because the first may take more than its share
-		pp.list = slices.Concat(list[first:], list[:first])
+		at := polls % uint32(len(list)) // another each time, because the first may take more than its share
+		pp.list = slices.Concat(list[at:], list[:at])
 	}
 	l.exclude(x.conn)
 	l.at(x.conn.loop, pp.make)

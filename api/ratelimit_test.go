@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/auth"
+	"ayder/internal/testkit"
 )
 
 func TestRateLimits(t *testing.T) {
@@ -90,4 +91,41 @@ func TestARequestCountsOnceAgainstItsLimit(t *testing.T) {
 	if left < 86400-40 {
 		t.Errorf("40 requests used up %d", 86400-left)
 	}
+}
+
+// limited is a server with the token "app", which has limits, and the header that sends it.
+func limited(t *testing.T, limits string) (*fixture, []string) {
+	tokens, err := auth.Parse("dev:app@read+write;" + limits)
+	testkit.Must(t, err)
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
+	f.create(1)
+	return f, []string{"Authorization", "Bearer app"}
+}
+
+func TestBytesAreChargedOnceDecompressed(t *testing.T) {
+	for _, size := range []int{inlineInflateBytes, 4 * inlineInflateBytes} {
+		f, app := limited(t, "bytes=10/s")
+		f.expect(200, "POST", "/broker/topics/t/produce", compress(t, strings.Repeat("a", size)),
+			append(app, "Content-Encoding", "gzip")...)
+		status, _, header := f.raw("POST", "/broker/topics/t/produce", "x", app...)
+		if after, _ := strconv.Atoi(header.Get("Retry-After")); status != 429 || after < size/20 || after > size/9 {
+			t.Errorf("after %d bytes: %d, and a wait of %d s", size, status, after)
+		}
+		f.expect(200, "GET", "/broker/consume/t/g/0", "", app...)
+	}
+}
+
+func TestLimitsLeaveMembersAndLeasesAlive(t *testing.T) {
+	f, app := limited(t, "daily=1;bytes=1/s")
+	f.expect(200, "POST", "/broker/topics/t/produce", strings.Repeat("a", 10_000), app...)
+	f.expect(429, "GET", "/broker/consume/t/g/0", "", app...)
+
+	f.expect(200, "POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`, app...)
+	f.expect(200, "POST", "/broker/groups/g/heartbeat", `{"member":"m"}`, app...)
+	f.expect(429, "GET", "/broker/groups/g/poll?member=m", "", app...)
+	f.expect(409, "GET", "/broker/groups/g/poll?member=nobody", "", app...) // so a poll's heartbeat comes first
+	f.expect(200, "POST", "/broker/groups/g/leave", `{"member":"m"}`, app...)
+
+	job := f.expect(200, "POST", "/broker/queues/t/q/take?lease_ms=600000", "")["messages"].([]any)[0].(map[string]any)
+	f.expect(200, "POST", fmt.Sprint("/broker/queues/t/q/extend?receipt=", job["receipt"]), "", app...)
 }

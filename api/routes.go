@@ -29,8 +29,8 @@ func dataRoutes() []route {
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams|pCursor),
 		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined),
-		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, 0),
-		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams),
+		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, 0, upkeep),
+		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, upkeep),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined),
 		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, linearizable, cloudReading),
 		hot("GET /feed/{topic}", feedAPI, read, linearizable, feedParams),
@@ -55,8 +55,8 @@ func dataRoutes() []route {
 		offLoop("GET /broker/groups/{group}", plain.DescribeGroup, read, local, pWholeTopics|pConsistency),
 		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, 0, global),
 		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, 0),
-		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, 0),
-		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, 0),
+		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, 0, upkeep),
+		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, 0, upkeep),
 		offLoop("POST /broker/query", plain.Query, read, linearizable, pTimeout|pConsistency, safe),
 		offLoop("POST /broker/join", plain.Join, read, linearizable, pTimeout|pConsistency, safe),
 		offLoop("POST /broker/search", plain.Search, read, linearizable, pTimeout|pConsistency, safe),
@@ -93,7 +93,7 @@ func queueRoutes() []route {
 		hot("POST "+queue+"/take", take, read, leader, takeParams),
 		hot("POST "+queue+"/ack", settle(engine.Ack), read, leader, pReceipt, pipelined),
 		hot("POST "+queue+"/nack", settle(engine.Nack), read, leader, pReceipt|pDelay|pReason, pipelined),
-		hot("POST "+queue+"/extend", settle(engine.Extend), read, leader, pReceipt|pLease, pipelined),
+		hot("POST "+queue+"/extend", settle(engine.Extend), read, leader, pReceipt|pLease, pipelined, upkeep),
 		hot("POST "+queue+"/reject", settle(engine.Reject), read, leader, pReceipt|pReason, pipelined),
 
 		offLoop("GET /broker/queues", plain.ListQueues, read, local, pLimit|pAfter|pConsistency),
@@ -154,7 +154,7 @@ type route struct {
 	vars []string // the names of the path's variables
 }
 
-type trait uint8
+type trait uint16
 
 const (
 	global         trait = 1 << iota // a token that reaches only names with a prefix does not suffice
@@ -163,6 +163,7 @@ const (
 	pipelined                        // it may run while its connection has responses pending; every hot write is
 	anyToken                         // it needs a token, though no role
 	durableStreams                   // of the Durable Streams protocol, which has its own rules for the query
+	upkeep                           // it keeps a membership or a lease alive, whatever else the token has used
 	plainLane
 )
 

@@ -83,6 +83,17 @@ func (a *api) anyNode() bool {
 	return false
 }
 
+// isUpkeep reports whether a member needs a request to stay in its group. Requests are served in order, so that goes for
+// all that clients send on the connection of their heartbeats.
+func isUpkeep(key kmsg.Key) bool {
+	switch key {
+	case kmsg.Heartbeat, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetFetch,
+		kmsg.FindCoordinator, kmsg.Metadata:
+		return true
+	}
+	return isLogin(key)
+}
+
 // apiVersions lists what is served. To a version that is too new it answers in version 0, with the ones to ask in.
 func apiVersions(version int16) kmsg.Response {
 	resp := kmsg.NewPtrApiVersionsResponse()

@@ -95,7 +95,7 @@ func (c *conn) next(buf []byte) (used int) {
 		return c.beginUpload(h, size)
 	case len(buf) < sizeBytes+size:
 		return c.await(sizeBytes + size)
-	case !c.withinLimit(size):
+	case !c.withinLimit(h, size):
 		return 0
 	}
 	c.run(buf[sizeBytes:sizeBytes+size], nil)
@@ -114,11 +114,16 @@ func (c *conn) await(n int) (used int) {
 
 // withinLimit takes a request off its token's limits. If they are used up, it holds the client back as Kafka's quotas
 // do: the protocol has no refusal for it.
-func (c *conn) withinLimit(size int) bool {
-	if c.scope == nil {
-		return true
+func (c *conn) withinLimit(h header, size int) bool {
+	var wait time.Duration
+	switch limit, now := c.scope.Limit(), c.loop.net.Now(); {
+	case isUpkeep(h.key):
+		wait = limit.TakeUpkeep(now, size)
+	case h.key == kmsg.Produce || size > smallRequestBytes:
+		wait = limit.Take(now, size)
+	default: // A Fetch, for one, must not wait for the bytes that producers have used.
+		wait = limit.Take(now, 0)
 	}
-	wait := c.scope.Limit().Take(c.loop.net.Now(), size)
 	if wait > 0 {
 		c.loop.broker.Counters().RateLimited.Add(1)
 		c.warn("limit", "it is held back, because its token has exceeded its limit")
@@ -152,7 +157,7 @@ func (c *conn) beginUpload(h header, size int) (used int) {
 		c.pauseFor(uploadsRetry)
 		return 0
 	}
-	if !c.withinLimit(u.size) {
+	if !c.withinLimit(h, u.size) {
 		u.share.release()
 		return 0
 	}

@@ -132,6 +132,12 @@ func codeOf(err error) int16 {
 	return unknownServerError
 }
 
+// turnsAway reports whether err refuses a client for its rights or for a limit.
+func turnsAway(err error) bool {
+	e, ok := errors.AsType[*problem.Error](err)
+	return ok && problem.TurnsAway(e.Code) || errors.Is(err, recordbatch.ErrTooLarge)
+}
+
 // groupCode is codeOf for an answer of a group's coordinator, from which clients expect other codes.
 func groupCode(err error) int16 {
 	switch code := codeOf(err); code {

@@ -31,6 +31,7 @@ const (
 type produce struct {
 	conn   *conn
 	header header
+	size   int // as it was sent
 	req    kmsg.ProduceRequest
 	writes []write // one for each partition of req, in order
 
@@ -91,6 +92,7 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 		p.small = append(p.small[:0], request...)
 		request = p.small
 	}
+	p.size = len(request)
 	c.begin()
 	c.pending = append(c.pending, p)
 	r := broker.Request{Scope: c.scope, Access: broker.LeaderOnly}
@@ -210,6 +212,9 @@ func (p *produce) place(wellFormed bool) {
 	if !wellFormed {
 		p.conn.end("a malformed Produce")
 		p.req.Acks = acksNone
+	}
+	if p.records != nil {
+		p.conn.scope.Limit().Charge(home.net.Now(), len(p.records.b)-p.size)
 	}
 	p.unplaced.Store(int32(len(p.writes)) + 1)
 	p.unfinished.Store(int32(len(p.writes)) + 1)
@@ -394,8 +399,7 @@ func (p *produce) answer() {
 		return
 	}
 	for i := range writes {
-		switch err := writes[i].err; codeOf(err) {
-		case topicAuthorizationFailed, messageTooLarge, policyViolation:
+		if err := writes[i].err; err != nil && turnsAway(err) {
 			c.warn("produce", "Produce: "+err.Error())
 		}
 	}

@@ -9,7 +9,7 @@
 //	limit            = "rate=" N "/s"                requests per second; N may end in K or M
 //	                 | "burst=" N                    requests at once after a pause; by default one second's worth
 //	                 | "daily=" N                    requests per day; they come back evenly over 24 hours
-//	                 | "bytes=" N "/s"               bytes of request bodies per second, as they are sent;
+//	                 | "bytes=" N "/s"               bytes of request bodies per second, once decompressed;
 //	                                                 N may end in K, M, G, KiB, MiB or GiB
 //	role             = "read" | "write" | "admin"    no role implies another
 //

@@ -32,16 +32,19 @@ type rate struct {
 // timer, and an unused bucket costs nothing. A body is admitted as long as its bucket is not empty, and may leave it in
 // debt, so that a body larger than a burst can still pass. Rejected: a bucket per loop, because a token's connections
 // are not spread evenly.
-type buckets struct{ requests, bytes, daily atomic.Int64 }
+type buckets struct{ requests, bytes, daily, upkeep atomic.Int64 }
 
 // Take takes one request with a body of size bytes at the moment now, nanoseconds of a monotonic clock that never
-// stands at 0, and returns 0; or it takes nothing and returns how long it will be until a request is let in again. It
-// does not allocate.
+// stands at 0, and returns 0; or it takes nothing and returns how long it will be until a request is let in again. A
+// request without a body does not wait for the bytes that others have used. Take does not allocate.
 func (m *Limit) Take(now int64, size int) (wait time.Duration) {
 	if m == nil {
 		return 0
 	}
-	if wait := max(m.bytes.wait(&m.state.bytes, now), m.daily.wait(&m.state.daily, now)); wait > 0 {
+	if wait = m.daily.wait(&m.state.daily, now); size > 0 {
+		wait = max(wait, m.bytes.wait(&m.state.bytes, now))
+	}
+	if wait > 0 {
 		return wait
 	}
 	if wait := m.requests.takeOne(&m.state.requests, now); wait > 0 {
@@ -49,6 +52,26 @@ func (m *Limit) Take(now int64, size int) (wait time.Duration) {
 	}
 	m.bytes.put(&m.state.bytes, now, uint64(size))
 	m.daily.put(&m.state.daily, now, 1)
+	return 0
+}
+
+// Charge takes the bytes by which a body has grown since Take let it in, because it was decompressed.
+func (m *Limit) Charge(now int64, grown int) {
+	if m != nil && grown > 0 {
+		m.bytes.put(&m.state.bytes, now, uint64(grown))
+	}
+}
+
+// upkeep is what every token may use besides its limits, in requests of up to upkeepUnitBytes.
+var upkeep = rate{perPeriod: upkeepPerSecond, period: time.Second, burstNs: int64(upkeepBurst)}
+
+// TakeUpkeep is Take for a request that keeps a membership or a lease alive. Those have an allowance of their own, or a
+// service that writes too fast would lose its partitions too. Beyond it they count like any other.
+func (m *Limit) TakeUpkeep(now int64, size int) (wait time.Duration) {
+	if m == nil || upkeep.wait(&m.state.upkeep, now) > 0 {
+		return m.Take(now, size)
+	}
+	upkeep.put(&m.state.upkeep, now, uint64(1+size/upkeepUnitBytes))
 	return 0
 }
 

@@ -69,7 +69,10 @@ func TestBytesPerSecond(t *testing.T) {
 	if m.Take(now, 5000) != 0 {
 		t.Fatal("refused after the wait that it told")
 	}
-	if wait := m.Take(now, 0); wait < 4*time.Second || wait > 5*time.Second+time.Microsecond {
+	if m.Take(now, 0) != 0 {
+		t.Fatal("a request without a body waits for bytes")
+	}
+	if wait := m.Take(now, 1); wait < 4*time.Second || wait > 5*time.Second+time.Microsecond {
 		t.Fatalf("after a body of five seconds' worth the wait is %v", wait)
 	}
 	both := limitOf(t, "t@write;rate=5/s;bytes=1M/s")
@@ -183,5 +186,22 @@ func BenchmarkTake(b *testing.B) {
 	for b.Loop() {
 		now += 1000
 		m.Take(now, 100)
+	}
+}
+
+func TestUpkeepIsNoWayRoundTheLimits(t *testing.T) {
+	const allowance = upkeepPerSecond * int(upkeepBurst/time.Second)
+	for size, want := range map[int]int{0: allowance + 5, 99 * upkeepUnitBytes: allowance/100 + 5} {
+		m, err := parseLimit([]byte("rate=5/s"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := 0
+		for got <= 2*want && m.TakeUpkeep(1, size) == 0 {
+			got++
+		}
+		if got != want {
+			t.Errorf("%d requests of %d bytes at once, want %d", got, size, want)
+		}
 	}
 }

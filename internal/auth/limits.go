@@ -1,5 +1,7 @@
 package auth
 
+import "time"
+
 const (
 	// tokenBytesMax is the longest secret, in bytes. A random 256-bit secret in hex has 64.
 	tokenBytesMax = 512
@@ -15,6 +17,11 @@ const (
 
 	// burstSecondsMax is how long a bucket may take to fill, in seconds: a day.
 	burstSecondsMax = 86_400
+
+	// What keeps memberships alive is allowed this often, which suffices for some thousands of members to a token.
+	upkeepPerSecond = 1000
+	upkeepBurst     = 10 * time.Second
+	upkeepUnitBytes = 1 << 10
 
 	// countMax and bytesMax are the highest limits, per second.
 	countMax = 1_000_000_000

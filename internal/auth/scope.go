@@ -51,8 +51,13 @@ type Scope struct {
 	key    ticketKey
 }
 
-// Limit is how much the bearer may do; nil: as much as he likes.
-func (s *Scope) Limit() *Limit { return s.limit }
+// Limit is how much the bearer may do. It is nil if there is no limit, or no scope.
+func (s *Scope) Limit() *Limit {
+	if s == nil {
+		return nil
+	}
+	return s.limit
+}
 
 // Allows reports whether the scope contains every role of the set.
 func (s *Scope) Allows(role Role) bool { return s.roles&role == role }

@@ -1,0 +1,49 @@
+package kafka_test
+
+import (
+	"bytes"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/kafkawire"
+	"ayder/kafka"
+	"ayder/kafka/recordbatch"
+	"ayder/server/servertest"
+)
+
+func TestALimitHoldsBackWritesButNoMember(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Env: []string{"AYDER_BEARER_TOKENS=dev@read+write+admin;bytes=10/s"}})
+	p := dial(t, s.kafka)
+	want(t, "login", p.logIn("dev"), 0)
+	want(t, "creation", p.create("t", 1), 0)
+
+	const size, header = 100_000, 61
+	batch := values(strings.Repeat("a", size))
+	packed := bytes.NewBuffer(bytes.Clone(batch[:header]))
+	z := gzip.NewWriter(packed)
+	_, _ = z.Write(batch[header:])
+	testkit.Must(t, z.Close())
+	packed.Bytes()[22] = byte(recordbatch.Gzip)
+	want(t, "a write on credit", p.produce("t", kafkawire.Seal(packed.Bytes())).ErrorCode, 0)
+
+	r, err := s.Connect(t).Post("/broker/topics/t/produce", []byte("x"))
+	testkit.Must(t, err)
+	if after, _ := strconv.Atoi(r.Header.Get("Retry-After")); after < size/20 || after > size/9 {
+		t.Errorf("the next write: %s, and a wait of %d s", &r, after)
+	}
+
+	join := kafka.Joining("", "t")
+	join.Version, join.RebalanceTimeoutMillis = 3, 1
+	member := ask[*kmsg.JoinGroupResponse](p, join)
+	want(t, "join", member.ErrorCode, 0)
+	want(t, "heartbeat", ask[*kmsg.HeartbeatResponse](p, &kmsg.HeartbeatRequest{
+		Group: join.Group, MemberID: member.MemberID, Generation: member.Generation,
+	}).ErrorCode, 0)
+	want(t, "fetch", p.fetch("t", 0, 0).HighWatermark, 1)
+}
