@@ -8,6 +8,7 @@ import (
 	"ayder/broker"
 	"ayder/httpparse"
 	"ayder/internal/auth"
+	"ayder/internal/budget"
 	"ayder/internal/invariant"
 	"ayder/netpoll"
 )
@@ -37,7 +38,7 @@ type conn struct {
 	continued bool // the interim answer to Expect has been sent for the request coming in
 
 	needed   int                // size of the request coming in, once its head has told it
-	reserved int                // its share of the budget for uploads
+	upload   *budget.Claim      // its room, if it is large
 	firstAt  int64              // when the first byte of the request coming in was read; 0: none yet
 	progress httpparse.Progress // of its head
 	chunked  *chunkedBody
@@ -57,11 +58,10 @@ type conn struct {
 // chunkedBody is a request with a chunked body. It keeps a copy of the head, because the connection's buffer holds only
 // the bytes that are not decoded yet.
 type chunkedBody struct {
-	decoder   httpparse.Chunked
-	isHead    bool // a HEAD with a body: strange, but allowed
-	anonymous bool // it has no valid token
-	head      []byte
-	body      []byte
+	decoder httpparse.Chunked
+	isHead  bool // a HEAD with a body: strange, but allowed
+	head    []byte
+	body    []byte
 }
 
 func (c *conn) gone() bool { return c.net.Closed() }
@@ -171,7 +171,7 @@ func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused boo
 	if req.Method == httpparse.OPTIONS {
 		err = nil
 	}
-	if err == nil && !c.reserve(int(req.ContentLength), x.Scope == nil) {
+	if err == nil && !c.reserve(x, int(req.ContentLength)) {
 		err = errUploads
 	}
 	if err != nil {
@@ -198,8 +198,7 @@ func (c *conn) beginChunked(req *httpparse.Request, head []byte, have int) int {
 	if req.Expect100 && have == len(head) && c.early(req, head, have) {
 		return have // otherwise the chunks are read first: what follows them may be good requests
 	}
-	_, err := c.loop.server.options.Tokens.Load().Check(req.Authorization)
-	c.chunked = &chunkedBody{isHead: req.Method == httpparse.HEAD, anonymous: err != nil, head: bytes.Clone(head)}
+	c.chunked = &chunkedBody{isHead: req.Method == httpparse.HEAD, head: bytes.Clone(head)}
 	return len(head)
 }
 
@@ -208,8 +207,8 @@ func (c *conn) nextChunk(buf []byte) int {
 	l, ch := c.loop, c.chunked
 	out, used, done, err := ch.decoder.Decode(ch.body, buf, l.server.options.HTTP.BodyMax)
 	ch.body = out
-	if err == nil && !c.reserve(len(out), ch.anonymous) {
-		err = errUploads
+	if err == nil && len(out) > smallRequestBytes {
+		err = c.reserveChunks()
 	}
 	if err != nil {
 		c.chunked = nil
@@ -227,6 +226,23 @@ func (c *conn) nextChunk(buf []byte) int {
 	invariant.Spoil(ch.head)
 	invariant.Spoil(ch.body)
 	return used
+}
+
+// reserveChunks gets room for what has come of a large chunked body. The first time, it finds out whose that is, and
+// refuses what the head alone is grounds for.
+func (c *conn) reserveChunks() error {
+	if l := c.loop; c.upload == nil {
+		x := &exchange{conn: c, head: c.chunked.head}
+		l.decode(x)
+		if err := l.resolve(x); err != nil {
+			return err
+		}
+		c.upload = l.claimUpload(x)
+	}
+	if !c.upload.Reserve(len(c.chunked.body), nil) {
+		return errUploads
+	}
+	return nil
 }
 
 // dispatch executes a complete request, which is size of the have bytes received, unless it must wait for earlier

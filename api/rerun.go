@@ -85,12 +85,12 @@ func (x *exchange) Abandon(b *broker.Loop, stalled bool) bool {
 	return (stalled || x.Access != broker.LeaderOnly) && x.conn.loop.broker == b && x.conn.gone()
 }
 
-// prepare does work on a body that would stall the loop, and reruns x afterwards. A body that was inflated needs a
-// larger share of the budget for uploads.
+// prepare does work on a body that would stall the loop, and reruns x afterwards. A body that was inflated or
+// decoded needs more room for uploads.
 func (l *loop) prepare(x *exchange, work func(kept) error) (reply, error) {
 	k := l.keep(x)
 	done := func(err error) {
-		if c := k.conn; err == nil && k.inflated && c.loop == l && !c.gone() && !c.reserve(len(k.body), false) {
+		if c := k.conn; err == nil && c.loop == l && !c.gone() && !c.reserve(k.exchange, k.bodyBytes()) {
 			err = errUploads
 		}
 		l.rerunUnless(k, err)

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"runtime/debug"
 	"sync/atomic"
+	"time"
 
 	"ayder/api/plain"
 	"ayder/api/proxy"
@@ -18,7 +20,6 @@ type Options struct {
 	Proxy        *proxy.Proxy // nil: a follower redirects to the leader
 	Tokens       *auth.Holder
 	HTTP         httpparse.Limits
-	UploadBytes  int64 // what large requests may hold together; 0: no limit
 	HeaderNs     int64 // time for a request's head to arrive
 	IdleNs       int64 // time between requests
 	LastCallNs   int64 // once the server stops, time for one more request on an idle connection
@@ -38,16 +39,18 @@ type Server struct {
 	plain   *plain.Server
 	loops   []*loop
 	cors    corsLines
-	uploads uploads
 
-	refusals  warn.Refusals
-	heldBytes atomic.Int64 // of all loops' held requests
-	stopping  atomic.Bool  // see BeginStop
+	refusals   warn.Refusals
+	afterBurst *time.Timer  // returns the memory of uploads to the system
+	heldBytes  atomic.Int64 // of all loops' held requests
+	stopping   atomic.Bool  // see BeginStop
 }
 
 // NewServer returns a server that is ready to be given to netpoll.Listen.
 func NewServer(b *broker.Broker, o Options) *Server {
-	s := &Server{options: o, broker: b, cors: newCORS(o.CORSOrigin), uploads: uploads{limit: o.UploadBytes}}
+	s := &Server{options: o, broker: b, cors: newCORS(o.CORSOrigin)}
+	s.afterBurst = time.AfterFunc(freeAfterBurst, debug.FreeOSMemory)
+	s.afterBurst.Stop()
 	s.plain = &plain.Server{Options: o.Options, Broker: b, Routes: routeNames}
 	for i := range b.Loops() {
 		l := newLoop(s, i)

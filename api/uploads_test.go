@@ -20,7 +20,7 @@ func (f *fixture) announce(t *testing.T, start string) (net.Conn, *bufio.Reader,
 const produceStart = "POST /broker/topics/t/produce HTTP/1.1\r\nAuthorization: Bearer dev\r\n"
 
 func uploadFixture(t *testing.T, backend string) *fixture {
-	f := newFixture(t, backend, func(s *settings) { s.UploadBytes = 2.2 * uploadBytes })
+	f := newFixture(t, backend, func(s *settings) { s.UploadBytes = 2 * uploadBytes })
 	f.create(1)
 	return f
 }
@@ -75,20 +75,41 @@ func TestUploadsWithoutATokenLeaveRoom(t *testing.T) {
 	}
 }
 
-func TestUploadsCountAsInflated(t *testing.T) {
+func TestUploadsCountAsInflatedAndDecoded(t *testing.T) {
 	f := uploadFixture(t, "auto")
-	f.announce(t, produceStart)
+	others := f.broker.Uploads().Writers.Claim(nil)
 	c, r := f.dial()
-	produce := func(size, want int) {
-		z := compress(t, strings.Repeat("x", size))
-		fmt.Fprintf(c, "%sHost: x\r\nContent-Encoding: gzip\r\nContent-Length: %d\r\n\r\n%s", produceStart, len(z), z)
-		if status, text := answer(t, r, "POST"); status != want {
-			t.Fatal(size, status, text)
+	post := func(target, fields, body string) int {
+		fmt.Fprintf(c, "POST %s HTTP/1.1\r\nAuthorization: Bearer dev\r\nHost: x\r\n%sContent-Length: %d\r\n\r\n%s",
+			target, fields, len(body), body)
+		status, _ := answer(t, r, "POST")
+		return status
+	}
+	z, lines := string(compress(t, strings.Repeat("x", uploadBytes))), strings.Repeat(`{"value":"x"}`+"\n", 3000)
+	for _, want := range []int{503, 200} {
+		if others.Release(); want == 503 {
+			others.Resize(2 * uploadBytes)
+		}
+		if status := post("/broker/topics/t/produce", "Content-Encoding: gzip\r\n", z); status != want {
+			t.Fatal("inflated:", status)
+		}
+		if status := post("/broker/topics/t/produce-ndjson?envelope=1", "", lines); status != want {
+			t.Fatal("decoded:", status)
 		}
 	}
-	produce(2*uploadBytes, 503)
-	produce(uploadBytes, 200)
-	if _, _, head := f.announce(t, produceStart); !strings.Contains(head, " 100 ") {
-		t.Fatal("the share was not given back:", head)
+	waitFor(t, "all room is back", func() bool { return f.broker.Uploads().Writers.Stats().Used == 0 })
+}
+
+func TestChunkedUploadsOfTicketsAreNotAnonymous(t *testing.T) {
+	f := uploadFixture(t, "auto")
+	f.announce(t, "GET /health HTTP/1.1\r\n")
+	_, ticket := f.call("POST", "/broker/tickets", `{"method":"POST","url":"/broker/topics/t/produce"}`)
+	for target, want := range map[any]int{ticket["url"]: 200, "/broker/topics/t/produce": 401} {
+		c, r := f.dial()
+		fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n",
+			target, uploadBytes, strings.Repeat("x", uploadBytes))
+		if status, text := answer(t, r, "POST"); status != want {
+			t.Fatal(status, text)
+		}
 	}
 }

@@ -23,6 +23,7 @@ type Broker struct {
 	env     eval.Env
 	groups  groupAges
 	room    *budget.Room
+	uploads Uploads
 
 	rocketBytesMax int64 // beyond which rocket topics take no messages
 
@@ -48,7 +49,7 @@ func New(o Options) *Broker {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
 	b.lifetime, b.end = context.WithCancel(context.Background())
-	b.room = newRoom(o.Memory)
+	b.room, b.uploads = newRoom(o.Memory), newUploads(o.UploadBytes)
 	b.LeaderChanged()
 	b.clock.source, b.clock.keep, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
 	b.clock.start(o.Engine.Shard(0).TimeMs(), o.ClockNotes, o.Cluster == nil)

@@ -32,8 +32,9 @@ type Options struct {
 	ShortBatchBytes int // the size of batches during a shortage
 	FrameBytesMax   int // the largest frame that the log takes
 
-	Memory     budget.Budget
-	MemoryFull func() bool // see MayGrow; may be nil
+	Memory      budget.Budget
+	MemoryFull  func() bool // see MayGrow; may be nil
+	UploadBytes int64       // what the large requests of writers may hold together; 0: no limit
 
 	Cluster    Cluster // nil: a single node
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters

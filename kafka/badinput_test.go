@@ -138,3 +138,24 @@ func TestFetchReadsARepeatedPartitionOnce(t *testing.T) {
 	req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, 30_000)
 	want(t, "partitions in the answer", len(ask[*kmsg.FetchResponse](p, req).Topics[0].Partitions), 1)
 }
+
+func TestBothProtocolsShareTheRoomForUploads(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{"--upload-bytes", "1MiB"}})
+	p, gone, large := dial(t, s.kafka), dial(t, s.kafka), strings.Repeat("v", 1<<17)
+	want(t, "creation", p.create("t", 1), 0)
+	slow, room := s.Connect(t), s.Broker().Uploads().Writers
+	testkit.Must(t, slow.Send(slow.AppendRequest(nil, "POST", "/broker/topics/t/produce", make([]byte, 1<<20))[:1000]))
+	testkit.Eventually(t, "HTTP has all of the room", func() bool { return room.Stats().Used == 1<<20 })
+
+	req := producing("t", values(large))
+	_, err := gone.Write(encode(req)[:1000])
+	testkit.Must(t, err)
+	go func() { _, _ = p.Write(encode(req)) }()
+	testkit.Eventually(t, "Kafka's requests wait", func() bool { return room.Stats().Waiting == 2 })
+	testkit.Must(t, gone.Close())
+	slow.Close()
+	want(t, "error", receive[*kmsg.ProduceResponse](p, req).Topics[0].Partitions[0].ErrorCode, 0)
+	testkit.Eventually(t, "all room is back", func() bool { return room.Stats().Used == 0 })
+	want(t, "tries in vain", room.Stats().Denied, 2)
+}

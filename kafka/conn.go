@@ -9,6 +9,7 @@ import (
 
 	"ayder/broker"
 	"ayder/internal/auth"
+	"ayder/internal/budget"
 	"ayder/netpoll"
 )
 
@@ -18,9 +19,10 @@ type conn struct {
 	loop *loop
 	login
 
-	arriving bool         // the beginning of a request has come, and the deadline is that for its rest
-	upload   *upload      // a large request on its way
-	pause    broker.Timer // until its token's limit, or the budget for uploads, lets the next request in
+	arriving bool          // the beginning of a request has come, and the deadline is that for its rest
+	upload   *upload       // a large request on its way
+	room     *budget.Claim // for the next one, while it waits for that
+	pause    broker.Timer  // until its token's limit lets the next request in
 
 	busy    bool       // a request is under way that no other may overtake
 	pending []*produce // oldest first
@@ -34,7 +36,7 @@ type conn struct {
 type upload struct {
 	buffer *buffer
 	size   int
-	share  share
+	room   *budget.Claim
 	began  int64
 }
 
@@ -144,24 +146,29 @@ func (c *conn) setIdle() {
 	}
 }
 
+// beginUpload waits for room, and then begins to gather a large request.
 func (c *conn) beginUpload(h header, size int) (used int) {
-	s := c.loop.server
-	u := &upload{size: size, share: share{budget: &s.uploads}, began: c.loop.net.Now()}
-	if r := (broker.Request{Scope: c.scope}); !r.HasRole(auth.Write) {
-		u.share.budget = &s.readers
-	}
+	l, r, need := c.loop, broker.Request{Scope: c.scope}, size
 	if h.key != kmsg.Produce {
-		size *= decodedPerByte
+		need *= decodedPerByte
+	} else if !r.HasRole(auth.Write) && size > requestBytesMax+l.server.options.BatchBytesMax {
+		return c.end("a Produce of %d bytes without the write role", size)
 	}
-	if !u.share.grow(size) {
-		c.pauseFor(uploadsRetry)
+	if c.room == nil {
+		c.room = l.server.broker.Uploads().Claim(&r)
+		c.room.Reserve(need, func() { l.net.Post(c.net.Resume) })
+	}
+	room := c.room
+	if room.Bytes() < need {
+		c.net.Pause()
+		c.setIdle()
 		return 0
 	}
-	if !c.withinLimit(h, u.size) {
-		u.share.release()
+	if c.room = nil; !c.withinLimit(h, size) {
+		room.Release()
 		return 0
 	}
-	u.buffer, c.upload = newBuffer(u.size), u
+	c.upload = &upload{buffer: newBuffer(size), size: size, room: room, began: l.net.Now()}
 	return sizeBytes
 }
 
@@ -188,11 +195,10 @@ func (c *conn) run(request []byte, u *upload) {
 		c.beginProduce(h, request, u)
 		return
 	}
-	var held share // a copy: a call that waits must not keep the upload's buffer
+	release := func() {}
 	if u != nil {
-		held = u.share
+		release = u.room.Release // a call that waits must not keep the upload's buffer
 	}
-	release := held.release
 	if h.key == kmsg.ApiVersions {
 		c.answer(h, apiVersions(h.version))
 		release()
@@ -245,6 +251,7 @@ func (c *conn) finish() {
 func (c *conn) end(format string, args ...any) (used int) {
 	c.warn(format, fmt.Sprintf(format, args...))
 	c.step = rejected
+	c.room.Release()
 	c.net.CloseWhenSent()
 	return 0
 }
@@ -271,8 +278,9 @@ func (c *conn) closed() {
 	delete(l.conns, c)
 	delete(l.unread, c)
 	l.broker.StopTimer(&c.pause)
+	c.room.Release()
 	if u := c.upload; u != nil {
-		u.share.release()
+		u.room.Release()
 		c.upload = nil
 	}
 	if c.fetch != nil {

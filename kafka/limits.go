@@ -7,9 +7,8 @@ const (
 	produceBytesMax   = 100 << 20 // a Produce request, and its batches once decompressed; Kafka's default
 	requestBytesMax   = 1 << 20   // any other request
 	anonymousBytesMax = 4 << 10   // a request before authentication
-	smallRequestBytes = 64 << 10  // a larger request takes its memory from Options.UploadBytes
+	smallRequestBytes = 64 << 10  // a larger request takes its memory from broker.Uploads
 	decodedPerByte    = 64        // memory that a byte of a request can become when it is decoded
-	readersPart       = 4         // tokens that may not write have a budget of their own: Options.UploadBytes over this
 	bodyRateMin       = 16 << 10  // bytes a second: a request that comes slower is given up
 	pendingMax        = 64        // Produce requests of one connection that wait for their commits
 

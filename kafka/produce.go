@@ -12,6 +12,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/budget"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
 	"ayder/kafka/recordbatch"
@@ -35,9 +36,9 @@ type produce struct {
 	req    kmsg.ProduceRequest
 	writes []write // one for each partition of req, in order
 
-	small          []byte  // the request, unless it is large
-	large, records *buffer // the request if it is; what was decompressed
-	share          share   // of a budget for uploads
+	small          []byte        // the request, unless it is large
+	large, records *buffer       // the request if it is; what was decompressed
+	room           *budget.Claim // for both, or nil
 
 	// Counted down by the loops. Each has one more for the stage before it, so the stages end in order.
 	unplaced, unfinished atomic.Int32
@@ -80,10 +81,10 @@ func (b *buffer) free() {
 
 func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p := c.loop.newProduce()
-	p.conn, p.header, p.share = c, h, share{budget: &c.loop.server.uploads}
+	p.conn, p.header = c, h
 	switch {
 	case u != nil:
-		p.large, p.share = u.buffer, u.share
+		p.large, p.room = u.buffer, u.room
 	case len(request) > produceInlineReuse:
 		p.large = newBuffer(len(request))
 		p.large.b = append(p.large.b, request...)
@@ -198,12 +199,23 @@ func (p *produce) decompress(w *write) int {
 	if w.err = err; err != nil {
 		return s.options.BatchBytesMax
 	}
-	if len(grown) > inlineBytes && !p.share.grow(len(grown)-before) {
+	if len(grown) > inlineBytes && !p.reserve(w, len(grown)) {
 		w.batch, w.err = recordbatch.Batch{}, errUploads
 		return produceBytesMax + 1
 	}
 	p.records.b = grown
 	return len(grown) - before
+}
+
+// reserve gets room for the request and for so many bytes that were decompressed.
+func (p *produce) reserve(w *write, size int) bool {
+	if p.room == nil {
+		p.room = p.conn.loop.server.broker.Uploads().Claim(&w.request)
+	}
+	if p.large != nil {
+		size += len(p.large.b)
+	}
+	return p.room.Reserve(size, nil)
 }
 
 // place hands each write to its partition's loop.
@@ -368,8 +380,8 @@ func (p *produce) letNextBegin() {
 	c := p.conn
 	p.large.free()
 	p.records.free()
-	p.large, p.records = nil, nil
-	p.share.release()
+	p.room.Release()
+	p.large, p.records, p.room = nil, nil, nil
 	c.busy = false
 	c.net.Resume()
 	p.committed(c.loop)

@@ -30,7 +30,6 @@ type Options struct {
 	TrustLoopback bool // clients on this machine may do everything without a token
 
 	BatchBytesMax int           // of a record batch, uncompressed
-	UploadBytes   int64         // what large requests may hold together
 	HeadTimeout   time.Duration // for a new connection to authenticate, and for a request to arrive
 	Logger        *slog.Logger
 }
@@ -42,8 +41,6 @@ type Server struct {
 	loops    []*loop
 	started  sync.WaitGroup // of the loops
 	groups   coordinator
-	uploads  budget
-	readers  budget        // for the uploads of tokens that may not write, which must not hold up those that may
 	checkers chan struct{} // a slot for each goroutine that checks a large Produce
 	forwards chan struct{} // and for each request on its way to the leader
 
@@ -55,8 +52,7 @@ type Server struct {
 func NewServer(b *broker.Broker, o Options) *Server {
 	s := &Server{
 		options: o, broker: b,
-		groups:  coordinator{began: time.Now(), bytesMax: b.Options().Memory.Share(groupBytesMax)},
-		uploads: budget{limit: o.UploadBytes}, readers: budget{limit: o.UploadBytes / readersPart},
+		groups:   coordinator{began: time.Now(), bytesMax: b.Options().Memory.Share(groupBytesMax)},
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}
 	s.started.Add(b.Loops())
@@ -146,35 +142,5 @@ func (l *loop) drain() {
 	l.TermEnded()
 	for c := range l.conns {
 		c.net.CloseWhenSent()
-	}
-}
-
-// budget is the memory that large requests share. Any goroutine may use it.
-type budget struct {
-	limit int64
-	used  atomic.Int64
-}
-
-// share is what a request has of a budget.
-type share struct {
-	budget *budget
-	bytes  int
-}
-
-// grow raises the share by n bytes, if there is room. A request that is alone always has room.
-func (s *share) grow(n int) bool {
-	b := s.budget
-	if used := b.used.Add(int64(n)); used > b.limit && used > int64(s.bytes+n) {
-		b.used.Add(-int64(n))
-		return false
-	}
-	s.bytes += n
-	return true
-}
-
-func (s *share) release() {
-	if s.bytes > 0 {
-		s.budget.used.Add(-int64(s.bytes))
-		s.bytes = 0
 	}
 }

@@ -126,7 +126,7 @@ func (s *Server) brokerOptions() broker.Options {
 		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
-		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes,
+		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
 	}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket
@@ -158,7 +158,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,
 			BodyMax: c.BodyBytesMax,
 		},
-		UploadBytes: c.UploadBytes, HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
+		HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
 		LastCallNs:   int64(min(lastCall, c.ShutdownTimeout/4)),
 		ElectionNs:   int64(c.RaftHeartbeat + c.RaftElection),
 		CatchUpNs:    int64(catchUp + 2*c.RaftCommitTimeout),
@@ -180,7 +180,7 @@ func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
 		Advertise: c.KafkaAdvertise, AdvertiseTLS: c.KafkaTLSAdvertise, Election: c.RaftHeartbeat + c.RaftElection,
 		Relay:  func(ctx context.Context, request []byte) ([]byte, error) { return cl.Relay(ctx, request) },
 		Tokens: s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
-		BatchBytesMax: int(c.BodyBytesMax), UploadBytes: c.UploadBytes, HeadTimeout: c.HeadTimeout,
+		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout,
 	})
 	if cl != nil {
 		cl.relayed = front.ServeRelayed

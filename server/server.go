@@ -154,3 +154,6 @@ func consoleURL(addr net.Addr) string {
 	}
 	return "http://" + host + "/console"
 }
+
+// Broker is for tests that look at what the node holds.
+func (s *Server) Broker() *broker.Broker { return s.broker }

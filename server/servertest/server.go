@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ayder/aof/aoftest"
+	"ayder/broker"
 	"ayder/internal/config"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/simnet"
@@ -297,3 +298,6 @@ func (s *Server) running() *node {
 
 // Reload does what SIGHUP does, and returns when it is done.
 func (s *Server) Reload() { s.running().Reload() }
+
+// Broker is that of the running node, for a look at what it holds, such as room.
+func (s *Server) Broker() *broker.Broker { return s.running().Broker() }

@@ -21,6 +21,7 @@ var arrows = map[string][]string{
 	},
 	"server/servertest": {
 		"server", "aof", "aof/aoftest", "internal/clock", "internal/config", "internal/uring", "internal/testkit/...",
+		"broker",
 	},
 	"internal/cli": {
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",

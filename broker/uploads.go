@@ -1,0 +1,37 @@
+package broker
+
+import (
+	"cmp"
+	"math"
+
+	"ayder/internal/auth"
+	"ayder/internal/budget"
+)
+
+// guestsPart is how much smaller than Options.UploadBytes the rooms are of those who cannot write.
+const guestsPart = 8
+
+// Uploads is the memory of large requests, of all protocols, from the arrival of a head until the body is stored. A
+// request that comes slowly keeps its room for long, so those who cannot write have rooms apart.
+type Uploads struct {
+	Writers, Readers, Anonymous *budget.Room
+}
+
+func newUploads(bytes int64) Uploads {
+	n := cmp.Or(int(bytes), math.MaxInt)
+	return Uploads{budget.NewRoom(n), budget.NewRoom(n / guestsPart), budget.NewRoom(n / guestsPart)}
+}
+
+// Uploads returns the rooms for large requests.
+func (b *Broker) Uploads() *Uploads { return &b.uploads }
+
+// Claim returns an empty claim for a request whose token was checked, or that may do everything without one.
+func (u *Uploads) Claim(r *Request) *budget.Claim {
+	switch {
+	case !r.HasRole(auth.Write):
+		return u.Readers.Claim(r.Scope)
+	case r.HasPrefix(): // a tenant leaves room for the others
+		return u.Writers.Claim(r.Scope)
+	}
+	return u.Writers.Claim(new(byte)) // each request is an owner, so that one token can use all of the room
+}
