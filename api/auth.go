@@ -23,6 +23,7 @@ func (g *gate) authorize(x *exchange, r *route) (err error) {
 	if r.is(durableStreams) && g.loop.server.options.OpenStreams && x.req.Authorization == nil {
 		return nil
 	}
+	x.Engine = g.loop.server.broker.Engine()
 	if x.Scope, err = g.authenticate(x); err != nil {
 		e := wire.ErrUnauthorized.With("%v", err)
 		if !fromBrowser(x.req) { // wget and Java send a password only when asked; a browser would open a dialog

@@ -194,7 +194,7 @@ const headerPrefix = "x-ayder-h-"
 // field that keep_headers names.
 func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 	s.headers = s.headers[:0]
-	n := 0
+	var count wire.HeaderCount
 	for i := range x.req.Fields {
 		f := &x.req.Fields[i]
 		name := f.Name
@@ -203,10 +203,10 @@ func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 		} else if !x.args.has(pKeepHeaders) || !listHas(x.args.headers, name) || hasHeader(s.headers, name) {
 			continue
 		}
-		if n++; n > wire.HeadersMax || len(name) > record.HeaderNameMax {
+		if !count.Add(name) || len(name) > record.HeaderNameMax {
 			return nil, wire.ErrBadHeader
 		}
-		if n > 1 && hasHeader(s.headers, name) {
+		if hasHeader(s.headers, name) {
 			return nil, wire.ErrBadHeader.With("the message header %q occurs twice", name)
 		}
 		s.headers = record.AppendHeader(s.headers, name, f.Value)

@@ -3,10 +3,13 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
+	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // bury makes a dead letter of a new message, and waits until the group has so many.
@@ -78,4 +81,147 @@ func TestOpenMoveIsNotEndedByACopy(t *testing.T) {
 	if again := f.takeOne(""); again.Value != "v" {
 		t.Error(again)
 	}
+}
+
+func TestLetterOfAMessageWithAllHeadersCanBeProducedAgain(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	var fields []string
+	for i := range wire.HeadersMax {
+		fields = append(fields, fmt.Sprint("X-Ayder-H-N", i), "v")
+	}
+	f.bury("v", 1, fields...)
+	m := f.messagesOf("GET", "/broker/consume/t.g.dead/g/0").Messages[0]
+	f.produceAgain(m, "v")
+	m.Headers["ayder-dead-more"] = "v"
+	line, _ := json.Marshal(map[string]any{"value": "v", "headers": m.Headers})
+	f.expect(400, "POST", "/broker/topics/t/produce-ndjson?envelope=1", string(line))
+}
+
+var (
+	asTenant = []string{"Authorization", "Bearer tenant"} // reaches "t.", and so not "t"
+	asOwner  = []string{"Authorization", "Bearer owner"}  // reaches "t"
+)
+
+func tenantFixture(t *testing.T, change ...func(*settings)) *fixture {
+	return newFixture(t, "auto", append(change, func(o *settings) {
+		o.Tokens.Swap(mustTokens(t, "dev:tenant@read+write+admin/t.:owner@read+write+admin/t:other@admin/u."))
+	})...)
+}
+
+// wantClosed fails if the tenant can use a topic in any way, or sees it in a list.
+func (f *fixture) wantClosed(topic string) {
+	f.t.Helper()
+	f.expect(200, "POST", "/broker/topics/t.mine/produce", "v", asTenant...)
+	for _, call := range [][3]string{
+		{"POST", "/broker/topics", `{"name":"@"}`},
+		{"POST", "/broker/topics/@/produce", "v"},
+		{"GET", "/broker/consume/@/g/0"},
+		{"POST", "/broker/queues/@/g/take"},
+		{"PUT", "/broker/queues/t.mine/g", `{"dead_letter_topic":"@"}`},
+		{"POST", "/broker/query", `{"source":{"topic":"@"}}`},
+		{"POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"@"}},"into":"t.mine"}`},
+		{"POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t.mine"}},"into":"@"}`},
+		{"POST", "/broker/delete-before", `{"topic":"@","partition":0,"before_offset":1}`},
+		{"DELETE", "/broker/topics/@"},
+	} {
+		name := strings.NewReplacer("@", topic).Replace
+		f.expect(403, call[0], name(call[1]), name(call[2]), asTenant...)
+	}
+	for _, list := range []string{"/broker/topics", "/metrics"} {
+		if _, text, _ := f.raw("GET", list, "", asTenant...); strings.Contains(string(text), topic) {
+			f.t.Errorf("%s shows %s", list, topic)
+		}
+	}
+}
+
+func TestDeadLettersBelongToTheirSource(t *testing.T) {
+	for name, leave := range map[string][3]string{
+		"group deleted": {"DELETE", queuePath},
+		"topic deleted": {"DELETE", "/broker/topics/t"},
+		"other name":    {"PUT", queuePath, `{"dead_letter_topic":"t.named.dead"}`},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			f := tenantFixture(t, func(o *settings) { o.Loops = 2 })
+			f.queueFixture(1, "")
+			f.wantClosed("t.g.dead")
+			f.bury("private", 1)
+			f.wantClosed("t.g.dead")
+			f.expect(200, leave[0], leave[1], leave[2])
+			f.wantClosed("t.g.dead")
+			f.expect(200, "POST", "/broker/topics/t.named.dead/produce", "v", asTenant...)
+
+			f.expect(200, "GET", "/broker/consume/t.g.dead/g/0", "", asOwner...)
+			f.expect(200, "DELETE", "/broker/topics/t.g.dead", "", asOwner...)
+			f.expect(201, "POST", "/broker/topics", `{"name":"t.g.dead"}`, asTenant...)
+		})
+	}
+}
+
+// deadTopicOf has a take create a group, and returns the name of its dead-letter topic.
+func (f *fixture) deadTopicOf(topic, group string, header ...string) string {
+	f.t.Helper()
+	path := "/broker/queues/" + topic + "/" + group
+	f.expect(200, "POST", "/broker/topics/"+topic+"/produce", "v", header...)
+	f.expect(200, "POST", path+"/take", "", header...)
+	return f.expect(200, "GET", path, "", header...)["settings"].(map[string]any)["dead_letter_topic"].(string)
+}
+
+func TestDefaultNameThatIsAnotherTenantsIsLeftAlone(t *testing.T) {
+	f := tenantFixture(t)
+	f.expect(201, "POST", "/broker/topics", `{"name":"t.made.dead"}`, asTenant...)
+	f.expect(201, "POST", "/broker/topics", `{"name":"t.a.ready.dead"}`)
+	for group, want := range map[string]string{"first": "t.a.first.dead", "ready": "t.a.ready.dead"} {
+		if got := f.deadTopicOf("t.a", group, asTenant...); got != want {
+			t.Errorf("the tenant's letters go to %s, not %s", got, want)
+		}
+	}
+	f.expect(201, "PUT", "/broker/queues/t.a/g", `{"dead_letter_topic":"t.named.dead"}`, asTenant...)
+	for _, group := range []string{"made", "a.first", "named"} {
+		f.wantClosed(f.deadTopicOf("t", group))
+		f.expect(200, "POST", "/broker/topics/t."+group+".dead/produce", "v", asTenant...)
+	}
+
+	f.wantClosed(f.deadTopicOf("t", "a.second"))
+	spare := f.deadTopicOf("t.a", "second", asTenant...)
+	f.expect(200, "POST", "/broker/topics/"+spare+"/produce", "v", asTenant...)
+
+	f.expect(200, "PUT", "/broker/queues/t/made", `{"dead_letter_topic":"t.made.dead"}`)
+	f.wantClosed("t.made.dead")
+}
+
+func TestDeadLettersAreNotLeftOpenInAMixedCluster(t *testing.T) {
+	f := tenantFixture(t, func(o *settings) {
+		o.AllKnow = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureLetters }
+	})
+	f.queueFixture(1, "")
+	f.bury("private", 1)
+	f.expect(503, "DELETE", queuePath, "")
+	f.wantClosed("t.g.dead")
+
+	f.expect(200, "POST", "/broker/topics/"+f.deadTopicOf("t.a", "g")+"/produce", "v")
+	f.expect(200, "DELETE", "/broker/topics/t.a", "")
+	if f.broker.Engine().Topic([]byte("t.a.g.dead")).NotesOwner("t.a") {
+		t.Error("an entry was written that some member cannot apply")
+	}
+}
+
+func TestPipelineNamesInAnotherTenantsPrefixAreClosed(t *testing.T) {
+	f := tenantFixture(t)
+	create := func(status int, name, topic string, header ...string) {
+		t.Helper()
+		f.expect(200, "POST", "/broker/topics/"+topic+"/produce", "{}")
+		body := fmt.Sprintf(`{"name":%q,"query":{"source":{"topic":%q}},"into":"%[2]s.out"}`, name, topic)
+		f.expect(status, "POST", "/broker/pipelines", body, header...)
+	}
+	create(201, "u.used", "u.in")
+	for _, name := range []string{"u.used", "u.free"} {
+		create(403, name, "t.in", asTenant...)
+		f.expect(403, "GET", "/broker/pipelines/"+name, "", asTenant...)
+		f.expect(403, "DELETE", "/broker/pipelines/"+name, "", asTenant...)
+	}
+	create(201, "nobodys", "t.in", asTenant...)
+	create(201, "u.older", "t.in") // as if the tenant had made it before there was a token for "u."
+	create(200, "u.older", "t.in", asTenant...)
+	f.expect(200, "DELETE", "/broker/pipelines/u.older", "", asTenant...)
 }

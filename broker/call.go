@@ -29,6 +29,7 @@ type Call struct {
 // client has left. That aborts reads and queries, but not a write that has started.
 func (l *Loop) NewCall(r Request) (c *Call, cancel func()) {
 	ctx, cancel := context.WithCancel(l.broker.lifetime)
+	r.Engine = l.broker.Engine()
 	return &Call{Request: r, broker: l.broker, home: l, ctx: ctx}, cancel
 }
 

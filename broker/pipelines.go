@@ -11,6 +11,7 @@ import (
 	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/query"
 	"ayder/internal/record"
 	"ayder/raftlog"
@@ -20,7 +21,7 @@ import (
 // writes each of its rows into a topic once.
 func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, created bool, err error) {
 	spec, err := c.pipelineSpec(name, d)
-	if err != nil {
+	if err = cmp.Or(err, c.checkPipeline(name, c.broker.Engine().Pipeline([]byte(name)))); err != nil {
 		return 0, false, err
 	}
 	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
@@ -147,7 +148,7 @@ func closesCycle(others []*engine.Pipeline, spec *engine.PipelineSpec) bool {
 // DeletePipeline removes a pipeline. What it has written stays.
 func (c *Call) DeletePipeline(name string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if err := c.checkPipeline(l.engine.Pipeline([]byte(name))); err != nil {
+		if err := c.checkPipeline(name, l.engine.Pipeline([]byte(name))); err != nil {
 			return command{}, err
 		}
 		change, err := l.shard.Pipelines().Delete(l.batches.opener(aof.NoCommits), []byte(name))
@@ -179,17 +180,19 @@ func pipelineError(err error, name string) error {
 	return err
 }
 
-// checkPipeline tells whether the token reaches all topics of a pipeline.
-func (r *Request) checkPipeline(p *engine.Pipeline) error {
-	if p == nil || !r.HasPrefix() {
-		return nil
-	}
-	foreign := func(s *query.Source) bool { return !r.Reaches(s.Topic) }
-	plan, err := eval.ReadPlan(p.Spec().Text)
-	if err != nil || !r.Reaches(plan.Into) || slices.ContainsFunc(plan.Sources(), foreign) {
-		return problem.Forbidden.With("the token has no access to the topics of pipeline %q", p.Spec().Name)
+// checkPipeline tells whether the token reaches all topics of the pipeline of that name, which is p. If there is none,
+// a name in another tenant's prefix is refused alike, so that it can be neither taken nor probed.
+func (r *Request) checkPipeline(name string, p *engine.Pipeline) error {
+	if p == nil && r.isOthersName([]byte(name), auth.Admin) || p != nil && r.HasPrefix() && !r.reachesPipeline(p) {
+		return problem.Forbidden.With("the token has no access to pipeline %q", name)
 	}
 	return nil
+}
+
+func (r *Request) reachesPipeline(p *engine.Pipeline) bool {
+	foreign := func(s *query.Source) bool { return !r.Reaches(s.Topic) }
+	plan, err := eval.ReadPlan(p.Spec().Text)
+	return err == nil && r.Reaches(plan.Into) && !slices.ContainsFunc(plan.Sources(), foreign)
 }
 
 // PipelineStatus is a pipeline's status. Every node knows its progress; only the leader knows its state.
@@ -232,7 +235,8 @@ func (c *Call) Pipelines() ([]PipelineStatus, error) {
 		}
 	}
 	slices.SortFunc(all, func(a, b PipelineStatus) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) })
-	return slices.DeleteFunc(all, func(s PipelineStatus) bool { return c.checkPipeline(s.Pipeline) != nil }), nil
+	foreign := func(s PipelineStatus) bool { return c.HasPrefix() && !c.reachesPipeline(s.Pipeline) }
+	return slices.DeleteFunc(all, foreign), nil
 }
 
 // Pipeline finds one by its name.
@@ -243,7 +247,7 @@ func (c *Call) Pipeline(name string) (s PipelineStatus, err error) {
 		}
 		return nil, pipelineError(engine.ErrNoPipeline, name)
 	})
-	if err = cmp.Or(err, c.checkPipeline(p)); err != nil {
+	if err = cmp.Or(c.checkPipeline(name, p), err); err != nil {
 		return s, err
 	}
 	err = c.on(c.broker.owner(p.Spec().Into), func(l *Loop) { s = l.pipelines.status(p) })

@@ -55,8 +55,10 @@ func (c *Call) changeQueue(q *engine.Queue, changes int, decide func(*engine.Dis
 func (c *Call) ConfigureQueue(
 	topic, group string, latest bool, edit func(*engine.QueueSettings),
 ) (s engine.QueueSettings, created bool, err error) {
-	err = c.onQueue(topic, group, func(l *Loop, t *engine.Topic, q *engine.Queue) (command, error) {
-		if s, created = engine.DefaultQueueSettings(topic, group), q == nil; !created {
+	configure := func(l *Loop, t *engine.Topic, q *engine.Queue) (command, error) {
+		if created = q == nil; created {
+			s = c.queueDefaults(l.engine, topic, group)
+		} else {
 			s = q.Settings()
 		}
 		edit(&s)
@@ -74,13 +76,19 @@ func (c *Call) ConfigureQueue(
 		}
 		b, err := l.queues.configure(t, group, s, latest)
 		return command{batch: b}, err
-	})
+	}
+	leaves := func(name, dead string) bool {
+		edited := engine.QueueSettings{DeadTopic: dead}
+		edit(&edited)
+		return name == group && edited.DeadTopic != dead
+	}
+	err = c.keepingOwner(topic, leaves, func() error { return c.onQueue(topic, group, configure) })
 	return s, created, err
 }
 
 // DeleteQueue forgets a queue group. Its topic and its dead letters stay.
 func (c *Call) DeleteQueue(topic, group string) error {
-	return c.onQueue(topic, group, func(l *Loop, _ *engine.Topic, q *engine.Queue) (command, error) {
+	remove := func(l *Loop, _ *engine.Topic, q *engine.Queue) (command, error) {
 		if q == nil {
 			return command{}, unknownQueue([]byte(topic), []byte(group))
 		}
@@ -90,7 +98,9 @@ func (c *Call) DeleteQueue(topic, group string) error {
 		}
 		q.Delete(open.batch)
 		return command{batch: open.batch, applied: func() { l.queues.of(q).markSoon() }}, nil
-	})
+	}
+	leaves := func(name, _ string) bool { return name == group }
+	return c.keepingOwner(topic, leaves, func() error { return c.onQueue(topic, group, remove) })
 }
 
 // Redrive gives a queue group its dead letters back, and tells how many. Other groups of the topic see nothing of it.

@@ -146,7 +146,7 @@ func (l *Loop) OpenQueue(r *Request, topic, group []byte, create bool) (*Queue, 
 		return nil, problem.Forbidden.With(
 			"topic %q has no queue group %q, and a take needs the write role to create one", topic, group)
 	}
-	b, err := l.queues.configure(t, string(group), engine.DefaultQueueSettings(t.Name(), string(group)), false)
+	b, err := l.queues.configure(t, string(group), r.queueDefaults(l.engine, t.Name(), string(group)), false)
 	if err != nil {
 		return nil, err
 	}

@@ -35,12 +35,40 @@ func (r *Request) CheckNoPrefix() error {
 	return nil
 }
 
-// Reaches reports whether the token reaches a name.
-func (r *Request) Reaches(name string) bool {
-	return r.Scope == nil || r.Scope.AllowsName([]byte(name))
+// Reaches reports whether the token reaches a topic.
+func (r *Request) Reaches(topic string) bool { return r.reaches([]byte(topic)) }
+
+// reaches judges a dead-letter topic whose name is derived by the topic that its letters come from.
+func (r *Request) reaches(topic []byte) bool {
+	switch {
+	case !r.HasPrefix():
+		return true
+	case !engine.MayHaveOwner(topic):
+	case r.Engine == nil:
+		return false
+	default:
+		if owner, _ := r.Engine.Owner(topic); owner != "" {
+			return r.Scope.AllowsName([]byte(owner))
+		}
+	}
+	return r.Scope.AllowsName(topic)
 }
 
-// ReachesAll reports whether the token reaches each of the names.
+// tokensSeparate reports whether some token of the server reaches one of two names and not the other.
+func (r *Request) tokensSeparate(a, b string) bool {
+	return r.Scope != nil && r.Scope.AnyToken(func(s *auth.Scope) bool {
+		return s.AllowsName([]byte(a)) != s.AllowsName([]byte(b))
+	})
+}
+
+// isOthersName reports whether a name lies outside the token's prefix, and in that of another token with this role.
+func (r *Request) isOthersName(name []byte, role auth.Role) bool {
+	return r.HasPrefix() && !r.Scope.AllowsName(name) && r.Scope.AnyToken(func(s *auth.Scope) bool {
+		return s.Restricted() && s.Allows(role) && s.AllowsName(name)
+	})
+}
+
+// ReachesAll reports whether the token reaches each of the topics.
 func (r *Request) ReachesAll(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !r.Reaches(name) })
 }
@@ -61,8 +89,10 @@ func (r *Request) CheckTopic(name []byte) error {
 		return problem.MissingTopic
 	case !engine.ValidName(name):
 		return problem.BadTopic
+	case !r.reaches(name):
+		return problem.Forbidden.With("the token has no access to topic %q", name)
 	}
-	return r.CheckName("topic", name)
+	return nil
 }
 
 // narrow returns the prefix of the names that begin with prefix and that the token reaches, if there are any.

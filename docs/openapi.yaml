@@ -2444,7 +2444,7 @@ components:
         max_attempts: {type: integer, minimum: 0, default: 5, description: '0: no limit'}
         max_in_flight: {type: integer, minimum: 1, maximum: 1000000, default: 10000}
         ordered: {type: boolean, default: false, description: 'hand out the messages of each key one at a time, in order'}
-        dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group; created with the first dead letter'}
+        dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group, unless that may be the topic of another tenant; created with the first dead letter. A token reaches a default one only if it reaches TOPIC'}
     QueueSet:
       type: object
       required: [ok, topic, group, settings]

@@ -67,6 +67,7 @@ type Engine struct {
 	memberships Memberships // coordinated groups; the catalogue's shard's
 	schemas     Schemas
 	pipelines   Pipelines
+	deadTopics  deadTopics
 	gaps        map[record.Stream][]Gap // constant while loops run
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
@@ -79,7 +80,7 @@ type Engine struct {
 // New returns an empty engine.
 func New(c Config) *Engine {
 	c.setDefaults()
-	e := &Engine{config: c}
+	e := &Engine{config: c, deadTopics: deadTopics{users: map[string][]deadTopicUser{}}}
 	e.catalogue.engine, e.memberships.engine, e.pipelines.engine = e, e, e
 	e.memory.from, e.memory.most = c.Memory, c.RocketBytesMax
 	for i := range c.Shards {

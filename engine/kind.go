@@ -83,8 +83,9 @@ var (
 // The kinds' functions refer to the table, so an initializer would be a cycle.
 func init() {
 	kinds = []*stateKind{
-		&schemaKind, &topicKind, &messageKind, &gapKind, &rocketKind, &retentionKind, &producerKind, &offsetKind,
-		&memberKind, &queueKind, &foreignKind, &pipelineKind, &stepKind, &kvKind, &streamKind,
+		&schemaKind, &topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind,
+		&producerKind, &offsetKind, &memberKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
+		&kvKind, &streamKind,
 	}
 	for i := range handlers {
 		handlers[i] = &unknownSection

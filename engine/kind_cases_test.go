@@ -43,6 +43,10 @@ func createTopic(spec TopicSpec) func(*world) {
 	return func(w *world) { w.catalogue().CreateTopic(w.open[CatalogueShard], spec) }
 }
 
+func noteOwner(owner string) func(*world) {
+	return func(w *world) { w.catalogue().NoteOwner(w.open[CatalogueShard], w.e.TopicByID(2), owner) }
+}
+
 func takeRange(w *world) {
 	p := w.e.Topic([]byte("r")).Partition(0)
 	p.owner.Rockets().TakeRange(w.open[p.Shard()], p)
@@ -118,6 +122,11 @@ var kindCases = map[*stateKind]kindCase{
 			return specs
 		},
 		cut: []string{"the name and settings of a topic; its messages are kept in recovered-3"},
+	},
+	&ownerKind: {
+		steps: []func(*world){noteOwner("shop.a"), noteOwner("shop.b")},
+		show:  func(e *Engine) any { return fmt.Sprint(e.Owner([]byte("out"))) },
+		live:  bothMessages,
 	},
 	&messageKind: {
 		steps: []func(*world){func(w *world) { w.produce(partitionT(w.e), "v", "key") }},

@@ -35,13 +35,9 @@ type QueueSettings struct {
 
 // DefaultQueueSettings are those of a group that a take has created.
 func DefaultQueueSettings(topic, group string) QueueSettings {
-	const suffix = ".dead"
-	dead := topic + "." + group
-	if dead = dead[:min(len(dead), NameBytesMax-len(suffix))] + suffix; dead == topic {
-		dead = dead[:len(dead)-1]
-	}
 	return QueueSettings{
-		LeaseMs: 30_000, BackoffMs: 1000, BackoffMaxMs: 300_000, MaxAttempts: 5, MaxInFlight: 10_000, DeadTopic: dead,
+		LeaseMs: 30_000, BackoffMs: 1000, BackoffMaxMs: 300_000, MaxAttempts: 5, MaxInFlight: 10_000,
+		DeadTopic: deriveDeadTopic(topic, group, ""),
 	}
 }
 
@@ -129,6 +125,7 @@ type Queue struct {
 	state      QueueState    // what was applied; its ID is 0 while the creation is in flight
 	dispatcher *Dispatcher   // nil unless this node leads and has needed it since
 	pending    *record.Batch // the uncommitted batch that creates, changes or deletes the group
+	deadTopic  string        // under which Engine.deadTopics lists the group
 }
 
 // Queue returns the named queue group of p's topic, or nil. p must be partition 0. The group may be Pending.
@@ -182,6 +179,7 @@ func (qs *Queues) Configure(b *record.Batch, t *Topic, name string, settings Que
 			return ErrQueueLimit
 		}
 		q = host.openQueue(name)
+		q.useDeadTopic(settings.DeadTopic) // nobody else may take the name while the group is in flight
 		for _, p := range t.partitions {
 			start := p.Floor()
 			if latest {
@@ -221,7 +219,9 @@ func (p *Partition) openQueue(name string) *Queue {
 
 // create gives the group its first state.
 func (q *Queue) create(state QueueState) {
-	q.state = state
+	if q.state = state; state.Settings.DeadTopic != "" {
+		q.useDeadTopic(state.Settings.DeadTopic)
+	}
 	q.host.owner.engine.queues.Add(1)
 }
 
@@ -234,6 +234,7 @@ func (q *Queue) configure(s QueueSettings) {
 		q.dispatcher = nil
 	}
 	q.state.Settings, q.pending = s, nil
+	q.useDeadTopic(s.DeadTopic)
 }
 
 func (q *Queue) remove() {
@@ -245,6 +246,7 @@ func (q *Queue) remove() {
 		p.queues = nil
 		delete(p.owner.queues.hosts, p)
 	}
+	q.useDeadTopic("")
 	q.state, q.dispatcher, q.pending = QueueState{}, nil, nil
 }
 

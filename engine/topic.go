@@ -103,6 +103,7 @@ type Topic struct {
 	partitions []*Partition
 	own        map[uint32]Policy // of single partitions, what is set; never changes
 	former     []formerSize      // oldest first; never changes
+	owner      string            // see Engine.Owner
 }
 
 // ID is the number that the log knows the topic by; the first one is 1.

@@ -117,7 +117,7 @@ func (f *fetch) Abandon(*broker.Loop, bool) bool {
 		c.finish()
 		return true
 	}
-	f.request.Scope = c.scope
+	f.request.Scope, f.request.Engine = c.scope, c.loop.server.broker.Engine()
 	return c.net.Closed()
 }
 

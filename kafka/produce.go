@@ -96,7 +96,7 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p.size = len(request)
 	c.begin()
 	c.pending = append(c.pending, p)
-	r := broker.Request{Scope: c.scope, Access: broker.LeaderOnly}
+	r := broker.Request{Scope: c.scope, Engine: c.loop.server.broker.Engine(), Access: broker.LeaderOnly}
 	if len(request) > inlineBytes {
 		p.offLoop(func() bool { return p.decode(request, r) && p.check() })
 	} else if ok := p.decode(request, r); ok && p.costly(len(request)) {

@@ -171,8 +171,11 @@ func (h *headers) UnmarshalJSON(text []byte) error {
 }
 
 func (h headers) encode() (b []byte, err error) {
-	if len(h) > wire.HeadersMax {
-		return nil, wire.ErrBadHeader
+	var count wire.HeaderCount
+	for name := range h {
+		if !count.Add([]byte(name)) {
+			return nil, wire.ErrBadHeader
+		}
 	}
 	if h != nil {
 		b = []byte{}

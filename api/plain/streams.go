@@ -33,7 +33,7 @@ func (r *Request) summarize(path string, s *engine.DurableStream) streamSummary 
 	if s.Sliding {
 		summary.TTLMs, summary.ExpiresMs = &s.TTLMs, new(r.Server.Broker.DateMs(s.ExpiryMs))
 	}
-	if r.Reaches(s.Source()) {
+	if r.CheckName("stream", []byte(s.Source())) == nil {
 		summary.ForkedFrom = s.Source()
 	}
 	return summary

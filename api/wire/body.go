@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"errors"
 
 	"ayder/broker/problem"
@@ -12,7 +13,7 @@ const (
 	CommandBytesMax = 64 << 10 // the body of a call that carries no message, query or schema
 	TextBytesMax    = 1 << 20  // a body with a query or a schema
 	KeyBytesMax     = 64 << 10 // of a message's key
-	HeadersMax      = 32       // of one message
+	HeadersMax      = 32       // of one message, besides those of a dead letter
 	TimeoutMsMax    = 600_000
 	DelayMsMax      = 366 * 86_400_000
 	DeliverAtMsMax  = 1 << 45 // the year 3084: a time in microseconds is refused
@@ -60,4 +61,15 @@ func (last CommitIsLast) Out(offset uint64) uint64 {
 		return offset - 1
 	}
 	return offset
+}
+
+// HeaderCount counts the headers of a message. A dead letter may be produced again, with its seven extra ones.
+type HeaderCount struct{ own, all int }
+
+// Add counts a header, and reports whether the message is still within the limit.
+func (c *HeaderCount) Add(name []byte) bool {
+	if c.all++; !bytes.HasPrefix(name, []byte("ayder-dead-")) {
+		c.own++
+	}
+	return c.own <= HeadersMax && c.all <= HeadersMax+7
 }

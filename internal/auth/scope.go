@@ -49,6 +49,7 @@ type Scope struct {
 	prefix string
 	limit  *Limit
 	key    ticketKey
+	set    *Tokens // that it is one of
 }
 
 // Limit is how much the bearer may do. It is nil if there is no limit, or no scope.
@@ -66,6 +67,16 @@ func (s *Scope) Allows(role Role) bool { return s.roles&role == role }
 // allocate.
 func (s *Scope) AllowsName(name []byte) bool {
 	return len(name) >= len(s.prefix) && string(name[:len(s.prefix)]) == s.prefix
+}
+
+// AnyToken reports whether match holds for the scope of some token of the server, this one included.
+func (s *Scope) AnyToken(match func(*Scope) bool) bool {
+	for _, scope := range s.set.byTicketID {
+		if match(scope) {
+			return true
+		}
+	}
+	return false
 }
 
 // Narrow returns the prefix of the names that begin with prefix and that the scope reaches, if there are any.

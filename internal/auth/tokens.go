@@ -144,7 +144,7 @@ func (t *Tokens) add(text []byte, position int) error {
 	if len(t.entries) == tokensMax {
 		return fmt.Errorf("more than %d tokens", tokensMax)
 	}
-	scope.key = newTicketKey(secret)
+	scope.key, scope.set = newTicketKey(secret), t
 	return t.insert(&entry{digest: t.hash(secret), scope: scope, position: position})
 }
 

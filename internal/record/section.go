@@ -33,6 +33,7 @@ const (
 	SectionQueueChanges  SectionType = 22 // messages of a queue group are taken, acknowledged and so on
 
 	SectionForgetKeys SectionType = 23 // the names of deleted keys are dropped
+	SectionTopicOwner SectionType = 24 // a dead-letter topic belongs to the topic that its letters come from
 )
 
 // Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.

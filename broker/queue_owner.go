@@ -1,0 +1,74 @@
+package broker
+
+import (
+	"cmp"
+	"math/rand/v2"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/raftlog"
+)
+
+// queueDefaults are the settings of a new queue group. If its default dead-letter topic may be another tenant's, it
+// gets a spare one: that tenant must neither lose its topic, nor have prepared it for the letters.
+func (r *Request) queueDefaults(e *engine.Engine, topic, group string) engine.QueueSettings {
+	s := engine.DefaultQueueSettings(topic, group)
+	owner, used := e.Owner([]byte(s.DeadTopic))
+	if used && r.tokensSeparate(cmp.Or(owner, s.DeadTopic), ownerOf(e, topic)) {
+		s.DeadTopic = engine.SpareDeadTopic(topic, group, rand.Uint64())
+	}
+	return s
+}
+
+// ownerOf is the name by which access to a topic is judged.
+func ownerOf(e *engine.Engine, topic string) string {
+	owner, _ := e.Owner([]byte(topic))
+	return cmp.Or(owner, topic)
+}
+
+// keepingOwner runs a change that takes queue groups of a topic from their dead-letter topics; leaves says which. Those
+// topics first note their owner, so that the letters in them stay protected.
+func (c *Call) keepingOwner(topic string, leaves func(group, dead string) bool, change func() error) error {
+	t := c.broker.Engine().Topic([]byte(topic))
+	if t == nil {
+		return change()
+	}
+	owned := c.broker.Engine().OwnedDeadTopics(t)
+	note := func() (err error) {
+		for group, dead := range owned {
+			if err == nil && leaves(group, dead) {
+				err = c.noteOwner(dead, ownerOf(c.broker.Engine(), topic))
+			}
+		}
+		return err
+	}
+	if err := note(); err != nil {
+		return err
+	}
+	err := change()
+	_ = note() // a first letter may have made its topic meanwhile; the change stands either way
+	return err
+}
+
+// noteOwner waits for the whole cluster to be upgraded only if some token would gain access otherwise.
+func (c *Call) noteOwner(dead, owner string) error {
+	t := c.broker.Engine().Topic([]byte(dead))
+	if t == nil || t.NotesOwner(owner) {
+		return nil
+	}
+	return c.write(Catalogue, func(l *Loop) (command, error) {
+		if !l.broker.options.allKnow(raftlog.FeatureLetters) {
+			if c.tokensSeparate(dead, owner) {
+				return command{}, problem.NotUpgraded
+			}
+			return command{}, nil
+		}
+		open, err := l.batches.room(aof.NoRoom, commandBytes)
+		if err != nil {
+			return command{}, err
+		}
+		l.shard.Catalogue().NoteOwner(open.batch, t, owner)
+		return command{batch: open.batch, concern: l.CommandConcern(), repeatable: true}, nil
+	})
+}
