@@ -23,14 +23,22 @@ func (l *Loop) Reader() Reader { return l.reader }
 // Offload runs job on a goroutine that may wait for the disk, and then calls done on this loop with its result.
 // It does neither if too many jobs are waiting.
 func (l *Loop) Offload(job func(Reader) error, done func(error)) error {
-	queued := l.broker.readers.Add(func(w *eval.Worker) {
-		err := job(w.Reader())
-		l.net.Post(func() { done(err) })
-	})
-	if !queued {
+	if !l.broker.readers.Add(l.offloaded(job, done)) {
 		return problem.Overloaded
 	}
 	return nil
+}
+
+// OffloadAnyway is Offload for a job that cannot be refused. A connection must have only one at a time.
+func (l *Loop) OffloadAnyway(job func(Reader) error, done func(error)) {
+	l.broker.readers.AddAnyway(l.offloaded(job, done))
+}
+
+func (l *Loop) offloaded(job func(Reader) error, done func(error)) func(*eval.Worker) {
+	return func(w *eval.Worker) {
+		err := job(w.Reader())
+		l.net.Post(func() { done(err) })
+	}
 }
 
 // OpenPartition finds the partition that r wants to read, and routes r to it.

@@ -35,18 +35,23 @@ type delivery struct {
 	denied      uint64 // budget.RoomStats.Denied at the last look
 }
 
-// ReleaseWhenSent takes over a claim, and releases it when the kernel has taken all that is queued on c now, or c has
-// ended. Reading slowly costs a client nothing, so one that stalls while others lack room is cut off.
+// ReleaseWhenSent takes over a claim, and releases it as AfterSent says.
 func (l *Loop) ReleaseWhenSent(c *netpoll.Conn, claim *budget.Claim) {
 	if claim.Bytes() == 0 {
 		claim.Release()
-		return
+	} else {
+		l.AfterSent(c, claim.Release)
 	}
-	d := &delivery{loop: l, conn: c, undelivered: -1, denied: l.broker.room.Stats().Denied}
+}
+
+// AfterSent is netpoll's for output that holds room: release is called when the kernel has taken all that is queued on
+// c now, or c has ended. Reading slowly costs a client nothing, so one that stalls while others lack room is cut off.
+func (l *Loop) AfterSent(c *netpoll.Conn, release func()) {
+	d := &delivery{loop: l, conn: c, undelivered: -1}
 	l.SetTimer(&d.timer, l.net.Now()+int64(StallMax/2), d.look)
 	c.AfterSent(func() {
 		l.StopTimer(&d.timer)
-		claim.Release()
+		release()
 	})
 }
 

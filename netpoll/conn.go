@@ -1,11 +1,13 @@
 package netpoll
 
+import "slices"
+
 // Conn is one connection. Its methods may be called only on its loop's goroutine.
 //
 // Invariants:
 //
 //	ended ⇒ on Loop.toClose, or Close was called already
-//	sendBuf != nil ⇔ a send is in flight
+//	sending.buf != nil ⇔ a send is in flight, or c is on Loop.bulk
 //	full ⇒ Queued() exceeded outMax and has not yet fallen below half of it
 //	shut ⇒ closing and nothing queued
 type Conn struct {
@@ -23,14 +25,14 @@ type Conn struct {
 	inStart int
 	need    int
 
-	// Output: out gathers, sendBuf is on its way to the kernel, sentBytes of it taken.
-	out       []byte
-	sendBuf   []byte
-	sentBytes int
-	outHint   int // bytes of the last send: how large the next buffer should be
-	outMax    int // bytes of output from which on c is full
-
-	afterOut, afterSend []func() // see AfterSent: called when out, or sendBuf, is gone
+	// Output: out gathers behind the chain, sending is on its way to the kernel, sentBytes of it taken.
+	out        []byte
+	chain      []link // see Lend and AfterSent
+	chainBytes int
+	sending    link
+	sentBytes  int
+	outHint    int // bytes of the last send: how large the next buffer should be
+	outMax     int // bytes of output from which on c is full
 
 	holds     int // answers owed to the peer
 	discarded int // bytes thrown away since CloseWhenSent
@@ -53,11 +55,19 @@ type Conn struct {
 	secure     bool // it came over TLS; then the front has admitted it and releases it
 	alt        bool // it came to Options.AltAddr or AltTLSAddr
 	writable   bool // on Loop.writable
+	limited    bool // its socket takes only unsentBytes
 
 	movesTo *Loop     // by Move
 	moved   *handover // it has ended here, and its socket stays open
 
 	io ioState
+}
+
+// link is output that is complete, and waits for its send.
+type link struct {
+	buf   []byte
+	lent  bool // buf is not for the pool
+	after func()
 }
 
 // Loop is the loop that c belongs to for its whole life. For any goroutine.
@@ -109,7 +119,7 @@ func (c *Conn) SetBuffer(b []byte) {
 	}
 	c.out = b
 	if len(b) == 0 {
-		c.dropOutput()
+		c.dropBuffer()
 	} else {
 		c.full = c.full || c.Queued() > c.outMax
 		c.loop.markDirty(c)
@@ -124,7 +134,7 @@ func (c *Conn) Write(p []byte) {
 }
 
 // Queued is how many bytes of output the kernel has not taken yet.
-func (c *Conn) Queued() int { return len(c.out) + len(c.sendBuf) - c.sentBytes }
+func (c *Conn) Queued() int { return len(c.out) + c.chainBytes + len(c.sending.buf) - c.sentBytes }
 
 // Undelivered is Queued plus what the socket holds, and costs a system call. Only this shows a slow peer's progress,
 // because the kernel asks for more only when a third of the socket's queue is free, and that can be megabytes.
@@ -135,24 +145,59 @@ func (c *Conn) Undelivered() int {
 	return c.Queued() + socketQueued(c.fd)
 }
 
+// Lend queues p without copying it. Several connections may be lent the same bytes, which must never change again.
+func (c *Conn) Lend(p []byte) {
+	if c.ended || c.shut || len(p) == 0 {
+		return
+	}
+	c.closeBuffer()
+	c.chain, c.chainBytes = append(c.chain, link{buf: p, lent: true}), c.chainBytes+len(p)
+	c.full = c.full || c.Queued() > c.outMax
+	c.loop.markDirty(c)
+}
+
 // AfterSent calls f once, when the memory of all that is queued now is free: the kernel has taken it, or c has ended.
 // That may be at once. f runs in the middle of the loop's own work, so it must not call methods of any connection.
+//
+// From then on the socket takes little more than it can send, or the kernel would hold megabytes for a slow peer.
 func (c *Conn) AfterSent(f func()) {
-	switch {
-	case len(c.out) > 0:
-		c.afterOut = append(c.afterOut, f)
-	case c.sendBuf != nil:
-		c.afterSend = append(c.afterSend, f)
-	default:
+	if !c.limited && !c.fdClosed {
+		c.limited = true
+		limitUnsent(c.fd, unsentBytes)
+	}
+	if c.moving() { // f belongs to this loop
+		c.movesTo = nil
+		c.loop.unblocked(c)
+	}
+	last := &c.sending
+	if c.closeBuffer(); len(c.chain) > 0 {
+		last = &c.chain[len(c.chain)-1]
+	}
+	switch earlier := last.after; {
+	case last.buf == nil:
 		f()
+	case earlier == nil:
+		last.after = f
+	default:
+		last.after = func() { earlier(); f() }
 	}
 }
 
-func callAll(fs *[]func()) {
-	for _, f := range *fs {
-		f()
+// closeBuffer puts what has gathered on the chain.
+func (c *Conn) closeBuffer() {
+	if len(c.out) > 0 {
+		c.chain, c.chainBytes, c.out = append(c.chain, link{buf: c.out}), c.chainBytes+len(c.out), nil
 	}
-	*fs = nil
+}
+
+// free is called when nobody needs k any more.
+func (c *Conn) free(k link) {
+	if !k.lent {
+		c.loop.pool.put(k.buf)
+	}
+	if k.after != nil {
+		k.after()
+	}
 }
 
 // Full reports that more than OutputMax bytes (or what LimitOutput said) are queued, or were and not half of them are
@@ -299,34 +344,45 @@ func (c *Conn) dropInput() {
 	}
 }
 
-// dropOutput forgets what was queued and is not on its way.
-func (c *Conn) dropOutput() {
+// dropBuffer forgets what has gathered.
+func (c *Conn) dropBuffer() {
 	if c.out != nil {
 		c.loop.pool.put(c.out)
 		c.out = nil
-		callAll(&c.afterOut)
 	}
 }
 
-// beginSend makes the gathered output the send buffer.
+// dropOutput forgets what was queued and is not on its way.
+func (c *Conn) dropOutput() {
+	c.dropBuffer()
+	for _, k := range c.chain {
+		c.free(k)
+	}
+	c.chain, c.chainBytes = nil, 0
+}
+
+// beginSend makes the oldest output the send buffer.
 func (c *Conn) beginSend() {
-	c.sendBuf, c.out = c.out, nil
-	c.afterSend, c.afterOut = c.afterOut, nil
+	if len(c.chain) == 0 {
+		c.sending.buf, c.out = c.out, nil
+		c.outHint = min(len(c.sending.buf), 1<<poolBitsMax)
+	} else {
+		c.sending, c.chainBytes = c.chain[0], c.chainBytes-len(c.chain[0].buf)
+		c.chain = slices.Delete(c.chain, 0, 1)
+	}
 	c.sentBytes = 0
-	c.outHint = min(len(c.sendBuf), 1<<poolBitsMax)
 }
 
 // nextSend is the part of the send buffer for this turn.
 func (c *Conn) nextSend() []byte {
-	rest := c.sendBuf[c.sentBytes:]
+	rest := c.sending.buf[c.sentBytes:]
 	return rest[:min(len(rest), sendBytesMax)]
 }
 
-// endSend gives sendBuf back.
+// endSend gives the send buffer back.
 func (c *Conn) endSend() {
-	if c.sendBuf != nil {
-		c.loop.pool.put(c.sendBuf)
-		c.sendBuf, c.sentBytes = nil, 0
-		callAll(&c.afterSend)
+	if k := c.sending; k.buf != nil {
+		c.sending, c.sentBytes = link{}, 0
+		c.free(k)
 	}
 }

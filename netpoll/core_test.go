@@ -207,8 +207,68 @@ func TestOneSendPerTurn(t *testing.T) {
 		t.Fatal("a complete send goes on")
 	}
 	l.endTurn()
-	if len(f.sends) != 2 || string(c.sendBuf) != "more" {
-		t.Errorf("%d sends, in flight %q", len(f.sends), c.sendBuf)
+	if len(f.sends) != 2 || string(c.sending.buf) != "more" {
+		t.Errorf("%d sends, in flight %q", len(f.sends), c.sending.buf)
+	}
+}
+
+func TestLentOutputKeepsItsPlaceAndIsNotCopied(t *testing.T) {
+	l, _ := newTestLoop(t, &funcs{}, Options{})
+	c, lent := newTestConn(l), append(make([]byte, 0, 4096), "lent"...)
+	got := ""
+	c.AfterSent(func() { got += "0" })
+	c.Write([]byte("head"))
+	c.Lend(lent)
+	c.AfterSent(func() { got += "1" })
+	c.AfterSent(func() { got += "2" })
+	c.Write([]byte("tail"))
+	for c.Queued() > 0 {
+		l.endTurn()
+		p := c.nextSend()
+		if got += string(p); string(p) == "lent" && &p[0] != &lent[0] {
+			t.Error("copied")
+		}
+		l.sent(c, len(p), nil)
+	}
+	if got != "0headlent12tail" || l.pool.holds(lent) {
+		t.Errorf("%s; in the pool: %v", got, l.pool.holds(lent))
+	}
+}
+
+func TestAfterSentIsCalledWhenAConnectionEnds(t *testing.T) {
+	l, _ := newTestLoop(t, &funcs{}, Options{})
+	c, called := newTestConn(l), 0
+	for range 2 { // one in flight, one behind it
+		c.Write([]byte("x"))
+		c.AfterSent(func() { called++ })
+		l.endTurn()
+	}
+	c.Abort()
+	if l.endTurn(); called != 1 {
+		t.Errorf("%d calls while the kernel may read", called)
+	}
+	if l.freeSlot(c); called != 2 {
+		t.Errorf("%d calls", called)
+	}
+}
+
+func TestLargeSendsTakeTurns(t *testing.T) {
+	l, f := newTestLoop(t, &funcs{}, Options{})
+	const perTurn = turnBytesMax / sendBytesMax
+	large := make([]byte, 2*sendBytesMax)
+	var conns []*Conn
+	for range 2 * perTurn {
+		conns = append(conns, newTestConn(l))
+		conns[len(conns)-1].Lend(large)
+	}
+	newTestConn(l).Write([]byte("small"))
+	if l.endTurn(); len(f.sends) != perTurn+1 || l.sleepFor() != 0 {
+		t.Fatalf("%d sends, sleeping for %d", len(f.sends), l.sleepFor())
+	}
+	l.sent(conns[0], sendBytesMax, nil)
+	l.send(conns[0])
+	if l.endTurn(); len(f.sends) != 2*perTurn+1 || len(l.bulk) != 1 || l.bulk[0] != conns[0] {
+		t.Errorf("%d sends; %d wait, which should be the one that has had a turn", len(f.sends), len(l.bulk))
 	}
 }
 
@@ -285,10 +345,10 @@ func TestSendBufferOutlivesItsConn(t *testing.T) {
 	c.Write([]byte("too late"))
 	c.Abort()
 	l.endTurn()
-	if closed != 1 || len(f.dropped) != 1 || l.pool.holds(c.sendBuf) {
-		t.Fatalf("%d closed, %d dropped, flight pooled %v", closed, len(f.dropped), l.pool.holds(c.sendBuf))
+	if closed != 1 || len(f.dropped) != 1 || l.pool.holds(c.sending.buf) {
+		t.Fatalf("%d closed, %d dropped, flight pooled %v", closed, len(f.dropped), l.pool.holds(c.sending.buf))
 	}
-	flight := c.sendBuf
+	flight := c.sending.buf
 	if l.sent(c, 3, nil) {
 		t.Error("the send of a dead connection goes on")
 	}

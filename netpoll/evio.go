@@ -423,7 +423,7 @@ func (e *evioEngine) send(c *Conn) {
 	}
 }
 
-// awaitRoom has the rest of sendBuf sent when the socket has room. The connection is off evio's poll meanwhile, because
+// awaitRoom has the rest sent when the socket has room. The connection is off evio's poll meanwhile, because
 // something is owed.
 func (e *evioEngine) awaitRoom(c *Conn) {
 	if err := e.writable.watch(c.fd); err != nil {
@@ -440,7 +440,7 @@ func (e *evioEngine) onWritable(fds []int) {
 		for _, fd := range fds {
 			if c := e.full[fd]; c != nil && !c.ended {
 				delete(e.full, fd)
-				e.send(c)
+				e.l.send(c)
 			}
 		}
 	})

@@ -51,8 +51,11 @@ const (
 	// sendBytesMax is how much one connection sends in a turn. A quick reader keeps the socket from filling, so one
 	// send of a large answer would hold up the loop for milliseconds.
 	sendBytesMax = 1 << 20
-	// tlsUnsentBytes is how much may wait unsent in the socket of a TLS connection.
-	tlsUnsentBytes = 256 << 10
+	// turnBytesMax is about how much all connections send in a turn, in sends of at least bulkBytesMin.
+	turnBytesMax = 4 << 20
+	bulkBytesMin = 16 << 10
+	// unsentBytes is how much may wait unsent in the socket of a TLS connection, or of one with large output.
+	unsentBytes = 256 << 10
 	// PoolBytesDefault is how much free buffer memory a loop keeps for reuse.
 	PoolBytesDefault = 32 << 20
 	// writableMax is how many sockets with room one wait reports (evio only).

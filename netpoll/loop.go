@@ -33,6 +33,9 @@ type Loop struct {
 	resumed  []*Conn // unblocked, may have bytes to show
 	writable []*Conn // full no more, Writable is to be called
 	toClose  []*Conn // Close is to be called
+	bulk     []*Conn // have a large send that did not fit into its turn
+
+	bulkBytes int // of this turn's large sends
 
 	posts *mailbox.Queue[func()]
 
@@ -123,6 +126,7 @@ func (l *Loop) endTurn() {
 	l.handler.BeforeWait(l)
 	l.flush()
 	l.endConns()
+	l.bulkBytes = 0
 	l.stats.Turns++
 	l.published.publish(&l.stats)
 }
@@ -144,7 +148,7 @@ func (l *Loop) endConns() {
 
 // sleepFor is how long the loop may sleep, in nanoseconds: 0 not at all, below 0 for ever.
 func (l *Loop) sleepFor() int64 {
-	if l.again || len(l.resumed) > 0 || len(l.writable) > 0 || l.posts.Len() > 0 {
+	if l.again || len(l.resumed) > 0 || len(l.writable) > 0 || len(l.bulk) > 0 || l.posts.Len() > 0 {
 		return 0
 	}
 	return l.untilTimer()

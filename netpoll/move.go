@@ -2,10 +2,10 @@ package netpoll
 
 // Move transfers c's socket to another loop of the same server. Data is no longer called for c, and Close follows with
 // ErrMoved. The other loop then calls Open for a new Conn with the same Context, sends the queued output and delivers
-// the unconsumed input. Move does nothing if a response is pending, a send is in flight or awaited by
-// AfterSent, or c is closed in the meantime.
+// the unconsumed input. Move does nothing if a response is pending, output is in flight, lent or
+// awaited by AfterSent, or c is closed in the meantime.
 func (c *Conn) Move(to *Loop) {
-	if c.ended || c.closing || c.holds > 0 || c.sendBuf != nil || c.afterOut != nil || to == c.loop {
+	if c.ended || c.closing || c.holds > 0 || c.Queued() > len(c.out) || to == c.loop {
 		return
 	}
 	c.movesTo = to

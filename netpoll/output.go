@@ -1,5 +1,7 @@
 package netpoll
 
+import "slices"
+
 // markDirty puts c on the list that the end of the turn looks at.
 func (l *Loop) markDirty(c *Conn) {
 	if !c.dirty {
@@ -10,10 +12,18 @@ func (l *Loop) markDirty(c *Conn) {
 
 // flush sends the output of every dirty connection, including those that become dirty while it runs.
 //
-// Handlers may append to Conn.out in any phase of a turn. Here it becomes sendBuf and is sent; later output follows
-// when that send completes. So each connection has at most one send in flight, in order, and sendBuf is untouched until
-// its completion, even if the connection has ended.
+// Handlers may append to Conn.out in any phase of a turn. Here it becomes the send buffer; later output follows when
+// that is sent. So each connection has at most one send in flight, in order, and its buffer is untouched until the
+// completion, even if the connection has ended.
 func (l *Loop) flush() {
+	n := 0
+	for ; n < len(l.bulk) && l.bulkBytes < turnBytesMax; n++ {
+		if c := l.bulk[n]; !c.ended {
+			l.bulkBytes += len(c.nextSend())
+			l.sys.send(c)
+		}
+	}
+	l.bulk = slices.Delete(l.bulk, 0, n)
 	for i := 0; i < len(l.dirty); i++ {
 		l.flushConn(l.dirty[i])
 	}
@@ -31,13 +41,13 @@ func (l *Loop) flushConn(c *Conn) {
 		l.depart(c)
 		return
 	}
-	if c.sendBuf == nil && len(c.out) > 0 {
+	if c.sending.buf == nil && c.Queued() > 0 {
 		c.beginSend()
 		l.stats.Sends++
-		l.sys.send(c)
+		l.send(c)
 	}
 	if c.out != nil && len(c.out) == 0 {
-		c.dropOutput()
+		c.dropBuffer()
 	}
 	l.closeIfDone(c)
 	if l.closesOnEOF || c.closing {
@@ -45,15 +55,28 @@ func (l *Loop) flushConn(c *Conn) {
 	}
 }
 
-// sent takes the result of a send: n more bytes of sendBuf are the kernel's. It reports whether the backend
-// should go on with the rest of sendBuf.
+// send passes the next part of the send buffer to the backend. Copying into sockets is the loop's work, so a turn has
+// only so many large sends. The others follow in order, and small ones never wait.
+func (l *Loop) send(c *Conn) {
+	if n := len(c.nextSend()); n >= bulkBytesMin {
+		if l.bulkBytes >= turnBytesMax || len(l.bulk) > 0 {
+			l.bulk = append(l.bulk, c)
+			return
+		}
+		l.bulkBytes += n
+	}
+	l.sys.send(c)
+}
+
+// sent takes the result of a send: n more bytes of the send buffer are the kernel's. It reports whether the backend
+// should go on with the rest.
 func (l *Loop) sent(c *Conn, n int, err error) (again bool) {
 	l.stats.BytesOut += int64(n)
 	c.sentBytes += n
 	if err != nil {
 		l.kill(c, err)
 	}
-	if c.sentBytes < len(c.sendBuf) && !c.ended {
+	if c.sentBytes < len(c.sending.buf) && !c.ended {
 		l.checkWritable(c)
 		return true
 	}
@@ -62,7 +85,7 @@ func (l *Loop) sent(c *Conn, n int, err error) (again bool) {
 		return false
 	}
 	l.checkWritable(c)
-	if len(c.out) > 0 || c.closing || c.eof || (l.closesOnEOF && !c.receiving) {
+	if c.Queued() > 0 || c.closing || c.eof || (l.closesOnEOF && !c.receiving) {
 		l.markDirty(c)
 	}
 	return false

@@ -18,7 +18,7 @@ const (
 // answers N connections per turn needs only about 2 N small buffers.
 //
 // Buffers are ordinary Go slices. The kernel reads them while a send is in flight, which is safe because the collector
-// does not move heap objects and Conn.sendBuf keeps them reachable until the completion. Rejected: off-heap memory,
+// does not move heap objects and Conn.sending keeps them reachable until the completion. Rejected: off-heap memory,
 // because handlers append to these slices, and an append that outgrows one must yield the same kind of slice.
 type bufPool struct {
 	free [poolBitsMax + 1 - poolBitsMin][][]byte

@@ -115,7 +115,7 @@ func (f *tlsFront) run(c net.Conn) error {
 	defer c.Close()
 	if raw, err := c.(*net.TCPConn).SyscallConn(); err == nil {
 		// Otherwise a write waits until megabytes have left, and a slow reader looks like a stalled one.
-		_ = raw.Control(func(fd uintptr) { limitUnsent(int(fd), tlsUnsentBytes) })
+		_ = raw.Control(func(fd uintptr) { limitUnsent(int(fd), unsentBytes) })
 	}
 	outer := tls.Server(c, f.srv.opts.TLSConfig)
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeMs*time.Millisecond)

@@ -330,7 +330,7 @@ func (u *uringLoop) onSend(id uint64, res int32, _ uint32) {
 		again = u.l.sent(c, 0, fmt.Errorf("netpoll: send: %w", errno))
 	}
 	if again {
-		u.send(c)
+		u.l.send(c)
 	}
 	u.closeIfQuiet(c)
 }

@@ -350,9 +350,9 @@ func TestIdleConnectionIsSmall(t *testing.T) {
 // allIdle checks that no connection of l holds a buffer.
 func allIdle(l *Loop) error {
 	for _, c := range l.slots.conns {
-		if c != nil && (c.in != nil || c.out != nil || c.sendBuf != nil) {
+		if c != nil && (c.in != nil || c.out != nil || c.sending.buf != nil) {
 			return fmt.Errorf("connection %d holds buffers: in %d, out %d, flight %d",
-				c.id, cap(c.in), cap(c.out), cap(c.sendBuf))
+				c.id, cap(c.in), cap(c.out), cap(c.sending.buf))
 		}
 	}
 	if l.pool.held > 64<<10 {

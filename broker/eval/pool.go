@@ -25,7 +25,8 @@ type PoolOptions struct {
 type Pool struct {
 	options PoolOptions
 	jobs    chan func(*Worker)
-	turns   chan struct{} // holds a token for each job that runs now
+	extra   chan func(*Worker) // see AddAnyway
+	turns   chan struct{}      // holds a token for each job that runs now
 	quit    chan struct{}
 	once    sync.Once
 	done    sync.WaitGroup
@@ -51,18 +52,31 @@ func (w *Worker) Reader() Reader { return w.readers[0] }
 // NewPool returns a pool that has no goroutines yet.
 func NewPool(o PoolOptions) *Pool {
 	return &Pool{
-		options: o, jobs: make(chan func(*Worker), o.Queued),
+		options: o, jobs: make(chan func(*Worker), o.Queued), extra: make(chan func(*Worker)),
 		turns: make(chan struct{}, o.Parallel), quit: make(chan struct{}),
 	}
 }
 
+func (p *Pool) start() {
+	for range p.options.Started {
+		p.done.Go(p.work)
+	}
+}
+
+// AddAnyway is Add for jobs whose number the caller bounds. They take turns with the queue, and do not fill it.
+func (p *Pool) AddAnyway(job func(*Worker)) {
+	p.once.Do(p.start)
+	go func() {
+		select {
+		case p.extra <- job:
+		case <-p.quit:
+		}
+	}()
+}
+
 // Add queues a job and does not block. False: the queue is full.
 func (p *Pool) Add(job func(*Worker)) bool {
-	p.once.Do(func() {
-		for range p.options.Started {
-			p.done.Go(p.work)
-		}
-	})
+	p.once.Do(p.start)
 	select {
 	case p.jobs <- job:
 		return true
@@ -102,17 +116,19 @@ func (p *Pool) work() {
 	}
 	w := &Worker{pool: p, readers: [2]Reader{o.NewReader(), o.NewReader()}}
 	for {
+		var job func(*Worker)
 		select {
-		case job := <-p.jobs:
-			p.running.Add(1)
-			w.beginTurn()
-			job(w)
-			p.running.Add(-1)
-			p.ended.Add(1)
-			w.endTurn()
+		case job = <-p.jobs:
+		case job = <-p.extra:
 		case <-p.quit:
 			return
 		}
+		p.running.Add(1)
+		w.beginTurn()
+		job(w)
+		p.running.Add(-1)
+		p.ended.Add(1)
+		w.endTurn()
 	}
 }
 
