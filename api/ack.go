@@ -2,6 +2,7 @@ package api
 
 import (
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -24,7 +25,10 @@ type ack struct {
 	status              int
 	contentType, header string
 
-	body   []byte        // of a take; it counts in unreadResponses.making until it is sent
+	// Of a take.
+	body  []byte
+	large func(broker.Reader) ([]byte, error) // if set, it makes the body
+
 	stored *eventOffsets // of ackEvents
 	rest   kept          // the request, if other loops have yet to store some of its events
 }
@@ -86,7 +90,6 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	parked.meta, parked.loop, parked.conn = x.meta, l, x.conn
 	parked.appended = now()
 	w.To, w.Partial = parked, w.Partial || a.duplicate || a.kind == ackEvents || x.flags&inParts != 0
-	l.unread.making += len(a.body)
 	l.broker.Park(b, w)
 	return reply{later: true}, nil
 }
@@ -102,9 +105,18 @@ func (as *acks) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
 // Done implements broker.Receiver.
 func (a *ack) Done(o broker.Outcome, at int64, err error) {
 	l := a.loop
-	l.unread.making -= len(a.body)
 	if err == nil {
 		err = a.refusal
+	}
+	if render := a.large; err == nil && render != nil {
+		a.large = nil
+		l.broker.OffloadAnyway(func(r broker.Reader) (err error) {
+			if a.body, err = render(r); err != nil {
+				return problem.Damaged.With("%v", err)
+			}
+			return nil
+		}, func(err error) { a.Done(o, at, err) })
+		return
 	}
 	if err != nil {
 		l.responder.finishError(a.conn, &a.meta, err)

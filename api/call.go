@@ -26,14 +26,12 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if err := l.broker.Vouch(&x.Request, nil); err != nil { // beforehand, because a call cannot be run again
 		return reply{}, err
 	}
-	reserved := 0
-	if x.route.params&pMaxBytes != 0 {
-		if reserved = x.args.maxBytes; !l.unread.mayMake() {
-			return reply{}, errUnread
-		}
-	}
 	if l.calls >= callsMax {
 		return reply{}, problem.Overloaded
+	}
+	claim := l.server.broker.Claim(x.Scope)
+	if x.route.params&pMaxBytes != 0 && !claim.Reserve(x.args.maxBytes, nil) {
+		return reply{}, errUnread
 	}
 	c := &call{x: l.keep(x), lines: wire.Preferred(x.req.Accept) == wire.LinesType}
 	r := &plain.Request{
@@ -46,13 +44,12 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	r.Call, c.cancel = l.broker.NewCall(x.Request)
 	x.conn.call = c
 	l.calls++
-	l.unread.making += reserved
 	go func() {
 		response, err := handler.Serve(r)
 		c.cancel()
 		l.net.Post(func() {
 			l.calls--
-			l.unread.making -= reserved
+			c.x.conn.room.adopt(claim) // which gives it back when the response is sent
 			c.x.conn.call, c.x.Stream = nil, r.Stream
 			c.finish(l, &response, r.CommitNs, err)
 		})
@@ -62,7 +59,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 
 func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err error) {
 	x, body := c.x, response.Body[response.Headroom:]
-	if response.Headroom > 0 && !l.unread.mayKeep(len(body)) {
+	if response.Headroom > 0 && !x.conn.room.begin(nil).Fits(len(body)) {
 		err = errUnread
 	}
 	r := reply{status: response.Status, contentType: response.ContentType, header: response.Header, body: body}

@@ -24,6 +24,7 @@ type conn struct {
 	loop     *loop
 	affinity affinity
 	burst    burst
+	room     room
 	closed   atomic.Bool   // tells other loops that it is gone, by the end of the turn
 	wrote    atomic.Uint64 // index of a write that its reads must wait for; set by the loop that has its request
 
@@ -253,6 +254,9 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 		c.pause()
 		return 0
 	}
+	if c.pending == 0 && c.net.Queued() > 0 && !mayPipeline(req) {
+		c.net.LimitOutput(budget.SmallBytes) // or small responses to pipelined reads would pile up without room
+	}
 	x := c.exchange(req, head, body)
 	c.firstAt, c.needed, c.continued, c.served = 0, 0, false, true
 	if have == size && l.net.Draining() || l.draining && l.net.Now() >= l.lastCall {
@@ -367,20 +371,27 @@ func (c *conn) hold(closes bool) {
 	c.closing = c.closing || closes
 }
 
-// deliver sends an answer that another goroutine or loop has rendered.
-func (c *conn) deliver(answer []byte, closes bool) {
+// deliver sends an answer that another goroutine or loop has rendered. Its parts are never changed again.
+func (c *conn) deliver(closes bool, parts ...[]byte) {
 	if c.gone() {
 		c.pending--
 		return
 	}
 	if c.pending > 1 {
-		c.held = append(c.held, answer...)
+		c.held = append(c.held, bytes.Join(parts, nil)...)
 		c.hold(closes)
 		return
 	}
 	c.endIdleWait()
-	c.net.Write(answer)
-	c.loop.unread.note(c, len(answer))
+	size := 0
+	for _, p := range parts {
+		if size += len(p); len(p) < lendBytesMin {
+			c.net.Write(p)
+		} else {
+			c.net.Lend(p)
+		}
+	}
+	c.room.queued(size)
 	c.answered(closes)
 }
 

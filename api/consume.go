@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 
 	"ayder/api/page"
@@ -101,16 +100,17 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 			return l.longPolls.begin(x, cursor{pg.Stream, first}), nil
 		}
 	}
-	pg.Bytes = l.unread.pageBytes(x.conn, pg.Bytes)
+	room := x.conn.room.begin(l)
+	pg.Room, pg.Bytes = room, l.pageBytes(pg.Bytes)
 	if pg.Bytes > wire.PageBytes && pg.End > pg.First+consumeLimit { // it would hold up the loop
 		return l.answerColdPage(x, pg)
 	}
 	pg.Reset(l.body)
 	err := pg.Read(l.broker.Reader(), false)
-	if l.body = pg.Out; errors.Is(err, broker.ErrCold) || err == nil && pg.Missing() {
+	if l.body, err = pg.Out, room.check(pg.Count, err); err == broker.ErrCold || err == nil && pg.Missing() {
 		return l.answerColdPage(x, pg)
 	}
-	if err := l.checkPage(pg, err); err != nil {
+	if err != nil {
 		return reply{}, err
 	}
 	if pg.Count == 0 && pg.Next > pg.First && l.longPolls.mayWait(x) { // all were filtered out
@@ -124,37 +124,25 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 func (l *loop) answerColdPage(x *exchange, pg *page.Page) (reply, error) {
 	k, known := l.keep(x), bytes.Clone(x.req.IfNoneMatch)
 	pg.Reset(nil)
-	return reply{later: true}, l.unread.offload(pg.Bytes, readCold(pg), func(err error) {
-		if err = l.checkPage(pg, err); err == nil && pg.Missing() {
+	return reply{later: true}, k.conn.room.offload(l, readCold(pg), func(err error) {
+		if err = k.conn.room.check(pg.Count, err); err == nil && pg.Missing() {
 			err = l.server.broker.WhyMissing(pg.Stream, pg.Next)
 		}
 		switch {
 		case err != nil:
-			l.responder.finishError(k.conn, &k.meta, err)
+			l.refuseKept(k, err)
 		case pg.Count == 0 && l.longPolls.mayWait(k.exchange):
 			// All were too old or filtered out, so continue after what was searched.
 			k.waited.at = cursor{pg.Stream, pg.Next}
 			l.rerun(k)
 		default:
-			r := l.pageReply(pg, known)
-			l.responder.finish(k.conn, &k.meta, 0, &r)
+			l.finishKept(k, l.pageReply(pg, known))
 		}
 	})
 }
 
 func readCold(pg *page.Page) func(broker.Reader) error {
 	return func(r broker.Reader) error { return pg.Read(r, true) }
-}
-
-// checkPage tells whether a page, whose reading ended with err, can be sent.
-func (l *loop) checkPage(pg *page.Page, err error) error {
-	switch {
-	case err != nil:
-		return problem.Damaged.With("%v", err)
-	case len(pg.Out) > pg.Bytes && !l.unread.mayKeep(len(pg.Out)):
-		return errUnread
-	}
-	return nil
 }
 
 // pageReply returns the page, or 304 if known matches its tag. The tag is known only once the page is built, so a 304

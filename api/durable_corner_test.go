@@ -143,26 +143,22 @@ func TestFollowedStreamHasTimeLeftForAFailOver(t *testing.T) {
 	}
 }
 
-// Without room pages become small, and only a message that is large by itself is refused: see mayMake.
+// Without room pages become small, and only a message that is large by itself waits.
 func TestPagesBecomeSmallOnEveryLoop(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 3 })
 	f.createTopic("t", 1)
 	f.onStream(201, "PUT", chat, "", "Content-Type", "text/plain")
 	for range 20 {
-		small := strings.Repeat("x", 30_000)
+		small := strings.Repeat("x", 3000)
 		f.onStream(204, "POST", chat, small, "Content-Type", "text/plain")
 		f.put(0, small)
 	}
+	f.fillRoom(0)
 	for _, home := range f.server.loops {
 		c, r := f.dial()
 		for f.home(c) != home {
 			c, r = f.dial()
 		}
-		f.onLoops(func(l *loop) {
-			if l.unread.making = 0; l == home {
-				l.unread.making = unreadBytesMax
-			}
-		})
 		for _, path := range []string{chat, "/broker/consume/t/g/0?offset=0"} {
 			fmt.Fprint(c, get(path))
 			if status, body := answer(t, r, "GET"); status != 200 {

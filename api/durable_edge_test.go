@@ -131,9 +131,9 @@ func TestUnreadPagesOfStreamsAreBoundedOnEveryLoop(t *testing.T) {
 	for f.home(c) == f.streamsLoop() {
 		c, r = f.dial()
 	}
-	home := f.home(c)
-	home.on(func() { home.unread.making += unreadBytesMax })
+	f.fillRoom(0)
 	fmt.Fprint(c, get(chat))
+	f.outwaitRoom()
 	if status, body := answer(t, r, "GET"); status != 503 {
 		t.Errorf("a loop without room took an answer of %d bytes: %d", len(body), status)
 	}

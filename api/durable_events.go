@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ayder/api/durable"
+	"ayder/api/page"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/engine"
@@ -23,8 +24,7 @@ type durableSubscriber struct {
 	stream  *eventStream
 	timer   broker.Timer
 	next    engine.StreamOffset // what the client has
-	asked   bool
-	greeted bool // it has had a control event
+	greeted bool                // it has had a control event
 
 	// Of the owner.
 	wait         durableWait
@@ -39,6 +39,7 @@ type streamPiece struct {
 	err            error
 	appends, bytes int
 	last           bool
+	lacking        *broker.StreamPage // instead of all that: its next append has no room
 }
 
 // followStream starts the events for x at the position in x.waited. It runs on the loop that owns the streams.
@@ -64,10 +65,10 @@ func (sub *durableSubscriber) more(l *loop, s *eventStream) {
 			sub.wait.keepAlive(sub.owner.broker)
 		})
 	}
-	if sub.asked || s.full() {
+	if !s.ready() {
 		return
 	}
-	sub.asked = true
+	s.busy = true
 	from, greeted := sub.next, sub.greeted
 	l.at(sub.owner, func() {
 		sub.wait.at = from
@@ -102,67 +103,99 @@ func (sub *durableSubscriber) read() {
 		return
 	}
 	p, _ := w.streams.Page(s, w.at) // the offset is this stream's own
-	body := durable.NewBody(l.body, s.ContentType(), streamPieceBytes)
+	room, body := sub.stream.conn.room.beginPiece(), durable.NewBody(l.body, s.ContentType(), streamPieceBytes)
+	p.Fits = func(size int) bool { return room.Fits(page.Estimate(body.Len() + size)) }
 	if p.Read(l.broker.Reader(), false, body.Add) == nil {
 		sub.send(sub.render(p, body))
 		return
 	}
 	body.Detach()
 	var piece streamPiece
-	read := func(r broker.Reader) error {
+	l.broker.OffloadAnyway(func(r broker.Reader) error {
 		err := p.Read(r, true, body.Add)
 		if err == nil {
 			piece = sub.render(p, body)
 		}
 		return err
-	}
-	done := func(err error) {
-		if !w.streams.Outdated(w.path, p) {
-			piece.err = err
+	}, func(err error) {
+		if err != nil {
+			piece = sub.failure(p, err)
 		}
 		sub.send(piece)
+	})
+}
+
+// failure is the piece for a page that could not be read.
+func (sub *durableSubscriber) failure(p *broker.StreamPage, err error) streamPiece {
+	if sub.wait.streams.Outdated(sub.wait.path, p) {
+		return streamPiece{}
 	}
-	if l.unread.offload(streamPieceBytes, read, done) != nil {
-		l.at(sub.home, sub.retry)
-	}
+	return streamPiece{err: err}
 }
 
 func (sub *durableSubscriber) render(p *broker.StreamPage, body *durable.Body) streamPiece {
+	if body.Appends == 0 && sub.stream.conn.room.need > 0 {
+		return streamPiece{lacking: p}
+	}
 	const controlBytes = 192
 	data := body.Finish()
-	piece := streamPiece{
-		events: make([]byte, 0, len(data)+controlBytes), end: p.End, appends: body.Appends, bytes: len(data),
-		last: durable.Ended(p),
-	}
+	events := make([]byte, 0, len(data)+controlBytes)
 	if body.Appends > 0 {
-		piece.events = durable.AppendDataEvent(piece.events, data, p.Stream.ContentType())
+		events = durable.AppendDataEvent(events, data, p.Stream.ContentType())
 	}
+	return sub.control(p, streamPiece{events: events, appends: body.Appends, bytes: len(data)})
+}
+
+// control ends a piece where p stands.
+func (sub *durableSubscriber) control(p *broker.StreamPage, piece streamPiece) streamPiece {
 	piece.events = durable.AppendControlEvent(piece.events, p, sub.cursor)
+	piece.end, piece.last = p.End, durable.Ended(p)
 	return piece
 }
 
 // send takes a piece from the owner to the client.
 func (sub *durableSubscriber) send(piece streamPiece) {
 	sub.owner.at(sub.home, func() {
-		l, s := sub.home, sub.stream
-		if !l.unread.mayKeep(len(piece.events)) {
-			sub.retry()
-			return
+		s := sub.stream
+		if s.busy = false; piece.lacking == nil || s.over {
+			sub.write(piece)
+		} else if !s.awaitRoom() {
+			sub.sendLarge(piece.lacking)
 		}
-		l.consumed(piece.appends, piece.bytes)
-		if s.write(piece.events); piece.err != nil {
-			s.fail(piece.err)
-		} else if piece.events == nil || piece.last {
-			s.end()
-		}
-		sub.asked, sub.greeted, sub.next = false, true, piece.end
-		sub.more(l, s)
+		s.resume()
 	})
 }
 
-// retry tries again after a delay, when there was no room to build or buffer a piece.
-func (sub *durableSubscriber) retry() {
-	if sub.asked = false; !sub.stream.over {
-		sub.stream.retryLater()
+func (sub *durableSubscriber) write(piece streamPiece) {
+	s := sub.stream
+	sub.home.consumed(piece.appends, piece.bytes)
+	if s.write(piece.events); piece.err != nil {
+		s.fail(piece.err)
+	} else if piece.events == nil || piece.last {
+		s.end()
 	}
+	sub.greeted, sub.next = true, piece.end
+}
+
+// sendLarge sends the next append of p as a shared piece.
+func (sub *durableSubscriber) sendLarge(p *broker.StreamPage) {
+	after, contentType := *p, p.Stream.ContentType()
+	after.Skip()
+	key := pieceKey{stream: engine.StreamLog, id: p.Stream.ID, offset: p.End.Position}
+	sub.stream.share(key, func(shared *piece, r broker.Reader) error {
+		body := durable.NewBody(nil, contentType, 0)
+		p.Fits = nil
+		err := p.Read(r, true, body.Add)
+		data := body.Finish()
+		shared.text = durable.AppendDataEvent(page.Grow(nil, page.Estimate(len(data))), data, contentType)
+		shared.payload = len(data)
+		return err
+	}, func(shared *piece) {
+		if shared.err == nil {
+			sub.write(sub.control(&after, streamPiece{appends: 1, bytes: shared.payload}))
+			return
+		}
+		sub.stream.busy = true
+		sub.home.at(sub.owner, func() { sub.send(sub.failure(&after, shared.err)) })
+	})
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 
 	"ayder/api/durable"
 	"ayder/api/wire"
@@ -91,44 +92,36 @@ func readStream(l *loop, x *exchange) (reply, error) {
 
 // answerStreamPage reads a page on the loop if it is in memory, as it is for readers that keep up.
 func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.StreamPage) (reply, error) {
-	limit := l.unread.pageBytes(x.conn, wire.PageBytes)
-	if limit < wire.PageBytes {
-		limit /= 2 // a body ends with the append that passes its limit
-	}
-	body := durable.NewBody(l.body, p.Stream.ContentType(), limit)
-	if p.Read(l.broker.Reader(), false, body.Add) == nil {
+	room, body := x.conn.room.begin(l), durable.NewBody(l.body, p.Stream.ContentType(), wire.PageBytes)
+	p.Fits = func(size int) bool { return room.Fits(body.Len() + size) }
+	err := p.Read(l.broker.Reader(), false, body.Add)
+	switch err = room.check(body.Appends, err); err {
+	case nil:
 		l.body = body.Finish()
-		return l.streamPageReply(p, &x.args.read, x.req.IfNoneMatch, l.body, body.Appends, limit)
+		return l.streamPageReply(p, &x.args.read, x.req.IfNoneMatch, l.body, body.Appends), nil
+	case errNoRoom:
+		return reply{}, err
 	}
 	body.Detach()
 	k, q, known, path := l.keep(x), x.args.read, bytes.Clone(x.req.IfNoneMatch), bytes.Clone(x.args.stream)
 	read := func(r broker.Reader) error { return p.Read(r, true, body.Add) }
-	return reply{later: true}, l.unread.offload(limit, read, func(err error) {
-		var r reply
-		if err == nil {
-			r, err = l.streamPageReply(p, &q, known, body.Finish(), body.Appends, limit)
-		}
-		switch {
+	return reply{later: true}, room.offload(l, read, func(err error) {
+		switch err = cmp.Or(err, room.check(body.Appends, nil)); {
 		case err == nil:
-			l.responder.finish(k.conn, &k.meta, 0, &r)
+			l.finishKept(k, l.streamPageReply(p, &q, known, body.Finish(), body.Appends))
 		case streams.Outdated(path, p):
 			l.rerun(k)
 		default:
-			l.responder.finishError(k.conn, &k.meta, err)
+			l.refuseKept(k, err)
 		}
 	})
 }
 
-func (l *loop) streamPageReply(
-	p *broker.StreamPage, q *durable.Query, known, body []byte, appends, limit int,
-) (reply, error) {
-	if len(body) > 2*limit && !l.unread.mayKeep(len(body)) {
-		return reply{}, errUnread
-	}
+func (l *loop) streamPageReply(p *broker.StreamPage, q *durable.Query, known, body []byte, appends int) reply {
 	r := reply{contentType: p.Stream.ContentType(), exact: true}
 	if r.status, r.header = durable.Read(p, q, known); r.status == 200 {
 		r.body = body
 		l.consumed(appends, len(body))
 	}
-	return r, nil
+	return r
 }

@@ -12,9 +12,8 @@ import (
 // streamSource supplies a stream's data; see subscriber for an example. Its methods run on the connection's loop and
 // must not block.
 type streamSource interface {
-	// more is called at the start and whenever the connection has room again. It writes whole events or lines, about
-	// streamPieceBytes at a time, until s.full() or there are none. If it finds no room to make them, it calls
-	// s.retryLater.
+	// more is called at the start and whenever the stream is ready again. It writes whole events or lines, about
+	// streamPieceBytes at a time, while s.ready() and there are any.
 	more(l *loop, s *eventStream)
 	// gone is called once, when the stream is over for whatever reason. Work that comes back later must check s.over.
 	gone(l *loop)
@@ -33,12 +32,13 @@ type eventStream struct {
 	conn       *conn
 	head       []byte // of its request, to be checked again when tokens change
 	source     streamSource
+	awaited    *piece // that it has joined, and has yet to be given
 	of         record.Stream
 	consistent bool // the client reads only from the leader
 	sse        bool // events; else lines
 	chunked    bool
 	padded     bool // the last line has only spaces so far
-	starved    bool // retryLater was called
+	busy       bool // the next piece waits for room, or is being made elsewhere
 	over       bool
 
 	wroteAt int64  // when something was last written, or a heartbeat was due
@@ -109,31 +109,39 @@ var (
 	retryField = []byte("retry: 1000\n\n")
 	comment    = []byte(":\n\n")
 	padding    = []byte(" ")
+	crlf       = []byte("\r\n")
 	lastChunk  = []byte("0\r\n\r\n")
 )
 
 // full reports that nothing more should be written now. Once there is room again, more is called.
 func (s *eventStream) full() bool { return s.over || s.conn.net.Full() }
 
+// ready reports that the source should make its next piece.
+func (s *eventStream) ready() bool { return !s.busy && !s.full() }
+
 // write sends p, whole events or lines, as one chunk.
 func (s *eventStream) write(p []byte) {
 	if s.over || len(p) == 0 {
 		return
 	}
-	b := s.conn.net.Reserve(len(p) + chunkBytesMax)
-	before := len(b)
-	if s.chunked {
-		b = strconv.AppendUint(b, uint64(len(p)), 16)
-		b = append(b, '\r', '\n')
+	s.conn.net.Reserve(len(p) + chunkBytesMax)
+	s.writeChunk(p, s.conn.net.Write)
+	if !s.busy { // else p is a heartbeat, and the room is for the next piece
+		s.conn.room.queued(len(p))
 	}
-	b = append(b, p...)
+}
+
+func (s *eventStream) writeChunk(p []byte, write func([]byte)) {
+	c := s.conn.net
+	before := c.Queued()
 	if s.chunked {
-		b = append(b, '\r', '\n')
+		c.SetBuffer(append(strconv.AppendUint(c.Buffer(), uint64(len(p)), 16), crlf...))
 	}
-	s.given += uint64(len(b) - before)
+	if write(p); s.chunked {
+		c.Write(crlf)
+	}
+	s.given += uint64(c.Queued() - before)
 	s.wroteAt, s.padded = s.conn.loop.net.Now(), p[len(p)-1] == ' '
-	s.conn.net.SetBuffer(b)
-	s.conn.loop.unread.note(s.conn, len(p))
 }
 
 // pad sends a space, which becomes part of the next line. JSON parsers skip it, whereas an empty line is an error to
@@ -143,16 +151,41 @@ func (s *eventStream) pad() { s.write(padding) }
 // chunkBytesMax is what a chunk has besides its data.
 const chunkBytesMax = len("ffffffff\r\n\r\n")
 
-// retryLater schedules another call of more, which found no room for what it needed.
-func (s *eventStream) retryLater() {
-	s.starved = true
-	l := s.conn.loop
-	l.broker.SetTimer(&s.timer, l.net.Now()+int64(streamRetryEvery), s.tick)
+// offload is broker.Loop.Offload for a piece. done is not called if the stream is over by then.
+func (s *eventStream) offload(job func(broker.Reader) error, done func(error)) {
+	s.busy = true
+	s.conn.room.beginPiece()
+	s.conn.loop.broker.OffloadAnyway(job, func(err error) {
+		if s.busy = false; !s.over {
+			done(err)
+		}
+		s.resume()
+	})
+}
+
+// awaitRoom is for a piece that has not even had room for its first message. It returns false if that is one to share.
+func (s *eventStream) awaitRoom() bool {
+	if s.conn.room.need > ownPieceBytesMax {
+		return false
+	}
+	s.busy = true
+	s.conn.room.await(s.conn.loop, func() {
+		s.busy = false
+		s.resume()
+	})
+	return true
+}
+
+// resume goes on after a wait, and gives back the room that is of no use by now.
+func (s *eventStream) resume() {
+	if s.notify(); !s.busy {
+		s.conn.room.release()
+	}
 }
 
 // notify is for a source's subscription.
 func (s *eventStream) notify() {
-	if !s.full() {
+	if s.ready() {
 		s.source.more(s.conn.loop, s)
 	}
 }
@@ -197,6 +230,11 @@ func (s *eventStream) close(l *loop) {
 	l.broker.StopTimer(&s.timer)
 	l.counters.Streams.Add(-1)
 	s.conn.stream = nil
+	if p := s.awaited; p != nil {
+		s.awaited = nil
+		s.conn.room.release()
+		p.leave(s)
+	}
 	s.source.gone(l)
 }
 
@@ -210,19 +248,10 @@ func (s *eventStream) tick(at int64) {
 		s.conn.net.Abort()
 		return
 	}
-	if s.starved {
-		s.starved = false
-		s.source.more(l, s)
-	}
-	if s.over {
-		return
-	}
 	if at-s.wroteAt >= int64(heartbeatEvery) && !s.full() {
 		s.heartbeat(l)
 	}
-	if !s.starved {
-		s.setHeartbeat()
-	}
+	s.setHeartbeat()
 }
 
 // heartbeat keeps proxies from cutting a quiet stream. A query needs none: it reports its progress.

@@ -515,8 +515,7 @@ func TestStreamOnFollower(t *testing.T) {
 	})
 }
 
-// TestStreamWaitsForBusyReaders: where no goroutine is free to read what is cold, and no memory for large pieces, a
-// stream waits and tries again.
+// Where no goroutine is free to read what is cold, a stream waits its turn.
 func TestStreamWaitsForBusyReaders(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
@@ -526,18 +525,16 @@ func TestStreamWaitsForBusyReaders(t *testing.T) {
 		free := f.occupyReaders()
 		s := f.follow("/broker/consume/t/g/0?offset=0", wire.LinesType)
 
-		waitFor(t, "a stream that waits", func() (starved bool) {
+		waitFor(t, "a stream that waits", func() (busy bool) {
 			f.onLoops(func(l *loop) {
 				for c := range l.conns {
-					starved = starved || c.stream != nil && c.stream.starved
+					busy = busy || c.stream != nil && c.stream.busy
 				}
 			})
-			return starved
+			return busy
 		})
-		f.onLoops(func(l *loop) { l.unread.making += unreadBytesMax })
 		free()
 		f.log.Set(func(m *memLog) { m.Cold = false })
-		f.onLoops(func(l *loop) { l.unread.making -= unreadBytesMax })
 		s.message(0)
 		s.message(1)
 	})

@@ -100,6 +100,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		return nil, err
 	}
 	if !x.owned {
+		x.conn.room.token = x.Scope
 		if err := l.gate.limitRate(x); err != nil {
 			return nil, err
 		}
@@ -191,7 +192,9 @@ func (l *loop) refuse(x *exchange, err error) {
 
 // fail answers x with an error.
 func (l *loop) fail(x *exchange, err error) {
-	if !l.outlastElection(x, err) {
+	if err == errNoRoom && !x.waited.late && !l.draining {
+		l.longPolls.awaitRoom(x)
+	} else if !l.outlastElection(x, err) {
 		l.responder.finishError(x.conn, &x.meta, err)
 	}
 }

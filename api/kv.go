@@ -119,13 +119,16 @@ func (kv *keyValues) appendTTL(b []byte, x *exchange, expiry uint64) []byte {
 // kvGet answers with a key's value.
 func kvGet(l *loop, x *exchange) (reply, error) {
 	key, e, err := l.kv.find(x)
-	switch {
+	switch room := x.conn.room.begin(l); {
 	case err != nil:
 		return reply{}, err
 	case x.args.raw && x.req.IfNoneMatch != nil && wire.NotModified(x.req.IfNoneMatch, kvTag(e.CAS)):
 		return reply{status: 304, header: etag(e.CAS)}, nil
-	case !l.unread.mayKeep(int(e.Size)):
-		return reply{}, errUnread
+	case room.Fits(page.Estimate(int(e.Size))):
+	case room.aside:
+		return l.kv.getCold(x, key, e)
+	default:
+		return reply{}, errNoRoom
 	}
 	v := &l.kv.value
 	v.begin(&key, e, x.args.raw)
@@ -134,7 +137,7 @@ func kvGet(l *loop, x *exchange) (reply, error) {
 	case err != nil && !errors.Is(err, broker.ErrCold):
 		return reply{}, problem.Damaged.With("%v", err)
 	case !v.found: // it is on the disk, or on its way to another segment
-		return l.kv.getCold(x, broker.Key{Bucket: key.Bucket, Full: bytes.Clone(key.Full)}, e)
+		return l.kv.getCold(x, key, e)
 	}
 	l.body = v.finish(x.Follower)
 	return v.reply(l.body), nil
@@ -144,12 +147,12 @@ func kvGet(l *loop, x *exchange) (reply, error) {
 func (kv *keyValues) getCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, error) {
 	l := kv.loop
 	k, v := l.keep(x), new(kvValue)
+	key.Full = bytes.Clone(key.Full)
 	v.begin(&key, e, x.args.raw)
-	return reply{later: true}, l.unread.offload(int(e.Size), v.find, func(err error) {
+	return reply{later: true}, k.conn.room.offload(l, v.find, func(err error) {
 		switch again, state := l.broker.Shard().KV().Get(key.Full, key.Bucket, 0); {
 		case err == nil && v.found:
-			r := v.reply(v.finish(k.Follower))
-			l.responder.finish(k.conn, &k.meta, 0, &r)
+			l.finishKept(k, v.reply(v.finish(k.Follower)))
 		case state == engine.KVAbsent || again.Offset != e.Offset:
 			l.rerun(k)
 		case err != nil:
@@ -213,7 +216,7 @@ func (v *kvValue) section(s record.Section) bool {
 		v.out = append(v.out, m.Value...)
 		return false
 	}
-	v.out = append(v.out, `{"value":"`...)
+	v.out = append(page.Grow(v.out, page.Estimate(len(m.Value))), `{"value":"`...)
 	v.out = page.AppendBase64(v.out, m.Value)
 	v.out = append(v.out, `","cas":`...)
 	v.out = strconv.AppendUint(v.out, v.entry.CAS, 10)

@@ -29,7 +29,6 @@ type kvWatcher struct {
 	ns           []byte
 	prefix       []byte // with the namespace, as the stream has keys
 	next         uint64 // offset of the change to look at next
-	busy         bool   // another goroutine or loop works for it
 	restored     bool   // the client came with an id that no change has had yet
 	state        *kvState
 }
@@ -85,110 +84,116 @@ func (w *kvWatcher) more(l *loop, s *eventStream) {
 	if w.stream == nil {
 		w.begin(l, s)
 	}
-	for !w.busy && !s.full() {
+	for s.ready() {
 		end := l.engine.KVEnd(w.bucket)
 		if w.state == nil && w.next >= end {
 			return
 		}
-		if !w.piece(l, end) {
-			s.retryLater()
-			return
-		}
+		w.piece(l, end)
 	}
 }
 
 // gone forgets the stream.
 func (w *kvWatcher) gone(l *loop) { l.broker.Unsubscribe(&w.subscription) }
 
-// piece sends a piece if its data is in memory, or has it built off the loop. It returns false if there is no room for
-// that.
-func (w *kvWatcher) piece(l *loop, end uint64) bool {
-	if w.state != nil {
-		return w.elsewhere(l, w.state.piece(w))
-	}
-	p := kvPiece{w: w, next: w.next, end: end, out: l.body[:0]}
-	err := p.read(l.broker.Reader(), false)
-	l.body = p.out[:0]
-	if errors.Is(err, broker.ErrCold) && p.next == w.next {
-		return w.elsewhere(l, func(r broker.Reader) (kvPiece, error) {
-			cold := kvPiece{w: w, next: p.next, end: end}
-			err := cold.read(r, true)
-			return cold, err
-		})
-	}
-	return w.take(l, &p, err)
-}
-
-// elsewhere has a piece made by a goroutine that may wait for the disk.
-func (w *kvWatcher) elsewhere(l *loop, work func(broker.Reader) (kvPiece, error)) bool {
-	var p kvPiece
-	job := func(r broker.Reader) (err error) {
-		p, err = work(r)
-		return err
-	}
-	err := l.unread.offload(streamPieceBytes, job, func(err error) {
-		switch w.busy = false; {
-		case w.stream.over:
-		case w.take(l, &p, err):
-			w.more(l, w.stream)
-		default:
-			w.stream.retryLater()
+// piece sends a piece if its data is in memory, or has it built off the loop.
+func (w *kvWatcher) piece(l *loop, end uint64) {
+	p := &kvPiece{w: w, room: w.stream.conn.room.beginPiece(), next: w.next, end: end}
+	read := p.readState
+	if w.state == nil {
+		p.out = l.body[:0]
+		err := p.read(l.broker.Reader(), false)
+		if l.body = p.out[:0]; !errors.Is(err, broker.ErrCold) || p.next != w.next {
+			w.take(l, p, err)
+			return
 		}
-	})
-	w.busy = err == nil
-	return w.busy
+		p.out, read = nil, func(r broker.Reader) error { return p.read(r, true) }
+	}
+	w.stream.offload(read, func(err error) { w.take(l, p, err) })
 }
 
-// take sends a piece; false: there is no room for it.
-func (w *kvWatcher) take(l *loop, p *kvPiece, err error) bool {
-	if !l.unread.mayKeep(len(p.out)) {
-		return false
-	}
+// take sends a piece.
+func (w *kvWatcher) take(l *loop, p *kvPiece, err error) {
 	switch {
 	case err != nil && !errors.Is(err, broker.ErrCold):
 		w.stream.fail(problem.Damaged.With("%v", err))
-		return true
+		return
 	case p.state != nil:
 		if w.state = p.state; p.done {
 			w.state, w.next = nil, p.next
 		}
 	case p.hole && p.next == w.next:
 		w.reset(l, resetCompacted)
-		return true
+		return
 	default:
 		w.next = p.next
 	}
+	if len(p.out) == 0 && p.room.need > 0 && !w.stream.awaitRoom() {
+		w.sendLarge(l, p.large)
+	}
 	w.stream.write(p.out)
-	return true
+}
+
+// sendLarge sends the next change, or the next key of the state, as a shared piece.
+func (w *kvWatcher) sendLarge(l *loop, e engine.KVEntry) {
+	key, state := pieceKey{stream: engine.KVStream(w.bucket), offset: w.next}, w.state
+	if state != nil {
+		key.offset, key.style = e.Offset, "state"
+	}
+	w.stream.share(key, func(shared *piece, r broker.Reader) (err error) {
+		p := kvPiece{w: w, next: key.offset, end: key.offset + 1}
+		if state != nil {
+			err = p.present(r, state.from, e)
+		} else {
+			err = p.read(r, true)
+		}
+		shared.text = p.out
+		return err
+	}, func(shared *piece) {
+		switch {
+		case shared.err != nil:
+			w.stream.fail(problem.Damaged.With("%v", shared.err))
+		case state != nil:
+			w.state = &kvState{state.snapshot, append(state.from, 0)}
+		case len(shared.text) == 0:
+			w.reset(l, resetCompacted)
+		default:
+			w.next++
+		}
+	})
 }
 
 // reset begins to send the state: the loop that owns the bucket takes a snapshot.
 func (w *kvWatcher) reset(l *loop, reason string) {
 	w.stream.write(append(appendReset(nil, reason), '\n'))
-	w.busy = true
+	w.stream.busy = true
 	owner := l.server.loops[l.engine.ShardOf(engine.KVStream(w.bucket))]
 	owner.net.Post(func() {
 		state := &kvState{snapshot: owner.broker.Shard().KV().Snapshot(w.bucket), from: w.prefix}
 		l.net.Post(func() {
-			w.busy = false
-			if !w.stream.over {
-				w.state = state
-				w.more(l, w.stream)
-			}
+			w.state, w.stream.busy = state, false
+			w.stream.resume()
 		})
 	})
 }
 
 // kvPiece is a piece of a watch while it is being made, by any goroutine.
 type kvPiece struct {
-	w    *kvWatcher // its bucket and prefix alone are looked at
+	w    *kvWatcher // which is not changed meanwhile
+	room *room      // nil: it is shared
 	out  []byte
 	next uint64 // behind the last change looked at
 	end  uint64
 	hole bool // the change at next is not there any more
 
-	state *kvState // of the state, not of changes: where it goes on,
-	done  bool     // or it is complete, as of next
+	state *kvState       // of the state, not of changes: where it goes on,
+	done  bool           // or it is complete, as of next
+	large engine.KVEntry // of the key that it goes on with
+}
+
+// fits reports whether there is room for a key and value of that size.
+func (p *kvPiece) fits(size int) bool {
+	return p.room == nil || len(p.out) < streamPieceBytes && p.room.Fits(len(p.out)+page.Estimate(size))
 }
 
 // read renders changes until the piece is large enough, or the end or a hole is reached.
@@ -199,8 +204,7 @@ func (p *kvPiece) read(r broker.Reader, block bool) error {
 			p.hole = true
 			return false
 		}
-		p.section(&s)
-		full = len(p.out) >= streamPieceBytes
+		full = !p.section(&s)
 		return !full
 	})
 	if err == nil && !full && p.next < p.end {
@@ -209,7 +213,8 @@ func (p *kvPiece) read(r broker.Reader, block bool) error {
 	return err
 }
 
-func (p *kvPiece) section(s *record.Section) {
+// section returns false when the piece is full.
+func (p *kvPiece) section(s *record.Section) bool {
 	it := s.Records()
 	offset := s.Base
 	if offset < p.next {
@@ -219,6 +224,9 @@ func (p *kvPiece) section(s *record.Section) {
 	var m record.Record
 	for offset < p.end && it.Read(&m) {
 		if c, ok := engine.ReadKVChange(&m); ok && bytes.HasPrefix(m.Key, p.w.prefix) {
+			if !p.fits(len(m.Key) + len(m.Value)) {
+				return false
+			}
 			p.out = append(p.out, "id: "...)
 			p.out = strconv.AppendUint(p.out, offset, 10)
 			p.out = append(p.out, '\n')
@@ -227,6 +235,7 @@ func (p *kvPiece) section(s *record.Section) {
 		offset++
 		p.next = offset
 	}
+	return len(p.out) < streamPieceBytes
 }
 
 // appendEvent renders a change, but for its id.
@@ -246,39 +255,37 @@ func (w *kvWatcher) appendEvent(b []byte, c *engine.KVChange) []byte {
 		} else {
 			b = jsonscan.AppendUintMember(b, "expiry_ms", w.stream.conn.loop.server.broker.DateMs(c.Expiry))
 		}
-		b = append(b, `,"value":"`...)
+		b = append(page.Grow(b, page.Estimate(len(c.Value))), `,"value":"`...)
 		b = page.AppendBase64(b, c.Value)
 		b = append(b, '"')
 	}
 	return append(b, '}', '\n', '\n')
 }
 
-// piece returns a job that builds the next piece of the state. The job leaves the state unchanged and produces its
-// successor.
-func (s *kvState) piece(w *kvWatcher) func(broker.Reader) (kvPiece, error) {
-	return func(r broker.Reader) (p kvPiece, err error) {
-		p = kvPiece{w: w, state: &kvState{snapshot: s.snapshot}, done: true, next: s.snapshot.Next()}
-		now := w.stream.conn.loop.server.broker.NowMs()
-		s.snapshot.Ascend(s.from, func(full []byte, e engine.KVEntry) bool {
-			switch {
-			case !bytes.HasPrefix(full, w.prefix):
-				return false
-			case len(p.out) >= streamPieceBytes:
-				p.state.from, p.done = bytes.Clone(full), false
-				return false
-			case e.Expiry != 0 && e.Expiry <= now:
-				return true // its record comes, or has come
-			}
-			err = p.present(r, full, e)
-			return err == nil
-		})
-		if p.done && err == nil {
-			p.out = append(p.out, "id: "...)
-			p.out = strconv.AppendInt(p.out, int64(p.next)-1, 10)
-			p.out = append(p.out, "\nevent: synced\ndata: {}\n\n"...)
+// readState renders the next keys of the state. It leaves the watcher's state unchanged, and produces its successor.
+func (p *kvPiece) readState(r broker.Reader) (err error) {
+	w, s := p.w, p.w.state
+	p.state, p.done, p.next = &kvState{snapshot: s.snapshot}, true, s.snapshot.Next()
+	now := w.stream.conn.loop.server.broker.NowMs()
+	s.snapshot.Ascend(s.from, func(full []byte, e engine.KVEntry) bool {
+		switch {
+		case !bytes.HasPrefix(full, w.prefix):
+			return false
+		case e.Expiry != 0 && e.Expiry <= now:
+			return true // its record comes, or has come
+		case !p.fits(len(full) + int(e.Size)):
+			p.state.from, p.large, p.done = bytes.Clone(full), e, false
+			return false
 		}
-		return p, err
+		err = p.present(r, full, e)
+		return err == nil
+	})
+	if p.done && err == nil {
+		p.out = append(p.out, "id: "...)
+		p.out = strconv.AppendInt(p.out, int64(p.next)-1, 10)
+		p.out = append(p.out, "\nevent: synced\ndata: {}\n\n"...)
 	}
+	return err
 }
 
 // present renders a key of the state. A missing value has since been overwritten, which the later changes will show.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ayder/broker"
+	"ayder/internal/budget"
 )
 
 // Fixed limits of connections and loops. A full queue produces an error response; it never grows.
@@ -14,10 +15,11 @@ const (
 	bodyRateMin       = 16 << 10    // bytes a second: a body that comes slower is given up
 	closeIdleEvery    = time.Second // while draining
 	dateEvery         = int64(250 * time.Millisecond)
-	headBytesTypical  = 384      // room for an answer's head; a longer one grows the buffer
-	answerBytesKept   = 1 << 20  // scratch memory a loop keeps
-	callsMax          = 16 << 10 // plain calls under way per loop
-	acksKept          = 64 << 10 // for reuse, per loop
+	headBytesTypical  = 384       // room for an answer's head; a longer one grows the buffer
+	lendBytesMin      = 128 << 10 // of an answer that is sent from where it was rendered
+	answerBytesKept   = 1 << 20   // scratch memory a loop keeps
+	callsMax          = 16 << 10  // plain calls under way per loop
+	acksKept          = 64 << 10  // for reuse, per loop
 )
 
 // Limits of held requests (hold.go), for all loops together.
@@ -54,15 +56,22 @@ const (
 	kvFindTries     = 10       // how often a value is looked for that should be there
 )
 
+// Limits of rendering (room.go).
+const (
+	roomStepBytes   = 64 << 10         // reserved ahead as a page grows
+	roomWaitMax     = 10 * time.Second // then a request gets 503
+	turnRenderBytes = 2 << 20          // in one response, or in a turn so far: what follows is rendered off the loop
+)
+
 // Limits of streams.
 const (
-	streamPieceBytes = 64 << 10               // of a stream, rendered and written at once, unless one message is larger
-	streamQueuedMax  = 64 << 10               // queued on a stream's connection before its source pauses
-	heartbeatEvery   = 15 * time.Second       // of a stream that sends nothing else
-	streamStallMin   = heartbeatEvery         // a client that takes nothing is given this long at least
-	streamRetryEvery = 500 * time.Millisecond // when there was no room to make a piece of a stream
-	streamMsMax      = 1 << 40                // how long a stream of a feed may be asked to last: 35 years
-	tailsKept        = 8                      // buffers of shared pieces that a loop keeps for reuse
+	streamPieceBytes = 64 << 10             // of a stream, rendered and written at once, unless one message is larger
+	ownPieceBytesMax = 2 * streamPieceBytes // a message that needs more is shared (pieces.go)
+	streamQueuedMax  = budget.SmallBytes    // queued on a stream's connection before its source pauses
+	heartbeatEvery   = 15 * time.Second     // of a stream that sends nothing else
+	streamStallMin   = heartbeatEvery       // a client that takes nothing is given this long at least
+	streamMsMax      = 1 << 40              // how long a stream of a feed may be asked to last: 35 years
+	tailsKept        = 8                    // buffers of shared pieces that a loop keeps for reuse
 )
 
 // FrameBytesMax returns the size of the largest frame that a request within these limits can produce. The first request

@@ -48,6 +48,7 @@ type waited struct {
 	merge    *merge       // where it stands, if it reads several partitions
 	durable  *durableWait // where it stands, if it reads a durable stream
 	finished bool         // it must not wait again
+	late     bool         // nor for room
 	acked    bool         // it is a take, and runs again only once its acknowledgement is committed
 	unproven bool         // it is a take, and this node has yet to prove that it leads
 
@@ -97,11 +98,14 @@ func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64
 func (ps *longPolls) add(x *exchange, at cursor) *longPoll {
 	l := ps.loop
 	l.exclude(x.conn)
+	x.conn.room.release()
 	lp := &longPoll{
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), waited: x.waited, poll: x.poll,
 	}
 	lp.waited.at, lp.waited.unproven = at, x.Access == broker.LeaderOnly && !x.Confirmed
-	l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
+	if x.waited.until != 0 {
+		l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
+	}
 	ps.waiting[lp] = struct{}{}
 	l.counters.Waiting.Add(1)
 	l.at(x.conn.loop, lp.attach)
@@ -128,6 +132,20 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 		ps.loop.broker.Subscribe(&lp.subscriptions[i], s, notify)
 	}
 	return reply{later: true}
+}
+
+// awaitRoom reruns x when it has the room that it lacked, or has waited too long for that.
+func (ps *longPolls) awaitRoom(x *exchange) {
+	l, lp, patience := ps.loop, ps.add(x, x.waited.at), int64(roomWaitMax)
+	if x.poll != nil {
+		patience = min(patience, x.poll.patienceMs*1e6)
+	}
+	wake := func() { lp.wake(lp.waited.finished) }
+	l.broker.SetTimer(&lp.timer, now()+patience, func(int64) {
+		lp.waited.late = true
+		wake()
+	})
+	x.conn.room.await(l, wake)
 }
 
 // attach runs on the connection's loop, so that a disconnect or half-close ends the wait.

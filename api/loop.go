@@ -27,7 +27,7 @@ type loop struct {
 	gate      gate
 	responder responder
 	acks      acks
-	unread    unreadResponses
+	rendered  int // bytes of large responses in this turn
 	longPolls longPolls
 	holds     holds
 	tails     tails
@@ -71,7 +71,6 @@ func newLoop(s *Server, index int) *loop {
 	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop = l, l, l, l
 	l.holds = holds{loop: l, waiting: map[*hold]struct{}{}}
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
-	l.unread = unreadResponses{loop: l, memory: s.broker.Options().Memory, conns: map[*conn]unreadConn{}}
 	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}
 	return l
 }
@@ -89,8 +88,8 @@ func (l *loop) endTurn() {
 	}
 	l.broker.EndTurn()
 	l.tails.release(l.broker)
-	l.spoil()          // The broker may have run requests again.
-	l.unread.mayMake() // keeps l.unread.full current
+	l.spoil() // The broker may have run requests again.
+	l.rendered = 0
 	if cap(l.body) > answerBytesKept {
 		l.body = nil
 	}

@@ -149,30 +149,32 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 		mp.Parts = append(mp.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
 	}
 	pg := &mp.Page
-	if pg.Bytes = l.unread.pageBytes(x.conn, pg.Bytes); pg.Bytes <= wire.PageBytes {
-		err := l.checkPage(pg, mp.Read(l.body, l.broker.Reader(), false))
-		if l.body = pg.Out; err == nil && mp.Lost == nil && (pg.Count > 0 || !some) {
+	room := x.conn.room.begin(l)
+	if pg.Room, pg.Bytes = room, l.pageBytes(pg.Bytes); pg.Bytes <= wire.PageBytes {
+		err := mp.Read(l.body, l.broker.Reader(), false)
+		if l.body, err = pg.Out, room.check(pg.Count, err); err == errNoRoom {
+			return reply{}, err
+		} else if err == nil && mp.Lost == nil && (pg.Count > 0 || !some) {
 			return l.mergeReply(mp), nil
 		}
 	}
 	mayWait := l.longPolls.mayWait(x)
 	k := l.keep(x)
 	read := func(r broker.Reader) error { return mp.Read(nil, r, true) }
-	return reply{later: true}, l.unread.offload(pg.Bytes, read, func(err error) {
-		if err = l.checkPage(pg, err); err == nil && mp.Lost != nil {
+	return reply{later: true}, room.offload(l, read, func(err error) {
+		if err = room.check(pg.Count, err); err == nil && mp.Lost != nil {
 			err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
 		}
 		switch overtaken := errors.Is(err, problem.OffsetGone); { // the next run, or request, deals with that
 		case err != nil && !overtaken:
-			l.responder.finishError(k.conn, &k.meta, err)
+			l.refuseKept(k, err)
 		case pg.Count == 0 && (overtaken || mayWait):
 			for i, p := range mp.Parts {
 				m.positions[i].first = p.Next
 			}
 			l.rerun(k)
 		default:
-			r := l.mergeReply(mp)
-			l.responder.finish(k.conn, &k.meta, 0, &r)
+			l.finishKept(k, l.mergeReply(mp))
 		}
 	})
 }

@@ -63,7 +63,7 @@ func TestJSONEndsWithOneNewline(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.create(1)
 	for _, c := range [][3]string{
-		{"POST", "/broker/topics/t/produce", `{"a":"` + strings.Repeat("a", unreadPageBytes) + `"}`},
+		{"POST", "/broker/topics/t/produce", `{"a":"` + strings.Repeat("a", largeBytes) + `"}`},
 		{"POST", "/broker/query", `{"source":{"topic":"t"}}`},
 		{"PUT", "/kv/n/k", "v"},
 		{"GET", "/broker/consume/t/g/0"},

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 
@@ -15,10 +14,11 @@ import (
 
 // memberPoll is the state that a member's poll keeps across reruns.
 type memberPoll struct {
-	known     uint64             // the generation that it acknowledges
-	woken     bool               // it has waited for messages
-	group     *engine.Membership // that positions are of
-	positions []position
+	known      uint64             // the generation that it acknowledges
+	woken      bool               // it has waited for messages
+	patienceMs int64              // how long it may wait
+	group      *engine.Membership // that positions are of
+	positions  []position
 }
 
 // position is one partition of a poll or a merge.
@@ -64,17 +64,17 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if (x.poll.group == nil || x.poll.group.Generation() != generation) && l.locate(x, mine) {
 		return reply{later: true}, nil
 	}
-	a.waitMs = min(a.waitMs, int64(mine.Member.SessionMs)/3)
+	x.poll.patienceMs = int64(mine.Member.SessionMs) / 3
+	a.waitMs = min(a.waitMs, x.poll.patienceMs)
 	if some := x.poll.refresh(l.engine); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
-	pp := &pollPage{conn: x.conn, meta: x.meta, assignment: mine, limit: a.limit, bytes: a.maxBytes}
+	pp := &pollPage{x: l.keep(x), assignment: mine, limit: a.limit, bytes: l.pageBytes(a.maxBytes)}
 	pp.page.Base64 = a.b64
 	if polls, list := l.broker.Members().Polled(mine, !a.has(pGeneration)), x.poll.positions; len(list) > 0 {
 		at := polls % uint32(len(list)) // another each time, because the first may take more than its share
 		pp.list = slices.Concat(list[at:], list[:at])
 	}
-	l.exclude(x.conn)
 	l.at(x.conn.loop, pp.make)
 	return reply{later: true}, nil
 }
@@ -155,8 +155,7 @@ func hasMessages(e *engine.Engine, list []position) bool {
 
 // pollPage is the response to a poll under construction, on or off the connection's loop.
 type pollPage struct {
-	conn         *conn
-	meta         meta
+	x            kept
 	assignment   broker.Assignment
 	page         page.Page
 	list         []position // in the order in which they are read
@@ -164,15 +163,25 @@ type pollPage struct {
 }
 
 func (pp *pollPage) make() {
-	l := pp.conn.loop
-	pp.bytes = l.unread.pageBytes(pp.conn, pp.bytes)
-	if err := pp.read(l.body, l.broker.Reader(), false); !errors.Is(err, broker.ErrCold) {
-		pp.answer(err)
-		return
+	l := pp.x.conn.loop
+	room := pp.x.conn.room.begin(l)
+	pp.page.Room = room
+	err := pp.read(l.body, l.broker.Reader(), false)
+	if err = room.check(pp.page.Count, err); err == broker.ErrCold {
+		read := func(r broker.Reader) error { return pp.read(nil, r, true) }
+		err = room.offload(l, read, func(err error) {
+			if err = room.check(pp.page.Count, err); err != nil {
+				l.refuseKept(pp.x, err)
+			} else {
+				l.finishKept(pp.x, reply{status: 200, body: pp.finish(l)})
+			}
+		})
+	} else if err == nil {
+		l.body = pp.finish(l)
+		l.responder.finish(pp.x.conn, &pp.x.meta, 0, &reply{status: 200, body: l.body})
 	}
-	read := func(r broker.Reader) error { return pp.read(nil, r, true) }
-	if err := l.unread.offload(pp.bytes, read, pp.answer); err != nil {
-		l.responder.finishError(pp.conn, &pp.meta, err)
+	if err != nil {
+		l.refuseKept(pp.x, err)
 	}
 }
 
@@ -203,13 +212,9 @@ func (pp *pollPage) read(buf []byte, r broker.Reader, block bool) error {
 	return nil
 }
 
-// answer sends the page, whose read ended with err, and the member's position in each partition.
-func (pp *pollPage) answer(err error) {
-	l, pg := pp.conn.loop, &pp.page
-	if err := l.checkPage(pg, err); err != nil {
-		l.responder.finishError(pp.conn, &pp.meta, err)
-		return
-	}
+// finish ends the page with the member's position in each partition, and returns it.
+func (pp *pollPage) finish(l *loop) []byte {
+	pg := &pp.page
 	l.consumed(pg.Count, pg.Payload)
 	b := append(jsonscan.AppendUintMember(append(pg.Out, ']'), "count", uint64(pg.Count)), `,"partitions":[`...)
 	truncated := false
@@ -226,6 +231,5 @@ func (pp *pollPage) answer(err error) {
 		b, truncated = append(b, '}'), truncated || p.next < p.end
 	}
 	b = strconv.AppendBool(append(b, `],"truncated":`...), truncated)
-	l.body = append(appendAssignment(b, pp.assignment), '}')
-	l.responder.finish(pp.conn, &pp.meta, 0, &reply{status: 200, body: l.body})
+	return append(appendAssignment(b, pp.assignment), '}')
 }

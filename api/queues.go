@@ -12,6 +12,8 @@ import (
 	"ayder/internal/record"
 )
 
+const takenStart = `{"ok":true,"messages":[`
+
 var nothingTaken = []byte(`{"ok":true,"messages":[],"count":0}`)
 
 // worker is a request to a queue group, for one run on the group's loop.
@@ -19,12 +21,13 @@ type worker struct {
 	loop  *loop
 	x     *exchange
 	queue *broker.Queue
+	large *broker.Delivery // what it has leased, if that is rendered off the loop
 }
 
 // openQueue finds the group of x. With create, a missing one is created.
 func openQueue(l *loop, x *exchange, create bool) (worker, error) {
 	q, err := l.broker.OpenQueue(&x.Request, x.args.topic, x.args.group, create)
-	return worker{l, x, q}, err
+	return worker{loop: l, x: x, queue: q}, err
 }
 
 // take leases messages of a queue group. The response is rendered at once, and sent when the leases are committed.
@@ -50,8 +53,8 @@ func take(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	case got.Count > 0:
 		return w.handOut(got.Batch, x.waited.acked)
-	case got.Large:
-		return reply{}, errUnread
+	case x.conn.room.need > 0:
+		return reply{}, errNoRoom
 	case l.longPolls.mayWait(x):
 		lp := l.longPolls.add(x, cursor{})
 		w.queue.Await(&lp.taker, func() { lp.wake(false) })
@@ -60,23 +63,26 @@ func take(l *loop, x *exchange) (reply, error) {
 	return reply{status: 200, body: l.body}, nil
 }
 
-// lease takes what the worker asks for, and renders the response into the loop's body.
-func (w worker) lease() (broker.Taken, error) {
-	l, a := w.loop, &w.x.args
+// lease takes what the worker asks for and has room for, and renders the response into the loop's body. Dropping the
+// response later would cost its jobs an attempt.
+func (w *worker) lease() (broker.Taken, error) {
+	l, a, room := w.loop, &w.x.args, w.x.conn.room.begin(nil) // the first message never waits for another turn
 	want := broker.Take{Limit: 1, Bytes: a.maxBytes, LeaseMs: a.leaseMs}
-	if !l.unread.mayMakeFor(w.x.conn) { // dropping the response later would cost its jobs an attempt
-		want.Most = unreadPageBytes - 1
-	}
 	if a.has(pLimit) {
 		want.Limit = a.limit
 	}
-	b := append(l.body[:0], `{"ok":true,"messages":[`...)
-	got, err := w.queue.Take(want, func(d *broker.Delivery) int {
+	b := append(l.body[:0], takenStart...)
+	want.Fits = func(size int) bool { return room.Fits(len(b) + page.Estimate(size)) }
+	got, err := w.queue.Take(want, func(d *broker.Delivery) {
+		if room.loop = l; d.Large {
+			large := *d
+			w.large = &large
+			return
+		}
 		if b[len(b)-1] != '[' {
 			b = append(b, ',')
 		}
 		b = page.AppendDelivery(b, d, a.b64)
-		return len(b)
 	})
 	b = jsonscan.AppendUintMember(append(b, ']'), "count", uint64(got.Count))
 	if got.Count > 0 {
@@ -94,7 +100,24 @@ func (w worker) handOut(b *record.Batch, partial bool) (reply, error) {
 	l, waiter := w.loop, w.queue.Waiter()
 	waiter.Partial = partial
 	waiter.Concern = broker.ConcernMajority // a 504 for a voter that is down would cost each job an attempt
-	return l.acks.acknowledge(w.x, b, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, waiter)
+	a := ack{kind: ackQueue, body: bytes.Clone(l.body)}
+	if w.large != nil {
+		l.exclude(w.x.conn)
+		a.large = w.renderLarge(a.body[len(takenStart):])
+	}
+	return l.acks.acknowledge(w.x, b, &a, waiter)
+}
+
+// renderLarge returns a function that renders the response around the large message, off the loop.
+func (w worker) renderLarge(end []byte) func(broker.Reader) ([]byte, error) {
+	d, b64, size := *w.large, w.x.args.b64, w.x.conn.room.allowed
+	return func(r broker.Reader) ([]byte, error) {
+		body := nothingTaken // if it has been deleted since
+		err := d.Load(r, func(d *broker.Delivery) {
+			body = append(page.AppendDelivery(append(make([]byte, 0, size), takenStart...), d, b64), end...)
+		})
+		return body, err
+	}
 }
 
 // ackAndTake acknowledges the last job and takes the next with one commit. If there is none at hand, the request
@@ -191,7 +214,7 @@ func staleReceipts(stale []engine.Receipt, others uint32) error {
 // queueReply is the response to a take or a verdict.
 func (a *ack) queueReply() reply {
 	if a.body != nil {
-		return reply{status: 200, body: a.body}
+		return reply{status: 200, body: a.body, owned: true}
 	}
 	b := append(a.loop.body[:0], `{"ok":true`...)
 	a.loop.body = append(jsonscan.AppendUintMember(b, "count", uint64(a.count)), '}')

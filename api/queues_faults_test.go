@@ -105,30 +105,26 @@ func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	f.enqueue("", "small")
-	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
-	l := f.server.loops[0]
-	making := func(more int) (n int) {
-		l.on(func() { l.unread.making += more; n = l.unread.making })
-		return n
-	}
-	making(unreadBytesMax)
+	f.enqueue("", strings.Repeat("x", largeBytes))
+	free := f.fillRoom(0)
 	if got := f.takeNow("limit=2").Messages; len(got) != 1 {
 		t.Fatal(len(got), "messages")
 	}
-	if status, _ := f.call("POST", queuePath+"/take", ""); status != 503 {
-		t.Fatal("a large message without room:", status)
-	}
-	making(-unreadBytesMax)
-
-	f.log.Set(func(l *memLog) { l.Hold = true })
 	c, r := f.dial()
 	fmt.Fprint(c, post(queuePath+"/take", ""))
+	f.outwaitRoom()
+	expect(t, r, "503 slow readers")
+	free()
+
+	f.log.Set(func(l *memLog) { l.Hold = true })
+	fmt.Fprint(c, post(queuePath+"/take", ""))
 	waitFor(t, "the lease", func() bool { return f.log.Commits() > 0 })
-	parked := making(0)
+	parked := f.broker.Room().Stats().Used
 	f.log.Release()
-	if expect(t, r, `200 "attempt":1`); parked < 2*unreadPageBytes || making(0) != 0 {
-		t.Errorf("%d bytes count before the commit, %d after it", parked, making(0))
+	if expect(t, r, `200 "attempt":1`); parked < largeBytes {
+		t.Errorf("%d bytes count before the commit", parked)
 	}
+	f.awaitEmptyRoom()
 }
 
 func TestOneTakerIsWokenWhileTheLogIsBusy(t *testing.T) {
@@ -298,21 +294,21 @@ func TestTakesFromAnotherLoopAreBounded(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.queueFixture(1, "")
 	f.enqueue("", "small")
-	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	f.enqueue("", strings.Repeat("x", largeBytes))
 	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
 	c, r := f.dial()
 	for f.home(c) == host {
 		c, r = f.dial()
 	}
-	home := f.home(c)
-	home.on(func() { home.unread.making += unreadBytesMax })
+	free := f.fillRoom(0)
 	fmt.Fprint(c, post(queuePath+"/take?limit=2", ""))
 	if status, body := answer(t, r, "POST"); !strings.Contains(body, `"count":1`) {
 		t.Fatal(status, len(body), "bytes")
 	}
 	fmt.Fprint(c, post(queuePath+"/take", ""))
+	f.outwaitRoom()
 	expect(t, r, "503 slow readers")
-	home.on(func() { home.unread.making -= unreadBytesMax })
+	free()
 	fmt.Fprint(c, post(queuePath+"/take", ""))
 	expect(t, r, `200 "attempt":1`)
 }
@@ -321,15 +317,14 @@ func TestFollowerWithoutRoomRedirectsATake(t *testing.T) {
 	leader := newLeader(t, "auto", 1)
 	leader.enqueue("", "v")
 	f := newForwarder(t, "auto", leader.addr)
-	l := f.server.loops[0]
-	l.on(func() { l.unread.making += unreadBytesMax })
+	free := f.fillRoom(0)
 	if status, text, _ := f.rawNoFollow("POST", queuePath+"/take", ""); status != 307 {
 		t.Errorf("a take: %d %s", status, text)
 	}
 	if status, text, _ := f.rawNoFollow("POST", relayedWrite, "v"); status != 200 {
 		t.Errorf("a produce: %d %s", status, text)
 	}
-	l.on(func() { l.unread.making -= unreadBytesMax })
+	free()
 	if _, text, _ := f.rawNoFollow("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"offset":0`) {
 		t.Errorf("with room: %s", text)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/budget"
 	"ayder/internal/testkit"
 )
 
@@ -22,8 +23,8 @@ func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
 	c, r := f.dial()
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 	leader.awaitWaiting(1)
-	l.on(func() { l.unread.making += unreadBytesMax })
-	leader.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	free := f.fillRoom(0)
+	leader.enqueue("", strings.Repeat("x", largeBytes))
 	waitFor(t, "the answer", func() (left bool) {
 		l.on(func() {
 			for c := range l.conns {
@@ -34,7 +35,7 @@ func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
 	})
 	f.believeIn("127.0.0.1") // without a port, so no connection is made
 	time.Sleep(3 * relayCheckEvery)
-	l.on(func() { l.unread.making -= unreadBytesMax })
+	free()
 	if status, body := answer(t, r, "POST"); status != 200 {
 		leader.awaitQueue(`"in_flight":1`)
 		t.Errorf("the job is leased, and its worker got %d %s", status, body)
@@ -81,12 +82,12 @@ func TestTakeWithoutRoomIsSmallAsItIsSent(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	for range 5 {
-		f.enqueue("", strings.Repeat("\x01", 40<<10))
+		f.enqueue("", strings.Repeat("\x01", 4<<10))
 	}
-	l := f.server.loops[0]
-	l.on(func() { l.unread.making += unreadBytesMax })
+	f.fillRoom(0)
 	_, page, _ := f.raw("GET", "/broker/consume/t/g/0?offset=0", "")
-	if status, text, _ := f.raw("POST", queuePath+"/take?limit=5", ""); len(text) > 2*unreadPageBytes {
+	status, text, _ := f.raw("POST", queuePath+"/take?limit=5", "")
+	if status != 200 || len(text) > 2*budget.SmallBytes {
 		t.Errorf("a take: %d with %d bytes; a read has %d", status, len(text), len(page))
 	}
 }
@@ -95,10 +96,9 @@ func TestTakeWithoutRoomIsSmallAsItIsSent(t *testing.T) {
 func TestLargeDelayedMessageNeedsNoRoom(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
-	f.enqueue("delay_ms=3600000", strings.Repeat("x", 2*unreadPageBytes))
+	f.enqueue("delay_ms=3600000", strings.Repeat("x", largeBytes))
 	f.enqueue("", "small")
-	l := f.server.loops[0]
-	l.on(func() { l.unread.making += unreadBytesMax })
+	f.fillRoom(0)
 	if status, text, _ := f.raw("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"small"`) {
 		t.Errorf("%d %s", status, text)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ayder/api/proxy"
+	"ayder/internal/budget"
 )
 
 // What holds when a request arrives may not hold when it goes on.
@@ -63,40 +64,15 @@ func TestWaitingTakesFromAnotherLoopAreBounded(t *testing.T) {
 			f.awaitWaiting(len(answers))
 		}
 	}
-	home.on(func() { home.unread.making += unreadBytesMax - unreadPageBytes })
+	f.fillRoom(mib)
 	f.enqueue("", strings.Repeat("x", 7<<20))
-	waitFor(t, "an answer that is not read", func() (kept bool) {
-		home.on(func() { kept = len(home.unread.conns) > 0 })
-		return kept
-	})
-	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	f.awaitRoom("an answer that is not read", func(s budget.RoomStats) bool { return s.Used > s.Limit })
+	f.enqueue("", strings.Repeat("x", largeBytes))
+	f.outwaitRoom()
 	if status, body := answers[1](); status != 503 {
 		t.Fatal(status, len(body), "bytes")
 	}
 	answers[0]()
-	if m := f.takeOne(""); m.Offset != 1 || m.Attempt != 1 {
-		t.Error(m.Offset, m.Attempt)
-	}
-}
-
-// A connection follows its takes to the group's loop, and takes along the answer that it has just been given.
-func TestUnreadAnswerCountsAfterItsConnectionHasMoved(t *testing.T) {
-	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
-	f.queueFixture(1, "")
-	f.enqueue("", strings.Repeat("x", 7<<20))
-	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
-	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
-	c, r := f.dial()
-	for f.home(c) == host {
-		c, r = f.dial()
-	}
-	host.on(func() { host.unread.making += unreadBytesMax - unreadPageBytes })
-	fmt.Fprint(c, post(queuePath+"/take?encoding=b64", "")+get("/health"))
-	waitFor(t, "the move", func() bool { return f.home(c) == host })
-	if status, text, _ := f.raw("POST", queuePath+"/take", ""); status != 503 {
-		t.Fatal(status, len(text), "bytes")
-	}
-	answer(t, r, "POST")
 	if m := f.takeOne(""); m.Offset != 1 || m.Attempt != 1 {
 		t.Error(m.Offset, m.Attempt)
 	}
@@ -107,37 +83,30 @@ func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
 	leader := newLeader(t, "auto", 1)
 	leader.queueFixture(1, "")
 	f := newForwarder(t, "auto", leader.addr)
-	l, host := f.server.loops[0], leader.server.loops[0]
+	l := f.server.loops[0]
 	c, r := f.dial()
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000&encoding=b64", ""))
 	leader.awaitWaiting(1)
-	l.on(func() { l.unread.making += unreadBytesMax })
+	free := f.fillRoom(0)
 	leader.enqueue("", strings.Repeat("x", 7<<20))
-	var kept, left bool
-	waitFor(t, "the answer", func() bool {
+	waitFor(t, "the answer", func() (left bool) {
 		l.on(func() {
-			kept = len(l.unread.conns) > 0
 			for c := range l.conns {
 				left = left || c.call != nil && c.call.wanted > 0
 			}
 		})
-		return kept || left
+		return left
 	})
-	if host.on(func() { host.unread.hasRoom(); left = len(host.unread.conns) > 0 }); kept || !left {
-		t.Fatalf("the follower keeps the answer: %v; the leader does: %v", kept, left)
+	if leader.broker.Room().Stats().Used == 0 {
+		t.Fatal("the leader does not keep the answer")
 	}
-	l.on(func() { l.unread.making -= unreadBytesMax })
+	free()
 	if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, `"attempt":1`) {
 		t.Error(status, len(body), "bytes")
 	}
-	l.on(func() {
-		if l.unread.making != 0 {
-			t.Error(l.unread.making, "bytes still count")
-		}
-	})
+	f.awaitEmptyRoom()
 }
 
-// Nothing but its own turn tells a loop that the slow readers are done.
 func TestWaitingTakeLearnsThatThereIsRoomAgain(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.queueFixture(1, "")
@@ -146,13 +115,12 @@ func TestWaitingTakeLearnsThatThereIsRoomAgain(t *testing.T) {
 	for f.home(c) == host {
 		c, r = f.dial()
 	}
-	home := f.home(c)
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 	f.awaitWaiting(1)
-	home.on(func() { home.unread.making += unreadBytesMax; home.unread.hasRoom() })
-	home.on(func() { home.unread.making -= unreadBytesMax })
-	waitFor(t, "room", func() bool { return !home.unread.full.Load() })
-	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	free := f.fillRoom(0)
+	f.enqueue("", strings.Repeat("x", largeBytes))
+	f.awaitRoomWaiters(1)
+	free()
 	if status, body := answer(t, r, "POST"); status != 200 {
 		t.Error(status, body)
 	}

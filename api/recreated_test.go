@@ -166,10 +166,11 @@ func (f *fixture) leaveWhileReading(p, before int) {
 		return gone
 	})
 	goOn <- struct{}{}
-	waitFor(f.t, "what was read", func() (taken bool) {
-		home.on(func() { taken = home.unread.making == 0 })
-		return taken
+	done := make(chan struct{}) // the other readers are occupied, so this job follows that read
+	home.on(func() {
+		home.broker.OffloadAnyway(func(broker.Reader) error { return nil }, func(error) { close(done) })
 	})
+	<-done
 	close(free)
 }
 

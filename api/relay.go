@@ -11,6 +11,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/httpparse"
+	"ayder/internal/budget"
 )
 
 const (
@@ -39,7 +40,6 @@ type relay struct {
 	replacedAt int64         // since when to is seen not to lead any more; 0: it leads
 	room       chan struct{} // tells the goroutine that there is room for a piece of a stream, or for a write's answer
 	blocked    bool          // it waits for the stream
-	counted    int           // bytes of the answer in unreadResponses.making
 }
 
 // forwards reports whether x is forwarded, rather than redirected, if it needs the leader.
@@ -69,9 +69,10 @@ func (l *loop) toLeader(x *exchange, why error) error {
 		return err
 	}
 	leases := x.route.params == takeParams // they would run out while the answer waits for room here
-	if !l.server.forwards(x) || leases && !l.unread.mayMakeFor(x.conn) {
+	if !l.server.forwards(x) || leases && !x.conn.room.begin(nil).Fits(wire.PageBytes) {
 		return redirectTo(x, to)
 	}
+	x.conn.room.release() // nothing is held while the leader works
 	r := &relay{call: call{x: l.keep(x)}, to: to, epoch: epoch, waits: x.args.waitMs > 0, room: make(chan struct{}, 1)}
 	client := proxy.Client{Waited: time.Duration(now() - x.waited.since), Wrote: x.fresh.wrote}
 	if r.hurried = l.server.stopping.Load() || l.net.Draining(); r.hurried {
@@ -128,7 +129,7 @@ func (r *relay) begin(l *loop) {
 // awaitRoom runs on the goroutine. The answer to a write cannot be dropped, so until there is room it stays with the
 // leader, which bounds what it keeps for slow readers.
 func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) error {
-	if size < unreadPageBytes {
+	if size < budget.SmallBytes {
 		return nil
 	}
 	l.net.Post(func() {
@@ -144,9 +145,8 @@ func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) error {
 }
 
 func (r *relay) offerRoom(l *loop) {
-	if r.wanted > 0 && l.unread.mayMake() {
-		r.counted, r.wanted = r.wanted, 0
-		l.unread.making += r.counted
+	if r.wanted > 0 && r.x.conn.room.reserve(r.wanted, nil) {
+		r.wanted = 0
 		r.room <- struct{}{}
 	}
 }
@@ -181,7 +181,6 @@ func (r *relay) replaced(l *loop) bool {
 func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	x := r.x
 	l.broker.StopTimer(&r.timer)
-	l.unread.making -= r.counted
 	if at := now(); r.waits { // a long poll's wait is not timed
 		x.first, x.complete, x.started = x.first+at-x.started, x.complete+at-x.started, at
 	}
@@ -201,7 +200,7 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 			l.decode(x.exchange)
 			l.fail(x.exchange, r.failure(l, err))
 		}
-	case !r.request.Write && !l.unread.mayKeep(len(a.Body)):
+	case !r.request.Write && !x.conn.room.begin(nil).Fits(len(a.Body)):
 		l.responder.finishError(x.conn, &x.meta, errUnread)
 	default:
 		r.answer(l, a)

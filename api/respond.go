@@ -1,13 +1,11 @@
 package api
 
 import (
-	"slices"
 	"strconv"
 	"time"
 
 	"ayder/api/durable"
 	"ayder/api/wire"
-	"ayder/httpparse"
 	"ayder/internal/timing"
 )
 
@@ -18,6 +16,7 @@ type reply struct {
 	header      string // further lines, each with CRLF
 	body        []byte // may alias the loop's scratch
 	batch       uint64 // for Ayder-Batch-Id; 0: all that this node has applied; unknownBatch: none
+	owned       bool   // body is not scratch, and nobody changes it again
 	exact       bool   // the body gets no ending
 	endless     bool   // the head of a stream (eventstream.go)
 	tentative   bool   // it says that the write is not durable, which any node may say
@@ -44,6 +43,12 @@ type responder struct {
 // finish sends a response, or takes it to the loop that owns the connection.
 // durable is when its batch became durable, 0 if it waited for none.
 func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
+	closes := m.flags&wantsClose != 0
+	if r.owned && len(r.body) >= lendBytesMin && m.flags&isHead == 0 { // a copy takes a millisecond per megabyte
+		parts := [][]byte{w.renderHead(nil, m, durable, r), r.body, []byte(r.ending())}
+		w.loop.at(c.loop, func() { c.deliver(closes, parts...) })
+		return
+	}
 	if c.loop == w.loop {
 		if c.gone() {
 			c.pending--
@@ -51,30 +56,17 @@ func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 		}
 		if c.pending > 1 && m.appended == 0 { // Earlier responses are pending, so keep it until they are out.
 			c.held = w.render(c.held, m, durable, r)
-			c.hold(m.flags&wantsClose != 0)
+			c.hold(closes)
 			return
 		}
 		c.endIdleWait()
 		c.net.SetBuffer(w.render(c.net.Reserve(headBytesTypical+len(r.body)), m, durable, r))
-		w.loop.unread.note(c, len(r.body))
-		c.answered(m.flags&wantsClose != 0)
+		c.room.queued(len(r.body))
+		c.answered(closes)
 		return
 	}
 	out := w.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
-	closes := m.flags&wantsClose != 0
-	home := c.loop
-	if len(r.body) < unreadPageBytes || routes[m.route].method != httpparse.GET {
-		home.net.Post(func() { c.deliver(out, closes) })
-		return
-	}
-	refused := *m
-	home.net.Post(func() { // only the loop that will keep a large response knows whether it has room
-		if home.unread.mayMake() {
-			c.deliver(out, closes)
-		} else {
-			home.responder.finishError(c, &refused, errUnread)
-		}
-	})
+	c.loop.net.Post(func() { c.deliver(closes, out) })
 }
 
 // finishError is finish for an error.
@@ -102,25 +94,10 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 	w.finish(c, m, 0, &r)
 }
 
-// finishInPlace is finish for a body at the end of buf, which it takes over. A large body is sent straight from buf,
-// because copying would stall the loop for a millisecond per megabyte.
-func (w *responder) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
-	l := w.loop
-	if len(r.body) < unreadPageBytes || c.gone() || c.pending > 1 || c.net.Queued() > 0 || m.flags&isHead != 0 {
-		w.finish(c, m, 0, r)
-		return
-	}
-	l.body = w.renderHead(l.body[:0], m, 0, r)
-	if at := len(buf) - len(r.body) - len(l.body); at >= 0 {
-		buf = buf[at:]
-		copy(buf, l.body)
-	} else { // the head has very long CORS origins
-		buf = slices.Concat(l.body, r.body)
-	}
-	c.endIdleWait()
-	c.net.SetBuffer(append(buf, r.ending()...))
-	l.unread.note(c, len(r.body))
-	c.answered(m.flags&wantsClose != 0)
+// finishInPlace is finish for a body in buf, which it takes over.
+func (w *responder) finishInPlace(c *conn, m *meta, r *reply, _ []byte) {
+	r.owned = true
+	w.finish(c, m, 0, r)
 }
 
 // render appends the whole HTTP response to dst.

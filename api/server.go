@@ -39,6 +39,7 @@ type Server struct {
 	plain   *plain.Server
 	loops   []*loop
 	cors    corsLines
+	pieces  pieces
 
 	refusals   warn.Refusals
 	afterBurst *time.Timer  // returns the memory of uploads to the system
@@ -51,6 +52,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	s := &Server{options: o, broker: b, cors: newCORS(o.CORSOrigin)}
 	s.afterBurst = time.AfterFunc(freeAfterBurst, debug.FreeOSMemory)
 	s.afterBurst.Stop()
+	s.pieces.all = map[pieceKey]*piece{}
 	s.plain = &plain.Server{Options: o.Options, Broker: b, Routes: routeNames}
 	for i := range b.Loops() {
 		l := newLoop(s, i)
@@ -78,10 +80,10 @@ func (s *Server) Start(n *netpoll.Loop) {
 func (s *Server) Open(n *netpoll.Conn) {
 	l := n.Loop().Context.(*loop)
 	c := &conn{net: n, loop: l}
+	c.room.conn = c
 	if old, moved := n.Context.(*conn); moved {
 		c.served, c.burst = true, old.burst
 		c.wrote.Store(old.wrote.Load())
-		l.unread.note(c, n.Queued()) // its last answer has come along
 	}
 	if l.draining { // it was waiting to be accepted
 		l.lastCall = max(l.lastCall, l.net.Now()+s.options.LastCallNs)
@@ -106,7 +108,7 @@ func (s *Server) Close(n *netpoll.Conn, _ error) {
 	c := n.Context.(*conn)
 	c.closed.Store(true)
 	delete(c.loop.conns, c)
-	delete(c.loop.unread.conns, c)
+	c.room.release()
 	c.held, c.chunked = nil, nil
 	c.release()
 	if c.stream != nil {
@@ -123,7 +125,7 @@ func (s *Server) Close(n *netpoll.Conn, _ error) {
 // Writable lets a stream go on.
 func (s *Server) Writable(n *netpoll.Conn) {
 	if c := n.Context.(*conn); c.stream != nil {
-		c.stream.source.more(c.loop, c.stream)
+		c.stream.notify()
 	}
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"errors"
+	"fmt"
 
 	"ayder/api/page"
 	"ayder/broker"
@@ -19,7 +20,6 @@ type subscriber struct {
 	next         uint64 // offset
 	since        uint64 // as in page.Page
 	left         int    // messages until the stream ends; -1: it does not
-	reading      bool   // a piece is being made off the loop
 	opening      []byte // what the stream begins with, until it is sent
 
 	// Of a feed.
@@ -75,14 +75,16 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 	if sub.Dialect == page.Feed && !isTokenOf(sub.token, l.engine.TopicByID(sub.Stream.Topic)) {
 		s.end()
 	}
-	for !sub.reading && !s.full() && sub.left != 0 {
+	for s.ready() && sub.left != 0 {
 		p := l.engine.Partition(sub.Stream)
 		if p == nil || sub.next < p.Floor() {
 			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
 			return
 		}
-		if end := p.Next(); sub.next >= end || !sub.sendShared(l, end) && !sub.sendOwn(l, end) {
+		if end := p.Next(); sub.next >= end {
 			return
+		} else if !sub.sendTail(l, end) {
+			sub.sendOwn(l, end)
 		}
 	}
 	if sub.left == 0 {
@@ -127,47 +129,70 @@ func (sub *subscriber) piece(buf []byte, end uint64) *page.Page {
 	return pg
 }
 
-// sendOwn renders a piece for sub alone. False: it comes later.
-func (sub *subscriber) sendOwn(l *loop, end uint64) bool {
+// sendOwn renders a piece for sub alone, now or later.
+func (sub *subscriber) sendOwn(l *loop, end uint64) {
 	pg := sub.piece(l.body, end)
+	room := sub.stream.conn.room.beginPiece()
+	pg.Room = room
 	err := pg.Read(l.broker.Reader(), false)
 	if l.body = pg.Out; errors.Is(err, broker.ErrCold) {
 		err = nil
 	}
-	if err != nil || pg.Next != sub.next {
-		return sub.send(l, pg, err)
+	if err != nil || pg.Next != sub.next || room.need > 0 {
+		sub.send(l, pg, err)
+		return
 	}
 	pg.Reset(nil)
-	err = l.unread.offload(pg.Bytes, readCold(pg), func(err error) {
-		if sub.reading = false; !sub.stream.over && sub.send(l, pg, err) {
-			sub.more(l, sub.stream)
-		}
-	})
-	if sub.reading = err == nil; !sub.reading {
-		sub.stream.retryLater()
-	}
-	return false
+	sub.stream.offload(readCold(pg), func(err error) { sub.send(l, pg, err) })
 }
 
-// send writes a piece whose read ended with err. It returns false if the stream has ended or there was no room.
-func (sub *subscriber) send(l *loop, pg *page.Page, err error) bool {
-	switch {
+// send writes a piece whose read ended with err.
+func (sub *subscriber) send(l *loop, pg *page.Page, err error) {
+	switch err = sub.stream.conn.room.check(pg.Count, err); {
+	case err == errNoRoom:
+		if sub.next, sub.since = pg.Next, pg.Since; !sub.stream.awaitRoom() {
+			sub.sendLarge(l)
+		}
 	case err != nil:
-		sub.fail(problem.Damaged.With("%v", err))
+		sub.fail(err)
 	case pg.Next == sub.next:
 		sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
-	case !l.unread.mayKeep(len(pg.Out)):
-		sub.stream.retryLater()
 	default:
-		l.consumed(pg.Count, pg.Payload)
 		sub.stream.write(pg.Out)
-		if sub.next, sub.since = pg.Next, pg.Since; sub.left > 0 {
-			sub.left -= pg.Count
-		}
-		sub.checkpoint(l)
-		return true
+		sub.since = pg.Since
+		sub.sent(l, pg.Next, pg.Count, pg.Payload)
 	}
-	return false
+}
+
+// sendLarge sends the next message as a shared piece.
+func (sub *subscriber) sendLarge(l *loop) {
+	pg := sub.piece(nil, sub.next+1)
+	key := pieceKey{stream: sub.Stream, offset: sub.next, style: fmt.Sprint(sub.Style, sub.Headers)}
+	sub.stream.share(key, func(p *piece, r broker.Reader) error {
+		err := pg.Read(r, true)
+		p.text, p.payload = pg.Out, pg.Payload
+		return err
+	}, func(p *piece) {
+		switch {
+		case p.err != nil:
+			sub.fail(problem.Damaged.With("%v", p.err))
+		case len(p.text) == 0:
+			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
+		default:
+			sub.sent(l, sub.next+1, 1, p.payload)
+		}
+	})
+}
+
+// sent notes that count messages were written, which end before next.
+func (sub *subscriber) sent(l *loop, next uint64, count, payload int) {
+	l.consumed(count, payload)
+	if sub.next = next; sub.left > 0 {
+		sub.left -= count
+	}
+	if sub.checkpoint(l); sub.left == 0 {
+		sub.stream.end()
+	}
 }
 
 // checkpoint tells a feed's client where it is.
@@ -178,8 +203,8 @@ func (sub *subscriber) checkpoint(l *loop) {
 	}
 }
 
-// sendShared updates the shared tail and sends sub its part. It returns false if there was nothing for sub.
-func (sub *subscriber) sendShared(l *loop, end uint64) bool {
+// sendTail updates the shared tail and sends sub its part. It returns false if there was nothing for sub.
+func (sub *subscriber) sendTail(l *loop, end uint64) bool {
 	if sub.left >= 0 || sub.since != 0 || sub.Headers != nil || sub.Filter != nil {
 		return false
 	}
@@ -191,17 +216,18 @@ func (sub *subscriber) sendShared(l *loop, end uint64) bool {
 		tail.End = end
 		_ = tail.Read(l.broker.Reader(), false) // what cannot be had here is left to sendOwn
 	}
-	if sub.next >= tail.Next || !l.unread.mayKeep(len(tail.Out)) {
+	if sub.next >= tail.Next {
 		return false
 	}
 	var from page.Mark
 	if n := sub.next - tail.First; n > 0 {
 		from = tail.Ends[n-1]
 	}
-	l.consumed(int(tail.Next-sub.next), tail.Payload-from.Payload)
+	if !sub.stream.conn.room.beginPiece().Fits(len(tail.Out) - from.End) {
+		return false
+	}
 	sub.stream.write(tail.Out[from.End:])
-	sub.next = tail.Next
-	sub.checkpoint(l)
+	sub.sent(l, tail.Next, int(tail.Next-sub.next), tail.Payload-from.Payload)
 	return true
 }
 
@@ -218,6 +244,9 @@ type tailKey struct {
 	style  page.Style
 }
 
+// Fits implements page.Room. A tail lasts a few turns at most, so it needs no room but for the copies that are sent.
+func (*tails) Fits(size int) bool { return size <= ownPieceBytesMax }
+
 // of returns the tail for sub. The tail restarts at sub's offset if sub is past it, or at the end of a long one.
 func (ts *tails) of(sub *subscriber) *page.Page {
 	key := tailKey{sub.Stream, sub.Style}
@@ -231,7 +260,7 @@ func (ts *tails) of(sub *subscriber) *page.Page {
 		return old
 	}
 	tail := sub.piece(old.Out, sub.next)
-	tail.Ends, tail.Marked = old.Ends[:0], true
+	tail.Ends, tail.Marked, tail.Room = old.Ends[:0], true, ts
 	ts.active[key] = tail
 	return tail
 }

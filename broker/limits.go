@@ -26,11 +26,12 @@ const (
 
 // Limits of queue groups.
 const (
-	queueStepChanges = 128       // leases that end, or messages that a take passes over, in one step
-	queueReadBytes   = 256 << 10 // of messages that a group reads ahead, and one more message
-	queueSeekStep    = 256       // messages between the positions that a group remembers in a large section
-	queueAgeReads    = 32        // partitions whose next message is read to tell how long it has waited
-	deadLettersMax   = 1000      // dead letters that are written at once
+	queueStepChanges   = 128       // leases that end, or messages that a take passes over, in one step
+	queueReadBytes     = 256 << 10 // of messages that a group reads ahead, and one more message
+	queueValueBytesMax = 1 << 20   // a larger message is read ahead without its value
+	queueSeekStep      = 256       // messages between the positions that a group remembers in a large section
+	queueAgeReads      = 32        // partitions whose next message is read to tell how long it has waited
+	deadLettersMax     = 1000      // dead letters that are written at once
 
 	queueAgeWait = 3 * time.Second // for those reads, of all groups of one answer together
 )

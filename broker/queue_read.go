@@ -21,6 +21,7 @@ type queueMessages struct {
 
 	message  record.Record
 	frameMs  uint64 // of message
+	leftOut  int    // of message
 	delivery Delivery
 }
 
@@ -29,13 +30,27 @@ type copied struct {
 	encoded []byte
 	count   uint64
 	frameMs uint64
+	leftOut int // bytes of the value of a single message, which encoded lacks
+}
+
+// own returns a copy of one message that does not alias the log. A large value stays there.
+func (m copied) own() copied {
+	if len(m.encoded) > queueValueBytesMax {
+		if rec := new(queueMessages).decode(m); rec != nil {
+			m.leftOut, rec.Value = len(rec.Value), nil
+			m.encoded = rec.AppendTo(nil)
+			return m
+		}
+	}
+	m.encoded = bytes.Clone(m.encoded)
+	return m
 }
 
 func (c *queueMessages) clear() { *c = queueMessages{loading: c.loading} }
 
 // decode returns the first message in b, valid until the next call.
 func (c *queueMessages) decode(b copied) *record.Record {
-	c.frameMs = b.frameMs
+	c.frameMs, c.leftOut = b.frameMs, b.leftOut
 	section := record.Section{Type: record.SectionRecords, Body: b.encoded}
 	if it := section.Records(); !it.Read(&c.message) {
 		return nil
@@ -152,13 +167,18 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool) (ahead []c
 		first, to := next, from
 		for next < end && size+to-from < queueReadBytes {
 			n, ok := record.SkipRecords(sec.Body[to:], 1)
-			if !ok {
+			if n > queueValueBytesMax { // it is a row of its own, and the only one
+				if end = next; next == ref.Offset {
+					ahead = append(ahead, copied{encoded: sec.Body[to : to+n], count: 1, frameMs: sec.FrameMs}.own())
+				}
+			}
+			if !ok || next == end {
 				break
 			}
 			to, next = to+n, next+1
 		}
 		if size += to - from; next > first {
-			ahead = append(ahead, copied{bytes.Clone(sec.Body[from:to]), next - first, sec.FrameMs})
+			ahead = append(ahead, copied{bytes.Clone(sec.Body[from:to]), next - first, sec.FrameMs, 0})
 		}
 		return next < end && size < queueReadBytes
 	})
@@ -169,8 +189,7 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool) (ahead []c
 func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef]copied, error) {
 	found, size := map[engine.QueueRef]copied{}, 0
 	return found, readEach(r, refs, block, func(ref engine.QueueRef, m copied) bool {
-		m.encoded = bytes.Clone(m.encoded)
-		found[ref] = m
+		found[ref] = m.own()
 		size += len(m.encoded)
 		return size < queueReadBytes
 	})
@@ -189,7 +208,7 @@ func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.Qu
 				if !ok {
 					break
 				}
-				more = visit(refs[done], copied{body[from : from+size], 1, sec.FrameMs})
+				more = visit(refs[done], copied{body[from : from+size], 1, sec.FrameMs, 0})
 				offset, body = refs[done].Offset+1, body[from+size:]
 			}
 			return false

@@ -13,8 +13,10 @@ import (
 type Take struct {
 	Limit   int    // messages
 	Bytes   int    // of their keys, values and headers; the first message may exceed it
-	Most    int    // rough size of the response, which binds the first message too; 0: no limit
 	LeaseMs uint64 // 0: that of the settings
+
+	// Fits is asked with the size of each message before it is leased, the first one too. May be nil.
+	Fits func(size int) bool
 }
 
 // Delivery is a message that was taken. It is valid during the call that it is given to.
@@ -23,6 +25,21 @@ type Delivery struct {
 	Partition uint32 // where the message was produced, even if it has been a dead letter since
 	Offset    uint64
 	Message   *record.Record
+
+	// Large says that Message lacks its value, which would hold up the loop. Such a message is taken alone. A copy of
+	// its Delivery stays valid for Load.
+	Large bool
+	at    engine.QueueRef
+}
+
+// Load reads the whole message, and calls visit with it unless it has been deleted. It blocks.
+func (d Delivery) Load(r Reader, visit func(*Delivery)) error {
+	return readEach(r, []engine.QueueRef{d.at}, true, func(_ engine.QueueRef, m copied) bool {
+		if d.Message, d.Large = new(queueMessages).decode(m), false; d.Message != nil {
+			visit(&d)
+		}
+		return false
+	})
 }
 
 // Taken is the result of a take.
@@ -31,12 +48,11 @@ type Taken struct {
 	Batch   *record.Batch // nobody may see the messages before this is committed
 	UntilMs uint64        // when their lease ends, by the wall clock
 	Limit   string        // the limit that keeps further messages back, if one does
-	Large   bool          // nothing was taken, because the next message has more than Most bytes
 }
 
-// Take leases messages and hands each to deliver, which returns the size of the response so far. It returns a *Wait if
-// it has taken nothing although there may be something: the next message is still being read, or too many were gone.
-func (q *Queue) Take(want Take, deliver func(*Delivery) int) (got Taken, err error) {
+// Take leases messages and hands each to deliver. It returns a *Wait if it has taken nothing although there may be
+// something: the next message is still being read, or too many were gone.
+func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) {
 	l := q.loop
 	q.used = true
 	defer func() { q.stalled = err == ErrStall }()
@@ -69,9 +85,9 @@ func (q *Queue) ready() bool {
 }
 
 // lease looks at one message after the other. It passes over at most queueStepChanges, so that the loop goes on.
-func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver func(*Delivery) int) (got Taken, _ error) {
+func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver func(*Delivery)) (got Taken, _ error) {
 	got.UntilMs = nowMs - q.leadMs + want.LeaseMs
-	for passed, bytes, rendered := 0, 0, 0; got.Count < want.Limit; {
+	for passed, bytes := 0, 0; got.Count < want.Limit; {
 		ref, isNew, ok := d.Next(nowMs)
 		if !ok {
 			got.Limit = d.Limit()
@@ -88,19 +104,22 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 		if m == nil {
 			return got, cmp.Or[error](err, &Wait{queue: q})
 		}
-		size := len(m.Key) + len(m.Value) + len(m.Headers)
+		payload, large := len(m.Key)+len(m.Value)+q.messages.leftOut, q.messages.leftOut > 0
+		size := payload + len(m.Headers)
 		dueMs := q.loop.broker.clock.deliveryMs(m, q.messages.frameMs, nowMs, q.leadMs)
-		large := want.Most > 0 && rendered+size > want.Most && dueMs <= nowMs
-		if large || got.Count > 0 && bytes+size > want.Bytes {
-			got.Large = got.Count == 0
+		full := got.Count > 0 && (large || bytes+size > want.Bytes)
+		if full || dueMs <= nowMs && want.Fits != nil && !want.Fits(size) {
 			break
 		}
 		if q.offer(d, ref, m, dueMs, nowMs, want.LeaseMs) {
-			rendered = deliver(&q.messages.delivery)
+			deliver(&q.messages.delivery)
 			got.Count++
 			bytes += size
 			q.loop.counters.MessagesConsumed.Add(1)
-			q.loop.counters.BytesConsumed.Add(uint64(len(m.Key) + len(m.Value)))
+			q.loop.counters.BytesConsumed.Add(uint64(payload))
+			if large {
+				break
+			}
 		} else {
 			passed++
 		}
@@ -113,7 +132,8 @@ func (q *Queue) offer(
 	d *engine.Dispatcher, ref engine.QueueRef, m *record.Record, dueMs, nowMs, leaseMs uint64,
 ) bool {
 	out := &q.messages.delivery
-	*out = Delivery{Partition: ref.Stream.Partition, Offset: ref.Offset, Message: m}
+	*out = Delivery{Partition: ref.Stream.Partition, Offset: ref.Offset, Message: m, at: ref}
+	out.Large = q.messages.leftOut > 0
 	if ref.Stream.Topic != q.group.Host().Stream().Topic {
 		letter, ok := readLetter(m, d.ID(), d.NeedsFlag(ref))
 		if !ok {

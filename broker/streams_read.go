@@ -92,6 +92,7 @@ type StreamPage struct {
 	Stream engine.DurableStream // as it was when the page began
 	First  uint64               // position
 	End    engine.StreamOffset  // behind what was read
+	Fits   func(size int) bool  // if set, Read stops before an append for which it returns false
 	parts  []engine.StreamPart  // still to be read
 }
 
@@ -103,10 +104,11 @@ func (s *Streams) Page(stream *engine.DurableStream, from engine.StreamOffset) (
 		return nil, streamProblem(err)
 	}
 	parts := shard.Streams().Parts(stream, first, streamPageAppends)
-	return &StreamPage{*stream, first, shard.Streams().OffsetAt(stream, first), parts}, nil
+	return &StreamPage{*stream, first, shard.Streams().OffsetAt(stream, first), nil, parts}, nil
 }
 
-func (p *StreamPage) advance() {
+// Skip passes over an append.
+func (p *StreamPage) Skip() {
 	p.parts, p.End = p.parts[1:], engine.StreamOffset{ID: p.parts[0].ID, Position: p.End.Position + 1}
 }
 
@@ -125,15 +127,17 @@ func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut
 			if it.Skip(int(part.Offset - at)); !it.Read(&m) {
 				break
 			}
-			more, at = visit(&m, part.Cut), part.Offset+1
-			p.advance()
+			if more = p.Fits == nil || p.Fits(len(m.Value)); more {
+				more, at = visit(&m, part.Cut), part.Offset+1
+				p.Skip()
+			}
 		}
 		return false
 	}
 	for tries := 0; more && len(p.parts) > 0; {
 		offset, before := p.parts[0].Offset, p.End.Position
 		if offset == engine.LostAppend {
-			p.advance()
+			p.Skip()
 			continue
 		}
 		switch _, err := r.Read(engine.StreamLog, offset, offset+1, block, section); {
@@ -141,7 +145,7 @@ func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut
 			return ErrCold // or damaged, which a blocking read says
 		case err != nil:
 			return problem.Damaged.With("%v", err)
-		case p.End.Position > before:
+		case p.End.Position > before || !more:
 		case !block:
 			return ErrCold
 		case tries == streamFindTries:

@@ -83,10 +83,13 @@ func (b *Body) Add(m *record.Record, cut uint64) (more bool) {
 		b.out = append(b.out, ',')
 	}
 	data, _ := Cut(m.Value, b.json, cut)
-	b.out = append(b.out, data...)
+	b.out = append(page.Grow(b.out, len(data)), data...)
 	b.Appends++
 	return len(b.out) < b.limit
 }
+
+// Len is how many bytes it has so far.
+func (b *Body) Len() int { return len(b.out) }
 
 // Detach moves the body out of the buffer that it began in.
 func (b *Body) Detach() { b.out = bytes.Clone(b.out) }

@@ -81,8 +81,11 @@ func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, err error) {
 	for i := 0; i < len(m.Parts) && err == nil; i++ {
 		enqueue(&m.Parts[i])
 	}
-	for size := 0; len(queue) > 0 && err == nil; {
+	for size, text := 0, 0; len(queue) > 0 && err == nil; {
 		p := queue[len(queue)-1]
+		if text += Estimate(p.entries[p.chosen].size); !m.Page.fits(text) {
+			break
+		}
 		queue, order = queue[:len(queue)-1], append(order, p)
 		size += p.entries[p.chosen].size
 		if p.chosen++; len(order) == m.Page.Limit || size >= m.Page.Bytes {
@@ -124,7 +127,7 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 	_, err := m.visit(p, p.Next, r, block, func(offset uint64, rec *record.Record) bool {
 		e := &left[0]
 		if e.from = len(texts); pg.Filter.passes(rec) {
-			texts = pg.appendOne(texts, offset, rec)
+			texts = pg.appendOne(Grow(texts, Estimate(e.size)), offset, rec)
 		}
 		e.to, e.read, e.payload = len(texts), true, len(rec.Key)+len(rec.Value)
 		left = left[1:]
@@ -143,7 +146,7 @@ func (m *Merge) interleave(order []*Part, texts []byte) {
 			return
 		}
 		if p.entries, p.Next = p.entries[1:], e.offset+1; len(text) > 0 {
-			pg.Out = pg.close(append(pg.open(pg.Out, e.offset), text...), e.offset)
+			pg.Out = pg.close(append(pg.open(Grow(pg.Out, len(text)), e.offset), text...), e.offset)
 			pg.Count++
 			pg.Payload += e.payload
 		}

@@ -3,6 +3,7 @@
 package page
 
 import (
+	"slices"
 	"strconv"
 
 	"ayder/broker"
@@ -49,6 +50,22 @@ type Source struct {
 	Filter  *Filter
 }
 
+// Room is asked before each message is rendered whether the text may grow to a size.
+type Room interface{ Fits(size int) bool }
+
+// Estimate is about how long the text for so many stored bytes is. Only many escapes make it longer.
+func Estimate(stored int) int { return stored + stored/3 + 256 }
+
+// Grow makes room in b for a message of that estimate, and for the end of the page. Otherwise a large one is copied
+// again and again as it grows, the last time on a loop.
+func Grow(b []byte, estimate int) []byte {
+	const large = 64 << 10
+	if estimate < large {
+		return b
+	}
+	return slices.Grow(b, estimate+large/4)
+}
+
 // Page is a run of a partition's messages being rendered. It owns everything that it needs, so any goroutine can read
 // the messages if they are not in memory.
 type Page struct {
@@ -62,6 +79,7 @@ type Page struct {
 	Follower   bool   // this node does not lead
 	Query      []byte // what a link to the next page repeats of the request
 	Marked     bool   // stop at a gap, and fill Ends
+	Room       Room   // ends the page, even before its first message; may be nil
 
 	Out     []byte
 	Next    uint64 // after the last message in Out
@@ -145,7 +163,7 @@ func (pg *Page) section(s record.Section) bool {
 	return true
 }
 
-// append renders a message. It returns false if that makes the page too large, which the first message never does.
+// append renders a message. It returns false if that makes the page too large or there is no room.
 func (pg *Page) append(offset uint64, m *record.Record) bool {
 	if !pg.Filter.passes(m) {
 		return pg.skip(m)
@@ -153,7 +171,11 @@ func (pg *Page) append(offset uint64, m *record.Record) bool {
 	if pg.Count > 0 && pg.Bytes < len(pg.Out)+len(m.Key)+len(m.Value)+pageEndBytes {
 		return false // in any encoding; whether it fits in this one is known once it is rendered
 	}
-	b := pg.appendOne(pg.open(pg.Out, offset), offset, m)
+	size := Estimate(storedBytes(m))
+	if !pg.fits(len(pg.Out) + size) {
+		return false
+	}
+	b := pg.appendOne(pg.open(Grow(pg.Out, size), offset), offset, m)
 	if b = pg.close(b, offset); pg.Count > 0 && pg.Bytes < len(b)+pageEndBytes {
 		return false
 	}
@@ -165,6 +187,8 @@ func (pg *Page) append(offset uint64, m *record.Record) bool {
 	}
 	return true
 }
+
+func (pg *Page) fits(size int) bool { return pg.Room == nil || pg.Room.Fits(size) }
 
 // open appends what stands before a message.
 func (pg *Page) open(b []byte, offset uint64) []byte {

@@ -81,6 +81,12 @@ var families = []family{
 		gaugeOf(func(c *Counters) int64 { return c.Held.Load() })),
 	labelled("queue_depth", "Entries in a bounded queue.", collectQueues, "queue", "loop"),
 
+	gauge("response_room_bytes", "Memory for responses that are being made or sent.",
+		func(s *Sample) float64 { return float64(s.Room.Limit) }),
+	gauge("response_room_used_bytes", "How much of that memory is reserved.",
+		func(s *Sample) float64 { return float64(s.Room.Used) }),
+	gauge("response_room_waiting", "Requests and streams that wait for memory for a response.",
+		func(s *Sample) float64 { return float64(s.Room.Waiting) }),
 	gauge("queries_running", "Queries and joins in progress.",
 		func(s *Sample) float64 { return float64(s.Queries.Running) }),
 	gauge("queries_waiting", "Queries and joins waiting for a worker thread.",

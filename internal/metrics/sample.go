@@ -47,6 +47,7 @@ type Sample struct {
 	Network Network
 	Log     Log
 	Queries Queries
+	Room    Room
 
 	Pipelines []Pipeline // those that are shown
 
@@ -86,6 +87,13 @@ type Log struct {
 	Erasures      uint64 // calls that have erased deleted data
 	Unerased      uint64 // what the last of them had to keep
 	Failed        bool   // a sync failed: the log has stopped for good
+}
+
+// Room is the memory for responses. It is budget.RoomStats.
+type Room struct {
+	Limit, Used int // bytes
+	Waiting     int
+	Denied      uint64
 }
 
 // Queries are the evaluations of queries and joins.

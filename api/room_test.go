@@ -1,0 +1,268 @@
+package api
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/internal/budget"
+	"ayder/internal/testkit"
+)
+
+const (
+	mib        = 1 << 20
+	largeBytes = 512 << 10
+)
+
+// fillRoom takes all room but for some bytes, in nobody's name.
+func (f *fixture) fillRoom(left int) (free func()) {
+	claim := f.broker.Room().Claim(new(int))
+	claim.Resize(f.broker.Room().Stats().Limit - left)
+	f.t.Cleanup(claim.Release)
+	return claim.Release
+}
+
+func (f *fixture) awaitRoom(what string, reached func(budget.RoomStats) bool) {
+	f.t.Helper()
+	waitFor(f.t, what, func() bool { return reached(f.broker.Room().Stats()) })
+}
+
+func (f *fixture) awaitRoomWaiters(n int) {
+	f.t.Helper()
+	f.awaitRoom("those that wait for room", func(s budget.RoomStats) bool { return s.Waiting == n })
+}
+
+func (f *fixture) awaitEmptyRoom() {
+	f.t.Helper()
+	f.awaitRoom("all room to come back", func(s budget.RoomStats) bool { return s.Used == 0 && s.Waiting == 0 })
+}
+
+// outwaitRoom ends the patience of the one request that waits for room.
+func (f *fixture) outwaitRoom() {
+	f.t.Helper()
+	f.awaitRoomWaiters(1)
+	f.broker.AdvanceTimers(roomWaitMax)
+}
+
+// mustHoldNoRoom is for a server that has stopped. Only a shared piece that was being made may be left.
+func (f *fixture) mustHoldNoRoom() {
+	if s := f.broker.Room().Stats(); s.Waiting > 0 || s.Used > 0 && len(f.sharedPieces()) == 0 {
+		f.t.Errorf("room has leaked: %+v", s)
+	}
+}
+
+// sharedPieces returns the number of members of each.
+func (f *fixture) sharedPieces() (members []int) {
+	ps := &f.server.pieces
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.all {
+		members = append(members, len(p.members))
+	}
+	return members
+}
+
+// askSlowly sends a request from a client whose socket takes little.
+func (f *fixture) askSlowly(request string) (net.Conn, *bufio.Reader) {
+	c, r := f.dial()
+	_ = c.(*net.TCPConn).SetReadBuffer(64 << 10)
+	fmt.Fprint(c, request)
+	return c, r
+}
+
+func getEvents(path, more string) string {
+	return strings.Replace(get(path), "\r\n", "\r\nAccept: "+wire.EventsType+"\r\n"+more, 1)
+}
+
+// storeLarge gives the topic t, a durable stream and a key one large value each.
+func (f *fixture) storeLarge(size int) {
+	f.queueFixture(1, "")
+	f.put(0, strings.Repeat("x", size))
+	f.onStream(201, "PUT", chat, strings.Repeat("x", size), "Content-Type", "text/plain")
+	f.call("PUT", "/kv/n/k", strings.Repeat("x", mib))
+}
+
+var largeStreams = map[string]string{
+	"topic":       getEvents("/broker/consume/t/g/0?offset=0", ""),
+	"CloudEvents": getEvents("/cloudevents/t?partition=0&offset=0", ""),
+	"durable":     get(chat + "?offset=-1&live=sse"),
+	"changes":     getEvents("/kv/n?watch=1", "Last-Event-ID: -1\r\n"),
+	"state":       getEvents("/kv/n?watch=1", "Last-Event-ID: 99\r\n"),
+}
+
+func TestLargeReadsWaitForRoomAndGiveItBack(t *testing.T) {
+	for _, cold := range []bool{false, true} {
+		f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
+		f.storeLarge(2 * mib)
+		f.log.Set(func(m *memLog) { m.Cold = cold })
+		_, joined := f.call("POST", "/broker/groups/members/join", `{"topics":["t"]}`)
+		for _, request := range []string{
+			get("/broker/consume/t/g/0?offset=0"), get("/broker/consume/t/g?offset=0"), get(chat), get("/kv/n/k"),
+			get("/cloudevents/t?partition=0&offset=0"), get("/feed/t?n=1&cursor0=_first"),
+			get(fmt.Sprint("/broker/groups/members/poll?member=", joined["member"])), post(queuePath+"/take", ""),
+		} {
+			free := f.fillRoom(0)
+			leaves, _ := f.askSlowly(request)
+			f.awaitRoomWaiters(1)
+			_ = leaves.Close()
+			f.awaitRoomWaiters(0)
+
+			_, r := f.askSlowly(request)
+			f.awaitRoomWaiters(1)
+			free()
+			if status, body := answer(t, r, "GET"); status != 200 || len(body) < mib {
+				t.Errorf("%.40s: %d with %d bytes", request, status, len(body))
+			}
+			f.awaitEmptyRoom()
+		}
+	}
+}
+
+func TestWithoutRoomPagesShrink(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.createTopic("t", 1)
+	for i := range 40 {
+		f.put(0, strings.Repeat("x", 1000))
+		f.call("PUT", fmt.Sprint("/kv/n/", strings.Repeat("k", 1000), i), "v")
+	}
+	f.fillRoom(0)
+	for _, path := range []string{"/broker/consume/t/g/0?offset=0", "/broker/consume/t/g?offset=0", "/kv/n"} {
+		status, text, _ := f.raw("GET", path, "")
+		if status != 200 || len(text) > 2*budget.SmallBytes || !strings.Contains(string(text), `"truncated":true`) {
+			t.Errorf("%s: %d with %d bytes", path, status, len(text))
+		}
+	}
+	s := f.follow("/broker/consume/t/g/0?offset=0", wire.LinesType)
+	for i := range 40 {
+		s.message(i)
+	}
+}
+
+func TestFollowersShareALargeMessage(t *testing.T) {
+	eachBackend(t, func(t *testing.T, backend string) {
+		f := newFixture(t, backend)
+		f.storeLarge(2 * mib)
+		for name, request := range largeStreams {
+			free := f.fillRoom(0)
+			first, _ := f.askSlowly(request)
+			second, _ := f.askSlowly(request)
+			f.awaitRoomWaiters(2)
+			_ = first.Close()
+			f.awaitRoomWaiters(1)
+			free()
+			f.awaitRoom("the piece", func(s budget.RoomStats) bool { return s.Used > 0 && s.Waiting == 0 })
+
+			free = f.fillRoom(0) // a latecomer needs none
+			late, r := f.askSlowly(request)
+			for got := 0; got < mib; {
+				line, err := r.ReadString('\n')
+				if got += len(line); err != nil {
+					t.Fatal(name, err)
+				}
+			}
+			if free(); len(f.sharedPieces()) != 1 {
+				t.Errorf("%s: members of pieces: %v", name, f.sharedPieces())
+			}
+			_, _ = second.Close(), late.Close()
+			f.awaitEmptyRoom()
+			waitFor(t, "the end of the piece", func() bool { return len(f.sharedPieces()) == 0 })
+		}
+	})
+}
+
+func TestRoomComesBackWhenClientsLeaveDuringTheRead(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.storeLarge(2 * mib)
+	free := f.occupyReaders()
+	conns := []net.Conn{}
+	for _, request := range []string{get("/broker/consume/t/g/0?offset=0"), largeStreams["topic"]} {
+		before := f.broker.Room().Stats().Used
+		c, _ := f.askSlowly(request)
+		conns = append(conns, c)
+		f.awaitRoom("a reservation", func(s budget.RoomStats) bool { return s.Used > before })
+	}
+	for _, c := range conns {
+		_ = c.(*net.TCPConn).SetLinger(0)
+		_ = c.Close()
+	}
+	free()
+	f.awaitEmptyRoom()
+}
+
+func TestStalledClientsAreCutOffOnlyWhenOthersWait(t *testing.T) {
+	for _, request := range []string{get("/broker/consume/t/g/0?offset=0"), largeStreams["topic"]} {
+		f := newFixture(t, "auto", func(o *settings) { o.IdleNs = int64(time.Hour) })
+		f.storeLarge(2 * mib)
+		_, r := f.askSlowly(request)
+		if _, err := r.Peek(1000); err != nil {
+			t.Fatal(err)
+		}
+		for range 4 {
+			f.broker.AdvanceTimers(broker.StallMax)
+		}
+		if f.broker.Room().Stats().Used < 2*mib {
+			t.Fatal("cut off although nobody waits")
+		}
+		f.fillRoom(mib)
+		_, other := f.askSlowly(largeStreams["durable"])
+		f.awaitRoomWaiters(1)
+		f.awaitRoom("the cut", func(s budget.RoomStats) bool {
+			f.broker.AdvanceTimers(time.Second)
+			return f.broker.Room().Stats().Waiting == 0
+		})
+		if _, err := other.Discard(2 * mib); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestSmallAnswersDoNotPileUp(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.call("PUT", "/kv/n/k", strings.Repeat("x", 8<<10))
+	c, r := f.askSlowly(strings.Repeat(get("/kv/n/k"), 200))
+	for range 200 {
+		home := f.home(c)
+		home.on(func() {
+			for c := range home.conns {
+				if n := c.net.Queued(); n > 3*budget.SmallBytes {
+					t.Errorf("%d bytes are queued", n)
+				}
+			}
+		})
+		answer(t, r, "GET")
+	}
+}
+
+// A stream whose next message has no room may wait for minutes, in which its client has to hear something.
+func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
+	for _, size := range []int{2 * budget.SmallBytes, largeBytes} {
+		f := newFixture(t, "auto")
+		f.createTopic("t", 1)
+		s := f.follow("/broker/consume/t/g/0?offset=latest", wire.EventsType)
+		free := f.fillRoom(0)
+		f.put(0, strings.Repeat("x", size))
+		f.awaitRoomWaiters(1)
+		f.onLoops(func(l *loop) {
+			for c := range l.conns {
+				if c.stream != nil {
+					c.stream.wroteAt -= int64(heartbeatEvery)
+				}
+			}
+		})
+		f.broker.AdvanceTimers(heartbeatEvery)
+		for line := ""; line != ":\n"; {
+			_ = s.conn.SetReadDeadline(time.Now().Add(testkit.HangGuard))
+			var err error
+			if line, err = s.r.ReadString('\n'); err != nil {
+				t.Fatal("instead of a comment: ", err)
+			}
+		}
+		free()
+		s.message(0)
+	}
+}
