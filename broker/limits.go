@@ -21,6 +21,7 @@ const (
 	retriesMax        = 4096                     // requests that wait for a batch, and as many for a barrier
 	unappliedBytesMax = 32 << 20                 // of other nodes' frames that are posted and not yet applied
 	walkSteps         = 2048                     // partitions and groups that a Call visits in one turn
+	timersPerTurn     = 128                      // that fire
 	captureSteps      = 8192                     // of a checkpoint in one turn: see engine.Capture
 )
 
@@ -32,6 +33,8 @@ const (
 	queueSeekStep      = 256       // messages between the positions that a group remembers in a large section
 	queueAgeReads      = 32        // partitions whose next message is read to tell how long it has waited
 	deadLettersMax     = 1000      // dead letters that are written at once
+	queueTurnSteps     = 1024      // of all groups of a loop together: see queues.left
+	queueWakeSteps     = 16        // of those, what it costs to run a request or to maintain a group
 
 	queueAgeWait = 3 * time.Second // for those reads, of all groups of one answer together
 )

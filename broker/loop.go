@@ -89,6 +89,7 @@ func (l *Loop) EndTurn() {
 	l.fireTimers(l.net.Now())
 	l.notifier.flush()
 	l.waits.beginBarrier()
+	l.shard.Work.EndTurn()
 	l.net.PollUntil(l.batches.pollDeadline())
 	for _, at := range [...]int64{l.waits.deadline, l.keys.checkAt} { // netpoll remembers only the earliest wish
 		if at != 0 {

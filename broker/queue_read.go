@@ -15,6 +15,7 @@ import (
 type queueMessages struct {
 	at      engine.QueueRef // of the first in ahead
 	ahead   []copied        // new messages, in a row
+	buffer  []byte          // behind ahead, unless a worker has read that
 	due     map[engine.QueueRef]copied
 	loading bool // a worker reads from the disk
 	reader  seekingReader
@@ -88,7 +89,7 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 	default:
 		if m = c.find(ref); m == nil && !c.loading {
 			c.at = ref
-			c.ahead, err = readAhead(r, ref, q.end(ref, engine.QueueRunMax), false)
+			c.ahead, err = readAhead(r, ref, q.end(ref, engine.QueueRunMax), false, &c.buffer)
 			m = c.find(ref)
 		}
 	}
@@ -128,7 +129,7 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	var due map[engine.QueueRef]copied
 	end := q.end(ref, queueReadBytes/record.RecordHeaderBytes) // a trip to a worker is dear: fill the buffer
 	job := func(r Reader) (err error) {
-		ahead, err = readAhead(r, ref, end, true)
+		ahead, err = readAhead(r, ref, end, true, new([]byte))
 		return err
 	}
 	if !isNew {
@@ -157,8 +158,12 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 }
 
 // readAhead copies the messages from ref to before end, as far as they follow each other and fit queueReadBytes.
-func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool) (ahead []copied, err error) {
+// It overwrites the buffer.
+func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool, buffer *[]byte) (ahead []copied, err error) {
 	next, size := ref.Offset, 0
+	if *buffer = (*buffer)[:0]; cap(*buffer) > 2*queueReadBytes {
+		*buffer = nil
+	}
 	_, err = r.Read(ref.Stream, next, end, block, func(sec record.Section) bool {
 		if sec.Base > next {
 			return false
@@ -178,7 +183,8 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool) (ahead []c
 			to, next = to+n, next+1
 		}
 		if size += to - from; next > first {
-			ahead = append(ahead, copied{bytes.Clone(sec.Body[from:to]), next - first, sec.FrameMs, 0})
+			*buffer = append(*buffer, sec.Body[from:to]...)
+			ahead = append(ahead, copied{(*buffer)[size-(to-from):], next - first, sec.FrameMs, 0})
 		}
 		return next < end && size < queueReadBytes
 	})

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"container/list"
+	"slices"
 
 	"ayder/aof"
 	"ayder/engine"
@@ -56,8 +57,13 @@ func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) 
 	l := q.loop
 	q.used = true
 	defer func() { q.stalled = err == ErrStall }()
-	if err := q.expire(); err != nil {
+	if err := q.prepare(); err != nil {
 		return got, err
+	}
+	if l.queues.left > 0 { // else the end of the turn does it
+		if err := q.expire(); err != nil {
+			return got, err
+		}
 	}
 	if d := q.group.Dispatcher(); !q.ready() {
 		return Taken{Limit: d.Limit()}, nil
@@ -93,11 +99,12 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			got.Limit = d.Limit()
 			break
 		}
-		if passed == queueStepChanges {
+		if passed == queueStepChanges || passed > 0 && q.loop.queues.left <= 0 {
 			return got, &Wait{queue: q}
 		}
 		if d.Drop(ref) {
 			passed++
+			q.loop.queues.left--
 			continue
 		}
 		m, err := q.message(ref, isNew, want.Limit-got.Count, nowMs)
@@ -122,6 +129,7 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			}
 		} else {
 			passed++
+			q.loop.queues.left--
 		}
 	}
 	return got, nil
@@ -153,11 +161,15 @@ func (q *Queue) awaitMessages(take Kept) {
 	q.markSoon()
 }
 
+// resume continues as many takes as the turn has steps for, or ends all with err.
 func (q *Queue) resume(err error) {
-	all := q.resumes
-	q.resumes = nil
-	for _, take := range all {
-		take.resume(q.loop, err)
+	qs, n := &q.loop.queues, 0
+	for due := len(q.resumes); n < due && (n == 0 || qs.left > 0 || err != nil); n++ { // one may join them again
+		qs.left -= queueWakeSteps
+		q.resumes[n].resume(q.loop, err)
+	}
+	if q.resumes = slices.Delete(q.resumes, 0, n); len(q.resumes) > 0 && n > 0 {
+		q.markSoon()
 	}
 }
 
@@ -188,6 +200,7 @@ func (q *Queue) wakeTaker() {
 		t := first.Value.(*Taker)
 		wake := t.wake
 		t.Cancel()
+		q.loop.queues.spend(queueWakeSteps)
 		wake()
 	}
 }
@@ -199,7 +212,7 @@ func (q *Queue) wakeTakers() {
 	q.subscribe()
 	// While an earlier take has yet to go on, the messages are there for it.
 	for n := 0; q.takers.Len() > 0 && len(q.resumes) == 0 && !q.stalled && q.group.Exists() && q.ready(); n++ {
-		if n == notifyPerTurn {
+		if n == notifyPerTurn || n > 0 && q.loop.queues.left <= 0 {
 			q.mark()
 			return
 		}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"container/list"
+	"slices"
 	"time"
 
 	"ayder/aof"
@@ -19,10 +20,15 @@ const (
 
 // queues is a loop's part of the queue groups: those of the topics whose partition 0 it owns.
 type queues struct {
-	loop   *Loop
-	active map[*engine.Queue]*Queue
-	marked []*Queue // to be maintained at the end of the turn
-	sweep  Timer
+	loop    *Loop
+	active  map[*engine.Queue]*Queue
+	marked  []*Queue // to be maintained at the end of the turn
+	sweep   Timer
+	unswept []*engine.Queue // those that the current sweep has not reached
+
+	// left is how many steps the groups may still take: for the requests of a turn, and once more at its end. Work
+	// that is begun is finished, so it may fall a little below zero.
+	left int
 }
 
 // Queue is an active queue group on the leader. The engine decides; Queue reads the messages, sets the timers and wakes
@@ -50,33 +56,57 @@ func (qs *queues) start(l *Loop) { qs.loop, qs.active = l, map[*engine.Queue]*Qu
 
 func (qs *queues) endTurn() {
 	l := qs.loop
-	if qs.sweep.slot == 0 && (len(qs.active) > 0 || l.shard.Queues().Any()) {
+	if qs.sweep.slot == 0 && len(qs.unswept) == 0 && (len(qs.active) > 0 || l.shard.Queues().Any()) {
 		l.SetTimer(&qs.sweep, l.net.Now()+int64(queueSweepEvery), qs.sweepAll)
 	}
-	n := len(qs.marked) // those that are marked from here on belong to the next turn
-	for i := range n {
-		q := qs.marked[i]
+	qs.left = queueTurnSteps
+	qs.sweepSome()
+	n := 0
+	// Those that are marked from here on belong to the next turn.
+	for due := len(qs.marked); n < due && (n == 0 || qs.left > 0); n++ {
+		q := qs.marked[n]
 		q.marked = false
 		q.maintain()
 	}
-	if qs.marked = append(qs.marked[:0], qs.marked[n:]...); len(qs.marked) > 0 {
+	if qs.marked, qs.left = slices.Delete(qs.marked, 0, n), queueTurnSteps; len(qs.marked)+len(qs.unswept) > 0 {
 		l.net.WakeAt(l.net.Now())
 	}
 }
 
+// spend counts steps that the engine does not see.
+func (qs *queues) spend(steps int) {
+	qs.left -= steps
+	qs.loop.shard.Work.Add(steps)
+}
+
 func (qs *queues) sweepAll(now int64) {
+	for group := range qs.active {
+		qs.unswept = append(qs.unswept, group)
+	}
 	if qs.loop.mayMaintain() {
 		for group := range qs.loop.shard.Queues().All {
-			if !group.Idle() {
-				qs.of(group)
+			if qs.active[group] == nil {
+				qs.unswept = append(qs.unswept, group)
 			}
 		}
 	}
-	for _, q := range qs.active {
-		q.swept, q.stalled = true, false
-		q.mark()
-	}
 	qs.loop.net.WakeAt(now)
+}
+
+// sweepSome leaves half of the turn's steps to the groups that it marks.
+func (qs *queues) sweepSome() {
+	for ; len(qs.unswept) > 0 && qs.left > queueTurnSteps/2; qs.unswept = qs.unswept[1:] {
+		group := qs.unswept[0]
+		qs.left -= 1 + group.Lanes()
+		if qs.active[group] != nil || group.Exists() && !group.Idle() {
+			q := qs.of(group)
+			q.swept, q.stalled = true, false
+			q.mark()
+		}
+	}
+	if len(qs.unswept) == 0 {
+		qs.unswept = nil
+	}
 }
 
 func (qs *queues) of(group *engine.Queue) *Queue {
@@ -178,9 +208,24 @@ func (q *Queue) dispatcher() (_ *engine.Dispatcher, nowMs uint64) {
 	return d, nowMs
 }
 
+// prepare returns a *Wait until the dispatcher may decide. In a new term it first looks at all jobs, over many turns.
+func (q *Queue) prepare() error {
+	d, _ := q.dispatcher()
+	if qs := &q.loop.queues; !d.Prepared() {
+		if qs.left = d.Prepare(qs.left); !d.Prepared() {
+			q.markSoon()
+			return &Wait{queue: q}
+		}
+	}
+	return nil
+}
+
 // change calls decide, which may make changes of up to size bytes, and puts them into the open batch. It returns that
 // batch, or nil if nothing has changed.
 func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)) (*record.Batch, error) {
+	if err := q.prepare(); err != nil {
+		return nil, err
+	}
 	l, refused := q.loop, aof.NoCommits
 	if size > aof.ShortBatchBytes {
 		refused = aof.NoData
@@ -242,6 +287,10 @@ func (q *Queue) markSoon() {
 // maintain does what is due: it ends leases, wakes takers and starts writing dead letters.
 func (q *Queue) maintain() {
 	l, swept := q.loop, q.swept
+	l.queues.spend(queueWakeSteps + q.group.Lanes()/queueWakeSteps)
+	if q.group.Exists() && l.mayMaintain() && q.group.Pending() == nil && q.prepare() != nil {
+		return
+	}
 	if q.swept = false; swept {
 		q.release()
 	}
@@ -249,8 +298,11 @@ func (q *Queue) maintain() {
 		q.resume(nil)
 	}
 	if !q.group.Exists() {
-		for range q.takers.Len() {
+		for range min(q.takers.Len(), notifyPerTurn) {
 			q.wakeTaker()
+		}
+		if q.takers.Len() > 0 {
+			q.mark()
 		}
 	}
 	if !q.group.Exists() || !l.mayMaintain() {
@@ -298,6 +350,7 @@ func (q *Queue) expire() (err error) {
 		_, err = q.change(engine.QueueChangesBytes(queueStepChanges, 0), func(d *engine.Dispatcher, nowMs uint64) {
 			d.Expire(nowMs, queueStepChanges)
 		})
+		q.loop.queues.left -= queueStepChanges
 	}
 	return err
 }
@@ -305,7 +358,7 @@ func (q *Queue) expire() (err error) {
 // dropGone counts the messages that retention has removed, and forgets them.
 func (q *Queue) dropGone() error {
 	gone := q.group.Dispatcher().Gone(queueStepChanges)
-	if len(gone) == 0 {
+	if q.loop.queues.left -= len(gone) + q.group.Lanes(); len(gone) == 0 {
 		return nil
 	}
 	q.swept = true // there may be more

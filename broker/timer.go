@@ -45,17 +45,23 @@ func (b *Broker) AdvanceTimers(d time.Duration) {
 		}
 		heap.Init(&l.timers)
 		l.keys.checkBy(now)
-		l.fireTimers(now)
+		for l.fireTimers(now) {
+			l.shard.Work.EndTurn()
+		}
 	})
 }
 
-func (l *Loop) fireTimers(now int64) {
-	for len(l.timers) > 0 && l.timers[0].at <= now {
+// fireTimers fires one turn's share of the timers that are due, and reports whether more are.
+func (l *Loop) fireTimers(now int64) (more bool) {
+	for n := 0; n < timersPerTurn && len(l.timers) > 0 && l.timers[0].at <= now; n++ {
+		l.shard.Work.Add(queueWakeSteps)
 		heap.Pop(&l.timers).(*Timer).fire(now)
 	}
-	if len(l.timers) > 0 {
-		l.net.WakeAt(l.timers[0].at)
+	if len(l.timers) == 0 {
+		return false
 	}
+	l.net.WakeAt(l.timers[0].at)
+	return l.timers[0].at <= now
 }
 
 // timers is a heap.Interface with the earliest first.

@@ -19,7 +19,7 @@ import (
 func TestTimersAgainstAModel(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 7))
-		l := &Loop{net: new(netpoll.Loop)}
+		l := &Loop{net: new(netpoll.Loop), shard: new(engine.Shard)}
 		all, set := make([]Timer, 40), map[*Timer]int64{}
 		var fired []int64
 		for range 2000 {
@@ -76,4 +76,17 @@ func TestWakeUpAfterAnEarlierOne(t *testing.T) {
 		}))
 		testkit.Eventually(f.t, "the expiry", func() bool { return f.Engine().KVKeys() == 0 })
 	})
+}
+
+func TestTimersThatAreDueAtOnceFireOverManyTurns(t *testing.T) {
+	l, fired := &Loop{net: new(netpoll.Loop), shard: new(engine.Shard)}, 0
+	all := make([]Timer, 10*timersPerTurn)
+	for i := range all {
+		l.SetTimer(&all[i], 1, func(int64) { fired++ })
+	}
+	for turn := 1; turn <= 10; turn++ {
+		if more := l.fireTimers(1); fired != turn*timersPerTurn || more != (turn < 10) {
+			t.Fatalf("%d have fired in %d turns; more: %v", fired, turn, more)
+		}
+	}
 }

@@ -2434,7 +2434,7 @@ components:
                   receipt: {type: string, description: identifies this delivery; opaque and URL-safe}
         count: {type: integer}
         lease_until_ms: {type: integer, description: "when the leases end, by the server's clock"}
-        limited: {enum: [max_in_flight, max_blocked, max_delayed, memory_full], description: the limit that is holding back more messages}
+        limited: {enum: [max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
     QueueSettings:
       type: object
       properties:

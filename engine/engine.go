@@ -31,6 +31,9 @@ type Config struct {
 	RocketBytesMax int64
 	Memory         Memory // where that comes from; the Go heap if nil
 
+	// memory for the jobs of all queue groups, of which small groups may take a quarter more; 2 GiB if zero
+	JobBytesMax int64
+
 	// MemoryFull reports whether queue groups must stop piling up jobs. It affects only what a leader decides.
 	// It may be nil.
 	MemoryFull func() bool
@@ -48,6 +51,7 @@ func (c *Config) setDefaults() {
 	c.IdemKeysMax = min(cmp.Or(max(c.IdemKeysMax, 0), idemKeysDefault), IdemKeysTotalMax)
 	c.TopicsMax = min(cmp.Or(max(c.TopicsMax, 0), topicsDefault), topicsTotalMax)
 	c.RocketBytesMax = cmp.Or(max(c.RocketBytesMax, 0), rocketTotalDefault)
+	c.JobBytesMax = cmp.Or(max(c.JobBytesMax, 0), jobBytesDefault)
 	if c.Memory == nil {
 		c.Memory = heap{}
 	}
@@ -73,6 +77,7 @@ type Engine struct {
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
 	freed     atomic.Uint64 // bytes of messages that ceased to be kept since the start
 	queues    atomic.Int64  // queue groups
+	jobBytes  atomic.Int64  // see JobBytes
 	kv        [KVBuckets]kvBucket
 	streams   Streams
 }

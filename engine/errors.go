@@ -44,6 +44,7 @@ var (
 	ErrNoPipeline      = errors.New("the pipeline does not exist")
 	errStale           = errors.New("the step does not continue from the pipeline's position")
 	ErrQueueLimit      = errors.New("queue group limit reached: 256 per topic, 10000 in total")
+	ErrJobMemory       = errors.New("the group has too many jobs to keep their keys in memory")
 	ErrSchemaLimit     = errors.New("schema limit reached: 10000 schemas, or 64 MiB in total")
 )
 

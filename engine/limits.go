@@ -82,14 +82,19 @@ const (
 	QueueRunMax       = 256              // new messages in a row from one partition, while others have some
 	queueInFlightMax  = 1_000_000        // what max_in_flight may be
 	queueWaitingMax   = 2_000_000        // waiting jobs of one group, from which on it looks at no new message
-	queueJobsFew      = 1024             // likewise, of all its jobs, while memory is full
+	queueJobsFew      = 1024             // likewise, of all its jobs, while memory or Config.JobBytesMax is full
+	queueJobsLeast    = 16               // likewise, when the reserve beyond Config.JobBytesMax is used up
 	queueBlockedMax   = 100_000          // likewise, of those that wait for their key
 	queueSalvagedMax  = 4_000_000        // waiting jobs of one group, beyond which a repair makes no more
 	queueForeignMax   = 64               // spans of foreign messages that a group notes in a dead-letter topic: 1.5 KiB
 	queueChangeBytes  = 72               // one change, without a worker's reason
-	queuePageJobs     = 256              // jobs in a page: 8 KiB
 	queueLeadSlackMs  = 100              // by which a job may be late because the clock was set
-	queueHeapSlack    = 1024             // items that a heap may have in excess
+	queueNodeSize     = 32               // jobs in a leaf of a jobTable, and kids of another node
+	queueUnsharedMax  = 16 << 10         // jobs that a leader holds twice: see jobShare
+	queueJobBytes     = 36               // of heap for a job, with its part of the tree
+	queueKeyBytes     = 80               // and for its place in the line of its key
+	queueJobEncoded   = 18               // bytes of a job with a key in a checkpoint
+	jobBytesDefault   = 2 << 30          // of all jobs together
 )
 
 // The prefix and the longest key together are what the encoding allows, no more and no less.

@@ -126,6 +126,7 @@ type Queue struct {
 	dispatcher *Dispatcher   // nil unless this node leads and has needed it since
 	pending    *record.Batch // the uncommitted batch that creates, changes or deletes the group
 	deadTopic  string        // under which Engine.deadTopics lists the group
+	charged    int64         // its part of Engine.JobBytes
 }
 
 // Queue returns the named queue group of p's topic, or nil. p must be partition 0. The group may be Pending.
@@ -161,6 +162,9 @@ func (q *Queue) Pending() *record.Batch { return q.pending }
 // Name is the group's name.
 func (q *Queue) Name() string { return q.state.Name }
 
+// Lanes is how many partitions the group has read.
+func (q *Queue) Lanes() int { return len(q.state.lanes) + len(q.state.dead) }
+
 // Settings returns the applied settings.
 func (q *Queue) Settings() QueueSettings { return q.state.Settings }
 
@@ -168,12 +172,16 @@ func (q *Queue) Settings() QueueSettings { return q.state.Settings }
 func (q *Queue) Snapshot() *QueueState { return new(q.state.clone()) }
 
 // Configure adds a command to b that gives a queue group of t these settings, which the caller has checked.
-// A new group begins at the floor of each partition, or with latest at the end. Error: ErrQueueLimit.
+// A new group begins at the floor of each partition, or with latest at the end. Errors: ErrQueueLimit,
+// ErrJobMemory.
 func (qs *Queues) Configure(b *record.Batch, t *Topic, name string, settings QueueSettings, latest bool) error {
 	host := t.partitions[0]
 	qs.shard.mustOwnSealed(host)
 	body := settings.appendTo(appendShortName(nil, name), false)
 	q := host.queues[name]
+	if q != nil && settings.Ordered && !q.state.Settings.Ordered && !q.mayOrder() {
+		return ErrJobMemory
+	}
 	if q == nil {
 		if len(host.queues) >= queuesPerTopic || qs.shard.engine.QueueCount() >= queuesMax {
 			return ErrQueueLimit
@@ -223,9 +231,10 @@ func (q *Queue) create(state QueueState) {
 		q.useDeadTopic(state.Settings.DeadTopic)
 	}
 	q.host.owner.engine.queues.Add(1)
+	q.charge()
 }
 
-// configure applies new settings. Building a dispatcher holds up the loop, so it is kept unless its order changes.
+// configure applies new settings. Preparing a dispatcher holds up the workers, so it is kept unless its order changes.
 // It has no changes in flight: earlier ones are applied, and none is made while the group is Pending.
 func (q *Queue) configure(s QueueSettings) {
 	if q.dispatcher != nil && s.Ordered == q.state.Settings.Ordered {
@@ -248,6 +257,7 @@ func (q *Queue) remove() {
 	}
 	q.useDeadTopic("")
 	q.state, q.dispatcher, q.pending = QueueState{}, nil, nil
+	q.charge()
 }
 
 // applyQueue applies any command about a queue group.
@@ -283,8 +293,11 @@ func (p *Partition) applyQueue(sec section) error {
 				return fmt.Errorf("queue group %q, change %d at %v: %w", name, c.kind, c.ref, err)
 			}
 		}
+		if q.dispatcher != nil {
+			q.dispatcher.applied()
+		}
 	}
-	if !d.Done() {
+	if q.charge(); !d.Done() {
 		return fmt.Errorf("command about queue group %q: %w", name, record.ErrMalformed)
 	}
 	return nil
@@ -296,6 +309,7 @@ func (qs *Queues) rollback() {
 			if q.dispatcher, q.pending = nil, nil; q.state.ID == 0 {
 				q.remove()
 			}
+			q.charge()
 		}
 	}
 }

@@ -27,7 +27,11 @@ func (c *Capture) appendQueues(dst []byte) []byte {
 	if len(all) == 0 {
 		return dst
 	}
-	dst = appendUvarints(dst, uint64(len(all)))
+	jobs := 0
+	for i := range all {
+		jobs += all[i].jobCount()
+	}
+	dst = appendUvarints(slices.Grow(dst, jobs*queueJobEncoded), uint64(len(all)))
 	for i := range all {
 		dst = all[i].appendTo(dst)
 	}
@@ -58,8 +62,8 @@ func (s *QueueState) appendTo(b []byte) []byte {
 		uint64(at.Stream.Topic), uint64(at.Stream.Partition), at.Offset, uint64(len(s.lanes)), uint64(len(s.dead)))
 	for l := range s.allLanes {
 		jobs := 0
-		for _, page := range l.jobs.pages {
-			jobs += len(page.jobs)
+		for range l.jobs.all {
+			jobs++
 		}
 		b = appendUvarints(b,
 			uint64(l.stream.Topic), uint64(l.stream.Partition), l.next, l.end, l.written, l.letters, uint64(jobs))
@@ -108,6 +112,7 @@ func (s *QueueState) restoreLane(d *codec.Reader, dead bool) error {
 		gap := d.Uvarint()
 		j := job{offset: offset + gap, state: jobState(d.Uint8()), attempts: uint32(d.Uvarint())}
 		j.atMs, j.key = d.Uvarint(), d.Uvarint()
+		j.dueMs = j.atMs
 		if j.state < jobWaiting || j.state > jobExhausted || j.offset < offset || gap == 0 && i > 0 ||
 			j.offset >= l.next {
 			return fmt.Errorf("job %d of stream %v is impossible", i, l.stream)

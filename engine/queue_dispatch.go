@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"ayder/internal/record"
 )
@@ -24,77 +23,17 @@ type Dispatcher struct {
 	state QueueState
 	body  []byte // of the section that Flush appends
 
-	due       jobHeap    // waiting jobs whose key is free
-	leases    jobHeap    // leased ones
+	shared jobShare
+	walks  []jobWalk // that Prepare has yet to finish
+
+	dueFromMs uint64     // no waiting job is due earlier
 	exhausted []QueueRef // oldest first; some may be moved by now
+	keys      keyLines   // of an ordered group
 	turn      int        // the lane that new messages are taken from
 	run       int        // how many in a row were taken from it
 
-	leadMs, leadMsMax uint64 // of the log's time over the wall's: now, and the most that due counts on
+	leadMs, leadMsMax uint64 // of the log's time over the wall's: now, and the most that the jobs' dueMs count on
 	timed             bool   // SetTime was called
-
-	// Of an ordered group. Most keys have one job, so that one costs no slice.
-	first   map[uint64]QueueRef   // each key's first job, the only one that may be taken
-	behind  map[uint64][]QueueRef // its other jobs, in order
-	blocked int                   // jobs in behind
-}
-
-// Dispatcher must be called only while this node leads, and not while the group is Pending.
-// The first call of a term walks all jobs.
-func (q *Queue) Dispatcher() *Dispatcher {
-	if q.dispatcher != nil {
-		return q.dispatcher
-	}
-	d := &Dispatcher{queue: q, state: q.state.clone(), behind: map[uint64][]QueueRef{}}
-	d.first = make(map[uint64]QueueRef, d.orderedJobs()) // growing it would take most of the time
-	d.due = jobHeap{state: jobWaiting, items: make([]timedRef, 0, d.state.counts[jobWaiting])}
-	d.leases.state = jobLeased
-	for _, waiting := range [...]bool{false, true} { // a job in flight holds its key, whichever partition it is from
-		for l := range d.state.allLanes {
-			for j := range l.jobs.all {
-				if ref := (QueueRef{l.stream, j.offset}); (j.state == jobWaiting) == waiting {
-					d.joinKey(ref, j.key)
-					d.index(ref, j)
-				}
-			}
-		}
-	}
-	q.dispatcher = d
-	return d
-}
-
-// SetTime tells d the log's time, and how far that is ahead of the wall's. When the lead shrinks, the jobs that wait
-// for a date are looked at again. The first call does that for far dates, because 0.2.0 has logged them with its lead.
-func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
-	shrunk := leadMs+queueLeadSlackMs < d.leadMsMax
-	if d.leadMs, d.leadMsMax = leadMs, max(d.leadMsMax, leadMs); d.timed && !shrunk {
-		return
-	}
-	d.timed, d.leadMsMax = true, leadMs
-	for i := range d.due.items {
-		item := &d.due.items[i]
-		if shrunk || item.atMs > nowMs+queueBackoffMsMax {
-			if j := d.state.job(item.ref); j.dated() {
-				item.atMs = min(item.atMs, nowMs)
-			}
-		}
-	}
-	d.due.order()
-}
-
-// orderedJobs counts the jobs that hold a key or wait for one.
-func (d *Dispatcher) orderedJobs() (n int) {
-	if !d.state.Settings.Ordered {
-		return 0
-	}
-	for l := range d.state.allLanes {
-		for j := range l.jobs.all {
-			if d.orders(j.key) {
-				n++
-			}
-		}
-	}
-	return n
 }
 
 // Idle reports whether the group can do without a dispatcher until the next take: it has no leases, no dead letters to
@@ -106,7 +45,12 @@ func (q *Queue) Idle() bool {
 	}
 	for l := range s.allLanes {
 		floor := q.host.owner.engine.floorOf(l.stream)
-		if l.next < floor || len(l.jobs.pages) > 0 && l.jobs.pages[0].jobs[0].offset < floor {
+		lowest := l.next
+		for j := range l.jobs.all {
+			lowest = j.offset
+			break
+		}
+		if q.host.owner.Work.Add(1); lowest < floor {
 			return false
 		}
 	}
@@ -118,6 +62,8 @@ func (d *Dispatcher) ID() uint64 { return d.state.ID }
 
 func (d *Dispatcher) engine() *Engine { return d.queue.host.owner.engine }
 
+func (d *Dispatcher) work(steps int) { d.queue.host.owner.Work.Add(steps) }
+
 // QueueChangesBytes is the most room that Flush needs for this many changes, each with a reason of reasonBytes.
 func QueueChangesBytes(changes, reasonBytes int) int {
 	return 1 + NameBytesMax + changes*(queueChangeBytes+reasonBytes)
@@ -125,12 +71,15 @@ func QueueChangesBytes(changes, reasonBytes int) int {
 
 // Flush appends the changes since the last call to b, and reports whether there were any.
 func (d *Dispatcher) Flush(b *record.Batch) bool {
-	if len(d.body) == 0 {
-		return false
+	changed := len(d.body) > 0
+	if changed {
+		b.AppendCommand(record.SectionQueueChanges, d.queue.host.stream, d.state.ID, d.body)
+		d.body = d.body[:0]
+		d.shared.inFlight++
+		d.queue.charge()
 	}
-	b.AppendCommand(record.SectionQueueChanges, d.queue.host.stream, d.state.ID, d.body)
-	d.body = d.body[:0]
-	return true
+	d.share()
+	return changed
 }
 
 func (d *Dispatcher) change(c queueChange) {
@@ -138,6 +87,7 @@ func (d *Dispatcher) change(c queueChange) {
 		d.body = appendShortName(d.body, d.state.Name)
 	}
 	d.body = c.appendTo(d.body)
+	d.unshare(c.ref)
 	if err := d.state.apply(&c); err != nil {
 		panic("bug: a queue group has decided on a change that it cannot make")
 	}
@@ -146,19 +96,49 @@ func (d *Dispatcher) change(c queueChange) {
 // set gives a job another state.
 func (d *Dispatcher) set(ref QueueRef, j job, reason string) {
 	d.change(queueChange{kind: changeKind(j.state), ref: ref, n: uint64(j.attempts), to: j.atMs, text: reason})
-	d.index(ref, j)
+	switch j.dueMs = j.atMs; j.state {
+	case jobExhausted:
+		d.exhausted = append(d.exhausted, ref)
+	case jobWaiting:
+		d.schedule(ref, j, j.atMs)
+	}
 }
 
-// index adds a job to the heap or list for its state. A job that waits for its key goes into none.
-func (d *Dispatcher) index(ref QueueRef, j job) {
-	switch {
-	case j.state == jobExhausted:
-		d.exhausted = append(d.exhausted, ref)
-	case j.state == jobLeased:
-		d.leases.push(&d.state, timedRef{j.atMs, ref})
-	case !d.orders(j.key) || d.first[j.key] == ref:
-		d.due.push(&d.state, timedRef{j.atMs, ref})
+// schedule has a waiting job looked at from dueMs on, unless it waits for its key.
+func (d *Dispatcher) schedule(ref QueueRef, j job, dueMs uint64) {
+	if d.orders(j.key) && d.keys.first[j.key] != ref {
+		dueMs = heldMs
 	}
+	if d.dueFromMs = min(d.dueFromMs, dueMs); j.dueMs != dueMs {
+		j.dueMs = dueMs
+		d.state.findLane(ref.Stream).jobs.replace(j)
+		d.unshare(ref)
+	}
+}
+
+// earliest finds the job of a state that is due first. Its time is at least heldMs if none will be.
+func (d *Dispatcher) earliest(state jobState) (ref QueueRef, dueMs uint64) {
+	var first *lane
+	dueMs = heldMs
+	if d.state.counts[state] > 0 {
+		for l := range d.state.allLanes {
+			if ms := l.jobs.dueMs(state); ms < dueMs {
+				first, dueMs = l, ms
+			}
+		}
+	}
+	if first == nil {
+		return ref, dueMs
+	}
+	return QueueRef{first.stream, first.jobs.earliest(state)}, dueMs
+}
+
+// due returns the waiting job that has been due for longest, if any is.
+func (d *Dispatcher) due(nowMs uint64) (ref QueueRef, ok bool) {
+	if d.dueFromMs <= nowMs {
+		ref, d.dueFromMs = d.earliest(jobWaiting)
+	}
+	return ref, d.dueFromMs <= nowMs
 }
 
 // finish removes a job, and frees its key for the next one.
@@ -166,24 +146,10 @@ func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 	if d.change(queueChange{kind: kind, ref: ref}); !d.orders(j.key) {
 		return
 	}
-	line := d.behind[j.key]
-	if len(line) == 0 {
-		delete(d.first, j.key)
-		return
-	}
-	if d.first[j.key] == ref {
-		d.first[j.key] = line[0]
-		if next := d.state.job(line[0]); next.state == jobWaiting {
-			d.index(line[0], next)
+	if next, freed := d.keys.leave(ref, j.key); freed {
+		if j := d.state.job(next); j.state == jobWaiting {
+			d.schedule(next, j, j.atMs)
 		}
-		line = line[1:]
-	} else {
-		i := slices.Index(line, ref)
-		line = slices.Delete(line, i, i+1)
-	}
-	d.blocked--
-	if d.behind[j.key] = line; len(line) == 0 {
-		delete(d.behind, j.key)
 	}
 }
 
@@ -191,16 +157,7 @@ func (d *Dispatcher) orders(key uint64) bool { return key != 0 && d.state.Settin
 
 // joinKey puts a job behind the others of its key, and reports whether it is the first.
 func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
-	if !d.orders(key) {
-		return true
-	}
-	if _, held := d.first[key]; !held {
-		d.first[key] = ref
-		return true
-	}
-	d.behind[key] = append(d.behind[key], ref)
-	d.blocked++
-	return false
+	return !d.orders(key) || d.keys.join(ref, key)
 }
 
 // Limit names the limit that keeps the group from handing out new messages, or is empty.
@@ -208,12 +165,14 @@ func (d *Dispatcher) Limit() string {
 	switch {
 	case d.Full():
 		return "max_in_flight"
-	case d.blocked >= queueBlockedMax:
+	case d.keys.blocked >= queueBlockedMax:
 		return "max_blocked"
 	case d.state.counts[jobWaiting] >= queueWaitingMax:
 		return "max_delayed"
 	case d.state.counts[jobWaiting]+d.state.counts[jobLeased] >= queueJobsFew && d.engine().memoryFull():
 		return "memory_full"
+	case d.queue.crowded(d.state.jobCount()):
+		return "job_memory"
 	}
 	return ""
 }
@@ -228,8 +187,8 @@ func (d *Dispatcher) Full() bool {
 
 // Next is the message to look at next: a job that is due, else a new one. The caller goes on with Drop, Skip or Offer.
 func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
-	if first, ok := d.due.first(&d.state); ok && first.atMs <= nowMs && !d.Full() {
-		return first.ref, false, true
+	if first, ok := d.due(nowMs); ok && !d.Full() {
+		return first, false, true
 	}
 	t := d.engine().TopicByID(d.state.Topic)
 	if t == nil || d.Limit() != "" {
@@ -255,17 +214,18 @@ func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
 
 // Due lists up to n jobs that are due, in the order in which Next would return them.
 func (d *Dispatcher) Due(nowMs uint64, n int) (refs []QueueRef) {
-	var taken []timedRef
+	var jobs []job
 	for len(refs) < n {
-		first, ok := d.due.first(&d.state)
-		if !ok || first.atMs > nowMs {
+		ref, ok := d.due(nowMs)
+		if !ok {
 			break
 		}
-		d.due.pop()
-		refs, taken = append(refs, first.ref), append(taken, first)
+		j := d.state.job(ref)
+		refs, jobs = append(refs, ref), append(jobs, j)
+		d.schedule(ref, j, heldMs) // which uncovers the next
 	}
-	for _, item := range taken {
-		d.due.push(&d.state, item)
+	for i, ref := range refs {
+		d.schedule(ref, d.state.job(ref), jobs[i].dueMs)
 	}
 	return refs
 }
@@ -278,6 +238,7 @@ func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 	if to == ref.Offset {
 		return false
 	}
+	d.work(1)
 	if j := d.state.job(ref); j.state != 0 {
 		d.finish(changeExpire, ref, j)
 		return true
@@ -317,18 +278,18 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 		}
 		j.key, blocked = c.key, !d.joinKey(ref, c.key)
 	}
-	if j.dated() && len(d.due.items) > 0 && d.due.items[0].ref == ref {
-		d.due.pop()
-	}
-	atMs := untilMs
 	if blocked || j.attempts == 0 && dueMs > nowMs { // a job that a repair has made does not know its time yet
-		c.kind, c.n, c.to, atMs = changeWait, 0, dueMs-min(dueMs, d.leadMs), dueMs
+		c.kind, c.n, c.to = changeWait, 0, dueMs-min(dueMs, d.leadMs)
 	}
 	if c.kind != changeWait || j.state == 0 || j.atMs != c.to {
 		d.change(c)
 	}
-	j.state, j.atMs = jobState(c.kind), atMs
-	d.index(ref, j)
+	if c.kind == changeWait {
+		if d.work(1); d.leadMs <= queueLeadSlackMs && c.to > nowMs {
+			dueMs = c.to // a look that is a moment early costs less than remembering two times
+		}
+		d.schedule(ref, d.state.job(ref), dueMs)
+	}
 	return Receipt{d.state.ID, ref, uint32(c.n)}, c.kind == changeLease
 }
 
@@ -405,20 +366,28 @@ func (d *Dispatcher) fail(ref QueueRef, j job, retryMs uint64, reason string) {
 }
 
 // NextExpiry is when the first lease ends, 0 if there is none.
-func (d *Dispatcher) NextExpiry() uint64 { return d.leases.firstMs(&d.state) }
+func (d *Dispatcher) NextExpiry() uint64 { return d.firstMs(jobLeased) }
 
 // NextDue is when the first waiting job may be taken, 0 if there is none.
-func (d *Dispatcher) NextDue() uint64 { return d.due.firstMs(&d.state) }
+func (d *Dispatcher) NextDue() uint64 { return d.firstMs(jobWaiting) }
+
+func (d *Dispatcher) firstMs(state jobState) uint64 {
+	if _, ms := d.earliest(state); ms < heldMs {
+		return max(ms, 1)
+	}
+	return 0
+}
 
 // Expire ends leases that have run out. It makes at most the given number of changes.
 func (d *Dispatcher) Expire(nowMs uint64, changes int) {
 	for ; changes > 0; changes-- {
-		first, ok := d.leases.first(&d.state)
-		if !ok || first.atMs > nowMs {
+		ref, endMs := d.earliest(jobLeased)
+		if endMs > nowMs {
 			return
 		}
-		j := d.state.job(first.ref)
-		d.fail(first.ref, j, j.atMs+d.state.Settings.backoff(j.attempts), reasonExpired)
+		d.work(1)
+		j := d.state.job(ref)
+		d.fail(ref, j, j.atMs+d.state.Settings.backoff(j.attempts), reasonExpired)
 	}
 }
 
@@ -426,13 +395,11 @@ func (d *Dispatcher) Expire(nowMs uint64, changes int) {
 func (d *Dispatcher) Gone(n int) (refs []QueueRef) {
 	for l := range d.state.allLanes {
 		floor := d.engine().floorOf(l.stream)
-		for j := range l.jobs.all {
-			if j.offset >= floor || len(refs) == n {
+		for j := range l.jobs.from(jobWaiting, 0) {
+			if d.work(1); j.offset >= floor || len(refs) == n {
 				break
 			}
-			if j.state == jobWaiting {
-				refs = append(refs, QueueRef{l.stream, j.offset})
-			}
+			refs = append(refs, QueueRef{l.stream, j.offset})
 		}
 		if l.next < floor && len(refs) < n && (l.stream.Topic == d.state.Topic || l.next < l.written) {
 			refs = append(refs, QueueRef{l.stream, l.next})

@@ -96,6 +96,7 @@ func (w *world) configureQueue(t *Topic, name string, s QueueSettings) *Queue {
 
 // decide has f change a queue group in its shard's open batch.
 func (w *world) decide(q *Queue, f func(*Dispatcher)) {
+	q.Dispatcher().Prepare(math.MaxInt)
 	f(q.Dispatcher())
 	q.Dispatcher().Flush(w.open[q.host.Shard()])
 }

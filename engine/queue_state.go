@@ -207,7 +207,7 @@ func (s *QueueState) apply(c *queueChange) error {
 		return ErrDiverged
 	}
 	if dead {
-		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool { return l.next == l.written && len(l.jobs.pages) == 0 })
+		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool { return l.next == l.written && l.jobs.empty() })
 	}
 	return nil
 }
@@ -231,6 +231,7 @@ func (s *QueueState) addLetters(l *lane, c *queueChange) error {
 func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	old := l.jobs.get(c.ref.Offset)
 	j := job{offset: c.ref.Offset, atMs: c.to, key: old.key, attempts: uint32(c.n), state: jobState(c.kind)}
+	j.dueMs = j.atMs
 	readable := l.stream.Topic == s.Topic && l.next < math.MaxUint64 || l.next < l.end
 	switch {
 	case old.state == 0 && (c.kind > changeLease || j.offset != l.next || !readable):

@@ -1,8 +1,11 @@
 package engine
 
 import (
+	"iter"
+	"math"
 	"slices"
 	"sort"
+	"sync"
 )
 
 // jobState says where a job stands. The values are on disk.
@@ -21,89 +24,258 @@ type job struct {
 	key      uint64 // a hash of the message's key, 0 without one
 	attempts uint32
 	state    jobState
+
+	// dueMs is when the leader looks at the job next, by the log's time, and at most heldMs. It is no part of the
+	// state: a change sets it to atMs, and a dispatcher knows better for dates and for jobs that wait for their key.
+	dueMs uint64
 }
 
-// jobTable holds jobs by offset, in pages that a clone shares until one side changes them. New jobs come at the end.
-type jobTable struct{ pages []jobPage }
+const (
+	neverMs = math.MaxUint64 // there is no such job
+	heldMs  = neverMs - 1    // the job waits for its key
+)
 
-type jobPage struct {
-	first  uint64 // at most this page's lowest offset, and above all offsets of earlier pages
-	jobs   []job  // never empty
-	shared bool
+// storedJob is a job in 16 bytes, and jobExtra is the rest, which many lack.
+type (
+	storedJob struct {
+		atMs     uint64
+		attempts uint32
+		place    uint32 // offset, less the leaf's first << 2 | state
+	}
+	jobExtra struct{ key, lateMs uint64 } // dueMs is atMs + lateMs, which may wrap
+)
+
+const jobLeafSpan = 1 << 30 // offsets that fit storedJob.place
+
+// jobTable holds jobs by offset, and knows the earliest of each state. It is a B+ tree, and each node of it. A clone
+// shares the nodes until one side changes them, so nothing here takes more than a walk from the root to a leaf.
+// New jobs come at the end.
+type jobTable struct {
+	first    uint64               // at most its lowest offset, and above all offsets of earlier nodes
+	notDueMs [jobExhausted]uint64 // by state, the complement of the lowest dueMs, so that zero means none
+	jobs     []storedJob          // of a leaf
+	extras   []jobExtra           // of its jobs; those that are missing at the end are zero
+	kids     []jobTable           // of any other node; none is empty
+	shared   bool                 // and so is all below it, whatever that says
 }
+
+func (t *jobTable) size() int   { return len(t.jobs) + len(t.kids) }
+func (t *jobTable) empty() bool { return t.size() == 0 }
 
 func (t *jobTable) clone() jobTable {
-	for i := range t.pages {
-		t.pages[i].shared = true
-	}
-	return jobTable{slices.Clone(t.pages)}
+	t.shared = true
+	return *t
 }
 
-func (p *jobPage) own() {
-	if p.shared {
-		p.jobs, p.shared = slices.Clone(p.jobs), false
+// own must precede a change of the node.
+func (t *jobTable) own() {
+	if t.shared {
+		t.jobs, t.extras, t.kids, t.shared = slices.Clone(t.jobs), slices.Clone(t.extras), slices.Clone(t.kids), false
+		for i := range t.kids {
+			t.kids[i].shared = true
+		}
 	}
 }
 
-func (t *jobTable) find(offset uint64) (page, i int, found bool) {
-	page = sort.Search(len(t.pages), func(i int) bool { return t.pages[i].first > offset }) - 1
-	if page < 0 {
-		return 0, 0, false
+// put stores the leaf's job number i, or adds it at the end.
+func (t *jobTable) put(i int, j job) {
+	if i == len(t.jobs) {
+		t.jobs = append(t.jobs, storedJob{})
 	}
-	jobs := t.pages[page].jobs
-	i = sort.Search(len(jobs), func(i int) bool { return jobs[i].offset >= offset })
-	return page, i, i < len(jobs) && jobs[i].offset == offset
+	t.jobs[i] = storedJob{j.atMs, j.attempts, uint32(j.offset-t.first)<<2 | uint32(j.state)}
+	if x := (jobExtra{j.key, min(j.dueMs, heldMs) - j.atMs}); i < len(t.extras) {
+		t.extras[i] = x
+	} else if x != (jobExtra{}) {
+		t.extras = append(slices.Grow(t.extras, cap(t.jobs)-len(t.extras))[:i], x) // spare capacity is always zero
+	}
+}
+
+func (t *jobTable) at(i int) job {
+	s, x := t.jobs[i], jobExtra{}
+	if i < len(t.extras) {
+		x = t.extras[i]
+	}
+	return job{t.first + uint64(s.place>>2), s.atMs, x.key, s.attempts, jobState(s.place & 3), s.atMs + x.lateMs}
+}
+
+// kid is the index of the one that would have offset.
+func (t *jobTable) kid(offset uint64) int {
+	return max(sort.Search(len(t.kids), func(i int) bool { return t.kids[i].first > offset })-1, 0)
+}
+
+// search is the index of the leaf's first job that is not below offset.
+func (t *jobTable) search(offset uint64) int {
+	return sort.Search(len(t.jobs), func(i int) bool { return t.first+uint64(t.jobs[i].place>>2) >= offset })
 }
 
 // get returns the zero job if there is none at offset.
 func (t *jobTable) get(offset uint64) job {
-	if page, i, found := t.find(offset); found {
-		return t.pages[page].jobs[i]
+	for t.kids != nil {
+		t = &t.kids[t.kid(offset)]
+	}
+	if i := t.search(offset); i < len(t.jobs) && t.at(i).offset == offset {
+		return t.at(i)
 	}
 	return job{}
 }
 
-// replace changes a job that is there.
-func (t *jobTable) replace(j job) {
-	page, i, _ := t.find(j.offset)
-	t.pages[page].own()
-	t.pages[page].jobs[i] = j
+// dueMs is the lowest of the jobs in a state, or neverMs.
+func (t *jobTable) dueMs(state jobState) uint64 { return ^t.notDueMs[state-1] }
+
+// earliest is the offset of the first job that has dueMs. There must be one.
+func (t *jobTable) earliest(state jobState) uint64 {
+	ms := t.dueMs(state)
+	for t.kids != nil {
+		t = &t.kids[slices.IndexFunc(t.kids, func(kid jobTable) bool { return kid.dueMs(state) == ms })]
+	}
+	for i := 0; ; i++ {
+		if j := t.at(i); j.dueMs == ms && j.state == state {
+			return j.offset
+		}
+	}
+}
+
+func (t *jobTable) note(state jobState, dueMs uint64) {
+	t.notDueMs[state-1] = max(t.notDueMs[state-1], ^min(dueMs, heldMs))
+}
+
+func (t *jobTable) summarize() {
+	t.notDueMs = [jobExhausted]uint64{}
+	for i := range t.jobs {
+		j := t.at(i)
+		t.note(j.state, j.dueMs)
+	}
+	for i := range t.kids {
+		a, b := &t.notDueMs, &t.kids[i].notDueMs
+		a[0], a[1], a[2] = max(a[0], b[0]), max(a[1], b[1]), max(a[2], b[2])
+	}
 }
 
 // push adds a job above all others.
 func (t *jobTable) push(j job) {
-	if n := len(t.pages); n == 0 || len(t.pages[n-1].jobs) >= queuePageJobs {
-		t.pages = append(t.pages, jobPage{first: j.offset})
+	if t.empty() {
+		t.first = j.offset
 	}
-	last := &t.pages[len(t.pages)-1]
-	last.own()
-	last.jobs = append(last.jobs, j)
+	if !t.pushIfRoom(j) {
+		*t = jobTable{first: t.first, kids: []jobTable{*t, t.sibling(j)}}
+		t.summarize()
+	}
 }
 
-// remove takes out a job that is there. Pages shrink and merge, so that stragglers do not each keep a whole one.
-func (t *jobTable) remove(offset uint64) {
-	page, i, _ := t.find(offset)
-	p := &t.pages[page]
-	p.own()
-	switch p.jobs = slices.Delete(p.jobs, i, i+1); {
-	case len(p.jobs) == 0:
-		t.pages = slices.Delete(t.pages, page, page+1)
-	case page > 0 && len(t.pages[page-1].jobs)+len(p.jobs) <= queuePageJobs/2:
-		before := &t.pages[page-1]
-		before.jobs, before.shared = slices.Concat(before.jobs, p.jobs), false
-		t.pages = slices.Delete(t.pages, page, page+1)
-	case cap(p.jobs) > 4*len(p.jobs)+8:
-		p.jobs = slices.Clone(p.jobs)
+func (t *jobTable) pushIfRoom(j job) bool {
+	if len(t.jobs) == queueNodeSize || t.kids == nil && j.offset-t.first >= jobLeafSpan {
+		return false
 	}
+	switch t.own(); {
+	case t.kids == nil:
+		t.put(len(t.jobs), j)
+	case t.kids[len(t.kids)-1].pushIfRoom(j):
+	case len(t.kids) == queueNodeSize:
+		return false
+	default:
+		t.kids = append(t.kids, t.kids[0].sibling(j))
+	}
+	t.note(j.state, j.dueMs)
+	return true
+}
+
+type jobLeaf [queueNodeSize]storedJob
+
+// spareLeaves keeps a group that passes millions of delayed messages from making as much garbage as it keeps.
+var spareLeaves = sync.Pool{New: func() any { return new(jobLeaf) }}
+
+// recycle gives up the leaves that no clone has. The table must not be used afterwards.
+func (t *jobTable) recycle() {
+	if t.shared {
+		return
+	}
+	if cap(t.jobs) == queueNodeSize {
+		spareLeaves.Put((*jobLeaf)(t.jobs[:queueNodeSize]))
+	}
+	for i := range t.kids {
+		t.kids[i].recycle()
+	}
+}
+
+// sibling makes a node as high as t, with one job.
+func (t *jobTable) sibling(j job) jobTable {
+	s := jobTable{first: j.offset}
+	if s.note(j.state, j.dueMs); t.kids == nil {
+		s.jobs = spareLeaves.Get().(*jobLeaf)[:0]
+		s.put(0, j)
+	} else {
+		s.kids = append(make([]jobTable, 0, queueNodeSize), t.kids[0].sibling(j))
+	}
+	return s
+}
+
+// replace changes a job that is there. Without a state it is taken out.
+func (t *jobTable) replace(j job) {
+	switch t.own(); {
+	case t.kids != nil:
+		i := t.kid(j.offset)
+		if t.kids[i].replace(j); t.kids[i].empty() || j.state == 0 && i > 0 && t.kids[i-1].absorb(&t.kids[i]) {
+			t.kids = without(t.kids, i)
+		}
+	case j.state == 0:
+		i := t.search(j.offset)
+		t.jobs, t.extras = without(t.jobs, i), without(t.extras, i)
+	default:
+		t.put(t.search(j.offset), j)
+	}
+	t.summarize()
+}
+
+// remove takes out a job that is there. Nodes shrink and merge, so that stragglers do not each keep whole ones.
+func (t *jobTable) remove(offset uint64) {
+	for t.replace(job{offset: offset}); len(t.kids) == 1; {
+		t.own()
+		*t = t.kids[0]
+	}
+}
+
+func without[T any](s []T, i int) []T {
+	if s = slices.Delete(s, min(i, len(s)), min(i+1, len(s))); cap(s) > 2*len(s)+4 {
+		return slices.Clone(s)
+	}
+	return s
+}
+
+// absorb takes over all that the next node has, if both are small.
+func (t *jobTable) absorb(next *jobTable) bool {
+	if t.size()+next.size() > queueNodeSize/2 || t.kids == nil && next.at(next.size()-1).offset-t.first >= jobLeafSpan {
+		return false
+	}
+	t.own()
+	for i := range next.jobs {
+		t.put(len(t.jobs), next.at(i))
+	}
+	t.kids = append(t.kids, next.kids...)
+	t.summarize()
+	return true
 }
 
 // all yields the jobs in the order of their offsets. The table must not change meanwhile.
-func (t *jobTable) all(yield func(job) bool) {
-	for i := range t.pages {
-		for _, j := range t.pages[i].jobs {
-			if !yield(j) {
-				return
-			}
+func (t *jobTable) all(yield func(job) bool) { t.walk(0, 0, yield) }
+
+// from is like all for the jobs of one state, from an offset on. It does not look at nodes that have none.
+func (t *jobTable) from(state jobState, offset uint64) iter.Seq[job] {
+	return func(yield func(job) bool) { t.walk(state, offset, yield) }
+}
+
+func (t *jobTable) walk(state jobState, from uint64, yield func(job) bool) bool {
+	if state != 0 && t.dueMs(state) == neverMs {
+		return true
+	}
+	for i := t.search(from); i < len(t.jobs); i++ {
+		if j := t.at(i); (state == 0 || j.state == state) && !yield(j) {
+			return false
 		}
 	}
+	for i := t.kid(from); i < len(t.kids); i++ {
+		if !t.kids[i].walk(state, from, yield) {
+			return false
+		}
+	}
+	return true
 }

@@ -1,13 +1,16 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"ayder/internal/record"
 	"ayder/internal/testkit"
@@ -90,9 +93,9 @@ func TestOneStuckMessageCostsOneJob(t *testing.T) {
 		w.settle(q, r, Verdict{})
 	}
 	w.commit()
-	grown, heap := len(w.checkpoint())-before, len(q.dispatcher.leases.items)
-	if q.state.Totals.Acked != 49_999 || grown > 8 || heap > 2*queueHeapSlack {
-		t.Errorf("%+v: the checkpoint has grown by %d bytes, the heap has %d items", q.state.Totals, grown, heap)
+	grown, size := len(w.checkpoint())-before, q.dispatcher.state.lanes[0].jobs.bytes()
+	if q.state.Totals.Acked != 49_999 || grown > 8 || size > 1000 {
+		t.Errorf("%+v: the checkpoint has grown by %d bytes, the table has %d", q.state.Totals, grown, size)
 	}
 }
 
@@ -193,44 +196,201 @@ func TestDefaultSettingsSuitTheLongestNames(t *testing.T) {
 	}
 }
 
-// A clone stays as it was, whatever happens to the table, and stragglers do not keep pages.
+// bytes is the heap below the table's root.
+func (t *jobTable) bytes() int { return t.bytesOnce(map[any]bool{}) }
+
+func (t *jobTable) bytesOnce(seen map[any]bool) (n int) {
+	if len(t.jobs) > 0 && !seen[&t.jobs[0]] {
+		seen[&t.jobs[0]], n = true, cap(t.jobs)*int(unsafe.Sizeof(t.jobs[0]))+
+			cap(t.extras)*int(unsafe.Sizeof(jobExtra{}))
+	}
+	if len(t.kids) > 0 && !seen[&t.kids[0]] {
+		seen[&t.kids[0]], n = true, cap(t.kids)*int(unsafe.Sizeof(*t))
+		for i := range t.kids {
+			n += t.kids[i].bytesOnce(seen)
+		}
+	}
+	return n
+}
+
+func checkJobTable(t *testing.T, table *jobTable, want []job) {
+	t.Helper()
+	if !slices.Equal(slices.Collect(table.all), want) {
+		t.Fatalf("the table does not have its %d jobs", len(want))
+	}
+	for state := jobWaiting; state <= jobExhausted; state++ {
+		some := slices.DeleteFunc(slices.Clone(want), func(j job) bool { return j.state != state })
+		if len(some) == 0 {
+			continue
+		}
+		first, half := slices.MinFunc(some, func(a, b job) int { return cmp.Compare(a.dueMs, b.dueMs) }), len(some)/2
+		if table.dueMs(state) != first.dueMs || table.get(table.earliest(state)) != first ||
+			!slices.Equal(slices.Collect(table.from(state, some[half].offset)), some[half:]) {
+			t.Fatalf("state %d: the first is due at %d, want %+v", state, table.dueMs(state), first)
+		}
+	}
+}
+
+// A clone stays as it was, whatever happens to the table, and stragglers do not keep nodes.
 func TestJobTableAgainstSlice(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var table, clone jobTable
 	var want, cloned []job
+	offset := uint64(0)
 	for step := range uint64(40_000) {
+		j := job{atMs: step, dueMs: random.Uint64N(5000), state: jobState(1 + random.IntN(3))}
+		if random.IntN(8) > 0 {
+			j.atMs = j.dueMs
+		} else {
+			j.key = step
+		}
 		switch i := random.IntN(len(want) + 1); {
 		case i == len(want) || step%20_000 < 6000:
-			want = append(want, job{offset: step, state: jobWaiting})
-			table.push(want[len(want)-1])
+			if offset++; step%999 == 0 {
+				offset += jobLeafSpan - random.Uint64N(8)
+			}
+			j.offset = offset
+			want = append(want, j)
+			table.push(j)
 		case step%2 == 0:
-			want[i].atMs = step
-			table.replace(want[i])
+			j.offset = want[i].offset
+			want[i] = j
+			table.replace(j)
 		default:
 			table.remove(want[i].offset)
 			want = slices.Delete(want, i, i+1)
 		}
 		if step%500 == 0 {
-			if !slices.Equal(slices.Collect(clone.all), cloned) || !slices.Equal(slices.Collect(table.all), want) ||
-				len(table.pages) > 2+len(want)/16 {
-				t.Fatalf("step %d: %d jobs in %d pages", step, len(want), len(table.pages))
+			checkJobTable(t, &clone, cloned)
+			if checkJobTable(t, &table, want); table.bytes() > 4000+80*len(want) {
+				t.Fatalf("step %d: %d jobs in %d bytes", step, len(want), table.bytes())
 			}
+			clone.recycle()
 			clone, cloned = table.clone(), slices.Clone(want)
 		}
 	}
 }
 
-// The loop waits while a dispatcher is built, and a group may have millions of jobs.
-func TestDispatcherAllocatesNothingPerKey(t *testing.T) {
-	const keys = 10_000
+// pile has a group pass so many messages that are due far in the future, or as many as it will. It commits as it goes.
+func (w *world) pile(q *Queue, jobs int, key func(i int) string) {
+	q.host.next.Add(uint64(jobs)) // only the end is looked at
+	for i, ok := 0, true; ok; w.commit() {
+		w.decide(q, func(d *Dispatcher) {
+			for range 1000 {
+				var ref QueueRef
+				if ref, _, ok = d.Next(w.now); !ok {
+					return
+				}
+				m := record.Record{HasKey: true, Key: []byte(key(i))}
+				d.Offer(ref, &m, w.now+1e6+uint64(i*7919%1000), w.now, 0)
+				i++
+			}
+		})
+	}
+}
+
+func TestLeaderHoldsEachJobOnce(t *testing.T) {
+	const jobs = 100_000
 	w := newWorld(t, Config{})
-	q := w.queueOf("t", keys, func(s *QueueSettings) { s.Ordered = true })
-	for i := range keys {
-		w.take(q, fmt.Sprint(i), 0)
+	q := w.queueOf("t", 0, func(s *QueueSettings) { s.MaxInFlight = jobs })
+	check := func(when string) {
+		seen := map[any]bool{}
+		size := q.state.lanes[0].jobs.bytesOnce(seen) + q.dispatcher.state.lanes[0].jobs.bytesOnce(seen)
+		if counted := w.e.JobBytes(); int64(size) > counted || counted > 45*jobs {
+			t.Errorf("%s: %d jobs take %d bytes and count for %d", when, jobs, size, counted)
+		}
+	}
+	w.pile(q, jobs, strconv.Itoa)
+	check("delayed")
+	w.later(2e6)
+	for i := range 5000 { // they come due all over the table
+		if w.take(q, "", 0); i%100 == 0 {
+			w.append(0)
+		}
+		if i%300 == 0 {
+			w.apply(0)
+		}
 	}
 	w.commit()
-	if n := testing.AllocsPerRun(1, func() { q.dispatcher = nil; q.Dispatcher() }); n > keys/50 {
-		t.Errorf("%v allocations for %d keys", n, keys)
+	w.take(q, "", 0)
+	w.commit()
+	check("leased")
+}
+
+func TestJobsOfAllGroupsHaveOneLimit(t *testing.T) {
+	const most = 2 << 20
+	w := newWorld(t, Config{JobBytesMax: most})
+	var groups []*Queue
+	for i := range 40 {
+		q := w.queueOf(fmt.Sprint("t", i), 0, nil)
+		if w.pile(q, 100_000, strconv.Itoa); q.Dispatcher().Limit() != "job_memory" {
+			t.Fatalf("group %d is limited by %q", i, q.Dispatcher().Limit())
+		}
+		groups = append(groups, q)
+	}
+	jobs := func(i int) int { return groups[i].state.jobCount() }
+	if total := w.e.JobBytes(); total > most*3/2 || jobs(0) < 20_000 || jobs(1) < 2000 || jobs(5) < queueJobsFew ||
+		jobs(39) != queueJobsLeast {
+		t.Errorf("%d bytes; groups have %d, %d, %d and %d jobs", total, jobs(0), jobs(1), jobs(5), jobs(39))
+	}
+	s := groups[0].Settings()
+	s.Ordered = true
+	if err := w.e.Shard(0).Queues().Configure(w.open[0], w.e.TopicByID(1), "g", s, false); err != ErrJobMemory {
+		t.Errorf("keys for which there is no room: %v", err)
+	}
+	if again := w.recovered(Config{JobBytesMax: 1}, w.checkpoint(), len(w.frames)); again.JobBytes() != w.e.JobBytes() {
+		t.Errorf("a smaller node has %d bytes of %d", again.JobBytes(), w.e.JobBytes())
+	}
+	w.later(2e6)
+	if _, leased := w.take(groups[0], "", 0); !leased {
+		t.Error("a job that is due is held back")
+	}
+	for _, q := range groups {
+		w.commit()
+		q.Delete(w.open[0])
+	}
+	if w.commit(); w.e.JobBytes() != 0 {
+		t.Errorf("%d bytes are left", w.e.JobBytes())
+	}
+}
+
+// A group may have millions of jobs, and the loop has other work.
+func TestDispatcherIsPreparedInSteps(t *testing.T) {
+	const keys = 10_000
+	w := newWorld(t, Config{})
+	q := w.queueOf("t", 0, func(s *QueueSettings) { s.Ordered = true })
+	w.pile(q, 2*keys, func(i int) string { return strconv.Itoa(i % keys) })
+	q.host.owner.Rollback()
+	d := q.Dispatcher()
+	for turn := 0; !d.Prepared(); turn++ {
+		if seen := len(d.keys.first) + d.keys.blocked; seen > 100*turn {
+			t.Fatalf("%d jobs were looked at in %d turns", seen, turn)
+		}
+		d.Prepare(100)
+	}
+	if len(d.keys.first) != keys || d.keys.blocked != keys {
+		t.Errorf("%d keys, %d blocked jobs", len(d.keys.first), d.keys.blocked)
+	}
+}
+
+func TestKeyLinesAgainstSlices(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	var lines keyLines
+	var want [5][]QueueRef
+	for step := range uint64(5000) {
+		key := random.Uint64N(5)
+		line := &want[key]
+		if ref := (QueueRef{Offset: step}); len(*line) == 0 || random.IntN(5) < 2 {
+			if *line = append(*line, ref); lines.join(ref, key) != (len(*line) == 1) {
+				t.Fatalf("step %d: joining %v", step, *line)
+			}
+			continue
+		}
+		i := random.IntN(len(*line))
+		next, freed := lines.leave((*line)[i], key)
+		if *line = slices.Delete(*line, i, i+1); freed != (i == 0 && len(*line) > 0) || freed && next != (*line)[0] {
+			t.Fatalf("step %d: %v, %v of %v", step, next, freed, *line)
+		}
 	}
 }
 
@@ -272,6 +432,7 @@ func TestLookingAtAJobAgainWritesNothing(t *testing.T) {
 	w.commit()
 	d := q.Dispatcher()
 	d.SetTime(w.now, 0)
+	d.Prepare(math.MaxInt)
 	ref, _, ok := d.Next(w.now)
 	if !ok {
 		t.Fatal("the clock was set forward, and the job is not looked at")

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"ayder/engine/internal/dedupe"
+	"ayder/internal/invariant"
 	"ayder/internal/record"
 )
 
@@ -13,6 +14,8 @@ import (
 // A change is in flight once it is encoded into a batch, until Apply applies that batch or Rollback undoes all batches.
 // Each feature has a type of its own, such as KV or Queues, which belongs to the same loop as its shard.
 type Shard struct {
+	Work invariant.Work // of its loop's turn
+
 	engine  *Engine
 	number  int
 	timeMs  uint64        // highest time of an applied frame

@@ -31,6 +31,7 @@ func (s *Server) observe(m *metrics.Sample) {
 		m.Network.BytesSent += uint64(st.BytesOut)
 	}
 	m.MemoryBudget, m.MemoryFull = s.o.Config.MemoryLimit, s.store.memoryFull()
+	m.JobBytes, m.JobBytesMax = s.store.engine.JobBytes(), s.store.engine.Config().JobBytesMax
 	m.Certificates = s.secrets.certificates()
 }
 

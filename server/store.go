@@ -64,6 +64,7 @@ func openOnce(o *Options) (*store, error) {
 	st.engine = engine.New(engine.Config{
 		Shards: c.Loops, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
 		RocketBytesMax: c.RocketBytes, Memory: &blocks{memory: c.Budget()}, MemoryFull: st.memoryFull,
+		JobBytesMax: c.JobBytes(),
 	})
 	var err error
 	if st.installed, err = prepareDir(o); err != nil {

@@ -76,3 +76,7 @@ func (c *Config) HeapBytes() int64 {
 	outside := max(c.TailBytes, c.SegmentBytes) + c.SegmentBytes/2 + c.RocketBytes + c.MemoryLimit/8
 	return max(c.MemoryLimit-outside, c.MemoryLimit/4, heapBytesMin) / mib * mib
 }
+
+// JobBytes is the part of the heap for the jobs of queue groups, or 0 if there is no budget. It is less than half of
+// what clients may store, so that jobs alone never fill the memory.
+func (c *Config) JobBytes() int64 { return c.HeapBytes() / 5 }

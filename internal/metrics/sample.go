@@ -38,6 +38,8 @@ type Sample struct {
 	MemoryBudget int64 // bytes; 0: unknown
 	MemoryFull   bool  // writes that need more are refused
 
+	JobBytes, JobBytesMax int64 // memory that the jobs of queue groups count for, and its limit
+
 	// GroupLagsTotal is how many of them there are, if that is more than GroupLags holds.
 	GroupLagsTotal int
 

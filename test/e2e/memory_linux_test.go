@@ -356,11 +356,10 @@ func TestSmallMemoryLimitsDelayedJobs(t *testing.T) {
 	testkit.Eventually(t, "the group stops at a limit", func() bool {
 		r, err := c.Post("/broker/queues/jobs/workers/take", nil)
 		testkit.Must(t, err)
-		return bytes.Contains(r.Body, []byte(`"limited":"memory_full"`))
+		return bytes.Contains(r.Body, []byte(`"limited":"job_memory"`))
 	})
-	if r, err := c.Post(produce, []byte("1\n")); err != nil || r.ErrorCode() != "memory_full" {
-		t.Errorf("one more: %s, %v", &r, err)
-	}
+	c.MustDo(t, "POST", produce, "1\n")
+	c.MustDo(t, "PUT", "/kv/other/key", "1")
 	for range 64 { // past several checkpoints
 		c.MustProduce(t, "jobs", 0, make([]byte, mib))
 	}

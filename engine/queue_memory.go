@@ -1,0 +1,104 @@
+package engine
+
+// Jobs are counted by what they take on a leader, so that a follower has room for them when it comes to lead. Only
+// the leader stops at a limit: applying a change never fails for lack of memory.
+
+// JobBytes is the memory that the jobs of all queue groups count for. Any goroutine may ask.
+func (e *Engine) JobBytes() int64 { return e.jobBytes.Load() }
+
+func (s *QueueState) jobCount() int {
+	return s.counts[jobWaiting] + s.counts[jobLeased] + s.counts[jobExhausted]
+}
+
+// jobBytes counts some jobs twice, for the nodes that a dispatcher has changed and does not share yet.
+func (s *QueueState) jobBytes(ordered bool) int64 {
+	n := int64(s.jobCount())
+	size := (n + min(n, queueUnsharedMax)) * queueJobBytes
+	if ordered {
+		size += n * queueKeyBytes
+	}
+	return size
+}
+
+// charge brings the group's part of JobBytes up to date, including the changes in flight.
+func (q *Queue) charge() {
+	s := &q.state
+	if q.dispatcher != nil {
+		s = &q.dispatcher.state
+	}
+	size := s.jobBytes(s.Settings.Ordered)
+	q.host.owner.engine.jobBytes.Add(size - q.charged)
+	q.charged = size
+}
+
+// crowded reports whether the group may add no jobs, because all groups together have too many.
+//
+// A large group stops while a quarter of its own size is still free, so it leaves room for smaller ones. A small group
+// may draw on a reserve when large ones have taken all. One that has next to nothing always goes on.
+func (q *Queue) crowded(jobs int) bool {
+	e := q.host.owner.engine
+	most := e.config.JobBytesMax
+	if jobs >= queueJobsFew {
+		return e.JobBytes()+q.charged/4 >= most
+	}
+	return jobs >= queueJobsLeast && e.JobBytes() >= most+most/4
+}
+
+// mayOrder reports whether there is room for the keys of the group's jobs.
+func (q *Queue) mayOrder() bool {
+	e := q.host.owner.engine
+	return q.state.jobCount() < queueJobsFew || e.JobBytes()+q.state.jobBytes(true)-q.charged <= e.config.JobBytesMax
+}
+
+// jobShare keeps the leader from holding each job twice. The dispatcher and the applied state make the same changes,
+// each in its own copy of the nodes. So now and then the dispatcher sets its tables aside, and the applied state takes
+// them over once it has come as far.
+type jobShare struct {
+	unshared int    // jobs at most that the dispatcher has added or copied since it last did
+	inFlight int    // sections that were flushed and not applied
+	aside    []lane // only stream and jobs
+	ahead    int    // sections by which those are ahead of the applied state
+}
+
+// unshare notes that a job changes. That copies its leaf, unless it is the newest, whose leaf is changing anyway.
+func (d *Dispatcher) unshare(ref QueueRef) {
+	if l := d.state.findLane(ref.Stream); l != nil && ref.Offset+1 < l.next {
+		d.shared.unshared += queueNodeSize
+	} else {
+		d.shared.unshared++
+	}
+}
+
+// share is called when the dispatcher has no changes that are not flushed.
+func (d *Dispatcher) share() {
+	s := &d.shared
+	if s.aside != nil || s.unshared < queueUnsharedMax {
+		return
+	}
+	for l := range d.state.allLanes {
+		if !l.jobs.shared && !l.jobs.empty() {
+			s.aside = append(s.aside, lane{stream: l.stream, jobs: l.jobs.clone()})
+		}
+	}
+	s.unshared, s.ahead = 0, s.inFlight
+	d.handOver()
+}
+
+// applied notes that the oldest section in flight is in the applied state.
+func (d *Dispatcher) applied() {
+	d.shared.inFlight--
+	d.shared.ahead--
+	d.handOver()
+}
+
+func (d *Dispatcher) handOver() {
+	if d.shared.ahead != 0 {
+		return
+	}
+	for _, l := range d.shared.aside {
+		own := &d.queue.state.findLane(l.stream).jobs
+		own.recycle()
+		*own = l.jobs
+	}
+	d.shared.aside = nil
+}

@@ -1,0 +1,96 @@
+package engine
+
+// jobWalk visits the jobs of one state, a few in each call of Prepare.
+type jobWalk struct {
+	state  jobState
+	visit  func(QueueRef, job)
+	lane   int    // in the order of allLanes
+	offset uint64 // the first in that lane that was not visited
+}
+
+// Dispatcher must be called only while this node leads, and not while the group is Pending. A new one, as after a
+// rollback, may decide nothing until it is Prepared.
+func (q *Queue) Dispatcher() *Dispatcher {
+	if q.dispatcher != nil {
+		return q.dispatcher
+	}
+	d := &Dispatcher{queue: q, state: q.state.clone()}
+	d.work(len(d.state.lanes))
+	// A job in flight holds its key, whichever partition it is from.
+	d.walk(jobExhausted, func(ref QueueRef, j job) {
+		d.joinKey(ref, j.key)
+		d.exhausted = append(d.exhausted, ref)
+	})
+	if d.state.Settings.Ordered {
+		d.walk(jobLeased, func(ref QueueRef, j job) { d.joinKey(ref, j.key) })
+	}
+	d.walk(jobWaiting, func(ref QueueRef, j job) {
+		d.joinKey(ref, j.key)
+		d.schedule(ref, j, j.atMs)
+	})
+	q.dispatcher = d
+	return d
+}
+
+// SetTime tells d the log's time, and how far that is ahead of the wall's. When the lead shrinks, Prepare has the jobs
+// that wait for a date looked at again. After the first call it does that for far dates, because 0.2.0 has logged them
+// with its lead.
+func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
+	shrunk := leadMs+queueLeadSlackMs < d.leadMsMax
+	if d.leadMs, d.leadMsMax = leadMs, max(d.leadMsMax, leadMs); d.timed && !shrunk {
+		return
+	}
+	d.timed, d.leadMsMax = true, leadMs
+	afterMs := nowMs
+	if !shrunk {
+		afterMs += queueBackoffMsMax
+	}
+	d.walk(jobWaiting, func(ref QueueRef, j job) {
+		if j.dated() && j.dueMs > afterMs {
+			d.schedule(ref, j, nowMs)
+		}
+	})
+}
+
+func (d *Dispatcher) walk(state jobState, visit func(QueueRef, job)) {
+	if d.state.counts[state] > 0 {
+		d.walks = append(d.walks, jobWalk{state: state, visit: visit})
+	}
+}
+
+// Prepared reports whether d may decide.
+func (d *Dispatcher) Prepared() bool { return len(d.walks) == 0 }
+
+// Prepare looks at up to so many jobs, and returns how many of these steps it has not needed.
+func (d *Dispatcher) Prepare(steps int) (left int) {
+	var some [queueNodeSize]job // a visit may change the table
+	for s := &d.state; steps > 0 && !d.Prepared(); {
+		w, n := &d.walks[0], 0
+		var l *lane
+		switch dead := w.lane - len(s.lanes); {
+		case dead < 0:
+			l = &s.lanes[w.lane]
+		case dead < len(s.dead):
+			l = &s.dead[dead]
+		default:
+			d.walks = d.walks[1:]
+			continue
+		}
+		for j := range l.jobs.from(w.state, w.offset) {
+			if some[n], n = j, n+1; n == min(steps, len(some)) {
+				break
+			}
+		}
+		for _, j := range some[:n] {
+			w.visit(QueueRef{l.stream, j.offset}, j)
+			w.offset = j.offset + 1
+		}
+		if n == 0 {
+			w.lane, w.offset = w.lane+1, 0
+		}
+		steps -= max(n, 1)
+		d.work(max(n, 1))
+	}
+	d.share()
+	return steps
+}
