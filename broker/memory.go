@@ -19,6 +19,18 @@ func (b *Broker) MayGrow() error {
 	return nil
 }
 
+// fewPerPartition is how many groups, and how many producers, a partition takes even while memory is full. So a group
+// can make its first commit in one more partition, and a producer that has restarted goes on under its new id.
+const fewPerPartition = 16
+
+// mayAddGroup is MayGrow for an offset of a group in p, on p's loop.
+func (b *Broker) mayAddGroup(p *engine.Partition, group []byte) error {
+	if p.GroupCount() < fewPerPartition || p.HasGroup(group) {
+		return nil
+	}
+	return b.MayGrow()
+}
+
 // roomToGrow is room for a write whose effect stays in memory.
 func (bs *batcher) roomToGrow(size int) (*commit, error) {
 	if err := bs.loop.broker.MayGrow(); err != nil {

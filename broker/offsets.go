@@ -16,6 +16,9 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 		return Write{}, err
 	}
 	l.broker.UseGroup(group)
+	if err := l.broker.mayAddGroup(p, group); err != nil {
+		return Write{}, err
+	}
 	for c := range l.batches.uncommitted {
 		if c.expires && c.term == l.term.number { // "it is committed already" might not hold for long
 			return Write{}, &Wait{batch: c.batch}

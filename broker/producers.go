@@ -67,6 +67,11 @@ func (a Appender) AppendSequenced(
 		a.loop.counters.Duplicates.Add(1)
 		return dup, nil
 	}
+	if q.First == 0 && p.AddsProducer(q.Producer, fewPerPartition) {
+		if err := a.loop.broker.MayGrow(); err != nil {
+			return engine.Append{}, err
+		}
+	}
 	got, err := a.AppendAll(p, int(q.Count), nil, engine.ProduceOptions{}, message)
 	if err == nil {
 		p.NoteSequence(a.commit.batch, q)

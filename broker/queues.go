@@ -190,6 +190,9 @@ func (qs *queues) configure(
 	if err := l.broker.requireQueues(); err != nil {
 		return nil, err
 	}
+	if err := l.broker.MayGrow(); err != nil && t.Partition(0).Queue([]byte(group)) == nil {
+		return nil, err
+	}
 	open, err := l.batches.room(aof.NoData, 2*commandBytes+10*int(t.Partitions()))
 	if err != nil {
 		return nil, err

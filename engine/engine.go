@@ -34,7 +34,7 @@ type Config struct {
 	// memory for the jobs of all queue groups, of which small groups may take a quarter more; 2 GiB if zero
 	JobBytesMax int64
 
-	// MemoryFull reports whether queue groups must stop piling up jobs. It affects only what a leader decides.
+	// MemoryFull reports whether jobs and members must stop piling up. It affects only what a leader decides.
 	// It may be nil.
 	MemoryFull func() bool
 }

@@ -46,6 +46,7 @@ const (
 	SessionMsMax         = 300_000   // the same, at most
 	coordinatedGroupsMax = 10_000    // groups with members
 	membersTotalMax      = 100_000   // members of all groups
+	membersFew           = 1024      // the same, while memory is full
 	sharesTotalMax       = 1_000_000 // partitions that groups handle together, when somebody joins: 24 MB
 )
 

@@ -129,6 +129,8 @@ func (g *Memberships) admit(old *Membership, c *membersCommand) error {
 		return exceeds("all groups together have at most %d members", membersTotalMax)
 	case g.partitions-old.size()+next.size() > sharesTotalMax:
 		return exceeds("all groups together handle at most %d partitions", sharesTotalMax)
+	case g.members >= membersFew && len(next.members) > len(old.members) && g.engine.memoryFull():
+		return exceeds("while memory is full, members join only if all groups have fewer than %d", membersFew)
 	}
 	return nil
 }

@@ -155,6 +155,9 @@ func (o *Offsets) Delete(b *record.Batch, p *Partition, name []byte) bool {
 // HasGroup reports whether a group has committed in the partition, or is about to.
 func (p *Partition) HasGroup(name []byte) bool { return p.groups[string(name)] != nil }
 
+// GroupCount is how many groups HasGroup reports.
+func (p *Partition) GroupCount() int { return len(p.groups) }
+
 func (p *Partition) applyReset(sec section) error {
 	switch {
 	case !ValidName(sec.Body):

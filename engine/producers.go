@@ -136,6 +136,16 @@ func (p *Partition) CheckSequence(q Sequence) (dup Append, err error) {
 	return dup, nil
 }
 
+// AddsProducer reports whether a batch of this producer would have the partition remember more than so many.
+func (p *Partition) AddsProducer(id uint64, beyond int) bool {
+	t := p.owner.producers.tables[p]
+	if t == nil || len(t.list) < beyond || len(t.list) >= producersMax { // a full table forgets another
+		return false
+	}
+	_, known := p.producer(id)
+	return !known
+}
+
 // NoteSequence says, with a command in b, that the records which were just put there are this batch.
 func (p *Partition) NoteSequence(b *record.Batch, q Sequence) {
 	offset := p.assigned - uint64(q.Count)

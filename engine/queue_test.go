@@ -441,3 +441,16 @@ func TestLookingAtAJobAgainWritesNothing(t *testing.T) {
 		t.Errorf("a change was logged, or the job is due at %d and not at %d", d.NextDue(), date)
 	}
 }
+
+func TestFullMemoryTakesFewMembers(t *testing.T) {
+	w := newWorld(t, Config{MemoryFull: func() bool { return true }})
+	w.topic("t", 1)
+	g := w.e.Shard(CatalogueShard).Memberships()
+	open := func(int) (*record.Batch, error) { return w.open[CatalogueShard], nil }
+	for i := range membersFew + 1 {
+		_, err := g.Join(open, fmt.Append(nil, "g", i), Member{ID: "m", SessionMs: SessionMsMin, Topics: []string{"t"}})
+		if w.commit(); errors.Is(err, ErrMemberLimit) != (i == membersFew) {
+			t.Fatal(i, err)
+		}
+	}
+}

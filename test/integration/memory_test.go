@@ -24,7 +24,13 @@ func TestFullMemoryRefusesOnlyWhatNeedsMore(t *testing.T) {
 	c.MustDo(t, "PUT", "/kv/ns/old", "1")
 	c.MustDo(t, "PUT", "/v1/stream/old", "")
 	c.MustDo(t, "POST", "/broker/topics", `{"name":"grows","partitions":1}`)
+	const commit = `{"topic":"old","partition":0,"offset":0,"group":"g%d"}`
+	for i := range 16 {
+		c.MustDo(t, "POST", "/broker/commit", fmt.Sprintf(commit, i))
+	}
 	growing := [][3]string{
+		{"POST", "/broker/commit", fmt.Sprintf(commit, 16)},
+		{"POST", "/broker/queues/old/new/take", ""},
 		{"PUT", "/kv/ns/new", "1"},
 		{"PUT", "/v1/stream/new", ""},
 		{"POST", "/broker/topics", `{"name":"new"}`},
@@ -46,6 +52,7 @@ func TestFullMemoryRefusesOnlyWhatNeedsMore(t *testing.T) {
 	}
 	c.MustDo(t, "POST", "/broker/topics", topic)
 	c.MustProduce(t, "old", 0, []byte("1"))
+	c.MustDo(t, "POST", "/broker/commit", `{"topic":"old","partition":0,"offset":1,"group":"g0"}`)
 	c.MustDo(t, "PUT", "/kv/ns/old", "2")
 	c.MustDo(t, "DELETE", "/kv/ns/old", "")
 	c.MustDo(t, "DELETE", "/v1/stream/old", "")
@@ -90,6 +97,7 @@ func TestFullMemoryStopsJobsFromPilingUp(t *testing.T) {
 	const produce, take = "/broker/topics/jobs/produce-ndjson?partition=0", "/broker/queues/jobs/w/take"
 	c.MustDo(t, "POST", produce+"&delay_ms=3600000", strings.Repeat("1\n", 2000))
 	c.MustDo(t, "POST", produce, `"due"`)
+	c.MustDo(t, "PUT", "/broker/queues/jobs/w", "{}")
 	for _, step := range []struct {
 		full bool
 		want string
