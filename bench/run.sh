@@ -9,7 +9,7 @@
 #             three nodes: cluster leader failover rejoin idle3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
 #             against 0.1.0, or COMPARE: compare compare3 tails tails3 collector
-#             other tools: scale queues backlog appends readers streams clients
+#             other tools: scale neighbours queues backlog appends readers streams clients
 #             only if named: clients3
 #   EXTRAS    if set, adds what the page does not show: evio, mTLS, write concerns, more loops and disks
 #   ROUNDS    rounds (as planned in bench/suite/parts.go), and DUR the length of a measurement (1s; wrk takes whole seconds)

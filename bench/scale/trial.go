@@ -139,12 +139,14 @@ func (t *trial) beside(row string, work func() error) error {
 	}
 	waits := make([]time.Duration, t.rounds)
 	for i := range waits {
-		if waits[i], err = longestWait(c, work); err == errRefused {
+		all, err := waitsDuring(c, work)
+		if err == errRefused {
 			t.add(row, "refused")
 			return nil
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", row, err)
 		}
+		waits[i] = slices.Max(all)
 	}
 	after, err := procfs.RunTime(t.server.Pid())
 	slices.Sort(waits)
@@ -154,19 +156,20 @@ func (t *trial) beside(row string, work func() error) error {
 	return err
 }
 
-func longestWait(c *testkit.Client, work func() error) (longest time.Duration, _ error) {
+// waitsDuring produces until work is done, and returns how long each message took.
+func waitsDuring(c *testkit.Client, work func() error) (waits []time.Duration, _ error) {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
 	target, body := produce(0)
 	for {
 		began := time.Now()
 		if err := testkit.Succeeded(c.Post(target, []byte(body))); err != nil {
-			return 0, err
+			return nil, err
 		}
-		longest = max(longest, time.Since(began))
+		waits = append(waits, time.Since(began))
 		select {
 		case err := <-done:
-			return longest, err
+			return waits, err
 		case <-time.After(probePause):
 		}
 	}

@@ -27,6 +27,9 @@ func toolParts() (list []part) {
 		{"scale", "Lists, uploads and starts", "scale", func(l *lab) []string {
 			return words("-rounds", l.rounds, "-topics", max(100_000/l.shrink, 1000), l.ayder)
 		}},
+		{"neighbours", "Beside greedy clients", "scale -neighbours", func(l *lab) []string {
+			return words("-clients", max(1000/l.shrink, 10), "-jobs", 1_000_000/l.shrink, l.ayder)
+		}},
 		{"queues", "Work queues", "queues rate", func(l *lab) []string {
 			return words("-rounds", l.rounds, "-d", l.duration, "-jobs", 120_000/l.shrink,
 				"-ayder", l.ayder, "-nats", l.nats, "-redis", l.redis)

@@ -58,6 +58,7 @@ var plan = []step{
 	{"tails3", 5},
 	{"collector", 5},
 	{"scale", 3},
+	{"neighbours", 1},
 	{"backlog", 1},
 	{"open", 3},
 	{"kafka", 3},
