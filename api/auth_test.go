@@ -74,11 +74,11 @@ func TestAuthOfEveryRoute(t *testing.T) {
 		nameless := r.is(global) || strings.HasSuffix(r.path, "/leave") || strings.HasSuffix(r.path, "/schemas")
 		if strings.Contains(r.path, "{topic}") || strings.Contains(r.path, "{ns}") ||
 			r.method == httpparse.POST && !nameless {
-			name := `"t"`
-			if strings.HasSuffix(r.path, "/heartbeat") { // whose topics are not the token's business
-				name = `"m"`
+			status, code, name := 403, "forbidden", `"t"`
+			if strings.HasSuffix(r.path, "/heartbeat") { // another's member does not exist for the token
+				status, code, name = 409, "unknown_member", ""
 			}
-			f.refused(method, path, body, "Authorization", "Bearer q").want(t, what, 403, "forbidden", name)
+			f.refused(method, path, body, "Authorization", "Bearer q").want(t, what, status, code, name)
 		}
 	})
 	f.refused("POST", "/broker/topics/unknown/produce", "v", "Authorization", "Bearer q").

@@ -24,7 +24,7 @@ type commitRequest struct {
 }
 
 // commitOffset moves a group's committed offset forward. A commit without a member is accepted even if the group has
-// members, since it may come from an operator's tool or a consumer that predates them.
+// HTTP members, since it may come from an operator's tool or a consumer that predates them.
 func commitOffset(l *loop, x *exchange) (reply, error) {
 	q, err := x.commitRequest()
 	if err != nil {
@@ -32,6 +32,9 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 	}
 	p, err := l.server.broker.Partition([]byte(*q.Topic), *q.Partition)
 	if err != nil {
+		return reply{}, err
+	}
+	if err := l.server.broker.CheckUnclaimed(*q.Group, *q.Topic); err != nil {
 		return reply{}, err
 	}
 	group := []byte(*q.Group)

@@ -347,11 +347,10 @@ func TestListAndDescribeGroups(t *testing.T) {
 			want(t, "another's group", 404, "unknown_group", "")
 		f.refused("GET", "/broker/groups/nobody", "").want(t, "nobody", 404, "unknown_group", "nobody")
 		f.refused("POST", "/broker/groups/h/heartbeat", `{"member":"a"}`, "Authorization", "Bearer p").
-			want(t, "another's member", 403, "forbidden", `"a"`)
-		f.refused("POST", "/broker/groups/h/leave", `{"member":"a"}`, "Authorization", "Bearer p").
-			want(t, "another's member", 403, "forbidden", `"a"`)
+			want(t, "another's member", 409, "unknown_member", "")
+		f.call("POST", "/broker/groups/h/leave", `{"member":"a"}`, "Authorization", "Bearer p") // it stays
 		f.refused("GET", "/broker/groups/h/poll?member=a", "", "Authorization", "Bearer p").
-			want(t, "another's member", 403, "forbidden", `"a"`)
+			want(t, "another's member", 409, "unknown_member", "")
 
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"h","partition":1,"offset":2}`)
 		_, m = f.call("GET", "/broker/groups/h", "")

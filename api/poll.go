@@ -50,7 +50,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 	first := x.poll == nil
 	if first {
 		if x.poll = (&memberPoll{known: a.generation}); !a.has(pGeneration) {
-			x.poll.known = l.broker.Members().Told(a.group, a.member)
+			x.poll.known = l.broker.Members().Told(&x.Request, a.group, a.member)
 		}
 	}
 	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
@@ -142,7 +142,7 @@ func (mp *memberPoll) refresh(e *engine.Engine) (some bool) {
 
 // ready tells whether there is something for a poll that waits.
 func (mp *memberPoll) ready(l *loop) bool {
-	m := l.broker.Shard().Memberships().Get([]byte(mp.group.Name()))
+	m := l.broker.Shard().Memberships().Get([]byte(mp.group.Key()))
 	return m == nil || m.Generation() != mp.known || hasMessages(l.engine, mp.positions)
 }
 

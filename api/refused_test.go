@@ -72,7 +72,7 @@ func reaching(body string) []string {
 func TestForeignTokensLeaveNoTrace(t *testing.T) {
 	testkit.Bulky(t)
 	f := everyRouteFixture(t)
-	f.server.options.Tokens.Swap(mustTokens(t, "dev:narrow@read+write+admin/other."))
+	f.server.options.Tokens.Swap(mustTokens(t, "dev:narrow@read+write+admin/other.:owner@read/t"))
 	f.call("POST", "/broker/topics", `{"name":"other.t","partitions":2}`)
 	f.kv("PUT", "t/k", "v", 200)
 	f.must("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
@@ -83,7 +83,7 @@ func TestForeignTokensLeaveNoTrace(t *testing.T) {
 		for _, path := range []string{
 			"/broker/topics/t", "/broker/topics/t-rows", "/broker/groups/g", "/broker/pipelines/p", "/kv/t",
 		} {
-			_, text, _ := f.raw("GET", path, "")
+			_, text, _ := f.raw("GET", path, "", "Authorization", "Bearer owner")
 			if path == "/broker/groups/g" { // the members, and not what was committed of other topics
 				text, _, _ = bytes.Cut(text, []byte(`,"partitions":`))
 			}

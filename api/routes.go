@@ -53,7 +53,7 @@ func dataRoutes() []route {
 		offLoop("POST /broker/retention", plain.SetRetention, admin, leader, 0),
 		offLoop("GET /broker/groups", plain.ListGroups, read, local, listParams|pTopic|pWholeTopics),
 		offLoop("GET /broker/groups/{group}", plain.DescribeGroup, read, local, pWholeTopics|pConsistency),
-		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, 0, global),
+		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, 0),
 		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, 0),
 		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, 0, upkeep),
 		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, 0, upkeep),

@@ -22,6 +22,7 @@ type Broker struct {
 	clock   logClock
 	env     eval.Env
 	groups  groupAges
+	claims  claims
 	room    *budget.Room
 	uploads Uploads
 
@@ -50,6 +51,7 @@ func New(o Options) *Broker {
 	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
 	b.lifetime, b.end = context.WithCancel(context.Background())
 	b.room, b.uploads = newRoom(o.Memory), newUploads(o.UploadBytes)
+	b.claims.byGroup = map[string][]*Claim{}
 	b.LeaderChanged()
 	b.clock.source, b.clock.keep, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
 	b.clock.start(o.Engine.Shard(0).TimeMs(), o.ClockNotes, o.Cluster == nil)

@@ -117,6 +117,9 @@ func (c *Call) ageGroups() error {
 		g.reset() // a node that has left cannot be asked what it has served
 	}
 	g.members = members
+	for name := range b.claims.all() {
+		b.UseGroup([]byte(name))
+	}
 	return c.OnEachLoop((*Loop).useOpenGroups)
 }
 

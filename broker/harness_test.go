@@ -159,6 +159,6 @@ func member(id string) engine.Member {
 }
 
 func (f *fixture) isMember(id string) (is bool) {
-	f.on(Catalogue, func(l *Loop) { is = l.members.assignment([]byte("g"), []byte(id)).Member != nil })
+	f.on(Catalogue, func(l *Loop) { is = l.members.find(&Request{}, "g", id).Member != nil })
 	return is
 }

@@ -5,11 +5,13 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
+	"slices"
 
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // heartbeatMovingMs is how soon a member is to ask again while partitions move.
@@ -30,38 +32,59 @@ func (a Assignment) HeartbeatMs() uint64 {
 	return uint64(a.Member.SessionMs) / 3
 }
 
-func (ms *Members) assignment(group, member []byte) (a Assignment) {
-	if a.Group = ms.loop.shard.Memberships().Get(group); a.Group != nil {
-		a.Index, a.Member = a.Group.Member(member)
-	}
-	return a
+// Shares visits the member's partitions. It is to give up those that are not kept.
+func (a Assignment) Shares(visit func(topic string, partition uint32, kept bool)) {
+	a.Group.Assigned(a.Index, func(topic string, s record.Stream, kept bool) { visit(topic, s.Partition, kept) })
 }
 
-// checkMember checks that the token may access all of a member's topics. If not, a request on the member's behalf must
-// have no effect, and must not reveal its topics.
-func (r *Request) checkMember(m *engine.Member) error {
-	if m != nil && !r.ReachesAll(m.Topics) {
-		return problem.Forbidden.With("the token has no access to some topics of member %q", m.ID)
+// keys are those of the membership and the member.
+func (a Assignment) keys() (group, member []byte) { return []byte(a.Group.Key()), []byte(a.Member.ID) }
+
+// find returns the member that a token means by an id: the one that has joined with its prefix, or else without one.
+// A token speaks only for a member all of whose topics it reaches. For it, no other exists.
+func (ms *Members) find(r *Request, group, id string) Assignment {
+	for _, prefix := range [...]string{r.Prefix(), ""} {
+		key := []byte(engine.KeyOf(id, prefix))
+		for _, m := range ms.loop.shard.Memberships().Of(group) {
+			if i, member := m.Member(key); member != nil && r.ReachesAll(member.Topics) {
+				return Assignment{m, i, member}
+			}
+		}
 	}
-	return nil
+	return Assignment{}
+}
+
+// findOr is like find, but falls back on a member of that id that matches, whoever has joined it.
+func (ms *Members) findOr(r *Request, group, id string, matches func(Assignment) bool) Assignment {
+	if a := ms.find(r, group, id); a.Member != nil {
+		return a
+	}
+	for _, m := range ms.loop.shard.Memberships().Of(group) {
+		for i := range m.Members() {
+			if a := (Assignment{m, i, &m.Members()[i]}); a.Member.Name() == id && matches(a) {
+				return a
+			}
+		}
+	}
+	return Assignment{}
 }
 
 // Join makes sure that m is a member of a group. Without an ID it is given one.
 func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
-	m.ID = cmp.Or(m.ID, newMemberID())
-	name, id := []byte(group), []byte(m.ID)
-	c.broker.UseGroup(name)
-	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		if err := c.checkMember(l.members.assignment(name, id).Member); err != nil {
+	id := cmp.Or(m.ID, newMemberID())
+	c.broker.UseGroup([]byte(group))
+	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
+		var key string
+		if key, m.ID, err = l.members.place(&c.Request, group, id, m.Topics); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.Memberships().Join(l.batches.opener(aof.NoCommits), name, m)
+		change, err := l.shard.Memberships().Join(l.batches.opener(aof.NoCommits), []byte(key), m)
 		if accepted(err) { // one that comes back at once must not expire by its silence before it left
-			*l.members.session(group, m.ID) = session{heard: l.net.Now()}
+			*l.members.session(key, m.ID) = session{heard: l.net.Now()}
 		}
 		return command{batch: change.Made, repeatable: true, applied: func() {
-			if a = l.members.assignment(name, id); a.Member != nil {
-				*l.members.session(group, m.ID) = session{heard: l.net.Now(), told: a.Group.Generation()}
+			if a = l.members.find(&c.Request, group, id); a.Member != nil {
+				*l.members.session(key, m.ID) = session{heard: l.net.Now(), told: a.Group.Generation()}
 			}
 		}}, cmp.Or(memberError(err), waitFor(change.Pending))
 	})
@@ -71,6 +94,42 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 	return a, err
 }
 
+// place returns the keys of membership and member for a join. A partition must not get two owners, so the member goes
+// where its topics are read already, and memberships that it links are merged first. Otherwise it goes to the
+// membership of its token's prefix, and so shares neither generations nor limits with other tenants.
+func (ms *Members) place(r *Request, group, id string, topics []string) (key, member string, err error) {
+	l, all := ms.loop, ms.loop.shard.Memberships()
+	overlaps := func(c *Claim) bool { return slices.ContainsFunc(topics, c.has) }
+	if slices.ContainsFunc(l.broker.claims.of(group), overlaps) {
+		return "", "", errClaimed
+	}
+	linked, pending := all.Reading(group, func(topic string) bool { return slices.Contains(topics, topic) })
+	old, prefix := l.broker.options.require(raftlog.FeatureGroups), r.Prefix()
+	if old != nil { // a leader of an older version would not find the member by its key
+		prefix = ""
+	}
+	key, member = engine.KeyOf(group, prefix), engine.KeyOf(id, prefix)
+	if a := ms.find(r, group, id); a.Member != nil {
+		if member = a.Member.ID; !slices.Contains(linked, a.Group) {
+			linked = append(linked, a.Group)
+		}
+	} else if slices.ContainsFunc(all.Of(group), func(m *engine.Membership) bool { return m.Has(member) }) {
+		return "", "", problem.Forbidden.With("the token has no access to some topics of member %q", id)
+	}
+	switch {
+	case pending != nil:
+		return "", "", waitFor(pending)
+	case old != nil && (len(linked) > 1 || !engine.ValidName(key) || !engine.ValidName(member)):
+		return "", "", old
+	case len(linked) > 1:
+		change, err := all.Merge(l.batches.opener(aof.NoCommits), linked[0], linked[1])
+		return "", "", cmp.Or(memberError(err), waitFor(change.Batch()))
+	case len(linked) == 1:
+		key = linked[0].Key()
+	}
+	return key, member, nil
+}
+
 // newMemberID returns an unused ID. It is written to the log, so every node learns the same one.
 func newMemberID() string {
 	var b [12]byte
@@ -78,13 +137,16 @@ func newMemberID() string {
 	return "m-" + hex.EncodeToString(b[:])
 }
 
-// Leave makes sure that a member is out of its group.
+// Leave makes sure that a member is out of its group. An operator may remove a tenant's.
 func (c *Call) Leave(group, member string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if err := c.checkMember(l.members.assignment([]byte(group), []byte(member)).Member); err != nil {
-			return command{}, err
+		reached := func(a Assignment) bool { return c.ReachesAll(a.Member.Topics) }
+		a := l.members.findOr(&c.Request, group, member, reached)
+		if a.Member == nil {
+			return command{}, nil
 		}
-		change, err := l.shard.Memberships().Leave(l.batches.opener(aof.NoCommits), []byte(group), []string{member})
+		key, _ := a.keys()
+		change, err := l.shard.Memberships().Leave(l.batches.opener(aof.NoCommits), key, []string{a.Member.ID})
 		return command{batch: change.Made, repeatable: true}, cmp.Or(err, waitFor(change.Pending))
 	})
 }
@@ -96,22 +158,23 @@ func (ms *Members) Heartbeat(r *Request, group, member []byte, generation uint64
 	if err := l.Route(r, Catalogue); err != nil {
 		return Assignment{}, err
 	}
-	a := ms.assignment(group, member)
-	if err := r.checkMember(a.Member); err != nil {
-		return a, err
+	a := ms.find(r, string(group), string(member))
+	if a.Member == nil {
+		return a, problem.UnknownMember
 	}
+	group, member = a.keys()
 	change, err := l.shard.Memberships().Acknowledge(l.batches.opener(aof.NoCommits), group, member, generation)
-	if a.Member != nil && alive && accepted(err) { // without a member its join may be in flight
-		ms.session(a.Group.Name(), a.Member.ID).heard = l.net.Now()
+	if alive && accepted(err) {
+		ms.session(a.Group.Key(), a.Member.ID).heard = l.net.Now()
 	}
 	return a, cmp.Or(memberError(err), waitFor(change.Batch()))
 }
 
 // Told is the generation in the last response to a member's join or poll, which a poll without a generation
 // acknowledges. It is known only on the Catalogue's loop, and a new leader returns 0.
-func (ms *Members) Told(group, member []byte) uint64 {
-	if s := ms.groups[string(group)][string(member)]; s != nil {
-		return s.told
+func (ms *Members) Told(r *Request, group, member []byte) uint64 {
+	if a := ms.find(r, string(group), string(member)); a.Member != nil {
+		return ms.session(a.Group.Key(), a.Member.ID).told
 	}
 	return 0
 }
@@ -119,7 +182,7 @@ func (ms *Members) Told(group, member []byte) uint64 {
 // Polled records that a poll is answered with a, and whether it omitted the generation. It returns the number of
 // earlier polls.
 func (ms *Members) Polled(a Assignment, implicit bool) uint32 {
-	s := ms.session(a.Group.Name(), a.Member.ID)
+	s := ms.session(a.Group.Key(), a.Member.ID)
 	s.told, s.implicit = a.Group.Generation(), implicit
 	s.polls++
 	return s.polls - 1
@@ -136,16 +199,17 @@ func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, s 
 	if err := l.Route(r, Catalogue); err != nil {
 		return err
 	}
-	a := ms.assignment(group, member)
-	switch err := a.Group.Fence(member, generation, s); {
-	case errors.Is(err, engine.ErrNoMember):
+	a := ms.findOr(r, string(group), string(member), func(a Assignment) bool { return a.Group.Owner(s) == a.Member.ID })
+	if a.Member == nil {
 		return problem.UnknownMember
-	case err != nil:
+	}
+	switch group, member = a.keys(); {
+	case a.Group.Fence(member, generation, s) != nil:
 		return problem.Fenced
-	case r.checkMember(a.Member) != nil:
+	case !r.ReachesAll(a.Member.Topics):
 		return nil // the token may commit here, but not speak for the member
 	}
-	own := ms.session(a.Group.Name(), a.Member.ID)
+	own := ms.session(a.Group.Key(), a.Member.ID)
 	own.heard = l.net.Now()
 	if own.implicit && !a.Group.Revoked(s) { // if this fails, its next poll does it
 		generation = min(generation, own.told)
@@ -159,8 +223,6 @@ func accepted(err error) bool { return err == nil || err == ErrStall }
 
 func memberError(err error) error {
 	switch {
-	case errors.Is(err, engine.ErrNoMember):
-		return problem.UnknownMember
 	case errors.Is(err, engine.ErrFenced):
 		return problem.Fenced.With("the group has not reached that generation: join again")
 	case errors.Is(err, engine.ErrMemberLimit):

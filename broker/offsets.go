@@ -73,8 +73,8 @@ func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membersh
 	err := c.on(c.broker.owner(Catalogue), func(l *Loop) {
 		if group == "" {
 			memberships = slices.Clone(l.shard.Memberships().All())
-		} else if m := l.shard.Memberships().Get([]byte(group)); m != nil {
-			memberships = append(memberships, m)
+		} else {
+			memberships = slices.Clone(l.shard.Memberships().Of(group))
 		}
 	})
 	if err != nil {
@@ -126,24 +126,10 @@ func appendPositions(dst []Position, p *engine.Partition, group string, handling
 	return dst
 }
 
-// checkNoMembers guards changes to a group's offsets, as Kafka does: a member would continue from its own position, and
-// its next commit would undo the change. It does not prevent members from joining afterwards.
-func (c *Call) checkNoMembers(group string) error {
-	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if b := l.shard.Memberships().Pending([]byte(group)); b != nil {
-			return command{}, &Wait{batch: b}
-		}
-		if m := l.shard.Memberships().Get([]byte(group)); m != nil {
-			return command{}, problem.GroupActive.With(
-				"the group has %d live members: they must leave first", len(m.Members()))
-		}
-		return command{}, nil
-	})
-}
-
-// DeleteGroup deletes all of a group's committed offsets. If it fails halfway, calling it again finishes the job.
+// DeleteGroup deletes a group's committed offsets in the topics that the token reaches. If it fails halfway, calling it
+// again finishes the job.
 func (c *Call) DeleteGroup(group string) (found bool, err error) {
-	if err := c.checkNoMembers(group); err != nil {
+	if err := c.checkNoMembers(group, c.Reaches); err != nil {
 		return false, err
 	}
 	name := []byte(group)
@@ -202,7 +188,7 @@ func (to *Reset) partitions(b *Broker) ([]*engine.Partition, error) {
 }
 
 func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint64, error) {
-	if err := c.checkNoMembers(to.Group); err != nil {
+	if err := c.checkNoMembers(to.Group, func(topic string) bool { return topic == to.Topic }); err != nil {
 		return nil, err
 	}
 	c.broker.UseGroup([]byte(to.Group))

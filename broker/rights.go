@@ -27,6 +27,12 @@ func (r *Request) CheckRole(role auth.Role) error {
 // HasPrefix reports whether the token reaches only the names that begin with a prefix.
 func (r *Request) HasPrefix() bool { return r.Scope != nil && r.Scope.Restricted() }
 
+// Prefix is what all names that the token reaches begin with.
+func (r *Request) Prefix() string {
+	prefix, _ := r.narrow("")
+	return prefix
+}
+
 // CheckNoPrefix refuses a token with a prefix. It guards what affects the whole server.
 func (r *Request) CheckNoPrefix() error {
 	if r.HasPrefix() {

@@ -29,7 +29,7 @@ const (
 //   - After the loop has stalled (a paused machine), all sessions restart.
 type Members struct {
 	loop   *Loop
-	groups map[string]map[string]*session // by group and member
+	groups map[string]map[string]*session // by the keys of membership and member
 	timer  Timer
 }
 
@@ -96,11 +96,11 @@ func (ms *Members) expire(now int64) {
 func (ms *Members) expireGroup(m *engine.Membership, now int64) {
 	var over []string
 	for _, member := range m.Members() {
-		if now-ms.session(m.Name(), member.ID).heard > int64(member.SessionMs)*1e6 {
+		if now-ms.session(m.Key(), member.ID).heard > int64(member.SessionMs)*1e6 {
 			over = append(over, member.ID)
 		}
 	}
-	if known := ms.groups[m.Name()]; len(known) > len(m.Members()) {
+	if known := ms.groups[m.Key()]; len(known) > len(m.Members()) {
 		maps.DeleteFunc(known, func(id string, _ *session) bool {
 			_, member := m.Member([]byte(id))
 			return member == nil
@@ -108,7 +108,7 @@ func (ms *Members) expireGroup(m *engine.Membership, now int64) {
 	}
 	switch l := ms.loop; {
 	case len(over) > 0:
-		c, err := l.shard.Memberships().Leave(l.batches.opener(aof.NoCommits), []byte(m.Name()), over)
+		c, err := l.shard.Memberships().Leave(l.batches.opener(aof.NoCommits), []byte(m.Key()), over)
 		if err == nil && c.Made != nil {
 			l.counters.MembersExpired.Add(uint64(len(over)))
 		}

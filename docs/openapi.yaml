@@ -720,8 +720,8 @@ paths:
     delete:
       summary: Delete a group's committed offsets
       description: |
-        Returns 409 `group_active` while the group has members. Responds once all deletions are durable; if it fails partway,
-        repeat it. Tokens with a prefix cannot use it.
+        Returns 409 `group_active` while the group has HTTP or Kafka members. Responds once all deletions are durable; if it fails
+        partway, repeat it. For a token with a prefix, only the offsets and members of its own topics count.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/group'
@@ -733,7 +733,7 @@ paths:
     post:
       summary: Set a group's committed offsets, forward or backward
       description: |
-        Returns 409 `group_active` while the group has members. Without `partition`, every partition is set as close to the offset
+        Returns 409 `group_active` while members read the topic. Without `partition`, every partition is set as close to the offset
         as possible. With it, an offset outside the partition is refused (410, 416). If the call fails partway, repeat it.
       x-role: admin
       parameters:

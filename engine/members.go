@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
@@ -50,6 +52,7 @@ const (
 	membersLeave       uint8 = 2 // some that left or expired
 	membersAcknowledge uint8 = 3 // one member stopped handling what it had lost by a generation
 	membersTopics      uint8 = 4 // topics were created, deleted or have grown
+	membersMerge       uint8 = 5 // another membership of the group, whose key stands in members, becomes part of it
 )
 
 // membersCommand is a command about a group's members.
@@ -82,7 +85,7 @@ func (g *Memberships) All() []*Membership { return g.list }
 
 // Pending returns the batch that holds a command about a group, nil if none is in flight.
 func (g *Memberships) Pending(name []byte) *record.Batch {
-	return g.pending[string(name)]
+	return g.pending[string(name)].batch
 }
 
 // Join makes m a member, or one with these topics and this session. Errors: errGroupName, errMemberName,
@@ -91,7 +94,7 @@ func (g *Memberships) Join(open Opener, group []byte, m Member) (Change, error) 
 	if err := m.validate(group); err != nil {
 		return Change{}, err
 	}
-	if p := g.pending[string(group)]; p != nil {
+	if p := g.Pending(group); p != nil {
 		return Change{Pending: p}, nil
 	}
 	old := g.Get(group)
@@ -112,11 +115,21 @@ func (g *Memberships) Join(open Opener, group []byte, m Member) (Change, error) 
 }
 
 // admit checks the limits against the group as it would be after a join.
+//
+// A tenant's own memberships count twice against the server's limits. So it gets at most half of what the others have
+// left, and cannot shut them out.
 func (g *Memberships) admit(old *Membership, c *membersCommand) error {
-	exceeds := func(limit string, n int) error { return fmt.Errorf("%w: "+limit, ErrMemberLimit, n) }
+	groups, members, partitions := len(g.list), g.members, g.partitions
+	if tag := tagOf(c.group); tag != "" {
+		for _, m := range g.list {
+			if strings.HasSuffix(m.name, tag) && tagOf(m.name) == tag {
+				groups, members, partitions = groups+1, members+len(m.members), partitions+m.size()
+			}
+		}
+	}
 	if old == nil {
-		if len(g.list) >= coordinatedGroupsMax {
-			return exceeds("at most %d groups have members", coordinatedGroupsMax)
+		if groups >= coordinatedGroupsMax {
+			return exceeds("at most %d groups have members"+tenantsHalf, coordinatedGroupsMax)
 		}
 		old = &Membership{}
 	}
@@ -125,19 +138,39 @@ func (g *Memberships) admit(old *Membership, c *membersCommand) error {
 		return exceeds("a group has at most %d members", groupMembersMax)
 	case len(next.topics) > GroupTopicsMax:
 		return exceeds("the members of a group read at most %d topics in total", GroupTopicsMax)
-	case g.members-len(old.members)+len(next.members) > membersTotalMax:
-		return exceeds("all groups together have at most %d members", membersTotalMax)
-	case g.partitions-old.size()+next.size() > sharesTotalMax:
-		return exceeds("all groups together handle at most %d partitions", sharesTotalMax)
+	case members-len(old.members)+len(next.members) > membersTotalMax:
+		return exceeds("all groups together have at most %d members"+tenantsHalf, membersTotalMax)
+	case partitions-old.size()+next.size() > sharesTotalMax:
+		return exceeds("all groups together handle at most %d partitions"+tenantsHalf, sharesTotalMax)
 	case g.members >= membersFew && len(next.members) > len(old.members) && g.engine.memoryFull():
 		return exceeds("while memory is full, members join only if all groups have fewer than %d", membersFew)
 	}
 	return nil
 }
 
+const tenantsHalf = ", and a token with a prefix gets half of what the others leave"
+
+func exceeds(limit string, n int) error { return fmt.Errorf("%w: "+limit, ErrMemberLimit, n) }
+
+// Merge makes one of two memberships of a group, so that a member can read topics of both. Errors: ErrMemberLimit, and
+// those of open.
+func (g *Memberships) Merge(open Opener, m, other *Membership) (Change, error) {
+	if p := cmp.Or(g.pending[m.name].batch, g.pending[other.name].batch); p != nil {
+		return Change{Pending: p}, nil
+	}
+	if err := m.clone().absorb(other); err != nil {
+		return Change{}, err
+	}
+	change, err := g.change(open, m, &membersCommand{kind: membersMerge, group: m.name, members: []string{other.name}})
+	if err == nil {
+		g.pending[other.name] = pendingChange{batch: change.Made}
+	}
+	return change, err
+}
+
 // Leave takes those of the named members out that are in. Errors are those of open.
 func (g *Memberships) Leave(open Opener, group []byte, members []string) (Change, error) {
-	if p := g.pending[string(group)]; p != nil {
+	if p := g.Pending(group); p != nil {
 		return Change{Pending: p}, nil
 	}
 	old := g.Get(group)
@@ -159,7 +192,7 @@ func (g *Memberships) Leave(open Opener, group []byte, members []string) (Change
 // Acknowledge notes that a member knows the group as it was in generation, and so has stopped handling what it had lost
 // by then. Errors: ErrNoMember; ErrFenced where the group has not seen that generation; those of open.
 func (g *Memberships) Acknowledge(open Opener, group, member []byte, generation uint64) (Change, error) {
-	if p := g.pending[string(group)]; p != nil {
+	if p := g.Pending(group); p != nil {
 		return Change{Pending: p}, nil
 	}
 	m := g.Get(group)
@@ -193,7 +226,7 @@ func (g *Memberships) Outdated(m *Membership) bool {
 
 // Refresh has a group take note of how large its topics are now. Errors are those of open.
 func (g *Memberships) Refresh(open Opener, m *Membership) (Change, error) {
-	if p := g.pending[m.name]; p != nil {
+	if p := g.pending[m.name].batch; p != nil {
 		return Change{Pending: p}, nil
 	}
 	c := membersCommand{kind: membersTopics, group: m.name}
@@ -221,9 +254,9 @@ func (g *Memberships) change(open Opener, old *Membership, c *membersCommand) (C
 	}
 	b.AppendCommand(record.SectionGroupMembers, record.Stream{}, generation, body)
 	if g.pending == nil {
-		g.pending = make(map[string]*record.Batch)
+		g.pending = make(map[string]pendingChange)
 	}
-	g.pending[c.group] = b
+	g.pending[c.group] = pendingChange{b, c.topics}
 	return Change{Made: b}, nil
 }
 
@@ -246,9 +279,9 @@ func (g *Memberships) sizeOf(topic string) (id, partitions uint32) {
 // validate reports whether there may be such a member.
 func (m *Member) validate(group []byte) error {
 	switch {
-	case !ValidName(group):
+	case !ValidName(NameOf(string(group))):
 		return errGroupName
-	case !ValidName(m.ID):
+	case !ValidName(m.Name()):
 		return errMemberName
 	case len(m.Topics) < 1 || len(m.Topics) > GroupTopicsMax:
 		return errMemberTopics
@@ -321,11 +354,11 @@ func readMembers(b []byte) (c membersCommand, err error) {
 
 // validate reports whether there may be such a command, whatever the group.
 func (c *membersCommand) validate() error {
-	if !ValidName(c.group) {
+	if !ValidName(NameOf(c.group)) {
 		return errGroupName
 	}
 	for i, m := range c.members {
-		if !ValidName(m) || i > 0 && c.members[i-1] >= m {
+		if !ValidName(NameOf(m)) || i > 0 && c.members[i-1] >= m {
 			return errMemberName
 		}
 	}
@@ -346,6 +379,8 @@ func (c *membersCommand) validate() error {
 		ok = len(c.members) > 0 && len(c.topics) == 0
 	case membersAcknowledge:
 		ok = len(c.members) == 1 && len(c.topics) == 0
+	case membersMerge:
+		ok = len(c.members) == 1 && len(c.topics) == 0 && c.members[0] != c.group
 	case membersTopics:
 		ok = len(c.members) == 0 && len(c.topics) > 0
 	}

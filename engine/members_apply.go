@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"ayder/internal/record"
 )
@@ -34,13 +35,53 @@ func (e *Engine) applyMembers(sec section) error {
 		next = old.clone()
 	}
 	next.generation = sec.index
-	if err := next.apply(&c); err != nil {
+	if err = next.apply(&c); c.kind == membersMerge {
+		err = g.merge(next, c.members[0])
+	}
+	if err != nil {
 		return fmt.Errorf("group %q: %w: %w", c.group, err, ErrDiverged)
 	}
 	next.assign()
 	g.put(next)
 	g.asOf = sec.index
 	delete(g.pending, c.group)
+	return nil
+}
+
+// merge moves the membership with a key into m.
+func (g *Memberships) merge(m *Membership, key string) error {
+	other := g.Get([]byte(key))
+	if other == nil || other.Name() != m.Name() {
+		return fmt.Errorf("merging %q: %w", key, ErrNoMember)
+	}
+	if err := m.absorb(other); err != nil {
+		return err
+	}
+	g.put(&Membership{name: key})
+	delete(g.pending, key)
+	return nil
+}
+
+// absorb adds other's members and topics. Every partition keeps its owner.
+func (m *Membership) absorb(other *Membership) error {
+	other = other.clone()
+	both := Membership{members: slices.Concat(m.members, other.members)}
+	slices.SortFunc(both.members, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
+	for _, part := range []*Membership{m, other} {
+		part.renumber(func(i int32) int32 {
+			if i == nobody {
+				return nobody
+			}
+			at, _ := both.Member([]byte(part.members[i].ID))
+			return int32(at)
+		})
+	}
+	m.members, m.topics = both.members, append(m.topics, other.topics...)
+	m.generation = max(m.generation, other.generation)
+	slices.SortFunc(m.topics, func(a, b sharedTopic) int { return strings.Compare(a.name, b.name) })
+	if len(m.members) > groupMembersMax || len(m.topics) > GroupTopicsMax || m.check() != nil {
+		return exceeds("those who read these topics do not fit into one group of %d members", groupMembersMax)
+	}
 	return nil
 }
 

@@ -10,12 +10,16 @@ import (
 
 // Member is one member of a coordinated group.
 type Member struct {
-	ID        string   // ValidName
+	ID        string   // the key of a ValidName: see KeyOf
 	SessionMs uint32   // how long it may stay silent
 	Topics    []string // that it handles, sorted, each once
 }
 
-// Membership is an immutable snapshot of a coordinated group.
+// Name is the id that the member's client knows.
+func (m *Member) Name() string { return NameOf(m.ID) }
+
+// Membership is an immutable snapshot of a coordinated group: members that share partitions. A group whose name several
+// tenants use has several, and no two of them read the same topic.
 //
 // Each command produces the next snapshot, whose generation is the index of the command's frame. Generations increase
 // with every change and never repeat, even if a group ends and another takes its name. So an empty group needs no
@@ -26,7 +30,7 @@ type Member struct {
 // same reason liveness is not part of the state: the leader tracks sessions in its own memory and commits each expiry
 // as a command.
 type Membership struct {
-	name       string
+	name       string        // its key: see KeyOf
 	generation uint64        // index of the frame that made it
 	members    []Member      // sorted by ID, at least one
 	topics     []sharedTopic // sorted by name; those that a member handles
@@ -61,20 +65,45 @@ const nobody int32 = -1
 
 // Memberships are all coordinated groups. They belong to the loop of the catalogue's shard.
 //
-// A group has one command in flight at a time. Later requests wait for that batch and then decide from the applied
+// A membership has one command in flight at a time. Later requests wait for that batch and then decide from the applied
 // state. Deciding ahead of the log would be faster, but would need a second copy of all this state.
 type Memberships struct {
 	engine     *Engine
 	places     map[string]int // of a name in list
 	list       []*Membership  // in no particular order
-	pending    map[string]*record.Batch
-	members    int // of all groups together
-	partitions int // of all groups together
+	byGroup    map[string][]*Membership
+	pending    map[string]pendingChange // by key
+	members    int                      // of all groups together
+	partitions int                      // of all groups together
 	asOf       uint64
 	skipTo     uint64 // asOf when it was restored: replay leaves frames up to here out
 }
 
-// Get returns a coordinated group, or nil if it has no members.
+type pendingChange struct {
+	batch  *record.Batch
+	topics []topicSize
+}
+
+// Of returns a group's memberships. The list is the caller's to read until the next command is applied.
+func (g *Memberships) Of(group string) []*Membership { return g.byGroup[group] }
+
+// Reading returns the group's memberships that read a topic that matches. If a command in flight may change the answer,
+// it also returns that command's batch.
+func (g *Memberships) Reading(group string, matches func(topic string) bool) (all []*Membership, b *record.Batch) {
+	for key, p := range g.pending { // any will do: the caller asks again after it
+		if NameOf(key) == group && slices.ContainsFunc(p.topics, func(t topicSize) bool { return matches(t.name) }) {
+			b = p.batch
+		}
+	}
+	for _, m := range g.Of(group) {
+		if slices.ContainsFunc(m.topics, func(t sharedTopic) bool { return matches(t.name) }) {
+			all, b = append(all, m), cmp.Or(b, g.pending[m.name].batch)
+		}
+	}
+	return all, b
+}
+
+// Get returns the membership with a key, or nil if it has no members.
 func (g *Memberships) Get(name []byte) *Membership {
 	if i, ok := g.places[string(name)]; ok {
 		return g.list[i]
@@ -84,6 +113,16 @@ func (g *Memberships) Get(name []byte) *Membership {
 
 // put replaces the group of m's name; one without members ends.
 func (g *Memberships) put(m *Membership) {
+	if g.places == nil {
+		g.places, g.byGroup = map[string]int{}, map[string][]*Membership{}
+	}
+	group := m.Name()
+	g.byGroup[group] = slices.DeleteFunc(g.byGroup[group], func(old *Membership) bool { return old.name == m.name })
+	if len(m.members) > 0 {
+		g.byGroup[group] = append(g.byGroup[group], m)
+	} else if len(g.byGroup[group]) == 0 {
+		delete(g.byGroup, group)
+	}
 	i, had := g.places[m.name]
 	if had {
 		g.count(g.list[i], -1)
@@ -92,9 +131,6 @@ func (g *Memberships) put(m *Membership) {
 	case len(m.members) > 0 && had:
 		g.list[i] = m
 	case len(m.members) > 0:
-		if g.places == nil {
-			g.places = make(map[string]int)
-		}
 		g.places[m.name] = len(g.list)
 		g.list = append(g.list, m)
 	case had:
@@ -117,7 +153,10 @@ func (g *Memberships) count(m *Membership, sign int) {
 }
 
 // Name is the group's name.
-func (m *Membership) Name() string { return m.name }
+func (m *Membership) Name() string { return NameOf(m.name) }
+
+// Key tells it from the group's other memberships.
+func (m *Membership) Key() string { return m.name }
 
 // Generation is the index of the frame that made it what it is.
 func (m *Membership) Generation() uint64 { return m.generation }
@@ -134,6 +173,12 @@ func (m *Membership) Member(id []byte) (int, *Member) {
 		return 0, nil
 	}
 	return i, &m.members[i]
+}
+
+// Has reports whether it has a member of that ID.
+func (m *Membership) Has(id string) bool {
+	_, member := m.Member([]byte(id))
+	return member != nil
 }
 
 // Moving tells that an owner has yet to acknowledge that it lost a partition.

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"crypto/rand"
 	"slices"
 	"sync"
@@ -25,10 +24,11 @@ var (
 // lock.
 type coordinator struct {
 	mu       sync.Mutex
-	groups   map[string]*group
-	bytes    int  // that members and assignments take
-	bytesMax int  // of those; 0: groupBytesMax
-	watching bool // a check of the deadlines is due
+	groups   map[string][]*group // by name; a list is replaced, never changed
+	count    int                 // of groups
+	bytes    int                 // that members and assignments take
+	bytesMax int                 // of those; 0: groupBytesMax
+	watching bool                // a check of the deadlines is due
 	closed   bool
 	began    time.Time // when this node began to coordinate
 }
@@ -37,25 +37,52 @@ type coordinator struct {
 type identity struct {
 	id       string
 	instance *string // of a static member, which keeps its partitions over a restart
+	prefix   string  // of its token
 }
 
 // client is what is known of who joins, besides the request.
 type client struct {
 	id, host string
-	topics   []string
+	topics   []string // see subscribed
+	claim    claim
+}
+
+// claim is a member's broker.Claim. The coordinator releases it.
+type claim interface {
+	Show(broker.GroupMember)
+	Release()
+}
+
+func (co *coordinator) each(yield func(*group) bool) {
+	for _, list := range co.groups {
+		for _, g := range list {
+			if !yield(g) {
+				return
+			}
+		}
+	}
 }
 
 // join returns a channel that gets the answer, at the latest when the group's rebalance ends.
-func (co *coordinator) join(req *kmsg.JoinGroupRequest, from client) <-chan joined {
+func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from client) <-chan joined {
+	m, answer := newMember(req, prefix, from), make(chan joined, 1)
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	answer := make(chan joined, 1)
-	g := co.groups[req.Group]
-	if g == nil {
-		g = &group{name: req.Group, state: stateEmpty, promised: map[string]time.Time{}}
+	home, isNew := co.groupOf(req.Group, m.identity, false), m.id == ""
+	if home != nil && home.withdraw(m.id) { // others may have come to read its topics meanwhile
+		co.settle(home)
+		home, isNew = nil, true
 	}
-	m, err := co.admit(g, req, from)
+	linked := co.linked(req.Group, prefix, home, from.topics)
+	g, err := linked[0], co.checkJoin(home, m, isNew)
+	if err == nil {
+		g, err = co.unite(linked, m, req.ProtocolType)
+	}
+	if err == nil {
+		err = co.admit(g, m, req.Version)
+	}
 	if err != nil {
+		from.claim.Release()
 		answer <- joined{err: err, member: m.id}
 	} else {
 		g.join(m, req.ProtocolType, answer, time.Now())
@@ -64,53 +91,60 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, from client) <-chan join
 	return answer
 }
 
-// admit makes a member of a request. It has an id even if there is an error.
-func (co *coordinator) admit(g *group, req *kmsg.JoinGroupRequest, from client) (*member, error) {
-	const idFirst = 4 // the version from which on a new member asks for an id before it joins
-	m := newMember(req, from)
-	_, promised := g.promised[m.id]
-	isNew := m.id == "" || promised
+func (co *coordinator) checkJoin(home *group, m *member, isNew bool) (err error) {
 	switch {
 	case co.closed:
-		return m, broker.ErrNotLeader
+		return broker.ErrNotLeader
 	case m.session < sessionMin || m.session > sessionMax:
-		return m, refuse(invalidSessionTimeout, "the session timeout must be from %v to %v", sessionMin, sessionMax)
+		return refuse(invalidSessionTimeout, "the session timeout must be from %v to %v", sessionMin, sessionMax)
 	case !isNew:
-		if _, err := g.find(m.identity); err != nil {
-			return m, err
-		}
+		_, err = home.find(m.identity)
+	}
+	return err
+}
+
+// admit checks the limits, and gives a new member its id.
+func (co *coordinator) admit(g *group, m *member, version int16) error {
+	const idFirst = 4 // the version from which on a new member asks for an id before it joins
+	added := 0
+	if g.counted == 0 {
+		added = 1
 	}
 	switch {
-	case !g.accepts(m, req.ProtocolType):
-		return m, errProtocol
-	case co.bytes+m.size() > cmp.Or(co.bytesMax, groupBytesMax),
-		co.groups[g.name] == nil && len(co.groups) >= groupsMax,
-		m.id == "" && len(g.members)+len(g.promised) >= groupMembersMax:
-		return m, errGroupsFull
+	case !co.hasRoom(m.prefix, added, m.size()), m.id == "" && len(g.members)+len(g.promised) >= groupMembersMax:
+		return errGroupsFull
 	case m.id != "":
-		return m, nil
+		return nil
 	}
 	m.id = m.client.id + "-" + rand.Text()
-	if req.Version < idFirst || m.instance != nil {
-		return m, nil
+	if version < idFirst || m.instance != nil {
+		return nil
 	}
 	// A client that gives up on this request would otherwise leave a member behind with each try.
 	g.promised[m.id] = time.Now().Add(m.session)
-	return m, refuse(memberIDRequired, "join again with this id")
+	return refuse(memberIDRequired, "join again with this id")
 }
 
 // settle accounts for a group that has changed, and keeps it only as long as there is somebody in it.
 func (co *coordinator) settle(g *group) {
-	size := g.size()
-	co.bytes, g.counted = co.bytes+size-g.counted, size
+	size, before := g.size(), g.counted
+	co.bytes, g.counted = co.bytes+size-before, size
+	if co.groups == nil {
+		co.groups = map[string][]*group{}
+	}
+	switch list := co.groups[g.name]; {
+	case before == 0 && size > 0:
+		co.groups[g.name], co.count = append(slices.Clip(list), g), co.count+1
+	case before > 0 && size == 0:
+		co.groups[g.name] = slices.DeleteFunc(slices.Clone(list), func(other *group) bool { return other == g })
+		if co.count--; len(list) == 1 {
+			delete(co.groups, g.name)
+		}
+	}
 	if size == 0 {
-		delete(co.groups, g.name)
 		return
 	}
-	if co.groups == nil {
-		co.groups = map[string]*group{}
-	}
-	co.groups[g.name] = g
+	g.show()
 	if !co.watching {
 		co.watching = true
 		due := time.Now().Add(groupsCheckEvery)
@@ -123,7 +157,7 @@ func (co *coordinator) check(due, now time.Time) {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	co.watching = false
-	for _, g := range co.groups {
+	for g := range co.each {
 		if late := now.Sub(due); late > groupsCheckLate {
 			g.postpone(late)
 		}
@@ -134,10 +168,7 @@ func (co *coordinator) check(due, now time.Time) {
 
 // member finds a member of the present generation, and renews its session.
 func (co *coordinator) member(name string, who identity, generation int32) (*group, *member, error) {
-	g := co.groups[name]
-	if g == nil {
-		return nil, nil, errUnknownMember
-	}
+	g := co.groupOf(name, who, false)
 	m, err := g.find(who)
 	switch {
 	case err != nil:
@@ -150,7 +181,7 @@ func (co *coordinator) member(name string, who identity, generation int32) (*gro
 }
 
 // sync returns a channel that gets the member's assignment once the group's leader has sent it.
-func (co *coordinator) sync(req *kmsg.SyncGroupRequest) <-chan synced {
+func (co *coordinator) sync(req *kmsg.SyncGroupRequest, prefix string) <-chan synced {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	answer := make(chan synced, 1)
@@ -158,17 +189,17 @@ func (co *coordinator) sync(req *kmsg.SyncGroupRequest) <-chan synced {
 	for _, a := range req.GroupAssignment {
 		size += len(a.MemberAssignment)
 	}
-	switch g, m, err := co.member(req.Group, identity{req.MemberID, req.InstanceID}, req.Generation); {
+	switch g, m, err := co.member(req.Group, identity{req.MemberID, req.InstanceID, prefix}, req.Generation); {
 	case err != nil:
 		answer <- synced{err: err}
 	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType,
 		req.Protocol != nil && *req.Protocol != g.protocol:
 		answer <- synced{err: errProtocol}
-	case co.bytes+size > cmp.Or(co.bytesMax, groupBytesMax):
+	case !co.hasRoom(prefix, 0, size):
 		answer <- synced{err: errGroupsFull}
 	default:
 		g.sync(m, req.GroupAssignment, answer, time.Now())
-		if size > 0 {
+		if m == g.members[0] {
 			co.settle(g)
 		}
 	}
@@ -185,18 +216,23 @@ func (co *coordinator) heartbeat(name string, who identity, generation int32) er
 	return err
 }
 
-// checkCommit checks whether who may commit offsets. A non-member may, while the group has no members.
+// checkCommit checks whether who may commit offsets in topics, which are sorted. A non-member may, while the groups
+// that it would join have no members.
 //
 // So may the previous leader's members, until the group has re-formed. Nobody else has their partitions, and they would
 // otherwise reprocess everything since the failover.
-func (co *coordinator) checkCommit(name string, who identity, generation int32) error {
+func (co *coordinator) checkCommit(name string, who identity, generation int32, topics []string) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	switch g := co.groups[name]; {
-	case generation < 0 && (g == nil || len(g.members) == 0):
+	linked := co.linked(name, who.prefix, co.groupOf(name, who, false), topics)
+	switch {
+	case generation < 0 && len(linked) == 1 && len(linked[0].members) == 0:
 		return nil
-	case generation > 0 && (g == nil || g.generation == 0) && time.Since(co.began) < formerMembersFor:
+	case generation > 0 && time.Since(co.began) < formerMembersFor &&
+		!slices.ContainsFunc(linked, func(g *group) bool { return g.generation > 0 }):
 		return nil
+	case len(linked) > 1:
+		return errUnknownMember
 	}
 	g, _, err := co.member(name, who, generation)
 	if err == nil && g.state == stateCompleting {
@@ -208,7 +244,7 @@ func (co *coordinator) checkCommit(name string, who identity, generation int32) 
 func (co *coordinator) leave(name string, who identity) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	g := co.groups[name]
+	g := co.groupOf(name, who, who.id == "")
 	if g == nil {
 		return errUnknownMember
 	}
@@ -220,12 +256,13 @@ func (co *coordinator) leave(name string, who identity) error {
 func (co *coordinator) reset() {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	for _, g := range co.groups {
+	for g := range co.each {
 		for _, m := range g.members {
 			m.refuse(broker.ErrNotLeader)
+			m.client.claim.Release()
 		}
 	}
-	co.groups, co.bytes, co.began = nil, 0, time.Now()
+	co.groups, co.count, co.bytes, co.began = nil, 0, 0, time.Now()
 }
 
 // close is reset for good.
@@ -236,58 +273,40 @@ func (co *coordinator) close() {
 	co.reset()
 }
 
-func (co *coordinator) hasMembers(name string) bool {
-	co.mu.Lock()
-	defer co.mu.Unlock()
-	g := co.groups[name]
-	return g != nil && len(g.members) > 0
-}
-
-// topics are those that a group's members read.
-func (co *coordinator) topics(name string) []string {
-	co.mu.Lock()
-	defer co.mu.Unlock()
-	g := co.groups[name]
-	if g == nil {
-		return nil
-	}
-	var all []string
-	for i, m := range g.members {
-		if i == 0 || !slices.Equal(m.client.topics, g.members[i-1].client.topics) {
-			all = append(all, m.client.topics...)
-		}
-	}
-	return all
-}
-
-func (co *coordinator) list() map[string]kmsg.ListGroupsResponseGroup {
+// list returns the groups that are open to a prefix. Of those with one name, a rebalancing one gives the state.
+func (co *coordinator) list(prefix string) map[string]kmsg.ListGroupsResponseGroup {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	all := map[string]kmsg.ListGroupsResponseGroup{}
-	for name, g := range co.groups {
-		all[name] = kmsg.ListGroupsResponseGroup{Group: name, ProtocolType: g.protocolType, GroupState: g.state}
+	for g := range co.each {
+		if _, has := all[g.name]; g.openTo(prefix) && (!has || g.moving()) {
+			all[g.name] = kmsg.ListGroupsResponseGroup{Group: g.name, ProtocolType: g.protocolType, GroupState: g.state}
+		}
 	}
 	return all
 }
 
-// describe fills in d, if the group has members.
-func (co *coordinator) describe(name string, d *kmsg.DescribeGroupsResponseGroup) bool {
+// describe fills in d with the groups of a name that are open to a prefix, and reports whether they have members.
+func (co *coordinator) describe(name, prefix string, d *kmsg.DescribeGroupsResponseGroup) bool {
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	g := co.groups[name]
-	if g == nil || len(g.members) == 0 {
-		return false
-	}
-	d.State, d.ProtocolType = g.state, g.protocolType
-	for _, m := range g.members {
-		about := kmsg.DescribeGroupsResponseGroupMember{
-			MemberID: m.id, InstanceID: m.instance, ClientID: m.client.id, ClientHost: "/" + m.client.host,
+	for _, g := range co.groups[name] {
+		if !g.openTo(prefix) || len(d.Members) > 0 && g.protocolType != d.ProtocolType {
+			continue // a client decodes all members by one type
 		}
-		if g.state == stateStable {
-			d.Protocol, about.MemberAssignment = g.protocol, m.assignment
-			about.ProtocolMetadata, _ = m.metadata(g.protocol)
+		if len(d.Members) == 0 || g.moving() {
+			d.State, d.ProtocolType = g.state, g.protocolType
 		}
-		d.Members = append(d.Members, about)
+		for _, m := range g.members {
+			about := kmsg.DescribeGroupsResponseGroupMember{
+				MemberID: m.id, InstanceID: m.instance, ClientID: m.client.id, ClientHost: "/" + m.client.host,
+			}
+			if g.state == stateStable {
+				d.Protocol, about.MemberAssignment = g.protocol, m.assignment
+				about.ProtocolMetadata, _ = m.metadata(g.protocol)
+			}
+			d.Members = append(d.Members, about)
+		}
 	}
-	return true
+	return len(d.Members) > 0
 }

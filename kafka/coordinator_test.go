@@ -9,6 +9,8 @@ import (
 	"weak"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
 )
 
 func want[T comparable](t *testing.T, what string, got, wanted T) {
@@ -33,8 +35,12 @@ func joining(id string, topics ...string) *kmsg.JoinGroupRequest {
 // scene is a coordinator whose time is moved by hand.
 type scene struct {
 	coordinator
-	t *testing.T
+	t      *testing.T
+	claims int // that are not released
 }
+
+func (s *scene) Show(broker.GroupMember) {}
+func (s *scene) Release()                { s.claims-- }
 
 func (s *scene) after(d time.Duration) {
 	then := time.Now().Add(d)
@@ -42,7 +48,12 @@ func (s *scene) after(d time.Duration) {
 }
 
 func (s *scene) enter(req *kmsg.JoinGroupRequest) <-chan joined {
-	return s.join(req, client{id: "c", topics: subscribed(req)})
+	return s.enterAs("", req)
+}
+
+func (s *scene) enterAs(prefix string, req *kmsg.JoinGroupRequest) <-chan joined {
+	s.claims++
+	return s.join(req, prefix, client{id: "c", topics: subscribed(req, prefix), claim: s})
 }
 
 func (s *scene) beat(m joined) int16 {
@@ -55,7 +66,7 @@ func (s *scene) assign(m joined, to ...joined) <-chan synced {
 		req.GroupAssignment = append(req.GroupAssignment,
 			kmsg.SyncGroupRequestGroupAssignment{MemberID: other.member, MemberAssignment: []byte(other.member)})
 	}
-	return s.sync(req)
+	return s.sync(req, "")
 }
 
 // ready returns an answer that must be there.
@@ -73,7 +84,7 @@ func (s *scene) pair(first *kmsg.JoinGroupRequest) (a, b joined) {
 	want(s.t, "members that each is told of", [2]int{len(a.members), len(b.members)}, [2]int{2, 0})
 	waiting := s.assign(b)
 	want(s.t, "answers before the leader's sync", len(waiting), 0)
-	want(s.t, "a commit before it", groupCode(s.checkCommit("g", identity{id: b.member}, 1)), rebalanceInProgress)
+	want(s.t, "a commit before it", groupCode(s.checkCommit("g", identity{id: b.member}, 1, nil)), rebalanceInProgress)
 	want(s.t, "the leader's assignment", string(ready(s.t, s.assign(a, a, b)).assignment), a.member)
 	want(s.t, "the other's", string(ready(s.t, waiting).assignment), b.member)
 	return a, b
@@ -83,11 +94,11 @@ func TestRebalanceDropsWhoDoesNotJoin(t *testing.T) {
 	s := &scene{t: t}
 	a, b := s.pair(joining("", "t"))
 	want(t, "a member that joins again unchanged", ready(t, s.enter(joining(b.member, "t"))).generation, 1)
-	want(t, "a stranger's commit", groupCode(s.checkCommit("g", identity{}, -1)), unknownMemberID)
+	want(t, "a stranger's commit", groupCode(s.checkCommit("g", identity{}, -1, nil)), unknownMemberID)
 
 	third := s.enter(joining("", "t"))
 	want(t, "heartbeat", s.beat(b), rebalanceInProgress)
-	want(t, "a last commit", s.checkCommit("g", identity{id: b.member}, 1), nil)
+	want(t, "a last commit", s.checkCommit("g", identity{id: b.member}, 1, nil), nil)
 	again := s.enter(joining(b.member, "t"))
 	want(t, "answers while one is missing", len(again), 0)
 	s.after(301 * time.Second)
@@ -101,7 +112,7 @@ func TestRebalanceDropsWhoDoesNotJoin(t *testing.T) {
 	want(t, "the sync of the other", groupCode(ready(t, waiting).err), rebalanceInProgress)
 	want(t, "the leader", s.beat(next), unknownMemberID)
 	want(t, "leave", s.leave("g", identity{id: c.member}), nil)
-	want(t, "what is left", [2]int{len(s.groups), s.bytes}, [2]int{})
+	want(t, "what is left", [4]int{len(s.groups), s.count, s.bytes, s.claims}, [4]int{})
 }
 
 func TestStaticMemberKeepsItsAssignment(t *testing.T) {
@@ -113,7 +124,8 @@ func TestStaticMemberKeepsItsAssignment(t *testing.T) {
 	want(t, "it is told to assign", back.leader == back.member, false)
 	want(t, "its assignment", string(ready(t, s.assign(back)).assignment), a.member)
 	want(t, "the other's heartbeat", s.beat(b), 0)
-	want(t, "its former self", groupCode(s.heartbeat("g", identity{a.member, static.InstanceID}, 1)), fencedInstanceID)
+	former := identity{a.member, static.InstanceID, ""}
+	want(t, "its former self", groupCode(s.heartbeat("g", former, 1)), fencedInstanceID)
 	want(t, "an operator removes it", s.leave("g", identity{instance: static.InstanceID}), nil)
 	want(t, "the other's heartbeat", s.beat(b), rebalanceInProgress)
 }
@@ -130,9 +142,9 @@ func TestSessionsAndTermsEnd(t *testing.T) {
 	s.reset()
 	want(t, "a join at the end of the term", groupCode(ready(t, waiting).err), notCoordinator)
 	s.began = time.Now().Add(time.Hour) // however slow the machine is
-	want(t, "a commit after it", s.checkCommit("g", identity{id: b.member}, 1), nil)
+	want(t, "a commit after it", s.checkCommit("g", identity{id: b.member}, 1, nil), nil)
 	s.pair(joining("", "t"))
-	want(t, "once the group is back", groupCode(s.checkCommit("g", identity{id: b.member}, 1)), unknownMemberID)
+	want(t, "once the group is back", groupCode(s.checkCommit("g", identity{id: b.member}, 1, nil)), unknownMemberID)
 }
 
 // A member stays for up to half an hour after its connection is gone, and only what it is counted for may stay with it.
@@ -142,7 +154,7 @@ func TestMemberDoesNotKeepItsRequest(t *testing.T) {
 	req := joining("", "t")
 	req.Protocols[0].Metadata = request[:10]
 	req.Protocols[0].UnknownTags.Set(9, request[10:])
-	m := newMember(req, client{id: id})
+	m := newMember(req, "", client{id: id})
 	runtime.GC()
 	want(t, "request and client id are kept", [2]bool{kept[0].Value() != nil, kept[1].Value() != nil}, [2]bool{})
 	runtime.KeepAlive(m)
@@ -154,4 +166,37 @@ func TestAPauseEndsNoSession(t *testing.T) {
 	a, _ := s.pair(joining("", "t"))
 	s.check(time.Now(), time.Now().Add(time.Hour))
 	want(t, "a heartbeat after the pause", s.beat(a), 0)
+}
+
+func TestTenantsShareAGroupName(t *testing.T) {
+	s := &scene{t: t}
+	static := func(topic string) *kmsg.JoinGroupRequest {
+		req := joining("", topic)
+		req.InstanceID = new("host-1")
+		return req
+	}
+	one, two := s.enterAs("shop.", static("shop.a")), s.enterAs("bank.", static("bank.a"))
+	beside := s.enter(joining("", "bank.a"))
+	s.after(firstJoinDelay)
+	shop, bank := ready(t, one), ready(t, two)
+	want(t, "members that each leader is told of", [2]int{len(shop.members), len(bank.members)}, [2]int{1, 2})
+	want(t, "the leader of one without a prefix", ready(t, beside).leader, bank.member)
+	impostor := identity{id: bank.member, prefix: "shop."}
+	want(t, "a heartbeat in another's name", s.heartbeat("g", impostor, 1), errUnknownMember)
+	want(t, "a leave", s.leave("g", impostor), errUnknownMember)
+
+	s.enter(joining("", "bank.a", "shop.a"))
+	want(t, "groups once a member links them", s.count, 1)
+	s.reset()
+	want(t, "claims", s.claims, 0)
+}
+
+func TestATenantLeavesRoom(t *testing.T) {
+	s := &scene{t: t}
+	s.bytesMax = 100 * memberBytes
+	for range 100 {
+		s.enterAs("shop.", joining("", "shop.a"))
+	}
+	want(t, "its next join", ready(t, s.enterAs("shop.", joining("", "shop.a"))).err, errGroupsFull)
+	want(t, "refusals of another's", len(s.enterAs("bank.", joining("", "bank.a"))), 0)
 }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -20,26 +21,21 @@ var (
 	errGroupReach = refuse(groupAuthorizationFailed, "the token has no access to some of the group's topics")
 )
 
-// enterGroup tells whether this node coordinates a group, and whether the token may have to do with it.
+// enterGroup tells whether this node coordinates a group, and whether the token has the role for it.
 func (c *call) enterGroup(name string) error {
 	switch {
 	case !c.permitted():
 		return errGroupRole
 	case !engine.ValidName(name):
 		return refuse(invalidGroupID, "%s", problem.BadGroup.Message)
-	case !c.reachesGroup(name):
-		return errGroupReach
 	}
 	return c.Confirm()
 }
 
-// reachesGroup keeps a token for some topics out of the groups of others, whose assignments it could decide.
-func (c *call) reachesGroup(name string) bool {
-	return !c.HasPrefix() || c.ReachesAll(c.server.groups.topics(name))
-}
-
-// subscribed is the topics of a member that joins. If it does not say, they are a name that no prefix reaches.
-func subscribed(req *kmsg.JoinGroupRequest) (topics []string) {
+// subscribed is the sorted topics of a member that joins. If there are none, it is a name that no topic has, and that
+// decides who may use the group: for another protocol than the consumers' the group's, and else the token's prefix.
+func subscribed(req *kmsg.JoinGroupRequest, prefix string) (topics []string) {
+	const noTopic = "\x00"
 	for _, p := range req.Protocols {
 		r := reader{rest: p.Metadata}
 		r.take(2) // the version: all begin with the topics
@@ -47,10 +43,34 @@ func subscribed(req *kmsg.JoinGroupRequest) (topics []string) {
 			topics = append(topics, string(r.take(r.length(2))))
 		}
 		if r.failed || req.ProtocolType != consumerProtocol {
-			return []string{""}
+			return []string{req.Group + noTopic}
 		}
 	}
-	return distinct(topics, itself)
+	if len(topics) == 0 {
+		return []string{prefix + noTopic}
+	}
+	slices.Sort(topics)
+	return slices.Clone(slices.Compact(topics))
+}
+
+// eachAssigned visits the partitions in a consumer's assignment.
+func eachAssigned(assignment []byte, visit func(topic string, partition uint32, kept bool)) {
+	var a kmsg.ConsumerMemberAssignment
+	_ = a.ReadFrom(assignment) // the group's leader may have sent anything
+	for _, t := range a.Topics {
+		for _, n := range t.Partitions {
+			visit(t.Topic, uint32(n), true)
+		}
+	}
+}
+
+// claim is Claim, with the error that a client expects if the group has HTTP members on these topics.
+func (c *call) claim(group string, topics []string, isMember bool, taken error) (*broker.Claim, error) {
+	claim, err := c.Claim(group, topics, isMember)
+	if errors.Is(err, problem.GroupActive) {
+		err = taken
+	}
+	return claim, err
 }
 
 // awaitGroup waits for the other members, which can take minutes. So it empties req first and gives back its share of
@@ -62,13 +82,17 @@ func awaitGroup[Q, A any](c *call, req *Q, answer <-chan A) A {
 }
 
 func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
-	err, topics, protocolType := c.enterGroup(req.Group), subscribed(req), req.ProtocolType
+	err, topics, protocolType := c.enterGroup(req.Group), subscribed(req, c.Prefix()), req.ProtocolType
 	if err == nil && !c.ReachesAll(topics) {
 		err = errGroupReach
 	}
+	from := client{id: c.client, host: c.host, topics: topics}
+	if err == nil {
+		from.claim, err = c.claim(req.Group, topics, true, errProtocol)
+	}
 	got := joined{err: err, member: req.MemberID}
 	if err == nil {
-		got = awaitGroup(c, req, c.server.groups.join(req, client{c.client, c.host, topics}))
+		got = awaitGroup(c, req, c.server.groups.join(req, c.Prefix(), from))
 	}
 	resp.ErrorCode, resp.MemberID, resp.Generation = groupCode(got.err), got.member, none
 	if got.err == nil {
@@ -80,7 +104,7 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
 	got := synced{err: c.enterGroup(req.Group)}
 	if got.err == nil {
-		got = awaitGroup(c, req, c.server.groups.sync(req))
+		got = awaitGroup(c, req, c.server.groups.sync(req, c.Prefix()))
 	}
 	if resp.ErrorCode = groupCode(got.err); got.err == nil {
 		resp.ProtocolType, resp.Protocol, resp.MemberAssignment = &got.protocolType, &got.protocol, got.assignment
@@ -90,7 +114,7 @@ func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse
 func heartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
 	err := c.enterGroup(req.Group)
 	if err == nil {
-		err = c.server.groups.heartbeat(req.Group, identity{req.MemberID, req.InstanceID}, req.Generation)
+		err = c.server.groups.heartbeat(req.Group, identity{req.MemberID, req.InstanceID, c.Prefix()}, req.Generation)
 		c.server.broker.UseGroup([]byte(req.Group))
 	}
 	resp.ErrorCode = groupCode(err)
@@ -100,7 +124,7 @@ func leaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupRespo
 	const severalMembers = 3 // the version from which on a request has a list of them
 	err := c.enterGroup(req.Group)
 	if err == nil && req.Version < severalMembers {
-		err = c.server.groups.leave(req.Group, identity{id: req.MemberID})
+		err = c.server.groups.leave(req.Group, identity{req.MemberID, nil, c.Prefix()})
 	}
 	if resp.ErrorCode = groupCode(err); err != nil {
 		return
@@ -108,7 +132,7 @@ func leaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupRespo
 	for _, m := range req.Members {
 		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{
 			MemberID: m.MemberID, InstanceID: m.InstanceID,
-			ErrorCode: groupCode(c.server.groups.leave(req.Group, identity{m.MemberID, m.InstanceID})),
+			ErrorCode: groupCode(c.server.groups.leave(req.Group, identity{m.MemberID, m.InstanceID, c.Prefix()})),
 		})
 	}
 }
@@ -125,7 +149,7 @@ func describeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Describ
 	for _, name := range distinct(req.Groups, itself) {
 		g := kmsg.NewDescribeGroupsResponseGroup()
 		err := c.enterGroup(name)
-		if err == nil && !c.server.groups.describe(name, &g) {
+		if err == nil && !c.server.groups.describe(name, c.Prefix(), &g) {
 			if withOffsets == nil {
 				withOffsets, err = c.groupsWithOffsets()
 			}
@@ -150,16 +174,16 @@ func listGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRespo
 	}
 	names, err := c.groupsWithOffsets()
 	resp.ErrorCode = groupCode(err)
-	live := c.server.groups.list()
+	live := c.server.groups.list(c.Prefix())
 	for name := range live {
-		names[name] = c.reachesGroup(name)
+		names[name] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		g, has := live[name]
 		if !has {
 			g = kmsg.ListGroupsResponseGroup{Group: name, ProtocolType: consumerProtocol, GroupState: stateEmpty}
 		}
-		if g.GroupType = kind; names[name] && passes(req.StatesFilter, g.GroupState) {
+		if g.GroupType = kind; passes(req.StatesFilter, g.GroupState) {
 			resp.Groups = append(resp.Groups, g)
 		}
 	}
@@ -174,16 +198,14 @@ func deleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroup
 
 func (c *call) deleteGroup(name string) error {
 	notFound := refuse(groupIDNotFound, "there is no such group")
-	if !c.permitted() || c.HasPrefix() {
-		return refuse(groupAuthorizationFailed, "an admin token without a prefix is required")
+	if !c.permitted() {
+		return refuse(groupAuthorizationFailed, "the token lacks the admin role")
 	}
 	switch err := c.Confirm(); {
 	case err != nil:
 		return err
 	case !engine.ValidName(name):
 		return notFound
-	case c.server.groups.hasMembers(name):
-		return problem.GroupActive
 	}
 	found, err := c.DeleteGroup(name)
 	if err == nil && !found {

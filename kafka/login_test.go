@@ -52,11 +52,6 @@ func TestTokens(t *testing.T) {
 	first := kafka.Joining("", "bank")
 	first.Version, first.RebalanceTimeoutMillis = 3, 1
 	want(t, "a member", ask[*kmsg.JoinGroupResponse](reader, first).ErrorCode, 0)
-	first.RebalanceTimeoutMillis = 60_000
-	reader.send(first)
-	testkit.Eventually(t, "the group of others is closed to a prefix", func() bool {
-		return ask[*kmsg.JoinGroupResponse](shop, kafka.Joining("", "shop.a")).ErrorCode == groupAuthorizationFailed
-	})
 
 	slow := as("slow")
 	for range 5 { // it is held back, and not refused

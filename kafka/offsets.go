@@ -93,10 +93,30 @@ func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *
 	}
 }
 
+// beginCommit checks that the commit moves no other member's offsets, and keeps HTTP members out until it is done.
+func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (*broker.Claim, error) {
+	var topics []string
+	for _, t := range req.Topics {
+		if c.Reaches(t.Topic) {
+			topics = append(topics, t.Topic)
+		}
+	}
+	slices.Sort(topics)
+	err := c.enterGroup(req.Group)
+	if err == nil {
+		who := identity{req.MemberID, req.InstanceID, c.Prefix()}
+		err = c.server.groups.checkCommit(req.Group, who, req.Generation, topics)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.claim(req.Group, topics, false, errUnknownMember)
+}
+
 func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
-	failed := c.enterGroup(req.Group)
+	claim, failed := c.beginCommit(req)
 	if failed == nil {
-		failed = c.server.groups.checkCommit(req.Group, identity{req.MemberID, req.InstanceID}, req.Generation)
+		defer claim.Release()
 	}
 	offsets, codes := map[*engine.Partition]uint64{}, map[*int16]*engine.Partition{}
 	for _, t := range req.Topics {

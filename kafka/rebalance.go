@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
 )
 
 // The states of a group, by Kafka's names.
@@ -25,6 +27,7 @@ const (
 // only collects the subscriptions and distributes the result. It is used under the coordinator's lock.
 type group struct {
 	name                   string
+	founder                string // the prefix of the token that came first
 	state                  string
 	generation             int32
 	protocolType, protocol string
@@ -43,6 +46,8 @@ type member struct {
 	said               int // bytes
 	heard              time.Time
 	assignment         []byte
+	shownState         string // the group's, when the member was last shown to the broker
+	shownGeneration    int32
 
 	// Where it waits for an answer. Meanwhile its session does not end.
 	joining chan<- joined
@@ -63,10 +68,10 @@ type synced struct {
 }
 
 // newMember copies what it needs: a slice of the request would keep all of it in memory.
-func newMember(req *kmsg.JoinGroupRequest, from client) *member {
+func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
 	from.id = strings.Clone(from.id[:min(len(from.id), clientIDMax)])
 	m := &member{
-		identity: identity{req.MemberID, req.InstanceID}, client: from,
+		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from,
 		session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
 		said:      memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType),
@@ -123,6 +128,9 @@ func (g *group) index(who identity) int {
 }
 
 func (g *group) find(who identity) (*member, error) {
+	if g == nil {
+		return nil, errUnknownMember
+	}
 	switch i := g.index(who); {
 	case i < 0:
 		return nil, errUnknownMember
@@ -136,7 +144,7 @@ func (g *group) find(who identity) (*member, error) {
 // accepts tells whether m has a protocol that all others have.
 func (g *group) accepts(m *member, protocolType string) bool {
 	const protocolsMax = 32
-	if protocolType == "" || len(g.members) > 0 && protocolType != g.protocolType || len(m.protocols) > protocolsMax {
+	if protocolType == "" || len(m.protocols) > protocolsMax {
 		return false
 	}
 	own := g.index(m.identity)
@@ -156,8 +164,12 @@ func (g *group) allHave(protocol string, except int) bool {
 
 // join adds m, or puts it in the place of its former self. That starts a rebalance unless nothing has changed.
 func (g *group) join(m *member, protocolType string, answer chan<- joined, now time.Time) {
-	delete(g.promised, m.id)
 	g.protocolType, m.heard = protocolType, now
+	for _, other := range g.members {
+		if !m.client.within(other.prefix) { // it could become the leader, and be told of m
+			other.refuse(errGroupReach)
+		}
+	}
 	i := g.index(m.identity)
 	if i < 0 {
 		m.joining, g.members = answer, append(g.members, m)
@@ -170,6 +182,7 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 		old.refuse(errFenced)
 	}
 	old.refuse(errRebalance)
+	old.client.claim.Release()
 	g.members[i], m.assignment = m, old.assignment
 	_, hasProtocol := m.metadata(g.protocol)
 	same := slices.EqualFunc(m.protocols, old.protocols, func(a, b kmsg.JoinGroupRequestProtocol) bool {
@@ -298,9 +311,37 @@ func (g *group) sync(m *member, assigned []kmsg.SyncGroupRequestGroupAssignment,
 	}
 }
 
+func (g *group) moving() bool { return g.state == statePreparing || g.state == stateCompleting }
+
+// show tells the broker what has changed about the members.
+func (g *group) show() {
+	for _, m := range g.members {
+		if m.shownState == g.state && m.shownGeneration == g.generation {
+			continue
+		}
+		m.shownState, m.shownGeneration = g.state, g.generation
+		assignment, isConsumer := m.assignment, g.protocolType == consumerProtocol
+		m.client.claim.Show(broker.GroupMember{
+			Group: g.name, ID: m.id, SessionMs: uint32(m.session.Milliseconds()), Topics: m.client.topics,
+			Generation: uint64(g.generation), Moving: g.moving(),
+			Shares: func(visit func(string, uint32, bool)) {
+				if isConsumer {
+					eachAssigned(assignment, visit)
+				}
+			},
+		})
+	}
+}
+
+// withdraw reports whether an id was promised, and takes the promise back.
+func (g *group) withdraw(id string) bool {
+	_, promised := g.promised[id]
+	delete(g.promised, id)
+	return promised
+}
+
 func (g *group) leave(who identity, now time.Time) error {
-	if _, promised := g.promised[who.id]; promised {
-		delete(g.promised, who.id)
+	if g.withdraw(who.id) {
 		return nil
 	}
 	if i := g.index(who); i >= 0 && who.id == "" { // an operator removes a static member
@@ -320,6 +361,7 @@ func (g *group) remove(gone func(*member) bool, now time.Time) {
 			return false
 		}
 		m.refuse(errUnknownMember)
+		m.client.claim.Release()
 		return true
 	})
 	if len(g.members) < before {

@@ -34,7 +34,7 @@ func FuzzRequest(f *testing.F) {
 				t.Fatal("a Produce that kmsg decodes is not plausible")
 			}
 		case *kmsg.JoinGroupRequest:
-			if ok && req.ReadFrom(body) == nil && len(subscribed(req)) > len(body) {
+			if ok && req.ReadFrom(body) == nil && len(subscribed(req, "")) > len(body) {
 				t.Fatal("more topics than bytes")
 			}
 		}

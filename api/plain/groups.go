@@ -17,6 +17,8 @@ const (
 	groupsPage         = 100    // groups in a list unless asked otherwise
 	groupTopicsListed  = 64     // topics that a list names per group
 	groupPartitionsMax = 10_000 // partitions in a group's description
+
+	groupSharesMax = engine.GroupTopicsMax * engine.TopicPartitionsMax // and in the lists of all its members
 )
 
 type groupSummary struct {
@@ -59,14 +61,17 @@ func ListGroups(r *Request) (any, error) {
 			s.Lag += p.Lag()
 		}
 	})
-	for _, m := range memberships {
-		for _, topic := range memberTopics(r, m) {
-			found.add(m.Name(), topic)
+	r.GroupMembers("", memberships, func(m broker.GroupMember) {
+		var s *groupSummary
+		for _, topic := range m.Topics {
+			if r.Reaches(topic) {
+				s = cmp.Or(found.add(m.Group, topic), s)
+			}
 		}
-		if s := found.groups[m.Name()]; s != nil {
-			s.State, s.Members = groupState(m), len(m.Members())
+		if s != nil {
+			s.State, s.Members = stateWith(s.State, m), s.Members+1
 		}
-	}
+	})
 	for _, s := range found.groups {
 		list.first.add(s)
 	}
@@ -94,10 +99,12 @@ func (s *groupSet) add(group, topic string) *groupSummary {
 	}
 	g := s.groups[group]
 	if g == nil {
-		g = &groupSummary{Group: group, State: groupState(nil)}
+		g = &groupSummary{Group: group, State: stateEmpty, Topics: []string{}}
 		s.groups[group] = g
 	}
-	g.addTopic(topic)
+	if engine.ValidName(topic) {
+		g.addTopic(topic)
+	}
 	return g
 }
 
@@ -133,23 +140,15 @@ func (r *Request) positions(group string, visit func(broker.Position)) ([]*engin
 	return memberships, err
 }
 
-// memberTopics are the topics of each of a group's members that the token reaches.
-func memberTopics(r *Request, m *engine.Membership) (topics []string) {
-	for _, member := range m.Members() {
-		topics = append(topics, member.Topics...)
-	}
-	return slices.DeleteFunc(topics, func(topic string) bool { return !r.Reaches(topic) })
-}
+// The states of a group say whether it has members, and whether partitions are moving.
+const stateEmpty, stateStable, stateRebalancing = "empty", "stable", "rebalancing"
 
-// groupState reports whether the group has members, and whether partitions are moving.
-func groupState(m *engine.Membership) string {
-	switch {
-	case m == nil:
-		return "empty"
-	case m.Moving():
-		return "rebalancing"
+// stateWith is the state of a group once m is counted too.
+func stateWith(state string, m broker.GroupMember) string {
+	if m.Moving || state == stateRebalancing {
+		return stateRebalancing
 	}
-	return "stable"
+	return stateStable
 }
 
 type groupAnswer struct {
@@ -188,32 +187,32 @@ func DescribeGroup(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var m *engine.Membership
-	if len(memberships) > 0 && len(memberTopics(r, memberships[0])) > 0 { // else none of the token's business
-		m = memberships[0]
+	a := groupAnswer{
+		Group: group, State: stateEmpty, Members: []groupMember{}, Partitions: []groupPartition{}, role: r.role(),
 	}
-	if m == nil && first.total == 0 {
+	owners, room, generation := map[place]string{}, groupSharesMax, uint64(0)
+	hidden := func(topic string) bool { return !r.Reaches(topic) || !engine.ValidName(topic) }
+	r.GroupMembers(group, memberships, func(m broker.GroupMember) {
+		s := r.sharesOf(m.Shares, &room)
+		for _, at := range slices.Concat(s.Assigned, s.Revoked) {
+			owners[at] = m.ID
+		}
+		a.State, a.Generation, generation = stateWith(a.State, m), &generation, max(generation, m.Generation)
+		topics := slices.DeleteFunc(slices.Clone(m.Topics), hidden)
+		a.Members = append(a.Members, groupMember{m.ID, m.SessionMs, topics, s})
+	})
+	if len(a.Members) == 0 && first.total == 0 {
 		return nil, problem.UnknownGroup.With("group %q has no committed offsets and no members", group)
 	}
-	a := groupAnswer{
-		Group: group, State: groupState(m), Members: []groupMember{}, Partitions: []groupPartition{},
-		Truncated: first.total > first.most, role: r.role(),
-	}
-	if m != nil {
-		a.Generation = new(m.Generation())
-		for i, member := range m.Members() {
-			a.Members = append(a.Members, groupMember{member.ID, member.SessionMs, member.Topics, sharesOf(m, i)})
-		}
-	}
+	slices.SortStableFunc(a.Members, func(a, b groupMember) int { return cmp.Compare(a.Member, b.Member) })
+	a.Truncated = first.total > first.most || room < 0
 	for _, p := range first.sorted() {
 		stream, s := p.Partition.Stream(), p.Partition.Stats()
 		row := groupPartition{place: place{p.Topic, stream.Partition}, Earliest: s.Floor, Next: s.Next, Lag: p.Lag()}
 		if p.HasCommitted {
 			row.Committed = r.committed(p.Committed)
 		}
-		if m != nil {
-			row.Member = orNull(m.Owner(stream))
-		}
+		row.Member = orNull(owners[row.place])
 		a.Partitions = append(a.Partitions, row)
 		a.Lag += row.Lag
 	}
@@ -233,7 +232,7 @@ func byPlace(a, b broker.Position) int {
 		cmp.Compare(a.Partition.Stream().Partition, b.Partition.Stream().Partition))
 }
 
-// DeleteGroup forgets all that a group has committed.
+// DeleteGroup forgets all that a group has committed in the topics that the token reaches.
 func DeleteGroup(r *Request) (any, error) {
 	type answer struct {
 		OK      ok   `json:"ok"`

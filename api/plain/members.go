@@ -6,7 +6,6 @@ import (
 	"ayder/api/wire"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/record"
 )
 
 // sessionMsDefault is how long a member may stay silent unless it says otherwise.
@@ -24,13 +23,18 @@ type shares struct {
 	Revoked  []place `json:"revoked"`  // that it must stop handling before it acknowledges this generation
 }
 
-func sharesOf(m *engine.Membership, member int) shares {
+// sharesOf lists the first partitions of a member that the token reaches, and takes their number off room.
+func (r *Request) sharesOf(each func(func(topic string, partition uint32, kept bool)), room *int) shares {
 	s := shares{[]place{}, []place{}}
-	m.Assigned(member, func(topic string, at record.Stream, kept bool) {
+	each(func(topic string, partition uint32, kept bool) {
+		list := &s.Revoked
 		if kept {
-			s.Assigned = append(s.Assigned, place{topic, at.Partition})
-		} else {
-			s.Revoked = append(s.Revoked, place{topic, at.Partition})
+			list = &s.Assigned
+		}
+		if r.Reaches(topic) {
+			if *room--; *room >= 0 {
+				*list = append(*list, place{topic, partition})
+			}
 		}
 	})
 	return s
@@ -66,8 +70,8 @@ func JoinGroup(r *Request) (any, error) {
 		return nil, err
 	}
 	return answer{
-		Group: a.Group.Name(), Member: a.Member.ID, SessionMs: a.Member.SessionMs, HeartbeatMs: a.HeartbeatMs(),
-		Generation: a.Group.Generation(), shares: sharesOf(a.Group, a.Index),
+		Group: a.Group.Name(), Member: a.Member.Name(), SessionMs: a.Member.SessionMs, HeartbeatMs: a.HeartbeatMs(),
+		Generation: a.Group.Generation(), shares: r.sharesOf(a.Shares, new(groupSharesMax)),
 	}, nil
 }
 

@@ -1,0 +1,145 @@
+package broker
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// Claim is a group's use of some topics by a client whose membership is not in the log: one of Kafka's.
+//
+// A group's use of a topic belongs to the claims or to the members in the log, never to both. The catalogue's loop
+// admits both, so they cannot race.
+type Claim struct {
+	claims   *claims
+	group    string
+	topics   []string // sorted
+	isMember bool     // if not, it lasts for one commit
+	shown    atomic.Pointer[GroupMember]
+}
+
+// claims are those of this node's clients. Any goroutine may use them.
+type claims struct {
+	mu      sync.RWMutex
+	byGroup map[string][]*Claim // a list is replaced, never changed, so it may be read without the lock
+}
+
+func (cs *claims) of(group string) []*Claim {
+	cs.mu.RLock()
+	defer cs.mu.RUnlock()
+	return cs.byGroup[group]
+}
+
+func (cs *claims) all() map[string][]*Claim {
+	cs.mu.RLock()
+	defer cs.mu.RUnlock()
+	return maps.Clone(cs.byGroup)
+}
+
+// Claim fails with GroupActive if members in the log read one of the topics, which must be sorted. Otherwise it keeps
+// them out until Release. A member's claim also keeps out resets, deletions and the commits of other protocols.
+func (c *Call) Claim(group string, topics []string, isMember bool) (*Claim, error) {
+	cs := &c.broker.claims
+	claim := &Claim{claims: cs, group: group, topics: topics, isMember: isMember}
+	return claim, c.write(Catalogue, func(l *Loop) (command, error) {
+		return command{applied: func() {
+			cs.mu.Lock()
+			defer cs.mu.Unlock()
+			cs.byGroup[group] = append(slices.Clip(cs.byGroup[group]), claim)
+		}}, l.members.checkUnread(group, claim.has)
+	})
+}
+
+func (c *Claim) has(topic string) bool {
+	_, has := slices.BinarySearch(c.topics, topic)
+	return has
+}
+
+// Show has GroupMembers list the claim's owner as m from now on.
+func (c *Claim) Show(m GroupMember) { c.shown.Store(&m) }
+
+// Release ends the claim.
+func (c *Claim) Release() {
+	c.claims.mu.Lock()
+	defer c.claims.mu.Unlock()
+	all := c.claims.byGroup
+	all[c.group] = slices.DeleteFunc(slices.Clone(all[c.group]), func(other *Claim) bool { return other == c })
+	if len(all[c.group]) == 0 {
+		delete(all, c.group)
+	}
+}
+
+var errClaimed = problem.GroupActive.With("Kafka clients read the topic in this group: they must leave first")
+
+// CheckUnclaimed refuses a commit in a topic that the group's Kafka members read.
+func (b *Broker) CheckUnclaimed(group, topic string) error {
+	if slices.ContainsFunc(b.claims.of(group), func(c *Claim) bool { return c.isMember && c.has(topic) }) {
+		return errClaimed
+	}
+	return nil
+}
+
+// checkUnread fails if members in the log read a topic that matches.
+func (ms *Members) checkUnread(group string, matches func(topic string) bool) error {
+	reading, pending := ms.loop.shard.Memberships().Reading(group, matches)
+	if pending == nil && len(reading) > 0 {
+		return problem.GroupActive.With("the group has live members: they must leave first")
+	}
+	return waitFor(pending)
+}
+
+// checkNoMembers guards changes to a group's offsets in the topics that match, as Kafka does: a member would continue
+// from its own position, and its next commit would undo the change. It does not prevent members from joining
+// afterwards.
+func (c *Call) checkNoMembers(group string, matches func(topic string) bool) error {
+	err := c.write(Catalogue, func(l *Loop) (command, error) {
+		return command{}, l.members.checkUnread(group, matches)
+	})
+	reads := func(claim *Claim) bool { return claim.isMember && slices.ContainsFunc(claim.topics, matches) }
+	if err == nil && slices.ContainsFunc(c.broker.claims.of(group), reads) {
+		return errClaimed
+	}
+	return err
+}
+
+// GroupMember is a member of either protocol, as lists and descriptions show it.
+type GroupMember struct {
+	Group, ID  string
+	SessionMs  uint32
+	Topics     []string // sorted; a name that is not valid only says who may see the member
+	Generation uint64
+	Moving     bool // it and those that it shares partitions with are rebalancing
+
+	// Shares visits its partitions. It is to give up those that are not kept.
+	Shares func(visit func(topic string, partition uint32, kept bool))
+}
+
+// GroupMembers visits the members that read a topic which the token reaches: those in the memberships that Positions
+// has returned for group, and Kafka's. They may read other topics too.
+func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visit func(GroupMember)) {
+	show := func(m *GroupMember) {
+		if m != nil && slices.ContainsFunc(m.Topics, c.Reaches) {
+			visit(*m)
+		}
+	}
+	for _, m := range memberships {
+		moving := m.Moving()
+		for i, member := range m.Members() {
+			shares := Assignment{m, i, &member}.Shares
+			show(&GroupMember{m.Name(), member.Name(), member.SessionMs, member.Topics, m.Generation(), moving, shares})
+		}
+	}
+	claimed := map[string][]*Claim{group: c.broker.claims.of(group)}
+	if group == "" {
+		claimed = c.broker.claims.all()
+	}
+	for _, list := range claimed {
+		for _, claim := range list {
+			show(claim.shown.Load())
+		}
+	}
+}

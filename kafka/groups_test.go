@@ -1,0 +1,108 @@
+package kafka_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/testkit"
+	"ayder/kafka"
+	"ayder/server/servertest"
+)
+
+const inconsistentGroupProtocol, unknownMemberID = 23, 25
+
+// tenants is a server on which the tokens "shop" and "bank" have a topic each, and both call their group "g".
+type tenants struct {
+	server
+	t *testing.T
+}
+
+func runTenants(t *testing.T, o servertest.Options) tenants {
+	o.Env = []string{"RF_BEARER_TOKENS=root:shop@read+write+admin/shop.:bank@read+write+admin/bank."}
+	s := tenants{run(t, o), t}
+	for _, topic := range []string{"shop.a", "bank.a"} {
+		want(t, "creation", s.as("root").create(topic, 1), 0)
+	}
+	return s
+}
+
+func (s tenants) as(token string) peer {
+	p := dial(s.t, s.kafka)
+	want(s.t, "login", p.logIn(token), 0)
+	return p
+}
+
+func (s tenants) http(token string, status int, method, path, body string) string {
+	s.t.Helper()
+	c := s.Connect(s.t)
+	defer c.Close()
+	c.Header = strings.Replace(c.Header, "Bearer dev", "Bearer "+token, 1)
+	r, err := c.Do(method, "/broker"+path, []byte(body))
+	testkit.Must(s.t, err)
+	want(s.t, fmt.Sprint(token, " ", method, " ", path, " ", r.String()), r.Status, status)
+	return string(r.Body)
+}
+
+func (s tenants) joinHTTP(token string, status int, member string, topics ...string) string {
+	s.t.Helper()
+	return s.http(token, status, "POST", "/groups/g/join",
+		fmt.Sprintf(`{"member":%q,"session_ms":300000,"topics":["%s"]}`, member, strings.Join(topics, `","`)))
+}
+
+// joinKafka joins a member that stays however slow the machine is.
+func (s tenants) joinKafka(token, topic string) *kmsg.JoinGroupResponse {
+	p, req := s.as(token), kafka.Joining("", topic)
+	req.InstanceID, req.RebalanceTimeoutMillis = new("host"), 60_000
+	return ask[*kmsg.JoinGroupResponse](p, req)
+}
+
+func TestTenantsShareAGroupNameOverHTTP(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
+		s := runTenants(t, o)
+		s.joinHTTP("bank", 200, "w", "bank.a")
+		alone := s.http("bank", 200, "GET", "/groups/g", "")
+		s.http("shop", 404, "GET", "/groups/g", "")
+		s.http("shop", 409, "POST", "/groups/g/heartbeat", `{"member":"w"}`)
+		s.http("shop", 200, "POST", "/groups/g/leave", `{"member":"w"}`)
+		s.http("shop", 200, "POST", "/groups/g/reset", `{"topic":"shop.a","to":"latest"}`)
+		s.http("shop", 200, "DELETE", "/groups/g", "")
+		s.joinHTTP("shop", 200, "w", "shop.a")
+		want(t, "the other's group", s.http("bank", 200, "GET", "/groups/g", ""), alone)
+
+		both := s.joinHTTP("root", 200, "w", "bank.a", "shop.a")
+		want(t, "who links them takes no partition: "+both, strings.Contains(both, `"assigned":[]`), true)
+		testkit.Must(t, s.Stop())
+		s.Start()
+		seen := s.http("shop", 200, "GET", "/groups/g", "") + s.http("shop", 200, "GET", "/groups", "") +
+			s.http("shop", 200, "GET", "/groups/g/poll?member=w", "")
+		want(t, "it names a foreign topic: "+seen, strings.Contains(seen, "bank"), false)
+		want(t, "members", strings.Count(s.http("root", 200, "GET", "/groups/g", ""), "session_ms"), 3)
+	})
+}
+
+func TestEachProtocolSeesTheOthersMembers(t *testing.T) {
+	t.Parallel()
+	s := runTenants(t, servertest.Options{Args: []string{"--loops", "4"}})
+	s.joinHTTP("bank", 200, "w", "bank.a")
+	want(t, "a commit under HTTP members", s.as("root").commit("g", "bank.a", 0), unknownMemberID)
+	want(t, "a join beside them", s.joinKafka("root", "bank.a").ErrorCode, inconsistentGroupProtocol)
+
+	m := s.joinKafka("shop", "shop.a")
+	want(t, "a join on another topic", m.ErrorCode, 0)
+	want(t, "HTTP shows it", strings.Contains(s.http("shop", 200, "GET", "/groups/g", ""), m.MemberID), true)
+	want(t, "to another tenant", strings.Contains(s.http("bank", 200, "GET", "/groups/g", ""), m.MemberID), false)
+	s.http("bank", 200, "POST", "/groups/g/leave", `{"member":"w"}`)
+	want(t, "the other's commit", s.as("bank").commit("g", "bank.a", 0), 0)
+	s.http("bank", 200, "DELETE", "/groups/g", "")
+	s.joinHTTP("root", 409, "w", "shop.a")
+	s.http("root", 409, "POST", "/commit", `{"topic":"shop.a","group":"g","partition":0,"offset":0}`)
+	s.http("root", 409, "POST", "/groups/g/reset", `{"topic":"shop.a","to":"latest"}`)
+	s.http("root", 409, "DELETE", "/groups/g", "")
+
+	ask[*kmsg.LeaveGroupResponse](s.as("shop"),
+		&kmsg.LeaveGroupRequest{Group: "g", Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.MemberID}}})
+	s.joinHTTP("root", 200, "w", "shop.a")
+}

@@ -1,0 +1,111 @@
+package kafka
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Tenants may use the same name, and a group's leader sees and decides what all its members read. So a name stands for
+// several groups here, no two of which read the same topic. A token may use those all of whose topics it reaches.
+
+// openTo reports whether a token with a prefix may use g.
+func (g *group) openTo(prefix string) bool {
+	if len(g.members) == 0 {
+		return g.founder == prefix
+	}
+	return prefix == "" || !slices.ContainsFunc(g.members, func(m *member) bool { return !m.client.within(prefix) })
+}
+
+// within reports whether a prefix covers all of the client's topics. They are sorted, so the ends decide.
+func (c *client) within(prefix string) bool {
+	return strings.HasPrefix(c.topics[0], prefix) && strings.HasPrefix(c.topics[len(c.topics)-1], prefix)
+}
+
+// belongsTo reports whether only tokens with this prefix use g.
+func (g *group) belongsTo(prefix string) bool {
+	return g.openTo(prefix) && !slices.ContainsFunc(g.members, func(m *member) bool { return m.prefix != prefix })
+}
+
+// reads reports whether a member reads one of the topics, which are sorted.
+func (g *group) reads(topics []string) bool {
+	return slices.ContainsFunc(g.members, func(m *member) bool {
+		return slices.ContainsFunc(m.client.topics, func(topic string) bool {
+			_, has := slices.BinarySearch(topics, topic)
+			return has
+		})
+	})
+}
+
+// groupOf returns the group that knows who, or nil. Clients choose their instance ids, so one counts only among the
+// tokens of one prefix, or for an operator who names nothing else.
+func (co *coordinator) groupOf(name string, who identity, byOperator bool) (found *group) {
+	for _, g := range co.groups[name] {
+		_, promised := g.promised[who.id]
+		switch i := g.index(who); {
+		case i < 0 && !promised, !g.openTo(who.prefix):
+		case promised || g.members[i].id == who.id || g.members[i].prefix == who.prefix:
+			return g
+		case byOperator:
+			found = g
+		}
+	}
+	return found
+}
+
+// linked returns home, if any, and the other groups that read one of the topics. If there are none, it returns the
+// prefix's own group, or a new one.
+func (co *coordinator) linked(name, prefix string, home *group, topics []string) []*group {
+	all := co.groups[name]
+	found := slices.DeleteFunc(slices.Clone(all), func(g *group) bool { return g != home && !g.reads(topics) })
+	if len(found) > 0 {
+		return found
+	}
+	if i := slices.IndexFunc(all, func(g *group) bool { return g.belongsTo(prefix) }); i >= 0 {
+		return []*group{all[i]}
+	}
+	return []*group{{name: name, founder: prefix, state: stateEmpty, promised: map[string]time.Time{}}}
+}
+
+// unite makes one group of those that m links, because a partition must not get two owners.
+func (co *coordinator) unite(linked []*group, m *member, protocolType string) (*group, error) {
+	g := linked[0]
+	var all group
+	for _, part := range linked {
+		switch all.members = append(all.members, part.members...); {
+		case !part.openTo(m.prefix):
+			return g, errGroupReach
+		case len(part.members) > 0 && part.protocolType != protocolType:
+			return g, errProtocol
+		}
+	}
+	switch {
+	case !all.accepts(m, protocolType):
+		return g, errProtocol
+	case len(all.members) > groupMembersMax:
+		return g, errGroupsFull
+	}
+	for _, other := range linked[1:] {
+		g.members, other.members = append(g.members, other.members...), nil
+		g.generation = max(g.generation, other.generation)
+		co.settle(other)
+		g.rebalance(time.Now())
+	}
+	return g, nil
+}
+
+// hasRoom reports whether a token may add groups and bytes. What a tenant uses counts twice, so it gets at most half of
+// what the others have left, and cannot shut them out.
+func (co *coordinator) hasRoom(prefix string, groups, bytes int) bool {
+	count, used, most := co.count+groups, co.bytes+bytes, cmp.Or(co.bytesMax, groupBytesMax)
+	if prefix != "" && (count > groupsMax/2 || used > most/2) {
+		own := func(m *member) bool { return m.prefix == prefix }
+		for g := range co.each {
+			if g.founder == prefix || slices.ContainsFunc(g.members, own) {
+				count, used = count+1, used+g.counted
+			}
+		}
+	}
+	return (groups == 0 || count <= groupsMax) && used <= most
+}
