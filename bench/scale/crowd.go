@@ -19,8 +19,8 @@ const (
 	drainMax = 2 * time.Minute
 )
 
-// crowd is many clients that one goroutine serves. With a goroutine each, they would delay the producer in this process,
-// and the server would be blamed.
+// crowd is many clients that one goroutine serves. With a goroutine each, they would delay the producer in this
+// process, and the server would be blamed.
 type crowd struct {
 	clients []*client
 	kafka   bool
