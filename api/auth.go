@@ -32,6 +32,8 @@ func (g *gate) authorize(x *exchange, r *route) (err error) {
 		err = e
 	} else if err = x.CheckRole(r.role); err == nil && r.is(global) {
 		err = x.CheckNoPrefix()
+	} else if err == nil && r.is(anyTopic) {
+		err = x.CheckSomeTopic()
 	}
 	if err != nil {
 		x.Scope = nil

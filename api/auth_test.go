@@ -85,8 +85,8 @@ func TestAuthOfEveryRoute(t *testing.T) {
 		want(t, "unknown topic", 403, "forbidden", `"unknown"`)
 	f.refused("GET", "/admin/timing?reset=1", "", "Authorization", "Bearer r").
 		want(t, "reset", 403, "forbidden", "admin")
-	if status, _, _ := f.raw("GET", "/admin/timing?reset=1", "", "Authorization", "Bearer p"); status != 200 {
-		t.Error("reset with the role admin: ", status)
+	if status, _, _ := f.raw("GET", "/admin/timing?reset=1", "", "Authorization", "Bearer p"); status != 403 {
+		t.Error("reset with a prefix: ", status)
 	}
 	if _, m := f.call("GET", "/broker/topics", "", "Authorization", "Bearer q"); m["count"] != 0.0 {
 		t.Error("a topic outside the token's prefix is listed: ", m)

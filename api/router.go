@@ -33,6 +33,9 @@ func init() {
 	cRoutes = compileLikeC(routes)
 }
 
+// Routes names the server's calls, such as "GET /health", by their numbers in metrics and timings. The last is "other".
+func Routes() []string { return routeNames }
+
 // node is one path segment of the compiled route table; finding a route allocates nothing. A literal segment wins over
 // a {variable}, which wins over a {variable...}. The last matches the rest of the path, except for a literal final
 // segment.

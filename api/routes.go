@@ -60,9 +60,9 @@ func dataRoutes() []route {
 		offLoop("POST /broker/query", plain.Query, read, linearizable, pTimeout|pConsistency, safe),
 		offLoop("POST /broker/join", plain.Join, read, linearizable, pTimeout|pConsistency, safe),
 		offLoop("POST /broker/search", plain.Search, read, linearizable, pTimeout|pConsistency, safe),
-		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, 0),
-		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, pConsistency),
-		offLoop("GET /broker/schemas/{schema}", plain.GetSchema, read, local, pConsistency),
+		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, 0, anyTopic),
+		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, pConsistency, anyTopic),
+		offLoop("GET /broker/schemas/{schema}", plain.GetSchema, read, local, pConsistency, anyTopic),
 		offLoop("POST /broker/pipelines", plain.CreatePipeline, read|write|admin, leader, 0),
 		offLoop("GET /broker/pipelines", plain.ListPipelines, read, local, pConsistency),
 		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, pConsistency),
@@ -158,6 +158,7 @@ type trait uint16
 
 const (
 	global         trait = 1 << iota // a token that reaches only names with a prefix does not suffice
+	anyTopic                         // nor does one that reaches no topic
 	gzipped                          // the body may be compressed
 	safe                             // a POST that changes nothing, so the method QUERY works too
 	pipelined                        // it may run while its connection has responses pending; every hot write is

@@ -53,7 +53,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	s.afterBurst = time.AfterFunc(freeAfterBurst, debug.FreeOSMemory)
 	s.afterBurst.Stop()
 	s.pieces.all = map[pieceKey]*piece{}
-	s.plain = &plain.Server{Options: o.Options, Broker: b, Routes: routeNames}
+	s.plain = &plain.Server{Options: o.Options, Broker: b, Routes: Routes()}
 	for i := range b.Loops() {
 		l := newLoop(s, i)
 		s.loops, s.plain.Recorders = append(s.loops, l), append(s.plain.Recorders, l.responder.recorder)

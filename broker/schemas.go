@@ -8,6 +8,7 @@ import (
 	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/record"
 	"ayder/internal/schema"
 )
 
@@ -27,7 +28,13 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 		return 0, false, err
 	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		got, err := l.shard.Schemas().Register(l.batches.openerToGrow, s)
+		open := l.batches.openerToGrow
+		if c.HasPrefix() && l.shard.Schemas().Crowded() { // or one tenant could fill it for ever
+			open = func(int) (*record.Batch, error) {
+				return nil, problem.SchemaLimit.With("the last quarter of the registry is for tokens without a prefix")
+			}
+		}
+		got, err := l.shard.Schemas().Register(open, s)
 		id, created = got.ID, got.Made
 		switch {
 		case errors.Is(err, engine.ErrSchemaSize):

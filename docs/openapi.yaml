@@ -319,7 +319,7 @@ paths:
   /broker/schemas:
     post:
       summary: Register a schema, which is replicated and never changes
-      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. There can be 10,000 schemas of up to 256 KiB each. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
+      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. There can be 10,000 schemas of up to 256 KiB each; tokens with a prefix can fill three quarters of the registry. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
       x-role: write
       requestBody:
         required: true
@@ -1620,7 +1620,7 @@ paths:
       summary: Percentiles per route and stage, in microseconds
       x-role: read
       parameters:
-        - {name: reset, in: query, description: reset the percentiles (needs the admin role); `/metrics` is not affected, schema: {type: boolean, default: false}}
+        - {name: reset, in: query, description: reset the percentiles (needs the admin role and no prefix); `/metrics` is not affected, schema: {type: boolean, default: false}}
       responses:
         '200': {description: Percentiles, content: {application/json: {schema: {$ref: '#/components/schemas/Timing'}}}}
         default: {$ref: '#/components/responses/Error'}

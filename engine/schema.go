@@ -129,6 +129,11 @@ func (r *Schemas) Register(open Opener, sc *Schema) (Registration, error) {
 	return Registration{ID: id, Made: true, Batch: b}, nil
 }
 
+// Crowded reports whether three quarters of the registry are in use, by number or by size.
+func (r *Schemas) Crowded() bool {
+	return len(r.all())+len(r.pending.by) >= schemasMax/4*3 || r.bytes+r.pending.bytes >= schemasTotalBytes/4*3
+}
+
 func (f *pendingSchemas) add(key schemaKey, at pendingSchema, bytes int) {
 	if f.by == nil {
 		f.by = make(map[schemaKey]pendingSchema, schemaPendingInitial)

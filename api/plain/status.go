@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"ayder/broker"
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/metrics"
@@ -121,8 +120,8 @@ func appendPartitions(dst []metrics.Partition, t *engine.Topic) []metrics.Partit
 // Timing returns percentiles by route and stage. reset=1 clears them; the histograms of Metrics only grow.
 func Timing(r *Request) (any, error) {
 	reset := r.flag("reset")
-	if reset && !r.HasRole(auth.Admin) {
-		return nil, problem.Forbidden.With("reset requires the admin role")
+	if err := cmp.Or(r.CheckRole(auth.Admin), r.CheckNoPrefix()); reset && err != nil {
+		return nil, err
 	}
 	var timings []*timing.Snapshot
 	err := r.OnEachLoop(func(l *broker.Loop) {

@@ -42,6 +42,9 @@ func TestScopes(t *testing.T) {
 		{"t@admin+admin+read+write", Read | Write | Admin, "x", "", "read+write+admin"},
 		{"t@read/orders.", Read, "orders.eu", "orders", "read/orders."},
 		{"t@read+write/a", Read | Write, "a", "b", "read+write/a"},
+		{"t@read/..", Read, "..a", ".", "read/.."},
+		{"t@read/chat/1/", Read, "chat/1/a", "chat/10/a", "read/chat/1/"},
+		{"t@read/user%3A%c3%A9%40x/;rate=1/s", Read, "user:é@x/a", "user%3A%c3%A9%40x/a", "read/user:é@x/"},
 	}
 	for _, tt := range tests {
 		scope, err := mustParse(t, tt.text).Check([]byte("Bearer t"))
@@ -66,6 +69,12 @@ func TestScopes(t *testing.T) {
 	}
 }
 
+func TestASecretAfterAPrefixMayEndInASlash(t *testing.T) {
+	if mustParse(t, "a@read/shop.:k9Xw/2bQ7r0/").Find([]byte("k9Xw/2bQ7r0/")) == nil {
+		t.Error("the second token is unknown")
+	}
+}
+
 func TestAllowsNeedsEveryRole(t *testing.T) {
 	scope := &Scope{roles: Read}
 	if scope.Allows(Read | Write) {
@@ -81,7 +90,15 @@ func TestParseErrors(t *testing.T) {
 		{"a@/x", `token 1: unknown role ""`},
 		{"a@read/", "token 1: the prefix after the slash is empty"},
 		{"a@read/b c", "token 1: the prefix contains ' '"},
-		{"a@read/" + strings.Repeat("p", prefixBytesMax+1), "token 1: the prefix is longer than 249 bytes"},
+		{"a@read/" + strings.Repeat("p", prefixBytesMax+1), "token 1: the prefix is longer than 1024 bytes"},
+		{"a@read//v1/stream/chat/", "token 1: the prefix has a segment that is empty"},
+		{"a@read/chat//", "token 1: the prefix has a segment that is empty"},
+		{"a@read/chat/%2E./", "token 1: the prefix has a segment that is empty"},
+		{"a@read/100%", "token 1: the prefix is not percent-encoded"},
+		{"a@read/%ff", "token 1: the prefix is not percent-encoded"},
+		{"a@read/%0a", "token 1: the prefix is not percent-encoded"},
+		{"a@read/user:1/", "a prefix seems to contain a colon"},
+		{"root:a@read+write/chat/user:ann/;rate=1/s:b", "a prefix seems to contain a colon"},
 		{"a@Read", "token 1: unknown role (not shown"},
 		{":", "token 1: it is empty"},
 		{"a:", "token 2: it is empty"},

@@ -20,8 +20,8 @@
 // White space and quotes around a token are not part of it.
 //
 // The scope starts at the last "@", so that a scoped secret may contain one. The prefix restricts the names of topics
-// and KV namespaces. The server refuses to start on anything it does not understand, so a typo can never give a token
-// more rights than intended.
+// and KV namespaces, and the paths of streams; all but a name's bytes and "/" are percent-encoded in it. The server
+// refuses to start on anything it does not understand, so a typo can never give a token more rights than intended.
 //
 // # Secrets
 //

@@ -12,8 +12,8 @@ const (
 	// fileBytesMax is the longest token file, in bytes.
 	fileBytesMax = 64 << 20
 
-	// prefixBytesMax is the longest scope prefix, in bytes: the longest topic name.
-	prefixBytesMax = 249
+	// prefixBytesMax is the longest scope prefix, in bytes: the longest path of a stream.
+	prefixBytesMax = 1024
 
 	// burstSecondsMax is how long a bucket may take to fill, in seconds: a day.
 	burstSecondsMax = 86_400

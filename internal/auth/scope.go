@@ -4,8 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // Role is a set of permissions, one bit each.
@@ -63,8 +67,7 @@ func (s *Scope) Limit() *Limit {
 // Allows reports whether the scope contains every role of the set.
 func (s *Scope) Allows(role Role) bool { return s.roles&role == role }
 
-// AllowsName reports whether the scope reaches a topic or KV namespace of this name. It does not
-// allocate.
+// AllowsName reports whether the scope reaches this name, or this path of a stream. It does not allocate.
 func (s *Scope) AllowsName(name []byte) bool {
 	return len(name) >= len(s.prefix) && string(name[:len(s.prefix)]) == s.prefix
 }
@@ -113,10 +116,11 @@ func parseScope(text []byte) (Scope, error) {
 	if restricted && len(prefix) == 0 {
 		return Scope{}, errors.New("the prefix after the slash is empty; without a slash every name is allowed")
 	}
-	if err := checkPrefix(prefix); err != nil {
+	decoded, err := parsePrefix(prefix)
+	if err != nil {
 		return Scope{}, err
 	}
-	scope := Scope{prefix: string(prefix), limit: limit}
+	scope := Scope{prefix: decoded, limit: limit}
 	for name := range bytes.SplitSeq(roles, []byte("+")) {
 		role, err := parseRole(name)
 		if err != nil {
@@ -150,18 +154,28 @@ func printable(role []byte) string {
 	return strconv.Quote(string(role))
 }
 
-// checkPrefix accepts what a topic name may consist of: a prefix with any other byte could match
-// nothing, which is surely not what was meant.
-func checkPrefix(prefix []byte) error {
-	if len(prefix) > prefixBytesMax {
-		return fmt.Errorf("the prefix is longer than %d bytes", prefixBytesMax)
-	}
-	for _, c := range prefix {
-		if !isNameByte(c) {
-			return fmt.Errorf("the prefix contains %q; names consist of A-Z a-z 0-9 . _ -", c)
+// noSegment matches what no stream's path begins with: an empty segment, or one of dots.
+var noSegment = regexp.MustCompile(`(^|/)\.{0,2}/`)
+
+// parsePrefix reads the beginning of a name or of a stream's path. Other bytes than a name's and the slash are
+// percent-encoded, as in the stream's URL, because many of them mean something in a list of tokens. A prefix that
+// could match nothing is surely not what was meant.
+func parsePrefix(text []byte) (string, error) {
+	for _, c := range text {
+		if !isNameByte(c) && c != '/' && c != '%' {
+			return "", fmt.Errorf("the prefix contains %q; percent-encode all but A-Z a-z 0-9 . _ - /", c)
 		}
 	}
-	return nil
+	switch prefix, err := url.PathUnescape(string(text)); {
+	case err != nil || !utf8.ValidString(prefix) || strings.ContainsFunc(prefix, unicode.IsControl):
+		return "", errors.New("the prefix is not percent-encoded UTF-8 without control characters")
+	case len(prefix) > prefixBytesMax:
+		return "", fmt.Errorf("the prefix is longer than %d bytes", prefixBytesMax)
+	case noSegment.MatchString(prefix):
+		return "", errors.New(`the prefix has a segment that is empty, "." or "..", which no stream's path has`)
+	default:
+		return prefix, nil
+	}
 }
 
 func isNameByte(c byte) bool {

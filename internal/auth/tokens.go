@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -40,12 +41,19 @@ type entry struct {
 	next     *entry
 }
 
+// splitPrefix matches a prefix such as user:1/, whose second half would be a token that may do everything. A random
+// secret that ends in a slash is base64, and has capitals.
+var splitPrefix = regexp.MustCompile(`@[a-z+]+/[^:;@]*:[^:@A-Z]*/($|[:;"'\s])`)
+
 // Parse reads the form of AYDER_BEARER_TOKENS, "t1@scope:t2:t3". An empty text is an empty set. Errors
 // name a faulty token by its position and an unknown role by its name.
 func Parse(text string) (*Tokens, error) {
 	t := newTokens()
 	if text == "" {
 		return t, nil
+	}
+	if splitPrefix.MatchString(text) {
+		return nil, errors.New("a prefix seems to contain a colon, which separates tokens; write it as %3A")
 	}
 	position := 0
 	for token := range strings.SplitSeq(fromCList(text), ":") {
