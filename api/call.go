@@ -2,19 +2,35 @@ package api
 
 import (
 	"bytes"
+	"sync/atomic"
 
 	"ayder/api/plain"
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/httpparse"
 )
 
 // call is a request in the plain lane, as its connection's loop sees it.
 type call struct {
 	x         kept
 	cancel    func()
-	lines     bool // the client accepts lines of progress
-	streaming bool // some have been sent
-	wanted    int  // bytes of the leader's answer to a write, while they wait for room
+	lines     bool        // the client accepts lines of progress
+	streaming bool        // some have been sent
+	crowded   atomic.Bool // the leader's answer waits for room
+}
+
+// newLanes makes a lane for each route. The reads of stored data take turns. Writes mostly wait for their commits,
+// queries have workers of their own, and what needs no token costs little.
+func newLanes(b *broker.Broker) (lanes []*broker.Lane) {
+	for i := range routes {
+		lane := new(broker.Lane)
+		if r := &routes[i]; r.method == httpparse.GET && r.role != 0 {
+			lane = b.NewLane()
+		}
+		lanes = append(lanes, lane)
+	}
+	return lanes
 }
 
 // beginCall serves x on a goroutine. It runs on the connection's loop.
@@ -29,10 +45,6 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if l.calls >= callsMax {
 		return reply{}, problem.Overloaded
 	}
-	claim := l.server.broker.Claim(x.Scope)
-	if x.route.params&pMaxBytes != 0 && !claim.Reserve(x.args.maxBytes, nil) {
-		return reply{}, errUnread
-	}
 	c := &call{x: l.keep(x), lines: wire.Preferred(x.req.Accept) == wire.LinesType}
 	r := &plain.Request{
 		Server: l.server.plain, Began: x.complete, Path: x.args.path, Query: x.args.query, Body: c.x.body,
@@ -44,12 +56,18 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	r.Call, c.cancel = l.broker.NewCall(x.Request)
 	x.conn.call = c
 	l.calls++
+	r.BodyBytes = len(r.Body)
+	r.Waits = func() {
+		r.Began = 0
+		l.net.Post(c.x.conn.beginIdleWait) // so that nothing is made for a client that has left
+	}
+	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET || x.route.is(safe)
 	go func() {
-		response, err := handler.Serve(r)
+		response, room, err := handler.Serve(r, lane, read)
 		c.cancel()
 		l.net.Post(func() {
 			l.calls--
-			c.x.conn.room.adopt(claim) // which gives it back when the response is sent
+			c.x.conn.room.adopt(room) // which gives it back when the response is sent
 			c.x.conn.call, c.x.Stream = nil, r.Stream
 			c.finish(l, &response, r.CommitNs, err)
 		})
@@ -58,11 +76,10 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 }
 
 func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err error) {
-	x, body := c.x, response.Body[response.Headroom:]
-	if response.Headroom > 0 && !x.conn.room.begin(nil).Fits(len(body)) {
-		err = errUnread
+	x, body := c.x, response.Body
+	r := reply{
+		status: response.Status, contentType: response.ContentType, header: response.Header, body: body, owned: true,
 	}
-	r := reply{status: response.Status, contentType: response.ContentType, header: response.Header, body: body}
 	switch s := x.conn.stream; {
 	case c.streaming && s == nil: // it has ended
 	case c.streaming && err != nil:
@@ -72,8 +89,6 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 		s.end()
 	case err != nil:
 		l.refuseKept(x, err)
-	case response.Headroom > 0:
-		l.responder.finishInPlace(x.conn, &x.meta, &r, response.Body)
 	case commitNs > 0:
 		x.appended = x.started
 		l.responder.finish(x.conn, &x.meta, x.appended+commitNs, &r)

@@ -38,8 +38,9 @@ type relay struct {
 	waits      bool // a long poll
 	timer      broker.Timer
 	replacedAt int64         // since when to is seen not to lead any more; 0: it leads
-	room       chan struct{} // tells the goroutine that there is room for a piece of a stream, or for a write's answer
+	room       chan struct{} // tells the goroutine that the client has taken a piece of a stream
 	blocked    bool          // it waits for the stream
+	claim      *budget.Claim // for the answer, or for a large event of a stream
 }
 
 // forwards reports whether x is forwarded, rather than redirected, if it needs the leader.
@@ -112,9 +113,9 @@ func (r *relay) begin(l *loop) {
 	if r.cancel, c.call = cancel, &r.call; r.waits {
 		c.beginIdleWait()
 	}
-	if r.request.Write {
-		r.request.AwaitRoom = func(size int) error { return r.awaitRoom(ctx, l, size) }
-	}
+	r.claim = l.server.broker.Claim(r.x.Scope)
+	r.request.Room, r.request.EventBytes = r.claim, 2*int(l.server.options.HTTP.BodyMax)
+	r.request.AwaitRoom = func(size int) error { return r.awaitRoom(ctx, size) }
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
 	go func() {
 		defer cancel()
@@ -126,35 +127,30 @@ func (r *relay) begin(l *loop) {
 	}()
 }
 
-// awaitRoom runs on the goroutine. The answer to a write cannot be dropped, so until there is room it stays with the
-// leader, which bounds what it keeps for slow readers.
-func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) error {
-	if size < budget.SmallBytes {
+// awaitRoom runs on the goroutine. Until there is room the answer stays with the leader, which bounds what it keeps for
+// slow readers. That of a write cannot be dropped, so it waits for as long as it takes.
+func (r *relay) awaitRoom(ctx context.Context, size int) error {
+	if r.claim.Reserve(size, nil) {
 		return nil
 	}
-	l.net.Post(func() {
-		r.wanted = size
-		r.offerRoom(l)
-	})
-	select {
-	case <-r.room:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	r.crowded.Store(true)
+	defer r.crowded.Store(false)
+	if r.request.Write {
+		return r.claim.Wait(ctx, size)
 	}
-}
-
-func (r *relay) offerRoom(l *loop) {
-	if r.wanted > 0 && r.x.conn.room.reserve(r.wanted, nil) {
-		r.wanted = 0
-		r.room <- struct{}{}
+	ctx, cancel := context.WithTimeout(ctx, broker.RoomWaitMax)
+	defer cancel()
+	err := r.claim.Wait(ctx, size)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return proxy.ErrFull
 	}
+	return err
 }
 
 // check gives up on a node that is no longer the leader and is silent, and on a long poll that holds up a stop.
 func (r *relay) check(at int64) {
 	l := r.x.conn.loop
-	silent := r.wanted == 0 // or else it has answered, and this node is the one that waits
+	silent := !r.crowded.Load() // or else it has answered, and this node is the one that waits
 	if !silent || !r.replaced(l) {
 		r.replacedAt = 0
 	} else if r.replacedAt == 0 {
@@ -165,7 +161,6 @@ func (r *relay) check(at int64) {
 	if silent && r.waits && l.draining && (!r.hurried || at-r.x.started >= int64(relayHurriedMax)) {
 		r.cancel()
 	}
-	r.offerRoom(l)
 	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
 }
 
@@ -181,7 +176,8 @@ func (r *relay) replaced(l *loop) bool {
 func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	x := r.x
 	l.broker.StopTimer(&r.timer)
-	if at := now(); r.waits { // a long poll's wait is not timed
+	defer func() { r.claim.Release() }() // unless the answer has taken it
+	if at := now(); r.waits {            // a long poll's wait is not timed
 		x.first, x.complete, x.started = x.first+at-x.started, x.complete+at-x.started, at
 	}
 	if x.conn.call == &r.call { // after the HEAD of a stream the connection has gone on
@@ -200,8 +196,6 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 			l.decode(x.exchange)
 			l.fail(x.exchange, r.failure(l, err))
 		}
-	case !r.request.Write && !x.conn.room.begin(nil).Fits(len(a.Body)):
-		l.responder.finishError(x.conn, &x.meta, errUnread)
 	default:
 		r.answer(l, a)
 	}
@@ -251,8 +245,10 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 	r.noteBatch(a)
 	x.flags &^= hasBatch // the leader's is in a.Header
 	l.holds.failingIn = nil
+	x.conn.room.adopt(r.claim)
+	r.claim = nil
 	l.responder.finish(x.conn, &x.meta, at,
-		&reply{status: a.Status, contentType: a.ContentType, header: a.Header, body: a.Body, exact: true})
+		&reply{status: a.Status, contentType: a.ContentType, header: a.Header, body: a.Body, exact: true, owned: true})
 }
 
 // show writes a piece of a stream. The next is not read before the client has room, so a slow one slows the leader.

@@ -94,12 +94,6 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 	w.finish(c, m, 0, &r)
 }
 
-// finishInPlace is finish for a body in buf, which it takes over.
-func (w *responder) finishInPlace(c *conn, m *meta, r *reply, _ []byte) {
-	r.owned = true
-	w.finish(c, m, 0, r)
-}
-
 // render appends the whole HTTP response to dst.
 func (w *responder) render(dst []byte, m *meta, durable int64, r *reply) []byte {
 	dst = w.renderHead(dst, m, durable, r)

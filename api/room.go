@@ -11,8 +11,6 @@ import (
 	"ayder/internal/budget"
 )
 
-var errUnread = problem.Overloaded.With("too many large responses are waiting for slow readers")
-
 // errNoRoom makes a request wait for room, and is its answer if that takes too long.
 var errNoRoom = problem.Overloaded.With("too many large responses are waiting for slow readers; try again")
 

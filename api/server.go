@@ -38,6 +38,7 @@ type Server struct {
 	broker  *broker.Broker
 	plain   *plain.Server
 	loops   []*loop
+	lanes   []*broker.Lane // by route
 	cors    corsLines
 	pieces  pieces
 
@@ -54,6 +55,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	s.afterBurst.Stop()
 	s.pieces.all = map[pieceKey]*piece{}
 	s.plain = &plain.Server{Options: o.Options, Broker: b, Routes: Routes()}
+	s.lanes = newLanes(b)
 	for i := range b.Loops() {
 		l := newLoop(s, i)
 		s.loops, s.plain.Recorders = append(s.loops, l), append(s.plain.Recorders, l.responder.recorder)

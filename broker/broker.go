@@ -24,8 +24,10 @@ type Broker struct {
 	groups  groupAges
 	claims  claims
 	room    *budget.Room
+	seats   *budget.Room // for calls that wait
 	uploads Uploads
 
+	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages
 
 	leaders  epochs // see LeaderEpoch
@@ -67,6 +69,7 @@ func New(o Options) *Broker {
 		most := max(2, o.Memory.Share(smallWorkersMax))
 		n, readers, queries = min(n, most/2), min(readers, most/2), min(queries, most)
 	}
+	b.parallel, b.seats = n, budget.NewRoom(o.Memory.Share(seatsBytes))
 	b.readers = eval.NewPool(eval.PoolOptions{
 		Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader,
 	})

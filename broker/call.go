@@ -8,6 +8,7 @@ import (
 	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/budget"
 	"ayder/internal/record"
 	"ayder/netpoll"
 )
@@ -20,9 +21,13 @@ type Call struct {
 	Request
 	CommitNs int64 // how long it has waited for commits
 
+	BodyBytes int    // of the request, which it keeps while it waits
+	Waits     func() // is called when it begins to wait for room; may be nil
+
 	broker *Broker
 	home   *Loop
 	ctx    context.Context
+	turn   *budget.Claim // in its lane, or nil; given up while a step waits for the log or for other nodes
 }
 
 // NewCall takes over a request that has passed Enter. cancel must be called when the call is over, or earlier if its
@@ -122,6 +127,7 @@ func find[T any](c *Call, lookup func() (T, error)) (found T, err error) {
 }
 
 func (c *Call) run(l *Loop, s step) error {
+	defer c.resumeTurn()
 	for {
 		if err := c.post(l, func(done func(error)) { l.Run(&stepTask{c, s, done}) }); err != errRerun {
 			return err
@@ -137,7 +143,11 @@ type stepTask struct {
 }
 
 func (t *stepTask) Begin(*Loop) (*Request, error) { return &t.call.Request, nil }
-func (t *stepTask) Keep(*Loop) Kept               { return Kept{Task: t} }
+
+func (t *stepTask) Keep(*Loop) Kept {
+	t.call.turn.Release()
+	return Kept{Task: t}
+}
 
 func (t *stepTask) Try(l *Loop) error {
 	cmd, err := t.step(l)
@@ -169,6 +179,7 @@ func (t *stepTask) conclude(l *Loop, cmd command, err error) {
 		t.done(cmd.finish(err))
 		return
 	}
+	t.call.turn.Release()
 	parked := netpoll.Now()
 	told := func(failed error) {
 		t.call.CommitNs += netpoll.Now() - parked

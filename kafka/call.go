@@ -8,6 +8,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/budget"
 )
 
 // call is a request that is served on a goroutine.
@@ -21,34 +22,66 @@ type call struct {
 	release func() // gives back the request's share of the budget for uploads
 }
 
+// laneKey names a kind of request. Metadata for all topics is a kind of its own, so no producer queues behind it.
+type laneKey struct {
+	key kmsg.Key
+	all bool
+}
+
+// newLanes has lanes for the requests that may be served twice, since they only read. Metadata may create a topic.
+func newLanes(b *broker.Broker) map[laneKey]*broker.Lane {
+	lanes := map[laneKey]*broker.Lane{{kmsg.Metadata, true}: b.NewLane()}
+	for _, key := range []kmsg.Key{
+		kmsg.Fetch, kmsg.Metadata, kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.ListGroups, kmsg.DescribeConfigs,
+	} {
+		lanes[laneKey{key: key}] = b.NewLane()
+	}
+	return lanes
+}
+
 // beginCall serves req on a goroutine, and calls release when it is done with it.
-func (c *conn) beginCall(h header, req kmsg.Request, client string, release func()) {
+func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, release func()) {
 	l, a := c.loop, findAPI(h)
 	k := &call{server: l.server, role: a.role, client: client, secure: c.net.Secure(), release: release}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
 	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})
+	k.BodyBytes = size
 	cancel := c.cancel
 	go func() {
 		defer cancel()
-		resp, leave := k.serve(a, req)
-		var answer []byte
-		if resp != nil {
-			answer = appendAnswer(nil, h.correlation, resp)
-		}
+		answer, room, leave, err := k.answer(a, h, req)
 		l.net.Post(func() {
 			release()
-			if len(answer) > fetchBytesMax && !l.mayKeep() {
-				c.end("too many large responses are waiting for slow readers")
-			} else {
-				c.net.Write(answer)
-			}
-			if leave {
+			if c.send(answer, room); err != nil && !c.net.Closed() {
+				c.end("%s was not answered: %v", h.key.Name(), err)
+			} else if leave {
 				c.leave()
 			}
 			c.finish()
 		})
 	}()
+}
+
+// answer serves req, and encodes the response within the room for answers.
+func (c *call) answer(a *api, h header, req kmsg.Request) (_ []byte, _ *budget.Claim, leave bool, err error) {
+	m, isMetadata := req.(*kmsg.MetadataRequest)
+	lane := c.server.lanes[laneKey{h.key, isMetadata && allTopics(m)}]
+	serve := func() (resp kmsg.Response) {
+		resp, leave = c.serve(a, req)
+		return resp
+	}
+	if lane == nil { // it is served once, and a member does not hold room while it waits for its group
+		resp := serve()
+		lane, serve = new(broker.Lane), func() kmsg.Response { return resp }
+	}
+	answer, room, err := broker.Render(c.Call, lane, func() (answer []byte, size int) {
+		if resp := serve(); resp != nil {
+			answer = appendAnswer(nil, h.correlation, resp)
+		}
+		return answer, cap(answer)
+	})
+	return answer, room, leave, err
 }
 
 // permitted reports whether the token has the request's role.

@@ -125,13 +125,17 @@ func (c *call) topicByID(id [16]byte) (*engine.Topic, error) {
 	return t, nil
 }
 
+func allTopics(req *kmsg.MetadataRequest) bool {
+	return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
+}
+
 func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	view := c.cluster()
 	resp.ClusterID, resp.ControllerID = &view.id, view.leaderID()
 	for _, n := range view.nodes {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: n.id, Host: n.host, Port: n.port})
 	}
-	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
+	if allTopics(req) {
 		for t := range c.Topics {
 			resp.Topics = append(resp.Topics, view.describe(t))
 		}

@@ -222,15 +222,38 @@ func (c *conn) run(request []byte, u *upload) {
 	case *kmsg.FetchRequest:
 		c.beginFetch(h, req)
 	default:
-		c.beginCall(h, req, string(client), release)
+		c.beginCall(h, req, string(client), len(request), release)
 		return
 	}
 	release()
 }
 
-// answer sends the answer to a request.
+// answer sends an answer that is made on the loop. Its size follows from the request's, and it cannot wait for room.
 func (c *conn) answer(h header, resp kmsg.Response) {
-	c.net.SetBuffer(appendAnswer(c.net.Buffer(), h.correlation, resp))
+	out := c.net.Buffer()
+	before := len(out)
+	out = appendAnswer(out, h.correlation, resp)
+	c.net.SetBuffer(out)
+	if size := len(out) - before; size >= budget.SmallBytes {
+		room := c.loop.server.broker.Claim(c.scope)
+		if size > overdraftBytesMax && !room.Reserve(size, nil) {
+			c.end("there is no room for an answer of %d bytes", size)
+			c.net.Abort()
+			return
+		}
+		room.Resize(size)
+		c.loop.broker.ReleaseWhenSent(c.net, room)
+	}
+}
+
+// send takes over an answer that was made off the loop, and its room. Copying a large one would hold up the loop.
+func (c *conn) send(answer []byte, room *budget.Claim) {
+	if len(answer) >= budget.SmallBytes {
+		c.net.Lend(answer)
+	} else {
+		c.net.Write(answer)
+	}
+	c.loop.broker.ReleaseWhenSent(c.net, room)
 }
 
 // begin and finish enclose a request that is answered later, and that no other may overtake.
@@ -242,7 +265,6 @@ func (c *conn) begin() {
 func (c *conn) finish() {
 	c.busy, c.fetch, c.cancel = false, nil, nil
 	c.setIdle()
-	c.noteUnread()
 	c.net.Hold(-1)
 	c.net.Resume()
 }
@@ -276,54 +298,16 @@ func (c *conn) timeout() {
 func (c *conn) closed() {
 	l := c.loop
 	delete(l.conns, c)
-	delete(l.unread, c)
 	l.broker.StopTimer(&c.pause)
 	c.room.Release()
 	if u := c.upload; u != nil {
 		u.room.Release()
 		c.upload = nil
 	}
-	if c.fetch != nil {
-		c.fetch.stopWaiting()
+	if c.fetch != nil && c.fetch.stopWaiting() { // otherwise it is running, and gives its room back itself
+		c.fetch.room.Release()
 	}
 	if c.cancel != nil {
 		c.cancel()
 	}
-}
-
-// unread is how much of a large answer was left at the last look, and since when.
-type unread struct {
-	queued int
-	since  int64
-}
-
-func (c *conn) noteUnread() {
-	if n := c.net.Queued(); n > fetchBytesShort {
-		c.loop.unread[c] = unread{n, c.loop.net.Now()}
-	}
-}
-
-// mayKeep tells whether there is room for another large answer. Reading slowly costs a client nothing, so what a loop
-// keeps for all of them is bounded. Without room, those that have taken nothing for a while are cut off.
-func (l *loop) mayKeep() bool {
-	total, now := l.reading, l.net.Now()
-	for c, u := range l.unread {
-		n := c.net.Queued()
-		switch {
-		case n <= fetchBytesShort:
-			delete(l.unread, c)
-		case n != u.queued:
-			l.unread[c] = unread{n, now}
-		}
-		total += n
-	}
-	if total < l.server.broker.Options().Memory.Share(unreadBytesMax) {
-		return true
-	}
-	for c, u := range l.unread {
-		if now-u.since > int64(unreadStallMax) {
-			c.net.Abort()
-		}
-	}
-	return false
 }

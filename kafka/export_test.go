@@ -7,7 +7,6 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 const (
 	RequestBytesMax   = requestBytesMax
 	SmallRequestBytes = smallRequestBytes
-	UnreadBytesMax    = unreadBytesMax
 	ProduceVersionMin = produceVersionMin
 )
 

@@ -1,8 +1,10 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,12 +12,13 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/budget"
 	"ayder/internal/record"
 	"ayder/kafka/recordbatch"
 )
 
 // fetch is a Fetch request. It stays on its connection's loop, which can read any partition. While it waits for
-// records it has subscriptions and a timer, and neither a goroutine nor a buffer.
+// records or for room, it has a timer, and neither a goroutine nor a buffer.
 type fetch struct {
 	conn     *conn
 	header   header
@@ -24,6 +27,11 @@ type fetch struct {
 	minBytes int
 	maxBytes int
 	until    int64
+
+	room    *budget.Claim
+	frame   int  // bytes of the answer besides its records
+	crowded bool // it has lacked room
+	first   int  // bytes of a first record for which there was no room
 
 	waiting bool
 	missing int // while it waits: how many bytes must come for it to look again
@@ -59,10 +67,12 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 		c.answer(h, &kmsg.FetchResponse{Version: h.version, ErrorCode: fetchSessionIDNotFound})
 		return
 	}
+	b := c.loop.server.broker
 	f := &fetch{
 		conn: c, header: h, request: broker.Request{Access: broker.Coordinated},
-		minBytes: int(req.MinBytes), maxBytes: int(req.MaxBytes),
-		until: c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
+		minBytes: int(req.MinBytes), room: b.Claim(c.scope),
+		maxBytes: min(int(req.MaxBytes), fetchBytesMax, b.Options().Memory.Share(8*fetchBytesMax)),
+		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
 	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
@@ -115,10 +125,12 @@ func (f *fetch) Abandon(*broker.Loop, bool) bool {
 	if !c.checkToken() {
 		c.end("its token was removed")
 		c.finish()
-		return true
+	} else if !c.net.Closed() {
+		f.request.Scope, f.request.Engine = c.scope, c.loop.server.broker.Engine()
+		return false
 	}
-	f.request.Scope, f.request.Engine = c.scope, c.loop.server.broker.Engine()
-	return c.net.Closed()
+	f.room.Release()
+	return true
 }
 
 func (f *fetch) open(r *read) (err error) {
@@ -144,61 +156,144 @@ func (f *fetch) open(r *read) (err error) {
 	return err
 }
 
-// read takes the records: on the loop if they are in memory, which is where consumers that keep up read.
+// read reserves room and takes the records. A few that are in memory are read on the loop, which is where consumers
+// that keep up read.
 func (f *fetch) read() {
 	l := f.conn.loop
-	limit, first := min(f.maxBytes, fetchBytesMax), math.MaxInt
-	if f.hasRecords() && !l.mayKeep() {
-		limit, first = min(limit, fetchBytesShort), fetchBytesShort
-	}
-	if f.collect(l.broker.Reader(), l.records[:0], limit, first, false) == nil {
-		if cap(f.out) <= 2*fetchBytesMax {
-			l.records = f.out
-		}
-		f.conclude()
+	backlog, least, most := f.measure()
+	limit := min(most, max(2*backlog, fetchBytesShort))
+	// Only a small read is made just to see whether there is enough.
+	missing := f.minBytes - backlog
+	if (most == 0 || limit > fetchBytesInline && backlog < most) && missing > 0 && !f.due() {
+		f.wait(missing, f.until)
 		return
 	}
-	f.out = nil
-	job := func(r broker.Reader) error { return f.collect(r, nil, limit, first, true) }
-	err := l.broker.Offload(job, func(error) {
-		l.reading -= max(limit, 0)
-		f.conclude()
-		for i := 0; i < len(f.reads) && f.waiting && f.missing > 0; i++ {
-			f.notify(&f.reads[i]) // of what has come meanwhile
+	if limit = max(limit, least); !f.room.Reserve(f.frame+limit, nil) {
+		if limit = max(least, min(limit, fetchBytesShort)); !f.awaitRoom(f.frame + limit) {
+			return
 		}
-	})
-	if err != nil { // the readers are busy: this one tries again
-		f.wait(0, l.net.Now()+int64(uploadsRetry))
+	}
+	if f.frame+limit > fetchBytesInline || f.collect(l.broker.Reader(), l.records[:0], limit, false) != nil {
+		f.readOffLoop(limit)
 		return
 	}
-	l.reading += max(limit, 0)
+	switch l.records = f.out; {
+	case f.first > limit && len(f.out) == 0:
+		f.read()
+	case len(f.out) >= f.minBytes || f.full || f.due():
+		f.conn.net.SetBuffer(appendAnswer(f.conn.net.Reserve(f.frame+len(f.out)), f.header.correlation, f.response()))
+		f.room.Resize(f.frame + len(f.out))
+		f.conclude(nil)
+	default:
+		f.wait(f.minBytes-len(f.out), f.until)
+	}
 }
 
-func (f *fetch) hasRecords() bool {
+// measure estimates the bytes of the backlog and of its first record, by the average sizes in the partitions. It also
+// returns how many the answer may have.
+func (f *fetch) measure() (backlog, first, most int) {
+	f.frame = fetchEntryBytes
 	for i := range f.reads {
-		if r := &f.reads[i]; r.err == nil && r.offset < r.stats.Next {
-			return true
+		r := &f.reads[i]
+		if f.frame += fetchEntryBytes; i == 0 || r.topic != f.reads[i-1].topic {
+			f.frame += len(r.topic)
 		}
+		if r.from, r.to = 0, 0; r.hasRecords() {
+			each := int(r.stats.Bytes/(r.stats.Next-r.stats.Floor)) + 1
+			first = cmp.Or(first, f.first, each+recordbatch.OverheadBytes)
+			backlog += each*int(min(r.stats.Next-r.offset, fetchBytesMax)) + recordbatch.OverheadBytes
+			most += max(int(r.maxBytes), 1)
+		}
+	}
+	return backlog, first, min(most, max(f.maxBytes, 1))
+}
+
+func (r *read) hasRecords() bool { return r.err == nil && r.offset < r.stats.Next }
+
+// due reports whether the fetch must be answered, however little it has.
+func (f *fetch) due() bool {
+	l := f.conn.loop
+	return l.net.Now() >= f.until || l.draining || len(f.reads) == 0 ||
+		slices.ContainsFunc(f.reads, func(r read) bool { return r.err != nil })
+}
+
+// awaitRoom reports whether the fetch has room for n bytes. If not, it runs again when it has, or it is answered
+// without records.
+func (f *fetch) awaitRoom(n int) bool {
+	l := f.conn.loop
+	if f.room.Reserve(n, func() { l.net.Post(f.wake) }) {
+		return true
+	}
+	if !f.crowded {
+		f.crowded, f.until = true, max(f.until, l.net.Now()+int64(fetchRoomWaitMin))
+	}
+	if f.out, f.messages, f.payload = nil, 0, 0; f.due() {
+		f.room.Release()
+		f.conn.answer(f.header, f.response())
+		f.conclude(nil)
+	} else {
+		f.wait(0, f.until)
 	}
 	return false
 }
 
-// collect appends up to limit bytes of records to out. The very first record may have up to first bytes, whatever the
-// client's limits, or it would never get past it. Without block it may fail with broker.ErrCold.
-func (f *fetch) collect(reader broker.Reader, out []byte, limit, first int, block bool) error {
-	w := recordbatch.Writer{Out: out}
-	f.full, f.messages, f.payload = false, 0, 0
+// readOffLoop reads and encodes on a worker. Only a few fetches do that at a time.
+func (f *fetch) readOffLoop(limit int) {
+	l := f.conn.loop
+	call, cancel := l.broker.NewCall(f.request)
+	f.conn.cancel, f.out, f.messages, f.payload = cancel, nil, 0, 0
+	var answer []byte
+	job := func(r broker.Reader) error {
+		records := newBuffer(limit)
+		defer records.free()
+		if err := f.collect(r, records.b, limit, true); err != nil || f.first > limit && len(f.out) == 0 {
+			return err
+		}
+		answer, f.out = appendAnswer(make([]byte, 0, f.frame+len(f.out)), f.header.correlation, f.response()), nil
+		return nil
+	}
+	go func() {
+		defer cancel()
+		var refused error
+		err := call.InTurn(l.server.lanes[laneKey{key: kmsg.Fetch}], func() { refused = call.Offload(job) })
+		l.net.Post(func() {
+			if answer == nil && err == nil && refused == nil {
+				f.run()
+				return
+			}
+			if f.room.Resize(cap(answer)); answer == nil { // the client asks again
+				f.measure()
+				f.conn.answer(f.header, f.response())
+			}
+			f.conclude(answer)
+		})
+	}()
+}
+
+// collect appends up to limit bytes of records to out. The very first record may exceed the client's limits, or the
+// client would never get past it; if it exceeds limit, f.first has its size, and nothing is taken. Without block it may
+// fail with broker.ErrCold.
+func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool) error {
+	w, left := recordbatch.Writer{Out: out}, 0
+	f.full, f.messages, f.payload, f.first = false, 0, 0, 0
+	for i := range f.reads {
+		if f.reads[i].hasRecords() {
+			left++
+		}
+	}
 	for i := range f.reads {
 		r := &f.reads[i]
-		if r.from, r.to = len(w.Out), len(w.Out); r.err != nil || r.offset >= r.stats.Next {
+		if r.from, r.to = len(w.Out), len(w.Out); !r.hasRecords() || f.first > limit {
 			continue
 		}
-		end := min(limit, len(w.Out)+int(r.maxBytes))
-		if f.messages > 0 && len(w.Out) >= end {
+		// Each partition gets an equal share of what is left, and what it does not use goes to the later ones.
+		end := min(limit, f.maxBytes, len(w.Out)+int(r.maxBytes))
+		share := len(w.Out) + max((limit-len(w.Out))/left, fetchBytesInline)
+		if left--; f.messages > 0 && len(w.Out) >= end {
 			f.full = true
 			continue
 		}
-		next, full, err := f.collectFrom(reader, &w, r, end, first, block)
+		next, full, err := f.collectFrom(reader, &w, r, [...]int{limit, end, min(end, share)}, block)
 		w.Finish()
 		r.to, f.full = len(w.Out), f.full || full
 		missing := r.to == r.from && !full && next < r.stats.Next
@@ -215,9 +310,10 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit, first int, bloc
 	return nil
 }
 
-// collectFrom adds one partition's records until w has end bytes. It returns the offset that it has come to.
+// collectFrom adds one partition's records, and returns the offset that it has come to. ends are the sizes that w may
+// reach with the answer's first record, with the partition's first, and with any other.
 func (f *fetch) collectFrom(
-	reader broker.Reader, w *recordbatch.Writer, r *read, end, first int, block bool,
+	reader broker.Reader, w *recordbatch.Writer, r *read, ends [3]int, block bool,
 ) (next uint64, full bool, err error) {
 	var m record.Record
 	next = r.offset
@@ -232,11 +328,13 @@ func (f *fetch) collectFrom(
 		}
 		it := sec.Records()
 		for it.Skip(int(next - sec.Base)); next < r.stats.Next && it.Read(&m); next++ {
-			limit := end
+			end := ends[2]
 			if f.messages == 0 {
-				limit = first
+				end, f.first = math.MaxInt, m.Size()+recordbatch.OverheadBytes
+			} else if len(w.Out) == r.from {
+				end = ends[1]
 			}
-			if full = !w.Add(next, &m, limit); full {
+			if full = f.first > ends[0] || !w.Add(next, &m, end); full {
 				return false
 			}
 			f.messages++
@@ -247,28 +345,12 @@ func (f *fetch) collectFrom(
 	return next, full, err
 }
 
-// conclude answers with what was read, or waits for more.
-func (f *fetch) conclude() {
-	l := f.conn.loop
-	if f.conn.net.Closed() {
-		return
-	}
-	due := len(f.out) >= f.minBytes || f.full && f.messages > 0 || l.net.Now() >= f.until || l.draining ||
-		len(f.reads) == 0
-	for i := range f.reads {
-		due = due || f.reads[i].err != nil
-	}
-	if due {
-		f.answer()
-	} else {
-		f.wait(f.minBytes-len(f.out), f.until)
-	}
-}
-
-// wait has the fetch run again when so many bytes have come, or at a time.
+// wait has the fetch run again at a time, or when so many bytes have come. With 0 bytes, it waits for room.
 func (f *fetch) wait(missing int, until int64) {
 	l := f.conn.loop.broker
-	f.waiting, f.missing, f.out = true, missing, nil
+	if f.waiting, f.missing, f.out = true, missing, nil; missing > 0 {
+		f.room.Release()
+	}
 	for i := range f.reads {
 		if r := &f.reads[i]; r.err == nil && missing > 0 {
 			r.grown = 0
@@ -295,9 +377,13 @@ func (f *fetch) notify(r *read) {
 }
 
 func (f *fetch) wake() {
-	if f.stopWaiting() {
-		f.run()
+	if !f.stopWaiting() {
+		return
 	}
+	if f.room.Bytes() == 0 {
+		f.room.Release() // it leaves the queue
+	}
+	f.run()
 }
 
 // stopWaiting tells whether the fetch was waiting.
@@ -315,14 +401,12 @@ func (f *fetch) stopWaiting() bool {
 	return true
 }
 
-func (f *fetch) answer() {
-	const entryBytes = 64 // of an answer about a partition, besides its topic and its records
-	c, resp, size := f.conn, &kmsg.FetchResponse{Version: f.header.version}, entryBytes+len(f.out)
+func (f *fetch) response() *kmsg.FetchResponse {
+	resp := &kmsg.FetchResponse{Version: f.header.version}
 	for i := range f.reads {
 		r := &f.reads[i]
 		if i == 0 || r.topic != f.reads[i-1].topic {
 			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: r.topic})
-			size += len(r.topic)
 		}
 		p := kmsg.NewFetchResponseTopicPartition()
 		p.Partition, p.ErrorCode, p.HighWatermark, p.RecordBatches = r.index, codeOf(r.err), -1, []byte{}
@@ -334,11 +418,17 @@ func (f *fetch) answer() {
 			p.RecordBatches = f.out[r.from:r.to]
 		}
 		t := &resp.Topics[len(resp.Topics)-1]
-		t.Partitions, size = append(t.Partitions, p), size+entryBytes
+		t.Partitions = append(t.Partitions, p)
 	}
+	return resp
+}
+
+// conclude ends the fetch, and sends its answer unless that is queued already.
+func (f *fetch) conclude(answer []byte) {
+	c := f.conn
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))
-	c.net.SetBuffer(appendAnswer(c.net.Reserve(size), f.header.correlation, resp))
+	c.send(answer, f.room)
 	c.finish()
 }

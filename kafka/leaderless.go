@@ -16,12 +16,13 @@ import (
 // serve returns the response to req. With leave, the client must be disconnected after it, and it may be nil.
 func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) {
 	for a.anyNode() {
-		st, epoch := c.server.awaitElection()
+		st, epoch := c.awaitElection()
 		leader := c.clusterOf(st).leader
 		if leave = leader == nil; leave || leader.self || !c.forwards(req, st) {
 			break
 		}
-		resp, err := c.forward(epoch, req)
+		var err error
+		c.Aside(func() { resp, err = c.forward(epoch, req) })
 		if err == nil {
 			return resp, false
 		}
@@ -41,18 +42,20 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 
 // awaitElection returns the cluster's status, once this node knows a leader or has known none for Options.Election. So
 // a short election disconnects nobody, and clients hear of its winner at once.
-func (s *Server) awaitElection() (*broker.Status, *broker.Epoch) {
-	for {
+func (c *call) awaitElection() (*broker.Status, *broker.Epoch) {
+	for s := c.server; ; {
 		epoch := s.broker.LeaderEpoch()
 		st := s.broker.Status()
 		left := min(s.options.Election, electionWaitMax) - time.Duration(netpoll.Now()-epoch.Began)
 		if st.Leader != "" || left <= 0 {
 			return st, epoch
 		}
-		select {
-		case <-epoch.Done():
-		case <-time.After(left):
-		}
+		c.Aside(func() {
+			select {
+			case <-epoch.Done():
+			case <-time.After(left):
+			}
+		})
 	}
 }
 

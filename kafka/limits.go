@@ -11,9 +11,9 @@ const (
 	decodedPerByte    = 64        // memory that a byte of a request can become when it is decoded
 	bodyRateMin       = 16 << 10  // bytes a second: a request that comes slower is given up
 	pendingMax        = 64        // Produce requests of one connection that wait for their commits
+	overdraftBytesMax = 256 << 10 // an answer that cannot wait is sent even without room, up to this size
 
-	idleTimeout  = 10 * time.Minute // Kafka's, which clients know
-	uploadsRetry = 10 * time.Millisecond
+	idleTimeout = 10 * time.Minute // Kafka's, which clients know
 )
 
 // Limits of Produce.
@@ -28,11 +28,12 @@ const (
 
 // Limits of Fetch.
 const (
-	fetchBytesMax   = 1 << 20 // of records in an answer, unless the first is larger
-	fetchBytesShort = 16 << 10
-	fetchWaitMax    = time.Minute
-	unreadBytesMax  = 128 << 20 // answers that a loop keeps for slow readers; beyond it they have fetchBytesShort
-	unreadStallMax  = 30 * time.Second
+	fetchBytesMax    = 8 << 20   // of records in an answer, unless the first is larger; at most 1/64 of the memory
+	fetchBytesInline = 128 << 10 // an answer that may be larger is made off the loop
+	fetchBytesShort  = 12 << 10  // of records when there is no room: with a few partitions, that needs none
+	fetchEntryBytes  = 64        // of an answer about a partition, besides its topic and its records
+	fetchWaitMax     = time.Minute
+	fetchRoomWaitMin = time.Second // or a client that asks not to wait would spin, and never get to the queue's front
 )
 
 // Limits of groups. The times are Kafka's defaults.

@@ -9,7 +9,6 @@ import (
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
-	"ayder/kafka"
 )
 
 // grownBy returns a function that fails if the server's memory has grown by more than most MiB since.
@@ -63,7 +62,7 @@ func TestSilentConnections(t *testing.T) {
 func TestThousandLongPolls(t *testing.T) {
 	t.Parallel()
 	const count = 1000
-	s, addr := runProcess(t, "--body-bytes", "2MiB", "--segment-bytes", "8MiB")
+	s, addr := runProcess(t, "--body-bytes", "2MiB", "--segment-bytes", "8MiB", "--memory-limit", "256MiB")
 	writer := dial(t, addr)
 	want(t, "creation", writer.create("t", 1), 0)
 	check, req := grownBy(t, s), fetching("t", 0, 0, 60_000)
@@ -80,7 +79,7 @@ func TestThousandLongPolls(t *testing.T) {
 	// All wake up, get a megabyte each, and are slow to read it.
 	writer.produce("t", values(strings.Split(strings.Repeat(strings.Repeat("v", 999)+" ", 1000), " ")...))
 	awaitWaiting(t, s.Addr, 0)
-	check("answers that nobody reads", 4*kafka.UnreadBytesMax>>20)
+	check("answers that nobody reads", 128)
 	got := receive[*kmsg.FetchResponse](peers[count-1], req).Topics[0].Partitions[0]
 	want(t, "the last one has records", len(recordsOf(t, got.RecordBatches)) > 0, true)
 }

@@ -13,6 +13,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/budget"
 	"ayder/internal/warn"
 	"ayder/netpoll"
 )
@@ -41,8 +42,9 @@ type Server struct {
 	loops    []*loop
 	started  sync.WaitGroup // of the loops
 	groups   coordinator
-	checkers chan struct{} // a slot for each goroutine that checks a large Produce
-	forwards chan struct{} // and for each request on its way to the leader
+	lanes    map[laneKey]*broker.Lane // of the requests that only read
+	checkers chan struct{}            // a slot for each goroutine that checks a large Produce
+	forwards chan struct{}            // and for each request on its way to the leader
 
 	refusals  warn.Refusals
 	forwarded atomic.Uint64 // the leader's commit index after a forwarded request; 0 once it is applied here
@@ -55,9 +57,10 @@ func NewServer(b *broker.Broker, o Options) *Server {
 		groups:   coordinator{began: time.Now(), bytesMax: b.Options().Memory.Share(groupBytesMax)},
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}
+	s.lanes = newLanes(b)
 	s.started.Add(b.Loops())
 	for range b.Loops() {
-		s.loops = append(s.loops, &loop{server: s, conns: map[*conn]struct{}{}, unread: map[*conn]unread{}})
+		s.loops = append(s.loops, &loop{server: s, conns: map[*conn]struct{}{}})
 	}
 	return s
 }
@@ -75,6 +78,7 @@ func (s *Server) Open(n *netpoll.Conn) {
 	l := s.loops[n.Loop().Index()]
 	c := &conn{net: n, loop: l}
 	n.Context, l.conns[c] = c, struct{}{}
+	n.LimitOutput(budget.SmallBytes) // or pipelined small answers, which need no room, would pile up
 	c.trusted = s.options.TrustLoopback && isLoopback(n.RemoteAddr())
 	n.SetDeadline(l.net.Now() + int64(s.options.HeadTimeout))
 	if l.draining {
@@ -111,8 +115,6 @@ type loop struct {
 	broker *broker.Loop
 
 	conns    map[*conn]struct{}
-	unread   map[*conn]unread // connections with a large answer that the client may not have read
-	reading  int              // bytes of answers that are being read from the disk
 	draining bool
 
 	produces []*produce           // for reuse

@@ -30,7 +30,7 @@ func newProxy(c *config.Config, held *secrets) *proxy.Proxy {
 		return nil
 	}
 	return proxy.New(proxy.Options{
-		ConnsMax: conns, IdleTimeout: c.IdleTimeout, TLS: held.leaderTLS, Logger: held.logger, Memory: c.Budget(),
+		ConnsMax: conns, IdleTimeout: c.IdleTimeout, TLS: held.leaderTLS, Logger: held.logger,
 	})
 }
 

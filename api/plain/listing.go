@@ -87,7 +87,7 @@ func withItems[T any](r *Request, answer any, items []T) (Response, error) {
 		return Response{}, err
 	}
 	at := bytes.Index(frame, []byte("[]")) + 1
-	body := bytes.NewBuffer(append(make([]byte, headroomBytes), frame[:at]...))
+	body := bytes.NewBuffer(bytes.Clone(frame[:at]))
 	body.Grow(estimateBytes(items) + len(frame)) // growing by doubling would copy megabytes at a time
 	e := newEncoder(body)
 	for i, item := range items {
@@ -100,7 +100,7 @@ func withItems[T any](r *Request, answer any, items []T) (Response, error) {
 		r.pace.step()
 	}
 	body.Write(append(frame[at:], '\n'))
-	return Response{Status: 200, Body: body.Bytes(), Headroom: headroomBytes}, nil
+	return Response{Status: 200, Body: body.Bytes()}, nil
 }
 
 // estimateBytes is a little more than the items are likely to take as JSON, judged by some from all over the list.

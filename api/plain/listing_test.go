@@ -16,13 +16,13 @@ func TestItemsAreRenderedLikeAnyAnswer(t *testing.T) {
 	}
 	for _, items := range [][]string{{}, {"[]"}, {"a", "<b>\n", strings.Repeat("c", 5000)}} {
 		r := &Request{Call: new(broker.Call)}
-		want, err := Handler(func(*Request) (any, error) { return answer{Items: items, Count: 7}, nil }).Serve(r)
+		want, err := encode(answer{Items: items, Count: 7})
 		if err != nil {
 			t.Fatal(err)
 		}
 		got, err := withItems(r, answer{Items: []string{}, Count: 7}, items)
-		if err != nil || got.Headroom != want.Headroom || string(got.Body) != string(want.Body) {
-			t.Errorf("%q, %v; want %q", got.Body[got.Headroom:], err, want.Body[want.Headroom:])
+		if err != nil || string(got.Body) != string(want.Body) {
+			t.Errorf("%q, %v; want %q", got.Body, err, want.Body)
 		}
 		if r.pace.steps != len(items) {
 			t.Errorf("%d items in %d steps", len(items), r.pace.steps)

@@ -7,12 +7,14 @@ package plain
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"strconv"
 	"sync/atomic"
 
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/internal/budget"
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
 )
@@ -46,7 +48,7 @@ type Server struct {
 type Request struct {
 	*broker.Call
 	Server *Server
-	Began  int64 // netpoll.Now when its last byte came
+	Began  int64 // netpoll.Now when its last byte came; 0 after a wait for room, which uses up no timeout
 
 	Path  map[string]string // variables, by their names in the route
 	Query map[string]string // parameters that were given
@@ -103,7 +105,6 @@ type Response struct {
 	ContentType string // empty: JSON
 	Header      string // further lines, each with CRLF
 	Body        []byte
-	Headroom    int // Body begins with so many unused bytes, for the head: copying megabytes would hold up the loop
 
 	value any // if set, Body is made of it
 }
@@ -116,23 +117,43 @@ func createdIf(created bool, value any) Response {
 	return Response{Status: 200, value: value}
 }
 
-// Serve calls h and renders its answer.
-func (h Handler) Serve(r *Request) (Response, error) {
-	value, err := h(r)
-	if err != nil {
-		return Response{}, err
+// Serve calls h and renders its answer, within room that is reserved first. The claim is the caller's to release.
+// A read may be repeated, so that no large answer is ever kept without room.
+func (h Handler) Serve(r *Request, lane *broker.Lane, read bool) (Response, *budget.Claim, error) {
+	var value any
+	var failed error
+	served := false // a write has had its effect
+	render := func() (response Response, size int) {
+		if !served {
+			value, failed = h(r)
+		}
+		if served = !read; failed == nil {
+			response, failed = encode(value)
+		}
+		if read {
+			value = nil
+		}
+		return response, cap(response.Body)
 	}
+	response, room, err := broker.Render(r.Call, lane, render)
+	if err != nil && served { // a refusal would say that nothing was changed
+		response, _ = render()
+		room, err = r.Server.Broker.Claim(r.Scope), nil
+		room.Resize(cap(response.Body))
+	}
+	return response, room, cmp.Or(err, failed)
+}
+
+// encode makes the body of what a handler has returned.
+func encode(value any) (response Response, err error) {
 	response, is := value.(Response)
 	if !is {
 		response = Response{Status: 200, value: value}
 	}
 	if response.value != nil {
-		if r.CommitNs == 0 { // a large answer with headroom can be refused, and a committed write must not be
-			response.Headroom = headroomBytes
-		}
-		body := bytes.NewBuffer(make([]byte, response.Headroom))
-		err = newEncoder(body).Encode(response.value)
-		response.Body = body.Bytes()
+		var body bytes.Buffer
+		err = newEncoder(&body).Encode(response.value)
+		response.Body, response.value = body.Bytes(), nil
 	}
 	return response, err
 }

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -10,10 +11,7 @@ import (
 	"ayder/netpoll"
 )
 
-const (
-	textBytesSmall = 4 << 10 // a larger query or schema waits for its turn to be parsed
-	headroomBytes  = 1 << 10
-)
+const textBytesSmall = 4 << 10 // a larger query or schema waits for its turn to be parsed
 
 // parseText runs parse on a body with a query or a schema, which may need a lot of memory.
 func (r *Request) parseText(parse func() error) error {
@@ -34,7 +32,8 @@ func Search(r *Request) (any, error) { return evaluate(r, eval.ParseSearch) }
 
 func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, error) {
 	timeoutMs := r.number("timeout_ms", int(broker.QueryTimeout.Milliseconds()))
-	t := &eval.Task{Began: r.Began, Timeout: time.Duration(timeoutMs) * time.Millisecond, Headroom: headroomBytes}
+	r.Began = cmp.Or(r.Began, netpoll.Now())
+	t := &eval.Task{Began: r.Began, Timeout: time.Duration(timeoutMs) * time.Millisecond}
 	err := r.parseText(func() (err error) {
 		t.Evaluation, err = parse(r.Body)
 		return err
@@ -53,7 +52,7 @@ func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, err
 	if wire.Preferred(r.Accept) == wire.LinesType {
 		answer = asLine(answer)
 	}
-	return Response{Status: 200, Body: append(answer, '\n'), Headroom: headroomBytes}, err
+	return Response{Status: 200, Body: append(answer, '\n')}, err
 }
 
 // asLine puts a response on one line. Rows show messages as they were stored, including any line breaks between values.

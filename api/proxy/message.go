@@ -13,6 +13,7 @@ import (
 
 	"ayder/api/wire"
 	"ayder/httpparse"
+	"ayder/internal/budget"
 )
 
 // Declined reports that the sender wants a redirect instead. Every forwarded request is marked this way, so it makes
@@ -54,8 +55,10 @@ func (c Client) field() string {
 type Request struct {
 	Write      bool                 // it may change something
 	Waits      bool                 // it is a long poll, even if it is a write
-	AwaitRoom  func(size int) error // if set, the body of the answer is not read before this returns
-	Leadership context.Context      // if set, its end stops an attempt to connect: a dead machine does not refuse
+	AwaitRoom  func(size int) error // has Room hold size bytes; nothing large is read before it returns
+	Room       *budget.Claim
+	EventBytes int             // what a large event of a stream is expected to take at most
+	Leadership context.Context // if set, its end stops an attempt to connect: a dead machine does not refuse
 	method     string
 	head, body []byte
 }
@@ -120,7 +123,7 @@ func answerOf(r *http.Response) *Answer {
 
 // relay passes a stream on in whole events or lines, because the follower may put a heartbeat or the end between any
 // two pieces.
-func relay(body io.Reader, a *Answer, held *reservation, stream func(*Answer)) error {
+func relay(body io.Reader, a *Answer, r *Request, stream func(*Answer)) error {
 	end := []byte("\n")
 	if a.ContentType == wire.EventsType {
 		end = []byte("\n\n")
@@ -128,14 +131,22 @@ func relay(body io.Reader, a *Answer, held *reservation, stream func(*Answer)) e
 	stream(a)
 	var buf []byte
 	for {
-		if buf = slices.Grow(buf, smallBytes/4); !held.resize(cap(buf)) {
-			return ErrFull
+		// Room for the whole event is reserved at once, or many could each wait with a part of one.
+		if len(buf) > smallBytes && r.Room.Bytes() == 0 {
+			if err := r.AwaitRoom(r.EventBytes); err != nil {
+				return err
+			}
 		}
+		buf = slices.Grow(buf, smallBytes/4)
 		searched := max(len(buf)-1, 0)
 		n, err := body.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]
 		if a.Body = whole(buf, searched, end); len(a.Body) > 0 {
+			if r.Room.Bytes() > 0 {
+				r.Room.Resize(cap(buf))
+			}
 			stream(a)
+			r.Room.Release()
 			rest := buf[len(a.Body):]
 			if a.Body = nil; cap(buf) > smallBytes {
 				buf = nil

@@ -14,15 +14,11 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"ayder/internal/budget"
 )
 
 const (
-	bytesMax    = 256 << 20 // of requests and answers in transit
-	smallBytes  = 64 << 10  // so much may pass whatever else is in transit
+	smallBytes  = 64 << 10 // of a stream, that are buffered without room
 	dialTimeout = 2 * time.Second
 	shunFor     = 10 * time.Second // a leader that could not be reached in dialTimeout
 	warnEvery   = time.Minute
@@ -32,8 +28,8 @@ const (
 var (
 	// ErrNotSent says that there was no connection for the request.
 	ErrNotSent = errors.New("no connection to the leader")
-	// ErrFull says that there was no memory for the request, or for the answer to a read. Nothing was changed.
-	ErrFull = errors.New("too much data is in transit to and from the leader")
+	// ErrFull says that there was no room for the answer to a read. Nothing was changed.
+	ErrFull = errors.New("too much data is in transit from the leader")
 )
 
 // Unreachable reports whether an ErrNotSent is the network's doing, as it is when the leader has died.
@@ -48,7 +44,6 @@ type Options struct {
 	IdleTimeout time.Duration                 // after which the leader closes a connection
 	TLS         func(host string) *tls.Config // for the next connection
 	Logger      *slog.Logger
-	Memory      budget.Budget
 }
 
 // Target is a leader's port for clients.
@@ -60,7 +55,6 @@ type Target struct {
 // Proxy keeps connections to the leader. Any goroutine may use it.
 type Proxy struct {
 	options Options
-	bytes   atomic.Int64 // in transit
 
 	mu        sync.Mutex
 	busy      int     // connections in use or being made
@@ -79,11 +73,6 @@ func New(o Options) *Proxy { return &Proxy{options: o} }
 // After any error but ErrNotSent and ErrFull the leader may have executed the request. No error quotes the request,
 // whose query may hold a credential.
 func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answer)) (*Answer, error) {
-	held := reservation{total: &p.bytes, memory: p.options.Memory}
-	defer held.resize(0)
-	if !held.resize(len(r.body)) {
-		return nil, ErrFull
-	}
 	c, err := p.get(ctx, to, r)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
@@ -99,34 +88,15 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	}
 	a := answerOf(response)
 	if a.Stream {
-		return a, relay(response.Body, a, &held, stream)
+		return a, relay(response.Body, a, r, stream)
 	}
 	size := int(max(response.ContentLength, 0))
-	if r.AwaitRoom != nil {
-		if err := r.AwaitRoom(size); err != nil {
-			return nil, err
-		}
-	}
-	if !held.resize(size) && !r.Write {
-		return nil, ErrFull
+	if err := r.AwaitRoom(size); err != nil {
+		return nil, err
 	}
 	if a.Body = make([]byte, size); r.method != http.MethodHead {
 		_, err = io.ReadFull(response.Body, a.Body)
 	}
 	reusable = err == nil && writeErr == nil && !response.Close
 	return a, err
-}
-
-// reservation is one request's part of bytesMax.
-type reservation struct {
-	total  *atomic.Int64
-	size   int
-	memory budget.Budget
-}
-
-// resize reports whether there is room. One request by itself always has room, however large it is.
-func (r *reservation) resize(size int) bool {
-	others := r.total.Add(int64(size-r.size)) - int64(size)
-	r.size = size
-	return size <= smallBytes || others < int64(r.memory.Share(bytesMax))
 }

@@ -1,20 +1,19 @@
 package proxy
 
 import (
-	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
 
 	"ayder/api/wire"
 	"ayder/httpparse"
+	"ayder/internal/budget"
 )
 
 // start returns a proxy with one connection, a leader whose answers are large, and a way to ask it.
@@ -29,7 +28,7 @@ func start(t *testing.T) (*Proxy, *httptest.Server, func(write bool, size int) e
 		to := Target{Addr: leader.Listener.Addr().String()}
 		head := &httpparse.Request{MethodText: []byte("POST"), Target: []byte("/")}
 		r := NewRequest(head, to, make([]byte, size), false, Client{})
-		r.Write = write
+		r.Write, r.AwaitRoom = write, func(int) error { return nil }
 		_, err := p.Do(t.Context(), to, r, nil)
 		return err
 	}
@@ -49,20 +48,17 @@ func TestAClosedConnectionIsNotUsed(t *testing.T) {
 	}
 }
 
-func TestMemoryIsBounded(t *testing.T) {
-	p, _, ask := start(t)
-	p.bytes.Store(bytesMax)
-	if err := ask(true, 2*smallBytes); !errors.Is(err, ErrFull) {
-		t.Error("a large write:", err)
-	}
-	if err := ask(false, 0); !errors.Is(err, ErrFull) {
-		t.Error("a large read:", err)
-	}
-	if err := ask(true, 1); err != nil {
-		t.Error("a write that was executed must be answered:", err)
-	}
-	if n := p.bytes.Load() - bytesMax; n != 0 {
-		t.Errorf("%d bytes were not given back", n)
+func TestLargeEventsWaitForRoom(t *testing.T) {
+	room, event, pieces := budget.NewRoom(1<<20), strings.Repeat("x", 4*smallBytes)+"\n", 0
+	r := &Request{Room: room.Claim(nil), EventBytes: 1 << 20}
+	r.AwaitRoom = func(size int) error { return r.Room.Wait(t.Context(), size) }
+	err := relay(strings.NewReader(event), &Answer{ContentType: wire.LinesType}, r, func(a *Answer) {
+		if pieces++; room.Stats().Used < len(a.Body) {
+			t.Errorf("%d bytes in %d of room", len(a.Body), room.Stats().Used)
+		}
+	})
+	if err != nil || pieces != 2 || room.Stats().Used != 0 {
+		t.Errorf("%d pieces, %d bytes not given back, %v", pieces, room.Stats().Used, err)
 	}
 }
 
@@ -73,7 +69,7 @@ func TestStreamsAreCutBetweenMessages(t *testing.T) {
 	} {
 		var got []string
 		body := iotest.OneByteReader(strings.NewReader(strings.Join(want, "")))
-		err := relay(body, &Answer{ContentType: contentType}, &reservation{total: new(atomic.Int64)},
+		err := relay(body, &Answer{ContentType: contentType}, new(Request),
 			func(a *Answer) { got = append(got, string(a.Body)) })
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q, want %q: %v", got, want, err)

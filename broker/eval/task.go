@@ -26,7 +26,6 @@ type Task struct {
 	Evaluation
 	Began    int64 // netpoll.Now when the request came
 	Timeout  time.Duration
-	Headroom int                         // bytes left free before the answer, for a header
 	Progress func(scanned, total uint64) // called on the worker once a second
 
 	Inputs   []Input // by source; the broker sets this,
@@ -61,7 +60,7 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 		t.Timeout.Milliseconds(), env.stateBytesMax(), env.outputBytesMax()), nil
 }
 
-func (t *Task) beginAnswer() []byte { return append(make([]byte, t.Headroom), `{"ok":true,`...) }
+func (t *Task) beginAnswer() []byte { return []byte(`{"ok":true,`) }
 
 // stateBytesMax and outputBytesMax shrink more slowly than the budget, because fewer queries run at a time as well.
 func (e *Env) stateBytesMax() int {

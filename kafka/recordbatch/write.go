@@ -9,6 +9,9 @@ import (
 	"ayder/internal/record"
 )
 
+// OverheadBytes is about what a batch with one record takes besides that record's size in the log.
+const OverheadBytes = headerBytes + 16
+
 // Writer appends records to Out, as uncompressed batches without a producer or a leader epoch.
 type Writer struct {
 	Out []byte

@@ -1,0 +1,136 @@
+package broker
+
+import (
+	"context"
+	"sync"
+
+	"ayder/broker/problem"
+	"ayder/internal/auth"
+	"ayder/internal/budget"
+)
+
+// RoomWaitMax is how long a call waits for room. By then the clients that stall have been cut off.
+const RoomWaitMax = 2 * StallMax
+
+const (
+	// seatsBytes is the memory of the calls that wait for room or for a turn. Each counts with its body, and with
+	// budget.SmallBytes for its goroutine.
+	seatsBytes = 1 << 30
+
+	turnBytes     = budget.SmallBytes // turns are handed out by a Room, so that tokens alternate; this is one
+	laneTokensMax = 1024              // a lane forgets all sizes when it has more, since tokens can be replaced
+)
+
+var errNoRoom = problem.Overloaded.With("too many large responses are being made, or are waiting for slow readers")
+
+// Lane is one kind of call, such as a route. It knows how large each token's answers have lately been, so no handler
+// has to say beforehand. In the zero Lane, any number of calls work at a time.
+type Lane struct {
+	turns *budget.Room
+
+	mu    sync.Mutex
+	sizes map[*auth.Scope]int // only those that need room
+}
+
+// NewLane returns a lane in which few calls work at a time, so that they leave cores to the loops.
+func (b *Broker) NewLane() *Lane {
+	return &Lane{turns: budget.NewRoom((2*b.parallel - 1) * turnBytes)} // one token gets half
+}
+
+func (l *Lane) expect(token *auth.Scope) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sizes[token]
+}
+
+func (l *Lane) learn(token *auth.Scope, size int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if size = max(size, l.sizes[token]/2); size < budget.SmallBytes {
+		delete(l.sizes, token)
+		return
+	}
+	if l.sizes == nil || len(l.sizes) > laneTokensMax {
+		l.sizes = map[*auth.Scope]int{}
+	}
+	l.sizes[token] = size
+}
+
+// Render makes the call's answer, and returns the claim that holds room for it. It must be the call's last step.
+//
+// It reserves what the lane expects, and runs render, which reads and encodes, and returns the answer's size. If that
+// is more than expected and does not fit, render's result is dropped, and it runs again once there is room. So no
+// answer is ever kept without room.
+func Render[T any](c *Call, l *Lane, render func() (answer T, size int)) (T, *budget.Claim, error) {
+	var made, none T
+	claim, size, done := c.broker.Claim(c.Scope), 0, false
+	covers := func(n int) bool { return n <= claim.Bytes()+claim.Bytes()/4 || claim.Reserve(n, nil) }
+	for !done {
+		err := c.await(claim, max(size, l.expect(c.Scope)), c.Waits)
+		if err == nil {
+			err = c.InTurn(l, func() {
+				if covers(l.expect(c.Scope)) { // the calls before this one may have shown that it needs more
+					made, size = render()
+					l.learn(c.Scope, size)
+					done = covers(size)
+				}
+			})
+		}
+		if err != nil {
+			claim.Release()
+			return none, nil, err
+		}
+		if !done {
+			made = none
+		}
+	}
+	claim.Resize(size)
+	return made, claim, nil
+}
+
+// InTurn runs work when it is the call's turn in l. It must be the call's last step.
+func (c *Call) InTurn(l *Lane, work func()) error {
+	if l.turns != nil {
+		c.turn = l.turns.Claim(c.Scope)
+		defer c.turn.Release()
+		if err := c.await(c.turn, turnBytes, nil); err != nil {
+			return err
+		}
+	}
+	work()
+	return nil
+}
+
+// Aside lets others have the call's turn while it waits for something slow, such as another node.
+func (c *Call) Aside(wait func()) {
+	c.turn.Release()
+	wait()
+	c.resumeTurn()
+}
+
+func (c *Call) resumeTurn() {
+	if c.turn != nil {
+		_ = c.turn.Wait(c.ctx, turnBytes) // a call that is cancelled ends at its next step
+	}
+}
+
+// await makes claim hold n bytes. If that takes a wait, it first calls waits, which may be nil.
+func (c *Call) await(claim *budget.Claim, n int, waits func()) error {
+	if claim.Reserve(n, nil) {
+		return nil
+	}
+	seat := c.broker.seats.Claim(c.Scope)
+	defer seat.Release()
+	if !seat.Reserve(budget.SmallBytes+c.BodyBytes, nil) {
+		return errNoRoom
+	}
+	if waits != nil {
+		waits()
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, RoomWaitMax)
+	defer cancel()
+	if claim.Wait(ctx, n) != nil {
+		return errNoRoom
+	}
+	return nil
+}
