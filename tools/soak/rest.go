@@ -12,15 +12,17 @@ import (
 // restful holds the upper bounds of metrics on an idle server, whose only connection is the scrape. The bounds for heap
 // and goroutines only catch unbounded growth, because a server that was busy holds on to free memory.
 var restful = map[string]float64{
-	"ayder_http_connections":       1,
-	"ayder_long_polls_waiting":     0,
-	"ayder_requests_held":          0,
-	"ayder_streams_open":           0,
-	"ayder_queue_depth":            0,
-	"ayder_queries_running":        0,
-	"ayder_queries_waiting":        0,
-	"go_goroutines":                100,
-	"go_memstats_heap_inuse_bytes": 1 << 30,
+	"ayder_http_connections":         1,
+	"ayder_long_polls_waiting":       0,
+	"ayder_requests_held":            0,
+	"ayder_streams_open":             0,
+	"ayder_queue_depth":              0,
+	"ayder_queries_running":          0,
+	"ayder_response_room_used_bytes": 0,
+	"ayder_response_room_waiting":    0,
+	"ayder_queries_waiting":          0,
+	"go_goroutines":                  100,
+	"go_memstats_heap_inuse_bytes":   1 << 30,
 }
 
 // rest waits until the server holds nothing for clients that have gone.
