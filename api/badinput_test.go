@@ -334,10 +334,8 @@ func TestGoodParameters(t *testing.T) {
 
 func TestNamesInPaths(t *testing.T) {
 	f := badInputFixture(t)
-	names := []string{
-		"a%20b", "%C3%A4", "a%2Fb", "a%00", strings.Repeat("n", 250), "..", ".", "a:b", "a+b", "a,b", "~", "%2e",
-		"%2e%2e",
-	}
+	texts := []string{"a%20b", "%C3%A4", "a%2Fb", "a:b", "a+b", "a,b", "~"} // only consumer groups may be called so
+	names := append([]string{"a%00", "a%FF", strings.Repeat("n", 250), "..", ".", "%2e", "%2e%2e"}, texts...)
 	eachRoute(func(r *route, _, body string) {
 		if !strings.Contains(r.path, "{") || strings.Contains(r.path, "{page}") { // TestUnknownPaths has the pages
 			return
@@ -374,7 +372,7 @@ func TestNamesInPaths(t *testing.T) {
 			if (has("topic") || has("ns")) && name != "" {
 				check(pathOf(r, name, "g", "0"), 400, bad, "1 to 249")
 			}
-			if has("group") {
+			if has("group") && (strings.Contains(r.path, "/queues/") || !slices.Contains(texts, name)) {
 				check(pathOf(r, "t", name, "0"), 400, "bad_group", "1 to 249")
 			}
 		}
@@ -557,7 +555,7 @@ func TestBadCommands(t *testing.T) {
 		{commit(`"t"`, `7`), 400, "bad_json", "topic must be"},
 		{commit(`"g"`, `""`), 400, "bad_group", ""},
 		{commit(`"group":"g",`, ""), 400, "bad_group", ""},
-		{commit(`"g"`, `"a/b"`), 400, "bad_group", ""},
+		{commit(`"g"`, `"a\nb"`), 400, "bad_group", ""},
 		{commit(`"g"`, `"`+strings.Repeat("g", 250)+`"`), 400, "bad_group", ""},
 		{commit(`"partition":0,`, ""), 400, "bad_json", "partition"},
 		{commit(`"partition":0`, `"partition":2`), 404, "unknown_partition", "2 partitions"},

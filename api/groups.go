@@ -71,7 +71,7 @@ func (x *exchange) commitRequest() (q commitRequest, err error) {
 	switch {
 	case q.Topic == nil || *q.Topic == "":
 		return q, problem.MissingTopic
-	case q.Group == nil || !engine.ValidName(*q.Group):
+	case q.Group == nil || !engine.ValidGroup(*q.Group):
 		return q, problem.BadGroup
 	case q.Partition == nil:
 		return q, problem.BadJSON.With("partition is required")

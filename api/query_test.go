@@ -97,7 +97,7 @@ func TestQueryWhereReadingBegins(t *testing.T) {
 		{`{"topic":"t","offsets":{"2":0}}`, "unknown_partition", 404},
 		{`{"topic":"none"}`, "unknown_topic", 404},
 		{`{"topic":"no/name"}`, "bad_topic", 400},
-		{`{"topic":"t","group":"no/name"}`, "bad_group", 400},
+		{`{"topic":"t","group":"no\nname"}`, "bad_group", 400},
 	} {
 		status, m := f.call("POST", "/broker/query", `{"source":`+bad.source+`}`)
 		if status != bad.status || m["error"] != bad.code {

@@ -183,7 +183,10 @@ func (x *exchange) putPath(name string, v []byte) error {
 		a.topic = v
 		return x.CheckTopic(v)
 	case "group":
-		if a.group = v; !engine.ValidName(v) {
+		if strings.HasPrefix(x.route.path, "/broker/queues/") && !engine.ValidName(v) { // topics are named after it
+			return problem.BadGroup.With("a queue group's name must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
+		}
+		if a.group = v; !engine.ValidGroup(v) {
 			return problem.BadGroup
 		}
 	case "ns":

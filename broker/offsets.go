@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // CommitOffset moves a group's committed offset in p forward. It does not check who is committing: see Fence.
@@ -16,7 +18,7 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 		return Write{}, err
 	}
 	l.broker.UseGroup(group)
-	if err := l.broker.mayAddGroup(p, group); err != nil {
+	if err := cmp.Or(l.broker.requireName(p, group), l.broker.mayAddGroup(p, group)); err != nil {
 		return Write{}, err
 	}
 	for c := range l.batches.uncommitted {
@@ -36,6 +38,14 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	default:
 		return Write{Batch: got.Pending}, nil
 	}
+}
+
+// requireName refuses to bring a name into p that an older member of the cluster would take for damage.
+func (b *Broker) requireName(p *engine.Partition, group []byte) error {
+	if p.HasGroup(group) || engine.ValidName(group) {
+		return nil
+	}
+	return b.options.require(raftlog.FeatureGroups)
 }
 
 func offsetError(err error, p *engine.Partition) error {
@@ -198,6 +208,9 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 	}
 	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+		if err := l.broker.requireName(p, []byte(to.Group)); err != nil {
+			return nil, 0, err
+		}
 		open, err := l.batches.room(aof.NoCommits, commandBytes)
 		if err != nil {
 			return nil, 0, err

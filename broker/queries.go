@@ -56,7 +56,7 @@ func (c *Call) input(s *query.Source) (none eval.Input, err error) {
 	if err := c.CheckTopic([]byte(s.Topic)); err != nil {
 		return none, err
 	}
-	if s.Group != "" && !engine.ValidName(s.Group) {
+	if s.Group != "" && !engine.ValidGroup(s.Group) {
 		return none, problem.BadGroup
 	}
 	t, err := c.broker.Topic([]byte(s.Topic))

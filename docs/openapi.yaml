@@ -97,7 +97,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+        - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
         - {name: cursor, in: query, description: from the previous page; overrides `offset` and `from_ts_ms`, schema: {type: string}}
         - {name: offset, in: query, description: "`0` and `-1` mean `earliest`. Default: the group's committed offsets, or else the floors", schema: {enum: [earliest, latest, '0', '-1']}}
         - {name: from_ts_ms, in: query, description: start each partition at its first message with at least this ts_ms, schema: {type: integer, minimum: 0}}
@@ -143,7 +143,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+        - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
         - {name: partition, in: path, required: true, schema: {type: integer, minimum: 0}}
         - name: offset
           in: query
@@ -530,7 +530,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
@@ -542,7 +542,7 @@ paths:
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
       requestBody: {required: false, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/QueueSettings'}, {type: object, properties: {start: {enum: [earliest, latest], default: earliest, description: where a new group begins}}}]}}}}
       responses:
         '200': {description: Already existed, content: {application/json: {schema: {$ref: '#/components/schemas/QueueSet'}}}}
@@ -554,7 +554,7 @@ paths:
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
       responses:
         '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -569,7 +569,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
         - {name: limit, in: query, description: how many messages to lease; capped at 1000, schema: {type: integer, minimum: 1, default: 1}}
         - {name: ack, in: query, description: 'a receipt to acknowledge first, in the same commit; if it is stale, the response is 409 and nothing is taken', schema: {type: string}}
         - {name: wait_ms, in: query, description: how long to wait for a message, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
@@ -588,7 +588,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/receipt'
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
@@ -602,7 +602,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/receipt'
         - {name: delay_ms, in: query, description: "delay before the next attempt. Default: the group's backoff", schema: {type: integer, minimum: 0, maximum: 31622400000}}
         - $ref: '#/components/parameters/reason'
@@ -618,7 +618,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/receipt'
         - $ref: '#/components/parameters/lease_ms'
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
@@ -636,7 +636,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/receipt'
         - $ref: '#/components/parameters/reason'
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
@@ -653,7 +653,7 @@ paths:
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
-        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/queue_group'
       requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
         '200': {description: How many were returned, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
@@ -676,7 +676,7 @@ paths:
               required: [topic, group, partition, offset]
               properties:
                 topic: {$ref: '#/components/schemas/Name'}
-                group: {$ref: '#/components/schemas/Name'}
+                group: {$ref: '#/components/schemas/GroupName'}
                 partition: {type: integer, minimum: 0}
                 offset: {type: integer, minimum: 0}
                 member: {$ref: '#/components/schemas/Name', description: 'commit only if this member owns the partition, otherwise 409 `fenced`. Also counts as a heartbeat'}
@@ -1828,7 +1828,8 @@ components:
     reason: {name: reason, in: query, description: 'what went wrong; a dead letter keeps the first 256 bytes', schema: {type: string}}
     namespace: {name: ns, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     kv_key: {name: key, in: path, required: true, description: percent-encoded bytes, schema: {type: string, minLength: 1, maxLength: 1024}}
-    group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+    queue_group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+    group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
     topic: {name: topic, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long the leader may take to confirm that it is up to date, before 503; 0 means the default', schema: {type: integer, minimum: 0, maximum: 600000}}
     read_timeout_ms: {name: timeout_ms, in: query, description: 'the same as `linearizable_timeout_ms`, if that is omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
@@ -1858,6 +1859,7 @@ components:
     Error: {description: An error, content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
   schemas:
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
+    GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots'}
     OK: {type: object, required: [ok], properties: {ok: {const: true}}}
     Readiness: {type: object, required: [ready], properties: {ready: {type: boolean}, reason: {type: string}}}
     Timing:
@@ -1927,7 +1929,7 @@ components:
       properties:
         topic: {$ref: '#/components/schemas/Name'}
         partition: {type: integer, minimum: -1, description: 'omitted or -1: all'}
-        group: {$ref: '#/components/schemas/Name', description: start at this group's committed offsets}
+        group: {$ref: '#/components/schemas/GroupName', description: start at this group's committed offsets}
         offset: {type: integer, minimum: 0, description: inclusive}
         from_offset: {type: integer, minimum: 0, description: another name for offset}
         to_offset: {type: integer, minimum: 0, description: 'exclusive, in every partition; not in pipelines'}

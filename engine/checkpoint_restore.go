@@ -197,7 +197,7 @@ func (p *Partition) restoreGroups(d *codec.Reader, groups uint32) error {
 		if d.Failed() {
 			return errShort
 		}
-		if !ValidName(name) || string(name) <= before || offset > p.next.Load() {
+		if !ValidGroup(name) || string(name) <= before || offset > p.next.Load() {
 			return fmt.Errorf("group %q at offset %d is impossible", name, offset)
 		}
 		before = string(name)

@@ -279,7 +279,7 @@ func (g *Memberships) sizeOf(topic string) (id, partitions uint32) {
 // validate reports whether there may be such a member.
 func (m *Member) validate(group []byte) error {
 	switch {
-	case !ValidName(NameOf(string(group))):
+	case !ValidGroup(NameOf(string(group))):
 		return errGroupName
 	case !ValidName(m.Name()):
 		return errMemberName
@@ -354,7 +354,7 @@ func readMembers(b []byte) (c membersCommand, err error) {
 
 // validate reports whether there may be such a command, whatever the group.
 func (c *membersCommand) validate() error {
-	if !ValidName(NameOf(c.group)) {
+	if !ValidGroup(NameOf(c.group)) {
 		return errGroupName
 	}
 	for i, m := range c.members {

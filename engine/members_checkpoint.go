@@ -117,7 +117,7 @@ func restoreMembership(d *codec.Reader, asOf uint64) (*Membership, error) {
 	if d.Failed() || uint64(members)*memberBytesMin+uint64(topics) > uint64(d.Len()) {
 		return nil, errShort
 	}
-	if !ValidName(m.Name()) || members < 1 || members > groupMembersMax || m.generation == 0 || m.generation > asOf {
+	if !ValidGroup(m.Name()) || members < 1 || members > groupMembersMax || m.generation == 0 || m.generation > asOf {
 		return nil, fmt.Errorf("group %q of %d members in generation %d is impossible", m.name, members, m.generation)
 	}
 	numbers := make([][]uint16, members)

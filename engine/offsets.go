@@ -3,6 +3,9 @@ package engine
 import (
 	"fmt"
 	"maps"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"ayder/internal/record"
 )
@@ -20,6 +23,17 @@ var offsetKind = stateKind{
 	checkpoint:         inMainPart,
 	liveness:           needsNoRecords,
 	repair:             nothingToRepair,
+}
+
+// ValidGroup reports whether a consumer group may be called so. Kafka takes any text, but a URL's path cannot hold
+// just one or two dots, and control characters would break lists and logs.
+func ValidGroup[T string | []byte](name T) bool {
+	if ValidName(name) {
+		return true
+	}
+	s := string(name)
+	return s != "" && s != "." && s != ".." && len(s) <= NameBytesMax &&
+		utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
 // Offsets changes the committed offsets in a shard's partitions. The applied ones are in each Partition.
@@ -47,7 +61,7 @@ func (o *Offsets) Commit(b *record.Batch, p *Partition, name []byte, offset uint
 	}
 	g := p.groups[string(name)]
 	if g == nil {
-		if !ValidName(name) {
+		if !ValidGroup(name) {
 			return Commit{}, errGroupName
 		}
 		if len(p.groups) >= groupsPerPartition {
@@ -109,7 +123,7 @@ func (g *group) commit(offset uint64) {
 
 func (p *Partition) applyCommit(sec section) error {
 	switch {
-	case !ValidName(sec.Body):
+	case !ValidGroup(sec.Body):
 		return fmt.Errorf("commit of group %q: %w", sec.Body, record.ErrMalformed)
 	case sec.Base > p.next.Load():
 		return fmt.Errorf("group %q committed offset %d above %d: %w", sec.Body, sec.Base, p.next.Load(), ErrDiverged)
@@ -133,7 +147,7 @@ func (o *Offsets) Reset(b *record.Batch, p *Partition, name []byte, offset uint6
 		return ErrOffsetBelow
 	case offset > p.Next():
 		return ErrOffsetAbove
-	case !ValidName(name):
+	case !ValidGroup(name):
 		return errGroupName
 	case p.groups[string(name)] == nil && len(p.groups) >= groupsPerPartition:
 		return ErrGroupLimit
@@ -160,7 +174,7 @@ func (p *Partition) GroupCount() int { return len(p.groups) }
 
 func (p *Partition) applyReset(sec section) error {
 	switch {
-	case !ValidName(sec.Body):
+	case !ValidGroup(sec.Body):
 		return fmt.Errorf("reset of group %q: %w", sec.Body, record.ErrMalformed)
 	case sec.Base > p.next.Load():
 		return fmt.Errorf("group %q reset to offset %d above %d: %w", sec.Body, sec.Base, p.next.Load(), ErrDiverged)
@@ -172,7 +186,7 @@ func (p *Partition) applyReset(sec section) error {
 
 // applyDelete forgets a group. One with a commit in flight stays, as if that were its first.
 func (p *Partition) applyDelete(sec section) error {
-	if !ValidName(sec.Body) {
+	if !ValidGroup(sec.Body) {
 		return fmt.Errorf("deletion of group %q: %w", sec.Body, record.ErrMalformed)
 	}
 	g := p.groups[string(sec.Body)]

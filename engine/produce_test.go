@@ -265,7 +265,7 @@ func TestCommitOffset(t *testing.T) {
 func TestGroupNamesAndLimit(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
-	for _, name := range []string{"", ".", "a/b", strings.Repeat("x", 250)} {
+	for _, name := range []string{"", ".", "..", "a\nb", "a\u0085", "a\xff12345", strings.Repeat("é", 125)} {
 		if _, err := w.commitOffset(p, name, 0); !errors.Is(err, errGroupName) {
 			t.Fatalf("group %q: %v", name, err)
 		}

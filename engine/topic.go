@@ -74,7 +74,7 @@ func (t *TopicSpec) validate() error {
 	return nil
 }
 
-// ValidName reports whether a topic or group may be called so.
+// ValidName reports whether a topic or a queue group may be called so.
 func ValidName[T string | []byte](name T) bool {
 	if len(name) < 1 || len(name) > NameBytesMax || string(name) == "." || string(name) == ".." {
 		return false

@@ -143,7 +143,7 @@ func groupCode(err error) int16 {
 	switch code := codeOf(err); code {
 	case notLeaderOrFollower:
 		return notCoordinator
-	case requestTimedOut, kafkaStorageError:
+	case requestTimedOut, kafkaStorageError, notEnoughReplicas:
 		return coordinatorNotAvailable
 	default:
 		return code

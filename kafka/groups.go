@@ -26,7 +26,7 @@ func (c *call) enterGroup(name string) error {
 	switch {
 	case !c.permitted():
 		return errGroupRole
-	case !engine.ValidName(name):
+	case !engine.ValidGroup(name):
 		return refuse(invalidGroupID, "%s", problem.BadGroup.Message)
 	}
 	return c.Confirm()
@@ -204,7 +204,7 @@ func (c *call) deleteGroup(name string) error {
 	switch err := c.Confirm(); {
 	case err != nil:
 		return err
-	case !engine.ValidName(name):
+	case !engine.ValidGroup(name):
 		return notFound
 	}
 	found, err := c.DeleteGroup(name)

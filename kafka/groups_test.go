@@ -2,11 +2,13 @@ package kafka_test
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/engine"
 	"ayder/internal/testkit"
 	"ayder/kafka"
 	"ayder/server/servertest"
@@ -105,4 +107,39 @@ func TestEachProtocolSeesTheOthersMembers(t *testing.T) {
 	ask[*kmsg.LeaveGroupResponse](s.as("shop"),
 		&kmsg.LeaveGroupRequest{Group: "g", Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.MemberID}}})
 	s.joinHTTP("root", 200, "w", "shop.a")
+}
+
+func TestAGroupsNameIsAnyText(t *testing.T) {
+	t.Parallel()
+	s := runTenants(t, servertest.Options{Args: []string{"--loops", "4"}})
+	names := []string{
+		"team/search", `$a "b" \ 100%?#+`, " ", strings.Repeat("é", 124) + "!", "é", engine.KeyOf("é", "shop."),
+	}
+	path := func(name string) string { return "/groups/" + url.PathEscape(name) }
+	for _, name := range names {
+		want(t, name, s.as("root").commit(name, "bank.a", 0), 0)
+		s.http("shop", 200, "POST", path(name)+"/join", `{"member":"w","session_ms":300000,"topics":["shop.a"]}`)
+		s.http("root", 200, "POST", path(name)+"/join", `{"member":"w","session_ms":300000,"topics":["bank.a"]}`)
+	}
+	for _, stop := range []func() error{s.PowerCut, s.Stop} { // the log, and then a checkpoint
+		testkit.Must(t, stop())
+		s.Start()
+	}
+	list, c := s.http("root", 200, "GET", "/groups", ""), s.Connect(t)
+	c.Header = strings.Replace(c.Header, "Bearer dev", "Bearer root", 1)
+	metrics, err := c.Do("GET", "/metrics", nil)
+	testkit.Must(t, err)
+	for _, name := range names {
+		quoted := fmt.Sprintf("%q", name)
+		want(t, name+" in "+list, strings.Contains(list, `"group":`+quoted), true)
+		want(t, name+" in the metrics", strings.Contains(string(metrics.Body), "group="+quoted), true)
+		want(t, name+": members", strings.Count(s.http("root", 200, "GET", path(name), ""), "session_ms"), 2)
+		for _, token := range []string{"shop", "root"} {
+			s.http(token, 200, "POST", path(name)+"/leave", `{"member":"w"}`)
+		}
+		s.http("root", 200, "POST", path(name)+"/reset", `{"topic":"shop.a","to":"latest"}`)
+		s.http("root", 200, "GET", "/consume/shop.a/"+url.PathEscape(name)+"/0", "")
+		s.http("root", 200, "DELETE", path(name), "")
+		s.http("root", 404, "GET", path(name), "")
+	}
 }

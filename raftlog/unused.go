@@ -51,7 +51,7 @@ func pullUnusedGroups(ctx context.Context, t *transport.Transport, from raft.Ser
 	defer func() { _ = in.Close() }() // it was read, not written
 	list, err := io.ReadAll(in)
 	unused := map[string]bool{}
-	for name := range strings.FieldsSeq(string(list)) {
+	for name := range strings.SplitSeq(string(list), "\n") {
 		unused[name] = true
 	}
 	return unused, err

@@ -8,12 +8,13 @@ func fromState(code, message string) *Error {
 
 // Refusals that need no proof of this node's leadership.
 var (
-	BadJSON        = define("bad_json", "Invalid JSON body for this call")
-	UnknownField   = define("unknown_field", "The request body has an unknown field")
-	MissingTopic   = define("missing_topic", "Topic name is required")
-	BadTopic       = define("bad_topic", "A topic name must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
-	BadPartitions  = define("bad_partitions", "A topic must have 1 to 1024 partitions")
-	BadGroup       = define("bad_group", "A group name must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
+	BadJSON       = define("bad_json", "Invalid JSON body for this call")
+	UnknownField  = define("unknown_field", "The request body has an unknown field")
+	MissingTopic  = define("missing_topic", "Topic name is required")
+	BadTopic      = define("bad_topic", "A topic name must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
+	BadPartitions = define("bad_partitions", "A topic must have 1 to 1024 partitions")
+	BadGroup      = define("bad_group",
+		"A group name must be 1 to 249 bytes of UTF-8 without control characters, and not one or two dots")
 	BadSchema      = define("bad_schema", "Invalid schema")
 	UnknownSchema  = define("unknown_schema", "There is no schema with that id")
 	SchemaLimit    = define("schema_limit", "No more schemas can be registered")

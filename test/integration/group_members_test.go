@@ -293,13 +293,13 @@ func TestAReaderAtAFollowerKeepsItsGroup(t *testing.T) {
 		t.Fatal(stream, err)
 	}
 	defer stream.Body.Close()
-	for _, group := range []string{"reads", "unused"} {
+	for _, group := range []string{"reads", "reads not"} {
 		c.MustDo("POST", "/broker/commit", `{"topic":"t","group":"`+group+`","partition":0,"offset":1}`)
 	}
 	gone := func(group string) bool {
 		return c.Do("GET", "/broker/groups/"+group+"?consistency=leader", nil).Status == 404
 	}
-	testkit.Eventually(t, "the unused group expires", func() bool { return gone("unused") })
+	testkit.Eventually(t, "the unused group expires", func() bool { return gone("reads%20not") })
 	if gone("reads") {
 		t.Error("the group that is being read has expired")
 	}
