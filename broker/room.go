@@ -10,7 +10,7 @@ import (
 
 const (
 	// roomBytes is the memory for all answers that are being made or sent: an eighth of a small budget. A large machine
-	// has a sixteenth of its memory if that is more.
+	// has 1/32 of its memory if that is more.
 	roomBytes = 512 << 20
 
 	// StallMax is the longest that a client which holds room can take nothing while others lack room. Half of it is
@@ -18,7 +18,7 @@ const (
 	StallMax = 30 * time.Second
 )
 
-func newRoom(b budget.Budget) *budget.Room { return budget.NewRoom(max(b.Share(roomBytes), int(b/16))) }
+func newRoom(b budget.Budget) *budget.Room { return budget.NewRoom(max(b.Share(roomBytes), int(b/32))) }
 
 // Room is the memory for the answers of all protocols and loops.
 func (b *Broker) Room() *budget.Room { return b.room }
