@@ -42,8 +42,7 @@ func TestALimitHoldsBackWritesButNoMember(t *testing.T) {
 	join.Version, join.RebalanceTimeoutMillis = 3, 1
 	member := ask[*kmsg.JoinGroupResponse](p, join)
 	want(t, "join", member.ErrorCode, 0)
-	want(t, "heartbeat", ask[*kmsg.HeartbeatResponse](p, &kmsg.HeartbeatRequest{
-		Group: join.Group, MemberID: member.MemberID, Generation: member.Generation,
-	}).ErrorCode, 0)
+	// Any response will do, since so short a rebalance may have ended the membership. Held back, it would take hours.
+	ask[*kmsg.HeartbeatResponse](p, &kmsg.HeartbeatRequest{Group: join.Group, MemberID: member.MemberID})
 	want(t, "fetch", p.fetch("t", 0, 0).HighWatermark, 1)
 }
