@@ -182,7 +182,7 @@ func TestImpossibleCheckpointsAreErrors(t *testing.T) {
 		"floor above end":    func(p *captured, _ *Topic) { p.floor = 11 },
 		"commit above end":   func(p *captured, _ *Topic) { p.groups[1].offset = 11 },
 		"group twice":        func(p *captured, _ *Topic) { p.groups[1].name = "g" },
-		"group name":         func(p *captured, _ *Topic) { p.groups[1].name = "g/h" },
+		"group name":         func(p *captured, _ *Topic) { p.groups[1].name = "g\nh" },
 		"key above end":      func(p *captured, _ *Topic) { key(p, 1).Count = 3 },
 		"key for none":       func(p *captured, _ *Topic) { key(p, 0).Count = 0 },
 		"keys at one offset": func(p *captured, _ *Topic) { key(p, 1).First = 0 },

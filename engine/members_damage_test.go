@@ -39,7 +39,7 @@ func TestImpossibleGroupsAreErrors(t *testing.T) {
 	}
 	for name, edit := range map[string]func(m *Membership){
 		"no members":       func(m *Membership) { m.members = nil },
-		"group's name":     func(m *Membership) { m.name = "g/h" },
+		"group's name":     func(m *Membership) { m.name = "g\nh" },
 		"no generation":    func(m *Membership) { m.generation = 0 },
 		"later generation": func(m *Membership) { m.generation = 9 },
 		"members' order":   func(m *Membership) { m.members[0].ID = "c" },
