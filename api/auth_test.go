@@ -136,3 +136,12 @@ func TestTokensAreSwapped(t *testing.T) {
 		}
 	}
 }
+
+func mustTokens(t *testing.T, text string) *auth.Tokens {
+	t.Helper()
+	tokens, err := auth.Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tokens
+}

@@ -230,23 +230,6 @@ func TestQueryOfRocketTopic(t *testing.T) {
 	wantAt(t, m, `[{"count":3000,"group":{},"key":""}]`, "aggregates")
 }
 
-func TestQueryScopes(t *testing.T) {
-	f := newFixture(t, "auto")
-	for _, name := range []string{"allowed.t", "t"} {
-		f.call("POST", "/broker/topics", `{"name":"`+name+`"}`)
-	}
-	for _, c := range []struct {
-		token, topic string
-		status       int
-	}{{"reader", "t", 200}, {"writer", "allowed.t", 403}, {"nobody", "t", 401}} {
-		status, m := f.call("POST", "/broker/query", `{"source":{"topic":"`+c.topic+`"}}`, "Authorization",
-			"Bearer "+c.token)
-		if status != c.status {
-			t.Errorf("%v: %d %v", c, status, m)
-		}
-	}
-}
-
 // TestQueryQueue fills the queue: who finds no place is told when to come again, and so is who waited too long.
 func TestQueryQueue(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.QueryWorkers = 1 })

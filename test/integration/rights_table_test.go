@@ -1,0 +1,348 @@
+package integration
+
+import (
+	"encoding/json"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/testkit/kafkawire"
+)
+
+// What every call of both protocols requires, and a request that succeeds. The server's own tables say which entries
+// there must be. A call that takes names in several ways has a row for each.
+
+// expectation is a row. Its request takes its names from a tenant (see nameKinds), so that each can be made foreign.
+type expectation struct {
+	needs  string // roles joined by "+", anybody, or someToken
+	traits rowTrait
+
+	http  string // method, the route's own path, query, a space and the body; further lines are headers
+	kafka func(n names) kmsg.Request
+
+	version int // of Kafka's request, set by the walk: 0 is the newest that is served, 1 the oldest
+}
+
+const anybody, someToken = "anybody", "token"
+
+type rowTrait int
+
+const (
+	wholeServer  rowTrait = 1 << iota // a token with a prefix is refused
+	shared                            // among all tokens that reach some topic
+	listing                           // a token without a prefix sees the other tenant in the answer
+	filtering                         // a foreign name is not refused, but matches nothing
+	emptyRefusal                      // without the role the answer is empty
+	clustered                         // 404 and 409 count as served: they speak of the cluster's members
+	makesQueue                        // a missing queue group is created before the receipt is found stale
+	endless                           // the answer is a stream of events
+	anyNode                           // Kafka's clients send it to followers too
+	newestOnly                        // older versions of the request cannot express this
+)
+
+func route(needs, request string, traits ...rowTrait) expectation {
+	e := expectation{needs: needs, http: request}
+	for _, t := range traits {
+		e.traits |= t
+	}
+	return e
+}
+
+const (
+	queueRoute = "/broker/queues/{topic}/{group}"
+	asJSON     = "\nContent-Type: application/json"
+	joined     = `{"left":{"topic":"{topic}"},"right":{"topic":"{topic2}"},"on":{"left_key":"n","right_key":"n"}}`
+)
+
+var httpRights = []expectation{
+	route("write", `POST /broker/topics/{topic}/produce?idempotency_key={idempotencyKey}&partition=0 {}`),
+	route("write", `POST /broker/topics/{topic}/produce-ndjson {}`),
+	route("write", `POST /cloudevents/{topic} {"specversion":"1.0","id":"1","type":"t","source":"/s"}`+
+		"\nContent-Type: application/cloudevents+json"),
+	route("read", `GET /broker/consume/{topic}/{group}/{partition}?offset=0`),
+	route("read", `GET /broker/consume/{topic}/{group}/{partition}?limit=1`+
+		"\nAccept: text/event-stream\nLast-Event-ID: {feedCursor}", endless),
+	route("read", `GET /broker/consume/{topic}/{group}`),
+	route("read", `GET /broker/consume/{topic}/{group}?cursor={cursor}`),
+	route("read", `GET /cloudevents/{topic}?partition=0&offset=0`),
+	route("read", `GET /feed/{topic}`),
+	route("read", `GET /feed/{topic}?token={feedToken}&partition=0&cursor={feedCursor}`),
+	route("read", `GET /feed/{topic}/events?n=1&cursor0={feedCursor}`),
+
+	route("admin", `POST /broker/topics {"name":"{topic}","partitions":1}`),
+	route("admin", `POST /broker/topics {"name":"{topic}-new"}`),
+	route("read", `GET /broker/topics`, listing),
+	route("read", `GET /broker/topics?search={topic}&sort=bytes`, filtering),
+	route("read", `GET /broker/topics?after={topic}`, filtering),
+	route("read", `GET /broker/topics/{topic}?from_ts_ms=0`),
+	route("admin", `DELETE /broker/topics/{topic}`),
+	route("admin", `POST /broker/topics/{topic}/partitions {"partitions":2}`),
+	route("admin", `POST /broker/delete-before {"topic":"{topic}","partition":0,"before_offset":1}`),
+	route("admin", `POST /broker/retention {"topic":"{topic}","max_bytes":1000000}`),
+	route("admin", `POST /broker/retention {"topic":"*","max_bytes":0}`, wholeServer),
+
+	route("read", `POST /broker/commit {"topic":"{topic}","group":"{group}","partition":0,"offset":2}`),
+	route("read", `POST /broker/commit {"topic":"{topic}","group":"{group}","partition":0,"offset":2,`+
+		`"member":"{member}","generation":{generation}}`),
+	route("read", `POST /broker/groups/{group}/join {"member":"{member}","topics":["{topic}","{topic2}"],`+
+		`"session_ms":300000}`),
+	route("read", `POST /broker/groups/{group}/heartbeat {"member":"{member}","generation":{generation}}`),
+	route("read", `GET /broker/groups/{group}/poll?member={member}&generation={generation}`),
+	route("read", `POST /broker/groups/{group}/leave {"member":"{member}"}`),
+	route("read", `GET /broker/groups`, listing),
+	route("read", `GET /broker/groups?topic={topic}`, filtering),
+	route("read", `GET /broker/groups?search={group}`),
+	route("read", `GET /broker/groups/{group}`),
+	route("admin", `POST /broker/groups/{group}/reset {"topic":"{topic}","to":"earliest"}`),
+	route("admin", `POST /broker/groups/{group}/reset {"topic":"{topic}","to":"earliest","dry_run":true}`),
+	route("admin", `DELETE /broker/groups/{group}`),
+
+	route("read", `POST `+queueRoute+`/take?lease_ms=3600000`),
+	route("read", `POST `+queueRoute+`/take?lease_ms=3600000&ack={receipt}`, makesQueue),
+	route("read+write", `POST `+queueRoute+`/take?lease_ms=3600000&{newQueue}`),
+	route("read", `POST `+queueRoute+`/ack?receipt={receipt}`),
+	route("read", `POST `+queueRoute+`/ack {"receipts":["{receipt}"]}`),
+	route("read", `POST `+queueRoute+`/nack?receipt={receipt}&delay_ms=3600000`),
+	route("read", `POST `+queueRoute+`/extend?receipt={receipt}&lease_ms=3600000`),
+	route("read", `POST `+queueRoute+`/reject?receipt={receipt}`),
+	route("read", `GET /broker/queues`, listing),
+	route("read", `GET `+queueRoute),
+	route("admin", `PUT `+queueRoute+` {"dead_letter_topic":"{topic2}"}`),
+	route("admin", `DELETE `+queueRoute),
+	route("admin", `POST `+queueRoute+`/redrive`),
+
+	route("write", `POST /kv/{ns}/{key...} v`),
+	route("write", `PUT /kv/{ns}/{key...} v`),
+	route("write", `DELETE /kv/{ns}/{key...}`),
+	route("read", `GET /kv/{ns}/{key...}`),
+	route("read", `GET /kv/{ns}/{key...}/meta`),
+	route("read", `GET /kv/{ns}`),
+	route("read", `GET /kv/{ns}?prefix={key}`),
+	route("read", `GET /kv/{ns}?watch=1`+"\nLast-Event-ID: 0", endless),
+
+	route("write", `PUT /v1/stream/{stream...}`+asJSON),
+	route("read+write", `PUT /v1/stream/{stream...}?{newStream}`+
+		"\nStream-Forked-From: /v1/stream/{source}\nStream-Fork-Offset: {sourceOffset}"),
+	route("write", `POST /v1/stream/{stream...} 1`+asJSON),
+	route("read", `GET /v1/stream/{stream...}?offset={streamOffset}`),
+	route("write", `DELETE /v1/stream/{stream...}`),
+	route("read", `GET /broker/streams`, listing),
+	route("read", `GET /broker/streams?prefix={stream}`, filtering),
+	route("read", `GET /broker/streams?after={stream}&limit=1`, filtering),
+	route("read", `GET /broker/streams/{stream...}`),
+	route("read", `GET /broker/streams/{stream...}?{forkOfForeign}`),
+
+	route("read", `POST /broker/query {"source":{"topic":"{topic}","group":"{group}"}}`),
+	route("read", `POST /broker/join `+joined),
+	route("read", `POST /broker/search {"topic":"{topic}"}`),
+	route("write", `POST /broker/schemas {"type":"avro","schema_text":"\"long\""}`, shared),
+	route("read", `GET /broker/schemas`, shared),
+	route("read", `GET /broker/schemas/{schema}`, shared),
+	route("read+write+admin", `POST /broker/pipelines {"name":"{pipeline}","join":`+joined+`,"into":"{topic3}"}`),
+	route("read+write+admin", `POST /broker/pipelines {"name":"{newName}","into":"{topic2}-new",`+
+		`"query":{"source":{"topic":"{topic}","group":"{group}"}}}`),
+	route("read", `GET /broker/pipelines`, listing),
+	route("read", `GET /broker/pipelines/{pipeline}`),
+	route("admin", `DELETE /broker/pipelines/{pipeline}`),
+
+	// The walk also asks for a ticket for each URL that is refused.
+	route("read", `POST /broker/tickets {"url":"/kv/{ns}/{key}","ttl_ms":0}`),
+	route("write", `POST /broker/tickets {"url":"/v1/stream/{stream}","method":"POST","ttl_ms":0}`),
+
+	route("read", `GET /metrics`, listing),
+	route("read", `GET /metrics_ha`),
+	route("read", `GET /admin/timing`),
+	route("read+admin", `GET /admin/timing?reset=1`, wholeServer),
+	route("read", `GET /admin/sealed/status`),
+	route("admin", `POST /admin/compact`, wholeServer),
+	route("admin", `POST /admin/sealed/gc {}`, wholeServer),
+	route("admin", `POST /admin/erase`, wholeServer),
+	route("admin", `POST /admin/sealed/release`, wholeServer),
+	route("admin", `GET /admin/backup`, wholeServer),
+	route("admin", `GET /admin/backup/{piece}?max_bytes=100`, wholeServer),
+	route("admin", `GET /ha/membership`, wholeServer, clustered),
+	route("admin", `POST /ha/membership/add {"node_id":"{leader}","advertise_addr":"{raftAddr}"}`,
+		wholeServer, clustered),
+	route("admin", `POST /ha/membership/promote {"node_id":"{leader}"}`, wholeServer, clustered),
+	route("admin", `POST /ha/membership/remove {"node_id":"gone"}`, wholeServer, clustered),
+	route("admin", `POST /ha/transfer {"node_id":"{leader}"}`, wholeServer, clustered),
+
+	route(anybody, `GET /health`),
+	route(anybody, `GET /ready`),
+	route(anybody, `GET /leader`),
+	route(anybody, `GET /openapi.json`),
+	route(anybody, `GET /`),
+	route(anybody, `GET /docs`),
+	route(anybody, `GET /docs/{page}`),
+	route(anybody, `GET /docs/errors`),
+	route(anybody, `GET /console`),
+	route(anybody, `GET /console/{file}`),
+}
+
+func request(needs string, traits rowTrait, f func(n names) kmsg.Request) expectation {
+	return expectation{needs: needs, traits: traits, kafka: f}
+}
+
+// kafkaLogin are the requests without a row. Every other row sends them first.
+var kafkaLogin = []kmsg.Key{kmsg.SASLHandshake, kmsg.SASLAuthenticate}
+
+var kafkaRights = []expectation{
+	request(anybody, anyNode, func(names) kmsg.Request { return &kmsg.ApiVersionsRequest{} }),
+	request(someToken, anyNode, func(names) kmsg.Request { return &kmsg.DescribeClusterRequest{EndpointType: 1} }),
+	request(someToken, anyNode|listing, func(names) kmsg.Request { return &kmsg.MetadataRequest{} }),
+	request(someToken, anyNode, func(n names) kmsg.Request {
+		return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(n("topic"))}}}
+	}),
+	request(someToken, anyNode|newestOnly, func(n names) kmsg.Request {
+		return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{TopicID: idOf(n("topicID"))}}}
+	}),
+	request("write", anyNode|emptyRefusal, func(n names) kmsg.Request {
+		topics := []kmsg.MetadataRequestTopic{{Topic: new(n("topic") + "-new")}}
+		return &kmsg.MetadataRequest{Topics: topics, AllowAutoTopicCreation: true}
+	}),
+
+	request("write", 0, func(names) kmsg.Request { return &kmsg.InitProducerIDRequest{} }),
+	request("write", 0, func(n names) kmsg.Request { return produceRequest(n("topic"), n("producer"), 1) }),
+	request("read", 0, func(n names) kmsg.Request {
+		partitions := []kmsg.FetchRequestTopicPartition{{CurrentLeaderEpoch: -1, PartitionMaxBytes: 1 << 20}}
+		topics := []kmsg.FetchRequestTopic{{Topic: n("topic"), Partitions: partitions}}
+		return &kmsg.FetchRequest{ReplicaID: -1, MaxBytes: 1 << 20, SessionEpoch: -1, Topics: topics}
+	}),
+	request("read", 0, func(n names) kmsg.Request {
+		partitions := []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}
+		return &kmsg.ListOffsetsRequest{
+			Topics: []kmsg.ListOffsetsRequestTopic{{Topic: n("topic"), Partitions: partitions}},
+		}
+	}),
+	request("read", 0, func(n names) kmsg.Request {
+		partitions := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{}}
+		return &kmsg.OffsetForLeaderEpochRequest{
+			Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: n("topic"), Partitions: partitions}},
+		}
+	}),
+
+	request("read", anyNode, func(n names) kmsg.Request {
+		return &kmsg.FindCoordinatorRequest{CoordinatorKey: n("group"), CoordinatorKeys: []string{n("group")}}
+	}),
+	request("read", newestOnly, func(n names) kmsg.Request { return joinRequest(n("group"), n("topic"), n("topic2")) }),
+	request("read", 0, func(n names) kmsg.Request {
+		return &kmsg.SyncGroupRequest{Group: n("kafkaGroup"), MemberID: n("kafkaMember"), Generation: generationOf(n)}
+	}),
+	request("read", 0, func(n names) kmsg.Request {
+		return &kmsg.HeartbeatRequest{Group: n("kafkaGroup"), MemberID: n("kafkaMember"), Generation: generationOf(n)}
+	}),
+	request("read", 0, func(n names) kmsg.Request {
+		members := []kmsg.LeaveGroupRequestMember{{MemberID: n("kafkaMember")}}
+		return &kmsg.LeaveGroupRequest{Group: n("kafkaGroup"), MemberID: n("kafkaMember"), Members: members}
+	}),
+	request("read", 0, func(n names) kmsg.Request { return commitRequest(n("group"), n("topic"), "", -1) }),
+	request("read", 0, func(n names) kmsg.Request {
+		return commitRequest(n("kafkaGroup"), n("topic"), n("kafkaMember"), generationOf(n))
+	}),
+	request("read", 0, func(n names) kmsg.Request {
+		group, topic, partitions := n("group"), n("topic"), []int32{0}
+		return &kmsg.OffsetFetchRequest{
+			Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: partitions}},
+			Groups: []kmsg.OffsetFetchRequestGroup{
+				{Group: group, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: topic, Partitions: partitions}}},
+			},
+		}
+	}),
+	request("read", newestOnly, func(n names) kmsg.Request {
+		return &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: n("group")}}}
+	}),
+	request("read", 0, describeRequest),
+	request("read", listing|emptyRefusal, func(names) kmsg.Request { return &kmsg.ListGroupsRequest{} }),
+	request("admin", 0, func(n names) kmsg.Request {
+		return &kmsg.DeleteGroupsRequest{Groups: []string{n("group")}}
+	}),
+
+	request("admin", anyNode, func(n names) kmsg.Request {
+		return &kmsg.CreateTopicsRequest{
+			Topics: []kmsg.CreateTopicsRequestTopic{
+				{Topic: n("topic") + "-new", NumPartitions: 1, ReplicationFactor: -1},
+			},
+		}
+	}),
+	request("admin", anyNode, func(n names) kmsg.Request {
+		topics := []kmsg.DeleteTopicsRequestTopic{{Topic: new(n("topic"))}}
+		return &kmsg.DeleteTopicsRequest{TopicNames: []string{n("topic")}, Topics: topics}
+	}),
+	request("admin", anyNode|newestOnly, func(n names) kmsg.Request {
+		return &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: idOf(n("topicID"))}}}
+	}),
+	request("admin", anyNode, func(n names) kmsg.Request {
+		return &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: n("topic"), Count: 2}}}
+	}),
+	request("admin", 0, func(n names) kmsg.Request {
+		partitions := []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}}
+		return &kmsg.DeleteRecordsRequest{
+			Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: n("topic"), Partitions: partitions}},
+		}
+	}),
+	request(someToken, anyNode, func(n names) kmsg.Request {
+		return &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: n("topic")},
+		}}
+	}),
+	request(someToken, anyNode, func(names) kmsg.Request {
+		return &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "0"},
+		}}
+	}),
+	request("admin", anyNode, func(n names) kmsg.Request {
+		return &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: n("topic"),
+			Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "retention.bytes", Value: new("1000000")}},
+		}}}
+	}),
+	request("admin", anyNode, func(n names) kmsg.Request {
+		return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: n("topic"),
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+				{Name: "retention.bytes", Value: new("1000000")},
+			},
+		}}}
+	}),
+}
+
+func describeRequest(n names) kmsg.Request {
+	return &kmsg.DescribeGroupsRequest{Groups: []string{n("kafkaGroup")}}
+}
+
+func idOf(text string) (id [16]byte) {
+	_ = json.Unmarshal([]byte(text), &id) // it is empty while the walk asks which names a row takes
+	return id
+}
+
+func generationOf(n names) int32 {
+	generation, _ := strconv.Atoi(n("kafkaGeneration"))
+	return int32(generation)
+}
+
+// produceRequest is an idempotent producer's first batch of an epoch, which fences the epochs before it.
+func produceRequest(topic, producer string, epoch int16) kmsg.Request {
+	id, _ := strconv.ParseInt(producer, 10, 64)
+	batch := kafkawire.EncodeBatch(
+		kmsg.RecordBatch{ProducerID: id, ProducerEpoch: epoch, FirstTimestamp: -1}, kmsg.Record{Value: []byte("{}")})
+	return &kmsg.ProduceRequest{Acks: -1, Topics: []kmsg.ProduceRequestTopic{
+		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}},
+	}}
+}
+
+// joinRequest is that of a static member, which needs no id first. Its new group does not wait for others.
+func joinRequest(group string, topics ...string) kmsg.Request {
+	subscription := (&kmsg.ConsumerMemberMetadata{Topics: topics}).AppendTo(nil)
+	return &kmsg.JoinGroupRequest{
+		Group: group, InstanceID: new("i"), SessionTimeoutMillis: 1_800_000, RebalanceTimeoutMillis: 1,
+		ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription}},
+	}
+}
+
+func commitRequest(group, topic, member string, generation int32) kmsg.Request {
+	return &kmsg.OffsetCommitRequest{
+		Group: group, MemberID: member, Generation: generation, Topics: []kmsg.OffsetCommitRequestTopic{
+			{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 2}}},
+		},
+	}
+}
