@@ -211,6 +211,9 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 		if err := l.broker.requireName(p, []byte(to.Group)); err != nil {
 			return nil, 0, err
 		}
+		if err := l.broker.mayAddGroup(p, []byte(to.Group)); err != nil {
+			return nil, 0, err
+		}
 		open, err := l.batches.room(aof.NoCommits, commandBytes)
 		if err != nil {
 			return nil, 0, err

@@ -67,7 +67,7 @@ func (a Appender) AppendSequenced(
 		a.loop.counters.Duplicates.Add(1)
 		return dup, nil
 	}
-	if q.First == 0 && p.AddsProducer(q.Producer, fewPerPartition) {
+	if p.AddsProducer(q.Producer, fewPerPartition) {
 		if err := a.loop.broker.MayGrow(); err != nil {
 			return engine.Append{}, err
 		}

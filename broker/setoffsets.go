@@ -16,7 +16,8 @@ func (c *Call) SetOffsets(group []byte, offsets map[*engine.Partition]uint64) (m
 	refused := map[*engine.Partition]error{}
 	return refused, c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		err := c.setOffset(l, p, group, offsets[p])
-		if e, ok := err.(*problem.Error); ok && (e.FromState || e.Is(problem.LimitReached)) {
+		e, ok := err.(*problem.Error)
+		if ok && (e.FromState || e.Is(problem.LimitReached) || e.Is(problem.MemoryFull)) {
 			refused[p], err = err, nil
 		}
 		return l.LastBatch(), 0, err
