@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 const (
 	notifyPerTurn    = 64 // subscriptions, so that ten thousand of them hold up no producer
 	watchTopicsEvery = time.Second
+	watchedPerTurn   = 4096 // feeds
 )
 
 // Subscription is a request to be notified of a stream's new messages. It is embedded in the waiter, belongs to one
@@ -27,10 +29,11 @@ type Subscription struct {
 // waits for costs one lookup in an empty map.
 type feed struct {
 	stream        record.Stream
+	slot          int // in notifier.list
 	subscriptions []*Subscription
 	remote        []int  // other loops that have a feed of this stream; only on the loop that owns it
 	queued        bool   // in notifier.queue
-	remoteDue     bool   // the other loops have yet to be notified
+	remoteDue     bool   // in notifier.forward
 	next          int    // the subscription that was notified last
 	unnotified    int    // how many after it are still due
 	partitions    uint32 // of its topic, at the last look
@@ -41,11 +44,15 @@ type feed struct {
 //	the stream's loop   apply ──> feed ──> subscriptions here
 //	                                └──> one post per other loop and turn ──> its feed ──> subscriptions there
 type notifier struct {
-	loop   *Loop
-	feeds  map[record.Stream]*feed
-	queue  []*feed           // with notifications due
-	outbox [][]record.Stream // for other loops, by index
-	watch  Timer
+	loop    *Loop
+	feeds   map[record.Stream]*feed
+	list    []*feed           // the same, for watchTopics
+	queue   []*feed           // with notifications due
+	forward []*feed           // of whose change the other loops have yet to be told
+	outbox  [][]record.Stream // for other loops, by index
+
+	watch     Timer
+	unwatched int // feeds at the front of list that watchTopics has yet to look at
 }
 
 // Subscribe calls notify at the end of any turn in which a stream, on any loop, may have changed, and within a second
@@ -94,8 +101,8 @@ func (n *notifier) feedOf(s record.Stream) *feed {
 	if f := n.feeds[s]; f != nil {
 		return f
 	}
-	f := &feed{stream: s, partitions: n.partitionsOf(s)}
-	n.feeds[s] = f
+	f := &feed{stream: s, slot: len(n.list), partitions: n.partitionsOf(s)}
+	n.feeds[s], n.list = f, append(n.list, f)
 	if owner := n.loop.broker.owner(s); owner != n.loop {
 		owner.net.Post(func() { owner.notifier.addRemote(s, n.loop.index) })
 	}
@@ -107,6 +114,9 @@ func (n *notifier) dropIfUnused(f *feed) {
 		return
 	}
 	delete(n.feeds, f.stream)
+	last := len(n.list) - 1
+	n.list[f.slot], n.list[last].slot = n.list[last], f.slot
+	n.list = slices.Delete(n.list, last, last+1)
 	if owner := n.loop.broker.owner(f.stream); owner != n.loop {
 		owner.net.Post(func() { owner.notifier.removeRemote(f.stream, n.loop.index) })
 	}
@@ -142,45 +152,48 @@ func (n *notifier) changed(s record.Stream) {
 	if f == nil {
 		return
 	}
-	if !f.queued {
-		n.queue = append(n.queue, f)
+	if !f.remoteDue && len(f.remote) > 0 {
+		f.remoteDue, n.forward = true, append(n.forward, f)
 	}
-	f.queued, f.remoteDue, f.unnotified = true, true, len(f.subscriptions)
+	if f.unnotified = len(f.subscriptions); f.unnotified > 0 && !f.queued {
+		f.queued, n.queue = true, append(n.queue, f)
+	}
 }
 
 // flush notifies one turn's share of the subscribers. The rest get anything produced in the meantime along with what
-// they have not seen yet, so more subscribers mean larger pieces.
+// they have not seen yet, so more subscribers mean larger pieces. A feed that is not done goes to the back, because a
+// busy one is never done.
 func (n *notifier) flush() {
-	if len(n.queue) == 0 {
+	if len(n.queue)+len(n.forward) == 0 {
 		return
 	}
-	budget, kept := notifyPerTurn, 0
-	for i := 0; i < len(n.queue); i++ { // subscribers may make it longer
-		f := n.queue[i]
-		if f.remoteDue {
-			f.remoteDue = false
-			for _, loop := range f.remote {
-				n.outbox[loop] = append(n.outbox[loop], f.stream)
-			}
-		}
+	done := 0
+	for budget := notifyPerTurn; done < len(n.queue) && budget > 0; done++ { // subscribers may make it longer
+		f := n.queue[done]
 		for ; f.unnotified > 0 && budget > 0; budget-- {
 			f.unnotified--
 			f.next = (f.next + 1) % len(f.subscriptions)
 			f.subscriptions[f.next].notify()
 		}
-		if f.queued = f.remoteDue || f.unnotified > 0; f.queued {
-			n.queue[kept] = f
-			kept++
+		if f.queued = f.unnotified > 0; f.queued {
+			n.queue = append(n.queue, f)
 		}
 	}
-	n.queue = slices.Delete(n.queue, kept, len(n.queue))
+	n.queue = slices.Delete(n.queue, 0, done)
 	n.flushOutbox()
-	if kept > 0 {
+	if len(n.queue) > 0 {
 		n.loop.net.WakeAt(n.loop.net.Now())
 	}
 }
 
 func (n *notifier) flushOutbox() {
+	for _, f := range n.forward {
+		f.remoteDue = false
+		for _, loop := range f.remote {
+			n.outbox[loop] = append(n.outbox[loop], f.stream)
+		}
+	}
+	n.forward = slices.Delete(n.forward, 0, len(n.forward))
 	for i, streams := range n.outbox {
 		if len(streams) == 0 {
 			continue
@@ -195,16 +208,21 @@ func (n *notifier) flushOutbox() {
 	}
 }
 
-// watchTopics finds topics that were deleted or have grown: no frame tells this loop of that.
+// watchTopics finds topics that were deleted or have grown: no frame tells this loop of that. It goes through the list
+// from its end, so it misses no feed when others are dropped between its turns.
 func (n *notifier) watchTopics(now int64) {
-	for s, f := range n.feeds {
-		count := n.partitionsOf(s)
-		if s.Topic != 0 && len(f.subscriptions) > 0 && (count == 0 || count != f.partitions) {
+	end := min(cmp.Or(n.unwatched, len(n.list)), len(n.list))
+	n.unwatched = max(end-watchedPerTurn, 0)
+	for _, f := range n.list[n.unwatched:end] {
+		count := n.partitionsOf(f.stream)
+		if f.stream.Topic != 0 && len(f.subscriptions) > 0 && (count == 0 || count != f.partitions) {
 			f.partitions = count
-			n.changed(s)
+			n.changed(f.stream)
 		}
 	}
-	if len(n.feeds) > 0 {
+	if n.unwatched > 0 {
+		n.loop.SetTimer(&n.watch, now+nextTurn, n.watchTopics)
+	} else if len(n.list) > 0 {
 		n.loop.SetTimer(&n.watch, now+int64(watchTopicsEvery), n.watchTopics)
 	}
 }

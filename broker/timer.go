@@ -14,6 +14,9 @@ type Timer struct {
 	fire func(now int64)
 }
 
+// nextTurn is the delay for a timer that goes on with a long task. Without any it would fire again in the same turn.
+const nextTurn = 1
+
 // SetTimer schedules fire for the time at, by netpoll.Now, whether or not t was already set. fire may set and stop any
 // timer.
 func (l *Loop) SetTimer(t *Timer, at int64, fire func(now int64)) {

@@ -1,0 +1,53 @@
+package broker
+
+import (
+	"testing"
+
+	"ayder/internal/record"
+)
+
+func TestBusyStreamDoesNotKeepOthersFromBeingNotified(t *testing.T) {
+	f := newFixture(t, 1)
+	topic := f.create("t", 2)
+	busy, quiet := topic.Partition(0).Stream(), topic.Partition(1).Stream()
+	f.on(Catalogue, func(l *Loop) {
+		crowd, notified := make([]Subscription, 2*notifyPerTurn), false
+		for i := range crowd {
+			l.Subscribe(&crowd[i], busy, func() {})
+		}
+		l.Subscribe(new(Subscription), quiet, func() { notified = true })
+		for range 3 {
+			l.notifier.changed(busy)
+			l.notifier.changed(quiet)
+			l.notifier.flush()
+		}
+		if !notified {
+			t.Error("the subscriber of the quiet stream still waits")
+		}
+	})
+}
+
+func TestGrowthIsNoticedInStepsWhileFeedsAreDropped(t *testing.T) {
+	f := newFixture(t, 1)
+	topic := f.create("t", 1).ID()
+	f.on(Catalogue, func(l *Loop) {
+		n, all := &l.notifier, make([]Subscription, 2*watchedPerTurn)
+		for i := range all {
+			l.Subscribe(&all[i], record.Stream{Topic: topic, Partition: uint32(i)}, func() {})
+			all[i].feed.partitions = 0
+		}
+		if n.watchTopics(0); len(n.queue) != watchedPerTurn {
+			t.Errorf("%d feeds in one turn", len(n.queue))
+		}
+		for i := 0; i < len(all); i += 3 {
+			l.Unsubscribe(&all[i])
+		}
+		n.watchTopics(0)
+		for s, feed := range n.feeds {
+			if !feed.queued {
+				t.Errorf("%v was missed", s)
+				break
+			}
+		}
+	})
+}
