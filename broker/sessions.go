@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -11,6 +12,9 @@ import (
 const (
 	sessionsEvery = 250 * time.Millisecond // between looks at who was not heard of
 	sessionsLate  = time.Second            // a look so late means that this node stood still
+
+	sessionsPerTurn = 4096 // that are looked at
+	sessionsOfGroup = 8    // what a group counts for besides its members
 )
 
 // Members serves the members of consumer groups, and tracks when each was last heard from. These sessions live in
@@ -31,6 +35,7 @@ type Members struct {
 	loop   *Loop
 	groups map[string]map[string]*session // by the keys of membership and member
 	timer  Timer
+	unseen int // groups at the front of Memberships.All that the current look has not reached
 }
 
 // Members returns the loop's part of the consumer groups.
@@ -65,7 +70,8 @@ func (ms *Members) watch() {
 	}
 }
 
-// expire ends the expired sessions, and updates groups whose topics have changed.
+// expire ends the expired sessions, and updates groups whose topics have changed. It goes through the groups from the
+// last, so it misses none when others end between its turns.
 func (ms *Members) expire(now int64) {
 	l, late := ms.loop, time.Duration(now-ms.timer.at)
 	ms.watch()
@@ -81,10 +87,15 @@ func (ms *Members) expire(now int64) {
 		}
 	}
 	groups := l.shard.Memberships().All()
-	for _, m := range groups {
+	ms.unseen = min(cmp.Or(ms.unseen, len(groups)), len(groups))
+	for left := sessionsPerTurn; ms.unseen > 0 && left > 0; ms.unseen-- {
+		m := groups[ms.unseen-1]
 		ms.expireGroup(m, now)
+		left -= sessionsOfGroup + len(m.Members())
 	}
-	if len(ms.groups) > len(groups) {
+	if ms.unseen > 0 {
+		l.SetTimer(&ms.timer, now+nextTurn, ms.expire)
+	} else if len(ms.groups) > len(groups) {
 		maps.DeleteFunc(ms.groups, func(name string, _ map[string]*session) bool {
 			return l.shard.Memberships().Get([]byte(name)) == nil
 		})

@@ -1,9 +1,12 @@
 package broker
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
+	"ayder/aof"
+	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
 
@@ -41,4 +44,29 @@ func TestSessionBeginsWithTheJoin(t *testing.T) {
 	})
 	f.log.Release()
 	testkit.Must(f.t, <-joined)
+}
+
+func TestSessionsOfManyGroupsEndOverSeveralTurns(t *testing.T) {
+	const groups = 2 * sessionsPerTurn / sessionsOfGroup
+	f := newFixture(t, 1)
+	f.create("t", 1)
+	testkit.Must(t, <-f.write(Catalogue, func(l *Loop) (_ *record.Batch, err error) {
+		for i := 0; i < groups && err == nil; i++ {
+			_, err = l.shard.Memberships().Join(l.batches.opener(aof.NoCommits), fmt.Append(nil, "g", i), member("a"))
+		}
+		return l.LastBatch(), err
+	}))
+	f.on(Catalogue, func(l *Loop) {
+		for _, m := range l.shard.Memberships().All() {
+			l.members.session(m.Key(), "a").heard -= int64(time.Hour)
+		}
+		l.SetTimer(&l.members.timer, l.net.Now(), l.members.expire)
+		if l.fireTimers(l.net.Now()); l.counters.MembersExpired.Load() > groups/2 {
+			t.Errorf("%d have expired in one turn", l.counters.MembersExpired.Load())
+		}
+	})
+	testkit.Eventually(t, "all have expired", func() (all bool) {
+		f.on(Catalogue, func(l *Loop) { all = len(l.shard.Memberships().All()) == 0 })
+		return all
+	})
 }
