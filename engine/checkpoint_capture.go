@@ -43,6 +43,7 @@ type captured struct {
 	keys                    dedupe.Snapshot
 	index                   *sparseIndex
 	queues                  []QueueState
+	producers               *producerTable
 }
 
 type capturedGroup struct {
@@ -163,6 +164,10 @@ func (p *Partition) capture() captured {
 	}
 	if p.index != nil {
 		c.index = new(p.index.capture())
+	}
+	if p.producers != nil {
+		p.producers.shared = true
+		c.producers = new(*p.producers)
 	}
 	for _, q := range p.queues {
 		if q.state.ID != 0 {

@@ -35,7 +35,9 @@ type Partition struct {
 	rocket *rocket           // nil: the messages are in the log. Set before anybody else knows the partition
 	queues map[string]*Queue // the topic's queue groups; only in partition 0
 
-	_ [128 - 14*8]byte
+	producers *producerTable // nil: it never had any
+
+	_ [128 - 15*8]byte
 }
 
 // group is one consumer group's progress in one partition.

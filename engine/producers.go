@@ -92,9 +92,8 @@ type pendingProducer struct {
 	batch *record.Batch
 }
 
-// producers is what a shard remembers of idempotent producers.
+// producers is what a shard knows of idempotent producers, besides the tables of its partitions.
 type producers struct {
-	tables  map[*Partition]*producerTable
 	pending map[producerKey]pendingProducer
 	used    atomic.Bool // a section was applied; all loops read it
 }
@@ -113,7 +112,7 @@ func (p *Partition) MarkProducers(b *record.Batch) {
 // ErrStaleEpoch.
 func (p *Partition) CheckSequence(q Sequence) (dup Append, err error) {
 	last, known := p.producer(q.Producer)
-	switch t := p.owner.producers.tables[p]; {
+	switch t := p.producers; {
 	case !known && (q.First == 0 || t != nil && q.Producer < t.forgotten):
 		return dup, nil
 	case !known: // its earlier batches may still come
@@ -138,7 +137,7 @@ func (p *Partition) CheckSequence(q Sequence) (dup Append, err error) {
 
 // AddsProducer reports whether a batch of this producer would have the partition remember more than so many.
 func (p *Partition) AddsProducer(id uint64, beyond int) bool {
-	t := p.owner.producers.tables[p]
+	t := p.producers
 	if t == nil || len(t.list) < beyond || len(t.list) >= producersMax { // a full table forgets another
 		return false
 	}
@@ -169,11 +168,10 @@ func (p *Partition) NoteSequence(b *record.Batch, q Sequence) {
 
 // producer finds a producer, with what is in flight.
 func (p *Partition) producer(id uint64) (_ pendingProducer, known bool) {
-	all := &p.owner.producers
-	if pending, ok := all.pending[producerKey{p, id}]; ok {
+	if pending, ok := p.owner.producers.pending[producerKey{p, id}]; ok {
 		return pending, true
 	}
-	if t := all.tables[p]; t != nil {
+	if t := p.producers; t != nil {
 		if i, ok := t.find(id); ok {
 			return pendingProducer{producer: t.list[i]}, true
 		}
@@ -195,15 +193,11 @@ func (r *producer) add(q Sequence, offset uint64) {
 
 // producerTable returns the partition's table, made if need be.
 func (p *Partition) producerTable() *producerTable {
-	all := &p.owner.producers
-	if all.tables == nil {
-		all.tables = map[*Partition]*producerTable{}
-		all.used.Store(true)
+	if p.producers == nil {
+		p.producers = &producerTable{}
+		p.owner.producers.used.Store(true)
 	}
-	if all.tables[p] == nil {
-		all.tables[p] = &producerTable{}
-	}
-	return all.tables[p]
+	return p.producers
 }
 
 // applyProducer does not ask whether the batch follows the last one: a repair may have taken that out.
@@ -261,45 +255,29 @@ func (t *producerTable) makeRoom(nowMs uint64) {
 func (all *producers) rollback() { clear(all.pending) }
 
 func (all *producers) dropDeleted() {
-	maps.DeleteFunc(all.tables, func(p *Partition, _ *producerTable) bool { return p.GoneAt() != 0 })
 	maps.DeleteFunc(all.pending, func(k producerKey, _ pendingProducer) bool { return k.partition.GoneAt() != 0 })
 }
 
-// captureProducers references the tables, which are copied on their next change.
+func captureProducers(c *Capture) encoder { return c.appendProducers }
+
+// appendProducers encodes the tables, which were collected with their partitions.
 //
 //	extension 9  partitions u32 | × ( topic u32 | partition u32 | forgotten u64 | producers u32 |
 //	             × ( id u64 | time_ms u64 | epoch u16 | 5 × ( offset u64 | sequence u32 | count u32 ) ) )
-func captureProducers(c *Capture) encoder {
-	type captured struct {
-		stream record.Stream
-		producerTable
-	}
-	var all []captured
-	for _, s := range c.engine.shards {
-		if !c.includes(s) {
-			continue
-		}
-		for p, t := range s.producers.tables {
-			if t.shared = true; p.GoneAt() == 0 {
-				all = append(all, captured{p.stream, *t})
-			}
+func (c *Capture) appendProducers(dst []byte) []byte {
+	le, at, count := binary.LittleEndian, len(dst), uint32(0)
+	dst = le.AppendUint32(dst, 0)
+	for p := range c.eachPartition {
+		if p.producers != nil {
+			dst = p.producers.appendTo(le.AppendUint32(le.AppendUint32(dst, p.stream.Topic), p.stream.Partition))
+			count++
 		}
 	}
-	if len(all) == 0 {
-		return nil
+	if count == 0 {
+		return dst[:at]
 	}
-	return func(dst []byte) []byte {
-		slices.SortFunc(all, func(a, b captured) int {
-			return cmp.Or(
-				cmp.Compare(a.stream.Topic, b.stream.Topic), cmp.Compare(a.stream.Partition, b.stream.Partition))
-		})
-		le := binary.LittleEndian
-		dst = le.AppendUint32(dst, uint32(len(all)))
-		for _, t := range all {
-			dst = t.appendTo(le.AppendUint32(le.AppendUint32(dst, t.stream.Topic), t.stream.Partition))
-		}
-		return dst
-	}
+	le.PutUint32(dst[at:], count)
+	return dst
 }
 
 func (t *producerTable) appendTo(dst []byte) []byte {
@@ -321,7 +299,7 @@ func restoreProducers(e *Engine, d *codec.Reader) error {
 		switch {
 		case d.Failed():
 			return errShort
-		case p == nil || p.owner.producers.tables[p] != nil:
+		case p == nil || p.producers != nil:
 			return fmt.Errorf("producers of %v: no such partition, or duplicate", stream)
 		}
 		if err := p.producerTable().restore(d); err != nil {

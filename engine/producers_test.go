@@ -123,7 +123,7 @@ func TestProducersAreForgotten(t *testing.T) {
 		w.wantSequenced(p, Sequence{100 + id, 0, 0, 1}, 5+id, false)
 	}
 	w.commit()
-	if list := p.owner.producers.tables[p].list; len(list) != producersMax || list[0].id != 100 {
+	if list := p.producers.list; len(list) != producersMax || list[0].id != 100 {
 		t.Errorf("%d producers from id %d on", len(list), list[0].id)
 	}
 	if string(EncodeCaptures([]*Capture{capture})) != string(before) {
