@@ -111,21 +111,12 @@ func (c *Capture) nextPiece(steps int) (piece []captured, last bool) {
 			}
 			if state.asOf != t.created {
 				piece = append(piece, state)
-				steps -= state.steps()
+				steps -= captureSteps*(1+len(state.queues)) + len(state.groups)
 			}
 		}
 		c.next.Partition = 0
 	}
 	return piece, true
-}
-
-// steps is what it costs to capture c.
-func (c *captured) steps() int {
-	n := captureSteps + len(c.groups)
-	for i := range c.queues {
-		n += captureSteps + len(c.queues[i].lanes)
-	}
-	return n
 }
 
 // eachPartition yields what was collected.

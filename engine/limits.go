@@ -94,7 +94,7 @@ const (
 	queueUnsharedMax  = 16 << 10         // jobs that a leader holds twice: see jobShare
 	queueJobBytes     = 36               // of heap for a job, with its part of the tree
 	queueKeyBytes     = 80               // and for its place in the line of its key
-	queueJobEncoded   = 18               // bytes of a job with a key in a checkpoint
+	queueReasonBytes  = 320              // and for why it was given up
 	jobBytesDefault   = 2 << 30          // of all jobs together
 )
 

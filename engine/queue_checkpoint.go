@@ -27,11 +27,18 @@ func (c *Capture) appendQueues(dst []byte) []byte {
 	if len(all) == 0 {
 		return dst
 	}
-	jobs := 0
+	// Millions of jobs make most of a checkpoint, so a buffer that is too large or has to grow is much garbage.
+	size, scratch := 0, []byte(nil)
 	for i := range all {
-		jobs += all[i].jobCount()
+		for l := range all[i].allLanes {
+			before := uint64(0)
+			for j := range l.jobs.all {
+				scratch = j.appendTo(scratch[:0], before)
+				size, before = size+len(scratch), j.offset
+			}
+		}
 	}
-	dst = appendUvarints(slices.Grow(dst, jobs*queueJobEncoded), uint64(len(all)))
+	dst = appendUvarints(slices.Grow(dst, size+size/32), uint64(len(all)))
 	for i := range all {
 		dst = all[i].appendTo(dst)
 	}
@@ -69,12 +76,16 @@ func (s *QueueState) appendTo(b []byte) []byte {
 			uint64(l.stream.Topic), uint64(l.stream.Partition), l.next, l.end, l.written, l.letters, uint64(jobs))
 		before := uint64(0)
 		for j := range l.jobs.all {
-			b = appendUvarints(b, j.offset-before, uint64(j.state), uint64(j.attempts), j.atMs, j.key)
-			if before = j.offset; j.state == jobExhausted {
-				reason := s.reasons[QueueRef{l.stream, j.offset}]
-				b = append(appendUvarints(b, uint64(len(reason))), reason...)
-			}
+			b, before = j.appendTo(b, before), j.offset
 		}
+	}
+	return b
+}
+
+func (j *job) appendTo(b []byte, offsetBefore uint64) []byte {
+	b = appendUvarints(b, j.offset-offsetBefore, uint64(j.state), uint64(j.attempts), j.atMs, j.key)
+	if j.state == jobExhausted {
+		b = append(appendUvarints(b, uint64(len(j.reason))), j.reason...)
 	}
 	return b
 }
@@ -118,7 +129,7 @@ func (s *QueueState) restoreLane(d *codec.Reader, dead bool) error {
 			return fmt.Errorf("job %d of stream %v is impossible", i, l.stream)
 		}
 		if offset = j.offset; j.state == jobExhausted {
-			s.setReason(QueueRef{l.stream, offset}, string(d.Prefixed()))
+			j.reason = string(d.Prefixed())
 		}
 		l.jobs.push(j)
 		s.counts[j.state]++

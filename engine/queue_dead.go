@@ -28,7 +28,7 @@ func (d *Dispatcher) Exhausted(n int) (all []Exhausted) {
 			break
 		}
 		if j := d.state.job(ref); j.state == jobExhausted {
-			all = append(all, Exhausted{Receipt{d.state.ID, ref, j.attempts}, d.state.reasons[ref]})
+			all = append(all, Exhausted{Receipt{d.state.ID, ref, j.attempts}, j.reason})
 		}
 	}
 	return all

@@ -13,7 +13,7 @@ func (s *QueueState) jobCount() int {
 // jobBytes counts some jobs twice, for the nodes that a dispatcher has changed and does not share yet.
 func (s *QueueState) jobBytes(ordered bool) int64 {
 	n := int64(s.jobCount())
-	size := (n + min(n, queueUnsharedMax)) * queueJobBytes
+	size := (n+min(n, queueUnsharedMax))*queueJobBytes + int64(s.counts[jobExhausted])*queueReasonBytes
 	if ordered {
 		size += n * queueKeyBytes
 	}
@@ -96,7 +96,7 @@ func (d *Dispatcher) handOver() {
 		return
 	}
 	for _, l := range d.shared.aside {
-		own := &d.queue.state.findLane(l.stream).jobs
+		own := &d.queue.state.lane(l.stream).jobs
 		own.recycle()
 		*own = l.jobs
 	}

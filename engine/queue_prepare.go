@@ -15,6 +15,7 @@ func (q *Queue) Dispatcher() *Dispatcher {
 		return q.dispatcher
 	}
 	d := &Dispatcher{queue: q, state: q.state.clone()}
+	d.state.own()
 	d.work(len(d.state.lanes))
 	// A job in flight holds its key, whichever partition it is from.
 	d.walk(jobExhausted, func(ref QueueRef, j job) {

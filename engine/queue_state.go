@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"iter"
-	"maps"
 	"math"
 	"slices"
 
@@ -48,8 +47,8 @@ type QueueState struct {
 	dead    []lane                // of the topics that hold its dead letters, oldest first
 	move    QueueRef              // where the letters of the open move may begin; zero if none is open
 	flagged bool                  // the open or last move's letters have record.FlagLetter, on any node
-	reasons map[QueueRef]string   // of the exhausted jobs
 	counts  [jobExhausted + 1]int // of jobs, by state
+	shared  bool                  // a clone has the same lanes
 }
 
 // lane is a partition that a queue group reads.
@@ -70,20 +69,23 @@ type lane struct {
 }
 
 func (s *QueueState) clone() QueueState {
-	c := *s
-	c.lanes, c.dead, c.reasons = slices.Clone(s.lanes), slices.Clone(s.dead), maps.Clone(s.reasons)
-	for i := range s.lanes {
-		c.lanes[i].jobs = s.lanes[i].jobs.clone()
-	}
-	for i := range s.dead {
-		c.dead[i].jobs = s.dead[i].jobs.clone()
-	}
-	return c
+	s.shared = true
+	return *s
 }
 
-// lane returns the lane of a stream, nil if there can be none. It is valid until the next call.
+// own must precede a change of a lane.
+func (s *QueueState) own() {
+	if s.shared {
+		s.lanes, s.dead, s.shared = slices.Clone(s.lanes), slices.Clone(s.dead), false
+		for l := range s.allLanes {
+			l.jobs.shared = true
+		}
+	}
+}
+
+// lane returns the lane of a stream for a change, nil if there can be none. It is valid until the next call.
 func (s *QueueState) lane(stream record.Stream) *lane {
-	if stream.Topic == s.Topic && stream.Partition < TopicPartitionsMax {
+	if s.own(); stream.Topic == s.Topic && stream.Partition < TopicPartitionsMax {
 		for n := uint32(len(s.lanes)); n <= stream.Partition; n++ {
 			s.lanes = append(s.lanes, lane{stream: record.Stream{Topic: s.Topic, Partition: n}})
 		}
@@ -91,7 +93,7 @@ func (s *QueueState) lane(stream record.Stream) *lane {
 	return s.findLane(stream)
 }
 
-// findLane is like lane, but never adds one.
+// findLane is like lane, but never adds one, and does not own it.
 func (s *QueueState) findLane(stream record.Stream) *lane {
 	if stream.Topic == s.Topic && int(stream.Partition) < len(s.lanes) {
 		return &s.lanes[stream.Partition]
@@ -231,7 +233,9 @@ func (s *QueueState) addLetters(l *lane, c *queueChange) error {
 func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	old := l.jobs.get(c.ref.Offset)
 	j := job{offset: c.ref.Offset, atMs: c.to, key: old.key, attempts: uint32(c.n), state: jobState(c.kind)}
-	j.dueMs = j.atMs
+	if j.dueMs = j.atMs; c.kind == changeExhaust {
+		j.reason = c.text
+	}
 	readable := l.stream.Topic == s.Topic && l.next < math.MaxUint64 || l.next < l.end
 	switch {
 	case old.state == 0 && (c.kind > changeLease || j.offset != l.next || !readable):
@@ -248,9 +252,6 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	if old.state != 0 {
 		s.counts[old.state]--
 	}
-	if old.state == jobExhausted {
-		delete(s.reasons, c.ref)
-	}
 	if c.kind <= changeExhaust {
 		s.counts[j.state]++
 	}
@@ -260,8 +261,6 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 			s.Totals.Delivered++
 			s.Totals.Retried += min(c.n-1, 1)
 		}
-	case changeExhaust:
-		s.setReason(c.ref, c.text)
 	case changeAck:
 		s.Totals.Acked++
 	case changeMoved:
@@ -270,13 +269,6 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 		s.Totals.Expired++
 	}
 	return nil
-}
-
-func (s *QueueState) setReason(ref QueueRef, text string) {
-	if s.reasons == nil {
-		s.reasons = map[QueueRef]string{}
-	}
-	s.reasons[ref] = text
 }
 
 // QueueCounts say where the messages of a queue group are at one moment.

@@ -24,6 +24,7 @@ type job struct {
 	key      uint64 // a hash of the message's key, 0 without one
 	attempts uint32
 	state    jobState
+	reason   string // why it is exhausted
 
 	// dueMs is when the leader looks at the job next, by the log's time, and at most heldMs. It is no part of the
 	// state: a change sets it to atMs, and a dispatcher knows better for dates and for jobs that wait for their key.
@@ -51,12 +52,13 @@ const jobLeafSpan = 1 << 30 // offsets that fit storedJob.place
 // shares the nodes until one side changes them, so nothing here takes more than a walk from the root to a leaf.
 // New jobs come at the end.
 type jobTable struct {
-	first    uint64               // at most its lowest offset, and above all offsets of earlier nodes
-	notDueMs [jobExhausted]uint64 // by state, the complement of the lowest dueMs, so that zero means none
-	jobs     []storedJob          // of a leaf
-	extras   []jobExtra           // of its jobs; those that are missing at the end are zero
-	kids     []jobTable           // of any other node; none is empty
-	shared   bool                 // and so is all below it, whatever that says
+	first    uint64                 // at most its lowest offset, and above all offsets of earlier nodes
+	notDueMs [jobExhausted]uint64   // by state, the complement of the lowest dueMs, so that zero means none
+	jobs     []storedJob            // of a leaf
+	extras   []jobExtra             // of its jobs; those that are missing at the end are zero
+	reasons  *[queueNodeSize]string // of its jobs; nil unless one is exhausted
+	kids     []jobTable             // of any other node; none is empty
+	shared   bool                   // and so is all below it, whatever that says
 }
 
 func (t *jobTable) size() int   { return len(t.jobs) + len(t.kids) }
@@ -74,6 +76,9 @@ func (t *jobTable) own() {
 		for i := range t.kids {
 			t.kids[i].shared = true
 		}
+		if t.reasons != nil {
+			t.reasons = new(*t.reasons)
+		}
 	}
 }
 
@@ -88,14 +93,29 @@ func (t *jobTable) put(i int, j job) {
 	} else if x != (jobExtra{}) {
 		t.extras = append(slices.Grow(t.extras, cap(t.jobs)-len(t.extras))[:i], x) // spare capacity is always zero
 	}
+	if t.reasons == nil && j.reason != "" {
+		t.reasons = new([queueNodeSize]string)
+	}
+	if t.reasons != nil {
+		t.reasons[i] = j.reason
+	}
 }
 
 func (t *jobTable) at(i int) job {
-	s, x := t.jobs[i], jobExtra{}
-	if i < len(t.extras) {
-		x = t.extras[i]
+	s, x, reason := t.jobs[i], t.extra(i), ""
+	if t.reasons != nil {
+		reason = t.reasons[i]
 	}
-	return job{t.first + uint64(s.place>>2), s.atMs, x.key, s.attempts, jobState(s.place & 3), s.atMs + x.lateMs}
+	return job{t.first + uint64(s.place>>2), s.atMs, x.key, s.attempts, s.state(), reason, s.atMs + x.lateMs}
+}
+
+func (s storedJob) state() jobState { return jobState(s.place & 3) }
+
+func (t *jobTable) extra(i int) jobExtra {
+	if i < len(t.extras) {
+		return t.extras[i]
+	}
+	return jobExtra{}
 }
 
 // kid is the index of the one that would have offset.
@@ -141,9 +161,11 @@ func (t *jobTable) note(state jobState, dueMs uint64) {
 
 func (t *jobTable) summarize() {
 	t.notDueMs = [jobExhausted]uint64{}
-	for i := range t.jobs {
-		j := t.at(i)
-		t.note(j.state, j.dueMs)
+	for i, s := range t.jobs {
+		t.note(s.state(), s.atMs+t.extra(i).lateMs)
+	}
+	if t.dueMs(jobExhausted) == neverMs {
+		t.reasons = nil
 	}
 	for i := range t.kids {
 		a, b := &t.notDueMs, &t.kids[i].notDueMs
@@ -179,12 +201,18 @@ func (t *jobTable) pushIfRoom(j job) bool {
 	return true
 }
 
-type jobLeaf [queueNodeSize]storedJob
+type (
+	jobLeaf [queueNodeSize]storedJob
+	jobKids [queueNodeSize]jobTable
+)
 
-// spareLeaves keeps a group that passes millions of delayed messages from making as much garbage as it keeps.
-var spareLeaves = sync.Pool{New: func() any { return new(jobLeaf) }}
+// These keep a group that passes millions of delayed messages from making as much garbage as it keeps.
+var (
+	spareLeaves = sync.Pool{New: func() any { return new(jobLeaf) }}
+	spareKids   = sync.Pool{New: func() any { return new(jobKids) }}
+)
 
-// recycle gives up the leaves that no clone has. The table must not be used afterwards.
+// recycle gives up the nodes that no clone has. The table must not be used afterwards.
 func (t *jobTable) recycle() {
 	if t.shared {
 		return
@@ -195,6 +223,9 @@ func (t *jobTable) recycle() {
 	for i := range t.kids {
 		t.kids[i].recycle()
 	}
+	if clear(t.kids); cap(t.kids) >= queueNodeSize {
+		spareKids.Put((*jobKids)(t.kids[:queueNodeSize]))
+	}
 }
 
 // sibling makes a node as high as t, with one job.
@@ -204,7 +235,7 @@ func (t *jobTable) sibling(j job) jobTable {
 		s.jobs = spareLeaves.Get().(*jobLeaf)[:0]
 		s.put(0, j)
 	} else {
-		s.kids = append(make([]jobTable, 0, queueNodeSize), t.kids[0].sibling(j))
+		s.kids = append(spareKids.Get().(*jobKids)[:0], t.kids[0].sibling(j))
 	}
 	return s
 }
@@ -220,6 +251,9 @@ func (t *jobTable) replace(j job) {
 	case j.state == 0:
 		i := t.search(j.offset)
 		t.jobs, t.extras = without(t.jobs, i), without(t.extras, i)
+		if t.reasons != nil {
+			_ = slices.Delete(t.reasons[:], i, i+1)
+		}
 	default:
 		t.put(t.search(j.offset), j)
 	}

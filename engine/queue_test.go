@@ -239,6 +239,9 @@ func TestJobTableAgainstSlice(t *testing.T) {
 	offset := uint64(0)
 	for step := range uint64(40_000) {
 		j := job{atMs: step, dueMs: random.Uint64N(5000), state: jobState(1 + random.IntN(3))}
+		if j.state == jobExhausted && step%64 < 2 {
+			j.reason = fmt.Sprint(step)
+		}
 		if random.IntN(8) > 0 {
 			j.atMs = j.dueMs
 		} else {
@@ -452,5 +455,52 @@ func TestFullMemoryTakesFewMembers(t *testing.T) {
 		if w.commit(); errors.Is(err, ErrMemberLimit) != (i == membersFew) {
 			t.Fatal(i, err)
 		}
+	}
+}
+
+// A group whose dead letters cannot be written keeps a worker's words for each job.
+func TestReasonsCountAsMemoryOfJobs(t *testing.T) {
+	const most = 1 << 20
+	w := newWorld(t, Config{JobBytesMax: most})
+	q := w.queueOf("t", 0, nil)
+	q.host.next.Add(10_000)
+	for r, ok := w.take(q, "", 0); ok; r, ok = w.take(q, "", 0) {
+		w.settle(q, r, Verdict{Kind: Reject, Reason: strings.Repeat("x", QueueReasonMax)})
+	}
+	if w.commit(); q.state.counts[jobExhausted]*QueueReasonMax > most {
+		t.Errorf("%d jobs have a reason", q.state.counts[jobExhausted])
+	}
+}
+
+// Every scrape of the metrics and every checkpoint takes a snapshot of each group, on its loop.
+func TestSnapshotOfAGroupCopiesNothingAndStays(t *testing.T) {
+	w := newWorld(t, Config{})
+	q := w.queueOf("t", 3*queueNodeSize, nil)
+	reject := func(n int) {
+		for i := range n {
+			r, _ := w.take(q, "", 0)
+			w.settle(q, r, Verdict{Kind: Reject, Reason: fmt.Sprint(i)})
+		}
+		w.commit()
+	}
+	reject(queueNodeSize + 1)
+	var snapshot QueueState
+	if n := testing.AllocsPerRun(10, func() { snapshot = q.state.clone() }); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+	before := snapshot.appendTo(nil)
+	if reject(queueNodeSize); !slices.Equal(snapshot.appendTo(nil), before) {
+		t.Error("the snapshot has changed with the group")
+	}
+}
+
+func TestCheckpointOfJobsTakesNoMoreMemoryThanItsSize(t *testing.T) {
+	w := newWorld(t, Config{})
+	q := w.queueOf("t", 0, nil)
+	q.host.next.Add(50_000)
+	w.take(q, "", w.now+1e6)
+	w.commit()
+	if b := EncodeCaptures([]*Capture{q.host.owner.Capture()}); cap(b) > len(b)*9/8 {
+		t.Errorf("%d bytes in a buffer of %d", len(b), cap(b))
 	}
 }
