@@ -12,7 +12,7 @@ var (
 	ErrNoTopic     = errors.New("the topic does not exist")
 	ErrNoPartition = errors.New("the topic has no such partition")
 	ErrShrink      = errors.New("a topic's partition count cannot be reduced")
-	errGroupName   = errors.New("group name must be 1 to 249 bytes of UTF-8 without control characters, not . or ..")
+	errGroupName   = errors.New("group name must be 1 to 249 bytes of printable UTF-8, and not one or two dots")
 	ErrGroupLimit  = errors.New("a partition keeps the offsets of at most 10000 groups: delete unused ones first")
 	errIdemKey     = errors.New("idempotency key must be 1 to 1020 bytes")
 	errCount       = errors.New("a batch must have at least one record")
