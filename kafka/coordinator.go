@@ -76,7 +76,7 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 	linked := co.linked(req.Group, prefix, home, from.topics)
 	g, err := linked[0], co.checkJoin(home, m, isNew)
 	if err == nil {
-		g, err = co.unite(linked, m, req.ProtocolType)
+		err = checkLinked(linked, m, req.ProtocolType)
 	}
 	if err == nil {
 		err = co.admit(g, m, req.Version)
@@ -85,6 +85,9 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 		from.claim.Release()
 		answer <- joined{err: err, member: m.id}
 	} else {
+		for _, other := range linked[1:] {
+			co.unite(g, other, time.Now())
+		}
 		g.join(m, req.ProtocolType, answer, time.Now())
 	}
 	co.settle(g)

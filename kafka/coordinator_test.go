@@ -200,3 +200,38 @@ func TestATenantLeavesRoom(t *testing.T) {
 	want(t, "its next join", ready(t, s.enterAs("shop.", joining("", "shop.a"))).err, errGroupsFull)
 	want(t, "refusals of another's", len(s.enterAs("bank.", joining("", "bank.a"))), 0)
 }
+
+// A member that waits has no session, and the others wait for it. So no wait may outlast its group.
+func TestLinkingGroupsEndsTheirWaits(t *testing.T) {
+	s := &scene{t: t}
+	s.enterAs("shop.", joining("", "shop.a"))
+	s.enter(joining("", "bank.a"))
+	follower := s.enter(joining("", "bank.a"))
+	s.after(firstJoinDelay)
+	s.enterAs("shop.", joining("", "shop.a")) // one group prepares a rebalance
+	syncing := s.assign(ready(t, follower))   // and the other completes one
+	both := s.enter(joining("", "bank.a", "shop.a"))
+	s.after(time.Hour)
+	want(t, "members once the silent ones are gone", len(ready(t, both).members), 1)
+	want(t, "the sync", ready(t, syncing).err, errRebalance)
+}
+
+func TestOnlyAMemberLinksGroups(t *testing.T) {
+	s := &scene{t: t}
+	shop, bank := s.enterAs("shop.", joining("", "shop.a")), s.enterAs("bank.", joining("", "bank.a"))
+	asking := joining("", "bank.a", "shop.a")
+	asking.Version = 4
+	want(t, "who only asks for an id", groupCode(ready(t, s.enter(asking)).err), memberIDRequired)
+	s.after(firstJoinDelay)
+	want(t, "members that one tenant is told of", len(ready(t, shop).members), 1)
+	want(t, "and the other", len(ready(t, bank).members), 1)
+}
+
+func TestLinkingGroupsShowsATenantNothingForeign(t *testing.T) {
+	s := &scene{t: t}
+	shop := s.enterAs("shop.", joining("", "shop.a"))
+	s.enter(joining("", "bank.a", "shop.b"))
+	s.enter(joining("", "shop.a", "shop.b"))
+	s.after(firstJoinDelay)
+	want(t, "members that the tenant is told of", len(ready(t, shop).members), 0)
+}

@@ -68,31 +68,37 @@ func (co *coordinator) linked(name, prefix string, home *group, topics []string)
 	return []*group{{name: name, founder: prefix, state: stateEmpty, promised: map[string]time.Time{}}}
 }
 
-// unite makes one group of those that m links, because a partition must not get two owners.
-func (co *coordinator) unite(linked []*group, m *member, protocolType string) (*group, error) {
-	g := linked[0]
+// checkLinked checks that m may be in one group with the members of all that it links.
+func checkLinked(linked []*group, m *member, protocolType string) error {
 	var all group
 	for _, part := range linked {
 		switch all.members = append(all.members, part.members...); {
 		case !part.openTo(m.prefix):
-			return g, errGroupReach
+			return errGroupReach
 		case len(part.members) > 0 && part.protocolType != protocolType:
-			return g, errProtocol
+			return errProtocol
 		}
 	}
 	switch {
 	case !all.accepts(m, protocolType):
-		return g, errProtocol
+		return errProtocol
 	case len(all.members) > groupMembersMax:
-		return g, errGroupsFull
+		return errGroupsFull
 	}
-	for _, other := range linked[1:] {
-		g.members, other.members = append(g.members, other.members...), nil
-		g.generation = max(g.generation, other.generation)
-		co.settle(other)
-		g.rebalance(time.Now())
+	return nil
+}
+
+// unite moves other's members to g, because a partition must not get two owners. All have to join again, even those who
+// wait: their tokens may not reach what the others read.
+func (co *coordinator) unite(g, other *group, now time.Time) {
+	g.members, g.generation = append(g.members, other.members...), max(g.generation, other.generation)
+	other.members, other.state = nil, stateEmpty
+	co.settle(other)
+	for _, m := range g.members {
+		m.refuse(errRebalance)
+		m.heard = now
 	}
-	return g, nil
+	g.enter(statePreparing, now)
 }
 
 // hasRoom reports whether a token may add groups and bytes. What a tenant uses counts twice, so it gets at most half of
