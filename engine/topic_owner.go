@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -56,6 +57,21 @@ func isDerived(dead, topic, group string) bool {
 // MayHaveOwner reports whether a name looks like a derived one. For any other, Owner need not be asked.
 func MayHaveOwner(name []byte) bool {
 	return len(name) == NameBytesMax-1 || string(name[max(0, len(name)-len(deadSuffix)):]) == deadSuffix
+}
+
+// JointName returns a name that begins with a token's prefix exactly if that token reaches all of the topics.
+func (e *Engine) JointName(topics []string) (joint string) {
+	for i, name := range topics {
+		if MayHaveOwner([]byte(name)) {
+			owner, _ := e.Owner([]byte(name))
+			name = cmp.Or(owner, name)
+		}
+		if i == 0 {
+			joint = name
+		}
+		joint = joint[:btree.CommonPrefix(joint, name)]
+	}
+	return joint
 }
 
 // deadTopics lists the queue groups by the name of their dead-letter topic. All shards write it.

@@ -42,9 +42,10 @@ type identity struct {
 
 // client is what is known of who joins, besides the request.
 type client struct {
-	id, host string
-	topics   []string // see subscribed
-	claim    claim
+	id, host  string
+	topics    []string // see subscribed
+	jointName string   // of the topics: see Engine.JointName
+	claim     claim
 }
 
 // claim is a member's broker.Claim. The coordinator releases it.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/engine"
 )
 
 func want[T comparable](t *testing.T, what string, got, wanted T) {
@@ -53,7 +54,9 @@ func (s *scene) enter(req *kmsg.JoinGroupRequest) <-chan joined {
 
 func (s *scene) enterAs(prefix string, req *kmsg.JoinGroupRequest) <-chan joined {
 	s.claims++
-	return s.join(req, prefix, client{id: "c", topics: subscribed(req, prefix), claim: s})
+	topics := subscribed(req, prefix)
+	joint := new(engine.Engine).JointName(topics)
+	return s.join(req, prefix, client{id: "c", topics: topics, jointName: joint, claim: s})
 }
 
 func (s *scene) beat(m joined) int16 {

@@ -88,6 +88,7 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 	}
 	from := client{id: c.client, host: c.host, topics: topics}
 	if err == nil {
+		from.jointName = c.server.broker.Engine().JointName(topics)
 		from.claim, err = c.claim(req.Group, topics, true, errProtocol)
 	}
 	got := joined{err: err, member: req.MemberID}

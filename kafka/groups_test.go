@@ -143,3 +143,16 @@ func TestAGroupsNameIsAnyText(t *testing.T) {
 		s.http("root", 404, "GET", path(name), "")
 	}
 }
+
+// The letters of the topic "shop" are not for the prefix "shop.", and neither are those who read them.
+func TestReadersOfForeignLettersAreHidden(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	s := runTenants(t, servertest.Options{})
+	s.http("root", 200, "POST", "/topics/shop/produce", "v")
+	s.http("root", 200, "POST", "/queues/shop/q/take", "")
+	m := s.joinKafka("root", "shop.q.dead")
+	want(t, "the join", m.ErrorCode, 0)
+	d := ask[*kmsg.DescribeGroupsResponse](s.as("shop"), &kmsg.DescribeGroupsRequest{Groups: []string{"g"}})
+	want(t, "members that the tenant sees", len(d.Groups[0].Members), 0)
+}

@@ -18,10 +18,8 @@ func (g *group) openTo(prefix string) bool {
 	return prefix == "" || !slices.ContainsFunc(g.members, func(m *member) bool { return !m.client.within(prefix) })
 }
 
-// within reports whether a prefix covers all of the client's topics. They are sorted, so the ends decide.
-func (c *client) within(prefix string) bool {
-	return strings.HasPrefix(c.topics[0], prefix) && strings.HasPrefix(c.topics[len(c.topics)-1], prefix)
-}
+// within reports whether a token with a prefix reaches all of the client's topics.
+func (c *client) within(prefix string) bool { return strings.HasPrefix(c.jointName, prefix) }
 
 // belongsTo reports whether only tokens with this prefix use g.
 func (g *group) belongsTo(prefix string) bool {
