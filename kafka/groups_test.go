@@ -55,8 +55,8 @@ func (s tenants) joinHTTP(token string, status int, member string, topics ...str
 }
 
 // joinKafka joins a member that stays however slow the machine is.
-func (s tenants) joinKafka(token, topic string) *kmsg.JoinGroupResponse {
-	p, req := s.as(token), kafka.Joining("", topic)
+func (s tenants) joinKafka(token string, topics ...string) *kmsg.JoinGroupResponse {
+	p, req := s.as(token), kafka.Joining("", topics...)
 	req.InstanceID, req.RebalanceTimeoutMillis = new("host"), 60_000
 	return ask[*kmsg.JoinGroupResponse](p, req)
 }
@@ -155,4 +155,29 @@ func TestReadersOfForeignLettersAreHidden(t *testing.T) {
 	want(t, "the join", m.ErrorCode, 0)
 	d := ask[*kmsg.DescribeGroupsResponse](s.as("shop"), &kmsg.DescribeGroupsRequest{Groups: []string{"g"}})
 	want(t, "members that the tenant sees", len(d.Groups[0].Members), 0)
+}
+
+// A member may name any topics, and a leader assign anything. One long name would be repeated for every partition.
+func TestDescriptionOfAKafkaMemberIsBounded(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	s := runTenants(t, servertest.Options{})
+	topics := make([]string, 70_000)
+	for i := range topics {
+		topics[i] = fmt.Sprint("shop.", i)
+	}
+	m := s.joinKafka("shop", topics...)
+	assigned := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{
+		{Topic: "shop." + strings.Repeat("x", 1000), Partitions: make([]int32, 100)},
+		{Topic: "shop.a", Partitions: []int32{0}},
+	}}
+	want(t, "the sync", ask[*kmsg.SyncGroupResponse](s.as("shop"), &kmsg.SyncGroupRequest{
+		Group: "g", MemberID: m.MemberID, Generation: m.Generation,
+		GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{
+			{MemberID: m.MemberID, MemberAssignment: assigned.AppendTo(nil)},
+		},
+	}).ErrorCode, 0)
+	seen := s.http("shop", 200, "GET", "/groups/g", "")
+	want(t, "only the topic is assigned", strings.Contains(seen, `"assigned":[{"topic":"shop.a","partition":0}]`), true)
+	want(t, "the topics are cut off", strings.Contains(seen, `"truncated":true`), true)
 }

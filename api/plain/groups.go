@@ -18,7 +18,7 @@ const (
 	groupTopicsListed  = 64     // topics that a list names per group
 	groupPartitionsMax = 10_000 // partitions in a group's description
 
-	groupSharesMax = engine.GroupTopicsMax * engine.TopicPartitionsMax // and in the lists of all its members
+	groupSharesMax = engine.GroupTopicsMax * engine.TopicPartitionsMax // partitions, and topics, in its members' lists
 )
 
 type groupSummary struct {
@@ -190,22 +190,27 @@ func DescribeGroup(r *Request) (any, error) {
 	a := groupAnswer{
 		Group: group, State: stateEmpty, Members: []groupMember{}, Partitions: []groupPartition{}, role: r.role(),
 	}
-	owners, room, generation := map[place]string{}, groupSharesMax, uint64(0)
-	hidden := func(topic string) bool { return !r.Reaches(topic) || !engine.ValidName(topic) }
+	owners, generation := map[place]string{}, uint64(0)
+	sharesLeft, topicsLeft := groupSharesMax, groupSharesMax
 	r.GroupMembers(group, memberships, func(m broker.GroupMember) {
-		s := r.sharesOf(m.Shares, &room)
+		s := r.sharesOf(m.Shares, &sharesLeft)
 		for _, at := range slices.Concat(s.Assigned, s.Revoked) {
 			owners[at] = m.ID
 		}
 		a.State, a.Generation, generation = stateWith(a.State, m), &generation, max(generation, m.Generation)
-		topics := slices.DeleteFunc(slices.Clone(m.Topics), hidden)
+		topics := []string{}
+		for _, topic := range m.Topics {
+			if r.lists(topic, &topicsLeft) {
+				topics = append(topics, topic)
+			}
+		}
 		a.Members = append(a.Members, groupMember{m.ID, m.SessionMs, topics, s})
 	})
 	if len(a.Members) == 0 && first.total == 0 {
 		return nil, problem.UnknownGroup.With("group %q has no committed offsets and no members", group)
 	}
 	slices.SortStableFunc(a.Members, func(a, b groupMember) int { return cmp.Compare(a.Member, b.Member) })
-	a.Truncated = first.total > first.most || room < 0
+	a.Truncated = first.total > first.most || min(sharesLeft, topicsLeft) < 0
 	for _, p := range first.sorted() {
 		stream, s := p.Partition.Stream(), p.Partition.Stats()
 		row := groupPartition{place: place{p.Topic, stream.Partition}, Earliest: s.Floor, Next: s.Next, Lag: p.Lag()}

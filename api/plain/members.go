@@ -23,18 +23,26 @@ type shares struct {
 	Revoked  []place `json:"revoked"`  // that it must stop handling before it acknowledges this generation
 }
 
-// sharesOf lists the first partitions of a member that the token reaches, and takes their number off room.
-func (r *Request) sharesOf(each func(func(topic string, partition uint32, kept bool)), room *int) shares {
+// lists reports whether an answer has another entry about a member's topic, and counts that against those that are left.
+// A member of Kafka's may name anything, and any number of times.
+func (r *Request) lists(topic string, left *int) bool {
+	if !engine.ValidName(topic) || !r.Reaches(topic) {
+		return false
+	}
+	*left--
+	return *left >= 0
+}
+
+// sharesOf lists a member's partitions.
+func (r *Request) sharesOf(each func(func(topic string, partition uint32, kept bool)), left *int) shares {
 	s := shares{[]place{}, []place{}}
 	each(func(topic string, partition uint32, kept bool) {
 		list := &s.Revoked
 		if kept {
 			list = &s.Assigned
 		}
-		if r.Reaches(topic) {
-			if *room--; *room >= 0 {
-				*list = append(*list, place{topic, partition})
-			}
+		if r.lists(topic, left) {
+			*list = append(*list, place{topic, partition})
 		}
 	})
 	return s
