@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"ayder/internal/auth"
@@ -551,4 +552,62 @@ func tokens(t *testing.T, f *fixture) {
 		t.Fatal(err)
 	}
 	f.server.options.Tokens.Swap(list)
+}
+
+// beatWith returns the status of a heartbeat of member in group g.
+func (f *fixture) beatWith(token, member string) int {
+	f.t.Helper()
+	status, _ := f.ask("POST", "/broker/groups/g/heartbeat", fmt.Sprintf(`{"member":%q}`, member),
+		"Authorization", "Bearer "+token)
+	return status
+}
+
+func (f *fixture) joinWith(token string, status int, member, topics string) {
+	f.t.Helper()
+	body := fmt.Sprintf(`{"member":%q,"session_ms":300000,"topics":[%s]}`, member, topics)
+	f.expect(status, "POST", "/broker/groups/g/join", body, "Authorization", "Bearer "+token)
+}
+
+func TestWhoSpeaksForATenantsMember(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Tokens.Swap(mustTokens(t, "dev:p@read/shop.:q@read/bank.")) })
+	f.joinWith("p", 200, "w", `"shop.a"`)
+	if f.beatWith("dev", "w") != 409 {
+		t.Error("a tenant can feed another's worker that has expired, by taking its id")
+	}
+	_, given := f.ask("POST", "/broker/groups/g/join", `{"session_ms":300000,"topics":["shop.a"]}`,
+		"Authorization", "Bearer p")
+	if got := [2]int{f.beatWith("dev", given.Member), f.beatWith("q", given.Member)}; got != [2]int{200, 409} {
+		t.Errorf("for an id that the server gave, a wider and a foreign token get %v", got)
+	}
+	for _, prefix := range []string{"", "/shop", "/shop.a"} {
+		f.server.options.Tokens.Swap(mustTokens(t, "dev:q@read/bank.:p@read"+prefix))
+		if got := [2]int{f.beatWith("p", "w"), f.beatWith("q", "w")}; got != [2]int{200, 409} {
+			t.Errorf("with the prefix changed to %q, the token and a foreign one get %v", prefix, got)
+		}
+		f.joinWith("p", 200, "w", `"shop.a"`)
+		if members := f.expect(200, "GET", "/broker/groups/g", "")["members"].([]any); len(members) != 2 {
+			t.Errorf("after it has joined again: %v", members)
+		}
+	}
+}
+
+func TestMembersOutlastAnUpgrade(t *testing.T) {
+	var upgraded atomic.Bool
+	f := newFixture(t, "auto", func(o *settings) {
+		o.AllKnow = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureGroups || upgraded.Load() }
+		o.Tokens.Swap(mustTokens(t, "dev:p@read/shop.:q@read/bank."))
+	})
+	f.joinWith("p", 200, "w", `"shop.a"`)
+	f.joinWith("q", 403, "w", `"bank.a"`) // an older leader could not tell the two apart
+	upgraded.Store(true)
+	f.joinWith("q", 200, "w", `"bank.a"`)
+	f.joinWith("p", 200, "w", `"shop.a"`)
+	upgraded.Store(false) // as while a new node has not said its version
+	f.joinWith("dev", 503, "both", `"bank.a","shop.a"`)
+	if got := [3]int{f.beatWith("p", "w"), f.beatWith("q", "w"), f.beatWith("dev", "w")}; got != [3]int{200, 200, 200} {
+		t.Errorf("the heartbeats get %v", got)
+	}
+	if members := f.expect(200, "GET", "/broker/groups/g", "")["members"].([]any); len(members) != 2 {
+		t.Errorf("members: %v", members)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"slices"
+	"sync"
 
 	"ayder/aof"
 	"ayder/broker/problem"
@@ -40,8 +41,10 @@ func (a Assignment) Shares(visit func(topic string, partition uint32, kept bool)
 // keys are those of the membership and the member.
 func (a Assignment) keys() (group, member []byte) { return []byte(a.Group.Key()), []byte(a.Member.ID) }
 
-// find returns the member that a token means by an id: the one that has joined with its prefix, or else without one.
-// A token speaks only for a member all of whose topics it reaches. For it, no other exists.
+// find returns the member that a token means by an id. A token speaks only for a member all of whose topics it reaches.
+//
+// It is the one that has joined with the token's prefix, without a prefix, or with one that no token has any more. It
+// is never another tenant's, or a worker that has expired would go on as that member and be fed by that tenant.
 func (ms *Members) find(r *Request, group, id string) Assignment {
 	for _, prefix := range [...]string{r.Prefix(), ""} {
 		key := []byte(engine.KeyOf(id, prefix))
@@ -51,14 +54,22 @@ func (ms *Members) find(r *Request, group, id string) Assignment {
 			}
 		}
 	}
-	return Assignment{}
+	others := sync.OnceValue(func() map[string]bool { return r.tokenKeys(id) })
+	return ms.search(group, id, func(a Assignment) bool {
+		return r.ReachesAll(a.Member.Topics) && !others()[a.Member.ID]
+	})
 }
 
-// findOr is like find, but falls back on a member of that id that matches, whoever has joined it.
+// findOr is like find, but falls back on search.
 func (ms *Members) findOr(r *Request, group, id string, matches func(Assignment) bool) Assignment {
 	if a := ms.find(r, group, id); a.Member != nil {
 		return a
 	}
+	return ms.search(group, id, matches)
+}
+
+// search returns a member of that id that matches, whoever has joined it.
+func (ms *Members) search(group, id string, matches func(Assignment) bool) Assignment {
 	for _, m := range ms.loop.shard.Memberships().Of(group) {
 		for i := range m.Members() {
 			if a := (Assignment{m, i, &m.Members()[i]}); a.Member.Name() == id && matches(a) {
@@ -71,12 +82,15 @@ func (ms *Members) findOr(r *Request, group, id string, matches func(Assignment)
 
 // Join makes sure that m is a member of a group. Without an ID it is given one.
 func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
-	id := cmp.Or(m.ID, newMemberID())
+	id, isChosen := cmp.Or(m.ID, newMemberID()), m.ID != ""
 	c.broker.UseGroup([]byte(group))
 	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
 		var key string
 		if key, m.ID, err = l.members.place(&c.Request, group, id, m.Topics); err != nil {
 			return command{}, err
+		}
+		if !isChosen { // no two tenants can have this id, so its key needs no prefix
+			m.ID = id
 		}
 		change, err := l.shard.Memberships().Join(l.batches.opener(aof.NoCommits), []byte(key), m)
 		if accepted(err) { // one that comes back at once must not expire by its silence before it left

@@ -82,6 +82,19 @@ func (r *Request) isOthersName(name []byte, role auth.Role) bool {
 	})
 }
 
+// tokenKeys returns the keys under which the server's tokens know a name.
+func (r *Request) tokenKeys(name string) map[string]bool {
+	keys := map[string]bool{}
+	if r.Scope != nil {
+		r.Scope.AnyToken(func(s *auth.Scope) bool {
+			prefix, _ := s.Narrow("")
+			keys[engine.KeyOf(name, prefix)] = true
+			return false
+		})
+	}
+	return keys
+}
+
 // ReachesAll reports whether the token reaches each of the topics.
 func (r *Request) ReachesAll(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !r.Reaches(name) })
