@@ -1,11 +1,13 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"ayder/aof"
+	"ayder/broker/problem"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
@@ -69,4 +71,27 @@ func TestSessionsOfManyGroupsEndOverSeveralTurns(t *testing.T) {
 		f.on(Catalogue, func(l *Loop) { all = len(l.shard.Memberships().All()) == 0 })
 		return all
 	})
+}
+
+// A join that is not committed yet keeps a claim out, or a partition would have an owner in each protocol.
+func TestClaimWaitsForAJoinInFlight(t *testing.T) {
+	f := newFixture(t, 1)
+	f.create("t", 1)
+	f.hold()
+	joined := f.begin(joinAs("a"))
+	f.awaitCommits(1)
+	f.on(Catalogue, func(l *Loop) {
+		if _, waits := l.members.checkUnread("g", func(string) bool { return true }).(*Wait); !waits {
+			t.Error("a claim does not wait")
+		}
+	})
+	claimed := f.begin(func(c *Call) error {
+		_, err := c.Claim("g", []string{"t"}, true)
+		return err
+	})
+	f.log.Release()
+	testkit.Must(t, <-joined)
+	if err := <-claimed; !errors.Is(err, problem.GroupActive) {
+		t.Error("the claim:", err)
+	}
 }

@@ -545,3 +545,42 @@ func changed(a, b map[record.Stream]string) (n int) {
 	}
 	return n
 }
+
+func TestMergeKeepsOwnersInLogAndCheckpoint(t *testing.T) {
+	w := newWorld(t, Config{})
+	w.topic("t", 2)
+	w.topic("u", 2)
+	shop, bank := KeyOf("g", "shop."), KeyOf("g", "bank.")
+	w.join(shop, "b", "t")
+	w.join(bank, "c", "u")
+	w.join(bank, "a", "u") // so that a partition is moving
+	before, all := w.checkpoint(), w.memberships()
+	_, err := all.Merge(w.opener(), all.Get([]byte(shop)), all.Get([]byte(bank)))
+	testkit.Must(t, err)
+	w.commit()
+	w.wantHas(shop, "a")
+	w.wantHas(shop, "b", "t/0", "t/1")
+	w.wantHas(shop, "c", "u/0")
+	for _, checkpoint := range [][]byte{nil, before, w.checkpoint()} {
+		sameState(t, w.e, w.recovered(Config{}, checkpoint, 0))
+	}
+	w.rest(shop)
+	w.wantHas(shop, "a", "u/1")
+}
+
+func TestATenantGetsHalfOfTheGroups(t *testing.T) {
+	w := newWorld(t, Config{})
+	join := func(group, prefix string) error {
+		m := Member{ID: "a", SessionMs: 5000, Topics: []string{"t"}}
+		_, err := w.memberships().Join(w.opener(), []byte(KeyOf(group, prefix)), m)
+		return err
+	}
+	for i := range coordinatedGroupsMax / 2 {
+		testkit.Must(t, join(fmt.Sprint("g", i), "shop."))
+	}
+	w.commit()
+	if err := join("more", "shop."); !errors.Is(err, ErrMemberLimit) {
+		t.Fatal("one more:", err)
+	}
+	testkit.Must(t, join("more", "bank."))
+}
