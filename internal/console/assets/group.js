@@ -94,6 +94,7 @@ function lag() {
   });
 }
 
+// memberTable knows a row by all of its member, because tenants may use the same id.
 function memberTable() {
   return new Table('Members', [
     { name: 'Member', text: (m) => m.member },
@@ -101,7 +102,7 @@ function memberTable() {
     { name: 'Holds', text: (m) => places(m.assigned) },
     { name: 'Gives up', text: (m) => places(m.revoked) },
     { name: 'Session', text: (m) => duration(m.session_ms) },
-  ], (m) => m.member, 'No members. Consumers may still commit offsets for this group without joining it.');
+  ], (m) => JSON.stringify(m), 'No members. Consumers may still commit offsets for this group without joining it.');
 }
 
 const places = (list) => list.map((p) => `${p.topic}/${p.partition}`).join(', ') || 'nothing';
