@@ -35,8 +35,10 @@ func (e *Engine) applyMembers(sec section) error {
 		next = old.clone()
 	}
 	next.generation = sec.index
-	if err = next.apply(&c); c.kind == membersMerge {
+	if c.kind == membersMerge {
 		err = g.merge(next, c.members[0])
+	} else {
+		err = next.apply(&c)
 	}
 	if err != nil {
 		return fmt.Errorf("group %q: %w: %w", c.group, err, ErrDiverged)

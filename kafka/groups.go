@@ -116,7 +116,6 @@ func heartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse
 	err := c.enterGroup(req.Group)
 	if err == nil {
 		err = c.server.groups.heartbeat(req.Group, identity{req.MemberID, req.InstanceID, c.Prefix()}, req.Generation)
-		c.server.broker.UseGroup([]byte(req.Group))
 	}
 	resp.ErrorCode = groupCode(err)
 }

@@ -23,8 +23,8 @@ type shares struct {
 	Revoked  []place `json:"revoked"`  // that it must stop handling before it acknowledges this generation
 }
 
-// lists reports whether an answer has another entry about a member's topic, and counts that against those that are left.
-// A member of Kafka's may name anything, and any number of times.
+// lists reports whether an answer has another entry about a member's topic, and counts that against those that are
+// left. A member of Kafka's may name anything, and any number of times.
 func (r *Request) lists(topic string, left *int) bool {
 	if !engine.ValidName(topic) || !r.Reaches(topic) {
 		return false
