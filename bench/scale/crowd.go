@@ -132,12 +132,13 @@ func (c *crowd) read(k *client, most int) bool {
 
 var success = []byte("HTTP/1.1 200")
 
-// served counts the clients that have had at least so many bytes of a successful response.
-func (c *crowd) served(least int) (n int) {
+// served counts the clients that have had at least so many bytes of a successful response, and the bytes of all.
+func (c *crowd) served(least int) (n, total int) {
 	for _, k := range c.clients {
+		total += k.got
 		if k.got >= least && (c.kafka || bytes.Equal(k.head, success)) {
 			n++
 		}
 	}
-	return n
+	return n, total
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -39,7 +38,7 @@ func loads(text string) []load {
 		{"reads of a partition", read(get("/broker/consume/big/g/0"))},
 		{"reads of a topic", read(get("/broker/consume/big/g"))},
 		{"reads by polls", read(get("/broker/groups/g/poll?member=m"))},
-		{"reads by takes", read(post("/broker/queues/big/g{i}/take", ""))},
+		{"reads by takes", read(takes)},
 		{"reads of CloudEvents", read(get("/cloudevents/big?partition=0"))},
 		{"reads of a feed", read(feedPage)},
 		{"reads of a key", read(get(key))},
@@ -112,7 +111,7 @@ func read(prepare reading) func(*scene) error {
 		if err != nil {
 			return err
 		}
-		return s.withCrowd(addr, min(readBytes/10, 50*s.clients), func(c *crowd) error {
+		return s.withCrowd(addr, 1, func(c *crowd) error {
 			return s.measure(func() error {
 				err := c.send(request)
 				c.sip(s.slowFor)
@@ -125,13 +124,21 @@ func read(prepare reading) func(*scene) error {
 func get(target string) reading        { return ask("GET", target, "") }
 func post(target, body string) reading { return ask("POST", target, body) }
 
-// ask puts each client's number in the place of "{i}".
 func ask(method, target, body string) reading {
 	return func(s *scene) (string, func(int) []byte, error) {
-		return s.server.Addr, func(i int) []byte {
-			return httpRequest(method, strings.ReplaceAll(target, "{i}", strconv.Itoa(i)), "", body)
-		}, nil
+		return s.server.Addr, func(int) []byte { return httpRequest(method, target, "", body) }, nil
 	}
+}
+
+// takes spreads the clients over queue groups, so that a few jobs suffice for all.
+func takes(s *scene) (_ string, _ func(int) []byte, err error) {
+	const perGroup = 8
+	for range perGroup - 1 {
+		err = cmp.Or(err, s.post("/broker/topics/big/produce", document(readBytes)))
+	}
+	return s.server.Addr, func(i int) []byte {
+		return httpRequest("POST", fmt.Sprint("/broker/queues/big/g", i/perGroup, "/take?limit=1"), "", "")
+	}, err
 }
 
 func feedPage(s *scene) (string, func(int) []byte, error) {
@@ -143,12 +150,16 @@ func feedPage(s *scene) (string, func(int) []byte, error) {
 }
 
 func backupPiece(s *scene) (string, func(int) []byte, error) {
-	var list struct{ Pieces []struct{ Name, ID string } }
+	type piece struct {
+		Name, ID string
+		Size     int
+	}
+	var list struct{ Pieces []piece }
 	if err := s.admin.Call("GET", "/admin/backup", nil, &list); err != nil || len(list.Pieces) == 0 {
 		return "", nil, cmp.Or(err, errors.New("the backup lists no file"))
 	}
-	last := list.Pieces[len(list.Pieces)-1]
-	return get(fmt.Sprint("/admin/backup/", last.Name, "@", last.ID, "?max_bytes=", readBytes))(s)
+	largest := slices.MaxFunc(list.Pieces, func(a, b piece) int { return a.Size - b.Size })
+	return get(fmt.Sprint("/admin/backup/", largest.Name, "@", largest.ID, "?max_bytes=", readBytes))(s)
 }
 
 func longName(i int) string { return name(i) + strings.Repeat("x", 900) }

@@ -32,6 +32,7 @@ type scene struct {
 
 	waits       []time.Duration
 	done, asked int // clients or jobs
+	received    int // bytes, by the crowd
 }
 
 // load is what the other clients do. It prepares the server, calls scene.measure, and notes how much was done.
@@ -77,8 +78,8 @@ func (s *scene) play(l load) (err error) {
 	usage, err := proc.UsageOf(s.server.Pid())
 	slices.Sort(s.waits)
 	p99, longest := s.waits[len(s.waits)*99/100], s.waits[len(s.waits)-1]
-	s.add(l.name, fmt.Sprintf("p99 %-6s longest %-7s %4d MiB  %d of %d",
-		ms(p99), ms(longest), usage.RSSPeak>>20, s.done, s.asked))
+	s.add(l.name, fmt.Sprintf("p99 %-6s longest %-7s %4d MiB  %4d MB read  %d of %d",
+		ms(p99), ms(longest), usage.RSSPeak>>20, s.received/1e6, s.done, s.asked))
 	s.keepWorst(l.name, "p99", p99.Seconds()*1000)
 	s.keepWorst(l.name, "longest", longest.Seconds()*1000)
 	s.keepWorst(l.name, "MiB", float64(usage.RSSPeak>>20))
@@ -122,6 +123,7 @@ func (s *scene) withCrowd(addr string, least int, work func(*crowd) error) error
 		return err
 	}
 	err := work(c)
-	s.done, s.asked = c.served(least), s.clients
+	s.asked = s.clients
+	s.done, s.received = c.served(least)
 	return err
 }
