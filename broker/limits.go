@@ -29,7 +29,9 @@ const (
 const (
 	queueStepChanges   = 128       // leases that end, or messages that a take passes over, in one step
 	queueReadBytes     = 256 << 10 // of messages that a group reads ahead, and one more message
-	queueValueBytesMax = 1 << 20   // a larger message is read ahead without its value
+	queueValueBytesMax = 256 << 10 // a larger message is read ahead without its value
+	queueKeptBytesMax  = 256 << 20 // that all groups together keep of what they have read ahead
+	queueTurnBytes     = 1 << 20   // read ahead and handed out, after which further takes wait for more steps
 	queueSeekStep      = 256       // messages between the positions that a group remembers in a large section
 	queueAgeReads      = 32        // partitions whose next message is read to tell how long it has waited
 	deadLettersMax     = 1000      // dead letters that are written at once

@@ -18,6 +18,7 @@ type queueMessages struct {
 	buffer  []byte          // behind ahead, unless a worker has read that
 	due     map[engine.QueueRef]copied
 	loading bool // a worker reads from the disk
+	bytes   int  // of all these
 	reader  seekingReader
 
 	message  record.Record
@@ -47,7 +48,30 @@ func (m copied) own() copied {
 	return m
 }
 
-func (c *queueMessages) clear() { *c = queueMessages{loading: c.loading} }
+// countMessages is called after each read.
+func (q *Queue) countMessages() {
+	c, qs, size := &q.messages, &q.loop.queues, 0
+	for _, row := range c.ahead {
+		size += len(row.encoded)
+	}
+	size = max(size, cap(c.buffer))
+	for _, m := range c.due {
+		size += len(m.encoded)
+	}
+	qs.kept, c.bytes = qs.kept+size-c.bytes, size
+}
+
+func (q *Queue) forgetMessages() {
+	q.loop.queues.kept -= q.messages.bytes
+	q.messages = queueMessages{loading: q.messages.loading}
+}
+
+// trimMessages lets a group keep what it has read ahead only while the loop has memory for that.
+func (q *Queue) trimMessages() {
+	if b := q.loop.broker; q.loop.queues.kept > b.options.Memory.Share(queueKeptBytesMax)/b.Loops() {
+		q.forgetMessages()
+	}
+}
 
 // decode returns the first message in b, valid until the next call.
 func (c *queueMessages) decode(b copied) *record.Record {
@@ -85,11 +109,15 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 		due, err = readSome(r, q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax)), false)
 		if m = c.decode(due[ref]); m != nil {
 			c.due = due
+			q.countMessages()
+			q.loop.queues.copied += c.bytes
 		}
 	default:
 		if m = c.find(ref); m == nil && !c.loading {
 			c.at = ref
 			c.ahead, err = readAhead(r, ref, q.end(ref, engine.QueueRunMax), false, &c.buffer)
+			q.countMessages()
+			q.loop.queues.copied += len(c.buffer)
 			m = c.find(ref)
 		}
 	}
@@ -151,6 +179,7 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 		default:
 			err = q.loop.broker.unreadable(ref, err)
 		}
+		q.countMessages()
 		q.resume(err)
 	})
 	c.loading = err == nil

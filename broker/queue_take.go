@@ -52,7 +52,7 @@ type Taken struct {
 }
 
 // Take leases messages and hands each to deliver. It returns a *Wait if it has taken nothing although there may be
-// something: the next message is still being read, or too many were gone.
+// something: the next message is still being read, too many were gone, or other takes have used up the turn.
 func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) {
 	l := q.loop
 	q.used = true
@@ -68,6 +68,11 @@ func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) 
 	if d := q.group.Dispatcher(); !q.ready() {
 		return Taken{Limit: d.Limit()}, nil
 	}
+	if l.queues.copied >= queueTurnBytes {
+		l.queues.left = 0
+		return got, &Wait{queue: q}
+	}
+	defer q.trimMessages()
 	if l.broker.shortage() != aof.NoShortage { // workers may go on, with the small batches that there is room for
 		want.Limit = min(want.Limit, queueStepChanges/2)
 	}
@@ -122,6 +127,7 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			deliver(&q.messages.delivery)
 			got.Count++
 			bytes += size
+			q.loop.queues.copied += size
 			q.loop.counters.MessagesConsumed.Add(1)
 			q.loop.counters.BytesConsumed.Add(uint64(payload))
 			if large {

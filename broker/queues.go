@@ -29,6 +29,9 @@ type queues struct {
 	// left is how many steps the groups may still take: for the requests of a turn, and once more at its end. Work
 	// that is begun is finished, so it may fall a little below zero.
 	left int
+
+	copied int // bytes of messages, since left was last renewed
+	kept   int // bytes that the groups have read ahead
 }
 
 // Queue is an active queue group on the leader. The engine decides; Queue reads the messages, sets the timers and wakes
@@ -59,7 +62,7 @@ func (qs *queues) endTurn() {
 	if qs.sweep.slot == 0 && len(qs.unswept) == 0 && (len(qs.active) > 0 || l.shard.Queues().Any()) {
 		l.SetTimer(&qs.sweep, l.net.Now()+int64(queueSweepEvery), qs.sweepAll)
 	}
-	qs.left = queueTurnSteps
+	qs.left, qs.copied = queueTurnSteps, 0
 	qs.sweepSome()
 	n := 0
 	// Those that are marked from here on belong to the next turn.
@@ -68,7 +71,8 @@ func (qs *queues) endTurn() {
 		q.marked = false
 		q.maintain()
 	}
-	if qs.marked, qs.left = slices.Delete(qs.marked, 0, n), queueTurnSteps; len(qs.marked)+len(qs.unswept) > 0 {
+	qs.left, qs.copied = queueTurnSteps, 0
+	if qs.marked = slices.Delete(qs.marked, 0, n); len(qs.marked)+len(qs.unswept) > 0 {
 		l.net.WakeAt(l.net.Now())
 	}
 }
@@ -332,7 +336,7 @@ func (q *Queue) maintain() {
 // release frees the messages read ahead if no take came since the last sweep, and the subscriptions if none waits.
 func (q *Queue) release() {
 	if !q.used {
-		q.messages.clear()
+		q.forgetMessages()
 	}
 	if q.used = false; q.takers.Len() == 0 {
 		q.unsubscribe()
@@ -343,6 +347,7 @@ func (q *Queue) release() {
 func (q *Queue) close() {
 	if q.takers.Len() == 0 && len(q.resumes) == 0 && !q.messages.loading && !q.move.running && !q.marked {
 		q.unsubscribe()
+		q.forgetMessages()
 		q.loop.StopTimer(&q.timer)
 		delete(q.loop.queues.active, q.group)
 	}
