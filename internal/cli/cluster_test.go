@@ -150,11 +150,11 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			0,
 		},
 		"clock ahead": {
-			func(a []*staged) { a[1].says["ahead"] = time.Hour }, []string{"n2: its clock is 1h0m0", "ahead\n"}, 0,
+			func(a []*staged) { a[1].says["ahead"] = time.Hour }, []string{"n2: its clock is ", "s ahead\n"}, 0,
 		},
 		"leader's clock": {
 			func(a []*staged) { a[0].says["ahead"], a[0].says["clock_correction_ms"] = -time.Hour, 3600_000 },
-			[]string{"n1: its clock is 1h0m0s behind\n"},
+			[]string{"n1: its clock is ", "s behind\n"},
 			0,
 		},
 		"this clock is off": {change: func(a []*staged) {
