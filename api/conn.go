@@ -372,12 +372,13 @@ func (c *conn) hold(closes bool) {
 }
 
 // deliver sends an answer that another goroutine or loop has rendered. Its parts are never changed again.
-func (c *conn) deliver(closes bool, parts ...[]byte) {
+// Unless it is known to be in order, the other pending responses are earlier ones.
+func (c *conn) deliver(inOrder, closes bool, parts ...[]byte) {
 	if c.gone() {
 		c.pending--
 		return
 	}
-	if c.pending > 1 {
+	if c.pending > 1 && !inOrder {
 		c.held = append(c.held, bytes.Join(parts, nil)...)
 		c.hold(closes)
 		return

@@ -138,3 +138,20 @@ func (f *fixture) enqueueAndHoldRead(t *testing.T) (release func()) {
 	waitFor(t, "the read", reading.Load)
 	return release
 }
+
+// The answer to a take is sent without a copy from some size on, and writes may be pipelined behind it.
+func TestLargeTakeIsAnsweredBeforeTheWriteBehindIt(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	for _, size := range []int{1, lendBytesMin, 2 * mib} {
+		f.enqueue("", strings.Repeat("x", size))
+		c, r := f.dial()
+		fmt.Fprint(c, post(queuePath+"/take", "")+post("/kv/n/k", "v"))
+		if _, first := answer(t, r, "POST"); !strings.HasPrefix(first, takenStart) {
+			t.Errorf("a take of %d bytes got %.80s", size, first)
+		}
+		if _, second := answer(t, r, "POST"); !strings.Contains(second, `"cas"`) {
+			t.Errorf("the write behind %d bytes got %.80s", size, second)
+		}
+	}
+}

@@ -44,9 +44,11 @@ type responder struct {
 // durable is when its batch became durable, 0 if it waited for none.
 func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 	closes := m.flags&wantsClose != 0
+	// The broker completes writes in their order, so whatever else is pending then came later.
+	inOrder := c.loop == w.loop && m.appended != 0
 	if r.owned && len(r.body) >= lendBytesMin && m.flags&isHead == 0 { // a copy takes a millisecond per megabyte
 		parts := [][]byte{w.renderHead(nil, m, durable, r), r.body, []byte(r.ending())}
-		w.loop.at(c.loop, func() { c.deliver(closes, parts...) })
+		w.loop.at(c.loop, func() { c.deliver(inOrder, closes, parts...) })
 		return
 	}
 	if c.loop == w.loop {
@@ -54,7 +56,7 @@ func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 			c.pending--
 			return
 		}
-		if c.pending > 1 && m.appended == 0 { // Earlier responses are pending, so keep it until they are out.
+		if c.pending > 1 && !inOrder { // Earlier responses are pending, so keep it until they are out.
 			c.held = w.render(c.held, m, durable, r)
 			c.hold(closes)
 			return
@@ -66,7 +68,7 @@ func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 		return
 	}
 	out := w.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
-	c.loop.net.Post(func() { c.deliver(closes, out) })
+	c.loop.net.Post(func() { c.deliver(false, closes, out) })
 }
 
 // finishError is finish for an error.
