@@ -165,10 +165,6 @@ func (c *Conn) AfterSent(f func()) {
 		c.limited = true
 		limitUnsent(c.fd, unsentBytes)
 	}
-	if c.moving() { // f belongs to this loop
-		c.movesTo = nil
-		c.loop.unblocked(c)
-	}
 	last := &c.sending
 	if c.closeBuffer(); len(c.chain) > 0 {
 		last = &c.chain[len(c.chain)-1]
@@ -183,8 +179,12 @@ func (c *Conn) AfterSent(f func()) {
 	}
 }
 
-// closeBuffer puts what has gathered on the chain.
+// closeBuffer puts what has gathered on the chain. That cannot go to another loop, so a move is called off.
 func (c *Conn) closeBuffer() {
+	if c.moving() {
+		c.movesTo = nil
+		c.loop.unblocked(c)
+	}
 	if len(c.out) > 0 {
 		c.chain, c.chainBytes, c.out = append(c.chain, link{buf: c.out}), c.chainBytes+len(c.out), nil
 	}

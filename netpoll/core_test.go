@@ -612,3 +612,15 @@ func TestConnIsSmall(t *testing.T) {
 }
 
 func (t *slotTable) deadline(c *Conn) int64 { return t.deadlines[c.id&slotMask] }
+
+// Only gathered output goes along to another loop.
+func TestLendEndsAMove(t *testing.T) {
+	l, _ := newTestLoop(t, &funcs{}, Options{})
+	other, _ := newTestLoop(t, &funcs{}, Options{})
+	c := newTestConn(l)
+	c.Move(other)
+	c.Lend([]byte("lent"))
+	if l.endTurn(); c.Closed() || string(c.nextSend()) != "lent" {
+		t.Error("the connection has left without its output")
+	}
+}
