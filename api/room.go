@@ -47,6 +47,9 @@ func (r *room) Fits(size int) bool {
 	if size <= r.allowed {
 		return true
 	}
+	if r.aside { // a poll goes on to its other partitions, whose smaller messages must not undo that
+		return false
+	}
 	allowed := size + roomStepBytes
 	if r.piece && size > ownPieceBytesMax {
 		allowed = 0

@@ -284,3 +284,20 @@ func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
 		s.message(0)
 	}
 }
+
+// A message that is too large for the loop must not be passed over for what other partitions have.
+func TestPollReachesALargeMessageBesideABusyPartition(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.createTopic("t", 2)
+	f.put(0, strings.Repeat("x", turnRenderBytes))
+	f.put(1, strings.Repeat("y", 2*budget.SmallBytes))
+	_, joined := f.call("POST", "/broker/groups/members/join", `{"topics":["t"]}`)
+	largest := 0
+	for range 2 { // each partition comes first once
+		_, text, _ := f.raw("GET", fmt.Sprint("/broker/groups/members/poll?member=", joined["member"]), "")
+		largest = max(largest, len(text))
+	}
+	if largest < turnRenderBytes {
+		t.Errorf("the largest page has %d bytes", largest)
+	}
+}
