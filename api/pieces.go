@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"ayder/broker"
+	"ayder/internal/auth"
 	"ayder/internal/budget"
 	"ayder/internal/record"
 )
@@ -24,12 +25,17 @@ type pieceKey struct {
 
 // piece is one of them. Each member waits for room in its own token's name, and the first to get some makes the piece.
 // So nobody waits behind another token.
+//
+// A slow client keeps the piece for as long as it likes. Therefore it is given only to tokens that have had room for
+// it, and is charged to one that still has a member.
 type piece struct {
 	pieces *pieces
 	key    pieceKey
 
 	// Under pieces.mu.
-	members     map[*eventStream]func() // what is to be called on the member's loop when it is made
+	members     map[*eventStream]func() // what is to be called on the member's loop to send it; nil once posted
+	admitted    map[*auth.Scope]bool    // the tokens that have had room
+	payer       *eventStream            // in whose token's name the claim is
 	claim       *budget.Claim
 	begun, made bool
 
@@ -48,40 +54,58 @@ func (s *eventStream) share(key pieceKey, render func(*piece, broker.Reader) err
 	defer ps.mu.Unlock()
 	p := ps.all[key]
 	if p == nil {
-		p = &piece{pieces: ps, key: key, members: map[*eventStream]func(){}}
+		p = &piece{pieces: ps, key: key, members: map[*eventStream]func(){}, admitted: map[*auth.Scope]bool{}}
 		ps.all[key] = p
 	}
 	s.busy, s.awaited = true, p
 	p.members[s] = func() { p.send(s, done) }
-	if p.made {
+	if !p.admitted[r.token] {
+		r.await(l, func() { p.admit(s, render) })
+	} else if p.made {
 		l.net.Post(p.members[s])
-	} else if !p.begun {
-		r.await(l, func() { p.make(s, render) })
+		p.members[s] = nil
 	}
 }
 
-// make is called when s has got room.
-func (p *piece) make(s *eventStream, render func(*piece, broker.Reader) error) {
+// admit is called when s has got room.
+func (p *piece) admit(s *eventStream, render func(*piece, broker.Reader) error) {
 	if s.awaited != p {
 		return
 	}
 	p.pieces.mu.Lock()
 	defer p.pieces.mu.Unlock()
-	if p.begun {
-		s.conn.room.release()
-		return
+	r := &s.conn.room
+	if !p.begun {
+		p.make(s, render)
 	}
-	p.begun, p.claim = true, s.conn.room.claim.Swap(nil)
+	if r.release(); !p.admitted[r.token] {
+		if p.admitted[r.token] = true; p.made {
+			p.announce()
+		}
+	}
+}
+
+// make has the piece rendered in the room that s has got.
+func (p *piece) make(s *eventStream, render func(*piece, broker.Reader) error) {
+	p.begun, p.payer, p.claim = true, s, s.conn.room.claim.Swap(nil)
 	s.conn.loop.broker.OffloadAnyway(func(r broker.Reader) error { return render(p, r) }, func(err error) {
 		p.pieces.mu.Lock()
 		defer p.pieces.mu.Unlock()
 		p.made, p.err = true, err
 		p.claim.Resize(len(p.text))
-		for s, send := range p.members {
+		p.announce()
+		p.settle()
+	})
+}
+
+// announce has the piece sent to the members that are admitted and have yet to hear of it.
+func (p *piece) announce() {
+	for s, send := range p.members {
+		if send != nil && p.admitted[s.conn.room.token] {
+			p.members[s] = nil
 			s.conn.loop.net.Post(send)
 		}
-		p.dropIfUnused()
-	})
+	}
 }
 
 func (p *piece) send(s *eventStream, done func(*piece)) {
@@ -105,12 +129,35 @@ func (p *piece) leave(s *eventStream) {
 	p.pieces.mu.Lock()
 	defer p.pieces.mu.Unlock()
 	delete(p.members, s)
-	p.dropIfUnused()
+	p.settle()
 }
 
-func (p *piece) dropIfUnused() {
-	if len(p.members) == 0 && p.begun == p.made {
-		delete(p.pieces.all, p.key)
-		p.claim.Release()
+// settle passes the charge on when the payer has left, or drops the piece if nobody is there to take it.
+func (p *piece) settle() {
+	_, paid := p.members[p.payer]
+	if paid || p.begun != p.made || !p.begun && len(p.members) > 0 || p.pieces.all[p.key] != p {
+		return
+	}
+	defer p.claim.Release()
+	for s := range p.members {
+		if token := s.conn.room.token; p.admitted[token] {
+			p.payer, p.claim = s, s.conn.loop.server.broker.Claim(token)
+			p.claim.Resize(len(p.text))
+			return
+		}
+	}
+	delete(p.pieces.all, p.key)
+	for s := range p.members {
+		s.conn.loop.net.Post(func() { p.miss(s) })
+	}
+	clear(p.members)
+}
+
+// miss lets a member begin again whose token has had no room for as long as the piece lasted.
+func (p *piece) miss(s *eventStream) {
+	if s.awaited == p {
+		s.awaited, s.busy = nil, false
+		s.conn.room.release()
+		s.notify()
 	}
 }

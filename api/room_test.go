@@ -301,3 +301,32 @@ func TestPollReachesALargeMessageBesideABusyPartition(t *testing.T) {
 		t.Errorf("the largest page has %d bytes", largest)
 	}
 }
+
+// Slow followers keep a shared piece for as long as they like. That must cost their token, not the one that made it.
+func TestSlowFollowersDoNotKeepAnotherTokensRoom(t *testing.T) {
+	const path, left = "/broker/consume/t/g/0?offset=", 8 * mib
+	f := newFixture(t, "auto")
+	f.createTopic("t", 1)
+	free := f.fillRoom(left)
+	var slows []*bufio.Reader
+	quick := f.follow(path+"0", wire.EventsType)
+	for i := 0; i < 8; i += 2 {
+		_, slow := f.askSlowly(strings.Replace(getEvents(fmt.Sprint(path, i), ""), "Bearer dev", "Bearer reader", 1))
+		if _, err := slow.Peek(1); err != nil {
+			t.Fatal(err)
+		}
+		slows = append(slows, slow)
+		f.put(0, strings.Repeat("x", 2*mib), "small")
+		quick.message(i)
+		quick.message(i + 1)
+		if s := f.broker.Room().Stats(); s.Limit-s.Used < left/3 {
+			t.Fatalf("%d slow followers of one token have left %d of %d bytes", i/2+1, s.Limit-s.Used, left)
+		}
+	}
+	free()
+	for _, slow := range slows { // also those that have missed their piece
+		if _, err := slow.Discard(2 * mib); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
