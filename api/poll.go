@@ -16,6 +16,7 @@ import (
 type memberPoll struct {
 	known      uint64             // the generation that it acknowledges
 	woken      bool               // it has waited for messages
+	charged    bool               // to its token
 	patienceMs int64              // how long it may wait
 	group      *engine.Membership // that positions are of
 	positions  []position
@@ -47,15 +48,14 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if err := l.broker.Route(&x.Request, broker.Catalogue); err != nil {
 		return reply{}, err
 	}
-	first := x.poll == nil
-	if first {
+	if x.poll == nil {
 		if x.poll = (&memberPoll{known: a.generation}); !a.has(pGeneration) {
 			x.poll.known = l.broker.Members().Told(&x.Request, a.group, a.member)
 		}
 	}
 	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
-	if err == nil && first { // The heartbeat has come in as upkeep, but reading counts against the token's limits.
-		err = l.gate.refuseFor(x.Scope.Limit().Take(x.started, 0))
+	if err == nil && !x.poll.charged { // It has come in as upkeep, but reading counts against the token's limits.
+		x.poll.charged, err = true, l.gate.refuseFor(x.Scope.Limit().Take(x.started, 0))
 	}
 	if err != nil {
 		return reply{}, err

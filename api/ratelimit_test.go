@@ -129,3 +129,14 @@ func TestLimitsLeaveMembersAndLeasesAlive(t *testing.T) {
 	job := f.expect(200, "POST", "/broker/queues/t/q/take?lease_ms=600000", "")["messages"].([]any)[0].(map[string]any)
 	f.expect(200, "POST", fmt.Sprint("/broker/queues/t/q/extend?receipt=", job["receipt"]), "", app...)
 }
+
+// The poll acknowledges a generation, and so runs again once that is committed.
+func TestPollThatWaitsForItsGroupIsCharged(t *testing.T) {
+	f, app := limited(t, "daily=1")
+	f.expect(200, "POST", "/broker/topics/u/produce", "v", app...)
+	f.expect(201, "POST", "/broker/topics", `{"name":"wide","partitions":2}`)
+	join := `{"member":%q,"topics":["wide"],"session_ms":300000}`
+	f.expect(200, "POST", "/broker/groups/g/join", fmt.Sprintf(join, "m"), app...)
+	generation := f.expect(200, "POST", "/broker/groups/g/join", fmt.Sprintf(join, "n"), app...)["generation"]
+	f.expect(429, "GET", fmt.Sprint("/broker/groups/g/poll?member=m&generation=", generation), "", app...)
+}
