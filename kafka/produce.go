@@ -32,7 +32,7 @@ const (
 type produce struct {
 	conn   *conn
 	header header
-	size   int // as it was sent
+	unpaid int // the bytes that were decompressed, less those that were sent and charged
 	req    kmsg.ProduceRequest
 	writes []write // one for each partition of req, in order
 
@@ -93,7 +93,7 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 		p.small = append(p.small[:0], request...)
 		request = p.small
 	}
-	p.size = len(request)
+	p.unpaid = -len(request)
 	c.begin()
 	c.pending = append(c.pending, p)
 	r := broker.Request{Scope: c.scope, Engine: c.loop.server.broker.Engine(), Access: broker.LeaderOnly}
@@ -196,6 +196,9 @@ func (p *produce) decompress(w *write) int {
 	}
 	before := len(p.records.b)
 	grown, err := w.batch.Check(p.records.b, s.options.BatchBytesMax)
+	if p.unpaid += len(grown) - before; w.batch.Codec() != recordbatch.None { // nobody knows how far it got
+		p.unpaid += s.options.BatchBytesMax
+	}
 	if w.err = err; err != nil {
 		return s.options.BatchBytesMax
 	}
@@ -225,9 +228,7 @@ func (p *produce) place(wellFormed bool) {
 		p.conn.end("a malformed Produce")
 		p.req.Acks = acksNone
 	}
-	if p.records != nil {
-		p.conn.scope.Limit().Charge(home.net.Now(), len(p.records.b)-p.size)
-	}
+	p.conn.scope.Limit().Charge(home.net.Now(), p.unpaid)
 	p.unplaced.Store(int32(len(p.writes)) + 1)
 	p.unfinished.Store(int32(len(p.writes)) + 1)
 	var others [netpoll.LoopsMax]bool

@@ -16,6 +16,34 @@ import (
 	"ayder/server/servertest"
 )
 
+// gzipped is a batch with a value of that size, less so many bytes at the end of the compressed data.
+func gzipped(t *testing.T, size, missing int) []byte {
+	const header = 61
+	batch := values(strings.Repeat("a", size))
+	packed := bytes.NewBuffer(bytes.Clone(batch[:header]))
+	z := gzip.NewWriter(packed)
+	_, _ = z.Write(batch[header:])
+	testkit.Must(t, z.Close())
+	packed.Bytes()[22] = byte(recordbatch.Gzip)
+	return kafkawire.Seal(packed.Bytes()[:packed.Len()-missing])
+}
+
+func TestABatchThatIsRefusedOnceDecompressedIsCharged(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{Env: []string{"AYDER_BEARER_TOKENS=dev@read+write+admin;bytes=10/s"}})
+	p := dial(t, s.kafka)
+	want(t, "login", p.logIn("dev"), 0)
+	want(t, "creation", p.create("t", 1), 0)
+
+	const size = 100_000
+	want(t, "refused", p.produce("t", gzipped(t, size, 1)).ErrorCode != 0, true)
+	r, err := s.Connect(t).Post("/broker/topics/t/produce", []byte("x"))
+	testkit.Must(t, err)
+	if after, _ := strconv.Atoi(r.Header.Get("Retry-After")); after < size/20 {
+		t.Errorf("the next write: %s, and a wait of %d s", &r, after)
+	}
+}
+
 func TestALimitHoldsBackWritesButNoMember(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{Env: []string{"AYDER_BEARER_TOKENS=dev@read+write+admin;bytes=10/s"}})
@@ -23,14 +51,8 @@ func TestALimitHoldsBackWritesButNoMember(t *testing.T) {
 	want(t, "login", p.logIn("dev"), 0)
 	want(t, "creation", p.create("t", 1), 0)
 
-	const size, header = 100_000, 61
-	batch := values(strings.Repeat("a", size))
-	packed := bytes.NewBuffer(bytes.Clone(batch[:header]))
-	z := gzip.NewWriter(packed)
-	_, _ = z.Write(batch[header:])
-	testkit.Must(t, z.Close())
-	packed.Bytes()[22] = byte(recordbatch.Gzip)
-	want(t, "a write on credit", p.produce("t", kafkawire.Seal(packed.Bytes())).ErrorCode, 0)
+	const size = 100_000
+	want(t, "a write on credit", p.produce("t", gzipped(t, size, 0)).ErrorCode, 0)
 
 	r, err := s.Connect(t).Post("/broker/topics/t/produce", []byte("x"))
 	testkit.Must(t, err)
