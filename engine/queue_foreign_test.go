@@ -118,3 +118,17 @@ func TestInterleavedLettersTakeBoundedState(t *testing.T) {
 	}
 	sameState(t, w.e, w.recovered(Config{}, w.checkpoint(), len(w.frames)))
 }
+
+// A member may go back to 0.2.0 until the first span is written, even in the middle of a move.
+func TestFirstSpanWaitsForAMemberThatWasRolledBack(t *testing.T) {
+	w := newWorld(t, Config{})
+	dead, q := w.topic("dead", 1).Partition(0), w.queueOf("t", 3, nil)
+	w.bury(q, dead, 0, true)
+	w.bury(q, dead, 1, false)
+	w.decide(q, func(d *Dispatcher) { d.BeginMove(dead, true) })
+	w.bury(q, dead, 1, false)
+	w.commit()
+	if spans := q.state.dead[0].foreign; len(spans) > 0 {
+		t.Error(spans)
+	}
+}
