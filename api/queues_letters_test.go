@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"ayder/api/wire"
@@ -103,10 +104,14 @@ var (
 	asOwner  = []string{"Authorization", "Bearer owner"}  // reaches "t"
 )
 
-func tenantFixture(t *testing.T, change ...func(*settings)) *fixture {
-	return newFixture(t, "auto", append(change, func(o *settings) {
+func withTenants(t *testing.T) func(*settings) {
+	return func(o *settings) {
 		o.Tokens.Swap(mustTokens(t, "dev:tenant@read+write+admin/t.:owner@read+write+admin/t:other@admin/u."))
-	})...)
+	}
+}
+
+func tenantFixture(t *testing.T, change ...func(*settings)) *fixture {
+	return newFixture(t, "auto", append(change, withTenants(t))...)
 }
 
 // wantClosed fails if the tenant can use a topic in any way, or sees it in a list.
@@ -190,18 +195,22 @@ func TestDefaultNameThatIsAnotherTenantsIsLeftAlone(t *testing.T) {
 	f.wantClosed("t.made.dead")
 }
 
-func TestDeadLettersAreNotLeftOpenInAMixedCluster(t *testing.T) {
+func TestGroupLeavesItsDeadLettersInAMixedCluster(t *testing.T) {
+	var unheard atomic.Bool // of some member, whose version is then unknown
 	f := tenantFixture(t, func(o *settings) {
-		o.AllKnow = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureLetters }
+		o.AllKnow = func(feature raftlog.Feature) bool { return !unheard.Load() && feature < raftlog.FeatureLetters }
 	})
 	f.queueFixture(1, "")
 	f.bury("private", 1)
+	unheard.Store(true)
 	f.expect(503, "DELETE", queuePath, "")
 	f.wantClosed("t.g.dead")
-
 	f.expect(200, "POST", "/broker/topics/"+f.deadTopicOf("t.a", "g")+"/produce", "v")
-	f.expect(200, "DELETE", "/broker/topics/t.a", "")
-	if f.broker.Engine().Topic([]byte("t.a.g.dead")).NotesOwner("t.a") {
+	f.expect(200, "DELETE", "/broker/topics/t.a", "") // no token gains by it
+
+	unheard.Store(false)
+	f.expect(200, "DELETE", queuePath, "")
+	if f.broker.Engine().Topic([]byte("t.g.dead")).NotesOwner("t") {
 		t.Error("an entry was written that some member cannot apply")
 	}
 }

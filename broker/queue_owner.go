@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 
 	"ayder/aof"
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/raftlog"
 )
@@ -51,18 +50,19 @@ func (c *Call) keepingOwner(topic string, leaves func(group, dead string) bool, 
 	return err
 }
 
-// noteOwner waits for the whole cluster to be upgraded only if some token would gain access otherwise.
+// noteOwner notes nothing while a node runs 0.2.0, which lets tokens reach the letters by their name anyway. If a
+// node's version is merely unknown, it refuses where some token would gain access.
 func (c *Call) noteOwner(dead, owner string) error {
-	t := c.broker.Engine().Topic([]byte(dead))
+	t, o := c.broker.Engine().Topic([]byte(dead)), &c.broker.options
 	if t == nil || t.NotesOwner(owner) {
 		return nil
 	}
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if !l.broker.options.allKnow(raftlog.FeatureLetters) {
-			if c.tokensSeparate(dead, owner) {
-				return command{}, problem.NotUpgraded
+		if !o.allKnow(raftlog.FeatureLetters) {
+			if !c.tokensSeparate(dead, owner) {
+				return command{}, nil
 			}
-			return command{}, nil
+			return command{}, o.require(raftlog.FeatureQueues) // every node that was heard from has these
 		}
 		open, err := l.batches.room(aof.NoRoom, commandBytes)
 		if err != nil {
