@@ -195,6 +195,26 @@ func TestDefaultNameThatIsAnotherTenantsIsLeftAlone(t *testing.T) {
 	f.wantClosed("t.made.dead")
 }
 
+func TestDefaultNameThatATenantIsCreatingIsLeftAlone(t *testing.T) {
+	f := newClusterFixture(t, "auto", withTenants(t))
+	f.lead()
+	f.create(1)
+	f.rep.with(func() { f.rep.manual = true })
+	for i, request := range []string{
+		strings.Replace(post("/broker/topics", `{"name":"t.g.dead","ttl_ms":1}`), "Bearer dev", "Bearer tenant", 1),
+		post(queuePath+"/take", ""),
+	} {
+		c, _ := f.dial()
+		fmt.Fprint(c, request)
+		waitFor(t, "a proposal", func() bool { return f.rep.proposed() > i })
+	}
+	f.commit(2)
+	f.rep.with(func() { f.rep.manual = false })
+	if name := f.deadTopicOf("t", "g"); name == "t.g.dead" {
+		t.Error("the letters go to the tenant's topic")
+	}
+}
+
 func TestGroupLeavesItsDeadLettersInAMixedCluster(t *testing.T) {
 	var unheard atomic.Bool // of some member, whose version is then unknown
 	f := tenantFixture(t, func(o *settings) {

@@ -80,6 +80,9 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 
 // pipelineOutput finds the partition that rows go to. A missing topic is created, unless the pipeline would be refused.
 func (c *Call) pipelineOutput(l *Loop, spec *engine.PipelineSpec, d *eval.Definition) (none record.Stream, _ error) {
+	if err := c.CheckTopic([]byte(d.Into)); err != nil { // here, because a queue group may take a free name any time
+		return none, err
+	}
 	settings := l.broker.DefaultSpec(d.Into)
 	t, err := l.broker.Topic([]byte(d.Into))
 	if t != nil {

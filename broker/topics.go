@@ -86,6 +86,9 @@ func (c *Call) Topics(yield func(*engine.Topic) bool) {
 // CreateTopic ensures that a topic matching spec exists, and returns its partition count.
 func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bool, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
+		if err := c.CheckTopic([]byte(spec.Name)); err != nil { // a queue group may have taken the name meanwhile
+			return command{}, err
+		}
 		if err := l.broker.MayGrow(); err != nil && l.engine.Topic([]byte(spec.Name)) == nil {
 			return command{}, err
 		}

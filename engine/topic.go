@@ -16,7 +16,7 @@ var topicKind = stateKind{
 		inCatalogue(record.SectionTopicDelete, (*Engine).applyDelete, (*Salvager).preparePartition),
 		inCatalogue(record.SectionTopicGrow, (*Engine).applyGrow, (*Salvager).preparePartition),
 	},
-	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.catalogue.pending = pendingTopics{} }),
+	rollback:    onlyOnCatalogueShard((*Engine).rollbackTopics),
 	dropDeleted: nothingToDrop,
 	checkpoint:  inMainPart,
 	liveness:    needsNoRecords,

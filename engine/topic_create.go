@@ -58,6 +58,9 @@ func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, erro
 	id := c.topics().last + uint32(len(c.pending.creating)) + 1
 	b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: id}, 0, appendSpec(nil, &spec))
 	c.pending.create(spec, b)
+	if MayHaveOwner([]byte(spec.Name)) {
+		c.engine.deadTopics.coming.Store(spec.Name, nil)
+	}
 	return Creation{State: Created, Batch: b, Partitions: spec.Partitions}, nil
 }
 
@@ -125,6 +128,11 @@ func (c *pendingTopics) created(name string) {
 	}
 }
 
+func (e *Engine) rollbackTopics() {
+	e.catalogue.pending = pendingTopics{}
+	e.deadTopics.coming.Clear()
+}
+
 // specVersion is the first byte of an encoded TopicSpec.
 const specVersion = 1
 
@@ -171,6 +179,7 @@ func (e *Engine) applyCreate(sec section) error {
 		return fmt.Errorf("create topic: %w: %w", err, ErrDiverged)
 	}
 	e.catalogue.pending.created(spec.Name)
+	e.deadTopics.coming.Delete(spec.Name)
 	return nil
 }
 

@@ -76,8 +76,9 @@ func (e *Engine) JointName(topics []string) (joint string) {
 
 // deadTopics lists the queue groups by the name of their dead-letter topic. All shards write it.
 type deadTopics struct {
-	mu    sync.RWMutex
-	users map[string][]deadTopicUser
+	mu     sync.RWMutex
+	users  map[string][]deadTopicUser
+	coming sync.Map // as keys, the names that MayHaveOwner of topics whose creation is in flight
 }
 
 type deadTopicUser struct {
@@ -104,9 +105,11 @@ func (q *Queue) useDeadTopic(name string) {
 }
 
 // Owner returns the name by which access to a topic is judged, or "" if that is its own. used tells that the topic
-// exists or that a queue group names it. Any goroutine may ask.
+// exists or is being created, or that a queue group names it. Any goroutine may ask.
 func (e *Engine) Owner(name []byte) (owner string, used bool) {
+	_, coming := e.deadTopics.coming.Load(string(name))
 	owner, used = e.directOwner(name)
+	used = used || coming
 	for before := ""; owner != before; { // the letters may come from another dead-letter topic
 		next, _ := e.directOwner([]byte(owner))
 		before, owner = owner, jointOwner(owner, next)
