@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"math/rand/v2"
 
 	"ayder/aof"
@@ -13,18 +12,13 @@ import (
 // gets a spare one: that tenant must neither lose its topic, nor have prepared it for the letters.
 func (r *Request) queueDefaults(e *engine.Engine, topic, group string) engine.QueueSettings {
 	s := engine.DefaultQueueSettings(topic, group)
-	owner, used := e.Owner([]byte(s.DeadTopic))
-	if used && r.tokensSeparate(cmp.Or(owner, s.DeadTopic), ownerOf(e, topic)) {
+	if e.DeadTopicInUse(s.DeadTopic) && r.tokensSeparate(ownerOf(e, s.DeadTopic), ownerOf(e, topic)) {
 		s.DeadTopic = engine.SpareDeadTopic(topic, group, rand.Uint64())
 	}
 	return s
 }
 
-// ownerOf is the name by which access to a topic is judged.
-func ownerOf(e *engine.Engine, topic string) string {
-	owner, _ := e.Owner([]byte(topic))
-	return cmp.Or(owner, topic)
-}
+func ownerOf(e *engine.Engine, topic string) string { return string(e.Owner([]byte(topic))) }
 
 // keepingOwner runs a change that takes queue groups of a topic from their dead-letter topics; leaves says which. Those
 // topics first note their owner, so that the letters in them stay protected.

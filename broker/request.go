@@ -14,7 +14,7 @@ import (
 // Request is the broker's view of a client's request. A front end keeps it for as long as it may rerun the request.
 type Request struct {
 	Scope      *auth.Scope    // what its token may do; nil where none is needed
-	Engine     *engine.Engine // knows who owns dead-letter topics; without it a token with a prefix reaches none
+	Engine     *engine.Engine // knows who owns topics; without it a token with a prefix reaches none
 	Access     Access
 	Consistent bool // the client reads from the leader only
 

@@ -125,7 +125,7 @@ var kindCases = map[*stateKind]kindCase{
 	},
 	&ownerKind: {
 		steps: []func(*world){noteOwner("shop.a"), noteOwner("shop.b")},
-		show:  func(e *Engine) any { return fmt.Sprint(e.Owner([]byte("out"))) },
+		show:  func(e *Engine) any { return e.Topic([]byte("out")).owner },
 		live:  bothMessages,
 	},
 	&messageKind: {

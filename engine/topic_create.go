@@ -58,7 +58,7 @@ func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, erro
 	id := c.topics().last + uint32(len(c.pending.creating)) + 1
 	b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: id}, 0, appendSpec(nil, &spec))
 	c.pending.create(spec, b)
-	if MayHaveOwner([]byte(spec.Name)) {
+	if mayHaveOwner([]byte(spec.Name)) {
 		c.engine.deadTopics.coming.Store(spec.Name, nil)
 	}
 	return Creation{State: Created, Batch: b, Partitions: spec.Partitions}, nil

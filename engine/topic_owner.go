@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -54,18 +53,15 @@ func isDerived(dead, topic, group string) bool {
 	return dead == deriveDeadTopic(topic, group, "") || dead == SpareDeadTopic(topic, group, random)
 }
 
-// MayHaveOwner reports whether a name looks like a derived one. For any other, Owner need not be asked.
-func MayHaveOwner(name []byte) bool {
+// mayHaveOwner reports whether a name looks like a derived one.
+func mayHaveOwner(name []byte) bool {
 	return len(name) == NameBytesMax-1 || string(name[max(0, len(name)-len(deadSuffix)):]) == deadSuffix
 }
 
 // JointName returns a name that begins with a token's prefix exactly if that token reaches all of the topics.
 func (e *Engine) JointName(topics []string) (joint string) {
 	for i, name := range topics {
-		if MayHaveOwner([]byte(name)) {
-			owner, _ := e.Owner([]byte(name))
-			name = cmp.Or(owner, name)
-		}
+		name = string(e.Owner([]byte(name)))
 		if i == 0 {
 			joint = name
 		}
@@ -78,7 +74,7 @@ func (e *Engine) JointName(topics []string) (joint string) {
 type deadTopics struct {
 	mu     sync.RWMutex
 	users  map[string][]deadTopicUser
-	coming sync.Map // as keys, the names that MayHaveOwner of topics whose creation is in flight
+	coming sync.Map // as keys, the names that mayHaveOwner of topics whose creation is in flight
 }
 
 type deadTopicUser struct {
@@ -97,39 +93,40 @@ func (q *Queue) useDeadTopic(name string) {
 	if all.users[old] = slices.DeleteFunc(all.users[old], same); len(all.users[old]) == 0 {
 		delete(all.users, old)
 	}
-	if t := e.TopicByID(user.topic); t != nil && MayHaveOwner([]byte(name)) {
+	if t := e.TopicByID(user.topic); t != nil && mayHaveOwner([]byte(name)) {
 		user.derived = isDerived(name, t.Name(), user.group)
 		all.users[name] = append(all.users[name], user)
 	}
 	q.deadTopic = name
 }
 
-// Owner returns the name by which access to a topic is judged, or "" if that is its own. used tells that the topic
-// exists or is being created, or that a queue group names it. Any goroutine may ask.
-func (e *Engine) Owner(name []byte) (owner string, used bool) {
-	_, coming := e.deadTopics.coming.Load(string(name))
-	owner, used = e.directOwner(name)
-	used = used || coming
-	for before := ""; owner != before; { // the letters may come from another dead-letter topic
-		next, _ := e.directOwner([]byte(owner))
-		before, owner = owner, jointOwner(owner, next)
+// Owner returns the name by which access to a topic is judged, which for most is their own. Any goroutine may ask.
+func (e *Engine) Owner(name []byte) []byte {
+	if !mayHaveOwner(name) {
+		return name
 	}
-	return owner, used
+	owner := e.directOwner(name)
+	for before := ""; owner != before; { // the letters may come from another dead-letter topic
+		before, owner = owner, jointOwner(owner, e.directOwner([]byte(owner)))
+	}
+	if owner == "" {
+		return name
+	}
+	return []byte(owner)
 }
 
-func (e *Engine) directOwner(name []byte) (owner string, used bool) {
+func (e *Engine) directOwner(name []byte) (owner string) {
 	e.deadTopics.mu.RLock()
 	for _, u := range e.deadTopics.users[string(name)] {
-		source := e.TopicByID(u.topic)
-		if used = used || source != nil; source != nil && u.derived {
+		if source := e.TopicByID(u.topic); source != nil && u.derived {
 			owner = jointOwner(owner, source.Name())
 		}
 	}
 	e.deadTopics.mu.RUnlock()
 	if t := e.Topic(name); t != nil { // this comes last, because the owner is noted here before its group goes
-		return jointOwner(owner, t.owner), true
+		return jointOwner(owner, t.owner)
 	}
-	return owner, used
+	return owner
 }
 
 // jointOwner is a name that only those tokens reach which reach both. Either may be empty, for none.
@@ -138,6 +135,15 @@ func jointOwner(a, b string) string {
 		return max(a, b)
 	}
 	return a[:btree.CommonPrefix(a, b)]
+}
+
+// DeadTopicInUse reports whether a topic of a derived name exists, is being created, or is named by a queue group.
+// Any goroutine may ask.
+func (e *Engine) DeadTopicInUse(name string) bool {
+	_, coming := e.deadTopics.coming.Load(name)
+	e.deadTopics.mu.RLock()
+	defer e.deadTopics.mu.RUnlock()
+	return coming || len(e.deadTopics.users[name]) > 0 || e.Topic([]byte(name)) != nil
 }
 
 // OwnedDeadTopics maps the queue groups of t to their dead-letter topics, where t owns those. Any goroutine may ask.

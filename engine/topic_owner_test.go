@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 )
@@ -9,7 +10,7 @@ func (w *world) wantOwner(name, want string) {
 	w.t.Helper()
 	// A checkpoint without noted owners is what 0.2.0 has written.
 	for _, e := range []*Engine{w.e, w.recovered(Config{Shards: 3}, w.checkpoint(), len(w.frames))} {
-		if got, _ := e.Owner([]byte(name)); got != want || want != "" && !MayHaveOwner([]byte(name)) {
+		if got := string(e.Owner([]byte(name))); got != cmp.Or(want, name) {
 			w.t.Errorf("%q is owned by %q, want %q", name, got, want)
 		}
 	}
@@ -71,12 +72,13 @@ func TestCutNamesHaveOwners(t *testing.T) {
 func TestGroupInFlightHoldsItsDeadTopic(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.e.Shard(0).Queues().Configure(w.open[0], w.topic("t", 1), "g", DefaultQueueSettings("t", "g"), false)
-	if owner, _ := w.e.Owner([]byte("t.g.dead")); owner != "t" {
+	if owner := w.e.Owner([]byte("t.g.dead")); string(owner) != "t" {
 		t.Errorf("in flight: %q", owner)
 	}
+	w.catalogue().CreateTopic(w.open[0], TopicSpec{Name: "t.g.dead", Partitions: 1})
 	w.e.Shard(0).Rollback()
-	if owner, used := w.e.Owner([]byte("t.g.dead")); used {
-		t.Errorf("after the rollback: %q", owner)
+	if w.e.DeadTopicInUse("t.g.dead") {
+		t.Error("the name is in use after the rollback")
 	}
 }
 
