@@ -204,8 +204,8 @@ func overKafka(req kmsg.Request) reading {
 // queue is the path of the one queue group of a topic.
 func queue(topic string) string { return "/broker/queues/" + topic + "/g" }
 
-// enqueue makes a topic with an ordered queue group and s.jobs jobs, and has the group look at them all. It stops
-// without an error when the server's memory is full.
+// enqueue makes a topic with a queue group and s.jobs jobs, and has the group look at them all. It stops without
+// an error when the server's memory is full.
 func (s *scene) enqueue(topic, params string) error {
 	send := func(method, target, body string) error {
 		r, err := s.admin.Do(method, target, []byte(body))
@@ -214,8 +214,9 @@ func (s *scene) enqueue(topic, params string) error {
 		}
 		return testkit.Succeeded(r, err)
 	}
+	settings := fmt.Sprintf(`{"ordered":%t,"lease_ms":600000}`, strings.Contains(params, "key="))
 	err := cmp.Or(send("POST", "/broker/topics", `{"name":"`+topic+`","partitions":1}`),
-		send("PUT", queue(topic), `{"ordered":true,"lease_ms":600000}`))
+		send("PUT", queue(topic), settings))
 	lines := strings.Repeat("1\n", min(linesAtOnce, s.jobs))
 	for i := 0; i < s.jobs && err == nil; i += linesAtOnce {
 		err = send("POST", "/broker/topics/"+topic+"/produce-ndjson?"+params, lines)
