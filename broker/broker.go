@@ -74,7 +74,7 @@ func New(o Options) *Broker {
 		Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader,
 	})
 	b.queryWorkers = eval.NewPool(eval.PoolOptions{
-		Parallel: n, Started: queries, Queued: queriesQueuedMax,
+		Parallel: n, Started: queries, Queued: 2*queriesQueuedMax + queries - 1, // one token gets half
 		Prepare: o.Background, NewReader: b.newReader,
 	})
 	b.pipelineWorkers = eval.NewPool(eval.PoolOptions{

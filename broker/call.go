@@ -84,7 +84,7 @@ func (c *Call) Confirm() error {
 
 // Offload runs job on one of the few goroutines that may wait for the disk or take much memory.
 func (c *Call) Offload(job func(Reader) error) error {
-	return c.broker.readers.Do(c.ctx, func(w *eval.Worker) error { return job(w.Reader()) })
+	return c.broker.readers.Do(c.ctx, c.Scope, func(w *eval.Worker) error { return job(w.Reader()) })
 }
 
 // command is what a step has put into a batch, or found in flight.

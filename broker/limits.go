@@ -45,8 +45,8 @@ const (
 const (
 	readersMax         = 4 // goroutines that read from the disk
 	readQueueMax       = 256
-	queriesPerWorker   = 4  // that share a processor
-	smallWorkersMax    = 32 // queries that have begun, of which a small budget has its share
-	queriesQueuedMax   = 32
+	queriesPerWorker   = 4                        // that share a processor
+	smallWorkersMax    = 32                       // queries that have begun, of which a small budget has its share
+	queriesQueuedMax   = 32                       // of one token
 	pipelinesQueuedMax = engine.PipelinesMax + 64 // steps, and requests for new pipelines
 )

@@ -43,7 +43,7 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 // pipelineSpec checks a definition, and finds where reading begins.
 func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpec, error) {
 	var plan *eval.Plan
-	err := c.broker.pipelineWorkers.Do(c.ctx, func(*eval.Worker) (err error) {
+	err := c.broker.pipelineWorkers.Do(c.ctx, c.Scope, func(*eval.Worker) (err error) {
 		plan, err = eval.NewPlan(&c.broker.env, d)
 		return err
 	})

@@ -20,7 +20,7 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	t.Follower = c.Follower
 	ctx, cancel := context.WithTimeout(c.ctx, t.Timeout-time.Duration(netpoll.Now()-t.Began))
 	defer cancel()
-	err = c.broker.queryWorkers.Do(ctx, func(w *eval.Worker) (err error) {
+	err = c.broker.queryWorkers.Do(ctx, c.Scope, func(w *eval.Worker) (err error) {
 		if slices.ContainsFunc(t.Inputs, c.broker.lostRocket) {
 			return ErrNotLeader
 		}

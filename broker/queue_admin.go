@@ -224,7 +224,7 @@ func (c *Call) count(all ...*QueueStatus) {
 		if len(unread) == 0 {
 			continue
 		}
-		_ = c.broker.readers.Do(ctx, func(w *eval.Worker) error {
+		_ = c.broker.readers.Do(ctx, c.Scope, func(w *eval.Worker) error {
 			var decoder queueMessages
 			return readEach(w.Reader(), unread, true, func(_ engine.QueueRef, b copied) bool {
 				m := decoder.decode(b)

@@ -124,7 +124,7 @@ func TestPipelineCountsALossOnce(t *testing.T) {
 	testkit.Must(f.t, <-f.append(in, numbered(0, 1000)...))
 	f.caughtUp("p")
 	// This is the only worker, so nothing is read meanwhile.
-	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), func(*eval.Worker) error {
+	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), nil, func(*eval.Worker) error {
 		appended := <-f.append(in, numbered(1000, 1050)...)
 		_, _, err := f.call().DeleteBefore("in", 0, 1020)
 		return errors.Join(appended, err)
@@ -170,7 +170,7 @@ func TestPipelineWaitsForOlderBatches(t *testing.T) {
 	})
 	testkit.Must(f.t, errors.Join(<-answers[0], <-answers[2]))
 	run := eval.NewRun(&f.env, f.Engine().Pipeline([]byte("p")), engine.PipelineProgress{})
-	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), func(w *eval.Worker) (err error) {
+	testkit.Must(f.t, f.pipelineWorkers.Do(t.Context(), nil, func(w *eval.Worker) (err error) {
 		for more := true; more; {
 			run.Work(w, func(r eval.Result) { more, err = r.More, r.Err })
 		}

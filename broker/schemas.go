@@ -54,7 +54,7 @@ func (c *Call) checkSchema(s *engine.Schema) error {
 	ctx, cancel := context.WithTimeout(c.ctx, QueryTimeout)
 	defer cancel()
 	text := schema.Schema{Type: s.Type, Text: []byte(s.Text), DescriptorSet: s.DescriptorSet, Message: s.Message}
-	return c.broker.queryWorkers.Do(ctx, func(*eval.Worker) error {
+	return c.broker.queryWorkers.Do(ctx, c.Scope, func(*eval.Worker) error {
 		if err := schema.Check(text); err != nil {
 			return problem.BadSchema.With("%s", strings.ToValidUTF8(err.Error(), "\uFFFD"))
 		}

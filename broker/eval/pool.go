@@ -7,9 +7,13 @@ import (
 	"sync/atomic"
 
 	"ayder/broker/problem"
+	"ayder/internal/budget"
 	"ayder/internal/metrics"
 	"ayder/netpoll"
 )
+
+// seatBytes is what a job counts for in a Room: the least that it does not let pass.
+const seatBytes = budget.SmallBytes
 
 // PoolOptions size a Pool.
 type PoolOptions struct {
@@ -27,6 +31,7 @@ type Pool struct {
 	jobs    chan func(*Worker)
 	extra   chan func(*Worker) // see AddAnyway
 	turns   chan struct{}      // holds a token for each job that runs now
+	seats   *budget.Room       // for the jobs of Do, until they end
 	quit    chan struct{}
 	once    sync.Once
 	done    sync.WaitGroup
@@ -54,6 +59,7 @@ func NewPool(o PoolOptions) *Pool {
 	return &Pool{
 		options: o, jobs: make(chan func(*Worker), o.Queued), extra: make(chan func(*Worker)),
 		turns: make(chan struct{}, o.Parallel), quit: make(chan struct{}),
+		seats: budget.NewRoom((o.Started + o.Queued) * seatBytes),
 	}
 }
 
@@ -86,11 +92,19 @@ func (p *Pool) Add(job func(*Worker)) bool {
 	}
 }
 
-// Do runs a job and waits for it. If ctx ends before the job has begun, it never runs.
-func (p *Pool) Do(ctx context.Context, job func(*Worker) error) error {
+var errQueueFull = problem.Overloaded.With("too many requests are waiting for a worker; try again")
+
+// Do runs a job and waits for it. If ctx ends before the job has begun, it never runs. An owner, such as a
+// token, gets about half of the places that the others leave.
+func (p *Pool) Do(ctx context.Context, owner any, job func(*Worker) error) error {
 	late := problem.Overloaded.With("timed out waiting for a worker; try again")
 	if ctx.Err() != nil {
 		return late
+	}
+	seat := p.seats.Claim(owner)
+	if !seat.Reserve(seatBytes, nil) {
+		p.refused.Add(1)
+		return errQueueFull
 	}
 	result := make(chan error, 1)
 	claim := context.AfterFunc(ctx, func() {
@@ -98,12 +112,18 @@ func (p *Pool) Do(ctx context.Context, job func(*Worker) error) error {
 		result <- late
 	})
 	queued := p.Add(func(w *Worker) {
-		if claim() {
-			result <- job(w)
+		if !claim() {
+			seat.Release()
+			return
 		}
+		err := job(w)
+		seat.Release()
+		result <- err
 	})
-	if !queued && claim() {
-		return problem.Overloaded.With("too many requests are waiting for a worker; try again")
+	if !queued {
+		if seat.Release(); claim() {
+			return errQueueFull
+		}
 	}
 	return <-result
 }

@@ -30,7 +30,7 @@ func occupy(p *Pool) (free func()) {
 
 // wantRefused wants a job to be refused for a reason, and never run.
 func wantRefused(ctx context.Context, t *testing.T, p *Pool, why string) {
-	err := p.Do(ctx, func(*Worker) error {
+	err := p.Do(ctx, nil, func(*Worker) error {
 		t.Error("the job has run")
 		return nil
 	})
@@ -54,7 +54,7 @@ func TestDoWaitsForAJobThatHasBegun(t *testing.T) {
 	p := smallPool()
 	defer p.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	err := p.Do(ctx, func(*Worker) error {
+	err := p.Do(ctx, nil, func(*Worker) error {
 		cancel()
 		time.Sleep(10 * time.Millisecond) // too short only makes the test weaker
 		return problem.Damaged
@@ -97,5 +97,27 @@ func TestDoOnAClosedPool(t *testing.T) {
 		}
 		p.Close()
 		cancelWhileQueued(t, p)
+	}
+}
+
+func TestOneOwnerCannotFillTheQueue(t *testing.T) {
+	p := NewPool(PoolOptions{Parallel: 1, Started: 1, Queued: 4, NewReader: func() Reader { return nil }})
+	free := occupy(p)
+	var callers sync.WaitGroup
+	for i, owner := range []any{nil, nil, nil, "other"} {
+		if owner != nil {
+			wantRefused(t.Context(), t, p, "too many")
+		}
+		callers.Go(func() {
+			if err := p.Do(t.Context(), owner, func(*Worker) error { return nil }); err != nil {
+				t.Error(owner, err)
+			}
+		})
+		testkit.Eventually(t, "the job to be queued", func() bool { return int(p.Stats().Waiting) == i+1 })
+	}
+	free()
+	callers.Wait()
+	if used := p.seats.Stats().Used; used != 0 {
+		t.Errorf("%d places are still taken", used/seatBytes)
 	}
 }
