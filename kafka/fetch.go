@@ -33,6 +33,9 @@ type fetch struct {
 	crowded bool // it has lacked room
 	first   int  // bytes of a first record for which there was no room
 
+	estimated  bool // its limit follows from the backlog, and the client allows more
+	passedOver bool // a partition with records has got none, so the estimate is not to be trusted
+
 	waiting bool
 	missing int // while it waits: how many bytes must come for it to look again
 	timer   broker.Timer
@@ -52,6 +55,7 @@ type read struct {
 	partition    *engine.Partition
 	stats        engine.Stats // when it was read
 	err          error
+	backlog      int // bytes, as estimated, that the client allows of it
 	from, to     int // of its records in out
 	grown        int // bytes since it was read, which the fetch has taken off what is missing
 	subscription broker.Subscription
@@ -161,7 +165,11 @@ func (f *fetch) open(r *read) (err error) {
 func (f *fetch) read() {
 	l := f.conn.loop
 	backlog, least, most := f.measure()
-	limit := min(most, max(2*backlog, fetchBytesShort))
+	limit := most
+	if !f.passedOver {
+		limit = min(most, max(2*backlog, fetchBytesShort))
+	}
+	f.estimated = limit < most
 	// Only a small read is made just to see whether there is enough.
 	missing := f.minBytes - backlog
 	if (most == 0 || limit > fetchBytesInline && backlog < most) && missing > 0 && !f.due() {
@@ -178,7 +186,7 @@ func (f *fetch) read() {
 		return
 	}
 	switch l.records = f.out; {
-	case f.first > limit && len(f.out) == 0:
+	case f.needsMore(limit):
 		f.read()
 	case len(f.out) >= f.minBytes || f.full || f.due():
 		f.conn.net.SetBuffer(appendAnswer(f.conn.net.Reserve(f.frame+len(f.out)), f.header.correlation, f.response()))
@@ -187,6 +195,11 @@ func (f *fetch) read() {
 	default:
 		f.wait(f.minBytes-len(f.out), f.until)
 	}
+}
+
+// needsMore reports whether what was collected within limit must be collected again within a larger one.
+func (f *fetch) needsMore(limit int) bool {
+	return f.first > limit && len(f.out) == 0 || f.estimated && f.passedOver
 }
 
 // measure estimates the bytes of the backlog and of its first record, by the average sizes in the partitions. It also
@@ -201,8 +214,9 @@ func (f *fetch) measure() (backlog, first, most int) {
 		if r.from, r.to = 0, 0; r.hasRecords() {
 			each := int(r.stats.Bytes/(r.stats.Next-r.stats.Floor)) + 1
 			first = cmp.Or(first, f.first, each+recordbatch.OverheadBytes)
-			backlog += each*int(min(r.stats.Next-r.offset, fetchBytesMax)) + recordbatch.OverheadBytes
-			most += max(int(r.maxBytes), 1)
+			all := each*int(min(r.stats.Next-r.offset, fetchBytesMax)) + recordbatch.OverheadBytes
+			r.backlog = min(all, max(int(r.maxBytes), 1))
+			backlog, most = backlog+all, most+max(int(r.maxBytes), 1)
 		}
 	}
 	return backlog, first, min(most, max(f.maxBytes, 1))
@@ -246,7 +260,7 @@ func (f *fetch) readOffLoop(limit int) {
 	job := func(r broker.Reader) error {
 		records := newBuffer(limit)
 		defer records.free()
-		if err := f.collect(r, records.b, limit, true); err != nil || f.first > limit && len(f.out) == 0 {
+		if err := f.collect(r, records.b, limit, true); err != nil || f.needsMore(limit) {
 			return err
 		}
 		answer, f.out = appendAnswer(make([]byte, 0, f.frame+len(f.out)), f.header.correlation, f.response()), nil
@@ -274,11 +288,11 @@ func (f *fetch) readOffLoop(limit int) {
 // client would never get past it; if it exceeds limit, f.first has its size, and nothing is taken. Without block it may
 // fail with broker.ErrCold.
 func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool) error {
-	w, left := recordbatch.Writer{Out: out}, 0
+	w, left, later := recordbatch.Writer{Out: out}, 0, 0
 	f.full, f.messages, f.payload, f.first = false, 0, 0, 0
 	for i := range f.reads {
-		if f.reads[i].hasRecords() {
-			left++
+		if r := &f.reads[i]; r.hasRecords() {
+			left, later = left+1, later+r.backlog
 		}
 	}
 	for i := range f.reads {
@@ -286,16 +300,18 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 		if r.from, r.to = len(w.Out), len(w.Out); !r.hasRecords() || f.first > limit {
 			continue
 		}
-		// Each partition gets an equal share of what is left, and what it does not use goes to the later ones.
+		// Each partition gets an equal share of what is left, or all that the later ones have no use for.
+		later -= r.backlog
 		end := min(limit, f.maxBytes, len(w.Out)+int(r.maxBytes))
-		share := len(w.Out) + max((limit-len(w.Out))/left, fetchBytesInline)
+		share := len(w.Out) + max((limit-len(w.Out))/left, limit-len(w.Out)-later, fetchBytesInline)
 		if left--; f.messages > 0 && len(w.Out) >= end {
-			f.full = true
+			f.full, f.passedOver = true, true
 			continue
 		}
 		next, full, err := f.collectFrom(reader, &w, r, [...]int{limit, end, min(end, share)}, block)
 		w.Finish()
 		r.to, f.full = len(w.Out), f.full || full
+		f.passedOver = f.passedOver || full && r.to == r.from && f.messages > 0
 		missing := r.to == r.from && !full && next < r.stats.Next
 		switch {
 		case errors.Is(err, broker.ErrCold) || missing && !block:

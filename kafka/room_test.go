@@ -72,3 +72,27 @@ func TestLargeAnswersWaitForRoom(t *testing.T) {
 		})
 	})
 }
+
+// The size of a backlog is judged by the average record, which says nothing about the next one.
+func TestFetchLeavesNoPartitionBehind(t *testing.T) {
+	t.Parallel()
+	p := dial(t, run(t, servertest.Options{}).kafka)
+	want(t, "creation", p.create("t", 3), 0)
+	tiny, large := values(slices.Repeat([]string{"v"}, 5000)...), values(strings.Repeat("v", 300_000))
+	backlog := values(slices.Repeat([]string{strings.Repeat("v", 1000)}, 900)...)
+	ask[*kmsg.ProduceResponse](p, producing("t", backlog, tiny, tiny))
+	ask[*kmsg.ProduceResponse](p, producing("t", values("v"), values("v"), large))
+	counts := func(offsets ...int64) (n [3]int) {
+		req := fetching("t", 0, offsets[0], 0)
+		for i := range int32(2) {
+			more := fetching("t", i+1, offsets[i+1], 0).Topics[0].Partitions
+			req.Topics[0].Partitions = append(req.Topics[0].Partitions, more...)
+		}
+		for i, got := range ask[*kmsg.FetchResponse](p, req).Topics[0].Partitions {
+			n[i] = len(recordsOf(t, got.RecordBatches))
+		}
+		return n
+	}
+	want(t, "a large record behind small ones", counts(900, 5000, 5000), [3]int{1, 1, 1})
+	want(t, "a backlog ahead of small ones", counts(0, 5000, 5000), [3]int{901, 1, 1})
+}
