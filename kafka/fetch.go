@@ -17,6 +17,10 @@ import (
 	"ayder/kafka/recordbatch"
 )
 
+// emptyBatchVersionMin is the first version of Fetch that gets batches without records. kafka-go asks in earlier ones,
+// and at such a batch it goes back to offset 1.
+const emptyBatchVersionMin = 11
+
 // fetch is a Fetch request. It stays on its connection's loop, which can read any partition. While it waits for
 // records or for room, it has a timer, and neither a goroutine nor a buffer.
 type fetch struct {
@@ -188,6 +192,8 @@ func (f *fetch) read() {
 	switch l.records = f.out; {
 	case f.needsMore(limit):
 		f.read()
+	case f.early(f.due()):
+		f.wait(f.minBytes, f.until)
 	case len(f.out) >= f.minBytes || f.full || f.due():
 		f.conn.net.SetBuffer(appendAnswer(f.conn.net.Reserve(f.frame+len(f.out)), f.header.correlation, f.response()))
 		f.room.Resize(f.frame + len(f.out))
@@ -198,9 +204,11 @@ func (f *fetch) read() {
 }
 
 // needsMore reports whether what was collected within limit must be collected again within a larger one.
-func (f *fetch) needsMore(limit int) bool {
-	return f.first > limit && len(f.out) == 0 || f.estimated && f.passedOver
-}
+func (f *fetch) needsMore(limit int) bool { return f.first > limit || f.estimated && f.passedOver }
+
+// early reports that no record was collected, and that there is time to wait for one. A batch without records is no
+// reason to answer: KafkaJS ignores it, and would ask again without a pause.
+func (f *fetch) early(due bool) bool { return f.messages == 0 && f.minBytes > 0 && !due && !f.failed() }
 
 // measure estimates the bytes of the backlog and of its first record, by the average sizes in the partitions. It also
 // returns how many the answer may have.
@@ -227,8 +235,11 @@ func (r *read) hasRecords() bool { return r.err == nil && r.offset < r.stats.Nex
 // due reports whether the fetch must be answered, however little it has.
 func (f *fetch) due() bool {
 	l := f.conn.loop
-	return l.net.Now() >= f.until || l.draining || len(f.reads) == 0 ||
-		slices.ContainsFunc(f.reads, func(r read) bool { return r.err != nil })
+	return l.net.Now() >= f.until || l.draining || len(f.reads) == 0 || f.failed()
+}
+
+func (f *fetch) failed() bool {
+	return slices.ContainsFunc(f.reads, func(r read) bool { return r.err != nil })
 }
 
 // awaitRoom reports whether the fetch has room for n bytes. If not, it runs again when it has, or it is answered
@@ -257,11 +268,15 @@ func (f *fetch) readOffLoop(limit int) {
 	call, cancel := l.broker.NewCall(f.request)
 	f.conn.cancel, f.out, f.messages, f.payload = cancel, nil, 0, 0
 	var answer []byte
+	due, early := f.due(), false
 	job := func(r broker.Reader) error {
 		records := newBuffer(limit)
 		defer records.free()
 		if err := f.collect(r, records.b, limit, true); err != nil || f.needsMore(limit) {
 			return err
+		}
+		if early = f.early(due); early {
+			return nil
 		}
 		answer, f.out = appendAnswer(make([]byte, 0, f.frame+len(f.out)), f.header.correlation, f.response()), nil
 		return nil
@@ -271,6 +286,10 @@ func (f *fetch) readOffLoop(limit int) {
 		var refused error
 		err := call.InTurn(l.server.lanes[laneKey{key: kmsg.Fetch}], func() { refused = call.Offload(job) })
 		l.net.Post(func() {
+			if early && !f.conn.net.Closed() && !f.due() {
+				f.wait(f.minBytes, f.until)
+				return
+			}
 			if answer == nil && err == nil && refused == nil {
 				f.run()
 				return
@@ -335,8 +354,8 @@ func (f *fetch) collectFrom(
 	next = r.offset
 	_, err = reader.Read(r.partition.Stream(), next, r.stats.Next, block, func(sec record.Section) bool {
 		if sec.Count == 0 { // a gap that a repair has left
-			if next = sec.Base; next == r.stats.Next { // no record follows that would take the consumer across it
-				w.SkipTo(next)
+			if next = sec.Base; next == r.stats.Next && f.header.version >= emptyBatchVersionMin {
+				w.SkipTo(next) // no record follows that would take the consumer across it
 			}
 		}
 		if sec.Base > next { // the floor has overtaken this reader

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -99,6 +100,12 @@ func TestProducersContinueAfterRestoreAndRepair(t *testing.T) {
 	var empty kmsg.RecordBatch
 	testkit.Must(t, empty.ReadFrom(last.RecordBatches))
 	want(t, "position behind the last gap", empty.FirstOffset+int64(empty.LastOffsetDelta)+1, last.HighWatermark)
+	began := time.Now()
+	ask[*kmsg.FetchResponse](p, fetching("t", 0, 5, 50))
+	want(t, "a fetch in the last gap waits for records", time.Since(began) >= 50*time.Millisecond, true)
+	old := fetching("t", 0, 5, 0)
+	old.Version = 10
+	want(t, "bytes for kafka-go", len(ask[*kmsg.FetchResponse](p, old).Topics[0].Partitions[0].RecordBatches), 0)
 	p.wantOffset("a retry after the repair", batch(4), 4)
 	p.wantOffset("the next write", batch(6), 6)
 	want(t, "records behind the last gap", listed(t, p.fetch("t", 0, 5)), "6:word-6 ")
