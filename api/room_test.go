@@ -330,3 +330,21 @@ func TestSlowFollowersDoNotKeepAnotherTokensRoom(t *testing.T) {
 		}
 	}
 }
+
+// Metrics are how an operator sees that room is lacking, and many servers have only one token.
+func TestMetricsDoNotQueueBehindTheirTokensReaders(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.createTopic("t", 200)
+	token, err := f.server.options.Tokens.Load().Check([]byte("Bearer dev"))
+	testkit.Must(t, err)
+	for _, size := range []int{budget.SmallBytes, largeBytes} {
+		for fits := true; fits; {
+			reader := f.broker.Claim(token)
+			t.Cleanup(reader.Release)
+			fits = reader.Reserve(size, func() {})
+		}
+	}
+	if status, text, _ := f.raw("GET", "/metrics", ""); status != 200 || len(text) < budget.SmallBytes {
+		t.Errorf("%d with %d bytes", status, len(text))
+	}
+}

@@ -26,6 +26,7 @@ var errNoRoom = problem.Overloaded.With("too many large responses are being made
 // Lane is one kind of call, such as a route. It knows how large each token's answers have lately been, so no handler
 // has to say beforehand. In the zero Lane, any number of calls work at a time.
 type Lane struct {
+	Apart bool // its calls do not queue for room behind their token's other requests
 	turns *budget.Room
 
 	mu    sync.Mutex
@@ -35,6 +36,14 @@ type Lane struct {
 // NewLane returns a lane in which few calls work at a time, so that they leave cores to the loops.
 func (b *Broker) NewLane() *Lane {
 	return &Lane{turns: budget.NewRoom((2*b.parallel - 1) * turnBytes)} // one token gets half
+}
+
+// owner is whose room the answers for a token are.
+func (l *Lane) owner(token *auth.Scope) any {
+	if l.Apart {
+		return [2]any{l, token}
+	}
+	return token
 }
 
 func (l *Lane) expect(token *auth.Scope) int {
@@ -63,7 +72,7 @@ func (l *Lane) learn(token *auth.Scope, size int) {
 // answer is ever kept without room.
 func Render[T any](c *Call, l *Lane, render func() (answer T, size int)) (T, *budget.Claim, error) {
 	var made, none T
-	claim, size, done := c.broker.Claim(c.Scope), 0, false
+	claim, size, done := c.broker.room.Claim(l.owner(c.Scope)), 0, false
 	covers := func(n int) bool { return n <= claim.Bytes()+claim.Bytes()/4 || claim.Reserve(n, nil) }
 	for !done {
 		err := c.await(claim, max(size, l.expect(c.Scope)), c.Waits)
