@@ -62,7 +62,9 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		r.Began = 0
 		l.net.Post(c.x.conn.beginIdleWait) // so that nothing is made for a client that has left
 	}
-	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET || x.route.is(safe)
+	// The timings are read with GET too, but a second run would find them reset.
+	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET && x.route.params&pReset == 0
+	read = read || x.route.is(safe)
 	go func() {
 		response, room, err := handler.Serve(r, lane, read)
 		c.cancel()

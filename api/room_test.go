@@ -348,3 +348,20 @@ func TestMetricsDoNotQueueBehindTheirTokensReaders(t *testing.T) {
 		t.Errorf("%d with %d bytes", status, len(text))
 	}
 }
+
+func TestTimingsAreResetOnceWhileTheyWaitForRoom(t *testing.T) {
+	f := newFixture(t, "auto")
+	for _, r := range routes {
+		if r.access != broker.Anywhere && !r.is(global) { // enough for an answer that needs room
+			method, _, _ := strings.Cut(Routes()[r.id], " ")
+			f.raw(method, strings.NewReplacer("{", "", "}", "", "...", "").Replace(r.path), "")
+		}
+	}
+	free := f.fillRoom(0)
+	_, r := f.askSlowly(get("/admin/timing?reset=1"))
+	f.awaitRoomWaiters(1)
+	free()
+	if status, body := answer(t, r, "GET"); status != 200 || !strings.Contains(string(body), "/broker/commit") {
+		t.Errorf("%d: the timings before the reset are lost: %.200s", status, body)
+	}
+}
