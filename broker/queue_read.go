@@ -110,14 +110,14 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 		if m = c.decode(due[ref]); m != nil {
 			c.due = due
 			q.countMessages()
-			q.loop.queues.copied += c.bytes
+			q.loop.queues.countCopy(c.bytes)
 		}
 	default:
 		if m = c.find(ref); m == nil && !c.loading {
 			c.at = ref
 			c.ahead, err = readAhead(r, ref, q.end(ref, engine.QueueRunMax), false, &c.buffer)
 			q.countMessages()
-			q.loop.queues.copied += len(c.buffer)
+			q.loop.queues.countCopy(len(c.buffer))
 			m = c.find(ref)
 		}
 	}

@@ -69,7 +69,6 @@ func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) 
 		return Taken{Limit: d.Limit()}, nil
 	}
 	if l.queues.copied >= queueTurnBytes {
-		l.queues.left = 0
 		return got, &Wait{queue: q}
 	}
 	defer q.trimMessages()
@@ -127,7 +126,7 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			deliver(&q.messages.delivery)
 			got.Count++
 			bytes += size
-			q.loop.queues.copied += size
+			q.loop.queues.countCopy(size)
 			q.loop.counters.MessagesConsumed.Add(1)
 			q.loop.counters.BytesConsumed.Add(uint64(payload))
 			if large {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,4 +42,48 @@ func TestManyGroupsOfLargeJobsShareATurnAndMemory(t *testing.T) {
 		})
 		return total == groups
 	})
+}
+
+// taking is a Task that takes one job.
+type taking struct {
+	request Request
+	taken   func()
+}
+
+func (k *taking) Begin(*Loop) (*Request, error)              { return &k.request, nil }
+func (k *taking) Refuse(_ *Loop, err error, _ *record.Batch) { panic(err) }
+func (k *taking) Keep(*Loop) Kept                            { return Kept{Task: k} }
+func (k *taking) Abandon(*Loop, bool) bool                   { return false }
+
+func (k *taking) Try(l *Loop) error {
+	q, err := l.OpenQueue(&k.request, []byte("t"), []byte("g"), true)
+	if err == nil {
+		_, err = q.Take(Take{Limit: 1, LeaseMs: 600_000}, func(*Delivery) { k.taken() })
+	}
+	return err
+}
+
+func TestTakesThatWaitForATurnKeepTheirOrder(t *testing.T) {
+	const takes = 16
+	f := newFixture(t, 1)
+	p := f.create("t", 1).Partition(0)
+	for range takes + 1 {
+		testkit.Must(t, <-f.append(p, strings.Repeat("x", 200_000)))
+	}
+	order := make(chan int, takes)
+	run := func(from, to int) (got []int) {
+		f.on(p.Stream(), func(l *Loop) {
+			for i := from; i < to; i++ {
+				l.Run(&taking{Request{Access: LeaderOnly}, func() { order <- i }})
+			}
+		})
+		for range to - from {
+			got = append(got, <-order)
+		}
+		return got
+	}
+	run(0, 1) // creates the group
+	if got := run(1, takes+1); !slices.IsSorted(got) {
+		t.Error(got)
+	}
 }

@@ -83,6 +83,13 @@ func (qs *queues) spend(steps int) {
 	qs.loop.shard.Work.Add(steps)
 }
 
+// countCopy ends the turn's steps with its bytes. A take or group that was run in vain would lose its place in line.
+func (qs *queues) countCopy(bytes int) {
+	if qs.copied += bytes; qs.copied >= queueTurnBytes {
+		qs.left = 0
+	}
+}
+
 func (qs *queues) sweepAll(now int64) {
 	for group := range qs.active {
 		qs.unswept = append(qs.unswept, group)
