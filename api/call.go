@@ -58,10 +58,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	x.conn.call = c
 	l.calls++
 	r.BodyBytes = len(r.Body)
-	r.Waits = func() {
-		r.Began = 0
-		l.net.Post(c.x.conn.beginIdleWait) // so that nothing is made for a client that has left
-	}
+	r.Waits = func() { r.Began = 0 }
 	// The timings are read with GET too, but a second run would find them reset.
 	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET && x.route.params&pReset == 0
 	read = read || x.route.is(safe)
