@@ -407,8 +407,8 @@ func (c *conn) beginIdleWait() {
 
 // endIdleWait is called when the answer is being sent.
 func (c *conn) endIdleWait() {
-	if c.idleWait {
-		c.idleWait, c.longPoll = false, nil
+	if c.longPoll = nil; c.idleWait {
+		c.idleWait = false
 		c.net.Hold(1)
 	}
 }

@@ -94,8 +94,8 @@ func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64
 	return first
 }
 
-// add reruns x when its time is up, unless something wakes it before.
-func (ps *longPolls) add(x *exchange, at cursor) *longPoll {
+// add reruns x when its time is up, unless something wakes it before. With idle, a half-close ends the wait.
+func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 	l := ps.loop
 	l.exclude(x.conn)
 	x.conn.room.release()
@@ -108,13 +108,13 @@ func (ps *longPolls) add(x *exchange, at cursor) *longPoll {
 	}
 	ps.waiting[lp] = struct{}{}
 	l.counters.Waiting.Add(1)
-	l.at(x.conn.loop, lp.attach)
+	l.at(x.conn.loop, func() { lp.attach(idle) })
 	return lp
 }
 
 // begin reruns x when there is a message at the cursor, or something new for its poll or merge.
 func (ps *longPolls) begin(x *exchange, at cursor) reply {
-	lp := ps.add(x, at)
+	lp := ps.add(x, at, true)
 	var positions []position
 	if x.poll != nil {
 		positions = x.poll.positions
@@ -134,9 +134,11 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 	return reply{later: true}
 }
 
-// awaitRoom reruns x when it has the room that it lacked, or has waited too long for that.
+// awaitRoom reruns x when it has the room that it lacked, or has waited too long for that. A read has not asked to
+// wait, so it is answered after a half-close too. A take is not, because a client that has left would cost its jobs an
+// attempt.
 func (ps *longPolls) awaitRoom(x *exchange) {
-	l, lp, patience := ps.loop, ps.add(x, x.waited.at), int64(roomWaitMax)
+	l, lp, patience := ps.loop, ps.add(x, x.waited.at, x.Access == broker.LeaderOnly), int64(roomWaitMax)
 	if x.poll != nil {
 		patience = min(patience, x.poll.patienceMs*1e6)
 	}
@@ -148,12 +150,13 @@ func (ps *longPolls) awaitRoom(x *exchange) {
 	x.conn.room.await(l, wake)
 }
 
-// attach runs on the connection's loop, so that a disconnect or half-close ends the wait.
-func (lp *longPoll) attach() {
+// attach runs on the connection's loop, so that a disconnect ends the wait.
+func (lp *longPoll) attach(idle bool) {
 	if lp.conn.longPoll = lp; lp.conn.gone() {
 		lp.cancel()
+	} else if idle {
+		lp.conn.beginIdleWait()
 	}
-	lp.conn.beginIdleWait()
 }
 
 // cancel is called on the connection's loop when the client has gone.

@@ -56,7 +56,7 @@ func take(l *loop, x *exchange) (reply, error) {
 	case x.conn.room.need > 0:
 		return reply{}, errNoRoom
 	case l.longPolls.mayWait(x):
-		lp := l.longPolls.add(x, cursor{})
+		lp := l.longPolls.add(x, cursor{}, true)
 		w.queue.Await(&lp.taker, func() { lp.wake(false) })
 		return reply{later: true}, nil
 	}
