@@ -24,4 +24,6 @@ func TestNewGroupNamesWaitForEveryMember(t *testing.T) {
 	try(200, "a:b")
 	known.Store(false) // a member is down, and this leader has not heard from it
 	try(200, "a:b")
+	try(200, "c:d")
+	f.expect(200, "POST", "/broker/groups/a:b/join", `{"topics":["t"]}`)
 }

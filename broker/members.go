@@ -12,7 +12,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // heartbeatMovingMs is how soon a member is to ask again while partitions move.
@@ -118,7 +117,7 @@ func (ms *Members) place(r *Request, group, id string, topics []string) (key, me
 		return "", "", errClaimed
 	}
 	linked, pending := all.Reading(group, func(topic string) bool { return slices.Contains(topics, topic) })
-	old, prefix := l.broker.options.require(raftlog.FeatureGroups), r.Prefix()
+	old, prefix := l.broker.requireGroups(), r.Prefix()
 	if old != nil { // a leader of an older version would not find the member by its key
 		prefix = ""
 	}

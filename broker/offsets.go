@@ -18,7 +18,7 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 		return Write{}, err
 	}
 	l.broker.UseGroup(group)
-	if err := cmp.Or(l.broker.requireName(p, group), l.broker.mayAddGroup(p, group)); err != nil {
+	if err := cmp.Or(l.broker.requireName(group), l.broker.mayAddGroup(p, group)); err != nil {
 		return Write{}, err
 	}
 	for c := range l.batches.uncommitted {
@@ -40,9 +40,18 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	}
 }
 
-// requireName refuses to bring a name into p that an older member of the cluster would take for damage.
-func (b *Broker) requireName(p *engine.Partition, group []byte) error {
-	if p.HasGroup(group) || engine.ValidName(group) {
+// requireName refuses a group's name that an older member of the cluster would take for damage.
+func (b *Broker) requireName(group []byte) error {
+	if engine.ValidName(group) {
+		return nil
+	}
+	return b.requireGroups()
+}
+
+// requireGroups refuses what 0.2.0 does not know about groups. A name in the log that it cannot read proves that all
+// members are newer, so such groups keep working while the leader has not heard from one.
+func (b *Broker) requireGroups() error {
+	if b.Engine().WideNamesInUse() {
 		return nil
 	}
 	return b.options.require(raftlog.FeatureGroups)
@@ -208,7 +217,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 	}
 	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
-		if err := l.broker.requireName(p, []byte(to.Group)); err != nil {
+		if err := l.broker.requireName([]byte(to.Group)); err != nil {
 			return nil, 0, err
 		}
 		if err := l.broker.mayAddGroup(p, []byte(to.Group)); err != nil {

@@ -78,6 +78,7 @@ type Engine struct {
 	freed     atomic.Uint64 // bytes of messages that ceased to be kept since the start
 	queues    atomic.Int64  // queue groups
 	jobBytes  atomic.Int64  // see JobBytes
+	wideNames atomic.Bool   // see WideNamesInUse
 	kv        [KVBuckets]kvBucket
 	streams   Streams
 }

@@ -113,6 +113,7 @@ func (g *Memberships) Get(name []byte) *Membership {
 
 // put replaces the group of m's name; one without members ends.
 func (g *Memberships) put(m *Membership) {
+	noteGroupName(g.engine, m.Name())
 	if g.places == nil {
 		g.places, g.byGroup = map[string]int{}, map[string][]*Membership{}
 	}
