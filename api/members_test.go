@@ -591,6 +591,17 @@ func TestWhoSpeaksForATenantsMember(t *testing.T) {
 	}
 }
 
+// The order of their joins is lost in a checkpoint, so nodes would list them differently.
+func TestMembersThatShareAnIDAreListedByTopic(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Tokens.Swap(mustTokens(t, "dev:p@read/shop.:q@read/bank.")) })
+	f.joinWith("p", 200, "w", `"shop.a"`)
+	f.joinWith("q", 200, "w", `"bank.a"`)
+	first := f.expect(200, "GET", "/broker/groups/g", "")["members"].([]any)[0]
+	if topics := first.(map[string]any)["topics"].([]any); topics[0] != "bank.a" {
+		t.Errorf("the first member reads %v", topics)
+	}
+}
+
 func TestMembersOutlastAnUpgrade(t *testing.T) {
 	var upgraded atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) {

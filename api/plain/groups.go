@@ -209,7 +209,9 @@ func DescribeGroup(r *Request) (any, error) {
 	if len(a.Members) == 0 && first.total == 0 {
 		return nil, problem.UnknownGroup.With("group %q has no committed offsets and no members", group)
 	}
-	slices.SortStableFunc(a.Members, func(a, b groupMember) int { return cmp.Compare(a.Member, b.Member) })
+	slices.SortStableFunc(a.Members, func(a, b groupMember) int {
+		return cmp.Or(cmp.Compare(a.Member, b.Member), slices.Compare(a.Topics, b.Topics))
+	})
 	a.Truncated = first.total > first.most || min(sharesLeft, topicsLeft) < 0
 	for _, p := range first.sorted() {
 		stream, s := p.Partition.Stream(), p.Partition.Stats()
