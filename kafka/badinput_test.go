@@ -159,3 +159,31 @@ func TestBothProtocolsShareTheRoomForUploads(t *testing.T) {
 	testkit.Eventually(t, "all room is back", func() bool { return room.Stats().Used == 0 })
 	want(t, "tries in vain", room.Stats().Denied, 2)
 }
+
+// If each request were refused for the sake of the one that waits behind it, two producers would never store anything.
+func TestATenantsUploadIsDecompressedWhileItsNextWaits(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{
+		Env: []string{"RF_BEARER_TOKENS=tenant@read+write+admin/t"}, Args: []string{"--upload-bytes", "1MiB"},
+	})
+	peers, room := []peer{dial(t, s.kafka), dial(t, s.kafka)}, s.Broker().Uploads().Writers
+	for _, p := range peers {
+		want(t, "login", p.logIn("tenant"), 0)
+	}
+	want(t, "creation", peers[0].create("t", 2), 0)
+	req := producing("t", gzipped(t, 100_000, 0), values(strings.Repeat("v", 600_000)))
+	request := encode(req)
+	for i, p := range peers {
+		_, err := p.Write(request[:1000])
+		testkit.Must(t, err)
+		testkit.Eventually(t, "the first has room, and the second waits", func() bool {
+			return room.Stats().Used > 0 && room.Stats().Waiting == i
+		})
+	}
+	for _, p := range peers {
+		_, err := p.Write(request[1000:])
+		testkit.Must(t, err)
+		want(t, "error", receive[*kmsg.ProduceResponse](p, req).Topics[0].Partitions[0].ErrorCode, 0)
+	}
+	testkit.Eventually(t, "all room is back", func() bool { return room.Stats().Used == 0 })
+}

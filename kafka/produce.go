@@ -211,12 +211,19 @@ func (p *produce) decompress(w *write) int {
 }
 
 // reserve gets room for the request and for so many bytes that were decompressed.
+//
+// A request that holds room already may exceed a tenant's share while anything is free. Its client can no longer make
+// it last, and if it were refused, the tenant's next request would take its place and be refused in the same way.
 func (p *produce) reserve(w *write, size int) bool {
+	uploads := p.conn.loop.server.broker.Uploads()
 	if p.room == nil {
-		p.room = p.conn.loop.server.broker.Uploads().Claim(&w.request)
+		p.room = uploads.Claim(&w.request)
 	}
 	if p.large != nil {
 		size += len(p.large.b)
+	}
+	if all := uploads.Writers.Stats(); p.room.Bytes() > 0 && all.Used < all.Limit {
+		p.room.Resize(size)
 	}
 	return p.room.Reserve(size, nil)
 }
