@@ -15,7 +15,7 @@ import (
 type queueMessages struct {
 	at      engine.QueueRef // of the first in ahead
 	ahead   []copied        // new messages, in a row
-	buffer  []byte          // behind ahead, unless a worker has read that
+	buffer  []byte          // behind ahead; nil if a worker has read that
 	due     map[engine.QueueRef]copied
 	loading bool // a worker reads from the disk
 	bytes   int  // of all these
@@ -173,7 +173,7 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 		q.mark()
 		switch {
 		case len(ahead) > 0:
-			c.at, c.ahead, err = ref, ahead, nil
+			c.at, c.ahead, c.buffer, err = ref, ahead, nil, nil
 		case due[ref].count > 0:
 			c.due, err = due, nil
 		default:

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/broker/brokertest"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
@@ -42,6 +43,30 @@ func TestManyGroupsOfLargeJobsShareATurnAndMemory(t *testing.T) {
 		})
 		return total == groups
 	})
+}
+
+func TestAGroupCountsAllThatItKeepsAfterAReadFromDisk(t *testing.T) {
+	f := newFixture(t, 1)
+	p := f.create("t", 1).Partition(0)
+	for _, cold := range []bool{false, true} {
+		f.log.Set(func(l *brokertest.Log) { l.Cold = cold })
+		testkit.Must(t, <-f.append(p, strings.Repeat("x", 100_000)))
+		taken := false
+		testkit.Eventually(t, "the job", func() bool {
+			testkit.Must(t, <-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
+				q, err := l.OpenQueue(&Request{Access: LeaderOnly}, []byte("t"), []byte("g"), true)
+				if err != nil {
+					return nil, err
+				}
+				_, _ = q.Take(Take{Limit: 1, LeaseMs: 600_000}, func(*Delivery) { taken = true })
+				if c := &q.messages; cold && taken && l.queues.kept < cap(c.buffer)+len(c.ahead[0].encoded) {
+					t.Errorf("%d bytes are counted, and the unused buffer alone has %d", l.queues.kept, cap(c.buffer))
+				}
+				return nil, nil
+			}))
+			return taken
+		})
+	}
 }
 
 // taking is a Task that takes one job.
