@@ -18,9 +18,11 @@ const (
 	headBytesTypical  = 384       // room for an answer's head; a longer one grows the buffer
 	lendBytesMin      = 128 << 10 // of an answer that is sent from where it was rendered
 	answerBytesKept   = 1 << 20   // scratch memory a loop keeps
-	callsMax          = 16 << 10  // plain calls under way per loop
 	acksKept          = 64 << 10  // for reuse, per loop
 )
+
+// callsMax is how many plain calls may be under way per loop. Those of one token that wait cannot shut out the others.
+const callsMax = broker.SeatsPerToken + 16<<10
 
 // Limits of held requests (hold.go), for all loops together.
 const (

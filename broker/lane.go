@@ -12,6 +12,9 @@ import (
 // RoomWaitMax is how long a call waits for room. By then the clients that stall have been cut off.
 const RoomWaitMax = 2 * StallMax
 
+// SeatsPerToken is about how many calls of one token may wait for room or for a turn.
+const SeatsPerToken = seatsBytes / 2 / budget.SmallBytes
+
 const (
 	// seatsBytes is the memory of the calls that wait for room or for a turn. Each counts with its body, and with
 	// budget.SmallBytes for its goroutine.
