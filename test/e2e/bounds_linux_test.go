@@ -287,7 +287,7 @@ func idleAndWait(t *testing.T, s *proc.Server, count int64) {
 	if each := (waiting - idle) / count; each > 2<<10 {   // of a heap whose collector is in no hurry
 		t.Errorf("waiting costs %d bytes each", each)
 	}
-	k.MustProduce(t, "live", 0, []byte("for all"))
+	s.Connect(t).MustProduce(t, "live", 0, []byte("for all")) // on a slow machine k has timed out
 	for _, c := range conns {
 		const message, endOfPage = `"value":"for all"`, `"truncated":false}` + "\n"
 		for c.readUntil(message, endOfPage) != message { // the page is empty because its time was up
