@@ -62,7 +62,7 @@ const (
 const (
 	roomStepBytes   = 64 << 10         // reserved ahead as a page grows
 	roomWaitMax     = 10 * time.Second // then a request gets 503
-	turnRenderBytes = 2 << 20          // in one response, or in a turn so far: what follows is rendered off the loop
+	turnRenderBytes = 256 << 10        // in one response, or in a turn so far: what follows is rendered off the loop
 )
 
 // Limits of streams.
