@@ -27,6 +27,7 @@ type Call struct {
 	broker *Broker
 	home   *Loop
 	ctx    context.Context
+	room   *budget.Claim // for its answer, or nil
 	turn   *budget.Claim // in its lane, or nil; given up while a step waits for the log or for other nodes
 }
 

@@ -76,6 +76,7 @@ func (l *Lane) learn(token *auth.Scope, size int) {
 func Render[T any](c *Call, l *Lane, render func() (answer T, size int)) (T, *budget.Claim, error) {
 	var made, none T
 	claim, size, done := c.broker.room.Claim(l.owner(c.Scope)), 0, false
+	c.room = claim
 	covers := func(n int) bool { return n <= claim.Bytes()+claim.Bytes()/4 || claim.Reserve(n, nil) }
 	for !done {
 		err := c.await(claim, max(size, l.expect(c.Scope)), c.Waits)
@@ -99,6 +100,9 @@ func Render[T any](c *Call, l *Lane, render func() (answer T, size int)) (T, *bu
 	claim.Resize(size)
 	return made, claim, nil
 }
+
+// Reserved is the room that Render holds for the call's answer.
+func (c *Call) Reserved() int { return c.room.Bytes() }
 
 // InTurn runs work when it is the call's turn in l. It must be the call's last step.
 func (c *Call) InTurn(l *Lane, work func()) error {
