@@ -159,7 +159,8 @@ func backupPiece(s *scene) (string, func(int) []byte, error) {
 		return "", nil, cmp.Or(err, errors.New("the backup lists no file"))
 	}
 	largest := slices.MaxFunc(list.Pieces, func(a, b piece) int { return a.Size - b.Size })
-	return get(fmt.Sprint("/admin/backup/", largest.Name, "@", largest.ID, "?max_bytes=", readBytes))(s)
+	const query = "?offset=4096&max_bytes=" // a read of the header ends with it
+	return get(fmt.Sprint("/admin/backup/", largest.Name, "@", largest.ID, query, readBytes))(s)
 }
 
 func longName(i int) string { return name(i) + strings.Repeat("x", 900) }
