@@ -43,7 +43,7 @@ func (r *Request) CheckNoPrefix() error {
 
 // CheckSomeTopic refuses a token whose prefix fits only the paths of streams. It guards what the users of topics share.
 func (r *Request) CheckSomeTopic() error {
-	if prefix, _ := r.narrow(""); !engine.ValidName(prefix) && !engine.ValidName(prefix+"a") { // "." begins names
+	if prefix := r.Prefix(); !engine.ValidName(prefix) && !engine.ValidName(prefix+"a") { // "." begins names
 		return problem.Forbidden.With("the token reaches only streams; this call needs access to a topic")
 	}
 	return nil
