@@ -33,15 +33,8 @@ func TestDeadLetterThatFitsNoFrameSaysSo(t *testing.T) {
 
 func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
 	f := newClusterFixture(t, "auto")
-	m := f.takeThenHoldCommits()
-	c, _ := f.dial()
-	fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
-	proposed := func() { waitFor(t, "a proposal", func() bool { return f.rep.proposed() > 0 }) }
-	for range 3 { // the verdict, the beginning of the move, the letter
-		proposed()
-		f.commit(1)
-	}
-	proposed()
+	f.rejectAndCommit(3) // the verdict, the beginning of the move, the letter
+	f.awaitProposal()
 	f.depose("n2")
 
 	other := newOtherNode(1)

@@ -54,15 +54,8 @@ func TestRedriveLeavesOutCopiesOfLetters(t *testing.T) {
 // The next leader finds a move open, and a message that says it is its letter.
 func TestOpenMoveIsNotEndedByACopy(t *testing.T) {
 	f := newClusterFixture(t, "auto")
-	m := f.takeThenHoldCommits()
-	c, _ := f.dial()
-	fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
-	proposed := func() { waitFor(t, "a proposal", func() bool { return f.rep.proposed() > 0 }) }
-	for range 2 { // the verdict, the beginning of the move
-		proposed()
-		f.commit(1)
-	}
-	proposed()
+	m, _ := f.rejectAndCommit(2) // the verdict, the beginning of the move
+	f.awaitProposal()
 	f.depose("n2")
 
 	other := newOtherNode(1)

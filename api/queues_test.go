@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -333,18 +334,11 @@ func TestDeadLetterIsWrittenOnceWhereverLeadershipIsLost(t *testing.T) {
 		commits, committed := i/2, i%2 == 0
 		subtest(t, fmt.Sprint(commits, committed), func(t *testing.T) {
 			f := newClusterFixture(t, "auto", func(o *settings) { o.Loops = 2 })
-			m := f.takeThenHoldCommits()
-			c, r := f.dial()
-			fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
-			proposed := func() { waitFor(t, "a proposal", func() bool { return f.rep.proposed() > 0 }) }
-			for range 1 + commits {
-				proposed()
-				f.commit(1)
-			}
+			_, r := f.rejectAndCommit(1 + commits)
 			if status, body := answer(t, r, "POST"); status != 200 {
 				t.Fatal(status, body)
 			}
-			proposed()
+			f.awaitProposal()
 			if lost := f.depose("n2"); committed {
 				f.foreign(lost[0].frame)
 			}
@@ -500,4 +494,22 @@ func TestADelayInAnOldBatchIsNotCutShort(t *testing.T) {
 	if after := time.Since(sent); after < 990*time.Millisecond {
 		t.Errorf("a job with a delay of 1s was handed out after %v", after)
 	}
+}
+
+func (f *clusterFixture) awaitProposal() {
+	f.t.Helper()
+	waitFor(f.t, "a proposal", func() bool { return f.rep.proposed() > 0 })
+}
+
+// rejectAndCommit rejects a job, and lets only so many commits through. It returns the job, and its worker's responses.
+func (f *clusterFixture) rejectAndCommit(commits int) (takenMessage, *bufio.Reader) {
+	f.t.Helper()
+	m := f.takeThenHoldCommits()
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
+	for range commits {
+		f.awaitProposal()
+		f.commit(1)
+	}
+	return m, r
 }
