@@ -2,6 +2,7 @@ package api
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -61,7 +62,7 @@ type (
 type settings struct {
 	Options
 	brokerOptions
-	Loops int
+	Shards int // 0: one for each loop
 }
 
 // The parallel tests mostly wait for timers, so more of them may run at once than there are cores.
@@ -174,7 +175,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := settings{Loops: 1}
+	o := settings{}
 	o.Options = Options{
 		Options: plain.Options{Exposition: exposition, Observe: func(*metrics.Sample) {}, Backup: oneFile{}},
 		Tokens:  auth.NewHolder(tokens), HTTP: httpparse.DefaultLimits(), ServerTiming: true,
@@ -186,7 +187,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 		NewReader: func() broker.Reader { return log },
 		OpenLog:   func(l *netpoll.Loop, _ func()) (broker.Log, error) { return log.Writer(l), nil },
 		Logger:    slog.New(slog.DiscardHandler), CommitsInFlight: 2, CommitTimeoutNs: int64(30 * time.Second),
-		DefaultPartitions: 8, AutoCreate: true,
+		DefaultPartitions: 8, AutoCreate: true, Loops: 1,
 	}
 	for _, c := range change {
 		c(&o)
@@ -195,7 +196,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 		backend = readsOn(t) // evio has one loop
 	}
 	if o.Engine == nil {
-		o.Engine = engine.New(engine.Config{Shards: o.Loops})
+		o.Engine = engine.New(engine.Config{Shards: cmp.Or(o.Shards, o.Loops)})
 	}
 	o.FrameBytesMax = FrameBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax)
 	b := broker.New(o.brokerOptions)

@@ -20,11 +20,11 @@ func PartitionOfKey(key []byte, n uint32) uint32 {
 
 // Turn, modulo the partition count, selects the partition for keyless messages. It changes with each batch, because
 // spreading messages within a batch would only shrink its sections and every consumer's page. Each loop starts at its
-// own index.
+// own index. One that has no batches goes by its turns, because it hands a turn's writes over together.
 func (l *Loop) Turn() uint32 {
 	bs := &l.batches
-	if bs.open == nil || bs.open.batch.Empty() {
-		bs.turns++
+	if now := l.net.Now(); (bs.open == nil || bs.open.batch.Empty()) && (l.OwnsShard() || now != bs.turnAt) {
+		bs.turns, bs.turnAt = bs.turns+1, now
 	}
 	return bs.turns - 1 + uint32(l.index)
 }

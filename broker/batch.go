@@ -31,6 +31,7 @@ type batcher struct {
 	inFlight []*commit     // given to the log, oldest first
 	idle     []*commit     // for reuse
 	turns    uint32        // batches begun, for round robin
+	turnAt   int64         // when the last began, by the loop's clock
 	unseenMs atomic.Uint64 // read by workers: see Broker.settled
 
 	gathering   gathering
@@ -40,6 +41,10 @@ type batcher struct {
 
 func (bs *batcher) start(l *Loop) {
 	bs.loop, bs.stats = l, metrics.NewCommitStats()
+	if !l.OwnsShard() {
+		bs.log = noLog{}
+		return
+	}
 	var err error
 	wake := func() { l.net.Post(func() {}) } // Any post ends the wait, and EndTurn delivers.
 	if bs.log, err = l.broker.options.OpenLog(l.net, wake); err != nil {
@@ -57,6 +62,11 @@ func (b brokenLog) Admit() error { return b.err }
 func (b brokenLog) Append(*record.Batch) { panic("bug: append to a log that admits nothing") }
 
 func (b brokenLog) Deliver() {}
+
+// noLog is the log of a loop that owns no shard.
+type noLog struct{ brokenLog }
+
+func (noLog) Admit() error { panic("bug: a write on a loop that owns no shard") }
 
 func (bs *batcher) busy() bool {
 	return len(bs.inFlight) > 0 || bs.open != nil || bs.shared != nil && bs.shared.Writing()
@@ -305,7 +315,7 @@ func (l *Loop) apply(c *commit) {
 		l.applyForeign(f)
 	}
 	if c.pipelines {
-		l.broker.postAll(func(l *Loop) { l.pipelines.reconcile() })
+		postAll(l.broker.owners, func(l *Loop) { l.pipelines.reconcile() })
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 type Broker struct {
 	options Options
 	loops   []*Loop // each loop sets its own; nobody goes on before all have
+	owners  []*Loop // the first of loops: those that own a shard
 	clock   logClock
 	env     eval.Env
 	groups  groupAges
@@ -50,7 +51,9 @@ type Broker struct {
 // New returns a broker whose loops have yet to be started.
 func New(o Options) *Broker {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
-	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
+	shards := o.Engine.Config().Shards
+	b := &Broker{options: o, loops: make([]*Loop, max(o.Loops, shards)), started: make(chan struct{})}
+	b.owners = b.loops[:shards]
 	b.lifetime, b.end = context.WithCancel(context.Background())
 	b.room, b.uploads = newRoom(o.Memory), newUploads(o.UploadBytes)
 	b.claims.byGroup = map[string][]*Claim{}
@@ -91,6 +94,9 @@ func (b *Broker) Engine() *engine.Engine { return b.options.Engine }
 
 // Loops is how many loops there are.
 func (b *Broker) Loops() int { return len(b.loops) }
+
+// Shards is how many loops own a shard. They are the first ones; the others only serve their connections.
+func (b *Broker) Shards() int { return len(b.owners) }
 
 // NowMs is the log's time, by which spans are measured, in Unix milliseconds.
 func (b *Broker) NowMs() uint64 { return b.clock.now() }
@@ -167,18 +173,18 @@ func (b *Broker) onLoops(loops []*Loop, f func(*Loop)) bool {
 	return true
 }
 
-func (b *Broker) postAll(f func(*Loop)) {
-	for _, l := range b.loops {
+func postAll(loops []*Loop, f func(*Loop)) {
+	for _, l := range loops {
 		l.net.Post(func() { f(l) })
 	}
 }
 
-// collect runs take on each loop, and calls done with the results on a goroutine. It waits for loops that have yet to
+// collect runs take on each owner, and calls done with the results on a goroutine. It waits for loops that have yet to
 // start, and never calls done if they are stopping.
 func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
 	go func() {
-		all := make([]T, len(b.loops))
-		if b.awaitStart() && b.allRunning() && b.onLoops(b.loops, func(l *Loop) { all[l.index] = take(l) }) {
+		all := make([]T, len(b.owners))
+		if b.awaitStart() && b.allRunning() && b.onLoops(b.owners, func(l *Loop) { all[l.index] = take(l) }) {
 			done(all)
 		}
 	}()
@@ -187,7 +193,7 @@ func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
 // Checkpoint encodes the state of every shard, including all that was durable before the call. Each loop captures its
 // part in short turns. It does not wait, and does not call done if the loops are stopping.
 func (b *Broker) Checkpoint(done func(payload []byte)) {
-	complete := make([]bool, len(b.loops))
+	complete := make([]bool, len(b.owners))
 	begin := func(l *Loop) *engine.Capture {
 		l.batches.log.Deliver() // applies what is durable
 		c := l.shard.BeginCapture()
@@ -197,7 +203,7 @@ func (b *Broker) Checkpoint(done func(payload []byte)) {
 	collect(b, begin, func(all []*engine.Capture) {
 		proceed := func(l *Loop) { complete[l.index] = complete[l.index] || all[l.index].Collect(captureSteps) }
 		for slices.Contains(complete, false) {
-			if !b.onLoops(b.loops, proceed) {
+			if !b.onLoops(b.owners, proceed) {
 				return
 			}
 		}
@@ -205,7 +211,7 @@ func (b *Broker) Checkpoint(done func(payload []byte)) {
 	})
 }
 
-// LiveSnapshots passes the snapshots of all loops to done, the same way as Checkpoint.
+// LiveSnapshots passes the snapshots of all shards to done, the same way as Checkpoint.
 func (b *Broker) LiveSnapshots(done func([]engine.LiveSnapshot)) {
 	take := func(l *Loop) []engine.LiveSnapshot {
 		l.batches.log.Deliver() // applies what is durable

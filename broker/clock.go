@@ -206,7 +206,7 @@ func (bs *batcher) noteUnseen() {
 // for the disk when a newer one of another loop can be read.
 func (b *Broker) settled() uint64 {
 	at := b.clock.stamp()
-	for _, l := range b.loops {
+	for _, l := range b.owners {
 		if ms := l.batches.unseenMs.Load(); ms != 0 {
 			at = min(at, ms)
 		}

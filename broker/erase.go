@@ -23,7 +23,7 @@ func (b *Broker) Purge() (index uint64, err error) {
 	c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
 	defer cancel()
 	now := b.clock.now()
-	for _, l := range b.loops {
+	for _, l := range b.owners {
 		if err := c.purge(l, now); err != nil {
 			return 0, err
 		}
@@ -111,7 +111,7 @@ type Retained struct {
 func (b *Broker) Retained() (r Retained, err error) {
 	c, cancel := b.loops[0].NewCall(Request{})
 	defer cancel()
-	if !b.awaitLoops(b.loops...) { // they may not have applied all that was committed
+	if !b.awaitLoops(b.owners...) { // they may not have applied all that was committed
 		return r, errStopped
 	}
 	r.Groups = map[string]bool{}

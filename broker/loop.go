@@ -10,7 +10,7 @@ import (
 )
 
 // Loop is one event loop's part of the broker: a shard of the engine, its batches, and their waiters. Only that loop's
-// thread may use it.
+// thread may use it. A loop beyond Broker.Shards has an empty shard and no batches, and routes every write elsewhere.
 type Loop struct {
 	broker    *Broker
 	engine    *engine.Engine
@@ -43,8 +43,11 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 	o := &b.options
 	l := &Loop{
 		broker: b, engine: o.Engine, net: n, frontends: []Frontend{frontend}, index: n.Index(),
-		shard: o.Engine.Shard(n.Index()), reader: b.newReader(), counters: counters,
+		shard: o.Engine.EmptyShard(), reader: b.newReader(), counters: counters,
 		term: term{over: o.Cluster != nil}, // until BeginTerm
+	}
+	if l.OwnsShard() {
+		l.shard = o.Engine.Shard(l.index)
 	}
 	l.waits.loop = l
 	l.notifier = notifier{loop: l, feeds: map[record.Stream]*feed{}, outbox: make([][]record.Stream, len(b.loops))}
@@ -69,6 +72,9 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 
 // Index is the number of the loop, and of its shard.
 func (l *Loop) Index() int { return l.index }
+
+// OwnsShard reports whether any stream is routed to this loop. Any goroutine may ask.
+func (l *Loop) OwnsShard() bool { return l.index < len(l.broker.owners) }
 
 // Counters are the loop's, for all front ends.
 func (l *Loop) Counters() *metrics.Counters { return l.counters }
@@ -102,4 +108,6 @@ func (l *Loop) EndTurn() {
 func (l *Loop) Busy() bool { return l.batches.busy() || len(l.waits.retries) > 0 }
 
 // mayMaintain reports whether the loop may make background writes: floors, session expiries and pipeline rows.
-func (l *Loop) mayMaintain() bool { return l.leading() && l.batches.failed == nil && !l.net.Draining() }
+func (l *Loop) mayMaintain() bool {
+	return l.OwnsShard() && l.leading() && l.batches.failed == nil && !l.net.Draining()
+}

@@ -17,12 +17,13 @@ import (
 
 // Options are a broker's dependencies and settings. All fields are required unless stated otherwise.
 type Options struct {
-	Engine    *engine.Engine // with one shard per loop
+	Engine    *engine.Engine // its shards belong to the first loops, one each
+	Loops     int            // 0: as many as there are shards
 	Recovered uint64         // index of the checkpoint that Engine was restored from; 0: none
 	Logger    *slog.Logger
 	Clock     clock.Clock // nil: the machine's
 
-	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop
+	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop that owns a shard
 	NewReader func() Reader
 	LogErr    func() error // why the log has stopped; may be nil
 	Prepared  func() bool  // whether the log has had room for writes since the start; nil: always

@@ -220,7 +220,7 @@ type InputStatus struct {
 // Pipelines are those whose topics the token reaches, by name.
 func (c *Call) Pipelines() ([]PipelineStatus, error) {
 	var all []PipelineStatus
-	for _, l := range c.broker.loops {
+	for _, l := range c.broker.owners {
 		read := func(p *engine.Pipeline) (steps int) {
 			if c.broker.owner(p.Spec().Into) != l || l.engine.PipelineByID(p.ID()) == nil {
 				return 0

@@ -182,7 +182,7 @@ func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, er
 	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return !c.Reaches(s.Topic) || s.Name() <= after })
 	slices.SortFunc(all, func(a, b *QueueStatus) int { return cmp.Compare(a.Name(), b.Name()) })
 	all, more = all[:min(len(all), limit)], max(len(all)-limit, 0)
-	shares := make([][]*QueueStatus, len(c.broker.loops))
+	shares := make([][]*QueueStatus, len(c.broker.owners))
 	for _, s := range all {
 		n := s.queue.Host().Shard()
 		shares[n] = append(shares[n], s)

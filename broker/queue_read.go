@@ -68,7 +68,7 @@ func (q *Queue) forgetMessages() {
 
 // trimMessages lets a group keep what it has read ahead only while the loop has memory for that.
 func (q *Queue) trimMessages() {
-	if b := q.loop.broker; q.loop.queues.kept > b.options.Memory.Share(queueKeptBytesMax)/b.Loops() {
+	if b := q.loop.broker; q.loop.queues.kept > b.options.Memory.Share(queueKeptBytesMax)/b.Shards() {
 		q.forgetMessages()
 	}
 }

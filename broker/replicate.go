@@ -15,16 +15,16 @@ func (b *Broker) ApplyCommitted(frames []raftlog.Committed) {
 	if !b.awaitStart() {
 		return
 	}
-	parts := make([][]raftlog.Committed, len(b.loops))
+	parts := make([][]raftlog.Committed, len(b.owners))
 	for i := range frames {
 		f := &frames[i]
 		b.route(parts, f)
 		if f.Own == nil {
 			b.unapplied += len(f.Frame.Payload)
 		}
-		if len(b.loops) > 1 && engine.HasCatalogue(f.Frame) {
+		if len(b.owners) > 1 && engine.HasCatalogue(f.Frame) {
 			b.postParts(parts)
-			if !b.awaitLoops(b.loops[engine.CatalogueShard]) {
+			if !b.awaitLoops(b.owners[engine.CatalogueShard]) {
 				return
 			}
 		}
@@ -32,7 +32,7 @@ func (b *Broker) ApplyCommitted(frames []raftlog.Committed) {
 	b.postParts(parts)
 	if b.unapplied > b.options.Memory.Share(unappliedBytesMax) {
 		b.unapplied = 0
-		b.awaitLoops(b.loops...)
+		b.awaitLoops(b.owners...)
 	}
 }
 
@@ -55,14 +55,14 @@ func (b *Broker) route(parts [][]raftlog.Committed, f *raftlog.Committed) {
 func (b *Broker) postParts(parts [][]raftlog.Committed) {
 	for n, part := range parts {
 		if len(part) > 0 {
-			b.loops[n].posted.Store(part[len(part)-1].Frame.Index)
+			b.owners[n].posted.Store(part[len(part)-1].Frame.Index)
 		}
 	}
 	for n, part := range parts {
 		if len(part) == 0 {
 			continue
 		}
-		l := b.loops[n]
+		l := b.owners[n]
 		l.net.Post(func() { l.applyCommitted(part) })
 		parts[n] = nil
 	}
@@ -96,7 +96,7 @@ func (b *Broker) awaitLoops(loops ...*Loop) bool { return b.onLoops(loops, func(
 // Applied is a log index that covers every write that this node has applied on any loop. Any goroutine may ask.
 func (b *Broker) Applied() uint64 {
 	index := b.options.Recovered
-	for i := range b.loops {
+	for i := range b.owners {
 		index = max(index, b.options.Engine.Shard(i).LastApplied())
 	}
 	return index
@@ -117,7 +117,7 @@ func (b *Broker) reached(index uint64) bool {
 	if b.Applied() < index && b.Status().AppliedIndex < index { // Raft's own entries reach no loop
 		return false
 	}
-	for _, l := range b.loops {
+	for _, l := range b.owners {
 		if l.shard.LastApplied() < min(index, l.posted.Load()) {
 			return false
 		}

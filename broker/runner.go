@@ -61,6 +61,9 @@ func (r *runner) reconcileIn(d time.Duration) {
 // reconcile starts the pipelines that should be running, and stops those that should not.
 func (r *runner) reconcile() {
 	l := r.loop
+	if !l.OwnsShard() {
+		return
+	}
 	all := l.engine.Pipelines()
 	if !l.mayMaintain() {
 		r.stopAll()

@@ -41,7 +41,7 @@ func (b *Broker) BeginTerm() {
 // EndTerm fails all waiters at once when this node loses leadership, instead of batch by batch. It does not wait.
 func (b *Broker) EndTerm() {
 	if b.awaitStart() {
-		b.postAll((*Loop).endTerm)
+		postAll(b.loops, (*Loop).endTerm)
 	}
 }
 
@@ -49,7 +49,7 @@ func (b *Broker) EndTerm() {
 // a leader that admits no more batches and is about to hand over: their writes would otherwise fail.
 func (b *Broker) SubmitOpen() {
 	if b.awaitStart() {
-		b.onLoops(b.loops, func(l *Loop) { l.batches.submitNow() })
+		b.onLoops(b.owners, func(l *Loop) { l.batches.submitNow() })
 	}
 }
 

@@ -33,7 +33,7 @@ func (c *Call) allPartitions(yield func(*engine.Partition) bool) {
 // inTurns passes partitions to turn in groups of at most walkSteps, each from a single loop. turn returns how many it
 // handled, and gets the rest again.
 func (b *Broker) inTurns(all iter.Seq[*engine.Partition], turn func(*Loop, []*engine.Partition) (int, error)) error {
-	shares := make([][]*engine.Partition, len(b.loops))
+	shares := make([][]*engine.Partition, len(b.owners))
 	flush := func(i int) error {
 		for left := shares[i]; len(left) > 0; {
 			n, err := turn(b.loops[i], left)

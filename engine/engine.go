@@ -108,6 +108,9 @@ func (e *Engine) Config() Config { return e.config }
 // Shard returns part i, 0 <= i < Config.Shards.
 func (e *Engine) Shard(i int) *Shard { return e.shards[i] }
 
+// EmptyShard returns a shard that owns nothing, for a loop beyond Config.Shards. It must only be read.
+func (e *Engine) EmptyShard() *Shard { return newShard(e, len(e.shards)) }
+
 // ShardOf returns the number of the shard that owns a partition. Neighbouring partitions, and
 // the first partitions of neighbouring topics, fall on different shards.
 func (e *Engine) ShardOf(s record.Stream) int {

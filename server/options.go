@@ -119,7 +119,7 @@ func (s *Server) networkOptions() netpoll.Options {
 func (s *Server) brokerOptions() broker.Options {
 	c, st, cores := &s.o.Config, s.store, s.cores
 	o := broker.Options{
-		Engine: st.engine, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
+		Engine: st.engine, Loops: c.Loops, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
 		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.Prepared,
 		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,

@@ -61,7 +61,7 @@ func Open(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Loops = network.Loops() // the store has one shard for each
+	c.Loops, c.Shards = network.Loops(), min(c.Shards, network.Loops())
 	if o.BeforeReplay != nil {
 		o.BeforeReplay(c)
 	}
@@ -90,7 +90,8 @@ func (s *Server) Serve() error {
 	c, l := &s.o.Config, s.listener
 	s.o.Logger.Info("serving", "listen", l.Addr().String(), "backend", l.Backend(),
 		"reason", l.Reason(), "io_uring", uring.Implementation(),
-		"loops", c.Loops, "cores", s.cores, "data", c.DataDir, "console", consoleURL(l.Addr()))
+		"loops", c.Loops, "shards", c.Shards, "cores", s.cores,
+		"data", c.DataDir, "console", consoleURL(l.Addr()))
 	err := l.Serve()
 	s.broker.Abandon() // the node may have been stopped before its loops began
 	s.aborting.Lock()

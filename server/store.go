@@ -59,10 +59,10 @@ func openStore(o *Options) (*store, error) {
 
 func openOnce(o *Options) (*store, error) {
 	began, c, logger := time.Now(), &o.Config, o.Logger
-	st := &store{o: o, pools: make([]*aof.PoolSubmitter, c.Loops)}
+	st := &store{o: o, pools: make([]*aof.PoolSubmitter, c.Shards)}
 	st.lifetime, st.end = context.WithCancel(context.Background())
 	st.engine = engine.New(engine.Config{
-		Shards: c.Loops, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
+		Shards: c.Shards, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
 		RocketBytesMax: c.RocketBytes, Memory: &blocks{memory: c.Budget()}, MemoryFull: st.memoryFull,
 		JobBytesMax: c.JobBytes(),
 	})
@@ -83,7 +83,7 @@ func openOnce(o *Options) (*store, error) {
 	st.checkpoints.bytes.Store(int64(len(payload)))
 	logOptions := aof.Options{
 		FS: o.FS, Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger,
-		WritersMax: c.Loops, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
+		WritersMax: c.Shards, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
 		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
 		LowMemory: c.Budget().Small(),
 	}

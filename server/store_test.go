@@ -121,7 +121,7 @@ func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
 // A loop that has given up on a slow disk, or lost its ring, does not learn that another loop's write made its batch
 // durable.
 func TestLastCheckpointSkipsNoBatch(t *testing.T) {
-	o := storeOptions(t, "--loops=2")
+	o := storeOptions(t, "--loops=2", "--shards=2")
 	st := mustOpen(t, o)
 	var disk [2]aoftest.Submitter
 	woken := make(chan struct{}, 16)

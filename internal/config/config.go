@@ -15,6 +15,7 @@ type Config struct {
 	TLSKey     string // file with the PEM key
 	Backend    string // "auto", "uring" or "evio"
 	Loops      int    // event loops; 0: one fewer than the cores, at least one (Resolve fills it in)
+	Shards     int    // loops that own state; 0: one for every loopsPerShard (Resolve fills it in)
 	CORSOrigin string // origins joined by commas, or *; empty: no CORS
 
 	// Kafka's protocol. Each is host:port; an empty address to listen on means no listener.

@@ -22,8 +22,11 @@ const (
 	// tlsPortDefault is where TLS is served when only a certificate is configured.
 	tlsPortDefault = 1443
 
-	// loopsMax is how many loops a server can have: each has a writer of the log and a shard.
+	// loopsMax is how many loops a server can have: each may have a writer of the log and a shard.
 	loopsMax = min(netpoll.LoopsMax, aof.WritersMaxLimit, engine.ShardsMax)
+
+	// loopsPerShard is how many loops one owner keeps up with (docs/decisions/0019-many-loops.md).
+	loopsPerShard = 8
 
 	// headBytesMin is the lowest limit for a request's head.
 	headBytesMin = kib

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -27,9 +28,9 @@ func (c *Config) OpenStreams() bool {
 	return c.DevMode()
 }
 
-// Resolve fills in Listen, TLSListen, Loops and HA where they are unset, rounds the segment size to whole blocks, and
-// checks that the settings are consistent. All errors are joined into one. It loads no file, but checks that the
-// cluster's TLS files are readable.
+// Resolve fills in Listen, TLSListen, Loops, Shards and HA where they are unset, rounds the segment size to whole
+// blocks, and checks that the settings are consistent. All errors are joined into one. It loads no file, but checks
+// that the cluster's TLS files are readable.
 //
 // It refuses to open a server to the network with the well-known dev token.
 func (c *Config) Resolve() error {
@@ -43,6 +44,7 @@ func (c *Config) Resolve() error {
 		c.note("loops is %d: the maximum is %d", c.Loops, loopsMax)
 		c.Loops = loopsMax
 	}
+	c.Shards = min(cmp.Or(c.Shards, (c.Loops+loopsPerShard-1)/loopsPerShard), c.Loops)
 	c.SegmentBytes -= c.SegmentBytes % aof.BlockBytes
 	return errors.Join(
 		c.resolveHA(), // first: it may say where HTTP is served

@@ -94,6 +94,10 @@ func listening(c *Config) []setting {
 				"; 0: one fewer than the cores, at least one",
 		},
 		{
+			"shards", "AYDER_SHARDS", "0", number(&c.Shards, 0, 1024),
+			"how many loops own partitions and keys; 0: one in " + strconv.Itoa(loopsPerShard),
+		},
+		{
 			"cors-origin", "AYDER_CORS_ORIGIN", "", text(&c.CORSOrigin),
 			"origins allowed by CORS, separated by commas, or *; off by default",
 		},

@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -19,6 +20,10 @@ func LoopsFlag() []string {
 	}
 	return nil
 }
+
+// Shards is the --shards of a server whose test does not choose. Unlike the server's default, it gives two or three
+// loops several owners, and four loops also one that owns nothing.
+func Shards() string { return cmp.Or(os.Getenv("AYDER_TEST_SHARDS"), "3") }
 
 // IsReady reports whether a response of /ready says that the server is ready, or lacks nothing but disk space.
 func IsReady(r Response, err error) bool {

@@ -190,7 +190,8 @@ func (s *Server) launch() error {
 }
 
 func (s *Server) parse() (config.Config, error) {
-	args := slices.Concat(defaults, []string{"--listen", s.Addr}, testkit.LoopsFlag(), s.Args)
+	args := slices.Concat(defaults, []string{"--listen", s.Addr, "--shards", testkit.Shards()},
+		testkit.LoopsFlag(), s.Args)
 	if s.Backend != "" {
 		args = append(args, "--backend", s.Backend)
 	}

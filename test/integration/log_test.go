@@ -14,7 +14,7 @@ import (
 func TestManyLoopsShareTwoSpares(t *testing.T) {
 	t.Parallel()
 	const segment, partitions, each = 4 << 20, 16, 4
-	s := startSingle(t, servertest.Options{Args: []string{"--loops=16", "--commit-timeout=60s"}})
+	s := startSingle(t, servertest.Options{Args: []string{"--loops=16", "--shards=16", "--commit-timeout=60s"}})
 	n := 0
 	for _, path := range filesLike(s.Server, "*.ready") {
 		b, _ := s.Disk().Get(path)

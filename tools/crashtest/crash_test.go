@@ -57,7 +57,8 @@ func TestKill9(t *testing.T) {
 
 func TestKill9WithSeveralLoops(t *testing.T) {
 	testkit.Slow(t)
-	crashes(t, "-mode", modeIdempotent, "-rounds", testkit.BriefOrLong("1", "2"), "-args", serverArgs+" --loops 3")
+	crashes(t, "-mode", modeIdempotent, "-rounds", testkit.BriefOrLong("1", "2"),
+		"-args", serverArgs+" --loops 3 --shards 2")
 }
 
 func TestIdempotentRetries(t *testing.T) {

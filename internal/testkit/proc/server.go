@@ -65,7 +65,11 @@ func Launch(o Options) (*Server, error) {
 		o.Port = port
 	}
 	addr := net.JoinHostPort(cmp.Or(o.Host, testkit.Loopback), strconv.Itoa(o.Port))
-	p, err := Spawn(Command{Argv: slices.Concat(o.Wrap, o.command(addr)), Env: append(Environment(), o.Env...)})
+	env := Environment()
+	if testkit.LoopsFlag() != nil {
+		env = append(env, "AYDER_SHARDS="+testkit.Shards()) // older releases would refuse a flag
+	}
+	p, err := Spawn(Command{Argv: slices.Concat(o.Wrap, o.command(addr)), Env: append(env, o.Env...)})
 	if err != nil {
 		return nil, fmt.Errorf("start a server: %w", err)
 	}
