@@ -1,6 +1,8 @@
 package integration
 
 import (
+	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -205,15 +207,17 @@ func TestTheLeaderKeepsEntriesForASlowFollower(t *testing.T) {
 	a.add(5)
 	a.expire(leader, quick)
 	a.WaitLog(quick, reclaimed)
-	early := strings.Contains(leader.Server.Log(), reclaimed)
+	early := regexp.MustCompile(reclaimed+`.* first=(\d+)`).FindAllStringSubmatch(leader.Server.Log(), -1)
 	now, _ := a.Status(leader)
 	behind, _ := a.Status(slow)
 	close(release)
-	if now.Term != began.Term || behind.Last > smallSegment/reclaimedBytes {
-		t.Skip("this machine is so slow that the leader has changed, or the follower has passed the first segment")
+	if now.Term != began.Term {
+		t.Skip("this machine is so slow that the leader has changed")
 	}
-	if early {
-		t.Error("the leader has reclaimed what the follower needs")
+	for _, line := range early {
+		if first, _ := strconv.ParseUint(line[1], 10, 64); first > behind.Last+1 {
+			t.Errorf("the leader's entries begin at %d, and the follower's end at %d", first, behind.Last)
+		}
 	}
 	a.mustHaveAll(slow)
 	a.WaitLog(leader, reclaimed)

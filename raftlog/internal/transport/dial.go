@@ -23,7 +23,7 @@ type outbound struct {
 	addr   raft.ServerAddress
 	peer   Hello
 	record *peerRecord
-	reused bool // has been in the pool
+	pooled time.Time // when it last went into the pool; zero: never
 	gone   atomic.Bool
 }
 
@@ -161,9 +161,11 @@ type exchange struct {
 //
 // An idle connection may be dead because the peer restarted. So a call that fails on one, other than by a timeout, is
 // repeated once on a new connection; otherwise the first vote request to a restarted node would be lost. Raft's
-// requests may safely arrive twice. After any failure all idle connections to that address are closed.
+// requests may safely arrive twice. A failure also closes the idle connections to that address, except those that have
+// worked since the call began: a peer that waits for its disk still answers heartbeats, and stays connected.
 func (t *Transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time.Duration, x exchange) error {
-	deadline := time.Now().Add(timeout)
+	began := time.Now()
+	deadline := began.Add(timeout)
 	c := t.takeIdle(id, addr)
 	for {
 		if c == nil {
@@ -179,8 +181,8 @@ func (t *Transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time
 			return err
 		}
 		t.disconnect(c)
-		t.disconnectIdle(addr)
-		if !c.reused || isTimeout(err) {
+		t.disconnectIdle(addr, began)
+		if c.pooled.IsZero() || isTimeout(err) {
 			return fmt.Errorf("raftlog: call %s at %s: %w", id, addr, err)
 		}
 		c = nil
@@ -233,7 +235,7 @@ func (t *Transport) takeIdle(id raft.ServerID, addr raft.ServerAddress) *outboun
 
 // putIdle puts a connection into the pool if there is room.
 func (t *Transport) putIdle(c *outbound) {
-	c.reused = true
+	c.pooled = time.Now()
 	t.mu.Lock()
 	room := !t.closed && len(t.idle[c.addr]) < idlePerPeer
 	if room {
@@ -245,11 +247,14 @@ func (t *Transport) putIdle(c *outbound) {
 	}
 }
 
-// disconnectIdle closes the idle connections to an address.
-func (t *Transport) disconnectIdle(addr raft.ServerAddress) {
+// disconnectIdle closes the idle connections to an address that have not been used after an instant.
+func (t *Transport) disconnectIdle(addr raft.ServerAddress, after time.Time) {
 	t.mu.Lock()
 	idle := t.idle[addr]
 	delete(t.idle, addr)
+	if i := slices.IndexFunc(idle, func(c *outbound) bool { return c.pooled.After(after) }); i >= 0 {
+		idle, t.idle[addr] = idle[:i], idle[i:]
+	}
 	t.mu.Unlock()
 	for _, c := range idle {
 		t.disconnect(c)

@@ -29,7 +29,7 @@ func (t *Transport) Relay(
 	c := t.takeIdle(id, addr)
 	if c != nil && !c.wire.quiet() { // unlike raft's calls, this one cannot be repeated if the peer has restarted
 		t.disconnect(c)
-		t.disconnectIdle(addr)
+		t.disconnectIdle(addr, time.Now())
 		c = nil
 	}
 	if c == nil {

@@ -151,7 +151,7 @@ func (c *inbound) onDisconnect(closed bool) {
 		return
 	}
 	c.t.peerTable.disconnected(c.record, &c.left)
-	c.t.disconnectIdle(raft.ServerAddress(c.peer.RaftAddr))
+	c.t.disconnectIdle(raft.ServerAddress(c.peer.RaftAddr), time.Now())
 	if c.leads && c.t.o.OnPeerGone != nil {
 		c.t.o.OnPeerGone(raft.ServerID(c.peer.NodeID), closed)
 	}

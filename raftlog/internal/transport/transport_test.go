@@ -133,6 +133,21 @@ func TestSuccessWaitsForTheDisk(t *testing.T) {
 	})
 }
 
+// The leader keeps entries for a follower that is connected, and tells Kafka's clients that it is up.
+func TestAPeerThatWaitsForItsDiskStaysConnected(t *testing.T) {
+	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
+		a, b := nodes[0], nodes[1]
+		b.raft(agree)
+		time.AfterFunc(testTimeout/2, func() { _, _ = a.appendTo("b", a.beats()) })
+		if _, err := a.appendTo("b", a.request(3)); !isTimeout(err) {
+			t.Fatalf("got %v, want a timeout", err)
+		}
+		if !a.Peers()[0].Connected {
+			t.Error("the connection of the heartbeats was closed")
+		}
+	})
+}
+
 // TestRefusalDoesNotWaitForTheDisk: only success promises anything.
 func TestRefusalDoesNotWaitForTheDisk(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
