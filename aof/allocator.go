@@ -13,7 +13,7 @@ import (
 
 // allocator is the log's file goroutine. It renames segments that came into use, keeps image memory within its limit,
 // and prepares spares in advance, handing them over in Log.ready. An idle log keeps its spares, because making one
-// again would cost a segment of zeros for every pause.
+// again could cost a segment of zeros for every pause.
 type allocator struct {
 	worker
 	l *Log
@@ -23,6 +23,9 @@ type allocator struct {
 	sequence uint64     // of the last spare
 	failing  bool       // the last step could not do its work
 	dropped  bool       // DropSpares was called, and no frame has come since
+
+	surplus   int64 // by how many bytes recent commits have exceeded Options.largeCommitBytes (zeros.go)
+	owesZeros bool  // some were left out, and are due when surplus is 0
 }
 
 // step does all that is due, and returns when to retry what could not be done.
@@ -50,7 +53,7 @@ func (a *allocator) step() time.Duration {
 	if err != nil {
 		return allocatorRetry
 	}
-	return 0
+	return a.zeroAhead()
 }
 
 // succeeded notes that all spares are there.
@@ -162,6 +165,7 @@ func (a *allocator) addSpare() error {
 		return err
 	}
 	a.addReady(s)
+	a.evictImages()
 	a.l.space.wakeRefused()
 	return nil
 }
@@ -178,7 +182,7 @@ func (a *allocator) addFirstSpare() error {
 
 // adoptSpare gives the writers a spare that recovery found.
 func (a *allocator) adoptSpare(path string, h format.SegmentHeader) error {
-	img, err := a.newImage(h.Size)
+	img, err := a.l.pool.fresh(h.Size)
 	if err != nil {
 		return err
 	}
@@ -187,6 +191,7 @@ func (a *allocator) adoptSpare(path string, h format.SegmentHeader) error {
 		img.release()
 		return err
 	}
+	spare.unwritten = disk.Unwritten(spare.file, BlockBytes)
 	a.addReady(spare)
 	return nil
 }
@@ -209,7 +214,7 @@ func (a *allocator) addReady(s *segment) {
 // may be what is filling the disk.
 func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 	l := a.l
-	img, err := a.newImage(size)
+	img, err := l.pool.fresh(size)
 	if err != nil {
 		return nil, err
 	}
@@ -221,7 +226,7 @@ func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 	l.mu.Unlock()
 	tmp := format.SparePath(l.dir, h.Sequence, disk.TmpSuffix)
 	ready := format.SparePath(l.dir, h.Sequence, format.ReadySuffix)
-	err = a.writeSpare(tmp, &h)
+	written, err := a.writeSpare(tmp, &h)
 	if err == nil {
 		err = l.fs.Rename(tmp, ready)
 	}
@@ -237,13 +242,8 @@ func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 		_ = l.fs.Remove(ready)
 		return nil, fmt.Errorf("%s: %w", ready, err)
 	}
+	s.unwritten = written
 	return s, nil
-}
-
-// newImage allocates the image of a segment that will be written to, within the memory limit if possible.
-func (a *allocator) newImage(size int64) (*image, error) {
-	a.evictImages()
-	return a.l.pool.get(size)
 }
 
 // openSpare makes the segment of a ready spare. The image is the segment's if there is no error.
@@ -258,38 +258,44 @@ func (a *allocator) openSpare(path string, h format.SegmentHeader, img *image) (
 	return s, nil
 }
 
-// writeSpare writes the header block and zeros, and syncs.
-//
-// A synced write into previously written blocks costs half as much as one into new blocks: it needs no allocation and
-// no metadata.
-func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (err error) {
+// writeSpare allocates the file, writes its header block, and syncs. It goes on with zeros for as long as they pay, or
+// to the end if the file system cannot allocate ahead, and returns how far it has written.
+func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (written int64, err error) {
 	f, err := a.l.fs.Open(path, CreateBlocks)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	chunk, err := uring.Anon(int(min(zeroChunkBytes, h.Size)))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer disk.MustFree(chunk)
 	if err := disk.Preallocate(f, 0, h.Size); err != nil {
-		return err
+		return 0, err
+	}
+	allocated, err := f.Size()
+	if err != nil {
+		return 0, err
 	}
 	h.Put(chunk)
-	for at := int64(0); at < h.Size; at += int64(len(chunk)) {
-		part := chunk[:min(int64(len(chunk)), h.Size-at)]
-		if err := a.paced(func() error { return disk.WriteBlocks(f, part, at) }); err != nil {
-			return err
+	for written < h.Size {
+		part := chunk[:min(int64(len(chunk)), h.Size-written)]
+		if allocated == h.Size && !a.zerosPay() {
+			if written > 0 {
+				break
+			}
+			part = part[:BlockBytes]
 		}
+		if err := a.paced(func() error { return disk.WriteBlocks(f, part, written) }); err != nil {
+			return 0, err
+		}
+		written += int64(len(part))
 		clear(chunk[:BlockBytes])
 		a.keepUp()
 	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	disk.DropCache(f)
-	return nil
+	defer disk.DropCache(f)
+	return written, f.Sync()
 }
 
 // paced runs a write and then pauses for as long as it took, to leave the disk to commits, unless room is short.
@@ -308,7 +314,7 @@ func (a *allocator) paced(write func() error) error {
 	return nil
 }
 
-// evictImages gives up the oldest images while all of them, spares included, are over the bound, and unmaps what nobody
+// evictImages gives up the oldest images while they and those kept for reuse are over the bound, and unmaps what nobody
 // needs. Only segments with a sidecar may lose their image: their index entries are on disk.
 func (a *allocator) evictImages() {
 	l := a.l
@@ -321,14 +327,30 @@ func (a *allocator) evictImages() {
 		l.mu.Unlock()
 		s.dropImage()
 	}
+	if !l.o.LowMemory {
+		a.reuseImage()
+	}
 	l.pool.trim(l.o.imagesKept())
+}
+
+// reuseImage gives the next spare memory that has been used before, which saves the writers its page faults. The other
+// spares keep their new mappings, which take no memory, so that it does not matter how many there are.
+func (a *allocator) reuseImage() {
+	l := a.l
+	var untouched []byte
+	l.mu.Lock()
+	if len(l.ready) > 0 {
+		untouched = l.ready[0].img.Load().reuse()
+	}
+	l.mu.Unlock()
+	l.pool.unmap(untouched)
 }
 
 func (a *allocator) imagesToDrop() (drop []*segment) {
 	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	total := a.spareImageBytes()
+	total := l.o.reusedImageBytes()
 	for i := len(l.segs) - 1; i >= 0; i-- {
 		if l.segs[i].img.Load() == nil {
 			continue

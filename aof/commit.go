@@ -35,7 +35,13 @@ type commitQueue struct {
 	commits []commit // in log order
 	first   uint64   // number of commits[0]
 	begun   int      // so many of them have gone to the disk
+
+	zeroing     *segment // zeros are being written into it (zeros.go),
+	zeroingFrom int64    // from here on
 }
+
+// behindZeros tells whether c must wait, or zeros could land on its frames.
+func (q *commitQueue) behindZeros(c *commit) bool { return c.seg == q.zeroing && c.to > q.zeroingFrom }
 
 func (q *commitQueue) at(number uint64) *commit { return &q.commits[number-q.first] }
 
@@ -76,6 +82,9 @@ func (q *commitQueue) begin(inFlightMax int) (c commit, ok bool) {
 	if q.begun == len(q.commits) || q.begun >= inFlightMax || q.commits[q.begun].copying > 0 {
 		return c, false
 	}
+	if q.behindZeros(&q.commits[q.begun]) {
+		return c, false
+	}
 	// While a write for many loops is in flight, one for just a few would waste the disk on a handful of messages, so
 	// it keeps gathering.
 	if q.begun > 0 && bits.OnesCount64(q.commits[q.begun].writers) < bits.OnesCount64(q.commits[q.begun-1].writers) {
@@ -105,7 +114,9 @@ func (l *Log) committed(number uint64) (writers uint64) {
 		return 0
 	}
 	q := &l.queue
-	q.at(number).done = true
+	c := q.at(number)
+	c.done = true
+	l.allocator.weigh(c.to - c.from)
 	for len(q.commits) > 0 && q.commits[0].done {
 		writers |= q.commits[0].writers
 		l.expected.Or(writers) // first: a loop that sees its last batch durable may flush once more and end

@@ -203,6 +203,7 @@ func (r *crashRun) options() aof.Options {
 	o.Manual()
 	seeds := r.rng.Uint64()
 	o.Seeds(func() uint64 { seeds++; return seeds })
+	o.LargeCommits(int64(1+r.rng.IntN(3)) * aof.BlockBytes)
 	if r.tune != nil {
 		r.tune(&o)
 	}

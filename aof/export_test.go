@@ -10,6 +10,9 @@ func (o *Options) Manual() { o.manual = true }
 // Seeds gives segments these seeds instead of random ones.
 func (o *Options) Seeds(next func() uint64) { o.newSeed = next }
 
+// LargeCommits makes commits count as large from this size on.
+func (o *Options) LargeCommits(bytes int64) { o.largeCommitBytes = bytes }
+
 // Step runs one step of each of the log's goroutines.
 func (l *Log) Step() {
 	l.allocator.step()
@@ -84,3 +87,16 @@ func (l *Log) Roll() bool { return l.rollEarly() }
 
 // SetTime sets the time of the last frame.
 func (l *Log) SetTime(ms uint64) { l.timeMs = ms }
+
+// Images counts the segments that are in memory, and tells for each spare whether its image takes memory.
+func (l *Log) Images() (inUse int, reused []bool) {
+	for _, s := range l.segs {
+		if s.img.Load() != nil {
+			inUse++
+		}
+	}
+	for _, s := range l.ready {
+		reused = append(reused, s.img.Load().reused)
+	}
+	return inUse, reused
+}

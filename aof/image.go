@@ -22,6 +22,19 @@ type image struct {
 	mem  []byte
 	refs atomic.Int32
 	pool *imagePool
+
+	reused bool // mem has been another image's
+}
+
+// reuse exchanges the new mapping of a spare's image for memory from the pool, if there is some, and returns it.
+func (m *image) reuse() (untouched []byte) {
+	if m.reused {
+		return nil
+	}
+	if b := m.pool.take(int64(len(m.mem))); b != nil {
+		untouched, m.mem, m.reused = m.mem, b, true
+	}
+	return untouched
 }
 
 // acquire takes a reference; false means that the log has given the image up.
@@ -55,17 +68,14 @@ type imagePool struct {
 	free [][]byte
 }
 
-// get returns an image of size bytes with one reference. Its bytes are undefined.
-func (p *imagePool) get(size int64) (*image, error) {
-	m := &image{pool: p, mem: p.take(size)}
-	if m.mem == nil {
-		b, err := uring.Anon(int(size))
-		if err != nil {
-			return nil, fmt.Errorf("aof: memory for a segment: %w", err)
-		}
-		p.mapped.Add(size)
-		m.mem = b
+// fresh returns an image of size bytes with one reference. It takes no memory until it is written to.
+func (p *imagePool) fresh(size int64) (*image, error) {
+	b, err := uring.Anon(int(size))
+	if err != nil {
+		return nil, fmt.Errorf("aof: memory for a segment: %w", err)
 	}
+	p.mapped.Add(size)
+	m := &image{pool: p, mem: b}
 	m.refs.Store(1)
 	return m, nil
 }
@@ -98,7 +108,11 @@ func (p *imagePool) trim(keep int) {
 	}
 	p.mu.Unlock()
 	for _, b := range drop {
-		p.mapped.Add(-int64(len(b)))
-		disk.MustFree(b)
+		p.unmap(b)
 	}
+}
+
+func (p *imagePool) unmap(b []byte) {
+	p.mapped.Add(-int64(len(b)))
+	disk.MustFree(b)
 }

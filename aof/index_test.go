@@ -50,7 +50,7 @@ func TestFindReturnsTheSpanThatHoldsOrFollows(t *testing.T) {
 // An image that was given up while a reader came must not become the next segment's under its hands.
 func TestImageIsNotAcquiredAfterItsEnd(t *testing.T) {
 	var pool imagePool
-	m, err := pool.get(BlockBytes)
+	m, err := pool.fresh(BlockBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,8 +62,11 @@ func TestImageIsNotAcquiredAfterItsEnd(t *testing.T) {
 	if m.acquire() {
 		t.Error("acquired after the last release")
 	}
-	again, err := pool.get(BlockBytes)
-	if err != nil || &again.mem[0] != &m.mem[0] || again == m {
+	again, err := pool.fresh(BlockBytes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if pool.unmap(again.reuse()); &again.mem[0] != &m.mem[0] || again == m {
 		t.Error("memory was not used again, or the object was")
 	}
 	if m.acquire() {

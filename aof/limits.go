@@ -22,6 +22,9 @@ const (
 	inFlightMaxLimit    = 1024
 )
 
+// largeCommitBytes is the size from which the zeros under a commit cost more than they save.
+const largeCommitBytes = 128 << 10
+
 // Inner limits.
 const (
 	writersRoom     = 2               // room, in largest frames, that Admit keeps for all writers together

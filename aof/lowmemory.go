@@ -23,17 +23,8 @@ func (o *Options) imagesKept() int {
 	return imagesKept
 }
 
-// spareImageBytes is the memory of the spares' images, and of the next one's. Under Log.mu.
-func (a *allocator) spareImageBytes() int64 {
-	if a.l.o.LowMemory {
-		return 0
-	}
-	total := a.l.o.SegmentBytes
-	for _, s := range a.l.ready {
-		total += s.Size
-	}
-	return total
-}
+// reusedImageBytes is the memory that is kept for coming segments: the next spare's image, and one in the pool.
+func (o *Options) reusedImageBytes() int64 { return 2 * int64(o.imagesKept()) * o.SegmentBytes }
 
 // keepUp is called while a spare is being made. It frees the images of the segments that have been filled meanwhile,
 // because the indexer may be waiting for their names, or for OnSealed.

@@ -47,12 +47,15 @@ type Options struct {
 
 	manual  bool          // start no background goroutines
 	newSeed func() uint64 // of segments
+
+	largeCommitBytes int64
 }
 
 // withDefaults fills in what was left zero.
 func (o Options) withDefaults() Options {
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, SegmentBytesDefault)
 	o.TailBytes = cmp.Or(o.TailBytes, TailBytesDefault)
+	o.largeCommitBytes = cmp.Or(o.largeCommitBytes, largeCommitBytes)
 	o.WritersMax = cmp.Or(o.WritersMax, writersMaxDefault)
 	o.InFlightMax = cmp.Or(o.InFlightMax, inFlightMaxDefault)
 	o.FrameBytesMax = cmp.Or(o.FrameBytesMax, min(frameBytesDefault, int(o.SegmentBytes-BlockBytes)))

@@ -364,7 +364,7 @@ func (r *recovery) recycle(s *format.Segment) error {
 // on disk.
 func (r *recovery) loadActive(s *segment, from int64) (err error) {
 	l := r.l
-	img, err := l.pool.get(s.Size)
+	img, err := l.pool.fresh(s.Size)
 	if err != nil {
 		return err
 	}
@@ -376,6 +376,7 @@ func (r *recovery) loadActive(s *segment, from int64) (err error) {
 	if s.file, err = l.fs.Open(s.Path(), WriteThrough); err != nil {
 		return err
 	}
+	s.unwritten = disk.Unwritten(s.file, r.end.Pos)
 	if r.residue.To == 0 {
 		return nil
 	}

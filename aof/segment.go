@@ -18,6 +18,9 @@ type segment struct {
 	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
 	side    atomic.Pointer[format.Sidecar]
 
+	// unwritten is where the blocks begin that are merely allocated; 0: nowhere. Under Log.maintenance.
+	unwritten int64
+
 	damage    atomic.Pointer[Damage]      // the first that was met; nil: none is known
 	standIn   bool                        // Open could not read it (standin.go); constant
 	blind     bool                        // a stand-in whose index may lack messages; constant

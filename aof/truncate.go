@@ -124,7 +124,7 @@ func planTruncation(l *Log, last uint64) (*truncation, error) {
 func (c *truncation) shorten() error {
 	old := c.old
 	kept := format.NewIndexBuilder(old.Segment)
-	t := &segment{Segment: kept.Segment}
+	t := &segment{Segment: kept.Segment, unwritten: old.unwritten}
 	t.Named = true
 	t.ReserveMarks()
 	img, err := c.oldImage()
@@ -158,7 +158,7 @@ func (c *truncation) oldImage() (*image, error) {
 	if img := s.img.Load(); img != nil {
 		return img, nil
 	}
-	img, err := l.pool.get(s.Size)
+	img, err := l.pool.fresh(s.Size)
 	if err != nil {
 		return nil, err
 	}

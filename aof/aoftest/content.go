@@ -18,6 +18,9 @@ type page [pageBytes]byte
 
 var zeroPage page
 
+// stalePage is what an earlier file has left in a block.
+var stalePage = bytes.Repeat([]byte("deleted."), pageBytes/8)
+
 // content is the bytes of a file. It is sparse, because most of what a log writes is the zeros of new segments.
 type content struct {
 	pages []*page // nil stands for zeros
@@ -89,6 +92,46 @@ type inode struct {
 	disk    content    // as it would be after a crash now, were nothing more written back
 	dirty   []uint8    // for each page of data, the sectors that disk may lack
 	pending []*Pending // durable writes in flight
+
+	// unwritten has the pages that are merely allocated. They read as zeros, whatever the disk holds there, until a
+	// change of the metadata converts them.
+	unwritten map[int64]bool
+}
+
+// allocate grows the file to end without writing. The new size is durable after a sync.
+func (n *inode) allocate(end int64) {
+	if n.unwritten == nil {
+		n.unwritten = map[int64]bool{}
+	}
+	for i := (n.data.size + pageBytes - 1) / pageBytes; i*pageBytes < end; i++ {
+		n.unwritten[i] = true
+	}
+	n.data.write(nil, end)
+}
+
+// persist puts p on the disk, and converts its pages.
+func (n *inode) persist(p []byte, off int64) {
+	n.disk.write(p, off)
+	for i := off / pageBytes; i*pageBytes < off+int64(len(p)); i++ {
+		delete(n.unwritten, i)
+	}
+}
+
+// tear leaves any sectors of a write that the power cut has interrupted. If its conversion is lost, so is all that it
+// wrote to unwritten pages. If that survives, the sectors that did not arrive show what the disk held before.
+func (n *inode) tear(p *Pending, rng *rand.Rand) {
+	odds, converted := rng.IntN(101), rng.IntN(2) == 0
+	for at := p.off; at < p.off+int64(len(p.shot)); at += SectorBytes {
+		switch {
+		case n.unwritten[at/pageBytes] && !converted:
+			continue
+		case n.unwritten[at/pageBytes]:
+			n.persist(stalePage, at)
+		}
+		if rng.IntN(100) < odds {
+			n.persist(p.shot[at-p.off:][:SectorBytes], at)
+		}
+	}
 }
 
 // buffer is a write that goes no further than the system's cache.
@@ -102,6 +145,7 @@ func (n *inode) buffer(p []byte, off int64) {
 
 // sync writes all dirty sectors back.
 func (n *inode) sync() {
+	n.disk.write(nil, n.data.size)
 	for i, sectors := range n.dirty {
 		if sectors == 0xff {
 			n.writeBack(int64(i)*pageBytes, pageBytes)
@@ -123,19 +167,14 @@ func (n *inode) writeBackSome(survives func() bool) {
 	n.dirty = nil
 }
 
-func (n *inode) writeBack(off, size int64) { n.disk.write(n.data.view(off, size), off) }
+func (n *inode) writeBack(off, size int64) { n.persist(n.data.view(off, size), off) }
 
 // crash leaves of a file what the disk has.
 func (n *inode) crash(rng *rand.Rand) {
 	odds := rng.IntN(101)
 	n.writeBackSome(func() bool { return rng.IntN(100) < odds })
 	for _, p := range n.pending {
-		odds := rng.IntN(101)
-		for at := 0; at < len(p.shot); at += SectorBytes {
-			if rng.IntN(100) < odds {
-				n.disk.write(p.shot[at:at+SectorBytes], p.off+int64(at))
-			}
-		}
+		n.tear(p, rng)
 	}
 	n.data, n.pending = n.disk.clone(), nil
 }
@@ -145,7 +184,9 @@ type clones map[*inode]*inode
 
 func (c clones) of(n *inode) *inode {
 	if n != nil && c[n] == nil {
-		c[n] = &inode{n.data.clone(), n.disk.clone(), slices.Clone(n.dirty), slices.Clone(n.pending)}
+		c[n] = &inode{
+			n.data.clone(), n.disk.clone(), slices.Clone(n.dirty), slices.Clone(n.pending), maps.Clone(n.unwritten),
+		}
 	}
 	return c[n]
 }

@@ -80,12 +80,41 @@ func (f *memFile) writable(p []byte, off int64) error {
 	if f.mode != aof.Create && f.mode != aof.Extend && !aligned(p, off) {
 		return &fs.PathError{Op: "write", Path: f.path, Err: syscall.EINVAL}
 	}
-	more := off + int64(len(p)) - f.n.data.size
-	if more > 0 && f.m.capacity < unlimited && f.m.used()+more > f.m.capacity {
-		return &fs.PathError{Op: "write", Path: f.path, Err: syscall.ENOSPC}
+	if err := f.mayGrow(off + int64(len(p))); err != nil {
+		return err
 	}
 	f.m.traffic.WrittenBytes += int64(len(p))
 	return nil
+}
+
+func (f *memFile) mayGrow(end int64) error {
+	if more := end - f.n.data.size; more > 0 && f.m.capacity < unlimited && f.m.used()+more > f.m.capacity {
+		return &fs.PathError{Op: "write", Path: f.path, Err: syscall.ENOSPC}
+	}
+	return nil
+}
+
+// Reserve is fallocate(2).
+func (f *memFile) Reserve(off, size int64) error {
+	if err := f.lock(); err != nil {
+		return err
+	}
+	defer f.m.mu.Unlock()
+	err := f.mayGrow(off + size)
+	if err == nil {
+		f.n.allocate(off + size)
+	}
+	return err
+}
+
+// Unwritten is lseek(2) with SEEK_HOLE.
+func (f *memFile) Unwritten(from int64) int64 {
+	f.m.mu.Lock()
+	defer f.m.mu.Unlock()
+	for from < f.n.data.size && !f.n.unwritten[from/pageBytes] {
+		from += pageBytes - from%pageBytes
+	}
+	return from
 }
 
 // aligned tells whether a direct write would be taken by a disk with 4 KiB blocks.
@@ -175,7 +204,7 @@ func (w *Pending) Finish() (int, error) {
 // store puts a part of the write on the disk.
 func (w *Pending) store(from, to int) {
 	if from < to {
-		w.f.n.disk.write(w.shot[from:to], w.off+int64(from))
+		w.f.n.persist(w.shot[from:to], w.off+int64(from))
 		w.f.n.data.write(w.shot[from:to], w.off+int64(from))
 	}
 }

@@ -113,7 +113,7 @@ func (o *mount) Open(path string, mode aof.Mode) (aof.File, error) {
 		n = &inode{}
 		m.change(nameChange{to: path, node: n})
 	case create:
-		n.data, n.disk, n.dirty = content{}, content{}, nil
+		n.data, n.disk, n.dirty, n.unwritten = content{}, content{}, nil, nil
 	case mode == aof.WriteThrough:
 		m.land(n)
 	}

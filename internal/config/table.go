@@ -127,7 +127,7 @@ func storage(c *Config) []setting {
 		{
 			"segment-bytes", "AYDER_SEGMENT_BYTES", units.FormatSize(aof.SegmentBytesDefault),
 			size(&c.SegmentBytes, segmentBytesMin, aof.SegmentBytesMax),
-			"size of one log segment, zero-filled ahead of use; less with little memory or disk",
+			"size of one log segment, allocated ahead of use; less with little memory or disk",
 		},
 		{
 			"tail-bytes", "AYDER_TAIL_BYTES", units.FormatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib),

@@ -124,3 +124,15 @@ func Preallocate(f File, off, size int64) error {
 	}
 	return nil
 }
+
+// holeFinder is a File that knows which of its blocks have never been written.
+type holeFinder interface{ Unwritten(from int64) int64 }
+
+// Unwritten returns the first block from a position on that is merely allocated. It is only a hint, and 0 or the
+// file's size if there is none.
+func Unwritten(f File, from int64) int64 {
+	if h, ok := f.(holeFinder); ok {
+		return BlockUp(h.Unwritten(from))
+	}
+	return 0
+}

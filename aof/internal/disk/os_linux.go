@@ -88,6 +88,12 @@ func (osFS) Settle(path string) error {
 // Reserve allocates the file's blocks. File systems that cannot allocate ahead do it while writing.
 func (f *osFile) Reserve(off, size int64) error { return allocate(f.File, off, size) }
 
+// Unwritten implements holeFinder. Blocks that are merely allocated count as a hole, unless they are in the cache.
+func (f *osFile) Unwritten(from int64) int64 {
+	at, _ := f.Seek(from, unix.SEEK_HOLE)
+	return at
+}
+
 func allocate(f *os.File, off, size int64) error {
 	err := unix.Fallocate(int(f.Fd()), 0, off, size)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {

@@ -20,7 +20,7 @@ import (
 // happens off the commit path, so the content, not the name, is authoritative:
 //
 //	spare-<seq>.tmp    being filled with zeros; discarded after a crash
-//	spare-<seq>.ready  header and zeros are durable; may hold frames already if the crash was early
+//	spare-<seq>.ready  header and size are durable; may hold frames already if the crash was early
 //	<first index>.aof  taken into use, renamed by the allocator
 //
 // The header block, written once with the zeros and never again:

@@ -1,0 +1,97 @@
+package aof
+
+import (
+	"cmp"
+	"time"
+
+	"ayder/aof/internal/disk"
+)
+
+// The first write to a block that is merely allocated also changes the file's metadata, which doubles the time of a
+// small commit. Zeros written ahead avoid that, but double the bytes. So there are zeros only while commits are small.
+//
+// When commits become small again, the zeros that were left out are written after all, into the spares and ahead of the
+// log's end. A commit that catches up with such a write waits for it (commitQueue.begin).
+
+// weigh notes the size of a commit. After many large ones, it takes as many small ones to bring the zeros back as would
+// pay for a segment of them. Under Log.mu.
+func (a *allocator) weigh(bytes int64) {
+	a.surplus = min(max(a.surplus+bytes-a.l.o.largeCommitBytes, 0), a.l.o.SegmentBytes)
+	if a.surplus == 0 && a.owesZeros {
+		a.owesZeros = false
+		a.kick()
+	}
+}
+
+// zerosPay tells whether recent commits were small.
+func (a *allocator) zerosPay() bool {
+	a.l.mu.Lock()
+	defer a.l.mu.Unlock()
+	return a.surplus == 0
+}
+
+// zeroAhead writes one chunk of the zeros that were left out, and returns the pause before the next; 0 if none is due.
+// Under reserve.mu, which keeps the spares open.
+func (a *allocator) zeroAhead() time.Duration {
+	l := a.l
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	s, from, to := a.beginZeros()
+	if s == nil {
+		return 0
+	}
+	defer a.endZeros()
+	zeros, free, err := disk.AnonBlocks(int(to-from) / BlockBytes)
+	if err != nil {
+		return allocatorRetry
+	}
+	defer free()
+	started := time.Now()
+	if err := disk.WriteBlocks(s.file, zeros, from); err != nil {
+		l.fail("write zeros to "+s.Path(), err) // it may have taken the error of a commit's sync
+	}
+	s.unwritten = to
+	return max(time.Since(started), 1)
+}
+
+// beginZeros chooses the next blocks to zero, which no frame has been placed in, and keeps commits away from them.
+func (a *allocator) beginZeros() (s *segment, from, to int64) {
+	l := a.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range append([]*segment{l.active}, l.ready...) {
+		if s == nil {
+			continue
+		}
+		from := cmp.Or(s.unwritten, s.Size)
+		if s == l.active {
+			from = max(from, disk.BlockUp(l.pos)+l.o.largeCommitBytes)
+		}
+		if from >= s.Size {
+			continue
+		}
+		if a.owesZeros = a.surplus > 0; a.owesZeros {
+			break
+		}
+		l.queue.zeroing, l.queue.zeroingFrom = s, from
+		return s, from, min(from+zeroChunkBytes, s.Size)
+	}
+	return nil, 0, 0
+}
+
+// endZeros starts the commit that has waited for the zeros, if there is one.
+func (a *allocator) endZeros() {
+	l, q := a.l, &a.l.queue
+	l.mu.Lock()
+	var writers uint64
+	if q.begun < len(q.commits) && q.behindZeros(&q.commits[q.begun]) {
+		writers = q.commits[q.begun].writers
+	}
+	q.zeroing = nil
+	l.expected.Or(writers)
+	if l.thread != nil && l.failure.Load() == nil {
+		l.thread.begin(false)
+	}
+	l.mu.Unlock()
+	l.wakeWriters(writers)
+}

@@ -1,0 +1,165 @@
+package aof_test
+
+import (
+	"testing"
+
+	"ayder/aof"
+	"ayder/aof/aoftest"
+	"ayder/internal/record"
+	"ayder/internal/testkit"
+)
+
+const (
+	zerosSegment = 512 << 10
+	largeFrame   = 32 << 10
+	smallFrame   = 200
+)
+
+// byCommitSize is a log for which a commit of two blocks is neither large nor small.
+func byCommitSize(o *aof.Options) {
+	o.SegmentBytes, o.FrameBytesMax = zerosSegment, 2*largeFrame
+	o.LargeCommits(2 * aof.BlockBytes)
+}
+
+// zerosDuring returns the bytes written beside commits, in whole segments.
+func zerosDuring(r *rig, work func()) int64 {
+	extra := func() int64 { return r.fs.Traffic().WrittenBytes - int64(r.log.Stats().WrittenBytes.Load()) }
+	before := extra()
+	work()
+	return (extra() - before + zerosSegment/2) / zerosSegment
+}
+
+// becomeSmall makes as many small commits as outweigh all large ones.
+func becomeSmall(r *rig) {
+	for range 2 * zerosSegment / aof.BlockBytes {
+		r.put(smallFrame)
+	}
+}
+
+func settle(l *aof.Log) {
+	for range 20 {
+		l.Step()
+	}
+}
+
+func TestZerosFollowTheSizeOfCommits(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	mustEqual(t, zerosDuring(r, func() { r.fill(5, largeFrame) }), 0)
+	mustEqual(t, zerosDuring(r, func() { r.put(smallFrame); settle(r.log) }), 0)
+
+	becomeSmall(r)
+	mustEqual(t, zerosDuring(r, func() { settle(r.log) }), 2) // the rest of the active segment, and the spare
+	mustEqual(t, zerosDuring(r, func() { r.fill(7, 1000) }), 2)
+	r.reopen()
+	mustEqual(t, zerosDuring(r, func() { settle(r.log) }), 0)
+
+	r.fill(10, largeFrame)
+	r.reopen()
+	mustEqual(t, zerosDuring(r, func() { settle(r.log) }) > 0, true)
+	r.read(one, r.next[one])
+}
+
+// withoutFallocate is a file system whose files cannot be allocated ahead.
+type withoutFallocate struct{ aof.FS }
+
+func (w withoutFallocate) Open(path string, mode aof.Mode) (aof.File, error) {
+	f, err := w.FS.Open(path, mode)
+	return struct{ aof.File }{f}, err
+}
+
+func TestZerosTakeTheSpaceWithoutFallocate(t *testing.T) {
+	r := newRig(t, byCommitSize, func(o *aof.Options) { o.FS = withoutFallocate{o.FS} })
+	mustEqual(t, zerosDuring(r, func() { r.fill(5, largeFrame) }), 5)
+}
+
+func TestAllocatedSparesTakeTheirSpace(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	r.fill(3, largeFrame)
+	r.fs.SetSpace(0)
+	for r.loops[0].w.Admit() == nil {
+		r.put(largeFrame)
+		r.log.Step()
+	}
+	mustBe(t, r.loops[0].w.Admit(), aof.ErrNoSpace)
+	mustEqual(t, r.log.Segments(), 4)
+}
+
+// duringZeros runs f in the middle of the allocator's next write.
+func duringZeros(t *testing.T, fs *aoftest.MemFS, l *aof.Log, f func()) {
+	ran := false
+	fs.Pace(func(int) { fs.Pace(nil); f(); ran = true })
+	l.Step()
+	mustEqual(t, ran, true)
+}
+
+func TestCommitWaitsForZerosInItsWay(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	r.fill(3, largeFrame)
+	becomeSmall(r)
+	l := r.loops[0]
+	duringZeros(t, r.fs, r.log, func() {
+		r.put(smallFrame)
+		mustEqual(t, r.log.Durable(), r.log.LastIndex())
+		r.add(0, one, largeFrame)
+		mustEqual(t, l.sub.Held(), 0)
+		l.wakes = 0
+	})
+	mustEqual(t, l.wakes, 1)
+	l.w.Flush()
+	l.sub.CompleteAll()
+	last := r.log.LastIndex()
+	r.crash()
+	r.mustOpen()
+	mustEqual(t, r.log.LastIndex(), last)
+}
+
+func TestThreadWaitsForZerosInItsWay(t *testing.T) {
+	x := newFollower(t, byCommitSize)
+	next := uint64(0)
+	put := func(size int) (written bool) {
+		b := record.NewBatch()
+		b.AppendRecord(one, next, &record.Record{Value: make([]byte, size)})
+		next++
+		testkit.Must(t, x.thread.Append([]*record.Batch{b}))
+		f, p, off, ok := x.thread.Current()
+		if ok {
+			_, err := f.WriteAt(p, off)
+			x.thread.Written(err)
+		}
+		return ok
+	}
+	for x.log.Segments() < 3 {
+		put(largeFrame)
+		x.log.Step()
+	}
+	for range 2 * zerosSegment / aof.BlockBytes {
+		put(smallFrame)
+	}
+	duringZeros(t, x.fs, x.log, func() { mustEqual(t, put(largeFrame), false) })
+	_, _, _, begun := x.thread.Current()
+	mustEqual(t, begun, true)
+}
+
+// A failed write may have taken the error of a commit's sync with it.
+func TestFailedZerosStopTheLog(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	r.fill(3, largeFrame)
+	becomeSmall(r)
+	r.fs.FailWrite(1)
+	r.log.Step()
+	mustBe(t, r.log.Err(), aof.ErrFailed)
+}
+
+// Spares take nothing from the newest segments' memory, however many there are.
+func TestTailDoesNotDependOnSpares(t *testing.T) {
+	for _, frame := range []int{rigFrame, rigSegment * 3 / 4} {
+		r := newRig(t, func(o *aof.Options) { o.TailBytes, o.FrameBytesMax = 4*rigSegment, frame })
+		for range 3 {
+			r.fill(r.log.Segments()+4, 3000)
+			settle(r.log)
+			inUse, reused := r.log.Images()
+			mustEqual(t, inUse, 2)
+			mustEqual(t, reused, append([]bool{true}, make([]bool, r.log.SparesReady()-1)...))
+		}
+	}
+}
