@@ -68,6 +68,7 @@ func (f *fsm) deliver(logs []*raft.Log) {
 	last := logs[len(logs)-1].Index
 	n.applied.Store(last)
 	n.o.Recovery.known.Store(last)
+	n.transport.NoteCommitted()
 }
 
 func committed(l *raft.Log, own *record.Batch) Committed {

@@ -34,6 +34,7 @@ const (
 	forwardTimeouts    = 2                             // call timeouts that a request waits for raft
 	overtakePause      = 10 * time.Millisecond         // before a heartbeat asks again whether it may overtake
 	announceEvery      = time.Second                   // what a follower knows already is said again after
+	quietPause         = 2 * time.Millisecond          // between entries, after which a commit is announced at once
 	retryPause         = 100 * time.Millisecond        // between attempts to send entries to a node that is away
 	beatTimeoutMax     = time.Second                   // an answer to a heartbeat or a pre-vote: later it is of no use
 	acceptRetryMin     = 5 * time.Millisecond          // after a failed accept; doubled each time

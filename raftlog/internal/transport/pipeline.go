@@ -2,6 +2,7 @@ package transport
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,21 +25,28 @@ import (
 // cluster did. What a follower knows already is not sent, and brings no answer; raft misses none, because it does not
 // count them, and heartbeats keep the contact. When a follower knows everything, raft's goroutine is held until there
 // is a new entry, so that its timer rests, too.
+//
+// That timer would keep a follower's readers waiting, unless the next entry brings the commit index first. So entries
+// that come after a pause are followed by an announcement as soon as they are committed. Among entries in quick
+// succession it would only be in the way.
 type pipeline struct {
 	t      *Transport
 	id     raft.ServerID
 	c      *outbound
 	sent   chan *appendFuture
 	done   chan raft.AppendFuture
-	wake   chan struct{} // an entry was stored
+	wake   chan struct{} // an entry was stored, or committed while awaitsCommit is set
 	broken chan struct{} // closed when there will be no more answers
 	closed chan struct{} // closed when nobody wants any
 	breaks sync.Once
 	closes sync.Once
 
+	awaitsCommit atomic.Bool
+
 	// The sender's own.
 	announced   announcement
 	announcedAt time.Time
+	entriesAt   time.Time // when entries were last sent
 }
 
 // announcement is what a request without entries says.
@@ -148,27 +156,72 @@ func (p *pipeline) AppendEntries(
 		p.fail()
 		return nil, err
 	}
+	if len(entries) > 0 {
+		paused := f.start.Sub(p.entriesAt) >= quietPause
+		if p.entriesAt = f.start; paused {
+			p.announceCommit(args)
+		}
+	}
 	return f, nil
+}
+
+// announceCommit waits until the entries of a request are committed, and tells the follower. It gives way to a new
+// entry. If it fails, raft learns of that by its next request.
+func (p *pipeline) announceCommit(sent *raft.AppendEntriesRequest) {
+	t, last := p.t, sent.Entries[len(sent.Entries)-1]
+	if last.Type != raft.LogCommand || t.o.Committed == nil { // NoteCommitted does not hear of raft's own entries
+		return
+	}
+	p.awaitsCommit.Store(true)
+	defer p.awaitsCommit.Store(false)
+	for t.o.Committed() < last.Index {
+		if last.Index != t.stored.Load() || !p.wait() {
+			return
+		}
+	}
+	// Once there is a later term, what is committed at that index may be another entry.
+	if t.match.Term() == sent.Term && last.Index == t.stored.Load() {
+		_, _ = p.AppendEntries(&raft.AppendEntriesRequest{
+			RPCHeader: sent.RPCHeader, Term: sent.Term,
+			PrevLogEntry: last.Index, PrevLogTerm: last.Term, LeaderCommitIndex: last.Index,
+		}, new(raft.AppendEntriesResponse))
+	}
 }
 
 // sleep waits for the next entry if the log ends at commit.
 func (p *pipeline) sleep(commit uint64) {
-	if commit == 0 || commit != p.t.stored.Load() {
-		return
+	if commit != 0 && commit == p.t.stored.Load() {
+		p.wait()
 	}
+}
+
+// wait reports whether the sender was woken before the pipeline broke, and before an announcement was due anyway.
+func (p *pipeline) wait() bool {
 	select {
 	case <-p.wake:
+		return true
 	case <-p.broken:
 	case <-time.After(time.Until(p.announcedAt.Add(announceEvery))):
 	}
+	return false
 }
 
 // NoteStored notes that the log ends at last now. It must be called before raft hears of the entries.
 func (t *Transport) NoteStored(last uint64) {
 	t.stored.Store(last)
+	t.wakePipelines(true)
+}
+
+// NoteCommitted notes that Options.Committed has grown.
+func (t *Transport) NoteCommitted() { t.wakePipelines(false) }
+
+func (t *Transport) wakePipelines(all bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for p := range t.pipes {
+		if !all && !p.awaitsCommit.Load() {
+			continue
+		}
 		select {
 		case p.wake <- struct{}{}:
 		default:

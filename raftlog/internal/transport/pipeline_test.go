@@ -442,3 +442,52 @@ func TestAnIdlePipelineSleeps(t *testing.T) {
 		}
 	})
 }
+
+// A reader on a follower should not wait for raft's timer, and a busy cluster should not pay for that.
+func TestACommitAfterAPauseIsAnnouncedAtOnce(t *testing.T) {
+	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
+		a, b := nodes[0], nodes[1]
+		var committed, told atomic.Uint64
+		a.restart(func(o *Options) { o.Committed = committed.Load })
+		a.disk.holds(20)
+		b.disk.holds(20)
+		b.raft(func(rpc raft.RPC) {
+			told.Store(max(told.Load(), rpc.Command.(*raft.AppendEntriesRequest).LeaderCommitIndex))
+			agree(rpc)
+		})
+		p := a.pipe()
+		defer p.Close()
+		send := func(index uint64) (ended func() bool) {
+			a.NoteStored(index)
+			ended = later(func() { _, _ = p.AppendEntries(a.numbered(index), new(raft.AppendEntriesResponse)) })
+			ended()
+			return ended
+		}
+		commit := func(index, want uint64, why string) {
+			t.Helper()
+			time.Sleep(2 * travel)
+			committed.Store(index)
+			a.NoteCommitted()
+			time.Sleep(quietPause + 2*travel)
+			for len(p.Consumer()) > 0 {
+				<-p.Consumer()
+			}
+			if told.Load() != want {
+				t.Errorf("%s: the follower knows of commit %d, want %d", why, told.Load(), want)
+			}
+		}
+		send(11)
+		commit(10, 0, "not yet committed")
+		commit(11, 11, "after a pause")
+
+		first := send(12)
+		if a.NoteStored(13); !first() || !send(13)() {
+			t.Error("the sender is held although entries follow each other")
+		}
+		commit(13, 11, "in quick succession")
+
+		send(14)
+		a.match.observe(3)
+		commit(14, 11, "committed by another leader")
+	})
+}
