@@ -138,7 +138,7 @@ func storage(c *Config) []setting {
 			"maximum concurrent commits; in a cluster, per loop",
 		},
 		{
-			"busy-poll", "AYDER_BUSY_POLL_MS", "1ms", duration(&c.BusyPoll, 0, 10*millisecond),
+			"busy-poll", "AYDER_BUSY_POLL_MS", "0", duration(&c.BusyPoll, 0, 10*millisecond),
 			"a single node polls for commits quicker than this; 0: never",
 		},
 		{

@@ -25,8 +25,8 @@ import (
 // Dir is the data directory on every node's disk.
 const Dir = "data"
 
-// defaults come before a test's own flags. A default segment would take 64 MiB of memory, and polling a whole core.
-var defaults = append([]string{"--data-dir", Dir, "--busy-poll=0"}, testkit.SmallLog...)
+// defaults come before a test's own flags. A default segment would take 64 MiB of memory.
+var defaults = append([]string{"--data-dir", Dir}, testkit.SmallLog...)
 
 // retentionPause is a hundredth of the product's, like the other pauses.
 const retentionPause = 2 * time.Second / hurry

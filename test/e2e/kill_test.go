@@ -15,6 +15,7 @@ func TestDataSurvivesKill9(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
+		o.Args = append(o.Args, "--busy-poll=1ms") // no other test runs the program that way
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		for i := range 50 {
