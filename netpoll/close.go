@@ -6,7 +6,10 @@ func (l *Loop) closeIfDone(c *Conn) {
 	case c.ended || c.Queued() > 0 || c.moving():
 	case c.closing && c.holds == 0:
 		l.hangUp(c)
-	case c.eof && !c.closing && !c.owed() && !c.resumed:
+	case !c.eof || c.closing || c.owed() || c.resumed:
+	case c.tls != nil:
+		c.CloseWhenSent() // for close_notify
+	default:
 		l.kill(c, nil)
 	}
 }
@@ -26,6 +29,12 @@ func (l *Loop) checkProgress(c *Conn) {
 // hangUp is the end of CloseWhenSent: everything is sent.
 func (l *Loop) hangUp(c *Conn) {
 	c.dropInput()
+	notify := c.tls != nil && !c.mute
+	if c.mute = true; notify {
+		_ = c.tls.tls.CloseWrite() // only queues close_notify; we are here again when that is sent
+		l.markDirty(c)
+		return
+	}
 	if c.eof || c.discarded > l.discardMax() {
 		l.kill(c, nil)
 		return
@@ -38,10 +47,9 @@ func (l *Loop) hangUp(c *Conn) {
 	}
 }
 
-// failed ends c after an error of its socket. Once everything was sent and the peer told, how it goes away is its own
-// affair.
+// failed ends c after an error of its socket. Once all output was sent, how the peer goes away is its own affair.
 func (l *Loop) failed(c *Conn, err error) {
-	if c.shut {
+	if c.mute {
 		err = nil
 	}
 	l.kill(c, err)
@@ -65,6 +73,9 @@ func (l *Loop) kill(c *Conn, err error) {
 func (l *Loop) reap() {
 	for i := 0; i < len(l.toClose); i++ {
 		c := l.toClose[i]
+		if c.tls != nil {
+			c.endSession()
+		}
 		c.dropInput()
 		c.dropOutput()
 		l.slots.setDeadline(c, 0)
@@ -84,9 +95,7 @@ func (l *Loop) freeSlot(c *Conn) {
 		return
 	}
 	l.stats.Closed++
-	if !c.secure {
-		l.srv.release()
-	}
+	l.srv.release()
 }
 
 // killAll ends every connection.

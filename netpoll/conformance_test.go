@@ -21,7 +21,7 @@ import (
 // One suite for both backends: every test below runs on uring and on evio over real sockets.
 
 func TestByteByByte(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
 		_ = c.SetNoDelay(true)
@@ -50,7 +50,7 @@ func TestSplitAtEveryBoundary(t *testing.T) {
 }
 
 func TestPipelining(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
 		var want strings.Builder
@@ -65,7 +65,7 @@ func TestPipelining(t *testing.T) {
 }
 
 func TestRepliesFromOtherGoroutines(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		var w sync.WaitGroup
 		for k := range 20 {
@@ -83,7 +83,7 @@ func TestRepliesFromOtherGoroutines(t *testing.T) {
 }
 
 func TestPauseAndResume(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
 		c.send("pause 20\nafter\n") // "after" is kept
@@ -102,7 +102,7 @@ func TestPauseAndResume(t *testing.T) {
 // TestPauseBoundsInput: a paused connection does not gather what its peer sends for ever.
 func TestPauseBoundsInput(t *testing.T) {
 	const size = 32 << 20
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
 		c := dial(t, s)
@@ -130,7 +130,7 @@ func TestPauseBoundsInput(t *testing.T) {
 
 // TestSlowReader: output is bounded when the peer does not read, and complete when it does.
 func TestSlowReader(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		const piece, pieces, limit = 100_000, 400, 1 << 20
 		h := &script{}
 		s := start(t, Options{Backend: backend, OutputMax: limit}, h)
@@ -160,7 +160,7 @@ func TestSlowReader(t *testing.T) {
 
 // TestLargeAnswerIsSentInTurns: other connections are served in between, however quick its reader is.
 func TestLargeAnswerIsSentInTurns(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		const size = 12 << 20
 		var sent, most atomic.Int64
 		h := &script{onTurn: func(l *Loop) {
@@ -178,7 +178,7 @@ func TestLargeAnswerIsSentInTurns(t *testing.T) {
 // TestWritable: a handler that sends until the connection is full is told when it may go on, until all is sent, also
 // when the peer does not read for a while.
 func TestWritable(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		const size = 12 << 20
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
@@ -227,7 +227,7 @@ func TestHalfClose(t *testing.T) {
 		{"close when sent", fmt.Sprintf("bye %d\n", size), func(c *client) { c.wantPattern(size) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			backends(t, func(t *testing.T, backend string) {
+			transports(t, func(t *testing.T, backend string) {
 				h := &script{}
 				s := start(t, Options{Backend: backend}, h)
 				c := dial(t, s)
@@ -383,7 +383,7 @@ func TestWakeAt(t *testing.T) {
 
 // TestCloseWhenSent: the peer gets the whole answer and an orderly end even if it goes on sending.
 func TestCloseWhenSent(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
 		for _, more := range []int{0, 100, 4 << 20} {
@@ -429,12 +429,12 @@ func TestDrainIsBounded(t *testing.T) {
 }
 
 func TestAbort(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
 		c := dial(t, s)
 		c.send("abort\nnever\n")
-		if n, err := io.Copy(io.Discard, c); n > 0 {
+		if n, err := io.Copy(io.Discard, c.r); n > 0 {
 			t.Errorf("got %d bytes (%v) after an abort", n, err)
 		}
 		if err := h.closeErr(t, 1); !errors.Is(err, ErrAborted) {
@@ -444,7 +444,7 @@ func TestAbort(t *testing.T) {
 }
 
 func TestRemoteAddr(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		c := dial(t, s)
 		c.send("peer\n")
@@ -514,7 +514,7 @@ func TestPortIsFreeAfterShutdown(t *testing.T) {
 }
 
 func TestShutdownAborts(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
 		c := dial(t, s)

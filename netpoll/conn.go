@@ -9,12 +9,14 @@ import "slices"
 //	ended ⇒ on Loop.toClose, or Close was called already
 //	sending.buf != nil ⇔ a send is in flight, or c is on Loop.bulk
 //	full ⇒ Queued() exceeded outMax and has not yet fallen below half of it
-//	shut ⇒ closing and nothing queued
+//	mute ⇒ closing, and nothing queued but close_notify
+//	shut ⇒ mute and nothing queued
 type Conn struct {
 	// Context is the handler's own.
 	Context any
 
 	loop   *Loop
+	tls    *session // nil without TLS, and once it has moved
 	remote string
 	err    error // for Close
 	id     uint64
@@ -46,13 +48,14 @@ type Conn struct {
 	full       bool // too much output queued
 	eof        bool // the peer will send no more
 	closing    bool // CloseWhenSent
+	mute       bool // further output is thrown away
 	shut       bool // the peer was told that nothing follows
 	ended      bool // ended; Close is about to be called or was
 	fdClosed   bool // fd is not ours any more
 	receiving  bool // what the backend was told last
 	dirty      bool // on Loop.dirty
 	resumed    bool // on Loop.resumed
-	secure     bool // it came over TLS; then the front has admitted it and releases it
+	secure     bool // it came over TLS
 	alt        bool // it came to Options.AltAddr or AltTLSAddr
 	writable   bool // on Loop.writable
 	limited    bool // its socket takes only unsentBytes
@@ -65,16 +68,17 @@ type Conn struct {
 
 // link is output that is complete, and waits for its send.
 type link struct {
-	buf   []byte
-	lent  bool // buf is not for the pool
-	after func()
+	buf    []byte
+	start  int  // bytes of buf that were encrypted before
+	lent   bool // buf is not for the pool
+	sealed bool // buf is TLS records
+	after  func()
 }
 
 // Loop is the loop that c belongs to for its whole life. For any goroutine.
 func (c *Conn) Loop() *Loop { return c.loop }
 
-// RemoteAddr is the peer's address, host:port; of a TLS connection the TLS peer's. Empty if it was never asked for
-// while the socket was open.
+// RemoteAddr is the peer's address, host:port. It may be empty if it was never asked for while the socket was open.
 func (c *Conn) RemoteAddr() string {
 	if c.remote == "" && !c.fdClosed {
 		c.remote = peerName(c.fd)
@@ -102,19 +106,15 @@ func (c *Conn) Buffer() []byte {
 
 // Reserve is Buffer with room for n more bytes, so that appending them does not allocate.
 func (c *Conn) Reserve(n int) []byte {
-	b := c.Buffer()
-	if cap(b)-len(b) >= n || c.ended {
-		return b
+	if !c.ended {
+		c.out = c.loop.pool.grow(c.Buffer(), n)
 	}
-	grown := append(c.loop.pool.get(max(len(b)+n, 2*cap(b))), b...)
-	c.loop.pool.put(b)
-	c.out = grown
-	return grown
+	return c.out
 }
 
 // SetBuffer gives the buffer back, with what was appended.
 func (c *Conn) SetBuffer(b []byte) {
-	if c.ended || c.shut {
+	if c.ended || c.mute {
 		return
 	}
 	c.out = b
@@ -128,13 +128,19 @@ func (c *Conn) SetBuffer(b []byte) {
 
 // Write queues a copy of p.
 func (c *Conn) Write(p []byte) {
-	if !c.ended && !c.shut {
+	if !c.ended && !c.mute {
 		c.SetBuffer(append(c.Reserve(len(p)), p...))
 	}
 }
 
-// Queued is how many bytes of output the kernel has not taken yet.
-func (c *Conn) Queued() int { return len(c.out) + c.chainBytes + len(c.sending.buf) - c.sentBytes }
+// Queued is how many bytes of output the kernel has not taken yet. With TLS, output grows a little as it is encrypted.
+func (c *Conn) Queued() int {
+	n := len(c.out) + c.chainBytes + len(c.sending.buf) - c.sentBytes
+	if c.tls != nil {
+		n += len(c.tls.out)
+	}
+	return n
+}
 
 // Undelivered is Queued plus what the socket holds, and costs a system call. Only this shows a slow peer's progress,
 // because the kernel asks for more only when a third of the socket's queue is free, and that can be megabytes.
@@ -147,7 +153,7 @@ func (c *Conn) Undelivered() int {
 
 // Lend queues p without copying it. Several connections may be lent the same bytes, which must never change again.
 func (c *Conn) Lend(p []byte) {
-	if c.ended || c.shut || len(p) == 0 {
+	if c.ended || c.mute || len(p) == 0 {
 		return
 	}
 	c.closeBuffer()
@@ -192,6 +198,9 @@ func (c *Conn) closeBuffer() {
 
 // free is called when nobody needs k any more.
 func (c *Conn) free(k link) {
+	if k.sealed {
+		c.loop.sealedBytes -= cap(k.buf)
+	}
 	if !k.lent {
 		c.loop.pool.put(k.buf)
 	}
@@ -367,10 +376,10 @@ func (c *Conn) beginSend() {
 		c.sending.buf, c.out = c.out, nil
 		c.outHint = min(len(c.sending.buf), 1<<poolBitsMax)
 	} else {
-		c.sending, c.chainBytes = c.chain[0], c.chainBytes-len(c.chain[0].buf)
+		c.sending, c.chainBytes = c.chain[0], c.chainBytes-len(c.chain[0].buf)+c.chain[0].start
 		c.chain = slices.Delete(c.chain, 0, 1)
 	}
-	c.sentBytes = 0
+	c.sentBytes = c.sending.start
 }
 
 // nextSend is the part of the send buffer for this turn.

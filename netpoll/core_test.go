@@ -83,7 +83,7 @@ func newTestLoop(t *testing.T, h Handler, o Options) (*Loop, *fakeSystem) {
 }
 
 func newTestConn(l *Loop) *Conn {
-	c := l.open(-1, origin{remote: "test", secure: true})
+	c := l.open(-1, origin{remote: "test"})
 	l.updateReceiving(c)
 	return c
 }

@@ -17,6 +17,9 @@
 // io_uring. Loop, Conn and the files without a suffix are common to both, and reach the backend through the system
 // interface.
 //
+// A TLS handshake runs on a goroutine (tls.go). After it the loop decrypts what it receives and encrypts what it is
+// about to send (tls_session.go), so a Handler sees plaintext only.
+//
 // Life of a connection:
 //
 //	Open ─▶ Data* ─┬─ CloseWhenSent: output sent ─▶ SHUT_WR ─▶ input drained for a while ─┐

@@ -115,7 +115,7 @@ func TestDrainLetsHandshakesEnd(t *testing.T) {
 		served := false
 		for range 10 { // a slow machine may take longer than the server waits
 			s, connect := startTLS(t, Options{Backend: backend}, &script{})
-			established := connect() // for the pool of certificates, and to know that the server accepts
+			established := connect() // to know that the server accepts
 			shaking, err := net.Dial("tcp", s.TLSAddr().String())
 			if err != nil {
 				t.Fatal(err)

@@ -35,8 +35,10 @@ type token [tokenBytes]byte
 //   - Its loop exits when accept runs out of descriptors, so ConnsMax is capped by the process's limit.
 //   - When it stops, it closes its listeners' descriptors twice, which could close one that another goroutine has
 //     opened in between. See decoys.
+//   - It serves only sockets that it has accepted. So for a TLS connection we dial it, and put the TLS socket in the
+//     place of the one that it accepts. See adopt.
 //
-// The waker and bridged TLS connections arrive on a second, private Unix socket that only this user can use. Each
+// The waker and those stand-ins arrive on a second, private Unix socket that only this user can use. Each
 // identifies itself with a random 16-byte token, registered before it dials.
 type evioEngine struct {
 	srv *Server
@@ -57,7 +59,7 @@ type evioEngine struct {
 	wakerID token       // written before evio's loop begins
 
 	mu     sync.Mutex
-	expect map[token]origin // connections that were dialled, by token; under mu
+	expect map[token]adoption // connections that were dialled, by token; under mu
 
 	timer   *time.Timer // wakes at timerAt
 	timerAt int64
@@ -78,6 +80,12 @@ type evioConn struct {
 	gone    bool // evio has closed it
 }
 
+// adoption is a socket that waits to replace a connection of the private listener.
+type adoption struct {
+	fd   int
+	from origin
+}
+
 // privateConn is a connection of the private listener that has not named itself yet.
 type privateConn struct{ got []byte }
 
@@ -86,7 +94,7 @@ func newEvioEngine(s *Server) engine {
 		s.log.Info("using one loop: the evio backend supports no more", "asked_for", s.opts.Loops)
 	}
 	e := &evioEngine{
-		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]origin),
+		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]adoption),
 		bound: make(chan error, 1), stopped: make(chan struct{}), ended: make(chan struct{}),
 	}
 	e.l.sys, e.l.closesOnEOF = e, true
@@ -166,7 +174,7 @@ func (e *evioEngine) onServing(server evio.Server) evio.Action {
 		e.decoys.close()
 		return evio.Shutdown
 	}
-	far, id, err := e.dial(origin{})
+	far, id, err := e.dial(adoption{})
 	if err != nil {
 		e.err = err
 		e.decoys.close()
@@ -178,15 +186,17 @@ func (e *evioEngine) onServing(server evio.Server) evio.Action {
 }
 
 // dial makes a connection of the private listener.
-func (e *evioEngine) dial(from origin) (*net.UnixConn, token, error) {
+func (e *evioEngine) dial(a adoption) (*net.UnixConn, token, error) {
 	var id token
 	_, _ = rand.Read(id[:]) // never fails
 	e.mu.Lock()
-	e.expect[id] = from
+	e.expect[id] = a
 	e.mu.Unlock()
 	far, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: e.socketPath(), Net: "unix"})
 	if err == nil {
-		_, err = far.Write(id[:])
+		if _, err = far.Write(id[:]); err != nil {
+			_ = far.Close()
+		}
 	}
 	if err != nil {
 		return nil, id, fmt.Errorf("netpoll: connect to own loop: %w", err)
@@ -194,9 +204,26 @@ func (e *evioEngine) dial(from origin) (*net.UnixConn, token, error) {
 	return far, id, nil
 }
 
-func (e *evioEngine) bridge(from origin) (net.Conn, error) {
-	far, _, err := e.dial(from)
-	return far, err
+// claim ends the wait for a token. Whoever gets ok owns the socket.
+func (e *evioEngine) claim(id token) (a adoption, ok bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	a, ok = e.expect[id]
+	delete(e.expect, id)
+	return a, ok
+}
+
+func (e *evioEngine) adopt(fd int, from origin) error {
+	far, id, err := e.dial(adoption{fd, from})
+	if err == nil {
+		_, err = far.Read(make([]byte, 1)) // fails when evio's end is replaced or closed
+		_ = far.Close()
+	}
+	if _, ok := e.claim(id); ok {
+		_ = unix.Close(fd)
+		return err
+	}
+	return nil
 }
 
 // drain leaves it to the next turns to close the listener.
@@ -263,9 +290,7 @@ func (e *evioEngine) onOpened(ec evio.Conn) ([]byte, evio.Options, evio.Action) 
 func (e *evioEngine) open(ec evio.Conn, from origin) {
 	fd, poll := descriptors(ec)
 	unix.CloseOnExec(fd)
-	if !from.secure {
-		_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-	}
+	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
 	c := e.l.open(fd, from)
 	if c == nil {
 		panic("bug: more connections than slots")
@@ -313,19 +338,23 @@ func (e *evioEngine) identify(ec evio.Conn, p *privateConn, in []byte) evio.Acti
 		return evio.None
 	}
 	id := token(p.got)
-	e.mu.Lock()
-	from, ok := e.expect[id]
-	delete(e.expect, id)
-	e.mu.Unlock()
+	a, ok := e.claim(id)
 	switch {
-	case !ok, e.stopping: // or its TLS connection has ended before its token was read
+	case !ok:
 		return evio.Close
 	case id == e.wakerID:
 		ec.SetContext(nil)
 		return e.turn()
 	}
-	e.open(ec, from)
-	return e.data(ec.Context().(*Conn), in[n:])
+	fd, poll := descriptors(ec)
+	err := errors.Join(replacePolled(poll, a.fd, fd), unix.Close(a.fd))
+	if err != nil {
+		e.srv.log.Error("cannot take over a TLS connection", "error", err)
+		e.srv.release()
+		return evio.Close
+	}
+	e.open(ec, a.from)
+	return evio.None
 }
 
 // turn is the end of a turn, run by the waker.

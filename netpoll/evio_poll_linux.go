@@ -1,6 +1,10 @@
 package netpoll
 
-import "golang.org/x/sys/unix"
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+)
 
 // setReading switches the read interest of fd in evio's epoll. Errors and resets are reported regardless.
 func setReading(poll, fd int, on bool) error {
@@ -13,6 +17,13 @@ func setReading(poll, fd int, on bool) error {
 
 // replaceFd makes fd stand for what from does, and closes what it stood for.
 func replaceFd(from, fd int) error { return unix.Dup3(from, fd, unix.O_CLOEXEC) }
+
+// replacePolled is replaceFd for a descriptor that evio polls for reading.
+func replacePolled(poll, from, fd int) error {
+	event := unix.EpollEvent{Fd: int32(fd), Events: unix.EPOLLIN}
+	return errors.Join(unix.EpollCtl(poll, unix.EPOLL_CTL_DEL, fd, nil), replaceFd(from, fd),
+		unix.EpollCtl(poll, unix.EPOLL_CTL_ADD, fd, &event))
+}
 
 // open makes the poll; it reports the descriptor stopped once that can be read.
 func (p *writePoll) open(stopped int) (err error) {

@@ -2,7 +2,11 @@
 
 package netpoll
 
-import "golang.org/x/sys/unix"
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+)
 
 // setReading switches the read filter of fd in evio's kqueue, which evio itself added and never changes.
 func setReading(poll, fd int, on bool) error {
@@ -24,6 +28,11 @@ func replaceFd(from, fd int) error {
 	err := unix.Dup2(from, fd)
 	unix.CloseOnExec(fd)
 	return err
+}
+
+// replacePolled is replaceFd for a descriptor that evio polls for reading. The old socket's filters end with it.
+func replacePolled(poll, from, fd int) error {
+	return errors.Join(replaceFd(from, fd), changeFilter(poll, fd, unix.EVFILT_READ, unix.EV_ADD))
 }
 
 // open makes the poll; it reports the descriptor stopped once that can be read.

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"flag"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,6 +33,16 @@ func backends(t *testing.T, test func(t *testing.T, backend string)) {
 	onBackend(t, BackendEvio, test)
 }
 
+// overTLS, behind the name of a backend, makes listen add a TLS listener, which dial then uses.
+const overTLS = "+tls"
+
+// transports is backends, without TLS and with it.
+func transports(t *testing.T, test func(t *testing.T, backend string)) {
+	backends(t, test)
+	onBackend(t, BackendUring+overTLS, test)
+	onBackend(t, BackendEvio+overTLS, test)
+}
+
 // backendsAtOnce is backends for a test that mostly waits for a timeout: both backends wait at the same time, and
 // beside other such tests.
 func backendsAtOnce(t *testing.T, test func(t *testing.T, backend string)) {
@@ -43,7 +55,7 @@ func backendsAtOnce(t *testing.T, test func(t *testing.T, backend string)) {
 
 func onBackend(t *testing.T, backend string, test func(t *testing.T, backend string)) {
 	t.Run(backend, func(t *testing.T) {
-		if backend == BackendUring {
+		if strings.HasPrefix(backend, BackendUring) {
 			if err := uring.Probe(); err != nil {
 				t.Skipf("no io_uring: %v", err)
 			}
@@ -85,6 +97,9 @@ func listen(t *testing.T, o Options, h Handler) (*Server, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.NewTextHandler(testWriter{t}, nil))
 	}
+	if backend, ok := strings.CutSuffix(o.Backend, overTLS); ok {
+		o.Backend, o.TLSAddr, o.TLSConfig = backend, "127.0.0.1:0", serverTLS(t)
+	}
 	return Listen(o, h)
 }
 
@@ -100,12 +115,38 @@ func (w testWriter) Write(p []byte) (int, error) {
 type client struct {
 	t *testing.T
 	*net.TCPConn
+	stream interface { // the socket, or TLS over it
+		io.ReadWriter
+		CloseWrite() error
+	}
 	r *bufio.Reader
 }
 
+func (c *client) Read(p []byte) (int, error)  { return c.r.Read(p) }
+func (c *client) Write(p []byte) (int, error) { return c.stream.Write(p) }
+
+// CloseWrite ends the stream, and the socket's side under it.
+func (c *client) CloseWrite() error {
+	defer c.TCPConn.CloseWrite()
+	return c.stream.CloseWrite()
+}
+
+// dial connects over TLS if the server has it.
 func dial(t *testing.T, s *Server) *client {
 	t.Helper()
-	c, err := net.Dial("tcp", s.Addr().String())
+	if s.TLSAddr() == nil {
+		return dialPlain(t, s.Addr())
+	}
+	c := dialPlain(t, s.TLSAddr())
+	secure := tls.Client(c.TCPConn, &tls.Config{InsecureSkipVerify: true})
+	testkit.Must(t, secure.Handshake())
+	c.stream, c.r = secure, bufio.NewReader(secure)
+	return c
+}
+
+func dialPlain(t *testing.T, addr net.Addr) *client {
+	t.Helper()
+	c, err := net.Dial("tcp", addr.String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +154,7 @@ func dial(t *testing.T, s *Server) *client {
 	if err := c.SetDeadline(time.Now().Add(testkit.HangGuard)); err != nil {
 		t.Fatal(err)
 	}
-	return &client{t: t, TCPConn: c.(*net.TCPConn), r: bufio.NewReader(c)}
+	return &client{t: t, TCPConn: c.(*net.TCPConn), stream: c.(*net.TCPConn), r: bufio.NewReader(c)}
 }
 
 func (c *client) send(text string) {
@@ -167,7 +208,7 @@ func TestLargeBodiesBothWays(t *testing.T) {
 	const size = 8<<20 - 16
 	body := string(pattern(size))
 	for _, verb := range []string{"echo", "part"} {
-		backends(t, func(t *testing.T, backend string) {
+		transports(t, func(t *testing.T, backend string) {
 			s := start(t, Options{Backend: backend, OutputMax: 1 << 20}, &script{})
 			c := dial(t, s)
 			var w sync.WaitGroup
@@ -181,7 +222,7 @@ func TestLargeBodiesBothWays(t *testing.T) {
 
 // TestNeedShowsBodyOnce: a body that Need announced is not shown for every segment.
 func TestNeedShowsBodyOnce(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		const size = 4 << 20
 		var calls atomic.Int64
 		h := &script{onData: func(*Conn, []byte) { calls.Add(1) }}

@@ -3,12 +3,22 @@ package netpoll
 import "ayder/internal/invariant"
 
 // received handles newly arrived bytes. p is valid only during the call.
+func (l *Loop) received(c *Conn, p []byte) {
+	l.stats.BytesIn += int64(len(p))
+	switch {
+	case c.tls == nil || c.mute: // which only counts what it throws away
+		l.receivedPlain(c, p)
+	case !c.ended && !c.eof:
+		l.receivedRecords(c, p)
+	}
+}
+
+// receivedPlain shows or keeps the next bytes of the stream.
 //
 // The usual case copies nothing: a whole request arrives in one kernel buffer, and Data consumes it in place. Anything
 // Data leaves is copied to the connection's own buffer, later bytes are appended there, and Data sees all of it. That
 // buffer returns to the pool as soon as it is empty.
-func (l *Loop) received(c *Conn, p []byte) {
-	l.stats.BytesIn += int64(len(p))
+func (l *Loop) receivedPlain(c *Conn, p []byte) {
 	switch {
 	case c.ended:
 		return

@@ -54,7 +54,15 @@ const (
 	// turnBytesMax is about how much all connections send in a turn, in sends of at least bulkBytesMin.
 	turnBytesMax = 4 << 20
 	bulkBytesMin = 16 << 10
-	// unsentBytes is how much may wait unsent in the socket of a TLS connection, or of one with large output.
+	// sealBytesMin and sealBytesMax bound how much is encrypted for one send. Encrypting and sending a byte takes about
+	// sealWeight times as long as sending it.
+	sealBytesMin, sealBytesMax = 16 << 10, 256 << 10
+	sealWeight                 = 3
+	// A TLS record is a header that ends with the size of its body (RFC 5246, section 6.2.3).
+	recordHeaderBytes, recordBodyMax = 5, 16<<10 + 2048
+	// keyUpdateBytesMax bounds the answers to a peer's key updates that wait for a send: about 150 of them.
+	keyUpdateBytesMax = 4 << 10
+	// unsentBytes is how much may wait unsent in the socket of a connection with large output.
 	unsentBytes = 256 << 10
 	// PoolBytesDefault is how much free buffer memory a loop keeps for reuse.
 	PoolBytesDefault = 32 << 20

@@ -29,13 +29,15 @@ type Loop struct {
 
 	slots    slotTable
 	pool     bufPool
+	plain    []byte  // empty; has room for the plaintext of one receive
 	dirty    []*Conn // have output, or their state is to be looked at
 	resumed  []*Conn // unblocked, may have bytes to show
 	writable []*Conn // full no more, Writable is to be called
 	toClose  []*Conn // Close is to be called
 	bulk     []*Conn // have a large send that did not fit into its turn
 
-	bulkBytes int // of this turn's large sends
+	bulkBytes   int // of this turn's large sends
+	sealedBytes int // of the buffers of TLS records that are being sent
 
 	posts *mailbox.Queue[func()]
 
@@ -156,14 +158,17 @@ func (l *Loop) sleepFor() int64 {
 
 // origin is how a connection came.
 type origin struct {
-	remote string // empty: the socket knows
-	secure bool   // its socket is a bridge to a TLS front
+	remote string   // empty: the socket knows
+	tls    *session // nil without TLS
 	alt    bool
 }
 
 // open begins a connection on the socket fd. It has been admitted.
 func (l *Loop) open(fd int, from origin) *Conn {
-	c := &Conn{loop: l, fd: fd, remote: from.remote, need: 1, outMax: l.outputMax, secure: from.secure, alt: from.alt}
+	c := &Conn{loop: l, fd: fd, remote: from.remote, need: 1, outMax: l.outputMax, tls: from.tls, alt: from.alt}
+	if c.secure = c.tls != nil; c.secure {
+		c.tls.pool = &l.pool
+	}
 	if !l.slots.add(c) {
 		return nil
 	}

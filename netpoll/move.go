@@ -20,6 +20,8 @@ type handover struct {
 	context any
 	in, out []byte
 	inStart int
+	tls     *session
+	eof     bool // the socket would not tell of close_notify again
 }
 
 // depart stops receiving for c, and ends it on this loop once the kernel has let go of it.
@@ -28,16 +30,17 @@ func (l *Loop) depart(c *Conn) {
 	if c.io.outstanding > 0 {
 		return
 	}
-	c.moved = &handover{c.Context, c.in, c.out, c.inStart}
-	c.in, c.out, c.inStart = nil, nil, 0
+	c.moved = &handover{c.Context, c.in, c.out, c.inStart, c.tls, c.eof}
+	c.in, c.out, c.inStart, c.tls = nil, nil, 0, nil
 	l.kill(c, ErrMoved)
 }
 
 // arrive goes on with a connection that has left another loop.
 func (l *Loop) arrive(c *Conn, with *handover) {
 	l.stats.Accepted-- // it was counted there
-	c.Context, c.in, c.inStart = with.context, with.in, with.inStart
+	c.Context, c.in, c.inStart, c.eof = with.context, with.in, with.inStart, with.eof
 	c.SetBuffer(with.out)
+	l.markDirty(c) // a key update may be unanswered
 	l.handler.Open(c)
 	l.unblocked(c)
 	l.updateReceiving(c)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -46,9 +45,13 @@ func (w *wanderer) Close(_ *Conn, err error) {
 
 // Input, output, the context and the peer's end of stream all come along.
 func TestMoveLosesNothing(t *testing.T) {
-	needUring(t)
+	onBackend(t, BackendUring, moveLosesNothing)
+	onBackend(t, BackendUring+overTLS, moveLosesNothing)
+}
+
+func moveLosesNothing(t *testing.T, backend string) {
 	h := &wanderer{}
-	s, err := listen(t, Options{Backend: BackendUring, Loops: 3}, h)
+	s, err := listen(t, Options{Backend: backend, Loops: 3}, h)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,10 +60,7 @@ func TestMoveLosesNothing(t *testing.T) {
 	const conns = 4
 	var clients sync.WaitGroup
 	for range conns {
-		c, err := net.Dial("tcp", s.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := dial(t, s)
 		clients.Go(func() {
 			defer c.Close()
 			var want []byte
@@ -68,7 +68,7 @@ func TestMoveLosesNothing(t *testing.T) {
 				fmt.Fprintf(c, "line %d\n", i)
 				want = fmt.Appendf(want, "%d line %d\n", i, i)
 			}
-			_ = c.(*net.TCPConn).CloseWrite()
+			_ = c.stream.CloseWrite()
 			if got, err := io.ReadAll(c); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%d of %d bytes: %v", len(got), len(want), err)
 			}

@@ -19,8 +19,7 @@ func (l *Loop) flush() {
 	n := 0
 	for ; n < len(l.bulk) && l.bulkBytes < turnBytesMax; n++ {
 		if c := l.bulk[n]; !c.ended {
-			l.bulkBytes += len(c.nextSend())
-			l.sys.send(c)
+			l.bulkBytes += l.transmit(c)
 		}
 	}
 	l.bulk = slices.Delete(l.bulk, 0, n)
@@ -58,14 +57,29 @@ func (l *Loop) flushConn(c *Conn) {
 // send passes the next part of the send buffer to the backend. Copying into sockets is the loop's work, so a turn has
 // only so many large sends. The others follow in order, and small ones never wait.
 func (l *Loop) send(c *Conn) {
-	if n := len(c.nextSend()); n >= bulkBytesMin {
-		if l.bulkBytes >= turnBytesMax || len(l.bulk) > 0 {
-			l.bulk = append(l.bulk, c)
-			return
-		}
-		l.bulkBytes += n
+	switch {
+	case len(c.nextSend()) < bulkBytesMin:
+		l.transmit(c)
+	case l.bulkBytes >= turnBytesMax || len(l.bulk) > 0:
+		l.bulk = append(l.bulk, c)
+	default:
+		l.bulkBytes += l.transmit(c)
 	}
+}
+
+// transmit begins a send whose turn has come, and returns how many bytes it counts for. Only now is it encrypted.
+func (l *Loop) transmit(c *Conn) (cost int) {
+	weight := 1
+	if c.tls != nil && !c.sending.sealed {
+		if err := l.seal(c); err != nil {
+			l.kill(c, err)
+			return 0
+		}
+		weight = sealWeight
+	}
+	cost = weight * len(c.nextSend())
 	l.sys.send(c)
+	return cost
 }
 
 // sent takes the result of a send: n more bytes of the send buffer are the kernel's. It reports whether the backend
@@ -74,7 +88,7 @@ func (l *Loop) sent(c *Conn, n int, err error) (again bool) {
 	l.stats.BytesOut += int64(n)
 	c.sentBytes += n
 	if err != nil {
-		l.kill(c, err)
+		l.failed(c, err)
 	}
 	if c.sentBytes < len(c.sending.buf) && !c.ended {
 		l.checkWritable(c)

@@ -43,6 +43,16 @@ func (p *bufPool) get(n int) []byte {
 	return b
 }
 
+// grow returns b with room for n more bytes. If that takes another buffer, b is taken back.
+func (p *bufPool) grow(b []byte, n int) []byte {
+	if cap(b)-len(b) >= n {
+		return b
+	}
+	grown := append(p.get(max(len(b)+n, 2*cap(b))), b...)
+	p.put(b)
+	return grown
+}
+
 // put takes b back; nobody may use it any more. Sizes that the pool does not keep are left to the collector.
 func (p *bufPool) put(b []byte) {
 	invariant.Spoil(b)

@@ -91,7 +91,7 @@ func TestRefusedUploadOverTLS(t *testing.T) {
 
 // Only keepalive finds a peer that vanished while nothing was being sent to it.
 func TestSilentPeersAreProbed(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	transports(t, func(t *testing.T, backend string) {
 		got := make(chan [2]int, 1)
 		c := dial(t, start(t, Options{Backend: backend}, &script{onData: func(c *Conn, _ []byte) {
 			on, _ := unix.GetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE)

@@ -9,7 +9,7 @@ type LoopStats struct {
 	Closed       int64 // connections ended
 	Refused      int64 // accepted and closed at once: ConnsMax reached, or shutting down
 	AcceptErrors int64 // failures of accept, for instance for want of descriptors
-	BytesIn      int64
+	BytesIn      int64 // with TLS, of the records after the handshake, as is BytesOut
 	BytesOut     int64 // taken by the kernel
 	Sends        int64 // sends begun
 	Starved      int64 // receives that found no free buffer and were repeated (uring)

@@ -1,7 +1,5 @@
 package netpoll
 
-import "net"
-
 // system is the interface between a loop and its backend. All methods except wake run on the loop's goroutine and never
 // block. The backend calls Loop.received, ended, failed, sent and forget on the same goroutine, either from its own
 // stack or from inside one of these calls.
@@ -26,9 +24,9 @@ type engine interface {
 	abandon()
 	// drain stops accepting. For any goroutine.
 	drain()
-	// bridge makes a new connection for the handler, and returns its far end. It is already
-	// counted by Server.admit. For any goroutine.
-	bridge(from origin) (net.Conn, error)
+	// adopt has a loop make a connection of the non-blocking socket fd, which is counted by Server.admit. If that
+	// fails, it closes fd. It may block, and is for any goroutine but a loop's.
+	adopt(fd int, from origin) error
 	// wait returns when every loop has ended, with the first failure.
 	wait() error
 }

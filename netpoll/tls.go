@@ -1,43 +1,31 @@
 package netpoll
 
 import (
+	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// tlsFront is a TLS listener with its connections.
+// tlsFront is a TLS listener with its handshakes.
 //
-// Package crypto/tls needs a net.Conn and a goroutine, and loops have neither. So each TLS connection gets two
-// goroutines, one per direction, which pass the plaintext to a loop through a local socket. The loop treats it like any
-// other connection:
-//
-//	peer ══TLS══ goroutines ──local socket── loop
-//
-// This costs two copies and the goroutines' wake-ups, which is small next to the cipher and does not affect the plain
-// listener. EOF propagates separately in each direction: close_notify becomes SHUT_WR on the local socket, and vice
-// versa. Any unclean end closes both sides.
-//
-// Rejected: kernel TLS (still needs the handshake in user space, and OpenSSL-like care for rekeying); crypto/tls over
-// memory buffers on the loop (a handshake's public-key work would stall every connection).
+// A handshake has a goroutine, because crypto/tls cannot suspend one, and because its public-key work would stall a
+// loop. When it is done, a loop takes over the socket and the session.
 type tlsFront struct {
 	srv      *Server
 	listener *net.TCPListener
 	alt      bool
-	stall    time.Duration // see stallLimit
 
 	mu     sync.Mutex
-	conns  map[net.Conn]bool // true while shaking hands; under mu
+	conns  map[net.Conn]bool // that are shaking hands; under mu
 	closed bool              // no new ones, and no handshake that is not done; under mu
 
 	wg sync.WaitGroup
@@ -53,7 +41,6 @@ func (s *Server) listenTLS(addr string, alt bool) error {
 	}
 	s.fronts = append(s.fronts, &tlsFront{
 		srv: s, listener: ln.(*net.TCPListener), alt: alt, conns: make(map[net.Conn]bool),
-		stall: CloseFlushMs * time.Millisecond,
 	})
 	return nil
 }
@@ -94,11 +81,10 @@ func (f *tlsFront) begin(c net.Conn) {
 		return
 	}
 	f.wg.Go(func() {
-		defer f.srv.release()
-		defer f.untrack(c)
 		if err := f.run(c); err != nil {
 			f.srv.refused.Add(1)
 			f.warn(c, err)
+			f.srv.release()
 		}
 	})
 }
@@ -110,130 +96,32 @@ func (f *tlsFront) warn(c net.Conn, err error) {
 	}
 }
 
-// run is the life of one connection; the error is one of its beginning.
+// run shakes hands and gives the connection to a loop, which then releases it.
 func (f *tlsFront) run(c net.Conn) error {
 	defer c.Close()
-	if raw, err := c.(*net.TCPConn).SyscallConn(); err == nil {
-		// Otherwise a write waits until megabytes have left, and a slow reader looks like a stalled one.
-		_ = raw.Control(func(fd uintptr) { limitUnsent(int(fd), unsentBytes) })
-	}
-	outer := tls.Server(c, f.srv.opts.TLSConfig)
+	s := newSession(c, f.srv.opts.TLSConfig)
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeMs*time.Millisecond)
 	defer cancel()
-	if err := outer.HandshakeContext(ctx); err != nil {
-		return err
+	err := s.tls.HandshakeContext(ctx)
+	if inTime := f.untrack(c); err != nil || !inTime {
+		return cmp.Or(err, ErrShutdown)
 	}
-	if !f.handshakeDone(c) {
-		return ErrShutdown
-	}
-	inner, err := f.srv.engine.bridge(origin{remote: c.RemoteAddr().String(), secure: true, alt: f.alt})
+	fd, err := detach(c.(*net.TCPConn))
 	if err != nil {
-		return err
+		return fmt.Errorf("netpoll: take over the socket: %w", err)
 	}
-	f.splice(outer, inner)
-	return nil
+	return f.srv.engine.adopt(fd, origin{remote: c.RemoteAddr().String(), tls: s, alt: f.alt})
 }
 
-// halfCloser is what both sides of a splice can do.
-type halfCloser interface {
-	net.Conn
-	CloseWrite() error
-}
-
-// splice copies in both directions until both have ended, then closes both sides.
-func (f *tlsFront) splice(outer *tls.Conn, innerConn net.Conn) {
-	inner := innerConn.(halfCloser) // a Unix socket in both engines
-	peer := &stallLimit{Conn: outer, inner: innerConn.(syscall.Conn), stall: f.stall}
-	peer.timer = time.AfterFunc(f.stall, peer.stalled)
-	defer peer.timer.Stop()
-	var in sync.WaitGroup
-	in.Go(func() {
-		if forward(inner, peer) != nil {
-			_ = inner.Close() // the loop sees its peer gone
-		}
-	})
-	if forward(peer, inner) != nil {
-		_ = outer.Close()
-	}
-	// The loop has hung up, perhaps closed. It bounds a peer that goes on sending; a silent one is ours to give up.
-	peer.limitSilence(2 * f.srv.lingerNs())
-	in.Wait()
-	_ = inner.Close()
-	_ = outer.Close()
-}
-
-// forward copies from src to dst until the orderly end of src, which it passes on.
-func forward(dst, src halfCloser) error {
-	buf := make([]byte, 16<<10) // one TLS record
-	for {
-		n, err := src.Read(buf)
-		if n > 0 {
-			if _, err := dst.Write(buf[:n]); err != nil {
-				return err
-			}
-		}
-		switch {
-		case err == io.EOF:
-			return dst.CloseWrite()
-		case err != nil:
-			return err
-		}
-	}
-}
-
-// stallLimit bounds how long to wait for a peer after the loop has closed its side, which a goroutine blocked in Read
-// or Write would not notice. Until then the loop enforces its own timeouts, as on a plain connection.
-type stallLimit struct {
-	*tls.Conn
-	inner     syscall.Conn
-	stall     time.Duration
-	timer     *time.Timer  // calls stalled
-	writing   atomic.Bool  // read by the timer's function
-	silenceNs atomic.Int64 // longest wait of a Read, 0: no limit; set by the writing goroutine
-}
-
-// limitSilence bounds the Read that is under way and every later one.
-func (s *stallLimit) limitSilence(ns int64) {
-	s.silenceNs.Store(ns)
-	_ = s.SetReadDeadline(time.Now().Add(time.Duration(ns)))
-}
-
-func (s *stallLimit) Read(p []byte) (int, error) {
-	if ns := s.silenceNs.Load(); ns != 0 {
-		s.limitSilence(ns)
-	}
-	return s.Conn.Read(p)
-}
-
-func (s *stallLimit) Write(p []byte) (int, error) {
-	s.writing.Store(true)
-	defer s.writing.Store(false)
-	s.timer.Reset(s.stall)
-	return s.Conn.Write(p)
-}
-
-// stalled ends a Write that has taken too long, or looks again later if the loop still holds the connection.
-func (s *stallLimit) stalled() {
-	switch {
-	case !s.writing.Load():
-	case hungUp(s.inner):
-		_ = s.NetConn().Close() // close_notify would only wait for the peer again
-	default:
-		s.timer.Reset(s.stall)
-	}
-}
-
-// hungUp tells that a local socket is closed at either end, even if there is still something to read.
-func hungUp(c syscall.Conn) bool {
-	fds := []unix.PollFd{{Events: unix.POLLIN}}
+// detach closes c, and returns a descriptor of its socket that Go's poller does not know.
+func detach(c *net.TCPConn) (fd int, err error) {
+	defer c.Close()
 	raw, err := c.SyscallConn()
-	if err == nil {
-		err = raw.Control(func(fd uintptr) {
-			fds[0].Fd = int32(fd)
-			_, _ = unix.Poll(fds, 0)
-		})
+	if err != nil {
+		return -1, err
 	}
-	return err != nil || fds[0].Revents&unix.POLLHUP != 0
+	closed := raw.Control(func(own uintptr) { fd, err = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0) })
+	return fd, cmp.Or(closed, err)
 }
 
 func (f *tlsFront) track(c net.Conn) bool {
@@ -246,43 +134,33 @@ func (f *tlsFront) track(c net.Conn) bool {
 	return true
 }
 
-// handshakeDone notes the end of a handshake; false: too late, the server drains.
-func (f *tlsFront) handshakeDone(c net.Conn) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.conns[c] = false
-	return !f.closed
-}
-
-func (f *tlsFront) untrack(c net.Conn) {
+// untrack notes the end of a handshake; false: too late, the server drains.
+func (f *tlsFront) untrack(c net.Conn) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.conns, c)
+	return !f.closed
 }
 
 // drain stops accepting, and after a while ends handshakes; established connections go on.
 func (f *tlsFront) drain() {
 	_ = f.listener.SetDeadline(time.Now().Add(LastAcceptMs * time.Millisecond))
-	time.AfterFunc(LastHandshakeMs*time.Millisecond, func() { f.end(func(shaking bool) bool { return shaking }) })
+	time.AfterFunc(LastHandshakeMs*time.Millisecond, f.abort)
 }
 
-// abort ends everything. The goroutines may take until the loops have ended their side.
-func (f *tlsFront) abort() { f.end(func(bool) bool { return true }) }
-
-// close ends everything and waits for the goroutines.
+// close is abort, and waits for the goroutines.
 func (f *tlsFront) close() {
 	f.abort()
 	f.wg.Wait()
 }
 
-func (f *tlsFront) end(which func(shaking bool) bool) {
+// abort closes the listener and ends the handshakes.
+func (f *tlsFront) abort() {
 	_ = f.listener.Close()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
-	for c, shaking := range f.conns {
-		if which(shaking) {
-			_ = c.Close()
-		}
+	for c := range f.conns {
+		_ = c.Close()
 	}
 }

@@ -4,12 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -17,18 +15,23 @@ import (
 	"ayder/internal/testkit"
 )
 
-// startTLS runs a server with a TLS listener; connect dials it.
-func startTLS(t *testing.T, o Options, h *script) (s *Server, connect func() *tls.Conn) {
+func serverTLS(t testing.TB) *tls.Config {
 	t.Helper()
 	ca := certstest.New(t)
 	ca.Issue("server")
 	cert, err := tls.LoadX509KeyPair(ca.CertFile("server"), ca.KeyFile("server"))
 	testkit.Must(t, err)
-	o.TLSAddr, o.TLSConfig = "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{cert}}
+	return &tls.Config{Certificates: []tls.Certificate{cert}}
+}
+
+// startTLS runs a server with a TLS listener; connect dials it.
+func startTLS(t *testing.T, o Options, h *script) (s *Server, connect func() *tls.Conn) {
+	t.Helper()
+	o.Backend += overTLS
 	s = start(t, o, h)
 	return s, func() *tls.Conn {
 		t.Helper()
-		c, err := tls.Dial("tcp", s.TLSAddr().String(), &tls.Config{RootCAs: ca.Pool()})
+		c, err := tls.Dial("tcp", s.TLSAddr().String(), &tls.Config{InsecureSkipVerify: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,31 +58,13 @@ func sendText(t *testing.T, c io.Writer, text string) {
 	}
 }
 
-func TestTLSEcho(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
-		const size = 3 << 20
-		_, connect := startTLS(t, Options{Backend: backend}, &script{})
-		var w sync.WaitGroup
-		for range testkit.BriefOrLong(2, 5) {
-			c := connect()
-			w.Go(func() {
-				sendText(t, c, "peer\n")
-				wantText(t, c, c.LocalAddr().String()+"\n")
-				sendText(t, c, fmt.Sprintf("echo %d\n", size)+string(pattern(size))+"later x\n")
-				wantText(t, c, string(pattern(size))+"x\n")
-			})
-		}
-		w.Wait()
-	})
-}
-
 // TestSecure: the handler can tell who came over TLS, from the first byte to the end.
 func TestSecure(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
 		atClose := make(chan bool, 2)
 		h := &script{onClose: func(c *Conn) { atClose <- c.Secure() }}
 		s, connect := startTLS(t, Options{Backend: backend}, h)
-		plain, over := dial(t, s), connect()
+		plain, over := dialPlain(t, s.Addr()), connect()
 		for range 3 {
 			plain.send("secure\n")
 			plain.want("false\n")
@@ -148,54 +133,6 @@ func TestTLSPeerVanishes(t *testing.T) {
 	})
 }
 
-// TestBridgeComesTooLate: evio goes on for a moment after the loop has ended. What a TLS connection that is gone
-// already has left to read by then opens no connection.
-func TestBridgeComesTooLate(t *testing.T) {
-	h := &script{}
-	s, connect := startTLS(t, Options{Backend: BackendEvio}, h)
-	e := s.engine.(*evioEngine)
-	far, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: e.socketPath(), Net: "unix"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer far.Close()
-	id := token{1, 2, 3}
-	e.mu.Lock()
-	e.expect[id] = origin{remote: "somebody", secure: true}
-	e.mu.Unlock()
-	c := connect() // what came before it has been accepted when it is served
-	sendText(t, c, "hello\n")
-	wantText(t, c, "hello\n")
-	_ = c.Close()
-	if err := s.Drain(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	// The loop stands still while a wake-up and the token arrive, in this order, and ends with the wake-up.
-	stands, goOn, turns := make(chan bool), make(chan bool), 0
-	s.Loops()[0].Post(func() {
-		s.Loops()[0].Busy = func() bool { turns++; return turns == 1 }
-		stands <- true
-		<-goOn
-	})
-	<-stands
-	stopped := make(chan error, 1)
-	go func() { stopped <- s.Shutdown(t.Context()) }()
-	testkit.Eventually(t, "the shutdown", func() bool { return s.phase.Load() == phaseEnding })
-	if _, err := e.far.Load().Write(wakeByte); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := far.Write(id[:]); err != nil {
-		t.Fatal(err)
-	}
-	goOn <- true
-	if err := <-stopped; err != nil {
-		t.Fatal(err)
-	}
-	if opened := h.opened.Load(); opened != 1 {
-		t.Errorf("%d connections were opened", opened)
-	}
-}
-
 // TestTLSConnsMax: handshakes and TLS connections count with the others.
 func TestTLSConnsMax(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
@@ -203,7 +140,7 @@ func TestTLSConnsMax(t *testing.T) {
 		c := connect()
 		sendText(t, c, "hello\n")
 		wantText(t, c, "hello\n")
-		plain := dial(t, s)
+		plain := dialPlain(t, s.Addr())
 		plain.send("hello\n")
 		plain.want("hello\n")
 		third, err := net.Dial("tcp", s.TLSAddr().String())
@@ -250,7 +187,7 @@ func TestTLSShutdown(t *testing.T) {
 		defer shaking.Close()
 		c := connect()
 		sendText(t, c, "busy 100\n")
-		testkit.Eventually(t, "both", func() bool { return s.Conns() == 2 && s.Loops()[0].Stats().BytesIn == 9 })
+		testkit.Eventually(t, "both", func() bool { return s.Conns() == 2 && s.Loops()[0].Stats().BytesIn > 0 })
 		down := make(chan error, 1)
 		go func() { down <- s.Shutdown(context.Background()) }()
 		wantText(t, c, "woken\n")
@@ -275,6 +212,79 @@ func TestTLSShutdownAborts(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		defer cancel()
 		if err := s.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+	})
+}
+
+// corked is a client's socket that holds back the end of the handshake, to send it along with what follows.
+type corked struct {
+	net.Conn
+	held []byte
+}
+
+func (c *corked) Write(p []byte) (int, error) {
+	c.held = append(c.held, p...)
+	return len(p), nil
+}
+
+func (c *corked) Read(p []byte) (int, error) {
+	if len(c.held) > 0 {
+		_, _ = c.Conn.Write(c.held) // if that fails, so does the read
+		c.held = nil
+	}
+	return c.Conn.Read(p)
+}
+
+func (*corked) SetWriteDeadline(time.Time) error { return nil }
+
+// A client's Finished comes last in TLS 1.3, and in TLS 1.2 when a session is resumed.
+func TestRequestComesWithTheEndOfTheHandshake(t *testing.T) {
+	backends(t, func(t *testing.T, backend string) {
+		s, _ := startTLS(t, Options{Backend: backend}, &script{})
+		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+			config := &tls.Config{
+				InsecureSkipVerify: true, MaxVersion: version, ClientSessionCache: tls.NewLRUClientSessionCache(1),
+			}
+			for _, resumes := range []bool{false, true} {
+				c := tls.Client(&corked{Conn: dialPlain(t, s.TLSAddr()).TCPConn}, config)
+				sendText(t, c, "hello\nlater x\n")
+				testkit.Must(t, c.CloseWrite())
+				got, err := io.ReadAll(c)
+				if string(got) != "hello\nx\n" || err != nil || c.ConnectionState().DidResume != resumes {
+					t.Errorf("%s, resumed %t: %q, %v", tls.VersionName(version), resumes, got, err)
+				}
+			}
+		}
+	})
+}
+
+// Without close_notify, the whole records are served, and nothing of the one that is cut.
+func TestTruncatedTLS(t *testing.T) {
+	backends(t, func(t *testing.T, backend string) {
+		h := &script{}
+		s, _ := startTLS(t, Options{Backend: backend}, h)
+		socket := dialPlain(t, s.TLSAddr())
+		cork := &corked{Conn: socket.TCPConn}
+		c := tls.Client(cork, &tls.Config{InsecureSkipVerify: true})
+		sendText(t, c, "later x\n")
+		sendText(t, c, "cut\n")
+		socket.send(string(cork.held[:len(cork.held)-1]))
+		testkit.Must(t, socket.stream.CloseWrite())
+		cork.held = nil
+		if got, err := io.ReadAll(c); string(got) != "x\n" || err != nil {
+			t.Errorf("%q, %v", got, err)
+		}
+		testkit.Must(t, h.closeErr(t, 1))
+	})
+}
+
+func TestBadRecordGetsAnAlert(t *testing.T) {
+	backends(t, func(t *testing.T, backend string) {
+		s, _ := startTLS(t, Options{Backend: backend}, &script{})
+		c := dial(t, s)
+		sendText(t, c.TCPConn, "\x17\x03\x03\x00\x20"+strings.Repeat("x", 32))
+		if _, err := c.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "bad record MAC") {
 			t.Error(err)
 		}
 	})

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"runtime"
 	"slices"
 	"sync"
@@ -52,7 +50,7 @@ type uringLoop struct {
 type uringEngine struct {
 	srv   *Server
 	loops []*uringLoop
-	next  atomic.Uint32 // spreads bridged connections; any goroutine
+	next  atomic.Uint32 // spreads adopted connections; any goroutine
 
 	polling atomic.Bool // taken by the loop that polls, so that polling costs one core at most
 
@@ -368,12 +366,12 @@ func (u *uringLoop) closeIfQuiet(c *Conn) {
 // handOver gives the socket of c to the loop that it moves to.
 func (u *uringLoop) handOver(c *Conn) {
 	u.l.freeSlot(c)
-	to, fd, from, with := c.movesTo.sys.(*uringLoop), c.fd, origin{c.remote, c.secure, c.alt}, c.moved
+	to, fd, from, with := c.movesTo.sys.(*uringLoop), c.fd, origin{c.remote, c.moved.tls, c.alt}, c.moved
 	to.l.Post(func() {
 		if next := to.l.open(fd, from); next != nil {
 			to.l.arrive(next, with)
 		} else {
-			to.refuse(fd, !from.secure)
+			to.refuse(fd, true)
 		}
 	})
 }
@@ -393,14 +391,14 @@ func (u *uringLoop) onClose(id uint64, res int32, _ uint32) {
 func (u *uringLoop) begin(fd int, from origin) {
 	c := u.l.open(fd, from)
 	if c == nil {
-		u.refuse(fd, !from.secure)
+		u.refuse(fd, true)
 		return
 	}
 	u.l.handler.Open(c)
 	u.l.updateReceiving(c)
 }
 
-// refuse closes a socket that never became a connection; counted: it was admitted on its own account.
+// refuse closes a socket that never became a connection; counted: it was admitted.
 func (u *uringLoop) refuse(fd int, counted bool) {
 	u.l.stats.Refused++
 	_ = unix.Close(fd)
@@ -417,26 +415,19 @@ func (l *Loop) Inject(fd int) {
 		_ = unix.Close(fd)
 		return
 	}
-	// The ring waits by itself; on a non-blocking socket it would return EAGAIN instead.
-	_ = unix.SetNonblock(fd, false)
-	l.Post(func() { u.begin(fd, origin{}) })
+	u.adopt(fd, origin{})
 }
 
-func (e *uringEngine) bridge(from origin) (net.Conn, error) {
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, fmt.Errorf("netpoll: socket pair for a bridged connection: %w", err)
-	}
-	f := os.NewFile(uintptr(pair[0]), "bridge")
-	far, err := net.FileConn(f)
-	_ = f.Close()
-	if err != nil {
-		_ = unix.Close(pair[1])
-		return nil, fmt.Errorf("netpoll: bridged connection: %w", err)
-	}
-	u := e.loops[int(e.next.Add(1))%len(e.loops)]
-	u.l.Post(func() { u.begin(pair[1], from) })
-	return far, nil
+// adopt is begin for any goroutine, and for a socket that the ring did not accept.
+func (u *uringLoop) adopt(fd int, from origin) {
+	// The ring waits by itself; on a non-blocking socket it would return EAGAIN instead.
+	_ = unix.SetNonblock(fd, false)
+	u.l.Post(func() { u.begin(fd, from) })
+}
+
+func (e *uringEngine) adopt(fd int, from origin) error {
+	e.loops[int(e.next.Add(1))%len(e.loops)].adopt(fd, from)
+	return nil
 }
 
 func (e *uringEngine) drain() {
