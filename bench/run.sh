@@ -8,7 +8,9 @@
 #   PARTS     one node: produce async open ndjson consume loops idle restart kafka iggy
 #             three nodes: cluster leader failover rejoin idle3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
-#             against 0.1.0, or COMPARE: compare compare3 tails tails3 collector
+#             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector
+#             the same, and against the machine's limits: writes writes3 pages cold tls keyed keyed3 ("limits" is all
+#             of these), and beside Kafka: batches
 #             other tools: scale neighbours queues backlog appends readers streams clients
 #             only if named: clients3
 #   EXTRAS    if set, adds what the page does not show: evio, mTLS, write concerns, more loops and disks
@@ -30,7 +32,7 @@
 #             Kafka needs Maven and Java 17 or later; the reference server of Durable Streams needs npm
 #   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (3m)
 #   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
-#   RELEASE (0.1.0), REDIS, NATS, ETCD  programs to use instead of those that are found or built
+#   RELEASE (0.2.0), REDIS, NATS, ETCD  programs to use instead of those that are found or built
 #
 # A peer that is not available is left out with a message.
 set -eu
@@ -43,9 +45,9 @@ mkdir -p "$BIN"
 BIN=$(cd "$BIN" && pwd)
 
 get_release() {
-	if [ ! -x "${RELEASE:=$BIN/ayder-0.1.0}" ]; then
+	if [ ! -x "${RELEASE:=$BIN/ayder-eede8f5}" ]; then
 		source=$(mktemp -d)
-		git clone -q . "$source" && git -C "$source" checkout -q 2e756b0 && make -s -C "$source" build &&
+		git clone -q . "$source" && git -C "$source" checkout -q eede8f5 && make -s -C "$source" build &&
 			mv "$source/bin/ayder" "$RELEASE"
 		rm -rf "$source"
 	fi

@@ -23,6 +23,8 @@ type config struct {
 	query      string
 	expect     string
 	size       int // bytes of a message
+	objects    bool
+	spread     string
 	lines      int // of one NDJSON request
 	limit      int // messages of one page
 	partitions int
@@ -34,6 +36,7 @@ type config struct {
 	pipeline    int
 	rate        float64 // requests per second; 0: closed loop
 	requests    int64   // instead of duration
+	p99         time.Duration
 	duration    time.Duration
 	warmup      time.Duration
 	engine      string
@@ -47,6 +50,7 @@ const usage = `ayder-bench measures one server with one thread.
 
   ayder-bench -c 64 -d 10s                      closed loop: 64 connections, one request each
   ayder-bench -c 64 -rate 20000 -stages         open loop: 20 000 requests/s by the clock
+  ayder-bench -c 400 -p99 10ms -d 5s            the highest fixed rate at which p99 stays under 10 ms
   ayder-bench -workload consume -prefill 100000 pages of 100 messages
   ayder-bench -target redis -addr 127.0.0.1:6379
   ayder-bench -addr 127.0.0.1:7001,127.0.0.1:8001,127.0.0.1:9001    a cluster: its leader
@@ -110,14 +114,18 @@ func (c *config) loadFlags(f *flag.FlagSet) {
 	f.IntVar(&c.connections, "c", 64, "connections")
 	f.IntVar(&c.pipeline, "pipeline", 1, "requests outstanding per connection")
 	f.Float64Var(&c.rate, "rate", 0, "open loop: requests per second; 0: closed loop")
+	f.DurationVar(&c.p99, "p99", 0, "search the highest -rate at which p99 stays under this; each try lasts -d")
 	f.DurationVar(&c.duration, "d", 10*time.Second, "how long to measure")
 	f.Int64Var(&c.requests, "n", 0, "requests to send, instead of -d")
 	f.DurationVar(&c.warmup, "warmup", time.Second, "the same load before, unmeasured")
 	f.StringVar(&c.engine, "engine", "auto", "uring, epoll, or auto: uring where the kernel allows it")
 	f.IntVar(&c.size, "size", 64, "`bytes` of a message")
+	f.BoolVar(&c.objects, "objects", false, "messages are JSON objects, and pages show them as text, not in base64")
 	f.IntVar(&c.lines, "lines", 100, "messages of one NDJSON request")
 	f.IntVar(&c.limit, "limit", 100, "messages of one page")
 	f.IntVar(&c.partitions, "partitions", 1, "spread over so many; 0 leaves the choice to the server")
+	f.StringVar(&c.spread, "spread", "turns",
+		"how a produce finds its partition: turns, keys, or connections (each keeps to one)")
 	f.Int64Var(&c.prefill, "prefill", 0, "`messages` to put into each partition first")
 }
 
@@ -171,6 +179,15 @@ func (c *config) check() error {
 
 // checkWorkload refuses combinations.
 func (c *config) checkWorkload() error {
+	if c.spread != "turns" && c.spread != "keys" && c.spread != "connections" {
+		return fmt.Errorf("unknown spread %q: turns, keys or connections", c.spread)
+	}
+	if c.p99 != 0 && (c.p99 < 0 || c.rate > 0 || c.requests > 0) {
+		return errors.New("-p99: want a positive duration, and neither -rate nor -n")
+	}
+	if c.objects && c.size < len(emptyObject) {
+		return fmt.Errorf("-size %d: an object has at least %d bytes", c.size, len(emptyObject))
+	}
 	lines := c.workload == "ndjson"
 	if c.size < 2 && (c.prefill > 0 || lines) {
 		return fmt.Errorf("-size %d: an NDJSON line is a JSON string of at least 2 bytes", c.size)

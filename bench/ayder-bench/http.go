@@ -15,6 +15,7 @@ import (
 type httpDialect struct {
 	requests [][]byte // they take turns
 	turn     int
+	sticky   bool   // no turns: each connection repeats one request
 	messages int    // of one request
 	expect   []byte // part of every good answer; empty: the status is enough
 }
@@ -23,7 +24,10 @@ func (d *httpDialect) greet(io.ReadWriter, int) error { return nil }
 
 func (d *httpDialect) perRequest() int { return d.messages }
 
-func (d *httpDialect) request(dst []byte, _ int) []byte {
+func (d *httpDialect) request(dst []byte, connection int) []byte {
+	if d.sticky {
+		return append(dst, d.requests[connection%len(d.requests)]...)
+	}
 	dst = append(dst, d.requests[d.turn]...)
 	if d.turn++; d.turn == len(d.requests) {
 		d.turn = 0

@@ -69,7 +69,7 @@ func newKafkaDialect(c *config) (*kafkaDialect, error) {
 	}
 	body := kafkaBytes{}.int16(-1).int16(-1).int32(int(drainMax.Milliseconds())) // no transaction, acks=all, timeout
 	body = body.int32(1).string(c.topic).int32(1).int32(0)                       // one topic, one partition: 0
-	body = body.bytes(kafkaBatch(payload(c.size), messages, time.Now().UnixMilli()))
+	body = body.bytes(kafkaBatch(c.message(), messages, time.Now().UnixMilli()))
 	return &kafkaDialect{topic: c.topic, messages: messages, produce: kafkaProduce.request(body)}, nil
 }
 

@@ -84,7 +84,14 @@ func measure(c *config) (*measurement, error) {
 			return nil, fmt.Errorf("warming up: %w", err)
 		}
 	}
-	return measured(c, l, d)
+	if c.p99 > 0 {
+		return highestRate(c.p99, func(rate float64) (*measurement, error) {
+			try := *c
+			try.rate = rate
+			return measured(&try, l)
+		})
+	}
+	return measured(c, l)
 }
 
 // prepareTarget finds the server, and makes what the load is sent to.
@@ -107,7 +114,7 @@ func tryPrepareTarget(c *config) (dialect, error) {
 }
 
 // measured is the phase that counts.
-func measured(c *config, l *loop, d dialect) (*measurement, error) {
+func measured(c *config, l *loop) (*measurement, error) {
 	if err := resetStages(c); err != nil {
 		return nil, err
 	}
@@ -122,7 +129,7 @@ func measured(c *config, l *loop, d dialect) (*measurement, error) {
 	}
 	m := &measurement{total: r.latencies, result: &result.Result{
 		Engine: l.engine(), Target: c.target, Workload: c.workload, Connections: c.connections,
-		Pipeline: c.pipeline, RatePerS: c.rate,
+		Pipeline: c.pipeline, RatePerS: c.rate, MessageBytes: c.size,
 	}}
 	r.fill(m.result, begin)
 	if err := cpu.End(m.result); err != nil {

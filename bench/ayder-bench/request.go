@@ -41,8 +41,37 @@ func payload(size int) []byte {
 	return p
 }
 
-// ndjson is lines JSON strings of size bytes each, quotes included.
-func ndjson(lines, size int) []byte {
-	line := `"` + string(payload(size-2)) + "\"\n"
-	return []byte(strings.Repeat(line, lines))
+const emptyObject = `{"pad":""}`
+
+// object is a JSON object of size bytes. As in most events, about one byte in six is a quote.
+func object(size int) []byte {
+	letters, text := payload(size), []byte("{")
+	for i := 0; ; i++ {
+		word := letters[len(text):min(len(text)+4+i%13, size)]
+		member := fmt.Sprintf(`"field%d":"%s",`, i, word)
+		if i%3 == 0 {
+			member = fmt.Sprintf(`"number%d":%d,`, i, i*7919)
+		}
+		if room := size - len(text) - len(emptyObject) + 1; len(member) > room {
+			return fmt.Appendf(text, `"pad":"%s"}`, letters[:room])
+		}
+		text = append(text, member...)
+	}
+}
+
+// message is what a produce sends.
+func (c *config) message() []byte {
+	if c.objects {
+		return object(c.size)
+	}
+	return payload(c.size)
+}
+
+// ndjson is lines of JSON: strings, unless objects are asked for.
+func (c *config) ndjson() []byte {
+	line := `"` + string(payload(c.size-2)) + `"`
+	if c.objects {
+		line = string(object(c.size))
+	}
+	return []byte(strings.Repeat(line+"\n", c.lines))
 }

@@ -21,7 +21,7 @@ func TestPayload(t *testing.T) {
 }
 
 func TestNDJSON(t *testing.T) {
-	text := ndjson(3, 64)
+	text := testConfig("ndjson").ndjson()
 	lines := strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 	if len(lines) != 3 {
 		t.Fatalf("%d lines", len(lines))
@@ -88,6 +88,26 @@ func TestProduceRequests(t *testing.T) {
 	}
 	if requests[0].URL.Query().Get("partition") == requests[1].URL.Query().Get("partition") {
 		t.Error("two requests in a row go to one partition")
+	}
+}
+
+func TestObjectsAreJSONOfTheSize(t *testing.T) {
+	for size := len(emptyObject); size < 1100; size++ {
+		if text := object(size); len(text) != size || !json.Valid(text) {
+			t.Fatalf("%d bytes: %s", size, text)
+		}
+	}
+}
+
+func TestSpreads(t *testing.T) {
+	for spread, want := range map[string]string{
+		"turns": "partition=1", "connections": "partition=0", "keys": "key=user-1",
+	} {
+		c := testConfig("produce")
+		c.spread, c.partitions = spread, 2
+		if requests, _ := sent(t, c, 2); requests[1].URL.RawQuery != want {
+			t.Errorf("%s: a connection's second request has %s", spread, requests[1].URL.RawQuery)
+		}
 	}
 }
 

@@ -11,13 +11,13 @@ import (
 // pages of a topic. What a good answer must contain is decided here too, since it depends on what was asked: a produce
 // that does not wait cannot promise that it is synced.
 func newHTTPDialect(c *config) (*httpDialect, error) {
-	d := &httpDialect{messages: 1}
+	d := &httpDialect{messages: 1, sticky: c.spread == "connections"}
 	switch c.workload {
 	case "produce":
-		d.requests, d.expect = produceRequests(c, "produce", payload(c.size)), syncedText(c)
+		d.requests, d.expect = produceRequests(c, "produce", c.message()), syncedText(c)
 	case "ndjson":
 		d.messages = c.lines
-		d.requests, d.expect = produceRequests(c, "produce-ndjson", ndjson(c.lines, c.size)), syncedText(c)
+		d.requests, d.expect = produceRequests(c, "produce-ndjson", c.ndjson()), syncedText(c)
 	case "consume":
 		d.messages = c.limit
 		d.requests, d.expect = consumeRequests(c), fmt.Appendf(nil, `"count":%d,`, c.limit)
@@ -43,12 +43,18 @@ func syncedText(c *config) []byte {
 	return []byte(`"synced":true`)
 }
 
-// produceRequests has one request per partition.
+// produceRequests has one request per partition, or per key.
 func produceRequests(c *config, call string, body []byte) [][]byte {
 	var list [][]byte
-	for i := range max(c.partitions, 1) {
+	count := max(c.partitions, 1)
+	if c.spread == "keys" {
+		count = keysCount
+	}
+	for i := range count {
 		query := url.Values{}
-		if c.partitions > 0 {
+		if c.spread == "keys" {
+			query.Set("key", "user-"+strconv.Itoa(i))
+		} else if c.partitions > 0 {
 			query.Set("partition", strconv.Itoa(i))
 		}
 		list = append(list, newRequest(c, "POST", c.topicPath()+"/"+call+join(query, c.query), body))
@@ -65,13 +71,18 @@ func consumeRequests(c *config) [][]byte {
 	for page := range pages {
 		for partition := range max(c.partitions, 1) {
 			query := url.Values{"limit": {strconv.Itoa(c.limit)}, "offset": {strconv.FormatInt(page*step, 10)}}
-			query.Set("encoding", "b64")
+			if !c.objects {
+				query.Set("encoding", "b64")
+			}
 			path := fmt.Sprintf("/broker/consume/%s/bench/%d", url.PathEscape(c.topic), partition)
 			list = append(list, newRequest(c, "GET", path+join(query, c.query), nil))
 		}
 	}
 	return list
 }
+
+// keysCount is a prime, so that no number of connections falls in step with the keys.
+const keysCount = 251
 
 // pagesMax is how many different pages of a partition are read.
 const pagesMax = 64

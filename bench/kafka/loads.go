@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/bench/result"
+	"ayder/internal/testkit/kafkawire"
 )
 
 var ctx = context.Background()
@@ -179,22 +179,9 @@ func (t *topic) fetchAndDelete() (float64, error) {
 		if got.ErrorCode != 0 {
 			return 0, fmt.Errorf("fetch: error code %d", got.ErrorCode)
 		}
-		p.FetchOffset = max(p.FetchOffset, endOf(got.RecordBatches))
+		p.FetchOffset = max(p.FetchOffset, kafkawire.EndOf(got.RecordBatches))
 	}
 	rate := float64(p.FetchOffset) / time.Since(begin).Seconds()
 	_, err = admin.DeleteTopic(ctx, t.name)
 	return rate, err
-}
-
-// endOf is the offset behind the last whole batch.
-func endOf(batches []byte) (end int64) {
-	const lengthAt, lengthEnd, lastDeltaAt = 8, 12, 23
-	for be := binary.BigEndian; len(batches) >= lengthEnd; {
-		size := lengthEnd + int(be.Uint32(batches[lengthAt:]))
-		if size > len(batches) {
-			break
-		}
-		end, batches = int64(be.Uint64(batches))+int64(be.Uint32(batches[lastDeltaAt:]))+1, batches[size:]
-	}
-	return end
 }

@@ -9,13 +9,17 @@ import (
 	"ayder/internal/testkit/cluster"
 )
 
-// kafkaProperties only says who the node is and where the others are.
+// kafkaProperties says who the node is and where the others are. The rest lets a consumer group start at once on a
+// single broker, and a topic with a size limit keep to it.
 const kafkaProperties = `process.roles=broker,controller
 node.id=%s
 listeners=PLAINTEXT://%s,CONTROLLER://%s
 controller.listener.names=CONTROLLER
 controller.quorum.voters=%s
 log.dirs=%s
+offsets.topic.replication.factor=1
+group.initial.rebalance.delay.ms=0
+log.retention.check.interval.ms=5000
 `
 
 // kafkaScript formats the data directory and becomes the broker; $1 is the properties file. Heap, collector and

@@ -65,8 +65,17 @@ func Memory(pid int) (rss, peak int64, err error) {
 	return parseKiB(text, "VmRSS:"), parseKiB(text, "VmHWM:"), nil
 }
 
+// DiskBytes reads from /proc/PID/io what a process has moved from and to disks. The page cache's hits do not count.
+// Both are 0 where the kernel keeps no such account, or keeps it from this user.
+func DiskBytes(pid int) (read, written int64) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	return parseField(text, "read_bytes:"), parseField(text, "write_bytes:")
+}
+
 // parseKiB finds "NAME: n kB" and returns bytes, 0 if it is not there.
-func parseKiB(text []byte, name string) int64 {
+func parseKiB(text []byte, name string) int64 { return parseField(text, name) << 10 }
+
+func parseField(text []byte, name string) int64 {
 	_, after, ok := strings.Cut(string(text), "\n"+name)
 	fields := strings.Fields(after)
 	if !ok || len(fields) == 0 {
@@ -76,7 +85,7 @@ func parseKiB(text []byte, name string) int64 {
 	if err != nil {
 		return 0
 	}
-	return n << 10
+	return n
 }
 
 // RunTime adds up what every living thread has run, from /proc/PID/task/*/schedstat.

@@ -12,7 +12,7 @@ import (
 type Watch struct {
 	pids    []int
 	client  result.CPU
-	servers []result.CPU
+	servers []result.Server // their counters at the beginning
 }
 
 // Begin reads the clocks of this process and of pids, of which there may be none.
@@ -26,7 +26,9 @@ func Begin(pids ...int) (*Watch, error) {
 		if err != nil {
 			return nil, err
 		}
-		w.servers = append(w.servers, cpu)
+		s := result.Server{CPU: cpu}
+		s.ReadBytes, s.WrittenBytes = DiskBytes(pid)
+		w.servers = append(w.servers, s)
 	}
 	return w, nil
 }
@@ -52,7 +54,7 @@ func (w *Watch) End(r *result.Result) error {
 }
 
 // server is what a process has used since before.
-func server(pid int, before result.CPU, requests int64) (*result.Server, error) {
+func server(pid int, before result.Server, requests int64) (*result.Server, error) {
 	now, err := CPU(pid)
 	if err != nil {
 		return nil, err
@@ -61,7 +63,11 @@ func server(pid int, before result.CPU, requests int64) (*result.Server, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &result.Server{PID: pid, CPU: used(before, now, requests), RSSBytes: rss, RSSPeak: peak}, nil
+	read, written := DiskBytes(pid)
+	return &result.Server{
+		PID: pid, CPU: used(before.CPU, now, requests), RSSBytes: rss, RSSPeak: peak,
+		ReadBytes: read - before.ReadBytes, WrittenBytes: written - before.WrittenBytes,
+	}, nil
 }
 
 // used is the difference of two readings.

@@ -34,7 +34,7 @@ func TestWatch(t *testing.T) {
 	if _, err := Begin(self, 1<<30); err == nil {
 		t.Error("a process that is not there has a processor time")
 	}
-	w := &Watch{pids: []int{1 << 30}, servers: make([]result.CPU, 1)}
+	w := &Watch{pids: []int{1 << 30}, servers: make([]result.Server, 1)}
 	if err := w.End(&result.Result{}); err == nil {
 		t.Error("a process that has ended meanwhile is no error")
 	}

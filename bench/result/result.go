@@ -23,6 +23,8 @@ type Result struct {
 	Pipeline    int     `json:"pipeline"`
 	RatePerS    float64 `json:"rate_per_s,omitempty"` // scheduled; absent in a closed loop
 
+	MessageBytes int `json:"message_bytes,omitempty"` // of one
+
 	ElapsedS     float64          `json:"elapsed_s"`
 	Requests     int64            `json:"requests"` // answered as expected
 	Messages     int64            `json:"messages"` // carried by them
@@ -68,6 +70,10 @@ type Server struct {
 	CPU      CPU   `json:"cpu"`
 	RSSBytes int64 `json:"rss_bytes"` // resident at the end of the run
 	RSSPeak  int64 `json:"rss_peak_bytes"`
+
+	// What it has moved to and from disks during the measured interval.
+	WrittenBytes int64 `json:"written_bytes,omitempty"`
+	ReadBytes    int64 `json:"read_bytes,omitempty"`
 }
 
 // Route is one line of the server's own GET /admin/timing.

@@ -30,7 +30,7 @@ func closedCell(server, client string, connections int) cell {
 // closedCells has a cell for each client that the server is measured with: wrk drives ayder and the floor.
 // One client is enough to show what busy polling changes.
 func (l *lab) closedCells(server string, connections int) []cell {
-	if server == noPoll {
+	if server == polling {
 		return []cell{closedCell(server, l.compareClient(), connections)}
 	}
 	cells := []cell{closedCell(server, benchClient, connections)}

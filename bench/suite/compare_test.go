@@ -50,7 +50,7 @@ func TestComparisonReport(t *testing.T) {
 	text := l.report()
 	for _, want := range []string{
 		"| 64 | ayder B ×3 | 36 k | 1.80 | 30 k to 50 k | 15.0 | 0.50 |",
-		"| ayder B ×3 ÷ ayder A ×3, wrk -c 64 | ≥ 1.70 × | 1.80 × | met |",
+		"| ayder B ×3 ÷ ayder A ×3, wrk -c 64 | ≥ 1.00 × | 1.80 × | met |",
 		"| 500 µs | 1.00 | 1500 µs | 1.50 |",
 		"5 k/s, beside queries | ≤ 1.00 × | 1.50 × | **missed** |",
 	} {
@@ -79,7 +79,7 @@ func TestWrkCountsNoRefusal(t *testing.T) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 		}))
-		r, err := testLab(t, settings{wrk: wrk, duration: duration}).runWrk(s.Listener.Addr().String(), 1, nil)
+		r, err := testLab(t, settings{wrk: wrk, duration: duration}).runWrk(s.URL, 1, 64, nil)
 		s.Close()
 		if err != nil {
 			t.Fatal(err)

@@ -49,7 +49,7 @@ func (l *lab) startGroup(name, dir string) (isCluster bool, err error) {
 	single, isThree := strings.CutSuffix(name, timesThree)
 	switch {
 	case isThree && l.build(single) != "":
-		return true, l.startAyders(name, proc.Options{Bin: l.build(single), Dir: dir, Env: []string{traceGC}})
+		return true, l.startAyders(name, proc.Options{Bin: l.build(single), Dir: dir, Env: buildEnv})
 	case name == threePlain || name == threeTLS:
 		return true, l.startAyders(name, proc.Options{Bin: l.ayder, Dir: dir})
 	case name == natsR3 && l.nats != "":

@@ -73,7 +73,7 @@ func (l *lab) close() {
 	}
 }
 
-// runPart runs one part and ends its servers.
+// runPart runs one part, ends its servers and removes their data.
 func (l *lab) runPart(p part) error {
 	fmt.Fprintf(l.log, "== %s\n", p.name)
 	err := p.run(l)
@@ -83,13 +83,16 @@ func (l *lab) runPart(p part) error {
 	for name := range l.groups {
 		err = errors.Join(err, l.stop(name))
 	}
+	for _, dir := range l.dirs {
+		err = errors.Join(err, os.RemoveAll(dir))
+	}
 	return err
 }
 
 // Names of the servers, as they stand in tables.
 const (
 	uring   = "ayder uring"
-	noPoll  = "ayder no busy poll"
+	polling = "ayder busy poll"
 	evio    = "ayder evio"
 	redis   = "redis"
 	nats    = "nats"
@@ -149,13 +152,13 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 	switch {
 	case name == uring:
 		return peers.Ayder("ayder-uring", l.ayder, addr, dir, "--backend", "uring"), nil
-	case name == noPoll:
-		return peers.Ayder(fileName(name), l.ayder, addr, dir, "--backend", "uring", "--busy-poll", "0"), nil
+	case name == polling:
+		return peers.Ayder(fileName(name), l.ayder, addr, dir, "--backend", "uring", "--busy-poll", "1ms"), nil
 	case name == evio:
 		return peers.Ayder("ayder-evio", l.ayder, addr, dir, "--backend", "evio"), nil
 	case l.build(name) != "":
 		s := peers.Ayder(fileName(name), l.build(name), addr, dir, l.nodeFlags...)
-		s.Env = []string{traceGC}
+		s.Env = buildEnv
 		return s, nil
 	case name == redis && l.redis != "":
 		return peers.Redis(l.redis, addr, dir)
@@ -184,6 +187,22 @@ func (l *lab) withFresh(server string, use func() error) error {
 		err = errors.Join(use(), l.stop(server))
 	}
 	return errors.Join(err, os.RemoveAll(l.dirs[server]))
+}
+
+// withKept runs a server for as long as use takes, on data that fill has written in round 0.
+func (l *lab) withKept(server string, round int, fill, use func() error) error {
+	if round == 0 {
+		if err := l.start(server); err != nil {
+			return err
+		}
+		if err := errors.Join(fill(), l.stop(server)); err != nil {
+			return err
+		}
+	}
+	if err := l.startIn(server, l.dirs[server]); err != nil {
+		return err
+	}
+	return errors.Join(l.settle(l.dirs[server]), use(), l.stop(server))
 }
 
 // firstAddr is the address of a server, or of a cluster's first node.
@@ -215,6 +234,9 @@ type cell struct {
 	load   string
 	args   []string
 }
+
+// newCell takes the arguments as they would be typed.
+func newCell(server, load, args string) cell { return cell{server, load, strings.Fields(args)} }
 
 // interleave measures every cell once, then every cell again, and so on: what disturbs
 // the machine for a while then disturbs all of them.

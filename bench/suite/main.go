@@ -9,6 +9,8 @@
 //	apart.go    a cluster in network namespaces
 //	writers.go  a load that outlives its leaders; audit.go looks for what it wrote
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
+//	fetch.go    a third, for Kafka's fetch
+//	machine.go  the limits of the disk and of loopback; goals.go holds builds against them
 //	summary.go  medians
 //	part_*.go   what each part measures, and its tables in the report
 //	record.go   run.json, which keeps every round of every part
@@ -22,6 +24,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -29,7 +32,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -116,10 +118,11 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	if err := f.Parse(args); err != nil {
 		return s, err
 	}
+	*names = strings.ReplaceAll(*names, "limits", limitNames)
 	s.parts, s.nodeFlags = strings.Fields(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
-	s.builds, s.brief = strings.Fields(*builds), !*extras
+	s.builds, s.brief = strings.Fields(cmp.Or(*builds, s.ayder)), !*extras
 	if len(s.parts) == 0 {
-		s.parts = slices.DeleteFunc(pageParts(), func(name string) bool { return *builds == "" && isComparison(name) })
+		s.parts = pageParts()
 	}
 	return s, s.check()
 }
@@ -149,9 +152,6 @@ func (s *settings) check() error {
 		return errors.New("-shrink is at least 1")
 	}
 	for _, name := range s.parts {
-		if isComparison(name) && len(s.builds) < 2 {
-			return fmt.Errorf("part %s needs two programs or more in -compare", name)
-		}
 		if _, ok := findPart(name); !ok {
 			return fmt.Errorf("unknown part %q: %s", name, strings.Join(partNames(), " "))
 		}

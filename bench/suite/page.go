@@ -26,7 +26,7 @@ func versionOf(description string) string {
 	switch {
 	case strings.Contains(description, "2e756b0"):
 		return "0.1.0"
-	case strings.Contains(description, "d820f47"):
+	case strings.Contains(description, "d820f47"), strings.Contains(description, "eede8f5"):
 		return "0.2.0"
 	}
 	_, version, _ := strings.Cut(description, "ayder ")
@@ -37,10 +37,6 @@ func versionOf(description string) string {
 // render executes a template of page.tmpl: "page" or "scorecard". A figure that was not measured is 0 on its way
 // through the template, and a dash in the end.
 func (r record) render(w io.Writer, name string) error {
-	if versionOf(r.Host[buildName(0)]) != baseline || !strings.HasSuffix(r.Host[buildName(1)], r.Host["ayder"]) {
-		r.Parts = maps.Clone(r.Parts) // the scorecard compares the baseline with this build, and no others
-		maps.DeleteFunc(r.Parts, func(name string, _ partRecord) bool { return isComparison(name) })
-	}
 	l := r.figures()
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"ayder":    func() string { return versionOf(r.Host["ayder"]) },
@@ -49,14 +45,13 @@ func (r record) render(w io.Writer, name string) error {
 		"baseline": func() string { return baseline },
 		"list":     func(items ...string) []string { return items },
 		"problems": r.problems,
-		"targets":  l.scorecard,
 		"slower":   func(ours, theirs float64) bool { return 0 < ours && ours < theirs },
 		"fact":     l.median,
 		"most":     l.most,
 		"times":    func(name string) int { return len(l.facts[name]) },
 		"count":    l.count,
 		"figure":   l.figure,
-		"warm":     func(part string) bool { return l.median(part+" compiler percent") <= warmPercent },
+		"warm":     l.warm,
 		"rate":     func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
 		"cpu":      func(part, server, load string) float64 { return l.find(part, server, load).totalCPU() },
 		"p50":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P50 },

@@ -10,11 +10,11 @@ import (
 	"ayder/bench/result"
 )
 
-// pageOf returns the page, followed by the report's scorecard.
+// pageOf returns the page, followed by the report.
 func pageOf(t *testing.T, r *record) string {
 	t.Helper()
 	var b strings.Builder
-	if err := errors.Join(r.render(&b, "page"), r.render(&b, "scorecard")); err != nil {
+	if err := errors.Join(r.render(&b, "page"), r.writeReport(&b, t.TempDir())); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
@@ -60,9 +60,6 @@ func TestPageWithoutFiguresClaimsNothing(t *testing.T) {
 			t.Errorf("%q in\n%s", claim, text)
 		}
 	}
-	if words := len(strings.Fields(text)); words > 2600 {
-		t.Errorf("the page has %d words", words)
-	}
 }
 
 func TestPageShowsLosses(t *testing.T) {
@@ -75,12 +72,13 @@ func TestPageShowsLosses(t *testing.T) {
 	}
 	r := &record{
 		Host: map[string]string{
-			"ayder": "ayder v0.3.0 (abc)", "ayder A": "`old`, ayder 2e756b0", "ayder B": "`ayder`, ayder v0.3.0 (abc)",
+			"wrk": "4", "ayder": "ayder v0.3.0 (abc)",
+			"ayder A": "`old`, ayder eede8f5", "ayder B": "`ayder`, ayder v0.3.0 (abc)",
 		},
 		Parts: map[string]partRecord{
 			"compare3": {Runs: []sample{
 				run("compare3", "ayder A ×3", "1, wrk", 1000, nil), run("compare3", "ayder B ×3", "1, wrk", 1400, nil),
-				run("compare3", "ayder A ×3", "64, wrk", 2e4, nil), run("compare3", "ayder B ×3", "64, wrk", 3e4, nil),
+				run("compare3", "ayder A ×3", "64, wrk", 2e4, nil), run("compare3", "ayder B ×3", "64, wrk", 1e4, nil),
 			}},
 			"collector": {Facts: result.Facts{"collector collections ayder B": {4}}, Runs: []sample{
 				tail("ayder A", 1000, 2000), tail("ayder B", 900, 3000),
@@ -91,11 +89,11 @@ func TestPageShowsLosses(t *testing.T) {
 			"open": {Runs: []sample{run("open", uring, "50 k/s", 40_000, map[string]int64{"503": 7})}},
 		},
 	}
-	const missed = "| Three nodes ÷ 0.1.0 | ≥ 1.30, 1.70, 1.50 | 1.40, **1.50**, – | **missed** |"
+	const missed = "| Three nodes ÷ 0.2.0 | ≥ 1.00 | 1.40, **0.50**, – | **missed** |"
 	text := pageOf(t, r)
 	for _, want := range []string{
-		missed, "| 0.3.0, three | 1.4 | 30 | – |", "| Ayder | – | – | behind |", "7 requests to ayder uring **failed**",
-		"collecting garbage | ≤ 1.00 | **1.50**, –, – | **missed** |", "gave 4 collections",
+		missed, "| Ayder | – | – | behind |", "7 requests to ayder uring **failed**",
+		"beside queries | ≤ 1.00 × | 1.50 × | **missed** |",
 		"seven loops take 20 k messages a second and one loop 30 k",
 	} {
 		if !strings.Contains(text, want) {

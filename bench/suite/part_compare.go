@@ -22,7 +22,7 @@ const (
 )
 
 // baseline is the version that the targets of a comparison refer to.
-const baseline = "0.1.0"
+const baseline = "0.2.0"
 
 // comparison measures the builds of -compare against the first of them.
 type comparison struct {
@@ -36,13 +36,13 @@ var collector = comparison{"collector", ""}
 func comparisons() []part {
 	one, three := comparison{"compare", ""}, comparison{"compare3", timesThree}
 	tails, tails3 := comparison{"tails", ""}, comparison{"tails3", timesThree}
-	return []part{
+	return append([]part{
 		{one.part, "Builds compared, one node", compareAbout, one.runRates, one.reportRates},
 		{three.part, "Builds compared, three nodes", compareAbout, three.runRates, three.reportRates},
 		{tails.part, "Tail latency of builds, one node", tailsAbout, tails.runTails, tails.reportTails},
 		{tails3.part, "Tail latency of builds, three nodes", tailsAbout, tails3.runTails, tails3.reportTails},
 		{collector.part, "Tail latency while collecting garbage", collectorAbout, runCollector, collector.reportTails},
-	}
+	}, limitParts()...)
 }
 
 func isComparison(name string) bool {
@@ -62,6 +62,9 @@ func (l *lab) build(name string) string {
 	return ""
 }
 
+// current is the last of the builds, which the targets judge and the page shows.
+func (l *lab) current() string { return buildName(max(len(l.builds)-1, 0)) }
+
 // describeBuild tells what stands behind a letter.
 func describeBuild(program string) string {
 	return fmt.Sprintf("`%s`, %s", filepath.Base(program), firstLine(output(program, "version")))
@@ -79,17 +82,31 @@ func (c comparison) servers(l *lab) (names []string) {
 	return names
 }
 
-// alternate gives every build a turn in every round. Reversing the order keeps a machine that is getting slower or
-// faster from favouring one of them.
-func (c comparison) alternate(l *lab, turn func(server string, round int) error) (err error) {
-	servers := c.servers(l)
+// turns gives every build a turn in every round. Reversing the order keeps a machine that is getting slower or faster
+// from favouring one of them.
+func (c comparison) turns(l *lab, turn func(server string, round int) error) (err error) {
 	for round := 0; round < l.rounds && l.ctx.Err() == nil; round++ {
-		for _, server := range servers {
-			err = errors.Join(err, l.withFresh(server, func() error { return turn(server, round) }))
-		}
-		slices.Reverse(servers)
+		err = errors.Join(err, c.round(l, round, turn))
 	}
 	return err
+}
+
+func (c comparison) round(l *lab, round int, turn func(server string, round int) error) (err error) {
+	servers := c.servers(l)
+	if round%2 == 1 {
+		slices.Reverse(servers)
+	}
+	for _, server := range servers {
+		err = errors.Join(err, turn(server, round))
+	}
+	return err
+}
+
+// alternate is turns with servers on fresh data.
+func (c comparison) alternate(l *lab, turn func(server string, round int) error) error {
+	return c.turns(l, func(server string, round int) error {
+		return l.withFresh(server, func() error { return turn(server, round) })
+	})
 }
 
 // compareClient is the ordinary client, if it is installed.
@@ -130,13 +147,14 @@ func (c comparison) reportRates(l *lab, b *strings.Builder) {
 		"connections of " + client, "build", "messages/s", "ratio", "range", "CPU µs/message", "ratio", "p50", "p99",
 	}, rows)
 	l.errorsNote(b, c.part)
-	if c.suffix == timesThree && l.againstBaseline() {
-		targets(b, l.baselineTargets(servers[len(servers)-1], client))
+	if l.againstBaseline() {
+		targets(b, c.rateTargets(l))
 	}
 }
 
-func (l *lab) baselineTargets(ours, client string) []target {
-	return l.rateTargets("compare3", ours, []rateTarget{{buildName(0) + timesThree, client, [3]float64{1.3, 1.7, 1.5}}})
+func (c comparison) rateTargets(l *lab) []target {
+	noSlower := rateTarget{buildName(0) + c.suffix, l.compareClient(), [3]float64{1, 1, 1}}
+	return l.rateTargets(c.part, l.current()+c.suffix, []rateTarget{noSlower})
 }
 
 func (c comparison) runTails(l *lab) error {
@@ -174,8 +192,8 @@ func runCollector(l *lab) error {
 	return collector.runTails(l)
 }
 
-// traceGC makes a build log each garbage collection.
-const traceGC = "GODEBUG=gctrace=1"
+// buildEnv makes a build log each garbage collection, and keeps it from busy-polling, as 0.2.0 does by default.
+var buildEnv = []string{"GODEBUG=gctrace=1", "AYDER_BUSY_POLL_MS=0"}
 
 // collections is how many a traced node has logged.
 func (l *lab) collections(node *peers.Process) int {

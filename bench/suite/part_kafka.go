@@ -52,51 +52,40 @@ func brokerCells(server string) (cells []cell) {
 
 // theirCells are the same load on Kafka's two topics.
 func (m kafkaMatch) theirCells(ours cell) []cell {
-	synced := []string{"-topic", "synced", "-kafka-config", "flush.messages=1"}
+	const limited = "retention.bytes=1 file.delete.delay.ms=0" // to one segment, or warming up would fill the disk
+	synced := []string{"-topic", "synced", "-kafka-config", limited + " flush.messages=1"}
 	return []cell{
 		{m.theirs, ours.load + kafkaSynced, slices.Concat(ours.args, synced)},
-		{m.theirs, ours.load + kafkaDefaults, ours.args},
+		{m.theirs, ours.load + kafkaDefaults, slices.Concat(ours.args, []string{"-kafka-config", limited})},
 	}
 }
 
 func (m kafkaMatch) run(l *lab) error {
-	return l.withFresh(m.theirs, func() error {
-		err := l.withFresh(m.ours, func() error { return m.measure(l) })
-		// Asked to stop, the last broker would wait minutes for controllers that are gone.
-		return errors.Join(err, peers.KillAll(l.groups[m.theirs].peers))
-	})
-}
-
-func (m kafkaMatch) measure(l *lab) error {
-	if err := m.warmUp(l); err != nil {
-		return fmt.Errorf("warming up: %w", err)
-	}
-	for round := range l.rounds {
-		percent, err := compilerPercent(l.groups[m.theirs], func() error { return m.round(l, round) })
-		if err != nil {
-			return err
-		}
-		l.fact(m.part+" compiler percent", percent)
-	}
-	return nil
-}
-
-// round lets each server finish writing before the other is measured: Kafka leaves dirty pages, ayder makes spares.
-func (m kafkaMatch) round(l *lab, round int) error {
-	for _, ours := range brokerCells(m.ours) {
-		if err := l.writeDirtyPages(); err != nil {
-			return err
-		}
-		if err := errors.Join(l.once(m.part, ours, round), l.settle(l.dirs[m.ours])); err != nil {
-			return err
-		}
-		for _, theirs := range m.theirCells(ours) {
-			if err := l.once(m.part, theirs, round); err != nil {
+	theirs := func(round int) error {
+		for _, ours := range brokerCells(m.ours) {
+			for _, c := range m.theirCells(ours) {
+				if err := l.once(m.part, c, round); err != nil {
+					return err
+				}
+			}
+			if err := l.writeDirtyPages(); err != nil {
 				return err
 			}
 		}
+		return nil
 	}
-	return nil
+	ours := func(round int) error {
+		return l.withFresh(m.ours, func() error { return l.atRest(m.part, brokerCells(m.ours), round) })
+	}
+	return withKafka(l, m.theirs, func() error { return warmRounds(l, m.part, m.theirs, theirs, ours) })
+}
+
+// withKafka is withFresh for Kafka.
+func withKafka(l *lab, server string, use func() error) error {
+	return l.withFresh(server, func() error {
+		// Asked to stop, the last broker would wait minutes for controllers that are gone.
+		return errors.Join(use(), peers.KillAll(l.groups[server].peers))
+	})
 }
 
 // writeDirtyPages keeps one server's unsynced writes out of the next one's measurement.
@@ -107,28 +96,29 @@ func (l *lab) writeDirtyPages() error {
 	return nil
 }
 
-// warmUp repeats Kafka's loads until its JIT compilers have little left to do, or time is up.
-func (m kafkaMatch) warmUp(l *lab) error {
-	pass := func() error {
-		for _, ours := range brokerCells(m.ours) {
-			for _, c := range m.theirCells(ours) {
-				if _, err := l.measure(c, 0); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	}
-	begin := time.Now()
-	for warm := false; !warm && time.Since(begin) < l.kafkaWarmup; {
-		percent, err := compilerPercent(l.groups[m.theirs], pass)
+// warmRounds measures Kafka and then the rest in each round. Kafka's turn is repeated, and its figures dropped, until
+// the JIT compilers took little of it or the time for warming up is spent. One quiet turn does not show that a JVM
+// stays warm: a path that is seldom taken, such as a new segment, makes it compile its largest methods again.
+func warmRounds(l *lab, part, server string, theirs, rest func(round int) error) error {
+	var spent time.Duration
+	for round := 0; round < l.rounds; {
+		begin, kept := time.Now(), len(l.runs)
+		percent, err := compilerPercent(l.groups[server], func() error { return theirs(round) })
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(l.log, "%s warms up: compilers take %.0f %% of its time\n", m.theirs, percent)
-		warm = percent <= warmPercent
+		fmt.Fprintf(l.log, "%s: compilers took %.1f %% of its time\n", server, percent)
+		if percent > warmPercent && spent < l.kafkaWarmup {
+			l.runs, spent = l.runs[:kept], spent+time.Since(begin)
+			continue
+		}
+		l.fact(part+" compiler percent", percent)
+		if err := rest(round); err != nil {
+			return err
+		}
+		round++
 	}
-	l.fact(m.part+" warm-up seconds", time.Since(begin).Seconds())
+	l.fact(part+" warm-up seconds", spent.Seconds())
 	return nil
 }
 
@@ -171,12 +161,20 @@ func (m kafkaMatch) report(l *lab, b *strings.Builder) {
 		return
 	}
 	table(b, brokerHeading, rows)
-	percent := l.median(m.part + " compiler percent")
-	fmt.Fprintf(b, "Kafka first ran these loads for %.0f s. In the median round its JIT compilers took %.1f %% of its "+
-		"processor time", l.median(m.part+" warm-up seconds"), percent)
-	if percent > warmPercent {
+	warmNote(l, b, m.part)
+	l.errorsNote(b, m.part)
+}
+
+func (l *lab) warm(part string) bool { return l.median(part+" compiler percent") <= warmPercent }
+
+func warmNote(l *lab, b *strings.Builder, part string) {
+	if len(l.facts[part+" compiler percent"]) == 0 {
+		return
+	}
+	fmt.Fprintf(b, "Kafka warmed up for %.0f s. In the median round its JIT compilers took %.1f %% of its "+
+		"processor time", l.median(part+" warm-up seconds"), l.median(part+" compiler percent"))
+	if !l.warm(part) {
 		b.WriteString(", so it was **not fully warm** and can do better than shown")
 	}
 	b.WriteString(".\n\n")
-	l.errorsNote(b, m.part)
 }

@@ -14,7 +14,7 @@ import (
 // openRates are requests per second.
 var openRates = []int{5_000, 20_000, 50_000}
 
-var openServers = []string{uring, noPoll, evio, redis, floor, nats}
+var openServers = []string{uring, polling, evio, redis, floor, nats}
 
 func rateLoad(rate int) string { return fmt.Sprintf("%d k/s", rate/1000) }
 

@@ -7,7 +7,7 @@ import (
 	"ayder/bench/result"
 )
 
-var produceServers = []string{evio, noPoll, uring, floor, redis, nats}
+var produceServers = []string{evio, polling, uring, floor, redis, nats}
 
 const diskLoad = "4 KiB write"
 

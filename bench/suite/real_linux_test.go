@@ -21,6 +21,7 @@ func TestRealCluster(t *testing.T) {
 		t.Fatalf("go build: %v\n%s", err, text)
 	}
 	names := append([]string{"leader", "failover", "rejoin"}, testkit.BriefOrLong(nil, []string{"tails"})...)
+	names = append(names, testkit.BriefOrLong([]string{"cold"}, strings.Fields(limitNames))...)
 	if network, err := netns.New(1); err != nil {
 		t.Log("the parts in network namespaces are left out:", err)
 	} else {
@@ -34,7 +35,8 @@ func TestRealCluster(t *testing.T) {
 	l := testLab(t, settings{
 		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), plot: filepath.Join(bin, "plot"),
 		nodeFlags: testkit.SmallLog,
-		rounds:    1, duration: time.Second, leaderTime: 300 * time.Millisecond, kills: 1,
+		shrink:    100, rounds: 1, duration: time.Second,
+		leaderTime: 300 * time.Millisecond, kills: 1,
 		rejoinMessages: 2000, messages: 5000,
 		tools: bin, storeMiB: 10, gapMiB: 20, parts: names,
 		builds: []string{filepath.Join(bin, "ayder")},
@@ -47,6 +49,8 @@ func TestRealCluster(t *testing.T) {
 	}
 	wants := map[string][]string{
 		"tails":    {"| 5 k/s, beside queries | ayder A |"},
+		"cold":     {"| cold fetch, 64 partitions | ayder A |", "the disk reads"},
+		"pages":    {"| 5 k/s beside a reader | ayder A |", "loopback carries"},
 		"leader":   {"## A leader at a fixed rate", "| commit |", "leader-5000.svg"},
 		"failover": {"| 1 kills |", "missing on any node | ≤ 0 | 0 | met |"},
 		"pauses":   {"| franz-go | cut | 1 |", "| ayder produce | kill | 1 |"},

@@ -160,9 +160,9 @@ func (r *record) writeReport(w io.Writer, dir string) error {
 		}
 	}
 	table(&b, []string{"part", "rounds", "seconds a measurement", "seconds in all"}, rows)
-	if err := r.render(&b, "scorecard"); err != nil {
-		return err
-	}
+	b.WriteString("## Bytes, TLS, readers and many loops\n\n")
+	goalsTable(l, &b)
+	l.scorecard(&b)
 	_, err := io.WriteString(w, b.String()+l.report())
 	return err
 }

@@ -6,10 +6,8 @@ import (
 )
 
 // scorecard is the table of all targets. A row holds related targets, and is missed if one of them is.
-func (l *lab) scorecard() string {
-	one, three, ours := l.produceTargets(), l.clusterTargets(), buildName(1)
-	tails := comparison{"tails", ""}.tailTargets(l, ours)
-	tails3 := comparison{"tails3", timesThree}.tailTargets(l, ours+timesThree)
+func (l *lab) scorecard(b *strings.Builder) {
+	one, three := l.produceTargets(), l.clusterTargets()
 	rows := [][]string{
 		targetRow("One node ÷ floor, wrk", one[:3]...),
 		targetRow("One node ÷ floor, ayder-bench", one[3:6]...),
@@ -17,12 +15,6 @@ func (l *lab) scorecard() string {
 		targetRow("Three nodes ÷ floor, wrk", three[:3]...),
 		targetRow("Three nodes ÷ floor, ayder-bench", three[3:6]...),
 		targetRow("Three nodes ÷ NATS", three[6:]...),
-		targetRow("Three nodes ÷ "+baseline, l.baselineTargets(ours+timesThree, wrkClient)...),
-		targetRow("Tail ÷ "+baseline+", one node", tails[:3]...),
-		targetRow("The same beside queries", tails[3:]...),
-		targetRow("The same, collecting garbage", collector.tailTargets(l, ours)...),
-		targetRow("Tail ÷ "+baseline+", three nodes", tails3[:3]...),
-		targetRow("The same beside queries", tails3[3:]...),
 		targetRow("Unsynced produce ÷ health checks", l.asyncTargets()...),
 		targetRow("Reads ÷ net/http", l.consumeTargets()...),
 		targetRow("7 loops ÷ 1, limited disk: 1, 8 partitions", l.loopsTargets()...),
@@ -34,9 +26,12 @@ func (l *lab) scorecard() string {
 		targetRow("The same with evio, the fallback", l.idleTargets()[2:]...),
 		targetRow("The same in a cluster: leader, follower", l.idleClusterTargets()...),
 	}
-	var b strings.Builder
-	table(&b, []string{"target", "wanted", "measured", "result"}, append(rows, l.toolTargets()...))
-	return strings.TrimSpace(b.String())
+	if l.againstBaseline() {
+		rows = append(rows, targetRow("One node ÷ "+baseline, comparison{"compare", ""}.rateTargets(l)...),
+			targetRow("Three nodes ÷ "+baseline, comparison{"compare3", timesThree}.rateTargets(l)...))
+	}
+	b.WriteString("## Targets\n\nThree rates are at 1, 64 and 400 connections. Misses are bold.\n\n")
+	table(b, []string{"target", "wanted", "measured", "result"}, append(rows, l.toolTargets()...))
 }
 
 func (l *lab) toolTargets() [][]string {

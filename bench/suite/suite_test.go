@@ -102,8 +102,9 @@ func TestParse(t *testing.T) {
 	if err != nil || len(s.parts) != 2 || s.rounds != 2 || s.messages != 8_000_000 {
 		t.Errorf("%+v, %v", s, err)
 	}
-	if s, err = parse([]string{"-bench", "b"}, io.Discard); err != nil || slices.ContainsFunc(s.parts, isComparison) {
-		t.Errorf("builds are compared though there are none: %v, %v", s.parts, err)
+	s, err = parse([]string{"-bench", "b", "-parts", "limits"}, io.Discard)
+	if err != nil || len(s.parts) < 2 || !slices.Equal(s.builds, []string{s.ayder}) {
+		t.Errorf("parts %v of the builds %v: %v", s.parts, s.builds, err)
 	}
 	s, err = parse([]string{"-bench", "b", "-compare", "old new"}, io.Discard)
 	if err != nil || !slices.Equal(s.parts, pageParts()) {
@@ -115,7 +116,6 @@ func TestParse(t *testing.T) {
 		{"-bench", "b", "-rounds", "-1"},
 		{"-bench", "b", "-d", "-1s"},
 		{"-bench", "b", "-shrink", "0"},
-		{"-bench", "b", "-parts", "tails", "-compare", "alone"},
 		{"-nonsense"},
 		{"-bench", "b", "-kills", "0"},
 		{"-bench", "b", "-leader-d", "0s"},

@@ -16,6 +16,9 @@ type summary struct {
 	slowestPerS  float64 // requests, of any round
 	fastestPerS  float64
 	messagesPerS float64
+	mbPerS       float64 // of messages
+	written      float64 // bytes that the server wrote to disk, for each byte of messages
+	read         float64
 	latency      result.Percentiles
 	serverCPU    float64 // s per million requests; of a cluster, the leader's
 	followerCPU  float64 // of a follower on average; 0: there is none
@@ -43,14 +46,21 @@ func (l *lab) find(partName, server, load string) summary {
 		s.slowestPerS, s.requestsPerS, s.fastestPerS = slices.Min(rates), result.Median(rates), slices.Max(rates)
 	}
 	s.messagesPerS = middle(list, func(r *result.Result) float64 { return r.MessagesPerS })
+	s.mbPerS = middle(list, func(r *result.Result) float64 { return r.MessagesPerS * float64(r.MessageBytes) / 1e6 })
 	s.clientCPU = middle(list, func(r *result.Result) float64 { return r.ClientCPU.PerMillionS })
 	s.latency = medianPercentiles(list, func(r *result.Result) result.Percentiles { return r.Latency })
 	if s.rounds > 0 && list[0].Server != nil {
 		s.serverCPU = middle(list, func(r *result.Result) float64 { return r.Server.CPU.PerMillionS })
+		s.written = middle(list, func(r *result.Result) float64 { return perByte(r.Server.WrittenBytes, r) })
+		s.read = middle(list, func(r *result.Result) float64 { return perByte(r.Server.ReadBytes, r) })
 		s.followerCPU = middle(list, followerCPU)
 		s.rssMiB = middle(list, func(r *result.Result) float64 { return float64(r.Server.RSSBytes) / (1 << 20) })
 	}
 	return s
+}
+
+func perByte(bytes int64, r *result.Result) float64 {
+	return ratio(float64(bytes), float64(r.Messages)*float64(r.MessageBytes))
 }
 
 // followerCPU is what a follower used on average.

@@ -46,11 +46,11 @@ func (l *lab) measureWithWrk(c cell) (*result.Result, error) {
 	for _, f := range warm.Followers {
 		pids = append(pids, f.PID)
 	}
-	return l.runWrk(cmp.Or(warm.Leader, l.firstAddr(c.server)), warm.Connections, pids)
+	return l.runWrk("http://"+cmp.Or(warm.Leader, l.firstAddr(c.server)), warm.Connections, warm.MessageBytes, pids)
 }
 
-// runWrk measures the server at addr, whose process is the first of pids. wrk takes whole seconds only.
-func (l *lab) runWrk(addr string, connections int, pids []int) (*result.Result, error) {
+// runWrk measures the server at url, whose process is the first of pids. wrk takes whole seconds only.
+func (l *lab) runWrk(url string, connections, size int, pids []int) (*result.Result, error) {
 	script := filepath.Join(l.work, "wrk.lua")
 	if err := os.WriteFile(script, wrkScript, 0o644); err != nil {
 		return nil, err
@@ -60,9 +60,11 @@ func (l *lab) runWrk(addr string, connections int, pids []int) (*result.Result, 
 		return nil, err
 	}
 	cmd := exec.CommandContext(l.ctx, l.wrk, "-t", "1", "-c", strconv.Itoa(connections),
-		"-d", fmt.Sprint(math.Ceil(l.duration.Seconds())), "-s", script, "http://"+addr)
+		"-d", fmt.Sprint(math.Ceil(l.duration.Seconds())), "-s", script, url, "--", strconv.Itoa(size))
 	text, err := cmd.CombinedOutput()
-	r := &result.Result{Engine: wrkClient, Workload: "produce", Connections: connections, Pipeline: 1}
+	r := &result.Result{
+		Engine: wrkClient, Workload: "produce", Connections: connections, Pipeline: 1, MessageBytes: size,
+	}
 	if err == nil {
 		_, figures, _ := bytes.Cut(text, []byte("RESULT "))
 		err = json.Unmarshal(figures, r)

@@ -2,7 +2,10 @@
 wrk.method = "POST"
 wrk.path = "/broker/topics/bench/produce?partition=0"
 wrk.headers["Authorization"] = "Bearer dev"
-wrk.body = string.rep("m", 64)
+
+function init(args)
+  wrk.body = string.rep("m", tonumber(args[1]))
+end
 
 -- The server gets a moment to accept all connections before the load begins. The floor accepts one per commit, and
 -- would otherwise run with too few for most of a second.

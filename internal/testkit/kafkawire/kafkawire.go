@@ -93,3 +93,16 @@ func DecodeBatches(batches []byte) (all []Record, err error) {
 	}
 	return all, nil
 }
+
+// EndOf is the offset behind the last whole batch of a fetch. It looks at no record.
+func EndOf(batches []byte) (end int64) {
+	const lengthAt, lengthEnd, lastDeltaAt = 8, 12, 23
+	for be := binary.BigEndian; len(batches) >= lengthEnd; {
+		size := lengthEnd + int(be.Uint32(batches[lengthAt:]))
+		if size > len(batches) {
+			break
+		}
+		end, batches = int64(be.Uint64(batches))+int64(be.Uint32(batches[lastDeltaAt:]))+1, batches[size:]
+	}
+	return end
+}

@@ -1,0 +1,14 @@
+//go:build !linux
+
+package main
+
+import (
+	"errors"
+	"time"
+)
+
+func diskRates(string, int, time.Duration) (write, read float64, err error) {
+	return 0, 0, errors.ErrUnsupported
+}
+
+func evict(string) error { return errors.ErrUnsupported }
