@@ -7,7 +7,7 @@ import (
 )
 
 func FuzzAppendBase64(f *testing.F) {
-	for n := range 20 {
+	for n := range 130 {
 		f.Add(bytes.Repeat([]byte{0xa7, 0x01, 0xfe}, n)[:n])
 	}
 	f.Fuzz(func(t *testing.T, src []byte) {
@@ -19,7 +19,7 @@ func FuzzAppendBase64(f *testing.F) {
 }
 
 func BenchmarkAppendBase64(b *testing.B) {
-	src, dst := make([]byte, 64), make([]byte, 0, 100)
+	src, dst := make([]byte, 1024), make([]byte, 0, 2048)
 	b.Run("ours", func(b *testing.B) {
 		for b.Loop() {
 			dst = AppendBase64(dst[:0], src)

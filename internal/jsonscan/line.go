@@ -9,13 +9,12 @@ import (
 
 // AppendOnOneLine appends a JSON text without the line breaks between its tokens. Tokens cannot contain any.
 func AppendOnOneLine(b, v []byte) []byte {
-	for {
-		i := bytes.IndexAny(v, "\n\r")
-		if i < 0 {
-			return append(b, v...)
+	for line := range bytes.SplitSeq(v, []byte("\n")) { // IndexAny would look at one byte at a time
+		for part := range bytes.SplitSeq(line, []byte("\r")) {
+			b = append(b, part...)
 		}
-		b, v = append(b, v[:i]...), v[i+1:]
 	}
+	return b
 }
 
 // HasHalfPair finds a \uXXXX that is one half of a surrogate pair without the other: no text has that.

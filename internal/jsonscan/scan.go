@@ -157,11 +157,7 @@ const (
 // skipPlain returns the index of the first byte from i on that cannot stand for itself in a string, or len(b).
 func skipPlain(b []byte, i int) int {
 	for ; len(b)-i >= 8; i += 8 {
-		w := binary.LittleEndian.Uint64(b[i:])
-		quote, slash := w^'"'*everyByte, w^'\\'*everyByte
-		// The high bit of each byte that is special. A borrow may set more of them, but only above the first.
-		special := ((w-' '*everyByte)&^w | (quote-everyByte)&^quote | (slash-everyByte)&^slash) & highBits
-		if special != 0 {
+		if special := specialBytes(binary.LittleEndian.Uint64(b[i:])); special != 0 {
 			return i + bits.TrailingZeros64(special)/8
 		}
 	}
@@ -169,6 +165,13 @@ func skipPlain(b []byte, i int) int {
 		i++
 	}
 	return i
+}
+
+// specialBytes has the high bit of each byte of w that cannot stand for itself in a string. A borrow may set more of
+// them, but only above the first.
+func specialBytes(w uint64) uint64 {
+	quote, slash := w^'"'*everyByte, w^'\\'*everyByte
+	return ((w-' '*everyByte)&^w | (quote-everyByte)&^quote | (slash-everyByte)&^slash) & highBits
 }
 
 // skipString returns the index behind the quote that ends the string whose first byte is at i.

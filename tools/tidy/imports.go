@@ -135,12 +135,14 @@ var modules = map[string][]string{
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
 	"github.com/klauspost/compress":           {"api", "internal/schema", "kafka/recordbatch"},
+	"github.com/segmentio/asm":                {"api/page"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
 	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak", "internal/testkit/kafkawire"},
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"golang.org/x/sys": {
+		"internal/jsonscan", // asks for the processor's features
 		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",
 		"internal/testkit/netns",
 	},
