@@ -372,8 +372,9 @@ func (c *conn) hold(closes bool) {
 }
 
 // deliver sends an answer that another goroutine or loop has rendered. Its parts are never changed again.
-// Unless it is known to be in order, the other pending responses are earlier ones.
-func (c *conn) deliver(inOrder, closes bool, parts ...[]byte) {
+// Unless it is known to be in order, the other pending responses are earlier ones. pooled follows the parts,
+// and is a buffer of the pool; such a response is always in order.
+func (c *conn) deliver(inOrder, closes bool, pooled []byte, parts ...[]byte) {
 	if c.gone() {
 		c.pending--
 		return
@@ -384,13 +385,16 @@ func (c *conn) deliver(inOrder, closes bool, parts ...[]byte) {
 		return
 	}
 	c.endIdleWait()
-	size := 0
+	size := len(pooled)
 	for _, p := range parts {
 		if size += len(p); len(p) < lendBytesMin {
 			c.net.Write(p)
 		} else {
 			c.net.Lend(p)
 		}
+	}
+	if pooled != nil {
+		c.give(pooled)
 	}
 	c.room.queued(size)
 	c.answered(closes)

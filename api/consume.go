@@ -92,39 +92,36 @@ func (a *args) repeated() (query []byte) {
 	return query
 }
 
-// answerPage waits for messages if x may, and builds the page. That happens on the loop if the messages are in memory,
-// as they are for consumers that keep up.
+// answerPage waits for messages if x may, and has the page made.
 func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 	if l.longPolls.mayWait(x) { // a gap is no reason to end a long poll
 		if first := l.engine.SkipGaps(pg.Stream, pg.First); first >= pg.End {
 			return l.longPolls.begin(x, cursor{pg.Stream, first}), nil
 		}
 	}
+	return l.atHome(x, func(l *loop, x *exchange) (reply, error) { return l.makePage(x, pg) })
+}
+
+// makePage renders on the loop if the page is small and in memory, as it is for consumers that keep up.
+func (l *loop) makePage(x *exchange, pg *page.Page) (reply, error) {
 	room := x.conn.room.begin(l)
-	pg.Room, pg.Bytes = room, l.pageBytes(pg.Bytes)
-	if pg.Bytes > wire.PageBytes && pg.End > pg.First+consumeLimit { // it would hold up the loop
-		return l.answerColdPage(x, pg)
-	}
-	pg.Reset(l.body)
-	err := pg.Read(l.broker.Reader(), false)
-	if l.body, err = pg.Out, room.check(pg.Count, err); err == broker.ErrCold || err == nil && pg.Missing() {
-		return l.answerColdPage(x, pg)
-	}
-	if err != nil {
+	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
+	err := room.readPage(pg, l.broker.Reader(), false)
+	switch l.body, err = pg.Out, room.check(pg.Count, err); {
+	case err == broker.ErrCold:
+		return l.makePageAside(x, pg)
+	case err != nil:
 		return reply{}, err
-	}
-	if pg.Count == 0 && pg.Next > pg.First && l.longPolls.mayWait(x) { // all were filtered out
-		pg.First = pg.Next
-		return l.answerPage(x, pg)
+	case pg.Count == 0 && pg.Next > pg.First && l.longPolls.mayWait(x):
+		l.searchOn(l.keep(x), pg)
+		return reply{later: true}, nil
 	}
 	return l.pageReply(pg, x.req.IfNoneMatch), nil
 }
 
-// answerColdPage makes the page on a goroutine that may wait for the disk.
-func (l *loop) answerColdPage(x *exchange, pg *page.Page) (reply, error) {
+func (l *loop) makePageAside(x *exchange, pg *page.Page) (reply, error) {
 	k, known := l.keep(x), bytes.Clone(x.req.IfNoneMatch)
-	pg.Reset(nil)
-	return reply{later: true}, k.conn.room.offload(l, readCold(pg), func(err error) {
+	return reply{later: true}, k.conn.room.offload(l, k.conn.room.pageRendering(pg), func(err error) {
 		if err = k.conn.room.check(pg.Count, err); err == nil && pg.Missing() {
 			err = l.server.broker.WhyMissing(pg.Stream, pg.Next)
 		}
@@ -132,17 +129,31 @@ func (l *loop) answerColdPage(x *exchange, pg *page.Page) (reply, error) {
 		case err != nil:
 			l.refuseKept(k, err)
 		case pg.Count == 0 && l.longPolls.mayWait(k.exchange):
-			// All were too old or filtered out, so continue after what was searched.
-			k.waited.at = cursor{pg.Stream, pg.Next}
-			l.rerun(k)
+			l.searchOn(k, pg)
 		default:
-			l.finishKept(k, l.pageReply(pg, known))
+			l.finishRendered(k, l.pageReply(pg, known))
 		}
 	})
 }
 
-func readCold(pg *page.Page) func(broker.Reader) error {
-	return func(r broker.Reader) error { return pg.Read(r, true) }
+// searchOn continues a long poll after a page whose messages were all too old or filtered out.
+func (l *loop) searchOn(k kept, pg *page.Page) {
+	k.waited.at = cursor{pg.Stream, pg.Next}
+	l.rerun(k)
+}
+
+// readPage makes pg from its beginning. Only a read that may block can tell that a message is missing.
+func (r *room) readPage(pg *page.Page, reader broker.Reader, block bool) error {
+	pg.Reset(pg.Out)
+	err := pg.Read(reader, block)
+	if err == nil && !block && r.need == 0 && pg.Missing() {
+		return broker.ErrCold
+	}
+	return err
+}
+
+func (r *room) pageRendering(pg *page.Page) rendering {
+	return rendering{&pg.Out, pg.Bytes, func(in broker.Reader, block bool) error { return r.readPage(pg, in, block) }}
 }
 
 // pageReply returns the page, or 304 if known matches its tag. The tag is known only once the page is built, so a 304

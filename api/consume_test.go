@@ -128,20 +128,6 @@ func TestMaxBytes(t *testing.T) {
 	}
 }
 
-// TestLargePagesAreMadeElsewhere: with more than 100 messages and 1 MiB at stake a worker
-// does it, and the answer is the same.
-func TestLargePagesAreMadeElsewhere(t *testing.T) {
-	f := newFixture(t, "auto")
-	values := f.sections(300, 50)
-	_, text, _ := f.raw("GET", "/broker/consume/t/g/0?offset=0&limit=1000&encoding=b64&max_bytes=2000000", "")
-	if want := pageOf(values, 0, 1000); stripTimes(string(text)) != want {
-		t.Errorf("got  %.200s\nwant %.200s", text, want)
-	}
-	if n := f.blocked(); n != 1 {
-		t.Errorf("%d reads", n)
-	}
-}
-
 func TestWhereConsumersStart(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.sections(5)

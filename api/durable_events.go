@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"time"
 
 	"ayder/api/durable"
@@ -15,7 +16,7 @@ import (
 const eventsLast = time.Minute
 
 // durableSubscriber sends a durable stream to one client as server-sent events. The connection's loop asks for one
-// piece at a time, whenever the client has room. The loop that owns the streams waits for data and renders the piece.
+// piece at a time, whenever the client has room. The loop that owns the streams waits for data and finds the piece.
 type durableSubscriber struct {
 	home, owner *loop
 	cursor      uint64
@@ -96,20 +97,26 @@ func (sub *durableSubscriber) notify() {
 
 // read makes the next piece. If the stream is gone the events end, and the client's next request learns why.
 func (sub *durableSubscriber) read() {
-	l, w := sub.owner, &sub.wait
+	w := &sub.wait
 	s := w.streams.Peek(w.path)
 	if s == nil || s.Deleted || s.ID != w.id {
 		sub.send(streamPiece{})
 		return
 	}
 	p, _ := w.streams.Page(s, w.at) // the offset is this stream's own
-	room, body := sub.stream.conn.room.beginPiece(), durable.NewBody(l.body, s.ContentType(), streamPieceBytes)
-	p.Fits = func(size int) bool { return room.Fits(page.Estimate(body.Len() + size)) }
+	sub.owner.at(sub.home, func() { sub.make(p) })
+}
+
+// make renders a piece on the connection's loop, or off it if the disk is needed.
+func (sub *durableSubscriber) make(p *broker.StreamPage) {
+	l := sub.home
+	room, body := sub.stream.conn.room.beginPiece(), durable.NewBody(l.body, p.Stream.ContentType(), streamPieceBytes)
+	p.Fits = func(size int) bool { return room.Fits(page.Estimate(len(body.Out) + size)) }
 	if p.Read(l.broker.Reader(), false, body.Add) == nil {
-		sub.send(sub.render(p, body))
+		sub.take(sub.render(p, body))
 		return
 	}
-	body.Detach()
+	body.Out = bytes.Clone(body.Out)
 	var piece streamPiece
 	l.broker.OffloadAnyway(func(r broker.Reader) error {
 		err := p.Read(r, true, body.Add)
@@ -119,9 +126,10 @@ func (sub *durableSubscriber) read() {
 		return err
 	}, func(err error) {
 		if err != nil {
-			piece = sub.failure(p, err)
+			l.at(sub.owner, func() { sub.send(sub.failure(p, err)) })
+		} else {
+			sub.take(piece)
 		}
-		sub.send(piece)
 	})
 }
 
@@ -155,15 +163,17 @@ func (sub *durableSubscriber) control(p *broker.StreamPage, piece streamPiece) s
 
 // send takes a piece from the owner to the client.
 func (sub *durableSubscriber) send(piece streamPiece) {
-	sub.owner.at(sub.home, func() {
-		s := sub.stream
-		if s.busy = false; piece.lacking == nil || s.over {
-			sub.write(piece)
-		} else if !s.awaitRoom() {
-			sub.sendLarge(piece.lacking)
-		}
-		s.resume()
-	})
+	sub.owner.at(sub.home, func() { sub.take(piece) })
+}
+
+func (sub *durableSubscriber) take(piece streamPiece) {
+	s := sub.stream
+	if s.busy = false; piece.lacking == nil || s.over {
+		sub.write(piece)
+	} else if !s.awaitRoom() {
+		sub.sendLarge(piece.lacking)
+	}
+	s.resume()
 }
 
 func (sub *durableSubscriber) write(piece streamPiece) {

@@ -87,32 +87,43 @@ func readStream(l *loop, x *exchange) (reply, error) {
 		x.waited.durable.keepAlive(l.broker)
 		return l.longPolls.begin(x, cursor{stream: l.engine.StreamFeed(x.args.stream)}), nil
 	}
-	return l.answerStreamPage(x, streams, p)
+	path, query := bytes.Clone(x.args.stream), *q
+	failed := func(k kept, err error) {
+		if streams.Outdated(path, p) {
+			l.rerun(k)
+		} else {
+			l.refuseKept(k, err)
+		}
+	}
+	return l.atHome(x, func(home *loop, x *exchange) (reply, error) {
+		return home.makeStreamPage(x, p, &query, func(k kept, err error) { home.at(l, func() { failed(k, err) }) })
+	})
 }
 
-// answerStreamPage reads a page on the loop if it is in memory, as it is for readers that keep up.
-func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.StreamPage) (reply, error) {
-	room, body := x.conn.room.begin(l), durable.NewBody(l.body, p.Stream.ContentType(), wire.PageBytes)
-	p.Fits = func(size int) bool { return room.Fits(body.Len() + size) }
-	err := p.Read(l.broker.Reader(), false, body.Add)
-	switch err = room.check(body.Appends, err); err {
+// makeStreamPage reads a page on the loop if it is small and in memory, as it is for readers that keep up.
+func (l *loop) makeStreamPage(
+	x *exchange, p *broker.StreamPage, q *durable.Query, failed func(kept, error),
+) (reply, error) {
+	room, body := x.conn.room.begin(l), &durable.Body{Out: l.body}
+	p.Fits = func(size int) bool { return room.Fits(len(body.Out) + size) }
+	start := *p
+	read := func(r broker.Reader, block bool) error {
+		*p, *body = start, *durable.NewBody(body.Out, p.Stream.ContentType(), wire.PageBytes)
+		return p.Read(r, block, body.Add)
+	}
+	err := read(l.broker.Reader(), false)
+	switch l.body, err = body.Out, room.check(body.Appends, err); err {
 	case nil:
-		l.body = body.Finish()
-		return l.streamPageReply(p, &x.args.read, x.req.IfNoneMatch, l.body, body.Appends), nil
+		return l.streamPageReply(p, q, x.req.IfNoneMatch, body.Finish(), body.Appends), nil
 	case errNoRoom:
 		return reply{}, err
 	}
-	body.Detach()
-	k, q, known, path := l.keep(x), x.args.read, bytes.Clone(x.req.IfNoneMatch), bytes.Clone(x.args.stream)
-	read := func(r broker.Reader) error { return p.Read(r, true, body.Add) }
-	return reply{later: true}, room.offload(l, read, func(err error) {
-		switch err = cmp.Or(err, room.check(body.Appends, nil)); {
-		case err == nil:
-			l.finishKept(k, l.streamPageReply(p, &q, known, body.Finish(), body.Appends))
-		case streams.Outdated(path, p):
-			l.rerun(k)
-		default:
-			l.refuseKept(k, err)
+	k, known := l.keep(x), bytes.Clone(x.req.IfNoneMatch)
+	return reply{later: true}, room.offload(l, rendering{&body.Out, wire.PageBytes, read}, func(err error) {
+		if err = cmp.Or(err, room.check(body.Appends, nil)); err != nil {
+			failed(k, err)
+		} else {
+			l.finishRendered(k, l.streamPageReply(p, q, known, body.Finish(), body.Appends))
 		}
 	})
 }

@@ -131,9 +131,18 @@ func (s *eventStream) write(p []byte) {
 	}
 }
 
+// give is write for a buffer of the pool.
+func (s *eventStream) give(p []byte) {
+	if !s.over && len(p) > 0 {
+		s.writeChunk(p, s.conn.give)
+		s.conn.room.queued(len(p))
+	}
+}
+
 func (s *eventStream) writeChunk(p []byte, write func([]byte)) {
 	c := s.conn.net
 	before := c.Queued()
+	s.wroteAt, s.padded = s.conn.loop.net.Now(), p[len(p)-1] == ' '
 	if s.chunked {
 		c.SetBuffer(append(strconv.AppendUint(c.Buffer(), uint64(len(p)), 16), crlf...))
 	}
@@ -141,7 +150,6 @@ func (s *eventStream) writeChunk(p []byte, write func([]byte)) {
 		c.Write(crlf)
 	}
 	s.given += uint64(c.Queued() - before)
-	s.wroteAt, s.padded = s.conn.loop.net.Now(), p[len(p)-1] == ' '
 }
 
 // pad sends a space, which becomes part of the next line. JSON parsers skip it, whereas an empty line is an error to
@@ -151,11 +159,10 @@ func (s *eventStream) pad() { s.write(padding) }
 // chunkBytesMax is what a chunk has besides its data.
 const chunkBytesMax = len("ffffffff\r\n\r\n")
 
-// offload is broker.Loop.Offload for a piece. done is not called if the stream is over by then.
-func (s *eventStream) offload(job func(broker.Reader) error, done func(error)) {
+// offload is room.offload for a piece, which is never refused. done is not called if the stream is over by then.
+func (s *eventStream) offload(text rendering, done func(error)) {
 	s.busy = true
-	s.conn.room.beginPiece()
-	s.conn.loop.broker.OffloadAnyway(job, func(err error) {
+	_ = s.conn.room.offload(s.conn.loop, text, func(err error) {
 		if s.busy = false; !s.over {
 			done(err)
 		}

@@ -149,10 +149,11 @@ func (kv *keyValues) getCold(x *exchange, key broker.Key, e engine.KVEntry) (rep
 	k, v := l.keep(x), new(kvValue)
 	key.Full = bytes.Clone(key.Full)
 	v.begin(&key, e, x.args.raw)
-	return reply{later: true}, k.conn.room.offload(l, v.find, func(err error) {
+	text := rendering{&v.out, page.Estimate(int(e.Size)), v.find}
+	return reply{later: true}, k.conn.room.offload(l, text, func(err error) {
 		switch again, state := l.broker.Shard().KV().Get(key.Full, key.Bucket, 0); {
 		case err == nil && v.found:
-			l.finishKept(k, v.reply(v.finish(k.Follower)))
+			l.finishRendered(k, v.reply(v.finish(k.Follower)))
 		case state == engine.KVAbsent || again.Offset != e.Offset:
 			l.rerun(k)
 		case err != nil:
@@ -189,11 +190,13 @@ func (v *kvValue) read(r broker.Reader, block bool) error {
 	return err
 }
 
-// find is like read, on a goroutine that may wait, in case the value is just being moved to another segment.
-func (v *kvValue) find(r broker.Reader) (err error) {
+// find is like read, but with block it waits, in case the value is just being moved to another segment.
+func (v *kvValue) find(r broker.Reader, block bool) (err error) {
 	for try := range kvFindTries {
-		if err = v.read(r, true); v.found || err != nil {
+		if err = v.read(r, block); v.found || err != nil {
 			return err
+		} else if !block {
+			return broker.ErrCold
 		}
 		time.Sleep(time.Duration(try) * time.Millisecond)
 	}

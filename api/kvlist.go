@@ -23,7 +23,7 @@ func kvList(l *loop, x *exchange) (reply, error) {
 	if !a.has(pAfter) {
 		after = nil
 	}
-	x.conn.room.begin(l)
+	x.conn.room.beginOnLoop(l)
 	pg := kvPage{loop: l, x: x, out: append(l.body[:0], `{"keys":[`...)}
 	l.broker.Shard().KV().List(a.namespace, a.prefix, after, l.broker.Keys().TimeMs(&x.Request), pg.add)
 	l.body = pg.finish(int64(l.engine.KVEnd(at.Bucket)) - 1)

@@ -99,21 +99,21 @@ func (w *kvWatcher) gone(l *loop) { l.broker.Unsubscribe(&w.subscription) }
 // piece sends a piece if its data is in memory, or has it built off the loop.
 func (w *kvWatcher) piece(l *loop, end uint64) {
 	p := &kvPiece{w: w, room: w.stream.conn.room.beginPiece(), next: w.next, end: end}
-	read := p.readState
+	read := func(r broker.Reader, _ bool) error { return p.readState(r) }
 	if w.state == nil {
 		p.out = l.body[:0]
 		err := p.read(l.broker.Reader(), false)
 		if l.body = p.out[:0]; !errors.Is(err, broker.ErrCold) || p.next != w.next {
-			w.take(l, p, err)
+			w.take(l, p, err, w.stream.write)
 			return
 		}
-		p.out, read = nil, func(r broker.Reader) error { return p.read(r, true) }
+		read = p.read
 	}
-	w.stream.offload(read, func(err error) { w.take(l, p, err) })
+	w.stream.offload(rendering{&p.out, streamPieceBytes, read}, func(err error) { w.take(l, p, err, w.stream.give) })
 }
 
 // take sends a piece.
-func (w *kvWatcher) take(l *loop, p *kvPiece, err error) {
+func (w *kvWatcher) take(l *loop, p *kvPiece, err error, write func([]byte)) {
 	switch {
 	case err != nil && !errors.Is(err, broker.ErrCold):
 		w.stream.fail(problem.Damaged.With("%v", err))
@@ -131,7 +131,7 @@ func (w *kvWatcher) take(l *loop, p *kvPiece, err error) {
 	if len(p.out) == 0 && p.room.need > 0 && !w.stream.awaitRoom() {
 		w.sendLarge(l, p.large)
 	}
-	w.stream.write(p.out)
+	write(p.out)
 }
 
 // sendLarge sends the next change, or the next key of the state, as a shared piece.

@@ -62,13 +62,15 @@ const (
 const (
 	roomStepBytes   = 64 << 10         // reserved ahead as a page grows
 	roomWaitMax     = 10 * time.Second // then a request gets 503
-	turnRenderBytes = 256 << 10        // in one response, or in a turn so far: what follows is rendered off the loop
+	loopRenderBytes = 64 << 10         // a larger response is rendered off the loop
+	turnRenderBytes = 256 << 10        // so is what follows that much in a turn; a take or a list of keys ends there
 )
 
 // Limits of streams.
 const (
 	streamPieceBytes = 64 << 10             // of a stream, rendered and written at once, unless one message is larger
 	ownPieceBytesMax = 2 * streamPieceBytes // a message that needs more is shared (pieces.go)
+	streamBehindMin  = 512 << 10            // sent without catching up: further pieces are made off the loop
 	streamQueuedMax  = budget.SmallBytes    // queued on a stream's connection before its source pauses
 	heartbeatEvery   = 15 * time.Second     // of a stream that sends nothing else
 	streamStallMin   = heartbeatEvery       // a client that takes nothing is given this long at least

@@ -150,18 +150,23 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	}
 	pg := &mp.Page
 	room := x.conn.room.begin(l)
-	if pg.Room, pg.Bytes = room, l.pageBytes(pg.Bytes); pg.Bytes <= wire.PageBytes {
-		err := mp.Read(l.body, l.broker.Reader(), false)
-		if l.body, err = pg.Out, room.check(pg.Count, err); err == errNoRoom {
-			return reply{}, err
-		} else if err == nil && mp.Lost == nil && (pg.Count > 0 || !some) {
-			return l.mergeReply(mp), nil
+	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
+	read := func(r broker.Reader, block bool) error {
+		err := mp.Read(l.server.broker.Buffers(), r, block)
+		if err == nil && !block && room.need == 0 && (mp.Lost != nil || pg.Count == 0 && some) {
+			return broker.ErrCold
 		}
+		return err
+	}
+	err := read(l.broker.Reader(), false)
+	if l.body, err = pg.Out, room.check(pg.Count, err); err == errNoRoom {
+		return reply{}, err
+	} else if err == nil {
+		return l.mergeReply(mp), nil
 	}
 	mayWait := l.longPolls.mayWait(x)
 	k := l.keep(x)
-	read := func(r broker.Reader) error { return mp.Read(nil, r, true) }
-	return reply{later: true}, room.offload(l, read, func(err error) {
+	return reply{later: true}, room.offload(l, rendering{&pg.Out, pg.Bytes, read}, func(err error) {
 		if err = room.check(pg.Count, err); err == nil && mp.Lost != nil {
 			err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
 		}
@@ -174,7 +179,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 			}
 			l.rerun(k)
 		default:
-			l.finishKept(k, l.mergeReply(mp))
+			l.finishRendered(k, l.mergeReply(mp))
 		}
 	})
 }

@@ -165,15 +165,14 @@ type pollPage struct {
 func (pp *pollPage) make() {
 	l := pp.x.conn.loop
 	room := pp.x.conn.room.begin(l)
-	pp.page.Room = room
-	err := pp.read(l.body, l.broker.Reader(), false)
-	if err = room.check(pp.page.Count, err); err == broker.ErrCold {
-		read := func(r broker.Reader) error { return pp.read(nil, r, true) }
-		err = room.offload(l, read, func(err error) {
+	pp.page.Room, pp.page.Out = room, l.body
+	err := pp.read(l.broker.Reader(), false)
+	if l.body, err = pp.page.Out, room.check(pp.page.Count, err); err == broker.ErrCold {
+		err = room.offload(l, rendering{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
 			if err = room.check(pp.page.Count, err); err != nil {
 				l.refuseKept(pp.x, err)
 			} else {
-				l.finishKept(pp.x, reply{status: 200, body: pp.finish(l)})
+				l.finishRendered(pp.x, reply{status: 200, body: pp.finish(l)})
 			}
 		})
 	} else if err == nil {
@@ -186,9 +185,9 @@ func (pp *pollPage) make() {
 }
 
 // read shares the page among the partitions that have messages.
-func (pp *pollPage) read(buf []byte, r broker.Reader, block bool) error {
+func (pp *pollPage) read(r broker.Reader, block bool) error {
 	pg, left := &pp.page, 0
-	pg.Reset(buf)
+	pg.Reset(pg.Out)
 	for _, p := range pp.list {
 		if p.first < p.end {
 			left++

@@ -66,7 +66,7 @@ func take(l *loop, x *exchange) (reply, error) {
 // lease takes what the worker asks for and has room for, and renders the response into the loop's body. Dropping the
 // response later would cost its jobs an attempt.
 func (w *worker) lease() (broker.Taken, error) {
-	l, a, room := w.loop, &w.x.args, w.x.conn.room.begin(nil) // the first message never waits for another turn
+	l, a, room := w.loop, &w.x.args, w.x.conn.room.beginOnLoop(nil) // the first message needs no turn
 	want := broker.Take{Limit: 1, Bytes: a.maxBytes, LeaseMs: a.leaseMs}
 	if a.has(pLimit) {
 		want.Limit = a.limit

@@ -52,12 +52,6 @@ func (l *loop) refuseKept(x kept, err error) {
 	l.refuse(x.exchange, err)
 }
 
-// finishKept answers x with a body that was rendered off the loop.
-func (l *loop) finishKept(x kept, r reply) {
-	r.owned = true
-	l.responder.finish(x.conn, &x.meta, 0, &r)
-}
-
 // forward reruns x on another loop. The response is routed back automatically.
 func (l *loop) forward(there *loop, x *exchange) {
 	k := l.keep(x)

@@ -48,7 +48,7 @@ func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 	inOrder := c.loop == w.loop && m.appended != 0
 	if r.owned && len(r.body) >= lendBytesMin && m.flags&isHead == 0 { // a copy takes a millisecond per megabyte
 		parts := [][]byte{w.renderHead(nil, m, durable, r), r.body, []byte(r.ending())}
-		w.loop.at(c.loop, func() { c.deliver(inOrder, closes, parts...) })
+		w.loop.at(c.loop, func() { c.deliver(inOrder, closes, nil, parts...) })
 		return
 	}
 	if c.loop == w.loop {
@@ -68,7 +68,7 @@ func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
 		return
 	}
 	out := w.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
-	c.loop.net.Post(func() { c.deliver(false, closes, out) })
+	c.loop.net.Post(func() { c.deliver(false, closes, nil, out) })
 }
 
 // finishError is finish for an error.

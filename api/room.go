@@ -22,9 +22,12 @@ type room struct {
 	token *auth.Scope
 	claim atomic.Pointer[budget.Claim] // nil while all is small; the connection's loop may release it at any time
 
+	last int // size of the last text that was made off the loop; the next is probably alike
+
 	// Of one attempt at rendering.
 	loop    *loop // whose turn it takes; nil if that need not be counted
-	piece   bool  // it is for a stream, which shares what exceeds ownPieceBytesMax
+	inline  int   // bytes that may be rendered in that turn
+	piece   int   // bytes that a stream renders for itself, instead of sharing a message; 0: it is no stream
 	allowed int   // bytes that fit
 	need    int   // bytes that did not fit; 0: all did
 	aside   bool  // they would, but not on the loop
@@ -32,13 +35,22 @@ type room struct {
 
 // begin starts an attempt at a response, on l or, if that is nil, off the loops.
 func (r *room) begin(l *loop) *room {
-	r.loop, r.piece, r.allowed, r.need, r.aside = l, false, budget.SmallBytes-1, 0, false
+	r.loop, r.piece, r.allowed, r.need, r.aside = l, 0, budget.SmallBytes-1, 0, false
+	if r.inline = loopRenderBytes; r.last > loopRenderBytes { // the loop's work would be done again
+		r.inline = 0
+	}
+	return r
+}
+
+// beginOnLoop is begin for a response that only the owner of its state can make. It ends early instead.
+func (r *room) beginOnLoop(l *loop) *room {
+	r.begin(l).inline = turnRenderBytes
 	return r
 }
 
 // beginPiece is begin for a stream. Pieces are short, and only some streams get a turn at a time.
 func (r *room) beginPiece() *room {
-	r.begin(nil).piece = true
+	r.begin(nil).piece = ownPieceBytesMax
 	return r
 }
 
@@ -51,7 +63,7 @@ func (r *room) Fits(size int) bool {
 		return false
 	}
 	allowed := size + roomStepBytes
-	if r.piece && size > ownPieceBytesMax {
+	if r.piece > 0 && size > r.piece {
 		allowed = 0
 	} else if !r.reserve(allowed, nil) {
 		if allowed = size; !r.reserve(size, nil) {
@@ -59,8 +71,9 @@ func (r *room) Fits(size int) bool {
 		}
 	}
 	if l := r.loop; l != nil && allowed > 0 {
-		r.aside = size > turnRenderBytes || r.allowed < budget.SmallBytes && l.rendered >= turnRenderBytes
+		r.aside = size > r.inline || r.allowed < budget.SmallBytes && l.rendered >= turnRenderBytes
 		if !r.aside {
+			allowed = min(allowed, r.inline)
 			l.rendered += allowed - r.allowed
 		}
 	}
@@ -100,13 +113,85 @@ func (r *room) check(count int, err error) error {
 	return nil
 }
 
-// offload is broker.Loop.Offload for another attempt. Jobs that hold room are bounded by it, and not refused.
-func (r *room) offload(l *loop, job func(broker.Reader) error, done func(error)) error {
-	if r.begin(nil).claim.Load().Bytes() == 0 {
+// rendering is a text that can be made on any goroutine.
+type rendering struct {
+	out  *[]byte
+	size int // that it may well have
+	// read begins the text again, in *out. Without block it may fail with broker.ErrCold.
+	read func(r broker.Reader, block bool) error
+}
+
+// offload makes another attempt off the loop, in a buffer of the pool, and calls done on l. It waits for the disk
+// unless the last attempt was only set aside. Jobs that hold room are bounded by it, and not refused.
+func (r *room) offload(l *loop, text rendering, done func(error)) error {
+	buffers, block, piece := l.server.broker.Buffers(), !r.aside, r.piece
+	size := max(min(text.size, max(r.last, wire.PageBytes)), r.need) + roomStepBytes
+	r.begin(nil).piece = piece
+	job := func(reader broker.Reader) error {
+		*text.out = buffers.Get(size)
+		err := text.read(reader, block)
+		*text.out = buffers.Fit(*text.out)
+		r.last = len(*text.out)
+		return err
+	}
+	switch {
+	case !block:
+		l.broker.Render(job, func(err error) {
+			if !errors.Is(err, broker.ErrCold) {
+				done(err)
+				return
+			}
+			r.begin(nil).piece, block = piece, true
+			buffers.Put(*text.out)
+			l.broker.OffloadAnyway(job, done)
+		})
+	case piece > 0 || r.claim.Load().Bytes() > 0:
+		l.broker.OffloadAnyway(job, done)
+	default:
 		return l.broker.Offload(job, done)
 	}
-	l.broker.OffloadAnyway(job, done)
 	return nil
+}
+
+// finishRendered answers x with a body that offload has made.
+func (l *loop) finishRendered(x kept, r reply) {
+	c, closes, body := x.conn, x.flags&wantsClose != 0, append(r.body, r.ending()...)
+	if x.flags&isHead != 0 {
+		body = body[:0]
+	}
+	head := l.responder.renderHead(nil, &x.meta, 0, &r)
+	l.at(c.loop, func() { c.deliver(true, closes, body, head) })
+}
+
+// give queues a buffer of the pool, and returns it there when it is not needed any more.
+func (c *conn) give(p []byte) {
+	buffers := c.loop.server.broker.Buffers()
+	if len(p) < lendBytesMin {
+		c.net.Write(p)
+		buffers.Put(p)
+		return
+	}
+	c.net.Lend(p)
+	c.net.AfterSent(func() { buffers.Put(p) })
+}
+
+// atHome runs the rest of a handler on the connection's loop. All connections share the loop that owns the state, so
+// that only decides what a response holds. rest must not use the slices of x.args.
+func (l *loop) atHome(x *exchange, rest handler) (reply, error) {
+	home := x.conn.loop
+	if home == l {
+		return rest(l, x)
+	}
+	k := l.keep(x)
+	home.net.Post(func() {
+		home.decode(k.exchange)
+		if r, err := rest(home, k.exchange); err != nil {
+			home.refuse(k.exchange, err)
+		} else if !r.later {
+			home.responder.finish(k.conn, &k.meta, 0, &r)
+		}
+	})
+	return reply{later: true}, nil
 }
 
 // await posts then to l once it holds what the last attempt lacked.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"ayder/api/page"
+	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/internal/record"
@@ -20,6 +21,7 @@ type subscriber struct {
 	next         uint64 // offset
 	since        uint64 // as in page.Page
 	left         int    // messages until the stream ends; -1: it does not
+	behind       int    // bytes of messages sent since it was last at the end
 	opening      []byte // what the stream begins with, until it is sent
 
 	// Of a feed.
@@ -81,9 +83,13 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
 			return
 		}
-		if end := p.Next(); sub.next >= end {
+		switch end := p.Next(); {
+		case sub.next >= end:
+			sub.behind = 0
 			return
-		} else if !sub.sendTail(l, end) {
+		case sub.behind >= streamBehindMin:
+			sub.sendAside(l, sub.piece(nil, end), true)
+		case !sub.sendTail(l, end):
 			sub.sendOwn(l, end)
 		}
 	}
@@ -139,15 +145,23 @@ func (sub *subscriber) sendOwn(l *loop, end uint64) {
 		err = nil
 	}
 	if err != nil || pg.Next != sub.next || room.need > 0 {
-		sub.send(l, pg, err)
-		return
+		sub.send(l, pg, err, sub.stream.write)
+	} else {
+		sub.sendAside(l, pg, false)
 	}
-	pg.Reset(nil)
-	sub.stream.offload(readCold(pg), func(err error) { sub.send(l, pg, err) })
+}
+
+// sendAside has a piece rendered off the loop; warm says that it may be in memory. A trip to a worker is dear, and a
+// read of the disk may take in more than it needs, so the piece grows with what the client has shown that it takes.
+func (sub *subscriber) sendAside(l *loop, pg *page.Page, warm bool) {
+	room := sub.stream.conn.room.beginPiece()
+	pg.Room, pg.Bytes = room, min(max(sub.behind, pg.Bytes), wire.PageBytes)
+	room.piece, room.aside = pg.Bytes+streamPieceBytes, warm
+	sub.stream.offload(room.pageRendering(pg), func(err error) { sub.send(l, pg, err, sub.stream.give) })
 }
 
 // send writes a piece whose read ended with err.
-func (sub *subscriber) send(l *loop, pg *page.Page, err error) {
+func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte)) {
 	switch err = sub.stream.conn.room.check(pg.Count, err); {
 	case err == errNoRoom:
 		if sub.next, sub.since = pg.Next, pg.Since; !sub.stream.awaitRoom() {
@@ -158,7 +172,7 @@ func (sub *subscriber) send(l *loop, pg *page.Page, err error) {
 	case pg.Next == sub.next:
 		sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
 	default:
-		sub.stream.write(pg.Out)
+		write(pg.Out)
 		sub.since = pg.Since
 		sub.sent(l, pg.Next, pg.Count, pg.Payload)
 	}
@@ -187,6 +201,7 @@ func (sub *subscriber) sendLarge(l *loop) {
 // sent notes that count messages were written, which end before next.
 func (sub *subscriber) sent(l *loop, next uint64, count, payload int) {
 	l.consumed(count, payload)
+	sub.behind += payload
 	if sub.next = next; sub.left > 0 {
 		sub.left -= count
 	}

@@ -25,6 +25,7 @@ type Broker struct {
 	groups  groupAges
 	claims  claims
 	room    *budget.Room
+	buffers *budget.Buffers
 	seats   *budget.Room // for calls that wait
 	uploads Uploads
 
@@ -35,7 +36,7 @@ type Broker struct {
 	progress epochs // one ends when a loop has applied committed frames
 
 	// Three pools, so that neither a consumer of old messages nor a pipeline waits behind a query.
-	readers, queryWorkers, pipelineWorkers *eval.Pool
+	readers, renderers, queryWorkers, pipelineWorkers *eval.Pool
 
 	started  chan struct{}   // closed when all loops have begun
 	lifetime context.Context // ends when all have stopped
@@ -56,6 +57,7 @@ func New(o Options) *Broker {
 	b.owners = b.loops[:shards]
 	b.lifetime, b.end = context.WithCancel(context.Background())
 	b.room, b.uploads = newRoom(o.Memory), newUploads(o.UploadBytes)
+	b.buffers = budget.NewBuffers(o.Memory.Share(buffersBytes))
 	b.claims.byGroup = map[string][]*Claim{}
 	b.LeaderChanged()
 	b.clock.source, b.clock.keep, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
@@ -67,7 +69,7 @@ func New(o Options) *Broker {
 	}
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))
-	readers, queries := readersMax, n*queriesPerWorker
+	readers, queries := max(readersMin, n), n*queriesPerWorker
 	if o.Memory.Small() { // every worker holds a frame, and a query its state
 		most := max(2, o.Memory.Share(smallWorkersMax))
 		n, readers, queries = min(n, most/2), min(readers, most/2), min(queries, most)
@@ -76,6 +78,7 @@ func New(o Options) *Broker {
 	b.readers = eval.NewPool(eval.PoolOptions{
 		Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader,
 	})
+	b.renderers = eval.NewPool(eval.PoolOptions{Parallel: n, Started: n, Prepare: o.Background, NewReader: b.newReader})
 	b.queryWorkers = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: queries, Queued: 2*queriesQueuedMax + queries - 1, // one token gets half
 		Prepare: o.Background, NewReader: b.newReader,
@@ -136,6 +139,7 @@ func (b *Broker) Stop() {
 	if b.running.Add(-1) == 0 {
 		b.end()
 		b.readers.Close()
+		b.renderers.Close()
 		b.queryWorkers.Close()
 		b.pipelineWorkers.Close()
 	}

@@ -43,7 +43,7 @@ const (
 
 // Limits of the workers.
 const (
-	readersMax         = 4 // goroutines that read from the disk
+	readersMin         = 4 // goroutines that read from the disk, unless memory is small
 	readQueueMax       = 256
 	queriesPerWorker   = 4                        // that share a processor
 	smallWorkersMax    = 32                       // queries that have begun, of which a small budget has its share

@@ -34,6 +34,12 @@ func (l *Loop) OffloadAnyway(job func(Reader) error, done func(error)) {
 	l.broker.readers.AddAnyway(l.offloaded(job, done))
 }
 
+// Render is OffloadAnyway for a job that only needs a processor. Its Reader must not be asked to block. Such jobs have
+// their own workers, so that they do not queue behind those that wait for the disk.
+func (l *Loop) Render(job func(Reader) error, done func(error)) {
+	l.broker.renderers.AddAnyway(l.offloaded(job, done))
+}
+
 func (l *Loop) offloaded(job func(Reader) error, done func(error)) func(*eval.Worker) {
 	return func(w *eval.Worker) {
 		err := job(w.Reader())

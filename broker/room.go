@@ -13,6 +13,9 @@ const (
 	// has 1/32 of its memory if that is more.
 	roomBytes = 512 << 20
 
+	// buffersBytes is the memory that is kept between large answers.
+	buffersBytes = 64 << 20
+
 	// StallMax is the longest that a client which holds room can take nothing while others lack room. Half of it is
 	// always allowed.
 	StallMax = 30 * time.Second
@@ -22,6 +25,9 @@ func newRoom(b budget.Budget) *budget.Room { return budget.NewRoom(max(b.Share(r
 
 // Room is the memory for the answers of all protocols and loops.
 func (b *Broker) Room() *budget.Room { return b.room }
+
+// Buffers is the pool for large answers of all protocols and loops.
+func (b *Broker) Buffers() *budget.Buffers { return b.buffers }
 
 // Claim returns an empty claim on Room for a token. All who have no token count as one.
 func (b *Broker) Claim(token *auth.Scope) *budget.Claim { return b.room.Claim(token) }

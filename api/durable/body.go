@@ -63,16 +63,16 @@ func Cut(data []byte, json bool, n uint64) (prefix []byte, ok bool) {
 // Body assembles appends into a response body.
 type Body struct {
 	Appends int
-	out     []byte
+	Out     []byte // so far
 	limit   int
 	json    bool
 }
 
 // NewBody starts a body in buf. It ends with the append that takes it to limit bytes.
 func NewBody(buf []byte, contentType string, limit int) *Body {
-	b := &Body{out: buf[:0], limit: limit, json: IsJSON(contentType)}
+	b := &Body{Out: buf[:0], limit: limit, json: IsJSON(contentType)}
 	if b.json {
-		b.out = append(b.out, '[')
+		b.Out = append(b.Out, '[')
 	}
 	return b
 }
@@ -80,26 +80,20 @@ func NewBody(buf []byte, contentType string, limit int) *Body {
 // Add is for broker.StreamPage.Read.
 func (b *Body) Add(m *record.Record, cut uint64) (more bool) {
 	if b.json && b.Appends > 0 {
-		b.out = append(b.out, ',')
+		b.Out = append(b.Out, ',')
 	}
 	data, _ := Cut(m.Value, b.json, cut)
-	b.out = append(page.Grow(b.out, len(data)), data...)
+	b.Out = append(page.Grow(b.Out, len(data)), data...)
 	b.Appends++
-	return len(b.out) < b.limit
+	return len(b.Out) < b.limit
 }
-
-// Len is how many bytes it has so far.
-func (b *Body) Len() int { return len(b.out) }
-
-// Detach moves the body out of the buffer that it began in.
-func (b *Body) Detach() { b.out = bytes.Clone(b.out) }
 
 // Finish returns the whole.
 func (b *Body) Finish() []byte {
 	if b.json {
-		return append(b.out, ']')
+		return append(b.Out, ']')
 	}
-	return b.out
+	return b.Out
 }
 
 // AppendDataEvent renders a finished body as a server-sent event.

@@ -7,6 +7,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/eval"
+	"ayder/internal/budget"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -41,10 +42,10 @@ type entry struct {
 	from, to       int // where its text is, once it is read; empty if it is filtered out
 }
 
-// Read makes the page in buf. Without block it may fail with broker.ErrCold, and can be called again.
-func (m *Merge) Read(buf []byte, r broker.Reader, block bool) (err error) {
+// Read makes the page in Page.Out. Without block it may fail with broker.ErrCold, and can be called again.
+func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err error) {
 	pg := &m.Page
-	if pg.Reset(buf); pg.Since != 0 && !block {
+	if pg.Reset(pg.Out); pg.Since != 0 && !block {
 		return broker.ErrCold
 	}
 	m.Lost = nil
@@ -57,17 +58,18 @@ func (m *Merge) Read(buf []byte, r broker.Reader, block bool) (err error) {
 		}
 		p.entries, p.scanned, p.chosen = nil, p.Next, 0
 	}
-	order, err := m.choose(r, block)
-	var texts []byte
+	order, size, err := m.choose(r, block)
+	texts := buffers.Get(size)
 	for i := 0; i < len(m.Parts) && err == nil; i++ {
 		texts, err = m.render(texts, &m.Parts[i], r, block)
 	}
 	m.interleave(order, texts)
+	buffers.Put(texts)
 	return err
 }
 
-// choose returns the part of each message of the page.
-func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, err error) {
+// choose returns the part of each message of the page, and the estimate of their text.
+func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, err error) {
 	var queue []*Part // those that have more, the oldest last
 	enqueue := func(p *Part) {
 		if p.chosen == len(p.entries) {
@@ -81,19 +83,20 @@ func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, err error) {
 	for i := 0; i < len(m.Parts) && err == nil; i++ {
 		enqueue(&m.Parts[i])
 	}
-	for size, text := 0, 0; len(queue) > 0 && err == nil; {
+	for size := 0; len(queue) > 0 && err == nil; {
 		p := queue[len(queue)-1]
-		if text += Estimate(p.entries[p.chosen].size); !m.Page.fits(text) {
+		with := text + Estimate(p.entries[p.chosen].size)
+		if !m.Page.fits(with) {
 			break
 		}
-		queue, order = queue[:len(queue)-1], append(order, p)
+		queue, order, text = queue[:len(queue)-1], append(order, p), with
 		size += p.entries[p.chosen].size
 		if p.chosen++; len(order) == m.Page.Limit || size >= m.Page.Bytes {
 			break
 		}
 		enqueue(p)
 	}
-	return order, err
+	return order, text, err
 }
 
 func newestFirst(a, b *Part) int {

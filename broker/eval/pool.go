@@ -72,6 +72,11 @@ func (p *Pool) start() {
 // AddAnyway is Add for jobs whose number the caller bounds. They take turns with the queue, and do not fill it.
 func (p *Pool) AddAnyway(job func(*Worker)) {
 	p.once.Do(p.start)
+	select {
+	case p.extra <- job: // a worker is idle
+		return
+	default:
+	}
 	go func() {
 		select {
 		case p.extra <- job:

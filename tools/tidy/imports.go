@@ -45,7 +45,9 @@ var arrows = map[string][]string{
 		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget",
 	},
-	"api/page":   {"broker", "broker/eval", "internal/cloudevent", "internal/jsonscan", "internal/record"},
+	"api/page": {
+		"broker", "broker/eval", "internal/budget", "internal/cloudevent", "internal/jsonscan", "internal/record",
+	},
 	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile"},
 	"api/durable": {
 		"api/page", "api/wire", "broker", "broker/problem", "engine", "httpparse", "internal/jsonscan",
