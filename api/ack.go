@@ -75,7 +75,7 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	default:
 		w.Deadline = x.started + l.server.broker.Options().CommitTimeoutNs
 	}
-	if x.conn.loop == l { // another loop's connection has one request here at most, and keeps the order itself
+	if x.conn.loop == l { // another loop's connection keeps the order itself: see convoy
 		if w.Order = &x.conn.order; a.duplicate && x.conn.pending > 1 {
 			b = l.broker.LastBatch() // the answers before this one may be in later batches than the first try
 		}
@@ -135,6 +135,14 @@ func (a *ack) reply(o broker.Outcome, at int64) reply {
 	if a.kind == ackEvents && !a.allPlaced(&o) {
 		return reply{later: true}
 	}
+	if p := a.parcel; p != nil {
+		p.ack, p.outcome, p.at = *a, o, at
+		return reply{unrendered: true}
+	}
+	return a.response(o, at)
+}
+
+func (a *ack) response(o broker.Outcome, at int64) reply {
 	r := a.render(o, at)
 	r.batch = a.batch(o)
 	return r

@@ -2,13 +2,14 @@ package api
 
 // affinity tracks which loop a connection's recent requests went to.
 //
-// Forwarding a write costs a copy and two wake-ups, and the connection is blocked until the response is back. Most
-// clients write to one partition, so a connection moves to the loop that its writes go to. A pipelining connection
-// moves immediately, because on that loop its requests can share commits.
+// A forwarded write waits for two wake-ups. Under load many writes share them, but a lone client pays them in full, so
+// a connection that sends one small write after the other to the same loop moves there. Only a few may: the owner of a
+// shard has work that no other loop can take, and a crowd's sockets are better spread over all.
 type affinity struct {
 	loop    *loop
-	writes  int  // in a row that were forwarded there
-	current bool // the request being executed is the last of them
+	writes  int   // in a row that were forwarded there
+	current bool  // the request being executed is the last of them
+	host    *loop // which counts the connection among its guests
 }
 
 // next is called when a request begins.
@@ -19,7 +20,7 @@ func (a *affinity) next() {
 	a.current = false
 }
 
-// forwarded notes that the request being executed is a write for another loop.
+// forwarded notes that the request being executed is a small write for another loop, and not pipelined.
 func (a *affinity) forwarded(to *loop) {
 	if a.loop != to {
 		a.loop, a.writes = to, 0
@@ -28,13 +29,23 @@ func (a *affinity) forwarded(to *loop) {
 	a.current = true
 }
 
-// followWrites is called once all responses are sent. pipelined means that more requests were waiting for that.
-func (c *conn) followWrites(pipelined bool) {
+// followWrites is called once all responses are sent.
+func (c *conn) followWrites() {
 	a := &c.affinity
-	if !a.current || c.loop.draining {
+	if !a.current || a.writes%moveAfterWrites != 0 || c.loop.draining {
 		return
 	}
-	if pipelined || a.writes%moveAfterWrites == 0 && a.loop.net.Stats().Conns < moveConnsMax {
+	if a.leave(); a.loop.guests.Load() < guestsMax {
+		a.host = a.loop
+		a.host.guests.Add(1)
 		c.net.Move(a.loop.net)
+	}
+}
+
+// leave gives up the connection's place as a guest.
+func (a *affinity) leave() {
+	if a.host != nil {
+		a.host.guests.Add(-1)
+		a.host = nil
 	}
 }

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"bufio"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 )
@@ -13,33 +15,6 @@ func (f *fixture) forwarded() (n uint64) {
 		n += l.counters.ForwardedOut.Load()
 	}
 	return n
-}
-
-// Four connections in a row begin on four loops.
-func TestPipelinedWritesShareCommitsOnEveryLoop(t *testing.T) {
-	for _, tls := range []string{"", overTLS} {
-		f := newFixture(t, readsOn(t)+tls, fourLoops)
-		f.create(1)
-		const each = 100
-		for n := range 4 {
-			c, r := f.dial()
-			fmt.Fprint(c, strings.Repeat(post("/broker/topics/t/produce", "x"), each)+
-				post("/broker/topics/t/produce?expected_offset=0", "x")+get("/health"))
-			for i := range each {
-				if _, body := answer(t, r, "POST"); !strings.Contains(body, fmt.Sprintf(`"offset":%d,`, n*each+i)) {
-					t.Fatalf("connection %d, answer %d: %s", n, i, body)
-				}
-			}
-			for _, want := range []int{412, 200} {
-				if status, body := answer(t, r, "POST"); status != want {
-					t.Fatalf("%d %s, want %d", status, body, want)
-				}
-			}
-		}
-		if n := f.forwarded(); n > each/2 {
-			t.Errorf("%d writes were forwarded, one commit each", n)
-		}
-	}
 }
 
 func TestPipelinedWritesForManyLoopsKeepTheirOrder(t *testing.T) {
@@ -73,6 +48,33 @@ func TestConnectionFollowsItsWrites(t *testing.T) {
 	if n := f.forwarded(); n >= each {
 		t.Errorf("%d writes were forwarded", n)
 	}
+}
+
+func TestOnlyAFewConnectionsMove(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	f.create(1)
+	write := func(c net.Conn, r *bufio.Reader, body string) (moved bool) {
+		for range 4 * moveAfterWrites {
+			fmt.Fprint(c, post("/broker/topics/t/produce", body))
+			expect(t, r, "200 ")
+		}
+		return f.home(c).index == 0
+	}
+	if c, r := f.dialAfar(); write(c, r, strings.Repeat("x", moveBodyBytesMax+1)) {
+		t.Error("large writes have moved to the owner")
+	}
+	var guest net.Conn
+	for n := range guestsMax {
+		c, r := f.dialAfar()
+		waitFor(t, fmt.Sprint("connection ", n, " to move"), func() bool { return write(c, r, "x") })
+		guest = c
+	}
+	c, r := f.dialAfar()
+	if write(c, r, "x") {
+		t.Error("a crowd gathers on the owner")
+	}
+	_ = guest.Close()
+	waitFor(t, "the place to be taken", func() bool { return write(c, r, "x") })
 }
 
 func TestPollsAreRenderedByTheirConnectionsLoop(t *testing.T) {

@@ -113,7 +113,12 @@ func (c *rawClient) round(request []byte, answers int) {
 	}
 }
 
-func TestProduceAllocatesNothing(t *testing.T) {
+func TestProduceAllocatesNothing(t *testing.T) { allocatesNothing(t, func(*settings) {}) }
+
+// Three connections in four are on loops that own nothing, and few of them may move.
+func TestForwardedProduceAllocatesNothing(t *testing.T) { allocatesNothing(t, oneOwner) }
+
+func allocatesNothing(t *testing.T, loops func(*settings)) {
 	testkit.Bulky(t)
 	serial(t)
 	tokens, err := auth.Parse("dev@read+write+admin;rate=1M/s;burst=1M;bytes=1G/s") // limits cost nothing either
@@ -129,7 +134,7 @@ func TestProduceAllocatesNothing(t *testing.T) {
 		"Content-Encoding: gzip\r\nHost", 1)
 	keyed := strings.Replace(post("/broker/topics/t/produce?key=user%207&timing=1&ts_ms=5&concern=async", value),
 		"Host", "X-Ayder-H-Trace: abc\r\nHost", 1)
-	f := newFixture(t, readsOn(t), diskLog(t), func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
+	f := newFixture(t, readsOn(t), diskLog(t), loops, func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":4}`)
 	f.call("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
 	f.warmUp()
@@ -142,6 +147,8 @@ func TestProduceAllocatesNothing(t *testing.T) {
 		{"plain", post("/broker/topics/t/produce?partition=0", value), 1},
 		{"round robin", post("/broker/topics/t/produce", value), 1},
 		{"all parameters", keyed, 1},
+		{"repeated", post("/broker/topics/t/produce?idempotency_key=once", value), 1},
+		{"delayed", post("/broker/topics/t/produce?partition=1&delay_ms=5", value), 1},
 		{"not waiting", post("/broker/topics/t/produce?partition=0&timeout_ms=0", value), 1},
 		{"waiting a little", post("/broker/topics/t/produce?partition=0&timeout_ms=60000", value), 1},
 		{"pipelined", strings.Repeat(post("/broker/topics/t/produce?partition=0", value), 4), 4},

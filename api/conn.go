@@ -17,13 +17,15 @@ import (
 // earlier ones. It belongs to one loop.
 //
 // Responses are sent in request order. Hot writes may be pipelined, because the broker completes their waiters in
-// order. Every other request runs only when no earlier response is pending. A response that is ready early (a
-// duplicate, a refusal) is held until the earlier ones are sent, and nothing else runs until then.
+// order, and a convoy orders those of another loop. Every other request runs only when no earlier response is pending.
+// A response that is ready early (a duplicate, a refusal) is held until the earlier ones are sent, and nothing else
+// runs until then.
 type conn struct {
 	net      *netpoll.Conn
 	loop     *loop
 	affinity affinity
 	burst    burst
+	convoy   convoy
 	room     room
 	closed   atomic.Bool   // tells other loops that it is gone, by the end of the turn
 	wrote    atomic.Uint64 // index of a write that its reads must wait for; set by the loop that has its request
@@ -354,7 +356,7 @@ func (c *conn) answered(closes bool) {
 		return
 	}
 	if c.pending == 0 {
-		c.followWrites(c.paused)
+		c.followWrites()
 	}
 	if c.paused && !c.exclusive && c.pending <= pendingPerConnMax/2 {
 		c.paused = false

@@ -18,10 +18,11 @@ type exchange struct {
 	meta
 	broker.Request
 	progress
-	conn  *conn
-	head  []byte // as it came, so that it can be decoded again
-	body  []byte
-	owned bool // it is a kept one
+	conn    *conn
+	head    []byte // as it came, so that it can be decoded again
+	body    []byte
+	owned   bool // it is a kept one, or in a parcel
+	checked bool // it is a produce that its connection's loop has checked: its next run has args, but no req
 
 	// Decoded anew for each run.
 	req   *httpparse.Request
@@ -44,10 +45,11 @@ type progress struct {
 
 // meta is the request data needed to render a response.
 type meta struct {
-	first    int64 // stamps, monotonic nanoseconds: first byte read,
-	complete int64 // last byte read,
-	started  int64 // handler began,
-	appended int64 // handler done
+	first    int64   // stamps, monotonic nanoseconds: first byte read,
+	complete int64   // last byte read,
+	started  int64   // handler began,
+	appended int64   // handler done
+	parcel   *parcel // which takes the response to the connection's loop, if there is one
 	route    uint16
 	flags    metaFlags
 	origin   uint8 // which of the configured origins it comes from (cors.go)
@@ -80,7 +82,11 @@ func (l *loop) execute(x *exchange) {
 
 // serve runs a request on this loop.
 func (l *loop) serve(x *exchange) {
-	l.broker.Run(x)
+	if x.follows(l) {
+		l.joinConvoy(x)
+	} else {
+		l.broker.Run(x)
+	}
 	l.spoil()
 }
 
@@ -89,6 +95,10 @@ func (x *exchange) on(b *broker.Loop) *loop { return x.conn.loop.server.loops[b.
 
 // Begin implements broker.Task. It finds the route of x, and checks what every request must pass.
 func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
+	if x.checked {
+		x.checked, x.started = false, now()
+		return &x.Request, nil
+	}
 	l := x.on(b)
 	if x.owned {
 		l.spoil()

@@ -71,7 +71,7 @@ func (x *exchange) checkEncoding() error {
 
 // inflate decompresses x.body. If it returns reply.later, that happens off the loop and x is rerun.
 func (l *loop) inflate(x *exchange) (_ reply, err error) {
-	if len(x.req.ContentEncoding) == 0 || x.inflated {
+	if x.req == nil || len(x.req.ContentEncoding) == 0 || x.inflated {
 		return reply{}, nil
 	}
 	if err := x.checkEncoding(); err != nil || !x.route.is(gzipped) || !wire.IsGzip(x.req.ContentEncoding) {

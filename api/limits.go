@@ -10,8 +10,6 @@ import (
 // Fixed limits of connections and loops. A full queue produces an error response; it never grows.
 const (
 	pendingPerConnMax = 256         // pipelined responses that may be pending on one connection
-	moveAfterWrites   = 8           // in a row for one other loop, after which a connection moves there,
-	moveConnsMax      = 1024        // unless it has this many: then the others had better share the work on sockets
 	bodyRateMin       = 16 << 10    // bytes a second: a body that comes slower is given up
 	closeIdleEvery    = time.Second // while draining
 	dateEvery         = int64(250 * time.Millisecond)
@@ -19,6 +17,15 @@ const (
 	lendBytesMin      = 128 << 10 // of an answer that is sent from where it was rendered
 	answerBytesKept   = 1 << 20   // scratch memory a loop keeps
 	acksKept          = 64 << 10  // for reuse, per loop
+)
+
+// Limits of forwarding between loops (parcel.go, affinity.go).
+const (
+	parcelBytesMax   = 64 << 20        // of all loops' pipelined writes that are away, and as much for reuse
+	parcelsIdleAfter = 5 * time.Second // without a parcel, after which those for reuse are freed
+	moveAfterWrites  = 8               // in a row for one other loop, after which a connection moves there,
+	moveBodyBytesMax = 16 << 10        // unless they are larger
+	guestsMax        = 8               // or so many have moved there already
 )
 
 // callsMax is how many plain calls may be under way per loop. Those of one token that wait cannot shut out the others.

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"sync/atomic"
+
 	"ayder/api/page"
 	"ayder/broker"
 	"ayder/engine"
@@ -27,7 +29,9 @@ type loop struct {
 	gate      gate
 	responder responder
 	acks      acks
-	rendered  int // bytes of large responses in this turn
+	parcels   parcels
+	guests    atomic.Int32 // connections that have moved here; their loops count them, so guestsMax is not exact
+	rendered  int          // bytes of large responses in this turn
 	longPolls longPolls
 	holds     holds
 	tails     tails
@@ -69,6 +73,7 @@ func newLoop(s *Server, index int) *loop {
 		conns: map[*conn]struct{}{}, tails: tails{active: map[tailKey]*page.Page{}},
 	}
 	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop = l, l, l, l
+	l.parcels = parcels{loop: l, most: s.broker.Options().Memory.Share(parcelBytesMax) / s.broker.Loops()}
 	l.holds = holds{loop: l, waiting: map[*hold]struct{}{}}
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
 	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}

@@ -84,6 +84,12 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 		return nil, to, wire.ErrBadParameter.With("give delay_ms or deliver_at_ms, not both")
 	}
 	t := l.engine.Topic(x.args.topic)
+	if x.follows(l) {
+		if t != nil {
+			l.choosePartition(x, t) // here, so that a burst stays together
+		}
+		return nil, to, broker.Elsewhere(x.conn.convoy.to.index)
+	}
 	if t == nil {
 		return nil, to, l.autoCreate(x, size)
 	}
@@ -193,6 +199,10 @@ const headerPrefix = "x-ayder-h-"
 // requestMessage is a message with the request's key. Its headers are the X-Ayder-H- fields, and the first of each
 // field that keep_headers names.
 func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
+	if x.req == nil {
+		s.message = record.Record{HasKey: x.args.has(pKey), Key: x.args.key, Headers: x.parcel.headers}
+		return &s.message, nil
+	}
 	s.headers = s.headers[:0]
 	var count wire.HeaderCount
 	for i := range x.req.Fields {

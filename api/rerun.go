@@ -27,8 +27,11 @@ func (l *loop) keep(x *exchange) kept {
 }
 
 // exclude keeps c from executing anything else until it has its response. Another loop's connection is already
-// excluded, or its request would not be here.
+// excluded, unless its request has come in a convoy.
 func (l *loop) exclude(c *conn) {
+	if p := l.parcels.running; p != nil && p.x.conn == c {
+		p.keep()
+	}
 	if c.loop == l {
 		c.exclusive = true
 	}
@@ -54,14 +57,14 @@ func (l *loop) refuseKept(x kept, err error) {
 
 // forward reruns x on another loop. The response is routed back automatically.
 func (l *loop) forward(there *loop, x *exchange) {
-	k := l.keep(x)
-	c, writes := x.conn, x.Access == broker.LeaderOnly // once posted, x may be the other loop's
-	if !there.net.TryPost(func() { there.rerun(k) }) {
+	if c := x.conn; c.loop == l && x.parcel == nil {
+		if x.Access == broker.LeaderOnly && c.pending == 1 && len(x.body) <= moveBodyBytesMax {
+			c.affinity.forwarded(there)
+		}
+		l.parcels.send(x, there)
+	} else if k := l.keep(x); !there.net.TryPost(func() { there.rerun(k) }) { // it has left its home before
 		l.responder.finishError(c, &x.meta, problem.Overloaded)
 		return
-	}
-	if writes && c.loop == l {
-		c.affinity.forwarded(there)
 	}
 	l.counters.ForwardedOut.Add(1)
 }

@@ -24,8 +24,8 @@ func dataRoutes() []route {
 		coordinated, leader           = broker.Coordinated, broker.LeaderOnly
 	)
 	return []route{
-		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams, gzipped, pipelined),
-		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, gzipped, pipelined),
+		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams, appending),
+		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, appending),
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams|pCursor),
 		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined),
@@ -165,7 +165,10 @@ const (
 	anyToken                         // it needs a token, though no role
 	durableStreams                   // of the Durable Streams protocol, which has its own rules for the query
 	upkeep                           // it keeps a membership or a lease alive, whatever else the token has used
+	checkedAtHome                    // of the head, its handler needs only args and message headers (parcel.go)
 	plainLane
+
+	appending = gzipped | pipelined | checkedAtHome
 )
 
 func (r *route) is(t trait) bool { return r.traits&t != 0 }

@@ -84,7 +84,7 @@ func (s *Server) Open(n *netpoll.Conn) {
 	c := &conn{net: n, loop: l}
 	c.room.conn = c
 	if old, moved := n.Context.(*conn); moved {
-		c.served, c.burst = true, old.burst
+		c.served, c.burst, c.affinity.host = true, old.burst, old.affinity.host
 		c.wrote.Store(old.wrote.Load())
 	}
 	if l.draining { // it was waiting to be accepted
@@ -106,8 +106,12 @@ func (s *Server) Timeout(n *netpoll.Conn) {
 }
 
 // Close forgets a connection. Its pending responses are dropped when they complete.
-func (s *Server) Close(n *netpoll.Conn, _ error) {
+func (s *Server) Close(n *netpoll.Conn, err error) {
 	c := n.Context.(*conn)
+	if err != netpoll.ErrMoved {
+		c.affinity.leave()
+	}
+	c.loop.parcels.count(c, -c.convoy.bytes)
 	c.closed.Store(true)
 	delete(c.loop.conns, c)
 	c.room.release()

@@ -43,6 +43,10 @@ type produce struct {
 	// Counted down by the loops. Each has one more for the stage before it, so the stages end in order.
 	unplaced, unfinished atomic.Int32
 	finished             bool
+
+	// What the loops send each other, bound once.
+	onPlaced, onCommitted func()
+	placeOnLoop           []func() // by shard; nil until needed
 }
 
 // write is one partition's batch. While it is under way it belongs to the partition's loop.
@@ -109,7 +113,9 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 func (l *loop) newProduce() *produce {
 	n := len(l.produces)
 	if n == 0 {
-		return new(produce)
+		p := &produce{placeOnLoop: make([]func(), l.server.broker.Shards())}
+		p.onPlaced, p.onCommitted = p.letNextBegin, p.finish
+		return p
 	}
 	p := l.produces[n-1]
 	l.produces = l.produces[:n-1]
@@ -250,7 +256,10 @@ func (p *produce) place(wellFormed bool) {
 	for i, there := range home.server.loops {
 		if others[i] {
 			p.unplaced.Add(1) // it looks at all writes, so they must not be reused before it is through
-			there.net.Post(func() { p.placeOn(there) })
+			if p.placeOnLoop[i] == nil {
+				p.placeOnLoop[i] = func() { p.placeOn(there) }
+			}
+			home.net.Send(there.net, p.placeOnLoop[i])
 		}
 	}
 	p.placeOn(home)
@@ -369,7 +378,7 @@ func (p *produce) placed(l *loop) {
 	case l == home:
 		p.letNextBegin()
 	default:
-		home.net.Post(p.letNextBegin)
+		l.net.Send(home.net, p.onPlaced)
 	}
 }
 
@@ -380,7 +389,7 @@ func (p *produce) committed(l *loop) {
 	case l == home:
 		p.finish()
 	default:
-		home.net.Post(p.finish)
+		l.net.Send(home.net, p.onCommitted)
 	}
 }
 

@@ -624,3 +624,20 @@ func TestLendEndsAMove(t *testing.T) {
 		t.Error("the connection has left without its output")
 	}
 }
+
+func TestSendWakesOncePerTurn(t *testing.T) {
+	from, _ := newTestLoop(t, &funcs{}, Options{})
+	to, sys := newTestLoop(t, &funcs{}, Options{})
+	var got []byte
+	for i := range byte(3) {
+		from.Send(to, func() { got = append(got, i) })
+	}
+	if to.endTurn(); len(got) > 0 || from.sleepFor() != 0 {
+		t.Fatalf("before the end of the turn %v have run, and the sender may sleep for %d ns", got, from.sleepFor())
+	}
+	from.endTurn()
+	from.endTurn()
+	if to.endTurn(); !bytes.Equal(got, []byte{0, 1, 2}) || sys.wakes != 1 {
+		t.Errorf("%v have run, after %d wake-ups", got, sys.wakes)
+	}
+}

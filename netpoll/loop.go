@@ -39,7 +39,9 @@ type Loop struct {
 	bulkBytes   int // of this turn's large sends
 	sealedBytes int // of the buffers of TLS records that are being sent
 
-	posts *mailbox.Queue[func()]
+	posts      *mailbox.Queue[func()]
+	outbox     [LoopsMax][]func() // of Send, by the other loop's index
+	addressees []*Loop            // those for which it has any
 
 	now       int64 // monotonic ns at the beginning of the turn
 	wakeAt    int64 // asked for by the handler, 0: never
@@ -109,6 +111,28 @@ func (l *Loop) TryPost(fn func()) bool {
 	return true
 }
 
+// Send is Post to a loop of the same server, put off until BeforeWait has returned. All that a turn has for one loop
+// then costs one lock and one wake-up. Functions that were sent keep their order, but a later Post may overtake them.
+func (l *Loop) Send(to *Loop, fn func()) {
+	box := &l.outbox[to.index]
+	if len(*box) == 0 {
+		l.addressees = append(l.addressees, to)
+	}
+	*box = append(*box, fn)
+}
+
+func (l *Loop) postOutbox() {
+	for _, to := range l.addressees {
+		box := &l.outbox[to.index]
+		if !to.finished.Load() && to.posts.PushAll(*box) {
+			to.sys.wake()
+		}
+		clear(*box)
+		*box = (*box)[:0]
+	}
+	l.addressees = l.addressees[:0]
+}
+
 // endTurn runs everything between dispatching events and the next wait.
 //
 // The backend starts the turn (it waits and dispatches events), because evio drives its own loop.
@@ -126,6 +150,7 @@ func (l *Loop) endTurn() {
 	l.runTimers()
 	l.reap()
 	l.handler.BeforeWait(l)
+	l.postOutbox()
 	l.flush()
 	l.endConns()
 	l.bulkBytes = 0
@@ -150,7 +175,8 @@ func (l *Loop) endConns() {
 
 // sleepFor is how long the loop may sleep, in nanoseconds: 0 not at all, below 0 for ever.
 func (l *Loop) sleepFor() int64 {
-	if l.again || len(l.resumed) > 0 || len(l.writable) > 0 || len(l.bulk) > 0 || l.posts.Len() > 0 {
+	if l.again || len(l.resumed) > 0 || len(l.writable) > 0 || len(l.bulk) > 0 || l.posts.Len() > 0 ||
+		len(l.addressees) > 0 {
 		return 0
 	}
 	return l.untilTimer()

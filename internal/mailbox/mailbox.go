@@ -53,6 +53,18 @@ func (q *Queue[T]) Push(m T) bool {
 	return true
 }
 
+// PushAll is Push for several messages: all of them, or none.
+func (q *Queue[T]) PushAll(ms []T) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.in)+len(ms) > q.capacity {
+		return false
+	}
+	q.in = append(q.in, ms...)
+	q.waiting.Store(int64(len(q.in)))
+	return true
+}
+
 // Drain hands every message that is there to fn, oldest first, and returns how many there were. What is pushed
 // meanwhile, also by fn, is for the next Drain. Only the consumer may call it, and not from fn.
 func (q *Queue[T]) Drain(fn func(T)) int {

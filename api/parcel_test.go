@@ -1,0 +1,241 @@
+package api
+
+import (
+	"bufio"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/internal/testkit"
+)
+
+// oneOwner has loop 0 own everything.
+func oneOwner(o *settings) { o.Loops, o.Shards = 4, 1 }
+
+// dialAfar opens a connection on another loop than the first.
+func (f *fixture) dialAfar() (net.Conn, *bufio.Reader) {
+	f.t.Helper()
+	for {
+		if c, r := f.dial(); f.home(c).index != 0 {
+			return c, r
+		}
+	}
+}
+
+// away is the bytes of all convoys.
+func (f *fixture) away() (n int) {
+	f.onLoops(func(l *loop) { n += l.parcels.away })
+	return n
+}
+
+func (f *fixture) holdCommits() { f.log.Set(func(l *memLog) { l.Hold = true }) }
+
+func TestPipelinedWritesTravelTogether(t *testing.T) {
+	for _, tls := range []string{"", overTLS} {
+		f := newFixture(t, readsOn(t)+tls, oneOwner)
+		f.create(1)
+		c, r := f.dialAfar()
+		home := f.home(c)
+		f.holdCommits()
+		const each = 50
+		pair := post("/broker/topics/t/produce", "x") + post("/kv/ns/key", "x")
+		fmt.Fprint(c, strings.Repeat(pair, each)+post("/broker/topics/t/produce?expected_offset=0", "x")+
+			get("/broker/consume/t/g/0"))
+		waitFor(t, "all writes to wait for their commits at once", func() bool { return f.parked() == 2*each })
+		f.log.Release()
+		for i := range each {
+			expect(t, r, fmt.Sprintf(`200 "offset":%d,`, i), `200 "cas":`)
+		}
+		expect(t, r, "412 unexpected_offset", fmt.Sprintf(`200 "count":%d`, each))
+		if f.home(c) != home || f.away() != 0 {
+			t.Errorf("the connection has moved, or %d bytes are still away", f.away())
+		}
+	}
+}
+
+// The owner does not look at the head of a produce, so all that it says must come along.
+func TestForwardedProduceKeepsItsParameters(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	f.create(1)
+	c, r := f.dialAfar()
+	const query = "?key=a%20b&idempotency_key=i%2F1&ts_ms=5&keep_headers=Via"
+	first := withHeader(post("/broker/topics/%74/produce"+query, "1"), "X-Ayder-H-Trace: abc\r\nVia: me")
+	fmt.Fprint(c, first+
+		withHeader(post("/broker/topics/t/produce-ndjson?key=k&timing=1", compress(t, "2\n3\n")),
+			"Content-Encoding: gzip\r\nX-Ayder-H-Other: def")+
+		post("/broker/topics/t/produce-ndjson?envelope=1", `{"key":"own","value":4}`)+first+
+		get("/broker/consume/t/g/0"))
+	expect(t, r, `200 "duplicate":false`, `200 "sync_wait_us"`, `200 "first_offset":3`, `200 "duplicate":true`)
+	_, page := answer(t, r, "GET")
+	for part, want := range map[string]int{
+		`"a b"`: 1, `"ts_ms":5,`: 1, `"abc"`: 1, `"me"`: 1, `"def"`: 2, `"k"`: 2, `"own"`: 1, `"count":4`: 1,
+	} {
+		if strings.Count(page, part) != want {
+			t.Errorf("want %d times %s in %s", want, part, page)
+		}
+	}
+}
+
+// A small write would fit where the one before it waits for room.
+func TestStalledWriteHaltsItsConvoy(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	f.create(1)
+	c, r := f.dialAfar()
+	f.holdCommits()
+	const path = "/broker/topics/t/produce"
+	large := post(path, strings.Repeat("l", 600<<10))
+	for i := range 3 {
+		fmt.Fprint(c, large)
+		waitFor(t, "the write", func() bool { return f.parked() == i+1 })
+	}
+	fmt.Fprint(c, large)
+	waitFor(t, "the stall", func() bool { return f.heldBack() == 1 })
+	before := f.forwarded()
+	fmt.Fprint(c, post(path, "small")+post(path, "small"))
+	waitFor(t, "the small writes", func() bool { return f.forwarded() > before })
+	f.onLoops(func(*loop) {})
+	f.onLoops(func(*loop) {})
+	f.log.Release()
+	for i := range 6 {
+		expect(t, r, fmt.Sprintf(`200 "offset":%d,`, i))
+	}
+}
+
+// Writes of every kind in one stream of bytes: some for the connection's own loop, some that wait for a topic or a
+// worker, some that are refused at home or by the owner. Each expects the offset that the order gives it.
+func TestConvoysKeepTheOrder(t *testing.T) {
+	for _, shards := range []int{1, 2, 4} {
+		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops, o.Shards, o.DefaultPartitions = 4, shards, 3 })
+		random := rand.New(rand.NewPCG(uint64(shards), 1))
+		for n := range 4 {
+			c, r := f.dial()
+			var requests, want []string
+			next, topic, partition := map[string]int{}, 0, 0
+			for range testkit.BriefOrLong(150, 3000) {
+				if random.IntN(8) == 0 {
+					topic, partition = random.IntN(4), random.IntN(3)
+				}
+				at := fmt.Sprintf("/broker/topics/t%d-%d/produce?partition=%d", n, topic, partition)
+				path := fmt.Sprint(at, "&expected_offset=", next[at])
+				request, outcome, stored := post(path, "x"), fmt.Sprintf(`200 offset":%d,`, next[at]), 1
+				switch random.IntN(16) {
+				case 0:
+					request = post(strings.Replace(path, "?", "-ndjson?", 1), "1"+strings.Repeat(" ", inlineLinesBytes))
+				case 1:
+					request = post(path+"&timeout_ms=0", "x")
+				case 2:
+					request, outcome, stored = post(path+"&unknown=1", "x"), "400 unknown", 0
+				case 3:
+					request, outcome, stored = post(at+"&expected_offset=99999", "x"), "412 unexpected_offset", 0
+				case 4:
+					request, outcome, stored = post(fmt.Sprintf("/kv/ns%d/key", topic), "x"), `200 "cas"`, 0
+				}
+				next[at] += stored
+				requests, want = append(requests, request), append(want, outcome)
+			}
+			go fmt.Fprint(c, strings.Join(requests, ""))
+			expect(t, r, want...)
+		}
+		if n := f.away(); n != 0 {
+			t.Errorf("%d shards: %d bytes are still away", shards, n)
+		}
+	}
+}
+
+func TestConvoyOfADeposedLeader(t *testing.T) {
+	f := newLeader(t, readsOn(t), 1, oneOwner)
+	c, r := f.dialAfar()
+	f.manual()
+	write := post("/broker/topics/t/produce", "x")
+	fmt.Fprint(c, write+write)
+	waitFor(t, "the writes", func() bool { return f.parked() == 2 })
+	f.depose("n2")
+	fmt.Fprint(c, write+write)
+	expect(t, r, lostEitherWay, lostEitherWay, "307 redirect_to_leader", "307 redirect_to_leader")
+}
+
+func TestTopicIsDeletedWhileAParcelIsAway(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner, func(o *settings) { o.AutoCreate = false })
+	f.create(1)
+	c, r := f.dialAfar()
+	home := f.home(c)
+	deleter, deleted := f.dial()
+	for f.home(deleter) == home {
+		deleter, deleted = f.dial()
+	}
+	// The loop stops with the write in its outbox.
+	packed, free := make(chan struct{}), make(chan struct{})
+	home.net.Post(func() {
+		for hc := range home.conns {
+			if hc.net.RemoteAddr() == c.LocalAddr().String() {
+				hc.data([]byte(post("/broker/topics/t/produce", "x")))
+			}
+		}
+		close(packed)
+		<-free
+	})
+	<-packed
+	fmt.Fprint(deleter, strings.Replace(get("/broker/topics/t"), "GET", "DELETE", 1))
+	expect(t, deleted, "200 ")
+	close(free)
+	expect(t, r, "404 unknown_topic")
+}
+
+func TestParcelsAreBounded(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	f.create(1)
+	const most, size, writes = 100 << 10, 30 << 10, 10
+	f.onLoops(func(l *loop) { l.parcels.most = most })
+	requests := strings.Repeat(post("/broker/topics/t/produce", strings.Repeat("x", size)), writes)
+	stopped := func() net.Conn {
+		c, _ := f.dialAfar()
+		go fmt.Fprint(c, requests)
+		waitFor(t, "the limit", func() bool { return f.away() > most })
+		if n := f.away(); n > most+2*size {
+			t.Errorf("%d bytes are away", n)
+		}
+		return c
+	}
+	f.holdCommits()
+	c := stopped()
+	f.onLoops(func(l *loop) {
+		for hc := range l.conns {
+			if hc.net.RemoteAddr() == c.LocalAddr().String() {
+				hc.net.Abort()
+			}
+		}
+	})
+	waitFor(t, "a closed connection to count for nothing", func() bool { return f.away() == 0 })
+	r := bufio.NewReader(stopped())
+	f.log.Release()
+	expect(t, r, slices.Repeat([]string{"200 "}, writes)...)
+
+	idle := func() (n int) {
+		f.onLoops(func(l *loop) { n = max(n, l.parcels.idleBytes) })
+		return n
+	}
+	if n := idle(); n == 0 || n > most || f.away() != 0 {
+		t.Errorf("%d bytes are kept for reuse, and %d away", n, f.away())
+	}
+	waitFor(t, "the parcels to be freed", func() bool {
+		f.broker.AdvanceTimers(parcelsIdleAfter + time.Second)
+		return idle() == 0
+	})
+}
+
+func TestStopAnswersParcelsThatAreAway(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	f.create(1)
+	c, r := f.dialAfar()
+	f.holdCommits()
+	fmt.Fprint(c, strings.Repeat(post("/broker/topics/t/produce", "x"), 3))
+	waitFor(t, "the writes", func() bool { return f.parked() == 3 })
+	go f.net.Drain(t.Context())
+	waitFor(t, "the drain", f.server.loops[0].net.Draining)
+	f.log.Release()
+	expect(t, r, `200 "offset":0`, `200 "offset":1`, `200 "offset":2`)
+}
