@@ -68,7 +68,7 @@ func (l *lab) clusterLoads(server string) []cell {
 
 func reportCluster(l *lab, b *strings.Builder) {
 	l.closedTable(b, "cluster", clusterServers)
-	l.concernTable(b)
+	concernTable(l, b)
 	l.errorsNote(b, "cluster")
 	targets(b, l.clusterTargets())
 }
@@ -82,7 +82,7 @@ func (l *lab) clusterTargets() []target {
 }
 
 // concernTable compares what a write may wait for.
-func (l *lab) concernTable(b *strings.Builder) {
+func concernTable(l *lab, b *strings.Builder) {
 	var rows [][]string
 	for _, c := range []struct{ load, about string }{
 		{asyncConcern, "async: the leader's disk"},

@@ -78,7 +78,7 @@ func reportLeader(l *lab, b *strings.Builder) {
 	}
 	client := append([]string{threePlain, perSecond(s.requestsPerS)}, percentileTexts(s.latency)...)
 	table(b, append([]string{"client side", "answered/s"}, result.Columns...), [][]string{client})
-	if rows := l.stageRows("leader", threePlain, leaderLoad); len(rows) > 0 {
+	if rows := stageRows(l, "leader", threePlain, leaderLoad); len(rows) > 0 {
 		table(b, append([]string{"server side, the leader", ""}, result.Columns...), rows)
 	}
 	if _, err := os.Stat(l.leaderPicture()); err == nil {

@@ -83,8 +83,8 @@ func (l *lab) picture(rate int) string { return filepath.Join(l.out, fmt.Sprintf
 func reportOpen(l *lab, b *strings.Builder) {
 	for _, rate := range openRates {
 		fmt.Fprintf(b, "### %s\n\n", rateLoad(rate))
-		table(b, append([]string{"client side", "answered/s"}, result.Columns...), l.clientRows(rateLoad(rate)))
-		if rows := l.stageRows("open", uring, rateLoad(rate)); len(rows) > 0 {
+		table(b, append([]string{"client side", "answered/s"}, result.Columns...), clientRows(l, rateLoad(rate)))
+		if rows := stageRows(l, "open", uring, rateLoad(rate)); len(rows) > 0 {
 			table(b, append([]string{"server side, ayder uring", ""}, result.Columns...), rows)
 		}
 		if _, err := os.Stat(l.picture(rate)); err == nil {
@@ -95,7 +95,7 @@ func reportOpen(l *lab, b *strings.Builder) {
 }
 
 // clientRows is one line per server.
-func (l *lab) clientRows(load string) [][]string {
+func clientRows(l *lab, load string) [][]string {
 	var rows [][]string
 	for _, server := range openServers {
 		if s := l.find("open", server, load); s.rounds > 0 {
@@ -106,7 +106,7 @@ func (l *lab) clientRows(load string) [][]string {
 }
 
 // stageRows is one line per stage, in the order of a request's way.
-func (l *lab) stageRows(partName, server, load string) [][]string {
+func stageRows(l *lab, partName, server, load string) [][]string {
 	var rows [][]string
 	stages := l.stages(partName, server, load)
 	for _, name := range []string{"recv_parse", "queue", "server", "commit", "total"} {

@@ -162,7 +162,7 @@ func (r *record) writeReport(w io.Writer, dir string) error {
 	table(&b, []string{"part", "rounds", "seconds a measurement", "seconds in all"}, rows)
 	b.WriteString("## Bytes, TLS, readers and many loops\n\n")
 	goalsTable(l, &b)
-	l.scorecard(&b)
+	scorecard(l, &b)
 	_, err := io.WriteString(w, b.String()+l.report())
 	return err
 }

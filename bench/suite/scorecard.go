@@ -6,7 +6,7 @@ import (
 )
 
 // scorecard is the table of all targets. A row holds related targets, and is missed if one of them is.
-func (l *lab) scorecard(b *strings.Builder) {
+func scorecard(l *lab, b *strings.Builder) {
 	one, three := l.produceTargets(), l.clusterTargets()
 	rows := [][]string{
 		targetRow("One node ÷ floor, wrk", one[:3]...),
@@ -31,10 +31,10 @@ func (l *lab) scorecard(b *strings.Builder) {
 			targetRow("Three nodes ÷ "+baseline, comparison{"compare3", timesThree}.rateTargets(l)...))
 	}
 	b.WriteString("## Targets\n\nThree rates are at 1, 64 and 400 connections. Misses are bold.\n\n")
-	table(b, []string{"target", "wanted", "measured", "result"}, append(rows, l.toolTargets()...))
+	table(b, []string{"target", "wanted", "measured", "result"}, append(rows, toolTargets(l)...))
 }
 
-func (l *lab) toolTargets() [][]string {
+func toolTargets(l *lab) [][]string {
 	atLeast := func(limit float64, a, b string) target {
 		return target{value: ratio(l.median(a), l.median(b)), limit: limit, decimal: 2}
 	}
