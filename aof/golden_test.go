@@ -22,7 +22,7 @@ import (
 //	go test ./aof -run TestGolden -golden v2
 //
 // refuses to touch a directory that exists. testdata/v2 is the same log after what is in front of its checkpoints was
-// rewritten without what goldenLive calls dead.
+// rewritten without what goldenLive calls dead. testdata/v3 is that with sidecars of version 2.
 
 var golden = flag.String("golden", "", "write golden files of this version, once")
 
@@ -290,7 +290,7 @@ func writeGolden(t *testing.T, dir string) {
 	}
 	loop.stop()
 	mustCloseLog(t, l)
-	if filepath.Base(dir) == "v2" {
+	if filepath.Base(dir) != "v1" {
 		rewriteGolden(t, dir)
 	}
 	if err := os.Remove(filepath.Join(dir, "LOCK")); err != nil {

@@ -101,7 +101,7 @@ func TestSidecarOfAGoneSegment(t *testing.T) {
 	if _, err := c.MarkBefore(s.First); !errors.Is(err, format.ErrGone) {
 		t.Error(err)
 	}
-	if _, err := c.From(s.Runs()[0], 0, make([]format.Entry, 0, 1)); !errors.Is(err, format.ErrGone) {
+	if _, err := c.From(s.Runs()[0], 0, make([]format.Entry, 0, 1), nil); !errors.Is(err, format.ErrGone) {
 		t.Error(err)
 	}
 	s.side.Store(nil)

@@ -101,6 +101,10 @@ func (x *indexer) nextSealed() *segment {
 // writeSidecar makes the segment's sidecar and leaves it in s.side: mapped, or in memory if it could not be written.
 func (x *indexer) writeSidecar(s *segment) error {
 	l := x.l
+	if img := s.acquireImage(); img != nil {
+		s.SumImage(img.mem)
+		img.release()
+	}
 	c := format.EncodeSidecar(s.Segment)
 	path := format.SidecarPath(l.dir, s.First)
 	err := disk.WriteAtomically(l.fs, l.dir, path, c.Data)

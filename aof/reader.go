@@ -13,15 +13,17 @@ import (
 //
 // Data in memory (the newest segments' images and their index) is visited in place, with no copy, no allocation and no
 // lock held during the visit; a loop restricts itself to that with block=false. Older segments are read through the
-// Reader's own read-ahead window, which grows during sequential reads, so paging through a partition costs one system
-// call per megabyte. Bytes from a file are used only after their frame's checksum is verified. Images are not verified,
-// because this process filled them.
+// Reader's own read-ahead window, which grows while a stream's sections lie close together. Bytes from a file are used
+// only after they are verified: by their section's sum in the sidecar, or else by their frame's checksum. Images are
+// not verified, because this process filled them.
 //
 // Rejected: mapping whole segments (a page fault stalls a loop, and an unreadable sector is a SIGBUS instead of an
 // error).
 type Reader struct {
 	log     *Log
 	entries [entriesPerLock]format.Entry // being visited
+	sums    [entriesPerLock]format.Sum   // theirs, if summed
+	summed  bool
 
 	// mu guards seg and file: a log that removes or replaces a segment closes the readers' files of it, so that its
 	// space is free.
@@ -31,6 +33,9 @@ type Reader struct {
 	w     format.Walker
 	frame record.Frame // the one at at, verified; it aliases the window
 	at    int64        // where frame is, 0 if none
+
+	denseFrom, denseTo int64 // what was last read of the file without a wide gap
+	scanned            int   // bytes that this Read has served from files since it last looked ahead
 
 	release *time.Timer // see releaseLater
 }
@@ -67,6 +72,7 @@ func (r *Reader) closeFile() {
 func (r *Reader) Read(
 	s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool,
 ) (next uint64, err error) {
+	r.scanned = 0
 	for offset < end {
 		st, err := r.log.streamAt(s, offset)
 		if st == nil {
@@ -122,14 +128,14 @@ func (r *Reader) readSpan(
 func (r *Reader) visit(
 	sp span, img *image, list []format.Entry, offset, end uint64, fn func(record.Section) bool,
 ) (next uint64, more bool, err error) {
-	for _, e := range list {
+	for i, e := range list {
 		if e.Base > offset && offset < end && sp.seg.blind { // what is missing may be alive
 			return offset, false, sp.seg.damage.Load()
 		}
 		if e.Base >= end {
 			break
 		}
-		sec, err := r.section(sp, img, e)
+		sec, err := r.section(sp, img, e, i)
 		if err != nil {
 			return offset, false, err
 		}
@@ -148,7 +154,7 @@ func (r *Reader) visit(
 // list returns the next index entries of a span, from the heap or the sidecar.
 func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]format.Entry, error) {
 	list, hot := st.hotEntries(sp.run, offset, r.entries[:0])
-	if hot {
+	if r.summed = !hot; hot {
 		return list, nil
 	}
 	if !block {
@@ -158,18 +164,27 @@ func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]format.
 	if err != nil {
 		return nil, err
 	}
-	return side.From(sp.run, offset, r.entries[:0])
+	return side.From(sp.run, offset, r.entries[:0], r.sums[:])
 }
 
-// section finds the section of an index entry, in the image or in the file.
-func (r *Reader) section(sp span, img *image, e format.Entry) (record.Section, error) {
+// sum is that of the list's entry i.
+func (r *Reader) sum(i int) format.Sum {
+	if !r.summed {
+		return format.Sum{}
+	}
+	return r.sums[i]
+}
+
+// section finds the section of the list's entry i, which is e, in the image or in the file.
+func (r *Reader) section(sp span, img *image, e format.Entry, i int) (record.Section, error) {
 	var sec record.Section
 	var err error
 	if img != nil {
 		sec, err = record.ReadSection(img.mem[int(e.Frame)+e.Pos():])
 		sec.FrameMs = record.FrameTimeMs(img.mem[e.Frame:])
 	} else {
-		sec, err = r.coldSection(sp.seg, e)
+		sec, err = r.coldSection(sp.seg, e, r.sum(i))
+		r.prefetch(sp, int64(e.Frame), len(sec.Body))
 	}
 	if err != nil {
 		return sec, err
@@ -180,14 +195,18 @@ func (r *Reader) section(sp span, img *image, e format.Entry) (record.Section, e
 	return sec, nil
 }
 
-// coldSection reads the entry's frame from the segment's file and verifies it, once for all its sections.
-func (r *Reader) coldSection(s *segment, e format.Entry) (sec record.Section, err error) {
+// coldSection reads the entry's section from the segment's file. If it has no sum, or that does not hold, the whole
+// frame is verified, once for all its sections. So only a frame's checksum ever declares damage.
+func (r *Reader) coldSection(s *segment, e format.Entry, sum format.Sum) (sec record.Section, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.open(s); err != nil {
 		return sec, err
 	}
 	if pos := int64(e.Frame); r.at != pos {
+		if sec, ok := r.readAlone(pos+int64(e.Pos()), sum); ok {
+			return sec, nil
+		}
 		if err := r.readFrame(s, pos); err != nil {
 			return sec, err
 		}
@@ -206,12 +225,43 @@ func (r *Reader) coldSection(s *segment, e format.Entry) (sec record.Section, er
 	return sec, nil
 }
 
+// readAlone reads the section at pos and verifies it by its sum.
+func (r *Reader) readAlone(pos int64, sum format.Sum) (sec record.Section, ok bool) {
+	if sum.Size == 0 {
+		return sec, false
+	}
+	r.at = 0
+	r.aim(pos)
+	b, err := r.w.View(pos, int(sum.Size))
+	if err != nil || !sum.Holds(b) {
+		return sec, false
+	}
+	r.passed(pos, len(b))
+	sec, err = record.ReadSection(b)
+	sec.FrameMs = sum.FrameMs
+	return sec, err == nil
+}
+
+// aim sets the read-ahead for a read at pos to as much as was read before it without a wide gap.
+func (r *Reader) aim(pos int64) {
+	if pos < r.denseFrom || pos > r.denseTo+denseGapMax {
+		r.denseFrom = pos
+	}
+	r.w.Ahead = int(min(pos-r.denseFrom, denseAheadMax))
+}
+
+// passed notes that n bytes at pos were used. Large pieces are read one by one, since a piece that the window cuts in
+// two is read again.
+func (r *Reader) passed(pos int64, n int) {
+	if r.denseTo = pos + int64(n); n > denseAheadMax/8 {
+		r.denseFrom = r.denseTo
+	}
+}
+
 // readFrame verifies the frame at pos and keeps it in r.frame.
 func (r *Reader) readFrame(s *segment, pos int64) error {
 	r.at = 0
-	if end := r.w.Off + int64(len(r.w.Mem)); pos < r.w.Off || pos > end+readAheadMax {
-		r.w.Ahead = readAheadMin // a jump: perhaps only this page is wanted
-	}
+	r.aim(pos)
 	f, bad, err := r.w.Frame(pos, s.Seed)
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.Path(), err)
@@ -220,6 +270,7 @@ func (r *Reader) readFrame(s *segment, pos int64) error {
 		return &Damage{File: s.Path(), Pos: pos, Index: f.Index, Reason: bad.Error()}
 	}
 	r.log.stats.FramesRead.Add(1)
+	r.passed(pos, int(f.Size))
 	r.frame, r.at = f, pos
 	return nil
 }
@@ -236,13 +287,13 @@ func (r *Reader) open(s *segment) error {
 	if err != nil {
 		return fmt.Errorf("aof: %w", err)
 	}
-	r.seg, r.file, r.at = s, f, 0
+	r.seg, r.file, r.at, r.denseFrom, r.denseTo = s, f, 0, 0, -denseGapMax
 	r.w.Seed = s.Seed
 	r.w.Window = format.Window{File: f, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.growReadAhead}
 	return nil
 }
 
-// growReadAhead counts a read and lengthens the next one, since sequential readers tend to continue.
+// growReadAhead counts a read and lengthens the next one, for readers of frames by index, which tend to continue.
 func (r *Reader) growReadAhead(n int) {
 	r.log.stats.ColdBytes.Add(uint64(n))
 	r.releaseLater(n)

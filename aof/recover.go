@@ -191,6 +191,7 @@ func (r *recovery) scan(s *segment, index bool) (format.ScanEnd, error) {
 			return err
 		}
 		if index {
+			s.AddSums(&f.Frame)
 			if err := r.l.index.addFrame(s, &f.Frame, f.Pos); err != nil {
 				return err
 			}
@@ -433,6 +434,7 @@ func (r *recovery) resume() error {
 	l.durable.Store(l.last)
 	if r.open {
 		l.active = r.chain[len(r.chain)-1]
+		l.active.DropSums()
 		l.pos = r.end.Pos
 	}
 	l.space.recount()

@@ -17,6 +17,7 @@ type segment struct {
 	indexed bool                  // has its sidecar; under Log.mu
 	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
 	side    atomic.Pointer[format.Sidecar]
+	replay  atomic.Pointer[replay] // nil unless the file has lately been scanned
 
 	// unwritten is where the blocks begin that are merely allocated; 0: nowhere. Under Log.maintenance.
 	unwritten int64

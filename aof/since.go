@@ -100,6 +100,9 @@ func (r *Reader) timeAt(st *stream, sp span, offset uint64) (timeMs uint64, err 
 		h, err := record.ReadHeader(img.mem[list[0].Frame:])
 		return h.TimeMs, err
 	}
+	if sum := r.sum(0); sum.Size != 0 {
+		return sum.FrameMs, nil
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.open(sp.seg); err != nil {
@@ -127,12 +130,12 @@ func (r *Reader) readFlagged(
 			return offset, false, err
 		}
 		behind := from
-		for _, e := range list {
+		for i, e := range list {
 			behind = max(behind, e.Base+1)
 			if e.Base >= end || !e.Ahead() {
 				continue
 			}
-			sec, err := r.section(sp, img, e)
+			sec, err := r.section(sp, img, e, i)
 			if err != nil {
 				return offset, false, err
 			}

@@ -11,7 +11,7 @@ type Stats struct {
 	WrittenBytes  atomic.Uint64 // whole blocks handed to the disk
 	Rolls         atomic.Uint64 // segments begun
 	Refused       atomic.Uint64 // Admit answered ErrBusy or ErrNoSpace
-	FramesRead    atomic.Uint64 // verified by cold readers
+	FramesRead    atomic.Uint64 // verified whole by cold readers
 	ColdBytes     atomic.Uint64 // read from files by cold readers
 	Refilled      atomic.Uint64 // damaged segments that were replaced
 }

@@ -281,6 +281,9 @@ func (a *checker) sidecar(s, found *format.Segment, whole bool) error {
 		a.expect = max(a.expect, c.Last+1)
 	}
 	a.prove(c.Last)
+	if !c.Summed {
+		found.DropSums()
+	}
 	if whole && c.Last <= found.Last && !bytes.Equal(c.Data, format.EncodeSidecar(found).Data) {
 		a.add(&aof.Damage{
 			File: format.SidecarPath(a.dir, s.First), Index: s.First,

@@ -70,6 +70,11 @@ type Mapper interface {
 	Unmap([]byte) error
 }
 
+// Prefetcher is an FS with a cache. Prefetch reads a part of a file into it, if it can, and blocks meanwhile.
+type Prefetcher interface {
+	Prefetch(path string, from, to int64)
+}
+
 // cacheDropper is a File whose pages in the system's cache can be given up.
 type cacheDropper interface{ DropCache() }
 

@@ -66,6 +66,22 @@ func takesDirect(f *osFile, path string, flags int) (File, error) {
 // DropCache drops the file's clean pages from the page cache.
 func (f *osFile) DropCache() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }
 
+// Prefetch implements Prefetcher, by a sequential read that copies nothing. Rejected: POSIX_FADV_WILLNEED, which fills
+// the cache in single pages, at several times the cost.
+func (osFS) Prefetch(path string, from, to int64) {
+	f, err := os.Open(path)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	if err != nil {
+		return
+	}
+	defer null.Close()
+	_, _ = unix.Sendfile(int(null.Fd()), int(f.Fd()), &from, int(to-from))
+}
+
 // Settle waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before it
 // looks at the range, on ext4 and XFS alike, and there is nothing for it to do where every block exists. File systems
 // without fallocate have no asynchronous direct writes either.

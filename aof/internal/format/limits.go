@@ -6,6 +6,8 @@ import "ayder/aof/internal/disk"
 const (
 	formatVersion    = 1
 	rewrittenVersion = 2        // of segments that were rewritten
+	summedVersion    = 2        // of sidecars that have sums
+	othersBytesMin   = 1 << 10  // of a frame besides a section, above which the section may get a sum
 	markDistance     = 64 << 10 // of a segment between two marks
 
 	SegmentBytesMin = 4 * disk.BlockBytes

@@ -136,6 +136,7 @@ func NewIndexBuilder(s *Segment) *IndexBuilder {
 // Add indexes the next frame. The error wraps ErrDamaged if the offsets of a stream do not grow.
 func (b *IndexBuilder) Add(f *Frame) error {
 	b.Note(f.Index, f.Pos, f.End(), f.TimeMs)
+	b.AddSums(&f.Frame)
 	return IndexSections(&f.Frame, func(sec record.Section) bool {
 		r := b.byStream[sec.Stream]
 		if r == nil {

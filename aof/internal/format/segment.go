@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"ayder/aof/internal/disk"
+	"ayder/internal/record"
 )
 
 // A segment is one file of the log: a header block followed by frames. It goes through the stages below. Renaming
@@ -147,6 +148,9 @@ type Segment struct {
 	End              int64  // bytes: after the last frame
 	MinTime, MaxTime uint64 // ms
 	Marks            []Mark
+
+	sums   map[record.Stream]*[]byte // encoded, one per section; they belong to whoever makes the sidecar
+	summed bool                      // not all of them are zero
 
 	mu   sync.Mutex
 	runs []*Run // one per stream that has records here

@@ -24,6 +24,7 @@ import (
 //	      40 start u32 | 44 count u32                      its entries; streams are sorted
 //	body: mark  0 index u64 | 8 position u64               sorted, about one per 64 KiB
 //	      entry 0 base u64 | 8 frame u32 | 12 section u32  sorted by offset within a stream
+//	      sum   0 size u32 | 4 crc32c u32 | 8 time u32     in version 2, one per entry
 
 const (
 	sidecarMagic       = "AYDERIDX"
@@ -31,6 +32,7 @@ const (
 	streamBytes        = 48
 	markBytes          = 16
 	entryBytes         = 16
+	sumBytes           = 12
 	headCRCFrom        = 16
 )
 
@@ -42,12 +44,17 @@ type SidecarHeader struct {
 	streams, entries, marks uint32
 	bodyCRC                 uint32
 	Log                     LogID
+	Summed                  bool
 }
 
 func (h *SidecarHeader) headBytes() int64 { return sidecarHeaderBytes + int64(h.streams)*streamBytes }
 
 func (h *SidecarHeader) fileBytes() int64 {
-	return h.headBytes() + int64(h.marks)*markBytes + int64(h.entries)*entryBytes
+	size := h.headBytes() + int64(h.marks)*markBytes + int64(h.entries)*entryBytes
+	if h.Summed {
+		size += int64(h.entries) * sumBytes
+	}
+	return size
 }
 
 // Sidecar is a whole one, in memory or mapped; immutable until it is closed.
@@ -69,12 +76,12 @@ func (c *Sidecar) Close() {
 }
 
 // EncodeSidecar writes the index of a sealed segment whose entries are on the heap. It sets where each run's entries
-// are.
+// are, and takes the segment's sums.
 func EncodeSidecar(s *Segment) *Sidecar {
 	runs := s.Runs()
 	h := SidecarHeader{
 		Seed: s.Seed, First: s.First, Last: s.Last, End: s.End, MinTime: s.MinTime, MaxTime: s.MaxTime,
-		streams: uint32(len(runs)), marks: uint32(len(s.Marks)), Log: s.Log,
+		streams: uint32(len(runs)), marks: uint32(len(s.Marks)), Log: s.Log, Summed: s.needsSums(runs),
 	}
 	for _, r := range runs {
 		r.start, r.Count = h.entries, uint32(r.Heap.n)
@@ -85,6 +92,12 @@ func EncodeSidecar(s *Segment) *Sidecar {
 		b = appendStream(b, r)
 	}
 	b = appendBody(b, s.Marks, runs)
+	if h.Summed {
+		for _, r := range runs {
+			b = append(b, *s.sums[r.Stream]...)
+		}
+	}
+	s.DropSums()
 	h.bodyCRC = crc32.Checksum(b[h.headBytes():], castagnoli)
 	h.put(b)
 	return &Sidecar{SidecarHeader: h, Data: b}
@@ -123,7 +136,9 @@ func appendBody(b []byte, marks []Mark, runs []*Run) []byte {
 func (h *SidecarHeader) put(b []byte) {
 	le := binary.LittleEndian
 	copy(b, sidecarMagic)
-	le.PutUint32(b[8:], formatVersion)
+	if le.PutUint32(b[8:], formatVersion); h.Summed {
+		le.PutUint32(b[8:], summedVersion)
+	}
 	for i, v := range [...]uint64{h.Seed, h.First, h.Last, uint64(h.End), h.MinTime, h.MaxTime} {
 		le.PutUint64(b[16+8*i:], v)
 	}
@@ -134,20 +149,21 @@ func (h *SidecarHeader) put(b []byte) {
 	le.PutUint32(b[12:], crc32.Checksum(b[headCRCFrom:h.headBytes()], castagnoli))
 }
 
-// decodeSidecarHeader decodes the fixed part; nothing is verified but that it is one, and of this version.
+// decodeSidecarHeader decodes the fixed part; nothing is verified but that it is one, and of a known version.
 func decodeSidecarHeader(b []byte) (h SidecarHeader, err error) {
 	le := binary.LittleEndian
 	if len(b) < sidecarHeaderBytes || !bytes.HasPrefix(b, []byte(sidecarMagic)) {
 		return h, fmt.Errorf("%w: no header", ErrSidecar)
 	}
-	if v := le.Uint32(b[8:]); v != formatVersion {
+	v := le.Uint32(b[8:])
+	if v != formatVersion && v != summedVersion {
 		return h, fmt.Errorf("%w: version %d", ErrSidecar, v)
 	}
 	return SidecarHeader{
 		Seed: le.Uint64(b[16:]), First: le.Uint64(b[24:]), Last: le.Uint64(b[32:]), End: int64(le.Uint64(b[40:])),
 		MinTime: le.Uint64(b[48:]), MaxTime: le.Uint64(b[56:]),
 		streams: le.Uint32(b[64:]), entries: le.Uint32(b[68:]), marks: le.Uint32(b[72:]), bodyCRC: le.Uint32(b[76:]),
-		Log: LogID(b[80:96]),
+		Log: LogID(b[80:96]), Summed: v == summedVersion,
 	}, nil
 }
 
@@ -219,8 +235,9 @@ func (c *Sidecar) entry(i int) Entry {
 	return Entry{le.Uint64(b), le.Uint32(b[8:]), le.Uint32(b[12:])}
 }
 
-// From copies the entries of r from the one that may hold offset on, as many as fit dst. The error is errGone.
-func (c *Sidecar) From(r *Run, offset uint64, dst []Entry) ([]Entry, error) {
+// From copies the entries of r from the one that may hold offset on, as many as fit dst, and their sums to the same
+// places of sums. The error is ErrGone.
+func (c *Sidecar) From(r *Run, offset uint64, dst []Entry, sums []Sum) ([]Entry, error) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	if c.Data == nil {
@@ -230,6 +247,7 @@ func (c *Sidecar) From(r *Run, offset uint64, dst []Entry) ([]Entry, error) {
 	start, count := int(r.start), int(r.Count)
 	i := sort.Search(count, func(i int) bool { return c.entry(start+i).Base > offset })
 	for i = max(i-1, 0); i < count && len(dst) < cap(dst); i++ {
+		sums[len(dst)] = c.sum(start + i)
 		dst = append(dst, c.entry(start+i))
 	}
 	return dst, nil

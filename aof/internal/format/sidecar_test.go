@@ -58,7 +58,8 @@ func TestSidecarSaysWhatTheHeapSaid(t *testing.T) {
 			t.Fatalf("run %+v, want %+v", got, r)
 		}
 		for offset := range r.Next + 2 {
-			if list, err := c.From(&got, offset, dst); err != nil || !slices.Equal(list, r.Heap.From(offset, other)) {
+			if list, err := c.From(&got, offset, dst, make([]Sum, cap(dst))); err != nil ||
+				!slices.Equal(list, r.Heap.From(offset, other)) {
 				t.Fatalf("%v at offset %d differs", r.Stream, offset)
 			}
 		}
@@ -120,7 +121,7 @@ func FuzzSidecar(f *testing.F) {
 		}
 		dst := make([]Entry, 0, 32)
 		for i := range runs {
-			c.From(&runs[i], runs[i].First, dst)
+			c.From(&runs[i], runs[i].First, dst, make([]Sum, cap(dst)))
 		}
 		if c.marks > 0 {
 			c.MarkBefore(c.First)

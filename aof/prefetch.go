@@ -1,0 +1,64 @@
+package aof
+
+import (
+	"sync"
+	"time"
+
+	"ayder/aof/internal/disk"
+	"ayder/internal/record"
+)
+
+// replay is what readers have lately scanned of a segment's file. The system cannot see that many partitions, read by
+// several goroutines in turns, add up to one sequential read, and would make each wait for the disk. So once their
+// streams are a good part of the segment, what lies ahead of them is fetched into its cache.
+type replay struct {
+	mu      sync.Mutex
+	streams map[record.Stream]bool
+	bytes   int64  // that those have in the segment
+	served  int64  // bytes; the distance of fetching grows with them
+	fetched []bool // for each prefetchBytes of the file
+}
+
+// currentReplay returns the segment's replay. It is forgotten soon, as the system's cache may forget the file.
+func (s *segment) currentReplay() *replay {
+	if p := s.replay.Load(); p != nil {
+		return p
+	}
+	p := &replay{streams: map[record.Stream]bool{}, fetched: make([]bool, s.Size/prefetchBytes+1)}
+	s.replay.Store(p)
+	time.AfterFunc(replayKept, func() { s.replay.Store(nil) })
+	return p
+}
+
+// advance notes that a scan of sp has served n more bytes and has come to pos. It returns what to fetch.
+func (p *replay) advance(sp span, pos int64, n int) (from, to int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.served += int64(n); !p.streams[sp.run.Stream] {
+		p.streams[sp.run.Stream], p.bytes = true, p.bytes+int64(sp.run.Bytes)
+	}
+	if p.bytes < sp.seg.End/replayShare {
+		return 0, 0
+	}
+	i, end := pos/prefetchBytes, min(sp.seg.Size, pos+min(replayShare*p.served, prefetchAheadMax))/prefetchBytes
+	for i < end && p.fetched[i] {
+		i++
+	}
+	for from = i * prefetchBytes; i < end && !p.fetched[i]; i++ {
+		p.fetched[i] = true
+	}
+	return from, i * prefetchBytes
+}
+
+// prefetch follows each section that is served from a file. A read of only a few records, such as a key's value, starts
+// nothing.
+func (r *Reader) prefetch(sp span, pos int64, size int) {
+	fsys, ok := r.log.fs.(disk.Prefetcher)
+	if r.scanned += size; !ok || r.scanned < scanBytesMin {
+		return
+	}
+	if from, to := sp.seg.currentReplay().advance(sp, pos, r.scanned); from < to {
+		go fsys.Prefetch(sp.seg.Path(), from, to)
+	}
+	r.scanned = 0
+}
