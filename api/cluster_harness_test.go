@@ -91,6 +91,8 @@ func (w *repWriter) Holders(index uint64) int {
 	return w.holders
 }
 
+func (w *repWriter) Held() bool { return false }
+
 func (w *repWriter) WantEverywhere(index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -319,7 +321,7 @@ func (f *clusterFixture) commit(n int) {
 	defer f.raft.Unlock()
 	var frames []raftlog.Committed
 	for _, p := range f.rep.take(n) {
-		frames = append(frames, raftlog.Committed{Frame: p.batch.Frame(), Own: p.batch})
+		frames = append(frames, raftlog.Committed{Frame: p.batch.Frame(), Own: []*record.Batch{p.batch}})
 		f.store(p.frame)
 	}
 	if len(frames) > 0 {

@@ -407,7 +407,8 @@ func TestOwnAndForeignFramesTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.raft.Lock()
-	f.broker.ApplyCommitted([]raftlog.Committed{{Frame: own.batch.Frame(), Own: own.batch}, {Frame: frame}})
+	ours := raftlog.Committed{Frame: own.batch.Frame(), Own: []*record.Batch{own.batch}}
+	f.broker.ApplyCommitted([]raftlog.Committed{ours, {Frame: frame}})
 	f.raft.Unlock()
 	expect(t, r, "201 mine")
 	f.awaitLoops()

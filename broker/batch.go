@@ -310,7 +310,7 @@ func (bs *batcher) done(b *record.Batch, err error) {
 // apply makes a durable batch visible.
 func (l *Loop) apply(c *commit) {
 	if f := c.batch.Frame(); c.term == l.term.number {
-		l.applied(&f, l.shard.Apply(f))
+		l.applied(&f, l.shard.ApplyJoined(f, c.batch.Sections()))
 	} else {
 		l.applyForeign(f)
 	}

@@ -47,7 +47,7 @@ func (m load) latency(waits bool) time.Duration {
 	about := func(d time.Duration, spread float64) int64 {
 		return int64(float64(d) * (1 + spread*(2*random.Float64()-1)))
 	}
-	l := &Loop{broker: &Broker{options: Options{CommitsInFlight: m.inFlight}}, replicas: struct{ Replicated }{}}
+	l := &Loop{broker: &Broker{options: Options{CommitsInFlight: m.inFlight}}, replicas: neverHeld{}}
 	bs := &batcher{loop: l}
 	if !waits {
 		bs.clients.pause = math.MaxInt
@@ -159,7 +159,7 @@ func TestWhichClientsAreWaitedFor(t *testing.T) {
 		done.batch.Load(&record.Header{}, make([]byte, c.bytes))
 		bs := &batcher{loop: &Loop{}}
 		if !c.alone {
-			bs.loop.replicas = struct{ Replicated }{}
+			bs.loop.replicas = neverHeld{}
 		}
 		if c.inFlight {
 			bs.inFlight = []*commit{done}
@@ -196,3 +196,7 @@ func TestWaitingForClientsEnds(t *testing.T) {
 	expect(3, time.Hour)
 	testkit.Must(f.t, <-f.append(p, string(make([]byte, closedLoopBytesMax))))
 }
+
+type neverHeld struct{ Replicated }
+
+func (neverHeld) Held() bool { return false }

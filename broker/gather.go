@@ -68,7 +68,12 @@ func (bs *batcher) submitAndRetry() {
 // overlap, while the stragglers after a large batch become part of the next large one. A write with
 // ConcernAsync is not held: it would wait for the majority of the batch before it.
 func (bs *batcher) worthSubmitting() bool {
-	n := len(bs.inFlight)
-	return n == 0 || n < bs.loop.broker.options.CommitsInFlight-1 || bs.open == nil || !bs.open.takes(0) ||
-		bs.open.batch.Synced != nil || bs.openWaiters() >= len(bs.inFlight[n-1].waiters)
+	l, n := bs.loop, len(bs.inFlight)
+	switch {
+	case n == 0 || bs.open == nil || !bs.open.takes(0) || bs.open.batch.Synced != nil:
+		return true
+	case l.replicas != nil && l.replicas.Held():
+		return false
+	}
+	return n < l.broker.options.CommitsInFlight-1 || bs.openWaiters() >= len(bs.inFlight[n-1].waiters)
 }

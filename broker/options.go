@@ -112,6 +112,8 @@ type Replicated interface {
 	Holders(index uint64) int
 	// WantEverywhere asks for this loop to be woken once every voter has index. A later call replaces an earlier one.
 	WantEverywhere(index uint64)
+	// Held reports that the last batch waits to share an entry with other loops'. The next had better keep filling.
+	Held() bool
 }
 
 // Cluster is the group of nodes that this one belongs to: a raftlog.Node, whose documentation is the contract.

@@ -5,7 +5,7 @@ import (
 	"ayder/raftlog"
 )
 
-// ApplyCommitted hands frames to the loops in log order. A frame of this node goes to the loop that proposed it, and
+// ApplyCommitted hands frames to the loops in log order. A frame of this node goes to the loops that proposed it, and
 // any other frame to each loop that owns one of its sections. The loops' queues preserve order, so anything posted
 // after the call sees the frames applied.
 //
@@ -38,9 +38,11 @@ func (b *Broker) ApplyCommitted(frames []raftlog.Committed) {
 
 // route adds f to the parts of the loops that it concerns.
 func (b *Broker) route(parts [][]raftlog.Committed, f *raftlog.Committed) {
+	for i, own := range f.Own {
+		n := own.Tag.(*commit).loop.index
+		parts[n] = append(parts[n], raftlog.Committed{Frame: f.Frame, Own: f.Own[i : i+1]})
+	}
 	if f.Own != nil {
-		n := f.Own.Tag.(*commit).loop.index
-		parts[n] = append(parts[n], *f)
 		return
 	}
 	set := b.options.Engine.ShardsOf(f.Frame)
@@ -71,8 +73,8 @@ func (b *Broker) postParts(parts [][]raftlog.Committed) {
 // applyCommitted takes committed frames in the order of the log.
 func (l *Loop) applyCommitted(frames []raftlog.Committed) {
 	for i := range frames {
-		if b := frames[i].Own; b != nil {
-			b.Done(b, nil)
+		if own := frames[i].Own; own != nil {
+			own[0].Done(own[0], nil)
 			continue
 		}
 		l.applyForeign(frames[i].Frame)

@@ -8,18 +8,25 @@ import (
 
 // Apply applies a durable frame that this shard's own batch became. The error, wrapping
 // record.ErrMalformed, means that the frame does not decode; the shard must not be used after it.
-func (s *Shard) Apply(f record.Frame) error {
+func (s *Shard) Apply(f record.Frame) error { return s.ApplyJoined(f, f.Sections) }
+
+// ApplyJoined is Apply for a batch of so many sections, which may share its frame with those of other shards.
+func (s *Shard) ApplyJoined(f record.Frame, sections uint32) error {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		if s.engine.shardOf(&sec) != s.number {
-			panic(fmt.Sprintf("bug: frame %d has a section of stream %v in shard %d", f.Index, sec.Stream, s.number))
+			continue
 		}
+		sections--
 		if err := s.engine.apply(&f, &sec, true); err != nil {
 			panic(fmt.Sprintf("bug: frame %d: %v", f.Index, err))
 		}
 	}
 	if err := it.Err(); err != nil {
 		return fmt.Errorf("apply index %d: %w", f.Index, err)
+	}
+	if sections != 0 {
+		panic(fmt.Sprintf("bug: shard %d wrote other sections of frame %d than it owns", s.number, f.Index))
 	}
 	s.finish(&f)
 	return nil

@@ -37,6 +37,8 @@ type member struct {
 	fs   aof.FS
 	tail int64 // aof.Options.TailBytes
 
+	doubled int // how often the sizes of segments and frames are
+
 	log  *aof.Log
 	node *Node
 	p    *Proposer
@@ -139,7 +141,8 @@ func (m *member) files(pattern string) (paths []string) {
 
 func (m *member) logOptions() aof.Options {
 	return aof.Options{
-		Dir: m.dir, FS: m.fs, SegmentBytes: testSegmentBytes, FrameBytesMax: testFrameBytes, TailBytes: m.tail,
+		Dir: m.dir, FS: m.fs, SegmentBytes: testSegmentBytes << m.doubled, FrameBytesMax: testFrameBytes << m.doubled,
+		TailBytes: m.tail,
 	}
 }
 
@@ -244,11 +247,9 @@ func (m *member) post(loop chan func(), fn func()) {
 // committed is Options.Apply.
 func (m *member) committed(fs []Committed) {
 	for _, f := range fs {
-		if f.Own == nil {
-			m.apply(f.Frame)
-			continue
+		for _, b := range f.Own {
+			m.post(m.loop, func() { b.Done(b, nil) })
 		}
-		m.post(m.loop, func() { f.Own.Done(f.Own, nil) })
 		m.apply(f.Frame)
 	}
 }

@@ -19,8 +19,8 @@ type fsm struct{ node *Node }
 // Committed is one committed frame on its way to the engine. Its memory stays valid.
 type Committed struct {
 	Frame record.Frame
-	// Own is the batch that this node proposed, nil for other frames. The receiver calls its Done on its loop.
-	Own *record.Batch
+	// Own are the batches in it if this node proposed it, else nil. The receiver calls the Done of each on its loop.
+	Own []*record.Batch
 }
 
 // ApplyBatch implements raft.BatchingFSM.
@@ -71,9 +71,9 @@ func (f *fsm) deliver(logs []*raft.Log) {
 	n.transport.NoteCommitted()
 }
 
-func committed(l *raft.Log, own *record.Batch) Committed {
+func committed(l *raft.Log, own []*record.Batch) Committed {
 	if own != nil {
-		return Committed{own.Frame(), own}
+		return Committed{own[0].Frame(), own}
 	}
 	h, err := record.ReadHeader(l.Data)
 	if err != nil {

@@ -14,11 +14,13 @@ import (
 type leadership struct {
 	node *Node
 
-	// gate is held by Append while it proposes, and taken to stop proposals: afterwards raft knows of all there are.
-	gate      sync.RWMutex
-	accepting atomic.Bool   // this node leads and admits writes
-	leading   atomic.Bool   // this node leads and has applied everything before its term
-	term      atomic.Uint64 // in which it leads
+	// gate is held to propose, so that raft gets proposals in their order, and taken to stop them.
+	gate       sync.Mutex
+	held       *proposal     // not given to raft yet, so that more batches can join it; under gate
+	lastJoined int           // batches in the last proposal that raft was given; under gate
+	accepting  atomic.Bool   // this node leads and admits writes
+	leading    atomic.Bool   // this node leads and has applied everything before its term
+	term       atomic.Uint64 // in which it leads
 
 	notify  chan bool     // raft reports wins and losses here
 	resumed chan struct{} // a transfer has ended, and this node may still lead
@@ -115,6 +117,7 @@ func (l *leadership) resume() {
 func (l *leadership) stopAccepting() {
 	l.gate.Lock()
 	l.accepting.Store(false)
+	l.release()
 	l.gate.Unlock()
 }
 

@@ -43,6 +43,7 @@ type Options struct {
 	Heartbeat, Election, Lease, CommitTimeout time.Duration
 	PriorityHold                              time.Duration // how long a preferred node must be current before it leads
 	SerialSync                                bool          // sync on the leader before replication begins
+	EntriesInFlight                           int           // beyond which small batches share an entry; 0: one
 
 	// Apply receives committed frames in order, on one goroutine. It may block.
 	Apply func([]Committed)

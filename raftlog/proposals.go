@@ -14,15 +14,17 @@ const (
 	replicate                      // in the log, not committed
 )
 
-// A proposal belongs to the term in which its offsets were assigned. If raft reaches it in a later term, it is refused.
+// A proposal becomes one entry. It belongs to the term in which its offsets were assigned. If raft reaches it in a
+// later term, it is refused.
 type proposal struct {
-	id    uint64
-	term  uint64
-	owner *Proposer
-	batch *record.Batch
-	state proposalState
-	index uint64
-	lost  error // found while storing
+	id      uint64
+	term    uint64
+	owners  []*Proposer     // each once, because the engine counts on a shard's batches having an index each
+	batches []*record.Batch // one of each owner
+	bytes   int             // of all batches
+	state   proposalState
+	index   uint64
+	lost    error // found while storing
 }
 
 // proposals are this node's proposals in flight, from a loop's Append until their outcome. The outcome is decided once,
@@ -54,20 +56,17 @@ func (p *proposals) add(x *proposal) {
 	p.byID[x.id] = x
 }
 
-// remove takes a proposal out whose owner has ended it.
+// remove takes a proposal out that one of its owners has ended. If it was undecided, it is lost for the others too.
 func (p *proposals) remove(id uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if x := p.byID[id]; x != nil {
-		delete(p.byID, id)
-		if p.byIndex[x.index] == x {
-			delete(p.byIndex, x.index)
-		}
+		p.lose(x, ErrLeadershipLost)
 	}
 }
 
-// begin gives StoreLogs the batch to read, nil if the proposal was given up or is of another term.
-func (p *proposals) begin(id, index, term uint64) *record.Batch {
+// begin gives StoreLogs the batches to read, nil if the proposal was given up or is of another term.
+func (p *proposals) begin(id, index, term uint64) []*record.Batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x := p.byID[id]
@@ -80,11 +79,11 @@ func (p *proposals) begin(id, index, term uint64) *record.Batch {
 	}
 	x.state, x.index = storing, index
 	p.byIndex[index] = x
-	return x.batch
+	return x.batches
 }
 
-// end says that the batch was read.
-func (p *proposals) end(id uint64) {
+// end says that the batches were read, and have become this frame.
+func (p *proposals) end(id uint64, frame []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x := p.byID[id]
@@ -96,11 +95,18 @@ func (p *proposals) end(id uint64) {
 		p.lose(x, x.lost)
 		return
 	}
-	x.owner.placed(x)
+	for i, b := range x.batches {
+		if len(x.batches) > 1 {
+			b.SealedIn(frame)
+		}
+		if b.Synced != nil {
+			x.owners[i].placed(x)
+		}
+	}
 }
 
 // commit takes the proposal at index, nil if there is none of ours.
-func (p *proposals) commit(index uint64) *record.Batch {
+func (p *proposals) commit(index uint64) []*record.Batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x := p.byIndex[index]
@@ -109,7 +115,7 @@ func (p *proposals) commit(index uint64) *record.Batch {
 	}
 	delete(p.byIndex, index)
 	delete(p.byID, x.id)
-	return x.batch
+	return x.batches
 }
 
 // truncate gives up the proposals from index on: another leader's entries take their places.
@@ -145,7 +151,9 @@ func (p *proposals) lose(x *proposal, err error) {
 	if x.state == proposed { // StoreLogs will not find it
 		err = ErrNotProposed
 	}
-	x.owner.lost(x.id, err)
+	for _, owner := range x.owners {
+		owner.lost(x.id, err)
+	}
 }
 
 // count is how many proposals are under way.

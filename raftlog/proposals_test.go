@@ -19,7 +19,7 @@ func proposerAlone() (*Proposer, *int) {
 // propose enters a batch in term 3.
 func propose(p *Proposer, ps *proposals, b *record.Batch) uint64 {
 	id := ps.number()
-	ps.add(&proposal{id: id, term: 3, owner: p, batch: b})
+	ps.add(&proposal{id: id, term: 3, owners: []*Proposer{p}, batches: []*record.Batch{b}})
 	return id
 }
 
@@ -29,12 +29,12 @@ func TestAnOutcomeIsDecidedOnce(t *testing.T) {
 	p, wakes := proposerAlone()
 	a, b := record.NewBatch(), record.NewBatch()
 	idA, idB := propose(p, ps, a), propose(p, ps, b)
-	if ps.begin(idA, 10, 3) != a || ps.begin(idB, 11, 3) != b {
+	if ps.begin(idA, 10, 3)[0] != a || ps.begin(idB, 11, 3)[0] != b {
 		t.Fatal("StoreLogs gets the batches")
 	}
-	ps.end(idA)
-	ps.end(idB)
-	if ps.commit(10) != a || ps.commit(10) != nil {
+	ps.end(idA, nil)
+	ps.end(idB, nil)
+	if ps.commit(10)[0] != a || ps.commit(10) != nil {
 		t.Fatal("committed once")
 	}
 	ps.loseAll(ErrLeadershipLost)
@@ -54,7 +54,7 @@ func TestALossWaitsForStoreLogs(t *testing.T) {
 	if *wakes != 0 {
 		t.Fatal("given back while it is read")
 	}
-	ps.end(id)
+	ps.end(id, nil)
 	if *wakes != 1 || p.losses[id] != ErrLeadershipLost {
 		t.Fatal("not given back afterwards")
 	}
@@ -78,7 +78,7 @@ func TestACutGivesUpWhatItTakesAway(t *testing.T) {
 	for i := range uint64(4) {
 		id := propose(p, ps, record.NewBatch())
 		ps.begin(id, 10+i, 3)
-		ps.end(id)
+		ps.end(id, nil)
 		ids = append(ids, id)
 	}
 	ps.truncate(12)

@@ -1,11 +1,8 @@
 package raftlog
 
 import (
-	"encoding/binary"
 	"sync"
 	"sync/atomic"
-
-	"github.com/hashicorp/raft"
 
 	"ayder/aof"
 	"ayder/internal/record"
@@ -13,8 +10,8 @@ import (
 
 // A Proposer is one loop's way into the replicated log; Append and Deliver belong to that loop. The life of a batch:
 //
-//	Admit ─► (the loop fills it) ─► Append ─► raft ─► StoreLogs ─► the disks of a majority ─► fsm ─► the loop: Done
-//	                                            └─ leadership lost: Deliver ─► Done with an error
+//	Admit ─► (it is filled) ─► Append ─► join ─► raft ─► StoreLogs ─► a majority of disks ─► fsm ─► the loop: Done
+//	                                               └─ leadership lost: Deliver ─► Done with an error
 //
 // Batches end in the order in which they were appended: one that raft refused and one that it lost leave by Deliver,
 // and a committed one takes everything before it along.
@@ -25,6 +22,7 @@ type Proposer struct {
 	pending []*pendingBatch // of the loop: appended and not ended, oldest first
 	free    []*pendingBatch
 
+	held           atomic.Bool   // see Held; set and cleared under the gate
 	refused        atomic.Bool   // Admit said no for want of room; the node wakes when there is some
 	wantSynced     atomic.Bool   // a batch in flight has Synced
 	wantEverywhere atomic.Uint64 // index that the loop waits for, 0: none
@@ -36,7 +34,7 @@ type Proposer struct {
 
 // pendingBatch is a batch between Append and Done.
 type pendingBatch struct {
-	id     uint64
+	id     uint64 // of its proposal
 	batch  *record.Batch
 	done   func(b *record.Batch, err error) // the loop's
 	synced bool
@@ -76,19 +74,17 @@ func (p *Proposer) Admit() error {
 func (p *Proposer) Append(b *record.Batch) {
 	f := p.park(b)
 	n := p.node
-	n.leadership.gate.RLock()
-	defer n.leadership.gate.RUnlock()
+	n.leadership.gate.Lock()
+	defer n.leadership.gate.Unlock()
 	if !n.leadership.accepting.Load() {
+		f.id = n.proposals.number()
 		p.lost(f.id, ErrNotProposed)
 		return
 	}
 	if f.synced {
 		p.wantSynced.Store(true)
 	}
-	n.proposals.add(&proposal{id: f.id, term: n.leadership.term.Load(), owner: p, batch: b})
-	var number [8]byte
-	binary.LittleEndian.PutUint64(number[:], f.id)
-	n.raft.ApplyLog(raft.Log{Extensions: number[:]}, 0)
+	f.id = n.leadership.join(p, b)
 }
 
 func (p *Proposer) park(b *record.Batch) *pendingBatch {
@@ -98,7 +94,7 @@ func (p *Proposer) park(b *record.Batch) *pendingBatch {
 	} else {
 		f = &pendingBatch{}
 	}
-	*f = pendingBatch{id: p.node.proposals.number(), batch: b, done: b.Done, synced: b.Synced != nil}
+	*f = pendingBatch{batch: b, done: b.Done, synced: b.Synced != nil}
 	b.Done = p.committed
 	p.pending = append(p.pending, f)
 	return f
@@ -123,6 +119,7 @@ func (p *Proposer) end(err error) {
 	f := p.pending[0]
 	p.pending = append(p.pending[:0], p.pending[1:]...)
 	p.node.proposals.remove(f.id)
+	p.node.leadership.proceed()
 	p.mu.Lock()
 	delete(p.losses, f.id)
 	delete(p.indexes, f.id)
@@ -170,11 +167,8 @@ func (p *Proposer) sync(f *pendingBatch) {
 	f.batch.Synced(f.batch)
 }
 
-// placed notes where a batch is, if its loop waits for its disk. Any goroutine.
+// placed notes where a batch is whose loop waits for its disk. Any goroutine.
 func (p *Proposer) placed(x *proposal) {
-	if x.batch.Synced == nil {
-		return
-	}
 	p.mu.Lock()
 	p.indexes[x.id] = x.index
 	p.mu.Unlock()

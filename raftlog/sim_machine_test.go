@@ -154,7 +154,7 @@ func (l *simLife) start() error {
 		Log: log, Dir: simDir, FS: l.fsys, NodeID: name, Peers: s.peersOf(l.m),
 		Recovery: recovery, Bootstrap: l.m == s.machines[0] && !l.m.wiped.Load(),
 		Listener: listener, Dial: l.host.Dial,
-		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m),
+		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m), EntriesInFlight: 2,
 		Apply: l.apply, Leading: l.leading, Fatal: l.fatal,
 		CheckpointAt: l.checkpointSealed,
 		Restart:      l.startOver, Logger: s.logger(name), rewire: l.rewire,
@@ -179,7 +179,7 @@ func (l *simLife) apply(cs []Committed) {
 			return
 		}
 		l.state.take(&c.Frame)
-		if b := c.Own; b != nil {
+		for _, b := range c.Own {
 			l.loop.post(func() { b.Done(b, nil) })
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 // The log store implements raft.LogStore on top of the AOF, without a second copy on disk. An entry is a frame:
 //
-//	command        the frame that a loop's batch became; raft.Log.Data is all of it, header included
+//	command        the frame that the loops' batches became; raft.Log.Data is all of it, header included
 //	anything else  a frame of kind raft without sections, whose payload is raft's type and data
 //
 // StoreLogs places the entries and returns; the log's thread writes them. That lets the leader's sync overlap the
@@ -40,7 +40,7 @@ type store struct {
 	stopped bool            // the thread was closed, perhaps mid-call: raft does not know where the log ends
 	last    time.Time       // when the newest entries were placed
 	batches []*record.Batch // of the call that is going on
-	loaded  []*record.Batch // hold foreign entries during a call
+	loaded  []*record.Batch // hold foreign and joined entries during a call
 }
 
 // IsMonotonic tells raft that entries follow one another without a gap.
@@ -116,18 +116,25 @@ func (s *store) append(first *raft.Log, bs []*record.Batch) error {
 
 // batch is what entry l, the i-th of its call, is appended as.
 func (s *store) batch(i int, l *raft.Log) *record.Batch {
+	var own []*record.Batch
 	if l.Type == raft.LogCommand && len(l.Extensions) == 8 {
-		if b := s.proposals.begin(binary.LittleEndian.Uint64(l.Extensions), l.Index, l.Term); b != nil {
-			b.Term = l.Term
-			return b
-		}
+		own = s.proposals.begin(binary.LittleEndian.Uint64(l.Extensions), l.Index, l.Term)
 	}
-	for i >= len(s.loaded) { // this node's own proposals have taken none
+	if len(own) == 1 {
+		own[0].Term = l.Term
+		return own[0]
+	}
+	for i >= len(s.loaded) { // a proposal of one batch has taken none
 		s.loaded = append(s.loaded, record.NewBatch())
 	}
 	b := s.loaded[i]
 	b.Reset(loadedBytesKept)
 	switch {
+	case own != nil:
+		b.Term = l.Term
+		for _, part := range own {
+			b.Join(part)
+		}
 	case l.Type == raft.LogCommand && len(l.Data) >= record.FrameHeaderBytes:
 		h, err := record.ReadHeader(l.Data)
 		if err != nil {
@@ -151,7 +158,7 @@ func (s *store) stored(l *raft.Log, b *record.Batch) {
 	if l.Type == raft.LogCommand && len(l.Data) == 0 {
 		l.Data = append([]byte(nil), b.Bytes()...)
 		if len(l.Extensions) == 8 {
-			s.proposals.end(binary.LittleEndian.Uint64(l.Extensions))
+			s.proposals.end(binary.LittleEndian.Uint64(l.Extensions), l.Data)
 			l.Extensions = nil
 		}
 	}

@@ -53,7 +53,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		Log: st.log, FS: cl.o.FS, Dir: c.DataDir, NodeID: h.NodeID, Peers: peers, Recovery: cl.recovery,
 		Bootstrap: h.BootstrapLeader, Listener: listener, Dial: dial,
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
-		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial",
+		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial", EntriesInFlight: c.CommitsInFlight,
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
 		UnusedGroups: b.UnusedGroups, DoChore: choresOf(b), Relayed: cl.relayed, Logger: cl.o.Logger,

@@ -33,6 +33,7 @@ type Batch struct {
 	flags    uint8  // of a loaded frame
 	group    uint16 // of a loaded frame
 	buf      []byte // frame header space, then sections
+	whole    []byte // the frame that holds these sections among others; nil: buf is the frame
 	sections uint32
 	open     int // where the open records section starts, 0 if none
 	stream   Stream
@@ -56,7 +57,7 @@ func (b *Batch) Reset(keepBytes int) {
 	}
 	b.buf = b.buf[:FrameHeaderBytes]
 	b.Index, b.TimeMs, b.sections, b.open = 0, 0, 0, 0
-	b.Term, b.Kind, b.flags, b.group, b.Synced = 0, 0, 0, 0, nil
+	b.Term, b.Kind, b.flags, b.group, b.Synced, b.whole = 0, 0, 0, 0, nil, nil
 }
 
 // Load makes the batch hold the frame with this header and payload (copied), as another node sealed it. Seal
@@ -67,8 +68,25 @@ func (b *Batch) Load(h *Header, payload []byte) {
 	b.sections, b.flags, b.group, b.open = h.Sections, h.Flags, h.Group, 0
 }
 
+// Join appends a copy of the sections of part.
+func (b *Batch) Join(part *Batch) {
+	b.pad()
+	b.buf = append(b.buf, part.buf[FrameHeaderBytes:]...)
+	b.sections, b.TimeMs, b.open = b.sections+part.sections, max(b.TimeMs, part.TimeMs), 0
+}
+
+// SealedIn stands for Seal in a batch that was joined to others. Their sealed frame must not change before Reset.
+func (b *Batch) SealedIn(frame []byte) {
+	b.whole = frame
+	f := b.Frame()
+	b.Index, b.TimeMs, b.Term = f.Index, f.TimeMs, f.Term
+}
+
 // Size is the size of the frame so far, in bytes, without padding.
 func (b *Batch) Size() int { return len(b.buf) }
+
+// Sections is how many the batch has, without those that it was joined to.
+func (b *Batch) Sections() uint32 { return b.sections }
 
 // Empty tells that nothing was appended or loaded since Reset.
 func (b *Batch) Empty() bool { return b.sections == 0 && b.Kind == 0 }
@@ -113,10 +131,14 @@ func (b *Batch) AppendCommand(t SectionType, s Stream, base uint64, body []byte)
 	b.open = 0
 }
 
-// beginSection aligns the end of the batch and appends a section header; it returns where that starts.
-func (b *Batch) beginSection(t SectionType, s Stream, base uint64, count uint32) int {
+func (b *Batch) pad() {
 	var zero [align]byte
 	b.buf = append(b.buf, zero[:AlignedSize(len(b.buf))-len(b.buf)]...)
+}
+
+// beginSection aligns the end of the batch and appends a section header; it returns where that starts.
+func (b *Batch) beginSection(t SectionType, s Stream, base uint64, count uint32) int {
+	b.pad()
 	at := len(b.buf)
 	var h [SectionHeaderBytes]byte
 	le := binary.LittleEndian
@@ -149,11 +171,15 @@ func (b *Batch) Seal(h Header, segment uint64) []byte {
 	return b.buf
 }
 
-// Frame is the view of a sealed batch.
+// Frame is the view of a sealed batch, with the sections of those that it was joined to.
 func (b *Batch) Frame() Frame {
-	h, err := ReadHeader(b.buf)
+	frame := b.buf
+	if b.whole != nil {
+		frame = b.whole
+	}
+	h, err := ReadHeader(frame)
 	if err != nil {
 		panic("bug: frame of a batch that was not sealed")
 	}
-	return Frame{Header: h, Payload: b.buf[FrameHeaderBytes:]}
+	return Frame{Header: h, Payload: frame[FrameHeaderBytes:]}
 }
