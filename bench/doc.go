@@ -14,9 +14,10 @@
 //	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process
-//	plot/          .hgrm files to one SVG picture
+//	plot/          .hgrm files to one SVG picture, for the report
 //	run.sh         builds and runs suite; `make bench` calls it
 //	compare.sh     compares builds of ayder with each other
+//	machines.sh    three nodes at a fixed rate, on four machines
 //	slowdisk/      a file system whose syncs take a set time
 //	publish.sh     makes BENCHMARKS.md of one run
 //	results/       every round of that run, and its full report

@@ -1,9 +1,10 @@
 #!/bin/sh
-# Replaces BENCHMARKS.md, bench/pictures and bench/results with one run of bench/run.sh.
+# Replaces BENCHMARKS.md, bench/pictures and bench/results with a run of bench/run.sh. Published parts that the run
+# lacks stay, except comparisons of builds, and the page says where they are from.
 #
 #   bench/publish.sh [DIR]           the run in DIR (default: OUT, or bench/out)
 #   bench/publish.sh bench/results   the published run again, after a change to bench/suite/page.tmpl
-#   bench/publish.sh -add [DIR]      only the parts in DIR; the others stay, and the page says which are from where
+#   bench/publish.sh -add [DIR]      a few parts, as an addition to the published run
 set -eu
 refuse() {
 	echo "$1" >&2
@@ -25,16 +26,10 @@ mkdir "$new/pictures" "$new/results"
 if [ "$add" ]; then
 	go run ./bench/suite -from bench/results/run.json -out "$new/results" -add "$run/run.json"
 else
-	go run ./bench/suite -from "$run/run.json" -out "$new/results"
+	go run ./bench/suite -from "$run/run.json" -out "$new/results" -keep bench/results/run.json
 fi
 mv "$new/results/page.md" "$new/page"
-for picture in $(sed -n 's|^!\[.*](bench/pictures/\(.*\))$|\1|p' "$new/page"); do
-	pictures=$run
-	if [ "$run" = "$(realpath bench/results)" ] || { [ "$add" ] && [ ! -f "$run/$picture" ]; }; then
-		pictures=bench/pictures
-	fi
-	cp "$pictures/$picture" "$new/pictures" || refuse "ayder does not build without its picture: run the part open"
-done
+mv "$new/results/"*.svg "$new/pictures"
 
 rm -rf bench/pictures bench/results
 cp -r "$new/pictures" "$new/results" bench/

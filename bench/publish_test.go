@@ -12,7 +12,8 @@ import (
 const (
 	report = "- ayder: ayder v1 (0123456789012345678901234567890123456789)\n"
 	page   = "# New\n\n![latency](bench/pictures/new.svg)\n"
-	fakeGo = "#!/bin/sh\n" + `cp "${4%/*}"/r* "$6" && cp "$4" "$6/page.md"` // go run SUITE -from FILE -out DIR
+	// It is called as: go run SUITE -from FILE -out DIR
+	fakeGo = "#!/bin/sh\n" + `cp "${4%/*}"/r* "$6" && cp "$4" "$6/page.md" && touch "$6/new.svg"`
 )
 
 // publish runs the script once for each directory, in a small tree whose go command only copies run.json. It returns
@@ -32,7 +33,7 @@ func publish(t *testing.T, report, page string, dirs ...string) (published, file
 		"bin/go":                 {Data: []byte(fakeGo), Mode: 0o755},
 		"bench/pictures/old.svg": {}, "bench/results/old.json": {},
 		"run/report.md": {Data: []byte(report)}, "run/run.json": {Data: []byte(page)},
-		"run/new.svg": {}, "run/other.svg": {},
+		"run/other.svg": {},
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -57,8 +58,8 @@ func TestPublishReplacesTheRun(t *testing.T) {
 }
 
 func TestPublishRefusesBeforeItDeletes(t *testing.T) {
-	for good, bad := range map[string]string{"v1": "v1-dirty", "0123456789": "", "new.svg": "gone.svg"} {
-		got, files, err := publish(t, strings.Replace(report, good, bad, 1), strings.Replace(page, good, bad, 1), "run")
+	for good, bad := range map[string]string{"v1": "v1-dirty", "0123456789": ""} {
+		got, files, err := publish(t, strings.Replace(report, good, bad, 1), page, "run")
 		if err == nil || got != "old" || files != "old.svg old.json" {
 			t.Errorf("%q for %q: error %v, files %s, page\n%s", bad, good, err, files, got)
 		}

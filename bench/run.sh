@@ -1,19 +1,20 @@
 #!/bin/sh
-# Builds the tools and peers, and measures what BENCHMARKS.md shows. `make bench` runs this; bench/publish.sh publishes it.
+# Builds the tools and peers, and measures what BENCHMARKS.md and the report show. `make bench` runs this; bench/publish.sh publishes it.
 #
 #   ROUNDS=3 DUR=5s PARTS="produce open" bench/run.sh
 #
 # Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it measures.
 #
-#   PARTS     one node: produce async open ndjson consume loops idle restart kafka iggy
-#             three nodes: cluster leader failover rejoin idle3 kafka3
+#   PARTS     "page": the rates that BENCHMARKS.md shows
+#             one node: produce async open ndjson consume loops idle restart kafka iggy
+#             three nodes: cluster fixed3 leader failover rejoin idle3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector
 #             the same, and against the machine's limits: writes writes3 pages cold tls keyed keyed3 ("limits" is all
 #             of these), and beside Kafka: batches
 #             other tools: scale neighbours queues backlog appends readers streams clients
 #             only if named: clients3
-#   EXTRAS    if set, adds what the page does not show: evio, mTLS, write concerns, more loops and disks
+#   EXTRAS    if set, adds evio, mTLS, write concerns, more loops and disks
 #   ROUNDS    rounds (as planned in bench/suite/parts.go), and DUR the length of a measurement (1s; wrk takes whole seconds)
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)

@@ -1,16 +1,14 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"time"
+
+	"ayder/bench/result"
 )
 
 // searchSteps of a bisection find a rate to within a sixty-fourth of the closed loop's.
 const searchSteps = 6
-
-// errNoRate ends a search in which every try was too slow. The suite knows its text.
-var errNoRate = errors.New("no rate is kept")
 
 // highestRate returns the try with the highest fixed rate whose p99 is under limit. try(0) is the closed loop, which
 // no fixed rate can pass. Latency counts from when a request was due, so a rate that is not kept fails by its backlog.
@@ -33,7 +31,7 @@ func highestRate(limit time.Duration, try func(rate float64) (*measurement, erro
 		rate = (low + high) / 2
 	}
 	if best == nil {
-		return nil, fmt.Errorf("%w with p99 under %v, down to %.0f/s", errNoRate, limit, high)
+		return nil, fmt.Errorf("%w with p99 under %v, down to %.0f/s", result.ErrNoRate, limit, high)
 	}
 	return best, nil
 }

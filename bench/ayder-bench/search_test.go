@@ -23,7 +23,7 @@ func TestHighestRate(t *testing.T) {
 			t.Errorf("quick up to %v: %+v, %v", knee, m, err)
 		}
 	}
-	if _, err := search(10, nil); !errors.Is(err, errNoRate) {
+	if _, err := search(10, nil); !errors.Is(err, result.ErrNoRate) {
 		t.Errorf("a server that is never quick: %v", err)
 	}
 	if _, err := search(1e6, map[string]int64{"503": 1}); err == nil {

@@ -2,11 +2,13 @@
 // their bodies to a file of zeros, syncs once, and sends each client the same response. It checks nothing, and trusts
 // its clients to be load generators.
 //
-//   floor leader PORT FILE MIB [FOLLOWER_PORT...]
-//   floor follower PORT FILE MIB
+//   floor leader ADDRESS FILE MIB [FOLLOWER_ADDRESS...]
+//   floor follower ADDRESS FILE MIB
 //
-// A leader with followers sends them each commit, and waits for its own disk and one of theirs. All use loopback.
+// A leader with followers sends them each commit, and waits for its own disk and one of theirs.
+// An address is IPV4:PORT, or only a port on loopback.
 #define _GNU_SOURCE
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -60,9 +62,15 @@ static long must(long result, const char *what) {
 	return result;
 }
 
-static struct sockaddr_in loopback(const char *port) {
-	return (struct sockaddr_in){
-		.sin_family = AF_INET, .sin_port = htons(atoi(port)), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+static struct sockaddr_in parse_address(char *text) {
+	struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	char *colon = strchr(text, ':');
+	address.sin_port = htons(atoi(colon ? colon + 1 : text));
+	if (colon && (*colon = 0, inet_pton(AF_INET, text, &address.sin_addr) != 1)) {
+		fprintf(stderr, "%s is no IPv4 address\n", text);
+		exit(2);
+	}
+	return address;
 }
 
 static void enable(int fd, int level, int option) { setsockopt(fd, level, option, &(int){1}, sizeof(int)); }
@@ -159,9 +167,9 @@ static void watch(int epoll, int fd) {
 	must(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = EPOLLIN, .data.fd = fd}), "watch");
 }
 
-static void lead(int listener, char **follower_ports) {
-	for (; *follower_ports; follower_ports++) {
-		struct sockaddr_in address = loopback(*follower_ports);
+static void lead(int listener, char **addresses) {
+	for (; *addresses; addresses++) {
+		struct sockaddr_in address = parse_address(*addresses);
 		int fd = socket(AF_INET, SOCK_STREAM, 0);
 		must(connect(fd, (struct sockaddr *)&address, sizeof address), "connect to a follower");
 		enable(fd, IPPROTO_TCP, TCP_NODELAY);
@@ -219,15 +227,16 @@ static void follow(int fd) {
 
 int main(int argc, char **argv) {
 	if (argc < 5 || argc > 5 + FOLLOWERS_MAX) {
-		fputs("usage: floor leader|follower PORT FILE MIB [FOLLOWER_PORT...]\n", stderr);
+		fputs("usage: floor leader|follower ADDRESS FILE MIB [FOLLOWER_ADDRESS...]\n", stderr);
 		return 2;
 	}
 	open_file(argv[3], atol(argv[4]));
-	struct sockaddr_in address = loopback(argv[2]);
+	struct sockaddr_in address = parse_address(argv[2]);
 	int listener = socket(AF_INET, SOCK_STREAM, 0);
 	enable(listener, SOL_SOCKET, SO_REUSEADDR);
 	must(bind(listener, (struct sockaddr *)&address, sizeof address), "bind");
 	must(listen(listener, 1024), "listen");
+	fputs("listening\n", stderr);
 	if (strcmp(argv[1], "leader") == 0)
 		lead(listener, argv + 5);
 	for (;;)

@@ -8,6 +8,7 @@
 package result
 
 import (
+	"errors"
 	"fmt"
 	"sort"
 
@@ -47,6 +48,9 @@ type Result struct {
 	LeaderMoved bool     `json:"leader_moved,omitempty"`
 	Followers   []Server `json:"followers,omitempty"`
 }
+
+// ErrNoRate ends a search for the highest rate in which every try was too slow.
+var ErrNoRate = errors.New("no rate is kept")
 
 // ErrorCount is how many requests were not answered as expected.
 func (r *Result) ErrorCount() int64 {

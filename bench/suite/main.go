@@ -3,7 +3,7 @@
 // Each part starts the servers that it compares, as real processes with fresh data directories, and measures them in
 // alternating rounds.
 //
-//	parts.go    the parts, and the plan of the run that the page shows
+//	parts.go    the parts, and the plan of a run
 //	lab.go      starting servers and running the load generator
 //	group.go    clusters; rest.go waits until they have nothing to do
 //	apart.go    a cluster in network namespaces
@@ -15,6 +15,7 @@
 //	part_*.go   what each part measures, and its tables in the report
 //	record.go   run.json, which keeps every round of every part
 //	page.go     BENCHMARKS.md, from page.tmpl and run.json alone; scorecard.go has the report's table of targets
+//	peers.go    the page's other systems, and its chart
 //	markdown.go tables and verdicts
 //	host.go     the machine and the programs
 //
@@ -56,6 +57,7 @@ type settings struct {
 	shrink   int           // divides the sizes of the tools
 	from     string        // a run.json to make the report and the page of, instead of measuring
 	add      string        // another run.json, whose parts replace those of from
+	keep     string        // an older run.json, whose parts are kept where from lacks them
 	warmup   time.Duration
 	pause    time.Duration
 	out      string
@@ -87,7 +89,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f := flag.NewFlagSet("suite", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	names := f.String("parts", "",
-		"`parts` to run, separated by blanks (default: the page's): "+strings.Join(partNames(), " "))
+		"`parts` to run, separated by blanks (default: the whole plan): page limits "+strings.Join(partNames(), " "))
 	builds := f.String("compare", "", "`programs` of ayder to compare with the first of them, separated by blanks")
 	f.IntVar(&s.rounds, "rounds", 0, "interleaved rounds (default: as planned for each part)")
 	f.DurationVar(&s.duration, "d", time.Second, "of one measurement")
@@ -95,6 +97,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of topics, jobs, streams and records by this")
 	f.StringVar(&s.from, "from", "", "measure nothing, and make the report and the page of this run.json `file`")
 	f.StringVar(&s.add, "add", "", "with -from: take over the parts of this run.json `file` of another run")
+	f.StringVar(&s.keep, "keep", "", "with -from: fill its gaps with the parts of this older run.json `file`")
 	f.StringVar(&s.tools, "tools", "", "`directory` with the programs scale, queues, streams and kafka-clients")
 	f.StringVar(&s.reference, "reference", "", "`script` that starts the reference server of Durable Streams")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
@@ -118,11 +121,10 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	if err := f.Parse(args); err != nil {
 		return s, err
 	}
-	*names = strings.ReplaceAll(*names, "limits", limitNames)
-	s.parts, s.nodeFlags = strings.Fields(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
+	s.parts, s.nodeFlags = expandParts(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
 	s.builds, s.brief = strings.Fields(cmp.Or(*builds, s.ayder)), !*extras
 	if len(s.parts) == 0 {
-		s.parts = pageParts()
+		s.parts = namesOf(plan)
 	}
 	return s, s.check()
 }
@@ -168,7 +170,10 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 	if s.from != "" {
 		r, err := readRecord(s.from)
 		if err == nil && s.add != "" {
-			err = r.add(s.add)
+			err = r.add(s.add, true)
+		}
+		if err == nil && s.keep != "" {
+			err = r.add(s.keep, false)
 		}
 		if err != nil {
 			return err

@@ -16,9 +16,6 @@ import (
 //go:embed page.tmpl
 var pageTemplate string
 
-// keptRate is the share of a fixed rate below which a server has fallen behind, and its latency is only its backlog.
-const keptRate = 0.95
-
 var versionPattern = regexp.MustCompile(`\d+\.\d+\.\d+`)
 
 // versionOf returns the version in what "ayder version" prints. The builds of the first two versions print a commit.
@@ -34,36 +31,37 @@ func versionOf(description string) string {
 	return cmp.Or(strings.TrimPrefix(version, "v"), missing)
 }
 
-// render executes a template of page.tmpl: "page" or "scorecard". A figure that was not measured is 0 on its way
-// through the template, and a dash in the end.
-func (r record) render(w io.Writer, name string) error {
+// render writes the page. A figure that was not measured is 0 on its way through the template, and a dash in the end.
+func (r record) render(w io.Writer) error {
 	l := r.figures()
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"ayder":    func() string { return versionOf(r.Host["ayder"]) },
 		"version":  func(program string) string { return cmp.Or(versionPattern.FindString(r.Host[program]), missing) },
 		"iggy":     func() string { return versionPattern.FindString(l.printed["iggy"]) },
-		"baseline": func() string { return baseline },
+		"current":  l.current,
 		"list":     func(items ...string) []string { return items },
 		"problems": r.problems,
+		"peers":    func() []peer { return measuredPeers(l) },
+		"percent":  func(p peer, load string) string { return whole(p.percent(l, load)) },
+		"faster":   func(p peer) string { return p.fasterLoads(l) },
+		"share":    func(a, b float64) string { return whole(100 * ratio(a, b)) },
 		"slower":   func(ours, theirs float64) bool { return 0 < ours && ours < theirs },
 		"fact":     l.median,
 		"most":     l.most,
 		"times":    func(name string) int { return len(l.facts[name]) },
-		"count":    l.count,
-		"figure":   l.figure,
-		"warm":     l.warm,
+		"count":    func(name string) string { return whole(l.median(name)) },
 		"rate":     func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
+		"mb":       func(part, server, load string) float64 { return l.find(part, server, load).mbPerS },
 		"cpu":      func(part, server, load string) float64 { return l.find(part, server, load).totalCPU() },
 		"p50":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P50 },
 		"p99":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P99 },
-		"tail":     l.tail,
 		"n":        number,
 		"k":        func(v float64) string { return number(v / 1000) },
 	}).Parse(pageTemplate)
 	if err != nil {
 		return err
 	}
-	return t.ExecuteTemplate(w, name, r)
+	return t.Execute(w, r)
 }
 
 // number shows at least two significant digits.
@@ -76,10 +74,14 @@ func number(v float64) string {
 	case v < 9.95:
 		return fmt.Sprintf("%.1f", v)
 	}
-	return withCommas(v)
+	return whole(v)
 }
 
-func withCommas(v float64) string {
+// whole shows no fraction.
+func whole(v float64) string {
+	if v == 0 {
+		return missing
+	}
 	text := strconv.FormatFloat(v, 'f', 0, 64)
 	for i := len(text) - 3; i > 0; i -= 3 {
 		text = text[:i] + "," + text[i:]
@@ -87,41 +89,18 @@ func withCommas(v float64) string {
 	return text
 }
 
-// count shows a fact that is a whole number, and may be zero.
-func (l *lab) count(name string) string {
-	if len(l.facts[name]) == 0 {
-		return missing
-	}
-	return withCommas(l.median(name))
-}
-
-// figure shows a fact that may be zero.
-func (l *lab) figure(name string) string {
-	if v := l.median(name); v != 0 || len(l.facts[name]) == 0 {
-		return number(v)
-	}
-	return "0"
-}
-
-// tail is p50, p99 and p99.9 in milliseconds at a fixed rate.
-func (l *lab) tail(part, server string, rate int) string {
-	s := l.find(part, server, rateLoad(rate))
-	switch {
-	case s.rounds == 0:
-		return missing
-	case s.requestsPerS < keptRate*float64(rate):
-		return "behind"
-	}
-	return number(s.latency.P50/1000) + "/" + number(s.latency.P99/1000) + "/" + number(s.latency.P999/1000)
-}
-
 // problems lists what a reader has to know before trusting the figures.
 func (r record) problems() (list []string) {
-	builds := strings.NewReplacer(buildName(0), baseline, buildName(1), versionOf(r.Host["ayder"]))
-	for _, name := range pageParts() {
+	l := r.figures()
+	builds := strings.NewReplacer(l.current(), versionOf(r.Host["ayder"]), buildName(0), "the reference")
+	apart := map[string][]string{}
+	for _, name := range namesOf(slices.Concat(pagePlan, alsoShown)) {
 		p := r.Parts[name]
 		if p.Apart != "" {
-			list = append(list, fmt.Sprintf("Part `%s` is from another run: %s.", name, p.Apart))
+			apart[p.Apart] = append(apart[p.Apart], "`"+name+"`")
+		}
+		if !l.warm(name) {
+			list = append(list, "In part `"+name+"` the JVM was **not fully warm**, so Kafka can do better.")
 		}
 		if p.Error != "" {
 			list = append(list, fmt.Sprintf("Part `%s` **failed**; its figures may be incomplete.", name))
@@ -136,6 +115,9 @@ func (r record) problems() (list []string) {
 			list = append(list, fmt.Sprintf("Part `%s`: %d requests to %s **failed**.",
 				name, failed[server], builds.Replace(server)))
 		}
+	}
+	for _, run := range slices.Sorted(maps.Keys(apart)) {
+		list = append(list, fmt.Sprintf("From another run (%s): %s.", run, inWords(apart[run])))
 	}
 	return list
 }

@@ -14,7 +14,7 @@ import (
 func pageOf(t *testing.T, r *record) string {
 	t.Helper()
 	var b strings.Builder
-	if err := errors.Join(r.render(&b, "page"), r.writeReport(&b, t.TempDir())); err != nil {
+	if err := errors.Join(r.render(&b), r.writeReport(&b, t.TempDir())); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
@@ -27,6 +27,7 @@ func TestWhatIsPublishedIsGenerated(t *testing.T) {
 	}
 	for made, published := range map[string]string{
 		"page.md": "BENCHMARKS.md", "report.md": "bench/results/report.md", recordFile: "bench/results/" + recordFile,
+		chartFile: "bench/pictures/" + chartFile,
 	} {
 		if contents(filepath.Join(out, made)) != contents("../../"+published) {
 			t.Errorf("%s is not what the suite makes of its run; use bench/publish.sh bench/results", published)
@@ -43,9 +44,9 @@ func TestPartsOfAnotherRunAreAdded(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := contents(filepath.Join(out, "page.md"))
-	before, _, _ := strings.Cut(contents("../../BENCHMARKS.md"), "## Setup")
+	before, _, _ := strings.Cut(contents("../../BENCHMARKS.md"), "## Failures")
 	for _, want := range []string{
-		before, "| Kafka, Java | – | – | 800 | 900 |", "`pauses` is from another run: Ayder 9.9.9, 2001-02-03, Z80.",
+		before, "in Java | – ms | 800 ms |", "another run (Ayder 9.9.9, 2001-02-03, Z80): `pauses`.",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in\n%s", want, page)
@@ -53,9 +54,30 @@ func TestPartsOfAnotherRunAreAdded(t *testing.T) {
 	}
 }
 
+func TestOlderPartsAreKept(t *testing.T) {
+	old := t.TempDir()
+	r := &record{Date: "2001"}
+	r.Parts = map[string]partRecord{"idle": {}, "open": {}, "pauses": {Apart: "2000"}, "tls": {}}
+	newer := &record{Parts: map[string]partRecord{"open": {}}}
+	if err := errors.Join(r.save(old), newer.add(filepath.Join(old, recordFile), false)); err != nil {
+		t.Fatal(err)
+	}
+	p := newer.Parts
+	if len(p) != 3 || p["open"].Apart != "" || p["pauses"].Apart != "2000" ||
+		!strings.Contains(p["idle"].Apart, "2001") {
+		t.Errorf("%+v", p)
+	}
+}
+
+func TestPageIsShort(t *testing.T) {
+	if lines := strings.Count(contents("../../BENCHMARKS.md"), "\n"); lines >= 150 {
+		t.Errorf("BENCHMARKS.md has %d lines; move some to the report", lines)
+	}
+}
+
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {
 	text := pageOf(t, &record{})
-	for _, claim := range []string{"| met |", "**missed**", "NaN", "Inf", "<no value>", "faster"} {
+	for _, claim := range []string{"| met |", "**missed**", "NaN", "Inf", "<no value>", "is faster o", "es faster"} {
 		if strings.Contains(text, claim) {
 			t.Errorf("%q in\n%s", claim, text)
 		}
@@ -83,18 +105,18 @@ func TestPageShowsLosses(t *testing.T) {
 			"collector": {Facts: result.Facts{"collector collections ayder B": {4}}, Runs: []sample{
 				tail("ayder A", 1000, 2000), tail("ayder B", 900, 3000),
 			}},
-			"loops": {Runs: []sample{
-				run("loops", "loops-1", "free 64 8", 3e4, nil), run("loops", "loops-7", "free 64 8", 2e4, nil),
+			"kafka": {Facts: result.Facts{"kafka compiler percent": {20}}, Runs: []sample{
+				run("kafka", uring, "1", 100, map[string]int64{"503": 7}), run("kafka", uring, "64", 1000, nil),
+				run("kafka", kafka, "1"+kafkaDefaults, 150, nil), run("kafka", kafka, "64"+kafkaDefaults, 500, nil),
 			}},
-			"open": {Runs: []sample{run("open", uring, "50 k/s", 40_000, map[string]int64{"503": 7})}},
 		},
 	}
 	const missed = "| Three nodes ÷ 0.2.0 | ≥ 1.00 | 1.40, **0.50**, – | **missed** |"
 	text := pageOf(t, r)
 	for _, want := range []string{
-		missed, "| Ayder | – | – | behind |", "7 requests to ayder uring **failed**",
+		missed, "| Kafka, unsynced | one | 150 | 50 | – | – |", "7 requests to ayder uring **failed**",
 		"beside queries | ≤ 1.00 × | 1.50 × | **missed** |",
-		"seven loops take 20 k messages a second and one loop 30 k",
+		"- Kafka, unsynced, is faster on one connection.", "`kafka` the JVM was **not fully warm**",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)

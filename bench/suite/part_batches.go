@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -37,6 +38,13 @@ func (c comparison) runBatches(l *lab) error {
 		broker := l.groups[kafka].peers[0]
 		if err := fillForReaders(l, l.target(kafka)); err != nil {
 			return err
+		}
+		// Small batches make the same methods hot far sooner than large ones.
+		for _, small := range kafkaAlone.theirCells(newCell(kafka, "", "-workload ndjson -lines 10 -c 8")) {
+			args := slices.Concat(l.target(kafka), small.args, []string{"-d", (l.kafkaWarmup / 12).String()})
+			if _, err := l.generate(args); err != nil {
+				return err
+			}
 		}
 		writes := func(round int) error {
 			for _, theirs := range kafkaAlone.theirCells(newCell(kafka, batchesLoad, batchArgs)) {

@@ -253,3 +253,11 @@ func reportCatchup(l *lab, b *strings.Builder) {
 	}
 	table(b, append([]string{"store, MiB", "fault"}, catchupCosts...), rows)
 }
+
+// figure shows a fact that may be zero.
+func (l *lab) figure(name string) string {
+	if v := l.median(name); v != 0 || len(l.facts[name]) == 0 {
+		return number(v)
+	}
+	return "0"
+}

@@ -30,6 +30,8 @@ const (
 	kafkaDefaults = ", defaults (no sync)"
 )
 
+const smallBatches = "16, batches of 100"
+
 // warmPercent is the share of a warm JVM's processor time that its compilers may still take.
 const warmPercent = 3
 
@@ -47,7 +49,7 @@ func brokerCells(server string) (cells []cell) {
 	for _, n := range produceConnections {
 		cells = append(cells, closedCell(server, benchClient, n))
 	}
-	return append(cells, cell{server, "16, batches of 100", strings.Fields("-c 16 -workload ndjson -lines 100")})
+	return append(cells, cell{server, smallBatches, strings.Fields("-c 16 -workload ndjson -lines 100")})
 }
 
 // theirCells are the same load on Kafka's two topics.

@@ -32,6 +32,7 @@ func parts() []part {
 		{kafkaCluster.part, "Beside Kafka, three nodes", kafka3About, kafkaCluster.run, kafkaCluster.report},
 		{"iggy", "Beside Iggy, one node", iggyAbout, runIggy, reportIggy},
 		{"leader", "A leader at a fixed rate", leaderAbout, runLeader, reportLeader},
+		{"fixed3", "The highest rate with p99 under 10 ms", fixedAbout, runFixed, reportFixed},
 		{"failover", "The leader is killed", failoverAbout, runFailover, reportFailover},
 		{"pauses", "Clients in a failover", pausesAbout, runPauses, reportPauses},
 		{"catchup", "Catching up and repair", catchupAbout, runCatchup, reportCatchup},
@@ -46,13 +47,11 @@ type step struct {
 	rounds int
 }
 
-// plan is the run that the page shows. It takes about 45 minutes on two cores, so only the rates and tails
-// with the main targets get five rounds. They come first, in case a run is cut short.
-var plan = []step{
-	{"produce", 5},
-	{"cluster", 5},
-	{"compare", 5},
-	{"compare3", 5},
+// pagePlan measures the rates of the page, in about 25 minutes on two cores.
+var pagePlan = []step{
+	{"produce", 3},
+	{"cluster", 3},
+	{"fixed3", 3},
 	{"writes", 5},
 	{"writes3", 5},
 	{"pages", 5},
@@ -61,7 +60,17 @@ var plan = []step{
 	{"keyed", 5},
 	{"keyed3", 5},
 	{"batches", 5},
-	{"queues", 5},
+	{"kafka", 3},
+	{"kafka3", 3},
+}
+
+// alsoShown are the page's other parts, which seldom change.
+var alsoShown = []step{{"iggy", 3}, {"pauses", 1}, {"restart", 3}, {"queues", 5}, {"appends", 3}}
+
+// plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.
+var plan = slices.Concat(pagePlan, alsoShown, []step{
+	{"compare", 5},
+	{"compare3", 5},
 	{"tails", 5},
 	{"tails3", 5},
 	{"collector", 5},
@@ -69,13 +78,8 @@ var plan = []step{
 	{"neighbours", 1},
 	{"backlog", 1},
 	{"open", 3},
-	{"kafka", 3},
-	{"kafka3", 3},
-	{"iggy", 3},
 	{"failover", 1},
-	{"pauses", 1},
 	{"catchup", 1},
-	{"restart", 3},
 	{"rejoin", 3},
 	{"leader", 1},
 	{"async", 3},
@@ -85,21 +89,35 @@ var plan = []step{
 	{"idle", 1},
 	{"idle3", 1},
 	{"clients", 3},
-	{"appends", 3},
 	{"readers", 1},
 	{"streams", 1},
-}
+})
 
-func pageParts() (names []string) {
-	for _, s := range plan {
+func namesOf(steps []step) (names []string) {
+	for _, s := range steps {
 		names = append(names, s.part)
 	}
 	return names
 }
 
-// planned is a part's step, also if the page does not show it.
+// expandParts reads a list of parts, in which two words stand for several.
+func expandParts(list string) (names []string) {
+	for _, name := range strings.Fields(list) {
+		switch name {
+		case "page":
+			names = append(names, namesOf(pagePlan)...)
+		case "limits":
+			names = append(names, strings.Fields(limitNames)...)
+		default:
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// planned is a part's step, also if the plan lacks it.
 func planned(name string) step {
-	if i := slices.Index(pageParts(), name); i >= 0 {
+	if i := slices.Index(namesOf(plan), name); i >= 0 {
 		return plan[i]
 	}
 	return step{name, 3}

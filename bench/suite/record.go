@@ -51,17 +51,22 @@ func readRecord(file string) (*record, error) {
 	return r, nil
 }
 
-// add takes over the parts of another run, and notes where they come from.
-func (r *record) add(file string) error {
+// add takes over the parts of another run, and notes where they come from. Comparisons cannot move, since the report
+// names the programs of one run. Without replace, they and the parts that r has are passed over.
+func (r *record) add(file string, replace bool) error {
 	other, err := readRecord(file)
 	if err != nil {
 		return err
 	}
+	origin := fmt.Sprintf("Ayder %s, %s, %s", versionOf(other.Host["ayder"]), other.Date, other.Host["processor"])
 	for name, p := range other.Parts {
+		if _, has := r.Parts[name]; !replace && (has || isComparison(name)) {
+			continue
+		}
 		if isComparison(name) {
 			return fmt.Errorf("part %s cannot be added: the report names the programs of one run", name)
 		}
-		p.Apart = fmt.Sprintf("Ayder %s, %s, %s", versionOf(other.Host["ayder"]), other.Date, other.Host["processor"])
+		p.Apart = cmp.Or(p.Apart, origin)
 		r.Parts[name] = p
 	}
 	return nil
@@ -123,7 +128,7 @@ func (r *record) figures() *lab {
 // string, whose quotes are escaped.
 var lineStart = regexp.MustCompile(`"\w+":\{"rounds":|\{"part":`)
 
-// save writes the record to dir, and then the report and the page that are made of it.
+// save writes the record to dir, and then the report, the page and the chart that are made of it.
 func (r *record) save(dir string) error {
 	write := func(name string, text []byte) error { return os.WriteFile(filepath.Join(dir, name), text, 0o644) }
 	text, err := json.Marshal(r)
@@ -135,7 +140,7 @@ func (r *record) save(dir string) error {
 	}
 	var report, page bytes.Buffer
 	return errors.Join(r.writeReport(&report, dir), write("report.md", append(bytes.TrimSpace(report.Bytes()), '\n')),
-		r.render(&page, "page"), write("page.md", page.Bytes()))
+		r.render(&page), write("page.md", page.Bytes()), write(chartFile, []byte(chart(r.figures()))))
 }
 
 // writeReport writes the scorecard and every table of every part. It shows the pictures that are in dir.

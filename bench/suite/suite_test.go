@@ -107,8 +107,8 @@ func TestParse(t *testing.T) {
 		t.Errorf("parts %v of the builds %v: %v", s.parts, s.builds, err)
 	}
 	s, err = parse([]string{"-bench", "b", "-compare", "old new"}, io.Discard)
-	if err != nil || !slices.Equal(s.parts, pageParts()) {
-		t.Errorf("the parts of the page are not the default: %v, %v", s.parts, err)
+	if err != nil || !slices.Equal(s.parts, namesOf(plan)) {
+		t.Errorf("the whole plan is not the default: %v, %v", s.parts, err)
 	}
 	for _, args := range [][]string{
 		nil,

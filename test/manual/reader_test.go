@@ -121,6 +121,7 @@ var instead = []struct {
 		regexp.MustCompile(`^PARTS=.* bench/run\.sh$`),
 		"it measures for minutes, beside other servers that need not be here", nil,
 	},
+	{regexp.MustCompile(`^bench/machines\.sh .*$`), "it needs four machines; TestMachines runs it on loopback", nil},
 	{regexp.MustCompile(`^go test \./\.\.\.$`), "this is a part of it", nil},
 	{
 		regexp.MustCompile(`^(sudo )?(docker|podman|apt|apt-get|dpkg|systemctl|journalctl) .*$`),

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"ayder/bench/result"
+)
+
+const fixedAbout = "Three nodes and 400 connections. Messages of 64 bytes are due at a fixed rate, and latency " +
+	"counts from when each was due, as with wrk2. `ayder-bench -p99 10ms` searches the highest rate at which p99 " +
+	"stays under 10 ms, in tries of twice the usual length. A round that finds none counts as 0. " +
+	"`bench/machines.sh` does the same on four machines."
+
+const fixedRateLoad = "p99 under 10 ms"
+
+var fixedServers = []string{threePlain, floorThree}
+
+func runFixed(l *lab) (err error) {
+	l.duration *= 2
+	for round := 0; round < l.rounds && l.ctx.Err() == nil; round++ {
+		for _, server := range fixedServers {
+			c := closedCell(server, benchClient, 400)
+			c.load, c.args = fixedRateLoad, append(c.args, "-p99", "10ms")
+			err = errors.Join(err, l.withFresh(server, func() error {
+				err := l.atRest("fixed3", []cell{c}, round)
+				if err != nil && strings.Contains(err.Error(), result.ErrNoRate.Error()) {
+					l.note("fixed3", c, round, &result.Result{Server: &result.Server{}})
+					return nil
+				}
+				return err
+			}))
+		}
+	}
+	return err
+}
+
+func reportFixed(l *lab, b *strings.Builder) {
+	var rows [][]string
+	for _, server := range fixedServers {
+		if s := l.find("fixed3", server, fixedRateLoad); s.rounds > 0 {
+			row := []string{
+				server, perSecond(s.requestsPerS), fmt.Sprintf("%.0f to %.0f", s.slowestPerS, s.fastestPerS),
+			}
+			rows = append(rows, append(row, percentileTexts(s.latency)...))
+		}
+	}
+	table(b, append([]string{"server", "highest rate", "range"}, result.Columns...), rows)
+	l.errorsNote(b, "fixed3")
+}
