@@ -69,7 +69,7 @@ func (a *auditor) message(partition int, m *testkit.Message) {
 		a.faults.Addf("partition %d, offset %d: %+v was never sent", partition, m.Offset, n)
 		return
 	}
-	a.payload = appendPayload(a.payload[:0], a.seed, n, r.ndjson)
+	a.payload = r.appendMessage(a.payload[:0], a.seed, n)
 	if !bytes.Equal(a.payload, m.ValueB64) {
 		a.faults.Addf("partition %d, offset %d: %+v has other bytes than were sent", partition, m.Offset, n)
 	}

@@ -6,6 +6,7 @@ import "ayder/internal/testkit/audit"
 type request struct {
 	audit.Write
 	ndjson bool
+	bulky  bool // a single message that is much longer than the others
 }
 
 // page is what one connection sent in one round.

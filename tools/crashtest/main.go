@@ -1,6 +1,6 @@
 // Command crashtest repeatedly kills a server under load, and checks that no acknowledged write is lost.
 //
-//	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-backend uring|evio] [-seed N]
+//	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-fs ext4|xfs] [-waves] [-backend uring|evio] [-seed N]
 //
 // In every round, connections produce unique messages, single ones and NDJSON batches, into several
 // partitions, until at a random moment the server crashes:
@@ -8,8 +8,11 @@
 //	kill9       SIGKILL to the server
 //	idempotent  the same, but every request has an idempotency key, and what was not answered is
 //	            sent again with the same key after the restart, until it is
-//	fs          the file system is shut down under the server (root, ext4 on a loop device), then
+//	fs          the file system is shut down under the server (root, on a loop device), then
 //	            mounted again: what a power loss leaves behind
+//
+// With -waves, large and small messages take turns, so the crash finds commits in blocks that are merely allocated, and
+// zeros being written ahead of them.
 //
 // After the restart the whole log is read through the consume call and compared with what was sent and what was
 // answered (audit.go). The exit status is 1 if an acknowledged message is missing, moved or altered, or if there is a
@@ -44,6 +47,8 @@ type options struct {
 	conns   int
 	seed    uint64
 	mode    string
+	fs      string
+	waves   bool
 	backend string
 	args    []string
 	loadMax time.Duration // longest time between the first produce and the crash
@@ -64,6 +69,8 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.IntVar(&o.conns, "conns", 16, "connections that produce at the same time")
 	f.Uint64Var(&o.seed, "seed", 0, "of everything that is random; 0: a new one")
 	f.StringVar(&o.mode, "mode", modeKill, "kill9, idempotent or fs")
+	f.StringVar(&o.fs, "fs", "ext4", "the file system of mode fs: ext4, with a journal, or xfs")
+	f.BoolVar(&o.waves, "waves", false, "large and small messages take turns")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	o.Flags(f)
 	f.DurationVar(&o.loadMax, "load", 1500*time.Millisecond, "longest time that a round produces")
@@ -84,6 +91,8 @@ func (o *options) check(rest []string) error {
 		return fmt.Errorf("unexpected argument %q", rest[0])
 	case o.mode != modeKill && o.mode != modeIdempotent && o.mode != modeFS:
 		return fmt.Errorf("unknown mode %q: want kill9, idempotent or fs", o.mode)
+	case o.fs != "ext4" && o.fs != "xfs":
+		return fmt.Errorf("unknown file system %q: want ext4 or xfs", o.fs)
 	case o.rounds < 1 || o.conns < 1 || o.conns > nameFieldMax || o.rounds > nameFieldMax:
 		return fmt.Errorf("rounds and conns are from 1 to %d", nameFieldMax)
 	case o.loadMax < loadMin:

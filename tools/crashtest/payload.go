@@ -86,6 +86,16 @@ func appendPayload(b []byte, seed uint64, n name, ndjson bool) []byte {
 	return append(b, '"')
 }
 
+// appendMessage appends one of the request's messages.
+func (r *request) appendMessage(b []byte, seed uint64, n name) []byte {
+	b = appendPayload(b, seed, n, r.ndjson)
+	if !r.bulky {
+		return b
+	}
+	random := rand.New(rand.NewPCG(seed, uint64(n.round)<<48|uint64(n.conn)<<32|uint64(n.request)))
+	return appendRandom(b, random, random.IntN(largeBytes))
+}
+
 func payloadSize(r *rand.Rand, ndjson bool) int {
 	switch {
 	case !ndjson && r.IntN(largeEvery) == 0:

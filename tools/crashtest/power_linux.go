@@ -16,15 +16,19 @@ import (
 // with SIGTERM in every other round, and the disk is mounted again.
 type powerLoss struct{ disk *proc.Disk }
 
-func newPowerLoss(work string) (crash, error) {
-	if err := proc.DiskTools("xfs_io"); err != nil {
+func newPowerLoss(work, fs string) (crash, error) {
+	if err := proc.DiskTools("xfs_io", "mkfs."+fs); err != nil {
 		return nil, fmt.Errorf("mode fs is not possible here: %w", err)
 	}
 	dir, err := os.MkdirTemp(work, "disk-")
 	if err != nil {
 		return nil, err
 	}
-	d, err := proc.NewDisk(dir, diskBytes)
+	newDisk := proc.NewJournalledDisk
+	if fs == "xfs" {
+		newDisk = proc.NewXFSDisk
+	}
+	d, err := newDisk(dir, diskBytes)
 	return powerLoss{d}, err
 }
 

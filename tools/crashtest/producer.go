@@ -19,6 +19,7 @@ const topic = "crash"
 type producer struct {
 	seed    uint64
 	keyed   bool // requests have idempotency keys
+	waves   bool // of large messages
 	page    *page
 	random  *rand.Rand
 	client  *testkit.Client
@@ -30,9 +31,9 @@ type producer struct {
 	faults *audit.Faults
 }
 
-func newProducer(seed uint64, keyed bool, p *page, crashed *atomic.Bool, f *audit.Faults) *producer {
-	r := rand.New(rand.NewPCG(seed, uint64(p.round)<<32|uint64(p.conn)))
-	return &producer{seed: seed, keyed: keyed, page: p, random: r, crashed: crashed, faults: f}
+func (t *trial) newProducer(p *page, crashed *atomic.Bool, f *audit.Faults) *producer {
+	r := rand.New(rand.NewPCG(t.seed, uint64(p.round)<<32|uint64(p.conn)))
+	return &producer{seed: t.seed, keyed: t.keyed(), waves: t.waves, page: p, random: r, crashed: crashed, faults: f}
 }
 
 // run produces until the connection breaks or the server refuses.
@@ -76,7 +77,7 @@ func (p *producer) compose() {
 	for range 1 + p.random.IntN(burstMax) {
 		number := len(p.page.requests)
 		r := request{Write: audit.Write{Partition: p.random.IntN(partitions), Lines: 1}}
-		if p.random.IntN(ndjsonEvery) == 0 {
+		if r.bulky = p.waves && number%waveRequests < bulkyRequests; !r.bulky && p.random.IntN(ndjsonEvery) == 0 {
 			r.ndjson, r.Lines = true, uint16(1+p.random.IntN(linesMax))
 		}
 		p.page.requests = append(p.page.requests, r)
@@ -107,7 +108,7 @@ func describe(b []byte, seed uint64, keyed bool, p *page, number int) (target st
 		target += "&idempotency_key=" + string(appendName(nil, seed, n))
 	}
 	for ; n.line < r.Lines; n.line++ {
-		b = appendPayload(b, seed, n, r.ndjson)
+		b = r.appendMessage(b, seed, n)
 		if r.ndjson {
 			b = append(b, '\n')
 		}

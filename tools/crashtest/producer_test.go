@@ -136,7 +136,8 @@ func TestComposeNotesEveryRequestInTheOrderOfItsAnswers(t *testing.T) {
 // composed is a producer that has composed some bursts and sent none.
 func composed(t *testing.T, bursts int) *producer {
 	t.Helper()
-	p := newProducer(testSeed, true, (&ledger{}).open(1)[0], &atomic.Bool{}, &audit.Faults{})
+	keyed := newTrial(options{seed: testSeed, mode: modeIdempotent}, nil, nil)
+	p := keyed.newProducer((&ledger{}).open(1)[0], &atomic.Bool{}, &audit.Faults{})
 	p.client = &testkit.Client{Header: testkit.DevToken}
 	for range bursts {
 		p.compose()

@@ -121,7 +121,7 @@ func (t *trial) load(number int, span time.Duration) (*audit.Faults, error) {
 	var running sync.WaitGroup
 	var all audit.Faults
 	for _, p := range t.ledger.open(t.conns) {
-		running.Go(func() { newProducer(t.seed, t.keyed(), p, &crashed, &all).run(t.server.Addr) })
+		running.Go(func() { t.newProducer(p, &crashed, &all).run(t.server.Addr) })
 	}
 	time.Sleep(span)
 	crashed.Store(true)

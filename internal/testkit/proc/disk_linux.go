@@ -40,6 +40,16 @@ func NewDisk(dir string, bytes int64) (*Disk, error) {
 	return newDisk(dir, bytes, "mkfs.ext4", "-q", "-F")
 }
 
+// NewJournalledDisk is NewDisk with a journal, whatever this machine's defaults are.
+func NewJournalledDisk(dir string, bytes int64) (*Disk, error) {
+	return newDisk(dir, bytes, "mkfs.ext4", "-q", "-F", "-O", "has_journal,extent")
+}
+
+// NewXFSDisk is NewDisk with an XFS, which needs at least 300 MiB.
+func NewXFSDisk(dir string, bytes int64) (*Disk, error) {
+	return newDisk(dir, bytes, "mkfs.xfs", "-q", "-f")
+}
+
 // NewBtrfsDisk is NewDisk with a btrfs that has about so many bytes for data.
 func NewBtrfsDisk(dir string, bytes int64) (*Disk, error) {
 	const metadataBytes = 80 << 20

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
+)
+
+// onFileSystems runs a test for each file system that can be mounted here, with the flags for it.
+func onFileSystems(t *testing.T, test func(t *testing.T, args ...string)) {
+	for _, fs := range []string{"ext4", "xfs"} {
+		t.Run(fs, func(t *testing.T) {
+			disk, err := newPowerLoss(t.TempDir(), fs)
+			if err != nil {
+				t.Skipf("no %s to shut down here: %v", fs, err)
+			}
+			testkit.Must(t, disk.close())
+			test(t, "-mode", modeFS, "-fs", fs, "-waves")
+		})
+	}
+}
+
+func TestPowerCutsInUnwrittenExtents(t *testing.T) {
+	testkit.LongOnly(t)
+	onFileSystems(t, func(t *testing.T, args ...string) {
+		for _, backend := range proc.Backends(t) {
+			crashes(t, append(args, "-rounds", "4", "-backend", backend)...)
+		}
+		crashes(t, append(args, "-rounds", "4", "-args", serverArgs+" --loops 3")...)
+		port, err := testkit.FreePort()
+		testkit.Must(t, err)
+		raft := fmt.Sprintf(" --ha-enabled --ha-bootstrap-leader --ha-node-id a --ha-nodes a:127.0.0.1:%d:1", port)
+		crashes(t, append(args, "-rounds", "4", "-args", serverArgs+raft)...)
+	})
+}
+
+// Without the sync, a direct write still reaches the loop device, so only the lost conversion of its extent can show.
+func TestAMissingSyncIsCaught(t *testing.T) {
+	testkit.LongOnly(t)
+	bin := withoutSync(t)
+	onFileSystems(t, func(t *testing.T, args ...string) {
+		var out bytes.Buffer
+		args = append(args, "-rounds", "12", "-load", "300ms", "-backend", "evio", "-bin", bin, "-dir", t.TempDir())
+		code := run(args, &out, &out)
+		if t.Log(out.String()); code != 1 || !strings.Contains(out.String(), "acknowledged") {
+			t.Errorf("exit status %d", code)
+		}
+	})
+}
+
+// withoutSync builds a server that opens its segments without O_DSYNC.
+func withoutSync(t *testing.T) string {
+	root, err := proc.ModuleRoot()
+	testkit.Must(t, err)
+	dir, file := t.TempDir(), filepath.Join(root, "aof/internal/disk/os_linux.go")
+	source, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	planted, overlay := filepath.Join(dir, "planted.go"), filepath.Join(dir, "overlay.json")
+	testkit.Must(t, os.WriteFile(planted, bytes.ReplaceAll(source, []byte("unix.O_DSYNC"), []byte("0")), 0o644))
+	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{file: planted}})
+	testkit.Must(t, err)
+	testkit.Must(t, os.WriteFile(overlay, replace, 0o644))
+	t.Setenv("AYDER_BUILD_FLAGS", os.Getenv("AYDER_BUILD_FLAGS")+" -overlay "+overlay)
+	bin, err := proc.Build(dir)
+	testkit.Must(t, err)
+	return bin
+}
