@@ -38,6 +38,7 @@ func (a *allocator) step() time.Duration {
 		return a.failed("name a segment", err)
 	}
 	a.evictImages()
+	a.useHugePages()
 	l.reserve.mu.Lock()
 	defer l.reserve.mu.Unlock()
 	err := l.reserve.fill()
@@ -344,6 +345,21 @@ func (a *allocator) reuseImage() {
 	}
 	l.mu.Unlock()
 	l.pool.unmap(untouched)
+}
+
+// useHugePages makes the first use of the active image cheaper while commits are large. A small one should not have to
+// wait for megabytes to be cleared.
+func (a *allocator) useHugePages() {
+	a.l.mu.Lock()
+	s, large := a.l.active, a.surplus > 0
+	a.l.mu.Unlock()
+	if s == nil || !large {
+		return
+	}
+	if img := s.acquireImage(); img != nil {
+		disk.UseHugePages(img.mem)
+		img.release()
+	}
 }
 
 func (a *allocator) imagesToDrop() (drop []*segment) {

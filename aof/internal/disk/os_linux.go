@@ -117,3 +117,6 @@ func allocate(f *os.File, off, size int64) error {
 	}
 	return err
 }
+
+// UseHugePages asks for them in memory that Anon gave. The kernel may have none.
+func UseHugePages(b []byte) { _ = unix.Madvise(b, unix.MADV_HUGEPAGE) }

@@ -14,3 +14,6 @@ func openBlocks(path string, flags int, dsync bool) (File, error) {
 	f.(*osFile).syncEach = dsync
 	return f, nil
 }
+
+// UseHugePages does nothing outside Linux.
+func UseHugePages([]byte) {}
