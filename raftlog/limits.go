@@ -15,6 +15,7 @@ const (
 	cacheBytes         = 32 << 20               // and their bytes
 	loadedBytesKept    = 512 << 10              // memory of a batch that held another node's frame
 	joinedBytesMax     = 256 << 10              // of an entry with the batches of several loops
+	loadedBytesMax     = 64 << 10               // a larger frame is sealed where it was received
 	quietTime          = 100 * time.Microsecond // between entries, above which a follower writes inline
 	appendsInFlight    = 4                      // AppendEntries to one peer that were sent and not answered
 	configurationsKept = 64                     // committed configurations in raft.state

@@ -140,7 +140,9 @@ func (s *store) batch(i int, l *raft.Log) *record.Batch {
 		if err != nil {
 			panic(fmt.Sprintf("bug: entry %d is not a frame: %v", l.Index, err))
 		}
-		h.Term = l.Term
+		if h.Term = l.Term; len(l.Data) > loadedBytesMax { // nobody else has the entry yet
+			return record.BatchIn(&h, l.Data)
+		}
 		b.Load(&h, l.Data[record.FrameHeaderBytes:])
 	case l.Type == raft.LogCommand: // proposed by a node that gave it up since: it takes its place and does nothing
 		b.Load(&record.Header{Kind: record.KindBatch, Term: l.Term}, nil)

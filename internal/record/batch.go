@@ -82,6 +82,14 @@ func (b *Batch) SealedIn(frame []byte) {
 	b.Index, b.TimeMs, b.Term = f.Index, f.TimeMs, f.Term
 }
 
+// BatchIn is like Load, but makes a batch of the frame's own memory. Seal overwrites the header there.
+func BatchIn(h *Header, frame []byte) *Batch {
+	b := &Batch{buf: frame}
+	b.Load(h, nil)
+	b.buf = frame
+	return b
+}
+
 // Size is the size of the frame so far, in bytes, without padding.
 func (b *Batch) Size() int { return len(b.buf) }
 
