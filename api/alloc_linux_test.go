@@ -206,3 +206,20 @@ func (c *rawClient) measure(request []byte, answers, rounds int) (objects, size 
 	n := float64(rounds * len(c.fds) * answers)
 	return float64(after.Mallocs-before.Mallocs) / n, float64(after.TotalAlloc-before.TotalAlloc) / n
 }
+
+// A large body that waits, for a batch or for its check, stays where it was received, and that memory is used again.
+func TestLargeBodiesNeedNoFreshMemory(t *testing.T) {
+	testkit.Bulky(t)
+	serial(t)
+	const size = 600 << 10
+	f := newFixture(t, readsOn(t), diskLog(t))
+	f.create(1)
+	c := f.rawClient(4)
+	for _, call := range []string{"produce", "produce-ndjson"} {
+		request := []byte(post("/broker/topics/t/"+call, `"`+strings.Repeat("v", size)+`"`))
+		testkit.Eventually(t, call+" reuses its buffers", func() bool {
+			_, allocated := c.measure(request, 1, 2)
+			return allocated < size/16
+		})
+	}
+}

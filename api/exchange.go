@@ -24,6 +24,8 @@ type exchange struct {
 	owned   bool // it is a kept one, or in a parcel
 	checked bool // it is a produce that its connection's loop has checked: its next run has args, but no req
 
+	buffer []byte // that a kept one has taken from the connection, with a large body in it
+
 	// Decoded anew for each run.
 	req   *httpparse.Request
 	route *route // a kept one has it from the start, because it may be refused without a run

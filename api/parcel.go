@@ -82,7 +82,7 @@ func (ps *parcels) send(x *exchange, there *loop) {
 	} else {
 		v.last.next = p
 	}
-	v.last, p.size = p, p.memory()
+	v.last, p.size = p, p.memory()+cap(p.x.buffer)
 	ps.count(c, p.size)
 	if !p.inOrder || ps.away > ps.most {
 		c.exclusive = true
@@ -111,6 +111,10 @@ func (p *parcel) pack(x *exchange) {
 	}
 	size := len(x.head) + len(a.topic) + len(a.key) + len(a.idem) + len(headers)
 	if !x.owned {
+		x.buffer = x.conn.net.Take(x.body)
+	}
+	copied := !x.owned && x.buffer == nil
+	if copied {
 		size += len(x.body)
 	}
 	if p.bytes = p.bytes[:0]; cap(p.bytes) < size {
@@ -120,7 +124,7 @@ func (p *parcel) pack(x *exchange) {
 	*k = *x
 	k.parcel, k.owned, k.checked, k.req = p, true, x.route.is(checkedAtHome), nil
 	k.args.topic, k.args.key, k.args.idem, p.headers = p.own(a.topic), p.own(a.key), p.own(a.idem), p.own(headers)
-	if !x.owned {
+	if copied {
 		k.body = p.own(x.body)
 	}
 	k.head = p.own(x.head) // last, because the owner seldom reads it

@@ -31,7 +31,8 @@ func produce(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	return l.appended(x, p, to, got, &ack{kind: ackProduce})
+	r, err := l.appended(x, p, to, got, &ack{kind: ackProduce})
+	return l.recycle(x, r), err
 }
 
 // produceNDJSON appends every line of the body as a message, all or none, to one partition. A large body is checked
@@ -75,7 +76,8 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if err != nil {
 		return reply{}, err
 	}
-	return l.appended(x, p, to, got, &ack{kind: ackNDJSON})
+	r, err := l.appended(x, p, to, got, &ack{kind: ackNDJSON})
+	return l.recycle(x, r), err
 }
 
 // reserve finds the partition of a produce, and reserves room for count messages totalling size bytes.

@@ -19,11 +19,25 @@ func (l *loop) keep(x *exchange) kept {
 	if x.owned {
 		return kept{x}
 	}
+	body, buffer := x.body, x.conn.net.Take(x.body)
+	if buffer == nil {
+		body = bytes.Clone(body)
+	}
 	return kept{&exchange{
 		meta: x.meta, Request: x.Request, progress: x.progress, conn: x.conn, owned: true, route: x.route,
-		head: bytes.Clone(x.head), body: bytes.Clone(x.body),
+		head: bytes.Clone(x.head), body: body, buffer: buffer,
 		args: args{timeoutMs: x.args.timeoutMs, readTimeoutMs: x.args.readTimeoutMs, waitMs: x.args.waitMs},
 	}}
+}
+
+// recycle gives back the buffer of a kept produce if r says that it is in a batch, and so will not run again. After any
+// other end a goroutine may still read the body, which is then left to the collector.
+func (l *loop) recycle(x *exchange, r reply) reply {
+	if home, buffer := x.conn.loop, x.buffer; buffer != nil && r.later {
+		x.buffer = nil
+		l.at(home, func() { home.net.Return(buffer) })
+	}
+	return r
 }
 
 // exclude keeps c from executing anything else until it has its response. Another loop's connection is already

@@ -113,3 +113,31 @@ func TestChunkedUploadsOfTicketsAreNotAnonymous(t *testing.T) {
 		}
 	}
 }
+
+// Requests that follow a large one in its buffer are not lost when it takes that buffer along.
+func TestPipelinedLargeBodiesKeepTheirBytes(t *testing.T) {
+	eachBackend(t, func(t *testing.T, backend string) {
+		f := newFixture(t, backend)
+		f.create(1)
+		var values []string
+		var requests strings.Builder
+		for i, size := range []int{uploadBytes, 10, uploadBytes, uploadBytes, 10} {
+			values = append(values, `"`+strings.Repeat(fmt.Sprint(i), size)+`"`)
+			requests.WriteString(post("/broker/topics/t/produce-ndjson", values[i]))
+		}
+		c, r := f.dial()
+		go fmt.Fprint(c, requests.String())
+		for range values {
+			if status, text := answer(t, r, "POST"); status != 200 {
+				t.Fatal(status, text)
+			}
+		}
+		var page struct{ Messages []struct{ Value string } }
+		f.decode(&page, "GET", "/broker/consume/t/g/0?offset=0", "")
+		for i, want := range values {
+			if i >= len(page.Messages) || page.Messages[i].Value != want {
+				t.Fatalf("message %d of %d differs", i, len(page.Messages))
+			}
+		}
+	})
+}

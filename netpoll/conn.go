@@ -44,6 +44,7 @@ type Conn struct {
 	giveUpAt    int64
 
 	delivering bool // Data is running
+	taken      bool // by Take: in is no longer the connection's once Data returns
 	paused     bool // by the handler
 	full       bool // too much output queued
 	eof        bool // the peer will send no more
@@ -340,17 +341,17 @@ func (c *Conn) makeRoom(n int) {
 	} else {
 		want = max(want, 2*held)
 	}
-	grown := append(c.loop.pool.get(want), c.in[c.inStart:]...)
-	c.loop.pool.put(c.in)
+	grown := append(c.loop.inputBuffer(want), c.in[c.inStart:]...)
+	c.loop.Return(c.in)
 	c.in, c.inStart = grown, 0
 }
 
 // dropInput forgets what was kept.
 func (c *Conn) dropInput() {
-	if c.in != nil {
-		c.loop.pool.put(c.in)
-		c.in, c.inStart = nil, 0
+	if c.in != nil && !c.taken {
+		c.loop.Return(c.in)
 	}
+	c.in, c.inStart, c.taken = nil, 0, false
 }
 
 // dropBuffer forgets what has gathered.

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"unsafe"
+
+	"ayder/internal/budget"
 )
 
 // The part above the backends alone, on a system that only notes what it is asked.
@@ -74,7 +76,7 @@ func newTestLoop(t *testing.T, h Handler, o Options) (*Loop, *fakeSystem) {
 	if err := o.complete(); err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{opts: o, log: o.Logger}
+	s := &Server{opts: o, log: o.Logger, uploads: budget.NewBuffers(o.PoolBytes)}
 	l := newLoop(s, 0)
 	f := &fakeSystem{receiving: make(map[*Conn]bool), hungUp: make(map[*Conn]bool)}
 	l.sys, l.handler = f, h
@@ -639,5 +641,32 @@ func TestSendWakesOncePerTurn(t *testing.T) {
 	from.endTurn()
 	if to.endTurn(); !bytes.Equal(got, []byte{0, 1, 2}) || sys.wakes != 1 {
 		t.Errorf("%v have run, after %d wake-ups", got, sys.wakes)
+	}
+}
+
+func TestTakeHandsOverALargeBuffer(t *testing.T) {
+	request := bytes.Repeat([]byte("r"), 2*largeInputBytes)
+	var body, taken []byte
+	l, _ := newTestLoop(t, &funcs{data: func(c *Conn, b []byte) int {
+		if len(b) < len(request) {
+			c.Need(len(request))
+			return 0
+		}
+		if c.Take(b[:largeInputBytes]) != nil || c.Take(request) != nil {
+			t.Error("taken for a small part, or for other memory")
+		}
+		body = b[10:len(request)]
+		if taken = c.Take(body); taken == nil || c.Take(body) != nil {
+			t.Error("not taken exactly once")
+		}
+		return len(request)
+	}}, Options{})
+	c := newTestConn(l)
+	l.received(c, request[:100])
+	l.received(c, request[100:200])
+	l.received(c, append(bytes.Clone(request[200:]), "next"...))
+	l.received(c, make([]byte, len(request)-100))
+	if !bytes.Equal(body, request[10:]) || !bytes.HasPrefix(c.in[c.inStart:], []byte("next")) {
+		t.Errorf("the body is %.10q, and the input %.10q", body, c.in)
 	}
 }

@@ -44,8 +44,38 @@ func (l *Loop) deliver(c *Conn, p []byte) int {
 	if used < 0 || used > len(p) {
 		panic("bug: Data consumed more bytes than it was given")
 	}
-	invariant.Spoil(p[:used:used])
+	if !c.taken {
+		invariant.Spoil(p[:used:used])
+	}
 	return used
+}
+
+// Take, called in Data, keeps p valid without a copy: it hands over the buffer that p is a part of, which the caller
+// may give to Loop.Return after Data. It returns nil if p is too small for that to pay, or lies elsewhere.
+func (c *Conn) Take(p []byte) []byte {
+	if len(p) <= max(largeInputBytes, cap(c.in)/2) || !c.delivering || c.taken || cap(c.in) == 0 ||
+		&p[:cap(p)][cap(p)-1] != &c.in[:cap(c.in)][cap(c.in)-1] {
+		return nil
+	}
+	c.taken = true
+	return c.in
+}
+
+// Return takes back a buffer for input that nobody uses any more.
+func (l *Loop) Return(b []byte) {
+	if cap(b) > largeInputBytes {
+		l.srv.uploads.Put(b)
+	} else {
+		l.pool.put(b)
+	}
+}
+
+// inputBuffer returns an empty buffer with room for n bytes.
+func (l *Loop) inputBuffer(n int) []byte {
+	if n > largeInputBytes {
+		return l.srv.uploads.Get(n)
+	}
+	return l.pool.get(n)
 }
 
 // deliverBuffered shows the kept bytes if there are enough and Data may be called.
@@ -57,9 +87,9 @@ func (l *Loop) deliverBuffered(c *Conn) {
 	switch {
 	case c.held() == 0 || c.ended || c.closing:
 		c.dropInput()
-	case cap(c.in) > 1<<poolBitsMax && max(c.held(), c.need) <= PausedInputBytes:
+	case c.taken, cap(c.in) > 1<<poolBitsMax && max(c.held(), c.need) <= PausedInputBytes:
 		// The start of the next request must not keep a large body's memory.
-		rest := append(l.pool.get(c.held()), c.in[c.inStart:]...)
+		rest := append(l.inputBuffer(c.held()), c.in[c.inStart:]...)
 		c.dropInput()
 		c.in = rest
 	}

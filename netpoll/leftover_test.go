@@ -8,7 +8,7 @@ type allButOne struct{ Handler }
 func (allButOne) Data(_ *Conn, p []byte) int { return len(p) - 1 }
 
 func TestLeftoverDoesNotKeepALargeBuffer(t *testing.T) {
-	l := &Loop{handler: allButOne{}}
+	l, _ := newTestLoop(t, allButOne{}, Options{})
 	c := &Conn{loop: l, outMax: 1, in: append(make([]byte, 4<<20), 'G')}
 	l.deliverBuffered(c)
 	if string(c.in[c.inStart:]) != "G" || cap(c.in) > PausedInputBytes {

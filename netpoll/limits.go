@@ -64,6 +64,8 @@ const (
 	keyUpdateBytesMax = 4 << 10
 	// unsentBytes is how much may wait unsent in the socket of a connection with large output.
 	unsentBytes = 256 << 10
+	// largeInputBytes is the size above which input has a buffer that fits it, from a pool that all loops share.
+	largeInputBytes = 128 << 10
 	// PoolBytesDefault is how much free buffer memory a loop keeps for reuse.
 	PoolBytesDefault = 32 << 20
 	// writableMax is how many sockets with room one wait reports (evio only).

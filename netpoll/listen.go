@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ayder/internal/budget"
 	"ayder/internal/uring"
 )
 
@@ -33,6 +34,7 @@ func Prepare(o Options) (*Prepared, error) {
 	}
 	s := &Server{
 		opts: o, log: o.Logger, gate: make(chan struct{}), done: make(chan struct{}), empty: make(chan struct{}),
+		uploads: budget.NewBuffers(o.PoolBytes),
 	}
 	if err := s.choose(); err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ type Options struct {
 	OutputMax int    // bytes queued on a connection before it is not read any more
 	InputMax  int    // unconsumed bytes that a connection may hold; it is not read while it holds as many
 
-	PoolBytes      int // of free buffers that a loop keeps for reuse
+	PoolBytes      int // of free buffers that a loop keeps for reuse, and all together for large input
 	ReceiveBuffers int // of one io_uring loop; a power of two
 
 	TLSAddr   string      // host:port of a second listener that speaks TLS; "" for none

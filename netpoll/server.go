@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ayder/internal/budget"
 	"ayder/internal/warn"
 )
 
@@ -36,6 +37,7 @@ type Server struct {
 	loops   []*Loop
 	engine  engine
 	fronts  []*tlsFront
+	uploads *budget.Buffers // for input of more than largeInputBytes
 
 	phase         atomic.Int32 // only ever grows; written by Drain and Shutdown, read by the loops
 	refusals      warn.Refusals

@@ -12,7 +12,7 @@ import (
 // buffersIdle is how long buffers are kept while nobody returns one.
 const buffersIdle = 2 * time.Second
 
-// Buffers keeps the memory of large responses for the next ones. Fresh memory costs more than rendering into it: the
+// Buffers keeps the memory of large bodies for the next ones. Fresh memory costs more than filling it does: the
 // kernel maps it, the runtime clears it, and the collector runs. Any goroutine may use it.
 type Buffers struct {
 	mu         sync.Mutex

@@ -77,7 +77,7 @@ var arrows = map[string][]string{
 	"engine":              {"engine/internal/...", "internal/codec", "internal/record"},
 	"engine/internal/...": {},
 	// Sockets in, bytes out; knows no HTTP.
-	"netpoll": {"internal/uring", "internal/mailbox", "internal/warn"},
+	"netpoll": {"internal/budget", "internal/uring", "internal/mailbox", "internal/warn"},
 	// Knows nobody.
 	"httpparse": {},
 	// The documents that the server shows.
