@@ -26,6 +26,7 @@ type conn struct {
 
 	busy    bool       // a request is under way that no other may overtake
 	pending []*produce // oldest first
+	placing *produce   // the last, while it keeps the connection busy and nobody waits for that to end
 	fetch   *fetch     // while busy with one
 	cancel  func()     // while busy with a call
 
@@ -62,6 +63,7 @@ func (c *conn) next(buf []byte) (used int) {
 	switch {
 	case c.busy || len(c.pending) == pendingMax:
 		c.net.Pause()
+		c.awaitPlaced()
 		return 0
 	case c.step == rejected:
 		return 0

@@ -40,7 +40,8 @@ type produce struct {
 	large, records *buffer       // the request if it is; what was decompressed
 	room           *budget.Claim // for both, or nil
 
-	// Counted down by the loops. Each has one more for the stage before it, so the stages end in order.
+	// Counted down by the loops. Both count the writes, and the loops that still look at them. unplaced has one more
+	// until the connection waits for it, and then unfinished has one more until it is zero: see awaitPlaced.
 	unplaced, unfinished atomic.Int32
 	finished             bool
 
@@ -242,7 +243,7 @@ func (p *produce) place(wellFormed bool) {
 		p.req.Acks = acksNone
 	}
 	p.conn.scope.Limit().Charge(home.net.Now(), p.unpaid)
-	p.unplaced.Store(int32(len(p.writes)) + 1)
+	p.unplaced.Store(int32(len(p.writes)) + 2)
 	p.unfinished.Store(int32(len(p.writes)) + 1)
 	var others [netpoll.LoopsMax]bool
 	for i := range p.writes {
@@ -253,16 +254,36 @@ func (p *produce) place(wellFormed bool) {
 		}
 		others[w.loop.net.Index()] = w.loop != home
 	}
+	away := false
 	for i, there := range home.server.loops {
 		if others[i] {
-			p.unplaced.Add(1) // it looks at all writes, so they must not be reused before it is through
+			away = true
+			p.unplaced.Add(1)
+			p.unfinished.Add(1)
 			if p.placeOnLoop[i] == nil {
 				p.placeOnLoop[i] = func() { p.placeOn(there) }
 			}
 			home.net.Send(there.net, p.placeOnLoop[i])
 		}
 	}
+	c := p.conn
+	if c.placing = p; !away || c.net.Paused() || p.large != nil || p.records != nil {
+		c.awaitPlaced()
+	}
 	p.placeOn(home)
+}
+
+// awaitPlaced asks to be told when the last Produce is placed. That costs a wake-up, so it is for a connection whose
+// next request waits, or that has memory to give back. Any other hears only of the commit.
+func (c *conn) awaitPlaced() {
+	switch p := c.placing; {
+	case p == nil:
+	case p.unfinished.Add(1) == 1: // finish is on its way
+		p.unfinished.Add(-1)
+	default:
+		c.placing = nil
+		p.placed(c.loop)
+	}
 }
 
 func (p *produce) placeOn(l *loop) {
@@ -272,6 +293,7 @@ func (p *produce) placeOn(l *loop) {
 		}
 	}
 	p.placed(l)
+	p.committed(l)
 }
 
 func (w *write) find() *engine.Partition {
@@ -370,7 +392,7 @@ func (w *write) Done(_ broker.Outcome, _ int64, err error) {
 	w.produce.committed(w.loop)
 }
 
-// placed and committed are called on l, once for each write.
+// placed and committed are called on l, once for each write and each loop.
 func (p *produce) placed(l *loop) {
 	home := p.conn.loop
 	switch {
@@ -407,7 +429,9 @@ func (p *produce) letNextBegin() {
 // finish sends the answers that are ready, in the order of their requests.
 func (p *produce) finish() {
 	c, n := p.conn, 0
-	p.finished = true
+	if p.finished = true; c.placing == p {
+		c.placing, c.busy = nil, false
+	}
 	for ; n < len(c.pending) && c.pending[n].finished; n++ {
 		c.pending[n].answer()
 		c.pending[n].recycle()

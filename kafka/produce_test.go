@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -191,10 +192,45 @@ func TestFetchWaits(t *testing.T) {
 // awaitWaiting waits until the metrics count n long polls.
 func awaitWaiting(t *testing.T, addr string, n int) {
 	t.Helper()
-	testkit.Eventually(t, "the fetches wait", func() bool {
+	awaitMetric(t, addr, "ayder_long_polls_waiting", n)
+}
+
+func awaitMetric(t *testing.T, addr, name string, n int) {
+	t.Helper()
+	testkit.Eventually(t, fmt.Sprint(name, " to be ", n), func() bool {
 		r, err := testkit.Ask(addr, "GET", "/metrics", nil)
 		testkit.Must(t, err)
-		return strings.Contains(string(r.Body), fmt.Sprintf("\nayder_long_polls_waiting %d\n", n))
+		return strings.Contains(string(r.Body), fmt.Sprintf("\n%s %d\n", name, n))
+	})
+}
+
+// A connection is not told that its Produce is placed until the next one comes. That must not wait for the commit.
+func TestLateProduceDoesNotWaitForTheCommitBeforeIt(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
+		if o.Backend == "evio" {
+			t.Skip("evio does not read from a connection that is owed an answer")
+		}
+		const conns, rounds = 4, 3
+		o.Args = append(o.Args, "--commit-timeout", "600000")
+		s := run(t, o)
+		want(t, "creation", dial(t, s.kafka).create("t", 1), 0)
+		var peers []peer
+		for range conns {
+			peers = append(peers, dial(t, s.kafka))
+		}
+		req, disk := producing("t", values("v")), make(chan struct{})
+		s.Disk().Pace(func(int) { <-disk })
+		free := sync.OnceFunc(func() { close(disk) })
+		defer free()
+		for n := range conns * rounds {
+			peers[n%conns].send(req)
+			awaitMetric(t, s.Addr, "ayder_messages_appended_total", n+1)
+		}
+		free()
+		for n := range conns * rounds {
+			got := receive[*kmsg.ProduceResponse](peers[n%conns], req).Topics[0].Partitions[0]
+			want(t, "offset", got.BaseOffset, int64(n))
+		}
 	})
 }
 
