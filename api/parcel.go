@@ -62,6 +62,7 @@ type parcels struct {
 	idle      []*parcel
 	idleBytes int  // at most most
 	used      bool // since the timer was set
+	watched   bool // the timer is set
 	timer     broker.Timer
 }
 
@@ -209,6 +210,9 @@ func (ps *parcels) respond(p *parcel) {
 	invariant.Spoil(p.body)
 	*p = parcel{home: p.home, arrive: p.arrive, back: p.back, bytes: p.bytes, body: p.body}
 	ps.idle, ps.idleBytes = append(ps.idle, p), ps.idleBytes+p.memory()
+	if !ps.watched {
+		ps.watch(0)
+	}
 }
 
 func (ps *parcels) take() *parcel {
@@ -220,20 +224,17 @@ func (ps *parcels) take() *parcel {
 	}
 	p := &parcel{home: ps.loop}
 	p.arrive, p.back = p.open, p.receive
-	ps.watch()
 	return p
 }
 
 // watch frees the idle parcels once none has been sent for a while.
-func (ps *parcels) watch() {
-	ps.loop.broker.SetTimer(&ps.timer, ps.loop.net.Now()+int64(parcelsIdleAfter), func(int64) {
-		if ps.used || ps.away > 0 {
-			ps.used = false
-			ps.watch()
-		} else {
-			ps.idle, ps.idleBytes = nil, 0
-		}
-	})
+func (ps *parcels) watch(int64) {
+	if ps.watched && !ps.used {
+		ps.idle, ps.idleBytes, ps.watched = nil, 0, false
+		return
+	}
+	ps.watched, ps.used = true, false
+	ps.loop.broker.SetTimer(&ps.timer, ps.loop.net.Now()+int64(parcelsIdleAfter), ps.watch)
 }
 
 // follows reports that x, which l is about to run, must not overtake writes of its connection that are away.
