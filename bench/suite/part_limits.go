@@ -199,7 +199,7 @@ func (c comparison) runTLS(l *lab) error {
 
 func (c comparison) runKeyed(l *lab) error {
 	const writes = "-c 400 -partitions 14 -spread "
-	l.moreFlags("--segment-bytes", "16MiB")
+	l.moreFlags("--segment-bytes", "16MiB", "--body-bytes", "4MiB")
 	flags := l.nodeFlags
 	return c.turns(l, func(server string, round int) error {
 		on := func(loops string, cells ...cell) error {
