@@ -13,30 +13,52 @@ import (
 // streams are a good part of the segment, what lies ahead of them is fetched into its cache.
 type replay struct {
 	mu      sync.Mutex
-	streams map[record.Stream]bool
-	bytes   int64  // that those have in the segment
-	served  int64  // bytes; the distance of fetching grows with them
-	fetched []bool // for each prefetchBytes of the file
+	streams map[record.Stream]bool // false: it is only expected
+	bytes   int64                  // that those have in the segment
+	served  int64                  // bytes; the distance of fetching grows with them
+	fetched []bool                 // for each prefetchBytes of the file
 }
 
-// currentReplay returns the segment's replay. It is forgotten soon, as the system's cache may forget the file.
-func (s *segment) currentReplay() *replay {
+// replayOf returns a segment's replay. It is forgotten soon, as the system's cache may forget the file.
+func (l *Log) replayOf(s *segment) *replay {
 	if p := s.replay.Load(); p != nil {
 		return p
 	}
 	p := &replay{streams: map[record.Stream]bool{}, fetched: make([]bool, s.Size/prefetchBytes+1)}
+	l.mu.Lock()
+	before := l.segmentOf(s.First - 1)
+	l.mu.Unlock()
+	if before != nil {
+		p.resume(before.replay.Load(), s)
+	}
 	s.replay.Store(p)
 	time.AfterFunc(replayKept, func() { s.replay.Store(nil) })
 	return p
+}
+
+// resume expects in s the streams of the replay of the segment before it, if there is one.
+func (p *replay) resume(before *replay, s *segment) {
+	if before == nil {
+		return
+	}
+	before.mu.Lock()
+	defer before.mu.Unlock()
+	p.served = before.served
+	for _, run := range s.Runs() {
+		if before.streams[run.Stream] {
+			p.streams[run.Stream], p.bytes = false, p.bytes+int64(run.Bytes)
+		}
+	}
 }
 
 // advance notes that a scan of sp has served n more bytes and has come to pos. It returns what to fetch.
 func (p *replay) advance(sp span, pos int64, n int) (from, to int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.served += int64(n); !p.streams[sp.run.Stream] {
-		p.streams[sp.run.Stream], p.bytes = true, p.bytes+int64(sp.run.Bytes)
+	if _, counted := p.streams[sp.run.Stream]; !counted {
+		p.bytes += int64(sp.run.Bytes)
 	}
+	p.streams[sp.run.Stream], p.served = true, p.served+int64(n)
 	if p.bytes < sp.seg.End/replayShare {
 		return 0, 0
 	}
@@ -57,7 +79,7 @@ func (r *Reader) prefetch(sp span, pos int64, size int) {
 	if r.scanned += size; !ok || r.scanned < scanBytesMin {
 		return
 	}
-	if from, to := sp.seg.currentReplay().advance(sp, pos, r.scanned); from < to {
+	if from, to := r.log.replayOf(sp.seg).advance(sp, pos, r.scanned); from < to {
 		go fsys.Prefetch(sp.seg.Path(), from, to)
 	}
 	r.scanned = 0

@@ -270,16 +270,19 @@ func (f *fetch) readOffLoop(limit int) {
 	var answer []byte
 	due, early := f.due(), false
 	job := func(r broker.Reader) error {
-		records := newBuffer(limit)
-		defer records.free()
-		if err := f.collect(r, records.b, limit, true); err != nil || f.needsMore(limit) {
-			return err
+		// The records are collected behind room for all else, so encoding only moves them towards the buffer's start.
+		buffers := l.server.broker.Buffers()
+		b := buffers.Get(f.frame + limit)
+		err := f.collect(r, b[f.frame:f.frame], limit, true)
+		if err == nil && !f.needsMore(limit) {
+			if early = f.early(due); !early {
+				answer = buffers.Fit(appendAnswer(b, f.header.correlation, f.response()))
+			}
 		}
-		if early = f.early(due); early {
-			return nil
+		if f.out = nil; answer == nil {
+			buffers.Put(b)
 		}
-		answer, f.out = appendAnswer(make([]byte, 0, f.frame+len(f.out)), f.header.correlation, f.response()), nil
-		return nil
+		return err
 	}
 	go func() {
 		defer cancel()
@@ -361,7 +364,7 @@ func (f *fetch) collectFrom(
 		if sec.Base > next { // the floor has overtaken this reader
 			return false
 		}
-		it := sec.Records()
+		it, before := sec.Records(), len(w.Out)
 		for it.Skip(int(next - sec.Base)); next < r.stats.Next && it.Read(&m); next++ {
 			end := ends[2]
 			if f.messages == 0 {
@@ -375,7 +378,9 @@ func (f *fetch) collectFrom(
 			f.messages++
 			f.payload += len(m.Key) + len(m.Value)
 		}
-		return true
+		// The next section is probably alike. If only a part of it fits, it would be read from its file twice.
+		full = block && next < r.stats.Next && len(w.Out)-before > max(ends[2]-len(w.Out), 0)
+		return !full
 	})
 	return next, full, err
 }
@@ -464,6 +469,8 @@ func (f *fetch) conclude(answer []byte) {
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))
-	c.send(answer, f.room)
+	if c.send(answer, f.room); answer != nil {
+		c.net.AfterSent(func() { c.loop.server.broker.Buffers().Put(answer) })
+	}
 	c.finish()
 }
