@@ -36,6 +36,9 @@ type Pool struct {
 	once    sync.Once
 	done    sync.WaitGroup
 
+	mu   sync.Mutex
+	idle []*Worker // one for each goroutine that has no job
+
 	running  atomic.Int64
 	ended    atomic.Uint64
 	refused  atomic.Uint64 // the queue was full, or the turn did not come in time
@@ -43,7 +46,7 @@ type Pool struct {
 	workedNs atomic.Uint64
 }
 
-// Worker is one goroutine of a pool.
+// Worker is what a job of a pool works with.
 type Worker struct {
 	pool    *Pool
 	readers [2]Reader // a join reads two streams at a time
@@ -139,7 +142,7 @@ func (p *Pool) work() {
 		runtime.LockOSThread() // for good: the thread is fit for nothing else afterwards
 		o.Prepare()
 	}
-	w := &Worker{pool: p, readers: [2]Reader{o.NewReader(), o.NewReader()}}
+	p.putWorker(&Worker{pool: p, readers: [2]Reader{o.NewReader(), o.NewReader()}})
 	for {
 		var job func(*Worker)
 		select {
@@ -148,13 +151,30 @@ func (p *Pool) work() {
 		case <-p.quit:
 			return
 		}
+		w := p.takeWorker()
 		p.running.Add(1)
 		w.beginTurn()
 		job(w)
 		p.running.Add(-1)
 		p.ended.Add(1)
 		w.endTurn()
+		p.putWorker(w)
 	}
+}
+
+// takeWorker returns the one that was used last: its reader may still hold the section that a client goes on with.
+func (p *Pool) takeWorker() (w *Worker) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	last := len(p.idle) - 1
+	w, p.idle = p.idle[last], p.idle[:last]
+	return w
+}
+
+func (p *Pool) putWorker(w *Worker) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.idle = append(p.idle, w)
 }
 
 func (w *Worker) beginTurn() {
