@@ -378,8 +378,8 @@ func (f *fetch) collectFrom(
 			f.messages++
 			f.payload += len(m.Key) + len(m.Value)
 		}
-		// The next section is probably alike. If only a part of it fits, it would be read from its file twice.
-		full = block && next < r.stats.Next && len(w.Out)-before > max(ends[2]-len(w.Out), 0)
+		// The next section is probably alike. If little of it fits, it is not worth being read from its file twice.
+		full = block && r.stats.Next-next >= uint64(sec.Count) && len(w.Out)-before > 2*max(ends[2]-len(w.Out), 0)
 		return !full
 	})
 	return next, full, err
@@ -469,7 +469,7 @@ func (f *fetch) conclude(answer []byte) {
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))
-	if c.send(answer, f.room); answer != nil {
+	if c.send(answer, f.room); len(answer) >= budget.SmallBytes {
 		c.net.AfterSent(func() { c.loop.server.broker.Buffers().Put(answer) })
 	}
 	c.finish()
