@@ -28,6 +28,7 @@ type conn struct {
 	pending []*produce // oldest first
 	placing *produce   // the last, while it keeps the connection busy and nobody waits for that to end
 	fetch   *fetch     // while busy with one
+	ahead   *ahead     // after a large answer to a fetch, for a short time
 	cancel  func()     // while busy with a call
 
 	refused bool // a batch was refused on it, and those behind that one are out of order

@@ -40,6 +40,8 @@ type fetch struct {
 	estimated  bool // its limit follows from the backlog, and the client allows more
 	passedOver bool // a partition with records has got none, so the estimate is not to be trusted
 
+	expected bool // it continues where a large answer has just ended
+
 	waiting bool
 	missing int // while it waits: how many bytes must come for it to look again
 	timer   broker.Timer
@@ -59,9 +61,10 @@ type read struct {
 	partition    *engine.Partition
 	stats        engine.Stats // when it was read
 	err          error
-	backlog      int // bytes, as estimated, that the client allows of it
-	from, to     int // of its records in out
-	grown        int // bytes since it was read, which the fetch has taken off what is missing
+	backlog      int    // bytes, as estimated, that the client allows of it
+	from, to     int    // of its records in out
+	next         uint64 // the offset after them
+	grown        int    // bytes since it was read, which the fetch has taken off what is missing
 	subscription broker.Subscription
 }
 
@@ -168,6 +171,9 @@ func (f *fetch) open(r *read) (err error) {
 // that keep up read.
 func (f *fetch) read() {
 	l := f.conn.loop
+	if a := f.conn.ahead; a != nil && a.take(f) {
+		return
+	}
 	backlog, least, most := f.measure()
 	limit := most
 	if !f.passedOver {
@@ -262,13 +268,34 @@ func (f *fetch) awaitRoom(n int) bool {
 	return false
 }
 
-// readOffLoop reads and encodes on a worker. Only a few fetches do that at a time.
 func (f *fetch) readOffLoop(limit int) {
+	f.conn.cancel = f.render(limit, f.due(), func(answer []byte, early bool, err error) {
+		switch {
+		case early && !f.conn.net.Closed() && !f.due():
+			f.wait(f.minBytes, f.until)
+		case answer != nil:
+			f.room.Resize(cap(answer))
+			f.conclude(answer)
+			f.expectNext(f)
+		case err == nil:
+			f.run()
+		default: // the client asks again
+			f.room.Release()
+			f.measure()
+			f.conn.answer(f.header, f.response())
+			f.conclude(nil)
+		}
+	})
+}
+
+// render reads and encodes on a worker, and calls done on the loop. Only a few fetches do that at a time. There is no
+// answer if it is early for one, or if the first record needs a higher limit.
+func (f *fetch) render(limit int, due bool, done func(answer []byte, early bool, err error)) (cancel func()) {
 	l := f.conn.loop
 	call, cancel := l.broker.NewCall(f.request)
-	f.conn.cancel, f.out, f.messages, f.payload = cancel, nil, 0, 0
+	f.out, f.messages, f.payload = nil, 0, 0
 	var answer []byte
-	due, early := f.due(), false
+	var early bool
 	job := func(r broker.Reader) error {
 		// The records are collected behind room for all else, so encoding only moves them towards the buffer's start.
 		buffers := l.server.broker.Buffers()
@@ -288,22 +315,9 @@ func (f *fetch) readOffLoop(limit int) {
 		defer cancel()
 		var refused error
 		err := call.InTurn(l.server.lanes[laneKey{key: kmsg.Fetch}], func() { refused = call.Offload(job) })
-		l.net.Post(func() {
-			if early && !f.conn.net.Closed() && !f.due() {
-				f.wait(f.minBytes, f.until)
-				return
-			}
-			if answer == nil && err == nil && refused == nil {
-				f.run()
-				return
-			}
-			if f.room.Resize(cap(answer)); answer == nil { // the client asks again
-				f.measure()
-				f.conn.answer(f.header, f.response())
-			}
-			f.conclude(answer)
-		})
+		l.net.Post(func() { done(answer, early, cmp.Or(err, refused)) })
 	}()
+	return cancel
 }
 
 // collect appends up to limit bytes of records to out. The very first record may exceed the client's limits, or the
@@ -319,7 +333,7 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 	}
 	for i := range f.reads {
 		r := &f.reads[i]
-		if r.from, r.to = len(w.Out), len(w.Out); !r.hasRecords() || f.first > limit {
+		if r.from, r.to, r.next = len(w.Out), len(w.Out), r.offset; !r.hasRecords() || f.first > limit {
 			continue
 		}
 		// Each partition gets an equal share of what is left, or all that the later ones have no use for.
@@ -332,7 +346,7 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 		}
 		next, full, err := f.collectFrom(reader, &w, r, [...]int{limit, end, min(end, share)}, block)
 		w.Finish()
-		r.to, f.full = len(w.Out), f.full || full
+		r.to, r.next, f.full = len(w.Out), next, f.full || full
 		f.passedOver = f.passedOver || full && r.to == r.from && f.messages > 0
 		missing := r.to == r.from && !full && next < r.stats.Next
 		switch {

@@ -34,6 +34,8 @@ const (
 	fetchEntryBytes  = 64        // of an answer about a partition, besides its topic and its records
 	fetchWaitMax     = time.Minute
 	fetchRoomWaitMin = time.Second // or a client that asks not to wait would spin, and never get to the queue's front
+
+	fetchAheadKept = 500 * time.Millisecond // for a client that is decoding the answer before it
 )
 
 // Limits of groups. The times are Kafka's defaults.
