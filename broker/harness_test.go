@@ -59,7 +59,7 @@ func newFixture(t *testing.T, loops int, change ...func(*Options)) *fixture {
 		OpenLog:       func(l *netpoll.Loop, _ func()) (Log, error) { return log.Writer(l), nil },
 		NewReader:     func() Reader { return log },
 		FrameBytesMax: 16 << 20, CommitsInFlight: 2, CommitTimeoutNs: int64(2 * testkit.HangGuard),
-		AutoCreate: true, DefaultPartitions: 1, QueryWorkers: 1,
+		Loops: loops, AutoCreate: true, DefaultPartitions: 1, QueryWorkers: 1,
 	}
 	for _, c := range change {
 		c(&o)

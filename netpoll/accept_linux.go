@@ -169,8 +169,7 @@ func (a *acceptor) accepted(u *uringLoop, fd int) {
 		u.refuse(fd, false)
 		return
 	}
-	loops := u.engine.loops
-	to, from := loops[a.next%len(loops)], origin{alt: a.index > 0}
+	to, from := u.engine.inTurn(a.next), origin{alt: a.index > 0}
 	a.next++
 	if to == u {
 		u.begin(fd, from)

@@ -19,6 +19,7 @@ type Options struct {
 	Addr      string // host:port to listen on; port 0 lets the system choose, see Server.Addr
 	Backend   string // BackendAuto (also ""), BackendUring or BackendEvio
 	Loops     int    // how many loops at most, default 1; evio has one
+	Spared    int    // how many of the first loops get no new connections; the last loop always gets them
 	ConnsMax  int    // connections at a time, all loops and TLS together
 	OutputMax int    // bytes queued on a connection before it is not read any more
 	InputMax  int    // unconsumed bytes that a connection may hold; it is not read while it holds as many
@@ -51,6 +52,8 @@ func (o *Options) complete() error {
 	switch {
 	case o.Loops < 0 || o.Loops > LoopsMax:
 		return fmt.Errorf("netpoll: %d loops: want 1 to %d", o.Loops, LoopsMax)
+	case o.Spared < 0:
+		return fmt.Errorf("netpoll: %d spared loops", o.Spared)
 	case o.ConnsMax < 0 || o.ConnsMax > connSlotsMax:
 		return fmt.Errorf("netpoll: %d connections: want 1 to %d", o.ConnsMax, connSlotsMax)
 	case o.OutputMax < 0 || o.InputMax < 0:

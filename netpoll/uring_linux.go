@@ -425,8 +425,14 @@ func (u *uringLoop) adopt(fd int, from origin) {
 	u.l.Post(func() { u.begin(fd, from) })
 }
 
+// inTurn is the loop for the nth new connection.
+func (e *uringEngine) inTurn(n int) *uringLoop {
+	loops := e.loops[min(e.srv.opts.Spared, len(e.loops)-1):]
+	return loops[n%len(loops)]
+}
+
 func (e *uringEngine) adopt(fd int, from origin) error {
-	e.loops[int(e.next.Add(1))%len(e.loops)].adopt(fd, from)
+	e.inTurn(int(e.next.Add(1))).adopt(fd, from)
 	return nil
 }
 

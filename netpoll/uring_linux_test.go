@@ -53,6 +53,19 @@ func TestSeveralLoops(t *testing.T) {
 	}
 }
 
+func TestSparedLoopsGetNoConnections(t *testing.T) {
+	needUring(t)
+	for spared, want := range map[int][]int{1: {0, 2, 2}, 3: {0, 0, 4}} {
+		s := start(t, Options{Backend: BackendUring, Loops: 3, Spared: spared}, &script{})
+		for range 4 {
+			dial(t, s)
+		}
+		for i, l := range s.Loops() {
+			testkit.Eventually(t, "its share", func() bool { return int(l.Stats().Conns) == want[i] })
+		}
+	}
+}
+
 // TestLoopsPostToEachOther: the way a request takes to the loop that owns its partition, and back.
 func TestLoopsPostToEachOther(t *testing.T) {
 	needUring(t)

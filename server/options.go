@@ -101,12 +101,23 @@ func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 // receiveBuffersMin take in what a connection may send in one turn.
 const receiveBuffersMin = 128
 
+// loopsPerSparedOwner is how many loops must feed a shard for its owner to be the limit.
+const loopsPerSparedOwner = 5
+
+// sparedLoops is how many owners take no new connections. Where loops wait for a core, that would only add wake-ups.
+func sparedLoops(c *config.Config, cores int) int {
+	if c.Loops < loopsPerSparedOwner*c.Shards || c.Loops > cores {
+		return 0
+	}
+	return c.Shards
+}
+
 func (s *Server) networkOptions() netpoll.Options {
 	c := &s.o.Config
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
 		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: s.o.Logger, OwnFiles: forwardConns(c),
-		AltAddr: c.KafkaListen, AltTLSAddr: c.KafkaTLSListen,
+		AltAddr: c.KafkaListen, AltTLSAddr: c.KafkaTLSListen, Spared: sparedLoops(c, s.cores),
 		PoolBytes:      c.Budget().Share(netpoll.PoolBytesDefault),
 		ReceiveBuffers: max(c.Budget().Share(netpoll.ReceiveBuffers), receiveBuffersMin),
 	}

@@ -194,7 +194,8 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 			t.Parallel()
 			d := mount(t, k.kind, 96<<20, k.tools...)
 			s := proc.Run(t, proc.Options{
-				Dir: filepath.Join(d.Mount, "data"), Backend: k.backend, Args: []string{"--loops", k.loops},
+				Dir: filepath.Join(d.Mount, "data"), Backend: k.backend,
+				Args: []string{"--loops", k.loops, "--shards", k.loops},
 			})
 			u := &tenant.Tenant{TB: t, Addr: s.Addr, Settle: func() { time.Sleep(1250 * time.Millisecond) }}
 			u.FillTopic("a")

@@ -1,6 +1,7 @@
 // Command soak exercises all of a server's features at once, and checks every response.
 //
-//	soak -duration 60s [-seed N] [-loops 4] [-backend uring|evio] [-clients N] [-only filter,events] [-bin PATH]
+//	soak -duration 60s [-seed N] [-loops 4] [-shards 3] [-backend uring|evio]
+//	     [-clients N] [-only filter,events] [-bin PATH]
 //	     [-- flags of the server]
 //
 // Every client owns something that nobody else writes to (topics, keys, groups), so each response can be checked as it
@@ -48,6 +49,7 @@ type options struct {
 	duration time.Duration
 	seed     uint64
 	loops    int
+	shards   int
 	backend  string
 	clients  int
 	kinds    []kind
@@ -58,6 +60,7 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.DurationVar(&o.duration, "duration", time.Minute, "how long the clients are at work")
 	f.Uint64Var(&o.seed, "seed", 0, "of everything that is random; 0: a new one")
 	f.IntVar(&o.loops, "loops", 4, "event loops of the server")
+	f.IntVar(&o.shards, "shards", 3, "how many of them own a shard, at most; 0: the server chooses")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	f.IntVar(&o.clients, "clients", 4*len(kinds), "clients at the same time")
 	o.Flags(f)

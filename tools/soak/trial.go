@@ -102,7 +102,8 @@ func (t *trial) undone() (names []string) {
 }
 
 func (t *trial) start(port int) (err error) {
-	args := append(strings.Fields(serverArgs), "--loops", strconv.Itoa(t.loops), "--kafka-listen", t.kafkaAddr)
+	args := append(strings.Fields(serverArgs), "--loops", strconv.Itoa(t.loops), "--shards", strconv.Itoa(t.shards),
+		"--kafka-listen", t.kafkaAddr)
 	server, err := proc.Start(proc.Options{
 		Bin: t.Bin, Dir: t.dir, Port: port, Backend: t.backend, Args: append(args, t.flags...),
 	})
