@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -43,7 +44,6 @@ const (
 	pageEndBytes     = 126
 	queriesPerWorker = 4
 	queriesQueuedMax = 32
-	readersMax       = 4
 	readyLagMax      = 10_000
 	scanPageMessages = 1024
 	scanTurnMessages = 256
@@ -52,6 +52,11 @@ const (
 	textBytesMax     = 1 << 20
 	textBytesSmall   = 4 << 10
 )
+
+// readers is how many goroutines read from the disk.
+func (f *fixture) readers() int {
+	return max(4, cmp.Or(f.broker.Options().QueryWorkers, broker.QueryWorkersFor(runtime.GOMAXPROCS(0))))
+}
 
 type (
 	memLog        = brokertest.Log

@@ -117,7 +117,7 @@ func (f *fixture) occupyReaders() (free func()) {
 	free = sync.OnceFunc(func() { close(release) })
 	f.t.Cleanup(free)
 	f.onLoops(fill)
-	waitFor(f.t, "all readers to be busy", func() bool { return begun.Load() == readersMax })
+	waitFor(f.t, "all readers to be busy", func() bool { return int(begun.Load()) == f.readers() })
 	f.onLoops(fill)
 	return free
 }

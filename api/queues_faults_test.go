@@ -197,11 +197,11 @@ func TestMetricsOfQueuesDoNotWaitForBusyReaders(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
 	f.log.Set(func(l *memLog) { l.Cold, l.Gate = true, func() { stuck.Add(1); <-release } })
-	for range readersMax {
+	for range f.readers() {
 		c, _ := f.dial()
 		fmt.Fprint(c, get("/broker/consume/t/g/0?offset=0"))
 	}
-	waitFor(t, "the readers", func() bool { return stuck.Load() == readersMax })
+	waitFor(t, "the readers", func() bool { return int(stuck.Load()) == f.readers() })
 	for query, want := range map[string]bool{"": true, "?totals=1": false} {
 		if _, text, _ := f.raw("GET", "/metrics"+query, ""); strings.Contains(string(text), `_waiting{group`) != want {
 			t.Errorf("/metrics%s has the queue group: %v", query, !want)
