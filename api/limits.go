@@ -69,6 +69,7 @@ const (
 const (
 	roomStepBytes   = 64 << 10         // reserved ahead as a page grows
 	roomWaitMax     = 10 * time.Second // then a request gets 503
+	renderPaceNs    = 25_000           // of a worker's rendering, between two offers of its core
 	loopRenderBytes = 64 << 10         // a larger response is rendered off the loop
 	turnRenderBytes = 256 << 10        // so is what follows that much in a turn; a take or a list of keys ends there
 )

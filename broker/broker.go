@@ -78,7 +78,7 @@ func New(o Options) *Broker {
 	b.readers = eval.NewPool(eval.PoolOptions{
 		Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader,
 	})
-	b.renderers = eval.NewPool(eval.PoolOptions{Parallel: n, Started: n, Prepare: o.Background, NewReader: b.newReader})
+	b.renderers = eval.NewPool(eval.PoolOptions{Parallel: n, Started: n, NewReader: b.newReader})
 	b.queryWorkers = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: queries, Queued: 2*queriesQueuedMax + queries - 1, // one token gets half
 		Prepare: o.Background, NewReader: b.newReader,

@@ -97,7 +97,7 @@ func withItems[T any](r *Request, answer any, items []T) (Response, error) {
 		if body.Truncate(body.Len() - len("\n")); i < len(items)-1 {
 			body.WriteByte(',')
 		}
-		r.pace.step()
+		r.pace.Step()
 	}
 	body.Write(append(frame[at:], '\n'))
 	return Response{Status: 200, Body: body.Bytes()}, nil

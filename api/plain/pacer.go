@@ -1,6 +1,10 @@
 package plain
 
-import "ayder/netpoll"
+import (
+	"cmp"
+
+	"ayder/netpoll"
+)
 
 const (
 	paceSteps = 16      // between two looks at the clock
@@ -8,25 +12,26 @@ const (
 	paceShare = 3       // a call is at most so many times as long away from its core as on it
 )
 
-// pacer makes a long computation offer its core to other threads.
+// Pacer makes a long computation offer its core to other threads.
 //
 // The kernel often queues a thread that wakes behind the one that is running, even if another core is idle, and leaves
 // it there until the next timer tick. A loop or a client would wait milliseconds for somebody's list.
-type pacer struct {
-	steps int
-	next  int64 // when to offer the core
+type Pacer struct {
+	EveryNs int64 // 0: a quarter of a millisecond
+	steps   int
+	next    int64 // when to offer the core
 }
 
-// step is called between small pieces of work, by one goroutine at a time.
-func (p *pacer) step() {
+// Step is called between small pieces of work, by one goroutine at a time.
+func (p *Pacer) Step() {
 	if p.steps++; p.steps%paceSteps != 0 {
 		return
 	}
-	if now := netpoll.Now(); p.next == 0 {
-		p.next = now + paceNs
+	if now, every := netpoll.Now(), cmp.Or(p.EveryNs, paceNs); p.next == 0 {
+		p.next = now + every
 	} else if now >= p.next {
 		netpoll.Yield()
 		back := netpoll.Now()
-		p.next = back + max(paceNs, (back-now)/paceShare) // or a busy machine would starve the call
+		p.next = back + max(every, (back-now)/paceShare) // or a busy machine would starve the call
 	}
 }

@@ -62,7 +62,7 @@ type Request struct {
 	// later the response as the last line. Any goroutine may call it.
 	Progress func(line []byte)
 
-	pace pacer
+	pace Pacer
 }
 
 // number is a query parameter that was checked to be one.

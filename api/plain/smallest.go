@@ -6,14 +6,14 @@ import "slices"
 type smallest[T any] struct {
 	most    int
 	compare func(a, b T) int
-	pace    *pacer
+	pace    *Pacer
 	kept    []T
 	total   int // of values added
 }
 
 // add tells whether v was kept.
 func (s *smallest[T]) add(v T) bool {
-	s.pace.step()
+	s.pace.Step()
 	trimmed := s.total > len(s.kept)
 	if s.total++; trimmed && s.compare(s.kept[s.most-1], v) < 0 {
 		return false
@@ -26,7 +26,7 @@ func (s *smallest[T]) add(v T) bool {
 
 func (s *smallest[T]) sorted() []T {
 	slices.SortFunc(s.kept, func(a, b T) int {
-		s.pace.step()
+		s.pace.Step()
 		return s.compare(a, b)
 	})
 	return s.kept[:min(len(s.kept), s.most)]

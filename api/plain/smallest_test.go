@@ -17,7 +17,7 @@ func TestSmallestAgainstSorting(t *testing.T) {
 	} {
 		for _, most := range []int{1, 2, 7} {
 			for n := range 60 {
-				s := smallest[int]{most: most, compare: cmp.Compare[int], pace: new(pacer)}
+				s := smallest[int]{most: most, compare: cmp.Compare[int], pace: new(Pacer)}
 				all := make([]int, n)
 				for i := range all {
 					all[i] = value(i)

@@ -51,7 +51,7 @@ func Metrics(r *Request) (any, error) {
 	r.Server.Broker.Observe(s)
 	s.Room.Used -= r.Reserved() // so that a server at rest shows none
 	r.Server.Observe(s)
-	text, err := r.Server.Exposition.Render(s, r.pace.step)
+	text, err := r.Server.Exposition.Render(s, r.pace.Step)
 	return Response{Status: 200, ContentType: metrics.ContentType, Body: text}, err
 }
 
