@@ -88,7 +88,7 @@ func readStream(l *loop, x *exchange) (reply, error) {
 		return l.longPolls.begin(x, cursor{stream: l.engine.StreamFeed(x.args.stream)}), nil
 	}
 	path, query := bytes.Clone(x.args.stream), *q
-	failed := func(k kept, err error) {
+	failed := func(k kept, err error) { // on this loop, where a wait for room must also renew the stream
 		if streams.Outdated(path, p) {
 			l.rerun(k)
 		} else {
@@ -116,7 +116,8 @@ func (l *loop) makeStreamPage(
 	case nil:
 		return l.streamPageReply(p, q, x.req.IfNoneMatch, body.Finish(), body.Appends), nil
 	case errNoRoom:
-		return reply{}, err
+		failed(l.keep(x), err)
+		return reply{later: true}, nil
 	}
 	k, known := l.keep(x), bytes.Clone(x.req.IfNoneMatch)
 	return reply{later: true}, room.offload(l, rendering{&body.Out, wire.PageBytes, read}, func(err error) {

@@ -153,7 +153,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
 	read := func(r broker.Reader, block bool) error {
 		err := mp.Read(l.server.broker.Buffers(), r, block)
-		if err == nil && !block && room.need == 0 && (mp.Lost != nil || pg.Count == 0 && some) {
+		if err == nil && !block && (mp.Lost != nil || pg.Count == 0 && some && room.need == 0) {
 			return broker.ErrCold
 		}
 		return err

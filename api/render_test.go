@@ -177,3 +177,20 @@ func TestStreamThatIsFarBehindGetsLargePieces(t *testing.T) {
 		t.Errorf("%d reads of the disk", n)
 	}
 }
+
+// The end of a wait renews the stream, which only its owner may do.
+func TestReaderOfADurableStreamWaitsForRoomAtItsOwner(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Loops, o.Shards = 2, 1 })
+	f.onStream(201, "PUT", chat, strings.Repeat("x", 100<<10), "Content-Type", "text/plain")
+	free := f.fillRoom(0)
+	_, first := f.askSlowly(get(chat))
+	_, second := f.askSlowly(get(chat)) // on the other loop
+	f.awaitRoomWaiters(2)
+	other, waiting := f.server.loops[1], 0
+	if other.on(func() { waiting = len(other.longPolls.waiting) }); waiting > 0 {
+		t.Errorf("%d wait on the loop of their connection", waiting)
+	}
+	free()
+	answer(t, first, "GET")
+	answer(t, second, "GET")
+}

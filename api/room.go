@@ -189,7 +189,7 @@ func (l *loop) atHome(x *exchange, rest handler) (reply, error) {
 		return rest(l, x)
 	}
 	k := l.keep(x)
-	home.net.Post(func() {
+	l.net.Send(home.net, func() {
 		home.decode(k.exchange)
 		if r, err := rest(home, k.exchange); err != nil {
 			home.refuse(k.exchange, err)

@@ -14,7 +14,7 @@ const (
 	roomBytes = 512 << 20
 
 	// buffersBytes is the memory that is kept between large answers.
-	buffersBytes = 64 << 20
+	buffersBytes = 128 << 20
 
 	// StallMax is the longest that a client which holds room can take nothing while others lack room. Half of it is
 	// always allowed.

@@ -129,6 +129,7 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 	pg.namePartition()
 	_, err := m.visit(p, p.Next, r, block, func(offset uint64, rec *record.Record) bool {
 		e := &left[0]
+		pg.fits(0) // it has had room since it was chosen
 		if e.from = len(texts); pg.Filter.passes(rec) {
 			texts = pg.appendOne(Grow(texts, Estimate(e.size)), offset, rec)
 		}

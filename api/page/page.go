@@ -50,7 +50,7 @@ type Source struct {
 	Filter  *Filter
 }
 
-// Room is asked before each message is rendered whether the text may grow to a size.
+// Room is asked before each message is rendered whether the text may grow to a size. It may also pause a worker.
 type Room interface{ Fits(size int) bool }
 
 // Estimate is about how long the text for so many stored bytes is. Only many escapes make it longer.
