@@ -62,7 +62,7 @@ func TestLargeWarmReadsWaitForARendererAndNotForTheDisk(t *testing.T) {
 	f.storeKilobytes(100)
 	f.onStream(201, "PUT", chat, strings.Repeat("x", 100<<10), "Content-Type", "text/plain")
 	f.call("PUT", "/kv/n/k", strings.Repeat("x", 100<<10))
-	_, joined := f.call("POST", "/broker/groups/members/join", `{"topics":["t"]}`)
+	_, joined := f.call("POST", "/broker/groups/members/join", `{"topics":["t"],"session_ms":300000}`)
 	defer f.occupyReaders()()
 	for _, path := range []string{
 		"/broker/consume/t/g/0?offset=0", "/broker/consume/t/g?offset=0", chat, "/kv/n/k",

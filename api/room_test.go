@@ -105,7 +105,7 @@ func TestLargeReadsWaitForRoomAndGiveItBack(t *testing.T) {
 		f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 		f.storeLarge(2 * mib)
 		f.log.Set(func(m *memLog) { m.Cold = cold })
-		_, joined := f.call("POST", "/broker/groups/members/join", `{"topics":["t"]}`)
+		_, joined := f.call("POST", "/broker/groups/members/join", `{"topics":["t"],"session_ms":300000}`)
 		for _, request := range []string{
 			get("/broker/consume/t/g/0?offset=0"), get("/broker/consume/t/g?offset=0"), get(chat), get("/kv/n/k"),
 			get("/cloudevents/t?partition=0&offset=0"), get("/feed/t?n=1&cursor0=_first"),
@@ -296,7 +296,7 @@ func TestPollReachesALargeMessageBesideABusyPartition(t *testing.T) {
 	f.createTopic("t", 2)
 	f.put(0, strings.Repeat("x", turnRenderBytes))
 	f.put(1, strings.Repeat("y", 2*budget.SmallBytes))
-	_, joined := f.call("POST", "/broker/groups/members/join", `{"topics":["t"]}`)
+	_, joined := f.call("POST", "/broker/groups/members/join", `{"topics":["t"],"session_ms":300000}`)
 	largest := 0
 	for range 2 { // each partition comes first once
 		_, text, _ := f.raw("GET", fmt.Sprint("/broker/groups/members/poll?member=", joined["member"]), "")
