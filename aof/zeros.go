@@ -41,6 +41,9 @@ func (a *allocator) zeroAhead() time.Duration {
 		return 0
 	}
 	defer a.endZeros()
+	if free, size := l.fs.Space(l.dir); size > 0 && free < uint64(l.o.SegmentBytes) {
+		return 0 // with copy-on-write, zeros could find the disk full
+	}
 	zeros, free, err := disk.AnonBlocks(int(to-from) / BlockBytes)
 	if err != nil {
 		return allocatorRetry

@@ -84,6 +84,14 @@ func TestAllocatedSparesTakeTheirSpace(t *testing.T) {
 	mustEqual(t, r.log.Segments(), 4)
 }
 
+func TestNoZerosAreMadeUpOnAFullDisk(t *testing.T) {
+	r := newRig(t, byCommitSize)
+	r.fill(3, largeFrame)
+	becomeSmall(r)
+	r.fs.SetSpace(0)
+	mustEqual(t, zerosDuring(r, func() { settle(r.log) }), 0)
+}
+
 // duringZeros runs f in the middle of the allocator's next write.
 func duringZeros(t *testing.T, fs *aoftest.MemFS, l *aof.Log, f func()) {
 	ran := false
