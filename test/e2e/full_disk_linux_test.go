@@ -32,7 +32,7 @@ func mount(t *testing.T, kind diskKind, bytes int64, tools ...string) *proc.Disk
 		t.Skip("no disk of its own here: ", err)
 	}
 	d, err := kind(t.TempDir(), bytes)
-	if err != nil && slices.Contains(tools, "mkfs.btrfs") {
+	if err != nil && (slices.Contains(tools, "mkfs.btrfs") || slices.Contains(tools, "mkfs.xfs")) {
 		t.Skip("the kernel may lack the file system: ", err)
 	}
 	testkit.Must(t, err)
@@ -189,10 +189,16 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 		{"tmpfs", "auto", "4", proc.NewMemoryDisk, nil},
 		{"ext4", "evio", "1", proc.NewDisk, nil},
 		{"btrfs", "auto", "1", proc.NewBtrfsDisk, []string{"mkfs.btrfs"}},
+		{"xfs", "auto", "1", proc.NewXFSDisk, []string{"mkfs.xfs"}},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			t.Parallel()
-			d := mount(t, k.kind, 96<<20, k.tools...)
+			bytes := int64(96 << 20)
+			if k.name == "xfs" {
+				testkit.LongOnly(t)
+				bytes = 300 << 20 // the least that it takes
+			}
+			d := mount(t, k.kind, bytes, k.tools...)
 			s := proc.Run(t, proc.Options{
 				Dir: filepath.Join(d.Mount, "data"), Backend: k.backend,
 				Args: []string{"--loops", k.loops, "--shards", k.loops},

@@ -17,7 +17,7 @@ type crash interface {
 
 func newCrash(o *options, work string) (crash, error) {
 	if o.mode == modeFS {
-		return newPowerLoss(work, o.fs)
+		return newPowerLoss(o, work)
 	}
 	return killing{dir: filepath.Join(work, "data")}, nil
 }

@@ -13,7 +13,8 @@ const (
 	largeBytes     = 100 << 10 // and one in largeEvery up to this, longer than any buffer of a connection
 	largeEvery     = 2000
 	waveRequests   = 700     // with -waves, of so many requests of a connection
-	bulkyRequests  = 40      // the first are up to largeBytes longer
+	bulkyRequests  = 64      // the first are up to largeBytes longer
+	zeroedRequests = 40      // of these, so many use up the segments that a start has filled with zeros
 	ndjsonEvery    = 4       // one request in so many is NDJSON
 	repeatEvery    = 8       // with keys, one request in so many is sent twice in a row
 	fullAuditEvery = 5       // rounds

@@ -1,6 +1,6 @@
 // Command crashtest repeatedly kills a server under load, and checks that no acknowledged write is lost.
 //
-//	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-fs ext4|xfs] [-waves] [-backend uring|evio] [-seed N]
+//	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-fs ext4|xfs] [-waves] [-raft] [-backend uring|evio] [-seed N]
 //
 // In every round, connections produce unique messages, single ones and NDJSON batches, into several
 // partitions, until at a random moment the server crashes:
@@ -49,6 +49,7 @@ type options struct {
 	mode    string
 	fs      string
 	waves   bool
+	raft    bool
 	backend string
 	args    []string
 	loadMax time.Duration // longest time between the first produce and the crash
@@ -71,9 +72,10 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.StringVar(&o.mode, "mode", modeKill, "kill9, idempotent or fs")
 	f.StringVar(&o.fs, "fs", "ext4", "the file system of mode fs: ext4, with a journal, or xfs")
 	f.BoolVar(&o.waves, "waves", false, "large and small messages take turns")
+	f.BoolVar(&o.raft, "raft", false, "the server is a cluster of one node")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	o.Flags(f)
-	f.DurationVar(&o.loadMax, "load", 1500*time.Millisecond, "longest time that a round produces")
+	f.DurationVar(&o.loadMax, "load", 1500*time.Millisecond, "longest time that a round produces, without -waves")
 	words := f.String("args", serverArgs, "further flags of the server")
 	if err := f.Parse(args); err != nil {
 		return o, err

@@ -14,10 +14,13 @@ import (
 // powerLoss shuts the file system down under the server. The process is still there and must behave: writes are refused
 // with storage_failed permanently, /ready says so, messages in memory can still be read. Then it is killed, or stopped
 // with SIGTERM in every other round, and the disk is mounted again.
-type powerLoss struct{ disk *proc.Disk }
+type powerLoss struct {
+	disk  *proc.Disk
+	exits bool // instead, as a cluster's node does
+}
 
-func newPowerLoss(work, fs string) (crash, error) {
-	if err := proc.DiskTools("xfs_io", "mkfs."+fs); err != nil {
+func newPowerLoss(o *options, work string) (crash, error) {
+	if err := proc.DiskTools("xfs_io", "mkfs."+o.fs); err != nil {
 		return nil, fmt.Errorf("mode fs is not possible here: %w", err)
 	}
 	dir, err := os.MkdirTemp(work, "disk-")
@@ -25,11 +28,11 @@ func newPowerLoss(work, fs string) (crash, error) {
 		return nil, err
 	}
 	newDisk := proc.NewJournalledDisk
-	if fs == "xfs" {
+	if o.fs == "xfs" {
 		newDisk = proc.NewXFSDisk
 	}
 	d, err := newDisk(dir, diskBytes)
-	return powerLoss{d}, err
+	return powerLoss{d, o.raft}, err
 }
 
 func (powerLoss) name() string      { return "file system shut down" }
@@ -39,10 +42,10 @@ func (p powerLoss) close() error    { return p.disk.Unmount() }
 // trigger flushes the journal in every third round before it stops the file system.
 func (p powerLoss) trigger(s *proc.Server, round int) error {
 	err := p.disk.Shutdown(round%3 == 2)
-	if err == nil {
+	if err == nil && !p.exits {
 		err = refusesWrites(s)
 	}
-	if round%2 == 1 {
+	if round%2 == 1 && !p.exits {
 		if _, termErr := s.Terminate(testkit.HangGuard); termErr != nil {
 			err = errors.Join(err, termErr)
 		}

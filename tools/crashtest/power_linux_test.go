@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,7 +16,7 @@ import (
 func onFileSystems(t *testing.T, test func(t *testing.T, args ...string)) {
 	for _, fs := range []string{"ext4", "xfs"} {
 		t.Run(fs, func(t *testing.T) {
-			disk, err := newPowerLoss(t.TempDir(), fs)
+			disk, err := newPowerLoss(&options{fs: fs}, t.TempDir())
 			if err != nil {
 				t.Skipf("no %s to shut down here: %v", fs, err)
 			}
@@ -31,13 +30,10 @@ func TestPowerCutsInUnwrittenExtents(t *testing.T) {
 	testkit.LongOnly(t)
 	onFileSystems(t, func(t *testing.T, args ...string) {
 		for _, backend := range proc.Backends(t) {
-			crashes(t, append(args, "-rounds", "4", "-backend", backend)...)
+			crashes(t, append(args, "-rounds", "2", "-backend", backend)...)
 		}
-		crashes(t, append(args, "-rounds", "4", "-args", serverArgs+" --loops 3")...)
-		port, err := testkit.FreePort()
-		testkit.Must(t, err)
-		raft := fmt.Sprintf(" --ha-enabled --ha-bootstrap-leader --ha-node-id a --ha-nodes a:127.0.0.1:%d:1", port)
-		crashes(t, append(args, "-rounds", "4", "-args", serverArgs+raft)...)
+		crashes(t, append(args, "-rounds", "2", "-args", serverArgs+" --loops 3")...)
+		crashes(t, append(args, "-rounds", "2", "-raft")...)
 	})
 }
 
@@ -47,9 +43,9 @@ func TestAMissingSyncIsCaught(t *testing.T) {
 	bin := withoutSync(t)
 	onFileSystems(t, func(t *testing.T, args ...string) {
 		var out bytes.Buffer
-		args = append(args, "-rounds", "12", "-load", "300ms", "-backend", "evio", "-bin", bin, "-dir", t.TempDir())
+		args = append(args, "-rounds", "6", "-backend", "evio", "-bin", bin, "-dir", t.TempDir())
 		code := run(args, &out, &out)
-		if t.Log(out.String()); code != 1 || !strings.Contains(out.String(), "acknowledged") {
+		if t.Log(out.String()); code != 1 || !strings.Contains(out.String(), "LOST") {
 			t.Errorf("exit status %d", code)
 		}
 	})

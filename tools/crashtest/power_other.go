@@ -4,6 +4,6 @@ package main
 
 import "errors"
 
-func newPowerLoss(_, _ string) (crash, error) {
+func newPowerLoss(*options, string) (crash, error) {
 	return nil, errors.New("mode fs needs Linux")
 }

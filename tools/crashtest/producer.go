@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"sync/atomic"
 
@@ -25,6 +26,7 @@ type producer struct {
 	client  *testkit.Client
 	crashed *atomic.Bool // the crash has begun: errors are expected from here on
 
+	sent   atomic.Int64 // requests; more than any once it has ended
 	out    []byte
 	body   []byte
 	burst  []int // requests of the burst, in the order of their answers
@@ -38,6 +40,7 @@ func (t *trial) newProducer(p *page, crashed *atomic.Bool, f *audit.Faults) *pro
 
 // run produces until the connection breaks or the server refuses.
 func (p *producer) run(addr string) {
+	defer p.sent.Store(math.MaxInt64)
 	var err error
 	if p.client, err = testkit.Dial(addr); err != nil {
 		p.broken(err)
@@ -46,6 +49,7 @@ func (p *producer) run(addr string) {
 	defer p.client.Close()
 	p.client.Timeout = replyWait
 	for p.exchange() {
+		p.sent.Store(int64(len(p.page.requests)))
 	}
 }
 

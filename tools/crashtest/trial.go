@@ -50,7 +50,15 @@ func (t *trial) kill() error {
 }
 
 func (t *trial) rounds() error {
-	if err := t.start(0); err != nil {
+	port, err := testkit.FreePorts(2)
+	if err != nil {
+		return err
+	}
+	if t.raft {
+		node := fmt.Sprintf("a:%s:%d:1:%d", testkit.Loopback, port+1, port)
+		t.args = append(t.args, "--ha-enabled", "--ha-bootstrap-leader", "--ha-node-id", "a", "--ha-nodes", node)
+	}
+	if err := t.start(port); err != nil {
 		return err
 	}
 	if err := t.with(func(c *testkit.Client) error { return c.CreateTopic(topic, partitions) }); err != nil {
@@ -64,7 +72,7 @@ func (t *trial) rounds() error {
 	return nil
 }
 
-// start starts the server, on the port it had before if there was one.
+// start starts the server.
 func (t *trial) start(port int) (err error) {
 	t.server, err = proc.Start(proc.Options{
 		Bin: t.Bin, Dir: t.crash.dataDir(), Port: port, Backend: t.backend, Args: t.args,
@@ -83,8 +91,7 @@ func (t *trial) with(f func(c *testkit.Client) error) error {
 }
 
 func (t *trial) round(number int) error {
-	span := loadMin + time.Duration(t.random.Int64N(int64(t.loadMax-loadMin)+1))
-	found, err := t.load(number, span)
+	span, found, err := t.load(number)
 	if err != nil {
 		return err
 	}
@@ -116,18 +123,39 @@ func (t *trial) round(number int) error {
 
 // load lets the connections produce for a while, then the server crashes. The faults are those that
 // happened before it.
-func (t *trial) load(number int, span time.Duration) (*audit.Faults, error) {
+func (t *trial) load(number int) (time.Duration, *audit.Faults, error) {
 	var crashed atomic.Bool
 	var running sync.WaitGroup
 	var all audit.Faults
-	for _, p := range t.ledger.open(t.conns) {
-		running.Go(func() { t.newProducer(p, &crashed, &all).run(t.server.Addr) })
+	var last *producer
+	for _, page := range t.ledger.open(t.conns) {
+		p := t.newProducer(page, &crashed, &all)
+		running.Go(func() { p.run(t.server.Addr) })
+		last = p
 	}
-	time.Sleep(span)
+	began := time.Now()
+	t.awaitCrash(number, last)
+	span := time.Since(began)
 	crashed.Store(true)
 	err := t.crash.trigger(t.server, number)
 	running.Wait()
-	return &all, err
+	return span, &all, err
+}
+
+// awaitCrash returns when it is time for the crash. Waves go by requests, so that a slow machine gets as far: even
+// rounds end among the large messages, odd ones among the small.
+func (t *trial) awaitCrash(number int, p *producer) {
+	if !t.waves {
+		time.Sleep(loadMin + time.Duration(t.random.Int64N(int64(t.loadMax-loadMin)+1)))
+		return
+	}
+	from, to := int64(zeroedRequests), int64(bulkyRequests)
+	if number%2 == 1 {
+		from, to = to, waveRequests
+	}
+	for goal := from + t.random.Int64N(to-from); p.sent.Load() < goal; {
+		time.Sleep(time.Millisecond)
+	}
 }
 
 // settle sends the unanswered requests of a round again, with the same keys, until they are
