@@ -28,7 +28,7 @@ import (
 //
 // That timer would keep a follower's readers waiting, unless the next entry brings the commit index first. So entries
 // that come after a pause are followed by an announcement as soon as they are committed. Among entries in quick
-// succession it would only be in the way.
+// succession it would only be in the way, and waiting for it would hold back the commit of an earlier entry.
 type pipeline struct {
 	t      *Transport
 	id     raft.ServerID
@@ -157,8 +157,8 @@ func (p *pipeline) AppendEntries(
 		return nil, err
 	}
 	if len(entries) > 0 {
-		paused := f.start.Sub(p.entriesAt) >= quietPause
-		if p.entriesAt = f.start; paused {
+		quiet := f.start.Sub(p.entriesAt) >= quietPause && commit == args.PrevLogEntry
+		if p.entriesAt = f.start; quiet {
 			p.announceCommit(args)
 		}
 	}

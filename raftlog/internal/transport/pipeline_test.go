@@ -459,7 +459,9 @@ func TestACommitAfterAPauseIsAnnouncedAtOnce(t *testing.T) {
 		defer p.Close()
 		send := func(index uint64) (ended func() bool) {
 			a.NoteStored(index)
-			ended = later(func() { _, _ = p.AppendEntries(a.numbered(index), new(raft.AppendEntriesResponse)) })
+			request := a.numbered(index)
+			request.LeaderCommitIndex = committed.Load()
+			ended = later(func() { _, _ = p.AppendEntries(request, new(raft.AppendEntriesResponse)) })
 			ended()
 			return ended
 		}
@@ -476,8 +478,9 @@ func TestACommitAfterAPauseIsAnnouncedAtOnce(t *testing.T) {
 				t.Errorf("%s: the follower knows of commit %d, want %d", why, told.Load(), want)
 			}
 		}
+		committed.Store(10)
 		send(11)
-		commit(10, 0, "not yet committed")
+		commit(10, 10, "not yet committed")
 		commit(11, 11, "after a pause")
 
 		first := send(12)
@@ -487,7 +490,14 @@ func TestACommitAfterAPauseIsAnnouncedAtOnce(t *testing.T) {
 		commit(13, 11, "in quick succession")
 
 		send(14)
+		time.Sleep(quietPause)
+		if !send(15)() {
+			t.Error("the sender is held, so raft's timer cannot tell of the commit of the entry before")
+		}
+		commit(15, 13, "behind an entry that was not committed")
+
+		send(16)
 		a.match.observe(3)
-		commit(14, 11, "committed by another leader")
+		commit(16, 15, "committed by another leader")
 	})
 }
