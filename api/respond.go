@@ -105,6 +105,14 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 	w.finish(c, m, 0, &r)
 }
 
+// NotTLS is the whole response to plain HTTP at the port for TLS, which no loop gets to see.
+func NotTLS() string {
+	e := wire.ErrNeedsTLS
+	body := string(e.AppendJSON(nil))
+	return statusLine(e.Status) + "Content-Type: application/json\r\nContent-Length: " + strconv.Itoa(len(body)) +
+		"\r\nConnection: close\r\n\r\n" + body
+}
+
 // render appends the whole HTTP response to dst.
 func (w *responder) render(dst []byte, m *meta, durable int64, r *reply) []byte {
 	dst = w.renderHead(dst, m, durable, r)

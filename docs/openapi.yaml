@@ -2594,6 +2594,7 @@ components:
             - rate_limited # 429
             - bad_gzip # 400
             - needs_sealed # 400
+            - needs_tls # 400
             - storage_failed # 500
             - storage_damaged # 500
             - internal # 500

@@ -29,6 +29,7 @@ type Options struct {
 
 	TLSAddr   string      // host:port of a second listener that speaks TLS; "" for none
 	TLSConfig *tls.Config // for TLSAddr and AltTLSAddr
+	NotTLS    string      // the answer, in clear text, to a peer that does not speak TLS at TLSAddr
 
 	// AltAddr and AltTLSAddr are further listeners, for another protocol on the same loops; "" for none. The handler
 	// tells their connections by Conn.Alt.

@@ -3,6 +3,7 @@ package netpoll
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -103,6 +104,9 @@ func (f *tlsFront) run(c net.Conn) error {
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeMs*time.Millisecond)
 	defer cancel()
 	err := s.tls.HandshakeContext(ctx)
+	if err != nil {
+		f.turnAway(c.(*net.TCPConn), err)
+	}
 	if inTime := f.untrack(c); err != nil || !inTime {
 		return cmp.Or(err, ErrShutdown)
 	}
@@ -111,6 +115,16 @@ func (f *tlsFront) run(c net.Conn) error {
 		return fmt.Errorf("netpoll: take over the socket: %w", err)
 	}
 	return f.srv.engine.adopt(fd, origin{remote: c.RemoteAddr().String(), tls: s, alt: f.alt})
+}
+
+// turnAway lets the peer learn why its handshake failed. Closing a socket with unread input would reset it.
+func (f *tlsFront) turnAway(c *net.TCPConn, why error) {
+	_ = c.SetDeadline(time.Now().Add(DrainLastMs * time.Millisecond))
+	if e, ok := errors.AsType[tls.RecordHeaderError](why); ok && e.Conn != nil && !f.alt {
+		_, _ = io.WriteString(c, f.srv.opts.NotTLS)
+	}
+	_ = c.CloseWrite()
+	_, _ = io.CopyN(io.Discard, c, DrainBytes)
 }
 
 // detach closes c, and returns a descriptor of its socket that Go's poller does not know.

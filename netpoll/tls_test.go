@@ -155,19 +155,17 @@ func TestTLSConnsMax(t *testing.T) {
 	})
 }
 
-// TestTLSBadHandshake: what is not TLS gets nowhere and leaves nothing behind.
+// TestTLSBadHandshake: what is not TLS is told so, is not reset, and leaves nothing behind.
 func TestTLSBadHandshake(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
 		h := &script{}
 		var log testkit.Output
-		s, _ := startTLS(t, Options{Backend: backend, Logger: slog.New(slog.NewTextHandler(&log, nil))}, h)
-		c, err := net.Dial("tcp", s.TLSAddr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		sendText(t, c, "GET / HTTP/1.1\r\n\r\n")
-		_, _ = io.Copy(io.Discard, c)
+		o := Options{Backend: backend, Logger: slog.New(slog.NewTextHandler(&log, nil)), NotTLS: "use TLS\n"}
+		s, _ := startTLS(t, o, h)
+		c := dialPlain(t, s.TLSAddr())
+		c.send("GET / HTTP/1.1\r\n\r\n")
+		c.want(o.NotTLS)
+		c.wantEOF()
 		testkit.Eventually(t, "all to be gone", func() bool { return s.Conns() == 0 })
 		if h.opened.Load() != 0 || s.RefusedTLS() != 1 || !strings.Contains(log.String(), "like a TLS handshake") {
 			t.Errorf("%d opened, %d refused; the log has %q", h.opened.Load(), s.RefusedTLS(), log.String())

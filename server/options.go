@@ -122,7 +122,7 @@ func (s *Server) networkOptions() netpoll.Options {
 		ReceiveBuffers: max(c.Budget().Share(netpoll.ReceiveBuffers), receiveBuffersMin),
 	}
 	if s.secrets.https != nil {
-		o.TLSAddr, o.TLSConfig = c.TLSListen, s.secrets.https.config()
+		o.TLSAddr, o.TLSConfig, o.NotTLS = c.TLSListen, s.secrets.https.config(), api.NotTLS()
 	}
 	return o
 }

@@ -79,6 +79,7 @@ var (
 	ErrUnknownBatch = define(416, "unknown_batch", "The log does not reach the batch in Ayder-Min-Batch-Id")
 	ErrRateLimited  = define(429, "rate_limited", "The token has exceeded its limit; try again after Retry-After")
 	ErrStreamEnded  = define(503, "stream_ended", "The server ended the stream; reconnect")
+	ErrNeedsTLS     = define(400, "needs_tls", "This port speaks TLS; use https://")
 	ErrNoHTTPS      = define(503, "leader_without_tls",
 		"The request came over TLS and the leader's HTTPS port is not known")
 )

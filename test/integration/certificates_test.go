@@ -3,6 +3,8 @@ package integration
 import (
 	"crypto/tls"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"regexp"
 	"strconv"
@@ -257,4 +259,16 @@ func TestRedirectsOverTLS(t *testing.T) {
 		})
 		c.Holds(follower, "secure", 0, 1)
 	})
+}
+
+func TestPlainHTTPAtThePortForTLS(t *testing.T) {
+	t.Parallel()
+	args, addr := certstest.New(t).HTTPSFlags("server")
+	servertest.Start(t, servertest.Options{Args: args})
+	r, err := http.Get("http://" + addr + "/ready")
+	testkit.Must(t, err)
+	defer r.Body.Close()
+	if body, err := io.ReadAll(r.Body); r.StatusCode != 400 || !strings.Contains(string(body), "needs_tls") {
+		t.Errorf("%s: %s, %v", r.Status, body, err)
+	}
 }
