@@ -61,6 +61,8 @@ type evioEngine struct {
 	mu     sync.Mutex
 	expect map[token]adoption // connections that were dialled, by token; under mu
 
+	adopting chan struct{} // has a place for each adoption that may be under way
+
 	timer   *time.Timer // wakes at timerAt
 	timerAt int64
 
@@ -96,6 +98,7 @@ func newEvioEngine(s *Server) engine {
 	e := &evioEngine{
 		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]adoption),
 		bound: make(chan error, 1), stopped: make(chan struct{}), ended: make(chan struct{}),
+		adopting: make(chan struct{}, min(adoptionsMax, 1+openFilesMax()/descriptorsReserved)),
 	}
 	e.l.sys, e.l.closesOnEOF = e, true
 	s.loops = []*Loop{e.l}
@@ -214,6 +217,8 @@ func (e *evioEngine) claim(id token) (a adoption, ok bool) {
 }
 
 func (e *evioEngine) adopt(fd int, from origin) error {
+	e.adopting <- struct{}{}
+	defer func() { <-e.adopting }()
 	far, id, err := e.dial(adoption{fd, from})
 	if err == nil {
 		_, err = far.Read(make([]byte, 1)) // fails when evio's end is replaced or closed

@@ -28,6 +28,34 @@ func TestEvioServesUnderAVeryLowLimitOfDescriptors(t *testing.T) {
 	c.want("hello\n")
 }
 
+// A TLS connection takes one descriptor like any other, even if many arrive while the loop is busy.
+func TestEvioAdoptsFewConnectionsAtATime(t *testing.T) {
+	const conns = 4 * adoptionsMax
+	limitDescriptors(t, 2*descriptorsReserved)
+	s := start(t, Options{Backend: BackendEvio + overTLS}, &script{})
+	if s.opts.ConnsMax < descriptorsReserved*3/4 {
+		t.Errorf("room for %d connections", s.opts.ConnsMax)
+	}
+	busy, resume := make(chan struct{}), make(chan struct{})
+	s.loops[0].Post(func() { close(busy); <-resume })
+	<-busy
+	var clients []*client
+	for range conns {
+		clients = append(clients, dial(t, s))
+	}
+	e := s.engine.(*evioEngine)
+	e.mu.Lock()
+	if len(e.expect) > adoptionsMax {
+		t.Errorf("%d stand-ins", len(e.expect))
+	}
+	e.mu.Unlock()
+	close(resume)
+	for _, c := range clients {
+		c.send("hello\n")
+		c.want("hello\n")
+	}
+}
+
 func TestManySlowReaders(t *testing.T) {
 	const readers, size = 40, 1 << 20
 	limitDescriptors(t, 2*descriptorsReserved)

@@ -87,6 +87,8 @@ const (
 	listenerFdsMax = 4096
 	// decoysMax is how many descriptors others may open while evio closes its listeners, without risk to them.
 	decoysMax = 16
+	// adoptionsMax is how many TLS connections evio takes over at a time. Each has two more descriptors meanwhile.
+	adoptionsMax = 4
 	// evioEndMs bounds the wait for evio's own end.
 	evioEndMs = 2000
 	// connSlotsMax is how many connections one loop can number, see slots.go.

@@ -52,14 +52,10 @@ func openFilesMax() int {
 }
 
 // fitConnsMax leaves room below the process's limit of descriptors for the loops and for files: a log that cannot open
-// its next file stops. Under a very low limit connections still get an eighth. A TLS connection has three descriptors
-// while evio adopts it.
+// its next file stops. Under a very low limit connections still get an eighth.
 func (s *Server) fitConnsMax() {
 	open := openFilesMax()
 	room := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved-s.opts.OwnFiles, open/8, 1)
-	if len(s.fronts) > 0 && s.backend == BackendEvio {
-		room = max(room/3, 1)
-	}
 	if room < s.opts.ConnsMax {
 		s.log.Warn(
 			"the open file limit caps the number of connections", "open_files", open, "asked_for", s.opts.ConnsMax,
