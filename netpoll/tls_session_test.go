@@ -313,8 +313,14 @@ func TestCloseNotifyWaitsForRoomAndIsLast(t *testing.T) {
 	}
 }
 
-// If this fails with a new release of Go, read its crypto/tls and see knownTLS.
+func needsKnownTLS(t *testing.T) {
+	if !knownTLS {
+		t.Skip("crypto/tls of this release of Go has yet to be read, see knownTLS")
+	}
+}
+
 func TestTLSRequestAllocatesNothing(t *testing.T) {
+	needsKnownTLS(t)
 	if testkit.Race {
 		t.Skip("the race detector allocates")
 	}
@@ -337,6 +343,7 @@ func TestTLSRequestAllocatesNothing(t *testing.T) {
 }
 
 func TestIdleTLSConnectionKeepsNoRecord(t *testing.T) {
+	needsKnownTLS(t)
 	const conns = 50
 	heap := func() int {
 		var m runtime.MemStats
