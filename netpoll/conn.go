@@ -152,7 +152,8 @@ func (c *Conn) Undelivered() int {
 	return c.Queued() + socketQueued(c.fd)
 }
 
-// Lend queues p without copying it. Several connections may be lent the same bytes, which must never change again.
+// Lend queues p without copying it. Several connections may be lent the same bytes, which must not change until
+// AfterSent, called next, says that they are free.
 func (c *Conn) Lend(p []byte) {
 	if c.ended || c.mute || len(p) == 0 {
 		return
@@ -165,6 +166,7 @@ func (c *Conn) Lend(p []byte) {
 
 // AfterSent calls f once, when the memory of all that is queued now is free: the kernel has taken it, or c has ended.
 // That may be at once. f runs in the middle of the loop's own work, so it must not call methods of any connection.
+// When c ends, the kernel may still be reading earlier output, so f may reuse only the bytes that were lent last.
 //
 // From then on the socket takes little more than it can send, or the kernel would hold megabytes for a slow peer.
 func (c *Conn) AfterSent(f func()) {

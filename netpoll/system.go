@@ -1,8 +1,8 @@
 package netpoll
 
 // system is the interface between a loop and its backend. All methods except wake run on the loop's goroutine and never
-// block. The backend calls Loop.received, ended, failed, sent and forget on the same goroutine, either from its own
-// stack or from inside one of these calls.
+// block. The backend calls Loop.received, receivedEOF, failed, sent and freeSlot on the same goroutine, either from
+// its own stack or from inside one of these calls.
 type system interface {
 	// send begins sending c.nextSend(); Loop.sent tells what became of it. Never called while one is under way.
 	send(c *Conn)
