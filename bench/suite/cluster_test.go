@@ -307,7 +307,8 @@ func TestClusterRounds(t *testing.T) {
 	}
 	want := []string{
 		"0 ayder ×3, mTLS 1", "0 ayder ×3, mTLS 64", "0 ayder ×3, mTLS 400",
-		"0 ayder ×3 1", "0 ayder ×3 64", "0 ayder ×3 400", "0 ayder ×3 async", "0 ayder ×3 sync-all",
+		"0 ayder ×3 1", "0 ayder ×3 64", "0 ayder ×3 400", "0 ayder ×3 " + smallBatches,
+		"0 ayder ×3 async", "0 ayder ×3 sync-all",
 	}
 	if len(order) != 2*len(want) || !slices.Equal(order[:len(want)], want) || order[len(want)] != "1"+want[0][1:] {
 		t.Errorf("order %q", order)

@@ -51,6 +51,9 @@ func (l *lab) clusterLoads(server string) []cell {
 	for _, n := range produceConnections {
 		cells = append(cells, l.closedCells(server, n)...)
 	}
+	if server == threePlain {
+		cells = append(cells, batchesCell(server))
+	}
 	if server == threePlain && !l.brief {
 		conns := strconv.Itoa(concernConns)
 		cells = append(

@@ -49,7 +49,11 @@ func brokerCells(server string) (cells []cell) {
 	for _, n := range produceConnections {
 		cells = append(cells, closedCell(server, benchClient, n))
 	}
-	return append(cells, cell{server, smallBatches, strings.Fields("-c 16 -workload ndjson -lines 100")})
+	return append(cells, batchesCell(server))
+}
+
+func batchesCell(server string) cell {
+	return newCell(server, smallBatches, "-c 16 -workload ndjson -lines 100")
 }
 
 // theirCells are the same load on Kafka's two topics.

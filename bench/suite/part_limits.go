@@ -8,7 +8,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
+	"ayder/bench/peers"
+	"ayder/bench/procfs"
+	"ayder/bench/result"
 	"ayder/internal/testkit"
 )
 
@@ -43,7 +47,8 @@ const (
 	coldAbout = "One connection fetches a whole topic of 1 KiB JSON messages in Kafka's protocol, after a restart " +
 		"and with the server's files dropped from the page cache. Each write had 16 messages, and the partitions " +
 		"took turns."
-	tlsAbout   = "`wrk` with and without TLS: 64 bytes on 64 connections, and 1 MiB on 8. Handshakes are included."
+	tlsAbout = "`wrk` with and without TLS: 64 bytes on 64 connections, and 1 MiB on 8. " +
+		"The small writes are counted after the handshakes."
 	keyedAbout = "Synced writes of 64 bytes to 14 partitions on 400 connections: with 251 keys in turn, or each " +
 		"connection to one partition. Segments are 16 MiB, for quick starts. On a machine with fewer cores than " +
 		"loops, only the CPU time means much."
@@ -185,7 +190,7 @@ func (c comparison) runTLS(l *lab) error {
 		p := l.servers[server]
 		pair := func(load string, connections, size int) error {
 			for i, url := range []string{"http://" + p.Addr, "https://" + addr} {
-				r, err := l.runWrk(url, connections, size, []int{p.Pid()})
+				r, err := steadyWrk(l, p, url, connections, size)
 				if err != nil {
 					return err
 				}
@@ -195,6 +200,40 @@ func (c comparison) runTLS(l *lab) error {
 		}
 		return errors.Join(pair(smallLoad, 64, 64), warmForLarge(l, l.target(server)), pair(largeLoad, 8, mib))
 	})
+}
+
+// steadyWrk lets wrk run a second longer, and counts messages and CPU time only after that lead. Many handshakes can
+// take much of it.
+func steadyWrk(l *lab, p *peers.Process, url string, connections, size int) (*result.Result, error) {
+	const lead, appended = 800 * time.Millisecond, "ayder_messages_appended_total"
+	if connections <= 8 {
+		return l.runWrk(url, connections, size, []int{p.Pid()})
+	}
+	longer := *l
+	longer.duration += time.Second
+	var r *result.Result
+	var wrk sync.WaitGroup
+	var wrkErr error
+	wrk.Go(func() { r, wrkErr = longer.runWrk(url, connections, size, nil) })
+	defer wrk.Wait()
+	time.Sleep(lead)
+	before, firstErr := scrape(p.Addr)
+	begin := time.Now()
+	watch, err := procfs.Begin(p.Pid())
+	if err != nil {
+		return nil, err
+	}
+	time.Sleep(l.duration)
+	after, err := scrape(p.Addr)
+	steady := result.Result{Requests: int64(after[appended] - before[appended]), ElapsedS: time.Since(begin).Seconds()}
+	err = errors.Join(firstErr, err, watch.End(&steady))
+	if wrk.Wait(); err != nil || wrkErr != nil {
+		return nil, errors.Join(err, wrkErr)
+	}
+	r.Server, r.ElapsedS, r.Requests, r.Messages = steady.Server, steady.ElapsedS, steady.Requests, steady.Requests
+	r.RequestsPerS = float64(r.Requests) / r.ElapsedS
+	r.MessagesPerS = r.RequestsPerS
+	return r, nil
 }
 
 func (c comparison) runKeyed(l *lab) error {

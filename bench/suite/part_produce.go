@@ -27,7 +27,10 @@ func runProduce(l *lab) error {
 			cells = append(cells, l.closedCells(server, n)...)
 		}
 	}
-	return l.interleave("produce", cells)
+	if err := l.interleave("produce", cells); err != nil {
+		return err
+	}
+	return l.interleave("produce", []cell{batchesCell(uring)}) // apart, since they leave segments to prepare
 }
 
 func reportProduce(l *lab, b *strings.Builder) {

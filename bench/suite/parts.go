@@ -47,7 +47,7 @@ type step struct {
 	rounds int
 }
 
-// pagePlan measures the rates of the page, in about 25 minutes on two cores.
+// pagePlan measures most rates of the page, in about 25 minutes on two cores.
 var pagePlan = []step{
 	{"produce", 3},
 	{"cluster", 3},
@@ -61,11 +61,10 @@ var pagePlan = []step{
 	{"keyed3", 5},
 	{"batches", 5},
 	{"kafka", 3},
-	{"kafka3", 3},
 }
 
-// alsoShown are the page's other parts, which seldom change.
-var alsoShown = []step{{"iggy", 3}, {"pauses", 1}, {"restart", 3}, {"queues", 5}, {"appends", 3}}
+// alsoShown are the page's other parts, which seldom change or take long.
+var alsoShown = []step{{"kafka3", 3}, {"iggy", 3}, {"pauses", 1}, {"restart", 3}, {"queues", 5}, {"appends", 3}}
 
 // plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.
 var plan = slices.Concat(pagePlan, alsoShown, []step{

@@ -20,8 +20,8 @@ func TestRealCluster(t *testing.T) {
 		"../../cmd/ayder").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, text)
 	}
-	names := append([]string{"leader", "failover", "rejoin"}, testkit.BriefOrLong(nil, []string{"tails", "fixed3"})...)
-	names = append(names, testkit.BriefOrLong([]string{"cold"}, strings.Fields(limitNames))...)
+	names := append([]string{"leader", "failover", "rejoin", "cold"},
+		testkit.BriefOrLong(nil, []string{"tails", "writes", "pages", "keyed"})...)
 	if network, err := netns.New(1); err != nil {
 		t.Log("the parts in network namespaces are left out:", err)
 	} else {
