@@ -21,8 +21,8 @@ func escapeBlocks(dst, src []byte) (written, read int) {
 	if len(src) < 32 || !cpu.X86.HasAVX2 || !cpu.X86.HasPOPCNT {
 		return 0, 0
 	}
-	return escapeAVX2(dst, src)
+	return escapeAVX2(dst, src, &spreads)
 }
 
 //go:noescape
-func escapeAVX2(dst, src []byte) (written, read int)
+func escapeAVX2(dst, src []byte, shuffles *[256][16]byte) (written, read int)

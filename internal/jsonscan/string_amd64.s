@@ -20,13 +20,13 @@ GLOBL tables<>(SB), RODATA|NOPTR, $34
 	ADDL    $8, BX \
 	ADDQ    BX, CX
 
-// func escapeAVX2(dst, src []byte) (written, read int)
-TEXT ·escapeAVX2(SB), NOSPLIT, $0-64
+// func escapeAVX2(dst, src []byte, shuffles *[256][16]byte) (written, read int)
+TEXT ·escapeAVX2(SB), NOSPLIT, $0-72
 	MOVQ           dst_base+0(FP), DI
 	MOVQ           dst_len+8(FP), R9
 	MOVQ           src_base+24(FP), SI
 	MOVQ           src_len+32(FP), R10
-	LEAQ           ·spreads(SB), R8
+	MOVQ           shuffles+48(FP), R8
 	VBROADCASTI128 tables<>+0(SB), Y8
 	VBROADCASTI128 tables<>+16(SB), Y9
 	VPBROADCASTB   tables<>+32(SB), Y10
@@ -65,6 +65,6 @@ block:
 
 done:
 	VZEROUPPER
-	MOVQ CX, written+48(FP)
-	MOVQ DX, read+56(FP)
+	MOVQ CX, written+56(FP)
+	MOVQ DX, read+64(FP)
 	RET
