@@ -72,8 +72,7 @@ func (p *replay) advance(sp span, pos int64, n int) (from, to int64) {
 	return from, i * prefetchBytes
 }
 
-// prefetch follows each section that is served from a file. A read of only a few records, such as a key's value, starts
-// nothing.
+// prefetch follows each section that a scan is served from a file. A short scan starts nothing.
 func (r *Reader) prefetch(sp span, pos int64, size int) {
 	fsys, ok := r.log.fs.(disk.Prefetcher)
 	if r.scanned += size; !ok || r.scanned < scanBytesMin {

@@ -139,6 +139,9 @@ func (r *Reader) visit(
 		if err != nil {
 			return offset, false, err
 		}
+		if img == nil && end-offset > 1 { // one record, such as a key's value, is no scan, however large its section is
+			r.prefetch(sp, int64(e.Frame), len(sec.Body))
+		}
 		behind := sec.Base + uint64(sec.Count)
 		if behind <= offset {
 			continue
@@ -184,7 +187,6 @@ func (r *Reader) section(sp span, img *image, e format.Entry, i int) (record.Sec
 		sec.FrameMs = record.FrameTimeMs(img.mem[e.Frame:])
 	} else {
 		sec, err = r.coldSection(sp.seg, e, r.sum(i))
-		r.prefetch(sp, int64(e.Frame), len(sec.Body))
 	}
 	if err != nil {
 		return sec, err

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -241,4 +242,22 @@ func TestFileIsFetchedAheadOfAReplayOnly(t *testing.T) {
 		r.mustScan(n, 1, 1)
 	}
 	testkit.Eventually(t, "the file is fetched", func() bool { return fsys.prefetched.Load() >= 4<<20 })
+}
+
+// The value of a key is a read of one offset, in a section of any size.
+func TestSingleRecordsFetchNothingAhead(t *testing.T) {
+	fsys := &observedFS{}
+	r := newRig(t, func(o *aof.Options) {
+		fsys.FS, o.FS, o.SegmentBytes, o.FrameBytesMax, o.TailBytes = o.FS, fsys, 4<<20, 128<<10, 1
+	})
+	r.fill(2, 64<<10)
+	reader := r.log.NewReader()
+	defer reader.Close()
+	for n := range uint64(40) {
+		_, err := reader.Read(one, n*17%40, n*17%40+1, true, func(record.Section) bool { return true })
+		testkit.Must(t, err)
+	}
+	mustEqual(t, r.log.Stats().ColdBytes.Load() > 40*64<<10, true)
+	runtime.Gosched() // fetching has goroutines of its own
+	mustEqual(t, fsys.prefetched.Load(), 0)
 }
