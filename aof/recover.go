@@ -1,6 +1,7 @@
 package aof
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"slices"
@@ -127,6 +128,9 @@ func (r *recovery) visit(s *segment) error {
 		}
 	}
 	h, runs, err := format.SidecarOf(r.l.fs, r.l.dir, s.Segment)
+	if err == nil {
+		err = r.checkSealed(s, &h)
+	}
 	if err == nil && h.Last <= r.l.o.ReplayAfter {
 		return r.attach(s, &h, runs)
 	}
@@ -145,6 +149,26 @@ func (r *recovery) visit(s *segment) error {
 	}
 	r.end, r.open = end, s.Last != 0 && !s.Rewritten()
 	return nil
+}
+
+// checkSealed fails if the segment goes on where its sidecar ends. A release that does not know the sidecar's version
+// takes the last segment for open, appends to it, and leaves the sidecar.
+func (r *recovery) checkSealed(s *segment, h *format.SidecarHeader) error {
+	byFirst := func(s *format.Segment, index uint64) int { return cmp.Compare(s.First, index) }
+	if _, followed := slices.BinarySearchFunc(r.files.Segments, h.Last+1, byFirst); followed || s.Rewritten() {
+		return nil
+	}
+	f, err := disk.OpenSettled(r.l.fs, s.Path())
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	w := s.Walk(f)
+	w.Pos, w.Ahead = h.End, 0
+	if _, more, err := w.Next(h.Last+1, h.Last+1); !more {
+		return err
+	}
+	return fmt.Errorf("%w: its segment was appended to", format.ErrSidecar)
 }
 
 // scanAlone verifies a segment and does nothing else.

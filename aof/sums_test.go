@@ -261,3 +261,35 @@ func TestSingleRecordsFetchNothingAhead(t *testing.T) {
 	runtime.Gosched() // fetching has goroutines of its own
 	mustEqual(t, fsys.prefetched.Load(), 0)
 }
+
+// A release that does not know a sidecar's version takes the last segment for open, appends to it, and leaves the
+// sidecar where it is.
+func TestSidecarHidesNothingThatAnOlderReleaseAppended(t *testing.T) {
+	for _, covered := range []bool{false, true} {
+		r := newShared(t)
+		if !r.log.Roll() {
+			t.Fatal("not sealed")
+		}
+		r.log.Step()
+		r.mustClose()
+		sidecar := r.path(".idx", 2)
+		r.edit(sidecar, func(b []byte) { b[8] += 10 })
+		r.mustOpen()
+		b := record.NewBatch()
+		b.TimeMs, b.Done = 2*sharedTimeMs, func(*record.Batch, error) {}
+		b.AppendRecord(sharedStream(sharedStreams), 0, &record.Record{})
+		r.loops[0].w.Append(b)
+		r.loops[0].sub.CompleteAll()
+		r.values[b.Index] = nil
+		r.mustClose()
+		r.edit(sidecar, func(b []byte) { b[8] -= 10 })
+		if report, err := repair.Check(r.fs, rigDir, nil); err != nil || !report.OK() {
+			t.Errorf("%+v %v", report, err)
+		}
+		if covered {
+			r.o.ReplayAfter = b.Index
+		}
+		r.mustOpen()
+		mustEqual(t, r.log.LastIndex(), b.Index)
+	}
+}

@@ -281,10 +281,14 @@ func (a *checker) sidecar(s, found *format.Segment, whole bool) error {
 		a.expect = max(a.expect, c.Last+1)
 	}
 	a.prove(c.Last)
+	if c.Last < found.Last {
+		a.warn(s, "%v: its segment was appended to; it will be rebuilt", format.ErrSidecar)
+		return nil
+	}
 	if !c.Summed {
 		found.DropSums()
 	}
-	if whole && c.Last <= found.Last && !bytes.Equal(c.Data, format.EncodeSidecar(found).Data) {
+	if whole && c.Last == found.Last && !bytes.Equal(c.Data, format.EncodeSidecar(found).Data) {
 		a.add(&aof.Damage{
 			File: format.SidecarPath(a.dir, s.First), Index: s.First,
 			Reason: "the sidecar does not match the segment; remove it",

@@ -253,7 +253,7 @@ func (c *Sidecar) From(r *Run, offset uint64, dst []Entry, sums []Sum) ([]Entry,
 	return dst, nil
 }
 
-// MarkBefore returns the last mark at or before index. The error is errGone.
+// MarkBefore returns the last mark at or before index. The error is ErrGone.
 func (c *Sidecar) MarkBefore(index uint64) (Mark, error) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
