@@ -39,6 +39,11 @@ func (c comparison) runBatches(l *lab) error {
 		if err := fillForReaders(l, l.target(kafka)); err != nil {
 			return err
 		}
+		// A consumer group's first requests make the JVM throw compiled code away, so they come before the warm-up.
+		if err := perfTest(l, c.part, kafka, broker.Addr, 0); err != nil {
+			return err
+		}
+		l.runs = nil
 		// Small batches make the same methods hot far sooner than large ones.
 		for _, small := range kafkaAlone.theirCells(newCell(kafka, "", "-workload ndjson -lines 10 -c 8")) {
 			args := slices.Concat(l.target(kafka), small.args, []string{"-d", (l.kafkaWarmup / 12).String()})
