@@ -1,6 +1,7 @@
 // Command crashtest repeatedly kills a server under load, and checks that no acknowledged write is lost.
 //
-//	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-fs ext4|xfs] [-waves] [-raft] [-backend uring|evio] [-seed N]
+//	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-fs ext4|xfs] [-waves] [-raft]
+//	          [-backend uring|evio] [-seed N]
 //
 // In every round, connections produce unique messages, single ones and NDJSON batches, into several
 // partitions, until at a random moment the server crashes:
