@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"ayder/aof"
@@ -31,6 +32,8 @@ const (
 	crashInFlight   = 4
 	crashStepsMax   = 120
 	crashStreamsPer = 2
+
+	stepsDuringZerosMax = 24
 )
 
 // crashRun is one run.
@@ -49,6 +52,7 @@ type crashRun struct {
 	next       map[record.Stream]uint64 // offsets, as after the last open
 	checkpoint uint64                   // index of the newest that was written without an error, or found
 	killed     bool                     // the last life ended by a kill, not by a power cut
+	dark       bool                     // the power went while zeros were written
 
 	power *stepFS // nil: nothing is given back in this run
 	dead  map[record.Stream]map[uint64]bool
@@ -287,25 +291,29 @@ func (r *crashRun) begin() {
 	}
 }
 
-// step does one thing that happens in a life.
-func (r *crashRun) step() error {
+// turn gives one of the loops a turn.
+func (r *crashRun) turn() *crashLoop {
 	l := r.loops[r.rng.IntN(len(r.loops))]
 	if l.woken {
 		l.woken = false
 		l.w.Deliver()
 	}
 	l.w.Flush()
+	return l
+}
+
+// step does one thing that happens in a life.
+func (r *crashRun) step() error {
+	l := r.turn()
 	switch n := r.rng.IntN(100); {
 	case r.power != nil && n < 6:
 		return r.reclaim()
 	case n < 50:
 		return r.appendBatch(l)
 	case n < 80:
-		if l.sub.Held() > 0 {
-			l.sub.Complete(r.rng.IntN(l.sub.Held()))
-		}
+		r.completeOne(l)
 	case n < 92:
-		r.log.Step()
+		return r.background()
 	case n < 95:
 		return r.writeCheckpoint()
 	case n < 97:
@@ -315,6 +323,41 @@ func (r *crashRun) step() error {
 	}
 	return r.checkErr()
 }
+
+func (r *crashRun) completeOne(l *crashLoop) {
+	if l.sub.Held() > 0 {
+		l.sub.Complete(r.rng.IntN(l.sub.Held()))
+	}
+}
+
+// background runs the log's goroutines. The loops go on while zeros are written, and the power may go.
+func (r *crashRun) background() (err error) {
+	ran := duringZeros(r.fs, r.log, func() {
+		for range r.rng.IntN(stepsDuringZerosMax) {
+			if l := r.turn(); r.rng.IntN(2) == 0 {
+				err = errors.Join(err, r.appendBatch(l))
+			} else {
+				r.completeOne(l)
+			}
+		}
+		for _, l := range r.loops {
+			l.w.Flush()
+		}
+		if r.dark = r.rng.IntN(3) == 0; r.dark {
+			r.fs.Crash()
+		}
+	})
+	if err != nil || r.dark {
+		return err
+	}
+	busy := slices.ContainsFunc(r.loops, func(l *crashLoop) bool { return l.woken || l.sub.Held() > 0 })
+	if ran && !busy && r.log.Err() == nil && r.log.Durable() < r.log.LastIndex() {
+		return errForgotten
+	}
+	return r.checkErr()
+}
+
+var errForgotten = errors.New("nobody begins the commit that has waited for zeros")
 
 // diskFaults is what was done to the disk in this life.
 type diskFaults struct {

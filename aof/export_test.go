@@ -19,6 +19,9 @@ func (l *Log) Step() {
 	l.indexer.step()
 }
 
+// Zeroing tells whether zeros are being written ahead of the log's end.
+func (l *Log) Zeroing() bool { return l.queue.zeroing != nil }
+
 // StepIndexer runs a step of the indexer alone.
 func (l *Log) StepIndexer() { l.indexer.step() }
 

@@ -71,11 +71,12 @@ func TestReclaimCrashNotices(t *testing.T) {
 
 // isDark tells that the power went in the middle of a step; what was in flight is gone.
 func (r *crashRun) isDark() bool {
-	if r.power == nil || r.power.left > 0 {
+	if r.power != nil && r.power.left == 0 {
+		r.power.left = forever
+	} else if !r.dark {
 		return false
 	}
-	r.power.left = forever
-	r.killed = false
+	r.killed, r.dark = false, false
 	r.fs.FailWrite(0)
 	r.fs.FailSync(0)
 	r.fs.SetSpace(-1)

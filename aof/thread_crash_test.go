@@ -43,7 +43,7 @@ type replicaRun struct {
 	first      uint64 // FirstIndex is at most this
 	checkpoint uint64
 	killed     bool
-	dark       bool // the power went in the middle of a cut
+	dark       bool // the power went in the middle of a cut, or of a write of zeros
 	halfCut    bool // a cut failed: the log has stopped with its index cut and its files not
 }
 
@@ -223,7 +223,7 @@ func (r *replicaRun) step() error {
 	case n < 70:
 		r.write()
 	case n < 82:
-		r.log.Step()
+		return r.background()
 	case n < 87:
 		r.committed = max(r.committed, min(r.acked, r.committed+r.rng.Uint64N(20)))
 	case n < 92:
@@ -238,6 +238,29 @@ func (r *replicaRun) step() error {
 		return r.readAll()
 	default:
 		r.fault(r.fs.MemFS, r.rng, r.segment)
+	}
+	return r.allowed(r.log.Err())
+}
+
+// background runs the log's goroutines. Appends go on while zeros are written, and the power may go.
+func (r *replicaRun) background() (err error) {
+	duringZeros(r.fs.MemFS, r.log, func() {
+		for range r.rng.IntN(stepsDuringZerosMax) {
+			if r.rng.IntN(2) == 0 {
+				err = errors.Join(err, r.append())
+			} else {
+				r.write()
+			}
+		}
+		if r.dark = r.rng.IntN(3) == 0; r.dark {
+			r.fs.Crash()
+		}
+	})
+	if err != nil || r.dark {
+		return err
+	}
+	if r.begin(); r.sub.Held() == 0 && r.log.Err() == nil && r.log.Durable() < r.log.LastIndex() {
+		return errForgotten
 	}
 	return r.allowed(r.log.Err())
 }

@@ -11,6 +11,7 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
+	"ayder/aof/internal/disk"
 	"ayder/internal/record"
 )
 
@@ -195,6 +196,8 @@ func (f *stepNew) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
+func (f *stepNew) Reserve(off, size int64) error { return disk.Preallocate(f.File, off, size) }
+
 func (f *stepNew) Sync() error {
 	if err := f.s.step(nothing); err != nil {
 		return err
@@ -206,6 +209,8 @@ type stepFile struct {
 	aof.File
 	s *stepFS
 }
+
+func (f *stepFile) Unwritten(from int64) int64 { return disk.Unwritten(f.File, from) }
 
 // Begin makes a write that aoftest.Submitter holds.
 func (f *stepFile) Begin(p []byte, off int64) (*aoftest.Pending, error) {

@@ -92,12 +92,17 @@ func TestNoZerosAreMadeUpOnAFullDisk(t *testing.T) {
 	mustEqual(t, zerosDuring(r, func() { settle(r.log) }), 0)
 }
 
-// duringZeros runs f in the middle of the allocator's next write.
-func duringZeros(t *testing.T, fs *aoftest.MemFS, l *aof.Log, f func()) {
-	ran := false
-	fs.Pace(func(int) { fs.Pace(nil); f(); ran = true })
+// duringZeros runs a step of the log's goroutines, and f in the middle of its write of zeros, if there is one.
+func duringZeros(fs *aoftest.MemFS, l *aof.Log, f func()) (ran bool) {
+	fs.Pace(func(int) {
+		if !ran && l.Zeroing() {
+			ran = true
+			f()
+		}
+	})
+	defer fs.Pace(nil)
 	l.Step()
-	mustEqual(t, ran, true)
+	return ran
 }
 
 func TestCommitWaitsForZerosInItsWay(t *testing.T) {
@@ -105,13 +110,14 @@ func TestCommitWaitsForZerosInItsWay(t *testing.T) {
 	r.fill(3, largeFrame)
 	becomeSmall(r)
 	l := r.loops[0]
-	duringZeros(t, r.fs, r.log, func() {
+	ran := duringZeros(r.fs, r.log, func() {
 		r.put(smallFrame)
 		mustEqual(t, r.log.Durable(), r.log.LastIndex())
 		r.add(0, one, largeFrame)
 		mustEqual(t, l.sub.Held(), 0)
 		l.wakes = 0
 	})
+	mustEqual(t, ran, true)
 	mustEqual(t, l.wakes, 1)
 	l.w.Flush()
 	l.sub.CompleteAll()
@@ -143,7 +149,7 @@ func TestThreadWaitsForZerosInItsWay(t *testing.T) {
 	for range 2 * zerosSegment / aof.BlockBytes {
 		put(smallFrame)
 	}
-	duringZeros(t, x.fs, x.log, func() { mustEqual(t, put(largeFrame), false) })
+	mustEqual(t, duringZeros(x.fs, x.log, func() { mustEqual(t, put(largeFrame), false) }), true)
 	_, _, _, begun := x.thread.Current()
 	mustEqual(t, begun, true)
 }
