@@ -37,6 +37,7 @@ func (a *allocator) step() time.Duration {
 	if err := a.nameSegments(); err != nil {
 		return a.failed("name a segment", err)
 	}
+	a.keepUp()
 	a.evictImages()
 	a.useHugePages()
 	l.reserve.mu.Lock()

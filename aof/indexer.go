@@ -20,10 +20,13 @@ type indexer struct {
 // add queues a segment that was just sealed. Under Log.mu.
 func (x *indexer) add(s *segment) { x.sealed = append(x.sealed, s) }
 
-// kickIfDurable kicks the indexer if the oldest segment that waits is durable. Under Log.mu.
+// kickIfDurable has the oldest segment that waits finished, if it is durable. Under Log.mu.
 func (x *indexer) kickIfDurable() {
 	if len(x.sealed) > 0 && x.l.durable.Load() >= x.sealed[0].Last {
 		x.kick()
+		if x.l.o.LowMemory {
+			x.l.allocator.kick() // see keepUp
+		}
 	}
 }
 

@@ -3,6 +3,8 @@ package aof_test
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
@@ -65,6 +67,39 @@ func TestLowMemoryFreesImagesDuringSlowCheckpoint(t *testing.T) {
 		put(7000)
 	}
 	testkit.Eventually(t, "few images are left", func() bool { return l.ImageBytes() <= 6*rigSegment })
+}
+
+// A spare that is merely allocated is ready before the last commit of the full segment has ended.
+func TestLowMemoryFreesImageAfterQuickSpare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		checkpoint := make(chan struct{})
+		o := aof.Options{Dir: rigDir, FS: aoftest.NewMemFS(1), FrameBytesMax: rigFrame}
+		o.OnSealed = func(uint64) { <-checkpoint }
+		lowMemory(&o)
+		l, err := aof.Open(o, nil)
+		testkit.Must(t, err)
+		defer l.Close()
+		defer close(checkpoint)
+		sub := &aoftest.Submitter{}
+		w := l.NewWriter(sub, func() {})
+		for offset := uint64(0); l.Segments() < 3; offset++ {
+			if sub.Held() == 2 {
+				sub.Complete(0)
+				w.Flush()
+			}
+			time.Sleep(time.Minute)
+			b := record.NewBatch()
+			b.Done = func(*record.Batch, error) {}
+			b.AppendRecord(one, offset, &record.Record{Value: make([]byte, 7000)})
+			testkit.Must(t, w.Admit())
+			w.Append(b)
+		}
+		time.Sleep(time.Minute)
+		mustEqual(t, sub.Held(), 2)
+		sub.CompleteAll()
+		time.Sleep(time.Minute)
+		mustEqual(t, l.ImageBytes(), (l.SparesReady()+1)*rigSegment)
+	})
 }
 
 func TestLowMemoryReaderGivesLargeFrameUp(t *testing.T) {
