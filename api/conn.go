@@ -268,7 +268,7 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 		c.closing = true
 	}
 	l.execute(x)
-	if !c.exclusive { // else the request waits, with a copy of its body
+	if !c.exclusive { // else the request waits, and keeps its body
 		c.release()
 	}
 	return size

@@ -13,7 +13,7 @@ import (
 )
 
 // exchange is one request being served. Each loop has one for its current request, whose slices alias the connection's
-// input. A request that has to wait or move to another loop is copied into a kept.
+// input. A request that has to wait or move to another loop is copied, but for a large body, whose buffer it takes.
 type exchange struct {
 	meta
 	broker.Request
