@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
 	"ayder/api/page"
@@ -60,6 +61,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 		pg.First = max(pg.First, committed)
 	}
 	pg.First = x.waited.resumeAt(p, pg.First, a.start == startLatest)
+	pg.FromFloor = (a.start == startCommitted || a.start == startEarliest) && x.waited.at == cursor{}
 
 	switch mayCatchUp := x.Follower && (streams || l.longPolls.mayWait(x)); {
 	case pg.First < p.Floor():
@@ -126,6 +128,8 @@ func (l *loop) makePageAside(x *exchange, pg *page.Page) (reply, error) {
 			err = l.server.broker.WhyMissing(pg.Stream, pg.Next)
 		}
 		switch {
+		case errors.Is(err, problem.OffsetGone): // each dialect has its own way to say so
+			l.rerun(k)
 		case err != nil:
 			l.refuseKept(k, err)
 		case pg.Count == 0 && l.longPolls.mayWait(k.exchange):
@@ -144,12 +148,21 @@ func (l *loop) searchOn(k kept, pg *page.Page) {
 
 // readPage makes pg from its beginning. Only a read that may block can tell that a message is missing.
 func (r *room) readPage(pg *page.Page, reader broker.Reader, block bool) error {
-	pg.Reset(pg.Out)
-	err := pg.Read(reader, block)
-	if err == nil && !block && r.need == 0 && pg.Missing() {
-		return broker.ErrCold
+	for {
+		pg.Reset(pg.Out)
+		if err := pg.Read(reader, block); err != nil || r.need > 0 || !pg.Missing() {
+			return err
+		}
+		// Going back to the owner would not do: a full rocket topic may move its floor during every such trip.
+		switch p := r.conn.loop.engine.Partition(pg.Stream); {
+		case pg.FromFloor && p != nil && p.Floor() > pg.Next:
+			pg.First, pg.End = p.Floor(), p.Next()
+		case block:
+			return nil
+		default:
+			return broker.ErrCold
+		}
 	}
-	return err
 }
 
 func (r *room) pageRendering(pg *page.Page) rendering {

@@ -85,6 +85,7 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 	pg := newFeedPage(a)
 	first, err := feedOffset(a.cursor, p)
 	pg.Stream, pg.First, pg.End = p.Stream(), x.waited.resumeAt(p, first, string(a.cursor) == lastCursor), p.Next()
+	pg.FromFloor = string(a.cursor) == firstCursor && x.waited.at == cursor{}
 	switch {
 	case err != nil:
 		return reply{}, err

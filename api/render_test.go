@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"ayder/api/page"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/internal/invariant"
@@ -193,4 +194,31 @@ func TestReaderOfADurableStreamWaitsForRoomAtItsOwner(t *testing.T) {
 	free()
 	answer(t, first, "GET")
 	answer(t, second, "GET")
+}
+
+// Producers move the floor of a full rocket topic all the time.
+func TestFloorMovesBeforeAPageIsRendered(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.QueryWorkers = 1 })
+	f.expect(201, "POST", "/broker/topics", `{"name":"t","mode":"rocket","partitions":1,"max_bytes":300000}`)
+	f.storeKilobytes(300)
+	p := f.broker.Engine().Topic([]byte("t")).Partition(0)
+	for path, want := range map[string]string{
+		"/broker/consume/t/g/0":                 `"count":100,`,
+		"/broker/consume/t/g/0?offset=earliest": `"count":100,`,
+		"/broker/consume/t/g/0?offset=FLOOR":    `"offset_gone"`,
+		"/feed/t?n=1&cursor0=_first":            `"data":`,
+		"/feed/t?n=1&cursor0=CURSOR":            `"earliest_cursor"`,
+	} {
+		free := f.occupyRenderer()
+		c, r := f.dial()
+		cursor := string(page.AppendCursor(nil, p.Stream(), p.Floor()))
+		fmt.Fprint(c, get(strings.NewReplacer("FLOOR", fmt.Sprint(p.Floor()), "CURSOR", cursor).Replace(path)))
+		waitFor(t, "the reservation of "+path, func() bool { return f.broker.Room().Stats().Used > 0 })
+		f.storeKilobytes(400)
+		free()
+		if status, body := answer(t, r, "GET"); !strings.Contains(body, want) {
+			t.Errorf("%s: %d %.200s, want %s", path, status, body, want)
+		}
+		f.awaitEmptyRoom()
+	}
 }

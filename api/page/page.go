@@ -71,6 +71,7 @@ func Grow(b []byte, estimate int) []byte {
 type Page struct {
 	Source
 	First, End uint64 // the offsets that may be shown
+	FromFloor  bool   // the client has no position of its own, so First may rise with the floor
 	Since      uint64 // skip to the first message that is not older, in milliseconds; 0 once that is found
 	Limit      int    // messages
 	Bytes      int    // of Out; the first message may exceed it
