@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -220,5 +221,30 @@ func TestFloorMovesBeforeAPageIsRendered(t *testing.T) {
 			t.Errorf("%s: %d %.200s, want %s", path, status, body, want)
 		}
 		f.awaitEmptyRoom()
+	}
+}
+
+func TestStreamsThatAreFarBehindShareALargeMessage(t *testing.T) {
+	f := newFixture(t, "auto")
+	const small = 1500
+	f.storeKilobytes(small)
+	large := strings.Repeat("x", 300<<10)
+	f.put(0, large)
+	free := f.occupyReaders() // which make the shared pieces
+	defer free()
+	var streams []*live
+	for range 2 {
+		s := f.follow("/broker/consume/t/g/0?offset=0", wire.EventsType)
+		for i := range small {
+			s.message(i)
+		}
+		streams = append(streams, s)
+	}
+	waitFor(t, "a piece for both", func() bool { return slices.Equal(f.sharedPieces(), []int{2}) })
+	free()
+	for _, s := range streams {
+		if m := s.message(small); m["value"] != large {
+			t.Errorf("%.100s", m["value"])
+		}
 	}
 }

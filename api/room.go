@@ -28,7 +28,7 @@ type room struct {
 	// Of one attempt at rendering.
 	loop    *loop        // whose turn it takes; nil if that need not be counted
 	inline  int          // bytes that may be rendered in that turn
-	piece   int          // bytes that a stream renders for itself, instead of sharing a message; 0: it is no stream
+	piece   int          // bytes that a piece of a stream may have; 0: it is no stream
 	allowed int          // bytes that fit
 	need    int          // bytes that did not fit; 0: all did
 	aside   bool         // they would, but not on the loop
@@ -68,7 +68,7 @@ func (r *room) Fits(size int) bool {
 		return false
 	}
 	allowed := size + roomStepBytes
-	if r.piece > 0 && size > r.piece {
+	if r.piece > 0 && size > min(r.piece, r.allowed+ownPieceBytesMax) { // a large piece shares large messages too
 		allowed = 0
 	} else if !r.reserve(allowed, nil) {
 		if allowed = size; !r.reserve(size, nil) {
