@@ -35,7 +35,7 @@ type Broker struct {
 	leaders  epochs // see LeaderEpoch
 	progress epochs // one ends when a loop has applied committed frames
 
-	// Three pools, so that neither a consumer of old messages nor a pipeline waits behind a query.
+	// Separate pools, so that no consumer or pipeline waits behind a query, and no page in memory behind the disk.
 	readers, renderers, queryWorkers, pipelineWorkers *eval.Pool
 
 	started  chan struct{}   // closed when all loops have begun
