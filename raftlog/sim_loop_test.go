@@ -10,7 +10,7 @@ import (
 	"ayder/internal/record"
 )
 
-// simLoop is a node's event loop: one goroutine that owns the Proposer and the assigned offsets, fills batches from
+// simLoop is a node's event loop: one goroutine that owns the Proposers and the assigned offsets, fills batches from
 // what clients ask for and answers them from the batches' Done, as the product's loops do.
 type simLoop struct {
 	life *simLife
@@ -20,8 +20,13 @@ type simLoop struct {
 	queue  []func()
 	closed bool
 
-	proposer *Proposer
+	shards   [simShards]simShard
 	assigned map[uint32]uint64 // next offset, by topic
+}
+
+// simShard makes the batches of some topics. There are several, so that batches are joined.
+type simShard struct {
+	proposer *Proposer
 	waiting  []*simRequest
 	inFlight int
 }
@@ -40,7 +45,8 @@ type simAnswer struct {
 }
 
 const (
-	simInFlightMax  = 4 // batches
+	simShards       = 2
+	simInFlightMax  = 4 // batches of a shard
 	simBatchRecords = 8
 )
 
@@ -67,8 +73,8 @@ func (p *simLoop) run() {
 			p.life.awaitResume()
 			fn()
 		}
-		if !p.life.over() {
-			p.propose()
+		for i := 0; i < simShards && !p.life.over(); i++ {
+			p.propose(&p.shards[i])
 		}
 	}
 }
@@ -98,40 +104,48 @@ func (p *simLoop) close() {
 	p.posted.Signal()
 }
 
-// wake is what the Proposer calls.
-func (p *simLoop) wake() { p.post(func() { p.proposer.Deliver() }) }
+// connect gives each shard its Proposer.
+func (p *simLoop) connect(n *Node) {
+	for i := range p.shards {
+		s := &p.shards[i]
+		s.proposer = n.NewProposer(func() { p.post(func() { s.proposer.Deliver() }) })
+	}
+}
 
 // ask is a client's request.
-func (p *simLoop) ask(r *simRequest) { p.post(func() { p.waiting = append(p.waiting, r) }) }
+func (p *simLoop) ask(r *simRequest) {
+	s := &p.shards[r.stream.Topic%simShards]
+	p.post(func() { s.waiting = append(s.waiting, r) })
+}
 
-// propose turns what waits into batches.
-func (p *simLoop) propose() {
-	for len(p.waiting) > 0 && p.inFlight < simInFlightMax {
+// propose turns what waits for a shard into batches.
+func (p *simLoop) propose(s *simShard) {
+	for len(s.waiting) > 0 && s.inFlight < simInFlightMax {
 		err := error(ErrNotLeader)
-		if p.proposer != nil {
-			err = p.proposer.Admit()
+		if s.proposer != nil {
+			err = s.proposer.Admit()
 		}
 		switch {
 		case errors.Is(err, aof.ErrBusy):
 			return // wake follows
 		case err != nil:
-			p.refuse(err)
+			s.refuse(err)
 			return
 		}
-		n := min(len(p.waiting), simBatchRecords)
-		p.append(p.waiting[:n:n])
-		p.waiting = p.waiting[n:]
+		n := min(len(s.waiting), simBatchRecords)
+		p.append(s, s.waiting[:n:n])
+		s.waiting = s.waiting[n:]
 	}
 }
 
-func (p *simLoop) refuse(err error) {
-	for _, r := range p.waiting {
+func (s *simShard) refuse(err error) {
+	for _, r := range s.waiting {
 		r.answer <- simAnswer{err: err}
 	}
-	p.waiting = nil
+	s.waiting = nil
 }
 
-func (p *simLoop) append(rs []*simRequest) {
+func (p *simLoop) append(s *simShard, rs []*simRequest) {
 	b := record.NewBatch()
 	b.TimeMs = uint64(time.Now().UnixMilli()) + p.life.skewMs
 	for _, r := range rs {
@@ -139,13 +153,12 @@ func (p *simLoop) append(rs []*simRequest) {
 		p.assigned[r.stream.Topic] = offset + 1
 		b.AppendRecord(r.stream, offset, &record.Record{Value: []byte(r.value)})
 	}
-	b.Done = func(b *record.Batch, err error) { p.done(b, rs, err) }
-	p.inFlight++
-	p.proposer.Append(b)
+	b.Done = func(b *record.Batch, err error) { s.inFlight--; p.done(b, rs, err) }
+	s.inFlight++
+	s.proposer.Append(b)
 }
 
 func (p *simLoop) done(b *record.Batch, rs []*simRequest, err error) {
-	p.inFlight--
 	if p.life.over() {
 		return
 	}

@@ -167,7 +167,7 @@ func (l *simLife) start() error {
 		return err
 	}
 	l.node.Store(n)
-	l.loop.post(func() { l.loop.proposer = n.NewProposer(l.loop.wake) })
+	l.loop.post(func() { l.loop.connect(n) })
 	return nil
 }
 
