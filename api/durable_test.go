@@ -21,7 +21,7 @@ const chat = "/v1/stream/allowed.chat/1"
 
 // eachStreamSetup has the streams on the connection's loop, and mostly on another.
 func eachStreamSetup(t *testing.T, test func(t *testing.T, f *fixture)) {
-	for _, loops := range []int{1, 3} {
+	for _, loops := range []int{1, 4} {
 		subtest(t, fmt.Sprint(loops, " loops"), func(t *testing.T) {
 			test(t, newFixture(t, "auto", func(o *settings) {
 				o.Loops, o.StreamPollNs = loops, int64(testkit.HangGuard)

@@ -67,7 +67,7 @@ type (
 type settings struct {
 	Options
 	brokerOptions
-	Shards int // 0: one for each loop
+	Shards int // 0: one for each loop up to three, so that a fourth owns none
 }
 
 // The parallel tests mostly wait for timers, so more of them may run at once than there are cores.
@@ -201,7 +201,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 		backend = readsOn(t) // evio has one loop
 	}
 	if o.Engine == nil {
-		o.Engine = engine.New(engine.Config{Shards: cmp.Or(o.Shards, o.Loops)})
+		o.Engine = engine.New(engine.Config{Shards: cmp.Or(o.Shards, min(o.Loops, 3))})
 	}
 	o.FrameBytesMax = FrameBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax)
 	b := broker.New(o.brokerOptions)

@@ -12,10 +12,10 @@ import (
 	"ayder/internal/record"
 )
 
-// eachWay runs f on every backend with one loop, and with three where a backend has them.
+// eachWay runs f on every backend with one loop, and with four where a backend has them.
 func eachWay(t *testing.T, f func(t *testing.T, backend string, loops int)) {
 	eachBackend(t, func(t *testing.T, backend string) { f(t, backend, 1) })
-	subtest(t, "three loops", func(t *testing.T) { f(t, readsOn(t), 3) })
+	subtest(t, "four loops", func(t *testing.T) { f(t, readsOn(t), 4) })
 }
 
 // waiting is how many long-polls are waiting, streaming how many streams are open.

@@ -100,9 +100,7 @@ func wantPlaces(t *testing.T, what string, got []place, want ...string) {
 // eachLoops runs f with one loop and with several.
 func eachLoops(t *testing.T, f func(t *testing.T, f *fixture)) {
 	subtest(t, "one loop", func(t *testing.T) { f(t, newFixture(t, "auto")) })
-	subtest(t, "three loops", func(t *testing.T) {
-		f(t, newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 }))
-	})
+	subtest(t, "four loops", func(t *testing.T) { f(t, newFixture(t, readsOn(t), fourLoops)) })
 }
 
 func TestMembersShareATopic(t *testing.T) {

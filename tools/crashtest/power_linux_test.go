@@ -32,7 +32,7 @@ func TestPowerCutsInUnwrittenExtents(t *testing.T) {
 		for _, backend := range proc.Backends(t) {
 			crashes(t, append(args, "-rounds", "2", "-backend", backend)...)
 		}
-		crashes(t, append(args, "-rounds", "2", "-args", serverArgs+" --loops 3")...)
+		crashes(t, append(args, "-rounds", "2", "-args", serverArgs+" --loops 3 --shards 2")...)
 		crashes(t, append(args, "-rounds", "2", "-raft")...)
 	})
 }

@@ -16,6 +16,7 @@ func TestAnOrderedGroupOnThreeNodes(t *testing.T) {
 	testkit.Slow(t)
 	var out strings.Builder
 	args := []string{"-jobs=20000", "-ordered", "-bin", proc.Binary(t), "-dir", t.TempDir(), "--"}
+	args = append(args, "--loops=3", "--shards=2") // so that the batches of two shards share entries
 	code := run(append(args, testkit.SmallLog...), &out, &out)
 	if t.Log(&out); code != 0 || !strings.Contains(out.String(), "no fault") {
 		t.Errorf("exit status %d", code)
