@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,9 +20,15 @@ import (
 // slowToElect lets a transfer take its time on a loaded machine, and makes requests wait long for a leader.
 var slowToElect = servertest.Options{Args: []string{cluster.IgnorePriorities, "--raft-election-ms=3000"}}
 
+// slowToStepDown is slowToElect for a test that an unplanned election would fail: that loses a rocket topic's messages,
+// and may keep requests waiting for too long. On a loaded machine, the usual lease of tests runs out in any stall.
+var slowToStepDown = servertest.Options{
+	Args: slices.Concat(slowToElect.Args, []string{"--raft-heartbeat-ms=1000", "--raft-lease-ms=900"}),
+}
+
 func TestAClientOfAFollowerSeesItsOwnWrites(t *testing.T) {
 	t.Parallel()
-	c := startThree(t, keepingTheLeader)
+	c := startThree(t, slowToStepDown)
 	followers := c.Others(c.Leader())
 	own, other := c.Machine(followers[0]).Connect(t), c.Machine(followers[1]).Connect(t)
 	header := other.Header
@@ -126,7 +133,7 @@ func (c testCluster) wakeWaiters() {
 
 func TestATransferFailsNoWaiter(t *testing.T) {
 	t.Parallel()
-	c := startThree(t, slowToElect)
+	c := startThree(t, slowToStepDown)
 	old, began := c.Leader(), time.Now()
 	all := c.waiters(old, c.Nodes...)
 	c.Lead(c.Others(old)[0])
@@ -143,7 +150,7 @@ func TestATransferFailsNoWaiter(t *testing.T) {
 
 func TestAStoppingLeaderFailsNoWaiter(t *testing.T) {
 	t.Parallel()
-	c := startThree(t, slowToElect)
+	c := startThree(t, slowToStepDown)
 	old := c.Leader()
 	all := c.waiters(old, old, c.Others(old)[0])
 	c.Stop(old)
