@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ayder/engine"
+	"ayder/internal/metrics"
 	"ayder/internal/testkit"
 	"ayder/netpoll"
 	"ayder/raftlog"
@@ -19,6 +20,10 @@ func TestNothingWaitsForALoopWithoutAShard(t *testing.T) {
 	})
 	if n := writers.Load(); n != 2 || !f.loops[1].OwnsShard() || f.loops[2].OwnsShard() {
 		t.Fatalf("%d writers of the log", n)
+	}
+	var sample metrics.Sample
+	if f.Observe(&sample); sample.Loops != 3 || sample.Shards != 2 {
+		t.Errorf("the metrics have %d loops and %d shards", sample.Loops, sample.Shards)
 	}
 	stuck := make(chan struct{})
 	defer close(stuck)

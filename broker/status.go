@@ -182,6 +182,7 @@ func (b *Broker) Observe(s *metrics.Sample) {
 		s.Counters = append(s.Counters, l.counters)
 		s.Commits = append(s.Commits, l.batches.stats)
 	}
+	s.Loops, s.Shards = b.Loops(), b.Shards()
 	e := b.options.Engine
 	s.Keys, s.RocketBytes = e.KVKeys(), e.RocketBytes()
 	s.Ready, s.Queries = b.Unready() == "", b.queryWorkers.Stats()

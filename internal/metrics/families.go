@@ -24,6 +24,8 @@ var families = []family{
 		func(s *Sample) float64 { return flag(s.Ready) }),
 	labelled("backend_info", "The network backend in use and why it was chosen; always 1.",
 		collectBackend, "backend", "reason"),
+	gauge("loops", "Event loops that run.", func(s *Sample) float64 { return float64(s.Loops) }),
+	gauge("shards", "Event loops that own partitions and keys.", func(s *Sample) float64 { return float64(s.Shards) }),
 	labelled("certificate_expiry_timestamp_seconds", "Expiry time of a certificate in use.",
 		collectCertificates, "use"),
 

@@ -60,6 +60,7 @@ type Sample struct {
 
 	Backend       string // netpoll.Server.Backend()
 	BackendReason string // netpoll.Server.Reason()
+	Loops, Shards int    // event loops, and how many of them own a shard
 	Ready         bool   // what GET /ready says
 }
 

@@ -84,8 +84,8 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 }
 
 func soak(o options, out io.Writer) error {
-	fmt.Fprintf(out, "soak: seed %d, %v, %d clients (%s), %d loops, back end %s\n",
-		o.seed, o.duration, o.clients, names(o.kinds), o.loops, strings.TrimSpace(o.backend+" "))
+	fmt.Fprintf(out, "soak: seed %d, %v, %d clients (%s), %d loops, -shards %d, back end %s\n",
+		o.seed, o.duration, o.clients, names(o.kinds), o.loops, o.shards, strings.TrimSpace(o.backend+" "))
 	return o.Use(out, func() error {
 		t := &trial{options: o, out: out, dir: filepath.Join(o.Dir, "data"), overtime: busyWait}
 		return cmp.Or(t.run(), t.kill())
