@@ -108,7 +108,7 @@ func (e *Engine) Config() Config { return e.config }
 // Shard returns part i, 0 <= i < Config.Shards.
 func (e *Engine) Shard(i int) *Shard { return e.shards[i] }
 
-// EmptyShard returns a shard that owns nothing, for a loop beyond Config.Shards. It must only be read.
+// EmptyShard returns a shard that owns nothing, for a loop beyond Config.Shards. No frame is applied to it.
 func (e *Engine) EmptyShard() *Shard { return newShard(e, len(e.shards)) }
 
 // ShardOf returns the number of the shard that owns a partition. Neighbouring partitions, and
