@@ -100,6 +100,7 @@ func (s *store) place(ls []*raft.Log) error {
 	for i, l := range ls {
 		s.stored(l, s.batches[i])
 	}
+	clear(s.batches) // a large one would keep the whole message that it came in
 	return nil
 }
 
