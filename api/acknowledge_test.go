@@ -5,13 +5,6 @@ import (
 	"testing"
 )
 
-// joinForLong makes a member for the topic t whose session outlasts the test.
-func (f *fixture) joinForLong(group, member string) assignmentAnswer {
-	f.t.Helper()
-	return f.must("POST", "/broker/groups/"+group+"/join",
-		fmt.Sprintf(`{"member":%q,"topics":["t"],"session_ms":300000}`, member))
-}
-
 // Member a loses partitions 2 and 3 to b, who gets them with the last step of each case and no sooner.
 func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
@@ -28,8 +21,8 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 			{"poll", "new leader", "poll", "poll"},
 		} {
 			group := fmt.Sprint("g", n)
-			a := f.joinForLong(group, "a")
-			f.joinForLong(group, "b")
+			a := f.join(group, "a", "t")
+			f.join(group, "b", "t")
 			for i, step := range steps {
 				wantPlaces(t, fmt.Sprint("b's after ", steps[:i]), f.beat(group, "b", 0).Assigned)
 				switch step {
@@ -59,9 +52,9 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 func TestCommitAcknowledgesOnlyWhatAPollHasTold(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.create(2)
-	f.joinForLong("g", "a")
+	f.join("g", "a", "t")
 	f.must("GET", "/broker/groups/g/poll?member=a", "")
-	f.joinForLong("g", "b")
+	f.join("g", "b", "t")
 	a := f.must("POST", "/broker/groups/g/heartbeat", `{"member":"a"}`)
 	f.must("POST", "/broker/commit",
 		fmt.Sprintf(`{"topic":"t","group":"g","partition":0,"offset":0,"member":"a","generation":%d}`, a.Generation))
@@ -73,14 +66,14 @@ func TestCommitAcknowledgesOnlyWhatAPollHasTold(t *testing.T) {
 func TestPollWithoutAGenerationWaits(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(2)
-		f.joinForLong("g", "a")
+		f.join("g", "a", "t")
 		const tries = 2
 		woken := make(chan assignmentAnswer, tries)
 		for range tries {
 			go func() { woken <- f.must("GET", "/broker/groups/g/poll?member=a&wait_ms=30000", "") }()
 		}
 		f.awaitWaiting(tries)
-		f.joinForLong("g", "b")
+		f.join("g", "b", "t")
 		for range tries {
 			wantPlaces(t, "a's revoked", (<-woken).Revoked, "t/1")
 		}

@@ -81,7 +81,7 @@ func TestPollsAreRenderedByTheirConnectionsLoop(t *testing.T) {
 	f := newFixture(t, readsOn(t), fourLoops)
 	f.create(1)
 	f.call("POST", "/broker/topics/t/produce", "x")
-	f.joinForLong("g", "a")
+	f.join("g", "a", "t")
 	for range 4 {
 		c, r := f.dial()
 		fmt.Fprint(c, get("/broker/groups/g/poll?member=a"))

@@ -12,7 +12,7 @@ func TestLagCountsPartitionsWithoutACommit(t *testing.T) {
 		for p := range 3 {
 			f.put(p, "0", "1", "2")
 		}
-		f.joinForLong("g", "a")
+		f.join("g", "a", "t")
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":3}`)
 		f.call("POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
 		_, list := f.call("GET", "/broker/groups", "")

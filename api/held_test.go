@@ -87,7 +87,7 @@ func TestRepeatedAfterAStorageFailure(t *testing.T) {
 			f := newFixture(t, "auto")
 			f.create(2)
 			f.call("POST", "/broker/topics", `{"name":"o","partitions":1}`)
-			f.call("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"]}`)
+			f.call("POST", "/broker/groups/g/join", goodBodies["/broker/groups/{group}/join"])
 			f.log.Set(func(m *memLog) { m.Failure = errors.New("input/output error") })
 			for range 3 {
 				f.refused("POST", path, body).want(t, path, 500, "storage_failed", "")
@@ -122,7 +122,7 @@ func TestTopicMadeAnewOnTheWay(t *testing.T) {
 					last = p
 				}
 			}
-			_, m := f.call("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"]}`)
+			_, m := f.call("POST", "/broker/groups/g/join", goodBodies["/broker/groups/{group}/join"])
 			body := call[0]
 			if strings.Contains(body, "%d") {
 				body = fmt.Sprintf(body, last, int(m["generation"].(float64)))

@@ -67,7 +67,7 @@ func TestTimesAndDryRuns(t *testing.T) {
 		t.Error(got)
 	}
 	f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":3}`)
-	f.joinForLong("g", "a")
+	f.join("g", "a", "t")
 	_, m := f.call("POST", "/broker/groups/g/reset", `{"topic":"t","to":{"ts_ms":20},"dry_run":true}`)
 	wantAt(t, m, `[{"committed_offset":1,"lag":2,"partition":0},{"committed_offset":1,"lag":0,"partition":1}]`,
 		"partitions")

@@ -68,10 +68,12 @@ func (f *fixture) refuses(status int, code, method, path, body string) {
 	}
 }
 
+// join makes a member whose session outlasts the test.
 func (f *fixture) join(group, member string, topics ...string) assignmentAnswer {
 	f.t.Helper()
 	list, _ := json.Marshal(topics)
-	return f.must("POST", "/broker/groups/"+group+"/join", fmt.Sprintf(`{"member":%q,"topics":%s}`, member, list))
+	return f.must("POST", "/broker/groups/"+group+"/join",
+		fmt.Sprintf(`{"member":%q,"topics":%s,"session_ms":300000}`, member, list))
 }
 
 func (f *fixture) beat(group, member string, generation uint64) assignmentAnswer {
@@ -111,8 +113,11 @@ func TestMembersShareATopic(t *testing.T) {
 		}
 		a := f.join("g", "a", "t")
 		wantPlaces(t, "a alone", a.Assigned, "t/0", "t/1", "t/2", "t/3")
-		if again := f.join("g", "a", "t"); again.Generation != a.Generation || a.SessionMs != sessionMsDefault {
+		if again := f.join("g", "a", "t"); again.Generation != a.Generation {
 			t.Fatalf("joining again is not the same: %+v %+v", a, again)
+		}
+		if usual := f.must("POST", "/broker/groups/h/join", `{"topics":["t"]}`); usual.SessionMs != sessionMsDefault {
+			t.Fatalf("%+v", usual)
 		}
 		given := f.must("POST", "/broker/groups/g/join", `{"topics":["t"],"session_ms":300000}`)
 		if !strings.HasPrefix(given.Member, "m-") || len(given.Assigned) != 0 {

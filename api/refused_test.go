@@ -125,11 +125,11 @@ func TestRefusedCallsLeaveNoTrace(t *testing.T) {
 	impossible := map[string]string{
 		"partition": "99", "expected_offset": "7", "cas": "7", "generation": "99", "offset": "99",
 	}
+	calls := 0 // no call meets the topic of another: the end of a lease that it took there would be written later
 	eachRoute(func(r *route, path, body string) {
 		if r.method == httpparse.DELETE && !strings.Contains(r.path, "{key...}") {
 			return
 		}
-		calls := 0
 		refused := func(query, body string, header ...string) {
 			t.Helper()
 			calls++
