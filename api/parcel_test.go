@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -80,9 +81,10 @@ func TestForwardedProduceKeepsItsParameters(t *testing.T) {
 	}
 }
 
-// A small write would fit where the one before it waits for room.
-func TestStalledWriteHaltsItsConvoy(t *testing.T) {
-	f := newFixture(t, readsOn(t), oneOwner)
+// haltedConvoy returns a connection with three writes that wait for their commits, one that waits for room, and two
+// small ones behind it, which would fit.
+func (f *fixture) haltedConvoy() *bufio.Reader {
+	t := f.t
 	f.create(1)
 	c, r := f.dialAfar()
 	f.holdCommits()
@@ -99,9 +101,37 @@ func TestStalledWriteHaltsItsConvoy(t *testing.T) {
 	waitFor(t, "the small writes", func() bool { return f.forwarded() > before })
 	f.onLoops(func(*loop) {})
 	f.onLoops(func(*loop) {})
+	return r
+}
+
+func TestStalledWriteHaltsItsConvoy(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	r := f.haltedConvoy()
 	f.log.Release()
 	for i := range 6 {
 		expect(t, r, fmt.Sprintf(`200 "offset":%d,`, i))
+	}
+}
+
+// Pipelined writes fill a busy owner's queue by the thousand. That is no reason to refuse a request on its second hop.
+func TestSecondHopToABusyLoop(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	c, r := f.dialAfar()
+	var over atomic.Bool
+	defer over.Store(true)
+	owner := f.server.loops[0].net
+	var again func()
+	again = func() {
+		if !over.Load() {
+			owner.Post(again)
+		}
+	}
+	for range 1 << 16 {
+		again()
+	}
+	for i := range 8 { // each waits for its topic, and goes on from home
+		fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/t%d/produce", i), "x"))
+		expect(t, r, "200 ")
 	}
 }
 

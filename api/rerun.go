@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"ayder/broker"
-	"ayder/broker/problem"
 )
 
 // kept is a request that owns its bytes, and is decoded again wherever it runs. Any code that holds a request after its
@@ -76,9 +75,9 @@ func (l *loop) forward(there *loop, x *exchange) {
 			c.affinity.forwarded(there)
 		}
 		l.parcels.send(x, there)
-	} else if k := l.keep(x); !there.net.TryPost(func() { there.rerun(k) }) { // it has left its home before
-		l.responder.finishError(c, &x.meta, problem.Overloaded)
-		return
+	} else { // it has left its home before
+		k := l.keep(x)
+		l.net.Send(there.net, func() { there.rerun(k) })
 	}
 	l.counters.ForwardedOut.Add(1)
 }

@@ -49,7 +49,7 @@ func TestWalkEndsWithItsClient(t *testing.T) {
 	}
 }
 
-// Metrics are needed most when a loop has more forwarded requests than it takes.
+// Metrics are needed most when a loop is swamped with forwarded requests.
 func TestCallReachesAnOverloadedLoop(t *testing.T) {
 	f := newFixture(t, 1)
 	var over atomic.Bool
@@ -61,7 +61,7 @@ func TestCallReachesAnOverloadedLoop(t *testing.T) {
 				l.net.Post(again)
 			}
 		}
-		for range 2 * netpoll.LoopPostsMax {
+		for range 1 << 15 {
 			again()
 		}
 	})

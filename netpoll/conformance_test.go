@@ -489,9 +489,6 @@ func TestShutdownDrains(t *testing.T) {
 		if _, err := net.Dial("tcp", s.Addr().String()); err == nil {
 			t.Error("the port is still open")
 		}
-		if s.Loops()[0].TryPost(func() {}) {
-			t.Error("a loop that has ended takes posts")
-		}
 		s.Loops()[0].Post(func() { t.Error("ran after the end") })
 	})
 }
@@ -596,17 +593,6 @@ func TestPosts(t *testing.T) {
 		l.Post(func() { last <- sum })
 		if got := <-last; got != 8000 {
 			t.Errorf("%d posted functions ran, want 8000", got)
-		}
-		held, hold := make(chan bool), make(chan bool)
-		l.Post(func() { close(held); <-hold })
-		<-held
-		refused := false
-		for range LoopPostsMax + 2 {
-			refused = !l.TryPost(func() {})
-		}
-		close(hold)
-		if !refused {
-			t.Error("TryPost has no limit")
 		}
 	})
 }

@@ -89,7 +89,7 @@ func (l *Loop) WakeAt(at int64) {
 // ignores it, one loop polls at a time, and none does while other threads need its core.
 func (l *Loop) PollUntil(at int64) { l.pollUntil = at }
 
-// Post has fn called on the loop soon. It never refuses, so it is for completions, whose number the caller bounds.
+// Post has fn called on the loop soon. It never refuses, so the caller must bound how many are on their way.
 // After the loop has ended fn is dropped. For any goroutine.
 func (l *Loop) Post(fn func()) {
 	if l.finished.Load() {
@@ -99,16 +99,6 @@ func (l *Loop) Post(fn func()) {
 		panic("bug: 2^31 functions posted to one loop")
 	}
 	l.sys.wake()
-}
-
-// TryPost is Post with a limit: false, and nothing happens, if about LoopPostsMax functions wait already or the loop
-// has ended. For any goroutine.
-func (l *Loop) TryPost(fn func()) bool {
-	if l.posts.Len() >= LoopPostsMax || l.finished.Load() {
-		return false
-	}
-	l.Post(fn)
-	return true
 }
 
 // Send is Post to a loop of the same server, put off until BeforeWait has returned. All that a turn has for one loop

@@ -74,14 +74,12 @@ func TestLoopsPostToEachOther(t *testing.T) {
 	h.onData = func(c *Conn, _ []byte) {
 		c.Hold(1)
 		there := server.Load().Loops()[1-c.Loop().Index()]
-		if !there.TryPost(func() {
+		c.Loop().Send(there, func() {
 			c.Loop().Post(func() {
 				c.Write([]byte("back\n"))
 				c.Hold(-1)
 			})
-		}) {
-			c.Abort()
-		}
+		})
 	}
 	s := start(t, Options{Backend: BackendUring, Loops: 2}, h)
 	server.Store(s)
