@@ -344,7 +344,7 @@ func (c *conn) answered(closes bool) {
 		closes = c.closing
 	}
 	if c.pending == 0 {
-		if c.exclusive {
+		if c.exclusive && c.needed == 0 { // else a convoy has halted, and the room is that of the next request
 			c.release()
 		}
 		c.exclusive = false

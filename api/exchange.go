@@ -152,10 +152,14 @@ func (x *exchange) Try(b *broker.Loop) error {
 	if x.Access == broker.LeaderOnly || x.Access == broker.Coordinated || x.Consistent {
 		x.flags |= hasBatch
 	}
-	r, err := l.inflate(x)
-	if err == nil && !r.later {
-		r, err = x.route.handler(l, x)
+	r, err := l.inflate(x) // always on the connection's loop, which has the room for uploads
+	if err != nil || r.later {
+		return err
 	}
+	if !x.route.is(checkedAtHome) && x.follows(l) {
+		return x.conn.convoy.onward()
+	}
+	r, err = x.route.handler(l, x)
 	if err == nil && !r.later && !r.tentative {
 		err = b.Vouch(&x.Request, nil)
 	}

@@ -83,7 +83,7 @@ func (ps *parcels) send(x *exchange, there *loop) {
 	} else {
 		v.last.next = p
 	}
-	v.last, p.size = p, p.memory()+cap(p.x.buffer)
+	v.last, p.size = p, p.memory()+cap(p.x.buffer)+x.bodyBytes()-len(x.body)
 	ps.count(c, p.size)
 	if !p.inOrder || ps.away > ps.most {
 		c.exclusive = true
@@ -245,16 +245,14 @@ func (x *exchange) follows(l *loop) bool {
 // joinConvoy adds x to its connection's convoy, wherever it belongs. Nothing of the broker's state may decide about it
 // here, because the writes before it may yet change that.
 func (l *loop) joinConvoy(x *exchange) {
-	var onward error = broker.Elsewhere(x.conn.convoy.to.index)
 	_, err := x.Begin(l.broker)
-	switch {
-	case err != nil:
-	case x.route.is(checkedAtHome):
-		err = x.Try(l.broker) // which ends in reserve at the latest
-	default:
-		err = onward
+	if err == nil {
+		err = x.Try(l.broker) // which ends before the handler, or that of a produce in reserve
 	}
 	if err != nil {
 		x.Refuse(l.broker, err, nil)
 	}
 }
+
+// onward sends a request to the loop of the convoy.
+func (v *convoy) onward() error { return broker.Elsewhere(v.to.index) }

@@ -113,6 +113,48 @@ func TestStalledWriteHaltsItsConvoy(t *testing.T) {
 	}
 }
 
+func TestBodyInflatedInAConvoyNeedsRoom(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner, func(s *settings) { s.UploadBytes = uploadBytes })
+	f.broker.Uploads().Writers.Claim(nil).Resize(uploadBytes)
+	c, r := f.dialAfar()
+	zipped := func(size int) string {
+		return withHeader(post("/kv/ns/key", compress(t, strings.Repeat("x", size))), "Content-Encoding: gzip")
+	}
+	f.holdCommits()
+	fmt.Fprint(c, post("/kv/ns/key", "x")+zipped(10)+zipped(uploadBytes))
+	waitFor(t, "the writes", func() bool { return f.parked() >= 2 })
+	f.log.Release()
+	expect(t, r, "200 ", "200 ", "503 --upload-bytes")
+}
+
+// A convoy halts only after the next request has begun to come in.
+func TestUploadBehindAHaltedConvoyKeepsItsRoom(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	c, r := f.dialAfar()
+	const path = "/broker/topics/new/produce"
+	large := post(path, strings.Repeat("x", uploadBytes))
+	fmt.Fprint(c, post(path, "x")+post(path, "x")+large[:1000])
+	expect(t, r, "200 ", "200 ")
+	waitFor(t, "the upload's room", func() bool { return f.broker.Uploads().Writers.Stats().Used >= uploadBytes })
+	fmt.Fprint(c, large[1000:])
+	expect(t, r, "200 ")
+	waitFor(t, "all room is back", func() bool { return f.broker.Uploads().Writers.Stats().Used == 0 })
+}
+
+func TestParcelsCountTheirEnvelopes(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	f.create(1)
+	c, _ := f.dialAfar()
+	f.holdCommits()
+	const lines = 2000
+	fmt.Fprint(c, post("/broker/topics/t/produce-ndjson?envelope=1", strings.Repeat(`{"value":1}`+"\n", lines)))
+	waitFor(t, "the write", func() bool { return f.parked() == 1 })
+	if n := f.away(); n < lines*decodedBytes {
+		t.Errorf("%d bytes are away", n)
+	}
+	f.log.Release()
+}
+
 // Pipelined writes fill a busy owner's queue by the thousand. That is no reason to refuse a request on its second hop.
 func TestSecondHopToABusyLoop(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner)

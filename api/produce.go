@@ -90,7 +90,7 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 		if t != nil {
 			l.choosePartition(x, t) // here, so that a burst stays together
 		}
-		return nil, to, broker.Elsewhere(x.conn.convoy.to.index)
+		return nil, to, x.conn.convoy.onward()
 	}
 	if t == nil {
 		return nil, to, l.autoCreate(x, size)
