@@ -141,6 +141,7 @@ func (p *parcel) own(b []byte) []byte {
 func (p *parcel) open() {
 	l := p.there
 	if p.inConvoy && p.x.conn.convoy.halted {
+		p.x.checked = false // its token may be gone by the time that it comes again
 		l.net.Send(p.home.net, p.back)
 		return
 	}

@@ -113,6 +113,14 @@ func TestStalledWriteHaltsItsConvoy(t *testing.T) {
 	}
 }
 
+func TestTokenIsRevokedWhileItsConvoyIsHalted(t *testing.T) {
+	f := newFixture(t, readsOn(t), oneOwner)
+	r := f.haltedConvoy()
+	f.server.options.Tokens.Swap(mustTokens(t, "other"))
+	f.log.Release()
+	expect(t, r, "200 ", "200 ", "200 ", "401 ", "401 ", "401 ")
+}
+
 func TestBodyInflatedInAConvoyNeedsRoom(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner, func(s *settings) { s.UploadBytes = uploadBytes })
 	f.broker.Uploads().Writers.Claim(nil).Resize(uploadBytes)
