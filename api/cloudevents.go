@@ -42,6 +42,9 @@ func produceCloudEvents(l *loop, x *exchange) (reply, error) {
 			return reply{}, err
 		}
 	}
+	if x.follows(l) {
+		return reply{}, x.conn.convoy.onward()
+	}
 	if len(call.events) == 0 {
 		l.body = append(l.body[:0], `{"ok":true,"count":0}`...)
 		return reply{status: 200, body: l.body}, nil

@@ -156,7 +156,7 @@ func (x *exchange) Try(b *broker.Loop) error {
 	if err != nil || r.later {
 		return err
 	}
-	if !x.route.is(checkedAtHome) && x.follows(l) {
+	if !x.route.is(decodes) && x.follows(l) {
 		return x.conn.convoy.onward()
 	}
 	r, err = x.route.handler(l, x)

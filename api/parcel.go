@@ -248,7 +248,7 @@ func (x *exchange) follows(l *loop) bool {
 func (l *loop) joinConvoy(x *exchange) {
 	_, err := x.Begin(l.broker)
 	if err == nil {
-		err = x.Try(l.broker) // which ends before the handler, or that of a produce in reserve
+		err = x.Try(l.broker) // which ends with onward at the latest
 	}
 	if err != nil {
 		x.Refuse(l.broker, err, nil)

@@ -121,7 +121,7 @@ func TestTokenIsRevokedWhileItsConvoyIsHalted(t *testing.T) {
 	expect(t, r, "200 ", "200 ", "200 ", "401 ", "401 ", "401 ")
 }
 
-func TestBodyInflatedInAConvoyNeedsRoom(t *testing.T) {
+func TestBodyThatGrowsInAConvoyNeedsRoom(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner, func(s *settings) { s.UploadBytes = uploadBytes })
 	f.broker.Uploads().Writers.Claim(nil).Resize(uploadBytes)
 	c, r := f.dialAfar()
@@ -133,6 +133,12 @@ func TestBodyInflatedInAConvoyNeedsRoom(t *testing.T) {
 	waitFor(t, "the writes", func() bool { return f.parked() >= 2 })
 	f.log.Release()
 	expect(t, r, "200 ", "200 ", "503 --upload-bytes")
+
+	event := goodBodies["/cloudevents/{topic}"]
+	events := withHeader(post("/cloudevents/t", "["+strings.Repeat(event+",", 700)+event+"]"),
+		"Content-Type: "+cloudBatchType)
+	fmt.Fprint(c, post("/kv/ns/key", "x")+events)
+	expect(t, r, "200 ", "503 --upload-bytes")
 }
 
 // A convoy halts only after the next request has begun to come in.

@@ -31,7 +31,7 @@ func dataRoutes() []route {
 		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, 0, upkeep),
 		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, upkeep),
-		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined),
+		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined, decodes),
 		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, linearizable, cloudReading),
 		hot("GET /feed/{topic}", feedAPI, read, linearizable, feedParams),
 		hot("GET /feed/{topic}/events", feedEvents, read, linearizable, feedParams),
@@ -165,10 +165,11 @@ const (
 	anyToken                         // it needs a token, though no role
 	durableStreams                   // of the Durable Streams protocol, which has its own rules for the query
 	upkeep                           // it keeps a membership or a lease alive, whatever else the token has used
+	decodes                          // its handler decodes the body, which takes room, before it joins a convoy
 	checkedAtHome                    // of the head, its handler needs only args and message headers (parcel.go)
 	plainLane
 
-	appending = gzipped | pipelined | checkedAtHome
+	appending = gzipped | pipelined | decodes | checkedAtHome
 )
 
 func (r *route) is(t trait) bool { return r.traits&t != 0 }
