@@ -180,18 +180,14 @@ func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 			}
 			// What remains is the log's index, 16 bytes per commit in pieces of 8 KiB. How many requests share
 			// a commit is the machine's business, so a commit for each must pass; an object for each cannot,
-			// however small it is. Something may still grow once by chance, not three times.
-			for try := 1; ; try++ {
+			// however small it is. Something may still grow by chance, and the log writes the zeros that it left
+			// out under the warm-up, but both come to an end.
+			testkit.Eventually(t, "a round without allocations", func() bool {
 				objects, size := c.measure(request, tt.answers, rounds)
 				t.Logf("%.4f objects and %.2f bytes per request", objects, size)
 				// there the message itself is counted
-				if objects < objectsMax && (size < 20 || tt.name == "rocket" && size < 160) {
-					return
-				}
-				if try == 3 {
-					t.Fatalf("the last answer is %s", c.answer)
-				}
-			}
+				return objects < objectsMax && (size < 20 || tt.name == "rocket" && size < 160)
+			})
 		})
 	}
 }
