@@ -191,7 +191,7 @@ func (m *member) start(bootstrap bool) {
 		Log: log, Dir: m.dir, FS: m.fs, NodeID: m.id, Peers: m.c.peers(), Recovery: rec, Bootstrap: bootstrap,
 		Listener: m.listen(), Dial: m.host.Dial,
 		Apply: m.committed, PriorityHold: time.Hour, Logger: testLogger(t, m.id),
-		Restart: func() error { m.restarts.Add(1); return errNotRestarted },
+		Restart: m.askForRestart,
 		Fatal:   func(err error) { t.Logf("%s: fatal: %v", m.id, err) },
 	}
 	if m.opts != nil {
@@ -210,7 +210,13 @@ func (m *member) start(bootstrap bool) {
 	}()
 }
 
-var errNotRestarted = errors.New("the test starts it over")
+// askForRestart is Options.Restart. A real one never returns. This one gives the test time to stop the node, because
+// the leader's next offer would undo the install.
+func (m *member) askForRestart() error {
+	m.restarts.Add(1)
+	time.Sleep(time.Second)
+	return errors.New("the test starts it over")
+}
 
 // awaitRestart waits until the member asks to be restarted. No other may have asked.
 func (m *member) awaitRestart() {
