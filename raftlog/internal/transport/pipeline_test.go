@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -457,11 +458,16 @@ func TestACommitAfterAPauseIsAnnouncedAtOnce(t *testing.T) {
 		})
 		p := a.pipe()
 		defer p.Close()
+		var sender sync.Mutex // raft has one goroutine for a pipeline
 		send := func(index uint64) (ended func() bool) {
 			a.NoteStored(index)
 			request := a.numbered(index)
 			request.LeaderCommitIndex = committed.Load()
-			ended = later(func() { _, _ = p.AppendEntries(request, new(raft.AppendEntriesResponse)) })
+			ended = later(func() {
+				sender.Lock()
+				defer sender.Unlock()
+				_, _ = p.AppendEntries(request, new(raft.AppendEntriesResponse))
+			})
 			ended()
 			return ended
 		}
