@@ -21,9 +21,12 @@ func TestBuffersAreReusedWithinTheirLimitUntilIdle(t *testing.T) {
 		for range 10 {
 			p.Put(make([]byte, 1<<20))
 		}
-		if p.Put(make([]byte, 5<<20)); p.held != 4<<20 || len(p.free) != 4 {
+		p.Put(make([]byte, 5<<20))
+		p.mu.Lock()
+		if p.held != 4<<20 || len(p.free) != 4 {
 			t.Errorf("%d bytes in %d buffers", p.held, len(p.free))
 		}
+		p.mu.Unlock()
 		time.Sleep(2 * buffersIdle)
 		p.mu.Lock()
 		defer p.mu.Unlock()
