@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
@@ -29,6 +30,8 @@ import (
 type Network struct {
 	router *os.File
 	nodes  []*os.File
+
+	mu     sync.Mutex
 	closed []Link // what is cut
 }
 
@@ -129,6 +132,8 @@ func (n *Network) Dial(address string) (c *testkit.Client, err error) {
 // Cut drops what goes along these links, and nothing else any more. It replaces the rules one by one, so there is no
 // moment at which other packets have no way to go.
 func (n *Network) Cut(links []Link) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	var changes []string
 	for _, l := range n.closed {
 		changes = append(changes, "rule del "+blackhole(l))
