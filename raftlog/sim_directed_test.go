@@ -3,6 +3,7 @@ package raftlog
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -239,6 +240,30 @@ func TestSimPromotedBeforeItHasStoredAnything(t *testing.T) {
 		if promotion := n.Promote(ctx, m.name); err != nil || !errors.Is(promotion, ErrNotCurrent) {
 			s.ledger.reportHarm("added: %v; promoted: %v", err, promotion)
 		}
+	})
+}
+
+// The leader is lost right after a promotion that the third node has missed. Only the promoted node can be elected.
+func TestSimTheThirdMissesAPromotion(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, leader *simMachine) {
+		others := slices.DeleteFunc(slices.Clone(s.machines), func(m *simMachine) bool { return m == leader })
+		n, promoted, away := leader.node(), others[0], others[1]
+		s.rotting.Store(true) // the observer does not know what a majority is
+		time.Sleep(time.Second)
+		err := n.raft.DemoteVoter(raft.ServerID(promoted.name), 0, 0).Error()
+		time.Sleep(200 * time.Millisecond)
+		away.gone.Store(true)
+		away.powerOff()
+		err = errors.Join(err, n.Promote(context.Background(), promoted.name))
+		leader.gone.Store(true)
+		leader.powerOff()
+		away.gone.Store(false)
+		away.boot()
+		if err != nil || !testkit.Within(simLive, func() bool { return s.leader() == promoted }) {
+			s.ledger.reportHarm("%s is not elected: %v", promoted.name, err)
+		}
+		leader.gone.Store(false)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -271,10 +272,22 @@ func (c *inbound) dispatch(k kind, f *codec.Reader, h *raft.RPCHeader, request a
 	defer c.startDeadline().Stop()
 	if err := c.t.refuse(h, request); err != nil {
 		p.response <- raft.RPCResponse{Error: err}
-	} else if _, err := c.forward(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {
+		return c.enqueue(p)
+	}
+	c.t.passAsVoter(h)
+	if _, err := c.forward(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {
 		return err
 	}
 	return c.enqueue(p)
+}
+
+// passAsVoter lets a candidate be judged by its log alone, as Raft's paper has it. hashicorp/raft refuses one that is no
+// voter in its own configuration, although this node may have missed the promotion and that candidate may be the only
+// one who can win. It uses the id for nothing else: the vote goes to the address.
+func (t *Transport) passAsVoter(candidate *raft.RPCHeader) {
+	if voters := t.o.Voters(); len(voters) > 0 && !slices.Contains(voters, raft.ServerID(candidate.ID)) {
+		candidate.ID = []byte(voters[0])
+	}
 }
 
 // refuse responds to a vote or a TimeoutNow in raft's place, which cannot know what this node's log once had.
