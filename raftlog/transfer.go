@@ -112,6 +112,9 @@ func (h *handover) mayTakeOver(id string) error {
 	if leader, _ := n.Leader(); leader.ID != id {
 		return fmt.Errorf("raftlog: node %s cannot take over from %q: the leader is %q", n.o.NodeID, id, leader.ID)
 	}
+	if !n.members.votes() { // it was removed while the transfer waited
+		return fmt.Errorf("raftlog: node %s cannot take over: it is not a voter", n.o.NodeID)
+	}
 	return n.healing.mayCampaign()
 }
 

@@ -274,19 +274,24 @@ func (c *inbound) dispatch(k kind, f *codec.Reader, h *raft.RPCHeader, request a
 		p.response <- raft.RPCResponse{Error: err}
 		return c.enqueue(p)
 	}
-	c.t.passAsVoter(h)
+	c.t.passAsVoter(h, request)
 	if _, err := c.forward(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {
 		return err
 	}
 	return c.enqueue(p)
 }
 
-// passAsVoter lets a candidate be judged by its log alone, as Raft's paper has it. hashicorp/raft refuses one that is no
-// voter in its own configuration, although this node may have missed the promotion and that candidate may be the only
-// one who can win. It uses the id for nothing else: the vote goes to the address.
-func (t *Transport) passAsVoter(candidate *raft.RPCHeader) {
-	if voters := t.o.Voters(); len(voters) > 0 && !slices.Contains(voters, raft.ServerID(candidate.ID)) {
-		candidate.ID = []byte(voters[0])
+// passAsVoter lets a candidate be judged by its log alone, as Raft's paper has it. hashicorp/raft refuses one that is
+// no voter in its own configuration, although this node may have missed the promotion and that candidate may be the
+// only one who can win. It uses the id for nothing else: the vote goes to the address.
+func (t *Transport) passAsVoter(candidate *raft.RPCHeader, request any) {
+	voters := t.o.Voters()
+	if len(voters) == 0 || slices.Contains(voters, raft.ServerID(candidate.ID)) {
+		return
+	}
+	candidate.ID = []byte(voters[0])
+	if r, ok := request.(*raft.RequestVoteRequest); ok {
+		r.LeadershipTransfer = false // it may as well have been removed, and must not depose a leader
 	}
 }
 

@@ -72,10 +72,27 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
+// A candidate that is not known as a voter may get a vote, but may not depose a leader.
+func TestAnUnknownCandidatePassesAsAVoter(t *testing.T) {
+	onNet(t, 1, func(t *testing.T, nodes ...*wireNode) {
+		w := nodes[0].conversation()
+		x := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x")}
+		request := encodeVote(nil, &raft.RequestVoteRequest{RPCHeader: x, Term: 4, LeadershipTransfer: true})
+		go func() { _ = w.send(request, time.Time{}) }()
+		rpc := <-nodes[0].Consumer()
+		rpc.Respond(nil, ErrStopped)
+		r := rpc.Command.(*raft.RequestVoteRequest)
+		if string(r.ID) != "a" || string(r.Addr) != "x" || r.LeadershipTransfer {
+			t.Errorf("got %+v", r)
+		}
+	})
+}
+
 // TestRequestsOutliveTheirMessage: raft keeps parts of a request while the next one is being received.
 func TestRequestsOutliveTheirMessage(t *testing.T) {
 	onNet(t, 1, func(t *testing.T, nodes ...*wireNode) {
 		b := nodes[0]
+		b.restart(func(o *Options) { o.Voters = func() []raft.ServerID { return []raft.ServerID{"a", "x"} } })
 		w := b.conversation()
 		x := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x")}
 		want := []any{
