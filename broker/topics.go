@@ -92,7 +92,12 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 		if err := l.broker.MayGrow(); err != nil && l.engine.Topic([]byte(spec.Name)) == nil {
 			return command{}, err
 		}
-		open, err := l.batches.room(aof.NoData, commandBytes)
+		if spec.Compaction.On && l.engine.Topic([]byte(spec.Name)) == nil {
+			if err := l.broker.mayCompact(spec.Name); err != nil {
+				return command{}, err
+			}
+		}
+		open, err := l.batches.room(aof.NoData, 2*commandBytes) // the second may turn compaction on
 		if err != nil {
 			return command{}, err
 		}
@@ -165,6 +170,10 @@ func topicError(err error, name string) error {
 		return problem.UnknownTopic.With("topic %q does not exist", name)
 	case errors.Is(err, engine.ErrShrink):
 		return problem.FewerPartitions
+	case errors.Is(err, engine.ErrCompaction):
+		return problem.BadCompaction.With("%v", err)
+	case errors.Is(err, engine.ErrCompactRocket):
+		return problem.NeedsSealed.With("%v", err)
 	case errors.Is(err, engine.ErrTopicLimit):
 		return problem.LimitReached.With("%v", err)
 	}

@@ -2542,6 +2542,9 @@ components:
             - missing_topic # 400
             - bad_topic # 400
             - bad_partitions # 400
+            - bad_compaction # 400
+            - key_required # 400
+            - compaction_conflict # 409
             - bad_group # 400
             - bad_key # 400
             - bad_message_header # 400

@@ -17,7 +17,8 @@ func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
 	case record.SectionGroupCommit, record.SectionGroupReset, record.SectionGroupDelete:
 		return !groups[string(sec.Body)]
 	case record.SectionTopicDelete, record.SectionTopicGrow, record.SectionFloor, record.SectionRetention,
-		record.SectionBoot, record.SectionPipelineDelete, record.SectionProducer, record.SectionForgetKeys:
+		record.SectionBoot, record.SectionPipelineDelete, record.SectionProducer, record.SectionForgetKeys,
+		record.SectionCompaction:
 		return false // only numbers
 	case record.SectionSchema:
 		return false // never deleted

@@ -45,6 +45,8 @@ var (
 	errStale           = errors.New("the step does not continue from the pipeline's position")
 	ErrQueueLimit      = errors.New("queue group limit reached: 256 per topic, 10000 in total")
 	ErrJobMemory       = errors.New("the group has too many jobs to keep their keys in memory")
+	ErrCompaction      = errors.New("invalid compaction settings")
+	ErrCompactRocket   = errors.New("a rocket topic keeps its messages in memory only, and cannot be compacted")
 	ErrSchemaLimit     = errors.New("schema limit reached: 10000 schemas, or 64 MiB in total")
 )
 

@@ -85,7 +85,7 @@ func init() {
 	kinds = []*stateKind{
 		&schemaKind, &topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind,
 		&producerKind, &offsetKind, &memberKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
-		&kvKind, &streamKind,
+		&kvKind, &streamKind, &compactionKind,
 	}
 	for i := range handlers {
 		handlers[i] = &unknownSection

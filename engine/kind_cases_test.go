@@ -47,6 +47,10 @@ func noteOwner(owner string) func(*world) {
 	return func(w *world) { w.catalogue().NoteOwner(w.open[CatalogueShard], w.e.TopicByID(2), owner) }
 }
 
+func setCompaction(to Compaction) func(*world) {
+	return func(w *world) { w.catalogue().SetCompaction(w.open[CatalogueShard], []byte("out"), to) }
+}
+
 func takeRange(w *world) {
 	p := w.e.Topic([]byte("r")).Partition(0)
 	p.owner.Rockets().TakeRange(w.open[p.Shard()], p)
@@ -126,6 +130,11 @@ var kindCases = map[*stateKind]kindCase{
 	&ownerKind: {
 		steps: []func(*world){noteOwner("shop.a"), noteOwner("shop.b")},
 		show:  func(e *Engine) any { return e.Topic([]byte("out")).owner },
+		live:  bothMessages,
+	},
+	&compactionKind: {
+		steps: []func(*world){setCompaction(DefaultCompaction()), setCompaction(Compaction{})},
+		show:  func(e *Engine) any { return []any{e.TopicByID(2).Compaction(), e.TopicByID(2).MayHaveHoles()} },
 		live:  bothMessages,
 	},
 	&messageKind: {

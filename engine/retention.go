@@ -59,8 +59,12 @@ func (t *Topic) OwnPolicy(partition uint32) Policy { return t.own[partition] }
 //
 //	of the partition  >  of its topic (set at creation or later)  >  of all topics, also later ones
 //
-// 0 means unset. So to exempt a topic from the global policy, give it a limit that it will never reach.
+// 0 means unset. So to exempt a topic from the global policy, give it a limit that it will never reach. A compacted
+// topic has no policy, unless its Compaction asks for retention.
 func (e *Engine) Retention(t *Topic, partition uint32) Policy {
+	if c := t.Compaction(); c.On && !c.Retention {
+		return Policy{}
+	}
 	return t.own[partition].or(t.Policy()).or(e.EveryPolicy())
 }
 

@@ -60,6 +60,7 @@ type TopicSpec struct {
 	Mode       Mode
 	TTLMs      uint64 // age at which messages may go, 0: never
 	MaxBytes   uint64 // size per partition beyond which the oldest may go, 0: none
+	Compaction Compaction
 }
 
 func (t *TopicSpec) validate() error {
@@ -71,7 +72,7 @@ func (t *TopicSpec) validate() error {
 	case t.Mode != Sealed && t.Mode != Rocket:
 		return errMode
 	}
-	return nil
+	return t.Compaction.Validate(t.Mode)
 }
 
 // ValidName reports whether a topic or a queue group may be called so.
@@ -104,6 +105,8 @@ type Topic struct {
 	own        map[uint32]Policy // of single partitions, what is set; never changes
 	former     []formerSize      // oldest first; never changes
 	owner      string            // see Engine.Owner
+
+	compactionAt uint64 // index of the frame that last changed spec.Compaction, 0: none has
 }
 
 // ID is the number that the log knows the topic by; the first one is 1.

@@ -31,6 +31,7 @@ type pendingTopics struct {
 	creating   map[string]creation
 	deleting   map[uint32]*record.Batch
 	growing    map[uint32]growth
+	compacting map[uint32]*record.Batch
 	partitions int // that all of these add
 }
 
@@ -40,7 +41,7 @@ type creation struct {
 }
 
 // CreateTopic adds a command to b that creates a topic. Errors:
-// ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit.
+// ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit, and those of Compaction.Validate.
 //
 // Because one shard decides, loops need not agree on names and ids: the applied state plus that shard's batches in
 // flight is the whole picture. A second request for a topic in flight is given the batch, so that it can wait for the
@@ -58,6 +59,9 @@ func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, erro
 	id := c.topics().last + uint32(len(c.pending.creating)) + 1
 	b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: id}, 0, appendSpec(nil, &spec))
 	c.pending.create(spec, b)
+	if spec.Compaction.On {
+		c.compact(b, id, spec.Compaction)
+	}
 	if mayHaveOwner([]byte(spec.Name)) {
 		c.engine.deadTopics.coming.Store(spec.Name, nil)
 	}
@@ -98,7 +102,7 @@ func (c *Catalogue) knownTopic(spec *TopicSpec) (Creation, bool, error) {
 // since it was created with that, and limits where want has none: whoever asks again, as scripts do at every start,
 // finds the topic that he made.
 func (t *TopicSpec) satisfies(want *TopicSpec) bool {
-	return t.Mode == want.Mode && t.Partitions >= want.Partitions &&
+	return t.Mode == want.Mode && t.Partitions >= want.Partitions && (t.Compaction.On || !want.Compaction.On) &&
 		(want.TTLMs == 0 || want.TTLMs == t.TTLMs) && (want.MaxBytes == 0 || want.MaxBytes == t.MaxBytes)
 }
 

@@ -25,6 +25,8 @@ const (
 	FeatureLetters Feature = transport.MinorRecovery
 	FeatureGroups  Feature = transport.MinorRecovery
 	FeatureErase   Feature = transport.MinorRecovery
+
+	FeatureCompaction Feature = transport.MinorRecovery
 )
 
 // AllKnow reports whether f may be written: the last hello of every other member said that it knows it.

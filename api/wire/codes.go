@@ -8,7 +8,7 @@ var statuses = map[int][]*problem.Error{
 		problem.BadJSON, problem.UnknownField, problem.MissingTopic, problem.BadTopic,
 		problem.BadPartitions, problem.BadGroup, problem.BadSchema, problem.BadQuery,
 		problem.BadStream, problem.BadStreamOffset, problem.BadEpoch,
-		problem.NeedsSealed,
+		problem.NeedsSealed, problem.BadCompaction, problem.KeyRequired,
 	},
 	403: {problem.Forbidden, problem.StaleEpoch},
 	404: {
@@ -21,6 +21,7 @@ var statuses = map[int][]*problem.Error{
 		problem.StreamConflict, problem.StreamClosed, problem.SequenceGap,
 		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.GroupActive,
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
+		problem.CompactionConflict,
 	},
 	410: {problem.OffsetGone, problem.StreamGone},
 	412: {problem.UnexpectedOffset, ErrPrecondition},

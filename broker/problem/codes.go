@@ -15,6 +15,7 @@ var (
 	BadPartitions = define("bad_partitions", "A topic must have 1 to 1024 partitions")
 	BadGroup      = define("bad_group",
 		"A group name must be 1 to 249 bytes of UTF-8 without control characters, and not one or two dots")
+	BadCompaction  = define("bad_compaction", "Invalid compaction settings")
 	BadSchema      = define("bad_schema", "Invalid schema")
 	UnknownSchema  = define("unknown_schema", "There is no schema with that id")
 	SchemaLimit    = define("schema_limit", "No more schemas can be registered")
@@ -50,6 +51,9 @@ var (
 	OffsetGone       = fromState("offset_gone", "The offset is below the partition's floor")
 	UnexpectedOffset = fromState("unexpected_offset", "expected_offset is not the partition's next offset")
 	OffsetOutOfRange = fromState("offset_out_of_range", "The offset is past the end of the partition")
+
+	KeyRequired        = fromState("key_required", "Every message of a compacted topic needs a key")
+	CompactionConflict = fromState("compaction_conflict", "That cannot be combined with compaction")
 )
 
 // Failures of the server.

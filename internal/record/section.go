@@ -34,6 +34,8 @@ const (
 
 	SectionForgetKeys SectionType = 23 // the names of deleted keys are dropped
 	SectionTopicOwner SectionType = 24 // a dead-letter topic belongs to the topic that its letters come from
+
+	SectionCompaction SectionType = 29 // a topic's compaction is turned on or off, or changed
 )
 
 // Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.

@@ -1,0 +1,35 @@
+package broker
+
+import (
+	"ayder/aof"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
+
+// SetCompaction changes a topic's compaction. change gets the present setting, or the defaults with On unset if there
+// is none. It runs on a loop, perhaps several times. If it changes nothing, nothing is written.
+func (c *Call) SetCompaction(name string, change func(*engine.Compaction)) error {
+	return c.changeTopic(name, aof.NoRoom, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
+		t, err := c.broker.Topic([]byte(name))
+		if err != nil {
+			return engine.TopicChange{}, err
+		}
+		to := t.Compaction()
+		if !to.On {
+			to = engine.DefaultCompaction()
+			to.On = false
+		}
+		if change(&to); to.On && !t.Compacted() {
+			if err := c.broker.mayCompact(name); err != nil {
+				return engine.TopicChange{}, err
+			}
+		}
+		return s.Catalogue().SetCompaction(b, []byte(name), to)
+	})
+}
+
+// mayCompact returns why compaction cannot be turned on for a topic, which need not exist yet.
+func (b *Broker) mayCompact(string) error {
+	return b.options.require(raftlog.FeatureCompaction)
+}
