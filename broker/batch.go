@@ -129,6 +129,14 @@ func (bs *batcher) opener(refused aof.Shortage) engine.Opener {
 	}
 }
 
+// refusedFrom is the shortage from which on a consumer group may not write that many bytes.
+func refusedFrom(size int) aof.Shortage {
+	if size > aof.ShortBatchBytes {
+		return aof.NoData
+	}
+	return aof.NoCommits
+}
+
 func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
 	l := bs.loop
 	shortage, err := bs.admit()

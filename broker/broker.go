@@ -29,6 +29,8 @@ type Broker struct {
 	seats   *budget.Room // for calls that wait
 	uploads Uploads
 
+	coordinator Coordinator // may be nil
+
 	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages
 
@@ -123,6 +125,9 @@ func (b *Broker) Start(n *netpoll.Loop, frontend Frontend, counters *metrics.Cou
 		}
 	}
 	<-b.started
+	if b.options.Cluster == nil {
+		l.coordinate(Coordinator.BeginTerm)
+	}
 	return l
 }
 
@@ -137,6 +142,7 @@ func (b *Broker) Attach(n *netpoll.Loop, frontend Frontend) *Loop {
 // Stop is every loop's last call.
 func (b *Broker) Stop() {
 	if b.running.Add(-1) == 0 {
+		b.owners[engine.CatalogueShard].coordinate(Coordinator.EndTerm)
 		b.end()
 		b.readers.Close()
 		b.renderers.Close()

@@ -10,10 +10,11 @@ import (
 	"ayder/engine"
 )
 
-// Claim is a group's use of some topics by a client whose membership is not in the log: one of Kafka's.
+// Claim is a group's use of some topics by one of Kafka's clients. It covers what the log does not know: a commit, a
+// member before its first generation, and all members while a cluster is half upgraded.
 //
-// A group's use of a topic belongs to the claims or to the members in the log, never to both. The catalogue's loop
-// admits both, so they cannot race.
+// A group's use of a topic belongs to Kafka's clients or to HTTP members, never to both. The catalogue's loop admits
+// both, so they cannot race.
 type Claim struct {
 	claims   *claims
 	group    string
@@ -40,7 +41,7 @@ func (cs *claims) all() map[string][]*Claim {
 	return maps.Clone(cs.byGroup)
 }
 
-// Claim fails with GroupActive if members in the log read one of the topics, which must be sorted. Otherwise it keeps
+// Claim fails with GroupActive if HTTP members read one of the topics, which must be sorted. Otherwise it keeps
 // them out until Release. A member's claim also keeps out resets, deletions and the commits of other protocols.
 func (c *Call) Claim(group string, topics []string, isMember bool) (*Claim, error) {
 	cs := &c.broker.claims
@@ -50,13 +51,25 @@ func (c *Call) Claim(group string, topics []string, isMember bool) (*Claim, erro
 			cs.mu.Lock()
 			defer cs.mu.Unlock()
 			cs.byGroup[group] = append(slices.Clip(cs.byGroup[group]), claim)
-		}}, l.members.checkUnread(group, claim.has)
+		}}, l.members.checkUnread(group, func(topic string) bool { return hasTopic(topics, topic) })
 	})
 }
 
-func (c *Claim) has(topic string) bool {
-	_, has := slices.BinarySearch(c.topics, topic)
+func hasTopic(sorted []string, topic string) bool {
+	_, has := slices.BinarySearch(sorted, topic)
 	return has
+}
+
+// claimed reports whether the sorted topics of one of a group's Kafka members match, or those of a commit under way.
+func (b *Broker) claimed(group string, orCommit bool, matches func(topics []string) bool) bool {
+	if slices.ContainsFunc(b.claims.of(group), func(c *Claim) bool {
+		return (c.isMember || orCommit) && matches(c.topics)
+	}) {
+		return true
+	}
+	return slices.ContainsFunc(b.Engine().KafkaGroups().Of(group), func(g *engine.KafkaGroup) bool {
+		return slices.ContainsFunc(g.Members, func(m *engine.KafkaMember) bool { return matches(m.Topics) })
+	})
 }
 
 // Show has GroupMembers list the claim's owner as m from now on.
@@ -77,13 +90,13 @@ var errClaimed = problem.GroupActive.With("Kafka clients read the topic in this 
 
 // CheckUnclaimed refuses a commit in a topic that the group's Kafka members read.
 func (b *Broker) CheckUnclaimed(group, topic string) error {
-	if slices.ContainsFunc(b.claims.of(group), func(c *Claim) bool { return c.isMember && c.has(topic) }) {
+	if b.claimed(group, false, func(read []string) bool { return hasTopic(read, topic) }) {
 		return errClaimed
 	}
 	return nil
 }
 
-// checkUnread fails if members in the log read a topic that matches.
+// checkUnread fails if HTTP members read a topic that matches.
 func (ms *Members) checkUnread(group string, matches func(topic string) bool) error {
 	reading, pending := ms.loop.shard.Memberships().Reading(group, matches)
 	if pending == nil && len(reading) > 0 {
@@ -99,8 +112,8 @@ func (c *Call) checkNoMembers(group string, matches func(topic string) bool) err
 	err := c.write(Catalogue, func(l *Loop) (command, error) {
 		return command{}, l.members.checkUnread(group, matches)
 	})
-	reads := func(claim *Claim) bool { return claim.isMember && slices.ContainsFunc(claim.topics, matches) }
-	if err == nil && slices.ContainsFunc(c.broker.claims.of(group), reads) {
+	reads := func(topics []string) bool { return slices.ContainsFunc(topics, matches) }
+	if err == nil && c.broker.claimed(group, false, reads) {
 		return errClaimed
 	}
 	return err
@@ -122,7 +135,7 @@ type GroupMember struct {
 // has returned for group, and Kafka's. They may read other topics too.
 func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visit func(GroupMember)) {
 	show := func(m *GroupMember) {
-		if m != nil && slices.ContainsFunc(m.Topics, c.Reaches) {
+		if slices.ContainsFunc(m.Topics, c.Reaches) {
 			visit(*m)
 		}
 	}
@@ -133,13 +146,25 @@ func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visi
 			show(&GroupMember{m.Name(), member.Name(), member.SessionMs, member.Topics, m.Generation(), moving, shares})
 		}
 	}
-	claimed := map[string][]*Claim{group: c.broker.claims.of(group)}
+	b := c.broker
+	claimed, logged := map[string][]*Claim{group: b.claims.of(group)}, b.Engine().KafkaGroups().Of(group)
 	if group == "" {
-		claimed = c.broker.claims.all()
+		claimed, logged = b.claims.all(), b.Engine().KafkaGroups().All()
 	}
+	seen := map[string]bool{} // a claim is ahead of the log
 	for _, list := range claimed {
 		for _, claim := range list {
-			show(claim.shown.Load())
+			if m := claim.shown.Load(); m != nil {
+				seen[m.ID] = true
+				show(m)
+			}
+		}
+	}
+	for _, g := range logged {
+		for _, m := range g.Members {
+			if !seen[m.ID] && b.coordinator != nil {
+				show(new(b.coordinator.Show(&g.KafkaHead, m)))
+			}
 		}
 	}
 }

@@ -20,7 +20,7 @@ const forgetTurn = 4096 // names of deleted keys at which a commit takes no furt
 // Purge removes from the state what it still has of deleted data: keys and streams that are due, and the names of
 // deleted keys. It returns an index that covers this, and every deletion that was answered before the call.
 func (b *Broker) Purge() (index uint64, err error) {
-	c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
+	c, cancel := b.OwnCall()
 	defer cancel()
 	now := b.clock.now()
 	for _, l := range b.owners {
@@ -81,7 +81,7 @@ func (l *Loop) expireSome(nowMs uint64) (some bool, err error) {
 // Pad writes a frame that changes nothing, and returns an index that covers it. A log must go on beyond a segment
 // before that can be rewritten.
 func (b *Broker) Pad() (index uint64, err error) {
-	c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
+	c, cancel := b.OwnCall()
 	defer cancel()
 	err = c.write(engine.KVStream(0), func(l *Loop) (command, error) { return l.forget(l.shard.KV().Pad) })
 	return b.Applied(), err

@@ -62,7 +62,7 @@ func (b *Broker) expireGroups(time.Time) {
 // SweepGroups makes all groups one tick older and, on the leader, deletes the offsets of those that have expired.
 // The broker calls it by itself unless Options.GroupRetention is 0. Calls must not overlap.
 func (b *Broker) SweepGroups() error {
-	c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
+	c, cancel := b.OwnCall()
 	defer cancel()
 	if err := c.ageGroups(); err != nil {
 		return err
@@ -119,6 +119,9 @@ func (c *Call) ageGroups() error {
 	g.members = members
 	for name := range b.claims.all() {
 		b.UseGroup([]byte(name))
+	}
+	for _, g := range b.Engine().KafkaGroups().All() {
+		b.UseGroup([]byte(g.Name))
 	}
 	return c.OnEachLoop((*Loop).useOpenGroups)
 }

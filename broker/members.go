@@ -112,8 +112,10 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 // membership of its token's prefix, and so shares neither generations nor limits with other tenants.
 func (ms *Members) place(r *Request, group, id string, topics []string) (key, member string, err error) {
 	l, all := ms.loop, ms.loop.shard.Memberships()
-	overlaps := func(c *Claim) bool { return slices.ContainsFunc(topics, c.has) }
-	if slices.ContainsFunc(l.broker.claims.of(group), overlaps) {
+	overlaps := func(read []string) bool {
+		return slices.ContainsFunc(topics, func(topic string) bool { return hasTopic(read, topic) })
+	}
+	if l.broker.claimed(group, true, overlaps) {
 		return "", "", errClaimed
 	}
 	linked, pending := all.Reading(group, func(topic string) bool { return slices.Contains(topics, topic) })

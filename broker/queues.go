@@ -240,11 +240,8 @@ func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)
 	if err := q.prepare(); err != nil {
 		return nil, err
 	}
-	l, refused := q.loop, aof.NoCommits
-	if size > aof.ShortBatchBytes {
-		refused = aof.NoData
-	}
-	open, err := l.batches.room(refused, size)
+	l := q.loop
+	open, err := l.batches.room(refusedFrom(size), size)
 	if err != nil {
 		return nil, err
 	}

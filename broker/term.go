@@ -32,6 +32,7 @@ func (b *Broker) BeginTerm() {
 	b.onLoops(b.loops, func(l *Loop) {
 		l.endTerm()
 		l.term.over = false
+		l.coordinate(Coordinator.BeginTerm)
 		l.keys.checkBy(l.net.Now())
 		l.streams.watchExpiry()
 		l.pipelines.reconcileIn(pipelineLeadEvery)
@@ -82,6 +83,7 @@ func (l *Loop) endTermAt(lost *commit, err error) {
 	}
 	l.shard.Rollback()
 	clear(l.members.groups)
+	l.coordinate(Coordinator.EndTerm)
 	l.pipelines.stopAll()
 	for _, f := range l.frontends {
 		f.TermEnded()

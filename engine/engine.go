@@ -69,6 +69,7 @@ type Engine struct {
 	memory      memory      // of rocket topics
 	replayed    uint64      // index of the last frame given to ApplyReplay
 	memberships Memberships // coordinated groups; the catalogue's shard's
+	kafkaGroups KafkaGroups
 	schemas     Schemas
 	pipelines   Pipelines
 	deadTopics  deadTopics

@@ -84,7 +84,7 @@ var (
 func init() {
 	kinds = []*stateKind{
 		&schemaKind, &topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind,
-		&producerKind, &offsetKind, &memberKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
+		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
 		&kvKind, &streamKind, &compactionKind,
 	}
 	for i := range handlers {

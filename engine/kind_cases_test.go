@@ -72,6 +72,17 @@ func joinGroup(id string) func(*world) {
 	return func(w *world) { w.memberships().Join(w.opener(), groupG, member) }
 }
 
+func changeKafkaGroup(group uint64, members ...string) func(*world) {
+	var c KafkaChange
+	c.KafkaHead = KafkaHead{"g", group, 4, false, "consumer", "range", members[0]}
+	for _, id := range members {
+		c.Members = append(c.Members, &KafkaMember{
+			id, "t", "client", "::1", &id, 6000, 9000, []string{"t"}, []KafkaProtocol{{"range", pathS}}, groupG,
+		})
+	}
+	return func(w *world) { c.Write(w.opener()) }
+}
+
 func configureQueue(name string) func(*world) {
 	return onT(func(s *Shard, b *record.Batch, _ *Partition) {
 		s.Queues().Configure(b, s.engine.TopicByID(1), name, DefaultQueueSettings("t", name), false)
@@ -196,6 +207,17 @@ var kindCases = map[*stateKind]kindCase{
 		show:  func(e *Engine) any { return e.memberships.Get(groupG) },
 		live:  bothMessages,
 		cut:   []string{fmt.Sprintf(lostCommand, 5)},
+	},
+	&kafkaGroupKind: {
+		steps: []func(*world){
+			changeKafkaGroup(1, "a", "b", "c"), changeKafkaGroup(2, "b"),
+			func(w *world) {
+				head := KafkaHead{Name: "g", ID: 1, Generation: 5, Moving: true}
+				(&KafkaChange{KafkaGroup{KafkaHead: head}, []string{"a"}}).Write(w.opener())
+			},
+		},
+		show: func(e *Engine) any { return []any{e.kafkaGroups.Of("g"), *e.kafkaGroups.generations.Of("g")} },
+		live: bothMessages,
 	},
 	&queueKind: {
 		steps: []func(*world){

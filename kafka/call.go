@@ -19,6 +19,7 @@ type call struct {
 	client  string    // the id that the client gives itself
 	host    string
 	secure  bool
+	term    uint64 // the coordinator's, as of enterGroup
 	release func() // gives back the request's share of the budget for uploads
 }
 

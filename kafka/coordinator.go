@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"crypto/rand"
+	mathrand "math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/engine"
 )
 
 var (
@@ -18,19 +20,32 @@ var (
 	errRebalance     = refuse(rebalanceInProgress, "the group is rebalancing")
 	errProtocol      = refuse(inconsistentGroupProtocol, "the member has no protocol in common with the group")
 	errGroupsFull    = refuse(groupMaxSizeReached, "there are too many groups or members")
+	errMemberSize    = refuse(groupMaxSizeReached, "a member's subscription and assignment are too large for the log")
 )
 
 // coordinator holds the groups that have members, on the leader. Any goroutine may use it; it never waits under its
 // lock.
 type coordinator struct {
-	mu       sync.Mutex
-	groups   map[string][]*group // by name; a list is replaced, never changed
-	count    int                 // of groups
-	bytes    int                 // that members and assignments take
-	bytesMax int                 // of those; 0: groupBytesMax
-	watching bool                // a check of the deadlines is due
-	closed   bool
-	began    time.Time // when this node began to coordinate
+	engine         *engine.Engine
+	mayLog         func() bool // see Broker.KeepsKafkaGroups
+	ownCall        func() (log groupLog, cancel func())
+	joinDelay      time.Duration // for which a new group waits for more members
+	bytesMax       int           // that all members and assignments may take
+	memberBytesMax int           // that one member may take, so that it fits a command
+
+	mu          sync.Mutex
+	groups      map[string][]*group // by name; a list is replaced, never changed
+	unsaved     map[string][]*group // those with changes that may not be committed, even if they have ended
+	generations *engine.Generations // the log's, and those on their way there
+	count       int                 // of groups
+	bytes       int                 // that members and assignments take
+	term        uint64              // how often the groups were forgotten
+	leading     bool
+	lasting     bool // the groups are kept in the log
+	watching    bool // a check of the deadlines is due
+	saving      bool // saveRest is at work
+	closed      bool
+	graceUntil  time.Time // see checkCommit
 }
 
 // identity is who a request says that it comes from.
@@ -64,11 +79,23 @@ func (co *coordinator) each(yield func(*group) bool) {
 	}
 }
 
+func (co *coordinator) newGroup(name, founder string) *group {
+	return &group{
+		name: name, id: mathrand.Uint64(), founder: founder, state: stateEmpty, promised: map[string]time.Time{},
+		joinDelay: co.joinDelay, highest: co.generations.Of(name),
+	}
+}
+
 // join returns a channel that gets the answer, at the latest when the group's rebalance ends.
 func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from client) <-chan joined {
 	m, answer := newMember(req, prefix, from), make(chan joined, 1)
 	co.mu.Lock()
 	defer co.mu.Unlock()
+	if !co.leading {
+		from.claim.Release()
+		answer <- joined{err: broker.ErrNotLeader, member: m.id}
+		return answer
+	}
 	home, isNew := co.groupOf(req.Group, m.identity, false), m.id == ""
 	if home != nil && home.withdraw(m.id) { // others may have come to read its topics meanwhile
 		co.settle(home)
@@ -80,7 +107,7 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 		err = checkLinked(linked, m, req.ProtocolType)
 	}
 	if err == nil {
-		err = co.admit(g, m, req.Version)
+		err = co.admit(g, m, home.former(m), req.Version)
 	}
 	if err != nil {
 		from.claim.Release()
@@ -97,8 +124,6 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 
 func (co *coordinator) checkJoin(home *group, m *member, isNew bool) (err error) {
 	switch {
-	case co.closed:
-		return broker.ErrNotLeader
 	case m.session < sessionMin || m.session > sessionMax:
 		return refuse(invalidSessionTimeout, "the session timeout must be from %v to %v", sessionMin, sessionMax)
 	case !isNew:
@@ -108,14 +133,20 @@ func (co *coordinator) checkJoin(home *group, m *member, isNew bool) (err error)
 }
 
 // admit checks the limits, and gives a new member its id.
-func (co *coordinator) admit(g *group, m *member, version int16) error {
+func (co *coordinator) admit(g *group, m, former *member, version int16) error {
 	const idFirst = 4 // the version from which on a new member asks for an id before it joins
-	added := 0
+	added, size, grown := 0, m.said, m.said
+	if former != nil { // whose assignment it takes over
+		size, grown = size+len(former.assignment), grown-former.said
+	}
 	if g.counted == 0 {
 		added = 1
 	}
 	switch {
-	case !co.hasRoom(m.prefix, added, m.size()), m.id == "" && len(g.members)+len(g.promised) >= groupMembersMax:
+	case size > co.memberBytesMax:
+		return errMemberSize
+	case !co.hasRoom(m.prefix, added, grown),
+		m.id == "" && former == nil && len(g.members)+len(g.promised) >= groupMembersMax:
 		return errGroupsFull
 	case m.id != "":
 		return nil
@@ -133,9 +164,6 @@ func (co *coordinator) admit(g *group, m *member, version int16) error {
 func (co *coordinator) settle(g *group) {
 	size, before := g.size(), g.counted
 	co.bytes, g.counted = co.bytes+size-before, size
-	if co.groups == nil {
-		co.groups = map[string][]*group{}
-	}
 	switch list := co.groups[g.name]; {
 	case before == 0 && size > 0:
 		co.groups[g.name], co.count = append(slices.Clip(list), g), co.count+1
@@ -145,11 +173,13 @@ func (co *coordinator) settle(g *group) {
 			delete(co.groups, g.name)
 		}
 	}
-	if size == 0 {
-		return
-	}
 	g.show()
-	if !co.watching {
+	co.noteChanges(g)
+	co.watch()
+}
+
+func (co *coordinator) watch() {
+	if !co.watching && len(co.groups)+len(co.unsaved) > 0 {
 		co.watching = true
 		due := time.Now().Add(groupsCheckEvery)
 		time.AfterFunc(groupsCheckEvery, func() { co.check(due, time.Now()) })
@@ -168,6 +198,9 @@ func (co *coordinator) check(due, now time.Time) {
 		g.check(now)
 		co.settle(g)
 	}
+	co.startLogging()
+	co.saveRest()
+	co.watch()
 }
 
 // member finds a member of the present generation, and renews its session.
@@ -189,25 +222,43 @@ func (co *coordinator) sync(req *kmsg.SyncGroupRequest, prefix string) <-chan sy
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	answer := make(chan synced, 1)
-	size := 0
-	for _, a := range req.GroupAssignment {
-		size += len(a.MemberAssignment)
-	}
 	switch g, m, err := co.member(req.Group, identity{req.MemberID, req.InstanceID, prefix}, req.Generation); {
 	case err != nil:
 		answer <- synced{err: err}
 	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType,
 		req.Protocol != nil && *req.Protocol != g.protocol:
 		answer <- synced{err: errProtocol}
-	case !co.hasRoom(prefix, 0, size):
-		answer <- synced{err: errGroupsFull}
+	case g.state == statePreparing:
+		answer <- synced{err: errRebalance}
+	case g.state == stateStable:
+		answer <- synced{nil, g.protocolType, g.protocol, m.assignment}
 	default:
-		g.sync(m, req.GroupAssignment, answer, time.Now())
-		if m == g.members[0] {
-			co.settle(g)
+		m.refuse(errRebalance)
+		if m.syncing = answer; m == g.members[0] {
+			co.assign(g, req.GroupAssignment, prefix)
 		}
 	}
 	return answer
+}
+
+// assign ends a rebalance with the leader's assignments. If they cannot be kept, all who wait learn why.
+func (co *coordinator) assign(g *group, assigned []kmsg.SyncGroupRequestGroupAssignment, prefix string) {
+	defer co.settle(g)
+	byID, size, largest := map[string][]byte{}, 0, 0
+	for _, a := range assigned {
+		byID[a.MemberID] = a.MemberAssignment
+	}
+	for _, m := range g.members {
+		size, largest = size+len(byID[m.id]), max(largest, m.said+len(byID[m.id]))
+	}
+	switch {
+	case largest > co.memberBytesMax:
+		g.restart(errMemberSize, time.Now())
+	case !co.hasRoom(prefix, 0, size):
+		g.restart(errGroupsFull, time.Now())
+	default:
+		g.assign(byID, time.Now())
+	}
 }
 
 func (co *coordinator) heartbeat(name string, who identity, generation int32) error {
@@ -223,17 +274,20 @@ func (co *coordinator) heartbeat(name string, who identity, generation int32) er
 // checkCommit checks whether who may commit offsets in topics, which are sorted. A non-member may, while the groups
 // that it would join have no members.
 //
-// So may the previous leader's members, until the group has re-formed. Nobody else has their partitions, and they would
-// otherwise reprocess everything since the failover.
+// If the previous leader did not log its members, so may they, until the group has re-formed. Nobody else has their
+// partitions, and they would otherwise reprocess everything since the failover.
 func (co *coordinator) checkCommit(name string, who identity, generation int32, topics []string) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
+	if !co.leading {
+		return broker.ErrNotLeader
+	}
 	linked := co.linked(name, who.prefix, co.groupOf(name, who, false), topics)
+	formed := func(g *group) bool { return g.generation > 0 || co.lasting && *g.highest > 0 }
 	switch {
 	case generation < 0 && len(linked) == 1 && len(linked[0].members) == 0:
 		return nil
-	case generation > 0 && time.Since(co.began) < formerMembersFor &&
-		!slices.ContainsFunc(linked, func(g *group) bool { return g.generation > 0 }):
+	case generation > 0 && time.Now().Before(co.graceUntil) && !slices.ContainsFunc(linked, formed):
 		return nil
 	case len(linked) > 1:
 		return errUnknownMember
@@ -256,8 +310,8 @@ func (co *coordinator) leave(name string, who identity) error {
 	return g.leave(who, time.Now())
 }
 
-// reset forgets all groups, and sends those who wait to look for the coordinator again.
-func (co *coordinator) reset() {
+// EndTerm forgets all groups, and sends those who wait to look for the coordinator again.
+func (co *coordinator) EndTerm() {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	for g := range co.each {
@@ -266,15 +320,16 @@ func (co *coordinator) reset() {
 			m.client.claim.Release()
 		}
 	}
-	co.groups, co.count, co.bytes, co.began = nil, 0, 0, time.Now()
+	co.groups, co.unsaved, co.count, co.bytes, co.leading = nil, nil, 0, 0, false
+	co.term++
 }
 
-// close is reset for good.
+// close is EndTerm for good.
 func (co *coordinator) close() {
 	co.mu.Lock()
 	co.closed = true
 	co.mu.Unlock()
-	co.reset()
+	co.EndTerm()
 }
 
 // list returns the groups that are open to a prefix. Of those with one name, a rebalancing one gives the state.

@@ -40,6 +40,19 @@ type scene struct {
 	claims int // that are not released
 }
 
+const firstJoinDelay = time.Minute // which no slow machine lets pass by itself
+
+// newScene has a coordinator in a half-upgraded cluster.
+func newScene(t *testing.T) *scene {
+	s := &scene{t: t}
+	s.engine, s.mayLog = engine.New(engine.Config{}), func() bool { return false }
+	s.joinDelay, s.bytesMax, s.memberBytesMax = firstJoinDelay, groupBytesMax, requestBytesMax
+	s.BeginTerm()
+	s.saving = true // only a test saves
+	t.Cleanup(s.close)
+	return s
+}
+
 func (s *scene) Show(broker.GroupMember) {}
 func (s *scene) Release()                { s.claims-- }
 
@@ -87,14 +100,15 @@ func (s *scene) pair(first *kmsg.JoinGroupRequest) (a, b joined) {
 	want(s.t, "members that each is told of", [2]int{len(a.members), len(b.members)}, [2]int{2, 0})
 	waiting := s.assign(b)
 	want(s.t, "answers before the leader's sync", len(waiting), 0)
-	want(s.t, "a commit before it", groupCode(s.checkCommit("g", identity{id: b.member}, 1, nil)), rebalanceInProgress)
+	want(s.t, "a commit before it", groupCode(s.checkCommit("g", identity{id: b.member}, b.generation, nil)),
+		rebalanceInProgress)
 	want(s.t, "the leader's assignment", string(ready(s.t, s.assign(a, a, b)).assignment), a.member)
 	want(s.t, "the other's", string(ready(s.t, waiting).assignment), b.member)
 	return a, b
 }
 
 func TestRebalanceDropsWhoDoesNotJoin(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	a, b := s.pair(joining("", "t"))
 	want(t, "a member that joins again unchanged", ready(t, s.enter(joining(b.member, "t"))).generation, 1)
 	want(t, "a stranger's commit", groupCode(s.checkCommit("g", identity{}, -1, nil)), unknownMemberID)
@@ -119,7 +133,7 @@ func TestRebalanceDropsWhoDoesNotJoin(t *testing.T) {
 }
 
 func TestStaticMemberKeepsItsAssignment(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	static := joining("", "t")
 	static.InstanceID = new("host-1")
 	a, b := s.pair(static)
@@ -134,17 +148,19 @@ func TestStaticMemberKeepsItsAssignment(t *testing.T) {
 }
 
 func TestSessionsAndTermsEnd(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	short := joining("", "t")
 	short.SessionTimeoutMillis = 100_000
 	a, b := s.pair(short)
-	s.after(110 * time.Second)
+	s.after(170 * time.Second)
 	want(t, "heartbeats", [2]int16{s.beat(a), s.beat(b)}, [2]int16{unknownMemberID, rebalanceInProgress})
 
 	waiting := s.enter(joining("", "t"))
-	s.reset()
+	s.EndTerm()
 	want(t, "a join at the end of the term", groupCode(ready(t, waiting).err), notCoordinator)
-	s.began = time.Now().Add(time.Hour) // however slow the machine is
+	want(t, "a commit then", s.checkCommit("g", identity{id: b.member}, 1, nil), broker.ErrNotLeader)
+	s.BeginTerm()
+	s.graceUntil = time.Now().Add(time.Hour) // however slow the machine is
 	want(t, "a commit after it", s.checkCommit("g", identity{id: b.member}, 1, nil), nil)
 	s.pair(joining("", "t"))
 	want(t, "once the group is back", groupCode(s.checkCommit("g", identity{id: b.member}, 1, nil)), unknownMemberID)
@@ -165,14 +181,14 @@ func TestMemberDoesNotKeepItsRequest(t *testing.T) {
 
 // A node that was paused could not hear the heartbeats.
 func TestAPauseEndsNoSession(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	a, _ := s.pair(joining("", "t"))
 	s.check(time.Now(), time.Now().Add(time.Hour))
 	want(t, "a heartbeat after the pause", s.beat(a), 0)
 }
 
 func TestTenantsShareAGroupName(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	static := func(topic string) *kmsg.JoinGroupRequest {
 		req := joining("", topic)
 		req.InstanceID = new("host-1")
@@ -190,12 +206,12 @@ func TestTenantsShareAGroupName(t *testing.T) {
 
 	s.enter(joining("", "bank.a", "shop.a"))
 	want(t, "groups once a member links them", s.count, 1)
-	s.reset()
+	s.EndTerm()
 	want(t, "claims", s.claims, 0)
 }
 
 func TestATenantLeavesRoom(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	s.bytesMax = 100 * memberBytes
 	for range 100 {
 		s.enterAs("shop.", joining("", "shop.a"))
@@ -206,7 +222,7 @@ func TestATenantLeavesRoom(t *testing.T) {
 
 // A member that waits has no session, and the others wait for it. So no wait may outlast its group.
 func TestLinkingGroupsEndsTheirWaits(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	s.enterAs("shop.", joining("", "shop.a"))
 	s.enter(joining("", "bank.a"))
 	follower := s.enter(joining("", "bank.a"))
@@ -220,7 +236,7 @@ func TestLinkingGroupsEndsTheirWaits(t *testing.T) {
 }
 
 func TestOnlyAMemberLinksGroups(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	shop, bank := s.enterAs("shop.", joining("", "shop.a")), s.enterAs("bank.", joining("", "bank.a"))
 	asking := joining("", "bank.a", "shop.a")
 	asking.Version = 4
@@ -231,7 +247,7 @@ func TestOnlyAMemberLinksGroups(t *testing.T) {
 }
 
 func TestLinkingGroupsShowsATenantNothingForeign(t *testing.T) {
-	s := &scene{t: t}
+	s := newScene(t)
 	shop := s.enterAs("shop.", joining("", "shop.a"))
 	s.enter(joining("", "bank.a", "shop.b"))
 	s.enter(joining("", "shop.a", "shop.b"))

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -29,7 +30,25 @@ func (c *call) enterGroup(name string) error {
 	case !engine.ValidGroup(name):
 		return refuse(invalidGroupID, "%s", problem.BadGroup.Message)
 	}
-	return c.Confirm()
+	err := c.Confirm()
+	if err == nil {
+		c.term, err = c.server.groups.currentTerm()
+	}
+	return err
+}
+
+// saved returns the coordinator's verdict about a group once it would outlast this leader.
+func (c *call) saved(name string, verdict error) error {
+	return cmp.Or(c.server.groups.save(c.Call, name, c.term), verdict)
+}
+
+// checkCommit checks whether who may commit offsets in topics, which are sorted.
+func (c *call) checkCommit(name string, who identity, generation int32, topics []string) error {
+	err := c.server.groups.checkCommit(name, who, generation, topics)
+	if err != nil || generation < 0 {
+		return c.saved(name, err)
+	}
+	return nil
 }
 
 // subscribed is the sorted topics of a member that joins. If there are none, it is a name that no topic has, and that
@@ -86,7 +105,7 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 	if err == nil && !c.ReachesAll(topics) {
 		err = errGroupReach
 	}
-	from := client{id: c.client, host: c.host, topics: topics}
+	name, from := req.Group, client{id: c.client, host: c.host, topics: topics}
 	if err == nil {
 		from.jointName = c.server.broker.Engine().JointName(topics)
 		from.claim, err = c.claim(req.Group, topics, true, errProtocol)
@@ -94,18 +113,20 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 	got := joined{err: err, member: req.MemberID}
 	if err == nil {
 		got = awaitGroup(c, req, c.server.groups.join(req, c.Prefix(), from))
+		got.err = c.saved(name, got.err)
 	}
 	resp.ErrorCode, resp.MemberID, resp.Generation = groupCode(got.err), got.member, none
 	if got.err == nil {
 		resp.Generation, resp.ProtocolType, resp.Protocol = got.generation, &protocolType, &got.protocol
-		resp.LeaderID, resp.Members = got.leader, got.members
+		resp.LeaderID, resp.Members, resp.SkipAssignment = got.leader, got.members, got.skip
 	}
 }
 
 func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
-	got := synced{err: c.enterGroup(req.Group)}
+	name, got := req.Group, synced{err: c.enterGroup(req.Group)}
 	if got.err == nil {
 		got = awaitGroup(c, req, c.server.groups.sync(req, c.Prefix()))
+		got.err = c.saved(name, got.err)
 	}
 	if resp.ErrorCode = groupCode(got.err); got.err == nil {
 		resp.ProtocolType, resp.Protocol, resp.MemberAssignment = &got.protocolType, &got.protocol, got.assignment
@@ -116,6 +137,9 @@ func heartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse
 	err := c.enterGroup(req.Group)
 	if err == nil {
 		err = c.server.groups.heartbeat(req.Group, identity{req.MemberID, req.InstanceID, c.Prefix()}, req.Generation)
+		if err != nil {
+			err = c.saved(req.Group, err)
+		}
 	}
 	resp.ErrorCode = groupCode(err)
 }
@@ -123,17 +147,21 @@ func heartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse
 func leaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
 	const severalMembers = 3 // the version from which on a request has a list of them
 	err := c.enterGroup(req.Group)
-	if err == nil && req.Version < severalMembers {
-		err = c.server.groups.leave(req.Group, identity{req.MemberID, nil, c.Prefix()})
-	}
-	if resp.ErrorCode = groupCode(err); err != nil {
+	if err != nil {
+		resp.ErrorCode = groupCode(err)
 		return
+	}
+	if req.Version < severalMembers {
+		err = c.server.groups.leave(req.Group, identity{req.MemberID, nil, c.Prefix()})
 	}
 	for _, m := range req.Members {
 		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{
 			MemberID: m.MemberID, InstanceID: m.InstanceID,
 			ErrorCode: groupCode(c.server.groups.leave(req.Group, identity{m.MemberID, m.InstanceID, c.Prefix()})),
 		})
+	}
+	if resp.ErrorCode = groupCode(c.saved(req.Group, err)); resp.ErrorCode != 0 {
+		resp.Members = nil
 	}
 }
 

@@ -44,12 +44,13 @@ const (
 	groupMembersMax = 1000
 	groupBytesMax   = 256 << 20 // what the members of all groups have said, and been assigned
 	memberBytes     = 512       // what a member counts for besides
+	headBytesMax    = 8 << 10   // of a command in the log, besides what its member counts for
+	protocolNameMax = 1 << 10   // bytes of the name of a protocol, or of its type
 	clientIDMax     = 255       // bytes of a client's id in a member's
 
 	sessionMin       = 6 * time.Second
 	sessionMax       = 30 * time.Minute
-	firstJoinDelay   = 3 * time.Second  // a new group waits for more members
-	formerMembersFor = 45 * time.Second // after a fail-over, members of before may still commit
+	formerMembersFor = 45 * time.Second // after a fail-over, members that the log does not have may still commit
 	groupsCheckEvery = 100 * time.Millisecond
 	groupsCheckLate  = time.Second // by which a check is late only if the node was paused
 )

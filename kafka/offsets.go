@@ -105,7 +105,7 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (*broker.Claim, error)
 	err := c.enterGroup(req.Group)
 	if err == nil {
 		who := identity{req.MemberID, req.InstanceID, c.Prefix()}
-		err = c.server.groups.checkCommit(req.Group, who, req.Generation, topics)
+		err = c.checkCommit(req.Group, who, req.Generation, topics)
 	}
 	if err != nil {
 		return nil, err

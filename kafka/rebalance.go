@@ -2,14 +2,16 @@ package kafka
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/broker"
+	"ayder/engine"
 )
 
 // The states of a group, by Kafka's names.
@@ -27,13 +29,17 @@ const (
 // only collects the subscriptions and distributes the result. It is used under the coordinator's lock.
 type group struct {
 	name                   string
+	id                     uint64 // in the log
 	founder                string // the prefix of the token that came first
 	state                  string
 	generation             int32
 	protocolType, protocol string
-	members                []*member            // oldest first; the first is the leader
+	members                []*member            // the first is the leader
 	promised               map[string]time.Time // ids that were given and have not joined yet, until when they may
 
+	joinDelay           time.Duration
+	highest             *int32 // its name's place in coordinator.generations
+	logged              logged
 	notBefore, deadline time.Time // for the present step of a rebalance to end
 	counted             int       // in coordinator.bytes
 }
@@ -41,11 +47,14 @@ type group struct {
 type member struct {
 	identity
 	client             client
-	protocols          []kmsg.JoinGroupRequestProtocol // best first
+	protocols          []engine.KafkaProtocol // best first
 	session, rebalance time.Duration
 	said               int // bytes
 	heard              time.Time
 	assignment         []byte
+	formed             bool   // it has been in a generation, so it belongs in the log
+	dirty              bool   // the log does not have it like this
+	skips              bool   // it knows how to lead without assigning (KIP-814)
 	shownState         string // the group's, when the member was last shown to the broker
 	shownGeneration    int32
 
@@ -59,6 +68,7 @@ type joined struct {
 	member, leader, protocol string
 	generation               int32
 	members                  []kmsg.JoinGroupResponseMember // for the leader
+	skip                     bool                           // the leader is not to assign
 }
 
 type synced struct {
@@ -69,22 +79,28 @@ type synced struct {
 
 // newMember copies what it needs: a slice of the request would keep all of it in memory.
 func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
+	const skipsFrom, topicBytes = 9, 24 // a version, and what a string takes besides its text
 	from.id = strings.Clone(from.id[:min(len(from.id), clientIDMax)])
 	m := &member{
-		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from,
+		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from, skips: req.Version >= skipsFrom,
 		session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
-		said:      memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType),
+		said:      memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType) + topicBytes*len(from.topics),
 	}
 	if m.rebalance <= 0 {
 		m.rebalance = m.session
 	}
 	for _, p := range req.Protocols {
-		m.protocols = append(m.protocols,
-			kmsg.JoinGroupRequestProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
-		m.said += memberBytes + len(p.Name) + 2*len(p.Metadata)
+		m.offer(engine.KafkaProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
 	}
 	return m
+}
+
+func (m *member) offer(protocols ...engine.KafkaProtocol) {
+	for _, p := range protocols {
+		m.protocols = append(m.protocols, p)
+		m.said += memberBytes + len(p.Name) + 2*len(p.Metadata)
+	}
 }
 
 func (m *member) size() int { return m.said + len(m.assignment) }
@@ -127,6 +143,21 @@ func (g *group) index(who identity) int {
 	})
 }
 
+// former returns the member that m would replace, or nil.
+func (g *group) former(m *member) *member {
+	if g == nil || g.index(m.identity) < 0 {
+		return nil
+	}
+	return g.members[g.index(m.identity)]
+}
+
+// lead makes the first member that matches the leader.
+func (g *group) lead(matches func(*member) bool) {
+	if i := slices.IndexFunc(g.members, matches); i > 0 {
+		g.members[0], g.members[i] = g.members[i], g.members[0]
+	}
+}
+
 func (g *group) find(who identity) (*member, error) {
 	if g == nil {
 		return nil, errUnknownMember
@@ -144,11 +175,12 @@ func (g *group) find(who identity) (*member, error) {
 // accepts tells whether m has a protocol that all others have.
 func (g *group) accepts(m *member, protocolType string) bool {
 	const protocolsMax = 32
-	if protocolType == "" || len(m.protocols) > protocolsMax {
+	if protocolType == "" || len(protocolType) > protocolNameMax || len(m.protocols) > protocolsMax ||
+		slices.ContainsFunc(m.protocols, func(p engine.KafkaProtocol) bool { return len(p.Name) > protocolNameMax }) {
 		return false
 	}
 	own := g.index(m.identity)
-	common := func(p kmsg.JoinGroupRequestProtocol) bool { return g.allHave(p.Name, own) }
+	common := func(p engine.KafkaProtocol) bool { return g.allHave(p.Name, own) }
 	return slices.ContainsFunc(m.protocols, common)
 }
 
@@ -172,7 +204,7 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	}
 	i := g.index(m.identity)
 	if i < 0 {
-		m.joining, g.members = answer, append(g.members, m)
+		m.joining, m.dirty, g.members = answer, true, append(g.members, m)
 		g.rebalance(now)
 		return
 	}
@@ -180,18 +212,20 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	restarted := old.id != m.id
 	if restarted {
 		old.refuse(errFenced)
+		g.drop(old)
 	}
 	old.refuse(errRebalance)
 	old.client.claim.Release()
 	g.members[i], m.assignment = m, old.assignment
 	_, hasProtocol := m.metadata(g.protocol)
-	same := slices.EqualFunc(m.protocols, old.protocols, func(a, b kmsg.JoinGroupRequestProtocol) bool {
+	same := slices.EqualFunc(m.protocols, old.protocols, func(a, b engine.KafkaProtocol) bool {
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 	})
+	m.formed, m.dirty = old.formed, old.dirty || restarted || !same || m.session != old.session
 	switch {
 	case restarted && g.state == stateStable && hasProtocol && slices.Equal(m.client.topics, old.client.topics):
 		got := g.joined(m)
-		if i == 0 { // told that it leads, it would assign anew
+		if got.skip = i == 0 && m.skips; i == 0 && !m.skips { // told that it leads, it would assign anew
 			got.leader, got.members = old.id, nil
 		}
 		answer <- got
@@ -208,7 +242,7 @@ func (g *group) rebalance(now time.Time) {
 	if g.state != statePreparing {
 		g.notBefore = now
 		if g.state == stateEmpty {
-			g.notBefore = now.Add(firstJoinDelay)
+			g.notBefore = now.Add(g.joinDelay)
 		}
 		for _, m := range g.members {
 			if m.syncing != nil {
@@ -221,6 +255,15 @@ func (g *group) rebalance(now time.Time) {
 	g.completeJoin(now)
 }
 
+// restart has all members join again, even those who wait for an answer.
+func (g *group) restart(err error, now time.Time) {
+	for _, m := range g.members {
+		m.refuse(err)
+		m.heard = now
+	}
+	g.enter(statePreparing, now)
+}
+
 // enter begins a step of a rebalance, which may take as long as the most patient member allows.
 func (g *group) enter(state string, now time.Time) {
 	longest := time.Duration(0)
@@ -230,22 +273,31 @@ func (g *group) enter(state string, now time.Time) {
 	g.state, g.deadline = state, now.Add(longest)
 }
 
-// completeJoin begins the next generation if all members have joined.
+// completeJoin begins the next generation if all members have joined. After the deadline, static members are in it
+// without that.
 func (g *group) completeJoin(now time.Time) {
-	if len(g.members) == 0 {
+	late := now.After(g.deadline)
+	joins := func(m *member) bool { return m.joining != nil }
+	awaited := func(m *member) bool { return !joins(m) && (m.instance == nil || !late) }
+	switch {
+	case len(g.members) == 0:
 		g.state = stateEmpty
 		return
-	}
-	if now.Before(g.notBefore) && now.Before(g.deadline) ||
-		slices.ContainsFunc(g.members, func(m *member) bool { return m.joining == nil }) {
+	case now.Before(g.notBefore) && !late, slices.ContainsFunc(g.members, awaited):
+		return
+	case !slices.ContainsFunc(g.members, joins): // nobody could lead
+		g.enter(statePreparing, now)
 		return
 	}
-	g.generation++
-	g.protocol = g.vote()
+	g.lead(joins)
+	g.generation = cmp.Or(g.generation, *g.highest)%math.MaxInt32 + 1
+	g.protocol, *g.highest = g.vote(), max(*g.highest, g.generation)
 	g.enter(stateCompleting, now)
 	for _, m := range g.members {
-		m.joining <- g.joined(m)
-		m.joining, m.assignment, m.heard = nil, nil, now
+		if m.formed, m.assignment = true, nil; joins(m) {
+			m.joining <- g.joined(m)
+			m.joining, m.heard = nil, now
+		}
 	}
 }
 
@@ -284,27 +336,11 @@ func (g *group) joined(m *member) joined {
 	return got
 }
 
-// sync has m wait for its assignment. The leader brings them all.
-func (g *group) sync(m *member, assigned []kmsg.SyncGroupRequestGroupAssignment, answer chan<- synced, now time.Time) {
-	switch g.state {
-	case statePreparing:
-		answer <- synced{err: errRebalance}
-		return
-	case stateStable:
-		answer <- synced{nil, g.protocolType, g.protocol, m.assignment}
-		return
-	}
-	m.refuse(errRebalance)
-	if m.syncing = answer; m != g.members[0] {
-		return
-	}
-	byID := map[string][]byte{}
-	for _, a := range assigned {
-		byID[a.MemberID] = a.MemberAssignment
-	}
+// assign gives the members their assignments.
+func (g *group) assign(byID map[string][]byte, now time.Time) {
 	g.state = stateStable
 	for _, m := range g.members {
-		if m.assignment = bytes.Clone(byID[m.id]); m.syncing != nil {
+		if m.assignment, m.dirty = bytes.Clone(byID[m.id]), true; m.syncing != nil {
 			m.syncing <- synced{nil, g.protocolType, g.protocol, m.assignment}
 			m.syncing, m.heard = nil, now
 		}
@@ -320,16 +356,7 @@ func (g *group) show() {
 			continue
 		}
 		m.shownState, m.shownGeneration = g.state, g.generation
-		assignment, isConsumer := m.assignment, g.protocolType == consumerProtocol
-		m.client.claim.Show(broker.GroupMember{
-			Group: g.name, ID: m.id, SessionMs: uint32(m.session.Milliseconds()), Topics: m.client.topics,
-			Generation: uint64(g.generation), Moving: g.moving(),
-			Shares: func(visit func(string, uint32, bool)) {
-				if isConsumer {
-					eachAssigned(assignment, visit)
-				}
-			},
-		})
+		m.client.claim.Show(shown(g.head(), m.record()))
 	}
 }
 
@@ -361,6 +388,7 @@ func (g *group) remove(gone func(*member) bool, now time.Time) {
 			return false
 		}
 		m.refuse(errUnknownMember)
+		g.drop(m)
 		m.client.claim.Release()
 		return true
 	})
@@ -377,12 +405,14 @@ func (g *group) postpone(by time.Duration) {
 	}
 }
 
-// check removes the members whose sessions are over, and those that a rebalance has waited for in vain.
+// check removes the members whose sessions are over, and those that a rebalance has waited for in vain. A static
+// member that does not join stays until its session is over.
 func (g *group) check(now time.Time) {
 	maps.DeleteFunc(g.promised, func(_ string, until time.Time) bool { return now.After(until) })
 	late := g.state != stateStable && now.After(g.deadline)
 	g.remove(func(m *member) bool {
-		return m.joining == nil && m.syncing == nil && (late || now.Sub(m.heard) > m.session)
+		tardy := late && (m.instance == nil || g.state == stateCompleting)
+		return m.joining == nil && m.syncing == nil && (tardy || now.Sub(m.heard) > m.session)
 	}, now)
 	if g.state == statePreparing {
 		g.completeJoin(now)

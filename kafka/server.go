@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
-	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/budget"
 	"ayder/internal/warn"
@@ -26,6 +25,8 @@ type Options struct {
 	Relay func(ctx context.Context, request []byte) ([]byte, error)
 	// Election is how long a node waits for a leader before it sends its clients elsewhere.
 	Election time.Duration
+	// JoinDelay is how long a group without members waits for more after the first has joined.
+	JoinDelay time.Duration
 
 	Tokens        *auth.Holder
 	TrustLoopback bool // clients on this machine may do everything without a token
@@ -54,9 +55,9 @@ type Server struct {
 func NewServer(b *broker.Broker, o Options) *Server {
 	s := &Server{
 		options: o, broker: b,
-		groups:   coordinator{began: time.Now(), bytesMax: b.Options().Memory.Share(groupBytesMax)},
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}
+	s.groups.attach(b, o.JoinDelay)
 	s.lanes = newLanes(b)
 	s.started.Add(b.Loops())
 	for range b.Loops() {
@@ -124,9 +125,6 @@ type loop struct {
 
 // TermEnded implements broker.Frontend.
 func (l *loop) TermEnded() {
-	if l.net.Index() == engine.CatalogueShard {
-		l.server.groups.reset()
-	}
 	for c := range l.conns {
 		if c.fetch != nil {
 			c.fetch.wake()

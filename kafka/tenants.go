@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -63,7 +62,7 @@ func (co *coordinator) linked(name, prefix string, home *group, topics []string)
 	if i := slices.IndexFunc(all, func(g *group) bool { return g.belongsTo(prefix) }); i >= 0 {
 		return []*group{all[i]}
 	}
-	return []*group{{name: name, founder: prefix, state: stateEmpty, promised: map[string]time.Time{}}}
+	return []*group{co.newGroup(name, prefix)}
 }
 
 // checkLinked checks that m may be in one group with the members of all that it links.
@@ -89,20 +88,19 @@ func checkLinked(linked []*group, m *member, protocolType string) error {
 // unite moves other's members to g, because a partition must not get two owners. All have to join again, even those who
 // wait: their tokens may not reach what the others read.
 func (co *coordinator) unite(g, other *group, now time.Time) {
+	for _, m := range other.members {
+		m.dirty = true
+	}
 	g.members, g.generation = append(g.members, other.members...), max(g.generation, other.generation)
 	other.members, other.state = nil, stateEmpty
 	co.settle(other)
-	for _, m := range g.members {
-		m.refuse(errRebalance)
-		m.heard = now
-	}
-	g.enter(statePreparing, now)
+	g.restart(errRebalance, now)
 }
 
 // hasRoom reports whether a token may add groups and bytes. What a tenant uses counts twice, so it gets at most half of
 // what the others have left, and cannot shut them out.
 func (co *coordinator) hasRoom(prefix string, groups, bytes int) bool {
-	count, used, most := co.count+groups, co.bytes+bytes, cmp.Or(co.bytesMax, groupBytesMax)
+	count, used, most := co.count+groups, co.bytes+bytes, co.bytesMax
 	if prefix != "" && (count > groupsMax/2 || used > most/2) {
 		own := func(m *member) bool { return m.prefix == prefix }
 		for g := range co.each {
@@ -111,5 +109,5 @@ func (co *coordinator) hasRoom(prefix string, groups, bytes int) bool {
 			}
 		}
 	}
-	return (groups == 0 || count <= groupsMax) && used <= most
+	return (groups == 0 || count <= groupsMax) && (bytes <= 0 || used <= most)
 }

@@ -182,6 +182,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
 	c := &s.o.Config
 	if c.KafkaListen == "" && c.KafkaTLSListen == "" {
+		kafka.Coordinate(s.broker)
 		return http
 	}
 	s.o.Logger.Info("serving Kafka's protocol", "listen", c.KafkaListen, "advertise", c.KafkaAdvertise,
@@ -191,7 +192,7 @@ func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
 		Advertise: c.KafkaAdvertise, AdvertiseTLS: c.KafkaTLSAdvertise, Election: c.RaftHeartbeat + c.RaftElection,
 		Relay:  func(ctx context.Context, request []byte) ([]byte, error) { return cl.Relay(ctx, request) },
 		Tokens: s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
-		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout,
+		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout, JoinDelay: c.KafkaJoinDelay,
 	})
 	if cl != nil {
 		cl.relayed = front.ServeRelayed

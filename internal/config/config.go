@@ -24,6 +24,8 @@ type Config struct {
 	KafkaTLSListen    string
 	KafkaTLSAdvertise string
 
+	KafkaJoinDelay time.Duration // for which a Kafka group without members waits for more
+
 	// Access.
 
 	Dev              bool   // without tokens, listening on other addresses than loopback is meant

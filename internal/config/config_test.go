@@ -43,6 +43,7 @@ func TestDefaults(t *testing.T) {
 		Backend: "auto", DataDir: "./data", SegmentBytes: 64 << 20, TailBytes: 256 << 20, CommitsInFlight: 2,
 		RocketBytes:   4 << 30,
 		CommitTimeout: 5 * time.Second, AutoCreate: true, PartitionsDefault: 8, IdempotencyWindow: time.Hour,
+		KafkaJoinDelay:  3 * time.Second,
 		GroupRetention:  35 * 24 * time.Hour,
 		IdempotencyKeys: 1_000_000,
 		Compat:          "off",

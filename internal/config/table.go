@@ -84,6 +84,10 @@ func listening(c *Config) []setting {
 			"like --kafka-advertise, for --kafka-tls-listen",
 		},
 		{
+			"kafka-join-delay", "AYDER_KAFKA_JOIN_DELAY_MS", "3000", duration(&c.KafkaJoinDelay, 0, hour),
+			"how long a Kafka group waits for more members after its first has joined",
+		},
+		{
 			"backend", "AYDER_BACKEND", netpoll.BackendAuto,
 			choice(&c.Backend, netpoll.BackendAuto, netpoll.BackendUring, netpoll.BackendEvio),
 			"network backend; auto: io_uring if the kernel allows it",

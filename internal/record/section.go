@@ -19,6 +19,7 @@ const (
 	SectionGroupReset   SectionType = 8  // a group's committed offset is set, backward too
 	SectionGroupDelete  SectionType = 9  // a group's committed offset is gone
 	SectionGroupMembers SectionType = 10 // members of a coordinated group come, go or learn of it
+	SectionKafkaGroup   SectionType = 27 // a group of Kafka's protocol, or some of its members, have changed
 
 	SectionSchema SectionType = 15 // a schema is registered
 

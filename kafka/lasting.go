@@ -1,0 +1,266 @@
+package kafka
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/engine"
+)
+
+// The coordinator changes a group in memory, and the log follows. A member is in the log from its first generation
+// until it is gone, and a new leader goes on from there with fresh sessions. This is safe because no client learns of a
+// change before it is committed: every answer waits for save, except that a member of the present generation goes on.
+//
+// A change that is too large for one command takes several. All but the last say that the group is rebalancing, so a
+// leader that finds only some of them has the members join again.
+
+// groupLog is the coordinator's part of a broker.Call.
+type groupLog interface {
+	WriteKafkaGroup(broker.KafkaStep) error
+}
+
+// logged is how far the log has followed a group.
+type logged struct {
+	head   engine.KafkaHead // of the last command
+	gone   []string         // members that the log may still have
+	writes int              // commands so far
+}
+
+// Coordinate has the sessions of Kafka's members end on a node that serves no Kafka clients.
+func Coordinate(b *broker.Broker) { new(coordinator).attach(b, 0) }
+
+func (co *coordinator) attach(b *broker.Broker, joinDelay time.Duration) {
+	co.engine, co.joinDelay, co.mayLog = b.Engine(), joinDelay, b.KeepsKafkaGroups
+	co.bytesMax, co.memberBytesMax = b.Options().Memory.Share(groupBytesMax), b.CommandBytesMax()-headBytesMax
+	co.ownCall = func() (groupLog, func()) { return b.OwnCall() }
+	b.SetCoordinator(co)
+}
+
+// BeginTerm implements broker.Coordinator.
+func (co *coordinator) BeginTerm() {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	if co.closed {
+		return
+	}
+	all, now := co.engine.KafkaGroups(), time.Now()
+	co.leading, co.lasting, co.generations, co.graceUntil = true, all.InUse(), all.Generations(), time.Time{}
+	co.groups, co.unsaved = map[string][]*group{}, map[string][]*group{}
+	if !co.lasting {
+		co.graceUntil = now.Add(formerMembersFor)
+	}
+	for _, from := range all.All() {
+		co.settle(co.load(from, now))
+	}
+}
+
+func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
+	g := co.newGroup(from.Name, from.Members[0].Prefix)
+	g.id, g.generation, g.protocolType, g.protocol = from.ID, from.Generation, from.ProtocolType, from.Protocol
+	for _, saved := range from.Members {
+		req := &kmsg.JoinGroupRequest{
+			MemberID: saved.ID, InstanceID: saved.Instance, ProtocolType: from.ProtocolType,
+			SessionTimeoutMillis: int32(saved.SessionMs), RebalanceTimeoutMillis: int32(saved.RebalanceMs),
+		}
+		m := newMember(req, saved.Prefix,
+			client{saved.ClientID, saved.Host, saved.Topics, co.engine.JointName(saved.Topics), noClaim{}})
+		m.offer(saved.Protocols...)
+		m.assignment, m.heard, m.formed = saved.Assignment, now, true
+		g.members = append(g.members, m)
+	}
+	g.lead(func(m *member) bool { return m.id == from.Leader })
+	if g.state = stateStable; from.Moving {
+		g.enter(statePreparing, now)
+	}
+	g.logged.head = g.head()
+	return g
+}
+
+// noClaim is the claim of a member that has not joined in this term. The broker finds it in the log.
+type noClaim struct{}
+
+func (noClaim) Show(broker.GroupMember) {}
+func (noClaim) Release()                {}
+
+// Show implements broker.Coordinator.
+func (*coordinator) Show(g *engine.KafkaHead, m *engine.KafkaMember) broker.GroupMember {
+	return shown(*g, m)
+}
+
+func shown(g engine.KafkaHead, m *engine.KafkaMember) broker.GroupMember {
+	assignment := m.Assignment
+	return broker.GroupMember{
+		Group: g.Name, ID: m.ID, SessionMs: m.SessionMs, Topics: m.Topics,
+		Generation: uint64(g.Generation), Moving: g.Moving,
+		Shares: func(visit func(string, uint32, bool)) {
+			if g.ProtocolType == consumerProtocol {
+				eachAssigned(assignment, visit)
+			}
+		},
+	}
+}
+
+func (g *group) head() engine.KafkaHead {
+	h := engine.KafkaHead{
+		Name: g.name, ID: g.id, Generation: g.generation, Moving: g.state != stateStable,
+		ProtocolType: g.protocolType, Protocol: g.protocol,
+	}
+	if !h.Moving {
+		h.Leader = g.members[0].id
+	}
+	return h
+}
+
+func (m *member) record() *engine.KafkaMember {
+	return &engine.KafkaMember{
+		ID: m.id, Prefix: m.prefix, ClientID: m.client.id, Host: m.client.host, Instance: m.instance,
+		SessionMs: uint32(m.session.Milliseconds()), RebalanceMs: uint32(m.rebalance.Milliseconds()),
+		Topics: m.client.topics, Protocols: m.protocols, Assignment: m.assignment,
+	}
+}
+
+// drop notes that m is no longer a member under its id.
+func (g *group) drop(m *member) {
+	if m.formed {
+		g.logged.gone = append(g.logged.gone, m.id)
+	}
+}
+
+// changed reports whether the log needs another command.
+func (g *group) changed() bool {
+	return len(g.logged.gone) > 0 || g.generation > 0 && len(g.members) > 0 && g.head() != g.logged.head ||
+		slices.ContainsFunc(g.members, (*member).changed)
+}
+
+func (m *member) changed() bool { return m.formed && m.dirty }
+
+// write puts the next changes into a command.
+func (g *group) write(open engine.Opener, bytes int) error {
+	c := engine.KafkaChange{KafkaGroup: engine.KafkaGroup{KafkaHead: g.head()}}
+	used, complete := 0, true
+	fits := func(size int) bool { // a static member's new id goes with the end of its old one, however large it is
+		complete = complete && (used+size <= bytes || used <= memberBytes)
+		used += size
+		return complete
+	}
+	for _, id := range g.logged.gone {
+		if fits(memberBytes) {
+			c.Gone = append(c.Gone, id)
+		}
+	}
+	var written []*member
+	for _, m := range g.members {
+		if m.changed() && fits(m.size()) {
+			c.Members, written = append(c.Members, m.record()), append(written, m)
+		}
+	}
+	c.Moving = c.Moving || !complete
+	if err := c.Write(open); err != nil {
+		return err
+	}
+	g.logged = logged{c.KafkaHead, g.logged.gone[len(c.Gone):], g.logged.writes + 1}
+	for _, m := range written {
+		m.dirty = false
+	}
+	return nil
+}
+
+// noteChanges has save write what has changed in g.
+func (co *coordinator) noteChanges(g *group) {
+	switch {
+	case !co.lasting:
+		g.logged.gone = nil
+	case g.changed() && !slices.Contains(co.unsaved[g.name], g):
+		co.unsaved[g.name] = append(co.unsaved[g.name], g)
+	}
+}
+
+// startLogging begins to keep the groups in the log, those that exist too, as soon as every node can apply that.
+func (co *coordinator) startLogging() {
+	if co.leading && !co.lasting && co.mayLog() {
+		co.lasting = true
+		for g := range co.each {
+			co.noteChanges(g)
+		}
+	}
+}
+
+// currentTerm returns what save needs to tell that the groups are still the same.
+func (co *coordinator) currentTerm() (uint64, error) {
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	return co.term, co.checkTerm(co.term)
+}
+
+func (co *coordinator) checkTerm(term uint64) error {
+	if !co.leading || term != co.term {
+		return broker.ErrNotLeader
+	}
+	return nil
+}
+
+// save returns once all that has happened to the groups of a name in a term is committed.
+func (co *coordinator) save(log groupLog, name string, term uint64) error {
+	co.mu.Lock()
+	co.startLogging()
+	groups, err := slices.Clone(co.unsaved[name]), co.checkTerm(term)
+	co.mu.Unlock()
+	for ; err == nil && len(groups) > 0; groups = groups[1:] {
+		err = co.saveGroup(log, groups[0], term)
+	}
+	return err
+}
+
+func (co *coordinator) saveGroup(log groupLog, g *group, term uint64) error {
+	writes := 0
+	for more := true; more; {
+		err := log.WriteKafkaGroup(func(open engine.Opener, bytes int) error {
+			co.mu.Lock()
+			defer co.mu.Unlock()
+			err := co.checkTerm(term)
+			if err == nil && g.changed() {
+				err = g.write(open, bytes)
+			}
+			more, writes = g.changed(), g.logged.writes
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	co.mu.Lock()
+	defer co.mu.Unlock()
+	if term == co.term && writes == g.logged.writes && !g.changed() {
+		co.unsaved[g.name] = slices.DeleteFunc(co.unsaved[g.name], func(other *group) bool { return other == g })
+		if len(co.unsaved[g.name]) == 0 {
+			delete(co.unsaved, g.name)
+		}
+	}
+	return nil
+}
+
+// saveRest saves the changes that no request may be waiting for, such as the end of a session. What fails now is tried
+// again at the next check.
+func (co *coordinator) saveRest() {
+	if co.saving || len(co.unsaved) == 0 {
+		return
+	}
+	co.saving = true
+	names, term := slices.Collect(maps.Keys(co.unsaved)), co.term
+	go func() {
+		log, cancel := co.ownCall()
+		defer cancel()
+		for _, name := range names {
+			if co.save(log, name, term) != nil {
+				break
+			}
+		}
+		co.mu.Lock()
+		defer co.mu.Unlock()
+		co.saving = false
+	}()
+}
