@@ -163,7 +163,7 @@ func (r topicReader) readLog(
 			break
 		}
 		more := true
-		next, err := r.log.Read(s, offset, g.First, block, func(sec record.Section) bool {
+		next, err := r.readAcrossHoles(s, offset, g.First, block, func(sec record.Section) bool {
 			more = visit(sec)
 			return more
 		})
@@ -174,5 +174,31 @@ func (r topicReader) readLog(
 			return offset, nil
 		}
 	}
-	return r.log.Read(s, offset, end, block, visit)
+	return r.readAcrossHoles(s, offset, end, block, visit)
+}
+
+// readAcrossHoles presents what compaction has removed as gaps. What the floor has passed is no gap, because its reader
+// must hear that it is gone.
+func (r topicReader) readAcrossHoles(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	if !r.engine.MayHaveHoles(s) {
+		return r.log.Read(s, offset, end, block, visit)
+	}
+	more := true
+	skipTo := func(next uint64) {
+		if floor, kept := r.engine.FloorOf(s); offset < next && kept && floor <= offset {
+			offset, more = next, visit(record.Section{Stream: s, Base: next})
+		}
+	}
+	_, err := r.log.Read(s, offset, end, block, func(sec record.Section) bool {
+		if skipTo(sec.Base); more {
+			offset, more = sec.Base+uint64(sec.Count), visit(sec)
+		}
+		return more
+	})
+	if err == nil && more {
+		skipTo(end)
+	}
+	return offset, err
 }

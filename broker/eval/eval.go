@@ -36,7 +36,8 @@ type Reader interface {
 	ReadSince(s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool) (next uint64, err error)
 }
 
-// IsGap reports whether a section stands for messages that a repair discarded. Its Base is where the stream continues.
+// IsGap reports whether a section stands for messages that a repair or compaction has removed. Its Base is where
+// the stream continues.
 func IsGap(sec *record.Section) bool { return sec.Count == 0 }
 
 // schemaByID finds a registered schema for whoever decodes with it.
