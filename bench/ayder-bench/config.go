@@ -114,7 +114,7 @@ func (c *config) loadFlags(f *flag.FlagSet) {
 	f.IntVar(&c.connections, "c", 64, "connections")
 	f.IntVar(&c.pipeline, "pipeline", 1, "requests outstanding per connection")
 	f.Float64Var(&c.rate, "rate", 0, "open loop: requests per second; 0: closed loop")
-	f.DurationVar(&c.p99, "p99", 0, "search the highest -rate at which p99 stays under this; each try lasts -d")
+	f.DurationVar(&c.p99, "p99", 0, "search the highest -rate with p99 under this in two of three tries; each lasts -d")
 	f.DurationVar(&c.duration, "d", 10*time.Second, "how long to measure")
 	f.Int64Var(&c.requests, "n", 0, "requests to send, instead of -d")
 	f.DurationVar(&c.warmup, "warmup", time.Second, "the same load before, unmeasured")

@@ -30,3 +30,20 @@ func TestHighestRate(t *testing.T) {
 		t.Error("quick refusals count as a rate")
 	}
 }
+
+func TestOneOddTryDoesNotMisleadTheSearch(t *testing.T) {
+	for odd := range 2 * searchSteps {
+		tries := 0
+		m, err := highestRate(10*time.Millisecond, func(rate float64) (*measurement, error) {
+			r := &result.Result{RatePerS: rate, RequestsPerS: 64_000}
+			if (rate > 37_900) != (tries == 1+odd) {
+				r.Latency.P99 = 10_000
+			}
+			tries++
+			return &measurement{result: r}, nil
+		})
+		if err != nil || m.result.RatePerS != 37_000 {
+			t.Errorf("try %d is the odd one: %+v, %v", odd, m, err)
+		}
+	}
+}

@@ -51,6 +51,8 @@ func (r record) render(w io.Writer) error {
 		"times":    func(name string) int { return len(l.facts[name]) },
 		"count":    func(name string) string { return whole(l.median(name)) },
 		"rate":     func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
+		"slowest":  func(part, server, load string) float64 { return l.find(part, server, load).slowestPerS },
+		"fastest":  func(part, server, load string) float64 { return l.find(part, server, load).fastestPerS },
 		"mb":       func(part, server, load string) float64 { return l.find(part, server, load).mbPerS },
 		"cpu":      func(part, server, load string) float64 { return l.find(part, server, load).totalCPU() },
 		"p50":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P50 },
