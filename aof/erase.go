@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"ayder/aof/internal/disk"
@@ -21,6 +22,9 @@ type Erasure struct {
 	Live Liveness
 	// Obsolete reports whether a command may hold something that was deleted. Other commands are no reason to rewrite.
 	Obsolete func(*record.Section) bool
+	// Only, if set, alone gives a reason to rewrite: it reports whether some of a stream's messages may have to go. It
+	// is not told their bytes.
+	Only func(record.Stream, Usage) bool
 }
 
 // Unerased is a file that may still hold deleted data.
@@ -122,7 +126,7 @@ func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err er
 		next = s.Last + 1
 	}
 	if err == nil {
-		err = l.finishRemovals()
+		err = l.FinishRemovals()
 	}
 	if disk.Failed(err) {
 		l.fail("erase", err)
@@ -134,8 +138,8 @@ func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err er
 	return done.Dropped + done.Rewritten, left, err
 }
 
-// finishRemovals makes sure that no file is left of a segment that has gone, whenever that was, even after a power cut.
-func (l *Log) finishRemovals() error {
+// FinishRemovals makes sure that no file is left of a segment that has gone, whenever that was, even after a power cut.
+func (l *Log) FinishRemovals() error {
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	return errors.Join(l.removeSegments(nil), l.fs.SyncDir(l.dir))
@@ -195,6 +199,11 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 	if s.blind {
 		return true, nil
 	}
+	if l.sealedAt(s.First) == s && e.Only != nil {
+		return slices.ContainsFunc(s.Runs(), func(r *format.Run) bool {
+			return e.Only(r.Stream, Usage{First: r.First, Next: r.Next, Messages: r.Messages})
+		}), nil
+	}
 	if l.sealedAt(s.First) == s {
 		size := BlockBytes + record.FrameHeaderBytes*s.frames()
 		for _, run := range s.Runs() {
@@ -232,6 +241,10 @@ var (
 
 // kills reports whether anything in a section must go.
 func (e *Erasure) kills(sec *record.Section) bool {
+	if count := uint64(sec.Count); e.Only != nil {
+		return sec.Type == record.SectionRecords &&
+			e.Only(sec.Stream, Usage{First: sec.Base, Next: sec.Base + count, Messages: count})
+	}
 	if sec.Type != record.SectionRecords {
 		return e.Obsolete(sec)
 	}

@@ -185,6 +185,21 @@ func (l *Log) Stream(s record.Stream) (u Usage, ok bool) {
 	}, true
 }
 
+// BytesFrom estimates the part of Usage.Bytes that the messages from an offset on take.
+func (l *Log) BytesFrom(s record.Stream, offset uint64) (bytes uint64) {
+	st := l.index.get(s)
+	if st == nil {
+		return 0
+	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	for i := len(st.spans) - 1; i >= 0 && st.spans[i].run.Next > offset; i-- {
+		r := st.spans[i].run
+		bytes += r.Bytes * min(r.Next-max(offset, r.First), r.Messages) / r.Messages
+	}
+	return bytes
+}
+
 // Usage is what the log has of one stream. Batches that are not durable yet are included.
 type Usage struct {
 	First, Next uint64 // offsets

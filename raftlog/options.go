@@ -63,6 +63,8 @@ type Options struct {
 	OfferFailed func()
 	// UnusedGroups is this node's answer to UnusedElsewhere. Any goroutine calls it. Nil: it gives none.
 	UnusedGroups func() []string
+	// Cleared is this node's answer to ClearedElsewhere. Any goroutine calls it. Nil: it gives none.
+	Cleared func([]Place)
 	// DoChore does, on the leader, what a node has given to AskLeader, and returns an index that covers it. It may
 	// block. Nil: none is done for others.
 	DoChore func(Chore) (index uint64, err error)

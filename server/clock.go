@@ -29,9 +29,14 @@ func (st *store) loadClockNotes() (notes broker.ClockNotes) {
 }
 
 func (st *store) keepClockNotes(notes *broker.ClockNotes) error {
-	dir := st.o.Config.DataDir
-	path := filepath.Join(dir, clockFile)
 	text, _ := json.Marshal(notes) // numbers only
+	return st.replaceFile(clockFile, text)
+}
+
+// replaceFile durably replaces a small file of the data directory.
+func (st *store) replaceFile(name string, text []byte) error {
+	dir := st.o.Config.DataDir
+	path := filepath.Join(dir, name)
 	if err := aof.WriteSynced(st.o.FS, path+".tmp", text); err != nil {
 		return err
 	}

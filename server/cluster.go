@@ -57,7 +57,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
 		UnusedGroups: b.UnusedGroups, DoChore: choresOf(b), Relayed: cl.relayed, Logger: cl.o.Logger,
-		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull,
+		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, Cleared: st.cleaner.lower,
 		CheckpointAt: st.checkpoint, Incomplete: st.incomplete, OfferFailed: func() { st.offerFailed.Store(true) },
 	})
 	return err

@@ -21,7 +21,7 @@ import (
 
 // Erasing removes from this node's files whatever was deleted before it began:
 //
-//  1. The leader purges the state, and this node applies that.
+//  1. The leader purges the state, and this node applies that. The cleaner takes steps 2 to 4 for compacted topics.
 //  2. If the newest frames hold something dead, their segment is sealed, and the leader pads the log beyond it.
 //  3. Both checkpoints are made anew.
 //  4. Every segment that holds something dead is removed or rewritten.
@@ -73,6 +73,10 @@ func (e *eraser) run() error {
 	if err := e.askLeader(raftlog.Purge); err != nil {
 		return err
 	}
+	// What damage or a full disk is in the way of is named below.
+	if err := st.cleaner.erase(); err != nil && !errors.Is(err, aof.ErrDamaged) && !aof.NoSpace(err) {
+		return err
+	}
 	last := st.applied()
 	retained, err := e.broker.Retained()
 	if err != nil {
@@ -83,7 +87,7 @@ func (e *eraser) run() error {
 		return aof.ErrBusy
 	}
 	left, err := e.eraseLog(last, aof.Erasure{
-		Live:     aliveNow{floorsOf(st.engine.NeededFrom), r.keys},
+		Live:     aliveNow{Floors: floorsOf(st.engine.NeededFrom), keys: r.keys},
 		Obsolete: func(sec *record.Section) bool { return st.engine.Obsolete(sec, retained.Groups) },
 	})
 	if err != nil {
@@ -109,7 +113,7 @@ func (e *eraser) eraseLog(last uint64, what aof.Erasure) (left []aof.Unerased, e
 
 func (e *eraser) round(last uint64, what aof.Erasure) ([]aof.Unerased, error) {
 	st := e.st
-	if !e.await(func() bool { return st.log.Durable() >= last }) { // a leader's own disk may be the last
+	if !e.st.await(func() bool { return st.log.Durable() >= last }) { // a leader's own disk may be the last
 		return nil, aof.ErrBusy
 	}
 	upTo, active, err := st.log.SealForErasure(what, last)
@@ -123,7 +127,7 @@ func (e *eraser) round(last uint64, what aof.Erasure) ([]aof.Unerased, error) {
 		return nil, err
 	}
 	if cl := st.cluster; cl != nil { // one that is still behind after that has to fetch files
-		e.await(func() bool { return cl.Needed() > upTo })
+		e.st.await(func() bool { return cl.Needed() > upTo })
 	}
 	erased, left, err := st.log.Erase(what, upTo)
 	e.Segments += erased
@@ -134,7 +138,7 @@ func (e *eraser) round(last uint64, what aof.Erasure) ([]aof.Unerased, error) {
 func (e *eraser) checkpoint() error {
 	st := e.st
 	index := st.applied()
-	switch synced := e.await(func() bool { return st.Synced() >= index }); {
+	switch synced := e.st.await(func() bool { return st.Synced() >= index }); {
 	case synced && st.checkpointBoth():
 		return nil
 	case synced && st.log.Full():
@@ -161,14 +165,14 @@ func (e *eraser) askLeader(chore raftlog.Chore) (err error) {
 		return err
 	}
 	var index uint64
-	e.await(func() bool {
+	e.st.await(func() bool {
 		index, err = cl.AskLeader(e.st.lifetime, chore)
 		return err == nil || isLasting(err)
 	})
 	if err != nil {
 		return fmt.Errorf("it needs the leader: %w", err)
 	}
-	if !e.await(func() bool { return cl.Status().AppliedIndex >= index }) {
+	if !e.st.await(func() bool { return cl.Status().AppliedIndex >= index }) {
 		return errors.New("this node has not caught up with the leader")
 	}
 	return nil
@@ -181,8 +185,8 @@ func isLasting(err error) bool {
 }
 
 // await reports whether ok became true in time.
-func (e *eraser) await(ok func() bool) bool {
-	ctx, cancel := context.WithTimeout(e.st.lifetime, eraseWait)
+func (st *store) await(ok func() bool) bool {
+	ctx, cancel := context.WithTimeout(st.lifetime, eraseWait)
 	defer cancel()
 	for !ok() {
 		select {

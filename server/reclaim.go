@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"maps"
 	"math"
 	"time"
 
@@ -40,7 +41,7 @@ type reclaimer struct {
 	st           *store
 	now          time.Time // of the current tick
 	asked        bool      // somebody waits for it, so nothing is left for later
-	freed        uint64    // engine.Freed at the last pass
+	freed        uint64    // grows when something dies; at the last pass
 	settled      progress  // at which a pass has left nothing to do
 	passed       time.Time // when the last pass ended
 	checkpointed time.Time // when the last checkpoint was made for the sake of space
@@ -51,6 +52,8 @@ type reclaimer struct {
 	keysAt    uint64              // index of the last frame that may be in keys
 	keysEnd   uint64              // the ends of all buckets' streams when the last list was made, added up
 	keysMade  time.Time
+
+	lists map[record.Stream]*liveList // the cleaner's, during a tick
 }
 
 // progress is what gives a pass something new to find.
@@ -64,6 +67,7 @@ func (st *store) DiskBytes() int64 { return st.log.DiskBytes() }
 
 // Reclaim implements plain.Storage. Requests made before a pass starts share that pass.
 func (st *store) Reclaim() <-chan struct{} {
+	st.cleaner.thorough.Store(true)
 	for {
 		if done := st.passWanted.Load(); done != nil {
 			return *done
@@ -82,12 +86,15 @@ func (r *reclaimer) tick(now time.Time) {
 		defer close(*r.st.passWanted.Swap(nil))
 		r.passed, r.checkpointed, r.keysMade = time.Time{}, time.Time{}, time.Time{} // everything is due
 	}
+	lists := r.st.cleaner.lists.Load()
+	r.lists = lists.of
+	defer func() { r.lists = nil }()
 	if r.st.log.Full() {
 		r.report(r.urgentPass())
 		return
 	}
 	c := &r.st.checkpoints
-	at := progress{r.st.engine.Freed(), r.st.applied(), c.segments.Load(), c.newest.Load()}
+	at := progress{r.st.engine.Freed() + lists.version, r.st.applied(), c.segments.Load(), c.newest.Load()}
 	if !r.passed.IsZero() && (at == r.settled || at.freed == r.freed && r.now.Sub(r.passed) < reclaimEvery) {
 		return
 	}
@@ -107,7 +114,7 @@ func (r *reclaimer) usualPass() (finished bool, err error) {
 	c := &r.st.checkpoints
 	done, err := r.pass(false)
 	postponed := done.Postponed
-	if err == nil && r.keys != nil && !r.keysUsable() {
+	if err == nil && r.awaitsCheckpoint() {
 		done, err = r.pass(true)
 	}
 	heldBack := done.Waiting >= max(r.st.o.Config.SegmentBytes/2, 2*c.bytes.Load())
@@ -122,7 +129,7 @@ func (r *reclaimer) usualPass() (finished bool, err error) {
 func (r *reclaimer) urgentPass() error {
 	r.passed = time.Time{} // a usual pass follows as soon as there is space
 	r.listKeys()
-	if r.keys != nil && !r.keysUsable() {
+	if r.awaitsCheckpoint() {
 		r.st.checkpointBoth()
 	}
 	e := r.st.engine
@@ -171,9 +178,15 @@ func (r *reclaimer) listKeys() bool {
 	return false
 }
 
-// keysUsable tells whether the list may be used.
-func (r *reclaimer) keysUsable() bool {
-	return r.keys != nil && (r.st.cluster == nil || r.st.checkpoints.newest.Load() >= r.keysAt)
+// usable tells whether a list of the state at an index may be used.
+func (r *reclaimer) usable(index uint64) bool {
+	return r.st.cluster == nil || r.st.checkpoints.newest.Load() >= index
+}
+
+// awaitsCheckpoint tells whether there is a list that may not be used yet.
+func (r *reclaimer) awaitsCheckpoint() bool {
+	live := r.alive(r.st.engine.NeededFrom)
+	return live.keys != r.keys || len(live.lists) < len(r.lists)
 }
 
 // pass has the log free what it can. A dry one only asks what could be freed, by a list that may not be usable yet.
@@ -190,7 +203,7 @@ func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
 	}
 	live := r.alive(r.st.engine.NeededFrom)
 	if dry {
-		live.keys = r.keys
+		live.keys, live.lists = r.keys, r.lists
 	}
 	return r.st.log.Reclaim(live, o)
 }
@@ -205,10 +218,11 @@ func (r *reclaimer) firstExpiring(s record.Stream) uint64 {
 }
 
 func (r *reclaimer) alive(first firstKept) aliveNow {
-	live := aliveNow{Floors: floorsOf(first)}
-	if r.keysUsable() {
+	live := aliveNow{Floors: floorsOf(first), lists: maps.Clone(r.lists)}
+	if r.usable(r.keysAt) {
 		live.keys = r.keys
 	}
+	maps.DeleteFunc(live.lists, func(_ record.Stream, l *liveList) bool { return !r.usable(l.index) })
 	return live
 }
 
@@ -221,22 +235,31 @@ func (r *reclaimer) checkpoint() bool {
 	return r.st.checkpointBoth()
 }
 
-// report logs an error, once for as long as it is the same.
+// report ends a pass.
 func (r *reclaimer) report(err error) {
+	for _, l := range r.lists {
+		l.used.Store(true)
+	}
+	r.st.warnOnce(&r.failed, "cannot reclaim disk space", err)
+}
+
+// warnOnce logs an error, once for as long as it is the same as the last.
+func (st *store) warnOnce(last *string, message string, err error) {
 	text := ""
 	if err != nil && !errors.Is(err, aof.ErrClosed) && !errors.Is(err, aof.ErrFailed) {
 		text = err.Error()
 	}
-	if text != "" && text != r.failed {
-		r.st.o.Logger.Warn("cannot reclaim disk space", "error", err)
+	if text != "" && text != *last {
+		st.o.Logger.Warn(message, "error", err)
 	}
-	r.failed = text
+	*last = text
 }
 
 // aliveNow is what the engine still wants of the log.
 type aliveNow struct {
 	aof.Floors
-	keys *engine.LiveRecords // nil: all of them
+	keys  *engine.LiveRecords         // nil: all of them
+	lists map[record.Stream]*liveList // of compacted partitions
 }
 
 // Count implements aof.Liveness.
@@ -244,11 +267,17 @@ func (a aliveNow) Count(s record.Stream, first, next uint64) uint64 {
 	if a.keys != nil && engine.IsInternal(s) {
 		return a.keys.Count(s, first, next)
 	}
+	if l := a.lists[s]; l != nil {
+		return l.Count(min(max(first, a.Floors(s)), next), next)
+	}
 	return a.Floors.Count(s, first, next)
 }
 
 // Alive implements aof.Liveness.
 func (a aliveNow) Alive(dst []aof.Range, s record.Stream, first, next uint64) []aof.Range {
+	if l := a.lists[s]; l != nil {
+		return l.Alive(dst, min(max(first, a.Floors(s)), next), next)
+	}
 	if a.keys == nil || !engine.IsInternal(s) {
 		return a.Floors.Alive(dst, s, first, next)
 	}

@@ -28,6 +28,7 @@ type store struct {
 	cluster     *cluster // nil on a single node
 	checkpoints checkpoints
 	erasures    erasures
+	cleaner     *cleaner
 	incomplete  bool   // messages were missing at the start
 	installed   uint64 // the index up to which this start has installed the leader's files, or 0
 
@@ -109,6 +110,7 @@ func openOnce(o *Options) (*store, error) {
 	} else {
 		st.noteMissing()
 	}
+	st.cleaner = newCleaner(st)
 	logger.Info("log opened",
 		"checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
 	return st, nil
@@ -194,14 +196,22 @@ func (st *store) applied() uint64 {
 	return st.log.Durable()
 }
 
-// startBackground begins checkpoints, reclaiming and scrubbing, which need the loops and, in a cluster, the node.
+// startBackground begins checkpoints, reclaiming, cleaning and scrubbing. They need the loops and, in a cluster, the
+// node.
 func (st *store) startBackground(b *broker.Broker) {
 	st.checkpoints.capture.Store(new(b.Checkpoint))
+	st.cleaner.broker = b
 	r := &reclaimer{st: st, snapshots: b.LiveSnapshots}
 	if st.installed > 0 { // only this start knows that those frames are committed, and reclaiming needs two checkpoints
 		st.tasks.Go(func() { st.checkpoint(st.installed) })
 	}
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, reclaimLook, r.tick) })
+	st.tasks.Go(func() {
+		st.o.Clock.Every(st.lifetime, cleanLook, st.cleaner.tick)
+		st.cleaner.mu.Lock()
+		defer st.cleaner.mu.Unlock()
+		_ = st.cleaner.saveNotes() // the next start does without them
+	})
 	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, scrubLook, (&scrubber{st: st}).tick) })
 	st.tasks.Go(func() {
 		st.o.Clock.Every(st.lifetime, clockLook, func(time.Time) { b.SaveClockNotes() })

@@ -48,6 +48,7 @@ type Sample struct {
 
 	Network Network
 	Log     Log
+	Cleaner Cleaner
 	Queries Queries
 	Room    Room
 
@@ -90,6 +91,14 @@ type Log struct {
 	Erasures      uint64 // calls that have erased deleted data
 	Unerased      uint64 // what the last of them had to keep
 	Failed        bool   // a sync failed: the log has stopped for good
+}
+
+// Cleaner is the work of compacting topics.
+type Cleaner struct {
+	Scans, ReadBytes, Forced, Failures uint64
+	DirtyBytes                         uint64 // not scanned yet
+	ListBytes                          uint64 // of memory
+	Waiting                            uint64 // partitions whose tombstones wait for older messages to go
 }
 
 // Room is the memory for responses. It is budget.RoomStats.

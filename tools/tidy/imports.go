@@ -18,7 +18,9 @@ var arrows = map[string][]string{
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
 		"internal/record", "internal/uring", "broker/problem", "internal/budget", "internal/units",
+		"server/internal/compact",
 	},
+	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
 		"server", "aof", "aof/aoftest", "internal/clock", "internal/config", "internal/uring", "internal/testkit/...",
 		"broker",

@@ -1,0 +1,379 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/aof"
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/server/internal/compact"
+)
+
+// The cleaner compacts topics by key (docs/decisions/0024-compaction.md). It scans a partition once enough of it is
+// new, and gives the reclaimer a list of its live offsets. The reclaimer rewrites a segment when that pays. Where that
+// is not soon enough, the cleaner has it done as erasing does. When tombstones may go is in tombstones.go.
+
+const (
+	cleanLook       = time.Second
+	cleanRest       = 15 * time.Second // between looks while nothing is written, and between forced rewrites
+	cleanQuiet      = 10 * time.Second // without a message, after which a partition is cleaned sooner:
+	cleanQuietShare = 8                // at the dirty ratio ÷ this
+	cleanRetry      = time.Minute      // after a failure
+	cleanLagSteps   = 8                // looks within a minimum lag
+	cleanStepBytes  = 256 << 10        // that a scan reads between two pauses
+	cleanPause      = 3                // a pause is this multiple of the time that the step took
+	cleanPauseMax   = 100 * time.Millisecond
+	cleanKeysBytes  = 128 << 20 // for the keys of a scan
+	cleanListBytes  = 32 << 20  // for the lists that are kept, and as much for a new one
+)
+
+// cleaner works on a goroutine of its own, and for an erasure. Times in milliseconds are the wall's, and the others
+// those of Clock.Every.
+type cleaner struct {
+	st     *store
+	broker *broker.Broker // set before the first look
+
+	lists    atomic.Pointer[liveLists] // replaced, never changed
+	thorough atomic.Bool               // the next look scans whatever is new
+	stats    cleanerStats
+	clear    clearOffsets
+
+	mu         sync.Mutex // held for a look; guards the rest
+	partitions map[record.Stream]*cleaned
+	listBytes  int
+	changed    bool   // a list, since they were published
+	applied    uint64 // at the last look
+	now        time.Time
+	looked     time.Time
+	forced     time.Time
+	asked      time.Time // the other members
+	saved      time.Time
+	savedText  string
+	failed     string // the error that was logged last
+}
+
+type cleanerStats struct {
+	scans, bytes, forced, failures atomic.Uint64
+	dirtyBytes, listBytes, waiting atomic.Uint64 // at the last look
+}
+
+// liveLists has the partitions in which a scan has found something dead.
+type liveLists struct {
+	version uint64
+	of      map[record.Stream]*liveList
+}
+
+type liveList struct {
+	*compact.List
+	index uint64 // of the last frame that the scan may have seen
+	made  time.Time
+	used  atomic.Bool // the reclaimer has made a pass with it
+}
+
+// cleaned is what the cleaner knows of a partition.
+type cleaned struct {
+	cleanerNote
+	policy       engine.Compaction
+	list         *liveList // nil: nothing is known to be dead
+	next         uint64    // the partition's end
+	written      time.Time // when that last moved
+	notBefore    time.Time // for the next look
+	blockedBytes uint64    // see compact.Result
+	due, force   bool      // in this look
+}
+
+func newCleaner(st *store) *cleaner {
+	c := &cleaner{st: st, partitions: map[record.Stream]*cleaned{}}
+	c.lists.Store(&liveLists{})
+	c.clear.of = map[record.Stream]clearOffset{}
+	c.loadNotes()
+	return c
+}
+
+func (c *cleaner) wallMs() uint64 { return uint64(max(c.st.o.Clock.Now().UnixMilli(), 0)) }
+
+// since is how long ago a time was. If the clock has been set back to before it, it starts anew.
+func (c *cleaner) since(ms *uint64) uint64 {
+	now := c.wallMs()
+	*ms = min(*ms, now)
+	return now - *ms
+}
+
+func (c *cleaner) tick(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.now = now
+	thorough, applied := c.thorough.Swap(false) || c.st.log.Full(), c.st.applied()
+	if !thorough && applied == c.applied && now.Sub(c.looked) < cleanRest {
+		return
+	}
+	c.applied, c.looked = applied, now
+	c.survey()
+	c.plan(thorough)
+	err := c.cleanDue()
+	if c.agree(); now.Sub(c.saved) >= cleanSave {
+		err = errors.Join(err, c.saveNotes())
+	}
+	if c.st.lifetime.Err() == nil {
+		c.st.warnOnce(&c.failed, "compaction is held up", err)
+	}
+}
+
+// erase removes from the files all that compaction would.
+func (c *cleaner) erase() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.survey()
+	for _, p := range c.partitions {
+		p.due, p.force = true, true
+	}
+	return c.cleanDue()
+}
+
+// survey brings the partitions in line with the topics.
+func (c *cleaner) survey() {
+	e := c.st.engine
+	for s, p := range c.partitions {
+		if t := e.TopicByID(s.Topic); t == nil || !t.Compacted() {
+			delete(c.partitions, s)
+			c.setList(p, nil)
+			c.clear.forget(s)
+		}
+	}
+	for t := range e.AllTopics() {
+		for i := uint32(0); t.Compacted() && i < t.Partitions(); i++ {
+			s, next := t.Partition(i).Stream(), t.Partition(i).Next()
+			p := c.partitions[s]
+			if p == nil {
+				p = &cleaned{cleanerNote: cleanerNote{Stream: s, Tombstone: compact.None, ForcedMs: c.wallMs()}}
+				c.partitions[s] = p
+			}
+			if p.policy != t.Compaction() {
+				p.policy, p.notBefore = t.Compaction(), time.Time{}
+			}
+			if p.next != next {
+				p.next, p.written = next, c.now
+			}
+		}
+	}
+}
+
+// plan decides which partitions are scanned, and whose dead messages must go at once.
+func (c *cleaner) plan(thorough bool) {
+	log, dirtyBytes := c.st.log, uint64(0)
+	mayForce := c.now.Sub(c.forced) >= cleanRest && !c.followerLags()
+	unblock := c.worthUnblocking()
+	for s, p := range c.partitions {
+		u, _ := log.Stream(s)
+		dirty := log.BytesFrom(s, p.Scanned)
+		dirtyBytes += dirty
+		if p.due, p.force = false, false; c.now.Before(p.notBefore) {
+			continue
+		}
+		if p.due = c.tombstonesWantScan(p, u); p.due {
+			p.Forced = min(p.Forced, p.Tombstone)
+		}
+		period := p.policy.MaxLagMs
+		if period == 0 && unblock && p.blockedBytes > 0 {
+			period = max(p.policy.TombstoneMs, 1)
+		}
+		// The periods are the same for all partitions, so that a segment is copied once for all of them.
+		overdue := period > 0 && mayForce && p.Forced < p.next && c.wallMs()/period != p.ForcedMs/period
+		ratio := p.policy.DirtyRatio
+		if thorough || c.now.Sub(p.written) >= cleanQuiet {
+			ratio /= cleanQuietShare
+		}
+		enough := func(dirty uint64) bool { return dirty > 0 && float64(dirty) >= ratio*float64(u.Bytes) }
+		if !overdue && (p.list != nil && !p.list.used.Load() || !enough(dirty)) {
+			continue
+		}
+		end, err := c.endOfCleanable(p)
+		p.notBefore = c.now.Add(time.Duration(min(p.policy.MinLagMs/cleanLagSteps, 1<<32)) * time.Millisecond)
+		p.force = overdue && end > p.Forced
+		p.due = p.due || p.force || err != nil || enough(dirty-min(dirty, log.BytesFrom(s, end)))
+	}
+	c.stats.dirtyBytes.Store(dirtyBytes)
+}
+
+// followerLags reports whether a follower is catching up on sealed segments, which a forced rewrite would take from it.
+func (c *cleaner) followerLags() bool {
+	if c.st.cluster == nil || len(c.partitions) == 0 {
+		return false
+	}
+	sealed := c.st.log.Verifiable()
+	return len(sealed) > 0 && c.st.cluster.Needed() < sealed[len(sealed)-1]
+}
+
+// endOfCleanable is the first offset that is younger than the minimum lag, or else the partition's end.
+func (c *cleaner) endOfCleanable(p *cleaned) (end uint64, err error) {
+	if end = p.next; p.policy.MinLagMs == 0 {
+		return end, nil
+	}
+	r := c.st.log.NewReader()
+	defer r.Close()
+	youngMs := c.wallMs() - min(c.wallMs(), p.policy.MinLagMs)
+	_, err = r.ReadSince(p.Stream, 0, end, youngMs, func(sec record.Section) bool {
+		if sec.FrameMs >= youngMs {
+			end = min(end, sec.Base)
+		}
+		return sec.FrameMs < youngMs
+	})
+	return end, err
+}
+
+// cleanDue carries out the plan.
+func (c *cleaner) cleanDue() (err error) {
+	st, published := c.st, time.Now()
+	due := slices.DeleteFunc(slices.Collect(maps.Values(c.partitions)), func(p *cleaned) bool { return !p.due })
+	// The state may be ahead of this node's disk. Nothing is dead because of a message that a crash could take back.
+	index := st.applied()
+	durable := func() bool { return st.log.Durable() >= index }
+	if len(due) > 0 && (!st.await(durable) || st.cluster != nil && st.log.CheckpointAhead()) {
+		return aof.ErrBusy
+	}
+	for _, p := range due {
+		if failure := c.clean(p, index); failure != nil {
+			c.stats.failures.Add(1)
+			err, p.force, p.notBefore = failure, false, c.now.Add(cleanRetry)
+		}
+		if time.Since(published) >= reclaimEvery { // all at once is better, because partitions share segments
+			c.publish()
+			published = time.Now()
+		}
+	}
+	failure := c.rewrite(func(p *cleaned) bool { return p.force })
+	for _, p := range due {
+		if p.force && failure != nil {
+			p.notBefore = c.now.Add(cleanRetry)
+		} else if p.force {
+			p.Forced, p.ForcedMs, p.blockedBytes = p.Scanned, c.wallMs(), 0
+		}
+	}
+	return cmp.Or(failure, err)
+}
+
+// clean scans a partition. When the lists fill their memory, it applies them to the files and goes on without them.
+func (c *cleaner) clean(p *cleaned, index uint64) error {
+	st, memory := c.st, c.st.o.Config.Budget()
+	end, err := c.endOfCleanable(p)
+	from, _ := st.engine.FloorOf(p.Stream)
+	u, _ := st.log.Stream(p.Stream)
+	note, refills := p.cleanerNote, st.log.Stats().Refilled.Load()
+	note.Missing, note.ScannedMs, note.Tombstone = u.Next-u.Messages, c.wallMs(), compact.None
+	clear, limit := uint64(compact.None), memory.Share(cleanListBytes)
+	for more := true; more && err == nil; {
+		var found compact.Result
+		found, err = compact.Scan(compact.Options{
+			Read: func(visit func(record.Section)) error { return c.read(p.Stream, from, end, visit) },
+			From: from, To: end, Horizon: p.Horizon,
+			KeysMax: memory.Share(cleanKeysBytes) / compact.KeyBytes, ListBytesMax: limit,
+		})
+		if err != nil {
+			break
+		}
+		clear, note.Tombstone = min(clear, found.Clear), min(note.Tombstone, found.Tombstone)
+		note.Scanned, p.blockedBytes = max(found.End, end), found.BlockedBytes
+		if c.setList(p, nil); found.Dead {
+			c.setList(p, &liveList{List: found.List, index: index, made: c.now})
+		}
+		if from, more = found.List.To, found.Dead && found.List.To < found.End; more || c.listBytes > limit {
+			err = c.dropLists()
+		}
+	}
+	if err == nil {
+		c.stats.scans.Add(1)
+		p.cleanerNote = note
+		c.clear.set(p.Stream, clear, refills)
+	}
+	return err
+}
+
+// read visits a stretch of a partition, and pauses to leave the disk and the cores to others, unless space is short.
+func (c *cleaner) read(s record.Stream, from, end uint64, visit func(record.Section)) (err error) {
+	st := c.st
+	r := st.log.NewReader()
+	defer r.Close()
+	free, size := st.o.FS.Space(st.o.Config.DataDir)
+	hurry := size > 0 && free < 2*c.stats.dirtyBytes.Load() || st.log.Full()
+	for bytes := cleanStepBytes; bytes >= cleanStepBytes && err == nil; {
+		began := time.Now()
+		bytes = 0
+		from, err = r.Read(s, from, end, true, func(sec record.Section) bool {
+			visit(sec)
+			bytes += len(sec.Body)
+			return bytes < cleanStepBytes
+		})
+		if c.stats.bytes.Add(uint64(bytes)); !hurry {
+			time.Sleep(min(cleanPause*time.Since(began), cleanPauseMax))
+		}
+		err = errors.Join(err, st.lifetime.Err())
+	}
+	return err
+}
+
+// setList replaces a partition's list, or removes it.
+func (c *cleaner) setList(p *cleaned, l *liveList) {
+	if p.list != nil {
+		c.listBytes -= p.list.Bytes()
+	}
+	if l != nil {
+		c.listBytes += l.Bytes()
+	}
+	p.list, c.changed = l, c.changed || l != p.list
+}
+
+// publish shows the lists to the reclaimer.
+func (c *cleaner) publish() map[record.Stream]*liveList {
+	if c.changed {
+		now := &liveLists{c.lists.Load().version + 1, map[record.Stream]*liveList{}}
+		for s, p := range c.partitions {
+			if p.list != nil {
+				now.of[s] = p.list
+			}
+		}
+		c.lists.Store(now)
+		c.stats.listBytes.Store(uint64(c.listBytes))
+	}
+	c.changed = false
+	return c.lists.Load().of
+}
+
+// dropLists applies all lists and frees their memory. After an error, their partitions count as new again.
+func (c *cleaner) dropLists() error {
+	err := c.rewrite(func(*cleaned) bool { return true })
+	for _, p := range c.partitions {
+		if err != nil && p.list != nil {
+			p.Scanned, p.force = 0, false
+		}
+		c.setList(p, nil)
+	}
+	c.publish()
+	return err
+}
+
+// rewrite removes the dead messages of some partitions from the files, however few they are.
+func (c *cleaner) rewrite(wanted func(*cleaned) bool) error {
+	live := aliveNow{Floors: floorsOf(c.st.engine.NeededFrom), lists: c.publish()}
+	lists := maps.Clone(live.lists)
+	maps.DeleteFunc(lists, func(s record.Stream, _ *liveList) bool { return !wanted(c.partitions[s]) })
+	if len(lists) == 0 {
+		return nil
+	}
+	c.forced = c.now
+	c.stats.forced.Add(1)
+	left, err := (&eraser{st: c.st, broker: c.broker}).eraseLog(c.st.applied(), aof.Erasure{
+		Live: live,
+		Only: func(s record.Stream, u aof.Usage) bool { return lists[s] != nil && lists[s].MayBeDead(u) },
+	})
+	if err == nil && len(left) > 0 {
+		err = left[0].Err
+	}
+	return err
+}

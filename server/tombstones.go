@@ -1,0 +1,184 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"ayder/aof"
+	"ayder/internal/record"
+	"ayder/raftlog"
+	"ayder/server/internal/compact"
+)
+
+// A partition's tombstones go in three steps, each of which is an offset that moves up:
+//
+//	clear    below it, no tombstone hides a message on this node's disk. Only a scan of this process can tell
+//	cleared  all members were clear up to here, so that no mix of their files brings a deleted key back
+//	horizon  that was the topic's tombstone time ago, so that a reader who got an older message has had time to go on
+//
+// The next scan finds the tombstones below the horizon dead.
+
+const (
+	cleanerFile    = "cleaner.json"
+	cleanSave      = time.Minute // between writes of it, and for the reclaimer to use a list
+	tombstoneLooks = 4           // scans for the sake of tombstones, within their time
+	tombstoneShare = 32          // blocked tombstones force a rewrite when they are one part of so many of the log
+)
+
+// cleanerNote is what a restart keeps of a partition. Without it, scans are repeated and tombstones stay longer.
+type cleanerNote struct {
+	Stream    record.Stream
+	Scanned   uint64 // where the last scan ended
+	ScannedMs uint64
+	Missing   uint64 // offsets that were not on the disk then
+	Tombstone uint64 // see compact.Result
+	Forced    uint64 // where the scan before the last forced rewrite ended
+	ForcedMs  uint64
+	Cleared   uint64
+	ClearedMs uint64
+	Horizon   uint64
+}
+
+// clearOffsets says where this node is clear. Any goroutine may use it.
+type clearOffsets struct {
+	mu sync.Mutex
+	of map[record.Stream]clearOffset
+}
+
+type clearOffset struct {
+	offset  uint64
+	refills uint64 // before the scan; a later one may have brought messages back
+	wanted  uint64 // by another member
+}
+
+func (c *clearOffsets) set(s record.Stream, offset, refills uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.of[s] = clearOffset{offset: offset, refills: refills}
+}
+
+func (c *clearOffsets) forget(s record.Stream) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.of, s)
+}
+
+// get also notes how far another member would like this node to be clear.
+func (c *clearOffsets) get(log *aof.Log, s record.Stream, wanted uint64) clearOffset {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at := c.of[s]
+	at.wanted = max(at.wanted, wanted)
+	if c.of[s] = at; len(log.Damaged()) > 0 || at.refills != log.Stats().Refilled.Load() {
+		at.offset = 0
+	}
+	return at
+}
+
+// lower is raftlog.Options.Cleared.
+func (c *cleaner) lower(places []raftlog.Place) {
+	settled := c.st.log.FinishRemovals() == nil // what a scan has not seen must not come back after a power cut
+	for i, p := range places {
+		if places[i].Offset = 0; settled && c.st.engine.Partition(p.Stream) != nil {
+			places[i].Offset = min(p.Offset, c.clear.get(c.st.log, p.Stream, p.Offset).offset)
+		}
+	}
+}
+
+// tombstonesWantScan moves the horizon, and reports whether a scan would let tombstones take their next step.
+func (c *cleaner) tombstonesWantScan(p *cleaned, u aof.Usage) bool {
+	if p.Cleared > p.Horizon && c.since(&p.ClearedMs) >= p.policy.TombstoneMs {
+		p.Horizon = p.Cleared
+	}
+	clear, shrunk := c.clear.get(c.st.log, p.Stream, 0), p.Missing != u.Next-u.Messages
+	blocked := p.Tombstone != compact.None && clear.offset <= max(p.Tombstone, p.Cleared)
+	wanted := clear.wanted > clear.offset && (shrunk || clear.offset == 0 && p.blockedBytes == 0 ||
+		clear.offset == p.Scanned && p.next > p.Scanned)
+	return p.Tombstone < p.Horizon ||
+		(blocked && shrunk || wanted) && c.since(&p.ScannedMs) >= p.policy.TombstoneMs/tombstoneLooks
+}
+
+// worthUnblocking reports whether so many tombstones wait for older messages to go that those should be forced out.
+func (c *cleaner) worthUnblocking() bool {
+	sum := uint64(0)
+	for _, p := range c.partitions {
+		sum += p.blockedBytes
+	}
+	return sum > 0 && sum*tombstoneShare >= uint64(c.st.log.DiskBytes())
+}
+
+// agree finds out how far all members are clear, where tombstones wait for that.
+func (c *cleaner) agree() {
+	var places []raftlog.Place
+	waiting := uint64(0)
+	for s, p := range c.partitions {
+		if p.Tombstone == compact.None || p.Cleared > p.Horizon {
+			continue
+		}
+		waiting++
+		if clear := c.clear.get(c.st.log, s, 0).offset; clear > p.Tombstone {
+			places = append(places, raftlog.Place{Stream: s, Offset: clear})
+		}
+	}
+	c.stats.waiting.Store(waiting)
+	if len(places) == 0 || c.now.Sub(c.asked) < cleanRest || c.st.log.FinishRemovals() != nil {
+		return
+	}
+	c.asked = c.now
+	if cl := c.st.cluster; cl != nil {
+		ctx, cancel := context.WithTimeout(c.st.lifetime, eraseWait)
+		defer cancel()
+		if err := cl.ClearedElsewhere(ctx, places); err != nil {
+			c.st.o.Logger.Debug("tombstones stay", "error", err)
+			return
+		}
+	}
+	for _, at := range places {
+		if p := c.partitions[at.Stream]; p != nil && at.Offset > p.Tombstone {
+			p.Cleared, p.ClearedMs = at.Offset, c.wallMs()
+		}
+	}
+}
+
+func (c *cleaner) loadNotes() {
+	var notes []cleanerNote
+	text, err := aof.ReadFile(c.st.o.FS, filepath.Join(c.st.o.Config.DataDir, cleanerFile))
+	if c.savedText = "null"; err != nil || json.Unmarshal(text, &notes) != nil {
+		return
+	}
+	c.savedText = string(text)
+	for _, n := range notes {
+		if p := c.st.engine.Partition(n.Stream); p != nil && p.Next() >= n.Scanned {
+			c.partitions[n.Stream] = &cleaned{cleanerNote: n}
+		}
+	}
+}
+
+// saveNotes writes them if they have changed. A scan counts only once the reclaimer has had time to act on its list.
+func (c *cleaner) saveNotes() error {
+	var notes []cleanerNote
+	order := func(a, b record.Stream) int {
+		return slices.Compare([]uint32{a.Topic, a.Partition}, []uint32{b.Topic, b.Partition})
+	}
+	for _, s := range slices.SortedFunc(maps.Keys(c.partitions), order) {
+		n := c.partitions[s].cleanerNote
+		if l := c.partitions[s].list; l != nil && (!l.used.Load() || c.now.Sub(l.made) < cleanSave) {
+			n.Scanned = 0
+		}
+		notes = append(notes, n)
+	}
+	text, _ := json.Marshal(notes) // numbers only
+	if c.saved = c.now; string(text) == c.savedText {
+		return nil
+	}
+	err := c.st.replaceFile(cleanerFile, text)
+	if err == nil {
+		c.savedText = string(text)
+	}
+	return err
+}
