@@ -1,10 +1,12 @@
 # One node with Prometheus and Grafana: docker compose up
 #
 #   ayder       http://localhost:1109   token dev
+#   kafka       127.0.0.1:9092          without a login; from other containers ayder:19092
 #   prometheus  http://localhost:9090
 #   grafana     http://localhost:3000   without a login: the dashboard "Ayder"
 #
 # The token is for trying things out; put a secret in its place, here and in deploy/prometheus/prometheus.yml.
+# Kafka clients must then log in, unless you name one of your tokens as the anonymous token.
 services:
   ayder:
     build: .
@@ -13,7 +15,13 @@ services:
       # RF_ means the same as AYDER_. It stays so that existing override files keep working: the server refuses a
       # setting that has different values under the two prefixes.
       RF_BEARER_TOKENS: dev
-    ports: ["1109:1109"]
+      AYDER_KAFKA_LISTEN: ":9092"
+      AYDER_KAFKA_ADVERTISE: 127.0.0.1:9092
+      AYDER_KAFKA_ANONYMOUS_TOKEN: dev
+      AYDER_KAFKA_INTERNAL_LISTEN: ":19092"
+      AYDER_KAFKA_INTERNAL_ADVERTISE: ayder:19092
+      AYDER_KAFKA_INTERNAL_ANONYMOUS_TOKEN: dev
+    ports: ["1109:1109", "127.0.0.1:9092:9092"]
     volumes: [data:/data]
     shm_size: 2g
     # io_uring is not among the system calls that are allowed by default; without this line the server uses epoll.

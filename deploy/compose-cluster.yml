@@ -3,6 +3,9 @@
 #   node1  http://localhost:1109    node2  http://localhost:2109    node3  http://localhost:3109    token change-me
 #
 # Any of them takes any request: followers forward to the leader.
+#
+# Kafka clients use 127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094, or from other containers
+# node1:19092,node2:19092,node3:19092. They need no login as long as the anonymous token is one of the tokens.
 x-node: &node
   build: {context: ..}
   image: ayder
@@ -25,6 +28,10 @@ x-environment: &environment
   RF_HA_WRITE_CONCERN: "2"
   RF_HA_TLS: "1"
   RF_HA_TLS_CA: /run/certs/ca.crt
+  AYDER_KAFKA_LISTEN: ":9092"
+  AYDER_KAFKA_ANONYMOUS_TOKEN: change-me
+  AYDER_KAFKA_INTERNAL_LISTEN: ":19092" # advertised with the node's host in RF_HA_NODES
+  AYDER_KAFKA_INTERNAL_ANONYMOUS_TOKEN: change-me
 
 services:
   certs:
@@ -41,7 +48,8 @@ services:
       RF_HA_BOOTSTRAP_LEADER: "1"
       RF_HA_TLS_CERT: /run/certs/node1.crt
       RF_HA_TLS_KEY: /run/certs/node1.key
-    ports: ["1109:1109"]
+      AYDER_KAFKA_ADVERTISE: 127.0.0.1:9092
+    ports: ["1109:1109", "127.0.0.1:9092:9092"]
     volumes: [data1:/data, certs:/run/certs:ro]
 
   node2:
@@ -51,7 +59,8 @@ services:
       RF_HA_NODE_ID: node2
       RF_HA_TLS_CERT: /run/certs/node2.crt
       RF_HA_TLS_KEY: /run/certs/node2.key
-    ports: ["2109:1109"]
+      AYDER_KAFKA_ADVERTISE: 127.0.0.1:9093
+    ports: ["2109:1109", "127.0.0.1:9093:9092"]
     volumes: [data2:/data, certs:/run/certs:ro]
 
   node3:
@@ -61,7 +70,8 @@ services:
       RF_HA_NODE_ID: node3
       RF_HA_TLS_CERT: /run/certs/node3.crt
       RF_HA_TLS_KEY: /run/certs/node3.key
-    ports: ["3109:1109"]
+      AYDER_KAFKA_ADVERTISE: 127.0.0.1:9094
+    ports: ["3109:1109", "127.0.0.1:9094:9092"]
     volumes: [data3:/data, certs:/run/certs:ro]
 
 volumes:

@@ -14,13 +14,14 @@ import (
 // call is a request that is served on a goroutine.
 type call struct {
 	*broker.Call
-	server  *Server
-	role    auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
-	client  string    // the id that the client gives itself
-	host    string
-	secure  bool
-	term    uint64 // the coordinator's, as of enterGroup
-	release func() // gives back the request's share of the budget for uploads
+	server   *Server
+	role     auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
+	client   string    // the id that the client gives itself
+	host     string
+	listener listener
+	code     int16  // the first error in its response
+	release  func() // gives back the request's share of the budget for uploads
+	term     uint64 // the coordinator's, as of enterGroup
 }
 
 // laneKey names a kind of request. Metadata for all topics is a kind of its own, so no producer queues behind it.
@@ -43,7 +44,7 @@ func newLanes(b *broker.Broker) map[laneKey]*broker.Lane {
 // beginCall serves req on a goroutine, and calls release when it is done with it.
 func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, release func()) {
 	l, a := c.loop, findAPI(h)
-	k := &call{server: l.server, role: a.role, client: client, secure: c.net.Secure(), release: release}
+	k := &call{server: l.server, role: a.role, client: client, listener: c.listener, release: release}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
 	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})
@@ -54,6 +55,9 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 		answer, room, leave, err := k.answer(a, h, req)
 		l.net.Post(func() {
 			release()
+			if len(answer) > 0 {
+				c.count(h, k.code)
+			}
 			if c.send(answer, room); err != nil && !c.net.Closed() {
 				c.end("%s was not answered: %v", h.key.Name(), err)
 			} else if leave {
@@ -78,7 +82,7 @@ func (c *call) answer(a *api, h header, req kmsg.Request) (_ []byte, _ *budget.C
 	}
 	answer, room, err := broker.Render(c.Call, lane, func() (answer []byte, size int) {
 		if resp := serve(); resp != nil {
-			answer = appendAnswer(nil, h.correlation, resp)
+			answer, c.code = appendAnswer(nil, h.correlation, resp), firstError(resp)
 		}
 		return answer, cap(answer)
 	})

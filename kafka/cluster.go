@@ -41,7 +41,6 @@ const noNode = -1
 func (c *call) cluster() *cluster { return c.clusterOf(c.server.broker.Status()) }
 
 func (c *call) clusterOf(st *broker.Status) *cluster {
-	o := &c.server.options
 	view := &cluster{id: cmp.Or(st.Cluster, "ayder"), epoch: noNode, offline: []int32{}}
 	ids, leader := nodeIDs(st), -1
 	// Only the leader hears from all. If it hears from nobody it is about to step down, and clients need the others.
@@ -50,15 +49,7 @@ func (c *call) clusterOf(st *broker.Status) *cluster {
 		knows = knows || st.Leader == st.NodeID && m.ID != st.NodeID && m.Connected
 	}
 	for i, m := range st.Members {
-		n := node{id: ids[i], addr: m.KafkaAddr, self: m.ID == st.NodeID}
-		switch {
-		case n.self && c.secure:
-			n.addr = o.AdvertiseTLS
-		case n.self:
-			n.addr = o.Advertise
-		case c.secure:
-			n.addr = m.KafkaTLSAddr
-		}
+		n := node{id: ids[i], addr: c.listener.addrAt(&c.server.options, st, i), self: m.ID == st.NodeID}
 		up := m.Connected || !knows
 		if m.Voter {
 			view.replicas = append(view.replicas, n.id)

@@ -15,8 +15,9 @@ import (
 
 // conn is a client's connection. It belongs to its loop.
 type conn struct {
-	net  *netpoll.Conn
-	loop *loop
+	net      *netpoll.Conn
+	loop     *loop
+	listener listener
 	login
 
 	arriving bool          // the beginning of a request has come, and the deadline is that for its rest
@@ -56,6 +57,7 @@ func (c *conn) data(buf []byte) (used int) {
 		}
 		used += n
 	}
+	c.loop.stats.BytesReceived.Add(uint64(used))
 	return used
 }
 
@@ -194,6 +196,7 @@ func (c *conn) gather(buf []byte) (used int) {
 func (c *conn) run(request []byte, u *upload) {
 	c.setIdle()
 	h := readHeader(request)
+	h.began = c.loop.net.Now()
 	if h.key == kmsg.Produce {
 		c.beginProduce(h, request, u)
 		return
@@ -233,11 +236,8 @@ func (c *conn) run(request []byte, u *upload) {
 
 // answer sends an answer that is made on the loop. Its size follows from the request's, and it cannot wait for room.
 func (c *conn) answer(h header, resp kmsg.Response) {
-	out := c.net.Buffer()
-	before := len(out)
-	out = appendAnswer(out, h.correlation, resp)
-	c.net.SetBuffer(out)
-	if size := len(out) - before; size >= budget.SmallBytes {
+	c.count(h, firstError(resp))
+	if size := c.write(c.net.Buffer(), h, resp); size >= budget.SmallBytes {
 		room := c.loop.server.broker.Claim(c.scope)
 		if size > overdraftBytesMax && !room.Reserve(size, nil) {
 			c.end("there is no room for an answer of %d bytes", size)
@@ -249,8 +249,18 @@ func (c *conn) answer(h header, resp kmsg.Response) {
 	}
 }
 
+// write appends an answer to out, which is the connection's buffer, and returns its size.
+func (c *conn) write(out []byte, h header, resp kmsg.Response) (size int) {
+	before := len(out)
+	out = appendAnswer(out, h.correlation, resp)
+	c.net.SetBuffer(out)
+	c.loop.stats.BytesSent.Add(uint64(len(out) - before))
+	return len(out) - before
+}
+
 // send takes over an answer that was made off the loop, and its room. Copying a large one would hold up the loop.
 func (c *conn) send(answer []byte, room *budget.Claim) {
+	c.loop.stats.BytesSent.Add(uint64(len(answer)))
 	if len(answer) >= budget.SmallBytes {
 		c.net.Lend(answer)
 	} else {
@@ -275,6 +285,7 @@ func (c *conn) finish() {
 // end closes the connection for what the client did. The protocol has no other answer to a request that cannot be read.
 func (c *conn) end(format string, args ...any) (used int) {
 	c.warn(format, fmt.Sprintf(format, args...))
+	c.loop.stats.Disconnects.Add(1)
 	c.step = rejected
 	c.room.Release()
 	c.net.CloseWhenSent()
@@ -301,6 +312,7 @@ func (c *conn) timeout() {
 func (c *conn) closed() {
 	l := c.loop
 	delete(l.conns, c)
+	l.stats.Conns[c.listener].Add(-1)
 	l.broker.StopTimer(&c.pause)
 	c.room.Release()
 	if u := c.upload; u != nil {

@@ -69,7 +69,7 @@ func serveUnaware(t *testing.T) (*unaware, net.Conn) {
 	})
 	server, err := netpoll.Listen(netpoll.Options{Addr: "127.0.0.1:0", Backend: "auto", Loops: 1, Logger: logger},
 		alone{NewServer(b, Options{
-			Advertise: "127.0.0.1:1", TrustLoopback: true, BatchBytesMax: 1 << 16,
+			Plain: Listener{Advertise: "127.0.0.1:1"}, TrustLoopback: true, BatchBytesMax: 1 << 16,
 			HeadTimeout: testkit.HangGuard, Logger: logger,
 		})})
 	testkit.Must(t, err)

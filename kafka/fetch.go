@@ -201,7 +201,7 @@ func (f *fetch) read() {
 	case f.early(f.due()):
 		f.wait(f.minBytes, f.until)
 	case len(f.out) >= f.minBytes || f.full || f.due():
-		f.conn.net.SetBuffer(appendAnswer(f.conn.net.Reserve(f.frame+len(f.out)), f.header.correlation, f.response()))
+		f.conn.write(f.conn.net.Reserve(f.frame+len(f.out)), f.header, f.response())
 		f.room.Resize(f.frame + len(f.out))
 		f.conclude(nil)
 	default:
@@ -480,6 +480,11 @@ func (f *fetch) response() *kmsg.FetchResponse {
 // conclude ends the fetch, and sends its answer unless that is queued already.
 func (f *fetch) conclude(answer []byte) {
 	c := f.conn
+	var failed error
+	for i := 0; i < len(f.reads) && failed == nil; i++ {
+		failed = f.reads[i].err
+	}
+	c.count(f.header, codeOf(failed))
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))

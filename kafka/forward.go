@@ -14,7 +14,7 @@ import (
 // A follower has the leader serve what clients ask of any node although it changes something, as Kafka's brokers do
 // with their controller. It uses the nodes' own connections, since the advertised addresses are for clients.
 //
-//	request:   | 1 if the client has TLS, else 0 | size of the ticket 1 | ticket | Kafka's request, without its size
+//	request:   | the client's listener 1 | size of the ticket 1 | ticket | Kafka's request, without its size
 //	response:  | the leader's commit index 8 | the body of Kafka's response
 //
 // The ticket stands in for the client's token in this one request. So the leader decides on the client's rights, and
@@ -63,10 +63,7 @@ func (c *call) forward(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	request, head := kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:], []byte{0, 0}
-	if c.secure {
-		head[0] = 1
-	}
+	request, head := kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:], []byte{byte(c.listener), 0}
 	if c.Scope != nil {
 		head = append(head, c.Scope.Ticket(signed(request), 0)...)
 		head[1] = byte(len(head) - 2)
@@ -90,9 +87,9 @@ func (c *call) forward(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 // ServeRelayed serves what another node has given to Options.Relay. It blocks; any goroutine may call it.
 func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 	r := reader{rest: message}
-	secure := r.length(1) == 1
+	from := listener(r.length(1))
 	ticket := r.take(r.length(1))
-	if r.failed || len(r.rest) < headerBytesMin {
+	if r.failed || from > internalListener || len(r.rest) < headerBytesMin {
 		return nil, errForwarded
 	}
 	h := readHeader(r.rest)
@@ -111,6 +108,6 @@ func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 	inner, cancel := s.loops[0].broker.NewCall(broker.Request{Scope: scope, Access: a.access})
 	defer cancel()
 	resp := req.ResponseKind()
-	a.serve(&call{Call: inner, server: s, role: a.role, secure: secure}, req, resp)
+	a.serve(&call{Call: inner, server: s, role: a.role, listener: from}, req, resp)
 	return resp.AppendTo(binary.BigEndian.AppendUint64(nil, s.broker.Status().CommitIndex)), nil
 }

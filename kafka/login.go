@@ -16,8 +16,8 @@ const mechanism = "PLAIN"
 // login is the identity of a connection's client.
 type login struct {
 	step     loginStep
-	trusted  bool         // it needs no token
-	password []byte       // nil: it has given none
+	trusted  bool         // it need not log in
+	password []byte       // its own, or its listener's anonymous token; nil: none
 	scope    *auth.Scope  // of the password
 	tokens   *auth.Tokens // that it was found in
 }
@@ -39,6 +39,16 @@ func isLoopback(addr string) bool {
 
 func isLogin(key kmsg.Key) bool {
 	return key == kmsg.ApiVersions || key == kmsg.SASLHandshake || key == kmsg.SASLAuthenticate
+}
+
+// admit decides what a new client may do unless it logs in.
+func (c *conn) admit() {
+	o := &c.loop.server.options
+	if token := c.listener.settings(o).Anonymous; o.Tokens.Load().Find(token) != nil {
+		c.trusted, c.password = true, token
+	} else {
+		c.trusted = o.TrustLoopback && isLoopback(c.net.RemoteAddr())
+	}
 }
 
 func (c *conn) authenticated() bool {
@@ -102,7 +112,7 @@ func (c *conn) bareToken(buf []byte, size int) (used int) {
 // logIn takes the message of SASL/PLAIN (RFC 4616): two names, which may be any, and the password.
 func (c *conn) logIn(message []byte) bool {
 	if fields := bytes.Split(message, []byte{0}); len(fields) == 3 {
-		if c.password = append([]byte{}, fields[2]...); c.checkToken() {
+		if c.password, c.tokens = append([]byte{}, fields[2]...), nil; c.checkToken() {
 			c.step = loggedIn
 			c.setIdle()
 			return true

@@ -446,9 +446,12 @@ func (p *produce) answer() {
 	if p.req.Acks == acksNone {
 		for i := range writes {
 			if err := writes[i].err; err != nil { // the only way to have the client ask for metadata
+				c.count(p.header, codeOf(err))
 				c.end("a Produce with acks=0 failed: %v", err)
+				return
 			}
 		}
+		c.count(p.header, 0)
 		return
 	}
 	for i := range writes {

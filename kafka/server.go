@@ -13,14 +13,14 @@ import (
 	"ayder/broker"
 	"ayder/internal/auth"
 	"ayder/internal/budget"
+	"ayder/internal/metrics"
 	"ayder/internal/warn"
 	"ayder/netpoll"
 )
 
 // Options are the settings of the Kafka front end.
 type Options struct {
-	// Advertise and AdvertiseTLS are host:port, where clients find this node; empty: nowhere.
-	Advertise, AdvertiseTLS string
+	Plain, TLS, Internal Listener // netpoll's AltAddr, AltTLSAddr and Alt2Addr
 	// Relay has the leader's ServeRelayed serve a request, and blocks. Only a follower calls it.
 	Relay func(ctx context.Context, request []byte) ([]byte, error)
 	// Election is how long a node waits for a leader before it sends its clients elsewhere.
@@ -61,7 +61,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	s.lanes = newLanes(b)
 	s.started.Add(b.Loops())
 	for range b.Loops() {
-		s.loops = append(s.loops, &loop{server: s, conns: map[*conn]struct{}{}})
+		s.loops = append(s.loops, &loop{server: s, conns: map[*conn]struct{}{}, stats: newStats()})
 	}
 	return s
 }
@@ -77,10 +77,11 @@ func (s *Server) Start(n *netpoll.Loop) {
 // Open greets a connection.
 func (s *Server) Open(n *netpoll.Conn) {
 	l := s.loops[n.Loop().Index()]
-	c := &conn{net: n, loop: l}
+	c := &conn{net: n, loop: l, listener: listenerOf(n)}
 	n.Context, l.conns[c] = c, struct{}{}
 	n.LimitOutput(budget.SmallBytes) // or pipelined small answers, which need no room, would pile up
-	c.trusted = s.options.TrustLoopback && isLoopback(n.RemoteAddr())
+	l.stats.Conns[c.listener].Add(1)
+	c.admit()
 	n.SetDeadline(l.net.Now() + int64(s.options.HeadTimeout))
 	if l.draining {
 		n.CloseWhenSent()
@@ -117,6 +118,7 @@ type loop struct {
 
 	conns    map[*conn]struct{}
 	draining bool
+	stats    *metrics.KafkaStats
 
 	produces []*produce           // for reuse
 	produced kmsg.ProduceResponse // the answer being rendered

@@ -22,12 +22,15 @@ type header struct {
 	key         kmsg.Key
 	version     int16
 	correlation int32
+	began       int64 // the loop's time when the whole request was there
 }
 
 // readHeader wants headerBytesMin bytes.
 func readHeader(b []byte) header {
 	be := binary.BigEndian
-	return header{kmsg.Key(be.Uint16(b)), int16(be.Uint16(b[2:])), int32(be.Uint32(b[4:]))}
+	return header{
+		key: kmsg.Key(be.Uint16(b)), version: int16(be.Uint16(b[2:])), correlation: int32(be.Uint32(b[4:])),
+	}
 }
 
 // splitRequest finds the client's id and the body of a request, and sets the version of req.

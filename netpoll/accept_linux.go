@@ -23,7 +23,7 @@ import (
 // When descriptors or memory run out, an immediate retry would fail too, so accept pauses for AcceptPauseMs. New
 // connections wait in the kernel's backlog.
 type acceptor struct {
-	index    uint64 // in uringLoop.acceptors; any but the first is Options.AltAddr
+	index    uint64 // in uringLoop.acceptors and Options.plainAddrs
 	listener *socket
 	armed    bool  // the multishot request is under way
 	retryAt  int64 // rest until then, monotonic ns, 0: not resting
@@ -169,7 +169,7 @@ func (a *acceptor) accepted(u *uringLoop, fd int) {
 		u.refuse(fd, false)
 		return
 	}
-	to, from := u.engine.inTurn(a.next), origin{alt: a.index > 0}
+	to, from := u.engine.inTurn(a.next), u.l.srv.opts.originAt(int(a.index))
 	a.next++
 	if to == u {
 		u.begin(fd, from)

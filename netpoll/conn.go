@@ -57,7 +57,8 @@ type Conn struct {
 	dirty      bool // on Loop.dirty
 	resumed    bool // on Loop.resumed
 	secure     bool // it came over TLS
-	alt        bool // it came to Options.AltAddr or AltTLSAddr
+	alt        bool // it came to Options.AltAddr, AltTLSAddr or Alt2Addr
+	alt2       bool // it came to Options.Alt2Addr
 	writable   bool // on Loop.writable
 	limited    bool // its socket takes only unsentBytes
 
@@ -90,8 +91,11 @@ func (c *Conn) RemoteAddr() string {
 // Secure reports that the peer speaks TLS with the server. It never changes; for any goroutine.
 func (c *Conn) Secure() bool { return c.secure }
 
-// Alt reports that the peer connected to Options.AltAddr or AltTLSAddr. It never changes; for any goroutine.
+// Alt reports that the peer connected to Options.AltAddr, AltTLSAddr or Alt2Addr. It never changes; for any goroutine.
 func (c *Conn) Alt() bool { return c.alt }
+
+// Alt2 is like Alt, for Options.Alt2Addr alone.
+func (c *Conn) Alt2() bool { return c.alt2 }
 
 // Closed reports that c has ended: nothing queued from now on reaches the peer.
 func (c *Conn) Closed() bool { return c.ended }

@@ -287,7 +287,7 @@ func (e *evioEngine) onOpened(ec evio.Conn) ([]byte, evio.Options, evio.Action) 
 		e.wake()
 		return nil, opts, evio.Close
 	}
-	e.open(ec, origin{alt: ec.AddrIndex() > 0})
+	e.open(ec, e.srv.opts.originAt(ec.AddrIndex()))
 	return nil, opts, evio.None
 }
 

@@ -177,11 +177,13 @@ type origin struct {
 	remote string   // empty: the socket knows
 	tls    *session // nil without TLS
 	alt    bool
+	alt2   bool
 }
 
 // open begins a connection on the socket fd. It has been admitted.
 func (l *Loop) open(fd int, from origin) *Conn {
-	c := &Conn{loop: l, fd: fd, remote: from.remote, need: 1, outMax: l.outputMax, tls: from.tls, alt: from.alt}
+	c := &Conn{loop: l, fd: fd, remote: from.remote, need: 1, outMax: l.outputMax, tls: from.tls}
+	c.alt, c.alt2 = from.alt, from.alt2
 	if c.secure = c.tls != nil; c.secure {
 		c.tls.pool = &l.pool
 	}

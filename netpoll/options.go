@@ -34,6 +34,7 @@ type Options struct {
 	// AltAddr and AltTLSAddr are further listeners, for another protocol on the same loops; "" for none. The handler
 	// tells their connections by Conn.Alt.
 	AltAddr, AltTLSAddr string
+	Alt2Addr            string // one more like AltAddr, whose connections have Conn.Alt2 as well
 
 	Logger *slog.Logger // default slog.Default()
 
@@ -68,10 +69,18 @@ func (o *Options) complete() error {
 	return nil
 }
 
-// plainAddrs are the addresses without TLS: Addr, and AltAddr if there is one.
+// plainAddrs are the addresses without TLS: Addr, and then those of AltAddr and Alt2Addr that are set.
 func (o *Options) plainAddrs() []string {
-	if o.AltAddr == "" {
-		return []string{o.Addr}
+	addrs := []string{o.Addr}
+	for _, addr := range []string{o.AltAddr, o.Alt2Addr} {
+		if addr != "" {
+			addrs = append(addrs, addr)
+		}
 	}
-	return []string{o.Addr, o.AltAddr}
+	return addrs
+}
+
+// originAt is the origin of a connection to plainAddrs()[index].
+func (o *Options) originAt(index int) origin {
+	return origin{alt: index > 0, alt2: index == 2 || index == 1 && o.AltAddr == ""}
 }

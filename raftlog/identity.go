@@ -202,7 +202,7 @@ func (n *Node) hello() transport.Hello {
 		Cluster: n.identity.clusterID(), Incarnation: idBytes(s.Incarnation), Founding: s.Founding,
 		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
 		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: transport.Version,
-		KafkaAddr: p.KafkaAddr, KafkaTLSAddr: p.KafkaTLSAddr,
+		KafkaAddr: p.KafkaAddr, KafkaTLSAddr: p.KafkaTLSAddr, KafkaInternalAddr: p.KafkaInternalAddr,
 		Times: n.leases.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {

@@ -19,9 +19,10 @@ type Peer struct {
 	HTTPAddr string // host:port
 	// HTTPSAddr is where clients go that speak TLS, host:port; empty: nowhere.
 	HTTPSAddr string
-	// KafkaAddr and KafkaTLSAddr are the same for Kafka's clients. Only the node itself can tell them (greet.go).
-	KafkaAddr, KafkaTLSAddr string
-	Priority                int // the highest leads, if it can
+	// These are the same for Kafka's clients, by listener. Only the node itself can tell them (greet.go).
+	KafkaAddr, KafkaTLSAddr, KafkaInternalAddr string
+
+	Priority int // the highest leads, if it can
 }
 
 // Options of a node. Times that are zero have defaults (limits.go).

@@ -39,7 +39,7 @@ func (r *roster) peer(id string) Peer {
 // update takes over what a peer says of itself. If its version reports no HTTPS address, the known one stays.
 func (r *roster) update(h *transport.Hello) {
 	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
-	p.KafkaAddr, p.KafkaTLSAddr = h.KafkaAddr, h.KafkaTLSAddr
+	p.KafkaAddr, p.KafkaTLSAddr, p.KafkaInternalAddr = h.KafkaAddr, h.KafkaTLSAddr, h.KafkaInternalAddr
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if h.Minor() < transport.MinorHTTPS {

@@ -45,7 +45,8 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 			ID: n.ID, RaftAddr: n.RaftAddr(), HTTPAddr: n.HTTPAddr(), HTTPSAddr: n.HTTPSAddr(), Priority: n.Priority,
 		}
 		if n.ID == h.NodeID {
-			p.KafkaAddr, p.KafkaTLSAddr = c.KafkaAdvertise, c.KafkaTLSAdvertise
+			p.KafkaAddr, p.KafkaTLSAddr = c.Kafka.Advertise, c.KafkaTLS.Advertise
+			p.KafkaInternalAddr = c.KafkaInternal.Advertise
 		}
 		peers = append(peers, p)
 	}

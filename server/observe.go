@@ -38,6 +38,9 @@ func (s *Server) observe(m *metrics.Sample) {
 	m.MemoryBudget, m.MemoryFull = s.o.Config.MemoryLimit, s.store.memoryFull()
 	m.JobBytes, m.JobBytesMax = s.store.engine.JobBytes(), s.store.engine.Config().JobBytesMax
 	m.Certificates = s.secrets.certificates()
+	if s.kafka != nil {
+		m.Kafka = s.kafka.Stats()
+	}
 }
 
 // self is the node-local information that /metrics_ha adds to the cluster's status.

@@ -117,7 +117,8 @@ func (s *Server) networkOptions() netpoll.Options {
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
 		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: s.o.Logger, OwnFiles: forwardConns(c),
-		AltAddr: c.KafkaListen, AltTLSAddr: c.KafkaTLSListen, Spared: sparedLoops(c, s.cores),
+		AltAddr: c.Kafka.Listen, AltTLSAddr: c.KafkaTLS.Listen, Alt2Addr: c.KafkaInternal.Listen,
+		Spared:         sparedLoops(c, s.cores),
 		PoolBytes:      c.Budget().Share(netpoll.PoolBytesDefault),
 		ReceiveBuffers: max(c.Budget().Share(netpoll.ReceiveBuffers), receiveBuffersMin),
 	}
@@ -181,21 +182,29 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 // withKafka adds the Kafka front end to the HTTP front end's loops, if a Kafka listener is configured.
 func (s *Server) withKafka(http netpoll.Handler) netpoll.Handler {
 	c := &s.o.Config
-	if c.KafkaListen == "" && c.KafkaTLSListen == "" {
+	if c.Kafka.Listen+c.KafkaTLS.Listen+c.KafkaInternal.Listen == "" {
 		kafka.Coordinate(s.broker)
 		return http
 	}
-	s.o.Logger.Info("serving Kafka's protocol", "listen", c.KafkaListen, "advertise", c.KafkaAdvertise,
-		"tls_listen", c.KafkaTLSListen, "tls_advertise", c.KafkaTLSAdvertise)
+	for name, l := range c.KafkaListeners() {
+		if l.Listen != "" {
+			s.o.Logger.Info("serving Kafka's protocol", "listener", name, "listen", l.Listen, "advertise", l.Advertise)
+		}
+	}
+	listener := func(l config.KafkaListener) kafka.Listener {
+		return kafka.Listener{Advertise: l.Advertise, Anonymous: []byte(l.Anonymous)}
+	}
 	cl := s.store.cluster
-	front := kafka.NewServer(s.broker, kafka.Options{
-		Advertise: c.KafkaAdvertise, AdvertiseTLS: c.KafkaTLSAdvertise, Election: c.RaftHeartbeat + c.RaftElection,
-		Relay:  func(ctx context.Context, request []byte) ([]byte, error) { return cl.Relay(ctx, request) },
-		Tokens: s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
-		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout, JoinDelay: c.KafkaJoinDelay,
+	s.kafka = kafka.NewServer(s.broker, kafka.Options{
+		Plain: listener(c.Kafka), TLS: listener(c.KafkaTLS), Internal: listener(c.KafkaInternal),
+		Election: c.RaftHeartbeat + c.RaftElection,
+		Relay:    func(ctx context.Context, request []byte) ([]byte, error) { return cl.Relay(ctx, request) },
+		Tokens:   s.secrets.tokens, TrustLoopback: c.DevMode(), Logger: s.o.Logger,
+		BatchBytesMax: int(c.BodyBytesMax), HeadTimeout: c.HeadTimeout,
+		JoinDelay: c.KafkaJoinDelay,
 	})
 	if cl != nil {
-		cl.relayed = front.ServeRelayed
+		cl.relayed = s.kafka.ServeRelayed
 	}
-	return netpoll.Split(http, front)
+	return netpoll.Split(http, s.kafka)
 }

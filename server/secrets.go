@@ -65,7 +65,25 @@ func (s *secrets) reloadTokens() error {
 	return err
 }
 
+// loadTokens reads the tokens, and says what they allow Kafka clients without a login. An unknown anonymous token is no
+// error, since removing that token is how such clients are locked out.
 func loadTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
+	t, err := parseTokens(c, logger)
+	if err != nil {
+		return nil, err
+	}
+	for name, l := range c.KafkaListeners() {
+		if scope := t.Find([]byte(l.Anonymous)); scope != nil {
+			logger.Info("Kafka clients need no login", "listener", name, "rights", scope.String())
+		} else if l.Anonymous != "" {
+			logger.Warn("the anonymous token is not one of the server's tokens, so Kafka clients must log in",
+				"listener", name)
+		}
+	}
+	return t, nil
+}
+
+func parseTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if c.DevMode() {
 		return auth.Dev(), nil
 	}

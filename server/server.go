@@ -21,6 +21,7 @@ import (
 	"ayder/internal/config"
 	"ayder/internal/metrics"
 	"ayder/internal/uring"
+	"ayder/kafka"
 	"ayder/netpoll"
 )
 
@@ -32,6 +33,7 @@ type Server struct {
 	store    *store
 	broker   *broker.Broker
 	http     *api.Server
+	kafka    *kafka.Server // nil without a Kafka listener
 	listener *netpoll.Server
 	aborting sync.Mutex // held by Abort until Raft has stopped, which must be before the log closes
 }

@@ -18,11 +18,7 @@ type Config struct {
 	Shards     int    // loops that own state; 0: one for every loopsPerShard (Resolve fills it in)
 	CORSOrigin string // origins joined by commas, or *; empty: no CORS
 
-	// Kafka's protocol. Each is host:port; an empty address to listen on means no listener.
-	KafkaListen       string
-	KafkaAdvertise    string // where clients are told to connect; Resolve fills it in
-	KafkaTLSListen    string
-	KafkaTLSAdvertise string
+	Kafka, KafkaTLS, KafkaInternal KafkaListener
 
 	KafkaJoinDelay time.Duration // for which a Kafka group without members waits for more
 

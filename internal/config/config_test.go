@@ -94,9 +94,17 @@ func TestEveryFieldHasOneSetting(t *testing.T) {
 		if f.Name == "HA" || !f.IsExported() { // made from the others
 			continue
 		}
-		settings++
-		if fields.Field(i).Equal(defaults.Field(i)) {
-			t.Errorf("no setting reaches %s", f.Name)
+		reaches := func(set, initial reflect.Value) {
+			if settings++; set.Equal(initial) {
+				t.Errorf("no setting reaches %s", f.Name)
+			}
+		}
+		if f.Type != reflect.TypeFor[KafkaListener]() {
+			reaches(fields.Field(i), defaults.Field(i))
+			continue
+		}
+		for j := range f.Type.NumField() {
+			reaches(fields.Field(i).Field(j), defaults.Field(i).Field(j))
 		}
 	}
 	if rows != settings {

@@ -3,21 +3,39 @@ package config
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"net/netip"
 	"os"
 	"strconv"
 )
 
+// KafkaListener is a listener for Kafka's protocol.
+type KafkaListener struct {
+	Listen    string // host:port; empty: it is off
+	Advertise string // host:port, where its clients are told to connect; Resolve fills it in
+	Anonymous Secret // the token of its clients that do not log in; empty: they must
+}
+
+// KafkaListeners returns all of them, on or off, with what the names of their flags begin with.
+func (c *Config) KafkaListeners() iter.Seq2[string, *KafkaListener] {
+	return func(yield func(string, *KafkaListener) bool) {
+		_ = yield("kafka", &c.Kafka) && yield("kafka-tls", &c.KafkaTLS) && yield("kafka-internal", &c.KafkaInternal)
+	}
+}
+
 // resolveKafka checks the Kafka listeners and determines the addresses that they advertise.
-func (c *Config) resolveKafka() error {
-	if c.KafkaTLSListen != "" && c.TLSCert == "" {
+func (c *Config) resolveKafka() (err error) {
+	if c.KafkaTLS.Listen != "" && c.TLSCert == "" {
 		return errors.New("kafka-tls-listen needs tls-cert and tls-key")
 	}
-	return errors.Join(
-		c.resolveAdvertised("kafka", c.KafkaListen, &c.KafkaAdvertise),
-		c.resolveAdvertised("kafka-tls", c.KafkaTLSListen, &c.KafkaTLSAdvertise),
-	)
+	for prefix, l := range c.KafkaListeners() {
+		if l.Listen == "" && l.Anonymous != "" {
+			err = errors.Join(err, fmt.Errorf("the anonymous token of %s-listen is set, but that is off", prefix))
+		}
+		err = errors.Join(err, c.resolveAdvertised(prefix, l.Listen, &l.Advertise))
+	}
+	return err
 }
 
 // resolveAdvertised settles the settings prefix-listen and prefix-advertise.

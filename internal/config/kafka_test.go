@@ -20,6 +20,8 @@ func TestKafkaAddresses(t *testing.T) {
 		"--kafka-advertise front:1":                           "error: needs kafka-listen",
 		"--kafka-listen [::1]:9092 --kafka-advertise :9092":   "error: that clients can connect to",
 		"--kafka-tls-listen 127.0.0.1:9093":                   "error: needs tls-cert",
+		"--kafka-internal-listen :9094":                       "error: kafka-internal-listen: without tokens",
+		"--kafka-internal-advertise front:1":                  "error: needs kafka-internal-listen",
 	} {
 		c, err := Parse(strings.Fields(args), func(string) string { return "" })
 		if err == nil {
@@ -27,8 +29,8 @@ func TestKafkaAddresses(t *testing.T) {
 		}
 		fault, fails := strings.CutPrefix(want, "error: ")
 		if fails != (err != nil) || fails && !strings.Contains(err.Error(), fault) ||
-			!fails && c.KafkaAdvertise != want {
-			t.Errorf("%s: advertises %q, %v; want %s", args, c.KafkaAdvertise, err, want)
+			!fails && c.Kafka.Advertise != want {
+			t.Errorf("%s: advertises %q, %v; want %s", args, c.Kafka.Advertise, err, want)
 		}
 	}
 }

@@ -68,20 +68,28 @@ func listening(c *Config) []setting {
 		{"tls-cert", "AYDER_TLS_CERT", "", path(&c.TLSCert), "file with the PEM certificate chain"},
 		{"tls-key", "AYDER_TLS_KEY", "", path(&c.TLSKey), "file with the PEM private key"},
 		{
-			"kafka-listen", "AYDER_KAFKA_LISTEN", "", text(&c.KafkaListen),
+			"kafka-listen", "AYDER_KAFKA_LISTEN", "", text(&c.Kafka.Listen),
 			"address for Kafka clients, host:port; off by default",
 		},
 		{
-			"kafka-advertise", "AYDER_KAFKA_ADVERTISE", "", text(&c.KafkaAdvertise),
+			"kafka-advertise", "AYDER_KAFKA_ADVERTISE", "", text(&c.Kafka.Advertise),
 			"host:port advertised to Kafka clients; default --kafka-listen",
 		},
 		{
-			"kafka-tls-listen", "AYDER_KAFKA_TLS_LISTEN", "", text(&c.KafkaTLSListen),
+			"kafka-tls-listen", "AYDER_KAFKA_TLS_LISTEN", "", text(&c.KafkaTLS.Listen),
 			"address for Kafka clients over TLS, host:port; uses the HTTPS certificate",
 		},
 		{
-			"kafka-tls-advertise", "AYDER_KAFKA_TLS_ADVERTISE", "", text(&c.KafkaTLSAdvertise),
+			"kafka-tls-advertise", "AYDER_KAFKA_TLS_ADVERTISE", "", text(&c.KafkaTLS.Advertise),
 			"like --kafka-advertise, for --kafka-tls-listen",
+		},
+		{
+			"kafka-internal-listen", "AYDER_KAFKA_INTERNAL_LISTEN", "", text(&c.KafkaInternal.Listen),
+			"address for Kafka clients on another network, such as that of containers",
+		},
+		{
+			"kafka-internal-advertise", "AYDER_KAFKA_INTERNAL_ADVERTISE", "", text(&c.KafkaInternal.Advertise),
+			"like --kafka-advertise, for --kafka-internal-listen",
 		},
 		{
 			"kafka-join-delay", "AYDER_KAFKA_JOIN_DELAY_MS", "3000", duration(&c.KafkaJoinDelay, 0, hour),
@@ -121,6 +129,18 @@ func access(c *Config) []setting {
 		{
 			"bearer-tokens-file", "AYDER_BEARER_TOKENS_FILE", "", path(&c.BearerTokensFile),
 			"file with one token per line, reloaded on SIGHUP",
+		},
+		{
+			"", "AYDER_KAFKA_ANONYMOUS_TOKEN", "", secret(&c.Kafka.Anonymous),
+			"the token that clients of --kafka-listen act as without a login; off by default",
+		},
+		{
+			"", "AYDER_KAFKA_TLS_ANONYMOUS_TOKEN", "", secret(&c.KafkaTLS.Anonymous),
+			"the same for --kafka-tls-listen",
+		},
+		{
+			"", "AYDER_KAFKA_INTERNAL_ANONYMOUS_TOKEN", "", secret(&c.KafkaInternal.Anonymous),
+			"the same for --kafka-internal-listen",
 		},
 	}
 }

@@ -47,6 +47,18 @@ var families = []family{
 	counter("rate_limited_total", "Requests rejected by their token's limits.",
 		sum(func(c *Counters) uint64 { return c.RateLimited.Load() })),
 
+	kafkaFamily("connections", "Open connections of Kafka clients.", collectKafkaConns, "listener"),
+	kafkaFamily("requests_total", "Kafka requests, by the first error code in the response; 0 is none.",
+		collectKafkaRequests, "request", "code"),
+	kafkaFamily("request_duration_seconds", "Time until a Kafka request's response, with the wait that it asked for.",
+		collectKafkaDurations, "request"),
+	kafkaCounter("received_bytes_total", "Bytes received from Kafka clients.",
+		func(k *KafkaStats) uint64 { return k.BytesReceived.Load() }),
+	kafkaCounter("sent_bytes_total", "Bytes sent to Kafka clients.",
+		func(k *KafkaStats) uint64 { return k.BytesSent.Load() }),
+	kafkaCounter("disconnects_total", "Kafka clients that the server has disconnected; its log says why.",
+		func(k *KafkaStats) uint64 { return k.Disconnects.Load() }),
+
 	counter("messages_appended_total", "Messages accepted.",
 		sum(func(c *Counters) uint64 { return c.MessagesAppended.Load() })),
 	counter("appended_bytes_total", "Bytes of values and keys accepted.",

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// Histogram counts values into fixed buckets without a lock. It is meant for per-commit events, not per-request ones,
+// Histogram counts values into fixed buckets without a lock. It is meant for events per batch, not per message,
 // because finding the bucket scans up to two dozen bounds. One goroutine observes at a time, and any number may read. A
 // reader during an Observe may see the bucket updated but not yet the sum, which is acceptable for a scrape.
 type Histogram struct {

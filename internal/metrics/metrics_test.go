@@ -56,6 +56,12 @@ func fullSample() *Sample {
 		c.MessagesAppended.Add(7)
 		c.MessagesConsumed.Add(3)
 	}
+	for range 2 {
+		k := NewKafkaStats([]string{"plain"}, []string{"Produce", "Fetch"})
+		k.Observe(0, 0, 1000)
+		k.Observe(0, 1000, 1000)
+		s.Kafka = append(s.Kafka, k)
+	}
 	for _, c := range s.Commits {
 		c.Observe(int64(180*time.Microsecond), 3, 4096)
 		c.Observe(int64(300*time.Microsecond), 1, 4096)

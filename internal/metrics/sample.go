@@ -24,6 +24,7 @@ type Sample struct {
 	// Totals per loop, read while the loops go on.
 	Counters []*Counters
 	Commits  []*CommitStats
+	Kafka    []*KafkaStats // none without a Kafka listener
 
 	// Copies made on the loops.
 	Timing     *timing.Snapshot // merged over the loops

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -14,9 +15,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"ayder/internal/certs/authority"
 	"ayder/internal/config"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/kafkawire"
 	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
 )
@@ -39,10 +43,16 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	node := authority.Node{ID: "server", Hosts: []string{testkit.Loopback}, From: time.Now(), Valid: time.Hour}
 	_, err = ca.Issue(node)
 	testkit.Must(t, err)
+	kafka := testkit.MustFreeAddr(t)
 	s := servertest.Start(t, servertest.Options{Args: []string{
 		"--tls-cert", authority.CertFile(dir, "server"), "--tls-key", authority.KeyFile(dir, "server"),
-		"--tls-listen", testkit.MustFreeAddr(t),
+		"--tls-listen", testkit.MustFreeAddr(t), "--kafka-listen", kafka,
 	}})
+	conn, err := net.Dial("tcp", kafka)
+	testkit.Must(t, err)
+	defer conn.Close()
+	_, err = kafkawire.Ask[kmsg.Response](conn, &kmsg.ApiVersionsRequest{})
+	testkit.Must(t, err)
 	c := s.Connect(t)
 	c.MustProduce(t, "t", 0, []byte("v"))
 	r, err := c.Post("/broker/commit", []byte(`{"topic":"t","group":"g","partition":0,"offset":1}`))

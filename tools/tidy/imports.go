@@ -61,7 +61,7 @@ var arrows = map[string][]string{
 	"kafka": {
 		"internal/warn",
 		"kafka/...", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
-		"internal/budget",
+		"internal/budget", "internal/metrics",
 	},
 	"kafka/recordbatch": {"internal/record"},
 	// What every face asks for; knows no HTTP.

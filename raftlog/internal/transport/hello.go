@@ -24,7 +24,7 @@ import (
 //	| id text | raft address text | HTTP address text |
 //	| HTTPS address text (1.1) | patience 4 | lease 4 (1.2) |
 //	| clock 8 | configuration 8 | count 4 | count × (id text, incarnation 16) (1.3) |
-//	| Kafka address text | Kafka TLS address text (1.6) | …
+//	| Kafka address text | Kafka TLS address text (1.6) | Kafka internal address text (1.8) | …
 //
 // The upper half of version is the major version, which must match. The lower half is the minor version, which
 // determines the fields present: a newer node may append fields, and an older one ignores them. That allows rolling
@@ -53,6 +53,7 @@ type Hello struct {
 	Members       []Incarnation
 
 	KafkaAddr, KafkaTLSAddr string // host:port, empty for none; since MinorKafka
+	KafkaInternalAddr       string // since MinorRecovery
 }
 
 // Incarnation is a member's data directory, as a node knows it.
@@ -102,6 +103,9 @@ func encodeHello(b []byte, h *Hello) []byte {
 	if h.Minor() >= MinorKafka {
 		b = appendText(appendText(b, h.KafkaAddr), h.KafkaTLSAddr)
 	}
+	if h.Minor() >= MinorRecovery {
+		b = appendText(b, h.KafkaInternalAddr)
+	}
 	return b
 }
 
@@ -150,13 +154,18 @@ func decodeHello(body []byte) (Hello, error) {
 	if h.Minor() >= MinorKafka {
 		h.KafkaAddr, h.KafkaTLSAddr = string(readText(f)), string(readText(f))
 	}
+	if h.Minor() >= MinorRecovery {
+		h.KafkaInternalAddr = string(readText(f))
+	}
 	f.Require(h.NodeID != "")
 	return h, bodyError(f, kindHello)
 }
 
 // check keeps a hello that nobody could read from being sent.
 func (h *Hello) check() error {
-	for _, s := range []string{h.NodeID, h.RaftAddr, h.HTTPAddr, h.HTTPSAddr, h.KafkaAddr, h.KafkaTLSAddr} {
+	for _, s := range []string{
+		h.NodeID, h.RaftAddr, h.HTTPAddr, h.HTTPSAddr, h.KafkaAddr, h.KafkaTLSAddr, h.KafkaInternalAddr,
+	} {
 		if len(s) > textBytesMax {
 			return fmt.Errorf("raftlog: a name of %d bytes, the limit is %d", len(s), textBytesMax)
 		}
