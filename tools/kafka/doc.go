@@ -4,7 +4,7 @@
 //	go test -C tools/kafka -parallel 16 .
 //
 // A test whose client is not installed skips itself. AYDER_TEST_LONG=1 makes the fail-over tests take a million
-// records each.
+// records each, and runs Debezium, which needs PostgreSQL.
 //
 // Every client has a driver, in the directory drivers or in goclients_test.go, with two commands:
 //

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs the clients that the tests in this directory drive, and Kafka itself, into bin/kafka. What cannot be had is
-# left out, and its tests skip. kcat comes from the system's packages.
+# Installs the clients and programs that the tests here drive, and Kafka itself, into bin/kafka. What cannot be had is
+# left out, and its tests skip. kcat and PostgreSQL come from the system's packages.
 set -u
 cd "$(dirname "$0")" || exit
 to=$(cd ../.. && pwd)/bin/kafka
@@ -14,21 +14,30 @@ node() {
 	mkdir "$1" && cp drivers/package.json "$1" && npm install --prefix "$1" --loglevel=error --ignore-scripts --no-audit --no-fund
 }
 
-# jars copies an artifact of Kafka's with its dependencies, and compiles the driver against it.
+# jars copies an artifact with its dependencies: DIRECTORY ARTIFACT VERSION [GROUP].
 jars() {
-	mvn -q -B -f drivers/pom.xml dependency:copy-dependencies -Dartifact="$2" -Dkafka="$3" -DoutputDirectory="$1" &&
-		javac -proc:none -nowarn -cp "$1/*" -d "$1" drivers/Driver.java
+	mvn -q -B -f drivers/pom.xml dependency:copy-dependencies -DoutputDirectory="$1" \
+		-Dartifact="$2" -Drelease="$3" -Dgroup="${4:-org.apache.kafka}"
 }
 
-java4() { jars "$1" kafka-tools 4.4.0; }
+compile() { javac -proc:none -nowarn -cp "$1/*" -d "$1" "drivers/$2.java"; }
 
-java3() { jars "$1" kafka-clients 3.9.1; }
+java4() { jars "$1" kafka-tools 4.4.0 && compile "$1" Driver; }
+
+java3() { jars "$1" kafka-clients 3.9.1 && compile "$1" Driver; }
+
+streams() { jars "$1" kafka-streams 4.4.0 && compile "$1" WordCount && compile "$1" Committer; }
+
+connect() { jars "$1" connect-runtime 4.3.1 && jars "$1" connect-mirror 4.3.1 && jars "$1" connect-file 4.3.1; }
+
+# Connect wants each plugin in a directory of its own, and has a logger already.
+debezium() { jars "$1/postgres" debezium-connector-postgres 3.7.1.Final io.debezium && rm "$1"/postgres/slf4j-*; }
 
 broker() {
 	mvn -q -B -f ../../bench/peers/kafka/pom.xml dependency:copy-dependencies -DoutputDirectory="$1"
 }
 
-for what in python node java4 java3 broker; do
+for what in python node java4 java3 streams connect debezium broker; do
 	[ -d "$to/$what" ] && continue
 	rm -rf "$to/$what.tmp"
 	if "$what" "$to/$what.tmp"; then

@@ -38,9 +38,8 @@ var differences = []struct{ field, why string }{
 	{`^first batch out of order.*(ErrorCode|BaseOffset)$`, "Kafka may take it, and then refuses the batch before it"},
 }
 
-// TestAgainstKafka sends the same requests to both, and compares the answers field by field.
-func TestAgainstKafka(t *testing.T) {
-	t.Parallel()
+// runKafka starts a real broker, and returns its address.
+func runKafka(t *testing.T) string {
 	dir := t.TempDir()
 	specs, err := peers.Kafka(installed(t, "broker"), dir, 1)
 	testkit.Must(t, err)
@@ -53,11 +52,18 @@ func TestAgainstKafka(t *testing.T) {
 	real, err := peers.StartAll(t.Context(), specs, dir)
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, peers.KillAll(real)) })
+	return specs[0].Addr
+}
+
+// TestAgainstKafka sends the same requests to both, and compares the answers field by field.
+func TestAgainstKafka(t *testing.T) {
+	t.Parallel()
+	real := runKafka(t)
 	o, addr := withListener(t, proc.Options{Args: []string{"--partitions", "1"}})
 	proc.Run(t, o)
 
 	now := time.Now().UnixMilli()
-	theirs, ours := play(t, specs[0].Addr, now), play(t, addr, now)
+	theirs, ours := play(t, real, now), play(t, addr, now)
 	all := maps.Clone(theirs)
 	maps.Copy(all, ours)
 	allowed := map[string]int{}

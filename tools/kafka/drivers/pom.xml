@@ -1,4 +1,4 @@
-<!-- Names one of Kafka's artifacts. install.sh has Maven copy its jars. -->
+<!-- Names one artifact. install.sh has Maven copy its jars. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ayder</groupId>
@@ -7,9 +7,9 @@
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
-      <groupId>org.apache.kafka</groupId>
+      <groupId>${group}</groupId>
       <artifactId>${artifact}</artifactId>
-      <version>${kafka}</version>
+      <version>${release}</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
