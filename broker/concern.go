@@ -54,6 +54,14 @@ func (l *Loop) WriteConcern(asked Concern, asks, conditional bool) Concern {
 // CommandConcern is the concern for writes other than messages and keys.
 func (l *Loop) CommandConcern() Concern { return l.WriteConcern(0, false, true) }
 
+// ConcernFor is CommandConcern for a write that must be on at least so many disks, or on all if there are fewer.
+func (l *Loop) ConcernFor(disks int) Concern {
+	if disks > 1 && l.replicas != nil && concernOf(disks, l.replicas.Holders(0)) == ConcernAll {
+		return ConcernAll
+	}
+	return l.CommandConcern()
+}
+
 // trailing is a waiter whose batch is committed. It still waits for the other voters, or behind one that does.
 type trailing struct {
 	Waiter

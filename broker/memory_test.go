@@ -38,7 +38,7 @@ func TestFullMemoryRefusesAResetOnlyForANewGroup(t *testing.T) {
 func TestFullMemoryRefusesACommitOnlyWhereTheGroupIsNew(t *testing.T) {
 	f, topic := newCrowdedTopic(t)
 	crowded, other := topic.Partition(0), topic.Partition(1)
-	refused, err := f.call().SetOffsets([]byte("new"), map[*engine.Partition]uint64{crowded: 0, other: 0})
+	refused, err := f.call().SetOffsets([]byte("new"), map[*engine.Partition]Committed{crowded: {}, other: {}})
 	if err != nil || len(refused) != 1 || !errors.Is(refused[crowded], problem.MemoryFull) {
 		t.Errorf("%v; refused: %v", err, refused)
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"maps"
 
 	"ayder/aof"
@@ -9,10 +10,19 @@ import (
 	"ayder/internal/record"
 )
 
+// Committed is a group's offset in a partition, and the text that a Kafka client has committed with it.
+type Committed struct {
+	Offset   uint64
+	Metadata string
+}
+
+// metadataBytesFew is how much metadata a commit may have even while memory is full. Some clients always send their id.
+const metadataBytesFew = 128
+
 // SetOffsets commits a group's offsets and, unlike CommitOffset, also moves them backward. An offset that would move
 // back below the floor becomes the floor. It returns the partitions whose offsets were refused. After an error, some
 // offsets may have been set.
-func (c *Call) SetOffsets(group []byte, offsets map[*engine.Partition]uint64) (map[*engine.Partition]error, error) {
+func (c *Call) SetOffsets(group []byte, offsets map[*engine.Partition]Committed) (map[*engine.Partition]error, error) {
 	refused := map[*engine.Partition]error{}
 	return refused, c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		err := c.setOffset(l, p, group, offsets[p])
@@ -20,18 +30,38 @@ func (c *Call) SetOffsets(group []byte, offsets map[*engine.Partition]uint64) (m
 		if ok && (e.FromState || e.Is(problem.LimitReached) || e.Is(problem.MemoryFull)) {
 			refused[p], err = err, nil
 		}
-		return l.LastBatch(), 0, err
+		return l.LastBatch(), len(offsets[p].Metadata) / metadataBytesFew, err
 	})
 }
 
-func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, offset uint64) error {
-	if committed, _ := p.Committed(group); offset >= committed {
-		_, err := l.CommitOffset(&c.Request, p, group, offset)
+func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, to Committed) error {
+	committed, _ := p.Committed(group)
+	stored := p.Metadata(group)
+	plain := to.Metadata == "" && stored == ""
+	if plain && to.Offset >= committed || to == (Committed{committed, stored}) {
+		_, err := l.CommitOffset(&c.Request, p, group, to.Offset)
 		return err
 	}
-	open, err := l.batches.room(aof.NoCommits, commandBytes)
+	if to.Offset < committed {
+		to.Offset = max(to.Offset, p.Floor())
+	}
+	l.broker.UseGroup(group)
+	var err error
+	if !plain {
+		err = cmp.Or(l.broker.RequireConfigs(), l.broker.mayAddGroup(p, group))
+	}
+	if len(to.Metadata) > max(len(stored), metadataBytesFew) {
+		err = cmp.Or(err, l.broker.MayGrow())
+	}
 	if err != nil {
 		return err
 	}
-	return offsetError(l.shard.Offsets().Reset(open.batch, p, group, max(offset, p.Floor())), p)
+	open, err := l.batches.room(aof.NoCommits, commandBytes+len(to.Metadata))
+	switch {
+	case err != nil:
+		return err
+	case plain:
+		return offsetError(l.shard.Offsets().Reset(open.batch, p, group, to.Offset), p)
+	}
+	return offsetError(l.shard.Offsets().CommitWith(open.batch, p, group, to.Offset, to.Metadata), p)
 }

@@ -92,12 +92,12 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 		if err := l.broker.MayGrow(); err != nil && l.engine.Topic([]byte(spec.Name)) == nil {
 			return command{}, err
 		}
-		if spec.Compaction.On && l.engine.Topic([]byte(spec.Name)) == nil {
-			if err := l.broker.mayCompact(spec.Name); err != nil {
+		if l.engine.Topic([]byte(spec.Name)) == nil {
+			if err := l.broker.mayConfigure(engine.TopicSpec{}, spec); err != nil {
 				return command{}, err
 			}
 		}
-		open, err := l.batches.room(aof.NoData, 2*commandBytes) // the second may turn compaction on
+		open, err := l.batches.room(aof.NoData, configureBytes(spec))
 		if err != nil {
 			return command{}, err
 		}

@@ -47,8 +47,8 @@ type captured struct {
 }
 
 type capturedGroup struct {
-	name   string
-	offset uint64
+	name, metadata string
+	offset         uint64
 }
 
 // Capture is BeginCapture and all of Collect, for when nobody waits for the shard.
@@ -147,7 +147,7 @@ func (p *Partition) capture() captured {
 	c.groups = make([]capturedGroup, 0, len(p.groups))
 	for name, g := range p.groups {
 		if g.applied {
-			c.groups = append(c.groups, capturedGroup{name, g.committed})
+			c.groups = append(c.groups, capturedGroup{name, g.metadata, g.committed})
 		}
 	}
 	if p.window != nil {

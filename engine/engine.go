@@ -82,6 +82,8 @@ type Engine struct {
 	wideNames atomic.Bool   // see WideNamesInUse
 	kv        [KVBuckets]kvBucket
 	streams   Streams
+
+	configsUsed atomic.Bool // see ConfigsInUse
 }
 
 // New returns an empty engine.

@@ -85,7 +85,7 @@ func init() {
 	kinds = []*stateKind{
 		&schemaKind, &topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
-		&kvKind, &streamKind, &compactionKind,
+		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind,
 	}
 	for i := range handlers {
 		handlers[i] = &unknownSection

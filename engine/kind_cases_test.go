@@ -148,6 +148,33 @@ var kindCases = map[*stateKind]kindCase{
 		show:  func(e *Engine) any { return []any{e.TopicByID(2).Compaction(), e.TopicByID(2).MayHaveHoles()} },
 		live:  bothMessages,
 	},
+	&configKind: {
+		steps: []func(*world){
+			createTopic(TopicSpec{Name: "new", Partitions: 1, Configs: "a=1\n"}),
+			func(w *world) { w.catalogue().SetConfigs(w.open[CatalogueShard], 1, "b=2\n") },
+			func(w *world) { w.catalogue().SetConfigs(w.open[CatalogueShard], 1, "") },
+			func(w *world) { w.catalogue().SetConfigs(w.open[CatalogueShard], 3, "a=2\nc=\n") },
+		},
+		show: func(e *Engine) any {
+			var all []Configs
+			for t := range e.AllTopics() {
+				all = append(all, t.Configs())
+			}
+			return all
+		},
+		live: bothMessages,
+		cut:  []string{"the name and settings of a topic; its messages are kept in recovered-3"},
+	},
+	&metadataKind: {
+		steps: []func(*world){
+			onT(func(s *Shard, b *record.Batch, p *Partition) { s.Offsets().CommitWith(b, p, groupG, 1, "first") }),
+			onT(func(s *Shard, b *record.Batch, p *Partition) { s.Offsets().Commit(b, p, groupG, 2) }),
+			onT(func(s *Shard, b *record.Batch, p *Partition) { s.Offsets().CommitWith(b, p, groupG, 2, "last") }),
+		},
+		show: func(e *Engine) any { return partitionT(e).Metadata(groupG) },
+		live: bothMessages,
+		cut:  []string{lostMessages},
+	},
 	&messageKind: {
 		steps: []func(*world){func(w *world) { w.produce(partitionT(w.e), "v", "key") }},
 		show: func(e *Engine) any {

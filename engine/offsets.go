@@ -124,7 +124,7 @@ func (o *Offsets) dropDeleted() {
 // commit applies a commit; one that would go backward is without effect.
 func (g *group) commit(offset uint64) {
 	if !g.applied || offset > g.committed {
-		g.applied, g.committed = true, offset
+		g.applied, g.committed, g.metadata = true, offset, ""
 	}
 	if g.batch != nil && g.pending <= offset {
 		g.pending, g.batch = 0, nil
@@ -192,7 +192,7 @@ func (p *Partition) applyReset(sec section) error {
 	}
 	noteGroupName(p.owner.engine, sec.Body)
 	g := p.group(sec.Body)
-	g.applied, g.committed = true, sec.Base
+	g.applied, g.committed, g.metadata = true, sec.Base, ""
 	return nil
 }
 
@@ -207,7 +207,7 @@ func (p *Partition) applyDelete(sec section) error {
 	case g.batch == nil:
 		delete(p.groups, string(sec.Body))
 	default:
-		g.applied, g.committed = false, 0
+		g.applied, g.committed, g.metadata = false, 0, ""
 		c := p.owner.offsets.pending[g]
 		c.name = string(sec.Body)
 		p.owner.offsets.pending[g] = c

@@ -45,7 +45,8 @@ type group struct {
 	committed uint64 // the next offset to read; meaningful once applied
 	pending   uint64 // the highest offset in flight; meaningful while batch is set
 	batch     *record.Batch
-	applied   bool // at least one commit was applied
+	metadata  string // of the applied commit
+	applied   bool   // at least one commit was applied
 }
 
 // Stats are a partition's figures for metrics: each is exact, all together perhaps of different moments.

@@ -61,6 +61,7 @@ type TopicSpec struct {
 	TTLMs      uint64 // age at which messages may go, 0: never
 	MaxBytes   uint64 // size per partition beyond which the oldest may go, 0: none
 	Compaction Compaction
+	Configs    Configs
 }
 
 func (t *TopicSpec) validate() error {

@@ -28,11 +28,12 @@ type Creation struct {
 
 // pendingTopics are what is in flight for topics.
 type pendingTopics struct {
-	creating   map[string]creation
-	deleting   map[uint32]*record.Batch
-	growing    map[uint32]growth
-	compacting map[uint32]*record.Batch
-	partitions int // that all of these add
+	creating    map[string]creation
+	deleting    map[uint32]*record.Batch
+	growing     map[uint32]growth
+	configuring map[uint32]*record.Batch
+	compacting  map[uint32]*record.Batch
+	partitions  int // that all of these add
 }
 
 type creation struct {
@@ -61,6 +62,9 @@ func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, erro
 	c.pending.create(spec, b)
 	if spec.Compaction.On {
 		c.compact(b, id, spec.Compaction)
+	}
+	if spec.Configs != "" {
+		c.SetConfigs(b, id, spec.Configs)
 	}
 	if mayHaveOwner([]byte(spec.Name)) {
 		c.engine.deadTopics.coming.Store(spec.Name, nil)

@@ -30,7 +30,7 @@ var apis = []api{
 	{key: kmsg.Fetch, min: 4, max: 12, role: fetchRole},
 	{kmsg.ListOffsets, 1, 6, auth.Read, broker.Coordinated, handle(listOffsets)},
 	{kmsg.Metadata, 0, 12, 0, broker.LeaderOnly, handle(metadata)},
-	{kmsg.OffsetCommit, 2, 8, auth.Read, broker.Coordinated, handle(offsetCommit)},
+	{kmsg.OffsetCommit, 1, 8, auth.Read, broker.Coordinated, handle(offsetCommit)},
 	{kmsg.OffsetFetch, 1, 8, auth.Read, broker.Coordinated, handle(offsetFetch)},
 	{kmsg.FindCoordinator, 0, 4, auth.Read, broker.Anywhere, handle(findCoordinator)},
 	{kmsg.JoinGroup, 0, 9, auth.Read, broker.Coordinated, handle(joinGroup)},

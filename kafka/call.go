@@ -22,6 +22,7 @@ type call struct {
 	code     int16  // the first error in its response
 	release  func() // gives back the request's share of the budget for uploads
 	term     uint64 // the coordinator's, as of enterGroup
+	dropped  bool   // configs or metadata were left out, because a node could not store them
 }
 
 // laneKey names a kind of request. Metadata for all topics is a kind of its own, so no producer queues behind it.

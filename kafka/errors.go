@@ -19,6 +19,7 @@ const (
 	notLeaderOrFollower                = 6
 	requestTimedOut                    = 7
 	messageTooLarge                    = 10
+	offsetMetadataTooLarge             = 12
 	coordinatorNotAvailable            = 15
 	notCoordinator                     = 16
 	invalidTopic                       = 17
@@ -34,6 +35,7 @@ const (
 	topicAuthorizationFailed           = 29
 	groupAuthorizationFailed           = 30
 	clusterAuthorizationFailed         = 31
+	invalidTimestamp                   = 32
 	unsupportedSASLMechanism           = 33
 	illegalSASLState                   = 34
 	unsupportedVersion                 = 35

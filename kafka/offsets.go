@@ -113,23 +113,38 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (*broker.Claim, error)
 	return c.claim(req.Group, topics, false, errUnknownMember)
 }
 
+var errMetadata = refuse(offsetMetadataTooLarge, "a commit's metadata may have %d bytes", metadataBytesMax)
+
 func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
 	claim, failed := c.beginCommit(req)
 	if failed == nil {
 		defer claim.Release()
 	}
-	offsets, codes := map[*engine.Partition]uint64{}, map[*int16]*engine.Partition{}
+	storesMetadata := c.server.broker.RequireConfigs() == nil
+	offsets, codes := map[*engine.Partition]broker.Committed{}, map[*int16]*engine.Partition{}
 	for _, t := range req.Topics {
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
 		find := c.partitions(t.Topic, failed)
 		for i, asked := range t.Partitions {
 			p, err := find(asked.Partition)
+			metadata := text(asked.Metadata)
+			switch {
+			case err != nil || metadata == "":
+			case !storesMetadata:
+				metadata, c.dropped = "", true
+			case len(metadata) > metadataBytesMax:
+				err = errMetadata
+			}
 			results[i].Partition, results[i].ErrorCode = asked.Partition, groupCode(err)
 			if err == nil && asked.Offset >= 0 { // some clients commit -1 for what they have not read yet
-				offsets[p], codes[&results[i].ErrorCode] = uint64(asked.Offset), p
+				offsets[p] = broker.Committed{Offset: uint64(asked.Offset), Metadata: metadata}
+				codes[&results[i].ErrorCode] = p
 			}
 		}
 		resp.Topics = append(resp.Topics, kmsg.OffsetCommitResponseTopic{Topic: t.Topic, Partitions: results})
+	}
+	if c.dropped {
+		c.warnOfDrop("commit metadata")
 	}
 	refused, err := c.SetOffsets([]byte(req.Group), offsets)
 	for code, p := range codes {
@@ -168,7 +183,7 @@ func offsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchRe
 
 // groupOffsets tells what a group has committed: in the partitions that are asked for, or else in all.
 func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
-	var committed map[string]map[int32]int64
+	var committed commits
 	err := c.enterGroup(asked.Group)
 	if err == nil {
 		committed, err = c.committed(asked)
@@ -180,18 +195,24 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 		}
 	}
 	g := kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: groupCode(err)}
+	seen := map[topicPartition]bool{}
 	for _, t := range asked.Topics {
 		topic, code := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}, g.ErrorCode
 		if code == 0 && !c.Reaches(t.Topic) {
 			code = topicAuthorizationFailed
 		}
 		for _, index := range t.Partitions {
-			offset, has := committed[t.Topic][index]
+			if seen[topicPartition{t.Topic, index}] { // or four bytes could ask for four thousand, again and again
+				continue
+			}
+			seen[topicPartition{t.Topic, index}] = true
+			at, has := committed[t.Topic][index]
+			offset := int64(at.Offset)
 			if !has {
 				offset = none
 			}
 			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
-				Partition: index, Offset: offset, LeaderEpoch: none, Metadata: new(""), ErrorCode: code,
+				Partition: index, Offset: offset, LeaderEpoch: none, Metadata: &at.Metadata, ErrorCode: code,
 			})
 		}
 		g.Topics = append(g.Topics, topic)
@@ -199,24 +220,17 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 	return g
 }
 
-// committed returns a group's offsets by topic and partition.
-func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (map[string]map[int32]int64, error) {
-	all := map[string]map[int32]int64{}
-	note := func(topic string, p *engine.Partition, offset uint64) {
-		if all[topic] == nil {
-			all[topic] = map[int32]int64{}
-		}
-		all[topic][int32(p.Stream().Partition)] = int64(offset)
-	}
-	if asked.Topics == nil {
-		_, err := c.Positions(asked.Group, func(at broker.Position) {
-			if at.HasCommitted {
-				note(at.Topic, at.Partition, at.Committed)
-			}
-		})
-		return all, err
-	}
+// commits is a group's, by topic and partition.
+type commits map[string]map[int32]broker.Committed
+
+func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
 	topics := map[*engine.Partition]string{}
+	if asked.Topics == nil {
+		_, err := c.Positions(asked.Group, func(at broker.Position) { topics[at.Partition] = at.Topic })
+		if err != nil {
+			return nil, err
+		}
+	}
 	for _, t := range asked.Topics {
 		for _, index := range t.Partitions {
 			if p, err := c.server.broker.Partition([]byte(t.Topic), uint32(index)); err == nil && c.Reaches(t.Topic) {
@@ -224,10 +238,13 @@ func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (map[string]map[int
 			}
 		}
 	}
-	group := []byte(asked.Group)
+	all, group := commits{}, []byte(asked.Group)
 	return all, c.Visit(slices.Collect(maps.Keys(topics)), func(p *engine.Partition) {
 		if offset, has := p.Committed(group); has {
-			note(topics[p], p, offset)
+			if all[topics[p]] == nil {
+				all[topics[p]] = map[int32]broker.Committed{}
+			}
+			all[topics[p]][int32(p.Stream().Partition)] = broker.Committed{Offset: offset, Metadata: p.Metadata(group)}
 		}
 	})
 }

@@ -61,6 +61,7 @@ type write struct {
 	reader  recordbatch.Reader
 
 	partition *engine.Partition
+	configs   engine.Configs // of its topic
 	concern   broker.Concern
 	offset    uint64
 	err       error
@@ -298,6 +299,7 @@ func (p *produce) placeOn(l *loop) {
 
 func (w *write) find() *engine.Partition {
 	if t := w.loop.server.broker.Engine().Topic([]byte(w.topic)); t != nil && w.err == nil {
+		w.configs = t.Configs()
 		return t.Partition(uint32(w.index))
 	}
 	return nil
@@ -361,6 +363,10 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 		return nil, 0, err
 	}
 	to, err := l.Reserve(b.Count, b.StoredBytes+broker.SequenceBytes, p)
+	rules := rulesOf(w.configs)
+	if err == nil {
+		err = rules.check(b, int64(to.TimeMs()))
+	}
 	if err == nil && b.HasNull {
 		err = to.AllowNull(p)
 	}
@@ -377,11 +383,16 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 	} else {
 		got, err = to.AppendAll(p, b.Count, nil, engine.ProduceOptions{}, next)
 	}
+	concern := l.ConcernFor(int(rules.disks))
 	switch w.offset = got.Offset; {
+	case got.Duplicate && concern == broker.ConcernAll && rules.disks > 1:
+		// The first attempt may have timed out for want of a voter, so the retry waits for a later entry to reach all.
+		p.MarkProducers(to.Batch())
+		return to.Batch(), concern, nil
 	case got.Duplicate:
 		return got.Pending, broker.ConcernMajority, nil
 	case durable:
-		return to.Batch(), l.CommandConcern(), err
+		return to.Batch(), concern, err
 	}
 	return to.Batch(), l.WriteConcern(broker.ConcernAsync, true, false), err
 }

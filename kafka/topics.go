@@ -16,7 +16,9 @@ var errAssignment = refuse(invalidReplicaAssignment, "replicas cannot be assigne
 
 func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
 	replicas := len(c.cluster().replicas)
-	for _, asked := range req.Topics {
+	type entry = kmsg.CreateTopicsResponseTopicConfig
+	described := descriptions[entry]{}
+	for i, asked := range distinct(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
 		r := kmsg.NewCreateTopicsResponseTopic()
 		spec, err := c.topicSpec(asked, replicas)
 		if err == nil {
@@ -28,13 +30,18 @@ func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopic
 			if t := c.server.broker.Engine().Topic([]byte(spec.Name)); t != nil {
 				r.TopicID = topicID(t)
 			}
-			for _, s := range c.topicSettings(engine.Policy{TTLMs: spec.TTLMs, MaxBytes: spec.MaxBytes}) {
-				r.Configs = append(r.Configs, kmsg.CreateTopicsResponseTopicConfig{
-					Name: s.name, Value: &s.value, ReadOnly: s.readOnly, Source: int8(s.source),
+			if i >= entriesMax { // it has its configs, but they are not described
+				r.ConfigErrorCode = invalidRequest
+			} else {
+				r.Configs = described.of(c, spec, func(s setting) entry {
+					return entry{Name: s.name, Value: &s.value, Source: int8(s.source)}
 				})
 			}
 		}
 		resp.Topics = append(resp.Topics, r)
+	}
+	if c.dropped && !req.ValidateOnly {
+		c.warnOfDrop("topic configs")
 	}
 }
 
@@ -54,14 +61,13 @@ func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, replicas int) (eng
 		return spec, refuse(invalidReplicationFactor,
 			"the replication factor is %d, but the number of nodes is %d", factor, replicas)
 	}
-	var u engine.RetentionUpdate
+	a := newAlteration(false)
 	for _, config := range asked.Configs {
-		if err := configure(&u, config.Name, config.Value); err != nil {
-			return spec, err
-		}
+		a.add(edit{Name: config.Name, Value: config.Value})
 	}
-	spec.TTLMs, spec.MaxBytes = u.TTLMs, u.MaxBytes
-	return spec, nil
+	spec.TTLMs, spec.MaxBytes = a.retention.TTLMs, a.retention.MaxBytes
+	err := c.configure(&spec, a)
+	return spec, err
 }
 
 func (c *call) createTopic(spec engine.TopicSpec, validateOnly bool) error {

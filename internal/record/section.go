@@ -36,6 +36,9 @@ const (
 	SectionForgetKeys SectionType = 23 // the names of deleted keys are dropped
 	SectionTopicOwner SectionType = 24 // a dead-letter topic belongs to the topic that its letters come from
 
+	SectionTopicConfigs  SectionType = 25 // a topic gets other configs of Kafka's
+	SectionGroupMetadata SectionType = 26 // a group's committed offset is set, with a client's metadata
+
 	SectionCompaction SectionType = 29 // a topic's compaction is turned on or off, or changed
 )
 

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"unicode/utf8"
 
 	"ayder/internal/record"
@@ -51,9 +52,13 @@ type Batch struct {
 	Sequence int32
 	Count    int
 
+	SentBytes int // its size as it came, perhaps compressed
+
 	// Set by Check.
 	StoredBytes int  // what the records take in the log
 	HasNull     bool // some value is null
+
+	OldestMs, NewestMs int64 // of the records that have a time
 
 	codec   Codec
 	timeMs  int64
@@ -77,7 +82,7 @@ func Parse(b []byte) (Batch, error) {
 	batch := Batch{
 		Producer: int64(be.Uint64(b[43:])), Epoch: int16(be.Uint16(b[51:])), Sequence: int32(be.Uint32(b[53:])),
 		Count: int(int32(be.Uint32(b[57:]))), codec: Codec(attributes & codecMask), timeMs: int64(be.Uint64(b[27:])),
-		records: b[headerBytes:],
+		records: b[headerBytes:], SentBytes: len(b),
 	}
 	switch {
 	case attributes&(inTransaction|controlRecords) != 0:
@@ -106,8 +111,9 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 	if len(b.records) > limit {
 		return buf, tooLarge(limit)
 	}
-	r := b.Records(0)
-	b.StoredBytes = 0
+	const noTime = math.MaxUint64
+	r := b.Records(noTime)
+	b.StoredBytes, b.OldestMs, b.NewestMs = 0, math.MaxInt64, 0
 	for i := range b.Count {
 		m := r.Next()
 		switch {
@@ -122,6 +128,9 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 		}
 		b.StoredBytes += m.Size()
 		b.HasNull = b.HasNull || m.Null
+		if m.TimeMs != noTime {
+			b.OldestMs, b.NewestMs = min(b.OldestMs, int64(m.TimeMs)), max(b.NewestMs, int64(m.TimeMs))
+		}
 	}
 	if len(r.rest) > 0 {
 		return buf, fmt.Errorf("%w: %d bytes follow its last record", ErrInvalid, len(r.rest))

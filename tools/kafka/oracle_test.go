@@ -29,12 +29,10 @@ var differences = []struct{ field, why string }{
 	{`ErrorMessage$`, "texts for people"},
 	{`(Port|ClusterID|TopicID.*|ProducerID|MemberID|LeaderID)$`, "each server has its own"},
 	{`^(list offsets|offset fetch).*LeaderEpoch$`, "the log keeps no epoch with an offset"},
-	{`^offset fetch of a note.*Metadata$`, "nor a note with a commit"},
 	{`^fetch.*\.NullHeader$`, "nor the difference between a null and an empty value of a header"},
 	{`^commit beyond the end.*ErrorCode$`, "Kafka takes any number"},
 	{`^batch (1|3|10) .*LogAppendTime$`, "to a duplicate Kafka gives its create time"},
 	{`^produce a wrong count.*LogStartOffset$`, "Ayder checks a batch before it looks at the partition"},
-	{`^create compacted.*`, "there is no compaction"},
 	{`^first batch out of order.*(ErrorCode|BaseOffset)$`, "Kafka may take it, and then refuses the batch before it"},
 }
 

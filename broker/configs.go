@@ -1,0 +1,71 @@
+package broker
+
+import (
+	"ayder/aof"
+	"ayder/engine"
+	"ayder/raftlog"
+)
+
+// RequireConfigs returns why topic configs and the metadata of commits cannot be stored yet. Any that the log has prove
+// that all members know them, even one that the leader has not heard from.
+func (b *Broker) RequireConfigs() error {
+	if b.Engine().ConfigsInUse() {
+		return nil
+	}
+	return b.options.require(raftlog.FeatureConfigs)
+}
+
+// ConfigureTopic changes a topic's retention, compaction and configs in one frame. change gets the present settings on
+// a loop, perhaps several times. It alters their Compaction and Configs, and returns the update of the retention.
+func (c *Call) ConfigureTopic(name string, change func(*engine.TopicSpec) (engine.RetentionUpdate, error)) error {
+	return c.write(Catalogue, func(l *Loop) (command, error) {
+		t, err := c.broker.Topic([]byte(name))
+		if err != nil {
+			return command{}, err
+		}
+		topics, to := l.shard.Catalogue(), t.Spec()
+		if b := topics.Configuring(t); b != nil {
+			return command{}, &Wait{batch: b}
+		}
+		u, err := change(&to)
+		if err == nil {
+			err = c.broker.mayConfigure(t.Spec(), to)
+		}
+		if err != nil || to == t.Spec() && !u.SetTTL && !u.SetMaxBytes {
+			return command{}, err
+		}
+		open, err := l.batches.room(aof.NoRoom, configureBytes(to))
+		if err != nil {
+			return command{}, err
+		}
+		if _, err := topics.SetCompaction(open.batch, []byte(name), to.Compaction); err != nil {
+			return command{}, topicError(err, name)
+		}
+		if to.Configs != t.Configs() {
+			topics.SetConfigs(open.batch, t.ID(), to.Configs)
+		}
+		if u.Scope, u.Topic = engine.OneTopic, []byte(name); u.SetTTL || u.SetMaxBytes {
+			err = topics.SetRetention(open.batch, &u)
+		}
+		return command{batch: open.batch, target: t.Partition(0), concern: l.CommandConcern()}, err
+	})
+}
+
+// configureBytes is the room for the commands that give a topic these settings.
+func configureBytes(spec engine.TopicSpec) int {
+	return 3*commandBytes + len(spec.Configs)
+}
+
+// mayConfigure returns why a topic's settings cannot change like this.
+func (b *Broker) mayConfigure(from, to engine.TopicSpec) (err error) {
+	if to.Compaction.On && !from.Compaction.On {
+		err = b.mayCompact(to.Name)
+	}
+	if err == nil && to.Configs != from.Configs {
+		err = b.RequireConfigs()
+	}
+	if err == nil && len(to.Configs) > len(from.Configs) {
+		err = b.MayGrow()
+	}
+	return err
+}
