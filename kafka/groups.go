@@ -12,6 +12,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 )
 
 // consumerProtocol is the protocol type of groups whose members read topics.
@@ -185,7 +186,12 @@ func describeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Describ
 				g.State, g.ProtocolType = stateEmpty, consumerProtocol
 			}
 		}
-		g.Group, g.ErrorCode = name, groupCode(err)
+		if g.Group, g.ErrorCode = name, groupCode(err); err == nil && req.IncludeAuthorizedOperations {
+			g.AuthorizedOperations = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribe
+			if c.HasRole(auth.Admin) {
+				g.AuthorizedOperations |= 1 << kmsg.ACLOperationDelete
+			}
+		}
 		resp.Groups = append(resp.Groups, g)
 	}
 }

@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,6 +25,7 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 	old := c.Nodes[2]
 	old.Options.Bin = older
 	addr := listen(t, &c.Nodes[0].Options.Args, "--kafka-listen")
+	c.Nodes[0].Options.Args = append(c.Nodes[0].Options.Args, noJoinDelay)
 	listen(t, &c.Nodes[1].Options.Args, "--kafka-listen")
 	c.Start(c.Nodes...)
 	p := dial(t, addr)
@@ -36,6 +38,8 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 	p.wantOffset("a plain write", values("a", "b"), 0)
 	want(t, "a commit", p.commit("g", "t", 2), 0)
 	want(t, "a commit that goes back", p.commit("g", "t", 1), 0)
+	member, err := p.enter(600_000)
+	testkit.Must(t, err)
 	http := testkit.Connect(t, old.Addr())
 	testkit.Eventually(t, "the older member has applied it all", func() bool {
 		var page testkit.Page
@@ -51,6 +55,10 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 	c.Begin(old)
 	testkit.Eventually(t, "the write is taken after the upgrade", func() bool {
 		return p.produce("t", first).ErrorCode == 0
+	})
+	testkit.Eventually(t, "the member of before gets into the log", func() bool {
+		r, err := c.Ask(old, "GET", "/broker/groups/g", nil)
+		return err == nil && strings.Contains(string(r.Body), member.MemberID)
 	})
 	p.wantOffset("a null value", null, 3)
 	want(t, "values", fmt.Sprint(p.valuesIn("t", 0)), "[a b c ]")

@@ -2,6 +2,8 @@ package plain
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"ayder/broker"
 	"ayder/engine"
@@ -82,11 +84,20 @@ func observeLoops(r *Request, s *metrics.Sample) error {
 
 func observeGroups(r *Request, s *metrics.Sample) error {
 	worst := smallest[metrics.GroupLag]{most: metrics.GroupLagsMax, compare: byLag, pace: &r.pace}
-	_, err := r.Positions("", func(p broker.Position) {
+	members := map[string]int{}
+	memberships, err := r.Positions("", func(p broker.Position) {
 		n := p.Partition.Stream().Partition
 		worst.add(metrics.GroupLag{Group: p.Group, Topic: p.Topic, Partition: n, Messages: p.Lag()})
 	})
 	s.GroupLags, s.GroupLagsTotal = worst.sorted(), worst.total
+	for _, lag := range s.GroupLags { // so that an alert can tell a group that has lost its members
+		members[lag.Group] = 0
+	}
+	r.GroupMembers("", memberships, func(m broker.GroupMember) { members[m.Group]++ })
+	for _, name := range slices.Sorted(maps.Keys(members))[min(len(members), metrics.GroupsMax):] {
+		delete(members, name)
+	}
+	s.GroupMembers = members
 	return err
 }
 

@@ -210,6 +210,7 @@ var families = []family{
 		func(p *Partition) uint64 { return p.Bytes }),
 	labelled("group_lag_messages", "Messages that a group has not committed yet.", collectGroupLags,
 		"group", "topic", "partition"),
+	labelled("group_members", "Members of a group, over HTTP or Kafka's protocol.", collectGroupMembers, "group"),
 	gauge("group_lags_omitted", "Group partitions omitted from the metrics because there are too many.",
 		func(s *Sample) float64 {
 			return float64(max(s.GroupLagsTotal, len(s.GroupLags)) - min(len(s.GroupLags), GroupLagsMax))
@@ -287,6 +288,12 @@ func shown(partitions []Partition) []Partition {
 func collectGroupLags(s *Sample, out *series) {
 	for _, g := range s.GroupLags[:min(len(s.GroupLags), GroupLagsMax)] {
 		out.add(prometheus.GaugeValue, float64(g.Messages), g.Group, g.Topic, strconv.Itoa(int(g.Partition)))
+	}
+}
+
+func collectGroupMembers(s *Sample, out *series) {
+	for group, n := range s.GroupMembers {
+		out.add(prometheus.GaugeValue, float64(n), group)
 	}
 }
 

@@ -8,6 +8,9 @@ const (
 	// GroupLagsMax is how many of the places at which groups read get a series of their own.
 	GroupLagsMax = 2000
 
+	// GroupsMax is how many groups get a series for their members.
+	GroupsMax = 2000
+
 	// QueueGroupsMax is how many queue groups get series of their own, eleven each.
 	QueueGroupsMax = 500
 

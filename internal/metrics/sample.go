@@ -44,6 +44,9 @@ type Sample struct {
 	// GroupLagsTotal is how many of them there are, if that is more than GroupLags holds.
 	GroupLagsTotal int
 
+	// GroupMembers counts the members of either protocol by group, for at most GroupsMax groups.
+	GroupMembers map[string]int
+
 	// PartitionsTotal is how many partitions there are, if that is more than Partitions holds.
 	PartitionsTotal int
 

@@ -17,7 +17,8 @@ import (
 type kafkaClient struct {
 	logClient
 	producer int64
-	last     map[int]kafkaBatch // the producer's last batch in each partition
+	last     map[int]kafkaBatch    // the producer's last batch in each partition
+	member   kmsg.HeartbeatRequest // of its static member, if that is known to be in its group
 }
 
 type kafkaBatch struct {
@@ -28,9 +29,10 @@ type kafkaBatch struct {
 const (
 	offsetOutOfRange   = 1
 	outOfOrderSequence = 45
+	fencedInstance     = 82
 )
 
-var kafkaWork = []string{"produce", "idempotent", "repeat", "fetch", "commit", "http"}
+var kafkaWork = []string{"produce", "idempotent", "repeat", "fetch", "commit", "join", "http"}
 
 func newKafkaClient(c *client) workload {
 	return &kafkaClient{logClient: logClient{client: c, owned: owned{topic: c.name}, noRockets: true}}
@@ -52,6 +54,8 @@ func (k *kafkaClient) step() error {
 		return k.commit(partition)
 	case n < 75:
 		return k.compareCommit(partition)
+	case n < 78:
+		return k.join()
 	}
 	k.did("http")
 	return k.logClient.step()
@@ -64,7 +68,7 @@ func (k *kafkaClient) audit() error {
 			return err
 		}
 	}
-	return cmp.Or(k.logClient.audit(), k.steps(k), k.logClient.audit())
+	return cmp.Or(k.heartbeat(k.member, 0), k.logClient.audit(), k.steps(k), k.logClient.audit())
 }
 
 func (k *kafkaClient) anew() error {
@@ -191,6 +195,47 @@ func (k *kafkaClient) compareCommit(partition int) error {
 			k.topic, partition, got.Offset, page.Committed, want)
 	}
 	return cmp.Or(wantCode("committed offsets", got.ErrorCode, 0), err)
+}
+
+// join has a static member restart, which fences its former self, or join again for the next generation.
+func (k *kafkaClient) join() error {
+	former, instance := k.member, new("soak")
+	q := &kmsg.JoinGroupRequest{
+		Version: 5, Group: k.name + "-members", InstanceID: instance, SessionTimeoutMillis: 30 * 60_000,
+		ProtocolType: "soak", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "only"}},
+	}
+	if k.member.MemberID = ""; k.one(2) {
+		q.MemberID, former.MemberID = former.MemberID, ""
+	}
+	j, err := ask[*kmsg.JoinGroupResponse](k.client, q)
+	if err != nil {
+		return err
+	}
+	s, err := ask[*kmsg.SyncGroupResponse](k.client,
+		&kmsg.SyncGroupRequest{Group: q.Group, Generation: j.Generation, MemberID: j.MemberID})
+	if err != nil {
+		return err
+	}
+	if j.ErrorCode != 0 || s.ErrorCode != 0 || j.Generation < former.Generation {
+		return fmt.Errorf("%s: errors %d and %d, and generation %d after %d",
+			q.Group, j.ErrorCode, s.ErrorCode, j.Generation, former.Generation)
+	}
+	k.did("join")
+	k.member = kmsg.HeartbeatRequest{
+		Version: 3, Group: q.Group, Generation: j.Generation, MemberID: j.MemberID, InstanceID: instance,
+	}
+	return k.heartbeat(former, fencedInstance)
+}
+
+func (k *kafkaClient) heartbeat(q kmsg.HeartbeatRequest, code int16) error {
+	if q.MemberID == "" {
+		return nil
+	}
+	r, err := ask[*kmsg.HeartbeatResponse](k.client, &q)
+	if err != nil {
+		return err
+	}
+	return wantCode("a heartbeat", r.ErrorCode, code)
 }
 
 func wantCode(what string, got, want int16) error {

@@ -103,7 +103,7 @@ func (t *trial) undone() (names []string) {
 
 func (t *trial) start(port int) (err error) {
 	args := append(strings.Fields(serverArgs), "--loops", strconv.Itoa(t.loops), "--shards", strconv.Itoa(t.shards),
-		"--kafka-listen", t.kafkaAddr)
+		"--kafka-listen", t.kafkaAddr, "--kafka-join-delay", "0")
 	server, err := proc.Start(proc.Options{
 		Bin: t.Bin, Dir: t.dir, Port: port, Backend: t.backend, Args: append(args, t.flags...),
 	})

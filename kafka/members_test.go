@@ -1,0 +1,120 @@
+package kafka_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/kafka"
+	"ayder/server/servertest"
+)
+
+const noJoinDelay = "--kafka-join-delay=0"
+
+// enter makes a static member the only one of "g", with partition 0 of "t". It returns the member's heartbeat.
+func (p peer) enter(sessionMs int32) (*kmsg.HeartbeatRequest, error) {
+	req := kafka.Joining("", "t")
+	req.InstanceID, req.SessionTimeoutMillis = new("host"), sessionMs
+	m := ask[*kmsg.JoinGroupResponse](p, req)
+	share := kmsg.ConsumerMemberAssignment{
+		Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{0}}},
+	}
+	s := ask[*kmsg.SyncGroupResponse](p, &kmsg.SyncGroupRequest{
+		Group: "g", MemberID: m.MemberID, Generation: m.Generation,
+		GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{
+			{MemberID: m.MemberID, MemberAssignment: share.AppendTo(nil)},
+		},
+	})
+	return &kmsg.HeartbeatRequest{Group: "g", MemberID: m.MemberID, Generation: m.Generation},
+		differs("join and sync", [2]int16{m.ErrorCode, s.ErrorCode}, [2]int16{})
+}
+
+func (p peer) beat(m *kmsg.HeartbeatRequest) int16 {
+	return ask[*kmsg.HeartbeatResponse](p, m).ErrorCode
+}
+
+func TestMembersOutlastARestart(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o servertest.Options) {
+		o.Args = append(o.Args, noJoinDelay)
+		s := run(t, o)
+		m, err := dial(t, s.kafka).enter(600_000)
+		testkit.Must(t, err)
+		for _, stop := range []func() error{s.PowerCut, s.Stop} { // the log, and then a checkpoint
+			testkit.Must(t, stop())
+			s.Start()
+			want(t, "a heartbeat", dial(t, s.kafka).beat(m), 0)
+		}
+		p := dial(t, s.kafka)
+		d := ask[*kmsg.DescribeGroupsResponse](p,
+			&kmsg.DescribeGroupsRequest{Groups: []string{"g"}, IncludeAuthorizedOperations: true}).Groups[0]
+		want(t, "description", fmt.Sprintf("%s %s %b", d.State, d.Protocol, d.AuthorizedOperations),
+			"Stable range 101001000")
+		ask[*kmsg.LeaveGroupResponse](p,
+			&kmsg.LeaveGroupRequest{Group: "g", Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.MemberID}}})
+		testkit.Must(t, s.PowerCut())
+		s.Start()
+		want(t, "a heartbeat of who has left", dial(t, s.kafka).beat(m), unknownMemberID)
+	})
+}
+
+// Otherwise they would keep HTTP members out for ever.
+func TestSessionsEndWithoutAKafkaListener(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
+	testkit.Eventually(t, "a member joins", func() bool { _, err := dial(t, s.kafka).enter(6000); return err == nil })
+	testkit.Must(t, s.Stop())
+	s.Options.Args = nil
+	s.Start()
+	c := s.Connect(t)
+	testkit.Eventually(t, "the group is gone", func() bool {
+		r, err := c.Get("/broker/groups/g")
+		return err == nil && r.Status == 404
+	})
+}
+
+func TestEveryNodeKnowsKafkasMembers(t *testing.T) {
+	t.Parallel()
+	c := servertest.NewCluster(t, 3,
+		servertest.Options{Args: []string{"--loops", "4", cluster.IgnorePriorities, patient, noJoinDelay}})
+	addrs := map[*cluster.Node]string{}
+	for _, n := range c.Nodes {
+		addrs[n] = listen(t, &n.Options.Args, "--kafka-listen")
+	}
+	c.Start(c.Nodes...)
+	c.Produce("t", 0, []byte("v"))
+	var m *kmsg.HeartbeatRequest
+	shows := func(n *cluster.Node, path, text string) error {
+		r, err := c.Ask(n, "GET", path, nil)
+		return errors.Join(err, differs(path+" has "+text, strings.Contains(string(r.Body), text), true))
+	}
+	withLeader(c, func(leader *cluster.Node) (err error) {
+		m, err = dial(t, addrs[leader]).enter(600_000)
+		return err
+	})
+	withLeader(c, func(leader *cluster.Node) error {
+		follower := c.Others(leader)[0]
+		return errors.Join(
+			shows(follower, "/broker/groups/g", `"assigned":[{"topic":"t","partition":0}]`),
+			shows(follower, "/metrics", `ayder_group_members{group="g"} 1`))
+	})
+
+	// Neither of the two that continue has heard of the third since its start.
+	both := c.Others(c.Leader())
+	c.Crash(c.Nodes...)
+	c.Start(both...)
+	join := []byte(`{"member":"w","topics":["t"]}`)
+	want(t, "an HTTP join", c.Do("POST", "/broker/groups/g/join", join).Status, 409)
+	want(t, "a reset", c.Do("POST", "/broker/groups/g/reset", []byte(`{"topic":"t","to":"latest"}`)).Status, 409)
+	withLeader(c, func(leader *cluster.Node) error {
+		p := dial(t, addrs[leader])
+		return errors.Join(
+			differs("a heartbeat", p.beat(m), 0),
+			differs("a stranger's commit", p.commit("g", "t", 0), unknownMemberID))
+	})
+}
