@@ -37,7 +37,7 @@ type store struct {
 	mayTruncate  func(first uint64) error // refuses a truncation from an index on
 	beyondRepair func() bool              // no copy was found of what is damaged
 
-	stopped bool            // the thread was closed, perhaps mid-call: raft does not know where the log ends
+	stopped bool            // a call has failed, perhaps halfway: raft does not know where the log ends
 	last    time.Time       // when the newest entries were placed
 	batches []*record.Batch // of the call that is going on
 	loaded  []*record.Batch // hold foreign and joined entries during a call
@@ -61,6 +61,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 		return nil
 	}
 	if err := s.place(ls); err != nil {
+		s.stopped = true
 		return err
 	}
 	wait := ls[len(ls)-1].Index
@@ -68,6 +69,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 		wait -= min(wait, backlogEntriesMax)
 	}
 	if !s.thread.WaitDurable(wait) {
+		s.stopped = true
 		return aof.ErrClosed
 	}
 	return nil
@@ -91,7 +93,6 @@ func (s *store) place(ls []*raft.Log) error {
 	}
 	switch err := s.append(ls[0], s.batches); {
 	case errors.Is(err, aof.ErrClosed): // the node is being stopped
-		s.stopped = true
 		return err
 	case err != nil:
 		s.fatal(fmt.Errorf("store index %d: %w", ls[0].Index, err))

@@ -39,3 +39,27 @@ func TestOnlyTheCacheKeepsALargeEntry(t *testing.T) {
 	})
 	runtime.KeepAlive(s)
 }
+
+// Raft offers an entry again that it could not store, while the process is still on its way out.
+func TestAFailedStoreRefusesWhatFollows(t *testing.T) {
+	disk := aoftest.NewMemFS(1)
+	log, err := aof.Open(aof.Options{Dir: "/log", FS: disk, SegmentBytes: 1 << 20, FrameBytesMax: 1 << 10}, nil)
+	testkit.Must(t, err)
+	defer log.Close()
+	s := &store{
+		log: log, thread: log.NewThread(aof.ThreadOptions{OnFail: func(error) {}}), cache: newEntryCache(1, 1),
+		prepare: func(uint64) error { return nil }, fatal: func(error) {},
+	}
+	testkit.Must(t, s.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogNoop}))
+	testkit.Eventually(t, "a failed write", func() bool {
+		disk.FailWrite(1)
+		next := &raft.Log{Index: log.LastIndex() + 1, Term: 1, Type: raft.LogNoop}
+		if s.StoreLog(next) == nil { // a spare was written instead
+			return false
+		}
+		if s.StoreLog(next) == nil {
+			t.Error("the entry is stored on a disk that has failed")
+		}
+		return true
+	})
+}
