@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"slices"
 
 	"ayder/aof"
 	"ayder/aof/repair"
@@ -85,13 +84,17 @@ func Quarantine(fsys aof.FS, dir, node string, damage error, all bool, logger *s
 	return repair.Quarantine(fsys, dir, loss)
 }
 
-// othersVote tells whether the newest configuration that the node knows to be committed names another voter.
+// othersVote tells whether the newest configuration that the node knows to be committed names another voter. Others may
+// commit the first one before this node hears of it. Until then it is enough that it has joined a leader or, as the
+// founder, has met others and voted. But a log that it brought along may still be the only copy.
 func (s *state) othersVote(node string) bool {
-	if s.Cluster == "" || len(s.Configurations) == 0 {
+	if s.Cluster == "" {
 		return false
 	}
-	newest := s.Configurations[len(s.Configurations)-1]
-	return slices.ContainsFunc(newest.Members, func(m server) bool { return m.Voter && m.ID != node })
+	if len(s.Configurations) == 0 {
+		return !s.Founding || len(s.Peers) > 0 && s.VoteTerm > 0 && s.FoundedOn == 0
+	}
+	return s.hasVoter(func(id string) bool { return id != node })
 }
 
 // boundOf is the end that the lost log had at most, given the node's term.

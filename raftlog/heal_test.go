@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
@@ -27,10 +29,12 @@ func (c *testCluster) writeMuch(first, n int) (want []string) {
 }
 
 // rot changes a byte of the n-th segment.
-func (m *member) rot(n int) {
+func (m *member) rot(n int) { m.rotAt(n, testSegmentBytes*3/10) }
+
+func (m *member) rotAt(n int, at int64) {
 	disk, path := m.fs.(*aoftest.MemFS), m.files("0*.aof")[n]
 	b, _ := disk.Get(path)
-	b[testSegmentBytes*3/10] ^= 1
+	b[at] ^= 1
 	disk.Put(path, b)
 }
 
@@ -345,5 +349,45 @@ func TestOnlyTheLastLeaderIsSparedTheLead(t *testing.T) {
 	b.before = "n1"
 	if b.updateBackoffs(&Status{Members: back}, map[string]bool{"n1": true}); len(b.backoffUntil) == 0 {
 		t.Error("a node that gave the lead away is not spared")
+	}
+}
+
+// The others may commit a cluster's first entries before a node hears of it.
+func TestDamageBeforeTheFirstKnownCommit(t *testing.T) {
+	t.Parallel()
+	for i, name := range []string{"the founder", "a follower"} {
+		t.Run(name, func(t *testing.T) {
+			onCluster(t, 3, func(t *testing.T, c *testCluster) {
+				m := c.members[i]
+				m.opts = func(o *Options) { o.rewire = func(n *Node, w *wiring) { w.fsm = deafFSM{&fsm{n}} } }
+				c.startAll()
+				testkit.Eventually(t, "the first entries", func() bool { return m.log.Durable() >= 3 })
+				m.stop()
+				want := c.write(0, 3)
+				m.opts = nil
+				m.rotAt(0, aof.BlockBytes)
+				m.mustHeal()
+				c.agree(want)
+			})
+		})
+	}
+}
+
+// deafFSM is that of a node which never learns that anything is committed.
+type deafFSM struct{ *fsm }
+
+func (deafFSM) ApplyBatch(logs []*raft.Log) []any { return make([]any, len(logs)) }
+
+// Until its cluster has committed something, a founder may have the only copy.
+func TestAFounderKeepsWhatNobodyElseCanHave(t *testing.T) {
+	met := map[string]string{"n2": "1"}
+	for name, s := range map[string]state{
+		"has met nobody": {VoteTerm: 2},
+		"has not voted":  {Peers: met},
+		"brought a log":  {Peers: met, VoteTerm: 2, FoundedOn: 7},
+	} {
+		if s.Cluster, s.Founding = "1", true; s.othersVote("n1") {
+			t.Error("it gives up its log although it", name)
+		}
 	}
 }

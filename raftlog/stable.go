@@ -22,6 +22,7 @@ type state struct {
 	Node               string            `json:"node"`
 	Incarnation        string            `json:"incarnation"` // of this data directory
 	Founding           bool              `json:"founding,omitempty"`
+	FoundedOn          uint64            `json:"founded_on,omitempty"` // while Founding: the earlier log's end
 	Term               uint64            `json:"term"`
 	VoteTerm           uint64            `json:"vote_term"`
 	VoteFor            string            `json:"vote_for"`
@@ -197,7 +198,7 @@ func (st *stable) configured(index uint64, c raft.Configuration) error {
 	return st.change(func(s *state) {
 		s.Configurations = append(s.Configurations, x)
 		s.Configurations = s.Configurations[max(0, len(s.Configurations)-configurationsKept):]
-		s.Founding = false
+		s.Founding, s.FoundedOn = false, 0
 		for id := range s.Peers { // who was removed may come back with another directory
 			if !x.hasMember(id) {
 				delete(s.Peers, id)
@@ -227,6 +228,12 @@ func (s *state) newestConfiguration() uint64 {
 // hasMember tells whether the newest configuration has a node; without one all may be members.
 func (s *state) hasMember(id string) bool {
 	return len(s.Configurations) == 0 || s.Configurations[len(s.Configurations)-1].hasMember(id)
+}
+
+// hasVoter tells whether the newest configuration has such a voter.
+func (s *state) hasVoter(is func(id string) bool) bool {
+	n, votes := len(s.Configurations), func(m server) bool { return m.Voter && is(m.ID) }
+	return n > 0 && slices.ContainsFunc(s.Configurations[n-1].Members, votes)
 }
 
 func (c *configuration) hasMember(id string) bool {
