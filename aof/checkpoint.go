@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -36,11 +37,18 @@ func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 
 func (c *checkpoints) write(index uint64, payload []byte) error {
 	l := c.l
+	info := format.CheckpointInfo{Index: index, Log: l.id}
+	if l.o.Refillable {
+		if term, err := l.Term(index); err == nil && term <= math.MaxUint32 {
+			info.Term = uint32(term)
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	path := format.CheckpointPath(l.dir, index)
 	// A state that began ahead of the log is still so, until those frames have arrived.
-	header := format.EncodeCheckpointHeader(index, max(l.Durable(), c.reach()), payload, l.id)
+	info.Reach = max(l.Durable(), c.reach())
+	header := info.HeaderOf(payload)
 	defer l.allocator.kick() // the reserve follows the size of checkpoints
 	write := func() error { return disk.WriteAtomically(l.fs, l.dir, path, header, payload) }
 	if err := l.WithReserve(write); err != nil {
@@ -49,6 +57,24 @@ func (c *checkpoints) write(index uint64, payload []byte) error {
 	c.newest.Store(max(index, c.newest.Load()))
 	c.valid[index] = true
 	return c.dropOld()
+}
+
+// Term returns the term of the frame with this index. If that frame waits to be refilled, a checkpoint that was made at
+// it may know. Otherwise the error is Entry's.
+func (l *Log) Term(index uint64) (uint64, error) {
+	h, _, err := l.Entry(index, nil)
+	if err == nil || index > l.DamagedUpTo() {
+		return h.Term, err
+	}
+	f, missing := l.fs.Open(format.CheckpointPath(l.dir, index), ReadOnly)
+	if missing != nil {
+		return 0, err
+	}
+	defer f.Close()
+	if c, bad := format.ReadCheckpointHeader(f); bad == nil && c.Index == index && c.Term != 0 {
+		return uint64(c.Term), nil
+	}
+	return 0, err
 }
 
 // dropOld removes all but the newest ones that can be read.

@@ -46,7 +46,7 @@ type cutFrame struct {
 // Truncate removes every frame with an index above last, in memory and on disk; the next frame appended has index
 // last+1. It first waits until everything appended is durable. If it is interrupted by a crash, the log ends between
 // last and its old end. It never removes frames that a checkpoint covers, nor the first frame of a log that does not
-// start at index 1. It blocks, and must not run concurrently with Append.
+// start at index 1, unless a stand-in precedes it. It blocks, and must not run concurrently with Append.
 func (l *Log) Truncate(last uint64) error {
 	if err := l.quiesce(); err != nil {
 		return fmt.Errorf("aof: truncate: %w", err)
@@ -96,7 +96,7 @@ func planTruncation(l *Log, last uint64) (*truncation, error) {
 	if last >= l.LastIndex() {
 		return nil, nil
 	}
-	if first := l.FirstIndex(); last+1 < first || (last+1 == first && first > 1) {
+	if first := l.FirstIndex(); last+1 < first || (last+1 == first && first > 1 && last != l.DamagedUpTo()) {
 		return nil, fmt.Errorf("the log begins with index %d", first)
 	}
 	if after := l.checkpoints.newest.Load(); last < after {

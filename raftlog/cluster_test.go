@@ -186,6 +186,7 @@ func (m *member) start(bootstrap bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	testkit.Must(t, rec.Check(log))
 	m.log, m.loop, m.done = log, make(chan func(), 1024), make(chan struct{})
 	o := Options{
 		Log: log, Dir: m.dir, FS: m.fs, NodeID: m.id, Peers: m.c.peers(), Recovery: rec, Bootstrap: bootstrap,

@@ -83,11 +83,11 @@ func (s snapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 
 // metaAt describes the point after index, which must be applied.
 func (s snapshots) metaAt(index uint64) (*raft.SnapshotMeta, error) {
-	h, _, err := s.node.o.Log.Entry(index, nil)
+	term, err := s.node.o.Log.Term(index)
 	if err != nil {
 		return nil, fmt.Errorf("raftlog: entry %d, where the state ends: %w", index, err)
 	}
-	m := &raft.SnapshotMeta{Version: 1, ID: fmt.Sprint(index), Index: index, Term: h.Term}
+	m := &raft.SnapshotMeta{Version: 1, ID: fmt.Sprint(index), Index: index, Term: term}
 	m.Configuration, m.ConfigurationIndex, _ = s.node.stable.configurationAt(index)
 	return m, nil
 }

@@ -23,6 +23,7 @@ type Recovery struct {
 	known      atomic.Uint64  // Committed
 	damageSeen chan struct{}  // somebody met damage (refill.go)
 	committed  uint64
+	end        logEnd // of the state at the start; set by Check
 	configs    []foundConfiguration
 }
 
@@ -74,12 +75,17 @@ func (r *Recovery) pass(f *record.Frame) error {
 	return r.apply(*f)
 }
 
-// Check reports damage if the open log lacks the entry at which the state ends, because Raft needs its term.
+// Check reports damage unless the open log can tell the term of the entry at which the state ends. Raft needs that, and
+// the whole entry if it is the last.
 func (r *Recovery) Check(log *aof.Log) error {
 	if r.last == 0 {
 		return nil
 	}
-	_, _, err := log.Entry(r.last, nil)
+	term, err := log.Term(r.last)
+	if err == nil && r.last == log.LastIndex() {
+		_, _, err = log.Entry(r.last, nil)
+	}
+	r.end = logEnd{r.last, term}
 	if isNotFound(err) {
 		return fmt.Errorf("%w: entry %d was reclaimed, and no newer checkpoint can be read", aof.ErrDamaged, r.last)
 	}

@@ -7,8 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"ayder/aof"
 	"ayder/aof/aoftest"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
@@ -269,4 +272,73 @@ func TestAFullDiskEmptiesTheQuarantine(t *testing.T) {
 		c.members[1].start(false)
 		c.agree(want)
 	})
+}
+
+// The entry that a checkpoint names is damaged, ends a segment and a term, and no later one is known to be committed.
+// The only other node has it, but does not know that it is committed.
+func TestDamageAtTheCheckpoint(t *testing.T) {
+	t.Parallel()
+	for _, role := range []string{"leader", "follower"} {
+		for _, part := range []string{"frame", "segment header"} {
+			t.Run(role+", "+part, func(t *testing.T) {
+				onCluster(t, 3, func(t *testing.T, c *testCluster) {
+					c.startAll()
+					c.agree(c.writeMuch(0, 40))
+					c.stopAll()
+					m, other := c.members[0], c.members[1]
+					var index, term uint64
+					m.offline(func(log *aof.Log) {
+						index = log.Verifiable()[0]
+						x, err := log.Excerpt(index, log.Durable())
+						testkit.Must(t, err)
+						index = x.Last
+						term, _ = log.Term(log.LastIndex())
+						testkit.Must(t, log.WriteCheckpoint(index, []byte("state")))
+					})
+					later := map[string][2]uint64{"leader": {2, 1}, "follower": {1, 2}}[role]
+					m.endWith(index, term+later[0])
+					other.endWith(index, term+later[1])
+					at := int64(0)
+					if part == "frame" {
+						testkit.Must(t, repair.SweepPiece(m.fs, m.files("0*.aof")[0], testSegmentBytes,
+							func(_ *record.Frame, pos, _ int64) { at = pos }))
+					}
+					m.rotAt(0, at)
+					m.start(false)
+					other.start(false)
+					if l := c.leader(); (l == m) != (role == "leader") {
+						t.Fatal(l.id, "leads")
+					}
+					c.write(40, 3)
+					m.mustRefill()
+				})
+			})
+		}
+	}
+}
+
+// offline opens the log of a member that is stopped.
+func (m *member) offline(f func(*aof.Log)) {
+	o := m.logOptions()
+	o.Refillable, o.Committed = true, func() uint64 { return 0 }
+	log, err := aof.Open(o, nil)
+	testkit.Must(m.t, err)
+	f(log)
+	testkit.Must(m.t, log.Close())
+}
+
+// endWith replaces what follows an index with the no-op of a term in which nothing was committed.
+func (m *member) endWith(index, term uint64) {
+	m.offline(func(log *aof.Log) {
+		testkit.Must(m.t, log.Truncate(index))
+		s := &store{
+			log: log, thread: log.NewThread(aof.ThreadOptions{}), cache: newEntryCache(1, 1),
+			prepare: func(uint64) error { return nil },
+		}
+		testkit.Must(m.t, s.StoreLog(&raft.Log{Index: index + 1, Term: term, Type: raft.LogNoop}))
+		s.thread.Close()
+	})
+	st, _, err := openStable(m.fs, m.dir, m.id)
+	testkit.Must(m.t, err)
+	testkit.Must(m.t, st.change(func(s *state) { s.Term = term }))
 }

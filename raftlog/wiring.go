@@ -35,6 +35,7 @@ func (n *Node) newWiring() *wiring {
 			n.withChores(n.withCleared(n.refilling.withExcerpts(n.outgoing.bulk)))),
 		Relayed: n.relayed,
 		Entry:   n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
+		Holds:           func(index, term uint64) bool { return o.Recovery.end == logEnd{index, term} },
 		OnInstallFailed: o.OfferFailed,
 	}
 	if o.rewire != nil {

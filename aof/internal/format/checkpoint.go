@@ -17,7 +17,7 @@ import (
 // back to the older one at the cost of a longer replay.
 //
 //	 0 magic "AYDERCKP" | 8 version u32 | 12 crc32c of bytes 16 … 63 | 16 index u64 | 24 payload size u64
-//	32 crc32c of the payload u32 | 36 zero u32 | 40 log id [16] | 56 reach u64 | 64 payload
+//	32 crc32c of the payload u32 | 36 term u32 | 40 log id [16] | 56 reach u64 | 64 payload
 //
 // The owner keeps running while it encodes its state, so parts of it may reflect later indexes; reach is an upper bound
 // on those. A full replay can ignore it, but a backup restored to an earlier point cannot.
@@ -30,6 +30,7 @@ const (
 // CheckpointInfo is what a checkpoint's header says.
 type CheckpointInfo struct {
 	Index, Reach uint64
+	Term         uint32 // of the frame at Index; 0: not recorded
 	Log          LogID
 	ID           string // see FileID
 
@@ -42,10 +43,12 @@ func (c *CheckpointInfo) FileBytes() int64 { return checkpointHeaderBytes + int6
 
 // EncodeCheckpointHeader returns what precedes payload in the file.
 func EncodeCheckpointHeader(index, reach uint64, payload []byte, id LogID) []byte {
-	c := CheckpointInfo{
-		Index: index, Reach: reach, Log: id,
-		payloadBytes: uint64(len(payload)), payloadCRC: crc32.Checksum(payload, castagnoli),
-	}
+	return CheckpointInfo{Index: index, Reach: reach, Log: id}.HeaderOf(payload)
+}
+
+// HeaderOf encodes c as the header of payload.
+func (c CheckpointInfo) HeaderOf(payload []byte) []byte {
+	c.payloadBytes, c.payloadCRC = uint64(len(payload)), crc32.Checksum(payload, castagnoli)
 	return c.Header()
 }
 
@@ -58,6 +61,7 @@ func (c *CheckpointInfo) Header() []byte {
 	le.PutUint64(b[16:], c.Index)
 	le.PutUint64(b[24:], c.payloadBytes)
 	le.PutUint32(b[32:], c.payloadCRC)
+	le.PutUint32(b[36:], c.Term)
 	copy(b[40:], c.Log[:])
 	le.PutUint64(b[56:], c.Reach)
 	le.PutUint32(b[12:], crc32.Checksum(b[16:], castagnoli))
@@ -77,7 +81,7 @@ func decodeCheckpointHeader(b []byte) (c CheckpointInfo, err error) {
 	}
 	return CheckpointInfo{
 		Index: le.Uint64(b[16:]), Reach: le.Uint64(b[56:]), Log: LogID(b[40:56]), ID: checkpointID(le.Uint32(b[12:])),
-		payloadBytes: le.Uint64(b[24:]), payloadCRC: le.Uint32(b[32:]),
+		payloadBytes: le.Uint64(b[24:]), payloadCRC: le.Uint32(b[32:]), Term: le.Uint32(b[36:]),
 	}, nil
 }
 

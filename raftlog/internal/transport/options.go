@@ -65,6 +65,8 @@ type Options struct {
 	Entry func(index uint64, l *raft.Log) error
 	// Have reports whether index is applied here: a snapshot up to there is accepted but not installed. Nil: never.
 	Have func(index uint64) bool
+	// Holds vouches for a committed entry of this log that raft may be unable to read. Must not block. May be nil.
+	Holds func(index, term uint64) bool
 	// OnInstallFailed is told that a peer has answered a snapshot with an error. Must not block. May be nil.
 	OnInstallFailed func()
 	// OnPeerGone is told, once per connection, that one broke on which a node had sent AppendEntries. It may block

@@ -236,6 +236,9 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 	if n := len(a.Entries); n > 0 {
 		p.last = a.Entries[n-1].Index
 	}
+	if c.t.o.Holds != nil && c.t.o.Holds(a.PrevLogEntry, a.PrevLogTerm) {
+		a.PrevLogEntry, a.PrevLogTerm = 0, 0 // the logs match there, so raft need not look
+	}
 	said, err := c.call(raft.RPC{Command: a})
 	if err != nil {
 		return err
