@@ -18,6 +18,7 @@ type membership struct {
 	node       *Node
 	turn       chan struct{} // held while the members are changed
 	correcting atomic.Bool   // a member's address is being changed
+	asked      atomic.Bool   // a candidate with a shorter log has asked for this node's vote
 }
 
 // has reports whether the latest configuration names a node.
@@ -55,6 +56,35 @@ func (m *membership) votes() bool {
 		}
 	}
 	return false
+}
+
+// mayElect is healing's, and notes a candidate whom raft will refuse for its log.
+func (n *Node) mayElect(candidate string, lastIndex, lastTerm uint64) error {
+	if n.running() && !n.members.votes() {
+		index, term, err := n.store.lastEntry()
+		if err == nil && !(logEnd{lastIndex, lastTerm}).reaches(logEnd{index, term}) {
+			n.members.asked.Store(true)
+		}
+	}
+	return n.healing.mayElect(candidate, lastIndex, lastTerm)
+}
+
+// finishRemoval has this node stand for election if its own removal is in its log, but perhaps in no other. Those who
+// lack that entry may need this node's vote, and cannot get it, and hashicorp/raft never lets it stand. Raft does
+// (dissertation, 4.2.2): it needs a majority of the others, and steps down once the removal is committed.
+func (m *membership) finishRemoval() {
+	n := m.node
+	if !m.asked.Swap(false) || m.votes() || n.identity.isRemoved() || n.healing.mayCampaign() != nil {
+		return
+	}
+	commit := n.raft.CommitIndex()
+	if _, led := n.Leader(); led || n.raft.State() != raft.Follower || n.appliedOf(commit) < commit {
+		return
+	}
+	if s := n.stable.get(); s.hasVoter(func(id string) bool { return id == n.o.NodeID }) {
+		n.o.Logger.Info("this node's removal may not be committed: starting an election", "node", n.o.NodeID)
+		n.transport.InjectTimeoutNow()
+	}
 }
 
 // change runs one membership change at a time, so that its checks still hold when it is applied. A change keeps

@@ -41,6 +41,7 @@ func (n *Node) monitor() {
 		stuck.check(n)
 		n.restartIfDeposed()
 		leaderless.check(n)
+		n.members.finishRemoval()
 		if i%priorityTicks == 0 {
 			better.check(n)
 			n.members.correctAddress()

@@ -2,9 +2,14 @@ package raftlog
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"ayder/internal/record"
 	"ayder/internal/testkit"
@@ -100,5 +105,61 @@ func TestStoppedTwice(t *testing.T) {
 		}
 		close(begin)
 		calls.Wait()
+	})
+}
+
+// A leader's removal of itself reaches nobody. Those who are left need its vote, and cannot get it with their logs.
+func TestARemovalThatOnlyTheRemovedHas(t *testing.T) {
+	t.Parallel()
+	for _, voters := range []int{2, 4} {
+		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {
+			onCluster(t, voters, func(t *testing.T, c *testCluster) {
+				c.startAll()
+				want := c.write(0, 3)
+				c.agree(want)
+				old := c.leader()
+				others := c.others(old)
+				for _, m := range others {
+					c.net.Block(old.id, m.id)
+				}
+				if err := old.node.Remove(t.Context(), old.id); !errors.Is(err, ErrNotLeader) {
+					t.Fatal(err)
+				}
+				c.stopAll()
+				c.net.Heal()
+				old.start(false)
+				for _, m := range others[:voters/2] {
+					m.start(false)
+				}
+				testkit.Eventually(t, "another leader", func() bool { return c.leader() != old })
+				c.agree(want)
+				c.write(3, 3)
+				if c.leader().node.members.has(raft.ServerID(old.id)) || old.node.raft.State() != raft.Follower {
+					t.Error("it is still a member, or has not stepped down")
+				}
+			})
+		})
+	}
+}
+
+// A node that was removed while a transfer waited for it does not take over.
+func TestARemovedNodeRefusesATransfer(t *testing.T) {
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.agree(c.write(0, 3))
+		l := c.leader()
+		gone, term := c.besides(l), l.node.raft.CurrentTerm()
+		testkit.Must(t, l.node.Remove(t.Context(), gone.id))
+		testkit.Eventually(t, "it has its removal", func() bool { return !gone.node.members.votes() })
+		if err := l.node.Transfer(t.Context(), gone.id); !errors.Is(err, ErrUnknownNode) {
+			t.Error("a transfer that begins now:", err)
+		}
+		err := l.node.transport.SendTimeoutNow(raft.ServerID(gone.id), raft.ServerAddress(gone.addr), term)
+		if err == nil || !strings.Contains(err.Error(), "not a voter") {
+			t.Error("a transfer that had begun:", err)
+		}
+		if time.Sleep(5 * time.Second); !l.node.leadership.holds(term) || gone.node.raft.CurrentTerm() != term {
+			t.Error("an election was held")
+		}
 	})
 }

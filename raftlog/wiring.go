@@ -27,7 +27,7 @@ func (n *Node) newWiring() *wiring {
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Committed: n.committed, OnProgress: func() { n.proposers.progress(false) },
 		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe, MayOvertake: n.mayOvertake,
-		MayElect: n.healing.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.handover.mayTakeOver,
+		MayElect: n.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.handover.mayTakeOver,
 		Shortage:   n.reportShortage,
 		OnShortage: n.space.reported,
 		Offer:      n.heartbeatOffer, OnOffer: n.space.offered,
