@@ -140,7 +140,7 @@ func (e *Engine) applyKafkaChange(sec section) error {
 func (k *KafkaGroups) apply(body []byte, index uint64) error {
 	c, ok := readKafkaChange(body)
 	if !ok {
-		return fmt.Errorf("Kafka group of %d bytes: %w: %w", len(body), record.ErrMalformed, ErrDiverged)
+		return fmt.Errorf("a Kafka group of %d bytes: %w: %w", len(body), record.ErrMalformed, ErrDiverged)
 	}
 	named := map[string]bool{}
 	for _, id := range c.Gone {

@@ -31,7 +31,7 @@ type coordinator struct {
 	ownCall        func() (log groupLog, cancel func())
 	joinDelay      time.Duration // for which a new group waits for more members
 	bytesMax       int           // that all members and assignments may take
-	memberBytesMax int           // that one member may take, so that it fits a command
+	memberBytesMax int           // that one member may take in the log
 
 	mu          sync.Mutex
 	groups      map[string][]*group // by name; a list is replaced, never changed
@@ -135,7 +135,7 @@ func (co *coordinator) checkJoin(home *group, m *member, isNew bool) (err error)
 // admit checks the limits, and gives a new member its id.
 func (co *coordinator) admit(g *group, m, former *member, version int16) error {
 	const idFirst = 4 // the version from which on a new member asks for an id before it joins
-	added, size, grown := 0, m.said, m.said
+	added, size, grown := 0, m.loggedBytes(nil), m.said
 	if former != nil { // whose assignment it takes over
 		size, grown = size+len(former.assignment), grown-former.said
 	}
@@ -249,7 +249,7 @@ func (co *coordinator) assign(g *group, assigned []kmsg.SyncGroupRequestGroupAss
 		byID[a.MemberID] = a.MemberAssignment
 	}
 	for _, m := range g.members {
-		size, largest = size+len(byID[m.id]), max(largest, m.said+len(byID[m.id]))
+		size, largest = size+len(byID[m.id]), max(largest, m.loggedBytes(byID[m.id]))
 	}
 	switch {
 	case largest > co.memberBytesMax:

@@ -4,6 +4,6 @@
 // them all. A connection runs one request at a time, as it does with Kafka. The exception is Produce: the next Produce
 // may start once its records have their offsets, so one sync can cover several of a client's requests.
 //
-// Apart from connections, the only state here is consumer group membership (coordinator.go), held in the leader's
-// memory. After a failover the members rejoin. Their committed offsets are in the log.
+// Apart from connections, the only state here is consumer group membership (coordinator.go). The leader holds it in
+// memory and writes its changes to the log (lasting.go), so the members outlast a failover.
 package kafka

@@ -123,6 +123,19 @@ func (m *member) record() *engine.KafkaMember {
 	}
 }
 
+// loggedBytes is the most that m takes in a command with an assignment, apart from what headBytesMax covers.
+func (m *member) loggedBytes(assignment []byte) int {
+	const lengthBytes = 3
+	size := len(text(m.instance)) + len(assignment)
+	for _, topic := range m.client.topics {
+		size += lengthBytes + len(topic)
+	}
+	for _, p := range m.protocols {
+		size += 2*lengthBytes + len(p.Name) + len(p.Metadata)
+	}
+	return size
+}
+
 // drop notes that m is no longer a member under its id.
 func (g *group) drop(m *member) {
 	if m.formed {

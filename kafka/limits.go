@@ -44,7 +44,7 @@ const (
 	groupMembersMax = 1000
 	groupBytesMax   = 256 << 20 // what the members of all groups have said, and been assigned
 	memberBytes     = 512       // what a member counts for besides
-	headBytesMax    = 8 << 10   // of a command in the log, besides what its member counts for
+	headBytesMax    = 8 << 10   // of a command in the log, besides member.loggedBytes
 	protocolNameMax = 1 << 10   // bytes of the name of a protocol, or of its type
 	clientIDMax     = 255       // bytes of a client's id in a member's
 
