@@ -138,6 +138,7 @@ func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 	f := newFixture(t, readsOn(t), diskLog(t), loops, func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":4}`)
 	f.call("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
+	f.call("POST", "/broker/topics", `{"name":"c","partitions":4,"compact":true}`)
 	f.warmUp()
 	c := f.rawClient(64)
 	for _, tt := range []struct {
@@ -155,6 +156,7 @@ func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 		{"pipelined", strings.Repeat(post("/broker/topics/t/produce?partition=0", value), 4), 4},
 		{"ndjson", post("/broker/topics/t/produce-ndjson?partition=0", strings.Repeat(`[1,2,"three"]`+"\n", 10)), 1},
 		{"gzip", compressed, 1},
+		{"tombstone", post("/broker/topics/c/produce?key=k&null=1", ""), 1},
 		{"rocket", post("/broker/topics/r/produce?partition=0", value), 1},
 		{
 			"key-value put",

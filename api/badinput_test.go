@@ -103,6 +103,7 @@ var goodBodies = map[string]string{
 	"/broker/groups/{group}/heartbeat":  `{"member":"m"}`,
 	"/broker/groups/{group}/leave":      `{"member":"m"}`,
 	"/broker/topics/{topic}/partitions": `{"partitions":2}`,
+	"/broker/topics/{topic}/compaction": `{"compact":false}`,
 	"/cloudevents/{topic}":              `{"specversion":"1.0","id":"1","type":"t","source":"/s"}`,
 	"/broker/delete-before":             `{"topic":"t","partition":0,"before_offset":0}`,
 	"/broker/retention":                 `{"topic":"t","ttl_ms":0}`,

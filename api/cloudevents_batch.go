@@ -138,6 +138,11 @@ func (a *args) dedupes() bool { return !a.has(pIdem) && (!a.has(pDedupe) || a.de
 // once however the sender rebatches a retry. With dedupe=0 or an idempotency_key, events without a key stay together.
 func (w *eventWriter) place(x *exchange, t *engine.Topic, events []cloudevent.Event) (*eventOffsets, error) {
 	a, n := &x.args, t.Partitions()
+	keyless := slices.IndexFunc(events, func(e cloudevent.Event) bool { return !e.HasKey })
+	if t.Compacted() && !a.has(pKey) && keyless >= 0 {
+		return nil, problem.KeyRequired.With(
+			"topic %q is compacted, and event %d has no partitionkey", t.Name(), keyless)
+	}
 	led := !a.has(pPartition | pKey)
 	together := uint32(0) // where those go that nothing of their own leads
 	if first := slices.IndexFunc(events, func(e cloudevent.Event) bool { return e.HasKey }); led && first >= 0 {

@@ -47,7 +47,7 @@ func TestEnvelopesOfOtherTools(t *testing.T) {
 		kcat+`"key":null,"payload":null}`,
 		`{"value":"a","value_b64":"YQ==","key":"","key_b64":"","ts_ms":5}`)
 	want := `{"offset":0,"partition":0,"value":"{\"n\":1}","key":"k","ts_ms":17,"headers":{"a":"1","b":""}}
-{"offset":1,"partition":0,"value":"","key":null,"ts_ms":17}
+{"offset":1,"partition":0,"value":null,"null":true,"key":null,"ts_ms":17}
 {"offset":2,"partition":0,"value":"a","key":"","ts_ms":5}
 `
 	if got := f.messageLines("t", ""); got != want {

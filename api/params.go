@@ -68,6 +68,7 @@ const (
 	pReceipt
 	pReason
 	pAck
+	pNull
 
 	takeParams    = pLimit | pMaxBytes | pEncoding | pWait | pLease | pAck
 	listParams    = pLimit | pAfter | pOffset | pSort | pSearch | pConsistency
@@ -107,7 +108,7 @@ type args struct {
 	timeMs, expected, cas, ttlMs uint64
 	concern                      broker.Concern
 	timing, envelope, dedupe     bool
-	durable                      bool
+	durable, null                bool
 
 	// Of reads.
 	start                       start
@@ -240,6 +241,8 @@ func paramOf(name []byte) param {
 		return pSkipTypes
 	case "dedupe":
 		return pDedupe
+	case "null":
+		return pNull
 	}
 	if p := queueParamOf(name); p != 0 {
 		return p
@@ -333,6 +336,8 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.readTimeoutMs = int64(n)
 	case pDurable:
 		a.durable, ok = parseBool(v)
+	case pNull:
+		a.null, ok = parseBool(v)
 	case pMember:
 		a.member, ok = v, engine.ValidName(v)
 	case pGeneration:

@@ -20,12 +20,15 @@ func produce(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	if x.args.null && len(x.body) > 0 {
+		return reply{}, wire.ErrBadParameter.With("with null=1 the message has no value, so the body must be empty")
+	}
 	p, to, err := l.reserve(x, 1, len(x.body)+len(x.head))
 	if err != nil {
 		return reply{}, err
 	}
 	x.args.setTimes(m, to)
-	m.Value = x.body
+	m.Value, m.Null = x.body, x.args.null
 	m.HasIdem, m.Idem = x.args.has(pIdem), x.args.idem
 	got, err := to.Append(p, m, x.args.produceOptions())
 	if err != nil {
@@ -98,16 +101,61 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 	if p, err = broker.PartitionOf(t, l.choosePartition(x, t)); err != nil {
 		return nil, to, err
 	}
+	if t.Compacted() {
+		if err = x.checkKeys(t); err != nil {
+			return nil, to, err
+		}
+	}
 	if err = l.routeWrite(x, p); err == nil && x.delayed() {
 		err = l.server.broker.CheckDelay(p)
 	}
 	if err == nil && (x.delayed() || x.args.has(pIdem)) {
 		err = l.server.broker.MayGrow()
 	}
+	null := x.args.null || x.lines.HasNull
+	if null {
+		size += broker.SequenceBytes
+	}
 	if err == nil {
 		to, err = l.broker.Reserve(count, size, p)
 	}
+	if err == nil && null {
+		err = to.AllowNull(p)
+	}
 	return p, to, err
+}
+
+// checkKeys is for a compacted topic. Each message needs a key. Unless the client names the partition, they must all
+// belong in the same one, because a message replaces only those of its own partition.
+func (x *exchange) checkKeys(t *engine.Topic) error {
+	a, first := &x.args, uint32(0)
+	if x.lines.TextNull {
+		return wire.ErrBadNDJSON.With(`in a compacted topic "value":null is ambiguous: ` +
+			`add "null":true to delete the key, or send the text as "value":"null"`)
+	}
+	for i := range max(1, len(x.lines.Envelopes)) {
+		key, has := x.keyOf(i)
+		switch n := broker.PartitionOfKey(key, t.Partitions()); {
+		case !has && a.envelope:
+			return problem.KeyRequired.With("topic %q is compacted, and message %d has no key", t.Name(), i+1)
+		case !has:
+			return problem.KeyRequired.With("topic %q is compacted, so a message needs a key", t.Name())
+		case i == 0:
+			first = n
+		case n != first && !a.has(pPartition):
+			return problem.CompactionConflict.With("a batch goes to one partition, but the keys of messages 1 and %d "+
+				"belong in partitions %d and %d: send them separately, or use ayder produce --envelope", i+1, first, n)
+		}
+	}
+	return nil
+}
+
+// keyOf is the key of the i-th message of a produce.
+func (x *exchange) keyOf(i int) (key []byte, has bool) {
+	if all := x.lines.Envelopes; i < len(all) && all[i].HasKey {
+		return all[i].Key, true
+	}
+	return x.args.key, x.args.has(pKey)
 }
 
 // routeWrite tells whether x can write to p here.
@@ -121,15 +169,19 @@ func (l *loop) routeWrite(x *exchange, p *engine.Partition) error {
 // choosePartition decides once per request, unless the topic is recreated in the meantime. An idempotency key is used
 // like a key, because each partition knows only its own, and a retry has to find the first attempt.
 func (l *loop) choosePartition(x *exchange, t *engine.Topic) (n uint32) {
+	key, hasKey := x.args.key, x.args.has(pKey)
+	if t.Compacted() {
+		key, hasKey = x.keyOf(0)
+	}
 	switch a := &x.args; {
 	case x.pin.Topic == t.ID() && !(t.Grown() && a.has(pIdem)): // a repeat may have overtaken it
 		n = x.pin.Partition
 	case a.has(pPartition):
 		n = a.partition
-	case a.has(pKey) && a.has(pIdem):
-		n = l.server.broker.PartitionOfWrite(t, a.key, a.idem)
-	case a.has(pKey):
-		n = broker.PartitionOfKey(a.key, t.Partitions())
+	case hasKey && a.has(pIdem):
+		n = l.server.broker.PartitionOfWrite(t, key, a.idem)
+	case hasKey:
+		n = broker.PartitionOfKey(key, t.Partitions())
 	case a.has(pIdem):
 		n = l.server.broker.PartitionOfWrite(t, a.idem, a.idem)
 	default:

@@ -24,7 +24,7 @@ func dataRoutes() []route {
 		coordinated, leader           = broker.Coordinated, broker.LeaderOnly
 	)
 	return []route{
-		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams, appending),
+		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams|pNull, appending),
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, appending),
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams|pCursor),
@@ -49,6 +49,7 @@ func dataRoutes() []route {
 		offLoop("GET /broker/topics/{topic}", plain.DescribeTopic, read, local, pSince|pConsistency),
 		offLoop("DELETE /broker/topics/{topic}", plain.DeleteTopic, admin, leader, 0),
 		offLoop("POST /broker/topics/{topic}/partitions", plain.GrowTopic, admin, leader, 0),
+		offLoop("POST /broker/topics/{topic}/compaction", plain.SetCompaction, admin, leader, 0),
 		offLoop("POST /broker/delete-before", plain.DeleteBefore, admin, leader, 0),
 		offLoop("POST /broker/retention", plain.SetRetention, admin, leader, 0),
 		offLoop("GET /broker/groups", plain.ListGroups, read, local, listParams|pTopic|pWholeTopics),

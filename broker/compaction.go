@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"cmp"
+
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
@@ -9,7 +11,7 @@ import (
 
 // SetCompaction changes a topic's compaction. change gets the present setting, or the defaults with On unset if there
 // is none. It runs on a loop, perhaps several times. If it changes nothing, nothing is written.
-func (c *Call) SetCompaction(name string, change func(*engine.Compaction)) error {
+func (c *Call) SetCompaction(name string, change func(*engine.Compaction) error) error {
 	return c.changeTopic(name, aof.NoRoom, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
 		t, err := c.broker.Topic([]byte(name))
 		if err != nil {
@@ -18,9 +20,12 @@ func (c *Call) SetCompaction(name string, change func(*engine.Compaction)) error
 		to := t.Compaction()
 		if !to.On {
 			to = engine.DefaultCompaction()
-			to.On = false
+			to.On, to.Retention = false, t.HasPolicy() // the topic's own limits are not lifted unasked
 		}
-		if change(&to); to.On && !t.Compacted() {
+		if err := change(&to); err != nil {
+			return engine.TopicChange{}, err
+		}
+		if to.On && !t.Compacted() {
 			if err := c.broker.mayCompact(name); err != nil {
 				return engine.TopicChange{}, err
 			}
@@ -29,7 +34,8 @@ func (c *Call) SetCompaction(name string, change func(*engine.Compaction)) error
 	})
 }
 
-// mayCompact returns why compaction cannot be turned on for a topic, which need not exist yet.
+// mayCompact returns why compaction cannot be turned on for a topic, which need not exist yet. It runs on the
+// catalogue's loop. The engine refuses what conflicts, but knows the inputs only of pipelines that are committed.
 func (b *Broker) mayCompact(string) error {
-	return b.options.require(raftlog.FeatureCompaction)
+	return cmp.Or(b.options.require(raftlog.FeatureCompaction), b.owner(Catalogue).awaitPipelines())
 }

@@ -25,6 +25,13 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 		return 0, false, err
 	}
 	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
+		for _, in := range spec.Inputs {
+			if t := l.engine.TopicByID(in.Topic); t != nil {
+				if err := l.engine.CheckPipelineInput(t.Name()); err != nil {
+					return command{}, topicError(err, t.Name())
+				}
+			}
+		}
 		if spec.Into, err = c.pipelineOutput(l, spec, &d); err != nil {
 			return command{}, err
 		}
@@ -75,7 +82,13 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 		}
 		spec.Inputs = append(spec.Inputs, in.ForPipeline())
 	}
-	return spec, c.CheckTopic([]byte(d.Into))
+	if err := c.CheckTopic([]byte(d.Into)); err != nil {
+		return nil, err
+	}
+	if t := c.broker.Engine().Topic([]byte(d.Into)); t != nil && t.Compacted() && plan.Keyless() {
+		return nil, problem.KeyRequired.With("topic %q is compacted, and without group_by the rows have no key", d.Into)
+	}
+	return spec, nil
 }
 
 // pipelineOutput finds the partition that rows go to. A missing topic is created, unless the pipeline would be refused.
@@ -106,12 +119,20 @@ func (c *Call) pipelineOutput(l *Loop, spec *engine.PipelineSpec, d *eval.Defini
 	return none, l.AutoCreate(&c.Request, []byte(d.Into), 0, nil)
 }
 
-// makeWayFor rejects a cycle, and deletes the failed pipeline that spec replaces.
-func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
+// awaitPipelines returns a *Wait while a change to the list of pipelines is in flight.
+func (l *Loop) awaitPipelines() error {
 	for c := range l.batches.uncommitted {
-		if c.pipelines && c.term == l.term.number { // it may be the other half of a cycle
+		if c.pipelines && c.term == l.term.number {
 			return &Wait{batch: c.batch}
 		}
+	}
+	return nil
+}
+
+// makeWayFor rejects a cycle, and deletes the failed pipeline that spec replaces.
+func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
+	if err := l.awaitPipelines(); err != nil { // one in flight may be the other half of a cycle
+		return err
 	}
 	switch have := l.engine.Pipeline([]byte(spec.Name)); {
 	case have != nil && !replaces(l.engine, spec, have): // the engine tells whether it is the same

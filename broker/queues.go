@@ -208,7 +208,10 @@ func (qs *queues) configure(
 	if err != nil {
 		return nil, err
 	}
-	if err := l.shard.Queues().Configure(open.batch, t, group, s, latest); err != nil {
+	err = l.shard.Queues().Configure(open.batch, t, group, s, latest)
+	if _, is := err.(engine.ConflictError); is {
+		return nil, topicError(err, t.Name())
+	} else if err != nil {
 		return nil, problem.LimitReached.With("%v", err)
 	}
 	return open.batch, nil

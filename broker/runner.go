@@ -265,6 +265,12 @@ func (p *pipeline) write() (done bool) {
 		p.fail("the output topic was deleted")
 		return true
 	}
+	const noKey = "a row has no key, and the output topic is compacted"
+	keyless := func(row record.Record) bool { return !row.HasKey }
+	if l.engine.Compacted(at.Stream()) && (p.reason == noKey || slices.ContainsFunc(step.Rows, keyless)) {
+		p.state, p.reason = stateWaiting, noKey
+		return false
+	}
 	if _, inFlight := l.shard.Steps().Count(at, p.ID()); inFlight >= stepsInFlightMax {
 		return false
 	}

@@ -159,7 +159,9 @@ func (c *Call) changeTopic(
 }
 
 func topicError(err error, name string) error {
-	switch {
+	switch _, conflict := err.(engine.ConflictError); {
+	case conflict:
+		return problem.CompactionConflict.With("%v", err)
 	case errors.Is(err, engine.ErrTopicExists):
 		return problem.TopicExists.With("topic %q exists with different settings", name)
 	case errors.Is(err, engine.ErrTopicName):

@@ -51,6 +51,7 @@ paths:
         - $ref: '#/components/parameters/durable'
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
+        - {name: 'null', in: query, description: 'the value is null, and the body must be empty. In a compacted topic this is a tombstone, which deletes the key', schema: {type: boolean, default: false}}
       requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}}}
@@ -76,7 +77,7 @@ paths:
         - $ref: '#/components/parameters/deliver_at_ms'
         - name: envelope
           in: query
-          description: 'each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` becomes an empty value'
+          description: 'each line is `{"value"|"value_b64"|"null", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. `"null":true` stores a null value. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` is a null value. In a compacted topic the keys choose the partition, and must agree on it unless `partition` is given'
           schema: {type: boolean, default: false}
       requestBody: {description: 'one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
       responses:
@@ -883,6 +884,7 @@ paths:
                 mode: {description: "`rocket` keeps messages only in the leader's memory. Default: `sealed`, unless `AYDER_ROCKET` is set", enum: [sealed, rocket]}
                 ttl_ms: {type: integer, minimum: 0}
                 max_bytes: {type: integer, minimum: 0}
+                compact: {type: boolean, default: false, description: 'keep only the newest message of each key. Retention then applies only if `ttl_ms` or `max_bytes` is given'}
       responses:
         '200': {description: 'It already exists with these settings. It may have more partitions, or limits that the request did not set', content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
         '201': {description: Created and durable, content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
@@ -999,7 +1001,8 @@ paths:
       summary: Durably add partitions to a topic
       description: |
         Existing messages stay where they are. A key may hash to a different partition afterwards, and order holds only within a
-        partition. The current count changes nothing, and a lower one gets 409 `fewer_partitions`.
+        partition. The current count changes nothing, and a lower one gets 409 `fewer_partitions`. A compacted topic that has
+        messages gets 409 `compaction_conflict`.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1015,6 +1018,41 @@ paths:
                 partitions: {type: integer, minimum: 1, maximum: 1024, description: the new total}
       responses:
         '200': {description: The topic has that many partitions, content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/compaction:
+    post:
+      summary: Turn a topic's compaction on or off, or change it
+      description: |
+        A compacted topic keeps the newest message of each key, and refuses messages without one. Omitted fields keep their values.
+        Turning it off resets them, and brings no message back. A topic that has queue groups, takes dead letters or is a
+        pipeline's input gets 409 `compaction_conflict`.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                compact: {type: boolean, description: required unless the topic is compacted}
+                tombstone_ms: {type: integer, minimum: 0, default: 86400000, description: a tombstone stays readable at least this long}
+                min_lag_ms: {type: integer, minimum: 0, default: 0, description: no younger message is removed}
+                max_lag_ms: {type: integer, minimum: 0, default: 0, description: 'replaced messages are removed after about this long, however few they are; 0: no limit'}
+                dirty_ratio: {type: number, minimum: 0, maximum: 1, default: 0.5, description: the share of a partition that must be new before it is cleaned}
+                retention: {type: boolean, description: 'retention applies as well. Default: whether the topic has limits of its own'}
+      responses:
+        '200':
+          description: The settings, which are durable
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, topic, compact]
+                properties: {ok: {const: true}, topic: {type: string}, compact: {type: boolean}, compaction: {$ref: '#/components/schemas/Compaction'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
@@ -2330,6 +2368,13 @@ components:
         max_bytes: {type: integer, description: likewise}
         id: {type: integer, description: 'its number in the log, which is never reused'}
         created_batch_id: {type: integer, description: log index of the group commit that created it}
+        compact: {type: boolean, description: it keeps only the newest message of each key}
+        compaction: {$ref: '#/components/schemas/Compaction'}
+    Compaction:
+      type: object
+      description: only while the topic is compacted
+      required: [tombstone_ms, min_lag_ms, max_lag_ms, dirty_ratio, retention]
+      properties: {tombstone_ms: {type: integer}, min_lag_ms: {type: integer}, max_lag_ms: {type: integer}, dirty_ratio: {type: number}, retention: {type: boolean}}
     Produced:
       type: object
       required: [ok, offset, partition, batch_id, sealed, durable, mode, synced]
@@ -2480,7 +2525,8 @@ components:
       properties:
         offset: {type: integer}
         partition: {type: integer}
-        value: {type: [string, 'null'], description: null if a Kafka client wrote a null value}
+        value: {type: [string, 'null'], description: null in a tombstone}
+        'null': {const: true, description: only if the value is null}
         value_b64: {type: [string, 'null']}
         key: {type: [string, 'null']}
         key_b64: {type: [string, 'null']}

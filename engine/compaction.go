@@ -70,7 +70,14 @@ func (e *Engine) MayHaveHoles(s record.Stream) bool {
 	return t != nil && t.MayHaveHoles()
 }
 
-// SetCompaction adds a command to b that replaces a topic's setting. Errors: ErrNoTopic, and those of Validate.
+// Compacted is Topic.Compacted for the topic of a stream. Any goroutine may ask.
+func (e *Engine) Compacted(s record.Stream) bool {
+	t := e.catalogue.get(s.Topic)
+	return t != nil && t.Compacted()
+}
+
+// SetCompaction adds a command to b that replaces a topic's setting. Errors: ErrNoTopic, ConflictError, and those
+// of Validate.
 func (c *Catalogue) SetCompaction(b *record.Batch, name []byte, to Compaction) (TopicChange, error) {
 	t := c.names.get(name)
 	if t == nil {
@@ -84,6 +91,11 @@ func (c *Catalogue) SetCompaction(b *record.Batch, name []byte, to Compaction) (
 	}
 	if err := to.Validate(t.Mode()); err != nil || to == t.Compaction() {
 		return TopicChange{}, err
+	}
+	if to.On && !t.Compacted() {
+		if err := c.engine.admitCompaction(t.id, t.Name()); err != nil {
+			return TopicChange{}, err
+		}
 	}
 	c.compact(b, t.id, to)
 	return TopicChange{Batch: b}, nil
@@ -130,6 +142,7 @@ func (e *Engine) applyCompaction(sec section) error {
 		return fmt.Errorf("compaction of %d bytes: %w", len(sec.Body), record.ErrMalformed)
 	}
 	delete(e.catalogue.pending.compacting, sec.Stream.Topic)
+	defer e.conflicts.settle(sec.Stream.Topic) // once the topic shows it
 	return e.setCompaction(sec.Stream.Topic, to, sec.index)
 }
 

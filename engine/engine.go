@@ -73,6 +73,7 @@ type Engine struct {
 	schemas     Schemas
 	pipelines   Pipelines
 	deadTopics  deadTopics
+	conflicts   conflicts
 	gaps        map[record.Stream][]Gap // constant while loops run
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
@@ -90,6 +91,7 @@ type Engine struct {
 func New(c Config) *Engine {
 	c.setDefaults()
 	e := &Engine{config: c, deadTopics: deadTopics{users: map[string][]deadTopicUser{}}}
+	e.conflicts.queues, e.conflicts.compacting = map[*Queue]queueTopics{}, map[uint32]string{}
 	e.catalogue.engine, e.memberships.engine, e.pipelines.engine = e, e, e
 	e.memory.from, e.memory.most = c.Memory, c.RocketBytesMax
 	for i := range c.Shards {

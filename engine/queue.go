@@ -182,11 +182,18 @@ func (qs *Queues) Configure(b *record.Batch, t *Topic, name string, settings Que
 	if q != nil && settings.Ordered && !q.state.Settings.Ordered && !q.mayOrder() {
 		return ErrJobMemory
 	}
-	if q == nil {
-		if len(host.queues) >= queuesPerTopic || qs.shard.engine.QueueCount() >= queuesMax {
-			return ErrQueueLimit
+	isNew := q == nil
+	if isNew && (len(host.queues) >= queuesPerTopic || qs.shard.engine.QueueCount() >= queuesMax) {
+		return ErrQueueLimit
+	}
+	q = host.openQueue(name)
+	if err := qs.shard.engine.admitQueue(q, t, settings.DeadTopic); err != nil {
+		if isNew {
+			q.remove()
 		}
-		q = host.openQueue(name)
+		return err
+	}
+	if isNew {
 		q.useDeadTopic(settings.DeadTopic) // nobody else may take the name while the group is in flight
 		for _, p := range t.partitions {
 			start := p.Floor()
@@ -309,6 +316,7 @@ func (qs *Queues) rollback() {
 			if q.dispatcher, q.pending = nil, nil; q.state.ID == 0 {
 				q.remove()
 			}
+			qs.shard.engine.conflicts.update(q)
 			q.charge()
 		}
 	}

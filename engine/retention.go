@@ -70,7 +70,7 @@ func (e *Engine) Retention(t *Topic, partition uint32) Policy {
 
 // retaining is 1 for a topic that has any policy, or memory that is bounded by one.
 func (t *Topic) retaining() int64 {
-	if t.Policy() != (Policy{}) || len(t.own) > 0 || t.spec.Mode == Rocket {
+	if t.HasPolicy() || t.spec.Mode == Rocket {
 		return 1
 	}
 	return 0
@@ -260,3 +260,6 @@ func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64) (commands i
 	}
 	return commands
 }
+
+// HasPolicy reports whether t or one of its partitions has a limit of its own.
+func (t *Topic) HasPolicy() bool { return t.Policy() != Policy{} || len(t.own) > 0 }

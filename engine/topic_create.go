@@ -42,7 +42,7 @@ type creation struct {
 }
 
 // CreateTopic adds a command to b that creates a topic. Errors:
-// ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit, and those of Compaction.Validate.
+// ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit, ConflictError, and those of Compaction.Validate.
 //
 // Because one shard decides, loops need not agree on names and ids: the applied state plus that shard's batches in
 // flight is the whole picture. A second request for a topic in flight is given the batch, so that it can wait for the
@@ -58,6 +58,11 @@ func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, erro
 		return Creation{}, ErrTopicLimit
 	}
 	id := c.topics().last + uint32(len(c.pending.creating)) + 1
+	if spec.Compaction.On {
+		if err := c.engine.admitCompaction(id, spec.Name); err != nil {
+			return Creation{}, err
+		}
+	}
 	b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: id}, 0, appendSpec(nil, &spec))
 	c.pending.create(spec, b)
 	if spec.Compaction.On {
@@ -139,6 +144,7 @@ func (c *pendingTopics) created(name string) {
 func (e *Engine) rollbackTopics() {
 	e.catalogue.pending = pendingTopics{}
 	e.deadTopics.coming.Clear()
+	e.conflicts.settle(0)
 }
 
 // specVersion is the first byte of an encoded TopicSpec.

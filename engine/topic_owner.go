@@ -98,6 +98,7 @@ func (q *Queue) useDeadTopic(name string) {
 		all.users[name] = append(all.users[name], user)
 	}
 	q.deadTopic = name
+	e.conflicts.update(q)
 }
 
 // Owner returns the name by which access to a topic is judged, which for most is their own. Any goroutine may ask.

@@ -362,6 +362,9 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 	if err := l.Route(&w.request, p.Stream()); err != nil {
 		return nil, 0, err
 	}
+	if b.Keyless && w.loop.server.broker.Engine().Compacted(p.Stream()) {
+		return nil, 0, problem.KeyRequired
+	}
 	to, err := l.Reserve(b.Count, b.StoredBytes+broker.SequenceBytes, p)
 	rules := rulesOf(w.configs)
 	if err == nil {

@@ -48,7 +48,7 @@ func TestBothFrontEndsShowTheSameRecords(t *testing.T) {
 		testkit.Must(t, r.JSON(&page))
 		want(t, "page", string(page.Messages), `[`+
 			`{"offset":0,"partition":0,"value":"v","key":"k","ts_ms":5,"headers":{"h":"1","h":"2"}},`+
-			`{"offset":1,"partition":0,"value":null,"key":"","ts_ms":3},`+
+			`{"offset":1,"partition":0,"value":null,"null":true,"key":"","ts_ms":3},`+
 			`{"offset":2,"partition":0,"value":"","key":null,"ts_ms":4}]`)
 
 		for _, offset := range []int64{3, 1} { // unlike a commit over HTTP, one may go back
@@ -278,4 +278,13 @@ func TestFetchWaitsForSeveralPartitions(t *testing.T) {
 			want(t, "records", len(recordsOf(t, r.RecordBatches)), 2)
 		}
 	})
+}
+
+func TestACompactedTopicRefusesABatchWithAKeylessRecord(t *testing.T) {
+	s := run(t, servertest.Options{})
+	_, err := s.Connect(t).Post("/broker/topics", []byte(`{"name":"t","partitions":1,"compact":true}`))
+	testkit.Must(t, err)
+	p, keyed := dial(t, s.kafka), record.Record{HasKey: true, Null: true}
+	want(t, "without a key", p.produce("t", batchOf(keyed, record.Record{})).ErrorCode, invalidRecord)
+	p.wantOffset("with an empty key", batchOf(keyed), 0)
 }

@@ -21,6 +21,7 @@ import (
 type envelope struct {
 	Value    json.RawMessage `json:"value"` // not a pointer: null is a value, too
 	ValueB64 *string         `json:"value_b64"`
+	Null     bool            `json:"null"` // there is no value
 	Key      *string         `json:"key"`
 	KeyB64   *string         `json:"key_b64"`
 	Headers  headers         `json:"headers"`
@@ -65,9 +66,8 @@ func (e *envelope) deliverAt() (uint64, error) {
 	return 0, nil
 }
 
-func readEnvelope(line []byte) (r record.Record, err error) {
-	var e envelope
-	if err = wire.DecodeJSON(line, &e); err == nil {
+func (e *envelope) read(line []byte) (r record.Record, err error) {
+	if err = wire.DecodeJSON(line, e); err == nil {
 		err = e.fromKcat()
 	}
 	switch {
@@ -75,7 +75,9 @@ func readEnvelope(line []byte) (r record.Record, err error) {
 		return r, err
 	case jsonscan.HasHalfPair(line): // decoding has put U+FFFD in its place
 		return r, problem.BadJSON.With("not valid Unicode text; send binary data as value_b64 and key_b64")
-	case e.Value == nil && e.ValueB64 == nil:
+	case e.Null && (e.ValueB64 != nil || e.Value != nil && string(e.Value) != "null"):
+		return r, problem.BadJSON.With(`a message with "null":true cannot have a value`)
+	case e.Value == nil && e.ValueB64 == nil && !e.Null:
 		return r, problem.BadJSON.With("value or value_b64 is required")
 	case e.TimeMs != nil && *e.TimeMs >= 1<<63:
 		return r, problem.BadJSON.With("ts_ms exceeds 2^63-1")
@@ -89,6 +91,9 @@ func readEnvelope(line []byte) (r record.Record, err error) {
 	}
 	if r.Value, err = textOrBase64("value", valueText(e.Value), e.ValueB64); err != nil {
 		return r, err
+	}
+	if r.Null = e.Null; r.Null {
+		r.Value = nil
 	}
 	if r.HasKey = e.Key != nil || e.KeyB64 != nil; e.Key != nil {
 		r.Key = []byte(*e.Key)
@@ -111,9 +116,7 @@ func (e *envelope) fromKcat() error {
 	case e.Payload == nil || e.Value != nil || e.ValueB64 != nil || e.TimeMs != nil:
 		return problem.BadJSON.With("kcat's payload and ts cannot be mixed with value, value_b64 and ts_ms")
 	}
-	if e.Value = e.Payload; string(e.Payload) == "null" { // a tombstone
-		e.Value = json.RawMessage(`""`)
-	}
+	e.Value, e.Null = e.Payload, e.Null || string(e.Payload) == "null"
 	if e.Timestamp != nil && *e.Timestamp > 0 { // 0 and -1 stand for none
 		e.TimeMs = new(uint64(*e.Timestamp))
 	}

@@ -25,6 +25,8 @@ type Lines struct {
 	Count     int
 	Envelopes []record.Record // they own their bytes
 	Delayed   bool            // one of them has a time of delivery
+	HasNull   bool            // one of them has a null value
+	TextNull  bool            // one says "value":null without "null":true, which is stored as that text
 }
 
 // Read checks the lines of a body and decodes them if they are envelopes.
@@ -33,7 +35,7 @@ func Read(body []byte, envelope bool) (found Lines, err error) {
 		return Lines{}, err
 	}
 	if envelope {
-		found.Envelopes, err = readEnvelopes(body)
+		err = found.readEnvelopes(body)
 		found.Delayed = slices.ContainsFunc(found.Envelopes, func(r record.Record) bool { return r.DeliverAtMs != 0 })
 	}
 	return found, err
@@ -137,14 +139,15 @@ func diagnose(line, from []byte) string {
 	return fmt.Sprint(not, json.Unmarshal(line, new(json.RawMessage))) // the scanner does not say
 }
 
-func readEnvelopes(body []byte) ([]record.Record, error) {
-	var out []record.Record
+func (l *Lines) readEnvelopes(body []byte) error {
 	for number, line := range numbered(body) {
-		r, err := readEnvelope(line)
+		var e envelope
+		r, err := e.read(line)
 		if err != nil {
-			return nil, wire.ErrBadNDJSON.With("line %d: %v; nothing was appended", number, err)
+			return wire.ErrBadNDJSON.With("line %d: %v; nothing was appended", number, err)
 		}
-		out = append(out, r)
+		l.Envelopes = append(l.Envelopes, r)
+		l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || !r.Null && string(e.Value) == "null"
 	}
-	return out, nil
+	return nil
 }

@@ -19,9 +19,9 @@ func (pg *Page) appendMessage(b []byte, offset uint64, m *record.Record) []byte 
 	between := pg.keyPrefix(m.HasKey)
 	switch {
 	case m.Null && pg.Base64:
-		b, between = append(b, `"value_b64":null`...), between[1:] // there is no quote to close
+		b, between = append(b, `"value_b64":null,"null":true`...), between[1:] // there is no quote to close
 	case m.Null:
-		b = append(b, `"value":null`...)
+		b = append(b, `"value":null,"null":true`...) // so that it is a tombstone again as an envelope
 	case pg.Base64:
 		b = append(b, `"value_b64":"`...)
 		b = AppendBase64(b, m.Value)

@@ -104,5 +104,13 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 	if q.Partition != nil {
 		u.Scope, u.Partition = engine.OnePartition, uint32(*q.Partition)
 	}
-	return u, r.CheckTopic(u.Topic)
+	if err := r.CheckTopic(u.Topic); err != nil {
+		return u, err
+	}
+	t := r.Server.Broker.Engine().Topic(u.Topic)
+	if t != nil && t.Compacted() && !t.Compaction().Retention && max(u.TTLMs, u.MaxBytes) > 0 {
+		return u, problem.CompactionConflict.With(
+			`topic %q is compacted, so limits would not apply: first set "retention":true in its compaction`, q.Topic)
+	}
+	return u, nil
 }

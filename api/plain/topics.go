@@ -24,6 +24,7 @@ func CreateTopic(r *Request) (any, error) {
 		Mode       *string `json:"mode"`
 		TTLMs      uint64  `json:"ttl_ms"`
 		MaxBytes   uint64  `json:"max_bytes"`
+		Compact    bool    `json:"compact"`
 	}
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
 		return nil, err
@@ -33,6 +34,10 @@ func CreateTopic(r *Request) (any, error) {
 	}
 	spec := r.Server.Broker.DefaultSpec(q.Name)
 	spec.TTLMs, spec.MaxBytes = q.TTLMs, q.MaxBytes
+	if q.Compact {
+		spec.Mode, spec.Compaction = engine.Sealed, engine.DefaultCompaction()
+		spec.Compaction.Retention = q.TTLMs != 0 || q.MaxBytes != 0
+	}
 	if q.Partitions != nil {
 		spec.Partitions = *q.Partitions
 	}
@@ -57,6 +62,11 @@ func GrowTopic(r *Request) (any, error) {
 	if q.Partitions == nil {
 		return nil, problem.BadJSON.With("partitions is required: the new number of partitions")
 	}
+	t := r.Server.Broker.Engine().Topic([]byte(r.Path["topic"]))
+	if t != nil && t.Compacted() && *q.Partitions > t.Partitions() && summarizeTopic(t).Messages > 0 {
+		return nil, problem.CompactionConflict.With("topic %q is compacted: with more partitions keys would move, "+
+			"and their old values would stay; copy it to a larger topic instead", t.Name())
+	}
 	return topicAnswer{Topic: r.Path["topic"], Partitions: *q.Partitions}, r.GrowTopic(r.Path["topic"], *q.Partitions)
 }
 
@@ -77,11 +87,14 @@ type topicSettings struct {
 	policy
 	ID      uint32 `json:"id"`
 	Created uint64 `json:"created_batch_id"`
+	compactionState
 }
 
 func settingsOf(t *engine.Topic) topicSettings {
 	s := t.Spec()
-	return topicSettings{s.Name, s.Partitions, s.Mode.String(), policy{s.TTLMs, s.MaxBytes}, t.ID(), t.Created()}
+	return topicSettings{
+		s.Name, s.Partitions, s.Mode.String(), policy{s.TTLMs, s.MaxBytes}, t.ID(), t.Created(), stateOf(s.Compaction),
+	}
 }
 
 func byName(a, b *engine.Topic) int { return strings.Compare(a.Name(), b.Name()) }

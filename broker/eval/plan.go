@@ -77,6 +77,11 @@ func (p *Plan) Sources() []*query.Source {
 // Remembers reports whether the pipeline's state holds parts of messages: a join's rows, or the groups of windows.
 func (p *Plan) Remembers() bool { return p.join != nil || p.query.Window != nil }
 
+// Keyless reports whether no row can have a key.
+func (p *Plan) Keyless() bool {
+	return p.query != nil && len(p.query.Aggregate.Measures) > 0 && len(p.query.Aggregate.GroupBy) == 0
+}
+
 // NewOption names an option of the plan that was introduced in the same version as pieces, or returns "". An older
 // leader could not run such a pipeline.
 func (p *Plan) NewOption() string {

@@ -31,6 +31,7 @@ type messageLine struct {
 	Value     any               `json:"value,omitempty"`
 
 	DeliverAtMs uint64 `json:"deliver_at_ms,omitempty"`
+	Null        bool   `json:"null,omitempty"`
 }
 
 // writeJSON prints key and value as text where they are UTF-8, and as base64 where they are not or with alwaysB64.
@@ -47,7 +48,7 @@ func (m *message) writeJSON(w io.Writer, topic string, alwaysB64 bool) error {
 		return text, b64
 	}
 	line := messageLine{Offset: m.Offset, Partition: m.Partition, TimeMs: m.TimeMs, Headers: m.Headers, Topic: topic}
-	line.DeliverAtMs = m.DeliverAtMs
+	line.DeliverAtMs, line.Null = m.DeliverAtMs, m.Value == nil
 	line.Key, line.KeyB64 = forms(m.Key)
 	line.Value, line.ValueB64 = forms(m.Value)
 	out := json.NewEncoder(w)

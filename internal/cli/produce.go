@@ -73,6 +73,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	concern := f.String("concern", "", "async, sync-majority or sync-all")
 	f.Duration("delay", 0, "delay delivery to queue groups by this long")
 	whole := f.Bool("whole", false, "each file, or all of standard input, is one message")
+	null := f.Bool("null", false, "read no input, and append a tombstone, which deletes --key from a compacted topic")
 	f.BoolVar(&p.json, "json", false, "every line must be JSON")
 	f.BoolVar(&p.envelope, "envelope", false,
 		"every line is a JSON message with key, headers and time, as printed by consume -o json and kcat -J")
@@ -96,11 +97,17 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		if *whole && (p.envelope || p.text) {
 			return usagef("--whole cannot be combined with --envelope or --text")
 		}
+		if *null && (!f.Changed("key") || len(args) > 1 || *whole || p.json || p.envelope) {
+			return usagef("--null needs --key, and takes no input")
+		}
 		if err := p.prepare(*headers); err != nil {
 			return err
 		}
 		s.client.failFast.Store(false) // input from a pipe cannot be read again
 		defer p.p.end()
+		if *null {
+			return p.one(nil, "1", url.Values{"null": {"1"}})
+		}
 		if *whole {
 			return p.whole(args[1:])
 		}

@@ -3,6 +3,8 @@ package cli
 import (
 	"fmt"
 	"net/http"
+	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 )
@@ -30,6 +32,10 @@ var topicCommands = []command{
 		name: "topic retention", args: "TOPIC|'*'", count: [2]int{1, 1}, build: topicRetention,
 		help: "Set a topic's retention by age and size; 0 clears a limit",
 	},
+	{
+		name: "topic compact", args: "TOPIC", count: [2]int{1, 1}, build: topicCompact,
+		help: "Keep only the newest message of each key in a topic",
+	},
 }
 
 // topic is the server's description of a topic.
@@ -39,6 +45,7 @@ type topic struct {
 	Mode       string `json:"mode"`
 	TTLMs      uint64 `json:"ttl_ms"`
 	MaxBytes   uint64 `json:"max_bytes"`
+	Compact    bool   `json:"compact"`
 	List       []struct {
 		Partition uint32 `json:"partition"`
 		Earliest  uint64 `json:"earliest_offset"`
@@ -69,8 +76,12 @@ func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
 	mode := f.String("mode", "", "sealed (on disk before it is acknowledged) or rocket (in memory only)")
 	ttl := ageFlag(f, "ttl", "delete messages older than this")
 	size := sizeFlag(f, "max-bytes", "delete the oldest messages when a partition exceeds this size")
+	compact := f.Bool("compact", false, "keep only the newest message of each key")
 	return func(s *session, args []string) error {
 		command := map[string]any{"name": args[0]}
+		if *compact {
+			command["compact"] = true
+		}
 		if *partitions > 0 {
 			command["partitions"] = *partitions
 		}
@@ -92,6 +103,9 @@ func topicDescribe(*pflag.FlagSet) func(*session, []string) error {
 		var t topic
 		if done, err := s.get("/broker/topics/"+segment(args[0]), nil, &t); done || err != nil {
 			return err
+		}
+		if t.Compact {
+			t.Mode += ", compacted"
 		}
 		fmt.Fprintf(s.Out, "%s: %s, %d partitions, ttl_ms %d, max_bytes %d\n",
 			t.Name, t.Mode, t.Partitions, t.TTLMs, t.MaxBytes)
@@ -150,5 +164,31 @@ func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 			command["max_bytes"] = *size
 		}
 		return s.set("/broker/retention", command)
+	}
+}
+
+func topicCompact(f *pflag.FlagSet) func(*session, []string) error {
+	off := f.Bool("off", false, "stop compacting; what was removed does not come back")
+	ages := map[string]*time.Duration{
+		"tombstone": ageFlag(f, "tombstone", "keep a tombstone readable for this long (at first a day)"),
+		"min-lag":   ageFlag(f, "min-lag", "remove no message that is younger than this"),
+		"max-lag":   ageFlag(f, "max-lag", "remove replaced messages after this long, however few they are"),
+	}
+	ratio := f.Float64("dirty-ratio", 0, "clean a partition once this share of it is new (at first 0.5)")
+	retention := f.Bool("retention", false, "apply retention as well")
+	return func(s *session, args []string) error {
+		command := map[string]any{"compact": !*off}
+		for name, age := range ages {
+			if f.Changed(name) {
+				command[strings.ReplaceAll(name, "-", "_")+"_ms"] = age.Milliseconds()
+			}
+		}
+		if f.Changed("dirty-ratio") {
+			command["dirty_ratio"] = *ratio
+		}
+		if f.Changed("retention") {
+			command["retention"] = *retention
+		}
+		return s.set("/broker/topics/"+segment(args[0])+"/compaction", command)
 	}
 }

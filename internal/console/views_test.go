@@ -99,6 +99,37 @@ func TestTopicThatIsRefused(t *testing.T) {
 	p.until(`!document.querySelector("dialog") && document.activeElement.textContent === "Create a topic"`)
 }
 
+func TestCompactedTopic(t *testing.T) {
+	p, s := newTab(t), server(t)
+	p.open(s.Addr, "dev", "#/topics")
+	p.press("Create a topic")
+	p.fill("Name", "devices")
+	p.fill("Messages are", "compact")
+	p.sees("Every message needs a key")
+	p.press("Create")
+	p.sees("Topic devices is created.")
+	p.press("devices")
+	p.sees("The newest message of each key is kept")
+	p.press("Change compaction")
+	p.sees("What was removed does not come back.")
+	p.press("Stop")
+	p.sees("devices is no longer compacted.")
+	p.press("Change compaction")
+	p.fill("Type devices to confirm", "devices")
+	p.press("Compact the topic")
+	p.sees("devices is now compacted.")
+	p.run(`location.hash = "#/produce/devices"`)
+	p.fill("Key", "k")
+	p.fill("Value is", "null")
+	p.run(`document.querySelector("form.panel").requestSubmit()`)
+	p.sees("offset 0. Durable")
+	r, err := s.Connect(t).Get("/broker/consume/devices/g")
+	if err != nil || !strings.Contains(string(r.Body), `"null":true`) {
+		t.Error(&r, err)
+	}
+	p.mustBeClean()
+}
+
 func TestProduce(t *testing.T) {
 	p, s := newTab(t), server(t)
 	p.open(s.Addr, "dev", "#/produce")

@@ -4,7 +4,7 @@
 // only roughly. A client that misspells a field must not get the answer to a different question. So here every member
 // must be a field of the struct, spelled exactly and given once, and errors name a path like filter[1].any[0].op.
 //
-// Fields may be strings, bools, integers, structs, and pointers to, slices of and maps from strings to these. null
+// Fields may be strings, bools, numbers, structs, and pointers to, slices of and maps from strings to these. null
 // means that a member is absent. A json.Unmarshaler, such as json.RawMessage, reads its own value, null included; its
 // errors should read as the rest of a sentence that begins with the path.
 package strictjson
@@ -208,6 +208,12 @@ func scalar(text []byte, v reflect.Value) error {
 			return fmt.Errorf("must be a non-negative %d-bit integer", v.Type().Bits())
 		}
 		v.SetUint(n)
+	case v.CanFloat():
+		n, err := strconv.ParseFloat(string(text), v.Type().Bits())
+		if err != nil {
+			return fmt.Errorf("must be a %d-bit floating-point number", v.Type().Bits())
+		}
+		v.SetFloat(n)
 	default:
 		panic("bug: strictjson cannot decode into " + v.Type().String())
 	}

@@ -57,6 +57,7 @@ type Batch struct {
 	// Set by Check.
 	StoredBytes int  // what the records take in the log
 	HasNull     bool // some value is null
+	Keyless     bool // some record has no key
 
 	OldestMs, NewestMs int64 // of the records that have a time
 
@@ -127,7 +128,7 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 			return buf, fmt.Errorf("%w: the key of record %d has more than %d bytes", ErrInvalid, i, record.KeyBytesMax)
 		}
 		b.StoredBytes += m.Size()
-		b.HasNull = b.HasNull || m.Null
+		b.HasNull, b.Keyless = b.HasNull || m.Null, b.Keyless || !m.HasKey
 		if m.TimeMs != noTime {
 			b.OldestMs, b.NewestMs = min(b.OldestMs, int64(m.TimeMs)), max(b.NewestMs, int64(m.TimeMs))
 		}

@@ -77,6 +77,7 @@ var httpRights = []expectation{
 	route("read", `GET /broker/topics/{topic}?from_ts_ms=0`),
 	route("admin", `DELETE /broker/topics/{topic}`),
 	route("admin", `POST /broker/topics/{topic}/partitions {"partitions":2}`),
+	route("admin", `POST /broker/topics/{topic}/compaction {"compact":false}`),
 	route("admin", `POST /broker/delete-before {"topic":"{topic}","partition":0,"before_offset":1}`),
 	route("admin", `POST /broker/retention {"topic":"{topic}","max_bytes":1000000}`),
 	route("admin", `POST /broker/retention {"topic":"*","max_bytes":0}`, wholeServer),

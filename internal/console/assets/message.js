@@ -53,14 +53,14 @@ function opened(m, topic, say) {
     facts.node,
     headers.length > 0 && [h('h2', {}, 'Headers'), new Facts(Object.fromEntries(headers)).node],
     m.decode_error && h('p', { class: 'problem' }, `It cannot be decoded: ${m.decode_error}`),
-    m.value === null ? h('p', {}, 'The value is null.') : valueView(valueOf(m), m.decoded && 'decoded by its schema'),
+    m.value === null ? h('p', {}, 'The value is null. In a compacted topic, that deletes the key.') : valueView(valueOf(m), m.decoded && 'decoded by its schema'),
     actions,
   ].flat().filter(Boolean);
 }
 
 // line is a message as consumers get it, which produce-ndjson and the command line client take again.
 function line(topic, { partition, offset, ts_ms, key, key_b64, headers, value, value_b64 }) {
-  return JSON.stringify({ topic, partition, offset, ts_ms, key, key_b64, headers, value, value_b64 });
+  return JSON.stringify({ topic, partition, offset, ts_ms, key, key_b64, headers, value, value_b64, null: value === null || undefined });
 }
 
 async function copy(content, done, say) {
@@ -87,7 +87,7 @@ async function sendAgain(m, from, say) {
   const sent = await form({
     title: 'Send this message again', action: 'Send', content: [topic.node, field('Partition', partition)],
     cost: () => ({ says: [`A new message with the same key, headers and value goes to the end of ${topic.control.value}. Every group that reads there will get it.`] }),
-    submit: () => post(address`/broker/topics/${topic.control.value}/produce-ndjson?envelope=1` + place(), { key, key_b64, headers, value, value_b64 }),
+    submit: () => post(address`/broker/topics/${topic.control.value}/produce-ndjson?envelope=1` + place(), { key, key_b64, headers, value, value_b64, null: m.null }),
   });
   if (sent) say(`Written to partition ${sent.partition} at offset ${sent.first_offset}.`);
 }

@@ -37,7 +37,7 @@ function inputs(topicName) {
     topic: topic.control,
     partition: h('input', { type: 'number', min: 0, max: 1023, placeholder: 'by key, or in turns' }),
     key: h('input', { placeholder: 'none', ...plain }),
-    encoding: select({}, [['text', 'text'], ['base64', 'base64'], ['hex', 'hex']]),
+    encoding: select({}, [['text', 'text'], ['base64', 'base64'], ['hex', 'hex'], ['null', 'null: a tombstone']]),
     value: h('textarea', { rows: 7, spellcheck: 'false' }),
     headers: h('fieldset', {}, h('legend', {}, 'Headers')),
     send: h('button', { type: 'submit', class: 'primary' }, 'Produce'),
@@ -67,7 +67,7 @@ async function send(page, signal) {
     if (/[^\x20-\x7e]/.test(value)) throw new Error(`The value of the header ${name} must be visible ASCII characters.`);
     headers[`X-Ayder-H-${name}`] = value;
   }
-  const query = { partition: page.partition.value, key: page.key.value, timing: 1 };
+  const query = { partition: page.partition.value, key: page.key.value, timing: 1, null: page.encoding.value === 'null' ? 1 : null };
   return call('POST', address`/broker/topics/${page.topic.value}/produce`, { query, headers, body: body(page), signal });
 }
 
@@ -81,6 +81,9 @@ function body({ encoding, value }) {
       } catch {
         throw new Error('The value is not base64.');
       }
+    case 'null':
+      if (value.value) throw new Error('A tombstone has no value: clear the field.');
+      break;
     case 'hex':
       if (!/^([0-9a-f]{2})*$/i.test(packed)) throw new Error('The value is not hex: two digits per byte.');
       return fromHex(packed);

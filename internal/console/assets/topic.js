@@ -8,13 +8,13 @@ import { button, crumb, head, linkButton, panel, Tile, tileRow } from './parts.j
 import { useTopic } from './names.js';
 import { groupTable, worstGroups } from './lag.js';
 import { changeRetention, deleteOld, queuesOf, retentionOf } from './retention.js';
-import { bytes, count, plural, sum } from './format.js';
+import { bytes, count, duration, plural, sum } from './format.js';
 
 export async function showTopic({ main, signal, say }, name) {
   const notice = new Notice();
   const tiles = { messages: new Tile('Messages'), size: new Tile('Size'), groups: new Tile('Groups') };
   const partitions = partitionTable(name), groups = groupTable('Groups that read it', 'No group reads this topic.');
-  const told = { partitions: h('p'), retention: h('p') };
+  const told = { partitions: h('p'), retention: h('p'), compaction: h('p') };
   // A dialog asks the server before it opens. It gets the signal so that it never opens over another view.
   const change = (dialog) => async () => {
     try {
@@ -33,6 +33,7 @@ export async function showTopic({ main, signal, say }, name) {
     panel('Settings', h('div', {},
       setting('Partitions', told.partitions, button('Add partitions', change(grow))),
       setting('Retention', told.retention, button('Change retention', change(changeRetention))),
+      setting('Compaction', told.compaction, button('Change compaction', change(compact))),
       setting('Old messages', h('p', {}, 'Delete everything before a time or an offset.'), button('Delete old messages', change(deleteOld), 'danger')),
       setting('The whole topic', h('p', {}, 'Delete it, with its messages and committed offsets.'), button('Delete', change((topic) => remove(topic, signal, say)), 'danger')))),
     panel('Groups that read it', groups.node), panel('Partitions', partitions.node));
@@ -47,6 +48,7 @@ export async function showTopic({ main, signal, say }, name) {
     tiles.groups.set(count(readers.total), readers.total ? `the slowest is ${count(readers.groups[0].lag)} behind` : '');
     text(told.partitions, `Up to ${plural(list.length, 'member')} of a group can share the work.`);
     text(told.retention, retentionOf(topic));
+    text(told.compaction, topic.compact ? `The newest message of each key is kept, and a tombstone for ${duration(topic.compaction.tombstone_ms)}. Counts and sizes include what was removed.` : 'Off: a message does not replace others.');
     partitions.update(list);
     groups.update(readers.groups);
   }
@@ -77,6 +79,14 @@ async function grow({ topic, partitions: now }) {
     submit: () => post(address`/broker/topics/${topic}/partitions`, { partitions: Number(wanted.value) }),
   });
   return grown && `${topic} has ${grown.partitions} partitions now.`;
+}
+
+async function compact({ topic, compact: on }) {
+  const submit = () => post(address`/broker/topics/${topic}/compaction`, { compact: !on });
+  const done = await (on
+    ? form({ title: `Stop compacting ${topic}`, action: 'Stop', content: [], submit, cost: () => ({ says: ['What was removed does not come back. Retention applies again, and may delete the only message of a key.'] }) })
+    : confirm({ title: 'Compact this topic?', name: topic, action: 'Compact the topic', submit, text: 'All but the newest message of each key will be permanently deleted. New messages need a key, and the topic can never have queues or feed a pipeline.' }));
+  return done && `${topic} is ${on ? 'no longer' : 'now'} compacted.`;
 }
 
 async function remove({ topic, partition_list: list }, signal, say) {

@@ -17,7 +17,7 @@ export async function show(context) {
   const notice = new Notice();
   const rates = new Rates();
   const table = new Table('Topics', [
-    { name: 'Topic', node: (t) => h('span', {}, link('topics', t.topic), t.mode === 'rocket' && [' ', badge('warn', 'in memory')]) },
+    { name: 'Topic', node: (t) => h('span', {}, link('topics', t.topic), t.mode === 'rocket' && [' ', badge('warn', 'in memory')], t.compact && [' ', badge('', 'compacted')]) },
     { name: 'Partitions', num: true, text: (t) => count(t.partitions) },
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
     { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
@@ -63,13 +63,14 @@ class Rates {
 async function create(say, refresh) {
   const name = nameInput();
   const partitions = h('input', { type: 'number', min: 1, max: 1024, value: 8, required: true });
-  const mode = select({}, [['sealed', 'sealed: on disk, durable'], ['rocket', 'rocket: in memory, lost on restart']]);
+  const mode = select({}, [['sealed', 'sealed: on disk, durable'], ['compact', 'compacted: on disk, the newest of each key'], ['rocket', 'rocket: in memory, lost on restart']]);
   const retention = retentionFields({});
   const made = await form({
     title: 'Create a topic', action: 'Create',
     content: [field('Name', name, 'Letters, digits, dots, underscores and hyphens.'), field('Partitions', partitions), field('Messages are', mode), retention.nodes],
     cost() {
       const n = Number(partitions.value), policy = retention.policy();
+      if (mode.value === 'compact') return { says: [`Every message needs a key, and replaces the older ones of that key. ${kept(policy)}`, 'Partitions cannot be added once it has messages.'] };
       const room = policy.max_bytes ? `It will hold up to ${bytes(policy.max_bytes * n)}.` : policy.ttl_ms || mode.value === 'rocket' ? '' : 'It grows until you delete messages.';
       return {
         says: [`Up to ${plural(n, 'member')} of a group can share it. Partitions can be added later, but not removed.`, `${kept(policy)} ${room}`,
@@ -77,7 +78,7 @@ async function create(say, refresh) {
       };
     },
     submit: () => call('POST', '/broker/topics', {
-      body: JSON.stringify({ name: name.value, partitions: Number(partitions.value), mode: mode.value, ...retention.policy() }),
+      body: JSON.stringify({ name: name.value, partitions: Number(partitions.value), ...(mode.value === 'compact' ? { compact: true } : { mode: mode.value }), ...retention.policy() }),
     }),
   });
   if (!made) return;

@@ -1,0 +1,158 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"ayder/broker"
+)
+
+const (
+	compactT  = "/broker/topics/t/compaction"
+	compactOn = `{"compact":true}`
+	envelopes = "/broker/topics/t/produce-ndjson?envelope=1"
+)
+
+func (f *fixture) conflicts(method, path, body, why string) {
+	f.t.Helper()
+	f.refused(method, path, body).want(f.t, path, 409, "compaction_conflict", why)
+}
+
+func TestCompactionSettings(t *testing.T) {
+	var upgraded atomic.Bool
+	f := newFixture(t, "auto", func(o *settings) { o.AllKnow = knownOnce(&upgraded) })
+	f.create(2)
+	f.refused("POST", compactT, compactOn).want(t, "the gate", 503, "not_upgraded", "")
+	f.expect(503, "POST", "/broker/topics", `{"name":"c","compact":true}`)
+	upgraded.Store(true)
+	f.refused("POST", compactT, `{"min_lag_ms":1}`).want(t, "off", 400, "bad_compaction", "not compacted")
+	f.refused("POST", compactT, `{"compact":true,"dirty_ratio":2}`).want(t, "ratio", 400, "bad_compaction", "ratio")
+	f.refused("POST", "/broker/topics", `{"name":"r","compact":true,"mode":"rocket"}`).
+		want(t, "rocket", 400, "needs_sealed", "compacted")
+	f.expect(200, "POST", compactT, `{"compact":true,"min_lag_ms":5}`)
+	f.expect(200, "POST", compactT, `{"tombstone_ms":7}`)
+	got := fmt.Sprint(f.expect(200, "GET", "/broker/topics/t", "")["compaction"])
+	if got != "map[dirty_ratio:0.5 max_lag_ms:0 min_lag_ms:5 retention:false tombstone_ms:7]" {
+		t.Error(got)
+	}
+	const limit = `{"topic":"t","ttl_ms":100000}`
+	f.conflicts("POST", "/broker/retention", limit, `"retention":true`)
+	if m := f.expect(200, "POST", compactT, `{"compact":false}`); m["compact"] != false || m["compaction"] != nil {
+		t.Error(m)
+	}
+	f.expect(200, "POST", "/broker/retention", limit)
+	if m := f.expect(200, "POST", compactT, compactOn); !strings.Contains(fmt.Sprint(m), "retention:true") {
+		t.Error("the topic's own limit was lifted: ", m)
+	}
+	f.expect(200, "POST", "/broker/topics/t/partitions", `{"partitions":3}`)
+	f.expect(200, "POST", "/broker/topics/t/produce?key=k", "v")
+	f.conflicts("POST", "/broker/topics/t/partitions", `{"partitions":4}`, "keys would move")
+}
+
+func TestWhatNeedsEveryMessageExcludesCompaction(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 4 })
+	f.topicsOf(1, "t", "jobs", "out")
+	const pipeline = `{"name":"p","query":{"source":{"topic":"t"}},"into":"out"}`
+	f.expect(201, "PUT", "/broker/queues/t/g", `{"dead_letter_topic":"d"}`)
+	f.conflicts("POST", compactT, compactOn, `queue group "g"`)
+	f.conflicts("POST", "/broker/topics", `{"name":"d","compact":true}`, "dead letters")
+	f.expect(200, "POST", "/broker/topics/t/produce", "v")
+	f.verdict(200, "reject", f.takeOne(""), "")
+	f.awaitQueue(`"dead":1`)
+	f.expect(200, "PUT", "/broker/queues/t/g", `{"dead_letter_topic":"e"}`)
+	f.conflicts("POST", "/broker/topics/d/compaction", compactOn, "dead letters") // a redrive would read them there
+	f.expect(200, "DELETE", "/broker/queues/t/g", "")
+	f.expect(201, "POST", "/broker/pipelines", pipeline)
+	f.conflicts("POST", compactT, compactOn, `pipeline "p"`)
+	f.expect(200, "DELETE", "/broker/pipelines/p", "")
+	for _, setting := range []string{compactOn, `{"compact":false}`} { // the holes stay
+		f.expect(200, "POST", compactT, setting)
+		f.conflicts("PUT", "/broker/queues/t/g", `{}`, "queue groups")
+		f.conflicts("POST", "/broker/queues/t/g/take", "", "queue groups")
+		f.conflicts("PUT", "/broker/queues/jobs/g", `{"dead_letter_topic":"t"}`, "dead letters")
+		f.conflicts("POST", "/broker/pipelines", pipeline, "pipeline's input")
+	}
+	f.expect(200, "POST", "/broker/topics/jobs/compaction", compactOn) // the refused group has left nothing
+
+	for i := range 20 {
+		name := fmt.Sprint("race", i)
+		f.topicsOf(1, name)
+		rival := [3]string{"PUT", "/broker/queues/" + name + "/g", `{}`}
+		if i%2 == 1 {
+			rename := strings.NewReplacer(`"t"`, `"`+name+`"`, `"p"`, `"`+name+`"`)
+			rival = [3]string{"POST", "/broker/pipelines", rename.Replace(pipeline)}
+		}
+		var both sync.WaitGroup
+		var a, b int
+		both.Go(func() { a, _ = f.call("POST", "/broker/topics/"+name+"/compaction", compactOn) })
+		both.Go(func() { b, _ = f.call(rival[0], rival[1], rival[2]) })
+		if both.Wait(); (a != 200 || b != 409) && (a != 409 || b != 201) {
+			t.Errorf("compaction got %d, and %s got %d", a, rival[1], b)
+		}
+	}
+}
+
+func TestACompactedTopicNeedsKeysInTheirPartitions(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.expect(201, "POST", "/broker/topics", `{"name":"t","partitions":4,"compact":true}`)
+		const event = `{"specversion":"1.0","id":"1","type":"t","source":"/s"`
+		for path, body := range map[string]string{
+			"/broker/topics/t/produce": "v", "/broker/topics/t/produce?null=1": "",
+			"/broker/topics/t/produce-ndjson": "1",
+			envelopes:                         `{"key":"a","value":1}` + "\n" + `{"value":2}`,
+			"/cloudevents/t":                  "[" + event + `,"partitionkey":"a"},` + event + "}]",
+		} {
+			f.refused("POST", path, body, "Content-Type", cloudBatchType).want(t, path, 400, "key_required", "topic")
+		}
+		f.refused("POST", envelopes, `{"key":"a","value":null}`).want(t, "null", 400, "bad_ndjson", "ambiguous")
+		var all string
+		for i := range 8 {
+			key := fmt.Sprint("k", i)
+			line := `{"key":"` + key + `","value":1}` + "\n"
+			all += line
+			for _, more := range []string{"", "&key=other", "&idempotency_key=" + key + "x"} {
+				m := f.expect(200, "POST", envelopes+more, line+line)
+				if m["partition"] != float64(broker.PartitionOfKey([]byte(key), 4)) {
+					t.Error(key, more, m)
+				}
+			}
+		}
+		f.conflicts("POST", envelopes, all, "one partition")
+		f.expect(200, "POST", envelopes+"&partition=1", all)
+	})
+}
+
+func TestTombstonesCanBeWrittenReadAndCopied(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.expect(201, "POST", "/broker/topics", `{"name":"t","partitions":1,"compact":true}`)
+		f.refused("POST", "/broker/topics/t/produce?key=k&null=1", "v").want(t, "body", 400, "bad_parameter", "empty")
+		f.refused("POST", envelopes, `{"key":"k","null":true,"value":""}`).want(t, "value", 400, "bad_ndjson", "null")
+		f.expect(200, "POST", "/broker/topics/t/produce?key=k&null=1", "")
+		f.expect(200, "POST", envelopes, `{"key":"k","null":true}`+"\n"+`{"key":"k","payload":null}`)
+		for _, query := range []string{"", "?encoding=b64"} {
+			f.expect(200, "POST", envelopes, f.messageLines("t", query))
+		}
+		if got := f.messageLines("t", ""); strings.Count(got, `"value":null,"null":true,"key":"k"`) != 12 {
+			t.Error(got)
+		}
+	})
+}
+
+func TestAPipelineWritesOnlyRowsWithKeysToACompactedTopic(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.topicsOf(1, "in")
+	f.expect(201, "POST", "/broker/topics", `{"name":"t","partitions":1,"compact":true}`)
+	f.refused("POST", "/broker/pipelines", `{"name":"p","into":"t","query":{"source":{"topic":"in"},`+
+		`"window":{"type":"tumbling","size_ms":10},"aggregate":{"measures":[{"op":"count"}]}}}`).
+		want(t, "no groups", 400, "key_required", "group_by")
+	f.expect(201, "POST", "/broker/pipelines", `{"name":"p","into":"t","query":{"source":{"topic":"in"}}}`)
+	f.expect(200, "POST", "/broker/topics/in/produce?key=k", "{}")
+	waitFor(t, "the row with a key", func() bool { return len(f.values("t", 0)) == 1 })
+	f.expect(200, "POST", "/broker/topics/in/produce", "{}")
+	waitFor(t, "the reason", func() bool { return strings.Contains(fmt.Sprint(f.describePipeline("p")), "has no key") })
+	f.expect(200, "POST", compactT, `{"compact":false}`)
+	waitFor(t, "the row without one", func() bool { return len(f.values("t", 0)) == 2 })
+}
