@@ -285,6 +285,6 @@ func TestACompactedTopicRefusesABatchWithAKeylessRecord(t *testing.T) {
 	_, err := s.Connect(t).Post("/broker/topics", []byte(`{"name":"t","partitions":1,"compact":true}`))
 	testkit.Must(t, err)
 	p, keyed := dial(t, s.kafka), record.Record{HasKey: true, Null: true}
-	want(t, "without a key", p.produce("t", batchOf(keyed, record.Record{})).ErrorCode, invalidRecord)
+	want(t, "without a key", p.produce("t", batchOf(keyed, record.Record{})).ErrorCode, 87) // INVALID_RECORD
 	p.wantOffset("with an empty key", batchOf(keyed), 0)
 }
