@@ -72,13 +72,13 @@ type KafkaChange struct {
 	Gone []string
 }
 
-// Generations has, for each name, at least the highest generation that a group of that name has had. Names share its
-// places, so it outlasts the groups and does not grow.
+// Generations has at least the highest generation that a group of a name has had with a member of a token's prefix, so
+// a tenant learns nothing of another's group. Its places are shared, so it outlasts the groups and does not grow.
 type Generations [4096]int32
 
-// Of returns the place of a name.
-func (g *Generations) Of(name string) *int32 {
-	return &g[crc32.ChecksumIEEE([]byte(name))%uint32(len(g))]
+// Of returns the place of a name and a prefix.
+func (g *Generations) Of(name, prefix string) *int32 {
+	return &g[crc32.ChecksumIEEE([]byte(name+"\x00"+prefix))%uint32(len(g))]
 }
 
 // KafkaGroups are the applied groups. The catalogue's shard changes them, and any goroutine may read them.
@@ -173,8 +173,11 @@ func (k *KafkaGroups) apply(body []byte, index uint64) error {
 	if k.byName[c.Name] = list; len(list) == 0 {
 		delete(k.byName, c.Name)
 	}
-	highest := k.generations.Of(c.Name)
-	*highest, k.asOf = max(*highest, c.Generation), index
+	for _, m := range next.Members {
+		highest := k.generations.Of(c.Name, m.Prefix)
+		*highest = max(*highest, c.Generation)
+	}
+	k.asOf = index
 	return nil
 }
 

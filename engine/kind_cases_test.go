@@ -243,7 +243,7 @@ var kindCases = map[*stateKind]kindCase{
 				(&KafkaChange{KafkaGroup{KafkaHead: head}, []string{"a"}}).Write(w.opener())
 			},
 		},
-		show: func(e *Engine) any { return []any{e.kafkaGroups.Of("g"), *e.kafkaGroups.generations.Of("g")} },
+		show: func(e *Engine) any { return []any{e.kafkaGroups.Of("g"), *e.kafkaGroups.generations.Of("g", "t")} },
 		live: bothMessages,
 	},
 	&queueKind: {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	mathrand "math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,6 +41,7 @@ type coordinator struct {
 	count       int                 // of groups
 	bytes       int                 // that members and assignments take
 	term        uint64              // how often the groups were forgotten
+	mark        string              // in the ids of the members that have joined in this term
 	leading     bool
 	lasting     bool // the groups are kept in the log
 	watching    bool // a check of the deadlines is due
@@ -82,7 +84,7 @@ func (co *coordinator) each(yield func(*group) bool) {
 func (co *coordinator) newGroup(name, founder string) *group {
 	return &group{
 		name: name, id: mathrand.Uint64(), founder: founder, state: stateEmpty, promised: map[string]time.Time{},
-		joinDelay: co.joinDelay, highest: co.generations.Of(name),
+		joinDelay: co.joinDelay, generations: co.generations,
 	}
 }
 
@@ -151,7 +153,7 @@ func (co *coordinator) admit(g *group, m, former *member, version int16) error {
 	case m.id != "":
 		return nil
 	}
-	m.id = m.client.id + "-" + rand.Text()
+	m.id = m.client.id + co.mark + rand.Text()[markChars:]
 	if version < idFirst || m.instance != nil {
 		return nil
 	}
@@ -283,11 +285,12 @@ func (co *coordinator) checkCommit(name string, who identity, generation int32, 
 		return broker.ErrNotLeader
 	}
 	linked := co.linked(name, who.prefix, co.groupOf(name, who, false), topics)
-	formed := func(g *group) bool { return g.generation > 0 || co.lasting && *g.highest > 0 }
+	formed := func(g *group) bool { return g.generation > 0 }
 	switch {
 	case generation < 0 && len(linked) == 1 && len(linked[0].members) == 0:
 		return nil
-	case generation > 0 && time.Now().Before(co.graceUntil) && !slices.ContainsFunc(linked, formed):
+	case generation > 0 && time.Now().Before(co.graceUntil) && !strings.Contains(who.id, co.mark) &&
+		!slices.ContainsFunc(linked, formed):
 		return nil
 	case len(linked) > 1:
 		return errUnknownMember

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"crypto/rand"
 	"maps"
 	"slices"
 	"time"
@@ -50,6 +51,7 @@ func (co *coordinator) BeginTerm() {
 	all, now := co.engine.KafkaGroups(), time.Now()
 	co.leading, co.lasting, co.generations, co.graceUntil = true, all.InUse(), all.Generations(), time.Time{}
 	co.groups, co.unsaved = map[string][]*group{}, map[string][]*group{}
+	co.mark = "-" + rand.Text()[:markChars]
 	if !co.lasting {
 		co.graceUntil = now.Add(formerMembersFor)
 	}

@@ -85,6 +85,17 @@ func TestMembersOutlastTheLeader(t *testing.T) {
 	want(t, "the generation after an empty group", next.generation, b.generation+1)
 }
 
+func TestOnlyTheLastLeadersMembersHaveGrace(t *testing.T) {
+	s := newLastingScene(t)
+	s.graceUntil = time.Now().Add(time.Hour)
+	a, _ := s.pair(joining("", "t"))
+	s.after(time.Hour)
+	want(t, "the commit of who was expelled", s.commit(a), unknownMemberID)
+	tenant := s.enterAs("shop.", joining("", "shop.a"))
+	s.after(firstJoinDelay)
+	want(t, "a tenant's first generation under that name", ready(t, tenant).generation, 1)
+}
+
 func TestAChangeThatIsCutShortCausesARebalance(t *testing.T) {
 	s := newLastingScene(t)
 	a, _ := s.pair(joining("", "t"))

@@ -46,6 +46,7 @@ const (
 	memberBytes     = 512       // what a member counts for besides
 	headBytesMax    = 8 << 10   // of a command in the log, besides member.loggedBytes
 	protocolNameMax = 1 << 10   // bytes of the name of a protocol, or of its type
+	markChars       = 6         // of the random characters in a member's id, that stand for the term
 	clientIDMax     = 255       // bytes of a client's id in a member's
 
 	sessionMin       = 6 * time.Second

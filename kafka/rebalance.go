@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"bytes"
-	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -38,7 +37,7 @@ type group struct {
 	promised               map[string]time.Time // ids that were given and have not joined yet, until when they may
 
 	joinDelay           time.Duration
-	highest             *int32 // its name's place in coordinator.generations
+	generations         *engine.Generations // the coordinator's
 	logged              logged
 	notBefore, deadline time.Time // for the present step of a rebalance to end
 	counted             int       // in coordinator.bytes
@@ -290,14 +289,28 @@ func (g *group) completeJoin(now time.Time) {
 		return
 	}
 	g.lead(joins)
-	g.generation = cmp.Or(g.generation, *g.highest)%math.MaxInt32 + 1
-	g.protocol, *g.highest = g.vote(), max(*g.highest, g.generation)
+	g.nextGeneration()
+	g.protocol = g.vote()
 	g.enter(stateCompleting, now)
 	for _, m := range g.members {
 		if m.formed, m.assignment = true, nil; joins(m) {
 			m.joining <- g.joined(m)
 			m.joining, m.heard = nil, now
 		}
+	}
+}
+
+// nextGeneration goes beyond all that a new member may have seen in an earlier group of this name.
+func (g *group) nextGeneration() {
+	for _, m := range g.members {
+		if !m.formed {
+			g.generation = max(g.generation, *g.generations.Of(g.name, m.prefix))
+		}
+	}
+	g.generation = g.generation%math.MaxInt32 + 1
+	for _, m := range g.members {
+		highest := g.generations.Of(g.name, m.prefix)
+		*highest = max(*highest, g.generation)
 	}
 }
 
