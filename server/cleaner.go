@@ -13,6 +13,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 	"ayder/server/internal/compact"
 )
 
@@ -53,7 +54,8 @@ type cleaner struct {
 	now        time.Time
 	looked     time.Time
 	forced     time.Time
-	asked      time.Time // the other members
+	asked      time.Time            // the other members
+	answer     chan []raftlog.Place // theirs; nil: no question is open
 	saved      time.Time
 	savedText  string
 	failed     string // the error that was logged last

@@ -114,6 +114,12 @@ func (c *cleaner) worthUnblocking() bool {
 
 // agree finds out how far all members are clear, where tombstones wait for that.
 func (c *cleaner) agree() {
+	select {
+	case places := <-c.answer:
+		c.noteCleared(places)
+		c.answer = nil
+	default:
+	}
 	var places []raftlog.Place
 	waiting := uint64(0)
 	for s, p := range c.partitions {
@@ -126,18 +132,26 @@ func (c *cleaner) agree() {
 		}
 	}
 	c.stats.waiting.Store(waiting)
-	if len(places) == 0 || c.now.Sub(c.asked) < cleanRest || c.st.log.FinishRemovals() != nil {
+	if len(places) == 0 || c.answer != nil || c.now.Sub(c.asked) < cleanRest || c.st.log.FinishRemovals() != nil {
 		return
 	}
-	c.asked = c.now
-	if cl := c.st.cluster; cl != nil {
+	if c.asked = c.now; c.st.cluster == nil {
+		c.noteCleared(places)
+		return
+	}
+	answer := make(chan []raftlog.Place, 1)
+	c.answer = answer
+	c.st.tasks.Go(func() { // a member that is down must not hold up the scans
+		defer close(answer)
 		ctx, cancel := context.WithTimeout(c.st.lifetime, eraseWait)
 		defer cancel()
-		if err := cl.ClearedElsewhere(ctx, places); err != nil {
-			c.st.o.Logger.Debug("tombstones stay", "error", err)
-			return
+		if c.st.cluster.ClearedElsewhere(ctx, places) == nil {
+			answer <- places
 		}
-	}
+	})
+}
+
+func (c *cleaner) noteCleared(places []raftlog.Place) {
 	for _, at := range places {
 		if p := c.partitions[at.Stream]; p != nil && at.Offset > p.Tombstone {
 			p.Cleared, p.ClearedMs = at.Offset, c.wallMs()
