@@ -25,6 +25,7 @@ type config struct {
 	size       int // bytes of a message
 	objects    bool
 	spread     string
+	keys       int
 	lines      int // of one NDJSON request
 	limit      int // messages of one page
 	partitions int
@@ -126,6 +127,7 @@ func (c *config) loadFlags(f *flag.FlagSet) {
 	f.IntVar(&c.partitions, "partitions", 1, "spread over so many; 0 leaves the choice to the server")
 	f.StringVar(&c.spread, "spread", "turns",
 		"how a produce finds its partition: turns, keys, or connections (each keeps to one)")
+	f.IntVar(&c.keys, "keys", 0, "with -spread keys: draw each at random from so many; 0: a few take turns")
 	f.Int64Var(&c.prefill, "prefill", 0, "`messages` to put into each partition first")
 }
 
@@ -156,6 +158,7 @@ func (c *config) check() error {
 		{"-limit", int64(c.limit), 1, 1 << 20},
 		{"-partitions", int64(c.partitions), 0, requestsMax / pagesMax},
 		{"-prefill", c.prefill, 0, 1 << 40},
+		{"-keys", int64(c.keys), 0, 1 << 20},
 		{"-n", c.requests, 0, 1 << 40},
 	} {
 		if b.value < b.low || b.value > b.high {

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"io"
+	"math/rand/v2"
 )
 
 // httpDialect sends requests that were formatted before the run and reads as little of an answer as framing needs: the
@@ -14,6 +15,7 @@ import (
 // every answer must contain near its end (`"synced":true` for a produce that waits, `"count":100` for a page).
 type httpDialect struct {
 	requests [][]byte // they take turns
+	random   bool     // or are drawn at random
 	turn     int
 	sticky   bool   // no turns: each connection repeats one request
 	messages int    // of one request
@@ -27,6 +29,9 @@ func (d *httpDialect) perRequest() int { return d.messages }
 func (d *httpDialect) request(dst []byte, connection int) []byte {
 	if d.sticky {
 		return append(dst, d.requests[connection%len(d.requests)]...)
+	}
+	if d.random {
+		d.turn = rand.IntN(len(d.requests))
 	}
 	dst = append(dst, d.requests[d.turn]...)
 	if d.turn++; d.turn == len(d.requests) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -11,7 +12,7 @@ import (
 // pages of a topic. What a good answer must contain is decided here too, since it depends on what was asked: a produce
 // that does not wait cannot promise that it is synced.
 func newHTTPDialect(c *config) (*httpDialect, error) {
-	d := &httpDialect{messages: 1, sticky: c.spread == "connections"}
+	d := &httpDialect{messages: 1, sticky: c.spread == "connections", random: c.keys > 0}
 	switch c.workload {
 	case "produce":
 		d.requests, d.expect = produceRequests(c, "produce", c.message()), syncedText(c)
@@ -48,7 +49,7 @@ func produceRequests(c *config, call string, body []byte) [][]byte {
 	var list [][]byte
 	count := max(c.partitions, 1)
 	if c.spread == "keys" {
-		count = keysCount
+		count = cmp.Or(c.keys, keysCount)
 	}
 	for i := range count {
 		query := url.Values{}
