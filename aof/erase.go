@@ -155,7 +155,7 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 		return nil, nil
 	}
 	limit, err := l.checkpoints.covered(format.CheckpointsKept)
-	if err != nil {
+	if err = errors.Join(err, r.keepFront()); err != nil {
 		return nil, err
 	}
 	if l.sealedAt(s.First) != s || s.Last >= limit { // a new leader has cut it, or a checkpoint is missing
@@ -168,7 +168,7 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 	w := countLive(s.Runs(), e.Live)
 	switch c := (candidate{s: s, live: w.keptBytes()}); {
 	case s.blind || c.stuck():
-	case c.live == 0 && l.segmentFrom(0) == s:
+	case c.live == 0 && l.segmentFrom(0) == s && s.Last < r.keepFrom:
 		_, err = r.dropDead([]candidate{c}, done)
 	default:
 		_, err = r.rewrite([]candidate{c}, e.Live, done)

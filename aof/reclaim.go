@@ -52,6 +52,7 @@ type reclaimer struct {
 	l        *Log
 	mu       sync.Mutex  // held by the one Reclaim that is at work
 	stopping atomic.Bool // tells it that the log is about to be closed
+	keepFrom uint64      // what Options.KeepFrom has said; under mu
 }
 
 // candidate is a segment and what rewriting it would come to.
@@ -100,7 +101,10 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	began, before := time.Now(), l.DiskBytes()
 	full := l.Full()
 	defer l.allocator.kick() // it may be waiting for the space
-	cs, err := r.candidates(live, &o, full, &done)
+	var cs []candidate
+	if err = r.keepFront(); err == nil {
+		cs, err = r.candidates(live, &o, full, &done)
+	}
 	spared := o.oldestSpared(cs)
 	needed := func(c candidate) bool { return c.s.Last >= spared && c.s.Last >= o.Needed() }
 	if i := slices.IndexFunc(cs, needed); i >= 0 {
@@ -223,7 +227,7 @@ func (r *reclaimer) sealedSegments(limit uint64, keep int64) (segs []*segment, c
 // dropDead removes the oldest segments if nothing in them is alive.
 func (r *reclaimer) dropDead(cs []candidate, done *Reclaimed) ([]candidate, error) {
 	n := 0
-	for n < len(cs) && cs[n].live == 0 {
+	for n < len(cs) && cs[n].live == 0 && cs[n].s.Last < r.keepFrom {
 		n++
 	}
 	if n == 0 {

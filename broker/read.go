@@ -89,7 +89,7 @@ func SeekTime(r Reader, s record.Stream, from, end, timeMs uint64) (offset uint6
 }
 
 func (b *Broker) newReader() Reader {
-	return topicReader{b.options.Engine, b.options.NewReader(), &b.clock}
+	return topicReader{b.options.Engine, b.options.NewReader(), &b.clock, b.options.LostBelow}
 }
 
 // topicReader is a Reader that finds the messages of rocket topics where they are.
@@ -97,6 +97,7 @@ type topicReader struct {
 	engine *engine.Engine
 	log    Reader
 	clock  *logClock
+	lost   map[record.Stream]uint64 // Options.LostBelow
 }
 
 // Read is Reader's.
@@ -182,7 +183,7 @@ func (r topicReader) readLog(
 func (r topicReader) readAcrossHoles(
 	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
 ) (uint64, error) {
-	if !r.engine.MayHaveHoles(s) {
+	if !r.engine.MayHaveHoles(s) || offset < r.lost[s] {
 		return r.log.Read(s, offset, end, block, visit)
 	}
 	more := true
@@ -197,7 +198,7 @@ func (r topicReader) readAcrossHoles(
 		}
 		return more
 	})
-	if err == nil && more {
+	if p := r.engine.Partition(s); err == nil && more && p != nil && end != p.Next() { // the last message always stays
 		skipTo(end)
 	}
 	return offset, err

@@ -36,8 +36,9 @@ func (v *Salvager) reserve(s record.Stream, next uint64) error {
 // giveUpMessages makes gaps of the messages that are not held, and of those that a hole may have had after them.
 func (v *Salvager) giveUpMessages() {
 	for p := range SealedPartitions(slices.Values(v.Topics())) {
-		for _, g := range p.Except(v.held[p.stream].ranges) {
-			v.lose("%s offsets %d to %d", p.name(), g.First, g.Next-1)
+		sound, doubt := v.soundOffsets(p)
+		for _, g := range p.Except(sound) {
+			v.lose("%s offsets %d to %d%s", p.name(), g.First, g.Next-1, doubt)
 			v.addGap(p.stream, Gap(g))
 		}
 		open, room := v.unknownEnd(p)
@@ -49,6 +50,19 @@ func (v *Salvager) giveUpMessages() {
 			v.addGap(p.stream, g)
 		}
 	}
+}
+
+// soundOffsets lists where a partition has lost nothing, and words what is uncertain about the rest. A compacted one
+// has lost messages only where the log lacks frames that may have held them, or at its end, which is never removed.
+func (v *Salvager) soundOffsets(p *Partition) (sound []Range, doubt string) {
+	h, t := v.held[p.stream], v.TopicByID(p.stream.Topic)
+	if !t.MayHaveHoles() {
+		return h.ranges, ""
+	}
+	if len(h.spans) > 0 && !v.lacksBetween(t.created, h.first) {
+		h.spans[0].First = 0
+	}
+	return h.spans, ", as far as compaction had left them"
 }
 
 // unknownEnd reports whether holes may have held a partition's last messages, and how many messages fit into those

@@ -42,6 +42,9 @@ func (p *Partition) MarkBelow(offset uint64) Mark {
 		return Mark{Offset: p.Floor()}
 	}
 	m := p.index.below(offset)
+	if offset == p.Next() { // counting the messages would miss those that compaction has removed
+		m = p.index.end(offset)
+	}
 	return Mark{m.offset, m.bytes}
 }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -20,6 +21,7 @@ type Salvager struct {
 	*Engine
 	index   uint64 // of the frame being applied; in Finish, one above the log's end
 	held    map[record.Stream]heldRecords
+	lacking []Range  // see Lack
 	dropped []uint64 // indexes of frames with a command that depended on a missing one
 	damage  Damage
 	lost    []string
@@ -36,7 +38,9 @@ type Range struct{ First, Next uint64 }
 // heldRecords is what the log still has of one stream.
 type heldRecords struct {
 	ranges []Range
-	index  uint64 // of the last frame with any
+	first  uint64  // index of the first frame with any
+	index  uint64  // of the last one
+	spans  []Range // ranges, joined where the log lacks no index in between, so that what is missing was removed
 }
 
 // Damage says where a log lacks frames.
@@ -62,6 +66,16 @@ func NewSalvager(e *Engine) *Salvager {
 	}
 }
 
+// Lack says for which indexes no file stands, whether they are lost or were dropped. The ranges are in order. Hold
+// must know those that lie between frames.
+func (v *Salvager) Lack(indexes []Range) { v.lacking = indexes }
+
+// lacksBetween reports whether an index between two others is lacking.
+func (v *Salvager) lacksBetween(after, before uint64) bool {
+	i := sort.Search(len(v.lacking), func(i int) bool { return v.lacking[i].Next > after+1 })
+	return i < len(v.lacking) && v.lacking[i].First < before
+}
+
 // Hold notes that the log still has the records of f. It must be given every frame that is left, in order, including
 // those that the checkpoint covers.
 func (v *Salvager) Hold(f record.Frame) error {
@@ -70,7 +84,8 @@ func (v *Salvager) Hold(f record.Frame) error {
 		if sec.Type != record.SectionRecords {
 			continue
 		}
-		ranges, next := v.held[sec.Stream].ranges, sec.Base+uint64(sec.Count)
+		h := v.held[sec.Stream]
+		ranges, next := h.ranges, sec.Base+uint64(sec.Count)
 		switch n := len(ranges); {
 		case n == 0 || ranges[n-1].Next < sec.Base:
 			ranges = append(ranges, Range{sec.Base, next})
@@ -80,7 +95,11 @@ func (v *Salvager) Hold(f record.Frame) error {
 			return fmt.Errorf(
 				"the files come from two different histories: index %d repeats offset %d", f.Index, sec.Base)
 		}
-		v.held[sec.Stream] = heldRecords{ranges, f.Index}
+		if len(h.spans) == 0 || v.lacksBetween(h.index, f.Index) {
+			h.spans = append(h.spans, Range{First: sec.Base})
+		}
+		h.spans[len(h.spans)-1].Next = next
+		v.held[sec.Stream] = heldRecords{ranges, cmp.Or(h.first, f.Index), f.Index, h.spans}
 	}
 	return nil
 }

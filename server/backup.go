@@ -1,6 +1,10 @@
 package server
 
-import "ayder/internal/backup"
+import (
+	"ayder/engine"
+	"ayder/internal/backup"
+	"ayder/internal/record"
+)
 
 // Contents implements plain.Backup.
 func (st *store) Contents() (any, error) {
@@ -9,6 +13,38 @@ func (st *store) Contents() (any, error) {
 		c.Incomplete = st.incomplete
 	}
 	return c, err
+}
+
+// findLostFronts notes the partitions whose oldest messages were in a file that is lost. Compaction must not be taken
+// to explain that, even if it is turned on later.
+func (st *store) findLostFronts() error {
+	st.lostBelow = map[record.Stream]uint64{}
+	begin := st.log.Begin()
+	for p := range engine.SealedPartitions(st.engine.AllTopics()) {
+		s := p.Stream()
+		t, held := st.engine.TopicByID(s.Topic), st.log.Ends(s)
+		if held.Next == 0 {
+			held.First = p.Next()
+		}
+		// A node that was away when compaction was turned on has joined its own front to the leader's compacted files.
+		joined := st.installed > 0 && begin <= t.CompactionIndex()
+		if begin > t.Created() && !joined && st.engine.SkipGaps(s, p.Floor()) < held.First {
+			st.lostBelow[s] = held.First
+		}
+	}
+	if st.installed == 0 {
+		return nil
+	}
+	return st.log.KeepFront() // the next start will not know of the install
+}
+
+// keepFrom is aof.Options.KeepFrom.
+func (st *store) keepFrom() (index uint64, lost bool) {
+	for s, below := range st.lostBelow {
+		floor, _ := st.engine.FloorOf(s)
+		lost = lost || st.engine.MayHaveHoles(s) && floor < below
+	}
+	return st.engine.HolesFrom(), lost
 }
 
 // noteMissing logs a message if the log that was just opened lacks its oldest messages.

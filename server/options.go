@@ -133,7 +133,8 @@ func (s *Server) brokerOptions() broker.Options {
 	o := broker.Options{
 		Engine: st.engine, Loops: c.Loops, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
 		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.Prepared,
-		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
+		LostBelow: st.lostBelow,
+		Shortage:  st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
 		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,

@@ -321,6 +321,18 @@ func (s *Salvage) lastTime() (ms uint64, err error) {
 	return ms, err
 }
 
+// Lacking lists all indexes up to End for which no file stands, also those that the log had dropped.
+func (s *Salvage) Lacking() (all []aof.Range) {
+	next := uint64(1)
+	for _, t := range append(slices.Clone(s.chosen), span{first: s.End + 1}) {
+		if next < t.first {
+			all = append(all, aof.Range{First: next, Next: t.first})
+		}
+		next = t.last + 1
+	}
+	return all
+}
+
 // Holes lists what is missing after the checkpoint.
 func (s *Salvage) Holes() (holes []Hole) {
 	before := span{last: s.Checkpoint}
@@ -361,9 +373,10 @@ func (s *Salvage) endsAfter(hole Hole) map[record.Stream]uint64 {
 }
 
 // DropFront forgets the backup's segments before the log's start that hold nothing wanted: the log had dropped them.
-func (s *Salvage) DropFront(wanted func(*record.Section) bool) error {
+// keepFrom is as in aof.Options.
+func (s *Salvage) DropFront(keepFrom uint64, wanted func(*record.Section) bool) error {
 	for _, p := range s.parts() {
-		keep := p.last() >= s.Checkpoint || len(s.replaced(p)) > 0
+		keep := p.last() >= min(s.Checkpoint, keepFrom) || len(s.replaced(p)) > 0
 		for i := 0; i < len(p) && !keep; i++ {
 			err := p[i].frames(s.o.FS, func(f *format.Frame) error {
 				it := f.Iter()

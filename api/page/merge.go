@@ -128,6 +128,12 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 	pg.Stream = p.Stream
 	pg.namePartition()
 	_, err := m.visit(p, p.Next, r, block, func(offset uint64, rec *record.Record) bool {
+		for ; len(left) > 0 && left[0].offset < offset; left = left[1:] {
+			left[0].read = true // compaction has removed it since it was chosen
+		}
+		if len(left) == 0 || left[0].offset > offset {
+			return len(left) > 0
+		}
 		e := &left[0]
 		pg.fits(0) // it has had room since it was chosen
 		if e.from = len(texts); pg.Filter.passes(rec) {

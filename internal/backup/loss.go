@@ -45,6 +45,11 @@ func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	var lacking []engine.Range
+	for _, r := range s.Lacking() {
+		lacking = append(lacking, engine.Range(r))
+	}
+	t.state.Lack(lacking)
 	stateMs := t.state.Shard(0).TimeMs()
 	err = s.Frames(func(f record.Frame) error {
 		if f.Index == s.Reach && f.TimeMs < stateMs && s.MixesSources(f.Index) {
@@ -56,7 +61,7 @@ func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 		err = t.finish(s.Holes(), s.End, s.EndUnknown)
 	}
 	if err == nil && len(s.FromBackup()) > 0 {
-		err = s.DropFront(t.wanted())
+		err = s.DropFront(t.state.HolesFrom(), t.wanted())
 	}
 	return s, t, err
 }
@@ -118,5 +123,11 @@ func (t *lossReport) rebuild(s *repair.Salvage, r repair.RebuildOptions) error {
 // Missing describes something that the state has but the open log lacks, judging by the ends of each stream, or returns
 // "". Opening cannot detect a lost oldest segment, because it looks like one that was dropped. No loop may be running.
 func Missing(e *engine.Engine, l *aof.Log) string {
-	return e.Missing(func(s record.Stream) engine.Range { return engine.Range(l.Ends(s)) })
+	return e.Missing(func(s record.Stream) engine.Range {
+		held := engine.Range(l.Ends(s))
+		if t := e.TopicByID(s.Topic); t != nil && t.MayHaveHoles() && l.Begin() <= t.Created() {
+			held.First = 0 // no file is lost, so compaction has removed what is missing
+		}
+		return held
+	})
 }

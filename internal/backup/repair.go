@@ -175,6 +175,7 @@ func (w *repairRun) audit() (*repair.Report, error) {
 		report.Damage = []*aof.Damage{{File: w.dir, Reason: replay.Error()}}
 		return report, nil
 	}
+	t.state.Lack([]engine.Range{{First: 1, Next: report.First}})
 	if err = cmp.Or(replay, t.finish(nil, report.Last, false)); len(t.lost) > 0 {
 		report.Damage = []*aof.Damage{{File: w.dir, Reason: "a file is missing: some messages are in no segment"}}
 	}
@@ -202,6 +203,10 @@ func (w *repairRun) print(s *repair.Salvage, t *lossReport) (err error) {
 	}
 	for _, m := range s.FromBackup() {
 		err = cmp.Or(err, w.printf("from the backup: indexes %d to %d of %s", m.First, m.Last, m.File))
+	}
+	if len(s.FromBackup()) > 0 && t.state.HolesFrom() <= s.End {
+		err = cmp.Or(err,
+			w.printf("note: a key of a compacted topic may return if its tombstone has gone since the backup"))
 	}
 	if len(t.lost) == 0 && !w.Apply {
 		return cmp.Or(err, w.printf("note: a repair would lose nothing"))

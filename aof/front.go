@@ -1,0 +1,74 @@
+package aof
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"ayder/aof/internal/format"
+)
+
+// A lost oldest segment looks like one that was dropped. Usually the offsets that are missing give it away, but a
+// compacted stream lacks offsets anyway. So from an index that the owner names (Options.KeepFrom), no segment is
+// dropped. Dead ones are rewritten instead, to a bare header, and a log that begins later has lost a file.
+
+// Begin is the first index that a segment stands for, or 0 in an empty log.
+func (l *Log) Begin() uint64 {
+	if s := l.segmentFrom(0); s != nil {
+		return s.First
+	}
+	return 0
+}
+
+// KeepFront makes the log begin at or before the index of Options.KeepFrom, unless a file is lost. A bare header then
+// stands for the segments that were dropped earlier. Reclaim and Erase do this before they remove anything. It blocks.
+func (l *Log) KeepFront() error {
+	l.reclaimer.mu.Lock()
+	defer l.reclaimer.mu.Unlock()
+	return l.reclaimer.keepFront()
+}
+
+func (r *reclaimer) keepFront() error {
+	l, lost := r.l, false
+	if r.keepFrom = math.MaxUint64; l.o.KeepFrom != nil {
+		r.keepFrom, lost = l.o.KeepFrom()
+	}
+	if lost || l.Begin() <= r.keepFrom {
+		return nil
+	}
+	if err := l.WithReserve(func() error { return l.prependBare(r.keepFrom) }); err != nil {
+		return fmt.Errorf("write a segment for the indexes that were dropped: %w", err)
+	}
+	return nil
+}
+
+// prependBare adds a rewritten segment without frames, from first up to where the log begins.
+func (l *Log) prependBare(first uint64) error {
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	if err := l.removeSegments(nil); err != nil { // one of them may have the same name
+		return err
+	}
+	w := newRewriter(l, &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", first)})
+	side, err := w.writeFiles(func() error {
+		w.out.Extent.Last = l.Begin() - 1
+		return nil
+	})
+	if err == nil {
+		err = errors.Join(l.fs.Rename(w.filePath(), w.out.Path()),
+			l.fs.Rename(w.sidePath(), format.SidecarPath(l.dir, first)), l.fs.SyncDir(l.dir))
+	}
+	if err != nil {
+		w.discard(side)
+		return err
+	}
+	w.out.side.Store(side)
+	l.cuts.Lock()
+	defer l.cuts.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.segs = slices.Concat([]*segment{w.out}, l.segs)
+	l.frames.forgetHints()
+	return nil
+}

@@ -1,0 +1,126 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"ayder/engine"
+	"ayder/internal/backup"
+	"ayder/internal/cli/clitest"
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+// withHoles starts a server whose topic t has the floor 1, and of which compaction has left offsets 2, 4, 5 and 7.
+// The segment that created t was dropped before compaction was turned on. Offset 2 is in an earlier file than the rest.
+func withHoles(t *testing.T) *single {
+	s, offset := startSingle(t, oneLoop), 0
+	produce := func(keys string) {
+		for _, key := range keys {
+			s.must("POST", fmt.Sprintf("/broker/topics/t/produce?key=%c", key), fmt.Sprintf(`{"at":%d}`, offset))
+			offset++
+		}
+	}
+	s.must("POST", "/broker/topics", `{"name":"t","partitions":1}`)
+	produce("a")
+	s.must("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
+	erase(t, s.Server)
+	call, cancel := s.Broker().OwnCall()
+	defer cancel()
+	testkit.Must(t, call.SetCompaction("t", func(c *engine.Compaction) error { c.On = true; return nil }))
+	for _, keys := range []string{"aa", "bbcdd"} {
+		produce(keys)
+		erase(t, s.Server)
+	}
+	return s
+}
+
+func (s *single) mustHaveOffsets(target string, want ...uint64) {
+	s.t.Helper()
+	var page testkit.Page
+	r, got := s.must("GET", target, ""), []uint64(nil)
+	testkit.Must(s.t, r.JSON(&page))
+	for _, m := range page.Messages {
+		got = append(got, m.Offset)
+	}
+	if !slices.Equal(got, want) {
+		s.t.Errorf("%s: offsets %v, want %v", target, got, want)
+	}
+}
+
+func TestHolesAreNoDamage(t *testing.T) {
+	t.Parallel()
+	s := withHoles(t)
+	s.crash()
+	if strings.Contains(s.Log(), "messages are missing") {
+		t.Error(s.Log())
+	}
+	s.mustHaveOffsets("/broker/consume/t/g/0", 2, 4, 5, 7)
+	s.mustHaveOffsets("/broker/consume/t/g", 2, 4, 5, 7)
+	s.mustHaveOffsets("/broker/consume/t/g/0?from_ts_ms=1", 2, 4, 5, 7)
+	s.mustHaveOffsets("/broker/consume/t/g/0?offset=6&wait_ms=10000", 7)
+	r := s.must("POST", "/broker/query", `{"source":{"topic":"t"}}`)
+	if !bytes.Contains(r.Body, []byte(`"scanned":4,`)) {
+		t.Errorf("query: %s", r.Body)
+	}
+	dest := t.TempDir()
+	clitest.Must(t, s.Addr, "", "backup", dest)
+	if r, err := backup.Restore(dest, filepath.Join(t.TempDir(), "data"), backup.Target{}); err != nil || !r.OK() {
+		t.Errorf("restore: %+v, %v", r, err)
+	}
+	s.must("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":4}`)
+	s.must("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":8}`)
+	if p, _ := s.Broker().Partition([]byte("t"), 0); p.Stats().Bytes != 0 {
+		t.Errorf("an empty partition has %+v", p.Stats())
+	}
+	testkit.Must(t, s.Stop())
+	mustPassCheck(t, s.Server)
+}
+
+func TestLossInACompactedTopicIsFound(t *testing.T) {
+	t.Parallel()
+	const doubt = ", as far as compaction had left them\n"
+	s := withHoles(t)
+	testkit.Must(t, s.Stop())
+	repair := func(r backup.Repair, sound bool, lost string) {
+		t.Helper()
+		var out strings.Builder
+		r.FS = s.Disk()
+		got, err := r.Run(servertest.Dir, &out)
+		named := strings.Contains(out.String(), "lost: topic t partition 0 offsets "+lost+doubt)
+		if got != sound || err != nil || !named || strings.Count(out.String(), "lost:") != 1 {
+			t.Fatalf("%v\n%s", err, &out)
+		}
+	}
+	for _, path := range filesLike(s.Server, "0*.aof") {
+		data, _ := s.Disk().Get(path)
+		s.Disk().Delete(path)
+		if s.Disk().Delete(strings.TrimSuffix(path, "aof") + "idx"); bytes.Contains(data, []byte(`{"at":2}`)) {
+			break
+		}
+	}
+	s.start()
+	erase(t, s.Server) // reclaiming must not cover the loss up
+	r, err := s.c.Get("/broker/consume/t/g/0")
+	if err != nil || r.ErrorCode() != "storage_damaged" || !strings.Contains(s.Log(), "messages are missing") {
+		t.Errorf("%s, %v\n%s", &r, err, s.Log())
+	}
+	if out, code := clitest.Run(t, s.Addr, "", "backup", t.TempDir()); code != 3 {
+		t.Errorf("backup: status %d: %s", code, out)
+	}
+	testkit.Must(t, s.Stop())
+	repair(backup.Repair{}, false, "1 to 3")
+	repair(backup.Repair{Cut: true, Apply: true}, true, "1 to 3")
+
+	for _, path := range filesLike(s.Server, "0*.aof") {
+		data, _ := s.Disk().Get(path)
+		s.Disk().Put(path, bytes.ReplaceAll(data, []byte(`{"at":5}`), []byte(`{"at":X}`)))
+	}
+	repair(backup.Repair{Cut: true, Apply: true}, true, "5 to 6")
+	s.start()
+	s.mustHaveOffsets("/broker/consume/t/g/0", 4, 7)
+}
