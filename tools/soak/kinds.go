@@ -36,6 +36,7 @@ var kinds = []kind{
 	{"queue", newQueueClient, queueWork},
 	{"stream", newDurableClient, durableWork},
 	{"kafka", newKafkaClient, kafkaWork},
+	{"compact", newCompactClient, nil},
 	{"erase", newEraser, nil},
 	{"look", newStatusClient, nil},
 }

@@ -36,6 +36,12 @@ const (
 )
 
 const (
+	compactKeys        = 30 // in use at a time
+	compactLagMs       = 15_000
+	compactTombstoneMs = 10_000 // a reader from the start must be quicker
+)
+
+const (
 	queueJobsMax     = 100 // of a group, which is then made anew
 	queueAttemptsMax = 3
 	queueDelayMsMax  = 50 // of delays, and of leases that are abandoned
