@@ -44,7 +44,7 @@ func isLogin(key kmsg.Key) bool {
 // admit decides what a new client may do unless it logs in.
 func (c *conn) admit() {
 	o := &c.loop.server.options
-	if token := c.listener.settings(o).Anonymous; o.Tokens.Load().Find(token) != nil {
+	if token := c.listener.settings(o).Anonymous; len(token) > 0 && o.Tokens.Load().Find(token) != nil {
 		c.trusted, c.password = true, token
 	} else {
 		c.trusted = o.TrustLoopback && isLoopback(c.net.RemoteAddr())
