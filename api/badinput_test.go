@@ -245,6 +245,7 @@ var badValues = map[string][]string{
 	"n":            {"", "-1", "x", "4294967296"},
 	"headers":      {"", strings.Repeat("h", 1025)},
 	"dedupe":       {"", "2", "no"},
+	"null":         {"", "2", "yes"},
 	"after":        {strings.Repeat("k", engine.KVKeyBytesMax+1)},
 
 	"delay_ms":      {"", "-1", "31622400001", "1s"},

@@ -186,20 +186,20 @@ func (r topicReader) readAcrossHoles(
 	if !r.engine.MayHaveHoles(s) || offset < r.lost[s] {
 		return r.log.Read(s, offset, end, block, visit)
 	}
-	more := true
+	at, more := offset, true // the closures move these to the heap, which other reads must not pay for
 	skipTo := func(next uint64) {
-		if floor, kept := r.engine.FloorOf(s); offset < next && kept && floor <= offset {
-			offset, more = next, visit(record.Section{Stream: s, Base: next})
+		if floor, kept := r.engine.FloorOf(s); at < next && kept && floor <= at {
+			at, more = next, visit(record.Section{Stream: s, Base: next})
 		}
 	}
 	_, err := r.log.Read(s, offset, end, block, func(sec record.Section) bool {
 		if skipTo(sec.Base); more {
-			offset, more = sec.Base+uint64(sec.Count), visit(sec)
+			at, more = sec.Base+uint64(sec.Count), visit(sec)
 		}
 		return more
 	})
 	if p := r.engine.Partition(s); err == nil && more && p != nil && end != p.Next() { // the last message always stays
 		skipTo(end)
 	}
-	return offset, err
+	return at, err
 }
