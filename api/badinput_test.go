@@ -164,7 +164,7 @@ func eachRoute(f func(r *route, path, body string)) {
 	}
 	byTurn := func(a, b route) int { return turn[routeNames[a.id]] - turn[routeNames[b.id]] }
 	for _, r := range slices.SortedStableFunc(slices.Values(routes), byTurn) {
-		if !r.is(durableStreams) { // that protocol has its own statuses and parameters, and its own tests
+		if !r.is(durableStreams | registry) { // these have their own statuses and parameters, and their own tests
 			f(&r, pathOf(&r, "t", "g", "0"), goodBodies[r.path])
 		}
 	}

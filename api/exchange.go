@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"errors"
 
 	"ayder/api/ndjson"
@@ -220,6 +221,9 @@ func (l *loop) decodeQuery(x *exchange) error {
 		return l.parseDurableQuery(x)
 	}
 	query, _ := x.splitTicket()
+	if x.route.is(registry) {
+		return l.parseAnyQuery(&x.args, query)
+	}
 	return l.parseQuery(&x.args, query, x.route.params)
 }
 
@@ -242,7 +246,9 @@ func (l *loop) resolve(x *exchange) (err error) {
 	}
 	var vars [pathVarsMax][]byte
 	n, count := find(x.req.Path, &vars)
-	if n == nil {
+	if n == nil && bytes.HasPrefix(x.req.Path, []byte("/registry/")) {
+		return wire.ErrNotFound.Numbered(404)
+	} else if n == nil {
 		return wire.ErrNotFound
 	}
 	r := n.byMethod[x.req.Method]

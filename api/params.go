@@ -317,6 +317,19 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed param) error {
 	return nil
 }
 
+// parseAnyQuery takes every parameter, for the plain lane. Confluent's clients send many that make no difference here.
+func (s *scratch) parseAnyQuery(a *args, query []byte) error {
+	it := httpparse.Query(query)
+	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
+		v, err := s.unescapeQuery(v)
+		if err != nil {
+			return err
+		}
+		a.query[string(k)] = string(v)
+	}
+	return nil
+}
+
 // put stores one value; false means that it is not acceptable.
 func (a *args) put(p param, v []byte) (ok bool) {
 	var n uint64

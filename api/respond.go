@@ -26,7 +26,8 @@ type reply struct {
 
 // ending follows the body. JSON ends with a newline, so that the shell prompt starts on a new line.
 func (r *reply) ending() string {
-	json := r.contentType == "" || r.contentType == cloudBatchType
+	json := r.contentType == "" || r.contentType == cloudBatchType ||
+		r.status >= 400 && r.contentType == wire.RegistryType
 	if n := len(r.body); json && !r.exact && n > 0 && r.body[n-1] != '\n' {
 		return "\n"
 	}
@@ -94,8 +95,14 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 		e = e.With("%s. Some events may have been stored; resending the batch creates no duplicates, "+
 			"except with dedupe=0 or in a rocket topic", e.Message)
 	}
+	if e.Number == 0 && int(m.route) != routeOther && routes[m.route].is(registry) {
+		e = e.Numbered(e.Status*100 + 1)
+	}
 	l.body = e.AppendJSON(l.body[:0])
 	r := reply{status: e.Status, header: e.Header, body: l.body}
+	if e.Number != 0 {
+		r.contentType = wire.RegistryType
+	}
 	if int(m.route) != routeOther && routes[m.route].is(durableStreams) {
 		r.header += durable.Safety
 	}

@@ -13,7 +13,7 @@ import (
 
 // table lists all of the server's calls. HEAD works wherever GET does, OPTIONS everywhere.
 func table() []route {
-	return slices.Concat(dataRoutes(), streamRoutes(), queueRoutes(), serverRoutes())
+	return slices.Concat(dataRoutes(), streamRoutes(), queueRoutes(), registryRoutes(), serverRoutes())
 }
 
 func dataRoutes() []route {
@@ -105,6 +105,47 @@ func queueRoutes() []route {
 	}
 }
 
+// registryRoutes are all served by the leader, because a client uses at once what it or another has just registered.
+func registryRoutes() []route {
+	const read, write, admin, subject = auth.Read, auth.Write, auth.Admin, "/subjects/{subject}"
+	call := func(method, path string, h plain.Handler, role auth.Role, traits ...trait) route {
+		access := broker.LeaderOnly
+		if role == read {
+			access = broker.Coordinated
+		}
+		traits = append(traits, registry, anyTopic)
+		return offLoop(method+" /registry"+path, plain.Registry(h), role, access, 0, traits...)
+	}
+	return []route{
+		call("GET", "/schemas/types", plain.SchemaTypes, read),
+		call("GET", "/schemas/ids/{schema}", plain.GetByID, read),
+		call("GET", "/schemas/ids/{schema}/schema", plain.OnlyText(plain.GetByID), read),
+		call("GET", "/schemas/ids/{schema}/subjects", plain.SubjectsOfSchema, read),
+		call("GET", "/schemas/ids/{schema}/versions", plain.VersionsOfSchema, read),
+		call("GET", "/subjects", plain.ListSubjects, read),
+		call("POST", subject, plain.LookUpVersion, read, safe),
+		call("DELETE", subject, plain.DeleteVersions, admin),
+		call("GET", subject+"/versions", plain.ListVersions, read),
+		call("POST", subject+"/versions", plain.RegisterVersion, write),
+		call("GET", subject+"/versions/{version}", plain.GetVersion, read),
+		call("GET", subject+"/versions/{version}/schema", plain.OnlyText(plain.GetVersion), read),
+		call("DELETE", subject+"/versions/{version}", plain.DeleteVersions, admin),
+		call("POST", "/compatibility"+subject+"/versions", plain.TestCompatibility, read, safe),
+		call("POST", "/compatibility"+subject+"/versions/{version}", plain.TestCompatibility, read, safe),
+		call("GET", "/config", plain.Compatibility.Get, read),
+		call("PUT", "/config", plain.Compatibility.Put, admin, global),
+		call("DELETE", "/config", plain.Compatibility.Delete, admin, global),
+		call("GET", "/config/{subject}", plain.Compatibility.Get, read),
+		call("PUT", "/config/{subject}", plain.Compatibility.Put, admin),
+		call("DELETE", "/config/{subject}", plain.Compatibility.Delete, admin),
+		call("GET", "/mode", plain.Mode.Get, read),
+		call("PUT", "/mode", plain.Mode.Put, admin, global),
+		call("GET", "/mode/{subject}", plain.Mode.Get, read),
+		call("PUT", "/mode/{subject}", plain.Mode.Put, admin),
+		call("DELETE", "/mode/{subject}", plain.Mode.Delete, admin),
+	}
+}
+
 func serverRoutes() []route {
 	const (
 		anybody, read, admin = auth.Role(0), auth.Read, auth.Admin
@@ -168,6 +209,7 @@ const (
 	upkeep                           // it keeps a membership or a lease alive, whatever else the token has used
 	decodes                          // its handler decodes the body, which takes room, before it joins a convoy
 	checkedAtHome                    // of the head, its handler needs only args and message headers (parcel.go)
+	registry                         // of Confluent's Schema Registry, with its own rules for the query and for errors
 	plainLane
 
 	appending = gzipped | pipelined | decodes | checkedAtHome

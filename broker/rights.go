@@ -111,6 +111,21 @@ func (r *Request) CheckTopic(name []byte) error {
 	return nil
 }
 
+// SubjectName is the stored name of what the token calls a subject. Serializers name some subjects after a record or an
+// imported file, so a name outside the token's prefix is not refused, but gets the prefix.
+func (r *Request) SubjectName(name string) string {
+	if r.HasPrefix() && !r.Scope.AllowsName([]byte(name)) {
+		return r.Prefix() + name
+	}
+	return name
+}
+
+// Subjects returns the subjects that the token reaches, by name.
+func (r *Request) Subjects() []*engine.Subject {
+	foreign := func(s *engine.Subject) bool { return r.SubjectName(s.Name) != s.Name }
+	return slices.DeleteFunc(slices.Clone(r.Engine.Subjects().All()), foreign)
+}
+
 // narrow returns the prefix of the names that begin with prefix and that the token reaches, if there are any.
 func (r *Request) narrow(prefix string) (string, bool) {
 	if r.Scope == nil {

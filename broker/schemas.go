@@ -24,24 +24,12 @@ func (c *Call) Schema(id uint32) (*engine.Schema, error) {
 
 // RegisterSchema assigns a schema an id, or returns its existing one. Schemas are never removed.
 func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err error) {
-	if err := c.checkSchema(s); err != nil {
+	if err := c.onSchemaWorker(func() error { return badSchema(schema.Check(eval.SchemaOf(s))) }); err != nil {
 		return 0, false, err
 	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		open := l.batches.openerToGrow
-		if c.HasPrefix() && l.shard.Schemas().Crowded() { // or one tenant could fill it for ever
-			open = func(int) (*record.Batch, error) {
-				return nil, problem.SchemaLimit.With("the last quarter of the registry is for tokens without a prefix")
-			}
-		}
-		got, err := l.shard.Schemas().Register(open, s)
-		id, created = got.ID, got.Made
-		switch {
-		case errors.Is(err, engine.ErrSchemaSize):
-			return command{}, problem.BadSchema.With("%v", err)
-		case errors.Is(err, engine.ErrSchemaLimit):
-			return command{}, problem.SchemaLimit.With("%v", err)
-		case got.Made:
+		got, err := c.registerSchema(l, s)
+		if id, created = got.ID, got.Made; created {
 			return command{batch: got.Batch, concern: l.CommandConcern()}, nil
 		}
 		return command{batch: got.Batch}, err
@@ -49,15 +37,33 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 	return id, created, err
 }
 
-// checkSchema compiles s on a worker: a large one takes tenths of a second.
-func (c *Call) checkSchema(s *engine.Schema) error {
+func (c *Call) registerSchema(l *Loop, s *engine.Schema) (engine.Registration, error) {
+	open := l.batches.openerToGrow
+	if c.HasPrefix() && l.shard.Schemas().Crowded() { // or one tenant could fill it for ever
+		open = func(int) (*record.Batch, error) {
+			return nil, problem.SchemaLimit.With("the last quarter of the registry is for tokens without a prefix")
+		}
+	}
+	got, err := l.shard.Schemas().Register(open, s)
+	switch {
+	case errors.Is(err, engine.ErrSchemaSize):
+		err = badSchema(err)
+	case errors.Is(err, engine.ErrSchemaLimit):
+		err = problem.SchemaLimit.With("%v", err)
+	}
+	return got, err
+}
+
+// onSchemaWorker runs a job that compiles schemas: a large one takes tenths of a second.
+func (c *Call) onSchemaWorker(job func() error) error {
 	ctx, cancel := context.WithTimeout(c.ctx, QueryTimeout)
 	defer cancel()
-	text := schema.Schema{Type: s.Type, Text: []byte(s.Text), DescriptorSet: s.DescriptorSet, Message: s.Message}
-	return c.broker.queryWorkers.Do(ctx, c.Scope, func(*eval.Worker) error {
-		if err := schema.Check(text); err != nil {
-			return problem.BadSchema.With("%s", strings.ToValidUTF8(err.Error(), "\uFFFD"))
-		}
+	return c.broker.queryWorkers.Do(ctx, c.Scope, func(*eval.Worker) error { return job() })
+}
+
+func badSchema(err error) error {
+	if err == nil {
 		return nil
-	})
+	}
+	return problem.BadSchema.With("%s", strings.ToValidUTF8(err.Error(), "\uFFFD"))
 }

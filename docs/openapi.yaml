@@ -361,7 +361,11 @@ paths:
                     items:
                       type: object
                       required: [id, type]
-                      properties: {id: {type: integer}, type: {enum: [avro, proto]}, message: {type: string}}
+                      properties:
+                        id: {type: integer}
+                        type: {enum: [avro, proto]}
+                        message: {type: string}
+                        versions: {type: array, description: 'in the subjects that the token reaches', items: {type: object, properties: {subject: {type: string}, version: {type: integer}}}}
                   count: {type: integer}
                   role: {const: follower}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -392,6 +396,285 @@ paths:
                   role: {const: follower}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /registry/schemas/types:
+    get:
+      summary: Name the types of schemas that the registry takes
+      x-role: read
+      responses:
+        '200': {$ref: '#/components/responses/RegistryNames'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/schemas/ids/{schema}:
+    get:
+      summary: Show a schema by its id
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_schema'
+        - $ref: '#/components/parameters/registry_format'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryVersion'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/schemas/ids/{schema}/schema:
+    get:
+      summary: Show only a schema's text
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_schema'
+        - $ref: '#/components/parameters/registry_format'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryText'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/schemas/ids/{schema}/subjects:
+    get:
+      summary: Name the subjects that have a schema
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_schema'
+        - $ref: '#/components/parameters/registry_deleted'
+        - $ref: '#/components/parameters/registry_offset'
+        - $ref: '#/components/parameters/registry_limit'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryNames'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/schemas/ids/{schema}/versions:
+    get:
+      summary: List the subjects and versions that have a schema
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_schema'
+        - $ref: '#/components/parameters/registry_deleted'
+        - $ref: '#/components/parameters/registry_offset'
+        - $ref: '#/components/parameters/registry_limit'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryUses'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/subjects:
+    get:
+      summary: Name the subjects
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subjectPrefix'
+        - $ref: '#/components/parameters/registry_deleted'
+        - $ref: '#/components/parameters/registry_deletedOnly'
+        - $ref: '#/components/parameters/registry_offset'
+        - $ref: '#/components/parameters/registry_limit'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryNames'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/subjects/{subject}:
+    post:
+      summary: Find the version of a subject that is this schema
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_deleted'
+        - $ref: '#/components/parameters/registry_format'
+      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
+      responses:
+        '200': {$ref: '#/components/responses/RegistryVersion'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    delete:
+      summary: Delete a subject's versions
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_permanent'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryNumbers'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/subjects/{subject}/versions:
+    get:
+      summary: List a subject's versions
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_deleted'
+        - $ref: '#/components/parameters/registry_deletedOnly'
+        - $ref: '#/components/parameters/registry_offset'
+        - $ref: '#/components/parameters/registry_limit'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryNumbers'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    post:
+      summary: Add a schema to a subject, if it is compatible
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_format'
+      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
+      responses:
+        '200': {$ref: '#/components/responses/RegistryVersion'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/subjects/{subject}/versions/{version}:
+    get:
+      summary: Show a version
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_version'
+        - $ref: '#/components/parameters/registry_deleted'
+        - $ref: '#/components/parameters/registry_format'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryVersion'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    delete:
+      summary: Delete a version
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_version'
+        - $ref: '#/components/parameters/registry_permanent'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryNumber'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/subjects/{subject}/versions/{version}/schema:
+    get:
+      summary: Show only a version's text
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_version'
+        - $ref: '#/components/parameters/registry_deleted'
+        - $ref: '#/components/parameters/registry_format'
+      responses:
+        '200': {$ref: '#/components/responses/RegistryText'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/compatibility/subjects/{subject}/versions:
+    post:
+      summary: Test a schema as a registration would
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_verbose'
+      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
+      responses:
+        '200': {$ref: '#/components/responses/RegistryVerdict'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/compatibility/subjects/{subject}/versions/{version}:
+    post:
+      summary: Test a schema against one version
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_version'
+        - $ref: '#/components/parameters/registry_verbose'
+      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
+      responses:
+        '200': {$ref: '#/components/responses/RegistryVerdict'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/config:
+    get:
+      summary: Show the default compatibility level
+      x-role: read
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    put:
+      summary: Set the default compatibility level
+      x-role: admin
+      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, required: [compatibility], properties: {compatibility: {enum: [BACKWARD, BACKWARD_TRANSITIVE, FORWARD, FORWARD_TRANSITIVE, FULL, FULL_TRANSITIVE, NONE]}}}}}}
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    delete:
+      summary: Reset the default compatibility level
+      x-role: admin
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/config/{subject}:
+    get:
+      summary: Show a subject's compatibility level
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_defaultToGlobal'
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    put:
+      summary: Set a subject's compatibility level
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, required: [compatibility], properties: {compatibility: {enum: [BACKWARD, BACKWARD_TRANSITIVE, FORWARD, FORWARD_TRANSITIVE, FULL, FULL_TRANSITIVE, NONE]}}}}}}
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    delete:
+      summary: Remove a subject's compatibility level
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/mode:
+    get:
+      summary: Show the default mode
+      x-role: read
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    put:
+      summary: Set the default mode
+      x-role: admin
+      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, required: [mode], properties: {mode: {enum: [READWRITE, READONLY]}}}}}}
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+  /registry/mode/{subject}:
+    get:
+      summary: Show a subject's mode
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+        - $ref: '#/components/parameters/registry_defaultToGlobal'
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    put:
+      summary: Set a subject's mode
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, required: [mode], properties: {mode: {enum: [READWRITE, READONLY]}}}}}}
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
+    delete:
+      summary: Remove a subject's mode
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/registry_subject'
+      responses:
+        '200': {$ref: '#/components/responses/RegistrySetting'}
+        '307': {$ref: '#/components/responses/RegistryError'}
+        default: {$ref: '#/components/responses/RegistryError'}
   /broker/pipelines:
     post:
       summary: Start a query or join that runs continuously and writes its rows to a topic
@@ -1857,6 +2140,18 @@ components:
     bearer: {type: http, scheme: bearer}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    registry_subject: {name: subject, in: path, required: true, description: "its name; one outside the token's prefix gets that prefix", schema: {type: string}}
+    registry_schema: {name: schema, in: path, required: true, description: "its id", schema: {type: integer}}
+    registry_version: {name: version, in: path, required: true, description: "a number, or `latest`", schema: {type: string}}
+    registry_format: {name: format, in: query, description: "`serialized` gives a Protobuf schema as a descriptor in base64", schema: {type: string}}
+    registry_deleted: {name: deleted, in: query, description: "include what was deleted softly", schema: {type: boolean}}
+    registry_deletedOnly: {name: deletedOnly, in: query, description: "only what was deleted softly", schema: {type: boolean}}
+    registry_offset: {name: offset, in: query, description: "how many to skip", schema: {type: integer}}
+    registry_limit: {name: limit, in: query, description: "how many to list; all if negative", schema: {type: integer}}
+    registry_subjectPrefix: {name: subjectPrefix, in: query, description: "only names that begin with this", schema: {type: string}}
+    registry_permanent: {name: permanent, in: query, description: "remove what was deleted softly", schema: {type: boolean}}
+    registry_verbose: {name: verbose, in: query, description: "say why it is incompatible", schema: {type: boolean}}
+    registry_defaultToGlobal: {name: defaultToGlobal, in: query, description: "show the default if the subject has no setting", schema: {type: boolean}}
     stream: {name: stream, in: path, required: true, description: 'up to 1024 bytes; it may have slashes', schema: {type: string}}
     stream_closed: {name: Stream-Closed, in: header, description: '`true` closes the stream permanently', schema: {type: string}}
     delay_ms: {name: delay_ms, in: query, description: how long queue groups hold the message back; other readers see it at once, schema: {type: integer, minimum: 0, maximum: 31622400000}}
@@ -1894,6 +2189,15 @@ components:
       description: 'This node is not the leader and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+    RegistryVersion: {description: "A schema", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
+    RegistryText: {description: "The schema's text", content: {application/vnd.schemaregistry.v1+json: {schema: {}}}}
+    RegistryNames: {description: "Names", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: string}}}}}
+    RegistryNumbers: {description: "Versions", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: integer}}}}}
+    RegistryNumber: {description: "The version", content: {application/vnd.schemaregistry.v1+json: {schema: {type: integer}}}}
+    RegistryUses: {description: "Subjects and versions", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: object, properties: {subject: {type: string}, version: {type: integer}}}}}}}
+    RegistryVerdict: {description: "Whether it is compatible", content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, properties: {is_compatible: {type: boolean}, messages: {type: array, items: {type: string}}}}}}}
+    RegistrySetting: {description: "The setting, as `mode` or `compatibilityLevel`; a PUT returns its body", content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, additionalProperties: {type: string}}}}}
+    RegistryError: {description: "An error with Confluent's `error_code`, or a redirect to the leader", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/Error'}}}}
     Error: {description: An error, content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
   schemas:
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
@@ -2557,6 +2861,16 @@ components:
         committed_offset: {type: [integer, 'null'], description: "the group's offset; if it has none, 0, or null with `AYDER_COMMIT_IS=last`"}
         truncated: {type: boolean, description: more messages are available}
         role: {const: follower, description: a follower served this response}
+    RegistrySchema:
+      type: object
+      required: [schema]
+      properties:
+        schema: {type: string, description: 'an Avro schema, a .proto file, or a FileDescriptorProto in base64'}
+        schemaType: {enum: [AVRO, PROTOBUF], description: Avro if absent}
+        references: {type: array, items: {type: object, properties: {name: {type: string}, subject: {type: string}, version: {type: integer}}}}
+        subject: {type: string, description: in responses}
+        version: {type: integer, description: in responses}
+        id: {type: integer, description: in responses}
     Error:
       type: object
       required: [ok, error, message, docs]
@@ -2577,6 +2891,9 @@ components:
             - bad_schema # 400
             - unknown_schema # 404
             - schema_limit # 409
+            - not_registered # 404
+            - incompatible_schema # 409
+            - registry_refusal # 422
             - bad_pipeline # 400
             - unknown_pipeline # 404
             - pipeline_exists # 409
@@ -2683,6 +3000,7 @@ components:
             - bad_escape # 400
         message: {type: string}
         docs: {type: string}
+        error_code: {type: integer, description: "below `/registry`: the number that Confluent's clients know"}
         earliest_offset: {type: integer, description: with 410 and 416}
         attribute: {type: string, description: 'with `bad_cloudevent`: the invalid attribute'}
         index: {type: integer, description: "with `bad_cloudevent`: the event's position in the batch"}

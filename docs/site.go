@@ -80,6 +80,7 @@ func table() []section {
 			guide("cluster", "Running a cluster"),
 			guide("repair", "Backup and repair"),
 			guide("kafka", "Kafka clients"),
+			guide("registry", "Schema registry"),
 			guide("benchmarks", "Benchmarks"),
 			guide("comparison", "Comparison"),
 			guide("moving", "Moving from the C program"),

@@ -71,6 +71,7 @@ type Engine struct {
 	memberships Memberships // coordinated groups; the catalogue's shard's
 	kafkaGroups KafkaGroups
 	schemas     Schemas
+	subjects    Subjects
 	pipelines   Pipelines
 	deadTopics  deadTopics
 	conflicts   conflicts

@@ -47,7 +47,9 @@ var (
 	ErrJobMemory       = errors.New("the group has too many jobs to keep their keys in memory")
 	ErrCompaction      = errors.New("invalid compaction settings")
 	ErrCompactRocket   = errors.New("a rocket topic keeps its messages in memory only, and cannot be compacted")
-	ErrSchemaLimit     = errors.New("schema limit reached: 10000 schemas, or 64 MiB in total")
+	ErrSubjectLimit    = errors.New("limit reached: 10000 subjects, 1000 versions of one, or 100000 of all; " +
+		"the last quarter is for tokens without a prefix")
+	ErrSchemaLimit = errors.New("schema limit reached: 10000 schemas, or 64 MiB in total")
 )
 
 // What stored bytes can be wrong about. Both mean that the engine which met them must not be used further.

@@ -51,6 +51,14 @@ func setCompaction(to Compaction) func(*world) {
 	return func(w *world) { w.catalogue().SetCompaction(w.open[CatalogueShard], []byte("out"), to) }
 }
 
+func putSubject(s Subject) func(*world) {
+	return func(w *world) {
+		if all := w.coordinator().Subjects(); all.InFlight(s.Name) == nil {
+			all.Put(w.opener(), &s)
+		}
+	}
+}
+
 func takeRange(w *world) {
 	p := w.e.Topic([]byte("r")).Partition(0)
 	p.owner.Rockets().TakeRange(w.open[p.Shard()], p)
@@ -120,6 +128,20 @@ var kindCases = map[*stateKind]kindCase{
 			func(w *world) { w.register(Schema{Type: schemaAvro, Text: `"long"`}) },
 		},
 		show: func(e *Engine) any { return []any{e.SchemaByID(1), e.SchemaByID(2)} },
+		live: bothMessages,
+		cut:  []string{"schema 1; its id now refers to a record without fields"},
+	},
+	&subjectKind: {
+		steps: []func(*world){
+			func(w *world) { w.register(Schema{Type: schemaAvro, Text: `"int"`}) },
+			putSubject(Subject{Name: "gone", Mode: "READONLY"}),
+			putSubject(Subject{Compatibility: "FULL"}),
+			putSubject(Subject{Name: "gone"}),
+			putSubject(Subject{Name: "s", Versions: []SubjectVersion{{1, 1, true}, {3, 1, false}}}),
+		},
+		show: func(e *Engine) any {
+			return []any{len(e.subjects.All()), e.subjects.Get(""), e.subjects.Get("s"), e.subjects.versions}
+		},
 		live: bothMessages,
 		cut:  []string{"schema 1; its id now refers to a record without fields"},
 	},

@@ -56,8 +56,11 @@ const (
 	schemaNameBytesMax   = 1024      // the name of the message that it is about
 	schemasMax           = 10_000    // schemas
 	schemasTotalBytes    = 64 << 20  // of all schemas together
-	schemaListInitial    = 16        // places in the list to begin with
-	schemaPendingInitial = 4         // the same for those in flight
+	subjectsMax          = 10_000
+	subjectVersionsMax   = 1000    // of one subject
+	subjectVersionsTotal = 100_000 // of all subjects together
+	schemaListInitial    = 16      // places in the list to begin with
+	schemaPendingInitial = 4       // the same for those in flight
 )
 
 // Limits of pipelines.

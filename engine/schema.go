@@ -298,8 +298,10 @@ func restoreSchemas(e *Engine, d *codec.Reader) error {
 }
 
 // prepareSchema fills the ids of missing schemas: messages name the later ones by id.
-func (v *Salvager) prepareSchema(sec *section) error {
-	for next := uint64(len(v.Schemas())) + 1; next < sec.Base; next++ {
+func (v *Salvager) prepareSchema(sec *section) error { return v.fillSchemas(sec.Base) }
+
+func (v *Salvager) fillSchemas(below uint64) error {
+	for next := uint64(len(v.Schemas())) + 1; next < below; next++ {
 		empty := Schema{Type: schemaAvro, Text: fmt.Sprintf(`{"type":"record","name":"lost%d","fields":[]}`, next)}
 		body, err := empty.encode()
 		if err == nil {
@@ -308,7 +310,7 @@ func (v *Salvager) prepareSchema(sec *section) error {
 		if err != nil {
 			return err
 		}
-		v.blank = append(v.blank, next)
+		v.blank, v.schemas.asOf = append(v.blank, next), v.index
 	}
 	return nil
 }

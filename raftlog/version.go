@@ -28,6 +28,7 @@ const (
 	FeatureConfigs Feature = transport.MinorRecovery
 	FeatureErase   Feature = transport.MinorRecovery
 
+	FeatureSubjects   Feature = transport.MinorRecovery
 	FeatureCompaction Feature = transport.MinorRecovery
 )
 

@@ -66,17 +66,22 @@ func GetSchema(r *Request) (any, error) {
 	return answer{ok{}, schemaSummary{s.ID, s.Type, s.Message}, s.Text, s.DescriptorSet, r.role()}, nil
 }
 
+type listedSchema struct {
+	schemaSummary
+	Versions []schemaUse `json:"versions,omitempty"`
+}
+
 // ListSchemas names all schemas.
 func ListSchemas(r *Request) (any, error) {
 	type answer struct {
-		OK      ok              `json:"ok"`
-		Schemas []schemaSummary `json:"schemas"`
-		Count   int             `json:"count"`
+		OK      ok             `json:"ok"`
+		Schemas []listedSchema `json:"schemas"`
+		Count   int            `json:"count"`
 		role
 	}
-	list := []schemaSummary{}
+	list, uses := []listedSchema{}, r.schemaUses(func(v engine.SubjectVersion) bool { return !v.Deleted })
 	for _, s := range r.Server.Broker.Engine().Schemas() {
-		list = append(list, schemaSummary{s.ID, s.Type, s.Message})
+		list = append(list, listedSchema{schemaSummary{s.ID, s.Type, s.Message}, uses[s.ID]})
 	}
 	return answer{Schemas: list, Count: len(list), role: r.role()}, nil
 }

@@ -71,6 +71,10 @@ var (
 		"The feed's partitions no longer match the token; request the path without parameters to get the current ones")
 	ErrStaleReceipt = define(409, "stale_receipt",
 		"The receipt's lease has ended: it expired, or the message was already acknowledged or released")
+	ErrNotRegistered = define(404, "not_registered", "The registry has no such subject, version, schema or setting")
+	ErrIncompatible  = define(409, "incompatible_schema", "The schema is incompatible with a version of the subject")
+	ErrUnprocessable = define(422, "registry_refusal", "The schema registry cannot accept the request")
+
 	ErrCursorGone = define(410, "cursor_gone", "The data at the cursor has been deleted")
 	ErrPieceGone  = define(410, "file_gone", "The file has been replaced; fetch the list again")
 	ErrMedia      = define(415, "unsupported_media_type",

@@ -18,6 +18,7 @@ type Error struct {
 	Status     int
 	Code       string // the stable word in "error"
 	Message    string // a sentence for people
+	Number     int    // see Numbered; 0: it has none
 	RetryAfter int    // seconds; 0: no Retry-After header
 	Header     string // further header lines, each with CRLF
 	Fields     string // further JSON members, each with its leading comma
@@ -59,6 +60,16 @@ func (e *Error) With(format string, args ...any) *Error {
 func (e *Error) WithOffsets(earliest, next uint64) *Error {
 	c := *e
 	c.Fields = fmt.Sprintf(`,"earliest_offset":%d,"next_offset":%d`, earliest, next)
+	return &c
+}
+
+// RegistryType is the content type of Confluent's Schema Registry.
+const RegistryType = "application/vnd.schemaregistry.v1+json"
+
+// Numbered is e with the number that Confluent's clients know it by.
+func (e *Error) Numbered(code int) *Error {
+	c := *e
+	c.Fields, c.Number = fmt.Sprintf(`%s,"error_code":%d`, e.Fields, code), code
 	return &c
 }
 

@@ -46,9 +46,14 @@ func (e *Env) schemaByID(id uint32) (schema.Schema, bool) {
 	if sc == nil {
 		return schema.Schema{}, false
 	}
+	return SchemaOf(sc), true
+}
+
+// SchemaOf is a registered schema as decoders take it.
+func SchemaOf(sc *engine.Schema) schema.Schema {
 	return schema.Schema{
 		ID: sc.ID, Type: sc.Type, Text: []byte(sc.Text), DescriptorSet: sc.DescriptorSet, Message: sc.Message,
-	}, true
+	}
 }
 
 // rest sleeps for ns if anything has been produced since the counter was at produced.

@@ -228,9 +228,13 @@ func schemaList(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, _ []string) error {
 		var answer struct {
 			Schemas []struct {
-				ID      uint32 `json:"id"`
-				Type    string `json:"type"`
-				Message string `json:"message"`
+				ID       uint32 `json:"id"`
+				Type     string `json:"type"`
+				Message  string `json:"message"`
+				Versions []struct {
+					Subject string
+					Version int
+				}
 			} `json:"schemas"`
 		}
 		if done, err := s.get("/broker/schemas", nil, &answer); done || err != nil {
@@ -238,9 +242,13 @@ func schemaList(*pflag.FlagSet) func(*session, []string) error {
 		}
 		var rows []string
 		for _, sc := range answer.Schemas {
-			rows = append(rows, fmt.Sprintf("%d\t%s\t%s", sc.ID, sc.Type, sc.Message))
+			var versions []string
+			for _, v := range sc.Versions {
+				versions = append(versions, fmt.Sprintf("%s v%d", v.Subject, v.Version))
+			}
+			rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s", sc.ID, sc.Type, sc.Message, strings.Join(versions, ", ")))
 		}
-		return s.table("ID\tTYPE\tMESSAGE", rows)
+		return s.table("ID\tTYPE\tMESSAGE\tSUBJECTS", rows)
 	}
 }
 

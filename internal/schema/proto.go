@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -48,6 +47,14 @@ type protoSchema struct {
 //
 // Nothing can be imported but the files of google/protobuf/, so that no schema makes the server read anything.
 func parseProto(s Schema) (p *protoSchema, err error) {
+	if p, err = loadProto(s); err == nil {
+		p.message, err = p.choose(s.Message)
+	}
+	return p, err
+}
+
+// loadProto is parseProto without the choice of a message.
+func loadProto(s Schema) (p *protoSchema, err error) {
 	defer guard(&err)
 	if len(s.Text)+len(s.DescriptorSet) > textBytesMax {
 		return nil, errSchemaSize(len(s.Text) + len(s.DescriptorSet))
@@ -63,11 +70,19 @@ func parseProto(s Schema) (p *protoSchema, err error) {
 	} else if set.File, err = compileProtoText(string(s.Text)); err != nil {
 		return nil, err
 	}
-	return linkProto(set, s.Message)
+	return linkProto(set)
 }
 
 // compileProtoText compiles a .proto file.
 func compileProtoText(text string) ([]*descriptorpb.FileDescriptorProto, error) {
+	f, err := compileProtoFile(protoFileName, text, nil)
+	return []*descriptorpb.FileDescriptorProto{f}, err
+}
+
+// compileProtoFile asks find, which may be nil, for the imports that are not bundled.
+func compileProtoFile(
+	name, text string, find func(path string) (*descriptorpb.FileDescriptorProto, error),
+) (*descriptorpb.FileDescriptorProto, error) {
 	if textfile.LooksWide([]byte(text)) {
 		return nil, errWide
 	}
@@ -77,23 +92,27 @@ func compileProtoText(text string) ([]*descriptorpb.FileDescriptorProto, error) 
 	if err := checkProtoShape(text); err != nil {
 		return nil, err
 	}
+	resolve := func(path string) (found protocompile.SearchResult, err error) {
+		switch {
+		case path == name:
+			found.Source = strings.NewReader(text)
+		case find == nil || strings.HasPrefix(path, protoBundled):
+			err = errImport(path)
+		default:
+			found.Proto, err = find(path)
+		}
+		return found, err
+	}
 	compiler := protocompile.Compiler{
-		Resolver: protocompile.WithStandardImports(&protocompile.SourceResolver{
-			Accessor: func(path string) (io.ReadCloser, error) {
-				if path != protoFileName {
-					return nil, errImport(path)
-				}
-				return io.NopCloser(strings.NewReader(text)), nil
-			},
-		}),
+		Resolver:       protocompile.WithStandardImports(protocompile.ResolverFunc(resolve)),
 		MaxParallelism: 1,
 		Reporter:       reporter.NewReporter(nil, func(reporter.ErrorWithPos) {}), // the first error ends it
 	}
-	files, err := compiler.Compile(context.Background(), protoFileName)
+	files, err := compiler.Compile(context.Background(), name)
 	if err != nil {
 		return nil, fmt.Errorf("the Protobuf schema: %w", shortened(err))
 	}
-	return []*descriptorpb.FileDescriptorProto{protoutil.ProtoFromFileDescriptor(files[0])}, nil
+	return protoutil.ProtoFromFileDescriptor(files[0]), nil
 }
 
 func errImport(path string) error {
@@ -126,6 +145,9 @@ func checkProtoShape(text string) error {
 
 // shortened is an error whose text may quote what somebody sent.
 func shortened(err error) error {
+	if err == nil {
+		return nil
+	}
 	if text := err.Error(); len(text) > errorBytesMax {
 		return errors.New(strings.ToValidUTF8(text[:errorBytesMax], "") + "…")
 	}
@@ -134,7 +156,7 @@ func shortened(err error) error {
 
 // linkProto makes descriptors, with the bundled files where the set imports but does not have them. Those of a set's
 // own are replaced, so that a Timestamp is one.
-func linkProto(set *descriptorpb.FileDescriptorSet, message string) (*protoSchema, error) {
+func linkProto(set *descriptorpb.FileDescriptorSet) (*protoSchema, error) {
 	own, files := len(set.File), make(map[string]bool)
 	for i, f := range set.File {
 		if files[f.GetName()] { // the name of a bundled file is short, and the file is long
@@ -177,8 +199,7 @@ func linkProto(set *descriptorpb.FileDescriptorSet, message string) (*protoSchem
 	if p.main == nil {
 		return nil, errors.New("the Protobuf schema has only bundled files")
 	}
-	p.message, err = p.choose(message)
-	return p, err
+	return p, nil
 }
 
 // choose finds the message that is meant: nil if none is named and there are several.

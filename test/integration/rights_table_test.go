@@ -50,6 +50,7 @@ func route(needs, request string, traits ...rowTrait) expectation {
 
 const (
 	queueRoute = "/broker/queues/{topic}/{group}"
+	someSchema = `{"schema":"\"string\""}`
 	asJSON     = "\nContent-Type: application/json"
 	joined     = `{"left":{"topic":"{topic}"},"right":{"topic":"{topic2}"},"on":{"left_key":"n","right_key":"n"}}`
 )
@@ -145,6 +146,33 @@ var httpRights = []expectation{
 	route("read", `GET /broker/pipelines`, listing),
 	route("read", `GET /broker/pipelines/{pipeline}`),
 	route("admin", `DELETE /broker/pipelines/{pipeline}`),
+
+	route("read", `GET /registry/schemas/types`, shared),
+	route("read", `GET /registry/schemas/ids/{schema}`, shared),
+	route("read", `GET /registry/schemas/ids/{schema}/schema`, shared),
+	route("read", `GET /registry/schemas/ids/{schema}/subjects`, shared),
+	route("read", `GET /registry/schemas/ids/{schema}/versions`, shared),
+	route("read", `GET /registry/subjects`, shared),
+	route("read", `POST /registry/subjects/{subject} `+someSchema, shared),
+	route("admin", `DELETE /registry/subjects/{subject}`, shared),
+	route("read", `GET /registry/subjects/{subject}/versions`, shared),
+	route("write", `POST /registry/subjects/{subject}/versions `+someSchema, shared),
+	route("read", `GET /registry/subjects/{subject}/versions/{version}`, shared),
+	route("admin", `DELETE /registry/subjects/{subject}/versions/{version}`, shared),
+	route("read", `GET /registry/subjects/{subject}/versions/{version}/schema`, shared),
+	route("read", `POST /registry/compatibility/subjects/{subject}/versions `+someSchema, shared),
+	route("read", `POST /registry/compatibility/subjects/{subject}/versions/{version} `+someSchema, shared),
+	route("read", `GET /registry/config`, shared),
+	route("admin", `PUT /registry/config {"compatibility":"NONE"}`, wholeServer),
+	route("admin", `DELETE /registry/config`, wholeServer),
+	route("read", `GET /registry/config/{subject}`, shared),
+	route("admin", `PUT /registry/config/{subject} {"compatibility":"NONE"}`, shared),
+	route("admin", `DELETE /registry/config/{subject}`, shared),
+	route("read", `GET /registry/mode`, shared),
+	route("admin", `PUT /registry/mode {"mode":"READWRITE"}`, wholeServer),
+	route("read", `GET /registry/mode/{subject}`, shared),
+	route("admin", `PUT /registry/mode/{subject} {"mode":"READWRITE"}`, shared),
+	route("admin", `DELETE /registry/mode/{subject}`, shared),
 
 	// The walk also asks for a ticket for each URL that is refused.
 	route("read", `POST /broker/tickets {"url":"/kv/{ns}/{key}","ttl_ms":0}`),

@@ -111,6 +111,8 @@ func init() {
 		}),
 
 		"pipeline": after(byPrefix, `POST /broker/pipelines {"name":%q,"join":`+joined+`,"into":"{topic3}"}`),
+		"subject":  {free, makeSubject},
+		"version":  constant("1"),
 		"newName":  {ownOnly, named},
 
 		"partition": constant("0"), "page": constant("concepts"), "file": constant("console.css"),
@@ -193,6 +195,15 @@ func makeStream(t *party, name string) string {
 	return name + "/a"
 }
 
+// makeSubject makes a subject with a version and both settings.
+func makeSubject(t *party, name string) string {
+	name = t.token() + "." + name
+	t.must("POST /registry/subjects/%s/versions %s", name, someSchema)
+	t.must(`PUT /registry/config/%s {"compatibility":"FULL"}`, name)
+	t.must(`PUT /registry/mode/%s {"mode":"READWRITE"}`, name)
+	return name
+}
+
 func makePiece(t *party, _ string) string {
 	list := t.must("GET /admin/backup")
 	return list.find(`"name":"(.*?)"`) + "@" + list.find(`"name":".*?","id":"(.*?)"`)
@@ -207,6 +218,9 @@ var views = []expectation{
 	route("", "GET /broker/queues"),
 	route("", "GET /broker/pipelines"),
 	route("", "GET /broker/streams"),
+	route("", "GET /registry/subjects"),
+	route("", "GET /registry/config/{subject}"),
+	route("", "GET /registry/mode/{subject}"),
 	route("", "GET /kv/{ns}"),
 	request("", 0, describeRequest),
 	// This is a duplicate for as long as nobody has fenced the producer.

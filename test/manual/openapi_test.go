@@ -343,7 +343,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{Env: []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"}})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
-	for _, call := range slices.Concat(singleCalls, streamCalls) {
+	for _, call := range slices.Concat(singleCalls, streamCalls, registryCalls) {
 		d.call(call)
 	}
 	d.skips()
@@ -649,7 +649,8 @@ func (d *documentTest) judge(q documentCall, name string, op map[string]any, r t
 		return
 	}
 	schema, _ := about["schema"].(map[string]any)
-	if media != "application/json" || len(r.Body) == 0 || schema == nil {
+	if media != "application/json" && !strings.Contains(media, "schemaregistry") ||
+		len(r.Body) == 0 || len(schema) == 0 {
 		return
 	}
 	var value any
@@ -715,6 +716,9 @@ func (d *documentTest) refusals() {
 		if open, _ := op["security"].([]any); open == nil {
 			d.refused(401, method, path, "", "Authorization: Bearer nobody")
 			d.wrongRole(op, method, path)
+		}
+		if strings.HasPrefix(path, "/registry/") { // Confluent's clients send parameters that make no difference here
+			return
 		}
 		if !strings.HasPrefix(path, "/v1/stream/") { // that protocol wants them ignored
 			d.refused(400, method, path+"?no_such_parameter=1", "", "", "unknown_parameter")

@@ -81,8 +81,13 @@ func (f *queryClient) fill() error {
 	f.counts, f.format = make([]int, len(people)), formats[f.random.IntN(len(formats))]
 	if f.format.schema != "" {
 		var a struct{ ID int }
-		err := f.json(post("/broker/schemas", `{"type":%q,"schema_text":%q}`, f.format.kind, f.format.schema), &a)
-		if err != nil {
+		register := post("/broker/schemas", `{"type":%q,"schema_text":%q}`, f.format.kind, f.format.schema)
+		if f.random.IntN(2) == 0 {
+			kind := map[string]string{"avro": "AVRO", "proto": "PROTOBUF"}[f.format.kind]
+			register = post("/registry/subjects/"+kind+"/versions", `{"schemaType":%q,"schema":%q}`,
+				kind, f.format.schema)
+		}
+		if err := f.json(register, &a); err != nil {
 			return err
 		}
 		f.schema = a.ID

@@ -9,6 +9,7 @@ func newStatusClient(c *client) workload { return statusClient{c} }
 
 var sights = []string{
 	"/broker/topics", "/broker/groups", "/broker/groups/log0", "/broker/groups/group0", "/broker/pipelines",
+	"/registry/subjects",
 	"/broker/schemas", "/broker/topics/log0", "/broker/topics/churn0", "/kv/space0", "/metrics_ha", "/admin/timing",
 	"/admin/backup", "/health", "/ready", "/openapi.json",
 }

@@ -24,6 +24,7 @@ async function showList({ main, signal, say }) {
     { name: 'Schema', node: (s) => h('a', { href: `#/schemas/${s.id}` }, `Schema ${s.id}`) },
     { name: 'Type', text: (s) => types[s.type] },
     { name: 'Message', text: (s) => s.message ?? '–' },
+    { name: 'Subjects', text: (s) => s.versions?.map((v) => `${v.subject} v${v.version}`).join(', ') ?? '–' },
   ], (s) => s.id, 'There is no schema yet. With one, messages in Avro or Protobuf can be read and queried.');
   main.append(head('Schemas', button('Add a schema', () => add(say), 'primary')), notice.node, table.node);
   poll(signal, notice, async () => table.update((await get('/broker/schemas', { signal })).schemas), 5000);
@@ -33,7 +34,7 @@ async function showSchema({ main, signal }, id) {
   const notice = new Notice();
   main.append(crumb('Schemas', '#/schemas'), h('h1', {}, `Schema ${id}`), notice.node);
   const s = await retry(signal, notice, () => get(address`/broker/schemas/${id}`, { signal }));
-  const set = s.descriptor_set_b64;
+  const set = s.schema_text ? undefined : s.descriptor_set_b64;
   main.append(panel('Definition', new Facts({ Type: types[s.type], ...(s.message && { Message: s.message }) }).node,
     set && h('p', {}, `A descriptor set of ${bytes(fromBase64(set).length)}, here in base64:`), h('pre', {}, set ?? readable(s))));
 }

@@ -1,0 +1,271 @@
+package plain
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// subjectName is the stored name of the subject in the path. Without one it is that of the defaults.
+func (r *Request) subjectName() (string, error) {
+	name, given := r.Path["subject"]
+	if !given {
+		return "", nil
+	}
+	if !engine.ValidGroup(name) || strings.HasPrefix(name, filesPrefix) || strings.HasPrefix(name, ":.") {
+		return "", errBadSubject.With("A subject must be 1 to %d bytes of UTF-8 without control characters, "+
+			`and cannot begin with "@" or name a context`, engine.NameBytesMax)
+	}
+	return r.SubjectName(name), nil
+}
+
+func (r *Request) subject() (*engine.Subject, error) {
+	name, err := r.subjectName()
+	return r.Engine.Subjects().Get(name), err
+}
+
+func (r *Request) editSubject(edit broker.SubjectEdit) (*engine.Subject, error) {
+	name, err := r.subjectName()
+	if err != nil {
+		return nil, err
+	}
+	return r.EditSubject(name, edit)
+}
+
+func versionsOf(s *engine.Subject, deletedToo bool) []engine.SubjectVersion {
+	hidden := func(v engine.SubjectVersion) bool { return v.Deleted && !deletedToo }
+	return slices.DeleteFunc(slices.Clone(s.Versions), hidden)
+}
+
+// deletedOnly reads Java's spelling and Python's.
+func (r *Request) deletedOnly() bool { return r.isTrue("deletedOnly") || r.isTrue("deleted_only") }
+
+// versions are those of the subject in the path that the query asks for. There is at least one.
+func (r *Request) versions() ([]engine.SubjectVersion, error) {
+	s, err := r.subject()
+	versions := versionsOf(s, r.isTrue("deleted") || r.deletedOnly())
+	if err == nil && len(versions) == 0 {
+		err = errNoSubject.With("The subject does not exist")
+	}
+	return versions, err
+}
+
+// findVersion takes a number, or "latest" or -1.
+func findVersion(s *engine.Subject, version string, deletedToo bool) (v engine.SubjectVersion, err error) {
+	n, _ := strconv.ParseInt(version, 10, 32)
+	versions := versionsOf(s, deletedToo)
+	i := slices.IndexFunc(versions, func(v engine.SubjectVersion) bool { return int64(v.Number) == n })
+	switch latest := version == "latest" || n == -1; {
+	case !latest && n < 1:
+		return v, errBadVersion.With("Version %.100q is not a positive number or latest", version)
+	case len(versions) == 0:
+		return v, errNoSubject.With("The subject does not exist")
+	case latest:
+		i = len(versions) - 1
+	case i < 0:
+		return v, errNoVersion.With("The subject has no version %s", version)
+	}
+	return versions[i], nil
+}
+
+// ListSubjects names the subjects that have versions.
+func ListSubjects(r *Request) (any, error) {
+	names, prefix := []string{}, strings.TrimPrefix(r.Query["subjectPrefix"], ":*:") // which means every context
+	for _, s := range r.Subjects() {
+		live := slices.ContainsFunc(s.Versions, func(v engine.SubjectVersion) bool { return !v.Deleted })
+		wanted := live != r.deletedOnly() || !live && r.isTrue("deleted")
+		if wanted && len(s.Versions) > 0 && strings.HasPrefix(s.Name, prefix) {
+			names = append(names, s.Name)
+		}
+	}
+	return paged(r, names), nil
+}
+
+// ListVersions numbers the versions of a subject.
+func ListVersions(r *Request) (any, error) {
+	versions, err := r.versions()
+	numbers := []uint32{}
+	for _, v := range versions {
+		if v.Deleted || !r.deletedOnly() {
+			numbers = append(numbers, v.Number)
+		}
+	}
+	return paged(r, numbers), err
+}
+
+type schemaUse struct {
+	Subject string `json:"subject"`
+	Version uint32 `json:"version"`
+}
+
+// schemaUses lists, by the id of their schema, the versions that the token reaches.
+func (r *Request) schemaUses(wanted func(engine.SubjectVersion) bool) map[uint32][]schemaUse {
+	uses := map[uint32][]schemaUse{}
+	for _, s := range r.Subjects() {
+		for _, v := range s.Versions {
+			if wanted(v) {
+				uses[v.SchemaID] = append(uses[v.SchemaID], schemaUse{s.Name, v.Number})
+			}
+		}
+	}
+	return uses
+}
+
+func (r *Request) usesOfSchema() ([]schemaUse, error) {
+	s, err := r.schemaByID(r.Path["schema"])
+	if err != nil {
+		return nil, err
+	}
+	wanted := func(v engine.SubjectVersion) bool { return v.SchemaID == s.ID && (!v.Deleted || r.isTrue("deleted")) }
+	return append([]schemaUse{}, r.schemaUses(wanted)[s.ID]...), nil
+}
+
+// VersionsOfSchema lists the versions that are a schema.
+func VersionsOfSchema(r *Request) (any, error) {
+	uses, err := r.usesOfSchema()
+	return paged(r, uses), err
+}
+
+// SubjectsOfSchema names the subjects that have a schema.
+func SubjectsOfSchema(r *Request) (any, error) {
+	uses, err := r.usesOfSchema()
+	names := []string{}
+	for _, u := range uses {
+		names = append(names, u.Subject)
+	}
+	return paged(r, slices.Compact(names)), err
+}
+
+// DeleteVersions deletes one version or all: softly at first, and then for good with permanent=true. The schemas stay,
+// because messages name them.
+func DeleteVersions(r *Request) (any, error) {
+	version, one := r.Path["version"]
+	permanent := r.isTrue("permanent")
+	var numbers []uint32
+	_, err := r.editSubject(func(s, defaults *engine.Subject) (bool, *engine.Schema, error) {
+		if err := checkWritable(s, defaults); err != nil {
+			return false, nil, err
+		}
+		v, err := findVersion(s, cmp.Or(version, "latest"), permanent || version != "latest")
+		if err != nil {
+			return false, nil, err
+		}
+		chosen, code := func(u engine.SubjectVersion) bool { return !one || u.Number == v.Number }, 40404
+		if one {
+			code = 40406
+		}
+		numbers = nil
+		for i, u := range s.Versions {
+			if chosen(u) && permanent && !u.Deleted {
+				return false, nil, wire.ErrNotRegistered.Numbered(code + 1).With("First delete it without permanent")
+			} else if chosen(u) && (permanent || !u.Deleted) {
+				numbers, s.Versions[i].Deleted = append(numbers, u.Number), true
+			}
+		}
+		if numbers == nil {
+			return false, nil, wire.ErrNotRegistered.Numbered(code).With("It is deleted; permanent=true removes it")
+		}
+		if permanent {
+			s.Versions = slices.DeleteFunc(s.Versions, chosen)
+		}
+		if len(versionsOf(s, false)) == 0 { // as in Confluent's registry, the settings go with the last version
+			s.Compatibility, s.Mode = "", ""
+		}
+		return true, nil, nil
+	})
+	if err == nil && one {
+		return numbers[0], nil
+	}
+	return numbers, err
+}
+
+// Setting is something that a subject may have, and otherwise takes from the defaults.
+type Setting struct {
+	sent, shown        string   // its names in JSON
+	values             []string // the first is the default
+	codeBad, codeUnset int
+	field              func(*engine.Subject) *string
+}
+
+// The settings.
+var (
+	Compatibility = &Setting{
+		"compatibility", "compatibilityLevel",
+		[]string{"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE"},
+		42203, 40408, func(s *engine.Subject) *string { return &s.Compatibility },
+	}
+	Mode = &Setting{
+		"mode", "mode",
+		[]string{"READWRITE", "READONLY"},
+		42204, 40409, func(s *engine.Subject) *string { return &s.Mode },
+	}
+)
+
+func (t *Setting) of(s, defaults *engine.Subject) string {
+	return cmp.Or(*t.field(s), *t.field(defaults), t.values[0])
+}
+
+func checkWritable(s, defaults *engine.Subject) error {
+	if Mode.of(s, defaults) == "READONLY" {
+		return errNotPermitted.With("The subject is in the mode READONLY")
+	}
+	return nil
+}
+
+// show answers with the setting. A subject without one of its own is an error, unless it inherits.
+func (t *Setting) show(r *Request, s *engine.Subject, inherits bool) (any, error) {
+	if _, named := r.Path["subject"]; named && !inherits && *t.field(s) == "" {
+		return nil, wire.ErrNotRegistered.Numbered(t.codeUnset).With("The subject has no %s of its own", t.sent)
+	}
+	return map[string]string{t.shown: t.of(s, r.Engine.Subjects().Get(""))}, nil
+}
+
+// Get shows the setting of a subject, or the default.
+func (t *Setting) Get(r *Request) (any, error) {
+	s, err := r.subject()
+	if err != nil {
+		return nil, err
+	}
+	return t.show(r, s, r.isTrue("defaultToGlobal"))
+}
+
+// Put changes the setting. It refuses what would have no effect here.
+func (t *Setting) Put(r *Request) (any, error) {
+	var body map[string]json.RawMessage
+	if len(r.Body) > wire.CommandBytesMax || json.Unmarshal(r.Body, &body) != nil {
+		return nil, problem.BadJSON.With(`the body must be like {%q:%q}`, t.sent, t.values[0])
+	}
+	bad, value := wire.ErrUnprocessable.Numbered(t.codeBad), ""
+	for _, name := range slices.Sorted(maps.Keys(body)) {
+		if raw := string(body[name]); name != t.sent && raw != "null" && raw != "false" {
+			return nil, bad.With("%.100q is not supported; only %s is", name, t.sent)
+		}
+	}
+	_ = json.Unmarshal(body[t.sent], &value) // anything but a string is refused next
+	if value = strings.ToUpper(value); !slices.Contains(t.values, value) {
+		return nil, bad.With("%s must be one of %s", t.sent, strings.Join(t.values, ", "))
+	}
+	_, err := r.editSubject(func(s, _ *engine.Subject) (changed bool, _ *engine.Schema, _ error) {
+		changed, *t.field(s) = *t.field(s) != value, value
+		return changed, nil, nil
+	})
+	return map[string]string{t.sent: value}, err
+}
+
+// Delete removes the setting, and answers with what it was.
+func (t *Setting) Delete(r *Request) (was any, err error) {
+	_, err = r.editSubject(func(s, _ *engine.Subject) (changed bool, _ *engine.Schema, err error) {
+		was, err = t.show(r, s, false)
+		changed, *t.field(s) = *t.field(s) != "", ""
+		return changed, nil, err
+	})
+	return was, err
+}

@@ -1,0 +1,160 @@
+package schema
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ayder/internal/textfile"
+)
+
+// Resolve makes a self-contained schema of one that a client of the registry sends, and of the schemas that it refers
+// to. So decoders know nothing of references, and deleting a subject breaks no other.
+//
+// The result is in a normal form, because clients spell one schema in many ways: equal schemas have the same Text if
+// they are Avro, and the same DescriptorSet if they are Protobuf.
+func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error) {
+	defer guard(&err)
+	if len(text) > textBytesMax {
+		return s, errSchemaSize(len(text))
+	}
+	for name, i := range imports {
+		if i.Type != kind {
+			return s, fmt.Errorf("the reference %.100q is to a schema of another type", name)
+		}
+	}
+	if text = string(textfile.TrimBOM([]byte(text))); kind == Proto {
+		return resolveProto(text, imports)
+	}
+	w := avroNormalizer{defined: map[string]map[string]any{}}
+	for _, name := range slices.Sorted(maps.Keys(imports)) {
+		tree, _ := jsonTree(string(imports[name].Text)) // it was registered
+		w.writeType(tree, "")
+	}
+	tree, err := jsonTree(text)
+	if err != nil {
+		return s, fmt.Errorf("the Avro schema is not JSON: %w", err)
+	}
+	w = avroNormalizer{imported: w.defined, defined: map[string]map[string]any{}}
+	w.writeType(tree, "")
+	s = Schema{Type: Avro, Text: w.Bytes()}
+	return s, shortened(Check(s))
+}
+
+// avroNormalizer writes an Avro schema in normal form. What is invalid is left for the parser to report.
+type avroNormalizer struct {
+	bytes.Buffer
+	imported, defined map[string]map[string]any // by full name
+	inImport          int
+}
+
+func (w *avroNormalizer) writeType(t any, namespace string) {
+	switch t := t.(type) {
+	case string:
+		w.writeName(t, namespace)
+	case []any:
+		w.writeList(t, func(branch any) { w.writeType(branch, namespace) })
+	case map[string]any:
+		kind, _ := t["type"].(string)
+		name, named := t["name"].(string)
+		switch {
+		case len(t) == 1 && kind != "":
+			w.writeName(kind, namespace)
+		case named && slices.Contains([]string{"record", "error", "enum", "fixed"}, kind):
+			w.writeDefinition(t, name, namespace)
+		default:
+			w.writeObject(t, namespace)
+		}
+	default:
+		w.writeJSON(t)
+	}
+}
+
+// writeName writes the definition of an imported type where it is first used.
+func (w *avroNormalizer) writeName(name, namespace string) {
+	if _, builtin := avroKinds[name]; builtin {
+		w.writeJSON(name)
+		return
+	}
+	if full := namespace + "." + name; w.defined[full] != nil || w.imported[full] != nil {
+		name = full
+	}
+	if w.defined[name] != nil || w.imported[name] == nil {
+		w.writeJSON(name)
+		return
+	}
+	w.inImport++
+	w.writeType(w.imported[name], namespace)
+	w.inImport--
+}
+
+func (w *avroNormalizer) writeDefinition(t map[string]any, name, outer string) {
+	namespace, given := t["namespace"].(string)
+	if i := strings.LastIndexByte(name, '.'); i >= 0 {
+		namespace, name = name[:i], name[i+1:]
+	} else if !given {
+		namespace = outer
+	}
+	full := strings.TrimPrefix(namespace+"."+name, ".")
+	if w.inImport > 0 && w.defined[full] != nil { // two imports have it
+		w.writeJSON(full)
+		return
+	}
+	t["name"], t["namespace"] = name, namespace
+	w.defined[full] = t
+	if namespace == outer {
+		t = maps.Clone(t)
+		delete(t, "namespace")
+	}
+	w.writeObject(t, namespace)
+}
+
+var avroFirstKeys = map[string]int{"type": -3, "name": -2, "namespace": -1}
+
+// writeObject writes a type or a field.
+func (w *avroNormalizer) writeObject(o map[string]any, namespace string) {
+	order := func(a, b string) int { return cmp.Or(avroFirstKeys[a]-avroFirstKeys[b], strings.Compare(a, b)) }
+	w.WriteByte('{')
+	for i, key := range slices.SortedFunc(maps.Keys(o), order) {
+		if i > 0 {
+			w.WriteByte(',')
+		}
+		w.writeJSON(key)
+		w.WriteByte(':')
+		switch fields, isList := o[key].([]any); {
+		case key == "type", key == "items" && o["type"] == "array", key == "values" && o["type"] == "map":
+			w.writeType(o[key], namespace)
+		case key == "fields" && isList:
+			w.writeList(fields, func(f any) {
+				if field, ok := f.(map[string]any); ok {
+					w.writeObject(field, namespace)
+				} else {
+					w.writeJSON(f)
+				}
+			})
+		default:
+			w.writeJSON(o[key])
+		}
+	}
+	w.WriteByte('}')
+}
+
+func (w *avroNormalizer) writeList(items []any, write func(any)) {
+	w.WriteByte('[')
+	for i, item := range items {
+		if i > 0 {
+			w.WriteByte(',')
+		}
+		write(item)
+	}
+	w.WriteByte(']')
+}
+
+func (w *avroNormalizer) writeJSON(v any) {
+	text, _ := json.Marshal(v) // it came from JSON
+	w.Write(text)
+}

@@ -1,0 +1,143 @@
+package integration
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+// registryScript runs lines of the form "METHOD path body => status part of the answer".
+func registryScript(t *testing.T, c *testkit.Client, script string) {
+	t.Helper()
+	schemas := strings.NewReplacer("INT", `{"schema":"\"int\""}`, "LONG", `{"schema":"{\"type\": \"long\"}"}`,
+		"TEXT", `{"schema":"\"string\""}`)
+	for line := range strings.Lines(strings.TrimSpace(script)) {
+		request, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
+		if request == "" {
+			continue
+		}
+		parts := strings.SplitN(request+" ", " ", 3)
+		status, part, _ := strings.Cut(want, " ")
+		r, err := c.Do(parts[0], "/registry"+parts[1], []byte(strings.TrimSpace(schemas.Replace(parts[2]))))
+		testkit.Must(t, err)
+		if strconv.Itoa(r.Status) != status || !strings.Contains(string(r.Body), part) ||
+			r.Header.Get("Content-Type") != "application/vnd.schemaregistry.v1+json" {
+			t.Errorf("%s: %s as %s, want %s", request, &r, r.Header.Get("Content-Type"), want)
+		}
+	}
+}
+
+func TestRegistry(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{Env: []string{"RF_BEARER_TOKENS=dev:tenant@read+write+admin/acme."}})
+	registryScript(t, s.Connect(t), `
+		GET /subjects => 200 []
+		GET /subjects/s/versions => 404 40401
+		GET /schemas/ids/1 => 404 40403
+		GET /associations/resources/-/t => 404 "error_code":404
+		POST /compatibility/subjects/s/versions/latest INT => 200 true
+		POST /subjects/s/versions?normalize=False INT => 200 "version":1,"id":1
+		POST /subjects/s/versions LONG => 200 "version":2,"id":2,"schema":"\"long\""
+		POST /subjects/s/versions INT => 200 "version":1,"id":1
+		POST /subjects/s/versions TEXT => 409 40901
+		POST /subjects/s TEXT => 404 40403
+		GET /schemas/ids/3 => 404 40403
+		POST /compatibility/subjects/s/versions/2?verbose=True INT => 200 false,"messages":["Compatibility is BACKWARD
+		POST /compatibility/subjects/s/versions/1 INT => 200 true
+		POST /subjects/a%2Fb/versions LONG => 200 "subject":"a/b","version":1,"id":2
+		GET /schemas/ids/2/versions => 200 [{"subject":"a/b","version":1},{"subject":"s","version":2}]
+		GET /subjects?offset=1&limit=5 => 200 ["s"]
+		GET /subjects/s/versions/-1/schema => 200 "long"
+		GET /subjects/s/versions/3 => 404 40402
+		GET /subjects/s/versions/0 => 422 42202
+
+		POST /subjects/s/versions {"schema":"\"nope\""} => 422 42201
+		POST /subjects/s/versions {"schema":"{}","schemaType":"JSON"} => 422 42201
+		POST /subjects/s/versions {"schema":"\"int\"","ruleSet":{"domainRules":[]}} => 422 42201
+		POST /subjects/s/versions {"schema":"\"int\"","id":7} => 422 42205
+		POST /subjects/s/versions {"schema":"\"R\"","references":[{"name":"R","subject":"r","version":1}]} => 422 nowhere
+		POST /subjects/s/versions { => 400 bad_json
+		POST /subjects/@1/versions INT => 422 42208
+		PUT /config {"compatibility":"SOME"} => 422 42203
+		PUT /config {"compatibility":"FULL","compatibilityGroup":"g"} => 422 compatibilityGroup
+		PUT /mode {"mode":"IMPORT"} => 422 42204
+
+		GET /config/s => 404 40408
+		PUT /config/s {"compatibility":"none"} => 200 {"compatibility":"NONE"}
+		POST /subjects/s/versions TEXT => 200 "version":3
+		DELETE /config/s => 200 NONE
+		POST /compatibility/subjects/s/versions {"schema":"\"bytes\""} => 200 true
+		PUT /config {"compatibility":"FULL_TRANSITIVE"} => 200 FULL_TRANSITIVE
+		POST /subjects/s/versions {"schema":"\"bytes\""} => 409 what version 2 writes
+		POST /subjects/a%2Fb/versions {"schema":"\"double\""} => 409 version 1 cannot read
+		PUT /mode/a%2Fb {"mode":"READONLY"} => 200 READONLY
+		POST /subjects/a%2Fb/versions LONG => 200 "id":2
+		POST /subjects/a%2Fb/versions INT => 422 42205
+		DELETE /subjects/a%2Fb => 422 42205
+
+		DELETE /subjects/s/versions/3?permanent=true => 404 40407
+		DELETE /subjects/s/versions/latest => 200 3
+		DELETE /subjects/s/versions/3 => 404 40406
+		DELETE /subjects/s?permanent=true => 404 40405`)
+	testkit.Must(t, s.PowerCut())
+	s.Start()
+	registryScript(t, s.Connect(t), `
+		GET /config/s?defaultToGlobal=true => 200 {"compatibilityLevel":"FULL_TRANSITIVE"}
+		GET /subjects/s/versions => 200 [1,2]
+		GET /subjects/s/versions?deletedOnly=true => 200 [3]
+		POST /subjects/s?deleted=True TEXT => 200 "version":3
+		DELETE /subjects/s => 200 [1,2]
+		DELETE /subjects/s => 404 40404
+		GET /subjects => 200 ["a/b"]
+		GET /subjects?deleted=true => 200 ["a/b","s"]
+		POST /subjects/s/versions TEXT => 200 "version":4,"id":3
+		DELETE /subjects/s => 200 [4]
+		DELETE /subjects/s?permanent=true => 200 [1,2,3,4]
+		GET /subjects?deleted=true => 200 ["a/b"]
+		GET /schemas/ids/1 => 200 {"id":1,"schema":"\"int\""}`)
+
+	tenant := s.Connect(t)
+	tenant.Header = strings.Replace(tenant.Header, testkit.DevToken, "Authorization: Bearer tenant\r\n", 1)
+	registryScript(t, tenant, `
+		GET /subjects/a%2Fb/versions => 404 40401
+		POST /subjects/a%2Fb/versions INT => 200 "subject":"a/b","version":1
+		GET /subjects => 200 ["acme.a/b"]
+		GET /schemas/ids/2/subjects => 200 []
+		PUT /config {"compatibility":"NONE"} => 403 40301`)
+}
+
+// Of schemas that cannot read each other only one may get into a subject, through whichever nodes they come.
+func TestConcurrentRegistrationsAreCheckedAgainstEachOther(t *testing.T) {
+	t.Parallel()
+	c := servertest.StartCluster(t, 3, servertest.Options{
+		Args: []string{"--loops=4", "--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=1500"},
+	})
+	leader := c.Leader()
+	const subjects, rivals = 5, 6
+	var all sync.WaitGroup
+	var accepted atomic.Int32
+	for i := range subjects * rivals {
+		client := c.Machine(c.Nodes[i%3]).Connect(t)
+		all.Go(func() {
+			r, err := client.Post(fmt.Sprintf("/registry/subjects/s%d/versions", i/rivals),
+				fmt.Appendf(nil, `{"schema":"{\"type\":\"fixed\",\"name\":\"F\",\"size\":%d}"}`, i+1))
+			if r.Status == 200 {
+				accepted.Add(1)
+			} else if r.Status != 409 {
+				t.Error(&r, err)
+			}
+		})
+	}
+	if all.Wait(); accepted.Load() != subjects {
+		t.Errorf("%d schemas were accepted into %d subjects", accepted.Load(), subjects)
+	}
+	registryScript(t, c.Machine(c.Others(leader)[0]).Connect(t), `
+		GET /subjects/s4/versions => 200 [1]
+		GET /schemas/ids/6 => 404 40403`)
+}

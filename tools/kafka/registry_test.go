@@ -1,0 +1,46 @@
+package kafka
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/internal/testkit/proc"
+)
+
+// Confluent's serializers use a follower with a tenant's token. After the leader is killed, queries and the console's
+// search decode their records by the ids alone.
+func TestConfluentSerializers(t *testing.T) {
+	packages := installed(t, "python")
+	if _, err := os.Stat(packages + "/fastavro"); err != nil {
+		t.Skip("the serializers are not installed: remove bin/kafka/python and run tools/kafka/install.sh")
+	}
+	o := proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:tenant@read+write+admin/acme."}}
+	c, addrs := cluster.Prepare(t, 3, o), make([]string, 3)
+	for i, n := range c.Nodes {
+		n.Options, addrs[i] = withListener(t, n.Options)
+	}
+	c.Start(c.Nodes...)
+	leader := c.Leader()
+	follower := c.Others(leader)[0]
+	output(t, "", "env", "PYTHONPATH="+packages, "python3", "-B", "drivers/registry.py",
+		strings.Join(addrs, ","), "http://"+follower.Addr()+"/registry", "tenant", "acme.")
+
+	testkit.Must(t, leader.Server.Kill())
+	client := c.Leader().Process().Connect(t)
+	for topic, kind := range map[string]string{"acme.avro": "avro", "acme.proto": "proto", "acme.text": "proto"} {
+		for path, body := range map[string]string{
+			"/broker/search": fmt.Sprintf(`{"topic":%q}`, topic),
+			"/broker/query": fmt.Sprintf(`{"source":{"topic":%q,"decode":{"type":%q,"encoding":"confluent"}}}`,
+				topic, kind),
+		} {
+			r := client.MustDo(t, "POST", path, body) // a search has the record in a string
+			if !strings.Contains(strings.ReplaceAll(string(r.Body), `\"`, `"`), `"to":{"city":"Oslo"`) {
+				t.Errorf("%s %s: %s", path, body, r.Body)
+			}
+		}
+	}
+}
