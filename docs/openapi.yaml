@@ -2030,7 +2030,7 @@ paths:
                       type: object
                       required: [kind, name, reason]
                       properties:
-                        kind: {enum: [segment, file, stream, pipeline]}
+                        kind: {enum: [segment, file, topic, stream, pipeline]}
                         name: {type: string, description: empty for the streams after the first 100}
                         reason: {type: string, description: 'why, and what to do about it'}
         default: {$ref: '#/components/responses/Error'}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/raft"
@@ -41,6 +42,8 @@ type offer struct {
 	Files []aof.FileInfo `json:"files"` // oldest segment first, the checkpoint last
 	// Peers are the incarnations that the leader knows, by node id (identity.adopt). An older version sends none.
 	Peers map[string]string `json:"peers,omitempty"`
+	// Holes says that a topic is or was compacted, so that the files may lack tombstones.
+	Holes bool `json:"holes,omitempty"`
 }
 
 // request is how a file is asked for: by its id too, because a leader gives space back by putting another file in the
@@ -76,7 +79,10 @@ func (s snapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	body, err := json.Marshal(&offer{Index: index, Term: m.Term, Files: files, Peers: s.node.stable.get().Peers})
+	holes := s.node.o.Holes != nil && s.node.o.Holes()
+	body, err := json.Marshal(&offer{
+		Index: index, Term: m.Term, Files: files, Peers: s.node.stable.get().Peers, Holes: holes,
+	})
 	m.Size = int64(len(body))
 	return m, io.NopCloser(bytes.NewReader(body)), err
 }
@@ -148,7 +154,7 @@ func (s *sink) Close() error {
 	if !n.AwaitApplied(n.raft.CommitIndex(), nil) { // what is applied need not be fetched
 		return ErrStopped
 	}
-	list, err := n.incoming.fetch(leader, &o, n.Applied())
+	list, err := n.incoming.fetch(leader, &o, s.keptUpTo(&o))
 	if err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
 	}
@@ -165,6 +171,20 @@ func (s *sink) Close() error {
 		return errors.New("raftlog: the files have been fetched; restart the node to use them")
 	}
 	return n.o.Restart()
+}
+
+// keptUpTo is the last index of this node's own frames that the new log may keep. Tombstones wait only for members
+// (cleared.go), so a node that may have been removed meanwhile keeps none: its old values would come back. Such a node
+// is not in the offer's configuration, or it is a learner there and has not applied that configuration.
+func (s *sink) keptUpTo(o *offer) uint64 {
+	applied := s.node.Applied()
+	stayed := slices.ContainsFunc(s.configuration.Servers, func(m raft.Server) bool {
+		return string(m.ID) == s.node.o.NodeID && (m.Suffrage == raft.Voter || s.configIndex <= applied)
+	})
+	if o.Holes && !stayed {
+		return 0
+	}
+	return applied
 }
 
 // FinishInstall puts files that were fetched completely in the place of the log in dir, and returns the index at which

@@ -66,6 +66,8 @@ type Options struct {
 	UnusedGroups func() []string
 	// Cleared is this node's answer to ClearedElsewhere. Any goroutine calls it. Nil: it gives none.
 	Cleared func([]Place)
+	// Holes reports whether a topic is or was compacted. Any goroutine calls it. Nil: none.
+	Holes func() bool
 	// DoChore does, on the leader, what a node has given to AskLeader, and returns an index that covers it. It may
 	// block. Nil: none is done for others.
 	DoChore func(Chore) (index uint64, err error)

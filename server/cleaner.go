@@ -49,6 +49,7 @@ type cleaner struct {
 	mu         sync.Mutex // held for a look; guards the rest
 	partitions map[record.Stream]*cleaned
 	listBytes  int
+	erased     int    // segments that forced rewrites have removed or rewritten
 	changed    bool   // a list, since they were published
 	applied    uint64 // at the last look
 	now        time.Time
@@ -128,15 +129,32 @@ func (c *cleaner) tick(now time.Time) {
 	}
 }
 
-// erase removes from the files all that compaction would.
-func (c *cleaner) erase() error {
+// erase removes from the files all that compaction would, and names the topics that may still hold replaced messages.
+func (c *cleaner) erase(e *eraser) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.survey()
 	for _, p := range c.partitions {
 		p.due, p.force = true, true
 	}
-	return c.cleanDue()
+	before, reason := c.erased, "it has messages within its minimum lag: wait, or lower min_lag_ms"
+	switch err := c.cleanDue(); {
+	case errors.Is(err, aof.ErrDamaged) || aof.NoSpace(err):
+		reason = unerasedReason(err)
+	case err != nil:
+		return err
+	}
+	e.Segments += c.erased - before
+	names := map[string]bool{}
+	for s, p := range c.partitions {
+		if t := c.st.engine.TopicByID(s.Topic); t != nil && p.Forced < p.next {
+			names[t.Name()] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		e.keep("topic", name, reason)
+	}
+	return nil
 }
 
 // survey brings the partitions in line with the topics.
@@ -370,11 +388,12 @@ func (c *cleaner) rewrite(wanted func(*cleaned) bool) error {
 	}
 	c.forced = c.now
 	c.stats.forced.Add(1)
-	left, err := (&eraser{st: c.st, broker: c.broker}).eraseLog(c.st.applied(), aof.Erasure{
+	e := &eraser{st: c.st, broker: c.broker}
+	left, err := e.eraseLog(c.st.applied(), aof.Erasure{
 		Live: live,
 		Only: func(s record.Stream, u aof.Usage) bool { return lists[s] != nil && lists[s].MayBeDead(u) },
 	})
-	if err == nil && len(left) > 0 {
+	if c.erased += e.Segments; err == nil && len(left) > 0 {
 		err = left[0].Err
 	}
 	return err

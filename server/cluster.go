@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -59,6 +60,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
 		UnusedGroups: b.UnusedGroups, DoChore: choresOf(b), Relayed: cl.relayed, Logger: cl.o.Logger,
 		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, Cleared: st.cleaner.lower,
+		Holes:        func() bool { return st.engine.HolesFrom() != math.MaxUint64 },
 		CheckpointAt: st.checkpoint, Incomplete: st.incomplete, OfferFailed: func() { st.offerFailed.Store(true) },
 	})
 	return err

@@ -73,8 +73,7 @@ func (e *eraser) run() error {
 	if err := e.askLeader(raftlog.Purge); err != nil {
 		return err
 	}
-	// What damage or a full disk is in the way of is named below.
-	if err := st.cleaner.erase(); err != nil && !errors.Is(err, aof.ErrDamaged) && !aof.NoSpace(err) {
+	if err := st.cleaner.erase(e); err != nil {
 		return err
 	}
 	last := st.applied()
@@ -204,12 +203,16 @@ func (e *eraser) keep(kind, name, reason string) {
 
 func (e *eraser) nameSegments(left []aof.Unerased) {
 	for _, u := range left {
-		if aof.NoSpace(u.Err) {
-			e.keep("segment", u.Name, "the disk has no room to rewrite it: add space or delete more")
-		} else {
-			e.keep("segment", u.Name, "it is damaged: wait until it is refilled, or run ayder repair")
-		}
+		e.keep("segment", u.Name, unerasedReason(u.Err))
 	}
+}
+
+// unerasedReason explains the error of an aof.Unerased.
+func unerasedReason(err error) string {
+	if aof.NoSpace(err) {
+		return "the disk has no room to rewrite it: add space or delete more"
+	}
+	return "it is damaged: wait until it is refilled, or run ayder repair"
 }
 
 func (e *eraser) nameRetained(r broker.Retained) {

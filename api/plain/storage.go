@@ -30,7 +30,7 @@ type Erased struct {
 
 // Kept is something that may still hold deleted data.
 type Kept struct {
-	Kind   string `json:"kind"` // segment, file, stream or pipeline
+	Kind   string `json:"kind"` // segment, file, topic, stream or pipeline
 	Name   string `json:"name"`
 	Reason string `json:"reason"` // and what to do about it
 }

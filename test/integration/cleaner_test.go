@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -203,6 +204,61 @@ func TestAKeyStaysDeletedOnAFollowerThatWasAwayPastItsTombstone(t *testing.T) {
 			c.Pass(tombstoneTime)
 			return k.mustMatch(c.Machine(n))["gone"] == 0
 		})
+	}
+}
+
+// No tombstone waits for a node that was removed.
+func TestAKeyStaysDeletedOnANodeThatIsAddedAgainWithItsFiles(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	c := startThree(t, keepingTheLeader)
+	k, away := newKeyTable(t, c.MustDo), c.Follower()
+	k.set(`{"compact":false}`)
+	k.put("gone", "v")
+	k.mustMatch(c.Machine(away))
+	c.Stop(away)
+	c.change("remove", away)
+	k.set(`{"compact":true,"max_lag_ms":60000}`)
+	k.remove("gone")
+	k.put("stays", "v")
+	for _, n := range c.Others(away) {
+		testkit.Eventually(t, n.ID+" drops the tombstone", func() bool {
+			c.Pass(tombstoneTime)
+			return k.mustMatch(c.Machine(n))["gone"] == 0
+		})
+	}
+	c.powerCut(c.Others(away)...) // or the entries would still be in their memory
+	c.Start(c.Others(away)...)
+	c.Begin(away)
+	c.change("add", away)
+	c.WaitLog(away, fetching)
+	k.mustMatch(c.Machine(away))
+}
+
+func TestEraseNamesATopicThatItCouldNotCompact(t *testing.T) {
+	s, k := startKeyTable(t)
+	k.set(`{"min_lag_ms":7200000}`)
+	k.put("a", secret)
+	k.put("a", "v")
+	k.pin()
+	mustKeep := func(why string) {
+		if e := erase(t, s); e.Complete || e.Kept[0].Name != "table" {
+			t.Errorf("%s: %+v, and left are %q", why, e, secretsOn(s.Disk()))
+		}
+	}
+	mustKeep("within the minimum lag")
+	k.set(`{"min_lag_ms":0}`)
+	for _, path := range s.Disk().Paths() {
+		if filepath.Base(path) == "log.reserve" {
+			s.Disk().Delete(path)
+		}
+	}
+	s.Disk().SetSpace(ballastBytes) // enough for checkpoints
+	mustKeep("on a full disk")
+	s.Disk().SetSpace(-1)
+	if e := mustErase(t, s); e.Segments == 0 {
+		t.Errorf("it counts no segment: %+v", e)
 	}
 }
 
