@@ -71,6 +71,7 @@ func (fl *Floors) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error)
 	case at.Offset <= have.Offset:
 		return Cut{Batch: pending.batch}, nil
 	}
+	at.Bytes = max(at.Bytes, have.Bytes) // its count may lack compacted messages that the last one had
 	b.AppendCommand(record.SectionFloor, p.stream, at.Offset, binary.LittleEndian.AppendUint64(nil, at.Bytes))
 	fl.pending[p] = pendingFloor{at, b}
 	return Cut{Messages: at.Offset - have.Offset, Bytes: at.Bytes - have.Bytes, Batch: b}, nil

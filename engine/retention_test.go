@@ -256,6 +256,24 @@ func TestCutBefore(t *testing.T) {
 	sameState(t, w.e, w.recovered(Config{}, w.checkpoint(), len(w.frames)))
 }
 
+// The bytes below a floor are counted from what compaction has left, so a later count may be the smaller one.
+func TestAFloorNeverHasFewerBytesThanTheLast(t *testing.T) {
+	w := newWorld(t, Config{})
+	p := w.topic("t", 1).Partition(0)
+	for range 10 {
+		w.produce(p, "v", "")
+	}
+	w.commit()
+	for _, at := range []Mark{{4, 100}, {5, 25}} {
+		if cut, err := w.e.Shard(0).Floors().CutBefore(w.open[0], p, at); err != nil || cut.Bytes > 100 {
+			t.Errorf("%+v: %+v, %v", at, cut, err)
+		}
+	}
+	if w.commit(); p.Floor() != 5 || p.Bytes() != 150 {
+		t.Errorf("%+v", p.Stats())
+	}
+}
+
 // Marks do not grow without bound, and say the truth about as near as they promise.
 func TestSparseIndexIsThinnedOut(t *testing.T) {
 	var l sparseIndex
