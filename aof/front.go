@@ -29,6 +29,14 @@ func (l *Log) KeepFront() error {
 	return l.reclaimer.keepFront()
 }
 
+// frontLost reports that the indexes before Begin were not all dead.
+func (l *Log) frontLost() (lost bool) {
+	if l.o.KeepFrom != nil {
+		_, lost = l.o.KeepFrom()
+	}
+	return lost
+}
+
 func (r *reclaimer) keepFront() error {
 	l, lost := r.l, false
 	if r.keepFrom = math.MaxUint64; l.o.KeepFrom != nil {

@@ -212,6 +212,20 @@ func TestRefillFromAReplicaThatHasReclaimed(t *testing.T) {
 	}
 }
 
+// Its empty excerpt would pass for compaction's work.
+func TestNoRefillFromAReplicaThatHasLostItsOldestFiles(t *testing.T) {
+	r, other := replica(t, rigSegment), replica(t, 48<<10)
+	other.reclaim(floors{one: 15, two: aof.AllDead}.live())
+	other.mustClose()
+	other.o.KeepFrom = func() (index uint64, lost bool) { return 1, true }
+	other.mustOpen()
+	r.edit(r.segment(11), flip(inFrame(2)))
+	r.verifyAll()
+	if err := r.refill(other); err == nil {
+		t.Errorf("the refill has left offsets %v", r.offsets(one))
+	}
+}
+
 // The frames behind a damaged header are sound, but only another replica knows that they are as they were written.
 func TestRefillWaitsALittleForAReplica(t *testing.T) {
 	r := replica(t, rigSegment)
