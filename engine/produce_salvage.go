@@ -59,7 +59,7 @@ func (v *Salvager) soundOffsets(p *Partition) (sound []Range, doubt string) {
 	if !t.MayHaveHoles() {
 		return h.ranges, ""
 	}
-	if len(h.spans) > 0 && !v.lacksBetween(t.created, h.first) {
+	if len(h.spans) > 0 && !v.lacksBetween(t.created-1, h.first) {
 		h.spans[0].First = 0
 	}
 	return h.spans, ", as far as compaction had left them"
