@@ -187,12 +187,9 @@ func (sub *subscriber) sendLarge(l *loop) {
 		p.text, p.payload = pg.Out, pg.Payload
 		return err
 	}, func(p *piece) {
-		switch {
-		case p.err != nil:
+		if p.err != nil {
 			sub.fail(problem.Damaged.With("%v", p.err))
-		case len(p.text) == 0:
-			sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
-		default:
+		} else if len(p.text) > 0 { // or it has gone meanwhile, and the next read finds out why
 			sub.sent(l, sub.next+1, 1, p.payload)
 		}
 	})

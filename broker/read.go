@@ -73,19 +73,25 @@ func (b *Broker) WhyMissing(s record.Stream, offset uint64) error {
 
 // SeekTime returns the first offset in [from, end) whose message is not older than timeMs, else end. It blocks.
 func SeekTime(r Reader, s record.Stream, from, end, timeMs uint64) (offset uint64, err error) {
+	offset, _, err = FirstSince(r, s, from, end, timeMs)
+	return offset, err
+}
+
+// FirstSince is SeekTime that also returns the message's time. A second read might find it compacted away.
+func FirstSince(r Reader, s record.Stream, from, end, timeMs uint64) (offset, foundMs uint64, err error) {
 	offset = end
 	var m record.Record
 	_, err = r.ReadSince(s, from, end, timeMs, func(sec record.Section) bool {
 		it := sec.Records()
 		for at := sec.Base; at < end && it.Read(&m); at++ {
 			if at >= from && m.TimeMs >= timeMs {
-				offset = at
+				offset, foundMs = at, m.TimeMs
 				return false
 			}
 		}
 		return true
 	})
-	return offset, err
+	return offset, foundMs, err
 }
 
 func (b *Broker) newReader() Reader {

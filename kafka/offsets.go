@@ -11,7 +11,6 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/record"
 )
 
 // The special timestamps for a partition's start and end, and the value for no offset or time.
@@ -52,16 +51,7 @@ func (c *call) offsetAt(p *engine.Partition, atMs int64) (offset, timeMs int64, 
 	offset, timeMs = none, none
 	var found struct{ offset, timeMs uint64 } // the job may outlive a call that is cancelled
 	err = c.Offload(func(r broker.Reader) (err error) {
-		found.offset, err = broker.SeekTime(r, p.Stream(), stats.Floor, stats.Next, uint64(atMs))
-		if err == nil && found.offset < stats.Next {
-			_, err = r.Read(p.Stream(), found.offset, found.offset+1, true, func(sec record.Section) bool {
-				it := sec.Records()
-				it.Skip(int(found.offset - sec.Base))
-				m, _ := it.Next()
-				found.timeMs = m.TimeMs
-				return false
-			})
-		}
+		found.offset, found.timeMs, err = broker.FirstSince(r, p.Stream(), stats.Floor, stats.Next, uint64(atMs))
 		if err != nil {
 			return problem.Damaged.With("%v", err)
 		}

@@ -187,8 +187,44 @@ func (s *search) searchChunk(c *searchCursor) error {
 	}
 	c.hits, c.chunk = seen.hits, min(2*c.chunk, c.chunkMax)
 	c.progress.next += size
-	s.scanned += seen.count
+	if s.scanned += seen.count; seen.count == 0 {
+		return s.skipHole(c)
+	}
 	return nil
+}
+
+// skipHole moves on to within a chunk of the next message. A compacted partition may have billions of offsets between
+// two messages. Backward, the steps double until they meet one, and then halve.
+func (s *search) skipHole(c *searchCursor) error {
+	low, high := c.low, c.high
+	if !s.backward {
+		low, err := s.firstIn(c, low, high)
+		c.low, c.progress.next = low, c.progress.next+low-c.low
+		return err
+	}
+	for step := c.chunk; high-low > c.chunk; {
+		from := high - min(step, (high-low+1)/2)
+		switch first, err := s.firstIn(c, from, high); {
+		case err != nil:
+			return err
+		case first < high:
+			low = first
+		default:
+			high, step = from, 2*(high-from)
+		}
+	}
+	c.high, c.progress.next = high, c.progress.next+c.high-high
+	return nil
+}
+
+// firstIn is the offset of the partition's first message in [from, end), or else end.
+func (s *search) firstIn(c *searchCursor, from, end uint64) (uint64, error) {
+	s.page.reset()
+	err := s.fill(s.page, &extent{stream: c.progress.stream, next: from, end: end}, 1, 1)
+	if len(s.page.messages) == 0 {
+		return end, err
+	}
+	return s.page.messages[0].offset, err
 }
 
 // chunkSeen is what a chunk holds.
