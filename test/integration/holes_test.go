@@ -124,3 +124,47 @@ func TestLossInACompactedTopicIsFound(t *testing.T) {
 	s.start()
 	s.mustHaveOffsets("/broker/consume/t/g/0", 4, 7)
 }
+
+// The follower has dropped the segment that created the topic, and is away when compaction begins. So it joins its own
+// front to the leader's compacted files. Later it loses one of those.
+func TestAFollowerGetsFilesWithHoles(t *testing.T) {
+	t.Parallel()
+	c := startThree(t, keepingTheLeader)
+	c.MustDo("POST", "/broker/topics", `{"name":"t","partitions":1}`)
+	c.MustDo("POST", "/broker/topics/t/produce?key=a", `{"at":0}`)
+	c.MustDo("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
+	away, leader := c.Follower(), c.Machine(c.Leader())
+	erase(t, c.Machine(away))
+	c.Stop(away)
+	for i, key := range "aabb" {
+		c.MustDo("POST", fmt.Sprintf("/broker/topics/t/produce?key=%c", key), fmt.Sprintf(`{"at":%d}`, i+1))
+	}
+	call, cancel := leader.Broker().OwnCall()
+	defer cancel()
+	testkit.Must(t, call.SetCompaction("t", func(c *engine.Compaction) error { c.On = true; return nil }))
+	for _, n := range c.Nodes {
+		if n != away {
+			erase(t, c.Machine(n))
+		}
+	}
+	testkit.Must(t, c.Kill()) // or the entries would still be in the others' memory
+	c.Start(c.Nodes...)
+	mustHeal := func(logged string) {
+		c.WaitLog(away, logged)
+		c.await(away, "/broker/consume/t/g/0", 200, `"offset":2,`, `"offset":4,`, `"count":2,`)
+		c.Stop(away)
+		if log := c.Machine(away).Log(); strings.Contains(log, "messages are missing") {
+			t.Error(log)
+		}
+		mustPassCheck(t, c.Machine(away))
+	}
+	mustHeal("the leader's files are installed")
+	disk := c.Machine(away).Disk()
+	for _, path := range filesLike(c.Machine(away), "0*.aof") {
+		if data, _ := disk.Get(path); bytes.Contains(data, []byte(`{"at":2}`)) {
+			disk.Delete(path)
+		}
+	}
+	c.Start(away)
+	mustHeal("a damaged segment has been refilled")
+}
