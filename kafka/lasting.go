@@ -71,7 +71,7 @@ func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 		m := newMember(req, saved.Prefix,
 			client{saved.ClientID, saved.Host, saved.Topics, co.engine.JointName(saved.Topics), noClaim{}})
 		m.offer(saved.Protocols...)
-		m.assignment, m.heard, m.formed = saved.Assignment, now, true
+		m.assignment, m.heard, m.formed, m.written = saved.Assignment, now, true, true
 		g.members = append(g.members, m)
 	}
 	g.lead(func(m *member) bool { return m.id == from.Leader })
@@ -140,7 +140,7 @@ func (m *member) loggedBytes(assignment []byte) int {
 
 // drop notes that m is no longer a member under its id.
 func (g *group) drop(m *member) {
-	if m.formed {
+	if m.written {
 		g.logged.gone = append(g.logged.gone, m.id)
 	}
 }
@@ -179,18 +179,29 @@ func (g *group) write(open engine.Opener, bytes int) error {
 	}
 	g.logged = logged{c.KafkaHead, g.logged.gone[len(c.Gone):], g.logged.writes + 1}
 	for _, m := range written {
-		m.dirty = false
+		m.dirty, m.written = false, true
 	}
 	return nil
 }
 
-// noteChanges has save write what has changed in g.
+// noteChanges has save write what has changed in g. Clients keep trying while the log refuses, so a group that came and
+// went meanwhile must leave nothing behind.
 func (co *coordinator) noteChanges(g *group) {
 	switch {
 	case !co.lasting:
-		g.logged.gone = nil
-	case g.changed() && !slices.Contains(co.unsaved[g.name], g):
-		co.unsaved[g.name] = append(co.unsaved[g.name], g)
+	case !slices.Contains(co.unsaved[g.name], g):
+		if g.changed() {
+			co.unsaved[g.name] = append(co.unsaved[g.name], g)
+		}
+	case g.logged.writes == 0 && !g.changed():
+		co.noteSaved(g)
+	}
+}
+
+func (co *coordinator) noteSaved(g *group) {
+	co.unsaved[g.name] = slices.DeleteFunc(co.unsaved[g.name], func(other *group) bool { return other == g })
+	if len(co.unsaved[g.name]) == 0 {
+		delete(co.unsaved, g.name)
 	}
 }
 
@@ -250,10 +261,7 @@ func (co *coordinator) saveGroup(log groupLog, g *group, term uint64) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	if term == co.term && writes == g.logged.writes && !g.changed() {
-		co.unsaved[g.name] = slices.DeleteFunc(co.unsaved[g.name], func(other *group) bool { return other == g })
-		if len(co.unsaved[g.name]) == 0 {
-			delete(co.unsaved, g.name)
-		}
+		co.noteSaved(g)
 	}
 	return nil
 }

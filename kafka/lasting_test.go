@@ -172,3 +172,23 @@ func TestARepairHasMembersJoinAgain(t *testing.T) {
 	s.failOver()
 	want(t, "a commit, whose member may have left", s.commit(a), illegalGeneration)
 }
+
+// Clients keep trying for as long as the disk is full, or the log has stopped.
+func TestNothingPilesUpWhileTheLogRefuses(t *testing.T) {
+	s := newLastingScene(t)
+	static := joining("", "t")
+	static.InstanceID = new("host-1")
+	s.pair(static)
+	s.failOver()
+	for range 10 {
+		ready(t, s.enter(static))
+	}
+	want(t, "ids to remove from the log", len(s.groups["g"][0].logged.gone), 1)
+	for range 10 {
+		s.after(time.Hour)
+		s.pair(static)
+	}
+	want(t, "groups to save: the one in the log, and the present one", len(s.unsaved["g"]), 2)
+	s.failOver()
+	want(t, "groups and members", [2]int{s.count, len(s.groups["g"][0].members)}, [2]int{1, 2})
+}

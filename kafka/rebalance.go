@@ -52,6 +52,7 @@ type member struct {
 	heard              time.Time
 	assignment         []byte
 	formed             bool   // it has been in a generation, so it belongs in the log
+	written            bool   // a command has added it under this id
 	dirty              bool   // the log does not have it like this
 	skips              bool   // it knows how to lead without assigning (KIP-814)
 	shownState         string // the group's, when the member was last shown to the broker
@@ -220,7 +221,8 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	same := slices.EqualFunc(m.protocols, old.protocols, func(a, b engine.KafkaProtocol) bool {
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 	})
-	m.formed, m.dirty = old.formed, old.dirty || restarted || !same || m.session != old.session
+	m.formed, m.written = old.formed, old.written && !restarted
+	m.dirty = old.dirty || restarted || !same || m.session != old.session
 	switch {
 	case restarted && g.state == stateStable && hasProtocol && slices.Equal(m.client.topics, old.client.topics):
 		got := g.joined(m)
