@@ -179,6 +179,12 @@ func TestMemberDoesNotKeepItsRequest(t *testing.T) {
 	runtime.KeepAlive(m)
 }
 
+// Java decodes its member id, and could not send half a character back.
+func TestALongClientIDIsCutBetweenCharacters(t *testing.T) {
+	m := newMember(joining("", "t"), "", client{id: strings.Repeat("é", clientIDMax)})
+	want(t, "the id", m.client.id, strings.Repeat("é", clientIDMax/2))
+}
+
 // A node that was paused could not hear the heartbeats.
 func TestAPauseEndsNoSession(t *testing.T) {
 	s := newScene(t)

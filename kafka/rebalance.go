@@ -80,7 +80,7 @@ type synced struct {
 // newMember copies what it needs: a slice of the request would keep all of it in memory.
 func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
 	const skipsFrom, topicBytes = 9, 24 // a version, and what a string takes besides its text
-	from.id = strings.Clone(from.id[:min(len(from.id), clientIDMax)])
+	from.id = strings.Clone(strings.ToValidUTF8(from.id[:min(len(from.id), clientIDMax)], ""))
 	m := &member{
 		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from, skips: req.Version >= skipsFrom,
 		session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
