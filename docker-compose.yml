@@ -15,6 +15,7 @@ services:
       # RF_ means the same as AYDER_. It stays so that existing override files keep working: the server refuses a
       # setting that has different values under the two prefixes.
       RF_BEARER_TOKENS: dev
+      # Do not put your secret into the anonymous tokens: whoever reaches a Kafka port has their rights without a login.
       AYDER_KAFKA_LISTEN: ":9092"
       AYDER_KAFKA_ADVERTISE: 127.0.0.1:9092
       AYDER_KAFKA_ANONYMOUS_TOKEN: dev

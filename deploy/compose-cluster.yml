@@ -28,6 +28,7 @@ x-environment: &environment
   RF_HA_WRITE_CONCERN: "2"
   RF_HA_TLS: "1"
   RF_HA_TLS_CA: /run/certs/ca.crt
+  # Do not put your secret into the anonymous tokens: whoever reaches a Kafka port has their rights without a login.
   AYDER_KAFKA_LISTEN: ":9092"
   AYDER_KAFKA_ANONYMOUS_TOKEN: change-me
   AYDER_KAFKA_INTERNAL_LISTEN: ":19092" # advertised with the node's host in RF_HA_NODES
