@@ -373,6 +373,8 @@ func (f *fetch) collectFrom(
 		if sec.Count == 0 { // a gap that a repair has left
 			if next = sec.Base; next == r.stats.Next && f.header.version >= emptyBatchVersionMin {
 				w.SkipTo(next) // no record follows that would take the consumer across it
+			} else if next == r.stats.Next {
+				w.StretchTo(next)
 			}
 		}
 		if sec.Base > next { // the floor has overtaken this reader

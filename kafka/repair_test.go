@@ -106,6 +106,13 @@ func TestProducersContinueAfterRestoreAndRepair(t *testing.T) {
 	old := fetching("t", 0, 5, 0)
 	old.Version = 10
 	want(t, "bytes for kafka-go", len(ask[*kmsg.FetchResponse](p, old).Topics[0].Partitions[0].RecordBatches), 0)
+	old.Topics[0].Partitions[0].FetchOffset = 4
+	var stretched kmsg.RecordBatch
+	testkit.Must(t, stretched.ReadFrom(ask[*kmsg.FetchResponse](p, old).Topics[0].Partitions[0].RecordBatches))
+	want(t, "records, and offsets, of the batch that takes it across", [2]int32{
+		stretched.NumRecords,
+		stretched.LastOffsetDelta + 1,
+	}, [2]int32{1, 2})
 	p.wantOffset("a retry after the repair", batch(4), 4)
 	p.wantOffset("the next write", batch(6), 6)
 	want(t, "records behind the last gap", listed(t, p.fetch("t", 0, 5)), "6:word-6 ")

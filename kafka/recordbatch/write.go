@@ -60,23 +60,27 @@ func (w *Writer) SkipTo(offset uint64) {
 	w.Finish()
 	w.start, w.base, w.baseMs, w.maxMs = len(w.Out), offset-1, -1, -1
 	w.Out = append(w.Out, make([]byte, headerBytes)...)
-	w.seal()
+	w.seal(0)
 }
 
-// Finish completes the open batch, if there is one.
-func (w *Writer) Finish() {
+// StretchTo completes the open batch, if there is one, so that a consumer continues at offset. It then looks like a
+// batch of Kafka's whose last records were compacted away.
+func (w *Writer) StretchTo(offset uint64) {
 	if w.count > 0 {
-		w.seal()
+		w.seal(min(offset-1-w.base, math.MaxInt32))
 	}
 }
 
-func (w *Writer) seal() {
+// Finish completes the open batch, if there is one.
+func (w *Writer) Finish() { w.StretchTo(w.base + uint64(w.count)) }
+
+func (w *Writer) seal(lastDelta uint64) {
 	be, b := binary.BigEndian, w.Out[w.start:]
 	be.PutUint64(b, w.base)
 	be.PutUint32(b[lengthAt:], uint32(len(b)-lengthEnd))
 	be.PutUint32(b[12:], math.MaxUint32)
 	b[magicAt] = magic
-	be.PutUint32(b[23:], uint32(max(w.count-1, 0)))
+	be.PutUint32(b[23:], uint32(lastDelta))
 	be.PutUint64(b[27:], uint64(w.baseMs))
 	be.PutUint64(b[35:], uint64(w.maxMs))
 	for i := 43; i < 57; i++ { // producer, epoch and sequence are -1
