@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"errors"
+	"iter"
 	"slices"
 
 	"ayder/aof"
@@ -151,8 +152,18 @@ func (c *Call) DeleteGroup(group string) (found bool, err error) {
 	if err := c.checkNoMembers(group, c.Reaches); err != nil {
 		return false, err
 	}
+	return c.DeleteOffsets(group, c.allPartitions)
+}
+
+// CheckUnread refuses a change of a group's offsets in a topic that one of its members reads.
+func (c *Call) CheckUnread(group, topic string) error {
+	return c.checkNoMembers(group, func(read string) bool { return read == topic })
+}
+
+// DeleteOffsets deletes a group's committed offsets in partitions, of which the caller has checked CheckUnread.
+func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition]) (found bool, err error) {
 	name := []byte(group)
-	err = c.writeEach(c.allPartitions, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+	err = c.writeEach(partitions, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if !p.HasGroup(name) {
 			return nil, 0, nil
 		}
@@ -207,7 +218,7 @@ func (to *Reset) partitions(b *Broker) ([]*engine.Partition, error) {
 }
 
 func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint64, error) {
-	if err := c.checkNoMembers(to.Group, func(topic string) bool { return topic == to.Topic }); err != nil {
+	if err := c.CheckUnread(to.Group, to.Topic); err != nil {
 		return nil, err
 	}
 	c.broker.UseGroup([]byte(to.Group))

@@ -94,6 +94,25 @@ func FirstSince(r Reader, s record.Stream, from, end, timeMs uint64) (offset, fo
 	return offset, foundMs, err
 }
 
+// Newest returns the first message in [from, end) that has the highest time, else end. It blocks. Nothing older than
+// the last message needs to be read.
+func Newest(r Reader, s record.Stream, from, end uint64) (offset, timeMs uint64, err error) {
+	_, lastMs, err := FirstSince(r, s, max(end, from+1)-1, end, 0)
+	if offset = end; err != nil {
+		return end, 0, err
+	}
+	var m record.Record
+	_, err = r.ReadSince(s, from, end, lastMs, func(sec record.Section) bool {
+		for it, at := sec.Records(), sec.Base; at < end && it.Read(&m); at++ {
+			if at >= from && (offset == end || m.TimeMs > timeMs) {
+				offset, timeMs = at, m.TimeMs
+			}
+		}
+		return true
+	})
+	return offset, timeMs, err
+}
+
 func (b *Broker) newReader() Reader {
 	return topicReader{b.options.Engine, b.options.NewReader(), &b.clock, b.options.LostBelow}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -78,7 +79,7 @@ type sequenced struct {
 type producerTable struct {
 	list      []producer // by id
 	forgotten uint64     // above all ids that were dropped
-	shared    bool       // a capture has list, so it must be copied before it changes
+	shared    bool       // a capture or a reader has list, so it must be copied before it changes
 }
 
 type producerKey struct {
@@ -164,6 +165,21 @@ func (p *Partition) NoteSequence(b *record.Batch, q Sequence) {
 	le.PutUint32(body[12:], q.First)
 	le.PutUint32(body[16:], q.Count)
 	b.AppendCommand(record.SectionProducer, p.stream, offset, body[:])
+}
+
+// Producers returns the last batch of each producer and its time, as they are now. Any goroutine may go through them.
+func (p *Partition) Producers() iter.Seq2[Sequence, uint64] {
+	var list []producer
+	if t := p.producers; t != nil {
+		list, t.shared = t.list, true
+	}
+	return func(yield func(Sequence, uint64) bool) {
+		for _, r := range list {
+			if !yield(Sequence{r.id, r.epoch, r.batches[0].first, r.batches[0].count}, r.timeMs) {
+				return
+			}
+		}
+	}
 }
 
 // producer finds a producer, with what is in flight.

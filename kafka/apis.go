@@ -28,7 +28,7 @@ func handle[Q kmsg.Request, A kmsg.Response](f func(*call, Q, A)) handler {
 var apis = []api{
 	{key: kmsg.Produce, min: produceVersionMin, max: 11, role: produceRole},
 	{key: kmsg.Fetch, min: 4, max: 12, role: fetchRole},
-	{kmsg.ListOffsets, 1, 6, auth.Read, broker.Coordinated, handle(listOffsets)},
+	{kmsg.ListOffsets, 1, 7, auth.Read, broker.Coordinated, handle(listOffsets)},
 	{kmsg.Metadata, 0, 12, 0, broker.LeaderOnly, handle(metadata)},
 	{kmsg.OffsetCommit, 1, 8, auth.Read, broker.Coordinated, handle(offsetCommit)},
 	{kmsg.OffsetFetch, 1, 8, auth.Read, broker.Coordinated, handle(offsetFetch)},
@@ -46,13 +46,19 @@ var apis = []api{
 	{kmsg.DeleteRecords, 0, 2, auth.Admin, broker.LeaderOnly, handle(deleteRecords)},
 	{kmsg.InitProducerID, 0, 4, auth.Write, broker.Anywhere, handle(initProducerID)},
 	{kmsg.OffsetForLeaderEpoch, 0, 4, auth.Read, broker.Coordinated, handle(offsetForLeaderEpoch)},
+	{kmsg.DescribeACLs, 0, 3, 0, broker.Anywhere, handle(describeACLs)},
 	{kmsg.DescribeConfigs, 0, 4, 0, broker.Local, handle(describeConfigs)},
 	{kmsg.AlterConfigs, 0, 2, auth.Admin, broker.LeaderOnly, handle(alterConfigs)},
+	{kmsg.DescribeLogDirs, 0, 3, auth.Read, broker.Local, handle(describeLogDirs)},
 	{key: kmsg.SASLAuthenticate, min: 0, max: 2},
 	{kmsg.CreatePartitions, 0, 3, auth.Admin, broker.LeaderOnly, handle(createPartitions)},
 	{kmsg.DeleteGroups, 0, 2, auth.Admin, broker.Coordinated, handle(deleteGroups)},
 	{kmsg.IncrementalAlterConfigs, 0, 1, auth.Admin, broker.LeaderOnly, handle(incrementalAlterConfigs)},
+	{kmsg.ListPartitionReassignments, 0, 0, 0, broker.Anywhere, handle(listReassignments)},
+	{kmsg.OffsetDelete, 0, 0, auth.Admin, broker.Coordinated, handle(offsetDelete)},
+	{kmsg.DescribeQuorum, 0, 0, auth.Read, broker.Anywhere, handle(describeQuorum)},
 	{kmsg.DescribeCluster, 0, 1, 0, broker.Anywhere, handle(describeCluster)},
+	{kmsg.DescribeProducers, 0, 0, auth.Read, broker.Coordinated, handle(describeProducers)},
 }
 
 // The roles of the requests that are served on the loop.
@@ -77,7 +83,7 @@ func (a *api) serves(version int16) bool { return a.min <= version && version <=
 func (a *api) anyNode() bool {
 	switch a.key {
 	case kmsg.Metadata, kmsg.FindCoordinator, kmsg.DescribeCluster, kmsg.DescribeConfigs, kmsg.AlterConfigs,
-		kmsg.IncrementalAlterConfigs, kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions:
+		kmsg.IncrementalAlterConfigs, kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.DescribeQuorum:
 		return true
 	}
 	return false

@@ -26,6 +26,8 @@ type cluster struct {
 	replicas []int32
 	inSync   []int32
 	offline  []int32
+
+	operations int32 // that the token may do with a topic, if it has asked
 }
 
 type node struct {
@@ -123,6 +125,12 @@ func allTopics(req *kmsg.MetadataRequest) bool {
 func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	view := c.cluster()
 	resp.ClusterID, resp.ControllerID = &view.id, view.leaderID()
+	if view.operations = math.MinInt32; req.IncludeTopicAuthorizedOperations {
+		view.operations, _ = c.operations()
+	}
+	if req.IncludeClusterAuthorizedOperations {
+		_, resp.AuthorizedOperations = c.operations()
+	}
 	for _, n := range view.nodes {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: n.id, Host: n.host, Port: n.port})
 	}
@@ -174,7 +182,7 @@ func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*eng
 
 func (view *cluster) describe(t *engine.Topic) kmsg.MetadataResponseTopic {
 	topic, p := kmsg.NewMetadataResponseTopic(), kmsg.NewMetadataResponseTopicPartition()
-	topic.Topic, topic.TopicID = new(t.Name()), topicID(t)
+	topic.Topic, topic.TopicID, topic.AuthorizedOperations = new(t.Name()), topicID(t), view.operations
 	p.Leader, p.LeaderEpoch = view.leaderID(), view.epoch
 	p.Replicas, p.ISR, p.OfflineReplicas = view.replicas, view.inSync, view.offline
 	if view.leader == nil {
@@ -194,6 +202,9 @@ func describeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.Descr
 	}
 	view := c.cluster()
 	resp.ClusterID, resp.ControllerID = view.id, view.leaderID()
+	if req.IncludeClusterAuthorizedOperations {
+		_, resp.ClusterAuthorizedOperations = c.operations()
+	}
 	for _, n := range view.nodes {
 		resp.Brokers = append(resp.Brokers,
 			kmsg.DescribeClusterResponseBroker{NodeID: n.id, Host: n.host, Port: n.port})

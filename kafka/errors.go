@@ -50,6 +50,7 @@ const (
 	outOfOrderSequenceNumber           = 45
 	invalidProducerEpoch               = 47
 	transactionalIDAuthorizationFailed = 53
+	securityDisabled                   = 54
 	kafkaStorageError                  = 56
 	saslAuthenticationFailed           = 58
 	unknownProducerID                  = 59
@@ -59,6 +60,7 @@ const (
 	memberIDRequired                   = 79
 	groupMaxSizeReached                = 81
 	fencedInstanceID                   = 82
+	groupSubscribedToTopic             = 86
 	invalidRecord                      = 87
 	unknownTopicID                     = 100
 	unsupportedEndpointType            = 115
@@ -135,6 +137,17 @@ func codeOf(err error) int16 {
 		}
 	}
 	return unknownServerError
+}
+
+// The first versions that know KAFKA_STORAGE_ERROR.
+const produceKnowsStorage, fetchKnowsStorage = 4, 6
+
+// partitionCode is codeOf for Produce and Fetch. Older clients would give up at a code that they do not know.
+func partitionCode(err error, knowsStorage bool) int16 {
+	if code := codeOf(err); code != kafkaStorageError || knowsStorage {
+		return code
+	}
+	return notLeaderOrFollower
 }
 
 // turnsAway reports whether err refuses a client for its rights or for a limit.

@@ -465,7 +465,8 @@ func (f *fetch) response() *kmsg.FetchResponse {
 			resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: r.topic})
 		}
 		p := kmsg.NewFetchResponseTopicPartition()
-		p.Partition, p.ErrorCode, p.HighWatermark, p.RecordBatches = r.index, codeOf(r.err), -1, []byte{}
+		p.Partition, p.HighWatermark, p.RecordBatches = r.index, -1, []byte{}
+		p.ErrorCode = partitionCode(r.err, f.header.version >= fetchKnowsStorage)
 		if r.err == nil {
 			p.HighWatermark, p.LastStableOffset = int64(r.stats.Next), int64(r.stats.Next)
 			p.LogStartOffset = int64(r.stats.Floor)

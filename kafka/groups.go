@@ -19,7 +19,8 @@ import (
 const consumerProtocol = "consumer"
 
 var (
-	errGroupRole  = refuse(groupAuthorizationFailed, "the token lacks the read role")
+	errGroupRole  = refuse(groupAuthorizationFailed, "the token lacks the role for this request")
+	errNoGroup    = refuse(groupIDNotFound, "there is no such group")
 	errGroupReach = refuse(groupAuthorizationFailed, "the token has no access to some of the group's topics")
 )
 
@@ -231,7 +232,6 @@ func deleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroup
 }
 
 func (c *call) deleteGroup(name string) error {
-	notFound := refuse(groupIDNotFound, "there is no such group")
 	if !c.permitted() {
 		return refuse(groupAuthorizationFailed, "the token lacks the admin role")
 	}
@@ -239,11 +239,11 @@ func (c *call) deleteGroup(name string) error {
 	case err != nil:
 		return err
 	case !engine.ValidGroup(name):
-		return notFound
+		return errNoGroup
 	}
 	found, err := c.DeleteGroup(name)
 	if err == nil && !found {
-		return notFound
+		return errNoGroup
 	}
 	return err
 }

@@ -13,31 +13,45 @@ import (
 	"ayder/engine"
 )
 
-// The special timestamps for a partition's start and end, and the value for no offset or time.
+// The special timestamps for a partition's end, start and highest time, and the value for no offset or time.
 const (
 	latest   = -1
 	earliest = -2
+	newest   = -3
 	none     = -1
 )
 
+var errTimestamp = refuse(unsupportedVersion, "this version has no such special timestamp")
+
 func listOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
-	failed := c.Confirm()
+	const newestFrom = 7 // the first version that may ask for it
+	type search struct {
+		partition *engine.Partition
+		atMs      int64
+	}
+	failed, done := c.Confirm(), map[search]kmsg.ListOffsetsResponseTopicPartition{}
 	for _, t := range req.Topics {
 		topic, find := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
 		for _, asked := range t.Partitions {
-			r := kmsg.NewListOffsetsResponseTopicPartition()
 			p, err := find(asked.Partition)
-			if err == nil {
-				r.Offset, r.Timestamp, err = c.offsetAt(p, asked.Timestamp)
+			if at := asked.Timestamp; err == nil && (at < newest || at == newest && req.Version < newestFrom) {
+				err = errTimestamp
 			}
-			r.Partition, r.ErrorCode = asked.Partition, codeOf(err)
+			r, repeated := done[search{p, asked.Timestamp}] // a search may read the disk
+			if !repeated || err != nil {
+				if r.Default(); err == nil {
+					r.Offset, r.Timestamp, err = c.offsetAt(p, asked.Timestamp)
+				}
+				r.Partition, r.ErrorCode = asked.Partition, codeOf(err)
+				done[search{p, asked.Timestamp}] = r
+			}
 			topic.Partitions = append(topic.Partitions, r)
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
 }
 
-// offsetAt finds the first record that is not older than a time, and returns that record's time too.
+// offsetAt finds the first record that is not older than a time, or that has the highest, and returns its time too.
 func (c *call) offsetAt(p *engine.Partition, atMs int64) (offset, timeMs int64, err error) {
 	stats := p.Stats()
 	switch {
@@ -45,22 +59,23 @@ func (c *call) offsetAt(p *engine.Partition, atMs int64) (offset, timeMs int64, 
 		return int64(stats.Next), none, nil
 	case atMs == earliest:
 		return int64(stats.Floor), none, nil
-	case atMs < 0:
-		return none, none, refuse(unsupportedVersion, "timestamp %d is not supported in this version", atMs)
 	}
-	offset, timeMs = none, none
 	var found struct{ offset, timeMs uint64 } // the job may outlive a call that is cancelled
 	err = c.Offload(func(r broker.Reader) (err error) {
-		found.offset, found.timeMs, err = broker.FirstSince(r, p.Stream(), stats.Floor, stats.Next, uint64(atMs))
+		if atMs == newest {
+			found.offset, found.timeMs, err = broker.Newest(r, p.Stream(), stats.Floor, stats.Next)
+		} else {
+			found.offset, found.timeMs, err = broker.FirstSince(r, p.Stream(), stats.Floor, stats.Next, uint64(atMs))
+		}
 		if err != nil {
 			return problem.Damaged.With("%v", err)
 		}
 		return nil
 	})
-	if err == nil && found.offset < stats.Next {
-		offset, timeMs = int64(found.offset), int64(min(found.timeMs, math.MaxInt64))
+	if err != nil || found.offset >= stats.Next {
+		return none, none, err
 	}
-	return offset, timeMs, err
+	return int64(found.offset), int64(min(found.timeMs, math.MaxInt64)), nil
 }
 
 // offsetForLeaderEpoch lets a consumer find out whether a new leader lacks what it has read. Consumers see only what

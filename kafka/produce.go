@@ -494,7 +494,8 @@ func (w *write) result() kmsg.ProduceResponseTopicPartition {
 		r.BaseOffset, r.LogStartOffset = int64(w.offset), int64(w.partition.Floor())
 		return r
 	}
-	r.BaseOffset, r.ErrorCode, r.ErrorMessage = -1, codeOf(w.err), messageOf(w.err)
+	r.BaseOffset, r.ErrorMessage = -1, messageOf(w.err)
+	r.ErrorCode = partitionCode(w.err, w.produce.header.version >= produceKnowsStorage)
 	if w.partition != nil {
 		r.LogStartOffset = int64(w.partition.Floor())
 	}

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,21 +13,29 @@ import (
 // byDefault asks for the server's number of partitions or replicas.
 const byDefault = -1
 
-var errAssignment = refuse(invalidReplicaAssignment, "replicas cannot be assigned: every node has every partition")
+// checkReplicas checks the nodes that a client assigns to a partition. They will have it, as all others will.
+func checkReplicas(ids, nodes []int32) error {
+	for i, id := range ids {
+		if !slices.Contains(nodes, id) || slices.Contains(ids[:i], id) {
+			return refuse(invalidReplicaAssignment, "replica %d is repeated, or is none of the nodes %v", id, nodes)
+		}
+	}
+	return nil
+}
 
 func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
-	replicas := len(c.cluster().replicas)
+	nodes := c.cluster().replicas
 	type entry = kmsg.CreateTopicsResponseTopicConfig
 	described := descriptions[entry]{}
 	for i, asked := range distinct(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
 		r := kmsg.NewCreateTopicsResponseTopic()
-		spec, err := c.topicSpec(asked, replicas)
+		spec, err := c.topicSpec(asked, nodes)
 		if err == nil {
 			err = c.createTopic(spec, req.ValidateOnly)
 		}
 		r.Topic = asked.Topic
 		if r.ErrorCode, r.ErrorMessage = adminError(err); err == nil {
-			r.NumPartitions, r.ReplicationFactor = int32(spec.Partitions), int16(replicas)
+			r.NumPartitions, r.ReplicationFactor = int32(spec.Partitions), int16(len(nodes))
 			if t := c.server.broker.Engine().Topic([]byte(spec.Name)); t != nil {
 				r.TopicID = topicID(t)
 			}
@@ -45,21 +54,27 @@ func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopic
 	}
 }
 
-func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, replicas int) (engine.TopicSpec, error) {
+func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, nodes []int32) (engine.TopicSpec, error) {
 	spec := c.server.broker.DefaultSpec(asked.Topic)
 	if asked.NumPartitions != byDefault {
 		spec.Partitions = uint32(asked.NumPartitions)
 	}
+	var assigned error
+	for _, a := range asked.ReplicaAssignment {
+		spec.Partitions = uint32(len(asked.ReplicaAssignment))
+		assigned = cmp.Or(assigned, checkReplicas(a.Replicas, nodes))
+		if uint32(a.Partition) >= spec.Partitions || asked.NumPartitions != byDefault {
+			assigned = refuse(invalidReplicaAssignment, "assign the partitions from 0 on, and give -1 as their number")
+		}
+	}
 	switch err, factor := checkTopic(&c.Request, asked.Topic, c.role), int(asked.ReplicationFactor); {
-	case err != nil:
-		return spec, err
-	case len(asked.ReplicaAssignment) > 0:
-		return spec, errAssignment
+	case err != nil || assigned != nil:
+		return spec, cmp.Or(err, assigned)
 	case spec.Partitions < 1 || spec.Partitions > engine.TopicPartitionsMax:
 		return spec, problem.BadPartitions
-	case factor != byDefault && (factor < 1 || factor > replicas):
+	case factor != byDefault && (factor < 1 || factor > len(nodes)):
 		return spec, refuse(invalidReplicationFactor,
-			"the replication factor is %d, but the number of nodes is %d", factor, replicas)
+			"the replication factor is %d, but the number of nodes is %d", factor, len(nodes))
 	}
 	a := newAlteration(false)
 	for _, config := range asked.Configs {
@@ -109,13 +124,19 @@ func deleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopic
 }
 
 func createPartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
-	assigns := func(a kmsg.CreatePartitionsRequestTopicAssignment) bool { return len(a.Replicas) > 0 }
-	for _, asked := range req.Topics {
+	type part = kmsg.CreatePartitionsRequestTopic
+	nodes, most := c.cluster().replicas, map[string]int32{}
+	for _, asked := range req.Topics { // A topic that is repeated costs one entry in the log.
+		most[asked.Topic] = max(most[asked.Topic], asked.Count)
+	}
+	for _, asked := range distinct(req.Topics, func(t part) string { return t.Topic }) {
+		asked.Count = most[asked.Topic]
 		t, err := c.topic(asked.Topic)
+		for _, a := range asked.Assignment {
+			err = cmp.Or(err, checkReplicas(a.Replicas, nodes))
+		}
 		switch {
 		case err != nil:
-		case slices.ContainsFunc(asked.Assignment, assigns):
-			err = errAssignment
 		case asked.Count <= int32(t.Partitions()):
 			err = problem.FewerPartitions.With("topic %q already has %d partitions", t.Name(), t.Partitions())
 		case asked.Count > engine.TopicPartitionsMax:
@@ -130,15 +151,25 @@ func createPartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.Cre
 }
 
 func deleteRecords(c *call, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse) {
-	failed := c.Confirm()
+	failed, highest := c.Confirm(), map[topicPartition]uint64{}
+	for _, t := range req.Topics { // A partition that is repeated costs one entry in the log.
+		for _, asked := range t.Partitions {
+			at := topicPartition{t.Topic, asked.Partition}
+			highest[at] = max(highest[at], uint64(asked.Offset))
+		}
+	}
 	for _, t := range req.Topics {
 		topic, find := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
 		for _, asked := range t.Partitions {
+			at := topicPartition{t.Topic, asked.Partition}
+			before, first := highest[at]
+			if delete(highest, at); !first {
+				continue
+			}
 			r := kmsg.DeleteRecordsResponseTopicPartition{Partition: asked.Partition, LowWatermark: none}
 			p, err := find(asked.Partition)
 			if err == nil {
-				before := uint64(asked.Offset)
-				if asked.Offset == latest {
+				if int64(before) == latest {
 					before = p.Next()
 				}
 				_, _, err = c.DeleteBefore(t.Topic, uint32(asked.Partition), before)

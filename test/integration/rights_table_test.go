@@ -285,6 +285,20 @@ var kafkaRights = []expectation{
 	request("admin", 0, func(n names) kmsg.Request {
 		return &kmsg.DeleteGroupsRequest{Groups: []string{n("group")}}
 	}),
+	request("admin", 0, func(n names) kmsg.Request {
+		partitions := []kmsg.OffsetDeleteRequestTopicPartition{{}}
+		topic := kmsg.OffsetDeleteRequestTopic{Topic: n("topic"), Partitions: partitions}
+		return &kmsg.OffsetDeleteRequest{Group: n("group"), Topics: []kmsg.OffsetDeleteRequestTopic{topic}}
+	}),
+
+	request("read", anyNode|listing|newestOnly, func(names) kmsg.Request { return &kmsg.DescribeLogDirsRequest{} }),
+	request(someToken, anyNode, func(names) kmsg.Request { return &kmsg.DescribeACLsRequest{} }),
+	request("read", anyNode, func(names) kmsg.Request { return &kmsg.DescribeQuorumRequest{} }),
+	request("read", 0, func(n names) kmsg.Request {
+		topic := kmsg.DescribeProducersRequestTopic{Topic: n("topic"), Partitions: []int32{0}}
+		return &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{topic}}
+	}),
+	request(someToken, anyNode, func(names) kmsg.Request { return &kmsg.ListPartitionReassignmentsRequest{} }),
 
 	request("admin", anyNode, func(n names) kmsg.Request {
 		return &kmsg.CreateTopicsRequest{

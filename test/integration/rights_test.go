@@ -631,7 +631,7 @@ func (w *walk) sendKafka(at ports, token string, req kmsg.Request, version int) 
 	text, err := json.Marshal(resp)
 	check(err)
 	switch a.text, a.all = string(text), string(resp.AppendTo(text)); {
-	case !kafkaError.MatchString(a.text):
+	case !kafkaError.MatchString(strings.ReplaceAll(a.text, `"ErrorCode":54`, "")): // all that DescribeAcls says
 		a.outcome = served
 	case !kafkaDenial.MatchString(a.text):
 		a.outcome = refused

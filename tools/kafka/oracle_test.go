@@ -27,7 +27,7 @@ import (
 // differences are the fields in which Ayder may answer otherwise than Kafka, by step and path.
 var differences = []struct{ field, why string }{
 	{`ErrorMessage$`, "texts for people"},
-	{`(Port|ClusterID|TopicID.*|ProducerID|MemberID|LeaderID)$`, "each server has its own"},
+	{`(Port|Dir|ClusterID|TopicID.*|ProducerID|MemberID|LeaderID)$`, "each server has its own"},
 	{`^(list offsets|offset fetch).*LeaderEpoch$`, "the log keeps no epoch with an offset"},
 	{`^fetch.*\.NullHeader$`, "nor the difference between a null and an empty value of a header"},
 	{`^commit beyond the end.*ErrorCode$`, "Kafka takes any number"},
@@ -225,6 +225,18 @@ func (s *script) topics() {
 	s.ask("describe bytes", kmsg.DescribeConfigs, 4, describe, "t", "retention.bytes")
 	s.ask("describe time", kmsg.DescribeConfigs, 1, describe, "t", "retention.ms")
 	s.ask("describe a missing topic", kmsg.DescribeConfigs, 4, describe, "u", "retention.ms")
+	s.ask("alter a tuning", kmsg.IncrementalAlterConfigs, 1, alter, "t", "segment.ms", "700000000")
+	s.until("700000000", kmsg.DescribeConfigs, 4, describe, "t", "segment.ms")
+	for _, name := range []string{"segment.ms", "cleanup.policy", "min.cleanable.dirty.ratio", "flush.ms"} {
+		s.ask("describe "+name, kmsg.DescribeConfigs, 4, describe, "t", name)
+	}
+	for _, ids := range []string{"1", "2", "1,1"} {
+		s.ask("create on "+ids, kmsg.CreateTopics, 4, `{"ValidateOnly":true,"Topics":[{"Topic":"u","NumPartitions":-1,`+
+			`"ReplicationFactor":-1,"ReplicaAssignment":[{"Replicas":[%s]}]}]}`, ids)
+	}
+	s.ask("ACLs", kmsg.DescribeACLs, 3, `{"ResourceType":"ANY","Operation":"ANY","PermissionType":"ANY"}`)
+	s.ask("reassignments", kmsg.ListPartitionReassignments, 0, `{"TimeoutMillis":30000}`)
+	s.ask("log dirs", kmsg.DescribeLogDirs, 3, `{"Topics":[{"Topic":"t","Partitions":[0]}]}`)
 }
 
 // batch encodes records with kmsg. change may be nil.
@@ -309,6 +321,9 @@ func (s *script) records() {
 	for i, at := range []int64{-2, -1, 0, s.now + 10, s.now + 15, s.now + 31, math.MaxInt64} {
 		s.ask(fmt.Sprint("list offsets ", i), kmsg.ListOffsets, 6, offsetAt, "t", 0, at)
 	}
+	s.ask("list offsets of the highest time", kmsg.ListOffsets, 7, offsetAt, "t", 0, -3)
+	s.ask("list offsets of no highest time", kmsg.ListOffsets, 7, offsetAt, "t", 1, -3)
+	s.ask("list offsets of the highest time too early", kmsg.ListOffsets, 6, offsetAt, "t", 0, -3)
 	s.ask("list offsets of nothing", kmsg.ListOffsets, 1, offsetAt, "t", 1, s.now)
 	s.ask("list offsets of a missing topic", kmsg.ListOffsets, 6, offsetAt, "u", 0, -1)
 	s.ask("epoch", kmsg.OffsetForLeaderEpoch, 4,
@@ -336,6 +351,8 @@ func (s *script) producers() {
 const commit = `{"Group":%q,"MemberID":%q,"Generation":%d,"Topics":[{"Topic":%q,"Partitions":[{"Offset":%d,` +
 	`"LeaderEpoch":-1,"Metadata":%q}]}]}`
 
+const deleteOffset = `{"Group":%q,"Topics":[{"Topic":"t","Partitions":[{"Partition":0}]}]}`
+
 func (s *script) offsets() {
 	s.until(`"NodeID":1`, kmsg.FindCoordinator, 3, `{"CoordinatorKey":"g"}`)
 	s.until(`"ErrorCode":0`, kmsg.OffsetFetch, 7, `{"Group":"g"}`)
@@ -351,6 +368,11 @@ func (s *script) offsets() {
 	s.ask("offset fetch of all", kmsg.OffsetFetch, 7, `{"Group":"alone"}`)
 	s.ask("commit a note", kmsg.OffsetCommit, 8, commit, "alone", "", -1, "t", 3, "note")
 	s.ask("offset fetch of a note", kmsg.OffsetFetch, 7, `{"Group":"alone"}`)
+	s.ask("commit a long note", kmsg.OffsetCommit, 8, commit, "alone", "", -1, "t", 3, strings.Repeat("n", 4097))
+	s.ask("delete an offset", kmsg.OffsetDelete, 0, deleteOffset, "alone")
+	s.ask("offset fetch of a deleted one", kmsg.OffsetFetch, 7, `{`+asked+`}`)
+	s.ask("delete an offset of no group", kmsg.OffsetDelete, 0, deleteOffset, "nobody")
+	s.ask("commit again", kmsg.OffsetCommit, 8, commit, "alone", "", -1, "t", 3, "")
 	s.ask("commit beyond the end", kmsg.OffsetCommit, 8, commit, "alone", "", -1, "t", 99, "")
 	for i := range 2 {
 		s.ask(fmt.Sprint("delete offsets ", i), kmsg.DeleteGroups, 2, `{"Groups":["alone"]}`)
@@ -388,6 +410,7 @@ func (s *script) group() {
 		s.ask(fmt.Sprint("sync ", i), kmsg.SyncGroup, 3, member, who...)
 		s.ask(fmt.Sprint("commit ", i), kmsg.OffsetCommit, 8, commit, "g", who[0], who[1], "t", 1, "")
 	}
+	s.ask("delete an offset that is in use", kmsg.OffsetDelete, 0, deleteOffset, "g")
 	s.ask("delete a live group", kmsg.DeleteGroups, 2, `{"Groups":["g"]}`)
 	join("join again as the leader", id, 60_000, "range")
 	s.ask("leave", kmsg.LeaveGroup, 5, `{"Group":"g","Members":[{"MemberID":%q},{"MemberID":"nobody"}]}`, id)
