@@ -65,7 +65,9 @@ var pagePlan = []step{
 }
 
 // alsoShown are the page's other parts, which seldom change or take long.
-var alsoShown = []step{{"kafka3", 3}, {"iggy", 3}, {"pauses", 1}, {"restart", 3}, {"queues", 5}, {"appends", 3}}
+var alsoShown = []step{
+	{"kafka3", 3}, {"iggy", 3}, {"pauses", 1}, {"restart", 3}, {"queues", 5}, {"appends", 3}, {"compaction", 1},
+}
 
 // plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.
 var plan = slices.Concat(pagePlan, alsoShown, []step{
@@ -77,7 +79,6 @@ var plan = slices.Concat(pagePlan, alsoShown, []step{
 	{"scale", 3},
 	{"neighbours", 1},
 	{"backlog", 1},
-	{"compaction", 1},
 	{"open", 3},
 	{"failover", 1},
 	{"catchup", 1},
