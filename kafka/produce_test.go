@@ -288,3 +288,22 @@ func TestACompactedTopicRefusesABatchWithAKeylessRecord(t *testing.T) {
 	want(t, "without a key", p.produce("t", batchOf(keyed, record.Record{})).ErrorCode, 87) // INVALID_RECORD
 	p.wantOffset("with an empty key", batchOf(keyed), 0)
 }
+
+func TestAProducerContinuesAfterItsMessagesAreCompactedAway(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	s.Connect(t).MustDo(t, "POST", "/broker/topics", `{"name":"t","partitions":1,"compact":true}`)
+	p := dial(t, s.kafka)
+	id := ask[*kmsg.InitProducerIDResponse](p, &kmsg.InitProducerIDRequest{}).ProducerID
+	keyed := func() []byte { return batchOf(record.Record{HasKey: true, Value: []byte("v")}) }
+	p.wantOffset("a write", from(id, 0, keyed()), 0)
+	p.wantOffset("the next write", from(id, 1, keyed()), 1)
+	p.wantOffset("another producer's write", keyed(), 2)
+	s.Connect(t).MustDo(t, "POST", "/admin/erase", "")
+	testkit.Must(t, s.PowerCut())
+	s.Start()
+	p = dial(t, s.kafka)
+	want(t, "records", listed(t, p.fetch("t", 0, 0)), "2:v ")
+	p.wantOffset("a retry", from(id, 1, keyed()), 1)
+	p.wantOffset("the write after it", from(id, 2, keyed()), 3)
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
+	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
 )
 
@@ -234,6 +236,30 @@ func TestAKeyStaysDeletedOnANodeThatIsAddedAgainWithItsFiles(t *testing.T) {
 	c.change("add", away)
 	c.WaitLog(away, fetching)
 	k.mustMatch(c.Machine(away))
+}
+
+// Without either half of the rule for tombstones, a test above sees a deleted key come back. Which segments are
+// rewritten depends on the machine, so there are several tries.
+func TestATombstoneThatGoesEarlyIsCaught(t *testing.T) {
+	testkit.LongOnly(t)
+	t.Setenv("AYDER_TEST_ALL", "1")
+	t.Setenv("AYDER_TEST_LONG", "")
+	for test, overlay := range map[string]string{
+		"TestCompactionAgreesWithAMapOnEveryNode": proc.Plant(t,
+			"server/internal/compact/scan.go", "m.Null, hides}", "m.Null, false}"),
+		"TestAKeyStaysDeletedOnAFollowerThatWasAwayPastItsTombstone": proc.Plant(t,
+			"server/tombstones.go", "c.st.cluster == nil", "true"),
+	} {
+		var out []byte
+		for try := 0; !bytes.Contains(out, []byte("keys; wrong are")); try++ {
+			if try == 5 {
+				t.Fatalf("%s has not caught it:\n%s", test, out)
+			}
+			t.Logf("%s, try %d", test, try+1)
+			run := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-count=1", "-run", test)
+			out, _ = run.CombinedOutput() // it is meant to fail
+		}
+	}
 }
 
 func TestEraseNamesATopicThatItCouldNotCompact(t *testing.T) {

@@ -2,9 +2,7 @@ package main
 
 import (
 	"bytes"
-	"encoding/json"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -53,18 +51,9 @@ func TestAMissingSyncIsCaught(t *testing.T) {
 
 // withoutSync builds a server that opens its segments without O_DSYNC.
 func withoutSync(t *testing.T) string {
-	root, err := proc.ModuleRoot()
-	testkit.Must(t, err)
-	dir, file := t.TempDir(), filepath.Join(root, "aof/internal/disk/os_linux.go")
-	source, err := os.ReadFile(file)
-	testkit.Must(t, err)
-	planted, overlay := filepath.Join(dir, "planted.go"), filepath.Join(dir, "overlay.json")
-	testkit.Must(t, os.WriteFile(planted, bytes.ReplaceAll(source, []byte("unix.O_DSYNC"), []byte("0")), 0o644))
-	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{file: planted}})
-	testkit.Must(t, err)
-	testkit.Must(t, os.WriteFile(overlay, replace, 0o644))
+	overlay := proc.Plant(t, "aof/internal/disk/os_linux.go", "unix.O_DSYNC", "0")
 	t.Setenv("AYDER_BUILD_FLAGS", os.Getenv("AYDER_BUILD_FLAGS")+" -overlay "+overlay)
-	bin, err := proc.Build(dir)
+	bin, err := proc.Build(t.TempDir())
 	testkit.Must(t, err)
 	return bin
 }
