@@ -116,11 +116,15 @@ func (seen protoPairs) message(w, r protoreflect.MessageDescriptor) error {
 	for i := range w.Fields().Len() {
 		from := w.Fields().Get(i)
 		to, group := r.Fields().ByNumber(from.Number()), from.ContainingOneof()
+		var kept protoreflect.OneofDescriptor
+		if group != nil && !group.IsSynthetic() {
+			kept = r.Oneofs().ByName(group.Name())
+		}
 		var fault string
 		switch {
 		case to == nil && from.Cardinality() == protoreflect.Required:
 			fault = "is required, and the reader lacks it"
-		case to == nil && group != nil && !group.IsSynthetic() && r.Oneofs().ByName(group.Name()) != nil:
+		case kept != nil && (to == nil || to.ContainingOneof() != kept):
 			fault = "is missing from the reader's oneof"
 		case to == nil:
 			continue

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/proto"
+
+	"ayder/internal/query"
 )
 
 func resolved(t *testing.T, kind, text string, imports map[string]Schema) Schema {
@@ -52,6 +54,7 @@ func TestCanRead(t *testing.T) {
 		{Proto, msg("int32 a = 1;"), msg("oneof o { int32 a = 1; int32 b = 2; }"), ""},
 		{Proto, msg("int32 a = 1; int32 b = 2;"), msg("oneof o { int32 a = 1; int32 b = 2; }"), "may set too"},
 		{Proto, msg("oneof o { int32 a = 1; int32 b = 2; }"), msg("oneof o { int32 a = 1; }"), "missing"},
+		{Proto, msg("oneof o { int32 a = 1; int32 b = 2; }"), msg("oneof o { int32 a = 1; } int32 b = 2;"), "missing"},
 		{Proto, "message M {}", "message M { required int32 a = 1; }", "required only by the reader"},
 		{Proto, "message M { required int32 a = 1; }", "message M {}", "is required"},
 		{Proto, "package a; message M {}", "package b; message M {}", "no message a.M"},
@@ -129,6 +132,60 @@ func TestResolveProto(t *testing.T) {
 	}
 	if _, err := Resolve(Proto, text, nil); err == nil || !strings.Contains(err.Error(), "not among the references") {
 		t.Error(err)
+	}
+}
+
+// A reference counts for more than the copy inside another one, whatever their names and the order of their use.
+func TestResolveAvroPrefersWhatIsReferredTo(t *testing.T) {
+	enum := func(symbol string) string { return `{"type":"enum","name":"E","symbols":["` + symbol + `"]}` }
+	outer := resolved(t, Avro, `{"type":"record","name":"R","fields":[{"name":"e","type":`+enum("OLD")+`}]}`, nil)
+	for _, name := range []string{"A", "Z"} {
+		for _, text := range []string{`["R","E"]`, `["E","R"]`} {
+			got := resolved(t, Avro, text, map[string]Schema{"R": outer, name: resolved(t, Avro, enum("NEW"), nil)})
+			if !bytes.Contains(got.Text, []byte("NEW")) || bytes.Contains(got.Text, []byte("OLD")) {
+				t.Errorf("%s becomes %s", text, got.Text)
+			}
+		}
+	}
+}
+
+func TestResolveProtoImports(t *testing.T) {
+	a := resolved(t, Proto, "message A {}", nil)
+	resolved(t, Proto, `import "schema.proto"; message M { optional A a = 1; }`, map[string]Schema{"schema.proto": a})
+
+	b := resolved(t, Proto, `import "a"; message B {}`, map[string]Schema{"a": a})
+	a = resolved(t, Proto, `import "b"; message C {}`, map[string]Schema{"b": b})
+	descriptor := base64.StdEncoding.EncodeToString([]byte("\x1a\x01a")) // it only imports "a"
+	for _, text := range []string{`import "a";`, descriptor} {
+		if _, err := Resolve(Proto, text, map[string]Schema{"a": a}); err == nil ||
+			!strings.Contains(err.Error(), "cycle") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+// Java's serializer counts the messages that its text declares. Its older releases spell out those of maps.
+func TestMapsAsJavaRegistersThem(t *testing.T) {
+	const rest = ` message A { int32 a = 1; } message B { int32 b = 1; } }`
+	short := resolved(t, Proto, `syntax = "proto3"; message M { map<string, int32> my_map = 1;`+rest, nil)
+	long := resolved(t, Proto, `syntax = "proto3"; message M { repeated .M.MyMapEntry my_map = 1;
+		message MyMapEntry { option map_entry = true; string key = 1; int32 value = 2; }`+rest, nil)
+	if !bytes.Equal(short.DescriptorSet, long.DescriptorSet) {
+		t.Errorf("%q\n%q", short.DescriptorSet, long.DescriptorSet)
+	}
+	python := Schema{Type: Proto, DescriptorSet: short.DescriptorSet}
+	for _, c := range []struct {
+		s     Schema
+		index byte
+		want  string
+	}{{short, 0, "a"}, {short, 1, "b"}, {short, 2, "b"}, {long, 1, "a"}, {long, 2, "b"}, {python, 1, "a"}} {
+		registry := func(uint32) (Schema, bool) { return c.s, true }
+		f := compile(t, &query.Decode{Type: Proto, Encoding: "confluent"}, registry)
+		wantShown(t, f, []byte{0, 0, 0, 0, 1, 4, 0, 2 * c.index, 8, 7}, `{"`+c.want+`":7}`)
+	}
+	if _, err := Resolve(Proto, "message M { option map_entry = true; optional int32 a = 1; optional int32 b = 1; }",
+		nil); err == nil {
+		t.Error("two fields have one number")
 	}
 }
 

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/protoutil"
 	"github.com/bufbuild/protocompile/reporter"
 	"google.golang.org/protobuf/proto"
@@ -33,6 +35,8 @@ import (
 const (
 	protoFileName = "schema.proto"
 	protoBundled  = "google/protobuf/"
+
+	mapEntryOption = "map_entry"
 )
 
 // protoSchema is a file of messages.
@@ -41,6 +45,9 @@ type protoSchema struct {
 	files   []protoreflect.FileDescriptor
 	message protoreflect.MessageDescriptor // nil if none is named and there are several
 	types   protoTypes
+
+	// The registry got it as a text with map<K, V>, so message indexes skip the messages that stand for maps' entries.
+	skipsEntries bool
 }
 
 // parseProto reads a schema. It is an error if a message is named that it does not have.
@@ -49,6 +56,7 @@ type protoSchema struct {
 func parseProto(s Schema) (p *protoSchema, err error) {
 	if p, err = loadProto(s); err == nil {
 		p.message, err = p.choose(s.Message)
+		p.skipsEntries = len(s.Text) > 0 && len(s.DescriptorSet) > 0 && !bytes.Contains(s.Text, []byte(mapEntryOption))
 	}
 	return p, err
 }
@@ -94,6 +102,14 @@ func compileProtoFile(
 	}
 	resolve := func(path string) (found protocompile.SearchResult, err error) {
 		switch {
+		case path == name && find != nil && strings.Contains(text, mapEntryOption):
+			// Java's serializer spells out maps, which only the parser's validation refuses. linkProto validates too.
+			faults := reporter.NewHandler(nil)
+			tree, err := parser.Parse(name, strings.NewReader(text), faults)
+			if err == nil {
+				found.ParseResult, err = parser.ResultFromAST(tree, false, faults)
+			}
+			return found, err
 		case path == name:
 			found.Source = strings.NewReader(text)
 		case find == nil || strings.HasPrefix(path, protoBundled):
@@ -243,16 +259,29 @@ func appendNamed(
 	return found
 }
 
-// indexed finds the message that Confluent's message indexes lead to.
+// indexed finds the message that Confluent's message indexes lead to. Java's serializer counts the messages of its text
+// and Python's those of the descriptor, so if one way leads nowhere, the other is tried.
 func (p *protoSchema) indexed(indexes []int) (protoreflect.MessageDescriptor, bool) {
-	var m protoreflect.MessageDescriptor
+	m := p.follow(indexes, p.skipsEntries)
+	if m == nil {
+		m = p.follow(indexes, !p.skipsEntries)
+	}
+	return m, m != nil
+}
+
+func (p *protoSchema) follow(indexes []int, skipEntries bool) (m protoreflect.MessageDescriptor) {
 	in := p.main.Messages()
-	for _, i := range indexes {
-		if i < 0 || i >= in.Len() {
-			return nil, false
+	for depth, i := range indexes {
+		for n := 0; skipEntries && depth > 0 && n <= i && n < in.Len(); n++ {
+			if in.Get(n).IsMapEntry() {
+				i++
+			}
+		}
+		if i < 0 || i >= in.Len() || in.Get(i).IsMapEntry() {
+			return nil
 		}
 		m = in.Get(i)
 		in = m.Messages()
 	}
-	return m, m != nil
+	return m
 }

@@ -72,7 +72,7 @@ func resolveProto(text string, imports map[string]Schema) (s Schema, err error) 
 	main := &descriptorpb.FileDescriptorProto{}
 	if raw, notBase64 := base64.StdEncoding.DecodeString(text); notBase64 != nil {
 		s.Text = []byte(text)
-		main, err = compileProtoFile(protoFileName, text, files.find)
+		main, err = compileProtoFile(protoMainName, text, files.find)
 	} else if err = proto.Unmarshal(raw, main); err != nil {
 		err = fmt.Errorf("the Protobuf schema is base64, but no FileDescriptorProto: %w", err)
 	}

@@ -30,25 +30,32 @@ func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error)
 	if text = string(textfile.TrimBOM([]byte(text))); kind == Proto {
 		return resolveProto(text, imports)
 	}
-	w := avroNormalizer{defined: map[string]map[string]any{}}
+	w, direct := avroNormalizer{defined: avroDefinitions{}}, avroDefinitions{}
 	for _, name := range slices.Sorted(maps.Keys(imports)) {
 		tree, _ := jsonTree(string(imports[name].Text)) // it was registered
 		w.writeType(tree, "")
+		if t, _ := tree.(map[string]any); t["name"] != nil {
+			direct[strings.TrimPrefix(fmt.Sprint(t["namespace"], ".", t["name"]), ".")] = t
+		}
 	}
+	maps.Copy(w.defined, direct) // a reference counts for more than what another reference includes
 	tree, err := jsonTree(text)
 	if err != nil {
 		return s, fmt.Errorf("the Avro schema is not JSON: %w", err)
 	}
-	w = avroNormalizer{imported: w.defined, defined: map[string]map[string]any{}}
+	w = avroNormalizer{imported: w.defined, defined: avroDefinitions{}}
 	w.writeType(tree, "")
 	s = Schema{Type: Avro, Text: w.Bytes()}
 	return s, shortened(Check(s))
 }
 
+// avroDefinitions are named types by their full names.
+type avroDefinitions map[string]map[string]any
+
 // avroNormalizer writes an Avro schema in normal form. What is invalid is left for the parser to report.
 type avroNormalizer struct {
 	bytes.Buffer
-	imported, defined map[string]map[string]any // by full name
+	imported, defined avroDefinitions
 	inImport          int
 }
 
@@ -103,6 +110,8 @@ func (w *avroNormalizer) writeDefinition(t map[string]any, name, outer string) {
 	if w.inImport > 0 && w.defined[full] != nil { // two imports have it
 		w.writeJSON(full)
 		return
+	} else if w.inImport > 0 && w.imported[full] != nil {
+		t = w.imported[full]
 	}
 	t["name"], t["namespace"] = name, namespace
 	w.defined[full] = t
