@@ -132,17 +132,12 @@ func registryRoutes() []route {
 		call("DELETE", subject+"/versions/{version}", plain.DeleteVersions, admin),
 		call("POST", "/compatibility"+subject+"/versions", plain.TestCompatibility, read, safe),
 		call("POST", "/compatibility"+subject+"/versions/{version}", plain.TestCompatibility, read, safe),
-		call("GET", "/config", plain.Compatibility.Get, read),
-		call("PUT", "/config", plain.Compatibility.Put, admin, global),
-		call("DELETE", "/config", plain.Compatibility.Delete, admin, global),
-		call("GET", "/config/{subject}", plain.Compatibility.Get, read),
-		call("PUT", "/config/{subject}", plain.Compatibility.Put, admin),
-		call("DELETE", "/config/{subject}", plain.Compatibility.Delete, admin),
-		call("GET", "/mode", plain.Mode.Get, read),
-		call("PUT", "/mode", plain.Mode.Put, admin, global),
-		call("GET", "/mode/{subject}", plain.Mode.Get, read),
-		call("PUT", "/mode/{subject}", plain.Mode.Put, admin),
-		call("DELETE", "/mode/{subject}", plain.Mode.Delete, admin),
+		call("GET", "/config", plain.GetLevel, read),
+		call("PUT", "/config", plain.PutLevel, admin, global),
+		call("DELETE", "/config", plain.DeleteLevel, admin, global),
+		call("GET", "/config/{subject}", plain.GetLevel, read),
+		call("PUT", "/config/{subject}", plain.PutLevel, admin),
+		call("DELETE", "/config/{subject}", plain.DeleteLevel, admin),
 	}
 }
 

@@ -629,52 +629,6 @@ paths:
         '200': {$ref: '#/components/responses/RegistrySetting'}
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
-  /registry/mode:
-    get:
-      summary: Show the default mode
-      x-role: read
-      responses:
-        '200': {$ref: '#/components/responses/RegistrySetting'}
-        '307': {$ref: '#/components/responses/RegistryError'}
-        default: {$ref: '#/components/responses/RegistryError'}
-    put:
-      summary: Set the default mode
-      x-role: admin
-      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, required: [mode], properties: {mode: {enum: [READWRITE, READONLY]}}}}}}
-      responses:
-        '200': {$ref: '#/components/responses/RegistrySetting'}
-        '307': {$ref: '#/components/responses/RegistryError'}
-        default: {$ref: '#/components/responses/RegistryError'}
-  /registry/mode/{subject}:
-    get:
-      summary: Show a subject's mode
-      x-role: read
-      parameters:
-        - $ref: '#/components/parameters/registry_subject'
-        - $ref: '#/components/parameters/registry_defaultToGlobal'
-      responses:
-        '200': {$ref: '#/components/responses/RegistrySetting'}
-        '307': {$ref: '#/components/responses/RegistryError'}
-        default: {$ref: '#/components/responses/RegistryError'}
-    put:
-      summary: Set a subject's mode
-      x-role: admin
-      parameters:
-        - $ref: '#/components/parameters/registry_subject'
-      requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, required: [mode], properties: {mode: {enum: [READWRITE, READONLY]}}}}}}
-      responses:
-        '200': {$ref: '#/components/responses/RegistrySetting'}
-        '307': {$ref: '#/components/responses/RegistryError'}
-        default: {$ref: '#/components/responses/RegistryError'}
-    delete:
-      summary: Remove a subject's mode
-      x-role: admin
-      parameters:
-        - $ref: '#/components/parameters/registry_subject'
-      responses:
-        '200': {$ref: '#/components/responses/RegistrySetting'}
-        '307': {$ref: '#/components/responses/RegistryError'}
-        default: {$ref: '#/components/responses/RegistryError'}
   /broker/pipelines:
     post:
       summary: Start a query or join that runs continuously and writes its rows to a topic
@@ -2196,7 +2150,7 @@ components:
     RegistryNumber: {description: "The version", content: {application/vnd.schemaregistry.v1+json: {schema: {type: integer}}}}
     RegistryUses: {description: "Subjects and versions", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: object, properties: {subject: {type: string}, version: {type: integer}}}}}}}
     RegistryVerdict: {description: "Whether it is compatible", content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, properties: {is_compatible: {type: boolean}, messages: {type: array, items: {type: string}}}}}}}
-    RegistrySetting: {description: "The setting, as `mode` or `compatibilityLevel`; a PUT returns its body", content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, additionalProperties: {type: string}}}}}
+    RegistrySetting: {description: "The level, as `compatibilityLevel`; a PUT returns its body", content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, additionalProperties: {type: string}}}}}
     RegistryError: {description: "An error with Confluent's `error_code`, or a redirect to the leader", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/Error'}}}}
     Error: {description: An error, content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
   schemas:

@@ -134,7 +134,7 @@ var kindCases = map[*stateKind]kindCase{
 	&subjectKind: {
 		steps: []func(*world){
 			func(w *world) { w.register(Schema{Type: schemaAvro, Text: `"int"`}) },
-			putSubject(Subject{Name: "gone", Mode: "READONLY"}),
+			putSubject(Subject{Name: "gone", Compatibility: "NONE"}),
 			putSubject(Subject{Compatibility: "FULL"}),
 			putSubject(Subject{Name: "gone"}),
 			putSubject(Subject{Name: "s", Versions: []SubjectVersion{{1, 1, true}, {3, 1, false}}}),

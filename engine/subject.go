@@ -23,11 +23,11 @@ var subjectKind = stateKind{
 }
 
 // Subject is a named series of schemas. One that the engine returns is immutable. A subject without versions and
-// settings does not exist. The one without a name holds the default settings.
+// a level of compatibility does not exist. The one without a name holds the default level.
 type Subject struct {
-	Name                string
-	Compatibility, Mode string           // empty: not set; the engine does not interpret them
-	Versions            []SubjectVersion // by rising numbers
+	Name          string
+	Compatibility string           // empty: not set; the engine does not interpret it
+	Versions      []SubjectVersion // by rising numbers
 }
 
 // SubjectVersion is a schema in a subject.
@@ -111,9 +111,9 @@ func (r *Subjects) Put(open Opener, s *Subject) (*record.Batch, error) {
 
 // appendTo encodes s. Numbers are varints, and each text has its size before it.
 //
-//	name | compatibility | mode | versions | × ( number | schema | deleted )
+//	name | compatibility | versions | × ( number | schema | deleted )
 func (s *Subject) appendTo(b []byte) []byte {
-	for _, text := range []string{s.Name, s.Compatibility, s.Mode} {
+	for _, text := range []string{s.Name, s.Compatibility} {
 		b = append(appendUvarints(b, uint64(len(text))), text...)
 	}
 	b = appendUvarints(b, uint64(len(s.Versions)))
@@ -126,7 +126,7 @@ func (s *Subject) appendTo(b []byte) []byte {
 }
 
 func readSubject(d *codec.Reader) *Subject {
-	s := &Subject{Name: string(d.Prefixed()), Compatibility: string(d.Prefixed()), Mode: string(d.Prefixed())}
+	s := &Subject{Name: string(d.Prefixed()), Compatibility: string(d.Prefixed())}
 	last := uint32(0)
 	for n := d.Uvarint(); n > 0 && !d.Failed(); n-- {
 		v := SubjectVersion{Number: uint32(d.Uvarint()), SchemaID: uint32(d.Uvarint()), Deleted: d.Bool()}
@@ -153,7 +153,7 @@ func applySubject(e *Engine, sec section) error {
 		r.versions -= len(all[from].Versions)
 		to++
 	}
-	if len(s.Versions) == 0 && s.Compatibility == "" && s.Mode == "" {
+	if len(s.Versions) == 0 && s.Compatibility == "" {
 		with = nil
 	}
 	r.list.Store(new(slices.Concat(all[:from], with, all[to:])))

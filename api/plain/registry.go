@@ -26,8 +26,10 @@ var (
 	errNoSubject    = wire.ErrNotRegistered.Numbered(40401)
 	errNoVersion    = wire.ErrNotRegistered.Numbered(40402)
 	errNoSchema     = wire.ErrNotRegistered.Numbered(40403)
+	errNoLevel      = wire.ErrNotRegistered.Numbered(40408)
 	errBadSchema    = wire.ErrUnprocessable.Numbered(42201)
 	errBadVersion   = wire.ErrUnprocessable.Numbered(42202)
+	errBadLevel     = wire.ErrUnprocessable.Numbered(42203)
 	errNotPermitted = wire.ErrUnprocessable.Numbered(42205)
 	errBadSubject   = wire.ErrUnprocessable.Numbered(42208)
 )
@@ -204,10 +206,7 @@ func RegisterVersion(r *Request) (any, error) {
 		if _, has := r.findSchema(live, schema); has {
 			return false, nil, nil
 		}
-		if err := checkWritable(s, defaults); err != nil {
-			return false, nil, err
-		}
-		why, err := r.incompatibility(schema, live, Compatibility.of(s, defaults))
+		why, err := r.incompatibility(schema, live, levelOf(s, defaults))
 		if why != "" {
 			err = wire.ErrIncompatible.With("%s", why)
 		}
@@ -266,7 +265,7 @@ func TestCompatibility(r *Request) (any, error) {
 			return nil, err
 		}
 	}
-	why, err := r.incompatibility(schema, versions, Compatibility.of(s, r.Engine.Subjects().Get("")))
+	why, err := r.incompatibility(schema, versions, levelOf(s, r.Engine.Subjects().Get("")))
 	a := answer{Compatible: why == ""}
 	if r.isTrue("verbose") {
 		a.Messages = slices.DeleteFunc([]string{why}, func(m string) bool { return m == "" })

@@ -3,7 +3,6 @@ package plain
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -150,10 +149,7 @@ func DeleteVersions(r *Request) (any, error) {
 	version, one := r.Path["version"]
 	permanent := r.isTrue("permanent")
 	var numbers []uint32
-	_, err := r.editSubject(func(s, defaults *engine.Subject) (bool, *engine.Schema, error) {
-		if err := checkWritable(s, defaults); err != nil {
-			return false, nil, err
-		}
+	_, err := r.editSubject(func(s, _ *engine.Subject) (bool, *engine.Schema, error) {
 		v, err := findVersion(s, cmp.Or(version, "latest"), permanent || version != "latest")
 		if err != nil {
 			return false, nil, err
@@ -176,8 +172,8 @@ func DeleteVersions(r *Request) (any, error) {
 		if permanent {
 			s.Versions = slices.DeleteFunc(s.Versions, chosen)
 		}
-		if len(versionsOf(s, false)) == 0 { // as in Confluent's registry, the settings go with the last version
-			s.Compatibility, s.Mode = "", ""
+		if len(versionsOf(s, false)) == 0 { // as in Confluent's registry, the level goes with the last version
+			s.Compatibility = ""
 		}
 		return true, nil, nil
 	})
@@ -187,84 +183,59 @@ func DeleteVersions(r *Request) (any, error) {
 	return numbers, err
 }
 
-// Setting is something that a subject may have, and otherwise takes from the defaults.
-type Setting struct {
-	sent, shown        string   // its names in JSON
-	values             []string // the first is the default
-	codeBad, codeUnset int
-	field              func(*engine.Subject) *string
+// levels are those of compatibility. The first is the default.
+var levels = []string{
+	"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE",
 }
 
-// The settings.
-var (
-	Compatibility = &Setting{
-		"compatibility", "compatibilityLevel",
-		[]string{"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE"},
-		42203, 40408, func(s *engine.Subject) *string { return &s.Compatibility },
-	}
-	Mode = &Setting{
-		"mode", "mode",
-		[]string{"READWRITE", "READONLY"},
-		42204, 40409, func(s *engine.Subject) *string { return &s.Mode },
-	}
-)
-
-func (t *Setting) of(s, defaults *engine.Subject) string {
-	return cmp.Or(*t.field(s), *t.field(defaults), t.values[0])
+func levelOf(s, defaults *engine.Subject) string {
+	return cmp.Or(s.Compatibility, defaults.Compatibility, levels[0])
 }
 
-func checkWritable(s, defaults *engine.Subject) error {
-	if Mode.of(s, defaults) == "READONLY" {
-		return errNotPermitted.With("The subject is in the mode READONLY")
+// showLevel fails for a subject without a level of its own, unless it inherits.
+func (r *Request) showLevel(s *engine.Subject, inherits bool) (any, error) {
+	if _, named := r.Path["subject"]; named && !inherits && s.Compatibility == "" {
+		return nil, errNoLevel.With("The subject has no compatibility of its own")
 	}
-	return nil
+	return map[string]string{"compatibilityLevel": levelOf(s, r.Engine.Subjects().Get(""))}, nil
 }
 
-// show answers with the setting. A subject without one of its own is an error, unless it inherits.
-func (t *Setting) show(r *Request, s *engine.Subject, inherits bool) (any, error) {
-	if _, named := r.Path["subject"]; named && !inherits && *t.field(s) == "" {
-		return nil, wire.ErrNotRegistered.Numbered(t.codeUnset).With("The subject has no %s of its own", t.sent)
-	}
-	return map[string]string{t.shown: t.of(s, r.Engine.Subjects().Get(""))}, nil
-}
-
-// Get shows the setting of a subject, or the default.
-func (t *Setting) Get(r *Request) (any, error) {
+// GetLevel shows the level of a subject, or the default.
+func GetLevel(r *Request) (any, error) {
 	s, err := r.subject()
 	if err != nil {
 		return nil, err
 	}
-	return t.show(r, s, r.isTrue("defaultToGlobal"))
+	return r.showLevel(s, r.isTrue("defaultToGlobal"))
 }
 
-// Put changes the setting. It refuses what would have no effect here.
-func (t *Setting) Put(r *Request) (any, error) {
-	var body map[string]json.RawMessage
+// PutLevel changes the level. It refuses settings that would have no effect here; schemas are always normalized.
+func PutLevel(r *Request) (any, error) {
+	var body map[string]any
 	if len(r.Body) > wire.CommandBytesMax || json.Unmarshal(r.Body, &body) != nil {
-		return nil, problem.BadJSON.With(`the body must be like {%q:%q}`, t.sent, t.values[0])
+		return nil, problem.BadJSON.With(`the body must be like {"compatibility":"BACKWARD"}`)
 	}
-	bad, value := wire.ErrUnprocessable.Numbered(t.codeBad), ""
-	for _, name := range slices.Sorted(maps.Keys(body)) {
-		if raw := string(body[name]); name != t.sent && raw != "null" && raw != "false" {
-			return nil, bad.With("%.100q is not supported; only %s is", name, t.sent)
+	for name, value := range body {
+		if name != "compatibility" && name != "normalize" && value != nil && value != false {
+			return nil, errBadLevel.With("%.100q is not supported; only compatibility is", name)
 		}
 	}
-	_ = json.Unmarshal(body[t.sent], &value) // anything but a string is refused next
-	if value = strings.ToUpper(value); !slices.Contains(t.values, value) {
-		return nil, bad.With("%s must be one of %s", t.sent, strings.Join(t.values, ", "))
+	level, _ := body["compatibility"].(string)
+	if level = strings.ToUpper(level); !slices.Contains(levels, level) {
+		return nil, errBadLevel.With("compatibility must be one of %s", strings.Join(levels, ", "))
 	}
 	_, err := r.editSubject(func(s, _ *engine.Subject) (changed bool, _ *engine.Schema, _ error) {
-		changed, *t.field(s) = *t.field(s) != value, value
+		changed, s.Compatibility = s.Compatibility != level, level
 		return changed, nil, nil
 	})
-	return map[string]string{t.sent: value}, err
+	return map[string]string{"compatibility": level}, err
 }
 
-// Delete removes the setting, and answers with what it was.
-func (t *Setting) Delete(r *Request) (was any, err error) {
+// DeleteLevel removes the level, and answers with what it was.
+func DeleteLevel(r *Request) (was any, err error) {
 	_, err = r.editSubject(func(s, _ *engine.Subject) (changed bool, _ *engine.Schema, err error) {
-		was, err = t.show(r, s, false)
-		changed, *t.field(s) = *t.field(s) != "", ""
+		was, err = r.showLevel(s, false)
+		changed, s.Compatibility = s.Compatibility != "", ""
 		return changed, nil, err
 	})
 	return was, err

@@ -22,7 +22,7 @@ const (
 	SectionKafkaGroup   SectionType = 27 // a group of Kafka's protocol, or some of its members, have changed
 
 	SectionSchema  SectionType = 15 // a schema is registered
-	SectionSubject SectionType = 31 // a subject of the schema registry has other versions or settings
+	SectionSubject SectionType = 31 // a subject of the schema registry has other versions or another level
 
 	SectionPipelineCreate SectionType = 16 // a pipeline comes into being
 	SectionPipelineDelete SectionType = 17 // a pipeline ceases to be

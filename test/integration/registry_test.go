@@ -44,7 +44,7 @@ func TestRegistry(t *testing.T) {
 		POST /compatibility/subjects/s/versions/latest INT => 200 true
 		POST /subjects/s/versions?normalize=False INT => 200 "version":1,"id":1
 		POST /subjects/s/versions LONG => 200 "version":2,"id":2,"schema":"\"long\""
-		POST /subjects/s/versions INT => 200 "version":1,"id":1
+		POST /subjects/s/versions {"schema":"\"int\"","schemaType":null,"references":null} => 200 "version":1,"id":1
 		POST /subjects/s/versions TEXT => 409 40901
 		POST /subjects/s TEXT => 404 40403
 		GET /schemas/ids/3 => 404 40403
@@ -66,20 +66,16 @@ func TestRegistry(t *testing.T) {
 		POST /subjects/@1/versions INT => 422 42208
 		PUT /config {"compatibility":"SOME"} => 422 42203
 		PUT /config {"compatibility":"FULL","compatibilityGroup":"g"} => 422 compatibilityGroup
-		PUT /mode {"mode":"IMPORT"} => 422 42204
 
 		GET /config/s => 404 40408
 		PUT /config/s {"compatibility":"none"} => 200 {"compatibility":"NONE"}
 		POST /subjects/s/versions TEXT => 200 "version":3
 		DELETE /config/s => 200 NONE
 		POST /compatibility/subjects/s/versions {"schema":"\"bytes\""} => 200 true
-		PUT /config {"compatibility":"FULL_TRANSITIVE"} => 200 FULL_TRANSITIVE
+		PUT /config {"compatibility":"FULL_TRANSITIVE","normalize":true} => 200 FULL_TRANSITIVE
 		POST /subjects/s/versions {"schema":"\"bytes\""} => 409 what version 2 writes
 		POST /subjects/a%2Fb/versions {"schema":"\"double\""} => 409 version 1 cannot read
-		PUT /mode/a%2Fb {"mode":"READONLY"} => 200 READONLY
 		POST /subjects/a%2Fb/versions LONG => 200 "id":2
-		POST /subjects/a%2Fb/versions INT => 422 42205
-		DELETE /subjects/a%2Fb => 422 42205
 
 		DELETE /subjects/s/versions/3?permanent=true => 404 40407
 		DELETE /subjects/s/versions/latest => 200 3

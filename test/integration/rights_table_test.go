@@ -168,11 +168,6 @@ var httpRights = []expectation{
 	route("read", `GET /registry/config/{subject}`, shared),
 	route("admin", `PUT /registry/config/{subject} {"compatibility":"NONE"}`, shared),
 	route("admin", `DELETE /registry/config/{subject}`, shared),
-	route("read", `GET /registry/mode`, shared),
-	route("admin", `PUT /registry/mode {"mode":"READWRITE"}`, wholeServer),
-	route("read", `GET /registry/mode/{subject}`, shared),
-	route("admin", `PUT /registry/mode/{subject} {"mode":"READWRITE"}`, shared),
-	route("admin", `DELETE /registry/mode/{subject}`, shared),
 
 	// The walk also asks for a ticket for each URL that is refused.
 	route("read", `POST /broker/tickets {"url":"/kv/{ns}/{key}","ttl_ms":0}`),

@@ -195,12 +195,11 @@ func makeStream(t *party, name string) string {
 	return name + "/a"
 }
 
-// makeSubject makes a subject with a version and both settings.
+// makeSubject makes a subject with a version and a level.
 func makeSubject(t *party, name string) string {
 	name = t.token() + "." + name
 	t.must("POST /registry/subjects/%s/versions %s", name, someSchema)
 	t.must(`PUT /registry/config/%s {"compatibility":"FULL"}`, name)
-	t.must(`PUT /registry/mode/%s {"mode":"READWRITE"}`, name)
 	return name
 }
 
@@ -220,7 +219,6 @@ var views = []expectation{
 	route("", "GET /broker/streams"),
 	route("", "GET /registry/subjects"),
 	route("", "GET /registry/config/{subject}"),
-	route("", "GET /registry/mode/{subject}"),
 	route("", "GET /kv/{ns}"),
 	request("", 0, describeRequest),
 	// This is a duplicate for as long as nobody has fenced the producer.

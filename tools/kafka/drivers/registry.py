@@ -111,8 +111,6 @@ def administer() -> None:
     client.set_compatibility(subject, "NONE")
     assert client.get_compatibility(subject) == "NONE"
     assert client.test_compatibility_all_versions(subject, Schema('"int"', "AVRO"))
-    client.update_mode(subject, "READWRITE")
-    assert client.get_mode(subject) == "READWRITE"
     assert client.delete_version(subject, 2) == 2
     assert client.delete_subject(subject) == [1]
     assert client.delete_subject(subject, permanent=True) == [1, 2]
