@@ -52,3 +52,17 @@ func TestASearchCrossesAHoleInFewReads(t *testing.T) {
 		})
 	}
 }
+
+func TestAPollReportsALostMessageButPassesAHole(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	f.put(0, "lost message", "new")
+	f.compactAway("lost message")
+	f.expect(200, "POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
+	const poll = "/broker/groups/g/poll?member=m"
+	f.refused("GET", poll, "").want(t, poll, 500, "storage_damaged", "offset 0")
+	f.expect(200, "POST", compactT, compactOn)
+	if status, page := f.call("GET", poll, ""); status != 200 || page["count"] != 1.0 {
+		t.Error(status, page)
+	}
+}

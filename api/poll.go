@@ -1,12 +1,15 @@
 package api
 
 import (
+	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 
 	"ayder/api/page"
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
@@ -169,7 +172,7 @@ func (pp *pollPage) make() {
 	err := pp.read(l.broker.Reader(), false)
 	if l.body, err = pp.page.Out, room.check(pp.page.Count, err); err == broker.ErrCold {
 		err = room.offload(l, rendering{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
-			if err = room.check(pp.page.Count, err); err != nil {
+			if err = cmp.Or(room.check(pp.page.Count, err), pp.damage(l)); err != nil {
 				l.refuseKept(pp.x, err)
 			} else {
 				l.finishRendered(pp.x, reply{status: 200, body: pp.finish(l)})
@@ -207,7 +210,25 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 		}
 		p.next = pg.Next
 	}
-	pg.Bytes = pp.bytes
+	if pg.Bytes = pp.bytes; !block && pp.x.conn.room.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
+		return broker.ErrCold // only a read that may block can tell that a message is missing
+	}
+	return nil
+}
+
+// stuck reports that the page is empty although p has messages. So damage does not hold up other partitions.
+func (pp *pollPage) stuck(p position) bool { return pp.page.Count == 0 && p.next < p.end }
+
+// damage is why the page is empty, unless its messages were deleted meanwhile. The member would poll in vain for ever.
+func (pp *pollPage) damage(l *loop) error {
+	for _, p := range pp.list {
+		if !pp.stuck(p) {
+			continue
+		}
+		if err := l.server.broker.WhyMissing(p.stream, p.next); errors.Is(err, problem.Damaged) {
+			return err
+		}
+	}
 	return nil
 }
 
