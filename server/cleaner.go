@@ -26,7 +26,7 @@ const (
 	cleanRest       = 15 * time.Second // between looks while nothing is written, and between forced rewrites
 	cleanQuiet      = 10 * time.Second // without a message, after which a partition is cleaned sooner:
 	cleanQuietShare = 8                // at the dirty ratio ÷ this
-	cleanRetry      = time.Minute      // after a failure
+	cleanRetry      = time.Minute      // after a failure, and between scans for the sake of a full disk
 	cleanLagSteps   = 8                // looks within a minimum lag
 	cleanStepBytes  = 256 << 10        // that a scan reads between two pauses
 	cleanPause      = 3                // a pause is this multiple of the time that the step took
@@ -87,6 +87,7 @@ type cleaned struct {
 	list         *liveList // nil: nothing is known to be dead
 	next         uint64    // the partition's end
 	written      time.Time // when that last moved
+	seen         uint64    // the partition's end at the last scan of this process
 	notBefore    time.Time // for the next look
 	blockedBytes uint64    // see compact.Result
 	due, force   bool      // in this look
@@ -189,7 +190,7 @@ func (c *cleaner) survey() {
 func (c *cleaner) plan(thorough bool) {
 	log, dirtyBytes := c.st.log, uint64(0)
 	mayForce := c.now.Sub(c.forced) >= cleanRest && !c.followerLags()
-	unblock := c.worthUnblocking()
+	unblock, full := c.worthUnblocking(), log.Full()
 	for s, p := range c.partitions {
 		u, _ := log.Stream(s)
 		dirty := log.BytesFrom(s, p.Scanned)
@@ -200,6 +201,8 @@ func (c *cleaner) plan(thorough bool) {
 		if p.due = c.tombstonesWantScan(p, u); p.due {
 			p.Forced = min(p.Forced, p.Tombstone)
 		}
+		// On a full disk, no write comes that would reach the dirty ratio, and a restart has forgotten what is dead.
+		p.due = p.due || full && p.seen != p.next && c.since(&p.ScannedMs) >= uint64(cleanRetry.Milliseconds())
 		period := p.policy.MaxLagMs
 		if period == 0 && unblock && p.blockedBytes > 0 {
 			period = max(p.policy.TombstoneMs, 1)
@@ -309,7 +312,7 @@ func (c *cleaner) clean(p *cleaned, index uint64) error {
 	}
 	if err == nil {
 		c.stats.scans.Add(1)
-		p.cleanerNote = note
+		p.cleanerNote, p.seen = note, p.next
 		c.clear.set(p.Stream, clear, refills)
 	}
 	return err

@@ -286,6 +286,7 @@ func TestEraseNamesATopicThatItCouldNotCompact(t *testing.T) {
 	if e := mustErase(t, s); e.Segments == 0 {
 		t.Errorf("it counts no segment: %+v", e)
 	}
+	k.mustMatch(s)
 }
 
 func TestATombstoneOutlastsItsValueByItsTime(t *testing.T) {
@@ -410,4 +411,35 @@ func TestCompactionFreesAFullDisk(t *testing.T) {
 		k.want["a"], k.last = string(value), i
 	}
 	k.mustMatch(s)
+}
+
+// A restart forgets what is dead, and on a full disk no write comes that would have the partition scanned again.
+func TestCompactionFreesAFullDiskAfterARestart(t *testing.T) {
+	s, k := startKeyTable(t)
+	const replaced, valueBytes = 3, 64 << 10
+	for segment := range replaced { // too little of each is dead for a rewrite
+		k.put("churn", strings.Repeat("c", ballastBytes))
+		for i := range (smallSegment - ballastBytes) / valueBytes {
+			k.put(fmt.Sprint(segment, "-", i), strings.Repeat("v", valueBytes))
+		}
+	}
+	passDays(s.Pass)
+	testkit.Must(t, s.PowerCut())
+	s.Start()
+	if passDays(s.Pass); k.mustMatch(s)["churn"] != replaced {
+		t.Fatal("a segment was rewritten before the disk was full")
+	}
+	s.Disk().SetSpace(0)
+	c := s.Connect(t)
+	testkit.Eventually(t, "the disk is full", func() bool {
+		r, err := c.Post("/broker/topics/kept/produce", make([]byte, ballastBytes))
+		return err == nil && r.Status == 507
+	})
+	if passDays(s.Pass); k.mustMatch(s)["churn"] != 1 {
+		t.Error("replaced messages stay")
+	}
+	before := cleanerMetric(t, s, "cleaner_scans_total")
+	if passDays(s.Pass); cleanerMetric(t, s, "cleaner_scans_total") != before {
+		t.Error("it scans again although nothing is new")
+	}
 }
