@@ -92,7 +92,7 @@ func (s *state) othersVote(node string) bool {
 		return false
 	}
 	if len(s.Configurations) == 0 {
-		return !s.Founding || len(s.Peers) > 0 && s.VoteTerm > 0 && s.FoundedOn == 0
+		return !s.Founding || len(s.Peers) > 0 && s.VoteTerm > 0 && s.FoundedEmpty
 	}
 	return s.hasVoter(func(id string) bool { return id != node })
 }

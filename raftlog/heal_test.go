@@ -362,6 +362,10 @@ func TestDamageBeforeTheFirstKnownCommit(t *testing.T) {
 				m.opts = func(o *Options) { o.rewire = func(n *Node, w *wiring) { w.fsm = deafFSM{&fsm{n}} } }
 				c.startAll()
 				testkit.Eventually(t, "the first entries", func() bool { return m.log.Durable() >= 3 })
+				// Without a later write, the damage would pass for a write that never completed.
+				later := m.log.Durable() + 1
+				testkit.Must(t, c.leader().node.raft.Barrier(0).Error())
+				testkit.Eventually(t, "a later entry", func() bool { return m.log.Durable() >= later })
 				m.stop()
 				want := c.write(0, 3)
 				m.opts = nil
@@ -382,9 +386,9 @@ func (deafFSM) ApplyBatch(logs []*raft.Log) []any { return make([]any, len(logs)
 func TestAFounderKeepsWhatNobodyElseCanHave(t *testing.T) {
 	met := map[string]string{"n2": "1"}
 	for name, s := range map[string]state{
-		"has met nobody": {VoteTerm: 2},
-		"has not voted":  {Peers: met},
-		"brought a log":  {Peers: met, VoteTerm: 2, FoundedOn: 7},
+		"has met nobody":         {VoteTerm: 2, FoundedEmpty: true},
+		"has not voted":          {Peers: met, FoundedEmpty: true},
+		"may have brought a log": {Peers: met, VoteTerm: 2}, // as 0.2.0 writes it
 	} {
 		if s.Cluster, s.Founding = "1", true; s.othersVote("n1") {
 			t.Error("it gives up its log although it", name)

@@ -22,7 +22,7 @@ type state struct {
 	Node               string            `json:"node"`
 	Incarnation        string            `json:"incarnation"` // of this data directory
 	Founding           bool              `json:"founding,omitempty"`
-	FoundedOn          uint64            `json:"founded_on,omitempty"` // while Founding: the earlier log's end
+	FoundedEmpty       bool              `json:"founded_empty,omitempty"` // while Founding: it brought no log along
 	Term               uint64            `json:"term"`
 	VoteTerm           uint64            `json:"vote_term"`
 	VoteFor            string            `json:"vote_for"`
@@ -198,7 +198,7 @@ func (st *stable) configured(index uint64, c raft.Configuration) error {
 	return st.change(func(s *state) {
 		s.Configurations = append(s.Configurations, x)
 		s.Configurations = s.Configurations[max(0, len(s.Configurations)-configurationsKept):]
-		s.Founding, s.FoundedOn = false, 0
+		s.Founding, s.FoundedEmpty = false, false
 		for id := range s.Peers { // who was removed may come back with another directory
 			if !x.hasMember(id) {
 				delete(s.Peers, id)
