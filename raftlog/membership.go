@@ -19,6 +19,7 @@ type membership struct {
 	turn       chan struct{} // held while the members are changed
 	correcting atomic.Bool   // a member's address is being changed
 	asked      atomic.Bool   // a candidate with a shorter log has asked for this node's vote
+	canvassing atomic.Bool   // finishRemoval is asking the voters
 }
 
 // has reports whether the latest configuration names a node.
@@ -72,19 +73,36 @@ func (n *Node) mayElect(candidate string, lastIndex, lastTerm uint64) error {
 // finishRemoval has this node stand for election if its own removal is in its log, but perhaps in no other. Those who
 // lack that entry may need this node's vote, and cannot get it, and hashicorp/raft never lets it stand. Raft does
 // (dissertation, 4.2.2): it needs a majority of the others, and steps down once the removal is committed.
+//
+// It asks first, as any candidate does. A removed node seldom hears of the commit, and would otherwise raise the term
+// of a voter that is cut off, which deposes the leader later.
 func (m *membership) finishRemoval() {
 	n := m.node
-	if !m.asked.Swap(false) || m.votes() || n.identity.isRemoved() || n.healing.mayCampaign() != nil {
+	if !m.asked.Swap(false) || !m.mayFinishRemoval() || m.canvassing.Swap(true) {
 		return
+	}
+	n.tasks.Go(func() {
+		defer m.canvassing.Store(false)
+		index, term, err := n.store.lastEntry()
+		members := n.raft.GetConfiguration().Configuration().Servers
+		if err == nil && n.transport.WouldElect(members, index, term) && m.mayFinishRemoval() {
+			n.o.Logger.Info("this node's removal may not be committed: starting an election", "node", n.o.NodeID)
+			n.transport.InjectTimeoutNow()
+		}
+	})
+}
+
+func (m *membership) mayFinishRemoval() bool {
+	n := m.node
+	if m.votes() || n.identity.isRemoved() || n.healing.mayCampaign() != nil {
+		return false
 	}
 	commit := n.raft.CommitIndex()
 	if _, led := n.Leader(); led || n.raft.State() != raft.Follower || n.appliedOf(commit) < commit {
-		return
+		return false
 	}
-	if s := n.stable.get(); s.hasVoter(func(id string) bool { return id == n.o.NodeID }) {
-		n.o.Logger.Info("this node's removal may not be committed: starting an election", "node", n.o.NodeID)
-		n.transport.InjectTimeoutNow()
-	}
+	s := n.stable.get()
+	return s.hasVoter(func(id string) bool { return id == n.o.NodeID })
 }
 
 // change runs one membership change at a time, so that its checks still hold when it is applied. A change keeps

@@ -163,3 +163,53 @@ func TestARemovedNodeRefusesATransfer(t *testing.T) {
 		}
 	})
 }
+
+// A removed node seldom hears that its removal is committed. A voter that has missed it still asks for its vote.
+func TestARemovedNodeLeavesALeaderAlone(t *testing.T) {
+	onCluster(t, 4, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.agree(c.write(0, 3))
+		l := c.leader()
+		others, term := c.others(l), l.node.raft.CurrentTerm()
+		gone, away := others[0], others[1]
+		c.net.Block(l.id, away.id)
+		c.net.Block(others[2].id, away.id)
+		testkit.Must(t, l.node.Remove(t.Context(), gone.id))
+		time.Sleep(10 * time.Second)
+		c.net.Heal()
+		time.Sleep(10 * time.Second)
+		if !l.node.leadership.holds(term) || gone.node.raft.State() != raft.Follower {
+			t.Errorf("term %d became %d, and the removed node is a %v",
+				term, l.node.raft.CurrentTerm(), gone.node.raft.State())
+		}
+	})
+}
+
+// A voter repeats its vote in a term without comparing logs. So a candidate must not forget that term in a crash, which
+// may also take the end of its log.
+func TestACandidateStoresItsTermBeforeItAsks(t *testing.T) {
+	onCluster(t, 2, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.agree(c.write(0, 3))
+		old := c.leader()
+		other := c.others(old)[0]
+		c.net.Block(old.id, other.id)
+		_ = old.node.Remove(t.Context(), old.id) // from now on it has no vote of its own to store
+		c.stopAll()
+		c.net.Heal()
+		other.opts = func(o *Options) {
+			o.rewire = func(n *Node, _ *wiring) {
+				n.stable.mayVote = func(candidate string) error {
+					s, err := (&stateFile{fsys: old.fs, dir: old.dir}).read()
+					if candidate == old.id && (err != nil || s.Term < n.stable.voteTerm) {
+						t.Errorf("it asks in term %d with term %d on its disk: %v", n.stable.voteTerm, s.Term, err)
+					}
+					return nil
+				}
+			}
+		}
+		old.start(false)
+		other.start(false)
+		testkit.Eventually(t, "another leader", func() bool { return c.leader() == other })
+	})
+}

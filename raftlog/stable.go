@@ -48,8 +48,8 @@ type server struct {
 // stable is raft.StableStore and the rest of the state.
 //
 // An election waits for this file on every node, so the vote, its term and the node's term are written together, once.
-// A term in which a node neither votes nor stores anything may be forgotten; it is persisted before the first entry of
-// that term (syncTerm).
+// A term in which a node neither votes, stands nor stores anything may be forgotten; it is persisted before the first
+// request for a vote or entry of that term (syncTerm).
 type stable struct {
 	file stateFile
 
@@ -89,6 +89,10 @@ func openStable(fsys aof.FS, dir, node string) (st *stable, fresh bool, err erro
 func (st *stable) change(fn func(*state)) error {
 	st.turn <- struct{}{}
 	defer func() { <-st.turn }()
+	return st.changeInTurn(fn)
+}
+
+func (st *stable) changeInTurn(fn func(*state)) error {
 	s := st.get()
 	s.Configurations = slices.Clone(s.Configurations)
 	peers := make(map[string]string, len(s.Peers))
@@ -176,13 +180,21 @@ func (st *stable) GetUint64(key []byte) (uint64, error) {
 // syncTerm writes the term if the file has an older one. Entries of a term are stored only after it: what a damaged log
 // may have had is judged by it (heal.go).
 func (st *stable) syncTerm() error {
-	st.mu.Lock()
-	behind := st.termDirty
-	st.mu.Unlock()
-	if !behind {
+	if !st.termBehind() {
 		return nil
 	}
-	return st.change(func(*state) {})
+	st.turn <- struct{}{}
+	defer func() { <-st.turn }()
+	if !st.termBehind() { // a candidate's own vote, or its request to another voter, has written it meanwhile
+		return nil
+	}
+	return st.changeInTurn(func(*state) {})
+}
+
+func (st *stable) termBehind() bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.termDirty
 }
 
 // configured remembers a committed configuration. The newest few are kept: one of them holds at any index that a

@@ -28,6 +28,7 @@ func (n *Node) newWiring() *wiring {
 		Committed: n.committed, OnProgress: func() { n.proposers.progress(false) },
 		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe, MayOvertake: n.mayOvertake,
 		MayElect: n.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.handover.mayTakeOver,
+		SyncTerm:   n.stable.syncTerm,
 		Shortage:   n.reportShortage,
 		OnShortage: n.space.reported,
 		Offer:      n.heartbeatOffer, OnOffer: n.space.offered,

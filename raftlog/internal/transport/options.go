@@ -33,6 +33,9 @@ type Options struct {
 	// block. Nil: raft alone decides.
 	MayElect    func(candidate string, lastIndex, lastTerm uint64) error
 	MayCampaign func() error
+	// SyncTerm makes this node's term durable before it asks for a vote. Voters repeat a vote without comparing logs,
+	// so a node must not stand in the same term again after a crash has shortened its log. May be nil.
+	SyncTerm func() error
 	// MayTakeOver refuses an order to stand for election that a node has given. Must not block. Nil: like MayCampaign.
 	MayTakeOver func(id string) error
 	// Lease is for how long a lease may count on what a voter, this node included, agreed to. Must not block. Nil: not

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -276,6 +277,11 @@ func (t *Transport) RequestVote(
 	if err := t.mayCampaign(); err != nil {
 		return err
 	}
+	if t.o.SyncTerm != nil {
+		if err := t.o.SyncTerm(); err != nil {
+			return err
+		}
+	}
 	return t.call(id, addr, t.beatTimeout()+VoteSyncMax, exchange{ // the voter writes to its disk first
 		request: func(b []byte) []byte { return encodeVote(b, args) },
 		answer:  kindVoted,
@@ -299,6 +305,33 @@ func (t *Transport) RequestPreVote(
 		answer:  kindPreVoted,
 		decode:  func(f *codec.Reader) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
 	})
+}
+
+// WouldElect reports whether a majority of the voters among members would vote for this node, which is none of them,
+// with a log that ends there. A pre-vote changes nothing, so it may name a term that no voter's exceeds.
+func (t *Transport) WouldElect(members []raft.Server, lastIndex, lastTerm uint64) bool {
+	request := &raft.RequestPreVoteRequest{
+		RPCHeader: t.header(), Term: math.MaxUint64, LastLogIndex: lastIndex, LastLogTerm: lastTerm,
+	}
+	voters, granted, answers := 0, 0, make(chan bool, len(members))
+	for _, m := range members {
+		if m.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if !t.start(func() {
+			var r raft.RequestPreVoteResponse
+			answers <- t.RequestPreVote(m.ID, m.Address, request, &r) == nil && r.Granted
+		}) {
+			return false
+		}
+	}
+	for left := voters; left > 0 && granted <= voters/2; left-- {
+		if <-answers {
+			granted++
+		}
+	}
+	return granted > voters/2
 }
 
 // TimeoutNow implements raft.Transport.
