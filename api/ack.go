@@ -56,6 +56,7 @@ const (
 var alreadyDurable = broker.Outcome{Durable: true, Synced: true}
 
 // acknowledge answers x with a when b is committed, or now if there is no batch or the client does not wait for it.
+// A duplicate waits for all voters even without a batch, if that is its concern.
 func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) (reply, error) {
 	l := as.loop
 	if err := l.broker.Vouch(&x.Request, b); err != nil {
@@ -66,7 +67,7 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	switch {
 	case b == nil && a.refusal != nil:
 		return reply{}, a.refusal
-	case b == nil:
+	case b == nil && !(a.duplicate && l.broker.WaitsForAll(w.Concern)):
 		return as.acknowledgeNow(x, a, alreadyDurable), nil
 	case w.Soft && x.args.timeoutMs == 0 && !a.duplicate:
 		return as.acknowledgeNow(x, a, broker.Outcome{}), nil

@@ -76,6 +76,12 @@ func (w *repWriter) Append(b *record.Batch) {
 	w.wakePump()
 }
 
+func (w *repWriter) CommitIndex() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.stored
+}
+
 func (w *repWriter) Everywhere() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -384,3 +384,60 @@ func TestConcernOfASingleNode(t *testing.T) {
 		f.log.Release()
 	}
 }
+
+// The first try of a write may have timed out for want of a voter, so its repeat waits for all of them, too.
+func TestARepeatWaitsForEveryVoter(t *testing.T) {
+	const event = `{"specversion":"1.0","source":"s","type":"t","id":"%d"}`
+	typed := func(path, header, body string) string {
+		return strings.Replace(post(path, body), "\r\n", "\r\nContent-Type: "+header+"\r\n", 1)
+	}
+	var events []string
+	for i := range 8 {
+		events = append(events, fmt.Sprintf(event, i))
+	}
+	const repeated = `"duplicate":true,"synced":null,"acked_nodes":3`
+	for name, w := range map[string]struct {
+		request, want string
+		disks         int
+	}{
+		"produce": {post(produceT+"&concern=sync-all&idempotency_key=k", "v"), repeated, 0},
+		"ndjson":  {post("/broker/topics/t/produce-ndjson?idempotency_key=k", "1\n2\n"), repeated, 3},
+		"event":   {typed("/cloudevents/t?concern=sync-all", "application/cloudevents+json", events[0]), repeated, 0},
+		"events": {
+			typed("/cloudevents/t", "application/cloudevents-batch+json", "["+strings.Join(events, ",")+"]"),
+			repeated, 3,
+		},
+		"stream": {
+			typed(chat, "application/json\r\nProducer-Id: p\r\nProducer-Epoch: 0\r\nProducer-Seq: 0", "1"), "", 3,
+		},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			f := newLeader(t, readsOn(t), 6, func(o *settings) {
+				o.Loops, o.WriteDisks, o.CommitTimeoutNs = 3, w.disks, int64(30*time.Millisecond)
+			})
+			waitFor(t, "the stream", func() bool {
+				status, _, _ := f.raw("PUT", chat, "", "Content-Type", "application/json")
+				return status < 300
+			})
+			f.rep.with(func() { f.rep.behind = true })
+			c, r := f.dial()
+			for committed := 0; committed < 6; {
+				fmt.Fprint(c, w.request+w.request) // the first time, it repeats a write in flight
+				for range 2 {
+					status, body := answer(t, r, "POST")
+					if status != 504 {
+						t.Fatal("without a voter: ", status, body)
+					}
+					committed += strings.Count(body, `"acked_nodes":2`)
+				}
+			}
+			f.rep.with(func() { f.rep.behind = false })
+			waitFor(t, "all voters to confirm a repeat", func() bool {
+				f.reach(f.last())
+				fmt.Fprint(c, w.request)
+				status, body := answer(t, r, "POST")
+				return status < 300 && strings.Contains(body, w.want)
+			})
+		})
+	}
+}

@@ -317,7 +317,8 @@ func (l *loop) appended(
 		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), x.args.has(pIdem) || x.args.durable)
 		return l.acks.acknowledge(x, to.Batch(), a, broker.Waiter{Target: p, Concern: concern})
 	}
-	r, err := l.acks.acknowledge(x, got.Pending, a, broker.Waiter{Target: p})
+	concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), true)
+	r, err := l.acks.acknowledge(x, got.Pending, a, broker.Waiter{Target: p, Concern: concern})
 	if err == nil && a.kind != ackEvents { // which are counted one by one
 		l.counters.Duplicates.Add(1)
 	}

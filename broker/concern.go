@@ -62,6 +62,10 @@ func (l *Loop) ConcernFor(disks int) Concern {
 	return l.CommandConcern()
 }
 
+// WaitsForAll reports whether a commit is not enough for c. Then the repeat of a committed write must wait, too,
+// because the first try may have timed out for want of a voter.
+func (l *Loop) WaitsForAll(c Concern) bool { return c == ConcernAll && l.replicas != nil }
+
 // trailing is a waiter whose batch is committed. It still waits for the other voters, or behind one that does.
 type trailing struct {
 	Waiter
@@ -72,23 +76,27 @@ type trailing struct {
 // trail keeps w waiting if the commit is not enough for it.
 func (q *waits) trail(w *Waiter, index uint64) bool {
 	need := uint64(0)
-	if r := q.loop.replicas; w.Concern == ConcernAll && r != nil && r.Everywhere() < index {
+	if l := q.loop; l.WaitsForAll(w.Concern) && l.replicas.Everywhere() < index {
 		need = index
 	}
 	if need == 0 && (w.Order == nil || w.Order.trailing == 0) {
 		return false
 	}
-	if w.Order != nil {
-		w.Order.trailing++
-	}
-	q.want(need)
-	q.trailing = append(q.trailing, trailing{*w, index, need})
+	q.addTrailing(trailing{*w, index, need})
 	return true
+}
+
+func (q *waits) addTrailing(t trailing) {
+	if t.Order != nil {
+		t.Order.trailing++
+	}
+	q.want(t.need)
+	q.trailing = append(q.trailing, t)
 }
 
 // want asks for the loop to be woken when every voter has index, unless it is waiting for an earlier index.
 func (q *waits) want(index uint64) {
-	if index > 0 && q.wanted == 0 {
+	if index > 0 && (q.wanted == 0 || index < q.wanted) {
 		q.wanted = index
 		q.loop.replicas.WantEverywhere(index)
 	}

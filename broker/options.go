@@ -109,6 +109,8 @@ type Shared interface {
 // Replicated is implemented by a Log whose batches go to several nodes. Its methods are called on the log's loop, and
 // never block.
 type Replicated interface {
+	// CommitIndex is at or beyond every write that this node, as the leader, knows to be committed.
+	CommitIndex() uint64
 	// Everywhere is the highest index that is on the disks of all voters.
 	Everywhere() uint64
 	// Holders returns how many voters have index on their disks; for index 0, the number of voters.

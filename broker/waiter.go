@@ -52,21 +52,29 @@ type waits struct {
 	loop     *Loop
 	deadline int64 // of the next scan; 0: none
 	scans    uint64
-	trailing []trailing // in log order
+	trailing []trailing // oldest first
 	wanted   uint64     // the log wakes the loop when this index is everywhere; 0: none
 	retries  []Kept     // for room in a batch, oldest first
 	barrier  barrier
 }
 
 // Park makes w wait for b, an uncommitted batch of this loop that an operation has just returned.
+//
+// If WaitsForAll, b may be nil for the repeat of a committed write. Nobody remembers that write's index, so w waits
+// until all voters have everything that is committed now.
 func (l *Loop) Park(b *record.Batch, w Waiter) {
+	l.waits.scanBy(w.Deadline)
+	if b == nil {
+		index := l.replicas.CommitIndex()
+		l.waits.addTrailing(trailing{w, index, index})
+		return
+	}
 	c := b.Tag.(*commit)
 	c.waiters = append(c.waiters, w)
 	l.batches.clients.wrote(l.net.Now())
 	if w.Concern == ConcernAsync {
 		b.Synced = c.onSynced
 	}
-	l.waits.scanBy(w.Deadline)
 }
 
 // commitDeadline is that of a wait that begins now.

@@ -148,3 +148,38 @@ func TestFetchAtOffsetsOfAcks1(t *testing.T) {
 		return rounds == all
 	})
 }
+
+// A batch that is stored but has not reached every voter is not confirmed when it is sent again, either.
+func TestARepeatedBatchWaitsForEveryVoter(t *testing.T) {
+	t.Parallel()
+	c := servertest.NewCluster(t, 3, servertest.Options{
+		Env: []string{"RF_HA_WRITE_CONCERN=3"}, Args: []string{cluster.IgnorePriorities, "--commit-timeout=200ms"},
+	})
+	addrs := map[*cluster.Node]string{}
+	for _, n := range c.Nodes {
+		addrs[n] = listen(t, &n.Options.Args, "--kafka-listen")
+	}
+	c.Start(c.Nodes...)
+	const producer = 7
+	sendUntil := func(sequence int, code int16) {
+		withLeader(c, func(leader *cluster.Node) error {
+			p := dial(t, addrs[leader])
+			p.metadata(true, "t")
+			got := p.produce("t", from(producer, sequence, values("v"))).ErrorCode
+			want(t, "a batch is confirmed without a voter", got == 0 && code != 0, false)
+			return differs("error", got, code)
+		})
+	}
+	sendUntil(0, 0)
+	down := c.Follower()
+	c.Crash(down)
+	sendUntil(1, notOnAllReplicas)
+	sendUntil(1, notOnAllReplicas)
+	for _, n := range c.Others(down) { // afterwards they know the batch from a checkpoint only
+		c.Stop(n)
+	}
+	c.Start(c.Others(down)...)
+	sendUntil(1, notOnAllReplicas)
+	c.Start(down)
+	sendUntil(1, 0)
+}

@@ -41,6 +41,7 @@ const (
 	messageTooLarge          = 10
 	notCoordinator           = 16
 	notEnoughReplicas        = 19
+	notOnAllReplicas         = 20
 	invalidRequiredAcks      = 21
 	rebalanceInProgress      = 27
 	topicAuthorizationFailed = 29

@@ -319,21 +319,22 @@ func (w *write) Try(l *broker.Loop) (err error) {
 		return err
 	}
 	if w.produce.req.Acks == acksNone {
-		batch = nil
+		w.conclude(nil, false)
+	} else {
+		w.conclude(batch, batch != nil || l.WaitsForAll(w.concern))
 	}
-	w.conclude(batch)
 	return nil
 }
 
 func (w *write) Refuse(_ *broker.Loop, err error, after *record.Batch) {
 	w.err = err
-	w.conclude(after)
+	w.conclude(after, after != nil)
 }
 
-// conclude counts the write as placed, and as finished once batch is committed, or now if that is nil.
-func (w *write) conclude(batch *record.Batch) {
+// conclude counts the write as placed, and as finished now or, if it waits, once its concern is met.
+func (w *write) conclude(batch *record.Batch, waits bool) {
 	p, l := w.produce, w.loop
-	if batch == nil {
+	if !waits {
 		p.placed(l)
 		p.committed(l)
 		return
@@ -388,12 +389,8 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 	}
 	concern := l.ConcernFor(int(rules.disks))
 	switch w.offset = got.Offset; {
-	case got.Duplicate && concern == broker.ConcernAll && rules.disks > 1:
-		// The first attempt may have timed out for want of a voter, so the retry waits for a later entry to reach all.
-		p.MarkProducers(to.Batch())
-		return to.Batch(), concern, nil
 	case got.Duplicate:
-		return got.Pending, broker.ConcernMajority, nil
+		return got.Pending, concern, nil
 	case durable:
 		return to.Batch(), concern, err
 	}

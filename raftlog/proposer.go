@@ -185,6 +185,9 @@ func (p *Proposer) lost(id uint64, err error) {
 // Everywhere is the highest index that is on the disks of all voters.
 func (p *Proposer) Everywhere() uint64 { return p.node.Everywhere() }
 
+// CommitIndex is how far the log is known to be committed.
+func (p *Proposer) CommitIndex() uint64 { return p.node.committed() }
+
 // Holders is how many voters have index on their disks.
 func (p *Proposer) Holders(index uint64) int { return p.node.Holders(index) }
 
