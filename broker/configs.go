@@ -6,18 +6,20 @@ import (
 	"ayder/raftlog"
 )
 
-// RequireConfigs returns why topic configs and the metadata of commits cannot be stored yet. Any that the log has prove
-// that all members know them, even one that the leader has not heard from.
-func (b *Broker) RequireConfigs() error {
-	if b.Engine().ConfigsInUse() {
-		return nil
-	}
-	return b.options.require(raftlog.FeatureConfigs)
+// RequireConfigs returns why topic configs and the metadata of commits cannot be stored yet.
+func (b *Broker) RequireConfigs() error { return b.options.require(raftlog.FeatureConfigs) }
+
+// MemberLacksConfigs reports whether a member is known to be too old for them, and is not just silent.
+func (b *Broker) MemberLacksConfigs() bool {
+	return b.options.AnyLacks != nil && b.options.AnyLacks(raftlog.FeatureConfigs)
 }
 
 // ConfigureTopic changes a topic's retention, compaction and configs in one frame. change gets the present settings on
 // a loop, perhaps several times. It alters their Compaction and Configs, and returns the update of the retention.
-func (c *Call) ConfigureTopic(name string, change func(*engine.TopicSpec) (engine.RetentionUpdate, error)) error {
+// A trial is refused as the change would be, and writes nothing.
+func (c *Call) ConfigureTopic(
+	name string, trial bool, change func(*engine.TopicSpec) (engine.RetentionUpdate, error),
+) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
 		t, err := c.broker.Topic([]byte(name))
 		if err != nil {
@@ -31,7 +33,10 @@ func (c *Call) ConfigureTopic(name string, change func(*engine.TopicSpec) (engin
 		if err == nil {
 			err = c.broker.mayConfigure(t.Spec(), to)
 		}
-		if err != nil || to == t.Spec() && !u.SetTTL && !u.SetMaxBytes {
+		if err == nil && trial && to.Compaction.On && !t.Compacted() {
+			return command{}, topicError(topics.TryCompaction(t), name)
+		}
+		if err != nil || trial || to == t.Spec() && !u.SetTTL && !u.SetMaxBytes {
 			return command{}, err
 		}
 		open, err := l.batches.room(aof.NoRoom, configureBytes(to))

@@ -49,14 +49,8 @@ func (b *Broker) requireName(group []byte) error {
 	return b.requireGroups()
 }
 
-// requireGroups refuses what 0.2.0 does not know about groups. A name in the log that it cannot read proves that all
-// members are newer, so such groups keep working while the leader has not heard from one.
-func (b *Broker) requireGroups() error {
-	if b.Engine().WideNamesInUse() {
-		return nil
-	}
-	return b.options.require(raftlog.FeatureGroups)
-}
+// requireGroups refuses what 0.2.0 does not know about groups.
+func (b *Broker) requireGroups() error { return b.options.require(raftlog.FeatureGroups) }
 
 func offsetError(err error, p *engine.Partition) error {
 	switch {

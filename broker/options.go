@@ -44,6 +44,8 @@ type Options struct {
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters
 	// AllKnow reports whether every member can apply a feature. Nil means yes.
 	AllKnow func(raftlog.Feature) bool
+	// AnyLacks reports whether a member has said that it cannot. Nil means no.
+	AnyLacks func(raftlog.Feature) bool
 	// ClockCorrection is added to the clock. It is called often. May be nil.
 	ClockCorrection func() time.Duration
 	ClockNotes      ClockNotes              // of the last run; may be empty
@@ -67,7 +69,14 @@ type Options struct {
 	DefaultMode       engine.Mode
 }
 
-func (o *Options) allKnow(f raftlog.Feature) bool { return o.AllKnow == nil || o.AllKnow(f) }
+// allKnow is AllKnow, but a kind of entry that came with 0.3.0 proves that every member has all that 0.3.0 has, even
+// one that the leader has not heard from.
+func (o *Options) allKnow(f raftlog.Feature) bool {
+	e := o.Engine
+	return o.AllKnow == nil ||
+		f <= raftlog.FeatureConfigs && (e.ConfigsInUse() || e.WideNamesInUse() || e.KafkaGroups().InUse()) ||
+		o.AllKnow(f)
+}
 
 // require refuses a write that some member could not apply.
 func (o *Options) require(f raftlog.Feature) error {

@@ -116,6 +116,12 @@ func (c *Catalogue) SetCompaction(b *record.Batch, name []byte, to Compaction) (
 	return TopicChange{Batch: b}, nil
 }
 
+// TryCompaction returns the conflict that turning compaction on would meet. Configuring must be nil for t.
+func (c *Catalogue) TryCompaction(t *Topic) error {
+	defer c.engine.conflicts.settle(t.id)
+	return c.engine.admitCompaction(t.id, t.Name())
+}
+
 func (c *Catalogue) compact(b *record.Batch, id uint32, to Compaction) {
 	b.AppendCommand(record.SectionCompaction, record.Stream{Topic: id}, 0, to.append(nil))
 	if c.pending.compacting == nil {

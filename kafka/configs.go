@@ -253,7 +253,7 @@ func (a *alteration) applyTo(v values) (values, error) {
 }
 
 // configure gives spec the compaction and the configs that a asks for. It may run on a loop.
-func (c *call) configure(spec *engine.TopicSpec, a *alteration) error {
+func (c *call) configure(spec *engine.TopicSpec, a *alteration, nodes int) error {
 	if a.err != nil || len(a.edits) == 0 && !a.replace {
 		return a.err
 	}
@@ -269,8 +269,11 @@ func (c *call) configure(spec *engine.TopicSpec, a *alteration) error {
 	if err == nil || len(v) == 0 {
 		return nil
 	}
-	if spec.Compaction.On || rulesOf(spec.Configs).limitTimes() { // 0.2.0 refuses these too, and ignores the others
+	switch r := rulesOf(spec.Configs); {
+	case spec.Compaction.On || r.limitTimes(): // 0.2.0 refuses these too, and ignores the others
 		return err
+	case r.disks > int64(nodes/2+1) && !c.server.broker.MemberLacksConfigs():
+		return err // A node is only silent. Writes would be less safe than the client thinks, also once it is back.
 	}
 	spec.Configs, c.dropped = "", true
 	return nil

@@ -182,17 +182,15 @@ func (c *call) alter(r resource, a *alteration, validateOnly bool) error {
 	if r.kind != kmsg.ConfigResourceTypeTopic {
 		return refuse(invalidRequest, "only the configs of topics can be altered")
 	}
-	t, err := c.topic(r.name)
-	switch err = cmp.Or(err, a.err); {
-	case err != nil:
+	_, err := c.topic(r.name)
+	if err = cmp.Or(err, a.err); err != nil {
 		return err
-	case validateOnly:
-		return c.configure(new(t.Spec()), a)
 	}
-	err = c.ConfigureTopic(r.name, func(spec *engine.TopicSpec) (engine.RetentionUpdate, error) {
-		return a.retention, c.configure(spec, a)
+	nodes := len(c.cluster().replicas)
+	err = c.ConfigureTopic(r.name, validateOnly, func(spec *engine.TopicSpec) (engine.RetentionUpdate, error) {
+		return a.retention, c.configure(spec, a, nodes)
 	})
-	if err == nil && c.dropped {
+	if err == nil && c.dropped && !validateOnly {
 		c.warnOfDrop("topic configs")
 	}
 	return err

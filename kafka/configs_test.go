@@ -309,6 +309,46 @@ func TestMinInSyncReplicasAboveAMajority(t *testing.T) {
 	})
 }
 
+func TestConfigsWhileANodeIsSilent(t *testing.T) {
+	t.Parallel()
+	c := servertest.NewCluster(t, 3, servertest.Options{Args: []string{cluster.IgnorePriorities, patient}})
+	addrs := map[*cluster.Node]string{}
+	for _, n := range c.Nodes {
+		addrs[n] = listen(t, &n.Options.Args, "--kafka-listen")
+	}
+	alters := func(edit string, code int16) {
+		withLeader(c, func(leader *cluster.Node) error {
+			p := dial(t, addrs[leader])
+			p.createWith("t")
+			return differs(edit, p.alter("t", edit), code)
+		})
+	}
+	c.Start(c.Nodes[:2]...)
+	alters("min.insync.replicas=2", 0)
+	alters("min.insync.replicas=3", notEnoughReplicas)
+	c.Start(c.Nodes[2])
+	alters("min.insync.replicas=3", 0)
+
+	for _, n := range c.Nodes {
+		c.Crash(n)
+	}
+	c.Start(c.Nodes[:2]...)
+	alters("cleanup.policy=compact", 0) // the configs in the log prove the version of the third
+}
+
+func TestATrialOfCompactionMeetsItsConflicts(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.createWith("t"), 0)
+	trial := altering("t", "cleanup.policy=compact")
+	trial.ValidateOnly = true
+	try := func() int16 { return ask[*kmsg.IncrementalAlterConfigsResponse](p, trial).Resources[0].ErrorCode }
+	want(t, "a trial", try(), 0)
+	s.Connect(t).MustDo(t, "PUT", "/broker/queues/t/g", "{}")
+	want(t, "a trial with a queue group", try(), invalidConfig)
+}
+
 // What 0.2.0 accepted keeps working, and the log gets nothing that it could not apply.
 func TestConfigsAndMetadataDuringAnUpgrade(t *testing.T) {
 	if testing.Short() {

@@ -27,10 +27,11 @@ func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopic
 	nodes := c.cluster().replicas
 	type entry = kmsg.CreateTopicsResponseTopicConfig
 	described := descriptions[entry]{}
+	failed := c.Confirm() // a new leader must first apply the entries which prove that configs can be stored
 	for i, asked := range distinct(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
 		r := kmsg.NewCreateTopicsResponseTopic()
 		spec, err := c.topicSpec(asked, nodes)
-		if err == nil {
+		if err = cmp.Or(err, failed); err == nil {
 			err = c.createTopic(spec, req.ValidateOnly)
 		}
 		r.Topic = asked.Topic
@@ -81,7 +82,7 @@ func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, nodes []int32) (en
 		a.add(edit{Name: config.Name, Value: config.Value})
 	}
 	spec.TTLMs, spec.MaxBytes = a.retention.TTLMs, a.retention.MaxBytes
-	err := c.configure(&spec, a)
+	err := c.configure(&spec, a, len(nodes))
 	return spec, err
 }
 

@@ -39,3 +39,11 @@ func (n *Node) AllKnow(f Feature) bool {
 		return string(s.ID) != n.o.NodeID && minor < int(f)
 	})
 }
+
+// AnyLacks reports whether the last hello of a member said that it does not know f. A silent one does not count.
+func (n *Node) AnyLacks(f Feature) bool {
+	return n.running() && n.members.any(func(s raft.Server) bool {
+		minor, heard := n.roster.minor(string(s.ID))
+		return heard && minor < int(f)
+	})
+}

@@ -148,6 +148,7 @@ func (s *Server) brokerOptions() broker.Options {
 		o.Cluster, o.WriteDisks = cl, c.HA.WriteConcern
 		o.ClockCorrection = func() time.Duration { return cl.ClockCorrection() }
 		o.AllKnow = func(f raftlog.Feature) bool { return cl.AllKnow(f) }
+		o.AnyLacks = func(f raftlog.Feature) bool { return cl.AnyLacks(f) }
 		o.UnusedElsewhere = cl.unusedElsewhere
 	}
 	return o
