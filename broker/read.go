@@ -2,6 +2,8 @@ package broker
 
 import (
 	"bytes"
+	"fmt"
+	"math"
 
 	"ayder/aof"
 	"ayder/broker/eval"
@@ -143,6 +145,9 @@ func (r topicReader) ReadSince(
 	visit = spoilSections(visit)
 	p := r.rocket(s)
 	if p == nil {
+		if err := r.lostSince(s, offset, end, sinceMs); err != nil {
+			return offset, err
+		}
 		nowMs, leadMs := r.clock.nowAndLead()
 		return r.log.ReadSince(s, offset, end, sinceMs, func(sec record.Section) bool {
 			return misdated(&sec, sinceMs, nowMs-leadMs, leadMs) || visit(sec)
@@ -156,6 +161,28 @@ func (r topicReader) ReadSince(
 		})
 	}
 	return offset, nil
+}
+
+// lostSince fails if a search by time would skip messages of a lost oldest file. It does not if the first message that
+// is left was stored before sinceMs, so that the newer ones can still be found.
+func (r topicReader) lostSince(s record.Stream, offset, end, sinceMs uint64) error {
+	below := r.lost[s]
+	if offset >= below {
+		return nil
+	}
+	floor, kept := r.engine.FloorOf(s)
+	if offset = r.engine.SkipGaps(s, max(offset, floor)); !kept || offset >= min(below, end) {
+		return nil
+	}
+	older := false
+	_, err := r.log.Read(s, below, math.MaxUint64, true, func(sec record.Section) bool {
+		older = sec.FrameMs < sinceMs
+		return false
+	})
+	if err != nil || older {
+		return err
+	}
+	return fmt.Errorf("%w: the message at offset %d is missing", aof.ErrDamaged, offset)
 }
 
 // spoilSections invalidates each section after visit returns, as Reader's contract allows, even though most are in
