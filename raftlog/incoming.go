@@ -25,7 +25,9 @@ type incoming struct {
 	// heard is when the leader last sent a heartbeat.
 	heard func() time.Time
 
-	cleared bool // raft's goroutine's own: InstallDir is known not to exist
+	// These are raft's goroutine's own.
+	cleared     bool   // InstallDir is known not to exist
+	configIndex uint64 // of the last offer to this process
 
 	mu        sync.Mutex
 	discarded bool // no other install may begin or end
@@ -120,7 +122,7 @@ func (in *incoming) fetch(from Peer, o *offer, committed uint64) (*offer, error)
 	if aof.NoSpace(err) {
 		err = errors.Join(err, in.o.Log.DropSpares())
 	}
-	list := &offer{Index: o.Index, Term: o.Term}
+	list := &offer{Index: o.Index, Term: o.Term, Holes: o.Holes}
 	for _, name := range names {
 		list.Files = append(list.Files, aof.FileInfo{Name: name})
 	}

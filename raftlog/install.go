@@ -29,6 +29,10 @@ import (
 // InstallDir is the directory beside the log that receives the files.
 const InstallDir = "incoming"
 
+// JoinedMarker is an empty file beside the log, which an install of files with holes leaves. The owner removes it once
+// it has seen to the log's front (aof.Log.KeepFront).
+const JoinedMarker = "joined"
+
 const (
 	installList   = "complete.json"
 	partSuffix    = ".part" // of a file that is still arriving
@@ -154,7 +158,7 @@ func (s *sink) Close() error {
 	if !n.AwaitApplied(n.raft.CommitIndex(), nil) { // what is applied need not be fetched
 		return ErrStopped
 	}
-	list, err := n.incoming.fetch(leader, &o, s.keptUpTo(&o))
+	list, err := s.fetch(leader, &o)
 	if err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
 	}
@@ -173,18 +177,24 @@ func (s *sink) Close() error {
 	return n.o.Restart()
 }
 
-// keptUpTo is the last index of this node's own frames that the new log may keep. Tombstones wait only for members
-// (cleared.go), so a node that may have been removed meanwhile keeps none: its old values would come back. Such a node
-// is not in the offer's configuration, or it is a learner there and has not applied that configuration.
-func (s *sink) keptUpTo(o *offer) uint64 {
-	applied := s.node.Applied()
+// fetch is incoming.fetch with the files that the new log may keep. Tombstones wait only for members (cleared.go), so
+// a node that may have been removed meanwhile keeps neither its own nor those that it has fetched under another
+// configuration: their old values would come back. Such a node is not in the offer's configuration, or it is a learner
+// there and has not applied that configuration.
+func (s *sink) fetch(leader Peer, o *offer) (*offer, error) {
+	in, kept := s.node.incoming, s.node.Applied()
 	stayed := slices.ContainsFunc(s.configuration.Servers, func(m raft.Server) bool {
-		return string(m.ID) == s.node.o.NodeID && (m.Suffrage == raft.Voter || s.configIndex <= applied)
+		return string(m.ID) == s.node.o.NodeID && (m.Suffrage == raft.Voter || s.configIndex <= kept)
 	})
 	if o.Holes && !stayed {
-		return 0
+		if kept = 0; in.configIndex != s.configIndex {
+			if err := in.cancel(); err != nil {
+				return nil, err
+			}
+		}
 	}
-	return applied
+	in.configIndex = s.configIndex
+	return in.fetch(leader, o, kept)
 }
 
 // FinishInstall puts files that were fetched completely in the place of the log in dir, and returns the index at which
@@ -228,6 +238,11 @@ func replaceLog(fsys aof.FS, dir, from string, o *offer) error {
 	for _, f := range o.Files {
 		err := fsys.Rename(filepath.Join(from, request(f)), filepath.Join(dir, f.Name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node's own, or moved before an interruption
+			return err
+		}
+	}
+	if o.Holes {
+		if err := aof.WriteSynced(fsys, filepath.Join(dir, JoinedMarker), nil); err != nil {
 			return err
 		}
 	}

@@ -362,6 +362,28 @@ func TestANodeJoinsWhoseFilesItTakes(t *testing.T) {
 	})
 }
 
+// Tombstones do not wait for a node that was removed while it fetched. Otherwise a new node's fetch continues.
+func TestFilesWithHolesAreKeptWithinOneConfiguration(t *testing.T) {
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		m := c.members[0]
+		m.start(true)
+		c.agree(c.write(0, 3))
+		path := filepath.Join(m.dir, InstallDir, "00000000000000000001.aof")
+		for i, configIndex := range []uint64{70, 70, 90} {
+			m.node.incoming.cleared = false // as a fetch leaves it
+			testkit.Must(t, m.fs.MakeDir(filepath.Dir(path)))
+			testkit.Must(t, aof.WriteSynced(m.fs, path, nil))
+			s := sink{node: m.node, configIndex: configIndex, body: []byte(`{"holes":true,"files":[{"name":"other"}]}`)}
+			if err := s.Close(); err == nil || !strings.Contains(err.Error(), "the offer names") {
+				t.Fatal(err)
+			}
+			if _, err := aof.FileSize(m.fs, path); (err == nil) != (i == 1) {
+				t.Errorf("the file after offer %d: %v", i, err)
+			}
+		}
+	})
+}
+
 // A restart that failed leaves a complete install behind. If the next offer cannot be fetched, entries are still taken.
 func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {

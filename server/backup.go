@@ -1,9 +1,13 @@
 package server
 
 import (
+	"path/filepath"
+	"slices"
+
 	"ayder/engine"
 	"ayder/internal/backup"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // Contents implements plain.Backup.
@@ -19,7 +23,13 @@ func (st *store) Contents() (any, error) {
 // to explain that, even if it is turned on later.
 func (st *store) findLostFronts() error {
 	st.lostBelow = map[record.Stream]uint64{}
-	begin := st.log.Begin()
+	fsys, dir, begin := st.o.FS, st.o.Config.DataDir, st.log.Begin()
+	names, err := fsys.List(dir)
+	if err != nil {
+		return err
+	}
+	marked := slices.Contains(names, raftlog.JoinedMarker) // also by a start that did not get this far
+	installed := marked || st.installed > 0
 	for p := range engine.SealedPartitions(st.engine.AllTopics()) {
 		s := p.Stream()
 		t, held := st.engine.TopicByID(s.Topic), st.log.Ends(s)
@@ -27,15 +37,18 @@ func (st *store) findLostFronts() error {
 			held.First = p.Next()
 		}
 		// A node that was away when compaction was turned on has joined its own front to the leader's compacted files.
-		joined := st.installed > 0 && begin <= t.CompactionIndex()
+		joined := installed && begin <= t.CompactionIndex()
 		if begin > t.Created() && !joined && st.engine.SkipGaps(s, p.Floor()) < held.First {
 			st.lostBelow[s] = held.First
 		}
 	}
-	if st.installed == 0 {
-		return nil
+	if installed {
+		err = st.log.KeepFront() // the next start will not know of the install
 	}
-	return st.log.KeepFront() // the next start will not know of the install
+	if marked && err == nil {
+		err = fsys.Remove(filepath.Join(dir, raftlog.JoinedMarker))
+	}
+	return err
 }
 
 // keepFrom is aof.Options.KeepFrom.

@@ -12,6 +12,7 @@ import (
 	"ayder/internal/backup"
 	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
+	"ayder/raftlog"
 	"ayder/server/servertest"
 )
 
@@ -105,10 +106,13 @@ func TestLossInACompactedTopicIsFound(t *testing.T) {
 	}
 	s.start()
 	erase(t, s.Server) // reclaiming must not cover the loss up
-	r, err := s.c.Get("/broker/consume/t/g/0")
-	if err != nil || r.ErrorCode() != "storage_damaged" || !strings.Contains(s.Log(), "messages are missing") {
-		t.Errorf("%s, %v\n%s", &r, err, s.Log())
+	for _, query := range []string{"", "?from_ts_ms=1"} {
+		r, err := s.c.Get("/broker/consume/t/g/0" + query)
+		if err != nil || r.ErrorCode() != "storage_damaged" || !strings.Contains(s.Log(), "messages are missing") {
+			t.Errorf("%q: %s, %v\n%s", query, &r, err, s.Log())
+		}
 	}
+	s.mustHaveOffsets("/broker/consume/t/g/0?from_ts_ms=99999999999999") // nothing that is lost is as new
 	if out, code := clitest.Run(t, s.Addr, "", "backup", t.TempDir()); code != 3 {
 		t.Errorf("backup: status %d: %s", code, out)
 	}
@@ -135,6 +139,11 @@ func TestAFollowerGetsFilesWithHoles(t *testing.T) {
 	c.MustDo("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
 	away, leader := c.Follower(), c.Machine(c.Leader())
 	erase(t, c.Machine(away))
+	c.MustDo("POST", "/broker/topics", `{"name":"u","partitions":1}`) // for a sealed segment that the install keeps
+	c.MustDo("POST", "/broker/topics/u/produce", "dead")
+	c.MustDo("POST", "/broker/topics/u/produce", "live")
+	c.MustDo("POST", "/broker/delete-before", `{"topic":"u","partition":0,"before_offset":1}`)
+	erase(t, c.Machine(away))
 	c.Stop(away)
 	for i, key := range "aabb" {
 		c.MustDo("POST", fmt.Sprintf("/broker/topics/t/produce?key=%c", key), fmt.Sprintf(`{"at":%d}`, i+1))
@@ -147,7 +156,8 @@ func TestAFollowerGetsFilesWithHoles(t *testing.T) {
 			erase(t, c.Machine(n))
 		}
 	}
-	testkit.Must(t, c.Kill()) // or the entries would still be in the others' memory
+	testkit.Must(t, c.Kill())         // or the entries would still be in the others' memory
+	fetched := c.Machine(away).Disk() // the restart for the install goes on with a copy
 	c.Start(c.Nodes...)
 	mustHeal := func(logged string) {
 		c.WaitLog(away, logged)
@@ -160,6 +170,18 @@ func TestAFollowerGetsFilesWithHoles(t *testing.T) {
 	}
 	mustHeal("the leader's files are installed")
 	disk := c.Machine(away).Disk()
+	for _, path := range disk.Paths() {
+		disk.Delete(path)
+	}
+	for _, path := range fetched.Paths() {
+		data, _ := fetched.Get(path)
+		disk.Put(path, data)
+	}
+	if last, err := raftlog.FinishInstall(disk, servertest.Dir); last == 0 || err != nil { // and that start is killed
+		t.Fatal(last, err)
+	}
+	c.Start(away)
+	mustHeal("log opened")
 	for _, path := range filesLike(c.Machine(away), "0*.aof") {
 		if data, _ := disk.Get(path); bytes.Contains(data, []byte(`{"at":2}`)) {
 			disk.Delete(path)
