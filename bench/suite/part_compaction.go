@@ -12,8 +12,9 @@ import (
 	"ayder/internal/testkit"
 )
 
-const compactionAbout = "Ten million messages of 1 KiB go to a compacted topic with its defaults, at 50,000 a " +
-	"second, each to one of 100,000 keys at random. A plain topic gets a quarter as many at the same rate. " +
+const compactionAbout = "Ten million messages of 1 KiB go to a compacted topic with its defaults, as fast as it " +
+	"takes them, each to one of 100,000 keys at random. A plain topic gets a quarter as many. Right afterwards, " +
+	"while the cleaner is behind, latency is measured three times for ten seconds at 5,000 a second. " +
 	"The disk is the whole data directory, spare segments included, once it has not changed for 25 seconds. " +
 	"The cleaner's cost is what the server takes more than with the plain topic, rewriting included."
 
@@ -22,8 +23,11 @@ const (
 	compactionKeys   = 100_000
 	compactionBytes  = 1024
 	compactionRest   = 25 * time.Second
+	compactionTries  = 3
+	compactionPaced  = 50_000 // messages of a try
 
 	plainTopic, compactedTopic = "plain", "compacted"
+	atFixedRate                = " at 5 k/s"
 )
 
 func runCompaction(l *lab) (err error) {
@@ -44,11 +48,18 @@ func (l *lab) writeKeys(topic string, writes, round int) error {
 	if err != nil {
 		return err
 	}
-	args := fmt.Sprintf("-topic %s -partitions 8 -spread keys -keys %d -size %d -c 400 -rate 50000 -n %d",
-		topic, compactionKeys, compactionBytes, writes)
-	if err := l.once("compaction", newCell(uring, topic, args), round); err != nil {
+	args := fmt.Sprintf("-topic %s -partitions 8 -spread keys -keys %d -size %d ",
+		topic, compactionKeys, compactionBytes)
+	if err := l.once("compaction", newCell(uring, topic, fmt.Sprint(args, "-c 400 -n ", writes)), round); err != nil {
 		return err
 	}
+	for try := range compactionTries {
+		paced := newCell(uring, topic+atFixedRate, fmt.Sprint(args, "-c 64 -rate 5000 -n ", compactionPaced))
+		if err := l.once("compaction", paced, round*compactionTries+try); err != nil {
+			return err
+		}
+	}
+	writes += compactionTries * compactionPaced
 	if compact {
 		live := compactionKeys * -math.Expm1(-float64(writes)/compactionKeys) * compactionBytes
 		l.fact("compaction disk", float64(l.bytesAtRest(l.dirs[uring]))/live)
@@ -82,14 +93,15 @@ func reportCompaction(l *lab, b *strings.Builder) {
 	var rows [][]string
 	for _, topic := range []string{plainTopic, compactedTopic} {
 		if s := l.find("compaction", uring, topic); s.rounds > 0 {
+			paced := l.find("compaction", uring, topic+atFixedRate).latency
 			rows = append(rows, []string{
-				topic, perSecond(s.requestsPerS), number(s.latency.P50 / 1000), number(s.latency.P99 / 1000),
+				topic, perSecond(s.requestsPerS), number(paced.P50 / 1000), number(paced.P99 / 1000),
 				number(l.median("compaction cpu " + topic)), whole(l.median("compaction rss " + topic)),
 			})
 		}
 	}
 	table(b, []string{"topic", "rate", "p50 ms", "p99 ms", "server CPU µs a message", "peak RSS MiB"}, rows)
-	p99 := func(topic string) float64 { return l.find("compaction", uring, topic).latency.P99 }
+	p99 := func(topic string) float64 { return l.find("compaction", uring, topic+atFixedRate).latency.P99 }
 	targets(b, []target{
 		{text: "disk ÷ live bytes", value: l.median("compaction disk"), limit: 3, atMost: true, decimal: 2},
 		{text: "p99 ÷ plain", value: ratio(p99(compactedTopic), p99(plainTopic)), limit: 1.5, atMost: true, decimal: 2},
