@@ -20,6 +20,9 @@ import (
 // Rejected: mapping whole segments (a page fault stalls a loop, and an unreadable sector is a SIGBUS instead of an
 // error).
 type Reader struct {
+	// Paced says that the caller pauses between reads, to leave the disk to others. Nothing is fetched ahead for it.
+	Paced bool
+
 	log     *Log
 	entries [entriesPerLock]format.Entry // being visited
 	sums    [entriesPerLock]format.Sum   // theirs, if summed

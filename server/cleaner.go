@@ -266,7 +266,8 @@ func (c *cleaner) cleanDue() (err error) {
 			c.stats.failures.Add(1)
 			err, p.force, p.notBefore = failure, false, c.now.Add(cleanRetry)
 		}
-		if time.Since(published) >= reclaimEvery { // all at once is better, because partitions share segments
+		// Partitions share segments, so each list that is published by itself has them copied once more.
+		if time.Since(published) >= reclaimEvery && c.hurries() {
 			c.publish()
 			published = time.Now()
 		}
@@ -323,8 +324,7 @@ func (c *cleaner) read(s record.Stream, from, end uint64, visit func(record.Sect
 	st := c.st
 	r := st.log.NewReader()
 	defer r.Close()
-	free, size := st.o.FS.Space(st.o.Config.DataDir)
-	hurry := size > 0 && free < 2*c.stats.dirtyBytes.Load() || st.log.Full()
+	r.Paced = !c.hurries()
 	for bytes := cleanStepBytes; bytes >= cleanStepBytes && err == nil; {
 		began := time.Now()
 		bytes = 0
@@ -333,12 +333,18 @@ func (c *cleaner) read(s record.Stream, from, end uint64, visit func(record.Sect
 			bytes += len(sec.Body)
 			return bytes < cleanStepBytes
 		})
-		if c.stats.bytes.Add(uint64(bytes)); !hurry {
+		if c.stats.bytes.Add(uint64(bytes)); r.Paced {
 			time.Sleep(min(cleanPause*time.Since(began), cleanPauseMax))
 		}
 		err = errors.Join(err, st.lifetime.Err())
 	}
 	return err
+}
+
+// hurries reports that disk space is short.
+func (c *cleaner) hurries() bool {
+	free, size := c.st.o.FS.Space(c.st.o.Config.DataDir)
+	return size > 0 && free < 2*c.stats.dirtyBytes.Load() || c.st.log.Full()
 }
 
 // setList replaces a partition's list, or removes it.
