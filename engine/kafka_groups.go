@@ -2,7 +2,6 @@ package engine
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -196,13 +195,6 @@ func (v *Salvager) skipGenerations() error {
 		g.Moving = true
 	}
 	return nil
-}
-
-func appendPrefixed[T string | []byte](dst []byte, all ...T) []byte {
-	for _, s := range all {
-		dst = append(binary.AppendUvarint(dst, uint64(len(s))), s...)
-	}
-	return dst
 }
 
 // appendTo encodes a command as docs/FORMAT.md specifies.

@@ -44,7 +44,7 @@ func (o *Offsets) CommitWith(b *record.Batch, p *Partition, name []byte, offset 
 	case !p.HasGroup(name) && len(p.groups) >= groupsPerPartition:
 		return ErrGroupLimit
 	}
-	body := append(append(appendUvarints(nil, uint64(len(name))), name...), metadata...)
+	body := append(appendPrefixed(nil, name), metadata...)
 	b.AppendCommand(record.SectionGroupMetadata, p.stream, offset, body)
 	return nil
 }
@@ -74,7 +74,7 @@ func (c *Capture) appendMetadata(dst []byte) []byte {
 		for _, g := range p.groups {
 			if g.metadata != "" {
 				dst = appendUvarints(dst, uint64(p.stream.Topic), uint64(p.stream.Partition), uint64(len(g.name)))
-				dst = append(appendUvarints(append(dst, g.name...), uint64(len(g.metadata))), g.metadata...)
+				dst = appendPrefixed(append(dst, g.name...), g.metadata)
 			}
 		}
 	}

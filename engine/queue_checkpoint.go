@@ -62,6 +62,14 @@ func appendUvarints(b []byte, numbers ...uint64) []byte {
 	return b
 }
 
+// appendPrefixed writes each text after its size, as codec.Reader.Prefixed reads it.
+func appendPrefixed[T ~string | []byte](dst []byte, all ...T) []byte {
+	for _, s := range all {
+		dst = append(binary.AppendUvarint(dst, uint64(len(s))), s...)
+	}
+	return dst
+}
+
 func (s *QueueState) appendTo(b []byte) []byte {
 	b = appendUvarints(appendShortName(appendUvarints(b, uint64(s.Topic)), s.Name), s.ID)
 	t, at := s.Totals, s.move
@@ -85,7 +93,7 @@ func (s *QueueState) appendTo(b []byte) []byte {
 func (j *job) appendTo(b []byte, offsetBefore uint64) []byte {
 	b = appendUvarints(b, j.offset-offsetBefore, uint64(j.state), uint64(j.attempts), j.atMs, j.key)
 	if j.state == jobExhausted {
-		b = append(appendUvarints(b, uint64(len(j.reason))), j.reason...)
+		b = appendPrefixed(b, j.reason)
 	}
 	return b
 }

@@ -158,7 +158,7 @@ func (c *queueChange) appendTo(b []byte) []byte {
 	for _, n := range [...]uint64{uint64(s.Topic), uint64(s.Partition), c.ref.Offset, c.n, c.to, c.key} {
 		b = binary.AppendUvarint(b, n)
 	}
-	return append(binary.AppendUvarint(b, uint64(len(c.text))), c.text...)
+	return appendPrefixed(b, c.text)
 }
 
 // readQueueChanges yields changes until nothing is left or one does not decode.

@@ -45,7 +45,7 @@ func captureStreams(c *Capture) encoder {
 		var contentType unique.Handle[string]
 		table.ascend(nil, func(path []byte, s *DurableStream) bool {
 			shared := btree.CommonPrefix(before, path)
-			dst = s.appendTo(appendText(appendUvarints(dst, uint64(shared)), path[shared:]), contentType)
+			dst = s.appendTo(appendPrefixed(appendUvarints(dst, uint64(shared)), path[shared:]), contentType)
 			before, contentType = append(before[:0], path...), s.contentType
 			return true
 		})
@@ -60,7 +60,7 @@ func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) [
 		flagIf(s.Deleted, flagDeleted)
 	dst = appendUvarints(append(dst, flags), s.ID)
 	if flags&flagNewType != 0 {
-		dst = appendText(dst, s.ContentType())
+		dst = appendPrefixed(dst, s.ContentType())
 	}
 	if s.Sliding {
 		dst = appendUvarints(dst, s.TTLMs)
@@ -69,12 +69,12 @@ func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) [
 		dst = appendUvarints(dst, s.ExpiryMs)
 	}
 	if s.fork != nil {
-		dst = appendUvarints(appendText(dst, s.fork.source), s.fork.position, s.fork.cut)
+		dst = appendUvarints(appendPrefixed(dst, s.fork.source), s.fork.position, s.fork.cut)
 	}
 	if s.writers != nil {
-		dst = appendUvarints(appendText(dst, s.writers.seq), uint64(len(s.writers.producers)))
+		dst = appendUvarints(appendPrefixed(dst, s.writers.seq), uint64(len(s.writers.producers)))
 		for _, p := range s.writers.producers {
-			dst = appendUvarints(appendText(dst, p.id), p.epoch, p.seq)
+			dst = appendUvarints(appendPrefixed(dst, p.id), p.epoch, p.seq)
 		}
 	}
 	dst = appendUvarints(dst, s.appends.len())

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"encoding/binary"
-
 	"ayder/internal/codec"
 	"ayder/internal/record"
 )
@@ -78,11 +76,7 @@ func flagIf(set bool, flag uint8) uint8 {
 	return 0
 }
 
-func appendText[T string | []byte](dst []byte, text T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
-}
-
-// readText takes what appendText wrote, which must be no longer than most.
+// readText takes what appendPrefixed wrote, which must be no longer than most.
 func readText(d *codec.Reader, most uint64) []byte {
 	size := d.Uvarint()
 	d.Require(size <= most)
@@ -95,7 +89,7 @@ func (c *streamChange) appendHead(dst []byte) []byte {
 		flagIf(len(c.spec.Source) > 0, flagFork) | flagIf(c.closes, flagClosed)
 	dst = appendUvarints(append(dst, byte(c.op), flags), c.id, c.position)
 	if c.op == streamCreate {
-		dst = appendText(dst, c.spec.ContentType)
+		dst = appendPrefixed(dst, c.spec.ContentType)
 	}
 	if flags&flagSliding != 0 {
 		dst = appendUvarints(dst, c.spec.TTLMs)
@@ -104,13 +98,13 @@ func (c *streamChange) appendHead(dst []byte) []byte {
 		dst = appendUvarints(dst, c.spec.ExpiryMs)
 	}
 	if flags&flagFork != 0 {
-		dst = appendUvarints(appendText(dst, c.spec.Source), c.spec.Cut)
+		dst = appendUvarints(appendPrefixed(dst, c.spec.Source), c.spec.Cut)
 	}
 	if flags&flagProducer != 0 {
-		dst = appendUvarints(appendText(dst, c.producer.ID), c.producer.Epoch, c.producer.Seq)
+		dst = appendUvarints(appendPrefixed(dst, c.producer.ID), c.producer.Epoch, c.producer.Seq)
 	}
 	if flags&flagSeq != 0 {
-		dst = appendText(dst, c.seq)
+		dst = appendPrefixed(dst, c.seq)
 	}
 	return dst
 }

@@ -113,10 +113,7 @@ func (r *Subjects) Put(open Opener, s *Subject) (*record.Batch, error) {
 //
 //	name | compatibility | versions | × ( number | schema | deleted )
 func (s *Subject) appendTo(b []byte) []byte {
-	for _, text := range []string{s.Name, s.Compatibility} {
-		b = append(appendUvarints(b, uint64(len(text))), text...)
-	}
-	b = appendUvarints(b, uint64(len(s.Versions)))
+	b = appendUvarints(appendPrefixed(b, s.Name, s.Compatibility), uint64(len(s.Versions)))
 	for _, v := range s.Versions {
 		if b = appendUvarints(b, uint64(v.Number), uint64(v.SchemaID), 0); v.Deleted {
 			b[len(b)-1] = 1

@@ -95,7 +95,7 @@ func (e *Engine) setConfigs(id uint32, configs []byte) error {
 func (c *Capture) appendConfigs(dst []byte) []byte {
 	for t := range c.topics.all {
 		if configs := t.Configs(); configs != "" && c.includesCatalogue() {
-			dst = append(appendUvarints(dst, uint64(t.id), uint64(len(configs))), configs...)
+			dst = appendPrefixed(appendUvarints(dst, uint64(t.id)), configs)
 		}
 	}
 	return dst

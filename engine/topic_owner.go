@@ -193,7 +193,7 @@ func (e *Engine) addOwner(id uint32, owner []byte) error {
 func (c *Capture) appendOwners(dst []byte) []byte {
 	for t := range c.topics.all {
 		if t.owner != "" && c.includesCatalogue() {
-			dst = append(appendUvarints(dst, uint64(t.id), uint64(len(t.owner))), t.owner...)
+			dst = appendPrefixed(appendUvarints(dst, uint64(t.id)), t.owner)
 		}
 	}
 	return dst
