@@ -32,13 +32,17 @@ func (st *store) findLostFronts() error {
 	installed := marked || st.installed > 0
 	for p := range engine.SealedPartitions(st.engine.AllTopics()) {
 		s := p.Stream()
-		t, held := st.engine.TopicByID(s.Topic), st.log.Ends(s)
+		t := st.engine.TopicByID(s.Topic)
+		// A node that was away when compaction was turned on has joined its own front to the leader's compacted files.
+		joined := installed && begin <= t.CompactionIndex()
+		if begin <= t.Created() || joined {
+			continue
+		}
+		held := st.log.Ends(s)
 		if held.Next == 0 {
 			held.First = p.Next()
 		}
-		// A node that was away when compaction was turned on has joined its own front to the leader's compacted files.
-		joined := installed && begin <= t.CompactionIndex()
-		if begin > t.Created() && !joined && st.engine.SkipGaps(s, p.Floor()) < held.First {
+		if st.engine.SkipGaps(s, p.Floor()) < held.First {
 			st.lostBelow[s] = held.First
 		}
 	}
