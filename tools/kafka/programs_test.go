@@ -264,6 +264,7 @@ offset-syncs.topic.replication.factor=1
 sync.group.offsets.interval.seconds=1
 emit.checkpoints.interval.seconds=1
 sync.topic.configs.interval.seconds=2
+refresh.topics.interval.seconds=2
 plugin.discovery=service_load
 `
 
