@@ -153,7 +153,8 @@ func TestFetchAtOffsetsOfAcks1(t *testing.T) {
 func TestARepeatedBatchWaitsForEveryVoter(t *testing.T) {
 	t.Parallel()
 	c := servertest.NewCluster(t, 3, servertest.Options{
-		Env: []string{"RF_HA_WRITE_CONCERN=3"}, Args: []string{cluster.IgnorePriorities, "--commit-timeout=200ms"},
+		Env:  []string{"RF_HA_WRITE_CONCERN=3"},
+		Args: []string{cluster.IgnorePriorities, patient, "--commit-timeout=200ms"},
 	})
 	addrs := map[*cluster.Node]string{}
 	for _, n := range c.Nodes {

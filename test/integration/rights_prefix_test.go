@@ -49,7 +49,7 @@ func TestATenantCannotFillTheSchemaRegistry(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{Env: []string{"AYDER_BEARER_TOKENS=dev:shop@write/shop."}})
-	root, shop := s.Connect(t), s.Connect(t)
+	shop := s.Connect(t)
 	shop.Header = strings.Replace(shop.Header, "Bearer dev", "Bearer shop", 1)
 	schema := func(n int) string {
 		return fmt.Sprintf(`{"type":"avro","schema_text":"\"long\"%s"}`, strings.Repeat(" ", 250_000+n))
@@ -62,6 +62,7 @@ func TestATenantCannotFillTheSchemaRegistry(t *testing.T) {
 		if r.ErrorCode() != "schema_limit" {
 			t.Fatal(&r)
 		}
+		root := s.Connect(t) // only now, because the server closes an idle connection
 		root.MustDo(t, "POST", "/broker/schemas", schema(n))
 		shop.MustDo(t, "POST", "/broker/schemas", schema(n)) // it gets the id of one that is there
 		return
