@@ -72,6 +72,7 @@ func table() []section {
 			guide("api", "API, with curl"),
 			guide("queries", "Queries and pipelines"),
 			guide("queues", "Work queues"),
+			guide("workers", "Workers"),
 			guide("compaction", "Compacted topics"),
 			guide("client", "Command line client"),
 			guide("streams", "Durable Streams"),

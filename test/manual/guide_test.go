@@ -168,7 +168,7 @@ func (n *names) has(t *testing.T, code string) bool {
 func TestGuideWorkers(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	page := read(t, "docs/guide/queues.md")
+	page := read(t, "docs/guide/workers.md")
 	for _, w := range []struct{ language, file, command, needs string }{
 		{"bash", "worker.sh", "sh", "jq"},
 		{"python", "worker.py", "python3", "python3"},
