@@ -52,6 +52,7 @@ const (
 	gainBytesMin     = 64 << 10               // that rewriting must free
 	pauseFactor      = 3                      // rewriting pauses for this multiple of the time it worked
 	pauseMax         = 100 * time.Millisecond // of one rest while segments are rewritten
+	sweepStepBytes   = 256 << 10              // that a sweep reads between two pauses
 	excerptBytes     = 1 << 20                // of frames, at which an excerpt ends
 	refillPatience   = 4                      // attempts for which a refill waits for frames as they were written
 	quarantineRoom   = 2                      // segments that must fit beside a copy in the quarantine

@@ -20,10 +20,8 @@ import (
 // Rejected: mapping whole segments (a page fault stalls a loop, and an unreadable sector is a SIGBUS instead of an
 // error).
 type Reader struct {
-	// Paced says that the caller pauses between reads, to leave the disk to others. Nothing is fetched ahead for it.
-	Paced bool
-
 	log     *Log
+	paced   bool                         // its user pauses between reads, to leave the disk to others, so nothing is fetched ahead
 	entries [entriesPerLock]format.Entry // being visited
 	sums    [entriesPerLock]format.Sum   // theirs, if summed
 	summed  bool

@@ -244,21 +244,6 @@ func TestFileIsFetchedAheadOfAReplayOnly(t *testing.T) {
 	testkit.Eventually(t, "the file is fetched", func() bool { return fsys.prefetched.Load() >= 4<<20 })
 }
 
-func TestNothingIsFetchedAheadOfAPacedReader(t *testing.T) {
-	fsys := &observedFS{}
-	r := newShared(t, func(o *aof.Options) { fsys.FS, o.FS, o.SegmentBytes = o.FS, fsys, 4<<20 })
-	reader := r.log.NewReader()
-	defer reader.Close()
-	reader.Paced = true
-	for n := range sharedStreams {
-		next, err := reader.Read(sharedStream(n), 0, r.cold, true, func(record.Section) bool { return true })
-		testkit.Must(t, err)
-		mustEqual(t, next, r.cold)
-	}
-	runtime.Gosched() // fetching has goroutines of its own
-	mustEqual(t, fsys.prefetched.Load(), 0)
-}
-
 // The value of a key is a read of one offset, in a section of any size.
 func TestSingleRecordsFetchNothingAhead(t *testing.T) {
 	fsys := &observedFS{}

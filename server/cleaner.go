@@ -28,11 +28,8 @@ const (
 	cleanQuietShare = 8                // at the dirty ratio ÷ this
 	cleanRetry      = time.Minute      // after a failure, and between scans for the sake of a full disk
 	cleanLagSteps   = 8                // looks within a minimum lag
-	cleanStepBytes  = 256 << 10        // that a scan reads between two pauses
-	cleanPause      = 3                // a pause is this multiple of the time that the step took
-	cleanPauseMax   = 100 * time.Millisecond
-	cleanKeysBytes  = 128 << 20 // for the keys of a scan
-	cleanListBytes  = 32 << 20  // for the lists that are kept, and as much for a new one
+	cleanKeysBytes  = 128 << 20        // for the keys of a scan
+	cleanListBytes  = 32 << 20         // for the lists that are kept, and as much for a new one
 )
 
 // cleaner works on a goroutine of its own, and for an erasure. Times in milliseconds are the wall's, and the others
@@ -261,11 +258,16 @@ func (c *cleaner) cleanDue() (err error) {
 	if len(due) > 0 && (!st.await(durable) || st.cluster != nil && st.log.CheckpointAhead()) {
 		return aof.ErrBusy
 	}
-	for _, p := range due {
-		if failure := c.clean(p, index); failure != nil {
-			c.stats.failures.Add(1)
-			err, p.force, p.notBefore = failure, false, c.now.Add(cleanRetry)
+	slices.SortFunc(due, func(a, b *cleaned) int { return cmp.Compare(a.Stream.Topic, b.Stream.Topic) })
+	for rest, together := due, len(due); len(rest) > 0; {
+		scans := c.scan(rest[:min(together, len(rest))])
+		for i, p := range rest[:len(scans)] {
+			if failure := c.clean(p, scans[i], index); failure != nil {
+				c.stats.failures.Add(1)
+				err, p.force, p.notBefore = failure, false, c.now.Add(cleanRetry)
+			}
 		}
+		rest, together = rest[len(scans):], 2*len(scans) // many more would not fit in memory either
 		// Partitions share segments, so each list that is published by itself has them copied once more.
 		if time.Since(published) >= reclaimEvery && c.hurries() {
 			c.publish()
@@ -283,62 +285,72 @@ func (c *cleaner) cleanDue() (err error) {
 	return cmp.Or(failure, err)
 }
 
-// clean scans a partition. When the lists fill their memory, it applies them to the files and goes on without them.
-func (c *cleaner) clean(p *cleaned, index uint64) error {
-	st, memory := c.st, c.st.o.Config.Budget()
-	end, err := c.endOfCleanable(p)
-	from, _ := st.engine.FloorOf(p.Stream)
-	u, _ := st.log.Stream(p.Stream)
-	note, refills := p.cleanerNote, st.log.Stats().Refilled.Load()
-	note.Missing, note.ScannedMs, note.Tombstone = u.Next-u.Messages, c.wallMs(), compact.None
-	clear, limit := uint64(compact.None), memory.Share(cleanListBytes)
-	for more := true; more && err == nil; {
-		var found compact.Result
-		found, err = compact.Scan(compact.Options{
-			Read: func(visit func(record.Section)) error { return c.read(p.Stream, from, end, visit) },
-			From: from, To: end, Horizon: p.Horizon,
-			KeysMax: memory.Share(cleanKeysBytes) / compact.KeyBytes, ListBytesMax: limit,
-		})
-		if err != nil {
-			break
+// scanned is what a scan has found in a partition, and how things stood before it.
+type scanned struct {
+	compact.Result
+	compact.Stretch
+	missing, atMs uint64 // for the cleanerNote
+	refills       uint64
+}
+
+// scan reads as many of the first partitions as fit in memory together.
+func (c *cleaner) scan(partitions []*cleaned) []scanned {
+	log := c.st.log
+	scans, stretches := make([]scanned, len(partitions)), make([]compact.Stretch, len(partitions))
+	for i, p := range partitions {
+		end, err := c.endOfCleanable(p)
+		floor, _ := c.st.engine.FloorOf(p.Stream)
+		u, _ := log.Stream(p.Stream)
+		stretches[i] = compact.Stretch{Stream: p.Stream, From: floor, To: end, Horizon: p.Horizon}
+		scans[i] = scanned{
+			Result: compact.Result{Err: err}, Stretch: stretches[i],
+			missing: u.Next - u.Messages, atMs: c.wallMs(), refills: log.Stats().Refilled.Load(),
 		}
+	}
+	results := c.read(stretches...)
+	for i, found := range results {
+		if scans[i].Err == nil {
+			scans[i].Result = found
+		}
+	}
+	return scans[:len(results)]
+}
+
+func (c *cleaner) read(stretches ...compact.Stretch) []compact.Result {
+	memory := c.st.o.Config.Budget()
+	return compact.Scan(compact.Options{
+		Read:    func(cursors map[record.Stream]*aof.Cursor) { c.st.log.Sweep(cursors, c.hurries()) },
+		Bytes:   &c.stats.bytes,
+		KeysMax: memory.Share(cleanKeysBytes) / compact.KeyBytes, ListBytesMax: memory.Share(cleanListBytes),
+	}, stretches)
+}
+
+// clean takes what a scan has found. When the lists fill their memory, it applies them to the files and goes on without
+// them.
+func (c *cleaner) clean(p *cleaned, found scanned, index uint64) error {
+	note, clear := p.cleanerNote, uint64(compact.None)
+	note.Missing, note.ScannedMs, note.Tombstone = found.missing, found.atMs, compact.None
+	for ; found.Err == nil; found.Result = c.read(found.Stretch)[0] {
 		clear, note.Tombstone = min(clear, found.Clear), min(note.Tombstone, found.Tombstone)
-		note.Scanned, p.blockedBytes = max(found.End, end), found.BlockedBytes
+		note.Scanned, p.blockedBytes = max(found.End, found.To), found.BlockedBytes
 		if c.setList(p, nil); found.Dead {
 			c.setList(p, &liveList{List: found.List, index: index, made: c.now})
 		}
-		if from, more = found.List.To, found.Dead && found.List.To < found.End; more || c.listBytes > limit {
-			err = c.dropLists()
+		more := found.Dead && found.List.To < found.End
+		if more || c.listBytes > c.st.o.Config.Budget().Share(cleanListBytes) {
+			if err := c.dropLists(); err != nil {
+				return err
+			}
 		}
-	}
-	if err == nil {
-		c.stats.scans.Add(1)
-		p.cleanerNote, p.seen = note, p.next
-		c.clear.set(p.Stream, clear, refills)
-	}
-	return err
-}
-
-// read visits a stretch of a partition, and pauses to leave the disk and the cores to others, unless space is short.
-func (c *cleaner) read(s record.Stream, from, end uint64, visit func(record.Section)) (err error) {
-	st := c.st
-	r := st.log.NewReader()
-	defer r.Close()
-	r.Paced = !c.hurries()
-	for bytes := cleanStepBytes; bytes >= cleanStepBytes && err == nil; {
-		began := time.Now()
-		bytes = 0
-		from, err = r.Read(s, from, end, true, func(sec record.Section) bool {
-			visit(sec)
-			bytes += len(sec.Body)
-			return bytes < cleanStepBytes
-		})
-		if c.stats.bytes.Add(uint64(bytes)); r.Paced {
-			time.Sleep(min(cleanPause*time.Since(began), cleanPauseMax))
+		if !more {
+			c.stats.scans.Add(1)
+			p.cleanerNote, p.seen = note, p.next
+			c.clear.set(p.Stream, clear, found.refills)
+			break
 		}
-		err = errors.Join(err, st.lifetime.Err())
+		found.From = found.List.To
 	}
-	return err
+	return found.Err
 }
 
 // hurries reports that disk space is short.

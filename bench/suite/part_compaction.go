@@ -15,7 +15,7 @@ import (
 const compactionAbout = "Ten million messages of 1 KiB go to a compacted topic with its defaults, as fast as it " +
 	"takes them, each to one of 100,000 keys at random. A plain topic gets a quarter as many. Right afterwards, " +
 	"while the cleaner is behind, latency is measured three times for ten seconds at 5,000 a second. " +
-	"The disk is the whole data directory, spare segments included, once it has not changed for 25 seconds. " +
+	"The disk is the whole data directory, spare segments included, once the server has been idle for 25 seconds. " +
 	"The cleaner's cost is what the server takes more than with the plain topic, rewriting included."
 
 const (
@@ -23,6 +23,7 @@ const (
 	compactionKeys   = 100_000
 	compactionBytes  = 1024
 	compactionRest   = 25 * time.Second
+	compactionIdle   = 20 * time.Millisecond // of CPU time in a second
 	compactionTries  = 3
 	compactionPaced  = 50_000 // messages of a try
 
@@ -62,7 +63,7 @@ func (l *lab) writeKeys(topic string, writes, round int) error {
 	writes += compactionTries * compactionPaced
 	if compact {
 		live := compactionKeys * -math.Expm1(-float64(writes)/compactionKeys) * compactionBytes
-		l.fact("compaction disk", float64(l.bytesAtRest(l.dirs[uring]))/live)
+		l.fact("compaction disk", float64(l.bytesAtRest(l.dirs[uring], server.Pid()))/live)
 	}
 	used, err := procfs.RunTime(server.Pid())
 	_, peak, memoryErr := procfs.Memory(server.Pid())
@@ -71,20 +72,20 @@ func (l *lab) writeKeys(topic string, writes, round int) error {
 	return errors.Join(err, memoryErr)
 }
 
-// bytesAtRest is the size of a directory's files once that has stopped changing.
-func (l *lab) bytesAtRest(dir string) (bytes int64) {
-	for changed := time.Now(); time.Since(changed) < compactionRest && l.ctx.Err() == nil; time.Sleep(time.Second) {
-		files, _ := os.ReadDir(dir) // without them, the figure is missing
-		sum := int64(0)
-		for _, f := range files {
-			if info, err := f.Info(); err == nil {
-				sum += info.Size()
-			}
+// bytesAtRest is the size of a directory's files once its server is idle. The size also stands still during a scan.
+func (l *lab) bytesAtRest(dir string, pid int) (bytes int64) {
+	var used time.Duration
+	for busy := time.Now(); time.Since(busy) < compactionRest && l.ctx.Err() == nil; time.Sleep(time.Second) {
+		before := used
+		if used, _ = procfs.RunTime(pid); used-before > compactionIdle {
+			busy = time.Now()
 		}
-		if sum>>20 != bytes>>20 {
-			changed = time.Now()
+	}
+	files, _ := os.ReadDir(dir) // without them, the figure is missing
+	for _, f := range files {
+		if info, err := f.Info(); err == nil {
+			bytes += info.Size()
 		}
-		bytes = sum
 	}
 	return bytes
 }

@@ -1,13 +1,16 @@
-// Package compact finds the messages of a partition that compaction keeps, in bounded memory. When to look, and what to
+// Package compact finds the messages of partitions that compaction keeps, in bounded memory. When to look, and what to
 // do with the result, is the business of the server's cleaner.
 package compact
 
 import (
+	"cmp"
 	"hash/maphash"
 	"maps"
 	"math"
 	"slices"
+	"sync/atomic"
 
+	"ayder/aof"
 	"ayder/internal/record"
 )
 
@@ -19,17 +22,24 @@ const None = math.MaxUint64
 
 // Options describe one scan.
 type Options struct {
-	// Read visits the sections that hold offsets of [From, To). Between two calls, only dead messages may vanish.
-	Read     func(visit func(record.Section)) error
-	From, To uint64
-	Horizon  uint64 // tombstones below it have stayed long enough
+	// Read is aof.Log.Sweep. Between two calls, only dead messages may vanish.
+	Read  func(map[record.Stream]*aof.Cursor)
+	Bytes *atomic.Uint64 // counts what is read, for a metric
 
-	KeysMax      int // held at once. With more, it takes several passes, each over a part of the keys' hashes
-	ListBytesMax int // beyond it, the list ends before End
+	KeysMax      int // held at once
+	ListBytesMax int // beyond it, a list ends before End
 }
 
-// Result is what a scan has found.
+// Stretch is what is scanned of a partition.
+type Stretch struct {
+	Stream   record.Stream
+	From, To uint64
+	Horizon  uint64 // tombstones below it have stayed long enough
+}
+
+// Result is what a scan has found in a stretch.
 type Result struct {
+	Err  error // it could not be read, and the rest means nothing
 	List *List
 	End  uint64 // after the last message
 	Dead bool   // some of the messages are
@@ -44,101 +54,139 @@ type Result struct {
 type newest struct {
 	offset    uint64
 	size      uint32
+	part      uint16 // its index in scanner.parts
 	tombstone bool
 	hides     bool // there is an older one
 }
 
-type scanner struct {
-	Options
+// part is a stretch that is being scanned.
+type part struct {
+	Stretch
 	Result
-	seeds          [2]maphash.Seed // random, so that no producer can make keys collide
-	keys           map[[2]uint64]newest
-	first, last    uint64 // the hashes of this pass
+	cursor         aof.Cursor
+	live           []uint64 // of this pass's keys
 	tombstoneBytes uint64
-	err            error
 }
 
-func newSeeds() [2]maphash.Seed { return [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()} }
+type scanner struct {
+	Options
+	parts       []*part
+	seeds       [2]maphash.Seed // random, so that no producer can make keys collide
+	keys        map[[2]uint64]newest
+	keyless     int    // messages, which take memory in the lists
+	first, last uint64 // the hashes of this pass
+}
 
-// Scan reads a partition. Live are the newest message of each key, those without a key, and the last one, which readers
-// need in order to reach the end. A tombstone is dead once it is below the horizon and hides nothing: segments are
-// rewritten in no order, so the older message would otherwise come back.
-func Scan(o Options) (Result, error) {
-	s := scanner{Options: o, seeds: newSeeds(), last: math.MaxUint64}
-	s.Result = Result{List: &List{From: o.From, To: o.To}, End: o.From, Tombstone: None, Clear: None}
-	s.keys = map[[2]uint64]newest{}
-	for {
-		if err := o.Read(s.visit); err != nil {
-			return Result{}, err
-		}
-		if s.err != nil {
-			return Result{}, s.err
-		}
-		s.To, s.List.To = s.End, min(s.List.To, s.End) // what the first pass has not seen is never judged
-		s.List = s.List.with(s.survivors(), o.ListBytesMax)
-		if s.last == math.MaxUint64 {
-			break
-		}
+func newScanner(o Options, stretches []Stretch) *scanner {
+	s := &scanner{Options: o, keys: map[[2]uint64]newest{}, last: math.MaxUint64}
+	s.seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+	for _, x := range stretches[:min(len(stretches), math.MaxUint16)] {
+		found := Result{List: &List{From: x.From, To: x.To}, End: x.From, Tombstone: None, Clear: None}
+		s.parts = append(s.parts, &part{Stretch: x, Result: found})
+	}
+	return s
+}
+
+// Scan reads partitions together, because they share their files. It returns the results of as many of the first as
+// fit in memory. If not even one does, that takes several passes, each over a part of the keys' hashes.
+//
+// Live are the newest message of each key, those without a key, and the last one, which readers need in order to reach
+// the end. A tombstone is dead once it is below the horizon and hides nothing: segments are rewritten in no order, so
+// the older message would otherwise come back.
+func Scan(o Options, stretches []Stretch) (results []Result) {
+	s := newScanner(o, stretches)
+	for s.pass(); s.last != math.MaxUint64 && s.parts[0].Err == nil; s.pass() {
 		clear(s.keys)
 		s.first, s.last = s.last+1, s.last+1+s.last-s.first
 	}
-	if s.Clear != None {
-		s.BlockedBytes = s.tombstoneBytes
+	for _, p := range s.parts {
+		if p.Clear != None {
+			p.BlockedBytes = p.tombstoneBytes
+		}
+		p.Clear = min(p.Clear, p.End)
+		results = append(results, p.Result)
 	}
-	s.Clear = min(s.Clear, s.End)
-	return s.Result, nil
+	return results
 }
 
-func (s *scanner) visit(sec record.Section) {
+func (s *scanner) pass() {
+	cursors := map[record.Stream]*aof.Cursor{}
+	for i, p := range s.parts {
+		p.cursor = aof.Cursor{Next: p.From, End: p.To, Visit: func(sec record.Section) { s.visit(i, p, sec) }}
+		cursors[p.Stream] = &p.cursor
+	}
+	s.Read(cursors)
+	for _, n := range s.keys {
+		s.parts[n.part].judge(n)
+	}
+	for _, p := range s.parts {
+		p.Err = cmp.Or(p.cursor.Err, p.Err)
+		p.To, p.List.To = p.End, min(p.List.To, p.End) // what the first pass has not seen is never judged
+		slices.Sort(p.live)
+		p.List, p.live = p.List.with(p.live, s.ListBytesMax), p.live[:0]
+	}
+}
+
+func (s *scanner) visit(i int, p *part, sec record.Section) {
+	s.Bytes.Add(uint64(len(sec.Body)))
 	var m record.Record
 	it := sec.Records()
-	for offset := sec.Base; offset < s.To && it.Read(&m); offset++ {
-		if offset < s.From {
+	for offset := sec.Base; offset < p.cursor.End && it.Read(&m); offset++ {
+		if offset < p.From {
 			continue
 		}
-		s.End = max(s.End, offset+1)
+		p.End = max(p.End, offset+1)
 		if m.HasKey {
-			s.note(offset, &m)
+			s.note(i, offset, &m)
 		} else if s.first == 0 {
-			s.List.add(offset, s.ListBytesMax)
+			p.List.add(offset, s.ListBytesMax)
+			s.keyless++
 		}
+		s.fit()
 	}
-	if it.Err() != nil {
-		s.err = it.Err()
-	}
+	p.Err = cmp.Or(p.Err, it.Err())
 }
 
-func (s *scanner) note(offset uint64, m *record.Record) {
+func (s *scanner) note(i int, offset uint64, m *record.Record) {
 	hash := [2]uint64{maphash.Bytes(s.seeds[0], m.Key)}
 	if hash[0] < s.first || hash[0] > s.last {
 		return
 	}
-	hash[1] = maphash.Bytes(s.seeds[1], m.Key)
+	hash[1] = maphash.Bytes(s.seeds[1], m.Key) + uint64(i) // in another partition, it is another key
 	_, hides := s.keys[hash]
-	s.keys[hash], s.Dead = newest{offset, uint32(m.Size()), m.Null, hides}, s.Dead || hides
-	for len(s.keys) > s.KeysMax { // the width stays a power of two, so the parts add up to all hashes
+	s.keys[hash] = newest{offset, uint32(m.Size()), uint16(i), m.Null, hides}
+	s.parts[i].Dead = s.parts[i].Dead || hides
+}
+
+// fit leaves partitions to another scan while memory is short, and in the end hashes to another pass.
+func (s *scanner) fit() {
+	for len(s.parts) > 1 && len(s.keys)+s.keyless > s.KeysMax {
+		n := len(s.parts) / 2
+		for _, p := range s.parts[n:] {
+			s.keyless -= len(p.List.low)
+			p.cursor.End, p.List = 0, nil
+		}
+		s.parts = s.parts[:n]
+		maps.DeleteFunc(s.keys, func(_ [2]uint64, last newest) bool { return int(last.part) >= n })
+	}
+	for len(s.keys) > s.KeysMax { // the width stays a power of two, so the passes add up to all hashes
 		s.last = s.first + (s.last-s.first)/2
 		maps.DeleteFunc(s.keys, func(hash [2]uint64, _ newest) bool { return hash[0] > s.last })
 	}
 }
 
-// survivors is the live offsets of this pass's keys, sorted.
-func (s *scanner) survivors() []uint64 {
-	live := make([]uint64, 0, len(s.keys))
-	for _, n := range s.keys {
-		if n.tombstone && n.hides {
-			s.Clear = min(s.Clear, n.offset)
-		}
-		switch {
-		case !n.tombstone:
-		case n.offset >= s.Horizon:
-			s.Tombstone, s.tombstoneBytes = min(s.Tombstone, n.offset), s.tombstoneBytes+uint64(n.size)
-		case !n.hides && n.offset+1 < s.End:
-			s.Dead = true
-			continue
-		}
-		live = append(live, n.offset)
+// judge decides whether the last message of a key stays.
+func (p *part) judge(n newest) {
+	if n.tombstone && n.hides {
+		p.Clear = min(p.Clear, n.offset)
 	}
-	slices.Sort(live)
-	return live
+	switch {
+	case !n.tombstone:
+	case n.offset >= p.Horizon:
+		p.Tombstone, p.tombstoneBytes = min(p.Tombstone, n.offset), p.tombstoneBytes+uint64(n.size)
+	case !n.hides && n.offset+1 < p.End:
+		p.Dead = true
+		return
+	}
+	p.live = append(p.live, n.offset)
 }

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 
 	"ayder/aof"
@@ -28,14 +29,24 @@ func partition(r *rand.Rand, messages, keys int) (all []message) {
 	return all
 }
 
-func reading(all []message, passes *int) func(func(record.Section)) error {
-	return func(visit func(record.Section)) error {
+func (m message) section() record.Section {
+	r := record.Record{HasKey: m.key != "", Key: []byte(m.key), Null: m.null}
+	return record.Section{Type: record.SectionRecords, Base: m.offset, Count: 1, Body: r.AppendTo(nil)}
+}
+
+const messagesMax = 400
+
+// reading lets the partitions take turns.
+func reading(topic [][]message, passes *int) func(map[record.Stream]*aof.Cursor) {
+	return func(cursors map[record.Stream]*aof.Cursor) {
 		*passes++
-		for _, m := range all {
-			r := record.Record{HasKey: m.key != "", Key: []byte(m.key), Null: m.null}
-			visit(record.Section{Type: record.SectionRecords, Base: m.offset, Count: 1, Body: r.AppendTo(nil)})
+		for i := range messagesMax {
+			for n, all := range topic {
+				if c := cursors[record.Stream{Partition: uint32(n)}]; c != nil && i < len(all) {
+					c.Visit(all[i].section())
+				}
+			}
 		}
-		return nil
 	}
 }
 
@@ -62,26 +73,45 @@ func model(all []message, horizon uint64) (live []uint64, clear uint64) {
 func TestAScanAgreesWithAMapWithinAnyLimits(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		all, passes := partition(r, 1+r.IntN(400), 1+r.IntN(400)), 0
-		end := all[len(all)-1].offset + 1
+		var topic [][]message
+		var rest []Stretch
+		messages, passes := 0, 0
+		for n := range 1 + r.Uint32N(5) {
+			all := partition(r, 1+r.IntN(messagesMax), 1+r.IntN(messagesMax))
+			end := all[len(all)-1].offset + 1
+			topic, messages = append(topic, all), messages+len(all)
+			rest = append(rest, Stretch{Stream: record.Stream{Partition: n}, To: end + 10, Horizon: r.Uint64N(2 * end)})
+		}
 		o := Options{
-			Read: reading(all, &passes), To: end + 10, Horizon: r.Uint64N(2 * end),
-			KeysMax: 20 + r.IntN(300), ListBytesMax: 100 + r.IntN(3000),
+			Read: reading(topic, &passes), Bytes: new(atomic.Uint64),
+			KeysMax: 20 + r.IntN(300*len(topic)), ListBytesMax: 100 + r.IntN(3000),
 		}
-		found, err := Scan(o)
-		live, clear := model(all, o.Horizon)
-		l := found.List
-		if err != nil || found.End != end || found.Clear != clear || found.Dead != (len(live) < len(all)) {
-			t.Fatalf("seed %d: %+v, %v; want the end %d, clear at %d", seed, found, err, end, clear)
-		}
-		if l.Bytes() > o.ListBytesMax+18 || l.To < end && l.Bytes() < o.ListBytesMax ||
-			passes > 4*len(all)/o.KeysMax+1 {
-			t.Fatalf("seed %d: %d bytes up to %d in %d passes, with %+v", seed, l.Bytes(), l.To, passes, o)
-		}
-		for range 50 {
-			i := r.IntN(len(all))
-			mustJudge(t, l, all[i:i+1+r.IntN(min(20, len(all)-i))], live)
-		}
+		t.Run(strconv.Itoa(int(seed)), func(t *testing.T) {
+			for len(rest) > 0 {
+				for _, found := range Scan(o, rest) {
+					mustAgree(t, r, found, topic[rest[0].Stream.Partition], rest[0].Horizon, o.ListBytesMax)
+					rest = rest[1:]
+				}
+			}
+			if passes > 4*messages/o.KeysMax+len(topic) || messages <= o.KeysMax && passes > 1 {
+				t.Fatalf("%d passes for %d messages, with %+v", passes, messages, o)
+			}
+		})
+	}
+}
+
+func mustAgree(t *testing.T, r *rand.Rand, found Result, all []message, horizon uint64, listBytes int) {
+	live, clear := model(all, horizon)
+	l, end := found.List, all[len(all)-1].offset+1
+	if found.Err != nil || found.End != end || found.Clear != clear || found.Dead != (len(live) < len(all)) {
+		t.Fatalf("%+v; want the end %d, clear at %d", found, end, clear)
+	}
+	if l.Bytes() > listBytes+18 || l.To < end && l.Bytes() < listBytes {
+		t.Fatalf("%d of %d bytes up to %d", l.Bytes(), listBytes, l.To)
+	}
+	for range 50 {
+		i := r.IntN(len(all))
+		mustJudge(t, l, all[i:i+1+r.IntN(min(20, len(all)-i))], live)
 	}
 }
 
@@ -105,10 +135,15 @@ func mustJudge(t *testing.T, l *List, some []message, live []uint64) {
 }
 
 func TestAScanHoldsNoMoreKeysThanItMay(t *testing.T) {
-	s := scanner{Options: Options{KeysMax: 100}, last: None, keys: map[[2]uint64]newest{}, seeds: newSeeds()}
-	for i := range 10_000 {
-		if s.note(uint64(i), &record.Record{Key: []byte(strconv.Itoa(i))}); len(s.keys) > s.KeysMax {
-			t.Fatalf("it holds %d keys", len(s.keys))
+	stretches := []Stretch{{To: None}, {Stream: record.Stream{Partition: 1}, To: None}}
+	s := newScanner(Options{KeysMax: 100, Bytes: new(atomic.Uint64)}, stretches)
+	s.Read = func(cursors map[record.Stream]*aof.Cursor) {
+		for i := range 10_000 {
+			cursors[stretches[i%2].Stream].Visit(message{offset: uint64(i), key: strconv.Itoa(i)}.section())
+			if len(s.keys) == 0 || len(s.keys) > s.KeysMax {
+				t.Fatalf("it holds %d keys", len(s.keys))
+			}
 		}
 	}
+	s.pass()
 }

@@ -1,0 +1,116 @@
+package aof
+
+import (
+	"time"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
+	"ayder/internal/record"
+)
+
+// Cursor is a stream's place in a Sweep.
+type Cursor struct {
+	Next, End uint64 // the offsets still to visit. End may be lowered meanwhile, and is never past the durable end
+	Visit     func(record.Section)
+	Err       error // why the stream could not be read to its end
+}
+
+// Sweep is Reader.Read for many streams at once, as background work. It goes through the log in order, so that a
+// segment which they share comes from the disk once, and not once for each. Unless it is in a hurry, it pauses as
+// Reclaim does. EndReclaim ends it.
+func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
+	w := sweep{cursors: cursors, hurry: hurry, reader: &Reader{log: l, paced: !hurry}, pace: pacer{l, time.Now()}}
+	defer w.reader.Close()
+	sealed, _ := l.reclaimer.sealedSegments(0, 0)
+	for _, s := range sealed {
+		w.segment(s)
+	}
+	for stream, c := range cursors {
+		w.readUpTo(stream, c.End)
+	}
+}
+
+type sweep struct {
+	cursors map[record.Stream]*Cursor
+	hurry   bool
+	reader  *Reader
+	pace    pacer
+	read    int // bytes since the last pause
+}
+
+func (c *Cursor) wants(first, next uint64) bool {
+	return c != nil && c.Err == nil && max(first, c.Next) < min(next, c.End)
+}
+
+// segment reads the whole file if a good part of it is wanted. Whatever that leaves is found by the index, so only the
+// reader has to deal with damage, and with files that are replaced meanwhile.
+func (w *sweep) segment(s *segment) {
+	var wanted []*format.Run
+	bytes := int64(0)
+	for _, run := range s.Runs() {
+		if w.cursors[run.Stream].wants(run.First, run.Next) {
+			w.readUpTo(run.Stream, run.First)
+			wanted, bytes = append(wanted, run), bytes+int64(run.Bytes)
+		}
+	}
+	if img := s.acquireImage(); img != nil {
+		img.release()
+	} else if bytes > s.End/replayShare && s.damage.Load() == nil {
+		w.walk(s)
+	}
+	for _, run := range wanted {
+		w.readUpTo(run.Stream, run.Next)
+	}
+}
+
+// walk visits the frames of a file, as far as they can be read.
+func (w *sweep) walk(s *segment) {
+	l := w.reader.log
+	file, err := l.files.open(s)
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	defer disk.DropCache(file)
+	walker := s.Walk(file)
+	walker.Ahead = zeroChunkBytes
+	_, _ = s.Scan(walker, func(f *format.Frame) error {
+		l.stats.ColdBytes.Add(uint64(f.Size))
+		it := f.Iter()
+		for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+			c, next := w.cursors[sec.Stream], sec.Base+uint64(sec.Count)
+			if sec.Type == record.SectionRecords && c.wants(sec.Base, next) {
+				sec.FrameMs, c.Next = f.TimeMs, next
+				c.Visit(sec)
+			}
+		}
+		if err := it.Err(); err != nil {
+			return err
+		}
+		return w.step(int(f.Size))
+	})
+}
+
+// readUpTo takes one stream to an offset. It pauses between two reads, when it holds no image.
+func (w *sweep) readUpTo(s record.Stream, end uint64) {
+	for c, more := w.cursors[s], true; more && c.wants(0, end); {
+		bytes := 0
+		c.Next, c.Err = w.reader.Read(s, c.Next, min(end, c.End), true, func(sec record.Section) bool {
+			c.Visit(sec)
+			bytes += len(sec.Body)
+			return bytes < sweepStepBytes && c.wants(0, end)
+		})
+		if more = bytes >= sweepStepBytes; c.Err == nil {
+			c.Err = w.step(bytes)
+		}
+	}
+}
+
+// step counts bytes that were read, and pauses if they are enough. It returns an error if the log has stopped.
+func (w *sweep) step(bytes int) error {
+	if w.read += bytes; w.hurry || w.read < sweepStepBytes {
+		return w.reader.log.reclaimer.ended()
+	}
+	w.read = 0
+	return w.pace.pause()
+}
