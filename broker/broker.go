@@ -30,6 +30,7 @@ type Broker struct {
 	uploads Uploads
 
 	coordinator Coordinator // may be nil
+	supervisor  supervisor
 
 	parallel       int   // calls of one lane and token that work at a time
 	rocketBytesMax int64 // beyond which rocket topics take no messages
@@ -61,6 +62,7 @@ func New(o Options) *Broker {
 	b.room, b.uploads = newRoom(o.Memory), newUploads(o.UploadBytes)
 	b.buffers = budget.NewBuffers(o.Memory.Share(buffersBytes))
 	b.claims.byGroup = map[string][]*Claim{}
+	b.supervisor.runners = map[[2]string]*Runner{}
 	b.LeaderChanged()
 	b.clock.source, b.clock.keep, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
 	b.clock.start(o.Engine.Shard(0).TimeMs(), o.ClockNotes, o.Cluster == nil)
@@ -105,6 +107,9 @@ func (b *Broker) Shards() int { return len(b.owners) }
 
 // NowMs is the log's time, by which spans are measured, in Unix milliseconds.
 func (b *Broker) NowMs() uint64 { return b.clock.now() }
+
+// WallMs is the date, in Unix milliseconds.
+func (b *Broker) WallMs() uint64 { return b.clock.wall() }
 
 // DateMs is the date, by the clock as it is set now, at which the log's time is ms.
 func (b *Broker) DateMs(ms uint64) uint64 {

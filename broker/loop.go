@@ -33,7 +33,7 @@ type Loop struct {
 	notifier  notifier
 	members   Members
 	keys      Keys
-	pipelines runner
+	pipelines pipelines
 	queues    queues
 	streams   Streams
 	retention retention
@@ -53,7 +53,7 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 	l.notifier = notifier{loop: l, feeds: map[record.Stream]*feed{}, outbox: make([][]record.Stream, len(b.loops))}
 	l.keys.loop = l
 	l.members = Members{loop: l, groups: map[string]map[string]*session{}}
-	l.pipelines = runner{loop: l, running: map[uint32]*pipeline{}}
+	l.pipelines = pipelines{loop: l, running: map[uint32]*pipeline{}}
 
 	l.batches.start(l)
 	l.replicas, _ = l.batches.log.(Replicated)
@@ -92,6 +92,7 @@ func (l *Loop) EndTurn() {
 	l.waits.scanIfDue()
 	l.batches.noteUnseen()
 	l.members.watch()
+	l.broker.supervisor.reconcile(l)
 	l.fireTimers(l.net.Now())
 	l.notifier.flush()
 	l.waits.beginBarrier()

@@ -64,6 +64,8 @@ type Options struct {
 	// where groups expire.
 	UnusedElsewhere func(ctx context.Context, groups []string) ([]string, error)
 
+	Runners map[string]RunFunc // by the kind of definition; may be nil
+
 	AutoCreate        bool // a write to a topic that does not exist creates it
 	DefaultPartitions uint32
 	DefaultMode       engine.Mode
@@ -75,6 +77,7 @@ func (o *Options) allKnow(f raftlog.Feature) bool {
 	e := o.Engine
 	return o.AllKnow == nil ||
 		f <= raftlog.FeatureConfigs && (e.ConfigsInUse() || e.WideNamesInUse() || e.KafkaGroups().InUse()) ||
+		f <= raftlog.FeatureRunners && e.Definitions() != nil ||
 		o.AllKnow(f)
 }
 

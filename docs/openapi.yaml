@@ -2860,6 +2860,7 @@ components:
             - bad_topic # 400
             - bad_partitions # 400
             - bad_compaction # 400
+            - bad_definition # 400
             - key_required # 400
             - compaction_conflict # 409
             - bad_group # 400

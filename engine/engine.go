@@ -72,6 +72,7 @@ type Engine struct {
 	kafkaGroups KafkaGroups
 	schemas     Schemas
 	subjects    Subjects
+	definitions definitions
 	pipelines   Pipelines
 	deadTopics  deadTopics
 	conflicts   conflicts

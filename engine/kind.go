@@ -83,7 +83,7 @@ var (
 // The kinds' functions refer to the table, so an initializer would be a cycle.
 func init() {
 	kinds = []*stateKind{
-		&schemaKind, &subjectKind,
+		&schemaKind, &subjectKind, &definitionKind,
 		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
 		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind,

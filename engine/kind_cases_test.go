@@ -59,6 +59,14 @@ func putSubject(s Subject) func(*world) {
 	}
 }
 
+func define(d Definition) func(*world) {
+	return func(w *world) {
+		if w.catalogue().Defining() == nil {
+			w.catalogue().Define(w.opener(), &d)
+		}
+	}
+}
+
 func takeRange(w *world) {
 	p := w.e.Topic([]byte("r")).Partition(0)
 	p.owner.Rockets().TakeRange(w.open[p.Shard()], p)
@@ -144,6 +152,19 @@ var kindCases = map[*stateKind]kindCase{
 		},
 		live: bothMessages,
 		cut:  []string{"schema 1; its id now refers to a record without fields"},
+	},
+	&definitionKind: {
+		steps: []func(*world){
+			define(Definition{Kind: "b", Name: "gone", Body: pathS}),
+			define(Definition{Kind: "b", Name: "gone"}),
+			define(Definition{Kind: "b", Name: "n", Topic: "t", Body: pathS}),
+			define(Definition{Kind: "a", Name: "n", Topic: "t", Body: pathS}),
+			define(Definition{Kind: "b", Name: "n", Topic: "out", Paused: true, Body: groupG}),
+		},
+		show: func(e *Engine) any {
+			return append([]*Definition{e.Definitions().Find("b", "n")}, e.Definitions().All()...)
+		},
+		live: bothMessages,
 	},
 	&topicKind: {
 		steps: []func(*world){

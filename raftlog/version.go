@@ -25,6 +25,7 @@ const (
 	FeatureLetters Feature = transport.MinorRecovery
 	FeatureMembers Feature = transport.MinorRecovery
 	FeatureGroups  Feature = transport.MinorRecovery
+	FeatureRunners Feature = transport.MinorRecovery
 	FeatureConfigs Feature = transport.MinorRecovery
 	FeatureErase   Feature = transport.MinorRecovery
 

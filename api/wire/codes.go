@@ -7,7 +7,7 @@ var statuses = map[int][]*problem.Error{
 	400: {
 		problem.BadJSON, problem.UnknownField, problem.MissingTopic, problem.BadTopic,
 		problem.BadPartitions, problem.BadGroup, problem.BadSchema, problem.BadQuery,
-		problem.BadStream, problem.BadStreamOffset, problem.BadEpoch,
+		problem.BadStream, problem.BadStreamOffset, problem.BadEpoch, problem.BadDefinition,
 		problem.NeedsSealed, problem.BadCompaction, problem.KeyRequired,
 	},
 	403: {problem.Forbidden, problem.StaleEpoch},

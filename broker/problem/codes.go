@@ -16,6 +16,7 @@ var (
 	BadGroup      = define("bad_group",
 		"A group name must be 1 to 249 bytes of UTF-8 without control characters, and not one or two dots")
 	BadCompaction  = define("bad_compaction", "Invalid compaction settings")
+	BadDefinition  = define("bad_definition", "The definition cannot work; the message names the field")
 	BadSchema      = define("bad_schema", "Invalid schema")
 	UnknownSchema  = define("unknown_schema", "There is no schema with that id")
 	SchemaLimit    = define("schema_limit", "No more schemas can be registered")

@@ -28,6 +28,8 @@ const (
 	SectionPipelineDelete SectionType = 17 // a pipeline ceases to be
 	SectionPipelineStep   SectionType = 18 // a pipeline has read some messages
 
+	SectionDefinition SectionType = 40 // the definition of a runner is stored or deleted
+
 	SectionProducer SectionType = 19 // an idempotent producer has written a batch
 
 	SectionQueueSettings SectionType = 20 // a queue group is created, or gets other settings

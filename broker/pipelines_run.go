@@ -19,13 +19,13 @@ const (
 	pipelineLeadEvery = 20 * time.Millisecond // the same, on a node that is about to lead
 )
 
-// runner runs the pipelines that write to its loop's partitions, while this node is the leader. A worker computes a
+// pipelines runs those that write to its loop's partitions, while this node is the leader. A worker computes a
 // step, and the loop adds it to a batch while the next one is computed.
 //
 // Nothing waits for a step to commit. The shard tracks the pipeline's position and rejects a step that does not
 // continue from it; the run is then discarded and a new one starts at that position. The same happens when leadership
 // is lost.
-type runner struct {
+type pipelines struct {
 	loop    *Loop
 	running map[uint32]*pipeline // by id
 	ready   []*pipeline          // whose step waits for a batch
@@ -54,12 +54,12 @@ type pipeline struct {
 	timer    Timer // for the next try, while messages are held back
 }
 
-func (r *runner) reconcileIn(d time.Duration) {
+func (r *pipelines) reconcileIn(d time.Duration) {
 	r.loop.SetTimer(&r.timer, r.loop.net.Now()+int64(d), func(int64) { r.reconcile() })
 }
 
 // reconcile starts the pipelines that should be running, and stops those that should not.
-func (r *runner) reconcile() {
+func (r *pipelines) reconcile() {
 	l := r.loop
 	if !l.OwnsShard() {
 		return
@@ -94,20 +94,20 @@ func (r *runner) reconcile() {
 	}
 }
 
-func (r *runner) stopAll() {
+func (r *pipelines) stopAll() {
 	for _, p := range r.running {
 		r.stop(p)
 	}
 	r.ready = nil
 }
 
-func (r *runner) stop(p *pipeline) {
+func (r *pipelines) stop(p *pipeline) {
 	delete(r.running, p.ID())
 	p.release()
 }
 
 // writeSteps puts the steps that are ready into batches, as far as there is room.
-func (r *runner) writeSteps() {
+func (r *pipelines) writeSteps() {
 	switch {
 	case len(r.ready) == 0:
 	case !r.loop.mayMaintain():
@@ -117,7 +117,7 @@ func (r *runner) writeSteps() {
 	}
 }
 
-func (r *runner) status(of *engine.Pipeline) PipelineStatus {
+func (r *pipelines) status(of *engine.Pipeline) PipelineStatus {
 	l, spec := r.loop, of.Spec()
 	s := PipelineStatus{Pipeline: of, State: stateWaiting, Reason: "it is about to start"}
 	switch p := r.running[of.ID()]; {

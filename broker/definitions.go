@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"bytes"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/raftlog"
+)
+
+// Redefine decides what becomes of a definition. old is nil if there is none. It returns the new one, of which Define
+// sets the kind and the name; or nil to delete it; or old to keep it. It runs on the catalogue's loop, perhaps several
+// times, and no other change of a definition is in flight meanwhile.
+type Redefine func(old *engine.Definition) (*engine.Definition, error)
+
+// Define creates, replaces or deletes a definition, and returns it as it was and as it is. Either may be nil. By then
+// the old one's runner has been told to stop. If nothing changes, nothing is written and the runner goes on.
+func (c *Call) Define(kind, name string, decide Redefine) (was, is *engine.Definition, err error) {
+	err = c.write(Catalogue, func(l *Loop) (command, error) {
+		if err := waitFor(l.shard.Catalogue().Defining()); err != nil {
+			return command{}, err
+		}
+		was = l.engine.Definitions().Find(kind, name)
+		to, err := decide(was)
+		if is = was; err != nil || sameDefinition(was, to) {
+			return command{}, err
+		}
+		d := &engine.Definition{Kind: kind, Name: name}
+		open := l.batches.opener(aof.NoRoom)
+		if is = nil; to != nil {
+			is, d.Topic, d.Paused, d.Body = d, to.Topic, to.Paused, to.Body
+			open = l.batches.opener(refusedFrom(len(d.Body))) // a runner can be paused on a full disk
+		}
+		if was == nil {
+			open = l.batches.openerToGrow
+		}
+		if err := l.mayDefine(&c.Request, d); err != nil {
+			return command{}, err
+		}
+		b, err := l.shard.Catalogue().Define(open, d)
+		return command{batch: b, concern: l.CommandConcern(), applied: func() { l.broker.supervisor.reconcile(l) }}, err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return was, is, nil
+}
+
+func sameDefinition(a, b *engine.Definition) bool {
+	return a == b || a != nil && b != nil && a.Topic == b.Topic && a.Paused == b.Paused && bytes.Equal(a.Body, b.Body)
+}
+
+func (l *Loop) mayDefine(r *Request, d *engine.Definition) error {
+	if err := l.engine.Definitions().Admit(d, r.HasPrefix()); err != nil {
+		return problem.LimitReached.With("%v", err)
+	}
+	return l.broker.options.require(raftlog.FeatureRunners)
+}
+
+// Definitions returns those whose name and topic the token reaches, by kind and name.
+func (r *Request) Definitions() []*engine.Definition {
+	return slices.DeleteFunc(slices.Clone(r.Engine.Definitions().All()), func(d *engine.Definition) bool {
+		return !r.Reaches(d.Topic) || r.CheckName(d.Kind, []byte(d.Name)) != nil
+	})
+}

@@ -1,0 +1,222 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// The pause before a runner that has failed starts again doubles from the first of these to the second.
+const (
+	restartPauseMin = 100 * time.Millisecond
+	restartPauseMax = 5 * time.Second
+)
+
+// RunFunc does the work of one definition, on its own goroutine of the leader, until the runner's context ends. If it
+// returns an error before that, the runner is failing for that reason, and the function is called again after a pause.
+// It stays failing until it reports otherwise. After nil there is nothing to do until the definition changes.
+//
+// On one node, the calls for a name never overlap. But one may outlive its term for a moment, so safety must come from
+// positions and leases, never from being alone.
+type RunFunc func(*Runner) error
+
+// ErrObsolete is returned by a RunFunc to have its definition deleted, because what it served is gone.
+var ErrObsolete = errors.New("the definition is obsolete")
+
+// RunnerState says in a word how a runner is doing.
+type RunnerState string
+
+// The states. A runner begins as running.
+const (
+	RunnerRunning RunnerState = "running" // it works, or waits for work
+	RunnerPaused  RunnerState = "paused"  // its owner wants it to rest
+	RunnerFailing RunnerState = "failing" // it cannot work, and somebody should be told if that lasts
+)
+
+// RunnerStatus is what every kind of runner shows. It is kept in the leader's memory, and begins anew with each term.
+type RunnerStatus struct {
+	State         RunnerState `json:"state"`
+	Reason        string      `json:"reason,omitempty"` // why it is not running
+	LastSuccessMs uint64      `json:"last_success_ms,omitempty"`
+	Successes     uint64      `json:"successes"`
+	Failures      uint64      `json:"failures"`
+}
+
+// Runner is one version of a definition at work. Its Call belongs to the RunFunc's goroutine, and its own methods are
+// for any goroutine.
+type Runner struct {
+	*Call
+	Definition *engine.Definition
+
+	stop  func()
+	ended chan struct{}
+
+	mu     sync.Mutex
+	status RunnerStatus
+}
+
+// Context ends when the definition changes or is deleted, the term ends, or the server stops.
+func (r *Runner) Context() context.Context { return r.ctx }
+
+// NewCall returns a call for another goroutine of the runner. It is cancelled with the runner.
+func (r *Runner) NewCall() *Call {
+	own := Request{Access: LeaderOnly, Engine: r.broker.Engine()}
+	return &Call{Request: own, broker: r.broker, home: r.home, ctx: r.ctx}
+}
+
+// Report sets the state and its reason, which readers of the definition's topic can see.
+func (r *Runner) Report(state RunnerState, reason string) {
+	r.mu.Lock()
+	was := r.status.State
+	r.status.State, r.status.Reason = state, reason
+	r.mu.Unlock()
+	if d := r.Definition; state == RunnerFailing && was != state {
+		r.broker.options.Logger.Warn("a runner is failing", "kind", d.Kind, "name", d.Name, "reason", reason)
+	}
+}
+
+// Count adds pieces of work that have just ended, such as deliveries. It does not change the state.
+func (r *Runner) Count(successes, failures int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.status.Successes += uint64(successes)
+	r.status.Failures += uint64(failures)
+	if successes > 0 {
+		r.status.LastSuccessMs = r.broker.WallMs()
+	}
+}
+
+// Status returns what the runner has reported and counted.
+func (r *Runner) Status() RunnerStatus {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.status
+}
+
+// RunnerStatus returns the status of a definition's runner. Only the leader knows it, so a route that shows it is
+// Coordinated.
+func (b *Broker) RunnerStatus(d *engine.Definition) RunnerStatus {
+	if r := b.supervisor.find(d); r != nil && sameDefinition(r.Definition, d) {
+		return r.Status()
+	}
+	return firstStatus(d)
+}
+
+func firstStatus(d *engine.Definition) RunnerStatus {
+	if d.Paused {
+		return RunnerStatus{State: RunnerPaused, Reason: `its definition says "paused"`}
+	}
+	return RunnerStatus{State: RunnerRunning}
+}
+
+// supervisor keeps a runner going for each definition while this node leads. The catalogue's loop drives it.
+type supervisor struct {
+	wanted *engine.Definitions // what the runners were last matched with; nil while none may run
+	term   uint32
+
+	mu      sync.Mutex
+	runners map[[2]string]*Runner // the newest of each kind and name, until it has ended
+}
+
+func runnerKey(d *engine.Definition) [2]string { return [2]string{d.Kind, d.Name} }
+
+func (s *supervisor) find(d *engine.Definition) *Runner {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.runners[runnerKey(d)]
+}
+
+// reconcile stops and starts runners if the definitions or the term have changed. It is called in every turn.
+func (s *supervisor) reconcile(l *Loop) {
+	if l.index != engine.CatalogueShard {
+		return
+	}
+	wanted, sameTerm := l.engine.Definitions(), s.term == l.term.number
+	if l.term.over || l.net.Draining() {
+		wanted = nil
+	}
+	if wanted == s.wanted && sameTerm {
+		return
+	}
+	s.wanted, s.term = wanted, l.term.number
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.runners {
+		if d := r.Definition; !sameTerm || wanted.Find(d.Kind, d.Name) != d {
+			r.stop()
+		}
+	}
+	for _, d := range wanted.All() {
+		if last := s.runners[runnerKey(d)]; last == nil || last.ctx.Err() != nil {
+			s.start(l, d, last)
+		}
+	}
+}
+
+// start runs a definition once the last runner of its name, if there is one, has ended.
+func (s *supervisor) start(l *Loop, d *engine.Definition, last *Runner) {
+	r := &Runner{Definition: d, ended: make(chan struct{}), status: firstStatus(d)}
+	r.Call, r.stop = l.NewCall(Request{Access: LeaderOnly})
+	if last != nil {
+		was := last.Status()
+		r.status.LastSuccessMs, r.status.Successes, r.status.Failures = was.LastSuccessMs, was.Successes, was.Failures
+	}
+	s.runners[runnerKey(d)] = r
+	go func() {
+		defer close(r.ended)
+		if last != nil {
+			<-last.ended
+		}
+		r.keepRunning()
+		<-r.ctx.Done()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.runners[runnerKey(d)] == r {
+			delete(s.runners, runnerKey(d))
+		}
+	}()
+}
+
+func (r *Runner) keepRunning() {
+	for pause := restartPauseMin; r.ctx.Err() == nil; pause = min(2*pause, restartPauseMax) {
+		began := time.Now()
+		switch err := r.runOnce(); {
+		case err == nil || r.ctx.Err() != nil:
+			return
+		case errors.Is(err, ErrNotLeader), errors.Is(err, problem.NoLeader), errors.Is(err, problem.LeadershipLost):
+			pause = restartPauseMin // the term is about to begin or to end
+		default:
+			r.Count(0, 1)
+			r.Report(RunnerFailing, problem.From(err).Message)
+		}
+		if time.Since(began) > restartPauseMax {
+			pause = restartPauseMin
+		}
+		select {
+		case <-r.ctx.Done():
+		case <-time.After(pause):
+		}
+	}
+}
+
+func (r *Runner) runOnce() error {
+	d := r.Definition
+	run := r.broker.options.Runners[d.Kind]
+	if run == nil {
+		return errors.New("the leader's version cannot run this kind of definition")
+	}
+	err := run(r)
+	if errors.Is(err, ErrObsolete) {
+		_, _, err = r.Define(d.Kind, d.Name, func(old *engine.Definition) (*engine.Definition, error) {
+			if old == d {
+				return nil, nil
+			}
+			return old, nil
+		})
+	}
+	return err
+}

@@ -1,0 +1,192 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"ayder/internal/codec"
+	"ayder/internal/record"
+)
+
+var definitionKind = stateKind{
+	name:        "definitions",
+	sections:    []handler{onCatalogueShard(record.SectionDefinition, applyDefinition, needsNothing)},
+	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.definitions.pending = nil }),
+	dropDeleted: nothingToDrop,
+	checkpoint:  &extension{definitionsTag, captureDefinitions, restoreDefinitions},
+	liveness:    needsNoRecords,
+	repair:      nothingToRepair,
+}
+
+const (
+	definitionsTag = 40
+
+	definitionsMax      = 4096
+	definitionsBytesMax = 4 << 20 // of all bodies together, which are in memory and in every checkpoint
+)
+
+// ErrDefinitionLimit refuses a definition for which there is no room.
+var ErrDefinitionLimit = fmt.Errorf("a server has at most %d runners, whose definitions take at most %d MiB; "+
+	"tokens with a prefix may fill three quarters of that", definitionsMax, definitionsBytesMax>>20)
+
+// Definition describes work that the leader does by itself, such as a schedule. The engine only keeps it. One that the
+// engine returns is immutable, and a change replaces the pointer.
+//
+// Definitions are not keys of the key-value store: every name that a release accepts there may already be in use, and
+// any token with the write role could have filled it.
+type Definition struct {
+	Kind, Name string
+	Topic      string // which it reads or writes
+	Paused     bool
+	Body       []byte // the kind's own; never empty
+}
+
+// Definitions is all of them at one moment. It is immutable, and nil until there has been one.
+type Definitions struct {
+	list  []*Definition // by kind and name
+	bytes int           // of the bodies
+	asOf  uint64        // index of the last frame that changed one
+}
+
+// definitions belongs to the catalogue's loop, or to recovery.
+type definitions struct {
+	now     atomic.Pointer[Definitions] // safe: a change replaces it
+	pending *record.Batch               // has the one change that may be in flight
+	skipTo  uint64                      // asOf when it was restored: replay leaves frames up to here out
+}
+
+// Definitions returns those that are applied. Any goroutine may ask.
+func (e *Engine) Definitions() *Definitions { return e.definitions.now.Load() }
+
+// All returns the definitions by kind and name. The list must not be changed.
+func (ds *Definitions) All() []*Definition {
+	if ds == nil {
+		return nil
+	}
+	return ds.list
+}
+
+// Find returns nil if there is no such definition.
+func (ds *Definitions) Find(kind, name string) *Definition {
+	if i, found := slices.BinarySearchFunc(ds.All(), &Definition{Kind: kind, Name: name}, compareDefinitions); found {
+		return ds.list[i]
+	}
+	return nil
+}
+
+func compareDefinitions(a, b *Definition) int {
+	return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+}
+
+// with returns a copy in which d replaces its namesake, or deletes that if d has no body.
+func (ds *Definitions) with(d *Definition) *Definitions {
+	next := *cmp.Or(ds, &Definitions{})
+	next.list = slices.Clone(next.list)
+	i, found := slices.BinarySearchFunc(next.list, d, compareDefinitions)
+	if found {
+		next.bytes -= len(next.list[i].Body)
+		next.list = slices.Delete(next.list, i, i+1)
+	}
+	if len(d.Body) > 0 {
+		next.list, next.bytes = slices.Insert(next.list, i, d), next.bytes+len(d.Body)
+	}
+	return &next
+}
+
+// Admit checks the limits that d would bring nearer. A tenant gets three quarters of them.
+func (ds *Definitions) Admit(d *Definition, tenant bool) error {
+	quarters := 4
+	if tenant {
+		quarters = 3
+	}
+	was, is := cmp.Or(ds, &Definitions{}), ds.with(d)
+	if len(is.list) > max(len(was.list), definitionsMax/4*quarters) ||
+		is.bytes > max(was.bytes, definitionsBytesMax/4*quarters) {
+		return ErrDefinitionLimit
+	}
+	return nil
+}
+
+// Defining returns the batch with a change of a definition that is not applied yet, or nil.
+func (c *Catalogue) Defining() *record.Batch { return c.engine.definitions.pending }
+
+// Define stores d, or deletes its namesake if d has no body, with a command in the batch that open returns. Defining
+// must be nil.
+func (c *Catalogue) Define(open Opener, d *Definition) (*record.Batch, error) {
+	body := d.appendTo(nil)
+	b, err := open(len(body))
+	if err == nil {
+		b.AppendCommand(record.SectionDefinition, record.Stream{}, 0, body)
+		c.engine.definitions.pending = b
+	}
+	return b, err
+}
+
+// appendTo encodes d. Each text has its size before it, as a varint.
+//
+//	kind | name | topic | body | paused u8
+func (d *Definition) appendTo(b []byte) []byte {
+	b = appendPrefixed(appendPrefixed(b, d.Kind, d.Name, d.Topic), d.Body)
+	if d.Paused {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
+func readDefinition(r *codec.Reader) *Definition {
+	return &Definition{
+		Kind: string(r.Prefixed()), Name: string(r.Prefixed()), Topic: string(r.Prefixed()),
+		Body: slices.Clone(r.Prefixed()), Paused: r.Bool(),
+	}
+}
+
+// applyDefinition depends on no earlier command, so a repair may take any of them out.
+func applyDefinition(e *Engine, sec section) error {
+	if sec.restored(e.definitions.skipTo) {
+		return nil
+	}
+	r := codec.NewReader(sec.Body)
+	d := readDefinition(&r)
+	if !r.Done() || sec.Stream != (record.Stream{}) {
+		return fmt.Errorf("definition %q: %w", d.Name, record.ErrMalformed)
+	}
+	next := e.Definitions().with(d)
+	next.asOf, e.definitions.pending = sec.index, nil
+	e.definitions.now.Store(next)
+	return nil
+}
+
+// captureDefinitions encodes, in the part of the catalogue's shard,
+//
+//	extension 40  as_of varint | to the end: definitions as in the command, by kind and name
+func captureDefinitions(c *Capture) encoder {
+	ds := c.engine.Definitions()
+	if !c.includesCatalogue() || ds == nil {
+		return nil
+	}
+	return func(dst []byte) []byte {
+		dst = appendUvarints(dst, ds.asOf)
+		for _, d := range ds.list {
+			dst = d.appendTo(dst)
+		}
+		return dst
+	}
+}
+
+func restoreDefinitions(e *Engine, r *codec.Reader) error {
+	ds := &Definitions{asOf: r.Uvarint()}
+	r.Require(ds.asOf != 0 && e.Definitions() == nil)
+	for r.Len() > 0 {
+		d := readDefinition(r)
+		r.Require(len(d.Body) > 0 && (ds.list == nil || compareDefinitions(ds.list[len(ds.list)-1], d) < 0))
+		ds.list, ds.bytes = append(ds.list, d), ds.bytes+len(d.Body)
+	}
+	if r.Failed() {
+		return fmt.Errorf("definitions: %w", record.ErrMalformed)
+	}
+	e.definitions.now.Store(ds)
+	e.definitions.skipTo = ds.asOf
+	return nil
+}
