@@ -118,6 +118,9 @@ var goodBodies = map[string]string{
 	"/broker/queues/{topic}/{group}/nack":   someReceipts,
 	"/broker/queues/{topic}/{group}/extend": someReceipts,
 	"/broker/queues/{topic}/{group}/reject": someReceipts,
+
+	"/broker/queues/{topic}/{group}/release": someReceipts,
+	"/broker/queues/{topic}/{group}/cancel":  someJob,
 }
 
 // pathOf fills in a route's variables.
@@ -253,6 +256,7 @@ var badValues = map[string][]string{
 	"lease_ms":      {"", "0", "43200001"},
 	"receipt":       {"", "1", "1-1-1-1-1-1"},
 	"ack":           {"", "1"},
+	"state":         {"", "done"},
 	"reason":        {}, // any text will do
 
 	"linearizable_timeout_ms": {"", "-1", "600001"},
@@ -285,7 +289,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		for _, name := range known {
 			good := map[string]string{
 				"concern": "async", "encoding": "b64", "consistency": "leader",
-				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1",
+				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead",
 			}[name]
 			if good == "" {
 				good = "1"

@@ -50,6 +50,7 @@ type waited struct {
 	finished bool         // it must not wait again
 	late     bool         // nor for room
 	acked    bool         // it is a take, and runs again only once its acknowledgement is committed
+	created  bool         // it is a take, and has created its group
 	unproven bool         // it is a take, and this node has yet to prove that it leads
 
 	leaderOnly bool // a follower has passed it on, or was too far behind for it

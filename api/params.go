@@ -68,6 +68,7 @@ const (
 	pReceipt
 	pReason
 	pAck
+	pState
 	pNull
 
 	takeParams    = pLimit | pMaxBytes | pEncoding | pWait | pLease | pAck
@@ -267,6 +268,8 @@ func queueParamOf(name []byte) param {
 		return pReason
 	case "ack":
 		return pAck
+	case "state":
+		return pState
 	}
 	return 0
 }
@@ -437,8 +440,10 @@ func (a *args) putQueueParam(p param, v []byte) (ok bool) {
 		ok = ok && a.leaseMs > 0
 	case pReceipt, pAck:
 		a.receipt, ok = engine.ParseReceipt(v)
-	case pReason: // cut, not refused: a long error text must not keep a worker from giving the message back
-		a.reason, ok = bytes.ToValidUTF8(v[:min(len(v), engine.QueueReasonMax)], nil), true
+	case pReason:
+		a.reason, ok = v, true
+	case pState:
+		ok = string(v) == engine.Leased || string(v) == engine.Delayed || string(v) == engine.Dead
 	}
 	return ok
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"errors"
 
 	"ayder/api/page"
 	"ayder/api/wire"
@@ -14,7 +15,10 @@ import (
 
 const takenStart = `{"ok":true,"messages":[`
 
-var nothingTaken = []byte(`{"ok":true,"messages":[],"count":0}`)
+var (
+	nothingTaken = []byte(`{"ok":true,"messages":[],"count":0}`)
+	noTopicYet   = []byte(`{"ok":true,"messages":[],"count":0,"warning":"the topic does not exist yet"}`)
+)
 
 // worker is a request to a queue group, for one run on the group's loop.
 type worker struct {
@@ -39,8 +43,9 @@ func take(l *loop, x *exchange) (reply, error) {
 	}
 	w, err := openQueue(l, x, true)
 	if err != nil {
-		return reply{}, err
+		return awaitTopic(l, x, err)
 	}
+	x.waited.created = x.waited.created || x.MadeQueue
 	if c := x.conn; c.closed.Load() || c.loop == l && c.gone() { // it would use up an attempt
 		return reply{status: 204}, nil
 	}
@@ -61,6 +66,25 @@ func take(l *loop, x *exchange) (reply, error) {
 		return reply{later: true}, nil
 	}
 	return reply{status: 200, body: l.body}, nil
+}
+
+// awaitTopic lets a take that has asked to wait do so for a missing topic too, as workers may start before the first
+// job is produced. It returns any other error.
+func awaitTopic(l *loop, x *exchange, err error) (reply, error) {
+	if x.args.waitMs == 0 || x.args.has(pAck) && !x.waited.acked || !errors.Is(err, problem.UnknownTopic) {
+		return reply{}, err
+	}
+	if !l.longPolls.mayWait(x) {
+		return reply{status: 200, body: noTopicYet}, nil
+	}
+	lp, topic := l.longPolls.add(x, cursor{}, true), bytes.Clone(x.args.topic)
+	lp.subscriptions = make([]broker.Subscription, 1)
+	l.broker.Subscribe(&lp.subscriptions[0], broker.Catalogue, func() {
+		if l.engine.Topic(topic) != nil {
+			lp.wake(false)
+		}
+	})
+	return reply{later: true}, nil
 }
 
 // lease takes what the worker asks for and has room for, and renders the response into the loop's body. Dropping the
@@ -90,6 +114,9 @@ func (w *worker) lease() (broker.Taken, error) {
 	}
 	if got.Limit != "" {
 		b = jsonscan.AppendString(append(b, `,"limited":`...), []byte(got.Limit))
+	}
+	if w.x.waited.created {
+		b = append(b, `,"created":true`...)
 	}
 	l.body = append(b, '}')
 	return got, err
@@ -149,7 +176,9 @@ func settle(kind engine.VerdictKind) handler {
 			return reply{}, err
 		}
 		v := engine.Verdict{Kind: kind, Ms: a.delayMs + a.leaseMs, HasMs: a.has(pDelay | pLease)}
-		v.Reason = string(a.reason)
+		if len(a.reason) > 0 { // cut, not refused: a long text must not keep a worker from giving the message back
+			v.Reason = broker.CutReason(string(a.reason))
+		}
 		batch, stale, err := w.queue.Settle(receipts, v)
 		return w.settled(batch, len(receipts)-len(stale), stale, err)
 	}
@@ -168,21 +197,33 @@ func (w worker) settled(batch *record.Batch, count int, stale []engine.Receipt, 
 }
 
 // receipts appends those of the request: one in the query, or a list in the body. One that occurs twice counts once.
+// A reason in the body goes into the args.
 func (x *exchange) receipts(dst []engine.Receipt) ([]engine.Receipt, error) {
-	if x.args.has(pReceipt) {
-		if len(x.body) > 0 {
-			return nil, wire.ErrBadReceipt.With("give either the parameter receipt or a body, not both")
-		}
-		return append(dst, x.args.receipt), nil
-	}
+	a := &x.args
 	if len(x.body) == 0 {
-		return nil, wire.ErrBadReceipt.With(`give the parameter receipt, or a body {"receipts":[…]}`)
+		if !a.has(pReceipt) {
+			return nil, wire.ErrBadReceipt.With(`give the parameter receipt, or a body {"receipts":[…]}`)
+		}
+		return append(dst, a.receipt), nil
 	}
 	var q struct {
 		Receipts []string `json:"receipts"`
+		Reason   *string  `json:"reason"`
 	}
 	if err := wire.DecodeCommand(x.body, &q); err != nil {
 		return nil, err
+	}
+	if q.Reason != nil {
+		if x.route.params&pReason == 0 || a.has(pReason) {
+			return nil, problem.BadJSON.With("only nack and reject take a reason, either in the query or in the body")
+		}
+		a.reason = []byte(*q.Reason)
+	}
+	if a.has(pReceipt) {
+		if q.Receipts != nil {
+			return nil, wire.ErrBadReceipt.With("give either the parameter receipt or receipts in the body, not both")
+		}
+		return append(dst, a.receipt), nil
 	}
 	if n := len(q.Receipts); n == 0 || n > consumeLimitMax {
 		return nil, problem.BadJSON.With("receipts must be a list of 1 to %d", consumeLimitMax)

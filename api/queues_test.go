@@ -84,6 +84,10 @@ func (f *fixture) prepare(r *route, body string) string {
 		return body
 	}
 	f.call("PUT", queuePath, `{"lease_ms":3600000,"dead_letter_topic":"t-rows"}`) // a topic that those tests have
+	if body == someJob {
+		return fmt.Sprint(`{"partition":0,"offset":`,
+			f.expect(200, "POST", "/broker/topics/t/produce?partition=0", "v")["offset"], "}")
+	}
 	if body != someReceipts {
 		return body
 	}
@@ -237,7 +241,8 @@ func TestEachWaitingTakerGetsOneMessage(t *testing.T) {
 		c, r := f.dial()
 		fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 		f.expect(200, "DELETE", "/broker/topics/t", "")
-		if status, body := answer(t, r, "POST"); status != 404 {
+		f.enqueue("", "anew")
+		if status, body := answer(t, r, "POST"); !strings.Contains(body, "anew") {
 			t.Error(status, body)
 		}
 	})
@@ -411,7 +416,16 @@ func TestQueueRefusals(t *testing.T) {
 		{"POST", queuePath + "/ack", `{"receipts":[]}`, "bad_json"},
 		{"POST", queuePath + "/ack?receipt=1-1-1-1-1", `{"receipts":["1-1-1-1-1"]}`, "bad_receipt"},
 		{"POST", queuePath + "/ack?receipt=1-1-zz-1-1", "", "stale_receipt"},
-		{"POST", queuePath + "/redrive", `{"offset":1}`, "unknown_field"},
+		{"POST", queuePath + "/redrive", `{"offsets":[1]}`, "unknown_field"},
+		{"POST", queuePath + "/redrive", `{"offset":null}`, "bad_json"},
+		{"POST", queuePath + "/redrive", `{"offset":0}`, "unknown_job"},
+		{"POST", queuePath + "/cancel", `{"offset":0}`, "bad_json"},
+		{"POST", queuePath + "/cancel", someJob, "unknown_job"},
+		{"POST", queuePath + "/cancel", `{"partition":9,"offset":0}`, "unknown_job"},
+		{"POST", queuePath + "/purge", someJob, "unknown_field"},
+		{"POST", "/broker/queues/t/none/pause", "", "unknown_queue"},
+		{"GET", queuePath + "/jobs?after=1-0-0x", "", "bad_parameter"},
+		{"POST", queuePath + "/ack?receipt=1-1-1-1-1", `{"reason":"x"}`, "bad_json"},
 		{"PUT", queuePath, `{"lease_ms":0}`, "bad_json"},
 		{"PUT", queuePath, `{"max_in_flight":1000001}`, "bad_json"},
 		{"PUT", queuePath, `{"backoff_ms":2,"backoff_max_ms":1}`, "bad_json"},

@@ -94,6 +94,7 @@ func queueRoutes() []route {
 		hot("POST "+queue+"/take", take, read, leader, takeParams),
 		hot("POST "+queue+"/ack", settle(engine.Ack), read, leader, pReceipt, pipelined),
 		hot("POST "+queue+"/nack", settle(engine.Nack), read, leader, pReceipt|pDelay|pReason, pipelined),
+		hot("POST "+queue+"/release", settle(engine.Release), read, leader, pReceipt|pDelay, pipelined),
 		hot("POST "+queue+"/extend", settle(engine.Extend), read, leader, pReceipt|pLease, pipelined, upkeep),
 		hot("POST "+queue+"/reject", settle(engine.Reject), read, leader, pReceipt|pReason, pipelined),
 
@@ -102,6 +103,11 @@ func queueRoutes() []route {
 		offLoop("PUT "+queue, plain.ConfigureQueue, admin, leader, 0),
 		offLoop("DELETE "+queue, plain.DeleteQueue, admin, leader, 0),
 		offLoop("POST "+queue+"/redrive", plain.RedriveQueue, admin, leader, 0),
+		offLoop("POST "+queue+"/pause", plain.PauseQueue(true), admin, leader, 0),
+		offLoop("POST "+queue+"/resume", plain.PauseQueue(false), admin, leader, 0),
+		offLoop("POST "+queue+"/purge", plain.PurgeQueue, admin, leader, 0),
+		offLoop("POST "+queue+"/cancel", plain.CancelJob, admin, leader, 0),
+		offLoop("GET "+queue+"/jobs", plain.ListJobs, read, local, pState|pLimit|pAfter|pConsistency),
 	}
 }
 

@@ -32,6 +32,7 @@ const (
 	queueValueBytesMax = 256 << 10 // a larger message is read ahead without its value
 	queueKeptBytesMax  = 256 << 20 // that all groups together keep of what they have read ahead
 	queueTurnBytes     = 1 << 20   // read ahead and handed out, after which further takes wait for more steps
+	queueListBytes     = 16 << 20  // of messages that one page of jobs searches
 	queueSeekStep      = 256       // messages between the positions that a group remembers in a large section
 	queueAgeReads      = 32        // partitions whose next message is read to tell how long it has waited
 	deadLettersMax     = 1000      // dead letters that are written at once

@@ -103,19 +103,6 @@ func (c *Call) DeleteQueue(topic, group string) error {
 	return c.keepingOwner(topic, leaves, func() error { return c.onQueue(topic, group, remove) })
 }
 
-// Redrive gives a queue group its dead letters back, and tells how many. Other groups of the topic see nothing of it.
-func (c *Call) Redrive(topic, group string) (letters uint64, err error) {
-	err = c.onQueue(topic, group, func(l *Loop, _ *engine.Topic, q *engine.Queue) (command, error) {
-		if q == nil {
-			return command{}, unknownQueue([]byte(topic), []byte(group))
-		}
-		size := engine.QueueChangesBytes(q.Dispatcher().DeadTopics(), 0)
-		_, err := l.queues.of(q).change(size, func(d *engine.Dispatcher, _ uint64) { letters = d.Redrive() })
-		return command{batch: l.LastBatch()}, err
-	})
-	return letters, err
-}
-
 // QueueStatus describes a queue group as this node sees it.
 type QueueStatus struct {
 	Topic, Group string

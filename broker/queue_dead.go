@@ -292,7 +292,7 @@ func (w *deadLetterWriter) letterOf(m *record.Record, d engine.Exhausted) record
 		{deadPartition, fmt.Sprint(from.partition)},
 		{deadOffset, fmt.Sprint(from.offset)},
 		{deadGroup, w.group},
-		{deadAttempts, fmt.Sprint(d.Attempt)},
+		{deadAttempts, fmt.Sprint(d.Attempts)},
 		{deadReason, d.Reason},
 		{deadID, string(d.AppendTo(nil))},
 	} {

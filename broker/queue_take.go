@@ -23,6 +23,7 @@ type Take struct {
 // Delivery is a message that was taken. It is valid during the call that it is given to.
 type Delivery struct {
 	Receipt   engine.Receipt
+	Attempt   uint32 // from 1
 	Partition uint32 // where the message was produced, even if it has been a dead letter since
 	Offset    uint64
 	Message   *record.Record
@@ -147,16 +148,16 @@ func (q *Queue) offer(
 	out := &q.messages.delivery
 	*out = Delivery{Partition: ref.Stream.Partition, Offset: ref.Offset, Message: m, at: ref}
 	out.Large = q.messages.leftOut > 0
-	if ref.Stream.Topic != q.group.Host().Stream().Topic {
-		letter, ok := readLetter(m, d.ID(), d.NeedsFlag(ref))
-		if !ok {
-			d.Skip(ref)
-			return false
-		}
-		out.Partition, out.Offset, dueMs = letter.partition, letter.offset, nowMs
-	}
 	var leased bool
-	out.Receipt, leased = d.Offer(ref, m, dueMs, nowMs, nowMs+leaseMs)
+	if ref.Stream.Topic == q.group.Host().Stream().Topic {
+		out.Receipt, leased = d.Offer(ref, m, dueMs, nowMs, nowMs+leaseMs)
+	} else if letter, ok := readLetter(m, d.ID(), d.NeedsFlag(ref)); ok {
+		out.Partition, out.Offset = letter.partition, letter.offset
+		out.Receipt, leased = d.OfferLetter(ref, m, letter.partition, nowMs, nowMs+leaseMs)
+	} else {
+		d.Skip(ref)
+	}
+	out.Attempt = d.Attempt(out.Receipt)
 	return leased
 }
 

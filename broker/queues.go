@@ -3,6 +3,7 @@ package broker
 import (
 	"container/list"
 	"slices"
+	"strings"
 	"time"
 
 	"ayder/aof"
@@ -191,6 +192,7 @@ func (l *Loop) OpenQueue(r *Request, topic, group []byte, create bool) (*Queue, 
 	if err != nil {
 		return nil, err
 	}
+	r.MadeQueue = true
 	return nil, &Wait{batch: b}
 }
 
@@ -200,6 +202,9 @@ func (qs *queues) configure(
 	l := qs.loop
 	if err := l.broker.requireQueues(); err != nil {
 		return nil, err
+	}
+	if s.Paused && !l.broker.options.allKnow(raftlog.FeatureControl) {
+		return nil, problem.NotUpgraded
 	}
 	if err := l.broker.MayGrow(); err != nil && t.Partition(0).Queue([]byte(group)) == nil {
 		return nil, err
@@ -274,6 +279,11 @@ func (q *Queue) Settle(
 		return nil, nil, err
 	}
 	return q.loop.LastBatch(), stale, nil // a receipt may be stale because of a change in flight
+}
+
+// CutReason returns as much of a worker's reason as a verdict may have.
+func CutReason(reason string) string {
+	return strings.ToValidUTF8(reason[:min(len(reason), engine.QueueReasonMax)], "")
 }
 
 // Waiter is what to Park on a batch that the group has returned.
@@ -389,7 +399,7 @@ func (q *Queue) dropGone() error {
 func (q *Queue) setTimer() {
 	d, nowMs := q.dispatcher()
 	at := d.NextExpiry()
-	if due := d.NextDue(); q.takers.Len() > 0 && due != 0 && !d.Full() && (at == 0 || due < at) {
+	if due := d.NextDue(); q.takers.Len() > 0 && due != 0 && !d.Stopped() && (at == 0 || due < at) {
 		at = due
 	}
 	if at == 0 {

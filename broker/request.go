@@ -22,6 +22,7 @@ type Request struct {
 	Stream    record.Stream // what it was last routed to: ask Leader about this after ErrNotLeader
 	Follower  bool          // it is served by a node that does not lead
 	Confirmed bool          // this node led at some moment after the request came
+	MadeQueue bool          // OpenQueue has created its group
 	caughtUp  uint64        // a bit for each loop whose writes it has waited for, in case they brought what it missed
 }
 

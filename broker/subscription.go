@@ -58,6 +58,7 @@ type notifier struct {
 // Subscribe calls notify at the end of any turn in which a stream, on any loop, may have changed, and within a second
 // if its topic is deleted or grows. A notification only means "look again": it may be coalesced, late or spurious.
 // notify may subscribe and unsubscribe, but must not resubscribe without making progress.
+// A new topic is a change of Catalogue.
 func (l *Loop) Subscribe(sub *Subscription, s record.Stream, notify func()) {
 	n := &l.notifier
 	f := n.feedOf(s)
@@ -142,6 +143,8 @@ func (n *notifier) applied(f *record.Frame) {
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		if n.changed(sec.Stream); sec.Stream == engine.StreamLog {
 			n.streamsChanged(&sec)
+		} else if sec.Type == record.SectionTopicCreate {
+			n.changed(Catalogue)
 		}
 	}
 }

@@ -803,7 +803,7 @@ paths:
       description: |
         A group that does not exist is created with the default settings, starting at the oldest message; that also needs the
         `write` role. The response comes once the leases are durable. A message that is not settled before its lease ends is
-        delivered again.
+        delivered again. With `wait_ms`, a take also waits for a topic that does not exist yet.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -817,7 +817,7 @@ paths:
       requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
         '200': {description: 'The leased messages, if any', content: {application/json: {schema: {$ref: '#/components/schemas/Taken'}}}}
-        '409': {description: '`stale_receipt`: the lease in `ack` had ended; or `limit_reached`', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the receipt in `ack` is stale; or `limit_reached`', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/ack:
@@ -831,7 +831,7 @@ paths:
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the leases in `stale` had ended; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/nack:
@@ -844,10 +844,25 @@ paths:
         - $ref: '#/components/parameters/receipt'
         - {name: delay_ms, in: query, description: "delay before the next attempt. Default: the group's backoff", schema: {type: integer, minimum: 0, maximum: 31622400000}}
         - $ref: '#/components/parameters/reason'
+      requestBody: {description: 'instead of the parameters of the same meaning', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}}
+      responses:
+        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/release:
+    post:
+      summary: Give messages back without using an attempt
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+        - $ref: '#/components/parameters/receipt'
+        - {name: delay_ms, in: query, description: delay before the next delivery, schema: {type: integer, minimum: 0, maximum: 31622400000, default: 0}}
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the leases in `stale` had ended; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/extend:
@@ -862,7 +877,7 @@ paths:
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the leases in `stale` had ended; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/reject:
@@ -877,10 +892,10 @@ paths:
         - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/receipt'
         - $ref: '#/components/parameters/reason'
-      requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
+      requestBody: {description: 'instead of the parameters of the same meaning', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the leases in `stale` had ended; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the receipts in `stale` no longer count; the others took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/redrive:
@@ -892,9 +907,75 @@ paths:
       parameters:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/queue_group'
-      requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      requestBody: {description: 'one letter; without any field, all', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/JobPlace'}}}}
       responses:
         '200': {description: How many were returned, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/pause:
+    post:
+      summary: Stop handing out jobs; leases and verdicts go on
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+      requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      responses:
+        '200': {description: Paused, content: {application/json: {schema: {$ref: '#/components/schemas/QueueSet'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/resume:
+    post:
+      summary: Hand out jobs again
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+      requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      responses:
+        '200': {description: Resumed, content: {application/json: {schema: {$ref: '#/components/schemas/QueueSet'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/purge:
+    post:
+      summary: Cancel all waiting, delayed and leased jobs; dead letters stay
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+      requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      responses:
+        '200': {description: How many were cancelled, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/cancel:
+    post:
+      summary: Cancel one job, or discard one dead letter
+      description: The message stays in its topic. One that is finished or does not exist gets 404 `unknown_job`.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+      requestBody: {required: true, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/JobPlace'}, {type: object, required: [partition, offset]}]}}}}
+      responses:
+        '200': {description: Cancelled, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/jobs:
+    get:
+      summary: List leased and delayed jobs, or dead letters, by partition and offset
+      description: A page searches at most 16 MiB of messages, so it may be short or empty although more follow.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+        - {name: state, in: query, description: 'Default: leased and delayed', schema: {enum: [leased, delayed, dead]}}
+        - {name: limit, in: query, description: capped at 1000, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: after, in: query, description: '`next` of the previous page', schema: {type: string}}
+        - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/min_batch_id'
+      responses:
+        '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Jobs'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/commit:
@@ -2722,6 +2803,35 @@ components:
         exactlyOnce: {type: boolean}
     Counted: {type: object, required: [ok, count], properties: {ok: {const: true}, count: {type: integer}}}
     Receipts: {type: object, additionalProperties: false, required: [receipts], properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}}}
+    Failure: {type: object, additionalProperties: false, properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}, reason: {type: string, description: the first 256 bytes are kept}}}
+    JobPlace:
+      type: object
+      properties:
+        topic: {type: string, description: "Default: the group's topic for a cancel, its dead-letter topic for a redrive"}
+        partition: {type: integer, minimum: 0}
+        offset: {type: integer, format: int64, minimum: 0}
+    Jobs:
+      type: object
+      required: [ok, jobs, count, truncated]
+      properties:
+        ok: {const: true}
+        jobs:
+          type: array
+          items:
+            type: object
+            required: [state, topic, partition, offset, attempts]
+            properties:
+              state: {enum: [leased, delayed, dead]}
+              topic: {type: string, description: 'where the message is: a redriven one stays in the dead-letter topic'}
+              partition: {type: integer}
+              offset: {type: integer, format: int64}
+              attempts: {type: integer, description: 'so far, including a running one'}
+              until_ms: {type: integer, format: int64, description: when the lease or the delay ends}
+              reason: {type: string, description: of a dead letter}
+        count: {type: integer}
+        truncated: {type: boolean}
+        next: {type: string, description: 'if truncated, `after` for the next page'}
+        role: {const: follower}
     Taken:
       type: object
       required: [ok, messages, count]
@@ -2735,25 +2845,28 @@ components:
               - type: object
                 required: [attempt, receipt]
                 properties:
-                  attempt: {type: integer, description: 'how many times it has been delivered, including this time'}
+                  attempt: {type: integer, description: 'how many times it has been delivered and not released, including this time'}
                   receipt: {type: string, description: identifies this delivery; opaque and URL-safe}
         count: {type: integer}
         lease_until_ms: {type: integer, description: "when the leases end, by the server's clock"}
-        limited: {enum: [max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
+        limited: {enum: [paused, max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
+        created: {const: true, description: this take has created the group}
+        warning: {type: string, description: the topic does not exist yet}
     QueueSettings:
       type: object
       properties:
         lease_ms: {type: integer, minimum: 1, maximum: 43200000, default: 30000}
-        backoff_ms: {type: integer, minimum: 0, default: 1000, description: 'the delay after the first failed attempt, doubling with each further one. Setting it above `backoff_max_ms` raises that too, unless the request sets both'}
+        backoff_ms: {type: integer, minimum: 0, default: 1000, description: 'the delay after the first failed attempt, doubling with each further one, plus up to a quarter of jitter. Setting it above `backoff_max_ms` raises that too, unless the request sets both'}
         backoff_max_ms: {type: integer, minimum: 0, maximum: 31622400000, default: 300000}
         max_attempts: {type: integer, minimum: 0, default: 5, description: '0: no limit'}
         max_in_flight: {type: integer, minimum: 1, maximum: 1000000, default: 10000}
         ordered: {type: boolean, default: false, description: 'hand out the messages of each key one at a time, in order'}
         dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group, unless that may be the topic of another tenant; created with the first dead letter. A token reaches a default one only if it reaches TOPIC'}
+        paused: {type: boolean, default: false, description: hand out nothing}
     QueueSet:
       type: object
       required: [ok, topic, group, settings]
-      properties: {ok: {const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}}
+      properties: {ok: {const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}, warning: {type: string, description: '`start` had no effect'}}
     Queue:
       type: object
       required: [topic, group, waiting, in_flight, delayed, oldest_ms, dead_letters, dead_pending, totals, settings]
@@ -2769,13 +2882,14 @@ components:
         dead_letter_error: {type: string, description: why those cannot be written; only the leader reports it}
         totals:
           type: object
-          required: [delivered, retried, acked, dead, expired]
+          required: [delivered, retried, acked, dead, expired, cancelled]
           properties:
-            delivered: {type: integer, description: attempts}
-            retried: {type: integer, description: "attempts that were not a message's first"}
+            delivered: {type: integer, description: deliveries}
+            retried: {type: integer, description: "deliveries that were not a message's first"}
             acked: {type: integer}
             dead: {type: integer}
             expired: {type: integer, description: removed by retention before they were done}
+            cancelled: {type: integer, description: cancelled or purged}
         settings: {$ref: '#/components/schemas/QueueSettings'}
     Message:
       type: object
@@ -2886,6 +3000,7 @@ components:
             - stale_receipt # 409
             - bad_receipt # 400
             - unknown_queue # 404
+            - unknown_job # 404
             - fewer_partitions # 409
             - not_clustered # 409
             - node_conflict # 409

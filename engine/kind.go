@@ -86,7 +86,7 @@ func init() {
 		&schemaKind, &subjectKind, &definitionKind,
 		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
-		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind,
+		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind,
 	}
 	for i := range handlers {
 		handlers[i] = &unknownSection

@@ -316,6 +316,20 @@ var kindCases = map[*stateKind]kindCase{
 		live: bothMessages,
 		cut:  []string{"topic out partition 0 offsets 0 to 2", lostMessages},
 	},
+	&controlKind: {
+		steps: []func(*world){configureQueue("g"), func(w *world) {
+			p := partitionT(w.e)
+			w.decide(p.Queue(groupG), func(d *Dispatcher) { d.Cancel(QueueRef{p.stream, 1}) })
+		}},
+		show: func(e *Engine) any {
+			if q := partitionT(e).Queue(groupG); q != nil {
+				return fmt.Sprint(q.state.Totals, q.state.Passed(q.host.stream, 0, 2))
+			}
+			return nil
+		},
+		live: bothMessages,
+		cut:  []string{lostMessages},
+	},
 	&pipelineKind: {
 		steps: []func(*world){
 			createPipeline("p", 0),

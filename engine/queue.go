@@ -31,6 +31,7 @@ type QueueSettings struct {
 	MaxInFlight  uint32
 	Ordered      bool   // messages of one key are handed out one after the other
 	DeadTopic    string // where dead letters go
+	Paused       bool   // nothing is handed out; leases and verdicts go on
 }
 
 // DefaultQueueSettings are those of a group that a take has created.
@@ -69,6 +70,7 @@ func (s *QueueSettings) backoff(attempts uint32) uint64 {
 const (
 	queueOrdered = 1 << iota
 	queueFlagged // QueueState.flagged, only in checkpoints
+	queuePaused
 )
 
 func (s *QueueSettings) appendTo(b []byte, flagged bool) []byte {
@@ -79,6 +81,9 @@ func (s *QueueSettings) appendTo(b []byte, flagged bool) []byte {
 	flags := byte(0)
 	if s.Ordered {
 		flags = queueOrdered
+	}
+	if s.Paused {
+		flags |= queuePaused
 	}
 	if flagged {
 		flags |= queueFlagged
@@ -92,7 +97,7 @@ func readQueueSettings(d *codec.Reader) (s QueueSettings, flagged bool) {
 		MaxAttempts: d.Uint32(), MaxInFlight: d.Uint32(),
 	}
 	flags := d.Uint8()
-	s.Ordered, s.DeadTopic = flags&queueOrdered != 0, string(readShortName(d))
+	s.Ordered, s.Paused, s.DeadTopic = flags&queueOrdered != 0, flags&queuePaused != 0, string(readShortName(d))
 	return s, flags&queueFlagged != 0
 }
 

@@ -21,7 +21,7 @@ func captureQueues(c *Capture) encoder { return c.appendQueues }
 //	group         topic | size u8, name | id | settings as in the command | delivered | retried | acked | dead |
 //	              expired | move: topic, partition, offset | lanes | dead lanes | × lane
 //	lane          topic | partition | next | end | written | letters | jobs | × job
-//	job           offset, less the one's before | state | attempts | at_ms | key | and if exhausted: size, reason
+//	job           offset, less the one's before | state | history | at_ms | key | and if exhausted: size, reason
 func (c *Capture) appendQueues(dst []byte) []byte {
 	all := c.sortedQueues()
 	if len(all) == 0 {
@@ -91,7 +91,7 @@ func (s *QueueState) appendTo(b []byte) []byte {
 }
 
 func (j *job) appendTo(b []byte, offsetBefore uint64) []byte {
-	b = appendUvarints(b, j.offset-offsetBefore, uint64(j.state), uint64(j.attempts), j.atMs, j.key)
+	b = appendUvarints(b, j.offset-offsetBefore, uint64(j.state), j.history(), j.atMs, j.key)
 	if j.state == jobExhausted {
 		b = appendPrefixed(b, j.reason)
 	}
@@ -102,7 +102,7 @@ func restoreQueues(e *Engine, d *codec.Reader) error {
 	for range d.Uvarint() {
 		s := QueueState{Topic: uint32(d.Uvarint()), Name: string(readShortName(d)), ID: d.Uvarint()}
 		s.Settings, s.flagged = readQueueSettings(d)
-		s.Totals = QueueTotals{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()}
+		s.Totals = QueueTotals{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), 0}
 		s.move = readQueueRef(d)
 		lanes, dead := d.Uvarint(), d.Uvarint()
 		for i := uint64(0); i < lanes+dead; i++ {
@@ -129,11 +129,12 @@ func (s *QueueState) restoreLane(d *codec.Reader, dead bool) error {
 	offset := uint64(0)
 	for i := range d.Uvarint() {
 		gap := d.Uvarint()
-		j := job{offset: offset + gap, state: jobState(d.Uint8()), attempts: uint32(d.Uvarint())}
+		j := job{offset: offset + gap, state: jobState(d.Uint8())}
+		j.setHistory(d.Uvarint())
 		j.atMs, j.key = d.Uvarint(), d.Uvarint()
 		j.dueMs = j.atMs
 		if j.state < jobWaiting || j.state > jobExhausted || j.offset < offset || gap == 0 && i > 0 ||
-			j.offset >= l.next {
+			j.offset >= max(l.next, l.written) {
 			return fmt.Errorf("job %d of stream %v is impossible", i, l.stream)
 		}
 		if offset = j.offset; j.state == jobExhausted {

@@ -14,7 +14,8 @@ import "slices"
 // Exhausted is a message that was given up.
 type Exhausted struct {
 	Receipt
-	Reason string
+	Attempts uint32
+	Reason   string
 }
 
 // HasExhausted reports whether there is anything to move to the dead-letter topic.
@@ -30,7 +31,7 @@ func (d *Dispatcher) Exhausted(n int) (all []Exhausted) {
 			break
 		}
 		if j := d.state.job(ref); j.state == jobExhausted {
-			all = append(all, Exhausted{Receipt{d.state.ID, ref, j.attempts}, j.reason})
+			all = append(all, Exhausted{Receipt{d.state.ID, ref, j.deliveries}, j.attempts(), j.reason})
 		}
 	}
 	return all

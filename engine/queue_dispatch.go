@@ -1,17 +1,9 @@
 package engine
 
 import (
-	"cmp"
 	"math"
 
 	"ayder/internal/record"
-)
-
-// Why a message was given up. A worker's own words may follow after a colon.
-const (
-	reasonExpired  = "lease_expired"
-	reasonNacked   = "nacked"
-	reasonRejected = "rejected"
 )
 
 // Dispatcher decides for a queue group on the leader. It works on a copy of the group's state that includes the changes
@@ -47,7 +39,7 @@ func (q *Queue) Idle() bool {
 		floor := q.host.owner.engine.floorOf(l.stream)
 		lowest := l.next
 		for j := range l.jobs.all {
-			lowest = j.offset
+			lowest = min(lowest, j.offset)
 			break
 		}
 		if q.host.owner.Work.Add(1); lowest < floor {
@@ -95,7 +87,7 @@ func (d *Dispatcher) change(c queueChange) {
 
 // set gives a job another state.
 func (d *Dispatcher) set(ref QueueRef, j job, reason string) {
-	d.change(queueChange{kind: changeKind(j.state), ref: ref, n: uint64(j.attempts), to: j.atMs, text: reason})
+	d.change(queueChange{kind: changeKind(j.state), ref: ref, n: j.history(), to: j.atMs, text: reason})
 	switch j.dueMs = j.atMs; j.state {
 	case jobExhausted:
 		d.exhausted = append(d.exhausted, ref)
@@ -106,7 +98,7 @@ func (d *Dispatcher) set(ref QueueRef, j job, reason string) {
 
 // schedule has a waiting job looked at from dueMs on, unless it waits for its key.
 func (d *Dispatcher) schedule(ref QueueRef, j job, dueMs uint64) {
-	if d.orders(j.key) && d.keys.first[j.key] != ref {
+	if d.orders(j.key) && d.keys.first[lineOf(j.key, ref.Stream.Partition)] != ref {
 		dueMs = heldMs
 	}
 	if d.dueFromMs = min(d.dueFromMs, dueMs); j.dueMs != dueMs {
@@ -146,7 +138,7 @@ func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 	if d.change(queueChange{kind: kind, ref: ref}); !d.orders(j.key) {
 		return
 	}
-	if next, freed := d.keys.leave(ref, j.key); freed {
+	if next, freed := d.keys.leave(ref, lineOf(j.key, ref.Stream.Partition)); freed {
 		if j := d.state.job(next); j.state == jobWaiting {
 			d.schedule(next, j, j.atMs)
 		}
@@ -157,13 +149,15 @@ func (d *Dispatcher) orders(key uint64) bool { return key != 0 && d.state.Settin
 
 // joinKey puts a job behind the others of its key, and reports whether it is the first.
 func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
-	return !d.orders(key) || d.keys.join(ref, key)
+	return !d.orders(key) || d.keys.join(ref, lineOf(key, ref.Stream.Partition))
 }
 
 // Limit names the limit that keeps the group from handing out new messages, or is empty.
 func (d *Dispatcher) Limit() string {
 	switch {
-	case d.Full():
+	case d.state.Settings.Paused:
+		return "paused"
+	case d.full():
 		return "max_in_flight"
 	case d.keys.blocked >= queueBlockedMax:
 		return "max_blocked"
@@ -179,15 +173,18 @@ func (d *Dispatcher) Limit() string {
 
 func (e *Engine) memoryFull() bool { return e.config.MemoryFull != nil && e.config.MemoryFull() }
 
-// Full reports whether max_in_flight is reached. Exhausted jobs count too, so a group that cannot write its dead
+// Stopped reports whether not even the jobs that are due are handed out.
+func (d *Dispatcher) Stopped() bool { return d.state.Settings.Paused || d.full() }
+
+// full reports whether max_in_flight is reached. Exhausted jobs count too, so a group that cannot write its dead
 // letters stops instead of growing.
-func (d *Dispatcher) Full() bool {
+func (d *Dispatcher) full() bool {
 	return d.state.counts[jobLeased]+d.state.counts[jobExhausted] >= int(d.state.Settings.MaxInFlight)
 }
 
 // Next is the message to look at next: a job that is due, else a new one. The caller goes on with Drop, Skip or Offer.
 func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
-	if first, ok := d.due(nowMs); ok && !d.Full() {
+	if first, ok := d.due(nowMs); ok && !d.Stopped() {
 		return first, false, true
 	}
 	t := d.engine().TopicByID(d.state.Topic)
@@ -243,7 +240,7 @@ func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 		d.finish(changeExpire, ref, j)
 		return true
 	}
-	lost := to - l.next
+	lost := l.own(l.next, to)
 	if ref.Stream.Topic != d.state.Topic { // a dead letter counts as lost only if it was redriven
 		to, lost = min(to, l.written), l.own(l.next, min(to, l.end))
 	} else if to == math.MaxUint64 { // the group is about to go with its topic
@@ -269,16 +266,24 @@ func (d *Dispatcher) Skip(ref QueueRef) {
 // message may have to wait instead, for dueMs or for its key. That wait is logged as a date, which is never later than
 // the log's time for it, whatever becomes of the clock.
 func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
+	return d.offer(ref, jobKey(m, 0), dueMs, nowMs, untilMs)
+}
+
+// OfferLetter is Offer for a redriven letter, whose message was produced to the given partition.
+func (d *Dispatcher) OfferLetter(ref QueueRef, m *record.Record, origin uint32, nowMs, untilMs uint64) (Receipt, bool) {
+	return d.offer(ref, jobKey(m, origin), nowMs, nowMs, untilMs)
+}
+
+func (d *Dispatcher) offer(ref QueueRef, key, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
 	j := d.state.job(ref)
-	c := queueChange{kind: changeLease, ref: ref, n: min(uint64(j.attempts)+1, math.MaxUint32), to: untilMs}
+	next := job{deliveries: min(j.deliveries, math.MaxUint32-1) + 1, marks: j.marks &^ markLapsed}
+	c := queueChange{kind: changeLease, ref: ref, n: next.history(), to: untilMs}
 	blocked := false
 	if j.state == 0 {
-		if d.run++; m.HasKey {
-			c.key = hashJobKey(m.Key)
-		}
-		j.key, blocked = c.key, !d.joinKey(ref, c.key)
+		d.run++
+		c.key, blocked = key, !d.joinKey(ref, key)
 	}
-	if blocked || j.attempts == 0 && dueMs > nowMs { // a job that a repair has made does not know its time yet
+	if blocked || j.deliveries == 0 && dueMs > nowMs { // a job that a repair has made does not know its time yet
 		c.kind, c.n, c.to = changeWait, 0, dueMs-min(dueMs, d.leadMs)
 	}
 	if c.kind != changeWait || j.state == 0 || j.atMs != c.to {
@@ -293,76 +298,13 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 	return Receipt{d.state.ID, ref, uint32(c.n)}, c.kind == changeLease
 }
 
-// hashJobKey is FNV-1a, never 0. Keys that collide only wait for each other.
-func hashJobKey(key []byte) uint64 {
-	h := uint64(14695981039346656037)
-	for _, c := range key {
-		h = (h ^ uint64(c)) * 1099511628211
+// Attempt is the number of the attempt that Offer has just begun, from 1.
+func (d *Dispatcher) Attempt(r Receipt) uint32 {
+	if r.Delivery <= 1 {
+		return r.Delivery
 	}
-	return max(h, 1)
-}
-
-// Verdict is what a worker says about a message that it has taken.
-type Verdict struct {
-	Kind   VerdictKind
-	Ms     uint64 // the delay of a Nack, or how long from now an Extend lasts; without HasMs the settings decide
-	HasMs  bool
-	Reason string // of a Nack or a Reject, for the dead letter
-}
-
-// VerdictKind is one of the four things that a worker can say.
-type VerdictKind uint8
-
-// The kinds of verdicts.
-const (
-	Ack    VerdictKind = iota // it is done
-	Nack                      // try again, unless that was the last attempt
-	Extend                    // the work goes on
-	Reject                    // give up now
-)
-
-// Settle acts on a verdict. It returns false, and changes nothing, if the receipt's lease is no longer running.
-func (d *Dispatcher) Settle(r Receipt, v Verdict, nowMs uint64) bool {
 	j := d.state.job(r.QueueRef)
-	if r.Queue != d.state.ID || j.state != jobLeased || j.attempts != r.Attempt || j.atMs <= nowMs {
-		return false
-	}
-	orElse := func(ms uint64) uint64 {
-		if v.HasMs {
-			return nowMs + v.Ms
-		}
-		return nowMs + ms
-	}
-	switch v.Kind {
-	case Ack:
-		d.finish(changeAck, r.QueueRef, j)
-	case Nack:
-		d.fail(r.QueueRef, j, orElse(d.state.Settings.backoff(j.attempts)), v.because(reasonNacked))
-	case Extend:
-		j.atMs = orElse(d.state.Settings.LeaseMs)
-		d.set(r.QueueRef, j, "")
-	case Reject:
-		j.state, j.atMs = jobExhausted, 0
-		d.set(r.QueueRef, j, v.because(reasonRejected))
-	}
-	return true
-}
-
-func (v *Verdict) because(reason string) string {
-	if v.Reason == "" {
-		return reason
-	}
-	return reason + ": " + v.Reason
-}
-
-// fail ends an attempt: the job waits until retryMs, or is given up.
-func (d *Dispatcher) fail(ref QueueRef, j job, retryMs uint64, reason string) {
-	if j.attempts >= cmp.Or(d.state.Settings.MaxAttempts, math.MaxUint32) {
-		j.state, j.atMs = jobExhausted, 0
-	} else {
-		j.state, j.atMs, reason = jobWaiting, retryMs, ""
-	}
-	d.set(ref, j, reason)
+	return j.attempts()
 }
 
 // NextExpiry is when the first lease ends, 0 if there is none.
@@ -387,7 +329,8 @@ func (d *Dispatcher) Expire(nowMs uint64, changes int) {
 		}
 		d.work(1)
 		j := d.state.job(ref)
-		d.fail(ref, j, j.atMs+d.state.Settings.backoff(j.attempts), reasonExpired)
+		j.marks |= markLapsed
+		d.fail(ref, j, j.atMs+d.backoff(ref, j), reasonExpired)
 	}
 }
 

@@ -50,7 +50,8 @@ func (l *lane) addForeign(s foreignSpan) error {
 	return nil
 }
 
-// own counts the group's letters from one offset to before another. Of a merged span that it cuts, it takes a share.
+// own counts the group's messages from one offset to before another, without the passed ones. Of a merged span that it
+// cuts, it takes a share.
 func (l *lane) own(from, to uint64) uint64 {
 	n := to - min(from, to)
 	for _, s := range l.foreign {
@@ -60,7 +61,7 @@ func (l *lane) own(from, to uint64) uint64 {
 			n -= share
 		}
 	}
-	return n
+	return n - min(n, uint64(len(l.passedIn(from, to))))
 }
 
 // skipForeign returns the first offset from the given one on that may hold a letter of the group.
@@ -75,9 +76,12 @@ func (l *lane) skipForeign(offset uint64) uint64 {
 
 // NeedsFlag reports whether a redriven message counts as a letter only if it has record.FlagLetter. Before a lane's
 // first span, either all messages are the group's letters, or they were written while 0.2.0, which sets no flag, ran.
-func (d *Dispatcher) NeedsFlag(ref QueueRef) bool {
-	l := d.state.findLane(ref.Stream)
-	return len(l.foreign) > 0 && ref.Offset >= l.foreign[0].First
+func (d *Dispatcher) NeedsFlag(ref QueueRef) bool { return d.state.NeedsFlag(ref) }
+
+// NeedsFlag is Dispatcher.NeedsFlag for a snapshot.
+func (s *QueueState) NeedsFlag(ref QueueRef) bool {
+	l := s.findLane(ref.Stream)
+	return l != nil && len(l.foreign) > 0 && ref.Offset >= l.foreign[0].First
 }
 
 // appendForeign encodes the spans of the groups in extension 10. Numbers are varints.

@@ -1,5 +1,23 @@
 package engine
 
+import "ayder/internal/record"
+
+// jobKey is FNV-1a of a message's key, and 0 only without one. Keys that collide only wait for each other. Letters lie
+// in a partition 0, so with the partition of their origin they get back into the line that they came from.
+func jobKey(m *record.Record, origin uint32) uint64 {
+	if !m.HasKey {
+		return 0
+	}
+	h := uint64(14695981039346656037)
+	for _, c := range m.Key {
+		h = (h ^ uint64(c)) * 1099511628211
+	}
+	return max(lineOf(h, origin), 1)
+}
+
+// lineOf gives a key a line in each partition. Between partitions nobody knows which message is the older one.
+func lineOf(key uint64, partition uint32) uint64 { return key + uint64(partition)*0x9e3779b97f4a7c15 }
+
 // keyLines are the jobs of an ordered group, in a line for each key. Only the first of a line may be taken. A line is
 // a ring, so that a job leaves it at the same cost from any place.
 type keyLines struct {

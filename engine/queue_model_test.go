@@ -29,6 +29,16 @@ type refMessage struct {
 	state    refState
 	atMs     uint64
 	attempts uint32
+
+	deliveries uint32
+	origin     uint32 // the partition that it was produced to
+	lapsed     bool   // its last lease ran out
+	picked     bool   // it was redriven singly, so its offset does not tell its place in line
+	spared     bool   // by a purge, as it was exhausted; a repair that has lost that fact purges it too
+}
+
+func (l *refMessage) message() *record.Record {
+	return &record.Record{HasKey: l.key != "", Key: []byte(l.key)}
 }
 
 type refQueue struct {
@@ -120,7 +130,7 @@ func (m *queueModel) produceSome() {
 			line.atMs = m.now + m.random.Uint64N(200)
 		}
 		got, _ := m.produce(p, "v", "")
-		line.ref = QueueRef{p.stream, got.Offset}
+		line.ref, line.origin = QueueRef{p.stream, got.Offset}, p.stream.Partition
 		m.ahead.messages = append(m.ahead.messages, line)
 	}
 	m.commitAll()
@@ -128,7 +138,13 @@ func (m *queueModel) produceSome() {
 
 func (m *queueModel) fail(line *refMessage, fromMs uint64) {
 	backoff := min(m.settings.BackoffMs<<min(line.attempts-1, 9), m.settings.BackoffMaxMs)
-	line.state, line.atMs = refWaiting, fromMs+backoff
+	jittered := m.queue().Dispatcher().backoff(line.ref, job{
+		deliveries: line.deliveries, marks: jobMarks(line.deliveries-line.attempts) * markReleased,
+	})
+	if jittered < backoff*4/5 || jittered > min(backoff*5/4, m.settings.BackoffMaxMs) {
+		m.t.Fatalf("a backoff of %d has become %d", backoff, jittered)
+	}
+	line.state, line.atMs = refWaiting, fromMs+jittered
 	if m.settings.MaxAttempts > 0 && line.attempts >= m.settings.MaxAttempts {
 		line.state = refExhausted
 	}
@@ -146,6 +162,7 @@ func (m *queueModel) sweep() {
 		line := &m.ahead.messages[i]
 		if line.state == refLeased && line.atMs <= m.now {
 			m.fail(line, line.atMs)
+			line.lapsed = line.state == refWaiting
 		}
 		if line.state == refWaiting && line.ref.Offset < m.e.floorOf(line.ref.Stream) {
 			line.state = refOver
@@ -155,20 +172,25 @@ func (m *queueModel) sweep() {
 	m.ahead.messages = slices.DeleteFunc(m.ahead.messages, func(l refMessage) bool { return l.state == refOver })
 }
 
+func (m *queueModel) full() bool {
+	return m.ahead.count(refLeased)+m.ahead.count(refExhausted) >= uint64(m.settings.MaxInFlight)
+}
+
 // eligible tells whether a message may be handed out, and whether it must. They differ where its key is in two lanes.
 func (m *queueModel) eligible(line *refMessage) (may, must bool) {
-	if line.state != refWaiting || line.atMs > m.now ||
-		m.ahead.count(refLeased)+m.ahead.count(refExhausted) >= uint64(m.settings.MaxInFlight) {
+	if line.state != refWaiting || line.atMs > m.now || m.full() || m.settings.Paused {
 		return false, false
 	}
 	must = true
 	for _, other := range m.ahead.messages {
 		switch {
 		case !m.settings.Ordered || line.key == "" || other.key != line.key || other.ref == line.ref:
-		case other.state != refWaiting, other.ref.Stream == line.ref.Stream && other.ref.Offset < line.ref.Offset:
+		case other.state == refLeased:
 			return false, false
-		case other.ref.Stream != line.ref.Stream:
+		case other.ref.Stream != line.ref.Stream || other.picked || line.picked:
 			must = false
+		case other.state != refWaiting || other.ref.Offset < line.ref.Offset:
+			return false, false
 		}
 	}
 	return true, must
@@ -182,17 +204,23 @@ func (m *queueModel) take() {
 			if line == nil {
 				m.t.Fatalf("%v is over, and is looked at again", ref)
 			}
-			message := record.Record{HasKey: line.key != "", Key: []byte(line.key)}
-			r, leased := d.Offer(ref, &message, line.atMs, m.now, m.now+m.settings.LeaseMs)
+			var r Receipt
+			var leased bool
+			if ref.Stream.Topic == d.state.Topic {
+				r, leased = d.Offer(ref, line.message(), line.atMs, m.now, m.now+m.settings.LeaseMs)
+			} else {
+				r, leased = d.OfferLetter(ref, line.message(), line.origin, m.now, m.now+m.settings.LeaseMs)
+			}
 			if !leased {
 				continue
 			}
-			if may, _ := m.eligible(line); !may || r.Attempt != line.attempts+1 {
+			if may, _ := m.eligible(line); !may || d.Attempt(r) != line.attempts+1 || r.Delivery != line.deliveries+1 {
 				m.t.Fatalf("at %d %+v is handed out as %+v", m.now, *line, r)
 			}
-			line.state, line.atMs, line.attempts = refLeased, m.now+m.settings.LeaseMs, r.Attempt
+			line.state, line.atMs, line.attempts = refLeased, m.now+m.settings.LeaseMs, line.attempts+1
+			line.deliveries, line.lapsed = r.Delivery, false
 			m.ahead.totals.Delivered++
-			m.ahead.totals.Retried += uint64(min(r.Attempt-1, 1))
+			m.ahead.totals.Retried += uint64(min(r.Delivery-1, 1))
 			m.receipts = append(m.receipts, r)
 			return
 		}
@@ -209,10 +237,14 @@ func (m *queueModel) settle() {
 		return
 	}
 	r := m.receipts[len(m.receipts)-1-m.random.IntN(min(len(m.receipts), 6))]
-	v := Verdict{Kind: VerdictKind(max(m.random.IntN(7)-3, 0)), Ms: m.random.Uint64N(90), HasMs: m.random.IntN(2) == 0}
+	v := Verdict{Kind: VerdictKind(max(m.random.IntN(8)-3, 0)), Ms: m.random.Uint64N(90), HasMs: m.random.IntN(2) == 0}
 	line := m.ahead.find(r.QueueRef)
-	want := line != nil && line.state == refLeased && line.attempts == r.Attempt && line.atMs > m.now
+	want := line != nil && line.deliveries == r.Delivery &&
+		(line.state == refLeased || line.state == refWaiting && line.lapsed && (v.Kind != Extend || !m.full()))
 	m.decide(m.queue(), func(d *Dispatcher) {
+		if want && v.Kind == Extend && d.state.job(r.QueueRef).dueMs == heldMs {
+			want = false
+		}
 		if got := d.Settle(r, v, m.now); got != want {
 			m.t.Fatalf("at %d %+v about %+v: %v", m.now, v, line, got)
 		}
@@ -226,11 +258,13 @@ func (m *queueModel) settle() {
 	case v.Kind == Nack:
 		m.fail(line, m.now)
 	case v.Kind == Extend:
-		line.atMs = m.now + m.settings.LeaseMs
+		line.state, line.atMs = refLeased, m.now+m.settings.LeaseMs
+	case v.Kind == Release:
+		line.state, line.atMs, line.attempts = refWaiting, m.now, line.attempts-1
 	case v.Kind == Reject:
 		line.state = refExhausted
 	}
-	if v.HasMs {
+	if line.lapsed = false; v.HasMs {
 		line.atMs = m.now + v.Ms
 	}
 }
@@ -242,7 +276,7 @@ func (m *queueModel) move() {
 		d.BeginMove(p, false)
 		for _, exhausted := range d.Exhausted(1 + m.random.IntN(4)) {
 			line := m.ahead.find(exhausted.QueueRef)
-			if line.state != refExhausted || line.attempts != exhausted.Attempt || exhausted.Reason == "" {
+			if line.state != refExhausted || line.attempts != exhausted.Attempts || exhausted.Reason == "" {
 				m.t.Fatalf("%+v is moved as %+v", *line, exhausted)
 			}
 			letters = append(letters, exhausted.Receipt)
@@ -253,7 +287,8 @@ func (m *queueModel) move() {
 		got, _ := m.produce(p, "v", "")
 		line := m.ahead.find(r.QueueRef)
 		line.state = refOver
-		m.ahead.letters = append(m.ahead.letters, refMessage{ref: QueueRef{p.stream, got.Offset}, key: line.key})
+		m.ahead.letters = append(m.ahead.letters,
+			refMessage{ref: QueueRef{p.stream, got.Offset}, key: line.key, origin: line.origin})
 		m.ahead.totals.Dead++
 	}
 	m.commit()
@@ -268,6 +303,65 @@ func (m *queueModel) redrive() {
 		}
 	})
 	m.ahead.messages, m.ahead.letters = append(m.ahead.messages, m.ahead.letters...), nil
+}
+
+// single cancels or redrives one of the newer messages of any partition, whatever has become of it.
+func (m *queueModel) single() {
+	m.sweep()
+	p, redrive := m.e.Topic([]byte("dead")).Partition(0), m.random.IntN(2) == 0
+	if m.random.IntN(2) == 0 {
+		p = m.e.Topic([]byte("t")).Partition(m.random.Uint32N(3))
+	}
+	ref := QueueRef{p.stream, p.Next() - m.random.Uint64N(6)}
+	line, letter := m.ahead.find(ref), refMessage{}
+	i := slices.IndexFunc(m.ahead.letters, func(l refMessage) bool { return l.ref == ref })
+	if i >= 0 {
+		letter = m.ahead.letters[i]
+		m.ahead.letters = slices.Delete(m.ahead.letters, i, i+1)
+	}
+	var err error
+	m.decide(m.queue(), func(d *Dispatcher) {
+		if redrive {
+			err = d.RedriveOne(ref, letter.message(), letter.origin, m.now)
+		} else {
+			err = d.Cancel(ref)
+		}
+	})
+	switch want := i >= 0 || !redrive && line != nil && line.state != refExhausted; {
+	case want != (err == nil):
+		m.t.Fatalf("%v, redrive %v, letter %d, %+v: %v", ref, redrive, i, line, err)
+	case want && redrive:
+		letter.picked = true
+		m.ahead.messages = append(m.ahead.messages, letter)
+	case want:
+		if m.ahead.totals.Cancelled++; line != nil {
+			line.state = refOver
+		}
+	}
+}
+
+func (m *queueModel) purge() {
+	m.sweep()
+	want := m.ahead.count(refWaiting) + m.ahead.count(refLeased)
+	m.decide(m.queue(), func(d *Dispatcher) {
+		if n := d.Purge(m.e.Topic([]byte("t"))); n != want {
+			m.t.Fatalf("%d of %d messages are purged", n, want)
+		}
+	})
+	m.ahead.totals.Cancelled += want
+	m.ahead.messages = slices.DeleteFunc(m.ahead.messages, func(l refMessage) bool { return l.state != refExhausted })
+	for i := range m.ahead.messages {
+		m.ahead.messages[i].spared = true
+	}
+}
+
+// pauseOrPurge mostly resumes, so that the group gets on.
+func (m *queueModel) pauseOrPurge() {
+	m.commitAll()
+	m.settings.Paused = m.random.IntN(8) == 0
+	if m.configureQueue(m.e.Topic([]byte("t")), "g", m.settings); m.random.IntN(8) == 0 {
+		m.purge()
+	}
 }
 
 func (m *queueModel) cut() {
@@ -357,6 +451,8 @@ func runQueueModel(t *testing.T, seed uint64, steps int) *queueModel {
 		{4, m.move},
 		{1, m.redrive},
 		{1, m.cut},
+		{6, m.single},
+		{2, m.pauseOrPurge},
 		{3, m.lose},
 		{6, m.checkpointStep},
 		{1, m.restart},
@@ -380,11 +476,11 @@ func TestQueueAgainstModel(t *testing.T) {
 			got := runQueueModel(t, seed, 3000).ahead.totals
 			sum = QueueTotals{
 				sum.Delivered + got.Delivered, sum.Retried + got.Retried, sum.Acked + got.Acked, sum.Dead + got.Dead,
-				sum.Expired + got.Expired,
+				sum.Expired + got.Expired, sum.Cancelled + got.Cancelled,
 			}
 		})
 	}
-	if t.Logf("%+v", sum); min(sum.Retried, sum.Acked, sum.Dead, sum.Expired) < 100 {
+	if t.Logf("%+v", sum); min(sum.Retried, sum.Acked, sum.Dead, sum.Expired, sum.Cancelled) < 100 {
 		t.Error("the runs have hardly done anything")
 	}
 }
@@ -414,7 +510,7 @@ func TestSalvageOfQueues(t *testing.T) {
 			s := topic.Partition(0).Queue([]byte("g")).Snapshot()
 			for _, line := range m.ahead.messages {
 				l := s.findLane(line.ref.Stream)
-				if line.ref.Stream.Topic == topic.ID() && l != nil && line.ref.Offset < l.next &&
+				if line.ref.Stream.Topic == topic.ID() && l != nil && line.ref.Offset < l.next && !line.spared &&
 					line.ref.Offset >= again.floorOf(l.stream) && s.job(line.ref).state == 0 {
 					t.Fatalf("seed %d, %d%% missing: %+v is lost", seed, percent, line)
 				}

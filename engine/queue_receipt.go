@@ -11,7 +11,7 @@ import (
 type Receipt struct {
 	Queue uint64 // the group's id
 	QueueRef
-	Attempt uint32 // from 1
+	Delivery uint32 // from 1; unlike an attempt, one that was released counts too
 }
 
 // AppendTo appends the receipt as text that needs no escaping in a URL or in JSON.
@@ -19,7 +19,7 @@ func (r Receipt) AppendTo(b []byte) []byte {
 	for _, n := range [...]uint64{r.Queue, uint64(r.Stream.Topic), uint64(r.Stream.Partition), r.Offset} {
 		b = append(strconv.AppendUint(b, n, 36), '-')
 	}
-	return strconv.AppendUint(b, uint64(r.Attempt), 36)
+	return strconv.AppendUint(b, uint64(r.Delivery), 36)
 }
 
 // ParseReceipt reads what AppendTo wrote.

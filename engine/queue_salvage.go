@@ -18,7 +18,7 @@ func (v *Salvager) reserveForQueues() error {
 	for _, shard := range v.shards {
 		for q := range shard.queues.All {
 			for l := range q.state.allLanes {
-				if err := v.reserve(l.stream, max(l.next, l.written)); err != nil {
+				if err := v.reserve(l.stream, l.seen()); err != nil {
 					return err
 				}
 			}
@@ -90,6 +90,8 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 		upTo++
 	case changeSkip:
 		seen = c.to
+	case changeCancel:
+		return v.reserve(c.ref.Stream, seen)
 	case changeMove:
 		return v.reserve(c.ref.Stream, c.ref.Offset)
 	case changeLetters:
@@ -104,6 +106,9 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 	if err := v.reserve(l.stream, seen); err != nil {
 		return err
 	}
+	if s.job(c.ref).state != 0 { // it may be above the cursor
+		return nil
+	}
 	if l.stream.Topic != s.Topic { // a redrive may be missing
 		l.written = max(l.written, seen)
 		l.end = max(l.end, min(seen, c.ref.Offset+1))
@@ -111,11 +116,15 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 	// The change's own message gets a job even below the floor: only a change that applies removes a finished lane.
 	l.next = max(l.next, min(c.ref.Offset, v.floorOf(l.stream)))
 	if l.next < upTo && upTo-l.next > uint64(max(queueSalvagedMax-s.counts[jobWaiting], 0)) {
+		l.catchUp()
 		return errTooFarAhead
 	}
 	for ; l.next < upTo; l.next++ {
-		l.jobs.push(job{offset: l.next, state: jobWaiting})
-		s.counts[jobWaiting]++
+		if !l.passes(l.next) {
+			l.add(job{offset: l.next, state: jobWaiting})
+			s.counts[jobWaiting]++
+		}
 	}
+	l.catchUp()
 	return nil
 }

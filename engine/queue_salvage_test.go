@@ -76,7 +76,7 @@ func TestDelayOutlastsACut(t *testing.T) {
 	}
 	w.commit()
 	w.later(5000)
-	if r, leased := w.take(q, "", dueMs); !leased || r.Offset != 0 || r.Attempt != 1 {
+	if r, leased := w.take(q, "", dueMs); !leased || r.Offset != 0 || r.Delivery != 1 {
 		t.Errorf("at its time: %+v, %v", r, leased)
 	}
 }

@@ -25,11 +25,12 @@ func (r QueueRef) Compare(o QueueRef) int {
 
 // QueueTotals count what has happened to a queue group since it was created.
 type QueueTotals struct {
-	Delivered uint64 // attempts
-	Retried   uint64 // attempts after a message's first
+	Delivered uint64 // deliveries
+	Retried   uint64 // deliveries after a message's first
 	Acked     uint64
 	Dead      uint64 // messages copied to the dead-letter topic
 	Expired   uint64 // messages that retention or a repair removed before they were done
+	Cancelled uint64 // messages that were cancelled or purged
 }
 
 // QueueState is all that the log says about a queue group.
@@ -62,6 +63,10 @@ type lane struct {
 	stream record.Stream
 	next   uint64 // the cursor
 	jobs   jobTable
+
+	// passed are the offsets above the cursor that it will pass over, in order: messages that were cancelled, and
+	// letters that were redriven singly. Only those may have a job up there. Clones share it, so it is never changed.
+	passed []uint64
 
 	end, written uint64        // only of dead letters
 	letters      uint64        // how many of the messages from end to written are this group's
@@ -128,9 +133,9 @@ func (s *QueueState) job(ref QueueRef) job {
 type changeKind uint8
 
 const (
-	changeWait    changeKind = 1  // the message waits until atMs, after n attempts
-	changeLease   changeKind = 2  // it is leased until atMs, for attempt n
-	changeExhaust changeKind = 3  // it is given up after n attempts, for the reason in text
+	changeWait    changeKind = 1  // the message waits until atMs, and n is its job.history
+	changeLease   changeKind = 2  // it is leased until atMs, likewise
+	changeExhaust changeKind = 3  // it is given up for the reason in text, likewise
 	changeAck     changeKind = 4  // it is done
 	changeMoved   changeKind = 5  // it is in the dead-letter topic
 	changeExpire  changeKind = 6  // it is gone from its partition
@@ -139,6 +144,9 @@ const (
 	changeLetters changeKind = 9  // the move ends: n letters were written, from ref up to offset to
 	changeRedrive changeKind = 10 // the dead letters in ref's stream are given back
 	changeForeign changeKind = 11 // the messages from ref up to offset to are not the group's letters
+	changeCancel  changeKind = 12 // the message is cancelled, whether it has a job or not
+	changePick    changeKind = 13 // the dead letter alone is given back, at the date to
+	changePurge   changeKind = 14 // all jobs but the exhausted ones end; n messages count as cancelled
 )
 
 // queueChange is one step of a queue group. It holds the outcome of a decision, so applying it needs no clock, no
@@ -148,7 +156,7 @@ type queueChange struct {
 	ref  QueueRef
 	n    uint64
 	to   uint64 // a time or an offset
-	key  uint64 // only where the cursor passes the message
+	key  uint64 // only where the message gets its job
 	text string
 }
 
@@ -206,9 +214,14 @@ func (s *QueueState) apply(c *queueChange) error {
 			return err
 		}
 	default:
-		return ErrDiverged
+		if err := s.control(l, c); err != nil {
+			return err
+		}
 	}
-	if dead {
+	if l != nil && len(l.passed) > 0 {
+		l.catchUp()
+	}
+	if dead || c.kind == changePurge {
 		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool { return l.next == l.written && l.jobs.empty() })
 	}
 	return nil
@@ -232,7 +245,8 @@ func (s *QueueState) addLetters(l *lane, c *queueChange) error {
 
 func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	old := l.jobs.get(c.ref.Offset)
-	j := job{offset: c.ref.Offset, atMs: c.to, key: old.key, attempts: uint32(c.n), state: jobState(c.kind)}
+	j := job{offset: c.ref.Offset, atMs: c.to, key: old.key, state: jobState(c.kind)}
+	j.setHistory(c.n)
 	if j.dueMs = j.atMs; c.kind == changeExhaust {
 		j.reason = c.text
 	}
@@ -242,7 +256,7 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 		return ErrDiverged
 	case old.state == 0:
 		j.key = c.key
-		l.jobs.push(j)
+		l.add(j)
 		l.next++
 	case c.kind <= changeExhaust:
 		l.jobs.replace(j)
@@ -257,7 +271,7 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	}
 	switch c.kind {
 	case changeLease:
-		if j.attempts != old.attempts { // else the lease is extended
+		if j.deliveries != old.deliveries { // else the lease is extended
 			s.Totals.Delivered++
 			s.Totals.Retried += min(c.n-1, 1)
 		}
@@ -284,7 +298,7 @@ type QueueCounts struct {
 }
 
 // dated tells that the job waits for its first attempt, so its time is the wall's. All other times are the log's.
-func (j *job) dated() bool { return j.state == jobWaiting && j.attempts == 0 }
+func (j *job) dated() bool { return j.state == jobWaiting && j.deliveries == 0 }
 
 // Counts walks all jobs. The log's time is leadMs ahead of the wall's. Any goroutine may call it on a snapshot.
 func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
@@ -315,7 +329,7 @@ func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 				st.Floor = max(st.Floor, l.next)
 			}
 			if st.Floor < st.Next {
-				c.Waiting += st.Next - st.Floor
+				c.Waiting += st.Next - st.Floor - uint64(len(s.Passed(p.stream, st.Floor, st.Next)))
 				c.Unread = append(c.Unread, QueueRef{p.stream, st.Floor})
 			}
 		}

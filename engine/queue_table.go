@@ -19,17 +19,35 @@ const (
 
 // job is a message that a queue group has reached and not finished.
 type job struct {
-	offset   uint64
-	atMs     uint64 // waiting: from when it may be taken; leased: when the lease ends
-	key      uint64 // a hash of the message's key, 0 without one
-	attempts uint32
-	state    jobState
-	reason   string // why it is exhausted
+	offset     uint64
+	atMs       uint64 // waiting: from when it may be taken; leased: when the lease ends
+	key        uint64 // a hash of the message's key, 0 without one
+	deliveries uint32
+	marks      jobMarks
+	state      jobState
+	reason     string // why it is exhausted
 
 	// dueMs is when the leader looks at the job next, by the log's time, and at most heldMs. It is no part of the
 	// state: a change sets it to atMs, and a dispatcher knows better for dates and for jobs that wait for their key.
 	dueMs uint64
 }
+
+// jobMarks say how a job's deliveries have ended. On disk they are the upper half of its number of deliveries, which
+// version 0.2.0 ignores. Without them a release has used an attempt, and a late verdict is stale.
+type jobMarks uint32
+
+const (
+	markLapsed   jobMarks = 1 // the last lease has run out without a verdict
+	markReleased jobMarks = 2 // added for each release
+)
+
+// attempts counts the deliveries that were not released.
+func (j *job) attempts() uint32 { return j.deliveries - uint32(j.marks/markReleased) }
+
+// history is deliveries and marks, as they are on disk.
+func (j *job) history() uint64 { return uint64(j.marks)<<32 | uint64(j.deliveries) }
+
+func (j *job) setHistory(n uint64) { j.deliveries, j.marks = uint32(n), jobMarks(n>>32) }
 
 const (
 	neverMs = math.MaxUint64 // there is no such job
@@ -39,9 +57,9 @@ const (
 // storedJob is a job in 16 bytes, and jobExtra is the rest, which many lack.
 type (
 	storedJob struct {
-		atMs     uint64
-		attempts uint32
-		place    uint32 // offset, less the leaf's first << 2 | state
+		atMs       uint64
+		deliveries uint32
+		place      uint32 // offset, less the leaf's first << 2 | state
 	}
 	jobExtra struct{ key, lateMs uint64 } // dueMs is atMs + lateMs, which may wrap
 )
@@ -50,15 +68,15 @@ const jobLeafSpan = 1 << 30 // offsets that fit storedJob.place
 
 // jobTable holds jobs by offset, and knows the earliest of each state. It is a B+ tree, and each node of it. A clone
 // shares the nodes until one side changes them, so nothing here takes more than a walk from the root to a leaf.
-// New jobs come at the end.
 type jobTable struct {
-	first    uint64                 // at most its lowest offset, and above all offsets of earlier nodes
-	notDueMs [jobExhausted]uint64   // by state, the complement of the lowest dueMs, so that zero means none
-	jobs     []storedJob            // of a leaf
-	extras   []jobExtra             // of its jobs; those that are missing at the end are zero
-	reasons  *[queueNodeSize]string // of its jobs; nil unless one is exhausted
-	kids     []jobTable             // of any other node; none is empty
-	shared   bool                   // and so is all below it, whatever that says
+	first    uint64                   // at most its lowest offset, and above all offsets of earlier nodes
+	notDueMs [jobExhausted]uint64     // by state, the complement of the lowest dueMs, so that zero means none
+	jobs     []storedJob              // of a leaf
+	extras   []jobExtra               // of its jobs; those that are missing at the end are zero
+	reasons  *[queueNodeSize]string   // of its jobs; nil unless one is exhausted
+	marks    *[queueNodeSize]jobMarks // of its jobs; nil unless one has had any
+	kids     []jobTable               // of any other node; none is empty
+	shared   bool                     // and so is all below it, whatever that says
 }
 
 func (t *jobTable) size() int   { return len(t.jobs) + len(t.kids) }
@@ -79,6 +97,9 @@ func (t *jobTable) own() {
 		if t.reasons != nil {
 			t.reasons = new(*t.reasons)
 		}
+		if t.marks != nil {
+			t.marks = new(*t.marks)
+		}
 	}
 }
 
@@ -87,7 +108,7 @@ func (t *jobTable) put(i int, j job) {
 	if i == len(t.jobs) {
 		t.jobs = append(t.jobs, storedJob{})
 	}
-	t.jobs[i] = storedJob{j.atMs, j.attempts, uint32(j.offset-t.first)<<2 | uint32(j.state)}
+	t.jobs[i] = storedJob{j.atMs, j.deliveries, uint32(j.offset-t.first)<<2 | uint32(j.state)}
 	if x := (jobExtra{j.key, min(j.dueMs, heldMs) - j.atMs}); i < len(t.extras) {
 		t.extras[i] = x
 	} else if x != (jobExtra{}) {
@@ -99,14 +120,23 @@ func (t *jobTable) put(i int, j job) {
 	if t.reasons != nil {
 		t.reasons[i] = j.reason
 	}
+	if t.marks == nil && j.marks != 0 {
+		t.marks = new([queueNodeSize]jobMarks)
+	}
+	if t.marks != nil {
+		t.marks[i] = j.marks
+	}
 }
 
 func (t *jobTable) at(i int) job {
-	s, x, reason := t.jobs[i], t.extra(i), ""
+	s, x, marks, reason := t.jobs[i], t.extra(i), jobMarks(0), ""
+	if t.marks != nil {
+		marks = t.marks[i]
+	}
 	if t.reasons != nil {
 		reason = t.reasons[i]
 	}
-	return job{t.first + uint64(s.place>>2), s.atMs, x.key, s.attempts, s.state(), reason, s.atMs + x.lateMs}
+	return job{t.first + uint64(s.place>>2), s.atMs, x.key, s.deliveries, marks, s.state(), reason, s.atMs + x.lateMs}
 }
 
 func (s storedJob) state() jobState { return jobState(s.place & 3) }
@@ -133,7 +163,7 @@ func (t *jobTable) get(offset uint64) job {
 	for t.kids != nil {
 		t = &t.kids[t.kid(offset)]
 	}
-	if i := t.search(offset); i < len(t.jobs) && t.at(i).offset == offset {
+	if i := t.search(offset); i < len(t.jobs) && t.first+uint64(t.jobs[i].place>>2) == offset {
 		return t.at(i)
 	}
 	return job{}
@@ -179,8 +209,7 @@ func (t *jobTable) push(j job) {
 		t.first = j.offset
 	}
 	if !t.pushIfRoom(j) {
-		*t = jobTable{first: t.first, kids: []jobTable{*t, t.sibling(j)}}
-		t.summarize()
+		*t = parentOf([]jobTable{*t, t.sibling(j)})
 	}
 }
 
@@ -199,6 +228,40 @@ func (t *jobTable) pushIfRoom(j job) bool {
 	}
 	t.note(j.state, j.dueMs)
 	return true
+}
+
+// insert adds a job anywhere. It copies a node on each level, so it is much slower than push.
+func (t *jobTable) insert(j job) {
+	nodes := t.with(j)
+	if *t = nodes[0]; len(nodes) > 1 {
+		*t = parentOf(nodes)
+	}
+}
+
+// with returns the nodes that take the place of t once it has j.
+func (t *jobTable) with(j job) (nodes []jobTable) {
+	if t.kids == nil {
+		for i, j := range slices.Insert(slices.Collect(t.all), t.search(j.offset), j) {
+			splits := i == queueNodeSize/2 && len(t.jobs) == queueNodeSize
+			if i == 0 || splits || !nodes[len(nodes)-1].pushIfRoom(j) {
+				nodes = append(nodes, t.sibling(j))
+			}
+		}
+		return nodes
+	}
+	t.own()
+	i := t.kid(j.offset)
+	kids := slices.Concat(t.kids[:i], t.kids[i].with(j), t.kids[i+1:])
+	if half := len(kids) / 2; len(kids) > queueNodeSize {
+		return []jobTable{parentOf(kids[:half]), parentOf(kids[half:])}
+	}
+	return []jobTable{parentOf(kids)}
+}
+
+func parentOf(kids []jobTable) jobTable {
+	t := jobTable{first: kids[0].first, kids: slices.Clone(kids)}
+	t.summarize()
+	return t
 }
 
 type (
@@ -253,6 +316,9 @@ func (t *jobTable) replace(j job) {
 		t.jobs, t.extras = without(t.jobs, i), without(t.extras, i)
 		if t.reasons != nil {
 			_ = slices.Delete(t.reasons[:], i, i+1)
+		}
+		if t.marks != nil {
+			_ = slices.Delete(t.marks[:], i, i+1)
 		}
 	default:
 		t.put(t.search(j.offset), j)

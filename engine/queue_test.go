@@ -51,7 +51,7 @@ func sampleQueues(t testing.TB) *world {
 	dead := w.topic("dead", 1).Partition(0)
 	q := w.queueOf("t", 9, nil)
 	w.configureQueue(w.e.Topic([]byte("t")), "gone", q.Settings()).Delete(w.open[0])
-	w.configureQueue(w.e.Topic([]byte("t")), "g", QueueSettings{100, 1, 2, 3, 40, false, "dead"})
+	w.configureQueue(w.e.Topic([]byte("t")), "g", QueueSettings{100, 1, 2, 3, 40, false, "dead", false})
 	var receipts []Receipt
 	for _, kind := range []VerdictKind{Nack, Ack, Extend, Reject, Reject, Reject} {
 		r, _ := w.take(q, "k", 0)
@@ -245,7 +245,7 @@ func TestJobTableAgainstSlice(t *testing.T) {
 		if random.IntN(8) > 0 {
 			j.atMs = j.dueMs
 		} else {
-			j.key = step
+			j.key, j.marks = step, jobMarks(step)
 		}
 		switch i := random.IntN(len(want) + 1); {
 		case i == len(want) || step%20_000 < 6000:
@@ -255,6 +255,10 @@ func TestJobTableAgainstSlice(t *testing.T) {
 			j.offset = offset
 			want = append(want, j)
 			table.push(j)
+		case step%10 == 0 && i > 0 && want[i-1].offset+1 < want[i].offset:
+			j.offset = want[i].offset - 1
+			want = slices.Insert(want, i, j)
+			table.insert(j)
 		case step%2 == 0:
 			j.offset = want[i].offset
 			want[i] = j
@@ -272,6 +276,16 @@ func TestJobTableAgainstSlice(t *testing.T) {
 			clone, cloned = table.clone(), slices.Clone(want)
 		}
 	}
+}
+
+func TestJobTableTakesJobsInAnyOrder(t *testing.T) {
+	var table jobTable
+	want := make([]job, 2000)
+	for _, i := range rand.New(rand.NewPCG(5, 6)).Perm(len(want)) {
+		want[i] = job{offset: uint64(i) << 22, dueMs: uint64(i ^ 999), state: jobWaiting}
+		table.insert(want[i])
+	}
+	checkJobTable(t, &table, want)
 }
 
 // pile has a group pass so many messages that are due far in the future, or as many as it will. It commits as it goes.

@@ -23,6 +23,7 @@ const (
 	FeatureKafka   Feature = transport.MinorKafka
 	FeatureQueues  Feature = transport.MinorQueues
 	FeatureLetters Feature = transport.MinorRecovery
+	FeatureControl Feature = transport.MinorRecovery
 	FeatureMembers Feature = transport.MinorRecovery
 	FeatureGroups  Feature = transport.MinorRecovery
 	FeatureRunners Feature = transport.MinorRecovery

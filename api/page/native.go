@@ -49,7 +49,7 @@ func AppendDelivery(b []byte, d *broker.Delivery, b64 bool) []byte {
 	pg.partitionText, pg.timeText, pg.timeMs = text[:0:32], text[32:32], ^d.Message.TimeMs
 	pg.namePartition()
 	b = pg.appendMessage(b, d.Offset, d.Message)
-	b = jsonscan.AppendUintMember(b[:len(b)-1], "attempt", uint64(d.Receipt.Attempt))
+	b = jsonscan.AppendUintMember(b[:len(b)-1], "attempt", uint64(d.Attempt))
 	return append(d.Receipt.AppendTo(append(b, `,"receipt":"`...)), '"', '}')
 }
 

@@ -1,7 +1,6 @@
 package plain
 
 import (
-	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -20,6 +19,7 @@ type queueSettings struct {
 	MaxInFlight  uint32 `json:"max_in_flight"`
 	Ordered      bool   `json:"ordered"`
 	DeadTopic    string `json:"dead_letter_topic"`
+	Paused       bool   `json:"paused"`
 }
 
 // queueTotals is engine.QueueTotals with JSON names.
@@ -29,6 +29,7 @@ type queueTotals struct {
 	Acked     uint64 `json:"acked"`
 	Dead      uint64 `json:"dead"`
 	Expired   uint64 `json:"expired"`
+	Cancelled uint64 `json:"cancelled"`
 }
 
 type queueDescription struct {
@@ -96,6 +97,7 @@ type queueRequest struct {
 	MaxInFlight  *uint32 `json:"max_in_flight"`
 	Ordered      *bool   `json:"ordered"`
 	DeadTopic    *string `json:"dead_letter_topic"`
+	Paused       *bool   `json:"paused"`
 	Start        *string `json:"start"`
 }
 
@@ -108,6 +110,7 @@ func (q *queueRequest) edit(s *engine.QueueSettings) {
 	setIfGiven(&s.MaxInFlight, q.MaxInFlight)
 	setIfGiven(&s.Ordered, q.Ordered)
 	setIfGiven(&s.DeadTopic, q.DeadTopic)
+	setIfGiven(&s.Paused, q.Paused)
 }
 
 func setIfGiven[T any](field, given *T) {
@@ -116,19 +119,19 @@ func setIfGiven[T any](field, given *T) {
 	}
 }
 
+type queueSet struct {
+	OK       ok            `json:"ok"`
+	Topic    string        `json:"topic"`
+	Group    string        `json:"group"`
+	Settings queueSettings `json:"settings"`
+	Warning  string        `json:"warning,omitempty"`
+}
+
 // ConfigureQueue creates a queue group, or changes those of its settings that the body names.
 func ConfigureQueue(r *Request) (any, error) {
-	type answer struct {
-		OK       ok            `json:"ok"`
-		Topic    string        `json:"topic"`
-		Group    string        `json:"group"`
-		Settings queueSettings `json:"settings"`
-	}
 	var q queueRequest
-	if len(r.Body) > 0 {
-		if err := wire.DecodeCommand(r.Body, &q); err != nil {
-			return nil, err
-		}
+	if err := r.optionalBody(&q); err != nil {
+		return nil, err
 	}
 	start := "earliest"
 	if setIfGiven(&start, q.Start); start != "earliest" && start != "latest" {
@@ -136,7 +139,11 @@ func ConfigureQueue(r *Request) (any, error) {
 	}
 	topic, group := r.Path["topic"], r.Path["group"]
 	s, created, err := r.Call.ConfigureQueue(topic, group, start == "latest", q.edit)
-	return createdIf(created, answer{Topic: topic, Group: group, Settings: queueSettings(s)}), err
+	a := queueSet{Topic: topic, Group: group, Settings: queueSettings(s)}
+	if q.Start != nil && !created { // not refused, because a program may send the same request at each start
+		a.Warning = "the group exists, so start has no effect: purge it to skip its jobs, or delete it to start over"
+	}
+	return createdIf(created, a), err
 }
 
 // DeleteQueue forgets a queue group.
@@ -145,21 +152,6 @@ func DeleteQueue(r *Request) (any, error) {
 		OK ok `json:"ok"`
 	}
 	return answer{}, r.Call.DeleteQueue(r.Path["topic"], r.Path["group"])
-}
-
-// RedriveQueue gives a queue group its dead letters back.
-func RedriveQueue(r *Request) (any, error) {
-	type answer struct {
-		OK    ok     `json:"ok"`
-		Count uint64 `json:"count"`
-	}
-	if len(r.Body) > 0 { // a client that names some letters must not get all of them back
-		if err := wire.DecodeCommand(r.Body, &struct{}{}); err != nil {
-			return nil, err
-		}
-	}
-	n, err := r.Redrive(r.Path["topic"], r.Path["group"])
-	return answer{Count: n}, err
 }
 
 func observeQueues(r *Request, s *metrics.Sample) error {
@@ -174,6 +166,7 @@ func observeQueues(r *Request, s *metrics.Sample) error {
 			Topic: q.Topic, Group: q.Group, Waiting: q.Waiting, InFlight: q.InFlight, Delayed: q.Delayed,
 			OldestMs: q.OldestMs, DeadLetters: q.DeadLetters, DeadPending: q.DeadPending,
 			Delivered: t.Delivered, Retried: t.Retried, Acked: t.Acked, Dead: t.Dead, Expired: t.Expired,
+			Cancelled: t.Cancelled, Paused: q.Settings.Paused,
 		})
 	}
 	return err

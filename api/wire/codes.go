@@ -14,7 +14,7 @@ var statuses = map[int][]*problem.Error{
 	404: {
 		problem.UnknownSchema, problem.UnknownPipeline, problem.UnknownTopic, problem.UnknownPartition,
 		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode, problem.UnknownStream,
-		problem.UnknownQueue,
+		problem.UnknownQueue, problem.UnknownJob,
 	},
 	409: {
 		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,
@@ -70,7 +70,7 @@ var (
 	ErrStaleToken    = define(409, "stale_token",
 		"The feed's partitions no longer match the token; request the path without parameters to get the current ones")
 	ErrStaleReceipt = define(409, "stale_receipt",
-		"The receipt's lease has ended: it expired, or the message was already acknowledged or released")
+		"The job has had a verdict already, or has since been handed out again, given up or cancelled")
 	ErrNotRegistered = define(404, "not_registered", "The registry has no such subject, version, schema or setting")
 	ErrIncompatible  = define(409, "incompatible_schema", "The schema is incompatible with a version of the subject")
 	ErrUnprocessable = define(422, "registry_refusal", "The schema registry cannot accept the request")

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"ayder/broker"
 )
 
 const (
@@ -42,6 +44,10 @@ var queueCommands = []command{
 		help: "Give messages back for another attempt",
 	},
 	{
+		name: "queue release", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("release"),
+		help: "Give messages back without using an attempt",
+	},
+	{
 		name: "queue extend", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("extend"),
 		help: "Extend the leases of messages",
 	},
@@ -50,8 +56,30 @@ var queueCommands = []command{
 		help: "Move messages to the dead-letter topic",
 	},
 	{
-		name: "queue redrive", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodPost, "/redrive"),
-		help: "Return dead letters to their queue group",
+		name: "queue jobs", args: queueArgs, count: [2]int{2, 2}, build: queueJobs,
+		help: "List leased and delayed jobs, or dead letters",
+	},
+	{
+		name: "queue cancel", args: queueArgs + " PARTITION OFFSET", count: [2]int{4, 4},
+		build: queueOneJob("cancel", "the dead-letter topic, if the message is there", "partition", "offset"),
+		help:  "Cancel one job",
+	},
+	{
+		name: "queue redrive", args: queueArgs + " [OFFSET]", count: [2]int{2, 3},
+		build: queueOneJob("redrive", "an earlier dead-letter topic, if the offset is there", "offset"),
+		help:  "Return all dead letters to their queue group, or the one at an offset",
+	},
+	{
+		name: "queue pause", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodPost, "/pause"),
+		help: "Stop handing out jobs",
+	},
+	{
+		name: "queue resume", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodPost, "/resume"),
+		help: "Hand out jobs again",
+	},
+	{
+		name: "queue purge", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodPost, "/purge"),
+		help: "Cancel all jobs of a queue group",
 	},
 	{
 		name: "queue delete", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodDelete, ""),
@@ -78,8 +106,9 @@ func queueList(*pflag.FlagSet) func(*session, []string) error {
 func queueDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
 		return s.show(queuePath(args), view{"", queueColumns + " dead_pending"},
-			view{"totals", "delivered retried acked dead expired"},
-			view{"settings", "lease_ms max_attempts backoff_ms backoff_max_ms max_in_flight ordered dead_letter_topic"})
+			view{"totals", "delivered retried acked dead expired cancelled"},
+			view{"settings", "lease_ms max_attempts backoff_ms backoff_max_ms max_in_flight ordered " +
+				"dead_letter_topic paused"})
 	}
 }
 
@@ -144,6 +173,8 @@ func queueTake(f *pflag.FlagSet) func(*session, []string) error {
 		var answer struct {
 			Messages []json.RawMessage `json:"messages"`
 			Limited  string            `json:"limited"`
+			Created  bool              `json:"created"`
+			Warning  string            `json:"warning"`
 		}
 		// Taking again after a lost answer costs the lost messages an attempt, as a worker's crash would.
 		done, err := s.ask(call{
@@ -153,7 +184,15 @@ func queueTake(f *pflag.FlagSet) func(*session, []string) error {
 		if done || err != nil {
 			return err
 		}
-		if answer.Limited != "" {
+		if answer.Created {
+			s.notice("created the queue group %s, which starts at the oldest message of %s", args[1], args[0])
+		}
+		switch {
+		case answer.Warning != "":
+			s.notice("%s", answer.Warning)
+		case answer.Limited == "paused":
+			s.notice("the group is paused")
+		case answer.Limited != "":
 			s.notice("the group has reached its limit %s", answer.Limited)
 		}
 		for _, m := range answer.Messages {
@@ -170,6 +209,9 @@ func queueVerdict(verb string) func(*pflag.FlagSet) func(*session, []string) err
 		if verb == "nack" {
 			f.Duration("delay", 0, "the wait before the next attempt, instead of the group's backoff")
 		}
+		if verb == "release" {
+			f.Duration("delay", 0, "the wait before the next delivery")
+		}
 		if verb == "extend" {
 			f.Duration("lease", 0, "how long from now the lease lasts, instead of the group's lease")
 		}
@@ -178,6 +220,9 @@ func queueVerdict(verb string) func(*pflag.FlagSet) func(*session, []string) err
 		}
 		return func(s *session, args []string) error {
 			q := call{path: queuePath(args) + "/" + verb, query: queueQuery(f, "delay", "lease", "reason")}
+			if q.query.Has("reason") { // a stack trace would not fit the request line
+				q.query.Set("reason", broker.CutReason(q.query.Get("reason")))
+			}
 			return s.postJSON(q, map[string]any{"receipts": args[2:]})
 		}
 	}

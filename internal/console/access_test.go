@@ -35,7 +35,7 @@ var views = []view{
 	{"#/groups", "billing", nil},
 	{"#/groups/billing", "worker-1", []string{"Reset offsets"}},
 	{"#/queues", "jobs/mail", nil},
-	{"#/queues/jobs/mail", "Give dead letters back", []string{"Give dead letters back", "Change settings"}},
+	{"#/queues/jobs/mail", "Give dead letters back", []string{"Give dead letters back", "Change settings", "Purge"}},
 	{"#/produce/orders", "Add a header", nil},
 	{"#/queries/orders", "Keep running", []string{"Keep running"}},
 	{"#/pipelines", "copy", nil},

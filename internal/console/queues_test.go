@@ -45,3 +45,26 @@ func TestQueues(t *testing.T) {
 	p.column("Queues", 5, "0")
 	p.mustBeClean()
 }
+
+func TestQueueControl(t *testing.T) {
+	p, s := newTab(t), server(t)
+	deadLetter(t, s)
+	p.open(s.Addr, "dev", "#/queues/jobs/mail")
+	p.sees("Give dead letters back")
+	p.sees("leased until")
+	p.press("Discard")
+	p.press("Yes, discard")
+	p.sees("The job is cancelled.")
+	p.fill("Show", "dead")
+	p.press("Retry")
+	p.press("Yes, retry")
+	p.sees("The message is given back.")
+	p.press("Pause")
+	p.press("Pause it")
+	p.sees("no more while paused")
+	p.press("Purge")
+	p.fill("Type mail to confirm", "mail")
+	p.press("Purge it")
+	p.sees("Cancelled 2 jobs.")
+	p.mustBeClean()
+}

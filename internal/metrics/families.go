@@ -143,6 +143,10 @@ var families = []family{
 		func(q *QueueGroup) float64 { return float64(q.Dead) }),
 	perQueueGroup("expired_total", "Messages that retention removed before they were done.",
 		func(q *QueueGroup) float64 { return float64(q.Expired) }),
+	perQueueGroup("cancelled_total", "Messages that were cancelled or purged.",
+		func(q *QueueGroup) float64 { return float64(q.Cancelled) }),
+	perQueueGroup("paused", "1 while the group is paused.",
+		func(q *QueueGroup) float64 { return flag(q.Paused) }),
 	gauge("queue_groups_omitted", "Queue groups omitted from the metrics because there are too many.",
 		func(s *Sample) float64 { return float64(s.QueueGroupsOmitted) }),
 

@@ -136,7 +136,8 @@ type QueueGroup struct {
 
 	Waiting, InFlight, Delayed, DeadLetters, DeadPending uint64
 	OldestMs                                             uint64
-	Delivered, Retried, Acked, Dead, Expired             uint64
+	Delivered, Retried, Acked, Dead, Expired, Cancelled  uint64
+	Paused                                               bool
 }
 
 // Certificate is one that the server depends on.

@@ -21,7 +21,9 @@ func (d *documentTest) queues() {
 	} {
 		d.call(call)
 	}
-	for _, verdict := range []string{"extend?lease_ms=1&", "ack?", "nack?delay_ms=600000&reason&", "reject?reason&"} {
+	for _, verdict := range []string{
+		"release?delay_ms=0&", "extend?lease_ms=1&", "ack?", "nack?delay_ms=600000&reason&", "reject?reason&",
+	} {
 		var got struct{ Messages []struct{ Receipt string } }
 		r := d.send("POST", q+"/take?wait_ms=30000", "", "")
 		if err := r.JSON(&got); err != nil || len(got.Messages) != 1 {
@@ -44,7 +46,23 @@ func (d *documentTest) queues() {
 		{200, "GET", "/broker/groups/reader/poll?member=one", "", ""},
 		{200, "GET", q + "?consistency=leader", "", ""},
 		{200, "GET", "/broker/queues?limit=1&after=a&consistency=leader", "", ""},
+		{200, "POST", "/broker/queues/missing/g/take?wait_ms=1", "", ""},
+		{200, "GET", q + "/jobs?limit=1&after=0-0-0&consistency=leader", "", ""},
+		{200, "PUT", q, `{"start":"latest","dead_letter_topic":"jobs.g.dead"}`, ""},
+	} {
+		d.call(call)
+	}
+	testkit.Eventually(d.T, "the dead letter", func() bool {
+		return strings.Contains(string(d.send("GET", q, "", "").Body), `"dead_letters":1`)
+	})
+	for _, call := range []documentCall{
+		{200, "GET", q + "/jobs?state=dead", "", ""},
+		{200, "POST", q + "/redrive", `{"offset":0}`, ""},
 		{200, "POST", q + "/redrive", "", ""},
+		{200, "POST", q + "/cancel", `{"topic":"jobs","partition":0,"offset":7}`, ""},
+		{200, "POST", q + "/pause", "", ""},
+		{200, "POST", q + "/resume", "", ""},
+		{200, "POST", q + "/purge", "", ""},
 		{200, "DELETE", q, "", ""},
 		{404, "GET", q, "", ""},
 	} {

@@ -25,8 +25,8 @@ type jobState int
 const (
 	waiting jobState = iota // includes jobs whose lease was abandoned
 	leased
-	acked
-	dead // until the next redrive
+	acked // or cancelled
+	dead  // until the next redrive
 )
 
 type job struct {
@@ -37,6 +37,8 @@ type job struct {
 	dueMs    int64  // it must not be taken earlier; 0: it is available
 	receipt  string // of its last delivery
 	cause    string // of its death
+	place    string // of its message or its last letter, as the body of a cancel
+	lapsed   bool   // its last lease was abandoned
 }
 
 // delivery is a job in the response to a take.
@@ -46,7 +48,7 @@ type delivery struct {
 	Receipt string
 }
 
-type queueTotals struct{ Delivered, Acked, Dead int }
+type queueTotals struct{ Delivered, Acked, Dead, Cancelled int }
 
 // queueCounts is a group's description.
 type queueCounts struct {
@@ -56,7 +58,9 @@ type queueCounts struct {
 	Totals           queueTotals
 }
 
-var queueWork = []string{"take", "ack", "nack", "reject", "extend", "delay", "expiry", "stale", "letter", "redrive"}
+var queueWork = []string{
+	"take", "ack", "nack", "reject", "extend", "delay", "expiry", "stale", "letter", "redrive", "release", "control",
+}
 
 func newQueueClient(c *client) workload { return &queueClient{client: c} }
 
@@ -72,8 +76,10 @@ func (q *queueClient) step() error {
 		return q.take(longLeaseMs)
 	case n < 50:
 		return q.take(1 + q.random.Int64N(queueDelayMsMax))
+	case n < 58:
+		return q.control()
 	case n < 95:
-		return q.settleAll([]string{"ack", "nack", "nack", "reject", "extend"})
+		return q.settleAll([]string{"ack", "nack", "nack", "reject", "extend", "release"})
 	}
 	return q.redrive()
 }
@@ -108,7 +114,7 @@ func (q *queueClient) anew() error {
 }
 
 func (q *queueClient) drain() error {
-	for deadline := time.Now().Add(busyWait); q.totals.Acked < len(q.jobs); {
+	for deadline := time.Now().Add(busyWait); q.totals.Acked+q.totals.Cancelled < len(q.jobs); {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("only %d of %d jobs have come", q.totals.Acked, len(q.jobs))
 		}
@@ -129,7 +135,9 @@ func (q *queueClient) produce() error {
 		q.did("delay")
 	}
 	q.jobs[j.N] = j
-	_, err := q.do(r, 200)
+	var got struct{ Partition, Offset uint64 }
+	err := q.json(r, &got)
+	j.place = fmt.Sprintf(placeFormat, q.name, got.Partition, got.Offset)
 	return err
 }
 
@@ -164,7 +172,7 @@ func (q *queueClient) taken(all []delivery, nowMs, leaseMs int64) error {
 		j.state, j.attempts, j.takenMs, j.receipt = leased, d.Attempt, nowMs, d.Receipt
 		q.totals.Delivered++
 		q.did("take")
-		if leaseMs != longLeaseMs {
+		if j.lapsed = leaseMs != longLeaseMs; j.lapsed {
 			q.failed(j, leaseMs, "lease_expired")
 			q.did("expiry")
 		}
@@ -211,6 +219,8 @@ func (q *queueClient) settle(j *job, verdict string) error {
 		delayMs := q.random.Int64N(queueDelayMsMax)
 		r.target += fmt.Sprint("&delay_ms=", delayMs)
 		q.failed(j, delayMs, "nacked")
+	case "release":
+		j.state, j.dueMs, j.attempts = waiting, 0, j.attempts-1
 	case "reject":
 		q.failed(j, 0, "rejected")
 	case "extend":
@@ -255,6 +265,13 @@ func (q *queueClient) redrive() error {
 	if err != nil {
 		return err
 	}
+	if q.one(2) {
+		one := page.Messages[q.random.IntN(page.Count)].Offset
+		if _, err := q.do(post(q.group()+"/redrive", `{"offset":%d}`, one), 200); err != nil {
+			return err
+		}
+		page.Count--
+	}
 	var got struct{ Count int }
 	if err := q.json(post(q.group()+"/redrive", ""), &got); err != nil || got.Count != page.Count {
 		return cmp.Or(err, fmt.Errorf("a redrive returned %d of %d dead letters", got.Count, page.Count))
@@ -274,7 +291,7 @@ func (q *queueClient) revive(letters []testkit.Message) error {
 		if j.state != dead || attempts != strconv.Itoa(j.attempts) || cause != j.cause {
 			return fmt.Errorf("%+v has a dead letter with %v", *j, m.Headers)
 		}
-		*j = job{note: j.note}
+		*j = job{note: j.note, place: fmt.Sprintf(placeFormat, q.name+".g.dead", 0, m.Offset)}
 		q.did("letter")
 	}
 	if q.letters += len(letters); q.letters != q.totals.Dead {

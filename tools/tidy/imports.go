@@ -27,7 +27,7 @@ var arrows = map[string][]string{
 	},
 	"internal/cli": {
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
-		"broker", // for the partition of a key
+		"broker", // for the partition of a key, and the length of a reason
 	},
 	"internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
 	"internal/manual": {},

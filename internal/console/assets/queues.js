@@ -3,7 +3,8 @@
 import { h, field, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, poll } from './poll.js';
-import { form } from './dialog.js';
+import { confirm, form } from './dialog.js';
+import { jobList } from './jobs.js';
 import { button, crumb, Facts, head, linkButton, panel, Tile, tileRow } from './parts.js';
 import { count, duration, plural } from './format.js';
 
@@ -24,6 +25,7 @@ async function showList({ main, signal }) {
     { name: 'Oldest', num: true, text: oldest },
     { name: 'Retried', num: true, text: (q) => count(q.totals.retried) },
     { name: 'Dead letters', num: true, text: (q) => count(q.dead_letters) },
+    { name: 'State', text: (q) => (q.settings.paused ? 'paused' : 'active') },
   ], (q) => `${q.topic}/${q.group}`, 'There is no queue yet. One is created when a worker first takes messages from a topic.');
   main.append(h('h1', {}, 'Queues'), notice.node, table.node, more);
   poll(signal, notice, async () => {
@@ -43,35 +45,38 @@ async function showQueue({ main, signal, say }, topic, group) {
     const done = await dialog(path, queue);
     if (!done) return;
     say(done);
-    await refresh().catch(() => {}); // the next poll tells
+    await refresh(true).catch(() => {}); // the next poll tells
   };
   const letters = linkButton('Show dead letters', '#/messages'), back = button('Give dead letters back', act(redrive));
   const change = button('Change settings', act(configure));
-  letters.hidden = back.hidden = change.disabled = true;
-  main.append(crumb('Queues', '#/queues'), head(`${topic}/${group}`, letters, back, change), notice.node, stuck, tileRow(tiles),
-    panel('Totals', totals.node), panel('Settings', settings.node));
+  const hold = button('Pause', act(pause)), empty = button('Purge', act(purge), 'danger'), jobs = jobList(path, signal, notice, act);
+  letters.hidden = back.hidden = change.disabled = hold.disabled = empty.disabled = true;
+  main.append(crumb('Queues', '#/queues'), head(`${topic}/${group}`, letters, back, hold, change, empty), notice.node, stuck, tileRow(tiles),
+    jobs.node, panel('Totals', totals.node), panel('Settings', settings.node));
 
-  async function refresh() {
+  async function refresh(acted) {
     const q = queue = await get(path, { signal }), s = q.settings;
     tiles.waiting.set(count(q.waiting), `and ${count(q.delayed)} not due yet`);
     tiles.waiting.spark.add(q.waiting);
-    tiles.flying.set(count(q.in_flight), `of at most ${count(s.max_in_flight)}`);
+    tiles.flying.set(count(q.in_flight), s.paused ? 'no more while paused' : `of at most ${count(s.max_in_flight)}`);
     tiles.flying.spark.add(q.in_flight);
     tiles.oldest.set(oldest(q), q.waiting ? 'waiting so far' : 'nothing is waiting');
     tiles.dead.set(count(q.dead_letters), `in ${s.dead_letter_topic}`);
     stuck.hidden = !q.dead_letter_error;
     stuck.textContent = q.dead_letter_error ? `${plural(q.dead_pending, 'dead letter')} cannot be stored: ${q.dead_letter_error}` : '';
-    const { delivered, acked, retried, dead, expired } = q.totals;
-    totals.update({ Delivered: count(delivered), Acknowledged: count(acked), Retried: count(retried), 'Given up': count(dead), Expired: count(expired) });
+    const { delivered, acked, retried, dead, expired, cancelled } = q.totals;
+    totals.update({ Delivered: count(delivered), Acknowledged: count(acked), Retried: count(retried), 'Given up': count(dead), Expired: count(expired), Cancelled: count(cancelled) });
     settings.update({
       Lease: duration(s.lease_ms), Attempts: s.max_attempts ? count(s.max_attempts) : 'no limit', 'First backoff': duration(s.backoff_ms),
       'Longest backoff': duration(s.backoff_max_ms), Ordered: s.ordered ? 'yes' : 'no',
     });
     letters.href = address`#/messages/${s.dead_letter_topic}`;
     letters.hidden = back.hidden = !q.dead_letters;
-    change.disabled = false;
+    hold.textContent = s.paused ? 'Resume' : 'Pause';
+    change.disabled = hold.disabled = empty.disabled = false;
+    await jobs.refresh(acted);
   }
-  poll(signal, notice, refresh);
+  poll(signal, notice, () => refresh());
 }
 
 async function redrive(path, q) {
@@ -81,6 +86,24 @@ async function redrive(path, q) {
     submit: () => call('POST', `${path}/redrive`),
   });
   return done && `Gave back ${plural(done.data.count, 'message')}.`;
+}
+
+async function pause(path, { settings: { paused } }) {
+  const verb = paused ? 'Resume' : 'Pause';
+  const done = await form({
+    title: `${verb} the queue?`, action: `${verb} it`,
+    cost: () => ({ says: [paused ? 'Workers get messages again.' : 'Workers finish what they have, and get nothing new. Producers can go on.'] }),
+    submit: () => call('POST', `${path}/${verb.toLowerCase()}`),
+  });
+  return done && `The queue is ${paused ? 'resumed' : 'paused'}.`;
+}
+
+async function purge(path, q) {
+  const done = await confirm({
+    title: 'Purge the queue?', action: 'Purge it', name: q.group, submit: () => call('POST', `${path}/purge`),
+    text: `This cancels ${plural(q.waiting + q.delayed + q.in_flight, 'job')} for good. Dead letters stay, and other readers of the topic are not affected.`,
+  });
+  return done && `Cancelled ${plural(done.data.count, 'job')}.`;
 }
 
 // The settings that are numbers: name, label, and what a unit of the field is to the server.
