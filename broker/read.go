@@ -70,8 +70,10 @@ func (b *Broker) WhyMissing(s record.Stream, offset uint64) error {
 	if st := p.Stats(); offset < st.Floor {
 		return problem.OffsetGone.WithOffsets(st.Floor, st.Next)
 	}
-	return problem.Damaged.With("the message at offset %d is missing", offset)
+	return problem.Damaged.With("%v", missingAt(offset))
 }
+
+func missingAt(offset uint64) error { return fmt.Errorf("the message at offset %d is missing", offset) }
 
 // SeekTime returns the first offset in [from, end) whose message is not older than timeMs, else end. It blocks.
 func SeekTime(r Reader, s record.Stream, from, end, timeMs uint64) (offset uint64, err error) {
@@ -182,7 +184,7 @@ func (r topicReader) lostSince(s record.Stream, offset, end, sinceMs uint64) err
 	if err != nil || older {
 		return err
 	}
-	return fmt.Errorf("%w: the message at offset %d is missing", aof.ErrDamaged, offset)
+	return missingAt(offset)
 }
 
 // spoilSections invalidates each section after visit returns, as Reader's contract allows, even though most are in

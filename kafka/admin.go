@@ -22,12 +22,19 @@ func describeLogDirs(c *call, req *kmsg.DescribeLogDirsRequest, resp *kmsg.Descr
 		return
 	}
 	dir, asked := kmsg.DescribeLogDirsResponseDir{Dir: "/ayder"}, map[topicPartition]bool{}
-	for _, t := range req.Topics {
-		for _, index := range t.Partitions {
-			asked[topicPartition{t.Topic, index}] = true
+	var topics []*engine.Topic
+	if req.Topics == nil {
+		topics = slices.Collect(c.Topics)
+	}
+	for _, named := range req.Topics {
+		if t := c.server.broker.Engine().Topic([]byte(named.Topic)); t != nil && c.Reaches(named.Topic) {
+			topics = append(topics, t)
+		}
+		for _, index := range named.Partitions {
+			asked[topicPartition{named.Topic, index}] = true
 		}
 	}
-	for t := range c.Topics {
+	for _, t := range distinct(topics, (*engine.Topic).Name) {
 		topic := kmsg.DescribeLogDirsResponseDirTopic{Topic: t.Name()}
 		for i := range t.Partitions() {
 			if req.Topics == nil || asked[topicPartition{t.Name(), int32(i)}] {

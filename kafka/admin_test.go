@@ -89,7 +89,7 @@ func TestWhatConsolesAsk(t *testing.T) {
 		return kB
 	}
 	want(t, "kB of all", fmt.Sprint(sizes(nil)), "[1 0]")
-	some := []kmsg.DescribeLogDirsRequestTopic{{Topic: "t", Partitions: []int32{1, 9}}}
+	some := []kmsg.DescribeLogDirsRequestTopic{{Topic: "t"}, {Topic: "none"}, {Topic: "t", Partitions: []int32{1, 9}}}
 	want(t, "kB of some", fmt.Sprint(sizes(some)), "[0]")
 
 	got := ask[*kmsg.DescribeProducersResponse](p, describingProducers(0, 1, 2)).Topics[0].Partitions
