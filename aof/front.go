@@ -21,14 +21,6 @@ func (l *Log) Begin() uint64 {
 	return 0
 }
 
-// KeepFront makes the log begin at or before the index of Options.KeepFrom, unless a file is lost. A bare header then
-// stands for the segments that were dropped earlier. Reclaim and Erase do this before they remove anything. It blocks.
-func (l *Log) KeepFront() error {
-	l.reclaimer.mu.Lock()
-	defer l.reclaimer.mu.Unlock()
-	return l.reclaimer.keepFront()
-}
-
 // frontLost reports that the indexes before Begin were not all dead.
 func (l *Log) frontLost() (lost bool) {
 	if l.o.KeepFrom != nil {
@@ -37,6 +29,8 @@ func (l *Log) frontLost() (lost bool) {
 	return lost
 }
 
+// keepFront makes the log begin at or before the index of Options.KeepFrom, unless a file is lost. A bare header then
+// stands for the segments that were dropped earlier. Reclaim and Erase do this before they remove anything.
 func (r *reclaimer) keepFront() error {
 	l, lost := r.l, false
 	if r.keepFrom = math.MaxUint64; l.o.KeepFrom != nil {

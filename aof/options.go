@@ -32,7 +32,7 @@ type Options struct {
 	CheckpointBytes func() int64
 
 	// KeepFrom returns the index from which every index must stay in some segment, even if nothing there is alive
-	// (KeepFront). lost says that the log begins later because a file is missing. Any goroutine. May be nil.
+	// (front.go). lost says that the log begins later because a file is missing. Any goroutine. May be nil.
 	KeepFrom func() (index uint64, lost bool)
 
 	// OnSealed is called from a goroutine of the log when a full segment is durable and has its

@@ -76,9 +76,6 @@ func (e *Engine) Compacted(s record.Stream) bool {
 	return t != nil && t.Compacted()
 }
 
-// CompactionIndex is the index of the frame that last changed the setting, or 0.
-func (t *Topic) CompactionIndex() uint64 { return t.compactionAt }
-
 // HolesFrom is the index at which the oldest topic that may have holes was created, or the largest number. The log's
 // files must stand for every index from there on, since offsets cannot tell that one is lost. Any goroutine may ask.
 func (e *Engine) HolesFrom() uint64 {

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
@@ -70,4 +71,46 @@ func (n *Node) pullCleared(ctx context.Context, from raft.Server, places []Place
 	}
 	defer func() { _ = in.Close() }() // it was read, not written
 	return binary.Read(in, binary.LittleEndian, places)
+}
+
+// holesFrom is offer.HolesFrom.
+func (n *Node) holesFrom() uint64 {
+	if n.o.HolesFrom != nil {
+		if index := n.o.HolesFrom(); index != math.MaxUint64 {
+			return max(index, n.o.Log.Begin())
+		}
+	}
+	return 0
+}
+
+// staleBelow returns the index that has added a learner, if a log of its that ends at last may hold values whose
+// tombstones have gone. Nobody asked it before then, so it must replace such a log with the leader's files, and no
+// refill may use it. The result is 0 if there is no such doubt, and math.MaxUint64 until the addition is applied.
+func (n *Node) staleBelow(id raft.ServerID, last uint64) uint64 {
+	if !n.members.any(func(s raft.Server) bool { return s.ID == id && s.Suffrage != raft.Voter }) {
+		return 0
+	}
+	added := uint64(math.MaxUint64)
+	for _, c := range slices.Backward(n.stable.get().Configurations) {
+		if !slices.ContainsFunc(c.Members, func(m server) bool { return m.ID == string(id) && !m.Voter }) {
+			break
+		}
+		if c.Index <= n.Applied() {
+			added = c.Index
+		}
+	}
+	// A node that has all its entries has removed no value, and so has kept every tombstone that matters from going.
+	if last >= added || n.o.Log.FirstIndex() <= 1 || n.holesFrom() == 0 {
+		return 0
+	}
+	return added
+}
+
+// needsFiles is transport.Options.NeedsFiles. Files from before the addition would have to be fetched a second time.
+func (n *Node) needsFiles(id raft.ServerID, last uint64) (bool, error) {
+	added := n.staleBelow(id, last)
+	if added == math.MaxUint64 {
+		return false, fmt.Errorf("raftlog: the addition of %s is not applied yet", id)
+	}
+	return added > 0, nil
 }

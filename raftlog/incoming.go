@@ -122,7 +122,7 @@ func (in *incoming) fetch(from Peer, o *offer, committed uint64) (*offer, error)
 	if aof.NoSpace(err) {
 		err = errors.Join(err, in.o.Log.DropSpares())
 	}
-	list := &offer{Index: o.Index, Term: o.Term, Holes: o.Holes}
+	list := &offer{Index: o.Index, Term: o.Term}
 	for _, name := range names {
 		list.Files = append(list.Files, aof.FileInfo{Name: name})
 	}

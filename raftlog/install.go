@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,10 +30,6 @@ import (
 // InstallDir is the directory beside the log that receives the files.
 const InstallDir = "incoming"
 
-// JoinedMarker is an empty file beside the log, which an install of files with holes leaves. The owner removes it once
-// it has seen to the log's front (aof.Log.KeepFront).
-const JoinedMarker = "joined"
-
 const (
 	installList   = "complete.json"
 	partSuffix    = ".part" // of a file that is still arriving
@@ -46,8 +43,9 @@ type offer struct {
 	Files []aof.FileInfo `json:"files"` // oldest segment first, the checkpoint last
 	// Peers are the incarnations that the leader knows, by node id (identity.adopt). An older version sends none.
 	Peers map[string]string `json:"peers,omitempty"`
-	// Holes says that a topic is or was compacted, so that the files may lack tombstones.
-	Holes bool `json:"holes,omitempty"`
+	// HolesFrom is 0 unless a topic is or was compacted. Then the files may lack tombstones, and a log that begins
+	// after this index counts as having lost a file.
+	HolesFrom uint64 `json:"holes_from,omitempty"`
 }
 
 // request is how a file is asked for: by its id too, because a leader gives space back by putting another file in the
@@ -83,9 +81,8 @@ func (s snapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	holes := s.node.o.Holes != nil && s.node.o.Holes()
 	body, err := json.Marshal(&offer{
-		Index: index, Term: m.Term, Files: files, Peers: s.node.stable.get().Peers, Holes: holes,
+		Index: index, Term: m.Term, Files: files, Peers: s.node.stable.get().Peers, HolesFrom: s.node.holesFrom(),
 	})
 	m.Size = int64(len(body))
 	return m, io.NopCloser(bytes.NewReader(body)), err
@@ -181,13 +178,17 @@ func (s *sink) Close() error {
 // a node that may have been removed meanwhile keeps neither its own nor those that it has fetched under another
 // configuration: their old values would come back. Such a node is not in the offer's configuration, or it is a learner
 // there and has not applied that configuration.
+//
+// Nor does a node keep its own if it has lost the oldest, or may drop them because it has missed that compaction was
+// turned on. Among holes, the next start could not tell the one from the other.
 func (s *sink) fetch(leader Peer, o *offer) (*offer, error) {
 	in, kept := s.node.incoming, s.node.Applied()
 	stayed := slices.ContainsFunc(s.configuration.Servers, func(m raft.Server) bool {
 		return string(m.ID) == s.node.o.NodeID && (m.Suffrage == raft.Voter || s.configIndex <= kept)
 	})
-	if o.Holes && !stayed {
-		if kept = 0; in.configIndex != s.configIndex {
+	front := cmp.Or(s.node.holesFrom(), kept+1) // from which on no own segment is dropped
+	if o.HolesFrom > 0 && (!stayed || front > o.HolesFrom) {
+		if kept = 0; !stayed && in.configIndex != s.configIndex {
 			if err := in.cancel(); err != nil {
 				return nil, err
 			}
@@ -238,11 +239,6 @@ func replaceLog(fsys aof.FS, dir, from string, o *offer) error {
 	for _, f := range o.Files {
 		err := fsys.Rename(filepath.Join(from, request(f)), filepath.Join(dir, f.Name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node's own, or moved before an interruption
-			return err
-		}
-	}
-	if o.Holes {
-		if err := aof.WriteSynced(fsys, filepath.Join(dir, JoinedMarker), nil); err != nil {
 			return err
 		}
 	}

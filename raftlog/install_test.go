@@ -373,7 +373,7 @@ func TestFilesWithHolesAreKeptWithinOneConfiguration(t *testing.T) {
 			m.node.incoming.cleared = false // as a fetch leaves it
 			testkit.Must(t, m.fs.MakeDir(filepath.Dir(path)))
 			testkit.Must(t, aof.WriteSynced(m.fs, path, nil))
-			s := sink{node: m.node, configIndex: configIndex, body: []byte(`{"holes":true,"files":[{"name":"other"}]}`)}
+			s := sink{node: m.node, configIndex: configIndex, body: []byte(`{"holes_from":1,"files":[{"name":"x"}]}`)}
 			if err := s.Close(); err == nil || !strings.Contains(err.Error(), "the offer names") {
 				t.Fatal(err)
 			}

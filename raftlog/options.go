@@ -66,8 +66,9 @@ type Options struct {
 	UnusedGroups func() []string
 	// Cleared is this node's answer to ClearedElsewhere. Any goroutine calls it. Nil: it gives none.
 	Cleared func([]Place)
-	// Holes reports whether a topic is or was compacted. Any goroutine calls it. Nil: none.
-	Holes func() bool
+	// HolesFrom is the index that created the oldest topic which is or was compacted, or else math.MaxUint64. Any
+	// goroutine calls it. Nil: there is none.
+	HolesFrom func() uint64
 	// DoChore does, on the leader, what a node has given to AskLeader, and returns an index that covers it. It may
 	// block. Nil: none is done for others.
 	DoChore func(Chore) (index uint64, err error)

@@ -97,6 +97,9 @@ func (r *refilling) sources(ctx context.Context) (all []aof.Source) {
 			continue
 		}
 		var down error
+		if added := n.staleBelow(s.ID, 0); added > 0 {
+			_, down = r.pull(ctx, s, added, added) // it has that frame only once its log is replaced
+		}
 		source := func(from, to uint64) (*aof.Excerpt, error) {
 			if down != nil {
 				return nil, down

@@ -37,7 +37,7 @@ func (n *Node) newWiring() *wiring {
 		Relayed: n.relayed,
 		Entry:   n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
 		Holds:           func(index, term uint64) bool { return o.Recovery.end == logEnd{index, term} },
-		OnInstallFailed: o.OfferFailed,
+		OnInstallFailed: o.OfferFailed, NeedsFiles: n.needsFiles,
 	}
 	if o.rewire != nil {
 		o.rewire(n, w)

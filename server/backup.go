@@ -1,13 +1,9 @@
 package server
 
 import (
-	"path/filepath"
-	"slices"
-
 	"ayder/engine"
 	"ayder/internal/backup"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // Contents implements plain.Backup.
@@ -21,21 +17,12 @@ func (st *store) Contents() (any, error) {
 
 // findLostFronts notes the partitions whose oldest messages were in a file that is lost. Compaction must not be taken
 // to explain that, even if it is turned on later.
-func (st *store) findLostFronts() error {
+func (st *store) findLostFronts() {
 	st.lostBelow = map[record.Stream]uint64{}
-	fsys, dir, begin := st.o.FS, st.o.Config.DataDir, st.log.Begin()
-	names, err := fsys.List(dir)
-	if err != nil {
-		return err
-	}
-	marked := slices.Contains(names, raftlog.JoinedMarker) // also by a start that did not get this far
-	installed := marked || st.installed > 0
+	begin := st.log.Begin()
 	for p := range engine.SealedPartitions(st.engine.AllTopics()) {
 		s := p.Stream()
-		t := st.engine.TopicByID(s.Topic)
-		// A node that was away when compaction was turned on has joined its own front to the leader's compacted files.
-		joined := installed && begin <= t.CompactionIndex()
-		if begin <= t.Created() || joined {
+		if begin <= st.engine.TopicByID(s.Topic).Created() {
 			continue
 		}
 		held := st.log.Ends(s)
@@ -46,13 +33,6 @@ func (st *store) findLostFronts() error {
 			st.lostBelow[s] = held.First
 		}
 	}
-	if installed {
-		err = st.log.KeepFront() // the next start will not know of the install
-	}
-	if marked && err == nil {
-		err = fsys.Remove(filepath.Join(dir, raftlog.JoinedMarker))
-	}
-	return err
 }
 
 // keepFrom is aof.Options.KeepFrom.

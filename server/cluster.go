@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"sync"
 	"time"
@@ -59,8 +58,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
 		UnusedGroups: b.UnusedGroups, DoChore: choresOf(b), Relayed: cl.relayed, Logger: cl.o.Logger,
-		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, Cleared: st.cleaner.lower,
-		Holes:        func() bool { return st.engine.HolesFrom() != math.MaxUint64 },
+		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, Cleared: st.cleaner.lower, HolesFrom: st.engine.HolesFrom,
 		CheckpointAt: st.checkpoint, Incomplete: st.incomplete, OfferFailed: func() { st.offerFailed.Store(true) },
 	})
 	return err

@@ -107,9 +107,7 @@ func openOnce(o *Options) (*store, error) {
 			return nil, errors.Join(err, st.log.Close())
 		}
 	}
-	if err := st.findLostFronts(); err != nil {
-		return nil, errors.Join(err, st.log.Close())
-	}
+	st.findLostFronts()
 	if c.HA != nil && st.log.CheckpointAhead() {
 		st.installed = 0 // the state is not that of this index, and has messages that the leader has yet to send
 	} else {

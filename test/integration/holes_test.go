@@ -12,7 +12,6 @@ import (
 	"ayder/internal/backup"
 	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
-	"ayder/raftlog"
 	"ayder/server/servertest"
 )
 
@@ -97,13 +96,7 @@ func TestLossInACompactedTopicIsFound(t *testing.T) {
 			t.Fatalf("%v\n%s", err, &out)
 		}
 	}
-	for _, path := range filesLike(s.Server, "0*.aof") {
-		data, _ := s.Disk().Get(path)
-		s.Disk().Delete(path)
-		if s.Disk().Delete(strings.TrimSuffix(path, "aof") + "idx"); bytes.Contains(data, []byte(`{"at":2}`)) {
-			break
-		}
-	}
+	loseFront(s.Server, `{"at":2}`)
 	s.start()
 	erase(t, s.Server) // reclaiming must not cover the loss up
 	for _, query := range []string{"", "?from_ts_ms=1"} {
@@ -129,8 +122,8 @@ func TestLossInACompactedTopicIsFound(t *testing.T) {
 	s.mustHaveOffsets("/broker/consume/t/g/0", 4, 7)
 }
 
-// The follower has dropped the segment that created the topic, and is away when compaction begins. So it joins its own
-// front to the leader's compacted files. Later it loses one of those.
+// The follower has dropped the segment that created the topic, and is away when compaction begins. So its own front
+// would look like a loss beside the leader's compacted files. Later it loses one of those.
 func TestAFollowerGetsFilesWithHoles(t *testing.T) {
 	t.Parallel()
 	c := startThree(t, keepingTheLeader)
@@ -139,7 +132,7 @@ func TestAFollowerGetsFilesWithHoles(t *testing.T) {
 	c.MustDo("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
 	away, leader := c.Follower(), c.Machine(c.Leader())
 	erase(t, c.Machine(away))
-	c.MustDo("POST", "/broker/topics", `{"name":"u","partitions":1}`) // for a sealed segment that the install keeps
+	c.MustDo("POST", "/broker/topics", `{"name":"u","partitions":1}`) // for a sealed segment that an install could keep
 	c.MustDo("POST", "/broker/topics/u/produce", "dead")
 	c.MustDo("POST", "/broker/topics/u/produce", "live")
 	c.MustDo("POST", "/broker/delete-before", `{"topic":"u","partition":0,"before_offset":1}`)
@@ -156,8 +149,7 @@ func TestAFollowerGetsFilesWithHoles(t *testing.T) {
 			erase(t, c.Machine(n))
 		}
 	}
-	testkit.Must(t, c.Kill())         // or the entries would still be in the others' memory
-	fetched := c.Machine(away).Disk() // the restart for the install goes on with a copy
+	testkit.Must(t, c.Kill()) // or the entries would still be in the others' memory
 	c.Start(c.Nodes...)
 	mustHeal := func(logged string) {
 		c.WaitLog(away, logged)
@@ -170,16 +162,6 @@ func TestAFollowerGetsFilesWithHoles(t *testing.T) {
 	}
 	mustHeal("the leader's files are installed")
 	disk := c.Machine(away).Disk()
-	for _, path := range disk.Paths() {
-		disk.Delete(path)
-	}
-	for _, path := range fetched.Paths() {
-		data, _ := fetched.Get(path)
-		disk.Put(path, data)
-	}
-	if last, err := raftlog.FinishInstall(disk, servertest.Dir); last == 0 || err != nil { // and that start is killed
-		t.Fatal(last, err)
-	}
 	c.Start(away)
 	mustHeal("log opened")
 	for _, path := range filesLike(c.Machine(away), "0*.aof") {

@@ -66,6 +66,9 @@ type Options struct {
 	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft
 	// offers a snapshot is always sent it.
 	Entry func(index uint64, l *raft.Log) error
+	// NeedsFiles reports that a peer's log must not be continued after index last. Raft is then told that it is empty.
+	// After an error, the request is tried again. Must not block. Nil: never.
+	NeedsFiles func(id raft.ServerID, last uint64) (bool, error)
 	// Have reports whether index is applied here: a snapshot up to there is accepted but not installed. Nil: never.
 	Have func(index uint64) bool
 	// Holds vouches for a committed entry of this log that raft may be unable to read. Must not block. May be nil.

@@ -196,6 +196,11 @@ func (t *Transport) appendEntries(
 	var pipelines map[*pipeline]int64
 	if beat {
 		timeout, pipelines = t.beatTimeout(), t.pipelinesTo(id)
+	} else if t.o.NeedsFiles != nil {
+		if needs, err := t.o.NeedsFiles(id, args.PrevLogEntry); needs || err != nil {
+			*resp = raft.AppendEntriesResponse{Term: args.Term, NoRetryBackoff: true}
+			return err
+		}
 	}
 	t.match.observe(args.Term)
 	var sent time.Time
