@@ -110,7 +110,7 @@ func paramNames(set param) (names []string) {
 		"event-types", "skip-event-types",
 		"ttl_ms", "raw", "prefix", "after", "watch", "durable", "linearizable_timeout_ms",
 		"member", "generation", "token", "cursor", "cursor0", "pageSizeHint", "stream", "n", "headers", "dedupe",
-		"delay_ms", "deliver_at_ms", "lease_ms", "receipt", "reason", "ack", "null",
+		"delay_ms", "deliver_at_ms", "lease_ms", "receipt", "reason", "ack", "state", "null",
 	} {
 		if set&paramOf([]byte(name)) != 0 {
 			names = append(names, name)

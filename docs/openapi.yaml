@@ -2809,7 +2809,7 @@ components:
       properties:
         topic: {type: string, description: "Default: the group's topic for a cancel, its dead-letter topic for a redrive"}
         partition: {type: integer, minimum: 0}
-        offset: {type: integer, format: int64, minimum: 0}
+        offset: {type: integer, minimum: 0}
     Jobs:
       type: object
       required: [ok, jobs, count, truncated]
@@ -2824,9 +2824,9 @@ components:
               state: {enum: [leased, delayed, dead]}
               topic: {type: string, description: 'where the message is: a redriven one stays in the dead-letter topic'}
               partition: {type: integer}
-              offset: {type: integer, format: int64}
+              offset: {type: integer}
               attempts: {type: integer, description: 'so far, including a running one'}
-              until_ms: {type: integer, format: int64, description: when the lease or the delay ends}
+              until_ms: {type: integer, description: when the lease or the delay ends}
               reason: {type: string, description: of a dead letter}
         count: {type: integer}
         truncated: {type: boolean}

@@ -91,7 +91,7 @@ const (
 	queueBlockedMax   = 100_000          // likewise, of those that wait for their key
 	queueSalvagedMax  = 4_000_000        // waiting jobs of one group, beyond which a repair makes no more
 	queueForeignMax   = 64               // spans of foreign messages that a group notes in a dead-letter topic: 1.5 KiB
-	queuePassedMax    = 10_000           // messages ahead of a group's cursors that were cancelled or redriven singly: 80 KB
+	queuePassedMax    = 10_000           // messages that a group notes ahead of its cursors: see lane.passed
 	queueChangeBytes  = 72               // one change, without a worker's reason
 	queueLeadSlackMs  = 100              // by which a job may be late because the clock was set
 	queueNodeSize     = 32               // jobs in a leaf of a jobTable, and kids of another node
