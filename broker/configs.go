@@ -66,6 +66,9 @@ func (b *Broker) mayConfigure(from, to engine.TopicSpec) (err error) {
 	if to.Compaction.On && !from.Compaction.On {
 		err = b.mayCompact(to.Name)
 	}
+	if err == nil && to.OnlyUnfinished && !from.OnlyUnfinished {
+		err = b.options.require(raftlog.FeatureUnfinished)
+	}
 	if err == nil && to.Configs != from.Configs {
 		err = b.RequireConfigs()
 	}

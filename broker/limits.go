@@ -34,12 +34,16 @@ const (
 	queueTurnBytes     = 1 << 20   // read ahead and handed out, after which further takes wait for more steps
 	queueListBytes     = 16 << 20  // of messages that one page of jobs searches
 	queueSeekStep      = 256       // messages between the positions that a group remembers in a large section
-	queueAgeReads      = 32        // partitions whose next message is read to tell how long it has waited
+	queueColdSweeps    = 300       // without a take, for which a group keeps what it has read from the disk
 	deadLettersMax     = 1000      // dead letters that are written at once
 	queueTurnSteps     = 1024      // of all groups of a loop together: see queues.left
 	queueWakeSteps     = 16        // of those, what it costs to run a request or to maintain a group
 
-	queueAgeWait = 3 * time.Second // for those reads, of all groups of one answer together
+	queueCountWait   = 3 * time.Second // for the messages that the figures of one answer need
+	tallyMessagesMax = 4096            // that are read for one tally
+	tallyBytesMax    = 1 << 20         // likewise
+	tallySoonMax     = 255             // times that it keeps
+	tallyLeadSlackMs = 1000            // by which those may be off because the clock was set
 )
 
 // Limits of the workers.

@@ -2,11 +2,9 @@ package broker
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"ayder/aof"
-	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
 )
@@ -109,11 +107,12 @@ type QueueStatus struct {
 	Settings     engine.QueueSettings
 	Totals       engine.QueueTotals
 	engine.QueueCounts
-	OldestMs      uint64 // how long the oldest waiting message has waited
-	DeadLetterErr error  // why dead letters cannot be written; only the leader knows
+	OldestMs      *uint64 // how long the oldest waiting message has waited; nil if that could not be read
+	DeadLetterErr error   // why dead letters cannot be written; only the leader knows
 
-	queue *engine.Queue
-	state *engine.QueueState
+	queue  *engine.Queue
+	state  *engine.QueueState
+	census *census
 }
 
 // Name is "topic/group", by which queue groups are sorted.
@@ -124,7 +123,7 @@ func (s *QueueStatus) capture(l *Loop) {
 	if !s.queue.Exists() {
 		return
 	}
-	s.state = s.queue.Snapshot()
+	s.state, s.census = s.queue.Snapshot(), l.queues.censusOf(s.queue)
 	if q := l.queues.active[s.queue]; q != nil {
 		s.DeadLetterErr = q.move.err
 	}
@@ -149,8 +148,7 @@ func (c *Call) Queue(topic, group string) (*QueueStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.count(s)
-	return s, nil
+	return s, c.count(s)
 }
 
 // Queues describes up to limit queue groups whose Name sorts after the given one, among the topics that the token
@@ -188,36 +186,5 @@ func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, er
 		}
 	}
 	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return s.state == nil })
-	c.count(all...)
-	return all, more, nil
-}
-
-// count fills in the counts of captured statuses. It gives up on messages that it cannot read in time: a scrape that
-// times out would lose all metrics, just when the disk is in trouble.
-func (c *Call) count(all ...*QueueStatus) {
-	nowMs, leadMs := c.broker.clock.nowAndLead()
-	wallMs := nowMs - leadMs
-	for _, s := range all {
-		s.Settings, s.Totals = s.state.Settings, s.state.Totals
-		if s.QueueCounts, s.state = s.state.Counts(c.broker.Engine(), nowMs, leadMs), nil; s.SinceMs != 0 {
-			s.OldestMs = nowMs - s.SinceMs
-		}
-	}
-	ctx, cancel := context.WithTimeout(c.ctx, queueAgeWait)
-	defer cancel()
-	for _, s := range all {
-		// Partitions are served in turns, so some of them tell the age well enough.
-		unread := s.Unread[:min(len(s.Unread), queueAgeReads)]
-		if len(unread) == 0 {
-			continue
-		}
-		_ = c.broker.readers.Do(ctx, c.Scope, func(w *eval.Worker) error {
-			var decoder queueMessages
-			return readEach(w.Reader(), unread, true, func(_ engine.QueueRef, b copied) bool {
-				m := decoder.decode(b)
-				s.OldestMs = max(s.OldestMs, wallMs-min(wallMs, cmp.Or(m.DeliverAtMs, m.TimeMs)))
-				return ctx.Err() == nil
-			})
-		})
-	}
+	return all, more, c.count(all...)
 }

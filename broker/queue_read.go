@@ -13,9 +13,9 @@ import (
 // queueMessages are the messages that a queue group has read ahead, encoded as in the log. Without them each take of
 // one message would search a section of thousands, or wait for the disk.
 type queueMessages struct {
-	at      engine.QueueRef // of the first in ahead
-	ahead   []copied        // new messages, in a row
-	buffer  []byte          // behind ahead; nil if a worker has read that
+	hot     aheadRows                    // from the log's memory
+	buffer  []byte                       // behind hot
+	cold    map[record.Stream]*aheadRows // from the disk; they outlast the turns of other partitions
 	due     map[engine.QueueRef]copied
 	loading bool // a worker reads from the disk
 	bytes   int  // of all these
@@ -25,6 +25,13 @@ type queueMessages struct {
 	frameMs  uint64 // of message
 	leftOut  int    // of message
 	delivery Delivery
+}
+
+// aheadRows are new messages that follow each other.
+type aheadRows struct {
+	at    engine.QueueRef // of the first
+	rows  []copied
+	bytes int // when they were read
 }
 
 // copied is a row of messages from one frame.
@@ -51,10 +58,10 @@ func (m copied) own() copied {
 // countMessages is called after each read.
 func (q *Queue) countMessages() {
 	c, qs, size := &q.messages, &q.loop.queues, 0
-	for _, row := range c.ahead {
-		size += len(row.encoded)
+	for _, a := range c.cold {
+		size += a.bytes
 	}
-	size = max(size, cap(c.buffer))
+	size += max(c.hot.bytes, cap(c.buffer))
 	for _, m := range c.due {
 		size += len(m.encoded)
 	}
@@ -68,9 +75,14 @@ func (q *Queue) forgetMessages() {
 
 // trimMessages lets a group keep what it has read ahead only while the loop has memory for that.
 func (q *Queue) trimMessages() {
-	if b := q.loop.broker; q.loop.queues.kept > b.options.Memory.Share(queueKeptBytesMax)/b.Shards() {
+	if q.loop.queues.spareBytes() < 0 {
 		q.forgetMessages()
 	}
+}
+
+func (qs *queues) spareBytes() int {
+	b := qs.loop.broker
+	return b.options.Memory.Share(queueKeptBytesMax)/b.Shards() - qs.kept
 }
 
 // decode returns the first message in b, valid until the next call.
@@ -84,14 +96,26 @@ func (c *queueMessages) decode(b copied) *record.Record {
 }
 
 func (c *queueMessages) find(ref engine.QueueRef) *record.Record {
-	for ; ref.Stream == c.at.Stream && ref.Offset >= c.at.Offset && len(c.ahead) > 0; c.ahead = c.ahead[1:] {
-		row, n := &c.ahead[0], ref.Offset-c.at.Offset
+	row := c.hot.seek(ref)
+	if row == nil && c.cold[ref.Stream] != nil {
+		row = c.cold[ref.Stream].seek(ref)
+	}
+	if row == nil {
+		return nil
+	}
+	return c.decode(*row)
+}
+
+// seek drops the messages before ref, and returns the row that begins with it, or nil.
+func (a *aheadRows) seek(ref engine.QueueRef) *copied {
+	for ; ref.Stream == a.at.Stream && ref.Offset >= a.at.Offset && len(a.rows) > 0; a.rows = a.rows[1:] {
+		row, n := &a.rows[0], ref.Offset-a.at.Offset
 		if n < row.count {
 			pos, _ := record.SkipRecords(row.encoded, n)
-			c.at, row.encoded, row.count = ref, row.encoded[pos:], row.count-n
-			return c.decode(*row)
+			a.at, row.encoded, row.count = ref, row.encoded[pos:], row.count-n
+			return row
 		}
-		c.at.Offset += row.count
+		a.at.Offset += row.count
 	}
 	return nil
 }
@@ -114,8 +138,8 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 		}
 	default:
 		if m = c.find(ref); m == nil && !c.loading {
-			c.at = ref
-			c.ahead, err = readAhead(r, ref, q.end(ref, engine.QueueRunMax), false, &c.buffer)
+			delete(c.cold, ref.Stream)
+			c.hot, err = readAhead(r, ref, q.end(ref), 0, &c.buffer)
 			q.countMessages()
 			q.loop.queues.countCopy(len(c.buffer))
 			m = c.find(ref)
@@ -130,10 +154,10 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 	return nil, q.loop.broker.unreadable(ref, err)
 }
 
-// end is the offset behind at most n messages from ref on.
-func (q *Queue) end(ref engine.QueueRef, n uint64) uint64 {
+// end is the offset behind the messages of ref's partition.
+func (q *Queue) end(ref engine.QueueRef) uint64 {
 	if p := q.loop.engine.Partition(ref.Stream); p != nil {
-		return min(p.Next(), ref.Offset+n)
+		return p.Next()
 	}
 	return ref.Offset
 }
@@ -153,11 +177,11 @@ func (b *Broker) unreadable(ref engine.QueueRef, err error) error {
 // load has a worker read a message from the disk, and with it those that are likely to be taken next.
 func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	c := &q.messages
-	var ahead []copied
+	var ahead aheadRows
 	var due map[engine.QueueRef]copied
-	end := q.end(ref, queueReadBytes/record.RecordHeaderBytes) // a trip to a worker is dear: fill the buffer
+	end, spare := q.end(ref), q.loop.queues.spareBytes()/(2*max(q.group.Lanes(), len(c.cold)+1))
 	job := func(r Reader) (err error) {
-		ahead, err = readAhead(r, ref, end, true, new([]byte))
+		ahead, err = readAhead(r, ref, end, spare, nil)
 		return err
 	}
 	if !isNew {
@@ -172,8 +196,11 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 		c.loading = false
 		q.mark()
 		switch {
-		case len(ahead) > 0:
-			c.at, c.ahead, c.buffer, err = ref, ahead, nil, nil
+		case len(ahead.rows) > 0:
+			if c.cold == nil {
+				c.cold = map[record.Stream]*aheadRows{}
+			}
+			c.cold[ref.Stream], err = &ahead, nil
 		case due[ref].count > 0:
 			c.due, err = due, nil
 		default:
@@ -186,38 +213,48 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	return err
 }
 
-// readAhead copies the messages from ref to before end, as far as they follow each other and fit queueReadBytes.
-// It overwrites the buffer.
-func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool, buffer *[]byte) (ahead []copied, err error) {
-	next, size := ref.Offset, 0
-	if *buffer = (*buffer)[:0]; cap(*buffer) > 2*queueReadBytes {
-		*buffer = nil
+// readAhead copies a run of messages from ref to before end, as far as they follow each other and fit queueReadBytes.
+// Within spare bytes it goes on to that size, and then to the end of the section, which the disk gives only as a whole.
+// It overwrites the buffer; without one it may block.
+func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]byte) (a aheadRows, err error) {
+	next, keep := ref.Offset, bytes.Clone
+	if a.at = ref; buffer != nil {
+		if *buffer = (*buffer)[:0]; cap(*buffer) > 2*queueReadBytes {
+			*buffer = nil
+		}
+		keep = func(b []byte) []byte {
+			*buffer = append(*buffer, b...)
+			return (*buffer)[len(*buffer)-len(b):]
+		}
 	}
-	_, err = r.Read(ref.Stream, next, end, block, func(sec record.Section) bool {
+	more := func() bool {
+		return next < end && (a.bytes < spare || a.bytes < queueReadBytes && next-ref.Offset < engine.QueueRunMax)
+	}
+	_, err = r.Read(ref.Stream, next, end, buffer == nil, func(sec record.Section) bool {
 		if sec.Base > next {
 			return false
 		}
 		from, _ := record.SkipRecords(sec.Body, next-sec.Base)
 		first, to := next, from
-		for next < end && size+to-from < queueReadBytes {
+		for more() {
 			n, ok := record.SkipRecords(sec.Body[to:], 1)
 			if n > queueValueBytesMax { // it is a row of its own, and the only one
 				if end = next; next == ref.Offset {
-					ahead = append(ahead, copied{encoded: sec.Body[to : to+n], count: 1, frameMs: sec.FrameMs}.own())
+					row := copied{encoded: sec.Body[to : to+n], count: 1, frameMs: sec.FrameMs}.own()
+					a.rows, a.bytes = append(a.rows, row), len(row.encoded)
 				}
 			}
 			if !ok || next == end {
 				break
 			}
-			to, next = to+n, next+1
+			to, next, a.bytes = to+n, next+1, a.bytes+n
 		}
-		if size += to - from; next > first {
-			*buffer = append(*buffer, sec.Body[from:to]...)
-			ahead = append(ahead, copied{(*buffer)[size-(to-from):], next - first, sec.FrameMs, 0})
+		if next > first {
+			a.rows = append(a.rows, copied{keep(sec.Body[from:to]), next - first, sec.FrameMs, 0})
 		}
-		return next < end && size < queueReadBytes
+		return more() && a.bytes < queueReadBytes
 	})
-	return ahead, err
+	return a, err
 }
 
 // readSome copies the first of the messages, and as many of the others as fit queueReadBytes.

@@ -56,7 +56,7 @@ type Taken struct {
 // something: the next message is still being read, too many were gone, or other takes have used up the turn.
 func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) {
 	l := q.loop
-	q.used = true
+	q.idle = 0
 	defer func() { q.stalled = err == ErrStall }()
 	if err := q.prepare(); err != nil {
 		return got, err

@@ -59,7 +59,8 @@ func TestAGroupCountsAllThatItKeepsAfterAReadFromDisk(t *testing.T) {
 					return nil, err
 				}
 				_, _ = q.Take(Take{Limit: 1, LeaseMs: 600_000}, func(*Delivery) { taken = true })
-				if c := &q.messages; cold && taken && l.queues.kept < cap(c.buffer)+len(c.ahead[0].encoded) {
+				c := &q.messages
+				if cold && taken && l.queues.kept < cap(c.buffer)+len(c.cold[p.Stream()].rows[0].encoded) {
 					t.Errorf("%d bytes are counted, and the unused buffer alone has %d", l.queues.kept, cap(c.buffer))
 				}
 				return nil, nil

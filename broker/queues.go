@@ -2,6 +2,7 @@ package broker
 
 import (
 	"container/list"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ type queues struct {
 	sweep   Timer
 	unswept []*engine.Queue // those that the current sweep has not reached
 
+	censuses map[*engine.Queue]*census // of the groups whose figures were asked for
+
 	// left is how many steps the groups may still take: for the requests of a turn, and once more at its end. Work
 	// that is begun is finished, so it may fall a little below zero.
 	left int
@@ -43,7 +46,7 @@ type Queue struct {
 
 	marked bool
 	swept  bool // there was a sweep since it was last maintained
-	used   bool // there was a take since the last sweep
+	idle   int  // sweeps since the last take
 	timer  Timer
 	leadMs uint64 // of the log's time, as the dispatcher was last told
 
@@ -56,7 +59,9 @@ type Queue struct {
 	move          deadLetterMove
 }
 
-func (qs *queues) start(l *Loop) { qs.loop, qs.active = l, map[*engine.Queue]*Queue{} }
+func (qs *queues) start(l *Loop) {
+	qs.loop, qs.active, qs.censuses = l, map[*engine.Queue]*Queue{}, map[*engine.Queue]*census{}
+}
 
 func (qs *queues) endTurn() {
 	l := qs.loop
@@ -92,6 +97,7 @@ func (qs *queues) countCopy(bytes int) {
 }
 
 func (qs *queues) sweepAll(now int64) {
+	maps.DeleteFunc(qs.censuses, func(q *engine.Queue, _ *census) bool { return !q.Exists() })
 	for group := range qs.active {
 		qs.unswept = append(qs.unswept, group)
 	}
@@ -351,11 +357,13 @@ func (q *Queue) maintain() {
 }
 
 // release frees the messages read ahead if no take came since the last sweep, and the subscriptions if none waits.
+// What came from the disk stays longer while there is room, or slow workers would have it read for each job.
 func (q *Queue) release() {
-	if !q.used {
+	qs := &q.loop.queues
+	if q.idle > queueColdSweeps || q.idle > 0 && (len(q.messages.cold) == 0 || qs.kept > qs.spareBytes()) {
 		q.forgetMessages()
 	}
-	if q.used = false; q.takers.Len() == 0 {
+	if q.idle++; q.takers.Len() == 0 {
 		q.unsubscribe()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 const (
@@ -56,6 +57,8 @@ func (r *retention) retainSome() (done bool) {
 	if err != nil {
 		return err != ErrStall
 	}
+	_, leadMs := l.broker.clock.nowAndLead()
+	l.shard.Floors().SetLead(leadMs)
 	_, done = l.shard.Floors().Retain(c.batch, retentionCommands)
 	l.net.WakeAt(l.net.Now()) // the next turn submits it
 	return done
@@ -64,6 +67,9 @@ func (r *retention) retainSome() (done bool) {
 // SetRetention changes the policy of a partition, a topic or all topics, and returns the resulting policy.
 func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
+		if err := l.broker.options.require(raftlog.FeatureUnfinished); err != nil && u.OnlyUnfinished {
+			return command{}, err
+		}
 		open, err := l.batches.room(aof.NoRoom, commandBytes)
 		if err != nil {
 			return command{}, err
@@ -72,7 +78,7 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 		case errors.Is(err, engine.ErrNoPartition):
 			return command{}, problem.UnknownPartition.With("topic %q has no partition %d", u.Topic, u.Partition)
 		case err != nil:
-			return command{}, topicError(engine.ErrNoTopic, string(u.Topic))
+			return command{}, topicError(err, string(u.Topic))
 		}
 		cmd := command{batch: open.batch, concern: l.CommandConcern()}
 		if u.Scope != engine.EveryTopic {

@@ -174,7 +174,7 @@ func topicError(err error, name string) error {
 		return problem.FewerPartitions
 	case errors.Is(err, engine.ErrCompaction):
 		return problem.BadCompaction.With("%v", err)
-	case errors.Is(err, engine.ErrCompactRocket):
+	case errors.Is(err, engine.ErrCompactRocket), errors.Is(err, engine.ErrUnfinishedRocket):
 		return problem.NeedsSealed.With("%v", err)
 	case errors.Is(err, engine.ErrTopicLimit):
 		return problem.LimitReached.With("%v", err)

@@ -1202,6 +1202,7 @@ paths:
                 mode: {description: "`rocket` keeps messages only in the leader's memory. Default: `sealed`, unless `AYDER_ROCKET` is set", enum: [sealed, rocket]}
                 ttl_ms: {type: integer, minimum: 0}
                 max_bytes: {type: integer, minimum: 0}
+                retain: {$ref: '#/components/schemas/Retain'}
                 compact: {type: boolean, default: false, description: 'keep only the newest message of each key. Retention then applies only if `ttl_ms` or `max_bytes` is given'}
       responses:
         '200': {description: 'It already exists with these settings. It may have more partitions, or limits that the request did not set', content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
@@ -1416,6 +1417,7 @@ paths:
         give it one that it will never reach.
 
         The leader applies the limits every few seconds. `ttl_ms` counts from when a message was written, not from its `ts_ms`.
+        For a delayed message it counts from when that is due, and the later messages of its partition stay as long.
         `max_bytes` is per partition, counted like the topic's `bytes`. Messages are deleted in steps of about 1/64 of the
         partition, and at least 4 KiB or one second. None expires early, but some may stay one step longer, and a partition may
         end up one step below `max_bytes`.
@@ -1431,6 +1433,7 @@ paths:
               properties:
                 topic: {oneOf: [{$ref: '#/components/schemas/Name'}, {const: '*'}]}
                 partition: {type: integer, minimum: -1, description: 'only this one; not with `*`. -1 is the same as omitted'}
+                retain: {$ref: '#/components/schemas/Retain'}
                 ttl_ms: {type: integer, minimum: 0}
                 max_bytes: {type: integer, minimum: 0}
       responses:
@@ -1448,6 +1451,7 @@ paths:
                   ttl_ms: {type: integer}
                   ttl_applied: {type: boolean, description: the request had ttl_ms}
                   size_applied: {type: boolean, description: the request had max_bytes}
+                  retain: {$ref: '#/components/schemas/Retain'}
                   max_bytes: {type: integer}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
@@ -2705,10 +2709,17 @@ components:
         mode: {enum: [sealed, rocket]}
         ttl_ms: {type: integer, description: "the topic's own policy, 0: none"}
         max_bytes: {type: integer, description: likewise}
+        retain: {$ref: '#/components/schemas/Retain'}
         id: {type: integer, description: 'its number in the log, which is never reused'}
         created_batch_id: {type: integer, description: log index of the group commit that created it}
         compact: {type: boolean, description: it keeps only the newest message of each key}
         compaction: {$ref: '#/components/schemas/Compaction'}
+    Retain:
+      type: string
+      enum: [all, unfinished]
+      description: |
+        `unfinished` also deletes what all of the topic's queue groups have finished, and nothing while it has none. It is for
+        one whole topic that is sealed and was never compacted. Responses leave out the default, `all`.
     Compaction:
       type: object
       description: only while the topic is compacted
@@ -2869,14 +2880,14 @@ components:
       properties: {ok: {const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}, warning: {type: string, description: '`start` had no effect'}}
     Queue:
       type: object
-      required: [topic, group, waiting, in_flight, delayed, oldest_ms, dead_letters, dead_pending, totals, settings]
+      required: [topic, group, waiting, in_flight, delayed, dead_letters, dead_pending, totals, settings]
       properties:
         topic: {type: string}
         group: {type: string}
-        waiting: {type: integer, description: 'available, waiting for their key, or not reached by a take yet'}
+        waiting: {type: integer, description: 'available, or waiting for their key'}
         in_flight: {type: integer}
         delayed: {type: integer, description: waiting for a delay or backoff}
-        oldest_ms: {type: integer, description: how long the oldest waiting message has waited}
+        oldest_ms: {type: integer, description: 'how long the oldest waiting message has waited. Absent if the messages could not be read in time; `waiting` may then include delayed ones'}
         dead_letters: {type: integer, description: what a redrive would return}
         dead_pending: {type: integer, description: 'given up, and not yet in the dead-letter topic'}
         dead_letter_error: {type: string, description: why those cannot be written; only the leader reports it}

@@ -76,6 +76,7 @@ type Engine struct {
 	pipelines   Pipelines
 	deadTopics  deadTopics
 	conflicts   conflicts
+	holds       holds
 	gaps        map[record.Stream][]Gap // constant while loops run
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
@@ -94,6 +95,7 @@ func New(c Config) *Engine {
 	c.setDefaults()
 	e := &Engine{config: c, deadTopics: deadTopics{users: map[string][]deadTopicUser{}}}
 	e.conflicts.queues, e.conflicts.compacting = map[*Queue]queueTopics{}, map[uint32]string{}
+	e.holds.byTopic = map[uint32]map[holder]*hold{}
 	e.catalogue.engine, e.memberships.engine, e.pipelines.engine = e, e, e
 	e.memory.from, e.memory.most = c.Memory, c.RocketBytesMax
 	for i := range c.Shards {

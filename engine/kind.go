@@ -84,7 +84,7 @@ var (
 func init() {
 	kinds = []*stateKind{
 		&schemaKind, &subjectKind, &definitionKind,
-		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind,
+		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind, &unfinishedKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
 		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind,
 	}

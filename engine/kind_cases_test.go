@@ -253,6 +253,17 @@ var kindCases = map[*stateKind]kindCase{
 		show: func(e *Engine) any { return []any{e.Retention(e.TopicByID(1), 0), partitionT(e).MarkBelow(1)} },
 		live: "1/0@1",
 	},
+	&unfinishedKind: {
+		steps: []func(*world){
+			func(w *world) { w.catalogue().SetRetention(w.open[CatalogueShard], new(onlyUnfinished("t", true))) },
+			createTopic(TopicSpec{Name: "new", Partitions: 1, OnlyUnfinished: true}),
+			func(w *world) { w.catalogue().SetRetention(w.open[CatalogueShard], new(onlyUnfinished("t", false))) },
+		},
+		show: func(e *Engine) any {
+			return []bool{e.TopicByID(1).spec.OnlyUnfinished, e.Retains(), e.TopicByID(3) != nil}
+		},
+		live: bothMessages,
+	},
 	&producerKind: {
 		steps: []func(*world){
 			func(w *world) { w.sequenced(partitionT(w.e), Sequence{Producer: 7, Count: 1}) },

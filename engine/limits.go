@@ -96,7 +96,7 @@ const (
 	queueLeadSlackMs  = 100              // by which a job may be late because the clock was set
 	queueNodeSize     = 32               // jobs in a leaf of a jobTable, and kids of another node
 	queueUnsharedMax  = 16 << 10         // jobs that a leader holds twice: see jobShare
-	queueJobBytes     = 36               // of heap for a job, with its part of the tree
+	queueJobBytes     = 37               // of heap for a job, with its part of the tree
 	queueKeyBytes     = 80               // and for its place in the line of its key
 	queueReasonBytes  = 320              // and for why it was given up
 	jobBytesDefault   = 2 << 30          // of all jobs together

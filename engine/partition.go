@@ -16,7 +16,7 @@ import (
 //
 // It belongs to its shard's loop, except where a method says otherwise. A thousand topics have eight thousand of these,
 // nearly all idle, so rarely used state is behind a nil pointer. A topic's partitions are adjacent in memory but belong
-// to different loops; padding to two cache lines prevents false sharing.
+// to different loops; a size of two cache lines prevents false sharing.
 type Partition struct {
 	owner    *Shard
 	stream   record.Stream
@@ -37,7 +37,7 @@ type Partition struct {
 
 	producers *producerTable // nil: it never had any
 
-	_ [128 - 15*8]byte
+	finished atomic.Uint64 // no holder needs what is below; written by the owner, under the lock of the holds
 }
 
 // group is one consumer group's progress in one partition.

@@ -160,6 +160,9 @@ func (p *Partition) applyRecords(sec section) error {
 		}
 	}
 	p.openIndex(sec.timeMs).add(next, uint64(len(sec.Body)), sec.timeMs)
+	if sec.Flags&record.FlagSectionDelay != 0 {
+		p.index.addDelays(&sec.Section)
+	}
 	p.next.Store(end)
 	p.bytes.Store(p.bytes.Load() + uint64(len(sec.Body)))
 	p.assigned = max(p.assigned, end)

@@ -132,6 +132,7 @@ type Queue struct {
 	pending    *record.Batch // the uncommitted batch that creates, changes or deletes the group
 	deadTopic  string        // under which Engine.deadTopics lists the group
 	charged    int64         // its part of Engine.JobBytes
+	held       []uint32      // the topics of which it is a holder
 }
 
 // Queue returns the named queue group of p's topic, or nil. p must be partition 0. The group may be Pending.
@@ -200,8 +201,9 @@ func (qs *Queues) Configure(b *record.Batch, t *Topic, name string, settings Que
 	}
 	if isNew {
 		q.useDeadTopic(settings.DeadTopic) // nobody else may take the name while the group is in flight
+		q.holdTopics()
 		for _, p := range t.partitions {
-			start := p.Floor()
+			start := p.firstHeld()
 			if latest {
 				start = p.Next()
 			}
@@ -243,6 +245,7 @@ func (q *Queue) create(state QueueState) {
 		q.useDeadTopic(state.Settings.DeadTopic)
 	}
 	q.host.owner.engine.queues.Add(1)
+	q.holdTopics()
 	q.charge()
 }
 
@@ -268,6 +271,7 @@ func (q *Queue) remove() {
 		delete(p.owner.queues.hosts, p)
 	}
 	q.useDeadTopic("")
+	q.releaseTopics(func(uint32) bool { return true })
 	q.state, q.dispatcher, q.pending = QueueState{}, nil, nil
 	q.charge()
 }
@@ -305,7 +309,7 @@ func (p *Partition) applyQueue(sec section) error {
 				return fmt.Errorf("queue group %q, change %d at %v: %w", name, c.kind, c.ref, err)
 			}
 		}
-		if q.dispatcher != nil {
+		if q.holdTopics(); q.dispatcher != nil {
 			q.dispatcher.applied()
 		}
 	}

@@ -285,57 +285,8 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	return nil
 }
 
-// QueueCounts say where the messages of a queue group are at one moment.
-type QueueCounts struct {
-	Waiting     uint64 // may be taken now or when their key is free, or were not looked at yet
-	InFlight    uint64
-	Delayed     uint64
-	DeadPending uint64 // given up, and not yet in the dead-letter topic
-	DeadLetters uint64 // in that topic, and not given back
-
-	SinceMs uint64     // when the oldest waiting job became due; 0 if none is waiting
-	Unread  []QueueRef // the message at the cursor, for each partition that has one
-}
-
 // dated tells that the job waits for its first attempt, so its time is the wall's. All other times are the log's.
 func (j *job) dated() bool { return j.state == jobWaiting && j.deliveries == 0 }
-
-// Counts walks all jobs. The log's time is leadMs ahead of the wall's. Any goroutine may call it on a snapshot.
-func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
-	c := QueueCounts{InFlight: uint64(s.counts[jobLeased]), DeadPending: uint64(s.counts[jobExhausted])}
-	for l := range s.allLanes {
-		floor := e.floorOf(l.stream)
-		c.Waiting += l.own(max(l.next, floor), l.end)
-		c.DeadLetters += l.deadLetters(floor)
-		for j := range l.jobs.all {
-			if j.dated() {
-				j.atMs += leadMs
-			}
-			switch {
-			case j.state != jobWaiting || j.offset < floor:
-			case j.atMs > nowMs:
-				c.Delayed++
-			default:
-				if c.Waiting++; c.SinceMs == 0 || j.atMs < c.SinceMs {
-					c.SinceMs = max(j.atMs, 1)
-				}
-			}
-		}
-	}
-	if t := e.TopicByID(s.Topic); t != nil {
-		for _, p := range t.partitions {
-			st := p.Stats()
-			if l := s.findLane(p.stream); l != nil {
-				st.Floor = max(st.Floor, l.next)
-			}
-			if st.Floor < st.Next {
-				c.Waiting += st.Next - st.Floor - uint64(len(s.Passed(p.stream, st.Floor, st.Next)))
-				c.Unread = append(c.Unread, QueueRef{p.stream, st.Floor})
-			}
-		}
-	}
-	return c
-}
 
 // deadLetters is how many the lane could give back, from floor on.
 func (l *lane) deadLetters(floor uint64) uint64 {

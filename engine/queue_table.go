@@ -71,6 +71,7 @@ const jobLeafSpan = 1 << 30 // offsets that fit storedJob.place
 type jobTable struct {
 	first    uint64                   // at most its lowest offset, and above all offsets of earlier nodes
 	notDueMs [jobExhausted]uint64     // by state, the complement of the lowest dueMs, so that zero means none
+	notAtMs  uint64                   // likewise, of the lowest atMs of the waiting jobs
 	jobs     []storedJob              // of a leaf
 	extras   []jobExtra               // of its jobs; those that are missing at the end are zero
 	reasons  *[queueNodeSize]string   // of its jobs; nil unless one is exhausted
@@ -185,14 +186,17 @@ func (t *jobTable) earliest(state jobState) uint64 {
 	}
 }
 
-func (t *jobTable) note(state jobState, dueMs uint64) {
+func (t *jobTable) note(state jobState, atMs, dueMs uint64) {
+	if state == jobWaiting {
+		t.notAtMs = max(t.notAtMs, ^atMs)
+	}
 	t.notDueMs[state-1] = max(t.notDueMs[state-1], ^min(dueMs, heldMs))
 }
 
 func (t *jobTable) summarize() {
-	t.notDueMs = [jobExhausted]uint64{}
+	t.notDueMs, t.notAtMs = [jobExhausted]uint64{}, 0
 	for i, s := range t.jobs {
-		t.note(s.state(), s.atMs+t.extra(i).lateMs)
+		t.note(s.state(), s.atMs, s.atMs+t.extra(i).lateMs)
 	}
 	if t.dueMs(jobExhausted) == neverMs {
 		t.reasons = nil
@@ -200,6 +204,7 @@ func (t *jobTable) summarize() {
 	for i := range t.kids {
 		a, b := &t.notDueMs, &t.kids[i].notDueMs
 		a[0], a[1], a[2] = max(a[0], b[0]), max(a[1], b[1]), max(a[2], b[2])
+		t.notAtMs = max(t.notAtMs, t.kids[i].notAtMs)
 	}
 }
 
@@ -226,7 +231,7 @@ func (t *jobTable) pushIfRoom(j job) bool {
 	default:
 		t.kids = append(t.kids, t.kids[0].sibling(j))
 	}
-	t.note(j.state, j.dueMs)
+	t.note(j.state, j.atMs, j.dueMs)
 	return true
 }
 
@@ -294,7 +299,7 @@ func (t *jobTable) recycle() {
 // sibling makes a node as high as t, with one job.
 func (t *jobTable) sibling(j job) jobTable {
 	s := jobTable{first: j.offset}
-	if s.note(j.state, j.dueMs); t.kids == nil {
+	if s.note(j.state, j.atMs, j.dueMs); t.kids == nil {
 		s.jobs = spareLeaves.Get().(*jobLeaf)[:0]
 		s.put(0, j)
 	} else {

@@ -65,7 +65,9 @@ func sampleQueues(t testing.TB) *world {
 		w.decide(q, func(d *Dispatcher) { d.EndMove([]Receipt{r}, dead.Next()-1, dead.Next()) })
 	}
 	q.host.owner.Floors().CutBefore(w.open[0], q.host, Mark{Offset: 7})
+	flags := record.AlignedSize(w.open[0].Size()) + 5
 	q.host.owner.Produce(w.open[0], q.host, &record.Record{Value: []byte("later"), DeliverAtMs: 5000}, ProduceOptions{})
+	w.open[0].Bytes()[flags] &^= record.FlagSectionDelay // as 0.2.0 wrote it
 	w.commit()
 	w.decide(q, func(d *Dispatcher) {
 		for _, ref := range d.Gone(10) {

@@ -70,7 +70,7 @@ func (e *Engine) Retention(t *Topic, partition uint32) Policy {
 
 // retaining is 1 for a topic that has any policy, or memory that is bounded by one.
 func (t *Topic) retaining() int64 {
-	if t.HasPolicy() || t.spec.Mode == Rocket {
+	if t.HasPolicy() || t.spec.OnlyUnfinished || t.spec.Mode == Rocket {
 		return 1
 	}
 	return 0
@@ -99,10 +99,13 @@ type RetentionUpdate struct {
 	SetTTL      bool
 	SetMaxBytes bool
 	Policy
+
+	SetUnfinished  bool // OneTopic only
+	OnlyUnfinished bool
 }
 
 // SetRetention adds a command to b that changes a policy. Errors:
-// ErrNoTopic, ErrNoPartition.
+// ErrNoTopic, ErrNoPartition, ErrUnfinishedRocket, ConflictError.
 func (c *Catalogue) SetRetention(b *record.Batch, u *RetentionUpdate) error {
 	var at record.Stream
 	if u.Scope != EveryTopic {
@@ -112,6 +115,9 @@ func (c *Catalogue) SetRetention(b *record.Batch, u *RetentionUpdate) error {
 			return ErrNoTopic
 		case u.Scope == OnePartition && u.Partition >= t.Partitions():
 			return ErrNoPartition
+		}
+		if err := t.withOnlyUnfinished(u.OnlyUnfinished).spec.checkUnfinished(t.MayHaveHoles()); err != nil {
+			return err
 		}
 		at = record.Stream{Topic: t.id, Partition: u.Partition}
 	}
@@ -124,18 +130,25 @@ const (
 	retentionBytes   = 24
 	fieldTTL         = 1
 	fieldMaxBytes    = 2
+	fieldUnfinished  = 4
 )
 
 // append encodes the update as docs/FORMAT.md specifies.
 func (u *RetentionUpdate) append(b []byte) []byte {
-	fields := byte(0)
+	fields, unfinished := byte(0), byte(0)
 	if u.SetTTL {
 		fields |= fieldTTL
 	}
 	if u.SetMaxBytes {
 		fields |= fieldMaxBytes
 	}
-	b = append(b, retentionVersion, byte(u.Scope), fields, 0, 0, 0, 0, 0)
+	if u.SetUnfinished {
+		fields |= fieldUnfinished
+	}
+	if u.OnlyUnfinished {
+		unfinished = 1
+	}
+	b = append(b, retentionVersion, byte(u.Scope), fields, unfinished, 0, 0, 0, 0)
 	b = binary.LittleEndian.AppendUint64(b, u.TTLMs)
 	return binary.LittleEndian.AppendUint64(b, u.MaxBytes)
 }
@@ -145,6 +158,7 @@ func readRetention(b []byte) (u RetentionUpdate, err error) {
 		return u, fmt.Errorf("retention of %d bytes: %w", len(b), record.ErrMalformed)
 	}
 	u.Scope, u.SetTTL, u.SetMaxBytes = RetentionScope(b[1]), b[2]&fieldTTL != 0, b[2]&fieldMaxBytes != 0
+	u.SetUnfinished, u.OnlyUnfinished = b[2]&fieldUnfinished != 0, b[3] == 1
 	u.TTLMs, u.MaxBytes = binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])
 	return u, nil
 }
@@ -178,6 +192,9 @@ func (e *Engine) applyRetention(sec section) error {
 	case t == nil || u.Scope == OnePartition && sec.Stream.Partition >= t.Partitions():
 		return fmt.Errorf("retention: no such topic or partition: %w", ErrDiverged)
 	case u.Scope == OneTopic:
+		if u.SetUnfinished {
+			t = t.withOnlyUnfinished(u.OnlyUnfinished)
+		}
 		e.catalogue.replace(t.withPolicy(u.change(t.Policy())))
 	default:
 		e.catalogue.replace(t.withOwn(sec.Stream.Partition, u.change(t.own[sec.Stream.Partition])))
@@ -216,13 +233,16 @@ func (w Written) at(frameMs, nowMs uint64) uint64 {
 // SetWritten has retention ask w. Only decisions depend on it, not what applying them does.
 func (fl *Floors) SetWritten(w Written) { fl.written = w }
 
+// SetLead tells Retain how far the log's time is ahead of the wall's, for the messages that wait for a date.
+func (fl *Floors) SetLead(ms uint64) { fl.leadMs = ms }
+
 // Retain adds commands to b that move the floors of this shard's partitions as their policies require. Each call
 // handles some topics and resumes where the last one stopped; done reports that it reached the end, and the next call
 // starts over. It adds at most commandsMax commands, plus those of one more topic.
 //
 // Policies are ordinary commands and belong to the catalogue. Every few seconds the node that accepts writes evaluates
 // them and logs the result as a floor (retention_floor.go). A message's age is measured from its frame's time, not from
-// the time that the client set.
+// the time that the client set; that of a delayed one from when it is due.
 func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := fl.shard.engine, fl.shard.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})
@@ -232,14 +252,18 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 			return commands, true
 		}
 		if t := list.get(fl.cursor); t != nil && (every || t.retaining() > 0) {
-			commands += fl.retainTopic(b, t, now)
-			looked += len(t.partitions)
+			holders := 0
+			if t.spec.OnlyUnfinished {
+				holders = e.holds.review(fl.shard, t)
+			}
+			commands += fl.retainTopic(b, t, now, holders > 0)
+			looked += len(t.partitions) * (1 + holders)
 		}
 	}
 	return commands, false
 }
 
-func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64) (commands int) {
+func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, dropFinished bool) (commands int) {
 	for i, p := range t.partitions {
 		if p.owner != fl.shard || p.index == nil && p.rocket == nil {
 			continue
@@ -249,11 +273,15 @@ func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64) (commands i
 			p.rocket.retain(p, policy, now)
 			continue
 		}
-		m := p.index.expired(policy, p.Next(), now, fl.written)
-		if m.offset <= p.Floor() || m.offset <= fl.pending[p].at.Offset {
+		offset := p.index.expired(policy, p.Next(), now, fl.leadMs, fl.written)
+		if dropFinished {
+			offset = max(offset, p.finished.Load())
+		}
+		if offset <= p.Floor() || offset <= fl.pending[p].at.Offset {
 			continue
 		}
-		if _, err := fl.CutBefore(b, p, Mark{m.offset, m.bytes}); err != nil {
+		// Between two marks the size is not known without reading, so those bytes count until the next one is passed.
+		if _, err := fl.CutBefore(b, p, Mark{offset, p.MarkBelow(offset).Bytes}); err != nil {
 			panic("bug: a partition's own mark is above its end")
 		}
 		commands++

@@ -49,6 +49,9 @@ func (c *Capture) appendRetention(dst []byte) []byte {
 	}
 	for p := range c.eachPartition {
 		if p.index != nil {
+			for _, s := range p.index.delays {
+				r.indexes = append(r.indexes, capturedIndex{p.stream, s.asIndex(p.floor)})
+			}
 			r.indexes = append(r.indexes, capturedIndex{p.stream, p.index})
 		}
 	}
@@ -198,7 +201,7 @@ func (e *Engine) restoreIndex(d *codec.Reader) error {
 		return fmt.Errorf("sparse index of stream %v: %w", stream, err)
 	}
 	if p.index != nil {
-		p.index = &l
+		p.index.restore(l)
 	}
 	return nil
 }

@@ -33,6 +33,8 @@ type sparseIndex struct {
 	marks  []mark // above the floor, growing
 	total  uint64 // bytes of all messages that there ever were
 	lastMs uint64 // time of the newest message's frame
+
+	delays []delaySpan // in order, and at most one between two marks
 }
 
 // openIndex returns the partition's sparse index, made if need be.
@@ -94,6 +96,7 @@ func (l *sparseIndex) thin() {
 		}
 	}
 	l.marks = append(kept, l.last())
+	l.fitDelays()
 }
 
 // below returns the highest mark at or below an offset.
@@ -109,22 +112,24 @@ func (l *sparseIndex) below(offset uint64) mark {
 func (l *sparseIndex) cut(m mark) {
 	n := sort.Search(len(l.marks), func(i int) bool { return l.marks[i].offset > m.offset })
 	l.floor, l.marks = m, l.marks[n:]
+	l.fitDelays()
 }
 
 // end is behind the last message, whose offset is next-1.
 func (l *sparseIndex) end(next uint64) mark { return mark{next, l.total, l.lastMs} }
 
-// expired returns the highest place below which every message is older than the policy wants, or beyond the size that
-// it allows. It is the floor itself where nothing is.
-func (l *sparseIndex) expired(p Policy, next, nowMs uint64, written Written) mark {
-	m := l.floor
+// expired returns the highest offset below which every message has been due for longer than the policy wants, or is
+// beyond the size that it allows. It is the floor itself where nothing is.
+func (l *sparseIndex) expired(p Policy, next, nowMs, leadMs uint64, w Written) uint64 {
+	offset := l.floor.offset
 	if p.TTLMs > 0 && nowMs >= p.TTLMs {
-		m = l.olderThan(nowMs-p.TTLMs, next, func(ms uint64) uint64 { return written.at(ms, nowMs) })
+		written := func(ms uint64) uint64 { return w.at(ms, nowMs) }
+		offset = min(l.olderThan(nowMs-p.TTLMs, next, written).offset, l.dueBy(nowMs-p.TTLMs, leadMs, written))
 	}
-	if p.MaxBytes > 0 && l.total-m.bytes > p.MaxBytes {
-		m = l.beyond(p.MaxBytes)
+	if p.MaxBytes > 0 && l.total-l.floor.bytes > p.MaxBytes {
+		offset = max(offset, l.beyond(p.MaxBytes).offset)
 	}
-	return m
+	return offset
 }
 
 // olderThan returns the highest place below which everything was written at timeMs or before.
@@ -151,6 +156,6 @@ func (l *sparseIndex) beyond(size uint64) mark {
 // capture returns a copy that stays as it is.
 func (l *sparseIndex) capture() sparseIndex {
 	c := *l
-	c.marks = slices.Clip(l.marks)
+	c.marks, c.delays = slices.Clip(l.marks), slices.Clone(l.delays)
 	return c
 }

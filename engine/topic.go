@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -62,6 +63,8 @@ type TopicSpec struct {
 	MaxBytes   uint64 // size per partition beyond which the oldest may go, 0: none
 	Compaction Compaction
 	Configs    Configs
+
+	OnlyUnfinished bool // messages go as soon as all its queue groups have finished them
 }
 
 func (t *TopicSpec) validate() error {
@@ -73,7 +76,7 @@ func (t *TopicSpec) validate() error {
 	case t.Mode != Sealed && t.Mode != Rocket:
 		return errMode
 	}
-	return t.Compaction.Validate(t.Mode)
+	return cmp.Or(t.Compaction.Validate(t.Mode), t.checkUnfinished(t.Compaction.On))
 }
 
 // ValidName reports whether a topic or a queue group may be called so.

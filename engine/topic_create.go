@@ -71,6 +71,10 @@ func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, erro
 	if spec.Configs != "" {
 		c.SetConfigs(b, id, spec.Configs)
 	}
+	if spec.OnlyUnfinished {
+		u := RetentionUpdate{Scope: OneTopic, SetUnfinished: true, OnlyUnfinished: true}
+		b.AppendCommand(record.SectionRetention, record.Stream{Topic: id}, 0, u.append(nil))
+	}
 	if mayHaveOwner([]byte(spec.Name)) {
 		c.engine.deadTopics.coming.Store(spec.Name, nil)
 	}
@@ -112,6 +116,7 @@ func (c *Catalogue) knownTopic(spec *TopicSpec) (Creation, bool, error) {
 // finds the topic that he made.
 func (t *TopicSpec) satisfies(want *TopicSpec) bool {
 	return t.Mode == want.Mode && t.Partitions >= want.Partitions && (t.Compaction.On || !want.Compaction.On) &&
+		(t.OnlyUnfinished || !want.OnlyUnfinished) &&
 		(want.TTLMs == 0 || want.TTLMs == t.TTLMs) && (want.MaxBytes == 0 || want.MaxBytes == t.MaxBytes)
 }
 

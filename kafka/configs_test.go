@@ -388,3 +388,17 @@ func TestConfigsAndMetadataDuringAnUpgrade(t *testing.T) {
 			slices.Contains(strings.Fields(p.configs("t")), "segment.ms=5") && p.committed("a b") == "1:note"
 	})
 }
+
+func TestConfigsLeaveRetainAlone(t *testing.T) {
+	t.Parallel()
+	s := run(t, servertest.Options{})
+	p, c := dial(t, s.kafka), s.Connect(t)
+	c.MustDo(t, "POST", "/broker/topics", `{"name":"t","retain":"unfinished"}`)
+	want(t, "compaction", p.alter("t", "cleanup.policy=compact"), invalidConfig)
+	ask[*kmsg.AlterConfigsResponse](p, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "retention.bytes", Value: new("7")}},
+	}}})
+	r := c.MustDo(t, "GET", "/broker/topics/t", "")
+	want(t, "after all were replaced", strings.Contains(string(r.Body), `"max_bytes":7,"retain":"unfinished"`), true)
+}

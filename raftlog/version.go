@@ -31,6 +31,7 @@ const (
 	FeatureErase   Feature = transport.MinorRecovery
 
 	FeatureSubjects   Feature = transport.MinorRecovery
+	FeatureUnfinished Feature = transport.MinorRecovery
 	FeatureCompaction Feature = transport.MinorRecovery
 )
 

@@ -38,7 +38,7 @@ type queueDescription struct {
 	Waiting         uint64        `json:"waiting"`
 	InFlight        uint64        `json:"in_flight"`
 	Delayed         uint64        `json:"delayed"`
-	OldestMs        uint64        `json:"oldest_ms"`
+	OldestMs        *uint64       `json:"oldest_ms,omitempty"`
 	DeadLetters     uint64        `json:"dead_letters"`
 	DeadPending     uint64        `json:"dead_pending"`
 	DeadLetterError string        `json:"dead_letter_error,omitempty"`

@@ -14,6 +14,25 @@ type policy struct {
 	MaxBytes uint64 `json:"max_bytes"`
 }
 
+// retain is the JSON form of engine.TopicSpec.OnlyUnfinished. Responses leave out the default.
+type retain string
+
+const retainAll, retainUnfinished retain = "all", "unfinished"
+
+func retainOf(t *engine.Topic) retain {
+	if t != nil && t.Spec().OnlyUnfinished {
+		return retainUnfinished
+	}
+	return ""
+}
+
+func (r *retain) onlyUnfinished() (bool, error) {
+	if r != nil && *r != retainAll && *r != retainUnfinished {
+		return false, problem.BadJSON.With(`retain must be "all" or "unfinished"`)
+	}
+	return r != nil && *r == retainUnfinished, nil
+}
+
 // DeleteBefore raises a partition's floor, and reports how much was deleted.
 func DeleteBefore(r *Request) (any, error) {
 	var q struct {
@@ -48,6 +67,7 @@ type retentionRequest struct {
 	Partition *int64  `json:"partition"` // nil or -1: all
 	TTLMs     *uint64 `json:"ttl_ms"`
 	MaxBytes  *uint64 `json:"max_bytes"`
+	Retain    *retain `json:"retain"`
 }
 
 // SetRetention changes how long messages are kept: in a partition, a topic, or all topics.
@@ -57,8 +77,9 @@ func SetRetention(r *Request) (any, error) {
 		Topic     string `json:"topic"`
 		Partition *int64 `json:"partition,omitempty"`
 		policy
-		TTLApplied  bool `json:"ttl_applied"`
-		SizeApplied bool `json:"size_applied"`
+		Retain      retain `json:"retain,omitempty"`
+		TTLApplied  bool   `json:"ttl_applied"`
+		SizeApplied bool   `json:"size_applied"`
 	}
 	var q retentionRequest
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
@@ -74,6 +95,7 @@ func SetRetention(r *Request) (any, error) {
 	now, err := r.SetRetention(u)
 	return answer{
 		Topic: q.Topic, Partition: q.Partition, policy: policy(now), TTLApplied: u.SetTTL, SizeApplied: u.SetMaxBytes,
+		Retain: retainOf(r.Server.Broker.Engine().Topic(u.Topic)),
 	}, err
 }
 
@@ -84,11 +106,17 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 	if u.SetMaxBytes = q.MaxBytes != nil; u.SetMaxBytes {
 		u.MaxBytes = *q.MaxBytes
 	}
+	u.SetUnfinished = q.Retain != nil
+	if u.OnlyUnfinished, err = q.Retain.onlyUnfinished(); err != nil {
+		return u, err
+	}
 	switch all := q.Topic == "*"; {
 	case q.Topic == "":
 		return u, problem.MissingTopic
-	case !u.SetTTL && !u.SetMaxBytes:
-		return u, problem.BadJSON.With("ttl_ms or max_bytes is required; 0 clears it")
+	case !u.SetTTL && !u.SetMaxBytes && !u.SetUnfinished:
+		return u, problem.BadJSON.With("retain, ttl_ms or max_bytes is required; 0 clears a limit")
+	case u.SetUnfinished && (all || q.Partition != nil):
+		return u, problem.BadJSON.With(`retain is for one whole topic, not for a partition or "*"`)
 	case max(u.TTLMs, u.MaxBytes) > math.MaxInt64:
 		return u, problem.BadJSON.With("ttl_ms and max_bytes must be integers from 0 to 2^63-1")
 	case q.Partition != nil && uint64(*q.Partition) > math.MaxUint32:

@@ -25,6 +25,7 @@ func CreateTopic(r *Request) (any, error) {
 		TTLMs      uint64  `json:"ttl_ms"`
 		MaxBytes   uint64  `json:"max_bytes"`
 		Compact    bool    `json:"compact"`
+		Retain     *retain `json:"retain"`
 	}
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
 		return nil, err
@@ -37,6 +38,12 @@ func CreateTopic(r *Request) (any, error) {
 	if q.Compact {
 		spec.Mode, spec.Compaction = engine.Sealed, engine.DefaultCompaction()
 		spec.Compaction.Retention = q.TTLMs != 0 || q.MaxBytes != 0
+	}
+	var err error
+	if spec.OnlyUnfinished, err = q.Retain.onlyUnfinished(); err != nil {
+		return nil, err
+	} else if spec.OnlyUnfinished {
+		spec.Mode = engine.Sealed
 	}
 	if q.Partitions != nil {
 		spec.Partitions = *q.Partitions
@@ -85,6 +92,7 @@ type topicSettings struct {
 	Partitions uint32 `json:"partitions"`
 	Mode       string `json:"mode"`
 	policy
+	Retain  retain `json:"retain,omitempty"`
 	ID      uint32 `json:"id"`
 	Created uint64 `json:"created_batch_id"`
 	compactionState
@@ -93,7 +101,10 @@ type topicSettings struct {
 func settingsOf(t *engine.Topic) topicSettings {
 	s := t.Spec()
 	return topicSettings{
-		s.Name, s.Partitions, s.Mode.String(), policy{s.TTLMs, s.MaxBytes}, t.ID(), t.Created(), stateOf(s.Compaction),
+		s.Name, s.Partitions, s.Mode.String(),
+		policy{s.TTLMs, s.MaxBytes},
+		retainOf(t), t.ID(), t.Created(),
+		stateOf(s.Compaction),
 	}
 }
 

@@ -105,6 +105,14 @@ groups:
           summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} has a job that has waited for more than 15 minutes"
           description: Its workers are gone or too slow, or it has reached a limit. A take says which.
 
+      - alert: AyderQueueAgeUnknown
+        expr: max by (topic, group) (ayder_queue_group_waiting) > 0 unless max by (topic, group) (ayder_queue_group_oldest_seconds)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No node can tell how long the jobs of queue group {{ $labels.group }} of {{ $labels.topic }} have waited"
+          description: Their messages cannot be read in time, so AyderQueueBehind cannot fire. Look for a slow or damaged disk.
+
       - alert: AyderQueueRetries
         expr: max by (topic, group) (rate(ayder_queue_group_retried_total[5m]) / rate(ayder_queue_group_delivered_total[5m])) > 0.5
         for: 10m
@@ -126,4 +134,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} has lost jobs to retention"
-          description: The topic's retention is shorter than this group's backlog or delays.
+          description: The topic's retention is shorter than this group's backlog or retries.

@@ -232,7 +232,23 @@ tests:
           - exp_labels: {severity: warning, topic: t, group: g}
             exp_annotations:
               summary: Queue group g of t has lost jobs to retention
-              description: The topic's retention is shorter than this group's backlog or delays.
+              description: The topic's retention is shorter than this group's backlog or retries.
+
+  - name: jobs whose age one node knows, and jobs whose age none does
+    interval: 1m
+    input_series:
+      - {series: 'ayder_queue_group_waiting{topic="t",group="known",instance="a"}', values: '5x20'}
+      - {series: 'ayder_queue_group_oldest_seconds{topic="t",group="known",instance="b"}', values: '0x20'}
+      - {series: 'ayder_queue_group_waiting{topic="t",group="g",instance="a"}', values: '5x20'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: AyderQueueAgeUnknown}
+      - eval_time: 20m
+        alertname: AyderQueueAgeUnknown
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: t, group: g}
+            exp_annotations:
+              summary: No node can tell how long the jobs of queue group g of t have waited
+              description: Their messages cannot be read in time, so AyderQueueBehind cannot fire. Look for a slow or damaged disk.
 
   - name: full memory
     interval: 1m

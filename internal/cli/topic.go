@@ -46,6 +46,7 @@ type topic struct {
 	TTLMs      uint64 `json:"ttl_ms"`
 	MaxBytes   uint64 `json:"max_bytes"`
 	Compact    bool   `json:"compact"`
+	Retain     string `json:"retain"`
 	List       []struct {
 		Partition uint32 `json:"partition"`
 		Earliest  uint64 `json:"earliest_offset"`
@@ -71,14 +72,22 @@ func topicList(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
+func retainFlag(f *pflag.FlagSet) *string {
+	return f.String("retain", "", "`all|unfinished`; unfinished deletes what all queue groups have finished")
+}
+
 func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
 	partitions := f.Uint32("partitions", 0, "number of partitions (default: the server's setting)")
 	mode := f.String("mode", "", "sealed (on disk before it is acknowledged) or rocket (in memory only)")
 	ttl := ageFlag(f, "ttl", "delete messages older than this")
 	size := sizeFlag(f, "max-bytes", "delete the oldest messages when a partition exceeds this size")
+	retain := retainFlag(f)
 	compact := f.Bool("compact", false, "keep only the newest message of each key")
 	return func(s *session, args []string) error {
 		command := map[string]any{"name": args[0]}
+		if f.Changed("retain") {
+			command["retain"] = *retain
+		}
 		if *compact {
 			command["compact"] = true
 		}
@@ -103,6 +112,9 @@ func topicDescribe(*pflag.FlagSet) func(*session, []string) error {
 		var t topic
 		if done, err := s.get("/broker/topics/"+segment(args[0]), nil, &t); done || err != nil {
 			return err
+		}
+		if t.Retain != "" {
+			t.Mode += ", retains " + t.Retain
 		}
 		if t.Compact {
 			t.Mode += ", compacted"
@@ -150,12 +162,16 @@ func topicDeleteBefore(*pflag.FlagSet) func(*session, []string) error {
 
 func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "only this partition")
+	retain := retainFlag(f)
 	ttl := ageFlag(f, "ttl", "delete messages older than this")
 	size := sizeFlag(f, "max-bytes", "delete the oldest messages when a partition exceeds this size")
 	return func(s *session, args []string) error {
 		command := map[string]any{"topic": args[0]}
 		if f.Changed("partition") {
 			command["partition"] = *partition
+		}
+		if f.Changed("retain") {
+			command["retain"] = *retain
 		}
 		if f.Changed("ttl") {
 			command["ttl_ms"] = ttl.Milliseconds()

@@ -85,6 +85,13 @@ func TestTopicChanged(t *testing.T) {
 	p.sees("Retention of changed is changed.")
 	mustSay(t, s, "/broker/topics/changed", `"mode":"sealed","ttl_ms":172800000`)
 
+	p.press("Change retention")
+	p.fill("Jobs that all queues have finished", "unfinished")
+	p.sees("even if other readers have not. Apart from those:")
+	p.press("Save")
+	p.sees(". Messages are deleted once all its queues have finished them")
+	mustSay(t, s, "/broker/topics/changed", `"retain":"unfinished"`)
+
 	p.press("Delete")
 	p.sees("the offsets of 1 group in it: slow")
 	p.mustBeClean()

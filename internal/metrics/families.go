@@ -127,8 +127,14 @@ var families = []family{
 		func(q *QueueGroup) float64 { return float64(q.InFlight) }),
 	perQueueGroup("delayed", "Messages waiting out a delay, or the backoff after a failed attempt.",
 		func(q *QueueGroup) float64 { return float64(q.Delayed) }),
-	perQueueGroup("oldest_seconds", "Age of the oldest waiting message.",
-		func(q *QueueGroup) float64 { return float64(q.OldestMs) / 1e3 }),
+	labelled("queue_group_oldest_seconds", "Age of the oldest waiting message; absent while it is unknown.",
+		func(s *Sample, out *series) {
+			for _, q := range s.QueueGroups {
+				if q.OldestMs != nil {
+					out.add(prometheus.GaugeValue, float64(*q.OldestMs)/1e3, q.Topic, q.Group)
+				}
+			}
+		}, "topic", "group"),
 	perQueueGroup("dead_letters", "Dead letters that have not been returned to the queue.",
 		func(q *QueueGroup) float64 { return float64(q.DeadLetters) }),
 	perQueueGroup("dead_pending", "Abandoned messages not yet written to the dead-letter topic.",

@@ -37,7 +37,7 @@ func fullSample() *Sample {
 		RocketBytes: 262144,
 		GroupLags:   []GroupLag{{"g", "orders", 1, 7}}, GroupLagsTotal: 4, GroupMembers: map[string]int{"g": 2},
 		Queries:     Queries{Running: 1, Waiting: 2, Ended: 3, Refused: 4, Scanned: 5, WorkedNs: 6_500_000_000},
-		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3}},
+		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3, OldestMs: new(uint64)}},
 		Pipelines:   []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
 
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},

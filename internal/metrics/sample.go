@@ -135,7 +135,7 @@ type QueueGroup struct {
 	Topic, Group string
 
 	Waiting, InFlight, Delayed, DeadLetters, DeadPending uint64
-	OldestMs                                             uint64
+	OldestMs                                             *uint64 // nil: unknown
 	Delivered, Retried, Acked, Dead, Expired, Cancelled  uint64
 	Paused                                               bool
 }

@@ -120,6 +120,9 @@ func (b *Batch) AppendRecord(s Stream, offset uint64, r *Record) {
 	if r.HasIdem {
 		h[5] |= FlagSectionIdem
 	}
+	if r.DeliverAtMs != 0 {
+		h[5] |= FlagSectionDelay
+	}
 	if r.TimeMs > b.TimeMs {
 		h[5] |= FlagSectionAhead
 	}

@@ -55,6 +55,9 @@ const FlagSectionIdem uint8 = 1 << 0
 // perhaps than its frame's. Whoever looks for a time knows of all others that they are no later than their frame.
 const FlagSectionAhead uint8 = 1 << 1
 
+// FlagSectionDelay marks a records section in which at least one record has a time of delivery. 0.2.0 never sets it.
+const FlagSectionDelay uint8 = 1 << 2
+
 // Stream names a partition by numbers: the log knows no topic names.
 type Stream struct{ Topic, Partition uint32 }
 

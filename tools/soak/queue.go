@@ -104,7 +104,9 @@ func (q *queueClient) anew() error {
 	settings.method = "PUT"
 	for _, r := range []request{
 		remove("/broker/topics/" + q.name), remove("/broker/topics/" + q.name + ".g.dead"),
-		post("/broker/topics", `{"name":%q,"partitions":%d}`, q.name, 1+q.random.IntN(defaultPartitions)), settings,
+		post("/broker/topics", `{"name":%q,"partitions":%d,"retain":%q}`,
+			q.name, 1+q.random.IntN(defaultPartitions), []string{"all", "unfinished"}[q.random.IntN(2)]),
+		settings,
 	} {
 		if _, err := q.do(r, 200, 201, 404); err != nil {
 			return err

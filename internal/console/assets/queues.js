@@ -8,7 +8,7 @@ import { jobList } from './jobs.js';
 import { button, crumb, Facts, head, linkButton, panel, Tile, tileRow } from './parts.js';
 import { count, duration, plural } from './format.js';
 
-const oldest = (q) => (q.waiting ? duration(q.oldest_ms) : '–');
+const oldest = (q) => (!q.waiting ? '–' : 'oldest_ms' in q ? duration(q.oldest_ms) : 'unknown');
 
 export async function show(context) {
   const [, topic, group] = context.args;

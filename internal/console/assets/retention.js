@@ -11,13 +11,17 @@ import { bytes, count, duration, localTime, plural, sum } from './format.js';
 const units = [[864e5, 'days'], [36e5, 'hours'], [6e4, 'minutes']];
 const groupsChecked = 5, queuesChecked = 20;
 
+export const finishedGo = 'Messages are deleted once all its queues have finished them, even if other readers have not.';
+
 // kept is a policy in words.
 export function kept({ ttl_ms, max_bytes }) {
   return `${ttl_ms ? `Kept for ${duration(ttl_ms)}` : 'No time limit'}${max_bytes ? `, at most ${bytes(max_bytes)} per partition` : ''}.`;
 }
 
 // retentionOf is what holds for a topic: a partition's own policy, or that for all topics, may come into it.
-export function retentionOf(topic) {
+export const retentionOf = (topic) => limitsOf(topic) + (topic.retain ? ` ${finishedGo}` : '');
+
+function limitsOf(topic) {
   const all = new Set(topic.partition_list.map((p) => kept(p.retention)));
   if (all.size > 1) return `${kept(topic)} Some partitions have a policy of their own.`;
   return all.has(kept(topic)) ? kept(topic) : `${[...all][0]} This comes from the policy for all topics, or from the partitions’ own.`;
@@ -30,14 +34,17 @@ function inForce(...policies) {
 }
 
 // retentionFields are {nodes, policy()}.
-export function retentionFields({ ttl_ms = 0, max_bytes = 0 }) {
+export function retentionFields({ ttl_ms = 0, max_bytes = 0, retain = 'all' }) {
   const [size] = units.find(([ms]) => ttl_ms % ms === 0) ?? units.at(-1);
   const number = (value) => h('input', { type: 'number', min: 0, step: 'any', placeholder: 'not set', value: value || '' });
   const time = number(ttl_ms / size), mebibytes = number(max_bytes / 2 ** 20), unit = select({}, units);
+  const finished = select({}, [['all', 'keep them'], ['unfinished', 'delete them']]);
   unit.value = size;
+  finished.value = retain;
   return {
-    nodes: [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Size limit per partition (MiB)', mebibytes)],
-    policy: () => ({ ttl_ms: Math.round(time.value * unit.value), max_bytes: Math.round(mebibytes.value * 2 ** 20) }),
+    nodes: [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Size limit per partition (MiB)', mebibytes),
+      field('Jobs that all queues have finished', finished)],
+    policy: () => ({ ttl_ms: Math.round(time.value * unit.value), max_bytes: Math.round(mebibytes.value * 2 ** 20), ...(finished.value !== retain && { retain: finished.value }) }),
   };
 }
 
@@ -97,8 +104,9 @@ export async function changeRetention(topic, view) {
       const own = partitions.filter((p) => p.own_retention).length;
       return {
         says: [kept(policy) + inherited, own > 0 && `${plural(own, 'partition has limits of its own', 'partitions have limits of their own')}, which take precedence.`,
+          (plan.retain ?? topic.retain) === 'unfinished' && `${finishedGo} Apart from those:`,
           ...losses(partitions, readers, true),
-          policy.ttl_ms > 0 && 'The estimate uses the messages’ timestamps; retention uses the time they were stored.'],
+          policy.ttl_ms > 0 && 'The estimate uses the messages’ timestamps; retention uses the time they were stored, or are due.'],
         plan,
       };
     },

@@ -7,7 +7,7 @@ import { form } from './dialog.js';
 import { button, head, link, nameInput } from './parts.js';
 import { pagedList } from './list.js';
 import { showTopic } from './topic.js';
-import { kept, retentionFields } from './retention.js';
+import { finishedGo, kept, retentionFields } from './retention.js';
 import { bytes, count, plural, rate } from './format.js';
 
 const sorts = [['name', 'name'], ['-messages', 'most messages'], ['-bytes', 'largest size'], ['-partitions', 'most partitions']];
@@ -71,9 +71,9 @@ async function create(say, refresh) {
     cost() {
       const n = Number(partitions.value), policy = retention.policy();
       if (mode.value === 'compact') return { says: [`Every message needs a key, and replaces the older ones of that key. ${kept(policy)}`, 'Partitions cannot be added once it has messages.'] };
-      const room = policy.max_bytes ? `It will hold up to ${bytes(policy.max_bytes * n)}.` : policy.ttl_ms || mode.value === 'rocket' ? '' : 'It grows until you delete messages.';
+      const room = policy.max_bytes ? `It will hold up to ${bytes(policy.max_bytes * n)}.` : policy.ttl_ms || policy.retain || mode.value === 'rocket' ? '' : 'It grows until you delete messages.';
       return {
-        says: [`Up to ${plural(n, 'member')} of a group can share it. Partitions can be added later, but not removed.`, `${kept(policy)} ${room}`,
+        says: [`Up to ${plural(n, 'member')} of a group can share it. Partitions can be added later, but not removed.`, `${kept(policy)} ${room}`, policy.retain && finishedGo,
           !(policy.ttl_ms && policy.max_bytes) && 'If there is a policy for all topics, it applies where you set no limit.'],
       };
     },

@@ -1,0 +1,189 @@
+package broker
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// census is what this node has read about the messages that a queue group has not reached, so that the next request
+// for its figures reads only what has changed.
+type census struct {
+	busy    chan struct{} // is full while a call uses the other fields
+	tallies map[record.Stream][]tally
+
+	notes  *ClockNotes // by which the times in the tallies were worked out
+	leadMs uint64      // likewise
+}
+
+func (qs *queues) censusOf(q *engine.Queue) *census {
+	if qs.censuses[q] == nil {
+		qs.censuses[q] = &census{busy: make(chan struct{}, 1)}
+	}
+	return qs.censuses[q]
+}
+
+// lock gives up only if it has to wait beyond the end of ctx.
+func (c *census) lock(ctx context.Context) bool {
+	select {
+	case c.busy <- struct{}{}:
+		return true
+	default:
+	}
+	select {
+	case c.busy <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (c *census) unlock() { <-c.busy }
+
+// begin empties the census, and returns its tallies unless the clock was set since they were made.
+func (c *census) begin(notes *ClockNotes, leadMs uint64) (old map[record.Stream][]tally) {
+	old, c.tallies = c.tallies, map[record.Stream][]tally{}
+	if notes != c.notes || max(leadMs, c.leadMs)-min(leadMs, c.leadMs) > tallyLeadSlackMs {
+		old, c.notes, c.leadMs = nil, notes, leadMs
+	}
+	return old
+}
+
+// tally sums up when a row of messages is due, by the log's time. A row that waits for many different times has to be
+// read again after each tallySoonMax of them; in return it takes half a byte per message.
+type tally struct {
+	engine.Range
+	firstMs, lastMs uint64
+	soon            []uint64 // the earliest times that had not come when it was read, sorted
+	later           uint64   // how many more had not
+	laterMs         uint64   // the earliest of those
+
+	messages, bytes int  // that were read
+	passed          int  // how many of the range were no longer jobs: see QueueState.Passed
+	plain           bool // one of them has no delay, so later ones without a delay need not be read
+}
+
+func newTally(offset uint64) tally {
+	return tally{Range: engine.Range{First: offset, Next: offset}, firstMs: math.MaxUint64, laterMs: math.MaxUint64}
+}
+
+func (t *tally) full() bool { return t.messages >= tallyMessagesMax || t.bytes >= tallyBytesMax }
+
+func (t *tally) add(m *record.Record, dueMs, nowMs uint64) {
+	t.messages, t.bytes, t.plain = t.messages+1, t.bytes+m.Size(), t.plain || m.DeliverAtMs == 0
+	if t.firstMs, t.lastMs = min(t.firstMs, dueMs), max(t.lastMs, dueMs); dueMs <= nowMs {
+		return
+	}
+	i, _ := slices.BinarySearch(t.soon, dueMs+1)
+	if t.soon = slices.Insert(t.soon, i, dueMs); len(t.soon) > tallySoonMax {
+		t.later, t.laterMs, t.soon = t.later+1, min(t.laterMs, t.soon[tallySoonMax]), t.soon[:tallySoonMax]
+	}
+}
+
+// delayed counts the messages that are not due, if the tally can still tell.
+func (t *tally) delayed(nowMs uint64) (n uint64, known bool) {
+	if t.lastMs <= nowMs {
+		return 0, true
+	}
+	due, _ := slices.BinarySearch(t.soon, nowMs+1)
+	return uint64(len(t.soon)-due) + t.later, nowMs < t.laterMs
+}
+
+// tallier brings the tallies of one partition up to date.
+type tallier struct {
+	ctx     context.Context
+	reader  Reader // nil: no worker was free
+	engine  *engine.Engine
+	stream  record.Stream
+	delays  []engine.Range // see Partition.Delays; those behind are dropped
+	passed  func(from, to uint64) int
+	nowMs   uint64
+	dueMs   func(m *record.Record, frameMs uint64) (ms uint64, isJob bool)
+	tallies []tally
+}
+
+// cover tallies the range, and reports whether nothing is missing. It reads only where no old tally is still good.
+func (w *tallier) cover(r engine.Range, old []tally) (whole bool) {
+	at, whole := r.First, true
+	for _, t := range old {
+		_, known := t.delayed(w.nowMs)
+		if known && t.First >= at && t.Next <= r.Next && t.passed == w.passed(t.First, t.Next) {
+			whole = whole && w.read(at, t.First)
+			w.tallies, at = append(w.tallies, t), t.Next
+		}
+	}
+	whole = whole && w.read(at, r.Next)
+	for i, t := range w.tallies {
+		w.tallies[i].passed = w.passed(t.First, t.Next)
+	}
+	return whole
+}
+
+func (w *tallier) read(at, end uint64) (whole bool) {
+	for at = w.skipPlain(at, end); at < end; {
+		floor, _ := w.engine.FloorOf(w.stream)
+		if at = w.engine.SkipGaps(w.stream, max(at, floor)); at >= end {
+			break
+		}
+		if w.reader == nil || w.ctx.Err() != nil {
+			return false
+		}
+		// One section at a time, because the log fetches ahead for a longer range.
+		from := at
+		_, err := w.reader.Read(w.stream, at, at+1, true, func(sec record.Section) bool {
+			if sec.Base <= at {
+				at = w.readSection(&sec, at, end)
+			}
+			return false
+		})
+		if err != nil || at == from {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *tallier) readSection(sec *record.Section, at, end uint64) (next uint64) {
+	var m record.Record
+	for it, offset := sec.Records(), sec.Base; at < min(end, sec.Base+uint64(sec.Count)); {
+		if it.Skip(int(at - offset)); !it.Read(&m) {
+			break
+		}
+		t := w.endingAt(at)
+		if t == nil || t.full() {
+			w.tallies = append(w.tallies, newTally(at))
+			t = w.endingAt(at)
+		}
+		if dueMs, isJob := w.dueMs(&m, sec.FrameMs); isJob && w.passed(at, at+1) == 0 {
+			t.add(&m, dueMs, w.nowMs)
+		}
+		t.Next, offset = at+1, at+1
+		at = w.skipPlain(offset, end)
+	}
+	return at
+}
+
+func (w *tallier) endingAt(offset uint64) *tally {
+	if n := len(w.tallies); n > 0 && w.tallies[n-1].Next == offset {
+		return &w.tallies[n-1]
+	}
+	return nil
+}
+
+// skipPlain extends the last tally up to the next delayed message, if it has one without a delay, which is older.
+func (w *tallier) skipPlain(at, end uint64) (next uint64) {
+	t := w.endingAt(at)
+	if t == nil || !t.plain {
+		return at
+	}
+	for len(w.delays) > 0 && w.delays[0].Next <= at {
+		w.delays = w.delays[1:]
+	}
+	if t.Next = end; len(w.delays) > 0 {
+		t.Next = min(end, max(at, w.delays[0].First))
+	}
+	return t.Next
+}

@@ -1,0 +1,135 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"ayder/internal/codec"
+)
+
+// unfinishedKind is the setting alone, which a RetentionUpdate changes. Holds follow from the state of their holders.
+var unfinishedKind = stateKind{
+	name:        "topics that retain only unfinished messages",
+	sections:    noSections,
+	rollback:    nothingInFlight,
+	dropDeleted: nothingToDrop,
+	checkpoint:  &extension{unfinishedTag, func(c *Capture) encoder { return c.appendUnfinished }, restoreUnfinished},
+	liveness:    needsNoRecords,
+	repair:      nothingToRepair,
+}
+
+const unfinishedTag = 17
+
+// ErrUnfinishedRocket refuses TopicSpec.OnlyUnfinished for a rocket topic.
+var ErrUnfinishedRocket = errors.New(`"retain":"unfinished" waits for queue groups, and a rocket topic has none`)
+
+// checkUnfinished refuses OnlyUnfinished for a topic that can have no queue group, where it would never delete.
+func (t *TopicSpec) checkUnfinished(compacted bool) error {
+	switch {
+	case t.OnlyUnfinished && t.Mode == Rocket:
+		return ErrUnfinishedRocket
+	case t.OnlyUnfinished && compacted:
+		return conflict(`topic %q cannot have both compaction and "retain":"unfinished": `+
+			"once compacted, it can have no queue groups", t.Name)
+	}
+	return nil
+}
+
+// holder keeps the floors of a topic with OnlyUnfinished from passing what it has not finished.
+type holder interface {
+	// needs returns the first offset of p that the holder may still read, by its applied state. No later call may
+	// return less. It runs on the holder's loop, which need not own p.
+	needs(p *Partition) uint64
+}
+
+// hold is what a holder has last said about a topic. That may be old, which only keeps more.
+type hold struct {
+	shard   *Shard   // the holder's
+	works   bool     // it works through the whole topic; without such a holder nothing counts as finished
+	offsets []uint64 // by partition; it needs all of one that is missing
+}
+
+// holds carry those offsets from the loops of holders to the loops of partitions.
+type holds struct {
+	mu      sync.Mutex
+	byTopic map[uint32]map[holder]*hold
+}
+
+// add holds all of a topic for who, from each partition's firstHeld on.
+func (hs *holds) add(topic uint32, who holder, h *hold) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	if hs.byTopic[topic] == nil {
+		hs.byTopic[topic] = map[holder]*hold{}
+	}
+	hs.byTopic[topic][who] = h
+}
+
+func (hs *holds) remove(topic uint32, who holder) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	if delete(hs.byTopic[topic], who); len(hs.byTopic[topic]) == 0 {
+		delete(hs.byTopic, topic)
+	}
+}
+
+// firstHeld is where a holder that was just added can begin. Another loop may have a floor in flight.
+func (p *Partition) firstHeld() uint64 { return max(p.Floor(), p.finished.Load()) }
+
+// review asks the shard's holders of t what they need, and sets Partition.finished for the shard's partitions. It
+// returns the number of holders, or 0 if none works through t.
+func (hs *holds) review(s *Shard, t *Topic) (holders int) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	var all []*hold
+	for who, h := range hs.byTopic[t.id] {
+		h.offsets = append(h.offsets, make([]uint64, max(len(t.partitions)-len(h.offsets), 0))...)
+		if h.shard == s {
+			for i, p := range t.partitions {
+				h.offsets[i] = who.needs(p)
+			}
+		}
+		if all = append(all, h); h.works {
+			holders = len(hs.byTopic[t.id])
+		}
+	}
+	for i, p := range t.partitions {
+		if p.owner == s && holders > 0 {
+			lowest := p.Next()
+			for _, h := range all {
+				lowest = min(lowest, h.offsets[i])
+			}
+			p.finished.Store(max(lowest, s.floors.pending[p].at.Offset))
+		}
+	}
+	return holders
+}
+
+func (t *Topic) withOnlyUnfinished(on bool) *Topic {
+	n := *t
+	n.spec.OnlyUnfinished = on
+	return &n
+}
+
+// appendUnfinished encodes the ids of the topics that have the setting, as varints.
+func (c *Capture) appendUnfinished(dst []byte) []byte {
+	for t := range c.topics.all {
+		if t.spec.OnlyUnfinished && c.includesCatalogue() {
+			dst = appendUvarints(dst, uint64(t.id))
+		}
+	}
+	return dst
+}
+
+func restoreUnfinished(e *Engine, d *codec.Reader) error {
+	for d.Len() > 0 && !d.Failed() {
+		id := uint32(d.Uvarint())
+		if t := e.catalogue.get(id); t != nil {
+			e.catalogue.replace(t.withOnlyUnfinished(true))
+		} else if !e.catalogue.deleted(id) {
+			return fmt.Errorf("retention of topic %d: %w", id, ErrDiverged)
+		}
+	}
+	return nil
+}
