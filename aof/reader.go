@@ -21,7 +21,7 @@ import (
 // error).
 type Reader struct {
 	log     *Log
-	paced   bool                         // its user pauses between reads, to leave the disk to others, so nothing is fetched ahead
+	paced   bool                         // its user spares the disk, so nothing is fetched ahead
 	entries [entriesPerLock]format.Entry // being visited
 	sums    [entriesPerLock]format.Sum   // theirs, if summed
 	summed  bool
