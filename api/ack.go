@@ -16,6 +16,8 @@ type ack struct {
 	kind      ackKind
 	duplicate bool // the request has changed nothing
 	keyed     bool // it has an idempotency key
+	scattered bool // it has stored keys outside their partitions
+	inSeconds bool // its time of delivery seems to be in seconds
 	partition uint32
 	count     uint32
 	offset    uint64 // of a key: its cas
@@ -29,8 +31,8 @@ type ack struct {
 	body  []byte
 	large func(broker.Reader) ([]byte, error) // if set, it makes the body
 
-	stored *eventOffsets // of ackEvents
-	rest   kept          // the request, if other loops have yet to store some of its events
+	stored *placement // of ackSplit
+	rest   kept          // the request, if other loops have yet to store some of its messages
 }
 
 // acks parks a loop's responses to writes until their batches are committed.
@@ -44,7 +46,7 @@ type ackKind uint8
 const (
 	ackProduce ackKind = iota
 	ackNDJSON
-	ackEvents // CloudEvents that are not just one after the other
+	ackSplit // messages that are not just one after the other
 	ackKV
 	ackKVDelete
 	ackDurable // of the Durable Streams protocol
@@ -90,7 +92,7 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	*parked = *a
 	parked.meta, parked.loop, parked.conn = x.meta, l, x.conn
 	parked.appended = now()
-	w.To, w.Partial = parked, w.Partial || a.duplicate || a.kind == ackEvents || x.flags&inParts != 0
+	w.To, w.Partial = parked, w.Partial || a.duplicate || a.kind == ackSplit || x.flags&inParts != 0
 	l.broker.Park(b, w)
 	return reply{later: true}, nil
 }
@@ -133,7 +135,7 @@ func (a *ack) reply(o broker.Outcome, at int64) reply {
 	if a.duplicate { // it may have waited for a later batch than the one that it is in
 		o.Index = 0
 	}
-	if a.kind == ackEvents && !a.allPlaced(&o) {
+	if a.kind == ackSplit && !a.allPlaced(&o) {
 		return reply{later: true}
 	}
 	if p := a.parcel; p != nil {

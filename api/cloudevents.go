@@ -86,7 +86,7 @@ func readBody(r *cloudevent.Reader, mode int, body []byte) (*cloudCall, error) {
 		e, bad := r.Structured(body)
 		return called(false, bad, e)
 	}
-	events, bad := r.Batch(body, cloudEventsMax)
+	events, bad := r.Batch(body, splitMessagesMax)
 	return called(true, bad, events...)
 }
 

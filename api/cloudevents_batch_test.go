@@ -276,12 +276,13 @@ func TestCloudEventsHaveRoom(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			x := &exchange{}
+			x := &exchange{route: &route{params: cloudParams}}
 			err = new(scratch).parseQuery(&x.args, []byte(strings.TrimPrefix(query, "?")), cloudParams)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if room := x.eventBytes(events.events, 8); frame > room+record.FrameHeaderBytes {
+			s := splitter{x: x, batch: &eventWriter{x: x, events: events.events}, count: len(events.events)}
+			if room := s.size(8); frame > room+record.FrameHeaderBytes {
 				t.Errorf("%s %s: %d bytes, expected were %d", query, topic, frame, room)
 			}
 		}

@@ -23,6 +23,8 @@ func TestRepeatsAreFoundAfterATopicHasGrown(t *testing.T) {
 		writes := [][2]string{ // @ is the number of the write
 			{"/broker/topics/t/produce?key=k@&idempotency_key=a@", "x"},
 			{"/broker/topics/t/produce-ndjson?idempotency_key=b@", "1\n2"},
+			{envelopesPath + "&idempotency_key=h@", `{"key":"k@","value":1}`},
+			{routedPath + "&idempotency_key=i@", keyedLines("@ab", 0) + `{"value":1}`},
 			{"/cloudevents/t", events("c", "")},
 			{"/cloudevents/t", events("d", keyed)},
 			{"/cloudevents/t?key=k@", events("e", "")},

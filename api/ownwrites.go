@@ -107,7 +107,7 @@ func (r *relay) noteBatch(a *proxy.Answer) {
 // batch returns a write's reply.batch.
 func (a *ack) batch(o broker.Outcome) uint64 {
 	switch {
-	case o.Rocket, o.Durable && a.kind == ackEvents: // some events may be duplicates of a later batch
+	case o.Rocket, o.Durable && a.kind == ackSplit: // some messages may be duplicates of a later batch
 		return 0
 	case o.Durable:
 		return o.Index

@@ -31,6 +31,7 @@ const (
 	pExpected
 	pKeepHeaders
 	pEnvelope
+	pRoute
 	pOffset
 	pLimit
 	pMaxBytes
@@ -77,7 +78,7 @@ const (
 	pollParams    = pMember | pGeneration | pLimit | pMaxBytes | pEncoding | pWait
 	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pDurable |
 		pKeepHeaders | pDelay | pDeliverAt
-	lineParams = produceParams | pEnvelope
+	lineParams = produceParams | pEnvelope | pRoute
 	feedParams = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
 		pConsistency | pTypes | pSkipTypes
 	cloudParams   = pPartition | pKey | pIdem | pTimeout | pTiming | pConcern | pDedupe
@@ -182,6 +183,8 @@ func paramOf(name []byte) param {
 		return pKeepHeaders
 	case "envelope":
 		return pEnvelope
+	case "route":
+		return pRoute
 	case "offset":
 		return pOffset
 	case "limit":
@@ -377,6 +380,8 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax && mayKeepHeaders(v)
 	case pEnvelope:
 		a.envelope, ok = parseBool(v)
+	case pRoute:
+		ok = string(v) == "key"
 	case pOffset:
 		ok = a.putOffset(v)
 	case pLimit:

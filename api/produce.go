@@ -38,8 +38,8 @@ func produce(l *loop, x *exchange) (reply, error) {
 	return l.recycle(x, r), err
 }
 
-// produceNDJSON appends every line of the body as a message, all or none, to one partition. A large body is checked
-// off the loop: checking it takes milliseconds, appending it does not.
+// produceNDJSON appends every line of the body as a message, all or none, to one partition, unless they are routed by
+// key. A large body is checked off the loop: checking it takes milliseconds, appending it does not.
 func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	switch envelope := x.args.envelope; {
 	case x.lines.Count > 0:
@@ -60,6 +60,9 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	count, each := x.lines.Count, record.RecordHeaderBytes+len(m.Key)+len(m.Headers)
 	if x.delayed() {
 		each += record.DelayBytes
+	}
+	if x.args.has(pRoute) {
+		return (&routedLines{loop: l, x: x, defaults: m, bytes: len(x.body) + count*each}).store()
 	}
 	p, to, err := l.reserve(x, count, len(x.body)+len(x.head)+count*each)
 	if err != nil {
@@ -83,10 +86,12 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	return l.recycle(x, r), err
 }
 
+var errTwoDelays = wire.ErrBadParameter.With("give delay_ms or deliver_at_ms, not both")
+
 // reserve finds the partition of a produce, and reserves room for count messages totalling size bytes.
 func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to broker.Appender, err error) {
 	if x.args.has(pDelay) && x.args.has(pDeliverAt) {
-		return nil, to, wire.ErrBadParameter.With("give delay_ms or deliver_at_ms, not both")
+		return nil, to, errTwoDelays
 	}
 	t := l.engine.Topic(x.args.topic)
 	if x.follows(l) {
@@ -106,10 +111,25 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 			return nil, to, err
 		}
 	}
-	if err = l.routeWrite(x, p); err == nil && x.delayed() {
+	to, err = l.reserveIn(x, count, size, p)
+	return p, to, err
+}
+
+// reserveIn reserves room in partitions of one topic, if x can write its messages to them here.
+func (l *loop) reserveIn(x *exchange, count, size int, in ...*engine.Partition) (to broker.Appender, err error) {
+	for _, p := range in {
+		if err = l.broker.Route(&x.Request, p.Stream()); err != nil {
+			return to, err
+		}
+	}
+	p := in[0]
+	if p.Rocket() {
+		err = x.args.checkRocket()
+	}
+	if err == nil && x.delayed() {
 		err = l.server.broker.CheckDelay(p)
 	}
-	if err == nil && (x.delayed() || x.args.has(pIdem)) {
+	if err == nil && x.stored == nil && (x.delayed() || x.args.has(pIdem) || x.dedupes()) {
 		err = l.server.broker.MayGrow()
 	}
 	null := x.args.null || x.lines.HasNull
@@ -117,53 +137,12 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 		size += broker.SequenceBytes
 	}
 	if err == nil {
-		to, err = l.broker.Reserve(count, size, p)
+		to, err = l.broker.Reserve(count, size, in...)
 	}
 	if err == nil && null {
 		err = to.AllowNull(p)
 	}
-	return p, to, err
-}
-
-// checkKeys is for a compacted topic. Each message needs a key. Unless the client names the partition, they must all
-// belong in the same one, because a message replaces only those of its own partition.
-func (x *exchange) checkKeys(t *engine.Topic) error {
-	a, first := &x.args, uint32(0)
-	if x.lines.TextNull {
-		return wire.ErrBadNDJSON.With(`in a compacted topic "value":null is ambiguous: ` +
-			`add "null":true to delete the key, or send the text as "value":"null"`)
-	}
-	for i := range max(1, len(x.lines.Envelopes)) {
-		key, has := x.keyOf(i)
-		switch n := broker.PartitionOfKey(key, t.Partitions()); {
-		case !has && a.envelope:
-			return problem.KeyRequired.With("topic %q is compacted, and message %d has no key", t.Name(), i+1)
-		case !has:
-			return problem.KeyRequired.With("topic %q is compacted, so a message needs a key", t.Name())
-		case i == 0:
-			first = n
-		case n != first && !a.has(pPartition):
-			return problem.CompactionConflict.With("a batch goes to one partition, but the keys of messages 1 and %d "+
-				"belong in partitions %d and %d: send them separately, or use ayder produce --envelope", i+1, first, n)
-		}
-	}
-	return nil
-}
-
-// keyOf is the key of the i-th message of a produce.
-func (x *exchange) keyOf(i int) (key []byte, has bool) {
-	if all := x.lines.Envelopes; i < len(all) && all[i].HasKey {
-		return all[i].Key, true
-	}
-	return x.args.key, x.args.has(pKey)
-}
-
-// routeWrite tells whether x can write to p here.
-func (l *loop) routeWrite(x *exchange, p *engine.Partition) error {
-	if err := l.broker.Route(&x.Request, p.Stream()); err != nil || !p.Rocket() {
-		return err
-	}
-	return x.args.checkRocket()
+	return to, err
 }
 
 // choosePartition decides once per request, unless the topic is recreated in the meantime. An idempotency key is used
@@ -182,6 +161,8 @@ func (l *loop) choosePartition(x *exchange, t *engine.Topic) (n uint32) {
 		n = l.server.broker.PartitionOfWrite(t, key, a.idem)
 	case hasKey:
 		n = broker.PartitionOfKey(key, t.Partitions())
+	case x.lines.OneKey:
+		n = x.partitionOfLines(l.server.broker, t)
 	case a.has(pIdem):
 		n = l.server.broker.PartitionOfWrite(t, a.idem, a.idem)
 	default:
@@ -310,6 +291,8 @@ func (l *loop) appended(
 	x *exchange, p *engine.Partition, to broker.Appender, got engine.Append, a *ack,
 ) (reply, error) {
 	a.duplicate, a.partition, a.offset, a.count = got.Duplicate, p.Stream().Partition, got.Offset, got.Count
+	a.scattered = x.args.envelope && x.scattersKeys(l, p)
+	a.inSeconds = x.lines.InSeconds || wire.LooksLikeSeconds(x.args.deliverAtMs)
 	switch {
 	case p.Rocket():
 		return l.acks.acknowledgeNow(x, a, broker.Outcome{Rocket: true}), nil
@@ -319,7 +302,7 @@ func (l *loop) appended(
 	}
 	concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), true)
 	r, err := l.acks.acknowledge(x, got.Pending, a, broker.Waiter{Target: p, Concern: concern})
-	if err == nil && a.kind != ackEvents { // which are counted one by one
+	if err == nil && a.kind != ackSplit { // which are counted one by one
 		l.counters.Duplicates.Add(1)
 	}
 	return r, err
@@ -333,10 +316,22 @@ func (a *ack) appendProduce(b []byte, o broker.Outcome) []byte {
 		b = jsonscan.AppendUintMember(b, "first_offset", a.offset)
 		b = jsonscan.AppendUintMember(b, "count", uint64(a.count))
 	}
-	if a.kind == ackEvents {
+	if a.kind == ackSplit {
 		b = a.stored.appendTo(b)
 	}
 	b = strconv.AppendUint(append(b, `,"partition":`...), uint64(a.partition), 10)
 	b = strconv.AppendUint(append(b, `,"batch_id":`...), o.Index, 10)
-	return append(b, durability(a.duplicate, o)...)
+	return append(append(b, durability(a.duplicate, o)...), a.warning()...)
+}
+
+// warning points out what is probably a mistake, but cannot be refused because programs may rely on it.
+func (a *ack) warning() string {
+	switch {
+	case a.scattered:
+		return `,"warning":"some lines are not in the partition of their key, so keys may lose their order: ` +
+			`add route=key, or name a partition"`
+	case a.inSeconds:
+		return `,"warning":"deliver_at_ms is in 1970, so the message is due at once: give milliseconds, not seconds"`
+	}
+	return ""
 }

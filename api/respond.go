@@ -91,7 +91,10 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 	if m.flags&likeC != 0 {
 		e = errorLikeC(e, m)
 	}
-	if m.flags&inParts != 0 {
+	if m.flags&inParts != 0 && routes[m.route].params&pRoute != 0 {
+		e = e.With("%s. Some lines may have been stored; resending the batch creates no duplicates "+
+			"if it has an idempotency_key", e.Message)
+	} else if m.flags&inParts != 0 {
 		e = e.With("%s. Some events may have been stored; resending the batch creates no duplicates, "+
 			"except with dedupe=0 or in a rocket topic", e.Message)
 	}

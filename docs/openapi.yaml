@@ -59,7 +59,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/produce-ndjson:
     post:
-      summary: Append each line of the body as a message, atomically, to one partition
+      summary: Append each line of the body as a message, atomically to one partition, or each to that of its key
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -77,8 +77,12 @@ paths:
         - $ref: '#/components/parameters/deliver_at_ms'
         - name: envelope
           in: query
-          description: 'each line is `{"value"|"value_b64"|"null", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. `"null":true` stores a null value. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` is a null value. In a compacted topic the keys choose the partition, and must agree on it unless `partition` is given'
+          description: 'each line is `{"value"|"value_b64"|"null", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. `"null":true` stores a null value. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` is a null value. Without `partition` and `key`, a batch whose lines have only one key goes to that key''s partition. In a compacted topic the keys choose the partition, and must agree on it unless `partition` or `route` is given'
           schema: {type: boolean, default: false}
+        - name: route
+          in: query
+          description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. Only the lines of one partition are stored atomically. After a 5xx, send the same batch with the same `idempotency_key` to store the rest. Not with `partition` or `expected_offset`'
+          schema: {enum: [key]}
       requestBody: {description: 'one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}}}
@@ -2744,14 +2748,19 @@ components:
         produce_us: {type: integer}
         sync_wait_us: {type: integer}
         server_us: {type: integer}
+        warning: {type: string, description: '`deliver_at_ms` seems to be in seconds'}
     ProducedMany:
       type: object
       required: [ok, first_offset, count, partition, batch_id, sealed, durable, mode, synced]
       properties:
         ok: {const: true}
-        first_offset: {type: integer}
+        first_offset: {type: integer, description: "the first line's offset; the others follow it, unless `offsets` is present"}
         count: {type: integer}
-        partition: {type: integer}
+        offsets: {type: array, items: {type: integer}, description: "every line's offset, if `route` has chosen several partitions"}
+        partitions: {type: array, items: {type: integer}, description: "with `offsets`: every line's partition"}
+        duplicates: {type: integer, description: 'with `offsets`: lines that were already stored'}
+        warning: {type: string, description: 'keys were stored outside their partitions, or `deliver_at_ms` seems to be in seconds'}
+        partition: {type: integer, description: of the first line}
         batch_id: {type: integer}
         sealed: {type: boolean, description: 'false: a rocket topic'}
         durable: {type: boolean, description: 'on disk; in a cluster, on a majority of the disks'}

@@ -24,7 +24,10 @@ const linesMax = 1_000_000
 type Lines struct {
 	Count     int
 	Envelopes []record.Record // they own their bytes
+	Key []byte // of the first that has one
+	OneKey bool // some have Key, and none has another
 	Delayed   bool            // one of them has a time of delivery
+	InSeconds bool // and seems to give it in seconds
 	HasNull   bool            // one of them has a null value
 	TextNull  bool            // one says "value":null without "null":true, which is stored as that text
 }
@@ -140,13 +143,19 @@ func diagnose(line, from []byte) string {
 }
 
 func (l *Lines) readEnvelopes(body []byte) error {
+	keyed := false
 	for number, line := range numbered(body) {
 		var e envelope
 		r, err := e.read(line)
 		if err != nil {
 			return wire.ErrBadNDJSON.With("line %d: %v; nothing was appended", number, err)
 		}
-		l.Envelopes = append(l.Envelopes, r)
+		if r.HasKey && !keyed {
+			l.Key, l.OneKey, keyed = r.Key, true, true
+		} else if r.HasKey && !bytes.Equal(r.Key, l.Key) {
+			l.OneKey = false
+		}
+		l.Envelopes, l.InSeconds = append(l.Envelopes, r), l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
 		l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || !r.Null && string(e.Value) == "null"
 	}
 	return nil

@@ -20,6 +20,9 @@ const (
 	PageBytes       = 1 << 20 // max_bytes unless it is given
 )
 
+// LooksLikeSeconds reports whether a Unix time in milliseconds would be one of our age in seconds.
+func LooksLikeSeconds(ms uint64) bool { return ms >= 1e9 && ms < 1e10 }
+
 // DecodeCommand is DecodeJSON for the body of a call that is not a message.
 func DecodeCommand(body []byte, v any) error {
 	if len(body) > CommandBytesMax {

@@ -11,9 +11,9 @@ import (
 	"ayder/broker"
 )
 
-// sendEnvelopes appends the n-th batch in one request per partition, because the server puts all lines of a request
-// into the same one, whatever their keys. The lines of other partitions are left blank, so that line numbers in errors
-// and idempotency keys stay those of the batch.
+// sendEnvelopes appends the n-th batch in one request per partition, because route=key would move lines without a key
+// to other partitions. The lines of other partitions are left blank, so that line numbers in errors and idempotency
+// keys stay those of the batch.
 func (p *producer) sendEnvelopes(lines [][]byte, n int) (done int, err error) {
 	if err := p.countPartitions(); err != nil {
 		return 0, err

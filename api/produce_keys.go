@@ -1,0 +1,109 @@
+package api
+
+import (
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// routedLines is the splitBatch of a request with route=key.
+type routedLines struct {
+	loop     *loop
+	x        *exchange
+	defaults *record.Record
+	bytes    int
+}
+
+func (r *routedLines) store() (reply, error) {
+	switch a := &r.x.args; {
+	case !a.envelope:
+		return reply{}, wire.ErrBadParameter.With("route=key needs envelope=1: other lines have no keys of their own")
+	case a.has(pPartition | pExpected):
+		return reply{}, wire.ErrBadParameter.With(
+			"route=key writes to several partitions, so it cannot go with partition or expected_offset")
+	case a.has(pDelay) && a.has(pDeliverAt):
+		return reply{}, errTwoDelays
+	case r.x.lines.Count > splitMessagesMax:
+		return reply{}, problem.TooLarge.With("with route=key a batch is limited to %d lines", splitMessagesMax)
+	}
+	return splitter{loop: r.loop, x: r.x, batch: r, count: r.x.lines.Count, kind: ackNDJSON}.store()
+}
+
+func (r *routedLines) size() int { return r.bytes }
+
+func (r *routedLines) place(t *engine.Topic) ([]uint32, error) {
+	if t.Compacted() {
+		if err := r.x.checkKeys(t); err != nil {
+			return nil, err
+		}
+	}
+	return r.x.placeByKey(r.loop, t, r.x.lines.Count, r.x.keyOf), nil
+}
+
+func (r *routedLines) message(i int, to broker.Appender) *record.Record {
+	r.x.args.setTimes(r.defaults, to)
+	return r.x.lines.Envelope(i, r.defaults, to.NowMs(), !r.x.args.has(pTime))
+}
+
+// partitionOfLines places a batch whose lines have one key. Version 0.2.0 placed it by its idempotency key, so that is
+// where a retry finds a first attempt from before an upgrade.
+func (x *exchange) partitionOfLines(b *broker.Broker, t *engine.Topic) uint32 {
+	key, idem := x.lines.Key, x.args.idem
+	if !x.args.has(pIdem) {
+		return broker.PartitionOfKey(key, t.Partitions())
+	}
+	if n := b.PartitionOfWrite(t, idem, idem); t.Partition(n).Remembered(idem, b.NowMs()) > 0 {
+		return n
+	}
+	return b.PartitionOfWrite(t, key, idem)
+}
+
+// scattersKeys reports whether a batch for p has lines whose keys belong elsewhere, without the client asking for p.
+func (x *exchange) scattersKeys(l *loop, p *engine.Partition) bool {
+	if x.args.has(pPartition|pRoute) || x.lines.OneKey && !x.args.has(pKey) {
+		return false
+	}
+	t := l.engine.Topic(x.args.topic)
+	for i := range x.lines.Envelopes {
+		e := &x.lines.Envelopes[i]
+		if t != nil && e.HasKey && broker.PartitionOfKey(e.Key, t.Partitions()) != p.Stream().Partition {
+			return true
+		}
+	}
+	return false
+}
+
+// checkKeys is for a compacted topic. Each message needs a key. Without partition or route, they must all
+// belong in the same partition, because a message replaces only those of its own partition.
+func (x *exchange) checkKeys(t *engine.Topic) error {
+	a, first := &x.args, uint32(0)
+	if x.lines.TextNull {
+		return wire.ErrBadNDJSON.With(`in a compacted topic "value":null is ambiguous: ` +
+			`add "null":true to delete the key, or send the text as "value":"null"`)
+	}
+	for i := range max(1, len(x.lines.Envelopes)) {
+		key, has := x.keyOf(i)
+		switch n := broker.PartitionOfKey(key, t.Partitions()); {
+		case !has && a.envelope:
+			return problem.KeyRequired.With("topic %q is compacted, and message %d has no key", t.Name(), i+1)
+		case !has:
+			return problem.KeyRequired.With("topic %q is compacted, so a message needs a key", t.Name())
+		case i == 0:
+			first = n
+		case n != first && !a.has(pPartition|pRoute):
+			return problem.CompactionConflict.With("a batch goes to one partition, but the keys of messages 1 and %d "+
+				"belong in partitions %d and %d: add route=key", i+1, first, n)
+		}
+	}
+	return nil
+}
+
+// keyOf is the key of the i-th message of a produce.
+func (x *exchange) keyOf(i int) (key []byte, has bool) {
+	if all := x.lines.Envelopes; i < len(all) && all[i].HasKey {
+		return all[i].Key, true
+	}
+	return x.args.key, x.args.has(pKey)
+}
