@@ -32,7 +32,7 @@ type ack struct {
 	large func(broker.Reader) ([]byte, error) // if set, it makes the body
 
 	stored *placement // of ackSplit
-	rest   kept          // the request, if other loops have yet to store some of its messages
+	rest   kept       // the request, if other loops have yet to store some of its messages
 }
 
 // acks parks a loop's responses to writes until their batches are committed.

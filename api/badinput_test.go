@@ -208,7 +208,7 @@ var badValues = map[string][]string{
 	},
 	"key":             {strings.Repeat("k", wire.KeyBytesMax+1)},
 	"idempotency_key": {"", strings.Repeat("k", idemBytesMax+1)},
-	"timeout_ms":      {"", "-1", "600001", "1s", "18446744073709551616", "1e3"},
+	"timeout_ms":      {"", "-1", "600001", "1y", "18446744073709551616", "1e30"},
 	"durable":         {"", "2"},
 	"timing":          {"", "2", "yes", "TRUE"},
 	"ts_ms":           {"", "-1", "9223372036854775808", "2024-01-01"},
@@ -220,14 +220,14 @@ var badValues = map[string][]string{
 	"generation":      {"", "-1", "9223372036854775808", "now"},
 	"offset":          {"", "-2", "first", "Earliest", "9223372036854775808", "1,2"},
 	"limit":           {"", "0", "9223372036854775808", "-1", "all"},
-	"max_bytes":       {"", "0", "16777217", "1M"},
+	"max_bytes":       {"", "0", "16777217", "1G"},
 	"encoding":        {"", "base64", "B64", "hex"},
 	"reset":           {"", "yes"},
-	"from_ts_ms":      {"", "-1", "9223372036854775808", "yesterday", "1.5"},
-	"wait_ms":         {"", "-1", "30001", "1s", "18446744073709551616"},
+	"from_ts_ms":      {"", "-1", "9223372036854775808", "yesterday", "1,5"},
+	"wait_ms":         {"", "-1", "30001", "1y", "18446744073709551616"},
 	"consistency":     {"", "local", "LEADER", "1"},
 	"cas":             {"", "-1", "x", "9223372036854775808"},
-	"ttl_ms":          {"", "-1", "1s", "35184372088833"},
+	"ttl_ms":          {"", "-1", "1y", "35184372088833"},
 	"raw":             {"", "yes"},
 	"prefix":          {strings.Repeat("k", engine.KVKeyBytesMax+1)},
 	"sort":            {"", strings.Repeat("s", 250)},
@@ -248,10 +248,11 @@ var badValues = map[string][]string{
 	"n":            {"", "-1", "x", "4294967296"},
 	"headers":      {"", strings.Repeat("h", 1025)},
 	"dedupe":       {"", "2", "no"},
+	"route":        {"", "1"},
 	"null":         {"", "2", "yes"},
 	"after":        {strings.Repeat("k", engine.KVKeyBytesMax+1)},
 
-	"delay_ms":      {"", "-1", "31622400001", "1s"},
+	"delay_ms":      {"", "-", "31622400001", "1y"},
 	"deliver_at_ms": {"", "-1", "35184372088833"},
 	"lease_ms":      {"", "0", "43200001"},
 	"receipt":       {"", "1", "1-1-1-1-1-1"},
@@ -288,7 +289,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		}
 		for _, name := range known {
 			good := map[string]string{
-				"concern": "async", "encoding": "b64", "consistency": "leader",
+				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key",
 				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead",
 			}[name]
 			if good == "" {

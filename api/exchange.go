@@ -40,7 +40,7 @@ type progress struct {
 	pin      record.Stream // the partition that a produce was given, or that a commit has passed the fence for
 	lines    ndjson.Lines  // of its body, once that was checked
 	cloud    *cloudCall    // its events, if they were read off the loop
-	stored   *placement // where its messages are, once some of a splitBatch are stored
+	stored   *placement    // where its messages are, once some of a splitBatch are stored
 	waited   waited        // for messages
 	poll     *memberPoll
 	durable  durableProgress

@@ -102,7 +102,7 @@ func TestLongPollEndsEmpty(t *testing.T) {
 				t.Fatal("an offset above the end is not waited for: ", status, m)
 			}
 		}
-		for _, bad := range []string{"30001", "-1", "1.5", "", "x"} {
+		for _, bad := range []string{"30001", "-1", "1m", "", "x"} {
 			status, m := f.call("GET", "/broker/consume/t/g/0?wait_ms="+bad, "")
 			if status != 400 || m["error"] != "bad_parameter" {
 				t.Errorf("wait_ms=%s: %d %v", bad, status, m)

@@ -488,7 +488,7 @@ func TestBadBodiesOfMembers(t *testing.T) {
 		{"join", `{"topics":["t"],"session_ms":999}`, "bad_json"},
 		{"join", `{"topics":["t"],"session_ms":300001}`, "bad_json"},
 		{"join", `{"topics":["t"],"session_ms":-1}`, "bad_json"},
-		{"join", `{"topics":["t"],"session_ms":1.5e3}`, "bad_json"},
+		{"join", `{"topics":["t"],"session_ms":1.5e30}`, "bad_json"},
 		{"join", `{"topics":["t"],"member":""}`, "bad_member_id"},
 		{"join", `{"topics":["t"],"member":"a b"}`, "bad_member_id"},
 		{"join", `{"topics":["t"],"member":7}`, "bad_json"},

@@ -273,7 +273,7 @@ func TestBadEnvelopes(t *testing.T) {
 		{`{"value":1,"key":1}`, "key"},
 		{`{"value":1,"ts_ms":-1}`, "ts_ms"},
 		{`{"value":1,"ts_ms":9223372036854775808}`, "ts_ms"},
-		{`{"value":1,"ts_ms":1.5}`, "ts_ms"},
+		{`{"value":1,"ts_ms":-1.5}`, "ts_ms"},
 		{`{"value":1,"headers":{"":"x"}}`, "header"},
 		{`{"value":1,"headers":{"a":1}}`, "headers"},
 		{`{"value":1,"headers":{"` + strings.Repeat("n", 257) + `":"x"}}`, "header"},

@@ -44,7 +44,7 @@ func (x *exchange) readClusterFields() error {
 	if v := x.req.Lookup("ayder-min-batch-id"); v != nil {
 		var ok bool
 		if x.fresh.named, ok = parseUint(v, 1<<63-1); !ok {
-			return wire.ErrBadParameter.With("Ayder-Min-Batch-Id has an invalid value %q", v)
+			return wire.ErrBadParameter.With("Ayder-Min-Batch-Id has an invalid value %q: want a batch_id", v)
 		}
 	}
 	x.fresh.wrote, x.waited.leaderOnly = client.Wrote, forwarded || client.Wrote == unknownBatch

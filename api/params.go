@@ -12,7 +12,7 @@ import (
 	"ayder/httpparse"
 )
 
-// param is a set of query parameters. Each has a bit here, a name in paramOf, and a case in args.put.
+// param is a set of query parameters. Each has a bit here, a name in paramOf, and a case in args.put and in valid.
 //
 // Each route lists the parameters that it accepts. An unknown or repeated one is refused by name, because ignoring a
 // misspelt idempotency_key would silently drop the guarantee that it asks for.
@@ -311,7 +311,7 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed param) error {
 			return err
 		}
 		if !a.put(p, v) {
-			return wire.ErrBadParameter.With("query parameter %s has an invalid value %q", name, v)
+			return wire.ErrBadParameter.With("query parameter %s has an invalid value %q: want %s", name, v, p.valid())
 		}
 		if a.query != nil {
 			a.query[string(name)] = string(v)
@@ -348,10 +348,10 @@ func (a *args) put(p param, v []byte) (ok bool) {
 	case pIdem:
 		a.idem, ok = v, len(v) > 0 && len(v) <= idemBytesMax
 	case pTimeout:
-		n, ok = parseUint(v, wire.TimeoutMsMax)
+		n, ok = parseMs(v, wire.TimeoutMsMax)
 		a.timeoutMs = int64(n)
 	case pReadTimeout:
-		n, ok = parseUint(v, wire.TimeoutMsMax)
+		n, ok = parseMs(v, wire.TimeoutMsMax)
 		a.readTimeoutMs = int64(n)
 	case pDurable:
 		a.durable, ok = parseBool(v)
@@ -362,14 +362,14 @@ func (a *args) put(p param, v []byte) (ok bool) {
 	case pGeneration:
 		a.generation, ok = parseUint(v, 1<<63-1)
 	case pWait:
-		n, ok = parseUint(v, waitMsMax)
+		n, ok = parseMs(v, waitMsMax)
 		a.waitMs = int64(n)
 	case pSince:
-		a.sinceMs, ok = parseUint(v, 1<<63-1)
+		a.sinceMs, ok = parseUnixMs(v, 1<<63-1)
 	case pTiming:
 		a.timing, ok = parseBool(v)
 	case pTime:
-		a.timeMs, ok = parseUint(v, 1<<63-1)
+		a.timeMs, ok = parseUnixMs(v, 1<<63-1)
 	case pConcern:
 		a.concern, ok = parseConcern(v)
 	case pConsistency:
@@ -388,7 +388,7 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		n, ok = parseUint(v, 1<<63-1)
 		a.limit, a.streamLimit, ok = int(min(n, consumeLimitMax)), int(n), ok && n > 0
 	case pMaxBytes:
-		n, ok = parseUint(v, consumeBytesMax)
+		n, ok = parseSize(v, consumeBytesMax)
 		a.maxBytes, ok = int(n), ok && n > 0
 	case pEncoding:
 		a.b64, ok = true, string(v) == "b64"
@@ -401,7 +401,7 @@ func (a *args) put(p param, v []byte) (ok bool) {
 	case pCAS:
 		a.cas, ok = parseUint(v, 1<<63-1)
 	case pTTL:
-		a.ttlMs, ok = parseUint(v, ttlMsMax)
+		a.ttlMs, ok = parseMs(v, ttlMsMax)
 	case pRaw:
 		a.raw, ok = parseBool(v)
 	case pPrefix:
@@ -437,11 +437,11 @@ func (a *args) put(p param, v []byte) (ok bool) {
 func (a *args) putQueueParam(p param, v []byte) (ok bool) {
 	switch p {
 	case pDelay:
-		a.delayMs, ok = parseUint(v, wire.DelayMsMax)
+		a.delayMs, ok = parseDelay(v)
 	case pDeliverAt:
-		a.deliverAtMs, ok = parseUint(v, wire.DeliverAtMsMax)
+		a.deliverAtMs, ok = parseUnixMs(v, wire.DeliverAtMsMax)
 	case pLease:
-		a.leaseMs, ok = parseUint(v, engine.QueueLeaseMsMax)
+		a.leaseMs, ok = parseMs(v, engine.QueueLeaseMsMax)
 		ok = ok && a.leaseMs > 0
 	case pReceipt, pAck:
 		a.receipt, ok = engine.ParseReceipt(v)

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -32,6 +34,38 @@ func TestParseUint(t *testing.T) {
 	} {
 		if got, ok := parseUint([]byte(tt.text), tt.max); ok != tt.ok || ok && got != tt.want {
 			t.Errorf("%q up to %d: %d, %v", tt.text, tt.max, got, ok)
+		}
+	}
+}
+
+func TestTimesAsTheyAreWritten(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	for i, tt := range []struct {
+		query, member string
+		delayMs       float64
+	}{
+		{"&delay_ms=1500.0", "", 1500},
+		{"&delay_ms=2d", "", 2 * 86_400_000},
+		{"&delay_ms=-12.5", "", 0},
+		{"&ts_ms=1000.2&deliver_at_ms=2999.9", "", 2000},
+		{"", `,"ts_ms":1e3,"deliver_at_ms":2500.0`, 1500},
+		{"", `,"delay_ms":-5`, 0},
+	} {
+		f.expect(200, "POST", envelopesPath+tt.query, `{"value":1`+tt.member+"}")
+		page := f.expect(200, "GET", fmt.Sprint("/broker/consume/t/g/0?max_bytes=1Mi&wait_ms=1s&offset=", i), "")
+		m := page["messages"].([]any)[0].(map[string]any)
+		due, _ := m["deliver_at_ms"].(float64)
+		if got := max(0, due-m["ts_ms"].(float64)); got < tt.delayMs || got > tt.delayMs+60_000 {
+			t.Errorf("%+v: %v", tt, m)
+		}
+	}
+	for query, want := range map[string]string{
+		"delay_ms=367d": "want 0 to 31622400000 milliseconds", "timeout_ms=1us": "or with ms, s, m",
+		"deliver_at_ms=2d": "want a Unix time", "route=hash": "want key", "delay_ms=-": "want 0 to",
+	} {
+		if m := f.expect(400, "POST", envelopesPath+"&"+query, ""); !strings.Contains(m["message"].(string), want) {
+			t.Errorf("%s: %v", query, m)
 		}
 	}
 }

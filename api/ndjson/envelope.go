@@ -28,7 +28,7 @@ type envelope struct {
 	TimeMs   *uint64         `json:"ts_ms"`
 
 	DeliverAtMs *uint64 `json:"deliver_at_ms"`
-	DelayMs     *uint64 `json:"delay_ms"`
+	DelayMs     *int64  `json:"delay_ms"` // a negative one is none
 
 	// kcat's names for value and ts_ms.
 	Payload   json.RawMessage `json:"payload"`
@@ -59,7 +59,7 @@ func (e *envelope) deliverAt() (uint64, error) {
 	case e.DeliverAtMs != nil && *e.DeliverAtMs > wire.DeliverAtMsMax:
 		return 0, problem.BadJSON.With("deliver_at_ms exceeds %d", uint64(wire.DeliverAtMsMax))
 	case e.DelayMs != nil:
-		return *e.DelayMs | isDelay, nil
+		return uint64(max(0, *e.DelayMs)) | isDelay, nil
 	case e.DeliverAtMs != nil:
 		return *e.DeliverAtMs, nil
 	}

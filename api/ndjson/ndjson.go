@@ -24,10 +24,10 @@ const linesMax = 1_000_000
 type Lines struct {
 	Count     int
 	Envelopes []record.Record // they own their bytes
-	Key []byte // of the first that has one
-	OneKey bool // some have Key, and none has another
+	Key       []byte          // of the first that has one
+	OneKey    bool            // some have Key, and none has another
 	Delayed   bool            // one of them has a time of delivery
-	InSeconds bool // and seems to give it in seconds
+	InSeconds bool            // and seems to give it in seconds
 	HasNull   bool            // one of them has a null value
 	TextNull  bool            // one says "value":null without "null":true, which is stored as that text
 }

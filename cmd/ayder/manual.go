@@ -9,6 +9,7 @@ import (
 	"ayder/internal/cli"
 	"ayder/internal/config"
 	"ayder/internal/manual"
+	"ayder/internal/units"
 )
 
 // overview is what ayder --help prints.
@@ -68,8 +69,9 @@ func program() *manual.Program {
 			"Without a command, or with serve, it runs the server: partitioned topics, " +
 				"consumer groups and a key-value store. Writes are acknowledged once they are synced to disk.",
 			"ayder --help lists the commands, and --help after a command lists its flags.",
-			"Every server setting has a flag and an environment variable. Sizes take KiB, MiB or GiB; times are " +
-				"milliseconds or take ms, s, m or h. SIGHUP reloads tokens and certificates. SIGTERM stops the " +
+			"Every server setting has a flag and an environment variable. Sizes take " + units.SizeUnits +
+				". Times are milliseconds or take " + units.DurationUnits +
+				". SIGHUP reloads tokens and certificates. SIGTERM stops the " +
 				"server once open requests are answered; a second SIGTERM has no effect.",
 		},
 		Commands: []manual.Command{

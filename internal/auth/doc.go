@@ -10,7 +10,7 @@
 //	                 | "burst=" N                    requests at once after a pause; by default one second's worth
 //	                 | "daily=" N                    requests per day; they come back evenly over 24 hours
 //	                 | "bytes=" N "/s"               bytes of request bodies per second, once decompressed;
-//	                                                 N may end in K, M, G, KiB, MiB or GiB
+//	                                                 N may have a unit, as in 5MB or 1GiB
 //	role             = "read" | "write" | "admin"    no role implies another
 //
 // For example secret@read+write/orders.;rate=1000/s;burst=2000;bytes=10M/s. Limits are optional.

@@ -169,16 +169,16 @@ func parseLimit(text []byte) (*Limit, error) {
 
 // parseCount reads a plain number, with K or M for thousands and millions.
 func parseCount(b []byte) (uint64, bool) {
-	return parseScaled(b, countMax, units.K, units.M)
+	return parseScaled(b, countMax, units.ParseCount)
 }
 
-// parseBytes reads a number of bytes: K, M, G are powers of 1000, KiB, MiB, GiB of 1024.
+// parseBytes reads a size.
 func parseBytes(b []byte) (uint64, bool) {
-	return parseScaled(b, bytesMax, units.K, units.M, units.G, units.KiB, units.MiB, units.GiB)
+	return parseScaled(b, bytesMax, units.ParseSize)
 }
 
-func parseScaled(b []byte, most int64, allowed ...units.Unit) (uint64, bool) {
-	n, ok := units.Parse(string(b), allowed...)
+func parseScaled(b []byte, most int64, parse func(string) (int64, bool)) (uint64, bool) {
+	n, ok := parse(string(b))
 	return uint64(n), ok && n <= most && !bytes.ContainsAny(b, "+ \t")
 }
 

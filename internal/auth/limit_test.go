@@ -157,7 +157,7 @@ func TestBadLimits(t *testing.T) {
 		"rate=10G/s", "rate=2000M/s",
 		"rate=99999999999999999999/s", "burst=5", "rate=1/s;burst=0", "rate=1/s;burst=5/s", "rate=1/s;burst=1M",
 		"rate=1/s;rate=2/s",
-		"bytes=10", "bytes=0/s", "bytes=1T/s", "bytes=99999999G/s", "hunter=2", "rate=1/s;", ";rate=1/s",
+		"bytes=10", "bytes=0/s", "bytes=1P/s", "bytes=99999999G/s", "hunter=2", "rate=1/s;", ";rate=1/s",
 		"rate=1/s;hunter2", "rate=K/s",
 	} {
 		_, err := Parse("t@read;" + limit)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/units"
 )
 
 // Streams are what a command reads and writes.
@@ -162,6 +164,7 @@ func (s *session) flags(c *command) (*pflag.FlagSet, func(*session, []string) er
 	flags.Usage = func() {}
 	do := c.build(flags)
 	s.common(flags)
+	flags.VisitAll(func(flag *pflag.Flag) { useUnits(flag, units.ParseDuration) })
 	return flags, do
 }
 

@@ -137,7 +137,7 @@ func TestMistakesNameTheFlag(t *testing.T) {
 	for command, want := range map[string]string{
 		"topic create t --ttl 7":              `--ttl "7": want a duration like 500ms`,
 		"kv put n k v --ttl 1us":              `--ttl "1us"`,
-		"topic retention t --max-bytes 1,5GB": `--max-bytes "1,5GB": want a whole number of bytes`,
+		"topic retention t --max-bytes 1,5GB": `--max-bytes "1,5GB": want a size in bytes`,
 		"topic create t --partitions x":       `--partitions "x": want a whole number`,
 		"consume t --partition 99999999999":   `--partition "99999999999": the number is too large`,
 		"consume t --offset end":              `--offset "end" is not`,

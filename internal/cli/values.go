@@ -11,48 +11,49 @@ import (
 	"ayder/internal/units"
 )
 
-// ageValue is a flag like --ttl 7d.
-type ageValue time.Duration
-
-func ageFlag(f *pflag.FlagSet, name, help string) *time.Duration {
-	age := new(time.Duration)
-	f.Var((*ageValue)(age), name, help+", like 90s, 12h or 7d")
-	return age
+// durationValue makes one of pflag's durations read what package units does. A number needs a unit, because nothing in
+// a flag's name says which is meant.
+type durationValue struct {
+	pflag.Value
+	parse func(string) (time.Duration, bool)
 }
 
-// Type implements pflag.Value.
-func (*ageValue) Type() string { return "duration" }
+// useUnits makes a durationValue of a flag if it is a duration, and not one yet.
+func useUnits(flag *pflag.Flag, parse func(string) (time.Duration, bool)) {
+	if _, done := flag.Value.(durationValue); !done && flag.Value.Type() == "duration" {
+		flag.Value = durationValue{flag.Value, parse}
+		flag.DefValue = flag.Value.String()
+	}
+}
 
 // String implements pflag.Value. Help leaves out a default of "0".
-func (a *ageValue) String() string {
-	if *a == 0 {
-		return "0"
+func (v durationValue) String() string {
+	if text := v.Value.String(); text != "0s" {
+		return text
 	}
-	return time.Duration(*a).String()
+	return "0"
 }
 
 // Set implements pflag.Value.
-func (a *ageValue) Set(text string) error {
-	age, ok := parseAge(text)
+func (v durationValue) Set(text string) error {
+	d, ok := v.parse(text)
 	if !ok {
 		return errors.New("want a duration like 500ms, 90s, 12h, 7d or 2w")
 	}
-	*a = ageValue(age)
-	return nil
+	return v.Value.Set(d.String())
 }
 
-var daysOrWeeks = regexp.MustCompile(`\d*\.?\d+[dw]`)
+// ageFlag is a flag like --ttl 7d.
+func ageFlag(f *pflag.FlagSet, name, help string) *time.Duration {
+	age := f.Duration(name, 0, help+", like 90s, 12h or 7d")
+	useUnits(f.Lookup(name), parseAge)
+	return age
+}
 
-// parseAge is time.ParseDuration with days and weeks. It refuses what would round to 0 ms, which means "for ever".
+// parseAge refuses a duration that is negative or would round to 0 ms, which means "for ever".
 func parseAge(text string) (time.Duration, bool) {
-	age, err := time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(text, func(part string) string {
-		days, _ := strconv.ParseFloat(part[:len(part)-1], 64)
-		if part[len(part)-1] == 'w' {
-			days *= 7
-		}
-		return strconv.FormatFloat(24*days, 'f', 9, 64) + "h"
-	}))
-	return age, err == nil && (age == 0 || age >= time.Millisecond)
+	age, ok := units.ParseDuration(text)
+	return age, ok && (age == 0 || age >= time.Millisecond)
 }
 
 const timeForms = "an age like 1h or 7d, a date like 2026-01-31, or a time like 2026-01-31T12:00:00Z"
@@ -90,9 +91,9 @@ func (s *sizeValue) String() string { return units.FormatSize(int64(*s)) }
 
 // Set implements pflag.Value.
 func (s *sizeValue) Set(text string) error {
-	n, ok := units.Parse(text, units.KB, units.MB, units.GB, units.TB, units.KiB, units.MiB, units.GiB, units.TiB)
+	n, ok := units.ParseSize(text)
 	if !ok {
-		return errors.New("want a whole number of bytes, KB, MB, GB, TB, KiB, MiB, GiB or TiB")
+		return errors.New("want a size in bytes or with " + units.SizeUnits)
 	}
 	*s = sizeValue(n)
 	return nil
@@ -117,14 +118,13 @@ func unescape(text string) string {
 	})
 }
 
-// flagMistake says what is wrong with a flag. For numbers and durations pflag would quote Go's parsers.
+// flagMistake says what is wrong with a flag. For numbers pflag would quote Go's parsers.
 func flagMistake(err error) string {
 	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
 	if !ok {
 		return err.Error()
 	}
 	why, flag := bad.Unwrap().Error(), bad.GetFlag()
-	_, isAge := flag.Value.(*ageValue)
 	switch kind := flag.Value.Type(); {
 	case errors.Is(err, strconv.ErrRange):
 		why = "the number is too large"
@@ -132,8 +132,6 @@ func flagMistake(err error) string {
 		why = "want true or false"
 	case errors.Is(err, strconv.ErrSyntax):
 		why = "want a whole number, 0 or more"
-	case kind == "duration" && !isAge:
-		why = "want a duration like 30s or 5m"
 	}
 	return "--" + flag.Name + " " + strconv.Quote(bad.GetValue()) + ": " + why
 }

@@ -13,8 +13,7 @@
 // # How values are written
 //
 // White space and one pair of quotes around a value are dropped, from flags and variables alike.
-// Sizes are bytes, or carry KiB, MiB or GiB (powers of 1024; KB, MB and GB are refused rather than
-// guessed at). Times are milliseconds, or carry ms, s, m or h.
+// Sizes are bytes and times are milliseconds, unless they have a unit that package units reads.
 //
 // # Small machines
 //

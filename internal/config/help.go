@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"ayder/internal/manual"
+	"ayder/internal/units"
 )
 
 // Help writes every setting, grouped, with its flag, type, default and variable.
@@ -20,7 +21,7 @@ func Help(w io.Writer) error {
 		out.WriteByte('\n')
 	}
 	out.WriteString(
-		"Sizes take KiB, MiB or GiB; times are milliseconds or take ms, s, m or h. " +
+		"Sizes take " + units.SizeUnits + ".\nTimes are milliseconds or take " + units.DurationUnits + ". " +
 			"A flag overrides its variable;\nevery variable is also accepted with the prefix RF_ instead of AYDER_.\n")
 	_, err := w.Write(out.Bytes())
 	return err

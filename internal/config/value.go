@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -132,7 +131,7 @@ func (v numberValue) set(text string) error {
 	return nil
 }
 
-// sizeValue takes bytes, plain or with a binary suffix.
+// sizeValue takes bytes, plain or with a unit.
 type sizeValue[T int | int64] struct {
 	to          *T
 	least, most int64
@@ -145,8 +144,8 @@ func (v sizeValue[T]) kind() string { return "size" }
 func (v sizeValue[T]) set(text string) error {
 	n, ok := units.ParseSize(text)
 	if !ok || n < v.least || n > v.most {
-		return fmt.Errorf("want a size from %s to %s, in bytes or with KiB, MiB or GiB",
-			units.FormatSize(v.least), units.FormatSize(v.most))
+		return fmt.Errorf("want a size from %s to %s, in bytes or with %s",
+			units.FormatSize(v.least), units.FormatSize(v.most), units.SizeUnits)
 	}
 	*v.to = T(n)
 	return nil
@@ -158,7 +157,7 @@ const (
 	hour        = time.Hour
 )
 
-// durationValue takes milliseconds, or Go's notation of durations.
+// durationValue takes milliseconds, or a duration with units.
 type durationValue struct {
 	to          *time.Duration
 	least, most time.Duration
@@ -171,22 +170,12 @@ func duration(to *time.Duration, least, most time.Duration) value {
 func (v durationValue) kind() string { return "ms" }
 
 func (v durationValue) set(text string) error {
-	d, err := parseDuration(text)
-	if err != nil || d < v.least || d > v.most {
-		return fmt.Errorf("want a time from %v to %v, in milliseconds or with ms, s, m or h", v.least, v.most)
+	d, ok := units.ParseDurationOrMs(text)
+	if !ok || d < v.least || d > v.most {
+		return fmt.Errorf("want a time from %v to %v, in milliseconds or with %s", v.least, v.most, units.DurationUnits)
 	}
 	*v.to = d
 	return nil
-}
-
-func parseDuration(text string) (time.Duration, error) {
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
-		if ms < 0 || ms > math.MaxInt64/int64(millisecond) {
-			return 0, errors.New("parse time: out of range")
-		}
-		return time.Duration(ms) * millisecond, nil
-	}
-	return time.ParseDuration(text)
 }
 
 // formatDuration writes a time in hours if they divide it, else in milliseconds.

@@ -300,7 +300,7 @@ func TestParseJoinRefuses(t *testing.T) {
 		{`{` + joinSources + `,` + on + `,"join":{"Type":"left"}}`, "unknown_field", "join.Type"},
 		{`{` + joinSources + `,` + on + `,"window":{"size_ms":-1}}`, "bad_query", "window.size_ms"},
 		{
-			`{` + joinSources + `,` + on + `,"window":{"allowed_lateness_ms":1e3}}`, "bad_query",
+			`{` + joinSources + `,` + on + `,"window":{"allowed_lateness_ms":1e30}}`, "bad_query",
 			"window.allowed_lateness_ms",
 		},
 		{`{` + joinSources + `,` + on + `,"window":{"ts_field":"a..b"}}`, "bad_query", "window.ts_field"},

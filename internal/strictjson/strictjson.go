@@ -22,6 +22,7 @@ import (
 
 	"ayder/internal/jsonscan"
 	"ayder/internal/textfile"
+	"ayder/internal/units"
 )
 
 // Decode reads body, one JSON object, into the struct that into points to. The result shares no memory with body.
@@ -115,13 +116,25 @@ func (d *decoder) object(text []byte, v reflect.Value, depth int) error {
 			err = &Error{Kind: Repeated}
 		default:
 			seen[i] = true
-			err = d.value(value, v.Field(i), depth+1)
+			err = d.value(wholeQuantity(name, value), v.Field(i), depth+1)
 		}
 		if err != nil {
 			return within("."+string(name), err)
 		}
 		return nil
 	})
+}
+
+// wholeQuantity rounds a number of milliseconds or bytes, because in many languages a computed one is written as
+// 60000.0 or 6e4. Other values are returned as they are: an offset that has been a float may have lost digits.
+func wholeQuantity(name, value []byte) []byte {
+	isQuantity := bytes.HasSuffix(name, []byte("_ms")) || bytes.HasSuffix(name, []byte("_bytes"))
+	if isQuantity && bytes.ContainsAny(value, ".eE") {
+		if n, ok := units.ParseRounded(string(value)); ok {
+			return strconv.AppendInt(nil, n, 10)
+		}
+	}
+	return value
 }
 
 // table reads a map.

@@ -1,60 +1,115 @@
-// Package units reads and writes numbers with a suffix, such as 64MiB or 2K.
+// Package units reads numbers, sizes and durations as people and programs write them: 1500.0, 512Mi, 2d. Settings, the
+// client's flags and requests all use it, so that what one accepts the others do too.
 package units
 
 import (
 	"math"
+	"math/big"
+	"regexp"
 	"strconv"
-	"strings"
+	"time"
 )
 
-// Unit is a suffix and what it multiplies by.
-type Unit struct {
-	suffix string
-	factor int64
+// What ParseSize and ParseDuration accept, for help and errors.
+const (
+	SizeUnits     = "KB to TB (powers of 1000) or KiB to TiB (powers of 1024), where the B is optional"
+	DurationUnits = "ms, s, m, h, d or w"
+)
+
+// textBytesMax, and an exponent of two digits, bound the work that a number can cause.
+const textBytesMax = 64
+
+var (
+	quantity    = regexp.MustCompile(`^([+-]?\d*\.?\d+(?:[eE][+-]?\d\d?)?)(?:\s*([A-Za-z]+))?$`)
+	daysOrWeeks = regexp.MustCompile(`\d*\.?\d+[dw]`)
+
+	noUnits    = map[string]int64{"": 1}
+	countUnits = map[string]int64{"": 1, "K": 1e3, "M": 1e6}
+	// A small m or g is left out: Docker reads 512m as mebibytes, and Kubernetes as half a byte.
+	sizeUnits = map[string]int64{
+		"": 1, "B": 1,
+		"K": 1e3, "KB": 1e3, "kB": 1e3, "Ki": 1 << 10, "KiB": 1 << 10,
+		"M": 1e6, "MB": 1e6, "Mi": 1 << 20, "MiB": 1 << 20,
+		"G": 1e9, "GB": 1e9, "Gi": 1 << 30, "GiB": 1 << 30,
+		"T": 1e12, "TB": 1e12, "Ti": 1 << 40, "TiB": 1 << 40,
+	}
+)
+
+// parse reads a decimal number with one of the units, exactly. It returns nil for anything else.
+func parse(text string, units map[string]int64) (n *big.Rat, factor int64) {
+	if len(text) > textBytesMax {
+		return nil, 0
+	}
+	m := quantity.FindStringSubmatch(text)
+	if m == nil || units[m[2]] == 0 {
+		return nil, 0
+	}
+	n, _ = new(big.Rat).SetString(m[1])
+	return n.Mul(n, big.NewRat(units[m[2]], 1)), units[m[2]]
 }
 
-// The decimal and the binary units.
-var (
-	K = Unit{"K", 1e3}
-	M = Unit{"M", 1e6}
-	G = Unit{"G", 1e9}
-
-	KB = Unit{"KB", 1e3}
-	MB = Unit{"MB", 1e6}
-	GB = Unit{"GB", 1e9}
-	TB = Unit{"TB", 1e12}
-
-	KiB = Unit{"KiB", 1 << 10}
-	MiB = Unit{"MiB", 1 << 20}
-	GiB = Unit{"GiB", 1 << 30}
-	TiB = Unit{"TiB", 1 << 40}
-)
-
-// Parse reads a whole number that is not negative, optionally followed by one of the allowed units.
-func Parse(text string, allowed ...Unit) (n int64, ok bool) {
-	factor := int64(1)
-	for _, u := range allowed {
-		if digits, found := strings.CutSuffix(text, u.suffix); found {
-			text, factor = strings.TrimSpace(digits), u.factor
-			break
-		}
-	}
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < 0 || n > math.MaxInt64/factor {
+// round returns the nearest whole number. Only zero becomes 0, which often means "no limit".
+func round(exact *big.Rat) (n int64, ok bool) {
+	if exact == nil {
 		return 0, false
 	}
-	return n * factor, true
+	n, err := strconv.ParseInt(exact.FloatString(0), 10, 64)
+	if n == 0 {
+		n = int64(exact.Sign())
+	}
+	return n, err == nil
 }
 
-// ParseSize reads a number of bytes, KiB, MiB or GiB.
-func ParseSize(text string) (n int64, ok bool) { return Parse(text, KiB, MiB, GiB) }
+// ParseRounded reads a number that may have a fraction or an exponent, as a computed time has.
+func ParseRounded(text string) (n int64, ok bool) {
+	exact, _ := parse(text, noUnits)
+	return round(exact)
+}
+
+// ParseCount reads a whole number that is not negative, with K or M for thousands and millions.
+func ParseCount(text string) (n int64, ok bool) {
+	exact, _ := parse(text, countUnits)
+	n, ok = round(exact)
+	return n, ok && n >= 0 && exact.IsInt()
+}
+
+// ParseSize reads a number of bytes, or of one of SizeUnits. A fraction needs a unit, which was probably forgotten.
+func ParseSize(text string) (n int64, ok bool) {
+	exact, factor := parse(text, sizeUnits)
+	n, ok = round(exact)
+	return n, ok && n >= 0 && (factor > 1 || exact.IsInt())
+}
 
 // FormatSize writes a size in the largest binary unit that divides it.
 func FormatSize(n int64) string {
-	for _, u := range []Unit{GiB, MiB, KiB} {
-		if n >= u.factor && n%u.factor == 0 {
-			return strconv.FormatInt(n/u.factor, 10) + u.suffix
+	for _, unit := range []string{"GiB", "MiB", "KiB"} {
+		if factor := sizeUnits[unit]; n >= factor && n%factor == 0 {
+			return strconv.FormatInt(n/factor, 10) + unit
 		}
 	}
 	return strconv.FormatInt(n, 10)
+}
+
+// ParseDuration is time.ParseDuration with days and weeks. Only 0 needs no unit.
+func ParseDuration(text string) (d time.Duration, ok bool) {
+	if len(text) > textBytesMax {
+		return 0, false
+	}
+	d, err := time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(text, func(part string) string {
+		days, _ := strconv.ParseFloat(part[:len(part)-1], 64)
+		if part[len(part)-1] == 'w' {
+			days *= 7
+		}
+		return strconv.FormatFloat(24*days, 'f', 9, 64) + "h"
+	}))
+	return d, err == nil
+}
+
+// ParseDurationOrMs is ParseDuration where a number without a unit is known to be milliseconds.
+func ParseDurationOrMs(text string) (d time.Duration, ok bool) {
+	const most = math.MaxInt64 / int64(time.Millisecond)
+	if ms, ok := ParseRounded(text); ok {
+		return time.Duration(ms) * time.Millisecond, -most <= ms && ms <= most
+	}
+	return ParseDuration(text)
 }

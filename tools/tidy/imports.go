@@ -40,7 +40,7 @@ var arrows = map[string][]string{
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/cloudevent", "internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
-		"internal/budget", "internal/warn",
+		"internal/budget", "internal/warn", "internal/units",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs",
@@ -111,7 +111,7 @@ var arrows = map[string][]string{
 	"internal/console":    {},
 	"internal/jsonscan":   {},
 	"internal/cloudevent": {"internal/jsonscan", "internal/record", "internal/textfile"}, // events as messages
-	"internal/strictjson": {"internal/jsonscan", "internal/textfile"},
+	"internal/strictjson": {"internal/jsonscan", "internal/textfile", "internal/units"},
 	// Records in, rows out.
 	"internal/query":           {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
 	"internal/schema":          {"internal/query", "internal/jsonscan", "internal/textfile"}, // decodes its input
