@@ -73,6 +73,9 @@ type appending struct {
 }
 
 func (l *logClient) produce() error {
+	if !l.rocket && l.one(8) {
+		return l.route()
+	}
 	var all []appending
 	var requests []request
 	for range 1 + l.random.IntN(5) {
@@ -96,6 +99,30 @@ func (l *logClient) produce() error {
 		}
 	}
 	return nil
+}
+
+// route sends a batch with route=key. A refusal may leave a part of it stored, so it is repeated until it succeeds.
+func (l *logClient) route() error {
+	notes := make([]note, 1+l.random.IntN(20))
+	for i := range notes {
+		l.n++
+		notes[i] = note{Topic: l.topic, Writer: l.name, N: l.n, Key: !l.one(4), Pad: l.random.IntN(padMax)}
+	}
+	q := post("/broker/topics/"+l.topic+"/produce-ndjson?envelope=1&route=key&idempotency_key="+notes[0].id(), "")
+	q.body = envelopes(notes)
+	var got struct {
+		testkit.Append
+		Offsets    []uint64
+		Partitions []int
+	}
+	err := l.json(q, &got)
+	if err == nil && got.Partitions == nil {
+		return l.stored(notes, got.Partition, got.First, got.Durable)
+	}
+	for i := 0; i < len(notes) && err == nil; i++ {
+		err = l.stored(notes[i:i+1], got.Partitions[i], got.Offsets[i], got.Durable)
+	}
+	return err
 }
 
 func (l *logClient) compose(partition int) (a appending) {
