@@ -15,7 +15,7 @@ import (
 	"ayder/internal/units"
 )
 
-// Streams are what a command reads and writes.
+// Streams are what a command reads and writes. "queue work" writes from several goroutines, as files allow.
 type Streams struct {
 	In          io.Reader
 	Out         io.Writer
@@ -41,7 +41,7 @@ func commands() []command {
 	var all []command
 	for _, part := range [][]command{
 		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
-		queueCommands, backupCommands, eraseCommands, clusterCommands,
+		queueCommands, workCommands, backupCommands, eraseCommands, clusterCommands,
 	} {
 		all = append(all, part...)
 	}

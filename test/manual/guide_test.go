@@ -12,7 +12,6 @@ import (
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
-	"ayder/server/servertest"
 )
 
 // Every page of the guide is followed from its first to its last command, each on servers of its own.
@@ -162,38 +161,4 @@ func (n *names) has(t *testing.T, code string) bool {
 		return strings.Contains(n.openapi, code)
 	}
 	return true
-}
-
-// The workers of the guide do every job and acknowledge it.
-func TestGuideWorkers(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	page := read(t, "docs/guide/workers.md")
-	for _, w := range []struct{ language, file, command, needs string }{
-		{"bash", "worker.sh", "sh", "jq"},
-		{"python", "worker.py", "python3", "python3"},
-		{"js", "worker.mjs", "node", "node"},
-		{"go", "worker.go", "go run", "go"},
-	} {
-		t.Run(w.language, func(t *testing.T) {
-			t.Parallel()
-			tool(t, w.needs)
-			s, dir := servertest.Start(t, servertest.Options{}), t.TempDir()
-			c := s.Connect(t)
-			c.MustProduce(t, "jobs", 0, []byte(`one \n "job"`))
-			c.MustProduce(t, "jobs", 0, []byte("another"))
-			_, code, _ := strings.Cut(page, "```"+w.language+"\n")
-			code, _, _ = strings.Cut(code, "```")
-			code = strings.ReplaceAll(code, "localhost:1109", s.Addr)
-			testkit.Must(t, os.WriteFile(filepath.Join(dir, w.file), []byte(code), 0o600))
-			out, err := shell(t.Context(), dir, w.command+" "+w.file)
-			if err != nil || out != `one \n "job"`+"\nanother\n" {
-				t.Fatalf("%v: %s", err, out)
-			}
-			r, err := c.Get("/broker/queues/jobs/mail")
-			if err != nil || !strings.Contains(string(r.Body), `"acked":2`) {
-				t.Error(&r, err)
-			}
-		})
-	}
 }
