@@ -81,6 +81,8 @@ func (p param) valid() string {
 		return "leader"
 	case pEncoding:
 		return "b64"
+	case pState:
+		return "leased, delayed or dead"
 	case pRoute:
 		return "key"
 	case pReceipt, pAck:
