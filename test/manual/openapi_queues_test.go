@@ -17,6 +17,10 @@ func (d *documentTest) queues() {
 		{201, "PUT", q, `{"lease_ms":600000,"max_attempts":3,"backoff_ms":600000,"start":"earliest"}`, ""},
 		{200, "PUT", q, `{"max_in_flight":2,"ordered":true,"dead_letter_topic":"letters"}`, ""},
 		{201, "POST", "/broker/topics", `{"name":"letters","mode":"rocket"}`, ""},
+		{201, "POST", "/broker/topics", `{"name":"brief","retain":"unfinished"}`, ""},
+		{200, "POST", "/broker/retention", `{"topic":"brief","retain":"unfinished"}`, ""},
+		{200, "GET", "/broker/topics/brief", "", ""},
+		{200, "GET", "/broker/topics", "", ""},
 		{200, "POST", q + "/take?limit=1&wait_ms=1&lease_ms=600000&max_bytes=1000", "", ""},
 	} {
 		d.call(call)
