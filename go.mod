@@ -17,6 +17,7 @@ require (
 	github.com/pawelgaczynski/giouring v0.0.0-20230826085535-69588b89acb9
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
+	github.com/robfig/cron/v3 v3.0.1
 	github.com/segmentio/asm v1.2.1
 	github.com/spf13/pflag v1.0.10
 	github.com/tidwall/evio v1.0.8

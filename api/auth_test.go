@@ -39,6 +39,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			if r.method == httpparse.DELETE {
 				f.call("POST", "/broker/topics", goodBodies["/broker/topics"])
 				f.call("POST", "/broker/pipelines", goodBodies["/broker/pipelines"])
+				f.call("PUT", "/broker/schedules/t-daily", goodBodies["/broker/schedules/{schedule}"])
 			}
 		}
 		for _, header := range []string{

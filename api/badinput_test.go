@@ -96,6 +96,7 @@ var goodBodies = map[string]string{
 		`"on":{"left_key":"n","right_key":"n"}}`,
 	"/broker/schemas":                   `{"type":"avro","schema_text":"\"string\""}`,
 	"/broker/pipelines":                 `{"name":"p","query":{"source":{"topic":"t"}},"into":"t-rows"}`,
+	"/broker/schedules/{schedule}":      `{"cron":"@daily","topic":"t","paused":true}`,
 	"/broker/commit":                    `{"topic":"t","group":"g","partition":0,"offset":0}`,
 	"/broker/topics":                    `{"name":"t","partitions":2}`,
 	"/broker/groups/{group}/reset":      `{"topic":"t","to":"earliest"}`,
@@ -139,7 +140,7 @@ func pathOf(r *route, topic, group, partition string) string {
 	}
 	return strings.NewReplacer("{file}", file, "{piece}", piece, "{pipeline}", pipeline, "{topic}", topic, "{ns}",
 		topic, "{key...}", "k", "{group}", group, "{partition}", partition, "{schema}", schema, "{page}",
-		"concepts", "{stream...}", topic).Replace(r.path)
+		"concepts", "{stream...}", topic, "{schedule}", topic+"-daily").Replace(r.path)
 }
 
 // withQuery adds what a call cannot do without.
@@ -189,6 +190,7 @@ func everyRouteFixture(t *testing.T) *clusterFixture {
 	f.call("POST", "/broker/schemas", goodBodies["/broker/schemas"])
 	f.call("POST", "/broker/pipelines", goodBodies["/broker/pipelines"])
 	f.raw("PUT", "/v1/stream/t", "")
+	f.call("PUT", "/broker/schedules/t-daily", goodBodies["/broker/schedules/{schedule}"])
 	return f
 }
 

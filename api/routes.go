@@ -13,7 +13,7 @@ import (
 
 // table lists all of the server's calls. HEAD works wherever GET does, OPTIONS everywhere.
 func table() []route {
-	return slices.Concat(dataRoutes(), streamRoutes(), queueRoutes(), registryRoutes(), serverRoutes())
+	return slices.Concat(dataRoutes(), streamRoutes(), queueRoutes(), runnerRoutes(), registryRoutes(), serverRoutes())
 }
 
 func dataRoutes() []route {
@@ -108,6 +108,21 @@ func queueRoutes() []route {
 		offLoop("POST "+queue+"/purge", plain.PurgeQueue, admin, leader, 0),
 		offLoop("POST "+queue+"/cancel", plain.CancelJob, admin, leader, 0),
 		offLoop("GET "+queue+"/jobs", plain.ListJobs, read, local, pState|pLimit|pAfter|pConsistency),
+	}
+}
+
+// runnerRoutes are all served by the leader, because only it knows how a runner is doing.
+func runnerRoutes() []route {
+	const (
+		read, write, admin  = auth.Read, auth.Write, auth.Admin
+		coordinated, leader = broker.Coordinated, broker.LeaderOnly
+	)
+	return []route{
+		offLoop("GET /broker/runners", plain.ListRunners, read, coordinated, 0),
+		offLoop("GET /broker/schedules", plain.ListSchedules, read, coordinated, pLimit|pAfter),
+		offLoop("GET /broker/schedules/{schedule}", plain.DescribeSchedule, read, coordinated, 0),
+		offLoop("PUT /broker/schedules/{schedule}", plain.PutSchedule, write|admin, leader, 0),
+		offLoop("DELETE /broker/schedules/{schedule}", plain.DeleteSchedule, admin, leader, 0),
 	}
 }
 

@@ -633,6 +633,59 @@ paths:
         '200': {$ref: '#/components/responses/RegistrySetting'}
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
+  /broker/runners:
+    get:
+      summary: Show the status of every schedule and push, by kind and name
+      x-role: read
+      responses:
+        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {const: true}, count: {type: integer}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {kind: {type: string, description: '`schedule` or `push`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/schedules:
+    get:
+      summary: List the schedules, by name
+      x-role: read
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}}
+        - {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
+      responses:
+        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {const: true}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer}, truncated: {type: boolean}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/schedules/{schedule}:
+    get:
+      summary: Show a schedule, with its status and its next tick
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/schedule'
+      responses:
+        '200': {description: The schedule, content: {application/json: {schema: {$ref: '#/components/schemas/ScheduleShown'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      summary: Create or replace a schedule
+      description: |
+        It produces one message at each tick, with the headers `ayder-schedule`, `ayder-schedule-tick` and `ayder-schedule-missed`.
+        If its times and its partition stay the same, it goes on where it was. Otherwise, or if the clock was set far back, it begins
+        with the next tick.
+      x-role: write+admin
+      parameters:
+        - $ref: '#/components/parameters/schedule'
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ScheduleSpec'}}}}
+      responses:
+        '200': {description: Already existed, content: {application/json: {schema: {$ref: '#/components/schemas/ScheduleShown'}}}}
+        '201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/ScheduleShown'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      summary: Delete a schedule; its messages stay
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/schedule'
+      responses:
+        '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/pipelines:
     post:
       summary: Start a query or join that runs continuously and writes its rows to a topic
@@ -2183,6 +2236,7 @@ components:
     bearer: {type: http, scheme: bearer}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    schedule: {name: schedule, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     registry_subject: {name: subject, in: path, required: true, description: "its name; one outside the token's prefix gets that prefix", schema: {type: string}}
     registry_schema: {name: schema, in: path, required: true, description: "its id", schema: {type: integer}}
     registry_version: {name: version, in: path, required: true, description: "a number, or `latest`", schema: {type: string}}
@@ -2243,6 +2297,39 @@ components:
     RegistryError: {description: "An error with Confluent's `error_code`, or a redirect to the leader", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/Error'}}}}
     Error: {description: An error, content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
   schemas:
+    RunnerStatus:
+      type: object
+      description: It begins anew after a restart or a failover.
+      required: [state, successes, failures]
+      properties:
+        state: {enum: [running, paused, failing]}
+        reason: {type: string, description: why it is not running}
+        last_success_ms: {type: integer}
+        successes: {type: integer, description: ticks written or jobs delivered}
+        failures: {type: integer, description: attempts that failed}
+    ScheduleSpec:
+      type: object
+      required: [cron, topic]
+      properties:
+        cron: {type: string, description: 'five fields, or six with the second first; `@daily` and the like; or `@every 90s`'}
+        zone: {type: string, default: UTC, description: 'such as `Europe/Berlin`'}
+        topic: {type: string}
+        partition: {type: integer, minimum: 0, description: 'Default: that of the key, or 0'}
+        key: {type: string}
+        headers: {type: object, additionalProperties: {type: string}}
+        value: {description: 'a string is stored as its text, and other JSON as it is; responses show the text'}
+        paused: {type: boolean, default: false}
+    Schedule:
+      allOf:
+        - $ref: '#/components/schemas/ScheduleSpec'
+        - $ref: '#/components/schemas/RunnerStatus'
+        - type: object
+          required: [name]
+          properties:
+            name: {type: string}
+            last_tick: {type: string, description: "RFC 3339, in the schedule's zone"}
+            next_tick: {type: string, description: 'likewise; absent while it is paused, and in the past while it is owed'}
+    ScheduleShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Schedule'}]}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
     GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots'}
     OK: {type: object, required: [ok], properties: {ok: {const: true}}}
@@ -2984,6 +3071,7 @@ components:
             - registry_refusal # 422
             - bad_pipeline # 400
             - unknown_pipeline # 404
+            - unknown_schedule # 404
             - pipeline_exists # 409
             - pipeline_limit # 409
             - limit_reached # 409

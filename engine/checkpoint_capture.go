@@ -44,6 +44,7 @@ type captured struct {
 	index                   *sparseIndex
 	queues                  []QueueState
 	producers               *producerTable
+	writers                 []Writer
 }
 
 type capturedGroup struct {
@@ -156,6 +157,7 @@ func (p *Partition) capture() captured {
 	if p.index != nil {
 		c.index = new(p.index.capture())
 	}
+	c.writers = p.Writers()
 	if p.producers != nil {
 		p.producers.shared = true
 		c.producers = new(*p.producers)

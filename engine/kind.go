@@ -83,7 +83,7 @@ var (
 // The kinds' functions refer to the table, so an initializer would be a cycle.
 func init() {
 	kinds = []*stateKind{
-		&schemaKind, &subjectKind, &definitionKind,
+		&schemaKind, &subjectKind, &definitionKind, &writerKind,
 		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind, &unfinishedKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
 		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind,

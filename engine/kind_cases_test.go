@@ -67,6 +67,16 @@ func define(d Definition) func(*world) {
 	}
 }
 
+// moveWriter adds to a writer's position, so a move that a rollback has left behind shows in the log.
+func moveWriter(name, by string) func(*world) {
+	return onT(func(_ *Shard, b *record.Batch, p *Partition) {
+		for _, step := range by {
+			at, _ := p.Position(name)
+			p.MoveWriter(b, name, at+string(step))
+		}
+	})
+}
+
 func takeRange(w *world) {
 	p := w.e.Topic([]byte("r")).Partition(0)
 	p.owner.Rockets().TakeRange(w.open[p.Shard()], p)
@@ -164,6 +174,15 @@ var kindCases = map[*stateKind]kindCase{
 		show: func(e *Engine) any {
 			return append([]*Definition{e.Definitions().Find("b", "n")}, e.Definitions().All()...)
 		},
+		live: bothMessages,
+	},
+	&writerKind: {
+		steps: []func(*world){
+			moveWriter("w", "12"), moveWriter("gone", "1"), moveWriter("a", "1"),
+			onT(func(_ *Shard, b *record.Batch, p *Partition) { p.MoveWriter(b, "gone", "") }),
+			moveWriter("w", "3"),
+		},
+		show: func(e *Engine) any { return fmt.Sprint(partitionT(e).Writers(), partitionT(e).WriterCount()) },
 		live: bothMessages,
 	},
 	&topicKind: {

@@ -30,6 +30,7 @@ type Shard struct {
 	floors    Floors
 	rockets   Rockets
 	producers producers
+	writers   map[*Partition]*writerTable
 	queues    Queues
 	steps     Steps
 	kv        KV

@@ -27,6 +27,7 @@ const (
 	FeatureMembers Feature = transport.MinorRecovery
 	FeatureGroups  Feature = transport.MinorRecovery
 	FeatureRunners Feature = transport.MinorRecovery
+	FeatureWriters Feature = transport.MinorRecovery
 	FeatureConfigs Feature = transport.MinorRecovery
 	FeatureErase   Feature = transport.MinorRecovery
 

@@ -141,6 +141,7 @@ func (s *Server) brokerOptions() broker.Options {
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
 	}
+	o.Runners = map[string]broker.RunFunc{broker.ScheduleKind: broker.RunSchedule}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket
 	}

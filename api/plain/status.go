@@ -45,6 +45,7 @@ func Metrics(r *Request) (any, error) {
 		return nil, err
 	}
 	if !r.flag("totals") { // which is for whoever looks often: with thousands of topics these series are megabytes
+		observeRunners(r, s)
 		if err := cmp.Or(observeGroups(r, s), observePipelines(r, s), observeQueues(r, s)); err != nil {
 			return nil, err
 		}

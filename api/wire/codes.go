@@ -12,6 +12,7 @@ var statuses = map[int][]*problem.Error{
 	},
 	403: {problem.Forbidden, problem.StaleEpoch},
 	404: {
+		problem.UnknownSchedule,
 		problem.UnknownSchema, problem.UnknownPipeline, problem.UnknownTopic, problem.UnknownPartition,
 		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode, problem.UnknownStream,
 		problem.UnknownQueue, problem.UnknownJob,

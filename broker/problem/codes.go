@@ -37,6 +37,7 @@ var (
 // Refusals of writes that depend on what is stored.
 var (
 	UnknownPipeline  = fromState("unknown_pipeline", "The pipeline does not exist")
+	UnknownSchedule  = fromState("unknown_schedule", "The schedule does not exist")
 	PipelineExists   = fromState("pipeline_exists", "The pipeline exists with a different definition")
 	UnknownTopic     = fromState("unknown_topic", "The topic does not exist")
 	UnknownPartition = fromState("unknown_partition", "The topic has no such partition")

@@ -90,6 +90,14 @@ groups:
           summary: "{{ $labels.instance }} answers {{ $labels.route }} with {{ $labels.status }}, {{ $value }} times a second"
           description: 503 means no leader or overload, 504 a slow disk or follower, and 507 a full disk.
 
+      - alert: AyderRunnerFailing
+        expr: max by (kind, name) (ayder_runner_failing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} is failing"
+          description: The command ayder runner list and the console give the reason.
+
       - alert: AyderCertificateExpires
         expr: ayder_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -3,6 +3,21 @@ rule_files: [alerts.yml]
 evaluation_interval: 15s
 
 tests:
+  - name: a runner fails, under one leader and the next
+    interval: 1m
+    input_series:
+      - {series: 'ayder_runner_failing{instance="a",kind="schedule",name="nightly"}', values: 0 1 1 1 stale}
+      - {series: 'ayder_runner_failing{instance="b",kind="schedule",name="nightly"}', values: _ _ _ _ 1 1 1 1}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: AyderRunnerFailing}
+      - eval_time: 7m
+        alertname: AyderRunnerFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, kind: schedule, name: nightly}
+            exp_annotations:
+              summary: The schedule nightly is failing
+              description: The command ayder runner list and the console give the reason.
+
   - name: all is well
     interval: 15s
     input_series:

@@ -11,7 +11,7 @@ import (
 // plainName is a name that a shell can put on its command line without quotes.
 var plainName = regexp.MustCompile(`^[\w.:@+-]+$`)
 
-// Complete returns the topics, groups or pipelines that fit the last word of a command line, which ends at the cursor.
+// Complete returns the names, such as topics, that fit the last word of a command line, which ends at the cursor.
 // It asks the server that the command would ask. The user is typing, so any failure just means no names.
 func Complete(ctx context.Context, line string, getenv func(string) string) (names []string) {
 	line = strings.NewReplacer(`"`, "", `'`, "").Replace(line)
@@ -25,6 +25,7 @@ func Complete(ctx context.Context, line string, getenv func(string) string) (nam
 	s := &session{Streams: Streams{Err: io.Discard}, getenv: getenv}
 	list, ok := map[string]view{
 		"TOPIC": {"topics", "topic"}, "GROUP": {"groups", "group"}, "PIPELINE": {"pipelines", "name"},
+		"SCHEDULE": {"schedules", "name"},
 	}[s.nextArgument(words[1:])]
 	var answer object
 	if !ok || s.client.fetch(ctx, getCall("/broker/"+list.list, nil), &answer) != nil {

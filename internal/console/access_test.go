@@ -40,6 +40,8 @@ var views = []view{
 	{"#/queries/orders", "Keep running", []string{"Keep running"}},
 	{"#/pipelines", "copy", nil},
 	{"#/pipelines/copy", "to copies", nil},
+	{"#/runners", "nightly", nil},
+	{"#/runners/nightly", "Next tick", nil},
 	{"#/schemas", "Schema 1", []string{"Add a schema"}},
 	{"#/schemas/1", "Order", nil},
 	{"#/kv", "theme", nil},
@@ -62,6 +64,7 @@ func furnish(t *testing.T, s *servertest.Server) {
 	deadLetter(t, s)
 	post(t, s, "/broker/schemas", avroSchema)
 	post(t, s, "/broker/pipelines", `{"name":"copy","query":{"source":{"topic":"orders"}},"into":"copies"}`)
+	s.Connect(t).MustDo(t, "PUT", "/broker/schedules/nightly", `{"cron":"@daily","topic":"copies","value":"v"}`)
 	post(t, s, "/kv/settings/theme", `{"dark":true}`)
 	post(t, s, "/kv/settings/"+strings.Repeat("long", 40), strings.Repeat("value", 100))
 }

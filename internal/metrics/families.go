@@ -114,6 +114,17 @@ var families = []family{
 	counter("query_seconds_total", "Total evaluation time across all threads.",
 		func(s *Sample) float64 { return float64(s.Queries.WorkedNs) / 1e9 }),
 
+	perRunner("failing", "Whether the runner cannot work (1) or can (0).", prometheus.GaugeValue,
+		func(r *Runner) float64 { return flag(r.Failing) }),
+	perRunner("paused", "Whether the runner is paused (1) or not (0).", prometheus.GaugeValue,
+		func(r *Runner) float64 { return flag(r.Paused) }),
+	perRunner("successes_total", "Ticks written or jobs delivered under this leader.", prometheus.CounterValue,
+		func(r *Runner) float64 { return float64(r.Successes) }),
+	perRunner("failures_total", "Attempts that failed under this leader.", prometheus.CounterValue,
+		func(r *Runner) float64 { return float64(r.Failures) }),
+	perRunner("last_success_timestamp_seconds", "When the runner last succeeded under this leader, or 0.",
+		prometheus.GaugeValue, func(r *Runner) float64 { return float64(r.LastSuccessMs) / 1e3 }),
+
 	perPipeline("pipeline_lag_messages", "Messages that the pipeline has not read yet.",
 		func(p *Pipeline) float64 { return float64(p.Lag) }),
 	perPipeline("pipeline_rows", "Rows that the pipeline has written.",
@@ -259,6 +270,14 @@ func histogram(name, help string, perUnit float64, of func(*CommitStats) *Histog
 		count, buckets := total.cumulative(perUnit)
 		out.addHistogram(count, float64(total.Sum)/perUnit, buckets)
 	})
+}
+
+func perRunner(name, help string, typ prometheus.ValueType, read func(*Runner) float64) family {
+	return labelled("runner_"+name, help, func(s *Sample, out *series) {
+		for i := range s.Runners {
+			out.add(typ, read(&s.Runners[i]), s.Runners[i].Kind, s.Runners[i].Name)
+		}
+	}, "kind", "name")
 }
 
 func perPipeline(name, help string, read func(*Pipeline) float64) family {

@@ -39,6 +39,7 @@ func fullSample() *Sample {
 		Queries:     Queries{Running: 1, Waiting: 2, Ended: 3, Refused: 4, Scanned: 5, WorkedNs: 6_500_000_000},
 		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3, OldestMs: new(uint64)}},
 		Pipelines:   []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
+		Runners:     []Runner{{Kind: "push", Name: "t/g", Paused: true, LastSuccessMs: 1500}},
 
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},
 		Network:      Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},
@@ -143,6 +144,8 @@ func TestRenderedSeries(t *testing.T) {
 		`ayder_pipeline_lag_messages{pipeline="p"} 8`,
 		`ayder_certificate_expiry_timestamp_seconds{use="https"} 1234`,
 		`ayder_pipeline_rows{pipeline="p"} 9`,
+		`ayder_runner_paused{kind="push",name="t/g"} 1`,
+		`ayder_runner_last_success_timestamp_seconds{kind="push",name="t/g"} 1.5`,
 		`ayder_pipeline_failed{pipeline="p"} 0`,
 		`ayder_pipeline_failed{pipeline="q"} 1`,
 		"ayder_partitions 2\n",

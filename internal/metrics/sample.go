@@ -57,6 +57,7 @@ type Sample struct {
 	Room    Room
 
 	Pipelines []Pipeline // those that are shown
+	Runners   []Runner   // likewise; only the leader has any
 
 	QueueGroups        []QueueGroup // those that are shown
 	QueueGroupsOmitted int
@@ -120,6 +121,13 @@ type Queries struct {
 	Refused  uint64 // no place, or not in time
 	Scanned  uint64 // messages
 	WorkedNs uint64
+}
+
+// Runner is how a push or a schedule is doing.
+type Runner struct {
+	Kind, Name                         string
+	Failing, Paused                    bool
+	Successes, Failures, LastSuccessMs uint64
 }
 
 // Pipeline is how far a query that runs continuously has come.

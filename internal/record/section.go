@@ -31,6 +31,7 @@ const (
 	SectionDefinition SectionType = 40 // the definition of a runner is stored or deleted
 
 	SectionProducer SectionType = 19 // an idempotent producer has written a batch
+	SectionWriter   SectionType = 41 // a writer has another position
 
 	SectionQueueSettings SectionType = 20 // a queue group is created, or gets other settings
 	SectionQueueDelete   SectionType = 21 // a queue group is deleted

@@ -51,6 +51,7 @@ func route(needs, request string, traits ...rowTrait) expectation {
 const (
 	queueRoute = "/broker/queues/{topic}/{group}"
 	someSchema = `{"schema":"\"string\""}`
+	leapDays   = `{"cron":"0 0 29 2 *","topic":"{topic}"}`
 	asJSON     = "\nContent-Type: application/json"
 	joined     = `{"left":{"topic":"{topic}"},"right":{"topic":"{topic2}"},"on":{"left_key":"n","right_key":"n"}}`
 )
@@ -152,6 +153,12 @@ var httpRights = []expectation{
 	route("read", `GET /broker/pipelines`, listing),
 	route("read", `GET /broker/pipelines/{pipeline}`),
 	route("admin", `DELETE /broker/pipelines/{pipeline}`),
+
+	route("write+admin", `PUT /broker/schedules/{schedule} `+leapDays),
+	route("read", `GET /broker/schedules/{schedule}`),
+	route("admin", `DELETE /broker/schedules/{schedule}`),
+	route("read", `GET /broker/schedules`, listing),
+	route("read", `GET /broker/runners`, listing),
 
 	route("read", `GET /registry/schemas/types`, shared),
 	route("read", `GET /registry/schemas/ids/{schema}`, shared),

@@ -111,6 +111,7 @@ func init() {
 		}),
 
 		"pipeline": after(byPrefix, `POST /broker/pipelines {"name":%q,"join":`+joined+`,"into":"{topic3}"}`),
+		"schedule": after(byPrefix, `PUT /broker/schedules/%s `+leapDays),
 		"subject":  {free, makeSubject},
 		"version":  constant("1"),
 		"newName":  {ownOnly, named},
@@ -216,6 +217,7 @@ var views = []expectation{
 	route("", "GET /broker/groups/{group}"),
 	route("", "GET /broker/queues"),
 	route("", "GET /broker/pipelines"),
+	route("", "GET /broker/schedules"),
 	route("", "GET /broker/streams"),
 	route("", "GET /registry/subjects"),
 	route("", "GET /registry/config/{subject}"),

@@ -62,6 +62,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	if r, err := c.Post("/broker/queues/t/g/take", nil); err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
 	}
+	c.MustDo(t, "PUT", "/broker/schedules/s", `{"cron":"@daily","topic":"t"}`)
 	there := map[string]bool{"ayder_build_info": true}
 	for _, path := range []string{"/metrics", "/metrics_ha"} {
 		r, err := c.Get(path)

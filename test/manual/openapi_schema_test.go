@@ -122,6 +122,7 @@ func (d *apiDocument) together(schema map[string]any) map[string]any {
 	properties, required := map[string]any{}, []any{}
 	for _, s := range all {
 		part, _ := d.resolve(s.(map[string]any), "")
+		part = d.together(part)
 		members, _ := part["properties"].(map[string]any)
 		maps.Copy(properties, members)
 		names, _ := part["required"].([]any)

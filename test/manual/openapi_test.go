@@ -353,6 +353,7 @@ func TestOpenAPIDocument(t *testing.T) {
 		d.call(call)
 	}
 	d.skips()
+	d.schedules()
 	d.queues()
 	d.backup()
 	d.refusals()
@@ -747,7 +748,7 @@ func (d *documentTest) wrongRole(op map[string]any, method, path string) {
 		return
 	}
 	token := map[any]string{
-		"read": "writer", "write": "reader", "admin": "reader", "read+write+admin": "reader",
+		"read": "writer", "write": "reader", "admin": "reader", "read+write+admin": "reader", "write+admin": "writer",
 	}[op["x-role"]]
 	if token == "" {
 		d.Errorf("%s %s: its role is not documented", method, path)
@@ -778,7 +779,7 @@ func (d *documentTest) refused(status int, method, path, body, header string, co
 // samplePath fills in a path's variables with what there is.
 func samplePath(template string) string {
 	return strings.NewReplacer("{topic}", "t", "{group}", "g", "{partition}", "0", "{ns}", "n", "{key...}", "k",
-		"{schema}", "1", "{piece}", "x@1", "{stream}", "s").Replace(template)
+		"{schema}", "1", "{piece}", "x@1", "{stream}", "s", "{schedule}", "s").Replace(template)
 }
 
 // badValue is a value that a parameter cannot have, empty if it takes anything.

@@ -32,6 +32,7 @@ var kinds = []kind{
 	{"follow", newFollower, nil},
 	{"group", newGroupClient, nil},
 	{"pipe", newPipelineClient, nil},
+	{"schedule", newScheduleClient, nil},
 	{"expire", newExpirer, nil},
 	{"queue", newQueueClient, queueWork},
 	{"stream", newDurableClient, durableWork},

@@ -27,7 +27,7 @@ var arrows = map[string][]string{
 	},
 	"internal/cli": {
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
-		"broker", // for the partition of a key, and the length of a reason
+		"broker", // for the partition of a key, the length of a reason, and the fields of a schedule
 	},
 	"internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
 	"internal/manual": {},
@@ -66,6 +66,7 @@ var arrows = map[string][]string{
 	"kafka/recordbatch": {"internal/record"},
 	// What every face asks for; knows no HTTP.
 	"broker": {
+		"internal/cron",
 		"broker/eval", "broker/problem", "engine", "aof", "raftlog", "netpoll", "internal/budget",
 		"internal/auth", "internal/clock", "internal/metrics", "internal/query", "internal/record", "internal/schema",
 	},
@@ -97,6 +98,7 @@ var arrows = map[string][]string{
 
 	"internal/budget":     {},
 	"internal/clock":      {},
+	"internal/cron":       {},
 	"internal/record":     {},
 	"internal/warn":       {},
 	"internal/codec":      {},
@@ -138,6 +140,7 @@ var modules = map[string][]string{
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
+	"github.com/robfig/cron/v3":               {"internal/cron"},
 	"github.com/klauspost/compress":           {"api", "internal/schema", "kafka/recordbatch"},
 	"github.com/segmentio/asm":                {"api/page"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},

@@ -17,6 +17,7 @@ import * as queues from './queues.js';
 import * as produce from './produce.js';
 import * as queries from './queries.js';
 import * as pipelines from './pipelines.js';
+import * as runners from './runners.js';
 import * as schemas from './schemas.js';
 import * as kv from './kv.js';
 import * as cluster from './cluster.js';
@@ -25,7 +26,7 @@ import * as latency from './latency.js';
 const views = [
   ['', 'Overview', overview], ['messages', 'Messages', messages], ['topics', 'Topics', topics], ['groups', 'Groups', groups],
   ['queues', 'Queues', queues], ['produce', 'Produce', produce], ['queries', 'Queries', queries], ['pipelines', 'Pipelines', pipelines],
-  ['schemas', 'Schemas', schemas], ['kv', 'Keys', kv], ['cluster', 'Cluster', cluster], ['latency', 'Latency', latency],
+  ['runners', 'Runners', runners], ['schemas', 'Schemas', schemas], ['kv', 'Keys', kv], ['cluster', 'Cluster', cluster], ['latency', 'Latency', latency],
 ];
 
 const main = document.getElementById('main');

@@ -1,0 +1,178 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ayder/internal/codec"
+	"ayder/internal/record"
+)
+
+var writerKind = stateKind{
+	name:        "writers",
+	sections:    []handler{inPartition(record.SectionWriter, (*Partition).applyWriter, needsOnlyPartition)},
+	rollback:    (*Shard).rollbackWriters,
+	dropDeleted: (*Shard).dropDeletedWriters,
+	checkpoint:  &extension{writersTag, func(c *Capture) encoder { return c.appendWriters }, restoreWriters},
+	liveness:    needsNoRecords,
+	repair:      nothingToRepair,
+}
+
+const writersTag = 41
+
+// Writer is a name with a position, kept in a partition. The position moves in the same frame as the records that it
+// stands for, so whoever checks it before appending writes each of them once. It never expires.
+//
+//	SectionWriter  stream: the partition
+//	   size varint | name | position, to the end; an empty one deletes the writer
+type Writer struct {
+	Name, Position string
+	TimeMs         uint64 // of its last move
+}
+
+// writerTable is the writers of a partition.
+type writerTable struct {
+	list   []Writer               // by name
+	shared bool                   // a capture or a reader has list, so it must be copied before it changes
+	moves  map[string]pendingMove // by name
+}
+
+// pendingMove is the last of a writer's moves in flight.
+type pendingMove struct {
+	position string
+	batch    *record.Batch
+	count    int // with those before it
+}
+
+func (t *writerTable) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(t.list, name, func(w Writer, name string) int { return cmp.Compare(w.Name, name) })
+}
+
+// writerTable returns the partition's table, made if need be. Few partitions have one, so the shard keeps them.
+func (p *Partition) writerTable() *writerTable {
+	s := p.owner
+	if s.writers == nil {
+		s.writers = map[*Partition]*writerTable{}
+	}
+	if s.writers[p] == nil {
+		s.writers[p] = &writerTable{moves: map[string]pendingMove{}}
+	}
+	return s.writers[p]
+}
+
+// Writer returns a writer as it is applied. An unknown one has an empty position.
+func (p *Partition) Writer(name string) Writer {
+	if t := p.owner.writers[p]; t != nil {
+		if i, known := t.find(name); known {
+			return t.list[i]
+		}
+	}
+	return Writer{Name: name}
+}
+
+// Writers returns all that are applied, by name. The list never changes, and any goroutine may read it.
+func (p *Partition) Writers() []Writer {
+	t := p.owner.writers[p]
+	if t == nil {
+		return nil
+	}
+	t.shared = true
+	return t.list
+}
+
+// WriterCount is at least how many writers there will be once the moves in flight are applied.
+func (p *Partition) WriterCount() int {
+	if t := p.owner.writers[p]; t != nil {
+		return len(t.list) + len(t.moves)
+	}
+	return 0
+}
+
+// Position returns what a writer's next move starts from, and the batch that must commit for that to hold, if any.
+func (p *Partition) Position(name string) (string, *record.Batch) {
+	if t := p.owner.writers[p]; t != nil && t.moves[name].count > 0 {
+		return t.moves[name].position, t.moves[name].batch
+	}
+	return p.Writer(name).Position, nil
+}
+
+// MoveWriter sets a writer's position with a command in b.
+func (p *Partition) MoveWriter(b *record.Batch, name, to string) {
+	moves := p.writerTable().moves
+	moves[name] = pendingMove{to, b, moves[name].count + 1}
+	b.AppendCommand(record.SectionWriter, p.stream, 0, append(appendPrefixed(nil, name), to...))
+}
+
+// applyWriter does not ask where the writer was: a repair may have taken its last move out.
+func (p *Partition) applyWriter(sec section) error {
+	d := codec.NewReader(sec.Body)
+	w := Writer{string(d.Prefixed()), string(d.Rest()), sec.timeMs}
+	if w.Name == "" {
+		return fmt.Errorf("writer without a name: %w", record.ErrMalformed)
+	}
+	p.putWriter(w)
+	moves := p.writerTable().moves
+	if m := moves[w.Name]; m.count > 1 {
+		m.count--
+		moves[w.Name] = m
+	} else {
+		delete(moves, w.Name)
+	}
+	return nil
+}
+
+func (p *Partition) putWriter(w Writer) {
+	t := p.writerTable()
+	if t.shared {
+		t.list, t.shared = slices.Clone(t.list), false
+	}
+	switch i, known := t.find(w.Name); {
+	case known && w.Position == "":
+		t.list = slices.Delete(t.list, i, i+1)
+	case known:
+		t.list[i] = w
+	case w.Position != "":
+		t.list = slices.Insert(t.list, i, w)
+	}
+}
+
+func (s *Shard) rollbackWriters() {
+	for _, t := range s.writers {
+		clear(t.moves)
+	}
+}
+
+func (s *Shard) dropDeletedWriters() {
+	maps.DeleteFunc(s.writers, func(p *Partition, _ *writerTable) bool { return p.GoneAt() != 0 })
+}
+
+// appendWriters encodes what was collected with the partitions. Numbers are varints.
+//
+//	extension 41  to the end: topic | partition | time_ms | size | name | size | position
+func (c *Capture) appendWriters(dst []byte) []byte {
+	for p := range c.eachPartition {
+		for _, w := range p.writers {
+			dst = appendUvarints(dst, uint64(p.stream.Topic), uint64(p.stream.Partition), w.TimeMs)
+			dst = appendPrefixed(dst, w.Name, w.Position)
+		}
+	}
+	return dst
+}
+
+func restoreWriters(e *Engine, d *codec.Reader) error {
+	for d.Len() > 0 {
+		stream := record.Stream{Topic: uint32(d.Uvarint()), Partition: uint32(d.Uvarint())}
+		w := Writer{TimeMs: d.Uvarint(), Name: string(d.Prefixed()), Position: string(d.Prefixed())}
+		switch p := e.Partition(stream); {
+		case d.Failed():
+			return errShort
+		case p != nil:
+			p.putWriter(w)
+		case !e.catalogue.deleted(stream.Topic):
+			return fmt.Errorf("writer %q of %v: no such partition", w.Name, stream)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,137 @@
+// Package cron finds the ticks of a cron expression in a time zone.
+package cron
+
+import (
+	"errors"
+	"fmt"
+	"sort"
+	"strings"
+	"time"
+	_ "time/tzdata" // for machines and images without a zone database
+
+	"github.com/robfig/cron/v3"
+)
+
+// MissedMax is where Due stops counting.
+const MissedMax = 100_000
+
+// Times is a series of ticks, each at a whole second.
+//
+// A time of day that daylight saving skips ticks at the end of the gap, and one that it repeats ticks the first time.
+// An expression that matches every hour means an interval, so it keeps its pace through both.
+type Times struct {
+	every  int64              // seconds, for "@every"
+	spec   *cron.SpecSchedule // otherwise. It sees local times as if they were UTC, which has no gaps
+	hourly bool
+	zone   *time.Location
+}
+
+var parser = cron.NewParser(
+	cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
+
+// Parse reads an expression and the name of a zone. An error begins with "cron" or "zone".
+func Parse(expression, zone string) (*Times, error) {
+	at, err := time.LoadLocation(zone)
+	if err != nil || zone == "Local" || zone == "localtime" { // those two differ from node to node
+		return nil, fmt.Errorf("zone: %q is not the name of a time zone, such as Europe/Berlin or UTC", zone)
+	}
+	t := &Times{zone: at}
+	if err := t.parse(strings.Fields(expression)); err != nil {
+		return nil, fmt.Errorf("cron: %w", err)
+	}
+	return t, nil
+}
+
+func (t *Times) parse(fields []string) error {
+	switch {
+	case len(fields) == 0:
+		return errors.New(`an expression is required, such as "0 3 * * *"`)
+	case strings.Contains(fields[0], "TZ="):
+		return errors.New("give the time zone as zone")
+	case fields[0] == "@every":
+		d, err := time.ParseDuration(strings.Join(fields[1:], " "))
+		if t.every = int64(d / time.Second); err != nil || d <= 0 || d%time.Second != 0 {
+			return errors.New("@every needs a duration of whole seconds, such as 90s or 2h")
+		}
+		return nil
+	case len(fields) >= 5:
+		fields[len(fields)-1] = sundayAsZero(fields[len(fields)-1])
+	}
+	parsed, err := parser.Parse(strings.Join(fields, " "))
+	if err != nil {
+		return err
+	}
+	const allHours = 1<<24 - 1
+	s := parsed.(*cron.SpecSchedule)
+	t.spec, t.hourly, s.Location = s, s.Hour&allHours == allHours, time.UTC
+	if s.Second == 0 || s.Minute == 0 || s.Next(time.Unix(0, 0)).IsZero() { // Next would try every second for years
+		return errors.New("no date matches the expression")
+	}
+	return nil
+}
+
+// sundayAsZero rewrites the day 7, which crontabs allow and the parser does not.
+func sundayAsZero(weekdays string) string {
+	parts := strings.Split(weekdays, ",")
+	for i, part := range parts {
+		if from, ok := strings.CutSuffix(part, "-7"); ok {
+			parts[i] = from + "-6,0"
+		} else if part == "7" {
+			parts[i] = "0"
+		}
+	}
+	return strings.Join(parts, ",")
+}
+
+// Next returns the first tick after a moment, in the series' zone.
+func (t *Times) Next(after time.Time) time.Time {
+	if t.every > 0 {
+		return time.Unix((after.Unix()/t.every+1)*t.every, 0).In(t.zone)
+	}
+	at := after.In(t.zone)
+	passed := local(at)
+	if began, _ := at.ZoneBounds(); !t.hourly && !began.IsZero() {
+		passed = max(passed, local(began.Add(-time.Second))) // the clocks may have been further before
+	}
+	for { // through the spans in which the zone keeps its offset
+		tick := at.Unix() + max(t.nextLocal(passed)-local(at), 0)
+		_, end := at.ZoneBounds()
+		if !end.IsZero() && !end.After(at) { // ZoneBounds ends a leap year a day early
+			end = at.Add(24 * time.Hour)
+		}
+		if end.IsZero() || tick < end.Unix() {
+			return time.Unix(tick, 0).In(t.zone)
+		}
+		if at = end; t.hourly {
+			passed = local(at) - 1
+		}
+	}
+}
+
+// local is what the zone's clocks show at a moment, in seconds since they showed 1970.
+func local(at time.Time) int64 {
+	_, offset := at.Zone()
+	return at.Unix() + int64(offset)
+}
+
+func (t *Times) nextLocal(after int64) int64 {
+	for from := time.Unix(after, 0); ; from = from.AddDate(4, 0, 0) { // the parser looks only five years ahead
+		if next := t.spec.Next(from); !next.IsZero() {
+			return next.Unix()
+		}
+	}
+}
+
+// Due returns the latest tick that is after last and not after now, and how many others there are. There must be one.
+func (t *Times) Due(last, now time.Time) (tick time.Time, missed int) {
+	for tick = t.Next(last); missed < MissedMax; missed++ {
+		next := t.Next(tick)
+		if next.After(now) {
+			return tick, missed
+		}
+		tick = next
+	}
+	second := func(n int) time.Time { return time.Unix(tick.Unix()+int64(n), 0).In(t.zone) }
+	isLast := func(n int) bool { return t.Next(second(n)).After(now) }
+	return second(sort.Search(int(now.Unix()-tick.Unix()), isLast)), missed
+}

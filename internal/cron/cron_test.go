@@ -1,0 +1,87 @@
+package cron
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+const layout = "2006-01-02T15:04Z07:00"
+
+func TestTicks(t *testing.T) {
+	const berlin = "Europe/Berlin"
+	for name, c := range map[string]struct{ cron, zone, ticks string }{
+		"skipped":  {"30 2 * * *", berlin, "2027-03-27T02:30+01:00 2027-03-28T03:00+02:00 2027-03-29T02:30+02:00"},
+		"repeated": {"30 2 * * *", berlin, "2027-10-30T02:30+02:00 2027-10-31T02:30+02:00 2027-11-01T02:30+01:00"},
+		"several skipped": {
+			"0,30 2,3 * * *", berlin, "2027-03-27T03:30+01:00 2027-03-28T03:00+02:00 2027-03-28T03:30+02:00",
+		},
+		"hourly in spring": {"30 * * * *", berlin, "2027-03-28T01:30+01:00 2027-03-28T03:30+02:00"},
+		"hourly in autumn": {"@hourly", berlin, "2027-10-31T02:00+02:00 2027-10-31T02:00+01:00 2027-10-31T03:00+01:00"},
+		"no midnight":      {"@daily", "America/Sao_Paulo", "2018-11-03T00:00-03:00 2018-11-04T01:00-02:00"},
+		"half an hour":     {"15 2 * * *", "Australia/Lord_Howe", "2024-10-05T02:15+10:30 2024-10-06T02:30+11:00"},
+		"a whole day":      {"0 9 * * *", "Pacific/Apia", "2011-12-29T09:00-10:00 2011-12-31T00:00+14:00"},
+		"day 366":          {"0 9 * * *", berlin, "2040-12-31T09:00+01:00 2041-01-01T09:00+01:00"},
+		"eight years":      {"0 0 29 2 *", berlin, "2096-02-29T00:00+01:00 2104-02-29T00:00+01:00"},
+		"Sunday as 7":      {"0 0 * * 6-7", "UTC", "2027-01-02T00:00Z 2027-01-03T00:00Z 2027-01-09T00:00Z"},
+		"either day":       {"0 0 5 * 7", "UTC", "2027-01-03T00:00Z 2027-01-05T00:00Z 2027-01-10T00:00Z"},
+		"interval":         {"@every 90m", "UTC", "2027-01-01T00:00Z 2027-01-01T01:30Z 2027-01-01T03:00Z"},
+	} {
+		times, ticks := must(Parse(c.cron, c.zone)), strings.Fields(c.ticks)
+		for i, want := range ticks[1:] { // a leader may take over at any moment in between
+			from, to := must(time.Parse(layout, ticks[i])), must(time.Parse(layout, want))
+			for at := from; at.Before(to); at = at.Add(to.Sub(from) / 211) {
+				if got := times.Next(at); !got.Equal(to) || got.Format(layout) != want {
+					t.Fatalf("%s: after %v comes %v, want %s", name, at, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestDue(t *testing.T) {
+	times, last := must(Parse("*/2 * * * * *", "UTC")), time.Unix(1_800_000_000, 0)
+	for seconds, want := range map[int64]int{2: 0, 3: 0, 4: 1, 61: 29, 2*MissedMax + 2: MissedMax, 2e9 + 1: MissedMax} {
+		tick, missed := times.Due(last, time.Unix(last.Unix()+seconds, 5))
+		if tick.Unix() != last.Unix()+seconds/2*2 || missed != want {
+			t.Errorf("after %d seconds: %v, %d missed", seconds, tick, missed)
+		}
+	}
+}
+
+var refused = []string{
+	"", "* * * *", "61 * * * *", "0 0 30 2 *", ", * * * * *", "* , * * *", "*/0 * * * *", "TZ=UTC", "@reboot",
+	"CRON_TZ=UTC * * * * *", "@every", "@every 0s", "@every 1500ms", "@every -1h", "* * * * 8",
+}
+
+func TestRefusals(t *testing.T) {
+	for _, expression := range refused {
+		if _, err := Parse(expression, "UTC"); err == nil || !strings.HasPrefix(err.Error(), "cron: ") {
+			t.Errorf("%q: %v", expression, err)
+		}
+	}
+	for _, zone := range []string{"Local", "localtime", "Berlin", "../UTC", "+01:00"} {
+		if _, err := Parse("@daily", zone); err == nil || !strings.HasPrefix(err.Error(), "zone: ") {
+			t.Errorf("%q: %v", zone, err)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	for _, expression := range append(refused, "1-5/2 2 ? jan,oct sun", "@every 1h") {
+		f.Add(expression, uint32(1_824_944_400))
+	}
+	f.Fuzz(func(t *testing.T, expression string, second uint32) {
+		at := time.Unix(int64(second), 0)
+		if times, err := Parse(expression, "Europe/Berlin"); err == nil && !times.Next(at).After(at) {
+			t.Errorf("after %v comes %v", at, times.Next(at))
+		}
+	})
+}

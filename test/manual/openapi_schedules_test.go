@@ -1,0 +1,27 @@
+package manual
+
+import (
+	"strings"
+
+	"ayder/internal/testkit"
+)
+
+func (d *documentTest) schedules() {
+	const s = "/broker/schedules/pulse"
+	const spec = `{"cron":"@every 1s","zone":"UTC","topic":"beat","partition":0,"key":"k","headers":{"a":"b"},"value":1`
+	d.call(documentCall{201, "PUT", s, spec + "}", ""})
+	testkit.Eventually(d.T, "a tick", func() bool {
+		return strings.Contains(string(d.send("GET", s, "", "").Body), "last_success_ms")
+	})
+	for _, call := range []documentCall{
+		{200, "GET", "/broker/schedules", "", ""},
+		{200, "PUT", s, spec + `,"paused":true}`, ""},
+		{200, "GET", s, "", ""},
+		{200, "GET", "/broker/schedules?limit=1&after=a", "", ""},
+		{200, "GET", "/broker/runners", "", ""},
+		{200, "DELETE", s, "", ""},
+		{404, "GET", s, "", ""},
+	} {
+		d.call(call)
+	}
+}
