@@ -78,14 +78,13 @@ func (c *Call) CancelJob(topic, group string, at JobPlace) error {
 // RedriveOne gives a group one dead letter back. The place's topic is its dead-letter topic by default.
 func (c *Call) RedriveOne(topic, group string, at JobPlace) error {
 	return c.onJob(topic, group, at, "dead letter", func(d *engine.Dispatcher, j *foundJob, nowMs uint64) error {
-		return d.RedriveOne(j.ref, &j.message, j.letter.partition, nowMs)
+		return d.RedriveOne(j.ref, &j.message, nowMs)
 	})
 }
 
 type foundJob struct {
 	ref     engine.QueueRef // zero if there is no such topic, or no letter of the group
-	letter  letter
-	message record.Record // only the key, and only of a letter
+	message record.Record   // only the key, and only of a letter
 }
 
 // onJob has f decide about one message. what names it in a refusal.
@@ -131,8 +130,8 @@ func (c *Call) findJob(s *engine.QueueState, at JobPlace) (j foundJob, err error
 		return j, nil
 	}
 	err = c.scanMessages(ref, at.Offset+1, func(_ engine.QueueRef, m *record.Record, _ uint64) bool {
-		if l, ok := readLetter(m, s.ID, s.NeedsFlag(ref)); ok {
-			j = foundJob{ref, l, record.Record{HasKey: m.HasKey, Key: bytes.Clone(m.Key)}}
+		if _, ok := readLetter(m, s.ID, s.NeedsFlag(ref)); ok {
+			j = foundJob{ref, record.Record{HasKey: m.HasKey, Key: bytes.Clone(m.Key)}}
 		}
 		return false
 	})

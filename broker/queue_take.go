@@ -153,7 +153,7 @@ func (q *Queue) offer(
 		out.Receipt, leased = d.Offer(ref, m, dueMs, nowMs, nowMs+leaseMs)
 	} else if letter, ok := readLetter(m, d.ID(), d.NeedsFlag(ref)); ok {
 		out.Partition, out.Offset = letter.partition, letter.offset
-		out.Receipt, leased = d.OfferLetter(ref, m, letter.partition, nowMs, nowMs+leaseMs)
+		out.Receipt, leased = d.Offer(ref, m, nowMs, nowMs, nowMs+leaseMs)
 	} else {
 		d.Skip(ref)
 	}

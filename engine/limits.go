@@ -92,6 +92,7 @@ const (
 	queueSalvagedMax  = 4_000_000        // waiting jobs of one group, beyond which a repair makes no more
 	queueForeignMax   = 64               // spans of foreign messages that a group notes in a dead-letter topic: 1.5 KiB
 	queuePassedMax    = 10_000           // messages that a group notes ahead of its cursors: see lane.passed
+	queueOvertakeMax  = 64               // jobs behind a delayed one of their key that may go ahead of it
 	queueChangeBytes  = 72               // one change, without a worker's reason
 	queueLeadSlackMs  = 100              // by which a job may be late because the clock was set
 	queueNodeSize     = 32               // jobs in a leaf of a jobTable, and kids of another node

@@ -42,18 +42,18 @@ func (d *Dispatcher) Cancel(ref QueueRef) error {
 	return nil
 }
 
-// RedriveOne gives the group one of its dead letters back. m and origin are as for OfferLetter.
-func (d *Dispatcher) RedriveOne(ref QueueRef, m *record.Record, origin uint32, nowMs uint64) error {
+// RedriveOne gives the group one of its dead letters back. Of m, that letter, only the key counts.
+func (d *Dispatcher) RedriveOne(ref QueueRef, m *record.Record, nowMs uint64) error {
 	if l := d.state.findLane(ref.Stream); l == nil || !l.isDead(ref.Offset) {
 		return ErrNoJob
 	}
 	if err := d.mayPass(ref); err != nil {
 		return err
 	}
-	key := jobKey(m, origin)
+	key := jobKey(m)
 	d.change(queueChange{kind: changePick, ref: ref, to: nowMs - d.leadMs, key: key})
 	d.joinKey(ref, key)
-	d.schedule(ref, d.state.job(ref), nowMs)
+	d.enqueue(ref, d.state.job(ref), nowMs)
 	return nil
 }
 

@@ -24,17 +24,29 @@ func TestJobsThatFailTogetherComeBackApart(t *testing.T) {
 	}
 }
 
-func TestKeyHasALineInEachPartition(t *testing.T) {
+func TestDelayedJobLetsOtherPartitionsOfItsKeyGoAhead(t *testing.T) {
 	w := newWorld(t, Config{})
 	topic, s := w.topic("t", 2), DefaultQueueSettings("t", "g")
 	s.Ordered = true
-	w.produce(topic.Partition(1), "next month", "")
+	w.produce(topic.Partition(0), "next month", "")
 	q := w.configureQueue(topic, "g", s)
 	w.take(q, "k", w.now+1e9)
-	w.produce(topic.Partition(0), "now", "")
+	for _, n := range []uint32{0, 1, 1, 1} {
+		w.produce(topic.Partition(n), "now", "")
+	}
 	w.commit()
-	if _, leased := w.take(q, "k", 0); !leased {
-		t.Error("a job waits for one of another partition")
+	for offset := range uint64(3) {
+		r, leased := w.take(q, "k", 0)
+		if _, second := w.take(q, "k", 0); !leased || second || r.Stream.Partition != 1 || r.Offset != offset {
+			t.Fatal(offset, r, leased, second)
+		}
+		w.settle(q, r, Verdict{})
+		if w.commit(); offset == 1 {
+			q.host.owner.Rollback() // a new leader comes to the same result
+		}
+	}
+	if r, leased := w.take(q, "k", 0); leased {
+		t.Errorf("%+v has overtaken a job of its own partition", r)
 	}
 }
 

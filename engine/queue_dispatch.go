@@ -25,6 +25,7 @@ type Dispatcher struct {
 	run       int        // how many in a row were taken from it
 
 	leadMs, leadMsMax uint64 // of the log's time over the wall's: now, and the most that the jobs' dueMs count on
+	nowMs             uint64 // as of SetTime
 	timed             bool   // SetTime was called
 }
 
@@ -98,7 +99,7 @@ func (d *Dispatcher) set(ref QueueRef, j job, reason string) {
 
 // schedule has a waiting job looked at from dueMs on, unless it waits for its key.
 func (d *Dispatcher) schedule(ref QueueRef, j job, dueMs uint64) {
-	if d.orders(j.key) && d.keys.first[lineOf(j.key, ref.Stream.Partition)] != ref {
+	if d.orders(j.key) && d.keys.first[j.key] != ref {
 		dueMs = heldMs
 	}
 	if d.dueFromMs = min(d.dueFromMs, dueMs); j.dueMs != dueMs {
@@ -138,9 +139,12 @@ func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 	if d.change(queueChange{kind: kind, ref: ref}); !d.orders(j.key) {
 		return
 	}
-	if next, freed := d.keys.leave(ref, lineOf(j.key, ref.Stream.Partition)); freed {
+	if next, freed := d.keys.leave(ref, j.key); freed {
 		if j := d.state.job(next); j.state == jobWaiting {
 			d.schedule(next, j, j.atMs)
+			if j.atMs+d.leadMs > d.nowMs {
+				d.overtake(j.key)
+			}
 		}
 	}
 }
@@ -149,7 +153,7 @@ func (d *Dispatcher) orders(key uint64) bool { return key != 0 && d.state.Settin
 
 // joinKey puts a job behind the others of its key, and reports whether it is the first.
 func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
-	return !d.orders(key) || d.keys.join(ref, lineOf(key, ref.Stream.Partition))
+	return !d.orders(key) || d.keys.join(ref, key)
 }
 
 // Limit names the limit that keeps the group from handing out new messages, or is empty.
@@ -266,22 +270,14 @@ func (d *Dispatcher) Skip(ref QueueRef) {
 // message may have to wait instead, for dueMs or for its key. That wait is logged as a date, which is never later than
 // the log's time for it, whatever becomes of the clock.
 func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
-	return d.offer(ref, jobKey(m, 0), dueMs, nowMs, untilMs)
-}
-
-// OfferLetter is Offer for a redriven letter, whose message was produced to the given partition.
-func (d *Dispatcher) OfferLetter(ref QueueRef, m *record.Record, origin uint32, nowMs, untilMs uint64) (Receipt, bool) {
-	return d.offer(ref, jobKey(m, origin), nowMs, nowMs, untilMs)
-}
-
-func (d *Dispatcher) offer(ref QueueRef, key, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
 	j := d.state.job(ref)
 	next := job{deliveries: min(j.deliveries, math.MaxUint32-1) + 1, marks: j.marks &^ markLapsed}
 	c := queueChange{kind: changeLease, ref: ref, n: next.history(), to: untilMs}
 	blocked := false
 	if j.state == 0 {
 		d.run++
-		c.key, blocked = key, !d.joinKey(ref, key)
+		c.key = jobKey(m)
+		blocked = !d.joinKey(ref, c.key)
 	}
 	if blocked || j.deliveries == 0 && dueMs > nowMs { // a job that a repair has made does not know its time yet
 		c.kind, c.n, c.to = changeWait, 0, dueMs-min(dueMs, d.leadMs)
@@ -293,7 +289,7 @@ func (d *Dispatcher) offer(ref QueueRef, key, dueMs, nowMs, untilMs uint64) (r R
 		if d.work(1); d.leadMs <= queueLeadSlackMs && c.to > nowMs {
 			dueMs = c.to // a look that is a moment early costs less than remembering two times
 		}
-		d.schedule(ref, d.state.job(ref), dueMs)
+		d.enqueue(ref, d.state.job(ref), dueMs)
 	}
 	return Receipt{d.state.ID, ref, uint32(c.n)}, c.kind == changeLease
 }

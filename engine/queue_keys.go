@@ -1,10 +1,13 @@
 package engine
 
-import "ayder/internal/record"
+import (
+	"slices"
 
-// jobKey is FNV-1a of a message's key, and 0 only without one. Keys that collide only wait for each other. Letters lie
-// in a partition 0, so with the partition of their origin they get back into the line that they came from.
-func jobKey(m *record.Record, origin uint32) uint64 {
+	"ayder/internal/record"
+)
+
+// jobKey is FNV-1a of a message's key, and 0 only without one. Keys that collide only wait for each other.
+func jobKey(m *record.Record) uint64 {
 	if !m.HasKey {
 		return 0
 	}
@@ -12,11 +15,8 @@ func jobKey(m *record.Record, origin uint32) uint64 {
 	for _, c := range m.Key {
 		h = (h ^ uint64(c)) * 1099511628211
 	}
-	return max(lineOf(h, origin), 1)
+	return max(h, 1)
 }
-
-// lineOf gives a key a line in each partition. Between partitions nobody knows which message is the older one.
-func lineOf(key uint64, partition uint32) uint64 { return key + uint64(partition)*0x9e3779b97f4a7c15 }
 
 // keyLines are the jobs of an ordered group, in a line for each key. Only the first of a line may be taken. A line is
 // a ring, so that a job leaves it at the same cost from any place.
@@ -74,4 +74,40 @@ func (k *keyLines) leave(ref QueueRef, key uint64) (next QueueRef, freed bool) {
 		k.first[key] = link.after
 	}
 	return link.after, freed
+}
+
+// overtake keeps a delayed job at the head of a line from holding up other partitions, whose jobs may well be older.
+// Of the first job of each partition, the one that is due first takes its place.
+func (d *Dispatcher) overtake(key uint64) {
+	k := &d.keys
+	head := k.first[key]
+	delayed := d.state.job(head)
+	link, others := k.links[head]
+	if !others || !delayed.dated() || delayed.atMs+d.leadMs <= d.nowMs {
+		return
+	}
+	best, bestJob, seen := head, delayed, []record.Stream{head.Stream}
+	for ref, n := link.after, 0; ref != head && n < queueOvertakeMax; ref, n = k.links[ref].after, n+1 {
+		if slices.Contains(seen, ref.Stream) {
+			continue
+		}
+		seen = append(seen, ref.Stream)
+		if j := d.state.job(ref); j.state == jobWaiting && j.atMs < bestJob.atMs {
+			best, bestJob = ref, j
+		}
+	}
+	if best != head {
+		k.leave(best, key)
+		k.join(best, key) // in a ring, the last is just before the first
+		k.first[key] = best
+		d.schedule(head, delayed, heldMs)
+		d.schedule(best, bestJob, bestJob.atMs)
+	}
+}
+
+// enqueue is schedule for a job that has just joined the line of its key.
+func (d *Dispatcher) enqueue(ref QueueRef, j job, dueMs uint64) {
+	if d.schedule(ref, j, dueMs); d.orders(j.key) && d.keys.first[j.key].Stream != ref.Stream {
+		d.overtake(j.key)
+	}
 }

@@ -31,10 +31,9 @@ type refMessage struct {
 	attempts uint32
 
 	deliveries uint32
-	origin     uint32 // the partition that it was produced to
-	lapsed     bool   // its last lease ran out
-	picked     bool   // it was redriven singly, so its offset does not tell its place in line
-	spared     bool   // by a purge, as it was exhausted; a repair that has lost that fact purges it too
+	lapsed     bool // its last lease ran out
+	picked     bool // it was redriven singly, so its offset does not tell its place in line
+	spared     bool // by a purge, as it was exhausted; a repair that has lost that fact purges it too
 }
 
 func (l *refMessage) message() *record.Record {
@@ -124,13 +123,13 @@ func (m *queueModel) produceSome() {
 		n := m.random.Uint32N(12)
 		p, line := t.Partition(n%t.Partitions()), refMessage{}
 		if n < 9 {
-			line.key = fmt.Sprint(n)
+			line.key = fmt.Sprint(n % 7) // so some keys are in two partitions
 		}
 		if m.random.IntN(4) == 0 {
 			line.atMs = m.now + m.random.Uint64N(200)
 		}
 		got, _ := m.produce(p, "v", "")
-		line.ref, line.origin = QueueRef{p.stream, got.Offset}, p.stream.Partition
+		line.ref = QueueRef{p.stream, got.Offset}
 		m.ahead.messages = append(m.ahead.messages, line)
 	}
 	m.commitAll()
@@ -204,13 +203,7 @@ func (m *queueModel) take() {
 			if line == nil {
 				m.t.Fatalf("%v is over, and is looked at again", ref)
 			}
-			var r Receipt
-			var leased bool
-			if ref.Stream.Topic == d.state.Topic {
-				r, leased = d.Offer(ref, line.message(), line.atMs, m.now, m.now+m.settings.LeaseMs)
-			} else {
-				r, leased = d.OfferLetter(ref, line.message(), line.origin, m.now, m.now+m.settings.LeaseMs)
-			}
+			r, leased := d.Offer(ref, line.message(), line.atMs, m.now, m.now+m.settings.LeaseMs)
 			if !leased {
 				continue
 			}
@@ -287,8 +280,7 @@ func (m *queueModel) move() {
 		got, _ := m.produce(p, "v", "")
 		line := m.ahead.find(r.QueueRef)
 		line.state = refOver
-		m.ahead.letters = append(m.ahead.letters,
-			refMessage{ref: QueueRef{p.stream, got.Offset}, key: line.key, origin: line.origin})
+		m.ahead.letters = append(m.ahead.letters, refMessage{ref: QueueRef{p.stream, got.Offset}, key: line.key})
 		m.ahead.totals.Dead++
 	}
 	m.commit()
@@ -322,7 +314,7 @@ func (m *queueModel) single() {
 	var err error
 	m.decide(m.queue(), func(d *Dispatcher) {
 		if redrive {
-			err = d.RedriveOne(ref, letter.message(), letter.origin, m.now)
+			err = d.RedriveOne(ref, letter.message(), m.now)
 		} else {
 			err = d.Cancel(ref)
 		}

@@ -27,7 +27,7 @@ func (q *Queue) Dispatcher() *Dispatcher {
 	}
 	d.walk(jobWaiting, func(ref QueueRef, j job) {
 		d.joinKey(ref, j.key)
-		d.schedule(ref, j, j.atMs)
+		d.enqueue(ref, j, j.atMs)
 	})
 	q.dispatcher = d
 	return d
@@ -37,6 +37,7 @@ func (q *Queue) Dispatcher() *Dispatcher {
 // that wait for a date looked at again. After the first call it does that for far dates, because 0.2.0 has logged them
 // with its lead.
 func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
+	d.nowMs = nowMs
 	shrunk := leadMs+queueLeadSlackMs < d.leadMsMax
 	if d.leadMs, d.leadMsMax = leadMs, max(d.leadMsMax, leadMs); d.timed && !shrunk {
 		return
