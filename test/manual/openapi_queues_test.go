@@ -9,7 +9,12 @@ import (
 // queues makes the calls of queue groups, whose receipts only the server knows.
 func (d *documentTest) queues() {
 	const q = "/broker/queues/jobs/g"
+	const twoKeys = `{"key":"ann","value":1}` + "\n" + `{"key":"bob","value":2}`
 	for _, call := range []documentCall{
+		{200, "POST", "/broker/topics/keys/produce-ndjson?envelope=1", twoKeys, ""},
+		{200, "POST", "/broker/topics/keys/produce-ndjson?envelope=1&route=key&idempotency_key=j", twoKeys, ""},
+		{200, "POST", "/broker/topics/keys/produce-ndjson?envelope=1&route=key&idempotency_key=j", twoKeys, ""},
+		{200, "POST", "/broker/topics/keys/produce?deliver_at_ms=1798221600", "v", ""},
 		{200, "POST", "/broker/topics/jobs/produce?partition=0&deliver_at_ms=1&key=k", "v", "X-Ayder-H-Name: v"},
 		{200, "POST", "/broker/topics/jobs/produce?partition=0&delay_ms=0", "v", ""},
 		{200, "POST", "/broker/topics/jobs/produce-ndjson?partition=0&deliver_at_ms=1", "1\n2\n3\n4\n5\n", ""},

@@ -17,8 +17,6 @@ import (
 	"ayder/server/servertest"
 )
 
-const twoKeys = `{"key":"ann","value":1}` + "\n" + `{"key":"bob","value":2}`
-
 // The OpenAPI document against the running server: every operation is called, as the lists below say. A call whose
 // parameter is not documented is a fault of the list; an answer whose status, media type or member is not documented,
 // one of the document or the server. In the end everything that is documented must have been met.
@@ -77,10 +75,6 @@ var singleCalls = []documentCall{
 		`{"value":"\u00ff","headers":{"n":"v"}}` + "\n" + `{"value_b64":"/w==","key_b64":"/w=="}`, "",
 	},
 	{200, "POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1&idempotency_key=j", `{"value":"x"}`, ""},
-	{200, "POST", "/broker/topics/keys/produce-ndjson?envelope=1", twoKeys, ""},
-	{200, "POST", "/broker/topics/keys/produce-ndjson?envelope=1&route=key&idempotency_key=j", twoKeys, ""},
-	{200, "POST", "/broker/topics/keys/produce-ndjson?envelope=1&route=key&idempotency_key=j", twoKeys, ""},
-	{200, "POST", "/broker/topics/keys/produce?deliver_at_ms=1798221600", "v", ""},
 	{400, "POST", "/broker/topics/t/produce-ndjson", "{", ""},
 	{
 		200, "GET",
