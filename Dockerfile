@@ -1,4 +1,4 @@
-# An image that holds only the binary: docker build -t ayder .
+# An image that holds only the binary and the public CAs: docker build -t ayder .
 #
 # Container engines block io_uring by default, and the server then falls back to epoll.
 # deploy/seccomp.json allows it: docker run --security-opt seccomp=deploy/seccomp.json …
@@ -13,6 +13,8 @@ ARG VERSION=
 ARG REVISION=
 RUN [ -n "$VERSION" ] || unset VERSION; make build
 RUN mkdir -p /image/data /image/tmp && chmod 1777 /image/tmp && cp bin/ayder /image/ayder
+# Push needs the public CAs for https.
+RUN roots=/etc/ssl/certs/ca-certificates.crt; [ ! -e $roots ] || cp --parents $roots /image
 
 # Makes the certificates for mutual TLS between cluster nodes; deploy/compose-cluster.yml runs it first.
 FROM build AS certs

@@ -20,6 +20,7 @@ require (
 	github.com/robfig/cron/v3 v3.0.1
 	github.com/segmentio/asm v1.2.1
 	github.com/spf13/pflag v1.0.10
+	github.com/standard-webhooks/standard-webhooks/libraries v1.4.2
 	github.com/tidwall/evio v1.0.8
 	github.com/twmb/avro v1.9.0
 	github.com/yuin/goldmark v1.8.7

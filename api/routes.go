@@ -123,6 +123,9 @@ func runnerRoutes() []route {
 		offLoop("GET /broker/schedules/{schedule}", plain.DescribeSchedule, read, coordinated, 0),
 		offLoop("PUT /broker/schedules/{schedule}", plain.PutSchedule, write|admin, leader, 0),
 		offLoop("DELETE /broker/schedules/{schedule}", plain.DeleteSchedule, admin, leader, 0),
+		offLoop("PUT /broker/queues/{topic}/{group}/push", plain.SetPush, read|admin, leader, 0),
+		offLoop("GET /broker/queues/{topic}/{group}/push", plain.DescribePush, admin, coordinated, 0),
+		offLoop("DELETE /broker/queues/{topic}/{group}/push", plain.DeletePush, admin, leader, 0),
 	}
 }
 

@@ -16,6 +16,8 @@ type Take struct {
 	Bytes   int    // of their keys, values and headers; the first message may exceed it
 	LeaseMs uint64 // 0: that of the settings
 
+	NewFirst bool // new messages go before the retries that are due
+
 	// Fits is asked with the size of each message before it is leased, the first one too. May be nil.
 	Fits func(size int) bool
 }
@@ -100,6 +102,11 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 	got.UntilMs = nowMs - q.leadMs + want.LeaseMs
 	for passed, bytes := 0, 0; got.Count < want.Limit; {
 		ref, isNew, ok := d.Next(nowMs)
+		if want.NewFirst {
+			if first, unseen, found := d.Next(0); found { // no retry is due at time 0
+				ref, isNew = first, unseen
+			}
+		}
 		if !ok {
 			got.Limit = d.Limit()
 			break

@@ -57,6 +57,7 @@ type Queue struct {
 	resumes       []Kept // takes that continue once nothing is being read
 	messages      queueMessages
 	move          deadLetterMove
+	worker        *Worker // may be nil
 }
 
 func (qs *queues) start(l *Loop) {
@@ -318,6 +319,9 @@ func (q *Queue) markSoon() {
 func (q *Queue) maintain() {
 	l, swept := q.loop, q.swept
 	l.queues.spend(queueWakeSteps + q.group.Lanes()/queueWakeSteps)
+	if q.worker != nil {
+		q.worker.observe()
+	}
 	if q.group.Exists() && l.mayMaintain() && q.group.Pending() == nil && q.prepare() != nil {
 		return
 	}
@@ -370,7 +374,8 @@ func (q *Queue) release() {
 
 // close forgets q, unless something still refers to it.
 func (q *Queue) close() {
-	if q.takers.Len() == 0 && len(q.resumes) == 0 && !q.messages.loading && !q.move.running && !q.marked {
+	if q.takers.Len() == 0 && len(q.resumes) == 0 && !q.messages.loading && !q.move.running && !q.marked &&
+		q.worker == nil {
 		q.unsubscribe()
 		q.forgetMessages()
 		q.loop.StopTimer(&q.timer)

@@ -1035,6 +1035,57 @@ paths:
         '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Jobs'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/push:
+    put:
+      summary: Have the server post a queue group's jobs to a URL, or change how
+      description: |
+        Settings that are left out stay as they are, but `remote` or `url` replaces the whole address. A missing group is created, with 80 attempts from 5 seconds to an hour apart. The server needs `--signing-key-file`. An endpoint that cannot work gets 400 `bad_definition`.
+      x-role: read+admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                remote: {type: string, description: a name in the server's remotes file that begins with the token's prefix}
+                path: {type: string, description: below the remote's URL; it may have a query}
+                url: {type: string, description: 'an https URL instead of a remote, if the server has --push-public'}
+                content_type: {type: string, description: 'by default JSON or binary, as each value is'}
+                concurrency: {type: integer, minimum: 1, maximum: 256, default: 8}
+                timeout_ms: {type: integer, minimum: 1, maximum: 900000, default: 15000}
+                rate: {type: number, minimum: 0, maximum: 1000000, description: requests a second; 0 means no limit}
+                paused: {type: boolean, description: false also resumes a paused group}
+                rotate_secret: {type: boolean, description: make a new secret; the old one also signs for a day}
+      responses:
+        '200': {description: Changed, content: {application/json: {schema: {$ref: '#/components/schemas/Push'}}}}
+        '201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/Push'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    get:
+      summary: Show a push endpoint's status, secret and settings
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+      responses:
+        '200': {description: The endpoint, content: {application/json: {schema: {$ref: '#/components/schemas/Push'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      summary: Delete a push endpoint, and keep its queue group
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/queue_group'
+      responses:
+        '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/commit:
     post:
       summary: Durably commit a group's offset, the next one to read
@@ -2908,6 +2959,26 @@ components:
         partitions: {type: array, items: {type: object, required: [id], properties: {id: {type: string}}}}
         stream: {const: true}
         exactlyOnce: {type: boolean}
+    Push:
+      type: object
+      additionalProperties: false
+      required: [ok, state, successes, failures, concurrency, timeout_ms, rate, paused]
+      properties:
+        ok: {const: true}
+        state: {type: string, enum: [running, paused, failing]}
+        reason: {type: string, description: 'why it is not running, or why the last request failed'}
+        last_success_ms: {type: integer}
+        successes: {type: integer, description: under this leader}
+        failures: {type: integer, description: under this leader}
+        secret: {type: string, description: for a Standard Webhooks library; absent if the leader has another signing key}
+        remote: {type: string}
+        path: {type: string}
+        url: {type: string}
+        content_type: {type: string}
+        concurrency: {type: integer}
+        timeout_ms: {type: integer}
+        rate: {type: number}
+        paused: {type: boolean}
     Counted: {type: object, required: [ok, count], properties: {ok: {const: true}, count: {type: integer}}}
     Receipts: {type: object, additionalProperties: false, required: [receipts], properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}}}
     Failure: {type: object, additionalProperties: false, properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}, reason: {type: string, description: the first 256 bytes are kept}}}
@@ -3108,6 +3179,7 @@ components:
             - stale_receipt # 409
             - bad_receipt # 400
             - unknown_queue # 404
+            - unknown_push # 404
             - unknown_job # 404
             - fewer_partitions # 409
             - not_clustered # 409

@@ -73,6 +73,7 @@ func table() []section {
 			guide("queries", "Queries and pipelines"),
 			guide("queues", "Work queues"),
 			guide("workers", "Workers"),
+			guide("push", "Push"),
 			guide("schedules", "Schedules"),
 			guide("compaction", "Compacted topics"),
 			guide("client", "Command line client"),

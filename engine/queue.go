@@ -165,6 +165,9 @@ func (q *Queue) Exists() bool { return q.state.ID != 0 && q.host.GoneAt() == 0 }
 // that batch is committed.
 func (q *Queue) Pending() *record.Batch { return q.pending }
 
+// ID tells the group from earlier and later ones of its name.
+func (q *Queue) ID() uint64 { return q.state.ID }
+
 // Name is the group's name.
 func (q *Queue) Name() string { return q.state.Name }
 

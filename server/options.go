@@ -19,6 +19,7 @@ import (
 	"ayder/internal/metrics"
 	"ayder/kafka"
 	"ayder/netpoll"
+	"ayder/push"
 	"ayder/raftlog"
 )
 
@@ -116,8 +117,9 @@ func (s *Server) networkOptions() netpoll.Options {
 	c := &s.o.Config
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
-		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: s.o.Logger, OwnFiles: forwardConns(c),
-		AltAddr: c.Kafka.Listen, AltTLSAddr: c.KafkaTLS.Listen, Alt2Addr: c.KafkaInternal.Listen,
+		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: s.o.Logger,
+		OwnFiles: forwardConns(c) + 2*pushRequests(c),
+		AltAddr:  c.Kafka.Listen, AltTLSAddr: c.KafkaTLS.Listen, Alt2Addr: c.KafkaInternal.Listen,
 		Spared:         sparedLoops(c, s.cores),
 		PoolBytes:      c.Budget().Share(netpoll.PoolBytesDefault),
 		ReceiveBuffers: max(c.Budget().Share(netpoll.ReceiveBuffers), receiveBuffersMin),
@@ -141,7 +143,7 @@ func (s *Server) brokerOptions() broker.Options {
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
 	}
-	o.Runners = map[string]broker.RunFunc{broker.ScheduleKind: broker.RunSchedule}
+	o.Runners = map[string]broker.RunFunc{broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket
 	}
@@ -167,7 +169,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 	return api.Options{
 		Options: plain.Options{
 			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe, Erase: s.erase,
-			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(),
+			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push,
 		},
 		HTTP: httpparse.Limits{
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,

@@ -11,10 +11,12 @@ import (
 	"ayder/internal/auth"
 	"ayder/internal/clock"
 	"ayder/internal/config"
+	"ayder/internal/remote"
+	"ayder/push"
 	"ayder/raftlog"
 )
 
-// secrets are the tokens, the certificate for clients, and the certificate and CA used between nodes. Each is
+// secrets are the tokens, the certificates for clients and between nodes, the remotes and the signing key. Each is
 // reloaded independently: a bad file is logged, leaves the previous version in use, and does not affect the others. New
 // tokens end any activity that they no longer allow; certificates apply to new connections.
 type secrets struct {
@@ -24,11 +26,17 @@ type secrets struct {
 	tokens *auth.Holder
 	https  *keyPair     // nil: no TLS for clients
 	nodes  *raftlog.TLS // nil: none between nodes
+
+	remotes *remote.File
+	push    *push.Service // has the signing key
 }
 
-// loadSecrets loads what clients are shown. The certificates between nodes are added once Raft has started.
+// loadSecrets loads all but the certificates between nodes, which are added once Raft has started.
 func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
 	s = &secrets{c: &o.Config, logger: o.Logger, clock: o.Clock, tokens: tokens}
+	if err := s.loadOutgoing(); err != nil {
+		return nil, SettingsError{err}
+	}
 	if s.c.TLSCert != "" {
 		s.https, err = loadKeyPair(s.c.TLSCert, s.c.TLSKey)
 	}
@@ -45,6 +53,12 @@ func (s *secrets) reload() {
 	}
 	if s.nodes != nil {
 		s.logReload("certificates between nodes", s.nodes.Reload())
+	}
+	if s.c.RemotesFile != "" {
+		s.logReload("remotes", s.remotes.Reload())
+	}
+	if s.c.SigningKeyFile != "" {
+		s.logReload("signing key", s.push.Reload())
 	}
 	s.warnOfExpiry()
 }

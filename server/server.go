@@ -101,7 +101,7 @@ func (s *Server) Serve() error {
 	return errors.Join(err, s.store.close())
 }
 
-// Reload reads the tokens and certificates again, and logs what became of each. Calls must not overlap.
+// Reload reads the tokens, certificates, remotes and key again, and logs what became of each. Calls must not overlap.
 func (s *Server) Reload() { s.secrets.reload() }
 
 // Stop finishes the open requests and makes Serve return. A cluster node first transfers leadership and drains its

@@ -17,6 +17,7 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
+	"ayder/push"
 )
 
 // Handler serves one call. What it returns is the body of a 200 answer, unless it is a Response.
@@ -29,6 +30,7 @@ type Options struct {
 	Backup       Backup                // nil: the log cannot be copied
 	Self         func() Self           // may block, and may be nil
 	Storage      Storage
+	Push         *push.Service
 	Erase        func() (Erased, error) // blocks
 	CommitIsLast wire.CommitIsLast
 	DevMode      bool // the token is "dev", and the console may know it

@@ -15,7 +15,7 @@ var statuses = map[int][]*problem.Error{
 		problem.UnknownSchedule,
 		problem.UnknownSchema, problem.UnknownPipeline, problem.UnknownTopic, problem.UnknownPartition,
 		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode, problem.UnknownStream,
-		problem.UnknownQueue, problem.UnknownJob,
+		problem.UnknownQueue, problem.UnknownPush, problem.UnknownJob,
 	},
 	409: {
 		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,

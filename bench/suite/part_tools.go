@@ -34,6 +34,9 @@ func toolParts() (list []part) {
 			return words("-rounds", l.rounds, "-d", l.duration, "-jobs", 120_000/l.shrink,
 				"-ayder", l.ayder, "-nats", l.nats, "-redis", l.redis)
 		}},
+		{"push", "Push", "queues push", func(l *lab) []string {
+			return words("-rounds", l.rounds, "-jobs", 50_000/l.shrink, "-ayder", l.ayder)
+		}},
 		{"backlog", "A large backlog", "queues scale", func(l *lab) []string {
 			return words("-jobs", 10_000_000/l.shrink, "-ayder", l.ayder)
 		}},

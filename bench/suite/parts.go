@@ -78,6 +78,7 @@ var plan = slices.Concat(pagePlan, alsoShown, []step{
 	{"collector", 5},
 	{"scale", 3},
 	{"neighbours", 1},
+	{"push", 5},
 	{"backlog", 1},
 	{"open", 3},
 	{"failover", 1},

@@ -64,6 +64,12 @@ func toolTargets(l *lab) [][]string {
 			atMost(1, 2, "start after a crash, keys", "start after a stop, keys")),
 		targetRow("Upload memory returned, seconds", atMost(60, 0, "upload memory returned s")),
 		targetRow("Take and ack ÷ produce", atLeast(0.5, "queues: Ayder, take and ack", "queues: Ayder, produce")),
+		targetRow("Push ÷ a pulling worker",
+			atLeast(0.7, "push: pushes a second", "push: a pulling worker's posts a second")),
+		targetRow("Produce to arrival ÷ (two synced writes + 1 ms)", target{
+			value: ratio(l.median("push: produce to arrival, p50 µs"), 2*l.median("push: synced write, p50 µs")+1000),
+			limit: 1, atMost: true, decimal: 2,
+		}),
 		targetRow("Tenfold backlog, growth of memory, start, take",
 			growth("resident after that"), growth("start, kill -9"), growth("one take, median")),
 		targetRow("Append ÷ produce: 1, 100 streams",

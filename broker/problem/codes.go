@@ -43,6 +43,7 @@ var (
 	UnknownPartition = fromState("unknown_partition", "The topic has no such partition")
 	UnknownGroup     = fromState("unknown_group", "The group has no committed offsets and no members")
 	UnknownQueue     = fromState("unknown_queue", "The topic has no such queue group")
+	UnknownPush      = fromState("unknown_push", "The queue group has no push endpoint")
 	UnknownJob       = fromState("unknown_job", "The queue group has no such unfinished job or dead letter")
 	TopicExists      = fromState("topic_exists", "The topic exists with different settings")
 	CASMismatch      = fromState("cas_mismatch", "The key's cas does not match the request")

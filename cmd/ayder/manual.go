@@ -71,7 +71,7 @@ func program() *manual.Program {
 			"ayder --help lists the commands, and --help after a command lists its flags.",
 			"Every server setting has a flag and an environment variable. Sizes take " + units.SizeUnits +
 				". Times are milliseconds or take " + units.DurationUnits +
-				". SIGHUP reloads tokens and certificates. SIGTERM stops the " +
+				". SIGHUP reloads tokens, certificates, remotes and the signing key. SIGTERM stops the " +
 				"server once open requests are answered; a second SIGTERM has no effect.",
 		},
 		Commands: []manual.Command{

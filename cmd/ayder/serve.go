@@ -69,7 +69,7 @@ func logUnusedVariables(logger *slog.Logger) {
 	}
 }
 
-// handleSignals drains on the first SIGTERM or SIGINT, and reloads tokens and certificates on SIGHUP. Further stop
+// handleSignals drains on the first SIGTERM or SIGINT, and reloads tokens and other files on SIGHUP. Further stop
 // signals are ignored: a terminal and a supervisor may both send one, and SIGKILL is there for an immediate exit. It
 // runs until the process exits, because an unhandled signal could kill the process while the log is being closed.
 func (p *process) handleSignals(s *server.Server, c *config.Config) {

@@ -41,7 +41,7 @@ func commands() []command {
 	var all []command
 	for _, part := range [][]command{
 		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
-		queueCommands, workCommands, backupCommands, eraseCommands, clusterCommands, scheduleCommands,
+		queueCommands, workCommands, pushCommands, backupCommands, eraseCommands, clusterCommands, scheduleCommands,
 	} {
 		all = append(all, part...)
 	}

@@ -125,22 +125,27 @@ func queueSet(f *pflag.FlagSet) func(*session, []string) error {
 		"lease", "max-attempts", "backoff", "backoff-max", "dead-letter-topic", "max-in-flight", "ordered", "start",
 	}
 	return func(s *session, args []string) error {
-		settings := map[string]any{}
-		for _, flag := range names {
-			switch name, value := queueFlag(f, flag); {
-			case name == "":
-			case f.Lookup(flag).Value.Type() == "string":
-				settings[name] = value
-			default:
-				settings[name] = json.RawMessage(value)
-			}
-		}
-		body, err := json.Marshal(settings)
+		body, err := json.Marshal(queueSettings(f, names...))
 		if err != nil {
 			return err
 		}
 		return s.printAnswer(call{method: http.MethodPut, path: queuePath(args), body: body, repeat: true})
 	}
+}
+
+// queueSettings has those of the flags that were given, as members of a JSON body.
+func queueSettings(f *pflag.FlagSet, names ...string) map[string]any {
+	settings := map[string]any{}
+	for _, flag := range names {
+		switch name, value := queueFlag(f, flag); {
+		case name == "":
+		case f.Lookup(flag).Value.Type() == "string":
+			settings[name] = value
+		default:
+			settings[name] = json.RawMessage(value)
+		}
+	}
+	return settings
 }
 
 // queueFlag is a flag's name and value as the server has them. The name is empty unless the flag was given.

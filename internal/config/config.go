@@ -27,6 +27,9 @@ type Config struct {
 	Dev              bool   // without tokens, listening on other addresses than loopback is meant
 	BearerTokens     Secret // tokens as package auth parses them
 	BearerTokensFile string // file with one token per line, read again on SIGHUP
+	RemotesFile      string // where the server may connect, read again on SIGHUP
+	SigningKeyFile   string // from which the secrets of push endpoints are derived, likewise
+	PushPublic       bool   // push endpoints may have any public URL
 
 	// Storage.
 

@@ -142,6 +142,18 @@ func access(c *Config) []setting {
 			"", "AYDER_KAFKA_INTERNAL_ANONYMOUS_TOKEN", "", secret(&c.KafkaInternal.Anonymous),
 			"the same for --kafka-internal-listen",
 		},
+		{
+			"remotes-file", "AYDER_REMOTES_FILE", "", path(&c.RemotesFile),
+			"file with the names and URLs that push may post to, reloaded on SIGHUP",
+		},
+		{
+			"signing-key-file", "AYDER_SIGNING_KEY_FILE", "", path(&c.SigningKeyFile),
+			"file with 32 or more random characters, which push needs for signing",
+		},
+		{
+			"push-public", "AYDER_PUSH_PUBLIC", "false", boolean(&c.PushPublic),
+			"let push post to any https URL with a public address",
+		},
 	}
 }
 

@@ -125,6 +125,14 @@ var families = []family{
 	perRunner("last_success_timestamp_seconds", "When the runner last succeeded under this leader, or 0.",
 		prometheus.GaugeValue, func(r *Runner) float64 { return float64(r.LastSuccessMs) / 1e3 }),
 
+	labelled("push_requests_total", "Requests to push endpoints that have ended.", collectPushRequests, "result"),
+	pushFamily("request_seconds_total", "Time that those requests have taken.", prometheus.CounterValue,
+		func(p *Push) float64 { return float64(p.Micros.Load()) / 1e6 }),
+	pushFamily("open_requests", "Requests to push endpoints that wait for their response.", prometheus.GaugeValue,
+		func(p *Push) float64 { return float64(p.Open.Load()) }),
+	pushFamily("breaker_trips_total", "Times that the breaker of an endpoint has opened.", prometheus.CounterValue,
+		func(p *Push) float64 { return float64(p.Trips.Load()) }),
+
 	perPipeline("pipeline_lag_messages", "Messages that the pipeline has not read yet.",
 		func(p *Pipeline) float64 { return float64(p.Lag) }),
 	perPipeline("pipeline_rows", "Rows that the pipeline has written.",

@@ -40,6 +40,7 @@ func fullSample() *Sample {
 		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3, OldestMs: new(uint64)}},
 		Pipelines:   []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
 		Runners:     []Runner{{Kind: "push", Name: "t/g", Paused: true, LastSuccessMs: 1500}},
+		Push:        &Push{},
 
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},
 		Network:      Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},

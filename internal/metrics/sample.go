@@ -53,6 +53,7 @@ type Sample struct {
 	Network Network
 	Log     Log
 	Cleaner Cleaner
+	Push    *Push // may be nil
 	Queries Queries
 	Room    Room
 

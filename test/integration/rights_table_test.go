@@ -50,6 +50,7 @@ func route(needs, request string, traits ...rowTrait) expectation {
 
 const (
 	queueRoute = "/broker/queues/{topic}/{group}"
+	pausedPush = `/push {"remote":"{remote}","paused":true}`
 	someSchema = `{"schema":"\"string\""}`
 	leapDays   = `{"cron":"0 0 29 2 *","topic":"{topic}"}`
 	asJSON     = "\nContent-Type: application/json"
@@ -113,6 +114,9 @@ var httpRights = []expectation{
 	route("read", `GET `+queueRoute),
 	route("admin", `PUT `+queueRoute+` {"dead_letter_topic":"{topic2}"}`),
 	route("admin", `DELETE `+queueRoute),
+	route("read+admin", `PUT `+queueRoute+pausedPush),
+	route("admin", `GET `+queueRoute+`/push?{endpoint}`),
+	route("admin", `DELETE `+queueRoute+`/push?{endpoint}`),
 	route("admin", `POST `+queueRoute+`/redrive`),
 	route("admin", `POST `+queueRoute+`/pause`),
 	route("admin", `POST `+queueRoute+`/resume`),

@@ -96,6 +96,8 @@ func init() {
 		"kafkaGeneration": {follows, madeWithKafkaGroup("kafkaGeneration")},
 		"receipt":         field(byID, "POST "+queueRoute+"/take?lease_ms=3600000", `"receipt":"(.*?)"`),
 		"newQueue":        step(func(t *party) { t.must("DELETE " + queueRoute) }),
+		"remote":          {byPrefix, func(t *party, _ string) string { return t.token() + ".remote" }},
+		"endpoint":        step(func(t *party) { t.must("PUT " + queueRoute + pausedPush) }),
 
 		"ns":  {byPrefix, makeNamespace},
 		"key": {free, named},

@@ -26,7 +26,7 @@ import (
 func TestRightsOfEveryCall(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	o := servertest.Options{Env: []string{tokensOfTheWalk()}}
+	o := servertest.Options{Env: []string{tokensOfTheWalk()}, Args: remotesOfTheWalk(t)}
 	kafka := listenForKafka(t, &o.Args)
 	s := servertest.Start(t, o)
 	at := ports{s.Addr, kafka}
@@ -49,8 +49,9 @@ func TestRightsOfEveryCallAtAFollower(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	c := servertest.NewCluster(t, 2, servertest.Options{
-		Env:  []string{tokensOfTheWalk()},
-		Args: []string{"--raft-heartbeat-ms=1000", "--raft-election-ms=1000", "--raft-lease-ms=900"},
+		Env: []string{tokensOfTheWalk()},
+		Args: slices.Concat(remotesOfTheWalk(t),
+			[]string{"--raft-heartbeat-ms=1000", "--raft-election-ms=1000", "--raft-lease-ms=900"}),
 	})
 	at := map[*cluster.Node]ports{}
 	for _, n := range c.Nodes {
@@ -104,6 +105,16 @@ func tokensOfTheWalk() string {
 		tokens = append(tokens, fmt.Sprintf("t%d@read+write+admin/t%[1]d.", n))
 	}
 	return "AYDER_BEARER_TOKENS=" + strings.Join(tokens, ":")
+}
+
+// remotesOfTheWalk gives each tenant a remote. The endpoints are paused, so nothing is sent there.
+func remotesOfTheWalk(t *testing.T) []string {
+	var lines strings.Builder
+	addr := testkit.MustFreeAddr(t)
+	for n := range 2000 {
+		fmt.Fprintf(&lines, "t%d.remote http://%s\n", n, addr)
+	}
+	return testkit.MustPushFlags(t, lines.String())
 }
 
 // The foreign tenant's names and values begin with its mark. Answers show some values in base64.

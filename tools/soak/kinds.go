@@ -35,6 +35,7 @@ var kinds = []kind{
 	{"schedule", newScheduleClient, nil},
 	{"expire", newExpirer, nil},
 	{"queue", newQueueClient, queueWork},
+	{"push", newPushClient, pushWork},
 	{"stream", newDurableClient, durableWork},
 	{"kafka", newKafkaClient, kafkaWork},
 	{"compact", newCompactClient, nil},

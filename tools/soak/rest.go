@@ -21,6 +21,7 @@ var restful = map[string]float64{
 	"ayder_response_room_used_bytes": 0,
 	"ayder_response_room_waiting":    0,
 	"ayder_queries_waiting":          0,
+	"ayder_push_open_requests":       0,
 	"go_goroutines":                  100,
 	"go_memstats_heap_inuse_bytes":   1 << 30,
 }

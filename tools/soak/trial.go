@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -25,6 +28,7 @@ type trial struct {
 	dir       string
 	server    *proc.Server
 	kafkaAddr string
+	receivers http.ServeMux // of pushed jobs
 	overtime  time.Duration // how much longer the load may last while some work has not been done
 	began     time.Time
 	restarted bool // since the load
@@ -39,6 +43,13 @@ func (t *trial) run() (err error) {
 	if t.kafkaAddr, err = testkit.FreeAddr(); err != nil {
 		return err
 	}
+	receiver := httptest.NewServer(&t.receivers)
+	defer receiver.Close()
+	flags, err := testkit.PushFlags(filepath.Dir(t.dir), "soak "+receiver.URL)
+	if err != nil {
+		return err
+	}
+	t.flags = append(flags, t.flags...)
 	if err := t.start(0); err != nil {
 		return err
 	}

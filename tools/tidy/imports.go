@@ -18,7 +18,7 @@ var arrows = map[string][]string{
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
 		"internal/record", "internal/uring", "broker/problem", "internal/budget", "internal/units",
-		"server/internal/compact",
+		"server/internal/compact", "push", "internal/remote",
 	},
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
@@ -43,7 +43,7 @@ var arrows = map[string][]string{
 		"internal/budget", "internal/warn", "internal/units",
 	},
 	"api/plain": {
-		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs",
+		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push",
 		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget",
 	},
@@ -64,6 +64,11 @@ var arrows = map[string][]string{
 		"internal/budget", "internal/metrics",
 	},
 	"kafka/recordbatch": {"internal/record"},
+	// Posts the jobs of queue groups.
+	"push": {
+		"broker", "broker/problem", "engine", "internal/budget", "internal/clock", "internal/metrics",
+		"internal/record", "internal/remote",
+	},
 	// What every face asks for; knows no HTTP.
 	"broker": {
 		"internal/cron",
@@ -109,6 +114,7 @@ var arrows = map[string][]string{
 	"internal/auth":       {"internal/units", "internal/textfile"},
 	"internal/certs/...":  {"internal/certs/..."},
 	"internal/textfile":   {},
+	"internal/remote":     {"internal/textfile"},
 	"internal/units":      {},
 	"internal/console":    {},
 	"internal/jsonscan":   {},
@@ -167,6 +173,8 @@ var modules = map[string][]string{
 	"github.com/twmb/franz-go":         {"bench/kafka"}, // Kafka's clients, in a module of their own
 	"github.com/IBM/sarama":            {},
 	"github.com/segmentio/kafka-go":    {},
+
+	"github.com/standard-webhooks/standard-webhooks/libraries": {}, // verifies signatures in test files
 }
 
 // exclusive are the modules that even test files must not import elsewhere: what hides them is a

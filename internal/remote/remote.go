@@ -1,0 +1,89 @@
+// Package remote decides where the server may connect: to the remotes that its operator has listed in a file, and
+// with Public to the internet. Its transports follow no redirects and use no proxy. Callers bound the time of a
+// request, and the size of what they read.
+package remote
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+)
+
+const (
+	// IdleConnsMax is how many connections to one remote stay open between requests.
+	IdleConnsMax = 256
+
+	idleTimeout    = 30 * time.Second
+	connectTimeout = 10 * time.Second // for TCP, and again for TLS; in net/http both can outlast their request
+	headBytesMax   = 32 << 10         // of a response
+)
+
+// Remote is one line of the file. Any goroutine may use it.
+type Remote struct {
+	Name      string
+	URLs      []*url.URL // that serve the same thing
+	Token     string     // for the Authorization header; may be empty
+	Transport *http.Transport
+
+	current atomic.Uint32 // index of the URL in use
+}
+
+func newTransport(dialer net.Dialer, roots *x509.CertPool) *http.Transport {
+	dialer.Timeout = connectTimeout
+	return &http.Transport{
+		DialContext: dialer.DialContext, TLSHandshakeTimeout: connectTimeout,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
+		MaxIdleConns:    IdleConnsMax, MaxIdleConnsPerHost: IdleConnsMax, IdleConnTimeout: idleTimeout,
+		MaxConnsPerHost: 2 * IdleConnsMax, MaxResponseHeaderBytes: headBytesMax, DisableCompression: true,
+	}
+}
+
+// RoundTrip sends a request whose URL is from ParsePath to the remote, with the remote's token unless it has its own.
+// If there is no response, later requests go to the remote's next URL.
+func (r *Remote) RoundTrip(request *http.Request) (*http.Response, error) {
+	n, out := r.current.Load(), *request
+	out.URL = below(r.URLs[n], request.URL)
+	if r.Token != "" && out.Header.Get("Authorization") == "" {
+		out.Header = out.Header.Clone()
+		out.Header.Set("Authorization", "Bearer "+r.Token)
+	}
+	response, err := r.Transport.RoundTrip(&out)
+	if err != nil {
+		r.current.CompareAndSwap(n, (n+1)%uint32(len(r.URLs)))
+	}
+	return response, err
+}
+
+func below(base, path *url.URL) *url.URL {
+	u := *base
+	if u.RawQuery = path.RawQuery; path.Path != "/" {
+		u.Path = strings.TrimSuffix(base.Path, "/") + path.Path
+		u.RawPath = strings.TrimSuffix(base.EscapedPath(), "/") + path.EscapedPath()
+	}
+	return &u
+}
+
+// ParsePath reads a path below a remote's URL, which may have a query. It refuses whatever some server would resolve
+// to a place outside that URL: servers decode twice, take a backslash for a slash, or drop what follows a semicolon.
+func ParsePath(text string) (*url.URL, error) {
+	u, err := url.ParseRequestURI("/" + strings.TrimPrefix(text, "/"))
+	if err != nil || strings.ContainsAny(text, "# ") || strings.Contains(u.Path, "//") {
+		return nil, errors.New("must be a path below the remote's URL, such as orders/paid")
+	}
+	if strings.ContainsAny(u.Path, `\%`) || strings.ContainsFunc(u.Path, unicode.IsControl) {
+		return nil, errors.New("must not have a backslash, a control character or an encoded percent sign")
+	}
+	for segment := range strings.SplitSeq(u.Path, "/") {
+		if strings.HasPrefix(segment, "..") {
+			return nil, errors.New(`must stay below the remote's URL, so no part may begin with ".."`)
+		}
+	}
+	return u, nil
+}

@@ -1,0 +1,241 @@
+package push
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"path"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/internal/budget"
+)
+
+const (
+	leaseMargin = 5 * time.Second // by which a lease outlasts the timeout: half for the take, half for the verdict
+	stopGrace   = 5 * time.Second // for the requests that are open when the endpoint is changed or deleted
+	takeBytes   = 1 << 20
+
+	groupPaused = "the queue group is paused"
+)
+
+// sender runs one endpoint. The runner's goroutine takes jobs, each request has a goroutine, and one more commits the
+// verdicts that have gathered meanwhile.
+type sender struct {
+	*Service
+	endpoint
+	runner   *broker.Runner
+	worker   *broker.Worker
+	requests sync.WaitGroup
+	verdicts chan broker.Settlement
+
+	spare       atomic.Pointer[budget.Claim] // room for the next job, which the group's loop replaces in a take
+	awaitsRoom  atomic.Bool                  // cleared by whoever makes room
+	pauseReason string                       // why this sender has paused the group
+
+	mu        sync.Mutex
+	gate      gate
+	mustPause bool  // the receiver has answered 410
+	err       error // of a verdict's commit
+}
+
+// Run is the broker.RunFunc of Kind.
+func (s *Service) Run(r *broker.Runner) error {
+	err := (&sender{Service: s, runner: r}).run()
+	if errors.Is(err, problem.UnknownQueue) || errors.Is(err, problem.UnknownTopic) {
+		return broker.ErrObsolete
+	}
+	return err
+}
+
+func (s *sender) run() (err error) {
+	d := s.runner.Definition
+	if err := json.Unmarshal(d.Body, &s.endpoint); err != nil {
+		return err
+	}
+	if s.worker, err = s.runner.NewWorker(d.Topic, path.Base(d.Name), s.Queue); err != nil {
+		return err
+	}
+	defer s.worker.Close()
+	s.senders.Store(s, nil)
+	defer s.senders.Delete(s)
+	if s.gate.concurrency = s.Concurrency; s.Rate > 0 {
+		s.gate.interval = time.Duration(float64(time.Second) / s.Rate)
+	}
+	s.handOver()
+	s.verdicts = make(chan broker.Settlement, s.Concurrency)
+	var settler sync.WaitGroup
+	settler.Go(s.settle)
+	ctx, abandon := context.WithCancel(context.Background())
+	defer abandon()
+
+	for err == nil && s.runner.Context().Err() == nil {
+		err = s.step(ctx)
+	}
+
+	s.spare.Load().Release()
+	defer time.AfterFunc(stopGrace, abandon).Stop()
+	s.requests.Wait()
+	close(s.verdicts)
+	settler.Wait()
+	return err
+}
+
+func (s *sender) now() time.Duration {
+	_, steady := s.options.Clock.Read()
+	return steady
+}
+
+func (s *sender) timeout() time.Duration { return time.Duration(s.TimeoutMs) * time.Millisecond }
+
+// step sends the jobs that may be sent now, or else waits for a change.
+func (s *sender) step(ctx context.Context) error {
+	s.mu.Lock()
+	g, mustPause, err := s.gate, s.mustPause, s.err
+	s.mustPause = false
+	s.mu.Unlock()
+	to, unreachable := s.target(&s.Settings)
+	secrets, unsigned := s.secrets(&s.signing)
+	limit, until := g.admit(s.now())
+	awaitsRoom := s.awaitsRoom.Load()
+	switch {
+	case err != nil:
+		return err
+	case s.worker.Gone():
+		return problem.UnknownQueue
+	case s.runner.Definition.Paused:
+	case s.worker.Paused():
+		s.runner.Report(broker.RunnerPaused, groupPaused+s.pauseReason)
+	case mustPause:
+		s.pauseReason = ", because the receiver answered 410 Gone"
+		return s.worker.Pause()
+	case unreachable != nil:
+		s.runner.Report(broker.RunnerFailing, unreachable.Error())
+	case unsigned != nil:
+		s.runner.Report(broker.RunnerFailing, unsigned.Error())
+	case limit == 0 || awaitsRoom:
+		s.report(&g)
+	default:
+		jobs, err := s.take(limit, g.prefersNew())
+		if err != nil {
+			return err
+		}
+		for i := range jobs {
+			s.requests.Go(func() { s.send(ctx, to, &jobs[i], secrets, g.breakerOpen()) })
+		}
+		if s.report(&g); len(jobs) > 0 {
+			return nil
+		}
+		awaitsRoom = s.awaitsRoom.Load()
+	}
+	if !awaitsRoom {
+		s.spare.Load().Release()
+	}
+	s.worker.Sleep(until)
+	return nil
+}
+
+// report calls an endpoint failing only once no open request can prove otherwise, so that its state does not flap.
+func (s *sender) report(g *gate) {
+	state, reason := broker.RunnerRunning, g.reason
+	held := g.heldUntil > s.now()
+	switch s.pauseReason = ""; {
+	case held:
+		reason = "the receiver has asked for a pause with Retry-After"
+	case g.breakerOpen():
+		reason += "; one job at a time is tried until one succeeds"
+	case s.awaitsRoom.Load():
+		reason = "it waits, because the node has no room for more open requests"
+	}
+	if held || g.failures >= breakerJobs && (g.active == 0 || s.runner.Status().State == broker.RunnerFailing) {
+		state = broker.RunnerFailing
+	}
+	s.runner.Report(state, reason)
+}
+
+func (s *sender) take(limit int, newFirst bool) ([]broker.Job, error) {
+	began := s.now()
+	jobs, err := s.worker.Take(broker.Take{
+		Limit: limit, Bytes: takeBytes, LeaseMs: uint64((s.timeout() + leaseMargin).Milliseconds()),
+		NewFirst: newFirst, Fits: s.reserve,
+	}, s.handOver)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.gate.begin(len(jobs), began)
+	return jobs, err
+}
+
+// reserve makes room for a message, or joins the line for it.
+func (s *sender) reserve(size int) bool {
+	s.awaitsRoom.Store(true)
+	fits := s.spare.Load().Reserve(max(size, requestBytes), func() {
+		s.awaitsRoom.Store(false)
+		s.worker.Wake()
+	})
+	if fits {
+		s.awaitsRoom.Store(false)
+	}
+	return fits
+}
+
+func (s *sender) handOver() *budget.Claim { return s.spare.Swap(s.room.Claim(s)) }
+
+func (s *sender) send(ctx context.Context, to target, job *broker.Job, secrets []key, probe bool) {
+	o := outcome{kind: abandoned}
+	// A request must end within its lease, or it could overlap with a later job of its key.
+	began := time.Now()
+	if timeout := s.timeout() - max(began.Sub(job.Leased)-leaseMargin/2, 0); timeout > 0 {
+		s.counters.Open.Add(1)
+		o = to.post(ctx, s.header(&job.Delivery, secrets), job.Message.Value, timeout)
+		s.counters.Open.Add(-1)
+		s.count(o, time.Since(began))
+	}
+	job.Message = nil // the other jobs of its take would keep it alive
+	job.Room.Release()
+	s.mu.Lock()
+	wasOpen := s.gate.breakerOpen()
+	verdict := s.gate.end(job.Receipt.QueueRef, o, probe, s.now())
+	if s.gate.breakerOpen() && !wasOpen {
+		s.counters.Trips.Add(1)
+	}
+	s.mustPause = s.mustPause || o.kind == gone
+	s.mu.Unlock()
+	s.worker.Wake()
+	s.verdicts <- broker.Settlement{Receipt: job.Receipt, Verdict: verdict}
+}
+
+func (s *sender) count(o outcome, took time.Duration) {
+	switch o.kind {
+	case abandoned:
+		return
+	case delivered:
+		s.runner.Count(1, 0)
+		s.counters.Delivered.Add(1)
+	case unavailable:
+		s.runner.Count(0, 1)
+		s.counters.Unavailable.Add(1)
+	default:
+		s.runner.Count(0, 1)
+		s.counters.Failed.Add(1)
+	}
+	s.counters.Micros.Add(uint64(took.Microseconds()))
+}
+
+// settle commits verdicts. If it cannot, their jobs come again when the leases end.
+func (s *sender) settle() {
+	for first := range s.verdicts {
+		all := []broker.Settlement{first}
+		for len(s.verdicts) > 0 && len(all) < 2*concurrencyMax {
+			all = append(all, <-s.verdicts)
+		}
+		if err := s.worker.Settle(all); err != nil {
+			s.mu.Lock()
+			s.err = err
+			s.mu.Unlock()
+			s.worker.Wake()
+		}
+	}
+}

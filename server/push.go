@@ -1,0 +1,33 @@
+package server
+
+import (
+	"syscall"
+
+	"ayder/internal/config"
+	"ayder/internal/remote"
+	"ayder/push"
+)
+
+// pushRequests is how many requests push may have open. About as many connections may be idle beside them.
+func pushRequests(c *config.Config) int {
+	if c.SigningKeyFile == "" {
+		return 0
+	}
+	most := c.Budget().Share(push.RequestsMax)
+	if files := new(syscall.Rlimit); syscall.Getrlimit(syscall.RLIMIT_NOFILE, files) == nil {
+		return int(min(uint64(files.Cur)/8, uint64(most)))
+	}
+	return most
+}
+
+// loadOutgoing reads the files for the requests that the server makes itself.
+func (s *secrets) loadOutgoing() (err error) {
+	if s.remotes, err = remote.Open(s.c.RemotesFile); err != nil {
+		return err
+	}
+	s.push, err = push.New(push.Options{
+		Remotes: s.remotes, Public: s.c.PushPublic, KeyFile: s.c.SigningKeyFile, Requests: pushRequests(s.c),
+		Clock: s.clock,
+	})
+	return err
+}
