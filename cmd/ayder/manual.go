@@ -28,6 +28,8 @@ Client:
   topic       list, create, change and delete topics
   group       show and move the offsets of consumer groups
   queue       create work queues, take jobs and run them
+  schedule    produce messages at the ticks of a cron expression
+  runner      show how schedules and pushes are doing
   kv          get, put, list and watch keys
   query       filter and aggregate messages
   join        join two streams
