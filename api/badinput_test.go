@@ -122,6 +122,7 @@ var goodBodies = map[string]string{
 
 	"/broker/queues/{topic}/{group}/release": someReceipts,
 	"/broker/queues/{topic}/{group}/cancel":  someJob,
+	"/broker/queues/{topic}/{group}/push":    someEndpoint,
 }
 
 // pathOf fills in a route's variables.

@@ -84,6 +84,9 @@ func (f *fixture) prepare(r *route, body string) string {
 		return body
 	}
 	f.call("PUT", queuePath, `{"lease_ms":3600000,"dead_letter_topic":"t-rows"}`) // a topic that those tests have
+	if body == someEndpoint {
+		f.call("PUT", queuePath+"/push", body)
+	}
 	if body == someJob {
 		return fmt.Sprint(`{"partition":0,"offset":`,
 			f.expect(200, "POST", "/broker/topics/t/produce?partition=0", "v")["offset"], "}")

@@ -28,6 +28,7 @@ Client:
   topic       list, create, change and delete topics
   group       show and move the offsets of consumer groups
   queue       create work queues, take jobs and run them
+  push        have the server post the jobs of a queue to a URL
   schedule    produce messages at the ticks of a cron expression
   runner      show how schedules and pushes are doing
   kv          get, put, list and watch keys
