@@ -29,6 +29,7 @@ var repeats = map[string][][2]string{
 	"POST /nack":           {{lateReceipt, ""}},
 	"POST /extend":         {{lateReceipt, ""}},
 	"POST /reject":         {{lateReceipt, ""}},
+	"POST /release":        {{lateReceipt, ""}},
 }
 
 // requestsOf renders the requests with which a route is tried.
