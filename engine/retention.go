@@ -273,10 +273,13 @@ func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, dropFinishe
 			p.rocket.retain(p, policy, now)
 			continue
 		}
-		offset := p.index.expired(policy, p.Next(), now, fl.leadMs, fl.written)
+		offset := uint64(0)
 		if dropFinished {
-			offset = max(offset, p.finished.Load())
+			if offset = p.finished.Load(); p.index.leastBytesFrom(offset) <= policy.MaxBytes {
+				policy.MaxBytes = 0 // the bytes of finished jobs must not push out unfinished ones
+			}
 		}
+		offset = max(offset, p.index.expired(policy, p.Next(), now, fl.leadMs, fl.written))
 		if offset <= p.Floor() || offset <= fl.pending[p].at.Offset {
 			continue
 		}

@@ -132,6 +132,15 @@ func (l *sparseIndex) expired(p Policy, next, nowMs, leadMs uint64, w Written) u
 	return offset
 }
 
+// leastBytesFrom is a lower bound for the size of the messages from an offset on. It leaves the floor aside, whose
+// count may lack messages that were deleted between two marks.
+func (l *sparseIndex) leastBytesFrom(offset uint64) uint64 {
+	if n := sort.Search(len(l.marks), func(i int) bool { return l.marks[i].offset >= offset }); n < len(l.marks) {
+		return l.total - l.marks[n].bytes
+	}
+	return 0
+}
+
 // olderThan returns the highest place below which everything was written at timeMs or before.
 func (l *sparseIndex) olderThan(timeMs, next uint64, written func(uint64) uint64) mark {
 	if written(l.lastMs) <= timeMs {

@@ -170,3 +170,21 @@ func TestSizeBoundsAPartitionWithDelays(t *testing.T) {
 	w.retention(RetentionUpdate{SetMaxBytes: true, Policy: Policy{MaxBytes: p.Bytes() - 1}})
 	w.floorsAre("it has gone for its size, and holds nothing any more", "t", messages)
 }
+
+func TestFinishedJobsDoNotCountTowardsMaxBytes(t *testing.T) {
+	w := newWorld(t, Config{})
+	q, batch := w.queueOf("t", 0, nil), slices.Repeat([]string{"job"}, 1000)
+	w.retention(onlyUnfinished("t", true))
+	w.many(q.host, "", batch...)
+	w.commit()
+	w.retention(RetentionUpdate{SetMaxBytes: true, Policy: Policy{MaxBytes: q.host.Bytes()}})
+	for range 990 {
+		r, _ := w.take(q, "", 0)
+		w.settle(q, r, Verdict{})
+	}
+	w.floorsAre("ten jobs are left", "t", 990)
+	w.many(q.host, "", batch[:500]...)
+	w.floorsAre("the unfinished jobs take half of the limit", "t", 990)
+	w.many(q.host, "", batch[:600]...)
+	w.floorsAre("they exceed it", "t", 1500)
+}
