@@ -31,3 +31,17 @@ func TestResetOfManyPartitionsOnAFullDisk(t *testing.T) {
 		t.Fatal(status, m)
 	}
 }
+
+// Where only unfinished jobs are retained, it is the workers or a purge that make room.
+func TestPausedQueueResumesOnAFullDisk(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) {
+		o.Shortage, o.ShortBatchBytes = func() aof.Shortage { return aof.NoData }, aof.ShortBatchBytes
+	})
+	f.queueFixture(8, `,"paused":true`)
+	f.enqueue("", "v")
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrNoSpace })
+	f.expect(200, "POST", queuePath+"/resume", "")
+	f.takeOne("")
+	f.expect(200, "POST", queuePath+"/purge", "")
+	f.expect(507, "PUT", queuePath+"2", "{}")
+}

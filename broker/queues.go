@@ -213,10 +213,14 @@ func (qs *queues) configure(
 	if s.Paused && !l.broker.options.allKnow(raftlog.FeatureControl) {
 		return nil, problem.NotUpgraded
 	}
-	if err := l.broker.MayGrow(); err != nil && t.Partition(0).Queue([]byte(group)) == nil {
-		return nil, err
+	refused := aof.NoCommits // on a full disk, resuming a group may be what makes room
+	if t.Partition(0).Queue([]byte(group)) == nil {
+		if err := l.broker.MayGrow(); err != nil {
+			return nil, err
+		}
+		refused = aof.NoData
 	}
-	open, err := l.batches.room(aof.NoData, 2*commandBytes+10*int(t.Partitions()))
+	open, err := l.batches.room(refused, 2*commandBytes+10*int(t.Partitions()))
 	if err != nil {
 		return nil, err
 	}
