@@ -163,3 +163,15 @@ func TestQueueControlWaitsForEveryMember(t *testing.T) {
 		f.expect(503, "POST", queuePath+"/"+verb, body)
 	}
 }
+
+func TestListOfJobsDoesNotSearchABacklogWithoutDelays(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	for _, query := range []string{"delay_ms=3600000", ""} {
+		f.enqueue(query, "v")
+	}
+	// A page ends at the first message that is searched once it is full.
+	if page := f.expect(200, "GET", queuePath+"/jobs?limit=1", ""); page["count"] != 1.0 || page["next"] != nil {
+		t.Error(page)
+	}
+}

@@ -60,7 +60,11 @@ func (c *Call) Jobs(topic, group, state string, from engine.QueueRef, limit int)
 			continue
 		}
 		at.Offset = max(at.Offset, b.First)
-		err := c.scanMessages(at, b.Next, func(ref engine.QueueRef, m *record.Record, frameMs uint64) bool {
+		scan := c.scanDelayed
+		if dead {
+			scan = c.scanMessages
+		}
+		err := scan(at, b.Next, func(ref engine.QueueRef, m *record.Record, frameMs uint64) bool {
 			if !page.admits(ref) {
 				return false
 			}
@@ -117,11 +121,30 @@ func (c *Call) queueState(topic, group string) (s *engine.QueueState, err error)
 	return s, err
 }
 
-// scanMessages visits those from a place to before offset end, each with the time of its frame, until visit returns
-// false.
-func (c *Call) scanMessages(
-	from engine.QueueRef, end uint64, visit func(engine.QueueRef, *record.Record, uint64) bool,
-) error {
+// messageVisit ends a scan by returning false.
+type messageVisit func(ref engine.QueueRef, m *record.Record, frameMs uint64) bool
+
+// scanDelayed is scanMessages for only those ranges that have delayed messages.
+func (c *Call) scanDelayed(from engine.QueueRef, end uint64, visit messageVisit) error {
+	p := c.broker.Engine().Partition(from.Stream)
+	if p == nil || from.Offset >= end {
+		return nil
+	}
+	var delays []engine.Range
+	err := c.Visit([]*engine.Partition{p}, func(p *engine.Partition) { delays = p.Delays() })
+	for more := true; err == nil && more && len(delays) > 0; delays = delays[1:] {
+		from.Offset = max(from.Offset, delays[0].First)
+		to := min(end, delays[0].Next)
+		err = c.scanMessages(from, to, func(ref engine.QueueRef, m *record.Record, frameMs uint64) bool {
+			more = visit(ref, m, frameMs)
+			return more
+		})
+	}
+	return err
+}
+
+// scanMessages visits those from a place to before offset end.
+func (c *Call) scanMessages(from engine.QueueRef, end uint64, visit messageVisit) error {
 	if from.Offset >= end {
 		return nil
 	}

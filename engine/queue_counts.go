@@ -1,7 +1,5 @@
 package engine
 
-import "ayder/internal/record"
-
 // QueueCounts say where the messages of a queue group are at one moment.
 type QueueCounts struct {
 	Waiting     uint64 // may be taken now or when their key is free, or are Unread
@@ -10,14 +8,8 @@ type QueueCounts struct {
 	DeadPending uint64 // given up, and not yet in the dead-letter topic
 	DeadLetters uint64 // in that topic, and not given back
 
-	SinceMs uint64 // when the oldest waiting job became due; 0 if none is waiting
-	Unread  []Unread
-}
-
-// Unread is what a queue group has not reached in a partition. Only the messages themselves say when they are due.
-type Unread struct {
-	Stream record.Stream
-	Range
+	SinceMs uint64    // when the oldest waiting job became due; 0 if none is waiting
+	Unread  []Backlog // what no take has reached; only the messages themselves say when they are due
 }
 
 // Counts looks only at the jobs near one that is due or gone. The log's time is leadMs ahead of the wall's. Any
@@ -32,7 +24,7 @@ func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 		c.DeadLetters += l.deadLetters(floor)
 		c.countDue(&l.jobs, floor, nowMs, leadMs)
 		from := l.skipForeign(max(l.next, floor))
-		c.addUnread(Unread{l.stream, Range{from, l.end}}, l.own(from, l.end))
+		c.addUnread(Backlog{l.stream, Range{from, l.end}}, l.own(from, l.end))
 	}
 	if t := e.TopicByID(s.Topic); t != nil {
 		for _, p := range t.partitions {
@@ -41,13 +33,13 @@ func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 				st.Floor = max(st.Floor, l.next)
 			}
 			passed := uint64(len(s.Passed(p.stream, st.Floor, st.Next)))
-			c.addUnread(Unread{p.stream, Range{st.Floor, st.Next}}, st.Next-min(st.Floor, st.Next)-passed)
+			c.addUnread(Backlog{p.stream, Range{st.Floor, st.Next}}, st.Next-min(st.Floor, st.Next)-passed)
 		}
 	}
 	return c
 }
 
-func (c *QueueCounts) addUnread(u Unread, messages uint64) {
+func (c *QueueCounts) addUnread(u Backlog, messages uint64) {
 	if c.Waiting += messages; messages > 0 {
 		c.Unread = append(c.Unread, u)
 	}

@@ -22,14 +22,14 @@ type ListedJob struct {
 	UntilMs  uint64 // when its lease or its delay ends, by the wall clock
 }
 
-// Backlog is the part of a partition that a group knows nothing about but its offsets: the messages that no take has
-// reached, or in a dead-letter topic those that were not redriven. It may be empty.
+// Backlog is a part of a partition that a group knows nothing about but its offsets. It may be empty.
 type Backlog struct {
 	Stream record.Stream
 	Range
 }
 
-// Backlogs has one for each partition that the group reads, in the order of QueueRef.Compare.
+// Backlogs has one for each partition that the group reads, in the order of QueueRef.Compare: the messages that no
+// take has reached, or in a dead-letter topic those that were not redriven.
 func (s *QueueState) Backlogs(e *Engine) (all []Backlog) {
 	if t := e.TopicByID(s.Topic); t != nil {
 		for _, p := range t.partitions {
