@@ -38,7 +38,9 @@ func (d *Dispatcher) Cancel(ref QueueRef) error {
 			return err
 		}
 	}
-	d.finish(changeCancel, ref, j)
+	if d.finish(changeCancel, ref, j); d.orders(j.key) {
+		d.overtake(j.key) // the next job of its partition may be due
+	}
 	return nil
 }
 
@@ -166,7 +168,15 @@ func (l *lane) pass(offset uint64) {
 
 // catchUp keeps the cursor from resting on a passed message, so that takes need not know about them.
 func (l *lane) catchUp() {
-	for ; len(l.passed) > 0 && l.passed[0] <= l.next; l.passed = l.passed[1:] {
+	for ; len(l.passed) > 0; l.passed = l.passed[1:] {
+		for _, s := range l.foreign { // no take comes to skip these while the letters behind them are dead
+			if s.First <= l.next && l.next < s.Next && l.own(s.First, s.Next) == 0 {
+				l.next = s.Next
+			}
+		}
+		if l.passed[0] > l.next {
+			break
+		}
 		l.next = max(l.next, l.passed[0]+1)
 	}
 	if len(l.passed) == 0 {

@@ -79,3 +79,46 @@ func TestCancellingAheadOfTheCursorHasALimit(t *testing.T) {
 		t.Error(a, b, c)
 	}
 }
+
+// A cursor that stayed behind would hold a shared topic's floor, and use up queuePassedMax.
+func TestLettersThatWereCancelledOneByOneLeaveNothing(t *testing.T) {
+	for _, letters := range []uint64{3, 2 * queueForeignMax} {
+		w := newWorld(t, Config{})
+		dead, q := w.topic("dead", 1).Partition(0), w.queueOf("t", int(letters), nil)
+		for range letters {
+			w.bury(q, dead, 1, true)
+		}
+		w.commit()
+		for i := range letters {
+			w.decide(q, func(d *Dispatcher) { d.Cancel(QueueRef{dead.stream, 2*i + 1}) })
+		}
+		if w.commit(); q.needs(dead) != dead.Next() || q.state.passedCount() > 0 {
+			t.Errorf("of %d letters, %d are remembered", letters, q.state.passedCount())
+		}
+	}
+}
+
+func TestCancelFreesTheJobBehindItInAnotherPartition(t *testing.T) {
+	w := newWorld(t, Config{})
+	topic, s := w.topic("t", 2), DefaultQueueSettings("t", "g")
+	s.Ordered = true
+	q := w.configureQueue(topic, "g", s)
+	for i, dueMs := range []uint64{w.now + 1e9, w.now + 2e9, 0} {
+		w.produce(topic.Partition(uint32(min(i, 1))), "v", "")
+		w.commit()
+		w.take(q, "k", dueMs)
+	}
+	w.decide(q, func(d *Dispatcher) { d.Cancel(QueueRef{topic.Partition(1).stream, 0}) })
+	if r, leased := w.take(q, "k", 0); !leased || r.Offset != 1 {
+		t.Error(r, leased)
+	}
+}
+
+func TestRedriveDoesNotGoByAnEstimate(t *testing.T) {
+	w, q, dead := sampleForeign(t)
+	q.Dispatcher().state.lane(dead.stream).letters = 0 // too few, as after retention has cut a merged span
+	w.decide(q, func(d *Dispatcher) { d.Redrive() })
+	if _, leased := w.take(q, "", 0); !leased {
+		t.Error("the letters are still dead")
+	}
+}

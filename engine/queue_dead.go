@@ -83,7 +83,7 @@ func (d *Dispatcher) EndMove(letters []Receipt, first, end uint64) {
 // Redrive gives the group its dead letters back, and returns their number. It makes at most DeadTopics changes.
 func (d *Dispatcher) Redrive() (letters uint64) {
 	for i := range d.state.dead {
-		if l := &d.state.dead[i]; l.letters > 0 {
+		if l := &d.state.dead[i]; l.end < l.written { // l.letters may be an estimate
 			letters += l.deadLetters(d.engine().floorOf(l.stream))
 			d.change(queueChange{kind: changeRedrive, ref: QueueRef{Stream: l.stream}})
 		}

@@ -70,7 +70,8 @@ type queueModel struct {
 	*world
 	random   *rand.Rand
 	settings QueueSettings
-	receipts []Receipt // all that were ever given, committed or not
+	receipts []Receipt  // all that were ever given, committed or not
+	foreign  []QueueRef // what others have written to the dead-letter topic
 
 	ahead, committed refQueue
 	inFlight         []refQueue // after each batch that was appended and not applied
@@ -199,6 +200,9 @@ func (m *queueModel) take() {
 	m.sweep()
 	m.decide(m.queue(), func(d *Dispatcher) {
 		for ref, _, ok := d.Next(m.now); ok; ref, _, ok = d.Next(m.now) {
+			if slices.Contains(m.foreign, ref) && d.Drop(ref) {
+				continue
+			}
 			line := m.ahead.find(ref)
 			if line == nil {
 				m.t.Fatalf("%v is over, and is looked at again", ref)
@@ -266,7 +270,7 @@ func (m *queueModel) move() {
 	p := m.e.Topic([]byte("dead")).Partition(0)
 	var letters []Receipt
 	m.decide(m.queue(), func(d *Dispatcher) {
-		d.BeginMove(p, false)
+		d.BeginMove(p, true)
 		for _, exhausted := range d.Exhausted(1 + m.random.IntN(4)) {
 			line := m.ahead.find(exhausted.QueueRef)
 			if line.state != refExhausted || line.attempts != exhausted.Attempts || exhausted.Reason == "" {
@@ -275,7 +279,11 @@ func (m *queueModel) move() {
 			letters = append(letters, exhausted.Receipt)
 		}
 	})
-	first := p.Next()
+	if m.random.IntN(3) == 0 {
+		got, _ := m.produce(p, "v", "")
+		m.foreign = append(m.foreign, QueueRef{p.stream, got.Offset})
+	}
+	first := p.assigned
 	for _, r := range letters {
 		got, _ := m.produce(p, "v", "")
 		line := m.ahead.find(r.QueueRef)
@@ -305,6 +313,9 @@ func (m *queueModel) single() {
 		p = m.e.Topic([]byte("t")).Partition(m.random.Uint32N(3))
 	}
 	ref := QueueRef{p.stream, p.Next() - m.random.Uint64N(6)}
+	if slices.Contains(m.foreign, ref) { // the broker refuses it
+		return
+	}
 	line, letter := m.ahead.find(ref), refMessage{}
 	i := slices.IndexFunc(m.ahead.letters, func(l refMessage) bool { return l.ref == ref })
 	if i >= 0 {
@@ -365,6 +376,23 @@ func (m *queueModel) cut() {
 		m.t.Fatal(err)
 	}
 	m.commitAll()
+}
+
+// deleteFinished expects each floor at the partition's first unfinished message.
+func (m *queueModel) deleteFinished() {
+	m.compare()
+	m.retention(onlyUnfinished("t", true))
+	var want []uint64
+	for _, p := range m.e.Topic([]byte("t")).partitions {
+		first := p.Next()
+		for _, line := range m.ahead.messages {
+			if line.ref.Stream == p.stream {
+				first = min(first, line.ref.Offset)
+			}
+		}
+		want = append(want, max(first, p.Floor()))
+	}
+	m.floorsAre("by the reference", "t", want...)
 }
 
 // propose appends the open batch, or applies the oldest one in flight.
@@ -443,6 +471,7 @@ func runQueueModel(t *testing.T, seed uint64, steps int) *queueModel {
 		{4, m.move},
 		{1, m.redrive},
 		{1, m.cut},
+		{1, m.deleteFinished},
 		{6, m.single},
 		{2, m.pauseOrPurge},
 		{3, m.lose},
