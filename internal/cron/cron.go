@@ -4,12 +4,17 @@ package cron
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
+	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // for machines and images without a zone database
+	"unicode"
 
 	"github.com/robfig/cron/v3"
+
+	"ayder/internal/units"
 )
 
 // MissedMax is where Due stops counting.
@@ -32,7 +37,8 @@ var parser = cron.NewParser(
 // Parse reads an expression and the name of a zone. An error begins with "cron" or "zone".
 func Parse(expression, zone string) (*Times, error) {
 	at, err := time.LoadLocation(zone)
-	if err != nil || zone == "Local" || zone == "localtime" { // those two differ from node to node
+	// Names begin with a capital. Other files of the database, such as localtime, differ from node to node.
+	if err != nil || zone == "Local" || strings.IndexFunc(zone, unicode.IsUpper) != 0 {
 		return nil, fmt.Errorf("zone: %q is not the name of a time zone, such as Europe/Berlin or UTC", zone)
 	}
 	t := &Times{zone: at}
@@ -49,12 +55,15 @@ func (t *Times) parse(fields []string) error {
 	case strings.Contains(fields[0], "TZ="):
 		return errors.New("give the time zone as zone")
 	case fields[0] == "@every":
-		d, err := time.ParseDuration(strings.Join(fields[1:], " "))
-		if t.every = int64(d / time.Second); err != nil || d <= 0 || d%time.Second != 0 {
-			return errors.New("@every needs a duration of whole seconds, such as 90s or 2h")
+		d, ok := units.ParseDuration(strings.Join(fields[1:], " "))
+		if t.every = int64(d / time.Second); !ok || d <= 0 || d%time.Second != 0 {
+			return errors.New("@every needs a duration of whole seconds, such as 90s, 2h or 3d")
 		}
 		return nil
-	case len(fields) >= 5:
+	case len(fields) == 5 || len(fields) == 6:
+		if err := checkSteps(fields); err != nil {
+			return err
+		}
 		fields[len(fields)-1] = sundayAsZero(fields[len(fields)-1])
 	}
 	parsed, err := parser.Parse(strings.Join(fields, " "))
@@ -70,14 +79,45 @@ func (t *Times) parse(fields []string) error {
 	return nil
 }
 
-// sundayAsZero rewrites the day 7, which crontabs allow and the parser does not.
+// checkSteps refuses a step that is longer than its field, because "*/90" looks like 90 minutes and would tick hourly.
+func checkSteps(fields []string) error {
+	lengths := []int{60, 60, 24, 31, 12, 7}
+	for i, length := range lengths[len(lengths)-len(fields):] {
+		for part := range strings.SplitSeq(fields[i], ",") {
+			if _, step := cutStep(part); step > length {
+				return fmt.Errorf("the step of %s is above %d; for a longer interval, use @every", part, length)
+			}
+		}
+	}
+	return nil
+}
+
+// cutStep splits "1-5/2". A step that is no number is 0.
+func cutStep(part string) (span string, step int) {
+	span, text, found := strings.Cut(part, "/")
+	if !found {
+		return span, 1
+	}
+	step, _ = strconv.Atoi(text)
+	return span, step
+}
+
+// sundayAsZero rewrites Sunday as the last day of the week, which crontabs allow and the parser does not.
 func sundayAsZero(weekdays string) string {
-	parts := strings.Split(weekdays, ",")
+	names := strings.Fields("0 1 2 3 4 5 6 sun mon tue wed thu fri sat")
+	parts := strings.Split(strings.ToLower(weekdays), ",")
 	for i, part := range parts {
-		if from, ok := strings.CutSuffix(part, "-7"); ok {
-			parts[i] = from + "-6,0"
-		} else if part == "7" {
+		span, step := cutStep(part)
+		from, to, _ := strings.Cut(span, "-")
+		switch first := slices.Index(names, from) % 7; {
+		case step < 1: // the parser says what is wrong
+		case span == "7" || span == "7-7":
 			parts[i] = "0"
+		case to == "7" && first >= 0, to == "sun" && first > 0:
+			parts[i] = fmt.Sprintf("%d-6/%d", first, step)
+			if (7-first)%step == 0 {
+				parts[i] += ",0"
+			}
 		}
 	}
 	return strings.Join(parts, ",")

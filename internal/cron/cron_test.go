@@ -31,6 +31,11 @@ func TestTicks(t *testing.T) {
 		"day 366":          {"0 9 * * *", berlin, "2040-12-31T09:00+01:00 2041-01-01T09:00+01:00"},
 		"eight years":      {"0 0 29 2 *", berlin, "2096-02-29T00:00+01:00 2104-02-29T00:00+01:00"},
 		"Sunday as 7":      {"0 0 * * 6-7", "UTC", "2027-01-02T00:00Z 2027-01-03T00:00Z 2027-01-09T00:00Z"},
+		"up to Sunday":     {"0 0 * * SAT-SUN", "UTC", "2027-01-02T00:00Z 2027-01-03T00:00Z 2027-01-09T00:00Z"},
+		"onto Sunday":      {"0 0 * * 1-7/3", "UTC", "2027-01-04T00:00Z 2027-01-07T00:00Z 2027-01-10T00:00Z"},
+		"over Sunday":      {"0 0 * * 2-7/3", "UTC", "2027-01-05T00:00Z 2027-01-08T00:00Z 2027-01-12T00:00Z"},
+		"only Sunday":      {"0 0 * * 7-7,sun-sun", "UTC", "2027-01-03T00:00Z 2027-01-10T00:00Z"},
+		"days":             {"@every 1d", "UTC", "2027-01-01T00:00Z 2027-01-02T00:00Z"},
 		"either day":       {"0 0 5 * 7", "UTC", "2027-01-03T00:00Z 2027-01-05T00:00Z 2027-01-10T00:00Z"},
 		"interval":         {"@every 90m", "UTC", "2027-01-01T00:00Z 2027-01-01T01:30Z 2027-01-01T03:00Z"},
 	} {
@@ -59,6 +64,7 @@ func TestDue(t *testing.T) {
 var refused = []string{
 	"", "* * * *", "61 * * * *", "0 0 30 2 *", ", * * * * *", "* , * * *", "*/0 * * * *", "TZ=UTC", "@reboot",
 	"CRON_TZ=UTC * * * * *", "@every", "@every 0s", "@every 1500ms", "@every -1h", "* * * * 8",
+	"*/90 * * * *", "0 0 */36 * * *", "* * * * 8-7", "* * * * 1-7/0",
 }
 
 func TestRefusals(t *testing.T) {
@@ -67,7 +73,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%q: %v", expression, err)
 		}
 	}
-	for _, zone := range []string{"Local", "localtime", "Berlin", "../UTC", "+01:00"} {
+	for _, zone := range []string{"Local", "localtime", "Berlin", "../UTC", "+01:00", "./localtime", "right/UTC"} {
 		if _, err := Parse("@daily", zone); err == nil || !strings.HasPrefix(err.Error(), "zone: ") {
 			t.Errorf("%q: %v", zone, err)
 		}

@@ -103,7 +103,7 @@ var arrows = map[string][]string{
 
 	"internal/budget":     {},
 	"internal/clock":      {},
-	"internal/cron":       {},
+	"internal/cron":       {"internal/units"},
 	"internal/record":     {},
 	"internal/warn":       {},
 	"internal/codec":      {},
