@@ -24,7 +24,7 @@ const (
 	graceDefault   = 20 * time.Second       // with the next two, less than Kubernetes gives a pod
 	killAfter      = 5 * time.Second        // from SIGTERM to SIGKILL
 	verdictLinger  = 3 * time.Second        // for which a stop then tries to give the jobs back
-	retryForEver   = 100 * 365 * 24 * time.Hour
+	forEver        = 100 * 365 * 24 * time.Hour
 )
 
 var workCommands = []command{{
@@ -78,7 +78,7 @@ func queueWork(f *pflag.FlagSet) func(*session, []string) error {
 			return usagef("%v; for a line of shell, use -- sh -c '…'", err)
 		}
 		if s.client.failFast.Store(false); !f.Changed("retry") {
-			s.client.retry = retryForEver
+			s.client.retry = forEver
 		}
 		w.session, w.path, w.busy = s, queuePath(args), make(chan struct{}, *concurrency)
 		w.topic, w.group, w.argv = args[0], args[1], args[2:]
@@ -113,9 +113,10 @@ func (w *worker) dispatch(jobs *sync.WaitGroup) error {
 			return err
 		}
 	}
-	for lastBusy := time.Now(); w.awaitRoom(); {
-		room := cap(w.busy) - len(w.busy)
-		taken, err := w.take(room)
+	idleMax := cmp.Or(w.idle, forEver)
+	for idle := time.Duration(0); idle < idleMax && w.awaitRoom(); {
+		room, began := cap(w.busy)-len(w.busy), time.Now()
+		taken, err := w.take(room, min(idleMax-idle, takeWait))
 		if err != nil {
 			return err
 		}
@@ -126,10 +127,9 @@ func (w *worker) dispatch(jobs *sync.WaitGroup) error {
 				<-w.busy
 			})
 		}
+		idle += time.Since(began)
 		if len(taken) > 0 || room < cap(w.busy) {
-			lastBusy = time.Now()
-		} else if w.idle > 0 && time.Since(lastBusy) >= w.idle {
-			break
+			idle = 0
 		}
 	}
 	return nil
@@ -161,11 +161,10 @@ func (w *worker) askLease() error {
 	return err
 }
 
-func (w *worker) take(limit int) ([]*job, error) {
+func (w *worker) take(limit int, wait time.Duration) ([]*job, error) {
 	var answer struct {
 		Messages []*job `json:"messages"`
 	}
-	wait := min(cmp.Or(w.idle, takeWait), takeWait)
 	err := w.persist(w.taking, call{
 		method: http.MethodPost, path: w.path + "/take", repeat: true, wait: wait,
 		query: url.Values{
