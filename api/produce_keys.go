@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -39,7 +41,24 @@ func (r *routedLines) place(t *engine.Topic) ([]uint32, error) {
 			return nil, err
 		}
 	}
+	if n, ok := r.storedTogether(t); ok {
+		return slices.Repeat([]uint32{n}, r.x.lines.Count), nil
+	}
 	return r.x.placeByKey(r.loop, t, r.x.lines.Count, r.x.keyOf), nil
+}
+
+// storedTogether finds a first attempt that was made without route=key.
+func (r *routedLines) storedTogether(t *engine.Topic) (partition uint32, ok bool) {
+	a, b := &r.x.args, r.loop.server.broker
+	if !a.has(pIdem) {
+		return 0, false
+	}
+	key := a.idem
+	if a.has(pKey) {
+		key = a.key
+	}
+	n := b.PartitionOfWrite(t, key, a.idem)
+	return n, int(t.Partition(n).Remembered(a.idem, b.NowMs())) == r.x.lines.Count
 }
 
 func (r *routedLines) message(i int, to broker.Appender) *record.Record {

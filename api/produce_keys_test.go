@@ -117,6 +117,19 @@ func TestBatchOfOneKeyKeepsWhatItMeant(t *testing.T) {
 	}
 }
 
+// The warning says to add route=key, so a retry may be the first to have it.
+func TestRoutedRetryOfABatchThatStayedTogether(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 4 })
+	f.create(8)
+	for _, query := range []string{"&idempotency_key=a", "&idempotency_key=b&key=z"} {
+		first := f.expect(200, "POST", envelopesPath+query, keyedLines(manyKeys, 0))
+		again := f.expect(200, "POST", routedPath+query, keyedLines(manyKeys, 0))
+		if again["duplicate"] != true || answeredAt(again, 5) != answeredAt(first, 5) {
+			t.Errorf("first %v, then %v", first, again)
+		}
+	}
+}
+
 func TestRoutedLinesInACompactedTopic(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 4 })
 	f.expect(201, "POST", "/broker/topics", `{"name":"t","partitions":8,"compact":true}`)

@@ -15,8 +15,8 @@ import (
 type idempotencyKeys struct {
 	shard *Shard
 
-	// mu is held while the owner changes pending or a window, and while another loop looks a key up after a
-	// topic has grown. Sending each such write here to ask would end pipelining for the length of the window.
+	// mu is held while the owner changes pending or a window, and while another loop looks for a first attempt,
+	// as after a topic has grown. Sending each such write here to ask would end pipelining.
 	mu sync.Mutex
 
 	pending map[pendingKey]pendingProduce
