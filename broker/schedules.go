@@ -132,6 +132,9 @@ func (c Schedules) Put(name string, spec ScheduleSpec) (is *engine.Definition, c
 		if d != nil && !c.Reaches(d.Topic) {
 			return nil, errOthersSchedule
 		}
+		if d != nil && s.Paused && d.Topic == s.Topic && c.Engine.Topic([]byte(s.Topic)) == nil {
+			return s.definition(), nil // pausing must not bring a deleted topic back; resuming places it
+		}
 		if err := c.place(&s); err != nil {
 			return nil, err
 		}

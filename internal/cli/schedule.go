@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/json"
 	"net/http"
 	"strings"
@@ -96,9 +97,11 @@ func pauseSchedule(paused bool) func(*session, string) error {
 }
 
 func (s *session) putSchedule(path string, spec broker.ScheduleSpec) error {
-	body, err := json.Marshal(spec)
-	if err != nil {
+	var body bytes.Buffer
+	out := json.NewEncoder(&body)
+	out.SetEscapeHTML(false) // or a value that the server has accepted could be too large to put again
+	if err := out.Encode(spec); err != nil {
 		return err
 	}
-	return s.printAnswer(call{method: http.MethodPut, path: path, body: body, repeat: true})
+	return s.printAnswer(call{method: http.MethodPut, path: path, body: body.Bytes(), repeat: true})
 }

@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/cli/clitest"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
 )
 
@@ -130,6 +132,34 @@ func TestScheduleWhoseTopicIsMadeAnew(t *testing.T) {
 	n.Pass(oneDay)
 	n.read = 0
 	n.wantTick("2077-10-31", 0)
+}
+
+func TestPausingAScheduleChangesNothingElse(t *testing.T) {
+	n := startNightly(t)
+	n.must("PUT", nightlyPath, strings.Replace(nightlySpec, "report", strings.Repeat("<b>", 9000), 1))
+	n.must("DELETE", "/broker/topics/t", "")
+	clitest.Must(t, n.Addr, "", "schedule", "pause", "nightly")
+	if r := n.do("GET", "/broker/topics/t", nil); r.Status != 404 {
+		t.Error("the deleted topic is back")
+	}
+	clitest.Must(t, n.Addr, "", "schedule", "resume", "nightly")
+	n.Pass(oneDay)
+	n.wantTick("2077-10-30", 0)
+}
+
+func TestScheduleOnAFullDisk(t *testing.T) {
+	testkit.Bulky(t)
+	n := startNightly(t)
+	n.must("PUT", "/broker/schedules/other", nightlySpec)
+	n.Disk().SetSpace(smallDisk)
+	(&tenant.Tenant{TB: t, Addr: n.Addr, Settle: func() { n.Pass(time.Second) }}).FillTopic("a")
+	n.Disk().SetSpace(0)
+	n.Pass(2 * oneDay)
+	n.await(nightlyPath, "failing")
+	clitest.Must(t, n.Addr, "", "schedule", "pause", "other")
+	clitest.Must(t, n.Addr, "", "schedule", "delete", "other")
+	n.Disk().SetSpace(noLimit)
+	n.wantTick("2077-10-31", 1)
 }
 
 func TestSchedulesThatCannotWork(t *testing.T) {
