@@ -41,6 +41,7 @@ type modelPartition struct {
 	pendingKeys map[string]inFlight
 	committed   map[string]uint64
 	pending     map[string]inFlight // first is the offset
+	writers     [modelRunners]modelWriter
 }
 
 type inFlight struct {
@@ -67,6 +68,8 @@ type model struct {
 	deleting   map[string]*record.Batch
 	growing    map[string]inFlight // count is the partitions
 	pipes      modelPipes
+	defined    map[string]*Definition
+	defining   *record.Batch
 	schemas    []string         // by id
 	schemasIn  []inFlightSchema // flight
 	specs      map[string]TopicSpec
@@ -90,7 +93,7 @@ func newModel(t *testing.T, seed uint64) *model {
 		t: t, rng: rng, config: Config{Shards: 1 + rng.IntN(4), IdemWindowMs: 500, IdemKeysMax: 1 + rng.IntN(40)},
 		topics: map[string]*modelTopic{}, creating: map[string]*record.Batch{}, specs: map[string]TopicSpec{},
 		deleting: map[string]*record.Batch{}, growing: map[string]inFlight{},
-		effects: map[*record.Batch][]func(uint64){},
+		effects: map[*record.Batch][]func(uint64){}, defined: map[string]*Definition{},
 	}
 	m.w = newWorld(t, m.config)
 	m.shardTime = make([]uint64, m.config.Shards)
@@ -127,6 +130,10 @@ func (m *model) step() {
 		m.cutBefore()
 	case n < 8:
 		m.retain(m.rng.IntN(m.config.Shards))
+	case n < 10:
+		m.define()
+	case n < 14:
+		m.moveWriter()
 	case n < 35:
 		m.produce(1)
 	case n < 45:
@@ -493,7 +500,7 @@ func (m *model) rollback() {
 	clear(m.creating)
 	clear(m.deleting)
 	clear(m.growing)
-	m.schemasIn = nil
+	m.schemasIn, m.defining = nil, nil
 	m.pipes.rollback()
 	for _, tp := range m.topics {
 		for _, mp := range tp.partitions {
@@ -501,6 +508,9 @@ func (m *model) rollback() {
 			clear(mp.pendingKeys)
 			clear(mp.pending)
 			mp.cut = nil
+			for i := range mp.writers {
+				mp.writers[i].moves = nil
+			}
 		}
 	}
 }
@@ -512,6 +522,7 @@ func (m *model) check() {
 		m.fail("%d topics, want %d", len(m.w.e.Topics()), len(m.topics))
 	}
 	m.checkPipelines()
+	m.checkDefinitions()
 	for i, text := range m.schemas {
 		if sc := m.w.e.SchemaByID(uint32(i) + 1); sc == nil || sc.Text != text {
 			m.fail("schema %d is %+v, want %q", i+1, sc, text)
@@ -541,6 +552,7 @@ func (m *model) check() {
 			if want := tp.own[uint32(i)].or(tp.policy()).or(m.every); m.w.e.Retention(got, uint32(i)) != want {
 				m.fail("%s/%d: retention %+v, want %+v", name, i, m.w.e.Retention(got, uint32(i)), want)
 			}
+			m.checkWriters(mp, p)
 			for n := range 3 {
 				g := fmt.Sprint("group", n)
 				want, has := mp.committed[g]

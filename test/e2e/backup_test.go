@@ -250,6 +250,35 @@ type partitionState struct {
 	Bytes     uint64
 }
 
+// Without its position, a restored schedule would count the ticks that it has written as missed, or repeat one.
+func TestARestoredScheduleGoesOnWhereItWas(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	b := onServer(t, proc.Run(t, proc.Options{}))
+	tick := func(offset uint64) (at time.Time, missed string) {
+		var page testkit.Page
+		testkit.Eventually(t, "a tick", func() bool {
+			decode(t, b.must("GET", fmt.Sprint("/broker/consume/t/g/0?wait_ms=1000&offset=", offset), "").Body, &page)
+			return page.Count > 0
+		})
+		headers := page.Messages[0].Headers
+		testkit.Must(t, at.UnmarshalText([]byte(headers["ayder-schedule-tick"])))
+		return at, headers["ayder-schedule-missed"]
+	}
+	b.must("PUT", "/broker/schedules/s", `{"cron":"@every 1s","topic":"t"}`)
+	last, _ := tick(0)
+	b.backup()
+	written := b.partitions("t")[0].Next
+	b = onServer(t, proc.Run(t, proc.Options{Dir: b.restore()}))
+	for offset := range written {
+		at, missed := tick(offset + 1)
+		if missed != fmt.Sprint(at.Unix()-last.Unix()-1) {
+			t.Errorf("after %v comes %v, with %s missed", last, at, missed)
+		}
+		last = at
+	}
+}
+
 // A restore refuses a point that the backup does not reach, and a place where it may not write.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()

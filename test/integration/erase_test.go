@@ -201,6 +201,7 @@ func TestEraseFindsCommands(t *testing.T) {
 	for _, requests := range [][]string{
 		{`POST /broker/topics {"name":"secret"}`, "DELETE /broker/topics/secret"},
 		{`POST /broker/commit {"topic":"t","group":"secret","partition":0,"offset":0}`, "DELETE /broker/groups/secret"},
+		{`PUT /broker/schedules/secret {"cron":"@every 9999w","topic":"t"}`, "DELETE /broker/schedules/secret"},
 		{"PUT /broker/queues/t/secret {}", "DELETE /broker/queues/t/secret"},
 		{
 			`POST /broker/groups/g/join {"member":"secret","topics":["t"]}`,
