@@ -81,7 +81,7 @@ func ReadText(path string) (string, error) {
 	if err == nil {
 		b, err = textfile.ToUTF8(b)
 	}
-	return string(textfile.TrimBOM(b)), err
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(textfile.TrimBOM(b))), err
 }
 
 var (
@@ -97,7 +97,7 @@ func parseLine(words []string) (_ *Remote, err error) {
 	r := &Remote{Name: words[0]}
 	for text := range strings.SplitSeq(words[1], ",") {
 		u, err := url.Parse(text)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil ||
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || !hasAddress(u) || u.User != nil ||
 			strings.ContainsAny(text, "?#") {
 			return nil, errors.New("want URLs like https://host:port/path/ without a user or a query, joined by commas")
 		}

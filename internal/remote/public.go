@@ -64,7 +64,7 @@ func Public() *http.Transport {
 func ParsePublic(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	switch {
-	case err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(text, "# "):
+	case err != nil || u.Scheme != "https" || !hasAddress(u) || strings.ContainsAny(text, "# "):
 		return nil, errors.New("want a URL like https://example.com/hook; only a remote may use http")
 	case u.User != nil:
 		return nil, errors.New("a user name or password is not allowed")

@@ -4,12 +4,14 @@
 package remote
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,6 +19,9 @@ import (
 )
 
 const (
+	// ConnsMax is how many connections one host may have. Further requests wait.
+	ConnsMax = 2048
+
 	// IdleConnsMax is how many connections to one remote stay open between requests.
 	IdleConnsMax = 256
 
@@ -41,7 +46,7 @@ func newTransport(dialer net.Dialer, roots *x509.CertPool) *http.Transport {
 		DialContext: dialer.DialContext, TLSHandshakeTimeout: connectTimeout,
 		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 		MaxIdleConns:    IdleConnsMax, MaxIdleConnsPerHost: IdleConnsMax, IdleConnTimeout: idleTimeout,
-		MaxConnsPerHost: 2 * IdleConnsMax, MaxResponseHeaderBytes: headBytesMax, DisableCompression: true,
+		MaxConnsPerHost: ConnsMax, MaxResponseHeaderBytes: headBytesMax, DisableCompression: true,
 	}
 }
 
@@ -59,6 +64,12 @@ func (r *Remote) RoundTrip(request *http.Request) (*http.Response, error) {
 		r.current.CompareAndSwap(n, (n+1)%uint32(len(r.URLs)))
 	}
 	return response, err
+}
+
+// hasAddress reports whether u has a host, and a port that can exist.
+func hasAddress(u *url.URL) bool {
+	port, err := strconv.ParseUint(cmp.Or(u.Port(), "443"), 10, 16)
+	return u.Hostname() != "" && err == nil && port != 0
 }
 
 func below(base, path *url.URL) *url.URL {

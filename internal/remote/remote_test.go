@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"ayder/internal/testkit"
@@ -50,6 +52,7 @@ func TestPublicURLs(t *testing.T) {
 		"https://example.com:8443/a?b=c": "<nil>", "http://example.com": "https", "example.com": "https",
 		"https:///a": "https", "https://u:p@example.com": "user name", "https://example.com/?a b": "https",
 		"https://LOCALHOST./": "--remotes-file", "https://a.localhost": "--remotes-file",
+		"https://example.com:0": "want a URL",
 	} {
 		if _, err := ParsePublic(text); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", text, err, want)
@@ -94,7 +97,7 @@ func TestPathsStayBelowTheRemote(t *testing.T) {
 }
 
 func TestBadFilesNameTheLineAndChangeNothing(t *testing.T) {
-	path := write(t, "\uFEFF# remotes\r\nold http://127.0.0.1/ # a comment\r\n")
+	path := write(t, "\uFEFF# remotes\rold http://127.0.0.1/ # a comment\r\n")
 	f, err := Open(path)
 	testkit.Must(t, err)
 	for _, c := range [][2]string{
@@ -102,6 +105,7 @@ func TestBadFilesNameTheLineAndChangeNothing(t *testing.T) {
 		{"b/c http://h", "a name"},
 		{"a http://h", "twice"},
 		{"b h:80", "want URLs"},
+		{"b http://h:80800", "want URLs"},
 		{"b http://h,", "want URLs"},
 		{"b http://u:hidden@h", "without a user"},
 		{"b http://h token=hidden", "token-file=PATH"},
@@ -117,6 +121,22 @@ func TestBadFilesNameTheLineAndChangeNothing(t *testing.T) {
 		_, err := f.Find("old")
 		testkit.Must(t, err)
 	}
+}
+
+func TestRequestsThatHangLeaveConnectionsForOthers(t *testing.T) {
+	const requests = 3 * IdleConnsMax
+	var dials atomic.Int32
+	transport := newTransport(net.Dialer{}, nil)
+	transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+		dials.Add(1)
+		<-t.Context().Done()
+		return nil, net.ErrClosed
+	}
+	for range requests {
+		request, _ := http.NewRequest("POST", "http://127.0.0.1", nil)
+		go func() { _, _ = transport.RoundTrip(request) }()
+	}
+	testkit.Eventually(t, "each request has its own connection", func() bool { return dials.Load() == requests })
 }
 
 func TestRemoteUsesItsTokenItsCAAndItsNextURL(t *testing.T) {
