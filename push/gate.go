@@ -23,6 +23,7 @@ type gate struct {
 	interval    time.Duration // between requests; 0: no limit
 
 	active    int           // requests
+	probing   bool          // one of them is a probe
 	nextAt    time.Duration // when the rate allows the next request
 	heldUntil time.Duration // by Retry-After
 	streak
@@ -44,8 +45,11 @@ func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
 	if until = max(g.nextAt, g.heldUntil, g.probeAt); until > now {
 		return 0, until
 	}
-	if jobs = g.concurrency - g.active; g.breakerOpen() {
-		jobs = max(1-g.active, 0)
+	switch jobs = g.concurrency - g.active; {
+	case g.breakerOpen() && g.probing:
+		jobs = 0
+	case g.breakerOpen(): // a request from before the outage may hang for minutes, so a probe does not wait for it
+		jobs = min(jobs, 1)
 	}
 	if g.interval > 0 {
 		jobs = min(jobs, 1+int(min(now-g.nextAt, burst)/g.interval))
@@ -57,13 +61,15 @@ func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
 // the breaker open although the receiver works.
 func (g *gate) prefersNew() bool { return g.breakerOpen() && g.probes%2 == 0 }
 
-func (g *gate) begin(jobs int, now time.Duration) {
+func (g *gate) begin(jobs int, probe bool, now time.Duration) {
 	g.active += jobs
+	g.probing = g.probing || probe && jobs > 0
 	g.nextAt = max(g.nextAt, now-burst) + time.Duration(jobs)*g.interval
 }
 
 // end notes the outcome of a request, and returns the verdict about its job.
 func (g *gate) end(job engine.QueueRef, o outcome, probe bool, now time.Duration) engine.Verdict {
+	g.probing = g.probing && !probe
 	switch g.active--; o.kind {
 	case delivered:
 		g.streak = streak{}

@@ -6,6 +6,7 @@
 package push
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -24,7 +25,7 @@ const Kind = "push"
 
 const (
 	// RequestsMax is how many requests a large server has open, for all endpoints together.
-	RequestsMax = 2048
+	RequestsMax = remote.ConnsMax
 
 	// requestBytes is the least room that a request takes, so that one limit bounds both bytes and connections.
 	requestBytes = 64 << 10
@@ -46,6 +47,7 @@ type Service struct {
 	room     *budget.Room
 	key      atomic.Pointer[key] // replaced by Reload; nil without a file
 	senders  sync.Map            // the set of running *sender
+	draining atomic.Bool         // set once; a sender reads it after it has joined senders
 	counters metrics.Push
 }
 
@@ -64,10 +66,29 @@ func (s *Service) Reload() error {
 	if err == nil {
 		s.key.Store(&k)
 	}
+	s.wakeSenders()
+	return err
+}
+
+func (s *Service) wakeSenders() {
 	for running := range s.senders.Range {
 		running.(*sender).worker.Wake()
 	}
-	return err
+}
+
+// Drain stops all endpoints on this node for good, and waits until their jobs are settled or given back. Otherwise
+// those would wait for their leases after a shutdown, and be sent twice.
+func (s *Service) Drain(ctx context.Context) error {
+	s.draining.Store(true)
+	s.wakeSenders()
+	for running := range s.senders.Range {
+		select {
+		case <-running.(*sender).ended:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // Counters are those of all endpoints together.

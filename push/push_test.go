@@ -1,12 +1,18 @@
 package push
 
 import (
+	"net"
 	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"ayder/engine"
+	"ayder/internal/testkit"
 )
 
 func TestRateHoldsAndIsReached(t *testing.T) {
@@ -14,7 +20,7 @@ func TestRateHoldsAndIsReached(t *testing.T) {
 		g, sent := gate{concurrency: 256, interval: time.Second / time.Duration(rate)}, 0
 		for now := time.Hour; now < time.Hour+10*time.Second; {
 			jobs, until := g.admit(now)
-			g.begin(jobs, now)
+			g.begin(jobs, false, now)
 			g.active, sent, now = 0, sent+jobs, max(until, now+5*time.Millisecond)
 		}
 		if sent < 10*rate || sent > 10*rate+rate/20+1 {
@@ -26,7 +32,7 @@ func TestRateHoldsAndIsReached(t *testing.T) {
 func TestBreakerOpensForDifferentJobsOnly(t *testing.T) {
 	g, now := gate{concurrency: 8}, time.Hour
 	try := func(job int, kind outcomeKind) engine.VerdictKind {
-		g.begin(1, now)
+		g.begin(1, g.breakerOpen(), now)
 		return g.end(engine.QueueRef{Offset: uint64(job)}, outcome{kind: kind}, g.breakerOpen(), now).Kind
 	}
 	for i := range 100 {
@@ -49,6 +55,44 @@ func TestBreakerOpensForDifferentJobsOnly(t *testing.T) {
 	try(0, delivered)
 	if jobs, _ := g.admit(now); jobs != 8 {
 		t.Errorf("%d jobs after a success", jobs)
+	}
+}
+
+func TestAnOldRequestThatHangsDoesNotHoldBackProbes(t *testing.T) {
+	g, now := gate{concurrency: 8}, time.Hour
+	g.begin(breakerJobs+1, false, now)
+	for job := range uint64(breakerJobs) {
+		g.end(engine.QueueRef{Offset: job}, outcome{kind: unavailable}, false, now)
+	}
+	for _, want := range []int{1, 0} {
+		if jobs, _ := g.admit(now + probePauseMin); jobs != want {
+			t.Fatalf("%d jobs, want %d: %+v", jobs, want, g)
+		}
+		g.begin(want, true, now)
+	}
+}
+
+func TestATimeoutWhileConnectingIsNoFaultOfTheJob(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	defer silent.Close()
+	to := target{new(http.Transport), &url.URL{Scheme: "https", Host: silent.Addr().String()}}
+	if o := to.post(t.Context(), http.Header{}, nil, 10*time.Millisecond); o.kind != unavailable {
+		t.Errorf("%+v", o)
+	}
+}
+
+func TestAKeyIsTheSameHoweverItsLinesEnd(t *testing.T) {
+	path, line := filepath.Join(t.TempDir(), "key"), strings.Repeat("k", keyBytesMin)
+	for _, end := range []string{"", "\n", " \r\n"} {
+		testkit.Must(t, os.WriteFile(path, []byte(line+end+line+end), 0o600))
+		if k, err := readKey(path); string(k) != line+line {
+			t.Errorf("%q: %q, %v", end, k, err)
+		}
+	}
+	testkit.Must(t, os.WriteFile(path, []byte("\x80"+line), 0o600))
+	if _, err := readKey(path); err == nil || !strings.Contains(err.Error(), "base64") {
+		t.Errorf("raw bytes: %v", err)
 	}
 }
 

@@ -9,9 +9,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -86,13 +88,16 @@ func endsToken(r rune) bool {
 func (t target) post(ctx context.Context, h http.Header, body []byte, timeout time.Duration) outcome {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	var connected atomic.Bool // net/http may call a hook from any goroutine
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	ctx = httptrace.WithClientTrace(ctx, trace)
 	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "", bytes.NewReader(body)) // constants cannot fail
 	request.URL, request.Header = t.url, h
 	response, err := t.transport.RoundTrip(request)
 	switch {
 	case err != nil && ctx.Err() == context.Canceled:
 		return outcome{kind: abandoned}
-	case err != nil && ctx.Err() != nil:
+	case err != nil && ctx.Err() != nil && connected.Load():
 		return outcome{kind: failed, reason: "no response within timeout_ms"}
 	case err != nil:
 		return outcome{kind: unavailable, reason: explain(err)}

@@ -16,7 +16,7 @@ import (
 
 const (
 	leaseMargin = 5 * time.Second // by which a lease outlasts the timeout: half for the take, half for the verdict
-	stopGrace   = 5 * time.Second // for the requests that are open when the endpoint is changed or deleted
+	stopGrace   = 5 * time.Second // for the requests that are open when a sender is told to stop
 	takeBytes   = 1 << 20
 
 	groupPaused = "the queue group is paused"
@@ -31,6 +31,7 @@ type sender struct {
 	worker   *broker.Worker
 	requests sync.WaitGroup
 	verdicts chan broker.Settlement
+	ended    chan struct{}
 
 	spare       atomic.Pointer[budget.Claim] // room for the next job, which the group's loop replaces in a take
 	awaitsRoom  atomic.Bool                  // cleared by whoever makes room
@@ -44,7 +45,7 @@ type sender struct {
 
 // Run is the broker.RunFunc of Kind.
 func (s *Service) Run(r *broker.Runner) error {
-	err := (&sender{Service: s, runner: r}).run()
+	err := (&sender{Service: s, runner: r, ended: make(chan struct{})}).run()
 	if errors.Is(err, problem.UnknownQueue) || errors.Is(err, problem.UnknownTopic) {
 		return broker.ErrObsolete
 	}
@@ -52,6 +53,7 @@ func (s *Service) Run(r *broker.Runner) error {
 }
 
 func (s *sender) run() (err error) {
+	defer close(s.ended)
 	d := s.runner.Definition
 	if err := json.Unmarshal(d.Body, &s.endpoint); err != nil {
 		return err
@@ -72,7 +74,7 @@ func (s *sender) run() (err error) {
 	ctx, abandon := context.WithCancel(context.Background())
 	defer abandon()
 
-	for err == nil && s.runner.Context().Err() == nil {
+	for err == nil && s.runner.Context().Err() == nil && !s.draining.Load() {
 		err = s.step(ctx)
 	}
 
@@ -119,7 +121,7 @@ func (s *sender) step(ctx context.Context) error {
 	case limit == 0 || awaitsRoom:
 		s.report(&g)
 	default:
-		jobs, err := s.take(limit, g.prefersNew())
+		jobs, err := s.take(limit, &g)
 		if err != nil {
 			return err
 		}
@@ -156,20 +158,22 @@ func (s *sender) report(g *gate) {
 	s.runner.Report(state, reason)
 }
 
-func (s *sender) take(limit int, newFirst bool) ([]broker.Job, error) {
+func (s *sender) take(limit int, g *gate) ([]broker.Job, error) {
 	began := s.now()
 	jobs, err := s.worker.Take(broker.Take{
 		Limit: limit, Bytes: takeBytes, LeaseMs: uint64((s.timeout() + leaseMargin).Milliseconds()),
-		NewFirst: newFirst, Fits: s.reserve,
+		NewFirst: g.prefersNew(), Fits: s.reserve,
 	}, s.handOver)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.gate.begin(len(jobs), began)
+	s.gate.begin(len(jobs), g.breakerOpen(), began)
 	return jobs, err
 }
 
-// reserve makes room for a message, or joins the line for it.
+// reserve makes room for a message, or joins the line for it. A huge one counts as less than half of the room, or its
+// receiver could stop all other endpoints by hanging. Three such messages fill the room.
 func (s *sender) reserve(size int) bool {
+	size = min(size, s.room.Stats().Limit*2/5)
 	s.awaitsRoom.Store(true)
 	fits := s.spare.Load().Reserve(max(size, requestBytes), func() {
 		s.awaitsRoom.Store(false)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"ayder/broker"
 	"ayder/internal/remote"
@@ -31,13 +32,15 @@ var (
 // key is what all secrets are derived from. It is never written to the log.
 type key []byte
 
+// readKey ignores white space, so that a copy whose lines end differently is the same key.
 func readKey(path string) (key, error) {
 	text, err := remote.ReadText(path)
 	if err != nil {
 		return nil, fmt.Errorf("signing-key-file: %w", err)
 	}
-	if text = strings.TrimSpace(text); len(text) < keyBytesMin {
-		return nil, fmt.Errorf("signing-key-file: %s must hold at least %d random characters", path, keyBytesMin)
+	if text = strings.Join(strings.Fields(text), ""); len(text) < keyBytesMin || !utf8.ValidString(text) {
+		return nil, fmt.Errorf("signing-key-file: %s must hold at least %d random characters of text, such as base64",
+			path, keyBytesMin)
 	}
 	return key(text), nil
 }

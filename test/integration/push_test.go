@@ -51,11 +51,13 @@ type pushRig struct {
 	t        *testing.T
 	c        *testkit.Client
 	dir      string
+	flags    []string // that name the files in dir
 	receiver *httptest.Server
 	got      chan pushed // drops what does not fit
 }
 
-func startPush(t *testing.T, respond func(http.ResponseWriter, pushed), args ...string) *pushRig {
+// startReceiver returns a rig that has no server yet.
+func startReceiver(t *testing.T, respond func(http.ResponseWriter, pushed)) *pushRig {
 	r := &pushRig{t: t, dir: t.TempDir(), got: make(chan pushed, 1000)}
 	r.receiver = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		body, _ := io.ReadAll(request.Body)
@@ -70,7 +72,13 @@ func startPush(t *testing.T, respond func(http.ResponseWriter, pushed), args ...
 	t.Cleanup(r.receiver.Close)
 	flags, err := testkit.PushFlags(r.dir, "r "+r.receiver.URL+"/hooks/")
 	testkit.Must(t, err)
-	r.Server = servertest.Start(t, servertest.Options{Args: append(flags, args...)})
+	r.flags = flags
+	return r
+}
+
+func startPush(t *testing.T, respond func(http.ResponseWriter, pushed), args ...string) *pushRig {
+	r := startReceiver(t, respond)
+	r.Server = servertest.Start(t, servertest.Options{Args: append(r.flags, args...)})
 	r.c = r.Connect(t)
 	testkit.Must(t, r.c.CreateTopic("jobs", 1))
 	return r
