@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -19,7 +20,8 @@ import (
 
 // Installs and refills put a log together from the files of several nodes. So a tombstone of a compacted topic may go
 // only when no member has an older message of its key. The question is pulled like a file: its name is clearedPrefix
-// and some places in hexadecimal, and it holds those places, each lowered to where that member is clear.
+// and some places in hexadecimal, and it holds those places, each lowered to where that member is clear. The
+// members that it knows follow, because the asker may have missed a new one, which has fetched the older messages.
 
 const (
 	clearedPrefix    = "cleared-"
@@ -44,18 +46,30 @@ func (n *Node) withCleared(files bulkOpener) bulkOpener {
 		_, _ = binary.Decode(b, binary.LittleEndian, places) // the size is right
 		n.o.Cleared(places)
 		b, err = binary.Append(nil, binary.LittleEndian, places)
+		if n.running() {
+			b = append(b, idsOf(n.raft.GetConfiguration().Configuration().Servers)...)
+		}
 		return io.NopCloser(bytes.NewReader(b)), int64(len(b)), err
 	}
 }
 
-// ClearedElsewhere has every other member's Options.Cleared lower the places. It fails unless all answer.
+func idsOf(members []raft.Server) (ids []byte) {
+	for _, s := range members {
+		ids = fmt.Appendf(ids, "%q", s.ID)
+	}
+	return ids
+}
+
+// ClearedElsewhere has every other member's Options.Cleared lower the places. It fails unless all answer, and know the
+// same members.
 func (n *Node) ClearedElsewhere(ctx context.Context, places []Place) error {
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
+	members := n.raft.GetConfiguration().Configuration().Servers
+	for _, s := range members {
 		if string(s.ID) == n.o.NodeID {
 			continue
 		}
 		for some := range slices.Chunk(places, clearedPlacesMax) {
-			if err := n.pullCleared(ctx, s, some); err != nil {
+			if err := n.pullCleared(ctx, s, some, idsOf(members)); err != nil {
 				return fmt.Errorf("%s does not answer: %w", s.ID, err)
 			}
 		}
@@ -63,14 +77,21 @@ func (n *Node) ClearedElsewhere(ctx context.Context, places []Place) error {
 	return nil
 }
 
-func (n *Node) pullCleared(ctx context.Context, from raft.Server, places []Place) error {
+func (n *Node) pullCleared(ctx context.Context, from raft.Server, places []Place, ids []byte) error {
 	b, _ := binary.Append(nil, binary.LittleEndian, places) // numbers only
 	in, _, err := n.transport.Pull(ctx, from.ID, string(from.Address), clearedPrefix+hex.EncodeToString(b), 0)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = in.Close() }() // it was read, not written
-	return binary.Read(in, binary.LittleEndian, places)
+	if err := binary.Read(in, binary.LittleEndian, places); err != nil {
+		return err
+	}
+	theirs, err := io.ReadAll(io.LimitReader(in, int64(len(ids))+1))
+	if err == nil && !bytes.Equal(theirs, ids) {
+		return errors.New("it knows other members")
+	}
+	return err
 }
 
 // holesFrom is offer.HolesFrom.

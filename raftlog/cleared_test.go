@@ -46,3 +46,24 @@ func TestANodeThatIsAddedAgainRefillsNobodyUntilItHasFiles(t *testing.T) {
 		}
 	})
 }
+
+// The new member may have fetched values that the others have removed since.
+func TestAFollowerThatHasMissedAnAdditionIsNotCleared(t *testing.T) {
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		for _, m := range c.members {
+			m.opts = func(o *Options) { o.Cleared = func([]Place) {} }
+		}
+		c.startAll()
+		c.agree(c.write(0, 1))
+		l := c.leader()
+		behind := c.others(l)[0]
+		cleared := func() bool { return behind.node.ClearedElsewhere(t.Context(), []Place{{payload, 1}}) == nil }
+		behind.stop()
+		testkit.Must(t, l.node.Add(t.Context(), Peer{ID: "new", RaftAddr: simAddr("new")}))
+		if behind.start(false); cleared() {
+			t.Error("the new member was not asked")
+		}
+		testkit.Must(t, l.node.Remove(t.Context(), "new"))
+		testkit.Eventually(t, "all members answer", cleared)
+	})
+}
