@@ -38,7 +38,8 @@ func TestFullMemoryRefusesAResetOnlyForANewGroup(t *testing.T) {
 func TestFullMemoryRefusesACommitOnlyWhereTheGroupIsNew(t *testing.T) {
 	f, topic := newCrowdedTopic(t)
 	crowded, other := topic.Partition(0), topic.Partition(1)
-	refused, err := f.call().SetOffsets([]byte("new"), map[*engine.Partition]Committed{crowded: {}, other: {}})
+	refused, err := f.call().SetOffsets([]byte("new"), map[*engine.Partition]Committed{crowded: {}, other: {}},
+		func() error { return nil })
 	if err != nil || len(refused) != 1 || !errors.Is(refused[crowded], problem.MemoryFull) {
 		t.Errorf("%v; refused: %v", err, refused)
 	}

@@ -22,9 +22,17 @@ const metadataBytesFew = 128
 // SetOffsets commits a group's offsets and, unlike CommitOffset, also moves them backward. An offset that would move
 // back below the floor becomes the floor. It returns the partitions whose offsets were refused. After an error, some
 // offsets may have been set.
-func (c *Call) SetOffsets(group []byte, offsets map[*engine.Partition]Committed) (map[*engine.Partition]error, error) {
+//
+// may can refuse each offset. It runs on the partition's loop, so no other commit comes between it and the write.
+func (c *Call) SetOffsets(
+	group []byte, offsets map[*engine.Partition]Committed, may func() error,
+) (map[*engine.Partition]error, error) {
 	refused := map[*engine.Partition]error{}
 	return refused, c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+		if err := may(); err != nil {
+			refused[p] = err
+			return nil, 0, nil
+		}
 		err := c.setOffset(l, p, group, offsets[p])
 		e, ok := err.(*problem.Error)
 		if ok && (e.FromState || e.Is(problem.LimitReached) || e.Is(problem.MemoryFull)) {

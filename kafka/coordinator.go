@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,6 +34,8 @@ type coordinator struct {
 	joinDelay      time.Duration // for which a new group waits for more members
 	bytesMax       int           // that all members and assignments may take
 	memberBytesMax int           // that one member may take in the log
+
+	changes atomic.Uint64 // grows, under the lock, whenever a group may have changed
 
 	mu          sync.Mutex
 	groups      map[string][]*group // by name; a list is replaced, never changed
@@ -164,6 +167,7 @@ func (co *coordinator) admit(g *group, m, former *member, version int16) error {
 
 // settle accounts for a group that has changed, and keeps it only as long as there is somebody in it.
 func (co *coordinator) settle(g *group) {
+	co.changes.Add(1)
 	size, before := g.size(), g.counted
 	co.bytes, g.counted = co.bytes+size-before, size
 	switch list := co.groups[g.name]; {
@@ -325,6 +329,7 @@ func (co *coordinator) EndTerm() {
 	}
 	co.groups, co.unsaved, co.count, co.bytes, co.leading = nil, nil, 0, 0, false
 	co.term++
+	co.changes.Add(1)
 }
 
 // close is EndTerm for good.

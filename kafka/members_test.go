@@ -3,8 +3,10 @@ package kafka_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -117,4 +119,39 @@ func TestEveryNodeKnowsKafkasMembers(t *testing.T) {
 			differs("a heartbeat", p.beat(m), 0),
 			differs("a stranger's commit", p.commit("g", "t", 0), unknownMemberID))
 	})
+}
+
+// A commit takes a write on each loop, between which the member's successor joins and commits.
+func TestACommitUnderWayDoesNotUndoASuccessors(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	const partitions, write = 16, 2 * time.Millisecond
+	s := run(t, servertest.Options{Args: []string{"--loops", "16", noJoinDelay}})
+	old, next := dial(t, s.kafka), dial(t, s.kafka)
+	want(t, "creation", old.create("t", partitions), 0)
+	ask[*kmsg.ProduceResponse](old, producing("t", slices.Repeat([][]byte{values("a", "b")}, partitions)...))
+	enterAndCommit := func(p peer, offset int64, metadata string, from, to int32) kmsg.Request {
+		m, err := p.enter(600_000)
+		testkit.Must(t, err)
+		req := committing("g", offset, metadata)
+		req.MemberID, req.Generation = m.MemberID, m.Generation
+		all := slices.Repeat(req.Topics[0].Partitions, int(to-from))
+		for i := range all {
+			all[i].Partition = from + int32(i)
+		}
+		req.Topics[0].Partitions = all
+		p.send(req)
+		return req
+	}
+	s.Disk().Pace(func(int) { time.Sleep(write) })
+	for i := range int32(partitions) {
+		slow := enterAndCommit(old, 1, fmt.Sprint(i), 0, partitions)
+		time.Sleep(write)
+		receive[*kmsg.OffsetCommitResponse](next, enterAndCommit(next, 2, "", i, i+1))
+		receive[*kmsg.OffsetCommitResponse](old, slow)
+		got := ask[*kmsg.OffsetFetchResponse](next, &kmsg.OffsetFetchRequest{
+			Version: 7, Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{i}}},
+		})
+		want(t, "the offset", got.Topics[0].Partitions[0].Offset, 2)
+	}
 }

@@ -99,7 +99,8 @@ func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *
 }
 
 // beginCommit checks that the commit moves no other member's offsets, and keeps HTTP members out until it is done.
-func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (*broker.Claim, error) {
+// recheck must precede each write, since the member's successor may have committed by then.
+func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.Claim, recheck func() error, err error) {
 	var topics []string
 	for _, t := range req.Topics {
 		if c.Reaches(t.Topic) {
@@ -107,21 +108,27 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (*broker.Claim, error)
 		}
 	}
 	slices.Sort(topics)
-	err := c.enterGroup(req.Group)
-	if err == nil {
-		who := identity{req.MemberID, req.InstanceID, c.Prefix()}
+	co, who := &c.server.groups, identity{req.MemberID, req.InstanceID, c.Prefix()}
+	checked := co.changes.Load()
+	if err = c.enterGroup(req.Group); err == nil {
 		err = c.checkCommit(req.Group, who, req.Generation, topics)
 	}
-	if err != nil {
-		return nil, err
+	if err == nil {
+		claim, err = c.claim(req.Group, topics, false, errUnknownMember)
 	}
-	return c.claim(req.Group, topics, false, errUnknownMember)
+	var verdict error
+	return claim, func() error {
+		if now := co.changes.Load(); now != checked && verdict == nil {
+			checked, verdict = now, co.checkCommit(req.Group, who, req.Generation, topics)
+		}
+		return verdict
+	}, err
 }
 
 var errMetadata = refuse(offsetMetadataTooLarge, "a commit's metadata may have %d bytes", metadataBytesMax)
 
 func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
-	claim, failed := c.beginCommit(req)
+	claim, recheck, failed := c.beginCommit(req)
 	if failed == nil {
 		defer claim.Release()
 	}
@@ -151,7 +158,10 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 	if c.dropped {
 		c.warnOfDrop("commit metadata")
 	}
-	refused, err := c.SetOffsets([]byte(req.Group), offsets)
+	refused, err := c.SetOffsets([]byte(req.Group), offsets, recheck)
+	if err == nil && len(refused) > 0 {
+		err = c.saved(req.Group, nil) // a member is told that it is out only once the log has that
+	}
 	for code, p := range codes {
 		*code = groupCode(cmp.Or(err, refused[p]))
 	}
