@@ -121,12 +121,12 @@ func TestEveryNodeKnowsKafkasMembers(t *testing.T) {
 	})
 }
 
-// A commit takes a write on each loop, between which the member's successor joins and commits.
+// A large commit takes several writes, between which the member's successor joins and commits.
 func TestACommitUnderWayDoesNotUndoASuccessors(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	const partitions, write = 16, 2 * time.Millisecond
-	s := run(t, servertest.Options{Args: []string{"--loops", "16", noJoinDelay}})
+	const partitions, write = 240, 2 * time.Millisecond
+	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
 	old, next := dial(t, s.kafka), dial(t, s.kafka)
 	want(t, "creation", old.create("t", partitions), 0)
 	ask[*kmsg.ProduceResponse](old, producing("t", slices.Repeat([][]byte{values("a", "b")}, partitions)...))
@@ -144,8 +144,8 @@ func TestACommitUnderWayDoesNotUndoASuccessors(t *testing.T) {
 		return req
 	}
 	s.Disk().Pace(func(int) { time.Sleep(write) })
-	for i := range int32(partitions) {
-		slow := enterAndCommit(old, 1, fmt.Sprint(i), 0, partitions)
+	for i := range int32(16) {
+		slow := enterAndCommit(old, 1, fmt.Sprintf("%4096d", i), 0, partitions)
 		time.Sleep(write)
 		receive[*kmsg.OffsetCommitResponse](next, enterAndCommit(next, 2, "", i, i+1))
 		receive[*kmsg.OffsetCommitResponse](old, slow)
