@@ -37,7 +37,7 @@ func TestPausedQueueResumesOnAFullDisk(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) {
 		o.Shortage, o.ShortBatchBytes = func() aof.Shortage { return aof.NoData }, aof.ShortBatchBytes
 	})
-	f.queueFixture(8, `,"paused":true`)
+	f.queueFixture(1024, `,"paused":true`) // a purge of so many partitions may not fit a small batch
 	f.enqueue("", "v")
 	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrNoSpace })
 	f.expect(200, "POST", queuePath+"/resume", "")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 
+	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
@@ -39,8 +40,9 @@ func (c *Call) decide(topic, group string, perPartition bool, f decision) error 
 		if perPartition {
 			changes += int(t.Partitions())
 		}
-		size := engine.QueueChangesBytes(changes, 0)
-		_, err := l.queues.of(q).change(size, func(d *engine.Dispatcher, nowMs uint64) { f(t, d, nowMs) })
+		// A purge may be what makes room on a full disk, and is smaller than a step of retention.
+		_, err := l.queues.of(q).changeUnless(aof.NoCommits, engine.QueueChangesBytes(changes, 0),
+			func(d *engine.Dispatcher, nowMs uint64) { f(t, d, nowMs) })
 		return command{batch: l.LastBatch()}, err
 	})
 }

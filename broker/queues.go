@@ -256,11 +256,18 @@ func (q *Queue) prepare() error {
 // change calls decide, which may make changes of up to size bytes, and puts them into the open batch. It returns that
 // batch, or nil if nothing has changed.
 func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)) (*record.Batch, error) {
+	return q.changeUnless(refusedFrom(size), size, decide)
+}
+
+// changeUnless is change, with the shortage from which on it is refused.
+func (q *Queue) changeUnless(
+	refused aof.Shortage, size int, decide func(d *engine.Dispatcher, nowMs uint64),
+) (*record.Batch, error) {
 	if err := q.prepare(); err != nil {
 		return nil, err
 	}
 	l := q.loop
-	open, err := l.batches.room(refusedFrom(size), size)
+	open, err := l.batches.room(refused, size)
 	if err != nil {
 		return nil, err
 	}
