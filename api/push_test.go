@@ -15,7 +15,7 @@ const someEndpoint = `{"remote":"t","paused":true}`
 // idlePush accepts endpoints. A fixture's broker does not run them, so nothing is sent.
 func idlePush(t testing.TB) *push.Service {
 	dir := t.TempDir()
-	_, err := testkit.PushFlags(dir, "t http://127.0.0.1:0")
+	_, err := testkit.PushFlags(dir, "t http://127.0.0.1")
 	testkit.Must(t, err)
 	remotes, err := remote.Open(filepath.Join(dir, "remotes"))
 	testkit.Must(t, err)
