@@ -82,9 +82,14 @@ type Change struct {
 // apply returns what a change makes of e, which may be nil, or why that could not work on this node.
 func (s *Service) apply(c *broker.Call, e *endpoint, change Change) (*endpoint, error) {
 	e = cmp.Or(e, &endpoint{Settings: Settings{Concurrency: 8, TimeoutMs: 15_000}})
+	paused := e.Settings
+	paused.Paused = true
 	change.Edit(&e.Settings)
 	if err := c.CheckName("remote", []byte(e.Remote)); err != nil && e.Remote != "" {
 		return nil, err
+	}
+	if exists := e.Salts != nil; exists && e.Settings == paused && !change.Rotate {
+		return e, nil // one that cannot work can still be paused, which ends its alert
 	}
 	if k := s.key.Load(); k != nil && (change.Rotate || e.Salts == nil) {
 		e.rotate(*k, s.options.Clock.Now())

@@ -110,3 +110,17 @@ func TestPushOfAHugeMessageLeavesRoomForOthers(t *testing.T) {
 	r.do("PUT", pushGroup+"2/push", `{"remote":"r"}`)
 	r.await(pushGroup+"2", `"acked":1`)
 }
+
+func TestPushCanBePausedWithoutItsRemoteOrKey(t *testing.T) {
+	t.Parallel()
+	for file, flag := range map[string]string{"remotes": "--remotes-file", "key": "--signing-key-file"} {
+		r := startPush(t, nil)
+		r.do("PUT", pushEndpoint, `{"remote":"r"}`)
+		r.rewrite(file, "# neither a remote nor the key that was here before")
+		if got := r.do("PUT", pushEndpoint, `{"paused":true}`); got.State != "paused" {
+			t.Error(got)
+		}
+		r.refuses(`{"path":"../a"}`, "path must")
+		r.refuses(`{"paused":false}`, flag)
+	}
+}

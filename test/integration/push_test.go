@@ -170,6 +170,7 @@ func TestPushRefusesWhatCannotWork(t *testing.T) {
 		`{}`: "remote or url", own + `,"remote":"r"}`: "remote or url", own + `,"path":"a"}`: "path goes with",
 		own + "}": "--push-public", `{"remote":"other"}`: "--remotes-file", `{"remote":"r","path":"../a"}`: "path must",
 		`{"remote":"r","concurrency":0}`: "concurrency", `{"remote":"r","timeout_ms":900001}`: "timeout_ms",
+		`{"paused":true}`: "remote or url", `{"remote":"other","paused":true}`: "--remotes-file",
 		`{"remote":"r","rate":-1}`: "rate", `{"remote":"r","content_type":"json"}`: "content_type",
 	} {
 		r.refuses(body, want)
