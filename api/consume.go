@@ -12,7 +12,12 @@ import (
 )
 
 // consume responds with a page of a partition's messages for a group, or starts streaming them.
-func consume(l *loop, x *exchange) (reply, error) {
+func consume(l *loop, x *exchange) (reply, error) { return l.consume(x, x.nativeSource()) }
+
+var errPagesOnly = wire.ErrBadParameter.With("wait_ms and max_bytes do not apply when Accept requests a stream")
+
+// nativeSource is the style and the filter that a consumer has asked for.
+func (x *exchange) nativeSource() page.Source {
 	style := page.Style{Base64: x.args.b64}
 	switch wire.Preferred(x.req.Accept) {
 	case wire.EventsType:
@@ -20,7 +25,17 @@ func consume(l *loop, x *exchange) (reply, error) {
 	case wire.LinesType:
 		style.Form = page.Lines
 	}
-	return l.consume(x, page.Source{Style: style})
+	return page.Source{Style: style, Filter: x.args.filter()}
+}
+
+// filter copies its conditions, because it may outlive the request.
+func (a *args) filter() *page.Filter {
+	if !a.has(filterParams) {
+		return nil
+	}
+	f := &page.Filter{HasKey: a.has(pKey), Key: bytes.Clone(a.key), KeyPrefix: bytes.Clone(a.prefix)}
+	f.Header, f.HeaderValue, _ = bytes.Cut(bytes.Clone(a.headers), []byte(":"))
+	return f
 }
 
 // consumeCloudEvents is consume for CloudEvents. Every message is rendered as an event, however it was produced.
@@ -35,8 +50,7 @@ func consumeCloudEvents(l *loop, x *exchange) (reply, error) {
 func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	a, streams := &x.args, source.Form != page.JSON
 	if streams && a.has(pWait|pMaxBytes) {
-		return reply{}, wire.ErrBadParameter.With(
-			"wait_ms and max_bytes do not apply when Accept requests a stream")
+		return reply{}, errPagesOnly
 	}
 	p, err := l.broker.OpenPartition(&x.Request, a.topic, a.partition)
 	if err != nil {

@@ -25,6 +25,13 @@ type lineSource interface {
 	heartbeat(l *loop)
 }
 
+// filteringSource is a source of events that may pass over messages. Its heartbeats move the client's id past them.
+// Otherwise a client that resumes would scan them again, or be told of a loss when retention has removed them.
+type filteringSource interface {
+	// skippedTo returns a block with the current id, or nil if there is no need for one.
+	skippedTo() []byte
+}
+
 // eventStream is an open-ended response, the last on its connection. It has no goroutine, and no buffer while nothing
 // is queued. Further input from the client is discarded, and a half-close counts as a disconnect.
 type eventStream struct {
@@ -265,6 +272,9 @@ func (s *eventStream) tick(at int64) {
 func (s *eventStream) heartbeat(l *loop) {
 	if s.wroteAt = l.net.Now(); s.sse {
 		s.write(comment)
+		if source, ok := s.source.(filteringSource); ok {
+			s.write(source.skippedTo())
+		}
 	} else if source, ok := s.source.(lineSource); ok {
 		source.heartbeat(l)
 	}

@@ -83,6 +83,7 @@ const (
 	heartbeatEvery   = 15 * time.Second     // of a stream that sends nothing else
 	streamStallMin   = heartbeatEvery       // a client that takes nothing is given this long at least
 	streamMsMax      = 1 << 40              // how long a stream of a feed may be asked to last: 35 years
+	streamPartsMax   = 64                   // partitions merged into one piece, each of which costs a read
 	tailsKept        = 8                    // buffers of shared pieces that a loop keeps for reuse
 )
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -17,23 +18,32 @@ type merge struct {
 	topic      uint32
 	partitions uint32 // of the topic, at the last run
 	positions  []position
+	reset      string // why they are not what the client has named
 }
 
-// consumeTopic answers with a page of all partitions' messages, and one cursor to go on with.
+// consumeTopic answers with a page of all partitions' messages, and one cursor to go on with, or streams them.
 func consumeTopic(l *loop, x *exchange) (reply, error) {
-	a := &x.args
-	if accept := wire.Preferred(x.req.Accept); accept == wire.EventsType || accept == wire.LinesType {
-		return reply{}, wire.ErrBadParameter.With(
-			"Accept requests a stream, which needs a partition in the path; " +
-				"to follow a whole topic use cursor and wait_ms")
+	a, source := &x.args, x.nativeSource()
+	streams := source.Form != page.JSON
+	if streams && a.has(pWait|pMaxBytes) {
+		return reply{}, errPagesOnly
 	}
+	resumes := streams && len(x.req.LastEventID) > 0
+	if resumes {
+		a.set, a.cursor = a.set|pCursor, x.req.LastEventID
+	}
+	resets := resumes && source.Form == page.Events // instead of refusing: see resume
 	t, err := l.server.broker.Topic(a.topic)
 	if err != nil {
 		return reply{}, err
 	}
 	l.server.broker.UseGroup(a.group)
 	if !x.waited.merge.isOf(t) {
-		list, err := topicPositions(x, t)
+		m := &merge{topic: t.ID()}
+		m.positions, err = topicPositions(x, t)
+		if _, foreign := err.(*problem.Absent); foreign && resets {
+			err = m.startOver(l, x, t, err)
+		}
 		if err != nil {
 			return reply{}, err
 		}
@@ -41,7 +51,7 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 		if a.has(pCursor | pOffset | pSince) {
 			group = nil
 		}
-		if x.waited.merge = (&merge{topic: t.ID(), positions: list}); l.askOwners(x, group, list) {
+		if x.waited.merge = m; l.askOwners(x, group, m.positions) {
 			return reply{later: true}, nil
 		}
 	}
@@ -52,14 +62,31 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	}
 	if lost, err := m.refresh(l, x, t); err != nil {
 		return reply{}, err
-	} else if lost != nil {
+	} else if lost != nil && !resets {
 		return reply{}, m.cursorGone(lost)
 	}
-	pg := page.Page{Limit: a.limit, Bytes: a.maxBytes, Follower: x.Follower}
-	if pg.Base64 = a.b64; !a.has(pCursor) {
+	pg := page.Page{Source: source, Limit: a.limit, Bytes: a.maxBytes, Follower: x.Follower}
+	if !a.has(pCursor) {
 		pg.Since = a.sinceMs
 	}
+	if streams {
+		return l.followTopic(x, m, &pg), nil
+	}
 	return m.answer(l, x, &page.Merge{Page: pg})
+}
+
+// startOver begins at the floors, for an EventSource whose id does not fit t.
+func (m *merge) startOver(l *loop, x *exchange, t *engine.Topic, refusal error) error {
+	if c, _ := page.ParseTopicCursor(x.args.cursor); c.Topic >= t.ID() { // else the topic was made anew
+		if wait := l.catchUp(x, refusal); wait != nil {
+			return wait
+		}
+		m.reset = resetRestored
+	}
+	for n := range t.Partitions() {
+		m.positions = append(m.positions, position{stream: t.Partition(n).Stream()})
+	}
+	return nil
 }
 
 // topicPositions is where the request asks to begin.
@@ -114,6 +141,9 @@ func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Par
 		at := t.Partition(p.stream.Partition)
 		st := at.Stats()
 		if p.exact && (p.first < st.Floor || p.first > max(st.Next, p.assigned) && !x.Follower) {
+			if m.reset = cmp.Or(m.reset, resetDeleted); p.first > st.Floor {
+				m.reset = resetRestored
+			}
 			p.first, lost = st.Floor, at
 		}
 		p.first, p.end = l.engine.SkipGaps(p.stream, max(p.first, p.committed, st.Floor)), st.Next
@@ -121,15 +151,19 @@ func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Par
 	return lost, nil
 }
 
-// cursorGone gives the client a cursor that keeps its position in the partitions where that still exists.
-func (m *merge) cursorGone(lost *engine.Partition) error {
+func (m *merge) cursor() page.TopicCursor {
 	c := page.TopicCursor{Topic: m.topic}
 	for _, p := range m.positions {
 		c.Offsets = append(c.Offsets, p.first)
 	}
+	return c
+}
+
+// cursorGone gives the client a cursor that keeps its position in the partitions where that still exists.
+func (m *merge) cursorGone(lost *engine.Partition) error {
 	e := wire.ErrCursorGone.With("partition %d no longer has the data at the cursor; continue from earliest_cursor",
 		lost.Stream().Partition)
-	e.Fields = `,"earliest_cursor":"` + c.String() + `"`
+	e.Fields = `,"earliest_cursor":"` + m.cursor().String() + `"`
 	return e
 }
 
@@ -153,7 +187,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
 	read := func(r broker.Reader, block bool) error {
 		err := mp.Read(l.server.broker.Buffers(), r, block)
-		if err == nil && !block && (mp.Lost != nil || pg.Count == 0 && some && room.need == 0) {
+		if err == nil && !block && pg.Count == 0 && some && room.need == 0 {
 			return broker.ErrCold
 		}
 		return err

@@ -126,7 +126,8 @@ func TestWholeTopicBeginsWhereAsked(t *testing.T) {
 		}
 		f.refused("GET", wholeTopic+"cursor="+p.Cursor[:4], "").want(t, "cut", 400, "bad_cursor", "truncated")
 		f.refused("GET", wholeTopic+"offset=3", "").want(t, "offset", 400, "bad_parameter", "one partition")
-		f.refused("GET", wholeTopic, "", "Accept", wire.EventsType).want(t, "stream", 400, "bad_parameter", "wait_ms")
+		f.refused("GET", wholeTopic+"wait_ms=1", "", "Accept", wire.EventsType).
+			want(t, "stream", 400, "bad_parameter", "wait_ms")
 		f.call("DELETE", "/broker/topics/t", "")
 		f.create(3)
 		f.refused("GET", wholeTopic+"cursor="+p.Cursor, "").want(t, "anew", 410, "cursor_gone", "another topic")

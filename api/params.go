@@ -71,6 +71,8 @@ const (
 	pAck
 	pState
 	pNull
+	pKeyPrefix
+	pHeader
 
 	takeParams    = pLimit | pMaxBytes | pEncoding | pWait | pLease | pAck
 	listParams    = pLimit | pAfter | pOffset | pSort | pSearch | pConsistency
@@ -83,7 +85,9 @@ const (
 		pConsistency | pTypes | pSkipTypes
 	cloudParams   = pPartition | pKey | pIdem | pTimeout | pTiming | pConcern | pDedupe
 	cloudReading  = pPartition | pOffset | pLimit | pMaxBytes | pConsistency | pWait | pSince
-	consumeParams = pOffset | pLimit | pMaxBytes | pEncoding | pConsistency | pWait | pSince | pTimeout | pReadTimeout
+	filterParams  = pKey | pKeyPrefix | pHeader
+	consumeParams = pOffset | pLimit | pMaxBytes | pEncoding | pConsistency | pWait | pSince | pTimeout | pReadTimeout |
+		filterParams
 )
 
 // start says where a consumer begins.
@@ -163,6 +167,10 @@ func paramOf(name []byte) param {
 		return pPartition
 	case "key":
 		return pKey
+	case "key_prefix":
+		return pKeyPrefix
+	case "header":
+		return pHeader
 	case "idempotency_key":
 		return pIdem
 	case "timeout_ms":
@@ -345,6 +353,10 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.partition = uint32(n)
 	case pKey:
 		a.key, ok = v, len(v) <= wire.KeyBytesMax
+	case pKeyPrefix: // an empty one is a variable left unset, and its ticket would show everybody's messages
+		a.prefix, ok = v, len(v) > 0 && len(v) <= wire.KeyBytesMax
+	case pHeader:
+		a.headers, ok = v, bytes.IndexByte(v, ':') > 0
 	case pIdem:
 		a.idem, ok = v, len(v) > 0 && len(v) <= idemBytesMax
 	case pTimeout:

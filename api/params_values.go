@@ -73,6 +73,10 @@ func (p param) valid() string {
 		return "1, true, 0 or false"
 	case pKey:
 		return text(0, wire.KeyBytesMax)
+	case pKeyPrefix:
+		return text(1, wire.KeyBytesMax)
+	case pHeader:
+		return "name:value"
 	case pIdem:
 		return text(1, idemBytesMax)
 	case pConcern:

@@ -113,6 +113,14 @@ func (sub *subscriber) heartbeat(l *loop) {
 	}
 }
 
+// skippedTo implements filteringSource.
+func (sub *subscriber) skippedTo() []byte {
+	if sub.Filter == nil || sub.since != 0 {
+		return nil
+	}
+	return sub.AppendEventID(nil, sub.next)
+}
+
 // fail tells the client why the stream is ending. A feed's client would mistake that for an event, so it finds out from
 // its next request instead.
 func (sub *subscriber) fail(err error) {

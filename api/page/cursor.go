@@ -14,13 +14,21 @@ type TopicCursor struct {
 
 // String encodes the topic, the number of partitions and their offsets, each as a varint of its difference from the
 // number before. In decimal, a thousand offsets would not fit a request line.
-func (c TopicCursor) String() string {
-	var b []byte
-	var last uint64
-	for _, n := range append([]uint64{uint64(c.Topic), uint64(len(c.Offsets))}, c.Offsets...) {
-		b, last = binary.AppendVarint(b, int64(n-last)), n
+func (c TopicCursor) String() string { return string(c.appendTo(nil)) }
+
+func (c TopicCursor) appendTo(text []byte) []byte {
+	b, last := make([]byte, 0, 2<<10), uint64(0)
+	for _, numbers := range [][]uint64{{uint64(c.Topic), uint64(len(c.Offsets))}, c.Offsets} {
+		for _, n := range numbers {
+			b, last = binary.AppendVarint(b, int64(n-last)), n
+		}
 	}
-	return base64.RawURLEncoding.EncodeToString(b)
+	return base64.RawURLEncoding.AppendEncode(text, b)
+}
+
+// AppendEventID ends a block of an event stream with c as its id.
+func (c TopicCursor) AppendEventID(b []byte) []byte {
+	return append(c.appendTo(append(b, "id: "...)), '\n', '\n')
 }
 
 // ParseTopicCursor is the reverse of String.

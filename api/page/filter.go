@@ -15,13 +15,32 @@ const (
 	skippedBytesMin = 64       // of which each counts as at least this
 )
 
-// Filter selects events by type. A nil Filter accepts everything.
+// Filter selects the messages that meet all of its conditions. An empty field is no condition, and a nil Filter accepts
+// everything.
 type Filter struct {
-	Types [][]byte
-	Skip  bool // these types are left out; else all others are
+	Types [][]byte // of events
+	Skip  bool     // these types are left out; else all others are
+
+	HasKey              bool // Key is a condition, even if it is empty
+	Key, KeyPrefix      []byte
+	Header, HeaderValue []byte // the name matches in any case
 }
 
-func (f *Filter) passes(m *record.Record) bool { return f == nil || f.lists(m) != f.Skip }
+func (f *Filter) passes(m *record.Record) bool { return f == nil || f.matches(m) }
+
+func (f *Filter) matches(m *record.Record) bool {
+	return (!f.HasKey || m.HasKey && bytes.Equal(m.Key, f.Key)) && bytes.HasPrefix(m.Key, f.KeyPrefix) &&
+		(len(f.Header) == 0 || f.findsHeader(m.Headers)) && (len(f.Types) == 0 || f.lists(m) != f.Skip)
+}
+
+func (f *Filter) findsHeader(headers []byte) bool {
+	for name, value, rest, ok := record.NextHeader(headers); ok; name, value, rest, ok = record.NextHeader(rest) {
+		if bytes.Equal(value, f.HeaderValue) && bytes.EqualFold(name, f.Header) {
+			return true
+		}
+	}
+	return false
+}
 
 func (f *Filter) lists(m *record.Record) bool {
 	its := cloudevent.Type(m)
@@ -33,8 +52,10 @@ func (pg *Page) skip(m *record.Record) bool {
 	if pg.skipped >= skippedBytesMax {
 		return false
 	}
-	pg.skipped += max(storedBytes(m), skippedBytesMin)
+	pg.skipped += skippedBytes(m)
 	return true
 }
+
+func skippedBytes(m *record.Record) int { return max(storedBytes(m), skippedBytesMin) }
 
 func storedBytes(m *record.Record) int { return len(m.Key) + len(m.Value) + len(m.Headers) }

@@ -20,14 +20,16 @@ import (
 type Merge struct {
 	Page  Page // the style, the limits and the result; its offsets are not used
 	Parts []Part
-	Lost  *Part // one that lacks a message that should be there
+	From  TopicCursor // of all partitions before the page, for the ids of Events
+	Lost  *Part       // one that lacks a message that should be there
+	Unfit *Part       // the one for whose message Page.Room had no room
 }
 
 // Part is one partition of a Merge.
 type Part struct {
 	Stream     record.Stream
 	First, End uint64 // the offsets that may be shown
-	Next       uint64 // after its last message in the page
+	Next       uint64 // where the next page begins
 
 	entries []entry // of its messages from Next on
 	scanned uint64  // the offset after them
@@ -39,16 +41,17 @@ type entry struct {
 	offset, timeMs uint64
 	size, payload  int
 	read           bool
-	from, to       int // where its text is, once it is read; empty if it is filtered out
+	skipped        bool // it is filtered out, and only marks how far a scan has come
+	from, to       int  // where its text is, once it is read; empty if it is filtered out
 }
 
 // Read makes the page in Page.Out. Without block it may fail with broker.ErrCold, and can be called again.
 func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err error) {
 	pg := &m.Page
-	if pg.Reset(pg.Out); pg.Since != 0 && !block {
+	if pg.Reset(pg.Out); !block && (pg.Since != 0 || pg.Filter != nil && m.unread() > filterInlineMax) {
 		return broker.ErrCold
 	}
-	m.Lost = nil
+	m.Lost, m.Unfit = nil, nil
 	for i := range m.Parts {
 		p := &m.Parts[i]
 		if p.Next = p.First; pg.Since != 0 && p.First < p.End {
@@ -59,13 +62,34 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 		p.entries, p.scanned, p.chosen = nil, p.Next, 0
 	}
 	order, size, err := m.choose(r, block)
+	m.advance()
 	texts := buffers.Get(size)
 	for i := 0; i < len(m.Parts) && err == nil; i++ {
 		texts, err = m.render(texts, &m.Parts[i], r, block)
 	}
 	m.interleave(order, texts)
-	buffers.Put(texts)
+	m.advance()
+	if buffers.Put(texts); err == nil && !block && m.Lost != nil { // only a read that may block can tell
+		return broker.ErrCold
+	}
 	return err
+}
+
+func (m *Merge) unread() (messages uint64) {
+	for _, p := range m.Parts {
+		messages += p.End - min(p.First, p.End)
+	}
+	return messages
+}
+
+// advance moves each part past the offsets in which its scans have found nothing to show.
+func (m *Merge) advance() {
+	for i := range m.Parts {
+		p := &m.Parts[i]
+		if p.Next = p.scanned; len(p.entries) > 0 {
+			p.Next = p.entries[0].offset
+		}
+	}
 }
 
 // choose returns the part of each message of the page, and the estimate of their text.
@@ -83,15 +107,24 @@ func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, er
 	for i := 0; i < len(m.Parts) && err == nil; i++ {
 		enqueue(&m.Parts[i])
 	}
-	for size := 0; len(queue) > 0 && err == nil; {
+	pg, idBytes := &m.Page, 0
+	if pg.Form == Events {
+		idBytes = len(m.From.String())
+	}
+	for count, size := 0, 0; len(queue) > 0 && err == nil; {
 		p := queue[len(queue)-1]
-		with := text + Estimate(p.entries[p.chosen].size)
-		if !m.Page.fits(with) {
-			break
+		if e := p.entries[p.chosen]; !e.skipped {
+			with := text + Estimate(e.size) + idBytes
+			if !pg.fits(with) {
+				m.Unfit = p
+				break
+			}
+			count, size, text = count+1, size+e.size+idBytes, with
 		}
-		queue, order, text = queue[:len(queue)-1], append(order, p), with
-		size += p.entries[p.chosen].size
-		if p.chosen++; len(order) == m.Page.Limit || size >= m.Page.Bytes {
+		queue, order = queue[:len(queue)-1], append(order, p)
+		p.chosen++
+		mustScan := p.chosen == len(p.entries) && p.scanned < p.End
+		if count == pg.Limit || size >= pg.Bytes || mustScan && pg.skipped >= skippedBytesMax {
 			break
 		}
 		enqueue(p)
@@ -105,13 +138,21 @@ func newestFirst(a, b *Part) int {
 		cmp.Compare(b.Stream.Partition, a.Stream.Partition))
 }
 
-// scan adds entries to p: first its share of the page, and on later calls enough to double it.
+// scan adds entries to p: first its share of the page, and on later calls enough to double it. It also stops
+// after its share of what a page may skip.
 func (m *Merge) scan(p *Part, r broker.Reader, block bool) (err error) {
 	count, size := max(m.Page.Limit/len(m.Parts), len(p.entries)), m.Page.Bytes/len(m.Parts)
 	for _, e := range p.entries {
 		size += e.size
 	}
+	pg, skipUntil := &m.Page, m.Page.skipped+skippedBytesMax/len(m.Parts)
 	p.scanned, err = m.visit(p, p.scanned, r, block, func(offset uint64, rec *record.Record) bool {
+		if !pg.Filter.passes(rec) {
+			if pg.skipped += skippedBytes(rec); pg.skipped >= skipUntil {
+				p.entries = append(p.entries, entry{offset: offset, timeMs: rec.TimeMs, skipped: true})
+			}
+			return pg.skipped < skipUntil
+		}
 		p.entries = append(p.entries, entry{offset: offset, timeMs: rec.TimeMs, size: storedBytes(rec)})
 		count, size = count-1, size-storedBytes(rec)
 		return count >= 0 && size >= 0
@@ -136,7 +177,7 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 		}
 		e := &left[0]
 		pg.fits(0) // it has had room since it was chosen
-		if e.from = len(texts); pg.Filter.passes(rec) {
+		if e.from = len(texts); !e.skipped {
 			texts = pg.appendOne(Grow(texts, Estimate(e.size)), offset, rec)
 		}
 		e.to, e.read, e.payload = len(texts), true, len(rec.Key)+len(rec.Value)
@@ -148,18 +189,30 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 
 // interleave puts the rendered messages into the page, as far as they fit.
 func (m *Merge) interleave(order []*Part, texts []byte) {
-	pg := &m.Page
+	pg, at := &m.Page, TopicCursor{Topic: m.From.Topic}
+	if pg.Form == Events && len(order) > 0 {
+		at.Offsets = slices.Clone(m.From.Offsets)
+		for _, p := range m.Parts {
+			at.Offsets[p.Stream.Partition] = p.Next
+		}
+	}
 	for _, p := range order {
 		e := p.entries[0]
 		text := texts[e.from:e.to]
 		if !e.read || pg.Count > 0 && len(pg.Out)+len(text) >= pg.Bytes {
 			return
 		}
-		if p.entries, p.Next = p.entries[1:], e.offset+1; len(text) > 0 {
-			pg.Out = pg.close(append(pg.open(Grow(pg.Out, len(text)), e.offset), text...), e.offset)
-			pg.Count++
-			pg.Payload += e.payload
+		if p.entries = p.entries[1:]; len(text) == 0 {
+			continue
 		}
+		if b := Grow(pg.Out, len(text)); pg.Form == Events {
+			at.Offsets[p.Stream.Partition] = e.offset + 1
+			pg.Out = at.AppendEventID(append(append(append(b, "data: "...), text...), '\n'))
+		} else {
+			pg.Out = pg.close(append(pg.open(b, e.offset), text...), e.offset)
+		}
+		pg.Count++
+		pg.Payload += e.payload
 	}
 }
 

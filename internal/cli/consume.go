@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -65,6 +66,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	follow := f.BoolP("follow", "f", false, "keep waiting for new messages, and for the topic if it does not exist yet")
 	commit := f.Bool("commit", false, "commit the group's offsets after printing")
 	format := f.String("format", "value", "value: one per line; raw: no separator; json: one object per line")
+	filter := filterFlags(f)
 	return func(s *session, args []string) error {
 		c := consumer{
 			s: s, p: s.progress("read", false), topic: args[0], group: *group, query: url.Values{}, follow: *follow,
@@ -74,7 +76,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		if *limit == 0 {
 			c.left.Store(1<<63 - 1)
 		}
-		if err := c.prepare(*from, *since); err != nil {
+		if err := cmp.Or(c.prepare(*from, *since), filter(c.query)); err != nil {
 			return err
 		}
 		switch {
@@ -91,6 +93,29 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		c.p.hidden = s.OutTerminal
 		defer c.p.end()
 		return c.all()
+	}
+}
+
+// filterFlags declares the filters, and returns a function that puts them into a query.
+func filterFlags(f *pflag.FlagSet) func(url.Values) error {
+	key := f.String("key", "", "only messages with this key")
+	prefix := f.String("key-prefix", "", "only messages whose key begins with this")
+	headers := f.StringArray("header", nil, "only messages with the header `NAME=VALUE`")
+	return func(query url.Values) error {
+		if f.Changed("key") {
+			query.Set("key", *key)
+		}
+		if f.Changed("key-prefix") {
+			query.Set("key_prefix", *prefix)
+		}
+		for i, header := range *headers {
+			name, value, ok := strings.Cut(header, "=")
+			if !ok || name == "" || i > 0 {
+				return usagef("--header takes NAME=VALUE, and can be given once")
+			}
+			query.Set("header", name+":"+value)
+		}
+		return nil
 	}
 }
 
@@ -234,9 +259,10 @@ func enough(err error) error {
 
 // page is one answer.
 type page struct {
-	Messages []message `json:"messages"`
-	Next     uint64    `json:"next_offset"`
-	body     []byte
+	Messages  []message `json:"messages"`
+	Next      uint64    `json:"next_offset"`
+	Truncated bool      `json:"truncated"` // under a filter, even an empty page may be
+	body      []byte
 }
 
 // read prints a partition's messages until its end or the limit, or indefinitely. It owns query.
@@ -263,7 +289,7 @@ func (c *consumer) read(ctx context.Context, partition uint32, query url.Values)
 		}
 		query.Del("from_ts_ms")
 		query.Set("offset", strconv.FormatUint(pg.Next, 10))
-		if len(pg.Messages) == 0 {
+		if len(pg.Messages) == 0 && !pg.Truncated {
 			if !c.follow {
 				return nil
 			}

@@ -206,3 +206,19 @@ func TestAPipeThatEndsJustBeforeTheSignalIsInterrupted(t *testing.T) {
 		}
 	})
 }
+
+func TestConsumeGoesOnAfterAPageThatItsFilterLeftEmpty(t *testing.T) {
+	out, code := run(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch query := r.URL.Query(); {
+		case query.Get("key") != "ab" || query.Get("key_prefix") != "a" || query.Get("header") != "n:v=1":
+			w.WriteHeader(http.StatusBadRequest)
+		case query.Get("offset") == "9":
+			fmt.Fprint(w, `{"messages":[{"value_b64":"YQ=="}],"next_offset":10}`)
+		default:
+			fmt.Fprint(w, `{"messages":[],"next_offset":9,"truncated":true}`)
+		}
+	}), "consume", "t", "--partition=0", "--limit=1", "--key=ab", "--key-prefix=a", "--header=n=v=1")
+	if code != 0 || out != "a\n" {
+		t.Errorf("exit status %d: %q", code, out)
+	}
+}

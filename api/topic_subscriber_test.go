@@ -1,0 +1,185 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"ayder/api/page"
+	"ayder/api/wire"
+)
+
+// values reads messages, which must have these values, and returns the last id.
+func (s *live) values(want ...string) (id string) {
+	s.t.Helper()
+	for _, value := range want {
+		var m struct{ Value string }
+		e, err := s.next()
+		if id = e.id; err != nil || json.Unmarshal([]byte(e.data), &m) != nil || m.Value != value {
+			s.t.Fatalf("instead of %.20q: %.200s %v", value, e.data, err)
+		}
+	}
+	return id
+}
+
+func (f *fixture) resumeTopic(id string) *live {
+	f.t.Helper()
+	return f.follow(wholeTopic+"offset=latest", wire.EventsType, "Last-Event-ID", id)
+}
+
+func TestTopicStreamResumesAfterEveryEvent(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(3)
+		all := []string{"a", "b", strings.Repeat("c", ownPieceBytesMax), "d", "e"}
+		for i, value := range all {
+			f.putTimed(i*2%3, i+1, value)
+		}
+		for _, cold := range []bool{false, true} {
+			f.log.Set(func(m *memLog) { m.Cold = cold })
+			s := f.follow(wholeTopic+"limit=4", wire.EventsType)
+			for i, value := range all[:4] {
+				f.resumeTopic(s.values(value)).values(all[i+1:]...)
+			}
+			s.ended("")
+			f.follow(wholeTopic, wire.LinesType).values(all...)
+			f.wantTopic("cursor="+f.follow(wholeTopic+"from_ts_ms=4", wire.EventsType).values("d"), "e")
+		}
+	})
+}
+
+func TestTopicStreamOutlastsChangesOfTheTopic(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(2)
+		s := f.follow(wholeTopic, wire.EventsType)
+		f.putTimed(1, 1, "a")
+		id := s.values("a")
+		f.call("POST", "/broker/topics/t/partitions", `{"partitions":3}`)
+		f.putTimed(0, 2, "b")
+		s.values("b")
+		f.putTimed(2, 3, "c")
+		s.values("c")
+		f.resumeTopic(id).values("b", "c")
+
+		f.call("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
+		for id, want := range map[string][2]string{
+			id: {resetDeleted, "c"},
+			page.TopicCursor{Topic: 1, Offsets: []uint64{1, 1, 9}}.String(): {resetRestored, "c"},
+			page.TopicCursor{Topic: 9, Offsets: []uint64{1}}.String():       {resetRestored, "a"},
+		} {
+			again := f.resumeTopic(id)
+			if e, err := again.next(); e.name != "reset" || !strings.Contains(e.data, want[0]) {
+				t.Fatal(want, e, err)
+			}
+			again.values(want[1])
+		}
+		f.refused("GET", wholeTopic, "", "Accept", wire.EventsType, "Last-Event-ID", "7").
+			want(t, "an offset", 400, "bad_cursor", "cursor")
+		f.call("DELETE", "/broker/topics/t", "")
+		s.ended("unknown_topic")
+		f.awaitNoSubscriptions()
+		f.create(1)
+		f.putTimed(0, 1, "anew")
+		f.resumeTopic(id).values("anew")
+	})
+}
+
+// The ids alone are far more than the sockets hold.
+func TestTopicStreamOfManyPartitionsWaitsForItsReader(t *testing.T) {
+	const count = 20_000
+	f := newFixture(t, "auto")
+	f.create(1024)
+	var body strings.Builder
+	for i := range count {
+		fmt.Fprintf(&body, "{\"key\":\"%d\",\"value\":\"\"}\n", i)
+	}
+	f.expect(200, "POST", "/broker/topics/t/produce-ndjson?envelope=1&route=key", body.String())
+	stalled, s := f.follow(wholeTopic, wire.EventsType), f.follow(wholeTopic, wire.EventsType)
+	seen := map[string]bool{}
+	for len(seen) < count {
+		e, err := s.next()
+		if err != nil || e.name != "" || seen[e.data] {
+			t.Fatal(len(seen), e.data, err)
+		}
+		if seen[e.data] = true; len(seen) == count-100 {
+			s = f.resumeTopic(e.id)
+		}
+	}
+	var sent uint64
+	for _, l := range f.server.loops {
+		sent += l.counters.MessagesConsumed.Load()
+	}
+	if sent > count+count/2 {
+		t.Errorf("%d messages were rendered for a client that reads nothing", sent-count)
+	}
+	stalled.values("")
+}
+
+func TestConsumeFilters(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(2)
+		const produce = "/broker/topics/t/produce?partition=1"
+		f.call("POST", produce, strings.Repeat("x", ownPieceBytesMax))
+		f.call("POST", produce+"&key=u/1", "a")
+		f.call("POST", produce+"&key=u/12", "b", "X-Ayder-H-At", "1:2")
+		f.call("POST", produce+"&key=", "c", "X-Ayder-H-At", "1")
+		f.call("POST", produce+"&key=v", "d", "X-Ayder-H-At", "1:2")
+		for _, path := range []string{wholeTopic, "/broker/consume/t/g/1?"} {
+			for filter, want := range map[string]string{
+				"key=u/1": "a", "key=": "c", "key_prefix=u%2F": "ab", "header=AT:1:2": "bd",
+				"header=at:1:2&key_prefix=v": "d", "key=none": "",
+			} {
+				var p topicPage
+				if f.decode(&p, "GET", path+filter+"&limit=2", ""); p.values() != want {
+					t.Errorf("%s%s: %.20q", path, filter, p.values())
+				}
+				for _, accept := range streamTypes {
+					f.follow(path+filter, accept).values(strings.Split(want, "")...)
+				}
+			}
+			f.wantWoken(path+"offset=latest&key=w", "wanted", func() {
+				f.put(1, "other")
+				f.call("POST", produce+"&key=w", "wanted")
+			})
+			f.refused("GET", path+"header=at", "").want(t, "header", 400, "bad_parameter", "name:value")
+			f.refused("GET", path+"key_prefix=", "").want(t, "prefix", 400, "bad_parameter", "key_prefix")
+		}
+	})
+}
+
+func TestWholeTopicFilterBoundsItsSearch(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(2)
+	for i := range 4 {
+		path := fmt.Sprint("/broker/topics/t/produce-ndjson?partition=", i%2)
+		f.expect(200, "POST", path, strings.Repeat("1\n", 80_000))
+	}
+	f.call("POST", "/broker/topics/t/produce?key=k", "a")
+	p := f.wantTopic("key=k", "")
+	if !p.Truncated || f.wantTopic("key=k&cursor="+p.Cursor, "a").Truncated {
+		t.Errorf("%+v", p)
+	}
+	f.follow(wholeTopic+"key=k", wire.EventsType).values("a")
+}
+
+func TestHeartbeatMovesTheIDPastFilteredMessages(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 1 })
+	f.create(1)
+	f.put(0, "a", "b")
+	for path, want := range map[string]string{
+		"/broker/consume/t/g/0?": "id:1-0-2\n",
+		wholeTopic:               "id: " + page.TopicCursor{Topic: 1, Offsets: []uint64{2}}.String() + "\n",
+	} {
+		s, l := f.follow(path+"key=k", wire.EventsType), f.server.loops[0]
+		l.net.Post(func() {
+			l.endStreams(func(s *eventStream) bool {
+				s.heartbeat(l)
+				return true
+			})
+		})
+		if text, err := io.ReadAll(s.r); !strings.Contains(string(text), want) {
+			t.Errorf("%s: %q %v", path, text, err)
+		}
+	}
+}
