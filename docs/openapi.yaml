@@ -90,15 +90,19 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}:
     get:
-      summary: Read a page from all partitions, with one cursor
+      summary: Read all partitions with one cursor, as a page or a stream
       description: |
         Partitions are merged by `ts_ms`. Each keeps its own order even if its times do not increase, so a later page may have
-        older messages. This call does not join the group, commit or stream. In a cluster it is as consistent as a read of one
+        older messages. This call does not join the group or commit. In a cluster it is as consistent as a read of one
         partition.
 
         A cursor is valid on every node, after restarts, and after partitions are added. 410 `cursor_gone` means that it belongs
         to another topic, or that a partition no longer has its position. In the second case, `earliest_cursor` continues from the
         floor of those partitions and keeps its position in the others.
+
+        `Accept` selects a stream as it does for one partition, with the same endings, heartbeats and `reset` events. Each event's
+        `id` is the cursor after it; NDJSON lines have none. A stream notices new partitions within a second. It merges up to 64
+        partitions by time; if more have unread messages, they take turns.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -109,13 +113,22 @@ paths:
         - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: maximum size of `messages`; the first message may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
+        - $ref: '#/components/parameters/filter_key'
+        - $ref: '#/components/parameters/filter_key_prefix'
+        - $ref: '#/components/parameters/filter_header'
         - {name: wait_ms, in: query, description: how long to wait if no partition has a message, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
+        - {name: Last-Event-ID, in: header, description: resume a stream at this cursor; overrides the position in the query, schema: {type: string}}
       responses:
-        '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/TopicPage'}}}}
+        '200':
+          description: A page or a stream
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/TopicPage'}}
+            text/event-stream: {schema: {type: string}}
+            application/x-ndjson: {schema: {type: string}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}/{partition}:
@@ -160,6 +173,9 @@ paths:
         - $ref: '#/components/parameters/read_timeout_ms'
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: from_ts_ms, in: query, description: 'start at the first message, in offset order, with at least this ts_ms; later ones may be older. The search starts at `offset`, or else at the floor', schema: {type: integer, minimum: 0}}
+        - $ref: '#/components/parameters/filter_key'
+        - $ref: '#/components/parameters/filter_key_prefix'
+        - $ref: '#/components/parameters/filter_header'
         - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
@@ -2287,6 +2303,9 @@ components:
     bearer: {type: http, scheme: bearer}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, so a page can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
+    filter_key_prefix: {name: key_prefix, in: query, description: only messages whose key begins with this, schema: {type: string, minLength: 1}}
+    filter_header: {name: header, in: query, description: 'only messages with this header, as `name:value`. The name matches in any case', schema: {type: string}}
     schedule: {name: schedule, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     registry_subject: {name: subject, in: path, required: true, description: "its name; one outside the token's prefix gets that prefix", schema: {type: string}}
     registry_schema: {name: schema, in: path, required: true, description: "its id", schema: {type: integer}}

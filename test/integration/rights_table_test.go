@@ -67,6 +67,8 @@ var httpRights = []expectation{
 		"\nAccept: text/event-stream\nLast-Event-ID: {feedCursor}", endless),
 	route("read", `GET /broker/consume/{topic}/{group}`),
 	route("read", `GET /broker/consume/{topic}/{group}?cursor={cursor}`),
+	route("read", `GET /broker/consume/{topic}/{group}?limit=1`+
+		"\nAccept: text/event-stream\nLast-Event-ID: {cursor}", endless),
 	route("read", `GET /cloudevents/{topic}?partition=0&offset=0`),
 	route("read", `GET /feed/{topic}`),
 	route("read", `GET /feed/{topic}?token={feedToken}&partition=0&cursor={feedCursor}`),
