@@ -9,6 +9,7 @@ import (
 
 	"ayder/api/page"
 	"ayder/api/wire"
+	"ayder/internal/testkit"
 )
 
 // values reads messages, which must have these values, and returns the last id.
@@ -87,6 +88,7 @@ func TestTopicStreamOutlastsChangesOfTheTopic(t *testing.T) {
 
 // The ids alone are far more than the sockets hold.
 func TestTopicStreamOfManyPartitionsWaitsForItsReader(t *testing.T) {
+	testkit.Slow(t)
 	const count = 20_000
 	f := newFixture(t, "auto")
 	f.create(1024)
