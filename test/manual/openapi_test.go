@@ -87,6 +87,10 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/consume/t/g?offset=earliest&limit=9&max_bytes=9999&encoding=b64&consistency=leader", "", ""},
 	{200, "GET", "/broker/consume/t/g?offset=-1&timeout_ms=1&linearizable_timeout_ms=1", "", ""},
 	{200, "GET", "/broker/consume/t/g?from_ts_ms=1&wait_ms=1&cursor=AgIDAA", "", ""},
+	{200, "GET", "/broker/consume/t/g?limit=1", "", "Accept: text/event-stream; Last-Event-ID: AgIDAA"},
+	{200, "GET", "/broker/consume/t/g?offset=0&limit=1", "", "Accept: application/x-ndjson"},
+	{200, "GET", "/broker/consume/t/g?key=k&key_prefix=k&header=a:b", "", ""},
+	{200, "GET", "/broker/consume/t/g/0?key=k&key_prefix=k&header=a:b", "", ""},
 	{400, "GET", "/broker/consume/t/g?cursor=x", "", ""},
 	{416, "GET", "/broker/consume/t/g/0?offset=999", "", ""},
 	{
