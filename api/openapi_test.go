@@ -27,6 +27,7 @@ type document struct {
 }
 
 type operation struct {
+	ID          string      `yaml:"operationId"`
 	Role        string      `yaml:"x-role"`
 	Security    []any       `yaml:"security"`
 	Parameters  []parameter `yaml:"parameters"`
@@ -41,14 +42,19 @@ type parameter struct {
 
 func readDocument(t *testing.T) (d document) {
 	t.Helper()
+	decodeDocument(t, &d)
+	return d
+}
+
+func decodeDocument(t *testing.T, into any) {
+	t.Helper()
 	text, err := os.ReadFile("../docs/openapi.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := yaml.Unmarshal(text, &d); err != nil {
+	if err := yaml.Unmarshal(text, into); err != nil {
 		t.Fatal(err)
 	}
-	return d
 }
 
 func (d *document) names(o *operation, in string) (names []string) {

@@ -27,6 +27,7 @@ security:
 paths:
   /broker/topics/{topic}/produce:
     post:
+      operationId: produce
       summary: Append the request body as one message
       description: |
         Request headers of the form `X-Ayder-H-Name` become message headers, each once. A topic that does not exist is created
@@ -52,13 +53,14 @@ paths:
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
         - {name: 'null', in: query, description: 'the value is null, and the body must be empty. In a compacted topic this is a tombstone, which deletes the key', schema: {type: boolean, default: false}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {}}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/produce-ndjson:
     post:
+      operationId: produceLines
       summary: Append each line of the body as a message, atomically to one partition, or each to that of its key
       x-role: write
       parameters:
@@ -83,13 +85,14 @@ paths:
           in: query
           description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. Only the lines of one partition are stored atomically. After a 5xx, send the same batch with the same `idempotency_key` to store the rest. Not with `partition` or `expected_offset`'
           schema: {enum: [key]}
-      requestBody: {description: 'one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
+      requestBody: {description: 'one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}:
     get:
+      operationId: consumeTopic
       summary: Read all partitions with one cursor, as a page or a stream
       description: |
         Partitions are merged by `ts_ms`. Each keeps its own order even if its times do not increase, so a later page may have
@@ -109,14 +112,14 @@ paths:
         - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
         - {name: cursor, in: query, description: from the previous page; overrides `offset` and `from_ts_ms`, schema: {type: string}}
         - {name: offset, in: query, description: "`0` and `-1` mean `earliest`. Default: the group's committed offsets, or else the floors", schema: {enum: [earliest, latest, '0', '-1']}}
-        - {name: from_ts_ms, in: query, description: start each partition at its first message with at least this ts_ms, schema: {type: integer, minimum: 0}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: maximum size of `messages`; the first message may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: from_ts_ms, in: query, description: start each partition at its first message with at least this ts_ms, schema: {type: integer, format: int64, minimum: 0}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of `messages`; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - $ref: '#/components/parameters/filter_key'
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
-        - {name: wait_ms, in: query, description: how long to wait if no partition has a message, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: wait_ms, in: query, description: how long to wait if no partition has a message, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
         - $ref: '#/components/parameters/consistency'
@@ -133,6 +136,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}/{partition}:
     get:
+      operationId: consumePartition
       summary: Read a partition's durable messages, as a page or a stream
       description: |
         On a cluster's leader, reads are linearizable: they see every write acknowledged before the request arrived. A follower
@@ -162,21 +166,21 @@ paths:
       parameters:
         - $ref: '#/components/parameters/topic'
         - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
-        - {name: partition, in: path, required: true, schema: {type: integer, minimum: 0}}
+        - {name: partition, in: path, required: true, schema: {type: integer, format: int64, minimum: 0}}
         - name: offset
           in: query
           description: "inclusive; -1 means `earliest`. Default: the group's committed offset, or else the floor"
-          schema: {oneOf: [{type: integer, minimum: -1}, {enum: [earliest, latest]}]}
-        - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: maximum size of the response; the first message may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+          schema: {oneOf: [{type: integer, format: int64, minimum: -1}, {enum: [earliest, latest]}]}
+        - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of the response; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
-        - {name: from_ts_ms, in: query, description: 'start at the first message, in offset order, with at least this ts_ms; later ones may be older. The search starts at `offset`, or else at the floor', schema: {type: integer, minimum: 0}}
+        - {name: from_ts_ms, in: query, description: 'start at the first message, in offset order, with at least this ts_ms; later ones may be older. The search starts at `offset`, or else at the floor', schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/filter_key'
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
-        - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
         - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
@@ -192,6 +196,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/query:
     post:
+      operationId: query
       summary: Filter, aggregate and project stored messages
       description: |
         Reads the messages that are visible when the request arrives, and evaluates them in the background. Without `partition` it
@@ -237,6 +242,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/search:
     post:
+      operationId: search
       summary: Find whole messages, newest or oldest first
       description: |
         Merges the partitions by time; each keeps its own order. The response has every match between its `from_offsets` and
@@ -260,14 +266,14 @@ paths:
               required: [topic]
               properties:
                 topic: {$ref: '#/components/schemas/Name'}
-                partition: {type: integer, minimum: 0, description: 'Default: all'}
+                partition: {type: integer, format: int64, minimum: 0, description: 'Default: all'}
                 order: {enum: [newest, oldest], default: newest}
-                from_offsets: {type: object, additionalProperties: {type: integer}, description: "per partition, the first offset to search; clamped to the partition's range"}
-                to_offsets: {type: object, additionalProperties: {type: integer}, description: 'per partition, the offset at which to stop (exclusive)'}
+                from_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: "per partition, the first offset to search; clamped to the partition's range"}
+                to_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: 'per partition, the offset at which to stop (exclusive)'}
                 filter: {type: array, items: {$ref: '#/components/schemas/Condition'}}
                 decode: {$ref: '#/components/schemas/Decode'}
-                limit: {type: integer, minimum: 1, maximum: 1000, default: 50}
-                value_bytes: {type: integer, minimum: 1, maximum: 67108864, description: 'longer values are truncated. Default: 64 MiB'}
+                limit: {type: integer, format: int64, minimum: 1, maximum: 1000, default: 50}
+                value_bytes: {type: integer, format: int64, minimum: 1, maximum: 67108864, description: 'longer values are truncated. Default: 64 MiB'}
       responses:
         '200':
           description: The result
@@ -284,25 +290,25 @@ paths:
                       type: object
                       required: [offset, partition, ts_ms, size]
                       properties:
-                        offset: {type: integer}
-                        partition: {type: integer}
-                        ts_ms: {type: integer}
+                        offset: {type: integer, format: int64}
+                        partition: {type: integer, format: int64}
+                        ts_ms: {type: integer, format: int64}
                         key: {type: [string, 'null']}
                         key_b64: {type: string}
                         value: {type: [string, 'null']}
                         value_b64: {type: string}
                         headers: {type: object, additionalProperties: {type: string}}
-                        size: {type: integer, description: size of the whole value in bytes}
+                        size: {type: integer, format: int64, description: size of the whole value in bytes}
                         cut: {const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
                         decoded: {type: string, description: 'the value as JSON text, with `decode` or a Confluent header'}
                         decode_error: {type: string, description: why it does not decode}
-                  count: {type: integer}
-                  topic_id: {type: integer, description: 'changes if the topic is deleted and recreated, which resets its offsets'}
-                  from_offsets: {type: object, additionalProperties: {type: integer}}
-                  to_offsets: {type: object, additionalProperties: {type: integer}}
-                  older: {type: integer, description: 'messages below `from_offsets`, matching or not'}
-                  newer: {type: integer, description: 'messages from `to_offsets` on, matching or not'}
-                  scanned: {type: integer}
+                  count: {type: integer, format: int64}
+                  topic_id: {type: integer, format: int64, description: 'changes if the topic is deleted and recreated, which resets its offsets'}
+                  from_offsets: {type: object, additionalProperties: {type: integer, format: int64}}
+                  to_offsets: {type: object, additionalProperties: {type: integer, format: int64}}
+                  older: {type: integer, format: int64, description: 'messages below `from_offsets`, matching or not'}
+                  newer: {type: integer, format: int64, description: 'messages from `to_offsets` on, matching or not'}
+                  scanned: {type: integer, format: int64}
                   truncated: {type: boolean, description: part of the requested range has not been searched}
                   truncated_by: {enum: [limit, output, time]}
                   limits: {$ref: '#/components/schemas/QueryLimits'}
@@ -312,6 +318,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/join:
     post:
+      operationId: joinTopics
       summary: Join the messages of two topics
       description: |
         Two messages join if their keys are equal and their times differ by at most `window.size_ms`. 1 equals 1.0, and null joins
@@ -339,6 +346,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/schemas:
     post:
+      operationId: createSchema
       summary: Register a schema, which is replicated and never changes
       description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. There can be 10,000 schemas of up to 256 KiB each; tokens with a prefix can fill three quarters of the registry. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
       x-role: write
@@ -361,6 +369,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
+      operationId: listSchemas
       summary: List the schemas by id
       x-role: read
       parameters:
@@ -382,20 +391,21 @@ paths:
                       type: object
                       required: [id, type]
                       properties:
-                        id: {type: integer}
+                        id: {type: integer, format: int64}
                         type: {enum: [avro, proto]}
                         message: {type: string}
-                        versions: {type: array, description: 'in the subjects that the token reaches', items: {type: object, properties: {subject: {type: string}, version: {type: integer}}}}
-                  count: {type: integer}
+                        versions: {type: array, description: 'in the subjects that the token reaches', items: {type: object, properties: {subject: {type: string}, version: {type: integer, format: int64}}}}
+                  count: {type: integer, format: int64}
                   role: {const: follower}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schemas/{schema}:
     get:
+      operationId: getSchema
       summary: Show a schema
       x-role: read
       parameters:
-        - {name: schema, in: path, required: true, description: its id, schema: {type: integer, minimum: 1}}
+        - {name: schema, in: path, required: true, description: its id, schema: {type: integer, format: int64, minimum: 1}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
@@ -408,7 +418,7 @@ paths:
                 required: [ok, id, type]
                 properties:
                   ok: {const: true}
-                  id: {type: integer}
+                  id: {type: integer, format: int64}
                   type: {enum: [avro, proto]}
                   message: {type: string}
                   schema_text: {type: string}
@@ -418,6 +428,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /registry/schemas/types:
     get:
+      operationId: listRegistryTypes
       summary: Name the types of schemas that the registry takes
       x-role: read
       responses:
@@ -426,6 +437,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/schemas/ids/{schema}:
     get:
+      operationId: getRegistrySchema
       summary: Show a schema by its id
       x-role: read
       parameters:
@@ -437,6 +449,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/schemas/ids/{schema}/schema:
     get:
+      operationId: getRegistrySchemaText
       summary: Show only a schema's text
       x-role: read
       parameters:
@@ -448,6 +461,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/schemas/ids/{schema}/subjects:
     get:
+      operationId: listSchemaSubjects
       summary: Name the subjects that have a schema
       x-role: read
       parameters:
@@ -461,6 +475,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/schemas/ids/{schema}/versions:
     get:
+      operationId: listSchemaVersions
       summary: List the subjects and versions that have a schema
       x-role: read
       parameters:
@@ -474,6 +489,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/subjects:
     get:
+      operationId: listSubjects
       summary: Name the subjects
       x-role: read
       parameters:
@@ -488,6 +504,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/subjects/{subject}:
     post:
+      operationId: findVersion
       summary: Find the version of a subject that is this schema
       x-role: read
       parameters:
@@ -500,6 +517,7 @@ paths:
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
     delete:
+      operationId: deleteSubject
       summary: Delete a subject's versions
       x-role: admin
       parameters:
@@ -511,6 +529,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/subjects/{subject}/versions:
     get:
+      operationId: listVersions
       summary: List a subject's versions
       x-role: read
       parameters:
@@ -524,6 +543,7 @@ paths:
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
     post:
+      operationId: registerVersion
       summary: Add a schema to a subject, if it is compatible
       x-role: write
       parameters:
@@ -536,6 +556,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/subjects/{subject}/versions/{version}:
     get:
+      operationId: getVersion
       summary: Show a version
       x-role: read
       parameters:
@@ -548,6 +569,7 @@ paths:
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
     delete:
+      operationId: deleteVersion
       summary: Delete a version
       x-role: admin
       parameters:
@@ -560,6 +582,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/subjects/{subject}/versions/{version}/schema:
     get:
+      operationId: getVersionText
       summary: Show only a version's text
       x-role: read
       parameters:
@@ -573,6 +596,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/compatibility/subjects/{subject}/versions:
     post:
+      operationId: checkCompatibility
       summary: Test a schema as a registration would
       x-role: read
       parameters:
@@ -585,6 +609,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/compatibility/subjects/{subject}/versions/{version}:
     post:
+      operationId: checkVersionCompatibility
       summary: Test a schema against one version
       x-role: read
       parameters:
@@ -598,6 +623,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/config:
     get:
+      operationId: getRegistryConfig
       summary: Show the default compatibility level
       x-role: read
       responses:
@@ -605,6 +631,7 @@ paths:
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
     put:
+      operationId: setRegistryConfig
       summary: Set the default compatibility level
       x-role: admin
       requestBody: {required: true, content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, required: [compatibility], properties: {compatibility: {enum: [BACKWARD, BACKWARD_TRANSITIVE, FORWARD, FORWARD_TRANSITIVE, FULL, FULL_TRANSITIVE, NONE]}}}}}}
@@ -613,6 +640,7 @@ paths:
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
     delete:
+      operationId: resetRegistryConfig
       summary: Reset the default compatibility level
       x-role: admin
       responses:
@@ -621,6 +649,7 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /registry/config/{subject}:
     get:
+      operationId: getSubjectConfig
       summary: Show a subject's compatibility level
       x-role: read
       parameters:
@@ -631,6 +660,7 @@ paths:
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
     put:
+      operationId: setSubjectConfig
       summary: Set a subject's compatibility level
       x-role: admin
       parameters:
@@ -641,6 +671,7 @@ paths:
         '307': {$ref: '#/components/responses/RegistryError'}
         default: {$ref: '#/components/responses/RegistryError'}
     delete:
+      operationId: resetSubjectConfig
       summary: Remove a subject's compatibility level
       x-role: admin
       parameters:
@@ -651,25 +682,28 @@ paths:
         default: {$ref: '#/components/responses/RegistryError'}
   /broker/runners:
     get:
+      operationId: listRunners
       summary: Show the status of every schedule and push, by kind and name
       x-role: read
       responses:
-        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {const: true}, count: {type: integer}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {kind: {type: string, description: '`schedule` or `push`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
+        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {const: true}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {kind: {type: string, description: '`schedule` or `push`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules:
     get:
+      operationId: listSchedules
       summary: List the schedules, by name
       x-role: read
       parameters:
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}}
+        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
         - {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
       responses:
-        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {const: true}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer}, truncated: {type: boolean}}}}}}
+        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {const: true}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules/{schedule}:
     get:
+      operationId: getSchedule
       summary: Show a schedule, with its status and its next tick
       x-role: read
       parameters:
@@ -679,6 +713,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     put:
+      operationId: setSchedule
       summary: Create or replace a schedule
       description: |
         It produces one message at each tick, with the headers `ayder-schedule`, `ayder-schedule-tick` and `ayder-schedule-missed`.
@@ -694,6 +729,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
+      operationId: deleteSchedule
       summary: Delete a schedule; its messages stay
       x-role: admin
       parameters:
@@ -704,6 +740,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/pipelines:
     post:
+      operationId: createPipeline
       summary: Start a query or join that runs continuously and writes its rows to a topic
       description: |
         Each row is written exactly once, across crashes and failovers, because it is stored in one batch with the pipeline's
@@ -740,13 +777,14 @@ paths:
                 query: {$ref: '#/components/schemas/Query'}
                 join: {$ref: '#/components/schemas/Join'}
                 into: {$ref: '#/components/schemas/Name'}
-                into_partition: {type: integer, minimum: 0, default: 0}
+                into_partition: {type: integer, format: int64, minimum: 0, default: 0}
       responses:
         '200': {description: Already exists, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
         '201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
+      operationId: listPipelines
       summary: List the pipelines whose topics the token can access
       x-role: read
       parameters:
@@ -763,12 +801,13 @@ paths:
                 properties:
                   ok: {const: true}
                   pipelines: {type: array, items: {$ref: '#/components/schemas/Pipeline'}}
-                  count: {type: integer}
+                  count: {type: integer, format: int64}
                   role: {const: follower}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/pipelines/{pipeline}:
     get:
+      operationId: getPipeline
       summary: Show a pipeline's definition and progress
       x-role: read
       parameters:
@@ -787,7 +826,7 @@ paths:
                     required: [ok, state_bytes, positions, spec]
                     properties:
                       ok: {const: true}
-                      state_bytes: {type: integer, description: size of its last saved state}
+                      state_bytes: {type: integer, format: int64, description: size of its last saved state}
                       positions:
                         type: array
                         items:
@@ -796,17 +835,18 @@ paths:
                           properties:
                             side: {enum: [source, left, right]}
                             topic: {type: string}
-                            partition: {type: integer}
-                            offset: {type: integer, description: the next one to read}
-                            end: {type: integer, description: the end of what can be read}
+                            partition: {type: integer, format: int64}
+                            offset: {type: integer, format: int64, description: the next one to read}
+                            end: {type: integer, format: int64, description: the end of what can be read}
                       spec:
                         type: object
                         required: [into, into_partition]
-                        properties: {into: {type: string}, into_partition: {type: integer}, query: {type: object, additionalProperties: true}, join: {type: object, additionalProperties: true}}
+                        properties: {into: {type: string}, into_partition: {type: integer, format: int64}, query: {type: object, additionalProperties: true}, join: {type: object, additionalProperties: true}}
                       role: {const: follower}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
+      operationId: deletePipeline
       summary: Delete a pipeline; the rows it has written stay
       x-role: admin
       parameters:
@@ -824,19 +864,21 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues:
     get:
+      operationId: listQueues
       summary: List the queue groups, by topic and name
       x-role: read
       parameters:
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}}
+        - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
         - {name: after, in: query, description: the last `topic/group` of the previous page, schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
-        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {const: true}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer}, truncated: {type: boolean}, role: {const: follower}}}}}}
+        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {const: true}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer, format: int64}, truncated: {type: boolean}, role: {const: follower}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}:
     get:
+      operationId: getQueue
       summary: Show a queue group's backlog and settings
       x-role: read
       parameters:
@@ -849,6 +891,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     put:
+      operationId: setQueue
       summary: Create a queue group, or change the settings in the body
       x-role: admin
       parameters:
@@ -861,6 +904,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
+      operationId: deleteQueue
       summary: Delete a queue group; its topic and dead letters stay
       x-role: admin
       parameters:
@@ -872,6 +916,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/take:
     post:
+      operationId: takeJobs
       summary: Lease messages of a queue group
       description: |
         A group that does not exist is created with the default settings, starting at the oldest message; that also needs the
@@ -881,11 +926,11 @@ paths:
       parameters:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/queue_group'
-        - {name: limit, in: query, description: how many messages to lease; capped at 1000, schema: {type: integer, minimum: 1, default: 1}}
+        - {name: limit, in: query, description: how many messages to lease; capped at 1000, schema: {type: integer, format: int64, minimum: 1, default: 1}}
         - {name: ack, in: query, description: 'a receipt to acknowledge first, in the same commit; if it is stale, the response is 409 and nothing is taken', schema: {type: string}}
-        - {name: wait_ms, in: query, description: how long to wait for a message, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: wait_ms, in: query, description: how long to wait for a message, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/lease_ms'
-        - {name: max_bytes, in: query, description: 'maximum size of keys, values and headers; the first message may exceed it', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: max_bytes, in: query, description: 'maximum size of keys, values and headers; the first message may exceed it', schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: keys and values in base64 even if they are text, schema: {enum: [b64]}}
       requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
@@ -895,6 +940,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/ack:
     post:
+      operationId: ackJobs
       summary: Acknowledge messages
       x-role: read
       parameters:
@@ -909,13 +955,14 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/nack:
     post:
+      operationId: nackJobs
       summary: Return messages for another attempt, or make them dead letters after the last one
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/receipt'
-        - {name: delay_ms, in: query, description: "delay before the next attempt. Default: the group's backoff", schema: {type: integer, minimum: 0, maximum: 31622400000}}
+        - {name: delay_ms, in: query, description: "delay before the next attempt. Default: the group's backoff", schema: {type: integer, format: int64, minimum: 0, maximum: 31622400000}}
         - $ref: '#/components/parameters/reason'
       requestBody: {description: 'instead of the parameters of the same meaning', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}}
       responses:
@@ -925,13 +972,14 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/release:
     post:
+      operationId: releaseJobs
       summary: Give messages back without using an attempt
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/queue_group'
         - $ref: '#/components/parameters/receipt'
-        - {name: delay_ms, in: query, description: delay before the next delivery, schema: {type: integer, minimum: 0, maximum: 31622400000, default: 0}}
+        - {name: delay_ms, in: query, description: delay before the next delivery, schema: {type: integer, format: int64, minimum: 0, maximum: 31622400000, default: 0}}
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
@@ -940,6 +988,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/extend:
     post:
+      operationId: extendLeases
       summary: Extend leases
       x-role: read
       parameters:
@@ -955,6 +1004,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/reject:
     post:
+      operationId: rejectJobs
       summary: Move messages to the dead-letter topic
       description: |
         A dead letter keeps key, value, headers and time. It gets the headers `ayder-dead-topic`, `-partition`, `-offset`, `-group`, `-attempts`, `-id`
@@ -973,6 +1023,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/redrive:
     post:
+      operationId: redriveJobs
       summary: Return dead letters to their queue group
       description: |
         The group reads them from the dead-letter topic. Nothing is produced, so other groups of the topic do not see them again.
@@ -987,6 +1038,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/pause:
     post:
+      operationId: pauseQueue
       summary: Stop handing out jobs; leases and verdicts go on
       x-role: admin
       parameters:
@@ -999,6 +1051,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/resume:
     post:
+      operationId: resumeQueue
       summary: Hand out jobs again
       x-role: admin
       parameters:
@@ -1011,6 +1064,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/purge:
     post:
+      operationId: purgeQueue
       summary: Cancel all waiting, delayed and leased jobs; dead letters stay
       x-role: admin
       parameters:
@@ -1023,6 +1077,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/cancel:
     post:
+      operationId: cancelJob
       summary: Cancel one job, or discard one dead letter
       description: The message stays in its topic. One that is finished or does not exist gets 404 `unknown_job`.
       x-role: admin
@@ -1036,6 +1091,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/jobs:
     get:
+      operationId: listJobs
       summary: List leased and delayed jobs, or dead letters, by partition and offset
       description: A page searches at most 16 MiB of messages, so it may be short or empty although more follow.
       x-role: read
@@ -1043,7 +1099,7 @@ paths:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/queue_group'
         - {name: state, in: query, description: 'Default: leased and delayed', schema: {enum: [leased, delayed, dead]}}
-        - {name: limit, in: query, description: capped at 1000, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: limit, in: query, description: capped at 1000, schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: after, in: query, description: '`next` of the previous page', schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
@@ -1053,6 +1109,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/push:
     put:
+      operationId: setPush
       summary: Have the server post a queue group's jobs to a URL, or change how
       description: |
         Settings that are left out stay as they are, but `remote` or `url` replaces the whole address. A missing group is created, with 80 attempts from 5 seconds to an hour apart. The server needs `--signing-key-file`. An endpoint that cannot work gets 400 `bad_definition`.
@@ -1072,8 +1129,8 @@ paths:
                 path: {type: string, description: below the remote's URL; it may have a query}
                 url: {type: string, description: 'an https URL instead of a remote, if the server has --push-public'}
                 content_type: {type: string, description: 'by default JSON or binary, as each value is'}
-                concurrency: {type: integer, minimum: 1, maximum: 256, default: 8}
-                timeout_ms: {type: integer, minimum: 1, maximum: 900000, default: 15000}
+                concurrency: {type: integer, format: int64, minimum: 1, maximum: 256, default: 8}
+                timeout_ms: {type: integer, format: int64, minimum: 1, maximum: 900000, default: 15000}
                 rate: {type: number, minimum: 0, maximum: 1000000, description: requests a second; 0 means no limit}
                 paused: {type: boolean, description: false also resumes a paused group}
                 rotate_secret: {type: boolean, description: make a new secret; the old one also signs for a day}
@@ -1083,6 +1140,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
+      operationId: getPush
       summary: Show a push endpoint's status, secret and settings
       x-role: admin
       parameters:
@@ -1093,6 +1151,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
+      operationId: deletePush
       summary: Delete a push endpoint, and keep its queue group
       x-role: admin
       parameters:
@@ -1104,11 +1163,12 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/commit:
     post:
+      operationId: commit
       summary: Durably commit a group's offset, the next one to read
       description: An offset at or below the committed one changes nothing. With `AYDER_COMMIT_IS=last`, the offset is the last one processed, and the partition's end is accepted to mean its last message.
       x-role: read
       parameters:
-        - {name: timeout_ms, in: query, description: how long to wait for the commit before 504; 0 means the default, schema: {type: integer, minimum: 0, maximum: 600000}}
+        - {name: timeout_ms, in: query, description: how long to wait for the commit before 504; 0 means the default, schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
       requestBody:
         required: true
         content:
@@ -1120,16 +1180,17 @@ paths:
               properties:
                 topic: {$ref: '#/components/schemas/Name'}
                 group: {$ref: '#/components/schemas/GroupName'}
-                partition: {type: integer, minimum: 0}
-                offset: {type: integer, minimum: 0}
+                partition: {type: integer, format: int64, minimum: 0}
+                offset: {type: integer, format: int64, minimum: 0}
                 member: {$ref: '#/components/schemas/Name', description: 'commit only if this member owns the partition, otherwise 409 `fenced`. Also counts as a heartbeat'}
-                generation: {type: integer, minimum: 0, description: the generation that the member is acting on; use with `member`}
+                generation: {type: integer, format: int64, minimum: 0, description: the generation that the member is acting on; use with `member`}
       responses:
         '200': {description: Committed, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups:
     get:
+      operationId: listGroups
       summary: List the groups that have commits or members
       description: A token with a prefix sees only what concerns its topics.
       x-role: read
@@ -1139,7 +1200,7 @@ paths:
         - $ref: '#/components/parameters/whole_topics'
         - $ref: '#/components/parameters/list_search'
         - $ref: '#/components/parameters/list_offset'
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
@@ -1149,6 +1210,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}:
     get:
+      operationId: getGroup
       summary: Show a group's offsets, lag and members
       x-role: read
       parameters:
@@ -1161,6 +1223,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
+      operationId: deleteGroup
       summary: Delete a group's committed offsets
       description: |
         Returns 409 `group_active` while the group has HTTP or Kafka members. Responds once all deletions are durable; if it fails
@@ -1174,6 +1237,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/reset:
     post:
+      operationId: resetGroup
       summary: Set a group's committed offsets, forward or backward
       description: |
         Returns 409 `group_active` while members read the topic. Without `partition`, every partition is set as close to the offset
@@ -1192,12 +1256,12 @@ paths:
               properties:
                 dry_run: {type: boolean, description: only report the offsets and `lag` that would result; works while the group has members}
                 topic: {$ref: '#/components/schemas/Name'}
-                partition: {type: integer, minimum: 0}
+                partition: {type: integer, format: int64, minimum: 0}
                 to:
                   oneOf:
                     - {enum: [earliest, latest]}
-                    - {type: object, additionalProperties: false, required: [offset], properties: {offset: {type: integer, minimum: 0}}}
-                    - {type: object, additionalProperties: false, required: [ts_ms], properties: {ts_ms: {type: integer, minimum: 0, description: the first message whose time is at least that}}}
+                    - {type: object, additionalProperties: false, required: [offset], properties: {offset: {type: integer, format: int64, minimum: 0}}}
+                    - {type: object, additionalProperties: false, required: [ts_ms], properties: {ts_ms: {type: integer, format: int64, minimum: 0, description: the first message whose time is at least that}}}
       responses:
         '200':
           description: The new offsets
@@ -1210,11 +1274,12 @@ paths:
                   ok: {const: true}
                   group: {type: string}
                   topic: {type: string}
-                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer}, committed_offset: {type: [integer, 'null']}, lag: {type: integer, description: in a dry run}}}}
+                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer, format: int64}, committed_offset: {type: [integer, 'null'], format: int64}, lag: {type: integer, format: int64, description: in a dry run}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/join:
     post:
+      operationId: joinGroup
       summary: Join a group as a member
       description: |
         The server divides the topics' partitions evenly among the members, and moves few of them when members come and go.
@@ -1242,13 +1307,14 @@ paths:
               properties:
                 member: {$ref: '#/components/schemas/Name', description: 'Default: a new id'}
                 topics: {type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: {$ref: '#/components/schemas/Name'}, description: "they need not exist yet. A group's members can read 64 topics in total; beyond that, 409 `limit_reached`"}
-                session_ms: {type: integer, minimum: 1000, maximum: 300000, default: 10000}
+                session_ms: {type: integer, format: int64, minimum: 1000, maximum: 300000, default: 10000}
       responses:
         '200': {description: Joined, content: {application/json: {schema: {$ref: '#/components/schemas/Assignment'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/heartbeat:
     post:
+      operationId: heartbeat
       summary: Keep a member's session alive, and acknowledge a generation
       description: A member that does not poll must send one about every `heartbeat_ms`. 409 `unknown_member` means it has been removed, and may join again.
       x-role: read
@@ -1264,13 +1330,14 @@ paths:
               required: [member]
               properties:
                 member: {$ref: '#/components/schemas/Name'}
-                generation: {type: integer, minimum: 0, default: 0, description: 'the generation that the member is acting on. Without it, revoked partitions are not handed over'}
+                generation: {type: integer, format: int64, minimum: 0, default: 0, description: 'the generation that the member is acting on. Without it, revoked partitions are not handed over'}
       responses:
         '200': {description: Still a member, content: {application/json: {schema: {$ref: '#/components/schemas/Assignment'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/leave:
     post:
+      operationId: leaveGroup
       summary: Leave a group; stop handling its partitions first
       x-role: read
       parameters:
@@ -1291,6 +1358,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/poll:
     get:
+      operationId: pollGroup
       summary: Read messages from a member's partitions
       description: |
         Also counts as a heartbeat. Each partition is read from the group's committed offset, so uncommitted messages come again.
@@ -1299,17 +1367,18 @@ paths:
       parameters:
         - $ref: '#/components/parameters/group'
         - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
-        - {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, minimum: 0}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, format: int64, minimum: 0}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
-        - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
       responses:
         '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Polled'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics:
     post:
+      operationId: createTopic
       summary: Create a topic
       x-role: admin
       requestBody:
@@ -1322,10 +1391,10 @@ paths:
               required: [name]
               properties:
                 name: {$ref: '#/components/schemas/Name'}
-                partitions: {type: integer, minimum: 1, maximum: 1024, default: 8}
+                partitions: {type: integer, format: int64, minimum: 1, maximum: 1024, default: 8}
                 mode: {description: "`rocket` keeps messages only in the leader's memory. Default: `sealed`, unless `AYDER_ROCKET` is set", enum: [sealed, rocket]}
-                ttl_ms: {type: integer, minimum: 0}
-                max_bytes: {type: integer, minimum: 0}
+                ttl_ms: {type: integer, format: int64, minimum: 0}
+                max_bytes: {type: integer, format: int64, minimum: 0}
                 retain: {$ref: '#/components/schemas/Retain'}
                 compact: {type: boolean, default: false, description: 'keep only the newest message of each key. Retention then applies only if `ttl_ms` or `max_bytes` is given'}
       responses:
@@ -1334,10 +1403,11 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
+      operationId: listTopics
       summary: List the topics that the token can access
       x-role: read
       parameters:
-        - {name: limit, in: query, description: 'at most 1000 per page; without it, all topics are listed', schema: {type: integer, minimum: 1}}
+        - {name: limit, in: query, description: 'at most 1000 per page; without it, all topics are listed', schema: {type: integer, format: int64, minimum: 1}}
         - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, partitions, -partitions, messages, -messages, bytes, -bytes]}}
         - $ref: '#/components/parameters/list_search'
         - $ref: '#/components/parameters/list_offset'
@@ -1362,21 +1432,22 @@ paths:
                         - type: object
                           required: [messages, appended, bytes]
                           properties:
-                            messages: {type: integer, description: in all partitions}
-                            appended: {type: integer, description: the sum of all `next_offset`s; retention does not reduce it}
-                            bytes: {type: integer, description: their size in the log}
-                  count: {type: integer}
-                  total: {type: integer, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
+                            messages: {type: integer, format: int64, description: in all partitions}
+                            appended: {type: integer, format: int64, description: the sum of all `next_offset`s; retention does not reduce it}
+                            bytes: {type: integer, format: int64, description: their size in the log}
+                  count: {type: integer, format: int64}
+                  total: {type: integer, format: int64, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
                   truncated: {type: boolean, description: 'there are more: pass the last name as `after`'}
                   role: {const: follower, description: this node does not lead}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}:
     get:
+      operationId: getTopic
       summary: Show a topic's settings and each partition's offsets
       x-role: read
       parameters:
-        - {name: from_ts_ms, in: query, description: 'adds `offset_at_time` to every partition', schema: {type: integer, minimum: 0}}
+        - {name: from_ts_ms, in: query, description: 'adds `offset_at_time` to every partition', schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
@@ -1398,29 +1469,30 @@ paths:
                           type: object
                           required: [partition, earliest_offset, next_offset, messages, bytes, retention]
                           properties:
-                            partition: {type: integer}
-                            earliest_offset: {type: integer, description: 'the floor: the first offset that is kept'}
-                            next_offset: {type: integer}
-                            messages: {type: integer}
-                            bytes: {type: integer, description: as encoded in the log}
-                            offset_at_time: {type: integer, description: 'the first message whose time is at least `from_ts_ms`, else `next_offset`'}
+                            partition: {type: integer, format: int64}
+                            earliest_offset: {type: integer, format: int64, description: 'the floor: the first offset that is kept'}
+                            next_offset: {type: integer, format: int64}
+                            messages: {type: integer, format: int64}
+                            bytes: {type: integer, format: int64, description: as encoded in the log}
+                            offset_at_time: {type: integer, format: int64, description: 'the first message whose time is at least `from_ts_ms`, else `next_offset`'}
                             retention:
                               type: object
                               description: the limits in effect for this partition; 0 means no limit
                               required: [ttl_ms, max_bytes]
-                              properties: {ttl_ms: {type: integer}, max_bytes: {type: integer}}
+                              properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}
                             own_retention:
                               type: object
                               description: the partition's own policy, if it has one; a limit that is not 0 overrides the topic's
-                              properties: {ttl_ms: {type: integer}, max_bytes: {type: integer}}
+                              properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}
                       default_retention:
                         type: object
                         description: the policy for all topics, if there is one; it applies where the topic's limit is 0
-                        properties: {ttl_ms: {type: integer}, max_bytes: {type: integer}}
+                        properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}
                       role: {const: follower, description: this node does not lead}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
+      operationId: deleteTopic
       summary: Durably delete a topic, with its messages and committed offsets
       description: |
         The name can be reused at once, and a new topic starts at offset 0. A concurrent write that lands after the deletion gets
@@ -1441,6 +1513,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/partitions:
     post:
+      operationId: addPartitions
       summary: Durably add partitions to a topic
       description: |
         Existing messages stay where they are. A key may hash to a different partition afterwards, and order holds only within a
@@ -1458,13 +1531,14 @@ paths:
               additionalProperties: false
               required: [partitions]
               properties:
-                partitions: {type: integer, minimum: 1, maximum: 1024, description: the new total}
+                partitions: {type: integer, format: int64, minimum: 1, maximum: 1024, description: the new total}
       responses:
         '200': {description: The topic has that many partitions, content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/compaction:
     post:
+      operationId: setCompaction
       summary: Turn a topic's compaction on or off, or change it
       description: |
         A compacted topic keeps the newest message of each key, and refuses messages without one. Omitted fields keep their values.
@@ -1482,9 +1556,9 @@ paths:
               additionalProperties: false
               properties:
                 compact: {type: boolean, description: required unless the topic is compacted}
-                tombstone_ms: {type: integer, minimum: 0, default: 86400000, description: a tombstone stays readable at least this long}
-                min_lag_ms: {type: integer, minimum: 0, default: 0, description: no younger message is removed}
-                max_lag_ms: {type: integer, minimum: 0, default: 0, description: 'replaced messages are removed after about this long, however few they are; 0: no limit'}
+                tombstone_ms: {type: integer, format: int64, minimum: 0, default: 86400000, description: a tombstone stays readable at least this long}
+                min_lag_ms: {type: integer, format: int64, minimum: 0, default: 0, description: no younger message is removed}
+                max_lag_ms: {type: integer, format: int64, minimum: 0, default: 0, description: 'replaced messages are removed after about this long, however few they are; 0: no limit'}
                 dirty_ratio: {type: number, minimum: 0, maximum: 1, default: 0.5, description: the share of a partition that must be new before it is cleaned}
                 retention: {type: boolean, description: 'retention applies as well. Default: whether the topic has limits of its own'}
       responses:
@@ -1500,6 +1574,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
     post:
+      operationId: deleteBefore
       summary: Durably delete a partition's messages below an offset
       description: |
         The offset becomes the partition's floor, and reads below it get 410 with the valid range. A floor never moves back, so an
@@ -1516,8 +1591,8 @@ paths:
               required: [topic, partition, before_offset]
               properties:
                 topic: {$ref: '#/components/schemas/Name'}
-                partition: {type: integer, minimum: 0}
-                before_offset: {type: integer, minimum: 0, description: the first offset that is kept}
+                partition: {type: integer, format: int64, minimum: 0}
+                before_offset: {type: integer, format: int64, minimum: 0, description: the first offset that is kept}
       responses:
         '200':
           description: Deleted
@@ -1528,12 +1603,13 @@ paths:
                 required: [ok, deleted_count, freed_bytes]
                 properties:
                   ok: {const: true}
-                  deleted_count: {type: integer, description: messages that this call deleted}
-                  freed_bytes: {type: integer, description: "their size, counted like the topic's `bytes`; disk space is reclaimed in the background"}
+                  deleted_count: {type: integer, format: int64, description: messages that this call deleted}
+                  freed_bytes: {type: integer, format: int64, description: "their size, counted like the topic's `bytes`; disk space is reclaimed in the background"}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/retention:
     post:
+      operationId: setRetention
       summary: Limit the age and size of stored messages
       description: |
         Sets the limits for a partition, a topic, or with the topic `*` all current and future topics. For each limit, the most
@@ -1556,10 +1632,10 @@ paths:
               required: [topic]
               properties:
                 topic: {oneOf: [{$ref: '#/components/schemas/Name'}, {const: '*'}]}
-                partition: {type: integer, minimum: -1, description: 'only this one; not with `*`. -1 is the same as omitted'}
+                partition: {type: integer, format: int64, minimum: -1, description: 'only this one; not with `*`. -1 is the same as omitted'}
                 retain: {$ref: '#/components/schemas/Retain'}
-                ttl_ms: {type: integer, minimum: 0}
-                max_bytes: {type: integer, minimum: 0}
+                ttl_ms: {type: integer, format: int64, minimum: 0}
+                max_bytes: {type: integer, format: int64, minimum: 0}
       responses:
         '200':
           description: The limits now set at that level
@@ -1571,16 +1647,17 @@ paths:
                 properties:
                   ok: {const: true}
                   topic: {type: string}
-                  partition: {type: integer}
-                  ttl_ms: {type: integer}
+                  partition: {type: integer, format: int64}
+                  ttl_ms: {type: integer, format: int64}
                   ttl_applied: {type: boolean, description: the request had ttl_ms}
                   size_applied: {type: boolean, description: the request had max_bytes}
                   retain: {$ref: '#/components/schemas/Retain'}
-                  max_bytes: {type: integer}
+                  max_bytes: {type: integer, format: int64}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /kv/{ns}/{key}:
     post:
+      operationId: setKey
       summary: Set a key to the request body, of at most 1 MiB
       description: |
         Every change increments the key's cas, including deletion and expiry, and a key never has the same cas twice. The key is
@@ -1590,37 +1667,39 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, minimum: 0}}
+        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
-        - {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, minimum: 0, maximum: 35184372088832}}
-      requestBody: {required: false, content: {application/octet-stream: {}}}
+        - {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
+      requestBody: {required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Changed, content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     put:
+      operationId: putKey
       summary: The same as POST
       x-role: write
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, minimum: 0}}
+        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
-        - {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, minimum: 0, maximum: 35184372088832}}
-      requestBody: {required: false, content: {application/octet-stream: {}}}
+        - {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
+      requestBody: {required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Changed, content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
+      operationId: getKey
       summary: Read a key's value
       description: |
         Linearizable on a cluster's leader. A follower returns what it has, and says `"role":"follower"`.
@@ -1632,17 +1711,18 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
-        '200': {description: The value, content: {application/json: {schema: {$ref: '#/components/schemas/KVValue'}}, application/octet-stream: {}}}
+        '200': {description: The value, content: {application/json: {schema: {$ref: '#/components/schemas/KVValue'}}, application/octet-stream: {schema: {type: string, format: binary}}}}
         '304': {description: 'With `raw=1`, the key still has the cas that `If-None-Match` names'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
+      operationId: deleteKey
       summary: Delete a key
       x-role: write
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, minimum: 0}}
+        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
@@ -1654,6 +1734,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /kv/{ns}/{key}/meta:
     get:
+      operationId: getKeyMetadata
       summary: Read a key's metadata
       x-role: read
       parameters:
@@ -1667,6 +1748,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /kv/{ns}:
     get:
+      operationId: listKeys
       summary: List a namespace's keys in byte order, or watch it
       description: |
         With `watch=1`, the response is a stream with one event per change, in order. `put` has the key, cas, `expiry_ms` and
@@ -1681,7 +1763,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
         - {name: after, in: query, description: "list only keys after this one: the previous page's `next_after`", schema: {type: string, maxLength: 1024}}
         - {name: watch, in: query, description: 'stream changes instead, as server-sent events; not with limit or after', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
@@ -1692,6 +1774,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /v1/stream/{stream}:
     put:
+      operationId: createStream
       summary: Create a durable stream, or a fork of one
       description: |
         This call and the next three implement the [Durable Streams](https://github.com/durable-streams/durable-streams) protocol,
@@ -1701,19 +1784,20 @@ paths:
       x-role: write
       parameters:
         - $ref: '#/components/parameters/stream'
-        - {name: Stream-TTL, in: header, description: seconds without a read or write after which it expires, schema: {type: integer, minimum: 0}}
+        - {name: Stream-TTL, in: header, description: seconds without a read or write after which it expires, schema: {type: integer, format: int64, minimum: 0}}
         - {name: Stream-Expires-At, in: header, description: when it expires; not with Stream-TTL, schema: {type: string, format: date-time}}
         - $ref: '#/components/parameters/stream_closed'
         - {name: Stream-Forked-From, in: header, description: "the path of the source's URL", schema: {type: string}}
         - {name: Stream-Fork-Offset, in: header, description: 'how much of the source to inherit. Default: all of it', schema: {type: string}}
-        - {name: Stream-Fork-Sub-Offset, in: header, description: 'bytes, or JSON messages, of the next append that are inherited too', schema: {type: integer, minimum: 0}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {}}}
+        - {name: Stream-Fork-Sub-Offset, in: header, description: 'bytes, or JSON messages, of the next append that are inherited too', schema: {type: integer, format: int64, minimum: 0}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: It exists with these settings; the body was not appended}
         '201': {description: Created, headers: {Location: {schema: {type: string}}, Stream-Next-Offset: {schema: {type: string}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     post:
+      operationId: appendToStream
       summary: Append to a durable stream, close it, or both
       description: |
         `Content-Type` must match the stream's. In an `application/json` stream, an array appends each of its elements. With the
@@ -1725,15 +1809,16 @@ paths:
         - $ref: '#/components/parameters/stream_closed'
         - {name: Stream-Seq, in: header, description: must sort after the last one of this stream, schema: {type: string, maxLength: 256}}
         - {name: Producer-Id, in: header, schema: {type: string, minLength: 1, maxLength: 256}}
-        - {name: Producer-Epoch, in: header, schema: {type: integer, minimum: 0}}
-        - {name: Producer-Seq, in: header, description: from 0 in each epoch, schema: {type: integer, minimum: 0}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`; empty only to close', required: false, content: {application/octet-stream: {}}}
+        - {name: Producer-Epoch, in: header, schema: {type: integer, format: int64, minimum: 0}}
+        - {name: Producer-Seq, in: header, description: from 0 in each epoch, schema: {type: integer, format: int64, minimum: 0}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`; empty only to close', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: "A producer's data was appended", headers: {Stream-Next-Offset: {schema: {type: string}}}}
         '204': {description: "Appended or closed; for a producer's data, a duplicate", headers: {Stream-Next-Offset: {schema: {type: string}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
+      operationId: readStream
       summary: Read a durable stream, wait for more, or follow it
       description: |
         A page ends after 1,000 appends, or with the append that takes it to 1 MiB. `Stream-Up-To-Date` means it reaches the tail,
@@ -1749,12 +1834,13 @@ paths:
         '200':
           description: The bytes, or a JSON array of the messages, in the stream's content type; or events
           headers: {Stream-Next-Offset: {schema: {type: string}}, ETag: {schema: {type: string}}}
-          content: {application/octet-stream: {}, application/json: {}, text/event-stream: {}}
+          content: {application/octet-stream: {schema: {type: string, format: binary}}, application/json: {}, text/event-stream: {}}
         '204': {description: 'The long poll timed out, or the stream is closed'}
         '304': {description: The page matches `If-None-Match`}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
+      operationId: deleteStream
       summary: Delete a durable stream; its path returns 410 while it has forks
       x-role: write
       parameters:
@@ -1765,12 +1851,13 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/streams:
     get:
+      operationId: listStreams
       summary: List the durable streams that the token can access, by path
       x-role: read
       parameters:
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
         - {name: after, in: query, description: the previous page's `next_after`, schema: {type: string, maxLength: 1024}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
       responses:
         '200':
           description: A page; more may follow even if it has fewer than `limit` streams
@@ -1787,22 +1874,23 @@ paths:
                       properties: &stream_summary
                         path: {type: string}
                         content_type: {type: string}
-                        appends: {type: integer}
+                        appends: {type: integer, format: int64}
                         closed: {type: boolean}
-                        expires_ms: {type: [integer, 'null']}
-                        ttl_ms: {type: integer}
+                        expires_ms: {type: [integer, 'null'], format: int64}
+                        ttl_ms: {type: integer, format: int64}
                         forked_from: {type: string}
                   next_after: {type: [string, 'null']}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/streams/{stream}:
     get:
+      operationId: inspectStream
       summary: Show a durable stream and a page of its appends, without renewing its expiry
       x-role: read
       parameters:
         - $ref: '#/components/parameters/stream'
-        - {name: offset, in: query, description: the number of the first append, schema: {type: integer, minimum: 0, default: 0}}
-        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: offset, in: query, description: the number of the first append, schema: {type: integer, format: int64, minimum: 0, default: 0}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
       responses:
         '200':
           description: Each append has `messages` if the stream is JSON, else `value`, or `value_b64` if it is not UTF-8
@@ -1818,16 +1906,17 @@ paths:
                     items:
                       type: object
                       properties:
-                        offset: {type: integer}
-                        ts_ms: {type: integer}
+                        offset: {type: integer, format: int64}
+                        ts_ms: {type: integer, format: int64}
                         messages: {type: array}
                         value: {type: string}
                         value_b64: {type: string}
-                  next_offset: {type: integer}
+                  next_offset: {type: integer, format: int64}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /cloudevents/{topic}:
     post:
+      operationId: produceCloudEvents
       summary: Store CloudEvents, in structured, binary or batched mode
       description: |
         CloudEvents 1.0.2 over HTTP. `Content-Type` selects the mode: `application/cloudevents+json`,
@@ -1851,7 +1940,7 @@ paths:
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
-        - {name: partition, in: query, schema: {type: integer, minimum: 0}}
+        - {name: partition, in: query, schema: {type: integer, format: int64, minimum: 0}}
         - $ref: '#/components/parameters/key'
         - $ref: '#/components/parameters/idempotency_key'
         - $ref: '#/components/parameters/timeout_ms'
@@ -1864,7 +1953,7 @@ paths:
         content:
           application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}
           application/cloudevents-batch+json: {schema: {type: array, maxItems: 100000, items: {$ref: '#/components/schemas/CloudEvent'}}}
-          application/octet-stream: {}
+          application/octet-stream: {schema: {type: string, format: binary}}
       responses:
         '200':
           description: Stored
@@ -1873,6 +1962,7 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
+      operationId: consumeCloudEvents
       summary: Read a partition as CloudEvents, in batches or as a stream
       description: |
         Every message can be read as an event. A plain message gets the id `topic@number/partition/offset` (the number
@@ -1886,15 +1976,15 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
-        - {name: partition, in: query, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: partition, in: query, schema: {type: integer, format: int64, minimum: 0, default: 0}}
         - name: offset
           in: query
           description: 'inclusive. Default: the floor'
-          schema: {oneOf: [{type: integer, minimum: -1}, {enum: [earliest, latest]}]}
-        - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: maximum size of a batch; the first event may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
-        - {name: from_ts_ms, in: query, description: start at the first message with at least this time, schema: {type: integer, minimum: 0}}
-        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+          schema: {oneOf: [{type: integer, format: int64, minimum: -1}, {enum: [earliest, latest]}]}
+        - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of a batch; the first event may exceed it, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: from_ts_ms, in: query, description: start at the first message with at least this time, schema: {type: integer, format: int64, minimum: 0}}
+        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
         - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
@@ -1902,7 +1992,7 @@ paths:
         '200':
           description: A batch or a stream
           headers:
-            Ayder-Next-Offset: {schema: {type: integer}}
+            Ayder-Next-Offset: {schema: {type: integer, format: int64}}
             Link: {schema: {type: string}}
           content:
             application/cloudevents-batch+json: {schema: {type: array, items: {$ref: '#/components/schemas/CloudEvent'}}}
@@ -1911,6 +2001,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /feed/{topic}:
     get:
+      operationId: readFeed
       summary: Read a topic as a FeedAPI feed, or discover it
       description: |
         Implements [FeedAPI](https://github.com/vippsas/feedapi-spec) version 2, and version 1 (ZeroEventHub) with `n` and
@@ -1933,15 +2024,15 @@ paths:
       parameters: &feed_parameters
         - $ref: '#/components/parameters/topic'
         - {name: token, in: query, description: from the discovery, schema: {type: string}}
-        - {name: partition, in: query, schema: {type: integer, minimum: 0}}
+        - {name: partition, in: query, schema: {type: integer, format: int64, minimum: 0}}
         - {name: cursor, in: query, description: '`_first`, `_last` (new events only), or a cursor from an earlier response', schema: {type: string}}
-        - {name: pageSizeHint, in: query, description: 'events per page: at most 10,000, and 1 MiB unless one event is larger. `pagesizehint` also works', schema: {type: integer, minimum: 0, default: 1000}}
-        - {name: stream, in: query, description: 'stream for this many milliseconds, or with `y` indefinitely', schema: {oneOf: [{type: integer, minimum: 0}, {enum: [y]}]}}
-        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: pageSizeHint, in: query, description: 'events per page: at most 10,000, and 1 MiB unless one event is larger. `pagesizehint` also works', schema: {type: integer, format: int64, minimum: 0, default: 1000}}
+        - {name: stream, in: query, description: 'stream for this many milliseconds, or with `y` indefinitely', schema: {oneOf: [{type: integer, format: int64, minimum: 0}, {enum: [y]}]}}
+        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - {name: headers, in: query, description: 'names of message headers, separated by commas, or `_all`', schema: {type: string}}
         - {name: event-types, in: query, description: "only these types, separated by `;`, case-insensitive. A message's type is its `ce_type` header, or else `ayder.message`", schema: {type: string, maxLength: 4096}}
         - {name: skip-event-types, in: query, description: 'all but these types; not with `event-types`', schema: {type: string, maxLength: 4096}}
-        - {name: n, in: query, description: 'version 1: the number of partitions in the feed', schema: {type: integer, minimum: 1}}
+        - {name: 'n', in: query, description: 'version 1: the number of partitions in the feed', schema: {type: integer, format: int64, minimum: 1}}
         - {name: cursor0, in: query, description: 'version 1: `cursor0`, `cursor1` and so on, one for each partition to read. The page merges them by time, and ends with a cursor for each', schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
@@ -1956,6 +2047,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /feed/{topic}/events:
     get:
+      operationId: readFeedEvents
       summary: Read a feed's events, at the path that some clients expect
       description: As `/feed/{topic}` with parameters.
       x-role: read
@@ -1970,6 +2062,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/tickets:
     post:
+      operationId: createTicket
       summary: Sign a URL for a client that cannot send a token
       x-role: any
       description: |
@@ -1988,7 +2081,7 @@ paths:
               properties:
                 url: {type: string, description: 'path and query, percent-encoded'}
                 method: {enum: [GET, POST, PUT, DELETE], default: GET}
-                ttl_ms: {type: integer, minimum: 0, default: 600000, description: '0: no expiry'}
+                ttl_ms: {type: integer, format: int64, minimum: 0, default: 600000, description: '0: no expiry'}
       responses:
         '200':
           description: The signed URL
@@ -2000,16 +2093,18 @@ paths:
                 properties:
                   ok: {const: true}
                   url: {type: string}
-                  expires_ms: {type: [integer, 'null']}
+                  expires_ms: {type: [integer, 'null'], format: int64}
         default: {$ref: '#/components/responses/Error'}
   /health:
     get:
+      operationId: checkHealth
       summary: Check that the process is up
       security: []
       responses:
         '200': {description: Up, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
   /ready:
     get:
+      operationId: checkReady
       summary: Check that writes are accepted
       security: []
       responses:
@@ -2017,6 +2112,7 @@ paths:
         '503': {description: 'Not ready; `reason` says why (starting, stopping, storage failed; in a cluster: no leader, no majority, catching up)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
   /leader:
     get:
+      operationId: checkLeader
       summary: Check that this node is the leader
       description: For the health check of a load balancer that sends everything to the leader. A single node leads itself.
       security: []
@@ -2025,6 +2121,7 @@ paths:
         '503': {description: It is not the leader or cannot be certain of it, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: false}}}}}}
   /metrics:
     get:
+      operationId: getMetrics
       summary: Metrics in Prometheus text format
       x-role: read
       parameters:
@@ -2034,6 +2131,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /metrics_ha:
     get:
+      operationId: getClusterStatus
       summary: The cluster as this node sees it
       description: |
         Prometheus text, or JSON with `Accept: application/json`. `ramforge_ha_role` is 0 for a leader, 1 for a follower, 2 for a
@@ -2047,6 +2145,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /ha/membership:
     get:
+      operationId: listNodes
       summary: The nodes of the cluster
       x-role: admin
       responses:
@@ -2054,6 +2153,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /ha/membership/add:
     post:
+      operationId: addNode
       summary: Add a node that receives the log but does not vote yet
       description: The leader responds once the change is committed. A single node returns 409 `not_clustered`.
       x-role: admin
@@ -2064,6 +2164,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /ha/membership/promote:
     post:
+      operationId: promoteNode
       summary: Give a node a vote
       description: Only `node_id` is needed. Returns 409 `node_conflict` while the node is too far behind.
       x-role: admin
@@ -2074,6 +2175,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /ha/membership/remove:
     post:
+      operationId: removeNode
       summary: Remove a node
       description: Only `node_id` is needed.
       x-role: admin
@@ -2084,6 +2186,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /ha/transfer:
     post:
+      operationId: transferLeadership
       summary: Make another node the leader
       x-role: admin
       requestBody:
@@ -2101,6 +2204,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /admin/timing:
     get:
+      operationId: getTiming
       summary: Percentiles per route and stage, in microseconds
       x-role: read
       parameters:
@@ -2110,6 +2214,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/status:
     get:
+      operationId: getLogStatus
       summary: How far the log is durable
       description: Each node reports its own log.
       x-role: read
@@ -2123,14 +2228,15 @@ paths:
                 required: [ok, last_synced_batch_id]
                 properties:
                   ok: {const: true}
-                  last_synced_batch_id: {type: integer, description: all batches up to this one are committed and on this node's disk}
+                  last_synced_batch_id: {type: integer, format: int64, description: all batches up to this one are committed and on this node's disk}
         default: {$ref: '#/components/responses/Error'}
   /admin/compact:
     post:
+      operationId: startReclaim
       summary: Start reclaiming the disk space of deleted data
       description: Affects only this node, which also does it automatically every few seconds.
       x-role: admin
-      requestBody: {description: ignored, required: false, content: {application/octet-stream: {}}}
+      requestBody: {description: ignored, required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200':
           description: The result
@@ -2146,10 +2252,11 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/gc:
     post:
+      operationId: reclaim
       summary: Reclaim the disk space of deleted data, and wait for it
       description: Affects only this node. The limits are accepted but ignored; use retention to delete messages.
       x-role: admin
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, properties: {max_age_ms: {type: integer, minimum: 0}, max_bytes: {type: integer, minimum: 0}}}}}}
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, properties: {max_age_ms: {type: integer, format: int64, minimum: 0}, max_bytes: {type: integer, format: int64, minimum: 0}}}}}}
       responses:
         '200':
           description: The result
@@ -2160,12 +2267,13 @@ paths:
                 required: [ok, sealed_bytes_after, finished, limits_applied]
                 properties:
                   ok: {const: true}
-                  sealed_bytes_after: {type: integer, description: 'size of the log on disk, spare segments included'}
+                  sealed_bytes_after: {type: integer, format: int64, description: 'size of the log on disk, spare segments included'}
                   finished: {type: boolean, description: false if it is still running after 10 s}
                   limits_applied: {const: false}
         default: {$ref: '#/components/responses/Error'}
   /admin/erase:
     post:
+      operationId: erase
       summary: Remove deleted data from this node's files, and wait for it
       description: |
         Returns when nothing that was deleted before the call is left in this node's files, except what `kept` names. It is not
@@ -2185,7 +2293,7 @@ paths:
                 properties:
                   ok: {const: true}
                   complete: {type: boolean, description: false if anything was kept}
-                  segments: {type: integer, description: how many were removed or rewritten}
+                  segments: {type: integer, format: int64, description: how many were removed or rewritten}
                   kept:
                     type: array
                     description: what may still hold deleted data
@@ -2199,10 +2307,11 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/release:
     post:
+      operationId: releaseSealed
       summary: Does nothing
       description: The C program's tests release held syncs with it. Here no sync is ever held.
       x-role: admin
-      requestBody: {description: ignored, required: false, content: {application/octet-stream: {}}}
+      requestBody: {description: ignored, required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200':
           description: The result
@@ -2217,6 +2326,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /admin/backup:
     get:
+      operationId: listBackupFiles
       summary: The files of the log that make up a backup
       description: |
         Lists a consistent set of checkpoints and segments, up to what is durable and, in a cluster, committed. Each node lists
@@ -2228,6 +2338,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /admin/backup/{piece}:
     get:
+      operationId: readBackupFile
       summary: Read part of a listed file
       description: |
         Returns up to `max_bytes` from `offset`, and never more than is committed. 410 `file_gone` means that the file was
@@ -2236,13 +2347,14 @@ paths:
       x-role: admin
       parameters:
         - {name: piece, in: path, required: true, description: 'its name and id from the list, as `name@id`', schema: {type: string, minLength: 3, maxLength: 128}}
-        - {name: offset, in: query, description: the first byte to return, schema: {type: integer, minimum: 0, default: 0}}
-        - {name: max_bytes, in: query, description: maximum size of the response, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: offset, in: query, description: the first byte to return, schema: {type: integer, format: int64, minimum: 0, default: 0}}
+        - {name: max_bytes, in: query, description: maximum size of the response, schema: {type: integer, format: int64, minimum: 1, maximum: 16777216, default: 1048576}}
       responses:
-        '200': {description: The bytes, content: {application/octet-stream: {}}}
+        '200': {description: The bytes, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
         default: {$ref: '#/components/responses/Error'}
   /openapi.json:
     get:
+      operationId: getSpecification
       summary: This document
       security: []
       responses:
@@ -2250,6 +2362,7 @@ paths:
         '304': {description: Unchanged since the `ETag` in `If-None-Match`}
   /docs:
     get:
+      operationId: getGuide
       summary: The guide, beginning with the quick start
       description: Documents are compressed if `Accept-Encoding` allows gzip.
       security: []
@@ -2258,6 +2371,7 @@ paths:
         '304': {description: Unchanged since the `ETag` in `If-None-Match`}
   /docs/{page}:
     get:
+      operationId: getGuidePage
       summary: 'A page: `concepts`, `api`, `operations`, … and `reference`, which is this document'
       security: []
       parameters:
@@ -2268,6 +2382,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /docs/errors:
     get:
+      operationId: getErrorGuide
       summary: What every error code means
       security: []
       responses:
@@ -2275,6 +2390,7 @@ paths:
         '304': {description: Unchanged since the `ETag` in `If-None-Match`}
   /:
     get:
+      operationId: getRoot
       summary: Redirects to the console
       security: []
       responses:
@@ -2282,6 +2398,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /console:
     get:
+      operationId: getConsole
       summary: The web console
       description: A static page that loads its data through this API, with the user's token. Has an `ETag`, and is compressed if the client accepts gzip.
       security: []
@@ -2290,6 +2407,7 @@ paths:
         '304': {description: Unchanged since the `ETag` in `If-None-Match`}
   /console/{file}:
     get:
+      operationId: getConsoleFile
       summary: The console's scripts and styles
       security: []
       parameters:
@@ -2308,49 +2426,49 @@ components:
     filter_header: {name: header, in: query, description: 'only messages with this header, as `name:value`. The name matches in any case', schema: {type: string}}
     schedule: {name: schedule, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     registry_subject: {name: subject, in: path, required: true, description: "its name; one outside the token's prefix gets that prefix", schema: {type: string}}
-    registry_schema: {name: schema, in: path, required: true, description: "its id", schema: {type: integer}}
+    registry_schema: {name: schema, in: path, required: true, description: "its id", schema: {type: integer, format: int64}}
     registry_version: {name: version, in: path, required: true, description: "a number, or `latest`", schema: {type: string}}
     registry_format: {name: format, in: query, description: "`serialized` gives a Protobuf schema as a descriptor in base64", schema: {type: string}}
     registry_deleted: {name: deleted, in: query, description: "include what was deleted softly", schema: {type: boolean}}
     registry_deletedOnly: {name: deletedOnly, in: query, description: "only what was deleted softly", schema: {type: boolean}}
-    registry_offset: {name: offset, in: query, description: "how many to skip", schema: {type: integer}}
-    registry_limit: {name: limit, in: query, description: "how many to list; all if negative", schema: {type: integer}}
+    registry_offset: {name: offset, in: query, description: "how many to skip", schema: {type: integer, format: int64}}
+    registry_limit: {name: limit, in: query, description: "how many to list; all if negative", schema: {type: integer, format: int64}}
     registry_subjectPrefix: {name: subjectPrefix, in: query, description: "only names that begin with this", schema: {type: string}}
     registry_permanent: {name: permanent, in: query, description: "remove what was deleted softly", schema: {type: boolean}}
     registry_verbose: {name: verbose, in: query, description: "say why it is incompatible", schema: {type: boolean}}
     registry_defaultToGlobal: {name: defaultToGlobal, in: query, description: "show the default if the subject has no setting", schema: {type: boolean}}
     stream: {name: stream, in: path, required: true, description: 'up to 1024 bytes; it may have slashes', schema: {type: string}}
     stream_closed: {name: Stream-Closed, in: header, description: '`true` closes the stream permanently', schema: {type: string}}
-    delay_ms: {name: delay_ms, in: query, description: how long queue groups hold the message back; other readers see it at once, schema: {type: integer, minimum: 0, maximum: 31622400000}}
-    deliver_at_ms: {name: deliver_at_ms, in: query, description: 'like `delay_ms`, but as a time in Unix milliseconds', schema: {type: integer, minimum: 0, maximum: 35184372088832}}
+    delay_ms: {name: delay_ms, in: query, description: how long queue groups hold the message back; other readers see it at once, schema: {type: integer, format: int64, minimum: 0, maximum: 31622400000}}
+    deliver_at_ms: {name: deliver_at_ms, in: query, description: 'like `delay_ms`, but as a time in Unix milliseconds', schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
     receipt: {name: receipt, in: query, description: 'a single receipt, instead of a body', schema: {type: string}}
-    lease_ms: {name: lease_ms, in: query, description: "how long the lease lasts from now. Default: the group's setting", schema: {type: integer, minimum: 1, maximum: 43200000}}
+    lease_ms: {name: lease_ms, in: query, description: "how long the lease lasts from now. Default: the group's setting", schema: {type: integer, format: int64, minimum: 1, maximum: 43200000}}
     reason: {name: reason, in: query, description: 'what went wrong; a dead letter keeps the first 256 bytes', schema: {type: string}}
     namespace: {name: ns, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     kv_key: {name: key, in: path, required: true, description: percent-encoded bytes, schema: {type: string, minLength: 1, maxLength: 1024}}
     queue_group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
     topic: {name: topic, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
-    linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long the leader may take to confirm that it is up to date, before 503; 0 means the default', schema: {type: integer, minimum: 0, maximum: 600000}}
-    read_timeout_ms: {name: timeout_ms, in: query, description: 'the same as `linearizable_timeout_ms`, if that is omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
-    partition: {name: partition, in: query, description: 'Default: the hash of `key`, or else of `idempotency_key`, or else round robin by group commit', schema: {type: integer, minimum: 0}}
+    linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long the leader may take to confirm that it is up to date, before 503; 0 means the default', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
+    read_timeout_ms: {name: timeout_ms, in: query, description: 'the same as `linearizable_timeout_ms`, if that is omitted', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
+    partition: {name: partition, in: query, description: 'Default: the hash of `key`, or else of `idempotency_key`, or else round robin by group commit', schema: {type: integer, format: int64, minimum: 0}}
     key: {name: key, in: query, description: URL-encoded bytes, schema: {type: string}}
     if_match: {name: If-Match, in: header, description: 'the key must have one of these entity tags (its cas in double quotes), or for `*` must exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
     if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or for `*` must not exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
     idempotency_key: {name: idempotency_key, in: query, description: 'a repeat within the window returns the original offset. Each partition knows only its own keys. Without `partition` and `key`, this key picks the partition, so that a retry finds the first attempt', schema: {type: string, minLength: 1, maxLength: 512}}
-    timeout_ms: {name: timeout_ms, in: query, description: 'how long to wait for the commit; after that the response is 200 with `synced:false` and `batch_id:0`, and the write continues. 0 responds at once. Without it, a slow commit gets 504. A write that the log cannot take in this time gets 503, and is not stored', schema: {type: integer, minimum: 0, maximum: 600000}}
+    timeout_ms: {name: timeout_ms, in: query, description: 'how long to wait for the commit; after that the response is 200 with `synced:false` and `batch_id:0`, and the write continues. 0 responds at once. Without it, a slow commit gets 504. A write that the log cannot take in this time gets 503, and is not stored', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
     keep_headers: {name: keep_headers, in: query, description: 'request headers to store with the message, separated by commas; only the first of a repeated header is kept. Not `Authorization`, or connection headers such as `Host` and `Content-Length`', schema: {type: string, maxLength: 1024}}
     timing: {name: timing, in: query, description: add the time of each stage to the response, schema: {type: boolean, default: false}}
-    ts_ms: {name: ts_ms, in: query, description: "event time. Default: the server's clock", schema: {type: integer, minimum: 0}}
+    ts_ms: {name: ts_ms, in: query, description: "event time. Default: the server's clock", schema: {type: integer, format: int64, minimum: 0}}
     concern: {name: concern, in: query, description: "what to wait for. `async`: the leader's disk, but a majority if there is an idempotency_key. `sync-majority`: a majority's disks. `sync-all`: every voter's disk; a 504 says how many have it. Default: the cluster's setting. On a single node they are all the same", schema: {enum: [async, sync-majority, sync-all]}}
     durable: {name: durable, in: query, description: 'raises the concern `async` to a majority; refused by a rocket topic', schema: {type: boolean, default: false}}
     list_search: {name: search, in: query, description: 'only names that contain this, case-insensitive', schema: {type: string, minLength: 1, maxLength: 249}}
-    list_offset: {name: offset, in: query, description: skip this many entries; for lists that are not sorted by name, schema: {type: integer, minimum: 0}}
+    list_offset: {name: offset, in: query, description: skip this many entries; for lists that are not sorted by name, schema: {type: integer, format: int64, minimum: 0}}
     whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit or a member", schema: {type: boolean, default: false}}
-    query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, minimum: 1, maximum: 600000, default: 30000}}
+    query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
-    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, 504 if it is not committed in time", schema: {type: integer, minimum: 0}}
-    expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, minimum: 0}}
+    min_batch_id: {name: Ayder-Min-Batch-Id, in: header, description: "a write's `Ayder-Batch-Id` or `batch_id`; the read sees that write on any node. 416 `unknown_batch` if the leader's log does not reach it, 504 if it is not committed in time", schema: {type: integer, format: int64, minimum: 0}}
+    expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
     Redirect:
       description: 'This node is not the leader and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query'
@@ -2359,9 +2477,9 @@ components:
     RegistryVersion: {description: "A schema", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
     RegistryText: {description: "The schema's text", content: {application/vnd.schemaregistry.v1+json: {schema: {}}}}
     RegistryNames: {description: "Names", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: string}}}}}
-    RegistryNumbers: {description: "Versions", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: integer}}}}}
-    RegistryNumber: {description: "The version", content: {application/vnd.schemaregistry.v1+json: {schema: {type: integer}}}}
-    RegistryUses: {description: "Subjects and versions", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: object, properties: {subject: {type: string}, version: {type: integer}}}}}}}
+    RegistryNumbers: {description: "Versions", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: integer, format: int64}}}}}
+    RegistryNumber: {description: "The version", content: {application/vnd.schemaregistry.v1+json: {schema: {type: integer, format: int64}}}}
+    RegistryUses: {description: "Subjects and versions", content: {application/vnd.schemaregistry.v1+json: {schema: {type: array, items: {type: object, properties: {subject: {type: string}, version: {type: integer, format: int64}}}}}}}
     RegistryVerdict: {description: "Whether it is compatible", content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, properties: {is_compatible: {type: boolean}, messages: {type: array, items: {type: string}}}}}}}
     RegistrySetting: {description: "The level, as `compatibilityLevel`; a PUT returns its body", content: {application/vnd.schemaregistry.v1+json: {schema: {type: object, additionalProperties: {type: string}}}}}
     RegistryError: {description: "An error with Confluent's `error_code`, or a redirect to the leader", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/Error'}}}}
@@ -2374,9 +2492,9 @@ components:
       properties:
         state: {enum: [running, paused, failing]}
         reason: {type: string, description: why it is not running}
-        last_success_ms: {type: integer}
-        successes: {type: integer, description: ticks written or jobs delivered}
-        failures: {type: integer, description: attempts that failed}
+        last_success_ms: {type: integer, format: int64}
+        successes: {type: integer, format: int64, description: ticks written or jobs delivered}
+        failures: {type: integer, format: int64, description: attempts that failed}
     ScheduleSpec:
       type: object
       required: [cron, topic]
@@ -2384,7 +2502,7 @@ components:
         cron: {type: string, description: 'five fields, or six with the second first; `@daily` and the like; or `@every 90s`'}
         zone: {type: string, default: UTC, description: 'such as `Europe/Berlin`'}
         topic: {type: string}
-        partition: {type: integer, minimum: 0, description: 'Default: that of the key, or 0'}
+        partition: {type: integer, format: int64, minimum: 0, description: 'Default: that of the key, or 0'}
         key: {type: string}
         headers: {type: object, additionalProperties: {type: string}}
         value: {description: 'a string is stored as its text, and other JSON as it is; responses show the text'}
@@ -2418,16 +2536,16 @@ components:
     Percentiles:
       type: object
       description: microseconds
-      properties: {count: {type: integer}, p50_us: {type: number}, p90_us: {type: number}, p99_us: {type: number}, p99_9_us: {type: number}, p99_99_us: {type: number}, p99_999_us: {type: number}, max_us: {type: number}}
-    Topic: {type: object, required: [ok, topic, partitions], properties: {ok: {const: true}, topic: {type: string}, partitions: {type: integer}}}
+      properties: {count: {type: integer, format: int64}, p50_us: {type: number}, p90_us: {type: number}, p99_us: {type: number}, p99_9_us: {type: number}, p99_99_us: {type: number}, p99_999_us: {type: number}, max_us: {type: number}}
+    Topic: {type: object, required: [ok, topic, partitions], properties: {ok: {const: true}, topic: {type: string}, partitions: {type: integer, format: int64}}}
     BackupList:
       type: object
       required: [log, index, time_ms, whole_from, pieces]
       properties:
         log: {type: string, description: id of the log}
-        index: {type: integer, description: the index of the last frame in the files}
-        time_ms: {type: integer, description: when that was written}
-        whole_from: {type: integer, description: the files hold everything that was live at this index or any later one}
+        index: {type: integer, format: int64, description: the index of the last frame in the files}
+        time_ms: {type: integer, format: int64, description: when that was written}
+        whole_from: {type: integer, format: int64, description: the files hold everything that was live at this index or any later one}
         incomplete: {type: boolean, description: present if the server found messages missing at its start}
         pieces: {type: array, items: {$ref: '#/components/schemas/BackupPiece'}}
     BackupPiece:
@@ -2436,31 +2554,31 @@ components:
       properties:
         name: {type: string}
         id: {type: string, description: distinguishes files with the same name}
-        size: {type: integer, description: how many bytes belong to the backup}
-        first: {type: integer, description: the first index that it covers}
-        last: {type: integer, description: the last index that it covers}
-        reach: {type: integer, description: 'for a checkpoint, the newest index that any part of it reflects; 0 for a segment'}
+        size: {type: integer, format: int64, description: how many bytes belong to the backup}
+        first: {type: integer, format: int64, description: the first index that it covers}
+        last: {type: integer, format: int64, description: the last index that it covers}
+        reach: {type: integer, format: int64, description: 'for a checkpoint, the newest index that any part of it reflects; 0 for a segment'}
         rewritten: {type: boolean, description: deleted data may have been removed from it}
     PipelineMade:
       type: object
       required: [ok, name, id]
-      properties: {ok: {const: true}, name: {type: string}, id: {type: integer, description: changes if the pipeline is deleted and recreated}}
+      properties: {ok: {const: true}, name: {type: string}, id: {type: integer, format: int64, description: changes if the pipeline is deleted and recreated}}
     Pipeline:
       type: object
       required: [name, id, created_batch_id, state, reason, lag, rows, steps, lost, scanned, skipped, late]
       properties:
         name: {type: string}
-        id: {type: integer}
-        created_batch_id: {type: integer}
+        id: {type: integer, format: int64}
+        created_batch_id: {type: integer, format: int64}
         state: {enum: [running, waiting, failed]}
         reason: {type: [string, 'null'], description: why it waits or has failed}
-        lag: {type: integer, description: messages that it has not read yet}
-        rows: {type: integer, description: rows written}
-        steps: {type: integer}
-        lost: {type: integer, description: messages that were deleted before it could read or reread them}
-        scanned: {type: [integer, 'null'], description: 'messages read, not counting rereads after a restart; null on a node that does not run it'}
-        skipped: {type: [integer, 'null'], description: scanned messages that do not decode or have no time}
-        late: {type: [integer, 'null'], description: 'scanned messages that arrived after their windows closed, and are in no row'}
+        lag: {type: integer, format: int64, description: messages that it has not read yet}
+        rows: {type: integer, format: int64, description: rows written}
+        steps: {type: integer, format: int64}
+        lost: {type: integer, format: int64, description: messages that were deleted before it could read or reread them}
+        scanned: {type: [integer, 'null'], format: int64, description: 'messages read, not counting rereads after a restart; null on a node that does not run it'}
+        skipped: {type: [integer, 'null'], format: int64, description: scanned messages that do not decode or have no time}
+        late: {type: [integer, 'null'], format: int64, description: 'scanned messages that arrived after their windows closed, and are in no row'}
         first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
         left_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
         right_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
@@ -2470,13 +2588,13 @@ components:
       required: [topic]
       properties:
         topic: {$ref: '#/components/schemas/Name'}
-        partition: {type: integer, minimum: -1, description: 'omitted or -1: all'}
+        partition: {type: integer, format: int64, minimum: -1, description: 'omitted or -1: all'}
         group: {$ref: '#/components/schemas/GroupName', description: start at this group's committed offsets}
-        offset: {type: integer, minimum: 0, description: inclusive}
-        from_offset: {type: integer, minimum: 0, description: another name for offset}
-        to_offset: {type: integer, minimum: 0, description: 'exclusive, in every partition; not in pipelines'}
-        offsets: {type: object, additionalProperties: {type: integer, minimum: 0}, description: 'an offset for each partition, by number; not with partition'}
-        limit: {type: integer, minimum: 1, description: 'how many messages to scan. Default: all'}
+        offset: {type: integer, format: int64, minimum: 0, description: inclusive}
+        from_offset: {type: integer, format: int64, minimum: 0, description: another name for offset}
+        to_offset: {type: integer, format: int64, minimum: 0, description: 'exclusive, in every partition; not in pipelines'}
+        offsets: {type: object, additionalProperties: {type: integer, format: int64, minimum: 0}, description: 'an offset for each partition, by number; not with partition'}
+        limit: {type: integer, format: int64, minimum: 1, description: 'how many messages to scan. Default: all'}
         decode: {$ref: '#/components/schemas/Decode'}
     Decode:
       type: object
@@ -2486,18 +2604,18 @@ components:
         encoding: {enum: [json, binary, confluent, container], description: '`confluent` has a magic byte and a schema id before the value; `container` is a whole Avro file'}
         schema_text: {type: string, description: "an Avro schema or a .proto file. It is the writer's schema, or the reader's with `schema_id` or `container`"}
         descriptor_set_b64: {type: string, contentEncoding: base64, description: 'a FileDescriptorSet, instead of a .proto file'}
-        schema_id: {type: integer, description: of a registered schema}
+        schema_id: {type: integer, format: int64, description: of a registered schema}
         message: {type: string, description: 'the name of the Protobuf message'}
         apply_defaults: {type: boolean, description: 'give missing fields their defaults. If omitted, this applies to all but proto2 fields that declare none'}
         field_aliases: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'alternative names for a field, tried in order'}
         time_fields: {type: array, items: {type: string}, maxItems: 256, description: 'fields whose strings and numbers (Unix milliseconds) are times: they group and join by instant and are shown in UTC. Any other value becomes null'}
     FieldCounts:
       type: object
-      additionalProperties: {type: integer}
+      additionalProperties: {type: integer, format: int64}
       description: for each field that the request names, how many scanned messages had it (null counts). Absent if it names none
     UnusableCounts:
       type: object
-      additionalProperties: {type: integer}
+      additionalProperties: {type: integer, format: int64}
       description: by field, how many values were not numbers in a sum or average, or not times in one of `time_fields`. Absent if there were none
     Condition:
       type: object
@@ -2524,11 +2642,11 @@ components:
           additionalProperties: false
           properties:
             type: {enum: [tumbling, hopping, session], default: tumbling}
-            size_ms: {type: integer, minimum: 1}
-            advance_ms: {type: integer, minimum: 1, description: of a hopping window}
-            gap_ms: {type: integer, minimum: 1, description: 'for session windows: the idle time that ends one'}
+            size_ms: {type: integer, format: int64, minimum: 1}
+            advance_ms: {type: integer, format: int64, minimum: 1, description: of a hopping window}
+            gap_ms: {type: integer, format: int64, minimum: 1, description: 'for session windows: the idle time that ends one'}
             ts_field: {type: string, description: 'Unix milliseconds or RFC 3339. Default: the time in the log'}
-            allowed_lateness_ms: {type: integer, minimum: 0, description: for pipelines}
+            allowed_lateness_ms: {type: integer, format: int64, minimum: 0, description: for pipelines}
         aggregate:
           type: object
           additionalProperties: false
@@ -2550,15 +2668,15 @@ components:
           additionalProperties: false
           properties:
             left_fields: {type: array, items: {type: string}, description: 'empty: the whole message'}
-            emit_rows: {type: integer, minimum: 0, maximum: 100000, description: 'Default: 0 with measures; without them 200, or every match within `source.limit` if that is given'}
+            emit_rows: {type: integer, format: int64, minimum: 0, maximum: 100000, description: 'Default: 0 with measures; without them 200, or every match within `source.limit` if that is given'}
     Join:
       type: object
       additionalProperties: false
-      required: [left, right, on]
+      required: [left, right, 'on']
       properties:
         left: {$ref: '#/components/schemas/Source'}
         right: {$ref: '#/components/schemas/Source'}
-        on:
+        'on':
           type: object
           additionalProperties: false
           description: the same number of fields on each side, compared in order
@@ -2575,8 +2693,8 @@ components:
           type: object
           additionalProperties: false
           properties:
-            size_ms: {type: integer, minimum: 0, default: 60000}
-            allowed_lateness_ms: {type: integer, minimum: 0, default: 0}
+            size_ms: {type: integer, format: int64, minimum: 0, default: 60000}
+            allowed_lateness_ms: {type: integer, format: int64, minimum: 0, default: 0}
             ts_field: {type: string, description: 'Unix milliseconds or RFC 3339. Default: the time in the log'}
             left_ts_field: {type: string, description: ts_field for one side}
             right_ts_field: {type: string}
@@ -2586,7 +2704,7 @@ components:
           properties:
             left_fields: {type: array, items: {type: string}, description: 'empty: the whole message'}
             right_fields: {type: array, items: {type: string}}
-            max_rows: {type: integer, minimum: 1, maximum: 100000, default: 200}
+            max_rows: {type: integer, format: int64, minimum: 1, maximum: 100000, default: 200}
             missing_as: {enum: ['null', empty], default: 'null', description: 'how to show a missing field, and the missing side of an outer join: both as null, or omitted and as an empty object'}
         dedupe_once: {type: boolean, default: false}
         dedupe:
@@ -2607,8 +2725,8 @@ components:
             properties:
               key: {type: string, description: 'the keys joined by `|`, `null` for one that is missing'}
               keys: {type: array, items: {type: [string, 'null']}}
-              left_ts_ms: {type: [integer, 'null']}
-              right_ts_ms: {type: [integer, 'null']}
+              left_ts_ms: {type: [integer, 'null'], format: int64}
+              right_ts_ms: {type: [integer, 'null'], format: int64}
               left: {description: 'the fields, or the whole message; null (or, as `missing_as` says, an empty object) without a partner'}
               right: {description: the same}
         next_offsets: {$ref: '#/components/schemas/JoinOffsets'}
@@ -2623,22 +2741,22 @@ components:
           type: object
           required: [left_scanned, right_scanned, rows, watermark_ms, outer_left, outer_right, late_left, late_right, dedupe_once]
           properties:
-            left_scanned: {type: integer}
-            right_scanned: {type: integer}
+            left_scanned: {type: integer, format: int64}
+            right_scanned: {type: integer, format: int64}
             left_fields: {$ref: '#/components/schemas/FieldCounts'}
             right_fields: {$ref: '#/components/schemas/FieldCounts'}
             left_unusable: {$ref: '#/components/schemas/UnusableCounts'}
             right_unusable: {$ref: '#/components/schemas/UnusableCounts'}
-            left_skipped: {type: integer, description: 'messages that do not decode, or have no time'}
-            right_skipped: {type: integer}
+            left_skipped: {type: integer, format: int64, description: 'messages that do not decode, or have no time'}
+            right_skipped: {type: integer, format: int64}
             left_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
             right_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
-            rows: {type: integer}
-            watermark_ms: {type: [integer, 'null'], description: 'null: a side had no message'}
-            outer_left: {type: integer}
-            outer_right: {type: integer}
-            late_left: {type: integer, description: always 0}
-            late_right: {type: integer, description: always 0}
+            rows: {type: integer, format: int64}
+            watermark_ms: {type: [integer, 'null'], format: int64, description: 'null: a side had no message'}
+            outer_left: {type: integer, format: int64}
+            outer_right: {type: integer, format: int64}
+            late_left: {type: integer, format: int64, description: always 0}
+            late_right: {type: integer, format: int64, description: always 0}
             dedupe_once: {type: boolean}
         truncated: {type: boolean}
         truncated_by: {enum: [limit, rows, memory, time, output]}
@@ -2649,9 +2767,9 @@ components:
       description: an offset for a side that reads one partition; otherwise an object to pass as `offsets`
       required: [left, right]
       properties:
-        left: {oneOf: [{type: integer}, {type: object, additionalProperties: {type: integer}}]}
-        right: {oneOf: [{type: integer}, {type: object, additionalProperties: {type: integer}}]}
-    SchemaID: {type: object, required: [ok, id], properties: {ok: {const: true}, id: {type: integer}}}
+        left: {oneOf: [{type: integer, format: int64}, {type: object, additionalProperties: {type: integer, format: int64}}]}
+        right: {oneOf: [{type: integer, format: int64}, {type: object, additionalProperties: {type: integer, format: int64}}]}
+    SchemaID: {type: object, required: [ok, id], properties: {ok: {const: true}, id: {type: integer, format: int64}}}
     QueryResult:
       type: object
       required: [ok, rows, aggregates, source, stats, truncated]
@@ -2669,26 +2787,26 @@ components:
               key: {type: string, description: '`f1=v1|f2=v2`. 7 and "7" look the same here; `group` tells them apart'}
               overflowed: {type: array, items: {type: string}, description: measures that are null because their sum is beyond a 64-bit float}
               group: {type: object, additionalProperties: true}
-              window_start_ms: {type: integer}
-              window_end_ms: {type: integer, description: exclusive}
+              window_start_ms: {type: integer, format: int64}
+              window_end_ms: {type: integer, format: int64, description: exclusive}
         source:
           type: object
           required: [topic, group, partition, consumed]
           properties:
             topic: {type: string}
             group: {type: [string, 'null']}
-            partition: {type: [integer, 'null']}
-            next_offset: {type: integer, description: of a single partition}
-            next_offsets: {type: object, additionalProperties: {type: integer}, description: of all partitions}
-            remaining: {type: integer, description: messages that were not scanned}
-            consumed: {type: integer}
+            partition: {type: [integer, 'null'], format: int64}
+            next_offset: {type: integer, format: int64, description: of a single partition}
+            next_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: of all partitions}
+            remaining: {type: integer, format: int64, description: messages that were not scanned}
+            consumed: {type: integer, format: int64}
         stats:
           type: object
           required: [scanned, matched, skipped]
           properties:
-            scanned: {type: integer}
-            matched: {type: integer}
-            skipped: {type: integer, description: 'messages that do not decode, or lack a time that is needed'}
+            scanned: {type: integer, format: int64}
+            matched: {type: integer, format: int64}
+            skipped: {type: integer, format: int64, description: 'messages that do not decode, or lack a time that is needed'}
             fields: {$ref: '#/components/schemas/FieldCounts'}
             unusable: {$ref: '#/components/schemas/UnusableCounts'}
             first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
@@ -2700,12 +2818,12 @@ components:
       type: object
       description: the first skipped message, if any; for a pipeline, the first since this node started running it
       required: [partition, offset, reason]
-      properties: {partition: {type: integer}, offset: {type: integer}, reason: {type: string}}
+      properties: {partition: {type: integer, format: int64}, offset: {type: integer, format: int64}, reason: {type: string}}
     QueryLimits:
       type: object
       description: the limits that applied
       required: [timeout_ms, memory_bytes, output_bytes]
-      properties: {timeout_ms: {type: integer}, memory_bytes: {type: integer}, output_bytes: {type: integer}}
+      properties: {timeout_ms: {type: integer, format: int64}, memory_bytes: {type: integer, format: int64}, output_bytes: {type: integer, format: int64}}
     Progress:
       type: string
       description: |
@@ -2717,32 +2835,32 @@ components:
       properties:
         ok: {const: true}
         deleted: {type: boolean, description: of a DELETE}
-        cas: {type: integer}
+        cas: {type: integer, format: int64}
         sealed: {const: true}
         durable: {type: boolean}
         mode: {const: sealed}
         synced: {type: boolean}
-        batch_id: {type: integer}
-        acked_nodes: {type: integer}
-        recv_parse_us: {type: integer}
-        queue_us: {type: integer}
-        produce_us: {type: integer}
-        sync_wait_us: {type: integer}
-        server_us: {type: integer}
+        batch_id: {type: integer, format: int64}
+        acked_nodes: {type: integer, format: int64}
+        recv_parse_us: {type: integer, format: int64}
+        queue_us: {type: integer, format: int64}
+        produce_us: {type: integer, format: int64}
+        sync_wait_us: {type: integer, format: int64}
+        server_us: {type: integer, format: int64}
     KVValue:
       type: object
       required: [value, cas]
       properties:
         value: {type: string, contentEncoding: base64}
-        cas: {type: integer}
+        cas: {type: integer, format: int64}
         role: {const: follower}
     KVMeta:
       type: object
       required: [cas, ttl_ms, size]
       properties:
-        cas: {type: integer}
-        ttl_ms: {type: [integer, 'null'], description: the time remaining}
-        size: {type: integer, description: of the value in bytes}
+        cas: {type: integer, format: int64}
+        ttl_ms: {type: [integer, 'null'], format: int64, description: the time remaining}
+        size: {type: integer, format: int64, description: of the value in bytes}
         role: {const: follower}
     KVPage:
       type: object
@@ -2756,16 +2874,16 @@ components:
             properties:
               key: {type: string}
               key_b64: {type: string, contentEncoding: base64, description: instead of key where it is not UTF-8}
-              cas: {type: integer}
-              ttl_ms: {type: [integer, 'null']}
-              size: {type: integer}
-        count: {type: integer}
+              cas: {type: integer, format: int64}
+              ttl_ms: {type: [integer, 'null'], format: int64}
+              size: {type: integer, format: int64}
+        count: {type: integer, format: int64}
         last_event_id: {type: string, description: pass it as Last-Event-ID to watch for changes made after this page}
         truncated: {type: boolean, description: more may follow}
         next_after: {type: string}
         next_after_b64: {type: string, contentEncoding: base64}
         role: {const: follower}
-    Place: {type: object, required: [topic, partition], properties: {topic: {type: string}, partition: {type: integer}}}
+    Place: {type: object, required: [topic, partition], properties: {topic: {type: string}, partition: {type: integer, format: int64}}}
     Assignment:
       type: object
       required: [ok, group, member, session_ms, heartbeat_ms, generation, assigned, revoked]
@@ -2773,9 +2891,9 @@ components:
         ok: {const: true}
         group: {type: string}
         member: {type: string}
-        session_ms: {type: integer}
-        heartbeat_ms: {type: integer, description: call again within this time; it is short while partitions move}
-        generation: {type: integer, description: log index of the group's last change}
+        session_ms: {type: integer, format: int64}
+        heartbeat_ms: {type: integer, format: int64, description: call again within this time; it is short while partitions move}
+        generation: {type: integer, format: int64, description: log index of the group's last change}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that the member owns}
         revoked: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that it must stop handling before it acknowledges this generation}
     Polled:
@@ -2787,7 +2905,7 @@ components:
           items:
             allOf: [{$ref: '#/components/schemas/Place'}, {$ref: '#/components/schemas/Message'}]
             description: as in a page, and `topic`
-        count: {type: integer}
+        count: {type: integer, format: int64}
         partitions:
           type: array
           items:
@@ -2795,12 +2913,12 @@ components:
             required: [topic, partition, next_offset, committed_offset]
             properties:
               topic: {type: string}
-              partition: {type: integer}
-              next_offset: {type: integer, description: commit this when the messages are handled}
-              committed_offset: {type: [integer, 'null']}
+              partition: {type: integer, format: int64}
+              next_offset: {type: integer, format: int64, description: commit this when the messages are handled}
+              committed_offset: {type: [integer, 'null'], format: int64}
         truncated: {type: boolean, description: more messages are available}
-        heartbeat_ms: {type: integer}
-        generation: {type: integer}
+        heartbeat_ms: {type: integer, format: int64}
+        generation: {type: integer, format: int64}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}}
         revoked: {type: array, items: {$ref: '#/components/schemas/Place'}}
     Groups:
@@ -2817,11 +2935,11 @@ components:
               group: {type: string}
               state: {$ref: '#/components/schemas/GroupState'}
               topics: {type: array, items: {type: string}, description: the first 64}
-              members: {type: integer}
-              partitions: {type: integer, description: partitions with a commit or a member}
-              lag: {type: integer, description: unread messages in those partitions}
-        count: {type: integer}
-        total: {type: integer, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
+              members: {type: integer, format: int64}
+              partitions: {type: integer, format: int64, description: partitions with a commit or a member}
+              lag: {type: integer, format: int64, description: unread messages in those partitions}
+        count: {type: integer, format: int64}
+        total: {type: integer, format: int64, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
         truncated: {type: boolean, description: 'there are more: ask with `after`'}
         role: {const: follower}
     GroupState: {enum: [empty, stable, rebalancing], description: 'without members, settled, or moving partitions'}
@@ -2832,7 +2950,7 @@ components:
         ok: {const: true}
         group: {type: string}
         state: {$ref: '#/components/schemas/GroupState'}
-        generation: {type: integer}
+        generation: {type: integer, format: int64}
         members:
           type: array
           items:
@@ -2840,7 +2958,7 @@ components:
             required: [member, session_ms, topics, assigned, revoked]
             properties:
               member: {type: string}
-              session_ms: {type: integer}
+              session_ms: {type: integer, format: int64}
               topics: {type: array, items: {type: string}}
               assigned: {type: array, items: {$ref: '#/components/schemas/Place'}}
               revoked: {type: array, items: {$ref: '#/components/schemas/Place'}}
@@ -2852,13 +2970,13 @@ components:
             required: [topic, partition, committed_offset, earliest_offset, next_offset, lag, member]
             properties:
               topic: {type: string}
-              partition: {type: integer}
-              committed_offset: {type: [integer, 'null']}
-              earliest_offset: {type: integer}
-              next_offset: {type: integer}
-              lag: {type: integer}
+              partition: {type: integer, format: int64}
+              committed_offset: {type: [integer, 'null'], format: int64}
+              earliest_offset: {type: integer, format: int64}
+              next_offset: {type: integer, format: int64}
+              lag: {type: integer, format: int64}
               member: {type: [string, 'null'], description: its owner}
-        lag: {type: integer}
+        lag: {type: integer, format: int64}
         truncated: {type: boolean}
         role: {const: follower}
     TopicSettings:
@@ -2866,13 +2984,13 @@ components:
       required: [topic, partitions, mode, ttl_ms, max_bytes, id, created_batch_id]
       properties:
         topic: {$ref: '#/components/schemas/Name'}
-        partitions: {type: integer}
+        partitions: {type: integer, format: int64}
         mode: {enum: [sealed, rocket]}
-        ttl_ms: {type: integer, description: "the topic's own policy, 0: none"}
-        max_bytes: {type: integer, description: likewise}
+        ttl_ms: {type: integer, format: int64, description: "the topic's own policy, 0: none"}
+        max_bytes: {type: integer, format: int64, description: likewise}
         retain: {$ref: '#/components/schemas/Retain'}
-        id: {type: integer, description: 'its number in the log, which is never reused'}
-        created_batch_id: {type: integer, description: log index of the group commit that created it}
+        id: {type: integer, format: int64, description: 'its number in the log, which is never reused'}
+        created_batch_id: {type: integer, format: int64, description: log index of the group commit that created it}
         compact: {type: boolean, description: it keeps only the newest message of each key}
         compaction: {$ref: '#/components/schemas/Compaction'}
     Retain:
@@ -2885,80 +3003,80 @@ components:
       type: object
       description: only while the topic is compacted
       required: [tombstone_ms, min_lag_ms, max_lag_ms, dirty_ratio, retention]
-      properties: {tombstone_ms: {type: integer}, min_lag_ms: {type: integer}, max_lag_ms: {type: integer}, dirty_ratio: {type: number}, retention: {type: boolean}}
+      properties: {tombstone_ms: {type: integer, format: int64}, min_lag_ms: {type: integer, format: int64}, max_lag_ms: {type: integer, format: int64}, dirty_ratio: {type: number}, retention: {type: boolean}}
     Produced:
       type: object
       required: [ok, offset, partition, batch_id, sealed, durable, mode, synced]
       properties:
         ok: {const: true}
-        offset: {type: integer}
-        partition: {type: integer}
-        batch_id: {type: integer, description: 'log index of the group commit; 0 if the response came before it, for a duplicate, and in rocket topics'}
+        offset: {type: integer, format: int64}
+        partition: {type: integer, format: int64}
+        batch_id: {type: integer, format: int64, description: 'log index of the group commit; 0 if the response came before it, for a duplicate, and in rocket topics'}
         sealed: {type: boolean, description: 'false: a rocket topic'}
         durable: {type: boolean, description: 'on disk; in a cluster, on a majority of the disks'}
         mode: {enum: [sealed, rocket]}
         duplicate: {type: boolean}
         synced: {type: [boolean, 'null'], description: the write concern was met}
-        acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
-        recv_parse_us: {type: integer}
-        queue_us: {type: integer}
-        produce_us: {type: integer}
-        sync_wait_us: {type: integer}
-        server_us: {type: integer}
+        acked_nodes: {type: integer, format: int64, description: 'with `sync-all`: voters that have it'}
+        recv_parse_us: {type: integer, format: int64}
+        queue_us: {type: integer, format: int64}
+        produce_us: {type: integer, format: int64}
+        sync_wait_us: {type: integer, format: int64}
+        server_us: {type: integer, format: int64}
         warning: {type: string, description: '`deliver_at_ms` seems to be in seconds'}
     ProducedMany:
       type: object
       required: [ok, first_offset, count, partition, batch_id, sealed, durable, mode, synced]
       properties:
         ok: {const: true}
-        first_offset: {type: integer, description: "the first line's offset; the others follow it, unless `offsets` is present"}
-        count: {type: integer}
-        offsets: {type: array, items: {type: integer}, description: "every line's offset, if `route` has chosen several partitions"}
-        partitions: {type: array, items: {type: integer}, description: "with `offsets`: every line's partition"}
-        duplicates: {type: integer, description: 'with `offsets`: lines that were already stored'}
+        first_offset: {type: integer, format: int64, description: "the first line's offset; the others follow it, unless `offsets` is present"}
+        count: {type: integer, format: int64}
+        offsets: {type: array, items: {type: integer, format: int64}, description: "every line's offset, if `route` has chosen several partitions"}
+        partitions: {type: array, items: {type: integer, format: int64}, description: "with `offsets`: every line's partition"}
+        duplicates: {type: integer, format: int64, description: 'with `offsets`: lines that were already stored'}
         warning: {type: string, description: 'keys were stored outside their partitions, or `deliver_at_ms` seems to be in seconds'}
-        partition: {type: integer, description: of the first line}
-        batch_id: {type: integer}
+        partition: {type: integer, format: int64, description: of the first line}
+        batch_id: {type: integer, format: int64}
         sealed: {type: boolean, description: 'false: a rocket topic'}
         durable: {type: boolean, description: 'on disk; in a cluster, on a majority of the disks'}
         mode: {enum: [sealed, rocket]}
         duplicate: {type: boolean}
         synced: {type: [boolean, 'null'], description: the write concern was met}
-        acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
-        recv_parse_us: {type: integer}
-        queue_us: {type: integer}
-        produce_us: {type: integer}
-        sync_wait_us: {type: integer}
-        server_us: {type: integer}
+        acked_nodes: {type: integer, format: int64, description: 'with `sync-all`: voters that have it'}
+        recv_parse_us: {type: integer, format: int64}
+        queue_us: {type: integer, format: int64}
+        produce_us: {type: integer, format: int64}
+        sync_wait_us: {type: integer, format: int64}
+        server_us: {type: integer, format: int64}
     ProducedEvents:
       type: object
       required: [ok]
       description: like Produced for one event, and like ProducedMany for a batch; an empty batch has only ok and count
       properties:
         ok: {const: true}
-        offset: {type: integer}
-        first_offset: {type: integer, description: "the first event's offset; the others follow it, unless `offsets` is present"}
-        count: {type: integer}
-        duplicates: {type: integer, description: events that were already stored}
-        offsets: {type: array, items: {type: integer}, description: "every event's offset, if there are duplicates or several partitions"}
-        partitions: {type: array, items: {type: integer}, description: "every event's partition, if there are several"}
-        partition: {type: integer, description: of the first event}
-        batch_id: {type: integer, description: of the last commit}
+        offset: {type: integer, format: int64}
+        first_offset: {type: integer, format: int64, description: "the first event's offset; the others follow it, unless `offsets` is present"}
+        count: {type: integer, format: int64}
+        duplicates: {type: integer, format: int64, description: events that were already stored}
+        offsets: {type: array, items: {type: integer, format: int64}, description: "every event's offset, if there are duplicates or several partitions"}
+        partitions: {type: array, items: {type: integer, format: int64}, description: "every event's partition, if there are several"}
+        partition: {type: integer, format: int64, description: of the first event}
+        batch_id: {type: integer, format: int64, description: of the last commit}
         sealed: {type: boolean, description: 'false: a rocket topic'}
         durable: {type: boolean, description: 'on disk; in a cluster, on a majority of the disks'}
         mode: {enum: [sealed, rocket]}
         duplicate: {type: boolean}
         synced: {type: [boolean, 'null'], description: the write concern was met}
-        acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
-        recv_parse_us: {type: integer}
-        queue_us: {type: integer}
-        produce_us: {type: integer}
-        sync_wait_us: {type: integer}
-        server_us: {type: integer}
+        acked_nodes: {type: integer, format: int64, description: 'with `sync-all`: voters that have it'}
+        recv_parse_us: {type: integer, format: int64}
+        queue_us: {type: integer, format: int64}
+        produce_us: {type: integer, format: int64}
+        sync_wait_us: {type: integer, format: int64}
+        server_us: {type: integer, format: int64}
     CloudEvent:
       type: object
       required: [specversion, id, source, type]
-      additionalProperties: {type: [string, integer, boolean, 'null']}
+      additionalProperties: {type: [string, integer, boolean, 'null'], format: int64}
       properties:
         specversion: {const: '1.0'}
         id: {type: string, minLength: 1}
@@ -2986,27 +3104,27 @@ components:
         ok: {const: true}
         state: {type: string, enum: [running, paused, failing]}
         reason: {type: string, description: 'why it is not running, or why the last request failed'}
-        last_success_ms: {type: integer}
-        successes: {type: integer, description: under this leader}
-        failures: {type: integer, description: under this leader}
+        last_success_ms: {type: integer, format: int64}
+        successes: {type: integer, format: int64, description: under this leader}
+        failures: {type: integer, format: int64, description: under this leader}
         secret: {type: string, description: for a Standard Webhooks library; absent if the leader has another signing key}
         remote: {type: string}
         path: {type: string}
         url: {type: string}
         content_type: {type: string}
-        concurrency: {type: integer}
-        timeout_ms: {type: integer}
+        concurrency: {type: integer, format: int64}
+        timeout_ms: {type: integer, format: int64}
         rate: {type: number}
         paused: {type: boolean}
-    Counted: {type: object, required: [ok, count], properties: {ok: {const: true}, count: {type: integer}}}
+    Counted: {type: object, required: [ok, count], properties: {ok: {const: true}, count: {type: integer, format: int64}}}
     Receipts: {type: object, additionalProperties: false, required: [receipts], properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}}}
     Failure: {type: object, additionalProperties: false, properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}, reason: {type: string, description: the first 256 bytes are kept}}}
     JobPlace:
       type: object
       properties:
         topic: {type: string, description: "Default: the group's topic for a cancel, its dead-letter topic for a redrive"}
-        partition: {type: integer, minimum: 0}
-        offset: {type: integer, minimum: 0}
+        partition: {type: integer, format: int64, minimum: 0}
+        offset: {type: integer, format: int64, minimum: 0}
     Jobs:
       type: object
       required: [ok, jobs, count, truncated]
@@ -3020,12 +3138,12 @@ components:
             properties:
               state: {enum: [leased, delayed, dead]}
               topic: {type: string, description: 'where the message is: a redriven one stays in the dead-letter topic'}
-              partition: {type: integer}
-              offset: {type: integer}
-              attempts: {type: integer, description: 'so far, including a running one'}
-              until_ms: {type: integer, description: when the lease or the delay ends}
+              partition: {type: integer, format: int64}
+              offset: {type: integer, format: int64}
+              attempts: {type: integer, format: int64, description: 'so far, including a running one'}
+              until_ms: {type: integer, format: int64, description: when the lease or the delay ends}
               reason: {type: string, description: of a dead letter}
-        count: {type: integer}
+        count: {type: integer, format: int64}
         truncated: {type: boolean}
         next: {type: string, description: 'if truncated, `after` for the next page'}
         role: {const: follower}
@@ -3042,21 +3160,21 @@ components:
               - type: object
                 required: [attempt, receipt]
                 properties:
-                  attempt: {type: integer, description: 'how many times it has been delivered and not released, including this time'}
+                  attempt: {type: integer, format: int64, description: 'how many times it has been delivered and not released, including this time'}
                   receipt: {type: string, description: identifies this delivery; opaque and URL-safe}
-        count: {type: integer}
-        lease_until_ms: {type: integer, description: "when the leases end, by the server's clock"}
+        count: {type: integer, format: int64}
+        lease_until_ms: {type: integer, format: int64, description: "when the leases end, by the server's clock"}
         limited: {enum: [paused, max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
         created: {const: true, description: this take has created the group}
         warning: {type: string, description: the topic does not exist yet}
     QueueSettings:
       type: object
       properties:
-        lease_ms: {type: integer, minimum: 1, maximum: 43200000, default: 30000}
-        backoff_ms: {type: integer, minimum: 0, default: 1000, description: 'the delay after the first failed attempt, doubling with each further one, plus up to a quarter of jitter. Setting it above `backoff_max_ms` raises that too, unless the request sets both'}
-        backoff_max_ms: {type: integer, minimum: 0, maximum: 31622400000, default: 300000}
-        max_attempts: {type: integer, minimum: 0, default: 5, description: '0: no limit'}
-        max_in_flight: {type: integer, minimum: 1, maximum: 1000000, default: 10000}
+        lease_ms: {type: integer, format: int64, minimum: 1, maximum: 43200000, default: 30000}
+        backoff_ms: {type: integer, format: int64, minimum: 0, default: 1000, description: 'the delay after the first failed attempt, doubling with each further one, plus up to a quarter of jitter. Setting it above `backoff_max_ms` raises that too, unless the request sets both'}
+        backoff_max_ms: {type: integer, format: int64, minimum: 0, maximum: 31622400000, default: 300000}
+        max_attempts: {type: integer, format: int64, minimum: 0, default: 5, description: '0: no limit'}
+        max_in_flight: {type: integer, format: int64, minimum: 1, maximum: 1000000, default: 10000}
         ordered: {type: boolean, default: false, description: 'hand out the messages of each key one at a time, in order'}
         dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group, unless that may be the topic of another tenant; created with the first dead letter. A token reaches a default one only if it reaches TOPIC'}
         paused: {type: boolean, default: false, description: hand out nothing}
@@ -3070,37 +3188,37 @@ components:
       properties:
         topic: {type: string}
         group: {type: string}
-        waiting: {type: integer, description: 'available, or waiting for their key'}
-        in_flight: {type: integer}
-        delayed: {type: integer, description: waiting for a delay or backoff}
-        oldest_ms: {type: integer, description: 'how long the oldest waiting message has waited. Absent if the messages could not be read in time; `waiting` may then include delayed ones'}
-        dead_letters: {type: integer, description: what a redrive would return}
-        dead_pending: {type: integer, description: 'given up, and not yet in the dead-letter topic'}
+        waiting: {type: integer, format: int64, description: 'available, or waiting for their key'}
+        in_flight: {type: integer, format: int64}
+        delayed: {type: integer, format: int64, description: waiting for a delay or backoff}
+        oldest_ms: {type: integer, format: int64, description: 'how long the oldest waiting message has waited. Absent if the messages could not be read in time; `waiting` may then include delayed ones'}
+        dead_letters: {type: integer, format: int64, description: what a redrive would return}
+        dead_pending: {type: integer, format: int64, description: 'given up, and not yet in the dead-letter topic'}
         dead_letter_error: {type: string, description: why those cannot be written; only the leader reports it}
         totals:
           type: object
           required: [delivered, retried, acked, dead, expired, cancelled]
           properties:
-            delivered: {type: integer, description: deliveries}
-            retried: {type: integer, description: "deliveries that were not a message's first"}
-            acked: {type: integer}
-            dead: {type: integer}
-            expired: {type: integer, description: removed by retention before they were done}
-            cancelled: {type: integer, description: cancelled or purged}
+            delivered: {type: integer, format: int64, description: deliveries}
+            retried: {type: integer, format: int64, description: "deliveries that were not a message's first"}
+            acked: {type: integer, format: int64}
+            dead: {type: integer, format: int64}
+            expired: {type: integer, format: int64, description: removed by retention before they were done}
+            cancelled: {type: integer, format: int64, description: cancelled or purged}
         settings: {$ref: '#/components/schemas/QueueSettings'}
     Message:
       type: object
       required: [offset, partition, ts_ms]
       properties:
-        offset: {type: integer}
-        partition: {type: integer}
+        offset: {type: integer, format: int64}
+        partition: {type: integer, format: int64}
         value: {type: [string, 'null'], description: null in a tombstone}
         'null': {const: true, description: only if the value is null}
         value_b64: {type: [string, 'null']}
         key: {type: [string, 'null']}
         key_b64: {type: [string, 'null']}
-        ts_ms: {type: integer}
-        deliver_at_ms: {type: integer, description: 'for a delayed message, when queue groups start handing it out'}
+        ts_ms: {type: integer, format: int64}
+        deliver_at_ms: {type: integer, format: int64, description: 'for a delayed message, when queue groups start handing it out'}
         headers: {type: object, additionalProperties: {type: string}, description: 'a value that is not UTF-8 comes in base64, with _b64 appended to its name'}
     TopicPage:
       type: object
@@ -3109,8 +3227,8 @@ components:
         messages:
           type: array
           items: {$ref: '#/components/schemas/Message'}
-        count: {type: integer}
-        next_offsets: {type: object, additionalProperties: {type: integer}, description: 'the next offset to read, by partition'}
+        count: {type: integer, format: int64}
+        next_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: 'the next offset to read, by partition'}
         cursor: {type: string, description: 'the same, for the next request'}
         truncated: {type: boolean, description: more messages are available}
         role: {const: follower, description: a follower served this response}
@@ -3121,9 +3239,9 @@ components:
         messages:
           type: array
           items: {$ref: '#/components/schemas/Message'}
-        count: {type: integer}
-        next_offset: {type: integer, description: the offset after the last message in this response}
-        committed_offset: {type: [integer, 'null'], description: "the group's offset; if it has none, 0, or null with `AYDER_COMMIT_IS=last`"}
+        count: {type: integer, format: int64}
+        next_offset: {type: integer, format: int64, description: the offset after the last message in this response}
+        committed_offset: {type: [integer, 'null'], format: int64, description: "the group's offset; if it has none, 0, or null with `AYDER_COMMIT_IS=last`"}
         truncated: {type: boolean, description: more messages are available}
         role: {const: follower, description: a follower served this response}
     RegistrySchema:
@@ -3132,10 +3250,10 @@ components:
       properties:
         schema: {type: string, description: 'an Avro schema, a .proto file, or a FileDescriptorProto in base64'}
         schemaType: {enum: [AVRO, PROTOBUF], description: Avro if absent}
-        references: {type: array, items: {type: object, properties: {name: {type: string}, subject: {type: string}, version: {type: integer}}}}
+        references: {type: array, items: {type: object, properties: {name: {type: string}, subject: {type: string}, version: {type: integer, format: int64}}}}
         subject: {type: string, description: in responses}
-        version: {type: integer, description: in responses}
-        id: {type: integer, description: in responses}
+        version: {type: integer, format: int64, description: in responses}
+        id: {type: integer, format: int64, description: in responses}
     Error:
       type: object
       required: [ok, error, message, docs]
@@ -3269,20 +3387,20 @@ components:
             - bad_escape # 400
         message: {type: string}
         docs: {type: string}
-        error_code: {type: integer, description: "below `/registry`: the number that Confluent's clients know"}
-        earliest_offset: {type: integer, description: with 410 and 416}
+        error_code: {type: integer, format: int64, description: "below `/registry`: the number that Confluent's clients know"}
+        earliest_offset: {type: integer, format: int64, description: with 410 and 416}
         attribute: {type: string, description: 'with `bad_cloudevent`: the invalid attribute'}
-        index: {type: integer, description: "with `bad_cloudevent`: the event's position in the batch"}
+        index: {type: integer, format: int64, description: "with `bad_cloudevent`: the event's position in the batch"}
         earliest_cursor: {type: string, description: 'with `cursor_gone`, unless the cursor is from another topic'}
-        next_offset: {type: integer, description: 'with 410, 412 and 416'}
-        current: {type: integer, description: "with 409 `cas_mismatch` and 412 `precondition_failed`: the key's cas, or 0 if it does not exist"}
+        next_offset: {type: integer, format: int64, description: 'with 410, 412 and 416'}
+        current: {type: integer, format: int64, description: "with 409 `cas_mismatch` and 412 `precondition_failed`: the key's cas, or 0 if it does not exist"}
         leader: {type: string, description: 'with 307: host:port'}
         leader_url: {type: string, description: 'with 307: the same with its scheme'}
         committed: {const: true, description: 'with 504 for `sync-all`: a majority has the write'}
         stale: {type: array, items: {type: string}, description: 'with `stale_receipt`: the receipts that came too late'}
-        count: {type: integer, description: 'with `stale_receipt`: how many others took effect'}
+        count: {type: integer, format: int64, description: 'with `stale_receipt`: how many others took effect'}
         rejoin: {const: true, description: 'with `unknown_member`: join again'}
-        acked_nodes: {type: integer, description: 'with 504 for `sync-all`: how many voters have the write'}
+        acked_nodes: {type: integer, format: int64, description: 'with 504 for `sync-all`: how many voters have the write'}
     Member:
       type: object
       additionalProperties: false
@@ -3292,7 +3410,7 @@ components:
         advertise_addr: {type: string, description: 'host:port of its raft listener; required to add'}
         http_addr: {type: string, description: 'host:port for clients; if omitted, the node reports it itself'}
         https_addr: {type: string, description: 'the same for clients that speak TLS'}
-        priority: {type: integer, description: the healthy node with the highest priority leads}
+        priority: {type: integer, format: int64, description: the healthy node with the highest priority leads}
     MemberChanged:
       type: object
       properties:
@@ -3306,9 +3424,9 @@ components:
         ok: {const: true}
         node_id: {type: string, description: the responding node}
         leader: {type: string, description: empty if there is none}
-        term: {type: integer}
+        term: {type: integer, format: int64}
         nodes: {type: array, items: {$ref: '#/components/schemas/Peer'}}
-        count: {type: integer}
+        count: {type: integer, format: int64}
     Peer:
       type: object
       properties:
@@ -3316,32 +3434,32 @@ components:
         raft_addr: {type: string}
         http_addr: {type: string, description: empty if not known}
         https_addr: {type: string, description: 'empty: it serves no TLS, or that is not known'}
-        priority: {type: integer}
+        priority: {type: integer, format: int64}
         voter: {type: boolean}
         self: {type: boolean}
         leader: {type: boolean}
         connected: {type: boolean}
-        match_index: {type: integer}
-        lag: {type: integer, description: entries}
+        match_index: {type: integer, format: int64}
+        lag: {type: integer, format: int64, description: entries}
         progress_known: {type: boolean, description: '`match_index` and `lag` are valid: the leader knows them for all nodes, a follower only for itself'}
-        last_contact_ms: {type: [integer, 'null'], description: 'null: never'}
+        last_contact_ms: {type: [integer, 'null'], format: int64, description: 'null: never'}
     ClusterStatus:
       type: object
       properties:
         ok: {const: true}
         node_id: {type: string}
         role: {enum: [leader, follower, candidate, learner]}
-        role_code: {type: integer, minimum: 0, maximum: 3}
-        term: {type: integer}
+        role_code: {type: integer, format: int64, minimum: 0, maximum: 3}
+        term: {type: integer, format: int64}
         fresh_quorum: {type: boolean}
         leader: {type: [object, 'null'], properties: {node_id: {type: string}, http_addr: {type: string}, https_addr: {type: string}}}
-        commit_index: {type: integer}
-        applied_index: {type: integer}
-        last_index: {type: integer}
-        lag: {type: integer, description: committed entries that this node has not applied yet}
+        commit_index: {type: integer, format: int64}
+        applied_index: {type: integer, format: int64}
+        last_index: {type: integer, format: int64}
+        lag: {type: integer, format: int64, description: committed entries that this node has not applied yet}
         caught_up: {type: boolean}
-        lost_index: {type: integer, description: 'after damage, the index up to which the node must fetch entries again; otherwise 0'}
-        write_concern: {type: integer}
+        lost_index: {type: integer, format: int64, description: 'after damage, the index up to which the node must fetch entries again; otherwise 0'}
+        write_concern: {type: integer, format: int64}
         peers: {type: array, items: {$ref: '#/components/schemas/Peer'}}
         leader_changes:
           type: array
@@ -3350,16 +3468,16 @@ components:
             type: object
             required: [at_ms, term, leader, previous, gap_ms]
             properties:
-              at_ms: {type: integer}
-              term: {type: integer}
+              at_ms: {type: integer, format: int64}
+              term: {type: integer, format: int64}
               leader: {type: string}
               previous: {type: [string, 'null'], description: 'null: the first that it has seen'}
-              gap_ms: {type: [integer, 'null'], description: 'the time from its last contact with the previous leader until it learned of this one, to within 100 ms'}
+              gap_ms: {type: [integer, 'null'], format: int64, description: 'the time from its last contact with the previous leader until it learned of this one, to within 100 ms'}
         version: {type: string, description: of the program}
         advertise_addr: {type: string, description: the Raft address in this node's own settings; empty on a single node}
-        disk_free_bytes: {type: integer, description: for the data directory's file system; 0 if unknown}
-        disk_size_bytes: {type: integer}
+        disk_free_bytes: {type: integer, format: int64, description: for the data directory's file system; 0 if unknown}
+        disk_size_bytes: {type: integer, format: int64}
         disk_full: {type: boolean, description: 'there is no space for another segment, so writes get 507 `disk_full`'}
-        damaged_segments: {type: integer, description: segments of its log that are known to be damaged}
-        clock_ms: {type: integer, description: "this machine's clock, in Unix milliseconds"}
-        clock_correction_ms: {type: integer, description: 'what this node adds to its clock when it leads, because most nodes report a different time'}
+        damaged_segments: {type: integer, format: int64, description: segments of its log that are known to be damaged}
+        clock_ms: {type: integer, format: int64, description: "this machine's clock, in Unix milliseconds"}
+        clock_correction_ms: {type: integer, format: int64, description: 'what this node adds to its clock when it leads, because most nodes report a different time'}
