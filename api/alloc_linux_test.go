@@ -134,7 +134,7 @@ func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 	compressed := strings.Replace(post("/broker/topics/t/produce?partition=0", packed), "Host",
 		"Content-Encoding: gzip\r\nHost", 1)
 	keyed := strings.Replace(post("/broker/topics/t/produce?key=user%207&timing=1&ts_ms=5&concern=async", value),
-		"Host", "X-Ayder-H-Trace: abc\r\nHost", 1)
+		"Host", "X-Ayder-H-Trace: abc\r\nTraceparent: p\r\nTracestate: s\r\nHost", 1)
 	f := newFixture(t, readsOn(t), diskLog(t), loops, func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":4}`)
 	f.call("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)

@@ -231,8 +231,8 @@ func (a *args) setTimes(m *record.Record, to broker.Appender) {
 
 const headerPrefix = "x-ayder-h-"
 
-// requestMessage is a message with the request's key. Its headers are the X-Ayder-H- fields, and the first of each
-// field that keep_headers names.
+// requestMessage is a message with the request's key. Its headers are the X-Ayder-H- fields, the first of each
+// field that keep_headers names, and the trace context.
 func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 	if x.req == nil {
 		s.message = record.Record{HasKey: x.args.has(pKey), Key: x.args.key, Headers: x.parcel.headers}
@@ -240,9 +240,14 @@ func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 	}
 	s.headers = s.headers[:0]
 	var count wire.HeaderCount
+	traced := false
 	for i := range x.req.Fields {
 		f := &x.req.Fields[i]
 		name := f.Name
+		if isNamed(name, traceParent) || isNamed(name, traceState) {
+			traced = true
+			continue
+		}
 		if isFieldOf(name, headerPrefix) {
 			name = name[len(headerPrefix):]
 		} else if !x.args.has(pKeepHeaders) || !listHas(x.args.headers, name) || hasHeader(s.headers, name) {
@@ -255,6 +260,9 @@ func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 			return nil, wire.ErrBadHeader.With("the message header %q occurs twice", name)
 		}
 		s.headers = record.AppendHeader(s.headers, name, f.Value)
+	}
+	if traced {
+		s.headers = appendTrace(s.headers, x.req.Fields)
 	}
 	s.message = record.Record{HasKey: x.args.has(pKey), Key: x.args.key, Headers: s.headers}
 	return &s.message, nil
