@@ -99,6 +99,7 @@ var goodBodies = map[string]string{
 	"/broker/schedules/{schedule}":      `{"cron":"@daily","topic":"t","paused":true}`,
 	"/broker/commit":                    `{"topic":"t","group":"g","partition":0,"offset":0}`,
 	"/broker/topics":                    `{"name":"t","partitions":2}`,
+	"/broker/groups/{group}/commit":     `{"offsets":[{"topic":"t","partition":0,"offset":0}]}`,
 	"/broker/groups/{group}/reset":      `{"topic":"t","to":"earliest"}`,
 	"/broker/groups/{group}/join":       `{"member":"m","topics":["t"],"session_ms":300000}`,
 	"/broker/groups/{group}/heartbeat":  `{"member":"m"}`,

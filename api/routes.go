@@ -55,6 +55,7 @@ func dataRoutes() []route {
 		offLoop("GET /broker/groups", plain.ListGroups, read, local, listParams|pTopic|pWholeTopics),
 		offLoop("GET /broker/groups/{group}", plain.DescribeGroup, read, local, pWholeTopics|pConsistency),
 		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, 0),
+		offLoop("POST /broker/groups/{group}/commit", plain.CommitOffsets, read, leader, 0),
 		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, 0),
 		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, 0, upkeep),
 		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, 0, upkeep),

@@ -30,7 +30,8 @@ paths:
       operationId: produce
       summary: Append the request body as one message
       description: |
-        Request headers of the form `X-Ayder-H-Name` become message headers, each once. A topic that does not exist is created
+        Request headers of the form `X-Ayder-H-Name` become message headers, each once. So do `traceparent` and `tracestate`, in
+        lower case, unless there is an `X-Ayder-H-traceparent`. A topic that does not exist is created
         with the defaults, unless the server runs with `--auto-create=false`.
 
         A rocket topic keeps the message in the leader's memory and responds at once, with `batch_id` 0 and `sealed`, `durable`
@@ -1235,6 +1236,40 @@ paths:
         '200': {description: Deleted, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {const: true}, deleted: {type: boolean, description: there was something}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/groups/{group}/commit:
+    post:
+      operationId: commitOffsets
+      summary: Durably commit a group's offsets in several partitions
+      description: Each offset is treated as by `/broker/commit`. Nothing is committed if a partition is unknown, or the member does not own one. After another error some offsets may be committed, and it is safe to repeat the request.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/group'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [offsets]
+              properties:
+                offsets:
+                  type: array
+                  description: at least one
+                  items:
+                    type: object
+                    additionalProperties: false
+                    required: [topic, partition, offset]
+                    properties:
+                      topic: {$ref: '#/components/schemas/Name'}
+                      partition: {type: integer, format: int64, minimum: 0}
+                      offset: {type: integer, format: int64, minimum: 0}
+                member: {$ref: '#/components/schemas/Name', description: 'commit only if this member owns all the partitions, otherwise 409 `fenced`. Also counts as a heartbeat'}
+                generation: {type: integer, format: int64, minimum: 0, description: the generation that the member is acting on; use with `member`}
+      responses:
+        '200': {description: Committed, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/reset:
     post:
       operationId: resetGroup
@@ -2027,7 +2062,7 @@ paths:
         - {name: partition, in: query, schema: {type: integer, format: int64, minimum: 0}}
         - {name: cursor, in: query, description: '`_first`, `_last` (new events only), or a cursor from an earlier response', schema: {type: string}}
         - {name: pageSizeHint, in: query, description: 'events per page: at most 10,000, and 1 MiB unless one event is larger. `pagesizehint` also works', schema: {type: integer, format: int64, minimum: 0, default: 1000}}
-        - {name: stream, in: query, description: 'stream for this many milliseconds, or with `y` indefinitely', schema: {oneOf: [{type: integer, format: int64, minimum: 0}, {enum: [y]}]}}
+        - {name: stream, in: query, description: 'stream for this many milliseconds, or with `y` indefinitely', schema: {oneOf: [{type: integer, format: int64, minimum: 0}, {enum: ['y']}]}}
         - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, format: int64, minimum: 0, maximum: 30000, default: 0}}
         - {name: headers, in: query, description: 'names of message headers, separated by commas, or `_all`', schema: {type: string}}
         - {name: event-types, in: query, description: "only these types, separated by `;`, case-insensitive. A message's type is its `ce_type` header, or else `ayder.message`", schema: {type: string, maxLength: 4096}}

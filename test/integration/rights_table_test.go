@@ -90,6 +90,7 @@ var httpRights = []expectation{
 	route("read", `POST /broker/commit {"topic":"{topic}","group":"{group}","partition":0,"offset":2}`),
 	route("read", `POST /broker/commit {"topic":"{topic}","group":"{group}","partition":0,"offset":2,`+
 		`"member":"{member}","generation":{generation}}`),
+	route("read", `POST /broker/groups/{group}/commit {"offsets":[{"topic":"{topic}","partition":0,"offset":2}]}`),
 	route("read", `POST /broker/groups/{group}/join {"member":"{member}","topics":["{topic}","{topic2}"],`+
 		`"session_ms":300000}`),
 	route("read", `POST /broker/groups/{group}/heartbeat {"member":"{member}","generation":{generation}}`),

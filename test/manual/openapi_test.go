@@ -239,6 +239,7 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/groups/g?consistency=leader", "", ""},
 	{200, "GET", "/broker/groups?search=g&topic=t&sort=-lag&offset=0&whole_topics=1", "", ""},
 	{200, "GET", "/broker/groups/g?whole_topics=1", "", ""},
+	{200, "POST", "/broker/groups/g/commit", `{"offsets":[{"topic":"t","partition":0,"offset":0}]}`, ""},
 	{200, "POST", "/broker/groups/g/reset", `{"topic":"t","to":"earliest","dry_run":true}`, ""},
 	{200, "POST", "/broker/groups/g/reset", `{"topic":"t","partition":0,"to":"latest"}`, ""},
 	{200, "POST", "/broker/groups/g/reset", `{"topic":"t","to":{"offset":0}}`, ""},

@@ -1,0 +1,57 @@
+package plain
+
+import (
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// CommitOffsets moves a group's committed offsets forward in several partitions.
+func CommitOffsets(r *Request) (any, error) {
+	q, err := readCommit(r)
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		OK ok `json:"ok"`
+	}{}, r.CommitOffsets(q)
+}
+
+func readCommit(r *Request) (q broker.GroupCommit, err error) {
+	var body struct {
+		Member     *string `json:"member"`
+		Generation *uint64 `json:"generation"`
+		Offsets    []struct {
+			Topic     string  `json:"topic"`
+			Partition *uint32 `json:"partition"`
+			Offset    *uint64 `json:"offset"`
+		} `json:"offsets"`
+	}
+	switch err := wire.DecodeCommand(r.Body, &body); {
+	case err != nil:
+		return q, err
+	case len(body.Offsets) == 0:
+		return q, problem.BadJSON.With("offsets must list at least one topic, partition and offset")
+	case (body.Member == nil) != (body.Generation == nil):
+		return q, problem.BadJSON.With("member and generation must be given together")
+	case body.Member != nil && !engine.ValidName(*body.Member):
+		return q, wire.ErrBadMemberID
+	case body.Member != nil:
+		q.Member, q.Generation = *body.Member, *body.Generation
+	}
+	q.Group = r.Path["group"]
+	for i, o := range body.Offsets {
+		if o.Topic == "" || o.Partition == nil || o.Offset == nil || *o.Offset >= 1<<63 {
+			return q, problem.BadJSON.With("offsets[%d] needs a topic, a partition and an offset from 0 to 2^63-1", i)
+		}
+		if err := r.CheckTopic([]byte(o.Topic)); err != nil {
+			return q, err
+		}
+		// A client that commits the last offset it has read may also commit the end itself.
+		q.Offsets = append(q.Offsets, broker.PartitionOffset{
+			Topic: o.Topic, Partition: *o.Partition, Offset: r.Server.CommitIsLast.In(*o.Offset), Fallback: *o.Offset,
+		})
+	}
+	return q, nil
+}

@@ -1,0 +1,75 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// GroupCommit is a group's commit in several partitions.
+type GroupCommit struct {
+	Group      string
+	Member     string // if not empty, it must own every partition in Generation
+	Generation uint64
+	Offsets    []PartitionOffset
+}
+
+// PartitionOffset is the next offset to read in a partition.
+type PartitionOffset struct {
+	Topic     string
+	Partition uint32
+	Offset    uint64
+	Fallback  uint64 // is tried if Offset is beyond the end
+}
+
+// CommitOffsets moves a group's committed offsets forward. It writes nothing if a partition is unknown or the member is
+// fenced from one. After another error some offsets may be committed, and calling it again does no harm.
+func (c *Call) CommitOffsets(q GroupCommit) error {
+	offsets, err := find(c, func() (map[*engine.Partition]PartitionOffset, error) { return q.byPartition(c.broker) })
+	if err != nil {
+		return err
+	}
+	group := []byte(q.Group)
+	if q.Member != "" {
+		err := c.write(Catalogue, func(l *Loop) (command, error) {
+			for p := range offsets {
+				if err := l.Members().Fence(&c.Request, group, []byte(q.Member), q.Generation, p.Stream()); err != nil {
+					return command{}, err
+				}
+			}
+			return command{}, nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+		to := offsets[p]
+		if err := c.broker.CheckUnclaimed(q.Group, to.Topic); err != nil {
+			return nil, 0, err
+		}
+		_, err := l.CommitOffset(&c.Request, p, group, to.Offset)
+		if errors.Is(err, problem.OffsetOutOfRange) {
+			_, err = l.CommitOffset(&c.Request, p, group, to.Fallback)
+		}
+		return l.LastBatch(), 0, err // a repeat's own batch may be older than that of the partition before it
+	})
+}
+
+func (q *GroupCommit) byPartition(b *Broker) (map[*engine.Partition]PartitionOffset, error) {
+	offsets := make(map[*engine.Partition]PartitionOffset, len(q.Offsets))
+	for _, to := range q.Offsets {
+		p, err := b.Partition([]byte(to.Topic), to.Partition)
+		if err = cmp.Or(err, b.CheckUnclaimed(q.Group, to.Topic)); err != nil {
+			return nil, err
+		}
+		if to.Offset >= offsets[p].Offset {
+			offsets[p] = to
+		}
+	}
+	return offsets, nil
+}
