@@ -59,6 +59,8 @@ func TestEnvelopesOfOtherTools(t *testing.T) {
 		`{"value":1,"payload":"1"}`:                  "cannot be mixed",
 		`{"payload":"","headers":["a"]}`:             "alternating",
 		`{"payload":"","headers":["a","1","a","2"]}`: "two values",
+		`{"value":1,"header_pairs":[["a"]]}`:         "and a value",
+		`{"value":1,"header_pairs":[["a","!"]]}`:     "not base64",
 	} {
 		f.refused("POST", "/broker/topics/t/produce-ndjson?envelope=1", line).want(t, line, 400, "bad_ndjson", why)
 	}

@@ -80,7 +80,7 @@ paths:
         - $ref: '#/components/parameters/deliver_at_ms'
         - name: envelope
           in: query
-          description: 'each line is `{"value"|"value_b64"|"null", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. `"null":true` stores a null value. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` is a null value. Without `partition` and `key`, a batch whose lines have only one key goes to that key''s partition. In a compacted topic the keys choose the partition, and must agree on it unless `partition` or `route` is given'
+          description: 'each line is `{"value"|"value_b64"|"null", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. `"null":true` stores a null value. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. `header_pairs`, a list of `[name, value in base64]`, replaces `headers`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` is a null value. Without `partition` and `key`, a batch whose lines have only one key goes to that key''s partition. In a compacted topic the keys choose the partition, and must agree on it unless `partition` or `route` is given'
           schema: {type: boolean, default: false}
         - name: route
           in: query
@@ -3255,6 +3255,7 @@ components:
         ts_ms: {type: integer, format: int64}
         deliver_at_ms: {type: integer, format: int64, description: 'for a delayed message, when queue groups start handing it out'}
         headers: {type: object, additionalProperties: {type: string}, description: 'a value that is not UTF-8 comes in base64, with _b64 appended to its name'}
+        header_pairs: {type: array, items: {type: array, items: {type: string}}, description: 'every header as its name and its value in base64; only if there are over 32, or a name is empty, repeated or ends in _b64'}
     TopicPage:
       type: object
       required: [messages, count, next_offsets, cursor, truncated]

@@ -25,6 +25,7 @@ type envelope struct {
 	Key      *string         `json:"key"`
 	KeyB64   *string         `json:"key_b64"`
 	Headers  headers         `json:"headers"`
+	Pairs    [][]string      `json:"header_pairs"` // if given, Headers is ignored
 	TimeMs   *uint64         `json:"ts_ms"`
 
 	DeliverAtMs *uint64 `json:"deliver_at_ms"`
@@ -104,7 +105,11 @@ func (e *envelope) read(line []byte) (r record.Record, err error) {
 	if len(r.Key) > wire.KeyBytesMax {
 		return r, wire.ErrBadKey
 	}
-	r.Headers, err = e.Headers.encode()
+	if e.Pairs != nil {
+		r.Headers, err = encodePairs(e.Pairs)
+	} else {
+		r.Headers, err = e.Headers.encode()
+	}
 	return r, err
 }
 
@@ -204,4 +209,24 @@ func (h headers) stored(name string) (string, []byte) {
 		}
 	}
 	return name, []byte(h[name])
+}
+
+// encodePairs takes any headers that a Kafka client can write, with those that their dead letter adds.
+func encodePairs(pairs [][]string) ([]byte, error) {
+	if most := record.HeadersMax + wire.LetterHeaders; len(pairs) > most {
+		return nil, problem.BadJSON.With("header_pairs has more than %d headers", most)
+	}
+	b := []byte{}
+	for i, pair := range pairs {
+		if len(pair) != 2 || len(pair[0]) > record.HeaderNameMax {
+			return nil, problem.BadJSON.With(
+				"header_pairs[%d] must be a name of at most %d bytes and a value", i, record.HeaderNameMax)
+		}
+		value, err := base64.StdEncoding.DecodeString(pair[1])
+		if err != nil {
+			return nil, problem.BadJSON.With("the value of header_pairs[%d] is not base64", i)
+		}
+		b = record.AppendHeader(b, []byte(pair[0]), value)
+	}
+	return b, nil
 }

@@ -38,6 +38,9 @@ func (pg *Page) appendMessage(b []byte, offset uint64, m *record.Record) []byte 
 	}
 	if len(m.Headers) > 0 {
 		b = appendHeaders(b, m.Headers)
+		if !fitObject(m.Headers) {
+			b = appendHeaderPairs(b, m.Headers)
+		}
 	}
 	return append(b, '}')
 }
@@ -151,7 +154,7 @@ func AppendFollower(b []byte, follower bool) []byte {
 }
 
 // tagVersion changes whenever pages are rendered differently.
-const tagVersion = 'b'
+const tagVersion = 'c'
 
 // Tag is the strong entity tag of a Native page that has messages. The messages at an offset never change, so the
 // page's bytes are determined by the request and a few numbers. The tag of a page at the end changes when the partition

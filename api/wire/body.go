@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"ayder/broker/problem"
+	"ayder/internal/record"
 	"ayder/internal/strictjson"
 )
 
@@ -13,7 +14,6 @@ const (
 	CommandBytesMax = 64 << 10 // the body of a call that carries no message, query or schema
 	TextBytesMax    = 1 << 20  // a body with a query or a schema
 	KeyBytesMax     = 64 << 10 // of a message's key
-	HeadersMax      = 32       // of one message, besides those of a dead letter
 	TimeoutMsMax    = 600_000
 	DelayMsMax      = 366 * 86_400_000
 	DeliverAtMsMax  = 1 << 45 // the year 3084: a time in microseconds is refused
@@ -66,6 +66,12 @@ func (last CommitIsLast) Out(offset uint64) uint64 {
 	return offset
 }
 
+// The most headers of one message, and how many a dead letter has besides.
+const (
+	HeadersMax    = record.ObjectHeadersMax
+	LetterHeaders = 7
+)
+
 // HeaderCount counts the headers of a message. A dead letter may be produced again, with its seven extra ones.
 type HeaderCount struct{ own, all int }
 
@@ -74,5 +80,5 @@ func (c *HeaderCount) Add(name []byte) bool {
 	if c.all++; !bytes.HasPrefix(name, []byte("ayder-dead-")) {
 		c.own++
 	}
-	return c.own <= HeadersMax && c.all <= HeadersMax+7
+	return c.own <= HeadersMax && c.all <= HeadersMax+LetterHeaders
 }

@@ -15,7 +15,8 @@ type message struct {
 	TimeMs    uint64            `json:"ts_ms"`
 	Headers   map[string]string `json:"headers"`
 
-	DeliverAtMs uint64 `json:"deliver_at_ms"`
+	DeliverAtMs uint64     `json:"deliver_at_ms"`
+	HeaderPairs [][]string `json:"header_pairs"`
 }
 
 // messageLine is a message as consume prints it. Scripts may rely on the order, so new members go last.
@@ -30,8 +31,9 @@ type messageLine struct {
 	Key       any               `json:"key,omitempty"`
 	Value     any               `json:"value,omitempty"`
 
-	DeliverAtMs uint64 `json:"deliver_at_ms,omitempty"`
-	Null        bool   `json:"null,omitempty"`
+	DeliverAtMs uint64     `json:"deliver_at_ms,omitempty"`
+	Null        bool       `json:"null,omitempty"`
+	HeaderPairs [][]string `json:"header_pairs,omitempty"`
 }
 
 // writeJSON prints key and value as text where they are UTF-8, and as base64 where they are not or with alwaysB64.
@@ -48,7 +50,7 @@ func (m *message) writeJSON(w io.Writer, topic string, alwaysB64 bool) error {
 		return text, b64
 	}
 	line := messageLine{Offset: m.Offset, Partition: m.Partition, TimeMs: m.TimeMs, Headers: m.Headers, Topic: topic}
-	line.DeliverAtMs, line.Null = m.DeliverAtMs, m.Value == nil
+	line.DeliverAtMs, line.Null, line.HeaderPairs = m.DeliverAtMs, m.Value == nil, m.HeaderPairs
 	line.Key, line.KeyB64 = forms(m.Key)
 	line.Value, line.ValueB64 = forms(m.Value)
 	out := json.NewEncoder(w)

@@ -16,4 +16,10 @@ const (
 	KeyBytesMax   = 64 << 10 // a record's key
 	IdemBytesMax  = 1 << 10  // an idempotency key
 	HeaderNameMax = 256      // bytes of a header's name
+
+	// HeadersMax is the most headers that a client can give a record. Showing it as a CloudEvent compares each with
+	// those before it, on a loop.
+	HeadersMax = 1024
+	// ObjectHeadersMax is the most that it can give as HTTP fields or as a JSON object.
+	ObjectHeadersMax = 32
 )

@@ -33,9 +33,6 @@ const (
 	controlRecords = 0x20
 )
 
-// headersMax is the most headers of a record. Showing it as a CloudEvent compares each with those before it, on a loop.
-const headersMax = 1024
-
 // What is wrong with a batch. Errors of this package wrap one of these.
 var (
 	ErrCorrupt  = errors.New("the record batch is corrupt")
@@ -121,7 +118,7 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 		case r.badHeaders:
 			return buf, fmt.Errorf(
 				"%w: record %d may have at most %d headers, each with a UTF-8 name of up to %d bytes",
-				ErrInvalid, i, headersMax, record.HeaderNameMax)
+				ErrInvalid, i, record.HeadersMax, record.HeaderNameMax)
 		case r.failed:
 			return buf, fmt.Errorf("%w: record %d is malformed", ErrInvalid, i)
 		case len(m.Key) > record.KeyBytesMax:
@@ -172,7 +169,7 @@ func (r *Reader) Next() *record.Record {
 	m.Value = r.bytes()
 	m.HasKey, m.Null, m.Headers = m.Key != nil, m.Value == nil, m.Headers[:0]
 	count := r.varint()
-	r.badHeaders = !r.failed && count > headersMax
+	r.badHeaders = !r.failed && count > record.HeadersMax
 	for ; count > 0 && !r.failed && !r.badHeaders; count-- {
 		name, value := r.bytes(), r.bytes()
 		r.failed = r.failed || name == nil

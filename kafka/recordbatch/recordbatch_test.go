@@ -108,7 +108,7 @@ func TestBadBatches(t *testing.T) {
 		return reseal(b)
 	}
 	header := record.AppendHeader(nil, []byte("é"), []byte("\xff"))
-	if _, _, err := stored(write(record.Record{Headers: slices.Repeat(header, headersMax)}), 1<<20); err != nil {
+	if _, _, err := stored(write(record.Record{Headers: slices.Repeat(header, record.HeadersMax)}), 1<<20); err != nil {
 		t.Errorf("as many headers as allowed: %v", err)
 	}
 	longName := record.AppendHeader(nil, make([]byte, record.HeaderNameMax+1), nil)
@@ -121,7 +121,7 @@ func TestBadBatches(t *testing.T) {
 		"long name": write(record.Record{Headers: longName}),
 
 		"a name that is not UTF-8": write(record.Record{Headers: record.AppendHeader(nil, []byte("\xff"), nil)}),
-		"too many headers":         write(record.Record{Headers: slices.Repeat(header, headersMax+1)}),
+		"too many headers":         write(record.Record{Headers: slices.Repeat(header, record.HeadersMax+1)}),
 	} {
 		if _, _, err := stored(data, 1<<20); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%s: %v", name, err)

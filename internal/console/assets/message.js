@@ -59,8 +59,8 @@ function opened(m, topic, say) {
 }
 
 // line is a message as consumers get it, which produce-ndjson and the command line client take again.
-function line(topic, { partition, offset, ts_ms, key, key_b64, headers, value, value_b64 }) {
-  return JSON.stringify({ topic, partition, offset, ts_ms, key, key_b64, headers, value, value_b64, null: value === null || undefined });
+function line(topic, { partition, offset, ts_ms, key, key_b64, headers, header_pairs, value, value_b64 }) {
+  return JSON.stringify({ topic, partition, offset, ts_ms, key, key_b64, headers, header_pairs, value, value_b64, null: value === null || undefined });
 }
 
 async function copy(content, done, say) {
@@ -81,13 +81,13 @@ async function copy(content, done, say) {
 async function sendAgain(m, from, say) {
   const topic = topicField('Topic', from);
   const partition = h('input', { type: 'number', min: 0, max: 1023, value: m.partition, placeholder: 'by key' });
-  const { key, key_b64, headers, value, value_b64 } = m;
+  const { key, key_b64, headers, header_pairs, value, value_b64 } = m;
   const byKey = key_b64 ? `&key=${percentEncoded(fromBase64(key_b64))}` : key === null ? '' : address`&key=${key}`;
   const place = () => (partition.value ? address`&partition=${partition.value}` : byKey);
   const sent = await form({
     title: 'Send this message again', action: 'Send', content: [topic.node, field('Partition', partition)],
     cost: () => ({ says: [`A new message with the same key, headers and value goes to the end of ${topic.control.value}. Every group that reads there will get it.`] }),
-    submit: () => post(address`/broker/topics/${topic.control.value}/produce-ndjson?envelope=1` + place(), { key, key_b64, headers, value, value_b64, null: m.null }),
+    submit: () => post(address`/broker/topics/${topic.control.value}/produce-ndjson?envelope=1` + place(), { key, key_b64, headers, header_pairs, value, value_b64, null: m.null }),
   });
   if (sent) say(`Written to partition ${sent.partition} at offset ${sent.first_offset}.`);
 }
