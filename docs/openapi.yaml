@@ -1820,7 +1820,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/stream'
         - {name: Stream-TTL, in: header, description: seconds without a read or write after which it expires, schema: {type: integer, format: int64, minimum: 0}}
-        - {name: Stream-Expires-At, in: header, description: when it expires; not with Stream-TTL, schema: {type: string, format: date-time}}
+        - {name: Stream-Expires-At, in: header, description: when it expires as an RFC 3339 time; not with Stream-TTL, schema: {type: string}}
         - $ref: '#/components/parameters/stream_closed'
         - {name: Stream-Forked-From, in: header, description: "the path of the source's URL", schema: {type: string}}
         - {name: Stream-Fork-Offset, in: header, description: 'how much of the source to inherit. Default: all of it', schema: {type: string}}
@@ -1943,7 +1943,7 @@ paths:
                       properties:
                         offset: {type: integer, format: int64}
                         ts_ms: {type: integer, format: int64}
-                        messages: {type: array}
+                        messages: {type: array, items: {}}
                         value: {type: string}
                         value_b64: {type: string}
                   next_offset: {type: integer, format: int64}

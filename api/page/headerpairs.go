@@ -8,9 +8,12 @@ import (
 	"ayder/internal/record"
 )
 
+// objectHeadersMax is how many headers an envelope may give as an object.
+const objectHeadersMax = 32
+
 // fitObject reports whether headers come back the same when their JSON object is produced in an envelope.
 func fitObject(headers []byte) bool {
-	names := make([][]byte, 0, record.ObjectHeadersMax)
+	names := make([][]byte, 0, objectHeadersMax)
 	for {
 		name, _, rest, ok := record.NextHeader(headers)
 		if !ok {

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"ayder/broker/problem"
-	"ayder/internal/record"
 	"ayder/internal/strictjson"
 )
 
@@ -68,7 +67,7 @@ func (last CommitIsLast) Out(offset uint64) uint64 {
 
 // The most headers of one message, and how many a dead letter has besides.
 const (
-	HeadersMax    = record.ObjectHeadersMax
+	HeadersMax    = 32
 	LetterHeaders = 7
 )
 

@@ -20,6 +20,4 @@ const (
 	// HeadersMax is the most headers that a client can give a record. Showing it as a CloudEvent compares each with
 	// those before it, on a loop.
 	HeadersMax = 1024
-	// ObjectHeadersMax is the most that it can give as HTTP fields or as a JSON object.
-	ObjectHeadersMax = 32
 )

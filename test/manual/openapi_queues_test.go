@@ -15,7 +15,7 @@ func (d *documentTest) queues() {
 		{200, "POST", "/broker/topics/keys/produce-ndjson?envelope=1&route=key&idempotency_key=j", twoKeys, ""},
 		{200, "POST", "/broker/topics/keys/produce-ndjson?envelope=1&route=key&idempotency_key=j", twoKeys, ""},
 		{200, "POST", "/broker/topics/keys/produce?deliver_at_ms=1798221600", "v", ""},
-		{200, "POST", "/broker/topics/jobs/produce?partition=0&deliver_at_ms=1&key=k", "v", "X-Ayder-H-Name: v"},
+		{200, "POST", "/broker/topics/jobs/produce?partition=0&deliver_at_ms=1&key=k", "v", "X-Ayder-H-Name_b64: v"},
 		{200, "POST", "/broker/topics/jobs/produce?partition=0&delay_ms=0", "v", ""},
 		{200, "POST", "/broker/topics/jobs/produce-ndjson?partition=0&deliver_at_ms=1", "1\n2\n3\n4\n5\n", ""},
 		{200, "POST", "/broker/topics/jobs/produce-ndjson?partition=0&delay_ms=3600000", "1\n", ""},

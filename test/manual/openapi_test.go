@@ -59,7 +59,7 @@ var singleCalls = []documentCall{
 		200, "POST",
 		"/broker/topics/t/produce?partition=0&key=k&timing=1&ts_ms=1700000000000" +
 			"&concern=sync-majority&expected_offset=0",
-		"value", "X-Ayder-H-Name: v",
+		"value", "X-Ayder-H-Name_b64: v",
 	},
 	{200, "POST", "/broker/topics/t/produce?partition=0&idempotency_key=i&timeout_ms=60000", "value", ""},
 	{200, "POST", "/broker/topics/t/produce?partition=0&idempotency_key=i", "value", ""},
