@@ -284,7 +284,7 @@ paths:
                 type: object
                 required: [ok, messages, count, topic_id, from_offsets, to_offsets, older, newer, scanned, truncated, limits]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   messages:
                     type: array
                     items:
@@ -300,7 +300,7 @@ paths:
                         value_b64: {type: string}
                         headers: {type: object, additionalProperties: {type: string}}
                         size: {type: integer, format: int64, description: size of the whole value in bytes}
-                        cut: {const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
+                        cut: {type: boolean, const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
                         decoded: {type: string, description: 'the value as JSON text, with `decode` or a Confluent header'}
                         decode_error: {type: string, description: why it does not decode}
                   count: {type: integer, format: int64}
@@ -385,7 +385,7 @@ paths:
                 type: object
                 required: [ok, schemas, count]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   schemas:
                     type: array
                     items:
@@ -418,7 +418,7 @@ paths:
                 type: object
                 required: [ok, id, type]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   id: {type: integer, format: int64}
                   type: {enum: [avro, proto]}
                   message: {type: string}
@@ -687,7 +687,7 @@ paths:
       summary: Show the status of every schedule and push, by kind and name
       x-role: read
       responses:
-        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {const: true}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {kind: {type: string, description: '`schedule` or `push`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
+        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {type: boolean, const: true}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {kind: {type: string, description: '`schedule` or `push`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules:
@@ -699,7 +699,7 @@ paths:
         - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
         - {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
       responses:
-        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {const: true}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
+        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {type: boolean, const: true}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules/{schedule}:
@@ -800,7 +800,7 @@ paths:
                 type: object
                 required: [ok, pipelines, count]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   pipelines: {type: array, items: {$ref: '#/components/schemas/Pipeline'}}
                   count: {type: integer, format: int64}
                   role: {const: follower}
@@ -826,7 +826,7 @@ paths:
                   - type: object
                     required: [ok, state_bytes, positions, spec]
                     properties:
-                      ok: {const: true}
+                      ok: {type: boolean, const: true}
                       state_bytes: {type: integer, format: int64, description: size of its last saved state}
                       positions:
                         type: array
@@ -860,7 +860,7 @@ paths:
               schema:
                 type: object
                 required: [ok, name, deleted]
-                properties: {ok: {const: true}, name: {type: string}, deleted: {const: true}}
+                properties: {ok: {type: boolean, const: true}, name: {type: string}, deleted: {type: boolean, const: true}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues:
@@ -874,7 +874,7 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
-        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {const: true}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer, format: int64}, truncated: {type: boolean}, role: {const: follower}}}}}}
+        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {type: boolean, const: true}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer, format: int64}, truncated: {type: boolean}, role: {const: follower}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}:
@@ -888,7 +888,7 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
       responses:
-        '200': {description: The group, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/Queue'}, {type: object, required: [ok], properties: {ok: {const: true}, role: {const: follower}}}]}}}}
+        '200': {description: The group, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/Queue'}, {type: object, required: [ok], properties: {ok: {type: boolean, const: true}, role: {const: follower}}}]}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     put:
@@ -1233,7 +1233,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/group'
       responses:
-        '200': {description: Deleted, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {const: true}, deleted: {type: boolean, description: there was something}}}}}}
+        '200': {description: Deleted, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, const: true}, deleted: {type: boolean, description: there was something}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/commit:
@@ -1306,7 +1306,7 @@ paths:
                 type: object
                 required: [ok, group, topic, partitions]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   group: {type: string}
                   topic: {type: string}
                   partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer, format: int64}, committed_offset: {type: [integer, 'null'], format: int64}, lag: {type: integer, format: int64, description: in a dry run}}}}
@@ -1458,7 +1458,7 @@ paths:
                 type: object
                 required: [ok, topics, count, truncated]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   topics:
                     type: array
                     items:
@@ -1497,7 +1497,7 @@ paths:
                   - type: object
                     required: [ok, partition_list]
                     properties:
-                      ok: {const: true}
+                      ok: {type: boolean, const: true}
                       partition_list:
                         type: array
                         items:
@@ -1543,7 +1543,7 @@ paths:
               schema:
                 type: object
                 required: [ok, topic, deleted]
-                properties: {ok: {const: true}, topic: {$ref: '#/components/schemas/Name'}, deleted: {const: true}}
+                properties: {ok: {type: boolean, const: true}, topic: {$ref: '#/components/schemas/Name'}, deleted: {type: boolean, const: true}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/partitions:
@@ -1604,7 +1604,7 @@ paths:
               schema:
                 type: object
                 required: [ok, topic, compact]
-                properties: {ok: {const: true}, topic: {type: string}, compact: {type: boolean}, compaction: {$ref: '#/components/schemas/Compaction'}}
+                properties: {ok: {type: boolean, const: true}, topic: {type: string}, compact: {type: boolean}, compaction: {$ref: '#/components/schemas/Compaction'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
@@ -1637,7 +1637,7 @@ paths:
                 type: object
                 required: [ok, deleted_count, freed_bytes]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   deleted_count: {type: integer, format: int64, description: messages that this call deleted}
                   freed_bytes: {type: integer, format: int64, description: "their size, counted like the topic's `bytes`; disk space is reclaimed in the background"}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -1680,7 +1680,7 @@ paths:
                 type: object
                 required: [ok, topic, ttl_ms, max_bytes]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   topic: {type: string}
                   partition: {type: integer, format: int64}
                   ttl_ms: {type: integer, format: int64}
@@ -1901,7 +1901,7 @@ paths:
               schema:
                 type: object
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   streams:
                     type: array
                     items:
@@ -1934,7 +1934,7 @@ paths:
               schema:
                 type: object
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   stream: {type: object, properties: *stream_summary}
                   page:
                     type: array
@@ -2126,7 +2126,7 @@ paths:
                 type: object
                 required: [ok, url, expires_ms]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   url: {type: string}
                   expires_ms: {type: [integer, 'null'], format: int64}
         default: {$ref: '#/components/responses/Error'}
@@ -2152,8 +2152,8 @@ paths:
       description: For the health check of a load balancer that sends everything to the leader. A single node leads itself.
       security: []
       responses:
-        '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: true}}}}}}
-        '503': {description: It is not the leader or cannot be certain of it, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: false}}}}}}
+        '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: true}}}}}}
+        '503': {description: It is not the leader or cannot be certain of it, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: false}}}}}}
   /metrics:
     get:
       operationId: getMetrics
@@ -2234,7 +2234,7 @@ paths:
               properties:
                 node_id: {type: string, minLength: 1, maxLength: 128, description: 'Default: the best of the other nodes'}
       responses:
-        '200': {description: Transferred, content: {application/json: {schema: {type: object, properties: {ok: {const: true}, leader: {type: string, description: 'who leads now; absent if that is not known after 5 s'}}}}}}
+        '200': {description: Transferred, content: {application/json: {schema: {type: object, properties: {ok: {type: boolean, const: true}, leader: {type: string, description: 'who leads now; absent if that is not known after 5 s'}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /admin/timing:
@@ -2262,7 +2262,7 @@ paths:
                 type: object
                 required: [ok, last_synced_batch_id]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   last_synced_batch_id: {type: integer, format: int64, description: all batches up to this one are committed and on this node's disk}
         default: {$ref: '#/components/responses/Error'}
   /admin/compact:
@@ -2281,9 +2281,9 @@ paths:
                 type: object
                 required: [ok, result, async]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   result: {const: compaction_started}
-                  async: {const: true}
+                  async: {type: boolean, const: true}
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/gc:
     post:
@@ -2301,10 +2301,10 @@ paths:
                 type: object
                 required: [ok, sealed_bytes_after, finished, limits_applied]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   sealed_bytes_after: {type: integer, format: int64, description: 'size of the log on disk, spare segments included'}
                   finished: {type: boolean, description: false if it is still running after 10 s}
-                  limits_applied: {const: false}
+                  limits_applied: {type: boolean, const: false}
         default: {$ref: '#/components/responses/Error'}
   /admin/erase:
     post:
@@ -2326,7 +2326,7 @@ paths:
                 type: object
                 required: [ok, complete, segments, kept]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   complete: {type: boolean, description: false if anything was kept}
                   segments: {type: integer, format: int64, description: how many were removed or rewritten}
                   kept:
@@ -2356,7 +2356,7 @@ paths:
                 type: object
                 required: [ok, released]
                 properties:
-                  ok: {const: true}
+                  ok: {type: boolean, const: true}
                   released: {const: 0}
         default: {$ref: '#/components/responses/Error'}
   /admin/backup:
@@ -2555,7 +2555,7 @@ components:
     ScheduleShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Schedule'}]}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
     GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots'}
-    OK: {type: object, required: [ok], properties: {ok: {const: true}}}
+    OK: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}
     Readiness: {type: object, required: [ready], properties: {ready: {type: boolean}, reason: {type: string}}}
     Timing:
       type: object
@@ -2572,7 +2572,7 @@ components:
       type: object
       description: microseconds
       properties: {count: {type: integer, format: int64}, p50_us: {type: number}, p90_us: {type: number}, p99_us: {type: number}, p99_9_us: {type: number}, p99_99_us: {type: number}, p99_999_us: {type: number}, max_us: {type: number}}
-    Topic: {type: object, required: [ok, topic, partitions], properties: {ok: {const: true}, topic: {type: string}, partitions: {type: integer, format: int64}}}
+    Topic: {type: object, required: [ok, topic, partitions], properties: {ok: {type: boolean, const: true}, topic: {type: string}, partitions: {type: integer, format: int64}}}
     BackupList:
       type: object
       required: [log, index, time_ms, whole_from, pieces]
@@ -2597,7 +2597,7 @@ components:
     PipelineMade:
       type: object
       required: [ok, name, id]
-      properties: {ok: {const: true}, name: {type: string}, id: {type: integer, format: int64, description: changes if the pipeline is deleted and recreated}}
+      properties: {ok: {type: boolean, const: true}, name: {type: string}, id: {type: integer, format: int64, description: changes if the pipeline is deleted and recreated}}
     Pipeline:
       type: object
       required: [name, id, created_batch_id, state, reason, lag, rows, steps, lost, scanned, skipped, late]
@@ -2750,7 +2750,7 @@ components:
       type: object
       required: [ok, rows, next_offsets, resume_offsets, stats, truncated]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         rows:
           type: array
           description: sorted by time, then by the messages' positions
@@ -2804,12 +2804,12 @@ components:
       properties:
         left: {oneOf: [{type: integer, format: int64}, {type: object, additionalProperties: {type: integer, format: int64}}]}
         right: {oneOf: [{type: integer, format: int64}, {type: object, additionalProperties: {type: integer, format: int64}}]}
-    SchemaID: {type: object, required: [ok, id], properties: {ok: {const: true}, id: {type: integer, format: int64}}}
+    SchemaID: {type: object, required: [ok, id], properties: {ok: {type: boolean, const: true}, id: {type: integer, format: int64}}}
     QueryResult:
       type: object
       required: [ok, rows, aggregates, source, stats, truncated]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         rows: {type: array, items: {}, description: 'messages that match, projected'}
         aggregates:
           type: array
@@ -2868,10 +2868,10 @@ components:
       type: object
       required: [ok]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         deleted: {type: boolean, description: of a DELETE}
         cas: {type: integer, format: int64}
-        sealed: {const: true}
+        sealed: {type: boolean, const: true}
         durable: {type: boolean}
         mode: {const: sealed}
         synced: {type: boolean}
@@ -2923,7 +2923,7 @@ components:
       type: object
       required: [ok, group, member, session_ms, heartbeat_ms, generation, assigned, revoked]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         group: {type: string}
         member: {type: string}
         session_ms: {type: integer, format: int64}
@@ -2960,7 +2960,7 @@ components:
       type: object
       required: [ok, groups, count, truncated]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         groups:
           type: array
           items:
@@ -2982,7 +2982,7 @@ components:
       type: object
       required: [ok, group, state, members, partitions, lag, truncated]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         group: {type: string}
         state: {$ref: '#/components/schemas/GroupState'}
         generation: {type: integer, format: int64}
@@ -3043,7 +3043,7 @@ components:
       type: object
       required: [ok, offset, partition, batch_id, sealed, durable, mode, synced]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         offset: {type: integer, format: int64}
         partition: {type: integer, format: int64}
         batch_id: {type: integer, format: int64, description: 'log index of the group commit; 0 if the response came before it, for a duplicate, and in rocket topics'}
@@ -3063,7 +3063,7 @@ components:
       type: object
       required: [ok, first_offset, count, partition, batch_id, sealed, durable, mode, synced]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         first_offset: {type: integer, format: int64, description: "the first line's offset; the others follow it, unless `offsets` is present"}
         count: {type: integer, format: int64}
         offsets: {type: array, items: {type: integer, format: int64}, description: "every line's offset, if `route` has chosen several partitions"}
@@ -3088,7 +3088,7 @@ components:
       required: [ok]
       description: like Produced for one event, and like ProducedMany for a batch; an empty batch has only ok and count
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         offset: {type: integer, format: int64}
         first_offset: {type: integer, format: int64, description: "the first event's offset; the others follow it, unless `offsets` is present"}
         count: {type: integer, format: int64}
@@ -3129,14 +3129,14 @@ components:
       properties:
         token: {type: string}
         partitions: {type: array, items: {type: object, required: [id], properties: {id: {type: string}}}}
-        stream: {const: true}
+        stream: {type: boolean, const: true}
         exactlyOnce: {type: boolean}
     Push:
       type: object
       additionalProperties: false
       required: [ok, state, successes, failures, concurrency, timeout_ms, rate, paused]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         state: {type: string, enum: [running, paused, failing]}
         reason: {type: string, description: 'why it is not running, or why the last request failed'}
         last_success_ms: {type: integer, format: int64}
@@ -3151,7 +3151,7 @@ components:
         timeout_ms: {type: integer, format: int64}
         rate: {type: number}
         paused: {type: boolean}
-    Counted: {type: object, required: [ok, count], properties: {ok: {const: true}, count: {type: integer, format: int64}}}
+    Counted: {type: object, required: [ok, count], properties: {ok: {type: boolean, const: true}, count: {type: integer, format: int64}}}
     Receipts: {type: object, additionalProperties: false, required: [receipts], properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}}}
     Failure: {type: object, additionalProperties: false, properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}, reason: {type: string, description: the first 256 bytes are kept}}}
     JobPlace:
@@ -3164,7 +3164,7 @@ components:
       type: object
       required: [ok, jobs, count, truncated]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         jobs:
           type: array
           items:
@@ -3186,7 +3186,7 @@ components:
       type: object
       required: [ok, messages, count]
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         messages:
           type: array
           items:
@@ -3200,7 +3200,7 @@ components:
         count: {type: integer, format: int64}
         lease_until_ms: {type: integer, format: int64, description: "when the leases end, by the server's clock"}
         limited: {enum: [paused, max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
-        created: {const: true, description: this take has created the group}
+        created: {type: boolean, const: true, description: this take has created the group}
         warning: {type: string, description: the topic does not exist yet}
     QueueSettings:
       type: object
@@ -3216,7 +3216,7 @@ components:
     QueueSet:
       type: object
       required: [ok, topic, group, settings]
-      properties: {ok: {const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}, warning: {type: string, description: '`start` had no effect'}}
+      properties: {ok: {type: boolean, const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}, warning: {type: string, description: '`start` had no effect'}}
     Queue:
       type: object
       required: [topic, group, waiting, in_flight, delayed, dead_letters, dead_pending, totals, settings]
@@ -3248,7 +3248,7 @@ components:
         offset: {type: integer, format: int64}
         partition: {type: integer, format: int64}
         value: {type: [string, 'null'], description: null in a tombstone}
-        'null': {const: true, description: only if the value is null}
+        'null': {type: boolean, const: true, description: only if the value is null}
         value_b64: {type: [string, 'null']}
         key: {type: [string, 'null']}
         key_b64: {type: [string, 'null']}
@@ -3294,7 +3294,7 @@ components:
       type: object
       required: [ok, error, message, docs]
       properties:
-        ok: {const: false}
+        ok: {type: boolean, const: false}
         error:
           enum:
             - bad_parameter # 400
@@ -3432,10 +3432,10 @@ components:
         current: {type: integer, format: int64, description: "with 409 `cas_mismatch` and 412 `precondition_failed`: the key's cas, or 0 if it does not exist"}
         leader: {type: string, description: 'with 307: host:port'}
         leader_url: {type: string, description: 'with 307: the same with its scheme'}
-        committed: {const: true, description: 'with 504 for `sync-all`: a majority has the write'}
+        committed: {type: boolean, const: true, description: 'with 504 for `sync-all`: a majority has the write'}
         stale: {type: array, items: {type: string}, description: 'with `stale_receipt`: the receipts that came too late'}
         count: {type: integer, format: int64, description: 'with `stale_receipt`: how many others took effect'}
-        rejoin: {const: true, description: 'with `unknown_member`: join again'}
+        rejoin: {type: boolean, const: true, description: 'with `unknown_member`: join again'}
         acked_nodes: {type: integer, format: int64, description: 'with 504 for `sync-all`: how many voters have the write'}
     Member:
       type: object
@@ -3450,14 +3450,14 @@ components:
     MemberChanged:
       type: object
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         node_id: {type: string}
         voter: {type: boolean}
-        removed: {const: true}
+        removed: {type: boolean, const: true}
     Membership:
       type: object
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         node_id: {type: string, description: the responding node}
         leader: {type: string, description: empty if there is none}
         term: {type: integer, format: int64}
@@ -3482,7 +3482,7 @@ components:
     ClusterStatus:
       type: object
       properties:
-        ok: {const: true}
+        ok: {type: boolean, const: true}
         node_id: {type: string}
         role: {enum: [leader, follower, candidate, learner]}
         role_code: {type: integer, format: int64, minimum: 0, maximum: 3}
