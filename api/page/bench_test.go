@@ -2,6 +2,7 @@ package page
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,11 +23,14 @@ func (r oneSection) ReadSince(s record.Stream, offset, end, _ uint64, visit func
 
 // section returns n records of size bytes as they lie in the log.
 func section(n, size int) record.Section {
+	m := record.Record{TimeMs: 1_700_000_000_000, Value: []byte(strings.Repeat("v", size))}
+	return sectionOf(slices.Repeat([]record.Record{m}, n)...)
+}
+
+func sectionOf(messages ...record.Record) record.Section {
 	b := record.NewBatch()
-	for i := range n {
-		b.AppendRecord(record.Stream{Topic: 1}, uint64(i), &record.Record{
-			TimeMs: 1_700_000_000_000, Value: []byte(strings.Repeat("v", size)),
-		})
+	for i := range messages {
+		b.AppendRecord(record.Stream{Topic: 1}, uint64(i), &messages[i])
 	}
 	b.Seal(record.Header{Index: 1, Term: 1}, 1)
 	f := b.Frame()

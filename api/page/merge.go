@@ -168,11 +168,13 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 	}
 	pg.Stream = p.Stream
 	pg.namePartition()
-	_, err := m.visit(p, p.Next, r, block, func(offset uint64, rec *record.Record) bool {
+	skipTo := func(offset uint64) {
 		for ; len(left) > 0 && left[0].offset < offset; left = left[1:] {
 			left[0].read = true // compaction has removed it since it was chosen
 		}
-		if len(left) == 0 || left[0].offset > offset {
+	}
+	next, err := m.visit(p, p.Next, r, block, func(offset uint64, rec *record.Record) bool {
+		if skipTo(offset); len(left) == 0 || left[0].offset > offset {
 			return len(left) > 0
 		}
 		e := &left[0]
@@ -184,6 +186,7 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 		left = left[1:]
 		return len(left) > 0
 	})
+	skipTo(next)
 	return texts, err
 }
 
