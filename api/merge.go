@@ -176,7 +176,8 @@ func (m *merge) ready(e *engine.Engine) bool {
 // answer waits for messages if x may, and makes the page: on the loop if it is small and they are in memory.
 func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	some := slices.ContainsFunc(m.positions, func(p position) bool { return p.first < p.end })
-	if !some && l.longPolls.mayWait(x) {
+	mayWait := l.longPolls.mayWait(x)
+	if !some && mayWait {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
 	for _, p := range m.positions {
@@ -185,20 +186,17 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	pg := &mp.Page
 	room := x.conn.room.begin(l)
 	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
-	read := func(r broker.Reader, block bool) error {
-		err := mp.Read(l.server.broker.Buffers(), r, block)
-		if err == nil && !block && pg.Count == 0 && some && room.need == 0 {
-			return broker.ErrCold
-		}
-		return err
-	}
+	read := func(r broker.Reader, block bool) error { return mp.Read(l.server.broker.Buffers(), r, block) }
 	err := read(l.broker.Reader(), false)
-	if l.body, err = pg.Out, room.check(pg.Count, err); err == errNoRoom {
+	switch l.body, err = pg.Out, room.check(pg.Count, err); {
+	case err == errNoRoom:
 		return reply{}, err
-	} else if err == nil {
+	case err == nil && pg.Count == 0 && mayWait:
+		m.advance(mp)
+		return m.answer(l, x, &page.Merge{Page: *pg})
+	case err == nil:
 		return l.mergeReply(mp), nil
 	}
-	mayWait := l.longPolls.mayWait(x)
 	k := l.keep(x)
 	return reply{later: true}, room.offload(l, rendering{&pg.Out, pg.Bytes, read}, func(err error) {
 		if err = room.check(pg.Count, err); err == nil && mp.Lost != nil {
@@ -208,14 +206,19 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 		case err != nil && !overtaken:
 			l.refuseKept(k, err)
 		case pg.Count == 0 && (overtaken || mayWait):
-			for i, p := range mp.Parts {
-				m.positions[i].first = p.Next
-			}
+			m.advance(mp)
 			l.rerun(k)
 		default:
 			l.finishRendered(k, l.mergeReply(mp))
 		}
 	})
+}
+
+// advance moves past the offsets in which an empty page has found nothing to show.
+func (m *merge) advance(mp *page.Merge) {
+	for i, p := range mp.Parts {
+		m.positions[i].first = p.Next
+	}
 }
 
 func (l *loop) mergeReply(mp *page.Merge) reply {

@@ -185,3 +185,33 @@ func TestHeartbeatMovesTheIDPastFilteredMessages(t *testing.T) {
 		}
 	}
 }
+
+// One message wakes every filtered long poll of its topic, and they may be more than can wait for the disk.
+func TestWholeTopicFilterPassesNewMessagesWithoutAWorker(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(2)
+	f.put(0, "other")
+	f.occupyReaders()
+	f.expect(200, "GET", wholeTopic+"key=k", "")
+	f.wantWoken(wholeTopic+"key=k", "wanted", func() {
+		f.put(1, "other")
+		f.call("POST", "/broker/topics/t/produce?key=k", "wanted")
+	})
+}
+
+func TestTopicStreamCrossesHoles(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(2)
+	f.put(0, strings.Repeat("gone", mib), "a")
+	f.put(1, "gone", "b")
+	f.expect(200, "POST", compactT, compactOn)
+	free := f.fillRoom(0)
+	s := f.follow(wholeTopic, wire.EventsType)
+	f.awaitRoomWaiters(1)
+	f.compactAway("gone")
+	free()
+	id := s.values("a", "b")
+	f.expect(200, "POST", "/broker/topics/t/produce?key=k", "c")
+	s.values("c")
+	f.resumeTopic(id).values("c")
+}
