@@ -262,7 +262,9 @@ func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 		s.headers = record.AppendHeader(s.headers, name, f.Value)
 	}
 	if traced {
-		s.headers = appendTrace(s.headers, x.req.Fields)
+		if with := appendTrace(s.headers, x.req.Fields); x.keepsTrace(len(with)) {
+			s.headers = with
+		}
 	}
 	s.message = record.Record{HasKey: x.args.has(pKey), Key: x.args.key, Headers: s.headers}
 	return &s.message, nil

@@ -12,6 +12,14 @@ func isNamed(name []byte, lower string) bool {
 	return len(name) == len(lower) && httpparse.HasPrefixFold(name, lower)
 }
 
+// keepsTrace reports whether x has asked for its trace context, or fits a frame with that many bytes of headers on
+// each line. Proxies add the context without the client knowing, so it must not cause a refusal.
+func (x *exchange) keepsTrace(headerBytes int) bool {
+	each := record.RecordHeaderBytes + record.DelayBytes + len(x.args.key) + headerBytes
+	return int64(len(x.body)+x.lines.Count*each) <= 2*x.conn.loop.server.options.HTTP.BodyMax || // see FrameBytesMax
+		listHas(x.args.headers, []byte(traceParent)) || listHas(x.args.headers, []byte(traceState))
+}
+
 // appendTrace adds the request's trace context to a message's headers, unless the message has a trace of its own.
 func appendTrace(headers []byte, fields []httpparse.Field) []byte {
 	if hasHeader(headers, []byte(traceParent)) {

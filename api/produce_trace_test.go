@@ -24,3 +24,12 @@ func TestTraceContextIsKept(t *testing.T) {
 		}
 	})
 }
+
+func TestTraceContextNeverMakesABatchTooLarge(t *testing.T) {
+	const path = "/broker/topics/t/produce-ndjson?partition=0"
+	f, body := newFixture(t, "auto"), strings.Repeat("1\n", 50_000)
+	fields := []string{"traceparent", "p", "tracestate", strings.Repeat("s", 500), "X-Ayder-H-Own", "1"}
+	f.expect(200, "POST", path, body, fields...)
+	f.answersWith("GET /broker/consume/t/g/0?limit=1", 200, `"headers":{"Own":"1"}`)
+	f.expect(413, "POST", path+"&keep_headers=traceparent", body, fields...)
+}
