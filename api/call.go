@@ -37,8 +37,8 @@ func newLanes(b *broker.Broker) (lanes []*broker.Lane) {
 // beginCall serves x on a goroutine. It runs on the connection's loop.
 func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if n := len(x.body); n > wire.TextBytesMax { // before it is copied
-		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query or schema, "+
-			"and %d for any other command", n, wire.TextBytesMax, wire.CommandBytesMax)
+		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query, a schema "+
+			"or a list of offsets, and %d for any other command", n, wire.TextBytesMax, wire.CommandBytesMax)
 	}
 	if err := l.broker.Vouch(&x.Request, nil); err != nil { // beforehand, because a call cannot be run again
 		return reply{}, err

@@ -41,3 +41,36 @@ func TestCommitOfSeveralPartitions(t *testing.T) {
 		want(3)
 	})
 }
+
+// Otherwise the next owner could begin before the offset is committed, and a retry would be fenced.
+func TestCommitOfSeveralPartitionsReleasesNoneOfThem(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		const poll, commit = "/broker/groups/g/poll?member=", "/broker/groups/g/commit"
+		f.create(2)
+		f.put(0, "kept")
+		f.put(1, "revoked")
+		f.join("g", "a", "t")
+		f.join("g", "b", "t")
+		a := f.must("GET", poll+"a", "")
+		wantPlaces(t, "revoked", a.Revoked, "t/1")
+		kept := fmt.Sprintf(`{"member":"a","generation":%d,"offsets":[{"topic":"t","partition":0,"offset":1}`,
+			a.Generation)
+		for range 2 {
+			f.expect(200, "POST", commit, kept+`,{"topic":"t","partition":1,"offset":1}]}`)
+		}
+		f.must("GET", poll+"a", "")
+		if b := f.must("GET", poll+"b", ""); len(b.Assigned) != 1 || len(b.Messages) != 0 {
+			t.Errorf("%+v", b)
+		}
+	})
+}
+
+func TestCommitOfTheLargestTopic(t *testing.T) {
+	f, topic := newFixture(t, "auto"), strings.Repeat("t", 40)
+	f.createTopic(topic, 1024)
+	var offsets []string
+	for p := range 1024 {
+		offsets = append(offsets, fmt.Sprintf(`{"topic":%q,"partition":%d,"offset":0}`, topic, p))
+	}
+	f.expect(200, "POST", "/broker/groups/g/commit", `{"offsets":[`+strings.Join(offsets, ",")+`]}`)
+}

@@ -15,7 +15,7 @@ type GroupCommit struct {
 	Group      string
 	Member     string // if not empty, it must own every partition in Generation
 	Generation uint64
-	Offsets    []PartitionOffset
+	Offsets    []PartitionOffset // at least one
 }
 
 // PartitionOffset is the next offset to read in a partition.
@@ -35,13 +35,12 @@ func (c *Call) CommitOffsets(q GroupCommit) error {
 	}
 	group := []byte(q.Group)
 	if q.Member != "" {
+		var streams []record.Stream
+		for p := range offsets {
+			streams = append(streams, p.Stream())
+		}
 		err := c.write(Catalogue, func(l *Loop) (command, error) {
-			for p := range offsets {
-				if err := l.Members().Fence(&c.Request, group, []byte(q.Member), q.Generation, p.Stream()); err != nil {
-					return command{}, err
-				}
-			}
-			return command{}, nil
+			return command{}, l.Members().Fence(&c.Request, group, []byte(q.Member), q.Generation, streams...)
 		})
 		if err != nil {
 			return err

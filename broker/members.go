@@ -203,30 +203,33 @@ func (ms *Members) Polled(a Assignment, implicit bool) uint32 {
 	return s.polls - 1
 }
 
-// Fence checks whether a member may commit an offset of s in a generation, and renews its session. A commit that passes
-// goes through even if the member then loses the partition, as if it had come a moment earlier.
+// Fence checks whether a member may commit in one or more streams in a generation, and renews its session. A commit
+// that passes goes through even if the member then loses a partition, as if it had come a moment earlier.
 //
 // A member that polls without a generation acknowledges the generation that it commits with, unless it is just
 // finishing a partition that it is losing. Other members may commit all their partitions, in any order, before
 // releasing some.
-func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, s record.Stream) error {
+func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, streams ...record.Stream) error {
 	l := ms.loop
 	if err := l.Route(r, Catalogue); err != nil {
 		return err
 	}
-	a := ms.findOr(r, string(group), string(member), func(a Assignment) bool { return a.Group.Owner(s) == a.Member.ID })
+	owns := func(a Assignment) bool { return a.Group.Owner(streams[0]) == a.Member.ID }
+	a := ms.findOr(r, string(group), string(member), owns)
 	if a.Member == nil {
 		return problem.UnknownMember
 	}
-	switch group, member = a.keys(); {
-	case a.Group.Fence(member, generation, s) != nil:
+	group, member = a.keys()
+	fenced := func(s record.Stream) bool { return a.Group.Fence(member, generation, s) != nil }
+	switch {
+	case slices.ContainsFunc(streams, fenced):
 		return problem.Fenced
 	case !r.ReachesAll(a.Member.Topics):
 		return nil // the token may commit here, but not speak for the member
 	}
 	own := ms.session(a.Group.Key(), a.Member.ID)
 	own.heard = l.net.Now()
-	if own.implicit && !a.Group.Revoked(s) { // if this fails, its next poll does it
+	if own.implicit && !slices.ContainsFunc(streams, a.Group.Revoked) { // if this fails, its next poll does it
 		generation = min(generation, own.told)
 		_, _ = l.shard.Memberships().Acknowledge(l.batches.opener(aof.NoCommits), group, member, generation)
 	}

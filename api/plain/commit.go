@@ -9,7 +9,11 @@ import (
 
 // CommitOffsets moves a group's committed offsets forward in several partitions.
 func CommitOffsets(r *Request) (any, error) {
-	q, err := readCommit(r)
+	var q broker.GroupCommit
+	err := r.parseText(func() (err error) {
+		q, err = readCommit(r)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +32,7 @@ func readCommit(r *Request) (q broker.GroupCommit, err error) {
 			Offset    *uint64 `json:"offset"`
 		} `json:"offsets"`
 	}
-	switch err := wire.DecodeCommand(r.Body, &body); {
+	switch err := wire.DecodeJSON(r.Body, &body); {
 	case err != nil:
 		return q, err
 	case len(body.Offsets) == 0:

@@ -11,9 +11,9 @@ import (
 	"ayder/netpoll"
 )
 
-const textBytesSmall = 4 << 10 // a larger query or schema waits for its turn to be parsed
+const textBytesSmall = 4 << 10 // a larger body waits for its turn to be parsed
 
-// parseText runs parse on a body with a query or a schema, which may need a lot of memory.
+// parseText runs parse on a body of up to wire.TextBytesMax, which may need a lot of memory.
 func (r *Request) parseText(parse func() error) error {
 	if len(r.Body) > textBytesSmall {
 		return r.Offload(func(broker.Reader) error { return parse() })

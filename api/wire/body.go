@@ -10,8 +10,8 @@ import (
 
 // Limits of requests.
 const (
-	CommandBytesMax = 64 << 10 // the body of a call that carries no message, query or schema
-	TextBytesMax    = 1 << 20  // a body with a query or a schema
+	CommandBytesMax = 64 << 10 // the body of a call that carries no message, query, schema or list of offsets
+	TextBytesMax    = 1 << 20  // a body with a query, a schema or a list of offsets
 	KeyBytesMax     = 64 << 10 // of a message's key
 	TimeoutMsMax    = 600_000
 	DelayMsMax      = 366 * 86_400_000
