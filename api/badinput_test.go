@@ -211,6 +211,8 @@ var badValues = map[string][]string{
 		"", "-1", "+1", "1.0", "x", "0x1", "4294967296", "99999999999999999999", "1%20", "%F0%9F%98%80",
 	},
 	"key":             {strings.Repeat("k", wire.KeyBytesMax+1)},
+	"key_prefix":      {"", strings.Repeat("k", wire.KeyBytesMax+1)},
+	"header":          {"", "name", ":value"},
 	"idempotency_key": {"", strings.Repeat("k", idemBytesMax+1)},
 	"timeout_ms":      {"", "-1", "600001", "1y", "18446744073709551616", "1e30"},
 	"durable":         {"", "2"},
@@ -294,7 +296,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		for _, name := range known {
 			good := map[string]string{
 				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key",
-				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead",
+				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead", "header": "a:b",
 			}[name]
 			if good == "" {
 				good = "1"
