@@ -47,7 +47,8 @@ func TestBothFrontEndsShowTheSameRecords(t *testing.T) {
 		var page struct{ Messages json.RawMessage }
 		testkit.Must(t, r.JSON(&page))
 		want(t, "page", string(page.Messages), `[`+
-			`{"offset":0,"partition":0,"value":"v","key":"k","ts_ms":5,"headers":{"h":"1","h":"2"}},`+
+			`{"offset":0,"partition":0,"value":"v","key":"k","ts_ms":5,"headers":{"h":"1","h":"2"},`+
+			`"header_pairs":[["h","MQ=="],["h","Mg=="]]},`+
 			`{"offset":1,"partition":0,"value":null,"null":true,"key":"","ts_ms":3},`+
 			`{"offset":2,"partition":0,"value":"","key":null,"ts_ms":4}]`)
 
