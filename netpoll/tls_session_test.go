@@ -344,6 +344,15 @@ func TestTLSRequestAllocatesNothing(t *testing.T) {
 
 func TestIdleTLSConnectionKeepsNoRecord(t *testing.T) {
 	needsKnownTLS(t)
+	// What earlier tests have left may be freed during one measurement. A record that is kept shows in all.
+	each := []int{idleTLSBytes(t), idleTLSBytes(t), idleTLSBytes(t)}
+	if slices.Sort(each); each[1] > 12<<10 {
+		t.Errorf("%d bytes for each connection", each)
+	}
+}
+
+// idleTLSBytes is the heap of a connection that has received large records.
+func idleTLSBytes(t *testing.T) int {
 	const conns = 50
 	heap := func() int {
 		var m runtime.MemStats
@@ -363,8 +372,6 @@ func TestIdleTLSConnectionKeepsNoRecord(t *testing.T) {
 	with := heap()
 	clear(l.slots.conns)
 	l.sys = nil
-	if each := (with - heap()) / conns; each > 12<<10 {
-		t.Errorf("%d bytes for each connection", each)
-	}
-	runtime.KeepAlive(l)
+	defer runtime.KeepAlive(l)
+	return (with - heap()) / conns
 }
