@@ -1,0 +1,163 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unicode"
+)
+
+// Options configure a [Client]. Most programs set only Token.
+type Options struct {
+	Token string
+	// TLS is for https servers. By default the system's authorities are trusted.
+	TLS *tls.Config
+	// Transport replaces the client's own connections, and TLS with them: for proxies, tracing or tests.
+	Transport http.RoundTripper
+
+	// RetryFor is how long a request is retried after its first failure. The default is 30 seconds; negative is never.
+	RetryFor time.Duration
+	// Timeout is how long a server may be silent before the next is tried. The default is 10 seconds. It grows if all
+	// are slow, and a last attempt gets RetryFor plus 30 seconds. To limit a whole call, use its context.
+	Timeout time.Duration
+	// FailFast makes reads fail at once if every server is unreachable, until one has responded.
+	FailFast bool
+	// NoRedirects keeps requests to the listed servers. A redirect then leads to the next of them.
+	NoRedirects bool
+	// OnRetry is told why a request is about to be retried. It may be called concurrently.
+	OnRetry func(error)
+}
+
+// Client talks to one server or cluster. It is safe for concurrent use, and does nothing while it is idle.
+type Client struct {
+	options   Options
+	transport http.RoundTripper
+	servers   []*server // a ring
+
+	// These are hints, so concurrent calls may overwrite each other's.
+	current atomic.Pointer[server]
+	checked atomic.Pointer[time.Time] // when preferLeader last ran
+	lag     atomic.Int64              // how long the last good response took to begin, as a time.Duration
+	reached atomic.Bool               // some server has responded
+	rockets sync.Map                  // the names of topics that refuse idempotency keys
+}
+
+// New returns a client for servers, a comma-separated list of URLs or host:port pairs. It does not connect yet.
+func New(servers string, o Options) (*Client, error) {
+	if strings.ContainsFunc(o.Token, unicode.IsControl) {
+		return nil, errors.New("the token contains a control character, such as a line break")
+	}
+	o.RetryFor, o.Timeout = max(0, cmp.Or(o.RetryFor, retryDefault)), positiveOr(o.Timeout, timeoutDefault)
+	c := &Client{options: o, transport: o.Transport}
+	for s := range strings.SplitSeq(servers, ",") {
+		if s = strings.TrimSpace(s); !strings.Contains(s, "://") {
+			s = "http://" + s
+		}
+		u, err := url.Parse(s)
+		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+			return nil, fmt.Errorf("server %q is not a URL like http://host:port", s)
+		}
+		c.servers = append(c.servers, &server{url: u.Scheme + "://" + u.Host})
+	}
+	for i, s := range c.servers {
+		s.next = c.servers[(i+1)%len(c.servers)]
+	}
+	c.current.Store(c.servers[0])
+	if c.transport == nil {
+		c.transport = &http.Transport{
+			DialContext: (&net.Dialer{Timeout: timeoutDefault}).DialContext, TLSClientConfig: o.TLS,
+			MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleConnTime,
+		}
+	}
+	return c, nil
+}
+
+// Close closes the idle connections. Calls in progress end with their contexts.
+func (c *Client) Close() {
+	if t, ok := c.transport.(interface{ CloseIdleConnections() }); ok {
+		t.CloseIdleConnections()
+	}
+}
+
+// Request is a call of any route of the HTTP API.
+type Request struct {
+	Method string // GET by default
+	Path   string // escaped
+	Query  url.Values
+	Header http.Header
+	Body   []byte
+
+	// Idempotent allows a retry even if an earlier attempt may have taken effect. Other writes are retried only if
+	// the server certainly did nothing.
+	Idempotent bool
+	// ReadOnly marks a POST that changes nothing, so that it is treated like a GET.
+	ReadOnly bool
+	// Wait is how long the server may be silent on purpose, as in a long poll.
+	Wait time.Duration
+}
+
+func (q *Request) writes() bool {
+	return !q.ReadOnly && q.Method != "" && q.Method != http.MethodGet && q.Method != http.MethodHead
+}
+
+func (q *Request) repeatable() bool { return q.Idempotent || !q.writes() }
+
+// Response is a successful response.
+type Response struct {
+	Status int
+	Header http.Header
+	Body   []byte
+}
+
+// Do sends a request, retrying as needed. A status other than 2xx is an [*Error].
+func (c *Client) Do(ctx context.Context, q Request) (r Response, err error) {
+	err = c.Stream(ctx, q, func(resp *http.Response) error {
+		body, err := io.ReadAll(resp.Body)
+		if err == nil {
+			r = Response{resp.StatusCode, resp.Header, body}
+		}
+		return err
+	})
+	return r, err
+}
+
+// DoJSON is like Do, but decodes the response into result, unless that is nil.
+func (c *Client) DoJSON(ctx context.Context, q Request, result any) error {
+	r, err := c.Do(ctx, q)
+	if err != nil || result == nil {
+		return err
+	}
+	if err := json.Unmarshal(r.Body, result); err != nil {
+		return fmt.Errorf("decode the response of %s: %w", q.Path, err)
+	}
+	return nil
+}
+
+// CreateTopic creates a topic, unless it exists with the same settings.
+func (c *Client) CreateTopic(ctx context.Context, name string, partitions int) error {
+	return c.post(ctx, "/broker/topics", object{"name": name, "partitions": partitions}, nil)
+}
+
+type object = map[string]any
+
+// post makes an idempotent call with a JSON body.
+func (c *Client) post(ctx context.Context, path string, body object, result any) error {
+	text, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	return c.DoJSON(ctx, Request{Method: http.MethodPost, Path: path, Body: text, Idempotent: true}, result)
+}
+
+func positiveOr[T int | time.Duration](v, fallback T) T { return cmp.Or(max(0, v), fallback) }

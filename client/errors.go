@@ -1,0 +1,106 @@
+package client
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+)
+
+// Failures of the network, for errors.Is.
+var (
+	// ErrUncertain accompanies the error of a write that the server may have carried out.
+	ErrUncertain = errors.New("the request may or may not have taken effect")
+	// ErrUnreachable means that the last attempt could not connect.
+	ErrUnreachable = errors.New("cannot reach the server")
+	// ErrTimeout means that the last attempt ended because the server was silent.
+	ErrTimeout = errors.New("no response from the server")
+)
+
+// Code names a refusal. A server lists all codes at /docs/errors, and errors.Is matches any of them:
+//
+//	errors.Is(err, client.Code("disk_full"))
+type Code string
+
+// The refusals that programs most often act on.
+const (
+	ErrUnauthorized Code = "unauthorized"
+	ErrForbidden    Code = "forbidden"
+	ErrUnknownTopic Code = "unknown_topic"
+	ErrUnknownKey   Code = "unknown_key"
+	ErrCASMismatch  Code = "cas_mismatch"
+	ErrStaleReceipt Code = "stale_receipt"
+)
+
+func (c Code) Error() string { return string(c) }
+
+// Error is a response that is not a success.
+type Error struct {
+	Status  int    `json:"-"`
+	Code    string `json:"error"` // empty if the response is not Ayder's, but a proxy's
+	Message string `json:"message"`
+	Reason  string `json:"reason"` // why the server is not ready
+	Body    []byte `json:"-"`      // the response, for the fields that only some codes have
+
+	retryAfter time.Duration
+}
+
+func (e *Error) Error() string {
+	switch {
+	case e.Reason != "":
+		return "not ready: " + e.Reason
+	case e.Code == "":
+		return fmt.Sprintf("HTTP %d: %s", e.Status, e.Message)
+	}
+	return fmt.Sprintf("%s (%d %s)", e.Message, e.Status, e.Code)
+}
+
+// Is reports whether target is e's [Code].
+func (e *Error) Is(target error) bool { return target == Code(e.Code) }
+
+func readError(resp *http.Response) error {
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, errorBytesMax))
+	if err != nil {
+		return err
+	}
+	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
+	e := &Error{Status: resp.StatusCode, Body: body, retryAfter: time.Duration(seconds) * time.Second}
+	if json.Unmarshal(body, e) != nil || e.Code == "" {
+		e.Message = string(body[:min(len(body), errorTextMax)])
+	}
+	return e
+}
+
+// netError is an attempt that got no complete response.
+type netError struct {
+	error
+	sent bool // the server may have the request
+}
+
+func (e netError) Unwrap() error { return e.error }
+
+// classify reports whether another attempt could succeed, and whether this one may have taken effect.
+func classify(err error) (temporary, uncertain bool) {
+	if e, ok := errors.AsType[netError](err); ok {
+		return true, e.sent
+	}
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		return false, false
+	}
+	switch e.Status {
+	case http.StatusTemporaryRedirect, http.StatusTooManyRequests:
+		return true, false
+	case http.StatusServiceUnavailable: // Some proxies say this after they have passed the request on.
+		return true, e.Code == "leadership_lost" || e.Code == ""
+	case http.StatusBadGateway, http.StatusGatewayTimeout:
+		return true, true
+	case http.StatusInternalServerError:
+		return false, true
+	}
+	return false, false
+}

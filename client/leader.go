@@ -1,0 +1,93 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// server is one of the addresses that the client was given.
+type server struct {
+	url   string
+	next  *server
+	alive atomic.Bool // it has responded since it last failed
+
+	mu       sync.Mutex // held during a probe, so that all requests that wait for this server share it
+	probedAt time.Time
+	leader   *server
+	silent   bool
+}
+
+// leave switches to the server after s, unless another call already has.
+func (c *Client) leave(s *server) {
+	s.alive.Store(false)
+	if c.current.CompareAndSwap(s, s.next) {
+		c.checked.Store(nil)
+	}
+}
+
+// preferLeader switches from s to the leader if that is among the servers, which saves writes a hop through a follower.
+// It never delays a request.
+//
+// Asking for a redirect would find any leader, but from behind a load balancer its address may be unreachable.
+func (c *Client) preferLeader(s *server) {
+	last := c.checked.Load()
+	if len(c.servers) == 1 || last != nil && time.Since(*last) < leaderEvery {
+		return
+	}
+	if c.checked.CompareAndSwap(last, new(time.Now())) {
+		go func() {
+			if leader, _ := c.successor(s); leader != nil {
+				c.current.CompareAndSwap(s, leader)
+			}
+		}()
+	}
+}
+
+// successor returns the server that leads instead of s, if any, and whether s is silent even when asked about that.
+func (c *Client) successor(s *server) (leader *server, silent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.probedAt) >= probeGrace {
+		s.leader, s.silent = c.probe(s)
+		s.probedAt = time.Now()
+	}
+	return s.leader, s.silent
+}
+
+// probe asks all servers at once. A node claims to lead only while no other can.
+func (c *Client) probe(s *server) (leader *server, silent bool) {
+	own, others := make(chan int, 1), make(chan *server, len(c.servers))
+	start := time.Now()
+	for _, asked := range c.servers {
+		go func() {
+			ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+			defer cancel()
+			switch status, _ := c.status(ctx, asked, "/leader"); {
+			case asked == s:
+				own <- status
+			case status == http.StatusOK:
+				others <- asked
+			default:
+				others <- nil
+			}
+		}()
+	}
+	for i := 1; i < len(c.servers) && leader == nil; i++ {
+		leader = <-others
+	}
+	if leader == nil {
+		return nil, false
+	}
+	select {
+	case status := <-own:
+		if status == http.StatusOK { // They are not one cluster, or two addresses lead to one node.
+			return nil, false
+		}
+		return leader, status == 0
+	case <-time.After(probeGrace + time.Since(start)):
+		return leader, true
+	}
+}

@@ -1,0 +1,36 @@
+package client
+
+import "time"
+
+const (
+	retryDefault   = 30 * time.Second
+	timeoutDefault = 10 * time.Second // twice the server's default wait for a commit
+	lastTimeout    = 30 * time.Second // added for a last attempt: what a query or a change of the cluster may take
+	healthShare    = 5                // a health check gets this fraction of the timeout
+	uploadRateMin  = 256 << 10        // bytes a second; a large request gets that much more time
+	pauseMin       = 50 * time.Millisecond
+	pauseMax       = 2 * time.Second
+	keyLifetime    = 30 * time.Minute // half of the server's default --idempotency-window
+
+	suspectAfter = 250 * time.Millisecond // of silence, the other servers are asked whether they lead
+	probeGrace   = 100 * time.Millisecond // by which a live server's answer to that may trail the leader's
+	probeTimeout = time.Second
+	leaderEvery  = 10 * time.Second // a client that writes checks that its server leads
+
+	redirectsMax  = 5
+	idleConnsMax  = 256              // per server
+	idleConnTime  = 60 * time.Second // half of the server's default --idle-timeout
+	errorBytesMax = 1 << 20          // read of a refusal
+	errorTextMax  = 4 << 10          // quoted of one that is not JSON
+	urlKeyMax     = 1 << 10          // a longer message key goes into the body
+
+	batchBytesDefault = 512 << 10
+	batchMessagesMax  = 100_000 // the server's limit for a batch that is routed by key
+	pageMessages      = 1000
+	pollWait          = 3 * time.Second // a failover can go unnoticed for this long
+	sessionDefault    = 10 * time.Second
+	leaseDefault      = 30 * time.Second
+	renewals          = 3                // per session or lease
+	cleanupTimeout    = 5 * time.Second  // for the last commit or verdict, after the context has ended
+	streamHeartbeat   = 15 * time.Second // of the server's event streams
+)

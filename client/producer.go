@@ -1,0 +1,154 @@
+package client
+
+import (
+	"context"
+	"hash/crc32"
+	"slices"
+	"sync"
+)
+
+// ProducerOptions configure a [Producer].
+type ProducerOptions struct {
+	// InFlight is how many batches may be under way at once. With 1, the default, each partition gets its messages in
+	// the order of Send. With more, only messages with the same key keep their order.
+	InFlight int
+	// BatchBytes limits the size of a request, unless a single message is larger. The default is 512 KiB.
+	BatchBytes int
+	// Partition, if set, gets all messages.
+	Partition *int
+}
+
+// Producer sends messages to one topic in the background. While one batch is under way the next one fills, so batches
+// grow with the load and no message waits for a timer. It is safe for concurrent use.
+//
+// If a batch fails in spite of retries, the Producer stops, so that no later message overtakes it. Send and Flush then
+// return that error, and only the messages before the last successful Flush are certain to be stored.
+type Producer struct {
+	batchBytes int
+	store      func(batch) error
+
+	mu      sync.Mutex
+	lanes   []lane
+	turn    int           // the lane for messages without a key
+	changed chan struct{} // closed and replaced whenever a batch leaves or is stored
+	err     error
+}
+
+// lane has at most one batch under way, and a key always takes the same lane. Two in a row would not keep their order:
+// a server can refuse the first for now, and store the second.
+type lane struct {
+	open             batch
+	sending          bool
+	accepted, stored uint64 // counts of messages
+}
+
+// NewProducer returns a Producer that works until ctx ends. It needs no closing, but call Flush before you exit.
+func (c *Client) NewProducer(ctx context.Context, topic string, o ProducerOptions) *Producer {
+	var options []ProduceOption
+	if o.Partition != nil {
+		options = append(options, ToPartition(*o.Partition))
+	}
+	return &Producer{
+		batchBytes: positiveOr(o.BatchBytes, batchBytesDefault),
+		lanes:      make([]lane, max(1, o.InFlight)),
+		changed:    make(chan struct{}),
+		store: func(b batch) error {
+			_, err := c.produceLines(ctx, topic, b.lines, b.keyed, options)
+			return err
+		},
+	}
+}
+
+// Send copies m into a batch. It waits only if that batch is full. If it returns an error, m is not sent.
+func (p *Producer) Send(ctx context.Context, m Message) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.err == nil {
+		if p.place(&m) {
+			return nil
+		}
+		if err := p.wait(ctx); err != nil {
+			return err
+		}
+	}
+	return p.err
+}
+
+// Flush waits until all messages sent so far are durable.
+func (p *Producer) Flush(ctx context.Context) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, before := range slices.Clone(p.lanes) {
+		for p.lanes[i].stored < before.accepted && p.err == nil {
+			if err := p.wait(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return p.err
+}
+
+// place reports whether a lane had room for m.
+func (p *Producer) place(m *Message) bool {
+	if m.Key != nil {
+		return p.add(&p.lanes[crc32.ChecksumIEEE(m.Key)%uint32(len(p.lanes))], m)
+	}
+	for range p.lanes {
+		if p.add(&p.lanes[p.turn], m) {
+			return true
+		}
+		p.turn = (p.turn + 1) % len(p.lanes)
+	}
+	return false
+}
+
+func (p *Producer) add(l *lane, m *Message) bool {
+	grown := l.open
+	if grown.add(m); grown.count > 1 && len(grown.lines) > p.batchBytes || grown.count > batchMessagesMax {
+		return false
+	}
+	l.open = grown
+	l.accepted++
+	if !l.sending {
+		l.sending = true
+		go p.drain(l)
+	}
+	return true
+}
+
+// drain sends a lane's batches until it has none.
+func (p *Producer) drain(l *lane) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for l.open.count > 0 && p.err == nil {
+		b := l.open // Its buffer is not reused, because a transport may still read it after an attempt has ended.
+		l.open = batch{lines: make([]byte, 0, min(len(b.lines), p.batchBytes)*9/8)}
+		p.notify()
+		p.mu.Unlock()
+		err := p.store(b)
+		p.mu.Lock()
+		if p.err == nil {
+			l.stored, p.err = l.stored+uint64(b.count), err
+		}
+	}
+	l.sending = false
+	p.notify()
+}
+
+func (p *Producer) notify() {
+	close(p.changed)
+	p.changed = make(chan struct{})
+}
+
+// wait is like sync.Cond's, but ends with ctx.
+func (p *Producer) wait(ctx context.Context) error {
+	changed := p.changed
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	select {
+	case <-changed:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,161 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+)
+
+// Stream is like Do for a response that is read as it arrives. The body is closed when read returns. If read returns
+// an error that it got from the body, the request is retried like any other, and read is called again.
+func (c *Client) Stream(ctx context.Context, q Request, read func(*http.Response) error) error {
+	r := retrier{Client: c, request: &q, pause: pauseMin}
+	for ctx.Err() == nil {
+		s := c.current.Load()
+		err := r.attempt(ctx, s, read)
+		if err == nil {
+			if q.writes() {
+				c.preferLeader(s)
+			}
+			return nil
+		}
+		if !r.backOff(ctx, s, err) {
+			break
+		}
+	}
+	return r.failure(ctx)
+}
+
+// retrier is the state of one request across its attempts.
+type retrier struct {
+	*Client
+	request *Request
+
+	last        error
+	pause       time.Duration
+	failedAt    time.Time // RetryFor counts from here, so that one silent server does not use up the others' time
+	uncertainAt time.Time // when a write first may have taken effect
+	timeouts    int
+	unreachable int
+}
+
+// attempt sends the request to s. Where there is a choice, s first has to show that it is alive: a frozen server
+// accepts connections, and a write that was sent to it cannot be taken back.
+func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Response) error) error {
+	q, o := r.request, &r.options
+	if len(r.servers) > 1 && !s.alive.Load() {
+		w := r.watch(ctx, s, 0, r.timeout(o.Timeout/healthShare, 0))
+		_, err := r.status(w.ctx, s, "/health")
+		if w.stop(); err != nil {
+			return netError{error: err}
+		}
+		s.alive.Store(true)
+	}
+	extra := q.Wait + time.Duration(len(q.Body)/uploadRateMin)*time.Second
+	limit := r.timeout(o.Timeout, extra)
+	if !q.repeatable() {
+		limit = r.lastTimeout() + extra
+	}
+	w, start := r.watch(ctx, s, extra, limit), time.Now()
+	defer w.stop()
+	resp, err := r.follow(w, q, s)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	r.lag.Store(int64(max(0, time.Since(start)-q.Wait)))
+	return read(resp)
+}
+
+// timeout is how long an attempt may be silent. The server may just be slow, or behind a slow link, so it grows with
+// every round and with the time that the last response took, and the last attempt is not cut short.
+func (r *retrier) timeout(usual, extra time.Duration) time.Duration {
+	limit := usual*time.Duration(1+r.timeouts/len(r.servers)) + 2*time.Duration(r.lag.Load()) + extra
+	if r.options.RetryFor <= r.pause || r.last != nil && r.timeLeft() <= limit+r.pause {
+		return max(limit, r.lastTimeout())
+	}
+	return limit
+}
+
+func (r *retrier) lastTimeout() time.Duration {
+	return min(r.options.RetryFor, time.Hour) + lastTimeout
+}
+
+func (r *retrier) timeLeft() time.Duration { return r.options.RetryFor - time.Since(r.failedAt) }
+
+// backOff notes that an attempt at s has failed. If there is to be another, it waits for its time and returns true.
+func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
+	q := r.request
+	temporary, uncertain := classify(err)
+	if uncertain && q.writes() && r.uncertainAt.IsZero() {
+		r.uncertainAt = time.Now().Round(0) // by the wall clock, which also runs while this machine sleeps
+	}
+	if ctx.Err() != nil {
+		return false
+	}
+	if r.last == nil {
+		r.failedAt = time.Now()
+	}
+	r.last = err
+	if (temporary || uncertain) && !errors.Is(err, Code("rate_limited")) {
+		r.leave(s)
+	}
+	switch {
+	case !temporary || uncertain && !q.repeatable():
+		return false
+	case errors.Is(err, ErrTimeout):
+		r.timeouts++
+	case errors.Is(err, ErrUnreachable) && r.options.FailFast && !q.writes() && !r.reached.Load():
+		r.unreachable++
+		return r.unreachable < len(r.servers)
+	}
+	wait := r.nextPause()
+	if r.timeLeft() <= wait {
+		return false
+	}
+	if r.options.OnRetry != nil {
+		r.options.OnRetry(err)
+	}
+	return sleep(ctx, wait) && !r.keyExpired()
+}
+
+func (r *retrier) nextPause() time.Duration {
+	wait := r.pause - rand.N(r.pause/2)
+	r.pause = min(2*r.pause, pauseMax)
+	// The Retry-After of no_leader is about that node, and the next may know the leader.
+	if e, ok := errors.AsType[*Error](r.last); ok && (e.Code != "no_leader" || len(r.servers) == 1) {
+		return max(wait, e.retryAfter)
+	}
+	return wait
+}
+
+// keyExpired reports whether the server may soon forget the idempotency key, so that a retry could store a duplicate.
+func (r *retrier) keyExpired() bool {
+	return r.request.Query.Has("idempotency_key") && !r.uncertainAt.IsZero() && time.Since(r.uncertainAt) > keyLifetime
+}
+
+func (r *retrier) failure(ctx context.Context) error {
+	err := r.last
+	if ended := ctx.Err(); ended == context.DeadlineExceeded && err != nil {
+		err = fmt.Errorf("%w: %w", ended, err)
+	} else if ended != nil {
+		err = ended
+	}
+	if !r.uncertainAt.IsZero() {
+		return fmt.Errorf("%w; %w", err, ErrUncertain)
+	}
+	return err
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
