@@ -147,6 +147,9 @@ func pathOf(r *route, topic, group, partition string) string {
 
 // withQuery adds what a call cannot do without.
 func withQuery(path string) string {
+	if strings.HasSuffix(path, "/writers") {
+		return path + "?name=w"
+	}
 	if strings.HasSuffix(path, "/poll") {
 		path += "?member=m"
 	}
@@ -266,6 +269,11 @@ var badValues = map[string][]string{
 	"state":         {"", "done"},
 	"reason":        {}, // any text will do
 
+	"writer": {"", "a:b"},
+	"name":   {"", "a:b"},
+	"from":   {"%ff", strings.Repeat("p", 65)},
+	"to":     {"", "%ff", strings.Repeat("p", 65)},
+
 	"linearizable_timeout_ms": {"", "-1", "600001"},
 }
 
@@ -305,7 +313,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 			check(strings.ToUpper(name)+"="+good, 400, "unknown_parameter", strings.ToUpper(name))
 			check(name+"=%zz", 400, "bad_parameter", "escape")
 			check(name+"=a%2", 400, "bad_parameter", "escape")
-			mayBeEmpty := []string{"key", "prefix", "after", "event-types", "skip-event-types", "reason"}
+			mayBeEmpty := []string{"key", "prefix", "after", "event-types", "skip-event-types", "reason", "from"}
 			if !slices.Contains(mayBeEmpty, name) {
 				check(name, 400, "bad_parameter", name)
 			}

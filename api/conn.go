@@ -61,6 +61,7 @@ type conn struct {
 // chunkedBody is a request with a chunked body. It keeps a copy of the head, because the connection's buffer holds only
 // the bytes that are not decoded yet.
 type chunkedBody struct {
+	bodyMax int64
 	decoder httpparse.Chunked
 	isHead  bool // a HEAD with a body: strange, but allowed
 	head    []byte
@@ -112,7 +113,7 @@ func (c *conn) next(buf []byte) int {
 	if c.chunked != nil {
 		return c.nextChunk(buf)
 	}
-	n, err := l.parser.Resume(buf, &c.progress, &l.server.options.HTTP)
+	n, err := l.parser.Resume(buf, &c.progress, &l.server.parsing)
 	if err != nil {
 		return c.refuse(err, l.parser.Request.Method == httpparse.HEAD, len(buf))
 	}
@@ -122,6 +123,9 @@ func (c *conn) next(buf []byte) int {
 	req := &l.parser.Request
 	if req.Chunked {
 		return c.beginChunked(req, buf[:n], len(buf))
+	}
+	if req.ContentLength > l.server.options.HTTP.BodyMax && req.ContentLength > l.server.bodyMax(req) {
+		return c.refuse(httpparse.ErrBodyTooLarge, req.Method == httpparse.HEAD, len(buf))
 	}
 	size := n + int(max(req.ContentLength, 0))
 	if len(buf) < size {
@@ -202,13 +206,14 @@ func (c *conn) beginChunked(req *httpparse.Request, head []byte, have int) int {
 		return have // otherwise the chunks are read first: what follows them may be good requests
 	}
 	c.chunked = &chunkedBody{isHead: req.Method == httpparse.HEAD, head: bytes.Clone(head)}
+	c.chunked.bodyMax = c.loop.server.bodyMax(req)
 	return len(head)
 }
 
 // nextChunk decodes the received part of a chunked body, and executes the request once the body is complete.
 func (c *conn) nextChunk(buf []byte) int {
 	l, ch := c.loop, c.chunked
-	out, used, done, err := ch.decoder.Decode(ch.body, buf, l.server.options.HTTP.BodyMax)
+	out, used, done, err := ch.decoder.Decode(ch.body, buf, ch.bodyMax)
 	ch.body = out
 	if err == nil && len(out) > smallRequestBytes {
 		err = c.reserveChunks()
@@ -220,7 +225,7 @@ func (c *conn) nextChunk(buf []byte) int {
 	if !done {
 		return used
 	}
-	n, err := l.parser.Head(ch.head, &l.server.options.HTTP)
+	n, err := l.parser.Head(ch.head, &l.server.parsing)
 	if err != nil || n != len(ch.head) {
 		panic("bug: a head that was parsed before does not parse again")
 	}

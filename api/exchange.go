@@ -229,7 +229,7 @@ func (l *loop) decodeQuery(x *exchange) error {
 
 // decode reparses the head of a kept request; the result is valid until the loop's next request.
 func (l *loop) decode(x *exchange) {
-	if n, err := l.parser.Head(x.head, &l.server.options.HTTP); err != nil || n == 0 {
+	if n, err := l.parser.Head(x.head, &l.server.parsing); err != nil || n == 0 {
 		panic("bug: a head that was parsed before does not parse again")
 	}
 	x.req = &l.parser.Request

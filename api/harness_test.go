@@ -209,7 +209,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	f := &fixture{t: t, log: log, broker: b, server: NewServer(b, o.Options), served: make(chan error, 1)}
 	f.idle = make(chan rawConn, 1)
 	f.noReuse.Store(o.Loops > 1 || o.IdleNs < int64(testkit.HangGuard)) // new connections go to each loop in turn
-	f.listen(backend, netpoll.Options{Addr: "127.0.0.1:0", Loops: o.Loops, InputMax: 9 << 20, Logger: o.Logger})
+	f.listen(backend, netpoll.Options{Addr: "127.0.0.1:0", Loops: o.Loops, InputMax: 17 << 20, Logger: o.Logger})
 	go func() { f.served <- f.net.Serve() }()
 	cleanup(t, func() {
 		log.Release()

@@ -89,7 +89,7 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 			return reply{}, gzipError(err)
 		}
 	}
-	most := int(l.server.options.HTTP.BodyMax)
+	most := int(l.server.bodyMax(x.req))
 	return l.prepare(x, func(k kept) (err error) {
 		f := inflaters.Get().(*inflater)
 		defer inflaters.Put(f)

@@ -112,7 +112,7 @@ func TestDocumentAndRouteTableAgree(t *testing.T) {
 func paramNames(set param) (names []string) {
 	for _, name := range []string{
 		"partition", "key", "idempotency_key", "timeout_ms", "timing", "ts_ms", "concern", "expected_offset",
-		"keep_headers", "sort", "search", "topic", "whole_topics", "totals",
+		"writer", "from", "to", "name", "keep_headers", "sort", "search", "topic", "whole_topics", "totals",
 		"envelope", "offset", "limit", "max_bytes", "encoding", "reset", "consistency", "wait_ms", "from_ts_ms", "cas",
 		"event-types", "skip-event-types", "route", "key_prefix", "header",
 		"ttl_ms", "raw", "prefix", "after", "watch", "durable", "linearizable_timeout_ms",

@@ -73,6 +73,10 @@ const (
 	pNull
 	pKeyPrefix
 	pHeader
+	pWriter
+	pFrom
+	pTo
+	pName
 
 	takeParams    = pLimit | pMaxBytes | pEncoding | pWait | pLease | pAck
 	listParams    = pLimit | pAfter | pOffset | pSort | pSearch | pConsistency
@@ -80,7 +84,8 @@ const (
 	pollParams    = pMember | pGeneration | pLimit | pMaxBytes | pEncoding | pWait
 	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pDurable |
 		pKeepHeaders | pDelay | pDeliverAt
-	lineParams = produceParams | pEnvelope | pRoute
+	moveParams = pWriter | pFrom | pTo
+	lineParams = produceParams | moveParams | pEnvelope | pRoute
 	feedParams = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
 		pConsistency | pTypes | pSkipTypes
 	cloudParams   = pPartition | pKey | pIdem | pTimeout | pTiming | pConcern | pDedupe
@@ -115,6 +120,7 @@ type args struct {
 	concern                      broker.Concern
 	timing, envelope, dedupe     bool
 	durable, null                bool
+	move                         *broker.Move // it owns its bytes
 
 	// Of reads.
 	start                       start
@@ -256,7 +262,7 @@ func paramOf(name []byte) param {
 	case "null":
 		return pNull
 	}
-	if p := queueParamOf(name); p != 0 {
+	if p := queueParamOf(name) | writerParamOf(name); p != 0 {
 		return p
 	}
 	if _, ok := cursorOf(name); ok {
@@ -440,6 +446,8 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.dedupe, ok = parseBool(v)
 	case pHeaders:
 		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax
+	case pWriter, pFrom, pTo, pName:
+		ok = a.putWriterParam(p, v)
 	default:
 		ok = a.putQueueParam(p, v)
 	}

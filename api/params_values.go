@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/units"
 )
@@ -79,6 +80,12 @@ func (p param) valid() string {
 		return "name:value"
 	case pIdem:
 		return text(1, idemBytesMax)
+	case pWriter, pName:
+		return "1 to 249 characters of A-Z a-z 0-9 . _ -"
+	case pFrom:
+		return text(0, broker.PositionBytesMax)
+	case pTo:
+		return text(1, broker.PositionBytesMax)
 	case pConcern:
 		return "sync-majority, sync-all or async"
 	case pConsistency:

@@ -41,8 +41,13 @@ func produce(l *loop, x *exchange) (reply, error) {
 // produceNDJSON appends every line of the body as a message, all or none, to one partition, unless they are routed by
 // key. A large body is checked off the loop: checking it takes milliseconds, appending it does not.
 func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
+	if err = x.checkWriter(); err != nil {
+		return reply{}, err
+	}
 	switch envelope := x.args.envelope; {
 	case x.lines.Count > 0:
+	case len(x.body) == 0 && x.args.move != nil:
+		return l.moveOnly(x)
 	case len(x.body) > inlineLinesBytes:
 		return l.prepare(x, func(k kept) (err error) {
 			k.lines, err = ndjson.Read(k.body, envelope)
@@ -57,14 +62,18 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if err != nil {
 		return reply{}, err
 	}
+	size, err := l.server.storedBytes(x)
+	if err != nil {
+		return reply{}, err
+	}
 	count, each := x.lines.Count, record.RecordHeaderBytes+len(m.Key)+len(m.Headers)
 	if x.delayed() {
 		each += record.DelayBytes
 	}
 	if x.args.has(pRoute) {
-		return (&routedLines{loop: l, x: x, defaults: m, bytes: len(x.body) + count*each}).store()
+		return (&routedLines{loop: l, x: x, defaults: m, bytes: size + count*each}).store()
 	}
-	p, to, err := l.reserve(x, count, len(x.body)+len(x.head)+count*each)
+	p, to, err := l.reserve(x, count, size+len(x.head)+count*each)
 	if err != nil {
 		return reply{}, err
 	}
@@ -106,7 +115,7 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 	if p, err = broker.PartitionOf(t, l.choosePartition(x, t)); err != nil {
 		return nil, to, err
 	}
-	if t.Compacted() {
+	if t.Compacted() && count > 0 {
 		if err = x.checkKeys(t); err != nil {
 			return nil, to, err
 		}
@@ -131,6 +140,9 @@ func (l *loop) reserveIn(x *exchange, count, size int, in ...*engine.Partition) 
 	}
 	if err == nil && x.stored == nil && (x.delayed() || x.args.has(pIdem) || x.dedupes()) {
 		err = l.server.broker.MayGrow()
+	}
+	if m := x.args.move; err == nil && m != nil {
+		err, size = l.broker.CheckMove(p, *m), size+broker.MoveBytes
 	}
 	null := x.args.null || x.lines.HasNull
 	if null {
@@ -181,6 +193,8 @@ func (l *loop) autoCreate(x *exchange, size int) error {
 			"topic %q does not exist, and would have %d partitions", a.topic, o.DefaultPartitions)
 	case a.has(pExpected) && a.expected != 0:
 		refusal = problem.UnexpectedOffset.WithOffsets(0, 0)
+	case a.move != nil && a.move.From != "":
+		refusal = problem.PositionMismatch.WithPosition("")
 	case o.DefaultMode == engine.Rocket && x.delayed():
 		refusal = broker.ErrRocketDelay
 	case o.DefaultMode == engine.Rocket:
@@ -197,6 +211,8 @@ func (a *args) checkRocket() error {
 		return problem.NeedsSealed.With("idempotency_key %s, and would lose the key along with them", why)
 	case a.has(pDedupe) && a.dedupe:
 		return problem.NeedsSealed.With("dedupe %s, and would lose the key along with them", why)
+	case a.has(pWriter):
+		return problem.NeedsSealed.With("writer %s", why)
 	case a.durable:
 		return problem.NeedsSealed.With("durable %s", why)
 	case a.has(pConcern) && a.concern != broker.ConcernAsync:
@@ -307,7 +323,11 @@ func (l *loop) appended(
 	case p.Rocket():
 		return l.acks.acknowledgeNow(x, a, broker.Outcome{Rocket: true}), nil
 	case !got.Duplicate:
-		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), x.args.has(pIdem) || x.args.durable)
+		if x.args.move != nil {
+			to.Move(p, *x.args.move)
+		}
+		conditional := x.args.has(pIdem|pWriter) || x.args.durable
+		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), conditional)
 		return l.acks.acknowledge(x, to.Batch(), a, broker.Waiter{Target: p, Concern: concern})
 	}
 	concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), true)

@@ -35,6 +35,7 @@ type Options struct {
 // Server is a netpoll.Handler that speaks HTTP, and runs a broker on the same loops.
 type Server struct {
 	options Options
+	parsing httpparse.Limits // options.HTTP with the largest body of any request; see bodyMax
 	broker  *broker.Broker
 	plain   *plain.Server
 	loops   []*loop
@@ -51,6 +52,8 @@ type Server struct {
 // NewServer returns a server that is ready to be given to netpoll.Listen.
 func NewServer(b *broker.Broker, o Options) *Server {
 	s := &Server{options: o, broker: b, cors: newCORS(o.CORSOrigin)}
+	s.parsing = o.HTTP
+	s.parsing.BodyMax = EnvelopeBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax)
 	s.afterBurst = time.AfterFunc(freeAfterBurst, debug.FreeOSMemory)
 	s.afterBurst.Stop()
 	s.pieces.all = map[pieceKey]*piece{}

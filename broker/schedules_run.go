@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/cron"
 	"ayder/internal/record"
@@ -25,8 +26,8 @@ func RunSchedule(r *Runner) error {
 	s := readSchedule(r.Definition)
 	times, err := cron.Parse(s.Cron, s.Zone)
 	for err == nil && !s.Paused && r.ctx.Err() == nil {
-		if err = s.tick(r, times); errors.Is(err, errPosition) { // an earlier try has written it
-			err = nil
+		if err = s.tick(r, times); errors.Is(err, problem.PositionMismatch) {
+			err = nil // an earlier try has written it
 		}
 	}
 	return err
@@ -104,16 +105,16 @@ func (s *schedule) append(r *Runner, p *engine.Partition, move Move, m *record.R
 		if r.ctx.Err() != nil { // the schedule may be deleted, and its position with it
 			return command{}, errCancelled
 		}
-		if err := l.checkMove(p, move); err != nil {
+		if err := l.CheckMove(p, move); err != nil {
 			return command{}, err
 		}
-		to, err := l.Reserve(1, m.Size()+moveBytes, p)
+		to, err := l.Reserve(1, m.Size()+MoveBytes, p)
 		if err != nil {
 			return command{}, err
 		}
 		m.TimeMs = to.TimeMs()
 		if _, err = to.Append(p, m, engine.ProduceOptions{}); err == nil {
-			p.MoveWriter(to.Batch(), move.Writer, move.To)
+			to.Move(p, move)
 		}
 		return command{batch: to.Batch(), target: p}, err
 	})

@@ -2,32 +2,35 @@ package broker
 
 import (
 	"cmp"
-	"errors"
+	"slices"
 
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/record"
 	"ayder/raftlog"
 )
 
+// Limits of writers.
 const (
-	moveBytes  = 512    // the room that a move takes in a batch
-	writersMax = 10_000 // of one partition
+	PositionBytesMax = 64
+	MoveBytes        = 512    // the room that a move takes in a batch
+	writersMax       = 10_000 // of one partition
 )
 
-// Move takes an engine.Writer from one position to another. A new writer's is empty.
+// Move takes an engine.Writer from one position to another. A new writer's is empty. The server's own writers have
+// names that are not valid, so clients neither see nor move them, and cannot crowd them out.
 type Move struct{ Writer, From, To string }
 
-var errPosition = errors.New("the writer is not at the position that the move starts from")
-
-// checkMove refuses a move unless the writer is at m.From, counting moves in flight. A refusal waits for those, so the
-// caller can then read the position that has won. The partition must be sealed.
-func (l *Loop) checkMove(p *engine.Partition, m Move) error {
+// CheckMove refuses a move unless the writer is at m.From, counting moves in flight. A refusal waits for those, so that
+// it can name the position that has won. The partition must be sealed.
+func (l *Loop) CheckMove(p *engine.Partition, m Move) error {
 	switch at, inFlight := p.Position(m.Writer); {
 	case at != m.From:
-		return cmp.Or(waitFor(inFlight), errPosition)
+		return cmp.Or[error](waitFor(inFlight), problem.PositionMismatch.WithPosition(at))
 	case at != "":
 		return nil
+	case !engine.ValidName(m.Writer):
 	case p.WriterCount() >= writersMax:
 		return problem.LimitReached.With("a partition has at most %d writers", writersMax)
 	case p.WriterCount() >= fewPerPartition:
@@ -36,12 +39,25 @@ func (l *Loop) checkMove(p *engine.Partition, m Move) error {
 	return l.broker.options.require(raftlog.FeatureWriters)
 }
 
+// Move adds a move that has passed CheckMove to the batch. The reservation must include MoveBytes.
+func (a Appender) Move(p *engine.Partition, m Move) { p.MoveWriter(a.Batch(), m.Writer, m.To) }
+
+// DeleteWriter forgets a writer's positions, and reports whether it had any.
+func (c *Call) DeleteWriter(partitions []*engine.Partition, name string) (deleted bool, err error) {
+	err = c.writeEach(slices.Values(partitions), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+		cmd, err := l.deleteWriter(p, name)
+		deleted = deleted || cmd.batch != nil
+		return cmd.batch, 0, err
+	})
+	return deleted, err
+}
+
 // deleteWriter forgets a writer's position, if it has one. A full disk has room for that.
 func (l *Loop) deleteWriter(p *engine.Partition, name string) (command, error) {
 	if at, inFlight := p.Position(name); at == "" {
 		return command{}, waitFor(inFlight)
 	}
-	c, err := l.batches.room(aof.NoRoom, moveBytes)
+	c, err := l.batches.room(aof.NoRoom, MoveBytes)
 	if err != nil {
 		return command{}, err
 	}

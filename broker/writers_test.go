@@ -13,9 +13,9 @@ import (
 
 func (f *fixture) move(p *engine.Partition, moves ...Move) <-chan error {
 	return f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
-		to, err := l.Reserve(0, moveBytes, p)
+		to, err := l.Reserve(0, MoveBytes, p)
 		for i := 0; i < len(moves) && err == nil; i++ {
-			if err = l.checkMove(p, moves[i]); err == nil {
+			if err = l.CheckMove(p, moves[i]); err == nil {
 				p.MoveWriter(to.Batch(), moves[i].Writer, moves[i].To)
 			}
 		}
@@ -34,7 +34,7 @@ func TestMovesInFlightCount(t *testing.T) {
 	}
 	f.releaseThen(func(*Loop) error { return nil })
 	testkit.Must(t, errors.Join(<-first, <-next))
-	if err := <-retry; !errors.Is(err, errPosition) {
+	if err := <-retry; !errors.Is(err, problem.PositionMismatch) {
 		t.Error("the retry: ", err)
 	}
 
@@ -46,5 +46,5 @@ func TestMovesInFlightCount(t *testing.T) {
 	if err := <-f.move(p, Move{"more", "", "1"}); !errors.Is(err, problem.LimitReached) {
 		t.Error("one writer too many: ", err)
 	}
-	testkit.Must(t, <-f.move(p, Move{"w", "2", "3"}))
+	testkit.Must(t, <-f.move(p, Move{"w", "2", "3"}, Move{"schedule:s", "", "1"}))
 }

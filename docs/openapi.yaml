@@ -78,6 +78,9 @@ paths:
         - $ref: '#/components/parameters/durable'
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
+        - {name: writer, in: query, description: 'appends only if this writer''s position in the partition is `from`, and moves it to `to` atomically. Otherwise 409 `position_mismatch`. An empty body only moves it. Needs `partition` and a sealed topic; not with `route` or `idempotency_key`', schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}}
+        - {name: from, in: query, description: empty for a new writer, schema: {type: string, maxLength: 64}}
+        - {name: to, in: query, description: up to 64 bytes of UTF-8, schema: {type: string, minLength: 1, maxLength: 64}}
         - name: envelope
           in: query
           description: 'each line is `{"value"|"value_b64"|"null", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. `"null":true` stores a null value. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. `header_pairs`, a list of `[name, value in base64]`, replaces `headers`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` is a null value. Without `partition` and `key`, a batch whose lines have only one key goes to that key''s partition. In a compacted topic the keys choose the partition, and must agree on it unless `partition` or `route` is given'
@@ -89,6 +92,35 @@ paths:
       requestBody: {description: 'one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/writers:
+    get:
+      operationId: listWriters
+      summary: List the positions of a topic's writers, by name and partition
+      description: In a cluster the leader answers, so the list has every move that was acknowledged.
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - {name: name, in: query, description: only this writer, schema: {type: string}}
+        - {name: prefix, in: query, description: only names that begin with this, schema: {type: string}}
+        - {name: partition, in: query, description: 'Default: all', schema: {type: integer, format: int64, minimum: 0}}
+        - {name: limit, in: query, description: a page exceeds it only to include all partitions of its last name, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
+        - {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
+      responses:
+        '200': {description: The positions, content: {application/json: {schema: {$ref: '#/components/schemas/WriterList'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteWriter
+      summary: Forget a writer's position; its messages stay
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - {name: name, in: query, required: true, schema: {type: string}}
+        - {name: partition, in: query, description: 'Default: all', schema: {type: integer, format: int64, minimum: 0}}
+      responses:
+        '200': {description: The writer has no position, content: {application/json: {schema: {$ref: '#/components/schemas/WriterDeleted'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}:
@@ -3059,6 +3091,29 @@ components:
         sync_wait_us: {type: integer, format: int64}
         server_us: {type: integer, format: int64}
         warning: {type: string, description: '`deliver_at_ms` seems to be in seconds'}
+    WriterList:
+      type: object
+      required: [ok, writers, count, truncated]
+      properties:
+        ok: {type: boolean, const: true}
+        writers:
+          type: array
+          items:
+            type: object
+            required: [name, partition, position, written_ms]
+            properties:
+              name: {type: string}
+              partition: {type: integer, format: int64}
+              position: {type: string}
+              written_ms: {type: integer, format: int64, description: when it last moved}
+        count: {type: integer, format: int64}
+        truncated: {type: boolean, description: there are more}
+    WriterDeleted:
+      type: object
+      required: [ok, deleted]
+      properties:
+        ok: {type: boolean, const: true}
+        deleted: {type: boolean, description: 'false: it had none'}
     ProducedMany:
       type: object
       required: [ok, first_offset, count, partition, batch_id, sealed, durable, mode, synced]
@@ -3301,6 +3356,7 @@ components:
             - bad_namespace # 400
             - unknown_key # 404
             - cas_mismatch # 409
+            - position_mismatch # 409
             - unknown_parameter # 400
             - repeated_parameter # 400
             - bad_path # 400
@@ -3429,6 +3485,7 @@ components:
         index: {type: integer, format: int64, description: "with `bad_cloudevent`: the event's position in the batch"}
         earliest_cursor: {type: string, description: 'with `cursor_gone`, unless the cursor is from another topic'}
         next_offset: {type: integer, format: int64, description: 'with 410, 412 and 416'}
+        position: {type: string, description: 'with 409 `position_mismatch`: where the writer is; empty if it is new'}
         current: {type: integer, format: int64, description: "with 409 `cas_mismatch` and 412 `precondition_failed`: the key's cas, or 0 if it does not exist"}
         leader: {type: string, description: 'with 307: host:port'}
         leader_url: {type: string, description: 'with 307: the same with its scheme'}

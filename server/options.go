@@ -117,7 +117,7 @@ func (s *Server) networkOptions() netpoll.Options {
 	c := &s.o.Config
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
-		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: s.o.Logger,
+		InputMax: c.HeadBytesMax + int(api.EnvelopeBytesMax(c.BodyBytesMax, c.HeadBytesMax)), Logger: s.o.Logger,
 		OwnFiles: forwardConns(c) + 2*pushRequests(c),
 		AltAddr:  c.Kafka.Listen, AltTLSAddr: c.KafkaTLS.Listen, Alt2Addr: c.KafkaInternal.Listen,
 		Spared:         sparedLoops(c, s.cores),

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -151,44 +150,67 @@ func textOrBase64(name string, text []byte, b64 *string) ([]byte, error) {
 	return b, nil
 }
 
-// headers are an envelope's own; nil if it takes those of the request.
-type headers map[string]string
+// headers are an envelope's own.
+type headers struct {
+	values map[string]string // nil if it takes those of the request
+	names  []string          // in their order
+}
 
 var errHeaders = errors.New("must be an object of strings, or an array of alternating names and values")
 
 // UnmarshalJSON reads an object, or kcat's array.
 func (h *headers) UnmarshalJSON(text []byte) error {
-	if text[0] != '[' {
-		if json.Unmarshal(text, (*map[string]string)(h)) != nil {
-			return errHeaders
-		}
+	if string(text) == "null" {
 		return nil
 	}
-	var list []string
-	if json.Unmarshal(text, &list) != nil || len(list)%2 != 0 {
+	list, ok := flatten(text)
+	if !ok || len(list)%2 != 0 {
 		return errHeaders
 	}
-	*h = headers{}
+	*h = headers{values: map[string]string{}}
 	for pair := range slices.Chunk(list, 2) {
-		if value, has := (*h)[pair[0]]; has && value != pair[1] {
+		if value, has := h.values[pair[0]]; !has {
+			h.names = append(h.names, pair[0])
+		} else if value != pair[1] && text[0] == '[' {
 			return fmt.Errorf("has two values for %.100q; a message can have only one", pair[0])
 		}
-		(*h)[pair[0]] = pair[1]
+		h.values[pair[0]] = pair[1]
 	}
 	return nil
 }
 
+// flatten lists the strings of a valid JSON object or array, names included. A null counts as an empty string.
+func flatten(text []byte) (list []string, ok bool) {
+	if text[0] != '{' && text[0] != '[' {
+		return nil, false
+	}
+	var scanner jsonscan.Scanner
+	for i := jsonscan.SkipSpace(text, 1); i < len(text)-1; {
+		end := scanner.Skip(text, i)
+		switch text[i] {
+		case '"':
+			list = append(list, string(valueText(text[i:end])))
+		case 'n':
+			list = append(list, "")
+		default:
+			return nil, false
+		}
+		i = jsonscan.SkipSpace(text, jsonscan.SkipSpace(text, end)+1)
+	}
+	return list, true
+}
+
 func (h headers) encode() (b []byte, err error) {
 	var count wire.HeaderCount
-	for name := range h {
+	for _, name := range h.names {
 		if !count.Add([]byte(name)) {
 			return nil, wire.ErrBadHeader
 		}
 	}
-	if h != nil {
+	if h.values != nil {
 		b = []byte{}
 	}
-	for _, name := range slices.Sorted(maps.Keys(h)) {
+	for _, name := range h.names {
 		name, value := h.stored(name)
 		if len(name) == 0 || len(name) > record.HeaderNameMax {
 			return nil, wire.ErrBadHeader
@@ -202,13 +224,13 @@ func (h headers) encode() (b []byte, err error) {
 // merely has such a name is left alone, so either way consumers see what was sent.
 func (h headers) stored(name string) (string, []byte) {
 	short, marked := strings.CutSuffix(name, "_b64")
-	if _, taken := h[short]; marked && short != "" && !taken {
-		b, err := base64.StdEncoding.DecodeString(h[name])
-		if err == nil && !utf8.Valid(b) && base64.StdEncoding.EncodeToString(b) == h[name] {
+	if _, taken := h.values[short]; marked && short != "" && !taken {
+		b, err := base64.StdEncoding.DecodeString(h.values[name])
+		if err == nil && !utf8.Valid(b) && base64.StdEncoding.EncodeToString(b) == h.values[name] {
 			return short, b
 		}
 	}
-	return name, []byte(h[name])
+	return name, []byte(h.values[name])
 }
 
 // encodePairs takes any headers that a Kafka client can write, with those that their dead letter adds.

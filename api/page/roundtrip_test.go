@@ -1,10 +1,8 @@
 package page
 
 import (
-	"bytes"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"ayder/api/ndjson"
@@ -46,12 +44,6 @@ func TestRandomMessagesComeBackFromEnvelopes(t *testing.T) {
 	}
 }
 
-// contentOf leaves out only the order of headers with different names, which a JSON object does not have.
 func contentOf(m *record.Record) string {
-	var headers [][2][]byte
-	for name, value, rest, ok := record.NextHeader(m.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
-		headers = append(headers, [2][]byte{name, value})
-	}
-	slices.SortStableFunc(headers, func(a, b [2][]byte) int { return bytes.Compare(a[0], b[0]) })
-	return fmt.Sprintf("%d %t %q %t %q %q", m.TimeMs, m.HasKey, m.Key, m.Null, m.Value, headers)
+	return fmt.Sprintf("%d %t %q %t %q %q", m.TimeMs, m.HasKey, m.Key, m.Null, m.Value, m.Headers)
 }

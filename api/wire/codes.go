@@ -22,7 +22,7 @@ var statuses = map[int][]*problem.Error{
 		problem.StreamConflict, problem.StreamClosed, problem.SequenceGap,
 		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.GroupActive,
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
-		problem.CompactionConflict,
+		problem.CompactionConflict, problem.PositionMismatch,
 	},
 	410: {problem.OffsetGone, problem.StreamGone},
 	412: {problem.UnexpectedOffset, ErrPrecondition},

@@ -99,6 +99,8 @@ func From(err error) *Error {
 		e = e.WithOffsets(p.Offsets.Earliest, p.Offsets.Next)
 	case p.CAS != nil:
 		e.Fields = fmt.Sprintf(`,"current":%d`, *p.CAS)
+	case p.Position != nil:
+		e.Fields = `,"position":` + string(jsonscan.AppendString(nil, []byte(*p.Position)))
 	case p.Acked > 0:
 		e.Fields = fmt.Sprintf(`,"committed":true,"acked_nodes":%d`, p.Acked)
 	case p.Is(problem.UnknownMember):

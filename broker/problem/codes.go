@@ -54,6 +54,7 @@ var (
 	FewerPartitions  = fromState("fewer_partitions", "A topic's partition count cannot be reduced")
 	OffsetGone       = fromState("offset_gone", "The offset is below the partition's floor")
 	UnexpectedOffset = fromState("unexpected_offset", "expected_offset is not the partition's next offset")
+	PositionMismatch = fromState("position_mismatch", "The writer is not at from; continue from its position")
 	OffsetOutOfRange = fromState("offset_out_of_range", "The offset is past the end of the partition")
 
 	KeyRequired        = fromState("key_required", "Every message of a compacted topic needs a key")

@@ -16,9 +16,10 @@ type Error struct {
 	// verified.
 	FromState bool
 
-	Offsets *Offsets // where the client may read or write instead
-	CAS     *uint64  // the key's current version, 0 if there is no such key
-	Acked   int      // voters that have a write which is committed but not everywhere
+	Offsets  *Offsets // where the client may read or write instead
+	CAS      *uint64  // the key's current version, 0 if there is no such key
+	Position *string  // where the writer is
+	Acked    int      // voters that have a write which is committed but not everywhere
 }
 
 // Offsets is the range of a partition.
@@ -51,6 +52,13 @@ func (e *Error) WithOffsets(earliest, next uint64) *Error {
 func (e *Error) WithCAS(cas uint64) *Error {
 	c := *e
 	c.CAS = &cas
+	return &c
+}
+
+// WithPosition returns e with the writer's stored position.
+func (e *Error) WithPosition(position string) *Error {
+	c := *e
+	c.Position = &position
 	return &c
 }
 

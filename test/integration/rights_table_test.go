@@ -83,6 +83,8 @@ var httpRights = []expectation{
 	route("admin", `DELETE /broker/topics/{topic}`),
 	route("admin", `POST /broker/topics/{topic}/partitions {"partitions":2}`),
 	route("admin", `POST /broker/topics/{topic}/compaction {"compact":false}`),
+	route("write", `GET /broker/topics/{topic}/writers`),
+	route("write", `DELETE /broker/topics/{topic}/writers?name=w`),
 	route("admin", `POST /broker/delete-before {"topic":"{topic}","partition":0,"before_offset":1}`),
 	route("admin", `POST /broker/retention {"topic":"{topic}","max_bytes":1000000}`),
 	route("admin", `POST /broker/retention {"topic":"*","max_bytes":0}`, wholeServer),
