@@ -23,6 +23,7 @@ const (
 	errorBytesMax = 1 << 20          // read of a refusal
 	errorTextMax  = 4 << 10          // quoted of one that is not JSON
 	urlKeyMax     = 1 << 10          // a longer message key goes into the body
+	reasonMax     = 256              // of a failed job; the server keeps no more
 
 	batchBytesDefault = 512 << 10
 	batchMessagesMax  = 100_000 // the server's limit for a batch that is routed by key
