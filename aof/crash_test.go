@@ -205,6 +205,7 @@ func (r *crashRun) options() aof.Options {
 		o.FS = r.power
 	}
 	o.Manual()
+	o.Summaries(3)
 	seeds := r.rng.Uint64()
 	o.Seeds(func() uint64 { seeds++; return seeds })
 	o.LargeCommits(int64(1+r.rng.IntN(3)) * aof.BlockBytes)

@@ -2,6 +2,7 @@ package aof
 
 import (
 	"fmt"
+	"slices"
 
 	"ayder/aof/internal/disk"
 )
@@ -21,7 +22,11 @@ func (l *Log) DropBefore(index uint64) error {
 	}
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
-	err = l.removeSegments(l.reclaimer.unlinkBefore(min(index, limit)))
+	gone := l.segmentsBefore(min(index, limit))
+	if err = l.detach(gone); err == nil {
+		l.unlinkOldest(gone)
+		err = l.removeSegments(gone)
+	}
 	if disk.Failed(err) {
 		l.fail("remove old segments", err)
 	}
@@ -46,31 +51,33 @@ func (l *Log) removeSegments(gone []*segment) error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// unlinkBefore takes the segments that end before limit out of the log, in memory.
-func (r *reclaimer) unlinkBefore(limit uint64) (gone []*segment) {
-	l := r.l
-	l.cuts.Lock()
-	defer l.cuts.Unlock()
+// segmentsBefore lists the sealed segments that end before limit, but never the log's last.
+func (l *Log) segmentsBefore(limit uint64) []*segment {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	n := 0
 	for n+1 < len(l.segs) && l.segs[n].indexed && l.segs[n].Last < limit {
 		n++
 	}
-	gone = append(gone, l.segs[:n]...)
-	l.segs = append([]*segment(nil), l.segs[n:]...)
-	l.frames.forgetHints()
-	if n > 0 {
-		l.wholeFrom = l.durable.Load()
+	return slices.Clone(l.segs[:n])
+}
+
+// unlinkOldest takes the oldest segments out of the log, in memory. Under maintenance.
+func (l *Log) unlinkOldest(gone []*segment) {
+	if len(gone) == 0 {
+		return
 	}
+	l.cuts.Lock()
+	defer l.cuts.Unlock()
+	l.mu.Lock()
+	l.segs, l.wholeFrom = slices.Clone(l.segs[min(len(gone), len(l.segs)):]), l.durable.Load() // Close leaves none
+	l.frames.forgetHints()
 	l.mu.Unlock()
+	l.unindex(gone)
 	for _, s := range gone {
-		l.index.drop(s)
 		s.markRemoved()
 		s.dropImage()
 	}
-	if n > 0 {
-		l.frames.close()
-		l.files.closeReaders()
-	}
-	return gone
+	l.frames.close()
+	l.files.closeReaders()
 }

@@ -165,7 +165,11 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 		return s, err
 	}
 	defer l.allocator.kick()
-	w := countLive(s.Runs(), e.Live)
+	runs, err := l.table(s)
+	if err != nil {
+		return s, err
+	}
+	w := countLive(runs, e.Live)
 	switch c := (candidate{s: s, live: w.keptBytes()}); {
 	case s.blind || c.stuck():
 	case c.live == 0 && l.segmentFrom(0) == s && s.Last < r.keepFrom:
@@ -199,14 +203,19 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 	if s.blind {
 		return true, nil
 	}
-	if l.sealedAt(s.First) == s && e.Only != nil {
-		return slices.ContainsFunc(s.Runs(), func(r *format.Run) bool {
+	sealed := l.sealedAt(s.First) == s
+	runs, err := l.table(s)
+	if err != nil {
+		return false, err
+	}
+	if sealed && e.Only != nil {
+		return slices.ContainsFunc(runs, func(r *format.Run) bool {
 			return e.Only(r.Stream, Usage{First: r.First, Next: r.Next, Messages: r.Messages})
 		}), nil
 	}
-	if l.sealedAt(s.First) == s {
+	if sealed {
 		size := BlockBytes + record.FrameHeaderBytes*s.frames()
-		for _, run := range s.Runs() {
+		for _, run := range runs {
 			// Count includes any gaps above a floor, but then the first message is dead.
 			if e.Live.Count(run.Stream, run.First, run.Next) < run.Messages ||
 				e.Live.Count(run.Stream, run.First, run.First+1) == 0 {
@@ -218,7 +227,7 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 			return false, nil
 		}
 	}
-	err := l.visitFrames(s, last, func(f *format.Frame) error {
+	err = l.visitFrames(s, last, func(f *format.Frame) error {
 		it := f.Iter()
 		for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 			if e.kills(&sec) {

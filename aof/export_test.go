@@ -13,6 +13,24 @@ func (o *Options) Seeds(next func() uint64) { o.newSeed = next }
 // LargeCommits makes commits count as large from this size on.
 func (o *Options) LargeCommits(bytes int64) { o.largeCommitBytes = bytes }
 
+// Summaries makes them of so many segments, however few streams those have, and keeps as many sidecars open.
+func (o *Options) Summaries(segments int) {
+	o.summarySegments, o.summaryRunsMin, o.sidecarsMax = segments, 1, segments
+}
+
+// Held counts the runs in the index and the open sidecars.
+func (l *Log) Held() (runs, sidecars int) {
+	for _, st := range l.index.streams {
+		runs += len(st.spans)
+	}
+	for _, s := range l.segs {
+		if s.side.Load() != nil {
+			sidecars++
+		}
+	}
+	return runs, sidecars
+}
+
 // Step runs one step of each of the log's goroutines.
 func (l *Log) Step() {
 	l.allocator.step()

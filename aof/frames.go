@@ -109,11 +109,11 @@ func (x *frameReader) find(s *segment, from format.Mark, index uint64, buf []byt
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if from.Index == 0 {
-		side, err := x.l.files.sidecar(s)
+		err := x.l.files.withSidecar(s, func(side *format.Sidecar) (err error) {
+			from, err = side.MarkBefore(index)
+			return err
+		})
 		if err != nil {
-			return f, err
-		}
-		if from, err = side.MarkBefore(index); err != nil {
 			return f, err
 		}
 	}

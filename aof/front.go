@@ -65,7 +65,7 @@ func (l *Log) prependBare(first uint64) error {
 		w.discard(side)
 		return err
 	}
-	w.out.side.Store(side)
+	l.files.keepSidecar(w.out, side)
 	l.cuts.Lock()
 	defer l.cuts.Unlock()
 	l.mu.Lock()

@@ -75,26 +75,23 @@ func (st *stream) attach(seg *segment, r *format.Run) bool {
 	return true
 }
 
-// replace replaces a stream's runs in neighbouring segments with its run in a new segment. There may be no old runs, or
-// no new one.
-func (st *stream) replace(olds []*format.Run, now span) {
+// replace replaces a stream's runs in neighbouring segments with its runs in new ones. Either list may be empty.
+func (st *stream) replace(olds []*format.Run, with []span) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	var i int
 	if len(olds) > 0 {
 		i = slices.IndexFunc(st.spans, func(sp span) bool { return sp.run == olds[0] })
 	} else {
-		i = sort.Search(len(st.spans), func(i int) bool { return st.spans[i].seg.First > now.seg.First })
+		i = sort.Search(len(st.spans), func(i int) bool { return st.spans[i].seg.First > with[0].seg.First })
 	}
 	for _, r := range olds {
 		st.messages -= r.Messages
 		st.bytes -= r.Bytes
 	}
-	var with []span
-	if now.run != nil {
-		with = []span{now}
-		st.messages += now.run.Messages
-		st.bytes += now.run.Bytes
+	for _, sp := range with {
+		st.messages += sp.run.Messages
+		st.bytes += sp.run.Bytes
 	}
 	st.spans = slices.Replace(st.spans, i, i+len(olds), with...)
 }
@@ -106,9 +103,9 @@ func (st *stream) replace(olds []*format.Run, now span) {
 //	stream ──► runs, one per segment that has records of it ──► entries, one per section
 //	           (first, next, messages, bytes)                   (base offset, frame position, section position)
 //
-// The runs of all segments stay on the heap. Each takes a few dozen bytes, and Open reads them from the sidecars'
-// stream tables. Entries stay on the heap while the segment has its image, so a loop finds hot records without touching
-// a file or a mapping; older entries are in the sidecar.
+// Runs are on the heap, and Open reads them from the sidecars' stream tables. Where there are many, old segments share
+// one run for each stream (summary.go). Entries stay on the heap while the segment has its image, so a loop finds hot
+// records without touching a file or a mapping; older entries are in the sidecar.
 //
 // Append adds entries before the batch is durable. That is safe because readers never ask for more than the caller
 // knows to be visible. Only one loop at a time appends to a stream, so its offsets increase; the stream's lock is for
@@ -160,28 +157,28 @@ func (x *index) dropHeapEntries(seg *segment) {
 }
 
 // drop takes a segment out of the index.
-func (x *index) drop(seg *segment) {
-	for _, r := range seg.Runs() {
-		x.get(r.Stream).replace([]*format.Run{r}, span{})
-	}
-}
+func (x *index) drop(seg *segment) { x.replace([]*segment{seg}) }
 
-// replace replaces the index data of neighbouring segments with that of a new segment.
-func (x *index) replace(olds []*segment, now *segment) {
+// replace replaces the index data of neighbouring segments with that of new ones.
+func (x *index) replace(olds []*segment, now ...*segment) {
 	had := make(map[record.Stream][]*format.Run)
 	for _, s := range olds {
 		for _, r := range s.Runs() {
 			had[r.Stream] = append(had[r.Stream], r)
 		}
 	}
-	has := make(map[record.Stream]*format.Run)
-	for _, r := range now.Runs() {
-		has[r.Stream] = r
-		if had[r.Stream] == nil { // a refill has brought it
-			x.getOrAdd(r.Stream).replace(nil, span{now, r})
+	has := make(map[record.Stream][]span)
+	for _, s := range now {
+		for _, r := range s.Runs() {
+			has[r.Stream] = append(has[r.Stream], span{s, r})
+		}
+	}
+	for s, spans := range has {
+		if had[s] == nil { // a refill has brought it
+			x.getOrAdd(s).replace(nil, spans)
 		}
 	}
 	for s, runs := range had {
-		x.get(s).replace(runs, span{now, has[s]})
+		x.get(s).replace(runs, has[s])
 	}
 }

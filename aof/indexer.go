@@ -51,6 +51,7 @@ func (x *indexer) step() time.Duration {
 				x.l.o.OnSealed(last)
 			}
 		}
+		x.l.summarize()
 	}
 }
 
@@ -117,7 +118,7 @@ func (x *indexer) writeSidecar(s *segment) error {
 			c = mapped
 		}
 	}
-	s.side.Store(c)
+	l.files.keepSidecar(s, c)
 	return err
 }
 

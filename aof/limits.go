@@ -44,6 +44,9 @@ const (
 	prefetchBytes    = 2 << 20         // the unit of fetching ahead
 	prefetchAheadMax = 12 << 20        // bytes ahead of a replay: more than a fetch of many partitions covers
 	entriesPerLock   = 32              // index entries a reader copies out at once
+	summaryRunsMin   = 1024            // that a summary must replace
+	summarizeEvery   = 16              // segments that a start attaches between two looks for summaries to make
+	sidecarsMax      = 1024            // open at a time
 	imagesKept       = 1               // images kept mapped for the next spare
 	closeWait        = 5 * time.Second // Close waits that long for writes in flight
 	poolQueueLength  = inFlightMaxLimit

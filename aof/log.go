@@ -195,7 +195,7 @@ func (l *Log) BytesFrom(s record.Stream, offset uint64) (bytes uint64) {
 	defer st.mu.Unlock()
 	for i := len(st.spans) - 1; i >= 0 && st.spans[i].run.Next > offset; i-- {
 		r := st.spans[i].run
-		bytes += r.Bytes * min(r.Next-max(offset, r.First), r.Messages) / r.Messages
+		bytes += uint64(float64(r.Bytes) * float64(min(r.Next-max(offset, r.First), r.Messages)) / float64(r.Messages))
 	}
 	return bytes
 }

@@ -26,6 +26,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 		o: o, fs: o.FS, dir: o.Dir, lock: lock, index: newIndex(), writers: make([]*Writer, o.WritersMax),
 	}
 	l.files = segmentFiles{fs: o.FS, dir: o.Dir, logger: o.Logger, readers: make(map[*Reader]struct{})}
+	l.files.sidecarsMax = o.sidecarsMax
 	l.allocator = allocator{worker: newWorker(), l: l}
 	l.indexer = indexer{worker: newWorker(), l: l}
 	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it

@@ -53,6 +53,9 @@ type Options struct {
 	newSeed func() uint64 // of segments
 
 	largeCommitBytes int64
+	summarySegments  int
+	summaryRunsMin   int
+	sidecarsMax      int
 }
 
 // withDefaults fills in what was left zero.
@@ -60,6 +63,9 @@ func (o Options) withDefaults() Options {
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, SegmentBytesDefault)
 	o.TailBytes = cmp.Or(o.TailBytes, TailBytesDefault)
 	o.largeCommitBytes = cmp.Or(o.largeCommitBytes, largeCommitBytes)
+	o.summarySegments = cmp.Or(o.summarySegments, format.SummarySegmentsMax)
+	o.summaryRunsMin = cmp.Or(o.summaryRunsMin, summaryRunsMin)
+	o.sidecarsMax = cmp.Or(o.sidecarsMax, sidecarsMax)
 	o.WritersMax = cmp.Or(o.WritersMax, writersMaxDefault)
 	o.InFlightMax = cmp.Or(o.InFlightMax, inFlightMaxDefault)
 	o.FrameBytesMax = cmp.Or(o.FrameBytesMax, min(frameBytesDefault, int(o.SegmentBytes-BlockBytes)))

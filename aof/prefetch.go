@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -29,22 +30,23 @@ func (l *Log) replayOf(s *segment) *replay {
 	before := l.segmentOf(s.First - 1)
 	l.mu.Unlock()
 	if before != nil {
-		p.resume(before.replay.Load(), s)
+		runs, _ := l.table(s) // without it, fetching begins a little later
+		p.resume(before.replay.Load(), runs)
 	}
 	s.replay.Store(p)
 	time.AfterFunc(replayKept, func() { s.replay.Store(nil) })
 	return p
 }
 
-// resume expects in s the streams of the replay of the segment before it, if there is one.
-func (p *replay) resume(before *replay, s *segment) {
+// resume expects among runs the streams of the replay of the segment before, if there is one.
+func (p *replay) resume(before *replay, runs []*format.Run) {
 	if before == nil {
 		return
 	}
 	before.mu.Lock()
 	defer before.mu.Unlock()
 	p.served = before.served
-	for _, run := range s.Runs() {
+	for _, run := range runs {
 		if before.streams[run.Stream] {
 			p.streams[run.Stream], p.bytes = false, p.bytes+int64(run.Bytes)
 		}

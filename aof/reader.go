@@ -85,7 +85,12 @@ func (r *Reader) Read(
 		}
 		before := offset
 		var more bool
-		offset, more, err = r.readSpan(st, sp, offset, end, block, fn)
+		if sp.seg.proxyOf != nil && block {
+			sp, err = r.log.resolve(sp, offset)
+		}
+		if err == nil && sp.run.First < end {
+			offset, more, err = r.readSpan(st, sp, offset, end, block, fn)
+		}
 		if err != nil && sp.seg.removed.Load() {
 			continue // what the index has now is elsewhere
 		}
@@ -164,11 +169,14 @@ func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]format.
 	if !block {
 		return nil, ErrCold
 	}
-	side, err := r.log.files.sidecar(sp.seg)
-	if err != nil {
-		return nil, err
+	if d := sp.seg.damage.Load(); d != nil && sp.run.Count == 0 { // see boundLostRuns
+		return nil, d
 	}
-	return side.From(sp.run, offset, r.entries[:0], r.sums[:])
+	err := r.log.files.withSidecar(sp.seg, func(side *format.Sidecar) (err error) {
+		list, err = side.From(sp.run, offset, r.entries[:0], r.sums[:])
+		return err
+	})
+	return list, err
 }
 
 // sum is that of the list's entry i.

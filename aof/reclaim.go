@@ -53,6 +53,7 @@ type reclaimer struct {
 	mu       sync.Mutex  // held by the one Reclaim that is at work
 	stopping atomic.Bool // tells it that the log is about to be closed
 	keepFrom uint64      // what Options.KeepFrom has said; under mu
+	passes   uint64      // so far; under mu
 }
 
 // candidate is a segment and what rewriting it would come to.
@@ -123,6 +124,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		rest, err = r.rewrite(groups[0], live, &done)
 		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
 	}
+	l.summarize()
 	done.Freed = before - l.DiskBytes()
 	if done.Dropped+done.Rewritten > 0 {
 		l.o.Logger.Info("disk space reclaimed", "dir", l.dir, "bytes", done.Freed,
@@ -177,9 +179,12 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool, done
 	}
 	var cs []candidate
 	segs, covered := r.sealedSegments(limit, o.KeepBytes)
+	if err := r.reweighSummaries(segs, live, o, done); err != nil {
+		return nil, err
+	}
 	for i, s := range segs {
-		w, weighed := r.weigh(s, live, o)
-		if err := r.ended(); err != nil {
+		w, weighed, err := r.weightOf(s, live, o)
+		if err != nil {
 			return nil, err
 		}
 		c := candidate{s: s, live: w.liveBytes(s)}
@@ -192,7 +197,7 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool, done
 		if s.blind {
 			c.live = s.Size
 		}
-		c.expiring = r.awaitsExpiry(&c, o)
+		c.expiring = r.awaitsExpiry(&c, &w, o)
 		done.Postponed = done.Postponed || !weighed || c.expiring || c.live > 0 && s.damage.Load() != nil
 		switch {
 		case i < covered && !o.Dry:

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"ayder/aof/internal/format"
 )
 
 // Which segments are worth rewriting. Two kinds of copying are in vain: of messages that retention is about to delete,
@@ -38,12 +40,12 @@ func (c *candidate) small(segmentBytes int64) bool { return c.s.Size <= segmentB
 
 // awaitsExpiry reports whether c should stay as it is, because much of what would be copied is about to expire. If so,
 // it takes the dead data of c from o.ExpiringBytes.
-func (r *reclaimer) awaitsExpiry(c *candidate, o *ReclaimOptions) bool {
+func (r *reclaimer) awaitsExpiry(c *candidate, w *weight, o *ReclaimOptions) bool {
 	s, segmentBytes := c.s, r.l.o.SegmentBytes
 	if o.Floors == nil || c.live == 0 || !c.wasteful(segmentBytes) && !c.small(segmentBytes) {
 		return false
 	}
-	if bytes := r.expiringBytes(s, o.Floors); bytes != s.expiry.bytes {
+	if bytes := int64(w.expiring * float64(s.End-BlockBytes) / float64(max(1, w.all))); bytes != s.expiry.bytes {
 		s.expiry = expiry{bytes, o.Now}
 	}
 	bornMs := cmp.Or(s.MinTime, s.MaxTime) // a cluster's first frames are Raft's own, which have no time
@@ -56,21 +58,20 @@ func (r *reclaimer) awaitsExpiry(c *candidate, o *ReclaimOptions) bool {
 	return true
 }
 
-// expiringBytes estimates the part of s that is taken by live messages just above a floor that has moved. It looks
+// expiringBytes estimates the part of a run that is taken by live messages just above a floor that has moved. It looks
 // beyond the segment that a floor is in, because the partitions of a topic do not step together.
-func (r *reclaimer) expiringBytes(s *segment, floors Floors) int64 {
-	all, expiring := uint64(0), 0.0
-	for _, run := range s.Runs() {
-		all += run.Bytes
-		floor := floors(run.Stream)
-		if floor == 0 || floor >= run.Next {
-			continue
-		}
-		if u, ok := r.l.Stream(run.Stream); ok && run.First <= floor+(u.Next-floor)/expiringFront {
-			expiring += float64(run.Bytes) * float64(run.Next-max(floor, run.First)) / float64(run.Next-run.First)
-		}
+func (r *reclaimer) expiringBytes(run *format.Run, floors Floors) float64 {
+	if floors == nil {
+		return 0
 	}
-	return int64(expiring * float64(s.End-BlockBytes) / float64(max(1, all)))
+	floor := floors(run.Stream)
+	if floor == 0 || floor >= run.Next {
+		return 0
+	}
+	if u, ok := r.l.Stream(run.Stream); !ok || run.First > floor+(u.Next-floor)/expiringFront {
+		return 0
+	}
+	return float64(run.Bytes) * float64(run.Next-max(floor, run.First)) / float64(run.Next-run.First)
 }
 
 // rewriteGroups groups neighbours that should become one file: wasteful segments with each other, and small files with

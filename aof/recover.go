@@ -61,6 +61,8 @@ func (r *recovery) run() error {
 			r.seal(s)
 		}
 	}
+	r.summarize()
+	r.removeUnusedSummaries()
 	if err := r.resume(); err != nil { // 9
 		return err
 	}
@@ -73,7 +75,8 @@ func (r *recovery) run() error {
 func (r *recovery) walk() error {
 	after := r.l.o.ReplayAfter
 	r.end.Expect = after + 1
-	for i, s := range r.files.Segments {
+	for i := 0; i < len(r.files.Segments); i++ {
+		s := r.files.Segments[i]
 		if s.Rewritten() && s.Last > after {
 			return &Damage{
 				File: s.Path(), Index: s.First, Lost: s.Last,
@@ -98,6 +101,15 @@ func (r *recovery) walk() error {
 		// Sealing cannot wait for the end, or the indexes of all segments without a sidecar would be in memory at once.
 		if n := len(r.chain); n >= 2 && r.chain[n-2].Named {
 			r.seal(r.chain[n-2])
+		}
+		if n, err := r.attachSummary(r.files.Segments[i:]); err != nil {
+			return err
+		} else if n > 0 {
+			i += n - 1
+			continue
+		}
+		if i%summarizeEvery == 0 {
+			r.summarize()
 		}
 		end, open := r.end, r.open
 		seg := &segment{Segment: s}
@@ -184,19 +196,28 @@ func (r *recovery) scanAlone(s *segment) error {
 
 // attach takes over what the sidecar says of a sealed segment.
 func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.Run) error {
+	r.takeOver(s, h)
+	s.SetRuns(format.Table(runs))
+	return r.attachRuns(s)
+}
+
+// takeOver is attach without the stream table.
+func (r *recovery) takeOver(s *segment, h *format.SidecarHeader) {
 	s.Last, s.End, s.MinTime, s.MaxTime, s.indexed = h.Last, h.End, h.MinTime, h.MaxTime, true
 	s.Marks = nil
-	for i := range runs {
-		s.AddRun(&runs[i])
-		if !r.l.index.getOrAdd(runs[i].Stream).attach(s, &runs[i]) {
+	r.end, r.open = format.ScanEnd{Pos: h.End, Expect: h.Last + 1}, false
+	r.timeMs = h.MaxTime
+}
+
+func (r *recovery) attachRuns(s *segment) error {
+	for _, run := range s.Runs() {
+		if !r.l.index.getOrAdd(run.Stream).attach(s, run) {
 			return &Damage{
 				File: format.SidecarPath(r.l.dir, s.First), Index: s.First,
-				Reason: fmt.Sprintf("offsets of %v are not increasing", runs[i].Stream),
+				Reason: fmt.Sprintf("offsets of %v are not increasing", run.Stream),
 			}
 		}
 	}
-	r.end, r.open = format.ScanEnd{Pos: h.End, Expect: h.Last + 1}, false
-	r.timeMs = h.MaxTime
 	return nil
 }
 
@@ -443,7 +464,7 @@ func (r *recovery) seal(s *segment) {
 	if err := r.l.indexer.writeSidecar(s); err != nil {
 		r.l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
 	} else {
-		s.side.Swap(nil).Close() // its first reader maps it again
+		s.closeSidecar() // its first reader maps it again
 	}
 	s.indexed, s.Marks = true, nil
 	r.l.index.dropHeapEntries(s)

@@ -195,7 +195,11 @@ func (w *rewriter) full(s *segment) bool {
 // copyLive adds what is alive in one segment.
 func (w *rewriter) copyLive(s *segment, live Liveness) error {
 	w.alive = make(map[record.Stream][]Range)
-	for _, r := range s.Runs() {
+	runs, err := w.l.table(s)
+	if err != nil {
+		return err
+	}
+	for _, r := range runs {
 		if all := live.Alive(nil, r.Stream, r.First, r.Next); len(all) > 0 {
 			w.alive[r.Stream] = all
 		}
@@ -328,6 +332,9 @@ func (w *rewriter) install(side *format.Sidecar) error {
 	l := w.l
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
+	if err := l.detach(w.in); err != nil {
+		return err
+	}
 	if err := w.exchange(side); err != nil {
 		return err
 	}
@@ -358,9 +365,9 @@ func (w *rewriter) exchange(side *format.Sidecar) error {
 			"cannot rename sidecar; it will be rebuilt at the next start", "segment", w.out.Path(), "err", err)
 	}
 	w.installed = true
-	w.out.side.Store(side)
+	l.files.keepSidecar(w.out, side)
 	w.replaceInList()
-	l.index.replace(w.in, w.out)
+	l.unindex(w.in, w.out)
 	for _, s := range w.in {
 		s.markRemoved()
 		s.dropImage()

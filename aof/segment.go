@@ -17,7 +17,9 @@ type segment struct {
 	indexed bool                  // has its sidecar; under Log.mu
 	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
 	side    atomic.Pointer[format.Sidecar]
-	replay  atomic.Pointer[replay] // nil unless the file has lately been scanned
+	replay  atomic.Pointer[replay]  // nil unless the file has lately been scanned
+	summary atomic.Pointer[summary] // nil while the stream table is on the heap; changes under loading
+	proxyOf *summary                // if this is no file, but a summary's place in the index; constant
 
 	// unwritten is where the blocks begin that are merely allocated; 0: nowhere. Under Log.maintenance.
 	unwritten int64
@@ -61,7 +63,12 @@ func (s *segment) markRemoved() {
 	s.loading.Lock()
 	defer s.loading.Unlock()
 	s.removed.Store(true)
-	if side := s.side.Load(); side != nil {
+	s.closeSidecar()
+}
+
+// closeSidecar leaves it to the next reader to open the sidecar again.
+func (s *segment) closeSidecar() {
+	if side := s.side.Swap(nil); side != nil {
 		side.Close()
 	}
 }
@@ -71,9 +78,7 @@ func (s *segment) close(idle bool) error {
 	if idle {
 		s.dropImage()
 	}
-	if side := s.side.Swap(nil); side != nil {
-		side.Close()
-	}
+	s.closeSidecar()
 	if s.file != nil {
 		return s.file.Close()
 	}

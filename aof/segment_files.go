@@ -25,6 +25,10 @@ type segmentFiles struct {
 
 	readersMu sync.Mutex
 	readers   map[*Reader]struct{} // those that have a file open
+
+	sidecarsMax int
+	sidecarsMu  sync.Mutex
+	sidecars    []*segment // those whose sidecar is open, in the order of opening
 }
 
 // open opens a segment's file, unless it is not the segment's any more.
@@ -124,6 +128,32 @@ func (sf *segmentFiles) removeIfThere(path string) error {
 	return nil
 }
 
+// keepSidecar makes c the open sidecar of s, and closes the oldest if there are too many. Each takes a mapping, of
+// which a process has only so many.
+func (sf *segmentFiles) keepSidecar(s *segment, c *format.Sidecar) {
+	sf.sidecarsMu.Lock()
+	defer sf.sidecarsMu.Unlock()
+	sf.sidecars = slices.DeleteFunc(sf.sidecars, func(o *segment) bool { return o.side.Load() == nil })
+	if len(sf.sidecars) >= sf.sidecarsMax {
+		sf.sidecars[0].closeSidecar()
+	}
+	s.side.Store(c)
+	sf.sidecars = append(sf.sidecars, s)
+}
+
+// withSidecar calls use with the sidecar of a sealed segment, and again if that was closed meanwhile.
+func (sf *segmentFiles) withSidecar(s *segment, use func(*format.Sidecar) error) error {
+	for {
+		c, err := sf.sidecar(s)
+		if err != nil {
+			return err
+		}
+		if err = use(c); !errors.Is(err, format.ErrGone) {
+			return err
+		}
+	}
+}
+
 // sidecar returns the sidecar of a sealed segment, loaded on first use; one that turns out to be damaged is made again
 // from the segment. Blocks.
 func (sf *segmentFiles) sidecar(s *segment) (*format.Sidecar, error) {
@@ -153,7 +183,7 @@ func (sf *segmentFiles) sidecar(s *segment) (*format.Sidecar, error) {
 			return nil, err
 		}
 	}
-	s.side.Store(c)
+	sf.keepSidecar(s, c)
 	return c, nil
 }
 

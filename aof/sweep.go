@@ -1,6 +1,7 @@
 package aof
 
 import (
+	"slices"
 	"time"
 
 	"ayder/aof/internal/disk"
@@ -22,8 +23,14 @@ func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
 	w := sweep{cursors: cursors, hurry: hurry, reader: &Reader{log: l, paced: !hurry}, pace: pacer{l, time.Now()}}
 	defer w.reader.Close()
 	sealed, _ := l.reclaimer.sealedSegments(0, 0)
+	wanted := func(r format.Run) bool { return cursors[r.Stream].wants(r.First, r.Next) }
+	var skipped *summary
 	for _, s := range sealed {
-		w.segment(s)
+		if y := s.summary.Load(); y != nil && (y == skipped || !slices.ContainsFunc(y.Runs, wanted)) {
+			skipped = y
+		} else {
+			w.segment(s)
+		}
 	}
 	for stream, c := range cursors {
 		w.readUpTo(stream, c.End)
@@ -47,7 +54,8 @@ func (c *Cursor) wants(first, next uint64) bool {
 func (w *sweep) segment(s *segment) {
 	var wanted []*format.Run
 	bytes := int64(0)
-	for _, run := range s.Runs() {
+	runs, _ := w.reader.log.table(s)
+	for _, run := range runs {
 		if w.cursors[run.Stream].wants(run.First, run.Next) {
 			w.readUpTo(run.Stream, run.First)
 			wanted, bytes = append(wanted, run), bytes+int64(run.Bytes)

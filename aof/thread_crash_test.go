@@ -146,6 +146,7 @@ func (r *replicaRun) options() aof.Options {
 		ReplayAfter: r.checkpoint, Committed: func() uint64 { return r.committed },
 	}
 	o.Manual()
+	o.Summaries(2)
 	seeds := r.rng.Uint64()
 	o.Seeds(func() uint64 { seeds++; return seeds })
 	o.LargeCommits(int64(1+r.rng.IntN(3)) * aof.BlockBytes)

@@ -44,6 +44,7 @@ type weight struct {
 	share    float64 // how much of mixed is alive; by the number of records, until a sample corrects it
 	alive    uint64  // records
 	sections float64 // that hold them, about
+	expiring float64 // bytes of sections that are about to expire
 	partly   map[record.Stream]bool
 }
 
@@ -106,21 +107,29 @@ func (w *weight) correct(x *sample, live Liveness) {
 
 // weigh weighs a sealed segment. Reading it for a sample counts towards o.SampleBytes, unless the number of its dead
 // records promises a gain. Once that is used up, what is partly alive counts as alive, and done is false.
-func (r *reclaimer) weigh(s *segment, live Liveness, o *ReclaimOptions) (w weight, done bool) {
-	if w = countLive(s.Runs(), live); !w.needsSample(s) {
-		return w, true
+func (r *reclaimer) weigh(s *segment, live Liveness, o *ReclaimOptions) (w weight, done bool, err error) {
+	runs, err := r.l.table(s)
+	if err != nil {
+		return w, false, err
+	}
+	w = countLive(runs, live)
+	for _, run := range runs {
+		w.expiring += r.expiringBytes(run, o.Floors)
+	}
+	if !w.needsSample(s) {
+		return w, true, r.ended()
 	}
 	if s.sample.of != w.all {
 		if o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/deadShare {
 			if o.sampled >= o.SampleBytes {
 				w.share = 1
-				return w, false
+				return w, false, r.ended()
 			}
 			o.sampled += s.Size
 		}
 		file, err := r.l.files.open(s)
 		if r.l.reportDamage(s, err) != nil {
-			return w, false
+			return w, false, r.ended()
 		}
 		defer file.Close()
 		defer disk.DropCache(file)
@@ -129,7 +138,7 @@ func (r *reclaimer) weigh(s *segment, live Liveness, o *ReclaimOptions) (w weigh
 		s.sample = takeSample(s, walker, s.Last, w.all, pace.pause)
 	}
 	w.correct(&s.sample, live)
-	return w, true
+	return w, true, r.ended()
 }
 
 // activeKeptBytes is keptBytes for the active segment, whose runs still grow.
@@ -143,7 +152,7 @@ func (r *reclaimer) activeKeptBytes(live Liveness) int64 {
 	if s == nil {
 		return 0
 	}
-	runs := s.Runs()
+	runs := s.Segment.Runs()
 	for i, run := range runs {
 		st := l.index.getOrAdd(run.Stream)
 		st.mu.Lock()

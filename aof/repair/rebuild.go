@@ -153,7 +153,7 @@ func (m *rebuilder) rebuild() error {
 		})
 		switch ext := filepath.Ext(name); {
 		case m.kept[name] || !aof.Owns(name):
-		case empty || ext == format.SidecarSuffix || ext == disk.TmpSuffix:
+		case empty || ext == format.SidecarSuffix || ext == format.SummarySuffix || ext == disk.TmpSuffix:
 			m.journal.Remove = append(m.journal.Remove, name)
 		default:
 			m.journal.Quarantine = append(m.journal.Quarantine, name)

@@ -23,6 +23,7 @@ type Inventory struct {
 	Leftovers   []string        // paths of half-made files
 	Orphans     []SidecarHeader // sidecars whose segment is missing: they prove that it was durable
 	Checkpoints []uint64        // indexes, growing
+	Summaries   []uint64        // first indexes, growing
 	Id          LogID           // zero if there is no segment
 	Sequence    uint64          // highest of a spare
 }
@@ -123,6 +124,9 @@ func (v *Inventory) add(fsys disk.FS, dir, name string) error {
 	}
 	if n, ok := ParseCheckpointName(name); ok {
 		v.Checkpoints = append(v.Checkpoints, n)
+	}
+	if n, ok := numberIn(name, "", SummarySuffix); ok {
+		v.Summaries = append(v.Summaries, n)
 	}
 	if strings.HasSuffix(name, disk.TmpSuffix) && Owns(name) {
 		v.Leftovers = append(v.Leftovers, path)

@@ -15,6 +15,7 @@ import (
 const (
 	SegmentSuffix    = ".aof"
 	SidecarSuffix    = ".idx"
+	SummarySuffix    = ".summary"
 	sparePrefix      = "spare-"
 	ReadySuffix      = ".ready"
 	checkpointPrefix = "checkpoint-"
@@ -37,6 +38,11 @@ func SparePath(dir string, sequence uint64, suffix string) string {
 // SidecarPath is the path of the sidecar with this first index.
 func SidecarPath(dir string, first uint64) string {
 	return filepath.Join(dir, fmt.Sprintf("%020d%s", first, SidecarSuffix))
+}
+
+// SummaryPath is the path of the summary with this first index.
+func SummaryPath(dir string, first uint64) string {
+	return filepath.Join(dir, fmt.Sprintf("%020d%s", first, SummarySuffix))
 }
 
 // CheckpointPath is the path of the checkpoint with this index.
@@ -72,12 +78,13 @@ func numberIn(name, prefix, suffix string) (uint64, bool) {
 	return n, err == nil
 }
 
-// Owns tells whether a name in a log's directory is one that the log gives: segments, spares, sidecars, checkpoints.
+// Owns tells whether a name in a log's directory is one that the log gives.
 func Owns(name string) bool {
 	name = strings.TrimSuffix(name, disk.TmpSuffix)
 	for _, n := range [...]struct{ prefix, suffix string }{
 		{"", SegmentSuffix},
 		{"", SidecarSuffix},
+		{"", SummarySuffix},
 		{"", SegmentSuffix + SidecarSuffix},
 		{sparePrefix, ReadySuffix},
 		{sparePrefix, ""},

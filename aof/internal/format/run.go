@@ -98,15 +98,10 @@ func (l *entryList) From(offset uint64, dst []Entry) []Entry {
 // NewRun adds an empty run of a stream.
 func (s *Segment) NewRun(stream record.Stream) *Run {
 	r := &Run{Stream: stream, Heap: new(entryList)}
-	s.AddRun(r)
-	return r
-}
-
-// AddRun adds a run to the stream table.
-func (s *Segment) AddRun(r *Run) {
 	s.mu.Lock()
 	s.runs = append(s.runs, r)
 	s.mu.Unlock()
+	return r
 }
 
 // Runs is the segment's stream table.
@@ -116,6 +111,37 @@ func (s *Segment) Runs() []*Run {
 	s.mu.Unlock()
 	slices.SortFunc(runs, func(a, b *Run) int { return compareStreams(a.Stream, b.Stream) })
 	return runs
+}
+
+// SetRuns replaces the stream table.
+func (s *Segment) SetRuns(runs []*Run) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.runs = runs
+}
+
+// Streams is the length of the stream table.
+func (s *Segment) Streams() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.runs)
+}
+
+// Table is a stream table that refers to runs.
+func Table(runs []Run) []*Run {
+	table := make([]*Run, len(runs))
+	for i := range runs {
+		table[i] = &runs[i]
+	}
+	return table
+}
+
+// FindRun returns the run of s in a stream table, or nil.
+func FindRun(table []*Run, s record.Stream) *Run {
+	if i, ok := sort.Find(len(table), func(i int) int { return compareStreams(s, table[i].Stream) }); ok {
+		return table[i]
+	}
+	return nil
 }
 
 func compareStreams(a, b record.Stream) int {

@@ -253,6 +253,31 @@ func (c *Sidecar) From(r *Run, offset uint64, dst []Entry, sums []Sum) ([]Entry,
 	return dst, nil
 }
 
+// Runs decodes the stream table. The error is ErrGone.
+func (c *Sidecar) Runs() ([]Run, error) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if c.Data == nil {
+		return nil, ErrGone
+	}
+	_, runs, err := decodeHead(c.Data)
+	return runs, err
+}
+
+// Run returns the run of s, or nil if there is none or the sidecar is closed.
+func (c *Sidecar) Run(s record.Stream) *Run {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if c.Data == nil {
+		return nil
+	}
+	row := func(i int) Run { return readStream(c.Data[sidecarHeaderBytes+i*streamBytes:]) }
+	if i, ok := sort.Find(int(c.streams), func(i int) int { return compareStreams(s, row(i).Stream) }); ok {
+		return new(row(i))
+	}
+	return nil
+}
+
 // MarkBefore returns the last mark at or before index. The error is ErrGone.
 func (c *Sidecar) MarkBefore(index uint64) (Mark, error) {
 	c.mu.RLock()

@@ -1,0 +1,131 @@
+package aof_test
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"ayder/aof"
+	"ayder/internal/record"
+	"ayder/internal/testkit"
+)
+
+// summarized is a replica whose segments 1, 6, 11 and 16, 21, 26 are in two summaries.
+func summarized(t *testing.T) *rig {
+	r := replica(t, rigSegment)
+	r.o.Summaries(3)
+	r.reopen()
+	mustEqual(t, r.summaries(), []string{r.summary(1), r.summary(16)})
+	return r
+}
+
+func (r *rig) summary(first int) string {
+	return strings.TrimSuffix(r.segment(first), "aof") + "summary"
+}
+
+func (r *rig) summaries() []string {
+	return slices.DeleteFunc(r.fs.Paths(), func(p string) bool { return !strings.HasSuffix(p, ".summary") })
+}
+
+func TestSummariesChangeNothingForReaders(t *testing.T) {
+	r, plain := summarized(t), replica(t, rigSegment)
+	for _, s := range []record.Stream{one, two} {
+		got, _ := r.log.Stream(s)
+		want, _ := plain.log.Stream(s)
+		mustEqual(t, got, want)
+		mustEqual(t, r.log.BytesFrom(s, 4), plain.log.BytesFrom(s, 4))
+		r.read(s, r.next[s])
+	}
+	mustEqual(t, r.mustNotSkip(), 0)
+	_, sidecars := r.log.Held()
+	mustEqual(t, sidecars, 3)
+	r.mustBeWhole()
+}
+
+func TestADamagedSummaryIsMadeAgain(t *testing.T) {
+	r := summarized(t)
+	sound, _ := r.fs.Get(r.summary(1))
+	for at := 0; at < len(sound); at += 7 {
+		r.edit(r.summary(1), flip(at))
+		r.reopen()
+		again, _ := r.fs.Get(r.summary(1))
+		mustEqual(t, again, sound)
+	}
+}
+
+// A release that knows no summaries leaves them where they are when it rewrites their segments.
+func TestASummaryOfOtherFilesIsNotUsed(t *testing.T) {
+	r := summarized(t)
+	stale, _ := r.fs.Get(r.summary(1))
+	r.reclaim(floors{one: 3}.live())
+	want, _ := r.log.Stream(one)
+	mustEqual(t, want.First, 3)
+	r.fs.Put(r.summary(1), stale)
+	r.fs.Put(r.summary(2), stale)
+	r.reopen()
+	got, _ := r.log.Stream(one)
+	mustEqual(t, got, want)
+	mustEqual(t, r.summaries(), []string{r.summary(1), r.summary(16)})
+}
+
+func TestDamageUnderASummaryHidesNoMessage(t *testing.T) {
+	for _, lost := range [][]int{{1}, {6}, {11}, {1, 6}, {1, 11, 16}} {
+		r, other := summarized(t), replica(t, 48<<10)
+		for _, first := range lost {
+			r.fs.Delete(r.sidecar(first))
+			r.edit(r.segment(first), flip(inFrame(2)))
+		}
+		r.fs.Delete(r.sidecar(21)) // this one is rebuilt
+		mustEqual(t, r.mustNotSkip(), 5*len(lost))
+		mustEqual(t, r.reclaim(floors{}.live()).Dropped, 0)
+		r.verifyAll()
+		testkit.Must(t, r.refill(other))
+		r.mustBeWhole()
+	}
+}
+
+func TestDamageUnderASummaryGoesOnceItIsDead(t *testing.T) {
+	r := summarized(t)
+	r.fs.Delete(r.sidecar(6))
+	r.fs.Delete(r.segment(6))
+	mustEqual(t, r.reclaim(floors{one: 5, two: 5}.live()).Dropped, 2)
+	r.settle(map[record.Stream][]uint64{one: from(5, r.next[one]), two: from(5, r.next[two])})
+}
+
+// Both passes find as many dead bytes in the summary, but not in the same segments.
+func TestWhatADryPassTookForDeadIsNotDropped(t *testing.T) {
+	r := summarized(t)
+	_, err := r.log.Reclaim(floors{one: 3, two: 2}.live(), aof.ReclaimOptions{Dry: true})
+	testkit.Must(t, err)
+	r.reclaim(floors{one: 5}.live())
+	mustEqual(t, r.offsets(two), from(0, r.next[two]))
+}
+
+func TestReadersMissNothingWhileSummariesComeAndGo(t *testing.T) {
+	r := newRig(t, func(o *aof.Options) { o.TailBytes = 1; o.Summaries(3) })
+	r.mixed(30, 3000)
+	r.cover()
+	var readers sync.WaitGroup
+	var done atomic.Bool
+	for range 2 {
+		readers.Go(func() {
+			reader := r.log.NewReader()
+			defer reader.Close()
+			for !done.Load() {
+				n := uint64(0)
+				_, err := reader.Read(two, 0, r.next[two], true, func(record.Section) bool { n++; return true })
+				if err != nil || n != r.next[two] {
+					t.Errorf("%d of %d messages: %v", n, r.next[two], err)
+					return
+				}
+			}
+		})
+	}
+	defer readers.Wait()
+	defer done.Store(true)
+	for floor := uint64(0); floor < r.next[one]; floor += 4 {
+		r.reclaim(floors{one: floor}.live())
+	}
+}
