@@ -75,22 +75,13 @@ func (r *Reader) Read(
 ) (next uint64, err error) {
 	r.scanned = 0
 	for offset < end {
-		st, err := r.log.streamAt(s, offset)
+		st, sp, err := r.log.locate(s, offset, end, block)
 		if st == nil {
 			return offset, err
 		}
-		sp, ok := st.find(offset)
-		if !ok || sp.run.First >= end {
-			return offset, nil
-		}
 		before := offset
 		var more bool
-		if sp.seg.proxyOf != nil && block {
-			sp, err = r.log.resolve(sp, offset)
-		}
-		if err == nil && sp.run.First < end {
-			offset, more, err = r.readSpan(st, sp, offset, end, block, fn)
-		}
+		offset, more, err = r.readSpan(st, sp, offset, end, block, fn)
 		if err != nil && sp.seg.removed.Load() {
 			continue // what the index has now is elsewhere
 		}

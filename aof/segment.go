@@ -21,6 +21,10 @@ type segment struct {
 	summary atomic.Pointer[summary] // nil while the stream table is on the heap; changes under loading
 	proxyOf *summary                // if this is no file, but a summary's place in the index; constant
 
+	// allBeforeMs is later than the time of every record. It is 0 until the segment's index has been read, or if that
+	// cannot tell.
+	allBeforeMs atomic.Uint64
+
 	// unwritten is where the blocks begin that are merely allocated; 0: nowhere. Under Log.maintenance.
 	unwritten int64
 

@@ -131,6 +131,9 @@ func (sf *segmentFiles) removeIfThere(path string) error {
 // keepSidecar makes c the open sidecar of s, and closes the oldest if there are too many. Each takes a mapping, of
 // which a process has only so many.
 func (sf *segmentFiles) keepSidecar(s *segment, c *format.Sidecar) {
+	if c.NoneAhead() {
+		s.allBeforeMs.Store(c.MaxTime + 1)
+	}
 	sf.sidecarsMu.Lock()
 	defer sf.sidecarsMu.Unlock()
 	sf.sidecars = slices.DeleteFunc(sf.sidecars, func(o *segment) bool { return o.side.Load() == nil })

@@ -1,6 +1,7 @@
 package aof
 
 import (
+	"slices"
 	"sort"
 
 	"ayder/internal/record"
@@ -23,13 +24,10 @@ func (r *Reader) ReadSince(
 	s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool,
 ) (next uint64, err error) {
 	for offset < end {
-		st, err := r.log.streamAt(s, offset)
-		if st == nil {
+		offset = r.log.skipOlder(s, offset, end, sinceMs)
+		st, sp, err := r.log.locate(s, offset, end, true)
+		if st == nil || offset >= end {
 			return offset, err
-		}
-		sp, ok := st.find(offset)
-		if !ok || sp.run.First >= end {
-			return offset, nil
 		}
 		if sp.seg.blind { // the times of what it lacks are unknown
 			return offset, sp.seg.damage.Load()
@@ -52,6 +50,35 @@ func (r *Reader) ReadSince(
 		}
 	}
 	return offset, nil
+}
+
+// skipOlder passes the segments and summaries that are known to have no record from sinceMs on, without opening a file.
+func (l *Log) skipOlder(id record.Stream, offset, end, sinceMs uint64) uint64 {
+	for offset < end {
+		st, _ := l.streamAt(id, offset)
+		if st == nil {
+			break
+		}
+		sp, ok := st.find(offset)
+		if !ok || !sp.olderThan(sinceMs) {
+			break
+		}
+		offset = sp.run.Next
+	}
+	return offset
+}
+
+func (sp span) olderThan(ms uint64) bool {
+	y := sp.seg.proxyOf
+	if y == nil {
+		return sp.seg.olderThan(ms)
+	}
+	return !slices.ContainsFunc(y.Holders(sp.run.Stream), func(i int) bool { return !y.members[i].olderThan(ms) })
+}
+
+func (s *segment) olderThan(ms uint64) bool {
+	before := s.allBeforeMs.Load()
+	return before != 0 && before <= ms
 }
 
 // firstOffsetSince is the first offset of the run, which ends at next, whose frame is no older than sinceMs; next if

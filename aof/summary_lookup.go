@@ -53,7 +53,12 @@ func (l *Log) table(s *segment) ([]*format.Run, error) {
 
 // readTable reads a stream table from the head of its sidecar, which is rebuilt if need be.
 func (l *Log) readTable(s *segment) ([]*format.Run, error) {
+	l.files.swaps.RLock()
 	_, runs, err := format.SidecarOf(l.fs, l.dir, s.Segment)
+	l.files.swaps.RUnlock()
+	if s.removed.Load() { // the name may be its successor's
+		return nil, format.ErrGone
+	}
 	if err != nil {
 		err = l.files.withSidecar(s, func(side *format.Sidecar) (err error) {
 			runs, err = side.Runs()
@@ -75,6 +80,30 @@ func (l *Log) runIn(s *segment, id record.Stream) (*format.Run, error) {
 		return run, nil
 	}
 	return nil, cmp.Or(err, error(&Damage{File: s.Path(), Reason: "the sidecar lacks a stream that its summary has"}))
+}
+
+// locate returns the span of the segment that holds offset, or else of the first one after it. The stream is nil after
+// an error, or if there is nothing below end.
+func (l *Log) locate(id record.Stream, offset, end uint64, block bool) (*stream, span, error) {
+	for {
+		st, err := l.streamAt(id, offset)
+		if st == nil {
+			return nil, span{}, err
+		}
+		sp, ok := st.find(offset)
+		if ok && sp.seg.proxyOf != nil && sp.run.First < end {
+			if !block {
+				return nil, sp, ErrCold
+			}
+			if sp, err = l.resolve(sp, offset); err != nil && sp.seg.removed.Load() {
+				continue // what the index has now is elsewhere
+			}
+		}
+		if !ok || err != nil || sp.run.First >= end {
+			return nil, sp, err
+		}
+		return st, sp, nil
+	}
 }
 
 // resolve narrows the span of a summary to the member that holds offset, or else the first one after it. Sidecars that

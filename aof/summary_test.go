@@ -44,6 +44,35 @@ func TestSummariesChangeNothingForReaders(t *testing.T) {
 	r.mustBeWhole()
 }
 
+func TestSeekingByTimeThroughSummaries(t *testing.T) {
+	r := newRig(t, func(o *aof.Options) { o.TailBytes = 1; o.Summaries(3) })
+	const frames, ahead = 200, 170
+	for ms := uint64(1); ms <= frames; ms++ {
+		own := ms
+		if ms == ahead {
+			own = 1000
+		}
+		r.timed(ms, []uint64{own}, slices.Repeat([]uint64{ms}, 15))
+		r.log.Step()
+	}
+	r.cover()
+	r.reopen()
+	reader := r.log.NewReader()
+	defer reader.Close()
+	seek := func(ms uint64) (read int64) {
+		before := r.fs.Traffic()
+		found, _ := r.since(reader, one, 0, frames, ms)
+		mustEqual(t, found, min(ms, ahead)-1)
+		return r.fs.Traffic().Sub(before).ReadBytes
+	}
+	if first, again := seek(1000), seek(1000); again > first/5 {
+		t.Errorf("%d bytes read at first, and then %d", first, again)
+	}
+	for ms := uint64(1); ms <= frames; ms++ {
+		seek(ms)
+	}
+}
+
 func TestADamagedSummaryIsMadeAgain(t *testing.T) {
 	r := summarized(t)
 	sound, _ := r.fs.Get(r.summary(1))

@@ -253,6 +253,17 @@ func (c *Sidecar) From(r *Run, offset uint64, dst []Entry, sums []Sum) ([]Entry,
 	return dst, nil
 }
 
+// NoneAhead reports that there are entries, and that they show no record to be newer than its frame. Nobody else may
+// have the sidecar yet.
+func (c *Sidecar) NoneAhead() bool {
+	for i := range int(c.entries) {
+		if c.entry(i).Ahead() {
+			return false
+		}
+	}
+	return c.entries > 0
+}
+
 // Runs decodes the stream table. The error is ErrGone.
 func (c *Sidecar) Runs() ([]Run, error) {
 	c.mu.RLock()
