@@ -60,15 +60,12 @@ func New(servers string, o Options) (*Client, error) {
 	}
 	o.RetryFor, o.Timeout = max(0, cmp.Or(o.RetryFor, retryDefault)), positiveOr(o.Timeout, timeoutDefault)
 	c := &Client{options: o, transport: o.Transport}
-	for s := range strings.SplitSeq(servers, ",") {
-		if s = strings.TrimSpace(s); !strings.Contains(s, "://") {
-			s = "http://" + s
-		}
-		u, err := url.Parse(s)
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, fmt.Errorf("server %q is not a URL like http://host:port", s)
-		}
-		c.servers = append(c.servers, &server{url: u.Scheme + "://" + u.Host})
+	urls, err := ParseServers(servers)
+	if err != nil {
+		return nil, err
+	}
+	for _, u := range urls {
+		c.servers = append(c.servers, &server{url: u.String(), probing: make(chan struct{}, 1)})
 	}
 	for i, s := range c.servers {
 		s.next = c.servers[(i+1)%len(c.servers)]
@@ -81,6 +78,21 @@ func New(servers string, o Options) (*Client, error) {
 		}
 	}
 	return c, nil
+}
+
+// ParseServers reads a list of servers as New does, for programs that also address each of them alone.
+func ParseServers(list string) (urls []*url.URL, _ error) {
+	for s := range strings.SplitSeq(list, ",") {
+		if s = strings.TrimSpace(s); !strings.Contains(s, "://") {
+			s = "http://" + s
+		}
+		u, err := url.Parse(s)
+		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+			return nil, fmt.Errorf("%q is not a URL like http://host:port", s)
+		}
+		urls = append(urls, &url.URL{Scheme: u.Scheme, Host: u.Host})
+	}
+	return urls, nil
 }
 
 // Close closes the idle connections. Calls in progress end with their contexts.

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strconv"
-	"time"
 )
 
 // Failures of the network, for errors.Is.
@@ -39,13 +37,12 @@ func (c Code) Error() string { return string(c) }
 
 // Error is a response that is not a success.
 type Error struct {
-	Status  int    `json:"-"`
-	Code    string `json:"error"` // empty if the response is not Ayder's, but a proxy's
-	Message string `json:"message"`
-	Reason  string `json:"reason"` // why the server is not ready
-	Body    []byte `json:"-"`      // the response, for the fields that only some codes have
-
-	retryAfter time.Duration
+	Status  int         `json:"-"`
+	Code    string      `json:"error"` // empty if the response is not Ayder's, but a proxy's
+	Message string      `json:"message"`
+	Reason  string      `json:"reason"` // why the server is not ready
+	Header  http.Header `json:"-"`
+	Body    []byte      `json:"-"` // the response, for the fields that only some codes have
 }
 
 func (e *Error) Error() string {
@@ -67,8 +64,7 @@ func readError(resp *http.Response) error {
 	if err != nil {
 		return err
 	}
-	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
-	e := &Error{Status: resp.StatusCode, Body: body, retryAfter: time.Duration(seconds) * time.Second}
+	e := &Error{Status: resp.StatusCode, Header: resp.Header, Body: body}
 	if json.Unmarshal(body, e) != nil || e.Code == "" {
 		e.Message = string(body[:min(len(body), errorTextMax)])
 	}
@@ -90,7 +86,8 @@ func classify(err error) (temporary, uncertain bool) {
 	}
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
-		return false, false
+		cut := errors.Is(err, io.ErrUnexpectedEOF)
+		return cut, cut
 	}
 	switch e.Status {
 	case http.StatusTemporaryRedirect, http.StatusTooManyRequests:

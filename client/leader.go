@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
-	"sync"
+	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -14,7 +14,7 @@ type server struct {
 	next  *server
 	alive atomic.Bool // it has responded since it last failed
 
-	mu       sync.Mutex // held during a probe, so that all requests that wait for this server share it
+	probing  chan struct{} // a lock, held during a probe, so that the requests that wait for this server share it
 	probedAt time.Time
 	leader   *server
 	silent   bool
@@ -25,6 +25,15 @@ func (c *Client) leave(s *server) {
 	s.alive.Store(false)
 	if c.current.CompareAndSwap(s, s.next) {
 		c.checked.Store(nil)
+	}
+}
+
+// prefer switches from s to the server of a URL, if that is listed.
+func (c *Client) prefer(s *server, url string) {
+	for _, other := range c.servers {
+		if strings.HasPrefix(url+"/", other.url+"/") {
+			c.current.CompareAndSwap(s, other)
+		}
 	}
 }
 
@@ -48,8 +57,8 @@ func (c *Client) preferLeader(s *server) {
 
 // successor returns the server that leads instead of s, if any, and whether s is silent even when asked about that.
 func (c *Client) successor(s *server) (leader *server, silent bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.probing <- struct{}{}
+	defer func() { <-s.probing }()
 	if time.Since(s.probedAt) >= probeGrace {
 		s.leader, s.silent = c.probe(s)
 		s.probedAt = time.Now()

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strconv"
 	"time"
 )
 
 // Stream is like Do for a response that is read as it arrives. The body is closed when read returns. If read returns
-// an error that it got from the body, the request is retried like any other, and read is called again.
+// an error from the body, or io.ErrUnexpectedEOF, the request is retried like any other, and read is called again.
 func (c *Client) Stream(ctx context.Context, q Request, read func(*http.Response) error) error {
 	r := retrier{Client: c, request: &q, pause: pauseMin}
 	for ctx.Err() == nil {
@@ -127,7 +128,8 @@ func (r *retrier) nextPause() time.Duration {
 	r.pause = min(2*r.pause, pauseMax)
 	// The Retry-After of no_leader is about that node, and the next may know the leader.
 	if e, ok := errors.AsType[*Error](r.last); ok && (e.Code != "no_leader" || len(r.servers) == 1) {
-		return max(wait, e.retryAfter)
+		seconds, _ := strconv.Atoi(e.Header.Get("Retry-After"))
+		return max(wait, time.Duration(seconds)*time.Second)
 	}
 	return wait
 }

@@ -30,6 +30,9 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (*http.Response, err
 			return nil, err
 		}
 		if resp.Body = w.guard(resp.Body); resp.StatusCode < 300 {
+			if redirects > 0 {
+				c.prefer(s, target)
+			}
 			return resp, nil
 		}
 		refusal := readError(resp)

@@ -81,7 +81,7 @@ func (w *watcher) read(resp *http.Response) error {
 			return fmt.Errorf("decode an event: %w", err)
 		}
 		switch {
-		case data.Error == "damaged":
+		case data.Error == "storage_damaged":
 			return &Error{Status: http.StatusInternalServerError, Code: data.Error, Message: data.Message}
 		case kind == "error": // If the cause lasts, the next request is refused for it.
 			return nil

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 
 	"github.com/spf13/pflag"
@@ -45,7 +46,7 @@ func (s *session) eraseOn(c *client) error {
 		header: map[string]string{"Accept": "application/x-ndjson"},
 	}
 	err := c.exchange(s.ctx, q, func(resp *http.Response) error {
-		body, err := readAnswer(resp)
+		body, err := io.ReadAll(resp.Body)
 		if err != nil {
 			return err
 		}
@@ -55,7 +56,8 @@ func (s *session) eraseOn(c *client) error {
 		case err != nil, answer.OK:
 			return err
 		case answer.Code == "" || answer.Code == "erase_unfinished":
-			return errors.New(cmp.Or(answer.Message, "the server stopped before it had finished"))
+			why := cmp.Or(answer.Message, "the server stopped before it had finished")
+			return fmt.Errorf("%s: %w", why, io.ErrUnexpectedEOF)
 		}
 		return nil
 	})

@@ -15,7 +15,7 @@ func TestEraseGivesUpOnAFrozenServer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.http.Transport = slowLink(time.Hour)
+		c.options.Transport = slowLink(time.Hour)
 		began := time.Now()
 		err = erase(nil)(&session{ctx: t.Context(), client: c, Streams: Streams{Out: t.Output()}}, nil)
 		if took := time.Since(began); err == nil || took > 2*time.Minute {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 )
@@ -89,7 +88,6 @@ func (v *survey) leaderless() []fault {
 // silent is about a node that did not say how it is.
 func (v *survey) silent(n *node) (wrong, next string) {
 	var answer *answerError
-	var where *url.Error
 	switch {
 	case errors.Is(n.failure, errNoAddress) && v.first.at.Scheme == "https":
 		return "its TLS address is unknown", "give it an https_port in AYDER_HA_NODES"
@@ -100,15 +98,11 @@ func (v *survey) silent(n *node) (wrong, next string) {
 		return fmt.Sprintf("it rejects the token: %v", answer),
 			"give all nodes the same tokens (AYDER_BEARER_TOKENS)"
 	}
-	cause := n.failure
-	if errors.As(cause, &where) {
-		cause = where.Err
-	}
 	next = "restart it; if it exited on its own, its log says why"
 	if v.led() {
 		next += "; if it will not come back: ayder cluster remove " + n.NodeID
 	}
-	return fmt.Sprintf("it does not respond at %s: %v", n.at.Host, cause), next
+	return fmt.Sprintf("it does not respond at %s: %v", n.at.Host, n.failure), next
 }
 
 const makeSpace = "free some space or reduce retention (ayder topic retention); the node then resumes automatically"

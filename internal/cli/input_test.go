@@ -184,7 +184,7 @@ func TestReadsDoNotWaitForServersThatAreDown(t *testing.T) {
 				t.Fatal(command)
 			}
 			tries, began := 0, time.Now()
-			s.client.http.Transport = refusing{&tries}
+			s.client.options.Transport = refusing{&tries}
 			err := do(s, flags.Args())
 			waited := time.Since(began) > 0
 			if waited != waits || tries < 2 || !strings.Contains(fmt.Sprint(err), "is the server running?") {

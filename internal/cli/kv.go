@@ -172,11 +172,10 @@ func (s *session) printKeys(page *kvPage) error {
 // watchOnce prints the data of a stream of events until it ends; last is the id of the last one.
 func (s *session) watchOnce(q call, last *string) error {
 	q.header = map[string]string{"Accept": "text/event-stream", "Last-Event-ID": *last}
-	resp, err := s.client.open(s.ctx, q)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
+	return s.client.exchange(s.ctx, q, func(resp *http.Response) error { return s.printEvents(resp, last) })
+}
+
+func (s *session) printEvents(resp *http.Response, last *string) error {
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(make([]byte, 64<<10), lineBytesMax)
 	event := map[string]string{}

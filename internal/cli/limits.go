@@ -6,17 +6,11 @@ import "time"
 const (
 	serverDefault  = "http://127.0.0.1:1109"
 	tokenDefault   = "dev"
-	redirectsMax   = 5 // of one request
-	dialTimeout    = 10 * time.Second
-	answerTimeout  = 10 * time.Second       // silence that ends a try: twice the server's default wait for a commit
-	healthShare    = 5                      // GET /health gets a fifth of that
-	uploadRateMin  = 256 << 10              // bytes a second; a large request gets that much more time
 	requestTimeout = 30 * time.Second       // what a server may take for a query or a change of the cluster
 	heartbeatEvery = 15 * time.Second       // of a server's stream of events
 	recountEvery   = time.Minute            // produce asks whether the topic has grown
 	growthEvery    = 2 * time.Second        // and so does consume --follow
 	topicEvery     = 500 * time.Millisecond // consume --follow asks whether the topic exists yet
-	leaderEvery    = 10 * time.Second       // a client that writes asks whether its server leads
 	completeWait   = 2 * time.Second        // for names to complete
 	retryDefault   = 30 * time.Second       // how long to go on trying
 	retryPauseMin  = 50 * time.Millisecond  // before the second try
@@ -34,7 +28,6 @@ const (
 	progressEvery  = time.Second
 	listLimit      = 1000 // keys or groups asked for at once
 	consumeGroup   = "ayder-cli"
-	errorBytesMax  = 4 << 10 // of an answer that is no JSON, in a message
 	nodeTimeout    = 3 * time.Second
 	clockTolerance = time.Second // by which clocks may differ
 	clockShown     = 100 * time.Millisecond

@@ -98,7 +98,6 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 	}
 	var body []byte
 	err := s.client.exchange(s.ctx, q, func(resp *http.Response) (err error) {
-		defer resp.Body.Close()
 		body, err = io.ReadAll(s.showProgress(bufio.NewReader(resp.Body)))
 		return err
 	})

@@ -1,8 +1,7 @@
 package cli
 
 // Servers that fail at a chosen point, and input that does. The same commands against real
-// servers, behind a network that loses answers, are in test/integration/client_faults_test.go. Limits of
-// silence are shortened here; on a slow machine that only causes more tries.
+// servers, behind a network that loses answers, are in test/integration/client_faults_test.go.
 
 import (
 	"context"
@@ -27,36 +26,6 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 
 func noEnv(string) string { return "" }
 
-func TestASilentServerIsLeft(t *testing.T) {
-	for _, silent := range []string{"from the start", "before the answer", "within the answer"} {
-		first := serve(t, func(w http.ResponseWriter, r *http.Request) {
-			switch {
-			case r.Method == http.MethodPut:
-				t.Error("a write that cannot be repeated went to a server that never answered")
-			case r.URL.Path == "/health" && silent != "from the start":
-				return
-			case silent == "within the answer":
-				fmt.Fprint(w, "half")
-				w.(http.Flusher).Flush()
-			}
-			<-r.Context().Done()
-		})
-		second := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "whole") })
-		c, err := newClient(first+","+second, "", "", time.Minute, t.Logf)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.idleTimeout = 100 * time.Millisecond
-		q := getCall("/x", nil)
-		if silent == "from the start" {
-			q = call{method: http.MethodPut, path: "/x"}
-		}
-		if body, _, err := c.do(t.Context(), q); string(body) != "whole" {
-			t.Errorf("silent %s: %q, %v", silent, body, err)
-		}
-	}
-}
-
 // slowLink delivers every answer after the same delay.
 type slowLink time.Duration
 
@@ -65,30 +34,6 @@ func (d slowLink) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, context.Cause(r.Context())
 	}
 	return httptest.NewRecorder().Result(), nil
-}
-
-// An answer may take --retry plus 30 s, and only the first request has to find out that it does.
-func TestASlowServerGetsMoreTime(t *testing.T) {
-	for _, servers := range []string{"a", "a,b,c"} {
-		for _, retry := range []time.Duration{0, 5 * time.Second, retryDefault} {
-			for delay := 2500 * time.Millisecond; delay < retry+requestTimeout; delay += 3 * time.Second {
-				synctest.Test(t, func(t *testing.T) {
-					c, err := newClient(servers, "", "", retry, func(string, ...any) {})
-					if err != nil {
-						t.Fatal(err)
-					}
-					c.http.Transport = slowLink(delay)
-					for i := range 2 {
-						start := time.Now()
-						_, _, err := c.do(t.Context(), getCall("/x", nil))
-						if took := time.Since(start); err != nil || i > 0 && took != delay {
-							t.Fatalf("%s, retry %v, delay %v: call %d took %v: %v", servers, retry, delay, i, took, err)
-						}
-					}
-				})
-			}
-		}
-	}
 }
 
 func TestWhatStoresNothingIsNotUncertain(t *testing.T) {

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -113,9 +114,8 @@ func TestRocketOffsetsAreNotReusedByTheNextLeader(t *testing.T) {
 			for i := range 20 {
 				produce(fmt.Sprint(round, "/", i))
 			}
-			r, err := cluster.Redirected(c.Others(leader)[0].Addr(), func(addr string) (testkit.Response, error) {
-				return testkit.Ask(addr, "GET", fmt.Sprint("/broker/consume/r/g/0?offset=", next-1), nil)
-			})
+			follower := c.NewClient(slices.Index(c.Nodes, leader) + 1)
+			r, err := follower.Try("GET", fmt.Sprint("/broker/consume/r/g/0?offset=", next-1), nil)
 			if err != nil || !bodyHas(r, `"count":1,`, fmt.Sprintf(`"value":"%d/19"`, round)) {
 				return fmt.Errorf("the last message, through a follower: %s, %w", &r, err)
 			}

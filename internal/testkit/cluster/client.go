@@ -1,36 +1,39 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
-	"net/url"
+	"net/http"
+	"net/textproto"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"ayder/client"
 	"ayder/internal/testkit"
 )
 
-const (
-	attemptTimeout = 2 * time.Second // for one node's response, where others can be asked: it may be paused
-	redirectsMax   = 4
-)
+const attemptTimeout = 2 * time.Second // for one node's response, where others can be asked: it may be paused
 
 // InUse is how recently a connection must have had a response to count as being in use. It is a fraction of the time
 // for which a stopping server leaves idle connections open.
 const InUse = 200 * time.Millisecond
 
-// Client sends requests to whichever node answers them. It is for one goroutine.
+// Client is package client for tests and tools, which see every attempt. It is for one goroutine.
 type Client struct {
 	Header string // further lines of every request, each with CRLF
 	// KeepAlive keeps the connection between requests, until Close. A node's restart then costs an attempt.
 	KeepAlive bool
 
 	cluster  *Cluster
-	next     int // the node that is asked first, modulo their number
+	first    int // the node that is asked first, modulo their number
+	api      *client.Client
+	servers  string // of api; nodes come and go
 	conn     *testkit.Client
 	connAddr string
 	answered time.Time // when the last request was sent that conn has had a response to
@@ -38,7 +41,7 @@ type Client struct {
 }
 
 // NewClient returns a client that begins with the node of that index.
-func (c *Cluster) NewClient(first int) *Client { return &Client{cluster: c, next: first} }
+func (c *Cluster) NewClient(first int) *Client { return &Client{cluster: c, first: first} }
 
 // Do asks one node after the other, following redirects, until one responds with success or a refusal that is final.
 func (c *Client) Do(ctx context.Context, method, target string, body []byte) (r testkit.Response, err error) {
@@ -55,20 +58,48 @@ func (c *Client) Do(ctx context.Context, method, target string, body []byte) (r 
 // Try asks one node, following redirects. Anything but a final response is an error: the request may or may not have
 // taken effect, and the next one goes to another node.
 func (c *Client) Try(method, target string, body []byte) (testkit.Response, error) {
-	addrs, last := c.cluster.Addrs(), ""
-	r, err := Redirected(addrs[c.next%len(addrs)], func(addr string) (testkit.Response, error) {
-		last = addr
-		return c.send(addr, method, target, body)
-	})
-	if err == nil && !Final(&r) {
+	addrs := c.cluster.Addrs()
+	first := c.first % len(addrs)
+	if servers := strings.Join(slices.Concat(addrs[first:], addrs[:first]), ","); servers != c.servers {
+		api, err := client.New(servers, client.Options{Transport: transport{c}, RetryFor: -1})
+		if err != nil {
+			return testkit.Response{}, err
+		}
+		c.api, c.servers = api, servers
+	}
+	q := client.Request{Method: method, Path: target, Body: body, Header: http.Header{ownRequest: nil}}
+	r, err := Response(c.api.Do(context.Background(), q))
+	if err == nil && (r.Status >= 500 || r.Status == 307 || r.Status == 429) {
 		err = errors.New(r.String())
 	}
-	if err != nil {
-		c.next++
-	} else if i := slices.Index(addrs, last); i >= 0 {
-		c.next = i
-	}
 	return r, err
+}
+
+// Response converts a result of package client. To a test, a refusal is a response like any other.
+func Response(r client.Response, err error) (testkit.Response, error) {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		r, err = client.Response{Status: e.Status, Header: e.Header, Body: e.Body}, nil
+	}
+	return testkit.Response{Status: r.Status, Header: textproto.MIMEHeader(r.Header), Body: r.Body}, err
+}
+
+// transport uses the cluster's own connections, on which nothing is resent unseen. It passes on only the requests
+// marked with ownRequest, and not the search for the leader: tests want their load on followers too.
+type transport struct{ *Client }
+
+const ownRequest = "Test-Request"
+
+func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if _, own := req.Header[ownRequest]; !own {
+		return &http.Response{StatusCode: http.StatusNotFound, Body: http.NoBody}, nil
+	}
+	body, _ := io.ReadAll(req.Body) // from memory
+	r, err := t.send(req.URL.Host, req.Method, req.URL.RequestURI(), body)
+	if err != nil {
+		return nil, err
+	}
+	answer := io.NopCloser(bytes.NewReader(r.Body))
+	return &http.Response{StatusCode: r.Status, Header: http.Header(r.Header), Body: answer, Request: req}, nil
 }
 
 func (c *Client) send(addr, method, target string, body []byte) (r testkit.Response, err error) {
@@ -114,24 +145,6 @@ func (c *Client) Produce(ctx context.Context, topic string, partition int, body 
 		err = fmt.Errorf("produce: %s", &r)
 	}
 	return a, err
-}
-
-// Final reports whether asking again, or elsewhere, would be pointless.
-func Final(r *testkit.Response) bool { return r.Status < 500 && r.Status != 307 && r.Status != 429 }
-
-// Redirected asks at addr, and wherever the response points to, as curl -L does.
-func Redirected(addr string, ask func(addr string) (testkit.Response, error)) (r testkit.Response, err error) {
-	for range redirectsMax {
-		if r, err = ask(addr); err != nil || r.Status != 307 {
-			return r, err
-		}
-		u, err := url.Parse(r.Header.Get("Location"))
-		if err != nil {
-			return r, err
-		}
-		addr = u.Host
-	}
-	return r, nil
 }
 
 func (c *Cluster) ask(

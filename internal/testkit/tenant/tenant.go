@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/client"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
 )
@@ -24,13 +25,12 @@ type Tenant struct {
 // Ask repeats a request while leaders change. A full disk's refusal is final.
 func (u *Tenant) Ask(method, target string, body []byte) (r testkit.Response) {
 	u.TB.Helper()
-	testkit.Eventually(u.TB, method+" "+target+" has a response", func() bool {
-		var err error
-		r, err = cluster.Redirected(u.Addr, func(addr string) (testkit.Response, error) {
-			return testkit.Ask(addr, method, target, body)
-		})
-		return err == nil && (cluster.Final(&r) || r.Status == 507 || r.Status == 500)
-	})
+	c, err := client.New(u.Addr, client.Options{Token: "dev", RetryFor: testkit.HangGuard, Timeout: testkit.HangGuard})
+	testkit.Must(u.TB, err)
+	defer c.Close()
+	q := client.Request{Method: method, Path: target, Body: body, Idempotent: true}
+	r, err = cluster.Response(c.Do(u.TB.Context(), q))
+	testkit.Must(u.TB, err)
 	return r
 }
 
