@@ -21,6 +21,7 @@ type ack struct {
 	partition uint32
 	count     uint32
 	offset    uint64 // of a key: its cas
+	doubt     string // about the format of its body
 	refusal   error  // the answer, if the batch that it counts on is committed
 
 	// Of ackDurable, whose answer is known beforehand.

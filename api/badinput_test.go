@@ -257,6 +257,8 @@ var badValues = map[string][]string{
 	"n":            {"", "-1", "x", "4294967296"},
 	"headers":      {"", strings.Repeat("h", 1025)},
 	"dedupe":       {"", "2", "no"},
+	"format":       {"", "CSV", "raw"},
+	"text_columns": {""},
 	"route":        {"", "1"},
 	"null":         {"", "2", "yes"},
 	"after":        {strings.Repeat("k", engine.KVKeyBytesMax+1)},
@@ -303,7 +305,7 @@ func TestParametersOfEveryRoute(t *testing.T) {
 		}
 		for _, name := range known {
 			good := map[string]string{
-				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key",
+				"concern": "async", "encoding": "b64", "consistency": "leader", "route": "key", "format": "csv",
 				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1", "state": "dead", "header": "a:b",
 			}[name]
 			if good == "" {

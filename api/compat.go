@@ -79,7 +79,7 @@ func healthLikeC(l *loop, _ *exchange) (reply, error) {
 
 // produceLinesLikeC counts the lines, so that produceNDJSON takes them as checked.
 func produceLinesLikeC(l *loop, x *exchange) (_ reply, err error) {
-	if x.lines.Count == 0 && !x.args.envelope && len(x.body) > 0 {
+	if x.lines.Count == 0 && !x.args.envelope && !x.args.converts() && len(x.body) > 0 {
 		if x.lines, err = ndjson.Count(x.body); err != nil {
 			return reply{}, err
 		}

@@ -7,20 +7,25 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
 
 	"ayder/api/wire"
 	"ayder/broker/problem"
 	"ayder/httpparse"
 )
 
-// inflater decompresses one gzip body at a time. The zero value is ready to use.
+// inflater decompresses one body at a time. The zero value is ready to use.
 //
 // A few bytes can expand to gigabytes, so memory grows with the output, and a body is rejected as soon as it is too
 // large. The library is two to three times as fast as the standard one on small bodies, and allocates nothing on reuse.
 type inflater struct {
 	gzip   gzip.Reader
+	zstd   *zstd.Decoder // nil until it is needed
 	source bytes.Reader
 }
+
+// zstdWindowMax is what levels up to 19 use. A decoder allocates the window that a body asks for.
+const zstdWindowMax = 8 << 20
 
 // errInflated says that more than was allowed would come out.
 var errInflated = errors.New("decompressed size exceeds the limit")
@@ -33,11 +38,31 @@ func (f *inflater) inflate(dst, z []byte, most int) ([]byte, error) {
 	if err := f.gzip.Reset(&f.source); err != nil {
 		return dst, err
 	}
+	return appendInflated(dst, &f.gzip, most)
+}
+
+// inflateZstd is inflate for zstd.
+func (f *inflater) inflateZstd(dst, z []byte, most int) ([]byte, error) {
+	if len(z) == 0 {
+		return dst, io.ErrUnexpectedEOF
+	}
+	if f.zstd == nil { // The options are valid, and with a concurrency of 1 there is no goroutine to close.
+		f.zstd, _ = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(zstdWindowMax))
+	}
+	f.source.Reset(z)
+	defer f.source.Reset(nil)
+	if err := f.zstd.Reset(&f.source); err != nil {
+		return dst, err
+	}
+	return appendInflated(dst, f.zstd, most)
+}
+
+func appendInflated(dst []byte, r io.Reader, most int) ([]byte, error) {
 	for {
 		if len(dst) == cap(dst) {
 			dst = append(dst, 0)[:len(dst)]
 		}
-		n, err := f.gzip.Read(dst[len(dst):cap(dst)])
+		n, err := r.Read(dst[len(dst):cap(dst)])
 		dst = dst[:len(dst)+n]
 		switch {
 		case len(dst) > most:
@@ -61,11 +86,11 @@ func (x *exchange) checkEncoding() error {
 		return nil
 	case !x.route.is(gzipped):
 		return wire.ErrEncoding.With("the content coding %q is not supported here", coding)
-	case wire.IsGzip(coding):
+	case wire.IsGzip(coding), httpparse.EqualFold(coding, "zstd"):
 		return nil
 	}
-	e := wire.ErrEncoding.With("the content coding %q is not supported; use gzip", coding)
-	e.Header = "Accept-Encoding: gzip\r\n"
+	e := wire.ErrEncoding.With("the content coding %q is not supported; use gzip or zstd", coding)
+	e.Header = "Accept-Encoding: gzip, zstd\r\n"
 	return e
 }
 
@@ -74,10 +99,11 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 	if x.req == nil || len(x.req.ContentEncoding) == 0 || x.inflated {
 		return reply{}, nil
 	}
-	if err := x.checkEncoding(); err != nil || !x.route.is(gzipped) || !wire.IsGzip(x.req.ContentEncoding) {
+	isGzip, isZstd := wire.IsGzip(x.req.ContentEncoding), httpparse.EqualFold(x.req.ContentEncoding, "zstd")
+	if err := x.checkEncoding(); err != nil || !x.route.is(gzipped) || !isGzip && !isZstd {
 		return reply{}, err
 	}
-	if len(x.body) <= inlineInflateBytes {
+	if isGzip && len(x.body) <= inlineInflateBytes { // a loop would keep the window of zstd for good
 		if l.inflater == nil {
 			l.inflater = new(inflater)
 		}
@@ -86,26 +112,29 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 			if x.body, x.inflated = l.inflated, true; x.owned {
 				x.body = bytes.Clone(x.body)
 			}
-			return reply{}, gzipError(err)
+			return reply{}, codingError("gzip", err)
 		}
 	}
 	most := int(l.server.bodyMax(x.req))
 	return l.prepare(x, func(k kept) (err error) {
 		f := inflaters.Get().(*inflater)
 		defer inflaters.Put(f)
-		sent := len(k.body)
-		k.body, err = f.inflate(nil, k.body, most)
+		sent, inflate, coding := len(k.body), f.inflate, "gzip"
+		if isZstd {
+			inflate, coding = f.inflateZstd, "zstd with a window of at most 8 MiB"
+		}
+		k.body, err = inflate(nil, k.body, most)
 		if k.Scope.Limit().Charge(now(), len(k.body)-sent); err == errInflated {
 			return problem.TooLarge.With("the body decompresses to more than %d bytes", most)
 		}
 		k.inflated = true
-		return gzipError(err)
+		return codingError(coding, err)
 	})
 }
 
-func gzipError(err error) error {
+func codingError(coding string, err error) error {
 	if err != nil {
-		return wire.ErrBadGzip.With("the body is not gzip: %v", err)
+		return wire.ErrBadGzip.With("the body is not %s: %v", coding, err)
 	}
 	return nil
 }

@@ -103,10 +103,10 @@ func TestBadGzip(t *testing.T) {
 				want(t, name, 400, "bad_gzip", "")
 		}
 	}
-	for _, coding := range []string{"zlib", "deflate", "br", "zstd", "gzip, gzip", "gzip;q=1", "aes128gcm"} {
+	for _, coding := range []string{"zlib", "deflate", "br", "xz", "gzip, gzip", "gzip;q=1", "aes128gcm"} {
 		r := f.refused("POST", "/broker/topics/t/produce", good, "Content-Encoding", coding)
 		r.want(t, coding, 415, "unsupported_encoding", "")
-		if r.header.Get("Accept-Encoding") != "gzip" {
+		if r.header.Get("Accept-Encoding") != "gzip, zstd" {
 			t.Errorf("%s: Accept-Encoding %q", coding, r.header.Get("Accept-Encoding"))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/httpparse"
+	"ayder/internal/fileformat"
 )
 
 // param is a set of query parameters. Each has a bit here, a name in paramOf, and a case in args.put and in valid.
@@ -31,6 +32,8 @@ const (
 	pExpected
 	pKeepHeaders
 	pEnvelope
+	pFormat
+	pTextColumns
 	pRoute
 	pOffset
 	pLimit
@@ -85,7 +88,7 @@ const (
 	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pDurable |
 		pKeepHeaders | pDelay | pDeliverAt
 	moveParams = pWriter | pFrom | pTo
-	lineParams = produceParams | moveParams | pEnvelope | pRoute
+	lineParams = produceParams | moveParams | pEnvelope | pRoute | pFormat | pTextColumns
 	feedParams = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
 		pConsistency | pTypes | pSkipTypes
 	cloudParams   = pPartition | pKey | pIdem | pTimeout | pTiming | pConcern | pDedupe
@@ -114,11 +117,12 @@ type args struct {
 	partition                      uint32
 
 	// Of writes.
-	key, idem                    []byte
+	key, idem, textColumns       []byte
 	timeoutMs                    int64
 	timeMs, expected, cas, ttlMs uint64
 	concern                      broker.Concern
 	timing, envelope, dedupe     bool
+	format                       fileformat.Format
 	durable, null                bool
 	move                         *broker.Move // it owns its bytes
 
@@ -197,6 +201,10 @@ func paramOf(name []byte) param {
 		return pKeepHeaders
 	case "envelope":
 		return pEnvelope
+	case "format":
+		return pFormat
+	case "text_columns":
+		return pTextColumns
 	case "route":
 		return pRoute
 	case "offset":
@@ -398,6 +406,10 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax && mayKeepHeaders(v)
 	case pEnvelope:
 		a.envelope, ok = parseBool(v)
+	case pFormat:
+		a.format, ok = fileformat.Parse(string(v))
+	case pTextColumns:
+		a.textColumns, ok = v, len(v) > 0
 	case pRoute:
 		ok = string(v) == "key"
 	case pOffset:

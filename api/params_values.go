@@ -7,6 +7,7 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/fileformat"
 	"ayder/internal/units"
 )
 
@@ -94,6 +95,10 @@ func (p param) valid() string {
 		return "b64"
 	case pState:
 		return "leased, delayed or dead"
+	case pFormat:
+		return fileformat.Names
+	case pTextColumns:
+		return "a list of column names, or *"
 	case pRoute:
 		return "key"
 	case pReceipt, pAck:

@@ -48,6 +48,8 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	case x.lines.Count > 0:
 	case len(x.body) == 0 && x.args.move != nil:
 		return l.moveOnly(x)
+	case x.args.converts():
+		return l.convert(x)
 	case len(x.body) > inlineLinesBytes:
 		return l.prepare(x, func(k kept) (err error) {
 			k.lines, err = ndjson.Read(k.body, envelope)
@@ -78,12 +80,14 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		return reply{}, err
 	}
 	x.args.setTimes(m, to)
-	rest, nowMs := x.body, to.NowMs()
+	rest, converted, nowMs := x.body, x.lines.Converted, to.NowMs()
 	got, err := to.AppendAll(p, count, x.args.idem, x.args.produceOptions(), func(i int) *record.Record {
 		if x.args.envelope {
 			return x.lines.Envelope(i, m, nowMs, !x.args.has(pTime))
 		}
-		if m.Value, rest = ndjson.Next(rest); x.flags&likeC != 0 {
+		if len(converted) > 0 {
+			m.Value, converted, _ = bytes.Cut(converted, []byte("\n"))
+		} else if m.Value, rest = ndjson.Next(rest); x.flags&likeC != 0 {
 			m.Value = withoutQuotes(m.Value)
 		}
 		return m
@@ -318,6 +322,7 @@ func (l *loop) appended(
 ) (reply, error) {
 	a.duplicate, a.partition, a.offset, a.count = got.Duplicate, p.Stream().Partition, got.Offset, got.Count
 	a.scattered = x.args.envelope && x.scattersKeys(l, p)
+	a.doubt = x.lines.Warning
 	a.inSeconds = x.lines.InSeconds || wire.LooksLikeSeconds(x.args.deliverAtMs)
 	switch {
 	case p.Rocket():
@@ -351,17 +356,21 @@ func (a *ack) appendProduce(b []byte, o broker.Outcome) []byte {
 	}
 	b = strconv.AppendUint(append(b, `,"partition":`...), uint64(a.partition), 10)
 	b = strconv.AppendUint(append(b, `,"batch_id":`...), o.Index, 10)
-	return append(append(b, durability(a.duplicate, o)...), a.warning()...)
+	b = append(b, durability(a.duplicate, o)...)
+	if warning := a.warning(); warning != "" {
+		b = jsonscan.AppendString(append(b, `,"warning":`...), []byte(warning))
+	}
+	return b
 }
 
 // warning points out what is probably a mistake, but cannot be refused because programs may rely on it.
 func (a *ack) warning() string {
 	switch {
 	case a.scattered:
-		return `,"warning":"some lines are not in the partition of their key, so keys may lose their order: ` +
-			`add route=key, or name a partition"`
+		return "some lines are not in the partition of their key, so keys may lose their order: " +
+			"add route=key, or name a partition"
 	case a.inSeconds:
-		return `,"warning":"deliver_at_ms is in 1970, so the message is due at once: give milliseconds, not seconds"`
+		return "deliver_at_ms is in 1970, so the message is due at once: give milliseconds, not seconds"
 	}
-	return ""
+	return a.doubt
 }

@@ -36,7 +36,7 @@ func (s *Server) bodyMax(req *httpparse.Request) int64 {
 func (s *Server) storedBytes(x *exchange) (int, error) {
 	limits := &s.options.HTTP
 	if int64(len(x.body)) <= limits.BodyMax || !x.args.envelope {
-		return len(x.body), nil
+		return max(len(x.body), len(x.lines.Converted)), nil
 	}
 	if x.lines.Count > 1 {
 		return 0, problem.TooLarge.With("only a single envelope may exceed %d bytes; split the lines", limits.BodyMax)

@@ -44,7 +44,7 @@ func (x *exchange) bodyBytes() int {
 		n = len(x.cloud.events)
 	}
 	if n == 0 {
-		return len(x.body)
+		return len(x.body) + len(x.lines.Converted)
 	}
 	return 2*len(x.body) + n*decodedBytes
 }

@@ -6,7 +6,7 @@
 # Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it measures.
 #
 #   PARTS     "page": most rates that BENCHMARKS.md shows
-#             one node: produce async open ndjson consume loops idle restart compaction kafka iggy
+#             one node: produce async open ndjson import consume loops idle restart compaction kafka iggy
 #             three nodes: cluster fixed3 leader failover rejoin idle3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector

@@ -54,7 +54,7 @@ paths:
         - $ref: '#/components/parameters/delay_ms'
         - $ref: '#/components/parameters/deliver_at_ms'
         - {name: 'null', in: query, description: 'the value is null, and the body must be empty. In a compacted topic this is a tombstone, which deletes the key', schema: {type: boolean, default: false}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip` or `zstd`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -85,11 +85,19 @@ paths:
           in: query
           description: 'each line is `{"value"|"value_b64"|"null", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. `"null":true` stores a null value. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. `header_pairs`, a list of `[name, value in base64]`, replaces `headers`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` is a null value. Without `partition` and `key`, a batch whose lines have only one key goes to that key''s partition. In a compacted topic the keys choose the partition, and must agree on it unless `partition` or `route` is given'
           schema: {type: boolean, default: false}
+        - name: format
+          in: query
+          description: 'what makes a message. `ndjson`: a line of JSON. `json`: each element of an array, or each of several values, in any layout. `lines`: a line of text. `csv`: a row, as a JSON object with the names of the header row. The last three may be UTF-16, and their messages must fit `--body-bytes` together. Envelopes are `ndjson` or `json`, in UTF-8'
+          schema: {type: string, enum: [ndjson, json, lines, csv], default: ndjson}
+        - name: text_columns
+          in: query
+          description: 'with `format=csv`: the columns whose cells are always strings, separated by commas, or `*` for all. In others, numbers, true and false are stored as such, and an empty cell is null'
+          schema: {type: string}
         - name: route
           in: query
           description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. Only the lines of one partition are stored atomically. After a 5xx, send the same batch with the same `idempotency_key` to store the rest. Not with `partition` or `expected_offset`'
           schema: {enum: [key]}
-      requestBody: {description: 'one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
+      requestBody: {description: 'unless `format` says otherwise, one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip` or `zstd`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -1857,7 +1865,7 @@ paths:
         - {name: Stream-Forked-From, in: header, description: "the path of the source's URL", schema: {type: string}}
         - {name: Stream-Fork-Offset, in: header, description: 'how much of the source to inherit. Default: all of it', schema: {type: string}}
         - {name: Stream-Fork-Sub-Offset, in: header, description: 'bytes, or JSON messages, of the next append that are inherited too', schema: {type: integer, format: int64, minimum: 0}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip` or `zstd`', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: It exists with these settings; the body was not appended}
         '201': {description: Created, headers: {Location: {schema: {type: string}}, Stream-Next-Offset: {schema: {type: string}}}}
@@ -1878,7 +1886,7 @@ paths:
         - {name: Producer-Id, in: header, schema: {type: string, minLength: 1, maxLength: 256}}
         - {name: Producer-Epoch, in: header, schema: {type: integer, format: int64, minimum: 0}}
         - {name: Producer-Seq, in: header, description: from 0 in each epoch, schema: {type: integer, format: int64, minimum: 0}}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`; empty only to close', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip` or `zstd`; empty only to close', required: false, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
         '200': {description: "A producer's data was appended", headers: {Stream-Next-Offset: {schema: {type: string}}}}
         '204': {description: "Appended or closed; for a producer's data, a duplicate", headers: {Stream-Next-Offset: {schema: {type: string}}}}
@@ -2015,7 +2023,7 @@ paths:
         - $ref: '#/components/parameters/concern'
         - {name: dedupe, in: query, description: store each event only once, schema: {type: boolean, default: true}}
       requestBody:
-        description: 'may be compressed, `Content-Encoding: gzip`'
+        description: 'may be compressed, `Content-Encoding: gzip` or `zstd`'
         required: false
         content:
           application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}
@@ -3124,7 +3132,7 @@ components:
         offsets: {type: array, items: {type: integer, format: int64}, description: "every line's offset, if `route` has chosen several partitions"}
         partitions: {type: array, items: {type: integer, format: int64}, description: "with `offsets`: every line's partition"}
         duplicates: {type: integer, format: int64, description: 'with `offsets`: lines that were already stored'}
-        warning: {type: string, description: 'keys were stored outside their partitions, or `deliver_at_ms` seems to be in seconds'}
+        warning: {type: string, description: 'the body looks like another format, a CSV column may be misread, keys were stored outside their partitions, or `deliver_at_ms` seems to be in seconds'}
         partition: {type: integer, format: int64, description: of the first line}
         batch_id: {type: integer, format: int64}
         sealed: {type: boolean, description: 'false: a rocket topic'}

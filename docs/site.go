@@ -77,6 +77,7 @@ func table() []section {
 			guide("schedules", "Schedules"),
 			guide("compaction", "Compacted topics"),
 			guide("client", "Command line client"),
+			guide("files", "Importing files"),
 			guide("streams", "Durable Streams"),
 			guide("operations", "Operations"),
 			guide("console", "Console"),

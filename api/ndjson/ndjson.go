@@ -4,14 +4,14 @@ package ndjson
 
 import (
 	"bytes"
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"iter"
-	"slices"
 	"unicode/utf8"
 
 	"ayder/api/wire"
 	"ayder/broker/problem"
+	"ayder/internal/fileformat"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 	"ayder/internal/textfile"
@@ -23,6 +23,8 @@ const linesMax = 1_000_000
 // Lines is the result of checking a body. Lines are stored byte for byte, unless they are envelopes.
 type Lines struct {
 	Count     int
+	Converted []byte // the messages of a body in another format, each with a newline
+	Warning   string
 	Envelopes []record.Record // they own their bytes
 	Key       []byte          // of the first that has one
 	OneKey    bool            // some have Key, and none has another
@@ -30,18 +32,22 @@ type Lines struct {
 	InSeconds bool            // and seems to give it in seconds
 	HasNull   bool            // one of them has a null value
 	TextNull  bool            // one says "value":null without "null":true, which is stored as that text
+	keyed     bool            // one has a key
 }
 
 // Read checks the lines of a body and decodes them if they are envelopes.
 func Read(body []byte, envelope bool) (found Lines, err error) {
 	if found.Count, err = checkLines(body); err != nil {
-		return Lines{}, err
+		return Lines{}, cmp.Or(refuseContainer(body), err)
 	}
 	if envelope {
 		err = found.readEnvelopes(body)
-		found.Delayed = slices.ContainsFunc(found.Envelopes, func(r record.Record) bool { return r.DeliverAtMs != 0 })
+		return found, err
 	}
-	return found, err
+	if first, _ := Next(body); found.Count == 1 && first[jsonscan.SkipSpace(first, 0)] == '[' {
+		found.Warning = "the body is a JSON array, and was stored as one message: for one per element, use format=json"
+	}
+	return found, nil
 }
 
 // Next splits the next message off a body that was checked.
@@ -108,7 +114,8 @@ func checkLines(body []byte) (n int, err error) {
 	for number, line := range numbered(body) {
 		if !utf8.Valid(line) || !scanner.Valid(line) {
 			from := body[cap(body)-cap(line):] // line is a slice of body
-			return 0, wire.ErrBadNDJSON.With("line %d %s; nothing was appended", number, diagnose(line, from))
+			return 0, wire.ErrBadNDJSON.With("line %d %s%s; nothing was appended",
+				number, fileformat.Diagnose(line, from), advice(body, fileformat.Options{}))
 		}
 		if n++; n > linesMax {
 			return 0, problem.TooLarge.With("more than %d lines", linesMax)
@@ -120,43 +127,28 @@ func checkLines(body []byte) (n int, err error) {
 	return n, nil
 }
 
-// diagnose says what is wrong with a line. from is the body from that line on.
-func diagnose(line, from []byte) string {
-	var scanner jsonscan.Scanner
-	from = bytes.TrimLeft(textfile.TrimBOM(from), " \t")
-	end := scanner.Skip(from, 0)
-	spansLines := end > 0 && bytes.IndexByte(from[:end], '\n') >= 0
-	const not = "is not a single JSON value: "
-	switch {
-	case textfile.LooksWide(from):
-		return textfile.WideAdvice
-	case !utf8.Valid(line):
-		return "is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1"
-	case spansLines && from[0] == '[':
-		return not + "it starts a JSON array; put each element on its own line, as jq -c '.[]' does"
-	case spansLines:
-		return not + "it starts a value that spans several lines; put each value on one line, as jq -c does"
-	case end > 0 && end < len(from) && from[end] == '\r':
-		return not + "a carriage return alone does not end a line; save the file with LF or CRLF"
+func (l *Lines) readEnvelopes(body []byte) error {
+	for number, line := range numbered(body) {
+		if err := l.addEnvelope(number, line); err != nil {
+			return wire.ErrBadNDJSON.With("%v%s; nothing was appended", err, advice(body, fileformat.Options{}))
+		}
 	}
-	return fmt.Sprint(not, json.Unmarshal(line, new(json.RawMessage))) // the scanner does not say
+	return nil
 }
 
-func (l *Lines) readEnvelopes(body []byte) error {
-	keyed := false
-	for number, line := range numbered(body) {
-		var e envelope
-		r, err := e.read(line)
-		if err != nil {
-			return wire.ErrBadNDJSON.With("line %d: %v; nothing was appended", number, err)
-		}
-		if r.HasKey && !keyed {
-			l.Key, l.OneKey, keyed = r.Key, true, true
-		} else if r.HasKey && !bytes.Equal(r.Key, l.Key) {
-			l.OneKey = false
-		}
-		l.Envelopes, l.InSeconds = append(l.Envelopes, r), l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
-		l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || !r.Null && string(e.Value) == "null"
+func (l *Lines) addEnvelope(number int, line []byte) error {
+	var e envelope
+	r, err := e.read(line)
+	if err != nil {
+		return fmt.Errorf("line %d: %w", number, err)
 	}
+	if r.HasKey && !l.keyed {
+		l.Key, l.OneKey, l.keyed = r.Key, true, true
+	} else if r.HasKey && !bytes.Equal(r.Key, l.Key) {
+		l.OneKey = false
+	}
+	l.Envelopes = append(l.Envelopes, r)
+	l.Delayed, l.InSeconds = l.Delayed || r.DeliverAtMs != 0, l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
+	l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || !r.Null && string(e.Value) == "null"
 	return nil
 }

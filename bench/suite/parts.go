@@ -23,6 +23,7 @@ func parts() []part {
 		{"async", "Produce without waiting", asyncAbout, runAsync, reportAsync},
 		{"open", "Latency at a fixed rate", openAbout, runOpen, reportOpen},
 		{"ndjson", "NDJSON", ndjsonAbout, runNDJSON, reportNDJSON},
+		{"import", "Importing a file", importAbout, runImport, reportImport},
 		{"consume", "Consume", consumeAbout, runConsume, reportConsume},
 		{"loops", "Many loops", loopsAbout, runLoops, reportLoops},
 		{"idle", "Idle server", idleAbout, runIdle, reportIdle},
@@ -66,7 +67,14 @@ var pagePlan = []step{
 
 // alsoShown are the page's other parts, which seldom change or take long.
 var alsoShown = []step{
-	{"kafka3", 3}, {"iggy", 3}, {"pauses", 1}, {"restart", 3}, {"queues", 5}, {"appends", 3}, {"compaction", 1},
+	{"kafka3", 3},
+	{"iggy", 3},
+	{"pauses", 1},
+	{"restart", 3},
+	{"queues", 5},
+	{"appends", 3},
+	{"compaction", 1},
+	{"import", 1},
 }
 
 // plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.

@@ -19,7 +19,7 @@ func (p *producer) sendEnvelopes(lines [][]byte, n int) (done int, err error) {
 		return 0, err
 	}
 	if p.partitions == 0 {
-		return 0, errors.New("the server did not report the topic's partition count; give --partition")
+		return 0, fmt.Errorf("%w; give --partition", errNoPartitionCount)
 	}
 	var order []uint64
 	var badLine error
@@ -59,11 +59,11 @@ type partlyAppended struct {
 }
 
 // explain says what is stored, given how many lines came before the batch and before the request that failed.
-func (e partlyAppended) explain(beforeBatch, beforeRequest int) error {
-	return stoppedAfter(beforeBatch, fmt.Errorf(
-		"from line %[1]d of the input: %[2]w; of lines %[3]d to %[4]d, only those for partitions %[5]v "+
-			"and those before line %[1]d for partition %[6]d were appended",
-		beforeRequest+1, e.error, beforeBatch+1, beforeBatch+e.lines, e.complete, e.failed))
+func (e partlyAppended) explain(unit string, beforeBatch, beforeRequest int) error {
+	return fmt.Errorf(
+		"from %[7]s %[1]d of the input: %[2]w; of %[7]ss %[3]d to %[4]d, only those for partitions %[5]v "+
+			"and those before %[7]s %[1]d for partition %[6]d were appended",
+		beforeRequest+1, e.error, beforeBatch+1, beforeBatch+e.lines, e.complete, e.failed, unit)
 }
 
 // partitionOf places a line of the n-th batch by its key. Without a key it stays with the others of the partition that
@@ -79,7 +79,7 @@ func (p *producer) partitionOf(line []byte, n int) (uint64, error) {
 	key := e.KeyB64
 	switch {
 	case line[0] == '[':
-		return 0, errors.New("it is a JSON array; --envelope takes one object per line, as jq -c '.[]' prints them")
+		return 0, errors.New("it is a JSON array; --envelope takes one object per line, or an array with --format json")
 	case wrongType != nil && wrongType.Field != "":
 		return 0, fmt.Errorf("its %s cannot be a JSON %s", wrongType.Field, wrongType.Value)
 	case wrongType != nil:

@@ -63,7 +63,7 @@ func TestFilesFromWindowsAreRead(t *testing.T) {
 			}
 		}
 		for saved, cause := range map[string]string{
-			"1\n\"K\xe4se\"": "not UTF-8 in line 2", "\xff\xfe\x00\x001\x00\x00\x00": "UTF-32",
+			"1\n\"K\xe4se\"": "line 2 is not UTF-8", "\xff\xfe\x00\x001\x00\x00\x00": "UTF-32",
 			"\xff\xfe1\x002": "damaged", "\xff\xfe\x3d\xd8": "damaged",
 		} {
 			if got, code := sent(t, command, saved); code != 1 || !strings.Contains(got, cause) {

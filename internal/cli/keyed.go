@@ -40,7 +40,7 @@ func (p *producer) keyed(source *lineSource) error {
 	if failure := errors.Join(failures...); failure != nil {
 		return fmt.Errorf("%w\nall other lines up to line %d were appended, and none after it", failure, dealt)
 	}
-	return stoppedAfter(dealt, err)
+	return p.stoppedAfter(dealt, err)
 }
 
 // distribute gives every line to the lane of its key, until the source ends or is stopped.

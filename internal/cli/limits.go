@@ -15,10 +15,13 @@ const (
 	retryDefault   = 30 * time.Second       // how long to go on trying
 	retryPauseMin  = 50 * time.Millisecond  // before the second try
 	retryPauseMax  = 2 * time.Second        // before any
-	lineBytesMax   = 8 << 20                // a line of input, or of a stream
+	lineBytesMax   = 17 << 20               // a line of input, or of a stream: the envelope of a message of 8 MiB fits
 	batchLines     = 1000                   // lines of one request, unless asked otherwise
 	batchBytes     = 1 << 20                // bytes of one request's lines, unless one line is larger
 	batchesAhead   = 4                      // batches read while one is being sent
+	resumeLinesMax = 100_000                // of a batch of --resume
+	heldLineBytes  = 64                     // that --resume takes for a line besides its text
+	heldBytesMax   = 2 * lineBytesMax       // more than any batch, and so than an earlier run can have left out
 	keyWorkers     = 16                     // messages with keys of their own that are under way
 	pageMessages   = 1000                   // messages asked for at once
 	pageBytes      = 4 << 20                // bytes asked for at once

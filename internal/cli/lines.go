@@ -1,24 +1,20 @@
 package cli
 
 import (
-	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
-	"unicode/utf8"
 
-	"ayder/internal/textfile"
+	"ayder/internal/fileformat"
 )
 
-// lineSource reads lines and hands them out. It has one producer and one consumer.
+// lineSource reads the inputs and hands out each message as a line. It has one producer and one consumer.
 //
 // A batch is whatever is available, so slow input (someone typing) is sent line by line and a fast one in full batches;
-// reading and sending overlap. A last line without a newline counts; an empty line is an empty message; a carriage
-// return is part of its line, unless the input is text.
+// reading and sending overlap.
 type lineSource struct {
 	ctx    context.Context // ends by stop; an interrupt ends the input, and what was read is still handed out
 	stop   context.CancelFunc
@@ -26,12 +22,16 @@ type lineSource struct {
 	failed error // set before lines is closed
 	kept   []byte
 
-	text    bool        // the input is converted to plain UTF-8
-	windows atomic.Bool // it is not, but the reader has seen a file that looks as if it should be
+	queuedBytes atomic.Int64  // in lines
+	room        chan struct{} // signals that those have fallen
+
+	options fileformat.Options
+	warn    func(string)
 }
 
-func newLineSource(text bool) *lineSource {
-	s := &lineSource{text: text, lines: make(chan []byte, batchesAhead*batchLines)}
+func newLineSource(options fileformat.Options, warn func(string)) *lineSource {
+	s := &lineSource{options: options, warn: warn}
+	s.lines, s.room = make(chan []byte, batchesAhead*batchLines), make(chan struct{}, 1)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -42,49 +42,42 @@ func (s *lineSource) read(inputs func(use func(name string, r io.Reader) error) 
 	close(s.lines)
 }
 
-func (s *lineSource) readOne(name string, r io.Reader) (err error) {
-	if s.text {
-		if r, err = textfile.NewReader(r); err != nil {
-			return fmt.Errorf("read %s: %w", name, err)
-		}
+func (s *lineSource) readOne(name string, r io.Reader) error {
+	r, compression, err := fileformat.Unpack(r)
+	options := s.options
+	if compression != "" { // which shows by itself whether it is complete
+		name, options.Growing = name+" ("+compression+")", false
 	}
-	scanner := bufio.NewScanner(r)
-	scanner.Buffer(make([]byte, 64<<10), lineBytesMax)
-	scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		if i := bytes.IndexByte(data, '\n'); i >= 0 {
-			return i + 1, data[:i], nil
-		}
-		if atEOF && len(data) > 0 && scanner.Err() == nil { // after an error it is half a line
-			return len(data), data, nil
-		}
-		return 0, nil, nil
-	})
-	number := 1
-	for ; scanner.Scan(); number++ {
-		line := scanner.Bytes()
-		plain := textfile.TrimBOM(bytes.TrimSuffix(line, []byte("\r"))) // in joined files, any line may have a mark
-		switch {
-		case s.text && !utf8.Valid(plain):
-			return notUTF8(name, number)
-		case s.text && bytes.ContainsRune(bytes.TrimSpace(plain), '\r') && !json.Valid(plain):
-			return fmt.Errorf(`%s has lines that end with a carriage return alone; tr '\r' '\n' converts them`, name)
-		case s.text:
-			line = plain
-		case number == 1 && (len(plain) < len(line) || textfile.LooksWide(line)):
-			s.windows.Store(true)
-		}
+	if err == nil {
+		err = fileformat.Scan(r, options, func(w string) { s.warn("warning: " + name + ": " + w) }, s.put)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, fileformat.ErrUnfinished):
+		err = fmt.Errorf("%w (if it is, add --finished)", err)
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		err = errors.New("it is cut off")
+	}
+	return fmt.Errorf("read %s: %w", name, err)
+}
+
+// put waits until there is room for a line.
+func (s *lineSource) put(_ int, line []byte) error {
+	for s.queuedBytes.Load() > batchesAhead*batchBytes {
 		select {
-		case s.lines <- bytes.Clone(line):
+		case <-s.room:
 		case <-s.ctx.Done():
 			return s.ctx.Err()
 		}
 	}
-	if err := scanner.Err(); errors.Is(err, bufio.ErrTooLong) {
-		return fmt.Errorf("line %d of %s is longer than %d bytes", number, name, lineBytesMax)
-	} else if err != nil {
-		return fmt.Errorf("read %s: %w", name, err)
+	s.queuedBytes.Add(int64(len(line)))
+	select {
+	case s.lines <- bytes.Clone(line):
+		return nil
+	case <-s.ctx.Done():
+		return s.ctx.Err()
 	}
-	return nil
 }
 
 // err is why reading ended before the end of the input; valid after an empty batch.
@@ -124,6 +117,9 @@ func (s *lineSource) next(wait bool) ([]byte, bool) {
 	}
 	select {
 	case line, ok := <-s.lines:
+		if s.queuedBytes.Add(-int64(len(line))); len(s.room) == 0 {
+			s.room <- struct{}{}
+		}
 		return line, ok
 	case <-s.ctx.Done():
 		return nil, false

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"hash/fnv"
 	"math"
 	"net/url"
@@ -29,6 +30,8 @@ func (p *producer) choosePartition(n int) (url.Values, error) {
 func (p *producer) partitionInTurn(n int) uint64 {
 	return (uint64(hash([]byte(p.prefix))) + uint64(n)) % p.partitions
 }
+
+var errNoPartitionCount = errors.New("the server did not report the topic's partition count")
 
 var partitionCount = regexp.MustCompile(`(\d+) partitions$`)
 

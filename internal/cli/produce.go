@@ -22,19 +22,19 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ayder/internal/textfile"
+	"ayder/internal/fileformat"
 )
 
 var produceCommands = []command{
 	{
 		name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, build: produce,
-		help: "Append each line of the files, or of standard input, as a message",
+		help: "Append each line, row or JSON value of the files, or of standard input, as a message",
 	},
 }
 
 // producer is one run of produce.
 //
-// Input comes in four ways:
+// Package fileformat turns rows and JSON values into lines. Input then comes in four ways:
 //
 //	lines          each line a message; many go in one request (produce-ndjson with envelopes), all or none of them
 //	--key-separator  the same with a key in front; a key decides the partition, so each message is one request
@@ -44,7 +44,7 @@ var produceCommands = []command{
 // Every request has an idempotency key, made of a prefix that is random for each run and the batch's number, so a retry
 // never appends twice. (A rocket topic accepts no such key, so a request to it that may have taken effect is not
 // retried.) With a user-supplied prefix a whole run can be repeated; batches are then always filled, so that the same
-// lines land in the same batch.
+// lines land in the same batch. With --resume, writer positions take the place of those keys: see resumer.
 type producer struct {
 	s         *session
 	p         *progress
@@ -53,7 +53,8 @@ type producer struct {
 	header    map[string]string
 	json      bool // lines are JSON, and go to the server as they are
 	envelope  bool
-	text      bool
+	input     fileformat.Options
+	resume    bool // prefix is the name of a writer
 	separator string
 	batch     int
 	prefix    string
@@ -74,15 +75,20 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	f.Duration("delay", 0, "delay delivery to queue groups by this long")
 	whole := f.Bool("whole", false, "each file, or all of standard input, is one message")
 	null := f.Bool("null", false, "read no input, and append a tombstone, which deletes --key from a compacted topic")
-	f.BoolVar(&p.json, "json", false, "every line must be JSON")
+	f.String("format", "", fileformat.Names+" (default: lines of any bytes)")
+	f.StringVar(&p.input.TextColumns, "text-columns", "", "CSV columns that hold no numbers, like zip,phone; * is all")
+	f.Bool("json", false, "every line must be JSON; the same as --format ndjson")
 	f.BoolVar(&p.envelope, "envelope", false,
 		"every line is a JSON message with key, headers and time, as printed by consume -o json and kcat -J")
-	f.BoolVar(&p.text, "text", false, "treat the input as text: convert UTF-16, "+
-		"drop byte order marks and carriage returns")
+	f.Bool("text", false, "treat the input as text: convert UTF-16, "+
+		"drop byte order marks and carriage returns; the same as --format lines")
 	f.StringVar(&p.separator, "key-separator", "", `separator between a line's key and value; \t is a tab, \x1f a byte`)
 	f.IntVar(&p.batch, "batch", batchLines, "maximum lines per request")
 	f.StringVar(&p.prefix, "idempotency-prefix", "", "rerunning with the same prefix, "+
 		"input and settings appends no duplicates while the server remembers the keys (an hour)")
+	resume := f.String("resume", "", "a name under which the topic remembers how much of this input it has; "+
+		"rerunning appends only the rest")
+	finished := f.Bool("finished", false, "with --resume: the input will not grow, so its last line needs no line end")
 	return func(s *session, args []string) error {
 		p.s, p.p, p.topic, p.query = s, s.progress("appended", true), args[0], queueQuery(f, "delay")
 		if f.Changed("partition") {
@@ -94,8 +100,17 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		if *concern != "" {
 			p.query.Set("concern", *concern)
 		}
-		if *whole && (p.envelope || p.text) {
-			return usagef("--whole cannot be combined with --envelope or --text")
+		if err := p.chooseFormat(f); err != nil {
+			return err
+		}
+		if *whole && (p.envelope || p.input.Format == fileformat.Lines || f.Changed("format")) {
+			return usagef("--whole cannot be combined with --envelope, --text or --format")
+		}
+		if p.resume = f.Changed("resume"); p.resume {
+			if *resume == "" || *whole || *null || p.prefix != "" {
+				return usagef("--resume needs a name, and excludes --whole, --null or --idempotency-prefix")
+			}
+			p.prefix, p.input.Growing = *resume, !*finished
 		}
 		if *null && (!f.Changed("key") || len(args) > 1 || *whole || p.json || p.envelope) {
 			return usagef("--null needs --key, and takes no input")
@@ -104,6 +119,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 			return err
 		}
 		s.client.failFast.Store(false) // input from a pipe cannot be read again
+		p.p.expect(args[1:])
 		defer p.p.end()
 		if *null {
 			return p.one(nil, "1", url.Values{"null": {"1"}})
@@ -113,6 +129,43 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		return p.lines(args[1:])
 	}
+}
+
+// chooseFormat reads --format, and the flags that stand for a format.
+func (p *producer) chooseFormat(f *pflag.FlagSet) error {
+	value := func(flag string) string { return f.Lookup(flag).Value.String() }
+	isJSON, isText := value("json") == "true", value("text") == "true"
+	format, named := fileformat.Parse(value("format"))
+	switch {
+	case !named && f.Changed("format"):
+		return usagef("--format %q is not %s", value("format"), fileformat.Names)
+	case named && (isJSON || isText):
+		return usagef("--format cannot be combined with --json or --text")
+	case named:
+	case isJSON || p.envelope:
+		format = fileformat.NDJSON
+	case isText:
+		format = fileformat.Lines
+	default:
+		format = fileformat.Raw
+	}
+	p.input.Format, p.input.BytesMax, p.input.Flags = format, lineBytesMax, true
+	p.json = format != fileformat.Lines && format != fileformat.Raw
+	if err := p.input.Check(p.envelope); err != nil {
+		return usagef("%v", err)
+	}
+	return nil
+}
+
+// unit is what the input is counted in.
+func (p *producer) unit() string {
+	switch p.input.Format {
+	case fileformat.CSV:
+		return "row"
+	case fileformat.JSON:
+		return "value"
+	}
+	return "line"
 }
 
 // prepare checks and completes the settings.
@@ -128,9 +181,9 @@ func (p *producer) prepare(headers []string) error {
 	if p.batch < 1 {
 		return usagef("--batch must be at least 1")
 	}
-	p.json, p.separator = p.json || p.envelope, unescape(p.separator)
+	p.separator = unescape(p.separator)
 	if len(p.separator) > 0 && (p.json || p.query.Has("key")) {
-		return usagef("--key-separator cannot be combined with --json, --envelope or --key")
+		return usagef("--key-separator cannot be combined with --json, --envelope or --key, or with JSON or CSV")
 	}
 	if p.full = p.prefix != ""; !p.full {
 		random := make([]byte, 12)
@@ -156,7 +209,7 @@ func (p *producer) inputs(files []string, use func(name string, r io.Reader) err
 		if err != nil {
 			return err
 		}
-		err = use(name, newInterruptible(p.s.ctx, file))
+		err = use(name, io.TeeReader(newInterruptible(p.s.ctx, file), p.p))
 		file.Close()
 		if err != nil {
 			return err
@@ -187,38 +240,36 @@ func (p *producer) whole(files []string) error {
 
 // lines sends the inputs line by line.
 func (p *producer) lines(files []string) error {
-	source := newLineSource(p.text || p.json)
-	defer func() {
-		if source.stop(); source.windows.Load() {
-			p.s.notice("the input looks like UTF-16, or has a byte order mark or carriage returns; " +
-				"it was sent unchanged (--text converts it)")
-		}
-	}()
+	source := newLineSource(p.input, p.p.notice)
+	defer source.stop()
 	go source.read(func(use func(string, io.Reader) error) error { return p.inputs(files, use) })
+	if p.resume {
+		return p.resumed(source)
+	}
 	if p.separator != "" {
 		return p.keyed(source)
 	}
 	for n, total := 1, 0; ; n++ {
 		lines := source.batch(p.batch, p.full)
 		if len(lines) == 0 {
-			return stoppedAfter(total, source.err())
+			return p.stoppedAfter(total, source.err())
 		}
 		done, err := p.sendBatch(lines, n)
 		if partly, ok := errors.AsType[partlyAppended](err); ok {
-			return partly.explain(total, total+done)
+			return p.stoppedAfter(total, partly.explain(p.unit(), total, total+done))
 		}
 		if total += done; err != nil {
-			return stoppedAfter(total, fmt.Errorf("from line %d of the input: %w", total+1, err))
+			return p.stoppedAfter(total, fmt.Errorf("from %s %d of the input: %w", p.unit(), total+1, err))
 		}
 	}
 }
 
 // stoppedAfter adds to an error where the user has to go on.
-func stoppedAfter(lines int, err error) error {
+func (p *producer) stoppedAfter(lines int, err error) error {
 	if err == nil || lines == 0 {
 		return err
 	}
-	return fmt.Errorf("%w; lines 1 to %d were appended", err, lines)
+	return fmt.Errorf("%w; %ss 1 to %d were appended", err, p.unit(), lines)
 }
 
 // sendBatch appends the n-th batch, and returns how many lines are done.
@@ -237,12 +288,12 @@ func (p *producer) sendBatch(lines [][]byte, n int) (done int, err error) {
 // where it begins, and the answer says how many messages are stored under that key. So it does not matter if an earlier
 // run cut the batch elsewhere, or ended in the middle of it.
 func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int, err error) {
-	id, stored, most := strconv.Itoa(n), 0, len(lines)
+	id, stored, most := strconv.Itoa(n), produced{}, len(lines)
 	for i, line := range lines {
 		if p.blank(line) {
 			continue
 		}
-		for stored == 0 {
+		for stored.Count == 0 {
 			piece := lines[i:min(i+most, len(lines))]
 			stored, err = p.sendPiece(piece, id, where)
 			if tooLarge(err) && len(piece) > 1 {
@@ -251,8 +302,8 @@ func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int
 				return i, err
 			}
 		}
-		p.p.add(1, len(line))
-		if stored--; stored == 0 {
+		p.count(stored, line)
+		if stored.Count--; stored.Count == 0 {
 			id = fmt.Sprintf("%d+%d", n, i+1)
 		}
 	}
@@ -262,31 +313,40 @@ func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int
 // blank reports that a line produces no message. It must match everything that the server skips, or sendPieces
 // miscounts.
 func (p *producer) blank(line []byte) bool {
-	return p.json && len(bytes.TrimSpace(textfile.TrimBOM(line))) == 0
+	return p.json && len(bytes.TrimSpace(line)) == 0
 }
 
 func tooLarge(err error) bool { return refusal(err).Status == http.StatusRequestEntityTooLarge }
 
 // sendPiece appends lines in one request.
-func (p *producer) sendPiece(lines [][]byte, id string, where url.Values) (stored int, err error) {
+func (p *producer) sendPiece(lines [][]byte, id string, where url.Values) (stored produced, err error) {
 	var body []byte
 	for _, line := range lines {
-		if !p.json {
-			body = appendEnvelope(body, line)
-		} else if !p.blank(line) {
-			body = append(body, line...)
-		}
-		body = append(body, '\n')
+		body = p.appendLine(body, line)
 	}
-	q := p.call("/produce-ndjson", body, where)
-	if !p.json || p.envelope {
-		q.query.Set("envelope", "1")
-	}
-	stored, err = p.request(q, id)
+	stored, err = p.request(p.linesCall(body, where), id)
 	if tooLarge(err) && len(lines) == 1 && !p.json { // it may fit without its envelope
 		return p.request(p.call("/produce", lines[0], where), id)
 	}
 	return stored, err
+}
+
+// appendLine adds a message to the body of a linesCall.
+func (p *producer) appendLine(body, line []byte) []byte {
+	if !p.json {
+		body = appendEnvelope(body, line)
+	} else if !p.blank(line) {
+		body = append(body, line...)
+	}
+	return append(body, '\n')
+}
+
+func (p *producer) linesCall(body []byte, where url.Values) call {
+	q := p.call("/produce-ndjson", body, where)
+	if !p.json || p.envelope {
+		q.query.Set("envelope", "1")
+	}
+	return q
 }
 
 func (p *producer) call(action string, body []byte, where url.Values) call {
@@ -296,8 +356,23 @@ func (p *producer) call(action string, body []byte, where url.Values) call {
 	return call{method: http.MethodPost, path: path, query: query, body: body, header: p.header}
 }
 
-// request returns how many messages are stored under id, and prints the answer if the user wants them.
-func (p *producer) request(q call, id string) (stored int, err error) {
+// produced is what the server has under an idempotency key.
+type produced struct {
+	Count     int
+	Duplicate bool
+}
+
+// count adds a message to the totals. Under a random prefix, a duplicate is this run's own retry.
+func (p *producer) count(stored produced, value []byte) {
+	if stored.Duplicate && p.full {
+		p.p.repeat(1)
+	} else {
+		p.p.add(1, len(value))
+	}
+}
+
+// request returns what is stored under id, and prints the answer if the user wants them.
+func (p *producer) request(q call, id string) (stored produced, err error) {
 	body, err := p.once(q, id)
 	// The topic was recreated with fewer partitions. Any will do, except for envelopes, which were placed by key.
 	if p.partitions > 0 && !p.envelope && refusal(err).Code == "unknown_partition" {
@@ -306,15 +381,15 @@ func (p *producer) request(q call, id string) (stored int, err error) {
 		body, err = p.once(q, id)
 	}
 	if err != nil {
-		return 0, err
+		return stored, err
 	}
-	var answer struct{ Count int } // that of a single message has none
-	if err = decode(body, &answer); err == nil && p.s.json {
+	if err = decode(body, &stored); err == nil && p.s.json {
 		p.print.Lock()
 		defer p.print.Unlock()
 		err = p.s.printJSON(body)
 	}
-	return max(answer.Count, 1), err
+	stored.Count = max(stored.Count, 1) // the response to a single message has none
+	return stored, err
 }
 
 // once sends q with an idempotency key, or without one to an in-memory topic, which accepts none.
@@ -347,9 +422,9 @@ func appendEnvelope(b, value []byte) []byte {
 
 // one appends one message.
 func (p *producer) one(body []byte, id string, where url.Values) error {
-	if _, err := p.request(p.call("/produce", body, where), id); err != nil {
-		return err
+	stored, err := p.request(p.call("/produce", body, where), id)
+	if err == nil {
+		p.count(stored, body)
 	}
-	p.p.add(1, len(body))
-	return nil
+	return err
 }

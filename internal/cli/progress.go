@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"os"
 	"sync"
 	"time"
 )
@@ -17,6 +18,10 @@ type progress struct {
 	shown    time.Time
 	messages uint64
 	bytes    uint64
+	repeated uint64 // messages that an earlier run has stored
+	size     int64  // of the input files; 0 if it is unknown
+	read     int64  // of that
+	ended    bool   // the reader of the input may outlive the command
 }
 
 func (s *session) progress(verb string, totals bool) *progress {
@@ -29,9 +34,53 @@ func (p *progress) add(messages, bytes int) {
 	defer p.mu.Unlock()
 	p.messages += uint64(messages)
 	p.bytes += uint64(bytes)
-	if p.s.Terminal && !p.s.quiet && !p.hidden && time.Since(p.shown) >= progressEvery {
+	if p.s.Terminal && !p.s.quiet && !p.hidden && !p.ended && time.Since(p.shown) >= progressEvery {
 		p.shown = time.Now()
 		fmt.Fprintf(p.s.Err, "\r%s\x1b[K", p.line())
+	}
+}
+
+// repeat counts messages that were already stored.
+func (p *progress) repeat(messages int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.repeated += uint64(messages)
+}
+
+// expect takes the size of the input from its files, unless one of them has none.
+func (p *progress) expect(files []string) {
+	for _, name := range files {
+		info, err := os.Stat(name)
+		if err != nil || !info.Mode().IsRegular() {
+			p.size = 0
+			return
+		}
+		p.size += info.Size()
+	}
+}
+
+// Write counts input that was read. It is for io.TeeReader.
+func (p *progress) Write(input []byte) (int, error) {
+	p.mu.Lock()
+	p.read += int64(len(input))
+	p.mu.Unlock()
+	p.add(0, 0)
+	return len(input), nil
+}
+
+// notice prints a line in place of the progress; any goroutine may call it.
+func (p *progress) notice(text string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.ended {
+		p.erase()
+		p.s.notice("%s", text)
+	}
+}
+
+func (p *progress) erase() {
+	if p.s.Terminal && !p.s.quiet {
+		fmt.Fprint(p.s.Err, "\r\x1b[K")
 	}
 }
 
@@ -39,16 +88,24 @@ func (p *progress) add(messages, bytes int) {
 func (p *progress) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.s.Terminal && !p.s.quiet {
-		fmt.Fprint(p.s.Err, "\r\x1b[K")
-	}
-	if p.totals || p.s.Terminal {
+	p.ended = true
+	if p.erase(); p.totals || p.s.Terminal {
 		p.s.notice("%s", p.line())
 	}
 }
 
 func (p *progress) line() string {
-	took := time.Since(p.began)
-	return fmt.Sprintf("%s %d messages, %d bytes in %.1f s (%.0f/s)",
-		p.verb, p.messages, p.bytes, took.Seconds(), float64(p.messages)/max(took.Seconds(), 0.001))
+	took, noun := time.Since(p.began), "messages"
+	if p.messages == 1 {
+		noun = "message"
+	}
+	line := fmt.Sprintf("%s %d %s, %d bytes in %.1f s (%.0f/s)",
+		p.verb, p.messages, noun, p.bytes, took.Seconds(), float64(p.messages)/max(took.Seconds(), 0.001))
+	switch {
+	case p.ended && p.repeated > 0:
+		return fmt.Sprintf("%s; skipped %d already stored", line, p.repeated)
+	case !p.ended && p.size > 0:
+		return fmt.Sprintf("%d%%, %s", min(100, 100*p.read/p.size), line)
+	}
+	return line
 }

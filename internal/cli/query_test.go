@@ -42,7 +42,7 @@ func TestAvroSchemaThatIsNotUTF8(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, code := run(t, stage(t)[0].URL, "schema", "add", file)
-	if code != 1 || !strings.Contains(out, "order.avsc is not UTF-8") {
+	if code != 1 || !strings.Contains(out, "order.avsc: line 1 is not UTF-8") {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }

@@ -22,13 +22,8 @@ func jsonText(name string, text []byte) ([]byte, error) {
 	text, err := toUTF8(name, text)
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		if !utf8.Valid(line) {
-			return nil, notUTF8(name, i+1)
+			return nil, fmt.Errorf("read %s: line %d %w", name, i+1, textfile.ErrNotUTF8)
 		}
 	}
 	return textfile.TrimBOM(text), err
-}
-
-// notUTF8 refuses a code page, because nothing in a file says which one it is.
-func notUTF8(name string, line int) error {
-	return fmt.Errorf("%s is not UTF-8 in line %d; save it as UTF-8, or convert it with iconv", name, line)
 }

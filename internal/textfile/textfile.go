@@ -1,7 +1,10 @@
 // Package textfile reads text as Windows programs save it: with a byte order mark, or in UTF-16.
 package textfile
 
-import "bytes"
+import (
+	"bytes"
+	"errors"
+)
 
 // BOM is the byte order mark in UTF-8.
 const BOM = "\uFEFF"
@@ -13,6 +16,9 @@ func TrimBOM(b []byte) []byte {
 	}
 	return b
 }
+
+// ErrNotUTF8 ends a sentence that refuses a code page, because nothing in a file says which one it is.
+var ErrNotUTF8 = errors.New("is not UTF-8: save the text as UTF-8, or convert it with iconv")
 
 // WideAdvice ends a sentence about a text that LooksWide.
 const WideAdvice = "is not UTF-8 but looks like UTF-16 or UTF-32: save it as UTF-8"

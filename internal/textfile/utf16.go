@@ -26,6 +26,9 @@ func utf16Order(start []byte) binary.ByteOrder {
 	return nil
 }
 
+// IsUTF16 reports whether NewReader would convert a text.
+func IsUTF16(text []byte) bool { return utf16Order(text) != nil }
+
 // NewReader converts r to UTF-8 if it is UTF-16, which is what Windows PowerShell's > writes. A mark becomes BOM.
 func NewReader(r io.Reader) (io.Reader, error) {
 	in := bufio.NewReader(r)

@@ -140,7 +140,7 @@ func TestClientExitCodes(t *testing.T) {
 		{4, "unknown_topic", []string{"topic", "describe", "nothing"}},
 		{5, "topic_exists", []string{"topic", "create", "t", "--partitions", "3"}},
 		{6, "unauthorized", []string{"topic", "list", "--token", "wrong"}},
-		{1, "bad_ndjson", []string{"produce", "t", "--json"}},
+		{1, "line 1 is not a single JSON value", []string{"produce", "t", "--json"}},
 		{0, "", []string{"topic", "create", "t", "--partitions", "2"}},
 		{0, "", []string{"topic", "--help"}},
 		{0, "", []string{"produce", "--help"}},

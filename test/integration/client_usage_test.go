@@ -90,7 +90,7 @@ func TestClientCopiesATopic(t *testing.T) {
 func TestClientSaysWhichEnvelopesWereStored(t *testing.T) {
 	u := newTypist(t)
 	for i, c := range []struct{ second, said, stored string }{
-		{"[", "line 2 of the input: it is a JSON array", "1\n"},
+		{"[]", "line 2 of the input: it is a JSON array", "1\n"},
 		{`{"key":2}`, "its key cannot be a JSON number; lines 1 to 1 were appended", "1\n"},
 		{`{"partition":1}`, "of lines 1 to 3, only those for partitions [0] and those before line 2", "1\n3\n"},
 	} {

@@ -67,7 +67,11 @@ func (f *queryClient) step() error {
 func (f *queryClient) add() error {
 	who := f.random.IntN(len(people))
 	f.counts[who]++
-	_, err := f.do(post("/broker/topics/"+f.topic+"/produce", "%s", f.format.encode(who)), 200)
+	q := post("/broker/topics/"+f.topic+"/produce", "%s", f.format.encode(who))
+	if f.format.kind == "json" && f.one(2) {
+		q = post("/broker/topics/"+f.topic+"/produce-ndjson?format=csv", "number,who\n%d,%q\n", who, people[who])
+	}
+	_, err := f.do(q, 200)
 	return err
 }
 

@@ -150,7 +150,7 @@ func (l *logClient) compose(partition int) (a appending) {
 		}
 	} else {
 		a.body = envelopes(a.notes)
-		query = append(query, "envelope=1")
+		query = append(query, "envelope=1", "format="+[]string{"ndjson", "json"}[l.random.IntN(2)])
 	}
 	if l.one(3) {
 		return l.finish(a, query)

@@ -27,6 +27,7 @@ var arrows = map[string][]string{
 	},
 	"internal/cli": {
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
+		"internal/fileformat",
 		"broker", // for the partition of a key, the length of a reason, and the fields of a schedule
 	},
 	"internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
@@ -40,7 +41,7 @@ var arrows = map[string][]string{
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/cloudevent", "internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
-		"internal/budget", "internal/warn", "internal/units",
+		"internal/budget", "internal/warn", "internal/units", "internal/fileformat",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push",
@@ -50,7 +51,10 @@ var arrows = map[string][]string{
 	"api/page": {
 		"broker", "broker/eval", "internal/budget", "internal/cloudevent", "internal/jsonscan", "internal/record",
 	},
-	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile"},
+	"api/ndjson": {
+		"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile",
+		"internal/fileformat",
+	},
 	"api/durable": {
 		"api/page", "api/wire", "broker", "broker/problem", "engine", "httpparse", "internal/jsonscan",
 		"internal/record",
@@ -120,6 +124,7 @@ var arrows = map[string][]string{
 	"internal/console":    {},
 	"internal/jsonscan":   {},
 	"internal/cloudevent": {"internal/jsonscan", "internal/record", "internal/textfile"}, // events as messages
+	"internal/fileformat": {"internal/jsonscan", "internal/textfile"},
 	"internal/strictjson": {"internal/jsonscan", "internal/textfile", "internal/units"},
 	// Records in, rows out.
 	"internal/query":           {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
@@ -148,7 +153,7 @@ var modules = map[string][]string{
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
 	"github.com/robfig/cron/v3":               {"internal/cron"},
-	"github.com/klauspost/compress":           {"api", "internal/schema", "kafka/recordbatch"},
+	"github.com/klauspost/compress":           {"api", "internal/fileformat", "internal/schema", "kafka/recordbatch"},
 	"github.com/segmentio/asm":                {"api/page"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
 	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak", "internal/testkit/kafkawire"},

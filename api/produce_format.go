@@ -1,0 +1,25 @@
+package api
+
+import (
+	"ayder/api/ndjson"
+	"ayder/api/wire"
+	"ayder/internal/fileformat"
+)
+
+// convert reads a body that is not NDJSON, and reruns x. Even a small one is read off the loop, because it can make
+// megabytes of messages. The body stays as it is, since x may yet be forwarded to a new leader.
+func (l *loop) convert(x *exchange) (reply, error) {
+	o := fileformat.Options{Format: x.args.format, TextColumns: string(x.args.textColumns)}
+	envelope, most := x.args.envelope, int(l.server.options.HTTP.BodyMax)
+	if err := o.Check(envelope); err != nil {
+		return reply{}, wire.ErrBadParameter.With("%v", err)
+	}
+	return l.prepare(x, func(k kept) (err error) {
+		k.lines, err = ndjson.Convert(k.body, o, envelope, most)
+		k.Scope.Limit().Charge(now(), max(0, len(k.lines.Converted)-len(k.body)))
+		return err
+	})
+}
+
+// converts reports whether the parameters of a produce ask for more than NDJSON.
+func (a *args) converts() bool { return a.format != fileformat.NDJSON || a.has(pTextColumns) }

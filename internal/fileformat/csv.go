@@ -1,0 +1,125 @@
+package fileformat
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"ayder/internal/textfile"
+)
+
+// columnsMax is also the width of a spreadsheet.
+const columnsMax = 1 << 14
+
+// table cuts CSV into rows and cells. encoding/csv would not end a row at a carriage return alone, and would read the
+// rest of a file into memory after a stray quote.
+type table struct {
+	separator byte
+	cells     [][]byte // of the last row
+	columns   []column // up to the last that has a name; nil until the header is read
+	header    int      // its line
+}
+
+var errOpenQuote = errors.New("has a quote that is not closed")
+
+func (s *scanner) cutRow(data []byte, atEOF bool) (n int, message []byte, err error) {
+	t := &s.table
+	if bytes.HasPrefix(data, []byte(textfile.BOM)) {
+		return len(textfile.BOM), nil, nil
+	}
+	separator := t.separator
+	if separator == 0 {
+		separator = guessSeparator(data)
+	}
+	n, err = t.split(data, separator)
+	switch row := data[:n]; {
+	case err == errOpenQuote && !atEOF && n < s.BytesMax, err == nil && n == len(data) && !atEOF && row[n-1] != '\n':
+		return 0, nil, nil
+	case err != nil:
+	case s.Growing && !isLineEnd(row[n-1]):
+		err = ErrUnfinished
+	case !utf8.Valid(row):
+		err = textfile.ErrNotUTF8
+	case !slices.ContainsFunc(t.cells, func(cell []byte) bool { return len(cell) > 0 }):
+	case t.columns != nil:
+		message, err = s.object()
+	case bytes.HasPrefix(row, []byte("sep=")) && len(bytes.TrimRight(row, "\r\n")) == len("sep=;"): // as for Excel
+		t.separator = row[len("sep=")]
+	default:
+		t.separator, t.header = separator, s.line
+		err = s.readHeader()
+	}
+	return n, message, err
+}
+
+func isLineEnd(c byte) bool { return c == '\n' || c == '\r' }
+
+// guessSeparator takes the one that cuts the first row into the most cells. In a tie the comma loses, because names
+// have commas more often than tabs or semicolons.
+func guessSeparator(data []byte) byte {
+	var t table
+	best, most := byte(','), 1
+	for _, c := range []byte("\t;,|") {
+		if _, _ = t.split(data, c); len(t.cells) > most { // an error comes again if c is chosen
+			best, most = c, len(t.cells)
+		}
+	}
+	return best
+}
+
+// split reads the first row of data into t.cells, and returns its length with the line end. Spaces around a cell are
+// dropped, unless they are inside its quotes.
+func (t *table) split(data []byte, separator byte) (n int, err error) {
+	for t.cells = t.cells[:0]; len(t.cells) < columnsMax; n++ {
+		for n < len(data) && data[n] == ' ' {
+			n++
+		}
+		var quoted []byte
+		if n < len(data) && data[n] == '"' {
+			if quoted, n = unquote(data, n); quoted == nil {
+				t.cells = append(t.cells, nil)
+				return n, errOpenQuote
+			}
+		}
+		from := n
+		for n < len(data) && data[n] != separator && !isLineEnd(data[n]) {
+			n++
+		}
+		cell := bytes.TrimRight(data[from:n], " ")
+		if quoted != nil && len(cell) > 0 {
+			return n, fmt.Errorf("has text after the closing quote in column %d: "+
+				"a quote inside quotes must be doubled", len(t.cells)+1)
+		} else if quoted != nil {
+			cell = quoted
+		}
+		switch t.cells = append(t.cells, cell); {
+		case n == len(data):
+			return n, nil
+		case data[n] == separator:
+		case bytes.HasPrefix(data[n:], []byte("\r\n")):
+			return n + 2, nil
+		default:
+			return n + 1, nil
+		}
+	}
+	return n, fmt.Errorf("has more than %d columns", columnsMax)
+}
+
+// unquote returns the text whose opening quote is at from, or nil if it is not closed, and the index after it.
+func unquote(data []byte, from int) (text []byte, end int) {
+	for end = from + 1; ; end++ {
+		i := bytes.IndexByte(data[end:], '"')
+		if i < 0 {
+			return nil, len(data)
+		}
+		if end += i + 1; end < len(data) && data[end] == '"' {
+			continue
+		}
+		if text = data[from+1 : end-1]; len(text) > i {
+			text = bytes.ReplaceAll(text, []byte(`""`), []byte(`"`))
+		}
+		return text, end
+	}
+}

@@ -1,0 +1,189 @@
+package fileformat
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"unicode/utf8"
+)
+
+// scan returns the messages with a space between them.
+func scan(r io.Reader, o Options) (messages, warnings string, err error) {
+	var all []string
+	o.BytesMax = cmp.Or(o.BytesMax, 1<<20)
+	err = Scan(r, o, func(w string) { warnings += w + "\n" }, func(_ int, m []byte) error {
+		all = append(all, string(m))
+		return nil
+	})
+	return strings.Join(all, " "), warnings, err
+}
+
+const twoRows = `{"a":1.5,"b":"x y"} {"a":-2,"b":true}`
+
+var readable = []struct {
+	format      Format
+	input, want string
+}{
+	{CSV, "a,b\n1.5,x y\n-2,true\n", twoRows},
+	{CSV, "\uFEFFa;b\r\n1,5;x y\r\n-2;TRUE", twoRows},
+	{CSV, "a\tb\r1.5\tx y\r-2\ttrue\r", twoRows},
+	{CSV, "\"a\";\"b\"\n\"1.5\";\"x y\"\n\"-2\";\"true\"\n", twoRows},
+	{CSV, "\na , b,\n1.5, \"x y\" ,\n  \n-2,true\n,,\n", twoRows},
+	{CSV, "sep=:\na:b\n1.5:x y\n-2:True\n", twoRows},
+	{CSV, "\xff\xfea\x00\t\x00b\x00\n\x001\x00\t\x00\xe4\x00", `{"a":1,"b":"ä"}`},
+	{CSV, "a,b,c,d\n007,,\" \"\"x\"\",\n\",5\" disk\n", `{"a":"007","b":null,"c":" \"x\",\n","d":"5\" disk"}`},
+	{CSV, ",id\n0,12345678901234567890\n", `{"_row":0,"id":12345678901234567890}`},
+	{CSV, "name;price, net\na,b;1\n", `{"name":"a,b","price, net":1}`},
+	{CSV, "a,b\n", ""},
+	{JSON, `[{"a":1.5,"b":"x y"},{"a":-2,"b":true}]`, twoRows},
+	{JSON, "\uFEFF[\r\n {\"a\": 1.5,\r\n \"b\": \"x y\"},\r\n {\"a\": -2,\r\"b\": true}\r\n]\r\n", twoRows},
+	{JSON, `{"a":1.5,"b":"x y"}{"a":-2,"b":true}`, twoRows},
+	{JSON, `[[1],[]][] [10.5e3,null] 12 "x"`, `[1] [] 10.5e3 null 12 "x"`},
+	{Lines, "\uFEFFa\r\n\nb", "a  b"},
+	{NDJSON, "[1]\r\n\n[2]", "[1]  [2]"},
+	{Raw, "[12] start\n\xff\r\n", "[12] start \xff\r"},
+	{Raw, "12:00:00,123 up\n12:00:01,456 down\n", "12:00:00,123 up 12:00:01,456 down"},
+	{Raw, "{}\n{}\n", "{} {}"},
+}
+
+func TestFilesAsTheyAreSaved(t *testing.T) {
+	for _, c := range readable {
+		got, warnings, err := scan(strings.NewReader(c.input), Options{Format: c.format})
+		if got != c.want || warnings != "" || err != nil {
+			t.Errorf("%q is read as %s: %s%v", c.input, got, warnings, err)
+		}
+	}
+}
+
+var refused = []struct {
+	format       Format
+	input, cause string
+}{
+	{CSV, "a,b\n\"1\n\",2\n3\n", "line 4 has only 1 of the 2 columns"},
+	{CSV, "a,b\r1,2,3\r", `line 2 has "3" in column 3`},
+	{CSV, "Sales,,\n,,\na,b,c\n", "remove any title"},
+	{CSV, "a,a\n", `line 1 names two columns "a"`},
+	{CSV, "a\n\"x\n", "line 2 has a quote that is not closed"},
+	{CSV, "a\n\"" + strings.Repeat("x\n", 100), "line 2 has a quote that is not closed"},
+	{CSV, "a\n\"x\"y\n", "line 2 has text after the closing quote"},
+	{CSV, "a\nK\xe4se\n", "line 2 is not UTF-8"},
+	{CSV, `{"a":1,"b":2}`, "format=ndjson"},
+	{CSV, "```csv\na,b\n", "code fence"},
+	{JSON, "[1,\r\n2,\r\n]", "line 3 is not valid JSON: there is a comma after"},
+	{JSON, "[{\n\"a\":\nNaN}]", "line 3 is not valid JSON: invalid character 'N'"},
+	{JSON, "[1 2]", "want a comma"},
+	{JSON, "[{}", "cut off"},
+	{JSON, "[12", "cut off"},
+	{JSON, `{"a":`, "cut off"},
+	{JSON, "2026-12-31", "format=lines"},
+	{JSON, "a,b\n1,2\n", "format=csv"},
+	{NDJSON, "{\n\"a\":1}\n", "format=json"},
+	{NDJSON, "{}{}", "format=json"},
+	{NDJSON, "1\n\n{\n", "line 3 is not a single JSON value"},
+	{Lines, "a\rb\r", "carriage return alone"},
+	{Raw, "[" + strings.Repeat("{},", 100), "line 1 is longer than 100 bytes; the input looks like a JSON array"},
+}
+
+func TestRefusalsNameTheLineAndTheCause(t *testing.T) {
+	for _, c := range refused {
+		_, _, err := scan(strings.NewReader(c.input), Options{Format: c.format, BytesMax: 100})
+		if err == nil || !strings.Contains(err.Error(), c.cause) {
+			t.Errorf("%q: %v, want %s", c.input, err, c.cause)
+		}
+	}
+}
+
+func TestWhatIsDoubtfulGetsOneWarning(t *testing.T) {
+	for _, c := range []struct {
+		format         Format
+		input, warning string
+	}{
+		{Raw, "a,b\n1,2\n", "--format csv"},
+		{Raw, "{\n\"a\":1\n}\n", "--format json"},
+		{NDJSON, "[1,2]\n", "--format json"},
+		{JSON, "[1,2]\n[3,4]\n", "--format ndjson"},
+		{CSV, "zip\n01234\n12345\n02345\n", `"01234" in line 2 is stored as text`},
+		{CSV, "a;b\n1.234;x\n2.345;y\n", "1.234 in line 2, which is read as a fraction"},
+		{CSV, "1,x\n2,y\n", "line 1 is taken for the header"},
+	} {
+		_, got, err := scan(strings.NewReader(c.input), Options{Format: c.format, Flags: true})
+		if err != nil || !strings.Contains(got, c.warning) || strings.Count(got, "\n") != 1 {
+			t.Errorf("%q: %s%v", c.input, got, err)
+		}
+	}
+}
+
+func TestHalfAMessageIsNeverScanned(t *testing.T) {
+	for format, input := range map[Format]string{
+		Raw: "1\n2", Lines: "1\n2", NDJSON: "1\n2", JSON: "1 2", CSV: "a\n1\n2",
+	} {
+		broken := io.MultiReader(strings.NewReader(input), iotest.ErrReader(io.ErrClosedPipe))
+		for want, r := range map[error]io.Reader{io.ErrClosedPipe: broken, ErrUnfinished: strings.NewReader(input)} {
+			got, _, err := scan(r, Options{Format: format, Growing: want == ErrUnfinished})
+			if !errors.Is(err, want) || !strings.Contains(got, "1") || strings.Contains(got, "2") {
+				t.Errorf("%q is read as %s: %v", input, got, err)
+			}
+		}
+	}
+}
+
+func TestRowsAllocateNothing(t *testing.T) {
+	input := "a,b,c\n" + strings.Repeat("1.5,\"x, y\",z\n", 10_000)
+	n := testing.AllocsPerRun(1, func() {
+		err := Scan(strings.NewReader(input), Options{Format: CSV, BytesMax: 1 << 20}, nil,
+			func(int, []byte) error { return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	if n > 500 {
+		t.Errorf("%.0f allocations for 10,000 rows", n)
+	}
+}
+
+// The messages must not depend on the pieces in which the input arrives.
+func FuzzScan(f *testing.F) {
+	for _, c := range readable {
+		f.Add(uint8(c.format), c.input)
+	}
+	for _, c := range refused {
+		f.Add(uint8(c.format), c.input)
+	}
+	f.Fuzz(func(t *testing.T, format uint8, input string) {
+		o := Options{Format: Format(format) % (Raw + 1), BytesMax: 1 << 20}
+		want, _, wantErr := scan(iotest.OneByteReader(strings.NewReader(input)), o)
+		var got []string
+		err := Scan(strings.NewReader(input), o, func(string) {}, func(_ int, m []byte) error {
+			if bytes.Contains(m, []byte("\n")) || (o.Format == CSV || o.Format == JSON) && !json.Valid(m) {
+				t.Errorf("the message %q", m)
+			}
+			got = append(got, string(m))
+			return nil
+		})
+		if strings.Join(got, " ") != want || (err == nil) != (wantErr == nil) {
+			t.Errorf("%q (%v) at once, %q (%v) byte by byte", got, err, want, wantErr)
+		}
+	})
+}
+
+func FuzzCellsFromEncodingCSV(f *testing.F) {
+	f.Add(" \"a\",\r\n;")
+	f.Fuzz(func(t *testing.T, cell string) {
+		if !utf8.ValidString(cell) || strings.HasSuffix(cell, " ") {
+			return
+		}
+		var file bytes.Buffer
+		err := csv.NewWriter(&file).WriteAll([][]string{{"a", "b"}, {"1", cell}})
+		got, _, scanErr := scan(&file, Options{Format: CSV, TextColumns: "*"})
+		var row struct{ A, B string }
+		if err = errors.Join(err, scanErr, json.Unmarshal([]byte(got), &row)); err != nil || row.B != cell {
+			t.Errorf("%q is read as %s: %v", cell, got, err)
+		}
+	})
+}

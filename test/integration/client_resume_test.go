@@ -1,0 +1,117 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"ayder/internal/cli"
+	"ayder/internal/cli/clitest"
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+// mustSay runs a command, and checks its exit status and standard error.
+func mustSay(t *testing.T, addr, input, command string, code int, parts ...string) {
+	t.Helper()
+	var said bytes.Buffer
+	got := cli.Run(t.Context(), strings.Fields(command+" --server "+addr), func(string) string { return "" },
+		cli.Streams{In: strings.NewReader(input), Out: &said, Err: &said})
+	for _, part := range parts {
+		if got != code || !strings.Contains(said.String(), part) {
+			t.Fatalf("%s: exit status %d, want %d and %q: %s", command, got, code, part, &said)
+		}
+	}
+}
+
+// endingRuns is a way to a server on which every third append is stored, but ends its run with an error.
+func endingRuns(t *testing.T, addr string) string {
+	var appends atomic.Int32
+	server := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
+	server.ModifyResponse = func(r *http.Response) error {
+		if r.Request.URL.Query().Has("writer") && r.StatusCode == http.StatusOK && appends.Add(1)%3 == 0 {
+			r.StatusCode = http.StatusForbidden
+		}
+		return nil
+	}
+	way := httptest.NewServer(server)
+	t.Cleanup(way.Close)
+	return way.URL
+}
+
+func TestResumeStoresEachMessageOnce(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{Args: []string{"--partitions=4", "--body-bytes=64KiB"}})
+	for topic, c := range map[string]struct{ flags, header, line, value string }{
+		"lines":     {"", "", "%0100[1]d", "%0100d"},
+		"keyed":     {"--key-separator :", "", "%[2]d:%[1]d", "%d"},
+		"envelopes": {"--envelope", "", `{"value":%d,"key":"%d"}`, "%d"},
+		"rows":      {"--format csv --key k", "n\n", "%[1]d", `{"n":%d}`},
+	} {
+		var input, want strings.Builder
+		input.WriteString(c.header)
+		for i := range 2500 {
+			fmt.Fprintf(&input, c.line+"\n", i, i%9)
+			fmt.Fprintf(&want, c.value+"\n", i)
+		}
+		way, command := endingRuns(t, s.Addr), "produce "+topic+" --resume r "+c.flags
+		for run := 0; ; run++ {
+			args := strings.Fields(fmt.Sprint(command, " --batch ", 700+run))
+			out, code := clitest.Run(t, way, input.String(), args...)
+			if code == 0 {
+				break
+			} else if !strings.Contains(out, "the same command goes on") || run > 2500 {
+				t.Fatal(topic, out)
+			}
+		}
+		mustSay(t, s.Addr, input.String(), command, 0, "appended 0 messages", "skipped 2500 already")
+		mustBeSameLines(t, clitest.Must(t, s.Addr, "", "consume", topic), want.String())
+	}
+	for partition := range 4 {
+		consume := func(topic string) string {
+			return clitest.Must(t, s.Addr, "", "consume", topic, "--partition", fmt.Sprint(partition))
+		}
+		if consume("keyed") != consume("envelopes") {
+			t.Errorf("partition %d has other keys or another order with --key-separator", partition)
+		}
+	}
+}
+
+func TestResumeTellsAGrownInputFromAChangedOne(t *testing.T) {
+	t.Parallel()
+	addr := servertest.Start(t, servertest.Options{Args: []string{"--partitions=4"}}).Addr
+	const command = "produce t --resume r --key-separator :"
+	mustSay(t, losingAnswers(t, addr), "a:1\na:2\nb:3", command, 1, "appended 2 ", "line 3 has no line end")
+	position := []byte(`"2:377f625324e109f2:4"`) // which later versions must arrive at too
+	if r, err := testkit.Ask(addr, "GET", "/broker/topics/t/writers", nil); !bytes.Contains(r.Body, position) {
+		t.Errorf("%s: %v", r.Body, err)
+	}
+	for _, changed := range []string{"", "a:1\n", "b:0\nc:0\na:1\na:9\nd:0\n", "a:2\na:1\n"} {
+		mustSay(t, addr, changed, command, 1, "appended 0 ", "may only grow")
+	}
+	clitest.Must(t, addr, "", "topic", "grow", "t", "7")
+	mustSay(t, addr, "a:1\na:2\nb:34", command+" --finished", 0, "appended 1 message,", "skipped 2", "first 4 part")
+	mustSay(t, addr, "a:1\na:2\nb:34\nc:5\n", command, 0, "appended 1 message,", "skipped 3")
+	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), "1\n2\n34\n5\n")
+
+	const mendable = `{"key":"a","value":1}` + "\n" + `{"key":"b",%q:2}` + "\n" + `{"key":"a","value":3}`
+	mustSay(t, addr, fmt.Sprintf(mendable, "valeu"), "produce e --resume r --envelope", 1, "from line 2 of")
+	mustSay(t, addr, fmt.Sprintf(mendable, "value"), "produce e --resume r --envelope", 0, "skipped")
+	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "e"), "1\n2\n3\n")
+}
+
+func TestClientCountsRepeatedMessagesApart(t *testing.T) {
+	t.Parallel()
+	addr := servertest.Start(t, servertest.Options{}).Addr
+	for _, command := range []string{"produce t", "produce keyed --key-separator :"} {
+		mustSay(t, addr, "a:1\n", command+" --idempotency-prefix p", 0, "appended 1 message,")
+		mustSay(t, addr, "a:1\na:2\na:3\n", command+" --idempotency-prefix p", 0, "appended 2 ", "skipped 1 ")
+		mustSay(t, losingAnswers(t, addr), "a:1\n", command, 0, "appended 1 message,")
+	}
+}
