@@ -40,6 +40,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 				f.call("POST", "/broker/topics", goodBodies["/broker/topics"])
 				f.call("POST", "/broker/pipelines", goodBodies["/broker/pipelines"])
 				f.call("PUT", "/broker/schedules/t-daily", goodBodies["/broker/schedules/{schedule}"])
+				f.call("PUT", "/broker/links/t-up", goodBodies["/broker/links/{link}"])
 			}
 		}
 		for _, header := range []string{

@@ -124,6 +124,11 @@ var goodBodies = map[string]string{
 	"/broker/queues/{topic}/{group}/release": someReceipts,
 	"/broker/queues/{topic}/{group}/cancel":  someJob,
 	"/broker/queues/{topic}/{group}/push":    someEndpoint,
+
+	"/broker/links/{link}":              `{"remote":"t","push":"t"}`,
+	"/broker/topics/{topic}/link-read":  `{}`,
+	"/broker/topics/{topic}/link-open":  `{"link":"l","history":"h","partitions":1}`,
+	"/broker/topics/{topic}/link-write": `{"sender":{"link":"l","history":"h","partitions":1}}`,
 }
 
 // pathOf fills in a route's variables.
@@ -142,7 +147,7 @@ func pathOf(r *route, topic, group, partition string) string {
 	}
 	return strings.NewReplacer("{file}", file, "{piece}", piece, "{pipeline}", pipeline, "{topic}", topic, "{ns}",
 		topic, "{key...}", "k", "{group}", group, "{partition}", partition, "{schema}", schema, "{page}",
-		"concepts", "{stream...}", topic, "{schedule}", topic+"-daily").Replace(r.path)
+		"concepts", "{stream...}", topic, "{schedule}", topic+"-daily", "{link}", topic+"-up").Replace(r.path)
 }
 
 // withQuery adds what a call cannot do without.
@@ -196,6 +201,7 @@ func everyRouteFixture(t *testing.T) *clusterFixture {
 	f.call("POST", "/broker/pipelines", goodBodies["/broker/pipelines"])
 	f.raw("PUT", "/v1/stream/t", "")
 	f.call("PUT", "/broker/schedules/t-daily", goodBodies["/broker/schedules/{schedule}"])
+	f.call("PUT", "/broker/links/t-up", goodBodies["/broker/links/{link}"])
 	return f
 }
 

@@ -15,6 +15,7 @@ import (
 type call struct {
 	x         kept
 	cancel    func()
+	waits     bool        // it is a long poll
 	lines     bool        // the client accepts lines of progress
 	streaming bool        // some have been sent
 	crowded   atomic.Bool // the leader's answer waits for room
@@ -36,7 +37,7 @@ func newLanes(b *broker.Broker) (lanes []*broker.Lane) {
 
 // beginCall serves x on a goroutine. It runs on the connection's loop.
 func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
-	if n := len(x.body); n > wire.TextBytesMax { // before it is copied
+	if n := len(x.body); n > wire.TextBytesMax && !x.route.is(linkPage) { // before it is copied
 		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query, a schema "+
 			"or a list of offsets, and %d for any other command", n, wire.TextBytesMax, wire.CommandBytesMax)
 	}
@@ -46,7 +47,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if l.calls >= callsMax {
 		return reply{}, problem.Overloaded
 	}
-	c := &call{x: l.keep(x), lines: wire.Preferred(x.req.Accept) == wire.LinesType}
+	c := &call{x: l.keep(x), waits: x.args.waitMs > 0, lines: wire.Preferred(x.req.Accept) == wire.LinesType}
 	r := &plain.Request{
 		Server: l.server.plain, Began: x.complete, Path: x.args.path, Query: x.args.query, Body: c.x.body,
 		Accept: bytes.Clone(x.req.Accept), IfNoneMatch: bytes.Clone(x.req.IfNoneMatch),
@@ -55,7 +56,9 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		Progress:       func(line []byte) { l.net.Post(func() { c.showProgress(l, line) }) },
 	}
 	r.Call, c.cancel = l.broker.NewCall(x.Request)
-	x.conn.call = c
+	if x.conn.call = c; c.waits {
+		x.conn.beginIdleWait()
+	}
 	l.calls++
 	r.BodyBytes = len(r.Body)
 	r.Waits = func() { r.Began = 0 }
@@ -80,6 +83,7 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 	r := reply{
 		status: response.Status, contentType: response.ContentType, header: response.Header, body: body, owned: true,
 	}
+	c.leaveOutWait()
 	switch s := x.conn.stream; {
 	case c.streaming && s == nil: // it has ended
 	case c.streaming && err != nil:
@@ -94,6 +98,13 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 		l.responder.finish(x.conn, &x.meta, x.appended+commitNs, &r)
 	default:
 		l.responder.finish(x.conn, &x.meta, 0, &r)
+	}
+}
+
+// leaveOutWait keeps a long poll's wait out of the timings.
+func (c *call) leaveOutWait() {
+	if x, at := c.x, now(); c.waits {
+		x.first, x.complete, x.started = x.first+at-x.started, x.complete+at-x.started, at
 	}
 }
 

@@ -10,7 +10,7 @@ func TestNoPlainCallKeepsALargeBody(t *testing.T) {
 	f := newFixture(t, "auto")
 	body := strings.Repeat(" ", textBytesMax+1)
 	eachRoute(func(r *route, path, _ string) {
-		if !r.is(plainLane) {
+		if !r.is(plainLane) || r.is(linkPage) {
 			return
 		}
 		if status, _, _ := f.raw(r.method.String(), path, body); status != 413 {

@@ -10,7 +10,7 @@ import (
 // Fixed limits of connections and loops. A full queue produces an error response; it never grows.
 const (
 	pendingPerConnMax = 256         // pipelined responses that may be pending on one connection
-	bodyRateMin       = 16 << 10    // bytes a second: a body that comes slower is given up
+	bodyRateMin       = 8 << 10     // bytes a second: a body that comes slower is given up
 	closeIdleEvery    = time.Second // while draining
 	dateEvery         = int64(250 * time.Millisecond)
 	headBytesTypical  = 384       // room for an answer's head; a longer one grows the buffer

@@ -8,26 +8,30 @@ import (
 // addedHeaderBytes is room for the headers that the server gives a message, as it does to a dead letter.
 const addedHeaderBytes = 16 << 10
 
-// messageBytesMax is the size of the largest message that a producer can cause, with its key and headers.
-func messageBytesMax(bodyMax int64, headMax int) int64 {
+// MessageBytesMax is the size of the largest message that a producer can cause, with its key and headers.
+func MessageBytesMax(bodyMax int64, headMax int) int64 {
 	return bodyMax + int64(headMax) + addedHeaderBytes
 }
 
 // EnvelopeBytesMax is the size of the largest request body. It is a single envelope, which may exceed bodyMax so that
 // the largest message fits in base64, or with every quote escaped.
-func EnvelopeBytesMax(bodyMax int64, headMax int) int64 { return 2 * messageBytesMax(bodyMax, headMax) }
+func EnvelopeBytesMax(bodyMax int64, headMax int) int64 { return 2 * MessageBytesMax(bodyMax, headMax) }
 
 // bodyMax limits the body of req, both as it is sent and once it is decompressed.
 func (s *Server) bodyMax(req *httpparse.Request) int64 {
-	it := httpparse.Query(req.Query)
+	var vars [pathVarsMax][]byte
+	n, _ := find(req.Path, &vars)
+	if n == nil || n.byMethod[req.Method] == nil {
+		return s.options.HTTP.BodyMax
+	}
+	r, it := n.byMethod[req.Method], httpparse.Query(req.Query)
+	large := r.is(linkPage)
 	for name, value, ok := it.Next(); ok; name, value, ok = it.Next() {
-		if on, _ := parseBool(value); on && paramOf(name) == pEnvelope {
-			var vars [pathVarsMax][]byte
-			n, _ := find(req.Path, &vars)
-			if n != nil && n.byMethod[req.Method] != nil && n.byMethod[req.Method].params&pEnvelope != 0 {
-				return s.parsing.BodyMax
-			}
-		}
+		on, _ := parseBool(value)
+		large = large || on && paramOf(name)&r.params == pEnvelope
+	}
+	if large {
+		return s.parsing.BodyMax
 	}
 	return s.options.HTTP.BodyMax
 }
@@ -43,7 +47,7 @@ func (s *Server) storedBytes(x *exchange) (int, error) {
 	}
 	m := &x.lines.Envelopes[0]
 	size := len(m.Key) + len(m.Headers) + len(m.Value)
-	if int64(len(m.Value)) > limits.BodyMax || int64(size) > messageBytesMax(limits.BodyMax, limits.HeadMax) {
+	if int64(len(m.Value)) > limits.BodyMax || int64(size) > MessageBytesMax(limits.BodyMax, limits.HeadMax) {
 		return 0, problem.TooLarge.With("the message has %d bytes, and --body-bytes is %d", size, limits.BodyMax)
 	}
 	return size, nil

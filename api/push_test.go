@@ -7,13 +7,14 @@ import (
 	"ayder/internal/clock"
 	"ayder/internal/remote"
 	"ayder/internal/testkit"
+	"ayder/link"
 	"ayder/push"
 )
 
 const someEndpoint = `{"remote":"t","paused":true}`
 
-// idlePush accepts endpoints. A fixture's broker does not run them, so nothing is sent.
-func idlePush(t testing.TB) *push.Service {
+// idleRunners accept endpoints and links. A fixture's broker does not run them, so nothing is sent.
+func idleRunners(t testing.TB) (*push.Service, *link.Service) {
 	dir := t.TempDir()
 	_, err := testkit.PushFlags(dir, "t http://127.0.0.1")
 	testkit.Must(t, err)
@@ -21,5 +22,5 @@ func idlePush(t testing.TB) *push.Service {
 	testkit.Must(t, err)
 	s, err := push.New(push.Options{Remotes: remotes, KeyFile: filepath.Join(dir, "key"), Clock: clock.System{}})
 	testkit.Must(t, err)
-	return s
+	return s, link.New(link.Options{Remotes: remotes, Clock: clock.System{}})
 }

@@ -35,7 +35,6 @@ type relay struct {
 	epoch      *broker.Epoch // in which to was the leader
 	request    *proxy.Request
 	hurried    bool // this node stops, so the leader was told not to wait
-	waits      bool // a long poll
 	timer      broker.Timer
 	replacedAt int64         // since when to is seen not to lead any more; 0: it leads
 	room       chan struct{} // tells the goroutine that the client has taken a piece of a stream
@@ -74,7 +73,7 @@ func (l *loop) toLeader(x *exchange, why error) error {
 		return redirectTo(x, to)
 	}
 	x.conn.room.release() // nothing is held while the leader works
-	r := &relay{call: call{x: l.keep(x)}, to: to, epoch: epoch, waits: x.args.waitMs > 0, room: make(chan struct{}, 1)}
+	r := &relay{call: call{x: l.keep(x), waits: x.args.waitMs > 0}, to: to, epoch: epoch, room: make(chan struct{}, 1)}
 	client := proxy.Client{Waited: time.Duration(now() - x.waited.since), Wrote: x.fresh.wrote}
 	if r.hurried = l.server.stopping.Load() || l.net.Draining(); r.hurried {
 		client.Waited = proxy.WaitedMax
@@ -177,9 +176,7 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	x := r.x
 	l.broker.StopTimer(&r.timer)
 	defer func() { r.claim.Release() }() // unless the answer has taken it
-	if at := now(); r.waits {            // a long poll's wait is not timed
-		x.first, x.complete, x.started = x.first+at-x.started, x.complete+at-x.started, at
-	}
+	r.leaveOutWait()
 	if x.conn.call == &r.call { // after the HEAD of a stream the connection has gone on
 		x.conn.call = nil
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"ayder/api/plain"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -26,13 +25,13 @@ type room struct {
 	last int // size of the last text that was made off the loop; the next is probably alike
 
 	// Of one attempt at rendering.
-	loop    *loop        // whose turn it takes; nil if that need not be counted
-	inline  int          // bytes that may be rendered in that turn
-	piece   int          // bytes that a piece of a stream may have; 0: it is no stream
-	allowed int          // bytes that fit
-	need    int          // bytes that did not fit; 0: all did
-	aside   bool         // they would, but not on the loop
-	pacer   *plain.Pacer // of the worker that makes it, if any
+	loop    *loop         // whose turn it takes; nil if that need not be counted
+	inline  int           // bytes that may be rendered in that turn
+	piece   int           // bytes that a piece of a stream may have; 0: it is no stream
+	allowed int           // bytes that fit
+	need    int           // bytes that did not fit; 0: all did
+	aside   bool          // they would, but not on the loop
+	pacer   *broker.Pacer // of the worker that makes it, if any
 }
 
 // begin starts an attempt at a response, on l or, if that is nil, off the loops.
@@ -134,7 +133,7 @@ func (r *room) offload(l *loop, text rendering, done func(error)) error {
 	r.begin(nil).piece = piece
 	job := func(reader broker.Reader) error {
 		*text.out = buffers.Get(size)
-		r.pacer = &plain.Pacer{EveryNs: renderPaceNs}
+		r.pacer = &broker.Pacer{EveryNs: renderPaceNs}
 		err := text.read(reader, block)
 		*text.out = buffers.Fit(*text.out)
 		r.last, r.pacer = len(*text.out), nil

@@ -189,11 +189,11 @@ func (x *exchange) putPath(name string, v []byte) error {
 		if a.group = v; !engine.ValidGroup(v) {
 			return problem.BadGroup
 		}
-	case "schedule":
+	case "schedule", "link":
 		if !engine.ValidName(v) {
 			return problem.BadDefinition.With("name: it must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
 		}
-		return x.CheckName("schedule", v)
+		return x.CheckName(name, v)
 	case "ns":
 		if a.namespace = v; !engine.ValidName(v) {
 			return wire.ErrBadNamespace

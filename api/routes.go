@@ -130,6 +130,15 @@ func runnerRoutes() []route {
 		offLoop("PUT /broker/queues/{topic}/{group}/push", plain.SetPush, read|admin, leader, 0),
 		offLoop("GET /broker/queues/{topic}/{group}/push", plain.DescribePush, admin, coordinated, 0),
 		offLoop("DELETE /broker/queues/{topic}/{group}/push", plain.DeletePush, admin, leader, 0),
+		offLoop("GET /broker/links", plain.ListLinks, read, coordinated, 0),
+		offLoop("GET /broker/links/{link}", plain.DescribeLink, read, coordinated, 0),
+		// A link acts with the operator's token for its remote, which no tenant may borrow.
+		offLoop("PUT /broker/links/{link}", plain.PutLink, read|write|admin, leader, 0, global),
+		offLoop("POST /broker/links/{link}/resume", plain.ResumeLink, admin, leader, 0, global),
+		offLoop("DELETE /broker/links/{link}", plain.DeleteLink, admin, leader, 0, global),
+		offLoop("POST /broker/topics/{topic}/link-read", plain.ReadForLink, read, coordinated, pWait, safe),
+		offLoop("POST /broker/topics/{topic}/link-open", plain.OpenForLink, write, leader, 0),
+		offLoop("POST /broker/topics/{topic}/link-write", plain.WriteForLink, write, leader, 0, linkPage),
 	}
 }
 
@@ -233,6 +242,7 @@ const (
 	decodes                          // its handler decodes the body, which takes room, before it joins a convoy
 	checkedAtHome                    // of the head, its handler needs only args and message headers (parcel.go)
 	registry                         // of Confluent's Schema Registry, with its own rules for the query and for errors
+	linkPage                         // its body may hold the largest message
 	plainLane
 
 	appending = gzipped | pipelined | decodes | checkedAtHome

@@ -60,6 +60,7 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 
 	b.clock.resume()
 	l.shard.Floors().SetWritten(b.clock.written)
+	l.shard.Floors().SetNeeds(b.options.Needs)
 	l.checkMembership()
 	l.retention.start(l)
 	l.pipelines.reconcileIn(pipelineLeadEvery)

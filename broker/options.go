@@ -65,6 +65,7 @@ type Options struct {
 	UnusedElsewhere func(ctx context.Context, groups []string) ([]string, error)
 
 	Runners map[string]RunFunc // by the kind of definition; may be nil
+	Needs   engine.Needs       // what runners have yet to read; may be nil
 
 	AutoCreate        bool // a write to a topic that does not exist creates it
 	DefaultPartitions uint32

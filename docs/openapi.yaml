@@ -724,10 +724,10 @@ paths:
   /broker/runners:
     get:
       operationId: listRunners
-      summary: Show the status of every schedule and push, by kind and name
+      summary: Show the status of every link, push and schedule, by kind and name
       x-role: read
       responses:
-        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {type: boolean, const: true}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {kind: {type: string, description: '`schedule` or `push`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
+        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {type: boolean, const: true}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {kind: {type: string, description: '`link`, `push` or `schedule`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules:
@@ -777,6 +777,108 @@ paths:
         - $ref: '#/components/parameters/schedule'
       responses:
         '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/links:
+    get:
+      operationId: listLinks
+      summary: List the links, by name
+      x-role: read
+      responses:
+        '200': {description: The links, content: {application/json: {schema: {type: object, required: [ok, links, count], properties: {ok: {type: boolean, const: true}, links: {type: array, items: {$ref: '#/components/schemas/Link'}}, count: {type: integer, format: int64}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/links/{link}:
+    get:
+      operationId: getLink
+      summary: Show a link, with its state, lag and losses
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/link'
+      responses:
+        '200': {description: The link, content: {application/json: {schema: {$ref: '#/components/schemas/LinkShown'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: setLink
+      summary: Create or replace a link, which copies a topic to or from another server
+      description: |
+        If its topics stay the same, it goes on where it was. Only a token without a prefix may change links.
+      x-role: read+write+admin
+      parameters:
+        - $ref: '#/components/parameters/link'
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/LinkSpec'}}}}
+      responses:
+        '200': {description: Already existed, content: {application/json: {schema: {$ref: '#/components/schemas/LinkShown'}}}}
+        '201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/LinkShown'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteLink
+      summary: Delete a link; its messages and positions stay
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/link'
+      responses:
+        '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/links/{link}/resume:
+    post:
+      operationId: resumeLink
+      summary: Have a link go on now
+      description: |
+        A link that has diverged needs `offset` or `from_ts_ms`. One that is blocked skips to there, and counts the messages as lost.
+        Either applies only to the partitions that have stopped the link.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/link'
+      requestBody: {required: false, content: {application/json: {schema: {type: object, additionalProperties: false, properties: {offset: {type: integer, format: int64, description: 'in the source; one beyond an end stands for that end'}, from_ts_ms: {type: integer, format: int64}}}}}}
+      responses:
+        '200': {description: The link, content: {application/json: {schema: {$ref: '#/components/schemas/LinkShown'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/link-read:
+    post:
+      operationId: readForLink
+      summary: Read a page for another server's link
+      description: |
+        Links make this call; the section on links in FORMAT.md describes it.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - {name: wait_ms, in: query, schema: {type: integer, format: int64, minimum: 0, maximum: 30000}}
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, properties: {source: {type: object, properties: {site: {type: string}, topic: {type: integer, format: int64}}}, positions: {$ref: '#/components/schemas/LinkPositions'}, first: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}, key_prefix: {type: string}, from_ts_ms: {type: integer, format: int64}}}}}}
+      responses:
+        '200': {description: A page, content: {application/octet-stream: {schema: {type: string}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/link-open:
+    post:
+      operationId: openForLink
+      summary: Find or make the positions of another server's link
+      description: |
+        Links make this call; the section on links in FORMAT.md describes it.
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/topic'
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, required: [link, history, partitions], properties: {link: {type: string}, history: {type: string}, partitions: {type: integer, format: int64}}}}}}
+      responses:
+        '200': {description: By partition of the source, content: {application/json: {schema: {type: object, required: [ok, into, positions, max_bytes], properties: {ok: {type: boolean, const: true}, into: {type: array, items: {type: integer, format: int64}}, positions: {$ref: '#/components/schemas/LinkPositions'}, max_bytes: {type: integer, format: int64}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/link-write:
+    post:
+      operationId: writeForLink
+      summary: Append a page of another server's link
+      description: |
+        Links make this call; the section on links in FORMAT.md describes it.
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/topic'
+      requestBody: {required: true, content: {application/octet-stream: {schema: {type: string}}}}
+      responses:
+        '200': {description: Durable, content: {application/json: {schema: {type: object, required: [ok, parts], properties: {ok: {type: boolean, const: true}, parts: {type: integer, format: int64}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/pipelines:
@@ -2500,6 +2602,7 @@ components:
     filter_key_prefix: {name: key_prefix, in: query, description: only messages whose key begins with this, schema: {type: string, minLength: 1}}
     filter_header: {name: header, in: query, description: 'only messages with this header, as `name:value`. The name matches in any case', schema: {type: string}}
     schedule: {name: schedule, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+    link: {name: link, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     registry_subject: {name: subject, in: path, required: true, description: "its name; one outside the token's prefix gets that prefix", schema: {type: string}}
     registry_schema: {name: schema, in: path, required: true, description: "its id", schema: {type: integer, format: int64}}
     registry_version: {name: version, in: path, required: true, description: "a number, or `latest`", schema: {type: string}}
@@ -2593,6 +2696,30 @@ components:
             last_tick: {type: string, description: "RFC 3339, in the schedule's zone"}
             next_tick: {type: string, description: 'likewise; absent while it is paused, and in the past while it is owed'}
     ScheduleShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Schedule'}]}
+    LinkSpec:
+      type: object
+      required: [remote]
+      properties:
+        remote: {type: string, description: 'a name in `--remotes-file`'}
+        push: {type: string, description: 'a topic of this server; give this or `pull`'}
+        pull: {type: string, description: a topic of the remote}
+        into: {type: string, description: the topic on the other side; by default it has the same name}
+        key_prefix: {type: string, description: copy only the messages whose key begins with this}
+        paused: {type: boolean, default: false}
+    Link:
+      allOf:
+        - $ref: '#/components/schemas/LinkSpec'
+        - type: object
+          required: [name, state, lag, lost]
+          properties:
+            name: {type: string}
+            state: {enum: [running, paused, waiting, blocked, diverged]}
+            reason: {type: string, description: why it is not running}
+            lag: {type: integer, format: int64, description: 'messages of the source that are not confirmed yet'}
+            lost: {type: integer, format: int64, description: 'messages that were deleted or skipped before they were copied'}
+            last_contact_ms: {type: integer, format: int64, description: 'absent until this leader has heard from the remote'}
+    LinkShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Link'}]}
+    LinkPositions: {type: array, items: {type: object, properties: {next: {type: integer, format: int64}, sum: {type: integer, format: int64}, lost: {type: integer, format: int64}}}}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
     GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots'}
     OK: {type: object, required: [ok], properties: {ok: {type: boolean, const: true}}}
@@ -3072,7 +3199,7 @@ components:
       type: string
       enum: [all, unfinished]
       description: |
-        `unfinished` also deletes what all of the topic's queue groups have finished, and nothing while it has none. It is for
+        `unfinished` also deletes what all of the topic's queue groups and push links have finished, and nothing while it has none. It is for
         one whole topic that is sealed and was never compacted. Responses leave out the default, `all`.
     Compaction:
       type: object
@@ -3380,9 +3507,11 @@ components:
             - bad_pipeline # 400
             - unknown_pipeline # 404
             - unknown_schedule # 404
+            - unknown_link # 404
             - pipeline_exists # 409
             - pipeline_limit # 409
             - limit_reached # 409
+            - link_conflict # 409
             - output_too_large # 422
             - bad_ndjson # 400
             - empty_ndjson # 400
@@ -3391,6 +3520,8 @@ components:
             - bad_partitions # 400
             - bad_compaction # 400
             - bad_definition # 400
+            - bad_page # 400
+            - link_cycle # 400
             - key_required # 400
             - compaction_conflict # 409
             - bad_group # 400

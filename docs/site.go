@@ -75,6 +75,7 @@ func table() []section {
 			guide("workers", "Workers"),
 			guide("push", "Push"),
 			guide("schedules", "Schedules"),
+			guide("links", "Links"),
 			guide("compaction", "Compacted topics"),
 			guide("client", "Command line client"),
 			guide("files", "Importing files"),

@@ -14,6 +14,7 @@ type Mark struct{ Offset, Bytes uint64 }
 // Floors moves the floors of a shard's partitions, on request or as their policies require.
 type Floors struct {
 	written Written // nil: the frame's time
+	needs   Needs   // may be nil
 	leadMs  uint64  // of the log's time over the wall's
 	shard   *Shard
 	pending map[*Partition]pendingFloor

@@ -43,6 +43,13 @@ type holder interface {
 	needs(p *Partition) uint64
 }
 
+// Needs speaks for the readers of t whose progress is not in this log. For each it returns the first offset that it may
+// still read, by partition. It is called on any loop.
+type Needs func(e *Engine, t *Topic) [][]uint64
+
+// SetNeeds has retention ask n besides the holders. Only decisions depend on it, not what applying them does.
+func (fl *Floors) SetNeeds(n Needs) { fl.needs = n }
+
 // hold is what a holder has last said about a topic. That may be old, which only keeps more.
 type hold struct {
 	shard   *Shard   // the holder's
@@ -92,6 +99,12 @@ func (hs *holds) review(s *Shard, t *Topic) (holders int) {
 		}
 		if all = append(all, h); h.works {
 			holders = len(hs.byTopic[t.id])
+		}
+	}
+	if s.floors.needs != nil {
+		for _, offsets := range s.floors.needs(s.engine, t) {
+			all = append(all, &hold{offsets: offsets})
+			holders = len(all)
 		}
 	}
 	for i, p := range t.partitions {

@@ -18,6 +18,7 @@ import (
 	"ayder/internal/config"
 	"ayder/internal/metrics"
 	"ayder/kafka"
+	"ayder/link"
 	"ayder/netpoll"
 	"ayder/push"
 	"ayder/raftlog"
@@ -143,7 +144,10 @@ func (s *Server) brokerOptions() broker.Options {
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
 	}
-	o.Runners = map[string]broker.RunFunc{broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run}
+	o.Runners = map[string]broker.RunFunc{
+		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,
+	}
+	o.Needs = s.secrets.links.Needs
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket
 	}
@@ -169,7 +173,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 	return api.Options{
 		Options: plain.Options{
 			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe, Erase: s.erase,
-			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push,
+			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
 		},
 		HTTP: httpparse.Limits{
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,

@@ -3,8 +3,10 @@ package server
 import (
 	"syscall"
 
+	"ayder/api"
 	"ayder/internal/config"
 	"ayder/internal/remote"
+	"ayder/link"
 	"ayder/push"
 )
 
@@ -25,6 +27,10 @@ func (s *secrets) loadOutgoing() (err error) {
 	if s.remotes, err = remote.Open(s.c.RemotesFile); err != nil {
 		return err
 	}
+	s.links = link.New(link.Options{
+		Remotes: s.remotes, Clock: s.clock, Memory: s.c.Budget(),
+		MessageBytes: int(api.MessageBytesMax(s.c.BodyBytesMax, s.c.HeadBytesMax)),
+	})
 	s.push, err = push.New(push.Options{
 		Remotes: s.remotes, Public: s.c.PushPublic, KeyFile: s.c.SigningKeyFile, Requests: pushRequests(s.c),
 		Clock: s.clock,

@@ -12,6 +12,7 @@ import (
 	"ayder/internal/clock"
 	"ayder/internal/config"
 	"ayder/internal/remote"
+	"ayder/link"
 	"ayder/push"
 	"ayder/raftlog"
 )
@@ -29,6 +30,7 @@ type secrets struct {
 
 	remotes *remote.File
 	push    *push.Service // has the signing key
+	links   *link.Service
 }
 
 // loadSecrets loads all but the certificates between nodes, which are added once Raft has started.

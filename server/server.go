@@ -109,6 +109,7 @@ func (s *Server) Reload() { s.secrets.reload() }
 // answered, so the loops must still be running.
 func (s *Server) Stop() {
 	timeout := s.o.Config.ShutdownTimeout
+	s.secrets.links.Drain()
 	if err := within(timeout, s.secrets.push.Drain); err != nil { // while this node can still commit
 		s.o.Logger.Warn("pushes were cut off at shutdown", "error", err)
 	}

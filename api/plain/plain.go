@@ -17,6 +17,7 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
+	"ayder/link"
 	"ayder/push"
 )
 
@@ -31,6 +32,7 @@ type Options struct {
 	Self         func() Self           // may block, and may be nil
 	Storage      Storage
 	Push         *push.Service
+	Links        *link.Service
 	Erase        func() (Erased, error) // blocks
 	CommitIsLast wire.CommitIsLast
 	DevMode      bool // the token is "dev", and the console may know it
@@ -64,7 +66,7 @@ type Request struct {
 	// later the response as the last line. Any goroutine may call it.
 	Progress func(line []byte)
 
-	pace Pacer
+	pace broker.Pacer
 }
 
 // number is a query parameter that was checked to be one.

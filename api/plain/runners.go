@@ -30,6 +30,9 @@ func observeRunners(r *Request, s *metrics.Sample) {
 	if cluster := b.Options().Cluster; cluster != nil && !cluster.Leading() {
 		return
 	}
+	for _, l := range r.links() {
+		s.Links = append(s.Links, metrics.Link{Name: l.Name, Lag: l.Lag, Lost: l.Lost, LastContactMs: l.LastContactMs})
+	}
 	for _, d := range r.Definitions() {
 		is := b.RunnerStatus(d)
 		s.Runners = append(s.Runners, metrics.Runner{

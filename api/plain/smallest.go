@@ -1,12 +1,16 @@
 package plain
 
-import "slices"
+import (
+	"slices"
+
+	"ayder/broker"
+)
 
 // smallest keeps the first few of any number of values, in bounded memory.
 type smallest[T any] struct {
 	most    int
 	compare func(a, b T) int
-	pace    *Pacer
+	pace    *broker.Pacer
 	kept    []T
 	total   int // of values added
 }

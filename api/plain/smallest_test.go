@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"ayder/broker"
 )
 
 func TestSmallestAgainstSorting(t *testing.T) {
@@ -17,7 +19,7 @@ func TestSmallestAgainstSorting(t *testing.T) {
 	} {
 		for _, most := range []int{1, 2, 7} {
 			for n := range 60 {
-				s := smallest[int]{most: most, compare: cmp.Compare[int], pace: new(Pacer)}
+				s := smallest[int]{most: most, compare: cmp.Compare[int], pace: new(broker.Pacer)}
 				all := make([]int, n)
 				for i := range all {
 					all[i] = value(i)

@@ -17,6 +17,8 @@ var (
 		"A group name must be 1 to 249 bytes of UTF-8 without control characters, and not one or two dots")
 	BadCompaction  = define("bad_compaction", "Invalid compaction settings")
 	BadDefinition  = define("bad_definition", "The definition cannot work; the message names the field")
+	BadPage        = define("bad_page", "What a link has sent is malformed")
+	LinkCycle      = define("link_cycle", "A message has crossed too many links")
 	BadSchema      = define("bad_schema", "Invalid schema")
 	UnknownSchema  = define("unknown_schema", "There is no schema with that id")
 	SchemaLimit    = define("schema_limit", "No more schemas can be registered")
@@ -38,6 +40,8 @@ var (
 var (
 	UnknownPipeline  = fromState("unknown_pipeline", "The pipeline does not exist")
 	UnknownSchedule  = fromState("unknown_schedule", "The schedule does not exist")
+	UnknownLink      = fromState("unknown_link", "The link does not exist")
+	LinkConflict     = fromState("link_conflict", "The link cannot be changed like that now; the message says why")
 	PipelineExists   = fromState("pipeline_exists", "The pipeline exists with a different definition")
 	UnknownTopic     = fromState("unknown_topic", "The topic does not exist")
 	UnknownPartition = fromState("unknown_partition", "The topic has no such partition")

@@ -30,7 +30,8 @@ Client:
   queue       create work queues, take jobs and run them
   push        have the server post the jobs of a queue to a URL
   schedule    produce messages at the ticks of a cron expression
-  runner      show how schedules and pushes are doing
+  link        copy a topic to or from another server, through any outage
+  runner      show how links, pushes and schedules are doing
   kv          get, put, list and watch keys
   query       filter and aggregate messages
   join        join two streams

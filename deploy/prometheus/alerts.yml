@@ -98,6 +98,16 @@ groups:
           summary: "The {{ $labels.kind }} {{ $labels.name }} is failing"
           description: The command ayder runner list and the console give the reason.
 
+      - alert: AyderLinkLostMessages
+        # After a restart a link shows no losses until it has had contact, so only a new maximum counts.
+        expr: >-
+          max by (name) (ayder_link_lost_messages)
+          > (max by (name) (max_over_time(ayder_link_lost_messages[7d] offset 1h)) or 0 * max by (name) (ayder_link_lost_messages))
+        labels: {severity: warning}
+        annotations:
+          summary: "The link {{ $labels.name }} has lost messages"
+          description: They were deleted or skipped before they were copied. Let its source retain more.
+
       - alert: AyderCertificateExpires
         expr: ayder_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -18,6 +18,20 @@ tests:
               summary: The schedule nightly is failing
               description: The command ayder runner list and the console give the reason.
 
+  - name: a link loses messages, and its server restarts later
+    interval: 5m
+    input_series:
+      - {series: 'ayder_link_lost_messages{instance="a",name="up"}', values: 0 7x20 0 7 7}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: AyderLinkLostMessages
+        exp_alerts:
+          - exp_labels: {severity: warning, name: up}
+            exp_annotations:
+              summary: The link up has lost messages
+              description: They were deleted or skipped before they were copied. Let its source retain more.
+      - {eval_time: 2h, alertname: AyderLinkLostMessages}
+
   - name: all is well
     interval: 15s
     input_series:

@@ -42,6 +42,7 @@ func commands() []command {
 	for _, part := range [][]command{
 		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
 		queueCommands, workCommands, pushCommands, backupCommands, eraseCommands, clusterCommands, scheduleCommands,
+		linkCommands,
 	} {
 		all = append(all, part...)
 	}

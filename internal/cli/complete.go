@@ -25,7 +25,7 @@ func Complete(ctx context.Context, line string, getenv func(string) string) (nam
 	s := &session{Streams: Streams{Err: io.Discard}, getenv: getenv}
 	list, ok := map[string]view{
 		"TOPIC": {"topics", "topic"}, "GROUP": {"groups", "group"}, "PIPELINE": {"pipelines", "name"},
-		"SCHEDULE": {"schedules", "name"},
+		"SCHEDULE": {"schedules", "name"}, "LINK": {"links", "name"},
 	}[s.nextArgument(words[1:])]
 	var answer object
 	if !ok || s.client.fetch(ctx, getCall("/broker/"+list.list, nil), &answer) != nil {

@@ -64,7 +64,8 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	since := f.String("since", "", "begin at "+timeForms)
 	limit := f.Int64("limit", 0, "print at most this many messages")
 	follow := f.BoolP("follow", "f", false, "keep waiting for new messages, and for the topic if it does not exist yet")
-	commit := f.Bool("commit", false, "commit the group's offsets after printing")
+	commit := f.Bool("commit", false,
+		"commit the group's offsets after printing; a pipe can still lose messages, so copy topics with 'ayder link'")
 	format := f.String("format", "value", "value: one per line; raw: no separator; json: one object per line")
 	filter := filterFlags(f)
 	return func(s *session, args []string) error {

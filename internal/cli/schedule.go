@@ -15,7 +15,7 @@ import (
 const scheduleColumns = "name cron zone topic next_tick state reason"
 
 var scheduleCommands = []command{
-	{name: "runner list", count: [2]int{0, 0}, help: "Show how the schedules and pushes are doing", build: runnerList},
+	{name: "runner list", count: [2]int{0, 0}, help: "Show all links, pushes and schedules", build: runnerList},
 	{name: "schedule list", count: [2]int{0, 0}, help: "List the schedules", build: scheduleList},
 	{
 		name: "schedule set", args: "SCHEDULE CRON TOPIC [VALUE]", count: [2]int{3, 4}, build: scheduleSet,

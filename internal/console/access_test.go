@@ -42,6 +42,7 @@ var views = []view{
 	{"#/pipelines/copy", "to copies", nil},
 	{"#/runners", "nightly", nil},
 	{"#/runners/nightly", "Next tick", nil},
+	{"#/runners/link/up", "Last contact", nil},
 	{"#/schemas", "Schema 1", []string{"Add a schema"}},
 	{"#/schemas/1", "Order", nil},
 	{"#/kv", "theme", nil},
@@ -65,6 +66,7 @@ func furnish(t *testing.T, s *servertest.Server) {
 	post(t, s, "/broker/schemas", avroSchema)
 	post(t, s, "/broker/pipelines", `{"name":"copy","query":{"source":{"topic":"orders"}},"into":"copies"}`)
 	s.Connect(t).MustDo(t, "PUT", "/broker/schedules/nightly", `{"cron":"@daily","topic":"copies","value":"v"}`)
+	s.Connect(t).MustDo(t, "PUT", "/broker/links/up", `{"remote":"centre","push":"copies","paused":true}`)
 	post(t, s, "/kv/settings/theme", `{"dark":true}`)
 	post(t, s, "/kv/settings/"+strings.Repeat("long", 40), strings.Repeat("value", 100))
 }

@@ -24,5 +24,23 @@ func TestRunners(t *testing.T) {
 	p.press("Delete")
 	p.fill("Type nightly to confirm", "nightly")
 	p.press("Delete the schedule")
-	p.sees("There is no schedule or push yet.")
+	p.sees("There is no link, push or schedule yet.")
+}
+
+func TestLinks(t *testing.T) {
+	p, s := newTab(t), server(t)
+	s.Connect(t).MustDo(t, "PUT", "/broker/links/plant-7", `{"remote":"centre","push":"readings","paused":true}`)
+	p.open(s.Addr, "dev", "#/runners")
+	p.press("plant-7")
+	p.sees("readings on centre")
+	p.press("Resume")
+	p.press("Resume the link")
+	p.sees("has no --remotes-file")
+	p.press("Pause")
+	p.press("Pause the link")
+	p.sees("Resume")
+	p.press("Delete")
+	p.fill("Type plant-7 to confirm", "plant-7")
+	p.press("Delete the link")
+	p.sees("There is no link, push or schedule yet.")
 }

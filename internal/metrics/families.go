@@ -118,12 +118,18 @@ var families = []family{
 		func(r *Runner) float64 { return flag(r.Failing) }),
 	perRunner("paused", "Whether the runner is paused (1) or not (0).", prometheus.GaugeValue,
 		func(r *Runner) float64 { return flag(r.Paused) }),
-	perRunner("successes_total", "Ticks written or jobs delivered under this leader.", prometheus.CounterValue,
+	perRunner("successes_total", "Ticks, deliveries or exchanges under this leader.", prometheus.CounterValue,
 		func(r *Runner) float64 { return float64(r.Successes) }),
 	perRunner("failures_total", "Attempts that failed under this leader.", prometheus.CounterValue,
 		func(r *Runner) float64 { return float64(r.Failures) }),
 	perRunner("last_success_timestamp_seconds", "When the runner last succeeded under this leader, or 0.",
 		prometheus.GaugeValue, func(r *Runner) float64 { return float64(r.LastSuccessMs) / 1e3 }),
+
+	perLink("lag_messages", "Messages that the link has yet to copy.", func(l Link) float64 { return float64(l.Lag) }),
+	perLink("lost_messages", "Messages that were deleted or skipped before the link had copied them.",
+		func(l Link) float64 { return float64(l.Lost) }),
+	perLink("last_contact_timestamp_seconds", "When the link last heard from its remote under this leader, or 0.",
+		func(l Link) float64 { return float64(l.LastContactMs) / 1e3 }),
 
 	labelled("push_requests_total", "Requests to push endpoints that have ended.", collectPushRequests, "result"),
 	pushFamily("request_seconds_total", "Time that those requests have taken.", prometheus.CounterValue,
@@ -278,6 +284,14 @@ func histogram(name, help string, perUnit float64, of func(*CommitStats) *Histog
 		count, buckets := total.cumulative(perUnit)
 		out.addHistogram(count, float64(total.Sum)/perUnit, buckets)
 	})
+}
+
+func perLink(name, help string, read func(Link) float64) family {
+	return labelled("link_"+name, help, func(s *Sample, out *series) {
+		for _, l := range s.Links {
+			out.add(prometheus.GaugeValue, read(l), l.Name)
+		}
+	}, "name")
 }
 
 func perRunner(name, help string, typ prometheus.ValueType, read func(*Runner) float64) family {

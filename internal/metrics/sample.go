@@ -59,6 +59,7 @@ type Sample struct {
 
 	Pipelines []Pipeline // those that are shown
 	Runners   []Runner   // likewise; only the leader has any
+	Links     []Link     // likewise
 
 	QueueGroups        []QueueGroup // those that are shown
 	QueueGroupsOmitted int
@@ -124,7 +125,13 @@ type Queries struct {
 	WorkedNs uint64
 }
 
-// Runner is how a push or a schedule is doing.
+// Link is what a link adds to its Runner.
+type Link struct {
+	Name                     string
+	Lag, Lost, LastContactMs uint64
+}
+
+// Runner is how a link, a push or a schedule is doing.
 type Runner struct {
 	Kind, Name                         string
 	Failing, Paused                    bool

@@ -25,7 +25,7 @@ const (
 	// IdleConnsMax is how many connections to one remote stay open between requests.
 	IdleConnsMax = 256
 
-	idleTimeout    = 30 * time.Second
+	idleTimeout    = 90 * time.Second // so that an idle link needs no handshake for its check
 	connectTimeout = 10 * time.Second // for TCP, and again for TLS; in net/http both can outlast their request
 	headBytesMax   = 32 << 10         // of a response
 )
@@ -64,6 +64,13 @@ func (r *Remote) RoundTrip(request *http.Request) (*http.Response, error) {
 		r.current.CompareAndSwap(n, (n+1)%uint32(len(r.URLs)))
 	}
 	return response, err
+}
+
+// Avoid has later requests go to the next URL, if they still go to the host of u.
+func (r *Remote) Avoid(u *url.URL) {
+	if n := r.current.Load(); r.URLs[n].Host == u.Host {
+		r.current.CompareAndSwap(n, (n+1)%uint32(len(r.URLs)))
+	}
 }
 
 // hasAddress reports whether u has a host, and a port that can exist.

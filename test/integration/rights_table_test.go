@@ -51,6 +51,8 @@ func route(needs, request string, traits ...rowTrait) expectation {
 const (
 	queueRoute = "/broker/queues/{topic}/{group}"
 	pausedPush = `/push {"remote":"{remote}","paused":true}`
+	pausedLink = `{"remote":"unlisted","push":"{topic}","paused":true}`
+	someSender = `{"link":"l","history":"h","partitions":1}`
 	someSchema = `{"schema":"\"string\""}`
 	leapDays   = `{"cron":"0 0 29 2 *","topic":"{topic}"}`
 	asJSON     = "\nContent-Type: application/json"
@@ -168,6 +170,15 @@ var httpRights = []expectation{
 	route("admin", `DELETE /broker/schedules/{schedule}`),
 	route("read", `GET /broker/schedules`, listing),
 	route("read", `GET /broker/runners`, listing),
+
+	route("read+write+admin", `PUT /broker/links/{link} `+pausedLink, wholeServer),
+	route("read", `GET /broker/links/{link}`),
+	route("admin", `POST /broker/links/{link}/resume`, wholeServer),
+	route("admin", `DELETE /broker/links/{link}`, wholeServer),
+	route("read", `GET /broker/links`, listing),
+	route("read", `POST /broker/topics/{topic}/link-read {}`),
+	route("write", `POST /broker/topics/{topic}/link-open `+someSender),
+	route("write", `POST /broker/topics/{topic}/link-write {"sender":`+someSender+`}`),
 
 	route("read", `GET /registry/schemas/types`, shared),
 	route("read", `GET /registry/schemas/ids/{schema}`, shared),

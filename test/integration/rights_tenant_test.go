@@ -114,6 +114,7 @@ func init() {
 
 		"pipeline": after(byPrefix, `POST /broker/pipelines {"name":%q,"join":`+joined+`,"into":"{topic3}"}`),
 		"schedule": after(byPrefix, `PUT /broker/schedules/%s `+leapDays),
+		"link":     after(byPrefix, `PUT /broker/links/%s `+pausedLink),
 		"subject":  {free, makeSubject},
 		"version":  constant("1"),
 		"newName":  {ownOnly, named},
@@ -220,6 +221,7 @@ var views = []expectation{
 	route("", "GET /broker/queues"),
 	route("", "GET /broker/pipelines"),
 	route("", "GET /broker/schedules"),
+	route("", "GET /broker/links"),
 	route("", "GET /broker/streams"),
 	route("", "GET /registry/subjects"),
 	route("", "GET /registry/config/{subject}"),

@@ -375,7 +375,7 @@ func (w *walk) begin() {
 		w.settle()
 	}
 	for _, what := range []string{
-		"/broker/schedules/{schedule}",
+		"/broker/schedules/{schedule}", "/broker/links/{link}",
 		"/broker/pipelines/{pipeline}", "/broker/topics/{topic}", "/broker/topics/{topic2}", "/broker/topics/{topic3}",
 		"/kv/{ns}/{key}", "/v1/stream/{stream}", "/v1/stream/{source}",
 	} {

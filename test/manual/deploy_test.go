@@ -63,6 +63,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 		t.Fatal(&r, err)
 	}
 	c.MustDo(t, "PUT", "/broker/schedules/s", `{"cron":"@daily","topic":"t"}`)
+	c.MustDo(t, "PUT", "/broker/links/l", `{"remote":"r","push":"t","paused":true}`)
 	there := map[string]bool{"ayder_build_info": true}
 	for _, path := range []string{"/metrics", "/metrics_ha"} {
 		r, err := c.Get(path)

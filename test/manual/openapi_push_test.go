@@ -12,7 +12,7 @@ import (
 func pushFlags(t *testing.T) []string {
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(receiver.Close)
-	return append(testkit.MustPushFlags(t, "r "+receiver.URL), "--push-public")
+	return append(testkit.MustPushFlags(t, "r "+receiver.URL+"\n"+centreRemote(t)), "--push-public")
 }
 
 func (d *documentTest) push() {

@@ -73,7 +73,7 @@ func (d *documentTest) refused(status int, method, path, body, header string, co
 // samplePath fills in a path's variables with what there is.
 func samplePath(template string) string {
 	return strings.NewReplacer("{topic}", "t", "{group}", "g", "{partition}", "0", "{ns}", "n", "{key...}", "k",
-		"{schema}", "1", "{piece}", "x@1", "{stream}", "s", "{schedule}", "s").Replace(template)
+		"{schema}", "1", "{piece}", "x@1", "{stream}", "s", "{schedule}", "s", "{link}", "l").Replace(template)
 }
 
 // badValue is a value that a parameter cannot have, empty if it takes anything.

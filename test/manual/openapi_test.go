@@ -355,6 +355,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	}
 	d.skips()
 	d.schedules()
+	d.links()
 	d.queues()
 	d.push()
 	d.backup()

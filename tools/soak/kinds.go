@@ -33,6 +33,7 @@ var kinds = []kind{
 	{"group", newGroupClient, nil},
 	{"pipe", newPipelineClient, nil},
 	{"schedule", newScheduleClient, nil},
+	{"link", newLinkClient, nil},
 	{"expire", newExpirer, nil},
 	{"queue", newQueueClient, queueWork},
 	{"push", newPushClient, pushWork},

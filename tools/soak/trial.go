@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -45,12 +46,18 @@ func (t *trial) run() (err error) {
 	}
 	receiver := httptest.NewServer(&t.receivers)
 	defer receiver.Close()
-	flags, err := testkit.PushFlags(filepath.Dir(t.dir), "soak "+receiver.URL)
+	port, err := testkit.FreePort()
+	token := filepath.Join(filepath.Dir(t.dir), "token")
+	if err := errors.Join(err, os.WriteFile(token, []byte("dev"), 0o600)); err != nil {
+		return err
+	}
+	remotes := fmt.Sprintf("soak %s\nself http://127.0.0.1:%d token-file=%s", receiver.URL, port, token)
+	flags, err := testkit.PushFlags(filepath.Dir(t.dir), remotes)
 	if err != nil {
 		return err
 	}
 	t.flags = append(flags, t.flags...)
-	if err := t.start(0); err != nil {
+	if err := t.start(port); err != nil {
 		return err
 	}
 	clients := t.newMembers()

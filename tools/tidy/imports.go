@@ -18,7 +18,7 @@ var arrows = map[string][]string{
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
 		"internal/record", "internal/uring", "broker/problem", "internal/budget", "internal/units",
-		"server/internal/compact", "push", "internal/remote",
+		"server/internal/compact", "push", "link", "internal/remote",
 	},
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
@@ -29,6 +29,7 @@ var arrows = map[string][]string{
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
 		"internal/fileformat",
 		"broker", // for the partition of a key, the length of a reason, and the fields of a schedule
+		"link",   // for the fields of a link
 	},
 	"internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
 	"internal/manual": {},
@@ -44,7 +45,7 @@ var arrows = map[string][]string{
 		"internal/budget", "internal/warn", "internal/units", "internal/fileformat",
 	},
 	"api/plain": {
-		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push",
+		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
 		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget",
 	},
@@ -72,6 +73,11 @@ var arrows = map[string][]string{
 	"push": {
 		"broker", "broker/problem", "engine", "internal/budget", "internal/clock", "internal/metrics",
 		"internal/record", "internal/remote",
+	},
+	// Copies topics to and from other servers.
+	"link": {
+		"api/wire", "broker/...", "engine", "netpoll", "internal/budget", "internal/clock", "internal/record",
+		"internal/remote",
 	},
 	// What every face asks for; knows no HTTP.
 	"broker": {
@@ -153,13 +159,15 @@ var modules = map[string][]string{
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
 	"github.com/robfig/cron/v3":               {"internal/cron"},
-	"github.com/klauspost/compress":           {"api", "internal/fileformat", "internal/schema", "kafka/recordbatch"},
 	"github.com/segmentio/asm":                {"api/page"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
 	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak", "internal/testkit/kafkawire"},
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
+	"github.com/klauspost/compress": {
+		"api", "internal/fileformat", "internal/schema", "kafka/recordbatch", "link",
+	},
 	"golang.org/x/sys": {
 		"internal/jsonscan", // asks for the processor's features
 		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",

@@ -1,4 +1,4 @@
-// Runners: the schedules and pushes that the leader runs by itself.
+// Runners: the links, pushes and schedules that the leader runs by itself.
 
 import { h, text, Table } from './dom.js';
 import { address, call, get } from './api.js';
@@ -6,14 +6,16 @@ import { Notice, poll } from './poll.js';
 import { confirm, form } from './dialog.js';
 import { button, crumb, Facts, head, link, panel, stateBadge } from './parts.js';
 import { count, moment } from './format.js';
+import { showLink } from './links.js';
 
 const states = { running: 'good', paused: 'warn', failing: 'bad' };
 const rowsMax = 200;
 
 // A push is named topic/group, which is also the address of its queue group's page.
-const pageOf = (r) => (r.kind === 'push' ? `#/queues/${r.name}` : `#/runners/${r.name}`);
+const pageOf = (r) => ({ push: '#/queues/', link: '#/runners/link/' }[r.kind] ?? '#/runners/') + r.name;
 
 export async function show(context) {
+  if (context.args[2]) return showLink(context, context.args[2]);
   return context.args[1] ? showSchedule(context, context.args[1]) : showList(context);
 }
 
@@ -28,8 +30,8 @@ function showList({ main, signal }) {
     { name: 'Failures', num: true, text: (r) => count(r.failures) },
     { name: 'Last success', text: (r) => (r.last_success_ms ? moment(r.last_success_ms) : 'none') },
     { name: 'Reason', text: (r) => r.reason ?? '' },
-  ], (r) => `${r.kind} ${r.name} ${r.topic}`, 'There is no schedule or push yet.');
-  main.append(head('Runners'), notice.node, h('p', {}, 'Schedules and pushes. Their figures begin anew after a restart or with a new leader.'), table.node, more);
+  ], (r) => `${r.kind} ${r.name} ${r.topic}`, 'There is no link, push or schedule yet.');
+  main.append(head('Runners'), notice.node, h('p', {}, 'Links, pushes and schedules. Their figures begin anew after a restart or with a new leader.'), table.node, more);
   poll(signal, notice, async () => {
     const { runners } = await get('/broker/runners', { signal });
     table.update(runners.sort((a, b) => (b.state === 'failing') - (a.state === 'failing')).slice(0, rowsMax));

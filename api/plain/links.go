@@ -1,0 +1,122 @@
+package plain
+
+import (
+	"context"
+	"time"
+
+	"ayder/api/wire"
+	"ayder/link"
+)
+
+// PutLink creates or replaces a link.
+func PutLink(r *Request) (any, error) {
+	var spec link.Spec
+	if err := wire.DecodeCommand(r.Body, &spec); err != nil {
+		return nil, err
+	}
+	created, err := r.Server.Links.Put(r.Call, r.Path["link"], spec)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := DescribeLink(r)
+	return createdIf(created, answer), err
+}
+
+// DescribeLink shows a link with its status.
+func DescribeLink(r *Request) (any, error) {
+	type answer struct {
+		OK ok `json:"ok"`
+		link.Status
+	}
+	d, err := link.Find(r.Call, r.Path["link"])
+	if err != nil {
+		return nil, err
+	}
+	return answer{Status: r.Server.Links.Status(r.Server.Broker, d)}, nil
+}
+
+// ListLinks shows the links that the token reaches, by name.
+func ListLinks(r *Request) (any, error) {
+	type answer struct {
+		OK    ok            `json:"ok"`
+		Links []link.Status `json:"links"`
+		Count int           `json:"count"`
+	}
+	list := r.links()
+	return withItems(r, answer{Links: []link.Status{}, Count: len(list)}, list)
+}
+
+func (r *Request) links() (list []link.Status) {
+	for _, d := range r.Definitions() {
+		if d.Kind == link.Kind {
+			list = append(list, r.Server.Links.Status(r.Server.Broker, d))
+		}
+	}
+	return list
+}
+
+// ResumeLink has a link go on that is paused, waiting, blocked or diverged.
+func ResumeLink(r *Request) (any, error) {
+	var from link.From
+	if err := wire.DecodeCommand(r.Body, &from); err != nil && len(r.Body) > 0 {
+		return nil, err
+	}
+	d, err := link.Find(r.Call, r.Path["link"])
+	if err == nil {
+		err = r.Server.Links.Resume(r.Call, d, from)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return DescribeLink(r)
+}
+
+// DeleteLink removes a link. Its messages stay.
+func DeleteLink(r *Request) (any, error) {
+	type answer struct {
+		OK ok `json:"ok"`
+	}
+	return answer{}, link.Delete(r.Call, r.Path["link"])
+}
+
+func (r *Request) linkEnd() link.Local { return r.Server.Links.Local(r.Call, r.Path["topic"]) }
+
+// ReadForLink answers another server's link with a page.
+func ReadForLink(r *Request) (any, error) {
+	var q link.Query
+	if err := wire.DecodeJSON(r.Body, &q); err != nil {
+		return nil, err
+	}
+	pg, err := r.linkEnd().Read(context.Background(), q, time.Duration(r.number("wait_ms", 0))*time.Millisecond)
+	if err != nil {
+		return nil, err
+	}
+	return Response{Status: 200, ContentType: link.PageType, Body: pg.Encode()}, nil
+}
+
+// OpenForLink tells another server's link how far it has come.
+func OpenForLink(r *Request) (any, error) {
+	type answer struct {
+		OK ok `json:"ok"`
+		*link.Opened
+	}
+	var from link.Sender
+	if err := wire.DecodeCommand(r.Body, &from); err != nil {
+		return nil, err
+	}
+	opened, err := r.linkEnd().Open(context.Background(), from)
+	return answer{Opened: opened}, err
+}
+
+// WriteForLink appends a page of another server's link.
+func WriteForLink(r *Request) (any, error) {
+	type answer struct {
+		OK    ok  `json:"ok"`
+		Parts int `json:"parts"`
+	}
+	pg, err := link.DecodePage(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	return answer{Parts: len(pg.Parts)}, r.linkEnd().Write(context.Background(), pg)
+}

@@ -1,0 +1,127 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// Copier is a call's operations for copying messages from or to another server.
+type Copier struct{ *Call }
+
+// Broker returns the broker of the call.
+func (c Copier) Broker() *Broker { return c.broker }
+
+// SealedTopic finds a topic that is on disk. With create, a missing one is created as by a produce.
+func (c Copier) SealedTopic(name string, create bool) (t *engine.Topic, err error) {
+	rocket := problem.NeedsSealed.With("a link needs sealed topics; create %q as one", name)
+	if create && c.Engine.Topic([]byte(name)) == nil {
+		err = c.write(Catalogue, func(l *Loop) (command, error) {
+			if err := c.CheckTopic([]byte(name)); err != nil || c.Engine.Topic([]byte(name)) != nil {
+				return command{}, err
+			}
+			if c.broker.options.DefaultMode == engine.Rocket {
+				return command{}, rocket
+			}
+			return command{}, l.AutoCreate(&c.Request, []byte(name), 0, nil)
+		})
+	}
+	if err == nil {
+		t, err = c.Topic(name)
+	}
+	if err == nil && t.Mode() == engine.Rocket {
+		err = rocket
+	}
+	return t, err
+}
+
+// Await waits until a partition of t goes beyond its offset in ends, and reports whether one does. It also returns
+// when the topic grows or is deleted, the leader changes, or ctx ends. Meanwhile the call holds no room.
+func (c Copier) Await(ctx context.Context, t *engine.Topic, ends []uint64) (more bool) {
+	c.room.Release()
+	subscriptions, woken := make([]Subscription, len(ends)), make(chan bool, 1)
+	c.home.net.Post(func() {
+		for i := range subscriptions {
+			p := t.Partition(uint32(i))
+			look := func() {
+				same := c.home.notifier.partitionsOf(p.Stream()) == t.Partitions()
+				if (!same || p.Next() > ends[i]) && len(woken) == 0 {
+					woken <- same
+				}
+			}
+			c.home.Subscribe(&subscriptions[i], p.Stream(), look)
+			look()
+		}
+	})
+	select {
+	case more = <-woken:
+	case <-ctx.Done():
+	case <-c.ctx.Done():
+	case <-c.broker.LeaderEpoch().Done():
+	}
+	c.home.net.Post(func() {
+		for i := range subscriptions {
+			c.home.Unsubscribe(&subscriptions[i])
+		}
+	})
+	return more
+}
+
+// Copy is messages for one partition, and the move that they stand for.
+type Copy struct {
+	Move
+	Into          *engine.Partition
+	Count, Bytes  int
+	Null, Delayed bool                     // some of the messages are
+	Next          func(int) *record.Record // is called Count times, on a loop
+}
+
+// Append stores copies in t, with one commit for each loop. Their writers must differ. It fails if t has grown, so that
+// a new writer cannot end up in two partitions.
+func (c Copier) Append(t *engine.Topic, copies []Copy) error {
+	for _, l := range c.broker.loops {
+		elsewhere := func(o Copy) bool { return c.broker.owner(o.Into.Stream()) != l }
+		own := slices.DeleteFunc(slices.Clone(copies), elsewhere)
+		if len(own) == 0 {
+			continue
+		}
+		err := c.write(own[0].Into.Stream(), func(l *Loop) (command, error) { return c.append(l, t, own) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c Copier) append(l *Loop, t *engine.Topic, copies []Copy) (cmd command, err error) {
+	first, size, null := copies[0].Into, SequenceBytes, false
+	if l.notifier.partitionsOf(first.Stream()) != t.Partitions() {
+		return cmd, problem.PositionMismatch.With("topic %q has just grown, or was deleted", t.Name())
+	}
+	for _, o := range copies {
+		if err = l.CheckMove(o.Into, o.Move); err == nil && o.Delayed {
+			err = c.broker.MayGrow()
+		}
+		if err != nil {
+			return cmd, err
+		}
+		size, null = size+o.Bytes+MoveBytes, null || o.Null
+	}
+	to, err := l.Reserve(0, size, first)
+	if err == nil && null {
+		err = to.AllowNull(first)
+	}
+	for _, o := range copies {
+		if err == nil && o.Count > 0 {
+			_, err = to.AppendAll(o.Into, o.Count, nil, engine.ProduceOptions{}, o.Next)
+		}
+		if err != nil {
+			return cmd, err
+		}
+		to.Move(o.Into, o.Move)
+	}
+	return command{batch: to.Batch(), target: first, concern: l.CommandConcern()}, nil
+}

@@ -1,0 +1,206 @@
+package link
+
+import (
+	"context"
+	"math"
+	"sort"
+	"strconv"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/klauspost/compress/zstd"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
+)
+
+// The first link that a message crosses adds originHeader, and later ones count in hopsHeader.
+const originHeader, hopsHeader = "ayder-origin", "ayder-hops"
+
+const writerPrefix = "link."
+
+func (s Sender) check() error {
+	if s.Link == "" || s.Partitions == 0 || s.Partitions > engine.TopicPartitionsMax ||
+		strings.Contains(s.History, ".") || !engine.ValidName(s.writer(s.Partitions)) {
+		return problem.BadPage.With("a sender needs valid names as link and history, and 1 to %d partitions",
+			engine.TopicPartitionsMax)
+	}
+	return nil
+}
+
+func (s Sender) writer(partition uint32) string {
+	return writerPrefix + s.Link + "." + s.History + "." + strconv.Itoa(int(partition))
+}
+
+// Open implements end. A new writer is stored at once, so that it stays in its partition when the topic grows. It
+// joins those of the link's earlier histories, so that a key keeps its order.
+func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
+	if err := from.check(); err != nil {
+		return nil, err
+	}
+	t, err := l.call.SealedTopic(l.topic, true)
+	if err != nil {
+		return nil, err
+	}
+	o := &Opened{make([]uint32, from.Partitions), make([]Position, from.Partitions), l.service.MessageBytes}
+	for n := range from.Partitions {
+		if o.Into[n] = n; from.Partitions != t.Partitions() {
+			o.Into[n] = (broker.PartitionOfKey([]byte(from.Link), t.Partitions()) + n) % t.Partitions()
+		}
+	}
+	stored, prefix := make([]string, from.Partitions), writerPrefix+from.Link+"."
+	err = l.call.Visit(broker.Partitions(t), func(p *engine.Partition) {
+		all := p.Writers()
+		i := sort.Search(len(all), func(i int) bool { return all[i].Name >= prefix })
+		for ; i < len(all) && strings.HasPrefix(all[i].Name, prefix); i++ {
+			history, number, _ := strings.Cut(all[i].Name[len(prefix):], ".")
+			if n, err := strconv.Atoi(number); err == nil && n >= 0 && n < len(stored) && stored[n] == "" {
+				if o.Into[n] = p.Stream().Partition; history == from.History {
+					stored[n] = all[i].Position
+				}
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	var claims []broker.Copy
+	for n := range from.Partitions {
+		if stored[n] == "" {
+			move := broker.Move{Writer: from.writer(n), To: Position{}.String()}
+			claims = append(claims, broker.Copy{Move: move, Into: t.Partition(o.Into[n])})
+		} else if o.Positions[n], err = parsePosition(stored[n]); err != nil {
+			return nil, problem.PositionMismatch.With("a client has moved writer %q to %q", from.writer(n), stored[n])
+		}
+	}
+	return o, l.call.Append(t, claims)
+}
+
+var decoder = sync.OnceValue(func() *zstd.Decoder {
+	d, _ := zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxMemory(record.FrameBytesMax))
+	return d // the options are valid
+})
+
+func tooLarge(size, most int) error {
+	return problem.TooLarge.With("%d bytes exceed the %d that the destination's --body-bytes allows", size, most)
+}
+
+// Write implements end. It trusts the page no more than a producer's request.
+func (l Local) Write(ctx context.Context, pg *Page) error {
+	if err := pg.Sender.check(); err != nil {
+		return err
+	}
+	if pg.Bytes < 0 || pg.Bytes > l.service.MessageBytes {
+		return tooLarge(pg.Bytes, l.service.MessageBytes)
+	}
+	t, err := l.call.SealedTopic(l.topic, false)
+	if err != nil {
+		return err
+	}
+	b := l.call.Broker()
+	room := b.Claim(l.call.Scope)
+	defer room.Release()
+	ctx, cancel := context.WithTimeout(ctx, broker.RoomWaitMax)
+	defer cancel()
+	if room.Wait(ctx, pg.Bytes) != nil {
+		return problem.Overloaded
+	}
+	l.call.Scope.Limit().Charge(netpoll.Now(), pg.Bytes-len(pg.records))
+	records, err := decoder().DecodeAll(pg.records, b.Buffers().Get(pg.Bytes))
+	if err != nil || len(records) != pg.Bytes {
+		return problem.BadPage.With("the records are not %d bytes compressed with zstd", pg.Bytes)
+	}
+	copies, err := pg.copies(records, t.Compacted())
+	for i := 0; i < len(copies) && err == nil; i++ {
+		copies[i].Into, err = broker.PartitionOf(t, pg.Parts[i].Into)
+	}
+	if err == nil {
+		err = l.call.Append(t, copies)
+	}
+	if err == nil { // after an error a loop may still be reading them
+		b.Buffers().Put(records)
+	}
+	return err
+}
+
+// copies checks the page's records, and divides them among its parts.
+func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err error) {
+	it := (&record.Section{Type: record.SectionRecords, Body: records}).Records()
+	s := &stamper{origin: record.AppendHeader(nil, []byte(originHeader), []byte(pg.Sender.Link))}
+	seen, m := map[uint32]bool{}, new(record.Record)
+	var pace broker.Pacer
+	for _, part := range pg.Parts {
+		if seen[part.Partition] || part.Partition >= pg.Sender.Partitions {
+			return nil, problem.BadPage.With("partition %d occurs twice, or is not the sender's", part.Partition)
+		}
+		seen[part.Partition] = true
+		again := it
+		c := broker.Copy{Count: int(part.Count), Next: func(int) *record.Record {
+			again.Read(m)
+			s.stamp(m)
+			return m
+		}}
+		c.Move = broker.Move{Writer: pg.Sender.writer(part.Partition), From: part.From.String(), To: part.To.String()}
+		for range part.Count {
+			switch pace.Step(); {
+			case !it.Read(m) || !producible(m):
+				return nil, problem.BadPage.With("a record of partition %d is missing or malformed", part.Partition)
+			case keyed && !m.HasKey:
+				return nil, problem.KeyRequired.With("the destination is compacted, so a message needs a key")
+			case s.stamp(m) > hopsMax:
+				return nil, problem.LinkCycle.With("it has crossed %d links, which seem to form a cycle", hopsMax)
+			}
+			c.Bytes, c.Null, c.Delayed = c.Bytes+m.Size(), c.Null || m.Null, c.Delayed || m.DeliverAtMs != 0
+		}
+		copies = append(copies, c)
+	}
+	if it.Read(m) || it.Err() != nil {
+		return nil, problem.BadPage.With("there are more records than the parts count")
+	}
+	return copies, nil
+}
+
+// producible reports whether a producer could have caused m.
+func producible(m *record.Record) bool {
+	const headersMax = record.HeadersMax + wire.LetterHeaders + 2 // with those of links
+	for rest, count := m.Headers, 1; len(rest) > 0; count++ {
+		name, _, after, ok := record.NextHeader(rest)
+		if rest = after; !ok || count > headersMax || len(name) > record.HeaderNameMax || !utf8.Valid(name) {
+			return false
+		}
+	}
+	return !m.HasIdem && len(m.Idem) == 0 && !m.IsDelay && !m.Letter &&
+		(m.HasKey || len(m.Key) == 0) && len(m.Key) <= record.KeyBytesMax && (!m.Null || len(m.Value) == 0) &&
+		m.TimeMs <= math.MaxInt64 && m.DeliverAtMs <= wire.DeliverAtMsMax
+}
+
+// stamper gives messages the headers of a link. They are valid until its next call.
+type stamper struct{ origin, headers []byte }
+
+// stamp returns how many links m has crossed, with this one.
+func (s *stamper) stamp(m *record.Record) (hops int) {
+	s.headers = s.headers[:0]
+	for name, value, rest, ok := record.NextHeader(m.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
+		switch string(name) {
+		case hopsHeader:
+			n, _ := strconv.Atoi(string(value)) // anything else counts as none
+			hops = max(hops, min(n, hopsMax))
+			continue
+		case originHeader:
+			hops = max(hops, 1)
+		}
+		s.headers = record.AppendHeader(s.headers, name, value)
+	}
+	if hops++; hops == 1 {
+		s.headers = append(s.headers, s.origin...)
+	} else {
+		s.headers = record.AppendHeader(s.headers, []byte(hopsHeader), []byte(strconv.Itoa(hops)))
+	}
+	m.Headers = s.headers
+	return hops
+}

@@ -1,0 +1,140 @@
+// Package link copies a topic to or from another Ayder, each message once, over a network that is often down.
+//
+// A link reads a page from its source, and appends it to its destination together with a writer's position. That
+// position is the only progress that counts, so a request may be lost, late or repeated, and a destination that is
+// restored from a backup gets the missing part again. The position also describes the last message, so a source that
+// is restored or cloned stops the link instead of leaving a gap.
+package link
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"sync"
+	"time"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/budget"
+	"ayder/internal/clock"
+	"ayder/internal/remote"
+)
+
+// Kind is the kind of a link's definition.
+const Kind = "link"
+
+// Options are a node's settings for links.
+type Options struct {
+	Remotes      *remote.File
+	Clock        clock.Clock
+	Memory       budget.Budget
+	MessageBytes int // of the largest record that this node takes
+}
+
+// Service runs a node's links, and serves those of other servers. Any goroutine may use it.
+type Service struct {
+	Options
+	lifetime context.Context
+	Drain    func() // ends all waiting, so that the node can stop
+
+	mu    sync.Mutex
+	links map[string]*link
+}
+
+// New returns a service without links.
+func New(o Options) *Service {
+	s := &Service{Options: o, links: map[string]*link{}}
+	s.lifetime, s.Drain = context.WithCancel(context.Background())
+	return s
+}
+
+// link is one version of a definition, and what this node has learnt while it ran.
+type link struct {
+	body
+	service    *Service
+	definition *engine.Definition
+	progress   progress // under the service's lock
+}
+
+// progress is what a link last heard from its ends. Its slices are replaced, never changed.
+type progress struct {
+	positions []Position // that the destination has confirmed, and the source has recognised
+	ranges    []Range
+	blocked   *blocked
+	topic     *engine.Topic // that is pushed; it has the ranges, even once it is deleted
+}
+
+func (l *link) name() string { return l.definition.Name }
+
+func (l *link) update(change func(*progress)) {
+	l.service.mu.Lock()
+	defer l.service.mu.Unlock()
+	change(&l.progress)
+}
+
+func (l *link) known() (now progress) {
+	if l.update(func(p *progress) { now = *p }); now.topic != nil {
+		now.ranges = rangesOf(now.topic)
+	}
+	return now
+}
+
+func (l *link) ends(c *broker.Call) (from, to end) {
+	here := l.service.Local(c, l.topic())
+	if l.Push != "" {
+		return here, &distant{service: l.service, remote: l.Remote, topic: l.Into}
+	}
+	return &distant{service: l.service, remote: l.Remote, topic: l.Pull}, here
+}
+
+// linkOf returns the link of a definition. Its progress outlasts a change such as a pause.
+func (s *Service) linkOf(e *engine.Engine, d *engine.Definition) *link {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.links[d.Name]
+	if old := l; old == nil || old.definition != d {
+		l = &link{service: s, definition: d, body: bodyOf(d)}
+		if old != nil && old.sameEnds(l.Spec) && old.History == l.History {
+			l.progress = old.progress
+			l.progress.blocked = nil
+		}
+	}
+	if t := e.TopicByID(l.Source.Topic); t != nil && l.Push != "" {
+		l.progress.topic = t
+	}
+	if e.Definitions().Find(Kind, d.Name) == d { // a slow reader may come with a definition that has been replaced
+		s.links[d.Name] = l
+	}
+	return l
+}
+
+func bodyOf(d *engine.Definition) (b body) {
+	if d != nil {
+		_ = json.Unmarshal(d.Body, &b) // one that cannot be read fails for its empty remote, and can be replaced
+	}
+	return b
+}
+
+func (s *Service) forgetDeleted(e *engine.Engine) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.links, func(name string, _ *link) bool { return e.Definitions().Find(Kind, name) == nil })
+}
+
+// pageBytesMax shares memory among the links, which may all have a backlog at once.
+func (s *Service) pageBytesMax() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return min(max(s.Memory.Share(pagesBytesMax)/max(len(s.links), 1), pageBytesFirst), pageBytesMax)
+}
+
+// after returns a context that ends after d on the node's clock, or when the node stops.
+func (s *Service) after(ctx context.Context, d time.Duration) (context.Context, func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(s.lifetime, cancel)
+	go func() {
+		defer stop()
+		s.Clock.Every(ctx, max(d, time.Millisecond), func(time.Time) { cancel() })
+	}()
+	return ctx, cancel
+}

@@ -1,0 +1,136 @@
+package link
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// distant is a topic on a remote, whose routes serve it as a Local. One goroutine may use it at a time.
+type distant struct {
+	service       *Service
+	remote, topic string
+	timeout       time.Duration // for a page, which may be one large message on a slow line
+}
+
+// refusal is a remote's answer other than 200.
+type refusal struct {
+	Code       string `json:"error"`
+	Message    string `json:"message"`
+	retryAfter time.Duration
+}
+
+// Error implements error.
+func (r *refusal) Error() string { return fmt.Sprintf("%.300s (%.64s)", r.Message, r.Code) }
+
+// Is compares by code.
+func (r *refusal) Is(target error) bool { return (&problem.Error{Code: r.Code}).Is(target) }
+
+// Read implements end.
+func (d *distant) Read(ctx context.Context, q Query, wait time.Duration) (*Page, error) {
+	wait = min(wait, pollMax)
+	answer, err := d.post(ctx, fmt.Sprint("link-read?wait_ms=", wait.Milliseconds()), marshal(q), wait, q.Bytes > 0)
+	if err != nil {
+		return nil, err
+	}
+	pg, err := DecodePage(answer)
+	unknown := func(n uint32) bool { return int(n) >= len(q.Positions) }
+	if err != nil || len(pg.Ranges) == 0 || len(pg.Ranges) > engine.TopicPartitionsMax ||
+		slices.ContainsFunc(pg.Diverged, unknown) ||
+		slices.ContainsFunc(pg.Parts, func(p Part) bool { return unknown(p.Partition) }) {
+		return nil, d.strange()
+	}
+	return pg, nil
+}
+
+// Open implements end.
+func (d *distant) Open(ctx context.Context, from Sender) (*Opened, error) {
+	answer, err := d.post(ctx, "link-open", marshal(from), 0, false)
+	o, n := new(Opened), int(from.Partitions)
+	if err == nil && (json.Unmarshal(answer, o) != nil || len(o.Into) != n || len(o.Positions) != n || o.Bytes <= 0) {
+		err = d.strange()
+	}
+	return o, err
+}
+
+// Write implements end. The status alone confirms nothing: a captive portal says 200 to everything.
+func (d *distant) Write(ctx context.Context, pg *Page) error {
+	answer, err := d.post(ctx, "link-write", pg.Encode(), 0, true)
+	var stored struct{ Parts int }
+	if err == nil && (json.Unmarshal(answer, &stored) != nil || stored.Parts != len(pg.Parts)) {
+		err = d.strange()
+	}
+	return err
+}
+
+func (d *distant) strange() error {
+	return fmt.Errorf("%s: the answer is not Ayder's; check its URL in --remotes-file", d.remote)
+}
+
+// post makes one call, which may take wait besides its timeout.
+func (d *distant) post(ctx context.Context, call string, body []byte, wait time.Duration, page bool) ([]byte, error) {
+	timeout := timeoutMin
+	if page {
+		timeout = max(timeout, d.timeout)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait+timeout)
+	defer cancel()
+	answer, err := d.exchange(ctx, call, body)
+	switch late := errors.Is(ctx.Err(), context.DeadlineExceeded); {
+	case err != nil && late:
+		if page {
+			d.timeout = min(2*timeout, timeoutMax)
+		}
+		return nil, fmt.Errorf("%s: no answer within %v", d.remote, wait+timeout)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", d.remote, err)
+	case page:
+		d.timeout -= d.timeout / 16
+	}
+	return answer, nil
+}
+
+func (d *distant) exchange(ctx context.Context, call string, body []byte) ([]byte, error) {
+	to, err := d.service.Remotes.Find(d.remote)
+	if err != nil {
+		return nil, err
+	}
+	path := "/broker/topics/" + d.topic + "/" + call
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	response, err := to.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	answer, err := io.ReadAll(io.LimitReader(response.Body, headBytesMax+record.FrameBytesMax))
+	status := response.StatusCode
+	if status == http.StatusOK {
+		return answer, err
+	}
+	if status == http.StatusTemporaryRedirect || status >= 500 { // another node may lead
+		to.Avoid(response.Request.URL)
+	}
+	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
+	r := &refusal{strconv.Itoa(status), http.StatusText(status), min(time.Duration(seconds)*time.Second, retryAskMax)}
+	switch _ = json.Unmarshal(answer, r); { // a proxy's answer has only its status
+	case status == http.StatusRequestEntityTooLarge:
+		r.Code = problem.TooLarge.Code
+	case status == http.StatusNotFound && !r.Is(problem.UnknownTopic) && !r.Is(problem.UnknownPartition):
+		r.Message = "it serves no links: check its URL, and that it runs Ayder 0.3 or later"
+	}
+	return nil, r
+}

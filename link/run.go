@@ -1,0 +1,227 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+)
+
+// runner copies for one version of a link.
+type runner struct {
+	*broker.Runner
+	*link
+	from, to end
+	first    uint32 // the partition that the next page begins with
+	bytes    int    // of the next page
+	failures int    // in a row
+}
+
+// blocked is a message that the destination refuses.
+type blocked struct {
+	Part
+	why error
+}
+
+// Error implements error.
+func (b *blocked) Error() string {
+	return fmt.Sprintf("offset %d of partition %d cannot pass: %v; mend that, or resume the link from offset %d",
+		b.Offset, b.Partition, b.why, b.Offset+1)
+}
+
+// Run is the broker.RunFunc of links. It has pauses of its own, because an outage may last for weeks.
+func (s *Service) Run(br *broker.Runner) error {
+	r, ctx := &runner{Runner: br, link: s.linkOf(br.Engine, br.Definition), bytes: pageBytesFirst}, br.Context()
+	context.AfterFunc(ctx, func() { s.forgetDeleted(br.Engine) })
+	if r.Paused {
+		return nil
+	}
+	if r.Diverged != nil {
+		r.Report(broker.RunnerFailing, r.divergence())
+		return nil
+	}
+	r.from, r.to = r.ends(r.Call)
+	for ctx.Err() == nil && s.lifetime.Err() == nil {
+		if err := r.session(ctx); err != nil && ctx.Err() == nil {
+			pause, cancel := s.after(ctx, r.failed(err))
+			<-pause.Done()
+			cancel()
+		}
+	}
+	return nil
+}
+
+// failed reports an error, and returns how long to pause.
+func (r *runner) failed(err error) time.Duration {
+	r.Count(0, 1)
+	r.failures++
+	b, isBlocked := errors.AsType[*blocked](err)
+	r.update(func(p *progress) { p.blocked = b })
+	if r.failures > 1 || isBlocked { // a connection that was closed meanwhile is no news
+		r.Report(broker.RunnerFailing, err.Error())
+	}
+	most := retryMax
+	if isBlocked {
+		most = retryBlock
+	}
+	pause := min(retryMin<<min(r.failures, 16), most)
+	if asked, ok := errors.AsType[*refusal](err); ok && asked.retryAfter > pause/2 {
+		return asked.retryAfter + rand.N(pause/2)
+	}
+	return pause/2 + rand.N(pause/2)
+}
+
+// session asks both ends where they are, and copies until either may have changed.
+func (r *runner) session(ctx context.Context) error {
+	pg, err := r.from.Read(ctx, Query{}, 0)
+	if err != nil {
+		return err
+	}
+	if pg.Source != r.Source {
+		return r.redefine(r.Call, r.boundTo(pg))
+	}
+	sender := Sender{r.name(), r.History, uint32(len(pg.Ranges))}
+	stored, err := r.to.Open(ctx, sender)
+	if err != nil {
+		return err
+	}
+	r.Count(1, 0)
+	if r.Before != nil && slices.Max(offsetsOf(stored.Positions)) == 0 {
+		if err := r.undoResume(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
+	}
+	return r.copyPages(ctx, sender, stored)
+}
+
+// undoResume goes back to former writers if the destination has been restored to before they stopped. The present ones
+// begin later, and would leave a gap.
+func (r *runner) undoResume(ctx context.Context) error {
+	for b := r.Before; b != nil; b = b.Before {
+		now, err := r.to.Open(ctx, Sender{r.name(), b.History, uint32(len(b.Reached))})
+		if err != nil {
+			return err
+		}
+		if !slices.EqualFunc(now.Positions, b.Reached, func(is, was Position) bool { return is.Next >= was.Next }) {
+			back := *b
+			back.Spec, back.Diverged, back.Reached = r.Spec, nil, nil
+			return r.redefine(r.Call, back)
+		}
+	}
+	return nil
+}
+
+// fetched is the outcome of a read.
+type fetched struct {
+	Query
+	page *Page
+	took time.Duration // 0 if that may include a wait for messages
+	err  error
+}
+
+// fetch begins to read the page that follows the stored positions.
+func (r *runner) fetch(ctx context.Context, stored *Opened, wait time.Duration) <-chan fetched {
+	r.bytes = max(min(r.bytes, stored.Bytes, r.service.pageBytesMax()), 1)
+	q := Query{r.Source, r.adjusted(stored.Positions), r.first, r.bytes, r.KeyPrefix, nil}
+	done := make(chan fetched, 1)
+	go func() {
+		defer close(done)
+		f, began := fetched{Query: q}, time.Now()
+		if f.page, f.err = r.from.Read(ctx, q, wait); wait == 0 {
+			f.took = time.Since(began)
+		}
+		done <- f
+	}()
+	return done
+}
+
+// copyPages keeps one write in flight. While there is a backlog, it reads the next page meanwhile.
+func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) error {
+	next := r.fetch(ctx, stored, 0)
+	defer func() { <-next }() // an end serves one call at a time
+	for waited := false; ; {
+		f := <-next
+		switch {
+		case f.err != nil || ctx.Err() != nil: // a deposed leader may lack messages, and must not call that diverged
+			r.shrink(r.bytes / 4)
+			return f.err
+		case !f.page.answers(f.Query):
+			return nil
+		case f.page.Diverged != nil:
+			stopped := r.body
+			stopped.Reached, stopped.Diverged = stored.Positions, slices.Sorted(slices.Values(f.page.Diverged))
+			return r.redefine(r.Call, stopped)
+		case waited && f.page.Parts == nil && r.Push != "": // the remote may have been restored meanwhile
+			return nil
+		}
+		pg, began := f.page, time.Now()
+		r.update(func(p *progress) { p.positions, p.ranges = f.Positions, pg.Ranges })
+		for i := range pg.Parts {
+			p := &pg.Parts[i]
+			p.Into, p.From = stored.Into[p.Partition], stored.Positions[p.Partition]
+			stored.Positions[p.Partition] = p.To
+		}
+		if r.first++; pg.More {
+			next = r.fetch(ctx, stored, 0)
+		}
+		if err := r.write(ctx, sender, stored, pg); err != nil {
+			return r.refused(pg, err)
+		}
+		r.confirmed(stored, pg, max(f.took, time.Since(began)))
+		if waited = !pg.More; waited {
+			time.Sleep(gatherTime - time.Since(began))
+			next = r.fetch(ctx, stored, idleCheck)
+		}
+	}
+}
+
+func (r *runner) write(ctx context.Context, sender Sender, stored *Opened, pg *Page) error {
+	switch {
+	case pg.Bytes > stored.Bytes:
+		return tooLarge(pg.Bytes, stored.Bytes)
+	case pg.Parts != nil:
+		return r.to.Write(ctx, &Page{Sender: sender, Parts: pg.Parts, Bytes: pg.Bytes, records: pg.records})
+	case r.Pull == "":
+		return nil
+	}
+	now, err := r.to.Open(ctx, sender) // this server's topic may have been deleted during the wait
+	if err == nil && !slices.Equal(now.Positions, stored.Positions) {
+		return problem.PositionMismatch
+	}
+	return err
+}
+
+// confirmed notes that a page has arrived, and fits the size of the next to the line.
+func (r *runner) confirmed(stored *Opened, pg *Page, took time.Duration) {
+	r.update(func(p *progress) { p.positions, p.blocked = r.adjusted(stored.Positions), nil })
+	r.failures = 0
+	r.Count(1, 0)
+	r.Report(broker.RunnerRunning, "")
+	if took > 2*pageTime && r.bytes > pageBytesFirst {
+		r.shrink(pg.Bytes / 2)
+	} else if pg.More && (took < pageTime || r.bytes < pageBytesFirst) {
+		r.bytes = max(r.bytes, 2*pg.Bytes)
+	}
+}
+
+// shrink stops at the first size, because smaller pages do not help on a line whose round trips are long.
+func (r *runner) shrink(bytes int) { r.bytes = min(r.bytes, max(bytes, pageBytesFirst)) }
+
+// refused makes pages smaller after a write has failed. If its messages are the reason, that finds the one to blame.
+func (r *runner) refused(pg *Page, err error) error {
+	parts := slices.DeleteFunc(pg.Parts, func(p Part) bool { return p.Count == 0 })
+	lasting := []error{problem.TooLarge, problem.KeyRequired, problem.LinkCycle, problem.BadPage}
+	if len(parts) == 0 || !slices.ContainsFunc(lasting, func(e error) bool { return errors.Is(err, e) }) {
+		r.shrink(r.bytes / 4)
+		return err
+	}
+	if r.first, r.bytes = parts[0].Partition, pg.Bytes/4; len(parts) > 1 || parts[0].Count > 1 {
+		return nil
+	}
+	return &blocked{parts[0], err}
+}

@@ -1,0 +1,210 @@
+package link
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"ayder/broker"
+	"ayder/broker/eval"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// Local is a topic of this server as one end of a link, whether the link runs here or on a client.
+type Local struct {
+	service *Service
+	call    broker.Copier
+	topic   string
+}
+
+// Local returns a topic as c sees it.
+func (s *Service) Local(c *broker.Call, topic string) Local {
+	return Local{s, broker.Copier{Call: c}, topic}
+}
+
+func rangesOf(t *engine.Topic) (ranges []Range) {
+	for _, p := range broker.Partitions(t) {
+		s := p.Stats()
+		ranges = append(ranges, Range{s.Floor, s.Next})
+	}
+	return ranges
+}
+
+// Read implements end. Without a wait it checks the sum of every position, and else only where it reads.
+func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, error) {
+	t, err := l.call.SealedTopic(l.topic, false)
+	if err != nil {
+		return nil, err
+	}
+	site, err := l.call.Site()
+	if err != nil {
+		return nil, err
+	}
+	pg := &Page{Source: Source{site, t.ID()}, Ranges: rangesOf(t)}
+	if q.TimeMs != nil {
+		offsets, err := l.call.OffsetsAt(broker.Partitions(t), *q.TimeMs)
+		for p, offset := range offsets {
+			pg.Ranges[p.Stream().Partition].Earliest = offset
+		}
+		return pg, err
+	}
+	if !pg.answers(q) {
+		return pg, nil
+	}
+	ctx, cancel := l.service.after(ctx, wait)
+	defer cancel()
+	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
+	s := &scan{Query: q, call: l.call, topic: t, page: pg, at: slices.Clone(q.Positions), checkAll: wait == 0}
+	for {
+		if err := l.call.Offload(s.fill); err != nil {
+			return nil, err
+		}
+		if wait == 0 || pg.Bytes > 0 || pg.More || pg.Diverged != nil {
+			return pg, nil
+		}
+		if pg.Parts != nil { // what the filter leaves out is not worth a request, nor a wake for each message
+			time.Sleep(gatherTime)
+		}
+		if !l.call.Await(ctx, t, offsetsOf(s.at)) {
+			return pg, nil
+		}
+		pg.Ranges, pg.Parts = rangesOf(t), nil
+	}
+}
+
+// answers reports whether the query has described the page's topic as it is.
+func (pg *Page) answers(q Query) bool {
+	return q.Source == pg.Source && len(q.Positions) == len(pg.Ranges)
+}
+
+func offsetsOf(positions []Position) (offsets []uint64) {
+	for _, p := range positions {
+		offsets = append(offsets, p.Next)
+	}
+	return offsets
+}
+
+// packer compresses records in small frames, which stay in the processor's cache.
+type packer struct {
+	zstd *zstd.Encoder
+	open []byte // records that are not compressed yet
+	last []byte // the last one that was read
+	pace broker.Pacer
+}
+
+var packers = sync.Pool{New: func() any {
+	z, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(2*frameBytes), zstd.WithAllLitEntropyCompression(true)) // the options are valid
+	return &packer{zstd: z}
+}}
+
+// scan makes one page.
+type scan struct {
+	Query
+	*packer
+	call     broker.Copier
+	topic    *engine.Topic
+	page     *Page
+	at       []Position
+	checkAll bool
+	scanned  int // bytes
+}
+
+func (s *scan) fill(r broker.Reader) (err error) {
+	s.packer = packers.Get().(*packer)
+	for i := uint32(0); i < s.topic.Partitions() && err == nil; i++ {
+		part := Part{Partition: (s.First%s.topic.Partitions() + i) % s.topic.Partitions()}
+		switch at, end := s.at[part.Partition], s.page.Ranges[part.Partition].Next; {
+		case at.Next > end:
+			s.page.Diverged = append(s.page.Diverged, part.Partition)
+		case s.checkAll || at.Next < end && !s.page.More:
+			err = s.read(r, &part)
+		}
+		if part.To = s.at[part.Partition]; part.To != s.Positions[part.Partition] {
+			s.page.Parts = append(s.page.Parts, part)
+		}
+	}
+	s.flush()
+	packers.Put(s.packer)
+	s.packer = nil
+	return err
+}
+
+func (s *scan) flush() {
+	if len(s.open) > 0 {
+		s.page.records, s.open = s.zstd.EncodeAll(s.open, s.page.records), s.open[:0]
+	}
+}
+
+// read moves a partition's position on. It begins one message early, to see that the position is of this history.
+func (s *scan) read(r broker.Reader, part *Part) error {
+	p, held, at := s.topic.Partition(part.Partition), s.page.Ranges[part.Partition], &s.at[part.Partition]
+	*at = at.skipTo(held.Earliest)
+	began, offset, going := at.Next, at.Next, true
+	if at.Sum != 0 && offset > held.Earliest {
+		offset--
+	}
+	var m record.Record
+	_, err := r.Read(p.Stream(), offset, held.Next, true, func(sec record.Section) bool {
+		if eval.IsGap(&sec) {
+			if offset = min(sec.Base, held.Next); offset > at.Next {
+				at.Next, at.Sum = offset, 0
+			}
+		}
+		if sec.Base > offset {
+			return false
+		}
+		it, before := sec.Records(), at.Next
+		for it.Skip(int(offset - sec.Base)); going && offset < held.Next && it.Read(&m); offset++ {
+			going = s.take(part, offset, &m)
+		}
+		if at.Next > before {
+			at.Sum = sumOf(s.last)
+		}
+		return going
+	})
+	for _, g := range s.call.Engine.Gaps(p.Stream(), began) { // unlike compaction, a repair loses what it takes out
+		at.Lost += min(g.Next, at.Next) - min(max(g.First, began), at.Next)
+	}
+	switch {
+	case err != nil || !going || offset >= held.Next:
+		return err
+	case offset < p.Floor(): // the next page counts what retention has just deleted
+		s.page.More = true
+		return nil
+	}
+	return s.call.Broker().WhyMissing(p.Stream(), offset)
+}
+
+// take checks, copies or leaves out one message, and reports whether the scan goes on.
+func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
+	s.pace.Step()
+	m.HasIdem, m.Idem, m.IsDelay, m.Letter = false, nil, false, false // these mean something only in their own log
+	pg, at := s.page, &s.at[part.Partition]
+	if offset < at.Next {
+		if s.last = m.AppendTo(s.last[:0]); sumOf(s.last) != at.Sum {
+			pg.Diverged = append(pg.Diverged, part.Partition)
+			return false
+		}
+		return true
+	}
+	if pg.More = pg.More || pg.Bytes > 0 && pg.Bytes+m.Size() > s.Bytes || s.scanned > scanBytesMax; pg.More {
+		return false
+	}
+	s.last = m.AppendTo(s.last[:0])
+	at.Next, s.scanned = offset+1, s.scanned+len(s.last)
+	if bytes.HasPrefix(m.Key, []byte(s.KeyPrefix)) {
+		if part.Count++; part.Count == 1 {
+			part.Offset = offset
+		}
+		if s.open, pg.Bytes = append(s.open, s.last...), pg.Bytes+len(s.last); len(s.open) >= frameBytes {
+			s.flush()
+		}
+	}
+	return true
+}

@@ -1,0 +1,73 @@
+package link
+
+import (
+	"ayder/broker"
+	"ayder/engine"
+)
+
+// Status is a link and how it is doing. Only the leader knows it.
+type Status struct {
+	State         string `json:"state"` // running, paused, waiting, blocked or diverged
+	Reason        string `json:"reason,omitempty"`
+	Lag           uint64 `json:"lag"`
+	Lost          uint64 `json:"lost"`
+	LastContactMs uint64 `json:"last_contact_ms,omitempty"`
+	Name          string `json:"name"`
+	Spec
+}
+
+// Status describes a link.
+func (s *Service) Status(b *broker.Broker, d *engine.Definition) Status {
+	l, runner := s.linkOf(b.Engine(), d), b.RunnerStatus(d)
+	known := l.known()
+	st := Status{State: string(runner.State), Reason: runner.Reason, LastContactMs: runner.LastSuccessMs}
+	st.Name, st.Spec = d.Name, l.Spec
+	switch st.Lag, st.Lost = l.figures(known); {
+	case l.Diverged != nil:
+		st.State, st.Reason = "diverged", l.divergence()
+	case known.blocked != nil:
+		st.State, st.Reason = "blocked", known.blocked.Error()
+	case runner.State == broker.RunnerFailing:
+		st.State = "waiting"
+	case known.positions == nil && !l.Paused:
+		st.State, st.Reason = "waiting", l.Remote+": no contact yet"
+	}
+	return st
+}
+
+// figures counts what is left to copy, and what never will be. Until the destination has been heard, all that the
+// source holds may be left, and what it has deleted may have been copied.
+func (l *link) figures(known progress) (lag, lost uint64) {
+	n := max(len(known.ranges), len(l.Start), len(l.Reached))
+	stored, ranges := make([]Position, n), make([]Range, n)
+	copy(ranges, known.ranges)
+	copy(stored, known.positions)
+	copy(stored, l.Reached)
+	for i, at := range l.adjusted(stored) {
+		held := ranges[i]
+		if lag += held.Next - min(max(at.Next, held.Earliest), held.Next); known.positions != nil {
+			at = at.skipTo(held.Earliest)
+		}
+		lost += at.Lost
+	}
+	return lag, lost
+}
+
+// Needs implements engine.Needs for the links that push t. Each needs the last message that it has copied too, by which
+// it recognises its position.
+func (s *Service) Needs(e *engine.Engine, t *engine.Topic) (all [][]uint64) {
+	for _, d := range e.Definitions().All() {
+		if d.Kind != Kind || d.Topic != t.Name() || s.linkOf(e, d).Push == "" {
+			continue
+		}
+		offsets := make([]uint64, t.Partitions())
+		if l := s.linkOf(e, d); l.Source.Topic == t.ID() {
+			copy(offsets, offsetsOf(l.known().positions))
+		}
+		for i := range offsets {
+			offsets[i] -= min(offsets[i], 1)
+		}
+		all = append(all, offsets)
+	}
+	return all
+}

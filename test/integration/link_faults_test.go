@@ -1,0 +1,282 @@
+package integration
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/aof/aoftest"
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+var linkSeed = flag.Uint64("link-seed", 1, "chooses the faults of TestLinksThroughFaults")
+
+// linkTrial numbers the messages of a source, and follows the destination. A message's time is its number too.
+type linkTrial struct {
+	*linkRig
+	random *rand.Rand
+	batch  int
+
+	laneOf  []int   // by number: the partition of the source, which for a clone is -1
+	history [][]int // the numbers that the source has had, by partition and offset
+	floors  map[int]int
+	forked  int    // the first number after the source was last restored, wiped or cloned; 0 once that is settled
+	excused uint64 // of the link's losses, those of an earlier source
+
+	read    []uint64 // offsets in the destination
+	arrived map[int]bool
+	last    map[int][2]int // by lane: the number, and the partition of the destination
+	stops   int
+}
+
+// Every message arrives once and in order, or is counted as lost. The link stops only after its source has forked, and
+// is then resumed from the time of the fork.
+func TestLinksThroughFaults(t *testing.T) {
+	testkit.Slow(t)
+	for i, name := range []string{"push", "pull", "push between clusters", "pull between clusters"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			x := &linkTrial{linkRig: startLinkRig(t, []string{pushLink, pullLink}[i%2], 1+i/2*2)}
+			x.random, x.line.random = rand.New(rand.NewPCG(*linkSeed, uint64(i))), rand.New(rand.NewPCG(*linkSeed, 9))
+			x.batch, x.laneOf = testkit.BriefOrLong(200, 1000), []int{0}
+			x.line.faulty.Store(true)
+			x.newSource()
+			x.newDestination()
+			x.define("")
+			x.settle()
+			faults := []func(){
+				func() { x.kill(x.source) }, func() { x.kill(x.destination) },
+				x.growSource, x.growDestination, x.overtake,
+			}
+			if x.edge.cluster == nil || testkit.Long() {
+				faults = append(faults, x.restoreSource, x.restoreDestination, x.wipeSource, x.wipeDestination)
+			}
+			if name == "push" {
+				faults = append(faults, x.clone)
+			}
+			done := 0
+			for ; len(x.laneOf) <= testkit.BriefOrLong(1, 250_000); done += len(faults) {
+				for _, n := range x.random.Perm(len(faults)) {
+					x.produce()
+					faults[n]()
+				}
+			}
+			x.settle()
+			x.line.mu.Lock()
+			defer x.line.mu.Unlock()
+			t.Logf("seed %d: %d messages, %d faults of servers, %d stops; of the line: %v",
+				*linkSeed, len(x.laneOf)-1, done, x.stops, x.line.faults)
+		})
+	}
+}
+
+func (x *linkTrial) newSource() {
+	x.source.createTopic("from", 2)
+	x.history, x.floors = make([][]int, 2), map[int]int{}
+}
+
+func (x *linkTrial) newDestination() {
+	x.read = make([]uint64, 1+x.random.IntN(3))
+	x.destination.createTopic("to", len(x.read))
+	x.reread()
+}
+
+func (x *linkTrial) reread() {
+	clear(x.read)
+	x.arrived, x.last = map[int]bool{0: true}, map[int][2]int{}
+}
+
+func (x *linkTrial) produceOn(s *linkSite, lane int) (numbers []int) {
+	var lines strings.Builder
+	for range 1 + x.random.IntN(x.batch) {
+		fmt.Fprintf(&lines, `{"value":%d,"ts_ms":%[1]d}`+"\n", len(x.laneOf))
+		numbers, x.laneOf = append(numbers, len(x.laneOf)), append(x.laneOf, lane)
+	}
+	const target = "/broker/topics/from/produce-ndjson?envelope=1&partition=%d&idempotency_key=%d"
+	s.must("POST", fmt.Sprintf(target, max(lane, 0), len(x.laneOf)), lines.String())
+	return numbers
+}
+
+func (x *linkTrial) produce() {
+	for range 6 {
+		p := x.random.IntN(len(x.history))
+		x.history[p] = append(x.history[p], x.produceOn(x.source, p)...)
+		time.Sleep(time.Duration(x.random.IntN(10)) * time.Millisecond) // so that faults meet the link at any point
+	}
+}
+
+// follow reads what is new at the destination.
+func (x *linkTrial) follow() {
+	for p := range x.read {
+		for more := true; more; {
+			var page struct{ Messages []struct{ Value string } }
+			target := fmt.Sprintf("/broker/consume/to/g/%d?consistency=leader&limit=1000&offset=%d", p, x.read[p])
+			testkit.Must(x.t, x.destination.must("GET", target, "").JSON(&page))
+			for _, m := range page.Messages {
+				n, _ := strconv.Atoi(m.Value)
+				last, lane := x.last[x.laneOf[n]], x.laneOf[n]
+				if x.arrived[n] || last[0] > 0 && (n < last[0] || p != last[1]) {
+					x.t.Fatalf("message %q is in partition %d after %v; twice: %v", m.Value, p, last, x.arrived[n])
+				}
+				x.arrived[n], x.last[lane] = true, [2]int{n, p}
+			}
+			x.read[p], more = x.read[p]+uint64(len(page.Messages)), len(page.Messages) > 0
+		}
+	}
+}
+
+func (x *linkTrial) missing(numbers []int) uint64 {
+	return uint64(len(slices.DeleteFunc(slices.Clone(numbers), func(n int) bool { return x.arrived[n] })))
+}
+
+// resume is the operator of a link that has diverged. The call fails if the line does, and is then made again.
+func (x *linkTrial) resume(edge *linkSite) {
+	if st := edge.status(); st.State == "diverged" && x.forked == 0 {
+		x.t.Fatalf("the link has stopped without a fork: %+v", st)
+	} else if st.State == "diverged" &&
+		edge.ask("POST", linkPath+"/resume", fmt.Sprintf(`{"from_ts_ms":%d}`, x.forked)).Status == 200 {
+		x.stops++
+	}
+}
+
+// settle waits until exactly those messages are missing that the link counts as lost.
+func (x *linkTrial) settle() {
+	x.t.Helper()
+	if !testkit.Within(time.Minute, func() bool {
+		x.resume(x.edge)
+		st := x.edge.status()
+		x.follow()
+		return st.State == "running" && st.Lag == 0 && x.missing(slices.Concat(x.history...))+x.excused == st.Lost
+	}) {
+		x.t.Fatalf("%d missing, %d excused: %+v", x.missing(slices.Concat(x.history...)), x.excused, x.edge.status())
+	}
+	x.forked = 0
+}
+
+func (x *linkTrial) kill(s *linkSite) {
+	if s.cluster == nil {
+		s.reboot(func(_ int, left *aoftest.MemFS) *aoftest.MemFS { return left })
+		return
+	}
+	leader := s.cluster.Leader()
+	s.cluster.Crash(leader)
+	x.produce()
+	s.cluster.Start(leader)
+	s.cluster.Lead(s.cluster.Follower())
+}
+
+func (x *linkTrial) growSource() {
+	x.history = append(x.history, nil)
+	x.source.must("POST", "/broker/topics/from/partitions", fmt.Sprintf(`{"partitions":%d}`, len(x.history)))
+}
+
+func (x *linkTrial) growDestination() {
+	x.read = append(x.read, 0)
+	x.destination.must("POST", "/broker/topics/to/partitions", fmt.Sprintf(`{"partitions":%d}`, len(x.read)))
+}
+
+// overtake deletes most of a partition during an outage.
+func (x *linkTrial) overtake() {
+	x.line.down.Store(true)
+	x.produce()
+	p := x.random.IntN(len(x.history))
+	x.floors[p] = max(len(x.history[p])-10, 0)
+	x.source.must("POST", "/broker/delete-before",
+		fmt.Sprintf(`{"topic":"from","partition":%d,"before_offset":%d}`, p, x.floors[p]))
+	x.line.down.Store(false)
+}
+
+// offline runs f while nothing is on its way.
+func (x *linkTrial) offline(f func()) {
+	x.line.down.Store(true)
+	x.line.forget()
+	f()
+	x.line.down.Store(false)
+}
+
+// fork gives every partition new messages, so that only their sums may tell the histories apart.
+func (x *linkTrial) fork() {
+	x.forked = len(x.laneOf)
+	for p := range x.history {
+		x.history[p] = append(x.history[p], x.produceOn(x.source, p)...)
+	}
+	x.produce()
+}
+
+func (x *linkTrial) restoreSource() {
+	disks, history := x.source.backup(), slices.Clone(x.history)
+	if x.produce(); x.random.IntN(3) > 0 {
+		x.settle()
+	}
+	x.offline(func() {
+		x.source.restore(disks)
+		x.history = history
+		x.fork()
+	})
+	x.settle()
+}
+
+func (x *linkTrial) restoreDestination() {
+	disks := x.destination.backup()
+	x.produce()
+	x.settle()
+	x.destination.restore(disks)
+	x.reread()
+}
+
+func (x *linkTrial) wipeSource() {
+	x.settle()
+	x.offline(func() {
+		x.source.wipe()
+		x.newSource()
+		x.fork()
+		x.define("")
+	})
+	if x.excused = 0; x.source == x.centre {
+		x.excused = x.await("diverged").Lost
+	}
+	x.settle()
+}
+
+func (x *linkTrial) wipeDestination() {
+	x.settle()
+	x.offline(func() {
+		x.destination.wipe()
+		x.newDestination()
+		x.define("")
+	})
+	if x.excused = 0; x.destination == x.edge { // the link is new, and owes nothing that was deleted before
+		for p, floor := range x.floors {
+			clear(x.history[p][:floor])
+		}
+	}
+	x.settle()
+}
+
+// clone has two edges send the same backlog, and then each its own messages.
+func (x *linkTrial) clone() {
+	twin := &linkSite{t: x.t, machines: []*servertest.Server{servertest.New(x.t, x.edge.machines[0].Options)}}
+	x.offline(func() {
+		x.produce()
+		twin.restore(x.edge.backup())
+	})
+	x.settle()
+	var own []int
+	x.offline(func() {
+		x.fork()
+		own = x.produceOn(twin, -1)
+	})
+	testkit.Eventually(x.t, "the clone's messages", func() bool {
+		x.resume(twin)
+		x.follow()
+		return x.missing(own) == 0
+	})
+	testkit.Must(x.t, twin.machines[0].Kill())
+	x.settle()
+}

@@ -1,0 +1,239 @@
+package integration
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ayder/aof/aoftest"
+	"ayder/internal/testkit"
+	"ayder/link"
+	"ayder/server/servertest"
+)
+
+const (
+	linkPath = "/broker/links/l"
+	pushLink = `{"remote":"centre","push":"from","into":"to"`
+	pullLink = `{"remote":"centre","pull":"from","into":"to"`
+)
+
+// linkSite is one side of a link: a single node, or a cluster.
+type linkSite struct {
+	t        *testing.T
+	machines []*servertest.Server
+	cluster  *servertest.Cluster // or nil
+}
+
+func startLinkSite(t *testing.T, nodes int, args ...string) *linkSite {
+	s, o := &linkSite{t: t}, servertest.Options{Args: args}
+	if nodes == 1 {
+		s.machines = append(s.machines, servertest.Start(t, o))
+		return s
+	}
+	s.cluster = servertest.StartCluster(t, nodes, o)
+	for _, n := range s.cluster.Nodes {
+		s.machines = append(s.machines, s.cluster.Machine(n))
+	}
+	return s
+}
+
+func (s *linkSite) ask(method, target, body string) testkit.Response {
+	s.t.Helper()
+	if s.cluster != nil {
+		return s.cluster.Do(method, target, []byte(body))
+	}
+	r, err := testkit.Ask(s.machines[0].Addr, method, target, []byte(body))
+	testkit.Must(s.t, err)
+	return r
+}
+
+func (s *linkSite) must(method, target, body string) *testkit.Response {
+	s.t.Helper()
+	r := s.ask(method, target, body)
+	testkit.Must(s.t, testkit.Succeeded(r, nil))
+	return &r
+}
+
+func (s *linkSite) createTopic(name string, partitions int) {
+	s.must("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":%d}`, name, partitions))
+}
+
+func (s *linkSite) status() (st link.Status) {
+	testkit.Must(s.t, s.must("GET", linkPath, "").JSON(&st))
+	return st
+}
+
+// reboot cuts the power of all nodes, and starts each on the disk that swap returns.
+func (s *linkSite) reboot(swap func(node int, left *aoftest.MemFS) *aoftest.MemFS) {
+	for i, m := range s.machines {
+		testkit.Must(s.t, m.PowerCut())
+		m.SetDisk(swap(i, m.Disk()))
+	}
+	if s.cluster == nil {
+		s.machines[0].Start()
+	} else {
+		s.cluster.Start(s.cluster.Nodes...)
+	}
+}
+
+func (s *linkSite) backup() (disks []*aoftest.MemFS) {
+	s.reboot(func(_ int, left *aoftest.MemFS) *aoftest.MemFS {
+		disks = append(disks, left.Clone())
+		return left
+	})
+	return disks
+}
+
+func (s *linkSite) restore(disks []*aoftest.MemFS) {
+	s.reboot(func(node int, _ *aoftest.MemFS) *aoftest.MemFS { return disks[node] })
+}
+
+func (s *linkSite) wipe() {
+	s.reboot(func(int, *aoftest.MemFS) *aoftest.MemFS { return aoftest.NewMemFS(1) })
+}
+
+// badLine is the network between an edge and the nodes of its centre.
+type badLine struct {
+	down, faulty, portal atomic.Bool
+	rate                 atomic.Int64 // bytes a second; 0: any
+	requests, bytes      atomic.Int64
+	transport            http.Transport
+	writing              sync.RWMutex // is read-locked while a write is on its way
+
+	mu     sync.Mutex
+	random *rand.Rand
+	sent   []func() // each repeats a write
+	faults map[string]int
+}
+
+// forget returns once no earlier write can arrive any more.
+func (l *badLine) forget() {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	l.sent = nil
+}
+
+// choose decides what happens to a request. If it is a write, again repeats it.
+func (l *badLine) choose(again func()) (fault string, replay func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	faults := []string{"cut", "drop", "tear", "slow"}
+	if again != nil && l.faulty.Load() {
+		l.sent, faults = append(l.sent[max(len(l.sent)-8, 0):], again), append(faults, "replay", "replay")
+		replay = l.sent[l.random.IntN(len(l.sent))]
+	}
+	if l.faulty.Load() && l.random.IntN(4) == 0 {
+		fault = faults[l.random.IntN(len(faults))]
+		l.faults[fault]++
+	}
+	return fault, replay
+}
+
+func (l *badLine) carry(bytes int, slow bool) {
+	if l.bytes.Add(int64(bytes)); slow {
+		time.Sleep(min(time.Duration(bytes)*time.Second/10_000, 100*time.Millisecond))
+	} else if rate := l.rate.Load(); rate > 0 {
+		time.Sleep(time.Duration(bytes) * time.Second / time.Duration(rate))
+	}
+}
+
+func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
+	ctx, isWrite := r.Context(), !strings.HasSuffix(r.URL.Path, "-read")
+	body, err := io.ReadAll(r.Body)
+	send := func() (*http.Response, []byte, error) {
+		q, _ := http.NewRequestWithContext(ctx, r.Method, "http://"+addr+r.RequestURI, bytes.NewReader(body))
+		q.Header = r.Header
+		a, err := l.transport.RoundTrip(q)
+		if err != nil {
+			return nil, nil, err
+		}
+		defer a.Body.Close()
+		answer, err := io.ReadAll(a.Body)
+		return a, answer, err
+	}
+	var again func()
+	if l.requests.Add(1); isWrite && err == nil {
+		l.writing.RLock()
+		defer l.writing.RUnlock()
+		ctx, again = context.Background(), func() { _, _, _ = send() }
+	}
+	if err != nil || l.down.Load() {
+		panic(http.ErrAbortHandler)
+	}
+	fault, replay := l.choose(again)
+	switch l.carry(len(body), fault == "slow"); {
+	case l.portal.Load():
+		fmt.Fprint(w, `{"ok":true}`)
+		return
+	case fault == "cut":
+		panic(http.ErrAbortHandler)
+	case fault == "replay":
+		var beside sync.WaitGroup
+		beside.Go(replay)
+		defer beside.Wait()
+	}
+	a, answer, err := send()
+	if l.carry(len(answer), fault == "slow"); err != nil || fault == "drop" || l.down.Load() {
+		panic(http.ErrAbortHandler)
+	}
+	maps.Copy(w.Header(), a.Header)
+	if w.WriteHeader(a.StatusCode); fault == "tear" {
+		answer = answer[:len(answer)/2]
+	}
+	_, _ = w.Write(answer)
+}
+
+// linkRig is an edge and a centre. The link "l" is to copy the topic "from" of the source into "to" of the destination.
+type linkRig struct {
+	t                                 *testing.T
+	edge, centre, source, destination *linkSite
+	line                              *badLine
+	spec                              string // without its closing brace
+}
+
+func startLinkRig(t *testing.T, spec string, nodes int, args ...string) *linkRig {
+	r := &linkRig{t: t, spec: spec, centre: startLinkSite(t, nodes, args...), line: &badLine{faults: map[string]int{}}}
+	var urls []string
+	for _, m := range r.centre.machines {
+		addr := m.Addr
+		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+			r.line.serve(w, q, addr)
+		}))
+		t.Cleanup(proxy.Close)
+		urls = append(urls, proxy.URL)
+	}
+	token := filepath.Join(t.TempDir(), "token")
+	testkit.Must(t, os.WriteFile(token, []byte("dev"), 0o600))
+	remotes := testkit.MustPushFlags(t, "centre "+strings.Join(urls, ",")+" token-file="+token)[0]
+	r.edge = startLinkSite(t, nodes, append(args, remotes)...)
+	if r.source, r.destination = r.edge, r.centre; spec == pullLink {
+		r.source, r.destination = r.centre, r.edge
+	}
+	return r
+}
+
+func (r *linkRig) define(more string) { r.edge.must("PUT", linkPath, r.spec+more+"}") }
+
+// await waits for a state, lag and loss, such as "running 0 0".
+func (r *linkRig) await(want string) (st link.Status) {
+	r.t.Helper()
+	if !testkit.Within(time.Minute, func() bool {
+		st = r.edge.status()
+		return strings.HasPrefix(fmt.Sprint(st.State, " ", st.Lag, st.Lost), want)
+	}) {
+		r.t.Fatalf("the link is %+v, want %s", st, want)
+	}
+	return st
+}
