@@ -1,0 +1,23 @@
+"""Client for Ayder, the durable event log. Client blocks, and AsyncClient is for asyncio."""
+
+from ._blocking import Client
+from ._client import AsyncClient
+from ._errors import AyderError, CasMismatchError, Reject, ServerError, UnavailableError, UncertainError
+from ._values import Change, Entry, Job, Message, Position, Record
+
+__all__ = [
+    "AsyncClient",
+    "AyderError",
+    "CasMismatchError",
+    "Change",
+    "Client",
+    "Entry",
+    "Job",
+    "Message",
+    "Position",
+    "Record",
+    "Reject",
+    "ServerError",
+    "UnavailableError",
+    "UncertainError",
+]

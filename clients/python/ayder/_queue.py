@@ -1,0 +1,84 @@
+"""A worker of a queue group."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+
+from ._cluster import cancel
+from ._errors import AyderError, Reject, ServerError
+from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Call, Transport, log, path_of
+from ._values import Job, record_fields, to_ms
+
+REASON_LENGTH_MAX = 256
+
+
+@dataclass
+class Worker:
+    transport: Transport
+    topic: str
+    group: str
+    handler: Callable[[Job], Awaitable[object]]
+    lease: float
+    stopping: bool = False
+
+    async def run(self, concurrency: int) -> None:
+        if concurrency < 1:
+            raise ValueError("concurrency must be at least 1")
+        slots = [asyncio.create_task(self._take_jobs()) for _ in range(concurrency)]
+        try:
+            failed, _ = await asyncio.wait(slots, return_when=asyncio.FIRST_COMPLETED)
+            failed.pop().result()
+        finally:
+            self.stopping = True
+            await cancel(*slots)
+
+    async def _take_jobs(self) -> None:
+        query = {"wait_ms": to_ms(POLL_SECONDS), "lease_ms": to_ms(self.lease)}
+        while not self.stopping:  # A handler may outlast the cancellation.
+            taken = await self.transport.do(Call("POST", self._path("take"), query, wait=POLL_SECONDS))
+            for fields in taken["messages"]:
+                job = Job(attempt=fields["attempt"], **record_fields(self.topic, fields))
+                await self._handle(job, fields["receipt"])
+
+    async def _handle(self, job: Job, receipt: str) -> None:
+        renewal = asyncio.create_task(self._renew(receipt))
+        verdict, reason = "release", None
+        try:
+            await self.handler(job)
+            verdict = "ack"
+        except Reject as error:
+            verdict, reason = "reject", str(error)[:REASON_LENGTH_MAX] or None
+        except Exception as error:
+            log.exception("job %s/%d/%d has failed in attempt %d", job.topic, job.partition, job.offset, job.attempt)
+            verdict, reason = "nack", repr(error)[:REASON_LENGTH_MAX]
+        finally:
+            renewal.cancel()
+            telling = asyncio.create_task(self._tell(verdict, receipt=receipt, reason=reason))
+            try:
+                if not self.stopping:
+                    await asyncio.shield(telling)
+            finally:
+                await asyncio.wait([telling], timeout=CLEANUP_SECONDS)
+                await cancel(telling, renewal)
+
+    async def _renew(self, receipt: str) -> None:
+        while True:
+            await asyncio.sleep(self.lease / 3)
+            with suppress(AyderError):  # A late renewal still counts, unless the job has been handed out again.
+                if not await self._tell("extend", receipt=receipt, lease_ms=to_ms(self.lease)):
+                    log.warning("a running job of %s has lost its lease", self.topic)
+                    return
+
+    async def _tell(self, verb: str, **query: object) -> bool:
+        """Returns False for a stale receipt, which is also what a repeated verdict gets."""
+        try:
+            await self.transport.do(Call("POST", self._path(verb), query))
+        except ServerError as error:
+            if error.code != "stale_receipt":
+                raise
+            return False
+        return True
+
+    def _path(self, verb: str) -> str:
+        return path_of("broker", "queues", self.topic, self.group, verb)

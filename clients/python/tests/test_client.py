@@ -1,0 +1,157 @@
+"""Runs against the proxy of test/clients/faults_test.go, where the name of a topic or namespace chooses a fault."""
+
+import asyncio
+import os
+import signal
+import ssl
+import time
+import unittest
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
+from typing import Any
+
+import ayder
+
+SERVER = os.environ["AYDER_SERVER"]
+BINARY = bytes(range(256))
+HUGE = 9_007_199_254_740_993
+
+
+def connect(servers: str = SERVER, timeout: float = 120) -> ayder.Client:
+    tls = ssl.create_default_context(cafile=os.environ["CA_FILE"])
+    return ayder.Client(servers, token="dev", timeout=timeout, retry_for=120, tls=tls)
+
+
+def wait_until(condition: Callable[[], object]) -> None:
+    while not condition():
+        time.sleep(0.02)
+
+
+class ClientTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.client = self.enterContext(connect())
+
+    def requests(self, text: str) -> Any:
+        return self.client.request("GET", f"/requests?with={text}")
+
+    def fill(self, topic: str, *values: str) -> None:
+        self.client.produce_batch(topic, [ayder.Message(v) for v in values], partition=0)
+
+    def test_messages_come_back_as_they_were(self) -> None:
+        sent: list[tuple[bytes | None, bytes | None, dict[str, bytes]]] = [
+            (BINARY * 2000, BINARY, {"raw": BINARY, "text": b"a"}),
+            ("\ufeffä\n\n\u2028".encode(), b"k", {"own_b64": b"YQ=="}),
+            (b"", None, {}),
+            (None, b"gone", {}),
+        ]
+        positions = self.client.produce_batch("values", [ayder.Message(v, key=k, headers=h) for v, k, h in sent])
+        for records in (self.client.follow("values"), self.client.consume("values", "a/b c")):
+            got = {(r.partition, r.offset): (r.value, r.key, r.headers) for r in islice(records, len(sent))}
+            self.assertEqual([got[p] for p in positions], sent)
+        self.assertEqual(next(self.client.follow("values", key=BINARY)).key, BINARY)
+
+    def test_a_retried_message_is_stored_once(self) -> None:
+        with connect(timeout=0.5) as client:
+            for topic in ("lost", "limited", "silent", "redirected"):
+                self.assertEqual([client.produce(topic, "x", partition=0).offset for _ in range(2)], [0, 1])
+
+    def test_a_slow_leader_is_waited_for(self) -> None:
+        with connect(f"{os.environ['ABSENT']},{SERVER}") as client:
+            self.assertGreater(client.put("slow", "k", "v", cas=0), 0)
+
+    def test_a_write_without_a_key_is_not_repeated(self) -> None:
+        self.assertRaises(ayder.UncertainError, self.client.put, "lost-cas", "k", "v", cas=0)
+        self.assertEqual(self.requests("lost-cas"), 1)
+        self.client.request("POST", "/broker/topics", {"name": "lost-rocket", "mode": "rocket", "partitions": 1})
+        self.assertRaises(ayder.UncertainError, self.client.produce, "lost-rocket", "x")
+        self.assertEqual(self.client.produce("lost-rocket", "y").offset % 2**32, 1)
+
+    def test_keys(self) -> None:
+        key = "a b+?%/../ä/meta"
+        self.assertIsNone(self.client.get("keys", key))
+        cas = self.client.put("keys", key, BINARY, cas=0)
+        self.assertRaises(ayder.CasMismatchError, self.client.put, "keys", key, "x", cas=0)
+        self.assertEqual(self.client.get("keys", key), (BINARY, cas))
+        changes = self.client.watch("keys", prefix="a b+")
+        self.assertEqual([c.value or c.kind for c in islice(changes, 3)], ["reset", BINARY, "synced"])
+        self.client.delete("keys", key, cas=cas)
+        self.assertEqual(next(changes), ayder.Change("delete", key.encode(), None, cas + 1))
+        self.assertEqual(self.client.get("huge", "k"), (b"", HUGE))
+
+    def test_streams_resume_after_a_torn_event(self) -> None:
+        values = [letter * 600 for letter in "abc"]
+        self.fill("torn", *values)
+        records = list(islice(self.client.follow("torn"), 3))
+        self.assertEqual([r.text for r in records], values)
+        self.assertEqual(next(self.client.follow("torn", cursor=records[1].cursor)), records[2])
+        self.client.request("POST", "/broker/delete-before", {"topic": "torn", "partition": 0, "before_offset": 2})
+        with self.assertRaisesRegex(ayder.ServerError, "410 cursor_gone") as gone:
+            next(self.client.follow("torn", cursor=records[0].cursor))
+        self.assertEqual(next(self.client.follow("torn", cursor=gone.exception.details["earliest_cursor"])).offset, 2)
+
+        for value in values[:2]:
+            self.client.put("torn", value[0], value[:450])
+        kinds = [c.kind for c in islice(self.client.watch("torn"), 6)]
+        self.assertEqual(kinds, ["reset", "put", "reset", "put", "put", "synced"])
+
+    def test_closing_commits_only_what_was_handled(self) -> None:
+        self.fill("half", "a", "b", "c")
+        with connect() as client:
+            records = client.consume("half", "half", session=300)
+            self.assertEqual([next(records).text, next(records).text], ["a", "b"])
+        self.assertEqual(next(self.client.consume("half", "half")).text, "b")
+        self.assertRaisesRegex(ayder.AyderError, "closed", client.get, "a", "b")
+
+    def test_a_busy_member_sends_heartbeats_and_rejoins(self) -> None:
+        self.fill("busy", "a", "b")
+        records = self.client.consume("busy", "busy", session=3)
+        next(records)
+        for member in self.client.request("GET", "/broker/groups/busy")["members"]:
+            self.client.request("POST", "/broker/groups/busy/leave", {"member": member["member"]})
+        before = self.requests("busy/heartbeat")
+        wait_until(lambda: self.requests("busy/heartbeat") >= before + 2)
+        self.assertEqual(next(records).text, "a")
+
+    def test_ctrl_c_lets_a_job_finish_under_its_lease(self) -> None:
+        def handler(_: ayder.Job) -> None:
+            os.kill(os.getpid(), signal.SIGINT)
+            wait_until(lambda: self.requests("long/g/extend") >= 2)
+
+        self.fill("long", "a")
+        self.assertRaises(KeyboardInterrupt, self.client.work, "long", "g", handler, lease=0.3)
+        self.assertEqual(self.client.request("GET", "/broker/queues/long/g")["totals"]["acked"], 1)
+
+    def test_closing_ends_other_threads(self) -> None:
+        with ThreadPoolExecutor() as threads, connect() as client:
+            worker = threads.submit(client.work, "idle", "g", print)
+            consumer = threads.submit(lambda: list(client.consume("idle", "idle")))
+            wait_until(lambda: self.requests("idle/g/take") and self.requests("idle/poll"))
+        self.assertEqual((worker.result(), consumer.result(), self.requests("idle/leave")), (None, [], 1))
+
+    def test_cancelling_gives_a_job_back(self) -> None:
+        async def first_attempt() -> int:
+            async def handler(job: ayder.Job) -> None:
+                attempt.set_result(job.attempt)
+                await asyncio.Event().wait()
+
+            tls = ssl.create_default_context(cafile=os.environ["CA_FILE"])
+            attempt = asyncio.Future[int]()
+            async with ayder.AsyncClient(SERVER, token="dev", tls=tls) as client, asyncio.TaskGroup() as tasks:
+                worker = tasks.create_task(client.work("cancel", "g", handler, lease=600))
+                await attempt
+                worker.cancel()
+            self.assertEqual(asyncio.all_tasks(), {asyncio.current_task()})
+            return attempt.result()
+
+        self.fill("cancel", "a")
+        self.assertEqual([asyncio.run(first_attempt()) for _ in range(2)], [1, 1])
+
+    def test_mistakes_are_named(self) -> None:
+        self.assertRaisesRegex(ValueError, "http://host:port", ayder.Client, "")
+        self.assertRaisesRegex(ValueError, "empty", self.client.get, "keys", "")
+        self.assertRaises(TypeError, self.client.produce, "t", 7)
+        self.assertRaisesRegex(ayder.ServerError, "400", self.client.work, "t", "no name", print)
+        self.assertRaisesRegex(ayder.ServerError, "unknown_topic", next, self.client.follow("none"))
+        with ayder.Client(SERVER) as client:
+            self.assertRaisesRegex(ayder.UnavailableError, "certificate", client.get, "a", "b")
