@@ -1,0 +1,184 @@
+import { hasCode, ServerError } from "./errors.js";
+import { Member } from "./group.js";
+import { type Handler, Worker, type WorkOptions } from "./queue.js";
+import { type ClientOptions, pathOf, Transport } from "./transport.js";
+import type { Abortable, Change, Data, Entry, Message, Position, StoredRecord } from "./values.js";
+import * as wire from "./values.js";
+
+/** The leader answers an id that no change has with the current state. */
+const noEvent = String(1n << 62n);
+
+export interface ProduceOptions extends Abortable {
+  partition?: number;
+  /** Names the event, such as "order-17-paid", so that the call itself can be repeated. The default is random. */
+  idempotencyKey?: string;
+}
+
+export interface ConsumeOptions extends Abortable {
+  /** How long a member that has died keeps its partitions. The default is 10 seconds. */
+  sessionMs?: number;
+}
+
+export interface FollowOptions extends Abortable {
+  /** The default is "earliest". */
+  start?: "earliest" | "latest";
+  /** Continues after the record that had it. */
+  cursor?: string;
+  key?: string;
+  keyPrefix?: string;
+  /** Only messages with this header, as "name:value". */
+  header?: string;
+}
+
+export interface PutOptions extends Abortable {
+  /** The key must have this cas, or for 0n must not exist. */
+  cas?: bigint;
+  ttlMs?: number;
+}
+
+export interface RequestOptions extends Abortable {
+  headers?: Record<string, string>;
+  /** The call may be sent again after an unknown outcome, as a GET always may. */
+  idempotent?: boolean;
+}
+
+interface Stored {
+  partition: number;
+  first_offset: wire.Int64;
+  partitions?: number[];
+  offsets?: wire.Int64[];
+  sealed: boolean;
+}
+
+/** A client of one server or cluster, for any number of concurrent calls. It needs no closing. */
+export class Client {
+  readonly #transport: Transport;
+  readonly #rocketTopics = new Set<string>();
+
+  /** `servers` are the URLs of all nodes, in an array or separated by commas. */
+  constructor(servers: string | readonly string[], options: ClientOptions = {}) {
+    this.#transport = new Transport(typeof servers === "string" ? servers.split(",") : servers, options);
+  }
+
+  /** Stores a message once, however often it has to be sent. */
+  async produce(
+    topic: string,
+    value: Data | null,
+    options: Omit<Message, "value"> & ProduceOptions = {},
+  ): Promise<Position> {
+    const stored = await this.#append(topic, wire.envelope({ ...options, value }), options);
+    return { partition: stored.partition, offset: BigInt(stored.first_offset) };
+  }
+
+  /** Stores messages with one request, each in its key's partition. It is atomic within each partition. */
+  async produceBatch(topic: string, messages: readonly Message[], options: ProduceOptions = {}): Promise<Position[]> {
+    const lines = messages.map(wire.envelope);
+    if (lines.length === 0) return [];
+    const stored = await this.#append(topic, lines.join("\n"), options);
+    return lines.map((_, i) => ({
+      partition: stored.partitions?.[i] ?? stored.partition,
+      offset: BigInt(stored.offsets?.[i] ?? BigInt(stored.first_offset) + BigInt(i)),
+    }));
+  }
+
+  /** Rocket topics refuse idempotency keys, so their writes are not repeated after an unknown outcome. */
+  async #append(topic: string, body: string, { partition, idempotencyKey, signal }: ProduceOptions): Promise<Stored> {
+    const send = (key?: string) => {
+      const query = {
+        envelope: 1,
+        partition,
+        route: partition === undefined ? "key" : undefined,
+        idempotency_key: key,
+      };
+      const path = pathOf(["broker", "topics", topic, "produce-ndjson"], query);
+      return this.#transport.do<Stored>({ method: "POST", path, body, write: true, once: !key, signal });
+    };
+    try {
+      if (idempotencyKey || !this.#rocketTopics.has(topic)) return await send(idempotencyKey || wire.randomID());
+    } catch (error) {
+      if (idempotencyKey || !hasCode(error, "needs_sealed")) throw error;
+      this.#rocketTopics.add(topic);
+    }
+    const stored = await send();
+    if (stored.sealed) this.#rocketTopics.delete(topic);
+    return stored;
+  }
+
+  /**
+   * Joins a group, and yields the messages of this member's partitions at least once. A message counts as handled when
+   * the next is asked for, so it comes again after a break or an exception. To stop after it, abort the signal.
+   */
+  consume(topics: string | string[], group: string, options: ConsumeOptions = {}): AsyncGenerator<StoredRecord, void> {
+    return new Member(this.#transport, [topics].flat(), group, options.sessionMs ?? 10_000).records(options.signal);
+  }
+
+  /** Yields a whole topic without a group, each message once. */
+  async *follow(topic: string, options: FollowOptions = {}): AsyncGenerator<StoredRecord & { cursor: string }, void> {
+    const { start = "earliest", key, keyPrefix, header, signal } = options;
+    const query = { offset: start, key, key_prefix: keyPrefix, header };
+    const path = ["broker", "consume", topic, "follow"];
+    const events = this.#transport.events<wire.WireRecord & { reason?: string }>(path, query, options.cursor, signal);
+    for await (const { name, data, cursor } of events) {
+      if (name === "reset") {
+        const message = `the position in ${topic} is gone (${data.reason})`;
+        throw new ServerError(410, { error: "cursor_gone", message, earliest_cursor: cursor });
+      }
+      yield Object.assign(wire.toRecord(topic, data), { cursor });
+    }
+  }
+
+  /**
+   * Runs a queue group's jobs, renewing their leases. A job whose handler throws is retried. Once the signal is aborted
+   * it waits for the running jobs, and gives back those that fail without using an attempt.
+   */
+  work(topic: string, group: string, handler: Handler, options: WorkOptions = {}): Promise<void> {
+    return new Worker(this.#transport, topic, group, handler, options).run();
+  }
+
+  /** Reads a key, and sees every acknowledged write. */
+  async get(namespace: string, key: string, { signal }: Abortable = {}): Promise<Entry | undefined> {
+    const path = pathOf(["kv", namespace, key], { consistency: "leader" });
+    try {
+      return wire.toEntry(await this.#transport.do({ method: "GET", path, signal }));
+    } catch (error) {
+      if (hasCode(error, "unknown_key")) return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Sets a key and returns its new cas. A lost response throws UncertainError: a repeat could undo another's write, or
+   * mismatch with its own.
+   */
+  async put(namespace: string, key: string, value: Data, { cas, ttlMs, signal }: PutOptions = {}): Promise<bigint> {
+    const path = pathOf(["kv", namespace, key], { cas, ttl_ms: ttlMs && Math.ceil(ttlMs) });
+    return BigInt((await this.request<{ cas: wire.Int64 }>("POST", path, wire.toBytes(value), { signal })).cas);
+  }
+
+  /** Deletes a key if it exists. */
+  async delete(namespace: string, key: string, { cas, signal }: Omit<PutOptions, "ttlMs"> = {}): Promise<void> {
+    await this.request("DELETE", pathOf(["kv", namespace, key], { cas }), undefined, { signal });
+  }
+
+  /** Yields the keys that exist, between a "reset" and a "synced", and then every change. */
+  async *watch(
+    namespace: string,
+    { prefix, signal }: Abortable & { prefix?: string } = {},
+  ): AsyncGenerator<Change, void> {
+    const events = this.#transport.events<wire.WireEntry>(["kv", namespace], { watch: 1, prefix }, noEvent, signal);
+    for await (const { name, data } of events) yield wire.toChange(name as Change["kind"], data);
+  }
+
+  /**
+   * Makes any other call that returns JSON or nothing. A body that is not text or bytes is sent as JSON. Integers
+   * beyond 2^53 are returned as strings.
+   */
+  async request<T = unknown>(method: string, path: string, data?: unknown, options: RequestOptions = {}): Promise<T> {
+    if (!path.startsWith("/")) throw new TypeError("a path must begin with /");
+    if (method === "GET" && data !== undefined) throw new TypeError("a GET has no body");
+    const { headers, idempotent, signal } = options;
+    const body = typeof data === "string" || data instanceof Uint8Array ? wire.toBytes(data) : JSON.stringify(data);
+    const write = method !== "GET";
+    return this.#transport.do({ method, path, body, headers, write, once: write && !idempotent, signal });
+  }
+}

@@ -1,0 +1,54 @@
+import { parseJSON } from "./values.js";
+
+/** A call has failed. */
+export class AyderError extends Error {
+  override name = "AyderError";
+}
+
+/** A server has refused. `code` is stable, and `details` is the whole response. */
+export class ServerError extends AyderError {
+  override name = "ServerError";
+  readonly code: string;
+
+  constructor(
+    readonly status: number,
+    readonly details: Record<string, unknown>,
+  ) {
+    super(`${status} ${details.error ?? ""}: ${details.message ?? ""}`);
+    this.code = String(details.error ?? "");
+  }
+}
+
+/** The key has another cas, and is unchanged. */
+export class CasMismatchError extends ServerError {
+  override name = "CasMismatchError";
+}
+
+/** No server has accepted the call in the time for retries. */
+export class UnavailableError extends AyderError {
+  override name = "UnavailableError";
+}
+
+/** A write may or may not have taken effect. `cause` is the last failure. */
+export class UncertainError extends AyderError {
+  override name = "UncertainError";
+}
+
+/** Thrown by a job's handler to make the job a dead letter at once. */
+export class Reject extends Error {
+  override name = "Reject";
+}
+
+/** Reads an error response, which may be a proxy's page. */
+export function refusal(status: number, body: string): ServerError {
+  try {
+    const details = parseJSON<Record<string, unknown>>(body);
+    return new (details.error === "cas_mismatch" ? CasMismatchError : ServerError)(status, details);
+  } catch {
+    return new ServerError(status, { message: body.slice(0, 200) });
+  }
+}
+
+export function hasCode(error: unknown, ...codes: string[]): boolean {
+  return error instanceof ServerError && codes.includes(error.code);
+}

@@ -1,0 +1,218 @@
+import { onAbort, sleep } from "./abort.js";
+import { Cluster, type Server } from "./cluster.js";
+import { refusal, ServerError, UnavailableError, UncertainError } from "./errors.js";
+import { type Abortable, parseJSON } from "./values.js";
+
+/** A long poll waits this long, and cannot tell meanwhile that its server has gone silent. */
+export const pollMs = 5000;
+/** A consumer or worker that is stopping tries this long to tell the server. */
+export const cleanupMs = 5000;
+/** The server sends something this often on an idle stream. */
+const heartbeatMs = 15_000;
+const pauseMinMs = 20;
+const pauseMaxMs = 1000;
+const uploadBytesPerMsMin = 64;
+const retried = [307, 429, 502, 503, 504];
+const withoutEffect = /^(no_leader|overloaded|starting|node_removed|not_upgraded|disk_full|memory_full)$/;
+/** Node's reasons why a request has not left. Browsers give none. */
+const unsent = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT|CERT|UNABLE_TO_VERIFY/;
+const streamEndings: Record<string, number> = {
+  unauthorized: 401,
+  forbidden: 403,
+  unknown_topic: 404,
+  offset_gone: 410,
+  storage_damaged: 500,
+};
+
+export interface ClientOptions {
+  token?: string;
+  /** An attempt fails after this much silence. The default is 10 seconds. */
+  timeoutMs?: number;
+  /** A call is retried for this long after its first failure. The default is 30 seconds. */
+  retryForMs?: number;
+  /** Is told why a call is about to be retried. */
+  onRetry?: (error: unknown) => void;
+  /** Replaces the global one: for proxies, certificates or tracing. */
+  fetch?: typeof fetch;
+}
+
+export interface Call extends Abortable {
+  method: string;
+  path: string;
+  body?: string | Uint8Array<ArrayBuffer>;
+  headers?: Record<string, string>;
+  /** The server is expected to be silent for this long. */
+  waitMs?: number;
+  /** It must not be sent again after an unknown outcome. */
+  once?: boolean;
+  /** The caller must hear of an unknown outcome. */
+  write?: boolean;
+}
+
+export type Query = Record<string, string | number | bigint | undefined>;
+
+export function pathOf(segments: string[], query: Query = {}): string {
+  // fetch would resolve the dots, even escaped ones, and so reach another route.
+  if (segments.some((s) => /^\.{0,2}$/.test(s ?? ""))) throw new TypeError('a name or key must not be "", "." or ".."');
+  const given = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+  const search = new URLSearchParams(given).toString().replaceAll("+", "%20");
+  return `/${segments.map(encodeURIComponent).join("/")}${search && `?${search}`}`;
+}
+
+/** Decides whether, and when, a call is tried again. */
+class Attempts {
+  retryAfterMs = 0;
+  readonly #failures = new Map<Server, string>();
+  #uncertain = false;
+  #deadline?: number;
+  #pauseMs = pauseMinMs;
+
+  constructor(
+    readonly cluster: Cluster,
+    readonly options: ClientOptions,
+    readonly call: Call,
+  ) {}
+
+  progressed(): void {
+    this.#deadline = undefined;
+    this.#pauseMs = pauseMinMs;
+  }
+
+  /** Waits until the next attempt is due, or throws the call's error. */
+  async failed(server: Server, error: unknown): Promise<void> {
+    this.call.signal?.throwIfAborted();
+    const { message, cause } = error as { message: string; cause?: { code?: string; message?: string } };
+    this.#failures.set(server, `${server.url}: ${cause?.message || cause?.code || message}`);
+    const refused = error instanceof ServerError;
+    const again = !refused || retried.includes(error.status);
+    this.#uncertain ||= refused
+      ? error.status >= 500 && !withoutEffect.test(error.code)
+      : !unsent.test(cause?.code ?? "");
+    if (again && !this.retryAfterMs) this.cluster.failed(server);
+    this.#deadline ??= performance.now() + (this.options.retryForMs ?? 30_000);
+    const pauseMs = this.retryAfterMs + (this.#pauseMs * (1 + Math.random())) / 2;
+    if (again && !(this.call.once && this.#uncertain) && performance.now() + pauseMs < this.#deadline) {
+      this.options.onRetry?.(error);
+      this.retryAfterMs = 0;
+      this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMaxMs);
+      await sleep(pauseMs, this.call.signal);
+      return;
+    }
+    const failures = [...this.#failures.values()].join("; ");
+    if (this.#uncertain && this.call.write) {
+      throw new UncertainError(`the write may or may not have taken effect: ${failures}`, { cause: error });
+    }
+    throw again ? new UnavailableError(`no server is available: ${failures}`, { cause: error }) : error;
+  }
+}
+
+/** Makes requests and event streams that go on through failures. */
+export class Transport {
+  readonly #cluster: Cluster;
+  readonly #options: ClientOptions;
+
+  constructor(servers: readonly string[], options: ClientOptions) {
+    if (/[^ -~]/.test(options.token ?? "")) throw new TypeError("the token has a character that HTTP forbids");
+    this.#options = options;
+    // A redirect would lose the token, and a browser's cache makes equal requests wait for each other.
+    this.#cluster = new Cluster(servers, (url, init) =>
+      (options.fetch ?? fetch)(url, { ...init, redirect: "manual", cache: "no-store" }),
+    );
+  }
+
+  /** Returns the JSON of a successful response, or null if it is empty. */
+  async do<T>(call: Call): Promise<T> {
+    const attempts = new Attempts(this.#cluster, this.#options, call);
+    const headers = this.#headers(call.headers);
+    for (;;) {
+      const server = await this.#cluster.choose(call.signal);
+      let body = "";
+      try {
+        for await (const piece of this.#attempt(server, headers, attempts)) body += piece;
+      } catch (error) {
+        await attempts.failed(server, error);
+        continue;
+      }
+      return parseJSON(body || "null");
+    }
+  }
+
+  /** Yields server-sent events until the signal is aborted, resuming after the last whole one. */
+  async *events<T>(
+    segments: string[],
+    query: Query,
+    first = "",
+    signal?: AbortSignal,
+  ): AsyncGenerator<{ name?: string; data: T; cursor: string }> {
+    // A follower that is cut off would keep the stream open and empty.
+    const path = pathOf(segments, { ...query, consistency: "leader" });
+    const attempts = new Attempts(this.#cluster, this.#options, { method: "GET", path, waitMs: heartbeatMs, signal });
+    let cursor = first;
+    let resetting = false;
+    for (;;) {
+      if (resetting) cursor = first; // A reset that was interrupted has to start over.
+      const headers = this.#headers({ Accept: "text/event-stream", ...(cursor && { "Last-Event-ID": cursor }) });
+      const server = await this.#cluster.choose(signal).catch(() => undefined);
+      if (!server) return;
+      try {
+        for await (const { event, data, id, retry } of parseEvents(this.#attempt(server, headers, attempts))) {
+          if (signal?.aborted) return;
+          if (event === "error" && data) throw refusal(streamEndings[JSON.parse(data).error] ?? 503, data);
+          if (event === "reset" || event === "synced") resetting = event === "reset";
+          if (!retry) attempts.progressed(); // A node without a leader sends that field too.
+          cursor = id ?? cursor;
+          if (data) yield { name: event, data: parseJSON<T>(data), cursor };
+        }
+        throw new Error("the stream has ended");
+      } catch (error) {
+        if (signal?.aborted) return;
+        await attempts.failed(server, error);
+      }
+    }
+  }
+
+  #headers(more?: Record<string, string>): Headers {
+    const { token } = this.#options;
+    return new Headers({ ...(token && { Authorization: `Bearer ${token}` }), ...more });
+  }
+
+  /** Sends a call once, and yields the body of a successful response. */
+  async *#attempt(server: Server, headers: Headers, attempts: Attempts): AsyncGenerator<string> {
+    const { method, path, body, waitMs = 0, signal } = attempts.call;
+    const timeoutMs = (this.#options.timeoutMs ?? 10_000) + (body?.length ?? 0) / uploadBytesPerMsMin;
+    const request = new AbortController();
+    const wait = <T>(step: Promise<T>) => this.#cluster.wait(server, request, step, waitMs, timeoutMs);
+    const forget = onAbort(signal, () => request.abort());
+    server.requests.add(request);
+    try {
+      const response = await wait(
+        this.#cluster.send(server.url + path, { method, headers, body, signal: request.signal }),
+      );
+      // The Retry-After of a 503 is about one node, and is longer than an election.
+      if (response.status === 429) attempts.retryAfterMs = 1000 * (Number(response.headers.get("Retry-After")) || 0);
+      // A browser shows a redirect as status 0.
+      if (!response.ok) throw refusal(response.status || 307, await wait(response.text()));
+      const reader = response.body?.getReader();
+      const decoder = new TextDecoder();
+      while (reader) {
+        const { done, value } = await wait(reader.read());
+        if (done) return;
+        yield decoder.decode(value, { stream: true });
+      }
+    } finally {
+      forget();
+      server.requests.delete(request);
+      request.abort();
+    }
+  }
+}
+
+/** Yields the fields of each event, as Ayder writes them: every field once, and no carriage returns. */
+async function* parseEvents(pieces: AsyncIterable<string>): AsyncGenerator<Record<string, string>> {
+  let rest = "";
+  for await (const piece of pieces) {
+    const events = (rest + piece).split("\n\n");
+    rest = events.pop() ?? "";
+    for (const event of events) yield Object.fromEntries(event.split("\n").map((line) => line.split(/: ?(.*)/s)));
+  }
+}

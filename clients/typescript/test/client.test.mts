@@ -1,0 +1,167 @@
+// Runs against the proxy of test/clients/faults_test.go, where the name of a topic or namespace chooses a fault.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { CasMismatchError, Client, type Handler, type Message, Reject, UncertainError } from "ayder";
+
+const { AYDER_SERVER = "", ABSENT = "" } = process.env;
+const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };
+const client = new Client(AYDER_SERVER, options);
+const binary = (length: number) => new Uint8Array(length).map((_, i) => i);
+const utf8 = (text: string) => new TextEncoder().encode(text);
+const requests = (text: string) => client.request<number>("GET", `/requests?with=${encodeURIComponent(text)}`);
+
+async function untilRequests(text: string, count: number): Promise<void> {
+  while ((await requests(text)) < count) await sleep(20);
+}
+
+async function fill(topic: string, ...values: string[]): Promise<void> {
+  for (const value of values) await client.produce(topic, value, { partition: 0 });
+}
+
+async function take<T>(items: AsyncIterable<T>, count: number): Promise<T[]> {
+  const all: T[] = [];
+  for await (const item of items) if (all.push(item) === count) break;
+  return all;
+}
+
+async function texts(records: AsyncIterable<{ text: string }>, count: number): Promise<string[]> {
+  return (await take(records, count)).map((r) => r.text);
+}
+
+test("messages come back as they were", async () => {
+  const sent: Message[] = [
+    { value: binary(500_000), key: binary(256).subarray(9), headers: { raw: binary(256), text: utf8("a") } },
+    { value: utf8('\ufeffä\n\n\u2028\\":90071992547409931'), key: utf8("k"), headers: { own_b64: utf8("YQ==") } },
+    { value: utf8(""), key: null, headers: {} },
+    { value: null, key: utf8("gone"), headers: {} },
+  ];
+  const positions = await client.produceBatch("values", sent);
+  for (const records of [client.follow("values"), client.consume("values", "a/b c")]) {
+    for (const { partition, offset, value, key, headers } of await take(records, sent.length)) {
+      const i = positions.findIndex((p) => p.partition === partition && p.offset === offset);
+      assert.deepEqual({ value, key, headers }, sent[i]);
+    }
+  }
+  assert.equal((await take(client.follow("values", { keyPrefix: "go" }), 1))[0]?.value, null);
+});
+
+test("numbers beyond 2^53 stay exact", async () => {
+  const huge = 9_007_199_254_740_993n;
+  assert.equal((await client.get("huge", "k"))?.cas, huge);
+  assert.equal((await client.produce("huge", "x")).offset, huge);
+  assert.equal((await take(client.consume("huge", "huge"), 2))[0]?.offset, huge + 1n);
+  assert.equal(await requests(`"offset":${huge + 2n}`), 1);
+});
+
+test("a retried message is stored once", async () => {
+  const hasty = new Client(AYDER_SERVER, { ...options, timeoutMs: 500 });
+  for (const topic of ["lost", "limited", "silent", "redirected"]) {
+    for (const offset of [0n, 1n]) assert.equal((await hasty.produce(topic, "x", { partition: 0 })).offset, offset);
+  }
+});
+
+test("a slow leader is waited for", async () => {
+  assert.ok(await new Client([ABSENT, AYDER_SERVER], options).put("slow", "k", "v", { cas: 0n }));
+});
+
+test("a write without a key is not repeated", async () => {
+  await assert.rejects(client.put("lost-cas", "k", "v", { cas: 0n }), UncertainError);
+  assert.equal(await requests("lost-cas"), 1);
+  await client.request("POST", "/broker/topics", { name: "lost-rocket", mode: "rocket", partitions: 1 });
+  await assert.rejects(client.produce("lost-rocket", "x"), UncertainError);
+  assert.equal((await client.produce("lost-rocket", "y")).offset % 2n ** 32n, 1n);
+});
+
+test("keys", async () => {
+  const key = "a b+?%/../ä/meta";
+  assert.equal(await client.get("keys", key), undefined);
+  const cas = await client.put("keys", key, binary(256), { cas: 0n });
+  await assert.rejects(client.put("keys", key, "x", { cas: 0n }), CasMismatchError);
+  assert.deepEqual((await client.get("keys", key))?.value, binary(256));
+  const changes = client.watch("keys", { prefix: "a b+" });
+  for (const kind of ["reset", "put", "synced"]) assert.equal((await changes.next()).value?.kind, kind);
+  await client.delete("keys", key, { cas });
+  assert.deepEqual(await take(changes, 1), [{ kind: "delete", key, cas: cas + 1n }]);
+});
+
+test("streams resume after a torn event", async () => {
+  const values = [..."abc"].map((letter) => letter.repeat(600));
+  await fill("torn", ...values);
+  assert.deepEqual(await texts(client.follow("torn"), 3), values);
+  const [first, second] = await take(client.follow("torn"), 2);
+  assert.deepEqual(await texts(client.follow("torn", { cursor: second?.cursor }), 1), values.slice(2));
+  await client.request("POST", "/broker/delete-before", { topic: "torn", partition: 0, before_offset: 2 });
+  await assert.rejects(client.follow("torn", { cursor: first?.cursor }).next(), { status: 410, code: "cursor_gone" });
+
+  for (const key of "ab") await client.put("torn", key, key.repeat(450));
+  const kinds = (await take(client.watch("torn"), 6)).map((change) => change.kind);
+  assert.deepEqual(kinds, ["reset", "put", "reset", "put", "put", "synced"]);
+});
+
+test("a break leaves its message uncommitted, and an abort does not", async () => {
+  await fill("half", "a", "b", "c");
+  assert.deepEqual(await texts(client.consume("half", "half", { sessionMs: 300_000 }), 2), ["a", "b"]);
+  const stop = new AbortController();
+  for await (const record of client.consume("half", "half", { sessionMs: 300_000, signal: stop.signal })) {
+    assert.equal(record.text, "b");
+    stop.abort();
+  }
+  assert.deepEqual(await texts(client.consume("half", "half"), 1), ["c"]);
+});
+
+test("a busy member sends heartbeats and rejoins", async () => {
+  await fill("busy", "a", "b");
+  const records = client.consume("busy", "busy", { sessionMs: 3000 });
+  await records.next();
+  const { members } = await client.request<{ members: { member: string }[] }>("GET", "/broker/groups/busy");
+  for (const { member } of members) await client.request("POST", "/broker/groups/busy/leave", { member });
+  await untilRequests("busy/heartbeat", (await requests("busy/heartbeat")) + 2);
+  assert.deepEqual(await texts(records, 1), ["a"]);
+});
+
+test("jobs are retried, rejected and given back", async () => {
+  await fill("jobs", "a");
+  await client.request("PUT", "/broker/queues/jobs/g", { backoff_ms: 1 });
+  const attempts: number[] = [];
+  for (const last of [new Error("stopped"), new Reject("no use")]) {
+    const stop = new AbortController();
+    const handler: Handler = (job) => {
+      if (attempts.push(job.attempt) === 1) throw new Error("half a character: \ud83d");
+      stop.abort();
+      throw last;
+    };
+    await client.work("jobs", "g", handler, { leaseMs: 600_000, signal: stop.signal, onError: () => {} });
+  }
+  assert.deepEqual(attempts, [1, 2, 2]);
+  const [letter] = await take(client.consume("jobs.g.dead", "dead"), 1);
+  assert.deepEqual(letter?.headers["ayder-dead-reason"], utf8("rejected: no use"));
+});
+
+test("a lease is renewed until the job is cancelled", async () => {
+  await fill("long", "a");
+  const stop = new AbortController();
+  const handler: Handler = async (_, signal) => {
+    await untilRequests("long/g/extend", 2);
+    await Promise.all([once(signal, "abort"), client.request("POST", "/broker/queues/long/g/purge")]);
+    stop.abort(signal.reason);
+  };
+  await client.work("long", "g", handler, { leaseMs: 300, signal: stop.signal });
+  assert.equal(stop.signal.reason.code, "stale_receipt");
+});
+
+test("a signal ends a call that waits or retries", async () => {
+  for (const each of [client, new Client(ABSENT, options)]) {
+    await assert.rejects(each.produce("silent-2", "x", { signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
+  }
+});
+
+test("mistakes are named", async () => {
+  assert.throws(() => new Client([]), /at least one server/);
+  await assert.rejects(client.request("GET", "/health", {}), /a GET has no body/);
+  await assert.rejects(client.get("keys", ".."), /must not be/);
+  await assert.rejects(client.produce("t", {} as string), /string or a Uint8Array/);
+  await assert.rejects(client.work("t", "no name", console.log), { status: 400 });
+  await assert.rejects(client.follow("none").next(), { code: "unknown_topic" });
+});
