@@ -11,7 +11,8 @@ import (
 // markdownFiles lists the manual's files by their paths in the repository, served or not.
 func markdownFiles(t *testing.T) (files []string) {
 	t.Helper()
-	for _, pattern := range []string{"*.md", "deploy/*.md", "docs/*.md", "docs/*/*.md"} {
+	patterns := []string{"*.md", "deploy/*.md", "docs/*.md", "docs/*/*.md", "clients/*/*.md", "examples/*.md"}
+	for _, pattern := range patterns {
 		found, err := filepath.Glob("../" + pattern)
 		if err != nil || len(found) == 0 {
 			t.Fatalf("%s: %d files, %v", pattern, len(found), err)

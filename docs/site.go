@@ -70,6 +70,7 @@ func table() []section {
 			guide("install", "Install"),
 			guide("concepts", "Concepts"),
 			guide("api", "API, with curl"),
+			guide("clients", "Client libraries"),
 			guide("queries", "Queries and pipelines"),
 			guide("queues", "Work queues"),
 			guide("workers", "Workers"),

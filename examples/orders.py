@@ -1,0 +1,38 @@
+"""Books each order exactly once into SQLite, even if it is killed at any moment.
+
+    python3 orders.py shop.db
+    curl -u :dev localhost:1109/broker/topics/orders/produce -d '{"customer":"ann","cents":1200}'
+
+A group delivers at least once. Storing the offset in the same transaction as the booking makes a repeat harmless.
+"""
+
+import json
+import os
+import sqlite3
+import sys
+
+import ayder
+
+SCHEMA = """
+CREATE TABLE IF NOT EXISTS totals (customer TEXT PRIMARY KEY, cents INTEGER NOT NULL);
+CREATE TABLE IF NOT EXISTS positions (part INTEGER PRIMARY KEY, booked INTEGER NOT NULL);
+"""
+ADVANCE = """
+INSERT INTO positions VALUES (?, ?)
+ON CONFLICT (part) DO UPDATE SET booked = excluded.booked WHERE booked < excluded.booked
+"""
+BOOK = """
+INSERT INTO totals VALUES (:customer, :cents)
+ON CONFLICT (customer) DO UPDATE SET cents = cents + excluded.cents
+"""
+
+db = sqlite3.connect(sys.argv[1])
+db.executescript(SCHEMA)
+with ayder.Client(os.getenv("AYDER_SERVER", "127.0.0.1:1109"), token=os.getenv("AYDER_TOKEN", "dev")) as client:
+    # After a crash, the next run gets the partitions when this one's session has ended.
+    for record in client.consume("orders", "bookkeeping", session=2):
+        with db:
+            is_new = db.execute(ADVANCE, (record.partition, record.offset)).rowcount == 1
+            if is_new:
+                db.execute(BOOK, json.loads(record.text))
+        print("booked" if is_new else "skipped", record.text)
