@@ -66,6 +66,9 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 	case option != "" && !c.broker.options.allKnow(raftlog.FeaturePieces):
 		return nil, problem.NodeConflict.With(
 			"to create a pipeline with %s, all nodes must be up and upgraded", option)
+	case plan.IgnoresCase() && !c.broker.options.allKnow(raftlog.FeatureIgnoreCase):
+		return nil, problem.NodeConflict.With(
+			"to create a pipeline with ignore_case, all nodes must be up and upgraded")
 	}
 	inputs, err := c.inputs(plan.Sources())
 	if err != nil {

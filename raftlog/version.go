@@ -32,6 +32,7 @@ const (
 	FeatureErase   Feature = transport.MinorRecovery
 
 	FeatureSubjects   Feature = transport.MinorRecovery
+	FeatureIgnoreCase Feature = transport.MinorRecovery
 	FeatureUnfinished Feature = transport.MinorRecovery
 	FeatureCompaction Feature = transport.MinorRecovery
 )

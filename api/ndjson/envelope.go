@@ -185,17 +185,15 @@ func flatten(text []byte) (list []string, ok bool) {
 		return nil, false
 	}
 	var scanner jsonscan.Scanner
-	for i := jsonscan.SkipSpace(text, 1); i < len(text)-1; {
-		end := scanner.Skip(text, i)
-		switch text[i] {
+	for item, next := scanner.Element(text, 0); item != nil; item, next = scanner.Element(text, next) {
+		switch item[0] {
 		case '"':
-			list = append(list, string(valueText(text[i:end])))
+			list = append(list, string(valueText(item)))
 		case 'n':
 			list = append(list, "")
 		default:
 			return nil, false
 		}
-		i = jsonscan.SkipSpace(text, jsonscan.SkipSpace(text, end)+1)
 	}
 	return list, true
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"ayder/internal/headerjson"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -55,7 +56,7 @@ func (pg *Page) appendWanted(b, headers []byte) []byte {
 		if more {
 			b = append(b, ',')
 		}
-		b, more = appendHeader(b, name, value), true
+		b, more = headerjson.AppendMember(b, name, value), true
 	}
 	return append(b, '}')
 }

@@ -1,12 +1,11 @@
 package page
 
 import (
-	"bytes"
-	"encoding/base64"
 	"strconv"
 	"unicode/utf8"
 
 	"ayder/broker"
+	"ayder/internal/headerjson"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -37,10 +36,7 @@ func (pg *Page) appendMessage(b []byte, offset uint64, m *record.Record) []byte 
 		b = jsonscan.AppendUintMember(b, "deliver_at_ms", m.DeliverAtMs)
 	}
 	if len(m.Headers) > 0 {
-		b = appendHeaders(b, m.Headers)
-		if !fitObject(m.Headers) {
-			b = appendHeaderPairs(b, m.Headers)
-		}
+		b = headerjson.Append(b, m.Headers)
 	}
 	return append(b, '}')
 }
@@ -78,33 +74,6 @@ func (pg *Page) timeMember(timeMs uint64) []byte {
 		pg.timeText = jsonscan.AppendUintMember(pg.timeText[:0], "ts_ms", timeMs)
 	}
 	return pg.timeText
-}
-
-// appendHeaders renders record headers. A value that is not UTF-8 is given in base64, with _b64 appended to its name.
-func appendHeaders(b, headers []byte) []byte {
-	b = append(b, `,"headers":{`...)
-	for i := 0; ; i++ {
-		name, value, rest, ok := record.NextHeader(headers)
-		if !ok {
-			return append(b, '}')
-		}
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = appendHeader(b, name, value)
-		headers = rest
-	}
-}
-
-func appendHeader(b, name, value []byte) []byte {
-	if utf8.Valid(value) {
-		b = append(jsonscan.AppendString(b, name), ':')
-		return jsonscan.AppendString(b, value)
-	}
-	b = jsonscan.AppendString(b, append(bytes.Clone(name), "_b64"...))
-	b = append(b, ':', '"')
-	b = base64.StdEncoding.AppendEncode(b, value)
-	return append(b, '"')
 }
 
 // AppendBytes appends `"name":"text"`, or `"name_b64":"base64"` when asked to or when the bytes

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"ayder/internal/headerjson"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -99,7 +100,7 @@ func FuzzString(f *testing.F) {
 		if !utf8.Valid(name) || len(name) > 1<<16-1 {
 			return // names come from HTTP tokens and JSON, and are UTF-8
 		}
-		out := appendHeaders([]byte(`{"x":1`), record.AppendHeader(nil, name, value))
+		out := headerjson.Append([]byte(`{"x":1`), record.AppendHeader(nil, name, value))
 		var m struct{ Headers map[string]string }
 		if err := json.Unmarshal(append(out, '}'), &m); err != nil || len(m.Headers) != 1 {
 			t.Fatalf("%q: %q becomes %q: %v", name, value, out, err)

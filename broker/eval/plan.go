@@ -82,6 +82,9 @@ func (p *Plan) Keyless() bool {
 	return p.query != nil && len(p.query.Aggregate.Measures) > 0 && len(p.query.Aggregate.GroupBy) == 0
 }
 
+// IgnoresCase reports whether the plan has a condition with ignore_case.
+func (p *Plan) IgnoresCase() bool { return p.query != nil && p.query.Filter.IgnoresCase() }
+
 // NewOption names an option of the plan that was introduced in the same version as pieces, or returns "". An older
 // leader could not run such a pipeline.
 func (p *Plan) NewOption() string {

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"ayder/internal/headerjson"
 	"ayder/internal/jsonscan"
 	"ayder/internal/query"
+	"ayder/internal/record"
 	"ayder/internal/schema"
 )
 
@@ -74,7 +76,7 @@ func appendBytes(b []byte, name string, v []byte, there bool) []byte {
 	if there && !utf8.Valid(v) {
 		name, v = name+"_b64", base64.StdEncoding.AppendEncode(nil, v)
 	}
-	b = append(jsonscan.AppendString(b, []byte(strings.ToValidUTF8(name, "\uFFFD"))), ':')
+	b = append(jsonscan.AppendString(b, []byte(name)), ':')
 	if !there {
 		return append(b, "null"...)
 	}
@@ -85,11 +87,11 @@ func appendHeaders(b []byte, headers []query.Header) []byte {
 	if len(headers) == 0 {
 		return b
 	}
-	b = append(b, `,"headers":{`...)
+	var encoded []byte
 	for _, h := range headers {
-		b = append(appendBytes(b, string(h.Name), h.Value, true), ',')
+		encoded = record.AppendHeader(encoded, h.Name, h.Value)
 	}
-	return append(b[:len(b)-1], '}')
+	return headerjson.Append(b, encoded)
 }
 
 // finish appends what the answer covers, and how many messages lie on either side of that.
@@ -105,5 +107,5 @@ func (s *search) finish(limit string) []byte {
 	b := strconv.AppendInt(append(s.out, `],"count":`...), int64(s.count), 10)
 	b = fmt.Appendf(b, `,"topic_id":%d,"from_offsets":{%s},"to_offsets":{%s},"older":%d,"newer":%d,"scanned":%d`,
 		s.topic.ID(), froms[1:], tos[1:], older, newer, s.scanned)
-	return appendTruncated(b, limit != "", limit)
+	return appendTruncated(s.judge.Fields.AppendMembers(b, ""), limit != "", limit)
 }

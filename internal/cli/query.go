@@ -8,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -104,6 +106,11 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 	var answer struct {
 		answerError
 		TruncatedBy string `json:"truncated_by"`
+		Stats       struct {
+			Unusable map[string]int
+			Left     map[string]int `json:"left_unusable"`
+			Right    map[string]int `json:"right_unusable"`
+		}
 	}
 	switch {
 	case err != nil:
@@ -118,7 +125,18 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 	case answer.TruncatedBy == "time":
 		s.notice("timed out before all messages were read; raise --timeout")
 	}
+	s.noteUnusable(answer.Stats.Unusable, answer.Stats.Left, answer.Stats.Right)
 	return s.printJSON(body)
+}
+
+// noteUnusable warns of the fields whose values have made a result incomplete or wrong.
+func (s *session) noteUnusable(sources ...map[string]int) {
+	for _, counts := range sources {
+		for _, field := range slices.Sorted(maps.Keys(counts)) {
+			s.notice("field %q has the wrong type in %d of the messages, such as text in place of a number",
+				field, counts[field])
+		}
+	}
 }
 
 // showProgress shows the lines of progress that come before an answer, and returns the rest.

@@ -108,7 +108,7 @@ func TestMessagesAllocateNothing(t *testing.T) {
 		q := compiled(t, c.request)
 		r := &run{evaluator: newEvaluator(q), limits: Limits{}}
 		r.result.Next = make(map[uint32]uint64)
-		r.result.Fields = newFieldCounts(q.fields, q.measures)
+		r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
 		if len(q.measures) > 0 {
 			r.groups = newAggregation(q)
 		}

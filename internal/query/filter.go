@@ -49,6 +49,8 @@ type condition struct {
 	floats []Value    // the numbers among them as a Float meets them, sorted
 	exists bool
 	inner  []condition
+
+	ignoreCase bool // the strings of value and items are folded
 }
 
 // filterCompiler knows what a whole filter shares.
@@ -92,6 +94,8 @@ func (c *filterCompiler) one(from *Condition, path string) (condition, error) {
 		return condition{}, badQuery(path+".op", "requires a field")
 	case from.Value.given:
 		return condition{}, badQuery(path+".value", "requires a field")
+	case from.IgnoreCase:
+		return condition{}, badQuery(path+".ignore_case", "requires a field")
 	}
 	return c.composite(from, path)
 }
@@ -124,6 +128,7 @@ func (c *filterCompiler) leaf(from *Condition, path string) (node condition, err
 	if err := c.subject(&node, from, path); err != nil {
 		return node, err
 	}
+	node.ignoreCase = from.IgnoreCase
 	return node, c.operand(&node, &from.Value, path+".value")
 }
 
@@ -154,6 +159,9 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 	if node.part != partField && (node.op == opEq || node.op == opNe || node.op == opIn) {
 		node.forgetTimes()
 	}
+	if node.ignoreCase {
+		node.foldOperands()
+	}
 	slices.SortFunc(node.items, func(a, b constant) int { return a.value.Order(b.value) })
 	for _, item := range node.items {
 		if item.isTime && item.value.kind == String {
@@ -174,6 +182,8 @@ type matcher struct {
 	expired func() bool // see Limits; may be nil
 	looked  int         // bytes that were looked through since that was asked
 	stopped bool        // time was up before the message was judged
+
+	folded, unescaped []byte // for reuse
 }
 
 // all tells whether every condition holds.
@@ -214,6 +224,12 @@ func (m *matcher) holds(c *condition, values []Value) bool {
 
 // compares judges a field that is there.
 func (m *matcher) compares(c *condition, v Value) bool {
+	if c.op == opContains {
+		return m.contains(c, v)
+	}
+	if c.ignoreCase {
+		v = m.inCaseOf(c, v)
+	}
 	switch c.op {
 	case opEq:
 		return c.equal(v, &c.value)
@@ -221,8 +237,6 @@ func (m *matcher) compares(c *condition, v Value) bool {
 		return !c.equal(v, &c.value)
 	case opIn:
 		return c.in(v)
-	case opContains:
-		return m.contains(v, &c.value)
 	}
 	order, ok := c.compare(v, &c.value)
 	if !ok {
@@ -293,27 +307,5 @@ func (m *matcher) charge(bytes int) {
 	if m.looked += bytes; m.looked > expiryBytes {
 		m.looked = 0
 		m.stopped = m.stopped || m.expired != nil && m.expired()
-	}
-}
-
-// contains looks for text in text, or for an element of an array.
-func (m *matcher) contains(v Value, w *constant) bool {
-	m.charge(len(v.text)) // a filter may look through a large message a thousand times
-	switch {
-	case m.stopped:
-		return false
-	case v.kind == String:
-		return w.value.kind == String && bytes.Contains(v.text, w.value.text)
-	case v.kind != JSON || v.text[0] != '[':
-		return false
-	}
-	for i := 0; ; {
-		var item []byte
-		if item, i = m.scan.Element(v.text, i); item == nil {
-			return false
-		}
-		if (&condition{}).equal(scalarValue(item), w) {
-			return true
-		}
 	}
 }

@@ -125,7 +125,7 @@ func newJoinRun(j *Join, l Limits) *joinRun {
 	}
 	r.limits.Rows = least(l.Rows, j.rows)
 	for side := range r.feeds {
-		r.feeds[side].fields = newFieldCounts(j.sides[side].fields, nil)
+		r.feeds[side].fields = newFieldCounts(j.sides[side].fields, nil, nil)
 		r.feeds[side].first = make(map[uint32]uint64)
 		r.feeds[side].after, r.feeds[side].resume = make(map[uint32]uint64), make(map[uint32]uint64)
 	}
@@ -305,6 +305,7 @@ func (r *joinRun) sideResult(side uint8) JoinSideResult {
 	for partition, after := range f.after {
 		lower(f.resume, partition, after)
 	}
+	f.fields.noteKeys(r.readers[side].keys, r.feeds[1-side].fields, r.readers[1-side].keys)
 	return JoinSideResult{
 		Scanned: t.scanned, Skipped: t.skipped, Late: t.late, Outer: t.outer,
 		FirstSkipped: t.firstSkipped, Fields: f.fields, Next: f.after, Resume: f.resume,

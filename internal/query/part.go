@@ -77,6 +77,9 @@ func (f Filter) ReadsParts() bool {
 	return f.has(func(c *Condition) bool { return c.Header != nil || c.Part != nil })
 }
 
+// IgnoresCase tells whether some condition does.
+func (f Filter) IgnoresCase() bool { return f.has(func(c *Condition) bool { return c.IgnoreCase }) }
+
 // has tells whether a condition at any depth is of some kind.
 func (f Filter) has(is func(*Condition) bool) bool {
 	return slices.ContainsFunc(f, func(c Condition) bool {

@@ -90,6 +90,8 @@ type Condition struct {
 	Any    Filter     `json:"any"`
 	All    Filter     `json:"all"`
 	Not    *Condition `json:"not"`
+
+	IgnoreCase bool `json:"ignore_case"`
 }
 
 // Window says how time is cut.

@@ -119,7 +119,7 @@ func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 	r := &run{evaluator: newEvaluator(q), limits: l.within(q)}
 	r.files, _ = r.decoder.(FileDecoder)
 	r.result.Next = make(map[uint32]uint64)
-	r.result.Fields = newFieldCounts(q.fields, q.measures)
+	r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
 	// So every run gets on by a message, unless its filter is made to take long.
 	r.matcher.expired, r.matcher.looked = l.Expired, -firstLookedBytes
 	if len(q.measures) > 0 {

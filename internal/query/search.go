@@ -50,7 +50,10 @@ func ParseSearch(body []byte) (*SearchRequest, error) {
 }
 
 // Search judges messages by a filter. It belongs to one goroutine.
-type Search struct{ e *evaluator }
+type Search struct {
+	e      *evaluator
+	Fields FieldCounts // of the messages that it has judged
+}
 
 // Compile makes a search in messages of a format. The error is a *RequestError.
 func (r *SearchRequest) Compile(f Format) (*Search, error) {
@@ -63,7 +66,8 @@ func (r *SearchRequest) Compile(f Format) (*Search, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Search{newEvaluator(&Query{format: f, fields: fields, filter: filter})}, nil
+	q := &Query{format: f, fields: fields, filter: filter}
+	return &Search{newEvaluator(q), newFieldCounts(fields, filter, nil)}, nil
 }
 
 // StopWhen has Matches ask now and then whether time is up.
@@ -99,6 +103,7 @@ func (s *Search) matchesRecord(d Decoder, record []byte) bool {
 		clear(e.values)
 	}
 	e.q.fields.resolve(e.values)
+	s.Fields.note(e.values, false)
 	e.matcher.charge(1 + d.Work()) // a file may have a million empty records
 	return e.matcher.all(e.q.filter, e.values)
 }

@@ -50,6 +50,7 @@ var arrows = map[string][]string{
 		"internal/budget",
 	},
 	"api/page": {
+		"internal/headerjson",
 		"broker", "broker/eval", "internal/budget", "internal/cloudevent", "internal/jsonscan", "internal/record",
 	},
 	"api/ndjson": {
@@ -86,7 +87,7 @@ var arrows = map[string][]string{
 		"internal/auth", "internal/clock", "internal/metrics", "internal/query", "internal/record", "internal/schema",
 	},
 	"broker/eval": {
-		"broker/problem", "engine", "netpoll", "internal/budget",
+		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson",
 		"internal/jsonscan", "internal/metrics", "internal/query", "internal/record", "internal/schema",
 	},
 	"broker/problem":    {},
@@ -131,6 +132,7 @@ var arrows = map[string][]string{
 	"internal/jsonscan":   {},
 	"internal/cloudevent": {"internal/jsonscan", "internal/record", "internal/textfile"}, // events as messages
 	"internal/fileformat": {"internal/jsonscan", "internal/textfile"},
+	"internal/headerjson": {"internal/jsonscan", "internal/record"},
 	"internal/strictjson": {"internal/jsonscan", "internal/textfile", "internal/units"},
 	// Records in, rows out.
 	"internal/query":           {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},

@@ -1,0 +1,68 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestSearchFindsTheTextThatIsSeen(t *testing.T) {
+	f := newFixture(t, "auto")
+	for _, value := range []string{
+		`{"s":"M\u00fcnchen \u0026 a\/b \ud83d\ude00"}`, `{"s":"ΟΔΟΣ","list":["Été"]}`, `C:\new\u`, `"\\u00e9"`,
+		"\x00\x00\x00\x00\x01" + `"Jos\u00e9"`,
+	} {
+		f.must("POST", "/broker/topics/t/produce", value)
+	}
+	const text, anyCase = `"part":"value","op":"contains","value":`, `,"ignore_case":true`
+	for condition, want := range map[string]float64{
+		text + `"München & a/b 😀"`:   1,
+		text + `"\\u00fc"`:           1,
+		text + `"é"`:                 2,
+		text + `"\n"`:                0,
+		text + `"MÜNCHEN"`:           0,
+		text + `"MÜNCHEN"` + anyCase: 1,
+		`"field":"s","op":"eq","value":"οδος"` + anyCase:           1,
+		`"field":"s","op":"in","value":["Ω","οδος","Ψ"]` + anyCase: 1,
+		`"field":"list","op":"contains","value":"éTÉ"` + anyCase:   1,
+	} {
+		got := f.expect(200, "POST", "/broker/search", `{"topic":"t","filter":[{`+condition+`}]}`)
+		if got["count"] != want {
+			t.Errorf("%s: %v", condition, got)
+		}
+	}
+}
+
+func TestSearchShowsRepeatedHeaders(t *testing.T) {
+	f := newFixture(t, "auto")
+	const pairs = `"header_pairs":[["h","MQ=="],["h","Mg=="]]`
+	f.produceEnveloped("t", 0, `{"value":1,`+pairs+`}`)
+	if _, text, _ := f.raw("POST", "/broker/search", `{"topic":"t"}`); !strings.Contains(string(text), pairs) {
+		t.Errorf("%s", text)
+	}
+}
+
+func TestNumbersAgainstTextAreCounted(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.must("POST", "/broker/topics/t/produce-ndjson", `{"n":1,"s":"9.9"}`+"\n"+`{"n":null,"s":"dry"}`)
+	for part, want := range map[string]string{
+		`"filter":[{"field":"s","op":"gt","value":10}]`:            "map[s:2]",
+		`"filter":[{"not":{"field":"n","op":"in","value":["1"]}}]`: "map[n:1]",
+		`"filter":[{"field":"n","op":"in","value":["1",1]}]`:       "<nil>",
+		`"filter":[{"field":"s","op":"exists"}]`:                   "<nil>",
+		`"aggregate":{"measures":[{"op":"max","field":"s"}]}`:      "map[s:1]",
+	} {
+		stats := f.expect(200, "POST", "/broker/query", `{"source":{"topic":"t"},`+part+`}`)["stats"]
+		if fmt.Sprint(stats.(map[string]any)["unusable"]) != want {
+			t.Errorf("%s: %v", part, stats)
+		}
+	}
+	const join = `{"left":{"topic":"t"},"right":{"topic":"t"},"on":{"left_key":"n","right_key":"s"}}`
+	for path, body := range map[string]string{
+		"/broker/search": `{"topic":"t","filter":[{"field":"s","op":"eq","value":1}]}`, "/broker/join": join,
+	} {
+		if _, text, _ := f.raw("POST", path, body); !strings.Contains(string(text), `unusable":{"s":2}`) {
+			t.Errorf("%s: %s", path, text)
+		}
+	}
+}
