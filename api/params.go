@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"strconv"
 
 	"ayder/api/durable"
 	"ayder/api/proxy"
@@ -336,11 +335,8 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed param) error {
 			return wire.ErrBadParameter.With("query parameter %s has an invalid value %q: want %s", name, v, p.valid())
 		}
 		if a.query != nil {
-			a.query[string(name)] = string(v)
+			a.query[string(name)] = a.plainText(p, v)
 		}
-	}
-	if a.query != nil && a.has(pLimit) {
-		a.query["limit"] = strconv.Itoa(a.limit) // it may have been lowered
 	}
 	return nil
 }

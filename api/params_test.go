@@ -69,3 +69,18 @@ func TestTimesAsTheyAreWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestUnitsInPlainCalls(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	got := f.expect(200, "POST", "/broker/retention", `{"topic":"t","ttl_ms":"2d","max_bytes":"512Mi"}`)
+	if got["ttl_ms"] != 172_800_000.0 || got["max_bytes"] != float64(512<<20) {
+		t.Error(got)
+	}
+	f.expect(400, "POST", "/broker/retention", `{"topic":"t","ttl_ms":"1us"}`)
+	f.expect(400, "POST", "/broker/topics/t/produce-ndjson?envelope=1", `{"value":1,"deliver_at_ms":"2d"}`)
+	_, text, _ := f.raw("GET", "/broker/topics/t?from_ts_ms=1500.0", "")
+	if !strings.Contains(string(text), "offset_at_time") {
+		t.Errorf("%s", text)
+	}
+}

@@ -44,6 +44,22 @@ func parseDelay(v []byte) (uint64, bool) {
 	return parseMs(v, wire.DelayMsMax)
 }
 
+// plainText is a parameter that was put, as the plain lane reads it: a number has lost its unit, and a limit may have
+// been lowered.
+func (a *args) plainText(p param, v []byte) string {
+	switch p {
+	case pLimit:
+		return fmt.Sprint(a.limit)
+	case pMaxBytes:
+		return fmt.Sprint(a.maxBytes)
+	case pTimeout:
+		return fmt.Sprint(a.timeoutMs)
+	case pSince:
+		return fmt.Sprint(a.sinceMs)
+	}
+	return string(v)
+}
+
 // valid describes the values that args.put accepts.
 func (p param) valid() string {
 	duration := func(least, most uint64) string {

@@ -210,3 +210,17 @@ func TestJoinRefusals(t *testing.T) {
 	f.refused("POST", "/broker/join", goodBodies["/broker/join"], "Authorization", "Bearer writer").
 		want(t, "role", 403, "forbidden", "read")
 }
+
+func TestSchemasMayHaveComments(t *testing.T) {
+	f := newFixture(t, "auto")
+	const text = `/*/ \"©\n*/{\"type\":\"long\", // why\n/* é */\"doc\":\"http://a/*b*/\"`
+	f.expect(201, "POST", "/broker/schemas", `{"type":"avro","schema_text":"`+text+`}//"}`)
+	f.expect(200, "POST", "/registry/subjects/s/versions", `{"schema":"`+text+`}"}`)
+	stored := f.broker.Engine().SchemaByID(1).Text
+	if strings.Join(strings.Fields(stored), "") != `{"type":"long","doc":"http://a/*b*/"}` {
+		t.Errorf("%q", stored)
+	}
+	f.refused("POST", "/broker/schemas", `{"type":"avro","schema_text":"`+text+`/*}"}`).
+		want(t, "an open comment", 400, "bad_schema", "line 3, column 29")
+	f.refused("POST", "/broker/schemas", "{\n\"é\":}").want(t, "a request", 400, "bad_json", "line 2, column 5")
+}

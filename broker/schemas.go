@@ -27,6 +27,9 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 	if err := c.onSchemaWorker(func() error { return badSchema(schema.Check(eval.SchemaOf(s))) }); err != nil {
 		return 0, false, err
 	}
+	if s.Type == schema.Avro { // so that older versions, and clients in other languages, can read what is stored
+		s.Text = string(schema.WithoutComments([]byte(s.Text)))
+	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
 		got, err := c.registerSchema(l, s)
 		if id, created = got.ID, got.Made; created {

@@ -2,6 +2,8 @@ package durable
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"strings"
 	"unicode/utf8"
 
@@ -26,7 +28,8 @@ func CheckJSON(body []byte) error {
 	var s jsonscan.Scanner
 	end := s.SkipInside(body, jsonscan.SkipSpace(body, 0), enclosing)
 	if jsonscan.SkipSpace(body, end) != len(body) || !utf8.Valid(body) {
-		return wire.ErrStreamBody.With("the stream is application/json, but the body is not a single UTF-8 JSON value")
+		return wire.ErrStreamBody.With("the stream is application/json, but the body is not a single JSON value: %v",
+			cmp.Or(jsonscan.Explain(body), errors.New("it is not UTF-8, or is nested too deep")))
 	}
 	return nil
 }

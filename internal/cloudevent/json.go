@@ -1,10 +1,7 @@
 package cloudevent
 
 import (
-	"bytes"
 	"encoding/base64"
-	"encoding/json"
-	"errors"
 	"strconv"
 	"unicode/utf8"
 
@@ -60,21 +57,11 @@ func (r *Reader) checkText(b []byte) ([]byte, *Error) {
 	case !utf8.Valid(b):
 		return nil, invalid(nil, "the body is not UTF-8; convert it, and put binary data in data_base64")
 	case !r.scanner.Valid(b):
-		return nil, syntaxError(b)
+		return nil, invalid(nil, "the body is not a single JSON value: %v", jsonscan.Explain(b))
 	case jsonscan.HasHalfPair(b):
 		return nil, invalid(nil, "the body is not Unicode text; put binary data in data_base64")
 	}
 	return b, nil
-}
-
-// syntaxError says where b stops being JSON, which the scanner does not tell.
-func syntaxError(b []byte) *Error {
-	e, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(b, new(json.RawMessage)))
-	if !ok {
-		return invalid(nil, "the body is not a single JSON value")
-	}
-	return invalid(nil, "the body is not a single JSON value: line %d: %v",
-		1+bytes.Count(b[:e.Offset], []byte("\n")), e)
 }
 
 // object parses the event at index i of a validated text.

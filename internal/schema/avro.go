@@ -125,7 +125,8 @@ func parseAvro(text []byte) (s *avroSchema, err error) {
 	if textfile.LooksWide(text) {
 		return nil, errWide
 	}
-	source := lenient(string(textfile.TrimBOM(text)))
+	text = WithoutComments(textfile.TrimBOM(text))
+	source := lenient(string(text))
 	if err := checkDefaults(source); err != nil {
 		return nil, err
 	}

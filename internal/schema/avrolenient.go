@@ -1,10 +1,13 @@
 package schema
 
 import (
+	"bytes"
 	"encoding/json"
 	"math"
 	"slices"
 	"strings"
+
+	"ayder/internal/jsonscan"
 )
 
 // lenient adapts a schema for the library. Text that is not JSON is passed through for the library to report.
@@ -20,9 +23,46 @@ func lenient(text string) string {
 	return string(relaxed)
 }
 
+// WithoutComments blanks out the comments of an Avro schema, which Java's parser allows. All else keeps its line and
+// column.
+func WithoutComments(text []byte) []byte {
+	out := make([]byte, 0, len(text))
+	for len(text) > 0 {
+		size := 1
+		switch {
+		case text[0] == '"':
+			size, _ = jsonscan.String(text, 0)
+		case bytes.HasPrefix(text, []byte("//")):
+			if size = bytes.IndexAny(text, "\r\n"); size < 0 {
+				size = len(text)
+			}
+		case bytes.HasPrefix(text, []byte("/*")):
+			if size = bytes.Index(text[2:], []byte("*/")); size >= 0 {
+				size += len("/**/")
+			}
+		}
+		if size < 0 { // the parser says what is wrong
+			return append(out, text...)
+		}
+		token := text[:size]
+		if token[0] == '/' && size > 1 {
+			token = bytes.Map(blank, token)
+		}
+		out, text = append(out, token...), text[size:]
+	}
+	return out
+}
+
+func blank(r rune) rune {
+	if r == '\n' {
+		return r
+	}
+	return ' '
+}
+
 // jsonTree parses one JSON value and keeps its numbers as they are written.
 func jsonTree(text string) (tree any, err error) {
-	if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
+	if err := jsonscan.Explain([]byte(text)); err != nil {
 		return nil, err
 	}
 	d := json.NewDecoder(strings.NewReader(text))

@@ -39,7 +39,7 @@ func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error)
 		}
 	}
 	maps.Copy(w.defined, direct) // a reference counts for more than what another reference includes
-	tree, err := jsonTree(text)
+	tree, err := jsonTree(string(WithoutComments([]byte(text))))
 	if err != nil {
 		return s, fmt.Errorf("the Avro schema is not JSON: %w", err)
 	}

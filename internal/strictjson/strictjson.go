@@ -22,7 +22,6 @@ import (
 
 	"ayder/internal/jsonscan"
 	"ayder/internal/textfile"
-	"ayder/internal/units"
 )
 
 // Decode reads body, one JSON object, into the struct that into points to. The result shares no memory with body.
@@ -54,7 +53,7 @@ func (o Options) Decode(body []byte, into any) error {
 	case !utf8.Valid(body):
 		problem = "is not UTF-8"
 	case !d.scan.Valid(body):
-		problem = fmt.Sprintf("is not JSON: %v", json.Unmarshal(body, new(json.RawMessage))) // the scanner does not say
+		problem = fmt.Sprintf("is not JSON: %v", jsonscan.Explain(body))
 	case text[0] == 'n' && !o.Pedantic:
 		return nil
 	case text[0] != '{':
@@ -123,18 +122,6 @@ func (d *decoder) object(text []byte, v reflect.Value, depth int) error {
 		}
 		return nil
 	})
-}
-
-// wholeQuantity rounds a number of milliseconds or bytes, because in many languages a computed one is written as
-// 60000.0 or 6e4. Other values are returned as they are: an offset that has been a float may have lost digits.
-func wholeQuantity(name, value []byte) []byte {
-	isQuantity := bytes.HasSuffix(name, []byte("_ms")) || bytes.HasSuffix(name, []byte("_bytes"))
-	if isQuantity && bytes.ContainsAny(value, ".eE") {
-		if n, ok := units.ParseRounded(string(value)); ok {
-			return strconv.AppendInt(nil, n, 10)
-		}
-	}
-	return value
 }
 
 // table reads a map.

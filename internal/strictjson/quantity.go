@@ -1,0 +1,37 @@
+package strictjson
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"time"
+	"unicode"
+
+	"ayder/internal/units"
+)
+
+// instants are the endings of names that stand for a point in time, which takes no unit.
+var instants = []string{"ts_ms", "at_ms", "from_ms", "to_ms"}
+
+// wholeQuantity turns a member in milliseconds or bytes into an integer: programs write 60000.0 or 6e4, and people "2d"
+// or "512Mi". Other values are returned as they are: an offset that has been a float may have lost digits.
+func wholeQuantity(name, value []byte) []byte {
+	ends := func(suffix string) bool { return bytes.HasSuffix(name, []byte(suffix)) }
+	if !ends("_ms") && !ends("_bytes") {
+		return value
+	}
+	n, ok := int64(0), false
+	switch hasUnit := value[0] == '"' && unicode.IsLetter(rune(value[len(value)-2])); {
+	case hasUnit && ends("_bytes"):
+		n, ok = units.ParseSize(string(unquote(value)))
+	case hasUnit && !slices.ContainsFunc(instants, ends):
+		d, valid := units.ParseDuration(string(unquote(value)))
+		n, ok = d.Milliseconds(), valid && (d == 0 || d.Abs() >= time.Millisecond) // 0 often means no limit
+	case bytes.ContainsAny(value, ".eE"):
+		n, ok = units.ParseRounded(string(value))
+	}
+	if !ok {
+		return value
+	}
+	return strconv.AppendInt(nil, n, 10)
+}
