@@ -9,6 +9,7 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // eventsLast is how long one event stream lasts. The client then reconnects, as the protocol requires, so its ticket is
@@ -26,17 +27,20 @@ type durableSubscriber struct {
 	timer   broker.Timer
 	next    engine.StreamOffset // what the client has
 	greeted bool                // it has had a control event
+	seam    durable.Seam        // at next
 
 	// Of the owner.
 	wait         durableWait
 	subscription broker.Subscription
 	waiting      bool // for data, to make the piece that was asked for
+	lookBack     bool // the seam at the start is not known yet
 }
 
 // streamPiece is a data event, if there was data, and a control event.
 type streamPiece struct {
 	events         []byte // nil: there are none, and will be none
 	end            engine.StreamOffset
+	seam           durable.Seam
 	err            error
 	appends, bytes int
 	last           bool
@@ -48,7 +52,7 @@ func (l *loop) followStream(x *exchange, contentType string) reply {
 	sub := &durableSubscriber{
 		home: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
 	}
-	sub.next = sub.wait.at
+	sub.next, sub.lookBack = sub.wait.at, durable.HasSeams(contentType) && sub.wait.at.Position > 0
 	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader
 	r := reply{contentType: wire.EventsType, header: durable.EventsHeader(contentType)}
 	k := l.keep(x)
@@ -103,14 +107,35 @@ func (sub *durableSubscriber) read() {
 		sub.send(streamPiece{})
 		return
 	}
+	if sub.lookBack {
+		sub.findSeam(w.streams.PageBefore(s, w.at.Position, durable.SeamBytesMax))
+		return
+	}
 	p, _ := w.streams.Page(s, w.at) // the offset is this stream's own
 	sub.owner.at(sub.home, func() { sub.make(p) })
+}
+
+// findSeam reads the appends before the client's offset, and then the first piece. If they are damaged, that costs one
+// character at most, which is no reason to withhold the rest.
+func (sub *durableSubscriber) findSeam(before *broker.StreamPage) {
+	var seam durable.Seam
+	sub.owner.broker.OffloadAnyway(func(r broker.Reader) error {
+		return before.Read(r, true, func(m *record.Record, cut uint64) bool {
+			data, _ := durable.Cut(m.Value, false, cut)
+			seam = seam.After(data)
+			return true
+		})
+	}, func(error) {
+		sub.owner.at(sub.home, func() { sub.seam = seam })
+		sub.lookBack = false
+		sub.read()
+	})
 }
 
 // make renders a piece on the connection's loop, or off it if the disk is needed.
 func (sub *durableSubscriber) make(p *broker.StreamPage) {
 	l := sub.home
-	room, body := sub.stream.conn.room.beginPiece(), durable.NewBody(l.body, p.Stream.ContentType(), streamPieceBytes)
+	room, body := sub.stream.conn.room.beginPiece(), sub.seam.NewBody(l.body, p.Stream.ContentType(), streamPieceBytes)
 	p.Fits = func(size int) bool { return room.Fits(page.Estimate(len(body.Out) + size)) }
 	if p.Read(l.broker.Reader(), false, body.Add) == nil {
 		sub.take(sub.render(p, body))
@@ -147,17 +172,19 @@ func (sub *durableSubscriber) render(p *broker.StreamPage, body *durable.Body) s
 	}
 	const controlBytes = 192
 	data := body.Finish()
-	events := make([]byte, 0, len(data)+controlBytes)
+	events, seam := make([]byte, 0, len(data)+controlBytes), sub.seam
 	if body.Appends > 0 {
-		events = durable.AppendDataEvent(events, data, p.Stream.ContentType())
+		events, seam = seam.AppendEvent(events, data, p.Stream.ContentType())
 	}
-	return sub.control(p, streamPiece{events: events, appends: body.Appends, bytes: len(data)})
+	return sub.control(p, streamPiece{events: events, seam: seam, appends: body.Appends, bytes: len(data)})
 }
 
 // control ends a piece where p stands.
 func (sub *durableSubscriber) control(p *broker.StreamPage, piece streamPiece) streamPiece {
+	if piece.end, piece.last = p.End, durable.Ended(p); piece.last {
+		piece.events = piece.seam.AppendRest(piece.events, p.Stream.ContentType())
+	}
 	piece.events = durable.AppendControlEvent(piece.events, p, sub.cursor)
-	piece.end, piece.last = p.End, durable.Ended(p)
 	return piece
 }
 
@@ -184,25 +211,25 @@ func (sub *durableSubscriber) write(piece streamPiece) {
 	} else if piece.events == nil || piece.last {
 		s.end()
 	}
-	sub.greeted, sub.next = true, piece.end
+	sub.greeted, sub.next, sub.seam = true, piece.end, piece.seam
 }
 
 // sendLarge sends the next append of p as a shared piece.
 func (sub *durableSubscriber) sendLarge(p *broker.StreamPage) {
-	after, contentType := *p, p.Stream.ContentType()
+	after, contentType, seam := *p, p.Stream.ContentType(), sub.seam
 	after.Skip()
 	key := pieceKey{stream: engine.StreamLog, id: p.Stream.ID, offset: p.End.Position}
 	sub.stream.share(key, func(shared *piece, r broker.Reader) error {
-		body := durable.NewBody(nil, contentType, 0)
+		body := seam.NewBody(nil, contentType, 0)
 		p.Fits = nil
 		err := p.Read(r, true, body.Add)
 		data := body.Finish()
-		shared.text = durable.AppendDataEvent(page.Grow(nil, page.Estimate(len(data))), data, contentType)
+		shared.text, shared.seam = seam.AppendEvent(page.Grow(nil, page.Estimate(len(data))), data, contentType)
 		shared.payload = len(data)
 		return err
 	}, func(shared *piece) {
 		if shared.err == nil {
-			sub.write(sub.control(&after, streamPiece{appends: 1, bytes: shared.payload}))
+			sub.write(sub.control(&after, streamPiece{seam: shared.seam, appends: 1, bytes: shared.payload}))
 			return
 		}
 		sub.stream.busy = true

@@ -3,6 +3,7 @@ package api
 import (
 	"sync"
 
+	"ayder/api/durable"
 	"ayder/broker"
 	"ayder/internal/auth"
 	"ayder/internal/budget"
@@ -40,8 +41,9 @@ type piece struct {
 	begun, made bool
 
 	// Constant once it is made.
-	text    []byte // empty: the message is gone
-	payload int    // as in page.Page
+	text    []byte       // empty: the message is gone
+	payload int          // as in page.Page
+	seam    durable.Seam // after it, in a durable stream
 	err     error
 }
 

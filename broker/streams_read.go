@@ -107,6 +107,13 @@ func (s *Streams) Page(stream *engine.DurableStream, from engine.StreamOffset) (
 	return &StreamPage{*stream, first, shard.Streams().OffsetAt(stream, first), nil, parts}, nil
 }
 
+// PageBefore is a page of the last appends before a position.
+func (s *Streams) PageBefore(stream *engine.DurableStream, position, appends uint64) *StreamPage {
+	streams, first := s.loop.shard.Streams(), position-min(position, appends)
+	parts := streams.Parts(stream, first, int(position-first))
+	return &StreamPage{*stream, first, streams.OffsetAt(stream, first), nil, parts}
+}
+
 // Skip passes over an append.
 func (p *StreamPage) Skip() {
 	p.parts, p.End = p.parts[1:], engine.StreamOffset{ID: p.parts[0].ID, Position: p.End.Position + 1}
