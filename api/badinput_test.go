@@ -295,6 +295,12 @@ func TestParametersOfEveryRoute(t *testing.T) {
 			f.refused(r.method.String(), path+"?"+query, body).
 				want(t, r.method.String()+" "+path+"?"+query, status, code, part)
 		}
+		if r.is(webPage) {
+			if status, _, _ := f.raw("GET", path+"?utm_source=mail&%zz", ""); status >= 400 {
+				t.Errorf("%s with a query: %d", path, status)
+			}
+			return
+		}
 		check("nope=1", 400, "unknown_parameter", `"nope"`)
 		check("nope", 400, "unknown_parameter", `"nope"`)
 		check("%6eope=%zz", 400, "unknown_parameter", `"nope"`)

@@ -217,6 +217,9 @@ func (l *loop) fail(x *exchange, err error) {
 }
 
 func (l *loop) decodeQuery(x *exchange) error {
+	if x.route.is(webPage) {
+		return nil
+	}
 	if x.route.is(durableStreams) {
 		return l.parseDurableQuery(x)
 	}
@@ -252,10 +255,12 @@ func (l *loop) resolve(x *exchange) (err error) {
 		return wire.ErrNotFound
 	}
 	r := n.byMethod[x.req.Method]
-	if r == nil {
+	switch test := l.gate.webhookTest(x.req, n); {
+	case test != nil:
+		r = test
+	case r == nil:
 		return l.noMethod(x, n)
-	}
-	if l.server.options.LikeC {
+	case l.server.options.LikeC:
 		r = x.routeLikeC(r)
 	}
 	x.route, x.meta.route, x.Access = r, uint16(r.id), r.access

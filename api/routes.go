@@ -201,13 +201,13 @@ func serverRoutes() []route {
 		offLoop("POST /admin/sealed/release", plain.Release, admin, anywhere, 0, global),
 		offLoop("GET /admin/backup", plain.ListFiles, admin, anywhere, 0, global),
 		offLoop("GET /admin/backup/{piece}", plain.ReadFile, admin, anywhere, pOffset|pMaxBytes, global),
-		offLoop("GET /openapi.json", plain.OpenAPI, anybody, anywhere, 0),
-		offLoop("GET /docs", plain.DocsPage, anybody, anywhere, 0),
-		offLoop("GET /docs/{page}", plain.DocsPage, anybody, anywhere, 0),
-		offLoop("GET /docs/errors", plain.DocsErrors, anybody, anywhere, 0),
-		offLoop("GET /", plain.Home, anybody, anywhere, 0),
-		offLoop("GET /console", plain.Console, anybody, anywhere, 0),
-		offLoop("GET /console/{file}", plain.Console, anybody, anywhere, 0),
+		offLoop("GET /openapi.json", plain.OpenAPI, anybody, anywhere, 0, webPage),
+		offLoop("GET /docs", plain.DocsPage, anybody, anywhere, 0, webPage),
+		offLoop("GET /docs/{page}", plain.DocsPage, anybody, anywhere, 0, webPage),
+		offLoop("GET /docs/errors", plain.DocsErrors, anybody, anywhere, 0, webPage),
+		offLoop("GET /", plain.Home, anybody, anywhere, 0, webPage),
+		offLoop("GET /console", plain.Console, anybody, anywhere, 0, webPage),
+		offLoop("GET /console/{file}", plain.Console, anybody, anywhere, 0, webPage),
 	}
 }
 
@@ -243,6 +243,7 @@ const (
 	checkedAtHome                    // of the head, its handler needs only args and message headers (parcel.go)
 	registry                         // of Confluent's Schema Registry, with its own rules for the query and for errors
 	linkPage                         // its body may hold the largest message
+	webPage                          // it ignores its query, to which mail programs and login proxies add
 	plainLane
 
 	appending = gzipped | pipelined | decodes | checkedAtHome

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/httpparse"
 	"ayder/internal/auth"
@@ -24,42 +24,56 @@ func (r *route) takesTickets() bool {
 	return r.role == auth.Read && r.method == httpparse.GET || r.role == auth.Write && r.is(pipelined)
 }
 
-// splitTicket removes the ticket from the query. It signs everything before it, and anything after it makes it invalid.
-func (x *exchange) splitTicket() (query, ticket []byte) {
-	if !x.route.takesTickets() {
-		return x.req.Query, nil
+// findSigner checks a ticket for a URL of r. The URL counts as it is spelled, too: 0.2.0 has signed it that way.
+func (r *route) findSigner(tokens *auth.Tokens, path, query, ticket []byte) (*auth.Scope, uint64, error) {
+	scope, expiresMs, err := tokens.CheckTicket(ticket, r.signed(string(path), string(query)))
+	if err != nil {
+		return tokens.CheckTicket(ticket, r.signed(canonicalPath(path), canonicalQuery(query)))
 	}
-	if x.route.is(durableStreams) { // it signs no query there: clients add their offsets to a stream's URL
-		it := httpparse.Query(x.req.Query)
-		for name, value, ok := it.Next(); ok; name, value, ok = it.Next() {
-			if string(name) == "ticket" {
-				return nil, value
-			}
-		}
-		return nil, nil
-	}
-	if ticket, alone := bytes.CutPrefix(x.req.Query, []byte("ticket=")); alone {
-		return nil, ticket
-	}
-	query, ticket, _ = bytes.Cut(x.req.Query, []byte("&ticket="))
-	return query, ticket
+	return scope, expiresMs, nil
 }
 
-// signed is what a ticket for x covers.
-func (x *exchange) signed(query []byte) string {
-	return fmt.Sprintf("%s %s?%s", x.route.method, x.req.Path, query)
+// signed is what a ticket covers. That is no query of a stream, because clients add their offsets to its URL.
+func (r *route) signed(path, query string) string {
+	if r.is(durableStreams) {
+		query = ""
+	}
+	return fmt.Sprintf("%s %s?%s", r.method, path, query)
+}
+
+// webhookTest returns the route for a HEAD or GET with a ticket to post messages, or nil. Providers send one before
+// they save a webhook. It is checked like the POST, and does nothing.
+func (g *gate) webhookTest(req *httpparse.Request, n *node) *route {
+	if req.Method != httpparse.GET && req.Method != httpparse.HEAD {
+		return nil
+	}
+	query, ticket := cutTicket(req.Query)
+	post := n.byMethod[httpparse.POST]
+	if ticket == nil || post == nil || !post.takesTickets() || post.vars[0] != "topic" {
+		return nil
+	}
+	_, _, err := post.findSigner(g.loop.server.options.Tokens.Load(), req.Path, query, ticket)
+	if err != nil && n.byMethod[httpparse.GET] != nil {
+		return nil
+	}
+	test := *post
+	test.access = broker.Anywhere
+	test.handler = func(*loop, *exchange) (reply, error) {
+		return reply{status: 200, contentType: "text/plain", exact: true}, nil
+	}
+	return &test
 }
 
 // checkTicket checks the expiry only when a request arrives, so a stream or a long poll can outlast its ticket.
 func (x *exchange) checkTicket(tokens *auth.Tokens, query, ticket []byte, now time.Time) (*auth.Scope, error) {
-	scope, expiresMs, err := tokens.CheckTicket(ticket, x.signed(query))
+	scope, expiresMs, err := x.route.findSigner(tokens, x.req.Path, query, ticket)
 	if expiresMs != 0 && !x.owned && uint64(now.UnixMilli()) >= expiresMs {
 		return nil, errors.New("the ticket has expired")
 	}
 	return scope, err
 }
 
-// plainURL matches a path and query that clients will send unchanged, so that the signature stays valid.
+// plainURL matches a path and query that need no further escapes, in a URL or in JSON.
 var plainURL = regexp.MustCompile(`^/[-\w.~%!$&()*+,;=:@/?]*$`)
 
 // issueTicket signs a URL for a client that cannot send a token: a browser's EventSource, or a webhook. It is served
@@ -95,17 +109,22 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 		expiresMs = uint64(l.server.broker.Options().Clock.Now().UnixMilli()) + ttlMs
 		expires = strconv.FormatUint(expiresMs, 10)
 	}
-	signed, _ := wanted.splitTicket()
+	// The URL is returned as it is signed, so that nodes of 0.2.0 accept it too.
+	path, query = canonicalPath(wanted.req.Path), canonicalQuery(wanted.req.Query)
+	ticket := x.Scope.Ticket(wanted.route.signed(path, query), expiresMs)
 	if query != "" {
 		query += "&"
 	}
 	l.body = fmt.Appendf(l.body[:0], `{"ok":true,"url":"%s?%sticket=%s","expires_ms":%s}`,
-		path, query, x.Scope.Ticket(wanted.signed(signed), expiresMs), expires)
+		path, query, ticket, expires)
 	return reply{status: 200, body: l.body}, nil
 }
 
 // checkTicketURL rejects up front a URL that would fail later for the ticket's holder, where nobody sees the error.
 func (l *loop) checkTicketURL(x *exchange) error {
+	if _, ticket := cutTicket(x.req.Query); ticket != nil {
+		return wire.ErrUnknownParam.With("the url has a ticket already")
+	}
 	switch err := l.resolve(x); {
 	case x.route == nil || !x.route.takesTickets():
 		return problem.BadJSON.With("%s %s does not accept a ticket: tickets cover GET reads, "+

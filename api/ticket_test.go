@@ -124,3 +124,47 @@ func TestAParameterBehindATicketIsNamedAsTheCause(t *testing.T) {
 		t.Errorf("%s", text)
 	}
 }
+
+func TestTicketsSignWhatAURLMeans(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	sign := func(method, url string) string {
+		_, ticket, _ := strings.Cut(f.ticket("dev", fmt.Sprintf(`{"method":%q,"url":%q}`, method, url)), "ticket=")
+		return "ticket=" + ticket
+	}
+	const hook = "/broker/topics/t/produce?"
+	ticket, events := sign("POST", hook+"partition=0&key=a,b+c"), sign("POST", "/cloudevents/t")
+	scope := mustTokens(t, "dev").Find([]byte("dev"))
+	released := "partition=0&key=%61&ticket=" + scope.Ticket("POST "+hook+"partition=0&key=%61", 0)
+	for _, c := range []struct {
+		method, url string
+		want        int
+	}{
+		{"POST", hook + "partition=0&key=a,b+c&" + ticket, 200},
+		{"POST", "/broker/topics/%74/produce?" + ticket + "&k%65y=a%2cb%20c&partition=0&_=123", 200},
+		{"POST", hook + released, 200},
+		{"POST", hook + "partition=0&key=a,b%2Bc&" + ticket, 401},
+		{"POST", hook + "key=a,b+c%26partition=0&" + ticket, 401},
+		{"POST", hook + "key=a,b+c&" + ticket, 401},
+		{"HEAD", hook + released, 200},
+		{"GET", hook + released, 200},
+		{"GET", hook + ticket, 401},
+		{"GET", "/cloudevents/t?" + events, 200},
+		{"GET", "/kv/a/k?" + sign("POST", "/kv/a/k"), 401},
+		{"GET", "/kv/a/k/%6Deta?" + sign("GET", "/kv/a/k/meta"), 401},
+		{"GET", "/kv/a/k%2Fmeta?" + sign("GET", "/kv/a/k/meta"), 401},
+	} {
+		status, text, _ := f.raw(c.method, c.url, "", "Authorization", "")
+		if status != c.want || status == 200 && c.method != "POST" && len(text) > 0 {
+			t.Errorf("%s %s: %d %q", c.method, c.url, status, text)
+		}
+	}
+	if got := f.messageLines("t", ""); strings.Count(got, "\n") != 3 {
+		t.Errorf("stored:\n%s", got)
+	}
+	const signed = hook + "key=a,b%20c&partition=0" // for ever, and 0.2.0 checks the spelling
+	url := f.ticket("dev", `{"method":"POST","url":"`+hook+`partition=0&key=a%2Cb+c","ttl_ms":0}`)
+	if url != signed+"&ticket="+scope.Ticket("POST "+signed, 0) {
+		t.Error(url)
+	}
+}

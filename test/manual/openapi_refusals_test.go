@@ -2,11 +2,15 @@ package manual
 
 import (
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 
 	"ayder/internal/testkit"
 )
+
+// ignoresParameters matches web pages, and the calls of a protocol that wants unknown parameters ignored.
+var ignoresParameters = regexp.MustCompile(`^/($|console|docs|openapi|v1/stream/)`)
 
 // refusals makes every operation's bad calls: a parameter that there is not, values that a parameter cannot have, no
 // token, one without the role, members of the body that there are not.
@@ -20,7 +24,7 @@ func (d *documentTest) refusals() {
 		if strings.HasPrefix(path, "/registry/") { // Confluent's clients send parameters that make no difference here
 			return
 		}
-		if !strings.HasPrefix(path, "/v1/stream/") { // that protocol wants them ignored
+		if !ignoresParameters.MatchString(path) {
 			d.refused(400, method, path+"?no_such_parameter=1", "", "", "unknown_parameter")
 		}
 		for p, about := range d.parametersOf(op) {
