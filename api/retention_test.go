@@ -392,3 +392,15 @@ func TestFloorOvertakesAReader(t *testing.T) {
 		}
 	}
 }
+
+func TestDeleteBeforeInAllPartitions(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(3)
+	f.must("POST", "/broker/topics/t/produce-ndjson?partition=0", "1")
+	f.must("POST", "/broker/topics/t/produce-ndjson?partition=2", "1\n2\n3")
+	f.expect(416, "POST", "/broker/delete-before", `{"topic":"t","partition":-1,"before_offset":4}`)
+	got := f.expect(200, "POST", "/broker/delete-before", `{"topic":"t","partition":-1,"before_offset":2}`)
+	if got["deleted_count"] != 3.0 {
+		t.Error(got)
+	}
+}

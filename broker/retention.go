@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"ayder/aof"
@@ -123,6 +124,26 @@ func (c *Call) DeleteBefore(topic string, partition uint32, offset uint64) (mess
 			return messages, bytes, err
 		}
 	}
+}
+
+// DeleteAllBefore is DeleteBefore for each partition in turn. One that ends before offset is emptied, but an offset
+// past the end of all is a mistake.
+func (c *Call) DeleteAllBefore(topic string, offset uint64) (messages, bytes uint64, err error) {
+	t, err := c.Topic(topic)
+	if err != nil {
+		return 0, 0, err
+	}
+	ends := make([]uint64, t.Partitions())
+	err = c.Visit(PartitionsOf(t), func(p *engine.Partition) { ends[p.Stream().Partition] = p.Next() })
+	if last := slices.Max(ends); err == nil && offset > last {
+		err = problem.OffsetOutOfRange.With("the offset is past the end of every partition; the highest is %d", last)
+	}
+	for n := 0; n < len(ends) && err == nil; n++ {
+		var m, b uint64
+		m, b, err = c.DeleteBefore(topic, uint32(n), min(offset, ends[n]))
+		messages, bytes = messages+m, bytes+b
+	}
+	return messages, bytes, err
 }
 
 // markAt finds how many bytes lie below offset. A floor carries that number, so that all nodes free the same amount.

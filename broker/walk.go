@@ -124,3 +124,12 @@ func (c *Call) writeEach(all iter.Seq[*engine.Partition], put putFunc) error {
 		return n, nil
 	})
 }
+
+// PartitionsOf lists a topic's partitions.
+func PartitionsOf(t *engine.Topic) []*engine.Partition {
+	all := make([]*engine.Partition, t.Partitions())
+	for i := range all {
+		all[i] = t.Partition(uint32(i))
+	}
+	return all
+}

@@ -33,11 +33,13 @@ func (r *retain) onlyUnfinished() (bool, error) {
 	return r != nil && *r == retainUnfinished, nil
 }
 
-// DeleteBefore raises a partition's floor, and reports how much was deleted.
+var errPartitionRange = problem.BadJSON.With("partition must be an integer from 0 to 2^32-1, or -1 for all")
+
+// DeleteBefore raises the floor of a partition or of all, and reports how much was deleted.
 func DeleteBefore(r *Request) (any, error) {
 	var q struct {
 		Topic     string  `json:"topic"`
-		Partition *uint32 `json:"partition"`
+		Partition *int64  `json:"partition"` // -1: all
 		Before    *uint64 `json:"before_offset"`
 	}
 	type answer struct {
@@ -52,13 +54,19 @@ func DeleteBefore(r *Request) (any, error) {
 		return nil, problem.MissingTopic
 	case q.Partition == nil:
 		return nil, problem.BadJSON.With("partition is required")
+	case *q.Partition < -1 || *q.Partition > math.MaxUint32:
+		return nil, errPartitionRange
 	case q.Before == nil || *q.Before > math.MaxInt64:
 		return nil, problem.BadJSON.With("before_offset is required and must be an integer from 0 to 2^63-1")
 	}
 	if err := r.CheckTopic([]byte(q.Topic)); err != nil {
 		return nil, err
 	}
-	messages, bytes, err := r.DeleteBefore(q.Topic, *q.Partition, *q.Before)
+	if *q.Partition == -1 {
+		messages, bytes, err := r.DeleteAllBefore(q.Topic, *q.Before)
+		return answer{Messages: messages, Bytes: bytes}, err
+	}
+	messages, bytes, err := r.DeleteBefore(q.Topic, uint32(*q.Partition), *q.Before)
 	return answer{Messages: messages, Bytes: bytes}, err
 }
 
@@ -120,7 +128,7 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 	case max(u.TTLMs, u.MaxBytes) > math.MaxInt64:
 		return u, problem.BadJSON.With("ttl_ms and max_bytes must be integers from 0 to 2^63-1")
 	case q.Partition != nil && uint64(*q.Partition) > math.MaxUint32:
-		return u, problem.BadJSON.With("partition must be an integer from 0 to 2^32-1, or -1 for all")
+		return u, errPartitionRange
 	case all && q.Partition != nil:
 		return u, problem.BadJSON.With(`partition requires a single topic, not "*"`)
 	case all && r.HasPrefix():

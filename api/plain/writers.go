@@ -100,9 +100,5 @@ func (r *Request) partitionsAsked() ([]*engine.Partition, error) {
 		p, err := broker.PartitionOf(t, uint32(n))
 		return []*engine.Partition{p}, err
 	}
-	all := make([]*engine.Partition, t.Partitions())
-	for i := range all {
-		all[i] = t.Partition(uint32(i))
-	}
-	return all, nil
+	return broker.PartitionsOf(t), nil
 }

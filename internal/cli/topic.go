@@ -25,7 +25,7 @@ var topicCommands = []command{
 		help: "Add partitions to a topic",
 	},
 	{
-		name: "topic delete-before", args: "TOPIC PARTITION OFFSET", count: [2]int{3, 3}, build: topicDeleteBefore,
+		name: "topic delete-before", args: "TOPIC PARTITION|all OFFSET", count: [2]int{3, 3}, build: topicDeleteBefore,
 		help: "Delete a partition's messages below an offset",
 	},
 	{
@@ -147,9 +147,13 @@ func topicGrow(*pflag.FlagSet) func(*session, []string) error {
 
 func topicDeleteBefore(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		partition, err := numberArg("PARTITION", args[1], 32)
-		if err != nil {
-			return err
+		partition := int64(-1)
+		if args[1] != "all" {
+			n, err := numberArg("PARTITION", args[1], 32)
+			if err != nil {
+				return err
+			}
+			partition = int64(n)
 		}
 		offset, err := numberArg("OFFSET", args[2], 63)
 		if err != nil {
