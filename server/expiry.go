@@ -27,9 +27,9 @@ func (s *secrets) warnOfExpiry() {
 	for _, c := range s.certificates() {
 		switch left := c.NotAfter.Sub(s.clock.Now()); {
 		case left <= 0:
-			s.logger.Error("a certificate has expired: renew it and send SIGHUP", "use", c.Use, "not_after", c.NotAfter)
+			s.logger.Error("a certificate has expired: renew it", "use", c.Use, "not_after", c.NotAfter)
 		case left < expiryNotice:
-			s.logger.Warn("a certificate expires soon: renew it and send SIGHUP", "use", c.Use, "not_after", c.NotAfter)
+			s.logger.Warn("a certificate expires soon: renew it", "use", c.Use, "not_after", c.NotAfter)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,9 @@ type secrets struct {
 	remotes *remote.File
 	push    *push.Service // has the signing key
 	links   *link.Service
+
+	mu           sync.Mutex // held for a reload, and for the next two
+	loaded, seen versions   // at the last reload, and at the last look
 }
 
 // loadSecrets loads all but the certificates between nodes, which are added once Raft has started.
@@ -39,7 +43,7 @@ func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
 	if err := s.loadOutgoing(); err != nil {
 		return nil, SettingsError{err}
 	}
-	if s.c.TLSCert != "" {
+	if s.loaded = s.look(); s.c.TLSCert != "" {
 		s.https, err = loadKeyPair(s.c.TLSCert, s.c.TLSKey)
 	}
 	return s, err
@@ -47,6 +51,13 @@ func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
 
 // reload reads everything again.
 func (s *secrets) reload() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reloadLocked()
+}
+
+func (s *secrets) reloadLocked() {
+	s.loaded = s.look()
 	if s.c.BearerTokensFile != "" {
 		s.logReload("tokens", s.reloadTokens())
 	}

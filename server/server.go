@@ -94,14 +94,17 @@ func (s *Server) Serve() error {
 		"reason", l.Reason(), "io_uring", uring.Implementation(),
 		"loops", c.Loops, "shards", c.Shards, "cores", s.cores,
 		"data", c.DataDir, "console", consoleURL(l.Addr()))
+	serving, stop := context.WithCancel(context.Background())
+	go s.secrets.watch(serving)
 	err := l.Serve()
+	stop()
 	s.broker.Abandon() // the node may have been stopped before its loops began
 	s.aborting.Lock()
 	defer s.aborting.Unlock()
 	return errors.Join(err, s.store.close())
 }
 
-// Reload reads the tokens, certificates, remotes and key again, and logs what became of each. Calls must not overlap.
+// Reload reads the tokens, certificates, remotes and key again, and logs what became of each.
 func (s *Server) Reload() { s.secrets.reload() }
 
 // Stop finishes the open requests and makes Serve return. A cluster node first transfers leadership and drains its

@@ -113,7 +113,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
-          description: Renew it and send SIGHUP. Once it has expired, new connections fail.
+          description: Renew it. Once it has expired, new connections fail.
 
       - alert: AyderQueueBehind
         expr: max by (topic, group) (ayder_queue_group_oldest_seconds) > 900

@@ -218,7 +218,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, use: node}
             exp_annotations:
               summary: The node certificate of a has 29d 23h 59m 0s left
-              description: Renew it and send SIGHUP. Once it has expired, new connections fail.
+              description: Renew it. Once it has expired, new connections fail.
 
   - name: a queue group in every kind of trouble
     interval: 15s

@@ -26,8 +26,8 @@ type Config struct {
 
 	Dev              bool   // without tokens, listening on other addresses than loopback is meant
 	BearerTokens     Secret // tokens as package auth parses them
-	BearerTokensFile string // file with one token per line, read again on SIGHUP
-	RemotesFile      string // where the server may connect, read again on SIGHUP
+	BearerTokensFile string // file with one token per line, read again when it changes
+	RemotesFile      string // where the server may connect, read again when it changes
 	SigningKeyFile   string // from which the secrets of push endpoints are derived, likewise
 	PushPublic       bool   // push endpoints may have any public URL
 
@@ -58,6 +58,7 @@ type Config struct {
 	HANodeID          string        // which of HANodes this node is
 	HANodes           string        // id:host:raft_port:priority[:http_port[:https_port]],…
 	HABootstrapLeader bool          // this node founds the cluster if there is none yet
+	HAFounder         string        // or the node with this id does
 	HAWriteConcern    string        // on how many disks a write is before it is answered; empty: the majority
 	HAForward         bool          // a follower forwards to the leader; otherwise it redirects
 	HADedicatedWorker bool          // accepted and ignored

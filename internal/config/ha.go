@@ -59,7 +59,7 @@ func (c *Config) resolveHA() error {
 	if !c.HAEnabled || c.HA != nil {
 		return nil
 	}
-	h := &HA{NodeID: c.HANodeID, BootstrapLeader: c.HABootstrapLeader}
+	h := &HA{NodeID: c.HANodeID, BootstrapLeader: c.HABootstrapLeader || c.HAFounder == c.HANodeID}
 	if err := errors.Join(c.resolveNodes(h), c.resolveHATLS(h), c.checkRaftTimes()); err != nil {
 		return err
 	}
@@ -90,6 +90,10 @@ func (c *Config) resolveNodes(h *HA) error {
 	if c.HANodeID != "" && h.Self() == nil {
 		faults = append(faults,
 			fmt.Errorf("AYDER_HA_NODE_ID=%q: not in AYDER_HA_NODES, which has %s", c.HANodeID, idsOf(nodes)))
+	}
+	if c.HAFounder != "" && (&HA{NodeID: c.HAFounder, Nodes: nodes}).Self() == nil {
+		faults = append(faults,
+			fmt.Errorf("AYDER_HA_FOUNDER=%q: not in AYDER_HA_NODES, which has %s", c.HAFounder, idsOf(nodes)))
 	}
 	h.WriteConcern, err = c.writeConcern(h)
 	return errors.Join(append(faults, err)...)

@@ -128,7 +128,7 @@ func access(c *Config) []setting {
 		},
 		{
 			"bearer-tokens-file", "AYDER_BEARER_TOKENS_FILE", "", path(&c.BearerTokensFile),
-			"file with one token per line, reloaded on SIGHUP",
+			"file with one token per line, reloaded when it changes",
 		},
 		{
 			"", "AYDER_KAFKA_ANONYMOUS_TOKEN", "", secret(&c.Kafka.Anonymous),
@@ -144,7 +144,7 @@ func access(c *Config) []setting {
 		},
 		{
 			"remotes-file", "AYDER_REMOTES_FILE", "", path(&c.RemotesFile),
-			"file with the names and URLs that push may post to, reloaded on SIGHUP",
+			"file with the names and URLs that push may post to, reloaded when it changes",
 		},
 		{
 			"signing-key-file", "AYDER_SIGNING_KEY_FILE", "", path(&c.SigningKeyFile),
@@ -236,6 +236,10 @@ func cluster(c *Config) []setting {
 		{
 			"ha-nodes", "AYDER_HA_NODES", "", text(&c.HANodes),
 			"id:host:raft_port:priority[:http_port[:https_port]],…; http_port: raft_port+1; [IPv6]",
+		},
+		{
+			"ha-founder", "AYDER_HA_FOUNDER", "", text(&c.HAFounder),
+			"id of the node that creates the cluster, if all share their settings",
 		},
 		{
 			"ha-bootstrap-leader", "AYDER_HA_BOOTSTRAP_LEADER", "false", boolean(&c.HABootstrapLeader),

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 type File struct {
 	path    string
 	remotes atomic.Pointer[map[string]*Remote] // replaced as a whole by Reload
+	paths   atomic.Pointer[[]string]           // likewise
 }
 
 // Open reads the file. With an empty path there are no remotes.
@@ -45,8 +47,13 @@ func (f *File) Find(name string) (*Remote, error) {
 	return nil, fmt.Errorf("remote %q is not in this node's --remotes-file", name)
 }
 
+// Paths lists the files that the last Reload has read, or has tried to.
+func (f *File) Paths() []string { return *cmp.Or(f.paths.Load(), new([]string)) }
+
 // Reload reads the file again, and those that it names. After an error nothing has changed.
 func (f *File) Reload() error {
+	paths := []string{f.path}
+	defer f.paths.Store(&paths)
 	text, err := ReadText(f.path)
 	if err != nil {
 		return fmt.Errorf("remotes-file: %w", err)
@@ -59,6 +66,10 @@ func (f *File) Reload() error {
 		}
 		if len(words) == 0 {
 			continue
+		}
+		for _, option := range words[min(2, len(words)):] {
+			_, path, _ := strings.Cut(option, "=")
+			paths = append(paths, path)
 		}
 		r, err := parseLine(words)
 		if err == nil && remotes[r.Name] != nil {

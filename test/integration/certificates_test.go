@@ -31,7 +31,7 @@ const (
 func mustReload(t *testing.T, s *servertest.Server, outcome string) {
 	t.Helper()
 	before := strings.Count(s.Log(), outcome)
-	if s.Reload(); strings.Count(s.Log(), outcome) != before+1 {
+	if s.Reload(); strings.Count(s.Log(), outcome) == before {
 		t.Fatalf("the log does not say %q", outcome)
 	}
 }
@@ -68,9 +68,7 @@ func TestCertificateForClientsIsReadAgain(t *testing.T) {
 			return serialOf(t, c)
 		}
 		first := shown()
-		if ca.Issue("server"); shown() != first {
-			t.Error("it was read without a reload")
-		}
+		ca.Issue("server")
 		mustReload(t, s, tookHTTPS)
 		second := shown()
 		if second == first {
@@ -189,7 +187,7 @@ func mustExpireIn(t *testing.T, s *servertest.Server, use string, hours time.Dur
 	if left := time.Until(time.Unix(int64(end), 0)); left.Round(time.Hour) != hours*time.Hour {
 		t.Errorf("%s expires in %v, want %d hours", use, left, hours)
 	}
-	if !strings.Contains(s.Log(), words+`: renew it and send SIGHUP" use=`+use) {
+	if !strings.Contains(s.Log(), words+`: renew it" use=`+use) {
 		t.Errorf("the log does not say that %s %s", use, words)
 	}
 }

@@ -1,0 +1,48 @@
+package server
+
+import (
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/internal/auth"
+	"ayder/internal/config"
+	"ayder/internal/testkit"
+)
+
+func TestChangedFilesAreReloaded(t *testing.T) {
+	dir, log := t.TempDir()+"/", new(testkit.Output)
+	write := func(name, text string) { testkit.Must(t, os.WriteFile(dir+name, []byte(text), 0o600)) }
+	write("tokens", "old")
+	write("remotes", "")
+	s, err := loadSecrets(&Options{
+		Config: config.Config{BearerTokensFile: dir + "tokens", RemotesFile: dir + "remotes"},
+		Logger: slog.New(slog.NewTextHandler(log, nil)),
+	}, auth.NewHolder(auth.Dev()))
+	testkit.Must(t, err)
+	after := func(looks int, line string, want int) {
+		t.Helper()
+		log.Reset()
+		for range looks {
+			s.reloadIfChanged(time.Time{})
+		}
+		if strings.Count(log.String(), line) != want {
+			t.Fatalf("want %q %d times in:\n%s", line, want, log)
+		}
+	}
+	after(3, "reloaded", 0)
+	write("tokens", "half")
+	after(1, "reloaded", 0)
+	write("tokens", "half@read")
+	after(5, "tokens reloaded", 1)
+	testkit.Must(t, os.Remove(dir+"tokens"))
+	if after(5, "tokens not reloaded", 1); s.tokens.Load().Find([]byte("half")) == nil {
+		t.Error("the token has gone with its file")
+	}
+	write("remotes", "r http://127.0.0.1:1/ token-file="+dir+"late")
+	after(5, "remotes reloaded", 0)
+	write("late", "secret")
+	after(2, "remotes reloaded", 1)
+}
