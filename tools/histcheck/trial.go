@@ -41,6 +41,8 @@ type trial struct {
 	unwatch  chan struct{}
 	changes  []kvEvent
 
+	positions positions
+
 	history history
 	places  map[uint64]place
 }
@@ -95,6 +97,9 @@ func (r *trial) record() ([]contents, error) {
 	if err := r.collectKV(); err != nil {
 		return nil, err
 	}
+	if err := r.positions.collect(newCaller(r.network.dial, r.faults), r.world.addresses[0]); err != nil {
+		return nil, err
+	}
 	return r.collect()
 }
 
@@ -134,6 +139,9 @@ func (r *trial) drive() error {
 			c.run(end)
 			kvLists[i] = c.ops
 		})
+	}
+	for i := range positionClients {
+		clients.Go(func() { r.positions.work(r.world, i, newCaller(r.network.dial, r.faults), end) })
 	}
 	r.watch()
 	for i := range r.clients {
@@ -214,6 +222,9 @@ func (r *trial) judge() error {
 	badKeys, keys := searchKV(resolveKV(r.kvOps, r.changes), r.Dir)
 	fmt.Fprintf(r.out, "%d keys searched, %d not found linearizable\n", keys, len(badKeys))
 	var f audit.Faults
+	r.positions.check(&f, r.Dir)
+	fmt.Fprintf(r.out, "%d operations on writers searched, with %d moves\n",
+		len(r.positions.ops), len(r.positions.stored))
 	for _, text := range badKeys {
 		f.Addf("%s", text)
 	}

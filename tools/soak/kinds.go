@@ -34,6 +34,7 @@ var kinds = []kind{
 	{"pipe", newPipelineClient, nil},
 	{"schedule", newScheduleClient, nil},
 	{"link", newLinkClient, nil},
+	{"writer", newWriterClient, nil},
 	{"expire", newExpirer, nil},
 	{"queue", newQueueClient, queueWork},
 	{"push", newPushClient, pushWork},
