@@ -342,12 +342,15 @@ paths:
                         size: {type: integer, format: int64, description: size of the whole value in bytes}
                         cut: {type: boolean, const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
                         decoded: {type: string, description: 'the value as JSON text, with `decode` or a Confluent header'}
+                        header_pairs: {type: array, items: {type: array, items: {type: string}}, description: as in a consumed message}
                         decode_error: {type: string, description: why it does not decode}
                   count: {type: integer, format: int64}
                   topic_id: {type: integer, format: int64, description: 'changes if the topic is deleted and recreated, which resets its offsets'}
                   from_offsets: {type: object, additionalProperties: {type: integer, format: int64}}
                   to_offsets: {type: object, additionalProperties: {type: integer, format: int64}}
                   older: {type: integer, format: int64, description: 'messages below `from_offsets`, matching or not'}
+                  fields: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by field of the filter, how many of the scanned messages had it'}
+                  unusable: {$ref: '#/components/schemas/UnusableCounts'}
                   newer: {type: integer, format: int64, description: 'messages from `to_offsets` on, matching or not'}
                   scanned: {type: integer, format: int64}
                   truncated: {type: boolean, description: part of the requested range has not been searched}
@@ -1768,7 +1771,7 @@ paths:
               required: [topic, partition, before_offset]
               properties:
                 topic: {$ref: '#/components/schemas/Name'}
-                partition: {type: integer, format: int64, minimum: 0}
+                partition: {type: integer, format: int64, minimum: -1, description: '-1: each in turn. One that ends before the offset is emptied, unless all do: that is 416'}
                 before_offset: {type: integer, format: int64, minimum: 0, description: the first offset that is kept}
       responses:
         '200':
@@ -2243,10 +2246,13 @@ paths:
       summary: Sign a URL for a client that cannot send a token
       x-role: any
       description: |
-        The returned `url` has an extra parameter, `ticket`, which must stay last. It replaces the caller's token in requests with
-        exactly this method, path and query, on any node, until it expires or the token is removed. An open stream outlives the
+        The returned `url` has an extra parameter, `ticket`, and may be spelled differently. It replaces the caller's token in requests with
+        this method, path and query, on any node, until it expires or the token is removed. An open stream outlives the
         expiry. Tickets work for `GET` reads and for writes of messages and keys. Any token can request one, for what it may do
         itself.
+
+        The order and the percent escapes of the parameters do not matter, and one named `_` is ignored. HEAD and GET with a ticket
+        to post messages get an empty 200, and store nothing.
       requestBody:
         required: true
         content:
@@ -2818,15 +2824,16 @@ components:
     UnusableCounts:
       type: object
       additionalProperties: {type: integer, format: int64}
-      description: by field, how many values were not numbers in a sum or average, or not times in one of `time_fields`. Absent if there were none
+      description: by field, how many values were numbers compared or joined with text or the reverse, numbers in quotes in a min or max, not numbers in a sum or average, or not times in one of `time_fields`. Absent if there were none
     Condition:
       type: object
       description: 'a field, a part or a header, with its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'
       additionalProperties: false
       properties:
         field: {type: string, description: names joined by dots}
-        part: {enum: [key, value], description: 'the bytes of the message''s key or value, as a string'}
+        part: {enum: [key, value], description: 'the bytes of the message''s key or value, as a string. `contains` also looks behind the escapes of JSON'}
         header: {type: string, description: 'the first header of that name, in any case, as a string'}
+        ignore_case: {type: boolean, description: compares strings in any case}
         op: {enum: [eq, ne, lt, le, gt, ge, in, contains, exists]}
         value: {description: 'a string, number, boolean or null; for `in`, an array of them'}
         any: {type: array, items: {$ref: '#/components/schemas/Condition'}}

@@ -350,7 +350,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
-	for _, call := range slices.Concat(singleCalls, streamCalls, registryCalls) {
+	for _, call := range slices.Concat(singleCalls, streamCalls, writerCalls, registryCalls) {
 		d.call(call)
 	}
 	d.skips()
