@@ -12,8 +12,8 @@ const (
 
 	// Sizes of the records in a page, before compression.
 	pageBytesFirst = 32 << 10
-	pageBytesMax   = 4 << 20
-	pagesBytesMax  = 64 << 20 // for all links of a large machine together
+	pageBytesMax   = 2 << 20  // so that the destination reuses the memory of its batch
+	pagesBytesMax  = 32 << 20 // for all links of a large machine together
 	frameBytes     = 64 << 10 // compressed at once, between two offers of the core
 	scanBytesMax   = 64 << 20 // that one page reads, including what its filter leaves out
 

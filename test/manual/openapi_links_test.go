@@ -29,6 +29,7 @@ func (d *documentTest) links() {
 		return strings.Contains(string(d.send("GET", l+"2", "", "").Body), "last_contact_ms")
 	})
 	for _, call := range []documentCall{
+		{200, "GET", l + "2", "", ""},
 		{201, "PUT", l, spec, ""},
 		{200, "PUT", l, spec, ""},
 		{200, "GET", l, "", ""},
