@@ -10,6 +10,7 @@
 //	scale/         lists and starts with many topics, groups and keys; slow uploads
 //	streams/       durable streams: appends, many readers, a million streams
 //	queues/        queue groups: rate beside NATS and Redis, and a large backlog
+//	links/         an edge's backlog on its way to a centre, beside NATS
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
 //	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite

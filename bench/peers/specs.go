@@ -43,9 +43,14 @@ func Redis(binary, addr, dir string) (Spec, error) {
 
 // NATS is a JetStream server that syncs every message.
 func NATS(binary, addr, dir string) (Spec, error) {
+	return NATSWith(binary, addr, dir, "sync_interval: always", "")
+}
+
+// NATSWith is a server with further settings, of JetStream and of its own.
+func NATSWith(binary, addr, dir, jetstream, server string) (Spec, error) {
 	file := filepath.Join(dir, "nats.conf")
-	text := fmt.Sprintf("listen: %q\njetstream {\n  store_dir: %q\n  sync_interval: always\n}\n",
-		addr, filepath.Join(dir, "store"))
+	text := fmt.Sprintf("listen: %q\njetstream {\n  store_dir: %q\n  %s\n}\n%s\n",
+		addr, filepath.Join(dir, "store"), jetstream, server)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return Spec{}, fmt.Errorf("nats: %w", err)
 	}

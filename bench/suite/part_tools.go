@@ -37,6 +37,10 @@ func toolParts() (list []part) {
 		{"push", "Push", "queues push", func(l *lab) []string {
 			return words("-rounds", l.rounds, "-jobs", 50_000/l.shrink, "-ayder", l.ayder)
 		}},
+		{"links", "Links", "links", func(l *lab) []string {
+			return words("-rounds", l.rounds, "-readings", 10_000_000/l.shrink, "-edges", 1000/l.shrink,
+				"-ayder", l.ayder, "-bench", l.bench, "-nats", l.nats)
+		}},
 		{"backlog", "A large backlog", "queues scale", func(l *lab) []string {
 			return words("-jobs", 10_000_000/l.shrink, "-ayder", l.ayder)
 		}},

@@ -87,6 +87,7 @@ var plan = slices.Concat(pagePlan, alsoShown, []step{
 	{"scale", 3},
 	{"neighbours", 1},
 	{"push", 5},
+	{"links", 3},
 	{"backlog", 1},
 	{"open", 3},
 	{"failover", 1},
