@@ -15,7 +15,7 @@ import (
 	"ayder/internal/units"
 )
 
-// Streams are what a command reads and writes. "queue work" writes from several goroutines, as files allow.
+// Streams are what a command reads and writes. Some commands write from several goroutines, as files allow.
 type Streams struct {
 	In          io.Reader
 	Out         io.Writer

@@ -181,7 +181,7 @@ func (p *producer) prepare(headers []string) error {
 	if p.batch < 1 {
 		return usagef("--batch must be at least 1")
 	}
-	p.separator = unescape(p.separator)
+	p.separator, p.input.Keyed = unescape(p.separator), p.separator != ""
 	if len(p.separator) > 0 && (p.json || p.query.Has("key")) {
 		return usagef("--key-separator cannot be combined with --json, --envelope or --key, or with JSON or CSV")
 	}

@@ -3,6 +3,7 @@ package fileformat
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -72,6 +73,9 @@ func (s *scanner) object() ([]byte, error) {
 	return b, nil
 }
 
+// formattedNumber is one as a spreadsheet shows it: with a currency, a percent sign or a comma.
+var formattedNumber = regexp.MustCompile(`^-?(\p{Sc}\pZ?-?\d[\d.,]*|\d[\d.,]*\pZ?[%\p{Sc}]|\d[\d.]*,[\d.,]*\d)$`)
+
 func (s *scanner) appendCell(b []byte, c *column, cell []byte) []byte {
 	switch {
 	case c.isText:
@@ -94,6 +98,7 @@ func (s *scanner) appendCell(b []byte, c *column, cell []byte) []byte {
 	if !s.isNumber(b[from:]) {
 		if b = jsonscan.AppendString(b[:from], cell); c.firstText == "" {
 			c.firstText = fmt.Sprintf("%.40q in line %d", cell, s.line)
+			c.hasNumber = c.hasNumber || formattedNumber.Match(cell)
 		}
 	} else if c.hasNumber = true; decimalComma && !c.warned && mayBeThousands(b[from:]) {
 		s.warnOf(c, fmt.Sprintf("%s in line %d, which is read as a fraction and not as thousands", cell, s.line))

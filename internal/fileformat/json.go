@@ -120,5 +120,8 @@ func Diagnose(line, from []byte) string {
 	case end > 0 && end < len(from) && from[end] == '\r':
 		return not + "a carriage return alone does not end a line; save the file with LF or CRLF"
 	}
-	return fmt.Sprint(not, json.Unmarshal(line, new(json.RawMessage))) // the scanner does not say
+	if bad := syntaxError(line); bad != nil { // the scanner does not say
+		return fmt.Sprintf("%s%v, at %.20q", not, bad, line[max(0, bad.Offset-1):])
+	}
+	return fmt.Sprint(not, json.Unmarshal(line, new(json.RawMessage)))
 }

@@ -45,6 +45,7 @@ type Options struct {
 	TextColumns string // of CSV: the columns whose cells are always strings, between commas, or * for all
 	BytesMax    int    // of one line, row or value
 	Growing     bool   // a last message that more bytes could change is ErrUnfinished
+	Keyed       bool   // lines have a key in front, so they may look like a table
 	Flags       bool   // advice names flags instead of query parameters
 }
 
@@ -94,7 +95,7 @@ func Scan(r io.Reader, o Options, warn func(string), use func(line int, message 
 	var message []byte
 	in.Buffer(make([]byte, min(guessBytes, o.BytesMax)), o.BytesMax)
 	in.Split(func(data []byte, atEOF bool) (n int, _ []byte, err error) {
-		if first {
+		if first && !o.Keyed {
 			s.advice = o.Advice(data)
 		}
 		if n, message, err = s.cut(data, atEOF && in.Err() == nil); err != nil {
@@ -119,6 +120,9 @@ func Scan(r io.Reader, o Options, warn func(string), use func(line int, message 
 	}
 	if errors.Is(in.Err(), bufio.ErrTooLong) {
 		return s.refuse(fmt.Errorf("is longer than %d bytes", o.BytesMax))
+	}
+	if in.Err() == nil && s.advice != "" { // there was no message
+		warn(s.advice)
 	}
 	return in.Err()
 }

@@ -84,6 +84,7 @@ var refused = []struct {
 	{JSON, "2026-12-31", "format=lines"},
 	{JSON, "a,b\n1,2\n", "format=csv"},
 	{NDJSON, "{\n\"a\":1}\n", "format=json"},
+	{NDJSON, `{"a":NaN}`, `at "NaN}"`},
 	{NDJSON, "{}{}", "format=json"},
 	{NDJSON, "1\n\n{\n", "line 3 is not a single JSON value"},
 	{Lines, "a\rb\r", "carriage return alone"},
@@ -110,6 +111,9 @@ func TestWhatIsDoubtfulGetsOneWarning(t *testing.T) {
 		{JSON, "[1,2]\n[3,4]\n", "--format ndjson"},
 		{CSV, "zip\n01234\n12345\n02345\n", `"01234" in line 2 is stored as text`},
 		{CSV, "a;b\n1.234;x\n2.345;y\n", "1.234 in line 2, which is read as a fraction"},
+		{CSV, "a\tb\n1,5\tx\n", `"1,5" in line 2 is stored as text`},
+		{CSV, "a\n$1\n$2\n", `"$1" in line 2`},
+		{CSV, "[1]", "--format json"},
 		{CSV, "1,x\n2,y\n", "line 1 is taken for the header"},
 	} {
 		_, got, err := scan(strings.NewReader(c.input), Options{Format: c.format, Flags: true})
