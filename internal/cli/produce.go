@@ -320,7 +320,11 @@ func tooLarge(err error) bool { return refusal(err).Status == http.StatusRequest
 
 // sendPiece appends lines in one request.
 func (p *producer) sendPiece(lines [][]byte, id string, where url.Values) (stored produced, err error) {
-	var body []byte
+	size := len(lines)
+	for _, line := range lines {
+		size += len(line)
+	}
+	body := make([]byte, 0, size)
 	for _, line := range lines {
 		body = p.appendLine(body, line)
 	}

@@ -103,7 +103,9 @@ func (r *resumer) positions() (shares map[uint64]*share, partitions uint64, err 
 	if err == nil {
 		err = decode(body, &answer)
 	}
-	if err != nil && refusal(err).Code != "unknown_topic" {
+	if code := refusal(err).Code; code == "not_found" {
+		return nil, 0, fmt.Errorf("--resume needs a server of version 0.3.0 or later: %w", err)
+	} else if err != nil && code != "unknown_topic" {
 		return nil, 0, fmt.Errorf("read the positions of --resume %s: %w", r.prefix, err)
 	}
 	shares, partitions = map[uint64]*share{}, r.partitions
@@ -199,7 +201,7 @@ func (r *resumer) flush() error {
 
 // send appends the first of a share's unsent messages.
 func (r *resumer) send(s *share, piece []markedLine) error {
-	var body []byte
+	body := make([]byte, 0, min(r.heldBytes/len(r.waiting), batchBytes))
 	for _, m := range piece {
 		if key, value, _ := bytes.Cut(m.line, []byte(r.separator)); r.separator != "" {
 			body = fmt.Appendf(body, `{"key_b64":"%s","value_b64":"%s"}`+"\n",

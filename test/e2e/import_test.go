@@ -33,12 +33,12 @@ func TestImportIsExactlyOnceAcrossKills(t *testing.T) {
 			t.Fatal(err)
 		}
 		argv := append([]string{proc.Binary(t)}, args...)
-		client, err := proc.Spawn(proc.Command{Argv: append(argv, "--batch", "100", "--server", s.Addr)})
+		client, err := proc.Spawn(proc.Command{Argv: append(argv, "--batch", "500", "--server", s.Addr)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		testkit.Eventually(t, "appends", func() bool {
-			return strings.Count(client.Log(), "\n") > run || !client.Alive()
+			return strings.Count(client.Log(), "\n") > run%20 || !client.Alive()
 		})
 		if run%2 == 1 {
 			err = s.Kill()

@@ -106,6 +106,23 @@ func TestResumeTellsAGrownInputFromAChangedOne(t *testing.T) {
 	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "e"), "1\n2\n3\n")
 }
 
+func TestResumeOutlivesAFailOverBehindAFollower(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	g := servertest.StartCluster(t, 3, servertest.Options{})
+	leader, follower := g.Leader(), g.Follower().Addr()
+	c := startClient(t, follower, "produce t --resume r --batch 100 --retry 5m --json-answer")
+	fmt.Fprint(c.in, countedLines(0, 3000))
+	c.in.Close()
+	c.line()
+	g.Crash(leader)
+	if c.rest(); c.code != 0 {
+		t.Fatal(&c.said)
+	}
+	mustSay(t, follower, countedLines(0, 3002), "produce t --resume r", 0, "appended 2 ", "skipped 3000")
+	mustBeSameLines(t, clitest.Must(t, follower, "", "consume", "t", "--group", "g", "--commit"), countedLines(0, 3002))
+}
+
 func TestClientCountsRepeatedMessagesApart(t *testing.T) {
 	t.Parallel()
 	addr := servertest.Start(t, servertest.Options{}).Addr
