@@ -166,6 +166,9 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 	}
 	p = p[:min(int64(len(p)), end.Pos-off)]
 	n, err := l.files.readAt(s, p, off)
+	if now, _ := l.pieceOf(first, id); err != nil && now != nil && now != s { // it has just been compressed
+		n, err = l.files.readAt(now, p, off)
+	}
 	if errors.Is(err, format.ErrGone) || errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %s@%s no longer exists", ErrNotFound, name, id)
 	}

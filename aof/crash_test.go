@@ -38,6 +38,8 @@ const (
 
 // crashRun is one run.
 type crashRun struct {
+	compressed int // segments that Compress has taken
+
 	diskFaults
 	fs       *aoftest.MemFS
 	rng      *rand.Rand
@@ -205,6 +207,7 @@ func (r *crashRun) options() aof.Options {
 		o.FS = r.power
 	}
 	o.Manual()
+	o.Compressing()
 	o.Summaries(3)
 	seeds := r.rng.Uint64()
 	o.Seeds(func() uint64 { seeds++; return seeds })

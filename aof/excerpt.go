@@ -46,7 +46,8 @@ func (l *Log) Excerpt(from, to uint64) (*Excerpt, error) {
 		return nil, l.reportDamage(s, err)
 	}
 	defer f.Close()
-	x, err := s.excerpt(format.NewWalker(zeroFilled{f}, end, s.Seed), l.files.positionBefore(s, from), from, to)
+	w := format.NewWalker(zeroFilled{l.files.stripes.plain(s, f)}, end, s.Seed)
+	x, err := s.excerpt(w, l.files.positionBefore(s, from), from, to)
 	return x, l.reportDamage(s, err)
 }
 

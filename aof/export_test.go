@@ -10,6 +10,11 @@ func (o *Options) Manual() { o.manual = true }
 // Seeds gives segments these seeds instead of random ones.
 func (o *Options) Seeds(next func() uint64) { o.newSeed = next }
 
+// Compressing makes every segment due for compression, however small and new.
+func (o *Options) Compressing() {
+	o.ColdBefore, o.coldBytesMin = func() uint64 { return 1 << 62 }, BlockBytes+1
+}
+
 // LargeCommits makes commits count as large from this size on.
 func (o *Options) LargeCommits(bytes int64) { o.largeCommitBytes = bytes }
 

@@ -90,7 +90,8 @@ func (l *Log) OpenFile(name, id string) (*OfferedFile, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrNotFound, name, err)
 	}
-	return &OfferedFile{io.NewSectionReader(&segmentPrefix{s, file, header.Block(), end}, 0, header.Size), file}, nil
+	prefix := &segmentPrefix{s, s.Plain(file), header.Block(), end}
+	return &OfferedFile{io.NewSectionReader(prefix, 0, header.Size), file}, nil
 }
 
 func (c *checkpoints) open(index uint64, id string) (*OfferedFile, error) {

@@ -25,6 +25,14 @@ const (
 // largeCommitBytes is the size from which the zeros under a commit cost more than they save.
 const largeCommitBytes = 128 << 10
 
+// Limits of compression.
+const (
+	coldBytesMin    = 8 * BlockBytes // of a segment; a smaller one would gain less than its tables take
+	compressRetryMs = 60 * 60 * 1000 // until a segment that was left plain is looked at again
+	stripesKept     = 2              // in the stripeCache
+	stripeKept      = time.Second
+)
+
 // Inner limits.
 const (
 	writersRoom      = 2           // room, in largest frames, that Admit keeps for all writers together

@@ -106,7 +106,7 @@ func (l *Log) DiskBytes() (total int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.segs {
-		total += s.Size
+		total += s.FileBytes()
 	}
 	for _, s := range l.ready {
 		total += s.Size
@@ -114,7 +114,7 @@ func (l *Log) DiskBytes() (total int64) {
 	return total
 }
 
-// CopyBytes is the space that a copy of the segments needs to go on with one spare.
+// CopyBytes is the space that a copy of the segments needs to go on with one spare, if it is not compressed.
 func (l *Log) CopyBytes() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -35,6 +35,10 @@ type Options struct {
 	// (front.go). lost says that the log begins later because a file is missing. Any goroutine. May be nil.
 	KeepFrom func() (index uint64, lost bool)
 
+	// ColdBefore returns the time before which a segment must end to be compressed, by Compress or as it arrives in a
+	// Splice. Any goroutine; must not block. Nil: 0, so none is.
+	ColdBefore func() (timeMs uint64)
+
 	// OnSealed is called from a goroutine of the log when a full segment is durable and has its
 	// sidecar: the moment for a checkpoint. lastIndex is the segment's last. It may block.
 	OnSealed func(lastIndex uint64)
@@ -52,6 +56,7 @@ type Options struct {
 	manual  bool          // start no background goroutines
 	newSeed func() uint64 // of segments
 
+	coldBytesMin     int64
 	largeCommitBytes int64
 	summarySegments  int
 	summaryRunsMin   int
@@ -69,6 +74,10 @@ func (o Options) withDefaults() Options {
 	o.WritersMax = cmp.Or(o.WritersMax, writersMaxDefault)
 	o.InFlightMax = cmp.Or(o.InFlightMax, inFlightMaxDefault)
 	o.FrameBytesMax = cmp.Or(o.FrameBytesMax, min(frameBytesDefault, int(o.SegmentBytes-BlockBytes)))
+	o.coldBytesMin = cmp.Or(o.coldBytesMin, coldBytesMin)
+	if o.ColdBefore == nil {
+		o.ColdBefore = func() uint64 { return 0 }
+	}
 	if o.FS == nil {
 		o.FS = OS()
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"ayder/aof/internal/cold"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
@@ -35,6 +36,8 @@ type Reader struct {
 	frame record.Frame // the one at at, verified; it aliases the window
 	at    int64        // where frame is, 0 if none
 
+	blocks cold.Reader // of a cold segment
+
 	denseFrom, denseTo int64 // what was last read of the file without a wide gap
 	scanned            int   // bytes that this Read has served from files since it last looked ahead
 
@@ -49,7 +52,7 @@ func (r *Reader) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closeFile()
-	r.w, r.frame = format.Walker{}, record.Frame{}
+	r.w, r.frame, r.blocks = format.Walker{}, record.Frame{}, cold.Reader{}
 }
 
 // closeFile gives the file back, under mu.
@@ -104,6 +107,8 @@ func (r *Reader) readSpan(
 		defer img.release()
 	} else if !block {
 		return offset, false, ErrCold
+	} else if sp.seg.Cold() {
+		return r.readBlocks(sp, offset, end, 0, fn)
 	}
 	for more = true; more && offset < end; {
 		list, err := r.list(st, sp, offset, block)
@@ -291,7 +296,9 @@ func (r *Reader) open(s *segment) error {
 	}
 	r.seg, r.file, r.at, r.denseFrom, r.denseTo = s, f, 0, 0, -denseGapMax
 	r.w.Seed = s.Seed
-	r.w.Window = format.Window{File: f, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.growReadAhead}
+	r.blocks.Reset(f, r.growReadAhead)
+	plain := r.log.files.stripes.plain(s, f)
+	r.w.Window = format.Window{File: plain, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.growReadAhead}
 	return nil
 }
 

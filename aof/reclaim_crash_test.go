@@ -10,7 +10,7 @@ import (
 )
 
 // The crash test with space given back in between: messages die, from the front of a stream or one here and one there,
-// and the power goes at any step of dropping and rewriting. To what TestCrash asks for is added:
+// and the power goes at any step of dropping, rewriting and compressing. To what TestCrash asks for is added:
 //
 //   - every message that is not dead is there, wherever its segment went, and reads as it was written;
 //   - Check finds nothing wrong at any moment.
@@ -27,6 +27,7 @@ const forever = 1 << 30
 func TestReclaimCrash(t *testing.T) {
 	withSeeds(t, crashSeedsMin, func(t *testing.T, first, end uint64) {
 		var all aof.Reclaimed
+		compressed := 0
 		for seed := first; seed < end; seed++ {
 			var run *crashRun
 			if err := runCrashOf(seed, nil, func(r *crashRun) { run = r; reclaiming(r) }); err != nil {
@@ -34,11 +35,12 @@ func TestReclaimCrash(t *testing.T) {
 			}
 			all.Dropped += run.gave.Dropped
 			all.Rewritten += run.gave.Rewritten
+			compressed += run.compressed
 			all.Files += run.gave.Files
 		}
 		seeds := int(end - first)
 		t.Logf("%d seeds: %d segments dropped, %d rewritten into %d", seeds, all.Dropped, all.Rewritten, all.Files)
-		if all.Dropped < seeds/4 || all.Rewritten < seeds/4 || all.Files == all.Rewritten {
+		if all.Dropped < seeds/4 || all.Rewritten < seeds/4 || all.Files == all.Rewritten || compressed < seeds/4 {
 			t.Error("too little happened to show anything")
 		}
 	})
@@ -110,6 +112,11 @@ func (r *crashRun) reclaim() error {
 	r.gave.Dropped += done.Dropped
 	r.gave.Rewritten += done.Rewritten
 	r.gave.Files += done.Files
+	for more := err == nil; more && r.rng.IntN(3) == 0; {
+		if more, err = r.log.Compress(allLasting); more {
+			r.compressed++
+		}
+	}
 	if r.power.left == 0 {
 		return nil
 	}

@@ -159,7 +159,7 @@ func (r *recovery) visit(s *segment) error {
 	if err == nil {
 		return r.attach(s, &h, runs)
 	}
-	r.end, r.open = end, s.Last != 0 && !s.Rewritten()
+	r.end, r.open = end, s.Last != 0 && !s.Rewritten() && !s.Cold()
 	return nil
 }
 

@@ -64,6 +64,7 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 	var side *format.Sidecar
 	err := l.WithReserve(func() (err error) {
 		r.rewriter = newRewriter(l, r.old)
+		r.compressed = r.old.Cold()
 		if side, err = r.writeFiles(r.copyAll); err != nil {
 			r.discard(side)
 		}
@@ -141,7 +142,7 @@ func (r *refiller) fetch(from uint64) (found *Excerpt, err error) {
 // or why not. Moving the file would leave a moment in which the log lacks its sound frames.
 func (r *refiller) keepOld() string {
 	l, s := r.l, r.old
-	if free, size := l.fs.Space(l.dir); size > 0 && int64(free) < s.Size+quarantineRoom*l.o.SegmentBytes {
+	if free, size := l.fs.Space(l.dir); size > 0 && int64(free) < s.FileBytes()+quarantineRoom*l.o.SegmentBytes {
 		return "no room"
 	}
 	in, err := l.files.open(s)

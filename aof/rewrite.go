@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"ayder/aof/internal/cold"
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
@@ -27,8 +28,7 @@ import (
 // leftovers (inventory.go recognizes them from a's header). The segments are swapped in memory at the same moment. A
 // reader in an old segment either continues with the file or image it holds, or finds it gone and retries its lookup.
 //
-// Rejected: rewriting in place (punching holes frees only whole blocks, and complicates every reader's position), and
-// sorting by stream (it helps a partition that is read alone, but hurts all other reads and loses the log's order).
+// Rejected: rewriting in place (punching holes frees only whole blocks, and complicates every reader's position).
 type rewriter struct {
 	l      *Log
 	dir    string // of the new files
@@ -44,8 +44,11 @@ type rewriter struct {
 	alive  map[record.Stream][]Range // in the segment that is being read
 	read   int64                     // bytes of frames since the last rest
 
+	compressed bool         // the new file is to be cold
+	cold       *cold.Writer // then it takes the place of file and blocks
+
 	reading   *segment // of in
-	whole     bool     // the new file has every frame as it was written, so it is an ordinary segment (refill.go)
+	whole     bool     // the new file lacks nothing: a refill is then an ordinary segment (refill.go)
 	installed bool     // the new file is the log's
 }
 
@@ -69,10 +72,12 @@ func (r *reclaimer) tryRewrite(group []candidate, live Liveness, done *Reclaimed
 		return nil, nil
 	}
 	defer group[0].s.replacing.Store(false)
-	w := newRewriter(l)
+	w, size := newRewriter(l), int64(BlockBytes)
 	for _, c := range group {
-		w.in = append(w.in, c.s)
+		w.in, size = append(w.in, c.s), size+c.live
 	}
+	// What is left of a cold segment could otherwise take more space than all of it did.
+	w.compressed = size >= l.o.coldBytesMin && slices.ContainsFunc(w.in, (*segment).Cold)
 	side, err := w.writeFiles(func() error { return w.copyAllLive(live) })
 	if err == nil {
 		err = w.install(side)
@@ -117,10 +122,18 @@ func (w *rewriter) writeFiles(fill func() error) (side *format.Sidecar, err erro
 	w.index = format.NewIndexBuilder(format.NewSegment(h, format.SegmentPath(w.l.dir, first), first))
 	w.out = &segment{Segment: w.index.Segment, indexed: true}
 	w.out.Named = true
-	if err := w.writeSegment(fill); err != nil {
+	write := w.writeSegment
+	if w.compressed {
+		write = w.writeCold
+	}
+	if err := write(fill); err != nil {
 		return nil, err
 	}
-	side = format.EncodeSidecar(w.out.Segment)
+	return w.writeSidecar()
+}
+
+func (w *rewriter) writeSidecar() (*format.Sidecar, error) {
+	side := format.EncodeSidecar(w.out.Segment)
 	if err := disk.WriteSynced(w.l.fs, w.sidePath(), side.Data); err != nil {
 		return side, err
 	}
@@ -149,15 +162,11 @@ func (w *rewriter) writeSegment(fill func() error) (err error) {
 	if err := fill(); err != nil {
 		return err
 	}
-	w.out.Last, w.out.End = w.out.Extent.Last, w.out.Extent.End
-	if w.whole {
-		w.out.Extent = format.Extent{}
-		w.fill += copy(w.blocks[w.fill:], make([]byte, max(0, format.SegmentBytesMin-w.out.End)))
-	}
+	w.completeHeader()
+	w.fill += copy(w.blocks[w.fill:], make([]byte, w.out.Size-w.out.End))
 	if err := w.flush(); err != nil {
 		return err
 	}
-	w.out.Size = w.at
 	clear(w.blocks[:BlockBytes])
 	w.out.SegmentHeader.Put(w.blocks)
 	if err := disk.WriteBlocks(w.file, w.blocks[:BlockBytes], 0); err != nil {
@@ -168,6 +177,27 @@ func (w *rewriter) writeSegment(fill func() error) (err error) {
 	}
 	disk.DropCache(w.file)
 	return nil
+}
+
+func (w *rewriter) writeCold(fill func() error) (err error) {
+	if w.cold, err = cold.NewWriter(w.l.fs, w.filePath(), w.out.Seed, w.pace.pause); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, w.cold.Close()) }()
+	w.out.Stored = format.StoredUnknown
+	if err := fill(); err != nil {
+		return err
+	}
+	w.completeHeader()
+	return w.cold.Finish(w.out.Size, w.out.PutCold)
+}
+
+// completeHeader follows the last frame.
+func (w *rewriter) completeHeader() {
+	s := w.out
+	if s.Last, s.End, s.Size = s.Extent.Last, s.Extent.End, offeredSize(s.Extent.End, !w.whole); w.whole {
+		s.Extent = format.Extent{}
+	}
 }
 
 // copyAllLive adds what is alive in the old segments, or in as many as fill the file.
@@ -295,6 +325,9 @@ func (w *rewriter) appendFrame(h *record.Header) error {
 	view := record.Frame{Header: *h, Payload: w.frame[record.FrameHeaderBytes:]}
 	if err := w.index.Add(&format.Frame{Frame: view, Pos: pos}); err != nil {
 		return err
+	}
+	if w.compressed {
+		return w.cold.Add(&view, pos)
 	}
 	if err := w.write(w.frame); err != nil {
 		return err

@@ -95,10 +95,13 @@ func (sf *segmentFiles) verify(s *segment) error {
 	if _, err := format.ReadSegmentHeader(f, s.Path()); err != nil {
 		return err
 	}
-	if _, err := f.ReadAt(make([]byte, 1), s.Size-1); errors.Is(err, io.EOF) {
+	if _, err := f.ReadAt(make([]byte, 1), s.FileBytes()-1); errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
-	return s.ScanAll(s.Walk(f), format.CheckSections)
+	if err := s.ScanAll(s.Walk(f), format.CheckSections); err != nil {
+		return err
+	}
+	return s.VerifyStored(f, s.Path())
 }
 
 // VerifyCheckpoints reads the checkpoints, and returns the indexes of the damaged ones. Those no longer count when

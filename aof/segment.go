@@ -28,6 +28,9 @@ type segment struct {
 	// unwritten is where the blocks begin that are merely allocated; 0: nowhere. Under Log.maintenance.
 	unwritten int64
 
+	plainUntil  uint64 // Compress leaves it alone until Options.ColdBefore reaches this; under reclaimer.mu
+	uncoveredAt uint64 // the newest checkpoint when Compress found the older one too old; under reclaimer.mu
+
 	damage    atomic.Pointer[Damage]      // the first that was met; nil: none is known
 	standIn   bool                        // Open could not read it (standin.go); constant
 	blind     bool                        // a stand-in whose index may lack messages; constant

@@ -23,6 +23,8 @@ type segmentFiles struct {
 	// before a segment's loading, and after Log.cuts.
 	swaps sync.RWMutex
 
+	stripes stripeCache
+
 	readersMu sync.Mutex
 	readers   map[*Reader]struct{} // those that have a file open
 
@@ -105,7 +107,7 @@ func (sf *segmentFiles) readAt(s *segment, p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.Close()
-	return disk.ReadTolerantly(f, p, off)
+	return disk.ReadTolerantly(sf.stripes.plain(s, f), p, off)
 }
 
 // remove closes and removes a segment, its sidecar first.

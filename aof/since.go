@@ -33,9 +33,11 @@ func (r *Reader) ReadSince(
 			return offset, sp.seg.damage.Load()
 		}
 		last := st.endOf(sp)
-		young, err := r.firstOffsetSince(st, sp, last, sinceMs)
-		more := true
-		if err == nil {
+		young, more := last, true
+		if sp.seg.Cold() { // its directory has the times
+			offset, more, err = r.readBlocks(sp, offset, end, sinceMs, fn)
+			young = min(young, max(offset, end))
+		} else if young, err = r.firstOffsetSince(st, sp, last, sinceMs); err == nil {
 			offset, more, err = r.readFlagged(st, sp, offset, min(end, young), fn)
 		}
 		if err != nil && sp.seg.removed.Load() {

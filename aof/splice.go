@@ -290,7 +290,14 @@ func (x *splicer) indexSegment(path string, first, last uint64) (made string, er
 	if err := s.ScanAll(s.Walk(in), index.Add); err != nil {
 		return "", err
 	}
-	return path, disk.WriteSynced(x.l.fs, format.SidecarPath(x.Dir, first), format.EncodeSidecar(index.Segment).Data)
+	if s = index.Segment; last < x.checkpoint && x.l.worthCompressing(s, x.l.o.ColdBefore()) {
+		// Files travel uncompressed, and this disk may hold them only as the sender's does.
+		path = format.SegmentPath(x.Dir, first) + disk.TmpSuffix
+		if s, err = s.Compress(x.l.fs, in, path, x.l.reclaimer.ended); err != nil {
+			return "", errors.Join(err, x.l.files.removeIfThere(path))
+		}
+	}
+	return path, disk.WriteSynced(x.l.fs, format.SidecarPath(x.Dir, first), format.EncodeSidecar(s).Data)
 }
 
 // rewrite makes a segment of the indexes from x.next to last, and its sidecar. It is a rewritten one unless it reaches

@@ -131,7 +131,9 @@ func (r *recovery) standInBySidecar(s *segment, next uint64) error {
 		return nil
 	}
 	h := r.unknownHeader(first, side.Last, side.End)
-	h.Seed = side.Seed
+	if h.Seed = side.Seed; side.Cold {
+		h.Stored = format.StoredUnknown
+	}
 	return r.attach(r.addStandIn(h, first, r.unreadable[first]), &side, runs)
 }
 

@@ -13,6 +13,7 @@ func (s *Server) observe(m *metrics.Sample) {
 		LastIndex: log.LastIndex(), DurableIndex: log.Durable(), DiskBytes: uint64(log.DiskBytes()),
 		Failed: log.Err() != nil, Damaged: len(log.Damaged()), Refilled: log.Stats().Refilled.Load(),
 	}
+	m.Log.ColdBytes, m.Log.ColdPlainBytes = log.Compressed()
 	stats := log.Stats()
 	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
 	m.Log.Erasures, m.Log.Unerased = s.store.erasures.done.Load(), s.store.erasures.kept.Load()

@@ -47,6 +47,9 @@ type reclaimer struct {
 	checkpointed time.Time // when the last checkpoint was made for the sake of space
 	failed       string    // the error that was logged last
 
+	compressAt     time.Time // when to look for segments to compress
+	compressFailed string
+
 	snapshots func(done func([]engine.LiveSnapshot))
 	keys      *engine.LiveRecords // nil: there has never been a key or a stream
 	keysAt    uint64              // index of the last frame that may be in keys
@@ -89,6 +92,9 @@ func (r *reclaimer) tick(now time.Time) {
 	lists := r.st.cleaner.lists.Load()
 	r.lists = lists.of
 	defer func() { r.lists = nil }()
+	if !r.asked {
+		defer r.compress()
+	}
 	if r.st.log.Full() {
 		r.report(r.urgentPass())
 		return

@@ -32,6 +32,8 @@ type store struct {
 	incomplete  bool   // messages were missing at the start
 	installed   uint64 // the index up to which this start has installed the leader's files, or 0
 
+	compressAfter time.Duration // 0: never; constant after the start
+
 	lostBelow map[record.Stream]uint64 // see broker.Options.LostBelow; never changes after the start
 
 	lifetime context.Context // ends when no loop will answer any more
@@ -88,7 +90,7 @@ func openOnce(o *Options) (*store, error) {
 		FS: o.FS, Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger,
 		WritersMax: c.Shards, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
 		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
-		LowMemory: c.Budget().Small(), KeepFrom: st.keepFrom,
+		LowMemory: c.Budget().Small(), KeepFrom: st.keepFrom, ColdBefore: st.coldBefore,
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {
@@ -106,6 +108,9 @@ func openOnce(o *Options) (*store, error) {
 		if err := errors.Join(recovery.CommittedUpTo(st.installed), recovery.Check(st.log)); err != nil {
 			return nil, errors.Join(err, st.log.Close())
 		}
+	}
+	if err := st.chooseCompression(); err != nil {
+		return nil, errors.Join(err, st.log.Close())
 	}
 	st.findLostFronts()
 	if c.HA != nil && st.log.CheckpointAhead() {

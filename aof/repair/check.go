@@ -119,7 +119,7 @@ func (a *checker) run() error {
 	}
 	a.r.First = a.expect
 	for _, s := range segments {
-		if err := a.segment(s); err != nil {
+		if err := errors.Join(a.segment(s), a.stored(s)); err != nil {
 			return err
 		}
 	}
@@ -220,6 +220,16 @@ func (a *checker) segment(s *format.Segment) error {
 		return err
 	}
 	return a.sidecar(s, found.Segment, whole)
+}
+
+// stored checks the bytes of a cold file.
+func (a *checker) stored(s *format.Segment) error {
+	f, err := a.fs.Open(s.Path(), aof.ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return a.collect(s.VerifyStored(f, s.Path()))
 }
 
 // rewritten reads a rewritten segment. It stands for all of its indexes, whatever it holds of them, and had been

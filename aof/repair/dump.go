@@ -56,6 +56,9 @@ func (d *dumper) segment(fsys aof.FS, s *format.Segment) error {
 		fmt.Fprintf(d.w, "  rewritten: covers indexes %d to %d, holds %d frames up to byte %d\n",
 			x.First, x.Last, x.Frames, x.End)
 	}
+	if s.Cold() {
+		fmt.Fprintf(d.w, "  compressed to %d bytes\n", s.Stored)
+	}
 	walker := s.Walk(f)
 	for {
 		f, ok, err := walker.Sweep()

@@ -401,7 +401,8 @@ func copyFront(fsys aof.FS, s *format.Segment, end uint64) error {
 		return err
 	}
 	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.MultiReader(bytes.NewReader(h.Block()),
-		io.NewSectionReader(in, aof.BlockBytes, w.Pos-aof.BlockBytes), bytes.NewReader(make([]byte, h.Size-w.Pos))))
+		io.NewSectionReader(w.File, aof.BlockBytes, w.Pos-aof.BlockBytes),
+		bytes.NewReader(make([]byte, h.Size-w.Pos))))
 	return errors.Join(err, out.Sync(), out.Close())
 }
 

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -67,7 +68,8 @@ func (s *Salvage) until(p part) uint64 {
 // exact tells whether p is a whole segment, and no hole follows it.
 func (s *Salvage) exact(p part) bool {
 	c := p[len(p)-1].src
-	return p[0].pos == aof.BlockBytes && p.covers(p[0].src.first, s.until(p)) && s.replayable(c) &&
+	return p[0].pos == aof.BlockBytes && p.covers(p[0].src.first, s.until(p)) &&
+		!slices.ContainsFunc(p, func(t span) bool { return !s.replayable(t.src) }) &&
 		p.last() >= max(min(c.last(), s.End), c.Extent.Last) && !(c.guessed && p.last() < s.Checkpoint)
 }
 
@@ -133,7 +135,7 @@ func (m *rebuilder) rebuild() error {
 		case p.fromBackup() || c.faulty || c.last() != p.last() || c.residue:
 			err = m.inPlace(p, c.Size)
 		default:
-			m.keep(c)
+			err = m.keep(c)
 		}
 		if err != nil {
 			return err
@@ -163,12 +165,25 @@ func (m *rebuilder) rebuild() error {
 }
 
 // keep leaves a sound segment where it is. In another log only its header changes.
-func (m *rebuilder) keep(c *source) {
+func (m *rebuilder) keep(c *source) error {
 	name := filepath.Base(c.path)
 	m.kept[name], m.kept[format.SidecarPath("", c.first)] = true, !m.NewLogID
-	if m.NewLogID {
-		m.journal.Headers[name] = m.header(c.SegmentHeader)
+	if !m.NewLogID {
+		return nil
 	}
+	h, block := c.SegmentHeader, m.header(c.SegmentHeader)
+	if m.journal.Headers[name] = block; !c.Cold() {
+		return nil
+	}
+	f, err := m.o.FS.Open(c.path, aof.ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = f.ReadAt(block, 0) // for its table
+	h.Log = m.log
+	h.PutCold(block, h.Stored)
+	return err
 }
 
 func (m *rebuilder) header(h format.SegmentHeader) []byte {
@@ -272,6 +287,7 @@ func (m *rebuilder) rewrite(p part, last uint64) error {
 
 // Patch takes from the copies what it can without closing a hole: what no file has remains damage that Check finds.
 func (s *Salvage) Patch() error {
+	s.chosen = slices.DeleteFunc(s.chosen, func(t span) bool { return t.src.remains })
 	m := s.newRebuilder(RebuildOptions{})
 	err := m.copyState()
 	for parts := s.parts(); len(parts) > 0 && err == nil; {
@@ -291,12 +307,17 @@ func (m *rebuilder) patch(parts []part) (err error) {
 	old, c := m.replaced(all), all[0].src
 	hidesEnd := m.EndUnknown && m.until(all) == m.End
 	first, last := all.first(), all.last()
+	coldFrom := uint64(0)
 	for _, o := range old {
-		last = max(last, o.last())
+		if last = max(last, o.last()); o.Cold() {
+			coldFrom = cmp.Or(coldFrom, o.first)
+		}
 	}
 	switch {
 	case !all.fromBackup() && (!c.noHeader || c.guessed): // the copies have neither a frame nor the header for it
 		return nil
+	case coldFrom != 0 && !all.covers(coldFrom, m.until(all)):
+		return nil // the remains of its damaged frames would be gone
 	case len(parts) == 1 && m.alone(all):
 		size := c.Size
 		if hidesEnd {

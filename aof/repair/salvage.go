@@ -28,6 +28,8 @@ type SalvageOptions struct {
 	Dir    string       // locked by the caller; empty: there are only backup files
 	Backup []BackupFile // the better ones first
 	End    uint64       // the last index, where that is known; what is after it is left out
+
+	WholeFrames bool // use no frame that has lost some of its sections with a block of a cold segment
 }
 
 // Salvage is everything readable of a damaged log, from its directory and from a backup. For each index it picks one
@@ -45,6 +47,7 @@ type Salvage struct {
 	id          format.LogID
 	names       []string // in Dir
 	sources     []*source
+	remains     []*source
 	sidecars    []sidecarHead
 	checkpoints []checkpointFile
 	stateFrom   checkpointFile
@@ -75,7 +78,7 @@ type Hole struct {
 // NewSalvage reads everything. The error wraps ErrForeign if the backup files are of another log.
 func NewSalvage(o SalvageOptions) (*Salvage, error) {
 	s := &Salvage{o: o}
-	for _, step := range []func() error{s.list, s.identify, s.scan, s.compare, s.loadState} {
+	for _, step := range []func() error{s.list, s.identify, s.scan, s.compare, s.loadState, s.addRemains} {
 		if err := step(); err != nil {
 			return nil, fmt.Errorf("aof: %w", err)
 		}
@@ -192,6 +195,9 @@ func (s *Salvage) scan() error {
 
 func (s *Salvage) guessHeader(c *source) error {
 	var seeds []uint64
+	if c.Cold() {
+		seeds = append(seeds, c.Seed)
+	}
 	for _, o := range s.sources {
 		if !o.noHeader && o.first == c.first {
 			seeds = append(seeds, o.Seed)
@@ -207,7 +213,9 @@ func (s *Salvage) guessHeader(c *source) error {
 	err := c.findSeed(s.o.FS, seeds)
 	for _, o := range s.sources {
 		if !o.noHeader && o.Seed == c.Seed {
-			c.SegmentHeader, c.guessed = o.SegmentHeader, false
+			h := o.SegmentHeader
+			h.Stored = c.Stored
+			c.SegmentHeader, c.guessed = h, false
 		}
 	}
 	return err
@@ -226,12 +234,12 @@ func (s *Salvage) loadState() (err error) {
 }
 
 // replayable tells whether a source has all that the checkpoint needs of it. A rewritten one has no commands.
-func (s *Salvage) replayable(c *source) bool { return c.Extent.Last <= s.Checkpoint }
+func (s *Salvage) replayable(c *source) bool { return c.Extent.Last <= s.Checkpoint && !c.remains }
 
 // choose gives every index to the first source that has it, and to one that cannot be replayed only as a last resort.
 func (s *Salvage) choose() {
 	for _, replayable := range []bool{true, false} {
-		for _, c := range s.sources {
+		for _, c := range slices.Concat(s.sources, s.remains) {
 			for _, t := range c.spans {
 				if t, ok := t.within(1, cmp.Or(s.o.End, math.MaxUint64)); ok && s.replayable(c) == replayable {
 					s.fill(t)
@@ -419,17 +427,16 @@ func (s *Salvage) Contents() (*aof.Contents, error) {
 
 // ReadPiece reads bytes of a piece that Contents has listed.
 func (s *Salvage) ReadPiece(id string, p []byte, off int64) (int, error) {
-	path := s.stateFrom.path
+	c := &source{path: s.stateFrom.path}
 	if i := slices.IndexFunc(s.chosen, func(t span) bool { return format.SeedID(t.src.Seed) == id }); i >= 0 {
-		c := s.chosen[i].src
-		if path = c.path; off < aof.BlockBytes {
+		if c = s.chosen[i].src; off < aof.BlockBytes {
 			return copy(p, c.Block()[off:]), nil
 		}
 	}
-	f, err := s.o.FS.Open(path, aof.ReadOnly)
+	f, err := s.o.FS.Open(c.path, aof.ReadOnly)
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
-	return disk.ReadTolerantly(f, p, off)
+	return disk.ReadTolerantly(c.Plain(f), p, off)
 }

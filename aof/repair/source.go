@@ -8,6 +8,7 @@ import (
 	"math/bits"
 
 	"ayder/aof"
+	"ayder/aof/internal/cold"
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
@@ -26,6 +27,7 @@ type source struct {
 	noHeader bool   // the header cannot be read
 	guessed  bool   // and no copy has it, so nobody knows whether the segment was rewritten
 	faulty   bool   // the file must be replaced even if it has all its frames
+	remains  bool   // its frames may lack sections (Salvage.addRemains)
 
 	spans   []span
 	acked   uint64 // the highest index that it proves to have been durable
@@ -68,7 +70,16 @@ func openSource(fsys aof.FS, path string, first uint64, length int64) (*source, 
 	}
 	c.SegmentHeader, err = format.ReadSegmentHeader(f, path)
 	if errors.Is(err, aof.ErrDamaged) && !errors.Is(err, aof.ErrVersion) {
-		c.SegmentHeader, c.noHeader, err = format.SegmentHeader{}, true, nil
+		c.SegmentHeader, c.noHeader = format.SegmentHeader{}, true
+		if c.Size, c.Seed, err = cold.Recognize(f); c.Size != 0 {
+			c.Stored = c.length
+		}
+	}
+	if err == nil && c.Cold() {
+		c.length = c.Size
+		if err = c.VerifyStored(f, path); errors.Is(err, aof.ErrDamaged) {
+			c.faulty, err = true, nil
+		}
 	}
 	return c, err
 }
@@ -81,7 +92,10 @@ func (c *source) read(fsys aof.FS, fn func(walker *format.Walker, tolerant *disk
 		return err
 	}
 	defer f.Close()
-	walker := format.NewWalker(f, c.length, c.Seed)
+	walker := format.NewWalker(c.Plain(f), c.length, c.Seed)
+	if c.remains {
+		walker.File = cold.Remains(f, c.Size)
+	}
 	if err := fn(walker, tolerant); err != nil {
 		return fmt.Errorf("%s: %w", c.path, err)
 	}
@@ -159,7 +173,7 @@ func (c *source) scan(fsys aof.FS) error {
 		}
 		short := c.length < c.Size
 		c.strays = len(kept) < len(found)
-		c.faulty = c.noHeader || short || len(tolerant.BadBlocks) > 0 || c.strays
+		c.faulty = c.faulty || c.noHeader || short || len(tolerant.BadBlocks) > 0 || c.strays
 		if c.Rewritten() {
 			if t := &c.spans[len(c.spans)-1]; t.end == c.Extent.End {
 				t.last = c.Extent.Last

@@ -16,14 +16,15 @@ func restoreTool() *dirTool {
 			"list what can be restored")
 	index := t.flags.Uint64("index", 0, "restore up to this log `index`")
 	at := t.flags.String("time", "", "restore up to this `time`, like 2026-01-02T15:04:05.678Z")
+	compress := t.flags.Bool("compress", false, "compress old segments as they are written, to need less disk")
 	t.run = func(args []string) (int, error) {
 		switch {
 		case len(args) == 1 && t.flags.NFlag() == 0:
 			return 0, describeBackup(args[0])
-		case len(args) != 2 || t.flags.NFlag() > 1:
+		case len(args) != 2 || t.flags.Changed("index") && t.flags.Changed("time"):
 			return 0, t.usage()
 		}
-		var target backup.Target
+		target := backup.Target{Compress: *compress}
 		if t.flags.Changed("index") {
 			target.Index = index
 		}

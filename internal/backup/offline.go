@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"path/filepath"
 	"slices"
 
 	"ayder/aof"
@@ -84,12 +85,24 @@ func (o *Offline) openDamaged(damage error) (err error) {
 	if o.lock, err = aof.OS().Lock(o.dir); err != nil {
 		return err
 	}
-	s, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Dir: o.dir})
+	s, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Dir: o.dir, WholeFrames: true})
 	if err != nil {
 		return errors.Join(err, o.Close())
 	}
 	o.salvage, o.found = s, Findings{[]string{damage.Error()}, t.lost}
 	return nil
+}
+
+// Decompress is repair.Decompress for the directory of a stopped server, which keeps its owner.
+func Decompress(dir string) (segments int, err error) {
+	if err := MustHoldLog(dir); err != nil {
+		return 0, err
+	}
+	segments, err = repair.Decompress(aof.OS(), dir)
+	if incoming := filepath.Join(dir, raftlog.InstallDir); err == nil && MustHoldLog(incoming) == nil {
+		err = fmt.Errorf("%s may hold compressed files: let the node catch up, and decompress again", incoming)
+	}
+	return segments, errors.Join(err, restoreOwner(dir))
 }
 
 // Close closes the log.

@@ -23,7 +23,11 @@ const Marker = "RESTORING"
 type Target struct {
 	Index *uint64
 	Time  *time.Time // the last frame that is not later
+
+	Compress bool // the segments before the checkpoint, as they are written
 }
+
+func (t Target) newest() bool { return t.Index == nil && t.Time == nil }
 
 // Restored is what came of it.
 type Restored struct {
@@ -59,12 +63,12 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 		return nil, err
 	}
 	if r.OK() {
-		err = r.note(r.copy(w, from, dir))
+		err = r.note(r.copy(w, from, dir, t.Compress))
 	}
 	if err == nil && !r.OK() {
 		err = r.salvage(copies, w.index, dir)
 	}
-	if err = errors.Join(err, restoreOwner(dir)); err != nil {
+	if err = errors.Join(err, aof.MarkForCompression(aof.OS(), dir), restoreOwner(dir)); err != nil {
 		return nil, fmt.Errorf("restore into %s: %w", dir, err)
 	}
 	if err := os.Remove(marker); err != nil {
@@ -76,7 +80,7 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 // plan chooses the files and verifies them. copies are all files, in case the chosen ones are not enough.
 func (r *Restored) plan(from string, t Target) (w *plan, copies []repair.BackupFile, err error) {
 	l, err := Load(from)
-	if errors.Is(err, errDamaged) && t == (Target{}) {
+	if errors.Is(err, errDamaged) && t.newest() {
 		r.Damage = append(r.Damage, err.Error())
 		copies, err = backupFilesIn(from)
 		return &plan{}, copies, err
@@ -84,7 +88,7 @@ func (r *Restored) plan(from string, t Target) (w *plan, copies []repair.BackupF
 	if err != nil {
 		return nil, nil, err
 	}
-	if p := l.newest(); p != nil && p.Incomplete && t == (Target{}) {
+	if p := l.newest(); p != nil && p.Incomplete && t.newest() {
 		r.Damage = append(r.Damage, incompletePoint)
 		return &plan{index: p.Index}, l.backupFiles(from, nil), nil
 	}
@@ -200,7 +204,7 @@ func mustBeEmpty(dir string) error {
 }
 
 // copy writes the log and opens it.
-func (r *Restored) copy(w *plan, from, dir string) error {
+func (r *Restored) copy(w *plan, from, dir string, compress bool) error {
 	c := repair.NewCopier(aof.OS(), dir, asSingleNode)
 	for _, f := range w.segments {
 		last, err := c.Segment(f.path(from), f.Size, w.index)
@@ -209,6 +213,11 @@ func (r *Restored) copy(w *plan, from, dir string) error {
 		}
 		if last != min(f.Last, w.index) {
 			return fmt.Errorf("%w: %s ends with index %d", errDamaged, f.path(from), last)
+		}
+		if compress && w.checkpoint != nil && last < w.checkpoint.Last {
+			if err := c.Compress(f.First, last); err != nil {
+				return err
+			}
 		}
 	}
 	if w.checkpoint != nil {

@@ -48,6 +48,7 @@ type Config struct {
 	RocketBytes       int64         // memory of all such topics together, bytes
 	IdempotencyWindow time.Duration // how long an idempotency key is remembered
 	IdempotencyKeys   int           // how many are remembered per partition
+	CompressAfter     time.Duration // the age from which segments are compressed; 0: never; or CompressAuto
 	GroupRetention    time.Duration // how long an unused group keeps its offsets; 0: forever
 	CommitIs          string        // "next" or "last": what a client's commit offset means
 	Compat            string        // "off", or "c": answer as the C program does

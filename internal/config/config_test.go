@@ -44,6 +44,7 @@ func TestDefaults(t *testing.T) {
 		RocketBytes:   4 << 30,
 		CommitTimeout: 5 * time.Second, AutoCreate: true, PartitionsDefault: 8, IdempotencyWindow: time.Hour,
 		KafkaJoinDelay:  3 * time.Second,
+		CompressAfter:   CompressAuto,
 		GroupRetention:  35 * 24 * time.Hour,
 		IdempotencyKeys: 1_000_000,
 		Compat:          "off",

@@ -166,6 +166,11 @@ func storage(c *Config) []setting {
 			"size of one log segment, allocated ahead of use; less with little memory or disk",
 		},
 		{
+			"compress-after", "AYDER_COMPRESS_AFTER_MS", "auto",
+			compressValue{&c.CompressAfter},
+			"age from which segments are compressed; auto: 1h, but off in a directory from before 0.3.0",
+		},
+		{
 			"tail-bytes", "AYDER_TAIL_BYTES", units.FormatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib),
 			"how much of the newest log data to keep in memory",
 		},

@@ -98,6 +98,8 @@ type Log struct {
 	Erasures      uint64 // calls that have erased deleted data
 	Unerased      uint64 // what the last of them had to keep
 	Failed        bool   // a sync failed: the log has stopped for good
+
+	ColdBytes, ColdPlainBytes int64 // size of the compressed segments, and of their originals
 }
 
 // Cleaner is the work of compacting topics.

@@ -105,7 +105,8 @@ var arrows = map[string][]string{
 	// Segments, group commit, recovery, reading; knows no topics.
 	"aof":                 {"aof/internal/...", "internal/record", "internal/uring"},
 	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
-	"aof/internal/format": {"aof/internal/disk", "internal/codec", "internal/record"},
+	"aof/internal/cold":   {"aof/internal/disk", "internal/record", "internal/codec"},
+	"aof/internal/format": {"aof/internal/cold", "aof/internal/disk", "internal/codec", "internal/record"},
 	"aof/internal/disk":   {"internal/uring"},
 	// Raft around the same log.
 	"raftlog": {

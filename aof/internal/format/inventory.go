@@ -141,7 +141,7 @@ func (v *Inventory) addSpare(fsys disk.FS, path string) error {
 	if err != nil {
 		return err
 	}
-	if s.Rewritten() {
+	if s.Rewritten() || s.Cold() {
 		return &disk.Damage{File: path, Reason: "spare file has the header of a rewritten segment"}
 	}
 	f, err := fsys.Open(path, disk.ReadOnly)
@@ -184,9 +184,9 @@ func (v *Inventory) open(fsys disk.FS, path string) (*Segment, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	case err != nil:
 		return nil, &disk.Damage{File: path, Reason: err.Error()}
-	case size < h.Size:
+	case size < h.FileBytes():
 		return nil, &disk.Damage{
-			File: path, Pos: size, Reason: fmt.Sprintf("the file ends here, its header says %d bytes", h.Size),
+			File: path, Pos: size, Reason: fmt.Sprintf("the file ends here, its header says %d bytes", h.FileBytes()),
 		}
 	}
 	if v.Id == (LogID{}) {

@@ -172,7 +172,9 @@ func (b *IndexBuilder) Add(f *Frame) error {
 		if sec.Base < r.Next {
 			return false
 		}
-		r.Add(&sec, f.Pos)
+		if r.Add(&sec, f.Pos); b.Cold() { // only their number is needed
+			r.Heap.chunks[0] = r.Heap.chunks[0][:0]
+		}
 		return true
 	})
 }

@@ -14,7 +14,7 @@ type ScanEnd struct {
 }
 
 // Walk starts at the first frame of the segment's file.
-func (h *SegmentHeader) Walk(f disk.File) *Walker { return NewWalker(f, h.Size, h.Seed) }
+func (h *SegmentHeader) Walk(f disk.File) *Walker { return NewWalker(h.Plain(f), h.Size, h.Seed) }
 
 // Scan visits the segment's frames until one with the next index is missing. Whether that is the end of the log or
 // damage is for the caller to find out (SearchResidue).

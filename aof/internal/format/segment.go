@@ -33,12 +33,17 @@ import (
 //
 //	64 first index u64 | 72 last index u64 | 80 end u64 | 88 frames u64
 //
-// Otherwise the first index is not in the header: it is unknown when the spare is created, and the first frame carries
+// A cold segment (cold.go) has version 3, those four fields if it is also rewritten, and:
+//
+//	96 length of the file u64 | 128 table …
+//
+// Any other has no first index in its header: that is unknown when the spare is created, and the first frame carries
 // it. The seed initializes each frame's checksum. It is random, so neither stale data in the disk's blocks nor anything
 // a client sends can pass as a frame of this segment.
 
 const (
 	segmentMagic = "AYDERSEG"
+	storedAt     = 96
 	crcAt        = disk.BlockBytes - 4
 )
 
@@ -55,6 +60,7 @@ type SegmentHeader struct {
 	CreatedMs uint64
 	Log       LogID
 	Extent    Extent // of a rewritten segment
+	Stored    int64  // the length of a cold file; 0 for any other
 }
 
 // Extent is the range of the log that a rewritten segment covers, and what it holds of that range. It is zero in any
@@ -69,7 +75,7 @@ type Extent struct {
 // of a replicated log.
 func (h *SegmentHeader) Rewritten() bool { return h.Extent.Last != 0 }
 
-// Put writes the header into one block.
+// Put writes the header into one block, as that of a plain file.
 func (h *SegmentHeader) Put(b []byte) {
 	clear(b[:disk.BlockBytes])
 	le := binary.LittleEndian
@@ -105,16 +111,22 @@ func decodeSegmentHeader(b []byte) (SegmentHeader, error) {
 		return h, fmt.Errorf("checksum mismatch in the segment header")
 	}
 	version := le.Uint32(b[8:])
-	if version != formatVersion && version != rewrittenVersion {
-		return h, fmt.Errorf("%w: segment format %d, this program reads %d and %d",
-			ErrVersion, version, formatVersion, rewrittenVersion)
+	if version < formatVersion || version > coldVersion {
+		return h, fmt.Errorf("%w: segment format %d, this program reads %d to %d",
+			ErrVersion, version, formatVersion, coldVersion)
 	}
 	h = SegmentHeader{
 		Size: int64(le.Uint64(b[16:])), Seed: le.Uint64(b[24:]), Sequence: le.Uint64(b[32:]),
 		CreatedMs: le.Uint64(b[40:]), Log: LogID(b[48:64]),
 	}
 	smallest := int64(SegmentBytesMin)
-	if version == rewrittenVersion {
+	if version == coldVersion {
+		if h.Stored = int64(le.Uint64(b[storedAt:])); h.Stored <= disk.BlockBytes || h.Stored > 2*SegmentBytesMax {
+			return h, fmt.Errorf("file size %d in the header", h.Stored)
+		}
+	}
+	rewritten := version == rewrittenVersion || h.Cold() && le.Uint64(b[72:]) != 0
+	if rewritten {
 		smallest = disk.BlockBytes
 		h.Extent = Extent{le.Uint64(b[64:]), le.Uint64(b[72:]), int64(le.Uint64(b[80:])), le.Uint64(b[88:])}
 	}
@@ -124,7 +136,7 @@ func decodeSegmentHeader(b []byte) (SegmentHeader, error) {
 	x := h.Extent
 	consistent := x.First != 0 && x.First <= x.Last && disk.BlockUp(x.End) == h.Size &&
 		(x.End == disk.BlockBytes) == (x.Frames == 0)
-	if version == rewrittenVersion && !consistent {
+	if rewritten && !consistent {
 		return h, fmt.Errorf("invalid header: rewritten segment of indexes %d to %d with %d frames up to byte %d",
 			x.First, x.Last, x.Frames, x.End)
 	}

@@ -45,6 +45,7 @@ type SidecarHeader struct {
 	bodyCRC                 uint32
 	Log                     LogID
 	Summed                  bool
+	Cold                    bool // it has no entries, because the segment has a directory
 }
 
 func (h *SidecarHeader) headBytes() int64 { return sidecarHeaderBytes + int64(h.streams)*streamBytes }
@@ -81,15 +82,19 @@ func EncodeSidecar(s *Segment) *Sidecar {
 	runs := s.Runs()
 	h := SidecarHeader{
 		Seed: s.Seed, First: s.First, Last: s.Last, End: s.End, MinTime: s.MinTime, MaxTime: s.MaxTime,
-		streams: uint32(len(runs)), marks: uint32(len(s.Marks)), Log: s.Log, Summed: s.needsSums(runs),
+		streams: uint32(len(runs)), marks: uint32(len(s.Marks)), Log: s.Log, Summed: s.needsSums(runs), Cold: s.Cold(),
 	}
 	for _, r := range runs {
-		r.start, r.Count = h.entries, uint32(r.Heap.n)
-		h.entries += r.Count
+		if r.start, r.Count = h.entries, uint32(r.Heap.n); !h.Cold {
+			h.entries += r.Count
+		}
 	}
 	b := make([]byte, sidecarHeaderBytes, h.fileBytes())
 	for _, r := range runs {
 		b = appendStream(b, r)
+	}
+	if h.Cold {
+		runs = nil
 	}
 	b = appendBody(b, s.Marks, runs)
 	if h.Summed {
@@ -138,6 +143,8 @@ func (h *SidecarHeader) put(b []byte) {
 	copy(b, sidecarMagic)
 	if le.PutUint32(b[8:], formatVersion); h.Summed {
 		le.PutUint32(b[8:], summedVersion)
+	} else if h.Cold {
+		le.PutUint32(b[8:], coldVersion)
 	}
 	for i, v := range [...]uint64{h.Seed, h.First, h.Last, uint64(h.End), h.MinTime, h.MaxTime} {
 		le.PutUint64(b[16+8*i:], v)
@@ -156,14 +163,14 @@ func decodeSidecarHeader(b []byte) (h SidecarHeader, err error) {
 		return h, fmt.Errorf("%w: no header", ErrSidecar)
 	}
 	v := le.Uint32(b[8:])
-	if v != formatVersion && v != summedVersion {
+	if v < formatVersion || v > coldVersion {
 		return h, fmt.Errorf("%w: version %d", ErrSidecar, v)
 	}
 	return SidecarHeader{
 		Seed: le.Uint64(b[16:]), First: le.Uint64(b[24:]), Last: le.Uint64(b[32:]), End: int64(le.Uint64(b[40:])),
 		MinTime: le.Uint64(b[48:]), MaxTime: le.Uint64(b[56:]),
 		streams: le.Uint32(b[64:]), entries: le.Uint32(b[68:]), marks: le.Uint32(b[72:]), bodyCRC: le.Uint32(b[76:]),
-		Log: LogID(b[80:96]), Summed: v == summedVersion,
+		Log: LogID(b[80:96]), Summed: v == summedVersion, Cold: v == coldVersion,
 	}, nil
 }
 
@@ -183,7 +190,7 @@ func decodeHead(b []byte) (h SidecarHeader, runs []Run, err error) {
 	for i := range runs {
 		runs[i] = readStream(b[sidecarHeaderBytes+i*streamBytes:])
 		r := &runs[i]
-		if r.Next < r.First || uint64(r.start)+uint64(r.Count) > uint64(h.entries) ||
+		if r.Next < r.First || !h.Cold && uint64(r.start)+uint64(r.Count) > uint64(h.entries) ||
 			(i > 0 && compareStreams(runs[i-1].Stream, r.Stream) >= 0) {
 			return h, nil, fmt.Errorf("%w: invalid entry for stream %d", ErrSidecar, i)
 		}
@@ -217,7 +224,7 @@ func decodeSidecar(b []byte) (*Sidecar, error) {
 
 // Matches tells whether the sidecar is the one of this segment.
 func (h *SidecarHeader) Matches(s *Segment) error {
-	if h.Seed != s.Seed || h.First != s.First || h.Log != s.Log {
+	if h.Seed != s.Seed || h.First != s.First || h.Log != s.Log || h.Cold != s.Cold() {
 		return fmt.Errorf("%w: belongs to another segment", ErrSidecar)
 	}
 	if h.Last < h.First || (h.marks == 0 && !s.Rewritten()) || h.End < disk.BlockBytes || h.End > s.Size {

@@ -23,6 +23,9 @@ func (s Sum) Holds(b []byte) bool {
 // AddSums notes the sums of the next frame's sections for EncodeSidecar. The frame must have been noted, and verified
 // if it has several sections. A section gets no sum if reading the whole frame costs little more.
 func (s *Segment) AddSums(f *record.Frame) {
+	if s.Cold() {
+		return
+	}
 	if s.sums == nil {
 		s.sums = make(map[record.Stream]*[]byte)
 	}

@@ -1,0 +1,29 @@
+package cold
+
+import (
+	"ayder/aof/internal/disk"
+	"ayder/internal/record"
+)
+
+// The bytes of a segment's header block that hold the table.
+const (
+	TableFrom = 128
+	TableTo   = disk.BlockBytes - 4
+)
+
+// Sizes before compression.
+const (
+	stripeBytes    = 4 << 20 // at which a stripe ends; the table has room for those of the largest segment
+	stripeBytesMax = stripeBytes + disk.BlockBytes + record.FrameBytesMax
+	blockBytes     = 64 << 10 // at which a block of one stream ends
+	aloneBytes     = 8 << 10  // of a stream in a stripe, from which it shares no block
+	sharedBytes    = 16 << 10 // at which a shared block ends: compressed, it is about a page of the system's cache
+	pageEntries    = 256      // in a page of the directory
+)
+
+const (
+	gainShare    = 16        // a block is compressed only if that saves one part of so many
+	windowBytes  = 256 << 10 // of zstd
+	writeBlocks  = 32        // of the disk, in one write: longer ones make commits wait behind them
+	decoderSlack = 16        // spare bytes after its output, which let the decoder copy whole words
+)

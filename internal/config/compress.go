@@ -1,0 +1,30 @@
+package config
+
+import (
+	"errors"
+	"time"
+)
+
+const (
+	// CompressAuto is the value of Config.CompressAfter that leaves the choice to the data directory.
+	CompressAuto time.Duration = -1
+	// CompressAfterNew is the age that CompressAuto stands for in a new directory.
+	CompressAfterNew = hour
+)
+
+// compressValue takes an age, "off" or "auto". It refuses 0, which could mean either never or at once.
+type compressValue struct{ to *time.Duration }
+
+func (v compressValue) kind() string { return "ms|off|auto" }
+
+func (v compressValue) set(text string) error {
+	switch {
+	case text == "auto":
+		*v.to = CompressAuto
+	case text == "off":
+		*v.to = 0
+	case duration(v.to, millisecond, 3650*24*hour).set(text) != nil:
+		return errors.New("want auto, off, or an age above 0 such as 1h")
+	}
+	return nil
+}
