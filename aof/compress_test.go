@@ -177,7 +177,8 @@ func TestColdPartitionsAreSmallAndReadAlone(t *testing.T) {
 			}
 		}
 		before := r.fs.Traffic()
-		if same := bytes.Equal(r.exported(), exported); !same || r.fs.Traffic().Sub(before).ReadBytes > 5*r.coldBytes() {
+		same := bytes.Equal(r.exported(), exported)
+		if !same || r.fs.Traffic().Sub(before).ReadBytes > 5*r.coldBytes() {
 			t.Error("exported:", same, r.fs.Traffic().Sub(before))
 		}
 	}

@@ -22,7 +22,8 @@ import (
 //	go test ./aof -run TestGolden -golden v2
 //
 // refuses to touch a directory that exists. testdata/v2 is the same log after what is in front of its checkpoints was
-// rewritten without what goldenLive calls dead. testdata/v3 is that with sidecars of version 2.
+// rewritten without what goldenLive calls dead. testdata/v3 is that with sidecars of version 2, and v4 is v3
+// after Compress.
 
 var golden = flag.String("golden", "", "write golden files of this version, once")
 

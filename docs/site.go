@@ -86,6 +86,7 @@ func table() []section {
 			guide("operations", "Operations"),
 			guide("console", "Console"),
 			guide("cluster", "Running a cluster"),
+			guide("compression", "Compression"),
 			guide("repair", "Backup and repair"),
 			guide("kafka", "Kafka clients"),
 			guide("registry", "Schema registry"),

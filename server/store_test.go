@@ -79,7 +79,7 @@ func TestCheckpointsAreRenewedAfterATruncation(t *testing.T) {
 
 // An idle node neither lists its keys nor looks at its segments, until something happens.
 func TestReclaimerSettles(t *testing.T) {
-	st := mustOpen(t, storeOptions(t))
+	st := mustOpen(t, storeOptions(t, "--compress-after=off"))
 	defer st.close()
 	lists, now := 0, time.Now()
 	r := &reclaimer{st: st, snapshots: func(done func([]engine.LiveSnapshot)) { lists++; done(nil) }}

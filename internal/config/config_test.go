@@ -146,7 +146,7 @@ func TestTableIsSound(t *testing.T) {
 		if _, isSecret := s.to.(secretValue); isSecret != (s.flag == "") {
 			t.Errorf("%s: secrets, and only they, have no flag", s.env)
 		}
-		if _, isTime := s.to.(durationValue); isTime != strings.HasSuffix(s.env, "_MS") {
+		if isTime := strings.HasPrefix(s.to.kind(), "ms"); isTime != strings.HasSuffix(s.env, "_MS") {
 			t.Errorf("%s: times, and only they, end in _MS", s.env)
 		}
 		if s.help == "" || strings.HasSuffix(s.help, ".") || len(s.help) > 90 {

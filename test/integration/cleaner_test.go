@@ -394,7 +394,7 @@ func TestCompactionWithMoreKeysThanMemory(t *testing.T) {
 }
 
 func TestCompactionFreesAFullDisk(t *testing.T) {
-	s, k := startKeyTable(t)
+	s, k := startKeyTable(t, "--compress-after=off")
 	s.Disk().SetSpace(10 * smallSegment)
 	k.set(`{"dirty_ratio":1}`)
 	c, refused := s.Connect(t), 0
@@ -415,7 +415,7 @@ func TestCompactionFreesAFullDisk(t *testing.T) {
 
 // A restart forgets what is dead, and on a full disk no write comes that would have the partition scanned again.
 func TestCompactionFreesAFullDiskAfterARestart(t *testing.T) {
-	s, k := startKeyTable(t)
+	s, k := startKeyTable(t, "--compress-after=off") // which may free the disk first
 	const replaced, valueBytes = 3, 64 << 10
 	for segment := range replaced { // too little of each is dead for a rewrite
 		k.put("churn", strings.Repeat("c", ballastBytes))

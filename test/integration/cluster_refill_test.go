@@ -92,7 +92,7 @@ func TestRefillFromNodesThatHaveReclaimed(t *testing.T) {
 // withOldSegments starts a single server that has some, and has verified them.
 func withOldSegments(t *testing.T, segments int) *servertest.Server {
 	t.Parallel()
-	s := servertest.Start(t, servertest.Options{})
+	s := servertest.Start(t, servertest.Options{Args: []string{"--compress-after=off"}})
 	client := s.Connect(t)
 	for i := range segments*slabsPerSegment + 5 {
 		client.MustProduce(t, "slabs", 0, testkit.Counted(i, slabBytes))

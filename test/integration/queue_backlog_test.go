@@ -167,7 +167,8 @@ func TestFiguresAreTrueWithoutWorkers(t *testing.T) {
 func TestAColdBacklogIsReadOnce(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	s, u := startBigQueue(t, servertest.Options{Args: []string{"--tail-bytes", "8MiB"}}, `"partitions":8`)
+	o := servertest.Options{Args: []string{"--tail-bytes", "8MiB", "--compress-after", "off"}}
+	s, u := startBigQueue(t, o, `"partitions":8`)
 	const each, stored = 10_000, 8 * 10_000 * 45
 	for p := range 8 {
 		u.Must("POST", fmt.Sprint("/broker/topics/big/produce-ndjson?delay_ms=1&partition=", p),

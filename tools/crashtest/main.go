@@ -64,7 +64,7 @@ const (
 
 // serverArgs make the log roll often and keep little of it in memory, so that recovery and reading
 // see many segments.
-const serverArgs = "--segment-bytes 8MiB --body-bytes 1MiB --tail-bytes 8MiB"
+const serverArgs = "--segment-bytes 8MiB --body-bytes 1MiB --tail-bytes 8MiB --compress-after 1s"
 
 func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.IntVar(&o.rounds, "rounds", 20, "how often the server crashes")

@@ -42,6 +42,9 @@ func (r *round) damage(dir string) *survey {
 	if s.rewritten {
 		r.did("target with rewritten segments", "%s", dir)
 	}
+	if s.cold {
+		r.did("target with cold segments", "%s", dir)
+	}
 	for range 1 + r.rand.IntN(blowsMax) {
 		if f, at, ok := r.pickByte(s); ok {
 			r.strike(dir, f.name, at)

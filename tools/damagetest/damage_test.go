@@ -63,10 +63,13 @@ func TestAServerThatEndsFailsTheTrial(t *testing.T) {
 // The rounds are limited so that a fast machine does not reach seeds that nobody has tried.
 func TestRoundsOfDamage(t *testing.T) {
 	testkit.Slow(t)
-	var out bytes.Buffer
-	rounds := testkit.BriefOrLong("3", "20")
-	args := []string{"-bin", proc.Binary(t), "-seed", "1", "-rounds", rounds, "-dir", t.TempDir()}
-	if code := run(args, &out, &out); code != 0 {
-		t.Errorf("exit status %d:\n%s", code, &out)
+	for _, rounds := range [][]string{
+		{"-rounds", testkit.BriefOrLong("2", "20")}, {"-cold", "-rounds", testkit.BriefOrLong("1", "8")},
+	} {
+		var out bytes.Buffer
+		args := append(rounds, "-bin", proc.Binary(t), "-seed", "1", "-dir", t.TempDir())
+		if code := run(args, &out, &out); code != 0 {
+			t.Errorf("exit status %d:\n%s", code, &out)
+		}
 	}
 }

@@ -20,6 +20,9 @@ func (r *round) live() {
 	for range 1 + r.rand.IntN(stepsMax) {
 		steps[r.rand.IntN(len(steps))]()
 	}
+	if r.cold {
+		r.coolDown()
+	}
 	if r.setBack { // only a backup run can notice: a repair would take the other history's frames for good
 		r.backUp()
 	}
@@ -121,6 +124,19 @@ func (r *round) reclaim() {
 	r.did("delete", "topic %s", topic)
 	r.write()
 	time.Sleep(reclaimWait)
+}
+
+// coolDown writes until the server has compressed a segment.
+func (r *round) coolDown() {
+	for end := time.Now().Add(testkit.HangGuard); time.Now().Before(end); time.Sleep(reclaimWait / 4) {
+		metrics, err := r.server.Do("GET", "/metrics", nil)
+		r.need(err, "server", "has no metrics")
+		if !bytes.Contains(metrics.Body, []byte("\nayder_log_compressed_bytes 0\n")) {
+			return
+		}
+		r.write()
+	}
+	r.find("server", "compresses nothing", r.path(dirData))
 }
 
 func (r *round) restart() {

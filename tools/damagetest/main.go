@@ -1,7 +1,7 @@
 // Command damagetest damages logs at random and tests the guarantee of check, repair, backup and restore: whatever was
 // readable before is still there afterwards, and whatever is lost was reported.
 //
-//	damagetest [-bin PROGRAM] [-duration 1m] [-seed N] [-keep-going]
+//	damagetest [-bin PROGRAM] [-duration 1m] [-seed N] [-cold] [-keep-going]
 //
 // A round is the life of one log on a real server: writes, deletes, rewriting, crashes, backups and
 // roll-backs (history.go); then flipped bits, lost and truncated files, unreadable blocks and old
@@ -45,6 +45,7 @@ type options struct {
 	rounds    int
 	drills    int
 	keepGoing bool
+	cold      bool
 	verbose   bool
 }
 
@@ -55,6 +56,7 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.IntVar(&o.rounds, "rounds", 0, "stop after this many, even if there is time left; 0: no limit")
 	f.IntVar(&o.drills, "drills", 2, "copies that are damaged and repaired before each accident")
 	f.BoolVar(&o.keepGoing, "keep-going", false, "go on after a finding, and count the findings by kind")
+	f.BoolVar(&o.cold, "cold", false, "have old segments compressed before each accident")
 	f.BoolVar(&o.verbose, "v", false, "print every step, and what the tools say")
 	words := f.String("args", "", "further flags of the server")
 	if err := f.Parse(args); err != nil {
@@ -64,6 +66,9 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	}
 	o.args = strings.Fields(serverArgs + " " + *words)
+	if o.cold {
+		o.args = append(o.args, "--compress-after=1ms")
+	}
 	if o.seed == 0 {
 		o.seed = uint64(rand.Uint32())
 	}

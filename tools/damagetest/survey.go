@@ -22,6 +22,7 @@ type survey struct {
 	unsure    map[sum]bool    // values in segments without a header: the tools may keep them, or name them
 	frames    map[uint64]bool // indexes that can be replayed
 	rewritten bool            // some segment is
+	cold      bool            // likewise
 
 	covered uint64 // index of the oldest sound checkpoint
 	reach   uint64 // and the last index that it knows something of
@@ -71,6 +72,9 @@ func (s *survey) segment(f *file, b []byte) {
 		return
 	}
 	headed := sound(b[:blockBytes-4], b[blockBytes-4:])
+	if s.coldSegment(f, b, headed) {
+		return
+	}
 	seed, rewritten := u64(b[24:]), u32(b[8:]) > 1
 	s.rewritten = s.rewritten || rewritten
 	for at := blockBytes; ; at++ {

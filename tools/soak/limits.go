@@ -16,7 +16,7 @@ const (
 )
 
 const (
-	serverArgs = "--tail-bytes 32MiB --commit-timeout 60s --stream-poll-timeout 60s"
+	serverArgs = "--tail-bytes 32MiB --commit-timeout 60s --stream-poll-timeout 60s --compress-after 1s"
 	deathWait  = 2 * time.Second // a server that ends breaks its connections first
 	restWait   = 60 * time.Second
 )

@@ -145,9 +145,11 @@ var arrows = map[string][]string{
 	"internal/certs/certstest": {"internal/certs/authority", "internal/testkit/..."},
 	"aof/aoftest":              {"aof"}, // for tests: an aof.FS in memory
 
-	"test/...":   {},
-	"bench/...":  {"internal/testkit/...", "bench/..."},
-	"tools/...":  {"internal/record", "internal/certs/...", "internal/testkit/...", "tools/..."},
+	"test/...":  {},
+	"bench/...": {"internal/testkit/...", "bench/..."},
+	"tools/...": {
+		"internal/codec", "internal/record", "internal/certs/...", "internal/testkit/...", "tools/...",
+	},
 	"tools/tidy": {},
 }
 
@@ -170,6 +172,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"github.com/klauspost/compress": {
 		"api", "internal/fileformat", "internal/schema", "kafka/recordbatch", "link",
+		"aof/internal/cold", "tools/damagetest",
 	},
 	"golang.org/x/sys": {
 		"internal/jsonscan", // asks for the processor's features

@@ -23,10 +23,11 @@ var (
 	le         = binary.LittleEndian
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-	decoder = sync.OnceValue(func() *zstd.Decoder {
-		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecodeAllCapLimit(true))
+	// A decoder refers to its last output, so an idle server must not keep one.
+	decoders = sync.Pool{New: func() any {
+		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true))
 		return d // the options are valid
-	})
+	}}
 )
 
 // place is where a block is in the file.
@@ -102,7 +103,9 @@ func (s *source) appendBlock(dst []byte, p place) ([]byte, error) {
 	}
 	at, room := len(dst), int(size)+decoderSlack
 	dst = slices.Grow(dst, room)
-	out, err := decoder().DecodeAll(data, dst[at:at:at+room])
+	decoder := decoders.Get().(*zstd.Decoder)
+	defer decoders.Put(decoder)
+	out, err := decoder.DecodeAll(data, dst[at:at:at+room])
 	if err != nil || len(out) != int(size) {
 		return dst, damaged(p.pos, "it does not decode to its size")
 	}

@@ -128,7 +128,8 @@ func TestAFlippedBitIsFoundAndCostsAtMostItsBlock(t *testing.T) {
 	x := newSample(t, 100, 3, text)
 	for at := TableFrom; at < len(x.cold); at += 23 {
 		x.cold[at] ^= 4
-		if err := Verify(memFile{b: x.cold}, int64(len(x.cold))); !errors.Is(err, disk.ErrDamaged) || x.unreadable(t) > 1 {
+		err := Verify(memFile{b: x.cold}, int64(len(x.cold)))
+		if !errors.Is(err, disk.ErrDamaged) || x.unreadable(t) > 1 {
 			t.Fatal(at, err, x.unreadable(t))
 		}
 		x.cold[at] ^= 4

@@ -1,0 +1,105 @@
+package integration
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"ayder/aof"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/cluster"
+	"ayder/server/servertest"
+)
+
+// isCold tells whether the oldest segment is compressed.
+func isCold(s *servertest.Server) bool {
+	const versionAt, cold = 8, 3
+	data, _ := s.Disk().Get(filesLike(s, "0*.aof")[0])
+	return len(data) > versionAt && data[versionAt] == cold
+}
+
+func TestWhenSegmentsAreCompressed(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		setting, retention string
+		upgraded, cold     bool
+	}{
+		"a new directory":  {setting: "auto", cold: true},
+		"an old directory": {setting: "auto", upgraded: true},
+		"turned on":        {setting: "1h", upgraded: true, cold: true},
+		"turned off":       {setting: "off"},
+		"about to expire":  {setting: "auto", retention: `"ttl_ms":6000000`},
+		"about to go over": {setting: "auto", retention: `"max_bytes":9900000`},
+		"kept for long":    {setting: "auto", retention: `"ttl_ms":60000000,"max_bytes":99000000`, cold: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "an old directory" {
+				testkit.Slow(t)
+			}
+			s := startSingle(t, servertest.Options{Args: []string{"--compress-after", c.setting}})
+			const messages = 24
+			for i := range messages {
+				s.c.MustProduce(t, "t", 0, testkit.Counted(i, 400_000))
+			}
+			if c.retention != "" {
+				s.must("POST", "/broker/retention", `{"topic":"t",`+c.retention+`}`)
+			}
+			testkit.Must(t, s.Stop())
+			s.start()
+			s.c.MustProduce(t, "t", 0, []byte("for a second checkpoint"))
+			if testkit.Must(t, s.Stop()); c.upgraded {
+				s.Disk().Delete(filepath.Join(servertest.Dir, aof.CompressMarker))
+			}
+			s.HoldBackground()
+			s.Start()
+			if s.Pass(50 * time.Minute); isCold(s.Server) {
+				t.Error("compressed too early")
+			}
+			s.Pass(15 * time.Minute)
+			client := s.Connect(t)
+			none := bodyHas(client.MustDo(t, "GET", "/metrics", ""), "\nayder_log_compressed_bytes 0\n")
+			if isCold(s.Server) != c.cold || c.cold && none {
+				t.Errorf("compressed: %v; by the metrics: %v", isCold(s.Server), !none)
+			}
+			for i := range messages {
+				client.MustFind(t, "t", 0, uint64(i), testkit.Counted(i, 400_000))
+			}
+		})
+	}
+}
+
+// A follower gets its entries from the leader's cold segments, and later a block of its own from there.
+func TestAClusterWithColdSegments(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	o := servertest.Options{Args: []string{cluster.IgnorePriorities, "--compress-after=1ms"}}
+	c := &slabCluster{testCluster: startThree(t, o)}
+	coolDown := func(nodes ...*cluster.Node) {
+		for _, n := range nodes {
+			testkit.Eventually(t, n.ID+" compresses", func() bool {
+				c.add(5)
+				c.Pass(time.Second)
+				return isCold(c.Machine(n))
+			})
+		}
+	}
+	away := c.Follower()
+	c.powerCut(away)
+	c.add(3 * slabsPerSegment)
+	coolDown(c.Others(away)...)
+	c.powerCut(c.Others(away)...) // or the entries would still be in their memory
+	c.Start(c.Nodes...)
+	coolDown(away)
+	c.Stop(away)
+	disk, path := c.Machine(away).Disk(), filesLike(c.Machine(away), "0*.aof")[0]
+	data, _ := disk.Get(path)
+	data[aof.BlockBytes+1000] ^= 1
+	disk.Put(path, data)
+	c.Start(away)
+	c.mustRefill(away)
+	if c.Stop(away); !isCold(c.Machine(away)) {
+		t.Error("the refilled segment is not compressed")
+	}
+	mustPassCheck(t, c.Machine(away))
+}
