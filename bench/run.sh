@@ -6,7 +6,7 @@
 # Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it measures.
 #
 #   PARTS     "page": most rates that BENCHMARKS.md shows
-#             one node: produce async open ndjson import consume loops idle restart compaction kafka iggy
+#             one node: produce async open ndjson import consume loops idle restart compaction history kafka iggy
 #             three nodes: cluster fixed3 leader failover rejoin idle3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector
@@ -22,6 +22,7 @@
 #   LEADER_D  how long the part leader lasts (10s), KILLS of the parts failover and pauses (10)
 #   STORE_MIB  the larger store of the part catchup (5120), GAP_MIB what a follower misses there (200)
 #   REJOIN_MESSAGES  that a follower misses in the part rejoin (1000000)
+#   EVENTS    for the part history: https://data.gharchive.org/2015-01-01-15.json.gz, unpacked; without it, that is left out
 #   SHRINK    divides the other tools' numbers of topics, jobs, streams and records (1)
 #   OUT       where page.md, report.md, run.json, pictures and logs go, and data while it runs (bench/out)
 #   BIN       where tools and peers are built (bench/out/bin); a peer that is there already is used as it is
@@ -103,7 +104,7 @@ done
 exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$ROUNDS"} ${DUR:+-d "$DUR"} \
 	${EXTRAS:+-extras} ${SHRINK:+-shrink "$SHRINK"} -tools "$BIN" -reference "${REFERENCE:-}" \
 	${WARMUP:+-warmup "$WARMUP"} ${PAUSE:+-pause "$PAUSE"} ${CALM:+-calm "$CALM"} \
-	${MESSAGES:+-messages "$MESSAGES"} \
+	${MESSAGES:+-messages "$MESSAGES"} ${EVENTS:+-events "$EVENTS"} \
 	${LEADER_D:+-leader-d "$LEADER_D"} ${KILLS:+-kills "$KILLS"} \
 	${STORE_MIB:+-store-mib "$STORE_MIB"} ${GAP_MIB:+-gap-mib "$GAP_MIB"} \
 	${REJOIN_MESSAGES:+-rejoin-messages "$REJOIN_MESSAGES"} \

@@ -41,6 +41,7 @@ func fetchAll(addr string, pid int, topic string, partitions int) (*result.Resul
 	if err := conn.SetDeadline(begin.Add(testkit.HangGuard)); err != nil {
 		return nil, err
 	}
+	var records []byte
 	for buffer := []byte(nil); len(*queue) > 0; r.Requests++ {
 		resp := kmsg.FetchResponse{Version: req.Version}
 		if buffer, err = exchange(conn, kafkawire.Encode(req), buffer); err != nil {
@@ -55,6 +56,9 @@ func fetchAll(addr string, pid int, topic string, partitions int) (*result.Resul
 			})
 			if got.ErrorCode != 0 || i < 0 {
 				return nil, fmt.Errorf("fetch of %s/%d: error code %d", topic, got.Partition, got.ErrorCode)
+			}
+			if records, err = decompress(got.RecordBatches, records); err != nil {
+				return nil, err
 			}
 			// As with Java's consumer, a partition that was served goes to the end of the queue.
 			p, end := (*queue)[i], kafkawire.EndOf(got.RecordBatches)

@@ -9,7 +9,7 @@
 //	apart.go    a cluster in network namespaces
 //	writers.go  a load that outlives its leaders; audit.go looks for what it wrote
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
-//	fetch.go    a third, for Kafka's fetch
+//	fetch.go    a third, for Kafka's fetch; events.go writes real events in that protocol
 //	machine.go  the limits of the disk and of loopback; goals.go holds builds against them
 //	summary.go  medians
 //	part_*.go   what each part measures, and its tables in the report
@@ -61,7 +61,8 @@ type settings struct {
 	warmup   time.Duration
 	pause    time.Duration
 	out      string
-	messages int64 // of the restart and rejoin parts
+	events   string // file for the part history
+	messages int64  // of the restart and rejoin parts
 
 	calm time.Duration // files at rest for so long before a cluster is measured
 
@@ -106,6 +107,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	s.clusterFlags(f)
 	nodeFlags := f.String("node-flags", "", "further `flags` of ayder's clusters and of -compare, separated by blanks")
 	f.Int64Var(&s.messages, "messages", 8_000_000, "of the restart and rejoin parts")
+	f.StringVar(&s.events, "events", "", "`file` with a JSON event in each line, for the part history")
 	f.StringVar(&s.ayder, "ayder", "bin/ayder", "server `program`")
 	f.StringVar(&s.bench, "bench", "", "ayder-bench `program`")
 	f.StringVar(&s.wrk, "wrk", "", "wrk `program`")

@@ -29,6 +29,7 @@ func parts() []part {
 		{"idle", "Idle server", idleAbout, runIdle, reportIdle},
 		{"restart", "Restart", restartAbout, runRestart, reportRestart},
 		{"compaction", "Compaction by key", compactionAbout, runCompaction, reportCompaction},
+		{historyPart, "History", historyAbout, runHistory, reportHistory},
 		{"cluster", "Clusters of three", clusterAbout, runCluster, reportCluster},
 		{kafkaAlone.part, "Beside Kafka, one node", kafkaAbout, kafkaAlone.run, kafkaAlone.report},
 		{kafkaCluster.part, "Beside Kafka, three nodes", kafka3About, kafkaCluster.run, kafkaCluster.report},
@@ -75,6 +76,7 @@ var alsoShown = []step{
 	{"appends", 3},
 	{"compaction", 1},
 	{"import", 1},
+	{historyPart, 5},
 }
 
 // plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.
