@@ -172,7 +172,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"github.com/klauspost/compress": {
 		"api", "internal/fileformat", "internal/schema", "kafka/recordbatch", "link",
-		"aof/internal/cold", "tools/damagetest",
+		"aof/internal/cold", "tools/damagetest", "bench/suite",
 	},
 	"golang.org/x/sys": {
 		"internal/jsonscan", // asks for the processor's features
