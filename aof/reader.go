@@ -165,9 +165,6 @@ func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]format.
 	if !block {
 		return nil, ErrCold
 	}
-	if d := sp.seg.damage.Load(); d != nil && sp.run.Count == 0 { // see boundLostRuns
-		return nil, d
-	}
 	err := r.log.files.withSidecar(sp.seg, func(side *format.Sidecar) (err error) {
 		list, err = side.From(sp.run, offset, r.entries[:0], r.sums[:])
 		return err

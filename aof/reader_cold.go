@@ -41,6 +41,9 @@ func (r *Reader) findRun(sp span, offset, sinceMs uint64) (cold.Found, error) {
 	if err := r.open(sp.seg); err != nil {
 		return cold.Found{}, err
 	}
+	if s := sp.seg; s.MaxTime < sinceMs && s.allBeforeMs.Load() == 0 {
+		s.allBeforeMs.Store(r.blocks.AllBeforeMs())
+	}
 	run, err := r.blocks.Find(sp.run.Stream, offset, sinceMs)
 	r.releaseLater(run.Decoded)
 	return run, cold.InFile(sp.seg.Path(), err)

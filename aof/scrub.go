@@ -63,8 +63,7 @@ func (l *Log) Verify(first uint64) error {
 	}
 	err := l.files.verify(s)
 	if err == nil {
-		s.damage.Store(nil) // a read error may pass
-		return nil
+		return l.clearDamage(s) // a read error may pass
 	}
 	l.maintenance.Lock() // a cut or a drop that is going on marks the segment as removed
 	defer l.maintenance.Unlock()

@@ -17,12 +17,14 @@ type segment struct {
 	indexed bool                  // has its sidecar; under Log.mu
 	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
 	side    atomic.Pointer[format.Sidecar]
-	replay  atomic.Pointer[replay]  // nil unless the file has lately been scanned
-	summary atomic.Pointer[summary] // nil while the stream table is on the heap; changes under loading
-	proxyOf *summary                // if this is no file, but a summary's place in the index; constant
+	replay  atomic.Pointer[replay] // nil unless the file has lately been scanned
 
-	// allBeforeMs is later than the time of every record. It is 0 until the segment's index has been read, or if that
-	// cannot tell.
+	summary   atomic.Pointer[summary] // nil while the stream table is on the heap; changes under loading
+	tableLost atomic.Pointer[Damage]  // why it has had runs without sections, if ever (boundLostRuns)
+	proxyOf   *summary                // if this is no file, but a summary's place in the index; constant
+
+	// allBeforeMs is later than the time of every record. It is 0 until the segment's index has been read, and 0 or
+	// the highest value if that cannot tell.
 	allBeforeMs atomic.Uint64
 
 	// unwritten is where the blocks begin that are merely allocated; 0: nowhere. Under Log.maintenance.

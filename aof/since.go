@@ -1,6 +1,7 @@
 package aof
 
 import (
+	"math"
 	"slices"
 	"sort"
 
@@ -80,7 +81,7 @@ func (sp span) olderThan(ms uint64) bool {
 
 func (s *segment) olderThan(ms uint64) bool {
 	before := s.allBeforeMs.Load()
-	return before != 0 && before <= ms
+	return before != 0 && before <= min(ms, math.MaxUint64-1)
 }
 
 // firstOffsetSince is the first offset of the run, which ends at next, whose frame is no older than sinceMs; next if

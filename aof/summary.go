@@ -109,6 +109,7 @@ func (y *summary) boundLostRuns(tables [][]*format.Run) {
 		first := all.First
 		endAt := func(next uint64) {
 			for _, i := range lost {
+				y.members[i].tableLost.Store(y.members[i].damage.Load())
 				n := min(next-first, all.Messages)
 				tables[i] = append(tables[i], &format.Run{
 					Stream: all.Stream, First: first, Next: next, Messages: n, Bytes: n * (all.Bytes / all.Messages),
@@ -125,6 +126,29 @@ func (y *summary) boundLostRuns(tables [][]*format.Run) {
 		}
 		endAt(all.Next)
 	}
+}
+
+// clearDamage is for a segment that could be read after all. If its table was made up, it gets the true one back.
+func (l *Log) clearDamage(s *segment) error {
+	if s.damage.Load() == nil {
+		return nil
+	}
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	was := s.damage.Swap(nil)
+	if s.tableLost.Load() == nil || s.removed.Load() || s.summary.Load() != nil {
+		return nil
+	}
+	runs, err := l.readTable(s)
+	if err != nil {
+		s.damage.Store(was)
+		return err
+	}
+	bounds := &segment{Segment: new(format.Segment)}
+	bounds.SetRuns(s.Runs())
+	s.setTable(nil, runs)
+	l.index.replace([]*segment{bounds}, s)
+	return nil
 }
 
 // detach prepares for neighbours to leave the log, by expanding the summaries that they share with other segments.

@@ -70,7 +70,11 @@ func (l *Log) readTable(s *segment) ([]*format.Run, error) {
 
 // runIn returns the run of a stream that a sealed segment is known to hold.
 func (l *Log) runIn(s *segment, id record.Stream) (*format.Run, error) {
-	if side := s.side.Load(); side != nil {
+	side := s.side.Load()
+	if side == nil && s.Cold() { // its sidecar is little more than the table, and its readers would not open it
+		side, _ = l.files.sidecar(s)
+	}
+	if side != nil {
 		if run := side.Run(id); run != nil {
 			return run, nil
 		}
@@ -101,6 +105,9 @@ func (l *Log) locate(id record.Stream, offset, end uint64, block bool) (*stream,
 		}
 		if !ok || err != nil || sp.run.First >= end {
 			return nil, sp, err
+		}
+		if d := sp.seg.tableLost.Load(); d != nil && sp.run.Count == 0 {
+			return nil, sp, d
 		}
 		return st, sp, nil
 	}

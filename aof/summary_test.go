@@ -45,7 +45,12 @@ func TestSummariesChangeNothingForReaders(t *testing.T) {
 }
 
 func TestSeekingByTimeThroughSummaries(t *testing.T) {
-	r := newRig(t, func(o *aof.Options) { o.TailBytes = 1; o.Summaries(3) })
+	t.Run("plain", func(t *testing.T) { seekThroughSummaries(t, func(*rig) {}) })
+	t.Run("cold", func(t *testing.T) { seekThroughSummaries(t, (*rig).compress) })
+}
+
+func seekThroughSummaries(t *testing.T, prepare func(*rig)) {
+	r := newRig(t, (*aof.Options).Compressing, func(o *aof.Options) { o.TailBytes = 1; o.Summaries(3) })
 	const frames, ahead = 200, 170
 	for ms := uint64(1); ms <= frames; ms++ {
 		own := ms
@@ -56,6 +61,7 @@ func TestSeekingByTimeThroughSummaries(t *testing.T) {
 		r.log.Step()
 	}
 	r.cover()
+	prepare(r)
 	r.reopen()
 	reader := r.log.NewReader()
 	defer reader.Close()
@@ -113,6 +119,27 @@ func TestDamageUnderASummaryHidesNoMessage(t *testing.T) {
 		testkit.Must(t, r.refill(other))
 		r.mustBeWhole()
 	}
+}
+
+// The blocks of the first segment could still be read, but nothing says where the second one begins, until both
+// are found to be sound.
+func TestDamageOfColdSegmentsUnderASummaryHidesNoMessage(t *testing.T) {
+	r := summarized(t)
+	r.o.Compressing()
+	r.reopen()
+	r.compress()
+	r.reopen()
+	for _, first := range []int{1, 6} {
+		sound, _ := r.fs.Get(r.segment(first))
+		r.fs.Delete(r.segment(first))
+		r.fs.Delete(r.sidecar(first))
+		mustBe(t, r.log.Verify(uint64(first)), aof.ErrDamaged)
+		r.fs.Put(r.segment(first), sound)
+	}
+	mustEqual(t, r.mustNotSkip(), 10)
+	r.verifyAll()
+	mustEqual(t, r.mustNotSkip(), 0)
+	r.mustBeWhole()
 }
 
 func TestDamageUnderASummaryGoesOnceItIsDead(t *testing.T) {

@@ -93,6 +93,23 @@ func (r *Reader) Find(s record.Stream, offset, sinceMs uint64) (Found, error) {
 	return f, nil
 }
 
+// AllBeforeMs reads the whole directory for a time that is later than every record's. That is the highest value if some
+// may be ahead of their frames, and 0 if the directory cannot be read.
+func (r *Reader) AllBeforeMs() (ms uint64) {
+	if r.load() != nil || r.readPage(&r.top, r.root) != nil {
+		return 0
+	}
+	for _, p := range r.top.entries {
+		if r.readPage(&r.leaf, p.block) != nil {
+			return 0
+		}
+		for _, e := range r.leaf.entries {
+			ms = max(ms, min(e.newestMs, math.MaxUint64-1)+1)
+		}
+	}
+	return ms
+}
+
 // entryAfter returns the stream's first entry that ends after offset, or a zero one.
 func (r *Reader) entryAfter(stream, offset uint64) (entry, error) {
 	if err := r.load(); err != nil {
