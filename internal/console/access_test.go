@@ -45,6 +45,8 @@ var views = []view{
 	{"#/runners/link/up", "Last contact", nil},
 	{"#/schemas", "Schema 1", []string{"Add a schema"}},
 	{"#/schemas/1", "Order", nil},
+	{"#/streams", "chat/1", nil},
+	{"#/streams/chat/1", "hello", []string{"Delete"}},
 	{"#/kv", "theme", nil},
 	{"#/kv/settings/theme", "Value (JSON)", nil},
 	{"#/cluster", "Commit index", []string{"Erase deleted data"}},
@@ -67,6 +69,7 @@ func furnish(t *testing.T, s *servertest.Server) {
 	post(t, s, "/broker/pipelines", `{"name":"copy","query":{"source":{"topic":"orders"}},"into":"copies"}`)
 	s.Connect(t).MustDo(t, "PUT", "/broker/schedules/nightly", `{"cron":"@daily","topic":"copies","value":"v"}`)
 	s.Connect(t).MustDo(t, "PUT", "/broker/links/up", `{"remote":"centre","push":"copies","paused":true}`)
+	toStream(t, s, "PUT", "chat/1", "application/json", `[{"say":"hello"},{"say":"world"}]`)
 	post(t, s, "/kv/settings/theme", `{"dark":true}`)
 	post(t, s, "/kv/settings/"+strings.Repeat("long", 40), strings.Repeat("value", 100))
 }

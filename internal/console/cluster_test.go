@@ -8,15 +8,15 @@ import (
 	"ayder/server/servertest"
 )
 
-// The console of a cluster: all nodes at a glance, and on a follower the way to the leader.
+// The console of a cluster: all nodes at a glance, and what a follower shows.
 
 // startCluster starts three nodes, and prepares a fourth that they do not know. They wait for each other longer than
 // usual, so that a machine under load does not make another node the leader.
-func startCluster(t *testing.T) *servertest.Cluster {
+func startCluster(t *testing.T, env ...string) *servertest.Cluster {
 	t.Helper()
 	c := servertest.NewCluster(t, 4, servertest.Options{
 		Args: []string{"--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=1500"},
-		Env:  append([]string{"RF_HA_FORWARD=0"}, tokens...), // a follower that forwards refuses nothing
+		Env:  append(env, tokens...),
 	})
 	cluster.Introduce(c.Nodes[:3]...)
 	c.Start(c.Nodes[:3]...)
@@ -24,9 +24,36 @@ func startCluster(t *testing.T) *servertest.Cluster {
 	return c
 }
 
-func TestCluster(t *testing.T) {
+func TestFollowerShowsWhatTheLeaderKnows(t *testing.T) {
 	p := newTab(t)
 	c := startCluster(t)
+	furnish(t, c.Machine(c.Nodes[0]))
+	p.open(c.Nodes[1].Addr(), "dev", "#/pipelines/copy")
+	p.sees("follower · ready")
+	p.sees("running")
+	go produceUntil(t.Context(), c.Machine(c.Nodes[0]).Connect(t), "busy", 5)
+	p.view("#/")
+	p.until(`parseFloat(document.querySelector(".tile .value").textContent) > 0`)
+	p.view("#/groups/billing")
+	p.sees("worker-1")
+	p.view("#/topics")
+	p.press("Create a topic")
+	p.fill("Name", "forwarded")
+	p.press("Create")
+	p.sees("Topic forwarded is created.")
+	p.until(`![...document.querySelectorAll(".notice")].some((n) => n.checkVisibility())`)
+
+	testkit.Must(t, c.Nodes[2].Server.Kill())
+	testkit.Must(t, c.Nodes[0].Server.Kill())
+	p.sees("This node cannot reach a leader")
+	p.view("#/topics/orders")
+	p.sees("in 2 partitions")
+	p.mustBeClean()
+}
+
+func TestClusterThatDoesNotForward(t *testing.T) {
+	p := newTab(t)
+	c := startCluster(t, "RF_HA_FORWARD=0")
 	leader, follower := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[1])
 	post(t, leader, "/broker/topics", `{"name":"orders","partitions":1}`)
 	p.open(leader.Addr, "dev", "#/")
@@ -35,7 +62,7 @@ func TestCluster(t *testing.T) {
 	p.sees("leader · ready")
 	p.open(follower.Addr, "dev", "#/")
 	p.until(`[...document.querySelectorAll("tbody tr")]
-		.filter((row) => row.cells[2].textContent === "unknown").length === 2`)
+		.filter((row) => row.cells[2].textContent === "unknown").length === 1`)
 	p.open(follower.Addr, "dev", "#/topics")
 	p.sees("Make changes on the leader")
 	p.sees("orders")

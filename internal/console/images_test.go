@@ -20,11 +20,11 @@ import (
 	"ayder/server/servertest"
 )
 
-// Pictures of the console for the documentation, of a cluster at work:
+// The README's picture, of a cluster at work:
 //
 //	AYDER_IMAGES=../../docs/images go test ./internal/console -run TestImages
 //
-// They are not compared with anything: fonts and figures differ from one machine to the next.
+// It is not compared with anything: fonts and figures differ from one machine to the next.
 
 func TestImages(t *testing.T) {
 	dir := os.Getenv("AYDER_IMAGES")
@@ -33,34 +33,15 @@ func TestImages(t *testing.T) {
 	}
 	c := startCluster(t)
 	leader := c.Machine(c.Nodes[0])
+	leader.Disk().SetSpace(200 << 30)
 	atWork(t, leader)
 	p := openTab(t)
 	p.open(leader.Addr, "dev", "#/")
-	shoot := func(name, theme string, width, height int64, ready string) {
-		p.size(width, height)
-		p.run(`document.documentElement.dataset.theme = ` + quoted(theme) +
-			`; document.getElementById("theme").lastChild.textContent = ` + quoted(theme))
-		p.until(ready)
-		p.run(`document.activeElement.blur(); document.getElementById("news").textContent = ""; scrollTo(0, 0);
-			await new Promise((drawn) => setTimeout(drawn, 300))`)
-		p.picture(filepath.Join(dir, "console-"+name+".png"))
-	}
-	time.Sleep(20 * time.Second) // for the charts to have a course
-	shoot("light", "light", 1280, 900, `document.querySelector(".tile .line")?.points.length > 12`)
-	p.view("#/groups/warehouse")
-	time.Sleep(30 * time.Second)
-	shoot("group", "light", 1280, 1060, `document.querySelector(".plot .line")?.points.length > 18`)
-	p.view("#/messages/orders?in=field&name=amount&test=gt&for=300")
-	p.sees("Live")
-	p.run(`document.querySelector(".messages li:nth-child(3) summary").click()`)
-	shoot("messages", "light", 1280, 1020, `document.querySelector(".tree")`)
-	p.view("#/queries/orders")
-	p.until(`document.querySelector("textarea")?.value`)
-	p.fill("Example", p.ask(`document.querySelector("select").options[1].text`))
-	p.press("Run")
-	shoot("dark", "dark", 1280, 1060, `document.querySelectorAll(".plot polyline").length >= 4`)
-	p.view("#/messages/orders")
-	shoot("narrow", "light", 390, 844, `document.querySelectorAll(".messages li").length > 12`)
+	p.size(1280, 900)
+	p.prefers("light")
+	time.Sleep(30 * time.Second) // for the charts to have a course
+	p.until(`document.querySelector(".tile .line")?.points.length > 12`)
+	p.picture(filepath.Join(dir, "console-light.png"))
 }
 
 // TestImagesOfAll is for looking at every view and dialog after a change of the styles.
@@ -73,16 +54,20 @@ func TestImagesOfAll(t *testing.T) {
 	leader := c.Machine(c.Nodes[0])
 	furnish(t, leader)
 	p := openTab(t)
-	p.open(leader.Addr, "dev", "#/cluster")
+	p.open(c.Nodes[1].Addr(), "dev", "#/cluster") // a follower has more ways to be wrong
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
-	for theme, width := range map[string]int64{"light": 1280, "dark": 390} {
+	for _, width := range []int64{1280, 390} {
 		p.size(width, 900)
-		p.prefers(theme)
 		for i, view := range views {
+			shoot := func(dialog string) {
+				for _, theme := range []string{"light", "dark"} {
+					p.prefers(theme)
+					p.picture(filepath.Join(dir, fmt.Sprintf("%s-%d-%02d%s.png", theme, width, i, dialog)))
+				}
+			}
 			p.shown(view)
-			name := filepath.Join(dir, fmt.Sprintf("%s-%02d", theme, i))
-			p.picture(name + ".png")
-			p.eachDialog(view, func(dialog string) { p.picture(name + " " + dialog + ".png") })
+			shoot("")
+			p.eachDialog(view, shoot)
 		}
 	}
 }

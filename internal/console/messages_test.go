@@ -17,18 +17,19 @@ import (
 
 // The messages of a topic: live, paged, searched, opened, and what happens when the server goes.
 
+const shownPlaces = `[...document.querySelectorAll(".messages .offset")]
+	.map((o) => o.previousSibling.textContent + "/" + o.textContent)`
+
 // lists waits until these messages are shown, each as partition/offset.
 func (p *tab) lists(places string) {
 	p.Helper()
-	p.until(`[...document.querySelectorAll(".messages .offset")].map((o) => o.textContent).join(" ") === ` +
-		quoted(places))
+	p.until(shownPlaces + `.join(" ") === ` + quoted(places))
 }
 
 // spans waits until the list begins and ends with these.
 func (p *tab) spans(first, last string) {
 	p.Helper()
-	p.until(`((all) => all[0]?.textContent + " " + all.at(-1)?.textContent)` +
-		`([...document.querySelectorAll(".messages .offset")]) === ` + quoted(first+" "+last))
+	p.until(`((all) => all[0] + " " + all.at(-1))(` + shownPlaces + `) === ` + quoted(first+" "+last))
 }
 
 func (p *tab) openFirst() {
@@ -66,7 +67,7 @@ func TestMessagesLive(t *testing.T) {
 	p.spans("5/3000", "5/2951")
 	for n := range 3 { // the page keeps a hundred, and the older ones follow without a gap
 		post(t, s, "/broker/topics/live/produce-ndjson?partition=5&envelope=1", numbered(0, 20))
-		p.sees(fmt.Sprint("5/", 3020+20*n))
+		p.until(shownPlaces + `[0] === ` + quoted(fmt.Sprint("5/", 3020+20*n)))
 	}
 	p.spans("5/3060", "5/2961")
 	p.press("Older")
@@ -311,7 +312,7 @@ func TestSendAgainByABinaryKey(t *testing.T) {
 	post(t, s, "/broker/topics/keyed/produce?key=%FF%01", "v")
 	p.open(s.Addr, "dev", "#/messages/keyed")
 	p.openFirst()
-	partition := strings.TrimSuffix(p.ask(`document.querySelector(".messages .partition").textContent`), "/")
+	partition := p.ask(`document.querySelector(".messages .partition").textContent`)
 	p.press("Send again")
 	p.fill("Partition", "")
 	p.press("Send")
@@ -331,4 +332,22 @@ func TestLiveOverAJumpOfOffsets(t *testing.T) {
 	post(t, s, "/broker/topics/r/produce", "needle after")
 	p.sees("needle after")
 	p.sees("Live: 1 match in 1 message.")
+}
+
+func TestMessagesOnAPhone(t *testing.T) {
+	p, s := newTab(t), server(t)
+	post(t, s, "/broker/topics/orders/produce?partition=0&key=ann", "apples")
+	p.size(390, 844)
+	p.open(s.Addr, "dev", "#/topics")
+	p.press("orders")
+	p.sees("apples")
+	p.until(`document.querySelector(".messages").getBoundingClientRect().top < innerHeight * 0.6`)
+	p.until(`["partition", "offset", "time", "key", "preview"].every((column) => {
+		const [heading, cell] = document.querySelectorAll(".lines ." + column);
+		return heading.checkVisibility() && Math.abs(heading.offsetLeft - cell.offsetLeft) < 3;
+	})`)
+	p.press("Options")
+	p.fill("Partition", "1")
+	p.sees("Live: 0 messages")
+	p.mustBeClean()
 }

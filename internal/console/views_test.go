@@ -66,6 +66,8 @@ func TestTopics(t *testing.T) {
 	post(t, s, "/broker/topics/orders/produce?partition=1", "hello")
 	post(t, s, "/broker/commit", `{"topic":"orders","group":"billing","partition":1,"offset":1}`)
 	p.press("orders")
+	p.sees("hello")
+	p.press("Details")
 	p.sees("Kept for 1.5 h.")
 	p.sees("billing")
 	p.column("Partitions of orders", 3, "0 1 0")
@@ -109,6 +111,7 @@ func TestCompactedTopic(t *testing.T) {
 	p.press("Create")
 	p.sees("Topic devices is created.")
 	p.press("devices")
+	p.press("Details")
 	p.sees("The newest message of each key is kept")
 	p.press("Change compaction")
 	p.sees("What was removed does not come back.")
@@ -248,6 +251,25 @@ func TestHostileTexts(t *testing.T) {
 		t.Error("a text of the server became a part of the page")
 	}
 	p.mustBeClean()
+}
+
+func TestDirectionOverridesAreShown(t *testing.T) {
+	p, s := newTab(t), server(t)
+	const escaped, shown = "a%E2%80%AEfdp.exe", "a<U+202E>fdp.exe"
+	const obeyed = `/\p{Bidi_Control}/u.test(document.documentElement.textContent)`
+	post(t, s, "/broker/topics/files/produce?key="+escaped, "{\"\u2067name\":\"a\\u202efdp.exe\"}")
+	post(t, s, "/kv/files/"+escaped, "\u202d")
+	p.open(s.Addr, "dev", "#/messages/files")
+	p.openFirst()
+	p.sees(`<U+2067>name: "` + shown)
+	p.until("!" + obeyed)
+	p.view("#/kv/files")
+	p.press(shown)
+	p.press("Delete")
+	p.until("!" + obeyed)
+	p.fill("Type "+shown+" to confirm", shown)
+	p.press("Delete the key")
+	p.sees("The key " + shown + " is deleted.")
 }
 
 // What a token may not do is said in words, and the rest works.

@@ -46,7 +46,7 @@ func TestTopicsSearchedAndPaged(t *testing.T) {
 	p.fill("Sort by", "-messages")
 	p.column("Topics", 0, "t57 t07 t17 t27 t37 t47")
 	p.press("t57")
-	p.sees("in 1 partition")
+	p.sees("Live: 1 message")
 	p.run(`history.back()`)
 	p.column("Topics", 0, "t57 t07 t17 t27 t37 t47")
 	p.fill("Search", "none")

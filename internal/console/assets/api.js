@@ -34,7 +34,20 @@ export function address(strings, ...values) {
 // withQuery adds the parameters that have a value.
 export function withQuery(path, query = {}) {
   const pairs = Object.entries(query).filter(([, v]) => v !== undefined && v !== null && v !== '');
-  return pairs.length ? `${path}?${pairs.map(([k, v]) => `${k}=${encodeURIComponent(v)}`).join('&')}` : path;
+  return pairs.length ? `${path}${path.includes('?') ? '&' : '?'}${pairs.map(([k, v]) => `${k}=${encodeURIComponent(v)}`).join('&')}` : path;
+}
+
+// Only the leader knows a group's members or how a pipeline is doing, so these reads ask for its answer. Searches and
+// queries need only the log, and stay on this node.
+const leaderKnows = /^\/(kv\/|broker\/(topics|groups|pipelines|schemas|queues(?!\/.+\/.+\/push$)))/;
+let ownCopy = false; // the leader cannot be asked through this node
+
+// leaderTrouble finds out whether a node in that role gets the leader's answers. It returns the failure, or null.
+export async function leaderTrouble(role, silenceMs) {
+  const ask = () => get('/broker/topics', { query: { limit: 1, consistency: 'leader' }, silenceMs });
+  const failed = role && role !== 'leader' ? await ask().then(() => null, (e) => e) : null;
+  ownCopy = failed !== null && (failed.status < 400 || failed.status >= 500);
+  return ownCopy ? failed : null;
 }
 
 // call sends a request and returns its answer: {status, data, ms}. data is what the JSON says. A refused token is asked
@@ -47,9 +60,15 @@ export function withQuery(path, query = {}) {
 export async function call(method, path, options = {}) {
   for (;;) {
     const used = token(), started = performance.now();
-    const { response, content } = await send(method, withQuery(path, options.query), used, options);
+    const consistency = method === 'GET' && !ownCopy && leaderKnows.test(path) ? 'leader' : null;
+    const { response, content } = await send(method, withQuery(path, { consistency, ...options.query }), used, options);
     const ms = performance.now() - started;
-    if (response.type === 'opaqueredirect') throw await elsewhere(options.signal);
+    const redirected = response.type === 'opaqueredirect';
+    if (consistency && (redirected || response.status === 503)) {
+      ownCopy = true;
+      continue;
+    }
+    if (redirected) throw await elsewhere(method, options);
     if (response.status === 401) {
       await renew(used);
       options.signal?.throwIfAborted();
@@ -140,16 +159,16 @@ function failure(response, data) {
   return new Failure(response.status, error, words, fields);
 }
 
-// elsewhere is the failure of a write that another node must do.
-async function elsewhere(signal) {
+// elsewhere is the failure of a request that another node must serve.
+async function elsewhere(method, { signal, safe = method === 'GET' }) {
   let leader = null;
   try {
     ({ leader } = await clusterStatus({ signal }));
   } catch (e) {
     if (signal?.aborted) throw e;
   }
-  const who = leader ? `${leader.node_id} does` : 'another node does';
-  return new Failure(307, 'redirect_to_leader', `Nothing was changed: this node is not the leader, ${who}.`, { leader });
+  const outcome = safe ? 'This cannot be shown here' : 'Nothing was changed';
+  return new Failure(307, 'redirect_to_leader', `${outcome}: this node is not the leader, ${leader?.node_id ?? 'another node'} is.`, { leader });
 }
 
 // consoleOf is the address of a node's console, or null if none is known that keeps to this page's scheme.

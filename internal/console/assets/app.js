@@ -4,8 +4,8 @@
 // and keeps it up to date until signal is aborted, which happens when another view is chosen. The address is
 // #/view/argument…?parameters.
 
-import { h, text } from './dom.js';
-import { clusterStatus, consoleOf, get, withQuery } from './api.js';
+import { h, text, visible } from './dom.js';
+import { clusterStatus, consoleOf, get, leaderTrouble, withQuery } from './api.js';
 import { Notice, poll, words } from './poll.js';
 import { devToken } from './settings.js';
 import * as session from './session.js';
@@ -19,6 +19,7 @@ import * as queries from './queries.js';
 import * as pipelines from './pipelines.js';
 import * as runners from './runners.js';
 import * as schemas from './schemas.js';
+import * as streams from './streams.js';
 import * as kv from './kv.js';
 import * as cluster from './cluster.js';
 import * as latency from './latency.js';
@@ -26,7 +27,8 @@ import * as latency from './latency.js';
 const views = [
   ['', 'Overview', overview], ['messages', 'Messages', messages], ['topics', 'Topics', topics], ['groups', 'Groups', groups],
   ['queues', 'Queues', queues], ['produce', 'Produce', produce], ['queries', 'Queries', queries], ['pipelines', 'Pipelines', pipelines],
-  ['runners', 'Runners', runners], ['schemas', 'Schemas', schemas], ['kv', 'Keys', kv], ['cluster', 'Cluster', cluster], ['latency', 'Latency', latency],
+  ['runners', 'Runners', runners], ['schemas', 'Schemas', schemas], ['streams', 'Streams', streams], ['kv', 'Keys', kv],
+  ['cluster', 'Cluster', cluster], ['latency', 'Latency', latency],
 ];
 
 const main = document.getElementById('main');
@@ -39,7 +41,7 @@ let fading;
 // say tells news, on the screen for a while and by voice.
 function say(message) {
   clearTimeout(fading);
-  news.textContent = message;
+  news.textContent = visible(message);
   fading = setTimeout(() => { news.textContent = ''; }, 8000);
 }
 
@@ -67,7 +69,7 @@ async function show(arriving) {
   current.abort();
   const { signal } = current = new AbortController();
   const { view: [name, title, view], args, params } = route();
-  document.title = `${[...args.slice(1).filter(Boolean), title].join(' · ')} – Ayder`;
+  document.title = visible(`${[...args.slice(1).filter(Boolean), title].join(' · ')} – Ayder`);
   for (const link of nav.querySelectorAll('a')) {
     if (link.dataset.view === name) link.setAttribute('aria-current', 'page');
     else link.removeAttribute('aria-current');
@@ -101,13 +103,13 @@ function openMenu(open) {
   nav.classList.toggle('open', open);
 }
 
-// watchNode keeps the line in the bar, and on a follower the link to the leader.
+// watchNode keeps the line in the bar, and a warning while the views cannot show what the leader knows.
 function watchNode() {
   const line = document.getElementById('node');
   const dot = h('span', { class: 'dot', 'aria-hidden': 'true' });
   const said = h('span');
   const leader = h('p', { class: 'notice info', hidden: true });
-  let followed = null;
+  let trouble = null;
   line.append(dot, said);
   main.before(leader);
   const notice = { clear() {}, show: () => condition('bad', 'not reachable') };
@@ -119,23 +121,25 @@ function watchNode() {
   poll(new AbortController().signal, notice, async () => {
     const options = { any: true, silenceMs: 4000 };
     const ready = await get('/ready', options);
-    const { node_id, role, leader: leads } = await clusterStatus(options);
+    const { node_id, role } = await clusterStatus(options);
     const name = node_id === 'single' ? 'single node' : [node_id, role].filter(Boolean).join(', ');
     condition(ready.ready ? 'good' : 'bad', [name, ready.ready ? 'ready' : ready.reason].filter(Boolean).join(' · '));
-    followed = role && role !== 'leader' ? leads : null;
+    trouble = await leaderTrouble(role, options.silenceMs);
     showLeader();
   }, 3000);
   addEventListener('hashchange', showLeader);
 
   // showLeader has the link lead to the view that is open here.
   function showLeader() {
-    leader.hidden = !followed;
-    const key = JSON.stringify(followed) + location.hash;
-    if (!followed || leader.dataset.key === key) return;
+    leader.hidden = !trouble;
+    if (!trouble) return;
+    const { code, fields } = trouble;
+    const message = code === 'redirect_to_leader'
+      ? 'This node does not forward requests, so it shows its own copy of the data. Make changes on the leader, which also knows the state of members and pipelines.'
+      : 'This node cannot reach a leader. It shows its own copy of the data, which may be out of date, and nothing can be changed here.';
+    const key = message + consoleOf(fields.leader);
+    if (leader.dataset.key !== key) leader.replaceChildren(...words({ code, fields, message }));
     leader.dataset.key = key;
-    const where = consoleOf(followed) ? '' : ' The leader’s address for this protocol is unknown.';
-    const message = `This node follows ${followed.node_id}: it shows its own copy of the data. Make changes on the leader.${where}`;
-    leader.replaceChildren(...words({ code: 'redirect_to_leader', fields: { leader: followed }, message }));
   }
 }
 
@@ -143,7 +147,7 @@ function watchTheme() {
   const button = document.getElementById('theme');
   const root = document.documentElement;
   const name = () => root.dataset.theme ?? 'system';
-  const label = () => button.replaceChildren(h('span', { class: 'prefix' }, 'Theme: '), name());
+  const label = () => button.replaceChildren(h('div', {}, 'Theme', h('span', {}, `: ${name()}`)));
   button.addEventListener('click', () => {
     const next = { system: 'light', light: 'dark', dark: 'system' }[name()];
     if (next === 'system') {

@@ -1,6 +1,6 @@
 // Dialogs: the browser's own, which keep the focus inside, close on Escape and give the focus back.
 
-import { h, field } from './dom.js';
+import { h, field, visible } from './dom.js';
 import { Notice, words } from './poll.js';
 
 let dialogs = 0;
@@ -75,7 +75,7 @@ export function confirm({ title, text, name, action, submit }) {
     title, action, danger: true,
     content: [h('p', { class: 'cost' }, text), field(`Type ${name} to confirm`, typed)],
     submit() {
-      if (typed.value !== name) throw new Error(`That is not ${name}.`);
+      if (visible(typed.value) !== visible(name)) throw new Error(`That is not ${name}.`);
       return submit();
     },
   });

@@ -25,13 +25,18 @@ function fill(element, properties, children) {
     if (name.startsWith('on')) element.addEventListener(name.slice(2), value);
     else if (value !== false && value != null) element.setAttribute(name, value === true ? '' : value);
   }
-  element.append(...children.flat(Infinity).filter((c) => c != null && c !== false));
+  element.append(...children.flat(Infinity).filter((c) => c != null && c !== false).map((c) => (typeof c === 'string' ? visible(c) : c)));
   return element;
 }
 
+// visible spells out the characters that change the direction of text. Obeyed, they would let a producer make one
+// name or amount look like another.
+export const visible = (value) => value.replace(/\p{Bidi_Control}/gu, (c) => `<U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}>`);
+
 // text changes an element's text, if it is another one.
 export function text(element, value) {
-  if (element.textContent !== value) element.textContent = value;
+  const shown = visible(String(value ?? ''));
+  if (element.textContent !== shown) element.textContent = shown;
 }
 
 let labels = 0;

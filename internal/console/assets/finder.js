@@ -2,7 +2,7 @@
 
 import { h, field, select } from './dom.js';
 import { address, get } from './api.js';
-import { input, reveal, timeInput } from './parts.js';
+import { button, input, reveal, timeInput } from './parts.js';
 import { topicField } from './names.js';
 import { parseExact } from './bytes.js';
 import { localTime } from './format.js';
@@ -34,9 +34,13 @@ export class Finder {
     topic.node.classList.add('wide');
     const wanted = field('Search for', c.for);
     wanted.classList.add('rest');
-    this.node = h('form', { class: 'panel', 'aria-label': 'Find messages' },
+    // On a phone the other fields would push the messages off the screen, so they show only when they matter.
+    const options = button('Options', () => { options.ariaExpanded = options.ariaExpanded !== 'true'; }, 'options');
+    options.ariaExpanded = partition !== '' || Object.keys(params).some((name) => name !== 'for');
+    this.node = h('form', { class: 'panel finder', 'aria-label': 'Find messages' },
       h('div', { class: 'row' }, topic.node, field('Partition', this.partition), field('Start at', c.start), field('Time', c.time), field('Offset', c.offset), field('Decode', c.format)),
-      h('div', { class: 'row' }, field('Search in', c.in), field('Name', c.name), field('Test', c.test), wanted, h('button', { type: 'submit', class: 'primary' }, 'Search')));
+      h('div', { class: 'row' }, field('Search in', c.in), field('Name', c.name), field('Test', c.test), wanted, h('button', { type: 'submit', class: 'primary' }, 'Search'), options));
+    this.node.addEventListener('invalid', () => { options.ariaExpanded = true; }, true);
     this.arrange();
     this.node.addEventListener('change', ({ target }) => {
       this.arrange();

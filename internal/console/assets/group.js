@@ -67,7 +67,7 @@ async function nextMessage(p, signal) {
 
 function partitionTable() {
   return new Table('Lag per partition', [
-    { name: 'Topic', node: (p) => link('topics', p.topic) },
+    { name: 'Topic', node: (p) => link('messages', p.topic) },
     { name: 'Partition', num: true, text: (p) => String(p.partition) },
     { name: 'Committed', num: true, node: committed },
     { name: 'End', num: true, text: (p) => count(p.next_offset) },

@@ -29,7 +29,7 @@ export async function show({ main, signal, say }) {
   const draw = () => {
     const route = routes.find((r) => r.route === choice.value);
     const rows = route ? stages.map(([name, label], style) => ({ name, label, style, ...route.stages[name] })).filter((r) => r.count > 0) : [];
-    text(summary, route ? `${route.route}: percentiles on a logarithmic axis` : 'Nothing was measured yet.');
+    text(summary, route ? `${route.route} on this node: percentiles on a logarithmic axis` : 'Nothing was measured yet.');
     table.update(rows);
     plot(figure, route?.route, rows);
   };

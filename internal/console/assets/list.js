@@ -2,7 +2,7 @@
 
 import { h, text, field, select } from './dom.js';
 import { get } from './api.js';
-import { poll } from './poll.js';
+import { restartablePoll } from './poll.js';
 import { button, input } from './parts.js';
 import { count, plural } from './format.js';
 
@@ -14,7 +14,8 @@ export function pagedList({ signal, params, remember }, { path, query, noun, sor
   const search = input({ type: 'search', maxlength: 249, value: params.search ?? '', placeholder: 'part of a name' });
   const sort = select({}, sorts);
   if (sorts.some(([value]) => value === params.sort)) sort.value = params.sort;
-  let offset = Math.max(0, Number.parseInt(params.offset, 10) || 0), round;
+  let offset = Math.max(0, Number.parseInt(params.offset, 10) || 0);
+  const restart = restartablePoll(signal, notice, load);
   const summary = h('p', { class: 'summary' });
   const previous = button('Previous', () => refresh(offset - pageRows)), next = button('Next', () => refresh(offset + pageRows));
   const pager = h('div', { class: 'actions', hidden: true }, previous, next);
@@ -38,14 +39,11 @@ export function pagedList({ signal, params, remember }, { path, query, noun, sor
     if (signal.aborted) return;
     offset = Math.max(0, from);
     remember({ search: search.value, sort: sort.selectedIndex ? sort.value : '', offset: offset || '' });
-    round?.abort();
-    const mine = (round = new AbortController()).signal;
-    poll(mine, notice, () => load(mine));
+    restart();
   }
 
   search.addEventListener('input', () => refresh(0));
   sort.addEventListener('change', () => refresh(0));
-  signal.addEventListener('abort', () => round.abort());
   refresh();
   const controls = h('div', { class: 'filters' }, field('Search', search), field('Sort by', sort));
   return { refresh, nodes: [controls, table.node, h('div', { class: 'toolbar' }, summary, pager)] };

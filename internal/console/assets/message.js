@@ -3,7 +3,7 @@
 
 import { h, field } from './dom.js';
 import { address, post } from './api.js';
-import { Notice } from './poll.js';
+import { lineThatOpens } from './lines.js';
 import { button, Facts } from './parts.js';
 import { form } from './dialog.js';
 import { topicField } from './names.js';
@@ -15,27 +15,15 @@ import { bytes, count, dateTime, moment } from './format.js';
 const keyOf = (m) => (m.key == null && m.key_b64 == null ? null : { text: m.key, base64: m.key_b64 });
 const valueOf = (m) => (m.decoded ? { text: m.decoded } : { text: m.value, base64: m.value_b64 });
 
+export const messageHeadings = { partition: 'Part.', offset: 'Offset', time: 'Time', key: 'Key', preview: 'Value' };
+
 // messageRow is a line of the list; request is the search that found the message.
 export function messageRow(m, request, say) {
   const key = keyOf(m);
-  const details = h('details', {}, h('summary', {},
-    h('span', { class: 'offset' }, h('span', { class: 'partition' }, `${m.partition}/`), String(m.offset)),
-    h('span', { class: 'time' }, moment(m.ts_ms)),
-    key && h('span', { class: 'key' }, preview(key) || 'empty'),
-    h('span', { class: 'preview' }, m.value === null ? 'null' : preview(valueOf(m)) || 'empty')));
-  details.addEventListener('toggle', async () => {
-    details.querySelector('.message')?.remove();
-    if (!details.open) return;
-    const body = details.appendChild(h('div', { class: 'message' }));
-    try {
-      body.append(...opened(await whole(request, m), request.topic, say));
-    } catch (e) {
-      const notice = new Notice();
-      body.append(notice.node);
-      notice.show(e);
-    }
-  });
-  return h('li', {}, details);
+  return lineThatOpens({
+    partition: String(m.partition), offset: String(m.offset), time: moment(m.ts_ms), key: key && (preview(key) || 'empty'),
+    preview: m.value === null ? 'null' : preview(valueOf(m)) || 'empty',
+  }, async () => opened(await whole(request, m), request.topic, say));
 }
 
 function opened(m, topic, say) {

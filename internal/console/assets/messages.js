@@ -3,11 +3,12 @@
 import { h, text } from './dom.js';
 import { address } from './api.js';
 import { Notice, pause, retry } from './poll.js';
-import { button } from './parts.js';
+import { button, head, linkButton } from './parts.js';
+import { Lines } from './lines.js';
 import { Finder } from './finder.js';
 import { likelyTopic, useTopic } from './names.js';
 import { collect, joined, span, touch, trimmed } from './search.js';
-import { download, messageRow } from './message.js';
+import { download, messageHeadings, messageRow } from './message.js';
 import { count, plural } from './format.js';
 
 const liveMessages = 100; // kept on the page while it is live
@@ -16,11 +17,14 @@ const liveMs = 500;
 export async function show({ main, args, params, signal, say, remember }) {
   const finder = new Finder(args[1] ?? '', args[2] ?? '', params);
   const list = new MessageList(say);
-  main.append(h('h1', {}, 'Messages'), finder.node, ...list.nodes);
+  const top = head(args[1] || 'Messages');
+  let named;
+  main.append(top, finder.node, ...list.nodes);
   finder.node.addEventListener('submit', (e) => {
     e.preventDefault();
     if (signal.aborted) return; // a field reports its change when it is removed
     const { topic, partition } = finder;
+    if (named !== topic.value) nameTopic(top, named = topic.value);
     remember(finder.params(), address`#/messages/${topic.value}` + (partition.value && `/${partition.value}`));
     list.begin(finder.request(), (signal) => finder.start(signal));
   });
@@ -34,11 +38,16 @@ export async function show({ main, args, params, signal, say, remember }) {
   else text(list.state, 'Choose a topic.');
 }
 
+// nameTopic puts the topic into the view's head, with links to its other pages.
+function nameTopic({ children: [heading, actions] }, name) {
+  text(heading, name);
+  actions.replaceChildren(linkButton('Details', address`#/topics/${name}`), linkButton('Query', address`#/queries/${name}`), linkButton('Produce', address`#/produce/${name}`));
+}
+
 class MessageList {
   constructor(say) {
     this.say = say;
     this.notice = new Notice();
-    this.rows = new Map();
     this.state = h('p', { class: 'summary', id: 'messages-state' });
     this.voice = h('p', { class: 'unseen', role: 'status' }); // the state changes too often to be read out
     this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Search progress' });
@@ -47,18 +56,16 @@ class MessageList {
     this.older = button('Older', () => this.turn({ order: 'newest', to: this.page.from }));
     this.save = button('Download', () => download(this.request, this.shown()).catch((e) => this.notice.show(e)));
     this.actions = h('div', { class: 'actions', hidden: true }, this.toggle, this.newer, this.older, this.save);
-    this.list = h('ol', { class: 'messages', 'aria-label': 'Messages' });
+    this.lines = new Lines('Messages', messageHeadings);
     // A message that somebody reads must not move away.
-    for (const event of ['focusin', 'click']) this.list.addEventListener(event, () => this.job?.live && this.stop());
-    this.nodes = [this.notice.node, h('div', { class: 'toolbar' }, h('div', { class: 'status' }, this.state, this.progress), this.actions), this.voice, this.list];
+    for (const event of ['focusin', 'click']) this.lines.list.addEventListener(event, () => this.job?.live && this.stop());
+    this.nodes = [this.notice.node, h('div', { class: 'toolbar' }, h('div', { class: 'status' }, this.state, this.progress), this.actions), this.voice, this.lines.node];
   }
 
   // begin starts a new search; start finds its first page's place.
   begin(request, start) {
     this.request = request;
     this.page = null;
-    this.rows.clear();
-    this.list.replaceChildren();
     this.run(async (job) => {
       const place = await this.persist(job, () => start(job.signal));
       this.oldestFirst = place.order === 'oldest';
@@ -145,17 +152,7 @@ class MessageList {
 
   draw(page = this.page) {
     this.page = page;
-    const rows = new Map(this.shown().map((m) => {
-      const key = `${page.topicID} ${m.partition} ${m.offset}`;
-      return [key, this.rows.get(key) ?? messageRow(m, this.request, this.say)];
-    }));
-    for (const [key, row] of this.rows) if (!rows.has(key)) row.remove();
-    let place = this.list.firstChild;
-    for (const row of rows.values()) {
-      if (row === place) place = place.nextSibling;
-      else this.list.insertBefore(row, place);
-    }
-    this.rows = rows;
+    this.lines.update(this.shown(), (m) => `${page.topicID} ${m.partition} ${m.offset}`, (m) => messageRow(m, this.request, this.say));
     this.tell();
   }
 

@@ -22,7 +22,7 @@ export function nodeTable(...more) {
   return new Table('Nodes', [
     { name: 'Node', node: nodeName },
     { name: 'Role', node: role },
-    { name: 'Entries behind', num: true, text: (p) => (p.self && p.leader ? '–' : p.known ? count(p.lag) : 'unknown') },
+    { name: 'Entries behind', num: true, text: (p) => (p.leader ? '–' : p.known ? count(p.lag) : 'unknown') },
     { name: 'Heard from', text: heard },
     { name: 'Disk', text: disk },
     ...more,

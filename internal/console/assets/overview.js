@@ -7,9 +7,10 @@ import { link, panel, Tile, tileRow } from './parts.js';
 import { columns, worstGroups } from './lag.js';
 import { largestTopics } from './names.js';
 import { nodeRows, nodeTable } from './nodes.js';
+import { Rates } from './topics.js';
 import { bytes, count, rate } from './format.js';
 
-const listed = 5;
+const listed = 5, summed = 200;
 
 export async function show({ main, signal }) {
   const notice = new Notice();
@@ -17,18 +18,21 @@ export async function show({ main, signal }) {
   const nodes = nodeTable();
   const groups = new Table('Groups furthest behind', [columns.group, columns.state, columns.lagAndCourse], (g) => g.group, 'There is no group yet.');
   const topics = new Table('Largest topics', [
-    { name: 'Topic', node: (t) => link('topics', t.topic) },
+    { name: 'Topic', node: (t) => link('messages', t.topic) },
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
     { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
   ], (t) => t.id, 'There is no topic yet.');
   main.append(h('h1', {}, 'Overview'), notice.node, h('section', { 'aria-label': 'Activity' }, activity.node),
     h('div', { class: 'halves' }, panel('Groups furthest behind', groups.node), panel('Largest topics', topics.node)), panel('Nodes', nodes.node));
-  poll(signal, notice, () => Promise.all([
-    get('/metrics', { query: { totals: 1 }, signal }).then((metrics) => activity.update(metrics)),
-    clusterStatus({ signal }).then((status) => nodes.update(nodeRows(status))),
-    worstGroups({ limit: listed }, signal).then((worst) => groups.update(worst.groups)),
-    largestTopics(listed, signal).then((largest) => topics.update(largest)),
-  ]));
+  poll(signal, notice, async () => {
+    const [metrics, status] = await Promise.all([get('/metrics', { query: { totals: 1 }, signal }), clusterStatus({ signal })]);
+    nodes.update(nodeRows(status));
+    const follows = status.role !== 'leader';
+    const [worst, largest] = await Promise.all([worstGroups({ limit: listed }, signal), largestTopics(follows ? summed : listed, signal)]);
+    activity.update(metrics, follows && largest);
+    groups.update(worst.groups);
+    topics.update(largest.slice(0, listed));
+  });
 }
 
 // Activity is the figures that move, from two scrapes of /metrics.
@@ -37,21 +41,30 @@ class Activity {
     this.tiles = { messages: new Tile('Messages in', true), bytes: new Tile('Bytes in', true), requests: new Tile('Requests', true), disk: new Tile('Disk') };
     this.meter = this.tiles.disk.node.appendChild(h('meter', { min: 0, max: 1, low: 0.8, high: 0.92, optimum: 0, 'aria-label': 'Disk usage' }));
     this.tiles.disk.node.classList.add('tall');
+    this.rates = new Rates();
     this.node = tileRow(this.tiles);
   }
 
-  update(metrics) {
+  // A follower's metrics count no messages, so there the growth of the topics stands in.
+  update(metrics, topics) {
     const now = read(metrics), at = performance.now();
     const { before, at: then } = this;
     Object.assign(this, { before: now, at });
-    const moving = (name, format, note) => {
-      const perSecond = before && Math.max(0, (now[name] - before[name]) / (at - then) * 1000);
-      this.tiles[name].set(before ? format(perSecond) : '–', note);
-      if (before) this.tiles[name].spark.add(perSecond);
+    const grown = (name) => before && Math.max(0, (now[name] - before[name]) / (at - then) * 1000);
+    const moving = (name, perSecond, note) => {
+      this.tiles[name].set(perSecond === undefined ? '–' : name === 'bytes' ? `${bytes(perSecond)}/s` : rate(perSecond), note);
+      if (perSecond !== undefined) this.tiles[name].spark.add(perSecond);
     };
-    moving('messages', rate, `${count(now.messages)} since the start`);
-    moving('bytes', (n) => `${bytes(n)}/s`, `${bytes(now.bytes)} since the start`);
-    moving('requests', rate, `${count(now.connections)} connections`);
+    if (topics) {
+      this.rates.note(topics);
+      const total = this.rates.total(), note = topics.length < summed ? 'in all topics' : `in the ${summed} largest topics`;
+      moving('messages', total?.came, note);
+      moving('bytes', total?.size, note);
+    } else {
+      moving('messages', grown('messages'), `${count(now.messages)} since the start`);
+      moving('bytes', grown('bytes'), `${bytes(now.bytes)} since the start`);
+    }
+    moving('requests', grown('requests'), `${count(now.connections)} connections to this node`);
     this.tiles.disk.set(now.diskSize ? `${bytes(now.diskFree)} free` : 'unknown', now.diskSize ? `of ${bytes(now.diskSize)}` : '');
     this.meter.hidden = !now.diskSize;
     this.meter.value = now.diskSize ? 1 - now.diskFree / now.diskSize : 0;

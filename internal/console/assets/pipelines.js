@@ -46,7 +46,7 @@ async function showPipeline({ main, signal, say }, name) {
   const errors = h('p', { class: 'notice info', hidden: true });
   const facts = new Facts(), definition = h('pre'), output = linkButton('Show its rows', '#/messages');
   const positions = new Table('Positions', [
-    { name: 'Topic', node: (p) => link('topics', p.topic) },
+    { name: 'Topic', node: (p) => link('messages', p.topic) },
     { name: 'Partition', num: true, text: (p) => String(p.partition) },
     { name: 'Read up to', num: true, text: (p) => count(p.offset) },
     { name: 'End', num: true, text: (p) => count(p.end) },

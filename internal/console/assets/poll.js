@@ -2,7 +2,7 @@
 //
 // A failure is shown once, at the top of the view, and the view keeps its data. The next success clears the notice.
 
-import { h } from './dom.js';
+import { h, visible } from './dom.js';
 import { consoleOf } from './api.js';
 import { clock } from './format.js';
 
@@ -27,6 +27,16 @@ export async function poll(signal, notice, task, ms = pollMs) {
     }
     await pause(Math.max(ms, rest), signal);
   }
+}
+
+// restartablePoll returns a function that starts to poll, anew each time: an answer that is still on its way is dropped.
+export function restartablePoll(signal, notice, task) {
+  let round;
+  return () => {
+    round?.abort();
+    const mine = AbortSignal.any([signal, (round = new AbortController()).signal]);
+    poll(mine, notice, () => task(mine));
+  };
 }
 
 // retry runs task until it works, or fails in a way that will not pass.
@@ -83,5 +93,6 @@ export class Notice {
 // words are an error's message, with a link where the leader has a console.
 export function words(error) {
   const link = error.code === 'redirect_to_leader' && consoleOf(error.fields.leader);
-  return link ? [error.message, ' ', h('a', { href: link }, 'Open the leader’s console')] : [error.message];
+  const message = visible(error.message);
+  return link ? [message, ' ', h('a', { href: link }, 'Open the leader’s console')] : [message];
 }

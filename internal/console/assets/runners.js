@@ -25,7 +25,7 @@ function showList({ main, signal }) {
     { name: 'Runner', node: (r) => h('a', { href: pageOf(r) }, r.name) },
     { name: 'Kind', text: (r) => r.kind },
     { name: 'State', node: () => stateBadge(states) },
-    { name: 'Topic', node: (r) => link('topics', r.topic) },
+    { name: 'Topic', node: (r) => link('messages', r.topic) },
     { name: 'Successes', num: true, text: (r) => count(r.successes) },
     { name: 'Failures', num: true, text: (r) => count(r.failures) },
     { name: 'Last success', text: (r) => (r.last_success_ms ? moment(r.last_success_ms) : 'none') },

@@ -8,7 +8,7 @@ import { button, head, link, nameInput } from './parts.js';
 import { pagedList } from './list.js';
 import { showTopic } from './topic.js';
 import { finishedGo, kept, retentionFields } from './retention.js';
-import { bytes, count, plural, rate } from './format.js';
+import { bytes, count, plural, rate, sum } from './format.js';
 
 const sorts = [['name', 'name'], ['-messages', 'most messages'], ['-bytes', 'largest size'], ['-partitions', 'most partitions']];
 
@@ -17,7 +17,7 @@ export async function show(context) {
   const notice = new Notice();
   const rates = new Rates();
   const table = new Table('Topics', [
-    { name: 'Topic', node: (t) => h('span', {}, link('topics', t.topic), t.mode === 'rocket' && [' ', badge('warn', 'in memory')], t.compact && [' ', badge('', 'compacted')]) },
+    { name: 'Topic', node: (t) => h('span', {}, link('messages', t.topic), t.mode === 'rocket' && [' ', badge('warn', 'in memory')], t.compact && [' ', badge('', 'compacted')]) },
     { name: 'Partitions', num: true, text: (t) => count(t.partitions) },
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
     { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
@@ -30,7 +30,7 @@ export async function show(context) {
 
 // Rates are what came in per second between two looks. Retention takes bytes away meanwhile; then the mean size of a
 // message must do. A rocket topic's offsets jump by 2^32 when its node starts: that is no message.
-class Rates {
+export class Rates {
   constructor() {
     this.before = new Map();
     this.now = new Map();
@@ -47,6 +47,12 @@ class Rates {
       return [t.id, seconds && came >= 0 && came < 2 ** 31 ? { came: came / seconds, size: Math.max(0, size) / seconds } : null];
     }));
     this.before = new Map(topics.map((t) => [t.id, { ...t, at }]));
+  }
+
+  // total is of all topics together, or null before the second look.
+  total() {
+    const known = [...this.now.values()].filter(Boolean);
+    return known.length ? { came: sum(known, (r) => r.came), size: sum(known, (r) => r.size) } : null;
   }
 
   messages(t) {
