@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"ayder/internal/testkit"
@@ -149,18 +150,44 @@ func (g *groupClient) poll(m *handler, i int) error {
 		}
 		next[p]++
 	}
+	return g.commit(m, i, next)
+}
+
+// commit moves the group to the next offsets, with one request for all partitions or with one for each.
+func (g *groupClient) commit(m *handler, i int, next map[int]int) error {
+	member := fmt.Sprintf(`"member":"m%d","generation":%d`, i, m.generation)
+	together := g.one(2)
+	var offsets []string
 	for p, offset := range next {
-		r, err := g.do(post("/broker/commit",
-			`{"topic":%q,"group":%q,"partition":%d,"offset":%d,"member":"m%d","generation":%d}`,
-			g.topic, g.name, p, offset, i, m.generation), 200, 409)
-		switch {
-		case err != nil:
-			return err
-		case r.Status == 200:
-			g.parts[p].committed = offset
-		case time.Now().Before(m.until):
-			return fmt.Errorf("member %d, which handles partition %d: %s", i, p, r.String())
+		place := fmt.Sprintf(`"topic":%q,"partition":%d,"offset":%d`, g.topic, p, offset)
+		if together {
+			offsets = append(offsets, "{"+place+"}")
+			continue
 		}
+		q := post("/broker/commit", `{"group":%q,%s,%s}`, g.name, place, member)
+		if err := g.sendCommit(m, q, map[int]int{p: offset}); err != nil {
+			return err
+		}
+	}
+	if offsets == nil {
+		return nil
+	}
+	q := post("/broker/groups/"+g.name+"/commit", `{"offsets":[%s],%s}`, strings.Join(offsets, ","), member)
+	return g.sendCommit(m, q, next)
+}
+
+// sendCommit accepts a refusal only if the member's session may have ended. No offset has moved then.
+func (g *groupClient) sendCommit(m *handler, q request, next map[int]int) error {
+	r, err := g.do(q, 200, 409)
+	switch {
+	case err != nil:
+		return err
+	case r.Status == 200:
+		for p, offset := range next {
+			g.parts[p].committed = offset
+		}
+	case time.Now().Before(m.until):
+		return fmt.Errorf("%v, of a member that handles those partitions: %s", q, r.String())
 	}
 	return nil
 }

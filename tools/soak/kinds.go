@@ -30,6 +30,7 @@ var kinds = []kind{
 	{"wait", newWaiter, nil},
 	{"kv", newKvClient, nil},
 	{"follow", newFollower, nil},
+	{"whole", newWholeReader, wholeWork},
 	{"group", newGroupClient, nil},
 	{"pipe", newPipelineClient, nil},
 	{"schedule", newScheduleClient, nil},
