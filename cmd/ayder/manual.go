@@ -25,6 +25,7 @@ Server:
 Client:
   produce     append lines or files to a topic
   consume     print or follow a topic's messages
+  search      find messages by text, key, header or field
   topic       list, create, change and delete topics
   group       show and move the offsets of consumer groups
   queue       create work queues, take jobs and run them
@@ -33,11 +34,14 @@ Client:
   link        copy a topic to or from another server, through any outage
   runner      show how links, pushes and schedules are doing
   kv          get, put, list and watch keys
+  stream      list, write and follow Durable Streams
+  ticket      sign a URL for a browser or a webhook
   query       filter and aggregate messages
   join        join two streams
   pipeline    keep a query or join running
   schema      register Avro and Protobuf schemas
   health      check whether a server is up
+  bench       measure a server's or a cluster's speed
   cluster     show a cluster's state, add and remove nodes
 
 Data:

@@ -98,6 +98,12 @@ func (c *client) of(server *url.URL) *client {
 	return &client{servers: []*url.URL{server}, options: c.options}
 }
 
+// library is for the commands that need more than single calls.
+func (c *client) library() (*ayder.Client, error) {
+	c.once.Do(c.start)
+	return c.api, c.err
+}
+
 func (c *client) start() {
 	var servers []string
 	for _, u := range c.servers {

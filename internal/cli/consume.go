@@ -38,7 +38,7 @@ type consumer struct {
 	query  url.Values
 	follow bool
 	commit bool
-	format string       // as --format has it, or formatAnswers
+	format printer      // nil: whole pages are printed, for --json-answer
 	only   *uint32      // the partition to read; nil: all
 	tail   uint64       // begin so many messages before the end of each partition
 	left   atomic.Int64 // messages that may still be printed
@@ -46,9 +46,6 @@ type consumer struct {
 
 	commitIsNext atomic.Bool // the server is known to want the next offset to read; any reader may find out
 }
-
-// formatAnswers prints whole pages, for --json-answer.
-const formatAnswers = "answers"
 
 // errLongPage is why a page cannot be printed whole: other partitions have used up some of the limit meanwhile.
 var errLongPage = errors.New("the page exceeds the limit")
@@ -66,26 +63,27 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	follow := f.BoolP("follow", "f", false, "keep waiting for new messages, and for the topic if it does not exist yet")
 	commit := f.Bool("commit", false,
 		"commit the group's offsets after printing; a pipe can still lose messages, so copy topics with 'ayder link'")
-	format := f.String("format", "value", "value: one per line; raw: no separator; json: one object per line")
+	join := f.Bool("join", false, "share the partitions with the group's other members; implies --follow and --commit")
+	format := formatFlag(f)
 	filter := filterFlags(f)
 	return func(s *session, args []string) error {
+		show, err := s.printer(*format, args[0])
+		if *join {
+			err = cmp.Or(err, checkJoin(f, *group))
+		}
 		c := consumer{
 			s: s, p: s.progress("read", false), topic: args[0], group: *group, query: url.Values{}, follow: *follow,
-			commit: *commit, format: *format,
+			commit: *commit, format: show,
 		}
 		c.left.Store(*limit)
 		if *limit == 0 {
 			c.left.Store(1<<63 - 1)
 		}
-		if err := cmp.Or(c.prepare(*from, *since), filter(c.query)); err != nil {
+		if err := cmp.Or(err, c.prepare(*from, *since), filter(c.query)); err != nil {
 			return err
 		}
-		switch {
-		case f.Changed("format"):
-		case s.output == "json":
-			c.format = "json"
-		case s.json:
-			c.format = formatAnswers
+		if s.json && *format == "" && s.output != "json" {
+			c.format = nil
 			c.query.Del("encoding")
 		}
 		if f.Changed("partition") {
@@ -93,6 +91,9 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		c.p.hidden = s.OutTerminal
 		defer c.p.end()
+		if *join {
+			return c.asMember()
+		}
 		return c.all()
 	}
 }
@@ -123,8 +124,6 @@ func filterFlags(f *pflag.FlagSet) func(url.Values) error {
 // prepare checks and completes the settings.
 func (c *consumer) prepare(from, since string) error {
 	switch {
-	case c.format != "value" && c.format != "raw" && c.format != "json":
-		return usagef("--format must be value, raw or json")
 	case c.commit && c.group == "":
 		return usagef("--commit needs --group")
 	case from != "" && since != "":
@@ -354,7 +353,7 @@ func (c *consumer) write(ctx context.Context, pg *page) (printed []message, err 
 	n := int(max(0, min(c.left.Load(), int64(len(pg.Messages)))))
 	switch {
 	case n == 0:
-	case c.format != formatAnswers:
+	case c.format != nil:
 		printed, err = c.writeEach(ctx, pg.Messages[:n])
 	case n < len(pg.Messages):
 		err = errLongPage
@@ -372,14 +371,8 @@ func (c *consumer) write(ctx context.Context, pg *page) (printed []message, err 
 
 func (c *consumer) writeEach(ctx context.Context, messages []message) (printed []message, err error) {
 	for i, m := range messages {
-		switch err = ctx.Err(); {
-		case err != nil:
-		case c.format == "json": // scripts that give --format json may read base64 only
-			err = m.writeJSON(c.s.Out, c.topic, !c.s.OutTerminal && c.s.output != "json")
-		case c.format == "value":
-			_, err = c.s.Out.Write(append(m.Value, '\n'))
-		default:
-			_, err = c.s.Out.Write(m.Value)
+		if err = ctx.Err(); err == nil {
+			err = c.format(&m)
 		}
 		if err != nil {
 			return messages[:i], err

@@ -30,6 +30,7 @@ const (
 	signalLag      = 25 * time.Millisecond  // by which a signal may trail the end of a pipe
 	progressEvery  = time.Second
 	listLimit      = 1000 // keys or groups asked for at once
+	searchMatches  = 50   // that search prints, unless asked otherwise
 	consumeGroup   = "ayder-cli"
 	nodeTimeout    = 3 * time.Second
 	clockTolerance = time.Second // by which clocks may differ

@@ -8,12 +8,21 @@ import (
 	"text/tabwriter"
 )
 
-// table prints rows in columns; cells are separated by tabs.
+// table prints rows in columns; cells are separated by tabs. Only a terminal gets times and sizes in readable
+// units, because scripts compute with them.
 func (s *session) table(head string, rows []string) error {
 	w := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
+	columns := strings.Split(head, "\t")
+	if s.OutTerminal {
+		head = strings.ReplaceAll(head, "_MS", "")
+	}
 	fmt.Fprintln(w, head)
 	for _, r := range rows {
-		fmt.Fprintln(w, r)
+		cells := strings.SplitN(r, "\t", len(columns))
+		for i := 0; s.OutTerminal && i < len(cells); i++ {
+			cells[i] = readable(columns[i], cells[i])
+		}
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	return w.Flush()
 }
@@ -77,7 +86,7 @@ func (v view) rows(answer object) (rows []string, err error) {
 	for _, o := range objects {
 		var cells []string
 		for column := range strings.FieldsSeq(v.columns) {
-			cells = append(cells, cmp.Or(cell(o[column]), "-"))
+			cells = append(cells, cmp.Or(printable(cell(o[column])), "-"))
 		}
 		rows = append(rows, strings.Join(cells, "\t"))
 	}

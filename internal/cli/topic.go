@@ -58,17 +58,8 @@ type topic struct {
 
 func topicList(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, _ []string) error {
-		var answer struct {
-			Topics []topic `json:"topics"`
-		}
-		if done, err := s.get("/broker/topics", nil, &answer); done || err != nil {
-			return err
-		}
-		var rows []string
-		for _, t := range answer.Topics {
-			rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%d\t%d", t.Name, t.Partitions, t.Mode, t.TTLMs, t.MaxBytes))
-		}
-		return s.table("TOPIC\tPARTITIONS\tMODE\tTTL_MS\tMAX_BYTES", rows)
+		s.tables = !s.json // scripts read this table too, so new columns go last
+		return s.show("/broker/topics", view{"topics", "topic partitions mode ttl_ms max_bytes messages bytes"})
 	}
 }
 
@@ -119,8 +110,12 @@ func topicDescribe(*pflag.FlagSet) func(*session, []string) error {
 		if t.Compact {
 			t.Mode += ", compacted"
 		}
-		fmt.Fprintf(s.Out, "%s: %s, %d partitions, ttl_ms %d, max_bytes %d\n",
-			t.Name, t.Mode, t.Partitions, t.TTLMs, t.MaxBytes)
+		limits := fmt.Sprintf("ttl_ms %d, max_bytes %d", t.TTLMs, t.MaxBytes)
+		if s.OutTerminal {
+			limits = fmt.Sprintf("ttl %s, max_bytes %s",
+				readable("TTL_MS", fmt.Sprint(t.TTLMs)), readable("MAX_BYTES", fmt.Sprint(t.MaxBytes)))
+		}
+		fmt.Fprintf(s.Out, "%s: %s, %d partitions, %s\n", t.Name, t.Mode, t.Partitions, limits)
 		var rows []string
 		for _, p := range t.List {
 			rows = append(rows, fmt.Sprintf("%d\t%d\t%d\t%d\t%d", p.Partition, p.Earliest, p.Next, p.Messages, p.Bytes))

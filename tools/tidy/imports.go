@@ -161,7 +161,7 @@ var modules = map[string][]string{
 	"github.com/hashicorp/raft":               {"raftlog/..."},
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
-	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
+	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "internal/cli", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
 	"github.com/robfig/cron/v3":               {"internal/cron"},
 	"github.com/segmentio/asm":                {"api/page"},

@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"context"
+	"encoding/base64"
+	"unicode/utf8"
+
+	"github.com/spf13/pflag"
+
+	ayder "ayder/client"
+)
+
+// checkJoin refuses the flags that choose what to read, because for a member the group decides that.
+func checkJoin(f *pflag.FlagSet, group string) error {
+	if group == "" {
+		return usagef("--join needs --group")
+	}
+	for _, name := range []string{"partition", "offset", "since", "key", "key-prefix", "header", "json-answer"} {
+		if f.Changed(name) {
+			return usagef("--join and --%s are mutually exclusive", name)
+		}
+	}
+	return nil
+}
+
+// asMember prints this process's share of the topic, and commits what it has printed.
+func (c *consumer) asMember() error {
+	api, err := c.s.client.library()
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancel(c.s.ctx)
+	defer stop()
+	for r, err := range api.Consume(ctx, ayder.Group{Name: c.group, Topics: []string{c.topic}}) {
+		if err == nil {
+			err = c.format(messageOf(&r))
+		}
+		if err != nil {
+			return withHint(err)
+		}
+		c.p.add(1, len(r.Value))
+		if c.left.Add(-1) <= 0 {
+			stop() // A break would leave this message uncommitted.
+		}
+	}
+	return c.s.ctx.Err()
+}
+
+// messageOf is a record as a page has it.
+func messageOf(r *ayder.Record) *message {
+	m := &message{
+		Offset: r.Offset, Partition: uint32(r.Partition), Key: r.Key, Value: r.Value,
+		TimeMs: uint64(r.Time.UnixMilli()), Headers: map[string]string{},
+	}
+	for name, value := range r.Headers {
+		if !utf8.ValidString(value) {
+			name, value = name+"_b64", base64.StdEncoding.EncodeToString([]byte(value))
+		}
+		m.Headers[name] = value
+	}
+	return m
+}

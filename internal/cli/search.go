@@ -1,0 +1,161 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+var searchCommands = []command{{
+	name: "search", args: "TOPIC [TEXT]", count: [2]int{1, 2}, build: search,
+	help: "Find messages by a text in their value, or by key, header or field; the newest first",
+}}
+
+type searchRequest struct {
+	Topic     string          `json:"topic"`
+	Partition *uint32         `json:"partition,omitempty"`
+	Order     string          `json:"order,omitempty"`
+	Filter    []condition     `json:"filter,omitempty"`
+	Limit     uint            `json:"limit"`
+	From      json.RawMessage `json:"from_offsets,omitempty"`
+	To        json.RawMessage `json:"to_offsets,omitempty"`
+}
+
+type condition map[string]any
+
+// match is a message as a search returns it: as text wherever it is UTF-8.
+type match struct {
+	message
+	KeyText   *string `json:"key"`
+	ValueText *string `json:"value"`
+	Decoded   *string `json:"decoded"`
+}
+
+func search(f *pflag.FlagSet) func(*session, []string) error {
+	conditions := conditionFlags(f)
+	partition := f.Uint32("partition", 0, "only this partition")
+	oldest := f.Bool("oldest", false, "begin with the oldest")
+	limit := f.Uint("limit", searchMatches, "print at most this many messages; 0: all")
+	format := formatFlag(f)
+	return func(s *session, args []string) (err error) {
+		r := searchRequest{Topic: args[0]}
+		if r.Filter, err = conditions(args[1:]); err != nil {
+			return err
+		}
+		if f.Changed("partition") {
+			r.Partition = partition
+		}
+		if *oldest {
+			r.Order = "oldest"
+		}
+		if s.tables {
+			*format = cmp.Or(*format, "table")
+		}
+		return s.search(&r, cmp.Or(*limit, ^uint(0)), cmp.Or(*format, s.output))
+	}
+}
+
+var jsonLiteral = regexp.MustCompile(`^(-?(0|[1-9]\d*)(\.\d+)?|true|false|null)$`)
+
+// conditionFlags declares what to search for, and returns a function that makes the filter of it and of texts.
+func conditionFlags(f *pflag.FlagSet) func(texts []string) ([]condition, error) {
+	ignoreCase := f.BoolP("ignore-case", "i", false, "treat upper and lower case as the same")
+	key := f.String("key", "", "only messages with this key")
+	named := map[string]*[]string{
+		"header": f.StringArray("header", nil, "only messages with the header `NAME=VALUE`; repeatable"),
+		"field":  f.StringArray("field", nil, "only messages with the field `NAME=VALUE`, like user.id=7; repeatable"),
+	}
+	onText := func(place, name, op, value string) condition {
+		c := condition{place: name, "op": op, "value": value}
+		if *ignoreCase {
+			c["ignore_case"] = true
+		}
+		return c
+	}
+	return func(texts []string) (filter []condition, err error) {
+		for _, text := range texts {
+			filter = append(filter, onText("part", "value", "contains", text))
+		}
+		if f.Changed("key") {
+			filter = append(filter, onText("part", "key", "eq", *key))
+		}
+		for place, pairs := range named {
+			for _, pair := range *pairs {
+				name, value, ok := strings.Cut(pair, "=")
+				if !ok || name == "" {
+					return nil, usagef("--%s %q is not NAME=VALUE", place, pair)
+				}
+				c := onText(place, name, "eq", value)
+				if place == "field" && jsonLiteral.MatchString(value) { // the message may have 7 or "7"
+					c = condition{"any": []condition{c, {place: name, "op": "eq", "value": json.RawMessage(value)}}}
+				}
+				filter = append(filter, c)
+			}
+		}
+		return filter, nil
+	}
+}
+
+// search continues wherever the server has stopped, until it has printed limit matches or has seen everything.
+func (s *session) search(r *searchRequest, limit uint, format string) error {
+	show, err := s.printer(format, r.Topic)
+	if err != nil {
+		return err
+	}
+	for left := limit; left > 0; {
+		r.Limit = min(left, pageMessages)
+		found, more, err := s.searchOn(r, format, show)
+		if left -= found; err == nil && !more && left == limit {
+			s.notice("no message matches")
+		}
+		if err != nil || !more {
+			return err
+		}
+	}
+	s.notice("stopped at --limit %d; there may be more", limit)
+	return nil
+}
+
+// searchOn prints one response, and moves r past it.
+func (s *session) searchOn(r *searchRequest, format string, show printer) (found uint, more bool, err error) {
+	q := call{method: http.MethodPost, path: "/broker/search", repeat: true, asks: true, wait: requestTimeout}
+	if q.body, err = json.Marshal(r); err != nil {
+		return 0, false, err
+	}
+	var answer struct {
+		searchRequest
+		Messages  []match
+		Truncated bool
+	}
+	body, _, err := s.client.do(s.ctx, q)
+	if err = cmp.Or(err, decode(body, &answer)); err != nil {
+		return 0, false, err
+	}
+	if r.Order == "oldest" {
+		r.From = answer.To
+	} else {
+		r.To = answer.From
+	}
+	if found = uint(len(answer.Messages)); s.json && format == "" {
+		return found, answer.Truncated, s.printJSON(body)
+	}
+	for _, m := range answer.Messages {
+		if m.KeyText != nil {
+			m.Key = []byte(*m.KeyText)
+		}
+		if format == "table" { // the other formats keep the stored bytes
+			m.ValueText = cmp.Or(m.Decoded, m.ValueText)
+		}
+		if m.ValueText != nil {
+			m.Value = []byte(*m.ValueText)
+		}
+		if err := show(&m.message); err != nil {
+			return 0, false, err
+		}
+	}
+	return found, answer.Truncated, nil
+}
