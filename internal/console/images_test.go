@@ -146,7 +146,7 @@ func atWork(t *testing.T, s *servertest.Server) {
 	} {
 		post(t, s, "/broker/topics", topic)
 	}
-	const past = 6 * time.Hour
+	const past = 3 * time.Hour
 	var lines [4][]byte
 	for n, ago := 0, past; ago > 0; n++ {
 		line := order(n, time.Now().Add(-ago))

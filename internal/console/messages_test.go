@@ -125,6 +125,10 @@ func TestMessagesSearched(t *testing.T) {
 		p.sees("in 20,003 messages")
 		p.sees("All were searched.")
 	}
+	p.view("#/messages/searched?for=NEEDLE")
+	p.sees("0 matches")
+	p.fill("Case", "any")
+	p.lists("1/0")
 	p.mustBeClean()
 }
 

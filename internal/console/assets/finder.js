@@ -23,6 +23,7 @@ export class Finder {
       in: select({}, [['text', 'text'], ['key', 'key'], ['header', 'header'], ['field', 'field']]),
       name: input({ required: true }),
       test: select({}, tests),
+      case: select({}, [['exact', 'must match'], ['any', 'is ignored']]),
       for: input({ type: 'search', placeholder: 'anything' }),
     };
     c.time.value = localTime(Date.now() - 36e5);
@@ -39,7 +40,7 @@ export class Finder {
     options.ariaExpanded = partition !== '' || Object.keys(params).some((name) => name !== 'for');
     this.node = h('form', { class: 'panel finder', 'aria-label': 'Find messages' },
       h('div', { class: 'row' }, topic.node, field('Partition', this.partition), field('Start at', c.start), field('Time', c.time), field('Offset', c.offset), field('Decode', c.format)),
-      h('div', { class: 'row' }, field('Search in', c.in), field('Name', c.name), field('Test', c.test), wanted, h('button', { type: 'submit', class: 'primary' }, 'Search'), options));
+      h('div', { class: 'row' }, field('Search in', c.in), field('Name', c.name), field('Test', c.test), field('Case', c.case), wanted, h('button', { type: 'submit', class: 'primary' }, 'Search'), options));
     this.node.addEventListener('invalid', () => { options.ariaExpanded = true; }, true);
     this.arrange();
     this.node.addEventListener('change', ({ target }) => {
@@ -85,10 +86,10 @@ export class Finder {
     const { in: { value: place }, name: { value: name }, test: { value: op }, for: { value } } = this.controls;
     const subject = { text: { part: 'value' }, key: { part: 'key' }, header: { header: name }, field: { field: name } }[place];
     if (value === '') return subject.part ? [] : [{ ...subject, op: 'exists' }];
-    const asText = { ...subject, op: place === 'text' ? 'contains' : op, value };
+    const asText = { ...subject, op: place === 'text' ? 'contains' : op, value, ignore_case: this.controls.case.value === 'any' || undefined };
     if (place !== 'field' || !/^(-?(0|[1-9]\d*)(\.\d+)?|true|false|null)$/.test(value)) return [asText];
     // 42 may be a number or a string in the message, and whoever searches should not have to know.
-    return [{ [op === 'ne' ? 'all' : 'any']: [asText, { ...asText, value: parseExact(value) }] }];
+    return [{ [op === 'ne' ? 'all' : 'any']: [asText, { ...subject, op, value: parseExact(value) }] }];
   }
 
   // start is where the first page begins: {order, from}.
