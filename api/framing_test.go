@@ -62,7 +62,7 @@ func TestBodiesCutAtTheEdgesOfBuffers(t *testing.T) {
 
 func TestPathsMayEndWithASlash(t *testing.T) {
 	f := newFixture(t, "auto")
-	for _, path := range []string{"/health/", "/broker/topics/"} {
+	for _, path := range []string{"/health/", "/broker/topics/", "/broker/streams/"} {
 		if status, body, _ := f.raw("GET", path, ""); status != 200 {
 			t.Errorf("%s: %d %s", path, status, body)
 		}

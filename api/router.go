@@ -118,6 +118,8 @@ func find(path []byte, vars *[pathVarsMax][]byte) (n *node, nvars int) {
 		case next != nil:
 			n = next
 			continue
+		case len(all) == 0 && nvars == 0 && n.byMethod != nil: // not /kv/ns/, where a key is missing
+			continue
 		case n.rest != nil:
 			n, seg, path = n.rest.end(all)
 		case len(seg) == 0 && (n.variable == nil || len(path) == 0 && n.byMethod != nil):
