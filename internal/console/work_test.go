@@ -164,6 +164,9 @@ func TestQueriesAndPipelines(t *testing.T) {
 	shop(t, s)
 	p.open(s.Addr, "dev", "#/queries")
 	p.until(`[...document.querySelectorAll("option")].some((o) => o.text.startsWith("Join"))`)
+	p.fill("Query or join", `{"source":{"topic":"orders"},"filter":[{"field":"amount","op":"gt","value":"8"}]}`)
+	p.press("Run")
+	p.sees("The field amount has the wrong type in 40 messages")
 	for _, c := range []struct{ example, shows string }{
 		{"Messages per 30 s", `document.querySelectorAll(".plot polyline").length === 1`},
 		{"Sum of amount per 30 s, by country", `document.querySelectorAll(".plot polyline").length === 2`},

@@ -23,7 +23,7 @@ export class Finder {
       in: select({}, [['text', 'text'], ['key', 'key'], ['header', 'header'], ['field', 'field']]),
       name: input({ required: true }),
       test: select({}, tests),
-      case: select({}, [['exact', 'must match'], ['any', 'is ignored']]),
+      case: select({}, [['exact', 'exact'], ['any', 'ignore']]),
       for: input({ type: 'search', placeholder: 'anything' }),
     };
     c.time.value = localTime(Date.now() - 36e5);

@@ -60,6 +60,8 @@ function warnings({ stats, truncated, truncated_by: by }, read) {
   return [
     truncated && `It stopped ${limits[by] ?? 'early'}, so there may be more.`,
     read > 0 && missing.length > 0 && `No message has the field ${missing.join(', ')}.`,
+    ...[stats.unusable, stats.left_unusable, stats.right_unusable].flatMap((counts) => Object.entries(counts ?? {}))
+      .map(([name, n]) => `The field ${name} has the wrong type in ${plural(n, 'message')}, such as text in place of a number.`),
     skipped > 0 && `Skipped ${plural(skipped, 'message')}.${first ? ` The first is offset ${first.offset} of partition ${first.partition}: ${first.reason}.` : ''}`,
   ].filter(Boolean);
 }
