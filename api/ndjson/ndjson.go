@@ -37,6 +37,11 @@ type Lines struct {
 
 // Read checks the lines of a body and decodes them if they are envelopes.
 func Read(body []byte, envelope bool) (found Lines, err error) {
+	if envelope {
+		if found, ok := readBinary(body); ok {
+			return found, nil
+		}
+	}
 	if found.Count, err = checkLines(body); err != nil {
 		return Lines{}, cmp.Or(refuseContainer(body), err)
 	}
@@ -142,13 +147,17 @@ func (l *Lines) addEnvelope(number int, line []byte) error {
 	if err != nil {
 		return fmt.Errorf("line %d: %w", number, err)
 	}
+	l.noteKey(&r)
+	l.Envelopes = append(l.Envelopes, r)
+	l.Delayed, l.InSeconds = l.Delayed || r.DeliverAtMs != 0, l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
+	l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || !r.Null && string(e.Value) == "null"
+	return nil
+}
+
+func (l *Lines) noteKey(r *record.Record) {
 	if r.HasKey && !l.keyed {
 		l.Key, l.OneKey, l.keyed = r.Key, true, true
 	} else if r.HasKey && !bytes.Equal(r.Key, l.Key) {
 		l.OneKey = false
 	}
-	l.Envelopes = append(l.Envelopes, r)
-	l.Delayed, l.InSeconds = l.Delayed || r.DeliverAtMs != 0, l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
-	l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || !r.Null && string(e.Value) == "null"
-	return nil
 }

@@ -164,7 +164,7 @@ var modules = map[string][]string{
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "internal/cli", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
 	"github.com/robfig/cron/v3":               {"internal/cron"},
-	"github.com/segmentio/asm":                {"api/page"},
+	"github.com/segmentio/asm":                {"api/page", "api/ndjson"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
 	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak", "internal/testkit/kafkawire"},
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
