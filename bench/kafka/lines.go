@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"ayder/client"
 )
 
 // produceLines writes each line of the input with franz-go's default settings, and prints its offset.
@@ -25,6 +27,22 @@ func produceLines(brokers, topic string) error {
 			return err
 		}
 		fmt.Println(r.Offset)
+	}
+	return input.Err()
+}
+
+func produceLinesOverHTTP(servers, topic string) error {
+	c, err := client.New(servers, client.Options{Token: "dev"})
+	if err != nil {
+		return err
+	}
+	input := bufio.NewScanner(os.Stdin)
+	for input.Scan() {
+		at, err := c.Produce(ctx, topic, client.Message{Value: input.Bytes()})
+		if err != nil {
+			return err
+		}
+		fmt.Println(at.Offset)
 	}
 	return input.Err()
 }

@@ -94,7 +94,16 @@ func (t *topic) OnProduceBatchWritten(kgo.BrokerMetadata, string, int32, kgo.Pro
 	t.batches.Add(1)
 }
 
-// produce uses franz-go's defaults: idempotent, acks=all, Snappy. The values are random letters, and do not shrink.
+// randomValues are letters, which Snappy does not shrink.
+func randomValues() func(i int) []byte {
+	letters := make([]byte, 4<<20)
+	for i := range letters {
+		letters[i] = byte('a' + rand.IntN(26))
+	}
+	return func(i int) []byte { return letters[i%(len(letters)/recordBytes)*recordBytes:][:recordBytes] }
+}
+
+// produce uses franz-go's defaults: idempotent, acks=all, Snappy.
 func (t *topic) produce() (float64, error) {
 	t.name = fmt.Sprint("batches-", rand.Uint32())
 	c, err := kgo.NewClient(kgo.SeedBrokers(t.addrs...), kgo.DefaultProduceTopic(t.name), kgo.WithHooks(t))
@@ -105,11 +114,8 @@ func (t *topic) produce() (float64, error) {
 	if _, err := kadm.NewClient(c).CreateTopic(ctx, 1, int16(*nodes), t.configs, t.name); err != nil {
 		return 0, err
 	}
-	letters := make([]byte, 4<<20)
-	for i := range letters {
-		letters[i] = byte('a' + rand.IntN(26))
-	}
-	if err := c.ProduceSync(ctx, &kgo.Record{Value: letters[:recordBytes]}).FirstErr(); err != nil {
+	value := randomValues()
+	if err := c.ProduceSync(ctx, &kgo.Record{Value: value(0)}).FirstErr(); err != nil {
 		return 0, err
 	}
 	t.batches.Store(0)
@@ -121,8 +127,7 @@ func (t *topic) produce() (float64, error) {
 	}
 	begin := time.Now()
 	for i := range *records {
-		at := i % (len(letters) / recordBytes) * recordBytes
-		c.Produce(ctx, &kgo.Record{Value: letters[at : at+recordBytes]}, done)
+		c.Produce(ctx, &kgo.Record{Value: value(i)}, done)
 	}
 	err = c.Flush(ctx)
 	rate := float64(*records) / time.Since(begin).Seconds()

@@ -4,7 +4,8 @@
 //	make build && go build -o bin/ ./bench/ayder-bench && tools/kafka/install.sh
 //	go run -C bench/kafka . -nodes 1
 //
-// With the arguments "lines BROKERS TOPIC" it is only a producer, for the suite's part pauses.
+// With the arguments "lines BROKERS TOPIC" it is only a producer, for the suite's part pauses. "go-lines" is the same
+// with package client.
 package main
 
 import (
@@ -34,6 +35,8 @@ var (
 	file     = flag.String("json", "", "`file` for the figures")
 	jars     = flag.String("kafka", "../../bin/kafka/broker", "`directory` with Kafka's jars; empty: leave Kafka out")
 	dir      = flag.String("dir", "", "`directory` for the servers' data; empty: that for temporary files")
+	library  = flag.Bool("library", false, "measure package client instead, beside wrk and franz-go")
+	wrk      = flag.String("wrk", "wrk", "the wrk `program`; empty: leave it out")
 	nodes    = flag.Int("nodes", 1, "nodes of each server")
 	rounds   = flag.Int("rounds", 5, "rounds that count")
 	warmup   = flag.Int("warmup", 2, "rounds before them, for the JVM")
@@ -41,7 +44,7 @@ var (
 	duration = flag.Duration("d", 2*time.Second, "how long a load of single records lasts")
 )
 
-// load is one row of the table. run returns messages per second.
+// load is one row of the table. run returns messages per second, unless the name says otherwise.
 type load struct {
 	name, server string
 	run          func() (float64, error)
@@ -49,8 +52,10 @@ type load struct {
 }
 
 func main() {
-	if flag.Parse(); flag.Arg(0) == "lines" {
-		if err := produceLines(flag.Arg(1), flag.Arg(2)); err != nil {
+	flag.Parse()
+	producers := map[string]func(servers, topic string) error{"lines": produceLines, "go-lines": produceLinesOverHTTP}
+	if produce := producers[flag.Arg(0)]; produce != nil {
+		if err := produce(flag.Arg(1), flag.Arg(2)); err != nil {
 			log.Fatal(err)
 		}
 		return
@@ -70,6 +75,13 @@ func measure(work string) (err error) {
 	if err != nil {
 		return err
 	}
+	if *library {
+		loads, err := libraryLoads(work, http, ours)
+		if err != nil {
+			return err
+		}
+		return takeTurns(work, "| client | load | median |", loads)
+	}
 	loads := slices.Concat(kafkaLoads("ayder, Kafka face", ours, nil), singleLoads(ours), httpLoads(http))
 	if *jars != "" {
 		theirs, stop, err := startKafka(work)
@@ -80,6 +92,10 @@ func measure(work string) (err error) {
 		loads = slices.Concat(loads, kafkaLoads("Kafka, synced", theirs, new("1")),
 			kafkaLoads("Kafka, defaults (no sync)", theirs, nil))
 	}
+	return takeTurns(work, "| server | load | messages/s |", loads)
+}
+
+func takeTurns(work, heading string, loads []*load) error {
 	for round := -*warmup; round < *rounds; round++ {
 		for _, l := range loads {
 			if err := exec.Command("sync", "-f", work).Run(); err != nil { // Kafka leaves dirty pages
@@ -95,7 +111,7 @@ func measure(work string) (err error) {
 		}
 	}
 	facts := result.Facts{}
-	fmt.Println("| server | load | messages/s | least | most |\n|---|---|--:|--:|--:|")
+	fmt.Println(heading, "least | most |\n|---|---|--:|--:|--:|")
 	for _, l := range loads {
 		facts.Add(l.server+": "+l.name, l.rates...)
 		slices.Sort(l.rates)

@@ -34,7 +34,7 @@ const pausesAbout = "Real clients with their default settings and all three addr
 var linesJava []byte
 
 var (
-	pausesClients = []string{"ayder produce", "franz-go", "Java"}
+	pausesClients = []string{"ayder produce", "Go", "Python", "TypeScript", "franz-go", "Java"}
 	pausesFaults  = []string{"kill", "cut"}
 )
 
@@ -48,11 +48,22 @@ func pauseFact(fault, client string) string { return "pauses " + fault + " " + c
 
 // pausesCommand is nil for a client that is not installed.
 func (l *lab) pausesCommand(a *apart, c *lineClient) []string {
-	brokers := strings.Join(a.kafka, ",")
+	brokers, servers := strings.Join(a.kafka, ","), "http://"+strings.Join(a.Addrs(), ",http://")
+	script := func(interpreter, name string) []string {
+		if path := filepath.Join(l.tools, "libraries", name); contents(path) != "" {
+			return []string{interpreter, path, servers, c.topic}
+		}
+		return nil
+	}
 	switch {
 	case c.name == "ayder produce":
-		servers := "http://" + strings.Join(a.Addrs(), ",http://")
 		return []string{l.ayder, "produce", c.topic, "--server", servers, "--token", "dev", "--json-answer"}
+	case c.name == "Go":
+		return []string{filepath.Join(l.tools, "kafka-clients"), "go-lines", servers, c.topic}
+	case c.name == "Python":
+		return script("python3", "lines.py")
+	case c.name == "TypeScript":
+		return script("node", "lines.mjs")
 	case c.name == "franz-go":
 		return []string{filepath.Join(l.tools, "kafka-clients"), "lines", brokers, c.topic}
 	case l.kafka != "":

@@ -47,6 +47,9 @@ func toolParts() (list []part) {
 		{"appends", "Appends to durable streams", "streams -parts appends", (*lab).streamsArgs},
 		{"readers", "Readers of durable streams", "streams -parts readers", (*lab).streamsArgs},
 		{"streams", "Many durable streams", "streams -parts many", (*lab).streamsArgs},
+		{"library", "The Go client", "kafka-clients -library", func(l *lab) []string {
+			return append(l.clientsArgs(), "-wrk", l.wrk, "-warmup", "1")
+		}},
 		{"clients", "Kafka clients, one node", "kafka-clients -nodes 1", (*lab).clientsArgs},
 		{"clients3", "Kafka clients, three nodes", "kafka-clients -nodes 3", (*lab).clientsArgs},
 	} {

@@ -77,6 +77,7 @@ var alsoShown = []step{
 	{"compaction", 1},
 	{"import", 1},
 	{historyPart, 5},
+	{"library", 5},
 }
 
 // plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.
