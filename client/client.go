@@ -65,7 +65,8 @@ func New(servers string, o Options) (*Client, error) {
 		return nil, err
 	}
 	for _, u := range urls {
-		c.servers = append(c.servers, &server{url: u.String(), probing: make(chan struct{}, 1)})
+		s := &server{URL: u, idle: make(chan *directConn, idleConnsMax), probing: make(chan struct{}, 1)}
+		c.servers = append(c.servers, s)
 	}
 	for i, s := range c.servers {
 		s.next = c.servers[(i+1)%len(c.servers)]
@@ -97,6 +98,9 @@ func ParseServers(list string) (urls []*url.URL, _ error) {
 
 // Close closes the idle connections. Calls in progress end with their contexts.
 func (c *Client) Close() {
+	for _, s := range c.servers {
+		s.closeIdle()
+	}
 	if t, ok := c.transport.(interface{ CloseIdleConnections() }); ok {
 		t.CloseIdleConnections()
 	}
@@ -117,6 +121,8 @@ type Request struct {
 	ReadOnly bool
 	// Wait is how long the server may be silent on purpose, as in a long poll.
 	Wait time.Duration
+
+	produces bool
 }
 
 func (q *Request) writes() bool {

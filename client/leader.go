@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -10,7 +11,8 @@ import (
 
 // server is one of the addresses that the client was given.
 type server struct {
-	url   string
+	*url.URL
+	idle  chan *directConn
 	next  *server
 	alive atomic.Bool // it has responded since it last failed
 
@@ -29,9 +31,9 @@ func (c *Client) leave(s *server) {
 }
 
 // prefer switches from s to the server of a URL, if that is listed.
-func (c *Client) prefer(s *server, url string) {
+func (c *Client) prefer(s *server, target string) {
 	for _, other := range c.servers {
-		if strings.HasPrefix(url+"/", other.url+"/") {
+		if strings.HasPrefix(target+"/", other.String()+"/") {
 			c.current.CompareAndSwap(s, other)
 		}
 	}

@@ -86,7 +86,7 @@ func produceRequest(topic, call string, body []byte, options []ProduceOption) Re
 	for _, o := range options {
 		query.Set(o.name, o.value)
 	}
-	return Request{Method: http.MethodPost, Path: path, Query: query, Body: body, Idempotent: true}
+	return Request{Method: http.MethodPost, Path: path, Query: query, Body: body, Idempotent: true, produces: true}
 }
 
 // produce sends q with an idempotency key, if the topic takes one.

@@ -102,7 +102,8 @@ func TestNoServerIsAClearError(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			_, err := c.Produce(ctx, "t", Message{})
 			late := errors.Is(err, context.DeadlineExceeded)
-			if cancel(); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrUncertain) || late != (limit < retryDefault) {
+			cancel()
+			if !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrUncertain) || late != (limit < retryDefault) {
 				t.Errorf("within %v: %v", limit, err)
 			}
 		}

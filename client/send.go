@@ -16,19 +16,24 @@ import (
 
 // follow sends q to s, and wherever that redirects it. Redirects are not left to net/http, which drops the token when
 // the host changes, as it does between nodes.
-func (c *Client) follow(w *watchdog, q *Request, s *server) (*http.Response, error) {
+func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response, err error) {
 	if !strings.HasPrefix(q.Path, "/") {
 		return nil, fmt.Errorf("the path %q does not begin with a slash", q.Path)
 	}
-	target := s.url + q.Path
+	uri := q.Path
 	if len(q.Query) > 0 {
-		target += "?" + q.Query.Encode()
+		uri += "?" + q.Query.Encode()
 	}
-	for redirects := 0; ; redirects++ {
-		resp, err := c.send(w.ctx, q, target)
+	for target, redirects := s.String()+uri, 0; ; redirects++ {
+		if redirects == 0 && c.goesDirect(q) {
+			resp, err = c.sendDirect(w.ctx, s, uri, q.Body)
+		} else {
+			resp, err = c.send(w.ctx, q, target)
+		}
 		if err != nil {
 			return nil, err
 		}
+		c.reached.Store(true)
 		if resp.Body = w.guard(resp.Body); resp.StatusCode < 300 {
 			if redirects > 0 {
 				c.prefer(s, target)
@@ -63,27 +68,34 @@ func (c *Client) send(ctx context.Context, q *Request, target string) (*http.Res
 	req.Header["Ayder-Compat"] = []string{"off"} // Under AYDER_COMPAT=c some refusals have the status 200.
 	maps.Copy(req.Header, q.Header)
 	resp, err := c.transport.RoundTrip(req)
-	if err == nil {
-		c.reached.Store(true)
-		return resp, nil
+	if err != nil {
+		_, traced := c.transport.(*http.Transport) // Another kind may connect without saying so.
+		return nil, attemptError(ctx, req.URL.Host, err, connected.Load() || !traced && !isDial(err))
 	}
-	_, traced := c.transport.(*http.Transport) // Another kind may connect without saying so.
-	sent := connected.Load() || !traced
-	op, network := errors.AsType[*net.OpError](err)
+	return resp, nil
+}
+
+// attemptError explains why a round trip has failed.
+func attemptError(ctx context.Context, host string, err error, sent bool) error {
 	switch {
 	case ctx.Err() != nil:
-		return nil, netError{context.Cause(ctx), sent}
-	case network && op.Op == "dial":
-		return nil, netError{fmt.Errorf("%w: %w", ErrUnreachable, err), connected.Load()}
-	case network || sent || errors.Is(err, io.EOF):
-		return nil, netError{fmt.Errorf("%s: %w", req.URL.Host, err), sent}
+		return netError{context.Cause(ctx), sent}
+	case isDial(err):
+		return netError{fmt.Errorf("%w: %w", ErrUnreachable, err), sent}
+	case sent || errors.As(err, new(net.Error)) || errors.Is(err, io.EOF):
+		return netError{fmt.Errorf("%s: %w", host, err), sent}
 	}
-	return nil, fmt.Errorf("%s: %w", req.URL.Host, err) // such as an untrusted certificate
+	return fmt.Errorf("%s: %w", host, err) // such as an untrusted certificate
+}
+
+func isDial(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial"
 }
 
 // status asks s once, for only the status of the response.
 func (c *Client) status(ctx context.Context, s *server, path string) (int, error) {
-	resp, err := c.send(ctx, &Request{}, s.url+path)
+	resp, err := c.send(ctx, &Request{}, s.String()+path)
 	if err != nil {
 		return 0, err
 	}

@@ -51,7 +51,7 @@ func (w *watchdog) investigate() {
 	giveUp := func(why string) {
 		if w.since.Load() == since && w.ctx.Err() == nil {
 			c.Close() // Its other connections are probably dead too.
-			w.cancel(fmt.Errorf("%w at %s %s", ErrTimeout, w.server.url, why))
+			w.cancel(fmt.Errorf("%w at %s %s", ErrTimeout, w.server.Host, why))
 		}
 	}
 	timer := time.AfterFunc(w.limit-time.Since(*since), func() { giveUp("for " + w.limit.String()) })
@@ -60,7 +60,7 @@ func (w *watchdog) investigate() {
 		if len(c.servers) > 1 {
 			if leader, silent := c.successor(w.server); silent {
 				c.current.CompareAndSwap(w.server, leader)
-				giveUp("while " + leader.url + " leads")
+				giveUp("while " + leader.Host + " leads")
 			}
 		}
 		sleep(w.ctx, probeGrace+(time.Since(*since)-w.patience)/8)
