@@ -123,6 +123,7 @@ type Request struct {
 	Wait time.Duration
 
 	produces bool
+	begun    *directConn // on which produceQuickly has sent the first attempt
 }
 
 func (q *Request) writes() bool {

@@ -15,11 +15,12 @@ import (
 )
 
 // directConn carries small produces on the caller's goroutine. An http.Transport passes each request through two more
-// goroutines, and waking those can take as long as the server needs to sync the message.
+// goroutines, which both have to be woken.
 //
 // Nobody watches an idle directConn, so it may turn out closed. That is why it is only for requests that are retried.
 type directConn struct {
 	net.Conn
+	server *server
 	in     *bufio.Reader
 	out    []byte
 	usedAt time.Time
@@ -31,20 +32,23 @@ func (c *Client) goesDirect(q *Request) bool {
 }
 
 // sendDirect is like send.
-func (c *Client) sendDirect(ctx context.Context, s *server, uri string, body []byte) (*http.Response, error) {
-	conn, err := c.connect(ctx, s)
-	if err != nil {
-		return nil, attemptError(ctx, s.Host, err, false)
+func (c *Client) sendDirect(ctx context.Context, s *server, q *Request, uri string) (_ *http.Response, err error) {
+	conn := q.begun
+	if conn == nil {
+		if conn, err = c.connect(ctx, s); err != nil {
+			return nil, attemptError(ctx, s.Host, err, false)
+		}
 	}
-	b := append(append(conn.out[:0], "POST "...), uri...)
-	b = append(append(b, " HTTP/1.1\r\nHost: "...), s.Host...)
-	b = append(append(b, "\r\nAuthorization: Bearer "...), c.options.Token...)
-	b = strconv.AppendInt(append(b, "\r\nAyder-Compat: off\r\nContent-Length: "...), int64(len(body)), 10)
-	conn.out = append(append(b, "\r\n\r\n"...), body...)
-
+	_ = conn.SetDeadline(time.Time{})
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	resp, err := conn.roundTrip()
-	if open := stop(); !open || err != nil || resp.Close || !s.keep(conn) {
+	if q.begun == nil {
+		conn.post(uri, c.options.Token, q.Body)
+	}
+	q.begun = nil
+	resp, err := conn.response()
+	if stop() && err == nil && !resp.Close {
+		conn.release()
+	} else {
 		conn.Close()
 	}
 	if err != nil {
@@ -54,10 +58,19 @@ func (c *Client) sendDirect(ctx context.Context, s *server, uri string, body []b
 	return resp, nil
 }
 
-func (conn *directConn) roundTrip() (*http.Response, error) {
+// post writes a request. If that fails, so does reading the response.
+func (conn *directConn) post(uri, token string, body []byte) {
+	b := append(append(conn.out[:0], "POST "...), uri...)
+	b = append(append(b, " HTTP/1.1\r\nHost: "...), conn.server.Host...)
+	b = append(append(b, "\r\nAuthorization: Bearer "...), token...)
+	b = strconv.AppendInt(append(b, "\r\nAyder-Compat: off\r\nContent-Length: "...), int64(len(body)), 10)
+	conn.out = append(append(b, "\r\n\r\n"...), body...)
 	if _, err := conn.Write(conn.out); err != nil {
-		return nil, err
+		conn.Close()
 	}
+}
+
+func (conn *directConn) response() (*http.Response, error) {
 	resp, err := http.ReadResponse(conn.in, nil)
 	if err != nil {
 		return nil, err
@@ -72,11 +85,8 @@ func (conn *directConn) roundTrip() (*http.Response, error) {
 
 // connect returns an idle connection to s, or a new one.
 func (c *Client) connect(ctx context.Context, s *server) (*directConn, error) {
-	for conn := s.takeIdle(); conn != nil; conn = s.takeIdle() {
-		if time.Since(conn.usedAt) < idleConnTime {
-			return conn, nil
-		}
-		conn.Close()
+	if conn := s.takeIdle(); conn != nil {
+		return conn, nil
 	}
 	dialer := &net.Dialer{Timeout: timeoutDefault}
 	dial, port := dialer.DialContext, "80"
@@ -89,25 +99,29 @@ func (c *Client) connect(ctx context.Context, s *server) (*directConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &directConn{Conn: conn, in: bufio.NewReader(conn)}, nil
+	return &directConn{Conn: conn, server: s, in: bufio.NewReader(conn)}, nil
 }
 
-func (s *server) keep(conn *directConn) bool {
+func (conn *directConn) release() {
 	conn.usedAt = time.Now()
 	select {
-	case s.idle <- conn:
-		return true
+	case conn.server.idle <- conn:
 	default:
-		return false
+		conn.Close()
 	}
 }
 
 func (s *server) takeIdle() *directConn {
-	select {
-	case conn := <-s.idle:
-		return conn
-	default:
-		return nil
+	for {
+		select {
+		case conn := <-s.idle:
+			if time.Since(conn.usedAt) < idleConnTime {
+				return conn
+			}
+			conn.Close()
+		default:
+			return nil
+		}
 	}
 }
 

@@ -10,7 +10,8 @@ const (
 	uploadRateMin  = 256 << 10        // bytes a second; a large request gets that much more time
 	pauseMin       = 50 * time.Millisecond
 	pauseMax       = 2 * time.Second
-	keyLifetime    = 30 * time.Minute // half of the server's default --idempotency-window
+	quickWait      = 10 * time.Millisecond // for which a produce may not notice the end of its context
+	keyLifetime    = 30 * time.Minute      // half of the server's default --idempotency-window
 
 	suspectAfter = 250 * time.Millisecond // of silence, the other servers are asked whether they lead
 	probeGrace   = 100 * time.Millisecond // by which a live server's answer to that may trail the leader's

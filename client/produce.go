@@ -26,11 +26,20 @@ func (c *Client) Produce(ctx context.Context, topic string, m Message, options .
 		a, err := c.produceLines(ctx, topic, m.appendLine(nil), false, options)
 		return a.position(0), err
 	}
+	if err := ctx.Err(); err != nil {
+		return Position{}, err
+	}
+	key := rand.Text()
+	at, begun, ok := c.produceQuickly(topic, key, &m, options)
+	if ok {
+		return at, nil
+	}
 	q := produceRequest(topic, "/produce", m.Value, options)
+	q.begun = begun
 	if m.Key != nil {
 		q.Query.Set("key", string(m.Key))
 	}
-	a, err := c.produce(ctx, topic, q)
+	a, err := c.produce(ctx, topic, key, q)
 	return a.Position, err
 }
 
@@ -78,7 +87,7 @@ func (c *Client) produceLines(
 	if route && !q.Query.Has("partition") {
 		q.Query.Set("route", "key")
 	}
-	return c.produce(ctx, topic, q)
+	return c.produce(ctx, topic, rand.Text(), q)
 }
 
 func produceRequest(topic, call string, body []byte, options []ProduceOption) Request {
@@ -89,21 +98,21 @@ func produceRequest(topic, call string, body []byte, options []ProduceOption) Re
 	return Request{Method: http.MethodPost, Path: path, Query: query, Body: body, Idempotent: true, produces: true}
 }
 
-// produce sends q with an idempotency key, if the topic takes one.
-func (c *Client) produce(ctx context.Context, topic string, q Request) (a ack, err error) {
+// produce sends q with the idempotency key, unless it has the caller's or the topic takes none.
+func (c *Client) produce(ctx context.Context, topic, key string, q Request) (a ack, err error) {
 	if q.Query.Has("idempotency_key") {
 		err = c.DoJSON(ctx, q, &a)
 		return a, err
 	}
-	if _, rocket := c.rockets.Load(topic); !rocket {
-		q.Query.Set("idempotency_key", rand.Text())
+	if _, rocket := c.rockets.Load(topic); !rocket || q.begun != nil {
+		q.Query.Set("idempotency_key", key)
 		if err = c.DoJSON(ctx, q, &a); !errors.Is(err, Code("needs_sealed")) {
 			return a, err
 		}
 		q.Query.Del("idempotency_key")
 		c.rockets.Store(topic, true)
 	}
-	q.Idempotent = false
+	q.Idempotent, q.begun = false, nil
 	if err = c.DoJSON(ctx, q, &a); a.Sealed { // The topic has been recreated.
 		c.rockets.Delete(topic)
 	}

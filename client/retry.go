@@ -14,8 +14,11 @@ import (
 // an error from the body, or io.ErrUnexpectedEOF, the request is retried like any other, and read is called again.
 func (c *Client) Stream(ctx context.Context, q Request, read func(*http.Response) error) error {
 	r := retrier{Client: c, request: &q, pause: pauseMin}
-	for ctx.Err() == nil {
+	for ctx.Err() == nil || q.begun != nil {
 		s := c.current.Load()
+		if q.begun != nil {
+			s = q.begun.server
+		}
 		err := r.attempt(ctx, s, read)
 		if err == nil {
 			if q.writes() {
@@ -47,7 +50,7 @@ type retrier struct {
 // accepts connections, and a write that was sent to it cannot be taken back.
 func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Response) error) error {
 	q, o := r.request, &r.options
-	if len(r.servers) > 1 && !s.alive.Load() {
+	if len(r.servers) > 1 && !s.alive.Load() && q.begun == nil {
 		w := r.watch(ctx, s, 0, r.timeout(o.Timeout/healthShare, 0))
 		_, err := r.status(w.ctx, s, "/health")
 		if w.stop(); err != nil {

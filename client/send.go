@@ -26,7 +26,7 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 	}
 	for target, redirects := s.String()+uri, 0; ; redirects++ {
 		if redirects == 0 && c.goesDirect(q) {
-			resp, err = c.sendDirect(w.ctx, s, uri, q.Body)
+			resp, err = c.sendDirect(w.ctx, s, q, uri)
 		} else {
 			resp, err = c.send(w.ctx, q, target)
 		}

@@ -1,0 +1,64 @@
+package client
+
+import (
+	"bytes"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// produceQuickly is Produce for the usual case: a connection is open, and the server stores the message promptly. It
+// sets up no watchdog and decodes no JSON, which together would add a tenth to the latency of a fast disk.
+//
+// In any other case it returns false. If it has sent the request by then, it also returns the connection, on which the
+// first ordinary attempt goes on waiting. So nothing is sent twice on its account.
+func (c *Client) produceQuickly(topic, key string, m *Message, options []ProduceOption) (Position, *directConn, bool) {
+	s := c.current.Load()
+	if _, rocket := c.rockets.Load(topic); rocket || len(m.Value) > directBytesMax || len(options) > 1 {
+		return Position{}, nil, false
+	}
+	conn := s.takeIdle()
+	if conn == nil {
+		return Position{}, nil, false
+	}
+	more := ""
+	for _, o := range options {
+		if o.name == "idempotency_key" {
+			key = url.QueryEscape(o.value)
+		} else {
+			more = "&" + o.name + "=" + o.value
+		}
+	}
+	if m.Key != nil {
+		more += "&key=" + url.QueryEscape(string(m.Key))
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(quickWait))
+	conn.post("/broker/topics/"+url.PathEscape(topic)+"/produce?idempotency_key="+key+more, c.options.Token, m.Value)
+	_, _ = conn.in.Peek(1) // The ordinary attempt meets any error again.
+	response, _ := conn.in.Peek(conn.in.Buffered())
+	at, ok := readPosition(response)
+	if !ok {
+		return Position{}, conn, false
+	}
+	conn.in.Reset(conn.Conn)
+	conn.release()
+	c.preferLeader(s)
+	return at, nil, true
+}
+
+// readPosition accepts only one whole success, as the server writes it, on a connection that stays open.
+func readPosition(response []byte) (Position, bool) {
+	head, body, _ := bytes.Cut(response, []byte("\r\n\r\n"))
+	length, hasLength := numberAfter(head, "\r\nContent-Length: ")
+	offset, hasOffset := numberAfter(body, `{"ok":true,"offset":`)
+	partition, hasPartition := numberAfter(body, `,"partition":`)
+	return Position{int(partition), offset}, hasLength && hasOffset && hasPartition && length == uint64(len(body)) &&
+		bytes.HasPrefix(head, []byte("HTTP/1.1 200 ")) && !bytes.Contains(head, []byte("close"))
+}
+
+func numberAfter(text []byte, prefix string) (uint64, bool) {
+	_, text, _ = bytes.Cut(text, []byte(prefix))
+	digits := len(text) - len(bytes.TrimLeft(text, "0123456789"))
+	n, err := strconv.ParseUint(string(text[:digits]), 10, 64)
+	return n, err == nil
+}
