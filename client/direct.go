@@ -17,7 +17,7 @@ import (
 // directConn carries small produces on the caller's goroutine. An http.Transport passes each request through two more
 // goroutines, which both have to be woken.
 //
-// Nobody watches an idle directConn, so it may turn out closed. That is why it is only for requests that are retried.
+// No goroutine watches an idle one, so it may turn out closed. That is why it is only for requests that are retried.
 type directConn struct {
 	net.Conn
 	server *server
@@ -115,7 +115,7 @@ func (s *server) takeIdle() *directConn {
 	for {
 		select {
 		case conn := <-s.idle:
-			if time.Since(conn.usedAt) < idleConnTime {
+			if idle := time.Since(conn.usedAt); idle < justUsed || idle < idleConnTime && stillOpen(conn.Conn) {
 				return conn
 			}
 			conn.Close()

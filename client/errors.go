@@ -33,6 +33,7 @@ const (
 	ErrStaleReceipt Code = "stale_receipt"
 )
 
+// Error returns the code.
 func (c Code) Error() string { return string(c) }
 
 // Error is a response that is not a success.
@@ -45,6 +46,7 @@ type Error struct {
 	Body    []byte      `json:"-"` // the response, for the fields that only some codes have
 }
 
+// Error returns the server's message, with status and code.
 func (e *Error) Error() string {
 	switch {
 	case e.Reason != "":
