@@ -39,6 +39,8 @@ func parsePosition(text string) (p Position, err error) {
 	return p, err
 }
 
+func (p Position) ends(r Range) bool { return p.Next == r.Next }
+
 // skipTo gives up the messages below an offset.
 func (p Position) skipTo(offset uint64) Position {
 	if offset <= p.Next {

@@ -56,13 +56,18 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	if !pg.answers(q) {
 		return pg, nil
 	}
+	if wait >= pollMax { // waking costs a centre more than answering, so idle links come in groups
+		wait -= time.Duration(time.Now().Add(wait).UnixNano()) % idleStep
+	}
 	ctx, cancel := l.service.after(ctx, wait)
 	defer cancel()
 	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
 	s := &scan{Query: q, call: l.call, topic: t, page: pg, at: slices.Clone(q.Positions), checkAll: wait == 0}
 	for {
-		if err := l.call.Offload(s.fill); err != nil {
-			return nil, err
+		if s.checkAll || !slices.EqualFunc(s.at, pg.Ranges, Position.ends) {
+			if err := l.call.Offload(s.fill); err != nil {
+				return nil, err
+			}
 		}
 		if wait == 0 || pg.Bytes > 0 || pg.More || pg.Diverged != nil {
 			return pg, nil

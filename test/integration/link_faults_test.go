@@ -44,7 +44,7 @@ func TestLinksThroughFaults(t *testing.T) {
 			t.Parallel()
 			x := &linkTrial{linkRig: startLinkRig(t, []string{pushLink, pullLink}[i%2], 1+i/2*2)}
 			x.random, x.line.random = rand.New(rand.NewPCG(*linkSeed, uint64(i))), rand.New(rand.NewPCG(*linkSeed, 9))
-			x.batch, x.laneOf = testkit.BriefOrLong(200, 1000), []int{0}
+			x.batch, x.laneOf = testkit.BriefOrLong(200, 2000), []int{0}
 			x.line.faulty.Store(true)
 			x.newSource()
 			x.newDestination()
