@@ -40,11 +40,10 @@ func (l *linkClient) step() error {
 }
 
 func (l *linkClient) read(waitMs int) error {
-	page, err := l.page(get("/broker/consume/%s-back/l/0?encoding=b64&limit=1000&offset=%d&wait_ms=%d",
-		l.name, l.next, waitMs))
+	page, err := l.page(get("/broker/consume/%s-back/l/0?limit=1000&offset=%d&wait_ms=%d", l.name, l.next, waitMs))
 	for _, m := range page.Messages {
-		if string(m.Value) != strconv.FormatUint(m.Offset, 10) {
-			return fmt.Errorf("%s-back has message %q at offset %d", l.name, m.Value, m.Offset)
+		if m.Value == nil || *m.Value != strconv.FormatUint(m.Offset, 10) {
+			return fmt.Errorf("%s-back has the wrong message at offset %d", l.name, m.Offset)
 		}
 		l.next = m.Offset + 1
 	}
