@@ -148,10 +148,10 @@ func (x *linkTrial) resume(edge *linkSite) {
 // settle waits until exactly those messages are missing that the link counts as lost.
 func (x *linkTrial) settle() {
 	x.t.Helper()
-	if !testkit.Within(time.Minute, func() bool {
+	if !testkit.Within(testkit.HangGuard, func() bool {
 		x.resume(x.edge)
-		st := x.edge.status()
 		x.follow()
+		st := x.edge.status()
 		return st.State == "running" && st.Lag == 0 && x.missing(slices.Concat(x.history...))+x.excused == st.Lost
 	}) {
 		x.t.Fatalf("%d missing, %d excused: %+v", x.missing(slices.Concat(x.history...)), x.excused, x.edge.status())

@@ -229,7 +229,7 @@ func (r *linkRig) define(more string) { r.edge.must("PUT", linkPath, r.spec+more
 // await waits for a state, lag and loss, such as "running 0 0".
 func (r *linkRig) await(want string) (st link.Status) {
 	r.t.Helper()
-	if !testkit.Within(time.Minute, func() bool {
+	if !testkit.Within(testkit.HangGuard, func() bool {
 		st = r.edge.status()
 		return strings.HasPrefix(fmt.Sprint(st.State, " ", st.Lag, st.Lost), want)
 	}) {

@@ -43,7 +43,7 @@ func (s *linkSite) messages(topic string) []map[string]any {
 func (s *linkSite) awaitWords(topic, want string) {
 	s.t.Helper()
 	var got []any
-	if !testkit.Within(time.Minute, func() bool {
+	if !testkit.Within(testkit.HangGuard, func() bool {
 		got = nil
 		for _, m := range s.messages(topic) {
 			got = append(got, m["key"])

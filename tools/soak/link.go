@@ -1,7 +1,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httputil"
 	"strconv"
 
 	"ayder/internal/testkit"
@@ -14,26 +19,35 @@ type linkClient struct {
 	sent, next uint64
 }
 
-func newLinkClient(c *client) workload { return &linkClient{client: c} }
-
-func (l *linkClient) define(way, from, into string, paused bool) request {
-	q := post("/broker/links/"+l.name+"-"+way, `{"remote":"self",%q:%q,"into":%q,"paused":%t}`,
-		way, l.name+from, l.name+into, paused)
-	q.method = "PUT"
-	return q
+// newLinkClient has the trial's receiver lead back to the server, and keep no connection that would disturb its rest.
+func newLinkClient(c *client) workload {
+	addr := c.server.Addr
+	c.receivers.Handle("/broker/topics/"+c.name+"-far/", &httputil.ReverseProxy{
+		Transport: &http.Transport{DisableKeepAlives: true}, ErrorLog: log.New(io.Discard, "", 0),
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL.Scheme, r.Out.URL.Host = "http", addr
+			r.Out.SetBasicAuth("", "dev")
+		},
+	})
+	return &linkClient{client: c}
 }
 
-func (l *linkClient) step() error {
-	requests := []request{post("/broker/topics/"+l.name+"/produce?partition=0", "%d", l.sent)}
-	if l.sent == 0 || l.one(10) {
-		for _, paused := range []bool{true, false} {
-			requests = append(requests, l.define("push", "", "-far", paused), l.define("pull", "-far", "-back", paused))
-		}
-	}
-	for _, q := range requests {
+func (l *linkClient) define(paused bool) error {
+	for _, way := range [][3]string{{"push", "", "-far"}, {"pull", "-far", "-back"}} {
+		q := post("/broker/links/"+l.name+"-"+way[0], `{"remote":"soak",%q:%q,"into":%q,"paused":%t}`,
+			way[0], l.name+way[1], l.name+way[2], paused)
+		q.method = "PUT"
 		if _, err := l.do(q, 200, 201); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func (l *linkClient) step() error {
+	_, err := l.do(post("/broker/topics/"+l.name+"/produce?partition=0", "%d", l.sent), 200)
+	if err := errors.Join(err, l.define(l.one(10))); err != nil {
+		return err
 	}
 	l.sent++
 	return l.read(1 + l.random.IntN(50))
@@ -50,12 +64,14 @@ func (l *linkClient) read(waitMs int) error {
 	return err
 }
 
-func (l *linkClient) audit() (err error) {
-	if l.next = 0; l.sent > 0 && !testkit.Within(busyWait, func() bool {
+// audit leaves the links paused, because a pull always has a request open.
+func (l *linkClient) audit() error {
+	err := l.define(false)
+	if l.next = 0; err == nil && !testkit.Within(busyWait, func() bool {
 		err = l.read(100)
 		return err != nil || l.next == l.sent
 	}) {
 		return fmt.Errorf("%s-back has %d of %d messages", l.name, l.next, l.sent)
 	}
-	return err
+	return errors.Join(err, l.define(true))
 }

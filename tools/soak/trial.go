@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -46,18 +45,12 @@ func (t *trial) run() (err error) {
 	}
 	receiver := httptest.NewServer(&t.receivers)
 	defer receiver.Close()
-	port, err := testkit.FreePort()
-	token := filepath.Join(filepath.Dir(t.dir), "token")
-	if err := errors.Join(err, os.WriteFile(token, []byte("dev"), 0o600)); err != nil {
-		return err
-	}
-	remotes := fmt.Sprintf("soak %s\nself http://127.0.0.1:%d token-file=%s", receiver.URL, port, token)
-	flags, err := testkit.PushFlags(filepath.Dir(t.dir), remotes)
+	flags, err := testkit.PushFlags(filepath.Dir(t.dir), "soak "+receiver.URL)
 	if err != nil {
 		return err
 	}
 	t.flags = append(flags, t.flags...)
-	if err := t.start(port); err != nil {
+	if err := t.start(0); err != nil {
 		return err
 	}
 	clients := t.newMembers()
