@@ -98,6 +98,9 @@ func TestCommitOfTheLastOffset(t *testing.T) {
 	f.put(0, "not skipped")
 	f.answersWith(consume, 200, `"count":1,"next_offset":3,"committed_offset":1`)
 	f.answersWith(`POST /broker/groups/g/reset {"topic":"t","to":"earliest"}`, 200, `"committed_offset":null`)
+	// The client libraries commit like this, and cannot know the server's setting.
+	f.answersWith(`POST /broker/groups/g/commit {"offsets":[{"topic":"t","partition":0,"offset":1}]}`, 200, "")
+	f.answersWith(consume, 200, `"count":2,"next_offset":3,"committed_offset":0`)
 }
 
 func TestAnswersLikeC(t *testing.T) {

@@ -2,10 +2,8 @@ package broker
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -23,7 +21,6 @@ type PartitionOffset struct {
 	Topic     string
 	Partition uint32
 	Offset    uint64
-	Fallback  uint64 // is tried if Offset is beyond the end
 }
 
 // CommitOffsets moves a group's committed offsets forward. It writes nothing if a partition is unknown or the member is
@@ -52,9 +49,6 @@ func (c *Call) CommitOffsets(q GroupCommit) error {
 			return nil, 0, err
 		}
 		_, err := l.CommitOffset(&c.Request, p, group, to.Offset)
-		if errors.Is(err, problem.OffsetOutOfRange) {
-			_, err = l.CommitOffset(&c.Request, p, group, to.Fallback)
-		}
 		return l.LastBatch(), 0, err // a repeat's own batch may be older than that of the partition before it
 	})
 }

@@ -1385,7 +1385,7 @@ paths:
     post:
       operationId: commitOffsets
       summary: Durably commit a group's offsets in several partitions
-      description: Each offset is treated as by `/broker/commit`. Nothing is committed if a partition is unknown, or the member does not own one. After another error some offsets may be committed, and it is safe to repeat the request.
+      description: Each offset is the next one to read, whatever `AYDER_COMMIT_IS` says. One at or below the committed one changes nothing. Nothing is committed if a partition is unknown, or the member does not own one. After another error some offsets may be committed, and it is safe to repeat the request.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'

@@ -7,7 +7,8 @@ import (
 	"ayder/engine"
 )
 
-// CommitOffsets moves a group's committed offsets forward in several partitions.
+// CommitOffsets moves a group's committed offsets forward in several partitions. It ignores --commit-is, which a client
+// library cannot know, and which is for programs that are older than this call.
 func CommitOffsets(r *Request) (any, error) {
 	var q broker.GroupCommit
 	err := r.parseText(func() (err error) {
@@ -52,10 +53,8 @@ func readCommit(r *Request) (q broker.GroupCommit, err error) {
 		if err := r.CheckTopic([]byte(o.Topic)); err != nil {
 			return q, err
 		}
-		// A client that commits the last offset it has read may also commit the end itself.
-		q.Offsets = append(q.Offsets, broker.PartitionOffset{
-			Topic: o.Topic, Partition: *o.Partition, Offset: r.Server.CommitIsLast.In(*o.Offset), Fallback: *o.Offset,
-		})
+		to := broker.PartitionOffset{Topic: o.Topic, Partition: *o.Partition, Offset: *o.Offset}
+		q.Offsets = append(q.Offsets, to)
 	}
 	return q, nil
 }
