@@ -21,7 +21,8 @@ import (
 	"ayder/server/servertest"
 )
 
-// Each client's own tests run over TLS, through a faultyProxy.
+// Each client's own tests run over TLS, through a faultyProxy. The server responds like the C program, which must make
+// no difference to them.
 func TestSuites(t *testing.T) {
 	begin(t)
 	for name, argv := range map[string][]string{
@@ -30,7 +31,8 @@ func TestSuites(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			front := httptest.NewUnstartedServer(newFaultyProxy(servertest.Start(t, servertest.Options{}).Addr))
+			s := servertest.Start(t, servertest.Options{Args: []string{"--compat=c"}})
+			front := httptest.NewUnstartedServer(newFaultyProxy(s.Addr))
 			front.Config.ErrorLog = log.New(io.Discard, "", 0)
 			front.StartTLS()
 			t.Cleanup(front.Close)
@@ -105,6 +107,8 @@ func (p *faultyProxy) spoil(r *http.Response) error {
 		<-r.Request.Context().Done()
 	case named("slow"):
 		time.Sleep(time.Second)
+	case named("held/commit"):
+		testkit.Within(testkit.HangGuard, func() bool { return p.count("held/heartbeat") > 0 })
 	case named("limited"):
 		r.StatusCode = http.StatusTooManyRequests
 		r.Header.Set("Retry-After", "1")

@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequ
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import suppress
 from functools import wraps
-from inspect import iscoroutinefunction
+from inspect import iscoroutine, iscoroutinefunction
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._client import AsyncClient
@@ -160,14 +160,17 @@ class Client:
     ) -> None:
         """Runs a queue group's jobs on threads, renewing their leases. A job whose handler raises is retried.
 
-        At Ctrl-C or close, it takes no more jobs and lets the running ones finish.
+        At Ctrl-C or close, it takes no more jobs and lets the running ones finish. After close their calls of this
+        client fail, and a job that fails goes back without using an attempt.
         """
         if iscoroutinefunction(handler):
             raise TypeError("an async handler needs AsyncClient")
 
         def guarded(job: Job) -> None:
             try:
-                handler(job)
+                if iscoroutine(unstarted := handler(job)):
+                    unstarted.close()
+                    raise TypeError("an async handler needs AsyncClient")
             except (SystemExit, KeyboardInterrupt, StopIteration) as error:  # These would stop or hang the loop.
                 raise RuntimeError(f"the handler has raised {error!r}") from error
 

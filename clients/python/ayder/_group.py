@@ -3,7 +3,7 @@
 import asyncio
 import json
 import uuid
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import suppress
 from time import monotonic
 from typing import Any
@@ -12,6 +12,8 @@ from ._cluster import cancel
 from ._errors import AyderError, ServerError
 from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Call, Transport, log, path_of
 from ._values import Record, record_fields, to_ms
+
+PARTITIONS_LOST = ("fenced", "unknown_member", "unknown_topic", "unknown_partition")
 
 
 class Member:
@@ -26,42 +28,42 @@ class Member:
     async def messages(self) -> AsyncGenerator[Record, None]:
         try:
             while True:
-                page = await self._next_page()
-                heartbeats = asyncio.create_task(self._keep_alive(page["heartbeat_ms"]))
+                heartbeats = []
                 try:
-                    for fields in page["messages"]:
-                        if monotonic() > self._owner_until:
-                            break
-                        yield Record(**record_fields(fields["topic"], fields))
-                        self._handled[fields["topic"], fields["partition"]] = fields["offset"] + 1
-                    else:  # A page can end beyond its last message, as in a compacted topic.
-                        for p in page["partitions"]:
-                            if p["next_offset"] > (p["committed_offset"] or 0):
-                                self._handled[p["topic"], p["partition"]] = p["next_offset"]
+                    page = await self._poll()
+                    heartbeats.append(asyncio.create_task(self._keep_alive(page["heartbeat_ms"])))
+                    for record in self._deliver(page):
+                        yield record
+                    await self._commit()  # It needs heartbeats too, as when it waits for a rate limit.
+                except ServerError as error:
+                    if error.code not in PARTITIONS_LOST:
+                        raise
+                    log.warning("joining the group again: %s", error)
+                    self._generation, self._handled = None, {}
                 finally:
-                    await cancel(heartbeats)
+                    await cancel(*heartbeats)
         finally:
             await self._leave()
 
-    async def _next_page(self) -> Any:
-        wait = min(POLL_SECONDS, self._session / 3)
-        while True:
-            try:
-                await self._commit()
-                if self._generation is None:
-                    joined = await self._post("join", topics=self._topics, session_ms=to_ms(self._session))
-                    self._generation = joined["generation"]
-                self._owner_until = monotonic() + self._session
-                query = {"member": self._id, "generation": self._generation, "wait_ms": to_ms(wait)}
-                page = await self._transport.do(Call("GET", self._path + "/poll", query, wait=wait))
-            except ServerError as error:
-                if error.code not in ("fenced", "unknown_member"):
-                    raise
-                log.warning("joining the group again: %s", error)
-                self._generation, self._handled = None, {}
-            else:
-                self._generation = page["generation"]
-                return page
+    def _deliver(self, page: Any) -> Iterator[Record]:
+        for fields in page["messages"]:
+            if monotonic() > self._owner_until:
+                return
+            yield Record(**record_fields(fields["topic"], fields))
+            self._handled[fields["topic"], fields["partition"]] = fields["offset"] + 1
+        for p in page["partitions"]:  # A page can end beyond its last message, as in a compacted topic.
+            if p["next_offset"] > (p["committed_offset"] or 0):
+                self._handled[p["topic"], p["partition"]] = p["next_offset"]
+
+    async def _poll(self) -> Any:
+        if self._generation is None:
+            joined = await self._post("join", topics=self._topics, session_ms=to_ms(self._session))
+            self._generation = joined["generation"]
+        self._owner_until, wait = monotonic() + self._session, min(POLL_SECONDS, self._session / 3)
+        query = {"member": self._id, "generation": self._generation, "wait_ms": to_ms(wait)}
+        page = await self._transport.do(Call("GET", self._path + "/poll", query, wait=wait))
+        self._generation = page["generation"]
+        return page
 
     async def _keep_alive(self, every_ms: int) -> None:
         """Heartbeats name no generation, so they release no partition whose message is still being handled."""

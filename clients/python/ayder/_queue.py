@@ -43,18 +43,21 @@ class Worker:
 
     async def _handle(self, job: Job, receipt: str) -> None:
         renewal = asyncio.create_task(self._renew(receipt))
-        verdict, reason = "release", None
+        verdict, reason = "release", ""
         try:
             await self.handler(job)
             verdict = "ack"
         except Reject as error:
-            verdict, reason = "reject", str(error)[:REASON_LENGTH_MAX] or None
-        except Exception as error:
+            verdict, reason = "reject", str(error)
+        except (Exception, asyncio.CancelledError) as error:  # The handler may have awaited a cancelled task.
+            if self.stopping or (isinstance(error, asyncio.CancelledError) and _cancelling()):
+                raise
             log.exception("job %s/%d/%d has failed in attempt %d", job.topic, job.partition, job.offset, job.attempt)
-            verdict, reason = "nack", repr(error)[:REASON_LENGTH_MAX]
+            verdict, reason = "nack", repr(error)
         finally:
             renewal.cancel()
-            telling = asyncio.create_task(self._tell(verdict, receipt=receipt, reason=reason))
+            why = reason[:REASON_LENGTH_MAX].encode(errors="replace") or None
+            telling = asyncio.create_task(self._tell(verdict, receipt=receipt, reason=why))
             try:
                 if not self.stopping:
                     await asyncio.shield(telling)
@@ -82,3 +85,8 @@ class Worker:
 
     def _path(self, verb: str) -> str:
         return path_of("broker", "queues", self.topic, self.group, verb)
+
+
+def _cancelling() -> bool:
+    task = asyncio.current_task()
+    return bool(task and task.cancelling())

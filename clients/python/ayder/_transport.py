@@ -8,7 +8,7 @@ import ssl
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field, replace
-from time import monotonic
+from time import monotonic, time
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -20,9 +20,10 @@ PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 0.02, 1.0
 POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that its server has gone silent.
 HEARTBEAT_SECONDS = 15  # The server sends something this often on an idle stream.
 CLEANUP_SECONDS = 5  # A consumer or worker that is stopping tries this long to tell the server.
+KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers an idempotency key by default.
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
 RETRIED = (307, 429, 502, 503, 504)
-WITHOUT_EFFECT = ("no_leader", "overloaded", "starting", "node_removed", "not_upgraded", "disk_full", "memory_full")
+WITHOUT_EFFECT = ("no_leader", "overloaded", "starting", "node_removed", "not_upgraded", "leader_without_tls")
 STREAM_ENDINGS = {
     "unauthorized": 401,
     "forbidden": 403,
@@ -66,6 +67,7 @@ class Attempts:
         self.retry_after = 0.0
         self._call, self._retry_for = call, retry_for
         self._uncertain = False
+        self._certain_at = time()  # The wall clock also runs while this machine sleeps.
         self._failures: dict[Server, str] = {}
         self.progressed()
 
@@ -78,7 +80,7 @@ class Attempts:
         self._failures[server] = f"{server.url.geturl()}: {str(error) or 'no response in time'}"
         if isinstance(error, ServerError):
             again = error.status in RETRIED
-            self._uncertain |= error.status >= 500 and error.code not in WITHOUT_EFFECT
+            self._uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT
         else:
             again = len(cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
             self._uncertain |= self.sent
@@ -90,7 +92,10 @@ class Attempts:
             log.info("trying again: %s", self._failures[server])
             self.sent, self.retry_after, self._pause = False, 0, min(2 * self._pause, PAUSE_MAX_SECONDS)
             await asyncio.sleep(pause)
-            return
+            if not (self._uncertain and self._call.write):
+                self._certain_at = time()
+            if time() - self._certain_at < KEY_SECONDS:
+                return
         failures = "; ".join(self._failures.values())
         if self._uncertain and self._call.write:
             raise UncertainError(f"the write may or may not have taken effect: {failures}") from error
@@ -102,7 +107,8 @@ class Attempts:
 class Transport:
     def __init__(self, cluster: Cluster, token: str, timeout: float, retry_for: float) -> None:
         self.cluster = cluster
-        self._authorization = {"Authorization": f"Bearer {token}"} if token else {}
+        # Under --compat=c some refusals would have the status 200.
+        self._headers = {"Ayder-Compat": "off"} | ({"Authorization": f"Bearer {token}"} if token else {})
         self._timeout, self._retry_for = timeout, retry_for
 
     async def do(self, call: Call) -> Any:
@@ -151,7 +157,7 @@ class Transport:
         wait, timeout = self.cluster.wait, self._timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
         with await wait(server, server.connect(), 0, self._timeout) as conn:
             attempts.sent = True
-            sending = conn.send(call.method, target, {**self._authorization, **call.headers}, call.body)
+            sending = conn.send(call.method, target, {**self._headers, **call.headers}, call.body)
             head, problem = await wait(server, sending, call.wait, timeout), b""
             while piece := await wait(server, conn.read(), call.wait, self._timeout):
                 if head.status_code < 300:

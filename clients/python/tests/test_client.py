@@ -7,9 +7,10 @@ import ssl
 import time
 import unittest
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
-from itertools import islice
+from concurrent.futures import CancelledError, ThreadPoolExecutor
+from itertools import count, islice
 from typing import Any
+from unittest.mock import patch
 
 import ayder
 
@@ -56,6 +57,10 @@ class ClientTest(unittest.TestCase):
             for topic in ("lost", "limited", "silent", "redirected"):
                 self.assertEqual([client.produce(topic, "x", partition=0).offset for _ in range(2)], [0, 1])
 
+    def test_a_message_is_not_retried_once_its_key_may_be_forgotten(self) -> None:
+        with patch("ayder._transport.time", count(1, 3600).__next__):
+            self.assertRaises(ayder.UncertainError, self.client.produce, "lost-long", "x")
+
     def test_a_slow_leader_is_waited_for(self) -> None:
         with connect(f"{os.environ['ABSENT']},{SERVER}") as client:
             self.assertGreater(client.put("slow", "k", "v", cas=0), 0)
@@ -72,6 +77,7 @@ class ClientTest(unittest.TestCase):
         self.assertIsNone(self.client.get("keys", key))
         cas = self.client.put("keys", key, BINARY, cas=0)
         self.assertRaises(ayder.CasMismatchError, self.client.put, "keys", key, "x", cas=0)
+        self.assertRaises(ayder.CasMismatchError, self.client.delete, "keys", key, cas=cas + 1)
         self.assertEqual(self.client.get("keys", key), (BINARY, cas))
         changes = self.client.watch("keys", prefix="a b+")
         self.assertEqual([c.value or c.kind for c in islice(changes, 3)], ["reset", BINARY, "synced"])
@@ -112,6 +118,44 @@ class ClientTest(unittest.TestCase):
         before = self.requests("busy/heartbeat")
         wait_until(lambda: self.requests("busy/heartbeat") >= before + 2)
         self.assertEqual(next(records).text, "a")
+
+    def test_heartbeats_go_on_during_a_commit(self) -> None:
+        self.fill("held", "a")
+        records = self.client.consume("held", "held", session=3)
+        next(records)
+        self.fill("held", "b")
+        self.assertIn("b", (r.text for r in records))
+        self.assertGreater(self.requests("held/heartbeat"), 0)
+
+    def test_a_member_outlasts_one_of_its_topics(self) -> None:
+        self.fill("dropped", "a")
+        records = self.client.consume(["dropped", "kept"], "both")
+        next(records)
+        self.client.request("DELETE", "/broker/topics/dropped")
+        self.fill("kept", "b")
+        self.assertEqual(next(records).text, "b")
+
+    def test_odd_failures_end_no_worker_and_finish_no_job(self) -> None:
+        def handler(job: ayder.Job) -> object:
+            if job.attempt == 1:
+                raise CancelledError
+            if job.attempt == 2:
+                return asyncio.sleep(0)
+            raise ayder.Reject("half a character: \ud83d")
+
+        self.fill("odd", "a")
+        self.client.request("PUT", "/broker/queues/odd/g", {"backoff_ms": 1})
+        with self.assertLogs("ayder"), ThreadPoolExecutor() as threads, connect() as client:
+            worker = threads.submit(client.work, "odd", "g", handler)
+            wait_until(lambda: worker.done() or self.requests("odd/g/ack") or self.requests("odd/g/reject"))
+        self.assertEqual([self.requests(f"odd/g/{verdict}") for verdict in ("nack", "reject")], [2, 1])
+
+    def test_a_job_that_needs_the_closed_client_is_given_back(self) -> None:
+        self.fill("needy", "a")
+        with ThreadPoolExecutor() as threads, connect() as client:
+            threads.submit(client.work, "needy", "g", lambda _: client.put("silent-needy", "k", "v"))
+            wait_until(lambda: self.requests("silent-needy"))
+        self.assertEqual(self.requests("needy/g/release"), 1)
 
     def test_ctrl_c_lets_a_job_finish_under_its_lease(self) -> None:
         def handler(_: ayder.Job) -> None:

@@ -177,7 +177,7 @@ export class Client {
     if (!path.startsWith("/")) throw new TypeError("a path must begin with /");
     if (method === "GET" && data !== undefined) throw new TypeError("a GET has no body");
     const { headers, idempotent, signal } = options;
-    const body = typeof data === "string" || data instanceof Uint8Array ? wire.toBytes(data) : JSON.stringify(data);
+    const body = wire.toBody(data);
     const write = method !== "GET";
     return this.#transport.do({ method, path, body, headers, write, once: write && !idempotent, signal });
   }

@@ -1,7 +1,7 @@
 import { sleep } from "./abort.js";
 import { hasCode } from "./errors.js";
 import { cleanupMs, pathOf, pollMs, type Transport } from "./transport.js";
-import { type Int64, randomID, type StoredRecord, toRecord, type WireRecord } from "./values.js";
+import { type Int64, randomID, type StoredRecord, toBody, toRecord, type WireRecord } from "./values.js";
 
 interface Assignment {
   generation: Int64;
@@ -22,8 +22,8 @@ interface Page extends Assignment {
 export class Member {
   /** An id of its own makes a join safe to repeat. */
   readonly #id = randomID();
-  /** These offsets are not committed yet. They are written as JSON, since JSON.stringify refuses a bigint. */
-  readonly #handled = new Map<string, string>();
+  /** These offsets are not committed yet. */
+  readonly #handled = new Map<string, Place & { offset: bigint }>();
   /** Without one, it has to join. */
   #generation?: Int64;
   /** After this, the page's partitions may be another member's. */
@@ -38,7 +38,7 @@ export class Member {
 
   async *records(signal?: AbortSignal): AsyncGenerator<StoredRecord, void> {
     try {
-      for (;;) yield* this.#deliver(await this.#nextPage(signal), signal);
+      for (;;) yield* this.#page(signal);
     } catch (error) {
       if (!signal?.aborted) throw error;
     } finally {
@@ -49,47 +49,48 @@ export class Member {
     }
   }
 
-  async *#deliver(page: Page, signal?: AbortSignal): AsyncGenerator<StoredRecord> {
+  async *#page(signal?: AbortSignal): AsyncGenerator<StoredRecord> {
     const heartbeats = new AbortController();
-    void this.#keepAlive(page.heartbeat_ms, heartbeats.signal);
     try {
-      for (const wire of page.messages) {
-        if (signal?.aborted || performance.now() > this.#ownerUntil) return;
-        yield toRecord(wire.topic, wire);
-        this.#advance(wire, BigInt(wire.offset) + 1n);
-      }
-      // A page can end beyond its last message, as in a compacted topic.
-      for (const p of page.partitions) {
-        if (BigInt(p.next_offset) > BigInt(p.committed_offset ?? 0)) this.#advance(p, BigInt(p.next_offset));
-      }
+      const page = await this.#poll(signal);
+      void this.#keepAlive(page.heartbeat_ms, heartbeats.signal);
+      yield* this.#deliver(page, signal);
+      await this.#commit(signal); // It needs heartbeats too, as when it waits for a rate limit.
+    } catch (error) {
+      if (!hasCode(error, "fenced", "unknown_member", "unknown_topic", "unknown_partition")) throw error;
+      this.#generation = undefined;
+      this.#handled.clear();
     } finally {
       heartbeats.abort();
     }
   }
 
-  #advance({ topic, partition }: Place, offset: bigint): void {
-    this.#handled.set(`${topic}/${partition}`, `{"topic":"${topic}","partition":${partition},"offset":${offset}}`);
+  *#deliver(page: Page, signal?: AbortSignal): Generator<StoredRecord> {
+    for (const wire of page.messages) {
+      if (signal?.aborted || performance.now() > this.#ownerUntil) return;
+      yield toRecord(wire.topic, wire);
+      this.#advance(wire, BigInt(wire.offset) + 1n);
+    }
+    // A page can end beyond its last message, as in a compacted topic.
+    for (const p of page.partitions) {
+      if (BigInt(p.next_offset) > BigInt(p.committed_offset ?? 0)) this.#advance(p, BigInt(p.next_offset));
+    }
   }
 
-  async #nextPage(signal?: AbortSignal): Promise<Page> {
+  #advance({ topic, partition }: Place, offset: bigint): void {
+    this.#handled.set(`${topic}/${partition}`, { topic, partition, offset });
+  }
+
+  async #poll(signal?: AbortSignal): Promise<Page> {
+    const terms = { topics: this.topics, session_ms: this.sessionMs };
+    this.#generation ??= (await this.#post("join", signal, terms)).generation;
+    this.#ownerUntil = performance.now() + this.sessionMs;
     const waitMs = Math.min(pollMs, Math.floor(this.sessionMs / 3));
-    const terms = [`"topics":${JSON.stringify(this.topics)}`, `"session_ms":${this.sessionMs}`];
-    for (;;) {
-      try {
-        await this.#commit(signal);
-        this.#generation ??= (await this.#post("join", signal, ...terms)).generation;
-        this.#ownerUntil = performance.now() + this.sessionMs;
-        const query = { member: this.#id, generation: this.#generation, wait_ms: waitMs };
-        const path = pathOf(["broker", "groups", this.group, "poll"], query);
-        const page = await this.transport.do<Page>({ method: "GET", path, waitMs, signal });
-        this.#generation = page.generation;
-        return page;
-      } catch (error) {
-        if (!hasCode(error, "fenced", "unknown_member")) throw error;
-        this.#generation = undefined;
-        this.#handled.clear();
-      }
-    }
+    const query = { member: this.#id, generation: this.#generation, wait_ms: waitMs };
+    const path = pathOf(["broker", "groups", this.group, "poll"], query);
+    const page = await this.transport.do<Page>({ method: "GET", path, waitMs, signal });
+    this.#generation = page.generation;
+    return page;
   }
 
   /** Heartbeats name no generation, so they release no partition whose message is still being handled. */
@@ -104,17 +105,13 @@ export class Member {
 
   async #commit(signal?: AbortSignal): Promise<void> {
     if (this.#handled.size === 0) return;
-    await this.#post(
-      "commit",
-      signal,
-      `"generation":${this.#generation}`,
-      `"offsets":[${[...this.#handled.values()]}]`,
-    );
+    const offsets = [...this.#handled.values()];
+    await this.#post("commit", signal, { generation: BigInt(this.#generation ?? 0), offsets });
     this.#handled.clear();
   }
 
-  async #post(verb: string, signal?: AbortSignal, ...fields: string[]): Promise<Assignment> {
-    const body = `{${[`"member":"${this.#id}"`, ...fields]}}`;
+  async #post(verb: string, signal?: AbortSignal, fields?: object): Promise<Assignment> {
+    const body = toBody({ member: this.#id, ...fields });
     return this.transport.do({ method: "POST", path: pathOf(["broker", "groups", this.group, verb]), body, signal });
   }
 }

@@ -9,11 +9,13 @@ export const pollMs = 5000;
 export const cleanupMs = 5000;
 /** The server sends something this often on an idle stream. */
 const heartbeatMs = 15_000;
+/** This is half of the time for which a server remembers an idempotency key by default. */
+const keyMs = 30 * 60_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 1000;
 const uploadBytesPerMsMin = 64;
 const retried = [307, 429, 502, 503, 504];
-const withoutEffect = /^(no_leader|overloaded|starting|node_removed|not_upgraded|disk_full|memory_full)$/;
+const withoutEffect = /^(no_leader|overloaded|starting|node_removed|not_upgraded|leader_without_tls)$/;
 /** Node's reasons why a request has not left. Browsers give none. */
 const unsent = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT|CERT|UNABLE_TO_VERIFY/;
 const streamEndings: Record<string, number> = {
@@ -64,6 +66,8 @@ class Attempts {
   retryAfterMs = 0;
   readonly #failures = new Map<Server, string>();
   #uncertain = false;
+  /** The wall clock also runs while this machine sleeps. */
+  #certainAt = Date.now();
   #deadline?: number;
   #pauseMs = pauseMinMs;
 
@@ -86,7 +90,7 @@ class Attempts {
     const refused = error instanceof ServerError;
     const again = !refused || retried.includes(error.status);
     this.#uncertain ||= refused
-      ? error.status >= 500 && !withoutEffect.test(error.code)
+      ? error.status >= 500 && error.status !== 507 && !withoutEffect.test(error.code)
       : !unsent.test(cause?.code ?? "");
     if (again && !this.retryAfterMs) this.cluster.failed(server);
     this.#deadline ??= performance.now() + (this.options.retryForMs ?? 30_000);
@@ -96,7 +100,8 @@ class Attempts {
       this.retryAfterMs = 0;
       this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMaxMs);
       await sleep(pauseMs, this.call.signal);
-      return;
+      if (!(this.#uncertain && this.call.write)) this.#certainAt = Date.now();
+      if (Date.now() - this.#certainAt < keyMs) return;
     }
     const failures = [...this.#failures.values()].join("; ");
     if (this.#uncertain && this.call.write) {
@@ -173,7 +178,8 @@ export class Transport {
 
   #headers(more?: Record<string, string>): Headers {
     const { token } = this.#options;
-    return new Headers({ ...(token && { Authorization: `Bearer ${token}` }), ...more });
+    // Under --compat=c some refusals would have the status 200.
+    return new Headers({ "Ayder-Compat": "off", ...(token && { Authorization: `Bearer ${token}` }), ...more });
   }
 
   /** Sends a call once, and yields the body of a successful response. */

@@ -89,7 +89,21 @@ export function parseJSON<T>(text: string): T {
   return JSON.parse(exact);
 }
 
-export function toBytes(data: Data): Uint8Array<ArrayBuffer> {
+/** JSON.stringify, except that a bigint becomes a number. */
+function stringifyJSON(data: unknown): string {
+  const mark = randomID();
+  const text = JSON.stringify(data, (_, value) => (typeof value === "bigint" ? `${mark}${value}${mark}` : value));
+  return text.replaceAll(`"${mark}`, "").replaceAll(`${mark}"`, "");
+}
+
+/** Text and bytes are sent as they are, and anything else as JSON. */
+export function toBody(data: unknown): string | Uint8Array<ArrayBuffer> | undefined {
+  if (data instanceof ArrayBuffer) return toBytes(new Uint8Array(data));
+  if (typeof data === "string" || ArrayBuffer.isView(data)) return toBytes(data);
+  return data === undefined ? undefined : stringifyJSON(data);
+}
+
+export function toBytes(data: string | ArrayBufferView): Uint8Array<ArrayBuffer> {
   if (typeof data === "string") return encoder.encode(data);
   if (!ArrayBuffer.isView(data)) throw new TypeError("a value, key or header must be a string or a Uint8Array");
   return new Uint8Array(data.buffer, data.byteOffset, data.byteLength).slice();

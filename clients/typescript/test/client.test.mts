@@ -53,12 +53,27 @@ test("numbers beyond 2^53 stay exact", async () => {
   assert.equal((await client.produce("huge", "x")).offset, huge);
   assert.equal((await take(client.consume("huge", "huge"), 2))[0]?.offset, huge + 1n);
   assert.equal(await requests(`"offset":${huge + 2n}`), 1);
+  await client.request("POST", "/huge", { before_offset: huge, text: "7" });
+  assert.equal(await requests(`{"before_offset":${huge},"text":"7"}`), 1);
 });
 
 test("a retried message is stored once", async () => {
   const hasty = new Client(AYDER_SERVER, { ...options, timeoutMs: 500 });
   for (const topic of ["lost", "limited", "silent", "redirected"]) {
     for (const offset of [0n, 1n]) assert.equal((await hasty.produce(topic, "x", { partition: 0 })).offset, offset);
+  }
+});
+
+test("a message is not retried once its key may be forgotten", async (t) => {
+  const later = Date.now() + 3_600_000;
+  const sleepy = new Client(AYDER_SERVER, { ...options, onRetry: () => t.mock.method(Date, "now", () => later) });
+  await assert.rejects(sleepy.produce("lost-long", "x"), UncertainError);
+});
+
+test("a request takes bytes in any form", async () => {
+  for (const bytes of [binary(3).buffer, new DataView(binary(3).buffer)]) {
+    await client.request("PUT", "/kv/bytes/k", bytes);
+    assert.deepEqual((await client.get("bytes", "k"))?.value, binary(3));
   }
 });
 
@@ -79,6 +94,7 @@ test("keys", async () => {
   assert.equal(await client.get("keys", key), undefined);
   const cas = await client.put("keys", key, binary(256), { cas: 0n });
   await assert.rejects(client.put("keys", key, "x", { cas: 0n }), CasMismatchError);
+  await assert.rejects(client.delete("keys", key, { cas: cas + 1n }), CasMismatchError);
   assert.deepEqual((await client.get("keys", key))?.value, binary(256));
   const changes = client.watch("keys", { prefix: "a b+" });
   for (const kind of ["reset", "put", "synced"]) assert.equal((await changes.next()).value?.kind, kind);
@@ -119,6 +135,24 @@ test("a busy member sends heartbeats and rejoins", async () => {
   for (const { member } of members) await client.request("POST", "/broker/groups/busy/leave", { member });
   await untilRequests("busy/heartbeat", (await requests("busy/heartbeat")) + 2);
   assert.deepEqual(await texts(records, 1), ["a"]);
+});
+
+test("heartbeats go on during a commit", async () => {
+  await fill("held", "a");
+  for await (const { text } of client.consume("held", "held", { sessionMs: 3000 })) {
+    if (text === "b") break;
+    await fill("held", "b");
+  }
+  assert.ok(await requests("held/heartbeat"));
+});
+
+test("a member outlasts one of its topics", async () => {
+  await fill("dropped", "a");
+  const records = client.consume(["dropped", "kept"], "both");
+  await records.next();
+  await client.request("DELETE", "/broker/topics/dropped");
+  await fill("kept", "b");
+  assert.deepEqual(await texts(records, 1), ["b"]);
 });
 
 test("jobs are retried, rejected and given back", async () => {
