@@ -115,6 +115,9 @@ func (p *faultyProxy) spoil(r *http.Response) error {
 	case named("redirected"):
 		r.StatusCode = http.StatusTemporaryRedirect
 		r.Header.Set("Location", "/elsewhere")
+	case named("overtaken/follow"):
+		_ = r.Body.Close()
+		r.Body = io.NopCloser(strings.NewReader("event: error\ndata: {\"error\":\"offset_gone\"}\n\n"))
 	case named("torn"):
 		r.Body = struct {
 			io.Reader

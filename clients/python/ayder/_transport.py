@@ -24,13 +24,8 @@ KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers a
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
 RETRIED = (307, 429, 502, 503, 504)
 WITHOUT_EFFECT = ("no_leader", "overloaded", "starting", "node_removed", "not_upgraded", "leader_without_tls")
-STREAM_ENDINGS = {
-    "unauthorized": 401,
-    "forbidden": 403,
-    "unknown_topic": 404,
-    "offset_gone": 410,
-    "storage_damaged": 500,
-}
+# After offset_gone a stream reconnects, to learn the earliest cursor.
+STREAM_ENDINGS = {"unauthorized": 401, "forbidden": 403, "unknown_topic": 404, "storage_damaged": 500}
 
 log = logging.getLogger("ayder")
 

@@ -101,6 +101,10 @@ class ClientTest(unittest.TestCase):
         kinds = [c.kind for c in islice(self.client.watch("torn"), 6)]
         self.assertEqual(kinds, ["reset", "put", "reset", "put", "put", "synced"])
 
+    def test_an_overtaken_stream_asks_again(self) -> None:
+        self.fill("overtaken", "a")
+        self.assertEqual(next(self.client.follow("overtaken")).text, "a")
+
     def test_closing_commits_only_what_was_handled(self) -> None:
         self.fill("half", "a", "b", "c")
         with connect() as client:

@@ -18,11 +18,11 @@ const retried = [307, 429, 502, 503, 504];
 const withoutEffect = /^(no_leader|overloaded|starting|node_removed|not_upgraded|leader_without_tls)$/;
 /** Node's reasons why a request has not left. Browsers give none. */
 const unsent = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT|CERT|UNABLE_TO_VERIFY/;
+/** After offset_gone a stream reconnects, to learn the earliest cursor. */
 const streamEndings: Record<string, number> = {
   unauthorized: 401,
   forbidden: 403,
   unknown_topic: 404,
-  offset_gone: 410,
   storage_damaged: 500,
 };
 

@@ -116,6 +116,11 @@ test("streams resume after a torn event", async () => {
   assert.deepEqual(kinds, ["reset", "put", "reset", "put", "put", "synced"]);
 });
 
+test("an overtaken stream asks again", async () => {
+  await fill("overtaken", "a");
+  assert.deepEqual(await texts(client.follow("overtaken"), 1), ["a"]);
+});
+
 test("a break leaves its message uncommitted, and an abort does not", async () => {
   await fill("half", "a", "b", "c");
   assert.deepEqual(await texts(client.consume("half", "half", { sessionMs: 300_000 }), 2), ["a", "b"]);
