@@ -369,3 +369,19 @@ func TestSpliceCompressesWhatArrives(t *testing.T) {
 	x.install(names)
 	mustEqual(t, x.follower.coldBytes(), x.leader.coldBytes())
 }
+
+// Without a cut, a backup that has only some of the damaged frames must not cost the other sections of the rest.
+func TestAPatchKeepsWhatOnlyTheColdFileHas(t *testing.T) {
+	r := eventLog(t, 2)
+	b, _ := r.fs.Get(r.segment(1))
+	r.fs.Put("/copy", b[:len(b)/2])
+	r.compress()
+	r.mustClose()
+	r.edit(r.segment(1), flip(aof.BlockBytes+1000))
+	copies := []repair.BackupFile{{Path: "/copy", Piece: aof.Piece{Name: segmentName(1)}}}
+	s, err := repair.NewSalvage(repair.SalvageOptions{FS: r.fs, Dir: rigDir, Backup: copies})
+	testkit.Must(t, err)
+	testkit.Must(t, s.Patch())
+	r.mustOpen()
+	mustEqual(t, r.offsets(two), from(0, r.next[two]))
+}

@@ -103,3 +103,26 @@ func TestAClusterWithColdSegments(t *testing.T) {
 	}
 	mustPassCheck(t, c.Machine(away))
 }
+
+func TestCompressionFreesAFullDisk(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	s := startSingle(t, servertest.Options{Args: []string{"--compress-after=1m"}})
+	s.HoldBackground()
+	s.Disk().SetSpace(6 * smallSegment)
+	stored := 0
+	produce := func() int {
+		r, err := s.Connect(t).Post("/broker/topics/t/produce?partition=0", testkit.Counted(stored, 400_000))
+		if testkit.Must(t, err); r.Status == 200 {
+			stored++
+		}
+		return r.Status
+	}
+	testkit.Eventually(t, "the disk is full", func() bool { return produce() == 507 })
+	s.Disk().SetSpace(0)
+	testkit.Eventually(t, "writes resume", func() bool { s.Pass(time.Minute); return produce() == 200 })
+	client := s.Connect(t)
+	for i := range stored {
+		client.MustFind(t, "t", 0, uint64(i), testkit.Counted(i, 400_000))
+	}
+}
