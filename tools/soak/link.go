@@ -44,13 +44,14 @@ func (l *linkClient) define(paused bool) error {
 	return nil
 }
 
+// step leaves the links paused, as audit does, because a pull always has a request open.
 func (l *linkClient) step() error {
 	_, err := l.do(post("/broker/topics/"+l.name+"/produce?partition=0", "%d", l.sent), 200)
-	if err := errors.Join(err, l.define(l.one(10))); err != nil {
+	if err := errors.Join(err, l.define(false)); err != nil {
 		return err
 	}
 	l.sent++
-	return l.read(1 + l.random.IntN(50))
+	return errors.Join(l.read(1+l.random.IntN(200)), l.define(true))
 }
 
 func (l *linkClient) read(waitMs int) error {
@@ -64,7 +65,6 @@ func (l *linkClient) read(waitMs int) error {
 	return err
 }
 
-// audit leaves the links paused, because a pull always has a request open.
 func (l *linkClient) audit() error {
 	err := l.define(false)
 	if l.next = 0; err == nil && !testkit.Within(busyWait, func() bool {
