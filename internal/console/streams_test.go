@@ -44,5 +44,13 @@ func TestStreams(t *testing.T) {
 	p.fill("Type chat/a b? to confirm", "chat/a b?")
 	p.press("Delete the stream")
 	p.sees("Stream chat/a b? is deleted.")
+
+	const stray = "../../broker/topics/orders" // A browser would resolve the dots, and delete the topic.
+	post(t, s, "/broker/topics", `{"name":"orders"}`)
+	p.view("#/streams/" + stray)
+	p.press("Delete")
+	p.fill("Type "+stray+" to confirm", stray)
+	p.press("Delete the stream")
+	p.until(`/path/.test(document.querySelector("dialog .notice")?.textContent)`)
 	p.mustBeClean()
 }

@@ -1,7 +1,7 @@
 // Durable Streams: the list by path, and one stream with its appends. Looking at a stream does not extend its life.
 
 import { h, text, field, Table } from './dom.js';
-import { call, get } from './api.js';
+import { address, call, get } from './api.js';
 import { Notice, restartablePoll } from './poll.js';
 import { confirm } from './dialog.js';
 import { button, crumb, Facts, head, input, link, panel, stateBadge } from './parts.js';
@@ -14,7 +14,6 @@ const pageRows = 50;
 
 const stateOf = (s) => (s.closed ? 'closed' : 'open');
 const expiryOf = (s) => (s.expires_ms === null ? 'never' : dateTime(s.expires_ms).slice(0, 19));
-const escaped = (path) => path.split('/').map(encodeURIComponent).join('/');
 
 export async function show(context) {
   const path = context.args.slice(1).join('/');
@@ -64,7 +63,7 @@ function showStream({ main, params, signal, say, remember }, path) {
 
   // Appends never change, so a page is fetched again only when the stream's length has.
   const refresh = restartablePoll(signal, notice, async (signal) => {
-    const read = (query) => get(`/broker/streams/${escaped(path)}`, { query, exact: true, signal });
+    const read = (query) => get(address`/broker/streams/${path}`, { query, exact: true, signal });
     const { stream } = await read({ limit: 1 });
     if (offset >= stream.appends) offset = 0;
     if (!appends || stream.appends !== length) ({ page: appends, next_offset: end } = await read({ offset, limit: pageRows }));
@@ -96,7 +95,7 @@ async function remove(path, say) {
   const gone = await confirm({
     title: 'Delete this stream?', name: path, action: 'Delete the stream',
     text: 'It will be permanently deleted, and its readers get an error. Its forks keep what they inherited.',
-    submit: () => call('DELETE', `/v1/stream/${escaped(path)}`),
+    submit: () => call('DELETE', address`/v1/stream/${path}`),
   });
   if (!gone) return;
   location.hash = '#/streams';
