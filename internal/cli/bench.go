@@ -36,13 +36,13 @@ type benchmark struct {
 	most       int64 // messages of one test
 
 	// These belong to the running test, whose clients share them.
-	over     atomic.Bool
 	messages atomic.Int64
 	mu       sync.Mutex
 	latency  *hdrhistogram.Histogram // in microseconds, under mu
 }
 
-// benchTest runs work once for each client, all at the same time.
+// benchTest runs work once for each client, all at the same time, until ctx ends. Writes under way are never
+// cancelled, since one that reached the server after the topic's deletion would create it again.
 type benchTest struct {
 	name    string
 	clients int
@@ -80,7 +80,7 @@ func bench(f *pflag.FlagSet) func(*session, []string) error {
 func (b *benchmark) run(tests []benchTest) (err error) {
 	create := call{method: http.MethodPost, path: "/broker/topics", repeat: true}
 	create.body = fmt.Appendf(nil, `{"name":%q,"partitions":%d,"mode":"sealed"}`, b.topic, b.partitions)
-	if _, _, err := b.s.client.do(b.s.ctx, create); err != nil {
+	if _, err := b.s.finish(create); err != nil {
 		return err
 	}
 	defer func() {
@@ -110,18 +110,17 @@ func (b *benchmark) path() string { return "/broker/topics/" + segment(b.topic) 
 
 // measure includes the time until the last acknowledgement. The first error stops all clients.
 func (b *benchmark) measure(t benchTest) (map[string]any, error) {
-	ctx, stop := context.WithCancelCause(b.s.ctx)
-	defer stop(nil)
-	b.over.Store(false)
 	b.messages.Store(0)
 	b.latency = hdrhistogram.New(1, time.Hour.Microseconds(), 3)
 	began := time.Now()
-	defer time.AfterFunc(b.duration, func() { b.over.Store(true) }).Stop()
+	ctx, stop := context.WithTimeout(b.s.ctx, b.duration)
+	defer stop()
+	failures := make([]error, t.clients)
 	var clients sync.WaitGroup
 	for i := range t.clients {
 		clients.Go(func() {
-			if err := t.work(ctx, i); err != nil {
-				stop(err)
+			if failures[i] = t.work(ctx, i); failures[i] != nil {
+				stop()
 			}
 		})
 	}
@@ -134,18 +133,20 @@ func (b *benchmark) measure(t benchTest) (map[string]any, error) {
 	if h := b.latency; h.TotalCount() > 0 {
 		result["p50_us"], result["p99_us"], result["max_us"] = h.ValueAtQuantile(50), h.ValueAtQuantile(99), h.Max()
 	}
-	return result, cmp.Or(b.s.ctx.Err(), context.Cause(ctx))
+	return result, cmp.Or(b.s.ctx.Err(), cmp.Or(failures...))
 }
 
 // count adds a message, and reports whether the test goes on.
-func (b *benchmark) count() bool { return b.messages.Add(1) < b.most && !b.over.Load() }
+func (b *benchmark) count(ctx context.Context) bool {
+	return b.messages.Add(1) < b.most && ctx.Err() == nil
+}
 
 // writeEach sends no idempotency keys, because so many would push those of real producers out of the server's memory.
 func (b *benchmark) writeEach(ctx context.Context, _ int) (err error) {
 	q := ayder.Request{Method: http.MethodPost, Path: b.path() + "/produce", Body: b.value, Idempotent: true}
-	for more := true; more && err == nil; more = b.count() {
+	for more := true; more && err == nil; more = b.count(ctx) {
 		began := time.Now()
-		_, err = b.api.Do(ctx, q)
+		_, err = b.api.Do(context.WithoutCancel(ctx), q)
 		took := time.Since(began)
 		b.mu.Lock()
 		err = cmp.Or(err, b.latency.RecordValue(took.Microseconds()))
@@ -155,25 +156,26 @@ func (b *benchmark) writeEach(ctx context.Context, _ int) (err error) {
 }
 
 func (b *benchmark) writeBatches(ctx context.Context, partition int) (err error) {
-	p := b.api.NewProducer(ctx, b.topic, ayder.ProducerOptions{Partition: &partition})
-	for more := true; more && err == nil; more = b.count() {
-		err = p.Send(ctx, ayder.Message{Value: b.value})
+	lasting := context.WithoutCancel(ctx)
+	p := b.api.NewProducer(lasting, b.topic, ayder.ProducerOptions{Partition: &partition})
+	for more := true; more && err == nil; more = b.count(ctx) {
+		err = p.Send(lasting, ayder.Message{Value: b.value})
 	}
-	return cmp.Or(err, p.Flush(ctx))
+	return cmp.Or(err, p.Flush(lasting))
 }
 
 // read also checks the messages.
 func (b *benchmark) read(ctx context.Context, partition int) error {
 	var t topic
-	err := b.s.client.fetch(ctx, getCall(b.path(), url.Values{"consistency": {"leader"}}), &t)
+	err := b.s.client.fetch(b.s.ctx, getCall(b.path(), url.Values{"consistency": {"leader"}}), &t)
 	if err != nil || partition >= len(t.List) || t.List[partition].Messages == 0 {
 		return err
 	}
-	for r, err := range b.api.Read(ctx, b.topic, ayder.Position{Partition: partition}) {
+	for r, err := range b.api.Read(b.s.ctx, b.topic, ayder.Position{Partition: partition}) {
 		if err == nil && !slices.Equal(r.Value, b.value) {
 			err = fmt.Errorf("partition %d, offset %d is not what was written", partition, r.Offset)
 		}
-		if err != nil || !b.count() || r.Offset+1 >= t.List[partition].Next {
+		if err != nil || !b.count(ctx) || r.Offset+1 >= t.List[partition].Next {
 			return err
 		}
 	}

@@ -67,6 +67,10 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	format := formatFlag(f)
 	filter := filterFlags(f)
 	return func(s *session, args []string) error {
+		if *format == "" && s.tables && !s.OutTerminal { // scripts for 0.2.0 get the values despite -o table
+			*format = "value"
+			s.notice("printing values; a pipe or file gets a table only with --format table")
+		}
 		show, err := s.printer(*format, args[0])
 		if *join {
 			err = cmp.Or(err, checkJoin(f, *group))

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/base64"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -53,9 +51,7 @@ func messageOf(r *ayder.Record) *message {
 		TimeMs: uint64(r.Time.UnixMilli()), Headers: map[string]string{},
 	}
 	for name, value := range r.Headers {
-		if !utf8.ValidString(value) {
-			name, value = name+"_b64", base64.StdEncoding.EncodeToString([]byte(value))
-		}
+		name, value = headerAsText(name, value)
 		m.Headers[name] = value
 	}
 	return m

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"io"
 	"unicode/utf8"
@@ -15,8 +16,16 @@ type message struct {
 	TimeMs    uint64            `json:"ts_ms"`
 	Headers   map[string]string `json:"headers"`
 
-	DeliverAtMs uint64     `json:"deliver_at_ms"`
-	HeaderPairs [][]string `json:"header_pairs"`
+	DeliverAtMs uint64      `json:"deliver_at_ms"`
+	HeaderPairs [][2]string `json:"header_pairs"`
+}
+
+// headerAsText is a header as the server puts it into Headers.
+func headerAsText(name, value string) (string, string) {
+	if utf8.ValidString(value) {
+		return name, value
+	}
+	return name + "_b64", base64.StdEncoding.EncodeToString([]byte(value))
 }
 
 // messageLine is a message as consume prints it. Scripts may rely on the order, so new members go last.
@@ -31,9 +40,9 @@ type messageLine struct {
 	Key       any               `json:"key,omitempty"`
 	Value     any               `json:"value,omitempty"`
 
-	DeliverAtMs uint64     `json:"deliver_at_ms,omitempty"`
-	Null        bool       `json:"null,omitempty"`
-	HeaderPairs [][]string `json:"header_pairs,omitempty"`
+	DeliverAtMs uint64      `json:"deliver_at_ms,omitempty"`
+	Null        bool        `json:"null,omitempty"`
+	HeaderPairs [][2]string `json:"header_pairs,omitempty"`
 }
 
 // writeJSON prints key and value as text where they are UTF-8, and as base64 where they are not or with alwaysB64.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"maps"
@@ -76,13 +77,23 @@ var verbs = map[string]formatPiece{
 	"%o": func(b []byte, m *message) []byte { return fmt.Append(b, m.Offset) },
 	"%T": func(b []byte, m *message) []byte { return fmt.Append(b, m.TimeMs) },
 	"%d": func(b []byte, m *message) []byte { return m.time().AppendFormat(b, "2006-01-02T15:04:05.000Z07:00") },
-	"%h": func(b []byte, m *message) []byte {
-		var pairs []string
+	"%h": appendHeaders,
+}
+
+// appendHeaders prefers the pairs, which the server adds if a name is repeated.
+func appendHeaders(b []byte, m *message) []byte {
+	var all []string
+	for _, pair := range m.HeaderPairs {
+		raw, _ := base64.StdEncoding.DecodeString(pair[1]) // The server has encoded it.
+		name, value := headerAsText(pair[0], string(raw))
+		all = append(all, name+"="+value)
+	}
+	if all == nil {
 		for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
-			pairs = append(pairs, name+"="+m.Headers[name])
+			all = append(all, name+"="+m.Headers[name])
 		}
-		return append(b, strings.Join(pairs, ",")...)
-	},
+	}
+	return append(b, strings.Join(all, ",")...)
 }
 
 func appendSize(b, of []byte) []byte {

@@ -15,7 +15,7 @@ func readable(column, cell string) string {
 	switch {
 	case err != nil:
 	case n == 0 && (column == "TTL_MS" || column == "MAX_BYTES"):
-		return "unlimited"
+		return "unset" // not unlimited: the policy for all topics, or a partition's own, may apply
 	case column == "UNTIL_MS" || column == "EXPIRES_MS" || strings.HasPrefix(column, "LAST_"):
 		return time.UnixMilli(n).Format(time.DateTime)
 	case strings.HasSuffix(column, "_MS"):

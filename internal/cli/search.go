@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 )
@@ -77,6 +79,11 @@ func conditionFlags(f *pflag.FlagSet) func(texts []string) ([]condition, error) 
 		return c
 	}
 	return func(texts []string) (filter []condition, err error) {
+		for _, text := range slices.Concat(texts, []string{*key}, *named["header"], *named["field"]) {
+			if !utf8.ValidString(text) { // JSON would replace the bytes, and nothing would match
+				return nil, usagef("cannot search for %q, which is not UTF-8", text)
+			}
+		}
 		for _, text := range texts {
 			filter = append(filter, onText("part", "value", "contains", text))
 		}

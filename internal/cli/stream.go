@@ -3,8 +3,10 @@ package cli
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"mime"
 	"net/http"
 	"net/url"
@@ -111,21 +113,36 @@ func streamAppend(f *pflag.FlagSet) func(*session, []string) error {
 func streamRead(f *pflag.FlagSet) func(*session, []string) error {
 	offset := f.String("offset", "-1", "-1 for the start, now, or a Stream-Next-Offset")
 	follow := f.BoolP("follow", "f", false, "keep waiting for appends until the stream is closed")
-	return func(s *session, args []string) error {
-		for q := getCall(streamPath(args[0]), url.Values{"offset": {*offset}}); ; {
-			body, header, err := s.client.do(s.ctx, q)
-			if err == nil {
-				err = s.printStream(body, header.Get("Content-Type"))
-			}
-			if err != nil || header.Get(streamClosed) != "" || !*follow && header.Get("Stream-Up-To-Date") != "" {
-				return err
-			}
-			if q.query.Set("offset", header.Get("Stream-Next-Offset")); *follow {
-				q.query.Set("live", "long-poll")
-				q.query["cursor"], q.wait = header["Stream-Cursor"], requestTimeout
-			}
+	return func(s *session, args []string) error { return s.readStream(args[0], *offset, *follow) }
+}
+
+func (s *session) readStream(path, offset string, follow bool) error {
+	for q, read := getCall(streamPath(path), url.Values{"offset": {offset}}), s.client.do; ; {
+		body, header, err := read(s.ctx, q)
+		if err == nil {
+			err = s.printStream(body, header.Get("Content-Type"))
+		}
+		if err != nil || header.Get(streamClosed) != "" || !follow && header.Get("Stream-Up-To-Date") != "" {
+			return err
+		}
+		if q.query.Set("offset", header.Get("Stream-Next-Offset")); follow {
+			q.query["cursor"], read = header["Stream-Cursor"], s.client.pollStream
 		}
 	}
+}
+
+// pollStream is do as a long poll. The server chooses its length, which may be minutes, so silence is no failure: after
+// a while a plain read shows whether the server is alive.
+func (c *client) pollStream(ctx context.Context, q call) ([]byte, http.Header, error) {
+	live := q
+	live.query, live.wait = maps.Clone(q.query), requestTimeout
+	live.query.Set("live", "long-poll")
+	waiting, stop := context.WithTimeout(ctx, live.wait)
+	defer stop()
+	if body, header, err := c.do(waiting, live); waiting.Err() == nil {
+		return body, header, err
+	}
+	return c.do(ctx, q)
 }
 
 func (s *session) printStream(body []byte, contentType string) error {

@@ -48,6 +48,9 @@ func TestClientFormats(t *testing.T) {
 		"t/3@0,5\t1:k\x002:%k|a=1,b=2|100%\\n\nt/3@1,6\t-1:\x007:\x1b[2J\u202e||100%\\n\n")
 	u.shows("consume t --limit 1 --format %d", `^19\S+T\S+\.005`)
 	u.shows("consume t -o table", `^PARTITION OFFSET TIME KEY VALUE 3 0 19.* k %k 3 1 .* - "\\x1b\[2J\\u202e"$`)
+	mustBeSameLines(t, u.pipe("", "consume t -o table"), u.pipe("", "consume t"))
+	u.pipe(`{"value":"","header_pairs":[["a","MQ=="],["a","Mg=="],["a","/w=="]]}`, "produce repeated --envelope")
+	u.shows("consume repeated --format %h", "^a=1,a=2,a_b64=/w==$")
 	u.refuses("consume t --format %z", 2, "no %z")
 	u.refuses("consume t --format %s%", 2, "no %;")
 	u.refuses(`consume t --format %s\q`, 2, `no \q`)
@@ -58,8 +61,8 @@ func TestClientShowsUnitsOnATerminal(t *testing.T) {
 	u.pipe("", "topic create t --partitions 1 --ttl 36h")
 	u.pipe(strings.Repeat("x", 3072), "produce t")
 	u.pipe("", "queue take t g")
-	u.shows("topic list", "TTL MAX_BYTES MESSAGES BYTES t 1 sealed 1.5d unlimited 1 3(.1)?KiB$")
-	u.shows("topic describe t", "ttl 1.5d, max_bytes unlimited .* 3(.1)?KiB$")
+	u.shows("topic list", "TTL MAX_BYTES MESSAGES BYTES t 1 sealed 1.5d unset 1 3(.1)?KiB$")
+	u.shows("topic describe t", "ttl 1.5d, max_bytes unset .* 3(.1)?KiB$")
 	u.shows("queue describe t g", "LEASE MAX_ATTEMPTS .* 30s 5 1s 5m ")
 	if piped := u.pipe("", "topic list"); !regexp.MustCompile(`sealed +129600000 +0 +1 +3\d{3}\n`).MatchString(piped) {
 		t.Errorf("a script gets %s", piped)
@@ -84,6 +87,7 @@ func TestClientSearches(t *testing.T) {
 	u.shows("search t hay --limit 1", "^PARTITION .* x hay stopped at --limit 1")
 	u.shows("search t needle", "^no message matches$")
 	u.refuses("search t --field id", 2, "NAME=VALUE")
+	u.refuses("search t --key \xff", 2, "not UTF-8")
 	u.refuses("search none", 4, "unknown_topic")
 }
 
