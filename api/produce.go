@@ -44,7 +44,7 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if err = x.checkWriter(); err != nil {
 		return reply{}, err
 	}
-	switch envelope := x.args.envelope; {
+	switch envelope, most := x.args.envelope, int(l.server.options.HTTP.BodyMax); {
 	case x.lines.Count > 0:
 	case len(x.body) == 0 && x.args.move != nil:
 		return l.moveOnly(x)
@@ -52,11 +52,11 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		return l.convert(x)
 	case len(x.body) > inlineLinesBytes:
 		return l.prepare(x, func(k kept) (err error) {
-			k.lines, err = ndjson.Read(k.body, envelope)
+			k.lines, err = ndjson.Read(k.body, envelope, most)
 			return err
 		})
 	default:
-		if x.lines, err = ndjson.Read(x.body, envelope); err != nil {
+		if x.lines, err = ndjson.Read(x.body, envelope, most); err != nil {
 			return reply{}, err
 		}
 	}

@@ -39,6 +39,7 @@ func TestBodiesInOtherFormats(t *testing.T) {
 
 func TestABadBodyOfAnyFormatStoresNothing(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 64 << 10 })
+	undecodable := strings.Repeat("{}\n", 30_000) // so a 413 shows that no memory was spent on decoding
 	for _, c := range []struct {
 		query, coding, body string
 		status              int
@@ -48,6 +49,8 @@ func TestABadBodyOfAnyFormatStoresNothing(t *testing.T) {
 		{"format=csv", "", "[1]", 400, "empty_ndjson", "format=json"},
 		{"format=csv", "", strings.Repeat("a", 1000) + strings.Repeat("\n1", 1000), 413, "body_too_large", "in parts"},
 		{"format=json&envelope=1", "", "[\n{\"value\":1},\n{}]", 400, "bad_ndjson", "line 3"},
+		{"format=json&envelope=1", "", undecodable, 413, "body_too_large", "single envelope"},
+		{"envelope=1", "", undecodable, 413, "body_too_large", "single envelope"},
 		{"format=lines", "", "\xfd7zXZ\x00", 400, "bad_ndjson", "xz"},
 		{"", "", inZstd("1"), 400, "bad_ndjson", "Content-Encoding: zstd"},
 		{"", "", "a,b\n1,2\n", 400, "bad_ndjson", "format=csv"},

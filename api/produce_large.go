@@ -42,10 +42,7 @@ func (s *Server) storedBytes(x *exchange) (int, error) {
 	if int64(len(x.body)) <= limits.BodyMax || !x.args.envelope {
 		return max(len(x.body), len(x.lines.Converted)), nil
 	}
-	if x.lines.Count > 1 {
-		return 0, problem.TooLarge.With("only a single envelope may exceed %d bytes; split the lines", limits.BodyMax)
-	}
-	m := &x.lines.Envelopes[0]
+	m := &x.lines.Envelopes[0] // package ndjson has refused several
 	size := len(m.Key) + len(m.Headers) + len(m.Value)
 	if int64(len(m.Value)) > limits.BodyMax || int64(size) > MessageBytesMax(limits.BodyMax, limits.HeadMax) {
 		return 0, problem.TooLarge.With("the message has %d bytes, and --body-bytes is %d", size, limits.BodyMax)

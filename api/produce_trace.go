@@ -16,7 +16,8 @@ func isNamed(name []byte, lower string) bool {
 // each line. Proxies add the context without the client knowing, so it must not cause a refusal.
 func (x *exchange) keepsTrace(headerBytes int) bool {
 	each := record.RecordHeaderBytes + record.DelayBytes + len(x.args.key) + headerBytes
-	return int64(len(x.body)+x.lines.Count*each) <= 2*x.conn.loop.server.options.HTTP.BodyMax || // see FrameBytesMax
+	size := max(len(x.body), len(x.lines.Converted)) + x.lines.Count*each
+	return int64(size) <= 2*x.conn.loop.server.options.HTTP.BodyMax || // see FrameBytesMax
 		listHas(x.args.headers, []byte(traceParent)) || listHas(x.args.headers, []byte(traceState))
 }
 

@@ -32,4 +32,5 @@ func TestTraceContextNeverMakesABatchTooLarge(t *testing.T) {
 	f.expect(200, "POST", path, body, fields...)
 	f.answersWith("GET /broker/consume/t/g/0?limit=1", 200, `"headers":{"Own":"1"}`)
 	f.expect(413, "POST", path+"&keep_headers=traceparent", body, fields...)
+	f.expect(200, "POST", path+"&format=csv", strings.Repeat("a", 250)+"\n"+body[:2*28_000], fields...)
 }

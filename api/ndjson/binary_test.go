@@ -9,7 +9,7 @@ import (
 func mustAgree(t *testing.T, body []byte) bool {
 	got, ok := readBinary(body)
 	if ok {
-		want, err := Read(append([]byte(" "), body...), true) // The space rules out the shortcut.
+		want, err := Read(append([]byte(" "), body...), true, len(body)+1) // The space rules out the shortcut.
 		if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Fatalf("%q: %+v, want %+v, %v", body, got, want, err)
 		}

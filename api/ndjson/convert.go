@@ -32,16 +32,21 @@ func Convert(body []byte, o fileformat.Options, envelope bool, bytesMax int) (fo
 	var warnings []string
 	warn := func(w string) { warnings = append(warnings, w) }
 	o.BytesMax = len(body) + 1
-	err = fileformat.Scan(bytes.NewReader(body), o, warn, func(number int, message []byte) error {
+	err = fileformat.Scan(bytes.NewReader(body), o, warn, func(_ int, message []byte) error {
 		if found.Count++; found.Count > linesMax || !envelope && len(found.Converted)+len(message) > bytesMax {
 			return errTooLarge
 		}
-		if envelope {
-			return found.addEnvelope(number, message)
+		if !envelope {
+			found.Converted = append(append(found.Converted, message...), '\n')
 		}
-		found.Converted = append(append(found.Converted, message...), '\n')
 		return nil
 	})
+	if err == nil && envelope { // which have only been counted
+		if err = found.allocateEnvelopes(body, bytesMax); err != nil {
+			return Lines{}, err
+		}
+		err = fileformat.Scan(bytes.NewReader(body), o, func(string) {}, found.addEnvelope)
+	}
 	switch {
 	case err == errTooLarge:
 		return Lines{}, problem.TooLarge.With("the body makes more than %d bytes or %d messages; "+

@@ -35,9 +35,9 @@ type Lines struct {
 	keyed     bool            // one has a key
 }
 
-// Read checks the lines of a body and decodes them if they are envelopes.
-func Read(body []byte, envelope bool) (found Lines, err error) {
-	if envelope {
+// Read checks the lines of a body and decodes them if they are envelopes. Only a single one may exceed bytesMax.
+func Read(body []byte, envelope bool, bytesMax int) (found Lines, err error) {
+	if envelope && len(body) <= bytesMax {
 		if found, ok := readBinary(body); ok {
 			return found, nil
 		}
@@ -46,7 +46,7 @@ func Read(body []byte, envelope bool) (found Lines, err error) {
 		return Lines{}, cmp.Or(refuseContainer(body), err)
 	}
 	if envelope {
-		err = found.readEnvelopes(body)
+		err = found.readEnvelopes(body, bytesMax)
 		return found, err
 	}
 	if first, _ := Next(body); found.Count == 1 && first[jsonscan.SkipSpace(first, 0)] == '[' {
@@ -132,7 +132,20 @@ func checkLines(body []byte) (n int, err error) {
 	return n, nil
 }
 
-func (l *Lines) readEnvelopes(body []byte) error {
+// allocateEnvelopes makes room for those that were counted. Small ones take ten times their text, so a small server
+// can afford neither to grow the slice nor to decode a body that it will refuse.
+func (l *Lines) allocateEnvelopes(body []byte, bytesMax int) error {
+	if l.Count > 1 && len(body) > bytesMax {
+		return problem.TooLarge.With("only a single envelope may exceed %d bytes; split the lines", bytesMax)
+	}
+	l.Envelopes = make([]record.Record, 0, min(l.Count, len(body)/len(`{"value":1}`)))
+	return nil
+}
+
+func (l *Lines) readEnvelopes(body []byte, bytesMax int) error {
+	if err := l.allocateEnvelopes(body, bytesMax); err != nil {
+		return err
+	}
 	for number, line := range numbered(body) {
 		if err := l.addEnvelope(number, line); err != nil {
 			return wire.ErrBadNDJSON.With("%v%s; nothing was appended", err, advice(body, fileformat.Options{}))

@@ -34,7 +34,7 @@ func TestRandomMessagesComeBackFromEnvelopes(t *testing.T) {
 		pg := Page{Source: Source{Style: Style{Base64: i%2 == 0}}}
 		pg.namePartition()
 		line := pg.appendMessage(nil, 0, &m)
-		lines, err := ndjson.Read(line, true)
+		lines, err := ndjson.Read(line, true, len(line))
 		if err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
