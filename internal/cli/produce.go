@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +22,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ayder/internal/fileformat"
+	"ayder/internal/jsonscan"
 )
 
 var produceCommands = []command{
@@ -61,6 +61,7 @@ type producer struct {
 	full      bool        // batches wait until they are full
 	rocket    atomic.Bool // the topic takes no idempotency keys; several workers find out
 	print     sync.Mutex  // one answer at a time
+	warned    sync.Once
 
 	partitions uint64    // of the topic; 0: the server has not said
 	counted    time.Time // when it was asked
@@ -364,6 +365,7 @@ func (p *producer) call(action string, body []byte, where url.Values) call {
 type produced struct {
 	Count     int
 	Duplicate bool
+	Warning   string
 }
 
 // count adds a message to the totals. Under a random prefix, a duplicate is this run's own retry.
@@ -375,7 +377,7 @@ func (p *producer) count(stored produced, value []byte) {
 	}
 }
 
-// request returns what is stored under id, and prints the answer if the user wants them.
+// request returns what is stored under id.
 func (p *producer) request(q call, id string) (stored produced, err error) {
 	body, err := p.once(q, id)
 	// The topic was recreated with fewer partitions. Any will do, except for envelopes, which were placed by key.
@@ -387,10 +389,18 @@ func (p *producer) request(q call, id string) (stored produced, err error) {
 	if err != nil {
 		return stored, err
 	}
+	return p.answered(body)
+}
+
+// answered reads the response to an append, and prints it if the user wants them.
+func (p *producer) answered(body []byte) (stored produced, err error) {
 	if err = decode(body, &stored); err == nil && p.s.json {
 		p.print.Lock()
 		defer p.print.Unlock()
 		err = p.s.printJSON(body)
+	}
+	if p.envelope && stored.Warning != "" { // other warnings are about the format, which one batch does not show
+		p.warned.Do(func() { p.p.notice("warning: " + stored.Warning) })
 	}
 	stored.Count = max(stored.Count, 1) // the response to a single message has none
 	return stored, err
@@ -414,9 +424,9 @@ func (p *producer) once(q call, id string) ([]byte, error) {
 // appendEnvelope wraps any bytes as a line of produce-ndjson with envelope=1.
 func appendEnvelope(b, value []byte) []byte {
 	if utf8.Valid(value) {
-		text, err := json.Marshal(string(value))
-		if err == nil {
-			return append(append(append(b, `{"value":`...), text...), '}')
+		text := append(jsonscan.AppendString(append(b, `{"value":`...), value), '}')
+		if len(text)-len(b) <= len(`{"value":""}`)+2*len(value) { // which is what the server allows for escapes
+			return text
 		}
 	}
 	b = append(b, `{"value_b64":"`...)

@@ -2,9 +2,11 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"hash/crc64"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -126,7 +128,7 @@ func (r *resumer) take(line []byte, number int) error {
 	}
 	partition, err := r.place(line)
 	if err != nil {
-		return fmt.Errorf("%s %d of the input: %w", r.unit(), number, err)
+		return cmp.Or(r.flush(), fmt.Errorf("%s %d of the input: %w", r.unit(), number, err))
 	}
 	s := r.shares[partition]
 	if s == nil {
@@ -186,7 +188,8 @@ func (r *resumer) flush() error {
 	for _, s := range r.waiting {
 		for most := len(s.unsent); len(s.unsent) > 0; {
 			piece := s.unsent[:min(most, len(s.unsent))]
-			if err := r.send(s, piece); len(piece) > 1 && (tooLarge(err) || refusal(err).Code == "bad_ndjson") {
+			err := r.send(s, piece)
+			if len(piece) > 1 && (tooLarge(err) || refusal(err).Status == http.StatusBadRequest) {
 				most = (len(piece) + 1) / 2
 			} else if err != nil {
 				return fmt.Errorf("from %s %d of the input: %w; the same command goes on from what is stored",
@@ -219,8 +222,8 @@ func (r *resumer) send(s *share, piece []markedLine) error {
 	answer, err := r.s.finish(q)
 	if refusal(err).Code == "position_mismatch" {
 		done, err = r.storedMeanwhile(s, err)
-	} else if err == nil && r.s.json {
-		err = r.s.printJSON(answer)
+	} else if err == nil {
+		_, err = r.answered(answer)
 	}
 	if err != nil {
 		return err

@@ -20,6 +20,8 @@ type table struct {
 	cells     [][]byte // of the last row
 	columns   []column // up to the last that has a name; nil until the header is read
 	header    int      // its line
+	headerRow string   // without its line end
+	doubted   bool     // there was a warning about a row
 }
 
 var errOpenQuote = errors.New("has a quote that is not closed")
@@ -44,14 +46,31 @@ func (s *scanner) cutRow(data []byte, atEOF bool) (n int, message []byte, err er
 		err = textfile.ErrNotUTF8
 	case !slices.ContainsFunc(t.cells, func(cell []byte) bool { return len(cell) > 0 }):
 	case t.columns != nil:
+		s.doubtRow(bytes.TrimRight(row, "\r\n"))
 		message, err = s.object()
 	case bytes.HasPrefix(row, []byte("sep=")) && len(bytes.TrimRight(row, "\r\n")) == len("sep=;"): // as for Excel
 		t.separator = row[len("sep=")]
 	default:
-		t.separator, t.header = separator, s.line
+		t.separator, t.header, t.headerRow = separator, s.line, string(bytes.TrimRight(row, "\r\n"))
 		err = s.readHeader()
 	}
 	return n, message, err
+}
+
+// doubtRow warns of the first row that is valid, but probably not meant as one. Many programs write tabs without any
+// rule for quotes.
+func (s *scanner) doubtRow(row []byte) {
+	holdsRows := func(cell []byte) bool { return lineEnds(cell) > 0 && bytes.IndexByte(cell, '\t') >= 0 }
+	switch t := &s.table; {
+	case t.doubted:
+	case string(row) == t.headerRow:
+		t.doubted = true
+		s.warn(fmt.Sprintf("line %d repeats the header, and is stored as a row; do not join CSV files", s.line))
+	case t.separator == '\t' && lineEnds(row) > 0 && slices.ContainsFunc(t.cells, holdsRows):
+		t.doubted = true
+		s.warn(fmt.Sprintf("line %d has a quote that joins it with the next; if those are separate rows, "+
+			"double the quote and put its cell in quotes", s.line))
+	}
 }
 
 func isLineEnd(c byte) bool { return c == '\n' || c == '\r' }

@@ -114,6 +114,8 @@ func TestWhatIsDoubtfulGetsOneWarning(t *testing.T) {
 		{CSV, "a\tb\n1,5\tx\n", `"1,5" in line 2 is stored as text`},
 		{CSV, "a\n$1\n$2\n", `"$1" in line 2`},
 		{CSV, "[1]", "--format json"},
+		{CSV, ",b\nx,y\n\uFEFF,b\nx,y\n,b\n", "line 3 repeats the header"},
+		{CSV, "a\tb\n\"\t1\n\"\t2\n\"\t3\n\"\t4\n", "line 2 has a quote that joins"},
 		{CSV, "1,x\n2,y\n", "line 1 is taken for the header"},
 	} {
 		_, got, err := scan(strings.NewReader(c.input), Options{Format: c.format, Flags: true})

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -104,6 +106,37 @@ func TestResumeTellsAGrownInputFromAChangedOne(t *testing.T) {
 	mustSay(t, addr, fmt.Sprintf(mendable, "valeu"), "produce e --resume r --envelope", 1, "from line 2 of")
 	mustSay(t, addr, fmt.Sprintf(mendable, "value"), "produce e --resume r --envelope", 0, "skipped")
 	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "e"), "1\n2\n3\n")
+}
+
+func TestResumeStoresWhatIsBeforeABadLine(t *testing.T) {
+	t.Parallel()
+	addr := servertest.Start(t, servertest.Options{Args: []string{"--partitions=1"}}).Addr
+	clitest.Must(t, addr, "", "topic", "create", "compacted", "--compact")
+	for command, bad := range map[string]string{
+		"keyed --key-separator :": "x", "envelopes --envelope": `{"key":1}`, "compacted --envelope": `{"value":1}`,
+	} {
+		file := filepath.Join(t.TempDir(), "input") // which, unlike a pipe, is sure to make one batch
+		if err := os.WriteFile(file, []byte(`{"key":"a","value":1}`+"\n"+bad+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		mustSay(t, addr, "", "produce "+command+" --resume r "+file, 1, "appended 1 ", "line 2 of the input")
+	}
+}
+
+func TestResumeTakesTheLargestMessage(t *testing.T) {
+	t.Parallel()
+	addr := servertest.Start(t, servertest.Options{Args: []string{"--body-bytes=64KiB"}}).Addr
+	lines := strings.Repeat("<", 64<<10) + "\n" + strings.Repeat("\x01", 64<<10) + "\n"
+	mustSay(t, addr, lines, "produce t --resume r", 0, "appended 2 ")
+	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), lines)
+}
+
+func TestClientPassesOnWarningsAboutEnvelopes(t *testing.T) {
+	t.Parallel()
+	addr := servertest.Start(t, servertest.Options{}).Addr
+	for _, flags := range []string{"", "--resume r"} {
+		mustSay(t, addr, `{"value":1,"deliver_at_ms":1798221600}`, "produce t --envelope "+flags, 0, "not seconds")
+	}
 }
 
 func TestResumeOutlivesAFailOverBehindAFollower(t *testing.T) {

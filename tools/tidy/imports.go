@@ -27,7 +27,7 @@ var arrows = map[string][]string{
 	},
 	"internal/cli": {
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
-		"internal/fileformat",
+		"internal/fileformat", "internal/jsonscan",
 		"broker", // for the partition of a key, the length of a reason, and the fields of a schedule
 		"link",   // for the fields of a link
 	},
