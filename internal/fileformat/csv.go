@@ -66,6 +66,9 @@ func (s *scanner) doubtRow(row []byte) {
 	case string(row) == t.headerRow:
 		t.doubted = true
 		s.warn(fmt.Sprintf("line %d repeats the header, and is stored as a row; do not join CSV files", s.line))
+	case bytes.EqualFold(t.cells[0], []byte("total")), bytes.EqualFold(t.cells[0], []byte("grand total")):
+		t.doubted = true
+		s.warn(fmt.Sprintf("line %d looks like a row of totals, and is stored like any other", s.line))
 	case t.separator == '\t' && lineEnds(row) > 0 && slices.ContainsFunc(t.cells, holdsRows):
 		t.doubted = true
 		s.warn(fmt.Sprintf("line %d has a quote that joins it with the next; if those are separate rows, "+

@@ -113,6 +113,7 @@ func TestWhatIsDoubtfulGetsOneWarning(t *testing.T) {
 		{CSV, "a;b\n1.234;x\n2.345;y\n", "1.234 in line 2, which is read as a fraction"},
 		{CSV, "a\tb\n1,5\tx\n", `"1,5" in line 2 is stored as text`},
 		{CSV, "a\n$1\n$2\n", `"$1" in line 2`},
+		{CSV, "a,b\nx,1\nTotal,1\n", "line 3 looks like a row of totals"},
 		{CSV, "[1]", "--format json"},
 		{CSV, ",b\nx,y\n\uFEFF,b\nx,y\n,b\n", "line 3 repeats the header"},
 		{CSV, "a\tb\n\"\t1\n\"\t2\n\"\t3\n\"\t4\n", "line 2 has a quote that joins"},
