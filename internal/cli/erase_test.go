@@ -33,6 +33,7 @@ func TestEraseGoesByTheLastLine(t *testing.T) {
 	for first, want := range map[string]string{
 		complete: complete,
 		"":       complete,
+		`{"ok":`: complete,
 		`{"ok":false,"error":"erase_unfinished","message":"try again"}`: complete,
 		`{"ok":false,"error":"disk_full","message":"no room"}`:          "no room",
 	} {
