@@ -31,7 +31,7 @@ type Options struct {
 	// Timeout is how long a server may be silent before the next is tried. The default is 10 seconds. It grows if all
 	// are slow, and a last attempt gets RetryFor plus 30 seconds. To limit a whole call, use its context.
 	Timeout time.Duration
-	// FailFast makes reads fail at once if every server is unreachable, until one has responded.
+	// FailFast makes reads fail at once if every server is down, until one has accepted a connection.
 	FailFast bool
 	// NoRedirects keeps requests to the listed servers. A redirect then leads to the next of them.
 	NoRedirects bool
@@ -49,7 +49,7 @@ type Client struct {
 	current atomic.Pointer[server]
 	checked atomic.Pointer[time.Time] // when preferLeader last ran
 	lag     atomic.Int64              // how long the last good response took to begin, as a time.Duration
-	reached atomic.Bool               // some server has responded
+	reached atomic.Bool               // some server has accepted a connection
 	rockets sync.Map                  // the names of topics that refuse idempotency keys
 }
 
@@ -76,6 +76,7 @@ func New(servers string, o Options) (*Client, error) {
 		c.transport = &http.Transport{
 			DialContext: (&net.Dialer{Timeout: timeoutDefault}).DialContext, TLSClientConfig: o.TLS,
 			MaxIdleConnsPerHost: idleConnsMax, IdleConnTimeout: idleConnTime,
+			TLSHandshakeTimeout: lastTimeout, // A handshake outlives the request that began it.
 		}
 	}
 	return c, nil
@@ -158,6 +159,9 @@ func (c *Client) DoJSON(ctx context.Context, q Request, result any) error {
 		return err
 	}
 	if err := json.Unmarshal(r.Body, result); err != nil {
+		if q.writes() {
+			err = fmt.Errorf("%w; %w", err, ErrUncertain)
+		}
 		return fmt.Errorf("decode the response of %s: %w", q.Path, err)
 	}
 	return nil

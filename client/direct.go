@@ -38,6 +38,7 @@ func (c *Client) sendDirect(ctx context.Context, s *server, q *Request, uri stri
 		if conn, err = c.connect(ctx, s); err != nil {
 			return nil, attemptError(ctx, s.Host, err, false)
 		}
+		c.reached.Store(true)
 	}
 	_ = conn.SetDeadline(time.Time{})
 	stop := context.AfterFunc(ctx, func() { conn.Close() })

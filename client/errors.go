@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 )
 
 // Failures of the network, for errors.Is.
@@ -91,15 +92,17 @@ func classify(err error) (temporary, uncertain bool) {
 		cut := errors.Is(err, io.ErrUnexpectedEOF)
 		return cut, cut
 	}
+	// A batch for several partitions can be refused halfway with any code, and only the message says so.
+	partly := strings.Contains(e.Message, "may have been stored")
 	switch e.Status {
 	case http.StatusTemporaryRedirect, http.StatusTooManyRequests:
-		return true, false
+		return true, partly
 	case http.StatusServiceUnavailable: // Some proxies say this after they have passed the request on.
-		return true, e.Code == "leadership_lost" || e.Code == ""
+		return true, partly || e.Code == "leadership_lost" || e.Code == ""
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
 		return true, true
 	case http.StatusInternalServerError:
 		return false, true
 	}
-	return false, false
+	return false, partly
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"iter"
 	"net/url"
 	"strconv"
@@ -27,6 +28,7 @@ type Group struct {
 // A message counts as handled when the loop asks for the next. Handled messages are committed after each page, and
 // when the loop ends. So if the body breaks, returns or panics, its message is delivered again; to stop after a
 // message, cancel ctx. The body may take any time, because the session is renewed in the background.
+// If the commit after the end of ctx fails, the loop gets that error.
 func (c *Client) Consume(ctx context.Context, g Group) iter.Seq2[Record, error] {
 	return iterate(ctx, func(yield func(Record) bool) error {
 		m := member{client: c, Group: g, path: "/broker/groups/" + url.PathEscape(g.Name)}
@@ -134,7 +136,11 @@ func (m *member) commit(ctx context.Context, next map[topicPartition]uint64) err
 		offsets = append(offsets, object{"topic": p.topic, "partition": p.partition, "offset": offset})
 	}
 	body := object{"member": m.Member, "generation": m.generation, "offsets": offsets}
-	return m.client.post(ctx, m.path+"/commit", body, nil)
+	err := m.client.post(ctx, m.path+"/commit", body, nil)
+	if err != nil && ctx.Err() != nil { // This must not pass for the quiet end that the caller has asked for.
+		return fmt.Errorf("the last commit was not confirmed within %v; %w", cleanupTimeout, ErrUncertain)
+	}
+	return err
 }
 
 // outlast returns a context that ends d after ctx, or d from now if ctx has ended already.

@@ -12,9 +12,10 @@ import (
 // server is one of the addresses that the client was given.
 type server struct {
 	*url.URL
-	idle  chan *directConn
-	next  *server
-	alive atomic.Bool // it has responded since it last failed
+	idle       chan *directConn
+	next       *server
+	alive      atomic.Bool // it has responded since it last failed
+	rechecking atomic.Bool
 
 	probing  chan struct{} // a lock, held during a probe, so that the requests that wait for this server share it
 	probedAt time.Time
@@ -28,6 +29,33 @@ func (c *Client) leave(s *server) {
 	if c.current.CompareAndSwap(s, s.next) {
 		c.checked.Store(nil)
 	}
+}
+
+// checkHealth returns an error unless s responds within limit.
+func (c *Client) checkHealth(ctx context.Context, s *server, limit time.Duration) error {
+	w := c.watch(ctx, s, 0, 0, limit)
+	defer w.stop()
+	_, err := c.status(w.ctx, s, "/health")
+	if err == nil {
+		s.alive.Store(true)
+	}
+	return err
+}
+
+// recheck looks into s in the background after a caller has stopped waiting for it. Otherwise calls that always end
+// before their watchdogs act would stay with a dead server for good.
+func (c *Client) recheck(s *server) {
+	if len(c.servers) == 1 || s.rechecking.Swap(true) {
+		return
+	}
+	go func() {
+		defer s.rechecking.Store(false)
+		if leader, _ := c.successor(s); leader != nil {
+			c.current.CompareAndSwap(s, leader)
+		} else if c.checkHealth(context.Background(), s, c.options.Timeout/healthShare) != nil {
+			c.leave(s)
+		}
+	}()
 }
 
 // prefer switches from s to the server of a URL, if that is listed.

@@ -34,7 +34,8 @@ const (
 	pollWait          = 3 * time.Second // a failover can go unnoticed for this long
 	sessionDefault    = 10 * time.Second
 	leaseDefault      = 30 * time.Second
-	renewals          = 3                // per session or lease
-	cleanupTimeout    = 5 * time.Second  // for the last commit or verdict, after the context has ended
-	streamHeartbeat   = 15 * time.Second // of the server's event streams
+	renewals          = 3                      // per session or lease
+	cleanupTimeout    = 5 * time.Second        // for the last commit or verdict, after the context has ended
+	takeGrace         = 250 * time.Millisecond // for jobs that are on their way when a worker stops
+	streamHeartbeat   = 15 * time.Second       // of the server's event streams
 )

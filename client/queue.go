@@ -37,14 +37,18 @@ type Job struct {
 func (c *Client) Work(ctx context.Context, q Queue, run func(context.Context, Job) error) error {
 	q.Lease = positiveOr(q.Lease, leaseDefault)
 	path := "/broker/queues/" + url.PathEscape(q.Topic) + "/" + url.PathEscape(q.Group) + "/"
-	w := worker{Queue: q, client: c, path: path, run: run}
+	w := worker{Queue: q, client: c, path: path, run: run, lastTake: make(chan struct{})}
 	working, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var jobs sync.WaitGroup
 	busy := make(chan struct{}, max(1, q.Concurrency))
 	for working.Err() == nil {
-		busy <- struct{}{} // Only jobs that can start are taken, so that none waits here while another worker is free.
-		<-busy
+		select { // Only jobs that can start are taken, so that none waits here while another worker is free.
+		case busy <- struct{}{}:
+			<-busy
+		case <-working.Done():
+			continue
+		}
 		taken, err := w.take(working, cap(busy)-len(busy))
 		if err != nil {
 			stop(fmt.Errorf("take jobs: %w", err))
@@ -59,6 +63,7 @@ func (c *Client) Work(ctx context.Context, q Queue, run func(context.Context, Jo
 			})
 		}
 	}
+	close(w.lastTake)
 	if jobs.Wait(); ctx.Err() != nil {
 		return nil
 	}
@@ -70,10 +75,15 @@ type worker struct {
 	client *Client
 	path   string
 	run    func(context.Context, Job) error
+
+	lastTake chan struct{} // closed when it has ended, so that it cannot get the jobs that are released
 }
 
-// take may be repeated: the jobs of a lost response come back when their lease ends.
+// take may be repeated: the jobs of a lost response come back when their lease ends. That uses an attempt, so it
+// does not hang up as soon as ctx ends.
 func (w *worker) take(ctx context.Context, limit int) ([]envelope, error) {
+	ctx, cancel := outlast(ctx, takeGrace)
+	defer cancel()
 	q := pollRequest(w.path + "take")
 	q.Method, q.Idempotent = http.MethodPost, true
 	q.Query.Set("limit", strconv.Itoa(min(limit, pageMessages)))
@@ -89,7 +99,10 @@ func (w *worker) handle(ctx context.Context, e *envelope) error {
 	defer lose(nil)
 	leased, done := context.WithCancel(context.WithoutCancel(ctx))
 	go w.renew(leased, e.Receipt, lose)
-	err := w.run(running, Job{e.record(w.Topic), e.Attempt})
+	err := ctx.Err()
+	if err == nil {
+		err = w.run(running, Job{e.record(w.Topic), e.Attempt})
+	}
 	done()
 
 	settling, cancel := outlast(ctx, cleanupTimeout)
@@ -101,6 +114,7 @@ func (w *worker) handle(ctx context.Context, e *envelope) error {
 	case errors.Is(err, ErrReject):
 		verdict = "reject"
 	case ctx.Err() != nil:
+		<-w.lastTake
 		return w.settle(settling, "release", e.Receipt, url.Values{})
 	}
 	return w.settle(settling, verdict, e.Receipt, url.Values{"reason": {fmt.Sprintf("%.*s", reasonMax, err)}})

@@ -51,19 +51,16 @@ type retrier struct {
 func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Response) error) error {
 	q, o := r.request, &r.options
 	if len(r.servers) > 1 && !s.alive.Load() && q.begun == nil {
-		w := r.watch(ctx, s, 0, r.timeout(o.Timeout/healthShare, 0))
-		_, err := r.status(w.ctx, s, "/health")
-		if w.stop(); err != nil {
+		if err := r.checkHealth(ctx, s, r.timeout(o.Timeout/healthShare, 0)); err != nil {
 			return netError{error: err}
 		}
-		s.alive.Store(true)
 	}
 	extra := q.Wait + time.Duration(len(q.Body)/uploadRateMin)*time.Second
-	limit := r.timeout(o.Timeout, extra)
-	if !q.repeatable() {
-		limit = r.lastTimeout() + extra
+	least, limit := extra, r.timeout(o.Timeout, extra)
+	if !q.repeatable() { // There is no second attempt, and a follower that only stalls will still pass it on.
+		least, limit = o.Timeout+extra, r.lastTimeout()+extra
 	}
-	w, start := r.watch(ctx, s, extra, limit), time.Now()
+	w, start := r.watch(ctx, s, extra, least, limit), time.Now()
 	defer w.stop()
 	resp, err := r.follow(w, q, s)
 	if err != nil {
@@ -98,6 +95,7 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 		r.uncertainAt = time.Now().Round(0) // by the wall clock, which also runs while this machine sleeps
 	}
 	if ctx.Err() != nil {
+		r.recheck(s)
 		return false
 	}
 	if r.last == nil {
@@ -112,7 +110,7 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 		return false
 	case errors.Is(err, ErrTimeout):
 		r.timeouts++
-	case errors.Is(err, ErrUnreachable) && r.options.FailFast && !q.writes() && !r.reached.Load():
+	case isDown(err) && r.options.FailFast && !q.writes() && !r.reached.Load():
 		r.unreachable++
 		return r.unreachable < len(r.servers)
 	}

@@ -33,7 +33,6 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 		if err != nil {
 			return nil, err
 		}
-		c.reached.Store(true)
 		if resp.Body = w.guard(resp.Body); resp.StatusCode < 300 {
 			if redirects > 0 {
 				c.prefer(s, target)
@@ -68,9 +67,13 @@ func (c *Client) send(ctx context.Context, q *Request, target string) (*http.Res
 	req.Header["Ayder-Compat"] = []string{"off"} // Under AYDER_COMPAT=c some refusals have the status 200.
 	maps.Copy(req.Header, q.Header)
 	resp, err := c.transport.RoundTrip(req)
+	_, traced := c.transport.(*http.Transport) // Another kind may connect without saying so.
+	sent := connected.Load() || !traced && !isDial(err)
+	if sent {
+		c.reached.Store(true)
+	}
 	if err != nil {
-		_, traced := c.transport.(*http.Transport) // Another kind may connect without saying so.
-		return nil, attemptError(ctx, req.URL.Host, err, connected.Load() || !traced && !isDial(err))
+		return nil, attemptError(ctx, req.URL.Host, err, sent)
 	}
 	return resp, nil
 }
@@ -91,6 +94,12 @@ func attemptError(ctx context.Context, host string, err error, sent bool) error 
 func isDial(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial"
+}
+
+// isDown reports whether a server is not there, as opposed to a hitch in the network or in DNS.
+func isDown(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial" && !op.Timeout() && !op.Temporary()
 }
 
 // status asks s once, for only the status of the response.

@@ -20,14 +20,15 @@ type watchdog struct {
 	ctx      context.Context // of the attempt
 	cancel   context.CancelCauseFunc
 	patience time.Duration // before it asks around
+	least    time.Duration // before it gives up because another server leads
 	limit    time.Duration
 	timer    *time.Timer
 	since    atomic.Pointer[time.Time] // the start of the silence; nil while the caller is not waiting
 }
 
 // watch starts a watchdog for an attempt that is expected to be silent for some time, and may be so up to limit.
-func (c *Client) watch(ctx context.Context, s *server, expected, limit time.Duration) *watchdog {
-	w := &watchdog{client: c, server: s, patience: limit, limit: limit}
+func (c *Client) watch(ctx context.Context, s *server, expected, least, limit time.Duration) *watchdog {
+	w := &watchdog{client: c, server: s, patience: limit, least: least, limit: limit}
 	if len(c.servers) > 1 {
 		w.patience = min(limit, expected+suspectAfter)
 	}
@@ -50,6 +51,7 @@ func (w *watchdog) investigate() {
 	}
 	giveUp := func(why string) {
 		if w.since.Load() == since && w.ctx.Err() == nil {
+			w.server.alive.Store(false)
 			c.Close() // Its other connections are probably dead too.
 			w.cancel(fmt.Errorf("%w at %s %s", ErrTimeout, w.server.Host, why))
 		}
@@ -60,7 +62,9 @@ func (w *watchdog) investigate() {
 		if len(c.servers) > 1 {
 			if leader, silent := c.successor(w.server); silent {
 				c.current.CompareAndSwap(w.server, leader)
-				giveUp("while " + leader.Host + " leads")
+				if time.Since(*since) >= w.least {
+					giveUp("while " + leader.Host + " leads")
+				}
 			}
 		}
 		sleep(w.ctx, probeGrace+(time.Since(*since)-w.patience)/8)

@@ -56,7 +56,7 @@ func (c *Client) Do(ctx context.Context, method, target string, body []byte) (r 
 }
 
 // Try asks one node, following redirects. Anything but a final response is an error: the request may or may not have
-// taken effect, and the next one goes to another node.
+// taken effect. The next one goes to another node, unless this one was refused for a limit or a lack of space.
 func (c *Client) Try(method, target string, body []byte) (testkit.Response, error) {
 	addrs := c.cluster.Addrs()
 	first := c.first % len(addrs)
