@@ -22,6 +22,7 @@ func TestADirectConnectionIsReusedUnlessItsRequestWasAbandoned(t *testing.T) {
 		if len(body) == 0 {
 			abandon()
 			<-r.Context().Done()
+			panic(http.ErrAbortHandler) // TLS announces a close first, so a response could still arrive.
 		}
 		first, _ := seen.LoadOrStore(r.RemoteAddr, body)
 		fmt.Fprintf(w, `{"ok":true,"offset":%s,"partition":0}`, first)
