@@ -203,6 +203,12 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 	if s.blind {
 		return true, nil
 	}
+	// A summary's gaps count as messages, or those of one member could hide the dead of another.
+	if y := s.summary.Load(); y != nil && e.Only != nil && !slices.ContainsFunc(y.Runs, func(r format.Run) bool {
+		return e.Only(r.Stream, Usage{First: r.First, Next: r.Next, Messages: r.Next - r.First})
+	}) {
+		return false, nil
+	}
 	sealed := l.sealedAt(s.First) == s
 	runs, err := l.table(s)
 	if err != nil {

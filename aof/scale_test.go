@@ -1,12 +1,14 @@
 package aof_test
 
 import (
+	"errors"
 	"runtime"
 	"testing"
 	"time"
 
 	"ayder/aof"
 	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
@@ -84,6 +86,20 @@ func writeWide(t *testing.T, o aof.Options, segments, partitions int) {
 	l.Step()
 	mustEqual(t, l.Segments(), segments)
 	testkit.Must(t, l.Close())
+}
+
+func TestTheSidecarOfAnotherSegmentIsUnmapped(t *testing.T) {
+	fs := &countingFS{FS: aof.OS()}
+	o := aof.Options{Dir: t.TempDir(), FS: fs, SegmentBytes: 68 << 10, TailBytes: 1}
+	o.Manual()
+	writeWide(t, o, 3, 1000)
+	o.ReplayAfter = 3
+	l, err := aof.Open(o, nil)
+	testkit.Must(t, err)
+	testkit.Must(t, fs.Rename(format.SidecarPath(o.Dir, 2), format.SidecarPath(o.Dir, 1)))
+	_, err = l.ReadFrame(1, nil)
+	testkit.Must(t, errors.Join(err, l.Close()))
+	mustEqual(t, fs.mapped, 0)
 }
 
 // allButOneIn has every so many messages of partition 0 dead, as keys die all over a log.

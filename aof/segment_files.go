@@ -177,7 +177,9 @@ func (sf *segmentFiles) sidecar(s *segment) (*format.Sidecar, error) {
 	}
 	c, err := format.ReadSidecar(sf.fs, format.SidecarPath(sf.dir, s.First))
 	if err == nil {
-		err = c.Matches(s.Segment)
+		if err = c.Matches(s.Segment); err != nil {
+			c.Close()
+		}
 	}
 	if d := s.damage.Load(); err != nil && d != nil {
 		return nil, d // reading it all again would not help

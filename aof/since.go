@@ -81,7 +81,8 @@ func (sp span) olderThan(ms uint64) bool {
 
 func (s *segment) olderThan(ms uint64) bool {
 	before := s.allBeforeMs.Load()
-	return before != 0 && before <= min(ms, math.MaxUint64-1)
+	// A run that was made up may cover the offsets of a younger neighbour.
+	return before != 0 && before <= min(ms, math.MaxUint64-1) && s.tableLost.Load() == nil
 }
 
 // firstOffsetSince is the first offset of the run, which ends at next, whose frame is no older than sinceMs; next if

@@ -17,11 +17,13 @@ type summary struct {
 	*format.Summary
 	members []*segment
 	proxy   *segment // what the index knows instead of the members; it has the summary's runs, and no file
-	weights summaryWeights
+
+	weights, dryWeights summaryWeights
 }
 
 func newSummary(of *format.Summary, members []*segment) *summary {
 	y := &summary{Summary: of, members: slices.Clone(members), weights: allAlive(of.Totals)}
+	y.dryWeights = allAlive(of.Totals)
 	y.proxy = &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", members[0].First), proxyOf: y}
 	y.proxy.SetRuns(format.Table(of.Runs))
 	return y

@@ -79,6 +79,28 @@ func seekThroughSummaries(t *testing.T, prepare func(*rig)) {
 	}
 }
 
+// The first segment is known to be too old, but nothing says any more where it ends.
+func TestSeekingByTimeDoesNotPassLostTables(t *testing.T) {
+	r := newRig(t, func(o *aof.Options) { o.TailBytes = 1; o.Summaries(3) })
+	for ms := uint64(1); ms <= 50; ms++ {
+		r.timed(ms, slices.Repeat([]uint64{ms}, 15), nil)
+		r.log.Step()
+	}
+	r.cover()
+	r.reclaim(floors{}.live())
+	lost := r.log.Verifiable()[:2]
+	for _, first := range lost {
+		r.fs.Delete(r.segment(int(first)))
+		r.fs.Delete(r.sidecar(int(first)))
+	}
+	reader := r.log.NewReader()
+	defer reader.Close()
+	for range 2 {
+		_, err := reader.ReadSince(one, 0, r.next[one], lost[1], func(record.Section) bool { return false })
+		mustBe(t, err, aof.ErrDamaged)
+	}
+}
+
 func TestADamagedSummaryIsMadeAgain(t *testing.T) {
 	r := summarized(t)
 	sound, _ := r.fs.Get(r.summary(1))
@@ -151,9 +173,10 @@ func TestDamageUnderASummaryGoesOnceItIsDead(t *testing.T) {
 }
 
 // Both passes find as many dead bytes in the summary, but not in the same segments.
-func TestWhatADryPassTookForDeadIsNotDropped(t *testing.T) {
+func TestWhatAnEarlierPassTookForDeadIsNotDropped(t *testing.T) {
 	r := summarized(t)
-	_, err := r.log.Reclaim(floors{one: 3, two: 2}.live(), aof.ReclaimOptions{Dry: true})
+	allNeeded := aof.ReclaimOptions{Needed: func() uint64 { return 1 }, NeededBytes: 1 << 30}
+	_, err := r.log.Reclaim(floors{one: 3, two: 2}.live(), allNeeded)
 	testkit.Must(t, err)
 	r.reclaim(floors{one: 5}.live())
 	mustEqual(t, r.offsets(two), from(0, r.next[two]))
@@ -184,4 +207,19 @@ func TestReadersMissNothingWhileSummariesComeAndGo(t *testing.T) {
 	for floor := uint64(0); floor < r.next[one]; floor += 4 {
 		r.reclaim(floors{one: floor}.live())
 	}
+}
+
+func TestErasingOneStreamReadsNoTablesOfOthers(t *testing.T) {
+	r := summarized(t)
+	r.reclaim(floors{}.live()) // verifies the checkpoints
+	erase := func(dead floors) int {
+		only := func(s record.Stream, u aof.Usage) bool { return u.First < dead[s] }
+		n, _, err := r.log.Erase(aof.Erasure{Live: dead.live(), Only: only}, 30)
+		testkit.Must(t, err)
+		return n
+	}
+	before := r.fs.Traffic()
+	mustEqual(t, erase(floors{{Topic: 3}: 1}), 0)
+	mustEqual(t, r.fs.Traffic().Sub(before).ReadBytes, 0)
+	mustEqual(t, erase(floors{one: 4}), 2)
 }
