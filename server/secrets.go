@@ -33,8 +33,8 @@ type secrets struct {
 	push    *push.Service // has the signing key
 	links   *link.Service
 
-	mu           sync.Mutex // held for a reload, and for the next two
-	loaded, seen versions   // at the last reload, and at the last look
+	mu  sync.Mutex // held for a reload
+	all []*secret
 }
 
 // loadSecrets loads all but the certificates between nodes, which are added once Raft has started.
@@ -43,35 +43,37 @@ func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
 	if err := s.loadOutgoing(); err != nil {
 		return nil, SettingsError{err}
 	}
-	if s.loaded = s.look(); s.c.TLSCert != "" {
+	if s.all = s.list(); s.c.TLSCert != "" {
 		s.https, err = loadKeyPair(s.c.TLSCert, s.c.TLSKey)
 	}
 	return s, err
+}
+
+// list returns the secrets that come from files.
+func (s *secrets) list() (all []*secret) {
+	files := func(paths ...string) func() []string { return func() []string { return paths } }
+	add := func(used bool, name string, paths func() []string, load func() error) {
+		if used {
+			all = append(all, &secret{name: name, paths: paths, load: load, loaded: look(paths())})
+		}
+	}
+	c := s.c
+	add(c.BearerTokensFile != "", "tokens", files(c.BearerTokensFile), s.reloadTokens)
+	add(c.TLSCert != "", "certificate for clients", files(c.TLSCert, c.TLSKey),
+		func() error { return s.https.reload(s.clock.Now()) })
+	add(c.HA != nil && c.HA.TLS != nil, "certificates between nodes", files(c.HATLSCA, c.HATLSCert, c.HATLSKey),
+		func() error { return s.nodes.Reload() })
+	add(c.RemotesFile != "", "remotes", s.remotes.Paths, s.remotes.Reload)
+	add(c.SigningKeyFile != "", "signing key", files(c.SigningKeyFile), s.push.Reload)
+	return all
 }
 
 // reload reads everything again.
 func (s *secrets) reload() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reloadLocked()
-}
-
-func (s *secrets) reloadLocked() {
-	s.loaded = s.look()
-	if s.c.BearerTokensFile != "" {
-		s.logReload("tokens", s.reloadTokens())
-	}
-	if s.https != nil {
-		s.logReload("certificate for clients", s.https.reload(s.clock.Now()))
-	}
-	if s.nodes != nil {
-		s.logReload("certificates between nodes", s.nodes.Reload())
-	}
-	if s.c.RemotesFile != "" {
-		s.logReload("remotes", s.remotes.Reload())
-	}
-	if s.c.SigningKeyFile != "" {
-		s.logReload("signing key", s.push.Reload())
+	for _, one := range s.all {
+		s.logReload(one.name, one.reload())
 	}
 	s.warnOfExpiry()
 }

@@ -13,7 +13,7 @@ import (
 // further up the path, and network file systems have none.
 const watchEvery = 2 * time.Second
 
-// versions tells by path what files were like at some moment. Nil stands for one that is missing, or is a pipe.
+// versions tells by path what files were like at some moment. Nil stands for one that is missing.
 type versions map[string]os.FileInfo
 
 func (v versions) equal(w versions) bool {
@@ -23,36 +23,61 @@ func (v versions) equal(w versions) bool {
 	})
 }
 
-// look returns the versions of all files that a reload reads.
-func (s *secrets) look() versions {
-	c, found := s.c, versions{}
-	own := []string{c.BearerTokensFile, c.TLSCert, c.TLSKey, c.HATLSCA, c.HATLSCert, c.HATLSKey, c.SigningKeyFile}
-	for _, path := range append(own, s.remotes.Paths()...) {
-		if path == "" {
-			continue
-		}
-		found[path] = nil
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-			found[path] = info
+// look returns nil if one of the files is a pipe, which on a second read would be empty or would block.
+func look(paths []string) versions {
+	found := versions{}
+	for _, path := range paths {
+		if found[path], _ = os.Stat(path); found[path] != nil && !found[path].Mode().IsRegular() {
+			return nil
 		}
 	}
 	return found
 }
 
+// secret is what is reloaded as one, like a certificate with its key.
+type secret struct {
+	name  string
+	paths func() []string
+	load  func() error
+
+	loaded, seen versions // at the last reload, and at the last look
+	err          error    // of the last reload
+}
+
+func (s *secret) reload() error {
+	s.loaded = look(s.paths())
+	s.err = s.load()
+	return s.err
+}
+
+// settled reports whether this look agrees with the last. Until then a certificate may lack its key, or a token the
+// roles that restrict it.
+func (s *secret) settled() bool {
+	before := s.seen
+	s.seen = look(s.paths())
+	return s.seen != nil && s.seen.equal(before)
+}
+
 // watch reloads the files when they change, until ctx ends. It keeps real time, as those who write them do.
 func (s *secrets) watch(ctx context.Context) {
-	if len(s.look()) > 0 {
+	if len(s.all) > 0 {
 		clock.System{}.Every(ctx, watchEvery, s.reloadIfChanged)
 	}
 }
 
-// reloadIfChanged waits until two looks agree. Otherwise it could read a certificate without its key, or a token
-// without the roles that restrict it.
+// reloadIfChanged also retries a failed reload, quietly. Its cause may pass without a change to the file, as a lack of
+// descriptors does, and a revoked token would stay valid.
 func (s *secrets) reloadIfChanged(time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	before := s.seen
-	if s.seen = s.look(); s.seen.equal(before) && !s.seen.equal(s.loaded) {
-		s.reloadLocked()
+	for _, one := range s.all {
+		switch {
+		case !one.settled():
+		case !one.seen.equal(one.loaded):
+			s.logReload(one.name, one.reload())
+			s.warnOfExpiry()
+		case one.err != nil && one.reload() == nil:
+			s.logReload(one.name, nil)
+		}
 	}
 }

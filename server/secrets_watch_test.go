@@ -45,4 +45,17 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 	after(5, "remotes reloaded", 0)
 	write("late", "secret")
 	after(2, "remotes reloaded", 1)
+
+	s.all[0].load = func() error { return os.ErrPermission }
+	write("tokens", "new")
+	after(5, "reloaded", 1) // and the remotes are left alone
+	s.all[0].load = s.reloadTokens
+	after(5, "tokens reloaded", 1)
+}
+
+func TestOnlyRegularFilesAreWatched(t *testing.T) {
+	s := secret{paths: func() []string { return []string{"secrets.go", os.DevNull} }}
+	if s.settled() || s.settled() {
+		t.Error("a device would be read again")
+	}
 }
