@@ -75,7 +75,7 @@ func (i *identity) check(peer transport.Hello) error {
 
 func foreign(peer *transport.Hello) error {
 	return fmt.Errorf("node %q belongs to another cluster; if its directory was emptied by mistake, remove it here, "+
-		"start it empty without AYDER_HA_BOOTSTRAP_LEADER and add it again", peer.NodeID)
+		"start it empty without AYDER_HA_BOOTSTRAP_LEADER or AYDER_HA_FOUNDER, and add it again", peer.NodeID)
 }
 
 // recheck judges a peer by its cluster whenever it asks for something. A node that belongs nowhere will join the one

@@ -1,4 +1,4 @@
-# Three nodes behind http://ayder:1109. README.md says how to make their Secrets.
+# Three nodes behind http://ayder:1109. README.md says how to make their Secrets, and how to start them.
 apiVersion: v1
 kind: Service
 metadata:
@@ -73,7 +73,8 @@ spec:
             - {name: DOMAIN, value: ayder-nodes.$(NAMESPACE).svc}
             - {name: AYDER_HA_ENABLED, value: "1"}
             - {name: AYDER_HA_NODE_ID, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: AYDER_HA_FOUNDER, value: ayder-0}
+            - name: AYDER_HA_FOUNDER # only at first, so that a pod with a lost volume starts no second cluster
+              valueFrom: {configMapKeyRef: {name: ayder-founder, key: id, optional: true}}
             - name: AYDER_HA_NODES
               value: "ayder-0:ayder-0.$(DOMAIN):7000:50:1109,\
                 ayder-1:ayder-1.$(DOMAIN):7000:50:1109,\

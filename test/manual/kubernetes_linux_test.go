@@ -56,7 +56,10 @@ type container struct {
 	Args []string
 	Env  []struct {
 		Name, Value string
-		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
+		ValueFrom   struct {
+			FieldRef        struct{ FieldPath string }
+			ConfigMapKeyRef struct{ Name, Key string }
+		}
 	}
 	Ports []struct {
 		Name          string
@@ -82,7 +85,12 @@ type kubelet struct {
 
 // kubectl stands in for that program in the README. It lays a Secret out behind a link, as Kubernetes does.
 const kubectl = `kubectl() {
-	if [ "$1" = apply ]; then test -f "$manifests/$3"; return; fi
+	case "$1 $2" in
+	"apply -f") test -f "$manifests/$3"; return;;
+	"create configmap") pair=${4#--from-literal=}; mkdir "$3"; printf %s "${pair#*=}" > "$3/${pair%=*}"; return;;
+	"delete configmap") rm -r "$3"; return;;
+	"rollout status") return;;
+	esac
 	version=$(mktemp -d ./version.XXXXXX)
 	find "${5#--from-file=}" -type f -exec cp {} "$version" \;
 	ln -s "$version" next && mv -T next "$4"
@@ -153,6 +161,12 @@ func (k *kubelet) environment(pod int) (env []string) {
 	var earlier []string
 	for _, v := range k.Env {
 		value := cmp.Or(fields[v.ValueFrom.FieldRef.FieldPath], strings.NewReplacer(earlier...).Replace(v.Value))
+		if ref := v.ValueFrom.ConfigMapKeyRef; ref.Name != "" {
+			text, err := os.ReadFile(filepath.Join(k.dir, ref.Name, ref.Key))
+			if value = string(text); err != nil {
+				continue
+			}
+		}
 		earlier = append(earlier, "$("+v.Name+")", value)
 		if value = here.Replace(value); strings.HasPrefix(value, ":") {
 			value = podIP(pod) + value
@@ -206,6 +220,25 @@ func (k *kubelet) allServe(method, path string) {
 	}
 }
 
+// loseFirstVolume brings the founder back empty while the others are down, and then replaces it as the manual says.
+func (k *kubelet) loseFirstVolume() {
+	for _, p := range k.pods {
+		testkit.Must(k, p.Kill())
+	}
+	testkit.Must(k, os.RemoveAll(filepath.Join(k.dir, "data-"+k.name(0))))
+	for pod := range k.pods {
+		k.start(pod)
+	}
+	k.await(1, k.ReadinessProbe)
+	if k.ask(0, "http", "", "GET", k.ReadinessProbe.HTTPGet.Path).Status == 200 {
+		k.Error("the empty pod is ready")
+	}
+	k.shell(fmt.Sprintf(`export AYDER_SERVER=http://%s:%s AYDER_TOKEN=$(cat tokens)
+		retry() { for _ in $(seq 100); do ayder cluster "$@" && return; sleep 0.2; done; false; }
+		retry remove ayder-0; retry add ayder-0 %s:%s; retry promote ayder-0 --wait`,
+		podIP(1), k.ports["http"], podIP(0), k.ports["raft"]))
+}
+
 func TestManifestsRunAsProcesses(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
@@ -229,6 +262,10 @@ func TestManifestsRunAsProcesses(t *testing.T) {
 				}
 				k.start(pod)
 				k.await(pod, k.ReadinessProbe)
+			}
+			if len(k.pods) > 1 {
+				k.shell(blocks[3][1])
+				k.loseFirstVolume()
 			}
 			k.shell(newToken)
 			k.allServe("GET", "/kv/a/k")
