@@ -84,3 +84,13 @@ func TestUnitsInPlainCalls(t *testing.T) {
 		t.Errorf("%s", text)
 	}
 }
+
+func TestAnUnknownUnitIsExplained(t *testing.T) {
+	f := newFixture(t, "auto")
+	for member, want := range map[string]string{`"ttl_ms":"2 days"`: "d or w", `"max_bytes":"512m"`: "KiB"} {
+		got := f.expect(400, "POST", "/broker/retention", `{"topic":"t",`+member+`}`)
+		if !strings.Contains(got["message"].(string), want) {
+			t.Error(got)
+		}
+	}
+}

@@ -54,6 +54,8 @@ func (a *args) plainText(p param, v []byte) string {
 		return fmt.Sprint(a.maxBytes)
 	case pTimeout:
 		return fmt.Sprint(a.timeoutMs)
+	case pWait:
+		return fmt.Sprint(a.waitMs)
 	case pSince:
 		return fmt.Sprint(a.sinceMs)
 	}

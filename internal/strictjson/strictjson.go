@@ -115,7 +115,9 @@ func (d *decoder) object(text []byte, v reflect.Value, depth int) error {
 			err = &Error{Kind: Repeated}
 		default:
 			seen[i] = true
-			err = d.value(wholeQuantity(name, value), v.Field(i), depth+1)
+			if value, err = wholeQuantity(name, value); err == nil {
+				err = d.value(value, v.Field(i), depth+1)
+			}
 		}
 		if err != nil {
 			return within("."+string(name), err)
