@@ -51,6 +51,8 @@ func TestNumbersAgainstTextAreCounted(t *testing.T) {
 		`"filter":[{"field":"n","op":"in","value":["1",1]}]`:       "<nil>",
 		`"filter":[{"field":"s","op":"exists"}]`:                   "<nil>",
 		`"aggregate":{"measures":[{"op":"max","field":"s"}]}`:      "map[s:1]",
+
+		`"filter":[{"field":"s","op":"ne","value":"dry"},{"field":"s","op":"gt","value":5}]`: "map[s:1]",
 	} {
 		stats := f.expect(200, "POST", "/broker/query", `{"source":{"topic":"t"},`+part+`}`)["stats"]
 		if fmt.Sprint(stats.(map[string]any)["unusable"]) != want {

@@ -2790,6 +2790,9 @@ components:
         first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
         left_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
         right_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
+        unusable: {$ref: '#/components/schemas/UnusableCounts'}
+        left_unusable: {$ref: '#/components/schemas/UnusableCounts'}
+        right_unusable: {$ref: '#/components/schemas/UnusableCounts'}
     Source:
       type: object
       additionalProperties: false
@@ -2824,7 +2827,7 @@ components:
     UnusableCounts:
       type: object
       additionalProperties: {type: integer, format: int64}
-      description: by field, how many values were numbers compared or joined with text or the reverse, numbers in quotes in a min or max, not numbers in a sum or average, or not times in one of `time_fields`. Absent if there were none
+      description: by field, how many values were numbers compared or joined with text or the reverse, numbers in quotes in a min or max, not numbers in a sum or average, or not times in one of `time_fields`. A pipeline counts since this node started running it. Absent if there were none
     Condition:
       type: object
       description: 'a field, a part or a header, with its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'

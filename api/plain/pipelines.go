@@ -67,6 +67,10 @@ type pipelineSummary struct {
 	FirstSkipped      skip    `json:"first_skipped,omitzero"`
 	LeftFirstSkipped  skip    `json:"left_first_skipped,omitzero"`
 	RightFirstSkipped skip    `json:"right_first_skipped,omitzero"`
+
+	Unusable      map[string]int `json:"unusable,omitempty"`
+	LeftUnusable  map[string]int `json:"left_unusable,omitempty"`
+	RightUnusable map[string]int `json:"right_unusable,omitempty"`
 }
 
 // skip is the JSON form of a query.Skip.
@@ -84,9 +88,10 @@ func summarizePipeline(p *broker.PipelineStatus) pipelineSummary {
 	if c := p.Counts; c != nil {
 		s.Scanned, s.Skipped, s.Late = &c.Scanned, &c.Skipped, &c.Late
 		if len(p.Spec().Inputs) == 1 {
-			s.FirstSkipped = skip(c.FirstSkipped[0])
+			s.FirstSkipped, s.Unusable = skip(c.FirstSkipped[0]), c.Unusable[0]
 		} else {
 			s.LeftFirstSkipped, s.RightFirstSkipped = skip(c.FirstSkipped[0]), skip(c.FirstSkipped[1])
+			s.LeftUnusable, s.RightUnusable = c.Unusable[0], c.Unusable[1]
 		}
 	}
 	return s

@@ -499,13 +499,14 @@ func (r *Run) Shrink() {
 type Counts struct {
 	query.Counts
 	FirstSkipped [engine.PipelineInputsMax]query.Skip
+	Unusable     [engine.PipelineInputsMax]map[string]int
 }
 
 // Counts returns the counts of the messages given to the query, including those before a restart, or false if they are
 // not known yet.
 func (r *Run) Counts() (Counts, bool) {
 	if c, ok := r.op.(query.Counted); ok {
-		return Counts{c.Counts(), c.FirstSkipped()}, true
+		return Counts{c.Counts(), c.FirstSkipped(), c.Unusable()}, true
 	}
 	return Counts{}, false
 }

@@ -2,6 +2,9 @@ package cli
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/json"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -48,11 +51,17 @@ func (c *consumer) asMember() error {
 func messageOf(r *ayder.Record) *message {
 	m := &message{
 		Offset: r.Offset, Partition: uint32(r.Partition), Key: r.Key, Value: r.Value,
-		TimeMs: uint64(r.Time.UnixMilli()), Headers: map[string]string{},
+		TimeMs: uint64(r.Time.UnixMilli()),
 	}
+	headers := map[string]string{}
 	for name, value := range r.Headers {
-		name, value = headerAsText(name, value)
-		m.Headers[name] = value
+		if !utf8.ValidString(value) {
+			name, value = name+"_b64", base64.StdEncoding.EncodeToString([]byte(value))
+		}
+		headers[name] = value
+	}
+	if len(headers) > 0 {
+		m.Headers, _ = json.Marshal(headers) // This type cannot fail.
 	}
 	return m
 }

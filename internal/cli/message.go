@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"io"
 	"unicode/utf8"
@@ -9,36 +8,28 @@ import (
 
 // message is a message as the server returns it with encoding=b64.
 type message struct {
-	Offset    uint64            `json:"offset"`
-	Partition uint32            `json:"partition"`
-	Value     []byte            `json:"value_b64"`
-	Key       []byte            `json:"key_b64"` // nil: none
-	TimeMs    uint64            `json:"ts_ms"`
-	Headers   map[string]string `json:"headers"`
+	Offset    uint64          `json:"offset"`
+	Partition uint32          `json:"partition"`
+	Value     []byte          `json:"value_b64"`
+	Key       []byte          `json:"key_b64"` // nil: none
+	TimeMs    uint64          `json:"ts_ms"`
+	Headers   json.RawMessage `json:"headers"` // a map would lose their order
 
 	DeliverAtMs uint64      `json:"deliver_at_ms"`
 	HeaderPairs [][2]string `json:"header_pairs"`
 }
 
-// headerAsText is a header as the server puts it into Headers.
-func headerAsText(name, value string) (string, string) {
-	if utf8.ValidString(value) {
-		return name, value
-	}
-	return name + "_b64", base64.StdEncoding.EncodeToString([]byte(value))
-}
-
 // messageLine is a message as consume prints it. Scripts may rely on the order, so new members go last.
 type messageLine struct {
-	Offset    uint64            `json:"offset"`
-	Partition uint32            `json:"partition"`
-	ValueB64  *[]byte           `json:"value_b64,omitempty"`
-	KeyB64    *[]byte           `json:"key_b64,omitempty"`
-	TimeMs    uint64            `json:"ts_ms"`
-	Headers   map[string]string `json:"headers,omitempty"`
-	Topic     string            `json:"topic"`
-	Key       any               `json:"key,omitempty"`
-	Value     any               `json:"value,omitempty"`
+	Offset    uint64          `json:"offset"`
+	Partition uint32          `json:"partition"`
+	ValueB64  *[]byte         `json:"value_b64,omitempty"`
+	KeyB64    *[]byte         `json:"key_b64,omitempty"`
+	TimeMs    uint64          `json:"ts_ms"`
+	Headers   json.RawMessage `json:"headers,omitempty"`
+	Topic     string          `json:"topic"`
+	Key       any             `json:"key,omitempty"`
+	Value     any             `json:"value,omitempty"`
 
 	DeliverAtMs uint64      `json:"deliver_at_ms,omitempty"`
 	Null        bool        `json:"null,omitempty"`

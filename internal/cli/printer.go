@@ -1,13 +1,12 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
-	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -80,20 +79,15 @@ var verbs = map[string]formatPiece{
 	"%h": appendHeaders,
 }
 
-// appendHeaders prefers the pairs, which the server adds if a name is repeated.
 func appendHeaders(b []byte, m *message) []byte {
-	var all []string
-	for _, pair := range m.HeaderPairs {
-		raw, _ := base64.StdEncoding.DecodeString(pair[1]) // The server has encoded it.
-		name, value := headerAsText(pair[0], string(raw))
-		all = append(all, name+"="+value)
+	d := json.NewDecoder(bytes.NewReader(m.Headers))
+	_, _ = d.Token() // The opening brace. The text has been decoded before, so it is valid.
+	for separator := ""; d.More(); separator = "," {
+		name, _ := d.Token()
+		value, _ := d.Token()
+		b = fmt.Appendf(b, "%s%v=%v", separator, name, value)
 	}
-	if all == nil {
-		for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
-			all = append(all, name+"="+m.Headers[name])
-		}
-	}
-	return append(b, strings.Join(all, ",")...)
+	return b
 }
 
 func appendSize(b, of []byte) []byte {

@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -106,11 +107,7 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 	var answer struct {
 		answerError
 		TruncatedBy string `json:"truncated_by"`
-		Stats       struct {
-			Unusable map[string]int
-			Left     map[string]int `json:"left_unusable"`
-			Right    map[string]int `json:"right_unusable"`
-		}
+		Stats       unusable
 	}
 	switch {
 	case err != nil:
@@ -125,13 +122,20 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 	case answer.TruncatedBy == "time":
 		s.notice("timed out before all messages were read; raise --timeout")
 	}
-	s.noteUnusable(answer.Stats.Unusable, answer.Stats.Left, answer.Stats.Right)
+	s.noteUnusable(answer.Stats)
 	return s.printJSON(body)
 }
 
+// unusable counts the values of the wrong type, by field.
+type unusable struct {
+	Fields map[string]int `json:"unusable"`
+	Left   map[string]int `json:"left_unusable"`
+	Right  map[string]int `json:"right_unusable"`
+}
+
 // noteUnusable warns of the fields whose values have made a result incomplete or wrong.
-func (s *session) noteUnusable(sources ...map[string]int) {
-	for _, counts := range sources {
+func (s *session) noteUnusable(u unusable) {
+	for _, counts := range []map[string]int{u.Fields, u.Left, u.Right} {
 		for _, field := range slices.Sorted(maps.Keys(counts)) {
 			s.notice("field %q has the wrong type in %d of the messages, such as text in place of a number",
 				field, counts[field])
@@ -288,7 +292,13 @@ func pipelineList(*pflag.FlagSet) func(*session, []string) error {
 
 func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		return s.show("/broker/pipelines/"+segment(args[0]),
+		var counts unusable
+		body, _, err := s.client.do(s.ctx, getCall("/broker/pipelines/"+segment(args[0]), nil))
+		if err = cmp.Or(err, decode(body, &counts)); err != nil {
+			return err
+		}
+		s.noteUnusable(counts)
+		return s.showAnswer(body,
 			view{"", "name state lag rows scanned skipped late lost reason"},
 			view{"positions", "side topic partition offset end"},
 			view{"", "spec"})

@@ -25,6 +25,8 @@ type searchRequest struct {
 	Limit     uint            `json:"limit"`
 	From      json.RawMessage `json:"from_offsets,omitempty"`
 	To        json.RawMessage `json:"to_offsets,omitempty"`
+
+	unusable map[string]int // of all responses so far
 }
 
 type condition map[string]any
@@ -113,6 +115,8 @@ func (s *session) search(r *searchRequest, limit uint, format string) error {
 	if err != nil {
 		return err
 	}
+	r.unusable = map[string]int{}
+	defer s.noteUnusable(unusable{Fields: r.unusable})
 	for left := limit; left > 0; {
 		r.Limit = min(left, pageMessages)
 		found, more, err := s.searchOn(r, format, show)
@@ -137,10 +141,14 @@ func (s *session) searchOn(r *searchRequest, format string, show printer) (found
 		searchRequest
 		Messages  []match
 		Truncated bool
+		Unusable  map[string]int
 	}
 	body, _, err := s.client.do(s.ctx, q)
 	if err = cmp.Or(err, decode(body, &answer)); err != nil {
 		return 0, false, err
+	}
+	for field, n := range answer.Unusable {
+		r.unusable[field] += n
 	}
 	if r.Order == "oldest" {
 		r.From = answer.To

@@ -14,6 +14,7 @@ type fieldCount struct {
 	named
 	summed, ranked bool // by sum or avg; by min or max
 	operands       mix  // that the filter compares it with
+	bounds         mix  // those of them that it must be above or below
 	seen           mix
 	present        int
 	unusable       int
@@ -69,10 +70,13 @@ func (counts FieldCounts) noteOperands(filter []condition) {
 		if counts.noteOperands(c.inner); c.op <= opNot || c.part != partField {
 			continue
 		}
-		operands := &counts.at(c.place).operands
+		field := counts.at(c.place)
 		for _, w := range append([]constant{c.value}, c.items...) {
-			if !c.isTime || !w.isTime { // a time may be written either way
-				operands.add(&w.value)
+			if c.isTime && w.isTime { // a time may be written either way
+				continue
+			}
+			if field.operands.add(&w.value); c.op != opEq && c.op != opNe && c.op != opIn && c.op != opContains {
+				field.bounds.add(&w.value)
 			}
 		}
 	}
@@ -87,11 +91,17 @@ func (counts FieldCounts) note(values []Value, matched bool) {
 			continue
 		}
 		c.present++
-		before := c.seen.clashes(c.operands)
-		if c.seen.add(v); c.seen.clashes(c.operands) > before || v.variant == notATime || matched && c.mismeasures(v) {
+		if c.seen.add(v); c.miscompares(v) || v.variant == notATime || matched && c.mismeasures(v) {
 			c.unusable++
 		}
 	}
+}
+
+// miscompares reports whether v meets only the other type. Beside a bound, a test for a marker like "n/a" is no excuse.
+func (c *fieldCount) miscompares(v *Value) bool {
+	var one mix
+	one.add(v)
+	return one.clashes(c.operands) > 0 || one.clashes(c.bounds) > 0 && (v.kind != String || numeral.Match(v.text))
 }
 
 // mismeasures reports whether a sum leaves v out, or min and max take a number in quotes, where "9" is above "10".
@@ -101,12 +111,28 @@ func (c *fieldCount) mismeasures(v *Value) bool {
 
 var numeral = regexp.MustCompile(`^[-+]?[0-9]+(\.[0-9]+)?([eE][-+]?[0-9]+)?$`)
 
-// noteKeys counts the keys of one side of a join whose type the other side lacks.
-func (counts FieldCounts) noteKeys(keys []int, other FieldCounts, otherKeys []int) {
-	for i, place := range keys {
-		c := counts.at(place)
-		c.unusable += c.seen.clashes(other.at(otherKeys[i]).seen)
+// fieldCounts returns those of one side, where a key is unusable if the other side lacks its type.
+func (j *joiner) fieldCounts(side uint8) FieldCounts {
+	counts := slices.Clone(j.counted[side])
+	for i, place := range j.readers[side].keys {
+		c, other := counts.at(place), j.counted[1-side].at(j.readers[1-side].keys[i])
+		c.unusable = max(c.unusable, c.seen.clashes(other.seen))
 	}
+	return counts
+}
+
+// unusable is by name, and nil if there were no such values.
+func (counts FieldCounts) unusable() (found map[string]int) {
+	for _, c := range counts {
+		if c.unusable == 0 {
+			continue
+		}
+		if found == nil {
+			found = map[string]int{}
+		}
+		found[c.name] = c.unusable
+	}
+	return found
 }
 
 // AppendMembers appends `,"fields":{…}` and `,"unusable":{…}`, with a prefix before these names, unless they are empty.

@@ -116,7 +116,6 @@ type joinFeed struct {
 	first   map[uint32]uint64
 	after   map[uint32]uint64
 	resume  map[uint32]uint64
-	fields  FieldCounts
 }
 
 func newJoinRun(j *Join, l Limits) *joinRun {
@@ -125,7 +124,6 @@ func newJoinRun(j *Join, l Limits) *joinRun {
 	}
 	r.limits.Rows = least(l.Rows, j.rows)
 	for side := range r.feeds {
-		r.feeds[side].fields = newFieldCounts(j.sides[side].fields, nil, nil)
 		r.feeds[side].first = make(map[uint32]uint64)
 		r.feeds[side].after, r.feeds[side].resume = make(map[uint32]uint64), make(map[uint32]uint64)
 	}
@@ -157,7 +155,7 @@ func (r *joinRun) step() bool {
 		if f.after[m.Partition] = m.Offset + 1; len(f.first) < len(f.after) {
 			f.first[m.Partition] = m.Offset
 		}
-		f.fields.note(r.readers[side].values, false)
+		r.counted[side].note(r.readers[side].values, false)
 		r.work = r.readers[side].work()
 	default:
 		r.tallies[side].scanned--
@@ -305,10 +303,9 @@ func (r *joinRun) sideResult(side uint8) JoinSideResult {
 	for partition, after := range f.after {
 		lower(f.resume, partition, after)
 	}
-	f.fields.noteKeys(r.readers[side].keys, r.feeds[1-side].fields, r.readers[1-side].keys)
 	return JoinSideResult{
 		Scanned: t.scanned, Skipped: t.skipped, Late: t.late, Outer: t.outer,
-		FirstSkipped: t.firstSkipped, Fields: f.fields, Next: f.after, Resume: f.resume,
+		FirstSkipped: t.firstSkipped, Fields: r.fieldCounts(side), Next: f.after, Resume: f.resume,
 	}
 }
 

@@ -45,6 +45,7 @@ type sideStats struct {
 type joiner struct {
 	*Join
 	readers [2]*sideReader
+	counted [2]FieldCounts
 	tallies [2]sideStats
 	horizon int64
 	closed  [2]bool // no message of the side will come
@@ -74,6 +75,9 @@ func newJoiner(j *Join, rowMax int) *joiner {
 	return &joiner{
 		Join: j, horizon: math.MinInt64, buf: newJoinBuffer(),
 		readers: [2]*sideReader{newSideReader(&j.sides[leftSide], rowMax), newSideReader(&j.sides[rightSide], rowMax)},
+		counted: [2]FieldCounts{
+			newFieldCounts(j.sides[leftSide].fields, nil, nil), newFieldCounts(j.sides[rightSide].fields, nil, nil),
+		},
 	}
 }
 

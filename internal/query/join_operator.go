@@ -56,6 +56,7 @@ func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 			"offset %d of partition %d of the %s side matches so many messages that its rows exceed %d bytes",
 			m.Offset, m.Partition, [...]string{"left", "right"}[source], pushedBytesMax)
 	}
+	o.counted[source].note(o.readers[source].values, false)
 	if size := o.buf.dataBytes + o.buf.waiting*joinEntryBytes; size > operatorBytesMax {
 		return fmt.Errorf("%d unmatched messages are buffered, using %d bytes: the limit is %d",
 			o.buf.waiting, size, operatorBytesMax)
@@ -89,6 +90,11 @@ func (o *joinOperator) Counts() (c Counts) {
 // FirstSkipped implements Counted.
 func (o *joinOperator) FirstSkipped() [2]Skip {
 	return [2]Skip{o.tallies[leftSide].firstSkipped, o.tallies[rightSide].firstSkipped}
+}
+
+// Unusable implements Counted.
+func (o *joinOperator) Unusable() [2]map[string]int {
+	return [2]map[string]int{o.fieldCounts(leftSide).unusable(), o.fieldCounts(rightSide).unusable()}
 }
 
 // Latest implements Windowed.

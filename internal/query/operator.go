@@ -60,6 +60,8 @@ type Counted interface {
 	Counts() Counts
 	// FirstSkipped is by source. It is not part of the state, so it starts anew with Restore.
 	FirstSkipped() [2]Skip
+	// Unusable counts the values of the wrong type, by source and field. It starts anew likewise.
+	Unusable() [2]map[string]int
 }
 
 // Counts are numbers of messages.

@@ -39,6 +39,7 @@ type queryOperator struct {
 	scan    jsonscan.Scanner
 
 	firstSkipped Skip
+	counted      FieldCounts
 	stray        bool        // the message at hand does not move the watermark
 	pending      []rank      // closed cells, in the order of their rows
 	full         func() bool // may be nil
@@ -51,6 +52,7 @@ func (q *Query) Operator() (Operator, error) {
 		return nil, badQuery("window", "is required: a continuous query emits one result per window")
 	}
 	o := &queryOperator{evaluator: newEvaluator(q), openMax: OpenBytesMax}
+	o.counted = newFieldCounts(q.fields, q.filter, q.measures)
 	if len(q.measures) > 0 {
 		o.groups = newAggregation(q)
 		o.groups.closing, o.groups.textMax = new(closeHeap), rowBytesMax
@@ -70,6 +72,9 @@ func (o *queryOperator) Counts() Counts { return o.counts }
 
 // FirstSkipped implements Counted.
 func (o *queryOperator) FirstSkipped() [2]Skip { return [2]Skip{o.firstSkipped} }
+
+// Unusable implements Counted.
+func (o *queryOperator) Unusable() [2]map[string]int { return [2]map[string]int{o.counted.unusable()} }
 
 // Clock implements Windowed.
 func (o *queryOperator) Clock(int) Clock {
@@ -121,6 +126,7 @@ func (o *queryOperator) PushStray(source int, m *Message, emit func(Row)) error 
 func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	o.counts.Scanned++
 	what := o.evaluate(m)
+	o.counted.note(o.values, what == matched)
 	switch {
 	case what == skipped:
 		o.counts.Skipped++

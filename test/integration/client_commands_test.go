@@ -45,7 +45,8 @@ func TestClientFormats(t *testing.T) {
 	u.pipe(`{"key":"k","value":"%k","ts_ms":5,"headers":{"b":"2","a":"1"}}`+"\n"+
 		`{"value":"\u001b[2J\u202e","ts_ms":6}`, "produce t --envelope --partition 3")
 	mustBeSameLines(t, u.pipe("", `consume t --format %t/%p@%o,%T\t%K:%k\x00%S:%s|%h|100%%\\n\n`),
-		"t/3@0,5\t1:k\x002:%k|a=1,b=2|100%\\n\nt/3@1,6\t-1:\x007:\x1b[2J\u202e||100%\\n\n")
+		"t/3@0,5\t1:k\x002:%k|b=2,a=1|100%\\n\nt/3@1,6\t-1:\x007:\x1b[2J\u202e||100%\\n\n")
+	u.shows("consume t --limit 1 -o json", `"headers":{"b":"2","a":"1"}`)
 	u.shows("consume t --limit 1 --format %d", `^19\S+T\S+\.005`)
 	u.shows("consume t -o table", `^PARTITION OFFSET TIME KEY VALUE 3 0 19.* k %k 3 1 .* - "\\x1b\[2J\\u202e"$`)
 	mustBeSameLines(t, u.pipe("", "consume t -o table"), u.pipe("", "consume t"))
@@ -86,9 +87,25 @@ func TestClientSearches(t *testing.T) {
 	mustBeSameLines(t, u.pipe("", "search t --oldest --limit 3 -o json"), u.pipe("", "consume t --limit 3 -o json"))
 	u.shows("search t hay --limit 1", "^PARTITION .* x hay stopped at --limit 1")
 	u.shows("search t needle", "^no message matches$")
+	u.shows("search t --field id=007", `"id" has the wrong type in 1 of`)
 	u.refuses("search t --field id", 2, "NAME=VALUE")
 	u.refuses("search t --key \xff", 2, "not UTF-8")
 	u.refuses("search none", 4, "unknown_topic")
+}
+
+func TestPipelinesCountUnusableValues(t *testing.T) {
+	u := newTypist(t)
+	u.pipe(`{"n":1,"s":"1"}`, "produce t")
+	for name, definition := range map[string]string{
+		"query": `{"source":{"topic":"t"},"filter":[{"field":"s","op":"gt","value":0}]}`,
+		"join":  `{"left":{"topic":"t"},"right":{"topic":"t"},"on":{"left_key":"n","right_key":"s"}}`,
+	} {
+		u.pipe("", "topic create "+name)
+		u.pipe(fmt.Sprintf(`{"name":%q,"into":%[1]q,%[1]q:%s}`, name, definition), "pipeline create -")
+		testkit.Eventually(t, "a warning of the "+name, func() bool {
+			return strings.Contains(u.terminal("pipeline describe "+name), `"s" has the wrong type in 1 of`)
+		})
+	}
 }
 
 func TestClientMakesTickets(t *testing.T) {

@@ -235,7 +235,7 @@ func (k *kubelet) loseFirstVolume() {
 	}
 	k.shell(fmt.Sprintf(`export AYDER_SERVER=http://%s:%s AYDER_TOKEN=$(cat tokens)
 		retry() { for _ in $(seq 100); do ayder cluster "$@" && return; sleep 0.2; done; false; }
-		retry remove ayder-0; retry add ayder-0 %s:%s; retry promote ayder-0 --wait`,
+		retry remove ayder-0; retry add ayder-0 %s:%s; ayder cluster promote ayder-0 --wait`,
 		podIP(1), k.ports["http"], podIP(0), k.ports["raft"]))
 }
 

@@ -364,13 +364,14 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.complete()
 }
 
-// skips describes pipelines once they have skipped a message of each source.
+// skips describes pipelines once they have skipped a message of each source, and have met a value of the wrong type.
 func (d *documentTest) skips() {
 	d.call(documentCall{200, "POST", "/broker/topics/bad/produce?partition=0", "{", ""})
+	d.call(documentCall{200, "POST", "/broker/topics/bad/produce?partition=0", `{"n":1,"s":"1"}`, ""})
 	for member, what := range map[string]string{
-		"first_skipped": `"query":{"source":{"topic":"bad"}}`,
-		"right_first_skipped": `"join":{"left":{"topic":"bad"},"right":{"topic":"bad"},` +
-			`"on":{"left_key":"n","right_key":"n"}}`,
+		"unusable": `"query":{"source":{"topic":"bad"},"filter":[{"field":"s","op":"eq","value":1}]}`,
+		"right_unusable": `"join":{"left":{"topic":"bad"},"right":{"topic":"bad"},` +
+			`"on":{"left_key":"n","right_key":"s"}}`,
 	} {
 		d.call(documentCall{201, "POST", "/broker/pipelines", `{"name":"s","into":"skips",` + what + `}`, ""})
 		testkit.Eventually(d.T, member, func() bool {

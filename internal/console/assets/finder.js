@@ -88,8 +88,10 @@ export class Finder {
     if (value === '') return subject.part ? [] : [{ ...subject, op: 'exists' }];
     const asText = { ...subject, op: place === 'text' ? 'contains' : op, value, ignore_case: this.controls.case.value === 'any' || undefined };
     if (place !== 'field' || !/^(-?(0|[1-9]\d*)(\.\d+)?|true|false|null)$/.test(value)) return [asText];
+    const literal = { ...subject, op, value: parseExact(value) };
+    if ((op === 'gt' || op === 'lt') && /\d/.test(value)) return [literal]; // as text, "9" would be above "10"
     // 42 may be a number or a string in the message, and whoever searches should not have to know.
-    return [{ [op === 'ne' ? 'all' : 'any']: [asText, { ...subject, op, value: parseExact(value) }] }];
+    return [{ [op === 'ne' ? 'all' : 'any']: [asText, literal] }];
   }
 
   // start is where the first page begins: {order, from}.

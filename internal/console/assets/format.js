@@ -63,3 +63,7 @@ export const localTime = (ms) => dateTime(ms).slice(0, 19).replace(' ', 'T');
 export const sum = (list, of) => list.reduce((total, item) => total + of(item), 0);
 
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
+
+// wrongTypes is a sentence for each field that a query, join or pipeline could not use.
+export const wrongTypes = (of) => [of.unusable, of.left_unusable, of.right_unusable].flatMap((counts) => Object.entries(counts ?? {}))
+  .map(([name, n]) => `The field ${name} has the wrong type in ${plural(n, 'message')}, such as text in place of a number.`);

@@ -6,7 +6,7 @@ import { Notice, poll } from './poll.js';
 import { confirm } from './dialog.js';
 import { button, crumb, Facts, head, link, linkButton, panel, stateBadge, Tile, tileRow } from './parts.js';
 import { layOut } from './bytes.js';
-import { bytes, count, countOrUnknown, plural } from './format.js';
+import { bytes, count, countOrUnknown, plural, wrongTypes } from './format.js';
 
 const states = { running: 'good', waiting: 'warn', failed: 'bad' };
 
@@ -20,6 +20,7 @@ function trouble(p) {
   return [
     p.reason && `It ${p.state === 'failed' ? 'has failed' : 'waits'}: ${p.reason}.`,
     p.skipped > 0 && `It skipped ${plural(p.skipped, 'message')}${first ? `, first offset ${first.offset} of partition ${first.partition}: ${first.reason}` : ''}.`,
+    ...wrongTypes(p),
     p.lost > 0 && `Deleted before it could read them: ${plural(p.lost, 'message')}.`,
   ].filter(Boolean).join(' ');
 }

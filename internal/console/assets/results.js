@@ -3,7 +3,7 @@
 import { h, field, select, Table } from './dom.js';
 import { TimeChart, seriesMax } from './chart.js';
 import { isExact, toNumber } from './bytes.js';
-import { count, dateTime, micros, plural, sum } from './format.js';
+import { count, dateTime, micros, plural, sum, wrongTypes } from './format.js';
 
 const columnsMax = 12;
 const cellMax = 200; // characters
@@ -60,8 +60,7 @@ function warnings({ stats, truncated, truncated_by: by }, read) {
   return [
     truncated && `It stopped ${limits[by] ?? 'early'}, so there may be more.`,
     read > 0 && missing.length > 0 && `No message has the field ${missing.join(', ')}.`,
-    ...[stats.unusable, stats.left_unusable, stats.right_unusable].flatMap((counts) => Object.entries(counts ?? {}))
-      .map(([name, n]) => `The field ${name} has the wrong type in ${plural(n, 'message')}, such as text in place of a number.`),
+    ...wrongTypes(stats),
     skipped > 0 && `Skipped ${plural(skipped, 'message')}.${first ? ` The first is offset ${first.offset} of partition ${first.partition}: ${first.reason}.` : ''}`,
   ].filter(Boolean);
 }
