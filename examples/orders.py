@@ -10,6 +10,7 @@ import json
 import os
 import sqlite3
 import sys
+from contextlib import suppress
 
 import ayder
 
@@ -22,17 +23,29 @@ INSERT INTO positions VALUES (?, ?)
 ON CONFLICT (part) DO UPDATE SET booked = excluded.booked WHERE booked < excluded.booked
 """
 BOOK = """
-INSERT INTO totals VALUES (:customer, :cents)
+INSERT INTO totals VALUES (?, ?)
 ON CONFLICT (customer) DO UPDATE SET cents = cents + excluded.cents
 """
+
+
+def parse(value: bytes | None) -> tuple[str, int] | None:
+    with suppress(ValueError, RecursionError):
+        match json.loads((value or b"").decode()):
+            case {"customer": str(customer), "cents": int(cents)} if customer.isprintable() and abs(cents) < 10**12:
+                return customer, cents
+    return None
+
 
 db = sqlite3.connect(sys.argv[1])
 db.executescript(SCHEMA)
 with ayder.Client(os.getenv("AYDER_SERVER", "127.0.0.1:1109"), token=os.getenv("AYDER_TOKEN", "dev")) as client:
     # After a crash, the next run gets the partitions when this one's session has ended.
     for record in client.consume("orders", "bookkeeping", session=2):
+        if not (order := parse(record.value)):  # An exception would bring the same message back at every start.
+            print(f"not an order at {record.partition}/{record.offset}: {record.value!r:.200}")
+            continue
         with db:
             is_new = db.execute(ADVANCE, (record.partition, record.offset)).rowcount == 1
             if is_new:
-                db.execute(BOOK, json.loads(record.text))
+                db.execute(BOOK, order)
         print("booked" if is_new else "skipped", record.text)

@@ -37,6 +37,12 @@ func TestOrdersAreBookedOnce(t *testing.T) {
 		reset := []byte(`{"topic":"orders","to":"earliest"}`)
 		return testkit.Succeeded(c.Post("/broker/groups/bookkeeping/reset", reset)) == nil
 	})
+	for _, malformed := range []string{
+		"\xff", "{", "[]", `{"customer":"ann"}`, `{"customer":"ann","cents":null}`, `{"customer":"\ud83d","cents":1}`,
+		`{"customer":"ann","cents":99999999999999999999}`,
+	} {
+		c.MustDo(t, "POST", "/broker/topics/orders/produce?partition=3", malformed)
+	}
 	c.MustDo(t, "POST", produce, `{"customer":"bob","cents":1000}`)
 	p = start(t, env, python, "orders.py", db)
 	p.await("skipped", 5)
