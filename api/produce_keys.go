@@ -44,7 +44,27 @@ func (r *routedLines) place(t *engine.Topic) ([]uint32, error) {
 	if n, ok := r.storedTogether(t); ok {
 		return slices.Repeat([]uint32{n}, r.x.lines.Count), nil
 	}
-	return r.x.placeByKey(r.loop, t, r.x.lines.Count, r.x.keyOf), nil
+	partitions := r.x.placeByKey(r.loop, t, r.x.lines.Count, r.x.keyOf)
+	return partitions, r.checkRepeat(t, partitions)
+}
+
+// checkRepeat refuses an idempotency key that is plainly another batch's. The response would give offsets to lines
+// that were never stored.
+func (r *routedLines) checkRepeat(t *engine.Topic, partitions []uint32) error {
+	if !r.x.args.has(pIdem) {
+		return nil
+	}
+	shares, nowMs := map[uint32]int{}, r.loop.server.broker.NowMs()
+	for _, n := range partitions {
+		shares[n]++
+	}
+	for n, lines := range shares {
+		if before := int(t.Partition(n).Remembered(r.x.args.idem, nowMs)); before != 0 && before != lines {
+			return wire.ErrBadParameter.With("the idempotency key was used for another batch: "+
+				"its count in partition %d was %d, not %d", n, before, lines)
+		}
+	}
+	return nil
 }
 
 // storedTogether finds a first attempt that was made without route=key.

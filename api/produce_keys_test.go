@@ -168,7 +168,7 @@ func TestRoutedLinesPartlyStored(t *testing.T) {
 		}
 		f.await(1)
 		f.depose("n2")
-		if text := <-answered; !strings.Contains(text, "Some lines may have been stored") {
+		if text := <-answered; !strings.Contains(text, "uncertain:true") {
 			t.Errorf("after %d commits: %s", commits, text)
 		}
 		f.lead()
@@ -178,4 +178,14 @@ func TestRoutedLinesPartlyStored(t *testing.T) {
 		}
 		f.keysInOrder(manyKeys, 6, commits+1)
 	}
+}
+
+func TestRoutedLinesRefuseTheKeyOfAnotherBatch(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 3 })
+	f.create(8)
+	path, lines := routedPath+"&idempotency_key=k", keyedLines(manyKeys, 0)
+	f.expect(200, "POST", path, lines)
+	f.expect(400, "POST", path, lines+keyedLines("a", 1))
+	f.expect(200, "POST", path, lines)
+	f.keysInOrder(manyKeys, 8, 1)
 }

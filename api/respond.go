@@ -91,12 +91,12 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 	if m.flags&likeC != 0 {
 		e = errorLikeC(e, m)
 	}
-	if m.flags&inParts != 0 && routes[m.route].params&pRoute != 0 { // Clients look for "may have been stored".
-		e = e.With("%s. Some lines may have been stored; resending the batch creates no duplicates "+
-			"if it has an idempotency_key", e.Message)
+	if m.flags&inParts != 0 && routes[m.route].params&pRoute != 0 {
+		e = e.Partly("Some lines may have been stored; resending the batch creates no duplicates " +
+			"if it has an idempotency_key")
 	} else if m.flags&inParts != 0 {
-		e = e.With("%s. Some events may have been stored; resending the batch creates no duplicates, "+
-			"except with dedupe=0 or in a rocket topic", e.Message)
+		e = e.Partly("Some events may have been stored; resending the batch creates no duplicates, " +
+			"except with dedupe=0 or in a rocket topic")
 	}
 	if e.Number == 0 && int(m.route) != routeOther && routes[m.route].is(registry) {
 		e = e.Numbered(e.Status*100 + 1)

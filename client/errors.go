@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 )
 
 // Failures of the network, for errors.Is.
@@ -92,8 +91,8 @@ func classify(err error) (temporary, uncertain bool) {
 		cut := errors.Is(err, io.ErrUnexpectedEOF)
 		return cut, cut
 	}
-	// A batch for several partitions can be refused halfway with any code, and only the message says so.
-	partly := strings.Contains(e.Message, "may have been stored")
+	var says struct{ Uncertain bool } // A batch for several partitions can be refused halfway with any code.
+	partly := json.Unmarshal(e.Body, &says) == nil && says.Uncertain
 	switch e.Status {
 	case http.StatusTemporaryRedirect, http.StatusTooManyRequests:
 		return true, partly

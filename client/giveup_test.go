@@ -59,8 +59,8 @@ func TestAWriteThatCannotBeRepeatedOutlastsAStall(t *testing.T) {
 
 func TestABatchThatMayBeStoredIsUncertainAndNotDoubled(t *testing.T) {
 	for status, body := range map[int]string{
-		503: `{"error":"overloaded","message":"Busy. Some lines may have been stored; resending …"}`,
-		507: `{"error":"memory_full","message":"Full. Some lines may have been stored; resending …"}`,
+		503: `{"error":"overloaded","uncertain":true}`,
+		507: `{"error":"memory_full","uncertain":true}`,
 		200: `{"ok":true,"first_off`,
 	} {
 		stored := 0
@@ -147,6 +147,42 @@ func TestAConsumerThatStopsLearnsOfALostCommit(t *testing.T) {
 		}
 		if !errors.Is(last, ErrUncertain) {
 			t.Error(last)
+		}
+	})
+}
+
+func TestAMemberOutlastsOneOfItsTopics(t *testing.T) {
+	for _, code := range []string{"unknown_topic", "unknown_partition"} {
+		joins := 0
+		simulate(t, "a", Options{}, func(r *http.Request) (*http.Response, error) {
+			switch path.Base(r.URL.Path) {
+			case "commit":
+				return respond(404, `{"error":"`+code+`"}`)
+			case "join":
+				joins++
+			}
+			return respond(200, `{"generation":1,"messages":[{}]}`)
+		}, func(t *testing.T, c *Client) {
+			for _, err := range c.Consume(t.Context(), Group{}) {
+				if err != nil {
+					t.Error(err)
+				} else if joins == 2 {
+					break
+				}
+			}
+		})
+	}
+}
+
+func TestTheKeyOfAnotherBatchGivesNoPositions(t *testing.T) {
+	simulate(t, "a", Options{}, func(*http.Request) (*http.Response, error) {
+		return respond(200, `{"count":2,"duplicate":true}`)
+	}, func(t *testing.T, c *Client) {
+		for n := 1; n <= 3; n++ {
+			at, err := c.ProduceBatch(t.Context(), "t", make([]Message, n), IdempotencyKey("k"))
+			if (err == nil) != (n == 2) {
+				t.Errorf("%d messages: %v, %v", n, at, err)
+			}
 		}
 	})
 }

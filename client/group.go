@@ -60,8 +60,10 @@ type topicPartition struct {
 	partition int
 }
 
+// expelled reports whether the member has lost partitions, to another member or with their topic.
 func expelled(err error) bool {
-	return errors.Is(err, Code("fenced")) || errors.Is(err, Code("unknown_member"))
+	return errors.Is(err, Code("fenced")) || errors.Is(err, Code("unknown_member")) ||
+		errors.Is(err, ErrUnknownTopic) || errors.Is(err, Code("unknown_partition"))
 }
 
 func (m *member) join(ctx context.Context) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -58,6 +59,10 @@ func (c *Client) ProduceBatch(
 	a, err := c.produceLines(ctx, topic, b.lines, b.keyed, options)
 	if err != nil {
 		return nil, err
+	}
+	if a.Duplicate && a.Count != b.count {
+		return nil, fmt.Errorf("the idempotency key was used for another batch: its count was %d, not %d",
+			a.Count, b.count)
 	}
 	positions := make([]Position, len(messages))
 	for i := range positions {
@@ -123,6 +128,8 @@ func (c *Client) produce(ctx context.Context, topic, key string, q Request) (a a
 type ack struct {
 	Position
 	Sealed      bool
+	Duplicate   bool
+	Count       int
 	FirstOffset uint64   `json:"first_offset"`
 	Offsets     []uint64 // only if the messages are in several partitions
 	Partitions  []int

@@ -3641,6 +3641,7 @@ components:
         committed: {type: boolean, const: true, description: 'with 504 for `sync-all`: a majority has the write'}
         stale: {type: array, items: {type: string}, description: 'with `stale_receipt`: the receipts that came too late'}
         count: {type: integer, format: int64, description: 'with `stale_receipt`: how many others took effect'}
+        uncertain: {type: boolean, const: true, description: 'with any code: a part of the batch may have been stored'}
         rejoin: {type: boolean, const: true, description: 'with `unknown_member`: join again'}
         acked_nodes: {type: integer, format: int64, description: 'with 504 for `sync-all`: how many voters have the write'}
     Member:

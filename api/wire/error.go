@@ -56,6 +56,13 @@ func (e *Error) With(format string, args ...any) *Error {
 	return &c
 }
 
+// Partly is e for a batch that has failed halfway, with advice on what to do.
+func (e *Error) Partly(advice string) *Error {
+	c := e.With("%s. %s", e.Message, advice)
+	c.Fields += `,"uncertain":true`
+	return c
+}
+
 // WithOffsets is e with the two offsets between which a client may read.
 func (e *Error) WithOffsets(earliest, next uint64) *Error {
 	c := *e

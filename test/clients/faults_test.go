@@ -116,8 +116,12 @@ func (p *faultyProxy) spoil(r *http.Response) error {
 		r.StatusCode = http.StatusTemporaryRedirect
 		r.Header.Set("Location", "/elsewhere")
 	case named("overtaken/follow"):
-		_ = r.Body.Close()
-		r.Body = io.NopCloser(strings.NewReader("event: error\ndata: {\"error\":\"offset_gone\"}\n\n"))
+		replaceBody(r, "event: error\ndata: {\"error\":\"offset_gone\"}\n\n")
+	case named("partly"):
+		r.StatusCode = http.StatusServiceUnavailable
+		replaceBody(r, `{"error":"overloaded","uncertain":true}`)
+	case named("garbled"):
+		replaceBody(r, `{"ok":tr`)
 	case named("torn"):
 		r.Body = struct {
 			io.Reader
@@ -125,4 +129,10 @@ func (p *faultyProxy) spoil(r *http.Response) error {
 		}{io.LimitReader(r.Body, 1000), r.Body}
 	}
 	return nil
+}
+
+func replaceBody(r *http.Response, body string) {
+	_ = r.Body.Close()
+	r.Header.Del("Content-Length")
+	r.Body = io.NopCloser(strings.NewReader(body))
 }

@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Any, Literal, Self
 
 from ._cluster import Cluster
-from ._errors import ServerError
+from ._errors import AyderError, ServerError
 from ._group import Member
 from ._http import Server
 from ._queue import Worker
@@ -94,6 +94,8 @@ class AsyncClient:
         query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
         call = Call("POST", path_of("broker", "topics", topic, "produce-ndjson"), query, b"\n".join(lines), write=True)
         stored = await self._append(topic, call, idempotency_key)
+        if stored.get("duplicate") and (count := stored["count"]) != len(lines):
+            raise AyderError(f"the idempotency key was used for another batch: its count was {count}, not {len(lines)}")
         if "offsets" in stored:
             return list(map(Position, stored["partitions"], stored["offsets"]))
         return [Position(stored["partition"], stored["first_offset"] + i) for i in range(len(lines))]

@@ -61,6 +61,9 @@ class Cluster:
             self._waits[limit] = server
             try:
                 return await step
+            except asyncio.CancelledError:  # Calls that end before they are overdue must leave a dead server too.
+                self._searched_at = -SEARCH_EVERY_SECONDS
+                raise
             finally:
                 timer.cancel()
                 del self._waits[limit]

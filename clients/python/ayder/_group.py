@@ -90,6 +90,8 @@ class Member:
                 with suppress(ServerError):
                     await self._commit()
                 await self._post("leave")
+        if self._handled:
+            log.warning("the last commit was not confirmed, so handled messages may come again")
 
     async def _post(self, verb: str, **fields: object) -> Any:
         body = json.dumps({"member": self._id, **fields}).encode()

@@ -3,7 +3,8 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import Any
 
 from ._cluster import cancel
 from ._errors import AyderError, Reject, ServerError
@@ -11,6 +12,7 @@ from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Call, Transport, log, pat
 from ._values import Job, record_fields, to_ms
 
 REASON_LENGTH_MAX = 256
+TAKE_GRACE_SECONDS = 0.25  # A worker that is stopping waits this long for jobs that are on their way.
 
 
 @dataclass
@@ -21,6 +23,7 @@ class Worker:
     handler: Callable[[Job], Awaitable[object]]
     lease: float
     stopping: bool = False
+    takes: set[asyncio.Task[Any]] = field(default_factory=set)
 
     async def run(self, concurrency: int) -> None:
         if concurrency < 1:
@@ -34,19 +37,31 @@ class Worker:
             await cancel(*slots)
 
     async def _take_jobs(self) -> None:
-        query = {"wait_ms": to_ms(POLL_SECONDS), "lease_ms": to_ms(self.lease)}
         while not self.stopping:  # A handler may outlast the cancellation.
-            taken = await self.transport.do(Call("POST", self._path("take"), query, wait=POLL_SECONDS))
-            for fields in taken["messages"]:
+            for fields in await self._take():
                 job = Job(attempt=fields["attempt"], **record_fields(self.topic, fields))
                 await self._handle(job, fields["receipt"])
+
+    async def _take(self) -> Any:
+        """Does not hang up as soon as it is cancelled: a job in a lost response uses up its lease and an attempt."""
+        query = {"wait_ms": to_ms(POLL_SECONDS), "lease_ms": to_ms(self.lease)}
+        take = asyncio.create_task(self.transport.do(Call("POST", self._path("take"), query, wait=POLL_SECONDS)))
+        self.takes.add(take)
+        take.add_done_callback(self.takes.discard)
+        try:
+            await asyncio.wait([take])
+        except asyncio.CancelledError:
+            self.stopping = True
+            await asyncio.wait_for(take, TAKE_GRACE_SECONDS)
+        return take.result()["messages"]
 
     async def _handle(self, job: Job, receipt: str) -> None:
         renewal = asyncio.create_task(self._renew(receipt))
         verdict, reason = "release", ""
         try:
-            await self.handler(job)
-            verdict = "ack"
+            if not self.stopping:
+                await self.handler(job)
+                verdict = "ack"
         except Reject as error:
             verdict, reason = "reject", str(error)
         except (Exception, asyncio.CancelledError) as error:  # The handler may have awaited a cancelled task.
@@ -75,6 +90,8 @@ class Worker:
 
     async def _tell(self, verb: str, **query: object) -> bool:
         """Returns False for a stale receipt, which is also what a repeated verdict gets."""
+        if verb == "release" and self.takes:  # One of them could get the job again.
+            await asyncio.wait(self.takes)
         try:
             await self.transport.do(Call("POST", self._path(verb), query))
         except ServerError as error:

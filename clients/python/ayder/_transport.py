@@ -76,6 +76,7 @@ class Attempts:
         if isinstance(error, ServerError):
             again = error.status in RETRIED
             self._uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT
+            self._uncertain |= bool(error.details.get("uncertain"))  # A batch can be refused halfway with any code.
         else:
             again = len(cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
             self._uncertain |= self.sent
@@ -113,10 +114,9 @@ class Transport:
             server = await self.cluster.choose()
             try:
                 body = b"".join([piece async for piece in self._attempt(server, call, attempts)])
+                return _decode(body, call)
             except (OSError, ServerError) as error:
                 await attempts.failed(self.cluster, server, error)
-            else:
-                return json.loads(body) if body else None
 
     async def events(self, path: str, query: Mapping[str, object], cursor: str | None) -> AsyncGenerator[Event, None]:
         """Yields server-sent events without end, resuming after the last whole one."""
@@ -164,6 +164,15 @@ class Transport:
             attempts.retry_after = int(after)
         if head.status_code >= 300:
             raise refusal(head.status_code, problem)
+
+
+def _decode(body: bytes, call: Call) -> Any:
+    try:
+        return json.loads(body) if body else None
+    except ValueError as error:
+        if call.write:
+            raise UncertainError("the write may or may not have taken effect: the response is not JSON") from error
+        raise
 
 
 async def _parse(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[dict[str, str], None]:

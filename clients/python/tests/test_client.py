@@ -8,6 +8,7 @@ import time
 import unittest
 from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
+from contextlib import suppress
 from itertools import count, islice
 from typing import Any
 from unittest.mock import patch
@@ -22,6 +23,11 @@ HUGE = 9_007_199_254_740_993
 def connect(servers: str = SERVER, timeout: float = 120) -> ayder.Client:
     tls = ssl.create_default_context(cafile=os.environ["CA_FILE"])
     return ayder.Client(servers, token="dev", timeout=timeout, retry_for=120, tls=tls)
+
+
+def connect_async(servers: str = SERVER) -> ayder.AsyncClient:
+    tls = ssl.create_default_context(cafile=os.environ["CA_FILE"])
+    return ayder.AsyncClient(servers, token="dev", timeout=120, retry_for=120, tls=tls)
 
 
 def wait_until(condition: Callable[[], object]) -> None:
@@ -71,6 +77,52 @@ class ClientTest(unittest.TestCase):
         self.client.request("POST", "/broker/topics", {"name": "lost-rocket", "mode": "rocket", "partitions": 1})
         self.assertRaises(ayder.UncertainError, self.client.produce, "lost-rocket", "x")
         self.assertEqual(self.client.produce("lost-rocket", "y").offset % 2**32, 1)
+
+    def test_a_batch_that_may_be_stored_is_uncertain(self) -> None:
+        for topic in ("partly", "garbled"):
+            self.client.request("POST", "/broker/topics", {"name": topic, "mode": "rocket"})
+            self.assertRaises(ayder.UncertainError, self.fill, topic, "a", "b")
+
+    def test_the_key_of_another_batch_gives_no_positions(self) -> None:
+        for partition in (0, None):
+            batch, key = [ayder.Message("a", key="k")], str(partition)
+            self.client.produce_batch("reused", batch, partition=partition, idempotency_key=key)
+            with self.assertRaisesRegex(ayder.AyderError, "another batch"):
+                self.client.produce_batch("reused", batch * 2, partition=partition, idempotency_key=key)
+
+    def test_a_cancelled_call_starts_a_search_for_the_leader(self) -> None:
+        async def give_up() -> None:
+            async with connect_async(f"{os.environ['ABSENT']},{SERVER}") as client:
+                call = asyncio.create_task(client.produce("silent-hasty", "x"))
+                await asyncio.to_thread(wait_until, lambda: self.requests("silent-hasty"))
+                call.cancel()
+                await asyncio.wait([call])
+                with patch("ayder._cluster._probe", return_value=None) as probe:
+                    await client.get("hasty", "k")
+                probe.assert_called()
+
+        asyncio.run(give_up())
+
+    def test_a_stopping_worker_gives_back_a_job_on_its_way(self) -> None:
+        async def stop() -> None:
+            async with connect_async() as client:
+                worker = asyncio.create_task(client.work("transit", "g", lambda _: asyncio.sleep(0)))
+                await asyncio.to_thread(wait_until, lambda: self.requests("transit/g/take"))
+                worker.cancel()
+                await client.produce("transit", "a")
+                with suppress(asyncio.CancelledError):
+                    await worker
+
+        with patch.multiple("ayder._queue", TAKE_GRACE_SECONDS=120, POLL_SECONDS=30):
+            asyncio.run(stop())
+        self.assertEqual(self.requests("transit/g/release"), 1)
+
+    def test_a_lost_last_commit_is_logged(self) -> None:
+        self.fill("last", "a", "b")
+        records = self.client.consume("last", "last", session=300)
+        list(islice(records, 2))
+        with patch("ayder._group.CLEANUP_SECONDS", 0), self.assertLogs("ayder", "WARNING"):
+            records.close()
 
     def test_keys(self) -> None:
         key = "a b+?%/../ä/meta"
@@ -183,9 +235,8 @@ class ClientTest(unittest.TestCase):
                 attempt.set_result(job.attempt)
                 await asyncio.Event().wait()
 
-            tls = ssl.create_default_context(cafile=os.environ["CA_FILE"])
             attempt = asyncio.Future[int]()
-            async with ayder.AsyncClient(SERVER, token="dev", tls=tls) as client, asyncio.TaskGroup() as tasks:
+            async with connect_async() as client, asyncio.TaskGroup() as tasks:
                 worker = tasks.create_task(client.work("cancel", "g", handler, lease=600))
                 await attempt
                 worker.cancel()

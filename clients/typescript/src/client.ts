@@ -1,4 +1,4 @@
-import { hasCode, ServerError } from "./errors.js";
+import { AyderError, hasCode, ServerError } from "./errors.js";
 import { Member } from "./group.js";
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
@@ -47,6 +47,8 @@ interface Stored {
   first_offset: wire.Int64;
   partitions?: number[];
   offsets?: wire.Int64[];
+  count: number;
+  duplicate?: boolean;
   sealed: boolean;
 }
 
@@ -75,6 +77,10 @@ export class Client {
     const lines = messages.map(wire.envelope);
     if (lines.length === 0) return [];
     const stored = await this.#append(topic, lines.join("\n"), options);
+    if (stored.duplicate && stored.count !== lines.length) {
+      const counts = `its count was ${stored.count}, not ${lines.length}`;
+      throw new AyderError(`the idempotency key was used for another batch: ${counts}`);
+    }
     return lines.map((_, i) => ({
       partition: stored.partitions?.[i] ?? stored.partition,
       offset: BigInt(stored.offsets?.[i] ?? BigInt(stored.first_offset) + BigInt(i)),

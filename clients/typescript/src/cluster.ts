@@ -48,6 +48,11 @@ export class Cluster {
     return this.#current;
   }
 
+  /** Makes the next call look for the leader: calls that end before they are overdue must leave a dead server too. */
+  abandoned(): void {
+    this.#searchedAt = -Infinity;
+  }
+
   failed(server: Server): void {
     if (server !== this.#current) return;
     this.#current = this.#servers[(this.#servers.indexOf(server) + 1) % this.#servers.length] ?? server;

@@ -44,7 +44,9 @@ export class Member {
     } finally {
       // If this fails, the session runs out and the uncommitted messages come again.
       const limit = AbortSignal.timeout(cleanupMs);
-      await this.#commit(limit).catch(() => {});
+      await this.#commit(limit).catch((error) => {
+        console.warn("the last commit was not confirmed, so handled messages may come again:", error);
+      });
       await this.#post("leave", limit).catch(() => {});
     }
   }

@@ -4,6 +4,8 @@ import { cleanupMs, pathOf, pollMs, type Query, type Transport } from "./transpo
 import { type Abortable, type Job, toRecord, type WireRecord } from "./values.js";
 
 const reasonLengthMax = 256;
+/** A worker that is stopping waits this long for jobs on their way, which would use up a lease and an attempt. */
+const takeGraceMs = 250;
 
 /** Runs a job. The signal is aborted when the worker stops, or the job is no longer this worker's. */
 export type Handler = (job: Job, signal: AbortSignal) => unknown;
@@ -28,6 +30,7 @@ function logFailure(error: unknown, job: Job): void {
 /** A worker of a queue group. */
 export class Worker {
   readonly #stop = new AbortController();
+  readonly #takes = new Set<Promise<Taken>>();
   readonly #leaseMs: number;
 
   constructor(
@@ -50,10 +53,12 @@ export class Worker {
     if (this.#stop.signal.reason !== signal?.reason) throw this.#stop.signal.reason;
   }
 
-  async #takeJobs(): Promise<never> {
+  async #takeJobs(): Promise<void> {
     const query = { wait_ms: pollMs, lease_ms: this.#leaseMs };
-    for (;;) {
-      for (const wire of (await this.#post<Taken>("take", query, this.#stop.signal, pollMs)).messages) {
+    while (!this.#stop.signal.aborted) {
+      const take = this.#outlast(takeGraceMs, (limit) => this.#post<Taken>("take", query, limit, pollMs));
+      this.#takes.add(take);
+      for (const wire of (await take.finally(() => this.#takes.delete(take))).messages) {
         await this.#handle(Object.assign(toRecord(this.topic, wire), { attempt: wire.attempt }), wire.receipt);
       }
     }
@@ -67,6 +72,7 @@ export class Worker {
     let verdict = "ack";
     let reason: string | undefined;
     try {
+      running.signal.throwIfAborted();
       await this.handler(job, running.signal);
     } catch (error) {
       if (error instanceof Reject) [verdict, reason] = ["reject", error.message];
@@ -92,12 +98,21 @@ export class Worker {
   }
 
   async #settle(verdict: string, query: Query): Promise<void> {
-    const limit = new AbortController();
-    const forget = onAbort(this.#stop.signal, () => void sleep(cleanupMs, limit.signal).then(() => limit.abort()));
+    // A take that is still open could get the job again.
+    if (verdict === "release" && this.#stop.signal.aborted) await Promise.allSettled(this.#takes);
     try {
-      await this.#post(verdict, query, limit.signal);
+      await this.#outlast(cleanupMs, (limit) => this.#post(verdict, query, limit));
     } catch (error) {
       if (!hasCode(error, "stale_receipt")) throw error; // That is also what a repeated verdict gets.
+    }
+  }
+
+  /** Makes a call that may go on for some time after the worker has been stopped. */
+  async #outlast<T>(ms: number, call: (limit: AbortSignal) => Promise<T>): Promise<T> {
+    const limit = new AbortController();
+    const forget = onAbort(this.#stop.signal, () => void sleep(ms, limit.signal).then(() => limit.abort()));
+    try {
+      return await call(limit.signal);
     } finally {
       forget();
       limit.abort();

@@ -84,6 +84,7 @@ class Attempts {
 
   /** Waits until the next attempt is due, or throws the call's error. */
   async failed(server: Server, error: unknown): Promise<void> {
+    if (this.call.signal?.aborted) this.cluster.abandoned();
     this.call.signal?.throwIfAborted();
     const { message, cause } = error as { message: string; cause?: { code?: string; message?: string } };
     this.#failures.set(server, `${server.url}: ${cause?.message || cause?.code || message}`);
@@ -92,6 +93,7 @@ class Attempts {
     this.#uncertain ||= refused
       ? error.status >= 500 && error.status !== 507 && !withoutEffect.test(error.code)
       : !unsent.test(cause?.code ?? "");
+    if (refused && error.details.uncertain) this.#uncertain = true; // A batch can be refused halfway with any code.
     if (again && !this.retryAfterMs) this.cluster.failed(server);
     this.#deadline ??= performance.now() + (this.options.retryForMs ?? 30_000);
     const pauseMs = this.retryAfterMs + (this.#pauseMs * (1 + Math.random())) / 2;
@@ -138,7 +140,12 @@ export class Transport {
         await attempts.failed(server, error);
         continue;
       }
-      return parseJSON(body || "null");
+      try {
+        return parseJSON(body || "null");
+      } catch (cause) {
+        if (!call.write) throw cause;
+        throw new UncertainError("the write may or may not have taken effect: the response is not JSON", { cause });
+      }
     }
   }
 

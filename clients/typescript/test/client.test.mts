@@ -89,6 +89,54 @@ test("a write without a key is not repeated", async () => {
   assert.equal((await client.produce("lost-rocket", "y")).offset % 2n ** 32n, 1n);
 });
 
+test("a batch that may be stored is uncertain", async () => {
+  for (const name of ["partly", "garbled"]) {
+    await client.request("POST", "/broker/topics", { name, mode: "rocket" });
+    await assert.rejects(client.produceBatch(name, [{ value: "a" }, { value: "b" }]), UncertainError);
+  }
+});
+
+test("the key of another batch gives no positions", async () => {
+  const message = { value: "a", key: "k" };
+  for (const partition of [0, undefined]) {
+    const same = { partition, idempotencyKey: String(partition) };
+    await client.produceBatch("reused", [message], same);
+    await assert.rejects(client.produceBatch("reused", [message, message], same), /another batch/);
+  }
+});
+
+test("calls with short deadlines leave a frozen leader", async () => {
+  let leader = `${AYDER_SERVER}/a`;
+  const fetch = async (url: unknown) => (`${url}`.startsWith(leader) ? new Response() : new Promise<never>(() => {}));
+  const hasty = new Client([leader, `${AYDER_SERVER}/b`], { fetch });
+  await hasty.delete("n", "k");
+  leader = `${AYDER_SERVER}/b`;
+  const call = () => hasty.delete("n", "k", { signal: AbortSignal.timeout(20) });
+  await call().catch(call).catch(call).catch(call);
+});
+
+test("a stopping worker gives back a job on its way", async () => {
+  const stop = new AbortController();
+  let last = "";
+  const fetch = async (url: unknown) => {
+    last = String(url);
+    stop.abort();
+    return Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+  };
+  await new Client(AYDER_SERVER, { fetch }).work("t", "g", () => {}, { signal: stop.signal });
+  assert.match(last, /release/);
+});
+
+test("a lost last commit is logged", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  await fill("last", "a", "b");
+  const records = client.consume("last", "last", { sessionMs: 300_000 });
+  await records.next();
+  await client.request("DELETE", "/broker/topics/last");
+  await take(records, 1);
+  assert.equal(warn.mock.callCount(), 1);
+});
+
 test("keys", async () => {
   const key = "a b+?%/../ä/meta";
   assert.equal(await client.get("keys", key), undefined);
