@@ -20,7 +20,7 @@ LINT_TOOL := $(GO) tool -modfile=tools/lint.mod
 
 # The race detector is for code that shares memory. The packages that are left out only compute, or mostly wait for
 # other programs.
-NOT_RACED := ^ayder/(bench|docs|tools|api/page|test/(e2e|manual|compat|clients)|internal/(console|jsonscan|query/differential))
+NOT_RACED := ^ayder/(bench|docs|tools|api/page|test/(e2e|manual|compat|clients)|internal/(console|fileformat|jsonscan|query/differential|schema))
 RACED     ?= $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
 
 # What of the tests for arm64 is quick enough for CI; arm64-all is the whole.

@@ -13,7 +13,7 @@ import (
 
 // TestMachines runs the script on loopback, with a shell in place of ssh and a limit that any machine keeps.
 func TestMachines(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	if _, err := exec.LookPath("cc"); err != nil {
 		t.Skip("the floor needs a C compiler")
 	}

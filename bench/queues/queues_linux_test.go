@@ -13,7 +13,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func TestEveryPartRuns(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	nats, _ := exec.LookPath("nats-server") // a peer that is not here is left out
 	redis, _ := exec.LookPath("redis-server")
 	for want, args := range map[string][]string{

@@ -14,7 +14,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func TestEveryRowIsMeasured(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	var out strings.Builder
 	run := trial{topics: 100, rounds: 1, size: "full", facts: result.Facts{}}
 	if err := compare(&out, []string{proc.Binary(t)}, nil, run); err != nil {
@@ -29,10 +29,9 @@ func TestEveryRowIsMeasured(t *testing.T) {
 }
 
 func TestEveryNeighbourIsServed(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	var out strings.Builder
 	n := neighbourhood{clients: 2, jobs: 100, slowFor: 10 * time.Millisecond, memory: "256MiB", facts: result.Facts{}}
-	n.only = testkit.BriefOrLong("key", "") // followers, reads and a purge
 	if err := n.compare(&out, []string{proc.Binary(t)}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +46,7 @@ func TestEveryNeighbourIsServed(t *testing.T) {
 }
 
 func TestSecondUploadIsRefused(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	run := trial{server: proc.Run(t, proc.Options{DefaultSizes: true, Args: []string{"--upload-bytes", "10MiB"}})}
 	first, err := run.stall()
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func TestEveryPartIsMeasured(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	parts, rows := []string{"readers", "many"}, 3+4
 	if _, err := exec.LookPath("wrk"); err == nil {
 		parts, rows = append(parts, "appends"), rows+5

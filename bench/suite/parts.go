@@ -78,6 +78,7 @@ var alsoShown = []step{
 	{"import", 1},
 	{historyPart, 5},
 	{"library", 5},
+	{"links", 3},
 }
 
 // plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.
@@ -90,7 +91,6 @@ var plan = slices.Concat(pagePlan, alsoShown, []step{
 	{"scale", 3},
 	{"neighbours", 1},
 	{"push", 5},
-	{"links", 3},
 	{"backlog", 1},
 	{"open", 3},
 	{"failover", 1},

@@ -14,14 +14,13 @@ import (
 // TestRealCluster runs the parts that need the product itself, in their shortest form. What they measure is not
 // looked at.
 func TestRealCluster(t *testing.T) {
-	testkit.Slow(t)
+	testkit.LongOnly(t)
 	bin := t.TempDir()
 	if text, err := exec.Command("go", "build", "-o", bin+"/", "../ayder-bench", "../plot",
 		"../../cmd/ayder").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, text)
 	}
-	names := append([]string{"leader", "failover", "rejoin", "cold"},
-		testkit.BriefOrLong(nil, []string{"tails", "writes", "pages", "keyed"})...)
+	names := []string{"leader", "failover", "rejoin", "cold", "tails", "writes", "pages", "keyed"}
 	if network, err := netns.New(1); err != nil {
 		t.Log("the parts in network namespaces are left out:", err)
 	} else {
