@@ -1,0 +1,53 @@
+package integration
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/internal/certs/certstest"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/tenant"
+)
+
+func (r *linkRig) awaitReason(text string) {
+	r.t.Helper()
+	testkit.Eventually(r.t, "the link names "+text, func() bool {
+		return strings.Contains(r.edge.status().Reason, text)
+	})
+}
+
+func TestALinkChecksItsCentresCertificate(t *testing.T) {
+	t.Parallel()
+	ca, token := certstest.New(t), filepath.Join(t.TempDir(), "token")
+	testkit.Must(t, os.WriteFile(token, []byte("dev"), 0o600))
+	flags, addr := ca.HTTPSFlags("centre")
+	remote := " https://" + addr + " token-file=" + token
+	r := &linkRig{t: t, spec: pushLink, centre: startLinkSite(t, 1, append(flags, "--partitions=1")...)}
+	r.edge = startLinkSite(t, 1, testkit.MustPushFlags(t, "unknown"+remote+"\ncentre"+remote+" ca="+ca.File())...)
+	r.source = r.edge
+	r.send("a")
+	r.edge.must("PUT", linkPath, `{"remote":"unknown","push":"from","into":"to"}`)
+	r.awaitReason("certificate")
+	r.edge.must("DELETE", linkPath, "")
+	r.define("")
+	r.centre.awaitWords("to", "a")
+}
+
+func TestALinkWaitsWhileItsCentresDiskIsFull(t *testing.T) {
+	r := startLink(t, pushLink)
+	r.define("")
+	r.send("a")
+	r.centre.awaitWords("to", "a")
+	centre := r.centre.machines[0]
+	centre.Disk().SetSpace(0)
+	(&tenant.Tenant{TB: t, Addr: centre.Addr, Settle: func() { centre.Pass(time.Second) }}).FillTopic("filler")
+	r.source.must("POST", "/broker/topics/from/produce?key=b", strings.Repeat("x", 1<<20))
+	r.awaitReason("disk")
+	centre.Disk().SetSpace(noLimit)
+	centre.Pass(10 * time.Second)
+	r.centre.awaitWords("to", "a b")
+	r.await("running 0 0")
+}
