@@ -6,17 +6,18 @@ import (
 	"ayder/engine"
 )
 
-// siteKind is the kind of the one definition that has no runner. Its body is the site id.
-const siteKind = "site"
+// SiteKind is the kind of the definitions that have no runner, and that no client sees. The one without a name holds
+// the site id. The others belong to links.
+const SiteKind = "site"
 
 // Site returns a random id of this server's or cluster's history, which is written on first use. A backup and a clone
 // keep it, and a wipe does not. Topic ids cannot tell that: after a wipe they are given out again.
 func (c Copier) Site() (id string, err error) {
-	site := c.Engine.Definitions().Find(siteKind, "")
+	site := c.Engine.Definitions().Find(SiteKind, "")
 	if site == nil {
 		own, cancel := c.broker.OwnCall() // the caller may be a reader
 		defer cancel()
-		_, site, err = own.Define(siteKind, "", func(old *engine.Definition) (*engine.Definition, error) {
+		_, site, err = own.Define(SiteKind, "", func(old *engine.Definition) (*engine.Definition, error) {
 			if old != nil {
 				return old, nil
 			}

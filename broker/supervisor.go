@@ -151,7 +151,7 @@ func (s *supervisor) reconcile(l *Loop) {
 		}
 	}
 	for _, d := range wanted.All() {
-		if last := s.runners[runnerKey(d)]; d.Kind != siteKind && (last == nil || last.ctx.Err() != nil) {
+		if last := s.runners[runnerKey(d)]; d.Kind != SiteKind && (last == nil || last.ctx.Err() != nil) {
 			s.start(l, d, last)
 		}
 	}

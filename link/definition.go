@@ -97,6 +97,16 @@ func (l *link) redefine(c *broker.Call, b body) error {
 		}
 		return b.define(), nil
 	})
+	if err != nil || b.Before == nil && l.Before == nil {
+		return err
+	}
+	// Nothing else tells which writers a resume has chosen, so a copy outlasts the link.
+	_, _, err = c.Define(broker.SiteKind, l.name(), func(*engine.Definition) (*engine.Definition, error) {
+		if b.Before == nil {
+			return nil, nil
+		}
+		return b.define(), nil
+	})
 	return err
 }
 
@@ -139,12 +149,13 @@ func (s *Service) Put(c *broker.Call, name string, spec Spec) (created bool, err
 				return nil, problem.LinkConflict.With("link %q copies the other way, which makes a cycle", o.Name)
 			}
 		}
-		old := bodyOf(d)
-		if old.Remote = spec.Remote; !old.sameEnds(spec) { // a remote may have been renamed
-			old = fresh.body
+		for _, old := range []body{bodyOf(d), bodyOf(c.Engine.Definitions().Find(broker.SiteKind, name))} {
+			if old.Remote = spec.Remote; old.sameEnds(spec) { // a remote may have been renamed
+				old.Spec = spec
+				return old.define(), nil
+			}
 		}
-		old.Spec = spec
-		return old.define(), nil
+		return fresh.define(), nil
 	})
 	return was == nil, err
 }

@@ -53,16 +53,18 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 			o.Into[n] = (broker.PartitionOfKey([]byte(from.Link), t.Partitions()) + n) % t.Partitions()
 		}
 	}
-	stored, prefix := make([]string, from.Partitions), writerPrefix+from.Link+"."
+	stored, prefix, claimed := make([]string, from.Partitions), writerPrefix+from.Link+".", Position{}.String()
 	err = l.call.Visit(broker.Partitions(t), func(p *engine.Partition) {
 		all := p.Writers()
 		i := sort.Search(len(all), func(i int) bool { return all[i].Name >= prefix })
 		for ; i < len(all) && strings.HasPrefix(all[i].Name, prefix); i++ {
 			history, number, _ := strings.Cut(all[i].Name[len(prefix):], ".")
-			if n, err := strconv.Atoi(number); err == nil && n >= 0 && n < len(stored) && stored[n] == "" {
-				if o.Into[n] = p.Stream().Partition; history == from.History {
-					stored[n] = all[i].Position
-				}
+			switch n, err := strconv.Atoi(number); {
+			case err != nil || n < 0 || n >= len(stored):
+			case history == from.History && (stored[n] == "" || stored[n] == claimed): // a late Open may claim it twice
+				o.Into[n], stored[n] = p.Stream().Partition, all[i].Position
+			case stored[n] == "":
+				o.Into[n] = p.Stream().Partition
 			}
 		}
 	})
@@ -72,7 +74,7 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 	var claims []broker.Copy
 	for n := range from.Partitions {
 		if stored[n] == "" {
-			move := broker.Move{Writer: from.writer(n), To: Position{}.String()}
+			move := broker.Move{Writer: from.writer(n), To: claimed}
 			claims = append(claims, broker.Copy{Move: move, Into: t.Partition(o.Into[n])})
 		} else if o.Positions[n], err = parsePosition(stored[n]); err != nil {
 			return nil, problem.PositionMismatch.With("a client has moved writer %q to %q", from.writer(n), stored[n])

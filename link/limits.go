@@ -22,7 +22,7 @@ const (
 
 	pageTime    = 2 * time.Second       // pages grow while they take less, and shrink when they take twice as long
 	gatherTime  = 20 * time.Millisecond // between pages that are not full, so that a busy topic sends few requests
-	idleCheck   = time.Minute           // after which an idle link looks whether its destination was restored
+	idleCheck   = time.Minute           // after which a push looks whether its destination was restored
 	pollMax     = 30 * time.Second      // that a remote lets a read wait
 	idleStep    = 2 * time.Second       // long waits end at a multiple of this
 	timeoutMin  = 20 * time.Second      // of a request; that for a page doubles whenever it runs out

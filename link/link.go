@@ -115,10 +115,16 @@ func bodyOf(d *engine.Definition) (b body) {
 	return b
 }
 
-func (s *Service) forgetDeleted(e *engine.Engine) {
+// forget drops deleted links once a runner has been stopped. If its term has ended, it drops the runner's link too,
+// whose progress will be out of date when this node leads again.
+func (s *Service) forget(r *broker.Runner) {
+	<-r.Context().Done()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.links, func(name string, _ *link) bool { return e.Definitions().Find(Kind, name) == nil })
+	maps.DeleteFunc(s.links, func(name string, _ *link) bool {
+		d := r.Engine.Definitions().Find(Kind, name)
+		return d == nil || d == r.Definition
+	})
 }
 
 // pageBytesMax shares memory among the links, which may all have a backlog at once.
@@ -137,4 +143,10 @@ func (s *Service) after(ctx context.Context, d time.Duration) (context.Context, 
 		s.Clock.Every(ctx, max(d, time.Millisecond), func(time.Time) { cancel() })
 	}()
 	return ctx, cancel
+}
+
+func (s *Service) sleep(ctx context.Context, d time.Duration) {
+	pause, cancel := s.after(ctx, d)
+	defer cancel()
+	<-pause.Done()
 }

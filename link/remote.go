@@ -28,6 +28,7 @@ type distant struct {
 type refusal struct {
 	Code       string `json:"error"`
 	Message    string `json:"message"`
+	status     int
 	retryAfter time.Duration
 }
 
@@ -40,7 +41,11 @@ func (r *refusal) Is(target error) bool { return (&problem.Error{Code: r.Code}).
 // Read implements end.
 func (d *distant) Read(ctx context.Context, q Query, wait time.Duration) (*Page, error) {
 	wait = min(wait, pollMax)
-	answer, err := d.post(ctx, fmt.Sprint("link-read?wait_ms=", wait.Milliseconds()), marshal(q), wait, q.Bytes > 0)
+	post := d.post
+	if q.Bytes == 0 { // it begins a session, or an operator waits for it
+		post = d.try
+	}
+	answer, err := post(ctx, fmt.Sprint("link-read?wait_ms=", wait.Milliseconds()), marshal(q), wait, q.Bytes > 0)
 	if err != nil {
 		return nil, err
 	}
@@ -78,8 +83,20 @@ func (d *distant) strange() error {
 	return fmt.Errorf("%s: the answer is not Ayder's; check its URL in --remotes-file", d.remote)
 }
 
-// post makes one call, which may take wait besides its timeout.
+// post repeats a call that has met a rate limit. After an error the link first asks for its positions, which could use
+// up every request that the limit grants.
 func (d *distant) post(ctx context.Context, call string, body []byte, wait time.Duration, page bool) ([]byte, error) {
+	answer, err := d.try(ctx, call, body, wait, page)
+	if r, ok := errors.AsType[*refusal](err); ok && r.status == http.StatusTooManyRequests {
+		if d.service.sleep(ctx, max(r.retryAfter, time.Second)); d.service.lifetime.Err() == nil {
+			return d.try(ctx, call, body, wait, page)
+		}
+	}
+	return answer, err
+}
+
+// try makes one call, which may take wait besides its timeout.
+func (d *distant) try(ctx context.Context, call string, body []byte, wait time.Duration, page bool) ([]byte, error) {
 	timeout := timeoutMin
 	if page {
 		timeout = max(timeout, d.timeout)
@@ -125,7 +142,8 @@ func (d *distant) exchange(ctx context.Context, call string, body []byte) ([]byt
 		to.Avoid(response.Request.URL)
 	}
 	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
-	r := &refusal{strconv.Itoa(status), http.StatusText(status), min(time.Duration(seconds)*time.Second, retryAskMax)}
+	retryAfter := min(time.Duration(seconds)*time.Second, retryAskMax)
+	r := &refusal{strconv.Itoa(status), http.StatusText(status), status, retryAfter}
 	switch _ = json.Unmarshal(answer, r); { // a proxy's answer has only its status
 	case status == http.StatusRequestEntityTooLarge:
 		r.Code = problem.TooLarge.Code

@@ -37,7 +37,7 @@ func (b *blocked) Error() string {
 // Run is the broker.RunFunc of links. It has pauses of its own, because an outage may last for weeks.
 func (s *Service) Run(br *broker.Runner) error {
 	r, ctx := &runner{Runner: br, link: s.linkOf(br.Engine, br.Definition), bytes: pageBytesFirst}, br.Context()
-	context.AfterFunc(ctx, func() { s.forgetDeleted(br.Engine) })
+	defer s.forget(br)
 	if r.Paused {
 		return nil
 	}
@@ -48,9 +48,7 @@ func (s *Service) Run(br *broker.Runner) error {
 	r.from, r.to = r.ends(r.Call)
 	for ctx.Err() == nil && s.lifetime.Err() == nil {
 		if err := r.session(ctx); err != nil && ctx.Err() == nil {
-			pause, cancel := s.after(ctx, r.failed(err))
-			<-pause.Done()
-			cancel()
+			s.sleep(ctx, r.failed(err))
 		}
 	}
 	return nil
@@ -142,6 +140,8 @@ func (r *runner) fetch(ctx context.Context, stored *Opened, wait time.Duration) 
 
 // copyPages keeps one write in flight. While there is a backlog, it reads the next page meanwhile.
 func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) error {
+	checked, cancel := r.service.after(ctx, idleCheck)
+	defer cancel()
 	next := r.fetch(ctx, stored, 0)
 	defer func() { <-next }() // an end serves one call at a time
 	for waited := false; ; {
@@ -173,6 +173,9 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 			return r.refused(pg, err)
 		}
 		r.confirmed(stored, pg, max(f.took, time.Since(began)))
+		if checked.Err() != nil && r.Push != "" { // a write says nothing about the partitions that it leaves out
+			return nil
+		}
 		if waited = !pg.More; waited {
 			time.Sleep(gatherTime - time.Since(began))
 			next = r.fetch(ctx, stored, idleCheck)

@@ -107,6 +107,7 @@ func (s *linkSite) wipe() {
 // badLine is the network between an edge and the nodes of its centre.
 type badLine struct {
 	down, faulty, portal atomic.Bool
+	limited              atomic.Bool  // every other request gets 429
 	rate                 atomic.Int64 // bytes a second; 0: any
 	requests, bytes      atomic.Int64
 	transport            http.Transport
@@ -176,6 +177,10 @@ func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
 	switch l.carry(len(body), fault == "slow"); {
 	case l.portal.Load():
 		fmt.Fprint(w, `{"ok":true}`)
+		return
+	case l.limited.Load() && l.requests.Load()%2 == 0:
+		w.Header().Set("Retry-After", "1")
+		w.WriteHeader(http.StatusTooManyRequests)
 		return
 	case fault == "cut":
 		panic(http.ErrAbortHandler)

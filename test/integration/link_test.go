@@ -249,3 +249,88 @@ func TestALinkCompressesForASlowLine(t *testing.T) {
 		}
 	})
 }
+
+// If each refusal made the link ask for its positions again, that would use up every request that it is granted.
+func TestALinkPassesALimitOfOneRequestAtATime(t *testing.T) {
+	bothWays(t, func(t *testing.T, r *linkRig) {
+		r.line.limited.Store(true)
+		r.send("a")
+		r.define("")
+		testkit.Eventually(t, "the message", func() bool {
+			r.edge.machines[0].Pass(time.Second)
+			return len(r.destination.messages("to")) == 1
+		})
+	})
+}
+
+func TestALinkThatIsMadeAgainRemembersItsResume(t *testing.T) {
+	bothWays(t, func(t *testing.T, r *linkRig) {
+		r.define("")
+		r.await("running")
+		disks := r.source.backup()
+		r.send("a")
+		r.destination.awaitWords("to", "a")
+		r.source.restore(disks)
+		r.await("diverged")
+		r.edge.must("POST", linkPath+"/resume", `{"offset":0}`)
+		r.send("b c")
+		r.await("running 0 0")
+		r.destination.awaitWords("to", "a b c")
+		r.source.must("POST", "/broker/delete-before", `{"topic":"from","partition":0,"before_offset":1}`)
+		r.edge.must("DELETE", linkPath, "")
+		r.define("")
+		r.send("d")
+		r.destination.awaitWords("to", "a b c d")
+	})
+}
+
+func TestABusyLinkNoticesWhatAQuietPartitionLacks(t *testing.T) {
+	r := startLink(t, pushLink)
+	r.send("a")
+	r.source.must("POST", "/broker/topics/from/partitions", `{"partitions":2}`)
+	r.destination.createTopic("to", 2)
+	r.define("")
+	r.await("running 0 0")
+	r.edge.machines[0].HoldBackground()
+	var list struct{ Writers []struct{ Name string } }
+	testkit.Must(t, r.centre.must("GET", "/broker/topics/to/writers", "").JSON(&list))
+	r.centre.must("DELETE", "/broker/topics/to/writers?name="+list.Writers[0].Name, "") // as a restore would
+	testkit.Eventually(t, "the message again", func() bool {
+		r.source.must("POST", "/broker/topics/from/produce?partition=1", "busy")
+		testkit.Within(time.Second, func() bool { return r.edge.status().Lag == 0 })
+		r.edge.machines[0].Pass(15 * time.Second)
+		return len(r.centre.messages("to")) == 2
+	})
+}
+
+// A late request may claim a writer in a second partition, if a topic has grown meanwhile.
+func TestALinkIgnoresASecondClaimOfItsWriter(t *testing.T) {
+	t.Parallel()
+	s := startLinkSite(t, 1)
+	s.createTopic("to", 3)
+	for p, at := range []string{"0.0.0", "7.0.0", "0.0.0"} {
+		s.must("POST", fmt.Sprintf("/broker/topics/to/produce-ndjson?partition=%d&writer=link.l.h.0&to=%s", p, at), "1")
+	}
+	got := s.must("POST", "/broker/topics/to/link-open", `{"link":"l","history":"h","partitions":1}`)
+	if !strings.Contains(string(got.Body), `"into":[1],"positions":[{"next":7}]`) {
+		t.Fatal(got.String())
+	}
+}
+
+func TestALeaderThatReturnsReportsNoFalseLoss(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r := startLinkRig(t, pushLink, 3, "--partitions=1")
+	r.define("")
+	r.await("running 0 0")
+	first := r.edge.cluster.Leader()
+	r.edge.cluster.Lead(r.edge.cluster.Follower())
+	r.source.must("POST", "/broker/topics/from/produce?idempotency_key=a", "a")
+	r.await("running 0 0")
+	r.source.must("POST", "/broker/delete-before", `{"topic":"from","partition":0,"before_offset":1}`)
+	r.line.down.Store(true)
+	r.edge.cluster.Lead(first)
+	if st := r.await("waiting"); st.Lost != 0 {
+		t.Fatalf("%+v", st)
+	}
+}
