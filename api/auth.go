@@ -101,8 +101,11 @@ func (g *gate) checkTokens() {
 }
 
 // revoked reports whether the current tokens would refuse the stream's request.
-func (s *eventStream) revoked() bool {
-	l, x := s.conn.loop, &exchange{conn: s.conn, head: s.head, owned: true}
-	l.decode(x)
-	return l.resolve(x) != nil
+func (s *eventStream) revoked() bool { return s.conn.recheck(s.head) != nil }
+
+// recheck holds a request that has waited against the current tokens.
+func (c *conn) recheck(head []byte) error {
+	x := &exchange{conn: c, head: head, owned: true}
+	c.loop.decode(x)
+	return c.loop.resolve(x)
 }

@@ -84,6 +84,9 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 		status: response.Status, contentType: response.ContentType, header: response.Header, body: body, owned: true,
 	}
 	c.leaveOutWait()
+	if c.waits && err == nil && !x.conn.gone() {
+		err = x.conn.recheck(x.head)
+	}
 	switch s := x.conn.stream; {
 	case c.streaming && s == nil: // it has ended
 	case c.streaming && err != nil:

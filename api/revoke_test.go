@@ -1,13 +1,16 @@
 package api
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/api/wire"
+	"ayder/internal/testkit"
 )
 
 // openEnded are calls that wait for what comes, by the routes that have such.
@@ -29,6 +32,8 @@ func openEnded(t *testing.T, f *fixture) map[string][]string {
 		"/feed/{topic}":        {"/feed/t" + cursor + "&stream=y", "/feed/t" + cursor + "&wait_ms=30000"},
 		"/feed/{topic}/events": {"/feed/t/events" + cursor + "&stream=y", "/feed/t/events" + cursor + "&wait_ms=30000"},
 		"/kv/{ns}":             {"/kv/t?watch=1"},
+
+		"/broker/topics/{topic}/link-read": {}, // has the test below
 		"/broker/groups/{group}/poll": {
 			fmt.Sprintf("/broker/groups/g/poll?member=m&generation=%d&wait_ms=30000", member.Generation),
 		},
@@ -118,4 +123,29 @@ func endWhatIsOpen(t *testing.T, f *fixture, now string) {
 			t.Errorf("%s of a token that is still good: %s", path, got)
 		}
 	}
+}
+
+func TestAPullWhoseTokenWasTakenBackGetsNoMessage(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.server.options.Tokens.Swap(mustTokens(t, "dev:leaver@read"))
+		f.create(1)
+		c, r := f.dial()
+		ask := func(query string) {
+			fmt.Fprintf(c, "POST /broker/topics/t/link-read?wait_ms=30000 HTTP/1.1\r\nHost: x\r\n"+
+				"Authorization: Bearer leaver\r\nContent-Length: %d\r\n\r\n%s", len(query), query)
+		}
+		ask("{}")
+		resp, err := http.ReadResponse(r, nil)
+		testkit.Must(t, err)
+		var page struct{ Source json.RawMessage }
+		testkit.Must(t, json.NewDecoder(resp.Body).Decode(&page))
+		resp.Body.Close()
+		ask(fmt.Sprintf(`{"source":%s,"positions":[{}]}`, page.Source))
+		time.Sleep(50 * time.Millisecond) // if it is not waiting by then, it is refused all the same
+		f.server.options.Tokens.Swap(mustTokens(t, "dev"))
+		f.put(0, "later")
+		if resp, err = http.ReadResponse(r, nil); err != nil || resp.StatusCode != 401 {
+			t.Error(resp, err)
+		}
+	})
 }
