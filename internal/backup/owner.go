@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"syscall"
 
 	"ayder/aof"
@@ -27,7 +28,7 @@ func restoreOwner(dir string) error {
 	defer root.Close()
 	entries, err := fs.ReadDir(root.FS(), ".")
 	for _, e := range entries {
-		ours := aof.Owns(e.Name()) || e.Name() == "LOCK" || e.Name() == "quarantine"
+		ours := aof.Owns(e.Name()) || slices.Contains([]string{"LOCK", "quarantine", aof.CompressMarker}, e.Name())
 		if ours && (e.IsDir() || e.Type().IsRegular()) {
 			err = errors.Join(err, chown(root, e.Name(), statOf(info)))
 		}
