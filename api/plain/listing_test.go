@@ -24,8 +24,12 @@ func TestItemsAreRenderedLikeAnyAnswer(t *testing.T) {
 		if err != nil || string(got.Body) != string(want.Body) {
 			t.Errorf("%q, %v; want %q", got.Body, err, want.Body)
 		}
-		if r.pace.steps != len(items) {
-			t.Errorf("%d items in %d steps", len(items), r.pace.steps)
+		var paced broker.Pacer
+		for range items {
+			paced.Step()
+		}
+		if r.pace != paced {
+			t.Errorf("%d items were paced as %+v", len(items), r.pace)
 		}
 	}
 }

@@ -24,9 +24,9 @@ type nightly struct {
 	read int // messages
 }
 
-func startNightly(t *testing.T) *nightly {
+func startNightly(t *testing.T, args ...string) *nightly {
 	t.Parallel()
-	n := &nightly{single: startSingle(t, servertest.Options{})}
+	n := &nightly{single: startSingle(t, servertest.Options{Args: args})}
 	n.SetClock(time.Date(2077, 10, 29, 12, 0, 0, 0, time.UTC))
 	n.must("PUT", nightlyPath, nightlySpec)
 	return n
@@ -149,7 +149,7 @@ func TestPausingAScheduleChangesNothingElse(t *testing.T) {
 
 func TestScheduleOnAFullDisk(t *testing.T) {
 	testkit.Bulky(t)
-	n := startNightly(t)
+	n := startNightly(t, "--compress-after=off") // which would free the disk
 	n.must("PUT", "/broker/schedules/other", nightlySpec)
 	n.Disk().SetSpace(smallDisk)
 	(&tenant.Tenant{TB: t, Addr: n.Addr, Settle: func() { n.Pass(time.Second) }}).FillTopic("a")
