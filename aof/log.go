@@ -114,15 +114,19 @@ func (l *Log) DiskBytes() (total int64) {
 	return total
 }
 
-// CopyBytes is the space that a copy of the segments needs to go on with one spare, if it is not compressed.
-func (l *Log) CopyBytes() int64 {
+// CopyBytes is the space that a copy of the segments needs to go on with one spare, if it is not compressed. saved is
+// what compression takes off that here, and 0 if it is turned off.
+func (l *Log) CopyBytes() (total, saved int64) {
+	compresses := l.o.ColdBefore() > 0
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	total := l.o.SegmentBytes
+	total = l.o.SegmentBytes
 	for _, s := range l.segs {
-		total += s.Size
+		if total += s.Size; compresses {
+			saved += s.Size - s.FileBytes()
+		}
 	}
-	return total
+	return total, max(saved, 0)
 }
 
 // LastTimeMs is the time of the last frame: no later one is earlier.

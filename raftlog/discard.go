@@ -44,7 +44,9 @@ func (s *stuckFollower) check(n *Node) {
 	if last != s.last || bytes > s.bytes {
 		*s = stuckFollower{last, bytes, n.awake()}
 	}
-	needed := n.space.leaderBytes.Load()
+	// The leader's data may shrink less than this node's did, and this node may compress less than the leader does.
+	_, saved := log.CopyBytes()
+	needed := n.space.leaderBytes.Load() - min(saved, n.space.leaderSaved.Load())
 	// A late heartbeat only postpones the decision. If it restarted the wait, a loaded node would wait forever.
 	leaderSilent := time.Since(n.raft.LastContact()) > n.o.Heartbeat
 	if n.awake().Sub(s.since) < discardAfter || leaderSilent || needed <= 0 || needed > bytes {

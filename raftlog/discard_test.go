@@ -52,7 +52,7 @@ func (c *testCluster) startStarvedWith(heartbeatTimeout time.Duration) *starved 
 	s.leader = c.stranger(transport.Hello{NodeID: "leader", Version: transport.Version},
 		transport.Options{
 			Committed: func() uint64 { return 0 }, // it has just started, and needs this follower to commit
-			Offer:     func() (int64, uint64) { return 1, s.commit.Load() },
+			Offer:     func() (int64, int64, uint64) { return 1, 0, s.commit.Load() },
 		})
 	go func() { _, _ = s.send(1, tooMuch(1, 1)) }()
 	testkit.Eventually(t, "a full disk", s.log.Starved)
@@ -191,7 +191,7 @@ func TestAnEmptyNodeIsSentNoEntriesBeforeFiles(t *testing.T) {
 		c.dropFront(c.write(0, 3), rewriteMiddle)
 		n := c.leader().node
 		err := n.store.GetLog(1, new(raft.Log))
-		if bytes, _ := n.heartbeatOffer(); bytes == 0 || !errors.Is(err, raft.ErrLogNotFound) {
+		if bytes, _, _ := n.heartbeatOffer(); bytes == 0 || !errors.Is(err, raft.ErrLogNotFound) {
 			t.Errorf("%d bytes are offered; the first entry: %v", bytes, err)
 		}
 	})

@@ -19,6 +19,7 @@ import (
 type space struct {
 	majority     atomic.Uint32 // the least aof.Shortage that a majority is within, while this node leads
 	leaderBytes  atomic.Int64  // see heartbeatOffer
+	leaderSaved  atomic.Int64  // likewise
 	leaderCommit atomic.Uint64 // in the newest heartbeat; it goes back if the others were put back to an earlier state
 	storingTerm  atomic.Uint64 // in which raft last agreed to store entries or files
 
@@ -70,8 +71,9 @@ func (s *space) observe(id raft.ServerID, level aof.Shortage) {
 	s.peers[id] = level
 }
 
-func (s *space) offered(bytes int64, commit uint64) {
+func (s *space) offered(bytes, saved int64, commit uint64) {
 	s.leaderCommit.Store(commit)
+	s.leaderSaved.Store(saved)
 	s.leaderBytes.Store(bytes)
 }
 

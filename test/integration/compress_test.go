@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"crypto/rand"
 	"path/filepath"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"ayder/aof"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
+	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
 )
 
@@ -125,4 +127,35 @@ func TestCompressionFreesAFullDisk(t *testing.T) {
 	for i := range stored {
 		client.MustFind(t, "t", 0, uint64(i), testkit.Counted(i, 400_000))
 	}
+}
+
+// After the deletion the leader's log fits the follower's disk, but only as long as it is compressed.
+func TestWayOutOfAFullFollowerWithColdSegments(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	c := newThree(t, servertest.Options{Args: []string{"--compress-after=1ms"}})
+	small := c.Nodes[2]
+	c.Machine(small).Disk().SetSpace(nodeDisk)
+	c.Start(c.Nodes...)
+	c.Lead(c.Nodes[0])
+	u := &tenant.Tenant{TB: t, Addr: c.Nodes[0].Addr(), Settle: func() { c.Pass(time.Second) }}
+	fill := func(topic string, body []byte) {
+		for range nodeDisk / len(body) {
+			testkit.Eventually(t, "the majority takes a message", func() bool {
+				return u.Write("/broker/topics/"+topic+"/produce?partition=0", body)
+			})
+		}
+		testkit.Eventually(t, "the majority takes a message", u.Keep)
+		u.Settle()
+	}
+	fill("zeros", tenant.Slab)
+	c.MustAllHold("kept", 0, u.Kept)
+	noise := make([]byte, len(tenant.Slab))
+	rand.Read(noise)
+	fill("a", noise)
+	u.MustBeUnready(small.Addr())
+	u.DeleteTopic()
+	c.await(small, "/ready", 200)
+	c.MustAllHold("kept", 0, u.Kept)
 }

@@ -55,12 +55,13 @@ type Options struct {
 	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.
 	Clock func(id raft.ServerID, ms uint64)
 	// Shortage goes with answers to heartbeats, to the leader's OnShortage. Offer goes with heartbeats, to the
-	// followers' OnOffer: the size of the leader's files, and an index that is committed, even if nothing has been in
-	// this term. An older version says nothing, which counts as 0. None may block; each may be nil.
+	// followers' OnOffer: the size of the leader's files, what compression saves of it, and an index that is committed,
+	// even if nothing has been in this term. An older version says nothing, which counts as 0. None may block; each may
+	// be nil.
 	Shortage   func() uint64
 	OnShortage func(id raft.ServerID, level uint64)
-	Offer      func() (bytes int64, index uint64)
-	OnOffer    func(bytes int64, index uint64)
+	Offer      func() (bytes, saved int64, index uint64)
+	OnOffer    func(bytes, saved int64, index uint64)
 	// Committed is the commit index that others may be told. Must not block. Nil: heartbeats do not tell it.
 	Committed func() uint64
 	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft

@@ -218,8 +218,8 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 		commit := readOptional(f)
 		c.t.observeCommit(commit)
 		if c.t.o.OnOffer != nil {
-			bytes := int64(readOptional(f))
-			c.t.o.OnOffer(bytes, max(commit, readOptional(f)))
+			bytes, index, saved := readOptional(f), readOptional(f), readOptional(f)
+			c.t.o.OnOffer(int64(bytes), int64(saved), max(commit, index))
 		}
 		c.t.commitKnown.Store(true)
 		if c.t.o.Leader != nil {

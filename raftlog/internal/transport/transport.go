@@ -211,8 +211,9 @@ func (t *Transport) appendEntries(
 			if beat && t.o.Committed != nil {
 				b = binary.LittleEndian.AppendUint64(b, t.o.Committed())
 				if t.o.Offer != nil {
-					bytes, index := t.o.Offer()
+					bytes, saved, index := t.o.Offer()
 					b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, uint64(bytes)), index)
+					b = binary.LittleEndian.AppendUint64(b, uint64(saved))
 				}
 			}
 			return b
