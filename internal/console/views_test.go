@@ -49,6 +49,10 @@ func TestOverview(t *testing.T) {
 		c.MustProduce(t, "busy", 0, []byte("message"))
 	}
 	p.sees("50 since the start")
+	p.run(`const real = fetch; window.fetch = async (url, o) => !String(url).includes("totals=1") ? real(url, o) :
+		new Response((await (await real(url, o)).text()).replace("compressed_bytes 0", "compressed_bytes 100")
+			.replace("original_bytes 0", "original_bytes 900"))`)
+	p.sees("900 B compressed to 100 B")
 	p.mustBeClean()
 }
 

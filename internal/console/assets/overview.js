@@ -65,7 +65,8 @@ class Activity {
       moving('bytes', grown('bytes'), `${bytes(now.bytes)} since the start`);
     }
     moving('requests', grown('requests'), `${count(now.connections)} connections to this node`);
-    this.tiles.disk.set(now.diskSize ? `${bytes(now.diskFree)} free` : 'unknown', now.diskSize ? `of ${bytes(now.diskSize)}` : '');
+    const notes = [now.diskSize && `of ${bytes(now.diskSize)}`, now.compressed && `${bytes(now.original)} compressed to ${bytes(now.compressed)}`];
+    this.tiles.disk.set(now.diskSize ? `${bytes(now.diskFree)} free` : 'unknown', notes.filter(Boolean).join(' · '));
     this.meter.hidden = !now.diskSize;
     this.meter.value = now.diskSize ? 1 - now.diskFree / now.diskSize : 0;
   }
@@ -81,5 +82,6 @@ function read(metrics) {
   return {
     messages: sum('ayder_messages_appended_total'), bytes: sum('ayder_appended_bytes_total'), requests: sum('ayder_http_requests_total'),
     connections: sum('ayder_http_connections'), diskFree: sum('ayder_disk_free_bytes'), diskSize: sum('ayder_disk_size_bytes'),
+    compressed: sum('ayder_log_compressed_bytes'), original: sum('ayder_log_compressed_original_bytes'),
   };
 }
