@@ -25,10 +25,14 @@ func MarkForCompression(fsys FS, dir string) error {
 type Lasting func(s record.Stream, offsets Range, timeMs uint64) uint64
 
 // Compress takes the oldest segment that is due by Options.ColdBefore, and replaces its file with a cold one. It
-// returns false if none was due. A segment that fails, or most of which will not last, is left for an hour. Like
-// Reclaim, it is deliberately slow, touches only what both checkpoints cover, and is ended by EndReclaim.
+// returns false if none was due, and during an erasure. A segment that fails, or most of which will not last, is left
+// for an hour. Like Reclaim, it is deliberately slow, touches only what both checkpoints cover, and is ended by
+// EndReclaim.
 func (l *Log) Compress(lasting Lasting) (bool, error) {
 	r := &l.reclaimer
+	if r.erasing.Load() > 0 { // or else each segment that is erased would wait for one to be compressed
+		return false, nil
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s, err := r.nextToCompress()
@@ -95,6 +99,8 @@ func (w *rewriter) compress() error {
 	if err != nil {
 		return l.reportDamage(s, err)
 	}
+	free, size := l.fs.Space(l.dir)
+	w.pace.patient = free >= size/patientShare
 	made, err := s.Compress(l.fs, in, w.filePath(), w.pace.pause)
 	_ = in.Close() // it was only read
 	err = l.reportDamage(s, err)

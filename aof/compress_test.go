@@ -237,6 +237,24 @@ func TestErasingAndReclaimingColdSegments(t *testing.T) {
 	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: {dead[two]}})
 }
 
+func TestCompressionGivesWay(t *testing.T) {
+	r := eventLog(t, 1)
+	pace := r.log.PatientPace()
+	r.events(one)
+	mustEqual(t, []int{pace(), pace()}, "[12 3]")
+	r.events(one)
+	var during []any
+	_, _, err := r.log.Erase(aof.Erasure{Live: floors{}.live(), Only: func(record.Stream, aof.Usage) bool {
+		more, err := r.log.Compress(allLasting) // it must not queue up for the lock
+		during = append(during, more, err, pace())
+		return true
+	}}, 1)
+	mustEqual(t, fmt.Sprint(during, err), "[false <nil> 3] <nil>")
+	if r.compress(); r.coldBytes() == 0 {
+		t.Error("compression has not resumed")
+	}
+}
+
 // garbling is a disk that stores one byte of each new segment wrongly.
 type garbling struct {
 	aof.FS

@@ -39,6 +39,8 @@ type Unerased struct {
 // has no space for another. It blocks.
 func (l *Log) SealForErasure(e Erasure, last uint64) (upTo uint64, left []Unerased, err error) {
 	r := &l.reclaimer
+	r.erasing.Add(1)
+	defer r.erasing.Add(-1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for upTo = last; upTo > 0 && upTo+2 > last; {
@@ -109,6 +111,8 @@ func (r *reclaimer) addSmallSpare(live Liveness) error {
 // Nothing is kept for other nodes. It returns ErrBusy if checkpoints do not cover them. It blocks, and lets Reclaim
 // work between two segments.
 func (l *Log) Erase(e Erasure, upTo uint64) (erased int, left []Unerased, err error) {
+	l.reclaimer.erasing.Add(1)
+	defer l.reclaimer.erasing.Add(-1)
 	if err = l.allocator.nameSegments(); err == nil {
 		for l.indexer.indexNext() != nil { // the indexer may be busy with a checkpoint
 			l.allocator.kick()

@@ -15,6 +15,12 @@ func (o *Options) Compressing() {
 	o.ColdBefore, o.coldBytesMin = func() uint64 { return 1 << 62 }, BlockBytes+1
 }
 
+// PatientPace returns how long Compress would rest after each piece of work, as a multiple of it.
+func (l *Log) PatientPace() func() int {
+	p := pacer{l: l, patient: true, durable: l.Durable()}
+	return func() int { return int(p.factor()) }
+}
+
 // LargeCommits makes commits count as large from this size on.
 func (o *Options) LargeCommits(bytes int64) { o.largeCommitBytes = bytes }
 

@@ -29,6 +29,8 @@ const largeCommitBytes = 128 << 10
 const (
 	coldBytesMin    = 8 * BlockBytes // of a segment; a smaller one would gain less than its tables take
 	compressRetryMs = 60 * 60 * 1000 // until a segment that was left plain is looked at again
+	patientFactor   = 12             // in place of pauseFactor beside commits, as for queries
+	patientShare    = 4              // while one part of so many of the disk is free
 	stripesKept     = 2              // in the stripeCache
 	stripeKept      = time.Second
 )

@@ -50,10 +50,11 @@ type Reclaimed struct {
 // reclaimer chooses the segments to drop or rewrite. It works on the goroutine that calls Reclaim.
 type reclaimer struct {
 	l        *Log
-	mu       sync.Mutex  // held by the one Reclaim that is at work
-	stopping atomic.Bool // tells it that the log is about to be closed
-	keepFrom uint64      // what Options.KeepFrom has said; under mu
-	passes   uint64      // so far; under mu
+	mu       sync.Mutex   // held by the one Reclaim that is at work
+	stopping atomic.Bool  // tells it that the log is about to be closed
+	erasing  atomic.Int32 // calls that erase, to which Compress gives way
+	keepFrom uint64       // what Options.KeepFrom has said; under mu
+	passes   uint64       // so far; under mu
 }
 
 // candidate is a segment and what rewriting it would come to.
@@ -268,8 +269,21 @@ func (l *Log) rollEarly() bool {
 // half of 1 GiB at 50 MiB a second raised the p99 of a producer's synced commits from 0.5 to 0.9 ms and left the median
 // unchanged; with equal work and sleep it was 1.2 ms at twice the speed (BenchmarkCommitBesideReclaim).
 type pacer struct {
-	l     *Log
-	began time.Time
+	l       *Log
+	began   time.Time
+	patient bool   // the work can wait, so it rests longer while there are commits
+	durable uint64 // the log's index at the last pause
+}
+
+func newPacer(l *Log) pacer { return pacer{l: l, began: time.Now()} }
+
+// factor is how many times as long as the last piece of work the next rest is.
+func (p *pacer) factor() time.Duration {
+	before := p.durable
+	if p.durable = p.l.Durable(); p.patient && p.durable != before && p.l.reclaimer.erasing.Load() == 0 {
+		return patientFactor
+	}
+	return pauseFactor
 }
 
 // pause is called between two pieces of work. It returns an error if the log has stopped.
@@ -278,7 +292,7 @@ func (p *pacer) pause() error {
 		return err
 	}
 	if !p.l.o.manual && !p.l.Full() {
-		time.Sleep(min(pauseFactor*time.Since(p.began), pauseMax))
+		time.Sleep(min(p.factor()*time.Since(p.began), pauseMax))
 	}
 	p.began = time.Now()
 	return nil

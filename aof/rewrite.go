@@ -53,7 +53,7 @@ type rewriter struct {
 }
 
 func newRewriter(l *Log, in ...*segment) *rewriter {
-	return &rewriter{l: l, dir: l.dir, in: in, pace: pacer{l, time.Now()}}
+	return &rewriter{l: l, dir: l.dir, in: in, pace: newPacer(l)}
 }
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others. It may use the
@@ -242,9 +242,7 @@ func (w *rewriter) copyLive(s *segment, live Liveness) error {
 		return err
 	}
 	defer file.Close()
-	walker := s.Walk(file)
-	walker.Ahead = zeroChunkBytes
-	err = s.ScanAll(walker, w.copyFrame)
+	err = s.ScanAll(s.WalkPaced(file, w.pace.pause), w.copyFrame)
 	disk.DropCache(file)
 	return err
 }

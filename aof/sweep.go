@@ -2,7 +2,6 @@ package aof
 
 import (
 	"slices"
-	"time"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
@@ -20,7 +19,7 @@ type Cursor struct {
 // segment which they share comes from the disk once, and not once for each. Unless it is in a hurry, it pauses as
 // Reclaim does. EndReclaim ends it.
 func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
-	w := sweep{cursors: cursors, hurry: hurry, reader: &Reader{log: l, paced: !hurry}, pace: pacer{l, time.Now()}}
+	w := sweep{cursors: cursors, hurry: hurry, reader: &Reader{log: l, paced: !hurry}, pace: newPacer(l)}
 	defer w.reader.Close()
 	sealed, _ := l.reclaimer.sealedSegments(0, 0)
 	wanted := func(r format.Run) bool { return cursors[r.Stream].wants(r.First, r.Next) }
@@ -80,8 +79,7 @@ func (w *sweep) walk(s *segment) {
 	}
 	defer file.Close()
 	defer disk.DropCache(file)
-	walker := s.Walk(file)
-	walker.Ahead = zeroChunkBytes
+	walker := s.WalkPaced(file, func() error { return w.step(zeroChunkBytes) })
 	_, _ = s.Scan(walker, func(f *format.Frame) error {
 		l.stats.ColdBytes.Add(uint64(f.Size))
 		it := f.Iter()

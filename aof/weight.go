@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
-	"time"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
@@ -133,9 +132,8 @@ func (r *reclaimer) weigh(s *segment, live Liveness, o *ReclaimOptions) (w weigh
 		}
 		defer file.Close()
 		defer disk.DropCache(file)
-		walker, pace := s.Walk(file), pacer{r.l, time.Now()}
-		walker.Ahead = zeroChunkBytes
-		s.sample = takeSample(s, walker, s.Last, w.all, pace.pause)
+		pace := newPacer(r.l)
+		s.sample = takeSample(s, s.WalkPaced(file, pace.pause), s.Last, w.all, pace.pause)
 	}
 	w.correct(&s.sample, live)
 	return w, true, r.ended()

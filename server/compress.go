@@ -42,7 +42,7 @@ func (st *store) coldBefore() uint64 {
 
 // compress compresses segments for a while, if some may be due.
 func (r *reclaimer) compress() {
-	if r.st.compressAfter == 0 || r.now.Before(r.compressAt) {
+	if r.st.compressAfter == 0 || r.now.Before(r.compressAt) && !r.st.log.Full() {
 		return
 	}
 	live := r.alive(r.st.engine.NeededFrom)

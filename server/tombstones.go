@@ -109,7 +109,8 @@ func (c *cleaner) worthUnblocking() bool {
 	for _, p := range c.partitions {
 		sum += p.blockedBytes
 	}
-	return sum > 0 && sum*tombstoneShare >= uint64(c.st.log.DiskBytes())
+	stored, plain := c.st.log.Compressed() // the tombstones' size and the work both go by the original bytes
+	return sum > 0 && sum*tombstoneShare >= uint64(c.st.log.DiskBytes()-stored+plain)
 }
 
 // agree finds out how far all members are clear, where tombstones wait for that.

@@ -55,7 +55,18 @@ type source struct {
 	table  // zero until load
 	file   disk.File
 	stored []byte
-	onRead func(n int) // may be nil
+	onRead func(n int)  // may be nil
+	pause  func() error // may be nil
+	worked int          // bytes since the last pause
+}
+
+// step counts bytes of background work, and pauses if they are enough.
+func (s *source) step(n int) error {
+	if s.worked += n; s.pause == nil || s.worked < stepBytes {
+		return nil
+	}
+	s.worked = 0
+	return s.pause()
 }
 
 func damaged(pos uint32, reason string) error {

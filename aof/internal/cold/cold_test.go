@@ -106,6 +106,17 @@ func (x *sample) unreadable(t *testing.T) int {
 	return len(bad)
 }
 
+func TestBackgroundWorkPausesWithinAStripe(t *testing.T) {
+	x, pauses := newSample(t, 100, 3, noise(8<<10)), 0
+	p := Paced(memFile{b: x.cold}, int64(len(x.plain)), func() error { pauses++; return nil })
+	_, err := p.ReadAt(make([]byte, 1), disk.BlockBytes)
+	steps, reading := len(x.plain)/stepBytes, pauses // decoding and assembling each go over all bytes
+	err = errors.Join(err, p.src.verify(int64(len(x.cold))))
+	if err != nil || reading <= steps || pauses-reading < steps-1 {
+		t.Errorf("%d steps; %d pauses, %d of them while reading: %v", steps, pauses, reading, err)
+	}
+}
+
 func TestRoundTrip(t *testing.T) {
 	for name, x := range map[string]*sample{
 		"no frames":    newSample(t, 0, 1, text),

@@ -25,5 +25,6 @@ const (
 	gainShare    = 16        // a block is compressed only if that saves one part of so many
 	windowBytes  = 256 << 10 // of zstd
 	writeBlocks  = 32        // of the disk, in one write: longer ones make commits wait behind them
+	stepBytes    = 128 << 10 // that are decoded or put together between two pauses
 	decoderSlack = 16        // spare bytes after its output, which let the decoder copy whole words
 )

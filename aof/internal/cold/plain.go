@@ -21,9 +21,8 @@ type Plain struct {
 	strict, remains bool
 	src             source
 	size            int64
-	pause           func() error // called after each block; may be nil
-	at              stripe       // whose bytes mem has
-	damage          error        // the first in that stripe
+	at              stripe // whose bytes mem has
+	damage          error  // the first in that stripe
 	mem, decoded    []byte
 	runs            []Run
 }
@@ -31,6 +30,13 @@ type Plain struct {
 // NewPlain reads f as a segment of size bytes.
 func NewPlain(f disk.File, size int64) *Plain {
 	return &Plain{File: f, src: source{file: f}, size: size}
+}
+
+// Paced is NewPlain for background work. pause is called between short pieces of it, and its error ends them.
+func Paced(f disk.File, size int64, pause func() error) *Plain {
+	p := NewPlain(f, size)
+	p.src.pause = pause
+	return p
 }
 
 // Strict is NewPlain for a reader that verifies nothing itself: damage is an error.
@@ -99,17 +105,22 @@ func (p *Plain) expand(s stripe) error {
 	if err := p.readRuns(l, s.layout.end()); err != nil {
 		return err
 	}
-	clear(p.mem)
-	for rest := p.mem; l.nextRow(); {
+	sum, rest := uint32(0), p.mem
+	for l.nextRow() {
 		h, gap := l.row.header()
 		size := (uint64(h.Size) + 7) &^ 7
 		if h.Size < record.FrameHeaderBytes || gap > uint64(len(rest)) || gap+size > uint64(len(rest)) {
 			break
 		}
+		clear(rest[:gap+size])
 		p.assemble(rest[gap:gap+size:gap+size], h, l)
-		rest = rest[gap+size:]
+		sum, rest = crc32.Update(sum, crc32.IEEETable, rest[:gap+size]), rest[gap+size:]
+		if err := p.src.step(int(size)); err != nil {
+			return err
+		}
 	}
-	if p.at = s; p.damage == nil && crc32.ChecksumIEEE(p.mem) != l.sum {
+	clear(rest)
+	if p.at = s; p.damage == nil && crc32.Update(sum, crc32.IEEETable, rest) != l.sum {
 		clear(p.mem)
 		return p.tolerate(damaged(s.layout.pos, "its stripe does not decode to the original"))
 	}
@@ -138,8 +149,8 @@ func (p *Plain) readRuns(l *layout, pos uint32) (err error) {
 	p.runs = slices.Delete(p.runs, 0, len(p.runs))
 	for l.blocks.Len() > 0 {
 		block, from := place{pos, uint32(l.blocks.Uvarint())}, len(p.decoded)
-		if p.decoded, err = p.src.appendBlock(p.decoded, block); err == nil && p.pause != nil {
-			err = p.pause()
+		if p.decoded, err = p.src.appendBlock(p.decoded, block); err == nil {
+			err = p.src.step(len(p.decoded) - from)
 		}
 		if err := p.tolerate(err); err != nil {
 			return err

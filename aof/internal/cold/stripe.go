@@ -16,6 +16,7 @@ const othersKey = math.MaxUint64
 // sorter collects the frames of a stripe, and notes where each stream's sections are.
 type sorter struct {
 	mem    []byte // the original bytes
+	sum    uint32 // of mem
 	frames columns
 	lanes  map[uint64]*lane // by streamKey
 	picks  []int32          // see layout
@@ -36,9 +37,13 @@ type piece struct {
 // add appends a frame after so many zeros.
 func (s *sorter) add(f *record.Frame, gap int, seed uint64) error {
 	at := len(s.mem) + gap
+	if at > stepBytes && cap(s.mem) < stripeBytes { // growing in steps would take five times the memory
+		s.mem = append(roomFor(nil, stripeBytes), s.mem...)
+	}
 	s.mem = append(s.mem, make([]byte, gap+record.AlignedSize(int(f.Size)))...)
 	copy(s.mem[at+record.FrameHeaderBytes:], f.Payload)
 	record.PutHeader(s.mem[at:], &f.Header, seed)
+	s.sum = crc32.Update(s.sum, crc32.IEEETable, s.mem[at-gap:])
 	s.frames.add(rowOf(&f.Header, gap))
 	if f.Kind != record.KindBatch {
 		s.note(othersKey, at, record.FrameHeaderBytes, len(f.Payload))
@@ -93,7 +98,7 @@ type packer struct {
 func (w *Writer) writeStripe() {
 	s, p := &w.sorter, &w.packer
 	w.packLanes()
-	layout := appendEncoded(nil, encodeLayout(crc32.ChecksumIEEE(s.mem), p.blocks, s.picks, &s.frames), w.zstd)
+	layout := appendEncoded(nil, encodeLayout(s.sum, p.blocks, s.picks, &s.frames), w.zstd)
 	made := stripe{from: w.end - uint32(len(s.mem)), to: w.end, layout: w.writeBlock(layout)}
 	for _, e := range p.entries {
 		e.block.pos += w.pos

@@ -2,6 +2,7 @@ package cold
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"hash/crc32"
 
@@ -103,8 +104,9 @@ func Recognize(f disk.File) (size int64, seed uint64, err error) {
 }
 
 // Verify checks every stored byte of a file of that length. Readers do not notice damage to what is stored twice.
-func Verify(f disk.File, length int64) error {
-	s := source{file: f}
+func Verify(f disk.File, length int64) error { return (&source{file: f}).verify(length) }
+
+func (s *source) verify(length int64) error {
 	if err := s.loadAt(TableFrom); err != nil {
 		return err
 	}
@@ -112,7 +114,7 @@ func Verify(f disk.File, length int64) error {
 	for p := (place{pos: disk.BlockBytes}); p.pos < end; p.pos = p.end() {
 		p.size = min(writeBlocks*disk.BlockBytes, end-p.pos)
 		b, err := s.read(p)
-		if err != nil {
+		if err = cmp.Or(err, s.step(len(b))); err != nil {
 			return err
 		}
 		sum = crc32.Update(sum, crc32.IEEETable, b)

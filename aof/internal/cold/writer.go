@@ -116,6 +116,7 @@ func (w *Writer) writeDirectory() {
 	for page := range slices.Chunk(w.entries, pageEntries) {
 		last := page[len(page)-1]
 		root = append(root, entry{stream: last.stream, next: last.next, block: write(page)})
+		w.rest()
 	}
 	w.table.root = write(root)
 	w.flush()
@@ -165,7 +166,7 @@ func (w *Writer) verify(header []byte) error {
 	defer f.Close()
 	disk.DropCache(f)
 	defer disk.DropCache(f)
-	p := Plain{strict: true, src: source{file: f}, pause: w.pause, mem: w.sorter.mem}
+	p := Plain{strict: true, src: source{file: f, pause: w.pause}, mem: w.sorter.mem}
 	w.packer = packer{}
 	if b, err := p.src.read(place{0, disk.BlockBytes}); err != nil || !bytes.Equal(b, header) {
 		return cmp.Or(err, damaged(0, "another header"))
@@ -184,5 +185,5 @@ func (w *Writer) verify(header []byte) error {
 			return cmp.Or(err, damaged(want.block.pos, "the directory lacks it"))
 		}
 	}
-	return Verify(f, int64(w.pos)+tableBytes)
+	return p.src.verify(int64(w.pos) + tableBytes)
 }

@@ -28,6 +28,16 @@ func (h *SegmentHeader) Plain(f disk.File) disk.File {
 	return f
 }
 
+// WalkPaced is Walk for background work. Its reads are short, and it calls pause while it decodes a cold file.
+func (h *SegmentHeader) WalkPaced(f disk.File, pause func() error) *Walker {
+	if h.Cold() {
+		f = cold.Paced(f, h.Size, pause)
+	}
+	w := NewWalker(f, h.Size, h.Seed)
+	w.Ahead = pacedAheadBytes
+	return w
+}
+
 // PutCold writes the header of a cold file of that length, around the table that b holds.
 func (h *SegmentHeader) PutCold(b []byte, length int64) {
 	le := binary.LittleEndian
@@ -55,8 +65,8 @@ func (s *Segment) Compress(fsys disk.FS, in disk.File, path string, pause func()
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
 	defer disk.DropCache(in)
-	index, walker := NewIndexBuilder(s), s.Walk(in)
-	index.Stored, walker.Ahead = StoredUnknown, pacedAheadBytes
+	index, walker := NewIndexBuilder(s), s.WalkPaced(in, pause)
+	index.Stored = StoredUnknown
 	walker.OnRead = func(int) { _ = pause() } // the writer meets its error again
 	err = s.ScanAll(walker, func(f *Frame) error { return errors.Join(index.Add(f), w.Add(&f.Frame, f.Pos)) })
 	if err != nil {
