@@ -55,7 +55,9 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 
 func TestOnlyRegularFilesAreWatched(t *testing.T) {
 	s := secret{paths: func() []string { return []string{"secrets.go", os.DevNull} }}
-	if s.settled() || s.settled() {
-		t.Error("a device would be read again")
+	for range 2 { // a regular file would have settled by the second look
+		if s.settled() {
+			t.Error("a device would be read again")
+		}
 	}
 }

@@ -44,7 +44,7 @@ type resource struct {
 }
 
 type podSpec struct {
-	TerminationGracePeriodSeconds time.Duration
+	TerminationGracePeriodSeconds int
 	Containers                    [1]container
 	Volumes                       []struct {
 		Name   string
@@ -256,7 +256,8 @@ func TestManifestsRunAsProcesses(t *testing.T) {
 			}
 			k.allServe("PUT", "/kv/a/k")
 			for pod, p := range slices.Backward(k.pods) { // a rolling update
-				code, err := p.Terminate(k.set.Spec.Template.Spec.TerminationGracePeriodSeconds * time.Second)
+				grace := time.Duration(k.set.Spec.Template.Spec.TerminationGracePeriodSeconds) * time.Second
+				code, err := p.Terminate(grace)
 				if code != 0 || err != nil {
 					t.Fatal(code, err)
 				}
