@@ -45,7 +45,7 @@ func (l *Log) Compress(lasting Lasting) (bool, error) {
 	}
 	defer s.replacing.Store(false)
 	defer l.allocator.kick() // it may be waiting for the space
-	err = l.WithReserve(func() error { return newRewriter(l, s).compress() })
+	err = l.reserve.withSurplus(func() error { return newRewriter(l, s).compress() })
 	if disk.Failed(err) {
 		l.fail("compress a segment", err)
 		err = l.Err()

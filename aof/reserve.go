@@ -128,10 +128,22 @@ func occupy(f File, end, size int64) (int64, error) {
 // WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for
 // writes that help to free space. It blocks, and may be called from any goroutine.
 func (l *Log) WithReserve(write func() error) error {
-	return l.reserve.lend(write)
+	return l.reserve.lend(write, func() error { return l.files.removeIfThere(l.reserve.path()) })
 }
 
-func (r *reserve) lend(write func() error) error {
+// withSurplus is WithReserve for a write that may free nothing. Another program can take whatever is released, so the
+// part that checkpoints need stays: without them nothing can be deleted.
+func (r *reserve) withSurplus(write func() error) error {
+	return r.lend(write, func() error {
+		if r.l.o.CheckpointBytes == nil {
+			return nil
+		}
+		_, checkpoints := r.wanted()
+		return r.resize(min(checkpoints, disk.BlockDown(r.size())))
+	})
+}
+
+func (r *reserve) lend(write, release func() error) error {
 	err := write()
 	if !NoSpace(err) {
 		return err
@@ -139,7 +151,7 @@ func (r *reserve) lend(write func() error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.l.allocator.kick() // takes the space back
-	if err := r.l.files.removeIfThere(r.path()); err != nil {
+	if err := release(); err != nil {
 		return err
 	}
 	return write()

@@ -120,6 +120,26 @@ func TestIncompleteReserveIsHeld(t *testing.T) {
 	mustBe(t, r.loops[0].w.Admit(), nil)
 }
 
+// Compression runs all the time, and what it borrows may not come back.
+func TestCompressionLeavesRoomForCheckpoints(t *testing.T) {
+	r := newRig(t, (*aof.Options).Compressing, func(o *aof.Options) {
+		o.SegmentBytes, o.CheckpointBytes = 128<<10, func() int64 { return 100 }
+	})
+	for r.log.Segments() <= 2 {
+		r.events(one, two)
+	}
+	r.cover()
+	r.log.Step()
+	r.fs.SetSpace(0)
+	r.compress()
+	if r.coldBytes() == 0 {
+		t.Fatal("nothing was compressed")
+	}
+	r.fs.SetSpace(0) // another program is faster than the allocator
+	r.events(one, two)
+	r.cover()
+}
+
 // Segments that die as soon as they are sealed make the reserve's wanted size go up and down.
 func TestReserveShrinksOnlyOnAShortDisk(t *testing.T) {
 	const segmentBytes = 1 << 20

@@ -357,7 +357,8 @@ func TestEraseUnderLoad(t *testing.T) {
 
 func TestEraseOnAFullDisk(t *testing.T) {
 	testkit.Bulky(t)
-	s, u := startOnDisk(t, servertest.Options{}, smallDisk)
+	// The other program would also take what compression borrows from the reserve.
+	s, u := startOnDisk(t, servertest.Options{Args: []string{"--compress-after=off"}}, smallDisk)
 	plantSecrets(t, s.Connect(t))
 	u.FillTopic("a")
 	s.Disk().SetSpace(0) // another program takes the rest
