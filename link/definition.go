@@ -90,24 +90,28 @@ func (b *body) divergence() string {
 }
 
 // redefine stores another body, unless the definition has changed meanwhile.
+//
+// Nothing else tells which writers a resume has chosen, so a copy outlasts the link. It is stored before those writers
+// can move.
 func (l *link) redefine(c *broker.Call, b body) error {
-	_, _, err := c.Define(Kind, l.name(), func(d *engine.Definition) (*engine.Definition, error) {
-		if d != l.definition {
-			return nil, problem.LinkConflict.With("link %q has just been changed", l.name())
-		}
-		return b.define(), nil
-	})
-	if err != nil || b.Before == nil && l.Before == nil {
+	store := func(kind string) error {
+		_, _, err := c.Define(kind, l.name(), func(*engine.Definition) (*engine.Definition, error) {
+			if c.Engine.Definitions().Find(Kind, l.name()) != l.definition {
+				return nil, problem.LinkConflict.With("link %q has just been changed", l.name())
+			}
+			if kind == broker.SiteKind && b.Before == nil {
+				return nil, nil
+			}
+			return b.define(), nil
+		})
 		return err
 	}
-	// Nothing else tells which writers a resume has chosen, so a copy outlasts the link.
-	_, _, err = c.Define(broker.SiteKind, l.name(), func(*engine.Definition) (*engine.Definition, error) {
-		if b.Before == nil {
-			return nil, nil
+	if b.Before != nil || l.Before != nil {
+		if err := store(broker.SiteKind); err != nil {
+			return err
 		}
-		return b.define(), nil
-	})
-	return err
+	}
+	return store(Kind)
 }
 
 func (s *Service) check(name string, spec Spec) error {
@@ -133,10 +137,13 @@ func (s *Service) Put(c *broker.Call, name string, spec Spec) (created bool, err
 		return false, err
 	}
 	here, fresh := s.Local(c, spec.topic()), &link{service: s, body: body{Spec: spec}}
-	if _, err := here.call.SealedTopic(here.topic, true); err != nil {
-		return false, err
+	pausing := spec.Paused && bodyOf(c.Engine.Definitions().Find(Kind, name)).sameEnds(spec)
+	if !pausing { // which must not bring back a topic that was deleted
+		if _, err := here.call.SealedTopic(here.topic, true); err != nil {
+			return false, err
+		}
 	}
-	if spec.Push != "" { // from now on, what retention deletes is lost
+	if spec.Push != "" && !pausing { // from now on, what retention deletes is lost
 		pg, err := here.Read(context.Background(), Query{}, 0)
 		if err != nil {
 			return false, err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/tenant"
 )
 
 // startLink returns a rig whose topics have one partition.
@@ -333,4 +334,32 @@ func TestALeaderThatReturnsReportsNoFalseLoss(t *testing.T) {
 	if st := r.await("waiting"); st.Lost != 0 {
 		t.Fatalf("%+v", st)
 	}
+}
+
+func TestPausingALinkMakesNoTopic(t *testing.T) {
+	r := startLink(t, pushLink)
+	r.define("")
+	r.source.must("DELETE", "/broker/topics/from", "")
+	r.define(`,"paused":true`)
+	if status := r.source.ask("GET", "/broker/topics/from", "").Status; status != 404 {
+		t.Errorf("the deleted topic answers %d", status)
+	}
+}
+
+// A resume is stored in two steps, and a full disk refuses the one that makes something new.
+func TestARefusedResumeChangesNothing(t *testing.T) {
+	r := startLink(t, pushLink)
+	r.define("")
+	disks := r.source.backup()
+	r.send("a")
+	r.destination.awaitWords("to", "a")
+	r.source.restore(disks)
+	r.await("diverged")
+	edge := r.edge.machines[0]
+	edge.Disk().SetSpace(0)
+	(&tenant.Tenant{TB: t, Addr: edge.Addr, Settle: func() { edge.Pass(time.Second) }}).FillTopic("filler")
+	if answer := r.edge.ask("POST", linkPath+"/resume", `{"offset":0}`); answer.Status != 507 {
+		t.Fatalf("the resume got %d %s", answer.Status, answer.Body)
+	}
+	r.await("diverged")
 }
