@@ -71,7 +71,8 @@ func mustMatchQueryExample(t *testing.T, answer []byte) {
 	wantJSON(t, "query", answer, "source",
 		`{"topic":"orders","group":"g1","partition":0,"next_offset":8,"remaining":0,"consumed":8}`)
 	wantJSON(t, "query", answer, "stats", `{"scanned":8,"matched":4,"skipped":2,`+
-		`"fields":{"ts":6,"amount":7,"country":6,"id":7},"unusable":{"amount":1},`+firstSkipped(3, "not one JSON value")+`}`)
+		`"fields":{"ts":6,"amount":7,"country":6,"id":7},"unusable":{"amount":1},`+
+		firstSkipped(3, "not one JSON value")+`}`)
 	wantJSON(t, "query", answer, "truncated", `false`)
 }
 

@@ -717,7 +717,7 @@ func elsewhere(what string) bool {
 var clusterOnly = []string{
 	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed",
 	"Error.leader", "Page.role", ".role", "Readiness.reason", "GET /leader 503",
-	"BackupList.incomplete", "ClusterStatus.leader_changes",
+	"BackupList.incomplete", "ClusterStatus.leader_changes", "Error.uncertain",
 }
 
 // oddSource has a number that no sum holds, and a time that is none.
