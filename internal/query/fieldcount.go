@@ -1,9 +1,9 @@
 package query
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // FieldCounts counts the messages that had each field that a request names, which exposes a misspelt field, and
@@ -101,15 +101,38 @@ func (counts FieldCounts) note(values []Value, matched bool) {
 func (c *fieldCount) miscompares(v *Value) bool {
 	var one mix
 	one.add(v)
-	return one.clashes(c.operands) > 0 || one.clashes(c.bounds) > 0 && (v.kind != String || numeral.Match(v.text))
+	return one.clashes(c.operands) > 0 || one.clashes(c.bounds) > 0 && (v.kind != String || numeral(v.text))
 }
 
 // mismeasures reports whether a sum leaves v out, or min and max take a number in quotes, where "9" is above "10".
 func (c *fieldCount) mismeasures(v *Value) bool {
-	return c.summed && v.kind > Null && !v.summable() || c.ranked && v.kind == String && numeral.Match(v.text)
+	return c.summed && v.kind > Null && !v.summable() || c.ranked && v.kind == String && numeral(v.text)
 }
 
-var numeral = regexp.MustCompile(`^[-+]?[0-9]+(\.[0-9]+)?([eE][-+]?[0-9]+)?$`)
+// numeral reports whether text is a decimal number. It is asked for each message, so it does without regexp.
+func numeral(text []byte) bool {
+	skip := func(oneOf string) bool {
+		found := len(text) > 0 && strings.IndexByte(oneOf, text[0]) >= 0
+		if found {
+			text = text[1:]
+		}
+		return found
+	}
+	digits := func() (found bool) {
+		for skip("0123456789") {
+			found = true
+		}
+		return found
+	}
+	if skip("+-"); !digits() || skip(".") && !digits() {
+		return false
+	}
+	if skip("eE") {
+		skip("+-")
+		return digits() && len(text) == 0
+	}
+	return len(text) == 0
+}
 
 // fieldCounts returns those of one side, where a key is unusable if the other side lacks its type.
 func (j *joiner) fieldCounts(side uint8) FieldCounts {
