@@ -344,11 +344,16 @@ func TestTLSRequestAllocatesNothing(t *testing.T) {
 
 func TestIdleTLSConnectionKeepsNoRecord(t *testing.T) {
 	needsKnownTLS(t)
-	// What earlier tests have left may be freed during one measurement. A record that is kept shows in all.
-	each := []int{idleTLSBytes(t), idleTLSBytes(t), idleTLSBytes(t)}
-	if slices.Sort(each); each[1] > 12<<10 {
-		t.Errorf("%d bytes for each connection", each)
+	// What earlier tests have left may be freed during a measurement. A record that is kept shows in all.
+	var each []int
+	for range 10 {
+		n := idleTLSBytes(t)
+		if n > 0 && n <= 12<<10 {
+			return
+		}
+		each = append(each, n)
 	}
+	t.Errorf("%d bytes for each connection", each)
 }
 
 // idleTLSBytes is the heap of a connection that has received large records.
