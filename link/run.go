@@ -210,6 +210,9 @@ func (r *runner) confirmed(stored *Opened, pg *Page, took time.Duration) {
 	} else if pg.More && (took < pageTime || r.bytes < pageBytesFirst) {
 		r.bytes = max(r.bytes, 2*pg.Bytes)
 	}
+	if took < pageTimeNear {
+		r.bytes = min(r.bytes, pageBytesNear)
+	}
 }
 
 // shrink stops at the first size, because smaller pages do not help on a line whose round trips are long.
