@@ -1,13 +1,16 @@
 package server
 
 import (
+	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/backup"
 	"ayder/internal/record"
 )
 
 // Contents implements plain.Backup.
-func (st *store) Contents() (any, error) {
+func (st *store) Contents() (any, error) { return st.contents() }
+
+func (st *store) contents() (*aof.Contents, error) {
 	c, err := st.log.Contents(st.committed())
 	if err == nil {
 		c.Incomplete = st.incomplete

@@ -27,7 +27,7 @@ func (s *Server) observe(m *metrics.Sample) {
 		m.Log.AsideBytes = uint64(bytes)
 	}
 
-	m.Push = s.secrets.push.Counters()
+	m.Push, m.Backup = s.secrets.push.Counters(), s.store.archiveMetrics()
 	m.Backend, m.BackendReason = s.listener.Backend(), s.listener.Reason()
 	for _, l := range s.listener.Loops() {
 		st := l.Stats()

@@ -67,7 +67,11 @@ func Open(o Options) (*Server, error) {
 	if o.BeforeReplay != nil {
 		o.BeforeReplay(c)
 	}
-	if s.store, err = openStore(&s.o); err != nil {
+	place, err := openArchive(&s.o)
+	if err == nil {
+		s.store, err = openStore(&s.o)
+	}
+	if err != nil {
 		network.Close()
 		return nil, err
 	}
@@ -84,6 +88,9 @@ func Open(o Options) (*Server, error) {
 	}
 	s.secrets.warnOfExpiry()
 	s.store.startBackground(s.broker)
+	if place != nil {
+		s.store.startArchiving(place)
+	}
 	return s, nil
 }
 
@@ -112,6 +119,7 @@ func (s *Server) Reload() { s.secrets.reload() }
 // answered, so the loops must still be running.
 func (s *Server) Stop() {
 	timeout := s.o.Config.ShutdownTimeout
+	s.store.stopping.Store(true)
 	s.secrets.links.Drain()
 	if err := within(timeout, s.secrets.push.Drain); err != nil { // while this node can still commit
 		s.o.Logger.Warn("pushes were cut off at shutdown", "error", err)

@@ -12,6 +12,7 @@ import (
 	"ayder/api"
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/archive"
 	"ayder/internal/backup"
 	"ayder/internal/config"
 	"ayder/internal/record"
@@ -31,6 +32,9 @@ type store struct {
 	cleaner     *cleaner
 	incomplete  bool   // messages were missing at the start
 	installed   uint64 // the index up to which this start has installed the leader's files, or 0
+
+	archive  *archive.Writer // nil without a continuous backup
+	stopping atomic.Bool     // the node ends by Stop, not by a fault
 
 	compressAfter time.Duration // 0: never; constant after the start
 
@@ -232,6 +236,7 @@ func (st *store) close() error {
 	st.end()
 	st.log.EndReclaim()
 	st.tasks.Wait()
+	st.flushArchive()
 	st.erasures.running.Lock()
 	defer st.erasures.running.Unlock()
 	st.lastCheckpoint()

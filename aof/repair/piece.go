@@ -1,9 +1,11 @@
 package repair
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
+	"strconv"
 
 	"ayder/aof"
 	"ayder/aof/internal/disk"
@@ -99,3 +101,21 @@ func VerifyCheckpoint(fsys aof.FS, path string, index uint64) error {
 	}
 	return nil
 }
+
+// WholeFrames visits the good frames in b, which a copy of the segment with this id has at pos, and returns the number
+// of bytes up to the end of the last. pos is 0, or the end of a frame.
+func WholeFrames(b []byte, pos int64, id string, visit func(f *record.Frame)) (n int) {
+	seed, _ := strconv.ParseUint(id, 16, 64) // no frame fits a wrong one
+	w := format.ImageWalker(b, seed)
+	w.Off, w.Size, w.Pos = pos, pos+int64(len(b)), max(pos, aof.BlockBytes)
+	for index := uint64(0); ; {
+		f, ok, _ := w.Next(index+1, math.MaxUint64)
+		if !ok || f.End() > w.Size || w.Reason != nil && !allZero(b[w.From-pos:f.Pos-pos]) {
+			return n
+		}
+		visit(&f.Frame)
+		index, n = f.Index, int(f.End()-pos)
+	}
+}
+
+func allZero(b []byte) bool { return bytes.Equal(b, disk.ZeroBlock[:len(b)]) }

@@ -1,25 +1,41 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
+	"ayder/internal/archive"
 	"ayder/internal/backup"
+	"ayder/internal/config"
 )
 
 // restoreTool restores a data directory from a backup, or lists what can be restored.
 func restoreTool() *dirTool {
 	t := newTool("restore", "DEST [DATA_DIR]",
-		"Restore a data directory from a backup, up to its end, an index or a time; without DATA_DIR, "+
+		"Restore a data directory from a backup or s3://BUCKET/PREFIX, up to its end, an index or a time; without DATA_DIR, "+
 			"list what can be restored")
 	index := t.flags.Uint64("index", 0, "restore up to this log `index`")
 	at := t.flags.String("time", "", "restore up to this `time`, like 2026-01-02T15:04:05.678Z")
 	compress := t.flags.Bool("compress", false, "compress old segments as they are written, to need less disk")
+	access := config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
-		switch {
-		case len(args) == 1 && t.flags.NFlag() == 0:
+		var place *archive.Archive
+		if len(args) > 0 && archive.Holds(args[0]) {
+			b, err := access(os.Getenv)
+			if err == nil {
+				place, err = archive.Open(b.Location(args[0]), b.KeyFile)
+			}
+			if err != nil {
+				return 0, usageError{err}
+			}
+		}
+		switch listing := len(args) == 1 && !t.flags.Changed("index") && !t.flags.Changed("time") && !*compress; {
+		case listing && place != nil:
+			return 0, place.Describe(context.Background(), os.Stdout)
+		case listing:
 			return 0, describeBackup(args[0])
 		case len(args) != 2 || t.flags.Changed("index") && t.flags.Changed("time"):
 			return 0, t.usage()
@@ -35,7 +51,7 @@ func restoreTool() *dirTool {
 			}
 			target.Time = &when
 		}
-		r, err := backup.Restore(args[0], args[1], target)
+		r, err := restore(place, args[0], args[1], target)
 		if err != nil {
 			return 0, err
 		}
@@ -45,6 +61,22 @@ func restoreTool() *dirTool {
 	}
 	return t
 }
+
+// restore takes a continuous backup, with progress on standard error, or else the directory from.
+func restore(place *archive.Archive, from, dir string, target backup.Target) (*backup.Restored, error) {
+	if place == nil {
+		return backup.Restore(from, dir, target)
+	}
+	shown := time.Now()
+	return place.Restore(context.Background(), dir, target, func(done, total int64) {
+		if time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			fmt.Fprintf(os.Stderr, "fetched %d of %d MiB (%d%%)\n", done>>20, total>>20, 100*done/total)
+		}
+	})
+}
+
+const progressEvery = 2 * time.Second
 
 // describeBackup prints the points of a backup, and what can be restored.
 func describeBackup(dir string) error {

@@ -41,6 +41,15 @@ groups:
           summary: "{{ $labels.instance }} has damaged segments"
           description: Repair a single server from a backup. A cluster node has found no copy yet, and its log says why.
 
+      # A restart begins the age anew, so failures count, too.
+      - alert: AyderBackupOld
+        expr: ayder_backup_age_seconds > 2 * ayder_backup_interval_seconds + 60 or ayder_backup_failing == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup of {{ $labels.instance }} is not keeping up"
+          description: A lost disk would lose everything since. The server's log says why, unless the upload is just slow.
+
       - alert: AyderReplicaLags
         expr: ramforge_ha_lag > 10000
         for: 1m

@@ -279,6 +279,22 @@ tests:
               summary: No node can tell how long the jobs of queue group g of t have waited
               description: Their messages cannot be read in time, so AyderQueueBehind cannot fire. Look for a slow or damaged disk.
 
+  - name: an old backup
+    interval: 1m
+    input_series:
+      - {series: 'ayder_backup_age_seconds{instance="old"}', values: '0+60x10'}
+      - {series: 'ayder_backup_age_seconds{instance="fresh"}', values: '9x10'}
+      - {series: 'ayder_backup_interval_seconds{instance="old"}', values: '10x10'}
+      - {series: 'ayder_backup_interval_seconds{instance="fresh"}', values: '10x10'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: AyderBackupOld
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: old}
+            exp_annotations:
+              summary: The backup of old is not keeping up
+              description: A lost disk would lose everything since. The server's log says why, unless the upload is just slow.
+
   - name: full memory
     interval: 1m
     input_series:

@@ -28,7 +28,8 @@ func restoreOwner(dir string) error {
 	defer root.Close()
 	entries, err := fs.ReadDir(root.FS(), ".")
 	for _, e := range entries {
-		ours := aof.Owns(e.Name()) || slices.Contains([]string{"LOCK", "quarantine", aof.CompressMarker}, e.Name())
+		ours := aof.Owns(e.Name()) ||
+			slices.Contains([]string{"LOCK", "quarantine", aof.CompressMarker, OriginName}, e.Name())
 		if ours && (e.IsDir() || e.Type().IsRegular()) {
 			err = errors.Join(err, chown(root, e.Name(), statOf(info)))
 		}

@@ -53,28 +53,36 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	if err != nil {
 		return nil, err
 	}
+	return r, into(dir, func() (err error) {
+		if r.OK() {
+			stored := func(f *File, use func(path string) error) error { return use(f.path(from)) }
+			err = r.note(r.copy(w, dir, t.Compress, stored))
+		}
+		if err == nil && !r.OK() {
+			err = r.salvage(copies, w.index, dir)
+		}
+		return err
+	})
+}
+
+// into has write fill an empty directory, which holds Marker until that has succeeded.
+func into(dir string, write func() error) error {
 	if err := mustBeEmpty(dir); err != nil {
-		return nil, err
+		return err
 	}
 	marker := filepath.Join(dir, Marker)
 	const text = "A log is being restored into this directory. If the restore was interrupted, " +
 		"empty it and start again.\n"
 	if err := aof.WriteSynced(aof.OS(), marker, []byte(text)); err != nil {
-		return nil, err
+		return err
 	}
-	if r.OK() {
-		err = r.note(r.copy(w, from, dir, t.Compress))
-	}
-	if err == nil && !r.OK() {
-		err = r.salvage(copies, w.index, dir)
-	}
-	if err = errors.Join(err, aof.MarkForCompression(aof.OS(), dir), restoreOwner(dir)); err != nil {
-		return nil, fmt.Errorf("restore into %s: %w", dir, err)
+	if err := errors.Join(write(), aof.MarkForCompression(aof.OS(), dir), restoreOwner(dir)); err != nil {
+		return fmt.Errorf("restore into %s: %w", dir, err)
 	}
 	if err := os.Remove(marker); err != nil {
-		return nil, err
+		return err
 	}
-	return r, aof.OS().SyncDir(dir)
+	return aof.OS().SyncDir(dir)
 }
 
 // plan chooses the files and verifies them. copies are all files, in case the chosen ones are not enough.
@@ -203,16 +211,20 @@ func mustBeEmpty(dir string) error {
 	return err
 }
 
-// copy writes the log and opens it.
-func (r *Restored) copy(w *plan, from, dir string, compress bool) error {
+// copy writes the log and opens it. with provides a file for as long as use runs.
+func (r *Restored) copy(w *plan, dir string, compress bool, with func(f *File, use func(string) error) error) error {
 	c := repair.NewCopier(aof.OS(), dir, asSingleNode)
 	for _, f := range w.segments {
-		last, err := c.Segment(f.path(from), f.Size, w.index)
+		last := min(f.Last, w.index)
+		err := with(f, func(path string) error {
+			got, err := c.Segment(path, f.Size, w.index)
+			if err == nil && got != last {
+				err = fmt.Errorf("%w: %s ends with index %d", errDamaged, path, got)
+			}
+			return err
+		})
 		if err != nil {
 			return err
-		}
-		if last != min(f.Last, w.index) {
-			return fmt.Errorf("%w: %s ends with index %d", errDamaged, f.path(from), last)
 		}
 		if compress && w.checkpoint != nil && last < w.checkpoint.Last {
 			if err := c.Compress(f.First, last); err != nil {
@@ -221,7 +233,8 @@ func (r *Restored) copy(w *plan, from, dir string, compress bool) error {
 		}
 	}
 	if w.checkpoint != nil {
-		if err := c.Checkpoint(w.checkpoint.path(from), w.checkpoint.Last); err != nil {
+		err := with(w.checkpoint, func(path string) error { return c.Checkpoint(path, w.checkpoint.Last) })
+		if err != nil {
 			return err
 		}
 	}

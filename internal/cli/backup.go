@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"ayder/aof"
+	"ayder/internal/archive"
 	"ayder/internal/backup"
+	"ayder/internal/config"
 )
 
 var backupCommands = []command{
@@ -28,7 +30,12 @@ var errIncomplete = errors.New("the log is damaged; the backup contains everythi
 func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 	dir := f.String("data-dir", "", "copy this data directory of a stopped server instead of contacting a running one")
 	keep := f.Int("keep", 0, "number of most recent restore points to keep; 0: all")
-	return func(s *session, args []string) error {
+	from := f.String("from", "", "copy the newest state of this continuous backup instead: a bucket or a directory")
+	access := config.BackupFlags(f)
+	return func(s *session, args []string) (err error) {
+		if *from != "" && *dir != "" {
+			return usagef("give either --from or --data-dir")
+		}
 		if *keep < 0 {
 			return usagef("--keep: %d points", *keep)
 		}
@@ -40,6 +47,15 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 			}
 			defer offline.Close()
 			src = offline
+		}
+		if *from != "" {
+			b, err := access(s.getenv)
+			if err != nil {
+				return usagef("%v", err)
+			}
+			if src, err = archived(s.ctx, b, *from); err != nil {
+				return err
+			}
 		}
 		r, err := backup.Run(s.ctx, src, args[0], backup.Options{Keep: *keep})
 		if err != nil {
@@ -62,6 +78,20 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		return err
 	}
+}
+
+// archived is whatever can be read of a continuous backup.
+func archived(ctx context.Context, b *config.Backup, url string) (backup.Source, error) {
+	place, err := archive.Open(b.Location(url), b.KeyFile)
+	if err != nil {
+		return nil, usagef("%v", err)
+	}
+	src, err := place.Source(ctx, backup.Target{})
+	if err != nil {
+		return nil, err
+	}
+	src.Tolerant = true
+	return src, nil
 }
 
 // remote is a running server's log as a backup.Source.

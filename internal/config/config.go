@@ -40,6 +40,8 @@ type Config struct {
 	BusyPoll        time.Duration // how long a loop may poll for a commit before it sleeps; 0: never
 	CommitTimeout   time.Duration // longest wait for a commit before 504, and for room in one before 503
 
+	Backup Backup
+
 	// Topics.
 
 	AutoCreate        bool          // producing to an unknown topic creates it

@@ -49,6 +49,7 @@ func Parse(args []string, env func(string) string) (Config, error) {
 	if !c.gave("listen") && !c.gave("port") && !c.HAEnabled {
 		c.takeFallbackPort(env)
 	}
+	c.Backup.takeUsualVariables(env)
 	c.clusterGiven = strings.Join(given, ", ")
 	if err := errors.Join(faults...); err != nil {
 		return Config{}, err

@@ -54,6 +54,7 @@ func (c *Config) Resolve() error {
 		c.checkTokens(),
 		c.checkOrigins(),
 		c.checkSizes(),
+		c.checkBackup(),
 		c.checkGroupRetention(),
 	)
 }

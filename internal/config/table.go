@@ -44,6 +44,7 @@ func table(c *Config) []group {
 		{"Listening", listening(c)},
 		{"Access", access(c)},
 		{"Storage", storage(c)},
+		{"Backup", backup(&c.Backup)},
 		{"Topics", topics(c)},
 		{clusterTitle, cluster(c)},
 		{"Limits", limits(c)},

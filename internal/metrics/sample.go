@@ -53,7 +53,8 @@ type Sample struct {
 	Network Network
 	Log     Log
 	Cleaner Cleaner
-	Push    *Push // may be nil
+	Push    *Push   // may be nil
+	Backup  *Backup // likewise
 	Queries Queries
 	Room    Room
 

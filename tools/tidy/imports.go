@@ -18,7 +18,7 @@ var arrows = map[string][]string{
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
 		"internal/record", "internal/uring", "broker/problem", "internal/budget", "internal/units",
-		"server/internal/compact", "push", "link", "internal/remote",
+		"server/internal/compact", "push", "link", "internal/remote", "internal/archive",
 	},
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
@@ -27,16 +27,20 @@ var arrows = map[string][]string{
 	},
 	"internal/cli": {
 		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
-		"internal/fileformat", "internal/jsonscan",
+		"internal/fileformat", "internal/jsonscan", "internal/archive", "internal/config",
 		"broker", // for the partition of a key, the length of a reason, and the fields of a schedule
 		"link",   // for the fields of a link
 	},
 	"internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
-	"internal/manual": {},
+	"internal/archive": {
+		"aof", "aof/repair", "internal/backup", "internal/objstore", "internal/record", "internal/textfile",
+	},
+	"internal/objstore": {"aof"},
+	"internal/manual":   {},
 	// Reads each limit and default from the package that enforces it.
 	"internal/config": {
 		"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/record",
-		"internal/units", "internal/textfile", "internal/manual", "internal/budget",
+		"internal/units", "internal/textfile", "internal/manual", "internal/budget", "internal/objstore",
 	},
 	// The HTTP face. It writes only through the broker.
 	"api": {
@@ -172,8 +176,11 @@ var modules = map[string][]string{
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"github.com/klauspost/compress": {
 		"api", "internal/fileformat", "internal/schema", "kafka/recordbatch", "link",
-		"aof/internal/cold", "tools/damagetest", "bench/suite",
+		"aof/internal/cold", "tools/damagetest", "bench/suite", "internal/archive",
 	},
+	"github.com/minio/minio-go/v7": {"internal/objstore"},
+	"golang.org/x/crypto":          {"internal/archive"},
+	"golang.org/x/sync":            {"internal/archive"},
 	"golang.org/x/sys": {
 		"internal/jsonscan", // asks for the processor's features
 		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",

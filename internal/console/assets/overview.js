@@ -22,7 +22,7 @@ export async function show({ main, signal }) {
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
     { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
   ], (t) => t.id, 'There is no topic yet.');
-  main.append(h('h1', {}, 'Overview'), notice.node, h('section', { 'aria-label': 'Activity' }, activity.node),
+  main.append(h('h1', {}, 'Overview'), notice.node, h('section', { 'aria-label': 'Activity' }, activity.node, activity.backup),
     h('div', { class: 'halves' }, panel('Groups furthest behind', groups.node), panel('Largest topics', topics.node)), panel('Nodes', nodes.node));
   poll(signal, notice, async () => {
     const [metrics, status] = await Promise.all([get('/metrics', { query: { totals: 1 }, signal }), clusterStatus({ signal })]);
@@ -39,6 +39,7 @@ export async function show({ main, signal }) {
 class Activity {
   constructor() {
     this.tiles = { messages: new Tile('Messages in', true), bytes: new Tile('Bytes in', true), requests: new Tile('Requests', true), disk: new Tile('Disk') };
+    this.backup = h('p', { hidden: true });
     this.meter = this.tiles.disk.node.appendChild(h('meter', { min: 0, max: 1, low: 0.8, high: 0.92, optimum: 0, 'aria-label': 'Disk usage' }));
     this.tiles.disk.node.classList.add('tall');
     this.rates = new Rates();
@@ -67,6 +68,8 @@ class Activity {
     moving('requests', grown('requests'), `${count(now.connections)} connections to this node`);
     const notes = [now.diskSize && `of ${bytes(now.diskSize)}`, now.compressed && `${bytes(now.original)} compressed to ${bytes(now.compressed)}`];
     this.tiles.disk.set(now.diskSize ? `${bytes(now.diskFree)} free` : 'unknown', notes.filter(Boolean).join(' · '));
+    this.backup.hidden = !now.backupEvery;
+    this.backup.textContent = `The backup is ${count(Math.round(now.backupAge))} s old.${now.backupFailing ? " It is failing: the server's log says why." : ''}`;
     this.meter.hidden = !now.diskSize;
     this.meter.value = now.diskSize ? 1 - now.diskFree / now.diskSize : 0;
   }
@@ -82,6 +85,7 @@ function read(metrics) {
   return {
     messages: sum('ayder_messages_appended_total'), bytes: sum('ayder_appended_bytes_total'), requests: sum('ayder_http_requests_total'),
     connections: sum('ayder_http_connections'), diskFree: sum('ayder_disk_free_bytes'), diskSize: sum('ayder_disk_size_bytes'),
+    backupEvery: sum('ayder_backup_interval_seconds'), backupAge: sum('ayder_backup_age_seconds'), backupFailing: sum('ayder_backup_failing'),
     compressed: sum('ayder_log_compressed_bytes'), original: sum('ayder_log_compressed_original_bytes'),
   };
 }

@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"ayder/aof"
+	"ayder/aof/repair"
+	"ayder/internal/record"
+)
+
+// readLog reads size bytes of a piece, into b if that is large enough.
+func (w *Writer) readLog(b []byte, p *aof.Piece, pos, size int64) ([]byte, error) {
+	b = slices.Grow(b[:0], int(size))[:size]
+	for done := 0; done < len(b); {
+		n, err := w.log.ReadPiece(p.Name, p.ID, b[done:], pos+int64(done))
+		if err == nil && n == 0 {
+			err = io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", p.Name, err)
+		}
+		done += n
+	}
+	return b, nil
+}
+
+// cut reads the chunk of f at pos, and verifies its frames. What is damaged is taken as it is: a restore can save the
+// frames around it.
+func (w *Writer) cut(b []byte, f *file, pos, end int64) (_ []byte, timeMs uint64, err error) {
+	for size := int64(chunkBytes); ; size *= 2 {
+		size = min(size, end-pos)
+		b, err = w.readLog(b, &f.Piece, pos, size)
+		if err != nil || f.IsCheckpoint() || f.Damaged || end <= aof.BlockBytes {
+			return b, 0, err
+		}
+		n := repair.WholeFrames(b, pos, f.ID, func(frame *record.Frame) { timeMs = frame.TimeMs })
+		if n > 0 {
+			return b[:n], timeMs, nil
+		}
+		if f.Damaged = size == end-pos || size > record.FrameBytesMax; f.Damaged {
+			w.o.Logger.Error("a damaged segment is backed up as it is; see ayder check", "file", f.Name, "byte", pos)
+			return b[:min(size, chunkBytes)], 0, nil
+		}
+	}
+}
+
+// upload stores a range of a piece for the next step. With mayInline, its last chunk is returned instead.
+func (w *Writer) upload(
+	ctx context.Context, p *aof.Piece, pos, end int64, mayInline bool,
+) (f file, inline []byte, err error) {
+	f.Piece = *p
+	puts, putting := errgroup.WithContext(ctx)
+	puts.SetLimit(transfersMax)
+	var b []byte
+	for pos < end && putting.Err() == nil {
+		c := chunk{Seq: w.Seq + 1}
+		if b, c.TimeMs, err = w.cut(b, &f, pos, end); err != nil {
+			break
+		}
+		c.Sum, c.Size = sumOf(b), int64(len(b))
+		pos += c.Size
+		if seq, there := w.spare[c.Sum]; there {
+			c.Seq = seq
+		} else if c.Inline = mayInline && pos == end; c.Inline {
+			inline = b
+		} else {
+			name := c.object()
+			object := w.a.seal(name, b)
+			puts.Go(func() error { return w.a.store.Put(putting, name, object, false) })
+		}
+		f.Chunks = append(f.Chunks, c)
+	}
+	if failed := puts.Wait(); failed != nil {
+		err = failed
+	} else if err == nil {
+		err = ctx.Err()
+	}
+	for _, c := range f.Chunks {
+		if err == nil && !c.Inline {
+			w.spare[c.Sum] = c.Seq
+		}
+	}
+	return f, inline, err
+}

@@ -1,0 +1,52 @@
+// Package objstore keeps named objects in an S3 bucket or in a directory.
+package objstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// What a Store reports besides failures.
+var (
+	ErrNotFound = errors.New("no such object")
+	ErrExists   = errors.New("the object exists already")
+)
+
+// Store holds objects with names like folder/name. Its methods block, may be called concurrently, and keep no slice. A
+// call that fails may still have had its effect.
+type Store interface {
+	// Put stores an object, whole or not at all. With once, it returns ErrExists instead of replacing one.
+	Put(ctx context.Context, name string, data []byte, once bool) error
+	// Get returns an object, or ErrNotFound.
+	Get(ctx context.Context, name string) ([]byte, error)
+	// List visits the names in a folder that sort after a name, which may be empty, in order and without the folder.
+	List(ctx context.Context, folder, after string, visit func(name string) error) error
+	// Delete removes an object, if it exists.
+	Delete(ctx context.Context, name string) error
+}
+
+// Location is where a Store is, and how to reach it.
+type Location struct {
+	URL              string // s3://BUCKET[/PREFIX], or a directory
+	Endpoint, Region string
+
+	AccessKey, SecretKey, SessionToken string
+
+	InstanceRole bool // ask the platform's metadata service for credentials
+}
+
+// IsBucket tells a bucket from a directory.
+func IsBucket(url string) bool { return strings.HasPrefix(url, "s3://") }
+
+// Open checks a location. It makes no request.
+func Open(l Location) (Store, error) {
+	switch {
+	case IsBucket(l.URL):
+		return openBucket(l)
+	case strings.Contains(l.URL, "://"):
+		return nil, fmt.Errorf("%q is neither s3://BUCKET/PREFIX nor a directory", l.URL)
+	}
+	return directory(l.URL), nil
+}
