@@ -56,7 +56,8 @@ func (st *store) startArchiving(a *archive.Archive) {
 	c := &st.o.Config
 	origin, _ := os.ReadFile(filepath.Join(c.DataDir, backup.OriginName)) // only a restored log has one
 	st.archive = a.NewWriter(archived{st}, archive.Options{
-		Every: c.Backup.Every, Keep: c.Backup.Keep, Origin: string(origin), Now: st.o.Clock.Now, Logger: st.o.Logger,
+		Every: c.Backup.Every, Keep: c.Backup.Keep, Origin: string(origin), Replica: st.cluster != nil,
+		Now: st.o.Clock.Now, Logger: st.o.Logger,
 	})
 	st.tasks.Go(func() {
 		runtime.LockOSThread() // never unlocked, so that the thread ends with its policy

@@ -15,8 +15,8 @@ import (
 // restoreTool restores a data directory from a backup, or lists what can be restored.
 func restoreTool() *dirTool {
 	t := newTool("restore", "DEST [DATA_DIR]",
-		"Restore a data directory from a backup or s3://BUCKET/PREFIX, up to its end, an index or a time; without DATA_DIR, "+
-			"list what can be restored")
+		"Restore a data directory from a backup or s3://BUCKET/PREFIX, up to its end, an index or a time; "+
+			"without DATA_DIR, list what can be restored")
 	index := t.flags.Uint64("index", 0, "restore up to this log `index`")
 	at := t.flags.String("time", "", "restore up to this `time`, like 2026-01-02T15:04:05.678Z")
 	compress := t.flags.Bool("compress", false, "compress old segments as they are written, to need less disk")

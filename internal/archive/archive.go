@@ -3,7 +3,7 @@
 // An archive is one sequence of numbered steps. A step either adds frames to the log as the steps before have left it,
 // or is a point, which lists a whole log. Each is written only if its number is free, and names the checksum of the one
 // before, so two writers never mix. What does not fit into a step goes into blobs first. docs/FORMAT.md has the
-// details, and docs/decisions/0029-continuous-backup.md the reasons.
+// details, and docs/decisions/0028-continuous-backup.md the reasons.
 package archive
 
 import (
@@ -30,7 +30,8 @@ import (
 const (
 	chunkBytes     = 2 << 20   // of a blob before compression, unless one frame is larger
 	inlineBytes    = 128 << 10 // new frames up to this size are part of their step, which saves a request
-	stepsMax       = 512       // after a point; a start and a restore read them all
+	stepsMin       = 512       // after a point, before their number is a reason for another
+	listedPerStep  = 32 << 20  // bytes of the log; a larger one has larger points, and so more steps between them
 	pointBytesMin  = 256 << 20 // of new frames, before their size is a reason for a point
 	pointTries     = 5         // in one round, if files leave the log during the upload
 	transfersMax   = 4         // requests at the same time

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -33,8 +34,9 @@ func (w *Writer) expire(ctx context.Context) error {
 }
 
 func (w *Writer) sweep(ctx context.Context) error {
-	var oldest state
-	if err := w.a.follow(ctx, &oldest, w.points[0].seq, w.points[0].seq, never); err != nil {
+	var oldest state // if it is lost, nothing is deleted, but other losses must still be found
+	err := w.a.follow(ctx, &oldest, w.points[0].seq, w.points[0].seq, never)
+	if err != nil && !errors.Is(err, errDamaged) {
 		return err
 	}
 	kept, unseen := oldest.objects(), w.objects()

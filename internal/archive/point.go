@@ -16,7 +16,7 @@ func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
 	for i := range c.Pieces {
 		size += c.Pieces[i].Size
 	}
-	if w.Seq-w.since.seq >= stepsMax || w.grown >= max(size/4, pointBytesMin) {
+	if int64(w.Seq-w.since.seq) >= max(size/listedPerStep, stepsMin) || w.grown >= max(size/4, pointBytesMin) {
 		return true
 	}
 	if !review {
@@ -28,6 +28,9 @@ func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
 
 // makePoint lists the whole log, after uploading what the archive lacks of it. c has been through extend.
 func (w *Writer) makePoint(ctx context.Context, c *aof.Contents) error {
+	if err := w.mark(ctx); err != nil { // or the point before would expire at once
+		return err
+	}
 	for try := 1; ; try++ {
 		err := w.tryPoint(ctx, c)
 		if !errors.Is(err, aof.ErrNotFound) || try == pointTries {

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -169,16 +170,17 @@ func (a *Archive) survey(ctx context.Context) (points []marker, head uint64, err
 		var m marker
 		_, err := fmt.Sscanf(strings.ReplaceAll(name, "-", " "), "%d %d %d %s", &m.seq, &m.madeMs, &m.index, &m.log)
 		if err == nil && !strings.Contains(name, ".") {
-			points, head = append(points, m), m.seq
+			points, head = append(points, m), max(head, m.seq)
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, 0, err
 	}
+	slices.SortFunc(points, func(a, b marker) int { return cmp.Compare(a.seq, b.seq) })
 	err = a.store.List(ctx, steps, number(head), func(name string) error {
 		if seq, ok := numberOf(name); ok && len(name) == numberDigits {
-			head = seq
+			head = max(head, seq)
 		}
 		return nil
 	})

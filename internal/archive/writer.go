@@ -36,6 +36,7 @@ type Log interface {
 type Options struct {
 	Every, Keep time.Duration
 	Origin      string // the text of the directory's backup.OriginName, if it has one
+	Replica     bool   // the log is a cluster node's, whose files may be replaced by the leader's
 	Now         func() time.Time
 	Logger      *slog.Logger
 }
@@ -127,6 +128,9 @@ func (w *Writer) round(ctx context.Context, chores bool) error {
 			return err
 		}
 	}
+	if !w.trusted && w.log.Committed() < w.Index && !w.log.Current() {
+		return nil // a node that has just started has yet to learn what is committed
+	}
 	review := chores && now.Sub(w.reviewed).Abs() >= w.period()
 	if !news && w.trusted && !w.broken && !review {
 		w.fresh(now)
@@ -170,7 +174,9 @@ func (w *Writer) load(ctx context.Context) error {
 		return nil
 	}
 	s, err := w.a.newest(ctx, points, head)
-	if err != nil {
+	if errors.Is(err, errDamaged) {
+		return fmt.Errorf("%w; if that cannot be mended, give --backup-to an empty place", err)
+	} else if err != nil {
 		return err
 	}
 	spare := map[string]uint64{}
@@ -287,17 +293,18 @@ func (w *Writer) trust(c *aof.Contents) error {
 		return fmt.Errorf("%w: it holds log %s, and this is log %s", errForeign, w.Point.Log, c.Log)
 	case w.contested:
 		return fmt.Errorf("%w: a clone of this server writes there", errForeign)
-	case c.Index < w.Index: // a node of a cluster has yet to learn what is committed
-		return fmt.Errorf("the backup reaches index %d, and this log does not: unless the node is catching up, "+
-			"it is a clone or was rolled back, and needs an empty place", w.Index)
+	case c.Index < w.Index && w.o.Replica:
+		return fmt.Errorf("the backup reaches index %d, and this node does not yet", w.Index)
+	case c.Index < w.Index:
+		return fmt.Errorf("%w: it reaches index %d, so this log is a clone or was rolled back", errForeign, w.Index)
 	}
 	pieces := byKey(c)
 	for _, f := range slices.Backward(w.Files) {
 		p := pieces[keyOf(&f.Piece)]
-		if p == nil || f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 {
+		if f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 || p == nil && (w.o.Replica || !rivalled(&f, c)) {
 			continue
 		}
-		if last := f.Chunks[len(f.Chunks)-1]; p.Size >= f.Size {
+		if last := f.Chunks[len(f.Chunks)-1]; p != nil && p.Size >= f.Size {
 			b, err := w.readLog(nil, p, f.Size-last.Size, last.Size)
 			if err != nil || sumOf(b) == last.Sum {
 				return err
@@ -307,6 +314,13 @@ func (w *Writer) trust(c *aof.Contents) error {
 			errForeign, f.Name)
 	}
 	return nil
+}
+
+// rivalled reports whether the log has appended frames of f to another file. Rewriting does not explain that.
+func rivalled(f *file, c *aof.Contents) bool {
+	return slices.ContainsFunc(c.Pieces, func(p aof.Piece) bool {
+		return !p.IsCheckpoint() && !p.Rewritten && !f.Rewritten && p.First <= f.Last && f.First <= p.Last
+	})
 }
 
 func byKey(c *aof.Contents) map[string]*aof.Piece {

@@ -48,7 +48,7 @@ func backupAccess(b *Backup) []setting {
 	return []setting{
 		{
 			"backup-endpoint", "AYDER_BACKUP_ENDPOINT", "", text(&b.Endpoint),
-			"URL of the S3 server; default AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL",
+			"URL of the S3 server; default AWS_ENDPOINT_URL, or Amazon's for the region",
 		},
 		{
 			"backup-region", "AYDER_BACKUP_REGION", "", text(&b.Region),
@@ -69,6 +69,10 @@ func backupAccess(b *Backup) []setting {
 		{
 			"", "AYDER_BACKUP_SECRET_ACCESS_KEY", "", secret(&b.SecretKey),
 			"its secret; default AWS_SECRET_ACCESS_KEY",
+		},
+		{
+			"", "AYDER_BACKUP_SESSION_TOKEN", "", secret(&b.SessionToken),
+			"its session token, if it is temporary; default AWS_SESSION_TOKEN",
 		},
 	}
 }

@@ -34,30 +34,46 @@ type bucket struct {
 	unconditional          atomic.Bool // the server has refused If-None-Match as not implemented
 }
 
-// openBucket leaves the library nothing to look up: it would ask for the region, and has no default endpoint here.
+// openBucket always names a region, or the library would ask for it.
 func openBucket(l Location) (*bucket, error) {
 	b := &bucket{endpoint: l.Endpoint}
+	if l.Endpoint == "" && l.Region != "" {
+		b.endpoint = "https://s3." + l.Region + ".amazonaws.com"
+	}
 	b.name, b.prefix, _ = strings.Cut(strings.TrimPrefix(l.URL, "s3://"), "/")
 	b.prefix = strings.Trim(b.prefix, "/")
 	if err := s3utils.CheckValidBucketName(b.name); err != nil {
 		return nil, fmt.Errorf("%s: %w", l.URL, err)
 	}
-	u, err := url.Parse(l.Endpoint)
+	u, err := url.Parse(b.endpoint)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || strings.Trim(u.Path, "/") != "" ||
 		u.User != nil {
-		return nil, fmt.Errorf("%s needs --backup-endpoint or AWS_ENDPOINT_URL, as http[s]://HOST[:PORT]", l.URL)
+		return nil, fmt.Errorf("%s needs --backup-endpoint as http[s]://HOST[:PORT], or for Amazon --backup-region",
+			l.URL)
 	}
-	keys := credentials.NewStaticV4(l.AccessKey, l.SecretKey, l.SessionToken)
-	if l.InstanceRole {
-		keys = credentials.NewIAM("")
-	} else if l.AccessKey == "" || l.SecretKey == "" {
-		return nil, fmt.Errorf("%s needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or --backup-instance-role", l.URL)
+	keys, err := keysOf(l)
+	if err != nil {
+		return nil, err
 	}
 	b.core, err = minio.NewCore(u.Host, &minio.Options{
-		Creds: keys, Secure: u.Scheme == "https", MaxRetries: tries,
+		Creds: credentials.New(keys), Secure: u.Scheme == "https", MaxRetries: tries,
 		Region: cmp.Or(l.Region, s3utils.GetRegionFromURL(*u), "us-east-1"),
 	})
 	return b, err
+}
+
+// keysOf has no chain of fallbacks, which would end at a metadata service that nobody has asked for.
+func keysOf(l Location) (credentials.Provider, error) {
+	switch {
+	case l.InstanceRole:
+		return &credentials.IAM{}, nil
+	case l.AccessKey == "" || l.SecretKey == "":
+		return nil, fmt.Errorf("%s needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or --backup-instance-role", l.URL)
+	}
+	return &credentials.Static{Value: credentials.Value{
+		AccessKeyID: l.AccessKey, SecretAccessKey: l.SecretKey, SessionToken: l.SessionToken,
+		SignerType: credentials.SignatureV4,
+	}}, nil
 }
 
 func (b *bucket) key(name string) string { return path.Join(b.prefix, name) }
@@ -92,6 +108,9 @@ func (b *bucket) Get(ctx context.Context, name string) (data []byte, err error) 
 			break
 		}
 	}
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return nil, ErrNotFound
+	}
 	return data, b.explain(err)
 }
 
@@ -112,7 +131,13 @@ func (b *bucket) List(ctx context.Context, folder, after string, visit func(stri
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	return b.explain(b.core.RemoveObject(ctx, b.name, b.key(name), minio.RemoveObjectOptions{}))
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	err := b.core.RemoveObject(ctx, b.name, b.key(name), minio.RemoveObjectOptions{})
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey { // some providers say so
+		return nil
+	}
+	return b.explain(err)
 }
 
 // explain names the setting that an error points to.
@@ -122,14 +147,14 @@ func (b *bucket) explain(err error) error {
 		return nil
 	case r.StatusCode == http.StatusPreconditionFailed:
 		return ErrExists
-	case r.Code == minio.NoSuchKey:
-		return ErrNotFound
 	case r.Code == minio.NoSuchBucket:
 		return fmt.Errorf("%s has no bucket %s: create it, or check the endpoint", b.endpoint, b.name)
 	case r.Code == minio.AuthorizationHeaderMalformed || r.StatusCode == http.StatusMovedPermanently:
 		return fmt.Errorf("the endpoint or the region is not that of bucket %s: %w", b.name, err)
 	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
 		return fmt.Errorf("%s refuses the credentials for bucket %s: %w", b.endpoint, b.name, err)
+	case r.StatusCode == http.StatusNotFound:
+		return fmt.Errorf("%s does not answer like an S3 server with bucket %s: check the endpoint", b.endpoint, b.name)
 	case errors.As(err, new(*url.Error)):
 		return fmt.Errorf("cannot reach the endpoint %s: %w", b.endpoint, errors.Unwrap(err))
 	}

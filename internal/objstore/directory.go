@@ -1,10 +1,12 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,6 +20,9 @@ type directory string
 
 // tmpSuffix marks an object that is being written. One that a crash has left is listed, so that its owner removes it.
 const tmpSuffix = ".tmp"
+
+// namesAtOnce bounds the memory of a listing: a month has a quarter of a million objects.
+const namesAtOnce = 1024
 
 func (d directory) path(name string) string { return filepath.Join(string(d), name) }
 
@@ -43,12 +48,13 @@ func (d directory) Put(_ context.Context, name string, data []byte, once bool) e
 	if err := aof.WriteSynced(aof.OS(), tmp, data); err != nil {
 		return err
 	}
-	publish := os.Rename
-	if once {
-		publish = os.Link
-	}
-	if err = publish(tmp, path); errors.Is(err, fs.ErrExist) {
-		return ErrExists
+	if !once {
+		err = os.Rename(tmp, path)
+	} else if err = os.Link(tmp, path); err != nil {
+		if _, err := os.Stat(path); err == nil {
+			return errors.Join(ErrExists, aof.OS().SyncDir(folder)) // its writer may have died before the sync
+		}
+		err = os.Rename(tmp, path) // FAT and some network file systems have no links
 	}
 	return errors.Join(err, aof.OS().SyncDir(folder))
 }
@@ -61,17 +67,27 @@ func (d directory) Get(_ context.Context, name string) ([]byte, error) {
 	return data, err
 }
 
-func (d directory) List(_ context.Context, folder, after string, visit func(string) error) error {
-	entries, err := os.ReadDir(d.path(folder))
+func (d directory) List(ctx context.Context, folder, after string, visit func(string) error) error {
+	f, err := os.Open(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		return d.absent(nil)
+	} else if err != nil {
+		return err
 	}
-	for i := 0; err == nil && i < len(entries); i++ {
-		if name := entries[i].Name(); name > after {
-			err = visit(name)
+	defer f.Close()
+	for {
+		names, err := f.Readdirnames(namesAtOnce)
+		for i := 0; err == nil && i < len(names); i++ {
+			if names[i] > after {
+				err = visit(names[i])
+			}
+		}
+		if err = cmp.Or(err, ctx.Err()); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
 		}
 	}
-	return err
 }
 
 func (d directory) Delete(_ context.Context, name string) error {

@@ -21,7 +21,8 @@ type Store interface {
 	Put(ctx context.Context, name string, data []byte, once bool) error
 	// Get returns an object, or ErrNotFound.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List visits the names in a folder that sort after a name, which may be empty, in order and without the folder.
+	// List visits the names in a folder that sort after a name, which may be empty, in any order and without the
+	// folder.
 	List(ctx context.Context, folder, after string, visit func(name string) error) error
 	// Delete removes an object, if it exists.
 	Delete(ctx context.Context, name string) error
@@ -30,7 +31,7 @@ type Store interface {
 // Location is where a Store is, and how to reach it.
 type Location struct {
 	URL              string // s3://BUCKET[/PREFIX], or a directory
-	Endpoint, Region string
+	Endpoint, Region string // without an endpoint, Amazon's for the region
 
 	AccessKey, SecretKey, SessionToken string
 

@@ -140,17 +140,21 @@ var arrows = map[string][]string{
 	"internal/headerjson": {"internal/jsonscan", "internal/record"},
 	"internal/strictjson": {"internal/jsonscan", "internal/textfile", "internal/units"},
 	// Records in, rows out.
-	"internal/query":           {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
-	"internal/schema":          {"internal/query", "internal/jsonscan", "internal/textfile"}, // decodes its input
-	"internal/invariant":       {},
-	"internal/testkit/...":     {"internal/testkit/..."}, // for tests and tools
-	"internal/testkit/bitrot":  {"aof", "aof/repair", "internal/record"},
-	"internal/cli/clitest":     {"internal/cli", "internal/testkit"},
-	"internal/certs/certstest": {"internal/certs/authority", "internal/testkit/..."},
-	"aof/aoftest":              {"aof"}, // for tests: an aof.FS in memory
+	"internal/query":               {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
+	"internal/schema":              {"internal/query", "internal/jsonscan", "internal/textfile"}, // decodes its input
+	"internal/invariant":           {},
+	"internal/testkit/...":         {"internal/testkit/..."}, // for tests and tools
+	"internal/testkit/bitrot":      {"aof", "aof/repair", "internal/record"},
+	"internal/archive/archivetest": {"aof", "internal/testkit"},
+	"internal/cli/clitest":         {"internal/cli", "internal/testkit"},
+	"internal/certs/certstest":     {"internal/certs/authority", "internal/testkit/..."},
+	"aof/aoftest":                  {"aof"}, // for tests: an aof.FS in memory
 
 	"test/...":  {},
 	"bench/...": {"internal/testkit/...", "bench/..."},
+	"bench/suite": { // simulates days of a continuous backup
+		"internal/testkit/...", "bench/...", "internal/archive/...", "internal/objstore",
+	},
 	"tools/...": {
 		"internal/codec", "internal/record", "internal/certs/...", "internal/testkit/...", "tools/...",
 	},

@@ -91,7 +91,7 @@ func (o *Options) command(addr string) []string {
 func Environment() []string {
 	var env []string
 	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, "AYDER_") && !strings.HasPrefix(v, "RF_") {
+		if !strings.HasPrefix(v, "AYDER_") && !strings.HasPrefix(v, "RF_") && !strings.HasPrefix(v, "AWS_") {
 			env = append(env, v)
 		}
 	}
