@@ -2,8 +2,11 @@ package console_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit/proc"
 )
 
 // Every view does its job, in a real browser against a real server.
@@ -53,6 +56,14 @@ func TestOverview(t *testing.T) {
 		new Response((await (await real(url, o)).text()).replace("compressed_bytes 0", "compressed_bytes 100")
 			.replace("original_bytes 0", "original_bytes 900"))`)
 	p.sees("900 B compressed to 100 B")
+	p.mustBeClean()
+}
+
+func TestOverviewShowsTheBackup(t *testing.T) {
+	p, dest := newTab(t), filepath.Join(t.TempDir(), "not-mounted")
+	s := proc.Run(t, proc.Options{Args: []string{"--backup-to", dest, "--backup-every", "100ms"}})
+	p.open(s.Addr, "dev", "")
+	p.sees("s old. It is failing")
 	p.mustBeClean()
 }
 

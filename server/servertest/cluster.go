@@ -92,6 +92,11 @@ func (c *Cluster) Heal() { c.net.Heal() }
 // Delay sets how long Raft's messages travel, one way. At first they take no time.
 func (c *Cluster) Delay(d time.Duration) { c.net.SetDelay(d, d) }
 
+// SlowLine puts a node at another site, with a delay each way and a limit on the bytes per second that reach it.
+func (c *Cluster) SlowLine(n *cluster.Node, delay time.Duration, perSecond int) {
+	c.net.SetLine(machineOf(n.RaftAddr()), delay, perSecond)
+}
+
 // SentTo counts the bytes of Raft's traffic that the others have sent to a node.
 func (c *Cluster) SentTo(n *cluster.Node) int64 { return c.net.SentTo(machineOf(n.RaftAddr())) }
 

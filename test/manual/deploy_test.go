@@ -46,7 +46,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	kafka := testkit.MustFreeAddr(t)
 	s := servertest.Start(t, servertest.Options{Args: []string{
 		"--tls-cert", authority.CertFile(dir, "server"), "--tls-key", authority.KeyFile(dir, "server"),
-		"--tls-listen", testkit.MustFreeAddr(t), "--kafka-listen", kafka,
+		"--tls-listen", testkit.MustFreeAddr(t), "--kafka-listen", kafka, "--backup-to", t.TempDir(),
 	}})
 	conn, err := net.Dial("tcp", kafka)
 	testkit.Must(t, err)

@@ -18,7 +18,7 @@ type workload interface {
 	// step does one thing, and returns what was wrong with the answers. After an error the client has ended.
 	step() error
 	// audit compares everything that the client owns with what it knows. It is called when all clients have come to
-	// their ends, and again after a kill and after a restart.
+	// their ends, and again after a kill, a restart and a restore.
 	audit() error
 }
 

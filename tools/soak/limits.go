@@ -16,9 +16,10 @@ const (
 )
 
 const (
-	serverArgs = "--tail-bytes 32MiB --commit-timeout 60s --stream-poll-timeout 60s --compress-after 1s"
-	deathWait  = 2 * time.Second // a server that ends breaks its connections first
-	restWait   = 60 * time.Second
+	serverArgs = "--tail-bytes 32MiB --commit-timeout 60s --stream-poll-timeout 60s --compress-after 1s " +
+		"--backup-every 500ms --backup-keep 20s --restore-if-empty --shutdown-timeout 60s"
+	deathWait = 2 * time.Second // a server that ends breaks its connections first
+	restWait  = 60 * time.Second
 )
 
 const (

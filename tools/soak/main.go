@@ -10,9 +10,10 @@
 // middle of requests and responses.
 //
 // At the end everything is read back, and the server must become idle. It is then killed and read again, restarted and
-// read again, and its data directory is checked. The exit status is 1 for a wrong or missing response, a kind of work
-// that was never done, a server that exits, or an error, panic or race in its log. The seed is printed first; it
-// determines what clients do, but not how their requests interleave.
+// read again, restored from its continuous backup and read again, and its data directory is checked. The exit status is
+// 1 for a wrong or missing response, a kind of work that was never done, a server that exits, or an error, panic or
+// race in its log. The seed is printed first; it determines what clients do, but not how their requests
+// interleave.
 //
 //	main.go     flags          client.go   a connection, and how it is used
 //	trial.go    one run        payload.go  what a message says of itself

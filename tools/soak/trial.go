@@ -7,8 +7,10 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,9 +21,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// trial is one run: clients at work, audit, kill, audit, restart, audit, check. A client stops at its first fault,
-// because its model is no longer valid; the others continue as long as the server does. The server's log is searched
-// for faults that no client can see.
+// trial is one run: clients at work, audit, kill, audit, restart, audit, restore, audit, check. A client stops
+// at its first fault, because its model is no longer valid; the others continue as long as the server does. The
+// server's log is searched for faults that no client can see.
 type trial struct {
 	options
 	out       io.Writer
@@ -49,7 +51,11 @@ func (t *trial) run() (err error) {
 	if err != nil {
 		return err
 	}
-	t.flags = append(flags, t.flags...)
+	backups, err := os.MkdirTemp(filepath.Dir(t.dir), "backup")
+	if err != nil {
+		return err
+	}
+	t.flags = slices.Concat(flags, []string{"--backup-to", backups}, t.flags)
 	if err := t.start(0); err != nil {
 		return err
 	}
@@ -63,7 +69,7 @@ func (t *trial) run() (err error) {
 	for _, end := range []struct {
 		name string
 		do   func() error
-	}{{"kill", t.kill}, {"restart", t.stop}} {
+	}{{"kill", t.kill}, {"restart", t.stop}, {"restore", t.loseDisk}} {
 		if err := errors.Join(end.do(), t.start(t.server.Port)); err != nil {
 			return fmt.Errorf("%s: %w", end.name, err)
 		}
@@ -125,6 +131,14 @@ func (t *trial) start(port int) (err error) {
 }
 
 func (t *trial) stop() error { return errors.Join(t.server.Stop(), t.complaints()) }
+
+// loseDisk leaves the next start nothing but the continuous backup.
+func (t *trial) loseDisk() error {
+	if err := errors.Join(t.stop(), t.server.CheckData()); err != nil {
+		return err
+	}
+	return os.RemoveAll(t.dir)
+}
 
 func (t *trial) kill() error {
 	if t.server == nil {

@@ -27,6 +27,10 @@ type machine struct {
 	host  *Host
 	boots int
 	bytes int64 // that were sent to it
+
+	far       time.Duration // see SetLine
+	perSecond int
+	busy      time.Time // until when its line carries what was sent to it
 }
 
 const (
@@ -51,6 +55,24 @@ func (n *Network) SetDelay(least, most time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delayMin, n.delayMax = least, most
+}
+
+// SetLine puts a booted machine behind a slow line: it adds a delay in both directions, and all that is sent to the
+// machine shares a number of bytes per second.
+func (n *Network) SetLine(name string, delay time.Duration, perSecond int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.machines[name].far, n.machines[name].perSecond = delay, perSecond
+}
+
+// carry returns how long its line takes until it has brought so many more bytes to the machine. Under the lock.
+func (m *machine) carry(bytes int) time.Duration {
+	if m.perSecond == 0 {
+		return 0
+	}
+	wait := max(time.Until(m.busy), 0) + time.Duration(bytes)*time.Second/time.Duration(m.perSecond)
+	m.busy = time.Now().Add(wait)
+	return wait
 }
 
 // delay draws a travel time. Under the lock.

@@ -42,8 +42,9 @@ func (n *Network) newPipe(from, to string) *pipe {
 }
 
 // due is when something sent now arrives: never before what was sent earlier.
-func (p *pipe) due() time.Time {
-	at := time.Now().Add(p.net.delay())
+func (p *pipe) due(bytes int) time.Time {
+	from, to := p.net.machines[p.from], p.net.machines[p.to]
+	at := time.Now().Add(p.net.delay() + from.far + to.far + to.carry(bytes))
 	if at.Before(p.hold) {
 		at = p.hold
 	}
@@ -55,7 +56,7 @@ func (p *pipe) due() time.Time {
 
 // send puts a copy of data on its way.
 func (p *pipe) send(data []byte) {
-	at := p.due()
+	at := p.due(len(data))
 	p.queue = append(p.queue, chunk{slices.Clone(data), at})
 	p.queued += len(data)
 	p.net.machines[p.to].bytes += int64(len(data))
@@ -66,7 +67,7 @@ func (p *pipe) send(data []byte) {
 // finish ends the pipe behind what is on its way.
 func (p *pipe) finish(err error) {
 	if p.end == nil {
-		p.end, p.endAt = err, p.due()
+		p.end, p.endAt = err, p.due(0)
 		p.wakeAt(p.endAt)
 	}
 }
