@@ -7,6 +7,7 @@
 #
 #   PARTS     "page": most rates that BENCHMARKS.md shows
 #             one node: produce async open ndjson import consume loops idle restart compaction history kafka iggy
+#             one node and MinIO, from the PATH or where .ci/run installs it: backup restore
 #             three nodes: cluster fixed3 leader failover rejoin idle3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector

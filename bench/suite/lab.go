@@ -18,6 +18,7 @@ import (
 	"ayder/bench/peers"
 	"ayder/bench/result"
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
 )
 
 // lab is where measurements are made: it starts servers in fresh directories, runs
@@ -32,6 +33,7 @@ type lab struct {
 	servers map[string]*peers.Process
 	groups  map[string]*group // clusters
 	dirs    map[string]string // where each server has its data
+	s3      string            // the endpoint of MinIO, while a part runs it
 	runs    []sample
 	facts   result.Facts
 	printed map[string]string // the tables of the tools, by part
@@ -154,6 +156,11 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 		return peers.Ayder("ayder-uring", l.ayder, addr, dir, "--backend", "uring"), nil
 	case name == polling:
 		return peers.Ayder(fileName(name), l.ayder, addr, dir, "--backend", "uring", "--busy-poll", "1ms"), nil
+	case name == backedUp:
+		s := peers.Ayder(fileName(name), l.ayder, addr, dir, "--backend", "uring", "--backup-every", "1s",
+			"--backup-to", bucketOf(dir))
+		s.Env = proc.S3Env(l.s3)
+		return s, nil
 	case name == evio:
 		return peers.Ayder("ayder-evio", l.ayder, addr, dir, "--backend", "evio"), nil
 	case l.build(name) != "":

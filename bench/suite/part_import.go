@@ -65,17 +65,9 @@ func writeImportFiles(dir string, csvBytes int) (rows int, err error) {
 func (l *lab) importFile(dir, way string, rows int) error {
 	flags, began := strings.Fields(way), time.Now()
 	argv := []string{l.ayder, "produce", "t", filepath.Join(dir, flags[0]), "--server", l.firstAddr(uring), "--format"}
-	client, err := proc.Spawn(proc.Command{Argv: append(argv, flags...)})
+	client, peak, err := runToEnd(l, proc.Command{Argv: append(argv, flags...)})
 	if err != nil {
 		return err
-	}
-	var peak int64
-	for ; client.Alive(); time.Sleep(10 * time.Millisecond) {
-		if l.ctx.Err() != nil {
-			return errors.Join(l.ctx.Err(), client.Kill())
-		}
-		_, now, _ := procfs.Memory(client.Pid()) // it may just have ended
-		peak = max(peak, now)
 	}
 	if !strings.HasPrefix(client.Log(), fmt.Sprintf("appended %d messages", rows)) {
 		return fmt.Errorf("import %d rows as %s: %s", rows, way, client.Log())
@@ -83,6 +75,18 @@ func (l *lab) importFile(dir, way string, rows int) error {
 	l.fact("import rate "+way, float64(rows)/time.Since(began).Seconds())
 	l.fact("import rss "+way, float64(peak)/(1<<20))
 	return nil
+}
+
+// runToEnd runs a program, and watches its peak memory.
+func runToEnd(l *lab, c proc.Command) (p *proc.Process, peak int64, err error) {
+	for p, err = proc.Spawn(c); err == nil && p.Alive(); time.Sleep(10 * time.Millisecond) {
+		if l.ctx.Err() != nil {
+			return nil, 0, errors.Join(l.ctx.Err(), p.Kill())
+		}
+		_, now, _ := procfs.Memory(p.Pid()) // it may just have ended
+		peak = max(peak, now)
+	}
+	return p, peak, err
 }
 
 func reportImport(l *lab, b *strings.Builder) {

@@ -1,0 +1,241 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	continuous "ayder/internal/archive"
+	"ayder/internal/archive/archivetest"
+	"ayder/internal/objstore"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
+)
+
+const backupAbout = "Fresh servers take turns, one without a backup and one that uploads every second to MinIO, " +
+	"which shares the cores and the disk. The load's messages are all alike, so they compress well. " +
+	"The days are simulated: the product's uploader runs beside a real server, with the default settings and a " +
+	"clock that jumps, and writes to a directory. Their messages are generated JSON. " +
+	"Each object costs one more request when it expires."
+
+const restoreAbout = "A server with a continuous backup in MinIO is filled with generated JSON. At a tenth and at " +
+	"the end, `ayder restore` takes the bucket. That includes syncing the files, and opening the log once."
+
+const (
+	backedUp       = "ayder backup"
+	backupMeasured = 3 // times the usual duration, so that a measurement has several uploads
+	backupEvery    = 10 * time.Second
+	restoreBytes   = 5 << 30
+	restoreLines   = 6000 // of a request, which is nearly 1 MiB
+)
+
+var (
+	backupLoads = [][2]string{{"64", "-c 64"}, {"5 k/s", "-c 64 -rate 5000 -size 1024"}}
+	backupDays  = []struct {
+		name            string
+		every, messages int // so many in every so many intervals
+	}{{"quiet", 6, 1}, {"busy", 1, 1000}}
+)
+
+// withS3 runs MinIO for as long as use takes. If it is not installed, nothing happens.
+func withS3(l *lab, use func() error) error {
+	dir := filepath.Join(l.work, "s3")
+	p, endpoint, err := proc.StartS3(dir)
+	if errors.Is(err, proc.ErrNoS3) {
+		fmt.Fprintln(l.log, err)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	l.s3 = endpoint
+	return errors.Join(use(), p.Kill(), os.RemoveAll(dir))
+}
+
+func bucketOf(dir string) string { return "s3://" + proc.S3Bucket + "/" + filepath.Base(dir) }
+
+func runBackup(l *lab) error {
+	return withS3(l, func() (err error) {
+		for round := 0; round < l.rounds && err == nil; round++ {
+			for _, server := range []string{uring, backedUp} {
+				err = errors.Join(err, l.withFresh(server, func() error { return produceBeside(l, server, round) }))
+			}
+		}
+		for _, day := range backupDays {
+			simulate := func() error { return simulateDay(l, day.name, day.every, day.messages) }
+			err = errors.Join(err, l.withFresh(uring, simulate))
+		}
+		return err
+	})
+}
+
+func produceBeside(l *lab, server string, round int) error {
+	err := l.settle(l.dirs[server])
+	for _, load := range backupLoads {
+		args := fmt.Sprint(load[1], " -d ", backupMeasured*l.duration)
+		err = errors.Join(err, l.once("backup", newCell(server, load[0], args), round))
+	}
+	if server == backedUp {
+		err = errors.Join(err, awaitBackup(l)) // one that fails would cost nothing
+	}
+	return err
+}
+
+// awaitBackup waits until the backup has every write.
+func awaitBackup(l *lab) error {
+	c, err := testkit.Dial(l.firstAddr(backedUp))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	want := fmt.Sprintf("\nayder_backup_index %g\n", float64(archivetest.Log{Client: c}.Committed()))
+	if !testkit.Within(testkit.HangGuard, func() bool {
+		r, _ := c.Get("/metrics")
+		return strings.Contains(string(r.Body), want)
+	}) {
+		return errors.New("the backup does not catch up")
+	}
+	return nil
+}
+
+// jsonLines generates messages that compress like real ones.
+func jsonLines(first, count int) (b []byte) {
+	for n := first; n < first+count; n++ {
+		b = fmt.Appendf(b, importObject, n, 1+n%28, n%99991, n%997, n%100, n%3 == 0, n%50)
+	}
+	return b
+}
+
+func simulateDay(l *lab, name string, every, messages int) error {
+	dir, err := os.MkdirTemp(l.work, "day")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	place, err := continuous.Open(objstore.Location{URL: dir}, "")
+	if err != nil {
+		return err
+	}
+	c, err := testkit.Dial(l.firstAddr(uring))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	now, written := time.Now(), 0
+	w := place.NewWriter(archivetest.Log{Client: c}, continuous.Options{
+		Every: backupEvery, Keep: 720 * time.Hour, Now: func() time.Time { return now },
+		Logger: slog.New(slog.NewTextHandler(l.log, nil)),
+	})
+	for i := range int(24*time.Hour/backupEvery) / max(l.shrink, 1) {
+		if i%every == 0 {
+			body := jsonLines(i*messages, messages)
+			written += len(body)
+			_, err = c.ProduceLines("t", 0, body)
+		}
+		now = now.Add(backupEvery)
+		if w.Round(l.ctx); err != nil || w.Stats.Failing.Load() || l.ctx.Err() != nil {
+			return errors.Join(fmt.Errorf("the %s day ends at interval %d", name, i), err)
+		}
+	}
+	l.fact("backup requests, "+name, float64(w.Stats.Requests.Load()))
+	l.fact("backup MiB sent, "+name, float64(w.Stats.Bytes.Load())/(1<<20))
+	l.fact("backup MiB written, "+name, float64(written)/(1<<20))
+	return nil
+}
+
+func reportBackup(l *lab, b *strings.Builder) {
+	if len(l.facts["backup requests, quiet"]) == 0 {
+		return
+	}
+	var rows, days [][]string
+	var goals []target
+	for _, load := range backupLoads {
+		without, with := l.find("backup", uring, load[0]), l.find("backup", backedUp, load[0])
+		rows = append(rows, []string{
+			load[0], perSecond(without.requestsPerS), perSecond(with.requestsPerS),
+			number(without.latency.P99 / 1000), number(with.latency.P99 / 1000),
+		})
+		goals = append(goals, target{
+			text: load[0] + ": rate ÷ without", value: ratio(with.requestsPerS, without.requestsPerS), limit: 0.9,
+			decimal: 2,
+		}, target{
+			text: load[0] + ": p99 ÷ without", value: ratio(with.latency.P99, without.latency.P99), limit: 1.1,
+			atMost: true, decimal: 2,
+		})
+	}
+	table(b, []string{"load", "rate", "with the backup", "p99 ms", "with the backup"}, rows)
+	for _, day := range backupDays {
+		days = append(days, []string{
+			day.name, number(l.median("backup MiB written, " + day.name)),
+			whole(l.median("backup requests, " + day.name)), number(l.median("backup MiB sent, " + day.name)),
+		})
+	}
+	table(b, []string{"day", "MiB written", "requests", "MiB uploaded"}, days)
+	targets(b, goals)
+	l.errorsNote(b, "backup")
+}
+
+func runRestore(l *lab) error {
+	return withS3(l, func() error {
+		return l.withFresh(backedUp, func() error { return fillAndRestore(l) })
+	})
+}
+
+func fillAndRestore(l *lab) error {
+	c, err := testkit.Dial(l.firstAddr(backedUp))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	var bodies [16][]byte // far more than compression looks back
+	for i := range bodies {
+		bodies[i] = jsonLines(i*restoreLines, restoreLines)
+	}
+	requests, written, large := 0, 0, restoreBytes/max(l.shrink, 1)
+	for i, size := range []string{"small", "large"} {
+		for ; written < []int{large / 10, large}[i] && err == nil; requests++ {
+			body := bodies[requests%len(bodies)]
+			written += len(body)
+			_, err = c.ProduceLines("t", requests%8, body)
+		}
+		if err = errors.Join(err, awaitBackup(l), l.settle(l.dirs[backedUp])); err != nil {
+			return err
+		}
+		l.fact("restore GiB, "+size, float64(written)/(1<<30))
+		for round := 0; round < l.rounds && err == nil; round++ {
+			err = restoreOnce(l, size, requests*restoreLines)
+		}
+	}
+	return err
+}
+
+func restoreOnce(l *lab, size string, messages int) error {
+	dir, began := filepath.Join(l.work, "restored"), time.Now()
+	p, peak, err := runToEnd(l, proc.Command{
+		Argv: []string{l.ayder, "restore", bucketOf(l.dirs[backedUp]), dir}, Env: proc.S3Env(l.s3),
+	})
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(p.Log(), fmt.Sprintf("messages %d,", messages)) {
+		return fmt.Errorf("restore %d messages: %s", messages, p.Log())
+	}
+	l.fact("restore seconds, "+size, time.Since(began).Seconds())
+	l.fact("restore rss, "+size, float64(peak)/(1<<20))
+	return os.RemoveAll(dir)
+}
+
+func reportRestore(l *lab, b *strings.Builder) {
+	var rows [][]string
+	for _, size := range []string{"small", "large"} {
+		if seconds := l.median("restore seconds, " + size); seconds > 0 {
+			rows = append(rows, []string{
+				number(l.median("restore GiB, " + size)), number(seconds), whole(l.median("restore rss, " + size)),
+			})
+		}
+	}
+	table(b, []string{"GiB of messages", "seconds", "peak RSS MiB"}, rows)
+}
