@@ -2514,7 +2514,8 @@ paths:
       description: |
         Lists a consistent set of checkpoints and segments, up to what is durable and, in a cluster, committed. Each node lists
         its own. `ayder backup` copies and verifies them, and `ayder restore` turns them into a data directory. Messages of rocket
-        topics are not included. Needs a token without a prefix.
+        topics are not included. Needs a token without a prefix. A server with `--backup-to` uploads the same files by itself:
+        it has caught up when `ayder_backup_index` in `/metrics` reaches this list's `index`.
       x-role: admin
       responses:
         '200': {description: The list, content: {application/json: {schema: {$ref: '#/components/schemas/BackupList'}}}}

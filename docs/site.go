@@ -88,6 +88,8 @@ func table() []section {
 			guide("cluster", "Running a cluster"),
 			guide("compression", "Compression"),
 			guide("repair", "Backup and repair"),
+			guide("continuous-backup", "Continuous backup"),
+			guide("standby", "A standby site"),
 			guide("kafka", "Kafka clients"),
 			guide("registry", "Schema registry"),
 			guide("benchmarks", "Benchmarks"),
