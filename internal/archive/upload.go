@@ -49,14 +49,20 @@ func (w *Writer) cut(b []byte, f *file, pos, end int64) (_ []byte, timeMs uint64
 	}
 }
 
-// upload stores a range of a piece for the next step. With mayInline, its last chunk is returned instead.
+// upload stores a range of a piece for the next step. With mayInline, its last chunk is returned instead, and is
+// valid until the next call.
 func (w *Writer) upload(
 	ctx context.Context, p *aof.Piece, pos, end int64, mayInline bool,
 ) (f file, inline []byte, err error) {
 	f.Piece = *p
 	puts, putting := errgroup.WithContext(ctx)
 	puts.SetLimit(transfersMax)
-	var b []byte
+	b := w.buffer
+	defer func() {
+		if cap(b) <= 2*chunkBytes { // that of a huge frame is not kept
+			w.buffer = b
+		}
+	}()
 	for pos < end && putting.Err() == nil {
 		c := chunk{Seq: w.Seq + 1}
 		if b, c.TimeMs, err = w.cut(b, &f, pos, end); err != nil {

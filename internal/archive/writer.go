@@ -70,6 +70,7 @@ type Writer struct {
 	broken bool              // frames or objects are missing, so only a point can follow
 	spare  map[string]uint64 // the numbers of the blobs since the point, by their sums
 	draft  map[string]file   // uploaded for the next point
+	buffer []byte            // for a chunk; producers make no garbage, so ours alone would wake the collector
 
 	wrote, extended, reviewed, expired time.Time
 	expiredAt                          uint64 // the newest step then
