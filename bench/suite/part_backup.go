@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +18,8 @@ import (
 )
 
 const backupAbout = "Fresh servers take turns, one without a backup and one that uploads every second to MinIO, " +
-	"which shares the cores and the disk. The load's messages are all alike, so they compress well. " +
+	"which shares the cores, but has its data in /dev/shm. " +
+	"The load's messages are all alike, so they compress well. " +
 	"The days are simulated: the product's uploader runs beside a real server, with the default settings and a " +
 	"clock that jumps, and writes to a directory. Their messages are generated JSON. " +
 	"Each object costs one more request when it expires."
@@ -42,8 +44,12 @@ var (
 )
 
 // withS3 runs MinIO for as long as use takes. If it is not installed, nothing happens.
-func withS3(l *lab, use func() error) error {
-	dir := filepath.Join(l.work, "s3")
+func withS3(l *lab, parent string, use func(scratch string) error) error {
+	dir, err := os.MkdirTemp(parent, "ayder-s3-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
 	p, endpoint, err := proc.StartS3(dir)
 	if errors.Is(err, proc.ErrNoS3) {
 		fmt.Fprintln(l.log, err)
@@ -52,20 +58,22 @@ func withS3(l *lab, use func() error) error {
 		return err
 	}
 	l.s3 = endpoint
-	return errors.Join(use(), p.Kill(), os.RemoveAll(dir))
+	return errors.Join(use(dir), p.Kill())
 }
 
 func bucketOf(dir string) string { return "s3://" + proc.S3Bucket + "/" + filepath.Base(dir) }
 
 func runBackup(l *lab) error {
-	return withS3(l, func() (err error) {
+	return withS3(l, "/dev/shm", func(scratch string) (err error) { // a real bucket is not on the server's disk
+		servers := []string{uring, backedUp}
 		for round := 0; round < l.rounds && err == nil; round++ {
-			for _, server := range []string{uring, backedUp} {
+			for _, server := range servers {
 				err = errors.Join(err, l.withFresh(server, func() error { return produceBeside(l, server, round) }))
 			}
+			slices.Reverse(servers)
 		}
 		for _, day := range backupDays {
-			simulate := func() error { return simulateDay(l, day.name, day.every, day.messages) }
+			simulate := func() error { return simulateDay(l, scratch, day.name, day.every, day.messages) }
 			err = errors.Join(err, l.withFresh(uring, simulate))
 		}
 		return err
@@ -109,8 +117,8 @@ func jsonLines(first, count int) (b []byte) {
 	return b
 }
 
-func simulateDay(l *lab, name string, every, messages int) error {
-	dir, err := os.MkdirTemp(l.work, "day")
+func simulateDay(l *lab, scratch, name string, every, messages int) error {
+	dir, err := os.MkdirTemp(scratch, "day")
 	if err != nil {
 		return err
 	}
@@ -157,6 +165,7 @@ func reportBackup(l *lab, b *strings.Builder) {
 		rows = append(rows, []string{
 			load[0], perSecond(without.requestsPerS), perSecond(with.requestsPerS),
 			number(without.latency.P99 / 1000), number(with.latency.P99 / 1000),
+			number(without.totalCPU()), number(with.totalCPU()),
 		})
 		goals = append(goals, target{
 			text: load[0] + ": rate ÷ without", value: ratio(with.requestsPerS, without.requestsPerS), limit: 0.9,
@@ -166,7 +175,7 @@ func reportBackup(l *lab, b *strings.Builder) {
 			atMost: true, decimal: 2,
 		})
 	}
-	table(b, []string{"load", "rate", "with the backup", "p99 ms", "with the backup"}, rows)
+	table(b, []string{"load", "rate", "with the backup", "p99 ms", "with it", "CPU µs a message", "with it"}, rows)
 	for _, day := range backupDays {
 		days = append(days, []string{
 			day.name, number(l.median("backup MiB written, " + day.name)),
@@ -179,7 +188,7 @@ func reportBackup(l *lab, b *strings.Builder) {
 }
 
 func runRestore(l *lab) error {
-	return withS3(l, func() error {
+	return withS3(l, l.work, func(string) error {
 		return l.withFresh(backedUp, func() error { return fillAndRestore(l) })
 	})
 }

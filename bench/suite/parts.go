@@ -78,7 +78,7 @@ var alsoShown = []step{
 	{"appends", 3},
 	{"compaction", 1},
 	{"import", 1},
-	{"backup", 5},
+	{"backup", 8},
 	{"restore", 1},
 	{historyPart, 5},
 	{"library", 5},
