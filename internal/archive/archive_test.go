@@ -159,9 +159,17 @@ func (r *rig) clone() *rig {
 func TestACloneStops(t *testing.T) {
 	t.Parallel()
 	for name, diverge := range map[string]func(original, clone *rig){
-		"running":    func(o, c *rig) { c.round(); o.write(100); o.round(); c.write(101) },
-		"behind":     func(o, c *rig) { o.write(100); o.round() },
-		"ahead":      func(o, c *rig) { o.write(100); o.round(); c.write(101); c.write(100) },
+		"running": func(o, c *rig) { c.round(); o.write(100); o.round(); c.write(101) },
+		"behind":  func(o, c *rig) { o.write(100); o.round() },
+		"ahead":   func(o, c *rig) { o.write(100); o.round(); c.write(101); c.write(100) },
+		"next segment": func(o, c *rig) { // all that both have in the same file is the same
+			o.c.MustDo(t, "POST", "/admin/erase", "")
+			o.write(100)
+			o.round()
+			c.c.MustDo(t, "POST", "/admin/erase", "")
+			c.write(101)
+			c.write(101)
+		},
 		"other log":  func(o, c *rig) { *c = *rigOn(t, servertest.New(t, servertest.Options{}), o.store); c.restart() },
 		"after idle": func(o, c *rig) { c.round(); o.story(o.round); c.pass(2 * keep); c.write(100) },
 	} {

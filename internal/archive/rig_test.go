@@ -180,7 +180,11 @@ func (r *rig) erase(topic string) {
 
 func (r *rig) restore(s *store, target backup.Target) (dir string, got *backup.Restored, err error) {
 	dir = filepath.Join(r.TempDir(), "data")
-	got, err = r.archive(s).Restore(r.Context(), dir, target, func(done, total int64) {})
+	left := int64(-1)
+	got, err = r.archive(s).Restore(r.Context(), dir, target, func(done, total int64) { left = total - done })
+	if err == nil && left != 0 {
+		r.Errorf("the progress ends with %d bytes left", left)
+	}
 	return dir, got, err
 }
 
