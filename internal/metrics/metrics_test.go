@@ -42,6 +42,7 @@ func fullSample() *Sample {
 		Links:       []Link{{Name: "up", Lag: 2}},
 		Runners:     []Runner{{Kind: "push", Name: "t/g", Paused: true, LastSuccessMs: 1500}},
 		Push:        &Push{},
+		Backup:      &Backup{},
 
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},
 		Network:      Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},
