@@ -223,32 +223,54 @@ func TestAStoreWithoutConditionalWritesIsNamed(t *testing.T) {
 	}
 }
 
+func (r *rig) fileWith(key string) string {
+	path := filepath.Join(r.TempDir(), "key")
+	testkit.Must(r, os.WriteFile(path, []byte(key), 0o600))
+	return path
+}
+
 func TestEncryption(t *testing.T) {
 	t.Parallel()
-	keyFile := func(text string) string {
-		path := filepath.Join(t.TempDir(), "key")
-		testkit.Must(t, os.WriteFile(path, []byte(text), 0o600))
-		return path
-	}
 	r, key := newRig(t), rand.Text()+rand.Text()
-	r.keyFile = keyFile(key + "\n")
+	r.keyFile = r.fileWith(key + "\n")
 	r.restart()
 	r.write(100)
 	r.c.MustProduce(t, "secrets", 0, []byte(key[:8]))
 	if r.round(); r.store.holds(key[:8]) || r.store.holds("secrets") {
 		t.Error("an object can be read")
 	}
-	r.keyFile = keyFile("\ufeff" + key + "\r\n") // as an editor on Windows saves it
+	r.keyFile = r.fileWith("\ufeff" + key + "\r\n") // as an editor on Windows saves it
 	r.mustRestore(r.store, r.index())
-	for want, file := range map[string]string{"is encrypted: give its key": "", "wrong key": keyFile(key + "x")} {
+	for want, file := range map[string]string{"is encrypted: give its key": "", "wrong key": r.fileWith(key + "x")} {
 		r.keyFile = file
 		_, _, err := r.restore(r.store, backup.Target{})
 		mustSay(t, err, want)
 		r.restart()
 		r.refused(want)
 	}
-	_, err := archive.Open(objstore.Location{URL: "bucket"}, keyFile("password"))
+	_, err := archive.Open(objstore.Location{URL: "bucket"}, r.fileWith("password"))
 	mustSay(t, err, "32 or more random characters")
+}
+
+// Somebody notices during the first upload that the key is missing, and starts again.
+func TestAKeyIsAddedDuringTheFirstUpload(t *testing.T) {
+	t.Parallel()
+	r, secret := newRig(t), rand.Text()
+	r.write(100)
+	r.c.MustProduce(t, "secrets", 0, []byte(secret))
+	r.round()
+	maps.DeleteFunc(r.store.objects, func(name string, _ []byte) bool { return !strings.HasPrefix(name, "blobs/") })
+	for _, grown := range []bool{false, true} { // whether the blobs have other names now
+		next := *r
+		if next.store, next.keyFile = newStore(r.store.objects), r.fileWith(secret+secret); grown {
+			next.write(100)
+		}
+		next.restart()
+		next.round()
+		if next.mustRestore(next.store, next.index()); next.store.holds(secret) {
+			t.Error("an object can be read")
+		}
+	}
 }
 
 func TestDamageIsNeverRestoredSilently(t *testing.T) {

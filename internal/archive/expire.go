@@ -10,7 +10,7 @@ import (
 // expire deletes what no restore to a time within Keep needs, and notices objects that somebody else has deleted.
 //
 // A point takes its chunks from the state before it, or from blobs written since the point before. So an object is
-// garbage if its number is below that of the oldest point that is kept, and that point does not name it.
+// garbage if its number is at most that of the oldest point that is kept, and that point does not name it.
 func (w *Writer) expire(ctx context.Context) error {
 	now, old := w.o.Now(), 0
 	for old+1 < len(w.points) && w.points[old+1].madeMs < now.Add(-w.o.Keep).UnixMilli() {
@@ -44,7 +44,7 @@ func (w *Writer) sweep(ctx context.Context) error {
 		err := w.a.store.List(ctx, folder, "", func(name string) error {
 			object := folder + "/" + name
 			delete(unseen, object)
-			if seq, ours := numberOf(name); ours && seq < oldest.Seq && !kept[object] {
+			if seq, ours := numberOf(name); ours && seq <= oldest.Seq && !kept[object] {
 				if err := w.a.store.Delete(ctx, object); err != nil {
 					return err
 				}

@@ -197,6 +197,24 @@ func (a *Archive) newest(ctx context.Context, points []marker, head uint64) (s s
 	return s, err
 }
 
+// spareBlobs finds the numbers of the blobs that were uploaded after the point of s, by their sums. Until there is a
+// step, nothing shows that they were written with this key, so then each is read.
+func (a *Archive) spareBlobs(ctx context.Context, s *state) (map[string]uint64, error) {
+	spare := map[string]uint64{}
+	err := a.store.List(ctx, blobs, number(s.since.seq+1), func(name string) error {
+		seq, ok := numberOf(name)
+		if ok && s.Seq == 0 {
+			_, err := a.get(ctx, blobs+"/"+name)
+			ok = err == nil
+		}
+		if ok && len(name) > numberDigits {
+			spare[name[numberDigits+1:]] = seq
+		}
+		return ctx.Err()
+	})
+	return spare, err
+}
+
 // readAhead fetches numbered things for a reader that mostly goes forward.
 type readAhead struct {
 	count int

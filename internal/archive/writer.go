@@ -180,13 +180,7 @@ func (w *Writer) load(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	spare := map[string]uint64{}
-	err = w.a.store.List(ctx, blobs, number(s.since.seq+1), func(name string) error {
-		if seq, ok := numberOf(name); ok && len(name) > numberDigits {
-			spare[name[numberDigits+1:]] = seq
-		}
-		return nil
-	})
+	spare, err := w.a.spareBlobs(ctx, &s)
 	if err != nil {
 		return err
 	}
