@@ -132,6 +132,26 @@ func TestErasedDataExpires(t *testing.T) {
 	r.mustRestore(r.store, r.index())
 }
 
+func TestAPointFromAWrongClockDoesNotEndExpiry(t *testing.T) {
+	t.Parallel()
+	r, secret := newRig(t), rand.Text()
+	r.write(100)
+	r.round()
+	for _, ahead := range []time.Duration{1000 * keep, 0} {
+		r.c.MustProduce(t, "junk", 0, []byte(secret))
+		r.round()
+		r.erase("junk")
+		r.pass(ahead + keep/8)
+		r.round()
+		r.pass(-ahead)
+	}
+	r.pass(2 * keep)
+	if r.round(); r.store.holds(secret) {
+		t.Error("erased data is still there")
+	}
+	r.mustRestore(r.store, r.index())
+}
+
 func TestDeletedObjectsAreUploadedAgain(t *testing.T) {
 	t.Parallel()
 	for _, prefix := range []string{"blobs/", "steps/", ""} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // expire deletes what no restore to a time within Keep needs, and notices objects that somebody else has deleted.
@@ -13,8 +14,12 @@ import (
 // garbage if its number is at most that of the oldest point that is kept, and that point does not name it.
 func (w *Writer) expire(ctx context.Context) error {
 	now, old := w.o.Now(), 0
-	for old+1 < len(w.points) && w.points[old+1].madeMs < now.Add(-w.o.Keep).UnixMilli() {
-		old++
+	for i := 1; i < len(w.points); i++ {
+		if made := time.UnixMilli(w.points[i].madeMs); now.Sub(made) > w.o.Keep {
+			old = i
+		} else if !made.After(now) { // one from a clock that was ahead must not hold up all later ones
+			break
+		}
 	}
 	if len(w.points) == 0 || old == 0 && w.expiredAt == w.Seq || now.Sub(w.expired).Abs() < w.period() {
 		return nil
