@@ -3,6 +3,7 @@ package archive_test
 import (
 	"bytes"
 	"crypto/rand"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -84,6 +85,7 @@ func TestRestoreToATimeOrAnIndex(t *testing.T) {
 		}
 	}
 	r.c.MustProduce(t, "junk", 0, []byte("junk"))
+	r.round()
 	r.erase("junk") // a later point must not hide the earlier states
 	r.round()
 	for i, m := range r.written {
@@ -97,6 +99,32 @@ func TestRestoreToATimeOrAnIndex(t *testing.T) {
 	mustSay(t, err, "does not reach back")
 	_, _, err = r.restore(r.store, backup.Target{Index: new(uint64(1000))})
 	mustSay(t, err, "index 1000")
+}
+
+// Frames were rewritten during an outage, so the backup goes on with a point. The state from before is no answer to a
+// time after it.
+func TestRestoreToATimeAroundAnOutage(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	later := func() *time.Time {
+		r.pass(time.Minute)
+		defer r.pass(time.Minute)
+		return new(r.server.Now())
+	}
+	r.write(100)
+	r.round()
+	r.write(100)
+	during := later()
+	r.c.MustProduce(t, "junk", 0, []byte("junk"))
+	r.erase("junk")
+	r.write(100)
+	after := later()
+	r.round()
+	if _, index := r.restored(r.store, backup.Target{Time: after}); index != r.written[2].index {
+		t.Errorf("index %d, want %d", index, r.written[2].index)
+	}
+	_, _, err := r.restore(r.store, backup.Target{Time: during})
+	mustSay(t, err, fmt.Sprint("--index ", r.written[0].index))
 }
 
 // holds looks for a text in the objects of an archive without a key.

@@ -107,7 +107,8 @@ func (a *Archive) Source(ctx context.Context, t backup.Target) (*Source, error) 
 	return s, nil
 }
 
-// load begins at the newest point that is not after the target, or else at the oldest.
+// load begins at the newest point that is not after the target, or else at the oldest. A point takes time to make, so
+// the frames of a time may come with a later one of the same log.
 func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 	if s.points, s.head, err = s.a.survey(ctx); err != nil || s.head == 0 {
 		return cmp.Or(err, ErrEmpty)
@@ -118,11 +119,24 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 		if i == 0 || (t.Index == nil || m.index <= *t.Index) && (t.Time == nil || m.madeMs <= t.Time.UnixMilli()) {
 			break
 		}
-		to = m.seq - 1
+		if t.Time == nil || m.log != s.points[i-1].log {
+			to = m.seq - 1
+		}
 	}
-	return s.a.follow(ctx, &s.state, from, to, func() bool {
-		return t.Index != nil && s.Index >= *t.Index || t.Time != nil && int64(s.TimeMs) > t.Time.UnixMilli()
+	var before step
+	late := func() bool { return t.Time != nil && int64(s.TimeMs) > t.Time.UnixMilli() }
+	err = s.a.follow(ctx, &s.state, from, to, func() bool {
+		if late() || t.Index != nil && s.Index >= *t.Index {
+			return true
+		}
+		before = s.step
+		return false
 	})
+	if err == nil && late() && s.Seq > from && s.Seq == s.since.seq { // the frames before this point have no steps
+		err = fmt.Errorf("the states between %s and %s were not backed up; --index %d or --index %d restores either",
+			backup.ShowTime(before.TimeMs), backup.ShowTime(s.TimeMs), before.Index, s.Index)
+	}
+	return err
 }
 
 // indexAt finds the last frame that is not later than ms.
