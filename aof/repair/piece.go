@@ -118,4 +118,16 @@ func WholeFrames(b []byte, pos int64, id string, visit func(f *record.Frame)) (n
 	}
 }
 
+// FirstFrameBytes is how long b, as for WholeFrames, must be for its first frame. It believes the frame's header, and
+// is 0 if there is none.
+func FirstFrameBytes(b []byte, pos int64) int64 {
+	from := max(pos, aof.BlockBytes)
+	for _, at := range []int64{from - pos, disk.BlockUp(from) - pos} {
+		if h, err := record.ReadHeader(b[min(at, int64(len(b))):]); err == nil {
+			return at + int64(record.AlignedSize(int(h.Size)))
+		}
+	}
+	return 0
+}
+
 func allZero(b []byte) bool { return bytes.Equal(b, disk.ZeroBlock[:len(b)]) }

@@ -7,3 +7,6 @@ func (a *Archive) On(store objstore.Store) *Archive { return &Archive{a.name, st
 
 // StepsMin is how many steps follow a point of a small log.
 const StepsMin = stepsMin
+
+// ChunkBytes is the usual size of a blob.
+const ChunkBytes = chunkBytes

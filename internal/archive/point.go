@@ -12,6 +12,9 @@ import (
 // pointDue bounds what a restore has to read. Only a point uploads a checkpoint and rewritten segments, so a segment
 // that is rewritten again and again is not uploaded every time.
 func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
+	if c.Incomplete && !w.Point.Incomplete && !w.o.Replica {
+		return false // the archive still has what the log has lost, and a repair needs it
+	}
 	size := int64(0)
 	for i := range c.Pieces {
 		size += c.Pieces[i].Size
@@ -22,8 +25,10 @@ func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
 	if !review {
 		return false
 	}
-	pieces := byKey(c) // what has left the log can expire only after a point without it
-	return slices.ContainsFunc(w.Files, func(f file) bool { return pieces[keyOf(&f.Piece)] == nil })
+	// What has left the log can expire only after a point without it, and what was damaged may have been repaired.
+	pieces := byKey(c)
+	return w.Point.Incomplete && !c.Incomplete ||
+		slices.ContainsFunc(w.Files, func(f file) bool { return f.Damaged || pieces[keyOf(&f.Piece)] == nil })
 }
 
 // makePoint lists the whole log, after uploading what the archive lacks of it. c has been through extend.
@@ -79,7 +84,7 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents) (err error) {
 func (w *Writer) gather(ctx context.Context, c *aof.Contents) (files []file, err error) {
 	have := make(map[string]file, len(w.Files))
 	for _, f := range w.Files {
-		if !f.Damaged || f.Last == c.Index { // a sealed segment may have been repaired
+		if !f.Damaged { // or else it may have been repaired
 			have[keyOf(&f.Piece)] = f
 		}
 	}
@@ -131,7 +136,7 @@ func (w *Writer) join(ctx context.Context, f *file) (chunks []chunk, err error) 
 		run := f.Chunks[i:next]
 		if len(run) > 1 {
 			joined, _, err := w.upload(ctx, &f.Piece, pos, end, false)
-			if err != nil && !errors.Is(err, aof.ErrNotFound) {
+			if err != nil && !errors.Is(err, aof.ErrNotFound) && !errors.Is(err, aof.ErrDamaged) {
 				return nil, err
 			}
 			if err == nil && !joined.Damaged {

@@ -43,7 +43,7 @@ func (a *Archive) Restore(
 		return nil, fmt.Errorf("%s: %w", a.name, err)
 	}
 	r, err := backup.RestoreFrom(ctx, src, dir, t, sumOf(head), progress)
-	if errors.Is(err, errDamaged) || errors.Is(err, aof.ErrDamaged) {
+	if errors.Is(err, errDamaged) || errors.Is(err, aof.ErrDamaged) || err != nil && src.Point.Incomplete {
 		err = fmt.Errorf("%w; ayder backup --from fetches what is readable, which ayder restore then takes", err)
 	}
 	return r, err

@@ -106,6 +106,7 @@ type rig struct {
 	store   *store
 	keyFile string
 	origin  string
+	reading func(p []byte) error // sees what the writer has read of the log; may be nil
 	w       *archive.Writer
 	said    bytes.Buffer
 	written []message // to the topic t
@@ -135,10 +136,23 @@ func (r *rig) archive(s *store) *archive.Archive {
 
 // restart replaces the writer, as the start of a server does.
 func (r *rig) restart() {
-	r.w = r.archive(r.store).NewWriter(archivetest.Log{Client: r.c}, archive.Options{
+	r.w = r.archive(r.store).NewWriter(watched{archivetest.Log{Client: r.c}, r}, archive.Options{
 		Every: 10 * time.Second, Keep: keep, Origin: r.origin, Now: r.server.Now,
 		Logger: slog.New(slog.NewTextHandler(&r.said, nil)),
 	})
+}
+
+type watched struct {
+	archivetest.Log
+	r *rig
+}
+
+func (l watched) ReadPiece(name, id string, p []byte, off int64) (int, error) {
+	n, err := l.Log.ReadPiece(name, id, p, off)
+	if err == nil && l.r.reading != nil {
+		err = l.r.reading(p[:n])
+	}
+	return n, err
 }
 
 func (r *rig) index() uint64 { return archivetest.Log{Client: r.c}.Committed() }

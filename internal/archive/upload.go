@@ -32,8 +32,7 @@ func (w *Writer) readLog(b []byte, p *aof.Piece, pos, size int64) ([]byte, error
 // cut reads the chunk of f at pos, and verifies its frames. What is damaged is taken as it is: a restore can save the
 // frames around it.
 func (w *Writer) cut(b []byte, f *file, pos, end int64) (_ []byte, timeMs uint64, err error) {
-	for size := int64(chunkBytes); ; size *= 2 {
-		size = min(size, end-pos)
+	for size := min(chunkBytes, end-pos); ; {
 		b, err = w.readLog(b, &f.Piece, pos, size)
 		if err != nil || f.IsCheckpoint() || f.Damaged || end <= aof.BlockBytes {
 			return b, 0, err
@@ -42,9 +41,10 @@ func (w *Writer) cut(b []byte, f *file, pos, end int64) (_ []byte, timeMs uint64
 		if n > 0 {
 			return b[:n], timeMs, nil
 		}
-		if f.Damaged = size == end-pos || size > record.FrameBytesMax; f.Damaged {
+		size = repair.FirstFrameBytes(b, pos)
+		if f.Damaged = size <= int64(len(b)) || size > end-pos; f.Damaged {
 			w.o.Logger.Error("a damaged segment is backed up as it is; see ayder check", "file", f.Name, "byte", pos)
-			return b[:min(size, chunkBytes)], 0, nil
+			return b[:min(len(b), chunkBytes)], 0, nil
 		}
 	}
 }

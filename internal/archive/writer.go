@@ -145,10 +145,22 @@ func (w *Writer) round(ctx context.Context, chores bool) error {
 	if review {
 		w.reviewed = now
 	}
-	if err := w.mark(ctx); err != nil || !chores {
-		return err
+	if err := cmp.Or(w.mark(ctx), w.flaw()); err != nil || !chores {
+		return err // nothing expires, because older points may have what the newest lacks
 	}
 	return w.expire(ctx)
+}
+
+// flaw says why the newest state cannot be restored, although it was uploaded. A cluster node may only seem to lack
+// messages, which entries that it had yet to apply at its start have deleted.
+func (w *Writer) flaw() error {
+	if i := slices.IndexFunc(w.Files, func(f file) bool { return f.Damaged }); i >= 0 {
+		return fmt.Errorf("%s is damaged in the log, and so in the backup; see ayder check", w.Files[i].Name)
+	}
+	if w.Seq > 0 && w.Point.Incomplete && !w.o.Replica {
+		return errors.New("the log lacks messages, and so does the backup; see ayder check")
+	}
+	return nil
 }
 
 // period is the time between two looks at what the log has deleted, and between two expiries.
