@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"ayder/aof/internal/disk"
@@ -53,7 +54,8 @@ type Writer struct {
 // pendingBatch is one batch from Append to Done.
 type pendingBatch struct {
 	batch *record.Batch
-	index uint64 // 0: was never placed, the log had failed
+	// index is 0 if the batch was never placed, because the log had failed. Another loop sets that of a pledged batch.
+	index atomic.Uint64
 }
 
 // write is a commit at the disk.
@@ -73,7 +75,7 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	}
 	w := &Writer{
 		log: l, bit: 1 << l.writerCount, sub: sub, wake: wake,
-		ring: make([]pendingBatch, l.o.InFlightMax), writes: make([]write, l.o.InFlightMax),
+		ring: make([]pendingBatch, l.o.InFlightMax+pledgePlaces), writes: make([]write, l.o.InFlightMax),
 	}
 	l.writers[l.writerCount] = w
 	l.writerCount++
@@ -98,7 +100,7 @@ func (l *Log) Delivered() bool {
 func (w *Writer) Writing() bool { return w.writing > 0 }
 
 // Append takes the batch; its Done is called later, once, in log order, on this loop. Append never blocks and, after
-// Admit and Claim, never fails for space. More than InFlightMax undelivered batches are a bug.
+// Admit and Claim, never fails for space. It is a bug to overfill the ring: see pledgePlaces.
 func (w *Writer) Append(b *record.Batch) {
 	l := w.log
 	f := w.park(b)
@@ -106,15 +108,15 @@ func (w *Writer) Append(b *record.Batch) {
 		w.wake()
 		return
 	}
-	if b.Empty() || b.Size() > l.o.FrameBytesMax {
-		panic(fmt.Sprintf("bug: batch of %d bytes appended, the limit is %d", b.Size(), l.o.FrameBytesMax))
-	}
-	if invariant.Enabled && w.claim > 0 && int64(b.Size()) > w.claim {
-		panic(fmt.Sprintf("bug: batch of %d bytes appended, %d were claimed", b.Size(), w.claim))
-	}
-	p, refused := w.place(b)
-	f.index = p.index
+	p, refused := w.place(b, w.bit)
+	f.index.Store(p.index)
 	l.fill(b, &p)
+	w.copied(&p, refused)
+}
+
+// copied lets the commit of a frame that is in the image begin.
+func (w *Writer) copied(p *place, refused uint64) {
+	l := w.log
 	l.mu.Lock()
 	l.queue.at(p.commit).copying--
 	w.beginWrites()
@@ -122,13 +124,19 @@ func (w *Writer) Append(b *record.Batch) {
 	l.wakeWriters(refused)
 }
 
-// place exchanges w's claim for a place. refused are the writers to wake.
-func (w *Writer) place(b *record.Batch) (p place, refused uint64) {
+// place exchanges w's claim for a place. owners wait for the frame, and refused are the writers to wake now.
+func (w *Writer) place(b *record.Batch, owners uint64) (p place, refused uint64) {
 	l := w.log
+	if b.Empty() || b.Size() > l.o.FrameBytesMax {
+		panic(fmt.Sprintf("bug: batch of %d bytes appended, the limit is %d", b.Size(), l.o.FrameBytesMax))
+	}
+	if invariant.Enabled && w.claim > 0 && int64(b.Size()) > w.claim {
+		panic(fmt.Sprintf("bug: batch of %d bytes appended, %d were claimed", b.Size(), w.claim))
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p = l.place(int64(record.AlignedSize(b.Size())), b.TimeMs)
-	l.queue.at(p.commit).writers |= w.bit
+	l.queue.at(p.commit).writers |= owners
 	return p, w.release()
 }
 
@@ -167,7 +175,8 @@ func (w *Writer) park(b *record.Batch) *pendingBatch {
 	}
 	f := w.at(w.tail)
 	w.tail++
-	*f = pendingBatch{batch: b}
+	f.batch = b
+	f.index.Store(0)
 	return f
 }
 
@@ -230,7 +239,11 @@ func (w *Writer) Deliver() {
 	w.delivering = true
 	for w.head != w.tail {
 		f := w.at(w.head)
-		err, known := w.log.outcome(f.index)
+		index := f.index.Load()
+		if index == pledged { // even after a failure, because another loop may be reading the batch
+			break
+		}
+		err, known := w.log.outcome(index)
 		if !known {
 			break
 		}

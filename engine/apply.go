@@ -86,6 +86,9 @@ func (s *Shard) finish(f *record.Frame) {
 	s.applied.Store(max(s.applied.Load(), f.Index))
 	s.dropDeleted()
 	s.keys.sweep(s.timeMs)
+	if s.number == CatalogueShard {
+		s.engine.requestKeys.sweep(s.timeMs)
+	}
 }
 
 // dropDeleted releases what the shard keeps of deleted topics and pipelines, if there may be any.

@@ -73,6 +73,7 @@ type Engine struct {
 	schemas     Schemas
 	subjects    Subjects
 	definitions definitions
+	requestKeys RequestKeys
 	pipelines   Pipelines
 	deadTopics  deadTopics
 	conflicts   conflicts
@@ -97,6 +98,7 @@ func New(c Config) *Engine {
 	e.conflicts.queues, e.conflicts.compacting = map[*Queue]queueTopics{}, map[uint32]string{}
 	e.holds.byTopic = map[uint32]map[holder]*hold{}
 	e.catalogue.engine, e.memberships.engine, e.pipelines.engine = e, e, e
+	e.requestKeys.engine = e
 	e.memory.from, e.memory.most = c.Memory, c.RocketBytesMax
 	for i := range c.Shards {
 		e.shards = append(e.shards, newShard(e, i))

@@ -86,7 +86,7 @@ func init() {
 		&schemaKind, &subjectKind, &definitionKind, &writerKind,
 		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind, &unfinishedKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
-		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind,
+		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind, &requestKeyKind,
 	}
 	for i := range handlers {
 		handlers[i] = &unknownSection

@@ -77,6 +77,15 @@ func moveWriter(name, by string) func(*world) {
 	})
 }
 
+func addRequestKey(prefix, key string) func(*world) {
+	return func(w *world) {
+		ks, b := &w.e.requestKeys, w.open[CatalogueShard]
+		if index, pending := ks.Find(b, prefix, []byte(key)); index == 0 && pending == nil {
+			ks.Add(b, prefix, []byte(key))
+		}
+	}
+}
+
 func takeRange(w *world) {
 	p := w.e.Topic([]byte("r")).Partition(0)
 	p.owner.Rockets().TakeRange(w.open[p.Shard()], p)
@@ -183,6 +192,15 @@ var kindCases = map[*stateKind]kindCase{
 			moveWriter("w", "3"),
 		},
 		show: func(e *Engine) any { return fmt.Sprint(partitionT(e).Writers(), partitionT(e).WriterCount()) },
+		live: bothMessages,
+	},
+	&requestKeyKind: {
+		steps: []func(*world){addRequestKey("b.", "k"), addRequestKey("", "k"), addRequestKey("b.", "other")},
+		show: func(e *Engine) any {
+			first, _ := e.requestKeys.Find(record.NewBatch(), "b.", []byte("k"))
+			other, _ := e.requestKeys.Find(record.NewBatch(), "", []byte("other"))
+			return []any{first, other, len(e.requestKeys.windows), e.requestKeys.asOf}
+		},
 		live: bothMessages,
 	},
 	&topicKind: {

@@ -57,7 +57,7 @@ func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOpti
 	if err := opt.check(&st); err != nil {
 		return KVResult{CAS: st.shown()}, err
 	}
-	if !st.live && k.keys.Load()+int64(len(kv.pending)) >= kvKeysMax {
+	if !st.live && !kv.HasRoom(bucket, 1) {
 		return KVResult{}, ErrKVLimit
 	}
 	expiry := uint64(0)
@@ -65,6 +65,16 @@ func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOpti
 		expiry = kv.shard.now(b) + opt.TTLMs
 	}
 	return KVResult{k.change(b, full, h, kvPut, st.cas, expiry, value), true}, nil
+}
+
+// HasRoom reports whether Put will find room for a new key in a bucket, even as the last of so many more changes.
+func (kv *KV) HasRoom(bucket uint32, changes int) bool {
+	return kv.bucket(bucket).keys.Load()+int64(len(kv.pending)+changes) <= kvKeysMax
+}
+
+// KVChangeBytes is the most room that a Put or Delete takes in a batch, with the expiry that may precede it.
+func KVChangeBytes(full, value []byte) int {
+	return 2*(2*record.SectionHeaderBytes+record.RecordHeaderBytes+kvHeadBytes+len(full)) + len(value)
 }
 
 // Delete takes a key away with a record in b, if it is there. Errors: ErrCAS.

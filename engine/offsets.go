@@ -66,31 +66,41 @@ type Commit struct {
 // ErrGroupLimit, ErrOffsetAbove when offset is above Assigned.
 func (o *Offsets) Commit(b *record.Batch, p *Partition, name []byte, offset uint64) (Commit, error) {
 	o.shard.mustOwn(p)
-	if offset > p.assigned {
-		return Commit{}, ErrOffsetAbove
+	if err := p.CheckCommit(name, offset); err != nil {
+		return Commit{}, err
 	}
-	g := p.groups[string(name)]
-	if g == nil {
-		if !ValidGroup(name) {
-			return Commit{}, errGroupName
-		}
-		if len(p.groups) >= groupsPerPartition {
-			return Commit{}, ErrGroupLimit
-		}
-		g = p.group(name)
+	return o.CommitChecked(b, p, name, offset), nil
+}
+
+// CheckCommit returns the error that Commit would.
+func (p *Partition) CheckCommit(name []byte, offset uint64) error {
+	switch {
+	case offset > p.assigned:
+		return ErrOffsetAbove
+	case p.HasGroup(name):
+	case !ValidGroup(name):
+		return errGroupName
+	case len(p.groups) >= groupsPerPartition:
+		return ErrGroupLimit
 	}
+	return nil
+}
+
+// CommitChecked is Commit after CheckCommit. Other groups may have come in between, and so exceed the limit a little.
+func (o *Offsets) CommitChecked(b *record.Batch, p *Partition, name []byte, offset uint64) Commit {
+	g := p.group(name)
 	if g.applied && offset <= g.committed {
-		return Commit{}, nil
+		return Commit{}
 	}
 	if g.batch != nil && offset <= g.pending {
-		return Commit{Pending: g.batch}, nil
+		return Commit{Pending: g.batch}
 	}
 	if g.batch == nil {
 		o.pending[g] = pendingCommitOf(p, g, name)
 	}
 	b.AppendCommand(record.SectionGroupCommit, p.stream, offset, name)
 	g.pending, g.batch = offset, b
-	return Commit{Changed: true}, nil
+	return Commit{Changed: true}
 }
 
 // pendingCommit is what Rollback needs to know of a group with a commit in flight.

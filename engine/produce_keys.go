@@ -139,6 +139,9 @@ func (p *Partition) openWindow() *dedupe.Window {
 func (s *Shard) ExpireIdempotencyKeys(nowMs uint64) {
 	for range sweepsMax {
 		s.keys.sweep(nowMs)
+		if s.number == CatalogueShard {
+			s.engine.requestKeys.sweep(nowMs)
+		}
 	}
 }
 

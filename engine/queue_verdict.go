@@ -32,14 +32,22 @@ const (
 	Release                    // try again, and do not count this attempt
 )
 
-// Settle acts on a verdict. It returns false, and changes nothing, if the receipt is stale. A receipt outlasts its
-// lease for as long as the job waits for the next worker.
+// Stale reports whether it is too late for a verdict. A receipt outlasts its lease for as long as the job waits for the
+// next worker.
+func (d *Dispatcher) Stale(r Receipt) bool { return d.stale(r, d.state.job(r.QueueRef)) }
+
+func (d *Dispatcher) stale(r Receipt, j job) bool {
+	lapsed := j.state == jobWaiting && j.marks&markLapsed != 0
+	return r.Queue != d.state.ID || j.deliveries != r.Delivery || j.state != jobLeased && !lapsed
+}
+
+// Settle acts on a verdict. It returns false, and changes nothing, if the receipt is stale.
 func (d *Dispatcher) Settle(r Receipt, v Verdict, nowMs uint64) bool {
 	j := d.state.job(r.QueueRef)
-	late := j.state == jobWaiting && j.marks&markLapsed != 0
-	if r.Queue != d.state.ID || j.deliveries != r.Delivery || j.state != jobLeased && !late {
+	if d.stale(r, j) {
 		return false
 	}
+	late := j.state == jobWaiting
 	if late && v.Kind == Extend && (d.full() || j.dueMs == heldMs) { // another job has taken its place, or its key
 		return false
 	}

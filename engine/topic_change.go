@@ -47,6 +47,9 @@ func (c *Catalogue) DeleteTopic(b *record.Batch, name []byte) (TopicChange, erro
 	return TopicChange{Batch: b}, nil
 }
 
+// Deleting returns the batch in which the deletion of a topic is in flight, or nil.
+func (c *Catalogue) Deleting(topic uint32) *record.Batch { return c.pending.deleting[topic] }
+
 // GrowTopic adds a command to b that gives a topic that many partitions in all.
 // Errors: ErrNoTopic, ErrPartitions, ErrShrink, ErrTopicLimit.
 func (c *Catalogue) GrowTopic(b *record.Batch, name []byte, partitions uint32) (TopicChange, error) {

@@ -29,6 +29,7 @@ const (
 	FeatureRunners Feature = transport.MinorRecovery
 	FeatureWriters Feature = transport.MinorRecovery
 	FeatureConfigs Feature = transport.MinorRecovery
+	FeatureAtomic  Feature = transport.MinorRecovery
 	FeatureErase   Feature = transport.MinorRecovery
 
 	FeatureSubjects   Feature = transport.MinorRecovery

@@ -25,6 +25,8 @@ type Batch struct {
 	Synced func(b *Batch)
 	// Tag is the owner's own.
 	Tag any
+	// Pledge is the log's own, for a batch that waits to share a frame with those of other loops.
+	Pledge any
 	// Term and Kind, set by a replicated log before Append, are the frame's; 0 are those of a single node and of
 	// KindBatch.
 	Term uint64
@@ -57,7 +59,7 @@ func (b *Batch) Reset(keepBytes int) {
 	}
 	b.buf = b.buf[:FrameHeaderBytes]
 	b.Index, b.TimeMs, b.sections, b.open = 0, 0, 0, 0
-	b.Term, b.Kind, b.flags, b.group, b.Synced, b.whole = 0, 0, 0, 0, nil, nil
+	b.Term, b.Kind, b.flags, b.group, b.Synced, b.whole, b.Pledge = 0, 0, 0, 0, nil, nil, nil
 }
 
 // Load makes the batch hold the frame with this header and payload (copied), as another node sealed it. Seal
@@ -73,6 +75,19 @@ func (b *Batch) Join(part *Batch) {
 	b.pad()
 	b.buf = append(b.buf, part.buf[FrameHeaderBytes:]...)
 	b.sections, b.TimeMs, b.open = b.sections+part.sections, max(b.TimeMs, part.TimeMs), 0
+}
+
+// Joined returns a new batch with the sections of all parts.
+func Joined(parts []*Batch) *Batch {
+	size := 0
+	for _, part := range parts {
+		size += part.Size()
+	}
+	b := &Batch{buf: make([]byte, FrameHeaderBytes, size+align)}
+	for _, part := range parts {
+		b.Join(part)
+	}
+	return b
 }
 
 // SealedIn stands for Seal in a batch that was joined to others. Their sealed frame must not change before Reset.

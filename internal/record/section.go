@@ -33,6 +33,8 @@ const (
 	SectionProducer SectionType = 19 // an idempotent producer has written a batch
 	SectionWriter   SectionType = 41 // a writer has another position
 
+	SectionRequestKey SectionType = 42 // the frame holds an atomic request with an idempotency key
+
 	SectionQueueSettings SectionType = 20 // a queue group is created, or gets other settings
 	SectionQueueDelete   SectionType = 21 // a queue group is deleted
 	SectionQueueChanges  SectionType = 22 // messages of a queue group are taken, acknowledged and so on
