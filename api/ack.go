@@ -32,6 +32,8 @@ type ack struct {
 	body  []byte
 	large func(broker.Reader) ([]byte, error) // if set, it makes the body
 
+	atomic *broker.Atomic // of ackAtomic
+
 	stored *placement // of ackSplit
 	rest   kept       // the request, if other loops have yet to store some of its messages
 }
@@ -53,6 +55,7 @@ const (
 	ackDurable // of the Durable Streams protocol
 	ackCommit
 	ackQueue // a take, or a verdict on what was taken
+	ackAtomic
 )
 
 // alreadyDurable is the outcome of a request that had nothing to write.
@@ -165,6 +168,8 @@ func (a *ack) render(o broker.Outcome, at int64) reply {
 		o.Acked = 0
 	case ackKV, ackKVDelete:
 		b = a.appendKV(b, o)
+	case ackAtomic:
+		b = a.appendAtomic(b, o)
 	default:
 		if b = a.appendProduce(b, o); a.keyed && !a.duplicate {
 			b = append(b, `,"duplicate":false`...)

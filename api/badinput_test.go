@@ -222,7 +222,7 @@ var badValues = map[string][]string{
 	"key":             {strings.Repeat("k", wire.KeyBytesMax+1)},
 	"key_prefix":      {"", strings.Repeat("k", wire.KeyBytesMax+1)},
 	"header":          {"", "name", ":value"},
-	"idempotency_key": {"", strings.Repeat("k", idemBytesMax+1)},
+	"idempotency_key": {"", strings.Repeat("k", wire.IdemBytesMax+1)},
 	"timeout_ms":      {"", "-1", "600001", "1y", "18446744073709551616", "1e30"},
 	"durable":         {"", "2"},
 	"timing":          {"", "2", "yes", "TRUE"},
@@ -347,7 +347,7 @@ func TestGoodParameters(t *testing.T) {
 	produce, consume := "/broker/topics/t/produce?", "/broker/consume/t/g/0?"
 	for _, call := range []string{
 		produce + "partition=001", produce + "&&partition=1&", produce + "key", produce + "key=&timing=false",
-		produce + "idempotency_key=" + strings.Repeat("k", idemBytesMax),
+		produce + "idempotency_key=" + strings.Repeat("k", wire.IdemBytesMax),
 		produce + "timeout_ms=600000", produce + "ts_ms=9223372036854775807", produce + "concern=async",
 		produce + "concern=sync-majority", produce + "concern=sync-all",
 		produce + "timing=true", produce + "%70artition=%31", produce + "key=a%3D%26b+c", produce + "key=a;b=c",

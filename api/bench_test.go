@@ -12,6 +12,8 @@ import (
 
 // instantLog commits a batch at the end of the next turn, and keeps nothing.
 type instantLog struct {
+	broker.Log // for what a single loop never calls
+
 	index uint64
 	batch *record.Batch
 }

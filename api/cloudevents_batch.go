@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"slices"
 
+	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -97,7 +98,7 @@ func appendEventKey(b []byte, e *cloudevent.Event) []byte {
 	from := len(b)
 	b = append(append(b, "ce\x00"...), e.Source...)
 	b = append(append(b, 0), e.ID...)
-	if len(b)-from <= idemBytesMax {
+	if len(b)-from <= wire.IdemBytesMax {
 		return b
 	}
 	sum := sha256.Sum256(b[from:])

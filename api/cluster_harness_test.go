@@ -37,11 +37,11 @@ type repLog struct {
 	work       chan struct{} // there may be something to commit
 }
 
-// proposal is a batch between Append and its end.
+// proposal is a frame between Append and its end.
 type proposal struct {
-	batch *record.Batch
-	loop  *netpoll.Loop
-	frame []byte
+	batches []*record.Batch
+	loops   []*netpoll.Loop // of each
+	frame   []byte
 }
 
 // repWriter is one loop's Log.
@@ -64,16 +64,50 @@ func (w *repWriter) Admit() error {
 func (w *repWriter) Deliver() {}
 
 func (w *repWriter) Append(b *record.Batch) {
+	w.Pledge(b)
+	w.AppendPledged([]*record.Batch{b})
+}
+
+func (w *repWriter) Pledge(b *record.Batch) { b.Pledge = w.loop }
+
+func (w *repWriter) AppendPledged(parts []*record.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.accepting {
-		w.loop.Post(func() { b.Done(b, raftlog.ErrNotProposed) })
+		w.CancelPledged(parts)
 		return
 	}
 	w.last++
-	frame := bytes.Clone(b.Seal(record.Header{Index: w.last, Term: w.term}, 1))
-	w.pending = append(w.pending, &proposal{b, w.loop, frame})
+	frame := record.Joined(parts).Seal(record.Header{Index: w.last, Term: w.term}, 1)
+	for _, b := range parts {
+		b.SealedIn(frame)
+	}
+	w.pending = append(w.pending, proposalOf(parts, frame))
 	w.wakePump()
+}
+
+func (w *repWriter) CancelPledged(parts []*record.Batch) {
+	proposalOf(parts, nil).fail(raftlog.ErrNotProposed)
+}
+
+func (p *proposal) fail(err error) { p.each(func(b *record.Batch) { b.Done(b, err) }) }
+
+// loop is that of the first batch.
+func (p *proposal) loop() *netpoll.Loop { return p.loops[0] }
+
+// each runs f for each batch, on its loop.
+func (p *proposal) each(f func(*record.Batch)) {
+	for i, b := range p.batches {
+		p.loops[i].Post(func() { f(b) })
+	}
+}
+
+func proposalOf(parts []*record.Batch, frame []byte) *proposal {
+	p := &proposal{batches: parts, frame: frame}
+	for _, b := range parts {
+		p.loops = append(p.loops, b.Pledge.(*netpoll.Loop))
+	}
+	return p
 }
 
 func (w *repWriter) CommitIndex() uint64 {
@@ -327,7 +361,7 @@ func (f *clusterFixture) commit(n int) {
 	defer f.raft.Unlock()
 	var frames []raftlog.Committed
 	for _, p := range f.rep.take(n) {
-		frames = append(frames, raftlog.Committed{Frame: p.batch.Frame(), Own: []*record.Batch{p.batch}})
+		frames = append(frames, raftlog.Committed{Frame: p.batches[0].Frame(), Own: p.batches})
 		f.store(p.frame)
 	}
 	if len(frames) > 0 {
@@ -370,8 +404,7 @@ func (f *clusterFixture) reach(index uint64) {
 func (f *clusterFixture) sync(n int) {
 	f.rep.with(func() {
 		for _, p := range f.rep.pending[:n] {
-			b := p.batch
-			p.loop.Post(func() {
+			p.each(func(b *record.Batch) {
 				if b.Synced != nil {
 					b.Synced(b)
 				}
@@ -404,7 +437,7 @@ func (f *clusterFixture) depose(leader string) []*proposal {
 	f.rep.with(func() { f.rep.accepting = false })
 	taken := f.rep.take(-1)
 	for _, p := range taken {
-		p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrLeadershipLost) })
+		p.fail(raftlog.ErrLeadershipLost)
 	}
 	for _, l := range f.server.loops {
 		l.net.Post(func() {})
@@ -502,6 +535,7 @@ func (o *otherNode) produce(t testing.TB, topic, value, idem string) []byte {
 // lose fails all proposals. That ends the term on their loops, and nowhere else.
 func (f *clusterFixture) lose() {
 	for _, p := range f.rep.take(-1) {
-		runOn(p.loop, func() { p.batch.Done(p.batch, raftlog.ErrLeadershipLost) })
+		p.fail(raftlog.ErrLeadershipLost)
+		runOn(p.loop(), func() {})
 	}
 }

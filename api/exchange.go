@@ -35,13 +35,15 @@ type exchange struct {
 
 // progress is the state that a request keeps across reruns.
 type progress struct {
-	inflated bool          // body is no longer compressed
-	fresh    freshness     // of a read
-	pin      record.Stream // the partition that a produce was given, or that a commit has passed the fence for
-	lines    ndjson.Lines  // of its body, once that was checked
-	cloud    *cloudCall    // its events, if they were read off the loop
-	stored   *placement    // where its messages are, once some of a splitBatch are stored
-	waited   waited        // for messages
+	inflated bool           // body is no longer compressed
+	fresh    freshness      // of a read
+	pin      record.Stream  // the partition that a produce was given, or that a commit has passed the fence for
+	lines    ndjson.Lines   // of its body, once that was checked
+	cloud    *cloudCall     // its events, if they were read off the loop
+	stored   *placement     // where its messages are, once some of a splitBatch are stored
+	atomic   *broker.Atomic // its body, once that was read
+	hasTurn  bool           // atomic has one
+	waited   waited         // for messages
 	poll     *memberPoll
 	durable  durableProgress
 }

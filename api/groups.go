@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strconv"
 
+	"ayder/api/ops"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -12,17 +13,6 @@ import (
 	"ayder/internal/record"
 )
 
-// commitRequest is the body of POST /broker/commit.
-type commitRequest struct {
-	Topic     *string `json:"topic"`
-	Group     *string `json:"group"`
-	Partition *uint32 `json:"partition"`
-	Offset    *uint64 `json:"offset"`
-
-	Member     *string `json:"member"` // of a coordinated group, with
-	Generation *uint64 `json:"generation"`
-}
-
 // commitOffset moves a group's committed offset forward. A commit without a member is accepted even if the group has
 // HTTP members, since it may come from an operator's tool or a consumer that predates them.
 func commitOffset(l *loop, x *exchange) (reply, error) {
@@ -30,14 +20,14 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	p, err := l.server.broker.Partition([]byte(*q.Topic), *q.Partition)
+	p, err := l.server.broker.Partition([]byte(q.Topic), *q.Partition)
 	if err != nil {
 		return reply{}, err
 	}
-	if err := l.server.broker.CheckUnclaimed(*q.Group, *q.Topic); err != nil {
+	if err := l.server.broker.CheckUnclaimed(q.Group, q.Topic); err != nil {
 		return reply{}, err
 	}
-	group := []byte(*q.Group)
+	group := []byte(q.Group)
 	if q.Member != nil && x.pin != p.Stream() {
 		err := l.broker.Members().Fence(&x.Request, group, []byte(*q.Member), *q.Generation, p.Stream())
 		if err != nil {
@@ -64,25 +54,14 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 }
 
 // commitRequest reads and checks the body.
-func (x *exchange) commitRequest() (q commitRequest, err error) {
+func (x *exchange) commitRequest() (q ops.Commit, err error) {
 	if err := wire.DecodeCommand(x.body, &q); err != nil {
 		return q, err
 	}
-	switch {
-	case q.Topic == nil || *q.Topic == "":
-		return q, problem.MissingTopic
-	case q.Group == nil || !engine.ValidGroup(*q.Group):
-		return q, problem.BadGroup
-	case q.Partition == nil:
-		return q, problem.BadJSON.With("partition is required")
-	case q.Offset == nil || *q.Offset >= 1<<63:
-		return q, problem.BadJSON.With("offset is required and must be an integer from 0 to 2^63-1")
-	case (q.Member == nil) != (q.Generation == nil):
-		return q, problem.BadJSON.With("member and generation must be given together")
-	case q.Member != nil && !engine.ValidName(*q.Member):
-		return q, wire.ErrBadMemberID
+	if err := q.Check(); err != nil {
+		return q, err
 	}
-	return q, x.CheckTopic([]byte(*q.Topic))
+	return q, x.CheckTopic([]byte(q.Topic))
 }
 
 // heartbeat reports that a member is alive, and which generation it is acting on. A heartbeat without a generation

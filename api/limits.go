@@ -43,11 +43,9 @@ const electionRounds = 3
 
 // Limits of writes.
 const (
-	idemBytesMax       = 512      // an idempotency key
 	inlineLinesBytes   = 32 << 10 // a larger NDJSON body is checked off the loop
 	inlineInflateBytes = 64 << 10 // a gzip body that is, or becomes, larger is inflated off the loop
 	splitMessagesMax   = 100_000  // events in a batch, or lines with route=key
-	ttlMsMax           = 1 << 45  // a key's time to live: more than a thousand years
 )
 
 // Limits of reads.

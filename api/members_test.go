@@ -459,7 +459,7 @@ func TestResetOverTerms(t *testing.T) {
 		f.await(1)
 		for _, p := range f.rep.take(-1) {
 			f.lead()
-			p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrLeadershipLost) })
+			p.fail(raftlog.ErrLeadershipLost)
 		}
 		f.rep.with(func() { f.rep.manual, f.rep.last = false, f.rep.stored })
 		if text := <-answered; !strings.HasPrefix(text, "200") {

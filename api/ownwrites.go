@@ -109,6 +109,8 @@ func (a *ack) batch(o broker.Outcome) uint64 {
 	switch {
 	case o.Rocket, o.Durable && a.kind == ackSplit: // some messages may be duplicates of a later batch
 		return 0
+	case a.kind == ackAtomic && !a.atomic.Wrote: // it has only read
+		return 0
 	case o.Durable:
 		return o.Index
 	case o.Index == 0:

@@ -368,7 +368,7 @@ func (a *args) put(p param, v []byte) (ok bool) {
 	case pHeader:
 		a.headers, ok = v, bytes.IndexByte(v, ':') > 0
 	case pIdem:
-		a.idem, ok = v, len(v) > 0 && len(v) <= idemBytesMax
+		a.idem, ok = v, len(v) > 0 && len(v) <= wire.IdemBytesMax
 	case pTimeout:
 		n, ok = parseMs(v, wire.TimeoutMsMax)
 		a.timeoutMs = int64(n)
@@ -427,7 +427,7 @@ func (a *args) put(p param, v []byte) (ok bool) {
 	case pCAS:
 		a.cas, ok = parseUint(v, 1<<63-1)
 	case pTTL:
-		a.ttlMs, ok = parseMs(v, ttlMsMax)
+		a.ttlMs, ok = parseMs(v, wire.TTLMsMax)
 	case pRaw:
 		a.raw, ok = parseBool(v)
 	case pPrefix:

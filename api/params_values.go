@@ -74,7 +74,7 @@ func (p param) valid() string {
 	case pWait:
 		return duration(0, waitMsMax)
 	case pTTL:
-		return duration(0, ttlMsMax)
+		return duration(0, wire.TTLMsMax)
 	case pDelay:
 		return duration(0, wire.DelayMsMax)
 	case pLease:
@@ -98,7 +98,7 @@ func (p param) valid() string {
 	case pHeader:
 		return "name:value"
 	case pIdem:
-		return text(1, idemBytesMax)
+		return text(1, wire.IdemBytesMax)
 	case pWriter, pName:
 		return "1 to 249 characters of A-Z a-z 0-9 . _ -"
 	case pFrom:

@@ -247,9 +247,9 @@ func staleReceipts(stale []engine.Receipt, others uint32) error {
 		b = append(r.AppendTo(append(b, '"')), '"', ',')
 	}
 	b[len(b)-1] = ']'
-	e := *wire.ErrStaleReceipt
+	e := wire.From(problem.StaleReceipt)
 	e.Fields = string(b)
-	return &e
+	return e
 }
 
 // queueReply is the response to a take or a verdict.

@@ -90,7 +90,7 @@ func TestTakeWhoseAcknowledgementWasNotStoredSaysSo(t *testing.T) {
 	fmt.Fprint(c, post(queuePath+"/take?ack="+m.Receipt, ""))
 	f.await(1)
 	p := f.rep.take(-1)[0]
-	p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrNotProposed) })
+	p.fail(raftlog.ErrNotProposed)
 	expect(t, r, "503 it was not stored")
 }
 

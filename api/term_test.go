@@ -71,7 +71,7 @@ func TestAWriteThatWasNeverProposed(t *testing.T) {
 	fmt.Fprint(c, post("/broker/topics/t/produce", "refused by the log"))
 	f.await(1)
 	p := f.rep.take(-1)[0]
-	p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrNotProposed) })
+	p.fail(raftlog.ErrNotProposed)
 	expect(t, r, "503 it was not stored")
 }
 
@@ -148,7 +148,7 @@ func TestLostOnSeveralLoops(t *testing.T) {
 		seen := map[any]bool{}
 		f.rep.with(func() {
 			for _, p := range f.rep.pending {
-				seen[p.loop] = true
+				seen[p.loop()] = true
 			}
 		})
 		return len(seen) == 3
@@ -257,7 +257,7 @@ func TestBeginTermForgets(t *testing.T) {
 	expect(t, r, "503 leadership_lost", "503 leadership_lost")
 	fmt.Fprint(c, post("/broker/topics/t/produce?idempotency_key=1", "new"))
 	for _, p := range lost { // it tells now, when the offsets are given again
-		p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrLeadershipLost) })
+		p.fail(raftlog.ErrLeadershipLost)
 	}
 	f.await(1)
 	f.commit(-1)
@@ -407,7 +407,7 @@ func TestOwnAndForeignFramesTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.raft.Lock()
-	ours := raftlog.Committed{Frame: own.batch.Frame(), Own: []*record.Batch{own.batch}}
+	ours := raftlog.Committed{Frame: own.batches[0].Frame(), Own: []*record.Batch{own.batches[0]}}
 	f.broker.ApplyCommitted([]raftlog.Committed{ours, {Frame: frame}})
 	f.raft.Unlock()
 	expect(t, r, "201 mine")
@@ -469,7 +469,7 @@ func TestFailureOfTheLogInACluster(t *testing.T) {
 	fmt.Fprint(c, post("/broker/topics/t/produce", "v"))
 	f.await(1)
 	p := f.rep.take(1)[0]
-	p.loop.Post(func() { p.batch.Done(p.batch, errors.New("input/output error")) })
+	p.fail(errors.New("input/output error"))
 	expect(t, r, "500 storage_failed")
 	status, m := f.call("GET", "/ready", "")
 	if status != 503 || !strings.Contains(m["reason"].(string), "input/output error") {

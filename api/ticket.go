@@ -94,8 +94,8 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 		return reply{}, problem.BadJSON.With("url must be a percent-encoded path and query, without the host")
 	case !known:
 		return reply{}, problem.BadJSON.With("method must be GET, POST, PUT or DELETE")
-	case ttlMs > ttlMsMax:
-		return reply{}, problem.BadJSON.With("ttl_ms must be at most %d; 0 means no expiry", ttlMsMax)
+	case ttlMs > wire.TTLMsMax:
+		return reply{}, problem.BadJSON.With("ttl_ms must be at most %d; 0 means no expiry", wire.TTLMsMax)
 	}
 	path, query, _ := strings.Cut(q.URL, "?")
 	wanted := &exchange{conn: x.conn, req: &httpparse.Request{

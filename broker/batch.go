@@ -27,6 +27,7 @@ type batcher struct {
 	failed error  // why the log stopped
 	stats  *metrics.CommitStats
 
+	held     bool          // for an atomic request: nobody else adds to the open batch, or submits it
 	open     *commit       // being filled; nil until a request needs it
 	inFlight []*commit     // given to the log, oldest first
 	idle     []*commit     // for reuse
@@ -62,6 +63,10 @@ func (b brokenLog) Admit() error { return b.err }
 func (b brokenLog) Append(*record.Batch) { panic("bug: append to a log that admits nothing") }
 
 func (b brokenLog) Deliver() {}
+
+func (b brokenLog) Pledge(batch *record.Batch)    { b.Append(batch) }
+func (b brokenLog) AppendPledged([]*record.Batch) { b.Append(nil) }
+func (b brokenLog) CancelPledged([]*record.Batch) { b.Append(nil) }
 
 // noLog is the log of a loop that owns no shard.
 type noLog struct{ brokenLog }
@@ -104,6 +109,8 @@ func (bs *batcher) room(refused aof.Shortage, size int) (*commit, error) {
 	}
 	c := bs.open
 	switch {
+	case bs.held:
+		return nil, ErrStall
 	case c == nil:
 	case c.shortage >= refused:
 		return nil, problem.DiskFull
@@ -138,7 +145,6 @@ func refusedFrom(size int) aof.Shortage {
 }
 
 func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
-	l := bs.loop
 	shortage, err := bs.admit()
 	switch {
 	case err != nil:
@@ -148,7 +154,11 @@ func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
 	case !bs.claim(size):
 		return nil, ErrStall
 	}
-	c := bs.newCommit()
+	return bs.openAdmitted(shortage), nil
+}
+
+func (bs *batcher) openAdmitted(shortage aof.Shortage) *commit {
+	l, c := bs.loop, bs.newCommit()
 	c.shortage, c.term = shortage, l.term.number
 	c.wallMs, c.opened = bs.stamp(), l.net.Now()
 	l.broker.clock.advance(c.batch)
@@ -156,7 +166,7 @@ func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
 		l.concern = concernOf(disks, l.replicas.Holders(0))
 	}
 	bs.open = c
-	return c, nil
+	return c
 }
 
 // claim makes sure that the log has room for an open batch of size bytes. It asks in steps, so that most requests take
@@ -236,22 +246,34 @@ func (bs *batcher) submit() bool {
 }
 
 func (bs *batcher) submitNow() {
-	c := bs.open
-	if c == nil {
+	if bs.open == nil || bs.held {
 		return
 	}
+	if b := bs.closeOpen(); b != nil {
+		bs.log.Append(b)
+	} else {
+		bs.releaseClaim()
+	}
+}
+
+func (bs *batcher) releaseClaim() {
+	if bs.shared != nil {
+		bs.shared.Release()
+	}
+}
+
+// closeOpen returns the open batch, which is in flight from now on, or nil if it is empty.
+func (bs *batcher) closeOpen() *record.Batch {
+	c := bs.open
 	bs.open = nil
 	if c.batch.Empty() { // every request that wanted it was refused
-		if bs.shared != nil {
-			bs.shared.Release()
-		}
 		bs.idle = append(bs.idle, c)
-		return
+		return nil
 	}
 	bs.loop.broker.clock.advance(c.batch) // idempotency keys and retention count from the frame's time
 	c.submitted = netpoll.Now()
 	bs.inFlight = append(bs.inFlight, c)
-	bs.log.Append(c.batch)
+	return c.batch
 }
 
 // LastBatch is the newest batch that is not committed, nil if there is none.

@@ -49,6 +49,7 @@ type Broker struct {
 	failure   atomic.Pointer[error] // why the log stopped; set once, by the loop that saw it first
 	producer  atomic.Uint64         // the last number in a producer's id
 	changing  atomic.Int32          // changes of the cluster under way
+	inRounds  atomic.Bool           // requests wait for a round or are in one, so no loop may exit
 	unapplied int                   // bytes of frames posted since the loops were last waited for; ApplyCommitted's own
 }
 

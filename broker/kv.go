@@ -32,9 +32,14 @@ type Key struct {
 	Full   []byte // namespace and key, as the engine has them
 }
 
+// KeyOf encodes a key into buf.
+func KeyOf(buf, namespace, key []byte) Key {
+	return Key{engine.KVBucketOf(namespace), engine.AppendKVKey(buf[:0], namespace, key)}
+}
+
 // Route encodes a key into buf, and routes r to its bucket.
 func (ks *Keys) Route(r *Request, buf, namespace, key []byte) (Key, error) {
-	k := Key{engine.KVBucketOf(namespace), engine.AppendKVKey(buf[:0], namespace, key)}
+	k := KeyOf(buf, namespace, key)
 	return k, ks.loop.Route(r, engine.KVStream(k.Bucket))
 }
 
@@ -58,6 +63,10 @@ func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition
 	if err := ks.loop.broker.MayGrow(); err != nil && ks.loop.shard.KV().Current(c.batch, k.Bucket, k.Full) == 0 {
 		return Write{}, err
 	}
+	return ks.put(c, k, value, o)
+}
+
+func (ks *Keys) put(c *commit, k Key, value []byte, o engine.KVOptions) (Write, error) {
 	got, err := ks.loop.shard.KV().Put(c.batch, k.Bucket, k.Full, value, o)
 	if err != nil {
 		return Write{}, kvError(err, got.CAS)
@@ -71,11 +80,15 @@ func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition
 
 // Delete removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see Verify).
 func (ks *Keys) Delete(k Key, o engine.KVOptions, condition Condition) (Write, error) {
-	l := ks.loop
 	c, err := ks.room(aof.NoKeyDeletes, k, 0, condition)
 	if err != nil {
 		return Write{}, err
 	}
+	return ks.delete(c, k, o)
+}
+
+func (ks *Keys) delete(c *commit, k Key, o engine.KVOptions) (Write, error) {
+	l := ks.loop
 	switch got, err := l.shard.KV().Delete(c.batch, k.Bucket, k.Full, o); {
 	case err != nil:
 		return Write{}, kvError(err, got.CAS)

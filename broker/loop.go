@@ -33,6 +33,7 @@ type Loop struct {
 	notifier  notifier
 	members   Members
 	keys      Keys
+	atomics   Atomics
 	pipelines pipelines
 	queues    queues
 	streams   Streams
@@ -51,7 +52,7 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 	}
 	l.waits.loop = l
 	l.notifier = notifier{loop: l, feeds: map[record.Stream]*feed{}, outbox: make([][]record.Stream, len(b.loops))}
-	l.keys.loop = l
+	l.keys.loop, l.atomics.loop = l, l
 	l.members = Members{loop: l, groups: map[string]map[string]*session{}}
 	l.pipelines = pipelines{loop: l, running: map[uint32]*pipeline{}}
 
@@ -89,6 +90,7 @@ func (l *Loop) EndTurn() {
 	l.pipelines.writeSteps() // before the batch goes, or a busy loop would never have one for them
 	l.keys.expire()
 	l.queues.endTurn()
+	l.atomics.beginRound()
 	l.batches.submitGathered()
 	l.waits.scanIfDue()
 	l.batches.noteUnseen()
@@ -107,7 +109,9 @@ func (l *Loop) EndTurn() {
 }
 
 // Busy reports that the loop must not exit yet, because writes are in flight.
-func (l *Loop) Busy() bool { return l.batches.busy() || len(l.waits.retries) > 0 }
+func (l *Loop) Busy() bool {
+	return l.batches.busy() || len(l.waits.retries) > 0 || l.broker.inRounds.Load()
+}
 
 // mayMaintain reports whether the loop may make background writes: floors, session expiries and pipeline rows.
 func (l *Loop) mayMaintain() bool {

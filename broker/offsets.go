@@ -18,14 +18,8 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err := l.Route(r, p.Stream()); err != nil {
 		return Write{}, err
 	}
-	l.broker.UseGroup(group)
-	if err := cmp.Or(l.broker.requireName(group), l.broker.mayAddGroup(p, group)); err != nil {
+	if err := l.mayCommit(p, group); err != nil {
 		return Write{}, err
-	}
-	for c := range l.batches.uncommitted {
-		if c.expires && c.term == l.term.number { // "it is committed already" might not hold for long
-			return Write{}, &Wait{batch: c.batch}
-		}
 	}
 	c, err := l.batches.room(aof.NoCommits, commandBytes)
 	if err != nil {
@@ -39,6 +33,20 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	default:
 		return Write{Batch: got.Pending}, nil
 	}
+}
+
+// mayCommit notes that a group is in use, and checks what any commit of it in p needs.
+func (l *Loop) mayCommit(p *engine.Partition, group []byte) error {
+	l.broker.UseGroup(group)
+	if err := cmp.Or(l.broker.requireName(group), l.broker.mayAddGroup(p, group)); err != nil {
+		return err
+	}
+	for c := range l.batches.uncommitted {
+		if c.expires && c.term == l.term.number { // "it is committed already" might not hold for long
+			return &Wait{batch: c.batch}
+		}
+	}
+	return nil
 }
 
 // requireName refuses a group's name that an older member of the cluster would take for damage.

@@ -105,6 +105,15 @@ type Log interface {
 	Append(b *record.Batch)
 	// Deliver calls the Done of batches that other loops' commits made durable.
 	Deliver()
+
+	// Pledge takes a batch like Append, but as a part of a frame that several loops share. The loop appends nothing
+	// until that frame was appended or cancelled.
+	Pledge(b *record.Batch)
+	// AppendPledged makes one frame of the parts, which are of different loops, and keeps the slice. This loop has been
+	// admitted, and has claimed the room for all of them.
+	AppendPledged(parts []*record.Batch)
+	// CancelPledged fails the parts instead. It is only for a term that has ended, or a log that has stopped.
+	CancelPledged(parts []*record.Batch)
 }
 
 // Shared is a Log whose room and writes the loops share directly, with no goroutine between them and the disk.

@@ -193,14 +193,16 @@ func (q *waits) retry() {
 	}
 }
 
+var errDropped = problem.Overloaded.With(
+	"the log accepted no writes before the timeout, so this write was dropped; try again")
+
 func (q *waits) scanRetries(at int64) {
 	q.retries = slices.DeleteFunc(q.retries, func(k Kept) bool {
 		if k.Deadline > at {
 			q.scanBy(k.Deadline)
 			return false
 		}
-		k.Refuse(q.loop, problem.Overloaded.With(
-			"the log accepted no writes before the timeout, so this write was dropped; try again"), nil)
+		k.Refuse(q.loop, errDropped, nil)
 		return true
 	})
 }

@@ -171,7 +171,7 @@ func (l *Loop) Queues() []metrics.Queue {
 	return []metrics.Queue{
 		{Name: "parked_replies", Loop: l.index, Depth: parked},
 		{Name: "commits_in_flight", Loop: l.index, Depth: len(l.batches.inFlight)},
-		{Name: "held_back", Loop: l.index, Depth: len(l.waits.retries)},
+		{Name: "held_back", Loop: l.index, Depth: len(l.waits.retries) + len(l.atomics.waiting)},
 		{Name: "reads_unconfirmed", Loop: l.index, Depth: l.waits.barrier.len()},
 	}
 }

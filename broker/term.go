@@ -16,6 +16,7 @@ import (
 type term struct {
 	over   bool   // no batch may be opened before the next one begins
 	number uint32 // a batch belongs to the term that it was opened in
+	begun  uint32 // calls of BeginTerm, which all loops count alike
 }
 
 var errNotWritten = problem.NoLeader.With(
@@ -32,6 +33,7 @@ func (b *Broker) BeginTerm() {
 	b.onLoops(b.loops, func(l *Loop) {
 		l.endTerm()
 		l.term.over = false
+		l.term.begun++
 		l.coordinate(Coordinator.BeginTerm)
 		l.keys.checkBy(l.net.Now())
 		l.streams.watchExpiry()

@@ -156,6 +156,7 @@ func (q *waits) scan(at int64) {
 	}
 	q.scanBarrier(at)
 	q.scanRetries(at)
+	q.loop.atomics.scan(at)
 }
 
 func (q *waits) scanWaiter(c *commit, w *Waiter, at int64) {

@@ -16,14 +16,14 @@ import (
 	"ayder/internal/record"
 )
 
-// envelope is one line of an NDJSON body with ?envelope=1. Consumed messages and the lines of kcat -J have this form.
-type envelope struct {
+// Envelope is one line of an NDJSON body with ?envelope=1. Consumed messages and the lines of kcat -J have this form.
+type Envelope struct {
 	Value    json.RawMessage `json:"value"` // not a pointer: null is a value, too
 	ValueB64 *string         `json:"value_b64"`
 	Null     bool            `json:"null"` // there is no value
 	Key      *string         `json:"key"`
 	KeyB64   *string         `json:"key_b64"`
-	Headers  headers         `json:"headers"`
+	Headers  Headers         `json:"headers"`
 	Pairs    [][]string      `json:"header_pairs"` // if given, Headers is ignored
 	TimeMs   *uint64         `json:"ts_ms"`
 
@@ -50,7 +50,7 @@ const timeUnset = 1<<64 - 1
 // isDelay marks a record's DeliverAtMs as counted from when it is appended.
 const isDelay = 1 << 63
 
-func (e *envelope) deliverAt() (uint64, error) {
+func (e *Envelope) deliverAt() (uint64, error) {
 	switch {
 	case e.DelayMs != nil && e.DeliverAtMs != nil:
 		return 0, problem.BadJSON.With("give delay_ms or deliver_at_ms, not both")
@@ -66,7 +66,7 @@ func (e *envelope) deliverAt() (uint64, error) {
 	return 0, nil
 }
 
-func (e *envelope) read(line []byte) (r record.Record, err error) {
+func (e *Envelope) read(line []byte) (r record.Record, err error) {
 	if err = wire.DecodeJSON(line, e); err == nil {
 		err = e.fromKcat()
 	}
@@ -75,6 +75,13 @@ func (e *envelope) read(line []byte) (r record.Record, err error) {
 		return r, err
 	case jsonscan.HasHalfPair(line): // decoding has put U+FFFD in its place
 		return r, problem.BadJSON.With("not valid Unicode text; send binary data as value_b64 and key_b64")
+	}
+	return e.Record()
+}
+
+// Record checks a decoded envelope, and returns its message. That must pass Complete before it is appended.
+func (e *Envelope) Record() (r record.Record, err error) {
+	switch {
 	case e.Null && (e.ValueB64 != nil || e.Value != nil && string(e.Value) != "null"):
 		return r, problem.BadJSON.With(`a message with "null":true cannot have a value`)
 	case e.Value == nil && e.ValueB64 == nil && !e.Null:
@@ -113,7 +120,7 @@ func (e *envelope) read(line []byte) (r record.Record, err error) {
 }
 
 // fromKcat translates kcat's fields. In a line from elsewhere the unit of ts would be a guess.
-func (e *envelope) fromKcat() error {
+func (e *Envelope) fromKcat() error {
 	switch {
 	case e.Payload == nil && e.Timestamp == nil:
 		return nil
@@ -150,8 +157,8 @@ func textOrBase64(name string, text []byte, b64 *string) ([]byte, error) {
 	return b, nil
 }
 
-// headers are an envelope's own.
-type headers struct {
+// Headers are an envelope's own.
+type Headers struct {
 	values map[string]string // nil if it takes those of the request
 	names  []string          // in their order
 }
@@ -159,7 +166,7 @@ type headers struct {
 var errHeaders = errors.New("must be an object of strings, or an array of alternating names and values")
 
 // UnmarshalJSON reads an object, or kcat's array.
-func (h *headers) UnmarshalJSON(text []byte) error {
+func (h *Headers) UnmarshalJSON(text []byte) error {
 	if string(text) == "null" {
 		return nil
 	}
@@ -167,7 +174,7 @@ func (h *headers) UnmarshalJSON(text []byte) error {
 	if !ok || len(list)%2 != 0 {
 		return errHeaders
 	}
-	*h = headers{values: map[string]string{}}
+	*h = Headers{values: map[string]string{}}
 	for pair := range slices.Chunk(list, 2) {
 		if value, has := h.values[pair[0]]; !has {
 			h.names = append(h.names, pair[0])
@@ -198,7 +205,7 @@ func flatten(text []byte) (list []string, ok bool) {
 	return list, true
 }
 
-func (h headers) encode() (b []byte, err error) {
+func (h Headers) encode() (b []byte, err error) {
 	var count wire.HeaderCount
 	for _, name := range h.names {
 		if !count.Add([]byte(name)) {
@@ -220,7 +227,7 @@ func (h headers) encode() (b []byte, err error) {
 
 // stored reverses the way consumers are shown a non-UTF-8 header: in base64, with _b64 after its name. A header that
 // merely has such a name is left alone, so either way consumers see what was sent.
-func (h headers) stored(name string) (string, []byte) {
+func (h Headers) stored(name string) (string, []byte) {
 	short, marked := strings.CutSuffix(name, "_b64")
 	if _, taken := h.values[short]; marked && short != "" && !taken {
 		b, err := base64.StdEncoding.DecodeString(h.values[name])

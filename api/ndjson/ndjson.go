@@ -63,10 +63,14 @@ func Next(body []byte) (value, rest []byte) {
 	return value, body
 }
 
-// Envelope returns the i-th message. Fields that its line omits come from defaults. A delay counts from nowMs.
-// stamped says that the default time is the server's.
+// Envelope completes the i-th message, and returns it.
 func (l *Lines) Envelope(i int, defaults *record.Record, nowMs uint64, stamped bool) *record.Record {
-	e := &l.Envelopes[i]
+	return Complete(&l.Envelopes[i], defaults, nowMs, stamped)
+}
+
+// Complete gives the message of an envelope the fields that it omits. A delay counts from nowMs. stamped says that the
+// default time is the server's.
+func Complete(e, defaults *record.Record, nowMs uint64, stamped bool) *record.Record {
 	switch {
 	case e.DeliverAtMs == 0:
 		e.DeliverAtMs, e.IsDelay = defaults.DeliverAtMs, defaults.IsDelay && e.TimeMs == timeUnset
@@ -155,7 +159,7 @@ func (l *Lines) readEnvelopes(body []byte, bytesMax int) error {
 }
 
 func (l *Lines) addEnvelope(number int, line []byte) error {
-	var e envelope
+	var e Envelope
 	r, err := e.read(line)
 	if err != nil {
 		return fmt.Errorf("line %d: %w", number, err)

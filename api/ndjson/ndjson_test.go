@@ -67,7 +67,7 @@ func FuzzNDJSON(f *testing.F) {
 // written as an envelope again.
 func FuzzEnvelope(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line []byte) {
-		r, err := new(envelope).read(line)
+		r, err := new(Envelope).read(line)
 		if err != nil {
 			if wire.From(err).Status >= 500 {
 				t.Fatalf("%q: %v is not for a client", line, err)
@@ -110,7 +110,7 @@ func FuzzEnvelope(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r2, err := new(envelope).read(text)
+		r2, err := new(Envelope).read(text)
 		if err != nil || !bytes.Equal(r.Value, r2.Value) || r.HasKey != r2.HasKey || !bytes.Equal(r.Key, r2.Key) ||
 			r.TimeMs != r2.TimeMs || !bytes.Equal(r.Headers, r2.Headers) {
 			t.Fatalf("%q: %+v, written as %s: %+v, %v", line, r, text, r2, err)

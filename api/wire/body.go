@@ -13,6 +13,8 @@ const (
 	CommandBytesMax = 64 << 10 // the body of a call that carries no message, query, schema or list of offsets
 	TextBytesMax    = 1 << 20  // a body with a query, a schema or a list of offsets
 	KeyBytesMax     = 64 << 10 // of a message's key
+	IdemBytesMax    = 512      // of an idempotency key
+	TTLMsMax        = 1 << 45  // a key's time to live: more than a thousand years
 	TimeoutMsMax    = 600_000
 	DelayMsMax      = 366 * 86_400_000
 	DeliverAtMsMax  = 1 << 45 // the year 3084: a time in microseconds is refused

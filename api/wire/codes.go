@@ -9,6 +9,7 @@ var statuses = map[int][]*problem.Error{
 		problem.BadPartitions, problem.BadGroup, problem.BadSchema, problem.BadQuery,
 		problem.BadStream, problem.BadStreamOffset, problem.BadEpoch, problem.BadDefinition,
 		problem.NeedsSealed, problem.BadCompaction, problem.KeyRequired, problem.BadPage, problem.LinkCycle,
+		problem.TooManyOps, problem.NamedTwice,
 	},
 	403: {problem.Forbidden, problem.StaleEpoch},
 	404: {
@@ -22,7 +23,7 @@ var statuses = map[int][]*problem.Error{
 		problem.StreamConflict, problem.StreamClosed, problem.SequenceGap,
 		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.GroupActive,
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
-		problem.CompactionConflict, problem.LinkConflict, problem.PositionMismatch,
+		problem.CompactionConflict, problem.LinkConflict, problem.PositionMismatch, problem.StaleReceipt,
 	},
 	410: {problem.OffsetGone, problem.StreamGone},
 	412: {problem.UnexpectedOffset, ErrPrecondition},
@@ -70,8 +71,6 @@ var (
 	ErrHeadTimeout   = define(408, "request_timeout", "The request took too long to arrive")
 	ErrStaleToken    = define(409, "stale_token",
 		"The feed's partitions no longer match the token; request the path without parameters to get the current ones")
-	ErrStaleReceipt = define(409, "stale_receipt",
-		"The job has had a verdict already, or has since been handed out again, given up or cancelled")
 	ErrNotRegistered = define(404, "not_registered", "The registry has no such subject, version, schema or setting")
 	ErrIncompatible  = define(409, "incompatible_schema", "The schema is incompatible with a version of the subject")
 	ErrUnprocessable = define(422, "registry_refusal", "The schema registry cannot accept the request")

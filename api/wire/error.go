@@ -93,6 +93,12 @@ var statusOf = func() map[string]int {
 
 // From turns any error into an answer.
 func From(err error) *Error {
+	if op, ok := err.(*problem.InOp); ok {
+		e := *From(op.Err)
+		e.Message = fmt.Sprintf("ops[%d]: %s", op.Index, e.Message)
+		e.Fields += fmt.Sprintf(`,"index":%d`, op.Index)
+		return &e
+	}
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}

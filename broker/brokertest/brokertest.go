@@ -3,7 +3,6 @@
 package brokertest
 
 import (
-	"bytes"
 	"sync"
 
 	"ayder/aof"
@@ -62,25 +61,49 @@ func (w Writer) Deliver() {}
 
 // Append implements broker.Log.
 func (w Writer) Append(b *record.Batch) {
+	w.Pledge(b)
+	w.AppendPledged([]*record.Batch{b})
+}
+
+// Pledge implements broker.Log.
+func (w Writer) Pledge(b *record.Batch) { b.Pledge = w.loop }
+
+// AppendPledged implements broker.Log.
+func (w Writer) AppendPledged(parts []*record.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.Index++
+	b := record.Joined(parts)
 	w.TimeMs = max(w.TimeMs, b.TimeMs)
-	frame := bytes.Clone(b.Seal(record.Header{Index: w.Index, Term: 1, TimeMs: w.TimeMs}, 1))
-	complete := func() {
+	frame := b.Seal(record.Header{Index: w.Index, Term: 1, TimeMs: w.TimeMs}, 1)
+	store := sync.OnceValue(func() error {
 		w.mu.Lock()
-		err := w.Failure
-		if err == nil {
+		defer w.mu.Unlock()
+		if w.Failure == nil {
 			w.Frames = append(w.Frames, frame)
 		}
-		w.mu.Unlock()
-		b.Done(b, err)
+		return w.Failure
+	})
+	for _, part := range parts {
+		part.SealedIn(frame)
+	}
+	complete := func() {
+		for _, part := range parts {
+			part.Pledge.(*netpoll.Loop).Post(func() { part.Done(part, store()) })
+		}
 	}
 	if w.Hold {
-		w.Held = append(w.Held, func() { w.loop.Post(complete) })
+		w.Held = append(w.Held, complete)
 		return
 	}
-	w.loop.Post(complete)
+	complete()
+}
+
+// CancelPledged implements broker.Log.
+func (w Writer) CancelPledged(parts []*record.Batch) {
+	for _, part := range parts {
+		part.Pledge.(*netpoll.Loop).Post(func() { part.Done(part, aof.ErrFailed) })
+	}
 }
 
 // Release lets the held commits go, in order.

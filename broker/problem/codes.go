@@ -33,6 +33,8 @@ var (
 	UnknownNode  = define("unknown_node", "The cluster has no such node")
 	NotClustered = define("not_clustered", "This node is not part of a cluster")
 	NodeConflict = define("node_conflict", "The cluster's current state does not allow that change")
+	TooManyOps   = define("too_many_operations", "An atomic request has at most 1000 operations")
+	NamedTwice   = define("named_twice", "An atomic request names a key, a receipt or a writer twice")
 	TooLarge     = define("body_too_large", "The request body is too large")
 )
 
@@ -53,6 +55,8 @@ var (
 	CASMismatch      = fromState("cas_mismatch", "The key's cas does not match the request")
 	UnknownMember    = fromState("unknown_member",
 		"The member is not in the group: stop processing its partitions and join again")
+	StaleReceipt = fromState("stale_receipt",
+		"The job has had a verdict already, or has since been handed out again, given up or cancelled")
 	Fenced           = fromState("fenced", "The partition is not assigned to this member in that generation")
 	GroupActive      = fromState("group_active", "The group has live members")
 	FewerPartitions  = fromState("fewer_partitions", "A topic's partition count cannot be reduced")

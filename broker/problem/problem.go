@@ -81,3 +81,15 @@ func (a *Absent) Error() string { return a.Err.Error() }
 
 // Unwrap returns the refusal.
 func (a *Absent) Unwrap() error { return a.Err }
+
+// InOp wraps the refusal of one operation of an atomic request.
+type InOp struct {
+	Err   error
+	Index int
+}
+
+// Error implements error.
+func (e *InOp) Error() string { return fmt.Sprintf("ops[%d]: %v", e.Index, e.Err) }
+
+// Unwrap returns the refusal.
+func (e *InOp) Unwrap() error { return e.Err }

@@ -23,6 +23,8 @@ type Counters struct {
 	CommitTimeouts   atomic.Uint64 // requests that gave up waiting for their commit
 	ForwardedOut     atomic.Uint64 // requests handed to the loop that owns their partition
 	MembersExpired   atomic.Uint64 // members of groups that were not heard of for too long
+	AtomicRequests   atomic.Uint64 // atomic requests whose conditions held
+	AtomicRounds     atomic.Uint64 // times that loops were held to write one frame together
 
 	Streams atomic.Int64 // answers without an end that are open
 	Waiting atomic.Int64 // long-polls that wait for messages

@@ -61,6 +61,9 @@ var arrows = map[string][]string{
 		"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile",
 		"internal/fileformat",
 	},
+	"api/ops": {
+		"api/ndjson", "api/wire", "broker", "broker/problem", "engine", "internal/jsonscan", "internal/record",
+	},
 	"api/durable": {
 		"api/page", "api/wire", "broker", "broker/problem", "engine", "httpparse", "internal/jsonscan",
 		"internal/record",

@@ -1,0 +1,114 @@
+package api
+
+import (
+	"bytes"
+	"math"
+	"strconv"
+
+	"ayder/api/ops"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/internal/jsonscan"
+)
+
+// writeAtomic performs all operations of the body, or none.
+func writeAtomic(l *loop, x *exchange) (_ reply, err error) {
+	switch last := l.server.options.CommitIsLast; {
+	case x.atomic != nil:
+	case len(x.body) > inlineLinesBytes:
+		return l.prepare(x, func(k kept) (err error) {
+			k.atomic, err = ops.Read(k.body, last)
+			return err
+		})
+	default:
+		if x.atomic, err = ops.Read(x.body, last); err != nil {
+			return reply{}, err
+		}
+	}
+	a, atomics := x.atomic, l.broker.Atomics()
+	if err := l.completeAtomic(x, a); err != nil {
+		return reply{}, err
+	}
+	needsRound, err := atomics.Route(&x.Request, a)
+	if err != nil {
+		return reply{}, err
+	}
+	answer, w := &ack{kind: ackAtomic, atomic: a}, broker.Waiter{Concern: l.broker.CommandConcern()}
+	if needsRound {
+		return l.acks.awaitRound(x, a, answer, w), nil
+	}
+	batch, err := atomics.Write(a)
+	if err != nil {
+		return reply{}, err
+	}
+	answer.duplicate = !a.Wrote
+	return l.acks.acknowledge(x, batch, answer, w)
+}
+
+// completeAtomic adds what is not in the body. The turn is chosen once, or the request could go from loop to loop. A
+// retry gets the same, and so waits for the same loops as its first attempt.
+func (l *loop) completeAtomic(x *exchange, a *broker.Atomic) error {
+	switch {
+	case !x.args.has(pIdem):
+	case a.Key == nil:
+		a.Key = bytes.Clone(x.args.idem)
+	case !bytes.Equal(a.Key, x.args.idem):
+		return wire.ErrBadParameter.With("the query and the body have different idempotency keys")
+	}
+	switch {
+	case x.hasTurn:
+	case a.Key != nil:
+		a.Turn = broker.PartitionOfKey(a.Key, math.MaxUint32)
+	default:
+		a.Turn = l.turnOf(x.conn)
+	}
+	x.hasTurn = true
+	return nil
+}
+
+// awaitRound answers x with a when a round has written the request.
+func (as *acks) awaitRound(x *exchange, request *broker.Atomic, a *ack, w broker.Waiter) reply {
+	l := as.loop
+	task := x.Keep(l.broker)
+	x = task.Task.(*exchange)
+	a.meta, a.loop, a.conn = x.meta, l, x.conn
+	a.appended = now()
+	w.To, w.Deadline = a, x.started+l.server.broker.Options().CommitTimeoutNs
+	l.broker.Atomics().Enter(request, &x.Request, task, w)
+	return reply{later: true}
+}
+
+// appendAtomic renders the answer to an atomic request.
+func (a *ack) appendAtomic(b []byte, o broker.Outcome) []byte {
+	b = append(b, `,"durable":true`...)
+	if first := a.atomic.First; first != 0 {
+		return append(jsonscan.AppendUintMember(b, "batch_id", first), `,"duplicate":true`...)
+	}
+	if !a.atomic.Wrote {
+		o.Index = 0
+	}
+	if b = jsonscan.AppendUintMember(b, "batch_id", o.Index); a.atomic.Key != nil {
+		b = append(b, `,"duplicate":false`...)
+	}
+	b = append(b, `,"results":[`...)
+	for i := range a.atomic.Ops {
+		b = append(appendResult(append(b, '{'), &a.atomic.Ops[i]), '}', ',')
+	}
+	b[len(b)-1] = ']'
+	return b
+}
+
+func appendResult(b []byte, op *broker.Op) []byte {
+	switch r := &op.Result; {
+	case op.Kind == broker.OpProduce:
+		b = strconv.AppendUint(append(b, `"partition":`...), uint64(r.Partition), 10)
+		return jsonscan.AppendUintMember(b, "offset", r.Offset)
+	case op.Kind == broker.OpPut:
+		return strconv.AppendUint(append(b, `"cas":`...), r.CAS, 10)
+	case op.Kind == broker.OpDelete && r.CAS == 0:
+		return append(b, `"deleted":false`...)
+	case op.Kind == broker.OpDelete:
+		return jsonscan.AppendUintMember(append(b, `"deleted":true`...), "cas", r.CAS)
+	}
+	return b
+}

@@ -1,0 +1,226 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
+
+// AtomicOpsMax limits the operations of an atomic request.
+const AtomicOpsMax = 1000
+
+// Atomic is a request whose operations go into one frame, or nowhere. It owns its bytes.
+//
+// Each loop first checks the operations that it owns, and changes nothing. If all have passed, each encodes its own,
+// which cannot fail. A request for a single loop does both in that loop's open batch. Any other takes part in a round.
+type Atomic struct {
+	Ops  []Op
+	Key  []byte // its idempotency key, or nil
+	Turn uint32 // selects the partition of messages that have neither one nor a key
+
+	// The results, besides those in Ops.
+	Wrote bool
+	First uint64 // if not 0, nothing was done, because the frame of this index has the same Key
+
+	request *Request
+	shards  []int // that it concerns, in order
+	bytes   int   // the most that it takes in a frame
+	refused aof.Shortage
+
+	// The verdict so far. It is that of the first operation that has failed, whichever loop is asked first.
+	err      error
+	failedAt int
+}
+
+// Atomics is a loop's part in atomic requests.
+type Atomics struct {
+	loop *Loop
+
+	// Only the catalogue's loop has these.
+	waiting []*entrant // for a round, oldest first
+	round   *round     // that is not over
+}
+
+// Atomics returns the loop's part in atomic requests.
+func (l *Loop) Atomics() *Atomics { return &l.atomics }
+
+// Route checks the rights of r, finds what a names, and routes r. If it reports that a needs a round, Enter must follow,
+// and otherwise Write.
+func (as *Atomics) Route(r *Request, a *Atomic) (needsRound bool, _ error) {
+	l := as.loop
+	if err := a.resolve(l, r); err != nil {
+		return false, err
+	}
+	if most := l.broker.options.FrameBytesMax - batchOverheadMax; a.bytes > most {
+		return false, problem.TooLarge.With("the operations need up to %d bytes, and a frame holds %d", a.bytes, most)
+	}
+	if len(a.shards) > 1 {
+		return true, cmp.Or(l.Route(r, Catalogue), l.Vouch(r, nil)) // the round may write nothing
+	}
+	if a.shards[0] == engine.CatalogueShard {
+		return false, l.Route(r, Catalogue)
+	}
+	return false, l.Route(r, a.Ops[0].stream)
+}
+
+// Write performs a request that concerns only this loop. It returns the batch to Park on, if there is one.
+func (as *Atomics) Write(a *Atomic) (*record.Batch, error) {
+	l := as.loop
+	c, err := l.batches.room(a.refused, a.bytes)
+	if err != nil {
+		return nil, err
+	}
+	l.broker.clock.advance(c.batch)
+	l.batches.held = true
+	a.check(l, c)
+	if l.batches.held = false; a.err != nil || a.First != 0 {
+		return nil, a.err
+	}
+	a.encode(l, c)
+	l.counters.AtomicRequests.Add(1)
+	return l.LastBatch(), nil
+}
+
+// resolve prepares a run. A missing topic is created only if nothing else is wrong so far.
+func (a *Atomic) resolve(l *Loop, r *Request) error {
+	*a = Atomic{Ops: a.Ops, Key: a.Key, Turn: a.Turn, request: r, shards: a.shards[:0], refused: aof.NoKeyDeletes}
+	for i := range a.Ops {
+		if err := a.Ops[i].checkRights(r); err != nil {
+			return inOp(i, err)
+		}
+	}
+	missing := -1
+	for i := range a.Ops {
+		op := &a.Ops[i]
+		if op.Kind == OpProduce && l.broker.options.AutoCreate && l.engine.Topic(op.Topic) == nil {
+			if missing < 0 {
+				missing = i
+			}
+		} else if err := op.resolve(l.broker, a.Turn); err != nil {
+			return inOp(i, err)
+		}
+	}
+	if missing >= 0 {
+		op := &a.Ops[missing]
+		return inOp(missing, l.AutoCreate(r, op.Topic, 0, op.refusalInNewTopic(&l.broker.options)))
+	}
+	a.measure(l.engine)
+	return a.compareOps()
+}
+
+// measure finds the shards and the room that the request needs. The catalogue's shard is among them if it names a
+// topic, because only that shard knows whether the topic is being deleted.
+func (a *Atomic) measure(e *engine.Engine) {
+	concerns := func(shard int) {
+		if i, found := slices.BinarySearch(a.shards, shard); !found {
+			a.shards = slices.Insert(a.shards, i, shard)
+		}
+	}
+	if a.Key != nil {
+		concerns(engine.CatalogueShard)
+		a.bytes, a.refused = commandBytes+len(a.request.Prefix())+len(a.Key), aof.NoCommits
+	}
+	for i := range a.Ops {
+		op := &a.Ops[i]
+		op.shard = e.ShardOf(op.stream)
+		if concerns(op.shard); op.partition != nil {
+			concerns(engine.CatalogueShard)
+		}
+		bytes, refused := op.room()
+		a.bytes, a.refused = a.bytes+bytes, min(a.refused, refused)
+	}
+	if a.bytes > aof.ShortBatchBytes {
+		a.refused = aof.NoData
+	}
+}
+
+// compareOps refuses operations whose conditions would depend on each other, and counts each partition's messages.
+func (a *Atomic) compareOps() error {
+	first, before := map[subject]int{}, map[*engine.Partition]int{}
+	for i := range a.Ops {
+		op := &a.Ops[i]
+		if s, noun := op.subject(); noun != "" {
+			if j, twice := first[s]; twice {
+				return inOp(i, problem.NamedTwice.With("ops[%d] names the same %s", j, noun))
+			}
+			first[s] = i
+		}
+		if op.Kind == OpProduce {
+			op.before = before[op.partition]
+			before[op.partition]++
+		}
+	}
+	return nil
+}
+
+// inOp adds the index to a refusal, but not to what only directs the request.
+func inOp(index int, err error) error {
+	switch err.(type) {
+	case nil, *Wait, Elsewhere:
+		return err
+	}
+	if err == ErrStall || err == ErrNotLeader {
+		return err
+	}
+	return &problem.InOp{Err: err, Index: index}
+}
+
+// check adds the verdict of l. c is its open batch, which gets nothing but the expiries of keys.
+func (a *Atomic) check(l *Loop, c *commit) {
+	catalogue := l.index == engine.CatalogueShard
+	if catalogue && a.Key != nil {
+		a.err, a.failedAt = a.checkKey(l, c), -1
+	}
+	for i := 0; i < len(a.Ops) && a.First == 0 && (a.err == nil || i < a.failedAt); i++ {
+		var err error
+		op := &a.Ops[i]
+		if catalogue && op.partition != nil {
+			err = op.checkCatalogue(l, a.request)
+		}
+		if err == nil && op.shard == l.index {
+			err = op.check(l, c)
+		}
+		if err != nil {
+			a.err, a.failedAt = inOp(i, err), i
+		}
+	}
+}
+
+func (a *Atomic) checkKey(l *Loop, c *commit) error {
+	keys := l.shard.RequestKeys()
+	first, pending := keys.Find(c.batch, a.request.Prefix(), a.Key)
+	switch a.First = first; {
+	case first != 0:
+		l.counters.Duplicates.Add(1)
+		return nil
+	case pending != nil:
+		return &Wait{batch: pending}
+	case !keys.InUse():
+		if err := l.broker.options.require(raftlog.FeatureAtomic); err != nil {
+			return err
+		}
+	}
+	return l.broker.MayGrow()
+}
+
+// encode adds the operations of l to c. No write has reached the loop's state since check, but for the requests before
+// this one in its round.
+func (a *Atomic) encode(l *Loop, c *commit) {
+	size := c.batch.Size()
+	for i := range a.Ops {
+		if op := &a.Ops[i]; op.shard == l.index {
+			if err := op.encode(l, c); err != nil {
+				panic("bug: an operation that was checked cannot be written: " + err.Error())
+			}
+		}
+	}
+	if l.index == engine.CatalogueShard && a.Key != nil {
+		l.shard.RequestKeys().Add(c.batch, a.request.Prefix(), a.Key)
+	}
+	a.Wrote = a.Wrote || c.batch.Size() > size
+}

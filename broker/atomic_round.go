@@ -1,0 +1,341 @@
+package broker
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
+)
+
+// round writes the atomic requests that concern several loops as one frame (docs/decisions/0028-atomic-writes.md). It
+// travels from loop to loop by posts, and belongs to the one that has it.
+//
+//	out    each loop submits its open batch, opens its part, and checks. It is held from then on: its writes stall
+//	turn   the last loop decides which requests are written
+//	back   each loop encodes, and pledges its part to the log
+//	home   the catalogue's loop appends the parts as one frame, and releases the others
+//
+// So the frame follows everything that the checks have seen, and precedes whatever builds on it. No loop is held for
+// a commit. The round is over when each has applied its last batch, and only then does the next begin.
+type round struct {
+	entrants []*entrant
+	loops    []*Loop // the catalogue's first
+	term     uint32  // term.begun
+	shortage aof.Shortage
+	parts    []*record.Batch
+	broken   bool // a term has ended, or the log has stopped
+	home     bool // it is back; only the catalogue's loop uses this
+
+	ends    []roundEnd   // each is written by its loop, before that counts down
+	pending atomic.Int32 // loops that have not ended, and the round's own journey
+}
+
+// roundEnd is what became of a loop's last batch.
+type roundEnd struct {
+	round *round
+	index uint64
+	err   error
+}
+
+// entrant is a request that waits for a round, or is in one.
+type entrant struct {
+	*Atomic
+	task   Kept
+	waiter Waiter // its To is nil once the request is answered
+}
+
+// errPutOff is the verdict of a request whose conditions an earlier one of its round may have broken.
+var errPutOff = &Wait{}
+
+// Enter has a written by a round. w is told of a success; otherwise k is refused, or run again. a must have been routed
+// with the Request that k keeps.
+func (as *Atomics) Enter(a *Atomic, r *Request, k Kept, w Waiter) {
+	l := as.loop
+	if len(as.waiting) >= retriesMax {
+		k.Refuse(l, problem.Overloaded, nil)
+		return
+	}
+	a.request = r
+	as.waiting = append(as.waiting, &entrant{a, k, w})
+	l.broker.inRounds.Store(true)
+	l.waits.scanBy(k.Deadline)
+	l.net.WakeAt(l.net.Now()) // in case this turn has passed beginRound
+}
+
+// beginRound is called at the end of each turn.
+func (as *Atomics) beginRound() {
+	l := as.loop
+	if l.index != engine.CatalogueShard || as.round != nil || !l.broker.inRounds.Load() {
+		return
+	}
+	l.waits.retry() // or rounds could keep them out for good
+	for len(as.waiting) > 0 {
+		r, err := as.collect()
+		if err == ErrStall { // the log wakes the loop
+			return
+		}
+		if err == nil {
+			as.round = r
+			l.counters.AtomicRounds.Add(1)
+			r.out(0)
+			return
+		}
+		first := as.waiting[0]
+		as.waiting = slices.Delete(as.waiting, 0, 1)
+		first.task.Refuse(l, err, nil)
+	}
+	if l.broker.inRounds.Store(false); l.net.Draining() {
+		postAll(l.broker.loops, func(*Loop) {})
+	}
+}
+
+// collect opens this loop's part with room for the first waiting request, and adds those that fit behind it.
+func (as *Atomics) collect() (*round, error) {
+	l, bs, first := as.loop, &as.loop.batches, as.waiting[0]
+	switch {
+	case bs.failed != nil:
+		return nil, problem.StorageFailed
+	case !l.broker.allRunning():
+		return nil, errStopped
+	case len(bs.inFlight) > l.broker.options.CommitsInFlight: // an earlier try has submitted one too many
+		return nil, ErrStall
+	}
+	bs.submitNow()
+	c, err := bs.openCommit(first.refused, first.bytes)
+	if err != nil {
+		return nil, err
+	}
+	n, bytes := 1, first.bytes
+	for ; n < len(as.waiting) && c.shortage == aof.NoShortage; n++ {
+		if bytes += as.waiting[n].bytes; bytes > BatchBytes || !bs.claim(bytes) {
+			break
+		}
+	}
+	r := &round{entrants: slices.Clone(as.waiting[:n]), term: l.term.begun, shortage: c.shortage}
+	as.waiting = slices.Delete(as.waiting, 0, n)
+	for _, owner := range l.broker.owners {
+		concerned := func(e *entrant) bool { return slices.Contains(e.shards, owner.index) }
+		if owner == l || slices.ContainsFunc(r.entrants, concerned) {
+			r.loops = append(r.loops, owner)
+		}
+	}
+	r.ends = make([]roundEnd, len(r.loops))
+	r.pending.Store(1)
+	return r, nil
+}
+
+// goesOn reports whether the round may still change the state of l.
+func (r *round) goesOn(l *Loop) bool {
+	r.broken = r.broken || l.term.over || l.term.begun != r.term || l.batches.failed != nil
+	return !r.broken
+}
+
+// out runs on the i-th loop.
+func (r *round) out(i int) {
+	l := r.loops[i]
+	bs := &l.batches
+	if i > 0 {
+		if bs.submitNow(); r.goesOn(l) {
+			bs.openAdmitted(r.shortage)
+		}
+	}
+	if bs.held = true; !r.broken {
+		for _, e := range r.entrants {
+			e.check(l, bs.open)
+		}
+	}
+	if i+1 < len(r.loops) {
+		r.loops[i+1].net.Post(func() { r.out(i + 1) })
+		return
+	}
+	r.decide()
+	r.back(i)
+}
+
+// decide puts off the requests whose checks do not hold behind the ones before them.
+func (r *round) decide() {
+	if len(r.entrants) == 1 {
+		return
+	}
+	changed := make(map[subject]struct{}, 2*len(r.entrants))
+	var changes []subject
+	for _, e := range r.entrants {
+		touch := func(s subject, relies, writes bool) {
+			if _, is := changed[s]; is && relies {
+				e.err = errPutOff
+			}
+			if writes {
+				changes = append(changes, s)
+			}
+		}
+		if changes = changes[:0]; e.Key != nil && e.passed() {
+			touch(subject{kind: OpCheck, name: e.request.Prefix() + "\x00" + string(e.Key)}, true, true)
+		}
+		for i := 0; i < len(e.Ops) && e.passed(); i++ {
+			e.Ops[i].touch(touch)
+		}
+		for i := 0; i < len(changes) && e.passed(); i++ {
+			changed[changes[i]] = struct{}{}
+		}
+	}
+}
+
+func (e *entrant) passed() bool { return e.err == nil && e.First == 0 }
+
+// back runs on the i-th loop.
+func (r *round) back(i int) {
+	l := r.loops[i]
+	bs := &l.batches
+	if r.goesOn(l) {
+		l.broker.clock.advance(bs.open.batch)
+		for _, e := range r.entrants {
+			if e.passed() {
+				e.encode(l, bs.open)
+			}
+		}
+	}
+	var part *record.Batch
+	if bs.open != nil { // else the end of the term has discarded it
+		part = bs.closeOpen()
+	}
+	if part != nil {
+		r.parts = append(r.parts, part)
+		bs.log.Pledge(part)
+	}
+	if last := l.LastBatch(); last != nil && !r.broken {
+		r.pending.Add(1)
+		r.ends[i].round = r
+		l.Park(last, Waiter{To: &r.ends[i], Deadline: math.MaxInt64, Partial: last != part})
+	}
+	if i > 0 {
+		r.loops[i-1].net.Post(func() { r.back(i - 1) })
+		return
+	}
+	r.place(l)
+}
+
+// place runs at home. If the round is broken, some loops may lack their operations. Those that have theirs lose their
+// part, which ends their term too and rolls them back.
+func (r *round) place(l *Loop) {
+	switch bs := &l.batches; {
+	case len(r.parts) == 0:
+		bs.releaseClaim()
+	case r.broken:
+		bs.log.CancelPledged(r.parts)
+		bs.releaseClaim()
+	default:
+		bs.log.AppendPledged(r.parts)
+	}
+	r.home = true
+	for _, e := range r.entrants {
+		l.waits.scanBy(e.waiter.Deadline)
+	}
+	postAll(r.loops[1:], (*Loop).release)
+	l.release()
+	r.countDown()
+}
+
+// release ends a hold. The writes that have stalled go first.
+func (l *Loop) release() {
+	l.batches.held = false
+	l.waits.retry()
+}
+
+// Done implements Receiver.
+func (e *roundEnd) Done(o Outcome, _ int64, err error) {
+	e.index, e.err = o.Index, err
+	e.round.countDown()
+}
+
+func (r *round) countDown() {
+	if home := r.loops[0]; r.pending.Add(-1) == 0 {
+		home.net.Post(home.atomics.endRound)
+	}
+}
+
+// outcome is the index of the round's frame, if it has one, or why its verdicts do not count.
+func (r *round) outcome(l *Loop) (index uint64, err error) {
+	switch {
+	case r.broken && l.broker.failure.Load() != nil:
+		return 0, problem.StorageFailed
+	case r.broken:
+		return 0, errNotWritten
+	}
+	for _, end := range r.ends {
+		if index = max(index, end.index); err == nil || end.err == error(errNotWritten) {
+			err = end.err
+		}
+	}
+	return index, err
+}
+
+// endRound answers the requests of the round. Those that must run again keep their place in line.
+func (as *Atomics) endRound() {
+	l, r, later := as.loop, as.round, as.waiting
+	as.round, as.waiting = nil, nil
+	index, failed := r.outcome(l)
+	at := netpoll.Now()
+	for _, e := range r.entrants {
+		_, again := e.err.(*Wait)
+		switch {
+		case e.waiter.To == nil:
+		case again && at >= e.task.Deadline:
+			e.task.Refuse(l, errDropped, nil)
+		case again:
+			e.task.resume(l, nil)
+		case failed != nil:
+			e.task.Refuse(l, failed, nil)
+		case e.err != nil:
+			e.task.Refuse(l, e.err, nil)
+		default:
+			as.succeed(e, index, at)
+		}
+	}
+	as.waiting = append(as.waiting, later...)
+}
+
+func (as *Atomics) succeed(e *entrant, index uint64, at int64) {
+	l, w := as.loop, &e.waiter
+	if e.First == 0 {
+		l.counters.AtomicRequests.Add(1)
+	}
+	switch l.waits.scanBy(w.Deadline); {
+	case index == 0 && l.WaitsForAll(w.Concern):
+		l.Park(nil, *w)
+	case !l.waits.trail(w, index):
+		l.waits.tellCommitted(w, index, at, true)
+	}
+}
+
+// scan ends the requests that have timed out. One in a round stays until that is home, which needs no disk.
+func (as *Atomics) scan(at int64) {
+	l := as.loop
+	waiting := as.waiting
+	as.waiting = nil
+	for _, e := range waiting {
+		if e.task.Deadline > at {
+			l.waits.scanBy(e.task.Deadline)
+			as.waiting = append(as.waiting, e)
+		} else {
+			e.task.Refuse(l, errDropped, nil)
+		}
+	}
+	if as.round == nil || !as.round.home {
+		return
+	}
+	for _, e := range as.round.entrants {
+		switch w := &e.waiter; {
+		case w.To == nil:
+		case w.Deadline > at:
+			l.waits.scanBy(w.Deadline)
+		default:
+			l.counters.CommitTimeouts.Add(1)
+			w.tell(Outcome{}, at, problem.CommitTimeout)
+		}
+	}
+}
