@@ -101,6 +101,19 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	return reply{later: true}, nil
 }
 
+// awaitRound answers x with a when a round has written the request.
+func (as *acks) awaitRound(x kept, request *broker.Atomic, a *ack, w broker.Waiter) reply {
+	l := as.loop
+	a.meta, a.loop, a.conn = x.meta, l, x.conn
+	a.appended = now()
+	w.To, w.Deadline = a, x.started+l.server.broker.Options().CommitTimeoutNs
+	if x.conn.loop == l {
+		w.Order = &x.conn.order
+	}
+	l.broker.Atomics().Enter(request, &x.Request, x.Keep(l.broker), w)
+	return reply{later: true}
+}
+
 func (as *acks) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
 	a.meta, a.loop, a.conn = x.meta, as.loop, x.conn
 	a.appended = now()

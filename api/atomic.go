@@ -35,7 +35,7 @@ func writeAtomic(l *loop, x *exchange) (_ reply, err error) {
 	}
 	answer, w := &ack{kind: ackAtomic, atomic: a}, broker.Waiter{Concern: l.broker.CommandConcern()}
 	if needsRound {
-		return l.acks.awaitRound(x, a, answer, w), nil
+		return l.acks.awaitRound(l.keep(x), a, answer, w), nil
 	}
 	batch, err := atomics.Write(a)
 	if err != nil {
@@ -64,18 +64,6 @@ func (l *loop) completeAtomic(x *exchange, a *broker.Atomic) error {
 	}
 	x.hasTurn = true
 	return nil
-}
-
-// awaitRound answers x with a when a round has written the request.
-func (as *acks) awaitRound(x *exchange, request *broker.Atomic, a *ack, w broker.Waiter) reply {
-	l := as.loop
-	task := x.Keep(l.broker)
-	x = task.Task.(*exchange)
-	a.meta, a.loop, a.conn = x.meta, l, x.conn
-	a.appended = now()
-	w.To, w.Deadline = a, x.started+l.server.broker.Options().CommitTimeoutNs
-	l.broker.Atomics().Enter(request, &x.Request, task, w)
-	return reply{later: true}
 }
 
 // appendAtomic renders the answer to an atomic request.

@@ -322,3 +322,32 @@ func TestAtomicTimesOutWithTheDisk(t *testing.T) {
 		f.mustHaveValue(ns0, map[int]string{503: "", 504: "v"}[status])
 	}, func(o *settings) { o.CommitTimeoutNs = 50e6 })
 }
+
+func TestBatchesOverSeveralLoopsAreOneFrame(t *testing.T) {
+	withAnyLoops(t, func(t *testing.T, f *fixture) {
+		for name, send := range map[string]func() map[string]any{
+			"lines": func() map[string]any {
+				return f.expect(200, "POST", routedPath+"&idempotency_key=k", keyedLines(manyKeys, 0))
+			},
+			"events": func() map[string]any { return f.sendBatch("t", batchOf(0, 50), 200) },
+		} {
+			before := f.frameCount()
+			first, again := send(), send()
+			if n := f.frameCount() - before; n != 1 || first["partitions"] == nil || again["duplicate"] != true ||
+				!reflect.DeepEqual(first["offsets"], again["offsets"]) {
+				t.Errorf("%s: %d frames, %v, and then %v", name, n, first, again)
+			}
+		}
+	})
+}
+
+// A round that writes nothing has no commit to prove that its node still leads.
+func TestARoundWithoutAFrameNeedsALease(t *testing.T) {
+	f := newLeader(t, readsOn(t), 3, func(o *settings) { o.Loops = 3 })
+	body := opsOf(putOp(ns1, "v", `,"cas":0`), putOp(ns2, "v", ""))
+	f.cluster.set(func(c *fakeCluster) { c.leased, c.refusal = false, raftlog.ErrNotLeader })
+	f.expect(200, "POST", "/broker/atomic", body)
+	f.expect(503, "POST", "/broker/atomic", body)
+	f.cluster.set(func(c *fakeCluster) { c.refusal = nil })
+	f.expect(409, "POST", "/broker/atomic", body)
+}

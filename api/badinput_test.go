@@ -97,6 +97,7 @@ var goodBodies = map[string]string{
 	"/broker/schemas":                   `{"type":"avro","schema_text":"\"string\""}`,
 	"/broker/pipelines":                 `{"name":"p","query":{"source":{"topic":"t"}},"into":"t-rows"}`,
 	"/broker/schedules/{schedule}":      `{"cron":"@daily","topic":"t","paused":true}`,
+	"/broker/atomic":                    `{"ops":[{"commit":{"topic":"t","group":"g","partition":0,"offset":0}}]}`,
 	"/broker/commit":                    `{"topic":"t","group":"g","partition":0,"offset":0}`,
 	"/broker/topics":                    `{"name":"t","partitions":2}`,
 	"/broker/groups/{group}/commit":     `{"offsets":[{"topic":"t","partition":0,"offset":0}]}`,

@@ -17,7 +17,8 @@ import (
 type eventWriter struct {
 	loop   *loop
 	reader *cloudevent.Reader
-	key    []byte // the idempotency key of the event being appended
+	key    []byte        // the idempotency key of the event being appended
+	record record.Record // and its message
 
 	x      *exchange
 	events []cloudevent.Event
@@ -25,12 +26,20 @@ type eventWriter struct {
 
 func (w *eventWriter) store(x *exchange, call *cloudCall) (reply, error) {
 	w.x, w.events = x, call.events
-	defer func() { w.x, w.events = nil, nil }()
+	defer func() { w.x, w.events, w.record = nil, nil, record.Record{} }()
 	s := splitter{loop: w.loop, x: x, batch: w, count: len(call.events), kind: ackProduce}
 	if call.batch {
 		s.kind = ackNDJSON
 	}
 	return s.store()
+}
+
+func (w *eventWriter) detach(x *exchange, body []byte) splitBatch {
+	call := x.cloud
+	if call == nil { // the events are in the loop's reader, which has found nothing wrong with them
+		call, _ = readBody(new(cloudevent.Reader), cloudMode([]byte(cloudBatchType)), body)
+	}
+	return &eventWriter{x: x, events: call.events}
 }
 
 // dedupes reports whether x has events, of which those that are already stored are to be skipped.
@@ -106,7 +115,7 @@ func appendEventKey(b []byte, e *cloudevent.Event) []byte {
 }
 
 func (w *eventWriter) message(i int, to broker.Appender) *record.Record {
-	x, e, m := w.x, &w.events[i], &w.loop.message
+	x, e, m := w.x, &w.events[i], &w.record
 	*m = record.Record{Headers: e.Headers, Value: e.Value, HasKey: e.HasKey, Key: e.Key}
 	if x.args.has(pKey) {
 		m.HasKey, m.Key = true, x.args.key

@@ -215,15 +215,16 @@ func TestCloudEventsHeldBack(t *testing.T) {
 	f.wakeLoops()
 }
 
-// TestCloudEventsPartlyStored: where some are stored and others not, the answer says so, and sending all again stores
-// the rest.
+// TestCloudEventsPartlyStored: with timeout_ms some may be stored and others not. The answer says so, and sending all
+// again stores the rest.
 func TestCloudEventsPartlyStored(t *testing.T) {
 	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 	for i, commits := range []int{0, 1, 2} {
 		f.manual()
 		answered := make(chan string)
 		go func() {
-			status, m := f.call("POST", "/cloudevents/t", batchOf(30*i, 30*i+30), "Content-Type", cloudBatchType)
+			status, m := f.call("POST", "/cloudevents/t?timeout_ms=600000", batchOf(30*i, 30*i+30),
+				"Content-Type", cloudBatchType)
 			answered <- fmt.Sprint(status, m["error"], m["message"])
 		}()
 		for range commits {
@@ -246,13 +247,13 @@ func TestCloudEventsPartlyStored(t *testing.T) {
 	}
 }
 
-// TestCloudEventsTooLate: a commit that does not end in time is an error that says the same.
+// TestCloudEventsTooLate: a commit that does not end in time is an error that leaves the outcome open.
 func TestCloudEventsTooLate(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3; o.CommitTimeoutNs = int64(50 * time.Millisecond) })
 	f.create(8)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	m := f.sendBatch("t", batchOf(0, 50), 504)
-	if m["error"] != "commit_timeout" || !strings.Contains(fmt.Sprint(m["message"]), "may have been stored") {
+	if m["error"] != "commit_timeout" || !strings.Contains(fmt.Sprint(m["message"]), "may still take effect") {
 		t.Error(m)
 	}
 }

@@ -136,15 +136,7 @@ func (l *loop) reserveIn(x *exchange, count, size int, in ...*engine.Partition) 
 		}
 	}
 	p := in[0]
-	if p.Rocket() {
-		err = x.args.checkRocket()
-	}
-	if err == nil && x.delayed() {
-		err = l.server.broker.CheckDelay(p)
-	}
-	if err == nil && x.stored == nil && (x.delayed() || x.args.has(pIdem) || x.dedupes()) {
-		err = l.server.broker.MayGrow()
-	}
+	err = l.mayAppend(x, p)
 	if m := x.args.move; err == nil && m != nil {
 		err, size = l.broker.CheckMove(p, *m), size+broker.MoveBytes
 	}
@@ -159,6 +151,20 @@ func (l *loop) reserveIn(x *exchange, count, size int, in ...*engine.Partition) 
 		err = to.AllowNull(p)
 	}
 	return to, err
+}
+
+// mayAppend checks what the messages of x need in any partition of p's topic.
+func (l *loop) mayAppend(x *exchange, p *engine.Partition) (err error) {
+	if p.Rocket() {
+		err = x.args.checkRocket()
+	}
+	if err == nil && x.delayed() {
+		err = l.server.broker.CheckDelay(p)
+	}
+	if err == nil && x.stored == nil && (x.delayed() || x.args.has(pIdem) || x.dedupes()) {
+		err = l.server.broker.MayGrow()
+	}
+	return err
 }
 
 // choosePartition decides once per request, unless the topic is recreated in the meantime. An idempotency key is used
@@ -322,8 +328,7 @@ func (l *loop) appended(
 ) (reply, error) {
 	a.duplicate, a.partition, a.offset, a.count = got.Duplicate, p.Stream().Partition, got.Offset, got.Count
 	a.scattered = x.args.envelope && x.scattersKeys(l, p)
-	a.doubt = x.lines.Warning
-	a.inSeconds = x.lines.InSeconds || wire.LooksLikeSeconds(x.args.deliverAtMs)
+	a.noteDoubts(x)
 	switch {
 	case p.Rocket():
 		return l.acks.acknowledgeNow(x, a, broker.Outcome{Rocket: true}), nil
@@ -341,6 +346,10 @@ func (l *loop) appended(
 		l.counters.Duplicates.Add(1)
 	}
 	return r, err
+}
+
+func (a *ack) noteDoubts(x *exchange) {
+	a.doubt, a.inSeconds = x.lines.Warning, x.lines.InSeconds || wire.LooksLikeSeconds(x.args.deliverAtMs)
 }
 
 // appendProduce renders the answer to a produce.

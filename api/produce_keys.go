@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"slices"
 
 	"ayder/api/wire"
@@ -34,6 +35,11 @@ func (r *routedLines) store() (reply, error) {
 }
 
 func (r *routedLines) size() int { return r.bytes }
+
+func (r *routedLines) detach(x *exchange, _ []byte) splitBatch {
+	defaults := &record.Record{HasKey: r.defaults.HasKey, Key: x.args.key, Headers: bytes.Clone(r.defaults.Headers)}
+	return &routedLines{x: x, defaults: defaults, bytes: r.bytes}
+}
 
 func (r *routedLines) place(t *engine.Topic) ([]uint32, error) {
 	if t.Compacted() {

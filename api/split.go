@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strconv"
@@ -21,6 +22,8 @@ type splitBatch interface {
 	place(t *engine.Topic) ([]uint32, error)
 	// message returns the i-th, valid until the next call. If the request dedupes, it has its own idempotency key.
 	message(i int, to broker.Appender) *record.Record
+	// detach returns the same batch without the loop's memory. It takes args and lines from x, and bytes from body.
+	detach(x *exchange, body []byte) splitBatch
 }
 
 // splitter stores a splitBatch, for one run on one loop.
@@ -45,8 +48,9 @@ type placement struct {
 // unplaced is the offset of a message that is not appended yet.
 const unplaced = 1<<64 - 1
 
-// store appends this loop's remaining messages in one batch. Once that is durable, the request moves to the next
-// loop. If it fails in between, some messages are stored; an idempotent retry stores the rest.
+// store appends all messages in one frame, unless they are for a rocket topic or the client may not wait for their
+// commit, which a round would make it do. Then this loop appends its share, and once that is acknowledged the request
+// moves to the next. If it fails in between, some messages are stored; an idempotent retry stores the rest.
 func (s splitter) store() (_ reply, err error) {
 	l, x := s.loop, s.x
 	t, at := l.engine.Topic(x.args.topic), x.stored
@@ -64,6 +68,10 @@ func (s splitter) store() (_ reply, err error) {
 			return reply{}, err
 		}
 		at.offsets = slices.Repeat([]uint64{unplaced}, s.count)
+		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), x.args.has(pIdem) || x.args.durable)
+		if !t.Partition(0).Rocket() && !x.args.has(pTimeout) && concern != broker.ConcernAsync && at.spansLoops(t) {
+			return s.storeInRound(t, at, concern)
+		}
 	}
 	partitions, messages := at.share(t, l.index)
 	if len(partitions) == 0 {
@@ -80,6 +88,9 @@ func (s splitter) store() (_ reply, err error) {
 	x.stored = at
 	known, flags, a := at.known, x.flags, ack{kind: s.kind, stored: at}
 	got := s.append(to, partitions, messages)
+	if s.kind == ackNDJSON && got.Pending != nil {
+		got.Pending = l.broker.LastBatch() // the first tries may be in several
+	}
 	if at.left > 0 {
 		x.flags |= inParts
 		a.rest = l.keep(x)
@@ -96,6 +107,31 @@ func (s splitter) store() (_ reply, err error) {
 		l.counters.Duplicates.Add(uint64(found))
 	}
 	return r, err
+}
+
+// storeInRound has each loop append its share to a frame of all.
+func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Concern) (reply, error) {
+	l, x := s.loop, s.x
+	if err := l.mayAppend(x, t.Partition(0)); err != nil {
+		return reply{}, err
+	}
+	partitions, messages := at.share(t, everyLoop)
+	write := func(i int, to broker.Appender) {
+		known := at.known
+		s.append(to, partitions[i:i+1], messages[i:i+1])
+		l.counters.Duplicates.Add(uint64(at.known - known))
+	}
+	request, err := l.broker.Atomics().Spread(&x.Request, partitions, s.size(t.Partitions()), x.lines.HasNull, write)
+	if err != nil {
+		return reply{}, err
+	}
+	k := l.keep(x)
+	s.x = &exchange{route: x.route, args: x.args, progress: progress{lines: x.lines, cloud: x.cloud, stored: at}}
+	s.x.args.key, s.x.args.idem = bytes.Clone(x.args.key), bytes.Clone(x.args.idem)
+	s.batch = s.batch.detach(s.x, k.body)
+	a := &ack{kind: ackSplit, stored: at, keyed: x.args.has(pIdem)}
+	a.noteDoubts(x)
+	return l.acks.awaitRound(k, request, a, broker.Waiter{Concern: concern}), nil
 }
 
 // size is the most space that the request takes in a batch, if its topic has the given number of partitions.
@@ -156,9 +192,7 @@ func (s splitter) append(to broker.Appender, partitions []*engine.Partition, mes
 			note(mine[n:n+1], got, err)
 		}
 	}
-	if all.Offset = x.stored.offsets[0]; s.kind == ackNDJSON && all.Pending != nil {
-		all.Pending = s.loop.broker.LastBatch() // the first tries may be in several
-	}
+	all.Offset = x.stored.offsets[0]
 	return all
 }
 
@@ -167,11 +201,18 @@ func (at *placement) nextStream() record.Stream {
 	return record.Stream{Topic: at.topic, Partition: at.partitions[slices.Index(at.offsets, unplaced)]}
 }
 
+func (at *placement) spansLoops(t *engine.Topic) bool {
+	first := t.Partition(at.partitions[0]).Shard()
+	return slices.ContainsFunc(at.partitions, func(n uint32) bool { return t.Partition(n).Shard() != first })
+}
+
+const everyLoop = -1
+
 // share returns one loop's remaining work: its partitions, in order, and the message indexes for each.
 func (at *placement) share(t *engine.Topic, loop int) (partitions []*engine.Partition, messages [][]int) {
 	var left []int
 	for i, offset := range at.offsets {
-		if offset == unplaced && t.Partition(at.partitions[i]).Shard() == loop {
+		if offset == unplaced && (loop == everyLoop || t.Partition(at.partitions[i]).Shard() == loop) {
 			left = append(left, i)
 		}
 	}

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"slices"
 
 	"ayder/aof"
@@ -31,6 +30,7 @@ type Atomic struct {
 	shards  []int // that it concerns, in order
 	bytes   int   // the most that it takes in a frame
 	refused aof.Shortage
+	spread  bool // the client knows of no operations
 
 	// The verdict so far. It is that of the first operation that has failed, whichever loop is asked first.
 	err      error
@@ -56,16 +56,38 @@ func (as *Atomics) Route(r *Request, a *Atomic) (needsRound bool, _ error) {
 	if err := a.resolve(l, r); err != nil {
 		return false, err
 	}
-	if most := l.broker.options.FrameBytesMax - batchOverheadMax; a.bytes > most {
+	switch most := l.broker.options.FrameBytesMax - batchOverheadMax; {
+	case a.bytes > most:
 		return false, problem.TooLarge.With("the operations need up to %d bytes, and a frame holds %d", a.bytes, most)
-	}
-	if len(a.shards) > 1 {
-		return true, cmp.Or(l.Route(r, Catalogue), l.Vouch(r, nil)) // the round may write nothing
-	}
-	if a.shards[0] == engine.CatalogueShard {
-		return false, l.Route(r, Catalogue)
+	case len(a.shards) > 1 || a.shards[0] == engine.CatalogueShard:
+		return len(a.shards) > 1, l.Route(r, Catalogue)
 	}
 	return false, l.Route(r, a.Ops[0].stream)
+}
+
+// Spread is Route for messages without conditions, in sealed partitions of several loops. They take up to size bytes,
+// and null says whether one has no value. write appends those of the i-th partition, on its loop, and cannot fail.
+func (as *Atomics) Spread(
+	r *Request, partitions []*engine.Partition, size int, null bool, write func(i int, to Appender),
+) (*Atomic, error) {
+	l := as.loop
+	if null {
+		size += len(l.broker.owners) * SequenceBytes
+	}
+	if size > l.broker.options.FrameBytesMax-batchOverheadMax {
+		return nil, errBatchTooLarge
+	}
+	if err := l.Route(r, Catalogue); err != nil {
+		return nil, err
+	}
+	a := &Atomic{Ops: make([]Op, len(partitions)), bytes: size, refused: aof.NoData, spread: true}
+	for i, p := range partitions {
+		op := &a.Ops[i]
+		op.Kind, op.partition, op.stream, op.shard, op.Message.Null = opMessages, p, p.Stream(), p.Shard(), null
+		op.write = func(to Appender) { write(i, to) }
+		a.concerns(op.shard)
+	}
+	return a, nil
 }
 
 // Write performs a request that concerns only this loop. It returns the batch to Park on, if there is one.
@@ -116,26 +138,27 @@ func (a *Atomic) resolve(l *Loop, r *Request) error {
 // measure finds the shards and the room that the request needs. The catalogue's shard is among them if it names a
 // topic, because only that shard knows whether the topic is being deleted.
 func (a *Atomic) measure(e *engine.Engine) {
-	concerns := func(shard int) {
-		if i, found := slices.BinarySearch(a.shards, shard); !found {
-			a.shards = slices.Insert(a.shards, i, shard)
-		}
-	}
 	if a.Key != nil {
-		concerns(engine.CatalogueShard)
+		a.concerns(engine.CatalogueShard)
 		a.bytes, a.refused = commandBytes+len(a.request.Prefix())+len(a.Key), aof.NoCommits
 	}
 	for i := range a.Ops {
 		op := &a.Ops[i]
 		op.shard = e.ShardOf(op.stream)
-		if concerns(op.shard); op.partition != nil {
-			concerns(engine.CatalogueShard)
+		if a.concerns(op.shard); op.partition != nil {
+			a.concerns(engine.CatalogueShard)
 		}
 		bytes, refused := op.room()
 		a.bytes, a.refused = a.bytes+bytes, min(a.refused, refused)
 	}
 	if a.bytes > aof.ShortBatchBytes {
 		a.refused = aof.NoData
+	}
+}
+
+func (a *Atomic) concerns(shard int) {
+	if i, found := slices.BinarySearch(a.shards, shard); !found {
+		a.shards = slices.Insert(a.shards, i, shard)
 	}
 }
 
@@ -185,8 +208,11 @@ func (a *Atomic) check(l *Loop, c *commit) {
 		if err == nil && op.shard == l.index {
 			err = op.check(l, c)
 		}
-		if err != nil {
-			a.err, a.failedAt = inOp(i, err), i
+		if err == nil {
+			continue
+		}
+		if a.err, a.failedAt = err, i; !a.spread {
+			a.err = inOp(i, err)
 		}
 	}
 }

@@ -22,6 +22,7 @@ const (
 	OpCheck
 	OpCommit
 	OpAck
+	opMessages // see Spread
 )
 
 // Op is one operation of an atomic request. The front end has checked the form of its names and values.
@@ -51,6 +52,8 @@ type Op struct {
 	Generation uint64
 
 	Receipt engine.Receipt // of an ack
+
+	write func(Appender) // of opMessages
 
 	Result OpResult
 
@@ -178,7 +181,7 @@ func (op *Op) touch(visit func(s subject, relies, changes bool)) {
 	if s, noun := op.subject(); noun != "" {
 		visit(s, op.Namespace == nil || op.Options.HasCAS, op.Kind != OpCheck)
 	}
-	if op.Kind == OpProduce {
+	if op.Kind == OpProduce || op.Kind == opMessages {
 		visit(subject{kind: OpProduce, stream: op.stream}, op.Expected != nil, true)
 	}
 }
@@ -207,7 +210,7 @@ func (op *Op) checkCatalogue(l *Loop, r *Request) error {
 // check runs on the operation's own loop. It counts what is in flight.
 func (op *Op) check(l *Loop, c *commit) error {
 	switch op.Kind {
-	case OpProduce:
+	case OpProduce, opMessages:
 		return op.checkProduce(l)
 	case OpCommit:
 		return op.checkCommit(l)
@@ -275,7 +278,7 @@ func (op *Op) checkAck(l *Loop) error {
 // encode has no conditions, so an error is a bug.
 func (op *Op) encode(l *Loop, c *commit) (err error) {
 	switch op.Kind {
-	case OpProduce:
+	case OpProduce, opMessages:
 		return op.encodeProduce(Appender{l, c})
 	case OpCommit:
 		l.shard.Offsets().CommitChecked(c.batch, op.partition, op.Group, op.Result.Offset)
@@ -301,10 +304,15 @@ func (op *Op) encode(l *Loop, c *commit) (err error) {
 }
 
 func (op *Op) encodeProduce(to Appender) error {
-	p, m := op.partition, new(op.Message) // a request that was not proposed may be run again
-	if m.Null && !to.loop.engine.ProducersInUse() {
+	p := op.partition
+	if op.Message.Null && !to.loop.engine.ProducersInUse() {
 		p.MarkProducers(to.Batch())
 	}
+	if op.Kind == opMessages {
+		op.write(to)
+		return nil
+	}
+	m := new(op.Message) // a request that was not proposed may be run again
 	op.Stamp(m, to)
 	got, err := to.Append(p, m, engine.ProduceOptions{})
 	if op.Move != nil {

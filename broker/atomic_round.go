@@ -290,6 +290,8 @@ func (as *Atomics) endRound() {
 			e.task.resume(l, nil)
 		case failed != nil:
 			e.task.Refuse(l, failed, nil)
+		case len(r.parts) == 0 && l.Vouch(e.request, nil) != nil: // no commit proves that this node leads
+			l.waits.await(&Wait{}, e.task)
 		case e.err != nil:
 			e.task.Refuse(l, e.err, nil)
 		default:
@@ -301,8 +303,11 @@ func (as *Atomics) endRound() {
 
 func (as *Atomics) succeed(e *entrant, index uint64, at int64) {
 	l, w := as.loop, &e.waiter
-	if e.First == 0 {
+	if e.First == 0 && !e.spread {
 		l.counters.AtomicRequests.Add(1)
+	}
+	if !e.Wrote {
+		index = 0
 	}
 	switch l.waits.scanBy(w.Deadline); {
 	case index == 0 && l.WaitsForAll(w.Concern):
@@ -331,8 +336,8 @@ func (as *Atomics) scan(at int64) {
 	for _, e := range as.round.entrants {
 		switch w := &e.waiter; {
 		case w.To == nil:
-		case w.Deadline > at:
-			l.waits.scanBy(w.Deadline)
+		case w.Deadline > at || l.waits.blocked(w):
+			l.waits.keep(w, at)
 		default:
 			l.counters.CommitTimeouts.Add(1)
 			w.tell(Outcome{}, at, problem.CommitTimeout)

@@ -97,12 +97,14 @@ type commit struct {
 	expires   bool // it deletes the offsets of unused groups
 }
 
+var errBatchTooLarge = problem.TooLarge.With(
+	"the lines with their keys and headers are too large for one batch; split them")
+
 // room returns the open batch with room for size more bytes, and opens one if need be. On a full disk the log has space
 // for small commands only, so each write names the shortage from which on it is refused.
 func (bs *batcher) room(refused aof.Shortage, size int) (*commit, error) {
 	if size > bs.loop.broker.options.FrameBytesMax-batchOverheadMax {
-		return nil, problem.TooLarge.With(
-			"the lines with their keys and headers are too large for one batch; split them")
+		return nil, errBatchTooLarge
 	}
 	if bs.failed != nil { // even if one is open: the batches that it builds on may have failed
 		return nil, problem.StorageFailed
