@@ -182,7 +182,7 @@ func (a *ack) render(o broker.Outcome, at int64) reply {
 	case ackKV, ackKVDelete:
 		b = a.appendKV(b, o)
 	case ackAtomic:
-		b = a.appendAtomic(b, o)
+		b, o.Acked = a.appendAtomic(b, o), 0
 	default:
 		if b = a.appendProduce(b, o); a.keyed && !a.duplicate {
 			b = append(b, `,"duplicate":false`...)

@@ -29,7 +29,7 @@ func dataRoutes() []route {
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams|pCursor),
 		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined),
-		hot("POST /broker/atomic", writeAtomic, anybody, leader, pIdem|pTiming, anyToken, gzipped),
+		hot("POST /broker/atomic", writeAtomic, anybody, leader, pIdem, anyToken, gzipped),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, 0, upkeep),
 		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, upkeep),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined, decodes),

@@ -96,7 +96,7 @@ func (e *Envelope) Record() (r record.Record, err error) {
 	if r.DeliverAtMs, err = e.deliverAt(); err != nil {
 		return r, err
 	}
-	if r.Value, err = textOrBase64("value", valueText(e.Value), e.ValueB64); err != nil {
+	if r.Value, err = TextOrBase64("value", valueText(e.Value), e.ValueB64); err != nil {
 		return r, err
 	}
 	if r.Null = e.Null; r.Null {
@@ -105,7 +105,7 @@ func (e *Envelope) Record() (r record.Record, err error) {
 	if r.HasKey = e.Key != nil || e.KeyB64 != nil; e.Key != nil {
 		r.Key = []byte(*e.Key)
 	}
-	if r.Key, err = textOrBase64("key", r.Key, e.KeyB64); err != nil {
+	if r.Key, err = TextOrBase64("key", r.Key, e.KeyB64); err != nil {
 		return r, err
 	}
 	if len(r.Key) > wire.KeyBytesMax {
@@ -142,8 +142,8 @@ func valueText(v json.RawMessage) []byte {
 	return jsonscan.AppendText(make([]byte, 0, len(v)), v[1:len(v)-1])
 }
 
-// textOrBase64 returns the bytes of a field that may be given in either form, or in both. Nil means not given.
-func textOrBase64(name string, text []byte, b64 *string) ([]byte, error) {
+// TextOrBase64 returns the bytes of a field that may be given in either form, or in both. Nil means not given.
+func TextOrBase64(name string, text []byte, b64 *string) ([]byte, error) {
 	if b64 == nil {
 		return text, nil
 	}

@@ -118,6 +118,7 @@ type produce struct {
 	Key         *string         `json:"key"`
 	KeyB64      *string         `json:"key_b64"`
 	Headers     ndjson.Headers  `json:"headers"`
+	Pairs       [][]string      `json:"header_pairs"`
 	TimeMs      *uint64         `json:"ts_ms"`
 	DeliverAtMs *uint64         `json:"deliver_at_ms"`
 	DelayMs     *int64          `json:"delay_ms"`
@@ -127,7 +128,7 @@ func (q *produce) read(op *broker.Op) (err error) {
 	op.Kind, op.Topic, op.Partition, op.Expected = broker.OpProduce, []byte(q.Topic), q.Partition, q.Expected
 	e := ndjson.Envelope{
 		Value: q.Value, ValueB64: q.ValueB64, Null: q.Null, Key: q.Key, KeyB64: q.KeyB64, Headers: q.Headers,
-		TimeMs: q.TimeMs, DeliverAtMs: q.DeliverAtMs, DelayMs: q.DelayMs,
+		Pairs: q.Pairs, TimeMs: q.TimeMs, DeliverAtMs: q.DeliverAtMs, DelayMs: q.DelayMs,
 	}
 	if string(q.Value) == "null" && !q.Null {
 		return problem.BadJSON.With(`"value":null is ambiguous: add "null":true, or send the text as "value":"null"`)
@@ -161,27 +162,36 @@ func stamp(m *record.Record, to broker.Appender) {
 
 type key struct {
 	Namespace string  `json:"namespace"`
-	Key       string  `json:"key"`
+	Key       *string `json:"key"`
+	KeyB64    *string `json:"key_b64"`
 	CAS       *uint64 `json:"cas"`
 }
 
 func (q *key) read(op *broker.Op, kind broker.OpKind) error {
+	var text []byte
+	if q.Key != nil {
+		text = []byte(*q.Key)
+	}
+	name, err := ndjson.TextOrBase64("key", text, q.KeyB64)
 	switch {
+	case err != nil:
+		return err
 	case !engine.ValidName(q.Namespace):
 		return wire.ErrBadNamespace
-	case q.Key == "" || len(q.Key) > engine.KVKeyBytesMax:
+	case len(name) == 0 || len(name) > engine.KVKeyBytesMax:
 		return wire.ErrBadKey.With("a key must be 1 to %d bytes long", engine.KVKeyBytesMax)
 	case q.CAS != nil:
 		op.Options.CAS, op.Options.HasCAS = *q.CAS, true
 	}
-	op.Key = broker.KeyOf(make([]byte, len(q.Namespace)+1+len(q.Key)), []byte(q.Namespace), []byte(q.Key))
+	op.Key = broker.KeyOf(make([]byte, len(q.Namespace)+1+len(name)), []byte(q.Namespace), name)
 	op.Kind, op.Namespace = kind, op.Key.Full[:len(q.Namespace)]
 	return nil
 }
 
 type put struct {
 	Namespace string          `json:"namespace"`
-	Key       string          `json:"key"`
+	Key       *string         `json:"key"`
+	KeyB64    *string         `json:"key_b64"`
 	CAS       *uint64         `json:"cas"`
 	Value     json.RawMessage `json:"value"`
 	ValueB64  *string         `json:"value_b64"`
@@ -189,7 +199,7 @@ type put struct {
 }
 
 func (q *put) read(op *broker.Op) error {
-	if err := (&key{q.Namespace, q.Key, q.CAS}).read(op, broker.OpPut); err != nil {
+	if err := (&key{q.Namespace, q.Key, q.KeyB64, q.CAS}).read(op, broker.OpPut); err != nil {
 		return err
 	}
 	m, err := (&ndjson.Envelope{Value: q.Value, ValueB64: q.ValueB64}).Record()
