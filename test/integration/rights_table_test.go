@@ -94,6 +94,13 @@ var httpRights = []expectation{
 	route("read", `POST /broker/commit {"topic":"{topic}","group":"{group}","partition":0,"offset":2}`),
 	route("read", `POST /broker/commit {"topic":"{topic}","group":"{group}","partition":0,"offset":2,`+
 		`"member":"{member}","generation":{generation}}`),
+	route("write", `POST /broker/atomic {"ops":[{"produce":{"topic":"{topic}","value":1}}]}`),
+	route("write", `POST /broker/atomic {"ops":[{"put":{"namespace":"{ns}","key":"{key}","value":1}}]}`),
+	route("write", `POST /broker/atomic {"ops":[{"delete":{"namespace":"{ns}","key":"{key}"}}]}`),
+	route("read", `POST /broker/atomic {"ops":[{"check":{"namespace":"{ns}","key":"absent","cas":0}}]}`),
+	route("read", `POST /broker/atomic {"ops":[{"commit":{"topic":"{topic}","group":"{group}","partition":0,`+
+		`"offset":2}}]}`),
+	route("read", `POST /broker/atomic {"ops":[{"ack":{"topic":"{topic}","group":"{group}","receipt":"{receipt}"}}]}`),
 	route("read", `POST /broker/groups/{group}/commit {"offsets":[{"topic":"{topic}","partition":0,"offset":2}]}`),
 	route("read", `POST /broker/groups/{group}/join {"member":"{member}","topics":["{topic}","{topic2}"],`+
 		`"session_ms":300000}`),

@@ -16,7 +16,7 @@ import (
 //
 //	no connection, 429, 507, 503 but leadership_lost    refused
 //	200, 201                                            ok
-//	412, 416; 404 and 409 of a key or writer            declined, with the state it was judged by
+//	412, 416; 404 and 409 of a condition                declined, with the state it was judged by
 //	404 on a follower                                   refused: it has not heard of the topic yet
 //	500, 504, 503 leadership_lost, a broken connection  unknown
 //	anything else                                       unknown, and a fault
@@ -92,6 +92,7 @@ func (c *caller) judge(address, target string, r *testkit.Response) outcome {
 	case r.Status == 200 || r.Status == 201:
 		return outcomeOK
 	case r.Status == 412 || r.Status == 416 || r.Status == 409 && r.ErrorCode() == "position_mismatch" ||
+		r.Status == 409 && strings.HasPrefix(target, "/broker/atomic") ||
 		strings.HasPrefix(target, "/kv/") && (r.Status == 404 || r.Status == 409):
 		return outcomeFailed
 	case r.Status == 503 && r.ErrorCode() != "leadership_lost", r.Status == 429, r.Status == 507:

@@ -152,5 +152,5 @@ func (r *trial) create() error {
 			return err
 		}
 	}
-	return nil
+	return r.inBank(r.bank.Open)
 }

@@ -9,12 +9,14 @@
 // partitions in both directions and in one; plan.go lists them. Clients append messages, with idempotency keys, with
 // expected_offset (compare and set) and without, read the leader and the followers, and commit a group's offsets,
 // through all nodes, following redirects by themselves. Others put, compare and set, delete and read keys, some of
-// which expire, and watchers follow the keys' changes from node to node.
+// which expire, and watchers follow the keys' changes from node to node. Tellers move amounts between keys with atomic
+// requests (internal/testkit/bank).
 //
 // After every other fault of a process or a disk, a minority is taken away, and the rest must accept writes.
 //
 // It fails if a history is not linearizable, and then leaves a picture of it; if an acknowledged message is not on
 // every node, at its offset, with its bytes; if one occurs twice; if a follower ever showed what is not in the log; if
+// an atomic request took effect in part, twice or out of order; if
 // a majority accepts no write; if damage is not mended; if a node exited on its own or would not stop; if ayder check
 // finds fault with a directory. The seed is printed first: the same seed makes the same plan of faults and the same
 // load, though their interleaving is up to the machine.

@@ -13,6 +13,7 @@ import (
 
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
+	"ayder/internal/testkit/bank"
 	"ayder/internal/testkit/throttle"
 )
 
@@ -42,6 +43,7 @@ type trial struct {
 	changes  []kvEvent
 
 	positions positions
+	bank      *bank.Bank
 
 	history history
 	places  map[uint64]place
@@ -49,7 +51,7 @@ type trial struct {
 
 // newTrial makes the places where nodes live, and the plan.
 func newTrial(o options, out io.Writer) (r *trial, err error) {
-	r = &trial{options: o, out: out, faults: &audit.Faults{}, made: make(map[faultKind]int)}
+	r = &trial{options: o, out: out, faults: &audit.Faults{}, made: make(map[faultKind]int), bank: bank.New("bank")}
 	wantedSlow := o.faults[faultSlow]
 	if r.network = (loopback{}); o.netns {
 		if r.network, err = newNamespaces(o.nodes); err != nil {
@@ -100,6 +102,9 @@ func (r *trial) record() ([]contents, error) {
 	if err := r.positions.collect(newCaller(r.network.dial, r.faults), r.world.addresses[0]); err != nil {
 		return nil, err
 	}
+	if err := r.auditBank(); err != nil {
+		return nil, err
+	}
 	return r.collect()
 }
 
@@ -142,6 +147,9 @@ func (r *trial) drive() error {
 	}
 	for i := range positionClients {
 		clients.Go(func() { r.positions.work(r.world, i, newCaller(r.network.dial, r.faults), end) })
+	}
+	for i := range tellers {
+		clients.Go(func() { r.transfer(i, end) })
 	}
 	r.watch()
 	for i := range r.clients {

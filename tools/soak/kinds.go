@@ -36,6 +36,7 @@ var kinds = []kind{
 	{"schedule", newScheduleClient, nil},
 	{"link", newLinkClient, nil},
 	{"writer", newWriterClient, nil},
+	{"atomic", newAtomicClient, nil},
 	{"expire", newExpirer, nil},
 	{"queue", newQueueClient, queueWork},
 	{"push", newPushClient, pushWork},
