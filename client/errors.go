@@ -42,6 +42,7 @@ type Error struct {
 	Code    string      `json:"error"` // empty if the response is not Ayder's, but a proxy's
 	Message string      `json:"message"`
 	Reason  string      `json:"reason"` // why the server is not ready
+	Index   *int        `json:"index"`  // of the operation that [Client.Atomic] was refused for, if it was one
 	Header  http.Header `json:"-"`
 	Body    []byte      `json:"-"` // the response, for the fields that only some codes have
 }

@@ -10,7 +10,7 @@ import (
 	"strconv"
 )
 
-// ProduceOption changes one call of Produce or ProduceBatch.
+// ProduceOption changes one call of Produce, ProduceBatch or Atomic.
 type ProduceOption struct{ name, value string }
 
 // ToPartition chooses the partition, whatever the key.
@@ -45,7 +45,7 @@ func (c *Client) Produce(ctx context.Context, topic string, m Message, options .
 }
 
 // ProduceBatch is like Produce for several messages in one request. Each goes to the partition of its key. The batch is
-// atomic only within a partition, so after an error the messages of some partitions may be stored.
+// stored whole or not at all, except in a rocket topic.
 func (c *Client) ProduceBatch(
 	ctx context.Context, topic string, messages []Message, options ...ProduceOption,
 ) ([]Position, error) {

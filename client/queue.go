@@ -26,7 +26,8 @@ type Queue struct {
 // Job is one delivery of a message to a worker.
 type Job struct {
 	Record
-	Attempt int // from 1
+	Attempt        int    // from 1
+	Group, Receipt string // for [AckOp]
 }
 
 // Work calls run for each job, which may happen more than once. It renews the lease while a job runs. If run returns
@@ -101,7 +102,7 @@ func (w *worker) handle(ctx context.Context, e *envelope) error {
 	go w.renew(leased, e.Receipt, lose)
 	err := ctx.Err()
 	if err == nil {
-		err = w.run(running, Job{e.record(w.Topic), e.Attempt})
+		err = w.run(running, Job{e.record(w.Topic), e.Attempt, w.Group, e.Receipt})
 	}
 	done()
 

@@ -40,7 +40,7 @@ type command struct {
 func commands() []command {
 	var all []command
 	for _, part := range [][]command{
-		searchCommands, streamCommands, ticketCommands, benchCommands,
+		searchCommands, streamCommands, ticketCommands, atomicCommands, benchCommands,
 		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
 		queueCommands, workCommands, pushCommands, backupCommands, eraseCommands, clusterCommands, scheduleCommands,
 		linkCommands,

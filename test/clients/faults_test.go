@@ -98,8 +98,12 @@ func (p *faultyProxy) spoil(r *http.Response) error {
 	if r.StatusCode != http.StatusOK {
 		return nil
 	}
-	named := func(fault string) bool { return strings.Contains(r.Request.URL.Path, "/"+fault) }
-	switch _, before := p.spoiled.LoadOrStore(r.Request.URL.Path, true); {
+	path := r.Request.URL.Path
+	if path == "/broker/atomic" { // whose names are in its body
+		path += "/" + r.Request.URL.Query().Get("idempotency_key")
+	}
+	named := func(fault string) bool { return strings.Contains(path, "/"+fault) }
+	switch _, before := p.spoiled.LoadOrStore(path, true); {
 	case before:
 	case named("lost"):
 		return io.ErrUnexpectedEOF

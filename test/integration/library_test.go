@@ -8,6 +8,7 @@ import (
 	"iter"
 	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -52,7 +53,8 @@ type losingProduces func() bool
 func (lose losingProduces) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.Close = true
 	resp, err := http.DefaultTransport.RoundTrip(r)
-	if err == nil && resp.StatusCode == 200 && strings.Contains(r.URL.Path, "/produce") && lose() {
+	if err == nil && resp.StatusCode == 200 && (strings.Contains(r.URL.Path, "/produce") || r.URL.Path == "/broker/atomic") &&
+		lose() {
 		resp.Body.Close()
 		return nil, io.EOF
 	}
@@ -295,6 +297,37 @@ func TestLibraryUpdatesAndWatchesKeys(t *testing.T) {
 	g.Start(follower)
 	want("delete"+key, "puta1")
 	if _, err := kv.Get(ctx, key); !errors.Is(err, ayder.ErrUnknownKey) {
+		t.Error(err)
+	}
+}
+
+func TestLibraryFinishesAJobAtomically(t *testing.T) {
+	t.Parallel()
+	var lose atomic.Bool
+	addr := servertest.Start(t, threeShards).Addr
+	ctx, c := library(t, losingProduces(func() bool { return lose.Swap(false) }), addr)
+	first, err := c.Atomic(ctx, []ayder.Op{
+		ayder.ProduceOp("jobs", ayder.Message{Value: []byte{0xff}, Headers: map[string]string{"h": "1"}}, ayder.ToPartition(2)),
+		ayder.PutOp("a", "\xff", nil, ayder.IfCAS(0), ayder.TTL(time.Hour)), ayder.CheckOp("b", "k", 0),
+	})
+	if want := []ayder.Result{{Position: ayder.Position{Partition: 2}}, {CAS: 1}, {}}; !slices.Equal(first.Results, want) {
+		t.Fatal(first, err)
+	}
+	working, stop := context.WithCancel(ctx)
+	testkit.Must(t, c.Work(working, ayder.Queue{Topic: "jobs", Group: "g"}, func(ctx context.Context, j ayder.Job) error {
+		defer stop()
+		ops := []ayder.Op{ayder.CommitOp("c", j.Record), ayder.AckOp(j), ayder.DeleteOp("a", "\xff", ayder.IfCAS(1))}
+		lose.Store(true)
+		if o, err := c.Atomic(ctx, ops); !o.Duplicate || o.BatchID <= first.BatchID || j.Headers["h"] != "1" {
+			t.Error(o, err, j)
+		}
+		_, err := c.Atomic(ctx, ops)
+		if e, ok := errors.AsType[*ayder.Error](err); !ok || !errors.Is(err, ayder.ErrStaleReceipt) || *e.Index != 1 {
+			t.Error(err)
+		}
+		return nil
+	}))
+	if _, err := c.KV("a").Get(ctx, "\xff"); !errors.Is(err, ayder.ErrUnknownKey) {
 		t.Error(err)
 	}
 }

@@ -151,6 +151,7 @@ class Client:
     follow = _iterating(AsyncClient.follow)
     get = _blocking(AsyncClient.get)
     put = _blocking(AsyncClient.put)
+    atomic = _blocking(AsyncClient.atomic)
     delete = _blocking(AsyncClient.delete)
     watch = _iterating(AsyncClient.watch)
     request = _blocking(AsyncClient.request)

@@ -20,6 +20,7 @@ from ._values import (
     Entry,
     Job,
     Message,
+    Outcome,
     Position,
     Record,
     bytes_field,
@@ -28,6 +29,7 @@ from ._values import (
     to_bytes,
     to_ms,
 )
+from .op import Op
 
 NO_EVENT = str(1 << 62)  # The leader answers an id that no change has with the current state.
 
@@ -87,7 +89,7 @@ class AsyncClient:
         partition: int | None = None,
         idempotency_key: str | None = None,
     ) -> list[Position]:
-        """Stores messages with one request, each in its key's partition. It is atomic within each partition."""
+        """Stores messages with one request, each in its key's partition. They are stored all or none."""
         lines = [envelope(message) for message in messages]
         if not lines:
             return []
@@ -182,6 +184,13 @@ class AsyncClient:
         """Deletes a key if it exists. `cas` is as in put."""
         call = Call("DELETE", path_of("kv", namespace, key), {"cas": cas}, idempotent=False, write=True)
         await self._transport.do(call)
+
+    async def atomic(self, ops: Sequence[Op], *, idempotency_key: str | None = None) -> Outcome:
+        """Performs the operations of `ayder.op` once, all or none. A refusal has the `index` of one in its details."""
+        query = {"idempotency_key": idempotency_key or uuid.uuid4().hex}
+        call = Call("POST", path_of("broker", "atomic"), query, json.dumps({"ops": list(ops)}).encode(), write=True)
+        done = await self._transport.do(call)
+        return Outcome(done["batch_id"], done["duplicate"], done.get("results", []))
 
     async def watch(self, namespace: str, *, prefix: bytes | str | None = None) -> AsyncGenerator[Change, None]:
         """Yields the keys that exist, between a "reset" and a "synced", and then every change."""

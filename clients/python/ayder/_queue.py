@@ -39,8 +39,9 @@ class Worker:
     async def _take_jobs(self) -> None:
         while not self.stopping:  # A handler may outlast the cancellation.
             for fields in await self._take():
-                job = Job(attempt=fields["attempt"], **record_fields(self.topic, fields))
-                await self._handle(job, fields["receipt"])
+                record = record_fields(self.topic, fields)
+                job = Job(attempt=fields["attempt"], group=self.group, receipt=fields["receipt"], **record)
+                await self._handle(job, job.receipt)
 
     async def _take(self) -> Any:
         """Does not hang up as soon as it is cancelled: a job in a lost response uses up its lease and an attempt."""

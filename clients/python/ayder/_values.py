@@ -49,6 +49,16 @@ class Job(Record):
     """A message that a worker has leased. Attempts count from 1."""
 
     attempt: int
+    group: str = ""
+    receipt: str = ""
+
+
+class Outcome(NamedTuple):
+    """What `atomic` has done. A duplicate has no results, and otherwise each has the server's fields."""
+
+    batch_id: int
+    duplicate: bool
+    results: list[dict[str, Any]]
 
 
 class Entry(NamedTuple):
@@ -77,18 +87,23 @@ def to_ms(seconds: float | None) -> int | None:
     return None if seconds is None else round(seconds * 1000) or int(seconds > 0)
 
 
-def envelope(message: Message) -> bytes:
-    def b64(data: bytes | str) -> str:
-        return b64encode(to_bytes(data)).decode()
+def to_base64(data: bytes | str) -> str:
+    return b64encode(to_bytes(data)).decode()
 
-    line: dict[str, object] = {"null": True} if message.value is None else {"value_b64": b64(message.value)}
+
+def envelope(message: Message) -> bytes:
+    return json.dumps(envelope_fields(message)).encode()
+
+
+def envelope_fields(message: Message) -> dict[str, object]:
+    line: dict[str, object] = {"null": True} if message.value is None else {"value_b64": to_base64(message.value)}
     if message.key is not None:
-        line["key_b64"] = b64(message.key)
+        line["key_b64"] = to_base64(message.key)
     if message.headers:
-        line["header_pairs"] = [(name, b64(value)) for name, value in message.headers.items()]
+        line["header_pairs"] = [(name, to_base64(value)) for name, value in message.headers.items()]
     if message.delay:
         line["delay_ms"] = to_ms(message.delay)
-    return json.dumps(line).encode()
+    return line
 
 
 def bytes_field(fields: dict[str, Any], name: str) -> bytes | None:

@@ -137,6 +137,32 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(next(changes), ayder.Change("delete", key.encode(), None, cas + 1))
         self.assertEqual(self.client.get("huge", "k"), (b"", HUGE))
 
+    def test_atomic(self) -> None:
+        message = ayder.Message(BINARY, key="k", headers={"h": "1"})
+        ops = [ayder.op.produce("whole", message, partition=1), ayder.op.put("whole", BINARY, "v", cas=0, ttl=900)]
+        self.assertEqual(self.client.atomic(ops).results, [{"partition": 1, "offset": 0}, {"cas": 1}])
+        with self.assertRaises(ayder.CasMismatchError) as refused:
+            self.client.atomic([ayder.op.check("whole", "absent", 0), *ops])
+        self.assertEqual(refused.exception.details["index"], 2)
+
+        async def finish_a_job() -> ayder.Outcome:
+            done: asyncio.Future[ayder.Outcome] = asyncio.Future()
+
+            async def handle(job: ayder.Job) -> None:
+                ops = [ayder.op.ack(job), ayder.op.commit("c", job), ayder.op.delete("whole", BINARY, cas=1)]
+                done.set_result(await client.atomic(ops, idempotency_key="lost-python"))
+
+            async with connect_async() as client:
+                worker = asyncio.create_task(client.work("whole", "g", handle))
+                await done
+                worker.cancel()
+                await asyncio.wait([worker])
+            return done.result()
+
+        self.assertEqual(asyncio.run(finish_a_job())[1:], (True, []))
+        self.assertIsNone(self.client.get("whole", BINARY))
+        self.assertEqual(self.client.request("GET", "/broker/queues/whole/g")["totals"]["acked"], 1)
+
     def test_streams_resume_after_a_torn_event(self) -> None:
         values = [letter * 600 for letter in "abc"]
         self.fill("torn", *values)

@@ -1,8 +1,9 @@
 import { AyderError, hasCode, ServerError } from "./errors.js";
 import { Member } from "./group.js";
+import type { Op } from "./op.js";
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
-import type { Abortable, Change, Data, Entry, Message, Position, StoredRecord } from "./values.js";
+import type { Abortable, Change, Data, Entry, Message, Outcome, Position, StoredRecord } from "./values.js";
 import * as wire from "./values.js";
 
 /** The leader answers an id that no change has with the current state. */
@@ -72,7 +73,7 @@ export class Client {
     return { partition: stored.partition, offset: BigInt(stored.first_offset) };
   }
 
-  /** Stores messages with one request, each in its key's partition. It is atomic within each partition. */
+  /** Stores messages with one request, each in its key's partition. They are stored all or none. */
   async produceBatch(topic: string, messages: readonly Message[], options: ProduceOptions = {}): Promise<Position[]> {
     const lines = messages.map(wire.envelope);
     if (lines.length === 0) return [];
@@ -164,6 +165,14 @@ export class Client {
   /** Deletes a key if it exists. */
   async delete(namespace: string, key: string, { cas, signal }: Omit<PutOptions, "ttlMs"> = {}): Promise<void> {
     await this.request("DELETE", pathOf(["kv", namespace, key], { cas }), undefined, { signal });
+  }
+
+  /** Performs the operations of `op` once, all or none. A refusal has the `index` of one in its details. */
+  async atomic(ops: readonly Op[], options: Omit<ProduceOptions, "partition"> = {}): Promise<Outcome> {
+    const path = pathOf(["broker", "atomic"], { idempotency_key: options.idempotencyKey || wire.randomID() });
+    const body = wire.toBody({ ops });
+    const { signal } = options;
+    return wire.toOutcome(await this.#transport.do({ method: "POST", path, body, write: true, signal }));
   }
 
   /** Yields the keys that exist, between a "reset" and a "synced", and then every change. */

@@ -59,7 +59,8 @@ export class Worker {
       const take = this.#outlast(takeGraceMs, (limit) => this.#post<Taken>("take", query, limit, pollMs));
       this.#takes.add(take);
       for (const wire of (await take.finally(() => this.#takes.delete(take))).messages) {
-        await this.#handle(Object.assign(toRecord(this.topic, wire), { attempt: wire.attempt }), wire.receipt);
+        const { attempt, receipt } = wire;
+        await this.#handle(Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt }), receipt);
       }
     }
   }

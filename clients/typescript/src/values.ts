@@ -37,6 +37,21 @@ export interface StoredRecord extends Position {
 /** A message that a worker has leased. Attempts count from 1. */
 export interface Job extends StoredRecord {
   attempt: number;
+  group: string;
+  receipt: string;
+}
+
+/** What `atomic` has done. A duplicate has no results, and otherwise there is one for each operation. */
+export interface Outcome {
+  batchId: bigint;
+  duplicate: boolean;
+  results: (Partial<Position> & { cas?: bigint; deleted?: boolean })[];
+}
+
+export interface WireOutcome {
+  batch_id: Int64;
+  duplicate: boolean;
+  results?: { partition?: number; offset?: Int64; cas?: Int64; deleted?: boolean }[];
 }
 
 /** A key's value, and the cas with which to change it. */
@@ -109,7 +124,7 @@ export function toBytes(data: string | ArrayBufferView): Uint8Array<ArrayBuffer>
   return new Uint8Array(data.buffer, data.byteOffset, data.byteLength).slice();
 }
 
-function toBase64(data: Data): string {
+export function toBase64(data: Data): string {
   const bytes = toBytes(data);
   const argumentsMax = 8192;
   let binary = "";
@@ -130,13 +145,26 @@ function bytesField(text?: string | null, base64?: string): Uint8Array | null {
   return text == null ? null : toBytes(text);
 }
 
-export function envelope({ value, key, headers, delayMs }: Message): string {
-  return JSON.stringify({
+export function envelope(message: Message): string {
+  return JSON.stringify(envelopeFields(message));
+}
+
+export function envelopeFields({ value, key, headers, delayMs }: Message): Record<string, unknown> {
+  return {
     ...(value === null ? { null: true } : { value_b64: toBase64(value) }),
     key_b64: key == null ? undefined : toBase64(key),
     header_pairs: headers && Object.entries(headers).map(([name, data]) => [name, toBase64(data)]),
     delay_ms: delayMs ? Math.ceil(delayMs) : undefined,
-  });
+  };
+}
+
+export function toOutcome(wire: WireOutcome): Outcome {
+  const results = (wire.results ?? []).map(({ offset, cas, ...rest }) => ({
+    ...rest,
+    ...(offset !== undefined && { offset: BigInt(offset) }),
+    ...(cas !== undefined && { cas: BigInt(cas) }),
+  }));
+  return { batchId: BigInt(wire.batch_id), duplicate: wire.duplicate, results };
 }
 
 export function toRecord(topic: string, wire: WireRecord): StoredRecord {

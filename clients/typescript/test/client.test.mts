@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { CasMismatchError, Client, type Handler, type Message, Reject, UncertainError } from "ayder";
+import { CasMismatchError, Client, type Handler, type Message, op, Reject, UncertainError } from "ayder";
 
 const { AYDER_SERVER = "", ABSENT = "" } = process.env;
 const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };
@@ -148,6 +148,25 @@ test("keys", async () => {
   for (const kind of ["reset", "put", "synced"]) assert.equal((await changes.next()).value?.kind, kind);
   await client.delete("keys", key, { cas });
   assert.deepEqual(await take(changes, 1), [{ kind: "delete", key, cas: cas + 1n }]);
+});
+
+test("atomic", async () => {
+  const ops = [
+    op.produce("whole", binary(256), { partition: 1, expectedOffset: 0n, headers: { h: "1" } }),
+    op.put("whole", "k", "v", { cas: 0n, ttlMs: 900_000 }),
+  ];
+  assert.deepEqual((await client.atomic(ops)).results, [{ partition: 1, offset: 0n }, { cas: 1n }]);
+  const refused = client.atomic([op.check("whole", "absent", 0n), ...ops.slice(1)]);
+  await assert.rejects(refused, (error) => error instanceof CasMismatchError && error.details.index === 1);
+  const stop = new AbortController();
+  let duplicate = false;
+  const handle: Handler = async (job) => {
+    const last = [op.ack(job), op.commit("c", job), op.delete("whole", "k", { cas: 1n })];
+    ({ duplicate } = await client.atomic(last, { idempotencyKey: "lost-typescript" }).finally(() => stop.abort()));
+  };
+  await client.work("whole", "g", handle, { signal: stop.signal });
+  assert.ok(duplicate);
+  assert.equal(await client.get("whole", "k"), undefined);
 });
 
 test("streams resume after a torn event", async () => {

@@ -1,0 +1,42 @@
+import { type Data, envelopeFields, type Job, type Message, type StoredRecord, toBase64 } from "./values.js";
+
+/** An operation of `atomic`. It is plain data, so an object with any of the server's fields works too. */
+export type Op = Record<string, Record<string, unknown>>;
+
+/** Stores a message. */
+export function produce(
+  topic: string,
+  value: Data | null,
+  options: Omit<Message, "value"> & { partition?: number; expectedOffset?: bigint } = {},
+): Op {
+  const { partition, expectedOffset } = options;
+  return { produce: { topic, partition, expected_offset: expectedOffset, ...envelopeFields({ ...options, value }) } };
+}
+
+/** Sets a key. With `cas`, the key must have that one, or for 0n must not exist. */
+export function put(namespace: string, key: string, value: Data, options: { cas?: bigint; ttlMs?: number } = {}): Op {
+  const { cas, ttlMs } = options;
+  return { put: { namespace, key, value_b64: toBase64(value), cas, ttl_ms: ttlMs && Math.ceil(ttlMs) } };
+}
+
+/** Deletes a key if it exists. */
+function remove(namespace: string, key: string, { cas }: { cas?: bigint } = {}): Op {
+  return { delete: { namespace, key, cas } };
+}
+
+export { remove as delete };
+
+/** Requires that a key has this cas, or for 0n that it does not exist. */
+export function check(namespace: string, key: string, cas: bigint): Op {
+  return { check: { namespace, key, cas } };
+}
+
+/** Moves a group's offset past a record. */
+export function commit(group: string, { topic, partition, offset }: StoredRecord): Op {
+  return { commit: { topic, group, partition, offset: offset + 1n } };
+}
+
+/** Finishes a job, unless it is no longer this worker's. So the other operations take effect once for each job. */
+export function ack({ topic, group, receipt }: Job): Op {
+  return { ack: { topic, group, receipt } };
+}
