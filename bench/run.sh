@@ -13,7 +13,7 @@
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector
 #             the same, and against the machine's limits: writes writes3 pages cold tls keyed keyed3 ("limits" is all
 #             of these), and beside Kafka: batches
-#             other tools: scale neighbours queues push links backlog appends readers streams clients library
+#             other tools: scale neighbours queues push links backlog appends readers streams clients library atomic
 #             only if named: clients3
 #   EXTRAS    if set, adds evio, mTLS, write concerns, more loops and disks
 #   ROUNDS    rounds (as planned in bench/suite/parts.go), and DUR the length of a measurement (1s; wrk takes whole seconds)
@@ -105,7 +105,7 @@ get_floor() {
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
 go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/nethttp ./bench/plot ./bench/suite \
 	./bench/scale ./bench/queues ./bench/links ./bench/streams
-case " ${PARTS:-clients} " in *" clients"* | *" pauses "* | *" library "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
+case " ${PARTS:-clients} " in *" clients"* | *" pauses "* | *" library "* | *" atomic "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
 case " ${PARTS:-pauses} " in *" pauses "*) get_libraries || echo "the Python and TypeScript clients are left out" >&2 ;; esac
 for peer in ${PEERS-release redis nats etcd kafka floor reference}; do
 	"get_$peer" || echo "$peer is not available and is left out" >&2

@@ -105,7 +105,7 @@ func (c *config) targetFlags(f *flag.FlagSet) {
 	f.StringVar(&c.topic, "topic", "bench", "topic, stream or subject; created if missing")
 	f.StringVar(&c.kafkaConfig, "kafka-config", "",
 		"`settings` of a Kafka topic that is created, separated by blanks; flush.messages=1 syncs every write")
-	f.StringVar(&c.workload, "workload", "produce", "produce, ndjson, consume or health")
+	f.StringVar(&c.workload, "workload", "produce", "produce, ndjson, consume, atomic or health")
 	f.StringVar(&c.query, "query", "", "added to the query of every call, such as timeout_ms=0")
 	f.StringVar(&c.expect, "expect", "",
 		"`text` that the last 512 bytes of every good answer contain (default by workload; none: the status is enough)")

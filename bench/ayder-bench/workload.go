@@ -22,12 +22,14 @@ func newHTTPDialect(c *config) (*httpDialect, error) {
 	case "consume":
 		d.messages = c.limit
 		d.requests, d.expect = consumeRequests(c), fmt.Appendf(nil, `"count":%d,`, c.limit)
+	case "atomic":
+		d.requests, d.expect = atomicRequests(c), []byte(`"durable":true`)
 	case "health":
 		d.requests, d.expect = [][]byte{newRequest(c, "GET", "/health", nil)}, []byte(`"ok":true`)
 	case "floor":
 		d.requests, d.expect = [][]byte{newRequest(c, "POST", "/", payload(c.size))}, []byte(`"durable":true`)
 	default:
-		return nil, fmt.Errorf("unknown workload %q: produce, ndjson, consume or health", c.workload)
+		return nil, fmt.Errorf("unknown workload %q: produce, ndjson, consume, atomic or health", c.workload)
 	}
 	if c.expect != "" {
 		d.expect = []byte(strings.TrimPrefix(c.expect, "none"))
@@ -59,6 +61,19 @@ func produceRequests(c *config, call string, body []byte) [][]byte {
 			query.Set("partition", strconv.Itoa(i))
 		}
 		list = append(list, newRequest(c, "POST", c.topicPath()+"/"+call+join(query, c.query), body))
+	}
+	return list
+}
+
+// atomicRequests each have messages for two neighbouring partitions, and a key in one of as many namespaces.
+func atomicRequests(c *config) (list [][]byte) {
+	n := max(c.partitions, 1)
+	for i := range keysCount {
+		body := fmt.Appendf(nil, `{"ops":[{"produce":{"topic":%[1]q,"partition":%[3]d,"value":%[2]q}},`+
+			`{"produce":{"topic":%[1]q,"partition":%[4]d,"value":%[2]q}},`+
+			`{"put":{"namespace":"state-%[3]d","key":"user-%[5]d","value":%[2]q}}]}`,
+			c.topic, payload(c.size), i%n, (i+1)%n, i)
+		list = append(list, newRequest(c, "POST", "/broker/atomic"+join(nil, c.query), body))
 	}
 	return list
 }

@@ -65,19 +65,22 @@ func httpLoads(addrs []string) []*load {
 
 // bench is a load of ayder-bench, which speaks both protocols.
 func bench(addrs []string, args ...string) func() (float64, error) {
-	args = append([]string{
-		"-json", "-", "-addr", strings.Join(addrs, ","), "-size", fmt.Sprint(recordBytes), "-d", duration.String(),
-		"-warmup", "200ms",
-	}, args...)
 	return func() (float64, error) {
-		out, err := exec.Command(*loader, args...).Output()
-		if e, ok := errors.AsType[*exec.ExitError](err); ok {
-			return 0, fmt.Errorf("%w: %s %s", err, e.Stderr, out)
-		}
-		var r result.Result
-		err = cmp.Or(err, json.Unmarshal(out, &r))
+		r, err := benchResult(addrs, args...)
 		return r.MessagesPerS, err
 	}
+}
+
+func benchResult(addrs []string, args ...string) (r result.Result, _ error) {
+	out, err := exec.Command(*loader, append([]string{
+		"-json", "-", "-addr", strings.Join(addrs, ","), "-size", fmt.Sprint(recordBytes), "-d", duration.String(),
+		"-warmup", "200ms",
+	}, args...)...).Output()
+	if e, ok := errors.AsType[*exec.ExitError](err); ok {
+		return r, fmt.Errorf("%w: %s %s", err, e.Stderr, out)
+	}
+	err = cmp.Or(err, json.Unmarshal(out, &r))
+	return r, err
 }
 
 // topic has one partition. In each round it is made, written, read twice and deleted.

@@ -30,18 +30,20 @@ import (
 const recordBytes = 100
 
 var (
-	ayder    = flag.String("ayder", "../../bin/ayder", "the server `program`")
-	loader   = flag.String("bench", "../../bin/ayder-bench", "the ayder-bench `program`")
-	file     = flag.String("json", "", "`file` for the figures")
-	jars     = flag.String("kafka", "../../bin/kafka/broker", "`directory` with Kafka's jars; empty: leave Kafka out")
-	dir      = flag.String("dir", "", "`directory` for the servers' data; empty: that for temporary files")
-	library  = flag.Bool("library", false, "measure package client instead, beside wrk and franz-go")
-	wrk      = flag.String("wrk", "wrk", "the wrk `program`; empty: leave it out")
-	nodes    = flag.Int("nodes", 1, "nodes of each server")
-	rounds   = flag.Int("rounds", 5, "rounds that count")
-	warmup   = flag.Int("warmup", 2, "rounds before them, for the JVM")
-	records  = flag.Int("records", 2_000_000, "records of a load in batches")
-	duration = flag.Duration("d", 2*time.Second, "how long a load of single records lasts")
+	ayder     = flag.String("ayder", "../../bin/ayder", "the server `program`")
+	loader    = flag.String("bench", "../../bin/ayder-bench", "the ayder-bench `program`")
+	file      = flag.String("json", "", "`file` for the figures")
+	jars      = flag.String("kafka", "../../bin/kafka/broker", "`directory` with Kafka's jars; empty: leave Kafka out")
+	dir       = flag.String("dir", "", "`directory` for the servers' data; empty: that for temporary files")
+	library   = flag.Bool("library", false, "measure package client instead, beside wrk and franz-go")
+	atomics   = flag.Bool("atomic", false, "measure atomic requests instead, beside Kafka's transactions")
+	jvmWarmup = flag.Duration("jvm-warmup", 40*time.Second, "how long Kafka runs transactions before the rounds")
+	wrk       = flag.String("wrk", "wrk", "the wrk `program`; empty: leave it out")
+	nodes     = flag.Int("nodes", 1, "nodes of each server")
+	rounds    = flag.Int("rounds", 5, "rounds that count")
+	warmup    = flag.Int("warmup", 2, "rounds before them, for the JVM")
+	records   = flag.Int("records", 2_000_000, "records of a load in batches")
+	duration  = flag.Duration("d", 2*time.Second, "how long a load of single records lasts")
 )
 
 // load is one row of the table. run returns messages per second, unless the name says otherwise.
@@ -70,6 +72,9 @@ func main() {
 }
 
 func measure(work string) (err error) {
+	if *atomics {
+		return measureAtomic(work)
+	}
 	http, ours, stop, err := startAyder(work)
 	defer stop()
 	if err != nil {

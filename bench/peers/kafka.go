@@ -9,7 +9,7 @@ import (
 	"ayder/internal/testkit/cluster"
 )
 
-// kafkaProperties says who the node is and where the others are. The rest lets a consumer group start at once on a
+// kafkaProperties says who the node is and where the others are. The rest lets groups and transactions start on a
 // single broker, and a topic with a size limit keep to it.
 const kafkaProperties = `process.roles=broker,controller
 node.id=%s
@@ -18,6 +18,8 @@ controller.listener.names=CONTROLLER
 controller.quorum.voters=%s
 log.dirs=%s
 offsets.topic.replication.factor=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
 group.initial.rebalance.delay.ms=0
 log.retention.check.interval.ms=5000
 `

@@ -50,6 +50,9 @@ func toolParts() (list []part) {
 		{"library", "The Go client", "kafka-clients -library", func(l *lab) []string {
 			return append(l.clientsArgs(), "-wrk", l.wrk, "-warmup", "1")
 		}},
+		{"atomic", "Atomic writes", "kafka-clients -atomic", func(l *lab) []string {
+			return append(l.clientsArgs(), "-warmup", "1")
+		}},
 		{"clients", "Kafka clients, one node", "kafka-clients -nodes 1", (*lab).clientsArgs},
 		{"clients3", "Kafka clients, three nodes", "kafka-clients -nodes 3", (*lab).clientsArgs},
 	} {

@@ -75,6 +75,7 @@ var alsoShown = []step{
 	{"pauses", 1},
 	{"restart", 3},
 	{"queues", 5},
+	{"atomic", 5},
 	{"appends", 3},
 	{"compaction", 1},
 	{"import", 1},
