@@ -12,7 +12,7 @@ import (
 	"ayder/netpoll"
 )
 
-// round writes the atomic requests that concern several loops as one frame (docs/decisions/0028-atomic-writes.md). It
+// round writes the atomic requests that concern several loops as one frame (docs/decisions/0029-atomic-writes.md). It
 // travels from loop to loop by posts, and belongs to the one that has it.
 //
 //	out    each loop submits its open batch, opens its part, and checks. It is held from then on: its writes stall

@@ -95,7 +95,7 @@ paths:
           schema: {type: string}
         - name: route
           in: query
-          description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. Only the lines of one partition are stored atomically. After a 5xx, send the same batch with the same `idempotency_key` to store the rest. Not with `partition` or `expected_offset`'
+          description: 'sends each of up to 100000 envelopes to the partition of its key; those without a key follow the first that has one. All are stored or none; with `timeout_ms`, `concern=async` or a rocket topic, only those of one partition. After a 5xx, send the same batch with the same `idempotency_key`. Not with `partition` or `expected_offset`'
           schema: {enum: [key]}
       requestBody: {description: 'unless `format` says otherwise, one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip` or `zstd`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
@@ -1334,6 +1334,33 @@ paths:
         '200': {description: Committed, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/atomic:
+    post:
+      operationId: atomic
+      summary: Produce, put, delete, check, commit and acknowledge in one commit, all or none
+      description: |
+        All conditions hold at one point of the log. If one fails, nothing is written, and the error is that of the operation's own
+        call, with its `index`. `produce`, `put` and `delete` need the write role, and the others the read role. A key, receipt or
+        writer may be named once, and a rocket topic not at all.
+      x-role: any
+      parameters:
+        - {name: idempotency_key, in: query, description: as in the body, schema: {type: string, minLength: 1, maxLength: 512}}
+      requestBody:
+        description: 'may be compressed, `Content-Encoding: gzip` or `zstd`'
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [ops]
+              properties:
+                idempotency_key: {type: string, minLength: 1, maxLength: 512, description: a repeat within the window does nothing}
+                ops: {type: array, minItems: 1, maxItems: 1000, items: {$ref: '#/components/schemas/Operation'}}
+      responses:
+        '200': {description: Committed, content: {application/json: {schema: {$ref: '#/components/schemas/AtomicOutcome'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/groups:
     get:
       operationId: listGroups
@@ -2114,9 +2141,9 @@ paths:
         key for the whole request, and rocket topics do not deduplicate. In those three cases, a batch's keyless events stay
         together.
 
-        With `partition` or `key`, a batch is atomic. Otherwise it may span partitions, and the response comes once all events are
-        stored and says where each went. If such a batch fails partway, the error says that some events may be stored. Send it
-        again to store the rest, without duplicates.
+        A batch is atomic. Without `partition` or `key` it may span partitions, and the response says where each event went. With
+        `timeout_ms`, `concern=async` or a rocket topic such a batch can fail partway, and the error says that some events may be
+        stored. Send it again to store the rest, without duplicates.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -3589,6 +3616,8 @@ components:
             - rate_limited # 429
             - bad_gzip # 400
             - needs_sealed # 400
+            - named_twice # 400
+            - too_many_operations # 400
             - needs_tls # 400
             - storage_failed # 500
             - storage_damaged # 500
@@ -3632,7 +3661,7 @@ components:
         error_code: {type: integer, format: int64, description: "below `/registry`: the number that Confluent's clients know"}
         earliest_offset: {type: integer, format: int64, description: with 410 and 416}
         attribute: {type: string, description: 'with `bad_cloudevent`: the invalid attribute'}
-        index: {type: integer, format: int64, description: "with `bad_cloudevent`: the event's position in the batch"}
+        index: {type: integer, format: int64, description: "with `bad_cloudevent`: the event's position in the batch. Of an atomic request: that of the operation"}
         earliest_cursor: {type: string, description: 'with `cursor_gone`, unless the cursor is from another topic'}
         next_offset: {type: integer, format: int64, description: 'with 410, 412 and 416'}
         position: {type: string, description: 'with 409 `position_mismatch`: where the writer is; empty if it is new'}
@@ -3645,6 +3674,99 @@ components:
         uncertain: {type: boolean, const: true, description: 'with any code: a part of the batch may have been stored'}
         rejoin: {type: boolean, const: true, description: 'with `unknown_member`: join again'}
         acked_nodes: {type: integer, format: int64, description: 'with 504 for `sync-all`: how many voters have the write'}
+    Operation:
+      type: object
+      description: has exactly one member
+      additionalProperties: false
+      properties:
+        produce:
+          type: object
+          additionalProperties: false
+          required: [topic]
+          properties:
+            topic: {$ref: '#/components/schemas/Name'}
+            partition: {type: integer, format: int64, minimum: 0, description: by default that of the key}
+            value: {description: 'a string is stored as its text, any other JSON as it is'}
+            value_b64: {type: string, contentEncoding: base64}
+            'null': {type: boolean, description: the message has no value}
+            key: {type: string}
+            key_b64: {type: string, contentEncoding: base64}
+            headers: {type: object, additionalProperties: {type: string}}
+            header_pairs: {type: array, items: {type: array, items: {type: string}}, description: names with values in base64}
+            ts_ms: {type: integer, format: int64, minimum: 0}
+            delay_ms: {type: integer, format: int64}
+            deliver_at_ms: {type: integer, format: int64, minimum: 0}
+            expected_offset: {type: integer, format: int64, minimum: 0, description: the offset that the message must get}
+            writer: {$ref: '#/components/schemas/Name', description: 'must be at `from`, and moves to `to`. Needs `partition`'}
+            from: {type: string, maxLength: 64}
+            to: {type: string, minLength: 1, maxLength: 64}
+        put:
+          type: object
+          additionalProperties: false
+          required: [namespace]
+          properties:
+            namespace: {$ref: '#/components/schemas/Name'}
+            key: {type: string}
+            key_b64: {type: string, contentEncoding: base64}
+            cas: {type: integer, format: int64, minimum: 0, description: 'the key must have it; 0: it must not exist'}
+            value: {description: 'a string is stored as its text, any other JSON as it is'}
+            value_b64: {type: string, contentEncoding: base64}
+            ttl_ms: {type: integer, format: int64, minimum: 0}
+        delete:
+          type: object
+          additionalProperties: false
+          required: [namespace]
+          properties:
+            namespace: {$ref: '#/components/schemas/Name'}
+            key: {type: string}
+            key_b64: {type: string, contentEncoding: base64}
+            cas: {type: integer, format: int64, minimum: 0, description: 'the key must have it; 0: it must not exist'}
+        check:
+          type: object
+          additionalProperties: false
+          required: [namespace, cas]
+          properties:
+            namespace: {$ref: '#/components/schemas/Name'}
+            key: {type: string}
+            key_b64: {type: string, contentEncoding: base64}
+            cas: {type: integer, format: int64, minimum: 0, description: 'the key must have it; 0: it must not exist'}
+        commit:
+          type: object
+          additionalProperties: false
+          required: [topic, group, partition, offset]
+          properties:
+            topic: {$ref: '#/components/schemas/Name'}
+            group: {$ref: '#/components/schemas/GroupName'}
+            partition: {type: integer, format: int64, minimum: 0}
+            offset: {type: integer, format: int64, minimum: 0}
+            member: {$ref: '#/components/schemas/Name', description: must own the partition in `generation`}
+            generation: {type: integer, format: int64, minimum: 0}
+        ack:
+          type: object
+          additionalProperties: false
+          required: [topic, group, receipt]
+          properties:
+            topic: {$ref: '#/components/schemas/Name'}
+            group: {$ref: '#/components/schemas/Name'}
+            receipt: {type: string}
+    AtomicOutcome:
+      type: object
+      required: [ok, durable, batch_id]
+      properties:
+        ok: {type: boolean, const: true}
+        durable: {type: boolean, const: true}
+        batch_id: {type: integer, format: int64, description: 'of a duplicate, that of the first attempt; 0 if there was nothing to write'}
+        duplicate: {type: boolean, description: with an idempotency key}
+        results:
+          type: array
+          description: one for each operation, unless the request is a duplicate
+          items:
+            type: object
+            properties:
+              partition: {type: integer, format: int64, description: of a produce}
+              offset: {type: integer, format: int64, description: of a produce}
+              cas: {type: integer, format: int64, description: 'of a put, and of a delete that has deleted'}
+              deleted: {type: boolean, description: of a delete}
     Member:
       type: object
       additionalProperties: false

@@ -71,6 +71,7 @@ func table() []section {
 			guide("concepts", "Concepts"),
 			guide("api", "API, with curl"),
 			guide("clients", "Client libraries"),
+			guide("atomic", "Atomic writes"),
 			guide("writers", "Writing exactly once"),
 			guide("queries", "Queries and pipelines"),
 			guide("conditions", "Matching text and numbers"),
