@@ -151,7 +151,8 @@ func TestTermEndsBetweenTheStepsOfARound(t *testing.T) {
 					f.mustHaveValue(namespace, want)
 				}
 				// No loop is left held, without a term, or with offsets of the lost round.
-				m := f.expect(200, "POST", "/broker/atomic", opsOf(produceOp(1, ""), produceOp(2, ""), produceOp(0, "")))
+				body := opsOf(produceOp(1, ""), produceOp(2, ""), produceOp(0, ""))
+				m := f.expect(200, "POST", "/broker/atomic", body)
 				mustBeJSON(t, m["results"], fmt.Sprintf(`[{"partition":1,"offset":%d},{"partition":2,"offset":%[1]d},`+
 					`{"partition":0,"offset":%d}]`, len(want)/3, len(want)/3+1))
 				f.replayed(nil)

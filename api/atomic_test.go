@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -47,7 +48,7 @@ var ns0, ns1, ns2 = namespaceOn(0), namespaceOn(1), namespaceOn(2)
 func withAnyLoops(t *testing.T, test func(*testing.T, *fixture), change ...func(*settings)) {
 	for _, loops := range []int{1, 4} {
 		subtest(t, fmt.Sprint(loops, " loops"), func(t *testing.T) {
-			f := newFixture(t, "auto", append(change[:len(change):len(change)], func(o *settings) { o.Loops = loops })...)
+			f := newFixture(t, "auto", append(slices.Clip(change), func(o *settings) { o.Loops = loops })...)
 			f.create(3)
 			test(t, f)
 		})
@@ -135,14 +136,14 @@ func TestAtomicRefusalsWriteNothing(t *testing.T) {
 		commit := func(more string) string { return `{"commit":{"topic":"t","group":"g","partition":1,` + more + `}}` }
 		before := f.frameCount()
 		for op, want := range map[string]string{
-			putOp(ns1, "v", `,"cas":3`):                               "409 cas_mismatch",
-			`{"check":{"namespace":"n","key":"k2","cas":1}}`:          "409 cas_mismatch",
-			`{"delete":{"namespace":"n","key":"k2","cas":1}}`:         "409 cas_mismatch",
-			produceOp(1, `,"expected_offset":1`):                      "412 unexpected_offset",
-			produceOp(2, `,"expected_offset":0`):                      "412 unexpected_offset",
-			produceOp(1, `,"writer":"w","from":"1","to":"2"`):         "409 position_mismatch",
-			produceOp(3, ""):                                          "404 unknown_partition",
-			ackOp(stale):                                              "409 stale_receipt",
+			putOp(ns1, "v", `,"cas":3`):                       "409 cas_mismatch",
+			`{"check":{"namespace":"n","key":"k2","cas":1}}`:  "409 cas_mismatch",
+			`{"delete":{"namespace":"n","key":"k2","cas":1}}`: "409 cas_mismatch",
+			produceOp(1, `,"expected_offset":1`):              "412 unexpected_offset",
+			produceOp(2, `,"expected_offset":0`):              "412 unexpected_offset",
+			produceOp(1, `,"writer":"w","from":"1","to":"2"`): "409 position_mismatch",
+			produceOp(3, ""): "404 unknown_partition",
+			ackOp(stale):     "409 stale_receipt",
 			strings.Replace(ackOp(stale), `"q"`, `"none"`, 1):         "404 unknown_queue",
 			strings.Replace(ackOp(stale), `"t"`, `"none"`, 1):         "404 unknown_topic",
 			commit(`"offset":1`):                                      "416 offset_out_of_range",
@@ -167,11 +168,11 @@ func TestAtomicRefusalsWriteNothing(t *testing.T) {
 			`{}`:                                                        "400 bad_json",
 			`null`:                                                      "400 bad_json",
 			commit(`"offset":0,"member":"m"`):                           "400 bad_json",
-			produceOp(1, `,"writer":"w","from":"same","to":"same","key":""`): "400 bad_json",
+			produceOp(1, `,"writer":"w","from":"1","to":"1"`):           "400 bad_json",
 		} {
 			// The last fails too, on the loop that is asked first.
-			status, m := f.call("POST", "/broker/atomic", opsOf(ackOp(receipt), putOp(ns0, "v", ""), produceOp(2, ""), op,
-				`{"check":{"namespace":"`+ns0+`","key":"last","cas":5}}`))
+			status, m := f.call("POST", "/broker/atomic", opsOf(ackOp(receipt), putOp(ns0, "v", ""), produceOp(2, ""),
+				op, `{"check":{"namespace":"`+ns0+`","key":"last","cas":5}}`))
 			if got := fmt.Sprint(status, " ", m["error"]); got != want || m["index"] != 3.0 {
 				t.Errorf("%.100s: %d %v, want %s at 3", op, status, m, want)
 			}
@@ -195,7 +196,8 @@ func TestAtomicRefusalsWriteNothing(t *testing.T) {
 func TestAtomicBeyondOneFrame(t *testing.T) {
 	withAnyLoops(t, func(t *testing.T, f *fixture) {
 		f.broker.Options().FrameBytesMax = 128 << 10
-		m := f.expect(413, "POST", "/broker/atomic", opsOf(putOp(ns0, strings.Repeat("v", 100<<10), ""), putOp(ns1, "", "")))
+		body := opsOf(putOp(ns0, strings.Repeat("v", 100<<10), ""), putOp(ns1, "", ""))
+		m := f.expect(413, "POST", "/broker/atomic", body)
 		if !strings.Contains(m["message"].(string), "frame") {
 			t.Error(m)
 		}
@@ -230,9 +232,11 @@ func TestAtomicIdempotencyKey(t *testing.T) {
 		if firsts != 1 {
 			t.Error(answers)
 		}
-		f.expect(409, "POST", "/broker/atomic", withKey("k", body), "Authorization", "Bearer tenant") // its keys are its own
+		// A tenant has keys of its own, and a refused request uses none up.
+		f.expect(409, "POST", "/broker/atomic", withKey("k", body), "Authorization", "Bearer tenant")
 		f.expect(409, "POST", "/broker/atomic", withKey("refused", body))
-		if m := f.expect(200, "POST", "/broker/atomic", withKey("refused", opsOf(putOp(ns1, "w", "")))); m["duplicate"] != false {
+		m := f.expect(200, "POST", "/broker/atomic", withKey("refused", opsOf(putOp(ns1, "w", ""))))
+		if m["duplicate"] != false {
 			t.Error(m)
 		}
 		f.expect(400, "POST", "/broker/atomic?idempotency_key=other", withKey("k", body))

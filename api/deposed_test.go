@@ -21,7 +21,8 @@ var repeats = map[string][][2]string{
 	"POST /produce-ndjson": {{"?idempotency_key=b", "1\n2"}},
 	"POST /commit":         {{"", `{"topic":"t","group":"g","partition":0,"offset":1}`}},
 	"POST /atomic": {
-		{"", opsOf(putOp("a", "v", `,"cas":0`))}, {"?idempotency_key=c", opsOf(produceOp(0, ""))},
+		{"", opsOf(putOp("a", "v", `,"cas":0`))},
+		{"?idempotency_key=c", opsOf(produceOp(0, ""))},
 		{"", opsOf(`{"check":{"namespace":"a","key":"none","cas":0}}`)},
 	},
 	"POST /{topic}":     {{"", anEvent}, {"", "[" + anEvent + "]"}},

@@ -158,7 +158,8 @@ func TestRoutedLinesInACompactedTopic(t *testing.T) {
 func TestRoutedLinesPartlyStored(t *testing.T) {
 	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 	for commits := range 3 {
-		path, lines := fmt.Sprint(routedPath, "&timeout_ms=600000&idempotency_key=", commits), keyedLines(manyKeys, commits)
+		path := fmt.Sprint(routedPath, "&timeout_ms=600000&idempotency_key=", commits)
+		lines := keyedLines(manyKeys, commits)
 		f.manual()
 		answered := make(chan string)
 		go func() { answered <- fmt.Sprint(f.call("POST", path, lines)) }()

@@ -49,8 +49,8 @@ type Atomics struct {
 // Atomics returns the loop's part in atomic requests.
 func (l *Loop) Atomics() *Atomics { return &l.atomics }
 
-// Route checks the rights of r, finds what a names, and routes r. If it reports that a needs a round, Enter must follow,
-// and otherwise Write.
+// Route checks the rights of r, finds what a names, and routes r. If it reports that a needs a round, Enter must
+// follow, and otherwise Write.
 func (as *Atomics) Route(r *Request, a *Atomic) (needsRound bool, _ error) {
 	l := as.loop
 	if err := a.resolve(l, r); err != nil {

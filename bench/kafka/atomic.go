@@ -14,28 +14,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
 const (
 	atomicClients    = 64
 	atomicPartitions = 4
-	producerRate     = "10000" // beside
-	atomicRate       = "1000"
+	pacedRate        = "10000" // of the producers whose p99 is measured
+	atomicRate       = "1000"  // beside them
 )
 
 // measureAtomic compares atomic requests with single produces, and with Kafka's transactions.
 func measureAtomic(work string) error {
 	var loads []*load
-	for _, loops := range []string{"1", "4"} {
+	for _, size := range [][2]string{{"1", "1"}, {"4", "1"}, {"4", "4"}} {
 		s, err := proc.Start(proc.Options{
-			Bin: *ayder, Dir: filepath.Join(work, "ayder"+loops), Args: []string{"--loops", loops, "--shards", loops},
+			Bin: *ayder, Dir: filepath.Join(work, "ayder"+size[0]+size[1]),
+			Args: []string{"--loops", size[0], "--shards", size[1], "--segment-bytes", "256MiB"},
 		})
 		if err != nil {
 			return err
 		}
 		defer s.Kill()
-		loads = append(loads, atomicLoads("ayder, loops "+loops, []string{s.Addr})...)
+		// The first write has the next segment made. Then few measurements meet the making of one.
+		if err := testkit.Succeeded(testkit.Ask(s.Addr, "PUT", "/kv/first/write", nil)); err != nil {
+			return err
+		}
+		loads = append(loads, atomicLoads("ayder, loops "+size[0]+", shards "+size[1], []string{s.Addr})...)
 	}
 	if *jars != "" {
 		addrs, stop, err := startKafka(work)
@@ -57,19 +63,18 @@ func measureAtomic(work string) error {
 
 func atomicLoads(server string, addrs []string) []*load {
 	clients := []string{"-c", strconv.Itoa(atomicClients)}
-	requests := append([]string{"-workload", "atomic", "-topic", "atomic", "-partitions", strconv.Itoa(atomicPartitions)},
-		clients...)
+	spread := append([]string{"-partitions", strconv.Itoa(atomicPartitions)}, clients...)
+	requests := append([]string{"-workload", "atomic", "-topic", "atomic"}, spread...)
 	p99 := func() (float64, error) {
-		r, err := benchResult(addrs, append([]string{
-			"-topic", "paced", "-partitions", strconv.Itoa(atomicPartitions), "-rate", producerRate,
-		}, clients...)...)
+		r, err := benchResult(addrs, append([]string{"-topic", "paced", "-rate", pacedRate}, spread...)...)
 		return r.Latency.P99, err
 	}
 	beside := func() (float64, error) {
 		ended := make(chan error)
 		go func() {
 			longer := *duration + 300*time.Millisecond
-			_, err := benchResult(addrs, slices.Concat(requests, []string{"-rate", atomicRate, "-d", longer.String()})...)
+			pace := []string{"-rate", atomicRate, "-d", longer.String()}
+			_, err := benchResult(addrs, slices.Concat(requests, pace)...)
 			ended <- err
 		}()
 		us, err := p99()
@@ -149,10 +154,10 @@ func (t *transactions) runFor(d time.Duration) (perSecond float64, _ error) {
 				if errs[i] = c.BeginTransaction(); errs[i] != nil {
 					return
 				}
-				p := n % atomicPartitions
+				p, key := n%atomicPartitions, fmt.Append(nil, "user-", n%251)
 				err := c.ProduceSync(ctx, &kgo.Record{Topic: t.topic, Partition: p, Value: value},
 					&kgo.Record{Topic: t.topic, Partition: (p + 1) % atomicPartitions, Value: value},
-					&kgo.Record{Topic: t.topic + "-state", Partition: p, Key: fmt.Append(nil, "user-", n%251), Value: value},
+					&kgo.Record{Topic: t.topic + "-state", Partition: p, Key: key, Value: value},
 				).FirstErr()
 				errs[i] = errors.Join(err, c.EndTransaction(ctx, kgo.TransactionEndTry(err == nil)))
 				done.Add(1)

@@ -123,7 +123,9 @@ func takeTurns(work, heading string, loads []*load) error {
 		fmt.Printf("| %s | %s | %.0f | %.0f | %.0f |\n",
 			l.server, l.name, l.rates[len(l.rates)/2], l.rates[0], l.rates[len(l.rates)-1])
 	}
-	fmt.Printf("\nfranz-go's batches to ayder had %d records on average.\n", batchRecords)
+	if batchRecords > 0 {
+		fmt.Printf("\nfranz-go's batches to ayder had %d records on average.\n", batchRecords)
+	}
 	return facts.Save(*file)
 }
 

@@ -179,7 +179,8 @@ func TestRepairGivesUpARequestWhole(t *testing.T) {
 		c := s.Connect(t)
 		testkit.Must(t, c.CreateTopic("t", 3))
 		for i := range 3 {
-			c.MustDo(t, "POST", "/broker/atomic", fmt.Sprintf(`{"ops":[{"produce":{"topic":"t","partition":%d,"value":1}},`+
+			c.MustDo(t, "POST", "/broker/atomic", fmt.Sprintf(`{"ops":[`+
+				`{"produce":{"topic":"t","partition":%d,"value":1}},`+
 				`{"put":{"namespace":"a","key":"%[1]d","value":"request %[1]d"}},`+
 				`{"put":{"namespace":"b","key":"%[1]d","value":1}},{"put":{"namespace":"c","key":"%[1]d","value":1}}]}`, i))
 		}

@@ -53,8 +53,8 @@ type losingProduces func() bool
 func (lose losingProduces) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.Close = true
 	resp, err := http.DefaultTransport.RoundTrip(r)
-	if err == nil && resp.StatusCode == 200 && (strings.Contains(r.URL.Path, "/produce") || r.URL.Path == "/broker/atomic") &&
-		lose() {
+	produces := strings.Contains(r.URL.Path, "/produce") || r.URL.Path == "/broker/atomic"
+	if err == nil && resp.StatusCode == 200 && produces && lose() {
 		resp.Body.Close()
 		return nil, io.EOF
 	}
@@ -306,15 +306,18 @@ func TestLibraryFinishesAJobAtomically(t *testing.T) {
 	var lose atomic.Bool
 	addr := servertest.Start(t, threeShards).Addr
 	ctx, c := library(t, losingProduces(func() bool { return lose.Swap(false) }), addr)
+	m := ayder.Message{Value: []byte{0xff}, Headers: map[string]string{"h": "1"}}
 	first, err := c.Atomic(ctx, []ayder.Op{
-		ayder.ProduceOp("jobs", ayder.Message{Value: []byte{0xff}, Headers: map[string]string{"h": "1"}}, ayder.ToPartition(2)),
+		ayder.ProduceOp("jobs", m, ayder.ToPartition(2)),
 		ayder.PutOp("a", "\xff", nil, ayder.IfCAS(0), ayder.TTL(time.Hour)), ayder.CheckOp("b", "k", 0),
 	})
-	if want := []ayder.Result{{Position: ayder.Position{Partition: 2}}, {CAS: 1}, {}}; !slices.Equal(first.Results, want) {
+	want := []ayder.Result{{Position: ayder.Position{Partition: 2}}, {CAS: 1}, {}}
+	if !slices.Equal(first.Results, want) {
 		t.Fatal(first, err)
 	}
 	working, stop := context.WithCancel(ctx)
-	testkit.Must(t, c.Work(working, ayder.Queue{Topic: "jobs", Group: "g"}, func(ctx context.Context, j ayder.Job) error {
+	q := ayder.Queue{Topic: "jobs", Group: "g"}
+	testkit.Must(t, c.Work(working, q, func(ctx context.Context, j ayder.Job) error {
 		defer stop()
 		ops := []ayder.Op{ayder.CommitOp("c", j.Record), ayder.AckOp(j), ayder.DeleteOp("a", "\xff", ayder.IfCAS(1))}
 		lose.Store(true)

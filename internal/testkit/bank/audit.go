@@ -46,7 +46,7 @@ func (b *Bank) Read(ask Ask) (k *Books, err error) {
 	}
 	for p := range uint64(partitions) {
 		for page := (testkit.Page{Truncated: true}); page.Truncated; {
-			target := fmt.Sprintf("/broker/consume/%s-ledger/audit/%d?consistency=leader&encoding=b64&limit=1000&offset=%d",
+			target := fmt.Sprintf("/broker/consume/%s-ledger/audit/%d?consistency=leader&encoding=b64&offset=%d",
 				b.name, p, page.Next)
 			page = testkit.Page{}
 			if err := get(ask, target, &page); err != nil {
@@ -139,7 +139,8 @@ func checkOrder(f *audit.Faults, acked []attempt) {
 			latestBefore, highestBefore = latest, highest
 		}
 		if a.ret < latestBefore.call {
-			f.Addf("attempt %d was sent after %d was answered, and is in an earlier frame", latestBefore.Attempt, a.Attempt)
+			f.Addf("attempt %d was sent after %d was answered, and is in an earlier frame",
+				latestBefore.Attempt, a.Attempt)
 		}
 		if a.call > latest.call {
 			latest = a
