@@ -134,16 +134,16 @@ func TestAtomicRefusalsWriteNothing(t *testing.T) {
 		f.expect(201, "POST", "/broker/topics", `{"name":"c","compact":true}`)
 		f.expect(200, "POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
 		commit := func(more string) string { return `{"commit":{"topic":"t","group":"g","partition":1,` + more + `}}` }
-		before := f.frameCount()
+		before, large := f.frameCount(), strings.Repeat("v", engine.KVValueBytesMax+1)
 		for op, want := range map[string]string{
-			putOp(ns1, "v", `,"cas":3`):                       "409 cas_mismatch",
-			`{"check":{"namespace":"n","key":"k2","cas":1}}`:  "409 cas_mismatch",
-			`{"delete":{"namespace":"n","key":"k2","cas":1}}`: "409 cas_mismatch",
-			produceOp(1, `,"expected_offset":1`):              "412 unexpected_offset",
-			produceOp(2, `,"expected_offset":0`):              "412 unexpected_offset",
-			produceOp(1, `,"writer":"w","from":"1","to":"2"`): "409 position_mismatch",
-			produceOp(3, ""): "404 unknown_partition",
-			ackOp(stale):     "409 stale_receipt",
+			putOp(ns1, "v", `,"cas":3`):                               "409 cas_mismatch",
+			`{"check":{"namespace":"n","key":"k2","cas":1}}`:          "409 cas_mismatch",
+			`{"delete":{"namespace":"n","key":"k2","cas":1}}`:         "409 cas_mismatch",
+			produceOp(1, `,"expected_offset":1`):                      "412 unexpected_offset",
+			produceOp(2, `,"expected_offset":0`):                      "412 unexpected_offset",
+			produceOp(1, `,"writer":"w","from":"1","to":"2"`):         "409 position_mismatch",
+			produceOp(3, ""):                                          "404 unknown_partition",
+			ackOp(stale):                                              "409 stale_receipt",
 			strings.Replace(ackOp(stale), `"q"`, `"none"`, 1):         "404 unknown_queue",
 			strings.Replace(ackOp(stale), `"t"`, `"none"`, 1):         "404 unknown_topic",
 			commit(`"offset":1`):                                      "416 offset_out_of_range",
@@ -153,8 +153,8 @@ func TestAtomicRefusalsWriteNothing(t *testing.T) {
 			`{"produce":{"topic":"c","value":1}}`:                     "400 key_required",
 			`{"produce":{"topic":"new","value":1,"partition":99}}`:    "404 unknown_partition",
 			`{"check":{"namespace":"` + ns0 + `","key":"k","cas":0}}`: "400 named_twice",
-			ackOp(receipt): "400 named_twice",
-			putOp("n", strings.Repeat("v", engine.KVValueBytesMax+1), ""): "413 body_too_large",
+			ackOp(receipt):                                              "400 named_twice",
+			putOp("n", large, ""):                                       "413 body_too_large",
 			putOp("a/b", "v", ""):                                       "400 bad_namespace",
 			putOp("n", "v", `,"ttl":1`):                                 "400 unknown_field",
 			ackOp("?"):                                                  "400 bad_receipt",

@@ -23,7 +23,10 @@ const (
 	accounts   = 6
 	partitions = 3 // of the ledger
 	opening    = 1000
-	tries      = 4 // of a transfer that meets a conflict, and of a request with a key whose outcome is unknown
+	tries      = 4 // of a transfer that meets a conflict
+
+	repeatFor   = 5 * time.Second // a request with a key whose outcome is unknown
+	repeatPause = 20 * time.Millisecond
 )
 
 // Ask sends one request, once, to any node. After an error its outcome is unknown.
@@ -187,13 +190,14 @@ func (b *Bank) transfer(ask Ask, e entry, receipt string) (again bool) {
 	body := fmt.Sprintf(`{"ops":[{"ack":{"topic":"%s-jobs","group":"tellers","receipt":%q}},%s,%s,`+
 		`{"produce":{"topic":"%[1]s-ledger","value":%[5]s}}]}`,
 		b.name, receipt, b.put(e.From, from), b.put(e.To, to), message)
-	target, repeats := "/broker/atomic", 1
-	if e.Attempt%2 == 0 {
-		target, repeats = fmt.Sprint(target, "?idempotency_key=", b.name, e.Attempt), tries
+	target, keyed := "/broker/atomic", e.Attempt%2 == 0
+	if keyed {
+		target = fmt.Sprint(target, "?idempotency_key=", b.name, ".", e.Attempt)
 	}
 	a := attempt{entry: e, call: b.now(), outcome: undone}
 	code := b.send(ask, target, body, &a)
-	for ; a.outcome == unknown && repeats > 1; repeats-- {
+	for keyed && a.outcome == unknown && b.now()-a.call < repeatFor {
+		time.Sleep(repeatPause)
 		code = b.send(ask, target, body, &a)
 	}
 	a.ret = b.now()
