@@ -135,46 +135,46 @@ func TestAtomicRefusalsWriteNothing(t *testing.T) {
 		f.expect(200, "POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
 		commit := func(more string) string { return `{"commit":{"topic":"t","group":"g","partition":1,` + more + `}}` }
 		before, large := f.frameCount(), strings.Repeat("v", engine.KVValueBytesMax+1)
-		for op, want := range map[string]string{
-			putOp(ns1, "v", `,"cas":3`):                               "409 cas_mismatch",
-			`{"check":{"namespace":"n","key":"k2","cas":1}}`:          "409 cas_mismatch",
-			`{"delete":{"namespace":"n","key":"k2","cas":1}}`:         "409 cas_mismatch",
-			produceOp(1, `,"expected_offset":1`):                      "412 unexpected_offset",
-			produceOp(2, `,"expected_offset":0`):                      "412 unexpected_offset",
-			produceOp(1, `,"writer":"w","from":"1","to":"2"`):         "409 position_mismatch",
-			produceOp(3, ""):                                          "404 unknown_partition",
-			ackOp(stale):                                              "409 stale_receipt",
-			strings.Replace(ackOp(stale), `"q"`, `"none"`, 1):         "404 unknown_queue",
-			strings.Replace(ackOp(stale), `"t"`, `"none"`, 1):         "404 unknown_topic",
-			commit(`"offset":1`):                                      "416 offset_out_of_range",
-			commit(`"offset":0,"member":"m","generation":99`):         "409 fenced",
-			commit(`"offset":0,"member":"x","generation":1`):          "409 unknown_member",
-			`{"produce":{"topic":"r","value":1}}`:                     "400 needs_sealed",
-			`{"produce":{"topic":"c","value":1}}`:                     "400 key_required",
-			`{"produce":{"topic":"new","value":1,"partition":99}}`:    "404 unknown_partition",
-			`{"check":{"namespace":"` + ns0 + `","key":"k","cas":0}}`: "400 named_twice",
-			ackOp(receipt):                                              "400 named_twice",
-			putOp("n", large, ""):                                       "413 body_too_large",
-			putOp("a/b", "v", ""):                                       "400 bad_namespace",
-			putOp("n", "v", `,"ttl":1`):                                 "400 unknown_field",
-			ackOp("?"):                                                  "400 bad_receipt",
-			`{"produce":{"value":1}}`:                                   "400 missing_topic",
-			`{"delete":{"namespace":"n","key":""}}`:                     "400 bad_key",
-			`{"check":{"namespace":"n","key":"k2"}}`:                    "400 bad_json",
-			`{"put":{"namespace":"n","key":"k2"}}`:                      "400 bad_json",
-			`{"produce":{"topic":"t","value":null}}`:                    "400 bad_json",
-			`{"produce":{"topic":"t","value":1,"writer":"w","to":"1"}}`: "400 bad_json",
-			`{"ack":{},"check":{}}`:                                     "400 bad_json",
-			`{}`:                                                        "400 bad_json",
-			`null`:                                                      "400 bad_json",
-			commit(`"offset":0,"member":"m"`):                           "400 bad_json",
-			produceOp(1, `,"writer":"w","from":"1","to":"1"`):           "400 bad_json",
+		for _, tt := range []struct{ want, op string }{
+			{"409 cas_mismatch", putOp(ns1, "v", `,"cas":3`)},
+			{"409 cas_mismatch", `{"check":{"namespace":"n","key":"k2","cas":1}}`},
+			{"409 cas_mismatch", `{"delete":{"namespace":"n","key":"k2","cas":1}}`},
+			{"412 unexpected_offset", produceOp(1, `,"expected_offset":1`)},
+			{"412 unexpected_offset", produceOp(2, `,"expected_offset":0`)},
+			{"409 position_mismatch", produceOp(1, `,"writer":"w","from":"1","to":"2"`)},
+			{"404 unknown_partition", produceOp(3, "")},
+			{"409 stale_receipt", ackOp(stale)},
+			{"404 unknown_queue", strings.Replace(ackOp(stale), `"q"`, `"none"`, 1)},
+			{"404 unknown_topic", strings.Replace(ackOp(stale), `"t"`, `"none"`, 1)},
+			{"416 offset_out_of_range", commit(`"offset":1`)},
+			{"409 fenced", commit(`"offset":0,"member":"m","generation":99`)},
+			{"409 unknown_member", commit(`"offset":0,"member":"x","generation":1`)},
+			{"400 needs_sealed", `{"produce":{"topic":"r","value":1}}`},
+			{"400 key_required", `{"produce":{"topic":"c","value":1}}`},
+			{"404 unknown_partition", `{"produce":{"topic":"new","value":1,"partition":99}}`},
+			{"400 named_twice", `{"check":{"namespace":"` + ns0 + `","key":"k","cas":0}}`},
+			{"400 named_twice", ackOp(receipt)},
+			{"413 body_too_large", putOp("n", large, "")},
+			{"400 bad_namespace", putOp("a/b", "v", "")},
+			{"400 unknown_field", putOp("n", "v", `,"ttl":1`)},
+			{"400 bad_receipt", ackOp("?")},
+			{"400 missing_topic", `{"produce":{"value":1}}`},
+			{"400 bad_key", `{"delete":{"namespace":"n","key":""}}`},
+			{"400 bad_json", `{"check":{"namespace":"n","key":"k2"}}`},
+			{"400 bad_json", `{"put":{"namespace":"n","key":"k2"}}`},
+			{"400 bad_json", `{"produce":{"topic":"t","value":null}}`},
+			{"400 bad_json", `{"produce":{"topic":"t","value":1,"writer":"w","to":"1"}}`},
+			{"400 bad_json", `{"ack":{},"check":{}}`},
+			{"400 bad_json", `{}`},
+			{"400 bad_json", `null`},
+			{"400 bad_json", commit(`"offset":0,"member":"m"`)},
+			{"400 bad_json", produceOp(1, `,"writer":"w","from":"1","to":"1"`)},
 		} {
 			// The last fails too, on the loop that is asked first.
 			status, m := f.call("POST", "/broker/atomic", opsOf(ackOp(receipt), putOp(ns0, "v", ""), produceOp(2, ""),
-				op, `{"check":{"namespace":"`+ns0+`","key":"last","cas":5}}`))
-			if got := fmt.Sprint(status, " ", m["error"]); got != want || m["index"] != 3.0 {
-				t.Errorf("%.100s: %d %v, want %s at 3", op, status, m, want)
+				tt.op, `{"check":{"namespace":"`+ns0+`","key":"last","cas":5}}`))
+			if got := fmt.Sprint(status, " ", m["error"]); got != tt.want || m["index"] != 3.0 {
+				t.Errorf("%.100s: %d %v, want %s at 3", tt.op, status, m, tt.want)
 			}
 		}
 		many := strings.Split(strings.Repeat(produceOp(0, "")+"\n", broker.AtomicOpsMax)+produceOp(1, ""), "\n")
