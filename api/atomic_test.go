@@ -195,13 +195,12 @@ func TestAtomicRefusalsWriteNothing(t *testing.T) {
 
 func TestAtomicBeyondOneFrame(t *testing.T) {
 	withAnyLoops(t, func(t *testing.T, f *fixture) {
-		f.broker.Options().FrameBytesMax = 128 << 10
 		body := opsOf(putOp(ns0, strings.Repeat("v", 100<<10), ""), putOp(ns1, "", ""))
 		m := f.expect(413, "POST", "/broker/atomic", body)
 		if !strings.Contains(m["message"].(string), "frame") {
 			t.Error(m)
 		}
-	})
+	}, func(o *settings) { o.FrameBytesMax = 128 << 10 })
 }
 
 func TestAtomicCreatesTopicsAsAProduceDoes(t *testing.T) {

@@ -69,7 +69,7 @@ func (f *fixture) refusal(what string, status int, text []byte, h http.Header) r
 		if !slices.Contains([]string{
 			"ok", "error", "message", "docs", "earliest_offset", "next_offset", "leader", "committed", "acked_nodes",
 			"leader_url",
-			"current", "rejoin", "stale", "count",
+			"current", "rejoin", "stale", "count", "index",
 		}, name) {
 			f.t.Errorf("%s: member %q in %s", what, name, text)
 		}

@@ -204,7 +204,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	if o.Engine == nil {
 		o.Engine = engine.New(engine.Config{Shards: cmp.Or(o.Shards, min(o.Loops, 3))})
 	}
-	o.FrameBytesMax = FrameBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax)
+	o.FrameBytesMax = cmp.Or(o.FrameBytesMax, FrameBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax))
 	b := broker.New(o.brokerOptions)
 	f := &fixture{t: t, log: log, broker: b, server: NewServer(b, o.Options), served: make(chan error, 1)}
 	f.idle = make(chan rawConn, 1)
