@@ -27,20 +27,38 @@ func writeAtomic(f *pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return err
 		}
-		var ops [][]byte
-		for in := json.NewDecoder(bytes.NewReader(textfile.TrimBOM(text))); ; {
-			var op json.RawMessage
-			if err := in.Decode(&op); err == io.EOF {
-				break
-			} else if err != nil {
-				return fmt.Errorf("ops[%d] is not JSON, and nothing was sent: %w", len(ops), err)
-			}
-			ops = append(ops, op)
+		body, err := atomicBody(textfile.TrimBOM(text))
+		if err != nil {
+			return err
 		}
-		return s.printAnswer(call{
-			method: http.MethodPost, path: "/broker/atomic", repeat: true,
-			query: url.Values{"idempotency_key": {cmp.Or(*key, rand.Text())}},
-			body:  fmt.Appendf(nil, `{"ops":[%s]}`, bytes.Join(ops, []byte(","))),
-		})
+		q := call{method: http.MethodPost, path: "/broker/atomic", repeat: true, body: body}
+		var named struct {
+			Key string `json:"idempotency_key"`
+		}
+		if _ = json.Unmarshal(body, &named); named.Key == "" || *key != "" { // the server judges the body
+			q.query = url.Values{"idempotency_key": {cmp.Or(*key, rand.Text())}}
+		}
+		return s.printAnswer(q)
+	}
+}
+
+// atomicBody takes operations one after the other, an array of them, or the whole body of a request.
+func atomicBody(text []byte) ([]byte, error) {
+	var whole struct{ Ops json.RawMessage }
+	if json.Unmarshal(text, &whole) == nil && whole.Ops != nil {
+		return text, nil
+	}
+	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")) {
+		return fmt.Appendf(nil, `{"ops":%s}`, text), nil
+	}
+	var ops [][]byte
+	for in := json.NewDecoder(bytes.NewReader(text)); ; {
+		var op json.RawMessage
+		if err := in.Decode(&op); err == io.EOF {
+			return fmt.Appendf(nil, `{"ops":[%s]}`, bytes.Join(ops, []byte(","))), nil
+		} else if err != nil {
+			return nil, fmt.Errorf("ops[%d] is not JSON, and nothing was sent: %w", len(ops), err)
+		}
+		ops = append(ops, op)
 	}
 }

@@ -242,3 +242,16 @@ func TestAtomicRequestsOnAFailingDisk(t *testing.T) {
 		t.Error(r.String(), err)
 	}
 }
+
+func TestTheAtomicCommandTakesEachFormOfOperations(t *testing.T) {
+	t.Parallel()
+	s := startSingle(t, servertest.Options{})
+	const op = `{"produce":{"topic":"t","partition":0,"value":"v"}}`
+	for i, input := range []string{
+		op + "\n", " [" + op + "]\n", `{"ops":[` + op + `]}`, `{"idempotency_key":"k","ops":[` + op + `]}`,
+	} {
+		if out := clitest.Must(t, s.Addr, input, "atomic"); !strings.Contains(out, fmt.Sprint(`"offset":`, i)) {
+			t.Errorf("%s: %s", input, out)
+		}
+	}
+}
