@@ -242,6 +242,23 @@ func TestAtomicIdempotencyKey(t *testing.T) {
 	}, func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
 }
 
+// Or it could have the write of another token answered as a duplicate, and so dropped.
+func TestAReaderCannotUseUpTheKeyOfAWrite(t *testing.T) {
+	tokens, err := auth.Parse("dev:reader@read")
+	testkit.Must(t, err)
+	withAnyLoops(t, func(t *testing.T, f *fixture) {
+		check := withKey("k", opsOf(`{"check":{"namespace":"n","key":"k","cas":0}}`))
+		for _, want := range []bool{false, true} {
+			m := f.expect(200, "POST", "/broker/atomic", check, "Authorization", "Bearer reader")
+			if m["duplicate"] != want {
+				t.Error(m)
+			}
+		}
+		f.expect(200, "POST", "/broker/atomic", withKey("k", opsOf(putOp(ns1, "v", ""))))
+		f.mustHaveValue(ns1, "v")
+	}, func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
+}
+
 func TestAtomicKeysWaitForAnUpgrade(t *testing.T) {
 	withAnyLoops(t, func(t *testing.T, f *fixture) {
 		body := opsOf(putOp(ns1, "v", ""), produceOp(1, ""))

@@ -6,12 +6,17 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/record"
 	"ayder/raftlog"
 )
 
 // AtomicOpsMax limits the operations of an atomic request.
 const AtomicOpsMax = 1000
+
+// readersKeys follows the prefix for the idempotency keys of requests that need only the read role. They are kept
+// apart, or a token that may not write could have another's write dropped as a duplicate.
+const readersKeys = "\x00"
 
 // Atomic is a request whose operations go into one frame, or nowhere. It owns its bytes.
 //
@@ -30,7 +35,8 @@ type Atomic struct {
 	shards  []int // that it concerns, in order
 	bytes   int   // the most that it takes in a frame
 	refused aof.Shortage
-	spread  bool // the client knows of no operations
+	spread  bool   // the client knows of no operations
+	keys    string // whose idempotency keys Key is among
 
 	// The verdict so far. It is that of the first operation that has failed, whichever loop is asked first.
 	err      error
@@ -116,6 +122,9 @@ func (a *Atomic) resolve(l *Loop, r *Request) error {
 			return inOp(i, err)
 		}
 	}
+	if a.keys = r.Prefix(); !slices.ContainsFunc(a.Ops, func(op Op) bool { return op.role() == auth.Write }) {
+		a.keys += readersKeys
+	}
 	missing := -1
 	for i := range a.Ops {
 		op := &a.Ops[i]
@@ -140,7 +149,7 @@ func (a *Atomic) resolve(l *Loop, r *Request) error {
 func (a *Atomic) measure(e *engine.Engine) {
 	if a.Key != nil {
 		a.concerns(engine.CatalogueShard)
-		a.bytes, a.refused = commandBytes+len(a.request.Prefix())+len(a.Key), aof.NoCommits
+		a.bytes, a.refused = commandBytes+len(a.keys)+len(a.Key), aof.NoCommits
 	}
 	for i := range a.Ops {
 		op := &a.Ops[i]
@@ -219,7 +228,7 @@ func (a *Atomic) check(l *Loop, c *commit) {
 
 func (a *Atomic) checkKey(l *Loop, c *commit) error {
 	keys := l.shard.RequestKeys()
-	first, pending := keys.Find(c.batch, a.request.Prefix(), a.Key)
+	first, pending := keys.Find(c.batch, a.keys, a.Key)
 	switch a.First = first; {
 	case first != 0:
 		l.counters.Duplicates.Add(1)
@@ -246,7 +255,7 @@ func (a *Atomic) encode(l *Loop, c *commit) {
 		}
 	}
 	if l.index == engine.CatalogueShard && a.Key != nil {
-		l.shard.RequestKeys().Add(c.batch, a.request.Prefix(), a.Key)
+		l.shard.RequestKeys().Add(c.batch, a.keys, a.Key)
 	}
 	a.Wrote = a.Wrote || c.batch.Size() > size
 }

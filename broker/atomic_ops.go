@@ -76,11 +76,15 @@ const roundChangesMax = 1 << 16
 
 var errAtomicRocket = problem.NeedsSealed.With("an atomic request cannot name a rocket topic: it is not in the log")
 
-func (op *Op) checkRights(r *Request) error {
-	role := auth.Read
+func (op *Op) role() auth.Role {
 	if op.Kind == OpProduce || op.Kind == OpPut || op.Kind == OpDelete {
-		role = auth.Write
+		return auth.Write
 	}
+	return auth.Read
+}
+
+func (op *Op) checkRights(r *Request) error {
+	role := op.role()
 	if op.Namespace != nil {
 		return cmp.Or(r.CheckRole(role), r.CheckName("namespace", op.Namespace))
 	}

@@ -174,7 +174,7 @@ func (r *round) decide() {
 			}
 		}
 		if changes = changes[:0]; e.Key != nil && e.passed() {
-			touch(subject{kind: OpCheck, name: e.request.Prefix() + "\x00" + string(e.Key)}, true, true)
+			touch(subject{kind: OpCheck, name: e.keys + "\x00" + string(e.Key)}, true, true)
 		}
 		for i := 0; i < len(e.Ops) && e.passed(); i++ {
 			e.Ops[i].touch(touch)
