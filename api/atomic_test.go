@@ -259,6 +259,25 @@ func TestAReaderCannotUseUpTheKeyOfAWrite(t *testing.T) {
 	}, func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
 }
 
+// A refusal would say that nothing was written, and a repeat must not bring the topic back.
+func TestAtomicRepeatAfterADeletion(t *testing.T) {
+	withAnyLoops(t, func(t *testing.T, f *fixture) {
+		bodies := []string{
+			withKey("a", opsOf(ackOp(f.takeJob()), putOp(ns1, "v", ""))), withKey("b", opsOf(produceOp(0, ""))),
+		}
+		for _, body := range bodies {
+			f.expect(200, "POST", "/broker/atomic", body)
+		}
+		f.expect(200, "DELETE", "/broker/topics/t", "")
+		for _, body := range bodies {
+			if status, m := f.call("POST", "/broker/atomic", body); m["duplicate"] != true {
+				t.Error(status, m)
+			}
+		}
+		f.expect(404, "GET", "/broker/topics/t", "")
+	})
+}
+
 func TestAtomicKeysWaitForAnUpgrade(t *testing.T) {
 	withAnyLoops(t, func(t *testing.T, f *fixture) {
 		body := opsOf(putOp(ns1, "v", ""), produceOp(1, ""))

@@ -59,7 +59,7 @@ func (l *Loop) Atomics() *Atomics { return &l.atomics }
 // follow, and otherwise Write.
 func (as *Atomics) Route(r *Request, a *Atomic) (needsRound bool, _ error) {
 	l := as.loop
-	if err := a.resolve(l, r); err != nil {
+	if err := a.resolve(l, r); err != nil || a.First != 0 {
 		return false, err
 	}
 	switch most := l.broker.options.FrameBytesMax - batchOverheadMax; {
@@ -98,6 +98,9 @@ func (as *Atomics) Spread(
 
 // Write performs a request that concerns only this loop. It returns the batch to Park on, if there is one.
 func (as *Atomics) Write(a *Atomic) (*record.Batch, error) {
+	if a.First != 0 {
+		return nil, nil
+	}
 	l := as.loop
 	c, err := l.batches.room(a.refused, a.bytes)
 	if err != nil {
@@ -125,23 +128,45 @@ func (a *Atomic) resolve(l *Loop, r *Request) error {
 	if a.keys = r.Prefix(); !slices.ContainsFunc(a.Ops, func(op Op) bool { return op.role() == auth.Write }) {
 		a.keys += readersKeys
 	}
+	var refusal error
 	missing := -1
-	for i := range a.Ops {
+	for i := 0; i < len(a.Ops) && refusal == nil; i++ {
 		op := &a.Ops[i]
 		if op.Kind == OpProduce && l.broker.options.AutoCreate && l.engine.Topic(op.Topic) == nil {
 			if missing < 0 {
 				missing = i
 			}
-		} else if err := op.resolve(l.broker, a.Turn); err != nil {
-			return inOp(i, err)
+		} else {
+			refusal = inOp(i, op.resolve(l.broker, a.Turn))
 		}
 	}
-	if missing >= 0 {
-		op := &a.Ops[missing]
-		return inOp(missing, l.AutoCreate(r, op.Topic, 0, op.refusalInNewTopic(&l.broker.options)))
+	if refusal == nil && missing < 0 {
+		a.measure(l.engine)
+		return a.compareOps()
 	}
-	a.measure(l.engine)
-	return a.compareOps()
+	switch err := a.findFirst(l); {
+	case err != nil || a.First != 0:
+		return err
+	case refusal != nil:
+		return refusal
+	}
+	op := &a.Ops[missing]
+	return inOp(missing, l.AutoCreate(r, op.Topic, 0, op.refusalInNewTopic(&l.broker.options)))
+}
+
+// findFirst sets First for the repeat of a request whose topic has been deleted or replaced since. That does not get
+// as far as check: it would be refused as if nothing had been written, or bring the topic back.
+func (a *Atomic) findFirst(l *Loop) error {
+	if a.Key == nil {
+		return nil
+	}
+	if err := l.Route(a.request, Catalogue); err != nil {
+		return err
+	}
+	if a.First = l.shard.RequestKeys().Stored(a.keys, a.Key, l.broker.clock.now()); a.First != 0 {
+		l.counters.Duplicates.Add(1)
+	}
+	return nil
 }
 
 // measure finds the shards and the room that the request needs. The catalogue's shard is among them if it names a

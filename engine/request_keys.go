@@ -58,14 +58,20 @@ func (ks *RequestKeys) InUse() bool { return ks.asOf != 0 }
 // Find returns the index of the frame that has a key, or the batch in which it is in flight, or neither. It judges the
 // key's age by the time of b.
 func (ks *RequestKeys) Find(b *record.Batch, prefix string, key []byte) (index uint64, pending *record.Batch) {
-	h := dedupe.Sum(key)
+	if index = ks.Stored(prefix, key, ks.engine.shards[CatalogueShard].now(b)); index != 0 || len(ks.pending) == 0 {
+		return index, nil
+	}
+	return 0, ks.pending[pendingRequest{prefix, dedupe.Sum(key)}]
+}
+
+// Stored returns the index of the applied frame that has a key, or 0.
+func (ks *RequestKeys) Stored(prefix string, key []byte, nowMs uint64) uint64 {
 	if i, found := ks.search(prefix); found {
-		nowMs := ks.engine.shards[CatalogueShard].now(b)
-		if k := ks.windows[i].Lookup(h, nowMs, ks.engine.config.IdemWindowMs); k != nil {
-			return k.First, nil
+		if k := ks.windows[i].Lookup(dedupe.Sum(key), nowMs, ks.engine.config.IdemWindowMs); k != nil {
+			return k.First
 		}
 	}
-	return 0, ks.pending[pendingRequest{prefix, h}]
+	return 0
 }
 
 // Add puts a key that Find does not know into b.
