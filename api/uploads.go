@@ -2,6 +2,7 @@ package api
 
 import (
 	"time"
+	"unsafe"
 
 	"ayder/broker/problem"
 	"ayder/httpparse"
@@ -39,6 +40,9 @@ func (c *conn) reserve(x *exchange, size int) bool {
 
 // bodyBytes is the memory of the body, and of what was decoded from it.
 func (x *exchange) bodyBytes() int {
+	if x.atomic != nil {
+		return 2*len(x.body) + len(x.atomic.Ops)*int(unsafe.Sizeof(x.atomic.Ops[0]))
+	}
 	n := len(x.lines.Envelopes)
 	if x.cloud != nil {
 		n = len(x.cloud.events)

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -86,6 +87,7 @@ func TestUploadsCountAsInflatedAndDecoded(t *testing.T) {
 		return status
 	}
 	z, lines := string(compress(t, strings.Repeat("x", uploadBytes))), strings.Repeat(`{"value":"x"}`+"\n", 3000)
+	ops := opsOf(slices.Repeat([]string{produceOp(0, "")}, 1000)...)
 	for _, want := range []int{503, 200} {
 		if others.Release(); want == 503 {
 			others.Resize(2 * uploadBytes)
@@ -95,6 +97,9 @@ func TestUploadsCountAsInflatedAndDecoded(t *testing.T) {
 		}
 		if status := post("/broker/topics/t/produce-ndjson?envelope=1", "", lines); status != want {
 			t.Fatal("decoded:", status)
+		}
+		if status := post("/broker/atomic", "", ops); status != want {
+			t.Fatal("operations:", status)
 		}
 	}
 	waitFor(t, "all room is back", func() bool { return f.broker.Uploads().Writers.Stats().Used == 0 })
