@@ -34,6 +34,7 @@ Client:
   link        copy a topic to or from another server, through any outage
   runner      show how links, pushes and schedules are doing
   kv          get, put, list and watch keys
+  atomic      acknowledge, produce and set keys, all or none
   stream      list, write and follow Durable Streams
   ticket      sign a URL for a browser or a webhook
   query       filter and aggregate messages

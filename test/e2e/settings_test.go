@@ -26,6 +26,7 @@ func TestStartsAtTheBoundsOfEverySetting(t *testing.T) {
 		"raft-heartbeat-ms":  "--raft-lease-ms=5 --raft-election-ms=1h",
 		"raft-election-ms":   "--raft-lease-ms=5 --raft-heartbeat-ms=5",
 		"raft-lease-ms":      "--raft-heartbeat-ms=1h --raft-election-ms=1h",
+		"backup-keep":        "--backup-every=100ms",
 	}
 	for _, group := range config.Describe() {
 		for _, f := range group.Flags {
