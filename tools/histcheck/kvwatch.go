@@ -31,13 +31,14 @@ var errReset = errors.New("the history was compacted")
 
 // kvWatcher reads the namespace's changes as events from one node until that node fails or is stopped, and then resumes
 // on another after its last event. At the end, what each watcher saw must match every node's log: every change, once,
-// in order.
+// in order. One that falls behind what the nodes have reclaimed ends there.
 type kvWatcher struct {
 	*world
 	dial   func(string) (*testkit.Client, error)
 	random *rand.Rand
 	events []kvEvent
 	last   atomic.Int64 // id of the last event, -1: before all; others wait for it
+	reset  atomic.Bool  // it has fallen behind
 	broken int          // streams that ended
 }
 
@@ -50,7 +51,7 @@ func (w *kvWatcher) run(done <-chan struct{}) {
 		}
 		err := w.follow(w.addresses[w.random.IntN(len(w.addresses))], done, -1)
 		if errors.Is(err, errReset) {
-			w.faults.Addf("a watcher behind %d: %v", w.last.Load(), err)
+			w.reset.Store(true)
 			return
 		}
 		w.broken++
@@ -191,8 +192,8 @@ func (r *trial) lastChange() (last int64, err error) {
 // finalChanges are the namespace's changes up to last: what the watchers saw, and what every node's log still has from
 // its beginning on. They must be the same. Nil if there is nobody who knows.
 func (r *trial) finalChanges(last int64) (all []kvEvent, err error) {
-	if len(r.watching) > 0 {
-		all = r.watching[0].until(last)
+	if i := slices.IndexFunc(r.watching, func(w *kvWatcher) bool { return w.last.Load() >= last }); i >= 0 {
+		all = r.watching[i].until(last)
 	}
 	compacted := 0
 	for _, n := range r.cluster.nodes {

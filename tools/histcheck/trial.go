@@ -193,7 +193,7 @@ func (r *trial) collectKV() (err error) {
 		last, err = r.lastChange()
 	}
 	for _, w := range r.watching {
-		if err == nil && !testkit.Within(settleWait, func() bool { return w.last.Load() >= last }) {
+		if err == nil && !testkit.Within(settleWait, func() bool { return w.last.Load() >= last || w.reset.Load() }) {
 			err = fmt.Errorf("a watcher is at %d, not at %d", w.last.Load(), last)
 		}
 	}
@@ -207,10 +207,19 @@ func (r *trial) collectKV() (err error) {
 	}
 	broken := 0
 	for _, w := range r.watching {
-		w.seen(r.faults, r.changes)
+		if w.reset.Load() && r.made[faultOutrun]+r.made[faultRot] == 0 { // only their ballast makes nodes reclaim
+			r.faults.Addf("a watcher behind %d: %v", w.last.Load(), errReset)
+		} else if w.reset.Load() {
+			fmt.Fprintf(r.out, "a watcher fell behind what was reclaimed, at %d\n", w.last.Load())
+		}
+		if r.changes != nil {
+			w.seen(r.faults, r.changes)
+		}
 		broken += w.broken
 	}
-	promisedKV(r.faults, r.kvOps, r.changes)
+	if r.changes != nil { // the search for an order still finds what is lost
+		promisedKV(r.faults, r.kvOps, r.changes)
+	}
 	fmt.Fprintf(r.out, "%d changes of keys; %d watchers, whose streams broke %d times\n",
 		len(r.changes), len(r.watching), broken)
 	return nil
