@@ -68,6 +68,9 @@ func (st *store) checkpointBoth() bool {
 		st.captureState(func(payload []byte) {
 			c.writing.Lock()
 			defer c.writing.Unlock()
+			if index <= c.both.Load() { // another call has overtaken this one
+				return
+			}
 			replayable := index > 1 && index >= st.log.FirstIndex()
 			if (!replayable || st.writeCheckpoint(index-1, payload)) && st.writeCheckpoint(index, payload) {
 				c.both.Store(index)

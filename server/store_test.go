@@ -77,6 +77,30 @@ func TestCheckpointsAreRenewedAfterATruncation(t *testing.T) {
 	}
 }
 
+// Reclaiming and erasing both ask for checkpoints, and the one that began first may finish last.
+func TestOvertakenCheckpointsChangeNothing(t *testing.T) {
+	st := mustOpen(t, storeOptions(t))
+	defer st.close()
+	thread := st.log.NewThread(aof.ThreadOptions{})
+	defer thread.Close()
+	pad := func() {
+		b, want := record.NewBatch(), st.log.Durable()+1
+		st.engine.Shard(0).KV().Pad(b)
+		testkit.Must(t, thread.Append([]*record.Batch{b}))
+		testkit.Eventually(t, "it is durable", func() bool { return st.log.Durable() == want })
+	}
+	st.checkpoints.capture.Store(new(func(done func([]byte)) {
+		if st.log.Durable() == 1 {
+			pad()
+			st.checkpointBoth()
+		}
+		done(nil)
+	}))
+	if pad(); !st.checkpointBoth() || st.checkpoints.both.Load() != 2 {
+		t.Errorf("both checkpoints are said to be at %d, not at 2", st.checkpoints.both.Load())
+	}
+}
+
 // An idle node neither lists its keys nor looks at its segments, until something happens.
 func TestReclaimerSettles(t *testing.T) {
 	st := mustOpen(t, storeOptions(t, "--compress-after=off"))
