@@ -68,7 +68,7 @@ func Open(l objstore.Location, keyFile string) (*Archive, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup-key-file: %w", err)
 	}
-	text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte(textfile.BOM)))
+	text = bytes.TrimSpace(textfile.TrimBOM(text))
 	if len(text) < keyBytesMin {
 		return nil, fmt.Errorf("backup-key-file: %s must hold %d or more random characters", keyFile, keyBytesMin)
 	}

@@ -201,9 +201,14 @@ func (w *Writer) load(ctx context.Context) error {
 		w.o.Logger.Info("backing up", "to", w.a.name, "every", w.o.Every, "has_index", s.Index)
 	}
 	w.state, w.points, w.spare, w.draft, w.wrote = s, points, spare, map[string]file{}, w.o.Now()
-	w.contested = w.contested || s.Writer != w.id && s.Writer != w.before
-	w.loaded, w.trusted = true, false
+	w.loaded = true
+	w.distrust()
 	return nil
+}
+
+// distrust follows steps that were read from the store: they have yet to be compared with the log.
+func (w *Writer) distrust() {
+	w.contested, w.trusted = w.contested || w.Writer != w.id && w.Writer != w.before, false
 }
 
 // probe tries every kind of request that a listing does not. If it is cut short, expiry removes its object.
@@ -246,7 +251,7 @@ func (w *Writer) catchUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		w.contested, w.trusted = w.contested || w.Writer != w.id && w.Writer != w.before, false
+		w.distrust()
 	}
 }
 
