@@ -11,8 +11,8 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// writeAtomic performs all operations of the body, or none.
-func writeAtomic(l *loop, x *exchange) (_ reply, err error) {
+// readAtomic sets x.atomic. If it returns reply.later, that happens off the loop and x is rerun.
+func (l *loop) readAtomic(x *exchange) (_ reply, err error) {
 	switch last := l.server.options.CommitIsLast; {
 	case x.atomic != nil:
 	case len(x.body) > inlineLinesBytes:
@@ -21,9 +21,15 @@ func writeAtomic(l *loop, x *exchange) (_ reply, err error) {
 			return err
 		})
 	default:
-		if x.atomic, err = ops.Read(x.body, last); err != nil {
-			return reply{}, err
-		}
+		x.atomic, err = ops.Read(x.body, last)
+	}
+	return reply{}, err
+}
+
+// writeAtomic performs all operations of the body, or none.
+func writeAtomic(l *loop, x *exchange) (reply, error) {
+	if r, err := l.readAtomic(x); r.later || err != nil {
+		return r, err
 	}
 	a, atomics := x.atomic, l.broker.Atomics()
 	if err := l.completeAtomic(x, a); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"time"
 
+	"ayder/api/routing"
 	"ayder/api/wire"
 	"ayder/httpparse"
 	"ayder/internal/auth"
@@ -12,7 +13,8 @@ import (
 // gate decides which of a loop's requests the tokens allow.
 type gate struct {
 	loop   *loop
-	tokens *auth.Tokens // that long polls and streams were last checked against
+	tokens *auth.Tokens  // that long polls and streams were last checked against
+	routes *routing.View // likewise
 }
 
 // authorize checks the request's token or ticket against the route, and sets x.Scope.

@@ -55,6 +55,9 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		TrailingSlash:  bytes.HasSuffix(x.req.Path, []byte("/")),
 		Progress:       func(line []byte) { l.net.Post(func() { c.showProgress(l, line) }) },
 	}
+	if x.args.has(pClusters) {
+		r.Authorization, r.Secure = bytes.Clone(x.req.Authorization), x.conn.net.Secure()
+	}
 	r.Call, c.cancel = l.broker.NewCall(x.Request)
 	if x.conn.call = c; c.waits {
 		x.conn.beginIdleWait()

@@ -58,6 +58,9 @@ func (x *exchange) forkSource(streams *broker.Streams, path []byte) (*engine.Dur
 	if !x.HasRole(auth.Read) {
 		return nil, problem.Forbidden.With("a fork reads its source, so the token needs the read role")
 	}
+	if err := x.conn.loop.server.broker.CheckHome("the source", string(path)); err != nil {
+		return nil, err
+	}
 	return streams.Source(path)
 }
 

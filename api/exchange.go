@@ -31,6 +31,8 @@ type exchange struct {
 	req   *httpparse.Request
 	route *route // a kept one has it from the start, because it may be refused without a run
 	args  args   // and of these its time limits, for the same reason
+
+	unsettled error // the routes give this cluster a name that it may not serve yet
 }
 
 // progress is the state that a request keeps across reruns.
@@ -43,6 +45,7 @@ type progress struct {
 	stored   *placement     // where its messages are, once some of a splitBatch are stored
 	atomic   *broker.Atomic // its body, once that was read
 	hasTurn  bool           // atomic has one
+	named    *bodyNames     // what any other body names, once that was read
 	waited   waited         // for messages
 	poll     *memberPoll
 	durable  durableProgress
@@ -137,7 +140,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 	if x.Consistent = x.args.has(pConsistency) || x.waited.leaderOnly; x.waited.stays {
 		x.Access, x.Consistent = broker.Local, false
 	}
-	return &x.Request, nil
+	return &x.Request, l.findHome(x)
 }
 
 // Try implements broker.Task. It calls the handler.
@@ -146,6 +149,9 @@ func (x *exchange) Try(b *broker.Loop) error {
 	if x.route == nil {
 		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 204, header: x.conn.preflight})
 		return nil
+	}
+	if x.unsettled != nil && !x.Follower { // a follower writes nothing, and may only be behind
+		return l.holds.forRoutes(x)
 	}
 	if x.fresh != (freshness{}) {
 		if later, err := x.awaitWrites(l); later || err != nil {
@@ -176,6 +182,7 @@ func (x *exchange) Try(b *broker.Loop) error {
 func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 	l := x.on(b)
 	switch there, elsewhere := err.(broker.Elsewhere); {
+	case err == errLater:
 	case elsewhere:
 		l.forward(l.server.loops[there], x)
 	case after != nil:

@@ -83,7 +83,7 @@ func (hs *holds) forLeader(x *exchange, epoch *broker.Epoch, since int64) bool {
 			heard = max(heard, now()-int64(time.Since(m.LastContact)))
 		}
 	}
-	until := min(heard+s.options.ElectionNs, min(since, x.complete)+electionRounds*s.options.ElectionNs)
+	until := min(heard+s.options.ElectionNs, min(since, x.complete)+ElectionRounds*s.options.ElectionNs)
 	if ms := cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs); ms > 0 {
 		until = min(until, x.complete+ms*1e6)
 	}
@@ -97,4 +97,12 @@ func (hs *holds) afterFailure(x *exchange, epoch *broker.Epoch) bool {
 		hs.failingIn, hs.failingSince = epoch, now()
 	}
 	return hs.forLeader(x, epoch, hs.failingSince)
+}
+
+// forRoutes holds x while this cluster takes over its name, which is quick once all clusters have the routes.
+func (hs *holds) forRoutes(x *exchange) error {
+	if hs.add(x, hs.loop.server.broker.LeaderEpoch(), min(now()+int64(settleLookEvery), x.complete+int64(settleWait))) {
+		return nil
+	}
+	return x.unsettled
 }

@@ -114,7 +114,7 @@ func TestHoldsAreBounded(t *testing.T) {
 func TestANodeLongWithoutALeaderHoldsNothing(t *testing.T) {
 	f := newClusterFixture(t, "auto", patient)
 	f.depose("")
-	f.broker.LeaderEpoch().Began -= electionRounds * int64(time.Hour)
+	f.broker.LeaderEpoch().Began -= ElectionRounds * int64(time.Hour)
 	f.awaitLoops()
 	f.refuses(503, "no_leader", "POST", relayedWrite, "v")
 }
@@ -165,7 +165,7 @@ func TestALeaderThatStaysUnreachableIsNotWaitedFor(t *testing.T) {
 	fmt.Fprint(c, post(relayedWrite+"&timeout_ms=1", "a"))
 	expect(t, r, "307")
 	l := f.server.loops[0]
-	runOn(l.net, func() { l.holds.failingSince -= electionRounds * int64(time.Hour) })
+	runOn(l.net, func() { l.holds.failingSince -= ElectionRounds * int64(time.Hour) })
 	fmt.Fprint(c, post(relayedWrite, "b"))
 	expect(t, r, "307")
 }

@@ -37,9 +37,16 @@ const (
 	heldOverheadBytes = 2 << 10  // counted for each besides its head and body, which also bounds their number
 )
 
-// electionRounds, times Options.ElectionNs, is how long a request is held for want of a leader. Raft stretches each of
+// ElectionRounds, times Options.ElectionNs, is how long a request is held for want of a leader. Raft stretches each of
 // its timeouts by up to as much again, and a split vote needs a second round.
-const electionRounds = 3
+const ElectionRounds = 3
+
+// Limits of finding a request's cluster (home.go).
+const (
+	inlineNamesBytes = 4 << 10                 // a larger body is searched for names off the loop
+	settleWait       = 1500 * time.Millisecond // for this cluster to take over a name
+	settleLookEvery  = 100 * time.Millisecond
+)
 
 // Limits of writes.
 const (

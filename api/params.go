@@ -79,6 +79,8 @@ const (
 	pFrom
 	pTo
 	pName
+	pClusters
+	pCheck
 
 	takeParams    = pLimit | pMaxBytes | pEncoding | pWait | pLease | pAck
 	listParams    = pLimit | pAfter | pOffset | pSort | pSearch | pConsistency
@@ -266,6 +268,10 @@ func paramOf(name []byte) param {
 		return pSkipTypes
 	case "dedupe":
 		return pDedupe
+	case "clusters":
+		return pClusters
+	case "check":
+		return pCheck
 	case "null":
 		return pNull
 	}
@@ -418,7 +424,9 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.maxBytes, ok = int(n), ok && n > 0
 	case pEncoding:
 		a.b64, ok = true, string(v) == "b64"
-	case pReset, pWholeTopics, pTotals:
+	case pClusters:
+		ok = string(v) == "all"
+	case pReset, pWholeTopics, pTotals, pCheck:
 		_, ok = parseBool(v)
 	case pSort, pSearch, pTopic:
 		ok = len(v) > 0 && len(v) <= engine.NameBytesMax

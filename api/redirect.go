@@ -34,23 +34,18 @@ func (s *Server) redirect(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	return redirectTo(x, to)
+	return redirectTo(wire.ErrRedirect, x, to)
 }
 
-func redirectTo(x *exchange, to proxy.Target) error {
-	location, addr := "http://", to.Addr
-	if to.TLS {
-		location = "https://"
-	}
-	leaderURL := location + addr
-	location = leaderURL + inASCII(x.req.Path)
+func redirectTo(why *wire.Error, x *exchange, to proxy.Target) error {
+	location := to.URL() + inASCII(x.req.Path)
 	if x.req.Query != nil {
 		location += "?" + inASCII(x.req.Query)
 	}
-	e := *wire.ErrRedirect
+	e := *why
 	e.Header = "Location: " + location + "\r\n"
-	e.Fields = `,"leader":` + string(jsonscan.AppendString(nil, []byte(addr)))
-	e.Fields += `,"leader_url":` + string(jsonscan.AppendString(nil, []byte(leaderURL)))
+	e.Fields = `,"leader":` + string(jsonscan.AppendString(nil, []byte(to.Addr)))
+	e.Fields += `,"leader_url":` + string(jsonscan.AppendString(nil, []byte(to.URL())))
 	return &e
 }
 

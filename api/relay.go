@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"ayder/api/durable"
 	"ayder/api/proxy"
+	"ayder/api/routing"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -27,12 +29,13 @@ var (
 	errReadUnanswered = problem.NoLeader.With("The read was forwarded to the leader, which did not respond; try again")
 )
 
-// relay is a request that a follower has forwarded to the leader. It belongs to its connection's loop. The connection
-// runs nothing else meanwhile, so pipelined writes are stored and answered in their order.
+// relay is a request that this node has forwarded to its leader, or to another cluster. It belongs to its connection's
+// loop. The connection runs nothing else meanwhile, so pipelined writes are stored and answered in their order.
 type relay struct {
 	call
 	to         proxy.Target
-	epoch      *broker.Epoch // in which to was the leader
+	epoch      *broker.Epoch    // in which to was the leader
+	cluster    *routing.Cluster // instead of epoch, for another cluster
 	request    *proxy.Request
 	hurried    bool // this node stops, so the leader was told not to wait
 	timer      broker.Timer
@@ -68,22 +71,33 @@ func (l *loop) toLeader(x *exchange, why error) error {
 	if err != nil {
 		return err
 	}
-	leases := x.route.params == takeParams // they would run out while the answer waits for room here
-	if !l.server.forwards(x) || leases && !x.conn.room.begin(nil).Fits(wire.PageBytes) {
-		return redirectTo(x, to)
+	if !l.server.forwards(x) || !x.leasesFit() {
+		return redirectTo(wire.ErrRedirect, x, to)
 	}
+	l.relay(x, &relay{to: to, epoch: epoch}, proxy.Client{Wrote: x.fresh.wrote})
+	return nil
+}
+
+// leasesFit is false for a take whose leases would run out while its answer waits for room here.
+func (x *exchange) leasesFit() bool {
+	return x.route.params != takeParams || x.conn.room.begin(nil).Fits(wire.PageBytes)
+}
+
+// relay forwards x to where r says.
+func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
 	x.conn.room.release() // nothing is held while the leader works
-	r := &relay{call: call{x: l.keep(x), waits: x.args.waitMs > 0}, to: to, epoch: epoch, room: make(chan struct{}, 1)}
-	client := proxy.Client{Waited: time.Duration(now() - x.waited.since), Wrote: x.fresh.wrote}
+	r.x, r.waits, r.room = l.keep(x), x.args.waitMs > 0, make(chan struct{}, 1)
+	client.Waited = time.Duration(now() - x.waited.since)
 	if r.hurried = l.server.stopping.Load() || l.net.Draining(); r.hurried {
 		client.Waited = proxy.WaitedMax
 	}
-	r.request = proxy.NewRequest(x.req, to, r.x.body, x.inflated, client)
+	r.request = proxy.NewRequest(x.req, r.to, r.x.body, x.inflated, client)
 	r.request.Write = x.req.Method != httpparse.GET && x.flags&isHead == 0 && x.Access != broker.Linearizable
-	r.request.Waits, r.request.Leadership = r.waits, epoch
+	if r.request.Waits = r.waits; r.epoch != nil {
+		r.request.Leadership = r.epoch
+	}
 	home := x.conn.loop
 	l.at(home, func() { r.begin(home) })
-	return nil
 }
 
 // withoutLeader is toLeader while no other node is known to lead.
@@ -118,7 +132,7 @@ func (r *relay) begin(l *loop) {
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
 	go func() {
 		defer cancel()
-		a, err := l.server.options.Proxy.Do(ctx, r.to, r.request, func(piece *proxy.Answer) {
+		a, err := r.send(ctx, l.server, func(piece *proxy.Answer) {
 			l.net.Post(func() { r.show(l, piece) })
 			<-r.room
 		})
@@ -150,7 +164,9 @@ func (r *relay) awaitRoom(ctx context.Context, size int) error {
 func (r *relay) check(at int64) {
 	l := r.x.conn.loop
 	silent := !r.crowded.Load() // or else it has answered, and this node is the one that waits
-	if !silent || !r.replaced(l) {
+	if r.cluster != nil {
+		r.cluster.Watch()
+	} else if !silent || !r.replaced(l) {
 		r.replacedAt = 0
 	} else if r.replacedAt == 0 {
 		r.replacedAt = at
@@ -188,6 +204,8 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 		s.close(l)
 		x.conn.net.CloseWhenSent()
 	case x.conn.gone(): // which has cancelled the request, so an error says nothing about the leader
+	case err != nil && r.cluster != nil:
+		r.clusterFailed(l, err)
 	case err != nil, a.Status == wire.ErrRedirect.Status: // with that status the other node has done nothing
 		if !r.retry(l, err) {
 			l.decode(x.exchange)
@@ -234,26 +252,34 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 	x, at := r.x, now()
 	if a.Status == 201 { // its Location must be where the client asked
 		l.decode(x.exchange)
-		a.Header = strings.Replace(a.Header, "://"+r.to.Addr+"/", "://"+string(x.req.Host)+"/", 1)
+		if before, rest, has := strings.Cut(a.Header, "Location: "); has {
+			_, after, _ := strings.Cut(rest, "\r\n")
+			a.Header = before + durable.Location(x.req, x.conn.net.Secure()) + after
+		}
 	}
 	if r.request.Write && !r.waits && x.conn.pending == 1 { // otherwise finish holds it back, which needs no commit
 		x.appended = x.started
 	}
-	r.noteBatch(a)
+	if r.cluster == nil { // another cluster has its own log, and its leader serves the reads too
+		r.noteBatch(a)
+		l.holds.failingIn = nil
+	}
 	x.flags &^= hasBatch // the leader's is in a.Header
-	l.holds.failingIn = nil
 	x.conn.room.adopt(r.claim)
 	r.claim = nil
-	l.responder.finish(x.conn, &x.meta, at,
-		&reply{status: a.Status, contentType: a.ContentType, header: a.Header, body: a.Body, exact: true, owned: true})
+	l.responder.finish(x.conn, &x.meta, at, &reply{
+		status: a.Status, contentType: a.ContentType, header: r.header(a), body: a.Body, exact: true, owned: true,
+	})
 }
 
 // show writes a piece of a stream. The next is not read before the client has room, so a slow one slows the leader.
 func (r *relay) show(l *loop, piece *proxy.Answer) {
 	if !r.streaming {
 		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
-		l.holds.failingIn = nil
-		l.beginStreamWith(r.x.exchange, reply{contentType: piece.ContentType, header: piece.Header}, r)
+		if r.cluster == nil {
+			l.holds.failingIn = nil
+		}
+		l.beginStreamWith(r.x.exchange, reply{contentType: piece.ContentType, header: r.header(piece)}, r)
 	}
 	s := r.x.conn.stream
 	if s != nil {

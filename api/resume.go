@@ -66,7 +66,9 @@ func (l *loop) catchUp(x *exchange, refusal error) *broker.Wait {
 // outlastElection gives an empty stream to an EventSource that reconnects while there is no leader, so that it retries.
 // It returns false if that does not apply to x or err.
 func (l *loop) outlastElection(x *exchange, err error) bool {
-	if !errors.Is(err, problem.NoLeader) || x.req.Method != httpparse.GET || len(x.req.LastEventID) == 0 ||
+	passing := errors.Is(err, problem.NoLeader) || errors.Is(err, problem.ClusterUnreachable) ||
+		errors.Is(err, problem.RoutesDiffer)
+	if !passing || x.req.Method != httpparse.GET || len(x.req.LastEventID) == 0 ||
 		wire.Preferred(x.req.Accept) != wire.EventsType {
 		return false
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -28,8 +29,8 @@ func dataRoutes() []route {
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, appending),
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams|pCursor),
-		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined),
-		hot("POST /broker/atomic", writeAtomic, anybody, leader, pIdem, anyToken, gzipped),
+		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined, namesInBody),
+		hot("POST /broker/atomic", writeAtomic, anybody, leader, pIdem, anyToken, gzipped, namesInBody),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, 0, upkeep),
 		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, upkeep),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined, decodes),
@@ -45,8 +46,8 @@ func dataRoutes() []route {
 		hot("POST /broker/tickets", issueTicket, anybody, anywhere, 0, anyToken),
 		hot("GET /health", health, anybody, anywhere, 0),
 
-		offLoop("POST /broker/topics", plain.CreateTopic, admin, leader, 0),
-		offLoop("GET /broker/topics", plain.ListTopics, read, local, listParams),
+		offLoop("POST /broker/topics", plain.CreateTopic, admin, leader, 0, namesInBody),
+		spanning("GET /broker/topics", plain.ListTopics, read, local, listParams, "topic"),
 		offLoop("GET /broker/topics/{topic}", plain.DescribeTopic, read, local, pSince|pConsistency),
 		offLoop("DELETE /broker/topics/{topic}", plain.DeleteTopic, admin, leader, 0),
 		offLoop("POST /broker/topics/{topic}/partitions", plain.GrowTopic, admin, leader, 0),
@@ -54,23 +55,23 @@ func dataRoutes() []route {
 		offLoop("GET /broker/topics/{topic}/writers", plain.ListWriters, write, coordinated,
 			pName|pPrefix|pPartition|pLimit|pAfter),
 		offLoop("DELETE /broker/topics/{topic}/writers", plain.DeleteWriter, write, leader, pName|pPartition),
-		offLoop("POST /broker/delete-before", plain.DeleteBefore, admin, leader, 0),
-		offLoop("POST /broker/retention", plain.SetRetention, admin, leader, 0),
-		offLoop("GET /broker/groups", plain.ListGroups, read, local, listParams|pTopic|pWholeTopics),
+		offLoop("POST /broker/delete-before", plain.DeleteBefore, admin, leader, 0, namesInBody),
+		offLoop("POST /broker/retention", plain.SetRetention, admin, leader, 0, namesInBody),
+		spanning("GET /broker/groups", plain.ListGroups, read, local, listParams|pTopic|pWholeTopics, "group"),
 		offLoop("GET /broker/groups/{group}", plain.DescribeGroup, read, local, pWholeTopics|pConsistency),
 		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, 0),
-		offLoop("POST /broker/groups/{group}/commit", plain.CommitOffsets, read, leader, 0),
-		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, 0),
-		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, 0, upkeep),
+		offLoop("POST /broker/groups/{group}/commit", plain.CommitOffsets, read, leader, 0, namesInBody, anyGroup),
+		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, 0, namesInBody, anyGroup),
+		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, 0, upkeep, namesInBody),
 		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, 0, upkeep),
-		offLoop("POST /broker/query", plain.Query, read, linearizable, pTimeout|pConsistency, safe),
-		offLoop("POST /broker/join", plain.Join, read, linearizable, pTimeout|pConsistency, safe),
-		offLoop("POST /broker/search", plain.Search, read, linearizable, pTimeout|pConsistency, safe),
+		offLoop("POST /broker/query", plain.Query, read, linearizable, pTimeout|pConsistency, safe, namesInBody),
+		offLoop("POST /broker/join", plain.Join, read, linearizable, pTimeout|pConsistency, safe, namesInBody),
+		offLoop("POST /broker/search", plain.Search, read, linearizable, pTimeout|pConsistency, safe, namesInBody),
 		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, 0, anyTopic),
 		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, pConsistency, anyTopic),
 		offLoop("GET /broker/schemas/{schema}", plain.GetSchema, read, local, pConsistency, anyTopic),
-		offLoop("POST /broker/pipelines", plain.CreatePipeline, read|write|admin, leader, 0),
-		offLoop("GET /broker/pipelines", plain.ListPipelines, read, local, pConsistency),
+		offLoop("POST /broker/pipelines", plain.CreatePipeline, read|write|admin, leader, 0, namesInBody),
+		spanning("GET /broker/pipelines", plain.ListPipelines, read, local, pConsistency, "name"),
 		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, pConsistency),
 		offLoop("DELETE /broker/pipelines/{pipeline}", plain.DeletePipeline, admin, leader, 0),
 	}
@@ -84,7 +85,7 @@ func streamRoutes() []route {
 		hot("GET /v1/stream/{stream...}", readStream, read, coordinated, 0, durableStreams),
 		hot("DELETE /v1/stream/{stream...}", deleteStream, write, leader, 0, durableStreams),
 
-		offLoop("GET /broker/streams", plain.ListStreams, read, coordinated, pPrefix|pAfter|pLimit),
+		spanning("GET /broker/streams", plain.ListStreams, read, coordinated, pPrefix|pAfter|pLimit, "path"),
 		offLoop("GET /broker/streams/{stream...}", plain.DescribeStream, read, coordinated, pOffset|pLimit),
 	}
 }
@@ -103,7 +104,7 @@ func queueRoutes() []route {
 		hot("POST "+queue+"/extend", settle(engine.Extend), read, leader, pReceipt|pLease, pipelined, upkeep),
 		hot("POST "+queue+"/reject", settle(engine.Reject), read, leader, pReceipt|pReason, pipelined),
 
-		offLoop("GET /broker/queues", plain.ListQueues, read, local, pLimit|pAfter|pConsistency),
+		spanning("GET /broker/queues", plain.ListQueues, read, local, pLimit|pAfter|pConsistency, "topic", "group"),
 		offLoop("GET "+queue, plain.DescribeQueue, read, local, pConsistency),
 		offLoop("PUT "+queue, plain.ConfigureQueue, admin, leader, 0),
 		offLoop("DELETE "+queue, plain.DeleteQueue, admin, leader, 0),
@@ -123,18 +124,18 @@ func runnerRoutes() []route {
 		coordinated, leader = broker.Coordinated, broker.LeaderOnly
 	)
 	return []route{
-		offLoop("GET /broker/runners", plain.ListRunners, read, coordinated, 0),
-		offLoop("GET /broker/schedules", plain.ListSchedules, read, coordinated, pLimit|pAfter),
+		spanning("GET /broker/runners", plain.ListRunners, read, coordinated, 0, "kind", "name"),
+		spanning("GET /broker/schedules", plain.ListSchedules, read, coordinated, pLimit|pAfter, "name"),
 		offLoop("GET /broker/schedules/{schedule}", plain.DescribeSchedule, read, coordinated, 0),
-		offLoop("PUT /broker/schedules/{schedule}", plain.PutSchedule, write|admin, leader, 0),
+		offLoop("PUT /broker/schedules/{schedule}", plain.PutSchedule, write|admin, leader, 0, namesInBody),
 		offLoop("DELETE /broker/schedules/{schedule}", plain.DeleteSchedule, admin, leader, 0),
 		offLoop("PUT /broker/queues/{topic}/{group}/push", plain.SetPush, read|admin, leader, 0),
 		offLoop("GET /broker/queues/{topic}/{group}/push", plain.DescribePush, admin, coordinated, 0),
 		offLoop("DELETE /broker/queues/{topic}/{group}/push", plain.DeletePush, admin, leader, 0),
-		offLoop("GET /broker/links", plain.ListLinks, read, coordinated, 0),
+		spanning("GET /broker/links", plain.ListLinks, read, coordinated, 0, "name"),
 		offLoop("GET /broker/links/{link}", plain.DescribeLink, read, coordinated, 0),
 		// A link acts with the operator's token for its remote, which no tenant may borrow.
-		offLoop("PUT /broker/links/{link}", plain.PutLink, read|write|admin, leader, 0, global),
+		offLoop("PUT /broker/links/{link}", plain.PutLink, read|write|admin, leader, 0, global, namesInBody),
 		offLoop("POST /broker/links/{link}/resume", plain.ResumeLink, admin, leader, 0, global),
 		offLoop("DELETE /broker/links/{link}", plain.DeleteLink, admin, leader, 0, global),
 		offLoop("POST /broker/topics/{topic}/link-read", plain.ReadForLink, read, coordinated, pWait, safe),
@@ -187,6 +188,7 @@ func serverRoutes() []route {
 	return []route{
 		offLoop("GET /ready", plain.Ready, anybody, anywhere, 0),
 		offLoop("GET /leader", plain.Leader, anybody, anywhere, 0),
+		offLoop("GET /broker/routes", plain.ListRoutes, anybody, anywhere, pCheck, anyToken),
 		offLoop("GET /metrics", plain.Metrics, read, anywhere, pTotals),
 		offLoop("GET /metrics_ha", plain.ClusterMetrics, read, anywhere, 0),
 		offLoop("GET /ha/membership", plain.ListNodes, admin, anywhere, 0, global),
@@ -245,6 +247,8 @@ const (
 	registry                         // of Confluent's Schema Registry, with its own rules for the query and for errors
 	linkPage                         // its body may hold the largest message
 	webPage                          // it ignores its query, to which mail programs and login proxies add
+	namesInBody                      // its body names topics, which decide its cluster (home.go)
+	anyGroup                         // the name of its group has no say in that
 	plainLane
 
 	appending = gzipped | pipelined | decodes | checkedAtHome
@@ -270,4 +274,10 @@ func hot(pattern string, h handler, role auth.Role, a broker.Access, params para
 func offLoop(pattern string, h plain.Handler, role auth.Role, a broker.Access, params param, traits ...trait) route {
 	begin := func(l *loop, x *exchange) (reply, error) { return l.beginCall(x, h) }
 	return hot(pattern, begin, role, a, params, append(traits, plainLane)...)
+}
+
+// spanning is offLoop for a list that can span all clusters. keys are the fields that name an item.
+func spanning(pattern string, h plain.Handler, role auth.Role, a broker.Access, params param, keys ...string) route {
+	list := plain.List{Name: path.Base(pattern), Keys: keys, Paged: params&pLimit != 0, Local: h}
+	return offLoop(pattern, list.Serve, role, a, params|pClusters)
 }

@@ -67,6 +67,9 @@ type Options struct {
 	Runners map[string]RunFunc // by the kind of definition; may be nil
 	Needs   engine.Needs       // what runners have yet to read; may be nil
 
+	// CheckHome refuses a name that this cluster does not serve. It must not block. Nil means that it serves all.
+	CheckHome func(kind string, name []byte) error
+
 	AutoCreate        bool // a write to a topic that does not exist creates it
 	DefaultPartitions uint32
 	DefaultMode       engine.Mode

@@ -210,6 +210,9 @@ func (qs *queues) configure(
 	if err := l.broker.requireQueues(); err != nil {
 		return nil, err
 	}
+	if err := l.broker.CheckHome("the group's dead_letter_topic", s.DeadTopic); err != nil {
+		return nil, err
+	}
 	if s.Paused && !l.broker.options.allKnow(raftlog.FeatureControl) {
 		return nil, problem.NotUpgraded
 	}

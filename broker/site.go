@@ -7,7 +7,7 @@ import (
 )
 
 // SiteKind is the kind of the definitions that have no runner, and that no client sees. The one without a name holds
-// the site id. The others belong to links.
+// the site id. The others belong to links and to the routes.
 const SiteKind = "site"
 
 // Site returns a random id of this server's or cluster's history, which is written on first use. A backup and a clone

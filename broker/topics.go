@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 
 	"ayder/aof"
@@ -52,8 +53,8 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 	if b := l.shard.Catalogue().CreatingTopic(name); b != nil { // perhaps with other settings: those count then
 		return &Wait{batch: b}
 	}
-	if refusal != nil {
-		return refusal
+	if err := cmp.Or(l.broker.CheckHome("topic", spec.Name), refusal); err != nil {
+		return err
 	}
 	if spec.Mode == engine.Rocket {
 		size = 0 // its messages need no room in a batch
@@ -89,11 +90,9 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 		if err := c.CheckTopic([]byte(spec.Name)); err != nil { // a queue group may have taken the name meanwhile
 			return command{}, err
 		}
-		if err := l.broker.MayGrow(); err != nil && l.engine.Topic([]byte(spec.Name)) == nil {
-			return command{}, err
-		}
-		if l.engine.Topic([]byte(spec.Name)) == nil {
-			if err := l.broker.mayConfigure(engine.TopicSpec{}, spec); err != nil {
+		if b := l.broker; l.engine.Topic([]byte(spec.Name)) == nil {
+			err := cmp.Or(b.CheckHome("topic", spec.Name), b.MayGrow(), b.mayConfigure(engine.TopicSpec{}, spec))
+			if err != nil {
 				return command{}, err
 			}
 		}

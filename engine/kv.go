@@ -199,6 +199,18 @@ func (kv *KV) List(namespace, prefix, after []byte, now uint64, fn func(key []by
 	})
 }
 
+// FirstNamespaces shows, for each bucket, the first namespace with a key that is not below from.
+func (kv *KV) FirstNamespaces(from []byte, fn func(namespace []byte)) {
+	for _, k := range kv.buckets {
+		k.tree.Ascend(from, func(full []byte, it *btree.Item) bool {
+			if namespace, _, _ := SplitKVKey(full); !it.Dead {
+				fn(namespace)
+			}
+			return it.Dead
+		})
+	}
+}
+
 // KVKeys is how many keys live. Any goroutine may ask.
 func (e *Engine) KVKeys() (n int64) {
 	for i := range e.kv {

@@ -108,6 +108,8 @@ var codes = []struct {
 	{problem.CompactionConflict, invalidConfig},
 	{problem.KeyRequired, invalidRecord},
 	{problem.LimitReached, policyViolation},
+	{problem.TwoClusters, invalidTopic},
+	{problem.RoutesDiffer, leaderNotAvailable},
 	{problem.OffsetGone, offsetOutOfRange},
 	{problem.OffsetOutOfRange, offsetOutOfRange},
 	{problem.GroupActive, nonEmptyGroup},

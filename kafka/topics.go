@@ -94,7 +94,7 @@ func (c *call) createTopic(spec engine.TopicSpec, validateOnly bool) error {
 	case codeOf(err) != unknownTopicOrPartition:
 		return err
 	case validateOnly:
-		return nil
+		return c.server.broker.CheckHome("topic", spec.Name)
 	}
 	_, created, err := c.CreateTopic(spec)
 	if err == nil && !created {

@@ -5,19 +5,36 @@ import (
 	"crypto/x509"
 	"syscall"
 
+	"ayder/api"
 	"ayder/api/proxy"
+	"ayder/api/routing"
 	"ayder/internal/config"
 )
 
-const forwardConnsMax = 4096
+const (
+	forwardConnsMax   = 4096
+	routedUploadsPart = 8 // a slow cluster may hold one such part of the room for uploads
+)
 
 // forwardConns is how many connections this node may have to the leader; 0 if it does not forward.
 func forwardConns(c *config.Config) int {
-	var files syscall.Rlimit
-	switch {
-	case c.HA == nil || !c.HAForward:
+	if c.HA == nil || !c.HAForward {
 		return 0
-	case syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil:
+	}
+	return outgoingConns(c)
+}
+
+// routedConns is how many it may have to other clusters.
+func routedConns(c *config.Config) int {
+	if c.RoutesFile == "" {
+		return 0
+	}
+	return outgoingConns(c)
+}
+
+func outgoingConns(c *config.Config) int {
+	var files syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
 		return forwardConnsMax
 	}
 	return int(min(uint64(files.Cur)/4, uint64(c.Budget().Share(4*forwardConnsMax)), forwardConnsMax))
@@ -32,6 +49,18 @@ func newProxy(c *config.Config, held *secrets) *proxy.Proxy {
 	return proxy.New(proxy.Options{
 		ConnsMax: conns, IdleTimeout: c.IdleTimeout, TLS: held.leaderTLS, Logger: held.logger,
 	})
+}
+
+// loadRoutes reads the routes file, if there is one.
+func (s *secrets) loadRoutes() (err error) {
+	if c := s.c; c.RoutesFile != "" {
+		s.router, err = routing.Open(routing.Options{
+			Path: c.RoutesFile, Remotes: s.remotes, Self: c.ClusterName, Listen: c.Listen, Logger: s.logger,
+			ConnsMax: routedConns(c), BodyBytes: c.UploadBytes / routedUploadsPart, IdleTimeout: c.IdleTimeout,
+			Election: api.ElectionRounds * (c.RaftHeartbeat + c.RaftElection),
+		})
+	}
+	return err
 }
 
 // leaderTLS is for a connection to the HTTPS port of the leader at host.

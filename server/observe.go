@@ -40,6 +40,9 @@ func (s *Server) observe(m *metrics.Sample) {
 	m.MemoryBudget, m.MemoryFull = s.o.Config.MemoryLimit, s.store.memoryFull()
 	m.JobBytes, m.JobBytesMax = s.store.engine.JobBytes(), s.store.engine.Config().JobBytesMax
 	m.Certificates = s.secrets.certificates()
+	if router := s.secrets.router; router != nil {
+		m.Routing = router.Metrics()
+	}
 	if s.kafka != nil {
 		m.Kafka = s.kafka.Stats()
 	}

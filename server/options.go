@@ -119,7 +119,7 @@ func (s *Server) networkOptions() netpoll.Options {
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
 		InputMax: c.HeadBytesMax + int(api.EnvelopeBytesMax(c.BodyBytesMax, c.HeadBytesMax)), Logger: s.o.Logger,
-		OwnFiles: forwardConns(c) + 2*pushRequests(c),
+		OwnFiles: forwardConns(c) + routedConns(c) + 2*pushRequests(c),
 		AltAddr:  c.Kafka.Listen, AltTLSAddr: c.KafkaTLS.Listen, Alt2Addr: c.KafkaInternal.Listen,
 		Spared:         sparedLoops(c, s.cores),
 		PoolBytes:      c.Budget().Share(netpoll.PoolBytesDefault),
@@ -148,6 +148,9 @@ func (s *Server) brokerOptions() broker.Options {
 		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,
 	}
 	o.Needs = s.secrets.links.Needs
+	if router := s.secrets.router; router != nil {
+		o.CheckHome = router.CheckHome
+	}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket
 	}
@@ -174,6 +177,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 		Options: plain.Options{
 			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe, Erase: s.erase,
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
+			Router: s.secrets.router,
 		},
 		HTTP: httpparse.Limits{
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,

@@ -27,6 +27,9 @@ func (s *secrets) loadOutgoing() (err error) {
 	if s.remotes, err = remote.Open(s.c.RemotesFile); err != nil {
 		return err
 	}
+	if err := s.loadRoutes(); err != nil {
+		return err
+	}
 	s.links = link.New(link.Options{
 		Remotes: s.remotes, Clock: s.clock, Memory: s.c.Budget(),
 		MessageBytes: int(api.MessageBytesMax(s.c.BodyBytesMax, s.c.HeadBytesMax)),

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/api/routing"
 	"ayder/internal/auth"
 	"ayder/internal/clock"
 	"ayder/internal/config"
@@ -18,7 +19,7 @@ import (
 	"ayder/raftlog"
 )
 
-// secrets are the tokens, the certificates for clients and between nodes, the remotes and the signing key. Each is
+// secrets are the tokens, the certificates, the remotes, the routes and the signing key. Each is
 // reloaded independently: a bad file is logged, leaves the previous version in use, and does not affect the others. New
 // tokens end any activity that they no longer allow; certificates apply to new connections.
 type secrets struct {
@@ -30,7 +31,8 @@ type secrets struct {
 	nodes  *raftlog.TLS // nil: none between nodes
 
 	remotes *remote.File
-	push    *push.Service // has the signing key
+	router  *routing.Router // nil: no routes
+	push    *push.Service   // has the signing key
 	links   *link.Service
 
 	mu  sync.Mutex // held for a reload
@@ -64,6 +66,8 @@ func (s *secrets) list() (all []*secret) {
 	add(c.HA != nil && c.HA.TLS != nil, "certificates between nodes", files(c.HATLSCA, c.HATLSCert, c.HATLSKey),
 		func() error { return s.nodes.Reload() })
 	add(c.RemotesFile != "", "remotes", s.remotes.Paths, s.remotes.Reload)
+	add(c.RoutesFile != "", "routes", func() []string { return append([]string{c.RoutesFile}, s.remotes.Paths()...) },
+		s.router.Reload)
 	add(c.SigningKeyFile != "", "signing key", files(c.SigningKeyFile), s.push.Reload)
 	return all
 }

@@ -76,6 +76,12 @@ func Open(o Options) (*Server, error) {
 		return nil, err
 	}
 	s.broker = broker.New(s.brokerOptions())
+	if router := s.secrets.router; router != nil {
+		if err := router.Attach(s.broker); err != nil {
+			network.Close()
+			return nil, errors.Join(SettingsError{err}, s.store.close())
+		}
+	}
 	s.http = api.NewServer(s.broker, s.apiOptions(exposition))
 	if s.listener, err = network.Listen(s.withKafka(s.http)); err != nil {
 		return nil, errors.Join(err, s.store.close())
@@ -103,6 +109,9 @@ func (s *Server) Serve() error {
 		"data", c.DataDir, "console", consoleURL(l.Addr()))
 	serving, stop := context.WithCancel(context.Background())
 	go s.secrets.watch(serving)
+	if router := s.secrets.router; router != nil {
+		go router.Run(serving)
+	}
 	err := l.Serve()
 	stop()
 	s.broker.Abandon() // the node may have been stopped before its loops began
@@ -111,7 +120,7 @@ func (s *Server) Serve() error {
 	return errors.Join(err, s.store.close())
 }
 
-// Reload reads the tokens, certificates, remotes and key again, and logs what became of each.
+// Reload reads the tokens, certificates, remotes, routes and key again, and logs what became of each.
 func (s *Server) Reload() { s.secrets.reload() }
 
 // Stop finishes the open requests and makes Serve return. A cluster node first transfers leadership and drains its

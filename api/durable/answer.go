@@ -75,14 +75,19 @@ func Created(got *engine.StreamResult, r *httpparse.Request, secure bool) (statu
 	if !got.Changed {
 		return 200, string(h)
 	}
+	return 201, string(h) + Location(r, secure)
+}
+
+// Location is the header line with the URL of the stream that r has created.
+func Location(r *httpparse.Request, secure bool) string {
+	if len(r.Host) == 0 {
+		return ""
+	}
 	scheme := "http"
 	if secure || httpparse.EqualFold(r.Lookup("x-forwarded-proto"), "https") {
 		scheme = "https"
 	}
-	if len(r.Host) > 0 {
-		h = fmt.Appendf(h, "Location: %s://%s%s\r\n", scheme, r.Host, r.Path)
-	}
-	return 201, string(h)
+	return fmt.Sprintf("Location: %s://%s%s\r\n", scheme, r.Host, r.Path)
 }
 
 // Appended is the same for a POST.

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"ayder/api/routing"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/internal/budget"
@@ -33,6 +34,7 @@ type Options struct {
 	Storage      Storage
 	Push         *push.Service
 	Links        *link.Service
+	Router       *routing.Router        // nil: this cluster has all names
 	Erase        func() (Erased, error) // blocks
 	CommitIsLast wire.CommitIsLast
 	DevMode      bool // the token is "dev", and the console may know it
@@ -59,6 +61,10 @@ type Request struct {
 	Body  []byte
 
 	Accept, AcceptEncoding, IfNoneMatch []byte
+
+	// For a list that asks other clusters.
+	Authorization []byte
+	Secure        bool // it came over TLS
 
 	TrailingSlash bool // the path ends with one, which changes what relative addresses in a page mean
 

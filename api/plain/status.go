@@ -34,7 +34,11 @@ func Leader(r *Request) (any, error) {
 	if r.Access = broker.Coordinated; r.Server.Broker.Status().Role != raftlog.RoleLeader || r.Confirm() != nil {
 		return Response{Status: 503, value: answer{}}, nil
 	}
-	return answer{Leader: true}, nil
+	response := Response{Status: 200, value: answer{Leader: true}}
+	if router := r.Server.Router; router != nil {
+		response.Header = router.Report()
+	}
+	return response, nil
 }
 
 // Metrics responds in Prometheus' text format. It includes only the topics, groups and pipelines that the token may

@@ -12,12 +12,13 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/broker/problem"
 	"ayder/httpparse"
 	"ayder/internal/budget"
 )
 
-// Declined reports that the sender wants a redirect instead. Every forwarded request is marked this way, so it makes
-// only one hop.
+// Declined reports that the sender wants a redirect instead. A follower marks what it forwards this way, so a request
+// makes only one hop within a cluster.
 func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward")) == "0" }
 
 // WaitedMax is more than any long poll waits.
@@ -27,6 +28,7 @@ const WaitedMax = (1<<31 - 1) * time.Millisecond
 type Client struct {
 	Waited time.Duration // since its request came
 	Wrote  uint64        // the index of a write on its connection, which a read must see; 0: none
+	Routed string        // if set, the request is for another cluster, whose followers may pass it on; see routing.Mark
 }
 
 // Forwarded reports whether r comes from a follower. Those of older versions do not say so.
@@ -76,9 +78,13 @@ func IsHopField(name []byte) bool {
 
 // NewRequest copies the head and keeps body. inflated says that body has lost its Content-Encoding.
 func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, c Client) *Request {
+	onward := "Ayder-Forward: 0"
+	if c.Routed != "" {
+		onward = "Ayder-Routed: " + c.Routed
+	}
 	head := fmt.Appendf(make([]byte, 0, r.HeadSize+96),
-		"%s %s HTTP/1.1\r\nHost: %s\r\nAyder-Forward: 0\r\nAyder-Forwarded: %s\r\nContent-Length: %d\r\n",
-		r.MethodText, r.Target, to.Addr, c.field(), len(body))
+		"%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\nAyder-Forwarded: %s\r\nContent-Length: %d\r\n",
+		r.MethodText, r.Target, to.Addr, onward, c.field(), len(body))
 	for _, f := range r.Fields {
 		if IsHopField(f.Name) || inflated && httpparse.EqualFold(f.Name, "content-encoding") {
 			continue
@@ -88,6 +94,9 @@ func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, c C
 	return &Request{method: string(r.MethodText), head: append(head, "\r\n"...), body: body}
 }
 
+// BodyBytes returns the size of the body.
+func (r *Request) BodyBytes() int { return len(r.body) }
+
 // Answer is the leader's response, without the header fields that every node adds itself.
 type Answer struct {
 	Status      int
@@ -96,6 +105,11 @@ type Answer struct {
 	Body        []byte // after HEAD, only its length counts
 	Stream      bool
 	BatchID     uint64 // from Ayder-Batch-Id, which is in Header too; 0: there is none
+}
+
+// Refuses reports whether a is the error response for p.
+func (a *Answer) Refuses(p *problem.Error) bool {
+	return a.Status >= 400 && bytes.Contains(a.Body, []byte(`"error":"`+p.Code+`"`))
 }
 
 // respell undoes what net/http does to the names that scripts look for.

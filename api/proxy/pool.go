@@ -66,7 +66,7 @@ func (p *Proxy) take(to Target, write bool) (*conn, error) {
 		most -= most / 4
 	}
 	if p.busy >= most {
-		return nil, errors.New("all connections are in use")
+		return nil, ErrBusy
 	}
 	for i, c := range slices.Backward(p.idle) {
 		if c.to == to {
@@ -146,6 +146,6 @@ func (p *Proxy) warn(to Target, err error) {
 	defer p.mu.Unlock()
 	if time.Since(p.warnedAt) >= warnEvery {
 		p.warnedAt = time.Now()
-		p.options.Logger.Warn("cannot forward to the leader; redirecting clients", "leader", to.Addr, "error", err)
+		p.options.Logger.Warn("cannot forward requests", "to", to.Addr, "error", err)
 	}
 }

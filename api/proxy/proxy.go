@@ -1,4 +1,5 @@
-// Package proxy forwards a follower's requests to the leader's own HTTP port, so the leader may be of any version.
+// Package proxy forwards a follower's requests to the leader's own HTTP port, so the leader may be of any version. It
+// also carries requests to other clusters.
 //
 // It avoids http.Transport, which changes the case and order of header fields (they become a message's headers), and
 // silently retries some requests when a connection breaks.
@@ -28,6 +29,8 @@ const (
 var (
 	// ErrNotSent says that there was no connection for the request.
 	ErrNotSent = errors.New("no connection to the leader")
+	// ErrBusy is a reason for ErrNotSent.
+	ErrBusy = errors.New("all connections are in use")
 	// ErrFull says that there was no room for the answer to a read. Nothing was changed.
 	ErrFull = errors.New("too much data is in transit from the leader")
 )
@@ -52,6 +55,14 @@ type Target struct {
 	TLS  bool
 }
 
+// URL returns the scheme and the address.
+func (t Target) URL() string {
+	if t.TLS {
+		return "https://" + t.Addr
+	}
+	return "http://" + t.Addr
+}
+
 // Proxy keeps connections to the leader. Any goroutine may use it.
 type Proxy struct {
 	options Options
@@ -68,7 +79,7 @@ type Proxy struct {
 func New(o Options) *Proxy { return &Proxy{options: o} }
 
 // Do sends a request once and returns the response. If the response is a stream, Do calls stream once with no data,
-// then with whole events or lines until it ends; stream must not retain them.
+// then with whole events or lines until it ends; stream must not retain them. It is nil if no stream is expected.
 //
 // After any error but ErrNotSent and ErrFull the leader may have executed the request. No error quotes the request,
 // whose query may hold a credential.
@@ -87,7 +98,9 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 		return nil, err
 	}
 	a := answerOf(response)
-	if a.Stream {
+	if a.Stream && stream == nil {
+		return nil, errors.New("the response has no Content-Length")
+	} else if a.Stream {
 		return a, relay(response.Body, a, r, stream)
 	}
 	size := int(max(response.ContentLength, 0))

@@ -9,7 +9,7 @@ var statuses = map[int][]*problem.Error{
 		problem.BadPartitions, problem.BadGroup, problem.BadSchema, problem.BadQuery,
 		problem.BadStream, problem.BadStreamOffset, problem.BadEpoch, problem.BadDefinition,
 		problem.NeedsSealed, problem.BadCompaction, problem.KeyRequired, problem.BadPage, problem.LinkCycle,
-		problem.TooManyOps, problem.NamedTwice,
+		problem.TooManyOps, problem.NamedTwice, problem.TwoClusters,
 	},
 	403: {problem.Forbidden, problem.StaleEpoch},
 	404: {
@@ -34,6 +34,7 @@ var statuses = map[int][]*problem.Error{
 	503: {
 		problem.Overloaded, problem.Starting, problem.NoLeader, problem.NodeRemoved,
 		problem.LeadershipLost, problem.ChangeFailed, problem.NotUpgraded, problem.EraseUnfinished,
+		problem.RoutesDiffer, problem.ClusterUnreachable,
 	},
 	504: {problem.CommitTimeout},
 	507: {problem.DiskFull, problem.MemoryFull},
@@ -74,6 +75,9 @@ var (
 	ErrNotRegistered = define(404, "not_registered", "The registry has no such subject, version, schema or setting")
 	ErrIncompatible  = define(409, "incompatible_schema", "The schema is incompatible with a version of the subject")
 	ErrUnprocessable = define(422, "registry_refusal", "The schema registry cannot accept the request")
+
+	ErrOtherCluster   = define(307, "redirect_to_cluster", "The name is in another cluster; ask again at Location")
+	ErrUnknownCluster = define(400, "unknown_cluster", "The routes have no cluster of that name")
 
 	ErrCursorGone = define(410, "cursor_gone", "The data at the cursor has been deleted")
 	ErrPieceGone  = define(410, "file_gone", "The file has been replaced; fetch the list again")

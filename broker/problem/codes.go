@@ -117,3 +117,10 @@ func TurnsAway(code string) bool {
 	}
 	return false
 }
+
+// The problems of several clusters that divide names among them.
+var (
+	TwoClusters        = define("two_clusters", "The request names things that belong to different clusters")
+	RoutesDiffer       = define("routes_differ", "The nodes do not agree on the routes yet; nothing was done")
+	ClusterUnreachable = define("cluster_unreachable", "The name's cluster is down or has no leader; nothing was done")
+)

@@ -27,6 +27,8 @@ type Config struct {
 	Dev              bool   // without tokens, listening on other addresses than loopback is meant
 	BearerTokens     Secret // tokens as package auth parses them
 	BearerTokensFile string // file with one token per line, read again when it changes
+	RoutesFile       string // which cluster has which names, read again when it changes
+	ClusterName      string // this node's, among the remotes
 	RemotesFile      string // where the server may connect, read again when it changes
 	SigningKeyFile   string // from which the secrets of push endpoints are derived, likewise
 	PushPublic       bool   // push endpoints may have any public URL

@@ -56,7 +56,16 @@ func (c *Config) Resolve() error {
 		c.checkSizes(),
 		c.checkBackup(),
 		c.checkGroupRetention(),
+		c.checkRoutes(),
 	)
+}
+
+// checkRoutes catches a node that is meant to be part of several clusters, and would serve every name itself.
+func (c *Config) checkRoutes() error {
+	if c.ClusterName != "" && c.RoutesFile == "" {
+		return errors.New("cluster-name needs routes-file")
+	}
+	return nil
 }
 
 // checkGroupRetention catches days or hours given without a unit, which would wipe all offsets at once.

@@ -145,7 +145,15 @@ func access(c *Config) []setting {
 		},
 		{
 			"remotes-file", "AYDER_REMOTES_FILE", "", path(&c.RemotesFile),
-			"file with the names and URLs that push may post to, reloaded when it changes",
+			"file with the names and URLs for push, links and routes, reloaded when it changes",
+		},
+		{
+			"routes-file", "AYDER_ROUTES_FILE", "", path(&c.RoutesFile),
+			"file that gives prefixes of names to clusters among the remotes, reloaded when it changes",
+		},
+		{
+			"cluster-name", "AYDER_CLUSTER_NAME", "", text(&c.ClusterName),
+			"the remote that this node belongs to; by default, the one that lists its --listen address",
 		},
 		{
 			"signing-key-file", "AYDER_SIGNING_KEY_FILE", "", path(&c.SigningKeyFile),

@@ -135,6 +135,17 @@ var families = []family{
 	perLink("last_contact_timestamp_seconds", "When the link last heard from its remote under this leader, or 0.",
 		func(l Link) float64 { return float64(l.LastContactMs) / 1e3 }),
 
+	labelled("routes_settled", "Whether this cluster has given up and taken over all that its routes say (1).",
+		func(s *Sample, out *series) {
+			if s.Routing != nil {
+				out.add(prometheus.GaugeValue, flag(s.Routing.Settled))
+			}
+		}),
+	perCluster("requests_total", "Requests that this node was to forward to another cluster.",
+		func(r Routed) uint64 { return r.Requests }),
+	perCluster("failures_total", "Those of them that the cluster has not answered, or has refused for its routes.",
+		func(r Routed) uint64 { return r.Failures }),
+
 	backupFamily("age_seconds", "Time since the continuous backup last had every write.", prometheus.GaugeValue,
 		func(b *Backup) float64 { return b.Age.Seconds() }),
 	backupFamily("interval_seconds", "Time between two of its uploads.", prometheus.GaugeValue,
@@ -305,6 +316,16 @@ func histogram(name, help string, perUnit float64, of func(*CommitStats) *Histog
 		count, buckets := total.cumulative(perUnit)
 		out.addHistogram(count, float64(total.Sum)/perUnit, buckets)
 	})
+}
+
+func perCluster(name, help string, read func(Routed) uint64) family {
+	return labelled("routed_"+name, help, func(s *Sample, out *series) {
+		if s.Routing != nil {
+			for _, r := range s.Routing.Clusters {
+				out.add(prometheus.CounterValue, float64(read(r)), r.Cluster)
+			}
+		}
+	}, "cluster")
 }
 
 func perLink(name, help string, read func(Link) float64) family {

@@ -66,6 +66,7 @@ type Sample struct {
 	QueueGroupsOmitted int
 
 	Certificates []Certificate
+	Routing      *Routing // nil without routes
 
 	Backend       string // netpoll.Server.Backend()
 	BackendReason string // netpoll.Server.Reason()
@@ -126,6 +127,18 @@ type Queries struct {
 	Refused  uint64 // no place, or not in time
 	Scanned  uint64 // messages
 	WorkedNs uint64
+}
+
+// Routing is how a node fares with the other clusters.
+type Routing struct {
+	Settled  bool
+	Clusters []Routed
+}
+
+// Routed counts the requests that were forwarded to one cluster.
+type Routed struct {
+	Cluster            string
+	Requests, Failures uint64
 }
 
 // Link is what a link adds to its Runner.

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"net/url"
 	"os"
@@ -59,14 +60,7 @@ func (f *File) Reload() error {
 		return fmt.Errorf("remotes-file: %w", err)
 	}
 	remotes := map[string]*Remote{}
-	for i, line := range strings.Split(text, "\n") {
-		words := strings.Fields(line)
-		if comment := slices.IndexFunc(words, func(w string) bool { return w[0] == '#' }); comment >= 0 {
-			words = words[:comment]
-		}
-		if len(words) == 0 {
-			continue
-		}
+	for line, words := range Lines(text) {
 		for _, option := range words[min(2, len(words)):] {
 			_, path, _ := strings.Cut(option, "=")
 			paths = append(paths, path)
@@ -76,7 +70,7 @@ func (f *File) Reload() error {
 			err = fmt.Errorf("remote %q is listed twice", r.Name)
 		}
 		if err != nil {
-			return fmt.Errorf("remotes-file: %s, line %d: %w", f.path, i+1, err)
+			return fmt.Errorf("remotes-file: %s, line %d: %w", f.path, line, err)
 		}
 		remotes[r.Name] = r
 	}
@@ -93,6 +87,21 @@ func ReadText(path string) (string, error) {
 		b, err = textfile.ToUTF8(b)
 	}
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(textfile.TrimBOM(b))), err
+}
+
+// Lines yields the number and the words of each line that has any before its comment.
+func Lines(text string) iter.Seq2[int, []string] {
+	return func(yield func(int, []string) bool) {
+		for i, line := range strings.Split(text, "\n") {
+			words := strings.Fields(line)
+			if comment := slices.IndexFunc(words, func(w string) bool { return w[0] == '#' }); comment >= 0 {
+				words = words[:comment]
+			}
+			if len(words) > 0 && !yield(i+1, words) {
+				return
+			}
+		}
+	}
 }
 
 var (

@@ -177,6 +177,7 @@ var httpRights = []expectation{
 	route("admin", `DELETE /broker/schedules/{schedule}`),
 	route("read", `GET /broker/schedules`, listing),
 	route("read", `GET /broker/runners`, listing),
+	route(someToken, `GET /broker/routes?check=1`),
 
 	route("read+write+admin", `PUT /broker/links/{link} `+pausedLink, wholeServer),
 	route("read", `GET /broker/links/{link}`),

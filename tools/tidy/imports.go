@@ -18,7 +18,7 @@ var arrows = map[string][]string{
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
 		"internal/record", "internal/uring", "broker/problem", "internal/budget", "internal/units",
-		"server/internal/compact", "push", "link", "internal/remote", "internal/archive",
+		"server/internal/compact", "push", "link", "internal/remote", "internal/archive", "api/routing",
 	},
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
@@ -46,12 +46,12 @@ var arrows = map[string][]string{
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/cloudevent", "internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
-		"internal/budget", "internal/warn", "internal/units", "internal/fileformat",
+		"internal/budget", "internal/warn", "internal/units", "internal/fileformat", "internal/textfile",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
 		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
-		"internal/budget",
+		"internal/budget", "api/proxy", "api/routing", "httpparse",
 	},
 	"api/page": {
 		"internal/headerjson",
@@ -68,7 +68,10 @@ var arrows = map[string][]string{
 		"api/page", "api/wire", "broker", "broker/problem", "engine", "httpparse", "internal/jsonscan",
 		"internal/record",
 	},
-	"api/proxy": {"api/wire", "httpparse", "internal/budget"},
+	"api/routing": {
+		"api/proxy", "api/wire", "broker", "broker/problem", "engine", "netpoll", "internal/metrics", "internal/remote",
+	},
+	"api/proxy": {"api/wire", "broker/problem", "httpparse", "internal/budget"},
 	"api/wire":  {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {

@@ -1,0 +1,208 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"ayder/api/proxy"
+	"ayder/api/routing"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/textfile"
+)
+
+// errLater ends a run of a request that goes on elsewhere: in another cluster, or once its body has been read.
+var errLater = errors.New("the request is answered later")
+
+// findHome returns nil if x belongs in this cluster, and otherwise sends it on or refuses it. It comes before anything
+// that depends on this cluster's state, so a request for another does not wait for an election here.
+func (l *loop) findHome(x *exchange) error {
+	router := l.server.options.Router
+	x.unsettled = nil
+	if x.route.role == 0 && x.Access == broker.Anywhere { // every node answers these alike, or for itself
+		return nil
+	}
+	mark, chosen := x.req.Lookup("ayder-routed"), x.req.Lookup("ayder-cluster")
+	switch {
+	case router == nil && mark != nil:
+		return problem.RoutesDiffer.With("another cluster has forwarded this request to a node without --routes-file")
+	case router == nil && chosen != nil:
+		return wire.ErrUnknownCluster.With("Ayder-Cluster is %q, but this node has no --routes-file", chosen)
+	case router == nil:
+		return nil
+	}
+	h := home{router: router, view: router.View()}
+	if mark != nil && !x.owned && string(mark) != routing.Mark(h.view.Self, h.view.Hash) {
+		return problem.RoutesDiffer.With("the request was forwarded to the cluster and routes %q, but this node has "+
+			"%q; all nodes need the same routes and remotes", mark, routing.Mark(h.view.Self, h.view.Hash))
+	}
+	if chosen != nil {
+		if h.cluster = h.view.Clusters[string(chosen)]; h.cluster == nil {
+			return wire.ErrUnknownCluster.With("the routes have no cluster %q", chosen)
+		}
+	}
+	if r, err := l.readNames(x); err != nil {
+		return err
+	} else if r.later {
+		return errLater
+	}
+	if h.addNamesOf(x); h.err != nil || h.cluster == nil || h.cluster.Name == h.view.Self {
+		x.unsettled = h.unsettled
+		return h.err
+	}
+	if _, forwarded := proxy.Forwarded(x.req); forwarded || mark != nil { // so a request is routed only once
+		return problem.RoutesDiffer.With("another node has forwarded this request to cluster %s, whose routes give "+
+			"it to %s; all nodes need the same routes", h.view.Self, h.cluster.Name)
+	}
+	return l.toCluster(x, h.cluster, h.view.Hash)
+}
+
+// checkRoutes ends the watches of namespaces that new routes have given away, so that their clients reconnect there.
+// Nothing else can wait for a name that does not exist.
+func (g *gate) checkRoutes() {
+	if router := g.loop.server.options.Router; router != nil && router.View() != g.routes {
+		g.routes = router.View()
+		g.loop.endStreams(func(s *eventStream) bool {
+			w, watches := s.source.(*kvWatcher)
+			return watches && g.routes.Owner(w.ns) != g.routes.Self
+		})
+	}
+}
+
+// name is something that a request names.
+type name struct {
+	kind string
+	text []byte
+}
+
+// home finds the one cluster of a request's names.
+type home struct {
+	router    *routing.Router
+	view      *routing.View
+	cluster   *routing.Cluster // nil while nothing has decided
+	first     name             // that has decided; none if the client has
+	err       error
+	unsettled error // this cluster does not serve one of the names yet
+}
+
+func (h *home) addNamesOf(x *exchange) {
+	h.add(name{"topic", x.req.Lookup("ayder-topic")}, "")
+	told := h.cluster != nil
+	h.addStored(name{"topic", x.args.topic})
+	h.addStored(name{"namespace", x.args.namespace})
+	h.addStored(name{"stream", x.args.stream})
+	if x.args.has(pTopic) && !x.args.has(pClusters) {
+		h.add(name{"topic", []byte(x.args.query["topic"])}, "")
+	}
+	for i := 0; x.named != nil && i < len(x.named.topics); i++ {
+		h.addStored(name{"topic", []byte(x.named.topics[i])})
+	}
+	for i := 0; x.atomic != nil && i < len(x.atomic.Ops); i++ {
+		h.addStored(name{"topic", x.atomic.Ops[i].Topic})
+		h.addStored(name{"namespace", x.atomic.Ops[i].Namespace})
+	}
+	if !told {
+		h.add(x.ownName(), "; give it a name with the same prefix, or send Ayder-Cluster with each of its calls")
+	}
+}
+
+// addStored is add for a name that has data.
+func (h *home) addStored(n name) {
+	if h.add(n, "") == h.view.Self && h.unsettled == nil {
+		h.unsettled = h.router.CheckHome(n.kind, n.text)
+	}
+}
+
+// add returns the cluster of n, unless n is empty.
+func (h *home) add(n name, advice string) (owner string) {
+	if len(n.text) == 0 || h.err != nil {
+		return ""
+	}
+	switch owner = h.view.Owner(n.text); {
+	case h.cluster == nil:
+		h.cluster, h.first = h.view.Clusters[owner], n
+	case h.cluster.Name == owner:
+	case h.first.text == nil:
+		h.err = problem.TwoClusters.With("Ayder-Cluster is %s, but %s %q belongs to cluster %s",
+			h.cluster.Name, n.kind, n.text, owner)
+	default:
+		h.err = problem.TwoClusters.With("%s %q belongs to cluster %s, but %s %q to cluster %s%s",
+			h.first.kind, h.first.text, h.cluster.Name, n.kind, n.text, owner, advice)
+	}
+	return owner
+}
+
+// ownName is that of the group, pipeline, schedule or link that x is about. These live with their topics, but most of
+// their calls name no topic, so the name must lead there too.
+func (x *exchange) ownName() name {
+	if x.named != nil && x.named.pipeline != "" {
+		return name{"pipeline", []byte(x.named.pipeline)}
+	}
+	if len(x.route.vars) > 0 && !x.route.is(anyGroup) {
+		switch kind := x.route.vars[0]; kind {
+		case "group":
+			return name{kind, x.args.group}
+		case "pipeline", "schedule", "link":
+			return name{kind, []byte(x.args.path[kind])}
+		}
+	}
+	return name{}
+}
+
+// bodyNames is what the body of a command names.
+type bodyNames struct {
+	topics   []string
+	pipeline string
+}
+
+// readNames reads the names in the body of x, if it can have any. With reply.later that happens off the loop.
+func (l *loop) readNames(x *exchange) (reply, error) {
+	switch path := x.route.path; {
+	case !x.route.is(namesInBody) || x.named != nil:
+	case path == "/broker/atomic":
+		if r, err := l.inflate(x); r.later || err != nil {
+			return r, err
+		}
+		return l.readAtomic(x)
+	case len(x.body) <= inlineNamesBytes:
+		x.named = namesIn(path, x.body)
+	case len(x.body) <= wire.TextBytesMax: // every cluster refuses a larger one
+		return l.prepare(x, func(k kept) error {
+			k.named = namesIn(path, k.body)
+			return nil
+		})
+	}
+	return reply{}, nil
+}
+
+// namesIn knows every field in which a command names a topic. What is wrong with a body is for its handler to say.
+func namesIn(path string, body []byte) *bodyNames {
+	type sources struct{ Source, Left, Right struct{ Topic string } }
+	var q struct {
+		Name, Topic, Push, Pull, Into string
+		Topics                        []string
+		Offsets                       []struct{ Topic string }
+		sources
+		Query, Join sources
+	}
+	_ = json.Unmarshal(textfile.TrimBOM(body), &q)
+	found := &bodyNames{}
+	if path == "/broker/pipelines" {
+		found.pipeline, q.Name = q.Name, ""
+	}
+	all := append(q.Topics, q.Name, q.Topic)
+	for _, o := range q.Offsets {
+		all = append(all, o.Topic)
+	}
+	for _, s := range []sources{q.sources, q.Query, q.Join} {
+		all = append(all, s.Source.Topic, s.Left.Topic, s.Right.Topic)
+	}
+	all = append(all, cmp.Or(q.Push, q.Into, q.Pull)) // of a link, only the end that is not its remote's
+	all = slices.DeleteFunc(all, func(topic string) bool { return !engine.ValidName(topic) })
+	found.topics = slices.Clone(slices.Compact(all))
+	return found
+}

@@ -1,0 +1,198 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/api/proxy"
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/internal/remote"
+)
+
+const (
+	smallBodyBytes = 64 << 10               // such a body holds no room for uploads
+	electionPause  = 50 * time.Millisecond  // between two rounds over the nodes of a cluster that has no leader
+	downFor        = 100 * time.Millisecond // after a request has given up, the next are refused without a try
+)
+
+// Cluster is the way to one cluster. It shares no connections and no queue with the others, so its trouble is not
+// theirs. Any goroutine may use it.
+type Cluster struct {
+	Name string
+	*counts
+	options  *Options
+	remote   *remote.Remote
+	connsMax int
+	proxy    *proxy.Proxy
+	nodes    []*node
+
+	current   atomic.Int32 // index of the node to try first; a hint, so requests may overwrite each other's
+	watchedAt atomic.Int64 // see Watch
+
+	mu           sync.Mutex
+	failingSince time.Time // zero once a request has got through
+	downAt       time.Time
+	down         error
+}
+
+// counts outlast a reload.
+type counts struct {
+	requests, failures atomic.Uint64
+	bodyBytes          atomic.Int64 // of the large requests that are under way
+}
+
+// cluster makes a Cluster from its line in the remotes file.
+func (r *Router) cluster(name string, connsMax int) (*Cluster, error) {
+	o := &r.options
+	line, err := o.Remotes.Find(name)
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{Name: name, counts: new(counts), options: o, remote: line, connsMax: connsMax}
+	for _, u := range line.URLs {
+		if strings.Trim(u.Path, "/") != "" || u.Scheme != line.URLs[0].Scheme {
+			return nil, fmt.Errorf("remote %q is a cluster, so its URLs must have the same scheme and no path", name)
+		}
+		port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+		to := proxy.Target{Addr: net.JoinHostPort(u.Hostname(), port), TLS: u.Scheme == "https"}
+		c.nodes = append(c.nodes, &node{Target: to})
+	}
+	c.proxy = proxy.New(proxy.Options{
+		ConnsMax: connsMax, IdleTimeout: o.IdleTimeout, Logger: o.Logger.With("cluster", name),
+		TLS: func(host string) *tls.Config {
+			config := line.Transport.TLSClientConfig.Clone()
+			config.ServerName = host
+			return config
+		},
+	})
+	return c, nil
+}
+
+// URLs returns those of the cluster's nodes.
+func (c *Cluster) URLs() (urls []string) {
+	for _, n := range c.nodes {
+		urls = append(urls, n.URL())
+	}
+	return urls
+}
+
+// Leader returns the node that most probably leads. A request that came over TLS stays on TLS or is refused.
+func (c *Cluster) Leader(secure bool) (proxy.Target, error) {
+	to := c.nodes[c.current.Load()].Target
+	if c.Watch(); secure && !to.TLS {
+		return to, wire.ErrNoHTTPS.With(
+			"This request came over TLS, but --remotes-file has no https URLs for cluster %s", c.Name)
+	}
+	return to, nil
+}
+
+// Do is proxy.Proxy.Do for whichever node serves the request. It waits through an election. With once, the request is
+// not sent again after a node may have received it. Errors are fit for the client.
+func (c *Cluster) Do(
+	ctx context.Context, r *proxy.Request, once bool, stream func(*proxy.Answer),
+) (a *proxy.Answer, err error) {
+	c.requests.Add(1)
+	defer func() {
+		if err != nil && ctx.Err() == nil || err == nil && a.Refuses(problem.RoutesDiffer) {
+			c.failures.Add(1)
+		}
+	}()
+	if size := int64(r.BodyBytes()); size > smallBodyBytes {
+		defer c.bodyBytes.Add(-size)
+		if held := c.bodyBytes.Add(size); held > max(size, c.options.BodyBytes) {
+			return nil, problem.Overloaded.With(
+				"too many large bodies are on their way to cluster %s; send them there, or see --upload-bytes", c.Name)
+		}
+	}
+	for err = c.refusal(); err == nil; {
+		a, err = c.round(ctx, r, once, stream)
+		if missed, is := err.(unserved); is {
+			err = c.awaitElection(ctx, missed.error)
+		} else {
+			return a, err
+		}
+	}
+	return nil, err
+}
+
+// unserved says why no node has served a request. It may be sent again.
+type unserved struct{ error }
+
+var errNoLeader = errors.New("none of its listed nodes leads")
+
+// round offers the request to one node after the other. A follower passes it on to its leader, if it can.
+func (c *Cluster) round(
+	ctx context.Context, r *proxy.Request, once bool, stream func(*proxy.Answer),
+) (*proxy.Answer, error) {
+	var why error
+	first := int(c.current.Load())
+	for i := range c.nodes {
+		at := (first + i) % len(c.nodes)
+		a, err := c.nodes[at].do(ctx, c.proxy, r, stream)
+		unsent := errors.Is(err, proxy.ErrNotSent)
+		switch {
+		case err == nil && (a.Status == wire.ErrRedirect.Status || a.Refuses(problem.NodeRemoved)):
+			why = errNoLeader
+		case err == nil:
+			c.current.CompareAndSwap(int32(first), int32(at))
+			c.mu.Lock()
+			c.failingSince = time.Time{}
+			c.mu.Unlock()
+			return a, nil
+		case errors.Is(err, proxy.ErrFull), errors.Is(err, proxy.ErrBusy):
+			return nil, problem.Overloaded.With("cluster %s: %v", c.Name, err)
+		case r.Write && !unsent:
+			return nil, problem.LeadershipLost.With("The write was forwarded to cluster %s, which did not respond: "+
+				"it may or may not have been committed; retry with the same idempotency_key", c.Name)
+		case ctx.Err() != nil, once && !unsent, a != nil && a.Stream:
+			return nil, c.unreachable(err)
+		default:
+			why = cmp.Or(why, err)
+		}
+	}
+	return nil, unserved{why}
+}
+
+func (c *Cluster) unreachable(why error) error {
+	return problem.ClusterUnreachable.With("cluster %s cannot be reached: %v", c.Name, why)
+}
+
+// refusal spares this node a round for every request while the cluster is down.
+func (c *Cluster) refusal() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.downAt) < downFor {
+		return c.down
+	}
+	return nil
+}
+
+// awaitElection pauses if another round may succeed, and otherwise returns the refusal. The time counts from the
+// cluster's first failure, so one that has long been without a leader holds no requests.
+func (c *Cluster) awaitElection(ctx context.Context, why error) error {
+	c.mu.Lock()
+	if c.failingSince.IsZero() {
+		c.failingSince = time.Now()
+	}
+	if why != errNoLeader || time.Since(c.failingSince) > c.options.Election {
+		defer c.mu.Unlock()
+		c.down, c.downAt = c.unreachable(why), time.Now()
+		return c.down
+	}
+	c.mu.Unlock()
+	select {
+	case <-time.After(electionPause):
+		return nil
+	case <-ctx.Done():
+		return c.unreachable(why)
+	}
+}

@@ -1,0 +1,149 @@
+package routing
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ayder/broker"
+	"ayder/engine"
+)
+
+// A file alone cannot hand a prefix over: the cluster that has it may refuse that file, or not have it yet, while the
+// one that is to get it creates the same topics. So each cluster also keeps a record in its log, and serves a name only
+// if both the file and the record give it that. For new routes, its leader takes these steps:
+//
+//  1. It checks that nothing exists under the prefixes that it loses, and records that it has given them up.
+//  2. If it gains any, it waits until the leaders of all other clusters report step 1 for the same routes.
+//  3. It records its gains.
+//
+// From then on no cluster needs another, even to start.
+
+// The stages of a cluster, which its nodes report to the others.
+const (
+	releasing = "releasing" // before step 1
+	taking    = "taking"    // before step 3
+	settled   = "settled"
+)
+
+const (
+	recordName = "/routes" // among the definitions of broker.SiteKind, where no link can have this name
+
+	settlePauseMin = 20 * time.Millisecond
+	settlePauseMax = time.Second
+)
+
+// record is what a cluster has logged about its routes.
+type record struct {
+	Cluster string            `json:"cluster"`
+	Hash    string            `json:"hash"` // of the routes for which it has last taken step 1
+	Owners  map[string]string `json:"owners"`
+
+	table *Table              // of Owners
+	from  *engine.Definitions // which it was read from
+}
+
+// logged returns the record as this node has applied it. Without one, all names are Main's.
+func (r *Router) logged() *record {
+	all := r.broker.Engine().Definitions()
+	if known := r.record.Load(); known != nil && known.from == all {
+		return known
+	}
+	read := &record{}
+	if d := all.Find(broker.SiteKind, recordName); d == nil {
+		read.Owners = map[string]string{"": Main}
+	} else if json.Unmarshal(d.Body, read) != nil || read.Cluster != r.options.Self {
+		read = &record{Owners: map[string]string{"": ""}} // under another name, a cluster has to ask for everything
+	}
+	read.table, read.from = newTable(read.Owners), all
+	r.record.Store(read)
+	return read
+}
+
+func (r *Router) stage(v *View) string {
+	switch is := r.logged(); {
+	case is.Hash != v.Hash:
+		return releasing
+	case is.table.Hash != v.Hash:
+		return taking
+	}
+	return settled
+}
+
+// Run takes the steps whenever this node leads and they are due, until ctx ends. Otherwise it sleeps.
+func (r *Router) Run(ctx context.Context) {
+	pause, said := settlePauseMin, ""
+	for ctx.Err() == nil {
+		var again <-chan time.Time
+		epoch := r.broker.LeaderEpoch()
+		if err := r.settle(ctx); err == nil || errors.Is(err, broker.ErrNotLeader) {
+			pause, said = settlePauseMin, ""
+		} else {
+			if pause == settlePauseMax && err.Error() != said { // a short wait is part of every change
+				said = err.Error()
+				r.options.Logger.Warn("the routes are not settled, so some names are not served", "reason", said)
+			}
+			again, pause = time.After(pause), min(2*pause, settlePauseMax)
+		}
+		select {
+		case <-again:
+		case <-epoch.Done():
+		case <-r.reloaded:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (r *Router) settle(ctx context.Context) error {
+	return r.broker.AsLeader(func(c *broker.Call) error {
+		v := r.View()
+		if was := r.logged(); was.Hash != v.Hash {
+			if err := r.keepsNames(v.Table).Committed(c); err != nil {
+				return err
+			}
+			if err := r.log(c, v, was, v.withoutGains(v.Self, was.table)); err != nil {
+				return err
+			}
+		}
+		was := r.logged()
+		if was.table.Hash == v.Hash {
+			return nil
+		}
+		if err := r.othersAgree(ctx, v, was.table); err != nil {
+			return err
+		}
+		return r.log(c, v, was, v.Table)
+	})
+}
+
+// othersAgree also asks a former owner that has no prefix left, for as long as the remotes file lists it.
+func (r *Router) othersAgree(ctx context.Context, v *View, held *Table) error {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(append(v.clusters(), held.clusters()...)))) {
+		c, unlisted := r.cluster(name, 0)
+		if name == v.Self || unlisted != nil {
+			continue
+		}
+		if s := c.Check(ctx, v.Hash); !s.released {
+			return fmt.Errorf("cluster %s: %s", name, s.Reason)
+		}
+	}
+	return nil
+}
+
+// log replaces the record, unless that or the routes have changed since the step began.
+func (r *Router) log(c *broker.Call, v *View, was *record, held *Table) error {
+	body, err := json.Marshal(record{Cluster: v.Self, Hash: v.Hash, Owners: held.Owners})
+	if err != nil {
+		return err
+	}
+	_, _, err = c.Define(broker.SiteKind, recordName, func(old *engine.Definition) (*engine.Definition, error) {
+		if old != was.from.Find(broker.SiteKind, recordName) || r.View().Table != v.Table {
+			return nil, errors.New("the routes have changed meanwhile")
+		}
+		return &engine.Definition{Body: body}, nil
+	})
+	return err
+}
