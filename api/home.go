@@ -50,7 +50,10 @@ func (l *loop) findHome(x *exchange) error {
 	} else if r.later {
 		return errLater
 	}
-	if h.addNamesOf(x); h.err != nil || h.cluster == nil || h.cluster.Name == h.view.Self {
+	if x.Access != broker.Anywhere { // any node answers the test of a webhook
+		h.addNamesOf(x)
+	}
+	if h.err != nil || h.cluster == nil || h.cluster.Name == h.view.Self {
 		x.unsettled = h.unsettled
 		return h.err
 	}

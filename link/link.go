@@ -29,6 +29,9 @@ type Options struct {
 	Clock        clock.Clock
 	Memory       budget.Budget
 	MessageBytes int // of the largest record that this node takes
+
+	// SharesNames reports whether a remote is one of the clusters of the routes. It may be nil.
+	SharesNames func(remote string) bool
 }
 
 // Service runs a node's links, and serves those of other servers. Any goroutine may use it.

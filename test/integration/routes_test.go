@@ -176,6 +176,7 @@ func TestRoutesRefuseTwoClustersByName(t *testing.T) {
 	main.want(200, "GET /broker/topics?clusters=all", `"count":1`)
 	main.want(200, "POST /broker/topics/shop/produce 1")
 	main.want(400, "POST /broker/queues/shop/g/take", `dead_letter_topic "shop.g.dead" belongs to cluster a`)
+	main.want(400, `PUT /broker/links/l {"remote":"a","push":"shop"}`, "same topic") // it would feed itself
 	main.want(400, "GET /broker/topics\nAyder-Cluster: c", "unknown_cluster")
 	main.want(400, "GET /admin/backup\nAyder-Cluster: a", "about one node")
 }
@@ -203,6 +204,7 @@ func TestRoutesUseTheClientsToken(t *testing.T) {
 	issued := main.want(200, `POST /broker/tickets {"method":"POST","url":"/broker/topics/shop.t/produce"}`+tenant)
 	testkit.Must(t, issued.JSON(&ticket))
 	main.want(200, "POST "+ticket.URL+" 1\nAuthorization: none")
+	main.want(200, "GET "+ticket.URL+"\nAuthorization: none") // a provider tests its webhook
 }
 
 func TestRoutesListsSpanClusters(t *testing.T) {
