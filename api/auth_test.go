@@ -32,7 +32,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 	eachRoute(func(r *route, path, body string) {
 		path = withQuery(path)
 		method, what := r.method.String(), r.method.String()+" "+path
-		if r.is(anyToken) {
+		if r.is(anyToken) && r.method == httpparse.POST {
 			r.role = auth.Read // which the URL in its body needs
 		}
 		again := func() { // what a deletion has taken away
@@ -47,7 +47,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			"", "Bearer", "Bearer ", "Bearer x", "Bearer devx", "Bearer dev x", "Basic", "Basic !", basic("dev", ""),
 			basic("dev", "x"), "Digest dev", "dev",
 		} {
-			if r.role == 0 {
+			if r.role == 0 && !r.is(anyToken) {
 				if status, text, _ := f.raw(method, path, body, "Authorization", header); status != 200 {
 					t.Errorf("%s with %q: %d %s", what, header, status, text)
 				}

@@ -250,6 +250,8 @@ var badValues = map[string][]string{
 	"search":          {"", strings.Repeat("s", 250)},
 	"topic":           {"", strings.Repeat("t", 250)},
 	"whole_topics":    {"", "2", "yes"},
+	"clusters":        {"", "a", "1"},
+	"check":           {"", "2", "yes"},
 	"totals":          {"", "2", "yes"},
 	"watch":           {"", "2", "yes"},
 	"token":           {"", strings.Repeat("t", 129)},

@@ -120,6 +120,7 @@ type fixture struct {
 	addr   string
 	tls    *tls.Config // of the connections that dial opens; nil: plain ones
 	served chan error
+	front  *fixture // see routed
 
 	// Requests of raw share a connection, which halves their cost, unless the test could tell.
 	idle    chan rawConn
@@ -205,7 +206,13 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 		o.Engine = engine.New(engine.Config{Shards: cmp.Or(o.Shards, min(o.Loops, 3))})
 	}
 	o.FrameBytesMax = cmp.Or(o.FrameBytesMax, FrameBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax))
-	b := broker.New(o.brokerOptions)
+	b, behind := broker.New(o.brokerOptions), routed && o.Router == nil && o.Cluster == nil
+	if behind {
+		o.Router = newRouter(t, &o, "main", "127.0.0.1:1") // which nothing connects to
+	}
+	if o.Router != nil {
+		testkit.Must(t, o.Router.Attach(b))
+	}
 	f := &fixture{t: t, log: log, broker: b, server: NewServer(b, o.Options), served: make(chan error, 1)}
 	f.idle = make(chan rawConn, 1)
 	f.noReuse.Store(o.Loops > 1 || o.IdleNs < int64(testkit.HangGuard)) // new connections go to each loop in turn
@@ -221,6 +228,9 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	})
 	f.addr, f.url = f.net.Addr().String(), "http://"+f.net.Addr().String()
 	f.awaitLoops() // tests look at the loops
+	if behind {
+		f.startFront(backend)
+	}
 	return f
 }
 
@@ -258,6 +268,9 @@ func (f *fixture) endReuse() {
 
 // roundTrip sends req on the idle connection, or on a new one, and reads the whole response.
 func (f *fixture) roundTrip(req *http.Request) (resp *http.Response, body []byte, err error) {
+	if f.goesThroughFront(req) {
+		return f.front.roundTrip(req)
+	}
 	var c rawConn
 	select {
 	case c = <-f.idle:

@@ -113,6 +113,7 @@ func paramNames(set param) (names []string) {
 	for _, name := range []string{
 		"partition", "key", "idempotency_key", "timeout_ms", "timing", "ts_ms", "concern", "expected_offset",
 		"writer", "from", "to", "name", "keep_headers", "sort", "search", "topic", "whole_topics", "totals",
+		"clusters", "check",
 		"envelope", "offset", "limit", "max_bytes", "encoding", "reset", "consistency", "wait_ms", "from_ts_ms", "cas",
 		"event-types", "skip-event-types", "route", "key_prefix", "header", "format", "text_columns",
 		"ttl_ms", "raw", "prefix", "after", "watch", "durable", "linearizable_timeout_ms",

@@ -74,6 +74,7 @@ func TestARequestCountsOnceAgainstItsLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops, o.Tokens = 3, auth.NewHolder(tokens) })
+	f.direct()
 	for i := range 40 {
 		status, m := f.call("POST", fmt.Sprintf("/broker/topics/t%d/produce?partition=%d", i, i%8), "v")
 		if status != 200 {
@@ -98,6 +99,7 @@ func limited(t *testing.T, limits string) (*fixture, []string) {
 	tokens, err := auth.Parse("dev:app@read+write;" + limits)
 	testkit.Must(t, err)
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
+	f.direct() // two fixtures would draw on one bucket
 	f.create(1)
 	return f, []string{"Authorization", "Bearer app"}
 }

@@ -356,6 +356,7 @@ func TestMetricsDoNotQueueBehindTheirTokensReaders(t *testing.T) {
 
 func TestTimingsAreResetOnceWhileTheyWaitForRoom(t *testing.T) {
 	f := newFixture(t, "auto")
+	f.direct()
 	for _, r := range routes {
 		if r.access != broker.Anywhere && !r.is(global) { // enough for an answer that needs room
 			method, _, _ := strings.Cut(Routes()[r.id], " ")

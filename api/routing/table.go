@@ -26,13 +26,13 @@ type Table struct {
 }
 
 func newTable(owners map[string]string) *Table {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", owners)) // fmt sorts a map
-	t := &Table{Owners: owners, Hash: fmt.Sprintf("%x", sum[:8])}
-	for prefix := range owners {
+	t, sum := &Table{Owners: owners}, sha256.New()
+	for _, prefix := range slices.Sorted(maps.Keys(owners)) {
+		fmt.Fprintln(sum, prefix, owners[prefix])
 		t.lengths = append(t.lengths, len(prefix))
 	}
 	slices.Sort(t.lengths)
-	t.lengths = slices.Compact(t.lengths)
+	t.Hash, t.lengths = fmt.Sprintf("%.8x", sum.Sum(nil)), slices.Compact(t.lengths)
 	return t
 }
 

@@ -39,6 +39,7 @@ func fullSample() *Sample {
 		Queries:     Queries{Running: 1, Waiting: 2, Ended: 3, Refused: 4, Scanned: 5, WorkedNs: 6_500_000_000},
 		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3, OldestMs: new(uint64)}},
 		Pipelines:   []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
+		Routing:     &Routing{Clusters: []Routed{{Cluster: "a", Requests: 2}}},
 		Links:       []Link{{Name: "up", Lag: 2}},
 		Runners:     []Runner{{Kind: "push", Name: "t/g", Paused: true, LastSuccessMs: 1500}},
 		Push:        &Push{},

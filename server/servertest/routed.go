@@ -23,7 +23,8 @@ type Routed struct {
 func NewRouted(tb testing.TB, nodes int, routes string, o Options) *Routed {
 	tb.Helper()
 	r := &Routed{Clusters: map[string]*Cluster{}, tb: tb, dir: tb.TempDir()}
-	remotes := ""
+	remotes, token := "", filepath.Join(r.dir, "token") // for links
+	testkit.Must(tb, os.WriteFile(token, []byte("dev"), 0o600))
 	for i, name := range strings.Fields("rest main " + routes) {
 		if i%2 == 0 || r.Clusters[name] != nil {
 			continue
@@ -33,7 +34,8 @@ func NewRouted(tb testing.TB, nodes int, routes string, o Options) *Routed {
 			"--cluster-name=" + name, "--routes-file=" + r.RoutesFile(name), "--remotes-file=" + r.RemotesFile(),
 		})
 		r.Clusters[name] = NewCluster(tb, nodes, own)
-		remotes += fmt.Sprintf("%s http://%s\n", name, strings.Join(r.Clusters[name].Addrs(), ",http://"))
+		urls := "http://" + strings.Join(r.Clusters[name].Addrs(), ",http://")
+		remotes += fmt.Sprintln(name, urls, "token-file="+token)
 	}
 	testkit.Must(tb, os.WriteFile(r.RemotesFile(), []byte(remotes), 0o600))
 	r.SetRoutes(routes)
