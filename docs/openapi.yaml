@@ -16,6 +16,10 @@ info:
     what the request wrote or saw. Streams, 307, 5xx and writes that `timeout_ms` ended early have none. Any read accepts it as
     `Ayder-Min-Batch-Id`. A connection sees its own writes without that, on any node.
 
+    With `--routes-file`, a request goes to the cluster of the names in its path or body, and the response of another cluster has
+    the header `Ayder-Cluster`. As a request header, that chooses the cluster for a call that names no topic, namespace or
+    stream. `Ayder-Topic` does so by the name of a topic. `/docs/scale-out` has the rules.
+
     A token over its rate limits gets 429 with `Retry-After`. Web pages from the origins in `--cors-origin` may call with any
     request header.
   license: {name: MIT, identifier: MIT}
@@ -729,8 +733,10 @@ paths:
       operationId: listRunners
       summary: Show the status of every link, push and schedule, by kind and name
       x-role: read
+      parameters:
+        - $ref: '#/components/parameters/clusters'
       responses:
-        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {type: boolean, const: true}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {kind: {type: string, description: '`link`, `push` or `schedule`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
+        '200': {description: The runners, content: {application/json: {schema: {type: object, required: [ok, runners, count], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, count: {type: integer, format: int64}, runners: {type: array, items: {allOf: [{$ref: '#/components/schemas/RunnerStatus'}, {type: object, required: [kind, name, topic], properties: {cluster: {$ref: '#/components/schemas/ItemCluster'}, kind: {type: string, description: '`link`, `push` or `schedule`'}, name: {type: string}, topic: {type: string}}}]}}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules:
@@ -741,8 +747,9 @@ paths:
       parameters:
         - {name: limit, in: query, schema: {type: integer, format: int64, minimum: 1, default: 1000}}
         - {name: after, in: query, description: the last name of the previous page, schema: {type: string}}
+        - $ref: '#/components/parameters/clusters'
       responses:
-        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {type: boolean, const: true}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
+        '200': {description: The schedules, content: {application/json: {schema: {type: object, required: [ok, schedules, count, truncated], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}, count: {type: integer, format: int64}, truncated: {type: boolean}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schedules/{schedule}:
@@ -787,8 +794,10 @@ paths:
       operationId: listLinks
       summary: List the links, by name
       x-role: read
+      parameters:
+        - $ref: '#/components/parameters/clusters'
       responses:
-        '200': {description: The links, content: {application/json: {schema: {type: object, required: [ok, links, count], properties: {ok: {type: boolean, const: true}, links: {type: array, items: {$ref: '#/components/schemas/Link'}}, count: {type: integer, format: int64}}}}}}
+        '200': {description: The links, content: {application/json: {schema: {type: object, required: [ok, links, count], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, links: {type: array, items: {$ref: '#/components/schemas/Link'}}, count: {type: integer, format: int64}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/links/{link}:
@@ -936,6 +945,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
+        - $ref: '#/components/parameters/clusters'
       responses:
         '200':
           description: Sorted by name. A follower runs no pipelines, and reports all as waiting
@@ -946,6 +956,7 @@ paths:
                 required: [ok, pipelines, count]
                 properties:
                   ok: {type: boolean, const: true}
+                  unreachable: {$ref: '#/components/schemas/Unreachable'}
                   pipelines: {type: array, items: {$ref: '#/components/schemas/Pipeline'}}
                   count: {type: integer, format: int64}
                   role: {const: follower}
@@ -1018,8 +1029,9 @@ paths:
         - {name: after, in: query, description: the last `topic/group` of the previous page, schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
+        - $ref: '#/components/parameters/clusters'
       responses:
-        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {type: boolean, const: true}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer, format: int64}, truncated: {type: boolean}, role: {const: follower}}}}}}
+        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {type: boolean, const: true}, unreachable: {$ref: '#/components/schemas/Unreachable'}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer, format: int64}, truncated: {type: boolean}, role: {const: follower}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}:
@@ -1377,6 +1389,7 @@ paths:
         - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
+        - $ref: '#/components/parameters/clusters'
       responses:
         '200': {description: Sorted by name by default, content: {application/json: {schema: {$ref: '#/components/schemas/Groups'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -1621,6 +1634,7 @@ paths:
         - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/min_batch_id'
+        - $ref: '#/components/parameters/clusters'
       responses:
         '200':
           description: The list
@@ -1631,6 +1645,7 @@ paths:
                 required: [ok, topics, count, truncated]
                 properties:
                   ok: {type: boolean, const: true}
+                  unreachable: {$ref: '#/components/schemas/Unreachable'}
                   topics:
                     type: array
                     items:
@@ -1639,6 +1654,7 @@ paths:
                         - type: object
                           required: [messages, appended, bytes]
                           properties:
+                            cluster: {$ref: '#/components/schemas/ItemCluster'}
                             messages: {type: integer, format: int64, description: in all partitions}
                             appended: {type: integer, format: int64, description: the sum of all `next_offset`s; retention does not reduce it}
                             bytes: {type: integer, format: int64, description: their size in the log}
@@ -2065,6 +2081,7 @@ paths:
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
         - {name: after, in: query, description: the previous page's `next_after`, schema: {type: string, maxLength: 1024}}
         - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, format: int64, minimum: 1, default: 100}}
+        - $ref: '#/components/parameters/clusters'
       responses:
         '200':
           description: A page; more may follow even if it has fewer than `limit` streams
@@ -2074,18 +2091,10 @@ paths:
                 type: object
                 properties:
                   ok: {type: boolean, const: true}
+                  unreachable: {$ref: '#/components/schemas/Unreachable'}
                   streams:
                     type: array
-                    items:
-                      type: object
-                      properties: &stream_summary
-                        path: {type: string}
-                        content_type: {type: string}
-                        appends: {type: integer, format: int64}
-                        closed: {type: boolean}
-                        expires_ms: {type: [integer, 'null'], format: int64}
-                        ttl_ms: {type: integer, format: int64}
-                        forked_from: {type: string}
+                    items: {$ref: '#/components/schemas/StreamSummary'}
                   next_after: {type: [string, 'null']}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
@@ -2107,7 +2116,7 @@ paths:
                 type: object
                 properties:
                   ok: {type: boolean, const: true}
-                  stream: {type: object, properties: *stream_summary}
+                  stream: {$ref: '#/components/schemas/StreamSummary'}
                   page:
                     type: array
                     items:
@@ -2329,6 +2338,17 @@ paths:
       responses:
         '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: true}}}}}}
         '503': {description: It is not the leader or cannot be certain of it, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {type: boolean, const: false}}}}}}
+  /broker/routes:
+    get:
+      operationId: listRoutes
+      summary: Show which cluster has which names
+      description: Any token may ask. One with a prefix sees only the routes that concern its names.
+      x-role: any
+      parameters:
+        - {name: check, in: query, description: 'also asks each cluster how it is doing, for up to three seconds', schema: {type: boolean, default: false}}
+      responses:
+        '200': {description: The routes of this node, content: {application/json: {schema: {$ref: '#/components/schemas/Routes'}}}}
+        default: {$ref: '#/components/responses/Error'}
   /metrics:
     get:
       operationId: getMetrics
@@ -2632,6 +2652,7 @@ components:
     bearer: {type: http, scheme: bearer}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    clusters: {name: clusters, in: query, description: 'with routes, merges the lists of all clusters. A `limit` is then 1000 by default and at most, and a page exceeds it only to include its last name from every cluster. Not with `offset` or a ticket', schema: {enum: [all]}}
     filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, so a page can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
     filter_key_prefix: {name: key_prefix, in: query, description: only messages whose key begins with this, schema: {type: string, minLength: 1}}
     filter_header: {name: header, in: query, description: 'only messages with this header, as `name:value`. The name matches in any case', schema: {type: string}}
@@ -2683,7 +2704,7 @@ components:
     expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, format: int64, minimum: 0}}
   responses:
     Redirect:
-      description: 'This node is not the leader and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query'
+      description: 'This node is not the leader, or not in the name''s cluster, and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     RegistryVersion: {description: "A schema", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/RegistrySchema'}}}}
@@ -2697,6 +2718,44 @@ components:
     RegistryError: {description: "An error with Confluent's `error_code`, or a redirect to the leader", content: {application/vnd.schemaregistry.v1+json: {schema: {$ref: '#/components/schemas/Error'}}}}
     Error: {description: An error, content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
   schemas:
+    ItemCluster: {type: string, description: 'only in a list with `clusters=all`'}
+    Unreachable:
+      type: array
+      description: 'with `clusters=all`: the clusters whose items are missing'
+      items: {type: object, required: [cluster, reason], properties: {cluster: {type: string}, reason: {type: string}}}
+    Routes:
+      type: object
+      required: [ok, cluster, hash, routes, clusters]
+      properties:
+        ok: {type: boolean, const: true}
+        cluster: {type: [string, 'null'], description: "this node's; null without `--routes-file`"}
+        hash: {type: [string, 'null'], description: equal on nodes that have the same routes}
+        routes:
+          type: array
+          description: a name belongs to its longest prefix, and the empty one to `main`
+          items: {type: object, required: [prefix, cluster], properties: {prefix: {type: string}, cluster: {type: string}}}
+        clusters:
+          type: array
+          items:
+            type: object
+            required: [name, urls]
+            properties:
+              name: {type: string}
+              urls: {type: array, items: {type: string}}
+              state: {enum: [ok, changing, routes_differ, no_leader, unreachable], description: 'only with `check`. `changing`: it has yet to give up or take over a prefix'}
+              leader: {type: string, description: one of `urls`}
+              reason: {type: string, description: why it is not `ok`}
+    StreamSummary:
+      type: object
+      properties:
+        cluster: {$ref: '#/components/schemas/ItemCluster'}
+        path: {type: string}
+        content_type: {type: string}
+        appends: {type: integer, format: int64}
+        closed: {type: boolean}
+        expires_ms: {type: [integer, 'null'], format: int64}
+        ttl_ms: {type: integer, format: int64}
+        forked_from: {type: string}
     RunnerStatus:
       type: object
       description: It begins anew after a restart or a failover.
@@ -2726,6 +2785,7 @@ components:
         - type: object
           required: [name]
           properties:
+            cluster: {$ref: '#/components/schemas/ItemCluster'}
             name: {type: string}
             last_tick: {type: string, description: "RFC 3339, in the schedule's zone"}
             next_tick: {type: string, description: 'likewise; absent while it is paused, and in the past while it is owed'}
@@ -2746,6 +2806,7 @@ components:
         - type: object
           required: [name, state, lag, lost]
           properties:
+            cluster: {$ref: '#/components/schemas/ItemCluster'}
             name: {type: string}
             state: {enum: [running, paused, waiting, blocked, diverged]}
             reason: {type: string, description: why it is not running}
@@ -2803,6 +2864,7 @@ components:
       type: object
       required: [name, id, created_batch_id, state, reason, lag, rows, steps, lost, scanned, skipped, late]
       properties:
+        cluster: {$ref: '#/components/schemas/ItemCluster'}
         name: {type: string}
         id: {type: integer, format: int64}
         created_batch_id: {type: integer, format: int64}
@@ -3172,6 +3234,7 @@ components:
             type: object
             required: [group, state, topics, members, partitions, lag]
             properties:
+              cluster: {$ref: '#/components/schemas/ItemCluster'}
               group: {type: string}
               state: {$ref: '#/components/schemas/GroupState'}
               topics: {type: array, items: {type: string}, description: the first 64}
@@ -3181,6 +3244,7 @@ components:
         count: {type: integer, format: int64}
         total: {type: integer, format: int64, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
         truncated: {type: boolean, description: 'there are more: ask with `after`'}
+        unreachable: {$ref: '#/components/schemas/Unreachable'}
         role: {const: follower}
     GroupState: {enum: [empty, stable, rebalancing], description: 'without members, settled, or moving partitions'}
     Group:
@@ -3449,6 +3513,7 @@ components:
       type: object
       required: [topic, group, waiting, in_flight, delayed, dead_letters, dead_pending, totals, settings]
       properties:
+        cluster: {$ref: '#/components/schemas/ItemCluster'}
         topic: {type: string}
         group: {type: string}
         waiting: {type: integer, format: int64, description: 'available, or waiting for their key'}
@@ -3632,6 +3697,11 @@ components:
             - change_failed # 503
             - erase_unfinished # 503
             - not_upgraded # 503
+            - redirect_to_cluster # 307
+            - two_clusters # 400
+            - unknown_cluster # 400
+            - routes_differ # 503
+            - cluster_unreachable # 503
             - commit_timeout # 504
             - disk_full # 507
             - memory_full # 507

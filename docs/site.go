@@ -90,6 +90,7 @@ func table() []section {
 			guide("compression", "Compression"),
 			guide("repair", "Backup and repair"),
 			guide("continuous-backup", "Continuous backup"),
+			guide("scale-out", "Several clusters"),
 			guide("standby", "A standby site"),
 			guide("kafka", "Kafka clients"),
 			guide("registry", "Schema registry"),

@@ -361,6 +361,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.push()
 	d.backup()
 	d.refusals()
+	d.routes()
 	d.complete()
 }
 
@@ -718,6 +719,7 @@ var clusterOnly = []string{
 	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed",
 	"Error.leader", "Page.role", ".role", "Readiness.reason", "GET /leader 503",
 	"BackupList.incomplete", "ClusterStatus.leader_changes", "Error.uncertain",
+	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
 }
 
 // oddSource has a number that no sum holds, and a time that is none.

@@ -1,0 +1,36 @@
+package manual
+
+import (
+	"strings"
+
+	"ayder/internal/testkit"
+	"ayder/server/servertest"
+)
+
+// routes goes on with a node that has one of everything, and whose other cluster is down.
+func (d *documentTest) routes() {
+	d.call(documentCall{200, "GET", "/broker/routes", "", ""})
+	s := servertest.New(d.T, servertest.Options{})
+	r := servertest.NewRouted(d.T, 1, "shop. a", servertest.Options{})
+	s.Args = []string{"--routes-file=" + r.RoutesFile("main"), "--remotes-file=" + r.RemotesFile()}
+	s.Addr = r.Clusters["main"].Nodes[0].Addr()
+	s.Start()
+	d.c = testkit.Connect(d.T, s.Addr)
+	for _, call := range []documentCall{
+		{200, "GET", "/broker/routes?check=1", "", ""},
+		{503, "GET", "/broker/topics/shop.t", "", ""},
+		{307, "GET", "/broker/topics/shop.t", "", "Ayder-Forward: 0"},
+		{200, "POST", "/broker/topics/t/produce?partition=0", "{}", ""},
+		{200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`, ""},
+		{201, "PUT", "/broker/queues/t/g", "", ""},
+		{201, "PUT", "/v1/stream/s", "", ""},
+		{201, "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`, ""},
+		{201, "PUT", "/broker/schedules/s", `{"cron":"0 0 29 2 *","topic":"t"}`, ""},
+		{201, "PUT", "/broker/links/l", `{"remote":"a","push":"t","into":"shop.t","paused":true}`, ""},
+	} {
+		d.call(call)
+	}
+	for list := range strings.FieldsSeq("topics groups queues streams pipelines schedules links runners") {
+		d.call(documentCall{200, "GET", "/broker/" + list + "?clusters=all", "", ""})
+	}
+}
