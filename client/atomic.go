@@ -42,8 +42,21 @@ func (c *Client) Atomic(ctx context.Context, ops []Op, options ...ProduceOption)
 	}
 	body = append(body, "]}"...)
 	q := Request{Method: http.MethodPost, Path: "/broker/atomic", Query: query, Body: body, Idempotent: true}
+	if len(ops) > 0 && c.routes.Load() != nil {
+		q.name = ops[0].name()
+	}
 	err = c.DoJSON(ctx, q, &o)
 	return o, err
+}
+
+// name returns the operation's topic or namespace.
+func (op Op) name() string {
+	var kinds map[string]struct{ Topic, Namespace string }
+	_ = json.Unmarshal(op, &kinds) // The server says what is wrong with it.
+	for _, fields := range kinds {
+		return fields.Topic + fields.Namespace
+	}
+	return ""
 }
 
 // ProduceOp stores a message. It takes the option [ToPartition].

@@ -33,17 +33,24 @@ type Options struct {
 	Timeout time.Duration
 	// FailFast makes reads fail at once if every server is down, until one has accepted a connection.
 	FailFast bool
-	// NoRedirects keeps requests to the listed servers. A redirect then leads to the next of them.
+	// NoRedirects keeps requests to the listed servers. A redirect then leads to the next of them, and the
+	// routes to other clusters are not learned.
 	NoRedirects bool
 	// OnRetry is told why a request is about to be retried. It may be called concurrently.
 	OnRetry func(error)
 }
 
-// Client talks to one server or cluster. It is safe for concurrent use, and does nothing while it is idle.
+// Client talks to a server, a cluster, or clusters that share routes. It is safe for concurrent use, and does nothing
+// while it is idle.
 type Client struct {
 	options   Options
 	transport http.RoundTripper
 	servers   []*server // a ring
+
+	root     *Client                // the one that New has returned
+	cluster  *cluster               // whose calls this one makes; nil in the root
+	routes   atomic.Pointer[routes] // nil until a call has been passed to another cluster; replaced whole
+	learning chore
 
 	// These are hints, so concurrent calls may overwrite each other's.
 	current atomic.Pointer[server]
@@ -59,13 +66,18 @@ func New(servers string, o Options) (*Client, error) {
 		return nil, errors.New("the token contains a control character, such as a line break")
 	}
 	o.RetryFor, o.Timeout = max(0, cmp.Or(o.RetryFor, retryDefault)), positiveOr(o.Timeout, timeoutDefault)
-	c := &Client{options: o, transport: o.Transport}
 	urls, err := ParseServers(servers)
 	if err != nil {
 		return nil, err
 	}
+	return newClient(urls, o), nil
+}
+
+func newClient(urls []*url.URL, o Options) *Client {
+	c := &Client{options: o, transport: o.Transport}
+	c.root = c
 	for _, u := range urls {
-		s := &server{URL: u, idle: make(chan *directConn, idleConnsMax), probing: make(chan struct{}, 1)}
+		s := &server{URL: u, client: c, idle: make(chan *directConn, idleConnsMax), probing: make(chan struct{}, 1)}
 		c.servers = append(c.servers, s)
 	}
 	for i, s := range c.servers {
@@ -79,7 +91,7 @@ func New(servers string, o Options) (*Client, error) {
 			TLSHandshakeTimeout: lastTimeout, // A handshake outlives the request that began it.
 		}
 	}
-	return c, nil
+	return c
 }
 
 // ParseServers reads a list of servers as New does, for programs that also address each of them alone.
@@ -99,6 +111,16 @@ func ParseServers(list string) (urls []*url.URL, _ error) {
 
 // Close closes the idle connections. Calls in progress end with their contexts.
 func (c *Client) Close() {
+	c.closeIdle()
+	if known := c.routes.Load(); known != nil {
+		for _, to := range known.byName {
+			to.own.closeIdle()
+			to.relayed.closeIdle()
+		}
+	}
+}
+
+func (c *Client) closeIdle() {
 	for _, s := range c.servers {
 		s.closeIdle()
 	}
@@ -123,6 +145,7 @@ type Request struct {
 	// Wait is how long the server may be silent on purpose, as in a long poll.
 	Wait time.Duration
 
+	name     string // a topic or namespace of the call, for choosing its cluster
 	produces bool
 	begun    *directConn // on which produceQuickly has sent the first attempt
 }
@@ -169,18 +192,18 @@ func (c *Client) DoJSON(ctx context.Context, q Request, result any) error {
 
 // CreateTopic creates a topic, unless it exists with the same settings.
 func (c *Client) CreateTopic(ctx context.Context, name string, partitions int) error {
-	return c.post(ctx, "/broker/topics", object{"name": name, "partitions": partitions}, nil)
+	return c.post(ctx, Request{Path: "/broker/topics", name: name}, object{"name": name, "partitions": partitions}, nil)
 }
 
 type object = map[string]any
 
 // post makes an idempotent call with a JSON body.
-func (c *Client) post(ctx context.Context, path string, body object, result any) error {
-	text, err := json.Marshal(body)
-	if err != nil {
+func (c *Client) post(ctx context.Context, q Request, body object, result any) (err error) {
+	q.Method, q.Idempotent = http.MethodPost, true
+	if q.Body, err = json.Marshal(body); err != nil {
 		return err
 	}
-	return c.DoJSON(ctx, Request{Method: http.MethodPost, Path: path, Body: text, Idempotent: true}, result)
+	return c.DoJSON(ctx, q, result)
 }
 
 func positiveOr[T int | time.Duration](v, fallback T) T { return cmp.Or(max(0, v), fallback) }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/http"
 	"net/url"
 	"strconv"
 	"time"
@@ -33,6 +34,9 @@ func (c *Client) Consume(ctx context.Context, g Group) iter.Seq2[Record, error] 
 	return iterate(ctx, func(yield func(Record) bool) error {
 		m := member{client: c, Group: g, path: "/broker/groups/" + url.PathEscape(g.Name)}
 		m.Member, m.Session = cmp.Or(g.Member, "go-"+rand.Text()), positiveOr(g.Session, sessionDefault)
+		if len(g.Topics) > 0 {
+			m.header = http.Header{topicHeader: {url.PathEscape(g.Topics[0])}}
+		}
 		defer m.leave(ctx)
 		for !m.stopped {
 			err := m.join(ctx)
@@ -51,8 +55,9 @@ type member struct {
 	Group
 	client     *Client
 	path       string
-	generation uint64 // Sending it releases the partitions that it has revoked.
-	stopped    bool   // by the caller's loop
+	header     http.Header // It keeps the group in its topics' cluster, whatever its name.
+	generation uint64      // Sending it releases the partitions that it has revoked.
+	stopped    bool        // by the caller's loop
 }
 
 type topicPartition struct {
@@ -66,10 +71,14 @@ func expelled(err error) bool {
 		errors.Is(err, ErrUnknownTopic) || errors.Is(err, Code("unknown_partition"))
 }
 
+func (m *member) post(ctx context.Context, call string, body object, result any) error {
+	return m.client.post(ctx, Request{Path: m.path + call, Header: m.header}, body, result)
+}
+
 func (m *member) join(ctx context.Context) error {
 	var joined struct{ Generation uint64 }
 	body := object{"member": m.Member, "topics": m.Topics, "session_ms": m.Session.Milliseconds()}
-	err := m.client.post(ctx, m.path+"/join", body, &joined)
+	err := m.post(ctx, "/join", body, &joined)
 	m.generation = joined.Generation
 	return err
 }
@@ -79,13 +88,14 @@ func (m *member) leave(ctx context.Context) {
 	if m.generation != 0 {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		_ = m.client.post(ctx, m.path+"/leave", object{"member": m.Member}, nil)
+		_ = m.post(ctx, "/leave", object{"member": m.Member}, nil)
 	}
 }
 
 // page polls once, yields the messages and commits those that were handled.
 func (m *member) page(ctx context.Context, yield func(Record) bool) (err error) {
 	q := pollRequest(m.path + "/poll")
+	q.Header = m.header
 	q.Query.Set("member", m.Member)
 	q.Query.Set("generation", strconv.FormatUint(m.generation, 10))
 	var page struct {
@@ -120,7 +130,7 @@ func (m *member) heartbeat(ctx context.Context, generation uint64, endPage func(
 	for every := m.Session / renewals; sleep(ctx, every); {
 		var now struct{ Generation uint64 }
 		late := time.AfterFunc(every, endPage)
-		err := m.client.post(ctx, m.path+"/heartbeat", object{"member": m.Member, "generation": generation}, &now)
+		err := m.post(ctx, "/heartbeat", object{"member": m.Member, "generation": generation}, &now)
 		if late.Stop(); err != nil || now.Generation != generation {
 			endPage()
 		}
@@ -138,7 +148,7 @@ func (m *member) commit(ctx context.Context, next map[topicPartition]uint64) err
 		offsets = append(offsets, object{"topic": p.topic, "partition": p.partition, "offset": offset})
 	}
 	body := object{"member": m.Member, "generation": m.generation, "offsets": offsets}
-	err := m.client.post(ctx, m.path+"/commit", body, nil)
+	err := m.post(ctx, "/commit", body, nil)
 	if err != nil && ctx.Err() != nil { // This must not pass for the quiet end that the caller has asked for.
 		return fmt.Errorf("the last commit was not confirmed within %v; %w", cleanupTimeout, ErrUncertain)
 	}

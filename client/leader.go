@@ -9,9 +9,10 @@ import (
 	"time"
 )
 
-// server is one of the addresses that the client was given.
+// server is one of the addresses that the client was given or has learned.
 type server struct {
 	*url.URL
+	client     *Client // whose ring it is in
 	idle       chan *directConn
 	next       *server
 	alive      atomic.Bool // it has responded since it last failed

@@ -17,16 +17,18 @@ const (
 	probeGrace   = 100 * time.Millisecond // by which a live server's answer to that may trail the leader's
 	probeTimeout = time.Second
 	leaderEvery  = 10 * time.Second // a client that writes checks that its server leads
+	routesEvery  = 5 * time.Second  // at most, routes are fetched, and a cluster in use is checked
 
 	redirectsMax   = 5
 	idleConnsMax   = 256                    // per server
 	idleConnTime   = 60 * time.Second       // half of the server's default --idle-timeout
 	justUsed       = 100 * time.Microsecond // a connection that was idle for less is taken unchecked
 	errorBytesMax  = 1 << 20                // read of a refusal
-	errorTextMax   = 4 << 10                // quoted of one that is not JSON
-	directBytesMax = 16 << 10               // fits a socket's buffer, so an early refusal cannot block the write
-	urlKeyMax      = 1 << 10                // a longer message key goes into the body
-	reasonMax      = 256                    // of a failed job; the server keeps no more
+	routesBytesMax = 16 << 20
+	errorTextMax   = 4 << 10  // quoted of one that is not JSON
+	directBytesMax = 16 << 10 // fits a socket's buffer, so an early refusal cannot block the write
+	urlKeyMax      = 1 << 10  // a longer message key goes into the body
+	reasonMax      = 256      // of a failed job; the server keeps no more
 
 	batchBytesDefault = 512 << 10
 	batchMessagesMax  = 100_000 // the server's limit for a batch that is routed by key

@@ -13,7 +13,7 @@ import (
 // In any other case it returns false. If it has sent the request by then, it also returns the connection, on which the
 // first ordinary attempt goes on waiting. So nothing is sent twice on its account.
 func (c *Client) produceQuickly(topic, key string, m *Message, options []ProduceOption) (Position, *directConn, bool) {
-	s := c.current.Load()
+	s := c.clientFor(&Request{name: topic}).current.Load()
 	if _, rocket := c.rockets.Load(topic); rocket || len(m.Value) > directBytesMax || len(options) > 1 {
 		return Position{}, nil, false
 	}
@@ -40,9 +40,12 @@ func (c *Client) produceQuickly(topic, key string, m *Message, options []Produce
 	if !ok {
 		return Position{}, conn, false
 	}
+	if bytes.Contains(response, []byte("\r\n"+clusterHeader+":")) {
+		c.forwardedBy(s)
+	}
 	conn.in.Reset(conn.Conn)
 	conn.release()
-	c.preferLeader(s)
+	s.client.preferLeader(s)
 	return at, nil, true
 }
 

@@ -15,14 +15,15 @@ import (
 func (c *Client) Stream(ctx context.Context, q Request, read func(*http.Response) error) error {
 	r := retrier{Client: c, request: &q, pause: pauseMin}
 	for ctx.Err() == nil || q.begun != nil {
-		s := c.current.Load()
+		s := c.clientFor(&q).current.Load()
 		if q.begun != nil {
 			s = q.begun.server
 		}
+		r.Client = s.client
 		err := r.attempt(ctx, s, read)
 		if err == nil {
 			if q.writes() {
-				c.preferLeader(s)
+				r.preferLeader(s)
 			}
 			return nil
 		}
@@ -35,7 +36,7 @@ func (c *Client) Stream(ctx context.Context, q Request, read func(*http.Response
 
 // retrier is the state of one request across its attempts.
 type retrier struct {
-	*Client
+	*Client // of the current attempt
 	request *Request
 
 	last        error
@@ -103,7 +104,9 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	}
 	r.last = err
 	if (temporary || uncertain) && !errors.Is(err, Code("rate_limited")) {
-		r.leave(s)
+		if r.leave(s); r.cluster != nil {
+			r.cluster.failed(ctx)
+		}
 	}
 	switch {
 	case !temporary || uncertain && !q.repeatable():

@@ -33,6 +33,9 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 		if err != nil {
 			return nil, err
 		}
+		if resp.Header.Get(clusterHeader) != "" {
+			c.forwardedBy(s)
+		}
 		if resp.Body = w.guard(resp.Body); resp.StatusCode < 300 {
 			if redirects > 0 {
 				c.prefer(s, target)

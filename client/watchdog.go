@@ -52,7 +52,7 @@ func (w *watchdog) investigate() {
 	giveUp := func(why string) {
 		if w.since.Load() == since && w.ctx.Err() == nil {
 			w.server.alive.Store(false)
-			c.Close() // Its other connections are probably dead too.
+			c.closeIdle() // Its other connections are probably dead too.
 			w.cancel(fmt.Errorf("%w at %s %s", ErrTimeout, w.server.Host, why))
 		}
 	}

@@ -36,9 +36,7 @@ func TestSuites(t *testing.T) {
 			front.Config.ErrorLog = log.New(io.Discard, "", 0)
 			front.StartTLS()
 			t.Cleanup(front.Close)
-			ca := filepath.Join(t.TempDir(), "ca.pem")
-			certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw})
-			testkit.Must(t, os.WriteFile(ca, certificate, 0o600))
+			ca := writeCA(t, front)
 			p := start(t, []string{
 				"AYDER_SERVER=" + front.URL, "ABSENT=" + testkit.MustFreeAddr(t),
 				"CA_FILE=" + ca, "NODE_EXTRA_CA_CERTS=" + ca,
@@ -48,6 +46,13 @@ func TestSuites(t *testing.T) {
 			}
 		})
 	}
+}
+
+func writeCA(t *testing.T, front *httptest.Server) string {
+	ca := filepath.Join(t.TempDir(), "ca.pem")
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw})
+	testkit.Must(t, os.WriteFile(ca, certificate, 0o600))
+	return ca
 }
 
 // faultyProxy spoils the first successful response for each path, if a name in that path asks for it. It answers
@@ -116,6 +121,8 @@ func (p *faultyProxy) spoil(r *http.Response) error {
 	case named("limited"):
 		r.StatusCode = http.StatusTooManyRequests
 		r.Header.Set("Retry-After", "1")
+	case named("forwarded"):
+		r.Header.Set("Ayder-Cluster", "a")
 	case named("redirected"):
 		r.StatusCode = http.StatusTemporaryRedirect
 		r.Header.Set("Location", "/elsewhere")

@@ -3,6 +3,7 @@ package clients
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +25,7 @@ type goProgram struct {
 	stopped atomic.Bool
 }
 
-func startGo(t *testing.T, servers, refusing, absent, topic string) *program {
+func startGo(t *testing.T, trust *tls.Config, servers, refusing, absent, topic string) *program {
 	connect := func(servers string, o client.Options) *client.Client {
 		c, err := client.New(servers, o)
 		testkit.Must(t, err)
@@ -42,7 +43,7 @@ func startGo(t *testing.T, servers, refusing, absent, topic string) *program {
 			fmt.Fprintln(g, "unavailable", err)
 		}
 	}
-	g.client = connect(servers, client.Options{Token: "dev", RetryFor: testkit.HangGuard})
+	g.client = connect(servers, client.Options{Token: "dev", TLS: trust, RetryFor: testkit.HangGuard})
 	g.run(func() error { return g.obey(commands) })
 	return g.program
 }
@@ -95,7 +96,7 @@ func (g *goProgram) produce(ctx context.Context) error {
 }
 
 func (g *goProgram) consume(ctx context.Context, member string) error {
-	group := client.Group{Name: g.topic, Topics: []string{g.topic}, Session: 2 * time.Minute}
+	group := client.Group{Name: "of-" + g.topic, Topics: []string{g.topic}, Session: 2 * time.Minute}
 	for r, err := range g.client.Consume(ctx, group) {
 		if err != nil {
 			return err

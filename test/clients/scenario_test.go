@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"crypto/tls"
+	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strconv"
@@ -8,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"ayder/client"
 	"ayder/internal/testkit"
 	"ayder/internal/testkit/cluster"
 	"ayder/internal/testkit/proc"
@@ -35,7 +38,7 @@ const scenarioKeys = 16
 func TestScenario(t *testing.T) {
 	begin(t)
 	c := cluster.Run(t, 3, proc.Options{Args: []string{cluster.IgnorePriorities}})
-	s := startScenario(t, c)
+	s := startScenario(t, c, nil)
 	killed := c.Leader()
 	s.survive("killed", func() {
 		c.Crash(killed)
@@ -52,7 +55,7 @@ func TestScenario(t *testing.T) {
 func TestLeaderThatOnlyClientsReach(t *testing.T) {
 	begin(t)
 	c := servertest.StartCluster(t, 3, servertest.Options{Args: []string{cluster.IgnorePriorities}})
-	s := startScenario(t, c.Fixture)
+	s := startScenario(t, c.Fixture, nil)
 	s.survive("isolated", func() {
 		c.Isolate(c.Leader())
 		s.say("join")
@@ -61,12 +64,22 @@ func TestLeaderThatOnlyClientsReach(t *testing.T) {
 	s.judge()
 }
 
-func startScenario(t *testing.T, c *cluster.Fixture) *scenario {
+// startScenario gives the programs the address of front, or without one those of the nodes.
+func startScenario(t *testing.T, c *cluster.Fixture, front *httptest.Server) *scenario {
 	s, proxy := &scenario{T: t, cluster: c}, newFaultyProxy(c.Leader().Addr())
 	refusing, absent := httptest.NewServer(proxy), testkit.MustFreeAddr(t)
 	defer refusing.Close()
 	servers := c.Addrs()
 	slices.Reverse(servers) // The leader is not the first.
+	var env []string
+	var trust *tls.Config
+	if front != nil {
+		if servers = []string{front.URL}; front.TLS != nil {
+			ca := writeCA(t, front)
+			env = []string{"SSL_CERT_FILE=" + ca, "NODE_EXTRA_CA_CERTS=" + ca}
+			trust = front.Client().Transport.(*http.Transport).TLSClientConfig
+		}
+	}
 	for name, argv := range map[string][]string{
 		"go": nil, "python": {python, "scenario.py"}, "typescript": {"node", "scenario.mjs"},
 	} {
@@ -74,9 +87,9 @@ func startScenario(t *testing.T, c *cluster.Fixture) *scenario {
 		c.MustDo("PUT", "/broker/queues/"+name+"/workers", `{"backoff_ms":1,"max_attempts":0}`)
 		var p *program
 		if all := strings.Join(servers, ","); name == "go" {
-			p = startGo(t, all, refusing.URL, absent, name)
+			p = startGo(t, trust, all, refusing.URL, absent, name)
 		} else {
-			p = start(t, nil, append(argv, all, refusing.URL, absent, name)...)
+			p = start(t, env, append(argv, all, refusing.URL, absent, name)...)
 		}
 		p.name, s.programs = name, append(s.programs, p)
 	}
@@ -147,12 +160,22 @@ func (s *scenario) judge() {
 			s.mustBeOnceInOrder(p.name+" has "+part, p.lines(part), count)
 		}
 		// Without lag, the topic holds nothing but what was consumed.
-		group := string(s.cluster.MustDo("GET", "/broker/groups/"+p.name+"?consistency=leader", "").Body)
+		group := s.groupOf(p.name)
 		lags := strings.Count(group, `"lag":`) != strings.Count(group, `"lag":0`)
 		if lags || !strings.Contains(group, `"members":[]`) {
 			s.Errorf("%s has not committed everything and left: %s", p.name, group)
 		}
 	}
+}
+
+func (s *scenario) groupOf(topic string) string {
+	c, err := client.New(strings.Join(s.cluster.Addrs(), ","), client.Options{Token: "dev"})
+	testkit.Must(s, err)
+	defer c.Close()
+	path := "/broker/groups/of-" + topic + "?consistency=leader"
+	r, err := c.Do(s.Context(), client.Request{Path: path, Header: http.Header{"Ayder-Topic": {topic}}})
+	testkit.Must(s, err)
+	return string(r.Body)
 }
 
 func (s *scenario) mustBeOnceInOrder(what string, lines []string, count int) {

@@ -132,8 +132,11 @@ class Client:
         timeout: float = 10,
         retry_for: float = 30,
         tls: ssl.SSLContext | None = None,
+        learn_routes: bool = True,
     ) -> None:
-        self._thread = LoopThread(AsyncClient(servers, token=token, timeout=timeout, retry_for=retry_for, tls=tls))
+        self._thread = LoopThread(
+            AsyncClient(servers, token=token, timeout=timeout, retry_for=retry_for, tls=tls, learn_routes=learn_routes)
+        )
 
     def __enter__(self) -> Self:
         return self

@@ -9,11 +9,11 @@ from contextlib import aclosing
 from dataclasses import replace
 from typing import Any, Literal, Self
 
-from ._cluster import Cluster
 from ._errors import AyderError, ServerError
 from ._group import Member
 from ._http import Server
 from ._queue import Worker
+from ._routes import Routes
 from ._transport import Call, Transport, path_of
 from ._values import (
     Change,
@@ -39,6 +39,7 @@ class AsyncClient:
 
     `servers` are the URLs of all nodes, in a list or separated by commas. An attempt fails after `timeout` of silence,
     and a call is retried for `retry_for` after its first failure. A write that is cancelled may still take effect.
+    Without `learn_routes`, calls for other clusters keep going through `servers`.
     """
 
     def __init__(
@@ -49,11 +50,13 @@ class AsyncClient:
         timeout: float = 10,
         retry_for: float = 30,
         tls: ssl.SSLContext | None = None,
+        learn_routes: bool = True,
     ) -> None:
         addresses = servers.split(",") if isinstance(servers, str) else servers
         if not addresses:
             raise ValueError("a client needs at least one server")
-        self._transport = Transport(Cluster([Server(a.strip(), tls) for a in addresses]), token, timeout, retry_for)
+        routes = Routes([Server(a.strip(), tls) for a in addresses], tls, learn_routes)
+        self._transport = Transport(routes, token, timeout, retry_for)
         self._rocket_topics: set[str] = set()
 
     async def __aenter__(self) -> Self:
@@ -64,7 +67,7 @@ class AsyncClient:
 
     async def aclose(self) -> None:
         """Closes the connections. End consumers and workers first, so that they can tell the server."""
-        await self._transport.cluster.close()
+        await self._transport.routes.close()
 
     async def produce(
         self,
@@ -189,6 +192,8 @@ class AsyncClient:
         """Performs the operations of `ayder.op` once, all or none. A refusal has the `index` of one in its details."""
         query = {"idempotency_key": idempotency_key or uuid.uuid4().hex}
         call = Call("POST", path_of("broker", "atomic"), query, json.dumps({"ops": list(ops)}).encode(), write=True)
+        for fields in ops[0].values() if ops else ():
+            call.name = str(fields.get("topic") or fields.get("namespace", ""))
         done = await self._transport.do(call)
         return Outcome(done["batch_id"], done["duplicate"], done.get("results", []))
 

@@ -104,14 +104,10 @@ class Cluster:
 async def _probe(server: Server) -> bool | None:
     """Tells whether a server leads, or None if it does not answer."""
     try:
-        async with asyncio.timeout(PROBE_SECONDS):
-            with await server.connect() as conn:
-                head = await conn.send("GET", "/leader", {}, b"")
-                while await conn.read():
-                    pass
+        status, _ = await server.get("/leader", {}, PROBE_SECONDS)
     except OSError:
         return None
-    return head.status_code == 200
+    return status == 200
 
 
 async def cancel(*tasks: asyncio.Task[object]) -> None:

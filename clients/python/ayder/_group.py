@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Iterator
 from contextlib import suppress
 from time import monotonic
 from typing import Any
+from urllib.parse import quote
 
 from ._cluster import cancel
 from ._errors import AyderError, ServerError
@@ -20,6 +21,7 @@ class Member:
     def __init__(self, transport: Transport, topics: list[str], group: str, session: float) -> None:
         self._transport, self._topics, self._session = transport, topics, session
         self._path = path_of("broker", "groups", group)
+        self._headers = {"Ayder-Topic": quote(topics[0])} if topics else {}  # The group lives in its topics' cluster.
         self._id = uuid.uuid4().hex  # An id of its own makes a join safe to repeat.
         self._generation: int | None = None  # None: it has to join.
         self._handled: dict[tuple[str, int], int] = {}  # These offsets are not committed yet.
@@ -61,7 +63,7 @@ class Member:
             self._generation = joined["generation"]
         self._owner_until, wait = monotonic() + self._session, min(POLL_SECONDS, self._session / 3)
         query = {"member": self._id, "generation": self._generation, "wait_ms": to_ms(wait)}
-        page = await self._transport.do(Call("GET", self._path + "/poll", query, wait=wait))
+        page = await self._transport.do(Call("GET", self._path + "/poll", query, headers=self._headers, wait=wait))
         self._generation = page["generation"]
         return page
 
@@ -95,4 +97,4 @@ class Member:
 
     async def _post(self, verb: str, **fields: object) -> Any:
         body = json.dumps({"member": self._id, **fields}).encode()
-        return await self._transport.do(Call("POST", f"{self._path}/{verb}", body=body))
+        return await self._transport.do(Call("POST", f"{self._path}/{verb}", body=body, headers=self._headers))

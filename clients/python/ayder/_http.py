@@ -73,6 +73,15 @@ class Server:
         self._open.add(conn)
         return conn
 
+    async def get(self, path: str, headers: Mapping[str, str], seconds: float) -> tuple[int, bytes]:
+        """Returns the status and the body of a small response."""
+        async with asyncio.timeout(seconds):
+            with await self.connect() as conn:
+                head, body = await conn.send("GET", path, headers, b""), b""
+                while piece := await conn.read():
+                    body += piece
+        return head.status_code, body
+
     def take_back(self, conn: Connection) -> None:
         """Keeps a connection only if its response has been read whole."""
         if conn.state.our_state is conn.state.their_state is h11.DONE and len(self._idle) < IDLE_CONNECTIONS_MAX:

@@ -12,9 +12,9 @@ from time import monotonic, time
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
-from ._cluster import Cluster
 from ._errors import ServerError, UnavailableError, UncertainError, refusal
 from ._http import Server
+from ._routes import Destination, Routes
 
 PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS = 0.02, 1.0
 POLL_SECONDS = 5  # A long poll waits this long, and cannot tell meanwhile that its server has gone silent.
@@ -23,7 +23,16 @@ CLEANUP_SECONDS = 5  # A consumer or worker that is stopping tries this long to 
 KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers an idempotency key by default.
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
 RETRIED = (307, 429, 502, 503, 504)
-WITHOUT_EFFECT = ("no_leader", "overloaded", "starting", "node_removed", "not_upgraded", "leader_without_tls")
+WITHOUT_EFFECT = (
+    "no_leader",
+    "overloaded",
+    "starting",
+    "node_removed",
+    "not_upgraded",
+    "leader_without_tls",
+    "cluster_unreachable",
+    "routes_differ",
+)
 # After offset_gone a stream reconnects, to learn the earliest cursor.
 STREAM_ENDINGS = {"unauthorized": 401, "forbidden": 403, "unknown_topic": 404, "storage_damaged": 500}
 
@@ -40,6 +49,7 @@ class Call:
     wait: float = 0  # The server is expected to be silent for this long.
     idempotent: bool = True  # It may be sent again after an unknown outcome.
     write: bool = False  # The caller must hear of an unknown outcome.
+    name: str = ""  # A topic or namespace in the body tells the cluster.
 
 
 class Event(NamedTuple):
@@ -55,12 +65,13 @@ def path_of(*segments: str | bytes) -> str:
 
 
 class Attempts:
-    """Decides whether, and when, a call is tried again."""
+    """Decides where a call is sent, and whether and when it is tried again."""
 
-    def __init__(self, call: Call, retry_for: float) -> None:
+    def __init__(self, routes: Routes, call: Call, retry_for: float) -> None:
+        self.cluster = routes.given  # The current attempt goes there.
         self.sent = False  # The current attempt may have reached the server.
         self.retry_after = 0.0
-        self._call, self._retry_for = call, retry_for
+        self._routes, self._call, self._retry_for = routes, call, retry_for
         self._uncertain = False
         self._certain_at = time()  # The wall clock also runs while this machine sleeps.
         self._failures: dict[Server, str] = {}
@@ -70,7 +81,15 @@ class Attempts:
         self._deadline: float | None = None
         self._pause = PAUSE_MIN_SECONDS
 
-    async def failed(self, cluster: Cluster, server: Server, error: OSError | ServerError) -> None:
+    async def choose(self) -> Server:
+        to = self._destination()
+        self.cluster = to.way() if to else self._routes.given
+        return await self.cluster.choose()
+
+    def _destination(self) -> Destination | None:
+        return self._routes.find(self._call.path, self._call.headers, self._call.name)
+
+    async def failed(self, server: Server, error: OSError | ServerError) -> None:
         """Waits until the next attempt is due, or raises the call's error."""
         self._failures[server] = f"{server.url.geturl()}: {str(error) or 'no response in time'}"
         if isinstance(error, ServerError):
@@ -78,10 +97,12 @@ class Attempts:
             self._uncertain |= error.status >= 500 and error.status != 507 and error.code not in WITHOUT_EFFECT
             self._uncertain |= bool(error.details.get("uncertain"))  # A batch can be refused halfway with any code.
         else:
-            again = len(cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
+            again = len(self.cluster.servers) > 1 or not isinstance(error, ssl.SSLCertVerificationError)
             self._uncertain |= self.sent
         if again and not self.retry_after:
-            cluster.failed(server)
+            self.cluster.failed(server)
+            if to := self._destination():
+                await to.failed()
         self._deadline = self._deadline or monotonic() + self._retry_for
         pause = self.retry_after + self._pause * random.uniform(0.5, 1)
         if again and (self._call.idempotent or not self._uncertain) and monotonic() + pause < self._deadline:
@@ -101,31 +122,31 @@ class Attempts:
 
 
 class Transport:
-    def __init__(self, cluster: Cluster, token: str, timeout: float, retry_for: float) -> None:
-        self.cluster = cluster
+    def __init__(self, routes: Routes, token: str, timeout: float, retry_for: float) -> None:
+        self.routes = routes
         # Under --compat=c some refusals would have the status 200.
         self._headers = {"Ayder-Compat": "off"} | ({"Authorization": f"Bearer {token}"} if token else {})
         self._timeout, self._retry_for = timeout, retry_for
 
     async def do(self, call: Call) -> Any:
         """Returns the JSON of a successful response, or None if it is empty."""
-        attempts = Attempts(call, self._retry_for)
+        attempts = Attempts(self.routes, call, self._retry_for)
         while True:
-            server = await self.cluster.choose()
+            server = await attempts.choose()
             try:
                 body = b"".join([piece async for piece in self._attempt(server, call, attempts)])
                 return _decode(body, call)
             except (OSError, ServerError) as error:
-                await attempts.failed(self.cluster, server, error)
+                await attempts.failed(server, error)
 
     async def events(self, path: str, query: Mapping[str, object], cursor: str | None) -> AsyncGenerator[Event, None]:
         """Yields server-sent events without end, resuming after the last whole one."""
         # A follower that is cut off would keep the stream open and empty.
         call = Call("GET", path, {**query, "consistency": "leader"}, wait=HEARTBEAT_SECONDS)
-        attempts = Attempts(call, self._retry_for)
+        attempts = Attempts(self.routes, call, self._retry_for)
         first, resetting = cursor, False  # A reset that is interrupted has to start over.
         while True:
-            server = await self.cluster.choose()
+            server = await attempts.choose()
             cursor = first if resetting else cursor
             headers = {"Accept": "text/event-stream"} | ({"Last-Event-ID": cursor} if cursor else {})
             try:
@@ -143,17 +164,19 @@ class Transport:
                             yield Event(fields.get("event"), data, cursor)
                 raise ConnectionError("the stream has ended")
             except (OSError, ServerError) as error:
-                await attempts.failed(self.cluster, server, error)
+                await attempts.failed(server, error)
 
     async def _attempt(self, server: Server, call: Call, attempts: Attempts) -> AsyncGenerator[bytes, None]:
         """Sends a call once, and yields the body of a successful response."""
         query = urlencode({name: value for name, value in call.query.items() if value is not None}, quote_via=quote)
         target = f"{call.path}?{query}" if query else call.path
-        wait, timeout = self.cluster.wait, self._timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
+        wait, timeout = attempts.cluster.wait, self._timeout + len(call.body) / UPLOAD_BYTES_PER_SECOND_MIN
         with await wait(server, server.connect(), 0, self._timeout) as conn:
             attempts.sent = True
             sending = conn.send(call.method, target, {**self._headers, **call.headers}, call.body)
             head, problem = await wait(server, sending, call.wait, timeout), b""
+            if b"ayder-cluster" in dict(head.headers):
+                self.routes.forwarded_by(server, self._headers)
             while piece := await wait(server, conn.read(), call.wait, self._timeout):
                 if head.status_code < 300:
                     yield piece

@@ -9,6 +9,7 @@ from time import monotonic
 import ayder
 
 servers, refusing, absent, topic = sys.argv[1:]
+group_name = f"of-{topic}"
 pauses: list[float] = []
 stopped = asyncio.Event()
 
@@ -51,12 +52,12 @@ async def main() -> None:
         tasks = [
             group.create_task(produce(client)),
             group.create_task(show("followed", client.follow(topic))),
-            group.create_task(show("consumed first", client.consume(topic, topic, session=120))),
+            group.create_task(show("consumed first", client.consume(topic, group_name, session=120))),
             group.create_task(client.work(topic, "workers", run_job, concurrency=4, lease=1)),
         ]
         while command := (await asyncio.to_thread(sys.stdin.readline)).strip():
             if command == "join":
-                tasks.append(group.create_task(show("consumed second", client.consume(topic, topic, session=120))))
+                tasks.append(group.create_task(show("consumed second", client.consume(topic, group_name, session=120))))
             elif command == "pause":
                 print("pause", round(max(pauses, default=0) * 1000))
                 pauses.clear()

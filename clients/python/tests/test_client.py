@@ -20,9 +20,9 @@ BINARY = bytes(range(256))
 HUGE = 9_007_199_254_740_993
 
 
-def connect(servers: str = SERVER, timeout: float = 120) -> ayder.Client:
+def connect(servers: str = SERVER, timeout: float = 120, learn_routes: bool = True) -> ayder.Client:
     tls = ssl.create_default_context(cafile=os.environ["CA_FILE"])
-    return ayder.Client(servers, token="dev", timeout=timeout, retry_for=120, tls=tls)
+    return ayder.Client(servers, token="dev", timeout=timeout, retry_for=120, tls=tls, learn_routes=learn_routes)
 
 
 def connect_async(servers: str = SERVER) -> ayder.AsyncClient:
@@ -44,6 +44,14 @@ class ClientTest(unittest.TestCase):
 
     def fill(self, topic: str, *values: str) -> None:
         self.client.produce_batch(topic, [ayder.Message(v) for v in values], partition=0)
+
+    def test_routes_are_fetched_only_if_allowed(self) -> None:
+        client = self.enterContext(connect(learn_routes=False))
+        for key in "abc":
+            client.put("forwarded", key, "")
+        self.assertEqual(self.requests("/broker/routes"), 0)
+        self.client.put("forwarded", "d", "")
+        wait_until(lambda: self.requests("/broker/routes"))
 
     def test_messages_come_back_as_they_were(self) -> None:
         sent: list[tuple[bytes | None, bytes | None, dict[str, bytes]]] = [

@@ -172,7 +172,9 @@ export class Client {
     const path = pathOf(["broker", "atomic"], { idempotency_key: options.idempotencyKey || wire.randomID() });
     const body = wire.toBody({ ops });
     const { signal } = options;
-    return wire.toOutcome(await this.#transport.do({ method: "POST", path, body, write: true, signal }));
+    const first = Object.values(ops[0] ?? {})[0];
+    const name = (first?.topic ?? first?.namespace)?.toString();
+    return wire.toOutcome(await this.#transport.do({ method: "POST", path, body, name, write: true, signal }));
   }
 
   /** Yields the keys that exist, between a "reset" and a "synced", and then every change. */

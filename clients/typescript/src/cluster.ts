@@ -3,7 +3,7 @@ import { abortable } from "./abort.js";
 /** A server whose response is this late is asked whether it is alive. */
 const overdueMs = 300;
 /** It has this long to say so. */
-const probeMs = 1000;
+export const probeMs = 1000;
 /** A client in use looks for the leader this often, since a follower forwards unnoticed. */
 const searchEveryMs = 10_000;
 
@@ -36,6 +36,10 @@ export class Cluster {
     this.#servers = addresses.map((address) => new Server(address.trim()));
     if (!this.#servers[0]) throw new TypeError("a client needs at least one server");
     this.#current = this.#servers[0];
+  }
+
+  get urls(): string[] {
+    return this.#servers.map((server) => server.url);
   }
 
   /** Returns the leader, or else the servers in turn. */

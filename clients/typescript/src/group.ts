@@ -36,6 +36,11 @@ export class Member {
     readonly sessionMs: number,
   ) {}
 
+  /** The group lives in its topics' cluster, whatever its name. */
+  get #headers(): Record<string, string> {
+    return { "Ayder-Topic": encodeURIComponent(this.topics[0] ?? "") };
+  }
+
   async *records(signal?: AbortSignal): AsyncGenerator<StoredRecord, void> {
     try {
       for (;;) yield* this.#page(signal);
@@ -90,7 +95,7 @@ export class Member {
     const waitMs = Math.min(pollMs, Math.floor(this.sessionMs / 3));
     const query = { member: this.#id, generation: this.#generation, wait_ms: waitMs };
     const path = pathOf(["broker", "groups", this.group, "poll"], query);
-    const page = await this.transport.do<Page>({ method: "GET", path, waitMs, signal });
+    const page = await this.transport.do<Page>({ method: "GET", path, headers: this.#headers, waitMs, signal });
     this.#generation = page.generation;
     return page;
   }
@@ -114,6 +119,7 @@ export class Member {
 
   async #post(verb: string, signal?: AbortSignal, fields?: object): Promise<Assignment> {
     const body = toBody({ member: this.#id, ...fields });
-    return this.transport.do({ method: "POST", path: pathOf(["broker", "groups", this.group, verb]), body, signal });
+    const path = pathOf(["broker", "groups", this.group, verb]);
+    return this.transport.do({ method: "POST", path, headers: this.#headers, body, signal });
   }
 }

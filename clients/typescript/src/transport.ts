@@ -1,6 +1,7 @@
-import { onAbort, sleep } from "./abort.js";
+import { abortable, onAbort, sleep } from "./abort.js";
 import { Cluster, type Server } from "./cluster.js";
 import { refusal, ServerError, UnavailableError, UncertainError } from "./errors.js";
+import { Routes } from "./routes.js";
 import { type Abortable, parseJSON } from "./values.js";
 
 /** A long poll waits this long, and cannot tell meanwhile that its server has gone silent. */
@@ -15,7 +16,8 @@ const pauseMinMs = 20;
 const pauseMaxMs = 1000;
 const uploadBytesPerMsMin = 64;
 const retried = [307, 429, 502, 503, 504];
-const withoutEffect = /^(no_leader|overloaded|starting|node_removed|not_upgraded|leader_without_tls)$/;
+const withoutEffect =
+  /^(no_leader|overloaded|starting|node_removed|not_upgraded|leader_without_tls|cluster_unreachable|routes_differ)$/;
 /** Node's reasons why a request has not left. Browsers give none. */
 const unsent = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT|CERT|UNABLE_TO_VERIFY/;
 /** After offset_gone a stream reconnects, to learn the earliest cursor. */
@@ -34,6 +36,8 @@ export interface ClientOptions {
   retryForMs?: number;
   /** Is told why a call is about to be retried. */
   onRetry?: (error: unknown) => void;
+  /** If false, calls for other clusters keep going through the given servers. */
+  learnRoutes?: boolean;
   /** Replaces the global one: for proxies, certificates or tracing. */
   fetch?: typeof fetch;
 }
@@ -49,6 +53,8 @@ export interface Call extends Abortable {
   once?: boolean;
   /** The caller must hear of an unknown outcome. */
   write?: boolean;
+  /** A topic or namespace in the body tells the cluster. */
+  name?: string;
 }
 
 export type Query = Record<string, string | number | bigint | undefined>;
@@ -61,8 +67,10 @@ export function pathOf(segments: string[], query: Query = {}): string {
   return `/${segments.map(encodeURIComponent).join("/")}${search && `?${search}`}`;
 }
 
-/** Decides whether, and when, a call is tried again. */
+/** Decides where a call is sent, and whether and when it is tried again. */
 class Attempts {
+  /** The current attempt goes there. */
+  cluster: Cluster;
   retryAfterMs = 0;
   readonly #failures = new Map<Server, string>();
   #uncertain = false;
@@ -72,10 +80,17 @@ class Attempts {
   #pauseMs = pauseMinMs;
 
   constructor(
-    readonly cluster: Cluster,
+    readonly routes: Routes,
     readonly options: ClientOptions,
     readonly call: Call,
-  ) {}
+  ) {
+    this.cluster = routes.given;
+  }
+
+  choose(): Promise<Server> {
+    this.cluster = this.routes.find(this.call)?.way() ?? this.routes.given;
+    return this.cluster.choose(this.call.signal);
+  }
 
   progressed(): void {
     this.#deadline = undefined;
@@ -94,7 +109,11 @@ class Attempts {
       ? error.status >= 500 && error.status !== 507 && !withoutEffect.test(error.code)
       : !unsent.test(cause?.code ?? "");
     if (refused && error.details.uncertain) this.#uncertain = true; // A batch can be refused halfway with any code.
-    if (again && !this.retryAfterMs) this.cluster.failed(server);
+    if (again && !this.retryAfterMs) {
+      this.cluster.failed(server);
+      const to = this.routes.find(this.call);
+      if (to) await abortable(to.failed(), this.call.signal).catch(() => {}); // The next attempt notices an abort.
+    }
     this.#deadline ??= performance.now() + (this.options.retryForMs ?? 30_000);
     const pauseMs = this.retryAfterMs + (this.#pauseMs * (1 + Math.random())) / 2;
     if (again && !(this.call.once && this.#uncertain) && performance.now() + pauseMs < this.#deadline) {
@@ -115,24 +134,25 @@ class Attempts {
 
 /** Makes requests and event streams that go on through failures. */
 export class Transport {
-  readonly #cluster: Cluster;
+  readonly #routes: Routes;
   readonly #options: ClientOptions;
 
   constructor(servers: readonly string[], options: ClientOptions) {
     if (/[^ -~]/.test(options.token ?? "")) throw new TypeError("the token has a character that HTTP forbids");
     this.#options = options;
     // A redirect would lose the token, and a browser's cache makes equal requests wait for each other.
-    this.#cluster = new Cluster(servers, (url, init) =>
+    const given = new Cluster(servers, (url, init) =>
       (options.fetch ?? fetch)(url, { ...init, redirect: "manual", cache: "no-store" }),
     );
+    this.#routes = new Routes(given, this.#headers());
   }
 
   /** Returns the JSON of a successful response, or null if it is empty. */
   async do<T>(call: Call): Promise<T> {
-    const attempts = new Attempts(this.#cluster, this.#options, call);
+    const attempts = new Attempts(this.#routes, this.#options, call);
     const headers = this.#headers(call.headers);
     for (;;) {
-      const server = await this.#cluster.choose(call.signal);
+      const server = await attempts.choose();
       let body = "";
       try {
         for await (const piece of this.#attempt(server, headers, attempts)) body += piece;
@@ -158,13 +178,13 @@ export class Transport {
   ): AsyncGenerator<{ name?: string; data: T; cursor: string }> {
     // A follower that is cut off would keep the stream open and empty.
     const path = pathOf(segments, { ...query, consistency: "leader" });
-    const attempts = new Attempts(this.#cluster, this.#options, { method: "GET", path, waitMs: heartbeatMs, signal });
+    const attempts = new Attempts(this.#routes, this.#options, { method: "GET", path, waitMs: heartbeatMs, signal });
     let cursor = first;
     let resetting = false;
     for (;;) {
       if (resetting) cursor = first; // A reset that was interrupted has to start over.
       const headers = this.#headers({ Accept: "text/event-stream", ...(cursor && { "Last-Event-ID": cursor }) });
-      const server = await this.#cluster.choose(signal).catch(() => undefined);
+      const server = await attempts.choose().catch(() => undefined);
       if (!server) return;
       try {
         for await (const { event, data, id, retry } of parseEvents(this.#attempt(server, headers, attempts))) {
@@ -194,13 +214,15 @@ export class Transport {
     const { method, path, body, waitMs = 0, signal } = attempts.call;
     const timeoutMs = (this.#options.timeoutMs ?? 10_000) + (body?.length ?? 0) / uploadBytesPerMsMin;
     const request = new AbortController();
-    const wait = <T>(step: Promise<T>) => this.#cluster.wait(server, request, step, waitMs, timeoutMs);
+    const wait = <T>(step: Promise<T>) => attempts.cluster.wait(server, request, step, waitMs, timeoutMs);
     const forget = onAbort(signal, () => request.abort());
     server.requests.add(request);
     try {
       const response = await wait(
-        this.#cluster.send(server.url + path, { method, headers, body, signal: request.signal }),
+        attempts.cluster.send(server.url + path, { method, headers, body, signal: request.signal }),
       );
+      if (response.headers.has("Ayder-Cluster") && this.#options.learnRoutes !== false)
+        this.#routes.forwardedBy(server);
       // The Retry-After of a 503 is about one node, and is longer than an election.
       if (response.status === 429) attempts.retryAfterMs = 1000 * (Number(response.headers.get("Retry-After")) || 0);
       // A browser shows a redirect as status 0.

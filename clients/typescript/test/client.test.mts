@@ -30,6 +30,14 @@ async function texts(records: AsyncIterable<{ text: string }>, count: number): P
   return (await take(records, count)).map((r) => r.text);
 }
 
+test("routes are fetched only if allowed", async () => {
+  const confined = new Client(AYDER_SERVER, { ...options, learnRoutes: false });
+  for (const key of "abc") await confined.put("forwarded", key, "");
+  assert.equal(await requests("/broker/routes"), 0);
+  await client.put("forwarded", "d", "");
+  await untilRequests("/broker/routes", 1);
+});
+
 test("messages come back as they were", async () => {
   const sent: Message[] = [
     { value: binary(500_000), key: binary(256).subarray(9), headers: { raw: binary(256), text: utf8("a") } },

@@ -33,7 +33,8 @@ for (const server of [refusing, absent]) {
   });
 }
 
-const join = (name: string) => show(`consumed ${name}`, client.consume(topic, topic, { sessionMs: 120_000, signal }));
+const join = (name: string) =>
+  show(`consumed ${name}`, client.consume(topic, `of-${topic}`, { sessionMs: 120_000, signal }));
 const tasks = [
   produce(),
   show("followed", client.follow(topic, { signal })),

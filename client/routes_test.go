@@ -1,0 +1,132 @@
+package client
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// site is the clusters g, a and b. A host's first letter is its cluster.
+type site struct {
+	mu     sync.Mutex
+	routes string
+	silent string // the hosts that never respond
+	log    string
+}
+
+func (s *site) change(f func()) {
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *site) count(text string) (n int) {
+	s.change(func() { n = strings.Count(s.log, text) })
+	return n
+}
+
+func (s *site) serve(r *http.Request) (*http.Response, error) {
+	s.mu.Lock()
+	s.log += r.Host + r.URL.Path + "\n"
+	silent, routes := strings.Contains(s.silent, r.Host), s.routes
+	s.mu.Unlock()
+	switch {
+	case silent:
+		<-r.Context().Done()
+		return nil, io.EOF
+	case r.URL.Path == "/broker/routes":
+		return respond(200, `{"cluster":"`+r.Host[:1]+`","routes":[`+routes+`{"prefix":"a.","cluster":"a"},
+			{"prefix":"a.b","cluster":"b"},{"prefix":"","cluster":"g"}],"clusters":[{"name":"g","urls":["http://g1"]},
+			{"name":"a","urls":["http://a1"]},{"name":"b","urls":["http://b1","http://b2"]}]}`)
+	case strings.HasSuffix(r.URL.Path, "/dead"):
+		return respond(503, `{"error":"cluster_unreachable"}`, clusterHeader, "b")
+	case r.Host[0] == 'g' && strings.Contains(r.URL.Path, "a."):
+		return respond(200, `{}`, clusterHeader, "a")
+	}
+	return respond(200, `{}`)
+}
+
+// mustReach makes a call, which must go to host without delay.
+func (s *site) mustReach(t *testing.T, c *Client, host string, q Request) {
+	t.Helper()
+	before, start := s.count(host+q.Path), time.Now()
+	if _, err := c.Do(t.Context(), q); err != nil || s.count(host+q.Path) != before+1 || time.Since(start) > 0 {
+		t.Fatalf("%s has not gone to %s at once: %v, %v\n%s", q.Path, host, time.Since(start), err, s.log)
+	}
+}
+
+var inA = Request{Path: "/kv/a.x/k"}
+
+func TestCallsGoToTheClusterOfTheirName(t *testing.T) {
+	s := &site{silent: "b1"}
+	simulate(t, "g0", Options{}, s.serve, func(t *testing.T, c *Client) {
+		if s.mustReach(t, c, "g0", Request{Path: "/kv/x/k"}); s.count("/routes") > 0 {
+			t.Error("it has asked for routes before any call was forwarded")
+		}
+		s.mustReach(t, c, "g0", inA)
+		for path, host := range map[string]string{
+			"/kv/a.x/k": "a1", "/broker/topics/a.b/produce": "b2", "/broker/consume/a.x/a.b/0": "a1",
+			"/broker/queues/x/a.b": "g1", "/v1/stream/a.b/1": "b2", "/broker/topics": "g0",
+		} {
+			s.mustReach(t, c, host, Request{Path: path})
+		}
+		s.mustReach(t, c, "a1", Request{Path: "/broker/groups/x/poll", Header: http.Header{topicHeader: {"a.x"}}})
+		s.mustReach(t, c, "b2", Request{Path: "/broker/topics", Header: http.Header{clusterHeader: {"b"}}})
+		_, err := c.Atomic(t.Context(), []Op{PutOp("a.x", "k", nil)})
+		if err != nil || s.count("a1/broker/atomic") != 1 {
+			t.Errorf("an atomic write has not gone to its cluster: %v", err)
+		}
+
+		s.change(func() { s.routes = `{"prefix":"extra.","cluster":"a"},` })
+		time.Sleep(routesEvery)
+		s.mustReach(t, c, "g1", Request{Path: "/kv/extra.x"})
+		s.mustReach(t, c, "a1", Request{Path: "/kv/extra.x"})
+	})
+}
+
+func TestNoRedirectsLearnsNoRoutes(t *testing.T) {
+	s := &site{}
+	simulate(t, "g0", Options{NoRedirects: true}, s.serve, func(t *testing.T, c *Client) {
+		s.mustReach(t, c, "g0", inA)
+		s.mustReach(t, c, "g0", inA)
+	})
+}
+
+func TestSilentURLsDelayOneCall(t *testing.T) {
+	s := &site{}
+	simulate(t, "g0", Options{}, s.serve, func(t *testing.T, c *Client) {
+		s.mustReach(t, c, "g0", inA)
+		s.change(func() { s.silent = "a1" })
+		if _, err := c.Do(t.Context(), inA); err != nil || s.count("a1/kv") != 1 {
+			t.Fatalf("%v\n%s", err, s.log)
+		}
+		for range 100 {
+			s.mustReach(t, c, "g0", inA)
+			time.Sleep(routesEvery / 10)
+		}
+		if fetches, checks := s.count("g0/broker/routes"), s.count("a1/broker/routes"); fetches > 12 || checks > 12 {
+			t.Errorf("%d fetches and %d checks in ten periods", fetches, checks)
+		}
+		time.Sleep(2 * routesEvery)
+		s.change(func() { s.silent = "" })
+		_, _ = c.Do(t.Context(), inA)
+		s.mustReach(t, c, "a1", inA)
+	})
+}
+
+func TestADeadClusterMovesNoOtherCalls(t *testing.T) {
+	s := &site{silent: "a1 b1 b2 g9"}
+	simulate(t, "g0,g9", Options{RetryFor: -1}, s.serve, func(t *testing.T, c *Client) {
+		s.mustReach(t, c, "g0", inA)
+		if _, err := c.Do(t.Context(), Request{Path: "/kv/a.b/dead"}); err == nil {
+			t.Error("the call has succeeded")
+		}
+		s.mustReach(t, c, "g0", inA)
+		s.mustReach(t, c, "g0", Request{Path: "/broker/topics"})
+	})
+}
