@@ -44,6 +44,7 @@ Client:
   health      check whether a server is up
   bench       measure a server's or a cluster's speed
   cluster     show a cluster's state, add and remove nodes
+  routes      show which cluster has which names
 
 Data:
   backup      copy a server's log

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 )
 
 // get requests path and decodes the response into v, unless it is to be printed unchanged.
@@ -17,34 +16,6 @@ func (s *session) get(path string, query url.Values, v any) (done bool, err erro
 
 func getCall(path string, query url.Values) call {
 	return call{method: http.MethodGet, path: path, query: query, repeat: true}
-}
-
-// allPages joins the pages of a list into one answer, because scripts expect a single JSON document. after returns the
-// position that follows an item.
-func (s *session) allPages(list string, after func(object) string) ([]byte, error) {
-	all, query := []json.RawMessage{}, url.Values{"limit": {strconv.Itoa(listLimit)}}
-	for {
-		var page, last object
-		var items []json.RawMessage
-		if err := s.client.fetch(s.ctx, getCall("/broker/"+list, query), &page); err != nil {
-			return nil, err
-		}
-		if err := decode(page[list], &items); err != nil {
-			return nil, err
-		}
-		if all = append(all, items...); cell(page["truncated"]) != "true" || len(items) == 0 {
-			joined, err := json.Marshal(all)
-			body := fmt.Appendf(nil, `{"ok":true,%q:%s,"count":%d,"truncated":false`, list, joined, len(all))
-			if page["role"] != nil {
-				body = fmt.Appendf(body, `,"role":%s`, page["role"])
-			}
-			return append(body, '}'), err
-		}
-		if err := decode(items[len(items)-1], &last); err != nil {
-			return nil, err
-		}
-		query.Set("after", after(last))
-	}
 }
 
 // post sends a command as JSON and prints the answer.

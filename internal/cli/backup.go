@@ -19,7 +19,7 @@ import (
 
 var backupCommands = []command{
 	{
-		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun,
+		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun, nodes: true,
 		help: "Back up a server's log into a directory; " +
 			"later runs copy only what is new (rocket topics are not included)",
 	},

@@ -33,6 +33,7 @@ type command struct {
 	args  string // as help shows them
 	count [2]int // fewest and most arguments; most -1: any number
 	help  string
+	nodes bool // it is about the very nodes that it asks
 	build func(f *pflag.FlagSet) func(s *session, args []string) error
 }
 
@@ -43,7 +44,7 @@ func commands() []command {
 		searchCommands, streamCommands, ticketCommands, atomicCommands, benchCommands,
 		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
 		queueCommands, workCommands, pushCommands, backupCommands, eraseCommands, clusterCommands, scheduleCommands,
-		linkCommands,
+		linkCommands, routeCommands,
 	} {
 		all = append(all, part...)
 	}
@@ -72,6 +73,7 @@ type session struct {
 	quiet    bool
 	getenv   func(string) string
 	server   string
+	cluster  string
 	token    string
 	caFile   string
 	retry    time.Duration
@@ -155,6 +157,11 @@ func (s *session) run(args []string) error {
 	if err := s.setUp(flags); err != nil {
 		return err
 	}
+	if c.nodes && s.cluster != "" {
+		if err := s.enterCluster(); err != nil {
+			return err
+		}
+	}
 	return do(s, flags.Args())
 }
 
@@ -179,7 +186,7 @@ func (s *session) setUp(flags *pflag.FlagSet) (err error) {
 	s.tables = !s.json && (s.OutTerminal || s.output == "table")
 	if s.client, err = newClient(s.server, s.token, s.caFile, s.retry, s.notice); err == nil {
 		s.client.failFast.Store(!flags.Changed("retry"))
-		s.client.minBatch = s.minBatch
+		s.client.minBatch, s.client.cluster = s.minBatch, s.cluster
 	}
 	return err
 }
@@ -220,6 +227,7 @@ func (s *session) usage(flags *pflag.FlagSet) {
 func (s *session) common(f *pflag.FlagSet) {
 	f.StringVar(&s.server, "server", s.env("AYDER_SERVER", serverDefault),
 		"server URL, or a comma-separated list to try in turn [AYDER_SERVER]")
+	f.StringVar(&s.cluster, "cluster", "", "send the command to this one of the clusters that ayder routes shows")
 	f.StringVar(&s.token, "token", s.env("AYDER_TOKEN", tokenDefault), "bearer token [AYDER_TOKEN]")
 	f.Lookup("token").DefValue = tokenDefault // help does not show a secret
 	f.StringVar(&s.caFile, "ca", s.env("AYDER_CA", ""), "file of certificates to trust for https [AYDER_CA]")

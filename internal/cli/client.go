@@ -51,6 +51,7 @@ func refusal(err error) answerError {
 type client struct {
 	servers  []*url.URL
 	options  ayder.Options
+	cluster  string        // that every call is for; empty: the server decides
 	minBatch uint64        // that reads must see; 0: none
 	retry    time.Duration // how long to go on trying
 	failFast atomic.Bool
@@ -95,7 +96,7 @@ func trusting(caFile string) (*tls.Config, error) {
 
 // of is a client of one server, which asks once.
 func (c *client) of(server *url.URL) *client {
-	return &client{servers: []*url.URL{server}, options: c.options}
+	return &client{servers: []*url.URL{server}, options: c.options, cluster: c.cluster}
 }
 
 // library is for the commands that need more than single calls.
@@ -130,6 +131,9 @@ func (c *client) exchange(ctx context.Context, q call, read func(*http.Response)
 		return c.err
 	}
 	header := http.Header{}
+	if c.cluster != "" {
+		header.Set(clusterHeader, c.cluster)
+	}
 	if c.minBatch > 0 {
 		header.Set("Ayder-Min-Batch-Id", strconv.FormatUint(c.minBatch, 10))
 	}
@@ -145,6 +149,9 @@ func (c *client) exchange(ctx context.Context, q call, read func(*http.Response)
 func withHint(err error) error {
 	if errors.Is(err, ayder.ErrUnreachable) {
 		return fmt.Errorf("%w; is the server running? Set its address with --server or AYDER_SERVER", err)
+	}
+	if e := refusal(err); e.Code == "unknown_group" && e.Header.Get(clusterHeader) != "" {
+		return fmt.Errorf("%w; cluster %s was asked, and --cluster chooses another", err, e.Header.Get(clusterHeader))
 	}
 	return err
 }

@@ -11,7 +11,7 @@ import (
 
 var clusterCommands = []command{
 	{
-		name: "cluster status", count: [2]int{0, 0}, build: clusterStatus,
+		name: "cluster status", count: [2]int{0, 0}, build: clusterStatus, nodes: true,
 		help: "Show a cluster's nodes, any problems and how to fix them; exit code 0 or 1",
 	},
 	{
@@ -25,7 +25,7 @@ var clusterCommands = []command{
 		help: "Transfer leadership to the named node, or to the best one",
 	},
 	{
-		name: "cluster wait-ready", count: [2]int{0, 0}, build: clusterWaitReady,
+		name: "cluster wait-ready", count: [2]int{0, 0}, build: clusterWaitReady, nodes: true,
 		help: "Wait until a server is ready, for example after a restart, or report why it is not; exit code 0 or 1",
 	},
 }

@@ -13,7 +13,7 @@ import (
 
 var eraseCommands = []command{
 	{
-		name: "erase", count: [2]int{0, 0}, build: erase,
+		name: "erase", count: [2]int{0, 0}, build: erase, nodes: true,
 		help: "Remove deleted data from the files of each given server; exit code 1 if any is left",
 	},
 }

@@ -26,15 +26,7 @@ var groupCommands = []command{
 	{name: "group delete", args: "GROUP", count: [2]int{1, 1}, help: "Delete a group", build: groupDelete},
 }
 
-func groupList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, _ []string) error {
-		body, err := s.allPages("groups", func(last object) string { return cell(last["group"]) })
-		if err != nil {
-			return err
-		}
-		return s.showAnswer(body, view{"groups", "group state members partitions lag topics"})
-	}
-}
+var groupList = listing{view: view{"groups", "group state members partitions lag topics"}, key: "group"}.build
 
 func groupDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {

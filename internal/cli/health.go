@@ -8,7 +8,7 @@ import (
 
 var healthCommands = []command{
 	{
-		name: "health", count: [2]int{0, 0}, build: health,
+		name: "health", count: [2]int{0, 0}, build: health, nodes: true,
 		help: "Check that a server is up, or with --ready that it accepts writes; exit code 0 or 1",
 	},
 }

@@ -50,9 +50,7 @@ func onLink(verb, help string, do func(s *session, path string) error) command {
 	return command{name: "link " + verb, args: "LINK", count: [2]int{1, 1}, help: help, build: build}
 }
 
-func linkList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, _ []string) error { return s.show("/broker/links", view{"links", linkColumns}) }
-}
+var linkList = listing{view: view{"links", linkColumns}, whole: true}.build
 
 func linkSet(f *pflag.FlagSet) func(*session, []string) error {
 	var spec link.Spec

@@ -284,11 +284,7 @@ func pipelineCreate(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-func pipelineList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, _ []string) error {
-		return s.show("/broker/pipelines", view{"pipelines", "name state lag rows reason"})
-	}
-}
+var pipelineList = listing{view: view{"pipelines", "name state lag rows reason"}, whole: true}.build
 
 func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {

@@ -91,17 +91,7 @@ func queuePath(args []string) string {
 	return "/broker/queues/" + segment(args[0]) + "/" + segment(args[1])
 }
 
-func queueList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, _ []string) error {
-		body, err := s.allPages("queues", func(last object) string {
-			return cell(last["topic"]) + "/" + cell(last["group"])
-		})
-		if err != nil {
-			return err
-		}
-		return s.showAnswer(body, view{"queues", queueColumns})
-	}
-}
+var queueList = listing{view: view{"queues", queueColumns}, key: "topic group"}.build
 
 func queueDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {

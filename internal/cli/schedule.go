@@ -41,21 +41,9 @@ func onSchedule(verb, help string, do func(s *session, path string) error) comma
 	return command{name: "schedule " + verb, args: "SCHEDULE", count: [2]int{1, 1}, help: help, build: build}
 }
 
-func runnerList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, _ []string) error {
-		return s.show("/broker/runners", view{"runners", "kind name state successes failures reason"})
-	}
-}
+var runnerList = listing{view: view{"runners", "kind name state successes failures reason"}, whole: true}.build
 
-func scheduleList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, _ []string) error {
-		body, err := s.allPages("schedules", func(last object) string { return cell(last["name"]) })
-		if err != nil {
-			return err
-		}
-		return s.showAnswer(body, view{"schedules", scheduleColumns})
-	}
-}
+var scheduleList = listing{view: view{"schedules", scheduleColumns}, key: "name"}.build
 
 func scheduleSet(f *pflag.FlagSet) func(*session, []string) error {
 	zone := f.String("zone", "UTC", "the time zone of the expression, such as Europe/Berlin")

@@ -10,7 +10,6 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
@@ -57,27 +56,7 @@ func onStream(q call) func(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-func streamList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, args []string) error {
-		all, query := []json.RawMessage{}, url.Values{"prefix": args, "limit": {strconv.Itoa(listLimit)}}
-		for more := true; more; {
-			var page struct {
-				Streams []json.RawMessage
-				Next    string `json:"next_after"`
-			}
-			if err := s.client.fetch(s.ctx, getCall("/broker/streams", query), &page); err != nil {
-				return err
-			}
-			all, more = append(all, page.Streams...), page.Next != ""
-			query.Set("after", page.Next)
-		}
-		body, err := json.Marshal(map[string]any{"ok": true, "streams": all})
-		if err != nil {
-			return err
-		}
-		return s.showAnswer(body, view{"streams", "path content_type appends closed expires_ms"})
-	}
-}
+var streamList = listing{view: view{"streams", "path content_type appends closed expires_ms"}, key: "path"}.build
 
 func streamCreate(f *pflag.FlagSet) func(*session, []string) error {
 	kind := f.String("type", "text/plain", "the content type; application/json holds messages, any other bytes")

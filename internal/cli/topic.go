@@ -56,12 +56,10 @@ type topic struct {
 	} `json:"partition_list"`
 }
 
-func topicList(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, _ []string) error {
-		s.tables = !s.json // scripts read this table too, so new columns go last
-		return s.show("/broker/topics", view{"topics", "topic partitions mode ttl_ms max_bytes messages bytes"})
-	}
-}
+var topicList = listing{
+	view: view{"topics", "topic partitions mode ttl_ms max_bytes messages bytes"},
+	key:  "topic", whole: true, table: true,
+}.build
 
 func retainFlag(f *pflag.FlagSet) *string {
 	return f.String("retain", "", "`all|unfinished`; unfinished deletes what all queue groups have finished")
