@@ -203,7 +203,8 @@ func (n *Node) hello() transport.Hello {
 		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
 		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: transport.Version,
 		KafkaAddr: p.KafkaAddr, KafkaTLSAddr: p.KafkaTLSAddr, KafkaInternalAddr: p.KafkaInternalAddr,
-		Times: n.leases.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
+		KafkaRack: p.KafkaRack,
+		Times:     n.leases.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {
 		h.Members = append(h.Members, transport.Incarnation{ID: id, Dir: idBytes(s.Peers[id])})

@@ -21,6 +21,8 @@ type Peer struct {
 	HTTPSAddr string
 	// These are the same for Kafka's clients, by listener. Only the node itself can tell them (greet.go).
 	KafkaAddr, KafkaTLSAddr, KafkaInternalAddr string
+	// KafkaRack is the rack whose consumers it serves as a follower; empty: its version serves none.
+	KafkaRack string
 
 	Priority int // the highest leads, if it can
 }

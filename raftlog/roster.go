@@ -40,6 +40,7 @@ func (r *roster) peer(id string) Peer {
 func (r *roster) update(h *transport.Hello) {
 	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
 	p.KafkaAddr, p.KafkaTLSAddr, p.KafkaInternalAddr = h.KafkaAddr, h.KafkaTLSAddr, h.KafkaInternalAddr
+	p.KafkaRack = h.KafkaRack
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if h.Minor() < transport.MinorHTTPS {

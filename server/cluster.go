@@ -46,7 +46,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		}
 		if n.ID == h.NodeID {
 			p.KafkaAddr, p.KafkaTLSAddr = c.Kafka.Advertise, c.KafkaTLS.Advertise
-			p.KafkaInternalAddr = c.KafkaInternal.Advertise
+			p.KafkaInternalAddr, p.KafkaRack = c.KafkaInternal.Advertise, c.KafkaRack
 		}
 		peers = append(peers, p)
 	}

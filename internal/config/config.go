@@ -21,6 +21,7 @@ type Config struct {
 	Kafka, KafkaTLS, KafkaInternal KafkaListener
 
 	KafkaJoinDelay time.Duration // for which a Kafka group without members waits for more
+	KafkaRack      string        // in a cluster, Resolve fills it in
 
 	// Access.
 

@@ -10,6 +10,9 @@ import (
 	"strconv"
 )
 
+// rackBytesMax keeps a rack within what nodes can tell each other.
+const rackBytesMax = 255
+
 // KafkaListener is a listener for Kafka's protocol.
 type KafkaListener struct {
 	Listen    string // host:port; empty: it is off
@@ -28,6 +31,12 @@ func (c *Config) KafkaListeners() iter.Seq2[string, *KafkaListener] {
 func (c *Config) resolveKafka() (err error) {
 	if c.KafkaTLS.Listen != "" && c.TLSCert == "" {
 		return errors.New("kafka-tls-listen needs tls-cert and tls-key")
+	}
+	if len(c.KafkaRack) > rackBytesMax {
+		return fmt.Errorf("kafka-rack has %d bytes, but the limit is %d", len(c.KafkaRack), rackBytesMax)
+	}
+	if c.KafkaRack == "" && c.HA != nil {
+		c.KafkaRack = c.HA.NodeID
 	}
 	for prefix, l := range c.KafkaListeners() {
 		if l.Listen == "" && l.Anonymous != "" {

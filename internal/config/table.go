@@ -93,6 +93,10 @@ func listening(c *Config) []setting {
 			"like --kafka-advertise, for --kafka-internal-listen",
 		},
 		{
+			"kafka-rack", "AYDER_KAFKA_RACK", "", text(&c.KafkaRack),
+			"Kafka consumers with this client.rack read from this node; default its node id",
+		},
+		{
 			"kafka-join-delay", "AYDER_KAFKA_JOIN_DELAY_MS", "3000", duration(&c.KafkaJoinDelay, 0, hour),
 			"how long a Kafka group waits for more members after its first has joined",
 		},

@@ -54,6 +54,7 @@ type Hello struct {
 
 	KafkaAddr, KafkaTLSAddr string // host:port, empty for none; since MinorKafka
 	KafkaInternalAddr       string // since MinorRecovery
+	KafkaRack               string // likewise
 }
 
 // Incarnation is a member's data directory, as a node knows it.
@@ -104,7 +105,7 @@ func encodeHello(b []byte, h *Hello) []byte {
 		b = appendText(appendText(b, h.KafkaAddr), h.KafkaTLSAddr)
 	}
 	if h.Minor() >= MinorRecovery {
-		b = appendText(b, h.KafkaInternalAddr)
+		b = appendText(appendText(b, h.KafkaInternalAddr), h.KafkaRack)
 	}
 	return b
 }
@@ -155,7 +156,7 @@ func decodeHello(body []byte) (Hello, error) {
 		h.KafkaAddr, h.KafkaTLSAddr = string(readText(f)), string(readText(f))
 	}
 	if h.Minor() >= MinorRecovery {
-		h.KafkaInternalAddr = string(readText(f))
+		h.KafkaInternalAddr, h.KafkaRack = string(readText(f)), string(readText(f))
 	}
 	f.Require(h.NodeID != "")
 	return h, bodyError(f, kindHello)
@@ -164,7 +165,7 @@ func decodeHello(body []byte) (Hello, error) {
 // check keeps a hello that nobody could read from being sent.
 func (h *Hello) check() error {
 	for _, s := range []string{
-		h.NodeID, h.RaftAddr, h.HTTPAddr, h.HTTPSAddr, h.KafkaAddr, h.KafkaTLSAddr, h.KafkaInternalAddr,
+		h.NodeID, h.RaftAddr, h.HTTPAddr, h.HTTPSAddr, h.KafkaAddr, h.KafkaTLSAddr, h.KafkaInternalAddr, h.KafkaRack,
 	} {
 		if len(s) > textBytesMax {
 			return fmt.Errorf("raftlog: a name of %d bytes, the limit is %d", len(s), textBytesMax)
