@@ -34,6 +34,7 @@ type node struct {
 	id         int32
 	addr, host string
 	port       int32
+	rack       *string
 	self       bool
 }
 
@@ -52,6 +53,9 @@ func (c *call) clusterOf(st *broker.Status) *cluster {
 	}
 	for i, m := range st.Members {
 		n := node{id: ids[i], addr: c.listener.addrAt(&c.server.options, st, i), self: m.ID == st.NodeID}
+		if m.KafkaRack != "" {
+			n.rack = new(m.KafkaRack)
+		}
 		up := m.Connected || !knows
 		if m.Voter {
 			view.replicas = append(view.replicas, n.id)
@@ -132,7 +136,8 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 		_, resp.AuthorizedOperations = c.operations()
 	}
 	for _, n := range view.nodes {
-		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: n.id, Host: n.host, Port: n.port})
+		resp.Brokers = append(resp.Brokers,
+			kmsg.MetadataResponseBroker{NodeID: n.id, Host: n.host, Port: n.port, Rack: n.rack})
 	}
 	if allTopics(req) {
 		for t := range c.Topics {
@@ -207,7 +212,7 @@ func describeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.Descr
 	}
 	for _, n := range view.nodes {
 		resp.Brokers = append(resp.Brokers,
-			kmsg.DescribeClusterResponseBroker{NodeID: n.id, Host: n.host, Port: n.port})
+			kmsg.DescribeClusterResponseBroker{NodeID: n.id, Host: n.host, Port: n.port, Rack: n.rack})
 	}
 }
 

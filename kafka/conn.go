@@ -32,6 +32,11 @@ type conn struct {
 	ahead   *ahead     // after a large answer to a fetch, for a short time
 	cancel  func()     // while busy with a call
 
+	// For a consumer with a rack.
+	turn       uint64 // chooses among the followers; 0: none yet
+	redirected recent // what this node has sent to a follower
+	followed   recent // what it has served as a follower
+
 	refused bool // a batch was refused on it, and those behind that one are out of order
 }
 

@@ -42,6 +42,11 @@ type fetch struct {
 
 	expected bool // it continues where a large answer has just ended
 
+	rack      string // the client's; empty: only the leader serves it
+	preferred int32  // the node for the partitions that are not served here
+	logged    uint64 // the index that a follower must apply first
+	stranded  bool   // this node has no leader to name, so only a disconnection makes every client look for one
+
 	waiting bool
 	missing int // while it waits: how many bytes must come for it to look again
 	timer   broker.Timer
@@ -85,6 +90,9 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 		maxBytes: min(int(req.MaxBytes), fetchBytesMax, b.Options().Memory.Share(8*fetchBytesMax)),
 		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
 	}
+	if f.rack = req.Rack; inRack(c.loop.server.options.Rack, f.rack) {
+		f.request.Access = broker.Linearizable
+	}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			f.reads = append(f.reads, read{
@@ -113,6 +121,9 @@ func (f *fetch) Begin(*broker.Loop) (*broker.Request, error) { return &f.request
 func (f *fetch) Keep(*broker.Loop) broker.Kept               { return broker.Kept{Task: f} }
 
 func (f *fetch) Try(*broker.Loop) error {
+	if f.stranded = false; f.request.Follower {
+		return f.follow()
+	}
 	for i := range f.reads {
 		r := &f.reads[i]
 		r.err = f.open(r)
@@ -120,11 +131,15 @@ func (f *fetch) Try(*broker.Loop) error {
 			return r.err
 		}
 	}
+	if f.rack != "" {
+		f.redirect()
+	}
 	f.read()
 	return nil
 }
 
 func (f *fetch) Refuse(_ *broker.Loop, err error, _ *record.Batch) {
+	f.stranded = f.stranded || f.rack != "" && err == problem.NodeRemoved
 	for i := range f.reads {
 		f.reads[i].err = err
 	}
@@ -157,10 +172,12 @@ func (f *fetch) open(r *read) (err error) {
 	switch r.stats = r.partition.Stats(); {
 	case r.partition.GoneAt() != 0:
 		return errUnknownPartition
-	case !l.broker.Leads(r.partition.Stream()):
+	case !l.broker.Leads(r.partition.Stream()) && (!f.request.Follower || r.partition.Rocket()):
 		return broker.ErrNotLeader
 	case r.offset < r.stats.Floor:
 		return problem.OffsetGone
+	case r.offset > r.stats.Next && f.request.Follower:
+		return problem.OffsetOutOfRange
 	case r.offset > r.stats.Next: // acks=1 tells of offsets that are not committed yet
 		_, err = l.broker.Verify(&f.request, &problem.Absent{Err: problem.OffsetOutOfRange, Shard: r.partition.Shard()})
 	}
@@ -413,6 +430,9 @@ func (f *fetch) wait(missing int, until int64) {
 			l.Subscribe(&r.subscription, r.partition.Stream(), func() { f.notify(r) })
 		}
 	}
+	if f.request.Follower { // nothing tells a follower that it has fallen behind
+		until = min(until, f.conn.loop.net.Now()+int64(followerLagMax))
+	}
 	l.SetTimer(&f.timer, until, func(int64) { f.wake() })
 	l.Counters().Waiting.Add(1)
 }
@@ -466,8 +486,9 @@ func (f *fetch) response() *kmsg.FetchResponse {
 		}
 		p := kmsg.NewFetchResponseTopicPartition()
 		p.Partition, p.HighWatermark, p.RecordBatches = r.index, -1, []byte{}
-		p.ErrorCode = partitionCode(r.err, f.header.version >= fetchKnowsStorage)
-		if r.err == nil {
+		preferred, err := f.verdict(r.err)
+		p.PreferredReadReplica, p.ErrorCode = preferred, partitionCode(err, f.header.version >= fetchKnowsStorage)
+		if err == nil {
 			p.HighWatermark, p.LastStableOffset = int64(r.stats.Next), int64(r.stats.Next)
 			p.LogStartOffset = int64(r.stats.Floor)
 		}
@@ -485,7 +506,7 @@ func (f *fetch) conclude(answer []byte) {
 	c := f.conn
 	var failed error
 	for i := 0; i < len(f.reads) && failed == nil; i++ {
-		failed = f.reads[i].err
+		_, failed = f.verdict(f.reads[i].err)
 	}
 	c.count(f.header, codeOf(failed))
 	counters := c.loop.broker.Counters()
@@ -493,6 +514,12 @@ func (f *fetch) conclude(answer []byte) {
 	counters.BytesConsumed.Add(uint64(f.payload))
 	if c.send(answer, f.room); len(answer) >= budget.SmallBytes {
 		c.net.AfterSent(func() { c.loop.server.broker.Buffers().Put(answer) })
+	}
+	if f.rack != "" {
+		f.noteRedirects()
+	}
+	if f.stranded {
+		c.leave()
 	}
 	c.finish()
 }

@@ -38,6 +38,14 @@ const (
 	fetchAheadKept = 500 * time.Millisecond // for a client that is decoding the answer before it
 )
 
+// Limits of fetches from followers.
+const (
+	followerLagMax    = time.Second            // a follower that is further behind, or silent, loses its consumers
+	followerPollEvery = 5 * time.Millisecond   // while a fetch is ahead of its follower
+	replicasKept      = 100 * time.Millisecond // the cluster's status is too costly to take for every fetch
+	recentKept        = time.Minute            // librdkafka complains if it is redirected more often
+)
+
 // Limits of groups. The times are Kafka's defaults.
 const (
 	groupsMax       = 10_000

@@ -27,6 +27,8 @@ type Options struct {
 	Election time.Duration
 	// JoinDelay is how long a group without members waits for more after the first has joined.
 	JoinDelay time.Duration
+	// Rack is the one whose consumers this node serves as a follower.
+	Rack string
 
 	Tokens        *auth.Holder
 	TrustLoopback bool // clients on this machine may do everything without a token
@@ -49,6 +51,9 @@ type Server struct {
 
 	refusals  warn.Refusals
 	forwarded atomic.Uint64 // the leader's commit index after a forwarded request; 0 once it is applied here
+	turns     atomic.Uint64 // connections that a follower was picked for, on any loop
+
+	replicas atomic.Pointer[replicas] // never changed, only replaced, by any loop
 }
 
 // NewServer returns a server for the loops of b.
@@ -58,6 +63,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}
 	s.groups.attach(b, o.JoinDelay)
+	s.replicas.Store(new(replicas))
 	s.lanes = newLanes(b)
 	s.started.Add(b.Loops())
 	for range b.Loops() {

@@ -89,4 +89,12 @@ func TestForwardingDuringAnUpgrade(t *testing.T) {
 	c.Under(upgraded, func() error {
 		return differs("creation by the older follower", dial(t, addrs[old]).metadata(true, "t").Topics[0].ErrorCode, 0)
 	})
+	c.Under(upgraded, func() error { // the older follower serves no fetches, so it never has its turn
+		for range 2 {
+			if dial(t, addrs[upgraded]).fetchIn("any", "t", 0).PreferredReadReplica == 1 {
+				return errors.New("a consumer is sent to the older follower")
+			}
+		}
+		return nil
+	})
 }

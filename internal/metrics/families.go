@@ -58,6 +58,8 @@ var families = []family{
 		func(k *KafkaStats) uint64 { return k.BytesSent.Load() }),
 	kafkaCounter("disconnects_total", "Kafka clients that the server has disconnected; its log says why.",
 		func(k *KafkaStats) uint64 { return k.Disconnects.Load() }),
+	kafkaCounter("redirects_total", "Partitions for which this node has sent a Kafka consumer to a follower.",
+		func(k *KafkaStats) uint64 { return k.Redirects.Load() }),
 
 	counter("messages_appended_total", "Messages accepted.",
 		sum(func(c *Counters) uint64 { return c.MessagesAppended.Load() })),

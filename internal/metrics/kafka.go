@@ -16,6 +16,7 @@ type KafkaStats struct {
 
 	BytesReceived, BytesSent atomic.Uint64  // without those of TLS
 	Disconnects              atomic.Uint64  // connections that the server has ended, with a reason in its log
+	Redirects                atomic.Uint64  // partitions of fetches that were sent to a follower
 	Conns                    []atomic.Int64 // by listener
 
 	listeners []string
