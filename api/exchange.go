@@ -150,7 +150,9 @@ func (x *exchange) Try(b *broker.Loop) error {
 		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 204, header: x.conn.preflight})
 		return nil
 	}
-	if x.unsettled != nil && !x.Follower { // a follower writes nothing, and may only be behind
+	if x.unsettled != nil && x.Follower { // it may only be behind
+		return broker.ErrNotLeader
+	} else if x.unsettled != nil {
 		return l.holds.forRoutes(x)
 	}
 	if x.fresh != (freshness{}) {

@@ -64,11 +64,12 @@ func (l *loop) findHome(x *exchange) error {
 	return l.toCluster(x, h.cluster, h.view.Hash)
 }
 
-// checkRoutes ends the watches of namespaces that new routes have given away, so that their clients reconnect there.
-// Nothing else can wait for a name that does not exist.
+// checkRoutes moves on whatever waits here for a name that new routes have given away. A take runs again, and the
+// client of a watch reconnects.
 func (g *gate) checkRoutes() {
 	if router := g.loop.server.options.Router; router != nil && router.View() != g.routes {
 		g.routes = router.View()
+		g.loop.longPolls.wakeAll(false)
 		g.loop.endStreams(func(s *eventStream) bool {
 			w, watches := s.source.(*kvWatcher)
 			return watches && g.routes.Owner(w.ns) != g.routes.Self
@@ -142,18 +143,16 @@ func (h *home) add(n name, advice string) (owner string) {
 // ownName is that of the group, pipeline, schedule or link that x is about. These live with their topics, but most of
 // their calls name no topic, so the name must lead there too.
 func (x *exchange) ownName() name {
-	if x.named != nil && x.named.pipeline != "" {
+	switch vars := x.route.vars; {
+	case x.named != nil && x.named.pipeline != "":
 		return name{"pipeline", []byte(x.named.pipeline)}
+	case len(vars) == 0 || !routing.FoundByName(vars[0]) || x.route.is(anyGroup):
+		return name{}
+	case vars[0] == "group":
+		return name{"group", x.args.group}
+	default:
+		return name{vars[0], []byte(x.args.path[vars[0]])}
 	}
-	if len(x.route.vars) > 0 && !x.route.is(anyGroup) {
-		switch kind := x.route.vars[0]; kind {
-		case "group":
-			return name{kind, x.args.group}
-		case "pipeline", "schedule", "link":
-			return name{kind, []byte(x.args.path[kind])}
-		}
-	}
-	return name{}
 }
 
 // bodyNames is what the body of a command names.

@@ -34,6 +34,8 @@ type NameCheck struct {
 	// only the first from each border on is looked at.
 	Check   func(kind string, name []byte) error
 	Borders []string
+	// CheckDefined judges the names of pipelines and definitions.
+	CheckDefined func(kind, name string) error
 }
 
 // BeforeStart checks a broker whose loops have not started.
@@ -41,7 +43,7 @@ func (n NameCheck) BeforeStart(b *Broker) (err error) {
 	for i := range b.Shards() {
 		err = cmp.Or(err, n.shard(b.Engine(), i))
 	}
-	return cmp.Or(n.topics(b.Engine()), err)
+	return cmp.Or(n.catalogue(b.Engine()), err)
 }
 
 // Applied checks what this node has applied.
@@ -50,7 +52,7 @@ func (n NameCheck) Applied(b *Broker) error {
 	if !b.awaitStart() || !b.onLoops(b.owners, func(l *Loop) { found[l.index] = n.shard(l.engine, l.index) }) {
 		return errStopped
 	}
-	return cmp.Or(n.topics(b.Engine()), cmp.Or(found...))
+	return cmp.Or(n.catalogue(b.Engine()), cmp.Or(found...))
 }
 
 // Committed is Applied on the leader, after the writes that are in flight.
@@ -64,13 +66,19 @@ func (n NameCheck) Committed(c *Call) error {
 	return n.Applied(c.broker)
 }
 
-func (n NameCheck) topics(e *engine.Engine) error {
+func (n NameCheck) catalogue(e *engine.Engine) (err error) {
 	for t := range e.AllTopics() {
 		if err := n.Check("topic", []byte(t.Name())); err != nil {
 			return err
 		}
 	}
-	return nil
+	for _, p := range e.Pipelines() {
+		err = cmp.Or(err, n.CheckDefined("pipeline", p.Spec().Name))
+	}
+	for _, d := range e.Definitions().All() {
+		err = cmp.Or(err, n.CheckDefined(d.Kind, d.Name))
+	}
+	return err
 }
 
 // shard counts a dead-letter topic as soon as a queue group names it.

@@ -108,7 +108,7 @@ func (c *Cluster) judge(report, hash string) Status {
 	case words[2] == taking:
 		return Status{State: changing, Reason: "it waits for all other clusters to accept the routes", released: true}
 	case words[2] != settled:
-		return Status{State: changing, Reason: "it has yet to give up a prefix; its leader's log says why"}
+		return Status{State: changing, Reason: "it cannot accept the routes yet; its leader's log says why"}
 	}
 	return Status{State: "ok", released: true}
 }

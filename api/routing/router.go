@@ -154,13 +154,25 @@ func (r *Router) findSelf(t *Table) (string, error) {
 
 // keepsNames refuses t if it gives away a name that exists here.
 func (r *Router) keepsNames(t *Table) broker.NameCheck {
-	return broker.NameCheck{Borders: t.borders(), Check: func(kind string, name []byte) error {
+	check := func(kind string, name []byte) error {
 		if owner := t.Owner(name); owner != r.options.Self {
 			return fmt.Errorf("the routes give %s %q to cluster %s, but it exists here, in %s; move or delete it first",
 				kind, name, owner, r.options.Self)
 		}
 		return nil
+	}
+	return broker.NameCheck{Borders: t.borders(), Check: check, CheckDefined: func(kind, name string) error {
+		// One whose name has not led here before was placed with Ayder-Cluster, and stays in reach that way.
+		if !FoundByName(kind) || r.logged().table.Owner([]byte(name)) != r.options.Self {
+			return nil
+		}
+		return check(kind, []byte(name))
 	}}
+}
+
+// FoundByName reports whether things of a kind live with their topics, but are asked for by a name of their own.
+func FoundByName(kind string) bool {
+	return kind == "group" || kind == "pipeline" || kind == "schedule" || kind == "link"
 }
 
 // use puts t into effect. A cluster keeps its counts, and its connections unless its settings have changed.

@@ -16,7 +16,8 @@ import (
 // one that is to get it creates the same topics. So each cluster also keeps a record in its log, and serves a name only
 // if both the file and the record give it that. For new routes, its leader takes these steps:
 //
-//  1. It checks that nothing exists under the prefixes that it loses, and records that it has given them up.
+//  1. It checks that nothing exists under the prefixes that it loses, and records that it has given them up. Before
+//     that, a cluster that the routes no longer mention must have done the same, because nobody will ask it again.
 //  2. If it gains any, it waits until the leaders of all other clusters report step 1 for the same routes.
 //  3. It records its gains.
 //
@@ -104,6 +105,9 @@ func (r *Router) settle(ctx context.Context) error {
 			if err := r.keepsNames(v.Table).Committed(c); err != nil {
 				return err
 			}
+			if err := r.haveReleased(ctx, v, r.dropped(v, was.table)); err != nil {
+				return fmt.Errorf("%w; if it is gone for good, remove its remote", err)
+			}
 			if err := r.log(c, v, was, v.withoutGains(v.Self, was.table)); err != nil {
 				return err
 			}
@@ -112,19 +116,31 @@ func (r *Router) settle(ctx context.Context) error {
 		if was.table.Hash == v.Hash {
 			return nil
 		}
-		if err := r.othersAgree(ctx, v, was.table); err != nil {
+		if err := r.haveReleased(ctx, v, v.clusters()); err != nil {
 			return err
 		}
 		return r.log(c, v, was, v.Table)
 	})
 }
 
-// othersAgree also asks a former owner that has no prefix left, for as long as the remotes file lists it.
-func (r *Router) othersAgree(ctx context.Context, v *View, held *Table) error {
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(append(v.clusters(), held.clusters()...)))) {
-		c, unlisted := r.cluster(name, 0)
-		if name == v.Self || unlisted != nil {
-			continue
+// dropped returns the clusters that have had a prefix and have none in v, unless the operator has given them up. Two of
+// them must not wait for each other, and need not: Main waits for both.
+func (r *Router) dropped(v *View, held *Table) []string {
+	if !slices.Contains(v.clusters(), v.Self) {
+		return nil
+	}
+	return slices.DeleteFunc(held.clusters(), func(name string) bool {
+		_, unlisted := r.options.Remotes.Find(name)
+		return v.Clusters[name] != nil || unlisted != nil
+	})
+}
+
+// haveReleased returns nil if the other clusters among these have taken step 1 for v.
+func (r *Router) haveReleased(ctx context.Context, v *View, clusters []string) error {
+	for _, name := range slices.DeleteFunc(clusters, func(name string) bool { return name == v.Self }) {
+		c, err := r.cluster(name, 0)
+		if err != nil {
+			return err
 		}
 		if s := c.Check(ctx, v.Hash); !s.released {
 			return fmt.Errorf("cluster %s: %s", name, s.Reason)

@@ -69,8 +69,8 @@ func (t *Table) Owner(name []byte) string {
 	return ""
 }
 
-// clusters returns those that own a prefix, each as often as it does.
-func (t *Table) clusters() []string { return slices.Collect(maps.Values(t.Owners)) }
+// clusters returns those that own a prefix, in order.
+func (t *Table) clusters() []string { return slices.Compact(slices.Sorted(maps.Values(t.Owners))) }
 
 // borders returns the places in the order of names at which the owner may change.
 func (t *Table) borders() (all []string) {

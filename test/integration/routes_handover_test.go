@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -10,15 +11,6 @@ import (
 	"ayder/server/servertest"
 )
 
-// awaitRelease waits until a cluster has logged the routes that its file has.
-func awaitRelease(t *testing.T, c *servertest.Cluster) {
-	t.Helper()
-	testkit.Eventually(t, "the routes to be logged", func() bool {
-		report := c.Do("GET", "/leader", nil).Header.Get("Ayder-Routes")
-		return report != "" && !strings.HasSuffix(report, " releasing")
-	})
-}
-
 // All clusters get the same files. The owner refuses both, and neither mentions it.
 func TestRoutesRememberAnOwnerThatRefusedTwoChanges(t *testing.T) {
 	t.Parallel()
@@ -26,13 +18,29 @@ func TestRoutesRememberAnOwnerThatRefusedTwoChanges(t *testing.T) {
 	r := servertest.StartRouted(t, 1, shopAndMetrics, servertest.Options{})
 	a, b := firstOf(t, r, "a"), firstOf(t, r, "b")
 	a.want(200, produce)
-	for _, routes := range []string{"metrics. b", "metrics. b\nshop. b"} {
-		r.SetRoutes(routes)
-		awaitRelease(t, r.Clusters["main"])
-		awaitRelease(t, r.Clusters["b"])
-	}
+	r.SetRoutes("metrics. b")
+	b.want(503, produce, "routes_differ")
+	r.SetRoutes("metrics. b\nshop. b")
 	a.want(200, produce, `"offset":1`)
 	b.want(503, produce, "routes_differ")
+
+	testkit.Must(t, r.Clusters["a"].Kill()) // and given up
+	delete(r.Clusters, "a")
+	remotes := "main http://" + firstOf(t, r, "main").addr + "\nb http://" + b.addr
+	testkit.Must(t, os.WriteFile(r.RemotesFile(), []byte(remotes), 0o600))
+	r.SetRoutes("metrics. b\nshop. b")
+	r.AwaitSettled()
+	b.want(200, produce, `"offset":0`)
+}
+
+func TestRoutesRetireTwoClustersAtOnce(t *testing.T) {
+	t.Parallel()
+	r := servertest.StartRouted(t, 1, shopAndMetrics, servertest.Options{})
+	r.SetRoutes("")
+	r.AwaitSettled()
+	if at := firstOf(t, r, "a").want(200, "PUT /kv/shop.n/k v").Header.Get("Ayder-Cluster"); at != "main" {
+		t.Errorf("the key is in %q", at)
+	}
 }
 
 func TestRoutesKeepANewClusterFromNamesThatItsPredecessorHas(t *testing.T) {
@@ -75,29 +83,26 @@ func TestRoutesKeepAFollowerFromDenyingAKeyThatIsElsewhere(t *testing.T) {
 	}
 }
 
-// The routes may be refused or the definition be found, but it must not run on where its name does not lead.
 func TestRoutesStrandNoDefinition(t *testing.T) {
 	t.Parallel()
+	const query = `"query":{"source":{"topic":"t"}},"into":"u"}`
 	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
 	main := firstOf(t, r, "main")
 	main.want(200, "POST /broker/topics/t/produce 1")
-	for _, request := range []string{
-		`PUT /broker/schedules/new.s {"cron":"* * * * *","topic":"t"}`,
-		`POST /broker/pipelines {"name":"new.p","query":{"source":{"topic":"t"}},"into":"u"}`,
-		`PUT /broker/links/new.l {"remote":"a","push":"t","into":"shop.t"}`,
-		`POST /broker/groups/new.g/join {"member":"m","topics":["t"],"session_ms":300000}`,
+	main.want(201, `POST /broker/pipelines {"name":"shop.placed",`+query+"\nAyder-Cluster: main")
+	for list, request := range map[string]string{
+		"schedules": `PUT /broker/schedules/new.x {"cron":"* * * * *","topic":"t"}`,
+		"pipelines": `POST /broker/pipelines {"name":"new.x",` + query,
+		"links":     `PUT /broker/links/new.x {"remote":"a","push":"t","into":"shop.t"}`,
 	} {
-		testkit.Must(t, testkit.Succeeded(main.ask(request), nil))
+		main.want(201, request)
+		r.SetRoutes("shop. a\nnew. a")
+		main.want(200, "GET /broker/"+list+"/new.x")
+		r.SetRoutes("shop. a")
+		main.want(200, "DELETE /broker/"+list+"/new.x")
 	}
 	r.SetRoutes("shop. a\nnew. a")
-	for _, request := range []string{
-		"GET /broker/schedules/new.s", "GET /broker/pipelines/new.p", "GET /broker/links/new.l",
-		"GET /broker/groups/new.g/poll?member=m", `POST /broker/groups/new.g/join {"member":"m","topics":["t"]}`,
-	} {
-		if got := main.ask(request); got.Status != 200 {
-			t.Errorf("%s: %s", request, got.String())
-		}
-	}
+	r.AwaitSettled()
 }
 
 func TestRoutesSendAWaitingTakeAfterItsTopic(t *testing.T) {
@@ -112,11 +117,13 @@ func TestRoutesSendAWaitingTakeAfterItsTopic(t *testing.T) {
 	testkit.Must(t, testkit.Succeeded(worker.Receive("GET")))
 	r.SetRoutes("shop. a\nnew. a", "a", "main")
 	r.AwaitSettled()
+	testkit.Eventually(t, "the take to move", func() bool {
+		return strings.Contains(string(main.ask("GET /metrics").Body), `routed_requests_total{cluster="a"} 1`)
+	})
 	main.want(200, "POST /broker/topics/new.t/produce job")
-	began := time.Now()
 	got, err := worker.Receive("POST")
-	if err != nil || got.Status == 400 || time.Since(began) > 25*time.Second {
-		t.Fatalf("the take ended %v after the job came: %s, %v", time.Since(began), got.String(), err)
+	if err != nil || !strings.Contains(string(got.Body), `"job"`) && got.ErrorCode() != "routes_differ" {
+		t.Fatalf("the take has ended with %s, %v", got.String(), err)
 	}
 }
 
