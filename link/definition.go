@@ -124,9 +124,6 @@ func (s *Service) check(name string, spec Spec) error {
 		return problem.BadTopic
 	case spec.Remote == "":
 		return problem.BadDefinition.With("remote: it is required, and names a line of --remotes-file")
-	case spec.Into == spec.Push+spec.Pull && s.SharesNames != nil && s.SharesNames(spec.Remote):
-		return problem.BadDefinition.With("into: it must be another name, because by the routes %q is the same topic "+
-			"here and at %s", spec.Into, spec.Remote)
 	case unknown != nil && !spec.Paused:
 		return problem.BadDefinition.With("remote: %v", unknown)
 	}

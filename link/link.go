@@ -8,6 +8,7 @@ package link
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"maps"
 	"sync"
@@ -29,14 +30,12 @@ type Options struct {
 	Clock        clock.Clock
 	Memory       budget.Budget
 	MessageBytes int // of the largest record that this node takes
-
-	// SharesNames reports whether a remote is one of the clusters of the routes. It may be nil.
-	SharesNames func(remote string) bool
 }
 
 // Service runs a node's links, and serves those of other servers. Any goroutine may use it.
 type Service struct {
 	Options
+	id       string // random, so that it differs even between clones
 	lifetime context.Context
 	Drain    func() // ends all waiting, so that the node can stop
 
@@ -46,7 +45,7 @@ type Service struct {
 
 // New returns a service without links.
 func New(o Options) *Service {
-	s := &Service{Options: o, links: map[string]*link{}}
+	s := &Service{Options: o, id: rand.Text(), links: map[string]*link{}}
 	s.lifetime, s.Drain = context.WithCancel(context.Background())
 	return s
 }
@@ -85,9 +84,9 @@ func (l *link) known() (now progress) {
 func (l *link) ends(c *broker.Call) (from, to end) {
 	here := l.service.Local(c, l.topic())
 	if l.Push != "" {
-		return here, &distant{service: l.service, remote: l.Remote, topic: l.Into}
+		return here, &distant{service: l.service, remote: l.Remote, topic: l.Into, other: here.topic}
 	}
-	return &distant{service: l.service, remote: l.Remote, topic: l.Pull}, here
+	return &distant{service: l.service, remote: l.Remote, topic: l.Pull, other: here.topic}, here
 }
 
 // linkOf returns the link of a definition. Its progress outlasts a change such as a pause.

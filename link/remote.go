@@ -21,8 +21,15 @@ import (
 type distant struct {
 	service       *Service
 	remote, topic string
+	other         string        // the topic at the link's other end, on this server
 	timeout       time.Duration // for a page, which may be one large message on a slow line
 }
+
+const serverField = "Ayder-Link-Server"
+
+// Header is a header line for the answers to links. By it a link notices that it talks to its own server, as it does
+// when its remote routes the topic's name back here.
+func (s *Service) Header() string { return serverField + ": " + s.id + "\r\n" }
 
 // refusal is a remote's answer other than 200.
 type refusal struct {
@@ -135,6 +142,10 @@ func (d *distant) exchange(ctx context.Context, call string, body []byte) ([]byt
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, headBytesMax+record.FrameBytesMax))
 	status := response.StatusCode
+	if d.topic == d.other && response.Header.Get(serverField) == d.service.id {
+		return nil, fmt.Errorf("it leads back to this server, so %q would be copied into itself; choose another "+
+			"name with into", d.topic)
+	}
 	if status == http.StatusOK {
 		return answer, err
 	}

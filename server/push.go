@@ -33,7 +33,6 @@ func (s *secrets) loadOutgoing() (err error) {
 	s.links = link.New(link.Options{
 		Remotes: s.remotes, Clock: s.clock, Memory: s.c.Budget(),
 		MessageBytes: int(api.MessageBytesMax(s.c.BodyBytesMax, s.c.HeadBytesMax)),
-		SharesNames:  func(name string) bool { return s.router != nil && s.router.View().Clusters[name] != nil },
 	})
 	s.push, err = push.New(push.Options{
 		Remotes: s.remotes, Public: s.c.PushPublic, KeyFile: s.c.SigningKeyFile, Requests: pushRequests(s.c),

@@ -91,7 +91,7 @@ func ReadForLink(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Response{Status: 200, ContentType: link.PageType, Body: pg.Encode()}, nil
+	return Response{Status: 200, ContentType: link.PageType, Header: r.Server.Links.Header(), Body: pg.Encode()}, nil
 }
 
 // OpenForLink tells another server's link how far it has come.
@@ -105,7 +105,7 @@ func OpenForLink(r *Request) (any, error) {
 		return nil, err
 	}
 	opened, err := r.linkEnd().Open(context.Background(), from)
-	return answer{Opened: opened}, err
+	return Response{Status: 200, Header: r.Server.Links.Header(), value: answer{Opened: opened}}, err
 }
 
 // WriteForLink appends a page of another server's link.

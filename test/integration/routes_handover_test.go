@@ -67,9 +67,14 @@ func TestRoutesKeepALinkToAClusterWithoutPrefixesFromFeedingItself(t *testing.T)
 	r.AwaitSettled()
 	main := firstOf(t, r, "main")
 	main.want(200, "POST /broker/topics/orders/produce?partition=0 1")
-	main.ask(`PUT /broker/links/orders {"remote":"a","push":"orders"}`) // it may be refused, or stop later
-	const consume = "GET /broker/consume/orders/g/0?offset=1&wait_ms=500"
-	main.want(200, consume, `"count":0`)
+	for _, way := range []string{"push", "pull"} {
+		main.want(201, `PUT /broker/links/l {"remote":"a","`+way+`":"orders"}`)
+		testkit.Eventually(t, "the link to stop", func() bool {
+			return strings.Contains(string(main.ask("GET /broker/links/l").Body), "into itself")
+		})
+		main.want(200, "DELETE /broker/links/l")
+	}
+	main.want(200, "GET /broker/consume/orders/g", `"count":1`)
 }
 
 func TestRoutesKeepAFollowerFromDenyingAKeyThatIsElsewhere(t *testing.T) {

@@ -176,7 +176,6 @@ func TestRoutesRefuseTwoClustersByName(t *testing.T) {
 	main.want(200, "GET /broker/topics?clusters=all", `"count":1`)
 	main.want(200, "POST /broker/topics/shop/produce 1")
 	main.want(400, "POST /broker/queues/shop/g/take", `dead_letter_topic "shop.g.dead" belongs to cluster a`)
-	main.want(400, `PUT /broker/links/l {"remote":"a","push":"shop"}`, "same topic") // it would feed itself
 	main.want(400, "GET /broker/topics\nAyder-Cluster: c", "unknown_cluster")
 	main.want(400, "GET /admin/backup\nAyder-Cluster: a", "about one node")
 }
