@@ -50,6 +50,9 @@ func (s *Server) forwards(x *exchange) bool { return s.options.Proxy != nil && !
 
 // refusalOfHead returns the reason not to send a write's body to this node, or nil.
 func (l *loop) refusalOfHead(x *exchange) error {
+	if l.server.options.Router != nil { // it may be for another cluster, which only the body can tell
+		return nil
+	}
 	err := l.broker.Enter(&x.Request)
 	if err == broker.ErrNotLeader && !l.server.forwards(x) {
 		err = l.server.redirect(x)
@@ -128,6 +131,7 @@ func (r *relay) begin(l *loop) {
 	}
 	r.claim = l.server.broker.Claim(r.x.Scope)
 	r.request.Room, r.request.EventBytes = r.claim, 2*int(l.server.options.HTTP.BodyMax)
+	r.request.UploadBytes = c.upload.Bytes()
 	r.request.AwaitRoom = func(size int) error { return r.awaitRoom(ctx, size) }
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
 	go func() {

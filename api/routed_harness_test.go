@@ -27,7 +27,7 @@ func newRouter(t testing.TB, o *settings, self, mainAddr string) *routing.Router
 	testkit.Must(t, err)
 	r, err := routing.Open(routing.Options{
 		Path: os.DevNull, Remotes: remotes, Self: self, ConnsMax: 4096, BodyBytes: 1 << 30, Logger: o.Logger,
-		IdleTimeout: time.Duration(o.IdleNs),
+		IdleTimeout: time.Duration(o.IdleNs), AnswerBytes: 1 << 28,
 	})
 	testkit.Must(t, err)
 	return r

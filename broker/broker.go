@@ -60,7 +60,7 @@ func New(o Options) *Broker {
 	b := &Broker{options: o, loops: make([]*Loop, max(o.Loops, shards)), started: make(chan struct{})}
 	b.owners = b.loops[:shards]
 	b.lifetime, b.end = context.WithCancel(context.Background())
-	b.room, b.uploads = newRoom(o.Memory), newUploads(o.UploadBytes)
+	b.room, b.uploads = budget.NewRoom(RoomBytes(o.Memory)), newUploads(o.UploadBytes)
 	b.buffers = budget.NewBuffers(o.Memory.Share(buffersBytes))
 	b.claims.byGroup = map[string][]*Claim{}
 	b.supervisor.runners = map[[2]string]*Runner{}

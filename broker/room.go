@@ -21,7 +21,8 @@ const (
 	StallMax = 30 * time.Second
 )
 
-func newRoom(b budget.Budget) *budget.Room { return budget.NewRoom(max(b.Share(roomBytes), int(b/32))) }
+// RoomBytes is the size of Room.
+func RoomBytes(b budget.Budget) int { return max(b.Share(roomBytes), int(b/32)) }
 
 // Room is the memory for the answers of all protocols and loops.
 func (b *Broker) Room() *budget.Room { return b.room }

@@ -8,12 +8,13 @@ import (
 	"ayder/api"
 	"ayder/api/proxy"
 	"ayder/api/routing"
+	"ayder/broker"
 	"ayder/internal/config"
 )
 
 const (
-	forwardConnsMax   = 4096
-	routedUploadsPart = 8 // a slow cluster may hold one such part of the room for uploads
+	forwardConnsMax = 4096
+	routedPart      = 8 // a slow cluster may hold one such part of the rooms for uploads and for answers
 )
 
 // forwardConns is how many connections this node may have to the leader; 0 if it does not forward.
@@ -56,7 +57,8 @@ func (s *secrets) loadRoutes() (err error) {
 	if c := s.c; c.RoutesFile != "" {
 		s.router, err = routing.Open(routing.Options{
 			Path: c.RoutesFile, Remotes: s.remotes, Self: c.ClusterName, Listen: c.Listen, Logger: s.logger,
-			ConnsMax: routedConns(c), BodyBytes: c.UploadBytes / routedUploadsPart, IdleTimeout: c.IdleTimeout,
+			ConnsMax: routedConns(c), IdleTimeout: c.IdleTimeout,
+			BodyBytes: c.UploadBytes / routedPart, AnswerBytes: broker.RoomBytes(c.Budget()) / routedPart,
 			Election: api.ElectionRounds * (c.RaftHeartbeat + c.RaftElection),
 		})
 	}

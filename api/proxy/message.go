@@ -55,14 +55,26 @@ func (c Client) field() string {
 
 // Request is a client's request as it is sent to the leader.
 type Request struct {
-	Write      bool                 // it may change something
-	Waits      bool                 // it is a long poll, even if it is a write
-	AwaitRoom  func(size int) error // has Room hold size bytes; nothing large is read before it returns
-	Room       *budget.Claim
-	EventBytes int             // what a large event of a stream is expected to take at most
-	Leadership context.Context // if set, its end stops an attempt to connect: a dead machine does not refuse
-	method     string
-	head, body []byte
+	Write       bool                 // it may change something
+	Waits       bool                 // it is a long poll, even if it is a write
+	AwaitRoom   func(size int) error // has Room hold size bytes; nothing large is read before it returns
+	Room        *budget.Claim
+	Transit     *budget.Claim   // if set, it must hold what Room holds while that is still arriving
+	UploadBytes int             // the room for uploads that it holds until it is answered
+	EventBytes  int             // what a large event of a stream is expected to take at most
+	Leadership  context.Context // if set, its end stops an attempt to connect: a dead machine does not refuse
+	method      string
+	head, body  []byte
+}
+
+// reserve gets room for what is about to be read. Transit keeps a slow sender from holding all of it.
+func (r *Request) reserve(ctx context.Context, size int) error {
+	if r.Transit != nil {
+		if err := r.Transit.Wait(ctx, size); err != nil {
+			return err
+		}
+	}
+	return r.AwaitRoom(size)
 }
 
 // hopFields describe how a request came to this node, and are not passed on.
@@ -93,9 +105,6 @@ func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, c C
 	}
 	return &Request{method: string(r.MethodText), head: append(head, "\r\n"...), body: body}
 }
-
-// BodyBytes returns the size of the body.
-func (r *Request) BodyBytes() int { return len(r.body) }
 
 // Answer is the leader's response, without the header fields that every node adds itself.
 type Answer struct {
@@ -137,7 +146,7 @@ func answerOf(r *http.Response) *Answer {
 
 // relay passes a stream on in whole events or lines, because the follower may put a heartbeat or the end between any
 // two pieces.
-func relay(body io.Reader, a *Answer, r *Request, stream func(*Answer)) error {
+func relay(ctx context.Context, body io.Reader, a *Answer, r *Request, stream func(*Answer)) error {
 	end := []byte("\n")
 	if a.ContentType == wire.EventsType {
 		end = []byte("\n\n")
@@ -147,7 +156,7 @@ func relay(body io.Reader, a *Answer, r *Request, stream func(*Answer)) error {
 	for {
 		// Room for the whole event is reserved at once, or many could each wait with a part of one.
 		if len(buf) > smallBytes && r.Room.Bytes() == 0 {
-			if err := r.AwaitRoom(r.EventBytes); err != nil {
+			if err := r.reserve(ctx, r.EventBytes); err != nil {
 				return err
 			}
 		}
@@ -159,6 +168,7 @@ func relay(body io.Reader, a *Answer, r *Request, stream func(*Answer)) error {
 			if r.Room.Bytes() > 0 {
 				r.Room.Resize(cap(buf))
 			}
+			r.Transit.Release()
 			stream(a)
 			r.Room.Release()
 			rest := buf[len(a.Body):]

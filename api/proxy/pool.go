@@ -141,6 +141,15 @@ func (p *Proxy) dialFailed(to Target, err error) {
 	}
 }
 
+// Reached forgets that a connection to a node has timed out.
+func (p *Proxy) Reached(to Target) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.shunned == to {
+		p.shunned = Target{}
+	}
+}
+
 func (p *Proxy) warn(to Target, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -90,6 +90,7 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	}
 	reusable, stop := false, context.AfterFunc(ctx, c.close)
 	defer func() { p.put(c, stop() && reusable) }()
+	defer r.Transit.Release()
 
 	parts := net.Buffers{r.head, r.body}
 	_, writeErr := parts.WriteTo(c.Conn) // a refusal may have come all the same
@@ -101,10 +102,10 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	if a.Stream && stream == nil {
 		return nil, errors.New("the response has no Content-Length")
 	} else if a.Stream {
-		return a, relay(response.Body, a, r, stream)
+		return a, relay(ctx, response.Body, a, r, stream)
 	}
 	size := int(max(response.ContentLength, 0))
-	if err := r.AwaitRoom(size); err != nil {
+	if err := r.reserve(ctx, size); err != nil {
 		return nil, err
 	}
 	if a.Body = make([]byte, size); r.method != http.MethodHead {

@@ -15,13 +15,13 @@ import (
 	"ayder/api/proxy"
 	"ayder/api/wire"
 	"ayder/broker/problem"
+	"ayder/internal/budget"
 	"ayder/internal/remote"
 )
 
 const (
-	smallBodyBytes = 64 << 10               // such a body holds no room for uploads
-	electionPause  = 50 * time.Millisecond  // between two rounds over the nodes of a cluster that has no leader
-	downFor        = 100 * time.Millisecond // after a request has given up, the next are refused without a try
+	electionPause = 50 * time.Millisecond  // between two rounds over the nodes of a cluster that has no leader
+	downFor       = 100 * time.Millisecond // after a request has given up, the next are refused without a try
 )
 
 // Cluster is the way to one cluster. It shares no connections and no queue with the others, so its trouble is not
@@ -33,6 +33,7 @@ type Cluster struct {
 	remote   *remote.Remote
 	connsMax int
 	proxy    *proxy.Proxy
+	answers  *budget.Room // see proxy.Request.Transit
 	nodes    []*node
 
 	current   atomic.Int32 // index of the node to try first; a hint, so requests may overwrite each other's
@@ -40,8 +41,8 @@ type Cluster struct {
 
 	mu           sync.Mutex
 	failingSince time.Time // zero once a request has got through
-	downAt       time.Time
-	down         error
+	failedAt     time.Time
+	down         error // why the last request has given up, if it has
 }
 
 // counts outlast a reload.
@@ -58,6 +59,7 @@ func (r *Router) cluster(name string, connsMax int) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{Name: name, counts: new(counts), options: o, remote: line, connsMax: connsMax}
+	c.answers = budget.NewRoom(2 * o.AnswerBytes) // its one owner gets half
 	for _, u := range line.URLs {
 		if strings.Trim(u.Path, "/") != "" || u.Scheme != line.URLs[0].Scheme {
 			return nil, fmt.Errorf("remote %q is a cluster, so its URLs must have the same scheme and no path", name)
@@ -106,13 +108,14 @@ func (c *Cluster) Do(
 			c.failures.Add(1)
 		}
 	}()
-	if size := int64(r.BodyBytes()); size > smallBodyBytes {
+	if size := int64(r.UploadBytes); size > 0 {
 		defer c.bodyBytes.Add(-size)
 		if held := c.bodyBytes.Add(size); held > max(size, c.options.BodyBytes) {
 			return nil, problem.Overloaded.With(
 				"too many large bodies are on their way to cluster %s; send them there, or see --upload-bytes", c.Name)
 		}
 	}
+	r.Transit = c.answers.Claim(nil)
 	for err = c.refusal(); err == nil; {
 		a, err = c.round(ctx, r, once, stream)
 		if missed, is := err.(unserved); is {
@@ -170,7 +173,7 @@ func (c *Cluster) unreachable(why error) error {
 func (c *Cluster) refusal() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.downAt) < downFor {
+	if time.Since(c.failedAt) < downFor {
 		return c.down
 	}
 	return nil
@@ -180,12 +183,13 @@ func (c *Cluster) refusal() error {
 // cluster's first failure, so one that has long been without a leader holds no requests.
 func (c *Cluster) awaitElection(ctx context.Context, why error) error {
 	c.mu.Lock()
-	if c.failingSince.IsZero() {
+	if c.failingSince.IsZero() || time.Since(c.failedAt) > c.options.Election { // the last outage may be long over
 		c.failingSince = time.Now()
 	}
+	c.failedAt, c.down = time.Now(), nil
 	if why != errNoLeader || time.Since(c.failingSince) > c.options.Election {
 		defer c.mu.Unlock()
-		c.down, c.downAt = c.unreachable(why), time.Now()
+		c.down = c.unreachable(why)
 		return c.down
 	}
 	c.mu.Unlock()

@@ -86,6 +86,7 @@ func (c *Cluster) probe(i int, hash string) Status {
 		return Status{State: stateUnreachable, Reason: err.Error()}
 	}
 	defer response.Body.Close()
+	c.proxy.Reached(n.Target)
 	if _, _ = io.CopyN(io.Discard, response.Body, probeBytes); response.StatusCode != http.StatusOK {
 		return Status{State: "no_leader", Reason: errNoLeader.Error()}
 	}

@@ -70,6 +70,7 @@ var arrows = map[string][]string{
 	},
 	"api/routing": {
 		"api/proxy", "api/wire", "broker", "broker/problem", "engine", "netpoll", "internal/metrics", "internal/remote",
+		"internal/budget",
 	},
 	"api/proxy": {"api/wire", "broker/problem", "httpparse", "internal/budget"},
 	"api/wire":  {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
