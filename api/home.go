@@ -26,7 +26,7 @@ func (l *loop) findHome(x *exchange) error {
 	if x.route.role == 0 && x.Access == broker.Anywhere { // every node answers these alike, or for itself
 		return nil
 	}
-	mark, chosen := x.req.Lookup("ayder-routed"), x.req.Lookup("ayder-cluster")
+	mark, chosen := x.req.Lookup("ayder-routed"), x.steering("ayder-cluster")
 	switch {
 	case router == nil && mark != nil:
 		return problem.RoutesDiffer.With("another cluster has forwarded this request to a node without --routes-file")
@@ -64,6 +64,17 @@ func (l *loop) findHome(x *exchange) error {
 	return l.toCluster(x, h.cluster, h.view.Hash)
 }
 
+// steering returns a header field that chooses the cluster. A ticket does not cover it, so its holder has no such say.
+func (x *exchange) steering(field string) []byte {
+	value := x.req.Lookup(field)
+	if value != nil {
+		if _, ticket := x.splitTicket(); ticket != nil {
+			return nil
+		}
+	}
+	return value
+}
+
 // checkRoutes moves on whatever waits here for a name that new routes have given away. A take runs again, and the
 // client of a watch reconnects.
 func (g *gate) checkRoutes() {
@@ -94,7 +105,7 @@ type home struct {
 }
 
 func (h *home) addNamesOf(x *exchange) {
-	h.add(name{"topic", x.req.Lookup("ayder-topic")}, "")
+	h.add(name{"topic", x.steering("ayder-topic")}, "")
 	told := h.cluster != nil
 	h.addStored(name{"topic", x.args.topic})
 	h.addStored(name{"namespace", x.args.namespace})

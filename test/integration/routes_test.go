@@ -204,6 +204,9 @@ func TestRoutesUseTheClientsToken(t *testing.T) {
 	testkit.Must(t, issued.JSON(&ticket))
 	main.want(200, "POST "+ticket.URL+" 1\nAuthorization: none")
 	main.want(200, "GET "+ticket.URL+"\nAuthorization: none") // a provider tests its webhook
+	issued = main.want(200, `POST /broker/tickets {"url":"/broker/topics"}`)
+	testkit.Must(t, issued.JSON(&ticket))
+	main.want(200, "GET "+ticket.URL+"\nAuthorization: none\nAyder-Cluster: a", `"count":0`)
 }
 
 func TestRoutesListsSpanClusters(t *testing.T) {
