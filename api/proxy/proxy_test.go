@@ -52,7 +52,7 @@ func TestLargeEventsWaitForRoom(t *testing.T) {
 	room, event, pieces := budget.NewRoom(1<<20), strings.Repeat("x", 4*smallBytes)+"\n", 0
 	r := &Request{Room: room.Claim(nil), EventBytes: 1 << 20}
 	r.AwaitRoom = func(size int) error { return r.Room.Wait(t.Context(), size) }
-	err := relay(strings.NewReader(event), &Answer{ContentType: wire.LinesType}, r, func(a *Answer) {
+	err := relay(t.Context(), strings.NewReader(event), &Answer{ContentType: wire.LinesType}, r, func(a *Answer) {
 		if pieces++; room.Stats().Used < len(a.Body) {
 			t.Errorf("%d bytes in %d of room", len(a.Body), room.Stats().Used)
 		}
@@ -69,7 +69,7 @@ func TestStreamsAreCutBetweenMessages(t *testing.T) {
 	} {
 		var got []string
 		body := iotest.OneByteReader(strings.NewReader(strings.Join(want, "")))
-		err := relay(body, &Answer{ContentType: contentType}, new(Request),
+		err := relay(t.Context(), body, &Answer{ContentType: contentType}, new(Request),
 			func(a *Answer) { got = append(got, string(a.Body)) })
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q, want %q: %v", got, want, err)
