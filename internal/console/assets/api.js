@@ -50,6 +50,17 @@ export async function leaderTrouble(role, silenceMs) {
   return ownCopy ? failed : null;
 }
 
+// A console is about one cluster, and says so in every call. A group then opens where it is listed, whatever its name,
+// and no view mixes one cluster's topic with another's groups, schemas or batch ids.
+const routesPath = '/broker/routes';
+let own;
+
+// ownCluster is the name of this node's cluster, or null if the server has no routes.
+export async function ownCluster({ signal, silenceMs }) {
+  if (own === undefined) own = (await get(routesPath, { any: true, signal, silenceMs })).cluster;
+  return own;
+}
+
 // call sends a request and returns its answer: {status, data, ms}. data is what the JSON says. A refused token is asked
 // for again. Options besides query, body, headers and signal:
 //   any         an error status is an answer like any other
@@ -58,6 +69,7 @@ export async function leaderTrouble(role, silenceMs) {
 //   silenceMs   how long the server may send nothing
 //   onProgress  gets the lines of progress of a long query
 export async function call(method, path, options = {}) {
+  if (path !== routesPath) await ownCluster(options);
   for (;;) {
     const used = token(), started = performance.now();
     const consistency = method === 'GET' && !ownCopy && leaderKnows.test(path) ? 'leader' : null;
@@ -77,6 +89,7 @@ export async function call(method, path, options = {}) {
     const json = /^application\/(x-nd)?json/.test(response.headers.get('content-type'));
     if (!json && response.status > 501) throw unreachable(method, options); // a proxy speaks for it
     const data = json ? (options.exact ? parseExact : JSON.parse)(content) : content;
+    if (data.error === 'two_clusters') throw await foreign(failure(response, data), options);
     if ((!response.ok || data.ok === false) && !options.any) throw failure(response, data);
     return { status: response.status, data, ms };
   }
@@ -91,6 +104,7 @@ async function send(method, path, used, options) {
   const { body, signal, onProgress, safe = method === 'GET', silenceMs = safe ? readSilenceMs : writeSilenceMs } = options;
   const headers = { ...options.headers, 'Ayder-Compat': 'off' }; // or a refusal may have the status 200
   if (used) headers.Authorization = `Bearer ${used}`;
+  if (own) headers['Ayder-Cluster'] = own;
   if (safe && written && performance.now() < written.until) headers['Ayder-Min-Batch-Id'] = written.batch;
   if (onProgress) headers.Accept = 'application/x-ndjson';
   signal?.throwIfAborted();
@@ -169,6 +183,21 @@ async function elsewhere(method, { signal, safe = method === 'GET' }) {
   }
   const outcome = safe ? 'This cannot be shown here' : 'Nothing was changed';
   return new Failure(307, 'redirect_to_leader', `${outcome}: this node is not the leader, ${leader?.node_id ?? 'another node'} is.`, { leader });
+}
+
+// foreign has the refusal of another cluster's name lead to the same view in that cluster's console.
+async function foreign(refusal, { signal }) {
+  const [, what, name] = /, but (.+ belongs to cluster (\S+))$/.exec(refusal.message) ?? [];
+  const home = name && (await get(routesPath, { query: { check: 1 }, signal })).clusters.find((c) => c.name === name);
+  if (!home) return refusal;
+  const link = { href: consoleOfCluster(home), label: `Open the console of ${name}` };
+  return Object.assign(refusal, { message: `This is the console of cluster ${own}, and the ${what}.`, link });
+}
+
+// consoleOfCluster is the address of a cluster's console, or null if that would lead from HTTPS to HTTP.
+export function consoleOfCluster({ leader, urls }) {
+  const url = [leader, ...urls].find((u) => u?.startsWith('https:') || u?.startsWith(location.protocol));
+  return url ? `${url.replace(/\/$/, '')}/console${location.hash}` : null;
 }
 
 // consoleOf is the address of a node's console, or null if none is known that keeps to this page's scheme.

@@ -5,7 +5,7 @@
 // #/view/argument…?parameters.
 
 import { h, text, visible } from './dom.js';
-import { clusterStatus, consoleOf, get, leaderTrouble, withQuery } from './api.js';
+import { clusterStatus, consoleOf, get, leaderTrouble, ownCluster, withQuery } from './api.js';
 import { Notice, poll, words } from './poll.js';
 import { devToken } from './settings.js';
 import * as session from './session.js';
@@ -123,7 +123,8 @@ function watchNode() {
     const ready = await get('/ready', options);
     const { node_id, role } = await clusterStatus(options);
     const name = node_id === 'single' ? 'single node' : [node_id, role].filter(Boolean).join(', ');
-    condition(ready.ready ? 'good' : 'bad', [name, ready.ready ? 'ready' : ready.reason].filter(Boolean).join(' · '));
+    const own = await ownCluster(options);
+    condition(ready.ready ? 'good' : 'bad', [own && `cluster ${own}`, name, ready.ready ? 'ready' : ready.reason].filter(Boolean).join(' · '));
     trouble = await leaderTrouble(role, options.silenceMs);
     showLeader();
   }, 3000);

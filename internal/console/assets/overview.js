@@ -7,6 +7,7 @@ import { link, panel, Tile, tileRow } from './parts.js';
 import { columns, worstGroups } from './lag.js';
 import { largestTopics } from './names.js';
 import { nodeRows, nodeTable } from './nodes.js';
+import { showClusters } from './clusters.js';
 import { Rates } from './topics.js';
 import { bytes, count, rate } from './format.js';
 
@@ -24,6 +25,7 @@ export async function show({ main, signal }) {
   ], (t) => t.id, 'There is no topic yet.');
   main.append(h('h1', {}, 'Overview'), notice.node, h('section', { 'aria-label': 'Activity' }, activity.node, activity.backup),
     h('div', { class: 'halves' }, panel('Groups furthest behind', groups.node), panel('Largest topics', topics.node)), panel('Nodes', nodes.node));
+  showClusters(main.lastChild, signal);
   poll(signal, notice, async () => {
     const [metrics, status] = await Promise.all([get('/metrics', { query: { totals: 1 }, signal }), clusterStatus({ signal })]);
     nodes.update(nodeRows(status));

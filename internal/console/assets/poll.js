@@ -90,9 +90,9 @@ export class Notice {
   }
 }
 
-// words are an error's message, with a link where the leader has a console.
+// words are an error's message, with a link where another console can help.
 export function words(error) {
-  const link = error.code === 'redirect_to_leader' && consoleOf(error.fields.leader);
+  const { href, label } = error.code === 'redirect_to_leader' ? { href: consoleOf(error.fields.leader), label: 'Open the leader’s console' } : error.link ?? {};
   const message = visible(error.message);
-  return link ? [message, ' ', h('a', { href: link }, 'Open the leader’s console')] : [message];
+  return href ? [message, ' ', h('a', { href }, label)] : [message];
 }
