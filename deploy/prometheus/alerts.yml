@@ -1,4 +1,5 @@
 # Alerts, each with what to do first. alerts_test.yml has the cases: promtool test rules alerts_test.yml
+# With several clusters, give each target the label member_of, as ../scale-out/prometheus.yml does.
 groups:
   - name: ayder
     rules:
@@ -19,12 +20,23 @@ groups:
           description: GET /ready says why.
 
       - alert: AyderNoLeader
-        expr: absent(ramforge_ha_role == 0)
+        expr: >-
+          (count by (member_of) (ramforge_ha_role or up{job="ayder-ha"}) unless count by (member_of) (ramforge_ha_role == 0))
+          or absent(ramforge_ha_role)
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: There is no leader, so writes fail
+          summary: "There is no leader{{ with $labels.member_of }} in the cluster {{ . }}{{ end }}, so writes fail"
           description: A majority of the nodes must run and reach each other on their Raft ports.
+
+      # An election in another cluster fails requests too, but only for a moment.
+      - alert: AyderRoutingFails
+        expr: rate(ayder_routed_failures_total[1m]) > 0 or ayder_routes_settled == 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} {{ with $labels.cluster }}cannot forward requests to the cluster {{ . }}{{ else }}has routes that are not settled{{ end }}"
+          description: GET /broker/routes?check=1 says which cluster is unreachable or has other routes.
 
       - alert: AyderStorageFailed
         expr: ayder_storage_failed == 1
@@ -100,7 +112,7 @@ groups:
           description: 503 means no leader or overload, 504 a slow disk or follower, and 507 a full disk.
 
       - alert: AyderRunnerFailing
-        expr: max by (kind, name) (ayder_runner_failing) > 0
+        expr: max by (member_of, kind, name) (ayder_runner_failing) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -110,8 +122,9 @@ groups:
       - alert: AyderLinkLostMessages
         # After a restart a link shows no losses until it has had contact, so only a new maximum counts.
         expr: >-
-          max by (name) (ayder_link_lost_messages)
-          > (max by (name) (max_over_time(ayder_link_lost_messages[7d] offset 1h)) or 0 * max by (name) (ayder_link_lost_messages))
+          max by (member_of, name) (ayder_link_lost_messages)
+          > (max by (member_of, name) (max_over_time(ayder_link_lost_messages[7d] offset 1h))
+          or 0 * max by (member_of, name) (ayder_link_lost_messages))
         labels: {severity: warning}
         annotations:
           summary: "The link {{ $labels.name }} has lost messages"

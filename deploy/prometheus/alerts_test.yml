@@ -22,14 +22,19 @@ tests:
     interval: 5m
     input_series:
       - {series: 'ayder_link_lost_messages{instance="a",name="up"}', values: 0 7x20 0 7 7}
+      - {series: 'ayder_link_lost_messages{instance="b",member_of="other",name="up"}', values: 0x5 2x20}
     alert_rule_test:
       - eval_time: 10m
         alertname: AyderLinkLostMessages
         exp_alerts:
           - exp_labels: {severity: warning, name: up}
-            exp_annotations:
+            exp_annotations: &lost
               summary: The link up has lost messages
               description: They were deleted or skipped before they were copied. Let its source retain more.
+      - eval_time: 80m # the smaller loss of a link with the same name in another cluster
+        alertname: AyderLinkLostMessages
+        exp_alerts:
+          - {exp_labels: {severity: warning, member_of: other, name: up}, exp_annotations: *lost}
       - {eval_time: 2h, alertname: AyderLinkLostMessages}
 
   - name: all is well
@@ -308,3 +313,41 @@ tests:
             exp_annotations:
               summary: The memory of small is full
               description: New keys, topics and delayed jobs get 507. Delete some, or give the server more memory.
+
+  - name: one cluster's leader does not hide that another has none
+    interval: 1m
+    input_series:
+      - {series: 'ramforge_ha_role{instance="m1",member_of="main"}', values: 0x9}
+      - {series: 'ramforge_ha_role{instance="a1",member_of="a"}', values: 0 0 2x9}
+      - {series: 'ramforge_ha_role{instance="b1",member_of="b"}', values: 0 0 stale}
+      - {series: 'up{job="ayder-ha",instance="b1",member_of="b"}', values: 1 1 0x9}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: AyderNoLeader}
+      - eval_time: 3m
+        alertname: AyderNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, member_of: a}
+            exp_annotations:
+              summary: There is no leader in the cluster a, so writes fail
+              description: &majority A majority of the nodes must run and reach each other on their Raft ports.
+          - exp_labels: {severity: critical, member_of: b}
+            exp_annotations: {summary: "There is no leader in the cluster b, so writes fail", description: *majority}
+
+  - name: routing fails for a moment, and for good
+    interval: 15s
+    input_series:
+      - {series: 'ayder_routed_failures_total{instance="m1",cluster="a"}', values: 0 50x20}
+      - {series: 'ayder_routed_failures_total{instance="m1",cluster="b"}', values: 0+1x20}
+      - {series: 'ayder_routes_settled{instance="m1"}', values: 0x4 1x16}
+      - {series: 'ayder_routes_settled{instance="a1"}', values: 0x20}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: AyderRoutingFails}
+      - eval_time: 4m
+        alertname: AyderRoutingFails
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: m1, cluster: b}
+            exp_annotations:
+              summary: m1 cannot forward requests to the cluster b
+              description: &check GET /broker/routes?check=1 says which cluster is unreachable or has other routes.
+          - exp_labels: {severity: critical, instance: a1}
+            exp_annotations: {summary: a1 has routes that are not settled, description: *check}

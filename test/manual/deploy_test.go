@@ -65,11 +65,11 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	c.MustDo(t, "PUT", "/broker/schedules/s", `{"cron":"@daily","topic":"t"}`)
 	c.MustDo(t, "PUT", "/broker/links/l", `{"remote":"r","push":"t","paused":true}`)
 	there := map[string]bool{"ayder_build_info": true}
-	for _, path := range []string{"/metrics", "/metrics_ha"} {
-		r, err := c.Get(path)
-		if err != nil || r.Status != 200 {
-			t.Fatal(path, &r, err)
-		}
+	routed := servertest.StartRouted(t, 1, "a. a", servertest.Options{}).Clusters["a"]
+	for _, r := range []testkit.Response{
+		c.MustDo(t, "GET", "/metrics", ""), c.MustDo(t, "GET", "/metrics_ha", ""),
+		routed.Machine(routed.Nodes[0]).Connect(t).MustDo(t, "GET", "/metrics", ""),
+	} {
 		for _, m := range metricType.FindAllStringSubmatch(string(r.Body), -1) {
 			there[m[1]] = true
 		}
@@ -140,7 +140,7 @@ func TestAlertRules(t *testing.T) {
 	t.Parallel()
 	promtool := tool(t, "promtool")
 	dir := filepath.Join(root, "deploy/prometheus")
-	mustRun(t, dir, promtool, "check", "config", "prometheus.yml")
+	mustRun(t, dir, promtool, "check", "config", "prometheus.yml", "../scale-out/prometheus.yml")
 	t.Log(mustRun(t, dir, promtool, "test", "rules", "alerts_test.yml"))
 }
 
