@@ -22,6 +22,7 @@ type client struct {
 	kind, name string
 	random     *rand.Rand
 	patience   time.Duration // how long it waits at most before it hangs up
+	routed     bool          // it connects to the gateway
 	conn       *testkit.Client
 	kafkaConn  net.Conn
 }
@@ -76,7 +77,7 @@ func (c *client) steps(w workload) (err error) {
 // dial opens the connection if there is none.
 func (c *client) dial() (err error) {
 	if c.conn == nil {
-		if c.conn, err = testkit.Dial(c.server.Addr); err == nil {
+		if c.conn, err = testkit.Dial(c.addr()); err == nil {
 			c.conn.Timeout = answerWait
 		}
 	}
@@ -116,6 +117,9 @@ func (c *client) send(requests ...request) ([]testkit.Response, error) {
 		var err error
 		if answers[i], err = c.conn.Receive(q.method); err != nil {
 			return nil, fmt.Errorf("no answer to %v: %w", q, err)
+		}
+		if answers[i].Header.Get("Ayder-Cluster") != "" {
+			c.count(forwarded)
 		}
 		if answers[i].Status == 503 {
 			c.refused.Add(1)

@@ -200,7 +200,7 @@ func (d *durableClient) read(s *durableStream, from streamEnd) error {
 
 // poll waits at the tail on a second connection, and then appends.
 func (d *durableClient) poll(s *durableStream) error {
-	reader, err := testkit.Dial(d.server.Addr)
+	reader, err := testkit.Dial(d.addr())
 	if err != nil {
 		return err
 	}

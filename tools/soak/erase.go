@@ -15,7 +15,10 @@ type eraser struct {
 	next time.Time
 }
 
-func newEraser(c *client) workload { return &eraser{client: c} }
+func newEraser(c *client) workload {
+	c.routed = false // a node erases only its own files
+	return &eraser{client: c}
+}
 
 func (e *eraser) step() error {
 	if time.Now().Before(e.next) {

@@ -91,6 +91,7 @@ func (f *queryClient) fill() error {
 			register = post("/registry/subjects/"+kind+"/versions", `{"schemaType":%q,"schema":%q}`,
 				kind, f.format.schema)
 		}
+		register.header = "Ayder-Cluster: main\r\n" // or the gateway would keep it
 		if err := f.json(register, &a); err != nil {
 			return err
 		}

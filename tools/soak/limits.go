@@ -9,6 +9,7 @@ const (
 	patienceMax    = 20 * time.Millisecond   // before most clients hang up
 	waitPatience   = 2500 * time.Millisecond // and those that wait for messages
 	hangUpEvery    = 40                      // requests are begun and given up once in so many
+	routedEvery    = 4                       // one in so many clients of each kind goes through the gateway
 	faultsMax      = 10
 	padMax         = 40
 	logMessagesMax = 1000   // of a topic, which is then made anew
@@ -18,8 +19,9 @@ const (
 const (
 	serverArgs = "--tail-bytes 32MiB --commit-timeout 60s --stream-poll-timeout 60s --compress-after 1s " +
 		"--backup-every 500ms --backup-keep 20s --restore-if-empty --shutdown-timeout 60s"
-	deathWait = 2 * time.Second // a server that ends breaks its connections first
-	restWait  = 60 * time.Second
+	gatewayArgs = "--segment-bytes 8MiB --body-bytes 2MiB --commit-timeout 60s --stream-poll-timeout 60s"
+	deathWait   = 2 * time.Second // a server that ends breaks its connections first
+	restWait    = 60 * time.Second
 )
 
 const (

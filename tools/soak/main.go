@@ -7,7 +7,7 @@
 // Every client owns something that nobody else writes to (topics, keys, groups), so each response can be checked as it
 // arrives. All clients share loops, buffers, commits and workers, and some delete and recreate what others are using.
 // Messages describe themselves (payload.go), so any mix-up shows wherever it is read. Clients constantly hang up in the
-// middle of requests and responses.
+// middle of requests and responses. A quarter of them go through a node of another cluster.
 //
 // At the end everything is read back, and the server must become idle. It is then killed and read again, restarted and
 // read again, restored from its continuous backup and read again, and its data directory is checked. The exit status is
@@ -18,6 +18,7 @@
 //	main.go     flags          client.go   a connection, and how it is used
 //	trial.go    one run        payload.go  what a message says of itself
 //	rest.go     a server at rest
+//	gateway.go  the other cluster
 //
 // Every other file is a kind of client; kinds.go lists them.
 package main

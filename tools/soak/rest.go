@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
 )
 
 // restful holds the upper bounds of metrics on an idle server, whose only connection is the scrape. The bounds for heap
@@ -26,13 +27,13 @@ var restful = map[string]float64{
 	"go_memstats_heap_inuse_bytes":   1 << 30,
 }
 
-// rest waits until the server holds nothing for clients that have gone.
-func (t *trial) rest() error {
+// awaitMetrics waits until judge has nothing against the metrics of a server without clients.
+func awaitMetrics(s *proc.Server, judge func(text string) error) error {
 	var held, err error
 	if !testkit.Within(restWait, func() bool {
 		var text string
-		text, err = t.metrics()
-		held = atRest(text)
+		text, err = metrics(s)
+		held = judge(text)
 		return err != nil || held == nil
 	}) {
 		return fmt.Errorf("after %v without clients: %w", restWait, held)
@@ -40,8 +41,8 @@ func (t *trial) rest() error {
 	return err
 }
 
-func (t *trial) metrics() (string, error) {
-	c, err := testkit.Dial(t.server.Addr)
+func metrics(s *proc.Server) (string, error) {
+	c, err := testkit.Dial(s.Addr)
 	if err != nil {
 		return "", err
 	}

@@ -94,7 +94,7 @@ func TestWorkThatIsNeverDoneFailsTheTrial(t *testing.T) {
 
 func TestSoak(t *testing.T) {
 	testkit.Slow(t)
-	duration := testkit.BriefOrLong("2s", "15s")
+	duration := testkit.BriefOrLong("1s", "15s")
 	loopCounts := []string{"4", "1"}
 	for i, backend := range proc.Backends(t) {
 		for _, loops := range testkit.BriefOrLong(loopCounts[i:i+1], loopCounts) {

@@ -14,12 +14,18 @@ var sights = []string{
 	"/admin/backup", "/health", "/ready", "/openapi.json",
 }
 
+// For these a node keeps connections to its own cluster too, which would disturb the server's rest.
+var gatewaySights = []string{"/broker/routes?check=1", "/broker/topics?clusters=all", "/broker/groups?clusters=all"}
+
 func (l statusClient) step() error {
 	if l.one(10) {
-		_, err := l.metrics()
+		_, err := metrics(l.server)
 		return err
 	}
 	q := get("%s", sights[l.random.IntN(len(sights))])
+	if l.routed && l.one(2) {
+		q.target = gatewaySights[l.random.IntN(len(gatewaySights))]
+	}
 	q.header = "Accept: application/json\r\n"
 	r, err := l.do(q, 200, 404)
 	if err != nil {

@@ -16,7 +16,7 @@ func (c *client) stream(q request, each func(line string) (done bool, err error)
 	defer cancel()
 	silence := time.AfterFunc(answerWait, cancel)
 	defer silence.Stop()
-	r, err := http.NewRequestWithContext(ctx, q.method, "http://"+c.server.Addr+q.target, nil)
+	r, err := http.NewRequestWithContext(ctx, q.method, "http://"+c.addr()+q.target, nil)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -29,6 +28,7 @@ type trial struct {
 	out       io.Writer
 	dir       string
 	server    *proc.Server
+	gateway   *proc.Server // a node of another cluster, until the load ends
 	kafkaAddr string
 	receivers http.ServeMux // of pushed jobs
 	overtime  time.Duration // how much longer the load may last while some work has not been done
@@ -47,20 +47,18 @@ func (t *trial) run() (err error) {
 	}
 	receiver := httptest.NewServer(&t.receivers)
 	defer receiver.Close()
-	flags, err := testkit.PushFlags(filepath.Dir(t.dir), "soak "+receiver.URL)
-	if err != nil {
-		return err
-	}
 	backups, err := os.MkdirTemp(filepath.Dir(t.dir), "backup")
 	if err != nil {
 		return err
 	}
-	t.flags = slices.Concat(flags, []string{"--backup-to", backups}, t.flags)
-	if err := t.start(0); err != nil {
+	if err := t.startRouted("soak "+receiver.URL, "--backup-to", backups); err != nil {
 		return err
 	}
 	clients := t.newMembers()
 	t.load(clients)
+	if err := t.endGateway(); err != nil {
+		t.fault("gateway", err)
+	}
 	t.audit(clients)
 	if err := t.err(); err != nil {
 		return err
@@ -119,7 +117,7 @@ func (t *trial) undone() (names []string) {
 }
 
 func (t *trial) start(port int) (err error) {
-	args := append(strings.Fields(serverArgs), "--loops", strconv.Itoa(t.loops), "--shards", strconv.Itoa(t.shards),
+	args := append(strings.Fields(serverArgs), "--shards", strconv.Itoa(t.shards),
 		"--kafka-listen", t.kafkaAddr, "--kafka-join-delay", "0")
 	server, err := proc.Start(proc.Options{
 		Bin: t.Bin, Dir: t.dir, Port: port, Backend: t.backend, Args: append(args, t.flags...),
@@ -130,7 +128,7 @@ func (t *trial) start(port int) (err error) {
 	return err
 }
 
-func (t *trial) stop() error { return errors.Join(t.server.Stop(), t.complaints()) }
+func (t *trial) stop() error { return errors.Join(t.server.Stop(), complaints(t.server)) }
 
 // loseDisk leaves the next start nothing but the continuous backup.
 func (t *trial) loseDisk() error {
@@ -140,11 +138,13 @@ func (t *trial) loseDisk() error {
 	return os.RemoveAll(t.dir)
 }
 
-func (t *trial) kill() error {
-	if t.server == nil {
-		return nil
+func (t *trial) kill() (err error) {
+	for _, s := range []*proc.Server{t.server, t.gateway} {
+		if s != nil {
+			err = errors.Join(err, s.Kill())
+		}
 	}
-	return t.server.Kill()
+	return err
 }
 
 type member struct {
@@ -160,9 +160,13 @@ func (t *trial) newMembers() []member {
 		c := &client{
 			trial: t, kind: k.name, name: fmt.Sprintf("%s%d", k.name, i/len(t.kinds)),
 			random: rand.New(rand.NewPCG(t.seed, uint64(i))), patience: patienceMax,
+			routed: i/len(t.kinds)%routedEvery == 1,
 		}
 		all[i] = member{client: c, workload: k.open(c)}
 		t.work[k.name] = 0
+		if c.routed && k.name == "log" {
+			t.work[forwarded] = 0
+		}
 		for _, work := range k.work {
 			t.work[k.name+" "+work] = 0
 		}
@@ -193,7 +197,7 @@ func (t *trial) audit(members []member) {
 	if !t.sound() {
 		return
 	}
-	if err := t.rest(); err != nil {
+	if err := awaitMetrics(t.server, atRest); err != nil {
 		t.fault("rest", err)
 	}
 	t.all(members, func(_ *client, p workload) error { return p.audit() })
@@ -229,15 +233,15 @@ func (t *trial) err() error {
 	if t.faults > 0 {
 		ended = errors.Join(fmt.Errorf("%d clients found faults", t.faults), ended)
 	}
-	return errors.Join(ended, t.complaints())
+	return errors.Join(ended, complaints(t.server))
 }
 
 // complaint is how a server begins to speak of its own faults.
 var complaint = regexp.MustCompile(`(?m)^.*(WARNING: DATA RACE|^panic: |^fatal error: |level=ERROR).*$`)
 
-// complaints is what the server said of its own faults, from the first on.
-func (t *trial) complaints() error {
-	said := t.server.Log()
+// complaints is what a server said of its own faults, from the first on.
+func complaints(s *proc.Server) error {
+	said := s.Log()
 	at := complaint.FindStringIndex(said)
 	if at == nil {
 		return nil
