@@ -90,7 +90,7 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 		maxBytes: min(int(req.MaxBytes), fetchBytesMax, b.Options().Memory.Share(8*fetchBytesMax)),
 		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
 	}
-	if f.rack = req.Rack; inRack(c.loop.server.options.Rack, f.rack) {
+	if f.rack = req.Rack; f.rack != "" { // even a follower of another rack must name the leader
 		f.request.Access = broker.Linearizable
 	}
 	for _, t := range req.Topics {

@@ -143,7 +143,7 @@ func (f *fetch) follow() error {
 	v, now := l.currentReplicas(), l.net.Now()
 	f.preferred = v.otherLeader()
 	f.stranded = v.Leader == "" && time.Duration(now-v.epoch.Began) >= min(l.server.options.Election, electionWaitMax)
-	if f.stranded || !v.CaughtUp || v.AppliedIndex < v.owed {
+	if f.stranded || !v.CaughtUp || v.AppliedIndex < v.owed || !inRack(l.server.options.Rack, f.rack) {
 		return broker.ErrNotLeader
 	}
 	current := f.knowsTopics()

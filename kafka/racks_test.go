@@ -79,6 +79,7 @@ func TestRacks(t *testing.T) {
 
 			c.answered("the follower", f.fetchIn(rack, "t", 0), 0, nil, "x"),
 			c.answered("no rack there", f.fetchIn("", "t", 0), notLeaderOrFollower, nil),
+			back("another rack there", f.fetchIn(far.ID, "t", 0)),
 			back("a rocket topic there", f.fetchIn(rack, "fast", 0)),
 			back("an unknown topic there", f.fetchIn(rack, "none", 0)),
 			back("past the end there", f.fetchIn(rack, "t", 9)),
@@ -173,5 +174,21 @@ func TestRackWhoseFollowerIsCutOff(t *testing.T) {
 	testkit.Eventually(t, "it is disconnected", func() bool { return p.fetchIn(follower.ID, "t", 1).ErrorCode == -1 })
 	testkit.Eventually(t, "the leader serves the rack", func() bool {
 		return len(c.dial(c.Leader(follower)).fetchIn(follower.ID, "t", 0).RecordBatches) > 0
+	})
+}
+
+func TestRackWhoseFollowerHasAFailedDisk(t *testing.T) {
+	t.Parallel()
+	c := runBehindNAT(t, servertest.Options{})
+	c.Produce("t", 0, []byte("x"))
+	c.MustAllHold("t", 0, [][]byte{[]byte("x")})
+	follower := c.Others(c.Leader())[0]
+	p := c.dial(follower)
+	p.fetchIn(follower.ID, "t", 0)
+	c.Machine(follower).Disk().FailWrite(1)
+	c.Produce("t", 0, []byte("y"))
+	testkit.Eventually(t, "the consumer is sent away", func() bool {
+		got := p.fetchIn(follower.ID, "t", 1)
+		return got.ErrorCode == -1 || got.PreferredReadReplica > 0
 	})
 }
