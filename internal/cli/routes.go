@@ -14,7 +14,7 @@ import (
 const clusterHeader = "Ayder-Cluster"
 
 var routeCommands = []command{{
-	name: "routes", count: [2]int{0, 0}, build: showRoutes,
+	name: "routes", count: [2]int{0, 0}, build: showRoutes, nodes: true,
 	help: "Show which cluster has which names, and each cluster's state; exit code 0 or 1",
 }}
 

@@ -1,6 +1,9 @@
 package integration
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -11,7 +14,9 @@ import (
 
 func TestCommandsThroughTheWrongCluster(t *testing.T) {
 	t.Parallel()
-	r := servertest.StartRouted(t, 1, "a. a\nb. b", servertest.Options{})
+	key := filepath.Join(t.TempDir(), "key")
+	testkit.Must(t, os.WriteFile(key, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600))
+	r := servertest.StartRouted(t, 1, "a. a\nb. b", servertest.Options{Args: []string{"--signing-key-file=" + key}})
 	expect := func(code int, line, input string, parts ...string) {
 		t.Helper()
 		args := strings.Fields(line)
@@ -29,6 +34,7 @@ func TestCommandsThroughTheWrongCluster(t *testing.T) {
 	const query = `{"source":{"topic":"a.t"}}`
 	for _, step := range [][3]string{ // a command, its input, and a part of its output
 		{"routes", "", "a. a b. b NAME STATE LEADER REASON a ok"},
+		{"routes --cluster a -o json", "", `"cluster":"a","hash"`},
 		{"topic create a.t --partitions 1"},
 		{"topic create b.t"},
 		{"produce a.t", `{"n":1}`},
@@ -53,6 +59,9 @@ func TestCommandsThroughTheWrongCluster(t *testing.T) {
 		{"queue jobs a.t q", "", "offset"},
 		{"queue work a.t q --idle 100ms -- true"},
 		{"queue list --all-clusters", "", `"cluster":"a"`},
+		{"push set a.t q --remote main --paused"},
+		{"push describe a.t q", "", "paused"},
+		{"push delete a.t q"},
 		{"queue redrive a.t q"},
 		{"queue delete a.t q"},
 		{"kv put a.n k v"},
@@ -101,6 +110,15 @@ func TestCommandsThroughTheWrongCluster(t *testing.T) {
 	} {
 		expect(0, step[0], step[1], step[2])
 	}
+	for i := range 1100 { // more than a page
+		name := []string{"a", "b"}[i%2]
+		r.Clusters[name].MustDo("PUT", fmt.Sprintf("/v1/stream/%s.s/%d", name, i), "")
+		r.Clusters[name].MustDo("POST", "/broker/commit",
+			fmt.Sprintf(`{"topic":%q,"group":"g%d","partition":0,"offset":0}`, []string{"a.new", "b.t"}[i%2], i/2))
+	}
+	expect(0, "stream list --all-clusters", "", `"count":1100`)
+	expect(0, "group list --all-clusters", "", `"count":1100`)
+	expect(4, "cluster remove n9 --cluster a", "", "unknown_node")
 	expect(4, "group describe any", "", "cluster main was asked")
 	expect(1, "topic describe b.t --cluster a", "", "two_clusters")
 	expect(1, "topic list --cluster c", "", "unknown_cluster")
