@@ -51,6 +51,7 @@ type Client struct {
 	cluster  *cluster               // whose calls this one makes; nil in the root
 	routes   atomic.Pointer[routes] // nil until a call has been passed to another cluster; replaced whole
 	learning chore
+	closed   atomic.Bool // a hint: Close has come after the last call that asked for routes
 
 	// These are hints, so concurrent calls may overwrite each other's.
 	current atomic.Pointer[server]
@@ -111,6 +112,7 @@ func ParseServers(list string) (urls []*url.URL, _ error) {
 
 // Close closes the idle connections. Calls in progress end with their contexts.
 func (c *Client) Close() {
+	c.closed.Store(true)
 	c.closeIdle()
 	if known := c.routes.Load(); known != nil {
 		for _, to := range known.byName {

@@ -41,7 +41,7 @@ func (c *Client) produceQuickly(topic, key string, m *Message, options []Produce
 		return Position{}, conn, false
 	}
 	if bytes.Contains(response, []byte("\r\n"+clusterHeader+":")) {
-		c.forwardedBy(s)
+		c.learnFrom(s)
 	}
 	conn.in.Reset(conn.Conn)
 	conn.release()

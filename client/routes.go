@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"slices"
@@ -89,9 +91,10 @@ func (q *Request) routedBy() string {
 	return q.Header.Get(topicHeader)
 }
 
-// forwardedBy notes that s has passed a call to another cluster.
-func (c *Client) forwardedBy(s *server) {
+// learnFrom has the routes of s fetched in the background, unless they are recent.
+func (c *Client) learnFrom(s *server) {
 	if !c.options.NoRedirects {
+		c.root.closed.Store(false)
 		c.root.learning.start(routesEvery, func() { c.root.learn(s) })
 	}
 }
@@ -99,7 +102,10 @@ func (c *Client) forwardedBy(s *server) {
 // learn takes the routes of s. After a failure, a later call tries again.
 func (c *Client) learn(s *server) {
 	fresh, err := s.askRoutes(c.options.Timeout)
-	if err != nil {
+	if c.closed.Load() {
+		s.client.closeIdle()
+		return
+	} else if err != nil {
 		return
 	}
 	secure := slices.ContainsFunc(c.servers, func(s *server) bool { return s.Scheme == "https" })
@@ -133,31 +139,36 @@ func (c *Client) newCluster(name string, listed []string, usable []*url.URL) *cl
 }
 
 // check finds out whether the cluster's URLs lead to it from here. Behind NAT they lead nowhere, or to another server.
+// Such a stranger would take calls if it leads, so every URL is heard before any is used.
 func (to *cluster) check() {
 	found, before := make(chan *server, len(to.own.servers)), to.reachable.Load()
+	var stranger atomic.Bool // set before its probe reports
 	for _, s := range to.own.servers {
 		go func() {
-			says, err := s.askRoutes(probeTimeout)
-			if err == nil && says.Cluster == to.name || before && errors.Is(err, Code("rate_limited")) {
+			switch says, err := s.askRoutes(probeTimeout); {
+			case err == nil && says.Cluster == to.name || before && errors.Is(err, Code("rate_limited")):
 				found <- s
-			} else {
-				found <- nil
+				return
+			case err == nil || errors.Is(err, ErrUnauthorized) || errors.Is(err, Code("not_found")):
+				stranger.Store(true)
 			}
+			found <- nil
 		}()
 	}
 	var s *server
-	for i := 0; i < len(to.own.servers) && s == nil; i++ {
-		s = <-found
+	for i := 0; i < len(to.own.servers) && (s == nil || !before); i++ {
+		s = cmp.Or(s, <-found)
 	}
 	if s != nil && !before {
 		to.own.current.Store(s)
 	}
-	to.reachable.Store(s != nil)
+	to.reachable.Store(s != nil && !stranger.Load())
 }
 
 // failed reconsiders the way to the cluster. A relayed call does not wait for URLs that may never answer.
 func (to *cluster) failed(ctx context.Context) {
 	if done := to.checking.start(probeGrace, to.check); to.reachable.Load() {
+		to.own.learnFrom(to.relayed.servers[rand.N(len(to.relayed.servers))]) // Its nodes may have been replaced.
 		select {
 		case <-done:
 		case <-ctx.Done():

@@ -69,6 +69,7 @@ func TestCallsGoToTheClusterOfTheirName(t *testing.T) {
 			t.Error("it has asked for routes before any call was forwarded")
 		}
 		s.mustReach(t, c, "g0", inA)
+		time.Sleep(probeTimeout)
 		for path, host := range map[string]string{
 			"/kv/a.x/k": "a1", "/broker/topics/a.b/produce": "b2", "/broker/consume/a.x/a.b/0": "a1",
 			"/broker/queues/x/a.b": "g1", "/v1/stream/a.b/1": "b2", "/broker/topics": "g0",
@@ -128,5 +129,21 @@ func TestADeadClusterMovesNoOtherCalls(t *testing.T) {
 		}
 		s.mustReach(t, c, "g0", inA)
 		s.mustReach(t, c, "g0", Request{Path: "/broker/topics"})
+	})
+}
+
+// A program may close its client right after the first forwarded call.
+func TestCloseWhileRoutesAreFetched(t *testing.T) {
+	s := &site{}
+	slow := func(r *http.Request) (*http.Response, error) {
+		time.Sleep(time.Millisecond)
+		return s.serve(r)
+	}
+	simulate(t, "g0", Options{}, slow, func(t *testing.T, c *Client) {
+		_, _ = c.Do(t.Context(), inA)
+		c.Close()
+		if time.Sleep(time.Second); s.count("/routes") > s.count("g0/broker/routes") {
+			t.Errorf("a closed client has connected to further servers:\n%s", s.log)
+		}
 	})
 }

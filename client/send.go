@@ -34,7 +34,7 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 			return nil, err
 		}
 		if resp.Header.Get(clusterHeader) != "" {
-			c.forwardedBy(s)
+			c.learnFrom(s)
 		}
 		if resp.Body = w.guard(resp.Body); resp.StatusCode < 300 {
 			if redirects > 0 {

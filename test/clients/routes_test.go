@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"ayder/internal/testkit"
@@ -96,4 +97,62 @@ func TestRoutesThatMustNotBeFollowed(t *testing.T) {
 			}
 		})
 	}
+}
+
+// One URL is a follower's, and the other leads to a server outside the routes, which says that it is a leader.
+func TestRoutesWithOneURLOfAnotherServer(t *testing.T) {
+	right, wrong := startRouted(t, 1)
+	stranger, door := newFront(t, servertest.Start(t, servertest.Options{}).Addr)
+	node, follower := newFront(t, right.Addrs()[0])
+	follower.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/leader" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		} else {
+			node.ServeHTTP(w, r)
+		}
+	})
+	door.Start()
+	follower.Start()
+	_, front := newFront(t, wrong.Addrs()[0], "http://"+right.Addrs()[0], follower.URL+`","`+door.URL)
+	front.Start()
+	s := startScenario(t, right.Fixture, front)
+	testkit.Eventually(t, "the programs check the URLs", func() bool { return node.count("/routes") >= 3 })
+	s.advance()
+	s.say("join")
+	if s.advance(); stranger.count("/broker/") > stranger.count("/routes") {
+		t.Fatalf("calls have gone there: %d of Go, %d of Python, %d of TypeScript",
+			stranger.count("/go/"), stranger.count("/python/"), stranger.count("/typescript/"))
+	}
+	s.judge()
+}
+
+// A node that was removed still tells its cluster's name, and forwards nothing that would renew the routes.
+func TestRoutesToANodeThatWasReplaced(t *testing.T) {
+	right, wrong := startRouted(t, 1)
+	node, door := newFront(t, right.Addrs()[0])
+	proxy, front := newFront(t, wrong.Addrs()[0], right.Addrs()[0], door.Listener.Addr().String())
+	var replaced atomic.Bool
+	door.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if replaced.Load() && r.URL.Path != "/broker/routes" {
+			http.Error(w, `{"error":"node_removed"}`, http.StatusServiceUnavailable)
+		} else {
+			node.ServeHTTP(w, r)
+		}
+	})
+	listDoor := proxy.ModifyResponse
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if replaced.Load() {
+			return nil
+		}
+		return listDoor(r)
+	}
+	door.Start()
+	front.Start()
+	s := startScenario(t, right.Fixture, front)
+	s.bypass(proxy)
+	s.survive("replaced", func() {
+		replaced.Store(true)
+		s.say("join")
+	})
+	s.judge()
 }

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import random
 import re
 import ssl
 from collections.abc import Callable, Coroutine, Mapping
@@ -15,6 +16,7 @@ from ._http import Server
 
 ROUTES_EVERY_SECONDS = 5.0  # Routes are fetched, and a cluster in use is checked, at most this often.
 RECHECK_SECONDS = 0.1  # Calls that fail have it checked this often.
+STRANGERS_ERRORS = ("unauthorized", "not_found")
 NAMED_PATH = re.compile(r"/(?:kv|broker/(?:topics|consume|queues))/([^/?]+)|/v1/stream/([^?]+)")
 
 
@@ -49,30 +51,30 @@ class Destination:
         self._checking.start(ROUTES_EVERY_SECONDS, self._check)
         return self._own if self._reachable else self._relayed
 
-    async def failed(self) -> None:
+    async def failed(self, routes: "Routes") -> None:
         """Reconsiders the way. A relayed call does not wait for URLs that may never answer."""
         check = self._checking.start(RECHECK_SECONDS, self._check)
         if self._reachable:
+            routes.learn_from(random.choice(routes.given.servers), self._headers)  # Its nodes may have been replaced.
             await asyncio.wait([check])
 
     async def close(self) -> None:
         await asyncio.gather(self._checking.close(), self._own.close(), self._relayed.close())
 
     async def _check(self) -> None:
-        probes = [asyncio.create_task(self._is_node(server)) for server in self._own.servers]
+        """Behind NAT, a URL leads nowhere, or to another server. So every one is heard before any is used."""
+        probes = [asyncio.create_task(_ask(server, self._headers, PROBE_SECONDS)) for server in self._own.servers]
+        found = stranger = False
         try:
             for finished in asyncio.as_completed(probes):
-                if await finished:
-                    self._reachable = True
-                    return
-            self._reachable = False
+                says = await finished
+                found |= says.get("cluster") == self._name or (self._reachable and says.get("error") == "rate_limited")
+                stranger |= says.get("cluster", self._name) != self._name or says.get("error") in STRANGERS_ERRORS
+                if found and self._reachable:
+                    break
+            self._reachable = found and not stranger
         finally:
             await cancel(*probes)
-
-    async def _is_node(self, server: Server) -> bool:
-        """Behind NAT, a cluster's URL leads nowhere, or to another server."""
-        says = await _ask(server, self._headers, PROBE_SECONDS)
-        return says.get("cluster") == self._name or (self._reachable and says.get("error") == "rate_limited")
 
 
 class Routes:
@@ -92,7 +94,7 @@ class Routes:
         owner = next((cluster for prefix, cluster in self._prefixes if name and name.startswith(prefix)), "")
         return self._by_name.get(headers.get("ayder-cluster", owner))
 
-    def forwarded_by(self, server: Server, headers: Mapping[str, str]) -> None:
+    def learn_from(self, server: Server, headers: Mapping[str, str]) -> None:
         if self._learns:
             self._learning.start(ROUTES_EVERY_SECONDS, lambda: self._learn(server, headers))
 

@@ -102,7 +102,7 @@ class Attempts:
         if again and not self.retry_after:
             self.cluster.failed(server)
             if to := self._destination():
-                await to.failed()
+                await to.failed(self._routes)
         self._deadline = self._deadline or monotonic() + self._retry_for
         pause = self.retry_after + self._pause * random.uniform(0.5, 1)
         if again and (self._call.idempotent or not self._uncertain) and monotonic() + pause < self._deadline:
@@ -176,7 +176,7 @@ class Transport:
             sending = conn.send(call.method, target, {**self._headers, **call.headers}, call.body)
             head, problem = await wait(server, sending, call.wait, timeout), b""
             if b"ayder-cluster" in dict(head.headers):
-                self.routes.forwarded_by(server, self._headers)
+                self.routes.learn_from(server, self._headers)
             while piece := await wait(server, conn.read(), call.wait, self._timeout):
                 if head.status_code < 300:
                     yield piece

@@ -1,4 +1,4 @@
-import { Cluster, probeMs, type Server } from "./cluster.js";
+import { Cluster, probeMs } from "./cluster.js";
 
 /** Routes are fetched, and a cluster in use is checked, at most this often. */
 const routesEveryMs = 5000;
@@ -53,17 +53,23 @@ class Destination {
   /** Reconsiders the way. A relayed call does not wait for URLs that may never answer. */
   async failed(): Promise<void> {
     const check = this.#check(recheckMs);
-    if (this.#reachable) await check;
+    if (!this.#reachable) return;
+    const { urls } = this.#relayed;
+    this.routes.learnFrom(urls[Math.floor(Math.random() * urls.length)] ?? ""); // Its nodes may have been replaced.
+    await check;
   }
 
   /** Behind NAT the cluster's URLs lead nowhere, or to another server. A browser may be kept from them by CORS. */
   #check(restMs: number): Promise<void> {
     return this.#checking.start(restMs, async () => {
+      let stranger = false;
       const probes = this.#own.urls.map(async (url) => {
         const { cluster, error } = await this.routes.ask(url, probeMs);
+        stranger ||= error ? /^(unauthorized|not_found)$/.test(error) : cluster !== this.name;
         return cluster === this.name || (this.#reachable && error === "rate_limited") || Promise.reject();
       });
-      this.#reachable = await Promise.any(probes).catch(() => false);
+      if (!this.#reachable) await Promise.allSettled(probes); // A stranger that leads would take the calls.
+      this.#reachable = (await Promise.any(probes).catch(() => false)) && !stranger;
     });
   }
 }
@@ -89,9 +95,9 @@ export class Routes {
     return this.#destinations.find((to) => to.name === owner);
   }
 
-  forwardedBy(server: Server): void {
+  learnFrom(server: string): void {
     void this.#learning.start(routesEveryMs, async () => {
-      const { routes, clusters, error } = await this.ask(server.url, routesEveryMs);
+      const { routes, clusters, error } = await this.ask(server, routesEveryMs);
       if (error) return;
       const secure = this.given.urls.some((url) => url.startsWith("https:"));
       this.#prefixes = routes.sort((a, b) => b.prefix.length - a.prefix.length);

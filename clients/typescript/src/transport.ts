@@ -222,7 +222,7 @@ export class Transport {
         attempts.cluster.send(server.url + path, { method, headers, body, signal: request.signal }),
       );
       if (response.headers.has("Ayder-Cluster") && this.#options.learnRoutes !== false)
-        this.#routes.forwardedBy(server);
+        this.#routes.learnFrom(server.url);
       // The Retry-After of a 503 is about one node, and is longer than an election.
       if (response.status === 429) attempts.retryAfterMs = 1000 * (Number(response.headers.get("Retry-After")) || 0);
       // A browser shows a redirect as status 0.
