@@ -19,7 +19,7 @@
 //	run.sh         builds and runs suite; `make bench` calls it
 //	compare.sh     compares builds of ayder with each other
 //	machines.sh    three nodes at a fixed rate, on four machines
-//	slowdisk/      a file system whose syncs take a set time
+//	slowdisk/      a file system whose syncs take a set time, and whose bandwidth can be limited
 //	publish.sh     makes BENCHMARKS.md of one run
 //	results/       every round of that run, and its full report
 //
