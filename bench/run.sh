@@ -10,6 +10,7 @@
 #             one node and MinIO, from the PATH or where .ci/run installs it: backup restore
 #             three nodes: cluster fixed3 leader failover rejoin idle3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
+#             up to three clusters of three, as root with FUSE: routes
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector
 #             the same, and against the machine's limits: writes writes3 pages cold tls keyed keyed3 ("limits" is all
 #             of these), and beside Kafka: batches
@@ -24,7 +25,7 @@
 #   STORE_MIB  the larger store of the part catchup (5120), GAP_MIB what a follower misses there (200)
 #   REJOIN_MESSAGES  that a follower misses in the part rejoin (1000000)
 #   EVENTS    for the part history: https://data.gharchive.org/2015-01-01-15.json.gz, unpacked; without it, that is left out
-#   SHRINK    divides the other tools' numbers of topics, jobs, streams and records (1)
+#   SHRINK    divides the other tools' numbers of topics, jobs, streams and records, and multiplies the bandwidth in the part routes (1)
 #   OUT       where page.md, report.md, run.json, pictures and logs go, and data while it runs (bench/out)
 #   BIN       where tools and peers are built (bench/out/bin); a peer that is there already is used as it is
 #   AYDER     the server (bin/ayder, which `make build` leaves; built here if missing)
@@ -107,6 +108,7 @@ go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/nethttp ./bench/
 	./bench/scale ./bench/queues ./bench/links ./bench/streams
 case " ${PARTS:-clients} " in *" clients"* | *" pauses "* | *" library "* | *" atomic "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
 case " ${PARTS:-pauses} " in *" pauses "*) get_libraries || echo "the Python and TypeScript clients are left out" >&2 ;; esac
+case " ${PARTS:-routes} " in *" routes "*) go build -C bench/slowdisk -buildvcs=false -o "$BIN/slowdisk" . ;; esac
 for peer in ${PEERS-release redis nats etcd kafka floor reference}; do
 	"get_$peer" || echo "$peer is not available and is left out" >&2
 done

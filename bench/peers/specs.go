@@ -2,6 +2,7 @@ package peers
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -121,4 +122,14 @@ func connects(addr string) error {
 		return err
 	}
 	return s.Close()
+}
+
+// SlowDisk mounts a disk on dir that writes so many MB a second and syncs at once. Its files lie beside dir.
+func SlowDisk(binary, dir string, mbPerS int) (Spec, error) {
+	const marker = "mounted"
+	files := dir + ".disk"
+	return Spec{
+		Name: "slowdisk", Argv: []string{binary, "-sync", "0", "-write-mb", strconv.Itoa(mbPerS), files, dir},
+		Ready: func(string) error { _, err := os.Stat(filepath.Join(dir, marker)); return err },
+	}, errors.Join(os.MkdirAll(dir, 0o755), os.MkdirAll(filepath.Join(files, marker), 0o755))
 }

@@ -7,6 +7,7 @@
 //	lab.go      starting servers and running the load generator
 //	group.go    clusters; rest.go waits until they have nothing to do
 //	apart.go    a cluster in network namespaces
+//	fleet.go    several clusters with routes
 //	writers.go  a load that outlives its leaders; audit.go looks for what it wrote
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
 //	fetch.go    a third, for Kafka's fetch; events.go writes real events in that protocol
@@ -99,7 +100,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.StringVar(&s.from, "from", "", "measure nothing, and make the report and the page of this run.json `file`")
 	f.StringVar(&s.add, "add", "", "with -from: take over the parts of this run.json `file` of another run")
 	f.StringVar(&s.keep, "keep", "", "with -from: fill its gaps with the parts of this older run.json `file`")
-	f.StringVar(&s.tools, "tools", "", "`directory` with the programs scale, queues, streams and kafka-clients")
+	f.StringVar(&s.tools, "tools", "", "`directory` with scale, queues, streams, slowdisk and kafka-clients")
 	f.StringVar(&s.reference, "reference", "", "`script` that starts the reference server of Durable Streams")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
 	f.DurationVar(&s.pause, "pause", 50*time.Millisecond, "after each measurement, for what the load has left to do")

@@ -45,6 +45,7 @@ func (r record) render(w io.Writer) error {
 		"percent":  func(p peer, load string) string { return whole(p.percent(l, load)) },
 		"faster":   func(p peer) string { return p.fasterLoads(l) },
 		"share":    func(a, b float64) string { return whole(100 * ratio(a, b)) },
+		"ratio":    func(a, b string) string { return ratioText(l.median(a), l.median(b)) },
 		"slower":   func(ours, theirs float64) bool { return 0 < ours && ours < theirs },
 		"fact":     l.median,
 		"most":     l.most,

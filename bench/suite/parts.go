@@ -43,6 +43,7 @@ func parts() []part {
 		{"catchup", "Catching up and repair", catchupAbout, runCatchup, reportCatchup},
 		{"rejoin", "Nodes come back", rejoinAbout, runRejoin, reportRejoin},
 		{"idle3", "Idle cluster", idleClusterAbout, runIdleCluster, reportIdleCluster},
+		{"routes", "Several clusters", routesAbout, runRoutes, reportRoutes},
 	}, comparisons(), toolParts())
 }
 
@@ -84,6 +85,7 @@ var alsoShown = []step{
 	{historyPart, 5},
 	{"library", 5},
 	{"links", 3},
+	{"routes", 5},
 }
 
 // plan is the whole run, which takes about an hour. What the page shows comes first, in case it is cut short.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -66,5 +67,37 @@ func TestRealCluster(t *testing.T) {
 				t.Errorf("no %q in\n%s", want, text)
 			}
 		}
+	}
+}
+
+func TestRealRoutes(t *testing.T) {
+	testkit.LongOnly(t)
+	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
+		t.Skip("slowdisk needs root and FUSE")
+	}
+	bin := t.TempDir()
+	for _, dir := range []string{"../ayder-bench", "../slowdisk", "../../cmd/ayder"} {
+		build := exec.Command("go", "build", "-C", dir, "-buildvcs=false", "-o", bin+"/")
+		if text, err := build.CombinedOutput(); err != nil {
+			t.Fatalf("go build: %v\n%s", err, text)
+		}
+	}
+	l := testLab(t, settings{
+		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), tools: bin,
+		nodeFlags: testkit.SmallLog, shrink: 10, rounds: 1, duration: 50 * time.Millisecond,
+	})
+	p, _ := findPart("routes")
+	testkit.Must(t, l.runPart(p))
+	for _, target := range routesTargets(l) {
+		if !target.measured() {
+			t.Errorf("not measured: %s", target.text)
+		}
+	}
+	limit := l.median(routesFact("disk MB/s"))
+	if mb := l.median(routesFact("MB/s", direct, 1)); mb > 1.5*limit {
+		t.Errorf("%v MB/s on disks of %v", mb, limit)
+	}
+	if n := l.most(routesFact("stored", "killed")); n > 0 {
+		t.Errorf("a killed cluster has stored %v writes", n)
 	}
 }

@@ -25,6 +25,8 @@ func scorecard(l *lab, b *strings.Builder) {
 		targetRow("Idle % of a core, io_uring: fresh, used", l.idleTargets()[:2]...),
 		targetRow("The same with evio, the fallback", l.idleTargets()[2:]...),
 		targetRow("The same in a cluster: leader, follower", l.idleClusterTargets()...),
+		targetRow("2, 3 clusters ÷ 1, limited disks", routesTargets(l)[:2]...),
+		targetRow("p99 beside a killed, a frozen cluster ÷ all up: direct, forwarded", routesTargets(l)[2:]...),
 	}
 	if l.againstBaseline() {
 		rows = append(rows, targetRow("One node ÷ "+baseline, comparison{"compare", ""}.rateTargets(l)...),
