@@ -13,8 +13,8 @@ import (
 // gate decides which of a loop's requests the tokens allow.
 type gate struct {
 	loop   *loop
-	tokens *auth.Tokens  // that long polls and streams were last checked against
-	routes *routing.View // likewise
+	tokens *auth.Tokens   // that long polls and streams were last checked against
+	routes *routing.Table // likewise
 }
 
 // authorize checks the request's token or ticket against the route, and sets x.Scope.

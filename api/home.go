@@ -78,12 +78,12 @@ func (x *exchange) steering(field string) []byte {
 // checkRoutes moves on whatever waits here for a name that new routes have given away. A take runs again, and the
 // client of a watch reconnects.
 func (g *gate) checkRoutes() {
-	if router := g.loop.server.options.Router; router != nil && router.View() != g.routes {
-		g.routes = router.View()
+	if router := g.loop.server.options.Router; router != nil && router.View().Table != g.routes {
+		g.routes = router.View().Table
 		g.loop.longPolls.wakeAll(false)
 		g.loop.endStreams(func(s *eventStream) bool {
 			w, watches := s.source.(*kvWatcher)
-			return watches && g.routes.Owner(w.ns) != g.routes.Self
+			return watches && g.routes.Owner(w.ns) != router.View().Self
 		})
 	}
 }

@@ -14,15 +14,16 @@ func (b *Broker) CheckHome(kind, name string) error {
 	return b.options.CheckHome(kind, []byte(name))
 }
 
-// AsLeader runs work with a call of the server's own, once the loops have started. It returns ErrNotLeader instead if
-// this node does not lead.
+// AsLeader runs work with a call of the server's own, once the loops have started and no definition is in flight, as
+// one whose commit has timed out may be. It returns ErrNotLeader instead if this node does not lead.
 func (b *Broker) AsLeader(work func(*Call) error) error {
 	if !b.awaitStart() {
 		return errStopped
 	}
 	c, cancel := b.OwnCall()
 	defer cancel()
-	if err := c.Confirm(); err != nil {
+	defined := func(l *Loop) (command, error) { return command{}, waitFor(l.shard.Catalogue().Defining()) }
+	if err := c.write(Catalogue, defined); err != nil {
 		return err
 	}
 	return work(c)

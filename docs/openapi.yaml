@@ -2742,7 +2742,7 @@ components:
             properties:
               name: {type: string}
               urls: {type: array, items: {type: string}}
-              state: {enum: [ok, changing, routes_differ, no_leader, unreachable], description: 'only with `check`. `changing`: it has yet to give up or take over a prefix'}
+              state: {enum: [ok, changing, routes_differ, no_leader, unreachable], description: 'only with `check`. `changing`: it has yet to give up or take over a prefix, or this node to load its file'}
               leader: {type: string, description: one of `urls`}
               reason: {type: string, description: why it is not `ok`}
     StreamSummary:

@@ -47,7 +47,7 @@ func ListRoutes(r *Request) (any, error) {
 	for _, c := range v.Sorted() {
 		shown := &cluster{Name: c.Name, URLs: c.URLs()}
 		if a.Clusters = append(a.Clusters, shown); r.flag("check") {
-			checks.Go(func() { shown.Status = new(c.Check(ctx, v.Hash)) })
+			checks.Go(func() { shown.Status = new(r.Server.Router.Check(ctx, v, c)) })
 		}
 	}
 	checks.Wait()

@@ -31,7 +31,13 @@ type Status struct {
 	released bool // its leader has the same routes, and has given up what they take from it
 }
 
-const stateUnreachable = "unreachable"
+const (
+	stateOK          = "ok"
+	stateChanging    = "changing"
+	stateDiffers     = "routes_differ"
+	stateNoLeader    = "no_leader"
+	stateUnreachable = "unreachable"
+)
 
 // Report is the header line of GET /leader by which other clusters know this node's routes.
 func (r *Router) Report() string {
@@ -47,12 +53,23 @@ func Mark(cluster, hash string) string { return cluster + " " + hash }
 func (c *Cluster) Watch() {
 	last, now := c.watchedAt.Load(), netpoll.Now()
 	if (last == 0 || now-last >= int64(watchEvery)) && c.watchedAt.CompareAndSwap(last, now) {
-		go c.Check(context.Background(), "")
+		go c.check(context.Background(), "")
 	}
 }
 
-// Check asks all nodes at once, and compares the leader's routes with hash. Later requests go to that leader.
-func (c *Cluster) Check(ctx context.Context, hash string) Status {
+// Check tells an operator how c is doing. This cluster is not well while this node's file is not in effect.
+func (r *Router) Check(ctx context.Context, v *View, c *Cluster) Status {
+	s := c.check(ctx, v.Hash)
+	if c.Name == v.Self && s.State == stateOK {
+		if t, err := r.read(); err != nil || t.Hash != v.Hash {
+			s.State, s.Reason = stateChanging, "this node has yet to load its file, or has refused it; see its log"
+		}
+	}
+	return s
+}
+
+// check asks all nodes at once, and compares the leader's routes with hash. Later requests go to that leader.
+func (c *Cluster) check(ctx context.Context, hash string) Status {
 	answers := make(chan Status, len(c.nodes))
 	for i := range c.nodes {
 		go func() { answers <- c.probe(i, hash) }()
@@ -88,7 +105,7 @@ func (c *Cluster) probe(i int, hash string) Status {
 	defer response.Body.Close()
 	c.proxy.Reached(n.Target)
 	if _, _ = io.CopyN(io.Discard, response.Body, probeBytes); response.StatusCode != http.StatusOK {
-		return Status{State: "no_leader", Reason: errNoLeader.Error()}
+		return Status{State: stateNoLeader, Reason: errNoLeader.Error()}
 	}
 	c.current.Store(int32(i))
 	s := c.judge(response.Header.Get("Ayder-Routes"), hash)
@@ -98,20 +115,19 @@ func (c *Cluster) probe(i int, hash string) Status {
 
 // judge reads a leader's Report.
 func (c *Cluster) judge(report, hash string) Status {
-	const differ, changing = "routes_differ", "changing"
 	switch words := strings.Fields(report); {
 	case len(words) < 3:
-		return Status{State: differ, Reason: "its leader has no --routes-file"}
+		return Status{State: stateDiffers, Reason: "its leader has no --routes-file"}
 	case words[0] != c.Name:
-		return Status{State: differ, Reason: "its URL leads to cluster " + words[0]}
+		return Status{State: stateDiffers, Reason: "its URL leads to cluster " + words[0]}
 	case words[1] != hash:
-		return Status{State: differ, Reason: "its leader has other routes; if it has refused these, its log says why"}
+		return Status{State: stateDiffers, Reason: "its leader has other routes; its log says if it has refused these"}
 	case words[2] == taking:
-		return Status{State: changing, Reason: "it waits for all other clusters to accept the routes", released: true}
+		return Status{State: stateChanging, Reason: "it waits for the others to accept the routes", released: true}
 	case words[2] != settled:
-		return Status{State: changing, Reason: "it cannot accept the routes yet; its leader's log says why"}
+		return Status{State: stateChanging, Reason: "it cannot accept the routes yet; its leader's log says why"}
 	}
-	return Status{State: "ok", released: true}
+	return Status{State: stateOK, released: true}
 }
 
 var errSilent = errors.New("it does not respond")

@@ -105,8 +105,8 @@ func (r *Router) settle(ctx context.Context) error {
 			if err := r.keepsNames(v.Table).Committed(c); err != nil {
 				return err
 			}
-			if err := r.haveReleased(ctx, v, r.dropped(v, was.table)); err != nil {
-				return fmt.Errorf("%w; if it is gone for good, remove its remote", err)
+			if err := r.haveReleased(ctx, v, v.dropped(was.table)); err != nil {
+				return fmt.Errorf("%w; if it is gone for good, add %q to the routes", err, lostWord+" NAME")
 			}
 			if err := r.log(c, v, was, v.withoutGains(v.Self, was.table)); err != nil {
 				return err
@@ -125,13 +125,12 @@ func (r *Router) settle(ctx context.Context) error {
 
 // dropped returns the clusters that have had a prefix and have none in v, unless the operator has given them up. Two of
 // them must not wait for each other, and need not: Main waits for both.
-func (r *Router) dropped(v *View, held *Table) []string {
+func (v *View) dropped(held *Table) []string {
 	if !slices.Contains(v.clusters(), v.Self) {
 		return nil
 	}
 	return slices.DeleteFunc(held.clusters(), func(name string) bool {
-		_, unlisted := r.options.Remotes.Find(name)
-		return v.Clusters[name] != nil || unlisted != nil
+		return name == "" || v.Clusters[name] != nil || slices.Contains(v.lost, name)
 	})
 }
 
@@ -142,7 +141,7 @@ func (r *Router) haveReleased(ctx context.Context, v *View, clusters []string) e
 		if err != nil {
 			return err
 		}
-		if s := c.Check(ctx, v.Hash); !s.released {
+		if s := c.check(ctx, v.Hash); !s.released {
 			return fmt.Errorf("cluster %s: %s", name, s.Reason)
 		}
 	}

@@ -14,7 +14,10 @@ import (
 // Main is the cluster of the names that no route covers.
 const Main = "main"
 
-const routesMax = 1000
+const (
+	routesMax = 1000
+	lostWord  = "!lost" // in place of a prefix, gives up a cluster that can no longer be asked
+)
 
 var validPrefix = regexp.MustCompile(`^[\w.-][\w./-]{0,248}$`)
 
@@ -22,6 +25,7 @@ var validPrefix = regexp.MustCompile(`^[\w.-][\w./-]{0,248}$`)
 type Table struct {
 	Owners  map[string]string // by prefix; the empty one is always there
 	Hash    string            // equal for equal routes, however they are written
+	lost    []string          // clusters that nobody waits for; Hash does not cover them
 	lengths []int             // of the prefixes, in ascending order
 }
 
@@ -39,11 +43,15 @@ func newTable(owners map[string]string) *Table {
 // parseTable reads lines with a prefix and a cluster.
 func parseTable(text string) (*Table, error) {
 	owners := map[string]string{"": Main}
+	var lost []string
 	for line, words := range remote.Lines(text) {
 		var err error
 		switch prefix := words[0]; {
 		case len(words) != 2:
 			err = errors.New(`want a prefix and the name of a cluster, such as "shop. a"`)
+		case prefix == lostWord:
+			lost = append(lost, words[1])
+			continue
 		case !validPrefix.MatchString(prefix):
 			err = fmt.Errorf("prefix %q: want the beginning of a name, of A-Z a-z 0-9 . _ - / and no wildcard", prefix)
 		case owners[prefix] != "":
@@ -56,7 +64,14 @@ func parseTable(text string) (*Table, error) {
 		}
 		owners[words[0]] = words[1]
 	}
-	return newTable(owners), nil
+	t := newTable(owners)
+	for _, name := range lost {
+		if slices.Contains(t.clusters(), name) {
+			return nil, fmt.Errorf("cluster %s is marked %s, but the routes give it names", name, lostWord)
+		}
+	}
+	t.lost = lost
+	return t, nil
 }
 
 // Owner returns the cluster of a name. It does not allocate.

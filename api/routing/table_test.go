@@ -45,6 +45,9 @@ func TestBadRoutesNameTheirLine(t *testing.T) {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
+	if _, err := parseTable("!lost main"); err == nil {
+		t.Error("a cluster with names was given up")
+	}
 }
 
 // While its gains are pending, a cluster has exactly the names that both the old and the new routes give it.

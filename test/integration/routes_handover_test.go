@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -26,9 +25,7 @@ func TestRoutesRememberAnOwnerThatRefusedTwoChanges(t *testing.T) {
 
 	testkit.Must(t, r.Clusters["a"].Kill()) // and given up
 	delete(r.Clusters, "a")
-	remotes := "main http://" + firstOf(t, r, "main").addr + "\nb http://" + b.addr
-	testkit.Must(t, os.WriteFile(r.RemotesFile(), []byte(remotes), 0o600))
-	r.SetRoutes("metrics. b\nshop. b")
+	r.SetRoutes("metrics. b\nshop. b\n!lost a")
 	r.AwaitSettled()
 	b.want(200, produce, `"offset":0`)
 }
