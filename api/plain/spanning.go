@@ -17,6 +17,7 @@ import (
 	"ayder/api/routing"
 	"ayder/api/wire"
 	"ayder/httpparse"
+	"ayder/internal/budget"
 )
 
 const (
@@ -78,7 +79,7 @@ func (l List) Serve(r *Request) (any, error) {
 		asked.Go(func() {
 			body, err := own.Body, error(nil)
 			if parts[i].Cluster = c.Name; c.Name != v.Self {
-				body, err = l.fetch(r, c, v.Hash, func(size int) bool { return room.Reserve(size, nil) })
+				body, err = l.fetch(r, c, v.Hash, room)
 			}
 			if err != nil {
 				parts[i].Reason = wire.From(err).Message
@@ -92,7 +93,7 @@ func (l List) Serve(r *Request) (any, error) {
 }
 
 // fetch asks another cluster, with the client's token.
-func (l List) fetch(r *Request, c *routing.Cluster, hash string, reserve func(int) bool) ([]byte, error) {
+func (l List) fetch(r *Request, c *routing.Cluster, hash string, room *budget.Claim) ([]byte, error) {
 	to, err := c.Leader(r.Secure)
 	if err != nil {
 		return nil, err
@@ -106,8 +107,9 @@ func (l List) fetch(r *Request, c *routing.Cluster, hash string, reserve func(in
 		MethodText: []byte("GET"), Target: []byte("/broker/" + l.Name + "?" + query.Encode()),
 		Fields: []httpparse.Field{{Name: []byte("Authorization"), Value: r.Authorization}},
 	}, to, nil, false, proxy.Client{Routed: routing.Mark(c.Name, hash)})
+	request.Room = room
 	request.AwaitRoom = func(size int) error {
-		if !reserve(size) { // it must not wait while its other parts hold room
+		if !room.Reserve(size, nil) { // it must not wait while its other parts hold room
 			return proxy.ErrFull
 		}
 		return nil

@@ -63,18 +63,25 @@ type Request struct {
 	UploadBytes int             // the room for uploads that it holds until it is answered
 	EventBytes  int             // what a large event of a stream is expected to take at most
 	Leadership  context.Context // if set, its end stops an attempt to connect: a dead machine does not refuse
+	client      Client
+	made        time.Time
 	method      string
 	head, body  []byte
 }
 
-// reserve gets room for what is about to be read. Transit keeps a slow sender from holding all of it.
+// reserve gets room for what is about to be read. It never waits for one claim while it holds the other: Room is short
+// if the token's clients are slow, Transit if the sender is, and neither may delay anybody else.
 func (r *Request) reserve(ctx context.Context, size int) error {
-	if r.Transit != nil {
-		if err := r.Transit.Wait(ctx, size); err != nil {
+	for {
+		if err := r.AwaitRoom(size); err != nil || r.Transit == nil || r.Transit.Reserve(size, nil) {
 			return err
 		}
+		r.Room.Release()
+		if err := r.Transit.Wait(ctx, size); err != nil || r.Room.Reserve(size, nil) {
+			return err
+		}
+		r.Transit.Release()
 	}
-	return r.AwaitRoom(size)
 }
 
 // hopFields describe how a request came to this node, and are not passed on.
@@ -94,16 +101,23 @@ func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, c C
 	if c.Routed != "" {
 		onward = "Ayder-Routed: " + c.Routed
 	}
-	head := fmt.Appendf(make([]byte, 0, r.HeadSize+96),
-		"%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\nAyder-Forwarded: %s\r\nContent-Length: %d\r\n",
-		r.MethodText, r.Target, to.Addr, onward, c.field(), len(body))
+	head := fmt.Appendf(make([]byte, 0, r.HeadSize+128),
+		"%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\nContent-Length: %d\r\n",
+		r.MethodText, r.Target, to.Addr, onward, len(body))
 	for _, f := range r.Fields {
 		if IsHopField(f.Name) || inflated && httpparse.EqualFold(f.Name, "content-encoding") {
 			continue
 		}
 		head = fmt.Appendf(head, "%s: %s\r\n", f.Name, f.Value)
 	}
-	return &Request{method: string(r.MethodText), head: append(head, "\r\n"...), body: body}
+	return &Request{method: string(r.MethodText), head: head, body: body, client: c, made: time.Now()}
+}
+
+// wholeHead counts the time of earlier attempts as waited.
+func (r *Request) wholeHead() []byte {
+	c := r.client
+	c.Waited += time.Since(r.made)
+	return fmt.Appendf(r.head, "Ayder-Forwarded: %s\r\n\r\n", c.field())
 }
 
 // Answer is the leader's response, without the header fields that every node adds itself.

@@ -92,7 +92,7 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	defer func() { p.put(c, stop() && reusable) }()
 	defer r.Transit.Release()
 
-	parts := net.Buffers{r.head, r.body}
+	parts := net.Buffers{r.wholeHead(), r.body}
 	_, writeErr := parts.WriteTo(c.Conn) // a refusal may have come all the same
 	response, err := http.ReadResponse(c.reader, &http.Request{Method: r.method})
 	if err != nil {
