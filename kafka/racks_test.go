@@ -104,9 +104,15 @@ func TestRackOfAZone(t *testing.T) {
 		c.Produce(topic, 0, []byte("c"))
 		return errors.Join(err, c.answered("a consumer that was ahead", ahead(), 0, nil, "c"))
 	})
-	for _, b := range c.dial(c.Leader()).metadata(false).Brokers {
-		want(t, "a rack in the metadata", *b.Rack, "west")
-	}
+	testkit.Eventually(t, "all racks in the metadata", func() bool { // a new leader learns them as it connects
+		inWest := 0
+		for _, b := range c.dial(c.Leader()).metadata(false).Brokers {
+			if b.Rack != nil && *b.Rack == "west" {
+				inWest++
+			}
+		}
+		return inWest == len(c.Nodes)
+	})
 }
 
 // A follower that has not applied the deletion yet must not serve the old topic for the new one.
@@ -144,7 +150,9 @@ func (c behindNAT) stall(n *cluster.Node) (release func()) {
 func TestRackWhoseFollowerIsStuck(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	c := runBehindNAT(t, servertest.Options{})
+	c := runBehindNAT(t, servertest.Options{ // an attempt needs seconds without an election
+		Args: []string{"--raft-heartbeat-ms=1000", "--raft-election-ms=1000", "--raft-lease-ms=900"},
+	})
 	c.Produce("t", 0, []byte("x"))
 	c.MustAllHold("t", 0, [][]byte{[]byte("x")})
 	withLeader(c.Cluster, func(leader *cluster.Node) error {
