@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"strings"
 	"testing"
 
 	"ayder/internal/testkit"
@@ -65,4 +66,22 @@ func TestSeveralClusters(t *testing.T) {
 	p.until(`document.getElementById("node").textContent === "single node · ready" &&
 		!document.body.innerText.includes("All clusters")`)
 	p.mustBeClean()
+}
+
+// A node runs without its routes during a restore, while an operator's console may be open.
+func TestConsoleOutlastsARestartWithoutRoutes(t *testing.T) {
+	p := newTab(t)
+	c := servertest.StartRouted(t, 1, "", servertest.Options{Env: tokens}).Clusters["main"]
+	addr := c.Addrs()[0]
+	p.open(addr, "dev", "#/topics")
+	p.sees("cluster main · ")
+	c.Crash(c.Nodes...)
+	s := servertest.New(t, servertest.Options{Env: tokens})
+	s.Addr = addr
+	s.Start()
+	s.Connect(t).MustProduce(t, "restored", 0, []byte("{}"))
+	p.until(`/restored|no --routes-file/.test(document.body.innerText)`)
+	if strings.Contains(p.ask(`document.body.innerText`), "no --routes-file") {
+		t.Error("every call is refused until the page is reloaded")
+	}
 }

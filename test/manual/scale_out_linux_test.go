@@ -49,6 +49,19 @@ func (d *deployment) try() {
 		}
 	}
 	write()
+	d.await(curl+"-X PUT -w '%{http_code}' "+front+"/v1/stream/shop.s", "200")
+	if got, _ := shell(d.t.Context(), d.dir, curl+front+"/v1/stream/shop.s"); strings.Contains(got, " a") {
+		d.t.Error("a stream of cluster a is reached through main, and so fails with it")
+	}
+	d.await(curl+`-X PUT -d '{"remote":"a","push":"other","into":"shop.copy"}' `+front+"/broker/links/other", "200")
+	testkit.Eventually(d.t, "the link of a move", func() bool {
+		got, _ := shell(d.t.Context(), d.dir, "curl -s -u :change-me "+front+"/broker/links/other")
+		refused := strings.Contains(got, "unauthorized") || strings.Contains(got, "token")
+		if refused {
+			d.t.Errorf("no topic can be moved: %s", got)
+		}
+		return refused || strings.Contains(got, `"lag":0,`)
+	})
 	d.await(curl+"-d v 127.0.0.1:8001/broker/topics/metrics.heat/produce", "200 b")
 	d.await(curl+"-H 'Ayder-Cluster: b' "+front+"/ha/membership", "200")
 	d.await("curl -s -u :change-me '"+front+`/broker/topics?clusters=all' | jq -r '.topics[] | .topic+" "+.cluster'`,

@@ -1,0 +1,39 @@
+package proxy
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ayder/internal/budget"
+	"ayder/internal/testkit"
+)
+
+// Claim.Reserve fails while anybody queues. With a queue at both rooms, requests must not circle between them.
+func TestRequestsGetThroughTwoCrowdedRooms(t *testing.T) {
+	const size, clients, each, triesMax = 1 << 20, 400, 3, 10
+	room, transit := budget.NewRoom(32*size), budget.NewRoom(8*size)
+	var tries atomic.Int64
+	var running sync.WaitGroup
+	for range clients {
+		running.Go(func() {
+			r := &Request{Room: room.Claim(nil), Transit: transit.Claim(nil)}
+			r.AwaitRoom = func(size int) error { tries.Add(1); return r.Room.Wait(t.Context(), size) }
+			for range each {
+				testkit.Must(t, r.reserve(t.Context(), size))
+				time.Sleep(time.Millisecond) // the answer arrives
+				r.Transit.Release()
+				time.Sleep(4 * time.Millisecond) // the client reads it
+				r.Room.Release()
+			}
+		})
+	}
+	running.Wait()
+	if used := room.Stats().Used + transit.Stats().Used; used != 0 {
+		t.Errorf("%d bytes are still held", used)
+	}
+	if n := tries.Load() / (clients * each); n > triesMax {
+		t.Errorf("a request goes to the end of the queue %d times on average", n)
+	}
+}
