@@ -89,7 +89,7 @@ func (p param) valid() string {
 		return "a whole number, 1 or more"
 	case pOffset:
 		return "a whole number, earliest or latest"
-	case pDurable, pNull, pTiming, pEnvelope, pReset, pWholeTopics, pTotals, pWatch, pRaw, pDedupe:
+	case pDurable, pNull, pTiming, pEnvelope, pReset, pWholeTopics, pTotals, pCheck, pWatch, pRaw, pDedupe:
 		return "1, true, 0 or false"
 	case pKey:
 		return text(0, wire.KeyBytesMax)
@@ -109,6 +109,8 @@ func (p param) valid() string {
 		return "sync-majority, sync-all or async"
 	case pConsistency:
 		return "leader"
+	case pClusters:
+		return "all"
 	case pEncoding:
 		return "b64"
 	case pState:
