@@ -33,7 +33,7 @@ func (c *Call) Define(kind, name string, decide Redefine) (was, is *engine.Defin
 			is, d.Topic, d.Paused, d.Body = d, to.Topic, to.Paused, to.Body
 			open = l.batches.opener(refusedFrom(len(d.Body))) // a runner can be paused on a full disk
 		}
-		if was == nil && kind != SiteKind { // a full disk is a reason to give a prefix away
+		if was == nil && name != RoutesName { // a full disk is a reason to give a prefix away
 			open = l.batches.openerToGrow
 		}
 		if err := l.mayDefine(&c.Request, d); err != nil {

@@ -10,6 +10,9 @@ import (
 // the site id. The others belong to links and to the routes.
 const SiteKind = "site"
 
+// RoutesName is that of the record of the routes. No other definition can have it.
+const RoutesName = "/routes"
+
 // Site returns a random id of this server's or cluster's history, which is written on first use. A backup and a clone
 // keep it, and a wipe does not. Topic ids cannot tell that: after a wipe they are given out again.
 func (c Copier) Site() (id string, err error) {

@@ -31,8 +31,6 @@ const (
 )
 
 const (
-	recordName = "/routes" // among the definitions of broker.SiteKind, where no link can have this name
-
 	settlePauseMin = 20 * time.Millisecond
 	settlePauseMax = time.Second
 )
@@ -54,7 +52,7 @@ func (r *Router) logged() *record {
 		return known
 	}
 	read := &record{}
-	if d := all.Find(broker.SiteKind, recordName); d == nil {
+	if d := all.Find(broker.SiteKind, broker.RoutesName); d == nil {
 		read.Owners = map[string]string{"": Main}
 	} else if json.Unmarshal(d.Body, read) != nil || read.Cluster != r.options.Self {
 		read = &record{Owners: map[string]string{"": ""}} // under another name, a cluster has to ask for everything
@@ -154,11 +152,12 @@ func (r *Router) log(c *broker.Call, v *View, was *record, held *Table) error {
 	if err != nil {
 		return err
 	}
-	_, _, err = c.Define(broker.SiteKind, recordName, func(old *engine.Definition) (*engine.Definition, error) {
-		if old != was.from.Find(broker.SiteKind, recordName) || r.View().Table != v.Table {
+	replace := func(old *engine.Definition) (*engine.Definition, error) {
+		if old != was.from.Find(broker.SiteKind, broker.RoutesName) || r.View().Table != v.Table {
 			return nil, errors.New("the routes have changed meanwhile")
 		}
 		return &engine.Definition{Body: body}, nil
-	})
+	}
+	_, _, err = c.Define(broker.SiteKind, broker.RoutesName, replace)
 	return err
 }
