@@ -41,25 +41,37 @@ type record struct {
 	Hash    string            `json:"hash"` // of the routes for which it has last taken step 1
 	Owners  map[string]string `json:"owners"`
 
-	table *Table              // of Owners
-	from  *engine.Definitions // which it was read from
+	table   *Table              // of Owners
+	from    *engine.Definitions // which it was read from
+	founder bool                // likewise; see isFounder
 }
 
-// logged returns the record as this node has applied it. Without one, all names are Main's.
+// logged returns the record as this node has applied it. A cluster that has none, or had another name, has to ask for
+// everything.
 func (r *Router) logged() *record {
-	all := r.broker.Engine().Definitions()
-	if known := r.record.Load(); known != nil && known.from == all {
+	all, known := r.broker.Engine().Definitions(), r.record.Load()
+	if known != nil && known.from == all && (known.Hash != "" || known.founder == r.isFounder()) {
 		return known
 	}
-	read := &record{}
-	if d := all.Find(broker.SiteKind, broker.RoutesName); d == nil {
-		read.Owners = map[string]string{"": Main}
-	} else if json.Unmarshal(d.Body, read) != nil || read.Cluster != r.options.Self {
-		read = &record{Owners: map[string]string{"": ""}} // under another name, a cluster has to ask for everything
+	read, d := &record{}, all.Find(broker.SiteKind, broker.RoutesName)
+	if d == nil || json.Unmarshal(d.Body, read) != nil || read.Cluster != r.options.Self {
+		if read = (&record{Owners: map[string]string{"": ""}, founder: r.isFounder()}); d == nil && read.founder {
+			read.Owners[""] = Main
+		}
 	}
 	read.table, read.from = newTable(read.Owners), all
 	r.record.Store(read)
 	return read
+}
+
+// isFounder reports whether Main, without a record, may go on serving all names: it is alone, or has data from before
+// there were routes. An empty one may replace one that was lost, and cannot know what that had given away.
+func (r *Router) isFounder() bool {
+	e := r.broker.Engine()
+	for range e.AllTopics() {
+		return true
+	}
+	return e.KVKeys() > 0 || len(r.View().Clusters) == 1
 }
 
 func (r *Router) stage(v *View) string {

@@ -79,6 +79,7 @@ func TestRoutesRestoreFromBeforeAChangeByTheGuide(t *testing.T) {
 			r.SetRoutes(present)
 			if r.AwaitSettled(); !strings.Contains(present, "shop.") {
 				r.Clusters["a"].Crash(r.Clusters["a"].Nodes...)
+				r.SetRoutes(present+"\n!lost a", "main")
 			}
 
 			s := replaceCluster(t, r, "main")
@@ -125,6 +126,7 @@ func TestRoutesLetANodeStartAfterACut(t *testing.T) {
 			testkit.Must(t, err)
 			testkit.Must(t, os.RemoveAll(dir+"/quarantine"))
 			s := replaceCluster(t, r, "a")
+			r.SetRoutes("shop. a\nrecovered-1 a") // as the guide says
 			s.LoadDir(os.DirFS(dir))
 			s.Start()
 			testkit.Eventually(t, "the key", func() bool { return a.ask("GET /kv/shop.n/k").Status == 200 })

@@ -10,12 +10,9 @@ import (
 // routes goes on with a node that has one of everything, and whose other cluster is down.
 func (d *documentTest) routes() {
 	d.call(documentCall{200, "GET", "/broker/routes", "", ""})
-	s := servertest.New(d.T, servertest.Options{})
-	r := servertest.NewRouted(d.T, 1, "shop. a", servertest.Options{})
-	s.Args = []string{"--routes-file=" + r.RoutesFile("main"), "--remotes-file=" + r.RemotesFile()}
-	s.Addr = r.Clusters["main"].Nodes[0].Addr()
-	s.Start()
-	d.c = testkit.Connect(d.T, s.Addr)
+	r := servertest.StartRouted(d.T, 1, "shop. a", servertest.Options{})
+	testkit.Must(d.T, r.Clusters["a"].Kill())
+	d.c = testkit.Connect(d.T, r.Clusters["main"].Nodes[0].Addr())
 	for _, call := range []documentCall{
 		{200, "GET", "/broker/routes?check=1", "", ""},
 		{503, "GET", "/broker/topics/shop.t", "", ""},
