@@ -107,7 +107,6 @@ func (l List) fetch(r *Request, c *routing.Cluster, hash string, room *budget.Cl
 		MethodText: []byte("GET"), Target: []byte("/broker/" + l.Name + "?" + query.Encode()),
 		Fields: []httpparse.Field{{Name: []byte("Authorization"), Value: r.Authorization}},
 	}, to, nil, false, proxy.Client{Routed: routing.Mark(c.Name, hash)})
-	request.Room = room
 	request.AwaitRoom = func(size int) error {
 		if !room.Reserve(size, nil) { // it must not wait while its other parts hold room
 			return proxy.ErrFull
@@ -116,7 +115,7 @@ func (l List) fetch(r *Request, c *routing.Cluster, hash string, room *budget.Cl
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), spanningTimeout)
 	defer cancel()
-	a, err := c.Do(ctx, request, false, nil)
+	a, err := c.Do(ctx, request, r.Scope, false, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -60,6 +60,7 @@ type Request struct {
 	AwaitRoom   func(size int) error // has Room hold size bytes; nothing large is read before it returns
 	Room        *budget.Claim
 	Transit     *budget.Claim   // if set, it must hold what Room holds while that is still arriving
+	TransitMax  int             // but no more than this, so that one huge answer leaves some to other tokens
 	UploadBytes int             // the room for uploads that it holds until it is answered
 	EventBytes  int             // what a large event of a stream is expected to take at most
 	Leadership  context.Context // if set, its end stops an attempt to connect: a dead machine does not refuse
@@ -69,19 +70,14 @@ type Request struct {
 	head, body  []byte
 }
 
-// reserve gets room for what is about to be read. It never waits for one claim while it holds the other: Room is short
-// if the token's clients are slow, Transit if the sender is, and neither may delay anybody else.
+// reserve gets room for what is about to be read. Transit keeps a slow sender from holding all of it.
 func (r *Request) reserve(ctx context.Context, size int) error {
-	for {
-		if err := r.AwaitRoom(size); err != nil || r.Transit == nil || r.Transit.Reserve(size, nil) {
+	if r.Transit != nil {
+		if err := r.Transit.Wait(ctx, min(size, r.TransitMax)); err != nil {
 			return err
 		}
-		r.Room.Release()
-		if err := r.Transit.Wait(ctx, size); err != nil || r.Room.Reserve(size, nil) {
-			return err
-		}
-		r.Transit.Release()
 	}
+	return r.AwaitRoom(size)
 }
 
 // hopFields describe how a request came to this node, and are not passed on.

@@ -59,7 +59,7 @@ func (r *Router) cluster(name string, connsMax int) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{Name: name, counts: new(counts), options: o, remote: line, connsMax: connsMax}
-	c.answers = budget.NewRoom(2 * o.AnswerBytes) // its one owner gets half
+	c.answers = budget.NewRoom(2 * o.AnswerBytes) // a token gets half of what is free
 	for _, u := range line.URLs {
 		if strings.Trim(u.Path, "/") != "" || u.Scheme != line.URLs[0].Scheme {
 			return nil, fmt.Errorf("remote %q is a cluster, so its URLs must have the same scheme and no path", name)
@@ -100,7 +100,7 @@ func (c *Cluster) Leader(secure bool) (proxy.Target, error) {
 // Do is proxy.Proxy.Do for whichever node serves the request. It waits through an election. With once, the request is
 // not sent again after a node may have received it. Errors are fit for the client.
 func (c *Cluster) Do(
-	ctx context.Context, r *proxy.Request, once bool, stream func(*proxy.Answer),
+	ctx context.Context, r *proxy.Request, token any, once bool, stream func(*proxy.Answer),
 ) (a *proxy.Answer, err error) {
 	c.requests.Add(1)
 	defer func() {
@@ -115,7 +115,7 @@ func (c *Cluster) Do(
 				"too many large bodies are on their way to cluster %s; send them there, or see --upload-bytes", c.Name)
 		}
 	}
-	r.Transit = c.answers.Claim(nil)
+	r.Transit, r.TransitMax = c.answers.Claim(token), c.options.AnswerBytes
 	for err = c.refusal(); err == nil; {
 		a, err = c.round(ctx, r, once, stream)
 		if missed, is := err.(unserved); is {

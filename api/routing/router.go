@@ -27,7 +27,7 @@ type Options struct {
 
 	ConnsMax    int           // to all other clusters together
 	BodyBytes   int64         // that large requests for one cluster may hold while they are under way
-	AnswerBytes int           // likewise for its large answers
+	AnswerBytes int           // likewise for its large answers to one token
 	IdleTimeout time.Duration // after which a node closes a connection
 	Election    time.Duration // how long a request waits for another cluster to have a leader
 	Logger      *slog.Logger
