@@ -71,7 +71,7 @@ export async function ownCluster({ signal, silenceMs }) {
 export async function call(method, path, options = {}) {
   if (path !== routesPath) await ownCluster(options);
   for (;;) {
-    const used = token(), started = performance.now();
+    const used = token(), named = own, started = performance.now();
     const consistency = method === 'GET' && !ownCopy && leaderKnows.test(path) ? 'leader' : null;
     const { response, content } = await send(method, withQuery(path, { consistency, ...options.query }), used, options);
     const ms = performance.now() - started;
@@ -89,6 +89,10 @@ export async function call(method, path, options = {}) {
     const json = /^application\/(x-nd)?json/.test(response.headers.get('content-type'));
     if (!json && response.status > 501) throw unreachable(method, options); // a proxy speaks for it
     const data = json ? (options.exact ? parseExact : JSON.parse)(content) : content;
+    if (data.error === 'unknown_cluster' && named) { // the node has restarted with other settings
+      own = undefined;
+      if (await ownCluster(options) !== named) continue;
+    }
     if (data.error === 'two_clusters') throw await foreign(failure(response, data), options);
     if ((!response.ok || data.ok === false) && !options.any) throw failure(response, data);
     return { status: response.status, data, ms };
