@@ -18,7 +18,7 @@ func TestRequestsGetThroughTwoCrowdedRooms(t *testing.T) {
 	var running sync.WaitGroup
 	for range clients {
 		running.Go(func() {
-			r := &Request{Room: room.Claim(nil), Transit: transit.Claim(nil)}
+			r := &Request{Room: room.Claim(nil), Transit: transit.Claim(nil), TransitMax: 1 << 30}
 			r.AwaitRoom = func(size int) error { tries.Add(1); return r.Room.Wait(t.Context(), size) }
 			for range each {
 				testkit.Must(t, r.reserve(t.Context(), size))

@@ -65,7 +65,7 @@ func (d *deployment) try() {
 	d.await(curl+"-d v 127.0.0.1:8001/broker/topics/metrics.heat/produce", "200 b")
 	d.await(curl+"-H 'Ayder-Cluster: b' "+front+"/ha/membership", "200")
 	d.await("curl -s -u :change-me '"+front+`/broker/topics?clusters=all' | jq -r '.topics[] | .topic+" "+.cluster'`,
-		"metrics.heat b\nother main\nshop.orders a")
+		"metrics.heat b\nother main\nshop.copy a\nshop.orders a")
 	// At first the founders lead, whatever their priorities.
 	for _, leader := range []string{"127.0.0.1:7001", "127.0.0.2:8001", "127.0.0.3:9001"} {
 		d.await("curl -s -u :change-me -H 'Accept: application/json' "+leader+
