@@ -68,10 +68,15 @@ func (r *Router) logged() *record {
 // there were routes. An empty one may replace one that was lost, and cannot know what that had given away.
 func (r *Router) isFounder() bool {
 	e := r.broker.Engine()
+	return len(r.View().Clusters) == 1 || e.KVKeys() > 0 || hasTopic(e)
+}
+
+// hasTopic stands apart because it allocates.
+func hasTopic(e *engine.Engine) bool {
 	for range e.AllTopics() {
 		return true
 	}
-	return e.KVKeys() > 0 || len(r.View().Clusters) == 1
+	return false
 }
 
 func (r *Router) stage(v *View) string {
