@@ -348,6 +348,7 @@ func TestHalfClose(t *testing.T) {
 func TestClientGoneWhileParked(t *testing.T) {
 	for _, loops := range []int{1, 3} {
 		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })
+		f.direct()
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":3}`)
 		f.log.Set(func(m *memLog) { m.Hold = true })
 		for i := range 12 {
@@ -380,6 +381,7 @@ func TestLastCall(t *testing.T) {
 	serial(t)
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.LastCallNs = int64(time.Hour) })
+		f.direct()
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 		c, r := f.dial()
 		piped, pr := f.dial()
