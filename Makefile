@@ -20,13 +20,13 @@ LINT_TOOL := $(GO) tool -modfile=tools/lint.mod
 
 # The race detector is for code that shares memory. The packages that are left out only compute, or mostly wait for
 # other programs.
-NOT_RACED := ^ayder/(bench|docs|tools|api/page|test/(e2e|manual|compat|clients)|internal/(console|fileformat|jsonscan|query/differential|schema))
+NOT_RACED := ^ayder/(bench|docs|tools|api/(page|internal/console)|test/(e2e|manual|compat|clients)|internal/(fileformat|jsonscan)|broker/internal/(query/differential|schema))
 RACED     ?= $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
 
 # What of the tests for arm64 is quick enough for CI; arm64-all is the whole.
 ARM64_ENV      := CGO_ENABLED=0 GOOS=linux GOARCH=arm64 AYDER_TEST_EXEC=qemu-aarch64-static
 ARM64_ALL      ?= ./...
-ARM64_PACKAGES := ./httpparse ./internal/record ./internal/mailbox ./internal/timing ./internal/testkit/proc ./aof ./aof/internal/... ./engine/... ./internal/codec
+ARM64_PACKAGES := ./httpparse ./internal/record ./netpoll/internal/mailbox ./internal/timing ./test/testkit/proc ./aof ./aof/internal/... ./engine/... ./internal/codec
 
 .DEFAULT_GOAL := help
 .PHONY: help build test race lint fuzz bench cluster soak release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean

@@ -12,7 +12,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func (r *rig) mustCheckpoint(index uint64, payload string) {

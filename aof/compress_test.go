@@ -14,7 +14,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func allLasting(_ record.Stream, r aof.Range, _ uint64) uint64 { return r.Next - r.First }

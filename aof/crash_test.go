@@ -12,7 +12,7 @@ import (
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The crash test: several lives of one log on a file system that loses what was not synced. In each life one to three

@@ -8,7 +8,7 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // testdata/v4 is v3 with its old segments compressed, so decompressing it must give v3 again.

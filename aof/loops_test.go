@@ -8,7 +8,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // testLoop stands for a loop of the server: one goroutine to which everything about its writer is posted. The pool's

@@ -9,7 +9,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func lowMemory(o *aof.Options) {

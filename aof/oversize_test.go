@@ -5,7 +5,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestFrameLargerThanASegment(t *testing.T) {

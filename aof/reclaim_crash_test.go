@@ -6,7 +6,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The crash test with space given back in between: messages die, from the front of a stream or one here and one there,

@@ -10,7 +10,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Each case of recovery under its own name. Sizes are such that a segment takes five frames of 5000 bytes.

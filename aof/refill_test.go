@@ -13,7 +13,7 @@ import (
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // replica returns a log of 42 frames, of two streams in turn, with checkpoints at the last two. Segments of 32 KiB hold

@@ -10,7 +10,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // countingFS is the system's file system without syncs, which would make thousands of segments take minutes.

@@ -13,7 +13,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const spliceDir = rigDir + "/incoming"

@@ -9,7 +9,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // summarized is a replica whose segments 1, 6, 11 and 16, 21, 26 are in two summaries.

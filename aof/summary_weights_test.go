@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // usualPass limits its reading, as a server's does unless somebody waits for it.

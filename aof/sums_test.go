@@ -13,7 +13,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // sweep reads the first streams from offset 3 to just beyond the cold segment, and expects every record once.

@@ -15,7 +15,7 @@ import (
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // threaded is a log on a MemFS with its goroutines running, written by a Thread.

@@ -6,7 +6,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"ayder/internal/auth"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/netpoll"
+	"ayder/test/testkit"
 )
 
 // The promise that a produce allocates nothing, kept over the whole way: sockets and log on one

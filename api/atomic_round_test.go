@@ -10,8 +10,8 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 // roundSteps are the loops that a round over three shards visits, until all are released.

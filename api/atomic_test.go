@@ -13,8 +13,8 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/engine"
 	"ayder/internal/auth"
-	"ayder/internal/testkit"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 func opsOf(ops ...string) string { return `{"ops":[` + strings.Join(ops, ",") + `]}` }

@@ -8,7 +8,7 @@ import (
 
 	"ayder/httpparse"
 	"ayder/internal/auth"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestAuthOfEveryRoute(t *testing.T) {

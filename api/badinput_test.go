@@ -12,7 +12,7 @@ import (
 	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/httpparse"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Everything a client can get wrong, over the whole table of routes: what holds for every route is

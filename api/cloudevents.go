@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"strconv"
 
+	"ayder/api/internal/cloudevent"
 	"ayder/api/wire"
-	"ayder/internal/cloudevent"
 	"ayder/internal/jsonscan"
 )
 

@@ -5,11 +5,11 @@ import (
 	"encoding/hex"
 	"slices"
 
+	"ayder/api/internal/cloudevent"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/cloudevent"
 	"ayder/internal/record"
 )
 

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"ayder/api/internal/cloudevent"
 	"ayder/engine"
-	"ayder/internal/cloudevent"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Batches whose events go to several partitions, and so with several loops are several commits.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // HTTP on the wire: what the network does to requests, and what clients do to connections.

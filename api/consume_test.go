@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"ayder/api/wire"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // blocked is how many reads were made that may wait for the disk.

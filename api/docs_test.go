@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ayder/docs"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Every page is served, compressed where the client takes that, and not at all where it has the page.

@@ -12,7 +12,7 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // onChat shows the stream at chat, with the changes in flight, on its loop. It may be nil.

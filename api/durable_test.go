@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ayder/broker/brokertest"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The protocol's own suite runs in tools/streams. These are about what it cannot see.

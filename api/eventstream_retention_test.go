@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ayder/api/wire"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // TestStreamsOfDeletedTopic: those who wait for messages of a topic that is deleted are told so, whichever loop they

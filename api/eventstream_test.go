@@ -15,7 +15,7 @@ import (
 
 	"ayder/api/wire"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // event is one server-sent event, or one line of a stream of lines.

@@ -13,7 +13,7 @@ import (
 	"ayder/api/page"
 	"ayder/api/wire"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // feedLine is one line of a feed as a client decodes it.

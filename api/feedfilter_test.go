@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"ayder/api/wire"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // firstData reads a feed up to its first event.

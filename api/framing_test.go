@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A request that is refused for its target is still a request: its chunks are read to their end, and the next one on

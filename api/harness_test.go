@@ -27,9 +27,9 @@ import (
 	"ayder/httpparse"
 	"ayder/internal/auth"
 	"ayder/internal/metrics"
-	"ayder/internal/testkit"
 	"ayder/internal/uring"
 	"ayder/netpoll"
+	"ayder/test/testkit"
 )
 
 var waitFor = testkit.Eventually

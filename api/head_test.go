@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // TestRefusedChunkAfterAnothersHEAD: whether an answer has a body depends on its own request, not

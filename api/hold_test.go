@@ -14,7 +14,7 @@ import (
 
 	"ayder/api/proxy"
 	"ayder/broker"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Requests that need the leader while there is none.

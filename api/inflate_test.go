@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func compress(t testing.TB, parts ...string) string {

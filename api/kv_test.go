@@ -11,7 +11,7 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // kv makes a call and compares the answer's status and some of its members.

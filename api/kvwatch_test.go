@@ -13,7 +13,7 @@ import (
 	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // kvEvent is one event of a watch.

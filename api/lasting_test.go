@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ayder/engine"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func (f *fixture) meetsLimit(path, body, why string) {

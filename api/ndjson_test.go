@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // values are the messages of a partition as the bytes that were stored.

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestOpenAPISuitsGenerators(t *testing.T) {

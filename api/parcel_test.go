@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // oneOwner has loop 0 own everything.

@@ -12,7 +12,7 @@ import (
 
 	"ayder/aof"
 	"ayder/broker/problem"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // pipeline creates one and wants it to be new.

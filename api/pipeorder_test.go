@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"ayder/api/wire"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const countOfT = `{"source":{"topic":"t"},"aggregate":{"measures":[{"op":"count"}]}}`

@@ -6,9 +6,9 @@ import (
 
 	"ayder/internal/clock"
 	"ayder/internal/remote"
-	"ayder/internal/testkit"
 	"ayder/link"
 	"ayder/push"
+	"ayder/test/testkit"
 )
 
 const someEndpoint = `{"remote":"t","paused":true}`

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ayder/internal/budget"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The leader has committed the leases and answered. It is not silent, so a new leader is no reason to give up on it.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ayder/internal/invariant"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // With the tag invariants, a loop panics at a turn that takes too many steps. Each test here has more work than that.

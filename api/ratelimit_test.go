@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/auth"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestRateLimits(t *testing.T) {

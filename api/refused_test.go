@@ -9,7 +9,7 @@ import (
 
 	"ayder/engine"
 	"ayder/httpparse"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Who is told no, and what is done all the same: nothing. Over the whole table of routes, so that a new one is tested

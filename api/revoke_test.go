@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ayder/api/wire"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // openEnded are calls that wait for what comes, by the routes that have such.

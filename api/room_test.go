@@ -11,7 +11,7 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/internal/budget"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const (

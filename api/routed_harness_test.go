@@ -12,7 +12,7 @@ import (
 	"ayder/api/routing"
 	"ayder/broker"
 	"ayder/internal/remote"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // With AYDER_TEST_ROUTED=1 this package's tests ask the wrong cluster. Each single server is then the cluster "main",

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // enveloped are lines of produce-ndjson?envelope=1: n messages with this key, this far apart.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 type searchAnswer struct {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ayder/internal/metrics"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // What Prometheus is shown.

@@ -13,8 +13,8 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 // Terms of leadership: what is answered when one ends with writes under way, and what the next one builds on.

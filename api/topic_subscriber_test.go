@@ -9,7 +9,7 @@ import (
 
 	"ayder/api/page"
 	"ayder/api/wire"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // values reads messages, which must have these values, and returns the last id.

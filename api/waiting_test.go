@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // What a client is told when it does not want to wait, or waited in vain, and what the figures in

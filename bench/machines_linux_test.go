@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // TestMachines runs the script on loopback, with a shell in place of ssh and a limit that any machine keeps.

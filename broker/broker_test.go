@@ -10,7 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // All that a front end needs works without HTTP.

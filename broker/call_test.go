@@ -8,7 +8,7 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // releaseThen lets the held commits go, and runs do right behind them, before anything that comes of them.

@@ -8,8 +8,8 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/broker/eval"
 	"ayder/engine"
-	"ayder/internal/testkit"
 	"ayder/netpoll"
+	"ayder/test/testkit"
 )
 
 // A member whose client has given up would hold its partitions for a whole session.

@@ -9,7 +9,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/clock"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/netpoll"
+	"ayder/test/testkit"
 )
 
 // load is a model of clients and a replicated log in virtual time. The loop's own functions decide when a batch goes.

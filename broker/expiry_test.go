@@ -9,8 +9,8 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 func (f *fixture) commitAt(p *engine.Partition, offset uint64, groups ...string) {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestGatheringEnds(t *testing.T) {

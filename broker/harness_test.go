@@ -11,10 +11,10 @@ import (
 	"ayder/engine"
 	"ayder/internal/metrics"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/internal/uring"
 	"ayder/netpoll"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 // fixture is a broker on real loops, with a log in memory and no protocol.

@@ -10,7 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // newCrowdedTopic has full memory, and a topic whose partition 0 takes no more groups.

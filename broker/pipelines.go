@@ -9,10 +9,10 @@ import (
 
 	"ayder/aof"
 	"ayder/broker/eval"
+	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
-	"ayder/internal/query"
 	"ayder/internal/record"
 	"ayder/raftlog"
 )

@@ -11,7 +11,7 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/broker/eval"
 	"ayder/engine"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // createPipeline creates one that writes into a topic of its own name.

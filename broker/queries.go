@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"ayder/broker/eval"
+	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/query"
 	"ayder/netpoll"
 )
 

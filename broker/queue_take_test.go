@@ -8,7 +8,7 @@ import (
 
 	"ayder/broker/brokertest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestManyGroupsOfLargeJobsShareATurnAndMemory(t *testing.T) {

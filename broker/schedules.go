@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"ayder/broker/internal/cron"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/cron"
 	"ayder/internal/record"
 )
 

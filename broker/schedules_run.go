@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"time"
 
+	"ayder/broker/internal/cron"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/cron"
 	"ayder/internal/record"
 )
 

@@ -9,7 +9,7 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A stall of the whole loop is nobody's silence.

@@ -6,9 +6,9 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/metrics"
-	"ayder/internal/testkit"
 	"ayder/netpoll"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 func TestNothingWaitsForALoopWithoutAShard(t *testing.T) {

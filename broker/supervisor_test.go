@@ -9,7 +9,7 @@ import (
 
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func supervising(t *testing.T, run RunFunc) *fixture {

@@ -10,8 +10,8 @@ import (
 
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/testkit"
 	"ayder/netpoll"
+	"ayder/test/testkit"
 )
 
 // Timers are set, moved and stopped at random. The earliest is always first, each knows its slot, and they fire in

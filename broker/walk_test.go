@@ -6,7 +6,7 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // spreadGroup has group g commit in more partitions than any turn takes, and returns how many.

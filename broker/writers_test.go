@@ -8,7 +8,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func (f *fixture) move(p *engine.Partition, moves ...Move) <-chan error {

@@ -45,8 +45,8 @@ func TestPagesStayShort(t *testing.T) {
 	}
 }
 
-var sourcePath = regexp.MustCompile("`((?:aof|api|bench|broker|cmd|deploy|docs|engine|httpparse|internal|kafka|" +
-	"netpoll|raftlog|server|test|tools)/[\\w./*-]+)`")
+var sourcePath = regexp.MustCompile("`((?:aof|api|backup|bench|broker|cmd|deploy|docs|engine|httpparse|internal|" +
+	"kafka|netpoll|raftlog|server|test|tools)/[\\w./*-]+)`")
 
 // The maps of the code are useless once a file they name has moved.
 func TestNamedFilesExist(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // frameOf seals sections into a frame of their own.

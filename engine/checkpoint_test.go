@@ -11,7 +11,7 @@ import (
 
 	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // sampleWorld has something of everything.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The random walk of model_test.go on the leader of a cluster: now and then leadership moves. Then the log is cut

@@ -11,7 +11,7 @@ import (
 
 	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func fullKey(namespace, key string) []byte {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // opener gives out the open batch of the catalogue's shard.

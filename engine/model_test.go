@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A random walk over everything the engine can do, beside a model made of plain maps and lists.

@@ -10,7 +10,7 @@ import (
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // pipe creates a pipeline that reads all of topic from and writes to partition 0 of topic into.

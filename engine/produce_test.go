@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestOffsetsAreGivenBeforeTheCommit(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // bury moves the group's next message to a dead-letter topic, behind so many messages of others.

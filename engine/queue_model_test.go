@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A queue group against a reference that keeps a line for every message and looks at all of them each time. The engine

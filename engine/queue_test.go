@@ -13,7 +13,7 @@ import (
 	"unsafe"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // queueOf is a group with the default settings, of a new topic that has so many messages.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // rocketTopic creates a rocket topic and waits for it.

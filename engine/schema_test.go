@@ -11,7 +11,7 @@ import (
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // register has a schema registered, without waiting for it.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func (w *world) streamShard() (*Shard, *record.Batch) {

@@ -11,7 +11,7 @@ import (
 	"unsafe"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestNames(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/kafka"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 const (

@@ -10,11 +10,11 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
 	"ayder/kafka"
 	"ayder/kafka/recordbatch"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
 )
 
 func framed(request []byte) []byte {

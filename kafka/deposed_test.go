@@ -20,10 +20,10 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/engine"
 	"ayder/internal/metrics"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
 	"ayder/netpoll"
 	"ayder/raftlog"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
 )
 
 // unaware is the cluster of a leader that never learns that it was replaced.

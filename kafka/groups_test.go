@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/engine"
-	"ayder/internal/testkit"
 	"ayder/kafka"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 const inconsistentGroupProtocol, unknownMemberID = 23, 25

@@ -13,12 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
-	"ayder/internal/testkit/proc"
 	"ayder/kafka"
 	"ayder/kafka/recordbatch"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
+	"ayder/test/testkit/proc"
 )
 
 // These tests speak the protocol to whole nodes, request by request. Real clients are in tools/kafka.

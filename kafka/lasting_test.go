@@ -11,7 +11,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // lastingScene is a scene whose log commits at once. Every member takes a command of its own.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
 	"ayder/kafka"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
 )
 
 func TestTokens(t *testing.T) {

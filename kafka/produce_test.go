@@ -11,11 +11,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/backup"
+	"ayder/backup"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/kafka"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func TestBothFrontEndsShowTheSameRecords(t *testing.T) {

@@ -9,11 +9,11 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
 	"ayder/kafka"
 	"ayder/kafka/recordbatch"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
 )
 
 // gzipped is a batch with a value of that size, less so many bytes at the end of the compressed data.

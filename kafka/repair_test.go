@@ -10,11 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // repair checks or repairs the data of a node that has ended, which must be sound afterwards.

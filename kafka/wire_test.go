@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit/kafkawire"
+	"ayder/test/testkit/kafkawire"
 )
 
 // The parts of a request that are not left to kmsg: its header, the counts of a Produce, the topics of a member.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // One suite for both backends: every test below runs on uring and on evio over real sockets.

@@ -7,7 +7,7 @@ import (
 	"net"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Draining: nobody who has connected is turned away, nobody else is let in, and the loops run on until Shutdown.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestEvioNeedsNoTemporaryDirectory(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
 	"ayder/internal/uring"
+	"ayder/test/testkit"
 )
 
 func TestMain(m *testing.M) {

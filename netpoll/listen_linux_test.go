@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/internal/testkit"
 	"ayder/internal/uring"
+	"ayder/test/testkit"
 )
 
 // Descriptors run out among the loops, after the probe has worked. A server that then counts no listener does not wait

@@ -4,8 +4,8 @@ import (
 	"math"
 	"sync/atomic"
 
-	"ayder/internal/mailbox"
 	"ayder/internal/uring"
+	"ayder/netpoll/internal/mailbox"
 )
 
 // Loop is one thread and its connections. Its methods may be called only on that thread unless documented otherwise.

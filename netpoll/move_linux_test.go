@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // wanderer echoes each line with its number, and moves to the next loop after each if it can.

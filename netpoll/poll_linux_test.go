@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A loop that polls must still notice everything that would have woken it: input, posts, timers and the shutdown.

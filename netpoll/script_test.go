@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // script is the handler of the conformance suite. A request is a line, some with a body; each makes the loop do one

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // closingConn is a connection on a loop without sockets that was closed with so many bytes to send.

@@ -20,7 +20,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // TLS on a loop without sockets, so that a test decides which bytes arrive together.

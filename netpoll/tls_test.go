@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
 )
 
 func serverTLS(t testing.TB) *tls.Config {

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/internal/testkit"
 	"ayder/internal/uring"
+	"ayder/test/testkit"
 )
 
 // What only the io_uring backend can do or promise.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ayder/engine"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestRateHoldsAndIsReached(t *testing.T) {

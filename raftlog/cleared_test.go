@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Its old log may have values whose tombstones have gone since its removal.

@@ -20,9 +20,9 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/simnet"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
+	"ayder/test/testkit/simnet"
 )
 
 // member is a node in this process, on a simulated network, with one goroutine as its loop.

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
 )
 
 // fullFS has no space for new segments once it is full.

@@ -8,7 +8,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // withAWriteUnderWay runs a test in virtual time, on a node whose log has placed its first entry and not written it.

@@ -14,7 +14,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // writeMuch writes so much that several segments are full.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // stillCluster is three followers with long timeouts. f knows no leader in term; a and b send it what a test says.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
 )
 
 // An emptied directory does not count again under its old id until the node was removed and added.

@@ -11,7 +11,7 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A fetch continues where it broke off, but not on bytes that a power cut may have lost.

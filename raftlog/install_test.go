@@ -12,8 +12,8 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
 )
 
 // everyFourth is what is alive of every stream, from an offset on; before it everything is.

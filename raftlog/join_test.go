@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // shards are several proposers on the leader's one loop.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
 )
 
 const ms = time.Millisecond

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // valve holds large writes back while it is closed.

@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
 )
 
 // Nodes that move, come back empty, or are there twice.

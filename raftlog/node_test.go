@@ -10,7 +10,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestThreeNodes(t *testing.T) {

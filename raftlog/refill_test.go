@@ -13,8 +13,8 @@ import (
 	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
 )
 
 // stopWithCheckpoints stops a member whose next start replays nothing, and has no segment in memory but the last.

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Members that are removed, come back, or are stopped.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Schedules that are written out, for what random ones found once and might take long to find again.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The controls: without any one of the four gates that make a parallel sync safe (node.go), the same judge must find

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Liveness: whatever has happened, a majority that is connected and has working disks accepts writes within simLive,

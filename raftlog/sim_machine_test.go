@@ -11,7 +11,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit/simnet"
+	"ayder/test/testkit/simnet"
 )
 
 // A simMachine is one computer of a simulation: a disk that stays, and a process that comes and goes. What runs in the

@@ -13,8 +13,8 @@ import (
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit/bitrot"
-	"ayder/internal/testkit/simnet"
+	"ayder/test/testkit/bitrot"
+	"ayder/test/testkit/simnet"
 )
 
 // Disks that forget: bits flip in a machine's log while it is down, or it gets an empty disk. Old segments rot on any

@@ -13,8 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
 )
 
 // In virtual time a goroutine that can run always does, so nothing can happen between two of its statements. On a

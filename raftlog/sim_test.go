@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/simnet"
+	"ayder/test/testkit"
+	"ayder/test/testkit/simnet"
 )
 
 // A cluster in virtual time. Three or five nodes run in one process and one synctest bubble: the real aof.Log, the real

@@ -8,8 +8,8 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/raftlog/internal/transport"
+	"ayder/test/testkit"
 )
 
 // quiet stops raft on a and b, which then send only what the test says.

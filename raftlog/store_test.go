@@ -10,7 +10,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A large entry is a part of its message, so whatever refers to it keeps all of that, beyond the cache's limit.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // On disks that take longer for a vote than the settings allow for an election, a leader that is gone is replaced all

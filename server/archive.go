@@ -11,8 +11,8 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
-	"ayder/internal/archive"
-	"ayder/internal/backup"
+	"ayder/backup"
+	"ayder/backup/archive"
 	"ayder/internal/metrics"
 )
 

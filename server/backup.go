@@ -2,8 +2,8 @@ package server
 
 import (
 	"ayder/aof"
+	"ayder/backup"
 	"ayder/engine"
-	"ayder/internal/backup"
 	"ayder/internal/record"
 )
 

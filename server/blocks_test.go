@@ -4,7 +4,7 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestBlocks(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ayder/broker"
-	"ayder/internal/config"
 	"ayder/raftlog"
+	"ayder/server/config"
 )
 
 // A cluster node has the same engine and log, with Raft between the loops and the log. It starts the log, then raft,

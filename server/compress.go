@@ -6,9 +6,9 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
-	"ayder/internal/config"
 	"ayder/internal/record"
 	"ayder/raftlog"
+	"ayder/server/config"
 )
 
 const (

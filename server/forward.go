@@ -9,7 +9,7 @@ import (
 	"ayder/api/proxy"
 	"ayder/api/routing"
 	"ayder/broker"
-	"ayder/internal/config"
+	"ayder/server/config"
 )
 
 const (

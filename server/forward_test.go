@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/certs/authority"
-	"ayder/internal/testkit"
+	"ayder/internal/authority"
 	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 func TestWhichLeaderIsTrusted(t *testing.T) {

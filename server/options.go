@@ -15,13 +15,13 @@ import (
 	"ayder/httpparse"
 	"ayder/internal/auth"
 	"ayder/internal/clock"
-	"ayder/internal/config"
 	"ayder/internal/metrics"
 	"ayder/kafka"
 	"ayder/link"
 	"ayder/netpoll"
 	"ayder/push"
 	"ayder/raftlog"
+	"ayder/server/config"
 )
 
 // Options are a node's settings, and all that it takes from the process around it.

@@ -4,10 +4,10 @@ import (
 	"syscall"
 
 	"ayder/api"
-	"ayder/internal/config"
 	"ayder/internal/remote"
 	"ayder/link"
 	"ayder/push"
+	"ayder/server/config"
 )
 
 // pushRequests is how many requests push may have open. About as many connections may be idle beside them.

@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"ayder/aof"
-	"ayder/internal/config"
 	"ayder/internal/units"
+	"ayder/server/config"
 )
 
 // busyPollNs turns polling off in a cluster, where it gains nothing, and where the process has no core to spare. Under

@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 
 	"ayder/aof"
-	"ayder/internal/config"
+	"ayder/server/config"
 )
 
 func TestCPUQuota(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A start reads the same few segments' worth of a log of any size, and not always the same ones. The rest of the day

@@ -12,11 +12,11 @@ import (
 	"ayder/api/routing"
 	"ayder/internal/auth"
 	"ayder/internal/clock"
-	"ayder/internal/config"
 	"ayder/internal/remote"
 	"ayder/link"
 	"ayder/push"
 	"ayder/raftlog"
+	"ayder/server/config"
 )
 
 // secrets are the tokens, the certificates, the remotes, the routes and the signing key. Each is

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ayder/internal/auth"
-	"ayder/internal/config"
-	"ayder/internal/testkit"
+	"ayder/server/config"
+	"ayder/test/testkit"
 )
 
 func TestChangedFilesAreReloaded(t *testing.T) {

@@ -18,11 +18,11 @@ import (
 	"ayder/api"
 	"ayder/broker"
 	"ayder/internal/auth"
-	"ayder/internal/config"
 	"ayder/internal/metrics"
 	"ayder/internal/uring"
 	"ayder/kafka"
 	"ayder/netpoll"
+	"ayder/server/config"
 )
 
 // Server is one node. Its methods may be called from any goroutine.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestNobodyWaitsForLoopsThatNeverBegan(t *testing.T) {

@@ -10,14 +10,14 @@ import (
 
 	"ayder/aof"
 	"ayder/api"
+	"ayder/backup"
+	"ayder/backup/archive"
 	"ayder/broker"
 	"ayder/engine"
-	"ayder/internal/archive"
-	"ayder/internal/backup"
-	"ayder/internal/config"
 	"ayder/internal/record"
 	"ayder/netpoll"
 	"ayder/raftlog"
+	"ayder/server/config"
 )
 
 // store is the engine and its log, with the checkpoints that connect them. They are opened together, because the log's

@@ -9,9 +9,9 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/engine"
-	"ayder/internal/config"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/server/config"
+	"ayder/test/testkit"
 )
 
 // storeOptions are for a store in an empty directory.

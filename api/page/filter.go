@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"ayder/internal/cloudevent"
+	"ayder/api/internal/cloudevent"
 	"ayder/internal/record"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 
+	"ayder/api/internal/cloudevent"
 	"ayder/broker"
 	"ayder/broker/eval"
-	"ayder/internal/cloudevent"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )

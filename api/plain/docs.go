@@ -5,9 +5,9 @@ import (
 	"strings"
 	"sync"
 
+	"ayder/api/internal/console"
 	"ayder/api/wire"
 	"ayder/docs"
-	"ayder/internal/console"
 )
 
 // pagePolicy lets a page show its own style and nothing else.

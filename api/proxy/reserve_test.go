@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ayder/internal/budget"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Claim.Reserve fails while anybody queues. With a queue at both rooms, requests must not circle between them.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // node is one server of a cluster; pid is 0 where nobody wants to know what it used.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestOutstandingQueue(t *testing.T) {

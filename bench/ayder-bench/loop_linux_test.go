@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // broker is a stand-in for the server: enough of its calls for every workload,

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // setUp creates the topic or stream.

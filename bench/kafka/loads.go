@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit/kafkawire"
+	"ayder/test/testkit/kafkawire"
 )
 
 var ctx = context.Background()

@@ -22,9 +22,9 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 const recordBytes = 100

@@ -13,7 +13,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/procfs"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const batchLines, batchWriters = 100, 16

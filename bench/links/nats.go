@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"ayder/bench/peers"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // nats is the address of a centre, to which the edge connects as a leaf node with a JetStream domain of its own.

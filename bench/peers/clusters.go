@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // place gives count nodes addresses, and directories below dir that are named after them.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"ayder/internal/testkit/cluster"
+	"ayder/test/testkit/cluster"
 )
 
 // kafkaProperties says who the node is and where the others are. The rest lets groups and transactions start on a

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 // Waiting times.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 type config struct {

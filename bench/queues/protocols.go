@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The three protocols by hand and in the same manner, so that no server pays for a dearer client.

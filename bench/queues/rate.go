@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ayder/bench/peers"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // contender is a way to do jobs. Each round has a new group, which finds the same messages.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const (

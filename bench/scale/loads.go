@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
 )
 
 const (

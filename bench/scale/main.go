@@ -29,7 +29,7 @@ import (
 	"time"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 func main() {

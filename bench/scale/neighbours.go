@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // neighbourhood measures what other clients cost a producer. Each load gets a new server.

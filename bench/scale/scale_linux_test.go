@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }

@@ -11,8 +11,8 @@ import (
 
 	"ayder/bench/procfs"
 	"ayder/bench/result"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 const (

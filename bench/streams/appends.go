@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strconv"
 
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 // The reference server keeps 100 files open, and answers some concurrent appends to more streams with 404.

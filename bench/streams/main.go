@@ -21,8 +21,8 @@ import (
 	"time"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 type settings struct {

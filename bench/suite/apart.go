@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"ayder/bench/peers"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/netns"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/netns"
+	"ayder/test/testkit/proc"
 )
 
 // apart is a cluster whose nodes each have a network namespace, so that their lines can be cut and counted.

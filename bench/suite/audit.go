@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit/audit"
 )
 
 // verdict counts what was found in the log; several add up.

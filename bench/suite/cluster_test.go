@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // trio is a cluster of three in this process: one log in memory, which every node serves and the leader alone writes.

@@ -13,8 +13,8 @@ import (
 
 	"ayder/bench/procfs"
 	"ayder/bench/result"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
 )
 
 // fetchAll reads a topic of 1 KiB messages from the start of each partition to its end, in Kafka's protocol with the

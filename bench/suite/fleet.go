@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"ayder/bench/peers"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // fleetNames are the names of a fleet's clusters, and with a dot their prefixes.

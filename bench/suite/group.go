@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"ayder/bench/peers"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // Names of the clusters, as they stand in tables.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The machine's limits in MB/s. A part measures those that it needs in its own rounds, as facts.

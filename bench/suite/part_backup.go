@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	continuous "ayder/internal/archive"
-	"ayder/internal/archive/archivetest"
-	"ayder/internal/objstore"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	continuous "ayder/backup/archive"
+	"ayder/backup/archive/archivetest"
+	"ayder/backup/objstore"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 const backupAbout = "Fresh servers take turns, one without a backup and one that uploads every second to MinIO, " +

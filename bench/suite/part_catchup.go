@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"ayder/bench/procfs"
-	"ayder/internal/testkit/cluster"
+	"ayder/test/testkit/cluster"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ayder/bench/procfs"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const compactionAbout = "Ten million messages of 1 KiB go to a compacted topic with its defaults, as fast as it " +

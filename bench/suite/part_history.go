@@ -11,7 +11,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/procfs"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const historyAbout = "The events are an hour of GitHub's public timeline, from " +

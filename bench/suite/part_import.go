@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ayder/bench/procfs"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 const importAbout = "`ayder produce` imports a CSV file of 1 GiB with seven columns, the same rows as NDJSON, and " +

@@ -13,7 +13,7 @@ import (
 	"ayder/bench/peers"
 	"ayder/bench/procfs"
 	"ayder/bench/result"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // These parts measure large messages, readers, TLS and many loops. The builds take turns as in the other comparisons,

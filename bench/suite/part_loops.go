@@ -12,8 +12,8 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/throttle"
+	"ayder/test/testkit"
+	"ayder/test/testkit/throttle"
 )
 
 const loopsAbout = "Synced produce of 64 bytes on one node. With eight partitions every connection goes round all of " +

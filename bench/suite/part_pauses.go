@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/netns"
+	"ayder/test/testkit"
+	"ayder/test/testkit/netns"
 )
 
 // TestRealCluster runs the parts that need the product itself, in their shortest form. What they measure is not

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"ayder/internal/testkit/cluster"
+	"ayder/test/testkit/cluster"
 )
 
 const (

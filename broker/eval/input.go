@@ -3,9 +3,9 @@ package eval
 import (
 	"strconv"
 
+	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/query"
 	"ayder/internal/record"
 )
 

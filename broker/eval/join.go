@@ -3,7 +3,7 @@ package eval
 import (
 	"strconv"
 
-	"ayder/internal/query"
+	"ayder/broker/internal/query"
 )
 
 type joinEvaluation struct{ request *query.JoinRequest }

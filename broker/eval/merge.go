@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"ayder/internal/query"
+	"ayder/broker/internal/query"
 )
 
 // noTime is the event time of a message that has none. It sorts first: such a message has nothing to wait for.

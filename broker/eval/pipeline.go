@@ -6,11 +6,11 @@ import (
 	"math"
 	"runtime/debug"
 
+	"ayder/broker/internal/query"
+	"ayder/broker/internal/schema"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/query"
 	"ayder/internal/record"
-	"ayder/internal/schema"
 	"ayder/netpoll"
 )
 

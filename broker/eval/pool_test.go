@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ayder/broker/problem"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // smallPool has one worker, and room for one job to wait.

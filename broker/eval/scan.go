@@ -3,10 +3,10 @@ package eval
 import (
 	"iter"
 
+	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/invariant"
-	"ayder/internal/query"
 	"ayder/internal/record"
 )
 

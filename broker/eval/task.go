@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"ayder/broker/internal/query"
+	"ayder/broker/internal/schema"
 	"ayder/broker/problem"
-	"ayder/internal/query"
-	"ayder/internal/schema"
 	"ayder/netpoll"
 )
 

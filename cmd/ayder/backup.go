@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
-	"ayder/internal/archive"
-	"ayder/internal/backup"
-	"ayder/internal/config"
+	"ayder/backup"
+	"ayder/backup/archive"
+	"ayder/server/config"
 )
 
 // restoreTool restores a data directory from a backup, or lists what can be restored.

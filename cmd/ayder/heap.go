@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/internal/config"
+	"ayder/server/config"
 )
 
 // Garbage is bounded in bytes, not as a percentage of the live heap. A broker's heap is usually small, and at 400

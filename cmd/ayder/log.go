@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/internal/config"
+	"ayder/server/config"
 )
 
 // The server's log lines go through a queue, because a write to stderr blocks while nobody reads it, and neither a loop

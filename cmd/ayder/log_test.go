@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/config"
-	"ayder/internal/testkit"
+	"ayder/server/config"
+	"ayder/test/testkit"
 )
 
 func TestDroppedLogLinesAreCounted(t *testing.T) {

@@ -17,11 +17,11 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/internal/cli"
-	"ayder/internal/config"
+	"ayder/cmd/ayder/cli"
 	"ayder/internal/manual"
 	"ayder/internal/uring"
 	"ayder/raftlog"
+	"ayder/server/config"
 )
 
 // version is that of CHANGELOG.md's first section, with "-dev" until that is released. The Makefile reads it here. A

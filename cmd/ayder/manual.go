@@ -6,10 +6,10 @@ import (
 	"io"
 	"strings"
 
-	"ayder/internal/cli"
-	"ayder/internal/config"
+	"ayder/cmd/ayder/cli"
 	"ayder/internal/manual"
 	"ayder/internal/units"
+	"ayder/server/config"
 )
 
 // overview is what ayder --help prints.

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli"
-	"ayder/internal/config"
+	"ayder/cmd/ayder/cli"
 	"ayder/internal/manual"
-	"ayder/internal/testkit"
+	"ayder/server/config"
+	"ayder/test/testkit"
 )
 
 func TestTheOverviewListsEveryCommand(t *testing.T) {

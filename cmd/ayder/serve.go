@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"ayder/internal/config"
 	"ayder/server"
+	"ayder/server/config"
 )
 
 // process is the serve command: what a node needs of the process that it runs in.

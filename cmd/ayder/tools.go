@@ -10,9 +10,9 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
-	"ayder/internal/backup"
-	"ayder/internal/certs"
-	"ayder/internal/cli"
+	"ayder/backup"
+	"ayder/cmd/ayder/certs"
+	"ayder/cmd/ayder/cli"
 	"ayder/internal/manual"
 )
 

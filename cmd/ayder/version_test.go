@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 func TestDocumentsNameTheVersions(t *testing.T) {

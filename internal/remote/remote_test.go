@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func write(t *testing.T, text string) string {

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func armRecv(r *Ring, fd int, b *BufRing, c *results) {

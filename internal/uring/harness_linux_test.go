@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The suite runs over whichever implementation is built in:

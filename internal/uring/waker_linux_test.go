@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // 10,000 wake-ups from many goroutines: after the last one, the function has seen everything done before it.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
-	"ayder/internal/testkit/simnet"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
+	"ayder/test/testkit/simnet"
 )
 
 // quickRaft makes Raft's timeouts a third of the usual ones, unless a test sets its own.

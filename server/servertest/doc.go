@@ -20,7 +20,7 @@
 //	}
 //	written := s.Disk().Traffic().WrittenBytes
 //
-// A Cluster gets most of its methods from the Fixture of ayder/internal/testkit/cluster. A leader is cut off like this:
+// A Cluster gets most of its methods from the Fixture of ayder/test/testkit/cluster. A leader is cut off like this:
 //
 //	c := servertest.StartCluster(t, 3, servertest.Options{})
 //	old := c.Leader()

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"ayder/aof/aoftest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/simnet"
+	"ayder/test/testkit"
+	"ayder/test/testkit/simnet"
 )
 
 // Stop does what SIGTERM does, and waits for the end.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Routed is several clusters that divide names among them. Each has its own copy of the routes file.

@@ -15,11 +15,11 @@ import (
 
 	"ayder/aof/aoftest"
 	"ayder/broker"
-	"ayder/internal/config"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/simnet"
 	"ayder/internal/uring"
 	"ayder/server"
+	"ayder/server/config"
+	"ayder/test/testkit"
+	"ayder/test/testkit/simnet"
 )
 
 // Dir is the data directory on every node's disk.

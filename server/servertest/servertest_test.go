@@ -11,7 +11,7 @@ import (
 	"weak"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // These tests show that the harness has teeth. What the product does in it is tested in test/integration.

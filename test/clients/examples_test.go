@@ -14,8 +14,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func serve(t *testing.T) (s *servertest.Server, env []string) {

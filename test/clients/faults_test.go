@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // Each client's own tests run over TLS, through a faultyProxy. The server responds like the C program, which must make

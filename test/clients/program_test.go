@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const python = "venv/bin/python"

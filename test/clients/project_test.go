@@ -12,9 +12,9 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 var (

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // startRouted gives the scenario's topics to a cluster of their own. The names of its groups stay with the other.

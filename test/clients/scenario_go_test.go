@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"ayder/client"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // goProgram is the scenario's program in Go. It runs in the test's process.

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"ayder/client"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // A scenario runs the same program in each language, side by side. Its arguments are the cluster, a server that

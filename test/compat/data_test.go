@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // soon is when all questions are still asked, and the brief leases and expiries of a set have ended.

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/pipetest"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/pipetest"
+	"ayder/test/testkit/proc"
 )
 
 // Pipelines go back and forth between release 0.1.0 and this program. A window that takes several steps waits until

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
 )
 
 // kafkaArgs are the arguments of all calls.

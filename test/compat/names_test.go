@@ -16,12 +16,12 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/config"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/server/config"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 var record = flag.String("record", "", "write this tree's names into the set of this `version`")

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // fileRoutes respond to a file that does not exist as if there were no such route.

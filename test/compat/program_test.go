@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // The files are compiled outside the module's tree, so like anybody's program they cannot import what is internal.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // question is a request and a release's answer. In a file it is [method, target, body, status, answer, options].

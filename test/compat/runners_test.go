@@ -3,9 +3,9 @@ package compat
 import (
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 func TestSchedulesWaitForTheLastNodesUpgrade(t *testing.T) {

@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
-	"ayder/internal/testkit/tenant"
+	"ayder/cmd/ayder/cli/clitest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
+	"ayder/test/testkit/tenant"
 )
 
 // A cluster is upgraded node by node under load, and in a long run taken back again. In every mixture each node leads

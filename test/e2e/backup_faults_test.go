@@ -18,11 +18,11 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // What goes wrong with backups: clients and servers that are killed, files that change, disks that are damaged or full,

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // A destination that runs full keeps what has come, and the next run goes on with it. It needs root, to have a small

@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/engine"
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // Backups of real servers: under load, more than once, restored to their end, to an index and to a time; every restored

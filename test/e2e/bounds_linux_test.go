@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // Clients that are slow, many, greedy or rude. Each test states how much memory the server may hold

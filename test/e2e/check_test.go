@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // filled is the directory of a stopped server that holds 100 messages, each committed by itself, so

@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
-	"ayder/internal/testkit/tenant"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
+	"ayder/test/testkit/tenant"
 )
 
 // Clusters of processes, which are killed, paused and signalled, and which start their program over.

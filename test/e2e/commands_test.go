@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/cmd/ayder/cli"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 func TestHelp(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // A page may be larger than any buffer on the way: the loop's scratch, a connection's output, a segment's

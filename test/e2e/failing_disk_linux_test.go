@@ -6,9 +6,9 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // Real disks that die or hang. A node with such a disk must not confirm what it cannot keep, must not lead for long,

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // forwarding is for nodes that forward to the leader, as they do by default, and keep that leader.

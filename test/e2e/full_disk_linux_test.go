@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
-	"ayder/internal/testkit/tenant"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
+	"ayder/test/testkit/tenant"
 )
 
 // A disk that runs full is not a failure. Writes are refused with 507 until there is room again, reads continue, and

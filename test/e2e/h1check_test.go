@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // h1check is a collection of recorded HTTP/1.1 requests, from public test suites, each with the outcome it must have.

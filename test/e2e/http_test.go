@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+	"ayder/test/testkit/proc"
 )
 
 // HTTP is tested in api, netpoll and httpparse. This is one pass over the program, with a real disk behind it.

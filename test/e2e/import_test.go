@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/cmd/ayder/cli/clitest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // A compressed file with keys grows before each run. Each is killed under way, and every other time its server first.

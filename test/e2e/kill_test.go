@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // What README promises in its first lines, done the way it says.

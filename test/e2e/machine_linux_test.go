@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
 	"ayder/internal/uring"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // Machines that a server must start on. The test binary plays one and then becomes the server. GOMAXPROCS stands in for

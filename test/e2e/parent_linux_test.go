@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // A process manager or a shell that starts the server may die alone. The server then goes on, its

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // A server on a log from which a cut has taken commands, or the last messages of a partition. What was lost had given

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // Windows and joins over the gaps that a cut leaves. The helpers are in repair_test.go.

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/pipetest"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/pipetest"
+	"ayder/test/testkit/proc"
 )
 
 // Repairs of small logs in which every message has a frame of its own, so that a test can damage exactly one message by

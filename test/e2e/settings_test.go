@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/config"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/server/config"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // The bounds are those that a refusal names, so a new setting is tried by itself.

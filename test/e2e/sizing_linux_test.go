@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // sized is a server in which something is measured.

@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/bank"
-	"ayder/internal/testkit/cluster"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/bank"
+	"ayder/test/testkit/cluster"
 )
 
 var threeShards = servertest.Options{Args: []string{"--loops=4", "--shards=3"}}

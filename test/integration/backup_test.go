@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // Backups are taken while segments are filled, rewritten and dropped. Restoring needs real directories, and is tested

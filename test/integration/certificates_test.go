@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+	"ayder/test/testkit/cluster"
 )
 
 // TLS towards clients and between nodes. A reload takes over what is good, and what is not changes nothing.

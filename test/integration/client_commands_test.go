@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/cmd/ayder/cli/clitest"
+	"ayder/test/testkit"
 )
 
 // refuses checks a command's exit status and a part of its error.

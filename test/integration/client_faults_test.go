@@ -15,12 +15,12 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/cli"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/cmd/ayder/cli"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 // The client when things go wrong: lost responses, interrupts, a lost leader. Every line must come out exactly once.

@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/cli"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/cmd/ayder/cli"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // mustSay runs a command, and checks its exit status and standard error.

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // The client's commands against real servers: what goes in comes out, nothing twice, and exit codes.

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/cmd/ayder/cli"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // typist runs command lines of the client against one server.

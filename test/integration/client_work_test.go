@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/cli"
-	"ayder/internal/testkit"
+	"ayder/cmd/ayder/cli"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/pipetest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/pipetest"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // CloudEvents that are sent again and again, in batches that are cut differently each time, to a server that is killed

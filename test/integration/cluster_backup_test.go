@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
+	"ayder/test/testkit"
 )
 
 // A node keeps its log's id when it takes the leader's files, so its backup continues in the same directory.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/tenant"
 )
 
 // A follower that has missed entries which the leader has reclaimed gets them as files. That costs what it has missed,

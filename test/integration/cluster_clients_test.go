@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // What a client notices of a cluster when it talks to any node: nothing, if possible.

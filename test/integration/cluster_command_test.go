@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"testing"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+	"ayder/test/testkit/cluster"
 )
 
 // The command ayder cluster, on real nodes.

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // A disk that gives back other bytes than it was given, on a node of a cluster. If a start must replay the damaged

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // Nodes that die, leave and come back, and what outlives a leader.

@@ -4,10 +4,10 @@ import (
 	"path"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/tenant"
 )
 
 // Founding a cluster on a single node's log. Most logs that are restored have lost their first segments to retention,

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"ayder/aof/aoftest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // Nodes that come, get a vote, leave, and come back with nothing.

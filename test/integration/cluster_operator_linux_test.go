@@ -5,11 +5,11 @@ import (
 	"slices"
 	"testing"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+	"ayder/test/testkit/cluster"
 )
 
 // The procedures of docs/guide/cluster.md, one after the other on one cluster with TLS, while producers keep writing.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // Damage in old segments. A server finds it by itself, and a cluster node refills it from the others while it runs.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/backup"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/backup"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // testCluster is a servertest.Cluster with what several subjects need of it.

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func TestServerLikeC(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/tenant"
 )
 
 // isCold tells whether the oldest segment is compressed.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func TestManyConnectionsOpenedAndClosed(t *testing.T) {

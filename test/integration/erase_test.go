@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"ayder/aof/aoftest"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/tenant"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/tenant"
 )
 
 // After /admin/erase no file holds anything that was deleted. All that a test deletes has the word "secret" in it, and

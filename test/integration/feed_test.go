@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // A feed read as a FeedAPI client does: discovery, then a page after the other for every partition, with the cursor

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/pipetest"
-	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/pipetest"
+	"ayder/test/testkit/tenant"
 )
 
 // A disk that runs full is not a failure, and every way of deleting leads out of it. A follower that cannot take more

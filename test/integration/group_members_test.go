@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // Members of a group over plain HTTP, each through whichever node answers, while members die and join and the leader is

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // The leader still has the entries that the node has missed. With those, the node would keep a value whose tombstone

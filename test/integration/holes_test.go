@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/engine"
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // withHoles starts a server whose topic t has the floor 1, and of which compaction has left offsets 2, 4, 5 and 7.

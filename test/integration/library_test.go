@@ -17,8 +17,8 @@ import (
 	"time"
 
 	ayder "ayder/client"
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // Package client against real servers.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/tenant"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+	"ayder/test/testkit/tenant"
 )
 
 func (r *linkRig) awaitReason(text string) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"ayder/aof/aoftest"
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 var linkSeed = flag.Uint64("link-seed", 1, "chooses the faults of TestLinksThroughFaults")

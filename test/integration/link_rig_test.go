@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"ayder/aof/aoftest"
-	"ayder/internal/testkit"
 	"ayder/link"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/tenant"
+	"ayder/test/testkit"
+	"ayder/test/testkit/tenant"
 )
 
 // startLink returns a rig whose topics have one partition.

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // Consumers that follow a partition while the server loses power and starts again: what a browser's

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // Large messages for many loops at once need more room than the spares have, so the loops take turns.

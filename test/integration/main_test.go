@@ -4,9 +4,9 @@ import (
 	"os"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 func TestMain(m *testing.M) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func isMemoryFull(r testkit.Response, err error) bool {

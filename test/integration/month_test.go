@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // Costs follow the work: a month of each of these workloads stays within a budget of bytes written, bytes on the disk,

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/pipetest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/pipetest"
 )
 
 // The power fails again and again, while messages come and while the rest is read. Every row is there once, and windows

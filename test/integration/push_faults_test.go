@@ -15,8 +15,8 @@ import (
 
 	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // rudeReceiver fails, hangs, redirects and answers endlessly. Job n has the key n modulo keys.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func TestPushGoesOnFromABackup(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 
 	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/tenant"
 )
 
 // What a queue group's backlog costs, and what its figures say while nobody works on it.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/cmd/ayder/cli/clitest"
+	"ayder/test/testkit"
 )
 
 func TestAQueueIsControlledThroughAFollower(t *testing.T) {

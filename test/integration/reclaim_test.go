@@ -14,10 +14,10 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/tenant"
 )
 
 // Space comes back: what a data directory occupies falls when messages die or keys get other values, on one node and on

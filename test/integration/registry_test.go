@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // registryScript runs lines of the form "METHOD path body => status part of the answer".

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func TestNoPathLeadsOutOfAPrefix(t *testing.T) {

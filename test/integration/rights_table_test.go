@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit/kafkawire"
+	"ayder/test/testkit/kafkawire"
 )
 
 // What every call of both protocols requires, and a request that succeeds. The server's own tables say which entries

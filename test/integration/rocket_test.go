@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // A server with messages in memory loses power, or stops in good order, and no file has any of them.

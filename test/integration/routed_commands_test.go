@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli"
-	"ayder/internal/testkit"
+	"ayder/cmd/ayder/cli"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func TestCommandsThroughTheWrongCluster(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // Every producer asks the wrong cluster. Half of them retry with an idempotency key. The others never send a message

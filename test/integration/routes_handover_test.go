@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/tenant"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/tenant"
 )
 
 // All clusters get the same files. The owner refuses both, and neither mentions it.

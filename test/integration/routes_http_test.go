@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
 )
 
 func TestRoutesOverTLS(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // replaceCluster kills a cluster, and prepares an empty single node in its place.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // These are the steps of the guide, with producers at work and a leader killed on either side.

@@ -4,10 +4,10 @@ import (
 	"os"
 	"testing"
 
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
+	"ayder/backup"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func routesSucceed(t *testing.T, at asker) bool {

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // routedReader reads numbered messages, and keeps its position from one request to the next.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // crowdSlowCluster replaces cluster a with one that finishes no answer, and sends it requests through main.

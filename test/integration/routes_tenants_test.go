@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"ayder/broker"
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // One tenant reads none of its responses, and has used up its part of the room. The rest of the room is free.

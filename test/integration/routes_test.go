@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 const shopAndMetrics = "shop. a\nmetrics. b"

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/cli/clitest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/tenant"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/tenant"
 )
 
 const (

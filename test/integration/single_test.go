@@ -3,8 +3,8 @@ package integration
 import (
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // single is a node outside any cluster, and a connection to it that is renewed at every start.

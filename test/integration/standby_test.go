@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	continuous "ayder/internal/archive"
-	"ayder/internal/backup"
-	"ayder/internal/cli/clitest"
-	"ayder/internal/objstore"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
+	"ayder/backup"
+	continuous "ayder/backup/archive"
+	"ayder/backup/objstore"
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // A second site: a node that never votes, and a continuous backup of a cluster.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/certs/certstest"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/certstest"
+	"ayder/test/testkit/cluster"
 )
 
 // A node that stops lets its clients finish. A request on a connection in use gets its response, and the last response

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // The protocol of Durable Streams and its clients are tested in tools/streams.

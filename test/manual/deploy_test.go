@@ -17,12 +17,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/certs/authority"
-	"ayder/internal/config"
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/authority"
+	"ayder/server/config"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
+	"ayder/test/testkit/proc"
 )
 
 // What is in deploy/ beside the scripts of the cluster: dashboards and alerts name only metrics that a server has;

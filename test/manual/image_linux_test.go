@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // imageBuild is the Dockerfile's command that builds the program, after the defaults of its arguments.

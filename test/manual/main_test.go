@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // root is the repository's directory, from that of this package.

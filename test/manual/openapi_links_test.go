@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // centreRemote starts a server with the topic "all", and returns its line of a remotes file.

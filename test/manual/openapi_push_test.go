@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func pushFlags(t *testing.T) []string {

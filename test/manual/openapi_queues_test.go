@@ -3,7 +3,7 @@ package manual
 import (
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // queues makes the calls of queue groups, whose receipts only the server knows.

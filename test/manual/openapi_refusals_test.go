@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // ignoresParameters matches web pages, and the calls of a protocol that wants unknown parameters ignored.

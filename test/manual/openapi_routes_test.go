@@ -3,8 +3,8 @@ package manual
 import (
 	"strings"
 
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // routes goes on with a node that has one of everything, and whose other cluster is down.

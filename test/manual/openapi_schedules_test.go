@@ -3,7 +3,7 @@ package manual
 import (
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func (d *documentTest) schedules() {

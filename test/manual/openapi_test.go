@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // The OpenAPI document against the running server: every operation is called, as the lists below say. A call whose

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // README is executed word for word, as all pages are (reader_test.go), and every piece of code in its sentences is

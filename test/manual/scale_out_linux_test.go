@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // The nine nodes and the balancer of deploy/scale-out are started by the commands of its page.

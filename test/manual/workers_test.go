@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // The workers of the guide start before their topic exists, get 503 from their first server, and lose their second,

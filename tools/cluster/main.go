@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/internal/certs/authority"
-	"ayder/internal/testkit/cluster"
+	"ayder/internal/authority"
+	"ayder/test/testkit/cluster"
 	"ayder/tools/internal/program"
 )
 

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // The servers of these tests are this test binary itself, which plays one when its arguments are those of one. So the

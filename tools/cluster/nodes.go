@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"ayder/internal/testkit/cluster"
+	"ayder/test/testkit/cluster"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
 )
 
 // auditor compares a server's messages with a ledger. Beyond the rules of package audit, offsets have no gaps, messages

@@ -3,7 +3,7 @@ package main
 import (
 	"path/filepath"
 
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 // A crash ends a server in the middle of its work. When trigger returns, the server's process is gone

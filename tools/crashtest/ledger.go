@@ -1,6 +1,6 @@
 package main
 
-import "ayder/internal/testkit/audit"
+import "ayder/test/testkit/audit"
 
 // request is one produce, of one message or of a batch.
 type request struct {

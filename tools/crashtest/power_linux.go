@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // powerLoss shuts the file system down under the server. The process is still there and must behave: writes are refused

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
 )
 
 func answer(format string, args ...any) *testkit.Response {

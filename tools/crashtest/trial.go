@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
+	"ayder/test/testkit/proc"
 )
 
 const group = "audit"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // live runs a log's workload between two accidents. Requests are sent one at a time, so the ledger is exact at every

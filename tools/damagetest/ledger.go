@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"maps"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // sum is the hash of a value.

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 // accident acts out an operator's response to damage: check, copy what is left, repair from the backup, cut if that was

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // round is the life of one log. A round reads as a script without error handling. Whatever ends it early, a finding or

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit/audit"
 )
 
 // message is one message as a node returns it.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit/audit"
 )
 
 // Each thing that the audit must notice is planted here into a log that is otherwise right.

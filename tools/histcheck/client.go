@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
 )
 
 // caller is one client's access to the cluster, for one goroutine. It keeps a connection per node, follows redirects,

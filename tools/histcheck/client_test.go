@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
 )
 
 // Nodes of paper: what a client makes of every kind of answer.

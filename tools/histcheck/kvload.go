@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // kvWorld is the state shared by the key-value clients. They work on a few keys at a time, and a key is retired after

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit/audit"
 )
 
 func putOp(call, ret int64, id, cas uint64, ttl time.Duration) kvOp {

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/bitrot"
+	"ayder/test/testkit"
+	"ayder/test/testkit/bitrot"
 )
 
 // Liveness: a majority that is connected accepts writes, whoever else is gone. The faults here are those from which

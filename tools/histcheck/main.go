@@ -10,7 +10,7 @@
 // expected_offset (compare and set) and without, read the leader and the followers, and commit a group's offsets,
 // through all nodes, following redirects by themselves. Others put, compare and set, delete and read keys, some of
 // which expire, and watchers follow the keys' changes from node to node. Tellers move amounts between keys with atomic
-// requests (internal/testkit/bank).
+// requests (test/testkit/bank).
 //
 // After every other fault of a process or a disk, a minority is taken away, and the rest must accept writes.
 //

@@ -3,9 +3,9 @@ package main
 import (
 	"fmt"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/netns"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/netns"
 )
 
 // network says where nodes live, how to start a process there and how to reach it. There are two: namespaces, where

@@ -10,8 +10,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
 )
 
 const (

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit/audit"
 )
 
 func TestPositionsAreARegister(t *testing.T) {

@@ -14,11 +14,11 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/cluster"
-	"ayder/internal/testkit/proc"
-	"ayder/internal/testkit/throttle"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
+	"ayder/test/testkit/throttle"
 )
 
 // testbed is the cluster under test, whose nodes are started and ended from several goroutines. A process that exits on

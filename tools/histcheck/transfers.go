@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/bank"
+	"ayder/test/testkit"
+	"ayder/test/testkit/bank"
 )
 
 const (

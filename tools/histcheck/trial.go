@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/bank"
-	"ayder/internal/testkit/throttle"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
+	"ayder/test/testkit/bank"
+	"ayder/test/testkit/throttle"
 )
 
 // trial is one run from an empty directory to the verdict:

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/audit"
+	"ayder/test/testkit"
+	"ayder/test/testkit/audit"
 )
 
 // world is the state shared by the clients. A partition is replaced by a fresh one after its quota of operations, so

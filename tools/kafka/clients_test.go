@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // drivers return the command that starts each, or skip the test.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // lastSource is the node from which a client has last got records.

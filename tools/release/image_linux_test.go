@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // inImage builds the Dockerfile, stores a message in a container, kills the server, and prints the message after a

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // The Debian package on a bare Debian: debootstrap's minimum and systemd, in a tmpfs, started in namespaces of its own

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // TestInstallPage runs the commands of docs/guide/install.md, and uses the program that each way installs.

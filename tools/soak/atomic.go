@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/bank"
+	"ayder/test/testkit"
+	"ayder/test/testkit/bank"
 )
 
 // atomicClient has a bank of its own, whose requests share their rounds with those of the others.

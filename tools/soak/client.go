@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // client is one user of the server, which reconnects after hanging up. It waits for every response, however long that

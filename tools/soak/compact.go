@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"maps"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // compactClient has a compacted topic of its own. A reader from the start must end with what it has in a map.

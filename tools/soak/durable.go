@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // durableClient owns a few Durable Streams of JSON messages, some of which are forks of others.

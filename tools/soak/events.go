@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // eventClient sends CloudEvents to topics that its first event creates. It resends some, alone or with others, and they

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // follower streams its own topic, and produces each message after reading the previous one. It drops a stream after

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // forwarded is the work of getting an answer through the gateway.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // groupClient plays all members of a coordinated group, one after the other, and produces what they read. No partition

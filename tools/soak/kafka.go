@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/kafkawire"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
 )
 
 // kafkaClient is a logClient that also speaks Kafka's protocol. Both protocols work on one model of the topic, so what

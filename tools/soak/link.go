@@ -9,7 +9,7 @@ import (
 	"net/http/httputil"
 	"strconv"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // linkClient has the server push numbered messages into another of its own topics, and pull them from there into a

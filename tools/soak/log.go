@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // logClient produces to its own topic in every supported way, with pipelined requests, and reads it back in every way.

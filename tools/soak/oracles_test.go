@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // wantFault wants an error that contains a text, or none if the text is empty.

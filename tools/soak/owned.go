@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // owned is a topic with a single writer, which knows every message and can predict every offset. Messages acknowledged

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // note is a message. Its content is derived from these fields and includes them, so it can be checked on its own

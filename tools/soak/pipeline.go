@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // pipelineClient runs a pipeline that copies one person's messages from one topic to another. It owns both, so it can

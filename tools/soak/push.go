@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"sync"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // pushClient produces the jobs of an ordered group, all with one key, and receives them from the server.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // queueClient is the only producer and the only worker of a queue group, so it knows the state of every job. A lease

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // restful holds the upper bounds of metrics on an idle server, whose only connection is the scrape. The bounds for heap

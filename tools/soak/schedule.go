@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // scheduleClient keeps changing the value of a schedule that ticks every second. Through that and through restarts,

@@ -16,8 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 )
 
 // trial is one run: clients at work, audit, kill, audit, restart, audit, restore, audit, check. A client stops

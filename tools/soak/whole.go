@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // wholeReader reads all partitions of its own topic at once, mostly through a filter. It takes turns between pages and

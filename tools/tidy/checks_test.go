@@ -66,9 +66,9 @@ func TestImports(t *testing.T) {
 		"bench/run/a.go", importing("ayder/bench/hgrm", "golang.org/x/sys/unix", "ayder/aof"),
 		"tools/tidy/a.go", importing("ayder/internal/record"),
 		"tools/crashtest/a.go", importing("ayder/internal/record"),
-		"cmd/ayder/a.go", importing("ayder/server", "ayder/internal/config", "ayder/bench"),
+		"cmd/ayder/a.go", importing("ayder/server", "ayder/server/config", "ayder/bench"),
 		"elsewhere/a.go", importing("ayder/api"),
-		"internal/elsewhere/a.go", importing("os"),
+		"internal/elsewhere/a.go", importing("os", "ayder/internal/record", "ayder/aof"),
 	)
 	wantFaults(
 		t, checkImports(root),
@@ -82,6 +82,7 @@ func TestImports(t *testing.T) {
 		"tools/tidy/a.go:4: tools/tidy may not import internal/record",
 		"cmd/ayder/a.go:6: cmd/ayder may not import bench",
 		"elsewhere/a.go:4: package elsewhere has no row",
+		"internal/elsewhere/a.go:6: internal/elsewhere may not import aof",
 	)
 }
 

@@ -12,50 +12,53 @@ import (
 // matches. Everybody may import internal/invariant, and client like any library.
 var arrows = map[string][]string{
 	// The only place that reads flags and the environment.
-	"cmd/ayder": {"server", "aof", "aof/repair", "raftlog", "internal/..."},
-	// Puts a node together.
-	"server": {
-		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
-		"kafka", "internal/auth", "internal/backup", "internal/clock", "internal/config", "internal/metrics",
-		"internal/record", "internal/uring", "broker/problem", "internal/budget", "internal/units",
-		"server/internal/compact", "push", "link", "internal/remote", "internal/archive", "api/routing",
+	"cmd/ayder": {
+		"cmd/ayder/...", "server", "server/config", "backup/...", "aof", "aof/repair", "raftlog", "internal/...",
 	},
-	"server/internal/compact": {"aof", "internal/record"},
-	"server/servertest": {
-		"server", "aof", "aof/aoftest", "internal/clock", "internal/config", "internal/uring", "internal/testkit/...",
-		"broker",
-	},
-	"internal/cli": {
-		"internal/manual", "internal/backup", "internal/units", "internal/textfile", "aof",
-		"internal/fileformat", "internal/jsonscan", "internal/archive", "internal/config",
+	"cmd/ayder/cli": {
+		"server/config", "backup", "backup/archive", "aof", "internal/...",
 		"broker", // for the partition of a key, the length of a reason, and the fields of a schedule
 		"link",   // for the fields of a link
 	},
-	"internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
-	"internal/archive": {
-		"aof", "aof/repair", "internal/backup", "internal/objstore", "internal/record", "internal/textfile",
+	"cmd/ayder/cli/clitest": {"cmd/ayder/cli", "test/testkit"},
+	"cmd/ayder/certs":       {"internal/authority"},
+
+	// Puts a node together.
+	"server": {
+		"server/config", "server/internal/...", "api", "api/plain", "api/proxy", "api/routing", "kafka", "push", "link",
+		"backup", "backup/archive", "broker", "broker/problem", "engine", "netpoll", "httpparse", "aof", "aof/repair",
+		"raftlog", "internal/...",
 	},
-	"internal/objstore": {"aof"},
-	"internal/manual":   {},
+	"server/internal/compact": {"aof", "internal/record"},
+	"server/servertest": {
+		"server", "server/config", "broker", "aof", "aof/aoftest", "internal/clock", "internal/uring",
+		"test/testkit/...",
+	},
 	// Reads each limit and default from the package that enforces it.
-	"internal/config": {
-		"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/record",
-		"internal/units", "internal/textfile", "internal/manual", "internal/budget", "internal/objstore",
+	"server/config": {"api", "backup/objstore", "engine", "raftlog", "aof", "netpoll", "httpparse", "internal/..."},
+
+	// Copies, checks and restores the log's files.
+	"backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
+	"backup/archive": {
+		"backup", "backup/objstore", "aof", "aof/repair", "internal/record", "internal/textfile",
 	},
+	"backup/archive/archivetest": {"aof", "test/testkit"},
+	"backup/objstore":            {"aof"},
+
 	// The HTTP face. It writes only through the broker.
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
-		"internal/cloudevent", "internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
+		"internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget", "internal/warn", "internal/units", "internal/fileformat", "internal/textfile",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
-		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
+		"internal/auth", "api/internal/console", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget", "api/proxy", "api/routing", "httpparse",
 	},
 	"api/page": {
 		"internal/headerjson",
-		"broker", "broker/eval", "internal/budget", "internal/cloudevent", "internal/jsonscan", "internal/record",
+		"broker", "broker/eval", "internal/budget", "api/internal/cloudevent", "internal/jsonscan", "internal/record",
 	},
 	"api/ndjson": {
 		"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile",
@@ -72,8 +75,10 @@ var arrows = map[string][]string{
 		"api/proxy", "api/wire", "broker", "broker/problem", "engine", "netpoll", "internal/metrics", "internal/remote",
 		"internal/budget",
 	},
-	"api/proxy": {"api/wire", "broker/problem", "httpparse", "internal/budget"},
-	"api/wire":  {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
+	"api/internal/console":    {},
+	"api/internal/cloudevent": {"internal/jsonscan", "internal/record", "internal/textfile"},
+	"api/proxy":               {"api/wire", "broker/problem", "httpparse", "internal/budget"},
+	"api/wire":                {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {
 		"internal/warn",
@@ -93,21 +98,24 @@ var arrows = map[string][]string{
 	},
 	// What every face asks for; knows no HTTP.
 	"broker": {
-		"internal/cron",
-		"broker/eval", "broker/problem", "engine", "aof", "raftlog", "netpoll", "internal/budget",
-		"internal/auth", "internal/clock", "internal/metrics", "internal/query", "internal/record", "internal/schema",
+		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
+		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson",
-		"internal/jsonscan", "internal/metrics", "internal/query", "internal/record", "internal/schema",
+		"internal/jsonscan", "internal/metrics", "internal/record", "broker/internal/query", "broker/internal/schema",
 	},
-	"broker/problem":    {},
-	"broker/brokertest": {"aof", "netpoll", "internal/record"},
+	"broker/internal/query":  {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
+	"broker/internal/schema": {"broker/internal/query", "internal/jsonscan", "internal/textfile"},
+	"broker/internal/cron":   {"internal/units"},
+	"broker/problem":         {},
+	"broker/brokertest":      {"aof", "netpoll", "internal/record"},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
 	"engine":              {"engine/internal/...", "internal/codec", "internal/record"},
 	"engine/internal/...": {},
 	// Sockets in, bytes out; knows no HTTP.
-	"netpoll": {"internal/budget", "internal/uring", "internal/mailbox", "internal/warn"},
+	"netpoll":                  {"internal/budget", "internal/uring", "netpoll/internal/mailbox", "internal/warn"},
+	"netpoll/internal/mailbox": {},
 	// Knows nobody.
 	"httpparse": {},
 	"client":    {},
@@ -125,46 +133,20 @@ var arrows = map[string][]string{
 	},
 	"raftlog/internal/transport": {"internal/codec", "internal/record", "internal/warn"},
 
-	"internal/budget":     {},
-	"internal/clock":      {},
-	"internal/cron":       {"internal/units"},
-	"internal/record":     {},
-	"internal/warn":       {},
-	"internal/codec":      {},
-	"internal/uring":      {},
-	"internal/mailbox":    {},
-	"internal/timing":     {},
-	"internal/metrics":    {"internal/timing"}, // renders its snapshots
-	"internal/auth":       {"internal/units", "internal/textfile"},
-	"internal/certs/...":  {"internal/certs/..."},
-	"internal/textfile":   {},
-	"internal/remote":     {"internal/textfile"},
-	"internal/units":      {},
-	"internal/console":    {},
-	"internal/jsonscan":   {},
-	"internal/cloudevent": {"internal/jsonscan", "internal/record", "internal/textfile"}, // events as messages
-	"internal/fileformat": {"internal/jsonscan", "internal/textfile"},
-	"internal/headerjson": {"internal/jsonscan", "internal/record"},
-	"internal/strictjson": {"internal/jsonscan", "internal/textfile", "internal/units"},
-	// Records in, rows out.
-	"internal/query":               {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
-	"internal/schema":              {"internal/query", "internal/jsonscan", "internal/textfile"}, // decodes its input
-	"internal/invariant":           {},
-	"internal/testkit/...":         {"internal/testkit/..."}, // for tests and tools
-	"internal/testkit/bitrot":      {"aof", "aof/repair", "internal/record"},
-	"internal/archive/archivetest": {"aof", "internal/testkit"},
-	"internal/cli/clitest":         {"internal/cli", "internal/testkit"},
-	"internal/certs/certstest":     {"internal/certs/authority", "internal/testkit/..."},
-	"aof/aoftest":                  {"aof"}, // for tests: an aof.FS in memory
+	// Small leaves that several layers share. None imports upward.
+	"internal/...": {"internal/..."},
 
-	"test/...":  {},
-	"bench/...": {"internal/testkit/...", "bench/..."},
+	// Tests and tools.
+	"aof/aoftest":            {"aof"},
+	"test/...":               {},
+	"test/testkit/...":       {"test/testkit/..."},
+	"test/testkit/bitrot":    {"aof", "aof/repair", "internal/record"},
+	"test/testkit/certstest": {"internal/authority", "test/testkit/..."},
+	"bench/...":              {"test/testkit/...", "bench/..."},
 	"bench/suite": { // simulates days of a continuous backup
-		"internal/testkit/...", "bench/...", "internal/archive/...", "internal/objstore",
+		"test/testkit/...", "bench/...", "backup/archive/...", "backup/objstore",
 	},
-	"tools/...": {
-		"internal/codec", "internal/record", "internal/certs/...", "internal/testkit/...", "tools/...",
-	},
+	"tools/...":  {"internal/codec", "internal/record", "internal/authority", "test/testkit/...", "tools/..."},
 	"tools/tidy": {},
 }
 
@@ -176,35 +158,35 @@ var modules = map[string][]string{
 	"github.com/hashicorp/raft":               {"raftlog/..."},
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
-	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "internal/cli", "bench/..."},
-	"github.com/spf13/pflag":                  {"cmd/ayder", "internal/cli", "internal/config"},
-	"github.com/robfig/cron/v3":               {"internal/cron"},
+	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "cmd/ayder/cli", "bench/..."},
+	"github.com/spf13/pflag":                  {"cmd/ayder", "cmd/ayder/cli", "server/config"},
+	"github.com/robfig/cron/v3":               {"broker/internal/cron"},
 	"github.com/segmentio/asm":                {"api/page", "api/ndjson"},
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
-	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak", "internal/testkit/kafkawire"},
+	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/...", "tools/soak", "test/testkit/kafkawire"},
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"github.com/klauspost/compress": {
-		"api", "internal/fileformat", "internal/schema", "kafka/recordbatch", "link",
-		"aof/internal/cold", "tools/damagetest", "bench/suite", "internal/archive",
+		"api", "internal/fileformat", "broker/internal/schema", "kafka/recordbatch", "link",
+		"aof/internal/cold", "tools/damagetest", "bench/suite", "backup/archive",
 	},
-	"github.com/minio/minio-go/v7": {"internal/objstore"},
-	"golang.org/x/crypto":          {"internal/archive"},
-	"golang.org/x/sync":            {"internal/archive"},
+	"github.com/minio/minio-go/v7": {"backup/objstore"},
+	"golang.org/x/crypto":          {"backup/archive"},
+	"golang.org/x/sync":            {"backup/archive"},
 	"golang.org/x/sys": {
 		"internal/jsonscan", // asks for the processor's features
 		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",
-		"internal/testkit/netns",
+		"test/testkit/netns",
 	},
 	"go.yaml.in/yaml/v3":               {"docs"}, // the OpenAPI document
 	"modernc.org/sqlite":               {},       // what queries are compared with, in test files
 	"github.com/chromedp/chromedp":     {},       // drives the browser that the console is tested in, in test files
 	"github.com/chromedp/cdproto":      {},       // what chromedp has no action for, in the same test files
 	"github.com/cloudevents/sdk-go/v2": {},       // what reads and writes events in test files
-	"github.com/twmb/avro":             {"internal/schema"},
-	"github.com/bufbuild/protocompile": {"internal/schema"},
-	"google.golang.org/protobuf":       {"internal/schema"},
+	"github.com/twmb/avro":             {"broker/internal/schema"},
+	"github.com/bufbuild/protocompile": {"broker/internal/schema"},
+	"google.golang.org/protobuf":       {"broker/internal/schema"},
 	"github.com/yuin/goldmark":         {"docs"}, // the guide
 	"github.com/hanwen/go-fuse/v2":     {"bench/slowdisk"},
 	"go.etcd.io/etcd/client/v3":        {"bench/..."},

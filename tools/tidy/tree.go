@@ -110,8 +110,8 @@ func (s *source) dir() string  { return path.Dir(s.path) }
 
 // isPublic reports whether the file belongs to a package whose documentation others read.
 func (s *source) isPublic() bool {
-	return s.file.Name.Name != "main" && !strings.HasPrefix(s.path, "internal/") &&
-		!strings.Contains(s.path, "/internal/")
+	return s.file.Name.Name != "main" && !strings.HasPrefix(s.path, "test/") &&
+		!strings.Contains("/"+s.path, "/internal/")
 }
 
 func (s *source) line(pos token.Pos) int { return s.fset.Position(pos).Line }

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 // giouring are the flags of a release, with which io_uring goes through the library.

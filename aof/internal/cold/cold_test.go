@@ -14,7 +14,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/internal/codec"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 const testSeed = 0x1234567890

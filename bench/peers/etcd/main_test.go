@@ -19,7 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"ayder/bench/result"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 func TestParse(t *testing.T) {

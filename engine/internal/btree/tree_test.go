@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // treeModel is a tree and what it must hold.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit/simnet"
+	"ayder/test/testkit/simnet"
 )
 
 // What the tests of the transport share: nodes that are a transport with a raft and a disk that do as the test says, on

@@ -22,7 +22,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // testCA makes certificates.

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/internal/codec"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // TestCalls sends every kind of request and expects the other side to see it whole, and its answer to come back whole.

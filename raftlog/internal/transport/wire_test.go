@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/internal/codec"
-	"ayder/internal/testkit"
+	"ayder/test/testkit"
 )
 
 // bytesConn is a connection on which everything has arrived already.

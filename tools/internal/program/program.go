@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit/proc"
 )
 
 // Program is a tool whose options are of type O.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 	"ayder/tools/vm/console"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"ayder/internal/testkit"
-	"ayder/internal/testkit/proc"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
 	"ayder/tools/vm/console"
 )
 

@@ -1,0 +1,150 @@
+// Package archive is the continuous backup: it keeps a copy of a running log in an object store, and reads it back.
+//
+// An archive is one sequence of numbered steps. A step either adds frames to the log as the steps before have left it,
+// or is a point, which lists a whole log. Each is written only if its number is free, and names the checksum of the one
+// before, so two writers never mix. What does not fit into a step goes into blobs first. docs/FORMAT.md has the
+// details, and docs/decisions/0028-continuous-backup.md the reasons.
+package archive
+
+import (
+	"bytes"
+	"context"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+
+	"github.com/klauspost/compress/zstd"
+	"golang.org/x/crypto/chacha20poly1305"
+
+	"ayder/aof"
+	"ayder/backup/objstore"
+	"ayder/internal/textfile"
+)
+
+const (
+	chunkBytes     = 2 << 20   // of a blob before compression, unless one frame is larger
+	inlineBytes    = 128 << 10 // new frames up to this size are part of their step, which saves a request
+	stepsMin       = 512       // after a point, before their number is a reason for another
+	listedPerStep  = 32 << 20  // bytes of the log; a larger one has larger points, and so more steps between them
+	pointBytesMin  = 256 << 20 // of new frames, before their size is a reason for a point
+	pointTries     = 5         // in one round, if files leave the log during the upload
+	transfersMax   = 4         // requests at the same time
+	objectBytesMax = 1 << 30   // after decompression
+	keyBytesMin    = 32
+)
+
+// ErrEmpty means that nothing was backed up there yet.
+var ErrEmpty = errors.New("holds no backup")
+
+var errDamaged = errors.New("the backup is damaged")
+
+// An object begins with magic, the version, and whether it is encrypted.
+const (
+	magic       = "AYDERARC"
+	version     = 1
+	headerBytes = len(magic) + 2
+)
+
+// Archive is a place for one continuous backup.
+type Archive struct {
+	name  string
+	store objstore.Store
+	key   cipher.AEAD // nil: objects are not encrypted
+}
+
+// Open returns the archive at a location. It makes no request. keyFile may be empty.
+func Open(l objstore.Location, keyFile string) (*Archive, error) {
+	store, err := objstore.Open(l)
+	if err != nil || keyFile == "" {
+		return &Archive{name: l.URL, store: store}, err
+	}
+	text, err := os.ReadFile(keyFile)
+	if err != nil {
+		return nil, fmt.Errorf("backup-key-file: %w", err)
+	}
+	text = bytes.TrimSpace(textfile.TrimBOM(text))
+	if len(text) < keyBytesMin {
+		return nil, fmt.Errorf("backup-key-file: %s must hold %d or more random characters", keyFile, keyBytesMin)
+	}
+	secret, err := hkdf.Key(sha256.New, text, nil, "ayder backup 1", chacha20poly1305.KeySize)
+	if err != nil {
+		return nil, err
+	}
+	key, err := chacha20poly1305.NewX(secret)
+	return &Archive{name: l.URL, store: store, key: key}, err
+}
+
+// The coders' options are constant and valid.
+var (
+	encoder = sync.OnceValue(func() *zstd.Encoder {
+		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+			zstd.WithWindowSize(1<<20), zstd.WithLowerEncoderMem(true))
+		return e
+	})
+	decoder = sync.OnceValue(func() *zstd.Decoder {
+		d, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(objectBytesMax))
+		return d
+	})
+)
+
+// seal makes an object. Encryption binds it to its name, so nobody without the key can put it in another's place.
+func (a *Archive) seal(name string, plain []byte) []byte {
+	if a.key == nil {
+		return encoder().EncodeAll(plain, append([]byte(magic), version, 0))
+	}
+	nonce := make([]byte, a.key.NonceSize())
+	rand.Read(nonce)
+	head := append(append([]byte(magic), version, 1), nonce...)
+	return a.key.Seal(head, nonce, encoder().EncodeAll(plain, nil), []byte(name))
+}
+
+// get fetches an object and undoes seal.
+func (a *Archive) get(ctx context.Context, name string) ([]byte, error) {
+	b, err := a.store.Get(ctx, name)
+	if err == nil {
+		b, err = a.unseal(name, b)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return b, nil
+}
+
+func (a *Archive) unseal(name string, b []byte) (plain []byte, err error) {
+	if len(b) <= headerBytes || string(b[:len(magic)]) != magic {
+		return nil, fmt.Errorf("%w: the object has no header", errDamaged)
+	}
+	encrypted, body := b[headerBytes-1] != 0, b[headerBytes:]
+	switch {
+	case b[len(magic)] != version:
+		return nil, fmt.Errorf("%w: version %d of a continuous backup", aof.ErrVersion, b[len(magic)])
+	case encrypted && a.key == nil:
+		return nil, errors.New("the backup is encrypted: give its key with --backup-key-file")
+	case !encrypted && a.key != nil:
+		return nil, errors.New("the backup is not encrypted: leave out --backup-key-file, or choose an empty place")
+	case encrypted:
+		n := a.key.NonceSize()
+		if len(body) < n {
+			return nil, fmt.Errorf("%w: the object is too short", errDamaged)
+		}
+		if body, err = a.key.Open(nil, body[:n], body[n:], []byte(name)); err != nil {
+			return nil, fmt.Errorf("--backup-key-file holds the wrong key, or %w", errDamaged)
+		}
+	}
+	if plain, err = decoder().DecodeAll(body, nil); err != nil {
+		return nil, fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	return plain, nil
+}
+
+// sumOf is the first half of a SHA-256.
+func sumOf(b []byte) string {
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:sha256.Size/2])
+}

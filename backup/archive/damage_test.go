@@ -1,0 +1,139 @@
+package archive_test
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"ayder/aof"
+	"ayder/backup"
+	"ayder/backup/archive"
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+)
+
+// The server's own log is damaged.
+
+// rot has the last message read with a wrong bit.
+func (r *rig) rot() {
+	value := r.written[len(r.written)-1].value
+	r.reading = func(p []byte) error {
+		if i := bytes.Index(p, value); i >= 0 {
+			p[i] ^= 1
+		}
+		return nil
+	}
+}
+
+// failing is a round that must report a failure, and say why.
+func (r *rig) failing(why string) {
+	r.Helper()
+	if r.w.Round(r.Context()); !r.w.Stats.Failing.Load() || !strings.Contains(r.said.String(), why) {
+		r.Fatalf("want a failure with %q:\n%s", why, &r.said)
+	}
+}
+
+// loseFirstSegment starts the server again without it.
+func (r *rig) loseFirstSegment() {
+	testkit.Must(r, r.server.Stop())
+	paths := r.server.Disk().Paths()
+	slices.Sort(paths)
+	r.server.Disk().Delete(paths[slices.IndexFunc(paths, func(p string) bool { return strings.HasSuffix(p, ".aof") })])
+	r.server.Start()
+	r.c = r.server.Connect(r)
+	r.restart()
+}
+
+func TestALostSegmentStaysInTheBackup(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for range 7 {
+		r.write(900_000)
+	}
+	r.round()
+	r.loseFirstSegment()
+	for range 2 {
+		r.write(100)
+		r.round()
+		r.pass(2 * keep)
+	}
+	r.mustRestore(r.store, r.index())
+
+	r.store = newStore(nil) // a backup that begins now cannot be whole
+	r.restart()
+	r.failing("lacks messages")
+	_, _, err := r.restore(r.store, backup.Target{})
+	mustSay(t, err, "ayder backup --from")
+}
+
+func TestADamagedCopyFailsUntilTheLogIsRepaired(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.round()
+	r.write(100)
+	r.rot()
+	for range 3 {
+		r.failing("is damaged")
+		r.pass(2 * keep)
+	}
+	r.restored(r.store, backup.Target{Index: &r.written[0].index}) // the last sound state has not expired
+	r.reading = nil
+	r.round()
+	r.mustRestore(r.store, r.index())
+}
+
+// A compressed segment answers with an error where another would return wrong bytes.
+func TestDamageToWhatWasUploadedDoesNotStopPoints(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for range 4 {
+		r.write(100)
+		r.round()
+	}
+	for range 5 {
+		r.write(900_000)
+	}
+	r.c.MustProduce(t, "junk", 0, []byte("junk")) // in the next segment, as a reason for a point
+	r.round()
+	r.erase("junk")
+	r.reading = func(p []byte) error {
+		if bytes.Contains(p, r.written[2].value) {
+			return aof.ErrDamaged
+		}
+		return nil
+	}
+	r.pass(keep / 8)
+	r.round()
+	r.mustRestore(r.store, r.index())
+}
+
+// The buffer grows for a large frame, but not in search of a good one: a segment may not fit into memory.
+func TestDamageDoesNotGrowTheBuffer(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.write(100)
+	r.rot()
+	for range 4 {
+		r.write(900_000)
+	}
+	rot, largest := r.reading, 0
+	r.reading = func(p []byte) error { largest = max(largest, cap(p)); return rot(p) }
+	if r.failing("is damaged"); largest > archive.ChunkBytes {
+		t.Errorf("a buffer of %d bytes", largest)
+	}
+}
+
+func TestAFrameLargerThanAChunk(t *testing.T) {
+	t.Parallel()
+	large := servertest.Options{Args: []string{"--segment-bytes=12MiB", "--body-bytes=3MiB"}}
+	r := rigOn(t, servertest.New(t, large), newStore(nil))
+	for range 2 { // at the beginning of a segment, and after another frame
+		r.write(archive.ChunkBytes + 100)
+		r.round()
+	}
+	if _, got, err := r.restore(r.store, backup.Target{}); err != nil || got.Messages != 2 {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

@@ -1,0 +1,243 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ayder/aof"
+	"ayder/backup/objstore"
+)
+
+// The folders. Every name in them begins with the number of the step for which the object was written.
+const (
+	steps   = "steps"
+	blobs   = "blobs"
+	markers = "points" // an empty object for each point, so that a listing finds them
+
+	numberDigits = 20
+)
+
+func number(seq uint64) string   { return fmt.Sprintf("%0*d", numberDigits, seq) }
+func stepName(seq uint64) string { return steps + "/" + number(seq) }
+
+// numberOf reads the beginning of a name; ok is false for an object of somebody else's.
+func numberOf(name string) (seq uint64, ok bool) {
+	seq, err := strconv.ParseUint(name[:min(len(name), numberDigits)], 10, 64)
+	return seq, err == nil && len(name) >= numberDigits
+}
+
+// step is the first line of a step's object. The bytes of an inline chunk follow it.
+type step struct {
+	Seq    uint64 `json:"seq"`
+	Prev   string `json:"prev"`   // the sum of the step before
+	Writer string `json:"writer"` // random for each start of a server
+	Index  uint64 `json:"index"`
+	TimeMs uint64 `json:"time_ms"` // of that frame
+	Point  *point `json:"point,omitempty"`
+	Files  []file `json:"files"` // all of a point; otherwise one segment, with only its new chunks
+}
+
+// point is what a step adds that lists a whole log.
+type point struct {
+	Log        string `json:"log"`
+	Parent     string `json:"parent,omitempty"` // the log that it was restored from
+	MadeMs     int64  `json:"made_ms"`
+	WholeFrom  uint64 `json:"whole_from"`
+	Incomplete bool   `json:"incomplete,omitempty"`
+}
+
+// file is a piece of the log, and where its bytes are.
+type file struct {
+	aof.Piece
+	Chunks  []chunk `json:"chunks"`
+	Damaged bool    `json:"damaged,omitempty"` // it came so from the log
+}
+
+// chunk is a run of a file's bytes. In a sound segment it ends with a frame.
+type chunk struct {
+	Seq    uint64 `json:"seq"`
+	Sum    string `json:"sum"`
+	Size   int64  `json:"size"`
+	TimeMs uint64 `json:"time_ms,omitempty"` // of its last frame
+	Inline bool   `json:"inline,omitempty"`  // it is in the step, not in a blob
+}
+
+func (c *chunk) object() string {
+	if c.Inline {
+		return stepName(c.Seq)
+	}
+	return blobs + "/" + number(c.Seq) + "-" + c.Sum
+}
+
+func keyOf(p *aof.Piece) string { return p.Name + "@" + p.ID }
+
+// read fetches a chunk and verifies it.
+func (a *Archive) read(ctx context.Context, c *chunk) ([]byte, error) {
+	b, err := a.get(ctx, c.object())
+	if c.Inline {
+		_, b, _ = bytes.Cut(b, []byte("\n"))
+	}
+	if errors.Is(err, objstore.ErrNotFound) || err == nil && (int64(len(b)) != c.Size || sumOf(b) != c.Sum) {
+		err = fmt.Errorf("%w: %s is missing or has changed", errDamaged, c.object())
+	}
+	return b, err
+}
+
+// state is the log as the steps up to one have left it. The zero value is an empty archive.
+type state struct {
+	step
+	sum   string // of that step's object
+	since marker // the point that it builds on
+	grown int64  // bytes that were added since
+}
+
+// apply takes the next step, or any point if s is empty. If it fails, s is unchanged.
+func (s *state) apply(seq uint64, object []byte) error {
+	var next step
+	head, _, _ := bytes.Cut(object, []byte("\n"))
+	if err := json.Unmarshal(head, &next); err != nil {
+		return fmt.Errorf("%w: %s: %w", errDamaged, stepName(seq), err)
+	}
+	switch {
+	case next.Seq != seq || s.Seq > 0 && next.Prev != s.sum:
+		return fmt.Errorf("%w: %s belongs to another history than the step before it", errDamaged, stepName(seq))
+	case next.Point != nil:
+		s.since, s.grown = marker{seq, next.Point.MadeMs, next.Index, next.Point.Log}, 0
+	case s.Seq == 0 || len(s.Files) == 0 || len(next.Files) != 1:
+		return fmt.Errorf("%w: %s follows no point", errDamaged, stepName(seq))
+	default:
+		f := next.Files[0]
+		for _, c := range f.Chunks {
+			s.grown += c.Size
+		}
+		if last := s.last(); keyOf(&last.Piece) == keyOf(&f.Piece) {
+			f.Chunks, f.Damaged = append(last.Chunks, f.Chunks...), f.Damaged || last.Damaged
+			s.Files = s.Files[:len(s.Files)-1]
+		}
+		next.Point, next.Files = s.Point, append(s.Files, f)
+	}
+	s.step, s.sum = next, sumOf(object)
+	return nil
+}
+
+// last is the newest segment.
+func (s *state) last() *file { return &s.Files[len(s.Files)-1] }
+
+// follow applies the steps from one number to another, until enough says so.
+func (a *Archive) follow(ctx context.Context, s *state, from, to uint64, enough func() bool) error {
+	objects := readAhead{get: func(i int) ([]byte, error) { return a.get(ctx, stepName(from+uint64(i))) }}
+	objects.count = int(to + 1 - from)
+	for i := 0; i < objects.count && (i == 0 || !enough()); i++ {
+		b, err := objects.at(i)
+		if errors.Is(err, objstore.ErrNotFound) {
+			err = fmt.Errorf("%w: %w", errDamaged, err)
+		}
+		if err == nil {
+			err = s.apply(from+uint64(i), b)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func never() bool { return false }
+
+// marker is what the name of a point's marker says.
+type marker struct {
+	seq    uint64
+	madeMs int64
+	index  uint64
+	log    string
+}
+
+func (m marker) object() string {
+	return fmt.Sprintf("%s/%s-%d-%d-%s", markers, number(m.seq), m.madeMs, m.index, m.log)
+}
+
+// survey lists the points, oldest first, and finds the newest step. The newest point may lack its marker, because that
+// is written second; the first step is always a point.
+func (a *Archive) survey(ctx context.Context) (points []marker, head uint64, err error) {
+	err = a.store.List(ctx, markers, "", func(name string) error {
+		var m marker
+		_, err := fmt.Sscanf(strings.ReplaceAll(name, "-", " "), "%d %d %d %s", &m.seq, &m.madeMs, &m.index, &m.log)
+		if err == nil && !strings.Contains(name, ".") {
+			points, head = append(points, m), max(head, m.seq)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	slices.SortFunc(points, func(a, b marker) int { return cmp.Compare(a.seq, b.seq) })
+	err = a.store.List(ctx, steps, number(head), func(name string) error {
+		if seq, ok := numberOf(name); ok && len(name) == numberDigits {
+			head = max(head, seq)
+		}
+		return nil
+	})
+	return points, head, err
+}
+
+// newest is the state after the last step.
+func (a *Archive) newest(ctx context.Context, points []marker, head uint64) (s state, err error) {
+	from := uint64(1)
+	if len(points) > 0 {
+		from = points[len(points)-1].seq
+	}
+	err = a.follow(ctx, &s, from, head, never)
+	return s, err
+}
+
+// spareBlobs finds the numbers of the blobs that were uploaded after the point of s, by their sums. Until there is a
+// step, nothing shows that they were written with this key, so then each is read.
+func (a *Archive) spareBlobs(ctx context.Context, s *state) (map[string]uint64, error) {
+	spare := map[string]uint64{}
+	err := a.store.List(ctx, blobs, number(s.since.seq+1), func(name string) error {
+		seq, ok := numberOf(name)
+		if ok && s.Seq == 0 {
+			_, err := a.get(ctx, blobs+"/"+name)
+			ok = err == nil
+		}
+		if ok && len(name) > numberDigits {
+			spare[name[numberDigits+1:]] = seq
+		}
+		return ctx.Err()
+	})
+	return spare, err
+}
+
+// readAhead fetches numbered things for a reader that mostly goes forward.
+type readAhead struct {
+	count int
+	get   func(i int) ([]byte, error)
+
+	first   int
+	pending []func() ([]byte, error) // for first and the following
+}
+
+func (r *readAhead) at(i int) ([]byte, error) {
+	if i < r.first || i > r.first+len(r.pending) {
+		r.first, r.pending = i, nil
+	}
+	r.first, r.pending = i, slices.Delete(r.pending, 0, i-r.first)
+	for next := i + len(r.pending); next < min(r.count, i+2*transfersMax); next++ {
+		var b []byte
+		var err error
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			b, err = r.get(next)
+		}()
+		r.pending = append(r.pending, func() ([]byte, error) { <-done; return b, err })
+	}
+	return r.pending[0]()
+}

@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/spf13/pflag"
+
+	"ayder/aof"
+	"ayder/backup"
+	"ayder/backup/archive"
+	"ayder/server/config"
+)
+
+var backupCommands = []command{
+	{
+		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun, nodes: true,
+		help: "Back up a server's log into a directory; " +
+			"later runs copy only what is new (rocket topics are not included)",
+	},
+}
+
+var errIncomplete = errors.New("the log is damaged; the backup contains everything that could be read")
+
+func backupRun(f *pflag.FlagSet) func(*session, []string) error {
+	dir := f.String("data-dir", "", "copy this data directory of a stopped server instead of contacting a running one")
+	keep := f.Int("keep", 0, "number of most recent restore points to keep; 0: all")
+	from := f.String("from", "", "copy the newest state of this continuous backup instead: a bucket or a directory")
+	access := config.BackupFlags(f)
+	return func(s *session, args []string) (err error) {
+		if *from != "" && *dir != "" {
+			return usagef("give either --from or --data-dir")
+		}
+		if *keep < 0 {
+			return usagef("--keep: %d points", *keep)
+		}
+		var src backup.Source = remote{s.client}
+		if *dir != "" {
+			offline, err := backup.OpenOffline(*dir)
+			if err != nil {
+				return err
+			}
+			defer offline.Close()
+			src = offline
+		}
+		if *from != "" {
+			b, err := access(s.getenv)
+			if err != nil {
+				return usagef("%v", err)
+			}
+			if src, err = archived(s.ctx, b, *from); err != nil {
+				return err
+			}
+		}
+		r, err := backup.Run(s.ctx, src, args[0], backup.Options{Keep: *keep})
+		if err != nil {
+			return err
+		}
+		damage := s.Out
+		if s.output == "json" {
+			damage = s.Err
+			err = json.NewEncoder(s.Out).Encode(map[string]any{
+				"ok": r.OK(), "index": r.Point.Index, "ts_ms": r.Point.TimeMs, "removed": r.Removed,
+				"fetched": r.Fetched, "fetched_bytes": r.FetchedBytes, "kept": r.Kept, "kept_bytes": r.KeptBytes,
+			})
+		} else {
+			_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, %d bytes; "+
+				"removed %d files\n", r.Point.Index, backup.ShowTime(r.Point.TimeMs),
+				r.Fetched, r.FetchedBytes, r.Kept, r.KeptBytes, r.Removed)
+		}
+		if !r.OK() {
+			return errors.Join(errIncomplete, err, r.Print(damage))
+		}
+		return err
+	}
+}
+
+// archived is whatever can be read of a continuous backup.
+func archived(ctx context.Context, b *config.Backup, url string) (backup.Source, error) {
+	place, err := archive.Open(b.Location(url), b.KeyFile)
+	if err != nil {
+		return nil, usagef("%v", err)
+	}
+	src, err := place.Source(ctx, backup.Target{})
+	if err != nil {
+		return nil, err
+	}
+	src.Tolerant = true
+	return src, nil
+}
+
+// remote is a running server's log as a backup.Source.
+//
+// As in other commands, a restarting server is waited for; its files are the same afterwards. Given several servers,
+// the first to respond is copied, because each has its own files.
+type remote struct{ client *client }
+
+// Contents implements backup.Source.
+func (r remote) Contents(ctx context.Context) (*aof.Contents, error) {
+	body, _, err := r.client.do(ctx, call{method: http.MethodGet, path: "/admin/backup", repeat: true})
+	if err != nil {
+		return nil, err
+	}
+	c := &aof.Contents{}
+	if err := json.Unmarshal(body, c); err != nil {
+		return nil, fmt.Errorf("cannot decode the response: %w", err)
+	}
+	return c, nil
+}
+
+// Read implements backup.Source.
+func (r remote) Read(ctx context.Context, p *aof.Piece, b []byte, off int64) (int, error) {
+	body, _, err := r.client.do(ctx, call{
+		method: http.MethodGet, path: "/admin/backup/" + segment(p.Name+"@"+p.ID), repeat: true,
+		query: url.Values{"offset": {strconv.FormatInt(off, 10)}, "max_bytes": {strconv.Itoa(len(b))}},
+	})
+	var e *answerError
+	if errors.As(err, &e) && e.Status == http.StatusGone {
+		err = fmt.Errorf("%w: %w", backup.ErrGone, err)
+	}
+	if len(body) > len(b) {
+		return 0, fmt.Errorf("received %d bytes, expected %d", len(body), len(b))
+	}
+	return copy(b, body), err
+}
