@@ -44,7 +44,7 @@ func (w *Writer) Claim(bytes int) bool {
 	if l.space.claimed > 0 || l.Shortage() == NoShortage {
 		free -= l.space.largest()
 	}
-	ok := others+want <= free || others == 0 && l.space.hasRoom()
+	ok := others+want <= free || (others == 0 && l.space.hasRoom())
 	if ok {
 		l.space.claimed, w.claim = others+want, want
 	} else {

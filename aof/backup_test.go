@@ -125,8 +125,8 @@ func TestContentsEndWithTheCommit(t *testing.T) {
 			t.Errorf("%d: %+v %v", committed, info, err)
 		}
 		text, err := os.ReadFile(path)
-		if err != nil || info.Last < goldenBatches &&
-			bytes.Contains(text, fmt.Appendf(nil, "message %d", committed+1)) {
+		if err != nil || (info.Last < goldenBatches &&
+			bytes.Contains(text, fmt.Appendf(nil, "message %d", committed+1))) {
 			t.Errorf("%d: what is not committed was read (%v)", committed, err)
 		}
 	}

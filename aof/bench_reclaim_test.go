@@ -103,7 +103,9 @@ func (c *committer) measure(b *testing.B, background func() int64) {
 		}
 	}
 	slices.Sort(all)
-	if c.took, c.speed = all, speed; background == nil {
+	c.took = all
+	c.speed = speed
+	if background == nil {
 		defer func() { c.took = nil }()
 	}
 	c.report(b)

@@ -219,7 +219,8 @@ func BenchmarkEntry(b *testing.B) {
 				if _, _, err := l.Entry(index, buf); err != nil {
 					b.Fatal(err)
 				}
-				if index++; index > l.LastIndex() {
+				index++
+				if index > l.LastIndex() {
 					index = 1
 				}
 			}

@@ -211,7 +211,8 @@ func TestWhatIsYoungOrWillNotLastStaysPlain(t *testing.T) {
 	r.compress()
 	mustEqual(t, r.coldBytes(), 0)
 	before += 60 * 60 * 1000
-	if r.compress(); r.coldBytes() == 0 {
+	r.compress()
+	if r.coldBytes() == 0 {
 		t.Error("it was never looked at again")
 	}
 }
@@ -250,7 +251,8 @@ func TestCompressionGivesWay(t *testing.T) {
 		return true
 	}}, 1)
 	mustEqual(t, fmt.Sprint(during, err), "[false <nil> 3] <nil>")
-	if r.compress(); r.coldBytes() == 0 {
+	r.compress()
+	if r.coldBytes() == 0 {
 		t.Error("compression has not resumed")
 	}
 }
@@ -323,10 +325,12 @@ func TestRefillOfAColdSegment(t *testing.T) {
 				if blind {
 					r.fs.Delete(r.sidecar(1))
 				}
-				if r.o.Refillable = true; when != "open" {
+				r.o.Refillable = true
+				if when != "open" {
 					r.reopen()
 				}
-				if lost := r.mustNotSkip(); !blind {
+				lost := r.mustNotSkip()
+				if !blind {
 					mustEqual(t, lost, damage.streams*int(r.next[two]-1))
 				}
 				r.verifyAll()
@@ -348,7 +352,8 @@ func TestRepairOfAColdSegment(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", backup ", backup), func(t *testing.T) {
 				r := eventLog(t, 2)
 				o, lost := repair.SalvageOptions{FS: r.fs, Dir: rigDir}, damage.streams
-				if b, _ := r.fs.Get(r.segment(1)); backup {
+				if backup {
+					b, _ := r.fs.Get(r.segment(1))
 					r.fs.Put("/copy", b)
 					o.Backup, lost = []repair.BackupFile{{Path: "/copy", Piece: aof.Piece{Name: segmentName(1)}}}, 0
 				}
@@ -367,7 +372,7 @@ func TestRepairOfAColdSegment(t *testing.T) {
 				mustBe(t, err, aof.ErrDamaged)
 				s, err := repair.NewSalvage(o)
 				testkit.Must(t, err)
-				if backup && !s.Exact() || lost == 1 && s.Exact() {
+				if (backup && !s.Exact()) || (lost == 1 && s.Exact()) {
 					t.Error("exact:", s.Exact())
 				}
 				testkit.Must(t, s.Rebuild(repair.RebuildOptions{NewState: []byte("state"), NewLogID: true}))

@@ -338,7 +338,8 @@ func (r *crashRun) completeOne(l *crashLoop) {
 func (r *crashRun) background() (err error) {
 	ran := duringZeros(r.fs, r.log, func() {
 		for range r.rng.IntN(stepsDuringZerosMax) {
-			if l := r.turn(); r.rng.IntN(2) == 0 {
+			l := r.turn()
+			if r.rng.IntN(2) == 0 {
 				err = errors.Join(err, r.appendBatch(l))
 			} else {
 				r.completeOne(l)

@@ -92,7 +92,8 @@ func (r *reclaimer) addSmallSpare(live Liveness) error {
 	defer l.allocator.kick()
 	if l.Full() {
 		_, keep := l.reserve.wanted()
-		if keep += disk.BlockUp(r.activeKeptBytes(live)); keep > l.reserve.size() || l.Starved() {
+		keep += disk.BlockUp(r.activeKeptBytes(live))
+		if keep > l.reserve.size() || l.Starved() {
 			return syscall.ENOSPC
 		}
 		if err := l.reserve.resize(keep); err != nil {
@@ -260,7 +261,8 @@ var (
 
 // kills reports whether anything in a section must go.
 func (e *Erasure) kills(sec *record.Section) bool {
-	if count := uint64(sec.Count); e.Only != nil {
+	count := uint64(sec.Count)
+	if e.Only != nil {
 		return sec.Type == record.SectionRecords &&
 			e.Only(sec.Stream, Usage{First: sec.Base, Next: sec.Base + count, Messages: count})
 	}

@@ -86,12 +86,12 @@ func (s *segment) excerpt(w *format.Walker, pos int64, from, to uint64) (*Excerp
 			continue
 		}
 		// A rewritten segment skips indexes, but no bytes.
-		adjacent := s.Rewritten() && (ok && f.Pos == before || !ok && before == s.End)
+		adjacent := s.Rewritten() && ((ok && f.Pos == before) || (!ok && before == s.End))
 		if adjacent && (!ok || f.Index > to) {
 			x.Last = to
 			break
 		}
-		if !ok || !adjacent && f.Index != x.Last+1 || format.CheckSections(&f) != nil {
+		if !ok || (!adjacent && f.Index != x.Last+1) || format.CheckSections(&f) != nil {
 			w.Pos = before
 			break
 		}
@@ -119,7 +119,7 @@ func (x *Excerpt) each(from, to uint64, visit func(*record.Frame) error) error {
 		if err != nil {
 			return fmt.Errorf("the excerpt from index %d: %w", from, err)
 		}
-		if f.Index < next || f.Index > next && !x.Reduced {
+		if f.Index < next || (f.Index > next && !x.Reduced) {
 			return fmt.Errorf("the excerpt has index %d where %d was expected", f.Index, next)
 		}
 		if err := visit(&f); err != nil {
@@ -127,7 +127,7 @@ func (x *Excerpt) each(from, to uint64, visit func(*record.Frame) error) error {
 		}
 		next, rest = f.Index+1, rest[f.Size:]
 	}
-	if x.Last < max(from, next-1) || x.Last > to || x.Last >= next && !x.Reduced {
+	if x.Last < max(from, next-1) || x.Last > to || (x.Last >= next && !x.Reduced) {
 		return fmt.Errorf("the excerpt from index %d claims to end at %d", from, x.Last)
 	}
 	return nil

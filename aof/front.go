@@ -33,7 +33,8 @@ func (l *Log) frontLost() (lost bool) {
 // stands for the segments that were dropped earlier. Reclaim and Erase do this before they remove anything.
 func (r *reclaimer) keepFront() error {
 	l, lost := r.l, false
-	if r.keepFrom = math.MaxUint64; l.o.KeepFrom != nil {
+	r.keepFrom = math.MaxUint64
+	if l.o.KeepFrom != nil {
 		r.keepFrom, lost = l.o.KeepFrom()
 	}
 	if lost || l.Begin() <= r.keepFrom {

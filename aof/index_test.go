@@ -66,7 +66,8 @@ func TestImageIsNotAcquiredAfterItsEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if pool.unmap(again.reuse()); &again.mem[0] != &m.mem[0] || again == m {
+	pool.unmap(again.reuse())
+	if &again.mem[0] != &m.mem[0] || again == m {
 		t.Error("memory was not used again, or the object was")
 	}
 	if m.acquire() {

@@ -122,7 +122,8 @@ func (l *Log) CopyBytes() (total, saved int64) {
 	defer l.mu.Unlock()
 	total = l.o.SegmentBytes
 	for _, s := range l.segs {
-		if total += s.Size; compresses {
+		total += s.Size
+		if compresses {
 			saved += s.Size - s.FileBytes()
 		}
 	}

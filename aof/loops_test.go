@@ -63,7 +63,8 @@ func (l *testLoop) produce(t testing.TB, s record.Stream, n, size int) {
 			finished <- err
 			return
 		}
-		if acked++; acked == n {
+		acked++
+		if acked == n {
 			finished <- nil
 			return
 		}

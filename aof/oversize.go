@@ -14,7 +14,7 @@ import (
 func (a *allocator) oversized() int64 {
 	l := a.l
 	size := BlockBytes + disk.BlockUp(l.space.awaited)
-	if size <= l.o.SegmentBytes || len(l.ready) > 0 && size <= l.ready[0].Size {
+	if size <= l.o.SegmentBytes || (len(l.ready) > 0 && size <= l.ready[0].Size) {
 		return 0
 	}
 	return size

@@ -197,7 +197,8 @@ func TestRecycledImageLeavesNothingBehind(t *testing.T) {
 	r.loops[0].sub.CompleteAll()
 	r.log.Step()
 	for _, path := range r.fs.Paths() {
-		if b, _ := r.fs.Get(path); strings.HasSuffix(path, ".aof") {
+		b, _ := r.fs.Get(path)
+		if strings.HasSuffix(path, ".aof") {
 			mustBeZeroBetweenFrames(t, path, b)
 		}
 	}

@@ -27,7 +27,8 @@ func pledgeTwo(t *testing.T) (r *rig, parts []*record.Batch) {
 func TestPledgesShareAFrame(t *testing.T) {
 	r, parts := pledgeTwo(t)
 	r.loops[0].w.AppendPledged(parts)
-	if r.loops[1].w.Deliver(); len(r.loops[1].done) > 0 {
+	r.loops[1].w.Deliver()
+	if len(r.loops[1].done) > 0 {
 		t.Fatal("delivered before the write")
 	}
 	r.loops[0].sub.CompleteAll()
@@ -45,12 +46,14 @@ func TestAPledgeOutlastsAFailure(t *testing.T) {
 	r.fs.FailWrite(1)
 	r.add(0, record.Stream{Topic: 3}, 200)
 	r.loops[0].sub.CompleteAll()
-	if r.loops[1].w.Deliver(); r.log.Err() == nil || len(r.loops[1].done) > 0 {
+	r.loops[1].w.Deliver()
+	if r.log.Err() == nil || len(r.loops[1].done) > 0 {
 		t.Fatal(r.log.Err(), r.loops[1].done)
 	}
 	r.loops[0].w.AppendPledged(parts)
 	for _, l := range r.loops[1:] {
-		if l.w.Deliver(); len(l.done) != 1 || !errors.Is(l.done[0].err, aof.ErrFailed) {
+		l.w.Deliver()
+		if len(l.done) != 1 || !errors.Is(l.done[0].err, aof.ErrFailed) {
 			t.Error(l.done)
 		}
 	}

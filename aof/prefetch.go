@@ -77,7 +77,8 @@ func (p *replay) advance(sp span, pos int64, n int) (from, to int64) {
 // prefetch follows each section that a scan is served from a file. A short scan starts nothing.
 func (r *Reader) prefetch(sp span, pos int64, size int) {
 	fsys, ok := r.log.fs.(disk.Prefetcher)
-	if r.scanned += size; !ok || r.paced || r.scanned < scanBytesMin {
+	r.scanned += size
+	if !ok || r.paced || r.scanned < scanBytesMin {
 		return
 	}
 	if from, to := r.log.replayOf(sp.seg).advance(sp, pos, r.scanned); from < to {

@@ -159,7 +159,8 @@ func (r *Reader) visit(
 // list returns the next index entries of a span, from the heap or the sidecar.
 func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]format.Entry, error) {
 	list, hot := st.hotEntries(sp.run, offset, r.entries[:0])
-	if r.summed = !hot; hot {
+	r.summed = !hot
+	if hot {
 		return list, nil
 	}
 	if !block {
@@ -257,7 +258,8 @@ func (r *Reader) aim(pos int64) {
 // passed notes that n bytes at pos were used. Large pieces are read one by one, since a piece that the window cuts in
 // two is read again.
 func (r *Reader) passed(pos int64, n int) {
-	if r.denseTo = pos + int64(n); n > denseAheadMax/8 {
+	r.denseTo = pos + int64(n)
+	if n > denseAheadMax/8 {
 		r.denseFrom = r.denseTo
 	}
 }

@@ -26,7 +26,8 @@ func (r *Reader) readBlocks(
 			if end-offset > 1 {
 				r.prefetch(sp, run.Pos, len(sec.Body))
 			}
-			if offset = behind; !fn(*sec) {
+			offset = behind
+			if !fn(*sec) {
 				return offset, false, nil
 			}
 		}
@@ -88,7 +89,8 @@ func (f cachedFile) ReadAt(p []byte, off int64) (int, error) {
 	} else if len(c.recent) == stripesKept {
 		c.recent = slices.Delete(c.recent, 0, 1)
 	}
-	if c.recent = append(c.recent, use); c.release == nil {
+	c.recent = append(c.recent, use)
+	if c.release == nil {
 		c.release = time.AfterFunc(stripeKept, c.empty)
 	}
 	c.release.Reset(stripeKept)

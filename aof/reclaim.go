@@ -146,7 +146,8 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 func (o *ReclaimOptions) oldestSpared(cs []candidate) uint64 {
 	oldest, dead := uint64(math.MaxUint64), int64(0)
 	for _, c := range slices.Backward(cs) {
-		if dead += c.gain(); o.Needed == nil || dead > o.NeededBytes {
+		dead += c.gain()
+		if o.Needed == nil || dead > o.NeededBytes {
 			break
 		}
 		oldest = c.s.First
@@ -199,12 +200,12 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool, done
 			c.live = s.Size
 		}
 		c.expiring = r.awaitsExpiry(&c, &w, o)
-		done.Postponed = done.Postponed || !weighed || c.expiring || c.live > 0 && s.damage.Load() != nil
+		done.Postponed = done.Postponed || !weighed || c.expiring || (c.live > 0 && s.damage.Load() != nil)
 		switch {
 		case i < covered && !o.Dry:
 			cs = append(cs, c)
 		case c.expiring || c.stuck():
-		case c.wasteful(r.l.o.SegmentBytes) || full && c.worthUrgentRewrite():
+		case c.wasteful(r.l.o.SegmentBytes) || (full && c.worthUrgentRewrite()):
 			done.Waiting += c.gain()
 		}
 	}
@@ -219,7 +220,8 @@ func (r *reclaimer) sealedSegments(limit uint64, keep int64) (segs []*segment, c
 	defer l.mu.Unlock()
 	n := len(l.segs)
 	for n > 0 && (!l.segs[n-1].indexed || keep >= l.segs[n-1].Size) {
-		if n--; l.segs[n].indexed {
+		n--
+		if l.segs[n].indexed {
 			keep -= l.segs[n].Size
 		}
 	}

@@ -42,7 +42,7 @@ func (c *candidate) small(segmentBytes int64) bool { return c.s.Size <= segmentB
 // it takes the dead data of c from o.ExpiringBytes.
 func (r *reclaimer) awaitsExpiry(c *candidate, w *weight, o *ReclaimOptions) bool {
 	s, segmentBytes := c.s, r.l.o.SegmentBytes
-	if o.Floors == nil || c.live == 0 || !c.wasteful(segmentBytes) && !c.small(segmentBytes) {
+	if o.Floors == nil || c.live == 0 || (!c.wasteful(segmentBytes) && !c.small(segmentBytes)) {
 		return false
 	}
 	if bytes := int64(w.expiring * float64(s.End-BlockBytes) / float64(max(1, w.all))); bytes != s.expiry.bytes {
@@ -89,7 +89,7 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 	}
 	for _, c := range cs {
 		waste := c.wasteful(segmentBytes)
-		if c.stuck() || c.expiring || !waste && !c.small(segmentBytes) {
+		if c.stuck() || c.expiring || (!waste && !c.small(segmentBytes)) {
 			end()
 			continue
 		}

@@ -29,7 +29,8 @@ func TestReclaimCopiesNothingThatIsAboutToExpire(t *testing.T) {
 	dropped := 0
 	for floor := uint64(1); floor < 100; floor++ {
 		done := r.reclaimAt(time.Duration(floor)*10*time.Second, floors{one: floor + 10, two: floor}, math.MaxInt64)
-		if dropped += done.Dropped; done.Rewritten > 0 {
+		dropped += done.Dropped
+		if done.Rewritten > 0 {
 			t.Fatalf("at floor %d: %+v", floor, done)
 		}
 	}

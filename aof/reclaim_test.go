@@ -194,7 +194,8 @@ func (f set) Count(s record.Stream, first, next uint64) (n uint64) {
 
 func (f set) Alive(dst []aof.Range, s record.Stream, first, next uint64) []aof.Range {
 	for at := first; at < next; at++ {
-		if n := len(dst); s != one || f(at) {
+		n := len(dst)
+		if s != one || f(at) {
 			if n > 0 && dst[n-1].Next == at {
 				dst[n-1].Next++
 			} else {

@@ -587,7 +587,8 @@ func TestAStartWritesSidecarsAsItGoes(t *testing.T) {
 		return nil
 	})
 	testkit.Must(t, err)
-	if r.log = l; written < 8 {
+	r.log = l
+	if written < 8 {
 		t.Errorf("%d sidecars were there when the tenth segment was read", written)
 	}
 	r.read(one, r.next[one])

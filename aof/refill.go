@@ -56,7 +56,8 @@ func (l *Log) Refill(first uint64, others []Source, checkpoint func() error) err
 
 func (r *refiller) run(l *Log, checkpoint func() error) error {
 	r.reduced = r.old.Rewritten() && !r.old.standIn
-	if r.old.attempts++; r.old.wanted != 0 { // asking is cheaper than copying up to there again
+	r.old.attempts++
+	if r.old.wanted != 0 { // asking is cheaper than copying up to there again
 		if _, err := r.fetch(r.old.wanted); err != nil {
 			return err
 		}
@@ -132,7 +133,7 @@ func (r *refiller) fetch(from uint64) (found *Excerpt, err error) {
 			found = cmp.Or(found, x)
 		}
 	}
-	if found == nil || silent && r.old.attempts <= refillPatience {
+	if found == nil || (silent && r.old.attempts <= refillPatience) {
 		return nil, fmt.Errorf("no copy of index %d can be read: %v", from, errors.Join(errs...))
 	}
 	return found, nil

@@ -248,7 +248,8 @@ func TestRefillOfARewrittenSegment(t *testing.T) {
 		for _, reclaimedToo := range []bool{false, true} {
 			r, other := replica(t, rigSegment), replica(t, 48<<10)
 			dead := floors{two: aof.AllDead}
-			if r.reclaim(dead.live()); reclaimedToo {
+			r.reclaim(dead.live())
+			if reclaimedToo {
 				other.reclaim(dead.live())
 			}
 			r.edit(r.segment(1), flip(inFrame(n)))

@@ -197,7 +197,8 @@ func TestQuarantineOfALogWithoutItsFront(t *testing.T) {
 		if err := repair.Quarantine(r.fs, rigDir, loss); err != nil {
 			t.Fatal(err)
 		}
-		if r.o.ReplayAfter, _, _ = aof.LoadCheckpoint(r.fs, rigDir, nil); c.last > 0 {
+		r.o.ReplayAfter, _, _ = aof.LoadCheckpoint(r.fs, rigDir, nil)
+		if c.last > 0 {
 			mustEqual(t, r.o.ReplayAfter, c.older)
 		}
 		r.mustOpen()
@@ -307,7 +308,8 @@ type faultyNames struct {
 var errNames = errors.New("no more names")
 
 func (f *faultyNames) Rename(from, to string) error {
-	if f.left--; f.left < 0 {
+	f.left--
+	if f.left < 0 {
 		return errNames
 	}
 	return f.FS.Rename(from, to)

@@ -16,7 +16,7 @@ type quotaFile struct{ aof.File }
 
 func (q quotaFS) Open(path string, mode aof.Mode) (aof.File, error) {
 	f, err := q.FS.Open(path, mode)
-	if err != nil || mode != aof.Create && mode != aof.CreateBlocks {
+	if err != nil || (mode != aof.Create && mode != aof.CreateBlocks) {
 		return f, err
 	}
 	return quotaFile{f}, nil

@@ -195,7 +195,8 @@ func (w *rewriter) writeCold(fill func() error) (err error) {
 // completeHeader follows the last frame.
 func (w *rewriter) completeHeader() {
 	s := w.out
-	if s.Last, s.End, s.Size = s.Extent.Last, s.Extent.End, offeredSize(s.Extent.End, !w.whole); w.whole {
+	s.Last, s.End, s.Size = s.Extent.Last, s.Extent.End, offeredSize(s.Extent.End, !w.whole)
+	if w.whole {
 		s.Extent = format.Extent{}
 	}
 }
@@ -249,7 +250,8 @@ func (w *rewriter) copyLive(s *segment, live Liveness) error {
 
 // copyFrame adds what is alive in a frame.
 func (w *rewriter) copyFrame(f *format.Frame) error {
-	if w.read += int64(f.Size); w.read >= zeroChunkBytes {
+	w.read += int64(f.Size)
+	if w.read >= zeroChunkBytes {
 		w.read = 0
 		if err := w.pace.pause(); err != nil {
 			return err

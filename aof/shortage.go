@@ -31,7 +31,7 @@ func (l *Log) Shortage() Shortage { return Shortage(l.space.shortage.Load()) }
 // computeShortage computes the level. Under mu.
 func (s *space) computeShortage() Shortage {
 	// A disk too small for all spares of a new log would otherwise never take a message.
-	if !s.full || len(s.l.segs) <= 1 && s.frames.Load() >= max(1, s.need.Load()) {
+	if !s.full || (len(s.l.segs) <= 1 && s.frames.Load() >= max(1, s.need.Load())) {
 		return NoShortage
 	}
 	step := s.l.o.SegmentBytes / levelShare

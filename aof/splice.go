@@ -78,7 +78,7 @@ func (x *splicer) parse() error {
 			x.checkpoint, ok = format.ParseCheckpointName(f.Name)
 			index = x.Last + 1
 		}
-		if !ok || i > 0 && index <= x.firsts[i-1] {
+		if !ok || (i > 0 && index <= x.firsts[i-1]) {
 			return fmt.Errorf("the offer names %q", f.Name)
 		}
 		x.firsts = append(x.firsts, index)
@@ -104,7 +104,7 @@ func (x *splicer) keepWhatIsHere() error {
 	}
 	for _, s := range fetched.Segments {
 		h, _, err := format.SidecarOf(x.l.fs, x.Dir, s)
-		continues := s.First == x.next || len(x.names) == 0 && s.First < x.next
+		continues := s.First == x.next || (len(x.names) == 0 && s.First < x.next)
 		if err == nil && s.Log == x.l.id && continues && h.Last >= x.next && h.Last < limit {
 			x.add(s.First, h.Last)
 		}
@@ -154,7 +154,8 @@ func (x *splicer) keepOwn(to uint64) {
 		}
 		x.add(s.First, s.Last)
 	}
-	if l.seam = x.next; len(x.names) == 0 && len(l.segs) > 0 {
+	l.seam = x.next
+	if len(x.names) == 0 && len(l.segs) > 0 {
 		x.next = min(l.segs[0].First, x.firsts[0])
 	}
 	if len(l.segs) == 0 || to+1 < x.firsts[0] {
@@ -217,7 +218,8 @@ func (x *splicer) adoptDamaged(path string, first, last uint64, damage error) er
 		return err
 	}
 	from := x.next
-	if x.next = end; end <= last {
+	x.next = end
+	if end <= last {
 		made, err := x.indexSegment(path, first, last)
 		if err == nil {
 			err = x.finish(made, last)
@@ -248,7 +250,7 @@ func (x *splicer) moveStart(path string, first uint64) error {
 	}
 	defer in.Close()
 	h, err := format.ReadSegmentHeader(in, path)
-	if errors.Is(err, ErrDamaged) || err == nil && !h.Rewritten() {
+	if errors.Is(err, ErrDamaged) || (err == nil && !h.Rewritten()) {
 		return nil
 	} else if err != nil {
 		return err
@@ -280,7 +282,8 @@ func (x *splicer) indexSegment(path string, first, last uint64) (made string, er
 		return "", err
 	}
 	s := format.NewSegment(h, path, first)
-	if s.Last = last; first < x.next {
+	s.Last = last
+	if first < x.next {
 		overlapping, walker := &segment{Segment: s}, s.Walk(in)
 		return x.rewrite(func(from, to uint64) (*Excerpt, error) {
 			return overlapping.excerpt(walker, walker.Pos, from, to)

@@ -131,7 +131,8 @@ func (r *recovery) standInBySidecar(s *segment, next uint64) error {
 		return nil
 	}
 	h := r.unknownHeader(first, side.Last, side.End)
-	if h.Seed = side.Seed; side.Cold {
+	h.Seed = side.Seed
+	if side.Cold {
 		h.Stored = format.StoredUnknown
 	}
 	return r.attach(r.addStandIn(h, first, r.unreadable[first]), &side, runs)
@@ -196,7 +197,7 @@ func (st *stream) mayBeIn(s *segment, offset uint64) bool {
 	defer st.mu.Unlock()
 	i := sort.Search(len(st.spans), func(i int) bool { return st.spans[i].run.Next > offset })
 	return (i == 0 || st.spans[i-1].seg.First <= s.First) &&
-		(i == len(st.spans) || st.spans[i].run.First > offset && st.spans[i].seg.First >= s.First)
+		(i == len(st.spans) || (st.spans[i].run.First > offset && st.spans[i].seg.First >= s.First))
 }
 
 // splitAtCheckpoint is for a segment that is damaged before the checkpoint and sound from there on. It copies the
@@ -245,7 +246,7 @@ func (w *rewriter) copyTail(s *format.Segment) error {
 	}
 	rest, restErr := s.SearchResidue(file, walker.Pos, w.out.Extent.Last+1)
 	if side, _, none := format.SidecarOf(w.l.fs, w.l.dir, s); rest.Witness != 0 ||
-		none == nil && side.Last > w.out.Extent.Last {
+		(none == nil && side.Last > w.out.Extent.Last) {
 		return ErrDamaged
 	}
 	return errors.Join(err, restErr)

@@ -45,7 +45,8 @@ func TestWriteWithoutAWorkerIsRepeated(t *testing.T) {
 		int64(took) < workerPause.Nano() {
 		t.Errorf("%v after %v, the file holds %q", results[0], took, got)
 	}
-	if s.handle(7, -int32(unix.EIO), 0); len(results) != 2 || !errors.Is(results[1], unix.EIO) {
+	s.handle(7, -int32(unix.EIO), 0)
+	if len(results) != 2 || !errors.Is(results[1], unix.EIO) {
 		t.Errorf("a write that failed is not reported: %v", results)
 	}
 }

@@ -52,7 +52,7 @@ func (l *Log) summarizeAmong(segs []*segment) {
 		for to = from; to < len(segs) && to-from < l.o.summarySegments && segs[to].summarizable(); to++ {
 			runs += segs[to].Streams()
 		}
-		complete := to-from == l.o.summarySegments || to < len(segs) && segs[to].summary.Load() != nil
+		complete := to-from == l.o.summarySegments || (to < len(segs) && segs[to].summary.Load() != nil)
 		if !complete || runs < l.o.summaryRunsMin {
 			continue
 		}

@@ -129,7 +129,7 @@ func (l *Log) resolve(sp span, offset uint64) (span, error) {
 		s := y.members[holders[i]]
 		run, err := l.runIn(s, id)
 		switch {
-		case err != nil || run.First <= offset && offset < run.Next:
+		case err != nil || (run.First <= offset && offset < run.Next):
 			return span{s, run}, err
 		case run.Next <= offset:
 			holders, first = holders[i+1:], run.Next

@@ -81,7 +81,8 @@ func (r *reclaimer) reweigh(y *summary, live Liveness, o *ReclaimOptions) error 
 	x.seen, x.pass, x.rough = r.decayOf(y, live, o.Floors), r.passes, false
 	for i, s := range y.members {
 		w, weighed, err := r.weigh(s, live, o)
-		if x.rough = x.rough || !weighed; err != nil {
+		x.rough = x.rough || !weighed
+		if err != nil {
 			return err
 		}
 		w.partly = nil

@@ -49,7 +49,8 @@ func newShared(t *testing.T, tune ...func(*aof.Options)) *shared {
 		r.loops[0].w.Append(b)
 		r.loops[0].sub.CompleteAll()
 		r.values[b.Index] = sharedValueAt(sharedStream(0), offset)
-		if r.log.Step(); r.log.Segments() == 1 {
+		r.log.Step()
+		if r.log.Segments() == 1 {
 			r.cold++
 		}
 	}

@@ -106,7 +106,8 @@ func (w *sweep) readUpTo(s record.Stream, end uint64) {
 			bytes += len(sec.Body)
 			return bytes < sweepStepBytes && c.wants(0, end)
 		})
-		if more = bytes >= sweepStepBytes; c.Err == nil {
+		more = bytes >= sweepStepBytes
+		if c.Err == nil {
 			c.Err = w.step(bytes)
 		}
 	}
@@ -114,7 +115,8 @@ func (w *sweep) readUpTo(s record.Stream, end uint64) {
 
 // step counts bytes that were read, and pauses if they are enough. It returns an error if the log has stopped.
 func (w *sweep) step(bytes int) error {
-	if w.read += bytes; w.hurry || w.read < sweepStepBytes {
+	w.read += bytes
+	if w.hurry || w.read < sweepStepBytes {
 		return w.reader.log.reclaimer.ended()
 	}
 	w.read = 0

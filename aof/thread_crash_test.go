@@ -260,7 +260,8 @@ func (r *replicaRun) background() (err error) {
 	if err != nil || r.dark {
 		return err
 	}
-	if r.begin(); r.sub.Held() == 0 && r.log.Err() == nil && r.log.Durable() < r.log.LastIndex() {
+	r.begin()
+	if r.sub.Held() == 0 && r.log.Err() == nil && r.log.Durable() < r.log.LastIndex() {
 		return errForgotten
 	}
 	return r.allowed(r.log.Err())
@@ -306,7 +307,8 @@ func (r *replicaRun) give(bs []*record.Batch) error {
 	for i, b := range bs {
 		h := b.Frame().Header
 		want := max(r.appended[last].timeMs, b.TimeMs)
-		if last++; h.Index != last || b.Index != last || h.TimeMs != want {
+		last++
+		if h.Index != last || b.Index != last || h.TimeMs != want {
 			return fmt.Errorf("frame %d of an append: %+v, want index %d time %d", i, h, last, want)
 		}
 		r.appended[last] = replicaFrame{

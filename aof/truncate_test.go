@@ -136,7 +136,8 @@ func (s *stepFS) step(torn func()) error {
 	if s.left == 0 {
 		return errDark
 	}
-	if s.left--; s.left == 0 {
+	s.left--
+	if s.left == 0 {
 		torn()
 		s.Crash()
 		return errDark
@@ -396,8 +397,8 @@ func TestTruncateBesideReaders(t *testing.T) {
 					return
 				}
 				for index := uint64(kept - 3); index < kept+3; index++ {
-					if h, _, err := x.log.Entry(index, nil); err == nil && h.Index != index ||
-						err != nil && (index <= kept || !errors.Is(err, aof.ErrNotFound)) {
+					if h, _, err := x.log.Entry(index, nil); (err == nil && h.Index != index) ||
+						(err != nil && (index <= kept || !errors.Is(err, aof.ErrNotFound))) {
 						t.Errorf("entry %d: %+v %v", index, h, err)
 						return
 					}

@@ -97,7 +97,8 @@ func (w *weight) correct(x *sample, live Liveness) {
 				points, alive = points+1, alive+live.Count(p.stream, p.offset, p.offset+1)
 			}
 		}
-		if x.alive, x.share = w.alive, w.share; points > 0 {
+		x.alive, x.share = w.alive, w.share
+		if points > 0 {
 			x.share = float64(alive) / float64(points)
 		}
 	}

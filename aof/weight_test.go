@@ -26,7 +26,8 @@ func (r *rig) unevenly(together bool) {
 		}
 		copy(value, fmt.Sprintf("%v %d", one, r.next[one]))
 		b.AppendRecord(one, r.next[one], &record.Record{Value: value})
-		if r.next[one]++; !together || isLarge(r.next[one]) {
+		r.next[one]++
+		if !together || isLarge(r.next[one]) {
 			b.Done = func(_ *record.Batch, err error) { mustBe(r.t, err, nil) }
 			r.loops[0].w.Append(b)
 			r.finishAll()

@@ -83,7 +83,8 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 		w.Deadline = x.started + l.server.broker.Options().CommitTimeoutNs
 	}
 	if x.conn.loop == l { // another loop's connection keeps the order itself: see convoy
-		if w.Order = &x.conn.order; a.duplicate && x.conn.pending > 1 {
+		w.Order = &x.conn.order
+		if a.duplicate && x.conn.pending > 1 {
 			b = l.broker.LastBatch() // the answers before this one may be in later batches than the first try
 		}
 	}
@@ -143,7 +144,8 @@ func (a *ack) Done(o broker.Outcome, at int64, err error) {
 	} else if r := a.reply(o, at); !r.later {
 		l.responder.finish(a.conn, &a.meta, at, &r)
 	}
-	if *a = (ack{}); len(l.acks.idle) < acksKept {
+	*a = (ack{})
+	if len(l.acks.idle) < acksKept {
 		l.acks.idle = append(l.acks.idle, a)
 	}
 }
@@ -184,7 +186,8 @@ func (a *ack) render(o broker.Outcome, at int64) reply {
 	case ackAtomic:
 		b, o.Acked = a.appendAtomic(b, o), 0
 	default:
-		if b = a.appendProduce(b, o); a.keyed && !a.duplicate {
+		b = a.appendProduce(b, o)
+		if a.keyed && !a.duplicate {
 			b = append(b, `,"duplicate":false`...)
 		}
 	}

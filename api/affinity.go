@@ -35,7 +35,8 @@ func (c *conn) followWrites() {
 	if !a.current || a.writes%moveAfterWrites != 0 || c.loop.draining {
 		return
 	}
-	if a.leave(); a.loop.guests.Load() < guestsMax {
+	a.leave()
+	if a.loop.guests.Load() < guestsMax {
 		a.host = a.loop
 		a.host.guests.Add(1)
 		c.net.Move(a.loop.net)

@@ -188,7 +188,7 @@ func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 				objects, size := c.measure(request, tt.answers, rounds)
 				t.Logf("%.4f objects and %.2f bytes per request", objects, size)
 				// there the message itself is counted
-				return objects < objectsMax && (size < 20 || tt.name == "rocket" && size < 160)
+				return objects < objectsMax && (size < 20 || (tt.name == "rocket" && size < 160))
 			})
 		})
 	}

@@ -13,7 +13,8 @@ import (
 
 // readAtomic sets x.atomic. If it returns reply.later, that happens off the loop and x is rerun.
 func (l *loop) readAtomic(x *exchange) (_ reply, err error) {
-	switch last := l.server.options.CommitIsLast; {
+	last := l.server.options.CommitIsLast
+	switch {
 	case x.atomic != nil:
 	case len(x.body) > inlineLinesBytes:
 		return l.prepare(x, func(k kept) (err error) {
@@ -81,7 +82,8 @@ func (a *ack) appendAtomic(b []byte, o broker.Outcome) []byte {
 	if !a.atomic.Wrote {
 		o.Index = 0
 	}
-	if b = jsonscan.AppendUintMember(b, "batch_id", o.Index); a.atomic.Key != nil {
+	b = jsonscan.AppendUintMember(b, "batch_id", o.Index)
+	if a.atomic.Key != nil {
 		b = append(b, `,"duplicate":false`...)
 	}
 	b = append(b, `,"results":[`...)

@@ -71,8 +71,8 @@ func (f *fixture) takeJob() string {
 
 func (f *fixture) mustHaveValue(namespace, want string) {
 	f.t.Helper()
-	if status, got, _ := f.raw("GET", "/kv/"+namespace+"/k?raw=1", ""); want != "" && string(got) != want ||
-		want == "" && status != 404 {
+	if status, got, _ := f.raw("GET", "/kv/"+namespace+"/k?raw=1", ""); (want != "" && string(got) != want) ||
+		(want == "" && status != 404) {
 		f.t.Errorf("%s: %d %s, want %q", namespace, status, got, want)
 	}
 }
@@ -80,7 +80,8 @@ func (f *fixture) mustHaveValue(namespace, want string) {
 func mustBeJSON(t *testing.T, got any, want string) {
 	t.Helper()
 	var v any
-	if testkit.Must(t, json.Unmarshal([]byte(want), &v)); !reflect.DeepEqual(got, v) {
+	testkit.Must(t, json.Unmarshal([]byte(want), &v))
+	if !reflect.DeepEqual(got, v) {
 		t.Errorf("%v, want %s", got, want)
 	}
 }

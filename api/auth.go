@@ -19,7 +19,8 @@ type gate struct {
 
 // authorize checks the request's token or ticket against the route, and sets x.Scope.
 func (g *gate) authorize(x *exchange, r *route) (err error) {
-	if x.Scope = nil; r.role == 0 && !r.is(anyToken) {
+	x.Scope = nil
+	if r.role == 0 && !r.is(anyToken) {
 		return nil
 	}
 	if r.is(durableStreams) && g.loop.server.options.OpenStreams && x.req.Authorization == nil {
@@ -65,7 +66,7 @@ func (g *gate) authenticate(x *exchange) (*auth.Scope, error) {
 // HTTP, and PowerShell also calls itself Mozilla.
 func fromBrowser(req *httpparse.Request) bool {
 	return req.Origin != nil || req.Lookup("sec-fetch-site") != nil ||
-		bytes.HasPrefix(req.Lookup("user-agent"), []byte("Mozilla/")) && req.Lookup("accept-language") != nil
+		(bytes.HasPrefix(req.Lookup("user-agent"), []byte("Mozilla/")) && req.Lookup("accept-language") != nil)
 }
 
 // limitRate charges a request to its token's limits, on its first run only.

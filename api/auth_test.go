@@ -75,7 +75,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 		// Who has left a group is nobody, and asks for nothing of it. Schemas have no names.
 		nameless := r.is(global) || strings.HasSuffix(r.path, "/leave") || strings.HasSuffix(r.path, "/schemas")
 		if strings.Contains(r.path, "{topic}") || strings.Contains(r.path, "{ns}") ||
-			r.method == httpparse.POST && !nameless {
+			(r.method == httpparse.POST && !nameless) {
 			status, code, name := 403, "forbidden", `"t"`
 			if strings.HasSuffix(r.path, "/heartbeat") { // another's member does not exist for the token
 				status, code, name = 409, "unknown_member", ""

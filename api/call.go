@@ -59,7 +59,8 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		r.Authorization, r.Secure = bytes.Clone(x.req.Authorization), x.conn.net.Secure()
 	}
 	r.Call, c.cancel = l.broker.NewCall(x.Request)
-	if x.conn.call = c; c.waits {
+	x.conn.call = c
+	if c.waits {
 		x.conn.beginIdleWait()
 	}
 	l.calls++
@@ -109,7 +110,9 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 
 // leaveOutWait keeps a long poll's wait out of the timings.
 func (c *call) leaveOutWait() {
-	if x, at := c.x, now(); c.waits {
+	x := c.x
+	at := now()
+	if c.waits {
 		x.first, x.complete, x.started = x.first+at-x.started, x.complete+at-x.started, at
 	}
 }

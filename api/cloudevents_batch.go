@@ -120,7 +120,8 @@ func (w *eventWriter) message(i int, to broker.Appender) *record.Record {
 	if x.args.has(pKey) {
 		m.HasKey, m.Key = true, x.args.key
 	}
-	if m.TimeMs = e.TimeMs; !e.HasTime {
+	m.TimeMs = e.TimeMs
+	if !e.HasTime {
 		m.TimeMs = x.args.eventTime(to)
 	}
 	if x.dedupes() {

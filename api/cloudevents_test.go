@@ -393,8 +393,8 @@ func TestLargeAndCompressedEvents(t *testing.T) {
 			}
 			m := f.send("t?partition="+strconv.Itoa(p), body, 200, header...)
 			if m["count"] != float64(count) ||
-				round == 1 && (m["duplicate"] != true || m["duplicates"] != float64(count)) ||
-				round == 0 && m["offsets"] != nil {
+				(round == 1 && (m["duplicate"] != true || m["duplicates"] != float64(count))) ||
+				(round == 0 && m["offsets"] != nil) {
 				t.Fatalf("%.300s", fmt.Sprint(m))
 			}
 		}

@@ -136,7 +136,8 @@ func (w *repWriter) Held() bool { return false }
 func (w *repWriter) WantEverywhere(index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.wanted = index; w.everywhere >= index {
+	w.wanted = index
+	if w.everywhere >= index {
 		w.wake()
 	}
 }
@@ -171,7 +172,8 @@ func (r *repLog) with(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	manual := r.manual
-	if f(); manual && !r.manual {
+	f()
+	if manual && !r.manual {
 		r.wakePump()
 	}
 }

@@ -89,7 +89,8 @@ func TestWhatNeedsEveryMessageExcludesCompaction(t *testing.T) {
 		var a, b int
 		both.Go(func() { a, _ = f.call("POST", "/broker/topics/"+name+"/compaction", compactOn) })
 		both.Go(func() { b, _ = f.call(rival[0], rival[1], rival[2]) })
-		if both.Wait(); (a != 200 || b != 409) && (a != 409 || b != 201) {
+		both.Wait()
+		if (a != 200 || b != 409) && (a != 409 || b != 201) {
 			t.Errorf("compaction got %d, and %s got %d", a, rival[1], b)
 		}
 	}

@@ -23,7 +23,8 @@ func compileLikeC(routes []route) []cRoute {
 	all := make([]cRoute, len(routes))
 	for i := range all {
 		c := &all[i]
-		switch c.route = routes[i]; c.path {
+		c.route = routes[i]
+		switch c.path {
 		case "/health":
 			c.handler = healthLikeC
 		case "/metrics", "/metrics_ha":

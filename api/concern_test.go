@@ -216,7 +216,7 @@ func (f *clusterFixture) afterCommit(path, body string) (status int, m map[strin
 		f.tries++
 		n := fmt.Sprint(f.tries)
 		status, m = f.call("POST", strings.ReplaceAll(path, "%d", n), strings.ReplaceAll(body, "%d", n))
-		return m["committed"] == true || m["durable"] == true || status != 504 && status != 200
+		return m["committed"] == true || m["durable"] == true || (status != 504 && status != 200)
 	})
 	return status, m
 }
@@ -249,7 +249,8 @@ func TestSyncAllTimesOut(t *testing.T) {
 			fmt.Fprint(c,
 				post(produceT+"&concern=sync-all", "0")+post(produceT+"&timeout_ms=600000", "1")+get("/health"))
 			status, text := answer(t, r, "POST")
-			if trailed = strings.Contains(text, "acked_nodes"); status != 504 {
+			trailed = strings.Contains(text, "acked_nodes")
+			if status != 504 {
 				t.Fatal(status, text)
 			}
 			expect(t, r, `200 "synced":true}`, "200 true")

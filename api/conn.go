@@ -239,7 +239,8 @@ func (c *conn) nextChunk(buf []byte) int {
 // reserveChunks gets room for what has come of a large chunked body. The first time, it finds out whose that is, and
 // refuses what the head alone is grounds for.
 func (c *conn) reserveChunks() error {
-	if l := c.loop; c.upload == nil {
+	l := c.loop
+	if c.upload == nil {
 		x := &exchange{conn: c, head: c.chunked.head}
 		l.decode(x)
 		if err := l.resolve(x); err != nil {
@@ -266,7 +267,7 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 	}
 	x := c.exchange(req, head, body)
 	c.firstAt, c.needed, c.continued, c.served = 0, 0, false, true
-	if have == size && l.net.Draining() || l.draining && l.net.Now() >= l.lastCall {
+	if (have == size && l.net.Draining()) || (l.draining && l.net.Now() >= l.lastCall) {
 		x.flags |= wantsClose
 	}
 	if x.flags&wantsClose != 0 {
@@ -394,7 +395,8 @@ func (c *conn) deliver(inOrder, closes bool, pooled []byte, parts ...[]byte) {
 	c.endIdleWait()
 	size := len(pooled)
 	for _, p := range parts {
-		if size += len(p); len(p) < lendBytesMin {
+		size += len(p)
+		if len(p) < lendBytesMin {
 			c.net.Write(p)
 		} else {
 			c.net.Lend(p)
@@ -418,7 +420,8 @@ func (c *conn) beginIdleWait() {
 
 // endIdleWait is called when the answer is being sent.
 func (c *conn) endIdleWait() {
-	if c.longPoll = nil; c.idleWait {
+	c.longPoll = nil
+	if c.idleWait {
 		c.idleWait = false
 		c.net.Hold(1)
 	}
@@ -435,7 +438,8 @@ func (c *conn) pause() {
 func (c *conn) setDeadline() {
 	o := &c.loop.server.options
 	var d int64
-	switch t := c.loop.net.Now(); {
+	t := c.loop.net.Now()
+	switch {
 	case c.pending > 0 || c.closing:
 		d = 0 // the commit timeout governs
 	case c.firstAt == 0:

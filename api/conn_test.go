@@ -599,7 +599,8 @@ func TestSlowReader(t *testing.T) {
 				t.Fatalf("answer %d: %v", i, err)
 			}
 			k, err := io.Copy(io.Discard, resp.Body)
-			if size += k; err != nil || resp.StatusCode != 200 {
+			size += k
+			if err != nil || resp.StatusCode != 200 {
 				t.Fatalf("answer %d: %d %v", i, resp.StatusCode, err)
 			}
 		}

@@ -123,7 +123,8 @@ func (l *loop) makePage(x *exchange, pg *page.Page) (reply, error) {
 	room := x.conn.room.begin(l)
 	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
 	err := room.readPage(pg, l.broker.Reader(), false)
-	switch l.body, err = pg.Out, room.check(pg.Count, err); {
+	l.body, err = pg.Out, room.check(pg.Count, err)
+	switch {
 	case err == broker.ErrCold:
 		return l.makePageAside(x, pg)
 	case err != nil:
@@ -202,7 +203,8 @@ func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 			pg.Next, pg.Topic, pg.Stream.Partition, pg.Query)
 	case pg.Count > 0:
 		tag := pg.Tag()
-		if r.header = "ETag: " + tag + "\r\n"; wire.NotModified(known, tag) {
+		r.header = "ETag: " + tag + "\r\n"
+		if wire.NotModified(known, tag) {
 			return reply{status: 304, header: r.header}
 		}
 	}

@@ -103,7 +103,7 @@ func TestMaxBytes(t *testing.T) {
 	}
 	for bytes := 1; bytes < sizes[12]+200; bytes += 13 {
 		size, count, m := get(fmt.Sprint("max_bytes=", bytes))
-		if size > bytes && count != 1 || count < 1 {
+		if (size > bytes && count != 1) || count < 1 {
 			t.Fatalf("%d messages in %d bytes where %d were asked for", count, size, bytes)
 		}
 		if count < 12 && sizes[count+1]+pageEndBytes <= bytes {
@@ -259,7 +259,7 @@ func TestAnyBytesComeBack(t *testing.T) {
 // headerText tells whether HTTP lets s be a header's value.
 func headerText(s string) bool {
 	for i := range len(s) {
-		if s[i] < ' ' && s[i] != '\t' || s[i] == 0x7f {
+		if (s[i] < ' ' && s[i] != '\t') || s[i] == 0x7f {
 			return false
 		}
 	}

@@ -72,7 +72,7 @@ func (c *corsLines) header(origin uint8) string {
 // preflight returns the headers that OPTIONS sends besides Allow and the common ones. A page of an allowed origin may
 // send any field; the fields are listed by name, because a wildcard would not cover Authorization.
 func (c *corsLines) preflight(n *node, req *httpparse.Request) string {
-	if len(c.lines) == 0 || len(c.lines) > 1 && c.of(req) == 0 {
+	if len(c.lines) == 0 || (len(c.lines) > 1 && c.of(req) == 0) {
 		return ""
 	}
 	allowed := []byte("Authorization")

@@ -68,7 +68,7 @@ func requestsOf(r *route) (all []string) {
 func TestADeposedLeaderAnswersNothing(t *testing.T) {
 	f := newLeader(t, readsOn(t), 1)
 	for _, r := range table() {
-		mayBeStale := r.access == broker.Anywhere || r.access == broker.Local && r.params&pConsistency == 0
+		mayBeStale := r.access == broker.Anywhere || (r.access == broker.Local && r.params&pConsistency == 0)
 		if mayBeStale && r.path != "/leader" {
 			continue
 		}
@@ -112,7 +112,8 @@ func (f *clusterFixture) askDeposed(request string, inFlight int) (status int, b
 	f.rep.with(func() { f.rep.manual = false })
 	<-answered
 	waitFor(f.t, "the commits", func() bool { return f.rep.proposed() == 0 })
-	if status, body = answer(f.t, answers, "POST"); wrote {
+	status, body = answer(f.t, answers, "POST")
+	if wrote {
 		return 0, ""
 	}
 	return status, body

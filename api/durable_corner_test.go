@@ -137,7 +137,8 @@ func TestFollowedStreamHasTimeLeftForAFailOver(t *testing.T) {
 		if time.Since(last) >= time.Second {
 			t.Skip("the machine stood still")
 		}
-		if last = time.Now(); left < 200*time.Millisecond {
+		last = time.Now()
+		if left < 200*time.Millisecond {
 			t.Fatalf("a stream with a reader and a TTL of 5s would not outlive a pause of %v", left)
 		}
 	}
@@ -178,7 +179,8 @@ func TestPageOfAForkFromAnInheritedOffsetIsNotKeptByBrowsers(t *testing.T) {
 	first, h := f.onStream(200, "GET", url, "")
 	f.onStream(204, "DELETE", fork, "")
 	f.onStream(201, "PUT", fork, `"second answer"`, "Stream-Forked-From", chat)
-	if second, _ := f.onStream(200, "GET", url, ""); strings.Contains(h.Get("Cache-Control"), "max-age") {
+	second, _ := f.onStream(200, "GET", url, "")
+	if strings.Contains(h.Get("Cache-Control"), "max-age") {
 		t.Errorf("one URL gave %s with %q, and then %s", first, h.Get("Cache-Control"), second)
 	}
 }

@@ -23,7 +23,8 @@ func TestStreamOutlivesTheLongPollThatWaitsOnIt(t *testing.T) {
 	f.onStream(201, "PUT", chat, "", "Stream-TTL", "1")
 	fmt.Fprint(c, get(chat+"?offset=now&live=long-poll"))
 	late := func() bool { return time.Since(began) >= time.Second }
-	if waitFor(t, "the poll", func() bool { return f.waiting() == 1 || late() }); late() {
+	waitFor(t, "the poll", func() bool { return f.waiting() == 1 || late() })
+	if late() {
 		t.Skip("the machine stood still for longer than the TTL")
 	}
 	if status, body := answer(t, r, "GET"); status != 204 {
@@ -72,7 +73,7 @@ func TestForkHasTheSettingsOfTheSourceThatItReads(t *testing.T) {
 		l := f.home(c)
 		l.on(func() {
 			for x := range l.conns {
-				owed = owed || x.net.RemoteAddr() == c.LocalAddr().String() && x.pending > 0
+				owed = owed || (x.net.RemoteAddr() == c.LocalAddr().String() && x.pending > 0)
 			}
 		})
 		return owed

@@ -181,7 +181,8 @@ func (sub *durableSubscriber) render(p *broker.StreamPage, body *durable.Body) s
 
 // control ends a piece where p stands.
 func (sub *durableSubscriber) control(p *broker.StreamPage, piece streamPiece) streamPiece {
-	if piece.end, piece.last = p.End, durable.Ended(p); piece.last {
+	piece.end, piece.last = p.End, durable.Ended(p)
+	if piece.last {
 		piece.events = piece.seam.AppendRest(piece.events, p.Stream.ContentType())
 	}
 	piece.events = durable.AppendControlEvent(piece.events, p, sub.cursor)
@@ -195,7 +196,8 @@ func (sub *durableSubscriber) send(piece streamPiece) {
 
 func (sub *durableSubscriber) take(piece streamPiece) {
 	s := sub.stream
-	if s.busy = false; piece.lacking == nil || s.over {
+	s.busy = false
+	if piece.lacking == nil || s.over {
 		sub.write(piece)
 	} else if !s.awaitRoom() {
 		sub.sendLarge(piece.lacking)
@@ -206,7 +208,8 @@ func (sub *durableSubscriber) take(piece streamPiece) {
 func (sub *durableSubscriber) write(piece streamPiece) {
 	s := sub.stream
 	sub.home.consumed(piece.appends, piece.bytes)
-	if s.write(piece.events); piece.err != nil {
+	s.write(piece.events)
+	if piece.err != nil {
 		s.fail(piece.err)
 	} else if piece.events == nil || piece.last {
 		s.end()

@@ -79,7 +79,7 @@ func readStream(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	if q.Live == durable.Events || p.AtTail() && !s.Closed && l.longPolls.mayWait(x) {
+	if q.Live == durable.Events || (p.AtTail() && !s.Closed && l.longPolls.mayWait(x)) {
 		x.waited.durable = &durableWait{streams: streams, path: bytes.Clone(x.args.stream), id: s.ID, at: p.End}
 		if q.Live == durable.Events {
 			return l.followStream(x, s.ContentType()), nil
@@ -112,7 +112,8 @@ func (l *loop) makeStreamPage(
 		return p.Read(r, block, body.Add)
 	}
 	err := read(l.broker.Reader(), false)
-	switch l.body, err = body.Out, room.check(body.Appends, err); err {
+	l.body, err = body.Out, room.check(body.Appends, err)
+	switch err {
 	case nil:
 		return l.streamPageReply(p, q, x.req.IfNoneMatch, body.Finish(), body.Appends), nil
 	case errNoRoom:

@@ -68,7 +68,7 @@ func (l *loop) beginStreamWith(x *exchange, r reply, source streamSource) reply 
 	r.status, r.endless = 200, true
 	sse := r.contentType == wire.EventsType
 	switch c := x.conn; {
-	case c.loop != l || c.stream != nil || !c.gone() && c.pending != 1:
+	case c.loop != l || c.stream != nil || (!c.gone() && c.pending != 1):
 		panic("bug: a stream on another loop's connection, or beside other answers")
 	case x.flags&isHead != 0 || c.gone():
 		source.gone(l)
@@ -153,7 +153,8 @@ func (s *eventStream) writeChunk(p []byte, write func([]byte)) {
 	if s.chunked {
 		c.SetBuffer(append(strconv.AppendUint(c.Buffer(), uint64(len(p)), 16), crlf...))
 	}
-	if write(p); s.chunked {
+	write(p)
+	if s.chunked {
 		c.Write(crlf)
 	}
 	s.given += uint64(c.Queued() - before)
@@ -170,7 +171,8 @@ const chunkBytesMax = len("ffffffff\r\n\r\n")
 func (s *eventStream) offload(text rendering, done func(error)) {
 	s.busy = true
 	_ = s.conn.room.offload(s.conn.loop, text, func(err error) {
-		if s.busy = false; !s.over {
+		s.busy = false
+		if !s.over {
 			done(err)
 		}
 		s.resume()
@@ -192,7 +194,8 @@ func (s *eventStream) awaitRoom() bool {
 
 // resume goes on after a wait, and gives back the room that is of no use by now.
 func (s *eventStream) resume() {
-	if s.notify(); !s.busy {
+	s.notify()
+	if !s.busy {
 		s.conn.room.release()
 	}
 }
@@ -270,7 +273,8 @@ func (s *eventStream) tick(at int64) {
 
 // heartbeat keeps proxies from cutting a quiet stream. A query needs none: it reports its progress.
 func (s *eventStream) heartbeat(l *loop) {
-	if s.wroteAt = l.net.Now(); s.sse {
+	s.wroteAt = l.net.Now()
+	if s.sse {
 		s.write(comment)
 		if source, ok := s.source.(filteringSource); ok {
 			s.write(source.skippedTo())

@@ -100,7 +100,7 @@ func (s *live) message(offset int) map[string]any {
 	if err := json.Unmarshal([]byte(e.data), &m); err != nil {
 		s.t.Fatalf("%q: %v", e.data, err)
 	}
-	if m["offset"] != float64(offset) || s.sse && e.id != strconv.Itoa(offset) {
+	if m["offset"] != float64(offset) || (s.sse && e.id != strconv.Itoa(offset)) {
 		s.t.Fatalf("instead of offset %d: %+v", offset, e)
 	}
 	return m
@@ -121,7 +121,7 @@ func (s *live) ended(code string) {
 	s.t.Helper()
 	if code != "" {
 		e, err := s.next()
-		if err != nil || !strings.Contains(e.data, `"ok":false,"error":"`+code+`"`) || s.sse && e.name != "error" {
+		if err != nil || !strings.Contains(e.data, `"ok":false,"error":"`+code+`"`) || (s.sse && e.name != "error") {
 			s.t.Fatalf("instead of %s: %+v %v", code, e, err)
 		}
 	}
@@ -528,7 +528,7 @@ func TestStreamWaitsForBusyReaders(t *testing.T) {
 		waitFor(t, "a stream that waits", func() (busy bool) {
 			f.onLoops(func(l *loop) {
 				for c := range l.conns {
-					busy = busy || c.stream != nil && c.stream.busy
+					busy = busy || (c.stream != nil && c.stream.busy)
 				}
 			})
 			return busy

@@ -137,7 +137,8 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 			return nil, err
 		}
 	}
-	if x.Consistent = x.args.has(pConsistency) || x.waited.leaderOnly; x.waited.stays {
+	x.Consistent = x.args.has(pConsistency) || x.waited.leaderOnly
+	if x.waited.stays {
 		x.Access, x.Consistent = broker.Local, false
 	}
 	return &x.Request, l.findHome(x)

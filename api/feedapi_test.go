@@ -179,7 +179,8 @@ func TestFeedPages(t *testing.T) {
 					}
 					seen++
 				}
-				if cursor = next; len(events) == 0 {
+				cursor = next
+				if len(events) == 0 {
 					break
 				}
 			}
@@ -362,8 +363,8 @@ func TestFeedWaits(t *testing.T) {
 			f.awaitWaiting(1)
 			f.putOne("w", p, from)
 			events := <-answered
-			if from == cursor && len(events) == 0 ||
-				from != cursor && (len(events) != 1 || string(events[0].Data) != `"_last"`) {
+			if (from == cursor && len(events) == 0) ||
+				(from != cursor && (len(events) != 1 || string(events[0].Data) != `"_last"`)) {
 				t.Fatalf("%s: %v", from, events)
 			}
 			f.awaitWaiting(0)

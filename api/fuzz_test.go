@@ -57,7 +57,7 @@ func checkFind(t *testing.T, l *loop, path []byte) {
 	for i := range routes {
 		want := strings.Split(routes[i].path[1:], "/")
 		rest := strings.HasSuffix(want[len(want)-1], "...}")
-		matches := len(want) == len(segments) || rest && len(want) < len(segments)
+		matches := len(want) == len(segments) || (rest && len(want) < len(segments))
 		for j := 0; matches && j < len(want); j++ {
 			matches = want[j] == segments[j] || strings.HasPrefix(want[j], "{")
 		}
@@ -66,7 +66,7 @@ func checkFind(t *testing.T, l *loop, path []byte) {
 		}
 	}
 	lenient := slices.Contains(segments, "") || bytes.ContainsRune(path, '%')
-	if n == nil && len(matching) > 0 || n != nil && len(matching) == 0 && !lenient {
+	if (n == nil && len(matching) > 0) || (n != nil && len(matching) == 0 && !lenient) {
 		t.Fatalf("%q: found %v, matching are %q", path, n != nil, matching)
 	}
 	if n == nil {
@@ -86,7 +86,7 @@ func checkFind(t *testing.T, l *loop, path []byte) {
 			got = []byte(a.path[name])
 		}
 		number := name == "partition"
-		if bad != nil && err == nil || err == nil && !number && text != string(got) {
+		if (bad != nil && err == nil) || (err == nil && !number && text != string(got)) {
 			t.Fatalf("%q: variable %d is %q, want %q, %v", path, i, got, text, bad)
 		}
 		n, bad := strconv.ParseUint(text, 10, 32)

@@ -104,7 +104,8 @@ func appendShares(b []byte, m *engine.Membership, member int, kept bool) []byte 
 		if k != kept {
 			return
 		}
-		if n++; n > 1 {
+		n++
+		if n > 1 {
 			b = append(b, ',')
 		}
 		b = append(appendPlace(append(b, '{'), topic, s.Partition), '}')

@@ -25,7 +25,7 @@ type holds struct {
 // held already, or the server stops and has made its last call.
 func (hs *holds) add(x *exchange, epoch *broker.Epoch, until int64) bool {
 	l, size := hs.loop, int64(heldOverheadBytes+len(x.head)+len(x.body))
-	if at := now(); until <= at || l.draining && l.lastCall <= at {
+	if at := now(); until <= at || (l.draining && l.lastCall <= at) {
 		return false
 	}
 	most := int64(l.server.broker.Options().Memory.Share(heldBytesMax))
@@ -68,7 +68,8 @@ func (h *hold) end(l *loop) {
 	l.server.heldBytes.Add(-h.size)
 	l.counters.Held.Add(-1)
 	l.broker.StopTimer(&h.timer)
-	if h.forget(); !h.x.conn.gone() {
+	h.forget()
+	if !h.x.conn.gone() {
 		l.rerun(h.x)
 	}
 }

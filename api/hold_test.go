@@ -106,7 +106,8 @@ func TestHoldsAreBounded(t *testing.T) {
 	}
 	f.refuses(503, "no_leader", "POST", relayedWrite, strings.Repeat("x", 4*heldOverheadBytes))
 	f.elect(leaderAddr)
-	if f.awaitHeld(0); f.server.heldBytes.Load() != 0 {
+	f.awaitHeld(0)
+	if f.server.heldBytes.Load() != 0 {
 		t.Error(f.server.heldBytes.Load(), "bytes are still counted")
 	}
 }
@@ -152,7 +153,8 @@ func TestWhatWasNotDoneWaitsForTheNextLeader(t *testing.T) {
 	}
 	f.elect(dies)
 	fmt.Fprint(c, post(relayedWrite, "c"))
-	if expect(t, r, "503 leadership_lost"); arrived.Load() != 2 {
+	expect(t, r, "503 leadership_lost")
+	if arrived.Load() != 2 {
 		t.Errorf("2 requests arrived as %d", arrived.Load())
 	}
 }
@@ -187,7 +189,8 @@ func TestALongPollGoesOnWithTheTimeThatIsLeft(t *testing.T) {
 		ms, _ := strconv.ParseInt(r.Header.Get("Ayder-Forwarded"), 10, 64)
 		waited.Store(ms)
 	}))
-	if expect(t, r, "200"); waited.Load() < 5 || waited.Load() > testkit.HangGuard.Milliseconds() {
+	expect(t, r, "200")
+	if waited.Load() < 5 || waited.Load() > testkit.HangGuard.Milliseconds() {
 		t.Errorf("it has waited for %d ms", waited.Load())
 	}
 }

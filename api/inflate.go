@@ -82,7 +82,7 @@ var inflaters = sync.Pool{New: func() any { return new(inflater) }}
 func (x *exchange) checkEncoding() error {
 	coding := x.req.ContentEncoding
 	switch {
-	case len(coding) == 0 || httpparse.EqualFold(coding, "identity") || !x.req.HasBody() && !x.route.is(gzipped):
+	case len(coding) == 0 || httpparse.EqualFold(coding, "identity") || (!x.req.HasBody() && !x.route.is(gzipped)):
 		return nil
 	case !x.route.is(gzipped):
 		return wire.ErrEncoding.With("the content coding %q is not supported here", coding)
@@ -100,7 +100,7 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 		return reply{}, nil
 	}
 	isGzip, isZstd := wire.IsGzip(x.req.ContentEncoding), httpparse.EqualFold(x.req.ContentEncoding, "zstd")
-	if err := x.checkEncoding(); err != nil || !x.route.is(gzipped) || !isGzip && !isZstd {
+	if err := x.checkEncoding(); err != nil || !x.route.is(gzipped) || (!isGzip && !isZstd) {
 		return reply{}, err
 	}
 	if isGzip && len(x.body) <= inlineInflateBytes { // a loop would keep the window of zstd for good
@@ -109,7 +109,9 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 		}
 		if l.inflated, err = l.inflater.inflate(l.inflated[:0], x.body, inlineInflateBytes); err != errInflated {
 			x.Scope.Limit().Charge(x.started, len(l.inflated)-len(x.body))
-			if x.body, x.inflated = l.inflated, true; x.owned {
+			x.body = l.inflated
+			x.inflated = true
+			if x.owned {
 				x.body = bytes.Clone(x.body)
 			}
 			return reply{}, codingError("gzip", err)
@@ -124,7 +126,8 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 			inflate, coding = f.inflateZstd, "zstd with a window of at most 8 MiB"
 		}
 		k.body, err = inflate(nil, k.body, most)
-		if k.Scope.Limit().Charge(now(), len(k.body)-sent); err == errInflated {
+		k.Scope.Limit().Charge(now(), len(k.body)-sent)
+		if err == errInflated {
 			return problem.TooLarge.With("the body decompresses to more than %d bytes", most)
 		}
 		k.inflated = true

@@ -256,7 +256,7 @@ func FuzzInflate(f *testing.F) {
 			t.Fatalf("%d bytes, at most %d", len(first), most)
 		}
 		again, err2 := in.inflate(nil, z, most)
-		if (err == nil) != (err2 == nil) || err == nil && !bytes.Equal(first, again) {
+		if (err == nil) != (err2 == nil) || (err == nil && !bytes.Equal(first, again)) {
 			t.Fatal("a reader that is used again finds something else")
 		}
 		r, err3 := gzip.NewReader(bytes.NewReader(z))

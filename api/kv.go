@@ -66,7 +66,8 @@ func (a *args) kvOptions() engine.KVOptions {
 // changed answers a put or a delete.
 func (kv *keyValues) changed(x *exchange, got broker.Write, kind ackKind) (reply, error) {
 	var w broker.Waiter
-	if a := &x.args; got.Changed {
+	a := &x.args
+	if got.Changed {
 		w.Concern = kv.loop.broker.WriteConcern(a.concern, a.has(pConcern), a.has(pCAS) || hasPreconditions(x.req))
 	} else {
 		a.set &^= pTimeout // which is for a change of its own: of this one there is nothing to say yet
@@ -77,7 +78,8 @@ func (kv *keyValues) changed(x *exchange, got broker.Write, kind ackKind) (reply
 // appendKV renders the answer to a change of a key.
 func (a *ack) appendKV(b []byte, o broker.Outcome) []byte {
 	if a.kind == ackKVDelete {
-		if b = strconv.AppendBool(append(b, `,"deleted":`...), !a.duplicate); a.duplicate {
+		b = strconv.AppendBool(append(b, `,"deleted":`...), !a.duplicate)
+		if a.duplicate {
 			return b
 		}
 	}

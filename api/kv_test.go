@@ -410,7 +410,7 @@ func TestAListDoesNotMissAKeyWhoseRenewalIsInFlight(t *testing.T) {
 	time.Sleep(600 * time.Millisecond)
 	time.AfterFunc(500*time.Millisecond, f.log.Release) // a list may wait for the commit
 	code, list, _ := f.raw("GET", "/kv/n", "")
-	if renewed := status(); code != 200 || renewed == 200 && !strings.Contains(string(list), `"lock"`) {
+	if renewed := status(); code != 200 || (renewed == 200 && !strings.Contains(string(list), `"lock"`)) {
 		t.Errorf("the renewal got %d, and meanwhile the list was %d %s", renewed, code, list)
 	}
 }

@@ -53,7 +53,8 @@ func (pg *kvPage) add(key []byte, e engine.KVEntry, live bool) bool {
 	if !live {
 		return true
 	}
-	if pg.count++; pg.count > 1 {
+	pg.count++
+	if pg.count > 1 {
 		pg.out = append(pg.out, ',')
 	}
 	b := page.AppendBytes(append(pg.out, '{'), "key", key, false)

@@ -29,7 +29,7 @@ func checkPreconditions(req *httpparse.Request, cas uint64) error {
 	if err != nil {
 		return err
 	}
-	if unwanted || !wanted && req.Lookup("if-match") != nil {
+	if unwanted || (!wanted && req.Lookup("if-match") != nil) {
 		return wire.ErrPrecondition.WithCAS(cas)
 	}
 	return nil

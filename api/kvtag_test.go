@@ -44,7 +44,7 @@ func TestKVPreconditions(t *testing.T) {
 					_, before := f.call("GET", path, "")
 					fmt.Fprint(c, withHeader(strings.Replace(post(path, "new"), "POST", method, 1), tt.header))
 					status, text := answer(t, r, method)
-					if status != want || want == 412 && !strings.Contains(text, fmt.Sprintf(`"current":%d`, cas)) {
+					if status != want || (want == 412 && !strings.Contains(text, fmt.Sprintf(`"current":%d`, cas))) {
 						t.Errorf("%s with %q at cas %d: %d %s, want %d", method, tt.header, cas, status, text, want)
 					}
 					_, after := f.call("GET", path, "")

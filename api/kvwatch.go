@@ -103,7 +103,8 @@ func (w *kvWatcher) piece(l *loop, end uint64) {
 	if w.state == nil {
 		p.out = l.body[:0]
 		err := p.read(l.broker.Reader(), false)
-		if l.body = p.out[:0]; !errors.Is(err, broker.ErrCold) || p.next != w.next {
+		l.body = p.out[:0]
+		if !errors.Is(err, broker.ErrCold) || p.next != w.next {
 			w.take(l, p, err, w.stream.write)
 			return
 		}
@@ -119,7 +120,8 @@ func (w *kvWatcher) take(l *loop, p *kvPiece, err error, write func([]byte)) {
 		w.stream.fail(problem.Damaged.With("%v", err))
 		return
 	case p.state != nil:
-		if w.state = p.state; p.done {
+		w.state = p.state
+		if p.done {
 			w.state, w.next = nil, p.next
 		}
 	case p.hole && p.next == w.next:
@@ -193,7 +195,7 @@ type kvPiece struct {
 
 // fits reports whether there is room for a key and value of that size.
 func (p *kvPiece) fits(size int) bool {
-	return p.room == nil || len(p.out) < streamPieceBytes && p.room.Fits(len(p.out)+page.Estimate(size))
+	return p.room == nil || (len(p.out) < streamPieceBytes && p.room.Fits(len(p.out)+page.Estimate(size)))
 }
 
 // read renders changes until the piece is large enough, or the end or a hole is reached.

@@ -136,7 +136,7 @@ func TestKVWatchOfCompactedHistory(t *testing.T) {
 		for {
 			e := next()
 			e.value = strings.ReplaceAll(e.value, large, "")
-			if got = append(got, e.String()); strings.Contains(e.String(), "later") && e.id != "" || len(got) > 20 {
+			if got = append(got, e.String()); (strings.Contains(e.String(), "later") && e.id != "") || len(got) > 20 {
 				break
 			}
 		}

@@ -44,7 +44,8 @@ func (f *fixture) rawNoFollow(method, path, body string, header ...string) (int,
 	if method != "HEAD" {
 		for n := 0; n < len(b); {
 			k, err := resp.Body.Read(b[n:])
-			if n += k; err != nil && n < len(b) {
+			n += k
+			if err != nil && n < len(b) {
 				f.t.Fatal(err)
 			}
 		}

@@ -153,7 +153,8 @@ func (ps *longPolls) awaitRoom(x *exchange) {
 
 // attach runs on the connection's loop, so that a disconnect ends the wait.
 func (lp *longPoll) attach(idle bool) {
-	if lp.conn.longPoll = lp; lp.conn.gone() {
+	lp.conn.longPoll = lp
+	if lp.conn.gone() {
 		lp.cancel()
 	} else if idle {
 		lp.conn.beginIdleWait()

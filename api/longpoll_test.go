@@ -274,8 +274,8 @@ func TestLongPollOfDeposedLeader(t *testing.T) {
 			f.depose(leader)
 			f.broker.EndTerm()
 			status, text := answer(t, r, "GET")
-			if leader != "" && (status != 307 || !strings.Contains(text, "redirect_to_leader")) ||
-				leader == "" && (status != 503 || !strings.Contains(text, "no_leader")) {
+			if (leader != "" && (status != 307 || !strings.Contains(text, "redirect_to_leader"))) ||
+				(leader == "" && (status != 503 || !strings.Contains(text, "no_leader"))) {
 				t.Fatal(status, text)
 			}
 			f.awaitWaiting(1)

@@ -86,7 +86,7 @@ func now() int64 { return netpoll.Now() }
 func (l *loop) endTurn() {
 	l.gate.checkTokens() // first, so that no later message goes to a client whose token is gone
 	l.gate.checkRoutes()
-	if l.draining != l.net.Draining() || l.draining && l.net.Now() >= l.drainAt {
+	if l.draining != l.net.Draining() || (l.draining && l.net.Now() >= l.drainAt) {
 		l.drain()
 	}
 	if l.draining {

@@ -122,8 +122,8 @@ func TestSeveralLoopsAnswerAsOne(t *testing.T) {
 			}
 			for name := range wantHeader {
 				if h[name] == nil ||
-					name != "Date" && name != "Server-Timing" && name != "Content-Length" &&
-						h.Get(name) != wantHeader.Get(name) {
+					(name != "Date" && name != "Server-Timing" && name != "Content-Length" &&
+						h.Get(name) != wantHeader.Get(name)) {
 					t.Errorf("%d loops: %s %s: %s is %q", loops, c.method, c.path, name, h.Get(name))
 				}
 			}

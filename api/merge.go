@@ -51,7 +51,8 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 		if a.has(pCursor | pOffset | pSince) {
 			group = nil
 		}
-		if x.waited.merge = m; l.askOwners(x, group, m.positions) {
+		x.waited.merge = m
+		if l.askOwners(x, group, m.positions) {
 			return reply{later: true}, nil
 		}
 	}
@@ -140,8 +141,9 @@ func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Par
 		}
 		at := t.Partition(p.stream.Partition)
 		st := at.Stats()
-		if p.exact && (p.first < st.Floor || p.first > max(st.Next, p.assigned) && !x.Follower) {
-			if m.reset = cmp.Or(m.reset, resetDeleted); p.first > st.Floor {
+		if p.exact && (p.first < st.Floor || (p.first > max(st.Next, p.assigned) && !x.Follower)) {
+			m.reset = cmp.Or(m.reset, resetDeleted)
+			if p.first > st.Floor {
 				m.reset = resetRestored
 			}
 			p.first, lost = st.Floor, at
@@ -188,7 +190,8 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
 	read := func(r broker.Reader, block bool) error { return mp.Read(l.server.broker.Buffers(), r, block) }
 	err := read(l.broker.Reader(), false)
-	switch l.body, err = pg.Out, room.check(pg.Count, err); {
+	l.body, err = pg.Out, room.check(pg.Count, err)
+	switch {
 	case err == errNoRoom:
 		return reply{}, err
 	case err == nil && pg.Count == 0 && mayWait:

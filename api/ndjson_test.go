@@ -104,7 +104,7 @@ func TestNDJSONIsAllOrNothing(t *testing.T) {
 	} {
 		status, m := f.call("POST", "/broker/topics/t/produce-ndjson", tt.body)
 		if status != 400 || m["error"] != tt.code ||
-			tt.line > 0 && !strings.Contains(m["message"].(string), fmt.Sprintf("line %d is ", tt.line)) {
+			(tt.line > 0 && !strings.Contains(m["message"].(string), fmt.Sprintf("line %d is ", tt.line))) {
 			t.Errorf("%.40q: %d %v", tt.body, status, m)
 		}
 	}

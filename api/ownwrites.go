@@ -28,7 +28,7 @@ type freshness struct {
 // readClusterFields reads the header fields that say where and when x may be served, on its first run.
 func (x *exchange) readClusterFields() error {
 	x.waited.since = x.complete
-	if x.Access == broker.Anywhere || x.Access == broker.LeaderOnly && x.args.waitMs == 0 {
+	if x.Access == broker.Anywhere || (x.Access == broker.LeaderOnly && x.args.waitMs == 0) {
 		return nil
 	}
 	x.waited.fromEnd = x.args.startsAtEnd()

@@ -99,7 +99,8 @@ func TestAReadWaitsForEveryLoop(t *testing.T) {
 	}
 	reached, epoch := f.broker.Reached(2)
 	close(release)
-	if <-applied; reached || epoch.Err() == nil {
+	<-applied
+	if reached || epoch.Err() == nil {
 		t.Errorf("reached %v, woken by %v", reached, epoch.Err())
 	}
 }

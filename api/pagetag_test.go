@@ -18,7 +18,7 @@ func TestPagesHaveTags(t *testing.T) {
 			t.Helper()
 			status, body, h := f.raw("GET", "/broker/consume/t/g/0"+query, "", "If-None-Match", known)
 			if (status == 304) != (len(body) == 0) ||
-				status == 304 && (h["Content-Length"] != nil || h["Content-Type"] != nil) {
+				(status == 304 && (h["Content-Length"] != nil || h["Content-Type"] != nil)) {
 				t.Errorf("%s: %d %q %v", query, status, body, h)
 			}
 			return status, h.Get("ETag"), string(body)

@@ -327,7 +327,8 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed param) error {
 			return wire.ErrUnknownParam.With("unknown query parameter %q", name)
 		}
 		repeated := a.has(p)
-		if a.set |= p; p == pCursorOf {
+		a.set |= p
+		if p == pCursorOf {
 			a.partition, _ = cursorOf(name)
 			_, repeated = a.cursors[a.partition]
 		}

@@ -32,7 +32,7 @@ func TestParseUint(t *testing.T) {
 		{"/", 9, 0, false},
 		{":", 9, 0, false},
 	} {
-		if got, ok := parseUint([]byte(tt.text), tt.max); ok != tt.ok || ok && got != tt.want {
+		if got, ok := parseUint([]byte(tt.text), tt.max); ok != tt.ok || (ok && got != tt.want) {
 			t.Errorf("%q up to %d: %d, %v", tt.text, tt.max, got, ok)
 		}
 	}

@@ -78,7 +78,8 @@ func (ps *parcels) send(x *exchange, there *loop) {
 		return
 	}
 	v := &c.convoy
-	if p.inOrder = v.first != nil || c.pending == 1; v.first == nil {
+	p.inOrder = v.first != nil || c.pending == 1
+	if v.first == nil {
 		v.first, v.to = p, there
 	} else {
 		v.last.next = p
@@ -153,7 +154,8 @@ func (p *parcel) open() {
 // keep is called when the request outlives its first run. One that is alone leaves its parcel, which a long poll would
 // otherwise hold for as long as it waits.
 func (p *parcel) keep() {
-	if p.kept = true; p.inConvoy {
+	p.kept = true
+	if p.inConvoy {
 		p.x.conn.convoy.halted = true
 	} else {
 		p.x.parcel = nil
@@ -179,7 +181,8 @@ func (p *parcel) receive() {
 	}
 	v := &c.convoy
 	v.out--
-	if p.returned = true; !p.answered {
+	p.returned = true
+	if !p.answered {
 		c.exclusive = true // nothing may join the convoy before p is sent again
 	}
 	for p = v.first; p != nil && p.returned && p.answered; p = v.first {

@@ -80,8 +80,10 @@ func (p *piece) admit(s *eventStream, render func(*piece, broker.Reader) error) 
 	if !p.begun {
 		p.make(s, render)
 	}
-	if r.release(); !p.admitted[r.token] {
-		if p.admitted[r.token] = true; p.made {
+	r.release()
+	if !p.admitted[r.token] {
+		p.admitted[r.token] = true
+		if p.made {
 			p.announce()
 		}
 	}
@@ -137,7 +139,7 @@ func (p *piece) leave(s *eventStream) {
 // settle passes the charge on when the payer has left, or drops the piece if nobody is there to take it.
 func (p *piece) settle() {
 	_, paid := p.members[p.payer]
-	if paid || p.begun != p.made || !p.begun && len(p.members) > 0 || p.pieces.all[p.key] != p {
+	if paid || p.begun != p.made || (!p.begun && len(p.members) > 0) || p.pieces.all[p.key] != p {
 		return
 	}
 	defer p.claim.Release()

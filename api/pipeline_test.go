@@ -234,7 +234,7 @@ func TestPipelineIsMadeOnce(t *testing.T) {
 		{strings.Replace(body, `t2`, `t3`, 1), "pipeline_exists", 409},
 	} {
 		status, m := f.call("POST", "/broker/pipelines", c.body)
-		if status != c.status || c.code != "" && m["error"] != c.code {
+		if status != c.status || (c.code != "" && m["error"] != c.code) {
 			t.Errorf("%s: %d %v", c.body, status, m)
 		}
 	}

@@ -120,7 +120,8 @@ func TestJoinPagesOverPartitions(t *testing.T) {
 			left, _ = json.Marshal(at(m, "resume_offsets", "left"))
 			right, _ = json.Marshal(at(m, "resume_offsets", "right"))
 		}
-		if slices.Sort(keys); len(keys) != 1000 || len(slices.Compact(keys)) != 1000 {
+		slices.Sort(keys)
+		if len(keys) != 1000 || len(slices.Compact(keys)) != 1000 {
 			t.Errorf("shuffled %v: %d rows, or some twice", shuffled, len(keys))
 		}
 	}

@@ -52,7 +52,8 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	if x.poll == nil {
-		if x.poll = (&memberPoll{known: a.generation}); !a.has(pGeneration) {
+		x.poll = (&memberPoll{known: a.generation})
+		if !a.has(pGeneration) {
 			x.poll.known = l.broker.Members().Told(&x.Request, a.group, a.member)
 		}
 	}
@@ -74,7 +75,9 @@ func poll(l *loop, x *exchange) (reply, error) {
 	}
 	pp := &pollPage{x: l.keep(x), assignment: mine, limit: a.limit, bytes: l.pageBytes(a.maxBytes)}
 	pp.page.Base64 = a.b64
-	if polls, list := l.broker.Members().Polled(mine, !a.has(pGeneration)), x.poll.positions; len(list) > 0 {
+	polls := l.broker.Members().Polled(mine, !a.has(pGeneration))
+	list := x.poll.positions
+	if len(list) > 0 {
 		at := polls % uint32(len(list)) // another each time, because the first may take more than its share
 		pp.list = slices.Concat(list[at:], list[:at])
 	}
@@ -113,7 +116,8 @@ func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool
 		}
 	}
 	ask(shares[l])
-	if delete(shares, l); len(shares) == 0 {
+	delete(shares, l)
+	if len(shares) == 0 {
 		return false
 	}
 	k, left := l.keep(x), len(shares)
@@ -121,7 +125,8 @@ func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool
 		there.net.Post(func() {
 			ask(share)
 			l.net.Post(func() {
-				if left--; left == 0 {
+				left--
+				if left == 0 {
 					l.rerun(k)
 				}
 			})
@@ -170,7 +175,8 @@ func (pp *pollPage) make() {
 	room := pp.x.conn.room.begin(l)
 	pp.page.Room, pp.page.Out = room, l.body
 	err := pp.read(l.broker.Reader(), false)
-	if l.body, err = pp.page.Out, room.check(pp.page.Count, err); err == broker.ErrCold {
+	l.body, err = pp.page.Out, room.check(pp.page.Count, err)
+	if err == broker.ErrCold {
 		err = room.offload(l, rendering{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
 			if err = cmp.Or(room.check(pp.page.Count, err), pp.damage(l)); err != nil {
 				l.refuseKept(pp.x, err)
@@ -198,7 +204,8 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 	}
 	for i := range pp.list {
 		p := &pp.list[i]
-		if p.next = p.first; p.first >= p.end || pg.Count >= pp.limit {
+		p.next = p.first
+		if p.first >= p.end || pg.Count >= pp.limit {
 			continue
 		}
 		pg.Stream, pg.Topic, pg.Next, pg.End = p.stream, p.topic, p.first, p.end
@@ -210,7 +217,8 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 		}
 		p.next = pg.Next
 	}
-	if pg.Bytes = pp.bytes; !block && pp.x.conn.room.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
+	pg.Bytes = pp.bytes
+	if !block && pp.x.conn.room.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
 		return broker.ErrCold // only a read that may block can tell that a message is missing
 	}
 	return nil

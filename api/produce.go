@@ -44,7 +44,9 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if err = x.checkWriter(); err != nil {
 		return reply{}, err
 	}
-	switch envelope, most := x.args.envelope, int(l.server.options.HTTP.BodyMax); {
+	envelope := x.args.envelope
+	most := int(l.server.options.HTTP.BodyMax)
+	switch {
 	case x.lines.Count > 0:
 	case len(x.body) == 0 && x.args.move != nil:
 		return l.moveOnly(x)
@@ -87,7 +89,10 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		}
 		if len(converted) > 0 {
 			m.Value, converted, _ = bytes.Cut(converted, []byte("\n"))
-		} else if m.Value, rest = ndjson.Next(rest); x.flags&likeC != 0 {
+			return m
+		}
+		m.Value, rest = ndjson.Next(rest)
+		if x.flags&likeC != 0 {
 			m.Value = withoutQuotes(m.Value)
 		}
 		return m

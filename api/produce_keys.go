@@ -107,7 +107,7 @@ func (x *exchange) partitionOfLines(b *broker.Broker, t *engine.Topic) uint32 {
 
 // scattersKeys reports whether a batch for p has lines whose keys belong elsewhere, without the client asking for p.
 func (x *exchange) scattersKeys(l *loop, p *engine.Partition) bool {
-	if x.args.has(pPartition|pRoute) || x.lines.OneKey && !x.args.has(pKey) {
+	if x.args.has(pPartition|pRoute) || (x.lines.OneKey && !x.args.has(pKey)) {
 		return false
 	}
 	t := l.engine.Topic(x.args.topic)

@@ -408,7 +408,7 @@ func TestBadQueries(t *testing.T) {
 		} {
 			for _, text := range []string{body, padding + body} {
 				r := f.refused("POST", path, text)
-				if r.status != 400 || code != "" && r.code != code {
+				if r.status != 400 || (code != "" && r.code != code) {
 					t.Errorf("%s %.60q: %+v", path, body, r)
 				}
 			}

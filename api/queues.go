@@ -46,7 +46,7 @@ func take(l *loop, x *exchange) (reply, error) {
 		return awaitTopic(l, x, err)
 	}
 	x.waited.created = x.waited.created || x.MadeQueue
-	if c := x.conn; c.closed.Load() || c.loop == l && c.gone() { // it would use up an attempt
+	if c := x.conn; c.closed.Load() || (c.loop == l && c.gone()) { // it would use up an attempt
 		return reply{status: 204}, nil
 	}
 	if x.args.has(pAck) && !x.waited.acked {
@@ -71,7 +71,7 @@ func take(l *loop, x *exchange) (reply, error) {
 // awaitTopic lets a take that has asked to wait do so for a missing topic too, as workers may start before the first
 // job is produced. It returns any other error.
 func awaitTopic(l *loop, x *exchange, err error) (reply, error) {
-	if x.args.waitMs == 0 || x.args.has(pAck) && !x.waited.acked || !errors.Is(err, problem.UnknownTopic) {
+	if x.args.waitMs == 0 || (x.args.has(pAck) && !x.waited.acked) || !errors.Is(err, problem.UnknownTopic) {
 		return reply{}, err
 	}
 	if !l.longPolls.mayWait(x) {
@@ -98,7 +98,8 @@ func (w *worker) lease() (broker.Taken, error) {
 	b := append(l.body[:0], takenStart...)
 	want.Fits = func(size int) bool { return room.Fits(len(b) + page.Estimate(size)) }
 	got, err := w.queue.Take(want, func(d *broker.Delivery) {
-		if room.loop = l; d.Large {
+		room.loop = l
+		if d.Large {
 			large := *d
 			w.large = &large
 			return

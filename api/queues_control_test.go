@@ -120,7 +120,8 @@ func TestJobsAreListedCancelledAndPurged(t *testing.T) {
 		}
 		f.verdict(409, "nack", held, "")
 		f.awaitQueue(`"expired":0,"cancelled":8`)
-		if f.enqueue("", "new"); f.takeOne("").Value != "new" {
+		f.enqueue("", "new")
+		if f.takeOne("").Value != "new" {
 			t.Error("a purged job has come")
 		}
 	})

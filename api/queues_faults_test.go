@@ -114,7 +114,8 @@ func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
 	waitFor(t, "the lease", func() bool { return f.log.Commits() > 0 })
 	parked := f.broker.Room().Stats().Used
 	f.log.Release()
-	if expect(t, r, `200 "attempt":1`); parked < largeBytes {
+	expect(t, r, `200 "attempt":1`)
+	if parked < largeBytes {
 		t.Errorf("%d bytes count before the commit", parked)
 	}
 	f.awaitEmptyRoom()
@@ -141,7 +142,8 @@ func TestOneTakerIsWokenWhileTheLogIsBusy(t *testing.T) {
 		return left < takers
 	})
 	f.log.Set(func(l *memLog) { l.Busy = 0 })
-	if f.awaitQueue(`"in_flight":1`); left <= takers/2 {
+	f.awaitQueue(`"in_flight":1`)
+	if left <= takers/2 {
 		t.Errorf("one message has woken %d takers", takers-left)
 	}
 }

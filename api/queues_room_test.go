@@ -28,7 +28,7 @@ func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
 	waitFor(t, "the answer", func() (left bool) {
 		l.on(func() {
 			for c := range l.conns {
-				left = left || c.call != nil && c.call.crowded.Load()
+				left = left || (c.call != nil && c.call.crowded.Load())
 			}
 		})
 		return left

@@ -347,7 +347,8 @@ func TestDeadLetterIsWrittenOnceWhereverLeadershipIsLost(t *testing.T) {
 				t.Fatal(status, body)
 			}
 			f.awaitProposal()
-			if lost := f.depose("n2"); committed {
+			lost := f.depose("n2")
+			if committed {
 				f.foreign(lost[0].frame)
 			}
 			f.rep.with(func() { f.rep.manual = false })
@@ -379,7 +380,7 @@ func TestTakeIsAnsweredOnlyWhenItsLeaseIsCommitted(t *testing.T) {
 		}
 		f.rep.with(func() { f.rep.manual = false })
 		f.lead()
-		if got := f.takeNow("").Messages; committed != (len(got) == 0) || !committed && got[0].Attempt != 1 {
+		if got := f.takeNow("").Messages; committed != (len(got) == 0) || (!committed && got[0].Attempt != 1) {
 			t.Error(committed, got)
 		}
 	}

@@ -41,7 +41,7 @@ func (f *clusterFixture) untouched(method, path, body string, header ...string) 
 		s, b, _ := f.raw(method, path, body, header...)
 		status, text = s, string(b)
 		f.rep.with(func() { after = f.rep.last })
-		if status < 400 || before == after && f.heard() == heard {
+		if status < 400 || (before == after && f.heard() == heard) {
 			return status, text
 		}
 		if before != after {
@@ -94,7 +94,8 @@ func TestForeignTokensLeaveNoTrace(t *testing.T) {
 	was := foreign()
 	eachRoute(func(r *route, path, body string) {
 		generation := fmt.Sprintf(`,"generation":%d}`, moving.Generation)
-		if path = withQuery(path); strings.HasSuffix(r.path, "/poll") {
+		path = withQuery(path)
+		if strings.HasSuffix(r.path, "/poll") {
 			path += fmt.Sprintf("&generation=%d", moving.Generation)
 		}
 		if strings.HasSuffix(r.path, "/heartbeat") {

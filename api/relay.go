@@ -96,7 +96,8 @@ func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
 	}
 	r.request = proxy.NewRequest(x.req, r.to, r.x.body, x.inflated, client)
 	r.request.Write = x.req.Method != httpparse.GET && x.flags&isHead == 0 && x.Access != broker.Linearizable
-	if r.request.Waits = r.waits; r.epoch != nil {
+	r.request.Waits = r.waits
+	if r.epoch != nil {
 		r.request.Leadership = r.epoch
 	}
 	home := x.conn.loop
@@ -126,7 +127,8 @@ func (r *relay) begin(l *loop) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	if r.cancel, c.call = cancel, &r.call; r.waits {
+	r.cancel, c.call = cancel, &r.call
+	if r.waits {
 		c.beginIdleWait()
 	}
 	r.claim = l.server.broker.Claim(r.x.Scope)
@@ -174,7 +176,8 @@ func (r *relay) check(at int64) {
 		r.replacedAt = 0
 	} else if r.replacedAt == 0 {
 		r.replacedAt = at
-	} else if at-r.replacedAt >= int64(relayGrace) || r.x.route.is(pipelined) && l.server.broker.Status().Leader != "" {
+	} else if at-r.replacedAt >= int64(relayGrace) ||
+		(r.x.route.is(pipelined) && l.server.broker.Status().Leader != "") {
 		r.cancel() // the answer to a plain write is small and comes at once, and its client could go on by now
 	}
 	if silent && r.waits && l.draining && (!r.hurried || at-r.x.started >= int64(relayHurriedMax)) {
@@ -224,7 +227,7 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 // has waited at a position that only the leader knew: a second run would silently skip what has come since.
 func (r *relay) retry(l *loop, err error) bool {
 	unsent := errors.Is(err, proxy.ErrNotSent)
-	once := r.request.Write || r.waits && r.x.waited.fromEnd && !l.draining
+	once := r.request.Write || (r.waits && r.x.waited.fromEnd && !l.draining)
 	switch {
 	case errors.Is(err, proxy.ErrFull), err != nil && !unsent && once:
 		return false
@@ -289,7 +292,8 @@ func (r *relay) show(l *loop, piece *proxy.Answer) {
 	if s != nil {
 		s.write(piece.Body)
 	}
-	if r.blocked = true; s == nil || !s.full() {
+	r.blocked = true
+	if s == nil || !s.full() {
 		r.more(l, s)
 	}
 }

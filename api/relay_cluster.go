@@ -54,7 +54,10 @@ func (r *relay) clusterFailed(l *loop, err error) {
 	x := r.x
 	if r.waits && l.draining && !r.hurried && !r.request.Write { // check has broken it off
 		l.rerun(x)
-	} else if l.decode(x.exchange); !l.outlastElection(x.exchange, err) {
+		return
+	}
+	l.decode(x.exchange)
+	if !l.outlastElection(x.exchange, err) {
 		l.responder.finishError(x.conn, &x.meta, fromCluster(r.cluster, err))
 	}
 }

@@ -151,7 +151,8 @@ func TestRelayWithoutAnAnswer(t *testing.T) {
 	expect(t, r, "200", "503 leadership_lost", "503 no_leader")
 	waitFor(t, "the last request", func() bool { return requests.Load() >= 4 })
 	f.depose("")
-	if expect(t, r, "503 leadership_lost"); requests.Load() != 4 {
+	expect(t, r, "503 leadership_lost")
+	if requests.Load() != 4 {
 		t.Errorf("4 requests arrived as %d", requests.Load())
 	}
 }

@@ -98,7 +98,8 @@ func TestLargePageIsTheSameWhereverMemoryEnds(t *testing.T) {
 			fmt.Fprint(c, "HEAD"+get(path)[len("GET"):]+get(path))
 			head := readHead(t, r, "HEAD")
 			_, text := answer(t, r, "GET")
-			if checkKilobytes(t, text, 0, 400); !strings.Contains(head, fmt.Sprintf("Length: %d\r", len(text))) {
+			checkKilobytes(t, text, 0, 400)
+			if !strings.Contains(head, fmt.Sprintf("Length: %d\r", len(text))) {
 				t.Errorf("%d bytes after %s", len(text), head)
 			}
 		}
@@ -160,7 +161,7 @@ func TestStreamThatIsFarBehindGetsLargePieces(t *testing.T) {
 				waitFor(t, "a piece that waits for the renderer", func() (busy bool) {
 					f.onLoops(func(l *loop) {
 						for c := range l.conns {
-							busy = busy || c.stream != nil && c.stream.busy
+							busy = busy || (c.stream != nil && c.stream.busy)
 						}
 					})
 					return busy
@@ -189,7 +190,8 @@ func TestReaderOfADurableStreamWaitsForRoomAtItsOwner(t *testing.T) {
 	_, second := f.askSlowly(get(chat)) // on the other loop
 	f.awaitRoomWaiters(2)
 	other, waiting := f.server.loops[1], 0
-	if other.on(func() { waiting = len(other.longPolls.waiting) }); waiting > 0 {
+	other.on(func() { waiting = len(other.longPolls.waiting) })
+	if waiting > 0 {
 		t.Errorf("%d wait on the loop of their connection", waiting)
 	}
 	free()

@@ -32,7 +32,9 @@ func (l *loop) keep(x *exchange) kept {
 // recycle gives back the buffer of a kept produce if r says that it is in a batch, and so will not run again. After any
 // other end a goroutine may still read the body, which is then left to the collector.
 func (l *loop) recycle(x *exchange, r reply) reply {
-	if home, buffer := x.conn.loop, x.buffer; buffer != nil && r.later {
+	home := x.conn.loop
+	buffer := x.buffer
+	if buffer != nil && r.later {
 		x.buffer = nil
 		l.at(home, func() { home.net.Return(buffer) })
 	}

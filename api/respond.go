@@ -27,7 +27,7 @@ type reply struct {
 // ending follows the body. JSON ends with a newline, so that the shell prompt starts on a new line.
 func (r *reply) ending() string {
 	json := r.contentType == "" || r.contentType == cloudBatchType ||
-		r.status >= 400 && r.contentType == wire.RegistryType
+		(r.status >= 400 && r.contentType == wire.RegistryType)
 	if n := len(r.body); json && !r.exact && n > 0 && r.body[n-1] != '\n' {
 		return "\n"
 	}

@@ -29,7 +29,9 @@ func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, e
 	}
 	var refusal error
 	reason := resetRestored
-	switch pg.First, pg.Since = p.Floor(), 0; {
+	pg.First = p.Floor()
+	pg.Since = 0
+	switch {
 	case at.stream.Topic < pg.Stream.Topic: // the topic was made anew, and the client has seen nothing of it
 	case at.stream.Topic > pg.Stream.Topic && x.Follower: // it may be this node that still has the deleted one
 		return reply{}, broker.ErrNotLeader

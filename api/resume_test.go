@@ -90,7 +90,8 @@ func TestStreamResumesOverAnElection(t *testing.T) {
 	f.depose("")
 	const path = "/broker/consume/t/g/0?consistency=leader"
 	s := f.follow(path, wire.EventsType, "Last-Event-ID", "1-0-0")
-	if s.ended(""); s.resp.Header.Get("Content-Type") != wire.EventsType {
+	s.ended("")
+	if s.resp.Header.Get("Content-Type") != wire.EventsType {
 		t.Error(s.resp.Header)
 	}
 	if s := f.tryFollow(path, wire.EventsType); s.resp.StatusCode != 503 {

@@ -37,7 +37,8 @@ type room struct {
 // begin starts an attempt at a response, on l or, if that is nil, off the loops.
 func (r *room) begin(l *loop) *room {
 	r.loop, r.piece, r.allowed, r.need, r.aside = l, 0, budget.SmallBytes-1, 0, false
-	if r.inline = loopRenderBytes; r.last > loopRenderBytes { // the loop's work would be done again
+	r.inline = loopRenderBytes
+	if r.last > loopRenderBytes { // the loop's work would be done again
 		r.inline = 0
 	}
 	return r
@@ -70,12 +71,13 @@ func (r *room) Fits(size int) bool {
 	if r.piece > 0 && size > min(r.piece, r.allowed+ownPieceBytesMax) { // a large piece shares large messages too
 		allowed = 0
 	} else if !r.reserve(allowed, nil) {
-		if allowed = size; !r.reserve(size, nil) {
+		allowed = size
+		if !r.reserve(size, nil) {
 			allowed = 0
 		}
 	}
 	if l := r.loop; l != nil && allowed > 0 {
-		r.aside = size > r.inline || r.allowed < budget.SmallBytes && l.rendered >= turnRenderBytes
+		r.aside = size > r.inline || (r.allowed < budget.SmallBytes && l.rendered >= turnRenderBytes)
 		if !r.aside {
 			allowed = min(allowed, r.inline)
 			l.rendered += allowed - r.allowed
@@ -209,7 +211,8 @@ func (r *room) await(l *loop, then func()) {
 // adopt takes over a claim that was made elsewhere for the response that is about to be queued, which would otherwise
 // count twice. It runs on the connection's loop.
 func (r *room) adopt(claim *budget.Claim) {
-	if r.claim.Swap(claim).Release(); r.conn.closed.Load() {
+	r.claim.Swap(claim).Release()
+	if r.conn.closed.Load() {
 		claim.Release()
 	}
 }

@@ -115,7 +115,8 @@ func TestLargeReadsWaitForRoomAndGiveItBack(t *testing.T) {
 			leaves, _ := f.askSlowly(request)
 			f.awaitRoomWaiters(1)
 			_ = leaves.(*net.TCPConn).SetLinger(0)
-			if _ = leaves.Close(); strings.HasPrefix(request, "POST") { // evio sees no other client go while it waits
+			_ = leaves.Close()
+			if strings.HasPrefix(request, "POST") { // evio sees no other client go while it waits
 				f.awaitRoomWaiters(0)
 			}
 			free()
@@ -171,11 +172,13 @@ func TestFollowersShareALargeMessage(t *testing.T) {
 			late, r := f.askSlowly(request)
 			for got := 0; got < mib; {
 				line, err := r.ReadString('\n')
-				if got += len(line); err != nil {
+				got += len(line)
+				if err != nil {
 					t.Fatal(name, err)
 				}
 			}
-			if free(); len(f.sharedPieces()) != 1 {
+			free()
+			if len(f.sharedPieces()) != 1 {
 				t.Errorf("%s: members of pieces: %v", name, f.sharedPieces())
 			}
 			_, _ = second.Close(), late.Close()

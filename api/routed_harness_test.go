@@ -56,7 +56,7 @@ func (f *fixture) goesThroughFront(req *http.Request) bool {
 			continue
 		}
 		// Retention may be for all of a cluster's topics.
-		if len(r.vars) == 0 && !r.is(namesInBody) || r.is(anyTopic) || r.path == "/broker/retention" {
+		if (len(r.vars) == 0 && !r.is(namesInBody)) || r.is(anyTopic) || r.path == "/broker/retention" {
 			req.Header.Set("Ayder-Cluster", routing.Main)
 		}
 		return true

@@ -54,7 +54,8 @@ func compile(routes []route) *node {
 		r.id = i
 		n := top
 		for _, seg := range strings.Split(r.path[1:], "/") {
-			if n = n.child(seg); strings.HasPrefix(seg, "{") {
+			n = n.child(seg)
+			if strings.HasPrefix(seg, "{") {
 				r.vars = append(r.vars, strings.Trim(seg, "{.}"))
 			}
 		}
@@ -122,7 +123,7 @@ func find(path []byte, vars *[pathVarsMax][]byte) (n *node, nvars int) {
 			continue
 		case n.rest != nil:
 			n, seg, path = n.rest.end(all)
-		case len(seg) == 0 && (n.variable == nil || len(path) == 0 && n.byMethod != nil):
+		case len(seg) == 0 && (n.variable == nil || (len(path) == 0 && n.byMethod != nil)):
 			continue
 		case n.variable != nil:
 			n = n.variable
@@ -188,7 +189,8 @@ func (x *exchange) putPath(name string, v []byte) error {
 		if strings.HasPrefix(x.route.path, "/broker/queues/") && !engine.ValidName(v) { // topics are named after it
 			return problem.BadGroup.With("a queue group's name must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
 		}
-		if a.group = v; !engine.ValidGroup(v) {
+		a.group = v
+		if !engine.ValidGroup(v) {
 			return problem.BadGroup
 		}
 	case "schedule", "link":
@@ -197,23 +199,27 @@ func (x *exchange) putPath(name string, v []byte) error {
 		}
 		return x.CheckName(name, v)
 	case "ns":
-		if a.namespace = v; !engine.ValidName(v) {
+		a.namespace = v
+		if !engine.ValidName(v) {
 			return wire.ErrBadNamespace
 		}
 		return x.CheckName("namespace", v)
 	case "key":
-		if a.kvKey = v; len(v) == 0 || len(v) > engine.KVKeyBytesMax {
+		a.kvKey = v
+		if len(v) == 0 || len(v) > engine.KVKeyBytesMax {
 			return wire.ErrBadKey.With("a key must be 1 to %d bytes long", engine.KVKeyBytesMax)
 		}
 	case "stream":
-		if a.stream = v; durable.Reserved(v) {
+		a.stream = v
+		if durable.Reserved(v) {
 			return wire.ErrNotFound.With(
 				"paths under __ds are reserved for subscriptions, which this server does not support")
 		}
 		return x.CheckStream(v)
 	case "partition":
 		n, ok := parseUint(v, 1<<32-1)
-		if a.partition = uint32(n); !ok {
+		a.partition = uint32(n)
+		if !ok {
 			return wire.ErrBadParameter.With("partition %q is not a number", v)
 		}
 	}

@@ -166,7 +166,7 @@ func TestJoinOverAllPartitions(t *testing.T) {
 		}
 		l, _ := json.Marshal(at(m, "resume_offsets", "left"))
 		r, _ := json.Marshal(at(m, "resume_offsets", "right"))
-		if left == string(l) && right == string(r) || step > 10*n {
+		if (left == string(l) && right == string(r)) || step > 10*n {
 			t.Fatalf("it does not get on from %s and %s: %v", l, r, m)
 		}
 		left, right = string(l), string(r)

@@ -52,7 +52,8 @@ func TestSearchPages(t *testing.T) {
 			value := fmt.Sprintf(`{"n":%d,"rare":%t}`, n, rng.IntN(90) == 0)
 			p := min(rng.IntN(9), 3) // one has most of them, and one none
 			lines[p] = append(lines[p], fmt.Sprintf(`{"value":%q,"ts_ms":%d}`, value, 1000+n))
-			if want[""] = append(want[""], value); strings.Contains(value, "true") {
+			want[""] = append(want[""], value)
+			if strings.Contains(value, "true") {
 				want[rare] = append(want[rare], value)
 			}
 		}

@@ -95,7 +95,7 @@ func (s splitter) store() (_ reply, err error) {
 		x.flags |= inParts
 		a.rest = l.keep(x)
 	}
-	if s.kind == ackNDJSON && (at.apart() || at.known > 0 && x.dedupes()) {
+	if s.kind == ackNDJSON && (at.apart() || (at.known > 0 && x.dedupes())) {
 		a.kind = ackSplit
 	}
 	found := at.known - known // the next loop may go on with at as soon as this one has answered
@@ -255,7 +255,7 @@ func (a *ack) allPlaced(o *broker.Outcome) bool {
 	at, all := a.stored, &a.stored.outcome
 	all.Index, all.Rocket = max(all.Index, o.Index), o.Rocket
 	all.Durable, all.Synced = all.Durable && o.Durable, all.Synced && o.Synced
-	if all.Acked == 0 || o.Acked > 0 && o.Acked < all.Acked {
+	if all.Acked == 0 || (o.Acked > 0 && o.Acked < all.Acked) {
 		all.Acked = o.Acked
 	}
 	if at.left > 0 {

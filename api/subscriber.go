@@ -149,7 +149,8 @@ func (sub *subscriber) sendOwn(l *loop, end uint64) {
 	room := sub.stream.conn.room.beginPiece()
 	pg.Room = room
 	err := pg.Read(l.broker.Reader(), false)
-	if l.body = pg.Out; errors.Is(err, broker.ErrCold) {
+	l.body = pg.Out
+	if errors.Is(err, broker.ErrCold) {
 		err = nil
 	}
 	if err != nil || pg.Next != sub.next || room.need > 0 {
@@ -172,7 +173,8 @@ func (sub *subscriber) sendAside(l *loop, pg *page.Page, warm bool) {
 func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte)) {
 	switch err = sub.stream.conn.room.check(pg.Count, err); {
 	case err == errNoRoom:
-		if sub.next, sub.since = pg.Next, pg.Since; !sub.stream.awaitRoom() {
+		sub.next, sub.since = pg.Next, pg.Since
+		if !sub.stream.awaitRoom() {
 			sub.sendLarge(l)
 		}
 	case err != nil:
@@ -207,10 +209,12 @@ func (sub *subscriber) sendLarge(l *loop) {
 func (sub *subscriber) sent(l *loop, next uint64, count, payload int) {
 	l.consumed(count, payload)
 	sub.behind += payload
-	if sub.next = next; sub.left > 0 {
+	sub.next = next
+	if sub.left > 0 {
 		sub.left -= count
 	}
-	if sub.checkpoint(l); sub.left == 0 {
+	sub.checkpoint(l)
+	if sub.left == 0 {
 		sub.stream.end()
 	}
 }
@@ -294,7 +298,8 @@ func (ts *tails) release(b *broker.Loop) {
 		if b.Notifying(key.stream) {
 			continue
 		}
-		if delete(ts.active, key); len(ts.idle) < tailsKept && cap(tail.Out) <= 2*streamPieceBytes {
+		delete(ts.active, key)
+		if len(ts.idle) < tailsKept && cap(tail.Out) <= 2*streamPieceBytes {
 			ts.idle = append(ts.idle, tail)
 		}
 	}

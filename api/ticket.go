@@ -21,7 +21,7 @@ const ticketMsDefault = 600_000
 
 // takesTickets reports whether the URL alone determines what a request can access. A body could name any topic.
 func (r *route) takesTickets() bool {
-	return r.role == auth.Read && r.method == httpparse.GET || r.role == auth.Write && r.is(pipelined)
+	return (r.role == auth.Read && r.method == httpparse.GET) || (r.role == auth.Write && r.is(pipelined))
 }
 
 // findSigner checks a ticket for a URL of r. The URL counts as it is spelled, too: 0.2.0 has signed it that way.

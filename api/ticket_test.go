@@ -91,7 +91,8 @@ func TestAStreamOutlastsItsTicketButNotItsToken(t *testing.T) {
 	f.must("POST", "/broker/topics/t/produce", "seen")
 	lines := json.NewDecoder(stream.Body)
 	var m struct{ Value string }
-	if err := lines.Decode(&m); m.Value != "seen" {
+	err := lines.Decode(&m)
+	if m.Value != "seen" {
 		t.Fatal(m, err)
 	}
 	f.server.options.Tokens.Swap(mustTokens(t, "dev"))
@@ -155,7 +156,7 @@ func TestTicketsSignWhatAURLMeans(t *testing.T) {
 		{"GET", "/kv/a/k%2Fmeta?" + sign("GET", "/kv/a/k/meta"), 401},
 	} {
 		status, text, _ := f.raw(c.method, c.url, "", "Authorization", "")
-		if status != c.want || status == 200 && c.method != "POST" && len(text) > 0 {
+		if status != c.want || (status == 200 && c.method != "POST" && len(text) > 0) {
 			t.Errorf("%s %s: %d %q", c.method, c.url, status, text)
 		}
 	}

@@ -47,7 +47,8 @@ func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
 // begin sends the first id, under the same condition as follow.
 func (sub *topicSubscriber) begin(s *eventStream) {
 	var opening []byte
-	if sub.stream = s; sub.reset != "" {
+	sub.stream = s
+	if sub.reset != "" {
 		opening = appendReset(nil, sub.reset)
 	}
 	if s.sse && (sub.since == 0 || sub.fromEnd) {
@@ -100,7 +101,8 @@ func (sub *topicSubscriber) skippedTo() []byte {
 // watchNext subscribes to one more partition.
 func (sub *topicSubscriber) watchNext(l *loop, t *engine.Topic) {
 	n, w := uint32(len(sub.watches)), new(partitionWatch)
-	if sub.watches = append(sub.watches, w); n == 0 {
+	sub.watches = append(sub.watches, w)
+	if n == 0 {
 		w.Group = sub.group
 	}
 	if len(sub.cursor.Offsets) < len(sub.watches) { // the topic has grown
@@ -151,7 +153,8 @@ func (sub *topicSubscriber) render(l *loop, parts []page.Part) {
 	read := func(r broker.Reader, block bool) error { return mp.Read(l.server.broker.Buffers(), r, block) }
 	if !warm {
 		err := read(l.broker.Reader(), false)
-		if l.body = pg.Out; err == nil {
+		l.body = pg.Out
+		if err == nil {
 			sub.send(l, mp, nil, s.write)
 			return
 		}
@@ -173,7 +176,8 @@ func (sub *topicSubscriber) send(l *loop, mp *page.Merge, err error, write func(
 	}
 	for _, p := range mp.Parts {
 		sub.cursor.Offsets[p.Stream.Partition] = p.Next
-		if sub.markDue(p.Stream.Partition); pg.Count > 0 || p.Next < p.End {
+		sub.markDue(p.Stream.Partition)
+		if pg.Count > 0 || p.Next < p.End {
 			sub.since = 0
 		}
 	}
@@ -190,7 +194,8 @@ func (sub *topicSubscriber) send(l *loop, mp *page.Merge, err error, write func(
 func (sub *topicSubscriber) sendLarge(l *loop, part *page.Part) {
 	s, pg := sub.stream, &page.Page{First: part.Next, End: part.Next + 1, Limit: 1}
 	pg.Stream, pg.Form, pg.Base64 = part.Stream, page.Lines, sub.Base64
-	if pg.Reset(nil); s.sse {
+	pg.Reset(nil)
+	if s.sse {
 		pg.Out = append(pg.Out, "data: "...)
 	}
 	key := pieceKey{stream: pg.Stream, offset: pg.First, style: fmt.Sprint("topic", sub.Style)}
@@ -204,7 +209,8 @@ func (sub *topicSubscriber) sendLarge(l *loop, part *page.Part) {
 		if p.err != nil {
 			s.fail(problem.Damaged.With("%v", p.err))
 		} else if len(p.text) > 0 {
-			if sub.cursor.Offsets[key.stream.Partition]++; s.sse {
+			sub.cursor.Offsets[key.stream.Partition]++
+			if s.sse {
 				s.write(sub.cursor.AppendEventID(nil))
 			}
 			sub.sent(l, 1, p.payload)
@@ -213,7 +219,8 @@ func (sub *topicSubscriber) sendLarge(l *loop, part *page.Part) {
 }
 
 func (sub *topicSubscriber) sent(l *loop, count, payload int) {
-	if l.consumed(count, payload); sub.left > 0 {
+	l.consumed(count, payload)
+	if sub.left > 0 {
 		sub.left -= count
 	}
 	if sub.left == 0 {

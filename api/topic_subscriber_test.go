@@ -18,7 +18,8 @@ func (s *live) values(want ...string) (id string) {
 	for _, value := range want {
 		var m struct{ Value string }
 		e, err := s.next()
-		if id = e.id; err != nil || json.Unmarshal([]byte(e.data), &m) != nil || m.Value != value {
+		id = e.id
+		if err != nil || json.Unmarshal([]byte(e.data), &m) != nil || m.Value != value {
 			s.t.Fatalf("instead of %.20q: %.200s %v", value, e.data, err)
 		}
 	}
@@ -104,7 +105,8 @@ func TestTopicStreamOfManyPartitionsWaitsForItsReader(t *testing.T) {
 		if err != nil || e.name != "" || seen[e.data] {
 			t.Fatal(len(seen), e.data, err)
 		}
-		if seen[e.data] = true; len(seen) == count-100 {
+		seen[e.data] = true
+		if len(seen) == count-100 {
 			s = f.resumeTopic(e.id)
 		}
 	}
@@ -133,7 +135,8 @@ func TestConsumeFilters(t *testing.T) {
 				"header=at:1:2&key_prefix=v": "d", "key=none": "",
 			} {
 				var p topicPage
-				if f.decode(&p, "GET", path+filter+"&limit=2", ""); p.values() != want {
+				f.decode(&p, "GET", path+filter+"&limit=2", "")
+				if p.values() != want {
 					t.Errorf("%s%s: %.20q", path, filter, p.values())
 				}
 				for _, accept := range streamTypes {

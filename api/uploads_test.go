@@ -89,7 +89,8 @@ func TestUploadsCountAsInflatedAndDecoded(t *testing.T) {
 	z, lines := string(compress(t, strings.Repeat("x", uploadBytes))), strings.Repeat(`{"value":"x"}`+"\n", 3000)
 	ops := opsOf(slices.Repeat([]string{produceOp(0, "")}, 1000)...)
 	for _, want := range []int{503, 200} {
-		if others.Release(); want == 503 {
+		others.Release()
+		if want == 503 {
 			others.Resize(2 * uploadBytes)
 		}
 		if status := post("/broker/topics/t/produce", "Content-Encoding: gzip\r\n", z); status != want {

@@ -161,8 +161,8 @@ func TestServerTimingAndDate(t *testing.T) {
 		} {
 			_, _, h := f.raw(call[0], call[1], "")
 			got := h.Get("Server-Timing")
-			if on != (got != "") || on && !line.MatchString(got) ||
-				on && strings.Contains(got, "commit") != (call[2] == "commit") {
+			if on != (got != "") || (on && !line.MatchString(got)) ||
+				(on && strings.Contains(got, "commit") != (call[2] == "commit")) {
 				t.Errorf("%s %s: Server-Timing %q", call[0], call[1], got)
 			}
 			date, err := http.ParseTime(h.Get("Date"))

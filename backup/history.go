@@ -78,5 +78,5 @@ func (p *Point) fits(f *record.Frame) bool {
 	if p == nil || p.TimeMs == 0 || p.Incomplete || f.Index > p.Index {
 		return true
 	}
-	return f.TimeMs == p.TimeMs || f.TimeMs < p.TimeMs && f.Index < p.Index
+	return f.TimeMs == p.TimeMs || (f.TimeMs < p.TimeMs && f.Index < p.Index)
 }

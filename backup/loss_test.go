@@ -138,7 +138,8 @@ func TestCutGivesNoOffsetAgainThatAPipelineHasPassed(t *testing.T) {
 			in, out := l.partitionOn(1, "in"), l.partitionOn(engine.CatalogueShard, "out")
 			early, kept := l.e.Shard(in.Shard()).Capture(), len(l.frames)
 			l.produce(in)
-			if pipe := l.pipeline(in, out, start); start == 0 {
+			pipe := l.pipeline(in, out, start)
+			if start == 0 {
 				l.readFirst(pipe, out)
 			}
 			e, lost := l.cut(kept, early, l.e.Shard(out.Shard()).Capture())

@@ -44,7 +44,7 @@ func chown(root *os.Root, name string, to *syscall.Stat_t) error {
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil || statOf(info).Uid != 0 || !info.IsDir() && statOf(info).Nlink > 1 {
+	if err != nil || statOf(info).Uid != 0 || (!info.IsDir() && statOf(info).Nlink > 1) {
 		return err
 	}
 	err = f.Chown(int(to.Uid), int(to.Gid))

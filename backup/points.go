@@ -176,7 +176,7 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 		if f.IsCheckpoint() || f.Rewritten || f.TimeMs == 0 || f.TimeMs > ms {
 			continue
 		}
-		if in == nil || f.First > in.First || f.First == in.First && f.Last > in.Last {
+		if in == nil || f.First > in.First || (f.First == in.First && f.Last > in.Last) {
 			in = f
 		}
 	}
@@ -198,7 +198,7 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 		return 0, fmt.Errorf("%w: the times of indexes %d to %d cannot be read: use --index",
 			errDamaged, index+1, later-1)
 	}
-	if index < in.First || index == in.Last && l.segmentAfter(index) == nil {
+	if index < in.First || (index == in.Last && l.segmentAfter(index) == nil) {
 		return 0, l.noTime(dir, ms) // there may have been later frames by then
 	}
 	return index, nil

@@ -176,7 +176,8 @@ func (w *repairRun) audit() (*repair.Report, error) {
 		return report, nil
 	}
 	t.state.Lack([]engine.Range{{First: 1, Next: report.First}})
-	if err = cmp.Or(replay, t.finish(nil, report.Last, false)); len(t.lost) > 0 {
+	err = cmp.Or(replay, t.finish(nil, report.Last, false))
+	if len(t.lost) > 0 {
 		report.Damage = []*aof.Damage{{File: w.dir, Reason: "a file is missing: some messages are in no segment"}}
 	}
 	report.Damage = append(report.Damage, report.PassedOver...)

@@ -169,7 +169,7 @@ func (r *run) have(p *aof.Piece) *File {
 		}
 	}
 	f := r.list.find(p)
-	if f == nil || f.Size < p.Size || f.Size == p.Size && f.Damaged {
+	if f == nil || f.Size < p.Size || (f.Size == p.Size && f.Damaged) {
 		return nil
 	}
 	if info, err := os.Stat(filepath.Join(r.dir, name(p))); err != nil || info.Size() < f.Size {
@@ -320,7 +320,8 @@ func (r *run) assess(c *aof.Contents) (err error) {
 	var files []*File
 	for i := range c.Pieces {
 		f := r.have(&c.Pieces[i])
-		if files = append(files, f); f.Damaged {
+		files = append(files, f)
+		if f.Damaged {
 			r.result.Damage = append(r.result.Damage, f.Name+" is damaged at the source; "+
 				"its readable parts were copied")
 		}

@@ -109,7 +109,8 @@ func (as *Atomics) Write(a *Atomic) (*record.Batch, error) {
 	l.broker.clock.advance(c.batch)
 	l.batches.held = true
 	a.check(l, c)
-	if l.batches.held = false; a.err != nil || a.First != 0 {
+	l.batches.held = false
+	if a.err != nil || a.First != 0 {
 		return nil, a.err
 	}
 	a.encode(l, c)
@@ -125,7 +126,8 @@ func (a *Atomic) resolve(l *Loop, r *Request) error {
 			return inOp(i, err)
 		}
 	}
-	if a.keys = r.Prefix(); !slices.ContainsFunc(a.Ops, func(op Op) bool { return op.role() == auth.Write }) {
+	a.keys = r.Prefix()
+	if !slices.ContainsFunc(a.Ops, func(op Op) bool { return op.role() == auth.Write }) {
 		a.keys += readersKeys
 	}
 	var refusal error
@@ -179,7 +181,8 @@ func (a *Atomic) measure(e *engine.Engine) {
 	for i := range a.Ops {
 		op := &a.Ops[i]
 		op.shard = e.ShardOf(op.stream)
-		if a.concerns(op.shard); op.partition != nil {
+		a.concerns(op.shard)
+		if op.partition != nil {
 			a.concerns(engine.CatalogueShard)
 		}
 		bytes, refused := op.room()
@@ -245,7 +248,9 @@ func (a *Atomic) check(l *Loop, c *commit) {
 		if err == nil {
 			continue
 		}
-		if a.err, a.failedAt = err, i; !a.spread {
+		a.err = err
+		a.failedAt = i
+		if !a.spread {
 			a.err = inOp(i, err)
 		}
 	}
@@ -254,7 +259,8 @@ func (a *Atomic) check(l *Loop, c *commit) {
 func (a *Atomic) checkKey(l *Loop, c *commit) error {
 	keys := l.shard.RequestKeys()
 	first, pending := keys.Find(c.batch, a.keys, a.Key)
-	switch a.First = first; {
+	a.First = first
+	switch {
 	case first != 0:
 		l.counters.Duplicates.Add(1)
 		return nil

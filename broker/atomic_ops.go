@@ -139,7 +139,8 @@ func (op *Op) refusalInNewTopic(o *Options) error {
 // room is the most that the operation takes in a batch, and the shortage from which on it is refused.
 func (op *Op) room() (bytes int, refused aof.Shortage) {
 	const section = 2 * record.SectionHeaderBytes // with its padding
-	switch m := &op.Message; op.Kind {
+	m := &op.Message
+	switch op.Kind {
 	case OpProduce:
 		bytes = section + record.RecordHeaderBytes + record.DelayBytes + len(m.Key) + len(m.Headers) + len(m.Value)
 		if op.Move != nil {
@@ -256,7 +257,8 @@ func (op *Op) checkCommit(l *Loop) error {
 	if err := l.mayCommit(p, op.Group); err != nil {
 		return err
 	}
-	if op.Result.Offset = op.Offset; op.OrEnd && op.Offset == p.Assigned()+1 {
+	op.Result.Offset = op.Offset
+	if op.OrEnd && op.Offset == p.Assigned()+1 {
 		op.Result.Offset--
 	}
 	return offsetError(p.CheckCommit(op.Group, op.Result.Offset), p)

@@ -89,7 +89,8 @@ func (as *Atomics) beginRound() {
 		as.waiting = slices.Delete(as.waiting, 0, 1)
 		first.task.Refuse(l, err, nil)
 	}
-	if l.broker.inRounds.Store(false); l.net.Draining() {
+	l.broker.inRounds.Store(false)
+	if l.net.Draining() {
 		postAll(l.broker.loops, func(*Loop) {})
 	}
 }
@@ -112,7 +113,8 @@ func (as *Atomics) collect() (*round, error) {
 	}
 	n, bytes := 1, first.bytes
 	for ; n < len(as.waiting) && c.shortage == aof.NoShortage; n++ {
-		if bytes += as.waiting[n].bytes; bytes > BatchBytes || !bs.claim(bytes) {
+		bytes += as.waiting[n].bytes
+		if bytes > BatchBytes || !bs.claim(bytes) {
 			break
 		}
 	}
@@ -140,11 +142,13 @@ func (r *round) out(i int) {
 	l := r.loops[i]
 	bs := &l.batches
 	if i > 0 {
-		if bs.submitNow(); r.goesOn(l) {
+		bs.submitNow()
+		if r.goesOn(l) {
 			bs.openAdmitted(r.shortage)
 		}
 	}
-	if bs.held = true; !r.broken {
+	bs.held = true
+	if !r.broken {
 		for _, e := range r.entrants {
 			e.check(l, bs.open)
 		}
@@ -173,7 +177,8 @@ func (r *round) decide() {
 				changes = append(changes, s)
 			}
 		}
-		if changes = changes[:0]; e.Key != nil && e.passed() {
+		changes = changes[:0]
+		if e.Key != nil && e.passed() {
 			touch(subject{kind: OpCheck, name: e.keys + "\x00" + string(e.Key)}, true, true)
 		}
 		for i := 0; i < len(e.Ops) && e.passed(); i++ {
@@ -222,7 +227,8 @@ func (r *round) back(i int) {
 // place runs at home. If the round is broken, some loops may lack their operations. Those that have theirs lose their
 // part, which ends their term too and rolls them back.
 func (r *round) place(l *Loop) {
-	switch bs := &l.batches; {
+	bs := &l.batches
+	switch {
 	case len(r.parts) == 0:
 		bs.releaseClaim()
 	case r.broken:
@@ -253,7 +259,8 @@ func (e *roundEnd) Done(o Outcome, _ int64, err error) {
 }
 
 func (r *round) countDown() {
-	if home := r.loops[0]; r.pending.Add(-1) == 0 {
+	home := r.loops[0]
+	if r.pending.Add(-1) == 0 {
 		home.net.Post(home.atomics.endRound)
 	}
 }
@@ -267,7 +274,8 @@ func (r *round) outcome(l *Loop) (index uint64, err error) {
 		return 0, errNotWritten
 	}
 	for _, end := range r.ends {
-		if index = max(index, end.index); err == nil || end.err == error(errNotWritten) {
+		index = max(index, end.index)
+		if err == nil || end.err == error(errNotWritten) {
 			err = end.err
 		}
 	}
@@ -309,7 +317,8 @@ func (as *Atomics) succeed(e *entrant, index uint64, at int64) {
 	if !e.Wrote {
 		index = 0
 	}
-	switch l.waits.scanBy(w.Deadline); {
+	l.waits.scanBy(w.Deadline)
+	switch {
 	case index == 0 && l.WaitsForAll(w.Concern):
 		l.Park(nil, *w)
 	case !l.waits.trail(w, index):

@@ -74,7 +74,7 @@ type noLog struct{ brokenLog }
 func (noLog) Admit() error { panic("bug: a write on a loop that owns no shard") }
 
 func (bs *batcher) busy() bool {
-	return len(bs.inFlight) > 0 || bs.open != nil || bs.shared != nil && bs.shared.Writing()
+	return len(bs.inFlight) > 0 || bs.open != nil || (bs.shared != nil && bs.shared.Writing())
 }
 
 // commit is one batch and those who wait for it.
@@ -310,7 +310,7 @@ func (bs *batcher) done(b *record.Batch, err error) {
 		l.endTermAt(c, err) // which fails the waiters of this batch and of all after it
 	}
 	i := slices.Index(bs.inFlight, c)
-	if i < 0 || i > 0 && c.term == l.term.number && bs.inFlight[i-1].term == c.term {
+	if i < 0 || (i > 0 && c.term == l.term.number && bs.inFlight[i-1].term == c.term) {
 		panic("bug: batches became durable out of order")
 	}
 	bs.inFlight = slices.Delete(bs.inFlight, i, i+1)
@@ -341,7 +341,8 @@ func (bs *batcher) done(b *record.Batch, err error) {
 
 // apply makes a durable batch visible.
 func (l *Loop) apply(c *commit) {
-	if f := c.batch.Frame(); c.term == l.term.number {
+	f := c.batch.Frame()
+	if c.term == l.term.number {
 		l.applied(&f, l.shard.ApplyJoined(f, c.batch.Sections()))
 	} else {
 		l.applyForeign(f)

@@ -54,7 +54,8 @@ func (f *fixture) appendWaitAndRead(p *engine.Partition) {
 	})
 	f.hold()
 	appended := f.append(p, "a", "b")
-	if f.awaitCommits(1); len(appended) > 0 || p.Next() > 0 {
+	f.awaitCommits(1)
+	if len(appended) > 0 || p.Next() > 0 {
 		f.t.Error("answered or visible before the commit")
 	}
 	f.log.Release()

@@ -44,7 +44,8 @@ func (c *logClock) start(lastMs uint64, notes ClockNotes, alone bool) {
 	wall, steady := c.read()
 	c.saved = &notes
 	c.notes.Store(&notes)
-	if c.ahead.Store(int64(lastMs) - steady); lastMs == 0 {
+	c.ahead.Store(int64(lastMs) - steady)
+	if lastMs == 0 {
 		c.ahead.Store(math.MinInt64 / 2) // an empty log has no time to go on from
 	}
 	if alone && wall+notes.LeadMs/2 < lastMs && wall >= clockSetMsMin {

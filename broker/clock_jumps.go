@@ -45,7 +45,7 @@ func (n *ClockNotes) written(frameMs, nowMs, trialMs uint64) uint64 {
 			continue
 		}
 		by := j.UndoneMs
-		if j.FirstMs != 0 && frameMs >= j.FirstMs || j.setsClock() && ms < clockSetMsMin || nowMs < j.ToMs+trialMs {
+		if (j.FirstMs != 0 && frameMs >= j.FirstMs) || (j.setsClock() && ms < clockSetMsMin) || nowMs < j.ToMs+trialMs {
 			by = j.ToMs - j.FromMs
 		}
 		ms = max(ms, min(ms, j.FromMs)+by)

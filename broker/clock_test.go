@@ -16,15 +16,18 @@ func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
 	var by time.Duration
 	c := logClock{source: clock.System{}, correction: func() time.Duration { return by }}
 	before := c.stamp()
-	if by = -30 * time.Second; c.stamp() < before {
+	by = -30 * time.Second
+	if c.stamp() < before {
 		t.Error("the time of messages fell")
 	}
 	next := logClock{source: clock.System{}, correction: c.correction}
 	next.start(before, ClockNotes{}, true)
-	if next.resume(); next.stamp() < before {
+	next.resume()
+	if next.stamp() < before {
 		t.Error("it fell with a restart")
 	}
-	if by = -time.Hour; c.stamp() >= before {
+	by = -time.Hour
+	if c.stamp() >= before {
 		t.Error("a clock that was an hour ahead is waited for")
 	}
 }
@@ -112,7 +115,8 @@ func TestADelayInABatchFromBeforeTheClockWasSet(t *testing.T) {
 		if err != nil {
 			return nil, err
 		}
-		if by.Store(int64(24 * time.Hour)); to.NowMs()-to.TimeMs() > 3_600_000 {
+		by.Store(int64(24 * time.Hour))
+		if to.NowMs()-to.TimeMs() > 3_600_000 {
 			t.Errorf("a delay grows by %d ms", to.NowMs()-to.TimeMs())
 		}
 		_, err = to.Append(p, &record.Record{}, engine.ProduceOptions{})

@@ -61,7 +61,8 @@ func (bs *batcher) observeClients(done *commit, at int64) {
 }
 
 func (c *closedLoop) check(hit bool) {
-	if c.trying = false; hit {
+	c.trying = false
+	if hit {
 		c.backoff = c.backoff * 4 / 5
 		return
 	}

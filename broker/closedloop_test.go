@@ -63,10 +63,13 @@ func (m load) latency(waits bool) time.Duration {
 			bs.observeClients(c, now)
 			for _, w := range c.waiters {
 				from, back := w.To.(*modelClient), now+modelStep+about(m.away, 0.5)
-				if from.writes++; from.first && m.late > 0 && from.writes%m.lateIn == 0 {
+				from.writes++
+				if from.first && m.late > 0 && from.writes%m.lateIn == 0 {
 					back += int64(m.late)
 				}
-				if total, writes = total+now-from.sent, writes+1; m.clients > 0 {
+				total = total + now - from.sent
+				writes = writes + 1
+				if m.clients > 0 {
 					due[back/modelStep] = append(due[back/modelStep], from)
 				}
 			}
@@ -184,7 +187,8 @@ func TestWaitingForClientsEnds(t *testing.T) {
 	expect(3, time.Hour)
 	first, second := f.append(p, "a"), f.append(p, "b")
 	f.on(p.Stream(), func(l *Loop) {
-		if l.batches.submitGathered(); l.batches.openWaiters() != 2 {
+		l.batches.submitGathered()
+		if l.batches.openWaiters() != 2 {
 			t.Error("the batch went without the third client")
 		}
 	})

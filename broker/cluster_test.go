@@ -20,7 +20,8 @@ func TestTransferWithoutASuccessor(t *testing.T) {
 	if got := b.successor(ctx, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}); got != "" {
 		t.Error(got)
 	}
-	if c.status.Term = 4; b.successor(ctx, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}) != "n1" {
+	c.status.Term = 4
+	if b.successor(ctx, &raftlog.Status{NodeID: "n1", Leader: "n1", Term: 3}) != "n1" {
 		t.Error("it leads again")
 	}
 }

@@ -109,7 +109,7 @@ func (q *waits) scanTrailing(at int64) {
 	everywhere := q.loop.replicas.Everywhere()
 	q.wanted = 0
 	q.trailing = slices.DeleteFunc(q.trailing, func(t trailing) bool {
-		if q.blocked(&t.Waiter) || t.need > everywhere && t.Deadline > at {
+		if q.blocked(&t.Waiter) || (t.need > everywhere && t.Deadline > at) {
 			q.keep(&t.Waiter, at)
 			q.want(t.need)
 			return false

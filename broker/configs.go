@@ -36,7 +36,7 @@ func (c *Call) ConfigureTopic(
 		if err == nil && trial && to.Compaction.On && !t.Compacted() {
 			return command{}, topicError(topics.TryCompaction(t), name)
 		}
-		if err != nil || trial || to == t.Spec() && !u.SetTTL && !u.SetMaxBytes {
+		if err != nil || trial || (to == t.Spec() && !u.SetTTL && !u.SetMaxBytes) {
 			return command{}, err
 		}
 		open, err := l.batches.room(aof.NoRoom, configureBytes(to))
@@ -49,7 +49,8 @@ func (c *Call) ConfigureTopic(
 		if to.Configs != t.Configs() {
 			topics.SetConfigs(open.batch, t.ID(), to.Configs)
 		}
-		if u.Scope, u.Topic = engine.OneTopic, []byte(name); u.SetTTL || u.SetMaxBytes {
+		u.Scope, u.Topic = engine.OneTopic, []byte(name)
+		if u.SetTTL || u.SetMaxBytes {
 			err = topics.SetRetention(open.batch, &u)
 		}
 		return command{batch: open.batch, target: t.Partition(0), concern: l.CommandConcern()}, err

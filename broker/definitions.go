@@ -24,12 +24,14 @@ func (c *Call) Define(kind, name string, decide Redefine) (was, is *engine.Defin
 		}
 		was = l.engine.Definitions().Find(kind, name)
 		to, err := decide(was)
-		if is = was; err != nil || sameDefinition(was, to) {
+		is = was
+		if err != nil || sameDefinition(was, to) {
 			return command{}, err
 		}
 		d := &engine.Definition{Kind: kind, Name: name}
 		open := l.batches.opener(aof.NoRoom)
-		if is = nil; to != nil {
+		is = nil
+		if to != nil {
 			is, d.Topic, d.Paused, d.Body = d, to.Topic, to.Paused, to.Body
 			open = l.batches.opener(refusedFrom(len(d.Body))) // a runner can be paused on a full disk
 		}
@@ -49,7 +51,7 @@ func (c *Call) Define(kind, name string, decide Redefine) (was, is *engine.Defin
 }
 
 func sameDefinition(a, b *engine.Definition) bool {
-	return a == b || a != nil && b != nil && a.Topic == b.Topic && a.Paused == b.Paused && bytes.Equal(a.Body, b.Body)
+	return a == b || (a != nil && b != nil && a.Topic == b.Topic && a.Paused == b.Paused && bytes.Equal(a.Body, b.Body))
 }
 
 func (l *Loop) mayDefine(r *Request, d *engine.Definition) error {

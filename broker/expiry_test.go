@@ -31,7 +31,8 @@ func (f *fixture) sweep(n int, p *engine.Partition, want ...string) {
 	}
 	var got []string
 	f.on(p.Stream(), func(*Loop) { p.EachGroup(func(name string, _ uint64) { got = append(got, name) }) })
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		f.t.Fatalf("groups %q, want %q", got, want)
 	}
 }

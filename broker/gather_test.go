@@ -40,7 +40,8 @@ func TestAStragglerWaitsForCompany(t *testing.T) {
 	})
 	second := f.append(p, "b")
 	f.on(p.Stream(), func(l *Loop) {
-		if l.batches.submitGathered(); len(l.batches.inFlight) != 1 {
+		l.batches.submitGathered()
+		if len(l.batches.inFlight) != 1 {
 			t.Error("one write was sent behind a batch of two")
 		}
 	})

@@ -18,7 +18,8 @@ type sparseLog struct {
 func (l sparseLog) Read(s record.Stream, at, end uint64, _ bool, visit func(record.Section) bool) (uint64, error) {
 	for _, o := range l.offsets {
 		if o >= at && o < end {
-			if at = o + 1; !visit(record.Section{Stream: s, Base: o, Count: 1}) {
+			at = o + 1
+			if !visit(record.Section{Stream: s, Base: o, Count: 1}) {
 				return at, nil
 			}
 		}

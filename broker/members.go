@@ -125,7 +125,8 @@ func (ms *Members) place(r *Request, group, id string, topics []string) (key, me
 	}
 	key, member = engine.KeyOf(group, prefix), engine.KeyOf(id, prefix)
 	if a := ms.find(r, group, id); a.Member != nil {
-		if member = a.Member.ID; !slices.Contains(linked, a.Group) {
+		member = a.Member.ID
+		if !slices.Contains(linked, a.Group) {
 			linked = append(linked, a.Group)
 		}
 	} else if slices.ContainsFunc(all.Of(group), func(m *engine.Membership) bool { return m.Has(member) }) {

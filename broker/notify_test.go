@@ -36,7 +36,8 @@ func TestGrowthIsNoticedInStepsWhileFeedsAreDropped(t *testing.T) {
 			l.Subscribe(&all[i], record.Stream{Topic: topic, Partition: uint32(i)}, func() {})
 			all[i].feed.partitions = 0
 		}
-		if n.watchTopics(0); len(n.queue) != watchedPerTurn {
+		n.watchTopics(0)
+		if len(n.queue) != watchedPerTurn {
 			t.Errorf("%d feeds in one turn", len(n.queue))
 		}
 		for i := 0; i < len(all); i += 3 {

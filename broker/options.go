@@ -80,8 +80,8 @@ type Options struct {
 func (o *Options) allKnow(f raftlog.Feature) bool {
 	e := o.Engine
 	return o.AllKnow == nil ||
-		f <= raftlog.FeatureConfigs && (e.ConfigsInUse() || e.WideNamesInUse() || e.KafkaGroups().InUse()) ||
-		f <= raftlog.FeatureRunners && e.Definitions() != nil ||
+		(f <= raftlog.FeatureConfigs && (e.ConfigsInUse() || e.WideNamesInUse() || e.KafkaGroups().InUse())) ||
+		(f <= raftlog.FeatureRunners && e.Definitions() != nil) ||
 		o.AllKnow(f)
 }
 

@@ -24,10 +24,13 @@ type Pacer struct {
 
 // Step is called between small pieces of work, by one goroutine at a time.
 func (p *Pacer) Step() {
-	if p.steps++; p.steps%paceSteps != 0 {
+	p.steps++
+	if p.steps%paceSteps != 0 {
 		return
 	}
-	if now, every := netpoll.Now(), cmp.Or(p.EveryNs, paceNs); p.next == 0 {
+	now := netpoll.Now()
+	every := cmp.Or(p.EveryNs, paceNs)
+	if p.next == 0 {
 		p.next = now + every
 	} else if now >= p.next {
 		netpoll.Yield()

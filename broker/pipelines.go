@@ -210,7 +210,7 @@ func pipelineError(err error, name string) error {
 // checkPipeline tells whether the token reaches all topics of the pipeline of that name, which is p. If there is none,
 // a name in another tenant's prefix is refused alike, so that it can be neither taken nor probed.
 func (r *Request) checkPipeline(name string, p *engine.Pipeline) error {
-	if p == nil && r.isOthersName([]byte(name), auth.Admin) || p != nil && r.HasPrefix() && !r.reachesPipeline(p) {
+	if (p == nil && r.isOthersName([]byte(name), auth.Admin)) || (p != nil && r.HasPrefix() && !r.reachesPipeline(p)) {
 		return problem.Forbidden.With("the token has no access to pipeline %q", name)
 	}
 	return nil

@@ -74,7 +74,8 @@ func (t *tally) full() bool { return t.messages >= tallyMessagesMax || t.bytes >
 
 func (t *tally) add(m *record.Record, dueMs, nowMs uint64) {
 	t.messages, t.bytes, t.plain = t.messages+1, t.bytes+m.Size(), t.plain || m.DeliverAtMs == 0
-	if t.firstMs, t.lastMs = min(t.firstMs, dueMs), max(t.lastMs, dueMs); dueMs <= nowMs {
+	t.firstMs, t.lastMs = min(t.firstMs, dueMs), max(t.lastMs, dueMs)
+	if dueMs <= nowMs {
 		return
 	}
 	i, _ := slices.BinarySearch(t.soon, dueMs+1)
@@ -149,7 +150,8 @@ func (w *tallier) read(at, end uint64) (whole bool) {
 func (w *tallier) readSection(sec *record.Section, at, end uint64) (next uint64) {
 	var m record.Record
 	for it, offset := sec.Records(), sec.Base; at < min(end, sec.Base+uint64(sec.Count)); {
-		if it.Skip(int(at - offset)); !it.Read(&m) {
+		it.Skip(int(at - offset))
+		if !it.Read(&m) {
 			break
 		}
 		t := w.endingAt(at)
@@ -182,7 +184,8 @@ func (w *tallier) skipPlain(at, end uint64) (next uint64) {
 	for len(w.delays) > 0 && w.delays[0].Next <= at {
 		w.delays = w.delays[1:]
 	}
-	if t.Next = end; len(w.delays) > 0 {
+	t.Next = end
+	if len(w.delays) > 0 {
 		t.Next = min(end, max(at, w.delays[0].First))
 	}
 	return t.Next

@@ -19,7 +19,8 @@ type dueLog struct {
 }
 
 func (l *dueLog) Read(_ record.Stream, at, _ uint64, _ bool, visit func(record.Section) bool) (uint64, error) {
-	if l.reads++; l.reads > l.most {
+	l.reads++
+	if l.reads > l.most {
 		return at, errors.New("the disk has failed")
 	}
 	m := record.Record{TimeMs: at, DeliverAtMs: l.dues[at]}
@@ -63,7 +64,8 @@ func TestTalliesAreExactAndReadLittle(t *testing.T) {
 			if slices.Contains(cancelled, at) {
 				continue
 			}
-			if want[1] = min(want[1], max(at, log.dues[at])); log.dues[at] > nowMs {
+			want[1] = min(want[1], max(at, log.dues[at]))
+			if log.dues[at] > nowMs {
 				want[0]++
 			}
 		}
@@ -76,7 +78,8 @@ func TestTalliesAreExactAndReadLittle(t *testing.T) {
 		t.Fatal("a count that is cut short must say so, and the next must go on from there")
 	}
 	log.most = math.MaxInt
-	if count(0, 45_000, startMs+1000); log.reads > 0 {
+	count(0, 45_000, startMs+1000)
+	if log.reads > 0 {
 		t.Errorf("%d reads, although few have become due and no new message is delayed", log.reads)
 	}
 	for step := range uint64(60) {

@@ -93,7 +93,9 @@ func (q *Queue) moveDeadLetters() {
 				l.broker.options.Logger.Warn("dead letters cannot be written yet",
 					"topic", t.Name(), "group", w.group, "error", err)
 			}
-			if m.running, m.err = false, err; err != nil {
+			m.running = false
+			m.err = err
+			if err != nil {
 				m.after = l.net.Now() + int64(deadLetterRetryAfter)
 			}
 			q.mark()

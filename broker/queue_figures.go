@@ -76,7 +76,8 @@ func (c *Call) countUnread(ctx context.Context, s *QueueStatus, delays map[recor
 	for _, tallies := range cs.tallies {
 		for _, t := range tallies {
 			delayed, _ := t.delayed(nowMs)
-			if s.Waiting, s.Delayed = s.Waiting-delayed, s.Delayed+delayed; t.firstMs <= nowMs {
+			s.Waiting, s.Delayed = s.Waiting-delayed, s.Delayed+delayed
+			if t.firstMs <= nowMs {
 				s.SinceMs = min(cmp.Or(s.SinceMs, nowMs), max(t.firstMs, 1))
 			}
 		}

@@ -218,7 +218,8 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 // It overwrites the buffer; without one it may block.
 func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]byte) (a aheadRows, err error) {
 	next, keep := ref.Offset, bytes.Clone
-	if a.at = ref; buffer != nil {
+	a.at = ref
+	if buffer != nil {
 		if *buffer = (*buffer)[:0]; cap(*buffer) > 2*queueReadBytes {
 			*buffer = nil
 		}
@@ -228,7 +229,7 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]b
 		}
 	}
 	more := func() bool {
-		return next < end && (a.bytes < spare || a.bytes < queueReadBytes && next-ref.Offset < engine.QueueRunMax)
+		return next < end && (a.bytes < spare || (a.bytes < queueReadBytes && next-ref.Offset < engine.QueueRunMax))
 	}
 	_, err = r.Read(ref.Stream, next, end, buffer == nil, func(sec record.Section) bool {
 		if sec.Base > next {
@@ -239,7 +240,8 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]b
 		for more() {
 			n, ok := record.SkipRecords(sec.Body[to:], 1)
 			if n > queueValueBytesMax { // it is a row of its own, and the only one
-				if end = next; next == ref.Offset {
+				end = next
+				if next == ref.Offset {
 					row := copied{encoded: sec.Body[to : to+n], count: 1, frameMs: sec.FrameMs}.own()
 					a.rows, a.bytes = append(a.rows, row), len(row.encoded)
 				}

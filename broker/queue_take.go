@@ -39,7 +39,9 @@ type Delivery struct {
 // Load reads the whole message, and calls visit with it unless it has been deleted. It blocks.
 func (d Delivery) Load(r Reader, visit func(*Delivery)) error {
 	return readEach(r, []engine.QueueRef{d.at}, true, func(_ engine.QueueRef, m copied) bool {
-		if d.Message, d.Large = new(queueMessages).decode(m), false; d.Message != nil {
+		d.Message = new(queueMessages).decode(m)
+		d.Large = false
+		if d.Message != nil {
 			visit(&d)
 		}
 		return false
@@ -68,7 +70,8 @@ func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) 
 			return got, err
 		}
 	}
-	if d := q.group.Dispatcher(); !q.ready() {
+	d := q.group.Dispatcher()
+	if !q.ready() {
 		return Taken{Limit: d.Limit()}, nil
 	}
 	if l.queues.copied >= queueTurnBytes {
@@ -111,7 +114,7 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			got.Limit = d.Limit()
 			break
 		}
-		if passed == queueStepChanges || passed > 0 && q.loop.queues.left <= 0 {
+		if passed == queueStepChanges || (passed > 0 && q.loop.queues.left <= 0) {
 			return got, &Wait{queue: q}
 		}
 		if d.Drop(ref) {
@@ -127,7 +130,7 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 		size := payload + len(m.Headers)
 		dueMs := q.loop.broker.clock.deliveryMs(m, q.messages.frameMs, nowMs, q.leadMs)
 		full := got.Count > 0 && (large || bytes+size > want.Bytes)
-		if full || dueMs <= nowMs && want.Fits != nil && !want.Fits(size) {
+		if full || (dueMs <= nowMs && want.Fits != nil && !want.Fits(size)) {
 			break
 		}
 		if q.offer(d, ref, m, dueMs, nowMs, want.LeaseMs) {
@@ -225,7 +228,7 @@ func (q *Queue) wakeTakers() {
 	q.subscribe()
 	// While an earlier take has yet to go on, the messages are there for it.
 	for n := 0; q.takers.Len() > 0 && len(q.resumes) == 0 && !q.stalled && q.group.Exists() && q.ready(); n++ {
-		if n == notifyPerTurn || n > 0 && q.loop.queues.left <= 0 {
+		if n == notifyPerTurn || (n > 0 && q.loop.queues.left <= 0) {
 			q.mark()
 			return
 		}

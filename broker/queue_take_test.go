@@ -34,7 +34,8 @@ func TestManyGroupsOfLargeJobsShareATurnAndMemory(t *testing.T) {
 					_, _ = q.Take(Take{Limit: 1, LeaseMs: 600_000}, func(*Delivery) { taken++ })
 				}
 			}
-			if total += taken; taken*size > queueTurnBytes+size {
+			total += taken
+			if taken*size > queueTurnBytes+size {
 				t.Errorf("%d jobs in one turn", taken)
 			}
 			if most := f.options.Memory.Share(queueKeptBytesMax); l.queues.kept > most {

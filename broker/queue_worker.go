@@ -108,7 +108,8 @@ func (w *Worker) Wake() {
 // Sleep waits until there may be a job after an empty Take, Gone or Paused has changed, or the runner is stopped. If
 // until is not 0, it also ends at that steady time of Options.Clock.
 func (w *Worker) Sleep(until time.Duration) {
-	if l := w.loop; until != 0 {
+	l := w.loop
+	if until != 0 {
 		l.net.Post(func() {
 			_, now := l.broker.options.Clock.Read()
 			l.SetTimer(&w.timer, l.net.Now()+int64(until-now), func(int64) { w.Wake() })
@@ -166,7 +167,7 @@ func (w *Worker) Take(want Take, claim func() *budget.Claim) ([]Job, error) {
 			return jobs[0].Load(r, func(d *Delivery) { jobs[0].Delivery = d.clone() })
 		})
 	}
-	if err != nil || len(jobs) == 1 && jobs[0].Large { // in the second case it has been deleted
+	if err != nil || (len(jobs) == 1 && jobs[0].Large) { // in the second case it has been deleted
 		for i := range jobs {
 			jobs[i].Room.Release()
 		}
@@ -214,7 +215,8 @@ func (w *Worker) Settle(all []Settlement) error {
 func (w *Worker) Pause() error {
 	return w.write(w.call, func(q *Queue) (command, error) {
 		t, s := q.loop.engine.TopicByID(q.group.Host().Stream().Topic), q.group.Settings()
-		if s.Paused = true; t == nil {
+		s.Paused = true
+		if t == nil {
 			return command{}, problem.UnknownQueue
 		}
 		b, err := q.loop.queues.configure(t, q.group.Name(), s, false)

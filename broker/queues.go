@@ -92,7 +92,8 @@ func (qs *queues) spend(steps int) {
 
 // countCopy ends the turn's steps with its bytes. A take or group that was run in vain would lose its place in line.
 func (qs *queues) countCopy(bytes int) {
-	if qs.copied += bytes; qs.copied >= queueTurnBytes {
+	qs.copied += bytes
+	if qs.copied >= queueTurnBytes {
 		qs.left = 0
 	}
 }
@@ -117,7 +118,7 @@ func (qs *queues) sweepSome() {
 	for ; len(qs.unswept) > 0 && qs.left > queueTurnSteps/2; qs.unswept = qs.unswept[1:] {
 		group := qs.unswept[0]
 		qs.left -= 1 + group.Lanes()
-		if qs.active[group] != nil || group.Exists() && !group.Idle() {
+		if qs.active[group] != nil || (group.Exists() && !group.Idle()) {
 			q := qs.of(group)
 			q.swept, q.stalled = true, false
 			q.mark()
@@ -247,8 +248,10 @@ func (q *Queue) dispatcher() (_ *engine.Dispatcher, nowMs uint64) {
 // prepare returns a *Wait until the dispatcher may decide. In a new term it first looks at all jobs, over many turns.
 func (q *Queue) prepare() error {
 	d, _ := q.dispatcher()
-	if qs := &q.loop.queues; !d.Prepared() {
-		if qs.left = d.Prepare(qs.left); !d.Prepared() {
+	qs := &q.loop.queues
+	if !d.Prepared() {
+		qs.left = d.Prepare(qs.left)
+		if !d.Prepared() {
 			q.markSoon()
 			return &Wait{queue: q}
 		}
@@ -339,7 +342,8 @@ func (q *Queue) maintain() {
 	if q.group.Exists() && l.mayMaintain() && q.group.Pending() == nil && q.prepare() != nil {
 		return
 	}
-	if q.swept = false; swept {
+	q.swept = false
+	if swept {
 		q.release()
 	}
 	if !q.messages.loading {
@@ -378,10 +382,11 @@ func (q *Queue) maintain() {
 // What came from the disk stays longer while there is room, or slow workers would have it read for each job.
 func (q *Queue) release() {
 	qs := &q.loop.queues
-	if q.idle > queueColdSweeps || q.idle > 0 && (len(q.messages.cold) == 0 || qs.kept > qs.spareBytes()) {
+	if q.idle > queueColdSweeps || (q.idle > 0 && (len(q.messages.cold) == 0 || qs.kept > qs.spareBytes())) {
 		q.forgetMessages()
 	}
-	if q.idle++; q.takers.Len() == 0 {
+	q.idle++
+	if q.takers.Len() == 0 {
 		q.unsubscribe()
 	}
 }
@@ -410,7 +415,8 @@ func (q *Queue) expire() (err error) {
 // dropGone counts the messages that retention has removed, and forgets them.
 func (q *Queue) dropGone() error {
 	gone := q.group.Dispatcher().Gone(queueStepChanges)
-	if q.loop.queues.left -= len(gone) + q.group.Lanes(); len(gone) == 0 {
+	q.loop.queues.left -= len(gone) + q.group.Lanes()
+	if len(gone) == 0 {
 		return nil
 	}
 	q.swept = true // there may be more

@@ -102,7 +102,8 @@ func FirstSince(r Reader, s record.Stream, from, end, timeMs uint64) (offset, fo
 // the last message needs to be read.
 func Newest(r Reader, s record.Stream, from, end uint64) (offset, timeMs uint64, err error) {
 	_, lastMs, err := FirstSince(r, s, max(end, from+1)-1, end, 0)
-	if offset = end; err != nil {
+	offset = end
+	if err != nil {
 		return end, 0, err
 	}
 	var m record.Record
@@ -247,7 +248,8 @@ func (r topicReader) readAcrossHoles(
 		}
 	}
 	_, err := r.log.Read(s, offset, end, block, func(sec record.Section) bool {
-		if skipTo(sec.Base); more {
+		skipTo(sec.Base)
+		if more {
 			at, more = sec.Base+uint64(sec.Count), visit(sec)
 		}
 		return more

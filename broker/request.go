@@ -62,7 +62,7 @@ func (l *Loop) Leads(record.Stream) bool { return l.leading() }
 // leading tells whether this node leads any stream.
 func (l *Loop) leading() bool {
 	c := l.broker.options.Cluster
-	return c == nil || !l.term.over && c.Leading()
+	return c == nil || (!l.term.over && c.Leading())
 }
 
 // Enter checks whether this node can serve r at all. It must precede any lookup, on every run of r, because a
@@ -102,7 +102,8 @@ func (l *Loop) notLeading(r *Request) error {
 
 // Route checks whether r, which concerns stream s, can proceed here. It returns nil, ErrNotLeader or Elsewhere.
 func (l *Loop) Route(r *Request, s record.Stream) error {
-	if r.Stream = s; !l.Leads(s) {
+	r.Stream = s
+	if !l.Leads(s) {
 		if err := r.onFollower(); err != nil {
 			return err
 		}
@@ -129,7 +130,7 @@ func (l *Loop) confirm(r *Request) error {
 // that long after another has taken over. A request that is not in the open batch has written nothing, so its answer
 // is a read: it needs the lease, or runs again after a barrier.
 func (l *Loop) Vouch(r *Request, batch *record.Batch) error {
-	if open := l.batches.open; r.Access != LeaderOnly || open != nil && open.batch == batch {
+	if open := l.batches.open; r.Access != LeaderOnly || (open != nil && open.batch == batch) {
 		return nil
 	}
 	err := l.confirm(r)

@@ -130,7 +130,8 @@ func (k Kept) resumeOn(l *Loop) func(error) {
 // await continues k when w is over. A take stays on its group's loop, where it goes before the takes that came later.
 func (q *waits) await(w *Wait, k Kept) {
 	l := q.loop
-	switch home := cmp.Or(k.Home, l); {
+	home := cmp.Or(k.Home, l)
+	switch {
 	case w.queue != nil && w.batch != nil:
 		own := w.queue.Waiter()
 		own.To, own.Deadline = errorFunc(k.resumeOn(l)), l.commitDeadline()

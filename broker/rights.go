@@ -54,7 +54,7 @@ func (r *Request) Reaches(topic string) bool { return r.reaches([]byte(topic)) }
 
 // reaches judges a dead-letter topic whose name is derived by the topic that its letters come from.
 func (r *Request) reaches(topic []byte) bool {
-	return !r.HasPrefix() || r.Engine != nil && r.Scope.AllowsName(r.Engine.Owner(topic))
+	return !r.HasPrefix() || (r.Engine != nil && r.Scope.AllowsName(r.Engine.Owner(topic)))
 }
 
 // tokensSeparate reports whether some token of the server reaches one of two names and not the other.

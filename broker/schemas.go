@@ -32,7 +32,9 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
 		got, err := c.registerSchema(l, s)
-		if id, created = got.ID, got.Made; created {
+		id = got.ID
+		created = got.Made
+		if created {
 			return command{batch: got.Batch, concern: l.CommandConcern()}, nil
 		}
 		return command{batch: got.Batch}, err

@@ -63,7 +63,8 @@ func TestSessionsOfManyGroupsEndOverSeveralTurns(t *testing.T) {
 			l.members.session(m.Key(), "a").heard -= int64(time.Hour)
 		}
 		l.SetTimer(&l.members.timer, l.net.Now(), l.members.expire)
-		if l.fireTimers(l.net.Now()); l.counters.MembersExpired.Load() > groups/2 {
+		l.fireTimers(l.net.Now())
+		if l.counters.MembersExpired.Load() > groups/2 {
 			t.Errorf("%d have expired in one turn", l.counters.MembersExpired.Load())
 		}
 	})

@@ -46,7 +46,7 @@ func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, to Committe
 	committed, _ := p.Committed(group)
 	stored := p.Metadata(group)
 	plain := to.Metadata == "" && stored == ""
-	if plain && to.Offset >= committed || to == (Committed{committed, stored}) {
+	if (plain && to.Offset >= committed) || to == (Committed{committed, stored}) {
 		_, err := l.CommitOffset(&c.Request, p, group, to.Offset)
 		return err
 	}

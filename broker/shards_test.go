@@ -22,7 +22,8 @@ func TestNothingWaitsForALoopWithoutAShard(t *testing.T) {
 		t.Fatalf("%d writers of the log", n)
 	}
 	var sample metrics.Sample
-	if f.Observe(&sample); sample.Loops != 3 || sample.Shards != 2 {
+	f.Observe(&sample)
+	if sample.Loops != 3 || sample.Shards != 2 {
 		t.Errorf("the metrics have %d loops and %d shards", sample.Loops, sample.Shards)
 	}
 	stuck := make(chan struct{})

@@ -76,7 +76,7 @@ func (st *Status) Lag() uint64 {
 // removed tells that this node is not among the members. While a leader sends it entries it is being added.
 func (st *Status) removed() bool {
 	self := func(m raftlog.MemberStatus) bool { return m.ID == st.NodeID }
-	return st.Leader == "" && (st.Removed || len(st.Members) > 0 && !slices.ContainsFunc(st.Members, self))
+	return st.Leader == "" && (st.Removed || (len(st.Members) > 0 && !slices.ContainsFunc(st.Members, self)))
 }
 
 // Unready says why writes are not accepted, or nothing.

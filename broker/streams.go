@@ -183,11 +183,12 @@ func (s *Streams) watchExpiry() {
 
 func (s *Streams) expire(at int64) {
 	l := s.loop
-	if l.term.over || !l.shard.Streams().Expiring() && l.LastBatch() == nil {
+	if l.term.over || (!l.shard.Streams().Expiring() && l.LastBatch() == nil) {
 		return // the next term, or the next stream with an expiry, starts this again
 	}
 	now := l.broker.clock.now()
-	if s.watchExpiry(); !l.mayMaintain() || len(s.due(now, 1)) == 0 {
+	s.watchExpiry()
+	if !l.mayMaintain() || len(s.due(now, 1)) == 0 {
 		return
 	}
 	if s.logExpiries(now) == nil {

@@ -131,7 +131,8 @@ func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut
 		it, at := sec.Records(), sec.Base
 		for more && len(p.parts) > 0 && p.parts[0].Offset >= at && p.parts[0].Offset < sec.Base+uint64(sec.Count) {
 			part := p.parts[0]
-			if it.Skip(int(part.Offset - at)); !it.Read(&m) {
+			it.Skip(int(part.Offset - at))
+			if !it.Read(&m) {
 				break
 			}
 			if more = p.Fits == nil || p.Fits(len(m.Value)); more {
@@ -203,11 +204,13 @@ func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStrea
 			if len(path) < len(prefix) || string(path[:len(prefix)]) != prefix {
 				return false
 			}
-			if seen++; len(found) == limit || seen > 10*limit { // deleted ones must not make the turn long
+			seen++
+			if len(found) == limit || seen > 10*limit { // deleted ones must not make the turn long
 				next = last
 				return false
 			}
-			if last = string(path); !s.Deleted && !l.streams.expired(path, s, now) {
+			last = string(path)
+			if !s.Deleted && !l.streams.expired(path, s, now) {
 				found = append(found, ListedStream{last, *s})
 			}
 			return true

@@ -141,7 +141,8 @@ func (n *notifier) applied(f *record.Frame) {
 	}
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
-		if n.changed(sec.Stream); sec.Stream == engine.StreamLog {
+		n.changed(sec.Stream)
+		if sec.Stream == engine.StreamLog {
 			n.streamsChanged(&sec)
 		} else if sec.Type == record.SectionTopicCreate {
 			n.changed(Catalogue)

@@ -74,7 +74,8 @@ func (r *Runner) Report(state RunnerState, reason string) {
 	was := r.status.State
 	r.status.State, r.status.Reason = state, reason
 	r.mu.Unlock()
-	if d := r.Definition; state == RunnerFailing && was != state {
+	d := r.Definition
+	if state == RunnerFailing && was != state {
 		r.broker.options.Logger.Warn("a runner is failing", "kind", d.Kind, "name", d.Name, "reason", reason)
 	}
 }

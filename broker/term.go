@@ -68,7 +68,7 @@ func (l *Loop) endTermAt(lost *commit, err error) {
 	l.waits.endTrailing()
 	proposed := true
 	for c := range l.batches.uncommitted {
-		if c == l.batches.open || c == lost && errors.Is(err, raftlog.ErrNotProposed) {
+		if c == l.batches.open || (c == lost && errors.Is(err, raftlog.ErrNotProposed)) {
 			proposed = false // nor was any later one
 		}
 		for w := range c.waiting {

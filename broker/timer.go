@@ -20,7 +20,9 @@ const nextTurn = 1
 // SetTimer schedules fire for the time at, by netpoll.Now, whether or not t was already set. fire may set and stop any
 // timer.
 func (l *Loop) SetTimer(t *Timer, at int64, fire func(now int64)) {
-	if t.at, t.fire = at, fire; t.slot == 0 {
+	t.at = at
+	t.fire = fire
+	if t.slot == 0 {
 		heap.Push(&l.timers, t)
 	} else {
 		heap.Fix(&l.timers, t.slot-1)

@@ -23,7 +23,9 @@ func TestTimersAgainstAModel(t *testing.T) {
 		all, set := make([]Timer, 40), map[*Timer]int64{}
 		var fired []int64
 		for range 2000 {
-			if timer, at := &all[rng.IntN(len(all))], 1+rng.Int64N(50); rng.IntN(3) == 0 {
+			timer := &all[rng.IntN(len(all))]
+			at := 1 + rng.Int64N(50)
+			if rng.IntN(3) == 0 {
 				l.StopTimer(timer)
 				delete(set, timer)
 			} else {
@@ -39,7 +41,8 @@ func TestTimersAgainstAModel(t *testing.T) {
 				}
 			}
 		}
-		if l.fireTimers(50); !slices.Equal(fired, slices.Sorted(maps.Values(set))) {
+		l.fireTimers(50)
+		if !slices.Equal(fired, slices.Sorted(maps.Values(set))) {
 			t.Fatal(fired)
 		}
 	}

@@ -90,7 +90,8 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 		if err := c.CheckTopic([]byte(spec.Name)); err != nil { // a queue group may have taken the name meanwhile
 			return command{}, err
 		}
-		if b := l.broker; l.engine.Topic([]byte(spec.Name)) == nil {
+		b := l.broker
+		if l.engine.Topic([]byte(spec.Name)) == nil {
 			err := cmp.Or(b.CheckHome("topic", spec.Name), b.MayGrow(), b.mayConfigure(engine.TopicSpec{}, spec))
 			if err != nil {
 				return command{}, err

@@ -113,7 +113,8 @@ func (q *waits) committed(c *commit, at int64) {
 func (q *waits) tellCommitted(w *Waiter, index uint64, at int64, met bool) {
 	o := Outcome{Index: index, Durable: true, Synced: met}
 	if w.Concern == ConcernAll {
-		if o.Acked = 1; q.loop.replicas != nil {
+		o.Acked = 1
+		if q.loop.replicas != nil {
 			o.Acked = max(1, q.loop.replicas.Holders(index))
 		}
 	}
@@ -139,7 +140,7 @@ func (q *waits) scanBy(deadline int64) {
 
 func (q *waits) scanIfDue() {
 	l := q.loop
-	if q.deadline != 0 && l.net.Now() >= q.deadline || q.wanted != 0 && l.replicas.Everywhere() >= q.wanted {
+	if (q.deadline != 0 && l.net.Now() >= q.deadline) || (q.wanted != 0 && l.replicas.Everywhere() >= q.wanted) {
 		q.scan(netpoll.Now())
 	}
 }

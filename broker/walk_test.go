@@ -24,7 +24,8 @@ func TestPositionsAreVisitedBesideTheLoops(t *testing.T) {
 		f := newFixture(t, loops)
 		want, visits, seen := f.spreadGroup(), 0, map[*engine.Partition]bool{}
 		_, err := f.call().Positions("", func(p Position) {
-			if visits++; visits == 1 {
+			visits++
+			if visits == 1 {
 				served := f.begin(func(c *Call) error { return c.OnEachLoop(func(*Loop) {}) })
 				testkit.Eventually(f.t, "the loops to serve somebody else", func() bool { return len(served) > 0 })
 			}

@@ -102,7 +102,7 @@ func ParseServers(list string) (urls []*url.URL, _ error) {
 			s = "http://" + s
 		}
 		u, err := url.Parse(s)
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return nil, fmt.Errorf("%q is not a URL like http://host:port", s)
 		}
 		urls = append(urls, &url.URL{Scheme: u.Scheme, Host: u.Host})

@@ -116,7 +116,7 @@ func (s *server) takeIdle() *directConn {
 	for {
 		select {
 		case conn := <-s.idle:
-			if idle := time.Since(conn.usedAt); idle < justUsed || idle < idleConnTime && stillOpen(conn.Conn) {
+			if idle := time.Since(conn.usedAt); idle < justUsed || (idle < idleConnTime && stillOpen(conn.Conn)) {
 				return conn
 			}
 			conn.Close()

@@ -72,10 +72,10 @@ func TestAQuickProduceIsRepeatedOnlyIfItWasLostAndThenUnchanged(t *testing.T) {
 	for _, option := range []ProduceOption{ToPartition(3), IdempotencyKey("a&b")} {
 		for _, how := range []string{"first", "prompt", "slow", "refused", "lost"} {
 			at, err := c.Produce(t.Context(), "t", Message{Key: []byte("k +"), Value: []byte(how)}, option)
-			if (err != nil) != (how == "refused") || err == nil && at != (Position{3, 17}) {
+			if (err != nil) != (how == "refused") || (err == nil && at != (Position{3, 17})) {
 				t.Fatal(how, at, err)
 			}
-			if first := <-queries; how == "lost" && <-queries != first || len(queries) > 0 {
+			if first := <-queries; (how == "lost" && <-queries != first) || len(queries) > 0 {
 				t.Fatalf("%s: a wrong repeat of %s", how, first)
 			}
 		}

@@ -86,7 +86,8 @@ func TestFailFastIsOnlyForAServerThatWasNeverThere(t *testing.T) {
 	} {
 		asked := 0
 		simulate(t, "a", Options{FailFast: true}, func(*http.Request) (*http.Response, error) {
-			if asked++; asked <= len(failures) {
+			asked++
+			if asked <= len(failures) {
 				return nil, failures[asked-1]
 			}
 			return respond(200, "")

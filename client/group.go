@@ -131,7 +131,8 @@ func (m *member) heartbeat(ctx context.Context, generation uint64, endPage func(
 		var now struct{ Generation uint64 }
 		late := time.AfterFunc(every, endPage)
 		err := m.post(ctx, "/heartbeat", object{"member": m.Member, "generation": generation}, &now)
-		if late.Stop(); err != nil || now.Generation != generation {
+		late.Stop()
+		if err != nil || now.Generation != generation {
 			endPage()
 		}
 	}

@@ -74,7 +74,7 @@ func (c *Client) prefer(s *server, target string) {
 // Asking for a redirect would find any leader, but from behind a load balancer its address may be unreachable.
 func (c *Client) preferLeader(s *server) {
 	last := c.checked.Load()
-	if len(c.servers) == 1 || last != nil && time.Since(*last) < leaderEvery {
+	if len(c.servers) == 1 || (last != nil && time.Since(*last) < leaderEvery) {
 		return
 	}
 	if c.checked.CompareAndSwap(last, new(time.Now())) {

@@ -118,7 +118,8 @@ func (c *Client) produce(ctx context.Context, topic, key string, q Request) (a a
 		c.rockets.Store(topic, true)
 	}
 	q.Idempotent, q.begun = false, nil
-	if err = c.DoJSON(ctx, q, &a); a.Sealed { // The topic has been recreated.
+	err = c.DoJSON(ctx, q, &a)
+	if a.Sealed { // The topic has been recreated.
 		c.rockets.Delete(topic)
 	}
 	return a, err

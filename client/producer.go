@@ -104,7 +104,8 @@ func (p *Producer) place(m *Message) bool {
 
 func (p *Producer) add(l *lane, m *Message) bool {
 	grown := l.open
-	if grown.add(m); grown.count > 1 && len(grown.lines) > p.batchBytes || grown.count > batchMessagesMax {
+	grown.add(m)
+	if (grown.count > 1 && len(grown.lines) > p.batchBytes) || grown.count > batchMessagesMax {
 		return false
 	}
 	l.open = grown

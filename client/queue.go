@@ -65,7 +65,8 @@ func (c *Client) Work(ctx context.Context, q Queue, run func(context.Context, Jo
 		}
 	}
 	close(w.lastTake)
-	if jobs.Wait(); ctx.Err() != nil {
+	jobs.Wait()
+	if ctx.Err() != nil {
 		return nil
 	}
 	return context.Cause(working)

@@ -18,7 +18,8 @@ func (c *Client) Read(ctx context.Context, topic string, from Position) iter.Seq
 		q := pollRequest(fmt.Sprintf("/broker/consume/%s/ayder-client/%d", url.PathEscape(topic), from.Partition))
 		q.Query.Set("consistency", "leader") // A follower that is cut off would just have no news.
 		for next := from.Offset; ; {
-			if q.Query.Set("offset", strconv.FormatUint(next, 10)); next == 0 {
+			q.Query.Set("offset", strconv.FormatUint(next, 10))
+			if next == 0 {
 				q.Query.Set("offset", "earliest")
 			}
 			var page struct {

@@ -76,7 +76,7 @@ func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Respon
 // every round and with the time that the last response took, and the last attempt is not cut short.
 func (r *retrier) timeout(usual, extra time.Duration) time.Duration {
 	limit := usual*time.Duration(1+r.timeouts/len(r.servers)) + 2*time.Duration(r.lag.Load()) + extra
-	if r.options.RetryFor <= r.pause || r.last != nil && r.timeLeft() <= limit+r.pause {
+	if r.options.RetryFor <= r.pause || (r.last != nil && r.timeLeft() <= limit+r.pause) {
 		return max(limit, r.lastTimeout())
 	}
 	return limit
@@ -104,12 +104,13 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	}
 	r.last = err
 	if (temporary || uncertain) && !errors.Is(err, Code("rate_limited")) {
-		if r.leave(s); r.cluster != nil {
+		r.leave(s)
+		if r.cluster != nil {
 			r.cluster.failed(ctx)
 		}
 	}
 	switch {
-	case !temporary || uncertain && !q.repeatable():
+	case !temporary || (uncertain && !q.repeatable()):
 		return false
 	case errors.Is(err, ErrTimeout):
 		r.timeouts++

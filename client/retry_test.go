@@ -75,7 +75,8 @@ func TestWhatIsRetried(t *testing.T) {
 		for _, idempotent := range []bool{false, true} {
 			asked := 0
 			simulate(t, "a", Options{}, func(*http.Request) (*http.Response, error) {
-				if asked++; asked > 1 {
+				asked++
+				if asked > 1 {
 					return respond(200, "")
 				}
 				return respond(first.status, fmt.Sprintf(`{"error":%q}`, first.code), "Retry-After", "3")
@@ -177,7 +178,8 @@ func TestSlowRequestsAtALiveServerGoOnAndShareTheirProbes(t *testing.T) {
 				}
 			})
 		}
-		if writers.Wait(); probes.Load() > 20 {
+		writers.Wait()
+		if probes.Load() > 20 {
 			t.Errorf("%d probes", probes.Load())
 		}
 	})
@@ -193,7 +195,7 @@ func TestASlowServerGetsMoreTime(t *testing.T) {
 					for i := range 2 {
 						start := time.Now()
 						_, err := c.Do(t.Context(), Request{Path: "/x"})
-						if took := time.Since(start); err != nil || i > 0 && took != delay {
+						if took := time.Since(start); err != nil || (i > 0 && took != delay) {
 							t.Errorf("%s, retry %v, delay %v: call %d took %v: %v", servers, retry, delay, i, took, err)
 						}
 					}
@@ -307,7 +309,8 @@ func TestAWatchResumesOnlyFromACompleteState(t *testing.T) {
 	}, func(t *testing.T, c *Client) {
 		got := ""
 		for change, err := range c.KV("n").Watch(t.Context(), "") {
-			if got += string(change.Kind) + " "; err != nil {
+			got += string(change.Kind) + " "
+			if err != nil {
 				got += err.Error()
 			}
 		}

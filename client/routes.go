@@ -55,7 +55,8 @@ func (c *Client) clientFor(q *Request) *Client {
 	if to == nil {
 		return c
 	}
-	if to.checking.start(routesEvery, to.check); to.reachable.Load() {
+	to.checking.start(routesEvery, to.check)
+	if to.reachable.Load() {
 		return to.own
 	}
 	return to.relayed
@@ -146,7 +147,7 @@ func (to *cluster) check() {
 	for _, s := range to.own.servers {
 		go func() {
 			switch says, err := s.askRoutes(probeTimeout); {
-			case err == nil && says.Cluster == to.name || before && errors.Is(err, Code("rate_limited")):
+			case (err == nil && says.Cluster == to.name) || (before && errors.Is(err, Code("rate_limited"))):
 				found <- s
 				return
 			case err == nil || errors.Is(err, ErrUnauthorized) || errors.Is(err, Code("not_found")):
@@ -167,7 +168,8 @@ func (to *cluster) check() {
 
 // failed reconsiders the way to the cluster. A relayed call does not wait for URLs that may never answer.
 func (to *cluster) failed(ctx context.Context) {
-	if done := to.checking.start(probeGrace, to.check); to.reachable.Load() {
+	done := to.checking.start(probeGrace, to.check)
+	if to.reachable.Load() {
 		to.own.learnFrom(to.relayed.servers[rand.N(len(to.relayed.servers))]) // Its nodes may have been replaced.
 		select {
 		case <-done:

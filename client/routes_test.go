@@ -65,7 +65,8 @@ var inA = Request{Path: "/kv/a.x/k"}
 func TestCallsGoToTheClusterOfTheirName(t *testing.T) {
 	s := &site{silent: "b1"}
 	simulate(t, "g0", Options{}, s.serve, func(t *testing.T, c *Client) {
-		if s.mustReach(t, c, "g0", Request{Path: "/kv/x/k"}); s.count("/routes") > 0 {
+		s.mustReach(t, c, "g0", Request{Path: "/kv/x/k"})
+		if s.count("/routes") > 0 {
 			t.Error("it has asked for routes before any call was forwarded")
 		}
 		s.mustReach(t, c, "g0", inA)
@@ -142,7 +143,8 @@ func TestCloseWhileRoutesAreFetched(t *testing.T) {
 	simulate(t, "g0", Options{}, slow, func(t *testing.T, c *Client) {
 		_, _ = c.Do(t.Context(), inA)
 		c.Close()
-		if time.Sleep(time.Second); s.count("/routes") > s.count("g0/broker/routes") {
+		time.Sleep(time.Second)
+		if s.count("/routes") > s.count("g0/broker/routes") {
 			t.Errorf("a closed client has connected to further servers:\n%s", s.log)
 		}
 	})

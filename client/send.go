@@ -36,7 +36,8 @@ func (c *Client) follow(w *watchdog, q *Request, s *server) (resp *http.Response
 		if resp.Header.Get(clusterHeader) != "" {
 			c.learnFrom(s)
 		}
-		if resp.Body = w.guard(resp.Body); resp.StatusCode < 300 {
+		resp.Body = w.guard(resp.Body)
+		if resp.StatusCode < 300 {
 			if redirects > 0 {
 				c.prefer(s, target)
 			}
@@ -71,7 +72,7 @@ func (c *Client) send(ctx context.Context, q *Request, target string) (*http.Res
 	maps.Copy(req.Header, q.Header)
 	resp, err := c.transport.RoundTrip(req)
 	_, traced := c.transport.(*http.Transport) // Another kind may connect without saying so.
-	sent := connected.Load() || !traced && !isDial(err)
+	sent := connected.Load() || (!traced && !isDial(err))
 	if sent {
 		c.reached.Store(true)
 	}

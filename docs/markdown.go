@@ -159,7 +159,8 @@ func (m *maker) link(n *ast.Link) {
 	}
 	file, anchor, _ := strings.Cut(target, "#")
 	if p := pagesByFile[path.Join(m.dir, file)]; p != nil {
-		if n.Destination = []byte(p.url()); anchor != "" {
+		n.Destination = []byte(p.url())
+		if anchor != "" {
 			n.Destination = []byte(p.url() + "#" + anchor)
 		}
 		return
@@ -206,7 +207,8 @@ func (s slugs) Generate(value []byte, _ ast.NodeKind) []byte {
 		return -1
 	}, strings.TrimSpace(string(value)))
 	n := s[id]
-	if s[id]++; n > 0 {
+	s[id]++
+	if n > 0 {
 		return []byte(id + "-" + strconv.Itoa(n))
 	}
 	return []byte(id)

@@ -63,7 +63,8 @@ func BenchmarkProduceApply(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		w.produce(r, 0)
-		if n++; n%64 == 0 {
+		n++
+		if n%64 == 0 {
 			w.commit()
 		}
 	}

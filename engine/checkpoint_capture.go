@@ -99,7 +99,8 @@ func (c *Capture) Collect(steps int) (complete bool) {
 func (c *Capture) nextPiece(steps int) (piece []captured, last bool) {
 	for t := range c.topics.between(c.next.Topic, c.topics.last) {
 		for _, p := range t.partitions[c.next.Partition:] {
-			if steps--; steps < 0 {
+			steps--
+			if steps < 0 {
 				c.next = p.stream
 				return piece, false
 			}

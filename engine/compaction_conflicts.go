@@ -111,7 +111,8 @@ func (e *Engine) admitCompaction(id uint32, name string) error {
 func (c *conflicts) settle(id uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if delete(c.compacting, id); id == 0 {
+	delete(c.compacting, id)
+	if id == 0 {
 		clear(c.compacting)
 	}
 }

@@ -169,7 +169,8 @@ func (k *KafkaGroups) apply(body []byte, index uint64) error {
 	if k.byName == nil {
 		k.byName = map[string][]*KafkaGroup{}
 	}
-	if k.byName[c.Name] = list; len(list) == 0 {
+	k.byName[c.Name] = list
+	if len(list) == 0 {
 		delete(k.byName, c.Name)
 	}
 	for _, m := range next.Members {
@@ -183,7 +184,7 @@ func (k *KafkaGroups) apply(body []byte, index uint64) error {
 // skipGenerations has all members join again if commands may be lost. So one whose leaving is lost cannot commit.
 func (v *Salvager) skipGenerations() error {
 	k := &v.kafkaGroups
-	if k.asOf == 0 || len(v.damage.Holes) == 0 && !v.damage.EndUnknown {
+	if k.asOf == 0 || (len(v.damage.Holes) == 0 && !v.damage.EndUnknown) {
 		return nil
 	}
 	skip := func(generation *int32) { *generation += min(generationsSkipped, math.MaxInt32-*generation) }
@@ -206,7 +207,8 @@ func (c *KafkaChange) appendTo(dst []byte) []byte {
 	dst = appendPrefixed(dst, c.Name, c.ProtocolType, c.Protocol, c.Leader)
 	dst = appendPrefixed(appendUvarints(dst, c.ID, uint64(c.Generation), moving, uint64(len(c.Gone))), c.Gone...)
 	for _, m := range c.Members {
-		if dst = appendPrefixed(dst, m.ID, m.Prefix, m.ClientID, m.Host); m.Instance == nil {
+		dst = appendPrefixed(dst, m.ID, m.Prefix, m.ClientID, m.Host)
+		if m.Instance == nil {
 			dst = append(dst, 0)
 		} else {
 			dst = appendPrefixed(append(dst, 1), *m.Instance)

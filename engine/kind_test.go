@@ -160,7 +160,8 @@ func (c kindCase) undoEachStep(t *testing.T, undo func(*Shard)) {
 		for _, s := range w.e.shards {
 			undo(s)
 		}
-		if w.run(c.steps[i:]); !slices.EqualFunc(w.frames, want.frames, bytes.Equal) {
+		w.run(c.steps[i:])
+		if !slices.EqualFunc(w.frames, want.frames, bytes.Equal) {
 			t.Fatalf("the log differs after step %d was undone", i)
 		}
 		sameState(t, w.e, want.e)
@@ -311,7 +312,8 @@ func (w *world) repaired(h Hole) (lost []string) {
 	w.t.Helper()
 	v, end := NewSalvager(New(Config{})), uint64(len(w.frames))
 	for index := uint64(1); index <= end; index++ {
-		if f := w.frame(int(index)); index < h.First || index > h.Last {
+		f := w.frame(int(index))
+		if index < h.First || index > h.Last {
 			if err := errors.Join(v.Hold(f), v.Apply(f)); err != nil {
 				w.t.Fatalf("%+v: %v", h, err)
 			}

@@ -203,7 +203,8 @@ func (kv *KV) List(namespace, prefix, after []byte, now uint64, fn func(key []by
 func (kv *KV) FirstNamespaces(from []byte, fn func(namespace []byte)) {
 	for _, k := range kv.buckets {
 		k.tree.Ascend(from, func(full []byte, it *btree.Item) bool {
-			if namespace, _, _ := SplitKVKey(full); !it.Dead {
+			namespace, _, _ := SplitKVKey(full)
+			if !it.Dead {
 				fn(namespace)
 			}
 			return it.Dead

@@ -98,7 +98,8 @@ func (k *kvBucket) apply(r *record.Record) error {
 
 // addTombstone counts a deleted key and drops the oldest where they are too many.
 func (k *kvBucket) addTombstone() {
-	if k.dead++; k.dead > kvDeadMax {
+	k.dead++
+	if k.dead > kvDeadMax {
 		k.dropTombstone(math.MaxUint64)
 	}
 }
@@ -106,7 +107,8 @@ func (k *kvBucket) addTombstone() {
 // dropTombstone drops the oldest deleted key, if it was deleted below an offset. There must be one.
 func (k *kvBucket) dropTombstone(below uint64) bool {
 	key, it := k.tree.OldestDead(k.owner.key)
-	if k.owner.key = key; it.Offset >= below {
+	k.owner.key = key
+	if it.Offset >= below {
 		return false
 	}
 	k.base = max(k.base, it.CAS)
@@ -129,7 +131,8 @@ func (k *kvBucket) clearPending() {
 	if f, ok := kv.pending[c.hash]; ok && f.offset == c.offset {
 		delete(kv.pending, c.hash)
 	}
-	if kv.applied++; kv.applied >= max(len(kv.order)/2, kvOrderMin) {
+	kv.applied++
+	if kv.applied >= max(len(kv.order)/2, kvOrderMin) {
 		kv.order = append(kv.order[:0], kv.order[kv.applied:]...)
 		kv.applied = 0
 	}

@@ -23,7 +23,8 @@ func (v *Salvager) salvageKV(sec section) error {
 		if !valid || seen[string(r.Key)] {
 			continue
 		}
-		if seen[string(r.Key)] = true; h.cas == 1 { // there was no change before
+		seen[string(r.Key)] = true
+		if h.cas == 1 { // there was no change before
 			continue
 		}
 		before, had := k.tree.Put(r.Key, btree.Item{CAS: h.cas - 1})

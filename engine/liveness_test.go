@@ -48,7 +48,7 @@ func TestLiveRecords(t *testing.T) {
 			}
 		}
 		a.Each(stream, first, end, func(from, to uint64) {
-			if from < first || to > end || from >= to || got > 0 && from <= last {
+			if from < first || to > end || from >= to || (got > 0 && from <= last) {
 				t.Fatalf("[%d, %d) of [%d, %d) behind %d", from, to, first, end, last)
 			}
 			for o := from; o < to; o++ {

@@ -358,15 +358,15 @@ func (c *membersCommand) validate() error {
 		return errGroupName
 	}
 	for i, m := range c.members {
-		if !ValidName(NameOf(m)) || i > 0 && c.members[i-1] >= m {
+		if !ValidName(NameOf(m)) || (i > 0 && c.members[i-1] >= m) {
 			return errMemberName
 		}
 	}
 	for i := range c.topics {
 		switch t := &c.topics[i]; {
-		case !ValidName(t.name) || i > 0 && c.topics[i-1].name >= t.name:
+		case !ValidName(t.name) || (i > 0 && c.topics[i-1].name >= t.name):
 			return ErrTopicName
-		case t.partitions > TopicPartitionsMax || t.id == 0 && t.partitions > 0:
+		case t.partitions > TopicPartitionsMax || (t.id == 0 && t.partitions > 0):
 			return ErrPartitions
 		}
 	}

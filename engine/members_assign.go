@@ -59,7 +59,8 @@ func (a *assignment) give(topic int, s *share, member int32) {
 		a.load[s.target]--
 		a.held[topic][s.target]--
 	}
-	if s.target = member; member != nobody {
+	s.target = member
+	if member != nobody {
 		a.load[member]++
 		a.held[topic][member]++
 	}
@@ -143,7 +144,7 @@ func (a *assignment) moveOneFrom(member int32) bool {
 			continue
 		}
 		if to == nobody || a.load[n] < a.load[to] ||
-			a.load[n] == a.load[to] && a.held[t][member] > a.held[topic][member] {
+			(a.load[n] == a.load[to] && a.held[t][member] > a.held[topic][member]) {
 			topic, to = t, n
 		}
 	}
@@ -185,7 +186,8 @@ func (m *Membership) updateOwners() {
 		for i := range m.topics[t].shares {
 			s := &m.topics[t].shares[i]
 			if s.owner == nobody {
-				if s.owner, s.since = s.target, m.generation; s.owner == nobody {
+				s.owner, s.since = s.target, m.generation
+				if s.owner == nobody {
 					s.since = 0
 				}
 			}

@@ -165,7 +165,7 @@ func (m *Membership) restoreTopic(d *codec.Reader) error {
 	if d.Failed() || uint64(partitions)*shareBytes > uint64(d.Len()) {
 		return errShort
 	}
-	if partitions > TopicPartitionsMax || t.id == 0 && partitions > 0 {
+	if partitions > TopicPartitionsMax || (t.id == 0 && partitions > 0) {
 		return fmt.Errorf("topic %q number %d of %d partitions", t.name, t.id, partitions)
 	}
 	for range partitions {
@@ -188,7 +188,7 @@ func (m *Membership) check() error {
 		}
 	}
 	for i := range m.topics {
-		if t := &m.topics[i]; !ValidName(t.name) || i > 0 && m.topics[i-1].name >= t.name {
+		if t := &m.topics[i]; !ValidName(t.name) || (i > 0 && m.topics[i-1].name >= t.name) {
 			return fmt.Errorf("topic %q is out of place", t.name)
 		}
 	}

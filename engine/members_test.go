@@ -141,7 +141,7 @@ func TestFence(t *testing.T) {
 	fence := func(id string, generation uint64, s record.Stream, want error) {
 		t.Helper()
 		err := w.memberships().Get([]byte("g")).Fence([]byte(id), generation, s)
-		if !errors.Is(err, want) || want == nil && err != nil {
+		if !errors.Is(err, want) || (want == nil && err != nil) {
 			t.Fatalf("%s at %d: %v, want %v", id, generation, err, want)
 		}
 	}
@@ -489,7 +489,8 @@ func TestRandomGroups(t *testing.T) {
 				g.clients = append(g.clients, &client{})
 			}
 			for i := range 600 {
-				if g.step(); i%100 == 99 {
+				g.step()
+				if i%100 == 99 {
 					g.settle()
 				}
 			}

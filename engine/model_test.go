@@ -143,7 +143,8 @@ func (m *model) step() {
 	case n < 58:
 		m.resetOrDelete()
 	case n < 60:
-		switch m.members(); m.rng.IntN(3) {
+		m.members()
+		switch m.rng.IntN(3) {
 		case 0:
 			m.register()
 		case 1:
@@ -180,7 +181,7 @@ func (m *model) create() {
 		want = Creation{State: Changing, Batch: g.batch}
 	} else if have, ok := m.specs[name]; ok {
 		want.Partitions = have.Partitions
-		if have.Partitions < spec.Partitions || have.TTLMs != spec.TTLMs && spec.TTLMs != 0 {
+		if have.Partitions < spec.Partitions || (have.TTLMs != spec.TTLMs && spec.TTLMs != 0) {
 			want.State, wantErr = 0, ErrTopicExists
 		}
 	}

@@ -30,7 +30,8 @@ func (mp *modelPartition) bytes(from, to uint64) (sum uint64) {
 }
 
 func (m *model) changeTopic() {
-	switch name := fmt.Sprint("topic", m.rng.IntN(6)); m.rng.IntN(4) {
+	name := fmt.Sprint("topic", m.rng.IntN(6))
+	switch m.rng.IntN(4) {
 	case 0:
 		m.deleteTopic(name)
 	case 1:
@@ -120,7 +121,7 @@ func (m *model) setRetention(name string) {
 	}
 	b := m.w.open[CatalogueShard]
 	err := m.w.catalogue().SetRetention(b, &u)
-	if !errors.Is(err, wantErr) || wantErr == nil && err != nil {
+	if !errors.Is(err, wantErr) || (wantErr == nil && err != nil) {
 		m.fail("retention %+v: %v, want %v", u, err, wantErr)
 	}
 	if wantErr != nil {

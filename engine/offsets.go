@@ -150,7 +150,8 @@ func (p *Partition) applyCommit(sec section) error {
 	}
 	noteGroupName(p.owner.engine, sec.Body)
 	g := p.group(sec.Body)
-	if g.commit(sec.Base); g.batch == nil {
+	g.commit(sec.Base)
+	if g.batch == nil {
 		delete(p.owner.offsets.pending, g)
 	}
 	return nil

@@ -60,7 +60,8 @@ func (p *Partition) applyMetadata(sec section) error {
 }
 
 func (p *Partition) setMetadata(g *group, metadata []byte) {
-	if g.metadata = string(metadata); !p.owner.engine.ConfigsInUse() { // all loops read that line of the cache
+	g.metadata = string(metadata)
+	if !p.owner.engine.ConfigsInUse() { // all loops read that line of the cache
 		p.owner.engine.configsUsed.Store(true)
 	}
 }

@@ -87,7 +87,7 @@ func (p *PipelineSpec) validate() error {
 	for i := range p.Inputs {
 		in := &p.Inputs[i]
 		if in.Topic == 0 || in.Topic == p.Into.Topic || len(in.Start) > TopicPartitionsMax ||
-			!in.All && len(in.Start) != 1 || in.All && in.Partition != 0 {
+			(!in.All && len(in.Start) != 1) || (in.All && in.Partition != 0) {
 			return ErrPipelineInputs
 		}
 	}

@@ -103,7 +103,7 @@ func (p *PipelineSpec) reads(pages []PipelinePage) bool {
 	for i := range pages {
 		a := &pages[i]
 		if int(a.Source) >= len(p.Inputs) || !p.Inputs[a.Source].reads(a.Partition) || a.From >= a.To ||
-			i > 0 && pages[i-1].compare(a) >= 0 {
+			(i > 0 && pages[i-1].compare(a) >= 0) {
 			return false
 		}
 	}
@@ -112,7 +112,7 @@ func (p *PipelineSpec) reads(pages []PipelinePage) bool {
 
 // allows reports whether a step reads the pipeline's inputs. One that reads nothing needs a state.
 func (p *PipelineSpec) allows(step *PipelineStep) bool {
-	return p.reads(step.Pages) || len(step.Pages) == 0 && step.HasState
+	return p.reads(step.Pages) || (len(step.Pages) == 0 && step.HasState)
 }
 
 // compare orders pages by what they are of.
@@ -220,7 +220,8 @@ func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) e
 	}
 	journal := len(st.applied.Journal)
 	for i := range st.pending {
-		if journal++; st.pending[i].HasState {
+		journal++
+		if st.pending[i].HasState {
 			journal = 0
 		}
 	}
@@ -342,7 +343,8 @@ func (g *PipelineProgress) apply(step *PipelineStep, rows uint32) {
 // rollback takes the steps in flight back.
 func (ss *Steps) rollback() {
 	for id, st := range ss.pipelines {
-		if st.pending = nil; st.applied.Steps == 0 {
+		st.pending = nil
+		if st.applied.Steps == 0 {
 			delete(ss.pipelines, id)
 		}
 	}
@@ -407,7 +409,7 @@ func readPages(d *codec.Reader, count int) (pages []PipelinePage, ok bool) {
 		source := d.Uint32()
 		page.Source, page.From, page.To = uint8(source), d.Uint64(), d.Uint64()
 		if source >= PipelineInputsMax || page.From >= page.To ||
-			len(pages) > 0 && pages[len(pages)-1].compare(&page) >= 0 {
+			(len(pages) > 0 && pages[len(pages)-1].compare(&page) >= 0) {
 			return nil, false
 		}
 		pages = append(pages, page)
@@ -425,7 +427,7 @@ func readStep(sec *record.Section) (t PipelineStep, rows uint32, err error) {
 	ok := false
 	t.Pages, ok = readPages(&d, int(count))
 	t.HasState, t.State = has == 1, d.Rest()
-	if !ok || d.Failed() || count == 0 && !t.HasState || has > 1 || zero != 0 || !t.HasState && len(t.State) > 0 {
+	if !ok || d.Failed() || (count == 0 && !t.HasState) || has > 1 || zero != 0 || (!t.HasState && len(t.State) > 0) {
 		return t, 0, fmt.Errorf("step of a pipeline in %d bytes: %w", len(sec.Body), record.ErrMalformed)
 	}
 	return t, rows, nil

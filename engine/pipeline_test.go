@@ -94,7 +94,7 @@ func TestStepsFollowEachOther(t *testing.T) {
 	p := w.pipe("p", from, to, 5)
 	want := func(what string, got, want error) {
 		t.Helper()
-		if !errors.Is(got, want) || want == nil && got != nil {
+		if !errors.Is(got, want) || (want == nil && got != nil) {
 			t.Fatalf("%s: %v, want %v", what, got, want)
 		}
 	}
@@ -776,7 +776,8 @@ func TestJournalKeepsItsMessages(t *testing.T) {
 			t.Errorf("floor %d: kept from %d, want %d", floor, got, want)
 		}
 	}
-	if ps.noteJournal(1, nil); e.neededByJournals(read, 30) != 30 {
+	ps.noteJournal(1, nil)
+	if e.neededByJournals(read, 30) != 30 {
 		t.Error("messages are kept without a journal")
 	}
 }

@@ -45,7 +45,8 @@ func (v *Salvager) giveUpMessages() {
 		if open || v.damage.EndUnknown {
 			v.lose("%s offsets %d and later", p.name(), p.Next())
 		}
-		if g := (Gap{p.Next(), p.Next() + room}); room > 0 {
+		g := (Gap{p.Next(), p.Next() + room})
+		if room > 0 {
 			v.skip(p, g.Next)
 			v.addGap(p.stream, g)
 		}
@@ -71,7 +72,8 @@ func (v *Salvager) unknownEnd(p *Partition) (open bool, room uint64) {
 	known := max(v.held[p.stream].index, v.TopicByID(p.stream.Topic).created)
 	for _, h := range v.damage.Holes {
 		if h.Last > known && h.Ends == nil {
-			if open = true; h.Last < v.damage.End {
+			open = true
+			if h.Last < v.damage.End {
 				room += h.BytesMax / record.RecordHeaderBytes
 			}
 		}

@@ -345,10 +345,12 @@ func TestWindowIsGivenBackWithoutFrames(t *testing.T) {
 	p, shard := w.topic("t", 1).Partition(0), w.e.Shard(0)
 	w.must(p, "", "key", Append{Count: 1})
 	w.commit()
-	if shard.ExpireIdempotencyKeys(shard.timeMs + 999); p.window == nil {
+	shard.ExpireIdempotencyKeys(shard.timeMs + 999)
+	if p.window == nil {
 		t.Fatal("a key is forgotten early")
 	}
-	if shard.ExpireIdempotencyKeys(shard.timeMs + 1000); p.window != nil {
+	shard.ExpireIdempotencyKeys(shard.timeMs + 1000)
+	if p.window != nil {
 		t.Fatal("an expired key is kept")
 	}
 }

@@ -114,7 +114,7 @@ func (p *Partition) MarkProducers(b *record.Batch) {
 func (p *Partition) CheckSequence(q Sequence) (dup Append, err error) {
 	last, known := p.producer(q.Producer)
 	switch t := p.producers; {
-	case !known && (q.First == 0 || t != nil && q.Producer < t.forgotten):
+	case !known && (q.First == 0 || (t != nil && q.Producer < t.forgotten)):
 		return dup, nil
 	case !known: // its earlier batches may still come
 		return dup, ErrNoProducer
@@ -260,7 +260,7 @@ func (t *producerTable) makeRoom(nowMs uint64) {
 		oldest = slices.MinFunc(t.list, func(a, b producer) int { return cmp.Compare(a.timeMs, b.timeMs) }).id
 	}
 	t.list = slices.DeleteFunc(t.list, func(r producer) bool {
-		drop := r.timeMs+producerSilenceMs < nowMs || full && r.id == oldest
+		drop := r.timeMs+producerSilenceMs < nowMs || (full && r.id == oldest)
 		if drop {
 			t.forgotten = max(t.forgotten, r.id+1)
 		}

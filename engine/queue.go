@@ -244,7 +244,8 @@ func (p *Partition) openQueue(name string) *Queue {
 
 // create gives the group its first state.
 func (q *Queue) create(state QueueState) {
-	if q.state = state; state.Settings.DeadTopic != "" {
+	q.state = state
+	if state.Settings.DeadTopic != "" {
 		q.useDeadTopic(state.Settings.DeadTopic)
 	}
 	q.host.owner.engine.queues.Add(1)
@@ -269,7 +270,8 @@ func (q *Queue) remove() {
 	if q.state.ID != 0 {
 		p.owner.engine.queues.Add(-1)
 	}
-	if delete(p.queues, q.state.Name); len(p.queues) == 0 {
+	delete(p.queues, q.state.Name)
+	if len(p.queues) == 0 {
 		p.queues = nil
 		delete(p.owner.queues.hosts, p)
 	}
@@ -312,11 +314,13 @@ func (p *Partition) applyQueue(sec section) error {
 				return fmt.Errorf("queue group %q, change %d at %v: %w", name, c.kind, c.ref, err)
 			}
 		}
-		if q.holdTopics(); q.dispatcher != nil {
+		q.holdTopics()
+		if q.dispatcher != nil {
 			q.dispatcher.applied()
 		}
 	}
-	if q.charge(); !d.Done() {
+	q.charge()
+	if !d.Done() {
 		return fmt.Errorf("command about queue group %q: %w", name, record.ErrMalformed)
 	}
 	return nil
@@ -325,7 +329,9 @@ func (p *Partition) applyQueue(sec section) error {
 func (qs *Queues) rollback() {
 	for p := range qs.hosts {
 		for _, q := range p.queues {
-			if q.dispatcher, q.pending = nil, nil; q.state.ID == 0 {
+			q.dispatcher = nil
+			q.pending = nil
+			if q.state.ID == 0 {
 				q.remove()
 			}
 			qs.shard.engine.conflicts.update(q)

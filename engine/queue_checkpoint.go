@@ -133,11 +133,12 @@ func (s *QueueState) restoreLane(d *codec.Reader, dead bool) error {
 		j.setHistory(d.Uvarint())
 		j.atMs, j.key = d.Uvarint(), d.Uvarint()
 		j.dueMs = j.atMs
-		if j.state < jobWaiting || j.state > jobExhausted || j.offset < offset || gap == 0 && i > 0 ||
+		if j.state < jobWaiting || j.state > jobExhausted || j.offset < offset || (gap == 0 && i > 0) ||
 			j.offset >= max(l.next, l.written) {
 			return fmt.Errorf("job %d of stream %v is impossible", i, l.stream)
 		}
-		if offset = j.offset; j.state == jobExhausted {
+		offset = j.offset
+		if j.state == jobExhausted {
 			j.reason = string(d.Prefixed())
 		}
 		l.jobs.push(j)

@@ -38,7 +38,8 @@ func (d *Dispatcher) Cancel(ref QueueRef) error {
 			return err
 		}
 	}
-	if d.finish(changeCancel, ref, j); d.orders(j.key) {
+	d.finish(changeCancel, ref, j)
+	if d.orders(j.key) {
 		d.overtake(j.key) // the next job of its partition may be due
 	}
 	return nil
@@ -85,7 +86,8 @@ func (d *Dispatcher) Purge(t *Topic) (messages uint64) {
 		if l.stream.Topic == s.Topic {
 			end = t.partitions[l.stream.Partition].Next()
 		}
-		if floor := min(max(d.engine().floorOf(l.stream), l.next), end); l.next < end {
+		floor := min(max(d.engine().floorOf(l.stream), l.next), end)
+		if l.next < end {
 			messages += l.own(floor, end)
 			d.change(queueChange{kind: changeSkip, ref: QueueRef{l.stream, l.next}, n: l.own(l.next, floor), to: end})
 		}
@@ -161,7 +163,8 @@ func (s *QueueState) passedCount() (n int) {
 
 func (l *lane) pass(offset uint64) {
 	i := len(l.passedIn(0, offset))
-	if l.passed = slices.Concat(l.passed[:i], []uint64{offset}, l.passed[i:]); l.isDead(offset) {
+	l.passed = slices.Concat(l.passed[:i], []uint64{offset}, l.passed[i:])
+	if l.isDead(offset) {
 		l.letters -= min(l.letters, 1)
 	}
 }

@@ -41,7 +41,8 @@ func TestDelayedJobLetsOtherPartitionsOfItsKeyGoAhead(t *testing.T) {
 			t.Fatal(offset, r, leased, second)
 		}
 		w.settle(q, r, Verdict{})
-		if w.commit(); offset == 1 {
+		w.commit()
+		if offset == 1 {
 			q.host.owner.Rollback() // a new leader comes to the same result
 		}
 	}
@@ -60,7 +61,8 @@ func TestPurgeCostsTheSameForAnyBacklog(t *testing.T) {
 			t.Errorf("%d messages, with %d bytes", n, len(d.body))
 		}
 	})
-	if w.commit(); w.e.JobBytes() != 0 {
+	w.commit()
+	if w.e.JobBytes() != 0 {
 		t.Errorf("%d bytes are left", w.e.JobBytes())
 	}
 }
@@ -92,7 +94,8 @@ func TestLettersThatWereCancelledOneByOneLeaveNothing(t *testing.T) {
 		for i := range letters {
 			w.decide(q, func(d *Dispatcher) { d.Cancel(QueueRef{dead.stream, 2*i + 1}) })
 		}
-		if w.commit(); q.needs(dead) != dead.Next() || q.state.passedCount() > 0 {
+		w.commit()
+		if q.needs(dead) != dead.Next() || q.state.passedCount() > 0 {
 			t.Errorf("of %d letters, %d are remembered", letters, q.state.passedCount())
 		}
 	}

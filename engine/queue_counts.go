@@ -40,7 +40,8 @@ func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 }
 
 func (c *QueueCounts) addUnread(u Backlog, messages uint64) {
-	if c.Waiting += messages; messages > 0 {
+	c.Waiting += messages
+	if messages > 0 {
 		c.Unread = append(c.Unread, u)
 	}
 }
@@ -64,7 +65,8 @@ func (c *QueueCounts) countDue(t *jobTable, floor, nowMs, leadMs uint64) {
 			c.Delayed--
 		case j.atMs <= nowMs:
 			c.Delayed--
-			if c.Waiting++; c.SinceMs == 0 || j.atMs < c.SinceMs {
+			c.Waiting++
+			if c.SinceMs == 0 || j.atMs < c.SinceMs {
 				c.SinceMs = max(j.atMs, 1)
 			}
 		}

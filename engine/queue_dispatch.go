@@ -43,7 +43,8 @@ func (q *Queue) Idle() bool {
 			lowest = min(lowest, j.offset)
 			break
 		}
-		if q.host.owner.Work.Add(1); lowest < floor {
+		q.host.owner.Work.Add(1)
+		if lowest < floor {
 			return false
 		}
 	}
@@ -89,7 +90,8 @@ func (d *Dispatcher) change(c queueChange) {
 // set gives a job another state.
 func (d *Dispatcher) set(ref QueueRef, j job, reason string) {
 	d.change(queueChange{kind: changeKind(j.state), ref: ref, n: j.history(), to: j.atMs, text: reason})
-	switch j.dueMs = j.atMs; j.state {
+	j.dueMs = j.atMs
+	switch j.state {
 	case jobExhausted:
 		d.exhausted = append(d.exhausted, ref)
 	case jobWaiting:
@@ -102,7 +104,8 @@ func (d *Dispatcher) schedule(ref QueueRef, j job, dueMs uint64) {
 	if d.orders(j.key) && d.keys.first[j.key] != ref {
 		dueMs = heldMs
 	}
-	if d.dueFromMs = min(d.dueFromMs, dueMs); j.dueMs != dueMs {
+	d.dueFromMs = min(d.dueFromMs, dueMs)
+	if j.dueMs != dueMs {
 		j.dueMs = dueMs
 		d.state.findLane(ref.Stream).jobs.replace(j)
 		d.unshare(ref)
@@ -136,7 +139,8 @@ func (d *Dispatcher) due(nowMs uint64) (ref QueueRef, ok bool) {
 
 // finish removes a job, and frees its key for the next one.
 func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
-	if d.change(queueChange{kind: kind, ref: ref}); !d.orders(j.key) {
+	d.change(queueChange{kind: kind, ref: ref})
+	if !d.orders(j.key) {
 		return
 	}
 	if next, freed := d.keys.leave(ref, j.key); freed {
@@ -201,7 +205,8 @@ func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
 		d.turn, d.run = d.turn+1, 0
 	}
 	for range len(t.partitions) + len(s.dead) {
-		if d.turn %= len(t.partitions) + len(s.dead); d.turn < len(t.partitions) {
+		d.turn %= len(t.partitions) + len(s.dead)
+		if d.turn < len(t.partitions) {
 			if l := &s.lanes[d.turn]; l.next < t.partitions[d.turn].Next() {
 				return QueueRef{l.stream, l.next}, true, true
 			}
@@ -279,14 +284,15 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 		c.key = jobKey(m)
 		blocked = !d.joinKey(ref, c.key)
 	}
-	if blocked || j.deliveries == 0 && dueMs > nowMs { // a job that a repair has made does not know its time yet
+	if blocked || (j.deliveries == 0 && dueMs > nowMs) { // a job that a repair has made does not know its time yet
 		c.kind, c.n, c.to = changeWait, 0, dueMs-min(dueMs, d.leadMs)
 	}
 	if c.kind != changeWait || j.state == 0 || j.atMs != c.to {
 		d.change(c)
 	}
 	if c.kind == changeWait {
-		if d.work(1); d.leadMs <= queueLeadSlackMs && c.to > nowMs {
+		d.work(1)
+		if d.leadMs <= queueLeadSlackMs && c.to > nowMs {
 			dueMs = c.to // a look that is a moment early costs less than remembering two times
 		}
 		d.enqueue(ref, d.state.job(ref), dueMs)
@@ -335,7 +341,8 @@ func (d *Dispatcher) Gone(n int) (refs []QueueRef) {
 	for l := range d.state.allLanes {
 		floor := d.engine().floorOf(l.stream)
 		for j := range l.jobs.from(jobWaiting, 0) {
-			if d.work(1); j.offset >= floor || len(refs) == n {
+			d.work(1)
+			if j.offset >= floor || len(refs) == n {
 				break
 			}
 			refs = append(refs, QueueRef{l.stream, j.offset})

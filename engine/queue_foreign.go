@@ -31,7 +31,7 @@ type foreignSpan struct {
 
 // addForeign notes a span behind all others. The error is ErrDiverged.
 func (l *lane) addForeign(s foreignSpan) error {
-	if n := len(l.foreign); n > 0 && s.First < l.foreign[n-1].Next ||
+	if n := len(l.foreign); (n > 0 && s.First < l.foreign[n-1].Next) ||
 		s.First >= s.Next || s.Next >= l.written || s.count > s.Next-s.First {
 		return ErrDiverged
 	}

@@ -100,7 +100,8 @@ func TestInterleavedLettersTakeBoundedState(t *testing.T) {
 	w := newWorld(t, Config{})
 	dead, q := w.topic("dead", 1).Partition(0), w.queueOf("t", letters, nil)
 	for i := range letters {
-		if w.bury(q, dead, 1, true); i%100 == 99 {
+		w.bury(q, dead, 1, true)
+		if i%100 == 99 {
 			w.commit()
 		}
 	}

@@ -59,12 +59,14 @@ func (k *keyLines) connect(a, b QueueRef) {
 func (k *keyLines) leave(ref QueueRef, key uint64) (next QueueRef, freed bool) {
 	link, others := k.links[ref]
 	if !others {
-		if delete(k.first, key); k.grown && len(k.first) == 0 {
+		delete(k.first, key)
+		if k.grown && len(k.first) == 0 {
 			*k = keyLines{}
 		}
 		return next, false
 	}
-	if delete(k.links, ref); link.before == link.after {
+	delete(k.links, ref)
+	if link.before == link.after {
 		delete(k.links, link.after)
 	} else {
 		k.connect(link.before, link.after)
@@ -107,7 +109,8 @@ func (d *Dispatcher) overtake(key uint64) {
 
 // enqueue is schedule for a job that has just joined the line of its key.
 func (d *Dispatcher) enqueue(ref QueueRef, j job, dueMs uint64) {
-	if d.schedule(ref, j, dueMs); d.orders(j.key) && d.keys.first[j.key].Stream != ref.Stream {
+	d.schedule(ref, j, dueMs)
+	if d.orders(j.key) && d.keys.first[j.key].Stream != ref.Stream {
 		d.overtake(j.key)
 	}
 }

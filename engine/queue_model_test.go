@@ -237,7 +237,7 @@ func (m *queueModel) settle() {
 	v := Verdict{Kind: VerdictKind(max(m.random.IntN(8)-3, 0)), Ms: m.random.Uint64N(90), HasMs: m.random.IntN(2) == 0}
 	line := m.ahead.find(r.QueueRef)
 	want := line != nil && line.deliveries == r.Delivery &&
-		(line.state == refLeased || line.state == refWaiting && line.lapsed && (v.Kind != Extend || !m.full()))
+		(line.state == refLeased || (line.state == refWaiting && line.lapsed && (v.Kind != Extend || !m.full())))
 	m.decide(m.queue(), func(d *Dispatcher) {
 		if want && v.Kind == Extend && d.state.job(r.QueueRef).dueMs == heldMs {
 			want = false
@@ -261,7 +261,8 @@ func (m *queueModel) settle() {
 	case v.Kind == Reject:
 		line.state = refExhausted
 	}
-	if line.lapsed = false; v.HasMs {
+	line.lapsed = false
+	if v.HasMs {
 		line.atMs = m.now + v.Ms
 	}
 }
@@ -330,14 +331,15 @@ func (m *queueModel) single() {
 			err = d.Cancel(ref)
 		}
 	})
-	switch want := i >= 0 || !redrive && line != nil && line.state != refExhausted; {
+	switch want := i >= 0 || (!redrive && line != nil && line.state != refExhausted); {
 	case want != (err == nil):
 		m.t.Fatalf("%v, redrive %v, letter %d, %+v: %v", ref, redrive, i, line, err)
 	case want && redrive:
 		letter.picked = true
 		m.ahead.messages = append(m.ahead.messages, letter)
 	case want:
-		if m.ahead.totals.Cancelled++; line != nil {
+		m.ahead.totals.Cancelled++
+		if line != nil {
 			line.state = refOver
 		}
 	}
@@ -362,7 +364,8 @@ func (m *queueModel) purge() {
 func (m *queueModel) pauseOrPurge() {
 	m.commitAll()
 	m.settings.Paused = m.random.IntN(8) == 0
-	if m.configureQueue(m.e.Topic([]byte("t")), "g", m.settings); m.random.IntN(8) == 0 {
+	m.configureQueue(m.e.Topic([]byte("t")), "g", m.settings)
+	if m.random.IntN(8) == 0 {
 		m.purge()
 	}
 }
@@ -501,7 +504,8 @@ func TestQueueAgainstModel(t *testing.T) {
 			}
 		})
 	}
-	if t.Logf("%+v", sum); min(sum.Retried, sum.Acked, sum.Dead, sum.Expired, sum.Cancelled) < 100 {
+	t.Logf("%+v", sum)
+	if min(sum.Retried, sum.Acked, sum.Dead, sum.Expired, sum.Cancelled) < 100 {
 		t.Error("the runs have hardly done anything")
 	}
 }

@@ -39,7 +39,8 @@ func (q *Queue) Dispatcher() *Dispatcher {
 func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
 	d.nowMs = nowMs
 	shrunk := leadMs+queueLeadSlackMs < d.leadMsMax
-	if d.leadMs, d.leadMsMax = leadMs, max(d.leadMsMax, leadMs); d.timed && !shrunk {
+	d.leadMs, d.leadMsMax = leadMs, max(d.leadMsMax, leadMs)
+	if d.timed && !shrunk {
 		return
 	}
 	d.timed, d.leadMsMax = true, leadMs
@@ -79,7 +80,9 @@ func (d *Dispatcher) Prepare(steps int) (left int) {
 			continue
 		}
 		for j := range l.jobs.from(w.state, w.offset) {
-			if some[n], n = j, n+1; n == min(steps, len(some)) {
+			some[n] = j
+			n = n + 1
+			if n == min(steps, len(some)) {
 				break
 			}
 		}

@@ -63,7 +63,8 @@ func (v *Salvager) prepareQueue(host *Partition, sec *section) error {
 		if err == nil {
 			err = q.state.apply(&c)
 		}
-		if host.asOf = v.index; err != nil && err != errTooFarAhead {
+		host.asOf = v.index
+		if err != nil && err != errTooFarAhead {
 			failed = err
 		}
 	}

@@ -90,7 +90,8 @@ func (s *QueueState) own() {
 
 // lane returns the lane of a stream for a change, nil if there can be none. It is valid until the next call.
 func (s *QueueState) lane(stream record.Stream) *lane {
-	if s.own(); stream.Topic == s.Topic && stream.Partition < TopicPartitionsMax {
+	s.own()
+	if stream.Topic == s.Topic && stream.Partition < TopicPartitionsMax {
 		for n := uint32(len(s.lanes)); n <= stream.Partition; n++ {
 			s.lanes = append(s.lanes, lane{stream: record.Stream{Topic: s.Topic, Partition: n}})
 		}
@@ -247,10 +248,11 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	old := l.jobs.get(c.ref.Offset)
 	j := job{offset: c.ref.Offset, atMs: c.to, key: old.key, state: jobState(c.kind)}
 	j.setHistory(c.n)
-	if j.dueMs = j.atMs; c.kind == changeExhaust {
+	j.dueMs = j.atMs
+	if c.kind == changeExhaust {
 		j.reason = c.text
 	}
-	readable := l.stream.Topic == s.Topic && l.next < math.MaxUint64 || l.next < l.end
+	readable := (l.stream.Topic == s.Topic && l.next < math.MaxUint64) || l.next < l.end
 	switch {
 	case old.state == 0 && (c.kind > changeLease || j.offset != l.next || !readable):
 		return ErrDiverged

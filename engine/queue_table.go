@@ -110,7 +110,8 @@ func (t *jobTable) put(i int, j job) {
 		t.jobs = append(t.jobs, storedJob{})
 	}
 	t.jobs[i] = storedJob{j.atMs, j.deliveries, uint32(j.offset-t.first)<<2 | uint32(j.state)}
-	if x := (jobExtra{j.key, min(j.dueMs, heldMs) - j.atMs}); i < len(t.extras) {
+	x := (jobExtra{j.key, min(j.dueMs, heldMs) - j.atMs})
+	if i < len(t.extras) {
 		t.extras[i] = x
 	} else if x != (jobExtra{}) {
 		t.extras = append(slices.Grow(t.extras, cap(t.jobs)-len(t.extras))[:i], x) // spare capacity is always zero
@@ -219,10 +220,11 @@ func (t *jobTable) push(j job) {
 }
 
 func (t *jobTable) pushIfRoom(j job) bool {
-	if len(t.jobs) == queueNodeSize || t.kids == nil && j.offset-t.first >= jobLeafSpan {
+	if len(t.jobs) == queueNodeSize || (t.kids == nil && j.offset-t.first >= jobLeafSpan) {
 		return false
 	}
-	switch t.own(); {
+	t.own()
+	switch {
 	case t.kids == nil:
 		t.put(len(t.jobs), j)
 	case t.kids[len(t.kids)-1].pushIfRoom(j):
@@ -238,7 +240,8 @@ func (t *jobTable) pushIfRoom(j job) bool {
 // insert adds a job anywhere. It copies a node on each level, so it is much slower than push.
 func (t *jobTable) insert(j job) {
 	nodes := t.with(j)
-	if *t = nodes[0]; len(nodes) > 1 {
+	*t = nodes[0]
+	if len(nodes) > 1 {
 		*t = parentOf(nodes)
 	}
 }
@@ -257,7 +260,8 @@ func (t *jobTable) with(j job) (nodes []jobTable) {
 	t.own()
 	i := t.kid(j.offset)
 	kids := slices.Concat(t.kids[:i], t.kids[i].with(j), t.kids[i+1:])
-	if half := len(kids) / 2; len(kids) > queueNodeSize {
+	half := len(kids) / 2
+	if len(kids) > queueNodeSize {
 		return []jobTable{parentOf(kids[:half]), parentOf(kids[half:])}
 	}
 	return []jobTable{parentOf(kids)}
@@ -291,7 +295,8 @@ func (t *jobTable) recycle() {
 	for i := range t.kids {
 		t.kids[i].recycle()
 	}
-	if clear(t.kids); cap(t.kids) >= queueNodeSize {
+	clear(t.kids)
+	if cap(t.kids) >= queueNodeSize {
 		spareKids.Put((*jobKids)(t.kids[:queueNodeSize]))
 	}
 }
@@ -299,7 +304,8 @@ func (t *jobTable) recycle() {
 // sibling makes a node as high as t, with one job.
 func (t *jobTable) sibling(j job) jobTable {
 	s := jobTable{first: j.offset}
-	if s.note(j.state, j.atMs, j.dueMs); t.kids == nil {
+	s.note(j.state, j.atMs, j.dueMs)
+	if t.kids == nil {
 		s.jobs = spareLeaves.Get().(*jobLeaf)[:0]
 		s.put(0, j)
 	} else {
@@ -310,10 +316,12 @@ func (t *jobTable) sibling(j job) jobTable {
 
 // replace changes a job that is there. Without a state it is taken out.
 func (t *jobTable) replace(j job) {
-	switch t.own(); {
+	t.own()
+	switch {
 	case t.kids != nil:
 		i := t.kid(j.offset)
-		if t.kids[i].replace(j); t.kids[i].empty() || j.state == 0 && i > 0 && t.kids[i-1].absorb(&t.kids[i]) {
+		t.kids[i].replace(j)
+		if t.kids[i].empty() || (j.state == 0 && i > 0 && t.kids[i-1].absorb(&t.kids[i])) {
 			t.kids = without(t.kids, i)
 		}
 	case j.state == 0:
@@ -348,7 +356,8 @@ func without[T any](s []T, i int) []T {
 
 // absorb takes over all that the next node has, if both are small.
 func (t *jobTable) absorb(next *jobTable) bool {
-	if t.size()+next.size() > queueNodeSize/2 || t.kids == nil && next.at(next.size()-1).offset-t.first >= jobLeafSpan {
+	if t.size()+next.size() > queueNodeSize/2 ||
+		(t.kids == nil && next.at(next.size()-1).offset-t.first >= jobLeafSpan) {
 		return false
 	}
 	t.own()

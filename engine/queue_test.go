@@ -132,7 +132,8 @@ func TestQueueLimitsAreNamed(t *testing.T) {
 			t.Fatal(i, err)
 		}
 	}
-	if w.e.Shard(0).Rollback(); w.e.Shard(0).Queues().Any() {
+	w.e.Shard(0).Rollback()
+	if w.e.Shard(0).Queues().Any() {
 		t.Error("groups that were never created are left")
 	}
 }
@@ -176,7 +177,8 @@ func TestQueuesGoWithTheirTopic(t *testing.T) {
 	}
 	w.commit()
 	again := w.recovered(Config{}, EncodeCaptures([]*Capture{w.e.Shard(0).Capture(), early}), at)
-	if sameState(t, w.e, again); q.Exists() || w.e.QueueCount() != 0 || again.QueueCount() != 0 {
+	sameState(t, w.e, again)
+	if q.Exists() || w.e.QueueCount() != 0 || again.QueueCount() != 0 {
 		t.Error("the group is left")
 	}
 }
@@ -251,7 +253,8 @@ func TestJobTableAgainstSlice(t *testing.T) {
 		}
 		switch i := random.IntN(len(want) + 1); {
 		case i == len(want) || step%20_000 < 6000:
-			if offset++; step%999 == 0 {
+			offset++
+			if step%999 == 0 {
 				offset += jobLeafSpan - random.Uint64N(8)
 			}
 			j.offset = offset
@@ -271,7 +274,8 @@ func TestJobTableAgainstSlice(t *testing.T) {
 		}
 		if step%500 == 0 {
 			checkJobTable(t, &clone, cloned)
-			if checkJobTable(t, &table, want); table.bytes() > 4000+80*len(want) {
+			checkJobTable(t, &table, want)
+			if table.bytes() > 4000+80*len(want) {
 				t.Fatalf("step %d: %d jobs in %d bytes", step, len(want), table.bytes())
 			}
 			clone.recycle()
@@ -323,7 +327,8 @@ func TestLeaderHoldsEachJobOnce(t *testing.T) {
 	check("delayed")
 	w.later(2e6)
 	for i := range 5000 { // they come due all over the table
-		if w.take(q, "", 0); i%100 == 0 {
+		w.take(q, "", 0)
+		if i%100 == 0 {
 			w.append(0)
 		}
 		if i%300 == 0 {
@@ -342,7 +347,8 @@ func TestJobsOfAllGroupsHaveOneLimit(t *testing.T) {
 	var groups []*Queue
 	for i := range 40 {
 		q := w.queueOf(fmt.Sprint("t", i), 0, nil)
-		if w.pile(q, 100_000, strconv.Itoa); q.Dispatcher().Limit() != "job_memory" {
+		w.pile(q, 100_000, strconv.Itoa)
+		if q.Dispatcher().Limit() != "job_memory" {
 			t.Fatalf("group %d is limited by %q", i, q.Dispatcher().Limit())
 		}
 		groups = append(groups, q)
@@ -368,7 +374,8 @@ func TestJobsOfAllGroupsHaveOneLimit(t *testing.T) {
 		w.commit()
 		q.Delete(w.open[0])
 	}
-	if w.commit(); w.e.JobBytes() != 0 {
+	w.commit()
+	if w.e.JobBytes() != 0 {
 		t.Errorf("%d bytes are left", w.e.JobBytes())
 	}
 }
@@ -399,7 +406,8 @@ func TestKeyLinesAgainstSlices(t *testing.T) {
 	for step := range uint64(5000) {
 		key := random.Uint64N(5)
 		line := &want[key]
-		if ref := (QueueRef{Offset: step}); len(*line) == 0 || random.IntN(5) < 2 {
+		ref := (QueueRef{Offset: step})
+		if len(*line) == 0 || random.IntN(5) < 2 {
 			if *line = append(*line, ref); lines.join(ref, key) != (len(*line) == 1) {
 				t.Fatalf("step %d: joining %v", step, *line)
 			}
@@ -407,7 +415,7 @@ func TestKeyLinesAgainstSlices(t *testing.T) {
 		}
 		i := random.IntN(len(*line))
 		next, freed := lines.leave((*line)[i], key)
-		if *line = slices.Delete(*line, i, i+1); freed != (i == 0 && len(*line) > 0) || freed && next != (*line)[0] {
+		if *line = slices.Delete(*line, i, i+1); freed != (i == 0 && len(*line) > 0) || (freed && next != (*line)[0]) {
 			t.Fatalf("step %d: %v, %v of %v", step, next, freed, *line)
 		}
 	}
@@ -456,7 +464,8 @@ func TestLookingAtAJobAgainWritesNothing(t *testing.T) {
 	if !ok {
 		t.Fatal("the clock was set forward, and the job is not looked at")
 	}
-	if d.Offer(ref, &record.Record{}, date, w.now, w.now+1); d.Flush(record.NewBatch()) || d.NextDue() != date {
+	d.Offer(ref, &record.Record{}, date, w.now, w.now+1)
+	if d.Flush(record.NewBatch()) || d.NextDue() != date {
 		t.Errorf("a change was logged, or the job is due at %d and not at %d", d.NextDue(), date)
 	}
 }
@@ -468,7 +477,8 @@ func TestFullMemoryTakesFewMembers(t *testing.T) {
 	open := func(int) (*record.Batch, error) { return w.open[CatalogueShard], nil }
 	for i := range membersFew + 1 {
 		_, err := g.Join(open, fmt.Append(nil, "g", i), Member{ID: "m", SessionMs: SessionMsMin, Topics: []string{"t"}})
-		if w.commit(); errors.Is(err, ErrMemberLimit) != (i == membersFew) {
+		w.commit()
+		if errors.Is(err, ErrMemberLimit) != (i == membersFew) {
 			t.Fatal(i, err)
 		}
 	}
@@ -483,7 +493,8 @@ func TestReasonsCountAsMemoryOfJobs(t *testing.T) {
 	for r, ok := w.take(q, "", 0); ok; r, ok = w.take(q, "", 0) {
 		w.settle(q, r, Verdict{Kind: Reject, Reason: strings.Repeat("x", QueueReasonMax)})
 	}
-	if w.commit(); q.state.counts[jobExhausted]*QueueReasonMax > most {
+	w.commit()
+	if q.state.counts[jobExhausted]*QueueReasonMax > most {
 		t.Errorf("%d jobs have a reason", q.state.counts[jobExhausted])
 	}
 }
@@ -505,7 +516,8 @@ func TestSnapshotOfAGroupCopiesNothingAndStays(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 	before := snapshot.appendTo(nil)
-	if reject(queueNodeSize); !slices.Equal(snapshot.appendTo(nil), before) {
+	reject(queueNodeSize)
+	if !slices.Equal(snapshot.appendTo(nil), before) {
 		t.Error("the snapshot has changed with the group")
 	}
 }

@@ -38,7 +38,7 @@ func (d *Dispatcher) Stale(r Receipt) bool { return d.stale(r, d.state.job(r.Que
 
 func (d *Dispatcher) stale(r Receipt, j job) bool {
 	lapsed := j.state == jobWaiting && j.marks&markLapsed != 0
-	return r.Queue != d.state.ID || j.deliveries != r.Delivery || j.state != jobLeased && !lapsed
+	return r.Queue != d.state.ID || j.deliveries != r.Delivery || (j.state != jobLeased && !lapsed)
 }
 
 // Settle acts on a verdict. It returns false, and changes nothing, if the receipt is stale.
@@ -57,7 +57,8 @@ func (d *Dispatcher) Settle(r Receipt, v Verdict, nowMs uint64) bool {
 		}
 		return nowMs + ms
 	}
-	switch j.marks &^= markLapsed; v.Kind {
+	j.marks &^= markLapsed
+	switch v.Kind {
 	case Ack:
 		d.finish(changeAck, r.QueueRef, j)
 	case Nack:

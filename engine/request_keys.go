@@ -104,7 +104,8 @@ func (ks *RequestKeys) sweep(nowMs uint64) {
 	}
 	ks.sweepAt = (ks.sweepAt + 1) % len(ks.windows)
 	w := ks.windows[ks.sweepAt]
-	if w.Expire(nowMs, ks.engine.config.IdemWindowMs, sweepKeysMax); w.Len() == 0 {
+	w.Expire(nowMs, ks.engine.config.IdemWindowMs, sweepKeysMax)
+	if w.Len() == 0 {
 		ks.windows = slices.Delete(ks.windows, ks.sweepAt, ks.sweepAt+1)
 	}
 }

@@ -189,7 +189,7 @@ func (e *Engine) applyRetention(sec section) error {
 	switch {
 	case t == nil && e.catalogue.deleted(sec.Stream.Topic):
 		return nil
-	case t == nil || u.Scope == OnePartition && sec.Stream.Partition >= t.Partitions():
+	case t == nil || (u.Scope == OnePartition && sec.Stream.Partition >= t.Partitions()):
 		return fmt.Errorf("retention: no such topic or partition: %w", ErrDiverged)
 	case u.Scope == OneTopic:
 		if u.SetUnfinished {
@@ -214,7 +214,8 @@ func (t *Topic) withOwn(partition uint32, p Policy) *Topic {
 	if n.own == nil {
 		n.own = make(map[uint32]Policy)
 	}
-	if n.own[partition] = p; p == (Policy{}) {
+	n.own[partition] = p
+	if p == (Policy{}) {
 		delete(n.own, partition)
 	}
 	return &n
@@ -247,7 +248,8 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 	e, now := fl.shard.engine, fl.shard.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})
 	for looked := 0; looked < retainStepsMax && commands < commandsMax; looked++ {
-		if fl.cursor++; fl.cursor > list.last {
+		fl.cursor++
+		if fl.cursor > list.last {
 			fl.cursor = 0
 			return commands, true
 		}
@@ -265,7 +267,7 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 
 func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, dropFinished bool) (commands int) {
 	for i, p := range t.partitions {
-		if p.owner != fl.shard || p.index == nil && p.rocket == nil {
+		if p.owner != fl.shard || (p.index == nil && p.rocket == nil) {
 			continue
 		}
 		policy := fl.shard.engine.Retention(t, uint32(i))

@@ -33,7 +33,8 @@ func (p *Partition) Delays() (all []Range) {
 func (l *sparseIndex) addDelays(sec *record.Section) {
 	var m record.Record
 	for it, offset := sec.Records(), sec.Base; offset < sec.Base+uint64(sec.Count) && it.Read(&m); offset++ {
-		switch at := (Range{offset, offset + 1}); {
+		at := (Range{offset, offset + 1})
+		switch {
 		case m.DeliverAtMs == 0:
 		case m.IsDelay:
 			l.addSpan(delaySpan{Range: at, delayMs: min(m.DeliverAtMs-m.TimeMs, delayMsMax)}, l.last())

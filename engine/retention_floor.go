@@ -118,7 +118,8 @@ func (fl *Floors) dropDeleted() {
 
 // prepareFloor corrects the count of bytes below a floor, where the partition's own count lacks missing messages.
 func (v *Salvager) prepareFloor(p *Partition, sec *section) error {
-	if v.skip(p, sec.Base); v.skipped[p] {
+	v.skip(p, sec.Base)
+	if v.skipped[p] {
 		bytes := p.index.below(sec.Base).bytes
 		if sec.Base == p.Next() {
 			bytes = p.index.total

@@ -269,7 +269,8 @@ func TestAFloorNeverHasFewerBytesThanTheLast(t *testing.T) {
 			t.Errorf("%+v: %+v, %v", at, cut, err)
 		}
 	}
-	if w.commit(); p.Floor() != 5 || p.Bytes() != 150 {
+	w.commit()
+	if p.Floor() != 5 || p.Bytes() != 150 {
 		t.Errorf("%+v", p.Stats())
 	}
 }

@@ -76,7 +76,8 @@ func (hs *holds) add(topic uint32, who holder, h *hold) {
 func (hs *holds) remove(topic uint32, who holder) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	if delete(hs.byTopic[topic], who); len(hs.byTopic[topic]) == 0 {
+	delete(hs.byTopic[topic], who)
+	if len(hs.byTopic[topic]) == 0 {
 		delete(hs.byTopic, topic)
 	}
 }
@@ -97,7 +98,8 @@ func (hs *holds) review(s *Shard, t *Topic) (holders int) {
 				h.offsets[i] = who.needs(p)
 			}
 		}
-		if all = append(all, h); h.works {
+		all = append(all, h)
+		if h.works {
 			holders = len(hs.byTopic[t.id])
 		}
 	}

@@ -76,7 +76,8 @@ func TestOnlyWhatAllGroupsHaveFinishedGoes(t *testing.T) {
 	w.floorsAre("the setting is off", "t", 4, 1)
 	p.Queue([]byte("fast")).Delete(w.open[p.Shard()])
 	w.retention(onlyUnfinished("t", true))
-	if w.floorsAre("the last group is deleted", "t", 4, 1); len(w.e.holds.byTopic) > 0 {
+	w.floorsAre("the last group is deleted", "t", 4, 1)
+	if len(w.e.holds.byTopic) > 0 {
 		t.Error("holds are left")
 	}
 }
@@ -97,7 +98,8 @@ func TestANewGroupLosesNothingToAnotherShard(t *testing.T) {
 		}
 		host.owner.Queues().Configure(w.open[host.Shard()], topic, "g", DefaultQueueSettings("t", "g"), false)
 		other.owner.Floors().Retain(w.open[other.Shard()], 10)
-		if w.floorsAre("both were in flight", "t", 0, want); host.Queue(groupG).needs(other) != want {
+		w.floorsAre("both were in flight", "t", 0, want)
+		if host.Queue(groupG).needs(other) != want {
 			t.Errorf("the group does not begin at the floor %d", want)
 		}
 	}
@@ -157,7 +159,8 @@ func TestSizeBoundsAPartitionWithDelays(t *testing.T) {
 		if i == 0 {
 			m.DeliverAtMs = 1<<64 - 1
 		}
-		if p.owner.Produce(w.open[0], p, &m, ProduceOptions{}); i%50 == 49 {
+		p.owner.Produce(w.open[0], p, &m, ProduceOptions{})
+		if i%50 == 49 {
 			w.commit()
 			w.later(w.now / 40)
 		}

@@ -132,7 +132,8 @@ func (l *chunks) dropOldest(end uint64) (bytes, floor uint64) {
 	l.mu.Lock()
 	l.list[0] = nil
 	l.list = l.list[1:] // append moves what is left to a new array now and then
-	if floor = end; len(l.list) > 0 {
+	floor = end
+	if len(l.list) > 0 {
 		floor = l.list[0].base
 	} else {
 		l.last = nil

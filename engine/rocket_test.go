@@ -235,7 +235,8 @@ func TestRollbackFreesADeletedRocketTopic(t *testing.T) {
 	p := w.rocketTopic("r", 1, 0).Partition(0)
 	w.rocket(p, "v")
 	w.drop("r")
-	if p.owner.Rollback(); p.Shard() == CatalogueShard || w.e.RocketBytes() != 0 {
+	p.owner.Rollback()
+	if p.Shard() == CatalogueShard || w.e.RocketBytes() != 0 {
 		t.Errorf("shard %d keeps %d bytes", p.Shard(), w.e.RocketBytes())
 	}
 }
@@ -448,7 +449,7 @@ func TestRocketModel(t *testing.T) {
 				p.owner.Rollback()
 				all, first = nil, p.Next()
 			}
-			if p.Bytes() > limit && p.Messages() > 1 || p.Floor() < first || p.Next() != first+uint64(len(all)) {
+			if (p.Bytes() > limit && p.Messages() > 1) || p.Floor() < first || p.Next() != first+uint64(len(all)) {
 				t.Fatalf("seed %d: %s, %d bytes of %d", seed, extent(p), p.Bytes(), limit)
 			}
 		}

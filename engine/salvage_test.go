@@ -27,7 +27,8 @@ func TestSalvageOfRandomLogs(t *testing.T) {
 				sameState(t, v.Engine, m.recovered(m.e.Config(), nil, 0))
 			}
 			for _, topic := range v.Topics() {
-				if p := topic.Partition(0); topic.Mode() == Sealed {
+				p := topic.Partition(0)
+				if topic.Mode() == Sealed {
 					g := Gap{p.Next(), p.Next() + 5}
 					v.index = uint64(len(m.frames) + 1)
 					if err := v.reserve(p.stream, g.Next); err != nil {

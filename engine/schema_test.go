@@ -136,7 +136,8 @@ func TestSchemaLimits(t *testing.T) {
 	}
 	w = newWorld(t, Config{})
 	for i := range schemasMax {
-		if w.register(Schema{Type: schemaAvro, Text: fmt.Sprint(i)}); i%3000 == 0 {
+		w.register(Schema{Type: schemaAvro, Text: fmt.Sprint(i)})
+		if i%3000 == 0 {
 			w.commit()
 		}
 	}

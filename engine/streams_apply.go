@@ -36,8 +36,11 @@ func (w *streamWriters) note(p *StreamProducer) {
 	if i := w.find(p.ID); i >= 0 {
 		id = w.producers[i].id
 		w.producers = slices.Delete(w.producers, i, i+1)
-	} else if id = string(p.ID); len(w.producers) >= StreamProducersMax {
-		w.producers = slices.Delete(w.producers, 0, 1)
+	} else {
+		id = string(p.ID)
+		if len(w.producers) >= StreamProducersMax {
+			w.producers = slices.Delete(w.producers, 0, 1)
+		}
 	}
 	w.producers = append(w.producers, producerEntry{id, p.Epoch, p.Seq})
 }
@@ -149,7 +152,8 @@ func (c *streamChange) create(set streamSet, offset uint64) *DurableStream {
 		}
 		s.Length = s.inherited()
 	}
-	if s.write(c); s.Sliding {
+	s.write(c)
+	if s.Sliding {
 		s.renew(c.timeMs)
 	}
 	set.put(c.path, s)
@@ -195,7 +199,8 @@ func deleteStream(set streamSet, path []byte, s *DurableStream) {
 	s.Deleted, s.closedByProducer, s.writers = true, false, nil
 	set.put(path, s)
 	for s.Deleted && s.forks == 0 {
-		if set.remove(path); s.fork == nil {
+		set.remove(path)
+		if s.fork == nil {
 			return
 		}
 		path = []byte(s.fork.source)
@@ -214,7 +219,7 @@ func (e *Engine) changeStreams(sec section, fit func(*streamChange)) error {
 	}
 	end := st.next + uint64(sec.Count)
 	switch {
-	case sec.Base != st.next || sec.live && end > st.assigned:
+	case sec.Base != st.next || (sec.live && end > st.assigned):
 		return fmt.Errorf("changes of streams start at offset %d, not %d: %w", sec.Base, st.next, ErrDiverged)
 	case sec.Count == 0 || end < st.next:
 		return fmt.Errorf("%d changes of streams: %w", sec.Count, record.ErrMalformed)

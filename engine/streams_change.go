@@ -72,7 +72,7 @@ func (st *Streams) Create(b *record.Batch, spec *StreamSpec, w *StreamWrite) (St
 
 func (st *Streams) matches(s *DurableStream, spec *StreamSpec) bool {
 	if !SameMediaType(s.ContentType(), spec.ContentType) || s.Source() != string(spec.Source) ||
-		s.Sliding != spec.Sliding || s.TTLMs != spec.TTLMs || !s.Sliding && s.ExpiryMs != spec.ExpiryMs {
+		s.Sliding != spec.Sliding || s.TTLMs != spec.TTLMs || (!s.Sliding && s.ExpiryMs != spec.ExpiryMs) {
 		return false
 	}
 	if s.fork == nil || spec.At == nil {
@@ -92,7 +92,8 @@ func (st *Streams) forkPoint(spec *StreamSpec) (id, position uint64, err error) 
 	case source.depth() >= forkDepthMax:
 		return 0, 0, ErrStreamLimit
 	}
-	if position = source.Length; spec.At != nil {
+	position = source.Length
+	if spec.At != nil {
 		position, err = source.position(decidedStreams{st}, *spec.At)
 	}
 	if err == nil && spec.Cut > 0 && position == source.Length {
@@ -158,7 +159,8 @@ func (s *DurableStream) checkProducer(p *StreamProducer, got *StreamResult) (dup
 			expected = known.seq + 1
 		}
 	}
-	if got.Seq = expected; p.Seq != expected {
+	got.Seq = expected
+	if p.Seq != expected {
 		return false, ErrSequenceGap
 	}
 	return false, nil

@@ -109,7 +109,8 @@ func restoreStreams(e *Engine, d *codec.Reader) error {
 			len(path) > StreamPathBytesMax || string(path) <= string(before) {
 			return fmt.Errorf("stream %d of %d is impossible", i, count)
 		}
-		if contentType = s.contentType; s.fork != nil {
+		contentType = s.contentType
+		if s.fork != nil {
 			forks = append(forks, s)
 		}
 		build.Add(path, new(s.item(st.table.place(s))))
@@ -147,7 +148,7 @@ func readStream(d *codec.Reader, contentType unique.Handle[string], next uint64)
 		s.writers = readWriters(d)
 	}
 	if s.ID == 0 || s.ID > next || s.contentType == (unique.Handle[string]{}) ||
-		s.closedByProducer && (s.writers == nil || len(s.writers.producers) == 0) || !s.readAppends(d, next) {
+		(s.closedByProducer && (s.writers == nil || len(s.writers.producers) == 0)) || !s.readAppends(d, next) {
 		return nil
 	}
 	s.Length = s.inherited() + s.appends.len()

@@ -45,7 +45,7 @@ func (v *Salvager) fitStream(c *streamChange) {
 func (v *Salvager) extendStream(path []byte, end StreamOffset, contentType string, exact bool) {
 	st := &v.streams
 	s := st.table.edit(path)
-	if s == nil || s.Deleted || s.ID != end.ID || exact && s.Length > end.Position {
+	if s == nil || s.Deleted || s.ID != end.ID || (exact && s.Length > end.Position) {
 		v.purgeStream(path)
 		s = &DurableStream{ID: end.ID, contentType: unique.Make(contentType)}
 		st.table.put(path, s)
@@ -107,7 +107,8 @@ func (v *Salvager) giveUpAppends() {
 }
 
 func (e *Engine) missingAppends(held func(record.Stream) Range) string {
-	if h := held(StreamLog); h.Next == 0 && e.hasAppendBelow(LostAppend) || h.First > 0 && e.hasAppendBelow(h.First) {
+	if h := held(StreamLog); (h.Next == 0 && e.hasAppendBelow(LostAppend)) ||
+		(h.First > 0 && e.hasAppendBelow(h.First)) {
 		return "appends to streams"
 	}
 	return ""

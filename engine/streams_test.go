@@ -187,7 +187,8 @@ func TestStreamsAgainstAModel(t *testing.T) {
 		shard, _ := w.streamShard()
 		alive, before := NewLiveRecords(shard.LiveSnapshots()), len(values)
 		maps.DeleteFunc(values, func(at uint64, _ string) bool { return alive.Count(StreamLog, at, at+1) == 0 })
-		if sameContents(t, contentsOf(w.e, values), model.contents()); len(values) > before/2 {
+		sameContents(t, contentsOf(w.e, values), model.contents())
+		if len(values) > before/2 {
 			t.Fatalf("seed %d: %d of %d records are kept", seed, len(values), before)
 		}
 		read := map[uint64]bool{}
@@ -233,7 +234,8 @@ func TestForkKeepsOnlyWhatItInherits(t *testing.T) {
 		holding := v.held[StreamLog]
 		holding.ranges = []Range{held}
 		v.held[StreamLog] = holding
-		if v.giveUpAppends(); len(v.streamLosses) > 0 {
+		v.giveUpAppends()
+		if len(v.streamLosses) > 0 {
 			t.Errorf("a repair finds a loss beside a fork of %d", inherited)
 		}
 	}
@@ -321,7 +323,8 @@ func TestLongStreamWithManyProducers(t *testing.T) {
 	if got := contentsOf(w.e, w.streamRecords())["s"]; !slices.Equal(got, want) {
 		t.Fatalf("%d appends: %.100s", len(got), strings.Join(got, " "))
 	}
-	if shard, b = w.streamShard(); write(appends-StreamProducersMax) || !write(appends-StreamProducersMax-1) {
+	shard, b = w.streamShard()
+	if write(appends-StreamProducersMax) || !write(appends-StreamProducersMax-1) {
 		t.Error("not the last producers are remembered")
 	}
 }

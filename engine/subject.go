@@ -87,7 +87,7 @@ func (r *Subjects) Admit(s *Subject, tenant bool) error {
 		quarters = 3
 	}
 	all := r.All()
-	if _, exists := findSubject(all, s.Name); !exists && len(all)+len(r.pending) >= subjectsMax/4*quarters ||
+	if _, exists := findSubject(all, s.Name); (!exists && len(all)+len(r.pending) >= subjectsMax/4*quarters) ||
 		r.versions+len(r.pending) >= subjectVersionsTotal/4*quarters || len(s.Versions) > subjectVersionsMax {
 		return ErrSubjectLimit
 	}
@@ -115,7 +115,8 @@ func (r *Subjects) Put(open Opener, s *Subject) (*record.Batch, error) {
 func (s *Subject) appendTo(b []byte) []byte {
 	b = appendUvarints(appendPrefixed(b, s.Name, s.Compatibility), uint64(len(s.Versions)))
 	for _, v := range s.Versions {
-		if b = appendUvarints(b, uint64(v.Number), uint64(v.SchemaID), 0); v.Deleted {
+		b = appendUvarints(b, uint64(v.Number), uint64(v.SchemaID), 0)
+		if v.Deleted {
 			b[len(b)-1] = 1
 		}
 	}

@@ -190,8 +190,8 @@ func (e *Engine) applyCreate(sec section) error {
 	}
 	id := sec.Stream.Topic
 	t := e.catalogue.get(id)
-	if t != nil && t.created == sec.index && t.spec.Name == spec.Name && t.spec.Mode == spec.Mode ||
-		t == nil && e.catalogue.deleted(id) {
+	if (t != nil && t.created == sec.index && t.spec.Name == spec.Name && t.spec.Mode == spec.Mode) ||
+		(t == nil && e.catalogue.deleted(id)) {
 		return nil
 	}
 	if err := e.addTopic(id, spec, sec.index); err != nil {

@@ -207,7 +207,8 @@ func TestEmptyPartitionsAreSmall(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	each := (after.HeapAlloc - before.HeapAlloc) / 8000
 	runtime.KeepAlive(e)
-	if t.Logf("%d bytes a partition, its topic included", each); each > 300 {
+	t.Logf("%d bytes a partition, its topic included", each)
+	if each > 300 {
 		t.Fatalf("%d bytes", each)
 	}
 }

@@ -42,10 +42,10 @@ func makeClasses() (t [256]uint8) {
 		if c > ' ' && c != 0x7f && c != '#' {
 			t[c] |= isTarget
 		}
-		if c >= ' ' && c != 0x7f || c == '\t' {
+		if (c >= ' ' && c != 0x7f) || c == '\t' {
 			t[c] |= isValue
 		}
-		if c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z' && c < 0x80 {
+		if (c >= '0' && c <= '9') || (c|0x20 >= 'a' && c|0x20 <= 'z' && c < 0x80) {
 			t[c] |= isToken | isHost
 		}
 	}

@@ -85,7 +85,8 @@ func (d *Chunked) Decode(dst, src []byte, bodyMax int64) (out []byte, used int, 
 }
 
 func (d *Chunked) consumed(n int) {
-	if d.left -= uint64(n); d.left == 0 {
+	d.left -= uint64(n)
+	if d.left == 0 {
 		d.state = chunkDataCR
 	}
 }
@@ -122,7 +123,8 @@ func (d *Chunked) expect(c, want byte, then chunkState) *Error {
 // size takes a digit of a chunk's size or what ends it.
 func (d *Chunked) size(c byte) *Error {
 	if v := hexDigit(c); v < 16 {
-		if d.digits++; d.digits > chunkSizeDigitsMax {
+		d.digits++
+		if d.digits > chunkSizeDigitsMax {
 			return ErrChunkSize
 		}
 		d.left = d.left<<4 | uint64(v)
@@ -159,7 +161,8 @@ func (d *Chunked) begin(bodyMax int64) *Error {
 
 // extension takes a byte of *( BWS ";" BWS name [ BWS "=" BWS value ] ).
 func (d *Chunked) extension(c byte) *Error {
-	if d.extra++; d.extra > chunkExtensionBytesMax {
+	d.extra++
+	if d.extra > chunkExtensionBytesMax {
 		return ErrChunkExtensions
 	}
 	next := extensionNext[d.state-firstExtension][symbolOf(c)]
@@ -235,7 +238,8 @@ var extensionNext = [...][symbols]chunkState{
 
 // trailer takes a byte of *( field-name ":" field-value CRLF ) CRLF.
 func (d *Chunked) trailer(c byte) *Error {
-	if d.extra++; d.extra > trailerBytesMax {
+	d.extra++
+	if d.extra > trailerBytesMax {
 		return ErrTrailersTooLarge
 	}
 	token, value := class[c]&isToken != 0, class[c]&isValue != 0

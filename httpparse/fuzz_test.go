@@ -79,8 +79,8 @@ func checkRequest(t *testing.T, in []byte, r *Request) {
 			t.Fatalf("%q: %q is not part of the head", in, s)
 		}
 	}
-	if len(r.Path) == 0 && r.Method != CONNECT || r.Chunked && r.ContentLength >= 0 ||
-		r.Chunked && r.Minor == 0 || r.Minor > 1 {
+	if (len(r.Path) == 0 && r.Method != CONNECT) || (r.Chunked && r.ContentLength >= 0) ||
+		(r.Chunked && r.Minor == 0) || r.Minor > 1 {
 		t.Fatalf("%q: %+v", in, r)
 	}
 }
@@ -150,7 +150,7 @@ func FuzzUnescape(f *testing.F) {
 func checkUnescape(t *testing.T, in []byte, fn func(dst, src []byte) ([]byte, error), want string, wantErr error) {
 	t.Helper()
 	got, err := fn(nil, in)
-	if (err == nil) != (wantErr == nil) || err == nil && string(got) != want {
+	if (err == nil) != (wantErr == nil) || (err == nil && string(got) != want) {
 		t.Fatalf("%q: %q, %v, want %q, %v", in, got, err, want, wantErr)
 	}
 	src := bytes.Clone(in)

@@ -181,7 +181,8 @@ func TestMethodAfterError(t *testing.T) {
 		{"HEAD /\x00", HEAD},
 		{"GET / HTTP/1.1\r\n\r\n", GET},
 	} {
-		if _, _ = p.Head([]byte(c.in), nil); p.Request.Method != c.want {
+		_, _ = p.Head([]byte(c.in), nil)
+		if p.Request.Method != c.want {
 			t.Errorf("%q: %v", c.in, p.Request.Method)
 		}
 	}
@@ -338,14 +339,14 @@ func TestFieldBytes(t *testing.T) {
 			for tail := range 10 {
 				in := start + "X:" + strings.Repeat("v", pad) + string([]byte{byte(c)}) +
 					strings.Repeat("\x80", tail) + "\r\n\r\n"
-				good := c == '\t' || c >= ' ' && c != 0x7f
+				good := c == '\t' || (c >= ' ' && c != 0x7f)
 				if n, err := p.Head([]byte(in), nil); good != (err == nil && n == len(in)) {
 					t.Fatalf("byte %#x after %d bytes in a value: n %d, err %v", c, pad, n, err)
 				}
 			}
 		}
-		good := strings.ContainsRune("!#$%&'*+-.^_`|~", rune(c)) || c >= '0' && c <= '9' || c >= 'A' && c <= 'Z' ||
-			c >= 'a' && c <= 'z'
+		good := strings.ContainsRune("!#$%&'*+-.^_`|~", rune(c)) || (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
+			(c >= 'a' && c <= 'z')
 		in := start + "X" + string([]byte{byte(c)}) + "X: y\r\n\r\n"
 		if _, err := p.Head([]byte(in), nil); c != ':' && good != (err == nil) {
 			t.Errorf("byte %#x in a name: %v", c, err)
@@ -462,7 +463,8 @@ func TestResumeInterleaved(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if done[k] = n; n > 0 && string(p.Request.MethodText) != string(h[:3]) {
+			done[k] = n
+			if n > 0 && string(p.Request.MethodText) != string(h[:3]) {
 				t.Errorf("head %d came out as %q", k, p.Request.MethodText)
 			}
 		}

@@ -6,7 +6,7 @@ import "bytes"
 // target has no authority must send "Host:" (RFC 9112 section 3.2).
 func validHost(b []byte) bool {
 	rest := b[hostSize(b):]
-	return len(rest) == 0 || rest[0] == ':' && allDigits(rest[1:])
+	return len(rest) == 0 || (rest[0] == ':' && allDigits(rest[1:]))
 }
 
 // hostSize returns the length of the uri-host that b starts with, 0 if it is empty or wrong.

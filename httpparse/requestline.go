@@ -76,7 +76,7 @@ func (r *Request) oddVersion(b []byte, i int) (int, *Error) {
 			return 0, errMore
 		}
 		c := b[i+k]
-		if form[k] == '0' && (c < '0' || c > '9') || form[k] != '0' && c != form[k] {
+		if (form[k] == '0' && (c < '0' || c > '9')) || (form[k] != '0' && c != form[k]) {
 			return 0, ErrRequestLine
 		}
 	}

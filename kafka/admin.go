@@ -87,7 +87,8 @@ func offsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDelet
 	if err == nil && !found && len(doomed) > 0 {
 		err = c.checkGroupExists(req.Group)
 	}
-	if resp.ErrorCode = groupCode(err); err != nil {
+	resp.ErrorCode = groupCode(err)
+	if err != nil {
 		resp.Topics = nil
 	}
 }
@@ -96,7 +97,8 @@ func offsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDelet
 func (c *call) checkGroupExists(name string) error {
 	found := false
 	memberships, err := c.Positions(name, func(broker.Position) { found = true })
-	if c.GroupMembers(name, memberships, func(broker.GroupMember) { found = true }); err == nil && !found {
+	c.GroupMembers(name, memberships, func(broker.GroupMember) { found = true })
+	if err == nil && !found {
 		return errNoGroup
 	}
 	return err
@@ -112,7 +114,8 @@ func describeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kmsg.D
 		for _, index := range t.Partitions {
 			if p, err := find(index); places[p] == nil {
 				r := kmsg.DescribeProducersResponseTopicPartition{Partition: index, ErrorCode: codeOf(err)}
-				if results = append(results, r); err == nil {
+				results = append(results, r)
+				if err == nil {
 					places[p] = &results[len(results)-1]
 				}
 			}
@@ -122,7 +125,8 @@ func describeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kmsg.D
 	known := map[*engine.Partition]iter.Seq2[engine.Sequence, uint64]{}
 	err := c.Visit(slices.Collect(maps.Keys(places)), func(p *engine.Partition) { known[p] = p.Producers() })
 	for p, r := range places {
-		if r.ErrorCode = codeOf(err); err != nil || known[p] == nil {
+		r.ErrorCode = codeOf(err)
+		if err != nil || known[p] == nil {
 			continue
 		}
 		for last, timeMs := range known[p] {

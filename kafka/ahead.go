@@ -42,7 +42,9 @@ func (f *fetch) expectNext(asked *fetch) {
 
 func (a *ahead) ready(answer []byte) {
 	l := a.conn.loop
-	if a.working, a.answer = false, answer; a.conn.ahead != a {
+	a.working = false
+	a.answer = answer
+	if a.conn.ahead != a {
 		a.drop()
 		return
 	}

@@ -60,7 +60,8 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 			if len(answer) > 0 {
 				c.count(h, k.code)
 			}
-			if c.send(answer, room); err != nil && !c.net.Closed() {
+			c.send(answer, room)
+			if err != nil && !c.net.Closed() {
 				c.end("%s was not answered: %v", h.key.Name(), err)
 			} else if leave {
 				c.leave()

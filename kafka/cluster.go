@@ -49,7 +49,7 @@ func (c *call) clusterOf(st *broker.Status) *cluster {
 	// Only the leader hears from all. If it hears from nobody it is about to step down, and clients need the others.
 	knows := false
 	for _, m := range st.Members {
-		knows = knows || st.Leader == st.NodeID && m.ID != st.NodeID && m.Connected
+		knows = knows || (st.Leader == st.NodeID && m.ID != st.NodeID && m.Connected)
 	}
 	for i, m := range st.Members {
 		n := node{id: ids[i], addr: c.listener.addrAt(&c.server.options, st, i), self: m.ID == st.NodeID}
@@ -66,8 +66,10 @@ func (c *call) clusterOf(st *broker.Status) *cluster {
 			view.offline = append(view.offline, n.id)
 		}
 		host, port, err := net.SplitHostPort(n.addr)
-		if number, _ := strconv.ParseUint(port, 10, 16); up && err == nil {
-			if n.host, n.port = host, int32(number); m.ID == st.Leader {
+		number, _ := strconv.ParseUint(port, 10, 16)
+		if up && err == nil {
+			n.host, n.port = host, int32(number)
+			if m.ID == st.Leader {
 				leader = len(view.nodes)
 			}
 			view.nodes = append(view.nodes, n)
@@ -123,13 +125,14 @@ func (c *call) topicByID(id [16]byte) (*engine.Topic, error) {
 }
 
 func allTopics(req *kmsg.MetadataRequest) bool {
-	return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
+	return req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0)
 }
 
 func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	view := c.cluster()
 	resp.ClusterID, resp.ControllerID = &view.id, view.leaderID()
-	if view.operations = math.MinInt32; req.IncludeTopicAuthorizedOperations {
+	view.operations = math.MinInt32
+	if req.IncludeTopicAuthorizedOperations {
 		view.operations, _ = c.operations()
 	}
 	if req.IncludeClusterAuthorizedOperations {
@@ -168,7 +171,7 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 
 // metadataTopic finds a topic, and creates it where a write over HTTP would.
 func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*engine.Topic, error) {
-	if asked.Topic == nil || *asked.Topic == "" && asked.TopicID != [16]byte{} {
+	if asked.Topic == nil || (*asked.Topic == "" && asked.TopicID != [16]byte{}) {
 		return c.topicByID(asked.TopicID)
 	}
 	b, name := c.server.broker, *asked.Topic

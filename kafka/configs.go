@@ -106,7 +106,7 @@ func checkConfig(name, value string) error {
 			want = "a number from 0 to 1"
 		}
 	case kmsg.ConfigTypeList:
-		if all := items(value); len(all) == 0 && d.only != nil || slices.ContainsFunc(all, foreign) {
+		if all := items(value); (len(all) == 0 && d.only != nil) || slices.ContainsFunc(all, foreign) {
 			want = "one or more of " + strings.Join(d.only, ", ")
 		}
 	default:
@@ -205,7 +205,8 @@ func (a *alteration) add(e edit) {
 	default:
 		a.err = cmp.Or(a.err, checkConfig(e.Name, value))
 	}
-	switch e.Value = &value; {
+	e.Value = &value
+	switch {
 	case e.Name == retentionMs:
 		a.retention.SetTTL, a.retention.TTLMs = true, parseLimit(value)
 	case e.Name == retentionBytes:
@@ -254,7 +255,7 @@ func (a *alteration) applyTo(v values) (values, error) {
 
 // configure gives spec the compaction and the configs that a asks for. It may run on a loop.
 func (c *call) configure(spec *engine.TopicSpec, a *alteration, nodes int) error {
-	if a.err != nil || len(a.edits) == 0 && !a.replace {
+	if a.err != nil || (len(a.edits) == 0 && !a.replace) {
 		return a.err
 	}
 	v, err := a.applyTo(valuesOf(*spec))

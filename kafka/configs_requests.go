@@ -62,7 +62,9 @@ func (c *call) topicSettings(spec engine.TopicSpec) (all []setting) {
 type descriptions[T any] map[engine.TopicSpec][]T
 
 func (d descriptions[T]) of(c *call, spec engine.TopicSpec, describe func(setting) T) []T {
-	if spec.Name, spec.Partitions = "", 0; d[spec] == nil {
+	spec.Name = ""
+	spec.Partitions = 0
+	if d[spec] == nil {
 		for _, s := range c.topicSettings(spec) {
 			d[spec] = append(d[spec], describe(s))
 		}
@@ -116,7 +118,8 @@ func describeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.Descr
 		default:
 			err = refuse(invalidRequest, "only topics and brokers have configs")
 		}
-		if all := r.Configs; len(asked.ConfigNames) > 0 {
+		all := r.Configs
+		if len(asked.ConfigNames) > 0 {
 			r.Configs = nil
 			for _, e := range all {
 				if slices.Contains(asked.ConfigNames, e.Name) {

@@ -82,7 +82,7 @@ func (c *conn) next(buf []byte) (used int) {
 	switch {
 	case !c.checkToken():
 		return c.end("its token was removed")
-	case size > produceBytesMax || !c.authenticated() && size > anonymousBytesMax:
+	case size > produceBytesMax || (!c.authenticated() && size > anonymousBytesMax):
 		return c.end("a request of %d bytes is too large: is this another protocol, or TLS on a plain port?", size)
 	case c.step == awaitingBareToken:
 		return c.bareToken(buf, size)
@@ -128,7 +128,9 @@ func (c *conn) await(n int) (used int) {
 // do: the protocol has no refusal for it.
 func (c *conn) withinLimit(h header, size int) bool {
 	var wait time.Duration
-	switch limit, now := c.scope.Limit(), c.loop.net.Now(); {
+	limit := c.scope.Limit()
+	now := c.loop.net.Now()
+	switch {
 	case isUpkeep(h.key):
 		wait = limit.TakeUpkeep(now, size)
 	case h.key == kmsg.Produce || size > smallRequestBytes:
@@ -151,7 +153,8 @@ func (c *conn) pauseFor(d time.Duration) {
 }
 
 func (c *conn) setIdle() {
-	if c.arriving = false; c.authenticated() { // until then the first deadline stays
+	c.arriving = false
+	if c.authenticated() { // until then the first deadline stays
 		c.net.SetDeadline(c.loop.net.Now() + int64(idleTimeout))
 	}
 }
@@ -174,7 +177,8 @@ func (c *conn) beginUpload(h header, size int) (used int) {
 		c.setIdle()
 		return 0
 	}
-	if c.room = nil; !c.withinLimit(h, size) {
+	c.room = nil
+	if !c.withinLimit(h, size) {
 		room.Release()
 		return 0
 	}

@@ -170,12 +170,14 @@ func (co *coordinator) settle(g *group) {
 	co.changes.Add(1)
 	size, before := g.size(), g.counted
 	co.bytes, g.counted = co.bytes+size-before, size
-	switch list := co.groups[g.name]; {
+	list := co.groups[g.name]
+	switch {
 	case before == 0 && size > 0:
 		co.groups[g.name], co.count = append(slices.Clip(list), g), co.count+1
 	case before > 0 && size == 0:
 		co.groups[g.name] = slices.DeleteFunc(slices.Clone(list), func(other *group) bool { return other == g })
-		if co.count--; len(list) == 1 {
+		co.count--
+		if len(list) == 1 {
 			delete(co.groups, g.name)
 		}
 	}
@@ -240,7 +242,8 @@ func (co *coordinator) sync(req *kmsg.SyncGroupRequest, prefix string) <-chan sy
 		answer <- synced{nil, g.protocolType, g.protocol, m.assignment}
 	default:
 		m.refuse(errRebalance)
-		if m.syncing = answer; m == g.members[0] {
+		m.syncing = answer
+		if m == g.members[0] {
 			co.assign(g, req.GroupAssignment, prefix)
 		}
 	}
@@ -358,7 +361,7 @@ func (co *coordinator) describe(name, prefix string, d *kmsg.DescribeGroupsRespo
 	co.mu.Lock()
 	defer co.mu.Unlock()
 	for _, g := range co.groups[name] {
-		if !g.openTo(prefix) || len(d.Members) > 0 && g.protocolType != d.ProtocolType {
+		if !g.openTo(prefix) || (len(d.Members) > 0 && g.protocolType != d.ProtocolType) {
 			continue // a client decodes all members by one type
 		}
 		if len(d.Members) == 0 || g.moving() {

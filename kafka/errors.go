@@ -155,7 +155,7 @@ func partitionCode(err error, knowsStorage bool) int16 {
 // turnsAway reports whether err refuses a client for its rights or for a limit.
 func turnsAway(err error) bool {
 	e, ok := errors.AsType[*problem.Error](err)
-	return ok && problem.TurnsAway(e.Code) || errors.Is(err, recordbatch.ErrTooLarge)
+	return (ok && problem.TurnsAway(e.Code)) || errors.Is(err, recordbatch.ErrTooLarge)
 }
 
 // groupCode is codeOf for an answer of a group's coordinator, from which clients expect other codes.

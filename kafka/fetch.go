@@ -121,7 +121,8 @@ func (f *fetch) Begin(*broker.Loop) (*broker.Request, error) { return &f.request
 func (f *fetch) Keep(*broker.Loop) broker.Kept               { return broker.Kept{Task: f} }
 
 func (f *fetch) Try(*broker.Loop) error {
-	if f.stranded = false; f.request.Follower {
+	f.stranded = false
+	if f.request.Follower {
 		return f.follow()
 	}
 	for i := range f.reads {
@@ -139,7 +140,7 @@ func (f *fetch) Try(*broker.Loop) error {
 }
 
 func (f *fetch) Refuse(_ *broker.Loop, err error, _ *record.Batch) {
-	f.stranded = f.stranded || f.rack != "" && err == problem.NodeRemoved
+	f.stranded = f.stranded || (f.rack != "" && err == problem.NodeRemoved)
 	for i := range f.reads {
 		f.reads[i].err = err
 	}
@@ -199,7 +200,7 @@ func (f *fetch) read() {
 	f.estimated = limit < most
 	// Only a small read is made just to see whether there is enough.
 	missing := f.minBytes - backlog
-	if (most == 0 || limit > fetchBytesInline && backlog < most) && missing > 0 && !f.due() {
+	if (most == 0 || (limit > fetchBytesInline && backlog < most)) && missing > 0 && !f.due() {
 		f.wait(missing, f.until)
 		return
 	}
@@ -212,7 +213,8 @@ func (f *fetch) read() {
 		f.readOffLoop(limit)
 		return
 	}
-	switch l.records = f.out; {
+	l.records = f.out
+	switch {
 	case f.needsMore(limit):
 		f.read()
 	case f.early(f.due()):
@@ -227,7 +229,7 @@ func (f *fetch) read() {
 }
 
 // needsMore reports whether what was collected within limit must be collected again within a larger one.
-func (f *fetch) needsMore(limit int) bool { return f.first > limit || f.estimated && f.passedOver }
+func (f *fetch) needsMore(limit int) bool { return f.first > limit || (f.estimated && f.passedOver) }
 
 // early reports that no record was collected, and that there is time to wait for one. A batch without records is no
 // reason to answer: KafkaJS ignores it, and would ask again without a pause.
@@ -239,10 +241,13 @@ func (f *fetch) measure() (backlog, first, most int) {
 	f.frame = fetchEntryBytes
 	for i := range f.reads {
 		r := &f.reads[i]
-		if f.frame += fetchEntryBytes; i == 0 || r.topic != f.reads[i-1].topic {
+		f.frame += fetchEntryBytes
+		if i == 0 || r.topic != f.reads[i-1].topic {
 			f.frame += len(r.topic)
 		}
-		if r.from, r.to = 0, 0; r.hasRecords() {
+		r.from = 0
+		r.to = 0
+		if r.hasRecords() {
 			each := int(r.stats.Bytes/(r.stats.Next-r.stats.Floor)) + 1
 			first = cmp.Or(first, f.first, each+recordbatch.OverheadBytes)
 			all := each*int(min(r.stats.Next-r.offset, fetchBytesMax)) + recordbatch.OverheadBytes
@@ -275,7 +280,10 @@ func (f *fetch) awaitRoom(n int) bool {
 	if !f.crowded {
 		f.crowded, f.until = true, max(f.until, l.net.Now()+int64(fetchRoomWaitMin))
 	}
-	if f.out, f.messages, f.payload = nil, 0, 0; f.due() {
+	f.out = nil
+	f.messages = 0
+	f.payload = 0
+	if f.due() {
 		f.room.Release()
 		f.conn.answer(f.header, f.response())
 		f.conclude(nil)
@@ -323,7 +331,8 @@ func (f *fetch) render(limit int, due bool, done func(answer []byte, early bool,
 				answer = buffers.Fit(appendAnswer(b, f.header.correlation, f.response()))
 			}
 		}
-		if f.out = nil; answer == nil {
+		f.out = nil
+		if answer == nil {
 			buffers.Put(b)
 		}
 		return err
@@ -350,24 +359,26 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 	}
 	for i := range f.reads {
 		r := &f.reads[i]
-		if r.from, r.to, r.next = len(w.Out), len(w.Out), r.offset; !r.hasRecords() || f.first > limit {
+		r.from, r.to, r.next = len(w.Out), len(w.Out), r.offset
+		if !r.hasRecords() || f.first > limit {
 			continue
 		}
 		// Each partition gets an equal share of what is left, or all that the later ones have no use for.
 		later -= r.backlog
 		end := min(limit, f.maxBytes, len(w.Out)+int(r.maxBytes))
 		share := len(w.Out) + max((limit-len(w.Out))/left, limit-len(w.Out)-later, fetchBytesInline)
-		if left--; f.messages > 0 && len(w.Out) >= end {
+		left--
+		if f.messages > 0 && len(w.Out) >= end {
 			f.full, f.passedOver = true, true
 			continue
 		}
 		next, full, err := f.collectFrom(reader, &w, r, [...]int{limit, end, min(end, share)}, block)
 		w.Finish()
 		r.to, r.next, f.full = len(w.Out), next, f.full || full
-		f.passedOver = f.passedOver || full && r.to == r.from && f.messages > 0
+		f.passedOver = f.passedOver || (full && r.to == r.from && f.messages > 0)
 		missing := r.to == r.from && !full && next < r.stats.Next
 		switch {
-		case errors.Is(err, broker.ErrCold) || missing && !block:
+		case errors.Is(err, broker.ErrCold) || (missing && !block):
 			return broker.ErrCold
 		case err != nil && r.to == r.from:
 			r.err = problem.Damaged.With("%v", err)
@@ -421,7 +432,10 @@ func (f *fetch) collectFrom(
 // wait has the fetch run again at a time, or when so many bytes have come. With 0 bytes, it waits for room.
 func (f *fetch) wait(missing int, until int64) {
 	l := f.conn.loop.broker
-	if f.waiting, f.missing, f.out = true, missing, nil; missing > 0 {
+	f.waiting = true
+	f.missing = missing
+	f.out = nil
+	if missing > 0 {
 		f.room.Release()
 	}
 	for i := range f.reads {
@@ -512,7 +526,8 @@ func (f *fetch) conclude(answer []byte) {
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))
-	if c.send(answer, f.room); len(answer) >= budget.SmallBytes {
+	c.send(answer, f.room)
+	if len(answer) >= budget.SmallBytes {
 		c.net.AfterSent(func() { c.loop.server.broker.Buffers().Put(answer) })
 	}
 	if f.rack != "" {

@@ -130,7 +130,8 @@ func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse
 		got = awaitGroup(c, req, c.server.groups.sync(req, c.Prefix()))
 		got.err = c.saved(name, got.err)
 	}
-	if resp.ErrorCode = groupCode(got.err); got.err == nil {
+	resp.ErrorCode = groupCode(got.err)
+	if got.err == nil {
 		resp.ProtocolType, resp.Protocol, resp.MemberAssignment = &got.protocolType, &got.protocol, got.assignment
 	}
 }
@@ -183,11 +184,13 @@ func describeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Describ
 			if withOffsets == nil {
 				withOffsets, err = c.groupsWithOffsets()
 			}
-			if g.State = "Dead"; withOffsets[name] {
+			g.State = "Dead"
+			if withOffsets[name] {
 				g.State, g.ProtocolType = stateEmpty, consumerProtocol
 			}
 		}
-		if g.Group, g.ErrorCode = name, groupCode(err); err == nil && req.IncludeAuthorizedOperations {
+		g.Group, g.ErrorCode = name, groupCode(err)
+		if err == nil && req.IncludeAuthorizedOperations {
 			g.AuthorizedOperations = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDescribe
 			if c.HasRole(auth.Admin) {
 				g.AuthorizedOperations |= 1 << kmsg.ACLOperationDelete
@@ -218,7 +221,8 @@ func listGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRespo
 		if !has {
 			g = kmsg.ListGroupsResponseGroup{Group: name, ProtocolType: consumerProtocol, GroupState: stateEmpty}
 		}
-		if g.GroupType = kind; passes(req.StatesFilter, g.GroupState) {
+		g.GroupType = kind
+		if passes(req.StatesFilter, g.GroupState) {
 			resp.Groups = append(resp.Groups, g)
 		}
 	}

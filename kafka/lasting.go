@@ -75,7 +75,8 @@ func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 		g.members = append(g.members, m)
 	}
 	g.lead(func(m *member) bool { return m.id == from.Leader })
-	if g.state = stateStable; from.Moving {
+	g.state = stateStable
+	if from.Moving {
 		g.enter(statePreparing, now)
 	}
 	g.logged.head = g.head()
@@ -147,7 +148,7 @@ func (g *group) drop(m *member) {
 
 // changed reports whether the log needs another command.
 func (g *group) changed() bool {
-	return len(g.logged.gone) > 0 || g.generation > 0 && len(g.members) > 0 && g.head() != g.logged.head ||
+	return len(g.logged.gone) > 0 || (g.generation > 0 && len(g.members) > 0 && g.head() != g.logged.head) ||
 		slices.ContainsFunc(g.members, (*member).changed)
 }
 

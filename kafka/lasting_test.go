@@ -43,7 +43,8 @@ func (s *lastingScene) WriteKafkaGroup(step broker.KafkaStep) error {
 // failOver has a leader take over that has not heard from all nodes.
 func (s *lastingScene) failOver() {
 	s.t.Helper()
-	if err := s.save(s, "g", s.term); s.lostAt == math.MaxUint64 {
+	err := s.save(s, "g", s.term)
+	if s.lostAt == math.MaxUint64 {
 		testkit.Must(s.t, err)
 	}
 	s.EndTerm()

@@ -103,7 +103,8 @@ func TestAnElectionDisconnectsNobody(t *testing.T) {
 		testkit.Must(t, p.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
 		_, early := p.Read(make([]byte, 1))
 		testkit.Must(t, p.SetReadDeadline(time.Now().Add(testkit.HangGuard)))
-		if c.Heal(); !os.IsTimeout(early) {
+		c.Heal()
+		if !os.IsTimeout(early) {
 			return errors.New("the request was not held")
 		}
 		named := receive[*kmsg.MetadataResponse](p, req).ControllerID

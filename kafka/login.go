@@ -52,7 +52,7 @@ func (c *conn) admit() {
 }
 
 func (c *conn) authenticated() bool {
-	return c.step == loggedIn || c.step == awaitingHandshake && c.trusted
+	return c.step == loggedIn || (c.step == awaitingHandshake && c.trusted)
 }
 
 // checkToken looks the password up again when the tokens have changed. False: it is gone.
@@ -78,7 +78,8 @@ func (c *conn) handshake(h header, req *kmsg.SASLHandshakeRequest) {
 	default:
 		c.step = awaitingToken
 	}
-	if c.answer(h, resp); resp.ErrorCode != 0 {
+	c.answer(h, resp)
+	if resp.ErrorCode != 0 {
 		c.end("its SASL handshake for %q was refused: use PLAIN, once, with a token as the password", req.Mechanism)
 	}
 }
@@ -92,7 +93,8 @@ func (c *conn) authenticate(h header, req *kmsg.SASLAuthenticateRequest) {
 		resp.ErrorCode = saslAuthenticationFailed
 		resp.ErrorMessage = new("Authentication failed: the password must be one of the server's tokens")
 	}
-	if c.answer(h, resp); resp.ErrorCode != 0 {
+	c.answer(h, resp)
+	if resp.ErrorCode != 0 {
 		c.end("%s", *resp.ErrorMessage)
 	}
 }
@@ -112,7 +114,9 @@ func (c *conn) bareToken(buf []byte, size int) (used int) {
 // logIn takes the message of SASL/PLAIN (RFC 4616): two names, which may be any, and the password.
 func (c *conn) logIn(message []byte) bool {
 	if fields := bytes.Split(message, []byte{0}); len(fields) == 3 {
-		if c.password, c.tokens = append([]byte{}, fields[2]...), nil; c.checkToken() {
+		c.password = append([]byte{}, fields[2]...)
+		c.tokens = nil
+		if c.checkToken() {
 			c.step = loggedIn
 			c.setIdle()
 			return true

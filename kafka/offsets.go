@@ -34,12 +34,13 @@ func listOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsRe
 		topic, find := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, failed)
 		for _, asked := range t.Partitions {
 			p, err := find(asked.Partition)
-			if at := asked.Timestamp; err == nil && (at < newest || at == newest && req.Version < newestFrom) {
+			if at := asked.Timestamp; err == nil && (at < newest || (at == newest && req.Version < newestFrom)) {
 				err = errTimestamp
 			}
 			r, repeated := done[search{p, asked.Timestamp}] // a search may read the disk
 			if !repeated || err != nil {
-				if r.Default(); err == nil {
+				r.Default()
+				if err == nil {
 					r.Offset, r.Timestamp, err = c.offsetAt(p, asked.Timestamp)
 				}
 				r.Partition, r.ErrorCode = asked.Partition, codeOf(err)

@@ -204,10 +204,12 @@ func (p *produce) decompress(w *write) int {
 	}
 	before := len(p.records.b)
 	grown, err := w.batch.Check(p.records.b, s.options.BatchBytesMax)
-	if p.unpaid += len(grown) - before; w.batch.Codec() != recordbatch.None { // nobody knows how far it got
+	p.unpaid += len(grown) - before
+	if w.batch.Codec() != recordbatch.None { // nobody knows how far it got
 		p.unpaid += s.options.BatchBytesMax
 	}
-	if w.err = err; err != nil {
+	w.err = err
+	if err != nil {
 		return s.options.BatchBytesMax
 	}
 	if len(grown) > inlineBytes && !p.reserve(w, len(grown)) {
@@ -268,7 +270,8 @@ func (p *produce) place(wellFormed bool) {
 		}
 	}
 	c := p.conn
-	if c.placing = p; !away || c.net.Paused() || p.large != nil || p.records != nil {
+	c.placing = p
+	if !away || c.net.Paused() || p.large != nil || p.records != nil {
 		c.awaitPlaced()
 	}
 	p.placeOn(home)
@@ -388,7 +391,8 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 		got, err = to.AppendAll(p, b.Count, nil, engine.ProduceOptions{}, next)
 	}
 	concern := l.ConcernFor(int(rules.disks))
-	switch w.offset = got.Offset; {
+	w.offset = got.Offset
+	switch {
 	case got.Duplicate:
 		return got.Pending, concern, nil
 	case durable:
@@ -440,7 +444,8 @@ func (p *produce) letNextBegin() {
 // finish sends the answers that are ready, in the order of their requests.
 func (p *produce) finish() {
 	c, n := p.conn, 0
-	if p.finished = true; c.placing == p {
+	p.finished = true
+	if c.placing == p {
 		c.placing, c.busy = nil, false
 	}
 	for ; n < len(c.pending) && c.pending[n].finished; n++ {
@@ -487,7 +492,8 @@ func (p *produce) answer() {
 
 func (w *write) result() kmsg.ProduceResponseTopicPartition {
 	r, c := kmsg.NewProduceResponseTopicPartition(), w.produce.conn
-	if r.Partition = w.index; w.err == nil {
+	r.Partition = w.index
+	if w.err == nil {
 		r.BaseOffset, r.LogStartOffset = int64(w.offset), int64(w.partition.Floor())
 		return r
 	}

@@ -42,7 +42,8 @@ func (l *loop) currentReplicas() *replicas {
 	}
 	v := *old
 	v.Status, v.epoch, v.at = s.broker.Status(), epoch, now
-	if v.ids = nodeIDs(v.Status); v.marked == 0 || now-v.markedAt >= int64(followerLagMax) {
+	v.ids = nodeIDs(v.Status)
+	if v.marked == 0 || now-v.markedAt >= int64(followerLagMax) {
 		v.owed, v.marked, v.markedAt = v.marked, v.LeaderCommit, now
 	}
 	s.replicas.CompareAndSwap(old, &v)
@@ -150,7 +151,8 @@ func (f *fetch) follow() error {
 	behind := !current
 	for i := range f.reads {
 		r := &f.reads[i]
-		if r.err = broker.ErrNotLeader; current {
+		r.err = broker.ErrNotLeader
+		if current {
 			r.err = f.open(r)
 		}
 		behind = behind || r.err == problem.OffsetOutOfRange

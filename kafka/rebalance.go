@@ -226,11 +226,12 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	switch {
 	case restarted && g.state == stateStable && hasProtocol && slices.Equal(m.client.topics, old.client.topics):
 		got := g.joined(m)
-		if got.skip = i == 0 && m.skips; i == 0 && !m.skips { // told that it leads, it would assign anew
+		got.skip = i == 0 && m.skips
+		if i == 0 && !m.skips { // told that it leads, it would assign anew
 			got.leader, got.members = old.id, nil
 		}
 		answer <- got
-	case !restarted && same && (g.state == stateCompleting || g.state == stateStable && i > 0):
+	case !restarted && same && (g.state == stateCompleting || (g.state == stateStable && i > 0)):
 		answer <- g.joined(m) // it has missed the answer; a leader joins again to have a rebalance
 	default:
 		m.joining = answer
@@ -295,7 +296,9 @@ func (g *group) completeJoin(now time.Time) {
 	g.protocol = g.vote()
 	g.enter(stateCompleting, now)
 	for _, m := range g.members {
-		if m.formed, m.assignment = true, nil; joins(m) {
+		m.formed = true
+		m.assignment = nil
+		if joins(m) {
 			m.joining <- g.joined(m)
 			m.joining, m.heard = nil, now
 		}
@@ -328,7 +331,8 @@ func (g *group) vote() (winner string) {
 	for _, m := range g.members {
 		for _, p := range m.protocols {
 			if n, common := votes[p.Name]; common {
-				if votes[p.Name]++; n == most {
+				votes[p.Name]++
+				if n == most {
 					winner, most = p.Name, n+1
 				}
 				break
@@ -355,7 +359,9 @@ func (g *group) joined(m *member) joined {
 func (g *group) assign(byID map[string][]byte, now time.Time) {
 	g.state = stateStable
 	for _, m := range g.members {
-		if m.assignment, m.dirty = bytes.Clone(byID[m.id]), true; m.syncing != nil {
+		m.assignment = bytes.Clone(byID[m.id])
+		m.dirty = true
+		if m.syncing != nil {
 			m.syncing <- synced{nil, g.protocolType, g.protocol, m.assignment}
 			m.syncing, m.heard = nil, now
 		}

@@ -69,7 +69,8 @@ func (co *coordinator) linked(name, prefix string, home *group, topics []string)
 func checkLinked(linked []*group, m *member, protocolType string) error {
 	var all group
 	for _, part := range linked {
-		switch all.members = append(all.members, part.members...); {
+		all.members = append(all.members, part.members...)
+		switch {
 		case !part.openTo(m.prefix):
 			return errGroupReach
 		case len(part.members) > 0 && part.protocolType != protocolType:

@@ -35,7 +35,8 @@ func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopic
 			err = c.createTopic(spec, req.ValidateOnly)
 		}
 		r.Topic = asked.Topic
-		if r.ErrorCode, r.ErrorMessage = adminError(err); err == nil {
+		r.ErrorCode, r.ErrorMessage = adminError(err)
+		if err == nil {
 			r.NumPartitions, r.ReplicationFactor = int32(spec.Partitions), int16(len(nodes))
 			if t := c.server.broker.Engine().Topic([]byte(spec.Name)); t != nil {
 				r.TopicID = topicID(t)
@@ -164,7 +165,8 @@ func deleteRecords(c *call, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRec
 		for _, asked := range t.Partitions {
 			at := topicPartition{t.Topic, asked.Partition}
 			before, first := highest[at]
-			if delete(highest, at); !first {
+			delete(highest, at)
+			if !first {
 				continue
 			}
 			r := kmsg.DeleteRecordsResponseTopicPartition{Partition: asked.Partition, LowWatermark: none}
@@ -175,7 +177,8 @@ func deleteRecords(c *call, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRec
 				}
 				_, _, err = c.DeleteBefore(t.Topic, uint32(asked.Partition), before)
 			}
-			if r.ErrorCode = codeOf(err); err == nil {
+			r.ErrorCode = codeOf(err)
+			if err == nil {
 				r.LowWatermark = int64(p.Floor())
 			}
 			topic.Partitions = append(topic.Partitions, r)

@@ -31,7 +31,7 @@ func (s Spec) sameEnds(o Spec) bool {
 }
 
 func (s Spec) reverses(o Spec) bool {
-	return s.Remote == o.Remote && (s.Push == o.Into && s.Into == o.Pull || s.Pull == o.Into && s.Into == o.Push)
+	return s.Remote == o.Remote && ((s.Push == o.Into && s.Into == o.Pull) || (s.Pull == o.Into && s.Into == o.Push))
 }
 
 // body is what a definition stores. It changes when somebody decides something, never as messages pass.
@@ -157,7 +157,8 @@ func (s *Service) Put(c *broker.Call, name string, spec Spec) (created bool, err
 			}
 		}
 		for _, old := range []body{bodyOf(d), bodyOf(c.Engine.Definitions().Find(broker.SiteKind, name))} {
-			if old.Remote = spec.Remote; old.sameEnds(spec) { // a remote may have been renamed
+			old.Remote = spec.Remote
+			if old.sameEnds(spec) { // a remote may have been renamed
 				old.Spec = spec
 				return old.define(), nil
 			}
@@ -214,7 +215,8 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) error 
 	if err != nil {
 		return problem.LinkConflict.With("the source must answer first: %v", err)
 	}
-	if b.Skip = map[uint32]Range{}; l.Diverged == nil {
+	b.Skip = map[uint32]Range{}
+	if l.Diverged == nil {
 		maps.Copy(b.Skip, l.Skip)
 	} else { // it gets new writers, because the old ones may be those of a clone, which goes on with them
 		b.History, b.Start, b.Reached, b.Before = rand.Text(), l.adjusted(l.Reached), nil, &l.body

@@ -49,7 +49,8 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 	}
 	o := &Opened{make([]uint32, from.Partitions), make([]Position, from.Partitions), l.service.MessageBytes}
 	for n := range from.Partitions {
-		if o.Into[n] = n; from.Partitions != t.Partitions() {
+		o.Into[n] = n
+		if from.Partitions != t.Partitions() {
 			o.Into[n] = (broker.PartitionOfKey([]byte(from.Link), t.Partitions()) + n) % t.Partitions()
 		}
 	}
@@ -149,7 +150,8 @@ func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err er
 		}}
 		c.Move = broker.Move{Writer: pg.Sender.writer(part.Partition), From: part.From.String(), To: part.To.String()}
 		for range part.Count {
-			switch pace.Step(); {
+			pace.Step()
+			switch {
 			case !it.Read(m) || !producible(m):
 				return nil, problem.BadPage.With("a record of partition %d is missing or malformed", part.Partition)
 			case keyed && !m.HasKey:
@@ -172,7 +174,8 @@ func producible(m *record.Record) bool {
 	const headersMax = record.HeadersMax + wire.LetterHeaders + 2 // with those of links
 	for rest, count := m.Headers, 1; len(rest) > 0; count++ {
 		name, _, after, ok := record.NextHeader(rest)
-		if rest = after; !ok || count > headersMax || len(name) > record.HeaderNameMax || !utf8.Valid(name) {
+		rest = after
+		if !ok || count > headersMax || len(name) > record.HeaderNameMax || !utf8.Valid(name) {
 			return false
 		}
 	}
@@ -198,7 +201,8 @@ func (s *stamper) stamp(m *record.Record) (hops int) {
 		}
 		s.headers = record.AppendHeader(s.headers, name, value)
 	}
-	if hops++; hops == 1 {
+	hops++
+	if hops == 1 {
 		s.headers = append(s.headers, s.origin...)
 	} else {
 		s.headers = record.AppendHeader(s.headers, []byte(hopsHeader), []byte(strconv.Itoa(hops)))

@@ -75,7 +75,8 @@ func (l *link) update(change func(*progress)) {
 }
 
 func (l *link) known() (now progress) {
-	if l.update(func(p *progress) { now = *p }); now.topic != nil {
+	l.update(func(p *progress) { now = *p })
+	if now.topic != nil {
 		now.ranges = rangesOf(now.topic)
 	}
 	return now

@@ -95,7 +95,8 @@ func (d *distant) strange() error {
 func (d *distant) post(ctx context.Context, call string, body []byte, wait time.Duration, page bool) ([]byte, error) {
 	answer, err := d.try(ctx, call, body, wait, page)
 	if r, ok := errors.AsType[*refusal](err); ok && r.status == http.StatusTooManyRequests {
-		if d.service.sleep(ctx, max(r.retryAfter, time.Second)); d.service.lifetime.Err() == nil {
+		d.service.sleep(ctx, max(r.retryAfter, time.Second))
+		if d.service.lifetime.Err() == nil {
 			return d.try(ctx, call, body, wait, page)
 		}
 	}
@@ -155,7 +156,8 @@ func (d *distant) exchange(ctx context.Context, call string, body []byte) ([]byt
 	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
 	retryAfter := min(time.Duration(seconds)*time.Second, retryAskMax)
 	r := &refusal{strconv.Itoa(status), http.StatusText(status), status, retryAfter}
-	switch _ = json.Unmarshal(answer, r); { // a proxy's answer has only its status
+	_ = json.Unmarshal(answer, r)
+	switch { // a proxy's answer has only its status
 	case status == http.StatusRequestEntityTooLarge:
 		r.Code = problem.TooLarge.Code
 	case status == http.StatusNotFound && !r.Is(problem.UnknownTopic) && !r.Is(problem.UnknownPartition):

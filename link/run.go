@@ -130,7 +130,8 @@ func (r *runner) fetch(ctx context.Context, stored *Opened, wait time.Duration) 
 	go func() {
 		defer close(done)
 		f, began := fetched{Query: q}, time.Now()
-		if f.page, f.err = r.from.Read(ctx, q, wait); wait == 0 {
+		f.page, f.err = r.from.Read(ctx, q, wait)
+		if wait == 0 {
 			f.took = time.Since(began)
 		}
 		done <- f
@@ -166,7 +167,8 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 			p.Into, p.From = stored.Into[p.Partition], stored.Positions[p.Partition]
 			stored.Positions[p.Partition] = p.To
 		}
-		if r.first++; pg.More {
+		r.first++
+		if pg.More {
 			next = r.fetch(ctx, stored, 0)
 		}
 		if err := r.write(ctx, sender, stored, pg); err != nil {
@@ -226,7 +228,8 @@ func (r *runner) refused(pg *Page, err error) error {
 		r.shrink(r.bytes / 4)
 		return err
 	}
-	if r.first, r.bytes = parts[0].Partition, pg.Bytes/4; len(parts) > 1 || parts[0].Count > 1 {
+	r.first, r.bytes = parts[0].Partition, pg.Bytes/4
+	if len(parts) > 1 || parts[0].Count > 1 {
 		return nil
 	}
 	return &blocked{parts[0], err}

@@ -127,7 +127,7 @@ func (s *scan) fill(r broker.Reader) (err error) {
 		switch at, end := s.at[part.Partition], s.page.Ranges[part.Partition].Next; {
 		case at.Next > end:
 			s.page.Diverged = append(s.page.Diverged, part.Partition)
-		case s.checkAll || at.Next < end && !s.page.More:
+		case s.checkAll || (at.Next < end && !s.page.More):
 			err = s.read(r, &part)
 		}
 		if part.To = s.at[part.Partition]; part.To != s.Positions[part.Partition] {
@@ -198,16 +198,18 @@ func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
 		}
 		return true
 	}
-	if pg.More = pg.More || pg.Bytes > 0 && pg.Bytes+m.Size() > s.Bytes || s.scanned > scanBytesMax; pg.More {
+	if pg.More = pg.More || (pg.Bytes > 0 && pg.Bytes+m.Size() > s.Bytes) || s.scanned > scanBytesMax; pg.More {
 		return false
 	}
 	s.last = m.AppendTo(s.last[:0])
 	at.Next, s.scanned = offset+1, s.scanned+len(s.last)
 	if bytes.HasPrefix(m.Key, []byte(s.KeyPrefix)) {
-		if part.Count++; part.Count == 1 {
+		part.Count++
+		if part.Count == 1 {
 			part.Offset = offset
 		}
-		if s.open, pg.Bytes = append(s.open, s.last...), pg.Bytes+len(s.last); len(s.open) >= frameBytes {
+		s.open, pg.Bytes = append(s.open, s.last...), pg.Bytes+len(s.last)
+		if len(s.open) >= frameBytes {
 			s.flush()
 		}
 	}

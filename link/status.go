@@ -22,7 +22,8 @@ func (s *Service) Status(b *broker.Broker, d *engine.Definition) Status {
 	known := l.known()
 	st := Status{State: string(runner.State), Reason: runner.Reason, LastContactMs: runner.LastSuccessMs}
 	st.Name, st.Spec = d.Name, l.Spec
-	switch st.Lag, st.Lost = l.figures(known); {
+	st.Lag, st.Lost = l.figures(known)
+	switch {
 	case l.Diverged != nil:
 		st.State, st.Reason = "diverged", l.divergence()
 	case known.blocked != nil:
@@ -45,7 +46,8 @@ func (l *link) figures(known progress) (lag, lost uint64) {
 	copy(stored, l.Reached)
 	for i, at := range l.adjusted(stored) {
 		held := ranges[i]
-		if lag += held.Next - min(max(at.Next, held.Earliest), held.Next); known.positions != nil {
+		lag += held.Next - min(max(at.Next, held.Earliest), held.Next)
+		if known.positions != nil {
 			at = at.skipTo(held.Earliest)
 		}
 		lost += at.Lost

@@ -30,7 +30,8 @@ func (l *Loop) checkProgress(c *Conn) {
 func (l *Loop) hangUp(c *Conn) {
 	c.dropInput()
 	notify := c.tls != nil && !c.mute
-	if c.mute = true; notify {
+	c.mute = true
+	if notify {
 		_ = c.tls.tls.CloseWrite() // only queues close_notify; we are here again when that is sent
 		l.markDirty(c)
 		return

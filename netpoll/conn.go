@@ -179,7 +179,8 @@ func (c *Conn) AfterSent(f func()) {
 		limitUnsent(c.fd, unsentBytes)
 	}
 	last := &c.sending
-	if c.closeBuffer(); len(c.chain) > 0 {
+	c.closeBuffer()
+	if len(c.chain) > 0 {
 		last = &c.chain[len(c.chain)-1]
 	}
 	switch earlier := last.after; {

@@ -227,7 +227,8 @@ func TestLentOutputKeepsItsPlaceAndIsNotCopied(t *testing.T) {
 	for c.Queued() > 0 {
 		l.endTurn()
 		p := c.nextSend()
-		if got += string(p); string(p) == "lent" && &p[0] != &lent[0] {
+		got += string(p)
+		if string(p) == "lent" && &p[0] != &lent[0] {
 			t.Error("copied")
 		}
 		l.sent(c, len(p), nil)
@@ -246,10 +247,12 @@ func TestAfterSentIsCalledWhenAConnectionEnds(t *testing.T) {
 		l.endTurn()
 	}
 	c.Abort()
-	if l.endTurn(); called != 1 {
+	l.endTurn()
+	if called != 1 {
 		t.Errorf("%d calls while the kernel may read", called)
 	}
-	if l.freeSlot(c); called != 2 {
+	l.freeSlot(c)
+	if called != 2 {
 		t.Errorf("%d calls", called)
 	}
 }
@@ -264,12 +267,14 @@ func TestLargeSendsTakeTurns(t *testing.T) {
 		conns[len(conns)-1].Lend(large)
 	}
 	newTestConn(l).Write([]byte("small"))
-	if l.endTurn(); len(f.sends) != perTurn+1 || l.sleepFor() != 0 {
+	l.endTurn()
+	if len(f.sends) != perTurn+1 || l.sleepFor() != 0 {
 		t.Fatalf("%d sends, sleeping for %d", len(f.sends), l.sleepFor())
 	}
 	l.sent(conns[0], sendBytesMax, nil)
 	l.send(conns[0])
-	if l.endTurn(); len(f.sends) != 2*perTurn+1 || len(l.bulk) != 1 || l.bulk[0] != conns[0] {
+	l.endTurn()
+	if len(f.sends) != 2*perTurn+1 || len(l.bulk) != 1 || l.bulk[0] != conns[0] {
 		t.Errorf("%d sends; %d wait, which should be the one that has had a turn", len(f.sends), len(l.bulk))
 	}
 }
@@ -622,7 +627,8 @@ func TestLendEndsAMove(t *testing.T) {
 	c := newTestConn(l)
 	c.Move(other)
 	c.Lend([]byte("lent"))
-	if l.endTurn(); c.Closed() || string(c.nextSend()) != "lent" {
+	l.endTurn()
+	if c.Closed() || string(c.nextSend()) != "lent" {
 		t.Error("the connection has left without its output")
 	}
 }
@@ -634,12 +640,14 @@ func TestSendWakesOncePerTurn(t *testing.T) {
 	for i := range byte(3) {
 		from.Send(to, func() { got = append(got, i) })
 	}
-	if to.endTurn(); len(got) > 0 || from.sleepFor() != 0 {
+	to.endTurn()
+	if len(got) > 0 || from.sleepFor() != 0 {
 		t.Fatalf("before the end of the turn %v have run, and the sender may sleep for %d ns", got, from.sleepFor())
 	}
 	from.endTurn()
 	from.endTurn()
-	if to.endTurn(); !bytes.Equal(got, []byte{0, 1, 2}) || sys.wakes != 1 {
+	to.endTurn()
+	if !bytes.Equal(got, []byte{0, 1, 2}) || sys.wakes != 1 {
 		t.Errorf("%v have run, after %d wake-ups", got, sys.wakes)
 	}
 }

@@ -82,5 +82,5 @@ func (o *Options) plainAddrs() []string {
 
 // originAt is the origin of a connection to plainAddrs()[index].
 func (o *Options) originAt(index int) origin {
-	return origin{alt: index > 0, alt2: index == 2 || index == 1 && o.AltAddr == ""}
+	return origin{alt: index > 0, alt2: index == 2 || (index == 1 && o.AltAddr == "")}
 }

@@ -45,10 +45,12 @@ func TestPollBackoff(t *testing.T) {
 
 	var b pollBackoff
 	now := int64(time.Hour)
-	if b.yielded(now-int64(5*time.Millisecond), now); !b.over(now) {
+	b.yielded(now-int64(5*time.Millisecond), now)
+	if !b.over(now) {
 		t.Error("one hiccup stopped the polling")
 	}
-	if b.yielded(now, 2*now); b.over(2*now) || !b.over(2*now+int64(3*time.Second)) {
+	b.yielded(now, 2*now)
+	if b.over(2*now) || !b.over(2*now+int64(3*time.Second)) {
 		t.Errorf("after an hour's suspension it pauses for %v", time.Duration(b.until-2*now))
 	}
 }

@@ -43,11 +43,13 @@ func TestSteadyReaderIsWaitedFor(t *testing.T) {
 		} else {
 			_, err = unix.Read(pair[1], []byte{0})
 		}
-		if l.pass(CloseFlushMs / 2); err != nil || c.Closed() {
+		l.pass(CloseFlushMs / 2)
+		if err != nil || c.Closed() {
 			t.Fatalf("step %d: %v, %v", i, err, c.err)
 		}
 	}
-	if l.pass(CloseFlushMs); !errors.Is(c.err, ErrFlushTimeout) {
+	l.pass(CloseFlushMs)
+	if !errors.Is(c.err, ErrFlushTimeout) {
 		t.Errorf("a reader that has stopped: %v", c.err)
 	}
 }
@@ -82,7 +84,8 @@ func TestRefusedUploadOverTLS(t *testing.T) {
 		if now-last > ms(DrainMs/4) {
 			t.Skip("the machine is too busy for a steady upload")
 		}
-		if last = now; err != nil {
+		last = now
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

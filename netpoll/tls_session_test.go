@@ -205,7 +205,10 @@ func (p *tlsPeer) stream(r *rand.Rand, b []byte, updates bool) (stream []byte) {
 		n := min(1+r.IntN(1<<r.IntN(15)), len(b))
 		if f == nil {
 			stream = append(stream, p.records(b[:n])...)
-		} else if stream = append(stream, f.record(typeData, b[:n])...); left > 0 && r.IntN(3) == 0 {
+		} else {
+			stream = append(stream, f.record(typeData, b[:n])...)
+		}
+		if f != nil && left > 0 && r.IntN(3) == 0 {
 			stream = slices.Concat(stream, f.keyUpdate(r.IntN(len(askForKeyUpdate))), f.record(typeData, nil))
 			left--
 		}
@@ -223,7 +226,8 @@ func TestKeyUpdateIsAnsweredWithoutOutput(t *testing.T) {
 	l, _ := newTestLoop(t, echoing(), Options{})
 	p := newTLSPeer(t, l, serverTLS(t), tls.VersionTLS13)
 	l.received(p.c, p.forger().keyUpdate(0))
-	if l.endTurn(); len(p.c.nextSend()) == 0 {
+	l.endTurn()
+	if len(p.c.nextSend()) == 0 {
 		t.Error("nothing is sent")
 	}
 }
@@ -276,7 +280,8 @@ func TestSharedOutputIsEncryptedAsItIsSent(t *testing.T) {
 		p.c.Lend(shared)
 		p.c.AfterSent(func() { released++ })
 	}
-	if l.endTurn(); l.sealedBytes > turnBytesMax/2 {
+	l.endTurn()
+	if l.sealedBytes > turnBytesMax/2 {
 		t.Errorf("%d bytes were encrypted in one turn", l.sealedBytes)
 	}
 	for len(l.bulk) > 0 {
@@ -305,7 +310,8 @@ func TestCloseNotifyWaitsForRoomAndIsLast(t *testing.T) {
 	l.endTurn()
 	p.c.Write([]byte("too late"))
 	l.received(p.c, p.forger().keyUpdate(0))
-	if l.endTurn(); f.hungUp[p.c] {
+	l.endTurn()
+	if f.hungUp[p.c] {
 		t.Error("hung up before close_notify was sent")
 	}
 	if got, err := p.read(); len(got) > 0 || err != io.EOF || p.down.Len() > 0 || !f.hungUp[p.c] || p.c.ended {

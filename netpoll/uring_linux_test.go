@@ -289,7 +289,8 @@ func (p *parking) Open(*Conn)    {}
 
 func (p *parking) Data(c *Conn, b []byte) int {
 	c.SetDeadline(c.Loop().Now() + ms(120_000))
-	if p.count++; p.count%2 == 0 {
+	p.count++
+	if p.count%2 == 0 {
 		c.Write(b)
 		return len(b)
 	}

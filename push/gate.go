@@ -45,7 +45,8 @@ func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
 	if until = max(g.nextAt, g.heldUntil, g.probeAt); until > now {
 		return 0, until
 	}
-	switch jobs = g.concurrency - g.active; {
+	jobs = g.concurrency - g.active
+	switch {
 	case g.breakerOpen() && g.probing:
 		jobs = 0
 	case g.breakerOpen(): // a request from before the outage may hang for minutes, so a probe does not wait for it
@@ -63,14 +64,15 @@ func (g *gate) prefersNew() bool { return g.breakerOpen() && g.probes%2 == 0 }
 
 func (g *gate) begin(jobs int, probe bool, now time.Duration) {
 	g.active += jobs
-	g.probing = g.probing || probe && jobs > 0
+	g.probing = g.probing || (probe && jobs > 0)
 	g.nextAt = max(g.nextAt, now-burst) + time.Duration(jobs)*g.interval
 }
 
 // end notes the outcome of a request, and returns the verdict about its job.
 func (g *gate) end(job engine.QueueRef, o outcome, probe bool, now time.Duration) engine.Verdict {
 	g.probing = g.probing && !probe
-	switch g.active--; o.kind {
+	g.active--
+	switch o.kind {
 	case delivered:
 		g.streak = streak{}
 		return engine.Verdict{Kind: engine.Ack}

@@ -53,7 +53,8 @@ const (
 func (s *sender) header(d *broker.Delivery, secrets []key) http.Header {
 	m, contentType := d.Message, s.ContentType
 	if contentType == "" {
-		if contentType = "application/octet-stream"; json.Valid(m.Value) {
+		contentType = "application/octet-stream"
+		if json.Valid(m.Value) {
 			contentType = jsonType
 		}
 	}
@@ -78,7 +79,7 @@ func (s *sender) header(d *broker.Delivery, secrets []key) http.Header {
 	return h
 }
 
-func isControl(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }
+func isControl(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f }
 
 func endsToken(r rune) bool {
 	return r <= ' ' || r > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, r)

@@ -64,7 +64,8 @@ func (s *sender) run() (err error) {
 	defer s.worker.Close()
 	s.senders.Store(s, nil)
 	defer s.senders.Delete(s)
-	if s.gate.concurrency = s.Concurrency; s.Rate > 0 {
+	s.gate.concurrency = s.Concurrency
+	if s.Rate > 0 {
 		s.gate.interval = time.Duration(float64(time.Second) / s.Rate)
 	}
 	s.handOver()
@@ -128,7 +129,8 @@ func (s *sender) step(ctx context.Context) error {
 		for i := range jobs {
 			s.requests.Go(func() { s.send(ctx, to, &jobs[i], secrets, g.breakerOpen()) })
 		}
-		if s.report(&g); len(jobs) > 0 {
+		s.report(&g)
+		if len(jobs) > 0 {
 			return nil
 		}
 		awaitsRoom = s.awaitsRoom.Load()
@@ -144,7 +146,8 @@ func (s *sender) step(ctx context.Context) error {
 func (s *sender) report(g *gate) {
 	state, reason := broker.RunnerRunning, g.reason
 	held := g.heldUntil > s.now()
-	switch s.pauseReason = ""; {
+	s.pauseReason = ""
+	switch {
 	case held:
 		reason = "the receiver has asked for a pause with Retry-After"
 	case g.breakerOpen():
@@ -152,7 +155,7 @@ func (s *sender) report(g *gate) {
 	case s.awaitsRoom.Load():
 		reason = "it waits, because the node has no room for more open requests"
 	}
-	if held || g.failures >= breakerJobs && (g.active == 0 || s.runner.Status().State == broker.RunnerFailing) {
+	if held || (g.failures >= breakerJobs && (g.active == 0 || s.runner.Status().State == broker.RunnerFailing)) {
 		state = broker.RunnerFailing
 	}
 	s.runner.Report(state, reason)

@@ -41,7 +41,7 @@ func TestCacheAgainstAModel(t *testing.T) {
 			t.Fatalf("index %d: got %d with %d bytes, want %d bytes",
 				probe, got.Index, len(got.Data), len(model[probe]))
 		}
-		if held := sizeOf(c); held != c.bytes || c.bytes > 1000 && c.first < c.last {
+		if held := sizeOf(c); held != c.bytes || (c.bytes > 1000 && c.first < c.last) {
 			t.Fatalf("%d bytes held, %d counted", held, c.bytes)
 		}
 	}

@@ -41,7 +41,8 @@ func TestANodeThatIsAddedAgainRefillsNobodyUntilItHasFiles(t *testing.T) {
 		restarts := back.restarts.Load()
 		testkit.Eventually(t, "its new log is a source", refills)
 		testkit.Eventually(t, "its promotion", func() bool { return l.node.Promote(t.Context(), back.id) == nil })
-		if time.Sleep(10 * time.Second); back.restarts.Load() != restarts {
+		time.Sleep(10 * time.Second)
+		if back.restarts.Load() != restarts {
 			t.Error("it has fetched files again")
 		}
 	})
@@ -60,7 +61,8 @@ func TestAFollowerThatHasMissedAnAdditionIsNotCleared(t *testing.T) {
 		cleared := func() bool { return behind.node.ClearedElsewhere(t.Context(), []Place{{payload, 1}}) == nil }
 		behind.stop()
 		testkit.Must(t, l.node.Add(t.Context(), Peer{ID: "new", RaftAddr: simAddr("new")}))
-		if behind.start(false); cleared() {
+		behind.start(false)
+		if cleared() {
 			t.Error("the new member was not asked")
 		}
 		testkit.Must(t, l.node.Remove(t.Context(), "new"))

@@ -53,7 +53,8 @@ func (c *clocks) follow(origin int64) {
 	defer c.mu.Unlock()
 	step := time.Duration(origin-c.origin.Load()) * time.Millisecond
 	for id, s := range c.seen {
-		if c.seen[id] = (sighting{s.ahead - step, s.at}); time.Since(s.at) > rpcTimeout {
+		c.seen[id] = (sighting{s.ahead - step, s.at})
+		if time.Since(s.at) > rpcTimeout {
 			delete(c.seen, id)
 		}
 	}

@@ -68,7 +68,7 @@ func (n *Node) restartIfDeposed() {
 	seen := n.transport.Matches().Term()
 	byHeartbeat := n.raft.State() == raft.Leader && seen > n.raft.CurrentTerm()
 	byEntries := n.Leading() && seen > n.leadership.term.Load() // raft takes their term at once, but tells us later
-	if n.o.Restart == nil || !byHeartbeat && !byEntries || !n.thread.AwaitsRoom() || !n.o.Log.Full() {
+	if n.o.Restart == nil || (!byHeartbeat && !byEntries) || !n.thread.AwaitsRoom() || !n.o.Log.Full() {
 		return
 	}
 	n.o.Logger.Warn("the disk is full and another node leads now: restarting as a follower", "node", n.o.NodeID)

@@ -115,7 +115,8 @@ func TestDiscardBetweenLateHeartbeats(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
 		s := c.startStarvedWith(discardAfter / 3)
 		s.heartbeat(1, 1000)
-		if time.Sleep(2 * discardAfter); s.node.failed.Load() {
+		time.Sleep(2 * discardAfter)
+		if s.node.failed.Load() {
 			t.Fatal("the log was discarded without a leader")
 		}
 		s.heartbeat(1, 1000)
@@ -143,7 +144,8 @@ func TestAStarvedFollowerThatWasPausedDoesNotRestart(t *testing.T) {
 		resumed := make(chan struct{})
 		s.node.NewProposer(func() { time.Sleep(2 * leaderlessRestart); close(resumed) }).refused.Store(true)
 		<-resumed
-		if time.Sleep(time.Second); s.node.failed.Load() {
+		time.Sleep(time.Second)
+		if s.node.failed.Load() {
 			t.Error("the node has restarted")
 		}
 	})

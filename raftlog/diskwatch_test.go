@@ -48,7 +48,8 @@ func TestOnlyADiskThatHangsEndsTheNode(t *testing.T) {
 			d.check(n)
 		}
 		look(0)
-		if look(2 * diskHangsExit); n.failed.Load() {
+		look(2 * diskHangsExit)
+		if n.failed.Load() {
 			t.Error("the node blames its disk for a pause")
 		}
 		for range diskHangsExit/monitorEvery + 1 {

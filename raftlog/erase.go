@@ -26,7 +26,7 @@ const (
 func (n *Node) withChores(files bulkOpener) bulkOpener {
 	return func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
 		chore := Chore(name)
-		if chore != Purge && chore != Pad || n.o.DoChore == nil {
+		if (chore != Purge && chore != Pad) || n.o.DoChore == nil {
 			return files(peer, name, offset)
 		}
 		if !n.Leading() || !n.members.has(raft.ServerID(peer.NodeID)) {

@@ -51,7 +51,7 @@ type logEnd struct {
 const unknownIndex = math.MaxUint64
 
 func (e logEnd) reaches(bound logEnd) bool {
-	return e.Term > bound.Term || e.Term == bound.Term && e.Index >= bound.Index
+	return e.Term > bound.Term || (e.Term == bound.Term && e.Index >= bound.Index)
 }
 
 // Quarantine makes a damaged log one that can be opened, if this node is one of several that vote. damage is Open's
@@ -92,7 +92,7 @@ func (s *state) othersVote(node string) bool {
 		return false
 	}
 	if len(s.Configurations) == 0 {
-		return !s.Founding || len(s.Peers) > 0 && s.VoteTerm > 0 && s.FoundedEmpty
+		return !s.Founding || (len(s.Peers) > 0 && s.VoteTerm > 0 && s.FoundedEmpty)
 	}
 	return s.hasVoter(func(id string) bool { return id != node })
 }

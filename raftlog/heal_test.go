@@ -331,7 +331,8 @@ func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
 			b.check(c.leader().node)
 			return !b.backoffUntil[best.id].IsZero()
 		})
-		if b.check(c.leader().node); b.id == best.id {
+		b.check(c.leader().node)
+		if b.id == best.id {
 			t.Error("it is wanted again at once")
 		}
 	})
@@ -347,7 +348,8 @@ func TestOnlyTheLastLeaderIsSparedTheLead(t *testing.T) {
 		t.Error("a node that had died is spared")
 	}
 	b.before = "n1"
-	if b.updateBackoffs(&Status{Members: back}, map[string]bool{"n1": true}); len(b.backoffUntil) == 0 {
+	b.updateBackoffs(&Status{Members: back}, map[string]bool{"n1": true})
+	if len(b.backoffUntil) == 0 {
 		t.Error("a node that gave the lead away is not spared")
 	}
 }
@@ -390,7 +392,9 @@ func TestAFounderKeepsWhatNobodyElseCanHave(t *testing.T) {
 		"has not voted":          {Peers: met, FoundedEmpty: true},
 		"may have brought a log": {Peers: met, VoteTerm: 2}, // as 0.2.0 writes it
 	} {
-		if s.Cluster, s.Founding = "1", true; s.othersVote("n1") {
+		s.Cluster = "1"
+		s.Founding = true
+		if s.othersVote("n1") {
 			t.Error("it gives up its log although it", name)
 		}
 	}

@@ -142,7 +142,7 @@ func (i *identity) saveIncarnations(s *state, peer *transport.Hello, counts bool
 		}
 	}
 	maps.DeleteFunc(learned, func(id, dir string) bool {
-		return s.Peers[id] == dir || !s.hasMember(id) && !i.isMember(raft.ServerID(id))
+		return s.Peers[id] == dir || (!s.hasMember(id) && !i.isMember(raft.ServerID(id)))
 	})
 	if len(learned) == 0 {
 		return nil

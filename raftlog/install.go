@@ -188,7 +188,8 @@ func (s *sink) fetch(leader Peer, o *offer) (*offer, error) {
 	})
 	front := cmp.Or(s.node.holesFrom(), kept+1) // from which on no own segment is dropped
 	if o.HolesFrom > 0 && (!stayed || front > o.HolesFrom) {
-		if kept = 0; !stayed && in.configIndex != s.configIndex {
+		kept = 0
+		if !stayed && in.configIndex != s.configIndex {
 			if err := in.cancel(); err != nil {
 				return nil, err
 			}

@@ -38,7 +38,7 @@ func (l *leadership) join(p *Proposer, b *record.Batch) uint64 {
 // one before it, or the first loop to come back would take it alone. Under gate.
 func (l *leadership) due() bool {
 	n, most := l.node.proposals.count(), l.node.o.EntriesInFlight
-	return n == 0 || n < most-1 || n < most && len(l.held.batches) >= l.lastJoined
+	return n == 0 || n < most-1 || (n < most && len(l.held.batches) >= l.lastJoined)
 }
 
 // proceed is called when a proposal has ended.

@@ -241,7 +241,7 @@ func (m *membership) mayRemove(id string) error {
 		switch {
 		case !member.Voter || member.ID == id:
 			continue
-		case member.ID == n.o.NodeID || member.Connected && time.Since(member.LastContact) < n.o.Heartbeat:
+		case member.ID == n.o.NodeID || (member.Connected && time.Since(member.LastContact) < n.o.Heartbeat):
 			answer++
 		default:
 			silent = append(silent, member.ID)

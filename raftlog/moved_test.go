@@ -282,7 +282,7 @@ func TestTheMiddleClockCounts(t *testing.T) {
 	shows := func(id raft.ServerID, ahead time.Duration) { c.observe(id, uint64(time.Now().Add(ahead).UnixMilli())) }
 	near := func(want time.Duration) {
 		t.Helper()
-		if got := time.Duration(c.correction.Load()); (got-want).Abs() > time.Minute || want == 0 && got != 0 {
+		if got := time.Duration(c.correction.Load()); (got-want).Abs() > time.Minute || (want == 0 && got != 0) {
 			t.Errorf("a correction of %v, want %v", got, want)
 		}
 	}

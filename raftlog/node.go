@@ -250,7 +250,7 @@ func (n *Node) newRaft(c *raft.Config, w *wiring) (err error) {
 // contiguousEntry is an entry of the log after which none is missing: segments are rewritten where much is dead, so
 // there are gaps. Damage of which no copy was found is one, too.
 func (n *Node) contiguousEntry(index uint64, l *raft.Log) error {
-	if index < n.o.Log.FirstIndex() || n.refilling.stuck.Load() && index < n.o.Log.DamagedUpTo() {
+	if index < n.o.Log.FirstIndex() || (n.refilling.stuck.Load() && index < n.o.Log.DamagedUpTo()) {
 		return raft.ErrLogNotFound
 	}
 	return n.store.GetLog(index, l)

@@ -86,7 +86,7 @@ func (out *outgoing) needed(members []MemberStatus, now time.Time) uint64 {
 			p.pulled = time.Time{} // its install is over
 		}
 		followers[m.ID] = p
-		advances := answers && now.Sub(p.moved) < fetchTimeout || now.Sub(p.pulled) < fetchTimeout
+		advances := (answers && now.Sub(p.moved) < fetchTimeout) || now.Sub(p.pulled) < fetchTimeout
 		if m.ID != out.o.NodeID && advances && out.space.of(m.ID) == aof.NoShortage {
 			oldest = min(oldest, max(m.Match, 1)) // 0: it has acknowledged nothing in this term, and may need anything
 		}

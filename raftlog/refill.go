@@ -52,7 +52,8 @@ func (r *refilling) run() {
 	for pause := refillPauseMin; ; {
 		var retry <-chan time.Time
 		err := r.refillAll(ctx)
-		if r.stuck.Store(err != nil); err == nil {
+		r.stuck.Store(err != nil)
+		if err == nil {
 			pause = refillPauseMin
 		} else if ctx.Err() == nil {
 			n.o.Logger.Warn("a damaged segment cannot be refilled yet", "node", n.o.NodeID, "error", err)
@@ -190,7 +191,8 @@ func (r *refilling) withExcerpts(files bulkOpener) bulkOpener {
 		}
 		asOf := uint64(0)
 		if x.Reduced {
-			if asOf = n.knownCommitted(); n.o.Incomplete {
+			asOf = n.knownCommitted()
+			if n.o.Incomplete {
 				return nil, 0, errors.New("messages are missing here, and may have been among these")
 			}
 		}

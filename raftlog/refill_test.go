@@ -143,7 +143,8 @@ func TestDamageBesideOldVersions(t *testing.T) {
 		c.writeMuch(73, 140)
 		m.rot(len(m.log.Verifiable()) - 2)
 		m.scrub()
-		if time.Sleep(5 * time.Minute); checkpoints.Load() != 2 {
+		time.Sleep(5 * time.Minute)
+		if checkpoints.Load() != 2 {
 			t.Fatal("it has not made one more after later damage:", checkpoints.Load())
 		}
 		old.stop()
@@ -174,7 +175,8 @@ func TestARefillWaitsUntilWhatIsMissingIsDead(t *testing.T) {
 		m.start(false)
 		other.start(false)
 		m.scrub()
-		if time.Sleep(30 * time.Second); m.scrub() {
+		time.Sleep(30 * time.Second)
+		if m.scrub() {
 			t.Fatal("it has given up messages that are alive")
 		}
 		other.stop()
@@ -199,7 +201,8 @@ func TestAnIncompleteLogVouchesForNothingDead(t *testing.T) {
 		m.start(false)
 		other.start(false)
 		m.scrub()
-		if time.Sleep(time.Minute); m.scrub() {
+		time.Sleep(time.Minute)
+		if m.scrub() {
 			t.Fatal("it has given up messages that are alive")
 		}
 	})
@@ -264,7 +267,8 @@ func TestAFullDiskEmptiesTheQuarantine(t *testing.T) {
 		}
 		m.fs.(*aoftest.MemFS).SetSpace(testSegmentBytes / 2)
 		m.start(false)
-		if time.Sleep(time.Minute); !m.log.Full() || len(m.files("quarantine/*.aof")) == 0 {
+		time.Sleep(time.Minute)
+		if !m.log.Full() || len(m.files("quarantine/*.aof")) == 0 {
 			t.Fatal("without a leader:", m.log.Full(), m.files("quarantine/*"))
 		}
 		m.fs.(*aoftest.MemFS).SetSpace(4 * testSegmentBytes)

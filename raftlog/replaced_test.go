@@ -158,7 +158,8 @@ func TestARemovedNodeRefusesATransfer(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "not a voter") {
 			t.Error("a transfer that had begun:", err)
 		}
-		if time.Sleep(5 * time.Second); !l.node.leadership.holds(term) || gone.node.raft.CurrentTerm() != term {
+		time.Sleep(5 * time.Second)
+		if !l.node.leadership.holds(term) || gone.node.raft.CurrentTerm() != term {
 			t.Error("an election was held")
 		}
 	})

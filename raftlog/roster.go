@@ -100,5 +100,5 @@ func (r *roster) rankWithout(id string) int {
 }
 
 func (p *Peer) outranks(other *Peer) bool {
-	return p.Priority > other.Priority || p.Priority == other.Priority && p.ID < other.ID
+	return p.Priority > other.Priority || (p.Priority == other.Priority && p.ID < other.ID)
 }

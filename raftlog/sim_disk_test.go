@@ -58,7 +58,7 @@ func (d *simDisk) pace(int) {
 	time.Sleep(t)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for d.hung || d.held || d.stuck && caller == threadWrite {
+	for d.hung || d.held || (d.stuck && caller == threadWrite) {
 		d.change.Wait()
 	}
 }
@@ -70,7 +70,8 @@ func (d *simDisk) burn() func() {
 	if d.fuse == 0 {
 		return nil
 	}
-	if d.fuse--; d.fuse > 0 {
+	d.fuse--
+	if d.fuse > 0 {
 		return nil
 	}
 	return d.blow
@@ -147,7 +148,8 @@ func (d *simDisk) renaming(path string) {
 	var spring func()
 	d.set(func(d *simDisk) {
 		if d.ambush > 0 && strings.Contains(path, InstallDir) {
-			if d.ambush--; d.ambush == 0 {
+			d.ambush--
+			if d.ambush == 0 {
 				spring = d.spring
 			}
 		}

@@ -56,7 +56,8 @@ func (f faults) inflict(s *sim) {
 		time.Sleep(f.pauseMin + time.Duration(s.rng.Int64N(int64(f.pauseMax-f.pauseMin)+1)))
 		n := s.rng.IntN(total)
 		for _, o := range f.odds {
-			if n -= o.weight; n < 0 {
+			n -= o.weight
+			if n < 0 {
 				o.what(s, s.victim())
 				break
 			}

@@ -73,7 +73,7 @@ func TestLedgerSeesHarm(t *testing.T) {
 		c.do(l)
 		l.close()
 		got := strings.Join(l.harm, "\n")
-		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
+		if (c.want == "" && got != "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

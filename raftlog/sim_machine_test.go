@@ -350,7 +350,7 @@ func (m *simMachine) holds(index uint64, x *fact) bool {
 		return false
 	}
 	y, err := entryFact(log, index)
-	return err == nil && y.same(x) || l.over()
+	return (err == nil && y.same(x)) || l.over()
 }
 
 // settled is an index that the machine has applied and on its disk.

@@ -53,7 +53,7 @@ func (s *sim) sound() bool {
 			damaged++
 		}
 	}
-	return s.forgetful() == nil && (damaged == len(s.machines) || damaged == 0 && len(s.unmended()) == 0)
+	return s.forgetful() == nil && (damaged == len(s.machines) || (damaged == 0 && len(s.unmended()) == 0))
 }
 
 // forgetful is the machine that lacks entries which it has acknowledged, nil for none.
@@ -150,7 +150,7 @@ func (s *sim) whileOff(machines []*simMachine, f func()) {
 // rotOld flips a bit in an old segment of one machine or more.
 func rotOld(s *sim, m *simMachine) {
 	some := slices.DeleteFunc(slices.Clone(s.machines), func(x *simMachine) bool {
-		return x == s.damage.replaced.Load() || x != m && s.rng.IntN(2) == 0
+		return x == s.damage.replaced.Load() || (x != m && s.rng.IntN(2) == 0)
 	})
 	s.whileOff(some, func() {
 		for _, x := range some {
@@ -226,7 +226,8 @@ func (s *sim) insist(what string, change func(context.Context, *Node) error) {
 		ctx, cancel := context.WithTimeout(context.Background(), simAnswerWait)
 		n := m.node()
 		done := n != nil && change(ctx, n) == nil
-		if cancel(); done {
+		cancel()
+		if done {
 			s.ledger.event("%s", what)
 			return
 		}

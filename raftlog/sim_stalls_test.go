@@ -75,7 +75,8 @@ type stallingLog struct {
 func (h stallingLog) Enabled(context.Context, slog.Level) bool { return true }
 
 func (h stallingLog) Handle(ctx context.Context, r slog.Record) error {
-	if h.l.at(r.Message); !h.Handler.Enabled(ctx, r.Level) {
+	h.l.at(r.Message)
+	if !h.Handler.Enabled(ctx, r.Level) {
 		return nil
 	}
 	return h.Handler.Handle(ctx, r)
@@ -149,7 +150,9 @@ func starve(s *sim, m *simMachine) {
 
 // freeze pauses a process for a while, together with every goroutine that calls out.
 func freeze(s *sim, m *simMachine) {
-	if l, d := m.current(), s.upTo(simStallMax); l != nil {
+	l := m.current()
+	d := s.upTo(simStallMax)
+	if l != nil {
 		s.ledger.event("%s is frozen for %v", m.name, d)
 		m.stalls.change(func() { m.stalls.frozen = time.Now().Add(d) })
 		l.pause()

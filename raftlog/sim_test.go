@@ -104,7 +104,7 @@ func newSim(t *testing.T, seed uint64, n int, unsafe unsafeOptions) *sim {
 // holders counts the disks that have a frame; the asker's own counts while it recovers.
 func (s *sim) holders(asker *simMachine, index uint64, x *fact) (n int) {
 	for _, m := range s.machines {
-		if m == asker && m.node() == nil || m.holds(index, x) {
+		if (m == asker && m.node() == nil) || m.holds(index, x) {
 			n++
 		}
 	}
@@ -198,7 +198,7 @@ func (s *sim) agreed() bool {
 		}
 		// Not Applied: the log may end with a new leader's own entries, which nobody applies.
 		last, applied := n.o.Log.LastIndex(), n.appliedOf(n.raft.CommitIndex())
-		if n.o.Log.Durable() != last || applied != last || i > 0 && applied != index {
+		if n.o.Log.Durable() != last || applied != last || (i > 0 && applied != index) {
 			return false
 		}
 		index = applied

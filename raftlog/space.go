@@ -102,7 +102,7 @@ func (n *Node) majorityShortage() aof.Shortage {
 	}
 	var levels []aof.Shortage
 	for _, m := range n.Status().Members {
-		if m.Voter && (m.ID == n.o.NodeID || m.Connected && time.Since(m.LastContact) < rpcTimeout) {
+		if m.Voter && (m.ID == n.o.NodeID || (m.Connected && time.Since(m.LastContact) < rpcTimeout)) {
 			levels = append(levels, n.space.of(m.ID))
 		}
 	}

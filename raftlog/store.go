@@ -142,7 +142,8 @@ func (s *store) batch(i int, l *raft.Log) *record.Batch {
 		if err != nil {
 			panic(fmt.Sprintf("bug: entry %d is not a frame: %v", l.Index, err))
 		}
-		if h.Term = l.Term; len(l.Data) > loadedBytesMax { // nobody else has the entry yet
+		h.Term = l.Term
+		if len(l.Data) > loadedBytesMax { // nobody else has the entry yet
 			return record.BatchIn(&h, l.Data)
 		}
 		b.Load(&h, l.Data[record.FrameHeaderBytes:])
@@ -181,7 +182,7 @@ func (s *store) GetLog(index uint64, l *raft.Log) error {
 	h, payload, err := s.log.Entry(index, nil)
 	if err != nil {
 		// A follower that needs an entry which nobody can read is offered files, damage and all, so that it can vote.
-		if isNotFound(err) || errors.Is(err, aof.ErrDamaged) && s.beyondRepair() {
+		if isNotFound(err) || (errors.Is(err, aof.ErrDamaged) && s.beyondRepair()) {
 			return raft.ErrLogNotFound
 		}
 		return fmt.Errorf("entry %d: %w", index, err)

@@ -127,7 +127,7 @@ func (h *handover) successor(id string) (Peer, error) {
 	var best Peer
 	found := false
 	for _, m := range n.Status().Members {
-		if m.ID == n.o.NodeID || !m.Voter || id != "" && m.ID != id {
+		if m.ID == n.o.NodeID || !m.Voter || (id != "" && m.ID != id) {
 			continue
 		}
 		found = true

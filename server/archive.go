@@ -29,7 +29,7 @@ func openArchive(o *Options) (*archive.Archive, error) {
 	if err != nil {
 		return nil, SettingsError{err}
 	}
-	if !b.RestoreIfEmpty || backup.MustHoldLog(dir) == nil && !backup.Unfinished(o.FS, dir) {
+	if !b.RestoreIfEmpty || (backup.MustHoldLog(dir) == nil && !backup.Unfinished(o.FS, dir)) {
 		return a, nil
 	}
 	var shown time.Time

@@ -42,7 +42,7 @@ func (st *store) findLostFronts() {
 func (st *store) keepFrom() (index uint64, lost bool) {
 	for s, below := range st.lostBelow {
 		floor, _ := st.engine.FloorOf(s)
-		lost = lost || st.engine.MayHaveHoles(s) && floor < below
+		lost = lost || (st.engine.MayHaveHoles(s) && floor < below)
 	}
 	return st.engine.HolesFrom(), lost
 }

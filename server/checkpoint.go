@@ -35,7 +35,8 @@ type checkpoints struct {
 func (st *store) sealed(last uint64) {
 	c := &st.checkpoints
 	c.segments.Add(1)
-	if c.sealedBytes += st.o.Config.SegmentBytes; 2*c.sealedBytes < c.bytes.Load() {
+	c.sealedBytes += st.o.Config.SegmentBytes
+	if 2*c.sealedBytes < c.bytes.Load() {
 		return
 	}
 	c.sealedBytes = 0

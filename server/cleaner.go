@@ -119,7 +119,8 @@ func (c *cleaner) tick(now time.Time) {
 	c.survey()
 	c.plan(thorough)
 	err := c.cleanDue()
-	if c.agree(); now.Sub(c.saved) >= cleanSave {
+	c.agree()
+	if now.Sub(c.saved) >= cleanSave {
 		err = errors.Join(err, c.saveNotes())
 	}
 	if c.st.lifetime.Err() == nil {
@@ -192,14 +193,16 @@ func (c *cleaner) plan(thorough bool) {
 		u, _ := log.Stream(s)
 		dirty := log.BytesFrom(s, p.Scanned)
 		dirtyBytes += dirty
-		if p.due, p.force = false, false; c.now.Before(p.notBefore) {
+		p.due = false
+		p.force = false
+		if c.now.Before(p.notBefore) {
 			continue
 		}
 		if p.due = c.tombstonesWantScan(p, u); p.due {
 			p.Forced = min(p.Forced, p.Tombstone)
 		}
 		// On a full disk, no write comes that would reach the dirty ratio, and a restart has forgotten what is dead.
-		p.due = p.due || full && p.seen != p.next && c.since(&p.ScannedMs) >= uint64(cleanRetry.Milliseconds())
+		p.due = p.due || (full && p.seen != p.next && c.since(&p.ScannedMs) >= uint64(cleanRetry.Milliseconds()))
 		period := p.policy.MaxLagMs
 		if period == 0 && unblock && p.blockedBytes > 0 {
 			period = max(p.policy.TombstoneMs, 1)
@@ -211,7 +214,7 @@ func (c *cleaner) plan(thorough bool) {
 			ratio /= cleanQuietShare
 		}
 		enough := func(dirty uint64) bool { return dirty > 0 && float64(dirty) >= ratio*float64(u.Bytes) }
-		if !overdue && (p.list != nil && !p.list.used.Load() || !enough(dirty)) {
+		if !overdue && ((p.list != nil && !p.list.used.Load()) || !enough(dirty)) {
 			continue
 		}
 		end, err := c.endOfCleanable(p)
@@ -233,7 +236,8 @@ func (c *cleaner) followerLags() bool {
 
 // endOfCleanable is the first offset that is younger than the minimum lag, or else the partition's end.
 func (c *cleaner) endOfCleanable(p *cleaned) (end uint64, err error) {
-	if end = p.next; p.policy.MinLagMs == 0 {
+	end = p.next
+	if p.policy.MinLagMs == 0 {
 		return end, nil
 	}
 	r := c.st.log.NewReader()
@@ -255,7 +259,7 @@ func (c *cleaner) cleanDue() (err error) {
 	// The state may be ahead of this node's disk. Nothing is dead because of a message that a crash could take back.
 	index := st.applied()
 	durable := func() bool { return st.log.Durable() >= index }
-	if len(due) > 0 && (!st.await(durable) || st.cluster != nil && st.log.CheckpointAhead()) {
+	if len(due) > 0 && (!st.await(durable) || (st.cluster != nil && st.log.CheckpointAhead())) {
 		return aof.ErrBusy
 	}
 	slices.SortFunc(due, func(a, b *cleaned) int { return cmp.Compare(a.Stream.Topic, b.Stream.Topic) })
@@ -333,7 +337,8 @@ func (c *cleaner) clean(p *cleaned, found scanned, index uint64) error {
 	for ; found.Err == nil; found.Result = c.read(found.Stretch)[0] {
 		clear, note.Tombstone = min(clear, found.Clear), min(note.Tombstone, found.Tombstone)
 		note.Scanned, p.blockedBytes = max(found.End, found.To), found.BlockedBytes
-		if c.setList(p, nil); found.Dead {
+		c.setList(p, nil)
+		if found.Dead {
 			c.setList(p, &liveList{List: found.List, index: index, made: c.now})
 		}
 		more := found.Dead && found.List.To < found.End
@@ -356,7 +361,7 @@ func (c *cleaner) clean(p *cleaned, found scanned, index uint64) error {
 // hurries reports that disk space is short.
 func (c *cleaner) hurries() bool {
 	free, size := c.st.o.FS.Space(c.st.o.Config.DataDir)
-	return size > 0 && free < 2*c.stats.dirtyBytes.Load() || c.st.log.Full()
+	return (size > 0 && free < 2*c.stats.dirtyBytes.Load()) || c.st.log.Full()
 }
 
 // setList replaces a partition's list, or removes it.
@@ -414,7 +419,8 @@ func (c *cleaner) rewrite(wanted func(*cleaned) bool) error {
 		Live: live,
 		Only: func(s record.Stream, u aof.Usage) bool { return lists[s] != nil && lists[s].MayBeDead(u) },
 	})
-	if c.erased += e.Segments; err == nil && len(left) > 0 {
+	c.erased += e.Segments
+	if err == nil && len(left) > 0 {
 		err = left[0].Err
 	}
 	return err

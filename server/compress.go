@@ -42,7 +42,7 @@ func (st *store) coldBefore() uint64 {
 
 // compress compresses segments for a while, if some may be due.
 func (r *reclaimer) compress() {
-	if r.st.compressAfter == 0 || r.now.Before(r.compressAt) && !r.st.log.Full() {
+	if r.st.compressAfter == 0 || (r.now.Before(r.compressAt) && !r.st.log.Full()) {
 		return
 	}
 	live := r.alive(r.st.engine.NeededFrom)
@@ -72,6 +72,6 @@ func (st *store) expiresSoon(s record.Stream, next, timeMs uint64) bool {
 	policy := st.engine.Retention(t, s.Partition)
 	ageMs := float64(max(st.o.Clock.Now().UnixMilli()-int64(timeMs), 1))
 	thenMs := ageMs + float64(st.compressAfter.Milliseconds())
-	return policy.TTLMs > 0 && thenMs >= float64(policy.TTLMs) ||
-		policy.MaxBytes > 0 && float64(st.log.BytesFrom(s, next))*thenMs/ageMs >= float64(policy.MaxBytes)
+	return (policy.TTLMs > 0 && thenMs >= float64(policy.TTLMs)) ||
+		(policy.MaxBytes > 0 && float64(st.log.BytesFrom(s, next))*thenMs/ageMs >= float64(policy.MaxBytes))
 }

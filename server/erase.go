@@ -221,7 +221,8 @@ func (e *eraser) nameRetained(r broker.Retained) {
 	}
 	named := 0
 	for path := range r.Streams {
-		if named++; named > eraseKeptMax {
+		named++
+		if named > eraseKeptMax {
 			e.keep("stream", "", "there are more deleted streams that have forks")
 			break
 		}
@@ -244,7 +245,8 @@ func (e *eraser) nameFiles() error {
 		{raftlog.InstallDir, "it is part of a transfer from the leader: try again when this node has caught up"},
 	} {
 		files, _, listErr := aof.DirUsage(fsys, filepath.Join(dir, sub.name))
-		if err = errors.Join(err, listErr); files > 0 {
+		err = errors.Join(err, listErr)
+		if files > 0 {
 			e.keep("file", sub.name+"/", sub.reason)
 		}
 	}

@@ -70,7 +70,7 @@ func groupLimits(root fs.FS, controller string, files ...string) (limits []strin
 	}
 	for line := range strings.Lines(read("proc/self/cgroup")) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(fields) < 3 || fields[1] != "" && !slices.Contains(strings.Split(fields[1], ","), controller) {
+		if len(fields) < 3 || (fields[1] != "" && !slices.Contains(strings.Split(fields[1], ","), controller)) {
 			continue
 		}
 		// A container sees its own group at the root of the mount, so the walk goes all the way up.

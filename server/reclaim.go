@@ -101,7 +101,7 @@ func (r *reclaimer) tick(now time.Time) {
 	}
 	c := &r.st.checkpoints
 	at := progress{r.st.engine.Freed() + lists.version, r.st.applied(), c.segments.Load(), c.newest.Load()}
-	if !r.passed.IsZero() && (at == r.settled || at.freed == r.freed && r.now.Sub(r.passed) < reclaimEvery) {
+	if !r.passed.IsZero() && (at == r.settled || (at.freed == r.freed && r.now.Sub(r.passed) < reclaimEvery)) {
 		return
 	}
 	began := time.Now()

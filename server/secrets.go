@@ -45,7 +45,8 @@ func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
 	if err := s.loadOutgoing(); err != nil {
 		return nil, SettingsError{err}
 	}
-	if s.all = s.list(); s.c.TLSCert != "" {
+	s.all = s.list()
+	if s.c.TLSCert != "" {
 		s.https, err = loadKeyPair(s.c.TLSCert, s.c.TLSKey)
 	}
 	return s, err

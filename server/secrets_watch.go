@@ -18,8 +18,8 @@ type versions map[string]os.FileInfo
 
 func (v versions) equal(w versions) bool {
 	return maps.EqualFunc(v, w, func(a, b os.FileInfo) bool {
-		return a == nil && b == nil ||
-			os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size() && a.Mode() == b.Mode()
+		return (a == nil && b == nil) ||
+			(os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size() && a.Mode() == b.Mode())
 	})
 }
 

@@ -38,7 +38,8 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 	write("tokens", "half@read")
 	after(5, "tokens reloaded", 1)
 	testkit.Must(t, os.Remove(dir+"tokens"))
-	if after(5, "tokens not reloaded", 1); s.tokens.Load().Find([]byte("half")) == nil {
+	after(5, "tokens not reloaded", 1)
+	if s.tokens.Load().Find([]byte("half")) == nil {
 		t.Error("the token has gone with its file")
 	}
 	write("remotes", "r http://127.0.0.1:1/ token-file="+dir+"late")

@@ -197,7 +197,7 @@ func (st *store) shortage() aof.Shortage {
 
 // memoryFull reports whether this node has no memory for more state or, if it leads, another one.
 func (st *store) memoryFull() bool {
-	return st.o.MemoryFull() || st.cluster != nil && st.cluster.FollowerMemoryFull()
+	return st.o.MemoryFull() || (st.cluster != nil && st.cluster.FollowerMemoryFull())
 }
 
 // applied is an index after which nothing has been applied yet.

@@ -96,7 +96,8 @@ func TestOvertakenCheckpointsChangeNothing(t *testing.T) {
 		}
 		done(nil)
 	}))
-	if pad(); !st.checkpointBoth() || st.checkpoints.both.Load() != 2 {
+	pad()
+	if !st.checkpointBoth() || st.checkpoints.both.Load() != 2 {
 		t.Errorf("both checkpoints are said to be at %d, not at 2", st.checkpoints.both.Load())
 	}
 }

@@ -74,7 +74,8 @@ func (c *clearOffsets) get(log *aof.Log, s record.Stream, wanted uint64) clearOf
 	defer c.mu.Unlock()
 	at := c.of[s]
 	at.wanted = max(at.wanted, wanted)
-	if c.of[s] = at; len(log.Damaged()) > 0 || at.refills != log.Stats().Refilled.Load() {
+	c.of[s] = at
+	if len(log.Damaged()) > 0 || at.refills != log.Stats().Refilled.Load() {
 		at.offset = 0
 	}
 	return at
@@ -84,7 +85,8 @@ func (c *clearOffsets) get(log *aof.Log, s record.Stream, wanted uint64) clearOf
 func (c *cleaner) lower(places []raftlog.Place) {
 	settled := c.st.log.FinishRemovals() == nil // what a scan has not seen must not come back after a power cut
 	for i, p := range places {
-		if places[i].Offset = 0; settled && c.st.engine.Partition(p.Stream) != nil {
+		places[i].Offset = 0
+		if settled && c.st.engine.Partition(p.Stream) != nil {
 			places[i].Offset = min(p.Offset, c.clear.get(c.st.log, p.Stream, p.Offset).offset)
 		}
 	}
@@ -97,10 +99,10 @@ func (c *cleaner) tombstonesWantScan(p *cleaned, u aof.Usage) bool {
 	}
 	clear, shrunk := c.clear.get(c.st.log, p.Stream, 0), p.Missing != u.Next-u.Messages
 	blocked := p.Tombstone != compact.None && clear.offset <= max(p.Tombstone, p.Cleared)
-	wanted := clear.wanted > clear.offset && (shrunk || clear.offset == 0 && p.blockedBytes == 0 ||
-		clear.offset == p.Scanned && p.next > p.Scanned)
+	wanted := clear.wanted > clear.offset && (shrunk || (clear.offset == 0 && p.blockedBytes == 0) ||
+		(clear.offset == p.Scanned && p.next > p.Scanned))
 	return p.Tombstone < p.Horizon ||
-		(blocked && shrunk || wanted) && c.since(&p.ScannedMs) >= p.policy.TombstoneMs/tombstoneLooks
+		(((blocked && shrunk) || wanted) && c.since(&p.ScannedMs) >= p.policy.TombstoneMs/tombstoneLooks)
 }
 
 // worthUnblocking reports whether so many tombstones wait for older messages to go that those should be forced out.
@@ -136,7 +138,8 @@ func (c *cleaner) agree() {
 	if len(places) == 0 || c.answer != nil || c.now.Sub(c.asked) < cleanRest || c.st.log.FinishRemovals() != nil {
 		return
 	}
-	if c.asked = c.now; c.st.cluster == nil {
+	c.asked = c.now
+	if c.st.cluster == nil {
 		c.noteCleared(places)
 		return
 	}
@@ -163,7 +166,8 @@ func (c *cleaner) noteCleared(places []raftlog.Place) {
 func (c *cleaner) loadNotes() {
 	var notes []cleanerNote
 	text, err := aof.ReadFile(c.st.o.FS, filepath.Join(c.st.o.Config.DataDir, cleanerFile))
-	if c.savedText = "null"; err != nil || json.Unmarshal(text, &notes) != nil {
+	c.savedText = "null"
+	if err != nil || json.Unmarshal(text, &notes) != nil {
 		return
 	}
 	c.savedText = string(text)
@@ -188,7 +192,8 @@ func (c *cleaner) saveNotes() error {
 		notes = append(notes, n)
 	}
 	text, _ := json.Marshal(notes) // numbers only
-	if c.saved = c.now; string(text) == c.savedText {
+	c.saved = c.now
+	if string(text) == c.savedText {
 		return nil
 	}
 	err := c.st.replaceFile(cleanerFile, text)

@@ -59,7 +59,8 @@ func NewMemFS(seed uint64) *MemFS {
 func (m *MemFS) SetSpace(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.capacity = m.used() + n; n < 0 {
+	m.capacity = m.used() + n
+	if n < 0 {
 		m.capacity = unlimited
 	}
 }

@@ -87,7 +87,7 @@ func (c *Copier) frames(
 	switch {
 	case errors.Join(err, failed) != nil:
 		return info, errors.Join(err, failed)
-	case info.Last < upTo && (info.End != size || info.Frames == 0 && !h.Rewritten()):
+	case info.Last < upTo && (info.End != size || (info.Frames == 0 && !h.Rewritten())):
 		return info, &aof.Damage{File: from, Pos: info.End, Index: info.Last + 1, Reason: fmt.Sprint(info.Reason)}
 	case h.Rewritten() && info.Last > upTo:
 		return info, fmt.Errorf("aof: %s was rewritten and cannot be cut at index %d", from, upTo)
@@ -124,7 +124,8 @@ type zeroFiller struct {
 // frame writes a frame at pos, sealed with seed. change may be nil.
 func (z *zeroFiller) frame(f record.Frame, pos int64, seed uint64, change func(*record.Frame)) error {
 	z.buf = append(append(z.buf[:0], disk.ZeroBlock[:record.FrameHeaderBytes]...), f.Payload...)
-	if f.Payload = z.buf[record.FrameHeaderBytes:]; change != nil {
+	f.Payload = z.buf[record.FrameHeaderBytes:]
+	if change != nil {
 		change(&f)
 	}
 	record.PutHeader(z.buf, &f.Header, seed)

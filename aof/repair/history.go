@@ -107,11 +107,11 @@ func (s *Salvage) contradicts(t span, own []span) (bad bool, err error) {
 	err = t.frames(s.o.FS, func(f *format.Frame) error {
 		for _, h := range sidecars {
 			bad = bad || f.Index < h.First || f.Index > h.Last || f.End() > h.End ||
-				f.Index == h.First && f.TimeMs != h.MinTime || f.Index == h.Last && f.TimeMs != h.MaxTime
+				(f.Index == h.First && f.TimeMs != h.MinTime) || (f.Index == h.Last && f.TimeMs != h.MaxTime)
 		}
 		for _, u := range own {
-			bad = bad || f.Index < u.first && f.End() > u.pos ||
-				f.Index+1 == u.first && !f.Precedes(u.pos)
+			bad = bad || (f.Index < u.first && f.End() > u.pos) ||
+				(f.Index+1 == u.first && !f.Precedes(u.pos))
 		}
 		return nil
 	})

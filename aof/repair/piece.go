@@ -71,7 +71,7 @@ func ScanPiece(
 		if err != nil {
 			return i, fmt.Errorf("%s: %w", path, err)
 		}
-		if !ok || i.Rewritten && w.Reason != nil { // rewriting leaves no gap before a block boundary
+		if !ok || (i.Rewritten && w.Reason != nil) { // rewriting leaves no gap before a block boundary
 			i.Reason = w.Reason
 			break
 		}
@@ -110,7 +110,7 @@ func WholeFrames(b []byte, pos int64, id string, visit func(f *record.Frame)) (n
 	w.Off, w.Size, w.Pos = pos, pos+int64(len(b)), max(pos, aof.BlockBytes)
 	for index := uint64(0); ; {
 		f, ok, _ := w.Next(index+1, math.MaxUint64)
-		if !ok || f.End() > w.Size || w.Reason != nil && !allZero(b[w.From-pos:f.Pos-pos]) {
+		if !ok || f.End() > w.Size || (w.Reason != nil && !allZero(b[w.From-pos:f.Pos-pos])) {
 			return n
 		}
 		visit(&f.Frame)

@@ -191,7 +191,7 @@ func (x *diagnosis) whole(s *format.Segment, behind []*format.Segment) (end uint
 		} else if err != nil {
 			return 0, false, err
 		}
-		ok = rest.To == 0 || len(behind) == 0 && rest.Witness == 0
+		ok = rest.To == 0 || (len(behind) == 0 && rest.Witness == 0)
 	}
 	if !ok {
 		x.noteReason(fmt.Sprintf("%s at byte %d, index %d", reason, at.Pos, at.Expect), s.Path())
@@ -240,7 +240,7 @@ func (x *diagnosis) endUnknown() bool {
 		}
 	}
 	for name, d := range x.bad {
-		if first, ok := format.ParseSegmentName(name); first > x.r.Seen || !ok && !x.neverUsed(d.File) {
+		if first, ok := format.ParseSegmentName(name); first > x.r.Seen || (!ok && !x.neverUsed(d.File)) {
 			return true
 		}
 	}

@@ -53,7 +53,7 @@ func (s *Salvage) parts() (all []part) {
 // replaced lists the directory's files that stand for indexes of p.
 func (s *Salvage) replaced(p part) []*source {
 	return slices.DeleteFunc(slices.Clone(s.sources), func(c *source) bool {
-		return !c.own || c.Seed != p[0].src.Seed && (c.first > p.last() || c.last() < p.first())
+		return !c.own || (c.Seed != p[0].src.Seed && (c.first > p.last() || c.last() < p.first()))
 	})
 }
 
@@ -172,7 +172,8 @@ func (m *rebuilder) keep(c *source) error {
 		return nil
 	}
 	h, block := c.SegmentHeader, m.header(c.SegmentHeader)
-	if m.journal.Headers[name] = block; !c.Cold() {
+	m.journal.Headers[name] = block
+	if !c.Cold() {
 		return nil
 	}
 	f, err := m.o.FS.Open(c.path, aof.ReadOnly)
@@ -309,7 +310,8 @@ func (m *rebuilder) patch(parts []part) (err error) {
 	first, last := all.first(), all.last()
 	coldFrom := uint64(0)
 	for _, o := range old {
-		if last = max(last, o.last()); o.Cold() {
+		last = max(last, o.last())
+		if o.Cold() {
 			coldFrom = cmp.Or(coldFrom, o.first)
 		}
 	}

@@ -157,7 +157,10 @@ func (s *Salvage) identify() error {
 	vote := func(id format.LogID, own bool) {
 		if !own || id == (format.LogID{}) {
 			copies = cmp.Or(copies, id)
-		} else if votes[id]++; votes[id] >= votes[s.id] {
+			return
+		}
+		votes[id]++
+		if votes[id] >= votes[s.id] {
 			s.id = id
 		}
 	}
@@ -271,7 +274,8 @@ func (s *Salvage) findEnd() {
 	}
 	s.End = max(s.Reach, s.damagedAt)
 	for _, c := range s.sources {
-		if s.End = max(s.End, c.acked); !c.own && len(c.spans) > 0 {
+		s.End = max(s.End, c.acked)
+		if !c.own && len(c.spans) > 0 {
 			s.End = max(s.End, c.spans[len(c.spans)-1].last)
 		}
 	}
@@ -308,7 +312,7 @@ func (s *Salvage) endUnknown() bool {
 	if slices.ContainsFunc(s.sidecars, func(h sidecarHead) bool { return h.Seed == tail.Seed && h.Last < s.End }) {
 		return true
 	}
-	return tail.hidden || !tail.residue && (tail.last() < s.End || len(tail.spans) == 0)
+	return tail.hidden || (!tail.residue && (tail.last() < s.End || len(tail.spans) == 0))
 }
 
 // Frames visits the frames that were chosen, in order.
@@ -409,7 +413,8 @@ func (s *Salvage) DropFront(keepFrom uint64, wanted func(*record.Section) bool) 
 func (s *Salvage) Contents() (*aof.Contents, error) {
 	timeMs, err := s.lastTime()
 	c := &aof.Contents{Log: fmt.Sprintf("%x", s.id), Index: s.End, TimeMs: timeMs, WholeFrom: s.End, Incomplete: true}
-	if from := &s.stateFrom; s.Checkpoint > 0 {
+	from := &s.stateFrom
+	if s.Checkpoint > 0 {
 		c.Pieces = append(c.Pieces, aof.Piece{
 			Name: format.CheckpointPath("", from.Index), ID: from.ID, Size: from.FileBytes(),
 			First: from.Index, Last: from.Index, Reach: from.Reach,
@@ -429,7 +434,8 @@ func (s *Salvage) Contents() (*aof.Contents, error) {
 func (s *Salvage) ReadPiece(id string, p []byte, off int64) (int, error) {
 	c := &source{path: s.stateFrom.path}
 	if i := slices.IndexFunc(s.chosen, func(t span) bool { return format.SeedID(t.src.Seed) == id }); i >= 0 {
-		if c = s.chosen[i].src; off < aof.BlockBytes {
+		c = s.chosen[i].src
+		if off < aof.BlockBytes {
 			return copy(p, c.Block()[off:]), nil
 		}
 	}

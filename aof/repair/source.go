@@ -184,9 +184,9 @@ func (c *source) scan(fsys aof.FS) error {
 		_, to, err := walker.NonZero(walker.Pos)
 		next := disk.BlockUp(walker.Pos) + record.FrameHeaderBytes // zeros up to here show that no frame follows
 		c.residue = to != 0
-		c.hidden = c.residue && c.guessed || short && (c.residue || c.length < next)
+		c.hidden = (c.residue && c.guessed) || (short && (c.residue || c.length < next))
 		for _, d := range tolerant.BadBlocks {
-			c.hidden = c.hidden || d.Pos+aof.BlockBytes > walker.Pos && (c.residue || d.Pos < next)
+			c.hidden = c.hidden || (d.Pos+aof.BlockBytes > walker.Pos && (c.residue || d.Pos < next))
 		}
 		return err
 	})
@@ -202,7 +202,7 @@ func (c *source) note(f foundFrame, next bool) {
 		if f.index <= t.last {
 			return
 		}
-		if next && (f.index == t.last+1 || c.Rewritten() && f.pos == t.end) {
+		if next && (f.index == t.last+1 || (c.Rewritten() && f.pos == t.end)) {
 			t.last, t.end = f.index, f.end
 			return
 		}

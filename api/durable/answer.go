@@ -163,7 +163,8 @@ func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header stri
 		state = ":more"
 	}
 	tag := fmt.Sprintf(`"%d:%d:%d%s"`, p.Stream.ID, p.First, p.End.Position, state)
-	if h = append(append(append(h, "ETag: "...), tag...), "\r\n"...); wire.NotModified(known, tag) {
+	h = append(append(append(h, "ETag: "...), tag...), "\r\n"...)
+	if wire.NotModified(known, tag) {
 		return 304, string(h)
 	}
 	return 200, string(h)

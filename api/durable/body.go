@@ -19,7 +19,7 @@ func IsJSON(contentType string) bool { return engine.SameMediaType(contentType, 
 
 // isText tells whether events can carry such a stream as it is.
 func isText(contentType string) bool {
-	return IsJSON(contentType) || len(contentType) > 5 && strings.EqualFold(contentType[:5], "text/")
+	return IsJSON(contentType) || (len(contentType) > 5 && strings.EqualFold(contentType[:5], "text/"))
 }
 
 // CheckJSON refuses a body that would corrupt the array that readers get.
@@ -56,7 +56,8 @@ func Cut(data []byte, json bool, n uint64) (prefix []byte, ok bool) {
 		if at = s.Skip(data, jsonscan.SkipSpace(data, at)); at < 0 {
 			break
 		}
-		if n--; n == 0 {
+		n--
+		if n == 0 {
 			return data[:at], true
 		}
 	}
@@ -107,7 +108,8 @@ func AppendDataEvent(dst, body []byte, contentType string) []byte {
 	}
 	for { // a line break of any kind must begin a new data line, or the text could forge events
 		end := bytes.IndexAny(body, "\r\n")
-		if dst = append(dst, "data:"...); len(body) > 0 && body[0] == ' ' {
+		dst = append(dst, "data:"...)
+		if len(body) > 0 && body[0] == ' ' {
 			dst = append(dst, ' ') // readers drop the first
 		}
 		if end < 0 {

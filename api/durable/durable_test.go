@@ -23,7 +23,7 @@ func FuzzMessages(f *testing.F) {
 		}
 		for n := 1; n <= len(want)+1; n++ {
 			prefix, ok := Cut(Messages(body), true, uint64(n))
-			if ok != (n <= len(want)) || ok && !bytes.HasSuffix(prefix, want[n-1]) {
+			if ok != (n <= len(want)) || (ok && !bytes.HasSuffix(prefix, want[n-1])) {
 				t.Fatalf("%d messages: %q %v", n, prefix, ok)
 			}
 		}

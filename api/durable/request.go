@@ -110,7 +110,7 @@ func parseOffset(v []byte) (o engine.StreamOffset, ok bool) {
 // parseNumber takes digits without a sign or a leading zero.
 func parseNumber(v []byte) (uint64, bool) {
 	n, err := strconv.ParseUint(string(v), 10, 64)
-	if err != nil || n > numberMax || len(v) > 1 && v[0] == '0' {
+	if err != nil || n > numberMax || (len(v) > 1 && v[0] == '0') {
 		return 0, false
 	}
 	return n, true
@@ -148,7 +148,7 @@ func ParseAppend(r *httpparse.Request, w *engine.StreamWrite) (err error) {
 	w.ContentType = string(r.ContentType)
 	id, epoch, seq := r.Lookup("producer-id"), r.Lookup("producer-epoch"), r.Lookup("producer-seq")
 	switch {
-	case err != nil || id == nil && epoch == nil && seq == nil:
+	case err != nil || (id == nil && epoch == nil && seq == nil):
 		return err
 	case id == nil || epoch == nil || seq == nil:
 		return wire.ErrStreamHeader.With("Producer-Id, Producer-Epoch and Producer-Seq must be sent together")
@@ -231,7 +231,8 @@ func Inherit(spec *engine.StreamSpec, source *engine.DurableStream) {
 	}
 	spec.ContentType = cmp.Or(spec.ContentType, source.ContentType())
 	if !spec.Sliding && spec.ExpiryMs == 0 {
-		if spec.Sliding, spec.TTLMs = source.Sliding, source.TTLMs; !source.Sliding {
+		spec.Sliding, spec.TTLMs = source.Sliding, source.TTLMs
+		if !source.Sliding {
 			spec.ExpiryMs = source.ExpiryMs
 		}
 	}

@@ -39,7 +39,8 @@ func (s Seam) NewBody(buf []byte, contentType string, limit int) *Body {
 // AppendEvent renders what is complete of such a body, if anything, and returns the next seam.
 func (s Seam) AppendEvent(dst, body []byte, contentType string) (_ []byte, next Seam) {
 	if HasSeams(contentType) {
-		if next = next.After(body); s == "\r" {
+		next = next.After(body)
+		if s == "\r" {
 			body = bytes.TrimPrefix(body, []byte("\n"))
 		}
 		if body = bytes.TrimSuffix(body, next.held()); len(body) == 0 {

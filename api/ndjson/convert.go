@@ -33,7 +33,8 @@ func Convert(body []byte, o fileformat.Options, envelope bool, bytesMax int) (fo
 	warn := func(w string) { warnings = append(warnings, w) }
 	o.BytesMax = len(body) + 1
 	err = fileformat.Scan(bytes.NewReader(body), o, warn, func(_ int, message []byte) error {
-		if found.Count++; found.Count > linesMax || !envelope && len(found.Converted)+len(message) > bytesMax {
+		found.Count++
+		if found.Count > linesMax || (!envelope && len(found.Converted)+len(message) > bytesMax) {
 			return errTooLarge
 		}
 		if !envelope {

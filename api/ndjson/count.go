@@ -8,7 +8,8 @@ import (
 // Count is like Read, for lines that may hold any bytes.
 func Count(body []byte) (found Lines, err error) {
 	for line, rest := Next(body); len(line) > 0; line, rest = Next(rest) {
-		if found.Count++; found.Count > linesMax {
+		found.Count++
+		if found.Count > linesMax {
 			return Lines{}, problem.TooLarge.With("more than %d lines", linesMax)
 		}
 	}

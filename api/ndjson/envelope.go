@@ -82,7 +82,7 @@ func (e *Envelope) read(line []byte) (r record.Record, err error) {
 // Record checks a decoded envelope, and returns its message. That must pass Complete before it is appended.
 func (e *Envelope) Record() (r record.Record, err error) {
 	switch {
-	case e.Null && (e.ValueB64 != nil || e.Value != nil && string(e.Value) != "null"):
+	case e.Null && (e.ValueB64 != nil || (e.Value != nil && string(e.Value) != "null")):
 		return r, problem.BadJSON.With(`a message with "null":true cannot have a value`)
 	case e.Value == nil && e.ValueB64 == nil && !e.Null:
 		return r, problem.BadJSON.With("value or value_b64 is required")
@@ -102,7 +102,8 @@ func (e *Envelope) Record() (r record.Record, err error) {
 	if r.Null = e.Null; r.Null {
 		r.Value = nil
 	}
-	if r.HasKey = e.Key != nil || e.KeyB64 != nil; e.Key != nil {
+	r.HasKey = e.Key != nil || e.KeyB64 != nil
+	if e.Key != nil {
 		r.Key = []byte(*e.Key)
 	}
 	if r.Key, err = TextOrBase64("key", r.Key, e.KeyB64); err != nil {

@@ -126,7 +126,8 @@ func checkLines(body []byte) (n int, err error) {
 			return 0, wire.ErrBadNDJSON.With("line %d %s%s; nothing was appended",
 				number, fileformat.Diagnose(line, from), advice(body, fileformat.Options{}))
 		}
-		if n++; n > linesMax {
+		n++
+		if n > linesMax {
 			return 0, problem.TooLarge.With("more than %d lines", linesMax)
 		}
 	}
@@ -167,7 +168,7 @@ func (l *Lines) addEnvelope(number int, line []byte) error {
 	l.noteKey(&r)
 	l.Envelopes = append(l.Envelopes, r)
 	l.Delayed, l.InSeconds = l.Delayed || r.DeliverAtMs != 0, l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
-	l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || !r.Null && string(e.Value) == "null"
+	l.HasNull, l.TextNull = l.HasNull || r.Null, l.TextNull || (!r.Null && string(e.Value) == "null")
 	return nil
 }
 

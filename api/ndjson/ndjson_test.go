@@ -25,7 +25,8 @@ func FuzzNDJSON(f *testing.F) {
 			if line = bytes.TrimSuffix(line, []byte("\r")); len(bytes.Trim(line, " \t\r")) == 0 {
 				continue
 			}
-			if want = append(want, line); !(json.Valid(line) && utf8.Valid(line)) && bad == 0 {
+			want = append(want, line)
+			if !(json.Valid(line) && utf8.Valid(line)) && bad == 0 {
 				bad = i + 1
 			}
 		}

@@ -136,7 +136,8 @@ func (q *produce) read(op *broker.Op) (err error) {
 	if op.Message, err = e.Record(); err != nil {
 		return err
 	}
-	if op.Stamp = stamp; q.Writer == nil && q.From == "" && q.To == "" {
+	op.Stamp = stamp
+	if q.Writer == nil && q.From == "" && q.To == "" {
 		return nil
 	}
 	isPosition := func(s string) bool { return len(s) <= broker.PositionBytesMax && utf8.ValidString(s) }
@@ -203,7 +204,8 @@ func (q *put) read(op *broker.Op) error {
 		return err
 	}
 	m, err := (&ndjson.Envelope{Value: q.Value, ValueB64: q.ValueB64}).Record()
-	switch op.Value, op.Options.TTLMs = m.Value, q.TTLMs; {
+	op.Value, op.Options.TTLMs = m.Value, q.TTLMs
+	switch {
 	case err != nil:
 		return err
 	case len(m.Value) > engine.KVValueBytesMax:
@@ -229,7 +231,8 @@ func (q *Commit) read(op *broker.Op, last wire.CommitIsLast) error {
 		return err
 	}
 	op.Kind, op.Topic, op.Group, op.Partition = broker.OpCommit, []byte(q.Topic), []byte(q.Group), q.Partition
-	if op.Offset, op.OrEnd = last.In(*q.Offset), bool(last); q.Member != nil {
+	op.Offset, op.OrEnd = last.In(*q.Offset), bool(last)
+	if q.Member != nil {
 		op.Member, op.Generation = []byte(*q.Member), *q.Generation
 	}
 	return nil

@@ -37,7 +37,8 @@ func ParseTopicCursor(text []byte) (TopicCursor, bool) {
 	var numbers []uint64
 	for last := int64(0); len(b) > 0; {
 		difference, size := binary.Varint(b)
-		if last += difference; size <= 0 || last < 0 {
+		last += difference
+		if size <= 0 || last < 0 {
 			return TopicCursor{}, false
 		}
 		numbers, b = append(numbers, uint64(last)), b[size:]

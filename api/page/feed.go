@@ -19,7 +19,8 @@ func (pg *Page) appendFeedEvent(b []byte, m *record.Record) []byte {
 	if pg.Dialect == FeedV1 {
 		b = append(b, pg.partitionText[1:]...)
 	}
-	if b = append(b, `"data":`...); pg.isObject(m.Value) {
+	b = append(b, `"data":`...)
+	if pg.isObject(m.Value) {
 		b = jsonscan.AppendOnOneLine(b, m.Value)
 	} else {
 		b = appendFeedString(b, m.Value)
@@ -72,7 +73,8 @@ func (pg *Page) wants(header []byte) bool {
 
 // AppendCheckpoint appends the line that tells a feed's client where it is.
 func (s *Source) AppendCheckpoint(b []byte, offset uint64) []byte {
-	if b = append(b, '{'); s.Dialect == FeedV1 {
+	b = append(b, '{')
+	if s.Dialect == FeedV1 {
 		b = append(strconv.AppendUint(append(b, `"partition":`...), uint64(s.Stream.Partition), 10), ',')
 	}
 	return append(AppendCursor(append(b, `"cursor":"`...), s.Stream, offset), "\"}\n"...)

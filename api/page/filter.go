@@ -29,7 +29,7 @@ type Filter struct {
 func (f *Filter) passes(m *record.Record) bool { return f == nil || f.matches(m) }
 
 func (f *Filter) matches(m *record.Record) bool {
-	return (!f.HasKey || m.HasKey && bytes.Equal(m.Key, f.Key)) && bytes.HasPrefix(m.Key, f.KeyPrefix) &&
+	return (!f.HasKey || (m.HasKey && bytes.Equal(m.Key, f.Key))) && bytes.HasPrefix(m.Key, f.KeyPrefix) &&
 		(len(f.Header) == 0 || f.findsHeader(m.Headers)) && (len(f.Types) == 0 || f.lists(m) != f.Skip)
 }
 

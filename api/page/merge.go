@@ -48,13 +48,15 @@ type entry struct {
 // Read makes the page in Page.Out. Without block it may fail with broker.ErrCold, and can be called again.
 func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err error) {
 	pg := &m.Page
-	if pg.Reset(pg.Out); !block && (pg.Since != 0 || pg.Filter != nil && m.unread() > filterInlineMax) {
+	pg.Reset(pg.Out)
+	if !block && (pg.Since != 0 || (pg.Filter != nil && m.unread() > filterInlineMax)) {
 		return broker.ErrCold
 	}
 	m.Lost, m.Unfit = nil, nil
 	for i := range m.Parts {
 		p := &m.Parts[i]
-		if p.Next = p.First; pg.Since != 0 && p.First < p.End {
+		p.Next = p.First
+		if pg.Since != 0 && p.First < p.End {
 			if p.Next, err = broker.SeekTime(r, p.Stream, p.First, p.End, pg.Since); err != nil {
 				return err
 			}
@@ -69,7 +71,8 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 	}
 	m.interleave(order, texts)
 	m.advance()
-	if buffers.Put(texts); err == nil && !block && m.Lost != nil { // only a read that may block can tell
+	buffers.Put(texts)
+	if err == nil && !block && m.Lost != nil { // only a read that may block can tell
 		return broker.ErrCold
 	}
 	return err
@@ -86,7 +89,8 @@ func (m *Merge) unread() (messages uint64) {
 func (m *Merge) advance() {
 	for i := range m.Parts {
 		p := &m.Parts[i]
-		if p.Next = p.scanned; len(p.entries) > 0 {
+		p.Next = p.scanned
+		if len(p.entries) > 0 {
 			p.Next = p.entries[0].offset
 		}
 	}
@@ -124,7 +128,7 @@ func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, er
 		queue, order = queue[:len(queue)-1], append(order, p)
 		p.chosen++
 		mustScan := p.chosen == len(p.entries) && p.scanned < p.End
-		if count == pg.Limit || size >= pg.Bytes || mustScan && pg.skipped >= skippedBytesMax {
+		if count == pg.Limit || size >= pg.Bytes || (mustScan && pg.skipped >= skippedBytesMax) {
 			break
 		}
 		enqueue(p)
@@ -148,7 +152,8 @@ func (m *Merge) scan(p *Part, r broker.Reader, block bool) (err error) {
 	pg, skipUntil := &m.Page, m.Page.skipped+skippedBytesMax/len(m.Parts)
 	p.scanned, err = m.visit(p, p.scanned, r, block, func(offset uint64, rec *record.Record) bool {
 		if !pg.Filter.passes(rec) {
-			if pg.skipped += skippedBytes(rec); pg.skipped >= skipUntil {
+			pg.skipped += skippedBytes(rec)
+			if pg.skipped >= skipUntil {
 				p.entries = append(p.entries, entry{offset: offset, timeMs: rec.TimeMs, skipped: true})
 			}
 			return pg.skipped < skipUntil
@@ -174,12 +179,14 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 		}
 	}
 	next, err := m.visit(p, p.Next, r, block, func(offset uint64, rec *record.Record) bool {
-		if skipTo(offset); len(left) == 0 || left[0].offset > offset {
+		skipTo(offset)
+		if len(left) == 0 || left[0].offset > offset {
 			return len(left) > 0
 		}
 		e := &left[0]
 		pg.fits(0) // it has had room since it was chosen
-		if e.from = len(texts); !e.skipped {
+		e.from = len(texts)
+		if !e.skipped {
 			texts = pg.appendOne(Grow(texts, Estimate(e.size)), offset, rec)
 		}
 		e.to, e.read, e.payload = len(texts), true, len(rec.Key)+len(rec.Value)
@@ -202,13 +209,15 @@ func (m *Merge) interleave(order []*Part, texts []byte) {
 	for _, p := range order {
 		e := p.entries[0]
 		text := texts[e.from:e.to]
-		if !e.read || pg.Count > 0 && len(pg.Out)+len(text) >= pg.Bytes {
+		if !e.read || (pg.Count > 0 && len(pg.Out)+len(text) >= pg.Bytes) {
 			return
 		}
-		if p.entries = p.entries[1:]; len(text) == 0 {
+		p.entries = p.entries[1:]
+		if len(text) == 0 {
 			continue
 		}
-		if b := Grow(pg.Out, len(text)); pg.Form == Events {
+		b := Grow(pg.Out, len(text))
+		if pg.Form == Events {
 			at.Offsets[p.Stream.Partition] = e.offset + 1
 			pg.Out = at.AppendEventID(append(append(append(b, "data: "...), text...), '\n'))
 		} else {

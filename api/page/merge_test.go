@@ -15,7 +15,8 @@ type compacting struct {
 }
 
 func (r compacting) Read(s record.Stream, _, end uint64, _ bool, visit func(record.Section) bool) (uint64, error) {
-	if visit(r.sections[s.Partition]); s.Partition == 0 {
+	visit(r.sections[s.Partition])
+	if s.Partition == 0 {
 		r.sections[0] = record.Section{Base: end}
 	}
 	return end, nil

@@ -20,7 +20,7 @@ func OpenAPI(r *Request) (any, error) { return article(r, docs.OpenAPI()), nil }
 // DocsPage answers with a page of the guide.
 func DocsPage(r *Request) (any, error) {
 	name, named := r.Path["page"]
-	if named && name == "" || !docs.Has(name) {
+	if (named && name == "") || !docs.Has(name) {
 		return nil, wire.ErrNotFound
 	}
 	return article(r, docs.Page(name)), nil

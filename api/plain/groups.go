@@ -94,7 +94,7 @@ func (s *groupSet) add(group, topic string) *groupSummary {
 		s.last = slices.Sorted(maps.Keys(s.groups))[most]
 		maps.DeleteFunc(s.groups, func(name string, _ *groupSummary) bool { return name > s.last })
 	}
-	if s.topic != "" && topic != s.topic || s.last != "" && group > s.last || !s.list.takes(group) {
+	if (s.topic != "" && topic != s.topic) || (s.last != "" && group > s.last) || !s.list.takes(group) {
 		return nil
 	}
 	g := s.groups[group]

@@ -94,7 +94,8 @@ func withItems[T any](r *Request, answer any, items []T) (Response, error) {
 		if err := e.Encode(item); err != nil {
 			return Response{}, err
 		}
-		if body.Truncate(body.Len() - len("\n")); i < len(items)-1 {
+		body.Truncate(body.Len() - len("\n"))
+		if i < len(items)-1 {
 			body.WriteByte(',')
 		}
 		r.pace.Step()

@@ -137,7 +137,8 @@ func (h Handler) Serve(r *Request, lane *broker.Lane, read bool) (Response, *bud
 		if !served {
 			value, failed = h(r)
 		}
-		if served = !read; failed == nil {
+		served = !read
+		if failed == nil {
 			response, failed = encode(value)
 		}
 		if read {

@@ -134,7 +134,8 @@ func ConfigureQueue(r *Request) (any, error) {
 		return nil, err
 	}
 	start := "earliest"
-	if setIfGiven(&start, q.Start); start != "earliest" && start != "latest" {
+	setIfGiven(&start, q.Start)
+	if start != "earliest" && start != "latest" {
 		return nil, problem.BadJSON.With("start must be earliest or latest")
 	}
 	topic, group := r.Path["topic"], r.Path["group"]

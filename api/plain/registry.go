@@ -88,7 +88,8 @@ func (r *Request) show(s *engine.Schema, file int) (shownSchema, error) {
 		return shown, nil
 	}
 	f, err := r.SchemaFile(s, file)
-	if shown.Type = "PROTOBUF"; file > 0 || s.Text == "" || r.Query["format"] == "serialized" {
+	shown.Type = "PROTOBUF"
+	if file > 0 || s.Text == "" || r.Query["format"] == "serialized" {
 		shown.Text = base64.StdEncoding.EncodeToString(f.Descriptor)
 	}
 	for _, path := range slices.Sorted(maps.Keys(f.Imports)) {
@@ -124,7 +125,8 @@ func (r *Request) fileOf(subject, version string) (*engine.Schema, int, error) {
 
 // referenced finds the schema that a reference names.
 func (r *Request) referenced(ref reference) (*engine.Schema, error) {
-	if version := strconv.Itoa(ref.Version); !strings.HasPrefix(ref.Subject, filesPrefix) {
+	version := strconv.Itoa(ref.Version)
+	if !strings.HasPrefix(ref.Subject, filesPrefix) {
 		v, err := findVersion(r.Engine.Subjects().Get(r.SubjectName(ref.Subject)), version, ref.Version > 0)
 		return r.Engine.SchemaByID(v.SchemaID), err
 	}
@@ -172,7 +174,8 @@ func (r *Request) readSchema() (sent sentSchema, s *engine.Schema, err error) {
 		if err != nil {
 			return sent, nil, err
 		}
-		if size += len(i.Text) + len(i.DescriptorSet) + 1<<10; size > referencedBytesMax {
+		size += len(i.Text) + len(i.DescriptorSet) + 1<<10
+		if size > referencedBytesMax {
 			return sent, nil, errBadSchema.With("The references exceed the fixed limit of %d bytes", referencedBytesMax)
 		}
 		imports[ref.Name] = i
@@ -261,7 +264,8 @@ func TestCompatibility(r *Request) (any, error) {
 	versions := versionsOf(s, false)
 	if version, one := r.Path["version"]; one && (len(versions) > 0 || version != "latest") {
 		v, err := findVersion(s, version, false)
-		if versions = []engine.SubjectVersion{v}; err != nil {
+		versions = []engine.SubjectVersion{v}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -306,7 +310,8 @@ func GetVersion(r *Request) (any, error) {
 		if err == nil {
 			shown, err = r.show(s, n)
 		}
-		if shown.Subject, shown.Version, shown.ID = name, uint32(n), 0; err == broker.ErrNoSchemaFile {
+		shown.Subject, shown.Version, shown.ID = name, uint32(n), 0
+		if err == broker.ErrNoSchemaFile {
 			err = errNoVersion.With("There is no such imported file")
 		}
 		return shown, err

@@ -80,7 +80,7 @@ func ListSubjects(r *Request) (any, error) {
 	names, prefix := []string{}, strings.TrimPrefix(r.Query["subjectPrefix"], ":*:") // which means every context
 	for _, s := range r.Subjects() {
 		live := slices.ContainsFunc(s.Versions, func(v engine.SubjectVersion) bool { return !v.Deleted })
-		wanted := live != r.deletedOnly() || !live && r.isTrue("deleted")
+		wanted := live != r.deletedOnly() || (!live && r.isTrue("deleted"))
 		if wanted && len(s.Versions) > 0 && strings.HasPrefix(s.Name, prefix) {
 			names = append(names, s.Name)
 		}

@@ -46,7 +46,8 @@ func ListRoutes(r *Request) (any, error) {
 	var checks sync.WaitGroup
 	for _, c := range v.Sorted() {
 		shown := &cluster{Name: c.Name, URLs: c.URLs()}
-		if a.Clusters = append(a.Clusters, shown); r.flag("check") {
+		a.Clusters = append(a.Clusters, shown)
+		if r.flag("check") {
 			checks.Go(func() { shown.Status = new(r.Server.Router.Check(ctx, v, c)) })
 		}
 	}

@@ -19,7 +19,8 @@ type smallest[T any] struct {
 func (s *smallest[T]) add(v T) bool {
 	s.pace.Step()
 	trimmed := s.total > len(s.kept)
-	if s.total++; trimmed && s.compare(s.kept[s.most-1], v) < 0 {
+	s.total++
+	if trimmed && s.compare(s.kept[s.most-1], v) < 0 {
 		return false
 	}
 	if s.kept = append(s.kept, v); len(s.kept) == 2*s.most {

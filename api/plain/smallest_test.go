@@ -23,7 +23,8 @@ func TestSmallestAgainstSorting(t *testing.T) {
 				all := make([]int, n)
 				for i := range all {
 					all[i] = value(i)
-					if s.add(all[i]); len(s.kept) > 2*most {
+					s.add(all[i])
+					if len(s.kept) > 2*most {
 						t.Fatalf("%s: %d are kept to find %d", name, len(s.kept), most)
 					}
 				}

@@ -78,7 +78,8 @@ func (l List) Serve(r *Request) (any, error) {
 		defer room.Release()
 		asked.Go(func() {
 			body, err := own.Body, error(nil)
-			if parts[i].Cluster = c.Name; c.Name != v.Self {
+			parts[i].Cluster = c.Name
+			if c.Name != v.Self {
 				body, err = l.fetch(r, c, v.Hash, room)
 			}
 			if err != nil {
@@ -158,7 +159,9 @@ func (l List) merge(r *Request, parts []part) any {
 	unreachable, total, more := []part{}, 0, false
 	a := map[string]any{"ok": true}
 	for _, p := range parts {
-		if items, more = append(items, p.items...), more || p.end.Truncated; p.Reason != "" {
+		items = append(items, p.items...)
+		more = more || p.end.Truncated
+		if p.Reason != "" {
 			unreachable = append(unreachable, p)
 		}
 		if p.end.Total != nil {
@@ -181,9 +184,14 @@ func (l List) merge(r *Request, parts []part) any {
 		}
 		page = append(page, item.text)
 	}
-	if a[l.Name], a["unreachable"] = page, unreachable; l.Name == "streams" {
+	a[l.Name] = page
+	a["unreachable"] = unreachable
+	if l.Name == "streams" {
 		a["next_after"] = next
-	} else if a["count"] = len(page); l.Paged {
+		return a
+	}
+	a["count"] = len(page)
+	if l.Paged {
 		a["truncated"] = more
 	}
 	return a

@@ -31,7 +31,8 @@ func Leader(r *Request) (any, error) {
 	type answer struct {
 		Leader bool `json:"leader"`
 	}
-	if r.Access = broker.Coordinated; r.Server.Broker.Status().Role != raftlog.RoleLeader || r.Confirm() != nil {
+	r.Access = broker.Coordinated
+	if r.Server.Broker.Status().Role != raftlog.RoleLeader || r.Confirm() != nil {
 		return Response{Status: 503, value: answer{}}, nil
 	}
 	response := Response{Status: 200, value: answer{Leader: true}}
@@ -66,7 +67,8 @@ func observeTopics(r *Request, s *metrics.Sample) {
 	first := smallest[*engine.Topic]{most: metrics.PartitionsMax, compare: byName, pace: &r.pace}
 	series := !r.flag("totals")
 	for t := range r.Server.Broker.Engine().AllTopics() {
-		if s.Topics++; series && r.Reaches(t.Name()) {
+		s.Topics++
+		if series && r.Reaches(t.Name()) {
 			first.add(t)
 			s.PartitionsTotal += int(t.Partitions())
 		}
@@ -143,7 +145,8 @@ func Timing(r *Request) (any, error) {
 	var timings []*timing.Snapshot
 	err := r.OnEachLoop(func(l *broker.Loop) {
 		recorder := r.Server.Recorders[l.Index()]
-		if timings = append(timings, recorder.Snapshot()); reset {
+		timings = append(timings, recorder.Snapshot())
+		if reset {
 			recorder.Reset()
 		}
 	})

@@ -151,7 +151,8 @@ func ListTopics(r *Request) (any, error) {
 		if !list.takes(t.Name()) {
 			continue
 		}
-		if *next = summarizeTopic(t); list.first.add(next) {
+		*next = summarizeTopic(t)
+		if list.first.add(next) {
 			next = new(topicSummary)
 		}
 	}

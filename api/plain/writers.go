@@ -48,7 +48,7 @@ func ListWriters(r *Request) (any, error) {
 	for partition, list := range lists {
 		first := sort.Search(len(list), func(i int) bool { return list[i].Name >= prefix && list[i].Name > after })
 		for _, w := range list[first:] {
-			if !strings.HasPrefix(w.Name, prefix) || page.Truncated && w.Name > page.Writers[page.Count-1].Name {
+			if !strings.HasPrefix(w.Name, prefix) || (page.Truncated && w.Name > page.Writers[page.Count-1].Name) {
 				break
 			}
 			if engine.ValidName(w.Name) {

@@ -39,7 +39,8 @@ func Forwarded(r *httpparse.Request) (c Client, ok bool) {
 	}
 	waited, wrote, _ := strings.Cut(string(field), " ")
 	ms, err := strconv.ParseUint(waited, 10, 31)
-	if c.Waited = time.Duration(ms) * time.Millisecond; err == nil && wrote != "" {
+	c.Waited = time.Duration(ms) * time.Millisecond
+	if err == nil && wrote != "" {
 		c.Wrote, err = strconv.ParseUint(wrote, 10, 64)
 	}
 	return c, err == nil
@@ -101,7 +102,7 @@ func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool, c C
 		"%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\nContent-Length: %d\r\n",
 		r.MethodText, r.Target, to.Addr, onward, len(body))
 	for _, f := range r.Fields {
-		if IsHopField(f.Name) || inflated && httpparse.EqualFold(f.Name, "content-encoding") {
+		if IsHopField(f.Name) || (inflated && httpparse.EqualFold(f.Name, "content-encoding")) {
 			continue
 		}
 		head = fmt.Appendf(head, "%s: %s\r\n", f.Name, f.Value)
@@ -182,7 +183,8 @@ func relay(ctx context.Context, body io.Reader, a *Answer, r *Request, stream fu
 			stream(a)
 			r.Room.Release()
 			rest := buf[len(a.Body):]
-			if a.Body = nil; cap(buf) > smallBytes {
+			a.Body = nil
+			if cap(buf) > smallBytes {
 				buf = nil
 			}
 			buf = append(buf[:0], rest...)

@@ -77,7 +77,8 @@ func (p *Proxy) take(to Target, write bool) (*conn, error) {
 	if to == p.shunned && time.Since(p.shunnedAt) < shunFor {
 		return nil, os.ErrDeadlineExceeded
 	}
-	if p.busy++; p.busy+len(p.idle) > p.options.ConnsMax {
+	p.busy++
+	if p.busy+len(p.idle) > p.options.ConnsMax {
 		p.remove(0).close()
 	}
 	return nil, nil
@@ -87,7 +88,8 @@ func (p *Proxy) take(to Target, write bool) (*conn, error) {
 func (p *Proxy) put(c *conn, reusable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.busy--; !reusable {
+	p.busy--
+	if !reusable {
 		c.close()
 		return
 	}
@@ -136,7 +138,8 @@ func (p *Proxy) dialFailed(to Target, err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.busy--; os.IsTimeout(err) {
+	p.busy--
+	if os.IsTimeout(err) {
 		p.shunned, p.shunnedAt = to, time.Now()
 	}
 }

@@ -108,7 +108,8 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	if err := r.reserve(ctx, size); err != nil {
 		return nil, err
 	}
-	if a.Body = make([]byte, size); r.method != http.MethodHead {
+	a.Body = make([]byte, size)
+	if r.method != http.MethodHead {
 		_, err = io.ReadFull(response.Body, a.Body)
 	}
 	reusable = err == nil && writeErr == nil && !response.Close

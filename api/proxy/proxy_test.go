@@ -53,7 +53,8 @@ func TestLargeEventsWaitForRoom(t *testing.T) {
 	r := &Request{Room: room.Claim(nil), EventBytes: 1 << 20}
 	r.AwaitRoom = func(size int) error { return r.Room.Wait(t.Context(), size) }
 	err := relay(t.Context(), strings.NewReader(event), &Answer{ContentType: wire.LinesType}, r, func(a *Answer) {
-		if pieces++; room.Stats().Used < len(a.Body) {
+		pieces++
+		if room.Stats().Used < len(a.Body) {
 			t.Errorf("%d bytes in %d of room", len(a.Body), room.Stats().Used)
 		}
 	})

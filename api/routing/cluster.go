@@ -90,7 +90,8 @@ func (c *Cluster) URLs() (urls []string) {
 // Leader returns the node that most probably leads. A request that came over TLS stays on TLS or is refused.
 func (c *Cluster) Leader(secure bool) (proxy.Target, error) {
 	to := c.nodes[c.current.Load()].Target
-	if c.Watch(); secure && !to.TLS {
+	c.Watch()
+	if secure && !to.TLS {
 		return to, wire.ErrNoHTTPS.With(
 			"This request came over TLS, but --remotes-file has no https URLs for cluster %s", c.Name)
 	}
@@ -104,7 +105,7 @@ func (c *Cluster) Do(
 ) (a *proxy.Answer, err error) {
 	c.requests.Add(1)
 	defer func() {
-		if err != nil && ctx.Err() == nil || err == nil && a.Refuses(problem.RoutesDiffer) {
+		if (err != nil && ctx.Err() == nil) || (err == nil && a.Refuses(problem.RoutesDiffer)) {
 			c.failures.Add(1)
 		}
 	}()

@@ -104,7 +104,8 @@ func (c *Cluster) probe(i int, hash string) Status {
 	}
 	defer response.Body.Close()
 	c.proxy.Reached(n.Target)
-	if _, _ = io.CopyN(io.Discard, response.Body, probeBytes); response.StatusCode != http.StatusOK {
+	_, _ = io.CopyN(io.Discard, response.Body, probeBytes)
+	if response.StatusCode != http.StatusOK {
 		return Status{State: stateNoLeader, Reason: errNoLeader.Error()}
 	}
 	c.current.Store(int32(i))
@@ -150,7 +151,8 @@ func (n *node) note(began time.Time, silent bool) {
 	if !silent {
 		n.heardAt, n.silentAt = time.Now(), time.Time{}
 	} else if began.After(n.heardAt) {
-		if n.silentAt = time.Now(); n.lives != nil {
+		n.silentAt = time.Now()
+		if n.lives != nil {
 			n.end()
 			n.lives = nil
 		}
@@ -165,7 +167,8 @@ func (n *node) do(
 		n.lives, n.end = context.WithCancel(context.Background())
 	}
 	lives, silent := n.lives, time.Since(n.silentAt) < silentFor
-	if n.mu.Unlock(); silent {
+	n.mu.Unlock()
+	if silent {
 		return nil, fmt.Errorf("%w: %w", proxy.ErrNotSent, errSilent)
 	}
 	ctx, cancel := context.WithCancel(ctx)

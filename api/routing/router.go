@@ -74,7 +74,8 @@ func Open(o Options) (*Router, error) {
 // Attach gives r the broker, whose loops have not started. It refuses routes that give away a name of a single node.
 // A member of a cluster may be behind, and would be locked out by a topic that was deleted long ago. Its leader checks.
 func (r *Router) Attach(b *broker.Broker) error {
-	if r.broker = b; b.Options().Cluster != nil {
+	r.broker = b
+	if b.Options().Cluster != nil {
 		return nil
 	}
 	return r.inFile(r.keepsNames(r.View().Table).BeforeStart(b))

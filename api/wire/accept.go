@@ -85,7 +85,7 @@ func qualityOf(parameters []byte) int {
 
 // thousandths reads 0, 1, 0.5, 0.123, 1.000 and the like.
 func thousandths(v []byte) (int, bool) {
-	if len(v) == 0 || len(v) > 5 || v[0] > '1' || v[0] < '0' || len(v) > 1 && v[1] != '.' {
+	if len(v) == 0 || len(v) > 5 || v[0] > '1' || v[0] < '0' || (len(v) > 1 && v[1] != '.') {
 		return 0, false
 	}
 	n := int(v[0]-'0') * 1000

@@ -78,7 +78,8 @@ type HeaderCount struct{ own, all int }
 
 // Add counts a header, and reports whether the message is still within the limit.
 func (c *HeaderCount) Add(name []byte) bool {
-	if c.all++; !bytes.HasPrefix(name, []byte("ayder-dead-")) {
+	c.all++
+	if !bytes.HasPrefix(name, []byte("ayder-dead-")) {
 		c.own++
 	}
 	return c.own <= HeadersMax && c.all <= HeadersMax+LetterHeaders

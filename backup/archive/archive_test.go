@@ -53,7 +53,8 @@ func TestRequestsFollowTheWrites(t *testing.T) {
 	}
 	r.restart()
 	before = r.w.Stats.Bytes.Load()
-	if r.round(); r.w.Stats.Bytes.Load()-before > 100 {
+	r.round()
+	if r.w.Stats.Bytes.Load()-before > 100 {
 		t.Errorf("a start uploads %d bytes", r.w.Stats.Bytes.Load()-before)
 	}
 }
@@ -66,7 +67,8 @@ func TestARestoreDoesNotReadEveryStep(t *testing.T) {
 		r.round()
 	}
 	clear(r.store.calls)
-	if r.mustRestore(r.store, r.index()); r.store.calls["get"] > 30 {
+	r.mustRestore(r.store, r.index())
+	if r.store.calls["get"] > 30 {
 		t.Errorf("%v", r.store.calls)
 	}
 }
@@ -80,7 +82,8 @@ func TestRestoreToATimeOrAnIndex(t *testing.T) {
 		r.write(100)
 		r.pass(time.Minute)
 		times = append(times, r.server.Now())
-		if r.pass(time.Minute); i%2 == 1 {
+		r.pass(time.Minute)
+		if i%2 == 1 {
 			r.round()
 		}
 	}
@@ -149,7 +152,8 @@ func TestErasedDataExpires(t *testing.T) {
 	r.round()
 	r.erase("junk")
 	for passed := time.Duration(0); passed <= keep+2*keep/8; passed += keep / 16 {
-		if r.round(); passed < keep && !r.store.holds(secret) {
+		r.round()
+		if passed < keep && !r.store.holds(secret) {
 			t.Fatal("it is gone after ", passed)
 		}
 		r.pass(keep / 16)
@@ -174,7 +178,8 @@ func TestAPointFromAWrongClockDoesNotEndExpiry(t *testing.T) {
 		r.pass(-ahead)
 	}
 	r.pass(2 * keep)
-	if r.round(); r.store.holds(secret) {
+	r.round()
+	if r.store.holds(secret) {
 		t.Error("erased data is still there")
 	}
 	r.mustRestore(r.store, r.index())
@@ -191,7 +196,8 @@ func TestDeletedObjectsAreUploadedAgain(t *testing.T) {
 		r.pass(keep / 8)
 		r.round()
 		r.round()
-		if r.mustRestore(r.store, r.index()); !strings.Contains(r.said.String(), "lifecycle rule") {
+		r.mustRestore(r.store, r.index())
+		if !strings.Contains(r.said.String(), "lifecycle rule") {
 			t.Errorf("%q: %s", prefix, &r.said)
 		}
 	}
@@ -265,7 +271,8 @@ func TestAStoreWithoutConditionalWritesIsNamed(t *testing.T) {
 	for _, ignores := range []bool{false, true} {
 		r := newRig(t)
 		r.store.unconditional = ignores
-		if r.round(); strings.Contains(r.said.String(), "ignores conditional writes") != ignores {
+		r.round()
+		if strings.Contains(r.said.String(), "ignores conditional writes") != ignores {
 			t.Errorf("%t: %s", ignores, &r.said)
 		}
 	}
@@ -284,7 +291,8 @@ func TestEncryption(t *testing.T) {
 	r.restart()
 	r.write(100)
 	r.c.MustProduce(t, "secrets", 0, []byte(key[:8]))
-	if r.round(); r.store.holds(key[:8]) || r.store.holds("secrets") {
+	r.round()
+	if r.store.holds(key[:8]) || r.store.holds("secrets") {
 		t.Error("an object can be read")
 	}
 	r.keyFile = r.fileWith("\ufeff" + key + "\r\n") // as an editor on Windows saves it
@@ -310,12 +318,14 @@ func TestAKeyIsAddedDuringTheFirstUpload(t *testing.T) {
 	maps.DeleteFunc(r.store.objects, func(name string, _ []byte) bool { return !strings.HasPrefix(name, "blobs/") })
 	for _, grown := range []bool{false, true} { // whether the blobs have other names now
 		next := *r
-		if next.store, next.keyFile = newStore(r.store.objects), r.fileWith(secret+secret); grown {
+		next.store, next.keyFile = newStore(r.store.objects), r.fileWith(secret+secret)
+		if grown {
 			next.write(100)
 		}
 		next.restart()
 		next.round()
-		if next.mustRestore(next.store, next.index()); next.store.holds(secret) {
+		next.mustRestore(next.store, next.index())
+		if next.store.holds(secret) {
 			t.Error("an object can be read")
 		}
 	}

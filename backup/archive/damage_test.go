@@ -29,7 +29,8 @@ func (r *rig) rot() {
 // failing is a round that must report a failure, and say why.
 func (r *rig) failing(why string) {
 	r.Helper()
-	if r.w.Round(r.Context()); !r.w.Stats.Failing.Load() || !strings.Contains(r.said.String(), why) {
+	r.w.Round(r.Context())
+	if !r.w.Stats.Failing.Load() || !strings.Contains(r.said.String(), why) {
 		r.Fatalf("want a failure with %q:\n%s", why, &r.said)
 	}
 }
@@ -120,7 +121,8 @@ func TestDamageDoesNotGrowTheBuffer(t *testing.T) {
 	}
 	rot, largest := r.reading, 0
 	r.reading = func(p []byte) error { largest = max(largest, cap(p)); return rot(p) }
-	if r.failing("is damaged"); largest > archive.ChunkBytes {
+	r.failing("is damaged")
+	if largest > archive.ChunkBytes {
 		t.Errorf("a buffer of %d bytes", largest)
 	}
 }

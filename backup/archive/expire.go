@@ -21,7 +21,7 @@ func (w *Writer) expire(ctx context.Context) error {
 			break
 		}
 	}
-	if len(w.points) == 0 || old == 0 && w.expiredAt == w.Seq || now.Sub(w.expired).Abs() < w.period() {
+	if len(w.points) == 0 || (old == 0 && w.expiredAt == w.Seq) || now.Sub(w.expired).Abs() < w.period() {
 		return nil
 	}
 	w.expired = now // a failure, too, is repeated only after a period

@@ -75,13 +75,15 @@ func everyState(r *rig, seed uint64) {
 	}
 	r.story(func() {
 		for try := 0; try == 0 || r.w.Stats.Failing.Load(); try++ {
-			if r.store.mu.Lock(); dead {
+			r.store.mu.Lock()
+			if dead {
 				dead = false
 				r.restart()
 			}
 			r.store.mu.Unlock()
 			r.w.Round(r.Context())
-			if reported = max(reported, r.w.Stats.Index.Load()); try == 1000 {
+			reported = max(reported, r.w.Stats.Index.Load())
+			if try == 1000 {
 				r.Fatalf("the writer does not recover:\n%s", &r.said)
 			}
 		}
@@ -97,7 +99,8 @@ func everyState(r *rig, seed uint64) {
 			r.mustRestore(r.store, s.reported)
 		}
 		r.restart()
-		if r.round(); i%testkit.BriefOrLong(8, 1) > 0 {
+		r.round()
+		if i%testkit.BriefOrLong(8, 1) > 0 {
 			continue
 		}
 		if _, got, err := r.restore(r.store, backup.Target{}); err != nil || got.Index != end {

@@ -27,7 +27,7 @@ func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
 	}
 	// What has left the log can expire only after a point without it, and what was damaged may have been repaired.
 	pieces := byKey(c)
-	return w.Point.Incomplete && !c.Incomplete ||
+	return (w.Point.Incomplete && !c.Incomplete) ||
 		slices.ContainsFunc(w.Files, func(f file) bool { return f.Damaged || pieces[keyOf(&f.Piece)] == nil })
 }
 

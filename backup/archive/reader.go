@@ -43,7 +43,7 @@ func (a *Archive) Restore(
 		return nil, fmt.Errorf("%s: %w", a.name, err)
 	}
 	r, err := backup.RestoreFrom(ctx, src, dir, t, sumOf(head), progress)
-	if errors.Is(err, errDamaged) || errors.Is(err, aof.ErrDamaged) || err != nil && src.Point.Incomplete {
+	if errors.Is(err, errDamaged) || errors.Is(err, aof.ErrDamaged) || (err != nil && src.Point.Incomplete) {
 		err = fmt.Errorf("%w; ayder backup --from fetches what is readable, which ayder restore then takes", err)
 	}
 	return r, err
@@ -116,7 +116,7 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 	from, to := uint64(1), s.head
 	for i, m := range slices.Backward(s.points) {
 		from = m.seq
-		if i == 0 || (t.Index == nil || m.index <= *t.Index) && (t.Time == nil || m.madeMs <= t.Time.UnixMilli()) {
+		if i == 0 || ((t.Index == nil || m.index <= *t.Index) && (t.Time == nil || m.madeMs <= t.Time.UnixMilli())) {
 			break
 		}
 		if t.Time == nil || m.log != s.points[i-1].log {
@@ -126,7 +126,7 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 	var before step
 	late := func() bool { return t.Time != nil && int64(s.TimeMs) > t.Time.UnixMilli() }
 	err = s.a.follow(ctx, &s.state, from, to, func() bool {
-		if late() || t.Index != nil && s.Index >= *t.Index {
+		if late() || (t.Index != nil && s.Index >= *t.Index) {
 			return true
 		}
 		before = s.step

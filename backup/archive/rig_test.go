@@ -166,7 +166,8 @@ func (r *rig) write(size int) {
 func (r *rig) round() {
 	r.Helper()
 	index := r.index()
-	if r.w.Round(r.Context()); r.w.Stats.Failing.Load() || r.w.Stats.Index.Load() < index {
+	r.w.Round(r.Context())
+	if r.w.Stats.Failing.Load() || r.w.Stats.Index.Load() < index {
 		r.Fatalf("the archive has index %d of %d:\n%s", r.w.Stats.Index.Load(), index, &r.said)
 	}
 }
@@ -232,7 +233,8 @@ func (r *rig) restored(bucket *store, target backup.Target) (next *rig, index ui
 func (r *rig) mustRestore(bucket *store, least uint64) {
 	r.Helper()
 	next, index := r.restored(bucket, backup.Target{})
-	if testkit.Must(r, next.server.Kill()); index < least {
+	testkit.Must(r, next.server.Kill())
+	if index < least {
 		r.Fatalf("restored index %d, but %d was backed up", index, least)
 	}
 	next.server.LoadDir(os.DirFS(r.TempDir())) // frees its disk

@@ -84,7 +84,7 @@ func (a *Archive) read(ctx context.Context, c *chunk) ([]byte, error) {
 	if c.Inline {
 		_, b, _ = bytes.Cut(b, []byte("\n"))
 	}
-	if errors.Is(err, objstore.ErrNotFound) || err == nil && (int64(len(b)) != c.Size || sumOf(b) != c.Sum) {
+	if errors.Is(err, objstore.ErrNotFound) || (err == nil && (int64(len(b)) != c.Size || sumOf(b) != c.Sum)) {
 		err = fmt.Errorf("%w: %s is missing or has changed", errDamaged, c.object())
 	}
 	return b, err
@@ -106,7 +106,7 @@ func (s *state) apply(seq uint64, object []byte) error {
 		return fmt.Errorf("%w: %s: %w", errDamaged, stepName(seq), err)
 	}
 	switch {
-	case next.Seq != seq || s.Seq > 0 && next.Prev != s.sum:
+	case next.Seq != seq || (s.Seq > 0 && next.Prev != s.sum):
 		return fmt.Errorf("%w: %s belongs to another history than the step before it", errDamaged, stepName(seq))
 	case next.Point != nil:
 		s.since, s.grown = marker{seq, next.Point.MadeMs, next.Index, next.Point.Log}, 0

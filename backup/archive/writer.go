@@ -124,7 +124,7 @@ func (w *Writer) run(ctx context.Context, chores bool) {
 func (w *Writer) round(ctx context.Context, chores bool) error {
 	now, news := w.o.Now(), w.log.Committed() != w.Index
 	// The number of the next step guards against another writer only until that one's steps expire.
-	if !w.loaded || news && now.Sub(w.wrote) > w.o.Keep/2 {
+	if !w.loaded || (news && now.Sub(w.wrote) > w.o.Keep/2) {
 		if err := w.load(ctx); err != nil {
 			return err
 		}
@@ -137,7 +137,7 @@ func (w *Writer) round(ctx context.Context, chores bool) error {
 		w.fresh(now)
 	} else if c, err := w.extend(ctx); err != nil || c.Index == 0 {
 		return err
-	} else if w.broken || chores && w.pointDue(c, review) {
+	} else if w.broken || (chores && w.pointDue(c, review)) {
 		if err := w.makePoint(ctx, c); err != nil {
 			return err
 		}
@@ -208,7 +208,7 @@ func (w *Writer) load(ctx context.Context) error {
 
 // distrust follows steps that were read from the store: they have yet to be compared with the log.
 func (w *Writer) distrust() {
-	w.contested, w.trusted = w.contested || w.Writer != w.id && w.Writer != w.before, false
+	w.contested, w.trusted = w.contested || (w.Writer != w.id && w.Writer != w.before), false
 }
 
 // probe tries every kind of request that a listing does not. If it is cut short, expiry removes its object.
@@ -260,7 +260,8 @@ func (w *Writer) take(object []byte) error {
 	if err := w.apply(w.Seq+1, object); err != nil {
 		return err
 	}
-	if w.wrote = w.o.Now(); w.since.seq == w.Seq {
+	w.wrote = w.o.Now()
+	if w.since.seq == w.Seq {
 		w.broken, w.spare, w.draft = false, map[string]uint64{}, map[string]file{}
 	}
 	return nil
@@ -282,7 +283,7 @@ func (w *Writer) commit(ctx context.Context, s step, inline []byte) error {
 
 // mark writes the newest point's marker, if it is missing.
 func (w *Writer) mark(ctx context.Context) error {
-	if n := len(w.points); w.Seq == 0 || n > 0 && w.points[n-1] == w.since {
+	if n := len(w.points); w.Seq == 0 || (n > 0 && w.points[n-1] == w.since) {
 		return nil
 	}
 	err := w.a.store.Put(ctx, w.since.object(), []byte("\n"), false)
@@ -296,7 +297,7 @@ func (w *Writer) mark(ctx context.Context) error {
 // rolled back disk has the same ids, so the bytes of the newest segment that both have are compared.
 func (w *Writer) trust(c *aof.Contents) error {
 	switch {
-	case w.Seq == 0 || w.Point.Log != c.Log && w.sum == w.o.Origin:
+	case w.Seq == 0 || (w.Point.Log != c.Log && w.sum == w.o.Origin):
 		return nil
 	case w.Point.Log != c.Log && w.o.Origin != "":
 		return fmt.Errorf("%w: log %s has written there, and this log was not restored from its newest state",
@@ -313,10 +314,11 @@ func (w *Writer) trust(c *aof.Contents) error {
 	pieces := byKey(c)
 	for _, f := range slices.Backward(w.Files) {
 		p := pieces[keyOf(&f.Piece)]
-		if f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 || p == nil && (w.o.Replica || !rivalled(&f, c)) {
+		if f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 || (p == nil && (w.o.Replica || !rivalled(&f, c))) {
 			continue
 		}
-		if last := f.Chunks[len(f.Chunks)-1]; p != nil && p.Size >= f.Size {
+		last := f.Chunks[len(f.Chunks)-1]
+		if p != nil && p.Size >= f.Size {
 			b, err := w.readLog(nil, p, f.Size-last.Size, last.Size)
 			if err != nil || sumOf(b) == last.Sum {
 				return err
@@ -354,7 +356,7 @@ func (w *Writer) extend(ctx context.Context) (*aof.Contents, error) {
 		return nil, err
 	}
 	w.trusted = true
-	w.broken = w.broken || c.Index > 0 && (w.Seq == 0 || w.Point.Log != c.Log)
+	w.broken = w.broken || (c.Index > 0 && (w.Seq == 0 || w.Point.Log != c.Log))
 	for i := 0; i < len(c.Pieces) && !w.broken; i++ {
 		p, from := &c.Pieces[i], int64(0)
 		if p.IsCheckpoint() || p.Last <= w.Index {

@@ -46,7 +46,7 @@ func openBucket(l Location) (*bucket, error) {
 		return nil, fmt.Errorf("%s: %w", l.URL, err)
 	}
 	u, err := url.Parse(b.endpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || strings.Trim(u.Path, "/") != "" ||
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || strings.Trim(u.Path, "/") != "" ||
 		u.User != nil {
 		return nil, fmt.Errorf("%s needs --backup-endpoint as http[s]://HOST[:PORT], or for Amazon --backup-region",
 			l.URL)
@@ -104,7 +104,8 @@ func (b *bucket) Get(ctx context.Context, name string) (data []byte, err error) 
 			break
 		}
 		data, err = io.ReadAll(io.LimitReader(body, objectBytesMax))
-		if body.Close(); err == nil {
+		body.Close()
+		if err == nil {
 			break
 		}
 	}

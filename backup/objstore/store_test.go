@@ -89,7 +89,8 @@ func keepsTheContract(t *testing.T, s Store) {
 	for _, folder := range []string{"f", "none"} {
 		testkit.Must(t, s.List(ctx, folder, "1", func(name string) error { names = append(names, name); return nil }))
 	}
-	if slices.Sort(names); !slices.Equal(names, []string{"2", "4"}) {
+	slices.Sort(names)
+	if !slices.Equal(names, []string{"2", "4"}) {
 		t.Error(names)
 	}
 }

@@ -36,7 +36,8 @@ func TestParseNodes(t *testing.T) {
 func TestTheLeadersProcessIsTheFirst(t *testing.T) {
 	c := &config{nodes: []node{{"a:1", 7}, {"b:2", 8}, {"c:3", 9}}}
 	for addr, want := range map[string][]int{"a:1": {7, 8, 9}, "b:2": {8, 7, 9}, "c:3": {9, 7, 8}} {
-		if c.addr = addr; !slices.Equal(c.pids(), want) {
+		c.addr = addr
+		if !slices.Equal(c.pids(), want) {
 			t.Errorf("%s leads: %v", addr, c.pids())
 		}
 	}
@@ -155,8 +156,8 @@ func fakeNATSNode(t *testing.T, name string, leader *atomic.Pointer[string], ref
 			case left.Add(-1) == 0:
 				fmt.Fprintf(s, "HMSG %s 1 16 16\r\n%s", words[2], natsNobody)
 				continue
-			case left.Load() > 0 || strings.HasPrefix(words[1], "$JS.API.STREAM.CREATE.") &&
-				!strings.Contains(string(settings), `"num_replicas":3`):
+			case left.Load() > 0 || (strings.HasPrefix(words[1], "$JS.API.STREAM.CREATE.") &&
+				!strings.Contains(string(settings), `"num_replicas":3`)):
 				body = `{"error":{"code":503}}`
 			}
 			fmt.Fprintf(s, "MSG %s 1 %d\r\n%s\r\n", words[2], len(body), body)

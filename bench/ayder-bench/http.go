@@ -34,7 +34,8 @@ func (d *httpDialect) request(dst []byte, connection int) []byte {
 		d.turn = rand.IntN(len(d.requests))
 	}
 	dst = append(dst, d.requests[d.turn]...)
-	if d.turn++; d.turn == len(d.requests) {
+	d.turn++
+	if d.turn == len(d.requests) {
 		d.turn = 0
 	}
 	return dst

@@ -147,7 +147,7 @@ func fuzzReply(t *testing.T, d dialect, text []byte) {
 	if r.used < 0 || r.used > len(text) {
 		t.Fatalf("took %d of %d bytes", r.used, len(text))
 	}
-	if r.used == 0 && (r.unsolicited || r.failure != "" || r.need != 0 && r.need <= len(text)) {
+	if r.used == 0 && (r.unsolicited || r.failure != "" || (r.need != 0 && r.need <= len(text))) {
 		t.Fatalf("nothing taken, and yet %+v", r)
 	}
 	if r.used > 0 {

@@ -216,7 +216,8 @@ func (l *loop) release(c *conn) {
 func (l *loop) add(dst []byte, c *conn, start int64) []byte {
 	dst = l.dialect.request(dst, c.index)
 	c.push(inFlight{start: start})
-	if l.inFlight++; l.inFlight == 1 {
+	l.inFlight++
+	if l.inFlight == 1 {
 		l.progress = l.now // patience begins with the request
 	}
 	l.recorder.late(l.now - start)
@@ -311,7 +312,8 @@ func (l *loop) lose(c *conn, cause string) error {
 	}
 	l.transport.drop(c)
 	c.fd, c.need, c.in, c.out = -1, 0, c.in[:0], c.out[:0]
-	if l.reconnects++; l.reconnects > reconnectsMax {
+	l.reconnects++
+	if l.reconnects > reconnectsMax {
 		return fmt.Errorf("%w: %d connections broke, the last by: %s", errServerGone, l.reconnects, cause)
 	}
 	if err := l.connect(c); err != nil {

@@ -50,7 +50,10 @@ func mostlyUnder(limit time.Duration, rate float64, try func(float64) (*measurem
 		}
 		if m.result.Latency.P99 >= float64(limit.Microseconds()) {
 			over++
-		} else if under++; under == agreeingTries {
+			continue
+		}
+		under++
+		if under == agreeingTries {
 			return m, nil
 		}
 	}

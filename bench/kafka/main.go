@@ -110,7 +110,8 @@ func takeTurns(work, heading string, loads []*load) error {
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", l.server, l.name, err)
 			}
-			if log.Printf("round %d: %s, %s: %.0f", round, l.server, l.name, rate); round >= 0 {
+			log.Printf("round %d: %s, %s: %.0f", round, l.server, l.name, rate)
+			if round >= 0 {
 				l.rates = append(l.rates, rate)
 			}
 		}

@@ -188,7 +188,7 @@ func TestAxes(t *testing.T) {
 	} {
 		for _, linear := range []bool{false, true} {
 			a := newAxis(test.low, test.high, linear)
-			if a.high < test.high || !linear && a.low > max(test.low, 0.001) {
+			if a.high < test.high || (!linear && a.low > max(test.low, 0.001)) {
 				t.Errorf("axis %+v does not hold %v … %v", a, test.low, test.high)
 			}
 			if len(a.ticks) < 2 || len(a.ticks) > 40 || a.high <= a.low {

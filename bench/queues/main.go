@@ -62,7 +62,8 @@ func run(args []string, out io.Writer) (err error) {
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
-	if c.flags = f.Args(); min(c.jobs, c.rounds, c.connections) < 1 {
+	c.flags = f.Args()
+	if min(c.jobs, c.rounds, c.connections) < 1 {
 		return errors.New("jobs, rounds and connections are at least 1")
 	}
 	if c.dir, err = os.MkdirTemp(c.dir, "queues"); err != nil {

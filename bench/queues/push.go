@@ -126,7 +126,8 @@ func (r *receiver) round(c *config, client *testkit.Client, name string) error {
 		writes = append(writes, time.Since(start))
 		time.Sleep(rest)
 		took, lost := r.await(1, func() error { return produce(name) })
-		if arrivals = append(arrivals, took); err != nil || lost != nil {
+		arrivals = append(arrivals, took)
+		if err != nil || lost != nil {
 			return cmp.Or(err, lost)
 		}
 	}

@@ -26,7 +26,8 @@ func TestEveryPartRuns(t *testing.T) {
 			var out strings.Builder
 			args = append(args, "-ayder="+proc.Binary(t), "-dir="+t.TempDir(), "--")
 			err := run(append(args, testkit.SmallLog...), &out)
-			if t.Log(&out); err != nil || !strings.Contains(out.String(), want) {
+			t.Log(&out)
+			if err != nil || !strings.Contains(out.String(), want) {
 				t.Error(err)
 			}
 		})

@@ -138,7 +138,8 @@ func (t *trial) restart(after string, end func() error) error {
 }
 
 func (t *trial) take(limit int) (got taken, err error) {
-	if err = t.client.Call("POST", fmt.Sprint(scaleQueue, "/take?limit=", limit), nil, &got); len(got.Messages) == 0 {
+	err = t.client.Call("POST", fmt.Sprint(scaleQueue, "/take?limit=", limit), nil, &got)
+	if len(got.Messages) == 0 {
 		err = cmp.Or(err, errors.New("a take has found nothing"))
 	}
 	return got, err
@@ -172,7 +173,8 @@ func (t *trial) timeTakes(n int) error {
 	for range n {
 		start := time.Now()
 		got, err := t.take(1)
-		if took = append(took, time.Since(start)); err != nil {
+		took = append(took, time.Since(start))
+		if err != nil {
 			return err
 		}
 		if err := t.ack(got); err != nil {

@@ -120,11 +120,12 @@ func (c *crowd) drain() error {
 func (c *crowd) read(k *client, most int) bool {
 	n, _, err := unix.Recvfrom(k.fd, c.buf[:most], unix.MSG_DONTWAIT)
 	if err != nil || n == 0 {
-		k.done = k.done || err != unix.EAGAIN && err != unix.EINTR
+		k.done = k.done || (err != unix.EAGAIN && err != unix.EINTR)
 		return false
 	}
 	k.head = append(k.head, c.buf[:min(n, len(success)-len(k.head))]...)
-	if k.got += n; c.kafka && k.got >= 4 && k.got == 4+int(binary.BigEndian.Uint32(k.head)) {
+	k.got += n
+	if c.kafka && k.got >= 4 && k.got == 4+int(binary.BigEndian.Uint32(k.head)) {
 		k.done = true
 	}
 	return true

@@ -44,7 +44,8 @@ func main() {
 	flag.IntVar(&s.streams, "streams", 1_000_000, "of the part many, which measures a tenth of them too")
 	file := flag.String("json", "", "`file` for the figures")
 	flag.Parse()
-	if s.ayder = flag.Arg(0); flag.NArg() != 1 || s.rounds < 1 || s.readers < 10 || s.streams < 100 {
+	s.ayder = flag.Arg(0)
+	if flag.NArg() != 1 || s.rounds < 1 || s.readers < 10 || s.streams < 100 {
 		flag.Usage()
 		os.Exit(2)
 	}
@@ -137,7 +138,8 @@ func writeAll(addr, method string, streams, depth int, body []byte) error {
 	for n := range conns {
 		all.Go(func() {
 			c, err := dial(addr)
-			if errs[n] = err; err != nil {
+			errs[n] = err
+			if err != nil {
 				return
 			}
 			defer c.Close()

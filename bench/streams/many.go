@@ -79,7 +79,8 @@ func (s *settings) singles(server *proc.Server, streams int) error {
 		for i := range min(singleCalls, streams/2) {
 			began := time.Now()
 			r, err := c.Do(call.method, pathOf(call.first+i*(streams/2/singleCalls+1)%(streams/2)), call.body)
-			if times = append(times, ms(time.Since(began))); testkit.Succeeded(r, err) != nil {
+			times = append(times, ms(time.Since(began)))
+			if testkit.Succeeded(r, err) != nil {
 				return testkit.Succeeded(r, err)
 			}
 			if call.method == "GET" && !bytes.Equal(r.Body, bytes.Repeat(message, appendsPerStream)) {

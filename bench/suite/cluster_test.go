@@ -456,7 +456,8 @@ func TestFailoverAndRejoinReports(t *testing.T) {
 	}
 	l.facts["failover lost"] = []float64{0, 2} // and the audit of the third node failed
 	b.Reset()
-	if reportFailover(l, &b); !strings.Contains(b.String(),
+	reportFailover(l, &b)
+	if !strings.Contains(b.String(),
 		"| acknowledged and missing on any node | ≤ 0 | 2 | **missed** |") {
 		t.Errorf("two lost messages:\n%s", b.String())
 	}

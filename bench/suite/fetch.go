@@ -65,7 +65,8 @@ func fetchAll(addr string, pid int, topic string, partitions int) (*result.Resul
 			if end > p.FetchOffset || p.FetchOffset >= got.HighWatermark {
 				r.Messages += max(end-p.FetchOffset, 0)
 				p.FetchOffset = max(end, p.FetchOffset)
-				if *queue = slices.Delete(*queue, i, i+1); p.FetchOffset < got.HighWatermark {
+				*queue = slices.Delete(*queue, i, i+1)
+				if p.FetchOffset < got.HighWatermark {
 					*queue = append(*queue, p)
 				}
 			}

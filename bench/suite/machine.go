@@ -49,7 +49,8 @@ func measureLoopback(l *lab, part string) error {
 	begin, bytes := time.Now(), 0
 	for block := make([]byte, 1<<20); time.Since(begin) < l.duration/2; {
 		n, err := from.Read(block)
-		if bytes += n; err != nil {
+		bytes += n
+		if err != nil {
 			return err
 		}
 	}

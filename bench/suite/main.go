@@ -199,7 +199,8 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 		if ctx.Err() != nil {
 			return errors.Join(append(failed, fmt.Errorf("interrupted in part %s", name))...)
 		}
-		if r.Parts[name] = measured; measured.Error != "" {
+		r.Parts[name] = measured
+		if measured.Error != "" {
 			failed = append(failed, fmt.Errorf("part %s: %s", name, measured.Error))
 			fmt.Fprintln(log, "suite:", failed[len(failed)-1])
 		}

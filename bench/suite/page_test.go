@@ -122,7 +122,8 @@ func TestPageShowsLosses(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
-	if r.Host["ayder A"] = "another build"; strings.Contains(pageOf(t, r), missed) {
+	r.Host["ayder A"] = "another build"
+	if strings.Contains(pageOf(t, r), missed) {
 		t.Error("another build is shown as the baseline")
 	}
 }

@@ -144,7 +144,8 @@ func simulateDay(l *lab, scratch, name string, every, messages int) error {
 			_, err = c.ProduceLines("t", 0, body)
 		}
 		now = now.Add(backupEvery)
-		if w.Round(l.ctx); err != nil || w.Stats.Failing.Load() || l.ctx.Err() != nil {
+		w.Round(l.ctx)
+		if err != nil || w.Stats.Failing.Load() || l.ctx.Err() != nil {
 			return errors.Join(fmt.Errorf("the %s day ends at interval %d", name, i), err)
 		}
 	}

@@ -133,7 +133,9 @@ func (c comparison) reportRates(l *lab, b *strings.Builder) {
 	for _, n := range produceConnections {
 		load := closedLoad(client, n)
 		for _, server := range servers {
-			if s, a := l.find(c.part, server, load), l.find(c.part, servers[0], load); s.rounds > 0 {
+			s := l.find(c.part, server, load)
+			a := l.find(c.part, servers[0], load)
+			if s.rounds > 0 {
 				rows = append(rows, []string{
 					strconv.Itoa(n), server, perSecond(s.requestsPerS), ratioText(s.requestsPerS, a.requestsPerS),
 					perSecond(s.slowestPerS) + " to " + perSecond(s.fastestPerS),

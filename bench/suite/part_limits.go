@@ -227,7 +227,8 @@ func steadyWrk(l *lab, p *peers.Process, url string, connections, size int) (*re
 	after, err := scrape(p.Addr)
 	steady := result.Result{Requests: int64(after[appended] - before[appended]), ElapsedS: time.Since(begin).Seconds()}
 	err = errors.Join(firstErr, err, watch.End(&steady))
-	if wrk.Wait(); err != nil || wrkErr != nil {
+	wrk.Wait()
+	if err != nil || wrkErr != nil {
 		return nil, errors.Join(err, wrkErr)
 	}
 	r.Server, r.ElapsedS, r.Requests, r.Messages = steady.Server, steady.ElapsedS, steady.Requests, steady.Requests

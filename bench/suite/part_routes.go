@@ -251,7 +251,8 @@ func routesOutage(l *lab, f *fleet, o outage, round int) error {
 	})
 	defer clients.Wait()
 	results, _, err := watched(l, round, 4*l.duration, nil, cells...)
-	if stop(); err != nil {
+	stop()
+	if err != nil {
 		return err
 	}
 	l.fact(routesFact("asked", o.name), float64(asked.Load()))

@@ -151,10 +151,12 @@ func (l *Log) Read(s record.Stream, offset, end uint64, block bool, visit func(r
 			if sec.Type != record.SectionRecords || sec.Stream != s || last <= offset || sec.Base >= end {
 				continue
 			}
-			if visited++; l.Cold && !block && visited > l.Warm {
+			visited++
+			if l.Cold && !block && visited > l.Warm {
 				return offset, aof.ErrCold
 			}
-			if sec.FrameMs = h.TimeMs; !visit(sec) {
+			sec.FrameMs = h.TimeMs
+			if !visit(sec) {
 				return offset, nil
 			}
 			offset = last

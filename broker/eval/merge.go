@@ -131,7 +131,7 @@ func (s *scan) merge(clock query.Clock, yield func(*query.Message) bool) error {
 	for len(heap) > 0 {
 		c := heap[0].of
 		there, err := g.get(c, c.i, &m)
-		if err != nil || there && !yield(&m) {
+		if err != nil || (there && !yield(&m)) {
 			return err
 		}
 		c.i++
@@ -148,7 +148,7 @@ func (s *scan) merge(clock query.Clock, yield func(*query.Message) bool) error {
 func (g *pager) placeEarliest(c *mergeCursor) (there bool, err error) {
 	times, err := g.ahead(c)
 	for i, ms := range times {
-		if i == 0 || ms != noTime && ms < c.placeMs {
+		if i == 0 || (ms != noTime && ms < c.placeMs) {
 			c.placeMs = ms
 		}
 	}
@@ -162,7 +162,7 @@ type mergeRank struct {
 }
 
 func (a mergeRank) before(b mergeRank) bool {
-	return a.ms < b.ms || a.ms == b.ms && a.partition < b.partition
+	return a.ms < b.ms || (a.ms == b.ms && a.partition < b.partition)
 }
 
 // mergeHeap has the cursors with a message at hand, the earliest first.
@@ -184,7 +184,8 @@ func (heap *mergeHeap[C]) push(rank mergeRank, c C) {
 // moved gives the first cursor a new rank, or takes it out if it has no more messages.
 func (heap *mergeHeap[C]) moved(rank mergeRank, more bool) {
 	h := *heap
-	if h[0].rank = rank; !more {
+	h[0].rank = rank
+	if !more {
 		h[0] = h[len(h)-1]
 		h = h[:len(h)-1]
 		*heap = h

@@ -307,7 +307,8 @@ func (r *Run) unread() (cursors []*pipeCursor, err error) {
 			if c.saved < min(c.read, st.Floor) { // the journal keeps deleted messages on the disk
 				r.mustSave = true
 			}
-			if c.from = c.read; c.read < c.end {
+			c.from = c.read
+			if c.read < c.end {
 				cursors = append(cursors, c)
 			}
 		}
@@ -347,7 +348,8 @@ func (r *Run) take(c *pipeCursor) (there bool, err error) {
 	c.read = c.head().offset + 1
 	c.i++
 	more, err := r.place(c)
-	if s.heap.moved(c.rank(), more); !more {
+	s.heap.moved(c.rank(), more)
+	if !more {
 		s.freeMs = math.MinInt64 // it may hold the others back now
 	}
 	return there, err
@@ -357,7 +359,8 @@ func (r *Run) take(c *pipeCursor) (there bool, err error) {
 func (r *Run) push(c *pipeCursor) (err error) {
 	m := &r.message
 	r.rewind(c)
-	if r.room = pipeMessageRows; c.stray {
+	r.room = pipeMessageRows
+	if c.stray {
 		err = r.windows.PushStray(int(c.source), m, r.emit)
 	} else {
 		err = r.op.Push(int(c.source), m, r.emit)
@@ -385,7 +388,8 @@ func (r *Run) flush() error {
 
 // emit takes a row.
 func (r *Run) emit(row query.Row) {
-	if r.room -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes; r.room < 0 {
+	r.room -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
+	if r.room < 0 {
 		return
 	}
 	at := pipeRow{key: len(r.arena), timeMs: row.TimeMs}
@@ -451,7 +455,8 @@ func (r *Run) finish(cursors []*pipeCursor, taken int) (*Step, error) {
 	s.Lost = r.lost + span - uint64(taken)
 	r.lost = 0
 	// A step that lost messages is not replayed, because they would be counted again each time.
-	if r.since++; r.mustSave || r.state <= pipeStateSmall || r.since > engine.PipelineJournalMax || s.Lost > 0 {
+	r.since++
+	if r.mustSave || r.state <= pipeStateSmall || r.since > engine.PipelineJournalMax || s.Lost > 0 {
 		s.HasState, s.State = true, r.op.AppendState(nil)
 		if len(s.State) > engine.PipelineStateMax {
 			return nil, failPipe("state too large: %d bytes, the limit is %d",

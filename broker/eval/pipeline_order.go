@@ -71,7 +71,7 @@ func (r *Run) place(c *pipeCursor) (there bool, err error) {
 		return false, err
 	case r.replaying || r.windows == nil:
 		c.placeMs = int64(c.head().timeMs)
-	case r.inFuture(times[0]) && !r.believes(s, times[0]) || !r.unordered(c) && r.outruns(times[0], times[1:]):
+	case (r.inFuture(times[0]) && !r.believes(s, times[0])) || (!r.unordered(c) && r.outruns(times[0], times[1:])):
 		c.placeMs, c.stray = noTime, true
 	default:
 		c.placeMs, c.stray = times[0], false
@@ -147,7 +147,7 @@ func (r *Run) pick() *pipeCursor {
 		}
 	}
 	// A replay takes everything that its step took, even if the messages that unblocked the other side are lost.
-	if c := r.first(behind); c != nil || !both && !r.replaying {
+	if c := r.first(behind); c != nil || (!both && !r.replaying) {
 		return c
 	}
 	return r.first(1 - behind)
@@ -174,7 +174,8 @@ func (r *Run) first(source int) *pipeCursor {
 	if until == 0 {
 		return c
 	}
-	if s.heap = nil; r.retryAt == 0 || until < r.retryAt {
+	s.heap = nil
+	if r.retryAt == 0 || until < r.retryAt {
 		r.retryAt = until
 	}
 	return nil
@@ -236,10 +237,12 @@ func (r *Run) took(c *pipeCursor) {
 	}
 	s, ms := &r.sources[c.source], c.times[c.i]
 	rank := mergeRank{int64(c.head().timeMs), c.stream.Partition}
-	if c.stray || c != s.last && rank.before(s.highest) {
+	if c.stray || (c != s.last && rank.before(s.highest)) {
 		r.mustSave = true
 	}
-	if s.last, c.held = c, 0; s.highest.before(rank) {
+	s.last = c
+	c.held = 0
+	if s.highest.before(rank) {
 		s.highest = rank
 	}
 	switch {

@@ -115,7 +115,8 @@ func (s *stepper) drain() uint64 {
 			counts, _ := s.Counts()
 			return counts.Scanned
 		}
-		if s.kept.Journal = append(s.kept.Journal, step.PipelineRead); step.HasState {
+		s.kept.Journal = append(s.kept.Journal, step.PipelineRead)
+		if step.HasState {
 			s.kept.State, s.kept.Journal = step.State, nil
 		}
 	}

@@ -129,7 +129,8 @@ func (p *Pool) Do(ctx context.Context, owner any, job func(*Worker) error) error
 		result <- err
 	})
 	if !queued {
-		if seat.Release(); claim() {
+		seat.Release()
+		if claim() {
 			return errQueueFull
 		}
 	}

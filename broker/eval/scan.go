@@ -62,7 +62,8 @@ func (s *scan) show(at *extent, m *query.Message, yield func(*query.Message) boo
 	}
 	m.Partition = at.stream.Partition
 	for i := range p.messages {
-		if p.get(i, m); !yield(m) {
+		p.get(i, m)
+		if !yield(m) {
 			return false
 		}
 	}

@@ -102,7 +102,8 @@ func (s *search) begin() error {
 			c.high = min(max(to, c.floor), c.top)
 		}
 		c.low = min(max(s.request.FromOffsets[name], c.floor), c.high)
-		if c.start = c.low; s.backward {
+		c.start = c.low
+		if s.backward {
 			c.start, c.reachedMs = c.high, math.MaxInt64
 		}
 		meanBytes := 1 + s.topic.Partition(e.stream.Partition).Stats().Bytes/max(1, c.top-c.floor)
@@ -181,13 +182,15 @@ func (s *search) searchChunk(c *searchCursor) error {
 		c.low += size
 	}
 	if seen.count > 0 {
-		if c.reachedMs = seen.lastMs; s.backward {
+		c.reachedMs = seen.lastMs
+		if s.backward {
 			c.reachedMs = seen.firstMs
 		}
 	}
 	c.hits, c.chunk = seen.hits, min(2*c.chunk, c.chunkMax)
 	c.progress.next += size
-	if s.scanned += seen.count; seen.count == 0 {
+	s.scanned += seen.count
+	if seen.count == 0 {
 		return s.skipHole(c)
 	}
 	return nil
@@ -245,7 +248,8 @@ func (s *search) judgeAll(at *extent) (seen chunkSeen, err error) {
 		for i := 0; i < len(p.messages) && !s.judge.Stopped(); i++ {
 			p.get(i, &s.message)
 			seen.lastMs = int64(s.message.TimeMs)
-			if seen.count++; seen.count == 1 {
+			seen.count++
+			if seen.count == 1 {
 				seen.firstMs = seen.lastMs
 			}
 			if s.judge.Matches(&s.message) {

@@ -24,7 +24,8 @@ func (s *search) render(c *searchCursor, offset uint64) error {
 	}
 	p.get(0, m)
 	b := s.out
-	if s.count++; s.count > 1 {
+	s.count++
+	if s.count > 1 {
 		b = append(b, ',')
 	}
 	b = fmt.Appendf(b, `{"offset":%d,"partition":%d,"ts_ms":%d,"size":%d,`,

@@ -37,7 +37,7 @@ func restoreTool() *dirTool {
 			return 0, place.Describe(context.Background(), os.Stdout)
 		case listing:
 			return 0, describeBackup(args[0])
-		case len(args) != 2 || t.flags.Changed("index") && t.flags.Changed("time"):
+		case len(args) != 2 || (t.flags.Changed("index") && t.flags.Changed("time")):
 			return 0, t.usage()
 		}
 		target := backup.Target{Compress: *compress}

@@ -21,7 +21,8 @@ func TestHeapIsFullUntilItHasShrunk(t *testing.T) {
 		live uint64
 		full bool
 	}{{0, false}, {90, false}, {91, true}, {85, true}, {80, false}, {85, false}} {
-		if h.full.Store(h.fullAt(step.live)); h.full.Load() != step.full {
+		h.full.Store(h.fullAt(step.live))
+		if h.full.Load() != step.full {
 			t.Errorf("step %d: with %d bytes live, full is %v", i, step.live, !step.full)
 		}
 	}

@@ -41,7 +41,8 @@ func (m *Limit) Take(now int64, size int) (wait time.Duration) {
 	if m == nil {
 		return 0
 	}
-	if wait = m.daily.wait(&m.state.daily, now); size > 0 {
+	wait = m.daily.wait(&m.state.daily, now)
+	if size > 0 {
 		wait = max(wait, m.bytes.wait(&m.state.bytes, now))
 	}
 	if wait > 0 {

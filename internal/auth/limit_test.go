@@ -22,7 +22,8 @@ const second = int64(time.Second)
 // taken is how many requests of a size are let in one after the other at a moment.
 func taken(m *Limit, now int64, size int) (n int) {
 	for m.Take(now, size) == 0 {
-		if n++; n > 1_000_000 {
+		n++
+		if n > 1_000_000 {
 			return n
 		}
 	}

@@ -278,7 +278,8 @@ func TestNodesAreChecked(t *testing.T) {
 			n.Hosts = nil
 		}
 		err := n.Check()
-		if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.HasPrefix(err.Error(), tt.want)) {
+		if (tt.want == "" && err != nil) ||
+			(tt.want != "" && (err == nil || !strings.HasPrefix(err.Error(), tt.want))) {
 			t.Errorf("%q %q: %v, want %s", tt.id, tt.host, err, tt.want)
 		}
 	}

@@ -123,8 +123,8 @@ func checkID(id string) error {
 func isName(text string) bool {
 	for i := range len(text) {
 		c := text[i]
-		alphanumeric := c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
-		if !alphanumeric && (i == 0 || c != '-' && c != '_' && c != '.') {
+		alphanumeric := (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+		if !alphanumeric && (i == 0 || (c != '-' && c != '_' && c != '.')) {
 			return false
 		}
 	}

@@ -51,7 +51,8 @@ func (p *Buffers) Get(n int) []byte {
 
 // Put takes over a buffer of any origin. Nobody may use it any more.
 func (p *Buffers) Put(b []byte) {
-	if invariant.Spoil(b); cap(b) < SmallBytes || cap(b) > p.most {
+	invariant.Spoil(b)
+	if cap(b) < SmallBytes || cap(b) > p.most {
 		return
 	}
 	p.mu.Lock()

@@ -112,7 +112,8 @@ func (c *Claim) Reserve(n int, ready func()) bool {
 		return true
 	}
 	r.denied.Add(1)
-	if r.forget(a); ready != nil {
+	r.forget(a)
+	if ready != nil {
 		c.hold(0)
 		c.enqueue(n, ready)
 	}
@@ -157,7 +158,7 @@ func (c *Claim) Release() {
 	}
 }
 
-func fits(n, held, free int) bool { return held == 0 && free > 0 || held+n <= free }
+func fits(n, held, free int) bool { return (held == 0 && free > 0) || held+n <= free }
 
 func (r *Room) free() int { return r.limit - int(r.used.Load()) }
 
@@ -180,7 +181,8 @@ func (r *Room) forget(a *account) {
 // hold takes c out of its queue, and makes it hold n bytes.
 func (c *Claim) hold(n int) {
 	r, old, own := c.room, c.account, c.Bytes()
-	if c.account = nil; n > 0 {
+	c.account = nil
+	if n > 0 {
 		c.account = r.account(c.owner, n)
 		c.account.held += n
 	}
@@ -188,7 +190,8 @@ func (c *Claim) hold(n int) {
 		old.queue.Remove(c.place)
 		c.place, c.ready = nil, nil
 		r.waiting.Add(-1)
-		if r.queued = slices.DeleteFunc(r.queued, func(a *account) bool { return a == old }); old.queue.Len() > 0 {
+		r.queued = slices.DeleteFunc(r.queued, func(a *account) bool { return a == old })
+		if old.queue.Len() > 0 {
 			r.queued = append(r.queued, old)
 		}
 	}

@@ -103,7 +103,8 @@ func TestThoseThatGrowDoNotDeadlock(t *testing.T) {
 	if a.Reserve(3*mib, func() { woken = true }) || a.Bytes() != 0 || !b.Reserve(3*mib, nil) {
 		t.Errorf("a waiter holds %d bytes", a.Bytes())
 	}
-	if b.Release(); !woken || a.Bytes() != 3*mib {
+	b.Release()
+	if !woken || a.Bytes() != 3*mib {
 		t.Errorf("woken: %v, with %d bytes", woken, a.Bytes())
 	}
 }

@@ -34,7 +34,8 @@ func TestReadsWholeInputAndNoPrefixOfIt(t *testing.T) {
 	}
 	for size := range b {
 		r := NewReader(b[:size])
-		if readSample(&r); !r.Failed() || r.Done() {
+		readSample(&r)
+		if !r.Failed() || r.Done() {
 			t.Errorf("%d of %d bytes were accepted", size, len(b))
 		}
 	}
@@ -49,7 +50,8 @@ func TestReturnsZerosAfterAFailure(t *testing.T) {
 		"requirement":      func(r *Reader) { r.Require(false) },
 	} {
 		r := NewReader(bytes.Repeat([]byte{0xff}, 64))
-		if fail(&r); !r.Failed() || r.Len() != 0 || readSample(&r) != (sample{}) {
+		fail(&r)
+		if !r.Failed() || r.Len() != 0 || readSample(&r) != (sample{}) {
 			t.Errorf("%s: the reader continues", name)
 		}
 	}

@@ -90,18 +90,23 @@ func (s *scanner) appendCell(b []byte, c *column, cell []byte) []byte {
 		return append(b, "false"...)
 	}
 	from, decimalComma := len(b), s.table.separator == ';' // which is why spreadsheets use semicolons
-	if b = append(b, cell...); decimalComma {
+	b = append(b, cell...)
+	if decimalComma {
 		if i := bytes.IndexByte(cell, ','); i >= 0 {
 			b[from+i] = '.'
 		}
 	}
 	if !s.isNumber(b[from:]) {
-		if b = jsonscan.AppendString(b[:from], cell); c.firstText == "" {
+		b = jsonscan.AppendString(b[:from], cell)
+		if c.firstText == "" {
 			c.firstText = fmt.Sprintf("%.40q in line %d", cell, s.line)
 			c.hasNumber = c.hasNumber || formattedNumber.Match(cell)
 		}
-	} else if c.hasNumber = true; decimalComma && !c.warned && mayBeThousands(b[from:]) {
-		s.warnOf(c, fmt.Sprintf("%s in line %d, which is read as a fraction and not as thousands", cell, s.line))
+	} else {
+		c.hasNumber = true
+		if decimalComma && !c.warned && mayBeThousands(b[from:]) {
+			s.warnOf(c, fmt.Sprintf("%s in line %d, which is read as a fraction and not as thousands", cell, s.line))
+		}
 	}
 	if c.hasNumber && c.firstText != "" && !c.warned {
 		s.warnOf(c, "numbers, but "+c.firstText+" is stored as text")
@@ -117,7 +122,7 @@ func (s *scanner) warnOf(c *column, what string) {
 
 // isNumber goes by JSON's rules, so the digits are stored as they are, and 007 or +49301234 is text.
 func (s *scanner) isNumber(cell []byte) bool {
-	return len(cell) > 0 && (cell[0] == '-' || '0' <= cell[0] && cell[0] <= '9') && s.json.Skip(cell, 0) == len(cell)
+	return len(cell) > 0 && (cell[0] == '-' || ('0' <= cell[0] && cell[0] <= '9')) && s.json.Skip(cell, 0) == len(cell)
 }
 
 func mayBeThousands(number []byte) bool {

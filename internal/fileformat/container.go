@@ -66,7 +66,8 @@ func Container(start []byte) string {
 // Unpack returns the content of r, and its compression if that is gzip or zstd. It refuses other containers.
 func Unpack(r io.Reader) (content io.Reader, compression string, err error) {
 	r, name, err := sniff(r)
-	switch compression = name; name {
+	compression = name
+	switch name {
 	case Gzip:
 		r, err = gzip.NewReader(r)
 	case Zstd: // with a concurrency of 1 there is no goroutine to close

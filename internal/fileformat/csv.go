@@ -84,7 +84,8 @@ func guessSeparator(data []byte) byte {
 	var t table
 	best, most := byte(','), 1
 	for _, c := range []byte("\t;,|") {
-		if _, _ = t.split(data, c); len(t.cells) > most { // an error comes again if c is chosen
+		_, _ = t.split(data, c)
+		if len(t.cells) > most { // an error comes again if c is chosen
 			best, most = c, len(t.cells)
 		}
 	}
@@ -116,7 +117,8 @@ func (t *table) split(data []byte, separator byte) (n int, err error) {
 		} else if quoted != nil {
 			cell = quoted
 		}
-		switch t.cells = append(t.cells, cell); {
+		t.cells = append(t.cells, cell)
+		switch {
 		case n == len(data):
 			return n, nil
 		case data[n] == separator:
@@ -136,7 +138,8 @@ func unquote(data []byte, from int) (text []byte, end int) {
 		if i < 0 {
 			return nil, len(data)
 		}
-		if end += i + 1; end < len(data) && data[end] == '"' {
+		end += i + 1
+		if end < len(data) && data[end] == '"' {
 			continue
 		}
 		if text = data[from+1 : end-1]; len(text) > i {

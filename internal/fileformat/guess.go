@@ -25,7 +25,7 @@ func (o *Options) Advice(start []byte) string {
 	switch f := guess(start); {
 	case f == o.Format, f == Raw:
 	case f == Lines && (o.Format == Raw || o.Format == CSV): // a table may have one column
-	case f == NDJSON && (o.Format == Raw || o.Format == JSON && start[0] != '['): // the messages are the same
+	case f == NDJSON && (o.Format == Raw || (o.Format == JSON && start[0] != '[')): // the messages are the same
 	default:
 		return "the input looks like " + looks[f] + ": if it is, use " + o.setting("format", names[f])
 	}
@@ -62,7 +62,8 @@ func opensDocument(start []byte) bool {
 	s := scanner{}
 	for rest := start; ; {
 		n, _, err := s.cutJSON(rest, false)
-		if rest = rest[n:]; err != nil || n == 0 { // a single object that goes on may be a long line of NDJSON
+		rest = rest[n:]
+		if err != nil || n == 0 { // a single object that goes on may be a long line of NDJSON
 			return err == nil && (len(rest) < len(start) || lineEnds(start) > 0)
 		}
 	}

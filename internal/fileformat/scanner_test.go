@@ -167,7 +167,7 @@ func FuzzScan(f *testing.F) {
 		want, _, wantErr := scan(iotest.OneByteReader(strings.NewReader(input)), o)
 		var got []string
 		err := Scan(strings.NewReader(input), o, func(string) {}, func(_ int, m []byte) error {
-			if bytes.Contains(m, []byte("\n")) || (o.Format == CSV || o.Format == JSON) && !json.Valid(m) {
+			if bytes.Contains(m, []byte("\n")) || ((o.Format == CSV || o.Format == JSON) && !json.Valid(m)) {
 				t.Errorf("the message %q", m)
 			}
 			got = append(got, string(m))

@@ -16,7 +16,8 @@ const objectHeadersMax = 32
 
 // Append adds the member "headers" to an object, and "header_pairs" if that alone would lose something.
 func Append(b, headers []byte) []byte {
-	if b = appendObject(b, headers); !fitObject(headers) {
+	b = appendObject(b, headers)
+	if !fitObject(headers) {
 		b = appendPairs(b, headers)
 	}
 	return b

@@ -25,7 +25,8 @@ func HasHalfPair(b []byte) bool {
 			return false
 		}
 		first, ok := escapedUnit(b[i:])
-		if b = b[i+2:]; !ok || !utf16.IsSurrogate(first) {
+		b = b[i+2:]
+		if !ok || !utf16.IsSurrogate(first) {
 			continue
 		}
 		second, ok := escapedUnit(b[4:])

@@ -74,7 +74,8 @@ func (s *Scanner) value(b []byte, i int) int {
 			if i < len(b) && b[i] == c+2 { // '}' is '{'+2, ']' is '['+2
 				return s.empty(i + 1)
 			}
-			if i = s.push(c == '{', i); c == '{' {
+			i = s.push(c == '{', i)
+			if c == '{' {
 				i = skipName(b, i)
 			}
 		case c == '-' || c-'0' < 10:
@@ -98,7 +99,7 @@ func (s *Scanner) next(b []byte, i int) int {
 		return s.value(b, skipName(b, SkipSpace(b, i+1)))
 	case c == ',':
 		return s.value(b, SkipSpace(b, i+1))
-	case c == '}' && object || c == ']' && !object:
+	case (c == '}' && object) || (c == ']' && !object):
 		s.depth--
 		return i + 1
 	}
@@ -111,7 +112,8 @@ func (s *Scanner) push(object bool, i int) int {
 		return -1
 	}
 	bit := uint64(1) << (s.depth & 63)
-	if s.kinds[s.depth>>6] &^= bit; object {
+	s.kinds[s.depth>>6] &^= bit
+	if object {
 		s.kinds[s.depth>>6] |= bit
 	}
 	s.depth++
@@ -227,7 +229,8 @@ func skipNumber(b []byte, i int) int {
 		}
 	}
 	if i < len(b) && b[i]|0x20 == 'e' {
-		if i++; i < len(b) && (b[i] == '+' || b[i] == '-') {
+		i++
+		if i < len(b) && (b[i] == '+' || b[i] == '-') {
 			i++
 		}
 		return skipDigits(b, i)

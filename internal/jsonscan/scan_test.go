@@ -37,7 +37,8 @@ func TestScannerAgreesWithEncodingJSON(t *testing.T) {
 			}
 			for _, c := range "\x00\x1f \"\\,:{}[]019.eE+-tu\x7f\x80\xff" {
 				b := []byte(text)
-				if b[cut] = byte(c); s.Valid(b) != json.Valid(b) {
+				b[cut] = byte(c)
+				if s.Valid(b) != json.Valid(b) {
 					t.Errorf("%.80q: %v", b, s.Valid(b))
 				}
 			}

@@ -13,7 +13,8 @@ const runBytes = 64 << 10
 // AppendString appends s as a JSON string. s must be valid UTF-8 if the output has to be. It may overwrite the spare
 // capacity of b.
 func AppendString(b, s []byte) []byte {
-	if b = append(b, '"'); len(s) >= 32 {
+	b = append(b, '"')
+	if len(s) >= 32 {
 		b, s = appendBulk(slices.Grow(b, len(s)+1), s)
 	}
 	from := 0

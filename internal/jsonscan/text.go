@@ -33,7 +33,8 @@ func AppendText(b, s []byte) []byte {
 			i--
 			continue
 		}
-		switch i++; s[i] {
+		i++
+		switch s[i] {
 		case 'b':
 			b = append(b, '\b')
 		case 'f':

@@ -60,7 +60,8 @@ func (r *Record) appendTo(b []byte) []byte {
 		h[4] |= FlagLetter
 	}
 	if r.DeliverAtMs != 0 {
-		if h[4] |= FlagDelay; r.IsDelay {
+		h[4] |= FlagDelay
+		if r.IsDelay {
 			h[4] |= FlagSpan
 		}
 	}
@@ -149,7 +150,8 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 	r.Key, b = b[:key:key], b[key:]
 	r.Idem, b = b[:idem:idem], b[idem:]
 	r.Headers, r.Value = b[:headers:headers], b[headers:]
-	if r.DeliverAtMs = 0; delayed {
+	r.DeliverAtMs = 0
+	if delayed {
 		if len(r.Value) < DelayBytes {
 			return 0, false
 		}

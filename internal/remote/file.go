@@ -31,7 +31,8 @@ type File struct {
 // Open reads the file. With an empty path there are no remotes.
 func Open(path string) (*File, error) {
 	f := &File{path: path}
-	if f.remotes.Store(new(map[string]*Remote)); path == "" {
+	f.remotes.Store(new(map[string]*Remote))
+	if path == "" {
 		return f, nil
 	}
 	return f, f.Reload()
@@ -117,7 +118,7 @@ func parseLine(words []string) (_ *Remote, err error) {
 	r := &Remote{Name: words[0]}
 	for text := range strings.SplitSeq(words[1], ",") {
 		u, err := url.Parse(text)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || !hasAddress(u) || u.User != nil ||
+		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || !hasAddress(u) || u.User != nil ||
 			strings.ContainsAny(text, "?#") {
 			return nil, errors.New("want URLs like https://host:port/path/ without a user or a query, joined by commas")
 		}

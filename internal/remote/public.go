@@ -70,7 +70,7 @@ func ParsePublic(text string) (*url.URL, error) {
 		return nil, errors.New("a user name or password is not allowed")
 	}
 	host := strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
-	if a, err := netip.ParseAddr(host); err == nil && !isPublic(a) || strings.HasSuffix("."+host, ".localhost") {
+	if a, err := netip.ParseAddr(host); (err == nil && !isPublic(a)) || strings.HasSuffix("."+host, ".localhost") {
 		return nil, ErrNotPublic
 	}
 	return u, nil

@@ -81,7 +81,8 @@ func hasAddress(u *url.URL) bool {
 
 func below(base, path *url.URL) *url.URL {
 	u := *base
-	if u.RawQuery = path.RawQuery; path.Path != "/" {
+	u.RawQuery = path.RawQuery
+	if path.Path != "/" {
 		u.Path = strings.TrimSuffix(base.Path, "/") + path.Path
 		u.RawPath = strings.TrimSuffix(base.EscapedPath(), "/") + path.EscapedPath()
 	}

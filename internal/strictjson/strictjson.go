@@ -74,7 +74,8 @@ type decoder struct {
 func exceeds(n, limit int) bool { return limit > 0 && n > limit }
 
 func (d *decoder) countItem() error {
-	if d.items++; exceeds(d.items, d.ItemsMax) {
+	d.items++
+	if exceeds(d.items, d.ItemsMax) {
 		return fmt.Errorf("brings the request to more than %d items", d.ItemsMax)
 	}
 	return nil

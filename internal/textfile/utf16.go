@@ -60,7 +60,7 @@ type utf16Reader struct {
 
 // Read converts what has arrived, and waits only if that is nothing.
 func (u *utf16Reader) Read(p []byte) (int, error) {
-	for u.err == nil && (u.out.Len() == 0 || u.out.Len() < len(p) && u.in.Buffered() > 0) {
+	for u.err == nil && (u.out.Len() == 0 || (u.out.Len() < len(p) && u.in.Buffered() > 0)) {
 		u.err = u.convertRune()
 	}
 	if u.out.Len() == 0 {
@@ -89,7 +89,7 @@ func (u *utf16Reader) convertRune() error {
 
 func (u *utf16Reader) unit() (rune, error) {
 	b, err := u.in.Peek(2)
-	if len(b) == 1 && err == io.EOF || string(b) == "\x00\x00" {
+	if (len(b) == 1 && err == io.EOF) || string(b) == "\x00\x00" {
 		err = errBadUTF16
 	}
 	if err != nil {

@@ -160,7 +160,7 @@ func TestCumulativeNeverShrinks(t *testing.T) {
 		}
 		next := r.Snapshot().Cumulative(0, Total, bounds)
 		for i := range next {
-			if next[i] < last[i] || i > 0 && next[i] < next[i-1] {
+			if next[i] < last[i] || (i > 0 && next[i] < next[i-1]) {
 				t.Fatalf("counts went from %v to %v", last, next)
 			}
 		}

@@ -16,7 +16,7 @@ func TestSizes(t *testing.T) {
 	}
 	for text, want := range tests {
 		got, ok := ParseSize(text)
-		if want < 0 && ok || want >= 0 && (!ok || got != want) {
+		if (want < 0 && ok) || (want >= 0 && (!ok || got != want)) {
 			t.Errorf("ParseSize(%q) = %d, %v", text, got, ok)
 		}
 	}
@@ -31,7 +31,7 @@ func TestSizes(t *testing.T) {
 
 func TestCounts(t *testing.T) {
 	for text, want := range map[string]int64{"2K": 2e3, "1.5M": 15e5, "7.0": 7, "0.5": -1, "2KiB": -1, "-2": -1} {
-		if got, ok := ParseCount(text); ok != (want >= 0) || ok && got != want {
+		if got, ok := ParseCount(text); ok != (want >= 0) || (ok && got != want) {
 			t.Errorf("ParseCount(%q) = %d, %v", text, got, ok)
 		}
 	}
@@ -44,7 +44,7 @@ func TestDurations(t *testing.T) {
 		"2d": 2 * day, "1w1.5d12h": 9 * day, "50us": 50 * time.Microsecond, "-1d": -day,
 		"": -1, "d": -1, "2 days": -1, "NaN": -1, "1e13": -1, "-1e13": -1, "99999w": -1, "1/2": -1,
 	} {
-		if got, ok := ParseDurationOrMs(text); ok != (want != -1) || ok && got != want {
+		if got, ok := ParseDurationOrMs(text); ok != (want != -1) || (ok && got != want) {
 			t.Errorf("ParseDurationOrMs(%q) = %v, %v", text, got, ok)
 		}
 	}

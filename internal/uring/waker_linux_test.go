@@ -87,7 +87,8 @@ func TestWakeInsideTheFunction(t *testing.T) {
 	calls := 0
 	var w *Waker
 	w, err := r.NewWaker(func() {
-		if calls++; calls < 50 {
+		calls++
+		if calls < 50 {
 			w.Wake()
 		}
 	})

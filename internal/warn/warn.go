@@ -36,7 +36,8 @@ func (l *Refusals) Log(to *slog.Logger, message, remote, kind, reason string) {
 	if !l.isNew(host, kind) {
 		return
 	}
-	if reason = reason[:min(len(reason), reasonBytesMax)]; remote == "" {
+	reason = reason[:min(len(reason), reasonBytesMax)]
+	if remote == "" {
 		to.Warn(message, "reason", reason)
 	} else {
 		to.Warn(message, "peer", remote, "reason", reason)
@@ -50,7 +51,7 @@ func (l *Refusals) isNew(host, kind string) bool {
 		l.began, l.hosts = time.Now(), map[string][]string{}
 	}
 	hosts := l.hosts[kind]
-	if slices.Contains(hosts, host) || len(hosts) == hostsMax || hosts == nil && len(l.hosts) == kindsMax {
+	if slices.Contains(hosts, host) || len(hosts) == hostsMax || (hosts == nil && len(l.hosts) == kindsMax) {
 		return false
 	}
 	l.hosts[kind] = append(hosts, host)

@@ -97,7 +97,8 @@ func TestEveryFieldHasOneSetting(t *testing.T) {
 			continue
 		}
 		reaches := func(set, initial reflect.Value) {
-			if settings++; set.Equal(initial) {
+			settings++
+			if set.Equal(initial) {
 				t.Errorf("no setting reaches %s", f.Name)
 			}
 		}
@@ -140,7 +141,7 @@ func TestTableIsSound(t *testing.T) {
 		if stem == s.env {
 			t.Errorf("%s lacks the prefix AYDER_", s.env)
 		}
-		if s.flag == "help" || seen[stem] || s.flag != "" && seen["--"+s.flag] {
+		if s.flag == "help" || seen[stem] || (s.flag != "" && seen["--"+s.flag]) {
 			t.Errorf("%s: used twice", s.env)
 		}
 		seen[stem], seen["--"+s.flag] = true, true

@@ -46,7 +46,7 @@ func (c *Config) takeFallbackPort(env func(string) string) {
 // ayder-something), Kubernetes puts AYDER_PORT=tcp://host:port, AYDER_SERVICE_HOST and more into every pod of the
 // namespace; Docker's links do much the same.
 func isServiceLink(name, text string) bool {
-	return linkName.MatchString(name) || strings.HasSuffix(name, "_PORT") && linkURL.MatchString(text)
+	return linkName.MatchString(name) || (strings.HasSuffix(name, "_PORT") && linkURL.MatchString(text))
 }
 
 // Unused finds the variables of environ (os.Environ) that look like settings and that Parse ignores: the names of those

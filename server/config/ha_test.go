@@ -311,7 +311,7 @@ func TestHAFaults(t *testing.T) {
 	}
 	for _, tt := range tests {
 		c, err := resolve(strings.Fields(tt.args), tt.env...)
-		if err == nil || c.HA != nil && !strings.HasPrefix(tt.want[0], "listen") {
+		if err == nil || (c.HA != nil && !strings.HasPrefix(tt.want[0], "listen")) {
 			t.Errorf("%s %v: %v and %+v", tt.args, tt.env, err, c.HA)
 			continue
 		}

@@ -89,7 +89,7 @@ func (c *Config) reachableHost(host string) string {
 
 func isWildcard(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "" || err == nil && ip.IsUnspecified()
+	return host == "" || (err == nil && ip.IsUnspecified())
 }
 
 func isPortZero(port string) bool {

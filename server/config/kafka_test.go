@@ -28,8 +28,8 @@ func TestKafkaAddresses(t *testing.T) {
 			err = c.Resolve()
 		}
 		fault, fails := strings.CutPrefix(want, "error: ")
-		if fails != (err != nil) || fails && !strings.Contains(err.Error(), fault) ||
-			!fails && c.Kafka.Advertise != want {
+		if fails != (err != nil) || (fails && !strings.Contains(err.Error(), fault)) ||
+			(!fails && c.Kafka.Advertise != want) {
 			t.Errorf("%s: advertises %q, %v; want %s", args, c.Kafka.Advertise, err, want)
 		}
 	}

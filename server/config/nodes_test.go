@@ -37,7 +37,8 @@ func TestNodeAddresses(t *testing.T) {
 		n.String() != "a:[fd00::1]:7000:3:80" {
 		t.Errorf("%s %s %s", n.RaftAddr(), n.HTTPAddr(), n.String())
 	}
-	if n.HTTPSPort = 443; n.HTTPSAddr() != "[fd00::1]:443" || n.String() != "a:[fd00::1]:7000:3:80:443" {
+	n.HTTPSPort = 443
+	if n.HTTPSAddr() != "[fd00::1]:443" || n.String() != "a:[fd00::1]:7000:3:80:443" {
 		t.Errorf("%s %s", n.HTTPSAddr(), n.String())
 	}
 }

@@ -133,7 +133,7 @@ func (c *Config) checkOrigins() error {
 		origin = strings.TrimSpace(origin)
 		u, err := url.Parse(origin)
 		switch {
-		case origin == "*" || origin == "" && len(list) == 1:
+		case origin == "*" || (origin == "" && len(list) == 1):
 		case err != nil || u.Scheme == "" || u.Host == "" || u.Scheme+"://"+u.Host != origin ||
 			strings.ToLower(origin) != origin:
 			return fmt.Errorf("cors-origin: %q is not scheme://host[:port] in lower case, or *", origin)

@@ -57,7 +57,8 @@ func TestAKillComesInTheMiddleOfAWrite(t *testing.T) {
 		if r, err := c.Receive("POST"); err == nil {
 			t.Errorf("%s: a killed server responded %s", backend, &r)
 		}
-		if s.Start(); !strings.Contains(s.Log(), "checkpoint=0") {
+		s.Start()
+		if !strings.Contains(s.Log(), "checkpoint=0") {
 			t.Errorf("%s: a killed server made a checkpoint:\n%s", backend, s.Log())
 		}
 	}
@@ -79,7 +80,8 @@ func TestTimePassesForTheClockTheTimersAndTheBackground(t *testing.T) {
 	var calls atomic.Int64
 	var first, last time.Time
 	go s.clock.Every(t.Context(), 24*time.Hour, func(now time.Time) {
-		if last = now; calls.Add(1) == 1 {
+		last = now
+		if calls.Add(1) == 1 {
 			first = now
 		}
 	})
@@ -113,7 +115,8 @@ func TestAnIsolatedLeaderIsReplaced(t *testing.T) {
 	const delay = 20 * time.Millisecond
 	c.Delay(delay)
 	began := time.Now()
-	if c.Produce("t", 0, nil); time.Since(began) < 2*delay {
+	c.Produce("t", 0, nil)
+	if time.Since(began) < 2*delay {
 		t.Errorf("a commit took %v, less than a round trip", time.Since(began))
 	}
 }

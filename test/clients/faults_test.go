@@ -41,7 +41,8 @@ func TestSuites(t *testing.T) {
 				"AYDER_SERVER=" + front.URL, "ABSENT=" + testkit.MustFreeAddr(t),
 				"CA_FILE=" + ca, "NODE_EXTRA_CA_CERTS=" + ca,
 			}, argv...)
-			if p.finish(); strings.Contains(p.log.String(), "Warning") || strings.Contains(p.log.String(), "Task") {
+			p.finish()
+			if strings.Contains(p.log.String(), "Warning") || strings.Contains(p.log.String(), "Task") {
 				t.Error("it has left a connection or a task behind")
 			}
 		})

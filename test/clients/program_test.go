@@ -48,7 +48,8 @@ func (p *program) run(f func() error) {
 	running.Go(func() { p.result.Store(new(f())) })
 	p.t.Cleanup(func() {
 		_ = p.input.Close()
-		if running.Wait(); p.t.Failed() {
+		running.Wait()
+		if p.t.Failed() {
 			out := p.output.String()
 			p.t.Logf("the last output of %s:\n%s\n%s", p.name, out[max(0, len(out)-3000):], &p.log)
 		}

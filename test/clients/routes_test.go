@@ -82,7 +82,8 @@ func TestRoutesThatMustNotBeFollowed(t *testing.T) {
 			right, wrong := startRouted(t, 1)
 			stranger, door := newFront(t, servertest.Start(t, servertest.Options{}).Addr)
 			proxy, front := newFront(t, wrong.Addrs()[0], right.Addrs()[0], door.Listener.Addr().String())
-			if door.Start(); secure {
+			door.Start()
+			if secure {
 				front.StartTLS()
 			} else {
 				front.Start()
@@ -92,7 +93,7 @@ func TestRoutesThatMustNotBeFollowed(t *testing.T) {
 			s.advance()
 			s.say("join")
 			s.judge()
-			if n := stranger.count("/broker/"); n > stranger.count("/routes") || secure && n > 0 {
+			if n := stranger.count("/broker/"); n > stranger.count("/routes") || (secure && n > 0) {
 				t.Errorf("%d requests have gone there", n)
 			}
 		})
@@ -119,7 +120,8 @@ func TestRoutesWithOneURLOfAnotherServer(t *testing.T) {
 	testkit.Eventually(t, "the programs check the URLs", func() bool { return node.count("/routes") >= 3 })
 	s.advance()
 	s.say("join")
-	if s.advance(); stranger.count("/broker/") > stranger.count("/routes") {
+	s.advance()
+	if stranger.count("/broker/") > stranger.count("/routes") {
 		t.Fatalf("calls have gone there: %d of Go, %d of Python, %d of TypeScript",
 			stranger.count("/go/"), stranger.count("/python/"), stranger.count("/typescript/"))
 	}

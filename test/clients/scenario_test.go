@@ -74,7 +74,8 @@ func startScenario(t *testing.T, c *cluster.Fixture, front *httptest.Server) *sc
 	var env []string
 	var trust *tls.Config
 	if front != nil {
-		if servers = []string{front.URL}; front.TLS != nil {
+		servers = []string{front.URL}
+		if front.TLS != nil {
 			ca := writeCA(t, front)
 			env = []string{"SSL_CERT_FILE=" + ca, "NODE_EXTRA_CA_CERTS=" + ca}
 			trust = front.Client().Transport.(*http.Transport).TLSClientConfig
@@ -86,7 +87,8 @@ func startScenario(t *testing.T, c *cluster.Fixture, front *httptest.Server) *sc
 		c.MustDo("POST", "/broker/topics", `{"name":"`+name+`"}`)
 		c.MustDo("PUT", "/broker/queues/"+name+"/workers", `{"backoff_ms":1,"max_attempts":0}`)
 		var p *program
-		if all := strings.Join(servers, ","); name == "go" {
+		all := strings.Join(servers, ",")
+		if name == "go" {
 			p = startGo(t, trust, all, refusing.URL, absent, name)
 		} else {
 			p = start(t, env, append(argv, all, refusing.URL, absent, name)...)

@@ -45,7 +45,8 @@ func TestPipelinesInAMixedCluster(t *testing.T) {
 	g.Start(g.Nodes[0])
 	testkit.Eventually(t, "all rows", func() bool { return p.Describe("p").Rows == p.Sent })
 	rows := map[string]bool{}
-	if p.Rows("p", func(row []byte) { rows[string(row)] = true }); len(rows) != p.Sent {
+	p.Rows("p", func(row []byte) { rows[string(row)] = true })
+	if len(rows) != p.Sent {
 		t.Errorf("%d different rows, want %d", len(rows), p.Sent)
 	}
 }

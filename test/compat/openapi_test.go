@@ -32,7 +32,7 @@ func (n names) addAPI(t *testing.T, c *testkit.Client) {
 			}
 			method = strings.ToUpper(method)
 			r := do(method, path+"?no_such_parameter=1") // which keeps most calls from doing anything
-			if r.Status == 405 || bytes.Equal(r.Body, nowhere.Body) && !slices.Contains(fileRoutes, path) {
+			if r.Status == 405 || (bytes.Equal(r.Body, nowhere.Body) && !slices.Contains(fileRoutes, path)) {
 				continue
 			}
 			route := method + " " + path
@@ -83,7 +83,7 @@ func (d document) bodySchema(message any) any {
 // references that it is within.
 func (d document) fields(schema any, at string, within ...string) (all []string) {
 	ref, _ := member(schema, "$ref").(string)
-	if schema == nil || ref != "" && slices.Contains(within, ref) {
+	if schema == nil || (ref != "" && slices.Contains(within, ref)) {
 		return nil
 	}
 	s, within := object(d.resolve(schema)), append(slices.Clip(within), ref)

@@ -120,7 +120,7 @@ func (n node) check(q *question) error {
 		return q.compare("jobs", due, n.takeAll(q.target, len(due)))
 	}
 	r := n.send(q)
-	if r.Status != q.status || q.Raw && !bytes.Equal(r.Body, q.answer) {
+	if r.Status != q.status || (q.Raw && !bytes.Equal(r.Body, q.answer)) {
 		return fmt.Errorf("%s, was %d %.300s", &r, q.status, q.answer)
 	}
 	for name, value := range q.Headers {
@@ -192,7 +192,8 @@ func sortBy(values []any, key func(any) string) {
 // parse decodes JSON, whose numbers keep all their digits. Any other text stays a string.
 func parse(text []byte) (value any) {
 	d := json.NewDecoder(bytes.NewReader(text))
-	if d.UseNumber(); !json.Valid(text) || d.Decode(&value) != nil {
+	d.UseNumber()
+	if !json.Valid(text) || d.Decode(&value) != nil {
 		return string(text)
 	}
 	return value
@@ -219,7 +220,8 @@ func (o *options) compare(path string, was, is any) (err error) {
 			return fmt.Errorf("%s is no longer an object: %.300s", path, fmt.Sprint(is))
 		}
 		for name := range was {
-			if slices.Contains(o.Varies, name) || slices.Contains(mayDiffer, name) && !slices.Contains(o.Exact, name) {
+			if slices.Contains(o.Varies, name) ||
+				(slices.Contains(mayDiffer, name) && !slices.Contains(o.Exact, name)) {
 				continue
 			}
 			value, ok := members[name]

@@ -136,7 +136,8 @@ type failing struct {
 var errBrokenOff = errors.New("broken off")
 
 func (f *failing) Read(ctx context.Context, p *aof.Piece, b []byte, off int64) (int, error) {
-	if f.left--; f.left < 0 {
+	f.left--
+	if f.left < 0 {
 		return 0, errBrokenOff
 	}
 	return f.Offline.Read(ctx, p, b[:min(len(b), 300_000)], off)

@@ -140,7 +140,8 @@ func TestRudeClientsCostABoundedAmount(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachBackend(t, func(t *testing.T, o proc.Options) {
-				if o.DefaultSizes = true; name == "half-open heads" {
+				o.DefaultSizes = true
+				if name == "half-open heads" {
 					o.Args = []string{"--head-timeout", "1s"}
 				}
 				s := proc.Run(t, o)
@@ -149,7 +150,7 @@ func TestRudeClientsCostABoundedAmount(t *testing.T) {
 				stop()
 				memory(t, s, "afterwards", 300*mib)
 				r, err := s.Connect(t).Get("/broker/consume/rude/g/0?offset=0")
-				if err != nil || r.Status != 404 && !strings.Contains(string(r.Body), `"count":0`) {
+				if err != nil || (r.Status != 404 && !strings.Contains(string(r.Body), `"count":0`)) {
 					t.Errorf("something was appended: %s, %v", &r, err)
 				}
 				mustServe(t, s)

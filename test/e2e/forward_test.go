@@ -52,7 +52,8 @@ func TestForwardingOverTLS(t *testing.T) {
 			return ca.Post("https://"+addr+"/broker/topics/t/produce?key=s3cret", "x").Status == want
 		})
 	}
-	if c.WaitLog(wary, "unknown authority"); strings.Contains(wary.Server.Log(), "s3cret") {
+	c.WaitLog(wary, "unknown authority")
+	if strings.Contains(wary.Server.Log(), "s3cret") {
 		t.Error("the query is in the log")
 	}
 }
@@ -75,7 +76,7 @@ func TestForwardingToTheReleasedProgram(t *testing.T) {
 		if err != nil || r.Status != 200 {
 			continue
 		}
-		if r, err = client.Get("/kv/n/own?raw=1"); err != nil || r.Status != 503 && string(r.Body) != fmt.Sprint(i) {
+		if r, err = client.Get("/kv/n/own?raw=1"); err != nil || (r.Status != 503 && string(r.Body) != fmt.Sprint(i)) {
 			t.Errorf("after write %d: %s, %v", i, &r, err)
 		}
 	}

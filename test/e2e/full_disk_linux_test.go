@@ -98,7 +98,8 @@ func (p *pieces) add() bool {
 	if !p.Write("/broker/topics/fill/produce?partition=0", testkit.Counted(p.count, pieceBytes)) {
 		return false
 	}
-	if p.count++; p.count*pieceBytes > 2*diskBytes {
+	p.count++
+	if p.count*pieceBytes > 2*diskBytes {
 		p.TB.Fatalf("%d messages in %d bytes", p.count, diskBytes)
 	}
 	return true
@@ -133,14 +134,15 @@ func TestFullDisk(t *testing.T) {
 		p := piecesOf(t, s)
 		p.fill()
 		p.mustHold()
-		if status, err := s.Ready(); err != nil || status != 200 && status != 503 {
+		if status, err := s.Ready(); err != nil || (status != 200 && status != 503) {
 			t.Errorf("/ready while the disk is full: %d, %v", status, err)
 		}
 		p.fill() // a few more may fit, and the refusal stays the same
 		testkit.Must(t, os.Remove(ballast))
 		testkit.Eventually(t, "a message is taken", p.add)
 		resumed := p.count
-		if p.fill(); p.count == resumed {
+		p.fill()
+		if p.count == resumed {
 			t.Error("only one message was taken although space was freed")
 		}
 		testkit.Must(t, s.Kill())
@@ -210,7 +212,8 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 			u.Commit(func() string { return s.Addr }, 4<<20) // more than the log of one loop has room for
 			testkit.Must(t, s.Kill())
 			s = s.Again(t)
-			if u.DeleteTopic(); testkit.Long() {
+			u.DeleteTopic()
+			if testkit.Long() {
 				u.OtherWaysOut()
 			}
 			testkit.Must(t, s.Kill())

@@ -129,7 +129,7 @@ func TestStartsOnAnyMachine(t *testing.T) {
 					m := machine{Cores: cores, User: user, LockedKiB: 8192, NoUring: want == "evio"}
 					s, backend, loops := m.serve(t)
 					// Root shares its account of locked memory with whatever else runs here.
-					if user != 0 && (backend != want || want == "uring" && loops != min(max(cores-1, 1), 64)) {
+					if user != 0 && (backend != want || (want == "uring" && loops != min(max(cores-1, 1), 64))) {
 						t.Errorf("%s with %d loops", backend, loops)
 					}
 					threads := fmt.Sprintf("\ngo_sched_gomaxprocs_threads %d\n", loops+1+max(2, cores))
@@ -154,7 +154,8 @@ func TestStartsWithLittleLockedMemory(t *testing.T) {
 	locked := 0
 	for range 3 { // a local cluster
 		s, backend, loops := machine{Cores: 8, User: ordinaryUser(160), LockedKiB: 8192}.serve(t)
-		if locked += ringBytes(t, s); loops != 7 || locked == 0 || locked > 8*mib {
+		locked += ringBytes(t, s)
+		if loops != 7 || locked == 0 || locked > 8*mib {
 			t.Errorf("%s with %d loops; the rings of all servers take %d bytes", backend, loops, locked)
 		}
 	}

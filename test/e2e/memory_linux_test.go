@@ -93,7 +93,7 @@ func mustHaveSurvived(t *testing.T, s *proc.Server, limit int) {
 func insist(ctx context.Context, addr, method, target string, body []byte) (r testkit.Response, err error) {
 	for {
 		r, err = testkit.Ask(addr, method, target, body)
-		if err != nil || r.Status != 503 && r.Status != 504 || ctx.Err() != nil {
+		if err != nil || (r.Status != 503 && r.Status != 504) || ctx.Err() != nil {
 			return r, err
 		}
 		time.Sleep(10 * time.Millisecond)
@@ -320,7 +320,8 @@ func TestSmallMemoryRefusesWhatDoesNotFit(t *testing.T) {
 			for ; refused == nil; n += step {
 				refused = pipelined(t, c, h.method, h.target, h.body, n, n+step)
 			}
-			if t.Logf("%d fit", n); refused.Status != 507 || refused.ErrorCode() != "memory_full" {
+			t.Logf("%d fit", n)
+			if refused.Status != 507 || refused.ErrorCode() != "memory_full" {
 				t.Fatal(refused)
 			}
 			mustHaveSurvived(t, s, 128*mib)

@@ -62,7 +62,7 @@ func alive(pid int) bool {
 	}
 	_, rest, _ := strings.Cut(string(stat), ") ")
 	threads, _ := os.ReadDir(dir + "/task")
-	return !strings.HasPrefix(rest, "Z") && !strings.HasPrefix(rest, "X") || len(threads) > 1
+	return (!strings.HasPrefix(rest, "Z") && !strings.HasPrefix(rest, "X")) || len(threads) > 1
 }
 
 // killPid ends a process that is nobody's child any more, and waits until it is gone.

@@ -56,7 +56,8 @@ func TestCutLeavesLongPollsWaiting(t *testing.T) {
 	r.must("GET", "/broker/groups/g/poll?member=m", "")
 	for _, path := range []string{"/broker/groups/g/poll?member=m&", "/broker/consume/idle/h/0?"} {
 		began := time.Now()
-		if a := r.must("GET", path+"wait_ms=300", ""); time.Since(began) < 200*time.Millisecond {
+		a := r.must("GET", path+"wait_ms=300", "")
+		if time.Since(began) < 200*time.Millisecond {
 			t.Errorf("%s did not wait: %s", path, a.Body)
 		}
 	}

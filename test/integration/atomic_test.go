@@ -166,7 +166,8 @@ func TestNoRestoreShowsARequestInPart(t *testing.T) {
 		}
 		testkit.Must(t, restored.Kill())
 	}
-	if t.Logf("%d indexes, %d transfers", last, transfers); transfers != all {
+	t.Logf("%d indexes, %d transfers", last, transfers)
+	if transfers != all {
 		t.Errorf("the last restore has %d transfers of %d", transfers, all)
 	}
 }

@@ -31,7 +31,8 @@ const (
 func mustReload(t *testing.T, s *servertest.Server, outcome string) {
 	t.Helper()
 	before := strings.Count(s.Log(), outcome)
-	if s.Reload(); strings.Count(s.Log(), outcome) == before {
+	s.Reload()
+	if strings.Count(s.Log(), outcome) == before {
 		t.Fatalf("the log does not say %q", outcome)
 	}
 }
@@ -85,7 +86,8 @@ func TestCertificateForClientsIsReadAgain(t *testing.T) {
 			"an expired pair": func() { ca.IssueExpired("server") },
 		} {
 			spoil()
-			if mustReload(t, s, refusedHTTPS); shown() != second {
+			mustReload(t, s, refusedHTTPS)
+			if shown() != second {
 				t.Errorf("%s: another certificate is shown", name)
 			}
 			ca.Issue("server")
@@ -93,7 +95,8 @@ func TestCertificateForClientsIsReadAgain(t *testing.T) {
 		if r := ca.Post("https://"+addr+"/broker/topics/t/produce?partition=0", "after"); r.Status != 200 {
 			t.Error(&r)
 		}
-		if mustReload(t, s, tookHTTPS); shown() == second {
+		mustReload(t, s, tookHTTPS)
+		if shown() == second {
 			t.Error("the good certificate after bad ones is not shown")
 		}
 	})

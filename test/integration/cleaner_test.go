@@ -97,7 +97,8 @@ func (k *keyTable) mustMatch(s *servertest.Server) (messages map[string]int) {
 		last := -1
 		_, err = c.Each("table", 0, 0, func(m *testkit.Message) error {
 			key := string(m.KeyB64)
-			if got[key], last = string(m.ValueB64), int(m.Offset); m.ValueB64 == nil {
+			got[key], last = string(m.ValueB64), int(m.Offset)
+			if m.ValueB64 == nil {
 				delete(got, key)
 			}
 			messages[key]++
@@ -138,7 +139,8 @@ func TestCompactionAgreesWithAMapOnEveryNode(t *testing.T) {
 	steps := testkit.BriefOrLong(6, 40)
 	for step := range steps {
 		for range 30 { // the keys move on, so that some stay deleted
-			if key := fmt.Sprint("k", 5*step+r.IntN(15)); r.IntN(3) == 0 {
+			key := fmt.Sprint("k", 5*step+r.IntN(15))
+			if r.IntN(3) == 0 {
 				k.remove(key)
 			} else {
 				k.put(key, fmt.Sprint("v", k.last))
@@ -304,13 +306,15 @@ func TestATombstoneOutlastsItsValueByItsTime(t *testing.T) {
 	s.Pass(tombstoneTime / 2)
 	k.set(`{"max_lag_ms":60000}`)
 	for range 3 { // a restart does not start the time anew
-		if s.Pass(tombstoneTime / 4); k.mustMatch(s)["gone"] != 1 {
+		s.Pass(tombstoneTime / 4)
+		if k.mustMatch(s)["gone"] != 1 {
 			t.Fatal("a reader that has just got the value would miss the tombstone")
 		}
 		testkit.Must(t, s.PowerCut())
 		s.Start()
 	}
-	if s.Pass(tombstoneTime / 2); k.mustMatch(s)["gone"] != 0 {
+	s.Pass(tombstoneTime / 2)
+	if k.mustMatch(s)["gone"] != 0 {
 		t.Error("the tombstone stays")
 	}
 }
@@ -330,7 +334,8 @@ func TestTheCleanerRestsWhenNothingIsNew(t *testing.T) {
 	}
 	testkit.Must(t, s.PowerCut())
 	s.Start()
-	if passDays(s.Pass); cleanerMetric(t, s, "cleaner_scans_total") > 0 {
+	passDays(s.Pass)
+	if cleanerMetric(t, s, "cleaner_scans_total") > 0 {
 		t.Error("it scans after a restart")
 	}
 }
@@ -346,7 +351,8 @@ func TestTheLagsOfCompaction(t *testing.T) {
 	k.put("a", "2")
 	s.Pass(time.Hour)
 	k.put("a", "3")
-	if s.Pass(time.Hour - time.Minute); k.mustMatch(s)["a"] != 3 {
+	s.Pass(time.Hour - time.Minute)
+	if k.mustMatch(s)["a"] != 3 {
 		t.Error("a message is removed before the minimum lag")
 	}
 	k.remove("last")
@@ -402,7 +408,8 @@ func TestCompactionFreesAFullDisk(t *testing.T) {
 		value := testkit.Counted(i, ballastBytes)
 		testkit.Eventually(t, "the write is taken", func() bool {
 			r, err := c.Post("/broker/topics/table/produce?key=a", value)
-			if testkit.Must(t, err); r.Status == 507 {
+			testkit.Must(t, err)
+			if r.Status == 507 {
 				refused++
 				s.Pass(2 * time.Second)
 			}
@@ -426,7 +433,8 @@ func TestCompactionFreesAFullDiskAfterARestart(t *testing.T) {
 	passDays(s.Pass)
 	testkit.Must(t, s.PowerCut())
 	s.Start()
-	if passDays(s.Pass); k.mustMatch(s)["churn"] != replaced {
+	passDays(s.Pass)
+	if k.mustMatch(s)["churn"] != replaced {
 		t.Fatal("a segment was rewritten before the disk was full")
 	}
 	s.Disk().SetSpace(0)
@@ -435,11 +443,13 @@ func TestCompactionFreesAFullDiskAfterARestart(t *testing.T) {
 		r, err := c.Post("/broker/topics/kept/produce", make([]byte, ballastBytes))
 		return err == nil && r.Status == 507
 	})
-	if passDays(s.Pass); k.mustMatch(s)["churn"] != 1 {
+	passDays(s.Pass)
+	if k.mustMatch(s)["churn"] != 1 {
 		t.Error("replaced messages stay")
 	}
 	before := cleanerMetric(t, s, "cleaner_scans_total")
-	if passDays(s.Pass); cleanerMetric(t, s, "cleaner_scans_total") != before {
+	passDays(s.Pass)
+	if cleanerMetric(t, s, "cleaner_scans_total") != before {
 		t.Error("it scans again although nothing is new")
 	}
 }

@@ -168,7 +168,8 @@ func TestClientBench(t *testing.T) {
 	testkit.Must(t, json.Unmarshal([]byte(out), &report))
 	shape := ""
 	for _, r := range report.Tests {
-		if shape += fmt.Sprintf("%d %t, ", r.Clients, r.P99 > 0); r.Messages < 10 || r.Messages >= 10+r.Clients {
+		shape += fmt.Sprintf("%d %t, ", r.Clients, r.P99 > 0)
+		if r.Messages < 10 || r.Messages >= 10+r.Clients {
 			t.Errorf("--max-bytes allows 10 messages, and those under way: %+v", r)
 		}
 	}

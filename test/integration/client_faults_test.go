@@ -149,7 +149,8 @@ func TestClientProducesToATopicThatIsMadeAnew(t *testing.T) {
 	clitest.Must(t, s.Addr, "", "topic", "delete", "t")
 	fmt.Fprint(c.in, countedLines(0, 4))
 	c.in.Close()
-	if c.rest(); c.code != 0 {
+	c.rest()
+	if c.code != 0 {
 		t.Fatal(&c.said)
 	}
 	mustBeSameLines(t, clitest.Must(t, s.Addr, "", "consume", "t"), countedLines(0, 4))
@@ -200,7 +201,8 @@ func TestClientStoresWhatItReadBeforeAnInterrupt(t *testing.T) {
 		fmt.Fprint(c.in, countedLines(0, 1500))
 		fmt.Fprint(c.in, "half a li")
 		c.interrupt()
-		if c.rest(); c.code != 1 || !strings.Contains(c.said.String(), "lines 1 to 1500 were appended") {
+		c.rest()
+		if c.code != 1 || !strings.Contains(c.said.String(), "lines 1 to 1500 were appended") {
 			t.Errorf("exit status %d: %s", c.code, &c.said)
 		}
 		mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), countedLines(0, 1500))
@@ -229,7 +231,8 @@ func TestClientOutlivesPowerCuts(t *testing.T) {
 		}
 	}
 	c.in.Close()
-	if c.rest(); c.code != 0 {
+	c.rest()
+	if c.code != 0 {
 		t.Fatal(&c.said)
 	}
 	if got := clitest.Must(t, s.Addr, "", "consume", "t"); got != countedLines(0, 600) {

@@ -149,7 +149,8 @@ func TestResumeOutlivesAFailOverBehindAFollower(t *testing.T) {
 	c.in.Close()
 	c.line()
 	g.Crash(leader)
-	if c.rest(); c.code != 0 {
+	c.rest()
+	if c.code != 0 {
 		t.Fatal(&c.said)
 	}
 	mustSay(t, follower, countedLines(0, 3002), "produce t --resume r", 0, "appended 2 ", "skipped 3000")

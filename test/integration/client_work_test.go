@@ -144,7 +144,7 @@ func TestQueueWorkRenewsThroughAFailover(t *testing.T) {
 	testkit.Eventually(t, "a renewal", func() bool {
 		now := leases()
 		tooSlow := strings.Contains(w.out.String(), "the lease is lost") // it has tried, and the late ack counts
-		return now != before && len(now) == len(before) || tooSlow
+		return (now != before && len(now) == len(before)) || tooSlow
 	})
 	c.Crash(c.Leader()) // the verdicts find no majority
 	w.letGo()

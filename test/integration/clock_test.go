@@ -125,7 +125,8 @@ func TestDelaysThatBeginWhileTheClockIsWrong(t *testing.T) {
 		b.wantJobs("")
 		b.Pass(10 * time.Minute)
 		b.wantJobs("delay line")
-		if b.Pass(20 * time.Minute); wrong < 0 {
+		b.Pass(20 * time.Minute)
+		if wrong < 0 {
 			b.wantJobs("date")
 		}
 	})
@@ -135,7 +136,8 @@ func TestJobsThatWaitWhileTheClockIsWrong(t *testing.T) {
 	eachError(t, func(b *board, wrong time.Duration) {
 		b.produce("delay_ms=1800000", "delay")
 		b.produce(fmt.Sprint("deliver_at_ms=", b.Now().Add(time.Hour).UnixMilli()), "date")
-		if b.setWrong(wrong); wrong < 0 {
+		b.setWrong(wrong)
+		if wrong < 0 {
 			b.wantJobs("")
 		}
 		b.glitch(wrong)

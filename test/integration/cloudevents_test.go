@@ -59,7 +59,8 @@ func (s *eventSender) through(events int, happens func()) {
 	for round := 0; sent < events; round++ {
 		from, count := max(0, sent-rand.IntN(60)), 1+rand.IntN(80)
 		s.batch(from, count)
-		if sent = max(sent, from+count); round%30 == 29 {
+		sent = max(sent, from+count)
+		if round%30 == 29 {
 			happens()
 		}
 	}

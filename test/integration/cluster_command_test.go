@@ -66,7 +66,7 @@ func (c testCluster) operate(at *cluster.Node, command string, args ...string) {
 		if code != 0 {
 			c.t.Log(out)
 		}
-		return code == 0 || command == "remove" && code == 4 // an interrupted attempt has removed it
+		return code == 0 || (command == "remove" && code == 4) // an interrupted attempt has removed it
 	})
 }
 

@@ -121,7 +121,7 @@ func TestAsyncIsNotPromised(t *testing.T) {
 	c.powerCut(c.Others(leader)...)
 	for range 5 {
 		r, err := c.Ask(leader, "POST", concernTarget+"&concern=async", []byte("perhaps"))
-		if err != nil || r.Status == 200 && bodyHas(r, `"durable":true`) {
+		if err != nil || (r.Status == 200 && bodyHas(r, `"durable":true`)) {
 			t.Errorf("without a majority: %s, %v", &r, err)
 		}
 	}

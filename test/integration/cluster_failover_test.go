@@ -121,7 +121,8 @@ func TestRocketOffsetsAreNotReusedByTheNextLeader(t *testing.T) {
 			}
 			return nil
 		})
-		if leader := c.Leader(); round == 1 {
+		leader := c.Leader()
+		if round == 1 {
 			c.Lead(c.Others(leader)[0]) // once without a crash
 		} else {
 			c.powerCut(leader)

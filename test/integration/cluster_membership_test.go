@@ -40,7 +40,7 @@ func (c testCluster) change(call string, n *cluster.Node) {
 	}
 	testkit.Eventually(c.t, call+" "+body, func() bool {
 		r := c.Do("POST", "/ha/membership/"+call, []byte(body))
-		return r.Status == 200 || call == "remove" && r.Status == 404 // an interrupted attempt has removed it
+		return r.Status == 200 || (call == "remove" && r.Status == 404) // an interrupted attempt has removed it
 	})
 }
 

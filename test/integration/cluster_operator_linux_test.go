@@ -116,7 +116,7 @@ func (c testCluster) awaitSettled() {
 		testkit.Eventually(c.t, n.ID+" knows the members", func() bool {
 			members, leader := c.members(n), c.Leader()
 			return len(members) == len(c.Nodes) && !slices.ContainsFunc(c.Nodes, func(m *cluster.Node) bool {
-				return !members[m.ID].Voter || members[m.ID].RaftAddr != m.RaftAddr() && m != leader
+				return !members[m.ID].Voter || (members[m.ID].RaftAddr != m.RaftAddr() && m != leader)
 			})
 		})
 	}

@@ -47,7 +47,7 @@ func TestClientIsNotMisledByCompat(t *testing.T) {
 		"kv get n missing": 4, "kv put n k v --cas 0": 5, "consume missing --partition 0": 4, "produce t --json": 1,
 	} {
 		out, code := clitest.Run(t, u.addr, "no JSON", strings.Fields(command)...)
-		if code != want || want == 4 && !strings.Contains(out, "404") {
+		if code != want || (want == 4 && !strings.Contains(out, "404")) {
 			t.Errorf("%s: status %d: %s", command, code, out)
 		}
 	}

@@ -49,18 +49,20 @@ func TestWhenSegmentsAreCompressed(t *testing.T) {
 			testkit.Must(t, s.Stop())
 			s.start()
 			s.c.MustProduce(t, "t", 0, []byte("for a second checkpoint"))
-			if testkit.Must(t, s.Stop()); c.upgraded {
+			testkit.Must(t, s.Stop())
+			if c.upgraded {
 				s.Disk().Delete(filepath.Join(servertest.Dir, aof.CompressMarker))
 			}
 			s.HoldBackground()
 			s.Start()
-			if s.Pass(50 * time.Minute); isCold(s.Server) {
+			s.Pass(50 * time.Minute)
+			if isCold(s.Server) {
 				t.Error("compressed too early")
 			}
 			s.Pass(15 * time.Minute)
 			client := s.Connect(t)
 			none := bodyHas(client.MustDo(t, "GET", "/metrics", ""), "\nayder_log_compressed_bytes 0\n")
-			if isCold(s.Server) != c.cold || c.cold && none {
+			if isCold(s.Server) != c.cold || (c.cold && none) {
 				t.Errorf("compressed: %v; by the metrics: %v", isCold(s.Server), !none)
 			}
 			for i := range messages {
@@ -100,7 +102,8 @@ func TestAClusterWithColdSegments(t *testing.T) {
 	disk.Put(path, data)
 	c.Start(away)
 	c.mustRefill(away)
-	if c.Stop(away); !isCold(c.Machine(away)) {
+	c.Stop(away)
+	if !isCold(c.Machine(away)) {
 		t.Error("the refilled segment is not compressed")
 	}
 	mustPassCheck(t, c.Machine(away))
@@ -115,7 +118,8 @@ func TestCompressionFreesAFullDisk(t *testing.T) {
 	stored := 0
 	produce := func() int {
 		r, err := s.Connect(t).Post("/broker/topics/t/produce?partition=0", testkit.Counted(stored, 400_000))
-		if testkit.Must(t, err); r.Status == 200 {
+		testkit.Must(t, err)
+		if r.Status == 200 {
 			stored++
 		}
 		return r.Status

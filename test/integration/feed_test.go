@@ -80,7 +80,8 @@ func (f *feedReader) page(partition int) bool {
 		}
 		f.read[partition]++
 	}
-	if f.cursors[partition] = cursor; cursor == "" {
+	f.cursors[partition] = cursor
+	if cursor == "" {
 		f.Fatalf("%s: no cursor in %s", target, r.String())
 	}
 	return f.read[partition] > before

@@ -121,7 +121,8 @@ func (w *worker) turn() error {
 	if err := r.JSON(&a); err != nil {
 		return err
 	}
-	if w.learn(&a); time.Since(w.answered) >= memberSession {
+	w.learn(&a)
+	if time.Since(w.answered) >= memberSession {
 		return nil // the response came too late: the member handles nothing, so it must commit nothing
 	}
 	for _, m := range a.Messages {

@@ -55,7 +55,8 @@ func loseFront(s *servertest.Server, text string) {
 	for _, path := range filesLike(s, "0*.aof") {
 		data, _ := s.Disk().Get(path)
 		s.Disk().Delete(path)
-		if s.Disk().Delete(strings.TrimSuffix(path, "aof") + "idx"); bytes.Contains(data, []byte(text)) {
+		s.Disk().Delete(strings.TrimSuffix(path, "aof") + "idx")
+		if bytes.Contains(data, []byte(text)) {
 			return
 		}
 	}

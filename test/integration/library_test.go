@@ -192,7 +192,8 @@ func TestLibraryCommitsOnlyWhatWasHandled(t *testing.T) {
 	consume := func(ctx context.Context, then func(), before, after int) {
 		next, stop := pulling(t, c.Consume(ctx, group))
 		for i := range before + after {
-			if got += fmt.Sprint(next().Offset); i == before-1 {
+			got += fmt.Sprint(next().Offset)
+			if i == before-1 {
 				then()
 			}
 		}
@@ -226,7 +227,8 @@ func TestLibrarySettlesJobs(t *testing.T) {
 		ctx, stop := context.WithCancel(ctx)
 		queue := ayder.Queue{Topic: "jobs", Group: "g", Lease: lease}
 		testkit.Must(t, c.Work(ctx, queue, func(ctx context.Context, j ayder.Job) error {
-			if job += fmt.Sprint(string(j.Value), j.Attempt); job == "flaky1" {
+			job += fmt.Sprint(string(j.Value), j.Attempt)
+			if job == "flaky1" {
 				return errors.New(strings.Repeat("é\xff", 5000))
 			}
 			defer stop()

@@ -121,7 +121,7 @@ func (x *linkTrial) follow() {
 			for _, m := range page.Messages {
 				n, _ := strconv.Atoi(m.Value)
 				last, lane := x.last[x.laneOf[n]], x.laneOf[n]
-				if x.arrived[n] || last[0] > 0 && (n < last[0] || p != last[1]) {
+				if x.arrived[n] || (last[0] > 0 && (n < last[0] || p != last[1])) {
 					x.t.Fatalf("message %q is in partition %d after %v; twice: %v", m.Value, p, last, x.arrived[n])
 				}
 				x.arrived[n], x.last[lane] = true, [2]int{n, p}
@@ -211,7 +211,8 @@ func (x *linkTrial) fork() {
 
 func (x *linkTrial) restoreSource() {
 	disks, history := x.source.backup(), slices.Clone(x.history)
-	if x.produce(); x.random.IntN(3) > 0 {
+	x.produce()
+	if x.random.IntN(3) > 0 {
 		x.settle()
 	}
 	x.offline(func() {
@@ -238,7 +239,8 @@ func (x *linkTrial) wipeSource() {
 		x.fork()
 		x.define("")
 	})
-	if x.excused = 0; x.source == x.centre {
+	x.excused = 0
+	if x.source == x.centre {
 		x.excused = x.await("diverged").Lost
 	}
 	x.settle()
@@ -251,7 +253,8 @@ func (x *linkTrial) wipeDestination() {
 		x.newDestination()
 		x.define("")
 	})
-	if x.excused = 0; x.destination == x.edge { // the link is new, and owes nothing that was deleted before
+	x.excused = 0
+	if x.destination == x.edge { // the link is new, and owes nothing that was deleted before
 		for p, floor := range x.floors {
 			clear(x.history[p][:floor])
 		}

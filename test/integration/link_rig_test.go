@@ -143,7 +143,8 @@ func (l *badLine) choose(again func()) (fault string, replay func()) {
 }
 
 func (l *badLine) carry(bytes int, slow bool) {
-	if l.bytes.Add(int64(bytes)); slow {
+	l.bytes.Add(int64(bytes))
+	if slow {
 		time.Sleep(min(time.Duration(bytes)*time.Second/10_000, 100*time.Millisecond))
 	} else if rate := l.rate.Load(); rate > 0 {
 		time.Sleep(time.Duration(bytes) * time.Second / time.Duration(rate))
@@ -165,7 +166,8 @@ func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
 		return a, answer, err
 	}
 	var again func()
-	if l.requests.Add(1); isWrite && err == nil {
+	l.requests.Add(1)
+	if isWrite && err == nil {
 		l.writing.RLock()
 		defer l.writing.RUnlock()
 		ctx, again = context.Background(), func() { _, _, _ = send() }
@@ -174,7 +176,8 @@ func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
 		panic(http.ErrAbortHandler)
 	}
 	fault, replay := l.choose(again)
-	switch l.carry(len(body), fault == "slow"); {
+	l.carry(len(body), fault == "slow")
+	switch {
 	case l.portal.Load():
 		fmt.Fprint(w, `{"ok":true}`)
 		return
@@ -190,11 +193,13 @@ func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
 		defer beside.Wait()
 	}
 	a, answer, err := send()
-	if l.carry(len(answer), fault == "slow"); err != nil || fault == "drop" || l.down.Load() {
+	l.carry(len(answer), fault == "slow")
+	if err != nil || fault == "drop" || l.down.Load() {
 		panic(http.ErrAbortHandler)
 	}
 	maps.Copy(w.Header(), a.Header)
-	if w.WriteHeader(a.StatusCode); fault == "tear" {
+	w.WriteHeader(a.StatusCode)
+	if fault == "tear" {
 		answer = answer[:len(answer)/2]
 	}
 	_, _ = w.Write(answer)
@@ -223,7 +228,8 @@ func startLinkRig(t *testing.T, spec string, nodes int, args ...string) *linkRig
 	testkit.Must(t, os.WriteFile(token, []byte("dev"), 0o600))
 	remotes := testkit.MustPushFlags(t, "centre "+strings.Join(urls, ",")+" token-file="+token)[0]
 	r.edge = startLinkSite(t, nodes, append(args, remotes)...)
-	if r.source, r.destination = r.edge, r.centre; spec == pullLink {
+	r.source, r.destination = r.edge, r.centre
+	if spec == pullLink {
 		r.source, r.destination = r.centre, r.edge
 	}
 	return r

@@ -70,7 +70,8 @@ func TestALinkKeepsWholeMessages(t *testing.T) {
 		for _, m := range want {
 			m["headers"] = map[string]any{"ayder-origin": "l"}
 		}
-		if want[0]["headers"].(map[string]any)["h"] = "v"; !reflect.DeepEqual(got, want) {
+		want[0]["headers"].(map[string]any)["h"] = "v"
+		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("got %.40v, want %.40v", got, want)
 		}
 		r.send("b/2 a/4")
@@ -200,7 +201,8 @@ func TestADestinationFromBeforeAResumeGetsWhatItLacks(t *testing.T) {
 	r.edge.restore(edge)
 	r.await("diverged")
 	r.send("c")
-	if r.define(""); r.edge.ask("POST", linkPath+"/resume", "").Status != 409 {
+	r.define("")
+	if r.edge.ask("POST", linkPath+"/resume", "").Status != 409 {
 		t.Fatal("the link goes on without being told from where")
 	}
 	r.edge.must("POST", linkPath+"/resume", `{"offset":1}`)
@@ -245,7 +247,8 @@ func TestALinkCompressesForASlowLine(t *testing.T) {
 		}
 		r.line.rate.Store(10_000)
 		r.define("")
-		if r.await("running 0 0"); int(r.line.bytes.Load()) > payload/4 {
+		r.await("running 0 0")
+		if int(r.line.bytes.Load()) > payload/4 {
 			t.Errorf("%d bytes of payload took %d on the line", payload, r.line.bytes.Load())
 		}
 	})

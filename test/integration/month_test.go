@@ -175,7 +175,8 @@ func TestAMonthOfAQueue(t *testing.T) {
 		for left := jobs; left > 0; {
 			var taken struct{ Messages []struct{ Receipt string } }
 			r := m.post("/broker/queues/jobs/mail/take?limit=1000&wait_ms=30000&lease_ms=3600000", nil)
-			if testkit.Must(t, r.JSON(&taken)); len(taken.Messages) == 0 {
+			testkit.Must(t, r.JSON(&taken))
+			if len(taken.Messages) == 0 {
 				t.Fatal(left, "jobs were not handed out")
 			}
 			var receipts []string

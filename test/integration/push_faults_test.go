@@ -64,7 +64,8 @@ func (r *rudeReceiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 func (r *rudeReceiver) note(job int, accept bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.requests++; job >= r.keys && !r.accepted[job-r.keys] {
+	r.requests++
+	if job >= r.keys && !r.accepted[job-r.keys] {
 		r.t.Errorf("job %d has overtaken the one before it", job)
 	}
 	switch {
@@ -174,7 +175,7 @@ func TestPushKeepsTheBacklogThroughADayOfOutage(t *testing.T) {
 		got := r.do("GET", pushGroup, "").Totals
 		t.Logf("%s for %d minutes: %d of %d jobs tried in %d requests, %d dead",
 			outage, minutes, tried.Load(), jobs, got.Delivered, got.Dead)
-		if got.Delivered > minutes+30 || got.Dead > int(tried.Load())/2 || outage != "500" && got.Dead > 0 {
+		if got.Delivered > minutes+30 || got.Dead > int(tried.Load())/2 || (outage != "500" && got.Dead > 0) {
 			t.Errorf("%s: %+v", outage, got)
 		}
 		up.Store(true)

@@ -234,7 +234,8 @@ func TestPushWaitsWhenTold(t *testing.T) {
 	}
 	r.await(pushEndpoint, "Retry-After")
 	rests(2)
-	if _, again := r.next(), r.next().Header; again.Get("Ayder-Offset") != "0" || again.Get("Ayder-Attempt") != "1" {
+	_, again := r.next(), r.next().Header
+	if again.Get("Ayder-Offset") != "0" || again.Get("Ayder-Attempt") != "1" {
 		t.Error("after 410:", again)
 	}
 	r.Pass(30 * time.Minute)

@@ -169,12 +169,13 @@ func mustAnswerEverywhere(
 				return err == nil && errF == nil && f.Applied >= s.Applied
 			})
 			r, err := g.Ask(n, "POST", path, []byte(request))
-			if err != nil || r.Status != 200 || n != leader && !strings.Contains(string(r.Body), `"role":"follower"`) {
+			if err != nil || r.Status != 200 ||
+				(n != leader && !strings.Contains(string(r.Body), `"role":"follower"`)) {
 				return fmt.Errorf("%s: %s, %v", n.ID, r.String(), err)
 			}
 			answers = append(answers, r.Body)
 			r, err = g.Ask(n, "POST", path+"?consistency=leader", []byte(request))
-			if err != nil || r.Status != 307 && n != leader {
+			if err != nil || (r.Status != 307 && n != leader) {
 				return fmt.Errorf("%s for the leader: %s, %v", n.ID, r.String(), err)
 			}
 		}

@@ -194,7 +194,8 @@ func TestAColdBacklogIsReadOnce(t *testing.T) {
 		before := s.Disk().Traffic()
 		work()
 		n := s.Disk().Traffic().Sub(before).ReadBytes
-		if t.Logf("%s: %d bytes read of %d", what, n, stored); n < least || n > most {
+		t.Logf("%s: %d bytes read of %d", what, n, stored)
+		if n < least || n > most {
 			t.Errorf("want %d to %d", least, most)
 		}
 	}

@@ -358,7 +358,8 @@ func TestSpaceBehindAFloorThatHasStopped(t *testing.T) {
 			}
 			s.Pass(30 * day)
 			deleteBefore(u, "t", 25)
-			if s.Pass(time.Hour); rewritten() {
+			s.Pass(time.Hour)
+			if rewritten() {
 				t.Fatal("the segment did not wait")
 			}
 			c.do(s, u)

@@ -130,7 +130,8 @@ func TestConcurrentRegistrationsAreCheckedAgainstEachOther(t *testing.T) {
 			}
 		})
 	}
-	if all.Wait(); accepted.Load() != subjects {
+	all.Wait()
+	if accepted.Load() != subjects {
 		t.Errorf("%d schemas were accepted into %d subjects", accepted.Load(), subjects)
 	}
 	registryScript(t, c.Machine(c.Others(leader)[0]).Connect(t), `

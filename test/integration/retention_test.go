@@ -44,7 +44,7 @@ func (c testCluster) agree(what string, want func(*topicDescription) bool) (d to
 			var now topicDescription
 			r, err := c.Ask(n, "GET", "/broker/topics/big", nil)
 			if err != nil || r.Status != 200 || r.JSON(&now) != nil || !want(&now) ||
-				i > 0 && !reflect.DeepEqual(now, d) {
+				(i > 0 && !reflect.DeepEqual(now, d)) {
 				return false
 			}
 			d = now
@@ -64,7 +64,7 @@ func (c testCluster) agree(what string, want func(*topicDescription) bool) (d to
 			if i == 0 {
 				first = page.Messages
 			}
-			if p.Next > p.Floor && (page.Count == 0 || page.Messages[0].Offset != p.Floor) ||
+			if (p.Next > p.Floor && (page.Count == 0 || page.Messages[0].Offset != p.Floor)) ||
 				!reflect.DeepEqual(page.Messages, first) {
 				c.t.Fatalf("%s at the floor %d: %+v; the first node has %+v", n.ID, p.Floor, page, first)
 			}

@@ -24,7 +24,8 @@ func TestNoPathLeadsOutOfAPrefix(t *testing.T) {
 		c := s.Connect(t)
 		c.Header = ann.Header + header
 		r, err := c.Do(method, target, []byte(body))
-		if testkit.Must(t, err); r.Status != 400 && r.Status != 403 {
+		testkit.Must(t, err)
+		if r.Status != 400 && r.Status != 403 {
 			t.Errorf("%s %s %q %s: %s", method, target, header, body, &r)
 		}
 	}
@@ -56,7 +57,8 @@ func TestATenantCannotFillTheSchemaRegistry(t *testing.T) {
 	}
 	for n := 0; ; n++ {
 		r, err := shop.Post("/broker/schemas", []byte(schema(n)))
-		if testkit.Must(t, err); r.Status == 201 {
+		testkit.Must(t, err)
+		if r.Status == 201 {
 			continue
 		}
 		if r.ErrorCode() != "schema_limit" {

@@ -67,7 +67,8 @@ func TestRightsOfEveryCallAtAFollower(t *testing.T) {
 		c.Steadily(func(leader *cluster.Node) error {
 			return attempt(func() {
 				st, err := c.Status(leader)
-				if check(err); st.Term != term { // Kafka's members went with the last leader
+				check(err)
+				if st.Term != term { // Kafka's members went with the last leader
 					w.close()
 					term, w = st.Term, &walk{
 						leader: at[leader], entry: at[c.Others(leader)[0]],
@@ -194,9 +195,10 @@ func (w *walk) roles(e expectation) {
 			}
 		case lacking:
 			w.want(denied, w.try(roles, e, nil))
-		case roles == e.needs || e.needs == someToken && !strings.Contains(roles, "+"):
+		case roles == e.needs || (e.needs == someToken && !strings.Contains(roles, "+")):
 			got := w.try(roles, e, nil)
-			if w.want(served, got); e.is(listing) && !foreignText.MatchString(got.all) {
+			w.want(served, got)
+			if e.is(listing) && !foreignText.MatchString(got.all) {
 				fail("the list lacks the foreign tenant, so it could show no leak: %s", got)
 			}
 		}
@@ -223,7 +225,7 @@ func (w *walk) prefixes(e expectation) {
 		if other := otherProtocol[kind]; other != "" {
 			w.foreignName(e, kind, w.foreign.get(other))
 		}
-		guarded = guarded || g <= byID && !e.is(filtering)
+		guarded = guarded || (g <= byID && !e.is(filtering))
 	}
 	for _, token := range []string{onlyStreams, ""} {
 		if got := w.try(cmp.Or(token, w.own.token()), e, all); guarded && got.outcome == served {
@@ -254,7 +256,7 @@ func (w *walk) foreignName(e expectation, kind, name string) {
 	w.moved = got.changed || twin.changed
 	unnamed := strings.NewReplacer(name, "…", absent, "…").Replace
 	if got.outcome != twin.outcome || got.changed != twin.changed ||
-		!got.changed && unnamed(got.text) != unnamed(twin.text) {
+		(!got.changed && unnamed(got.text) != unnamed(twin.text)) {
 		fail("a foreign name is not answered like one that does not exist:\n%s\n%s", got, twin)
 	}
 }
@@ -302,7 +304,8 @@ func (w *walk) try(token string, e expectation, other map[string]string) answer 
 	case foreignText.MatchString(told) && (!unlimited || got.outcome != served):
 		fail("the answer names %q: %s", foreignText.FindString(told), got)
 	case got.changed:
-		if w.settle(); len(other) > 0 {
+		w.settle()
+		if len(other) > 0 {
 			w.checkForeign(got)
 		}
 		w.own, w.state = w.newTenant("own"), ""
@@ -446,7 +449,8 @@ func (e expectation) kinds() (kinds []string) {
 		}
 		return ""
 	}
-	if e.parts(note); e.kafka != nil {
+	e.parts(note)
+	if e.kafka != nil {
 		e.kafka(note)
 	}
 	return kinds
@@ -532,7 +536,7 @@ func (w *walk) asRoot(e expectation, n names) answer {
 
 // send goes where a client might.
 func (w *walk) send(token string, e expectation, n names) answer {
-	if e.kafka != nil && !e.is(anyNode) || e.entry() == "GET /leader" ||
+	if (e.kafka != nil && !e.is(anyNode)) || e.entry() == "GET /leader" ||
 		strings.HasPrefix(e.http, "GET /admin/backup") {
 		return w.sendTo(w.leader, token, e, n)
 	}
@@ -591,10 +595,11 @@ func (w *walk) sendHTTP(at ports, token string, e expectation, n names) answer {
 		beat := route("", fmt.Sprintf(`POST %s/heartbeat {"member":%q}`, group, a.find(`"member":"(.*?)"`)))
 		w.heartbeats = append(w.heartbeats, func() { w.sendHTTP(w.leader, token, beat, nil) })
 	}
-	switch a.text = passing.ReplaceAllString(a.all, ""); {
-	case r.Status < 400 || e.is(clustered) && (r.Status == 404 || r.Status == 409):
+	a.text = passing.ReplaceAllString(a.all, "")
+	switch {
+	case r.Status < 400 || (e.is(clustered) && (r.Status == 404 || r.Status == 409)):
 		a.outcome = served
-	case r.Status == 401 && token == nobody || r.Status == 403 && token != nobody:
+	case (r.Status == 401 && token == nobody) || (r.Status == 403 && token != nobody):
 		a.outcome = denied
 	default:
 		a.outcome = refused
@@ -610,7 +615,8 @@ func firstEvents(c *testkit.Client) (r testkit.Response) {
 	var all []byte
 	for buf := make([]byte, 1<<16); !ownEvent.Match(all); {
 		n, err := c.Conn.Read(buf)
-		if all = append(all, buf[:n]...); err != nil {
+		all = append(all, buf[:n]...)
+		if err != nil {
 			fail("%v after %s", err, all)
 		}
 	}
@@ -642,7 +648,8 @@ func (w *walk) sendKafka(at ports, token string, req kmsg.Request, version int) 
 	check(err)
 	text, err := json.Marshal(resp)
 	check(err)
-	switch a.text, a.all = string(text), string(resp.AppendTo(text)); {
+	a.text, a.all = string(text), string(resp.AppendTo(text))
+	switch {
 	case !kafkaError.MatchString(strings.ReplaceAll(a.text, `"ErrorCode":54`, "")): // all that DescribeAcls says
 		a.outcome = served
 	case !kafkaDenial.MatchString(a.text):

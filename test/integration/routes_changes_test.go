@@ -89,7 +89,8 @@ func changeRoutesAtRandom(t *testing.T, random *rand.Rand) {
 	homes := map[string]string{}
 	for range 60 {
 		name, prefix := names[random.IntN(3)], prefixes[random.IntN(3)]
-		switch c := r.Clusters[name]; random.IntN(8) {
+		c := r.Clusters[name]
+		switch random.IntN(8) {
 		case 0:
 			c.Crash(c.Nodes...)
 			c.Start(c.Nodes...)

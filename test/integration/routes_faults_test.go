@@ -82,7 +82,8 @@ func TestRoutesThroughLeaderKills(t *testing.T) {
 		c, found := r.Clusters[p.home], map[string]int{}
 		end := c.Produce(p.topic, p.partition, []byte("end")).Offset
 		for _, message := range c.Holds(c.Leader(), p.topic, p.partition, int(end))[:end] {
-			if found[string(message)]++; found[string(message)] > p.times[string(message)][1] {
+			found[string(message)]++
+			if found[string(message)] > p.times[string(message)][1] {
 				t.Errorf("%s/%d has message %s too often", p.topic, p.partition, message)
 			}
 		}

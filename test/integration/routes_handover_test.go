@@ -124,7 +124,7 @@ func TestRoutesSendAWaitingTakeAfterItsTopic(t *testing.T) {
 	})
 	main.want(200, "POST /broker/topics/new.t/produce job")
 	got, err := worker.Receive("POST")
-	if err != nil || !strings.Contains(string(got.Body), `"job"`) && got.ErrorCode() != "routes_differ" {
+	if err != nil || (!strings.Contains(string(got.Body), `"job"`) && got.ErrorCode() != "routes_differ") {
 		t.Fatalf("the take has ended with %s, %v", got.String(), err)
 	}
 }

@@ -77,7 +77,8 @@ func TestRoutesRestoreFromBeforeAChangeByTheGuide(t *testing.T) {
 			dir := restoredCopy(t, main)
 			main.want(200, "DELETE /kv/old.n/k")
 			r.SetRoutes(present)
-			if r.AwaitSettled(); !strings.Contains(present, "shop.") {
+			r.AwaitSettled()
+			if !strings.Contains(present, "shop.") {
 				r.Clusters["a"].Crash(r.Clusters["a"].Nodes...)
 				r.SetRoutes(present+"\n!lost a", "main")
 			}

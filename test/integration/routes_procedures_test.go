@@ -24,7 +24,8 @@ func TestRoutesBeginAddAndRetireByTheGuide(t *testing.T) {
 	alone := []byte("main http://" + main.addr)
 	change := func(remotes []byte, routes string) {
 		testkit.Must(t, os.WriteFile(r.RemotesFile(), remotes, 0o600))
-		if r.SetRoutes(routes); s.Alive() {
+		r.SetRoutes(routes)
+		if s.Alive() {
 			s.Reload()
 		} else {
 			s.Start()
@@ -65,7 +66,8 @@ func TestRoutesCommandFailsWhileARetiredClusterHasData(t *testing.T) {
 	if routesSucceed(t, main) {
 		t.Error("it succeeds before the file is reloaded")
 	}
-	if r.SetRoutes("shop. mian"); routesSucceed(t, main) {
+	r.SetRoutes("shop. mian")
+	if routesSucceed(t, main) {
 		t.Error("it succeeds although every node has refused the file")
 	}
 }

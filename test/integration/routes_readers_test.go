@@ -43,7 +43,8 @@ func (r *routedReader) read(ctx context.Context, t *testing.T, addr string) {
 	}
 	defer response.Body.Close()
 	if status := response.StatusCode; status > 299 {
-		if body, _ := io.ReadAll(response.Body); status < 500 || r.events && r.position != "" {
+		body, _ := io.ReadAll(response.Body)
+		if status < 500 || (r.events && r.position != "") {
 			t.Errorf("%s: a client would give up after %d %s", target, status, body)
 		}
 		return

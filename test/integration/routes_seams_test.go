@@ -77,7 +77,8 @@ func TestRoutesWaitThroughAnElectionAfterAnEarlierOutage(t *testing.T) {
 		})
 	}
 	began := time.Now()
-	if got := main.ask("PUT /kv/shop.n/k v"); time.Since(began) < election/2 {
+	got := main.ask("PUT /kv/shop.n/k v")
+	if time.Since(began) < election/2 {
 		t.Errorf("after only %v: %s", time.Since(began), got.String())
 	}
 }

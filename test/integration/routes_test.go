@@ -243,7 +243,8 @@ func TestRoutesListsSpanClusters(t *testing.T) {
 		for _, item := range slices.Concat(a.Topics, a.Groups, a.Queues, a.Streams) {
 			got += item.Cluster + ":" + item.Topic + item.Group + item.Path + " "
 		}
-		if got += a.Next; a.Truncated {
+		got += a.Next
+		if a.Truncated {
 			got += "more"
 		}
 		if got != want {

@@ -39,7 +39,8 @@ func (n *nightly) wantTick(tick string, missed int) testkit.Message {
 	var page testkit.Page
 	r := n.must("GET", fmt.Sprint("/broker/consume/t/g/0?offset=", n.read), "")
 	want := fmt.Sprintf(`"ayder-schedule-missed":"%d","ayder-schedule-tick":"%s`, missed, tick)
-	if n.read++; r.JSON(&page) != nil || page.Count != 1 || !strings.Contains(string(r.Body), want) {
+	n.read++
+	if r.JSON(&page) != nil || page.Count != 1 || !strings.Contains(string(r.Body), want) {
 		n.t.Fatalf("%s, want %s", r.Body, want)
 	}
 	return page.Messages[0]
@@ -94,7 +95,8 @@ func TestChangingASchedule(t *testing.T) {
 	n := startNightly(t)
 	before := n.Broker().Applied()
 	n.must("PUT", nightlyPath, nightlySpec)
-	if n.Pass(time.Hour); n.Broker().Applied() != before {
+	n.Pass(time.Hour)
+	if n.Broker().Applied() != before {
 		t.Error("something was written although nothing has changed")
 	}
 
@@ -214,7 +216,8 @@ func TestSchedulesTickOnceOverFailovers(t *testing.T) {
 				c.Block(other, old)
 			}
 		}
-		if c.Pass(oneDay); day%2 == 0 {
+		c.Pass(oneDay)
+		if day%2 == 0 {
 			c.Leader(old)
 			c.Heal()
 		} else {
@@ -225,12 +228,14 @@ func TestSchedulesTickOnceOverFailovers(t *testing.T) {
 	}
 	var page testkit.Page
 	r, ticks := c.MustDo("GET", "/broker/consume/t/g/0?limit=1000&consistency=leader", ""), map[string]int{}
-	if testkit.Must(t, r.JSON(&page)); page.Count != days*schedules {
+	testkit.Must(t, r.JSON(&page))
+	if page.Count != days*schedules {
 		t.Errorf("%d messages, want %d", page.Count, days*schedules)
 	}
 	for _, m := range page.Messages {
 		name := m.Headers["ayder-schedule"]
-		if ticks[name]++; m.Headers["ayder-schedule-tick"] != fmt.Sprintf("2077-01-%02dT00:00:00Z", 1+ticks[name]) {
+		ticks[name]++
+		if m.Headers["ayder-schedule-tick"] != fmt.Sprintf("2077-01-%02dT00:00:00Z", 1+ticks[name]) {
 			t.Fatalf("message %d of its schedule has %v", ticks[name], m.Headers)
 		}
 	}

@@ -21,7 +21,8 @@ func TestShardsMayChangeAtARestart(t *testing.T) {
 	key := func(n, p int) string { return fmt.Sprintf("/kv/n%d/k%d", p, n) }
 	for round, shards := range []string{"1", "4", "2", "0", "3"} {
 		s.Args = []string{"--loops=4", "--shards=" + shards}
-		if s.Start(); round == 0 {
+		s.Start()
+		if round == 0 {
 			testkit.Must(t, s.Connect(t).CreateTopic("t", shardPartitions))
 		}
 		for p := range shardPartitions {
@@ -54,7 +55,8 @@ func TestNodesDifferInTheirShards(t *testing.T) {
 		for p := range shardPartitions {
 			clients.Go(func() {
 				a, err := g.NewClient(0).Produce(t.Context(), "t", p, message)
-				if indexes[p] = a.BatchID; err != nil {
+				indexes[p] = a.BatchID
+				if err != nil {
 					t.Error(err)
 				}
 			})

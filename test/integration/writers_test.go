@@ -28,7 +28,7 @@ func (w *importer) run(ctx context.Context, c *cluster.Client, stop *atomic.Bool
 		r, err := c.Do(ctx, "POST",
 			fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=0&writer=w%d&from=%s&to=%d", w.number, from, at+2),
 			fmt.Appendf(nil, "[%d,%d]\n[%[1]d,%[3]d]", w.number, at, at+1))
-		if err != nil || r.Status != 200 && r.Status != 409 || r.JSON(&answer) != nil {
+		if err != nil || (r.Status != 200 && r.Status != 409) || r.JSON(&answer) != nil {
 			return fmt.Errorf("writer %d: %v, %v", w.number, &r, err)
 		}
 		if from = answer.Position; from != strconv.FormatInt(w.at.Add(2), 10) {
@@ -70,7 +70,8 @@ func TestWritersImportOnceOverFailovers(t *testing.T) {
 		testkit.Must(t, c.Machine(old).PowerCut())
 		c.Leader(old)
 		c.Start(old)
-		if deaths++; deaths == 100 {
+		deaths++
+		if deaths == 100 {
 			t.Fatal("no retry has met its first attempt")
 		}
 	}

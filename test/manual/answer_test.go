@@ -126,7 +126,7 @@ func differsAsText(shown, got string) string {
 			continue
 		}
 		i := slices.IndexFunc(have, func(h string) bool { return sameWords(line, h) })
-		if i < 0 || i > 0 && !gap {
+		if i < 0 || (i > 0 && !gap) {
 			return fmt.Sprintf("the line %q is shown and did not come here", line)
 		}
 		have, gap = have[i+1:], false
@@ -164,7 +164,7 @@ const shownWidth = 110
 
 // folded is a JSON value whose first line has no indentation and is followed by nothing but what closes it.
 func folded(v, indent string) string {
-	if len(indent)+len(v) <= shownWidth || v[0] != '{' && v[0] != '[' {
+	if len(indent)+len(v) <= shownWidth || (v[0] != '{' && v[0] != '[') {
 		return v
 	}
 	d := json.NewDecoder(strings.NewReader(v))
@@ -189,7 +189,8 @@ func folded(v, indent string) string {
 		default:
 			text, width = text+",", width+1
 		}
-		if text += part; strings.Contains(part, "\n") {
+		text += part
+		if strings.Contains(part, "\n") {
 			width = shownWidth
 		}
 		width += len(part)
@@ -243,7 +244,7 @@ func succeeded(answer string) bool {
 	values, err := jsonValues(answer)
 	if err != nil {
 		return answer == "green" || strings.HasPrefix(answer, "# HELP ") ||
-			strings.HasPrefix(answer, "retry: ") && strings.Contains(answer, "\ndata: {\"offset\":")
+			(strings.HasPrefix(answer, "retry: ") && strings.Contains(answer, "\ndata: {\"offset\":"))
 	}
 	for _, v := range values {
 		m, _ := v.(map[string]any)

@@ -115,7 +115,7 @@ func TestDashboardIsWhole(t *testing.T) {
 	testkit.Must(t, json.Unmarshal([]byte(text), &d))
 	ids, places := map[int]bool{}, map[string]string{}
 	for _, p := range d.Panels {
-		if ids[p.ID] || p.Title == "" || p.Type != "row" && (len(p.Targets) == 0 || p.Targets[0].Expr == "") ||
+		if ids[p.ID] || p.Title == "" || (p.Type != "row" && (len(p.Targets) == 0 || p.Targets[0].Expr == "")) ||
 			p.GridPos.X+p.GridPos.W > 24 {
 			t.Errorf("panel %d: %+v", p.ID, p)
 		}
@@ -240,7 +240,8 @@ func TestSeccompProfile(t *testing.T) {
 		testkit.Must(t, err)
 		seen := map[string]bool{}
 		for _, m := range straced.FindAllStringSubmatch(string(calls), -1) {
-			if seen[m[1]] = true; !allowed[m[1]] {
+			seen[m[1]] = true
+			if !allowed[m[1]] {
 				t.Errorf("%s: %s is not allowed", backend, m[1])
 			}
 		}

@@ -148,7 +148,8 @@ func (k *kubelet) mounts(pod int) (pairs []string) {
 	}
 	for _, m := range k.VolumeMounts {
 		dir := filepath.Join(k.dir, cmp.Or(secrets[m.Name], m.Name+"-"+k.name(pod)))
-		if pairs = append(pairs, m.MountPath, dir); secrets[m.Name] == "" {
+		pairs = append(pairs, m.MountPath, dir)
+		if secrets[m.Name] == "" {
 			testkit.Must(k, os.MkdirAll(dir+"/lost+found", 0o700))
 		}
 	}
@@ -163,7 +164,8 @@ func (k *kubelet) environment(pod int) (env []string) {
 		value := cmp.Or(fields[v.ValueFrom.FieldRef.FieldPath], strings.NewReplacer(earlier...).Replace(v.Value))
 		if ref := v.ValueFrom.ConfigMapKeyRef; ref.Name != "" {
 			text, err := os.ReadFile(filepath.Join(k.dir, ref.Name, ref.Key))
-			if value = string(text); err != nil {
+			value = string(text)
+			if err != nil {
 				continue
 			}
 		}
@@ -250,7 +252,8 @@ func TestManifestsRunAsProcesses(t *testing.T) {
 			k, newToken := newKubelet(t, file), blocks[0][1]
 			k.shell(newToken + blocks[1+i][1])
 			for pod := range k.pods {
-				if k.start(pod); k.set.Spec.PodManagementPolicy != "Parallel" {
+				k.start(pod)
+				if k.set.Spec.PodManagementPolicy != "Parallel" {
 					k.await(pod, k.ReadinessProbe)
 				}
 			}

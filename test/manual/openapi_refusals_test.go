@@ -68,8 +68,8 @@ func (d *documentTest) refused(status int, method, path, body, header string, co
 		Code string `json:"error"`
 	}
 	err := json.Unmarshal(r.Body, &e)
-	if err != nil || r.Status != status && !slices.Contains(codes, e.Code) ||
-		len(codes) > 0 && !slices.Contains(codes, e.Code) {
+	if err != nil || (r.Status != status && !slices.Contains(codes, e.Code)) ||
+		(len(codes) > 0 && !slices.Contains(codes, e.Code)) {
 		d.Errorf("%s %s %s: %d %s, want %d %v", method, path, body, r.Status, e.Code, status, codes)
 	}
 }

@@ -196,7 +196,7 @@ func hasType(arg, value any) bool {
 		case string:
 			is = name == "string"
 		case float64:
-			is = name == "number" || name == "integer" && v == float64(int64(v))
+			is = name == "number" || (name == "integer" && v == float64(int64(v)))
 		case []any:
 			is = name == "array"
 		case map[string]any:

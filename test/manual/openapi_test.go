@@ -662,7 +662,7 @@ func (d *documentTest) judge(q documentCall, name string, op map[string]any, r t
 		return
 	}
 	schema, _ := about["schema"].(map[string]any)
-	if media != "application/json" && !strings.Contains(media, "schemaregistry") ||
+	if (media != "application/json" && !strings.Contains(media, "schemaregistry")) ||
 		len(r.Body) == 0 || len(schema) == 0 {
 		return
 	}

@@ -93,7 +93,7 @@ func (m *commandPage) sentence(page string, i int, line string) {
 // isCommand reports whether code in a table is there to be executed.
 func isCommand(code string) bool {
 	word, rest, _ := strings.Cut(code, " ")
-	return rest != "" && slices.Contains([]string{"curl", "printf", "go"}, word) || startsNode.MatchString(code)
+	return (rest != "" && slices.Contains([]string{"curl", "printf", "go"}, word)) || startsNode.MatchString(code)
 }
 
 // codeOf returns what stands between backquotes in a line.
@@ -231,7 +231,8 @@ func (r *pageReader) follow(steps []*step, then func(context.Context)) {
 	defer cancel()
 	defer r.end(syscall.SIGTERM, "")
 	for _, s := range steps {
-		if r.do(ctx, s); r.t.Failed() && !*rewrite {
+		r.do(ctx, s)
+		if r.t.Failed() && !*rewrite {
 			return
 		}
 	}
@@ -341,7 +342,7 @@ func (r *pageReader) ask(ctx context.Context, s *step, script string) {
 		if *rewrite && s.kind != "" && s.answer == "" && (!asks || succeeded(out)) {
 			fault = "" // the answer is written into the page
 		}
-		return fault == "" || !asks || changes && !r.cluster || ctx.Err() != nil
+		return fault == "" || !asks || (changes && !r.cluster) || ctx.Err() != nil
 	})
 	if fault != "" {
 		r.t.Errorf("%s:%d: %s\n%s\ngot: %s", s.page, s.line, fault, script, s.got)
@@ -376,7 +377,8 @@ func (r *pageReader) end(by syscall.Signal, dirs string) {
 		ending = append(ending, n)
 		_ = syscall.Kill(-n.cmd.Process.Pid, by)
 	}
-	if r.servers = rest; len(ending) == 0 && dirs != "" {
+	r.servers = rest
+	if len(ending) == 0 && dirs != "" {
 		r.t.Errorf("no server has locked %s", dirs)
 	}
 	for _, n := range ending {
@@ -389,8 +391,8 @@ func (r *pageReader) end(by syscall.Signal, dirs string) {
 		}
 		// "go run" fails when it was interrupted, whatever the program did, but tells if that failed.
 		state, said := n.cmd.ProcessState, n.said.String()
-		failed := state.ExitCode() != 0 && state.String() != "signal: killed" ||
-			by != syscall.SIGKILL && strings.Contains(said, "exit status")
+		failed := (state.ExitCode() != 0 && state.String() != "signal: killed") ||
+			(by != syscall.SIGKILL && strings.Contains(said, "exit status"))
 		if strings.Contains(n.script, "go run") {
 			failed = strings.Contains(said, "exit status")
 		}

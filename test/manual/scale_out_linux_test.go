@@ -93,7 +93,8 @@ func (d *deployment) start(command string) (kill func()) {
 	testkit.Must(d.t, err)
 	kill = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
 	d.t.Cleanup(func() {
-		if kill(); d.t.Failed() {
+		kill()
+		if d.t.Failed() {
 			d.t.Logf("%s said:\n%s", command, said)
 		}
 	})

@@ -115,7 +115,7 @@ func (c *Client) Each(topic string, partition int, from uint64, visit func(*Mess
 				return end, err
 			}
 		}
-		if p.Next < end || p.Truncated && p.Next == end {
+		if p.Next < end || (p.Truncated && p.Next == end) {
 			return end, fmt.Errorf("the page at offset %d ends at %d although more is there", end, p.Next)
 		}
 		end = p.Next

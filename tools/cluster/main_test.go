@@ -87,7 +87,7 @@ func answerMetrics(w http.ResponseWriter, r *http.Request, id, dir string) {
 	role, term := "follower", "1"
 	text, err := os.ReadFile(filepath.Join(dir, leaderFile))
 	leader, its, _ := strings.Cut(string(text), " ")
-	if err == nil && leader == id || err != nil && os.Getenv("RF_HA_BOOTSTRAP_LEADER") == "1" {
+	if (err == nil && leader == id) || (err != nil && os.Getenv("RF_HA_BOOTSTRAP_LEADER") == "1") {
 		role = "leader"
 	}
 	if err == nil {

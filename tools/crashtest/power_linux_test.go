@@ -43,7 +43,8 @@ func TestAMissingSyncIsCaught(t *testing.T) {
 		var out bytes.Buffer
 		args = append(args, "-rounds", "6", "-backend", "evio", "-bin", bin, "-dir", t.TempDir())
 		code := run(args, &out, &out)
-		if t.Log(out.String()); code != 1 || !strings.Contains(out.String(), "LOST") {
+		t.Log(out.String())
+		if code != 1 || !strings.Contains(out.String(), "LOST") {
 			t.Errorf("exit status %d", code)
 		}
 	})

@@ -253,7 +253,8 @@ func (t *trial) end() error {
 		return fmt.Errorf("start after a clean stop: %w", err)
 	}
 	_, err := t.audit(true)
-	if stopErr := t.server.Stop(); err == nil {
+	stopErr := t.server.Stop()
+	if err == nil {
 		err = stopErr
 	}
 	if err != nil {

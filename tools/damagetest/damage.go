@@ -58,7 +58,7 @@ func (r *round) damage(dir string) *survey {
 func (r *round) pickByte(s *survey) (f file, at int, ok bool) {
 	inFrame := !r.oneIn(4)
 	files := slices.DeleteFunc(slices.Clone(s.files), func(f file) bool {
-		return f.size == 0 || inFrame && len(f.frames) == 0
+		return f.size == 0 || (inFrame && len(f.frames) == 0)
 	})
 	if len(files) == 0 {
 		return f, 0, false

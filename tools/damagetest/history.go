@@ -186,7 +186,8 @@ func (r *round) backUp() {
 	}
 	found := r.findings()
 	r.backedUp, r.forked, r.setBack = r.ledger.clone(), false, false
-	if r.restore(who, dirBackup, r.backedUp, nil, ""); r.findings() > found {
+	r.restore(who, dirBackup, r.backedUp, nil, "")
+	if r.findings() > found {
 		must(errFound) // whatever used this backup would be blamed for it
 	}
 }

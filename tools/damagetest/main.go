@@ -96,7 +96,7 @@ func (t *trial) run() error {
 		fmt.Fprintln(t.out, "bad blocks give wrong bytes instead of EIO:", t.noEIO)
 	}
 	end := time.Now().Add(t.duration)
-	for seed := t.seed; seed == t.seed || time.Now().Before(end) && seed != t.seed+uint64(t.rounds); seed++ {
+	for seed := t.seed; seed == t.seed || (time.Now().Before(end) && seed != t.seed+uint64(t.rounds)); seed++ {
 		r := newRound(t, seed, filepath.Join(t.Dir, "round"))
 		if err := r.play(); err != nil && (!t.keepGoing || !errors.Is(err, errFound)) {
 			fmt.Fprint(t.out, r.story.String())

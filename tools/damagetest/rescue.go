@@ -168,7 +168,7 @@ func (r *round) salvage(left *survey) {
 func (r *round) restore(who, dir string, want *ledger, left *survey, said string) {
 	r.remove(dirRestored)
 	o := r.tool("restore", r.path(dir), r.path(dirRestored))
-	if o.status == exitRefused || o.status == exitDamaged && left == nil {
+	if o.status == exitRefused || (o.status == exitDamaged && left == nil) {
 		if left == nil || want.mustKeepAny(left) {
 			r.find(who, "cannot be restored", o)
 		}

@@ -122,7 +122,8 @@ func (r *round) did(kind, format string, args ...any) {
 // find reports a broken promise. With -keep-going the round goes on.
 func (r *round) find(who, what string, detail any) {
 	kind := who + ": " + what
-	if r.found[kind]++; r.found[kind] == 1 || r.verbose {
+	r.found[kind]++
+	if r.found[kind] == 1 || r.verbose {
 		fmt.Fprintf(r.out, "FOUND with seed %d: %s: %v\n", r.seed, kind, detail)
 	}
 	if !r.keepGoing {

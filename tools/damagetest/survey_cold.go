@@ -79,7 +79,8 @@ func appendSections(b []byte, runs codec.Reader) []byte {
 		for heads, bodies := codec.NewReader(runs.Prefixed()), codec.NewReader(runs.Prefixed()); heads.Len() > 0; {
 			count, _, _, _ := heads.Uvarint(), heads.Uvarint(), heads.Uvarint(), heads.Uvarint()
 			sec := record.Section{Type: record.SectionRecords, Count: uint32(count)}
-			if sec.Body = bodies.Bytes(heads.Uvarint()); count > 0 {
+			sec.Body = bodies.Bytes(heads.Uvarint())
+			if count > 0 {
 				b = sec.AppendTo(b)
 			}
 		}

@@ -45,7 +45,7 @@ func (l *ledger) judge(got contents, left *survey, said string) verdict {
 	}
 	for p, w := range l.live {
 		switch {
-		case got.values[p] == w.sum || renamed[w.sum] && l.created[w.topic] >= left.gap():
+		case got.values[p] == w.sum || (renamed[w.sum] && l.created[w.topic] >= left.gap()):
 		case left == nil:
 			v.add(missing, w)
 		case left.mustKeep(w):
@@ -65,7 +65,7 @@ func (l *ledger) named(w write, left *survey, said string) bool {
 		last := uint64(math.MaxUint64)
 		n, _ := fmt.Sscanf(line, "lost: topic %s partition %d offsets %d to %d",
 			&from.topic, &from.partition, &from.offset, &last)
-		if n == 4 || n == 3 && strings.Contains(line, " and later") {
+		if n == 4 || (n == 3 && strings.Contains(line, " and later")) {
 			if from.topic == w.topic && from.partition == w.partition && from.offset <= w.offset && w.offset <= last {
 				return true
 			}

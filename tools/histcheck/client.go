@@ -91,9 +91,9 @@ func (c *caller) judge(address, target string, r *testkit.Response) outcome {
 	switch {
 	case r.Status == 200 || r.Status == 201:
 		return outcomeOK
-	case r.Status == 412 || r.Status == 416 || r.Status == 409 && r.ErrorCode() == "position_mismatch" ||
-		r.Status == 409 && strings.HasPrefix(target, "/broker/atomic") ||
-		strings.HasPrefix(target, "/kv/") && (r.Status == 404 || r.Status == 409):
+	case r.Status == 412 || r.Status == 416 || (r.Status == 409 && r.ErrorCode() == "position_mismatch") ||
+		(r.Status == 409 && strings.HasPrefix(target, "/broker/atomic")) ||
+		(strings.HasPrefix(target, "/kv/") && (r.Status == 404 || r.Status == 409)):
 		return outcomeFailed
 	case r.Status == 503 && r.ErrorCode() != "leadership_lost", r.Status == 429, r.Status == 507:
 		return outcomeRefused

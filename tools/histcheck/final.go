@@ -94,7 +94,7 @@ func (r *trial) readNode(node int, leading contents) (log contents, err error) {
 					pageErr = answer.JSON(&pg)
 					log.add(p, &pg)
 				}
-				return pageErr != nil || len(log[p]) >= len(leading[p]) && answer.Status == 200 && !pg.Truncated
+				return pageErr != nil || (len(log[p]) >= len(leading[p]) && answer.Status == 200 && !pg.Truncated)
 			})
 			if pageErr != nil {
 				return fmt.Errorf("%s: %w", name(node), pageErr)

@@ -50,7 +50,7 @@ func (s kvRegister) after(o *kvOp, next []any) []any {
 			next = append(next, s)
 		}
 	case o.kind == kvSwap && o.expect != s.shown():
-		if unknown || o.outcome == outcomeFailed && o.cas == s.shown() {
+		if unknown || (o.outcome == outcomeFailed && o.cas == s.shown()) {
 			next = append(next, s)
 		}
 	case o.outcome == outcomeFailed: // a get or delete that found nothing
@@ -61,7 +61,7 @@ func (s kvRegister) after(o *kvOp, next []any) []any {
 		if unknown {
 			next = append(next, s)
 		}
-	case unknown && o.cas == 0 || o.cas == s.cas+1:
+	case (unknown && o.cas == 0) || o.cas == s.cas+1:
 		next = append(next, s.changed(o))
 	}
 	return next
@@ -102,7 +102,7 @@ func resolveKV(ops []kvOp, changes []kvEvent) (settled []kvOp) {
 	}
 	for _, o := range ops {
 		switch {
-		case o.outcome == outcomeRefused || o.outcome == outcomeUnknown && o.kind == kvGet:
+		case o.outcome == outcomeRefused || (o.outcome == outcomeUnknown && o.kind == kvGet):
 			continue
 		case o.outcome == outcomeUnknown:
 			o.ret = forever

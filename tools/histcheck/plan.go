@@ -84,7 +84,8 @@ func newTrack(seed, stream uint64, kinds []faultKind, length time.Duration) (ste
 			at: at, hold: between(random, holdMin, holdMax), kind: kinds[random.IntN(len(kinds))],
 			target: target(random.IntN(int(targetCount))), pick: random.Uint64(),
 		}
-		if at += s.hold; at >= length {
+		at += s.hold
+		if at >= length {
 			return steps
 		}
 		steps = append(steps, s)

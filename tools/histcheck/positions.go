@@ -52,7 +52,8 @@ func (p *positions) work(w *world, number int, c *caller, done <-chan struct{}) 
 			o.from, o.to = known[writer], fmt.Sprint(w.ids.Add(1))
 		}
 		o.perform(c, w.addresses[random.IntN(len(w.addresses))])
-		if o.ret, known[writer] = w.now(), cmp.Or(o.told, o.to); o.outcome == outcomeRefused {
+		o.ret, known[writer] = w.now(), cmp.Or(o.told, o.to)
+		if o.outcome == outcomeRefused {
 			known[writer] = o.from
 			time.Sleep(pauseRefused)
 		}
@@ -74,7 +75,8 @@ func (o *positionOp) perform(c *caller, address string) {
 		Position string
 		Writers  [1]struct{ Position string }
 	}
-	if o.outcome = out; (out == outcomeOK || out == outcomeFailed) && r.JSON(&answer) != nil {
+	o.outcome = out
+	if (out == outcomeOK || out == outcomeFailed) && r.JSON(&answer) != nil {
 		c.faults.Addf("a wrong answer to %s: %s", call, &r)
 	}
 	o.told = cmp.Or(answer.Position, answer.Writers[0].Position)

@@ -23,7 +23,8 @@ func TestPositionsAreARegister(t *testing.T) {
 		c.second.call, c.second.ret = 2, 3
 		p := positions{ops: []positionOp{{to: "1", ret: 1}, c.second}, stored: map[string]int{"1": 1, "2": c.copies}}
 		var f audit.Faults
-		if p.check(&f, t.TempDir()); (f.Err() == nil) != c.legal {
+		p.check(&f, t.TempDir())
+		if (f.Err() == nil) != c.legal {
 			t.Errorf("%s: %v", name, f.Err())
 		}
 	}

@@ -72,7 +72,8 @@ func (c *testbed) start(number int) error {
 	if err := c.Launch(n.Node); err != nil {
 		return err
 	}
-	if n.up = true; c.slow != nil {
+	n.up = true
+	if c.slow != nil {
 		return c.slow.Join(number, n.Process().Pid())
 	}
 	return nil

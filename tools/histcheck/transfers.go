@@ -64,7 +64,8 @@ func (r *trial) auditBank() error {
 		books, err = r.bank.Read(ask)
 		return err
 	})
-	if fmt.Fprintln(r.out, r.bank); err == nil {
+	fmt.Fprintln(r.out, r.bank)
+	if err == nil {
 		if err := r.bank.Audit(books); err != nil {
 			r.faults.Addf("%v", err)
 		}

@@ -53,7 +53,8 @@ type trial struct {
 func newTrial(o options, out io.Writer) (r *trial, err error) {
 	r = &trial{options: o, out: out, faults: &audit.Faults{}, made: make(map[faultKind]int), bank: bank.New("bank")}
 	wantedSlow := o.faults[faultSlow]
-	if r.network = (loopback{}); o.netns {
+	r.network = (loopback{})
+	if o.netns {
 		if r.network, err = newNamespaces(o.nodes); err != nil {
 			return nil, err
 		}

@@ -204,7 +204,7 @@ func (c *client) accept(o *op, r *testkit.Response) (a testkit.Append) {
 	}
 	err := r.JSON(&a)
 	switch synced := a.Synced != nil && *a.Synced; {
-	case err != nil || !a.OK || a.Partition != o.partition || !synced && !a.Duplicate:
+	case err != nil || !a.OK || a.Partition != o.partition || (!synced && !a.Duplicate):
 		c.faults.Addf("%s: a wrong answer: %s, %v", o.where(), r, err)
 	case !a.Durable: // async
 		o.outcome = outcomeUnknown
@@ -232,7 +232,8 @@ func (c *client) commit(o *op) {
 	o.offset = uint64(c.random.Int64N(int64(c.known[o.partition].Load()) + 1))
 	body := fmt.Appendf(nil, `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`, topic, group, o.partition, o.offset)
 	r, out := c.caller.ask(c.addresses[o.node], "POST", "/broker/commit", body)
-	if o.outcome = out; out == outcomeFailed {
+	o.outcome = out
+	if out == outcomeFailed {
 		c.faults.Addf("%s: offset %d, which exists: %s", o.where(), o.offset, &r)
 	}
 	c.record(o)
@@ -254,7 +255,8 @@ func (c *client) read(o *op) {
 		target += "&consistency=leader"
 	}
 	r, out := c.caller.ask(c.addresses[o.node], "GET", target, nil)
-	switch o.outcome = out; out {
+	o.outcome = out
+	switch out {
 	case outcomeOK:
 		c.view(o, &r)
 	case outcomeFailed: // 416

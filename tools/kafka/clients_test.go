@@ -122,7 +122,7 @@ func TestKcat(t *testing.T) {
 		argv := kcat(t, addr, "-P", "-t", "t", "-p", "0", "-z", codec, "-K:", "-Z",
 			"-H", "h=a", "-H", "h=b", "-d", "msg")
 		_, log, err := execute(t, "k:"+value+"\ngone:\n", argv...)
-		if err != nil || codec != "none" && !strings.Contains(log, ", "+codec+")") {
+		if err != nil || (codec != "none" && !strings.Contains(log, ", "+codec+")")) {
 			t.Fatalf("it has not sent a batch in %s: %v\n%s", codec, err, log)
 		}
 		want += fmt.Sprintf("%d k 200 h=a,h=b\n%d gone -1 h=a,h=b\n", 2*i, 2*i+1)
@@ -168,7 +168,8 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 		testkit.Must(t, err)
 		members = append(members, p)
 		t.Cleanup(func() {
-			if _ = p.Kill(); t.Failed() {
+			_ = p.Kill()
+			if t.Failed() {
 				t.Logf("a member said:\n%s", p.Log())
 			}
 		})

@@ -106,7 +106,8 @@ func TestLeadersAreKilled(t *testing.T) {
 		for n := int64(0); n < total && ctx.Err() == nil; n++ {
 			await(n)
 			producer.Produce(ctx, numbered("from", n), func(r *kgo.Record, err error) {
-				if done.Add(1); ctx.Err() == nil && (err != nil || r.Offset != n/partitions) {
+				done.Add(1)
+				if ctx.Err() == nil && (err != nil || r.Offset != n/partitions) {
 					t.Errorf("record %d is at offset %d: %v", n, r.Offset, err)
 					cancel()
 				}
@@ -118,7 +119,8 @@ func TestLeadersAreKilled(t *testing.T) {
 	running.Wait()
 	stored := int64(0)
 	c.readAll("from", func(r *kgo.Record, n int64) {
-		if stored++; n != r.Offset*partitions+int64(r.Partition) {
+		stored++
+		if n != r.Offset*partitions+int64(r.Partition) {
 			t.Fatalf("record %d is at offset %d of partition %d", n, r.Offset, r.Partition)
 		}
 	})
@@ -170,7 +172,8 @@ func TestLeadersAreKilled(t *testing.T) {
 			stored--
 		}
 	})
-	if t.Logf("%d records, of which %d were copied again", total, again); stored != 0 {
+	t.Logf("%d records, of which %d were copied again", total, again)
+	if stored != 0 {
 		t.Errorf("%d records are missing", stored)
 	}
 }

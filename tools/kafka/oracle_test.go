@@ -126,7 +126,8 @@ func (s *script) exchange(req kmsg.Request) kmsg.Response {
 	if req.Key() == int16(kmsg.ApiVersions) && b[5] != 0 {
 		resp.SetVersion(0)
 	}
-	if b = b[4:]; resp.IsFlexible() && req.Key() != int16(kmsg.ApiVersions) {
+	b = b[4:]
+	if resp.IsFlexible() && req.Key() != int16(kmsg.ApiVersions) {
 		b = b[1:]
 	}
 	testkit.Must(s.t, resp.ReadFrom(b))

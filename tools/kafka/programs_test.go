@@ -35,7 +35,8 @@ func start(t *testing.T, argv ...string) program {
 	p, err := proc.Spawn(proc.Command{Argv: argv, Env: os.Environ()})
 	testkit.Must(t, err)
 	t.Cleanup(func() {
-		if _ = p.Kill(); t.Failed() {
+		_ = p.Kill()
+		if t.Failed() {
 			t.Logf("%s said:\n%.20000s", argv[len(argv)-1], p.Log())
 		}
 	})
@@ -211,7 +212,8 @@ func (w *worker) add(name string, config map[string]string) {
 			return false
 		}
 		defer resp.Body.Close()
-		if said, _ := io.ReadAll(resp.Body); resp.StatusCode == http.StatusBadRequest {
+		said, _ := io.ReadAll(resp.Body)
+		if resp.StatusCode == http.StatusBadRequest {
 			w.t.Fatalf("%s", said)
 		}
 		return resp.StatusCode < 300
@@ -357,7 +359,8 @@ func TestDebeziumFollowsATable(t *testing.T) {
 			var got []string
 			for _, r := range changes() {
 				change := struct{ Payload struct{ Op string } }{}
-				if change.Payload.Op = "tombstone"; r.Value != nil {
+				change.Payload.Op = "tombstone"
+				if r.Value != nil {
 					testkit.Must(t, json.Unmarshal(r.Value, &change))
 				}
 				got = append(got, change.Payload.Op)

@@ -50,7 +50,8 @@ func (l *ledger) delivered(job, attempt int, untilMs int64) (_ *delivery, verb s
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	d := &delivery{redriven: l.redriven, attempt: attempt, untilMs: untilMs}
-	if l.jobs[job] = append(l.jobs[job], d); job%poisonEvery == 0 && !l.redriven {
+	l.jobs[job] = append(l.jobs[job], d)
+	if job%poisonEvery == 0 && !l.redriven {
 		return d, "reject"
 	}
 	return d, "ack"
@@ -71,7 +72,8 @@ func (l *ledger) audit(out io.Writer) error {
 	for job, all := range l.jobs {
 		var first, second []*delivery
 		for _, d := range all {
-			if outcomes[d.outcome]++; d.redriven {
+			outcomes[d.outcome]++
+			if d.redriven {
 				second = append(second, d)
 			} else {
 				first = append(first, d)
@@ -84,7 +86,7 @@ func (l *ledger) audit(out io.Writer) error {
 		switch {
 		case err != nil:
 			return fmt.Errorf("job %d: %w", job, err)
-		case l.letters[job] != letters || letters == 0 && len(second) > 0:
+		case l.letters[job] != letters || (letters == 0 && len(second) > 0):
 			return fmt.Errorf("job %d has %d dead letters, and %d deliveries after the redrive",
 				job, l.letters[job], len(second))
 		case l.ordered && first[0].untilMs+clockSlack < lastOfKey[job%keys]:

@@ -38,7 +38,8 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
-	if o.flags = f.Args(); min(o.jobs, o.nodes) < 1 {
+	o.flags = f.Args()
+	if min(o.jobs, o.nodes) < 1 {
 		return o, errors.New("jobs and nodes are at least 1")
 	}
 	return o, nil

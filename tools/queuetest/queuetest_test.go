@@ -18,7 +18,8 @@ func TestAnOrderedGroupOnThreeNodes(t *testing.T) {
 	args := []string{"-jobs=20000", "-ordered", "-bin", proc.Binary(t), "-dir", t.TempDir(), "--"}
 	args = append(args, "--loops=3", "--shards=2") // so that the batches of two shards share entries
 	code := run(append(args, testkit.SmallLog...), &out, &out)
-	if t.Log(&out); code != 0 || !strings.Contains(out.String(), "no fault") {
+	t.Log(&out)
+	if code != 0 || !strings.Contains(out.String(), "no fault") {
 		t.Errorf("exit status %d", code)
 	}
 }
@@ -43,7 +44,7 @@ func TestAuditFindsFaults(t *testing.T) {
 		}
 		spoil(l)
 		err := l.audit(io.Discard)
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("want %q: %v", want, err)
 		}
 	}

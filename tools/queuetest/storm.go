@@ -219,7 +219,8 @@ func (s *storm) settle(c *caller, verb string, jobs map[string]*delivery) error 
 	r, err := c.Try("POST", group+"/"+verb, body)
 	result, answer := inDoubt, struct{ Stale []string }{}
 	if err == nil {
-		if result = settled; r.Status != 200 && r.ErrorCode() != "stale_receipt" || r.JSON(&answer) != nil {
+		result = settled
+		if (r.Status != 200 && r.ErrorCode() != "stale_receipt") || r.JSON(&answer) != nil {
 			return fmt.Errorf("%s: %s", verb, &r)
 		}
 	}

@@ -41,7 +41,8 @@ func TestTheSameSourceGivesTheSameFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if sums[i] = string(text); i == 0 {
+		sums[i] = string(text)
+		if i == 0 {
 			lookInside(t, out)
 		}
 	}

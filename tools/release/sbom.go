@@ -102,7 +102,7 @@ func (r *release) spdx(id, name, version string) spdxPackage {
 // module is a Go module; its purl is how databases of vulnerabilities know it.
 func (r *release) module(path, version, sum string) spdxPackage {
 	id := strings.Map(func(c rune) rune {
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '-' {
+		if (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '-' {
 			return c
 		}
 		return '-'

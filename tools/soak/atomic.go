@@ -29,7 +29,8 @@ func (a *atomicClient) step() error {
 		a.opened = true
 		return a.bank.Open(a.ask)
 	}
-	if a.bank.Step(a.ask, a.random); a.one(50) {
+	a.bank.Step(a.ask, a.random)
+	if a.one(50) {
 		return a.audit()
 	}
 	return a.failed

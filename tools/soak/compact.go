@@ -79,7 +79,8 @@ func (c *compactClient) replay(keys map[string]int, m testkit.Message) error {
 	}
 	m.KeyB64 = nil // it is not the note's own
 	n, err := read(c.name, &m)
-	if keys[key] = n.N; err == nil && m.Offset != uint64(n.N-1) {
+	keys[key] = n.N
+	if err == nil && m.Offset != uint64(n.N-1) {
 		return fmt.Errorf("%s: message %d is at offset %d", c.name, n.N, m.Offset)
 	}
 	return err

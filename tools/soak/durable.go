@@ -249,7 +249,7 @@ func (s *durableStream) page(from streamEnd, r *testkit.Response) (next streamEn
 	next.offset = r.Header.Get("Stream-Next-Offset")
 	atTail, says := next.count == len(s.notes), func(name string) bool { return r.Header.Get(name) == "true" }
 	if says("Stream-Up-To-Date") != atTail || says("Stream-Closed") != (atTail && s.closed) ||
-		atTail && next != s.tail() || !atTail && next.count == from.count {
+		(atTail && next != s.tail()) || (!atTail && next.count == from.count) {
 		return next, fmt.Errorf("%s: a page from %v to %v of %v has %v", s.path, from, next, s.tail(), r.Header)
 	}
 	return next, nil

@@ -71,7 +71,7 @@ func (e *eventClient) binary() error {
 			return err
 		}
 		at := place{a.Partition, int(a.Offset)}
-		if was, known := e.places[at]; a.Duplicate != (i > 0) || known != (i > 0) || known && was != e.n {
+		if was, known := e.places[at]; a.Duplicate != (i > 0) || known != (i > 0) || (known && was != e.n) {
 			return fmt.Errorf("event %d of %s, sent %d times: %+v", e.n, e.name, i+1, a)
 		}
 		e.places[at] = e.n

@@ -105,7 +105,8 @@ func (f *follower) receive(m testkit.Message) (done bool, err error) {
 		return false, err
 	}
 	f.resume = ""
-	if f.read++; f.one(20) {
+	f.read++
+	if f.one(20) {
 		return true, nil
 	}
 	if f.read < len(f.parts[0].notes) {

@@ -151,7 +151,7 @@ func (o *owned) fetched(partition, at int, got *kmsg.FetchResponseTopicPartition
 	}
 	messages, err := decodeBatches(partition, got.RecordBatches)
 	end := int(got.HighWatermark)
-	if err == nil && (end < p.sure || end > len(p.notes) || len(messages) == 0 && at < p.sure) {
+	if err == nil && (end < p.sure || end > len(p.notes) || (len(messages) == 0 && at < p.sure)) {
 		err = fmt.Errorf("%s, partition %d: %d records from offset %d, and the end is %d, not %d to %d",
 			o.topic, partition, len(messages), at, end, p.sure, len(p.notes))
 	}
@@ -204,7 +204,8 @@ func (k *kafkaClient) join() error {
 		Version: 5, Group: k.name + "-members", InstanceID: instance, SessionTimeoutMillis: 30 * 60_000,
 		ProtocolType: "soak", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "only"}},
 	}
-	if k.member.MemberID = ""; k.one(2) {
+	k.member.MemberID = ""
+	if k.one(2) {
 		q.MemberID, former.MemberID = former.MemberID, ""
 	}
 	j, err := ask[*kmsg.JoinGroupResponse](k.client, q)

@@ -67,7 +67,8 @@ func (k *kvClient) put(key string) error {
 	if was.n == 0 {
 		current = 0
 	}
-	switch other := current + 1 + k.random.IntN(3); k.random.IntN(8) {
+	other := current + 1 + k.random.IntN(3)
+	switch k.random.IntN(8) {
 	case 0:
 		q.target += fmt.Sprintf("?cas=%d", other)
 		_, err := k.do(q, 409)
@@ -79,7 +80,8 @@ func (k *kvClient) put(key string) error {
 	case 2, 3:
 		q.target += fmt.Sprintf("?cas=%d", current)
 	case 4, 5:
-		if q.header = "If-None-Match: *\r\n"; current != 0 {
+		q.header = "If-None-Match: *\r\n"
+		if current != 0 {
 			q.header = fmt.Sprintf("If-Match: \"%d\"\r\n", current)
 		}
 	}

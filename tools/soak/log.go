@@ -193,7 +193,7 @@ func envelopes(notes []note) []byte {
 }
 
 func (l *logClient) judge(a *appending, r *testkit.Response) error {
-	if r.Status == 503 || a.misplaced && r.Status == 412 {
+	if r.Status == 503 || (a.misplaced && r.Status == 412) {
 		return nil
 	}
 	var got testkit.Append

@@ -15,7 +15,7 @@ import (
 // wantFault wants an error that contains a text, or none if the text is empty.
 func wantFault(t *testing.T, name string, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("%s: got %v, want %q", name, err, want)
 	}
 }

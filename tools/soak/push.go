@@ -36,7 +36,7 @@ func (p *pushClient) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case n != p.arrived && n != p.arrived+1 || r.Header.Get("Ayder-Offset") != strconv.Itoa(n-1):
+	case (n != p.arrived && n != p.arrived+1) || r.Header.Get("Ayder-Offset") != strconv.Itoa(n-1):
 		p.wrong = cmp.Or(p.wrong, fmt.Errorf("after job %d came %q with %v", p.arrived, body, r.Header))
 	case n%5 == 0 && r.Header.Get("Ayder-Attempt") == "1":
 		w.WriteHeader(http.StatusInternalServerError)

@@ -296,7 +296,8 @@ func (q *queueClient) revive(letters []testkit.Message) error {
 		*j = job{note: j.note, place: fmt.Sprintf(placeFormat, q.name+".g.dead", 0, m.Offset)}
 		q.did("letter")
 	}
-	if q.letters += len(letters); q.letters != q.totals.Dead {
+	q.letters += len(letters)
+	if q.letters != q.totals.Dead {
 		return errors.New("dead letters are missing")
 	}
 	return nil

@@ -23,7 +23,8 @@ func (q *queueClient) control() error {
 			err = q.settle(j, "ack")
 		case purge || q.one(8):
 			j.state = acked
-			if q.totals.Cancelled++; !purge {
+			q.totals.Cancelled++
+			if !purge {
 				err = q.command("cancel", j.place)
 			}
 		}

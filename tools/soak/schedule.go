@@ -34,7 +34,8 @@ func (s *scheduleClient) read(waitMs int) error {
 	for _, m := range page.Messages {
 		tick, badTick := time.Parse(time.RFC3339, m.Headers["ayder-schedule-tick"])
 		missed, badCount := strconv.Atoi(m.Headers["ayder-schedule-missed"])
-		if badTick != nil || badCount != nil || s.next > 0 && tick.Sub(s.last) != time.Duration(missed+1)*time.Second {
+		if badTick != nil || badCount != nil ||
+			(s.next > 0 && tick.Sub(s.last) != time.Duration(missed+1)*time.Second) {
 			return fmt.Errorf("%s, offset %d: after the tick %v comes %v", s.name, m.Offset, s.last, m.Headers)
 		}
 		s.next, s.last = m.Offset+1, tick

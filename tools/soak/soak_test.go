@@ -105,7 +105,8 @@ func TestSoak(t *testing.T) {
 					"-bin", proc.Binary(t), "-duration", duration, "-backend", backend, "-loops", loops,
 					"--", "--segment-bytes=8MiB", "--body-bytes=2MiB",
 				}, &out, &out)
-				if t.Log(&out); code != 0 {
+				t.Log(&out)
+				if code != 0 {
 					t.Errorf("exit status %d", code)
 				}
 			})

@@ -84,7 +84,7 @@ func (t *trial) run() (err error) {
 func (t *trial) load(clients []member) {
 	t.began = time.Now()
 	t.all(clients, func(c *client, p workload) error {
-		for t.sound() && (t.since() < t.duration || len(t.undone()) > 0 && t.since() < t.duration+t.overtime) {
+		for t.sound() && (t.since() < t.duration || (len(t.undone()) > 0 && t.since() < t.duration+t.overtime)) {
 			if err := p.step(); err != nil {
 				return err
 			}
@@ -210,7 +210,8 @@ func (t *trial) fault(who string, err error) {
 	_, _ = t.server.Exit(deathWait)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.faults++; t.faults > faultsMax || !t.server.Alive() && t.faults > 1 {
+	t.faults++
+	if t.faults > faultsMax || (!t.server.Alive() && t.faults > 1) {
 		return
 	}
 	fmt.Fprintf(t.out, "FAULT after %v: %s: %v\n", t.since(), who, err)

@@ -65,7 +65,8 @@ func (w *wholeReader) produce(n note) error {
 // filter chooses one, as the server takes it and as the oracle does.
 func (w *wholeReader) filter() (query string, matches func(note) bool) {
 	id := fmt.Sprint(w.name, "-", 1+w.random.IntN(w.messages()))
-	switch prefix := id[:len(id)-1]; w.random.IntN(4) {
+	prefix := id[:len(id)-1]
+	switch w.random.IntN(4) {
 	case 0:
 		return "&key=" + id, func(n note) bool { return n.Key && n.id() == id }
 	case 1:
@@ -100,7 +101,8 @@ func (w *wholeReader) readAll(filter string, matches func(note) bool) (err error
 }
 
 func (w *wholeReader) nextPage(q request, r *reading) (more bool, err error) {
-	if q.target += fmt.Sprint("&limit=", 1+w.random.IntN(50)); r.cursor != "" {
+	q.target += fmt.Sprint("&limit=", 1+w.random.IntN(50))
+	if r.cursor != "" {
 		q.target += "&cursor=" + r.cursor
 	}
 	var page struct {
@@ -122,7 +124,8 @@ func (w *wholeReader) nextPage(q request, r *reading) (more bool, err error) {
 
 // events hangs up only between two events, where the cursor belongs to what has come.
 func (w *wholeReader) events(q request, r *reading) error {
-	if q.header = "Accept: text/event-stream\r\n"; r.cursor != "" {
+	q.header = "Accept: text/event-stream\r\n"
+	if r.cursor != "" {
 		q.header += "Last-Event-ID: " + r.cursor + "\r\n"
 	}
 	return w.stream(q, func(line string) (bool, error) {
@@ -146,7 +149,8 @@ func (r *reading) receive(m testkit.Message) error {
 	if slices.Index(due, int(m.Offset)) != 0 {
 		return fmt.Errorf("partition %d: offset %d came, but these are due: %v", m.Partition, m.Offset, due)
 	}
-	if r.due[m.Partition] = due[1:]; len(due) == 1 {
+	r.due[m.Partition] = due[1:]
+	if len(due) == 1 {
 		delete(r.due, m.Partition)
 	}
 	return r.compare(m.Partition, due[0], []testkit.Message{m})

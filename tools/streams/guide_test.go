@@ -65,7 +65,8 @@ func TestGuideAnswerSurvivesAReload(t *testing.T) {
 			return shown == said
 		})
 	}
-	if _ = tokens.Close(); agent.Wait() != nil {
+	_ = tokens.Close()
+	if agent.Wait() != nil {
 		t.Error("the agent has failed")
 	}
 }

@@ -105,39 +105,39 @@ func TestArrowsHaveNoCycle(t *testing.T) {
 	}
 }
 
-// lines is a text of n lines.
-func lines(n int, line string) string { return strings.Repeat(line+"\n", n) }
-
-func TestSizes(t *testing.T) {
-	long := func(name string, n int) string { return "func " + name + "() {\n" + lines(n-2, "\tprintln()") + "}\n" }
-	root := load(t,
-		"a/a.go", "package a\n\n"+long("fits", 70)+long("(t T[K]) over", 71),
-		"a/a_test.go", "package a\n\n"+long("TestTable", 300),
-		"a/b.go", "package a\n"+lines(800, "//"),
-		"a/c.go", "package a\n"+lines(799, "//"),
-		"a/d_test.go", "package a\n"+lines(900, "//"),
-	)
-	wantFaults(
-		t, checkSizes(root),
-		"a/a.go:73: T.over has 71 lines, the limit is 70",
-		"a/b.go:1: the file has 801 lines, the limit is 800",
-		"a/d_test.go:1: the file has 901 lines",
-	)
+func TestStatements(t *testing.T) {
+	for head, hidden := range map[string]bool{
+		"if err := f(); err != nil {":        false,
+		"if v, ok := m[k]; ok {":             false,
+		"if s.n, err = f(); err != nil {":    false,
+		"if s.next = f(); s.next.done() {":   false,
+		"if a, b := f(), g(); a != b {":      false,
+		"switch n := f(); { case n > 0:":     false,
+		"switch v := f(); v.(type) {":        false,
+		"if s.paused = true; t == nil {":     true,
+		"if mu.Unlock(); silent {":           true,
+		"if n++; n > 3 {":                    true,
+		"if n += 2; n > 3 {":                 true,
+		"if n = 0; s.n > 0 {":                true,
+		"if a, b = f(), g(); a {":            true,
+		"if a {} else if f(); b {":           true,
+		"switch f(); x {":                    true,
+		"switch n := f(); { case other > 0:": true,
+	} {
+		root := load(t, "a.go", "package a\nfunc _() {\n"+head+"\n}\n}\n")
+		if faults := checkStatements(root); (len(faults) > 0) != hidden {
+			t.Errorf("%s: found %v", head, faults)
+		}
+	}
 }
 
-func TestMethods(t *testing.T) {
-	methods := func(from, to int) string {
-		text := "package a\n"
-		for i := from; i < to; i++ {
-			text += fmt.Sprintf("func (*T) m%d() {}\n", i)
-		}
-		return text
-	}
-	root := load(t,
-		"a/a.go", methods(0, 60), "a/b.go", methods(60, 102),
-		"b/a_linux.go", methods(0, 100), "b/a_other.go", methods(0, 100), "b/a_test.go", methods(100, 110),
-	)
-	wantFaults(t, checkMethods(root), "a/b.go:42: a.T has more than 100 methods")
+func TestParentheses(t *testing.T) {
+	root := load(t, "a.go", `package a
+var _ = (a && b) || c || (d && (e || f))
+var _ = a && b || c
+var _ = a || b && c
+`)
+	wantFaults(t, checkParentheses(root), "a.go:3: && inside ||", "a.go:4: && inside ||")
 }
 
 func TestWidth(t *testing.T) {

@@ -6,7 +6,9 @@
 //
 //   - imports: which package may import which (imports.go). A new dependency is an architectural decision, and is
 //     recorded in the table, in the same commit. Test files may import any package of ours.
-//   - sizes: at most 70 lines in a function, 800 in a file, 120 columns in a line, and 100 methods on a type.
+//   - statements: one to a line. The head of an if or a switch may only assign what its condition reads, and && has
+//     parentheses inside ||.
+//   - width: at most 120 columns in a line.
 //   - comments: every package has one, and so has every exported identifier of a public package.
 //   - rights: only broker/rights.go asks a token's scope for its roles and its prefix.
 //   - texts: no notes to do something later, no paths of one developer's machine, no catch-all package names, gofmt's

@@ -281,6 +281,6 @@ func rowOf(dir string) (allowed []string, ok bool) {
 func matchesAny(patterns []string, dir string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		above, tree := strings.CutSuffix(p, "/...")
-		return p == dir || tree && (dir == above || strings.HasPrefix(dir, above+"/"))
+		return p == dir || (tree && (dir == above || strings.HasPrefix(dir, above+"/")))
 	})
 }

@@ -23,9 +23,9 @@ func TestTree(t *testing.T) {
 	}{
 		{"syntax", unparsed},
 		{"imports", checkImports(root)},
-		{"sizes", checkSizes(root)},
+		{"statements", checkStatements(root)},
+		{"parentheses", checkParentheses(root)},
 		{"width", checkWidth(root)},
-		{"methods", checkMethods(root)},
 		{"package comments", checkPackageComments(root)},
 		{"exported", checkExported(root)},
 		{"rights", checkRights(root)},

@@ -116,15 +116,6 @@ func (s *source) isPublic() bool {
 
 func (s *source) line(pos token.Pos) int { return s.fset.Position(pos).Line }
 
-// lines counts the file's lines.
-func (s *source) lines() int {
-	n := bytes.Count(s.text, []byte("\n"))
-	if len(s.text) > 0 && s.text[len(s.text)-1] != '\n' {
-		n++
-	}
-	return n
-}
-
 // parsed calls fn for every Go file that parses.
 func (t *tree) parsed(fn func(s *source)) {
 	for _, s := range t.sources {

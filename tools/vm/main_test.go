@@ -233,7 +233,7 @@ func TestJudge(t *testing.T) {
 			}
 		}
 		err := l.judge()
-		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+		if (c.want == "" && err != nil) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -289,7 +289,7 @@ func TestBoots(t *testing.T) {
 			enough = func() bool { return l.total() >= c.enough }
 		}
 		err := m.boot(context.Background(), "kill", l, enough)
-		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+		if (c.want == "" && err != nil) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

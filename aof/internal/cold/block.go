@@ -62,7 +62,8 @@ type source struct {
 
 // step counts bytes of background work, and pauses if they are enough.
 func (s *source) step(n int) error {
-	if s.worked += n; s.pause == nil || s.worked < stepBytes {
+	s.worked += n
+	if s.pause == nil || s.worked < stepBytes {
 		return nil
 	}
 	s.worked = 0

@@ -85,7 +85,8 @@ func (l *layout) nextRow() bool {
 
 // nextSection returns nil if it is lost.
 func (l *layout) nextSection(runs []Run) *record.Section {
-	if l.pick += uint64(l.picks.Varint()); l.pick >= uint64(len(runs)) {
+	l.pick += uint64(l.picks.Varint())
+	if l.pick >= uint64(len(runs)) {
 		return nil
 	}
 	return runs[l.pick].Next()

@@ -58,7 +58,9 @@ func (p *Plain) IsAt(pos int64) bool { return int64(p.at.from) <= pos && pos <= 
 
 // Reopen continues with f, which is the same file.
 func (p *Plain) Reopen(f disk.File) {
-	if p.File, p.src.file = f, f; p.damage != nil { // a read error may pass
+	p.File = f
+	p.src.file = f
+	if p.damage != nil { // a read error may pass
 		p.at = stripe{}
 	}
 }
@@ -120,7 +122,8 @@ func (p *Plain) expand(s stripe) error {
 		}
 	}
 	clear(rest)
-	if p.at = s; p.damage == nil && crc32.Update(sum, crc32.IEEETable, rest) != l.sum {
+	p.at = s
+	if p.damage == nil && crc32.Update(sum, crc32.IEEETable, rest) != l.sum {
 		clear(p.mem)
 		return p.tolerate(damaged(s.layout.pos, "its stripe does not decode to the original"))
 	}

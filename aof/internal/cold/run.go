@@ -33,7 +33,8 @@ func (r *Run) Next() *record.Section {
 	end := s.Base + uint64(s.Count)
 	s.Count, s.Flags, s.Base = uint32(h.Uvarint()), uint8(h.Uvarint()), end+h.Uvarint()
 	s.FrameMs += h.Uvarint()
-	if s.Body = r.bodies.Bytes(h.Uvarint()); h.Failed() || r.bodies.Failed() {
+	s.Body = r.bodies.Bytes(h.Uvarint())
+	if h.Failed() || r.bodies.Failed() {
 		return nil
 	}
 	return s

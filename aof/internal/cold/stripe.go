@@ -131,7 +131,8 @@ func (w *Writer) packLanes() {
 			if key != othersKey {
 				p.entries = append(p.entries, e)
 			}
-			if p.open, p.runs = appendRun(p.open, secs), p.runs+1; alone || len(p.open) >= sharedBytes {
+			p.open, p.runs = appendRun(p.open, secs), p.runs+1
+			if alone || len(p.open) >= sharedBytes {
 				w.packBlock()
 			}
 		}

@@ -65,7 +65,8 @@ func (w *Writer) Add(f *record.Frame, pos int64) error {
 	if err := w.sorter.add(f, int(pos-int64(w.end)), w.table.seed); err != nil {
 		return err
 	}
-	if w.end = uint32(pos) + uint32(record.AlignedSize(int(f.Size))); len(w.sorter.mem) >= stripeBytes {
+	w.end = uint32(pos) + uint32(record.AlignedSize(int(f.Size)))
+	if len(w.sorter.mem) >= stripeBytes {
 		w.writeStripe()
 	}
 	return w.err
@@ -77,7 +78,8 @@ func (w *Writer) Finish(size int64, header func(block []byte, length int64)) err
 	if len(w.sorter.mem) > 0 {
 		w.writeStripe()
 	}
-	if w.writeDirectory(); w.err != nil {
+	w.writeDirectory()
+	if w.err != nil {
 		return w.err
 	}
 	w.table.size = uint32(size)
@@ -133,7 +135,8 @@ func (w *Writer) writeBlock(b []byte) place {
 	le.PutUint32(b, blockSum(b, w.table.seed, at.pos))
 	for len(b) > 0 {
 		n := min(len(b), cap(w.buf)-len(w.buf))
-		if w.buf, w.pos, b = append(w.buf, b[:n]...), w.pos+uint32(n), b[n:]; len(w.buf) == cap(w.buf) {
+		w.buf, w.pos, b = append(w.buf, b[:n]...), w.pos+uint32(n), b[n:]
+		if len(w.buf) == cap(w.buf) {
 			w.flush()
 		}
 	}

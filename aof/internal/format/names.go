@@ -103,7 +103,8 @@ func FileID(r io.ReaderAt) (string, error) {
 	if _, err := r.ReadAt(b[:], 0); err != nil {
 		return "", err
 	}
-	switch le := binary.LittleEndian; string(b[:8]) {
+	le := binary.LittleEndian
+	switch string(b[:8]) {
 	case segmentMagic:
 		return SeedID(le.Uint64(b[24:])), nil
 	case checkpointMagic:

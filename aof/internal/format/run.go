@@ -172,7 +172,8 @@ func (b *IndexBuilder) Add(f *Frame) error {
 		if sec.Base < r.Next {
 			return false
 		}
-		if r.Add(&sec, f.Pos); b.Cold() { // only their number is needed
+		r.Add(&sec, f.Pos)
+		if b.Cold() { // only their number is needed
 			r.Heap.chunks[0] = r.Heap.chunks[0][:0]
 		}
 		return true

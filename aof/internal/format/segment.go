@@ -125,7 +125,7 @@ func decodeSegmentHeader(b []byte) (SegmentHeader, error) {
 			return h, fmt.Errorf("file size %d in the header", h.Stored)
 		}
 	}
-	rewritten := version == rewrittenVersion || h.Cold() && le.Uint64(b[72:]) != 0
+	rewritten := version == rewrittenVersion || (h.Cold() && le.Uint64(b[72:]) != 0)
 	if rewritten {
 		smallest = disk.BlockBytes
 		h.Extent = Extent{le.Uint64(b[64:]), le.Uint64(b[72:]), int64(le.Uint64(b[80:])), le.Uint64(b[88:])}

@@ -85,7 +85,8 @@ func EncodeSidecar(s *Segment) *Sidecar {
 		streams: uint32(len(runs)), marks: uint32(len(s.Marks)), Log: s.Log, Summed: s.needsSums(runs), Cold: s.Cold(),
 	}
 	for _, r := range runs {
-		if r.start, r.Count = h.entries, uint32(r.Heap.n); !h.Cold {
+		r.start, r.Count = h.entries, uint32(r.Heap.n)
+		if !h.Cold {
 			h.entries += r.Count
 		}
 	}
@@ -141,7 +142,8 @@ func appendBody(b []byte, marks []Mark, runs []*Run) []byte {
 func (h *SidecarHeader) put(b []byte) {
 	le := binary.LittleEndian
 	copy(b, sidecarMagic)
-	if le.PutUint32(b[8:], formatVersion); h.Summed {
+	le.PutUint32(b[8:], formatVersion)
+	if h.Summed {
 		le.PutUint32(b[8:], summedVersion)
 	} else if h.Cold {
 		le.PutUint32(b[8:], coldVersion)
@@ -190,7 +192,7 @@ func decodeHead(b []byte) (h SidecarHeader, runs []Run, err error) {
 	for i := range runs {
 		runs[i] = readStream(b[sidecarHeaderBytes+i*streamBytes:])
 		r := &runs[i]
-		if r.Next < r.First || !h.Cold && uint64(r.start)+uint64(r.Count) > uint64(h.entries) ||
+		if r.Next < r.First || (!h.Cold && uint64(r.start)+uint64(r.Count) > uint64(h.entries)) ||
 			(i > 0 && compareStreams(runs[i-1].Stream, r.Stream) >= 0) {
 			return h, nil, fmt.Errorf("%w: invalid entry for stream %d", ErrSidecar, i)
 		}

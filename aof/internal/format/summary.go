@@ -124,7 +124,7 @@ func decodeSummary(b []byte) (*Summary, error) {
 	for i := range y.Runs {
 		run, set := readStream(r.Bytes(streamBytes)), r.Uint64()
 		if run.Next <= run.First || run.Messages == 0 || set == 0 || set>>segments != 0 ||
-			i > 0 && compareStreams(y.Runs[i-1].Stream, run.Stream) >= 0 {
+			(i > 0 && compareStreams(y.Runs[i-1].Stream, run.Stream) >= 0) {
 			return nil, errSummary
 		}
 		y.Runs[i], y.holders[i] = run, set

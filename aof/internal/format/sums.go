@@ -52,7 +52,8 @@ func (s *Segment) AddSums(f *record.Frame) {
 // SumImage takes the sums of a sealed segment from its image, so that appending need not. It leaves none if the image
 // is not what was written.
 func (s *Segment) SumImage(mem []byte) {
-	if s.DropSums(); len(s.Runs()) < 2 {
+	s.DropSums()
+	if len(s.Runs()) < 2 {
 		return
 	}
 	w := ImageWalker(mem, s.Seed)

@@ -66,7 +66,7 @@ func (w *Walker) Skip(index uint64) (f Frame, ok bool, err error) {
 // Sweep returns the next valid frame of any index, and searches past damage for it.
 func (w *Walker) Sweep() (f Frame, ok bool, err error) {
 	expect := w.index + 1
-	if f, ok, err = w.Next(0, math.MaxUint64); err != nil || ok && (f.Pos == w.From || f.Index == expect) {
+	if f, ok, err = w.Next(0, math.MaxUint64); err != nil || (ok && (f.Pos == w.From || f.Index == expect)) {
 		return f, ok, err
 	}
 	if next, found, err := w.stepOver(expect); found || err != nil {
@@ -77,7 +77,7 @@ func (w *Walker) Sweep() (f Frame, ok bool, err error) {
 	}
 	// The step to the block boundary has left indexes out. Some of them may be intact, behind a damaged one.
 	boundary := f.Pos
-	if f, ok, err = w.search(1); err != nil || ok && f.Pos < boundary {
+	if f, ok, err = w.search(1); err != nil || (ok && f.Pos < boundary) {
 		return f, ok, err
 	}
 	w.Pos = w.From
@@ -95,7 +95,10 @@ func (w *Walker) stepOver(index uint64) (f Frame, ok bool, err error) {
 	if f, ok, err = w.step(index, last, false); ok {
 		f, ok, err = w.Next(f.Index+1, f.Index+1)
 	}
-	if w.From, w.Reason, w.Jumped = from, reason, ok; !ok {
+	w.From = from
+	w.Reason = reason
+	w.Jumped = ok
+	if !ok {
 		w.Pos, w.index = from, before
 	}
 	return f, ok, err

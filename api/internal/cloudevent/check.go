@@ -138,7 +138,7 @@ func parseTime(v []byte) (t time.Time, err error) {
 func isJSONMedia(v []byte) bool {
 	v, _, _ = bytes.Cut(v, []byte(";"))
 	_, sub, _ := bytes.Cut(bytes.TrimSpace(v), []byte("/"))
-	return bytes.EqualFold(sub, []byte("json")) || len(sub) > 5 && bytes.EqualFold(sub[len(sub)-5:], []byte("+json"))
+	return bytes.EqualFold(sub, []byte("json")) || (len(sub) > 5 && bytes.EqualFold(sub[len(sub)-5:], []byte("+json")))
 }
 
 // isTextMedia tells whether a media type declares text, which in UTF-8 may stand in a JSON string.

@@ -123,7 +123,8 @@ func TestKeyboardReachesEverything(t *testing.T) {
 		p.shown(v)
 		p.run(`document.querySelector("main").focus()`)
 		for presses := 0; p.ask(missed) != ""; presses++ {
-			if p.keys(tabKey, tabKey, tabKey, tabKey); presses == 30 {
+			p.keys(tabKey, tabKey, tabKey, tabKey)
+			if presses == 30 {
 				t.Fatalf("%s: the keyboard does not reach %s", v.hash, p.ask(missed))
 			}
 		}

@@ -116,7 +116,8 @@ func TestMessagesSearched(t *testing.T) {
 		{"header", "trace", "abc", "1/1"},
 		{"field", "user.id", "7", "1/2 1/1"},
 	} {
-		if p.fill("Search in", c[0]); c[1] != "" {
+		p.fill("Search in", c[0])
+		if c[1] != "" {
 			p.fill("Name", c[1])
 		}
 		p.fill("Search for", c[2])

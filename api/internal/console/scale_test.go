@@ -74,7 +74,8 @@ func TestAtScale(t *testing.T) {
 	waits := map[string]*[3][]float64{}
 	for range scaleRounds {
 		for _, view := range open {
-			if p.do(navigate("about:blank")); view != "" {
+			p.do(navigate("about:blank"))
+			if view != "" {
 				p.open(s.Addr, "dev", view)
 			}
 			time.Sleep(time.Second)

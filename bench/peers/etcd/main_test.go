@@ -79,10 +79,12 @@ func TestClosedLoop(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	before := len(m.keys)
-	if l.phase(context.Background(), time.Nanosecond); len(m.keys) != before+3 {
+	l.phase(context.Background(), time.Nanosecond)
+	if len(m.keys) != before+3 {
 		t.Errorf("%d puts of three clients without time", len(m.keys)-before)
 	}
-	if l.close(); m.closed != 3 {
+	l.close()
+	if m.closed != 3 {
 		t.Errorf("%d connections closed", m.closed)
 	}
 }

@@ -56,7 +56,8 @@ func (t *Times) parse(fields []string) error {
 		return errors.New("give the time zone as zone")
 	case fields[0] == "@every":
 		d, ok := units.ParseDuration(strings.Join(fields[1:], " "))
-		if t.every = int64(d / time.Second); !ok || d <= 0 || d%time.Second != 0 {
+		t.every = int64(d / time.Second)
+		if !ok || d <= 0 || d%time.Second != 0 {
 			return errors.New("@every needs a duration of whole seconds, such as 90s, 2h or 3d")
 		}
 		return nil
@@ -142,7 +143,8 @@ func (t *Times) Next(after time.Time) time.Time {
 		if end.IsZero() || tick < end.Unix() {
 			return time.Unix(tick, 0).In(t.zone)
 		}
-		if at = end; t.hourly {
+		at = end
+		if t.hourly {
 			passed = local(at) - 1
 		}
 	}

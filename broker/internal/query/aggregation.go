@@ -241,7 +241,8 @@ func (a *aggregation) dropCell(c uint32) {
 	}
 	clear(a.sumsOf(c))
 	a.freeCells = append(a.freeCells, c)
-	if g.cells--; g.cells == 0 {
+	g.cells--
+	if g.cells == 0 {
 		delete(a.ids, g.key)
 		a.memory -= groupBytes + 2*len(g.key)
 		a.groups[id] = group{}

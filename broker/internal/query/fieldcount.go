@@ -67,7 +67,8 @@ func (counts FieldCounts) at(place int) *fieldCount {
 func (counts FieldCounts) noteOperands(filter []condition) {
 	for i := range filter {
 		c := &filter[i]
-		if counts.noteOperands(c.inner); c.op <= opNot || c.part != partField {
+		counts.noteOperands(c.inner)
+		if c.op <= opNot || c.part != partField {
 			continue
 		}
 		field := counts.at(c.place)
@@ -75,7 +76,8 @@ func (counts FieldCounts) noteOperands(filter []condition) {
 			if c.isTime && w.isTime { // a time may be written either way
 				continue
 			}
-			if field.operands.add(&w.value); c.op != opEq && c.op != opNe && c.op != opIn && c.op != opContains {
+			field.operands.add(&w.value)
+			if c.op != opEq && c.op != opNe && c.op != opIn && c.op != opContains {
 				field.bounds.add(&w.value)
 			}
 		}
@@ -91,7 +93,8 @@ func (counts FieldCounts) note(values []Value, matched bool) {
 			continue
 		}
 		c.present++
-		if c.seen.add(v); c.miscompares(v) || v.variant == notATime || matched && c.mismeasures(v) {
+		c.seen.add(v)
+		if c.miscompares(v) || v.variant == notATime || (matched && c.mismeasures(v)) {
 			c.unusable++
 		}
 	}
@@ -101,12 +104,12 @@ func (counts FieldCounts) note(values []Value, matched bool) {
 func (c *fieldCount) miscompares(v *Value) bool {
 	var one mix
 	one.add(v)
-	return one.clashes(c.operands) > 0 || one.clashes(c.bounds) > 0 && (v.kind != String || numeral(v.text))
+	return one.clashes(c.operands) > 0 || (one.clashes(c.bounds) > 0 && (v.kind != String || numeral(v.text)))
 }
 
 // mismeasures reports whether a sum leaves v out, or min and max take a number in quotes, where "9" is above "10".
 func (c *fieldCount) mismeasures(v *Value) bool {
-	return c.summed && v.kind > Null && !v.summable() || c.ranked && v.kind == String && numeral(v.text)
+	return (c.summed && v.kind > Null && !v.summable()) || (c.ranked && v.kind == String && numeral(v.text))
 }
 
 // numeral reports whether text is a decimal number. It is asked for each message, so it does without regexp.
@@ -124,7 +127,8 @@ func numeral(text []byte) bool {
 		}
 		return found
 	}
-	if skip("+-"); !digits() || skip(".") && !digits() {
+	skip("+-")
+	if !digits() || (skip(".") && !digits()) {
 		return false
 	}
 	if skip("eE") {

@@ -43,7 +43,8 @@ func newFieldSet(d *Decode, path string) (*fieldSet, error) {
 	count := 0
 	for _, name := range sortedNames(d.FieldAliases) {
 		others := d.FieldAliases[name]
-		if count += len(others); count > aliasesMax {
+		count += len(others)
+		if count > aliasesMax {
 			return nil, badQuery(path+".field_aliases", "has more than %d names", aliasesMax)
 		}
 		a := alias{}

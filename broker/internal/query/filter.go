@@ -74,7 +74,8 @@ func (c *filterCompiler) compile(list []Condition, path string) ([]condition, er
 }
 
 func (c *filterCompiler) one(from *Condition, path string) (condition, error) {
-	if c.count++; c.count > conditionsMax {
+	c.count++
+	if c.count > conditionsMax {
 		return condition{}, badQuery(path, "is one of more than %d conditions", conditionsMax)
 	}
 	forms := 0
@@ -136,7 +137,7 @@ func (c *filterCompiler) leaf(from *Condition, path string) (node condition, err
 func (c *filterCompiler) operand(node *condition, l *literal, path string) error {
 	kind := l.value.value.kind
 	switch {
-	case node.op == opExists && (!l.given || !l.list && kind == Bool):
+	case node.op == opExists && (!l.given || (!l.list && kind == Bool)):
 		node.exists = !l.given || l.value.value.Bool()
 		return nil
 	case node.op == opExists:
@@ -151,7 +152,8 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 	case kind == Null && node.op >= opLt && node.op <= opGe:
 		return badQuery(path, "is null, which has no order")
 	}
-	if c.items += len(l.items); c.items > listValuesMax {
+	c.items += len(l.items)
+	if c.items > listValuesMax {
 		return badQuery(path, "brings the filter's lists to more than %d values", listValuesMax)
 	}
 	node.value = l.value
@@ -256,7 +258,7 @@ func (m *matcher) compares(c *condition, v Value) bool {
 // compare is Value.compare, and of times, durations and bytes with the text that stands for them.
 func (c *condition) compare(v Value, w *constant) (order int, ok bool) {
 	switch {
-	case w.isTime && (c.isTime || v.kind == Time || v.kind == String && w.value.kind == String):
+	case w.isTime && (c.isTime || v.kind == Time || (v.kind == String && w.value.kind == String)):
 		if t, ok := instantOf(v); ok {
 			return t.compare(w.instant), true
 		}
@@ -304,8 +306,9 @@ func (c *condition) in(v Value) bool {
 
 // charge counts bytes that were looked through, and asks now and then whether time is up.
 func (m *matcher) charge(bytes int) {
-	if m.looked += bytes; m.looked > expiryBytes {
+	m.looked += bytes
+	if m.looked > expiryBytes {
 		m.looked = 0
-		m.stopped = m.stopped || m.expired != nil && m.expired()
+		m.stopped = m.stopped || (m.expired != nil && m.expired())
 	}
 }

@@ -27,7 +27,8 @@ func FuzzQuery(f *testing.F) {
 		var bad *RequestError
 		if err != nil {
 			if !errors.As(err, &bad) ||
-				bad.Code != "bad_json" && bad.Code != "unknown_field" && bad.Code != "bad_query" || bad.Message == "" {
+				(bad.Code != "bad_json" && bad.Code != "unknown_field" && bad.Code != "bad_query") ||
+				bad.Message == "" {
 				t.Fatalf("%q: %v", request, err)
 			}
 			return

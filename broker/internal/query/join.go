@@ -152,7 +152,8 @@ func (r *joinRun) step() bool {
 		}
 	case r.full(m):
 	case r.push(side, m):
-		if f.after[m.Partition] = m.Offset + 1; len(f.first) < len(f.after) {
+		f.after[m.Partition] = m.Offset + 1
+		if len(f.first) < len(f.after) {
 			f.first[m.Partition] = m.Offset
 		}
 		r.counted[side].note(r.readers[side].values, false)
@@ -242,7 +243,8 @@ func (r *joinRun) full(m *Message) bool {
 
 // expired asks now and then whether time is up. It is called for every message and every row.
 func (r *joinRun) expired() bool {
-	if r.unasked++; r.limits.Expired == nil || r.finishing || r.unasked <= r.workUntilCheck && r.unread <= expiryBytes {
+	r.unasked++
+	if r.limits.Expired == nil || r.finishing || (r.unasked <= r.workUntilCheck && r.unread <= expiryBytes) {
 		return false
 	}
 	r.unasked, r.unread = 0, 0

@@ -51,7 +51,8 @@ func (a *arena) get(s arenaSpan) []byte { return a.chunks[s.chunk].data[s.at : s
 // release gives s back.
 func (a *arena) release(s arenaSpan) {
 	c := &a.chunks[s.chunk]
-	if c.live--; c.live > 0 {
+	c.live--
+	if c.live > 0 {
 		return
 	}
 	c.data = c.data[:0]

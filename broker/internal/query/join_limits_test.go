@@ -128,7 +128,7 @@ func TestJoinStopsEarly(t *testing.T) {
 			t.Errorf("not truncated, with %d of %d messages and %d of %d rows",
 				len(taken), len(all), len(result.order), len(whole))
 		}
-		if l.Rows > 0 && (len(result.order) > l.Rows || result.TruncatedBy == "rows" && len(result.order) < l.Rows) {
+		if l.Rows > 0 && (len(result.order) > l.Rows || (result.TruncatedBy == "rows" && len(result.order) < l.Rows)) {
 			t.Errorf("%d rows of %d", len(result.order), l.Rows)
 		}
 		if l.OutputBytes > 0 && len(result.AppendRows(nil)) > l.OutputBytes+len(`"rows":[]`) {
@@ -191,15 +191,17 @@ func TestJoinInPages(t *testing.T) {
 		var got []string
 		for rest := slices.Clone(all); ; paged++ {
 			result, err := j.Run(Limits{}, sideOf(rest, leftSide), sideOf(rest, rightSide))
-			if err != nil || len(result.order) > j.rows || result.Truncated && result.Resume != resumeExact {
+			if err != nil || len(result.order) > j.rows || (result.Truncated && result.Resume != resumeExact) {
 				t.Fatalf("%v %+v", err, result)
 			}
-			if got = append(got, placesOf(result)...); !result.Truncated {
+			got = append(got, placesOf(result)...)
+			if !result.Truncated {
 				break
 			}
 			rest = slices.DeleteFunc(rest, func(r *joinRecord) bool { return !resumed(r, result) })
 		}
-		if slices.Sort(got); !slices.Equal(got, modelJoin(all, j)) {
+		slices.Sort(got)
+		if !slices.Equal(got, modelJoin(all, j)) {
 			t.Errorf("rows are %v, want %v", got, modelJoin(all, j))
 		}
 	})

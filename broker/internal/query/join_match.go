@@ -98,7 +98,8 @@ func (j *joiner) push(side uint8, m *Message) bool {
 		t.late++
 		return true
 	}
-	if j.advance(side, r.timeMs); !j.settle() {
+	j.advance(side, r.timeMs)
+	if !j.settle() {
 		return false
 	}
 	e := joinEntry{timeMs: r.timeMs, offset: m.Offset, partition: m.Partition, side: side, ordinal: t.ordinal()}
@@ -116,7 +117,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 // advance moves the horizon. Times and windows are limited so that nothing overflows.
 func (j *joiner) advance(side uint8, timeMs int64) {
 	t := &j.tallies[side]
-	if j.stray || t.seen && timeMs <= t.latestMs {
+	if j.stray || (t.seen && timeMs <= t.latestMs) {
 		return
 	}
 	t.seen, t.latestMs = true, timeMs
@@ -350,7 +351,7 @@ func (j *joiner) unfinished(rowsMissing bool) {
 	for _, d := range j.buf.due {
 		e := &j.buf.entries[d.slot]
 		owed := !e.matched && (j.once || j.outer[e.side])
-		if j.isOpen(e) && !(j.once && e.matched) || rowsMissing && owed {
+		if (j.isOpen(e) && !(j.once && e.matched)) || (rowsMissing && owed) {
 			j.opened(e)
 		}
 	}

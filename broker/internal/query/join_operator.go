@@ -67,7 +67,8 @@ func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 // emitRow renders a row and passes it on.
 func (o *joinOperator) emitRow(p *pair) bool {
 	o.row = o.render.append(o.row[:0], p)
-	if o.bytes += len(o.row); o.bytes > pushedBytesMax {
+	o.bytes += len(o.row)
+	if o.bytes > pushedBytesMax {
 		return false
 	}
 	o.key = appendJoinKey(o.key[:0], p.key)
@@ -188,7 +189,7 @@ func (o *joinOperator) Restore(state []byte) error {
 	}
 	for side := range o.tallies {
 		seen, latestMs := r.Uint8(), int64(r.Uint64())
-		if seen > 1 || !inTime(latestMs) || version > 1 && !o.tallies[side].restoreCounts(&r) {
+		if seen > 1 || !inTime(latestMs) || (version > 1 && !o.tallies[side].restoreCounts(&r)) {
 			return errJoinState
 		}
 		if seen == 1 {
@@ -198,7 +199,7 @@ func (o *joinOperator) Restore(state []byte) error {
 	var last joinDue
 	for count := r.Uvarint(); count > 0; count-- {
 		d, ok := o.restoreWaiting(&r)
-		if !ok || o.buf.waiting > 1 && !o.buf.earlier(last, d) {
+		if !ok || (o.buf.waiting > 1 && !o.buf.earlier(last, d)) {
 			return errJoinState
 		}
 		last = d
@@ -247,7 +248,7 @@ func (o *joinOperator) isKey(side uint8, key []byte) bool {
 		if !joins(v) {
 			return false
 		}
-		o.roundedKeys = o.roundedKeys || v.kind == Float && v.isLarge()
+		o.roundedKeys = o.roundedKeys || (v.kind == Float && v.isLarge())
 		again = appendStoredKey(again, v)
 	}
 	return !values.Failed() && string(again) == string(key)

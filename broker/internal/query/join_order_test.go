@@ -54,7 +54,8 @@ func TestJoinOperatorOrder(t *testing.T) {
 	if err := again.Restore(op.AppendState(nil)); err != nil {
 		t.Fatal(err)
 	}
-	if op = again; true {
+	op = again
+	if true {
 		want(0, false)
 	}
 }

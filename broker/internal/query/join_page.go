@@ -77,7 +77,8 @@ func (r *joinRun) page(left, right iter.Seq[*Message]) (*joinRun, error) {
 			return r, nil
 		case p.stoppedBy != "":
 			scanned := p.tallies[side].scanned
-			if *limit = p.lastDriver; p.stoppedBy == "memory" || tries > 1 {
+			*limit = p.lastDriver
+			if p.stoppedBy == "memory" || tries > 1 {
 				*limit = scanned / 2
 			}
 			if *limit == 0 {

@@ -104,7 +104,7 @@ func (d *jsonDecoder) object(b []byte, i int, n *PathTree, depth int) int {
 		}
 		i = jsonscan.SkipSpace(b, d.value(b, i, member, depth))
 		switch {
-		case i < 0 || i >= len(b) || b[i] != ',' && b[i] != '}':
+		case i < 0 || i >= len(b) || (b[i] != ',' && b[i] != '}'):
 			return -1
 		case b[i] == '}':
 			return i + 1
@@ -122,7 +122,7 @@ func (d *jsonDecoder) array(b []byte, i int, n *PathTree, depth int) int {
 	for index := 0; ; index++ {
 		i = jsonscan.SkipSpace(b, d.value(b, i, n.Element(index), depth))
 		switch {
-		case i < 0 || i >= len(b) || b[i] != ',' && b[i] != ']':
+		case i < 0 || i >= len(b) || (b[i] != ',' && b[i] != ']'):
 			return -1
 		case b[i] == ']':
 			return i + 1

@@ -255,7 +255,7 @@ func sameNumber(got Value, text string) bool {
 		return got.Kind() == Uint && got.Uint() == u
 	}
 	f, err := strconv.ParseFloat(text, 64)
-	return got.isNumber() && got.Float() == f || err != nil && got.Kind() == Null
+	return (got.isNumber() && got.Float() == f) || (err != nil && got.Kind() == Null)
 }
 
 func BenchmarkJSONDecoder(b *testing.B) {

@@ -67,7 +67,7 @@ func readConstant(text []byte) (constant, error) {
 	}
 	// 0.1 and 0.10000000000000001 name the same double. Only a plain integer of 64 bits is not rounded.
 	c.float = c.value
-	if c.value.kind == Decimal || c.value.isNumber() && bytes.ContainsAny(text, ".eE") {
+	if c.value.kind == Decimal || (c.value.isNumber() && bytes.ContainsAny(text, ".eE")) {
 		if f := FloatValue(c.value.Float()); f.kind == Float {
 			c.float = f
 		}

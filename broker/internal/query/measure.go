@@ -65,7 +65,7 @@ func (a *accumulator) improves(op measureOp, v Value) bool {
 			order = v.Order(t)
 		}
 	}
-	return op == measureMin && order < 0 || op == measureMax && order > 0
+	return (op == measureMin && order < 0) || (op == measureMax && order > 0)
 }
 
 // merge adds what b has seen, which came later.

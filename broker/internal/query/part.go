@@ -83,6 +83,6 @@ func (f Filter) IgnoresCase() bool { return f.has(func(c *Condition) bool { retu
 // has tells whether a condition at any depth is of some kind.
 func (f Filter) has(is func(*Condition) bool) bool {
 	return slices.ContainsFunc(f, func(c Condition) bool {
-		return is(&c) || c.Any.has(is) || c.All.has(is) || c.Not != nil && Filter{*c.Not}.has(is)
+		return is(&c) || c.Any.has(is) || c.All.has(is) || (c.Not != nil && Filter{*c.Not}.has(is))
 	})
 }

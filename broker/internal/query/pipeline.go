@@ -169,7 +169,7 @@ func (o *queryOperator) pass(m *Message, emit func(Row)) error {
 // advance moves the watermark by the message at hand, and closes what ends there.
 func (o *queryOperator) advance(emit func(Row)) error {
 	a := o.groups
-	if a == nil || !o.timed || o.stray || o.started && o.time.ms <= o.newest {
+	if a == nil || !o.timed || o.stray || (o.started && o.time.ms <= o.newest) {
 		return nil
 	}
 	o.started, o.newest = true, o.time.ms
@@ -346,7 +346,7 @@ func (o *queryOperator) placeCell(id uint32, start, last int64) (c uint32, ok bo
 		}
 		return a.cellOf(id, start), true
 	}
-	if n := len(g.sessions); n > 0 && start-a.cells[g.sessions[n-1]].last < w.size || last > timeMsMax {
+	if n := len(g.sessions); (n > 0 && start-a.cells[g.sessions[n-1]].last < w.size) || last > timeMsMax {
 		return 0, false
 	}
 	c = a.newCell(id, start)

@@ -246,7 +246,8 @@ func TestABurstGoesThrough(t *testing.T) {
 				`{"shop":"%036d","customer":"%036d","order":"%036d","n":1,"at":"2026-01-01T00:00:00Z"}`, i%9, i%99, i),
 		})
 	}
-	if f.push(&Message{TimeMs: 60_000, Value: []byte(`{}`)}); len(f.rows) != count {
+	f.push(&Message{TimeMs: 60_000, Value: []byte(`{}`)})
+	if len(f.rows) != count {
 		t.Errorf("%d rows", len(f.rows))
 	}
 }

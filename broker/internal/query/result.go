@@ -95,7 +95,8 @@ func (q *Query) appendKeyText(b []byte, key string, unique bool) []byte {
 			b = append(b, '|')
 		}
 		b = append(append(b, q.groups[i].name...), '=')
-		if unique && v.kind == String && (scan.Valid(v.text) || len(q.groups) > 1 && bytes.ContainsAny(v.text, `|"`)) {
+		if unique && v.kind == String && (scan.Valid(v.text) ||
+			(len(q.groups) > 1 && bytes.ContainsAny(v.text, `|"`))) {
 			b = jsonscan.AppendString(b, v.text)
 		} else {
 			b = v.appendText(b)

@@ -151,7 +151,7 @@ func (l Limits) within(q *Query) Limits {
 
 // least is the smaller of limits, of which 0 is none.
 func least(a, b int) int {
-	if a == 0 || b > 0 && b < a {
+	if a == 0 || (b > 0 && b < a) {
 		return b
 	}
 	return a

@@ -130,10 +130,10 @@ func TestLimits(t *testing.T) {
 	} {
 		r := limited(t, c.request, c.limits, c.count)
 		if r.TruncatedBy != c.by || r.Truncated != (c.by != "") ||
-			c.scanned != 0 && r.Scanned != c.scanned || r.Scanned == 0 {
+			(c.scanned != 0 && r.Scanned != c.scanned) || r.Scanned == 0 {
 			t.Errorf("%s: %v by %q after %d", c.name, r.Truncated, r.TruncatedBy, r.Scanned)
 		}
-		if r.Matched != r.Scanned || r.Truncated && r.Scanned >= c.count {
+		if r.Matched != r.Scanned || (r.Truncated && r.Scanned >= c.count) {
 			t.Errorf("%s: %+v", c.name, r)
 		}
 		var want map[uint32]uint64
@@ -334,7 +334,8 @@ func TestGoingOn(t *testing.T) {
 			if part.Truncated != (part.Next[0] < uint64(len(messages))) || part.Next[0] <= from {
 				t.Fatalf("%+v: from %d to %d, truncated %v", l, from, part.Next[0], part.Truncated)
 			}
-			if from = part.Next[0]; !part.Truncated {
+			from = part.Next[0]
+			if !part.Truncated {
 				break
 			}
 		}

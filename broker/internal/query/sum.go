@@ -135,7 +135,7 @@ func (t *total) align() {
 	case t.fraction > 0 && t.high < 0:
 		t.addInt(1)
 		t.fraction -= fractionOne
-	case t.fraction < 0 && (t.high > 0 || t.high == 0 && t.low > 0):
+	case t.fraction < 0 && (t.high > 0 || (t.high == 0 && t.low > 0)):
 		t.addInt(-1)
 		t.fraction += fractionOne
 	}
@@ -190,7 +190,8 @@ func (t *total) appendQuotient(b []byte, n uint64) (_ []byte, fits bool) {
 }
 
 func (t total) appendExact(b []byte) []byte {
-	if t.align(); t.high < 0 || t.fraction < 0 {
+	t.align()
+	if t.high < 0 || t.fraction < 0 {
 		b = append(b, '-')
 		t.negate()
 	}

@@ -16,7 +16,7 @@ func (m *matcher) contains(c *condition, v Value) bool {
 	case m.stopped:
 		return false
 	case v.kind == String:
-		return m.hasText(c, v.text) || c.part != partField && m.unescape(v.text) && m.hasText(c, m.unescaped)
+		return m.hasText(c, v.text) || (c.part != partField && m.unescape(v.text) && m.hasText(c, m.unescaped))
 	case v.kind != JSON || v.text[0] != '[':
 		return false
 	}

@@ -31,7 +31,7 @@ func parseTime(text []byte) (Value, bool) {
 func (r *timeReader) afterYear(year int64) (Value, bool) {
 	month, day := r.number("-", 2, 12), r.number("-", 2, 31)
 	date := time.Date(int(year), time.Month(month), int(day), 0, 0, 0, 0, time.UTC)
-	if month == 0 || day == 0 || day > 28 && date.Day() != int(day) {
+	if month == 0 || day == 0 || (day > 28 && date.Day() != int(day)) {
 		return Value{}, false
 	}
 	var nanos int64
@@ -90,7 +90,7 @@ func (r *timeReader) digits() (n int) {
 // number reads a separator, which may be empty, and so many digits.
 func (r *timeReader) number(separator string, width int, most int64) (n int64) {
 	end := len(separator) + width
-	if width == 0 || len(r.left) < end || separator != "" && r.left[0] != separator[0] {
+	if width == 0 || len(r.left) < end || (separator != "" && r.left[0] != separator[0]) {
 		r.failed = true
 		return 0
 	}

@@ -30,7 +30,7 @@ var writtenTimes = map[string]string{
 
 func TestTimesAsPeopleWriteThem(t *testing.T) {
 	for text, want := range writtenTimes {
-		if v, ok := parseTime([]byte(text)); ok != (want != "") || ok && string(v.appendTime(nil)) != want {
+		if v, ok := parseTime([]byte(text)); ok != (want != "") || (ok && string(v.appendTime(nil)) != want) {
 			t.Errorf("%s: %s %v, want %q", text, v.appendTime(nil), ok, want)
 		}
 	}

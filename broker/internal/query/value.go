@@ -119,7 +119,7 @@ func (v Value) Bool() bool { return v.bits != 0 }
 func (v Value) Int() int64 { return int64(v.bits) }
 
 // isNumber tells whether v is a number.
-func (v Value) isNumber() bool { return v.kind >= Int && v.kind <= Float || v.kind == Decimal }
+func (v Value) isNumber() bool { return (v.kind >= Int && v.kind <= Float) || v.kind == Decimal }
 
 // Float is a number as float64, rounded if need be.
 func (v Value) Float() float64 {

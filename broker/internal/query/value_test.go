@@ -86,7 +86,7 @@ func TestOrderIsTotal(t *testing.T) {
 			}
 			order, ok := v.compare(w)
 			comparable := v.Kind() == w.Kind() && slices.Contains([]Kind{Bool, Int, Time, String, Bytes}, v.Kind())
-			if ok != comparable || ok && order != v.Order(w) {
+			if ok != comparable || (ok && order != v.Order(w)) {
 				t.Errorf("%+v and %+v compare: %d %v", v, w, order, ok)
 			}
 		}
@@ -148,7 +148,8 @@ func TestValuesAsBytes(t *testing.T) {
 		{byte(String), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1},
 	} {
 		r := codec.NewReader(b)
-		if readValue(&r); !r.Failed() {
+		readValue(&r)
+		if !r.Failed() {
 			t.Errorf("%x is taken", b)
 		}
 	}
@@ -197,7 +198,7 @@ func TestInstants(t *testing.T) {
 		{BytesValue([]byte("1")), 0, 0, false},
 	} {
 		got, ok := instantOf(c.value)
-		if ok != c.ok || ok && got != (instant{c.ms, c.ns}) {
+		if ok != c.ok || (ok && got != (instant{c.ms, c.ns})) {
 			t.Errorf("%s: %+v %v, want %d ms %d ns %v", c.value.AppendJSON(nil), got, ok, c.ms, c.ns, c.ok)
 		}
 	}

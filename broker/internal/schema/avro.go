@@ -105,7 +105,7 @@ type avroField struct {
 
 // optional tells whether a writer may lack the field. As in the library, a union with null first needs no default.
 func (f *avroField) optional() bool {
-	return f.hasDefault || len(f.t.branches) > 0 && f.t.branches[0].kind == avroNull
+	return f.hasDefault || (len(f.t.branches) > 0 && f.t.branches[0].kind == avroNull)
 }
 
 // avroSchema is a schema that messages are written or read with.
@@ -226,7 +226,8 @@ func (m avroTypes) inside(t *avroType, n *avro.SchemaNode, namespace string) (er
 		for i := range n.Fields {
 			f := &t.fields[i]
 			f.name, f.aliases, f.defaultValue = n.Fields[i].Name, n.Fields[i].Aliases, n.Fields[i].Default
-			if f.hasDefault = n.Fields[i].HasDefault; f.defaultValue == nil {
+			f.hasDefault = n.Fields[i].HasDefault
+			if f.defaultValue == nil {
 				f.defaultValue = n.Fields[i].Props[setAside]
 			}
 			f.quoted = append(jsonscan.AppendString(nil, []byte(f.name)), ':')

@@ -262,7 +262,7 @@ func TestAvroHostileMessages(t *testing.T) {
 	} {
 		f := compile(t, &query.Decode{Type: "avro", SchemaText: c.schema}, none)
 		err := f.NewDecoder([]query.Path{{"next", "next"}, {}}).Decode(c.message, make([]query.Value, 2))
-		if (err == nil) != c.taken || err != nil && !errors.Is(err, query.ErrUndecodable) {
+		if (err == nil) != c.taken || (err != nil && !errors.Is(err, query.ErrUndecodable)) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

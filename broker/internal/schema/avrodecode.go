@@ -196,7 +196,8 @@ func (d *avroDecoder) remember(key writerKey, text []byte) (w avroWriter) {
 	if parsed, w.err = parseAvro(text); w.err == nil {
 		w.program, w.err = d.program(parsed)
 	}
-	if d.writerBytes += len(text); d.writerBytes > writersBytesMax {
+	d.writerBytes += len(text)
+	if d.writerBytes > writersBytesMax {
 		clear(d.writers)
 		d.plans, d.resolver.matches = newAvroPlans(), avroMatches{}
 		d.writerBytes = len(text)

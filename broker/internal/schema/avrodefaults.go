@@ -137,7 +137,8 @@ func (s *defaultSums) field(f *avroField) weight {
 // value is what v stands for as a t; of a union, at most.
 func (s *defaultSums) value(v any, t *avroType) weight {
 	sum := weight{values: 1}
-	if s.steps++; s.steps > defaultsMax {
+	s.steps++
+	if s.steps > defaultsMax {
 		return weight{defaultsMax + 1, 0}
 	}
 	if t.kind == avroUnion {

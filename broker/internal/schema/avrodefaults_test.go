@@ -201,7 +201,7 @@ func TestWideTextsAreRead(t *testing.T) {
 		err := compile(t, &d, registry).NewDecoder(paths(t, "399.c199", "399.added")).Decode(text, values)
 		if err != nil {
 			t.Errorf("%d rows of %d columns: %v", rows, columns, err)
-		} else if values[0].Int() != 199 || d.SchemaID != nil && values[1].Int() != 7 {
+		} else if values[0].Int() != 199 || (d.SchemaID != nil && values[1].Int() != 7) {
 			t.Errorf("the last row has %v", values)
 		}
 	}

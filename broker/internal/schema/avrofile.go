@@ -72,7 +72,8 @@ func (d *avroFileDecoder) read(file *avroWalk) error {
 	if !ok {
 		w = d.remember(writerKey{text: string(text)}, text)
 	}
-	if d.given = w.program; w.err != nil {
+	d.given = w.program
+	if w.err != nil {
 		return w.err
 	}
 	var records int64
@@ -106,7 +107,8 @@ func fileHeader(file *avroWalk) (schema, codec, sync []byte) {
 		for ; ok && count > 0; count-- {
 			key, hasKey := file.bytes()
 			value, hasValue := file.bytes()
-			switch ok = hasKey && hasValue; string(key) {
+			ok = hasKey && hasValue
+			switch string(key) {
 			case "avro.schema":
 				schema = value
 			case "avro.codec":

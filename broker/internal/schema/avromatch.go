@@ -29,7 +29,8 @@ func (ms *avroMatches) of(w, r *avroType) *avroMatch {
 	if m := ms.known[[2]*avroType{w, r}]; m != nil {
 		return m
 	}
-	if ms.steps += stepsPerMatch; ms.steps > 2*matchStepsMax {
+	ms.steps += stepsPerMatch
+	if ms.steps > 2*matchStepsMax {
 		return &avroMatch{err: errIntricate}
 	}
 	m := new(avroMatch)

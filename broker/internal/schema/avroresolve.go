@@ -31,7 +31,8 @@ type avroResolver struct {
 // resolve returns b, a value of type w, as a value of type r. The result is valid until the next call.
 func (x *avroResolver) resolve(w, r *avroType, b []byte) ([]byte, error) {
 	ok := x.in.run(w, nil, b, nil)
-	if x.work = x.in.visited(); !ok {
+	x.work = x.in.visited()
+	if !ok {
 		return nil, x.in.failure()
 	}
 	if x.matches.steps > matchStepsMax {
@@ -49,7 +50,8 @@ func (x *avroResolver) resolve(w, r *avroType, b []byte) ([]byte, error) {
 }
 
 func (x *avroResolver) value(w, r *avroType) error {
-	if x.values++; x.values > treeValuesMax {
+	x.values++
+	if x.values > treeValuesMax {
 		return errTooManyValues
 	}
 	if w.kind == avroUnion {
@@ -110,7 +112,8 @@ func (x *avroResolver) record(w, r *avroType, index []int) (err error) {
 // seek goes to a field of the record whose starts begin at base.
 func (x *avroResolver) seek(w *avroType, base, field int) error {
 	for last := len(x.starts) - 1; last < base+field; last++ {
-		if x.in.pos = x.starts[last]; !x.in.value(w.fields[last-base].t, nil) {
+		x.in.pos = x.starts[last]
+		if !x.in.value(w.fields[last-base].t, nil) {
 			return errTooDeepToReorder
 		}
 		x.starts = append(x.starts, x.in.pos)
@@ -122,7 +125,8 @@ func (x *avroResolver) seek(w *avroType, base, field int) error {
 func (x *avroResolver) items(w, r *avroType) error {
 	for {
 		count, _ := x.in.block()
-		if x.long(count); count == 0 {
+		x.long(count)
+		if count == 0 {
 			return nil
 		}
 		for range count {
@@ -138,7 +142,8 @@ func (x *avroResolver) items(w, r *avroType) error {
 }
 
 func (x *avroResolver) scalar(w, r *avroType) error {
-	switch start := x.in.pos; {
+	start := x.in.pos
+	switch {
 	case w.kind == avroInt || w.kind == avroLong:
 		return x.integer(w, r)
 	case w.kind == avroFloat && r.kind == avroDouble:
@@ -153,7 +158,8 @@ func (x *avroResolver) scalar(w, r *avroType) error {
 
 // integer promotes a number, or converts a time to the reader's unit, rounding down.
 func (x *avroResolver) integer(w, r *avroType) error {
-	switch i, _ := x.in.long(); {
+	i, _ := x.in.long()
+	switch {
 	case r.kind == avroFloat:
 		x.float(float32(i))
 	case r.kind == avroDouble:
@@ -176,14 +182,16 @@ func (x *avroResolver) integer(w, r *avroType) error {
 // writeDefault writes a default, as the library has parsed it. False: it is not of type t, or the message has grown too
 // large.
 func (x *avroResolver) writeDefault(t *avroType, v any) bool {
-	if x.values++; x.values > treeValuesMax || len(x.out) > shownMax(x.in.b) {
+	x.values++
+	if x.values > treeValuesMax || len(x.out) > shownMax(x.in.b) {
 		return false
 	}
 	switch t.kind {
 	case avroUnion:
 		start := len(x.out)
 		for i, branch := range t.branches {
-			if x.out = binary.AppendVarint(x.out[:start], int64(i)); x.writeDefault(branch, v) {
+			x.out = binary.AppendVarint(x.out[:start], int64(i))
+			if x.writeDefault(branch, v) {
 				return true
 			}
 		}
@@ -223,7 +231,8 @@ func (x *avroResolver) writeDefault(t *avroType, v any) bool {
 func (x *avroResolver) writeDefaultScalar(t *avroType, v any) bool {
 	switch v := v.(type) {
 	case bool:
-		if x.out = append(x.out, 0); v {
+		x.out = append(x.out, 0)
+		if v {
 			x.out[len(x.out)-1] = 1
 		}
 		return t.kind == avroBoolean

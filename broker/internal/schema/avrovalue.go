@@ -80,7 +80,7 @@ var zeros = slices.Repeat([]byte{'0'}, decimalScaleMax)
 
 // decimal is the number of which b has the digits, big-endian in two's complement.
 func (w *avroWalk) decimal(b []byte, scale int) query.Value {
-	for len(b) > 8 && (b[0] == 0 && b[1] < 0x80 || b[0] == 0xff && b[1] >= 0x80) {
+	for len(b) > 8 && ((b[0] == 0 && b[1] < 0x80) || (b[0] == 0xff && b[1] >= 0x80)) {
 		b = b[1:] // it only says the sign
 	}
 	if len(b) > decimalBytesMax {

@@ -57,7 +57,8 @@ func (w *avroWalk) visited() int { return visitsPerByte*len(w.b) + visitsMin - w
 
 // value reads a value; p says what is wanted of it, nil for nothing.
 func (w *avroWalk) value(t *avroType, p *avroPlan) bool {
-	if w.visits--; w.visits < 0 {
+	w.visits--
+	if w.visits < 0 {
 		return false
 	}
 	if t.kind < avroArray {
@@ -67,14 +68,16 @@ func (w *avroWalk) value(t *avroType, p *avroPlan) bool {
 		i, ok := w.branch(t)
 		return ok && w.value(t.branches[i], p.field(i))
 	}
-	if w.depth++; w.depth > depthMax {
+	w.depth++
+	if w.depth > depthMax {
 		return false
 	}
 	start := w.pos
 	if !w.inside(t, p) {
 		return false
 	}
-	if w.depth--; p != nil && len(p.paths.Here) > 0 {
+	w.depth--
+	if p != nil && len(p.paths.Here) > 0 {
 		w.finds.Set(p.paths, query.JSONValue(w.shown(t, start)))
 		return !w.renderer.full(w.text)
 	}

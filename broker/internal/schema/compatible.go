@@ -39,7 +39,8 @@ func (ms *avroMatches) checkAll(w, r *avroType) error {
 	for todo := []pair{{w, r, ""}}; len(todo) > 0; {
 		p := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
-		if ms.steps += 1 + len(p.w.branches); ms.steps > matchStepsMax {
+		ms.steps += 1 + len(p.w.branches)
+		if ms.steps > matchStepsMax {
 			return errIntricate
 		}
 		for _, branch := range p.w.branches {
@@ -61,7 +62,8 @@ func (ms *avroMatches) checkAll(w, r *avroType) error {
 				p.r.label, p.w.symbols[slices.Index(m.index, -1)])
 		}
 		for i := 0; err == nil && i < len(p.r.fields); i++ {
-			if f := &p.r.fields[i]; m.index[i] >= 0 {
+			f := &p.r.fields[i]
+			if m.index[i] >= 0 {
 				todo = append(todo, pair{p.w.fields[m.index[i]].t, f.t, f.name})
 			} else if !f.hasDefault {
 				err = fmt.Errorf("the writer's %s has no field %s, which has no default", p.w.label, f.name)

@@ -60,7 +60,7 @@ func TestCanRead(t *testing.T) {
 		{Proto, "package a; message M {}", "package b; message M {}", "no message a.M"},
 	} {
 		err := CanRead(resolved(t, c.kind, c.reader, nil), resolved(t, c.kind, c.writer, nil))
-		if (err == nil) != (c.fault == "") || err != nil && !strings.Contains(err.Error(), c.fault) {
+		if (err == nil) != (c.fault == "") || (err != nil && !strings.Contains(err.Error(), c.fault)) {
 			t.Errorf("%s read as %s: %v, want %q", c.writer, c.reader, err, c.fault)
 		}
 	}
@@ -205,11 +205,12 @@ func FuzzResolve(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if text = string(s.Text); isProto {
+		text = string(s.Text)
+		if isProto {
 			text = base64.StdEncoding.EncodeToString(must(FileOf(s, 0)).Descriptor)
 		}
 		again := resolved(t, s.Type, text, nil)
-		if !bytes.Equal(again.DescriptorSet, s.DescriptorSet) || !isProto && !bytes.Equal(again.Text, s.Text) {
+		if !bytes.Equal(again.DescriptorSet, s.DescriptorSet) || (!isProto && !bytes.Equal(again.Text, s.Text)) {
 			t.Errorf("%v becomes %v", s, again)
 		}
 		if err := CanRead(s, again); err != nil {

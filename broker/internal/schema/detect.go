@@ -31,7 +31,8 @@ type detectDecoder struct {
 
 // Decode implements query.Decoder.
 func (d *detectDecoder) Decode(b []byte, dst []query.Value) error {
-	if d.Decoder = d.plain; HasHeader(b) {
+	d.Decoder = d.plain
+	if HasHeader(b) {
 		id, _, _ := confluentID(b)
 		decoder, err := d.decoderOf(id)
 		if err != nil {

@@ -74,7 +74,7 @@ func TestPlansOfOtherSchemasAreLeft(t *testing.T) {
 			message = make([]byte, 5+5001)
 			message[4] = id
 		}
-		if err := d.Decode(message, values); (err == nil) != (id != 1) || err == nil && values[0].Int() != 7 {
+		if err := d.Decode(message, values); (err == nil) != (id != 1) || (err == nil && values[0].Int() != 7) {
 			t.Errorf("a message of schema %d: %v", id, err)
 		}
 	}
@@ -223,7 +223,7 @@ func TestRepeatedPartsOfMessages(t *testing.T) {
 	} {
 		values := make([]query.Value, fields)
 		err := compile(t, &c.decode, none).NewDecoder(c.paths).Decode([]byte(c.message), values)
-		if (err == nil) != (c.want != 0) || err == nil && values[1].Int() != c.want {
+		if (err == nil) != (c.want != 0) || (err == nil && values[1].Int() != c.want) {
 			t.Errorf("%s: %v %v", c.name, values[1], err)
 		}
 		if err == nil && c.name != "elements" && values[0].Int() != 0 {

@@ -142,14 +142,16 @@ func errImport(path string) error {
 func checkProtoShape(text string) error {
 	depth, line := 0, 0
 	for _, c := range []byte(text) {
-		if line++; line > protoLineBytesMax {
+		line++
+		if line > protoLineBytesMax {
 			return fmt.Errorf("a line of the Protobuf schema is over %d bytes", protoLineBytesMax)
 		}
 		switch c {
 		case '\n':
 			line = 0
 		case '{', '[', '<', '(':
-			if depth++; depth > depthMax {
+			depth++
+			if depth > depthMax {
 				return fmt.Errorf("the Protobuf schema nests over %d levels", depthMax)
 			}
 		case '}', ']', '>', ')':

@@ -160,7 +160,7 @@ func TestProtoPaths(t *testing.T) {
 				t.Fatal(err)
 			}
 			kind := dst[1].Kind()
-			if kind == query.Float && c.kind == query.Int || kind == query.Int && c.kind == query.Float {
+			if (kind == query.Float && c.kind == query.Int) || (kind == query.Int && c.kind == query.Float) {
 				kind = c.kind
 			}
 			if got := string(dst[1].AppendJSON(nil)); kind != c.kind || got != c.want || dst[0].Order(dst[1]) != 0 {

@@ -96,7 +96,8 @@ func takeOut(object map[string]any, m *protoMessage, path query.Path) any {
 func fillIn(object map[string]any, m *protoMessage, path query.Path, v any) {
 	name, inside := spelling(object, m, path[0])
 	if object[name] == nil {
-		if object[name] = v; len(path) > 1 {
+		object[name] = v
+		if len(path) > 1 {
 			object[name] = map[string]any{}
 		}
 	}
@@ -118,7 +119,7 @@ func fallbacks(m *protoMessage, aliases []protoAlias, paths []query.Path) (all [
 	}
 	for _, a := range aliases {
 		f, to, from := m.at(a.name), place(a.name), place(a.other)
-		if f == nil || !f.zero && !f.list || to < 0 || from < 0 {
+		if f == nil || (!f.zero && !f.list) || to < 0 || from < 0 {
 			continue
 		}
 		fallback := protoFallback{place: to, other: from, unset: f.unset[declaredDefaults]}

@@ -171,7 +171,7 @@ func (d *protoDecoder) decode(b []byte, dst []query.Value) (err error) {
 	if d.walk.choices > treeChoicesMax {
 		return errChoices
 	}
-	if len(d.paths.Here)+len(d.paths.Children) == 0 || p.plan != nil && !d.walk.unusual {
+	if len(d.paths.Here)+len(d.paths.Children) == 0 || (p.plan != nil && !d.walk.unusual) {
 		return nil
 	}
 	clear(dst)
@@ -293,7 +293,8 @@ func (d *protoDecoder) writer(id uint32) (*protoSchema, error) {
 	if err != nil {
 		return nil, undecodable("schema %d: %v", id, err)
 	}
-	if d.writerBytes += len(s.Text) + len(s.DescriptorSet); d.writerBytes > writersBytesMax {
+	d.writerBytes += len(s.Text) + len(s.DescriptorSet)
+	if d.writerBytes > writersBytesMax {
 		clear(d.programs)
 		clear(d.writers)
 		clear(d.tables)

@@ -224,7 +224,8 @@ func (t *protoTree) renderFields(b []byte, m protoreflect.Message) []byte {
 		if !has && f.unset[t.defaults].Kind() == query.Missing {
 			continue
 		}
-		if b = append(b, f.quoted...); has {
+		b = append(b, f.quoted...)
+		if has {
 			b = t.renderField(b, f, m.Get(f.desc))
 		} else {
 			b = f.unset[t.defaults].AppendJSON(b)

@@ -29,7 +29,8 @@ type protoFieldPlan struct {
 // newProtoPlan makes a plan, which takes from the places that are left. ok is false where the walk cannot find what is
 // wanted.
 func newProtoPlan(m *protoMessage, paths *query.PathTree, left *int) (p *protoPlan, ok bool) {
-	if *left -= 1 + len(m.fields); *left < 0 {
+	*left -= 1 + len(m.fields)
+	if *left < 0 {
 		return nil, false
 	}
 	p = &protoPlan{fields: make([]*protoFieldPlan, len(m.fields)), chosen: make([]*protoField, m.oneofs)}
@@ -95,7 +96,8 @@ func (w *protoWalk) run(m *protoMessage, p *protoPlan, b []byte, dst []query.Val
 // message reads the fields of a message up to the end of b or, if group is not 0, the end of that group. It returns how
 // many bytes they were.
 func (w *protoWalk) message(m *protoMessage, p *protoPlan, b []byte, group protowire.Number) (int, bool) {
-	if w.depth++; w.depth > depthMax {
+	w.depth++
+	if w.depth > depthMax {
 		return 0, false
 	}
 	p = w.begin(p)
@@ -105,7 +107,8 @@ func (w *protoWalk) message(m *protoMessage, p *protoPlan, b []byte, group proto
 		if n < 0 || number > protowire.MaxValidNumber {
 			return 0, false
 		}
-		if pos += n; wire == protowire.EndGroupType {
+		pos += n
+		if wire == protowire.EndGroupType {
 			w.depth--
 			return pos, number == group
 		}
@@ -121,7 +124,7 @@ func (w *protoWalk) message(m *protoMessage, p *protoPlan, b []byte, group proto
 // begin sets what is wanted of a message to what it is before any field was read. It returns nil where the walk does
 // not find that.
 func (w *protoWalk) begin(p *protoPlan) *protoPlan {
-	if w.unusual = w.unusual || p != nil && p.seen == w.number; w.unusual || p == nil {
+	if w.unusual = w.unusual || (p != nil && p.seen == w.number); w.unusual || p == nil {
 		return nil
 	}
 	p.seen = w.number
@@ -152,8 +155,9 @@ func (w *protoWalk) field(m *protoMessage, p *protoPlan, number protowire.Number
 	f := m.field(number)
 	switch {
 	case f != nil && f.wire == wire:
-		if w.choices += f.choices; f.oneof >= 0 && p != nil {
-			w.unusual = w.unusual || p.chosen[f.oneof] != nil && p.chosen[f.oneof] != f
+		w.choices += f.choices
+		if f.oneof >= 0 && p != nil {
+			w.unusual = w.unusual || (p.chosen[f.oneof] != nil && p.chosen[f.oneof] != f)
 			p.chosen[f.oneof] = f
 		}
 		return w.value(f, p.field(f), b)

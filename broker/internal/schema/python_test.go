@@ -106,7 +106,7 @@ func TestAgainstPython(t *testing.T) {
 			want, _ := jsonTree(string(c.Want))
 			got, err := jsonTree("{" + string(found.AppendJSON(nil)) + "}")
 			if err != nil || (want == nil) != (found.Skipped == 1) ||
-				want != nil && !reflect.DeepEqual(exactly(got.(map[string]any)["rows"]), exactly(want)) {
+				(want != nil && !reflect.DeepEqual(exactly(got.(map[string]any)["rows"]), exactly(want))) {
 				t.Errorf("got %s %v\nwant %s", found.AppendJSON(nil), found.FirstSkipped, c.Want)
 			}
 		})
@@ -238,7 +238,8 @@ func TestDefaultsOfEveryType(t *testing.T) {
 		want := ask(t, query.Decode{Type: Avro, Encoding: "json", SchemaText: reader}, none, allRows, []byte("{}"))
 		d := query.Decode{Type: Avro, SchemaText: reader, SchemaID: new(uint32(1))}
 		got := ask(t, d, only(Avro, `{"type":"record","name":"R","fields":[]}`), allRows, nil)
-		if wantPart(t, got, string(want.AppendJSON(nil))); got.Matched != 1 {
+		wantPart(t, got, string(want.AppendJSON(nil)))
+		if got.Matched != 1 {
 			t.Error(field, got.FirstSkipped)
 		}
 	}
@@ -293,7 +294,8 @@ func TestAvroFiles(t *testing.T) {
 	three, one := avroFile(`"int"`, 3, varints(1, 2, 3)), avroFile(`"string"`, 1, []byte("\x02x"))
 	wantPart(t, ask(t, d, none, `"aggregate":{"measures":[{"op":"count"}]}`, three, one, nil, three), `"count":7`)
 	page := ask(t, d, none, `"transform":{"emit_rows":2}`, three, one)
-	if wantPart(t, page, `[1,2,3]`); page.TruncatedBy != "rows" || page.Next[0] != 1 || page.Scanned != 1 {
+	wantPart(t, page, `[1,2,3]`)
+	if page.TruncatedBy != "rows" || page.Next[0] != 1 || page.Scanned != 1 {
 		t.Errorf("a page does not end behind its last file: %+v", page)
 	}
 	if _, err := tryQuery(t, d, none, query.Limits{OutputBytes: 2}, allRows, three); err == nil {

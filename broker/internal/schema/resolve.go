@@ -27,7 +27,8 @@ func Resolve(kind, text string, imports map[string]Schema) (s Schema, err error)
 			return s, fmt.Errorf("the reference %.100q is to a schema of another type", name)
 		}
 	}
-	if text = string(textfile.TrimBOM([]byte(text))); kind == Proto {
+	text = string(textfile.TrimBOM([]byte(text)))
+	if kind == Proto {
 		return resolveProto(text, imports)
 	}
 	w, direct := avroNormalizer{defined: avroDefinitions{}}, avroDefinitions{}

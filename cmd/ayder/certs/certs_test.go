@@ -90,7 +90,8 @@ func TestReplacingIsAskedFor(t *testing.T) {
 	if !leaf(t, dir, "node1").Leaf.Equal(old) {
 		t.Error("replaced")
 	}
-	if mustCerts(t, "-dir", dir, "-renew", "node1"); leaf(t, dir, "node1").Leaf.Equal(old) {
+	mustCerts(t, "-dir", dir, "-renew", "node1")
+	if leaf(t, dir, "node1").Leaf.Equal(old) {
 		t.Error("not renewed")
 	}
 	out := mustCerts(t, "-dir", dir, "-new-ca", "node1")

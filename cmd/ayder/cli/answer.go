@@ -69,7 +69,7 @@ func decode(body []byte, v any) error {
 // The JSON is printed unchanged, so that scripts can rely on it. They get it even with --quiet.
 func (s *session) printAnswer(q call) error {
 	body, _, err := s.client.do(s.ctx, q)
-	if err != nil || q.writes() && s.quiet && s.tables {
+	if err != nil || (q.writes() && s.quiet && s.tables) {
 		return err
 	}
 	return s.printJSON(body)

@@ -35,7 +35,8 @@ func writeAtomic(f *pflag.FlagSet) func(*session, []string) error {
 		var named struct {
 			Key string `json:"idempotency_key"`
 		}
-		if _ = json.Unmarshal(body, &named); named.Key == "" || *key != "" { // the server judges the body
+		_ = json.Unmarshal(body, &named)
+		if named.Key == "" || *key != "" { // the server judges the body
 			q.query = url.Values{"idempotency_key": {cmp.Or(*key, rand.Text())}}
 		}
 		return s.printAnswer(q)

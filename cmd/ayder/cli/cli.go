@@ -151,7 +151,7 @@ func (s *session) run(args []string) error {
 	} else if err != nil {
 		return usagef("%s; see ayder %s --help", flagMistake(err), c.name)
 	}
-	if n := flags.NArg(); n < c.count[0] || c.count[1] >= 0 && n > c.count[1] {
+	if n := flags.NArg(); n < c.count[0] || (c.count[1] >= 0 && n > c.count[1]) {
 		return usagef("usage: ayder %s %s", c.name, c.args)
 	}
 	if err := s.setUp(flags); err != nil {

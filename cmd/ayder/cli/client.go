@@ -127,7 +127,8 @@ func (c *client) do(ctx context.Context, q call) (body []byte, header http.Heade
 
 // exchange is do for a response that is read as it comes.
 func (c *client) exchange(ctx context.Context, q call, read func(*http.Response) error) error {
-	if c.once.Do(c.start); c.err != nil {
+	c.once.Do(c.start)
+	if c.err != nil {
 		return c.err
 	}
 	header := http.Header{}

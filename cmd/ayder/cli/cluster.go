@@ -109,7 +109,7 @@ func until(ctx context.Context, timeout time.Duration, try func(context.Context)
 	var last error
 	for pause := retryPauseMin; ; pause = min(2*pause, retryPauseMax) {
 		err := try(ctx)
-		if err == nil || ctx.Err() == nil && !passes(err) {
+		if err == nil || (ctx.Err() == nil && !passes(err)) {
 			return err
 		}
 		if last == nil || ctx.Err() == nil {

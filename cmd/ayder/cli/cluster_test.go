@@ -338,7 +338,8 @@ func TestWaitReady(t *testing.T) {
 	asked := 0
 	n.unready = "catching up: 7 entries behind the leader"
 	n.before = func() {
-		if asked++; asked == 3 {
+		asked++
+		if asked == 3 {
 			n.unready = ""
 		}
 	}
@@ -357,7 +358,8 @@ func TestWaitReadyEndsWithTheLastReason(t *testing.T) {
 	}
 	tried := 0
 	err = until(t.Context(), time.Millisecond, func(ctx context.Context) error {
-		if tried++; tried > 1 {
+		tried++
+		if tried > 1 {
 			<-ctx.Done()
 			return ctx.Err()
 		}
@@ -375,7 +377,8 @@ func TestWaitingKeepsTheReasonWhenAnAttemptIsCutOff(t *testing.T) {
 	defer cutOff()
 	behind, tried := errors.New("7 entries behind"), 0
 	err := until(ctx, time.Hour, func(ctx context.Context) error {
-		if tried++; tried == 1 {
+		tried++
+		if tried == 1 {
 			return behind
 		}
 		cutOff()

@@ -212,7 +212,7 @@ func (c *consumer) describe(ctx context.Context) (t topic, err error) {
 	if !c.commit {
 		err = c.s.client.fetch(ctx, q, &t)
 	}
-	if c.commit || c.tail > 0 && t.Mode == "rocket" { // only the leader knows where a rocket topic ends
+	if c.commit || (c.tail > 0 && t.Mode == "rocket") { // only the leader knows where a rocket topic ends
 		q.query = url.Values{"consistency": {"leader"}}
 		err = c.s.client.fetch(ctx, q, &t)
 	}
@@ -238,7 +238,8 @@ func (c *consumer) awaitTopic(ctx context.Context) (topic, error) {
 
 // beginAtEarliest ignores --offset for partitions that are created later, since all their messages are new.
 func (c *consumer) beginAtEarliest() {
-	if c.tail = 0; c.query.Has("offset") {
+	c.tail = 0
+	if c.query.Has("offset") {
 		c.query.Set("offset", "earliest")
 	}
 }

@@ -52,7 +52,7 @@ func (s *session) eraseOn(c *client) error {
 		}
 		body, answer.answerError = bytes.TrimSpace(body), answerError{}
 		last = body[bytes.LastIndexByte(body, '\n')+1:]
-		if decode(last, &answer) != nil || !answer.OK && (answer.Code == "" || answer.Code == "erase_unfinished") {
+		if decode(last, &answer) != nil || (!answer.OK && (answer.Code == "" || answer.Code == "erase_unfinished")) {
 			why := cmp.Or(answer.Message, "the server stopped before it had finished")
 			return fmt.Errorf("%s: %w", why, io.ErrUnexpectedEOF)
 		}

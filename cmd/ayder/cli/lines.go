@@ -97,7 +97,8 @@ func (s *lineSource) batch(most int, full bool) (lines [][]byte) {
 		if !ok {
 			break
 		}
-		if size += len(line); size > batchBytes && len(lines) > 0 {
+		size += len(line)
+		if size > batchBytes && len(lines) > 0 {
 			s.kept = line
 			break
 		}
@@ -117,7 +118,8 @@ func (s *lineSource) next(wait bool) ([]byte, bool) {
 	}
 	select {
 	case line, ok := <-s.lines:
-		if s.queuedBytes.Add(-int64(len(line))); len(s.room) == 0 {
+		s.queuedBytes.Add(-int64(len(line)))
+		if len(s.room) == 0 {
 			s.room <- struct{}{}
 		}
 		return line, ok

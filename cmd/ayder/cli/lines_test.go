@@ -18,7 +18,8 @@ func TestLongLinesAreNotReadFarAhead(t *testing.T) {
 		defer source.stop()
 		go source.read(func(use func(string, io.Reader) error) error { return use("-", input) })
 		for range lines {
-			if synctest.Wait(); len(source.lines) > batchesAhead+1 || len(source.lines) == 0 {
+			synctest.Wait()
+			if len(source.lines) > batchesAhead+1 || len(source.lines) == 0 {
 				t.Fatalf("%d lines wait", len(source.lines))
 			}
 			source.next(true)

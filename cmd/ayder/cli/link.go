@@ -59,7 +59,8 @@ func linkSet(f *pflag.FlagSet) func(*session, []string) error {
 	f.StringVar(&spec.Into, "into", "", "the topic on the other side, if it has another name")
 	f.StringVar(&spec.KeyPrefix, "key-prefix", "", "copy only the messages whose key begins with this")
 	return func(s *session, args []string) error {
-		if spec.Remote = args[1]; (spec.Push == "") == (spec.Pull == "") {
+		spec.Remote = args[1]
+		if (spec.Push == "") == (spec.Pull == "") {
 			return usagef("give either --push or --pull")
 		}
 		return s.putLink(linkPath(args[0]), spec)

@@ -28,7 +28,7 @@ type missedCluster struct {
 func (l listing) build(f *pflag.FlagSet) func(*session, []string) error {
 	everywhere := f.Bool("all-clusters", false, "list those of every cluster; exit code 1 if one is unreachable")
 	return func(s *session, prefix []string) error {
-		s.tables = s.tables || l.table && !s.json
+		s.tables = s.tables || (l.table && !s.json)
 		query := url.Values{"prefix": prefix}
 		if l.key != "" {
 			query.Set("limit", strconv.Itoa(listLimit))

@@ -259,7 +259,8 @@ func (p *producer) lines(files []string) error {
 		if partly, ok := errors.AsType[partlyAppended](err); ok {
 			return p.stoppedAfter(total, partly.explain(p.unit(), total, total+done))
 		}
-		if total += done; err != nil {
+		total += done
+		if err != nil {
 			return p.stoppedAfter(total, fmt.Errorf("from %s %d of the input: %w", p.unit(), total+1, err))
 		}
 	}
@@ -304,7 +305,8 @@ func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int
 			}
 		}
 		p.count(stored, line)
-		if stored.Count--; stored.Count == 0 {
+		stored.Count--
+		if stored.Count == 0 {
 			id = fmt.Sprintf("%d+%d", n, i+1)
 		}
 	}

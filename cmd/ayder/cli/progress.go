@@ -89,7 +89,8 @@ func (p *progress) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended = true
-	if p.erase(); p.totals || p.s.Terminal {
+	p.erase()
+	if p.totals || p.s.Terminal {
 		p.s.notice("%s", p.line())
 	}
 }

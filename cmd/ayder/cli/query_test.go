@@ -30,7 +30,7 @@ func TestQueryShowsProgress(t *testing.T) {
 		code := Run(t.Context(), []string{"query", "-", "--server", server.URL}, func(string) string { return "" },
 			Streams{In: strings.NewReader("{}"), Out: &out, Err: &notices, Terminal: true})
 		server.Close()
-		if (code == 0) != c.ok || c.ok && out.String() != c.last || !strings.Contains(notices.String(), c.notice) {
+		if (code == 0) != c.ok || (c.ok && out.String() != c.last) || !strings.Contains(notices.String(), c.notice) {
 			t.Errorf("%s: exit %d, %q, %q", c.last, code, out.String(), notices.String())
 		}
 	}

@@ -142,7 +142,8 @@ func (r *resumer) take(line []byte, number int) error {
 			r.waiting = append(r.waiting, s)
 		}
 		s.unsent = append(s.unsent, markedLine{line, number, s.read})
-		if r.heldBytes += len(line) + heldLineBytes; r.heldBytes > heldBytesMax {
+		r.heldBytes += len(line) + heldLineBytes
+		if r.heldBytes > heldBytesMax {
 			return r.changed(number)
 		}
 		return nil
@@ -206,7 +207,8 @@ func (r *resumer) flush() error {
 func (r *resumer) send(s *share, piece []markedLine) error {
 	body := make([]byte, 0, min(r.heldBytes/len(r.waiting), batchBytes))
 	for _, m := range piece {
-		if key, value, _ := bytes.Cut(m.line, []byte(r.separator)); r.separator != "" {
+		key, value, _ := bytes.Cut(m.line, []byte(r.separator))
+		if r.separator != "" {
 			body = fmt.Appendf(body, `{"key_b64":"%s","value_b64":"%s"}`+"\n",
 				base64.StdEncoding.EncodeToString(key), base64.StdEncoding.EncodeToString(value))
 		} else {

@@ -113,7 +113,8 @@ func TestNoLineOfAKeyFollowsOneThatFailed(t *testing.T) {
 		var said strings.Builder
 		code := Run(t.Context(), []string{"produce", "t", "--key-separator", ":", "--server", server}, noEnv,
 			Streams{In: io.MultiReader(strings.NewReader(text), open), Err: &said})
-		if w.Close(); code != 1 || !strings.Contains(said.String(), "up to line 2 ") {
+		w.Close()
+		if code != 1 || !strings.Contains(said.String(), "up to line 2 ") {
 			t.Errorf("exit status %d: %s", code, &said)
 		}
 	}
@@ -132,7 +133,8 @@ func TestAnInterruptEndsTheWaitForInput(t *testing.T) {
 		}()
 		var said strings.Builder
 		code := Run(ctx, append(strings.Fields(command), "--server", server), noEnv, Streams{In: in, Err: &said})
-		if w.Close(); code != 1 || !strings.Contains(said.String(), "interrupted") {
+		w.Close()
+		if code != 1 || !strings.Contains(said.String(), "interrupted") {
 			t.Errorf("%s: exit status %d: %s", command, code, &said)
 		}
 	}

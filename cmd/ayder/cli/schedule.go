@@ -65,7 +65,8 @@ func scheduleSet(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		for _, h := range *headers {
 			name, value, ok := strings.Cut(h, "=")
-			if spec.Headers[name] = value; !ok {
+			spec.Headers[name] = value
+			if !ok {
 				return usagef("--header %q is not NAME=VALUE", h)
 			}
 		}

@@ -120,7 +120,8 @@ func (s *session) search(r *searchRequest, limit uint, format string) error {
 	for left := limit; left > 0; {
 		r.Limit = min(left, pageMessages)
 		found, more, err := s.searchOn(r, format, show)
-		if left -= found; err == nil && !more && left == limit {
+		left -= found
+		if err == nil && !more && left == limit {
 			s.notice("no message matches")
 		}
 		if err != nil || !more {
@@ -155,7 +156,8 @@ func (s *session) searchOn(r *searchRequest, format string, show printer) (found
 	} else {
 		r.To = answer.From
 	}
-	if found = uint(len(answer.Messages)); s.json && format == "" {
+	found = uint(len(answer.Messages))
+	if s.json && format == "" {
 		return found, answer.Truncated, s.printJSON(body)
 	}
 	for _, m := range answer.Messages {

@@ -100,7 +100,8 @@ func clusterStatus(f *pflag.FlagSet) func(*session, []string) error {
 func (v *survey) begin(ctx context.Context) error {
 	for _, server := range v.client.servers {
 		v.first = node{at: server}
-		if v.first.ask(ctx, v.client, v.timeout); v.first.failure == nil {
+		v.first.ask(ctx, v.client, v.timeout)
+		if v.first.failure == nil {
 			return nil
 		}
 	}
@@ -203,7 +204,7 @@ var errNoAddress = errors.New("its address is unknown")
 // clock returns a lower bound on how far a node's clock is ahead of the leader's corrected clock or, without a leader,
 // of this machine's.
 func (v *survey) clock(n *node) (ahead time.Duration, known bool) {
-	if n.says == nil || n.says.ClockMs == 0 || v.leader != nil && v.leader.says.ClockMs == 0 {
+	if n.says == nil || n.says.ClockMs == 0 || (v.leader != nil && v.leader.says.ClockMs == 0) {
 		return 0, false
 	}
 	ahead, blur := n.ahead, n.blur

@@ -101,10 +101,11 @@ func (s *session) readStream(path, offset string, follow bool) error {
 		if err == nil {
 			err = s.printStream(body, header.Get("Content-Type"))
 		}
-		if err != nil || header.Get(streamClosed) != "" || !follow && header.Get("Stream-Up-To-Date") != "" {
+		if err != nil || header.Get(streamClosed) != "" || (!follow && header.Get("Stream-Up-To-Date") != "") {
 			return err
 		}
-		if q.query.Set("offset", header.Get("Stream-Next-Offset")); follow {
+		q.query.Set("offset", header.Get("Stream-Next-Offset"))
+		if follow {
 			q.query["cursor"], read = header["Stream-Cursor"], s.client.pollStream
 		}
 	}
@@ -118,7 +119,8 @@ func (c *client) pollStream(ctx context.Context, q call) ([]byte, http.Header, e
 	live.query.Set("live", "long-poll")
 	waiting, stop := context.WithTimeout(ctx, live.wait)
 	defer stop()
-	if body, header, err := c.do(waiting, live); waiting.Err() == nil {
+	body, header, err := c.do(waiting, live)
+	if waiting.Err() == nil {
 		return body, header, err
 	}
 	return c.do(ctx, q)

@@ -76,7 +76,8 @@ func TestInterruptedBenchLeavesNoTopic(t *testing.T) {
 				exists.Store(r.Method != http.MethodDelete)
 				fmt.Fprint(w, "{}")
 			}).run(ctx, "bench", "--max-bytes=100", "--writers=2")
-			if time.Sleep(time.Minute); exists.Load() || !errors.Is(err, context.Canceled) {
+			time.Sleep(time.Minute)
+			if exists.Load() || !errors.Is(err, context.Canceled) {
 				t.Errorf("during %s: the topic exists: %t: %v", during, exists.Load(), err)
 			}
 		})

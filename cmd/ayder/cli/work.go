@@ -77,7 +77,8 @@ func queueWork(f *pflag.FlagSet) func(*session, []string) error {
 		if _, err := exec.LookPath(args[2]); err != nil {
 			return usagef("%v; for a line of shell, use -- sh -c '…'", err)
 		}
-		if s.client.failFast.Store(false); !f.Changed("retry") {
+		s.client.failFast.Store(false)
+		if !f.Changed("retry") {
 			s.client.retry = forEver
 		}
 		w.session, w.path, w.busy = s, queuePath(args), make(chan struct{}, *concurrency)
@@ -187,7 +188,8 @@ func (w *worker) persist(ctx context.Context, q call, answer any) error {
 		if refusal(err).Status < http.StatusInternalServerError || time.Since(start)+retryPauseMax > w.client.retry {
 			return err
 		}
-		if w.notice("trying again: %v", err); !sleep(ctx, retryPauseMax) {
+		w.notice("trying again: %v", err)
+		if !sleep(ctx, retryPauseMax) {
 			return err
 		}
 	}

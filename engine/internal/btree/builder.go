@@ -11,7 +11,7 @@ type Builder struct {
 
 // Add appends a key above all that came before.
 func (b *Builder) Add(key []byte, it *Item) {
-	if n := len(b.leaf.items); n >= leafFill || n > 0 && len(b.leaf.full)+len(key) > leafBytesMax {
+	if n := len(b.leaf.items); n >= leafFill || (n > 0 && len(b.leaf.full)+len(key) > leafBytesMax) {
 		b.close()
 	}
 	if len(b.leaf.items) == 0 {

@@ -245,7 +245,7 @@ func (n *node) childOf(key []byte) int {
 	for lo < hi {
 		mid := int(uint(lo+hi) >> 1)
 		k := &n.children[mid]
-		if k.head < head || k.head == head && k.sep <= string(key) {
+		if k.head < head || (k.head == head && k.sep <= string(key)) {
 			lo = mid + 1
 		} else {
 			hi = mid

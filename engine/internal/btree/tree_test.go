@@ -161,7 +161,7 @@ func (m *treeModel) scan(rng *rand.Rand) {
 	}
 	now, due, dead := rng.Uint64N(10_000), map[string]bool{}, uint64(Never)
 	for key, it := range m.want {
-		if !it.Dead && it.Expiry != 0 && (it.Expiry <= now/2 || !it.Dated && it.Expiry <= now) {
+		if !it.Dead && it.Expiry != 0 && (it.Expiry <= now/2 || (!it.Dated && it.Expiry <= now)) {
 			due[key] = true
 		}
 		if it.Dead {

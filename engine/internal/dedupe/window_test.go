@@ -49,7 +49,7 @@ func TestWindowAgainstModel(t *testing.T) {
 				}
 				h := hash(rng, keys)
 				got, want := w.Lookup(h, now, windowMs), model.lookup(h, now, windowMs, most)
-				if (got == nil) != (want == nil) || got != nil && *got != *want {
+				if (got == nil) != (want == nil) || (got != nil && *got != *want) {
 					t.Fatalf("%s seed %d step %d: %+v, want %+v", name, seed, step, got, want)
 				}
 				if rng.IntN(10) == 0 { // put over a live one too: another node's window may have been shorter

@@ -254,7 +254,8 @@ func TestPullEndsWithItsContext(t *testing.T) {
 		if ended() {
 			t.Error("it ended too early")
 		}
-		if cancel(); !ended() {
+		cancel()
+		if !ended() {
 			t.Error("the context's end does not end it")
 		}
 		close(blocked)
@@ -398,8 +399,8 @@ func TestInstallThatFails(t *testing.T) {
 				a, b := nodes[0], nodes[1]
 				b.raft(c.raft)
 				resp, err := a.installs(c.data, len(data))
-				if c.want == "" && err != nil ||
-					c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) || resp.Success {
+				if (c.want == "" && err != nil) ||
+					(c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) || resp.Success {
 					t.Errorf("%+v, %v", resp, err)
 				}
 				if a.match.Of("b") != 0 {

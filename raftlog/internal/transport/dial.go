@@ -105,7 +105,7 @@ func earlier(a, b time.Time) time.Time {
 func (t *Transport) register(conn net.Conn, inbound bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closed || inbound && t.inbound == inboundMax {
+	if t.closed || (inbound && t.inbound == inboundMax) {
 		closeNow(conn)
 		return false
 	}

@@ -113,7 +113,7 @@ func TestWhoMaySpeak(t *testing.T) {
 				b.restart(c.there)
 				b.SetHeartbeatHandler(agree)
 				_, err := a.dialOnce(c.as)
-				if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
+				if (err == nil) != (c.refused == "") || (err != nil && !strings.Contains(err.Error(), c.refused)) {
 					t.Errorf("got %v, expected %q", err, c.refused)
 				}
 				time.Sleep(10 * travel)

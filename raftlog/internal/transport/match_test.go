@@ -165,7 +165,8 @@ func TestProgressIsTold(t *testing.T) {
 		{func() { m.answered("c", 2, time.Now(), 3) }, 2},
 		{m.NoteLocal, 3},
 	} {
-		if c.step(); m.steps != c.want {
+		c.step()
+		if m.steps != c.want {
 			t.Errorf("step %d: told %d times, expected %d", i, m.steps, c.want)
 		}
 	}
@@ -193,7 +194,8 @@ func TestWaitSafe(t *testing.T) {
 			if ended() {
 				t.Errorf("%s: 10 is said to be safe, 9 is", name)
 			}
-			if step(m); !ended() {
+			step(m)
+			if !ended() {
 				t.Errorf("%s: it still waits, safe %d", name, m.Safe())
 			}
 		})
@@ -205,10 +207,12 @@ func TestWaitSafe(t *testing.T) {
 				t.Error("true at the end")
 			}
 		})
-		if close(m.closed); !ended() {
+		close(m.closed)
+		if !ended() {
 			t.Error("it outlives the transport")
 		}
-		if m.disk.Store(10); !m.WaitSafe(10) {
+		m.disk.Store(10)
+		if !m.WaitSafe(10) {
 			t.Error("what is safe needs no waiting")
 		}
 	})
@@ -239,7 +243,7 @@ func TestLeaseStart(t *testing.T) {
 			m.answered(id, 2, at(s-1), 0) // a late answer to an earlier question
 		}
 		got := m.AgreedSince()
-		if c.want < 0 != got.IsZero() || c.want >= 0 && !got.Equal(at(c.want)) {
+		if c.want < 0 != got.IsZero() || (c.want >= 0 && !got.Equal(at(c.want))) {
 			t.Errorf("%v, %v: got %v", c.voters, c.sent, got.Sub(base))
 		}
 	}
@@ -322,10 +326,11 @@ func TestTheEndOfTheLease(t *testing.T) {
 			m.answered(id, 2, base.Add(after), 0)
 		}
 		got := m.LeaseEnd()
-		if c.want < 0 != got.IsZero() || c.want >= 0 && !got.Equal(base.Add(c.want)) {
+		if c.want < 0 != got.IsZero() || (c.want >= 0 && !got.Equal(base.Add(c.want))) {
 			t.Errorf("%v %v: %v", c.lengths, c.sent, got.Sub(base))
 		}
-		if m.voidLease(); !m.LeaseEnd().IsZero() {
+		m.voidLease()
+		if !m.LeaseEnd().IsZero() {
 			t.Error("a void lease has an end")
 		}
 	}

@@ -158,7 +158,8 @@ func (p *pipeline) AppendEntries(
 	}
 	if len(entries) > 0 {
 		quiet := f.start.Sub(p.entriesAt) >= quietPause && commit == args.PrevLogEntry
-		if p.entriesAt = f.start; quiet {
+		p.entriesAt = f.start
+		if quiet {
 			p.announceCommit(args)
 		}
 	}

@@ -412,11 +412,13 @@ func TestWhatIsKnownIsNotSaidAgain(t *testing.T) {
 		if said.Load() != 1 {
 			t.Errorf("%d times within half a second", said.Load())
 		}
-		if announce(9); said.Load() != 2 {
+		announce(9)
+		if said.Load() != 2 {
 			t.Error("news was not told")
 		}
 		time.Sleep(announceEvery)
-		if announce(9); said.Load() != 3 {
+		announce(9)
+		if said.Load() != 3 {
 			t.Error("it was not said again after a while")
 		}
 	})
@@ -490,7 +492,8 @@ func TestACommitAfterAPauseIsAnnouncedAtOnce(t *testing.T) {
 		commit(11, 11, "after a pause")
 
 		first := send(12)
-		if a.NoteStored(13); !first() || !send(13)() {
+		a.NoteStored(13)
+		if !first() || !send(13)() {
 			t.Error("the sender is held although entries follow each other")
 		}
 		commit(13, 11, "in quick succession")

@@ -207,7 +207,7 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 	if err := c.check(k, f, &a.RPCHeader); err != nil {
 		return err
 	}
-	if (k == kindAppend) != (len(a.Entries) > 0) || k == kindHeartbeat && !isHeartbeat(a) {
+	if (k == kindAppend) != (len(a.Entries) > 0) || (k == kindHeartbeat && !isHeartbeat(a)) {
 		return fmt.Errorf("%w: kind %d with %d entries", errMalformed, k, len(a.Entries))
 	}
 	c.leads = true

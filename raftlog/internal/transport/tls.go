@@ -190,7 +190,7 @@ func isRefusal(err error) bool {
 		alert       *net.OpError
 	)
 	return errors.As(err, &certificate) || errors.As(err, &noTLS) ||
-		errors.As(err, &alert) && alert.Op == "remote error"
+		(errors.As(err, &alert) && alert.Op == "remote error")
 }
 
 // refusalText says in an operator's words why a connection was refused.

@@ -292,7 +292,8 @@ func (t *Transport) RequestVote(
 		request: func(b []byte) []byte { return encodeVote(b, args) },
 		answer:  kindVoted,
 		decode: func(f *codec.Reader) {
-			if decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted); resp.Granted {
+			decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted)
+			if resp.Granted {
 				t.noteVote(id, f)
 			}
 		},

@@ -59,7 +59,7 @@ func trimEntries(entries []*raft.Log) ([]*raft.Log, error) {
 		if i == 0 && size > appendBodyMax-smallBodyMax {
 			return nil, fmt.Errorf("raftlog: entry %d has %d bytes, too many for a message", l.Index, size)
 		}
-		if i > 0 && size > appendBytesMax || i == EntriesPerMessageMax {
+		if (i > 0 && size > appendBytesMax) || i == EntriesPerMessageMax {
 			return entries[:i], nil
 		}
 	}
@@ -70,7 +70,8 @@ func trimEntries(entries []*raft.Log) ([]*raft.Log, error) {
 func isLarge(entries []*raft.Log) bool {
 	size := 0
 	for _, l := range entries {
-		if size += len(l.Data) + len(l.Extensions); size > pieceBytes {
+		size += len(l.Data) + len(l.Extensions)
+		if size > pieceBytes {
 			return true
 		}
 	}

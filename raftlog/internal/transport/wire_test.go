@@ -305,7 +305,8 @@ func TestCountOfEntries(t *testing.T) {
 		binary.LittleEndian.PutUint32(entry[25:], sizes[0])
 		binary.LittleEndian.PutUint32(entry[29:], sizes[1])
 		f := new(codec.NewReader(entry))
-		if decodeEntry(f, new(raft.Log)); !f.Failed() {
+		decodeEntry(f, new(raft.Log))
+		if !f.Failed() {
 			t.Errorf("sizes %v of an entry of %d bytes", sizes, len(entry))
 		}
 	}

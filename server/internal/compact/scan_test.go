@@ -63,7 +63,7 @@ func model(all []message, horizon uint64) (live []uint64, clear uint64) {
 		if final && m.null && count[m.key] > 1 {
 			clear = min(clear, m.offset)
 		}
-		if m.key == "" || final && (!m.null || m.offset >= horizon || count[m.key] > 1 || m.offset == last) {
+		if m.key == "" || (final && (!m.null || m.offset >= horizon || count[m.key] > 1 || m.offset == last)) {
 			live = append(live, m.offset)
 		}
 	}
@@ -93,7 +93,7 @@ func TestAScanAgreesWithAMapWithinAnyLimits(t *testing.T) {
 					rest = rest[1:]
 				}
 			}
-			if passes > 4*messages/o.KeysMax+len(topic) || messages <= o.KeysMax && passes > 1 {
+			if passes > 4*messages/o.KeysMax+len(topic) || (messages <= o.KeysMax && passes > 1) {
 				t.Fatalf("%d passes for %d messages, with %+v", passes, messages, o)
 			}
 		})
@@ -106,7 +106,7 @@ func mustAgree(t *testing.T, r *rand.Rand, found Result, all []message, horizon 
 	if found.Err != nil || found.End != end || found.Clear != clear || found.Dead != (len(live) < len(all)) {
 		t.Fatalf("%+v; want the end %d, clear at %d", found, end, clear)
 	}
-	if l.Bytes() > listBytes+18 || l.To < end && l.Bytes() < listBytes {
+	if l.Bytes() > listBytes+18 || (l.To < end && l.Bytes() < listBytes) {
 		t.Fatalf("%d of %d bytes up to %d", l.Bytes(), listBytes, l.To)
 	}
 	for range 50 {
@@ -125,11 +125,12 @@ func mustJudge(t *testing.T, l *List, some []message, live []uint64) {
 	for _, m := range some {
 		want := m.offset >= l.To || slices.Contains(live, m.offset)
 		got := slices.ContainsFunc(ranges, func(r aof.Range) bool { return r.First <= m.offset && m.offset < r.Next })
-		if dead = dead || !want; got != want {
+		dead = dead || !want
+		if got != want {
 			t.Fatalf("offset %d is alive: %v", m.offset, got)
 		}
 	}
-	if sum != l.Count(u.First, u.Next) || dead && !l.MayBeDead(u) || !dead && u.Next <= l.To && l.MayBeDead(u) {
+	if sum != l.Count(u.First, u.Next) || (dead && !l.MayBeDead(u)) || (!dead && u.Next <= l.To && l.MayBeDead(u)) {
 		t.Fatalf("%+v: %d alive, %d counted; some are dead: %v", u, sum, l.Count(u.First, u.Next), dead)
 	}
 }

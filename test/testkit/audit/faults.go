@@ -19,7 +19,8 @@ type Faults struct {
 func (f *Faults) Addf(format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.count++; f.count <= detailsMax {
+	f.count++
+	if f.count <= detailsMax {
 		f.details = append(f.details, fmt.Errorf(format, args...))
 	}
 }

@@ -116,7 +116,7 @@ func (b *Bank) Audit(k *Books) error {
 		case a.outcome == undone && is:
 			f.Addf("attempt %d was refused, and is at %v", a.Attempt, at)
 		case a.outcome != done:
-		case !is || a.place != nil && *a.place != at:
+		case !is || (a.place != nil && *a.place != at):
 			f.Addf("attempt %d was acknowledged at %v, and is not there", a.Attempt, a.place)
 		default:
 			acked = append(acked, a)
@@ -146,7 +146,8 @@ func checkOrder(f *audit.Faults, acked []attempt) {
 			latest = a
 		}
 		for j, n := range [2]int{a.From, a.To} {
-			if highest[n] = max(highest[n], a.CAS[j]); a.CAS[j] <= highestBefore[n] {
+			highest[n] = max(highest[n], a.CAS[j])
+			if a.CAS[j] <= highestBefore[n] {
 				f.Addf("attempt %d replaces cas %d of account %d after a later one", a.Attempt, a.CAS[j], n)
 			}
 		}
@@ -175,7 +176,8 @@ func (b *Bank) String() string {
 	var n [unknown + 1]int
 	duplicates := 0
 	for _, a := range b.attempts {
-		if n[a.outcome]++; a.outcome == done && a.place == nil {
+		n[a.outcome]++
+		if a.outcome == done && a.place == nil {
 			duplicates++
 		}
 	}

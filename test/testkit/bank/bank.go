@@ -221,12 +221,13 @@ func (b *Bank) send(ask Ask, target, body string, a *attempt) (code string) {
 	case r.Status == 503, r.Status == 429, r.Status == 507: // which says nothing of an earlier try
 	case code == "cas_mismatch", code == "stale_receipt": // an earlier try would have made this one a duplicate
 		a.outcome = undone
-	case r.Status != 200 || r.JSON(&answer) != nil || answer.Duplicate && a.outcome != unknown ||
-		!answer.Duplicate && len(answer.Results) != 4:
+	case r.Status != 200 || r.JSON(&answer) != nil || (answer.Duplicate && a.outcome != unknown) ||
+		(!answer.Duplicate && len(answer.Results) != 4):
 		b.faults.Addf("attempt %d: a wrong answer: %s", a.Attempt, &r)
 		a.outcome = unknown
 	default:
-		if a.outcome, a.batch = done, answer.Batch; !answer.Duplicate {
+		a.outcome, a.batch = done, answer.Batch
+		if !answer.Duplicate {
 			a.place = &answer.Results[3]
 		}
 	}

@@ -58,7 +58,8 @@ func TestAClientFollowsTheLeader(t *testing.T) {
 	p.leader.Store(2)
 	want(200)
 	requests, connections := p.requests.Load(), p.connections.Load()
-	if want(200); p.requests.Load() != requests+1 || p.connections.Load() != connections {
+	want(200)
+	if p.requests.Load() != requests+1 || p.connections.Load() != connections {
 		t.Error("the client has not stayed with the leader")
 	}
 	p.servers[2].Close()

@@ -140,7 +140,7 @@ func (f *Fixture) Steadily(check func(leader *Node) error) {
 			return
 		}
 		after, errAfter := f.Status(leader)
-		if errBefore == nil && errAfter == nil && before.Term == after.Term && after.Role == "leader" ||
+		if (errBefore == nil && errAfter == nil && before.Term == after.Term && after.Role == "leader") ||
 			time.Since(began) > testkit.HangGuard {
 			f.TB.Fatal(err)
 		}

@@ -44,7 +44,8 @@ func (l *Load) run(p *producer, partition int) error {
 		body := testkit.Counted(len(p.acked), 60)
 		ctx, cancel := context.WithTimeout(l.f.TB.Context(), testkit.HangGuard)
 		a, err := p.client.Produce(ctx, l.topic, partition, body)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return err
 		}
 		if a.Offset != uint64(len(p.acked)) {

@@ -62,7 +62,8 @@ func (p *Driver) Rows(name string, visit func(row []byte)) {
 		for i := range page.Messages {
 			visit(page.Messages[i].ValueB64)
 		}
-		if offset = page.Next; !page.Truncated {
+		offset = page.Next
+		if !page.Truncated {
 			return
 		}
 	}

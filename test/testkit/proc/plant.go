@@ -17,7 +17,8 @@ func Plant(tb testing.TB, name, text, fault string) (overlay string) {
 	testkit.Must(tb, err)
 	dir, file := tb.TempDir(), filepath.Join(root, name)
 	source, err := os.ReadFile(file)
-	if testkit.Must(tb, err); !strings.Contains(string(source), text) {
+	testkit.Must(tb, err)
+	if !strings.Contains(string(source), text) {
 		tb.Fatalf("%s does not have %q", name, text)
 	}
 	planted, overlay := filepath.Join(dir, "planted.go"), filepath.Join(dir, "overlay.json")

@@ -57,7 +57,8 @@ func TestOnlyTestsGetSmallSegments(t *testing.T) {
 	if small(o) || !small(o.ForTest(t)) {
 		t.Errorf("small segments for a tool: %v, for a test: %v", small(o), small(o.ForTest(t)))
 	}
-	if o.DefaultSizes = true; small(o.ForTest(t)) {
+	o.DefaultSizes = true
+	if small(o.ForTest(t)) {
 		t.Error("a test of the default sizes gets small segments")
 	}
 }

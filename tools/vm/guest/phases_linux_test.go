@@ -27,7 +27,8 @@ func (h *host) Write(p []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if strings.HasPrefix(string(p), string(console.Acked)) {
-		if h.acked++; h.acked == 40 && h.kill != nil {
+		h.acked++
+		if h.acked == 40 && h.kill != nil {
 			go h.kill()
 		}
 	}

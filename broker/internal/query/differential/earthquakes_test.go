@@ -110,7 +110,8 @@ func TestTenQuestionsAboutEarthquakes(t *testing.T) {
 	exec(t, db, earthquakeView)
 	for _, q := range earthquakeQuestions {
 		lines := s.ask(t, `"field_aliases":{"p":["properties"]},"time_fields":["p.time"]`, q)
-		if t.Logf("%s %d lines", q.about, lines); lines == 0 {
+		t.Logf("%s %d lines", q.about, lines)
+		if lines == 0 {
 			t.Errorf("%s No line was compared.", q.about)
 		}
 	}
