@@ -60,7 +60,7 @@ func TestThreadAllocatesNothing(t *testing.T) {
 	own := &record.Header{Kind: record.KindRaft, Term: 1}
 	next := uint64(0)
 	got := testing.AllocsPerRun(2000, func() {
-		if !x.log.Room() {
+		if !x.log.CanAppend() {
 			x.log.Step()
 		}
 		for _, b := range bs[1:] {

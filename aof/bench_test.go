@@ -180,7 +180,7 @@ func BenchmarkThreadAppend(b *testing.B) {
 	b.ReportAllocs()
 	for next := uint64(0); b.Loop(); {
 		b.StopTimer()
-		for !l.Room() {
+		for !l.CanAppend() {
 			time.Sleep(time.Millisecond)
 		}
 		fill64(bs[0], &next)

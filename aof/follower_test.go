@@ -121,7 +121,7 @@ func (x *follower) drop(index uint64) {
 // add appends frames of these sizes with one Append and leaves the write in flight.
 func (x *follower) add(sizes ...int) {
 	x.t.Helper()
-	if !x.log.Room() {
+	if !x.log.CanAppend() {
 		x.log.Step()
 	}
 	var bs []*record.Batch

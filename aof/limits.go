@@ -39,7 +39,7 @@ const (
 const (
 	writersRoom      = 2           // room, in largest frames, that Admit keeps for all writers together
 	threadOpenMax    = 8           // default of ThreadOptions.OpenMax
-	threadReserve    = 1           // room, in largest frames, that Room keeps for Raft's own entries
+	threadReserve    = 1           // room, in largest frames, that CanAppend keeps for Raft's own entries
 	commitBytesMax   = 1 << 20     // of frames that are merged into one write, for each writer
 	hintSlots        = 64          // hints kept for readers by index
 	allocatorRetry   = time.Second // between attempts to make a spare while the disk is full

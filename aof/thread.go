@@ -19,7 +19,7 @@ type ThreadOptions struct {
 	// OnFail is called once when the log has stopped, as the last action of the thread's goroutine, so it may call
 	// Close.
 	OnFail func(err error)
-	// OpenMax is how many maximum-size frames may be on their way to Append after one successful Room; 0 means 8.
+	// OpenMax is how many maximum-size frames may be on their way to Append after one successful CanAppend; 0 means 8.
 	OpenMax int
 }
 

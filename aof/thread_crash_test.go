@@ -282,7 +282,7 @@ func (r *replicaRun) append() error {
 	for range 1 + r.rng.IntN(5) {
 		bs = append(bs, r.fill(next))
 	}
-	for len(bs) > 0 && r.log.Room() { // several at once, as long as none can have to wait
+	for len(bs) > 0 && r.log.CanAppend() { // several at once, as long as none can have to wait
 		n := 1
 		if r.rng.IntN(2) == 0 {
 			n = min(2, len(bs))

@@ -209,7 +209,7 @@ func TestThreadFailure(t *testing.T) {
 		t.Fatal("OnFail was not called")
 	}
 	mustBe(t, x.thread.Append([]*record.Batch{x.batch(300)}), aof.ErrFailed)
-	if x.log.Room() || x.log.Durable() != 1 {
+	if x.log.CanAppend() || x.log.Durable() != 1 {
 		t.Error("room, or progress, in a log that has stopped")
 	}
 	x.thread.Close()
@@ -219,15 +219,15 @@ func TestThreadFailure(t *testing.T) {
 	_ = x.log.Close()
 }
 
-// A full disk: Room says so before Append has to wait, Append waits, and goes on when there is space.
+// A full disk: CanAppend says so before Append has to wait, Append waits, and goes on when there is space.
 func TestThreadWaitsForRoom(t *testing.T) {
 	t.Parallel()
 	var lines lockedBuffer
 	x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.Logger = lines.logger() })
-	testkit.Eventually(t, "room", x.log.Room)
+	testkit.Eventually(t, "room", x.log.CanAppend)
 	x.fs.SetSpace(0)
 	n := 0
-	for ; x.log.Room(); n++ {
+	for ; x.log.CanAppend(); n++ {
 		x.append(x.batch(rigFrame))
 	}
 	if n == 0 || !x.thread.WaitDurable(uint64(n)) {

@@ -121,7 +121,7 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 // makePage renders on the loop if the page is small and in memory, as it is for consumers that keep up.
 func (l *loop) makePage(x *exchange, pg *page.Page) (reply, error) {
 	room := x.conn.room.begin(l)
-	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
+	pg.Limiter, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
 	err := room.readPage(pg, l.broker.Reader(), false)
 	l.body, err = pg.Out, room.check(pg.Count, err)
 	switch {

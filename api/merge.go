@@ -187,7 +187,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	}
 	pg := &mp.Page
 	room := x.conn.room.begin(l)
-	pg.Room, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
+	pg.Limiter, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
 	read := func(r broker.Reader, block bool) error { return mp.Read(l.server.broker.Buffers(), r, block) }
 	err := read(l.broker.Reader(), false)
 	l.body, err = pg.Out, room.check(pg.Count, err)

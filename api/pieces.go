@@ -145,7 +145,7 @@ func (p *piece) settle() {
 	defer p.claim.Release()
 	for s := range p.members {
 		if token := s.conn.room.token; p.admitted[token] {
-			p.payer, p.claim = s, s.conn.loop.server.broker.Claim(token)
+			p.payer, p.claim = s, s.conn.loop.server.broker.ClaimMemory(token)
 			p.claim.Resize(len(p.text))
 			return
 		}

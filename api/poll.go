@@ -173,7 +173,7 @@ type pollPage struct {
 func (pp *pollPage) make() {
 	l := pp.x.conn.loop
 	room := pp.x.conn.room.begin(l)
-	pp.page.Room, pp.page.Out = room, l.body
+	pp.page.Limiter, pp.page.Out = room, l.body
 	err := pp.read(l.broker.Reader(), false)
 	l.body, err = pp.page.Out, room.check(pp.page.Count, err)
 	if err == broker.ErrCold {

@@ -112,7 +112,7 @@ func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
 	f.log.Set(func(l *memLog) { l.Hold = true })
 	fmt.Fprint(c, post(queuePath+"/take", ""))
 	waitFor(t, "the lease", func() bool { return f.log.Commits() > 0 })
-	parked := f.broker.Room().Stats().Used
+	parked := f.broker.ResponseMemory().Stats().Used
 	f.log.Release()
 	expect(t, r, `200 "attempt":1`)
 	if parked < largeBytes {

@@ -66,7 +66,7 @@ func TestWaitingTakesFromAnotherLoopAreBounded(t *testing.T) {
 	}
 	f.fillRoom(mib)
 	f.enqueue("", strings.Repeat("x", 7<<20))
-	f.awaitRoom("an answer that is not read", func(s budget.RoomStats) bool { return s.Used > s.Limit })
+	f.awaitRoom("an answer that is not read", func(s budget.SemaphoreStats) bool { return s.Used > s.Limit })
 	f.enqueue("", strings.Repeat("x", largeBytes))
 	f.outwaitRoom()
 	if status, body := answers[1](); status != 503 {
@@ -97,7 +97,7 @@ func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
 		})
 		return left
 	})
-	if leader.broker.Room().Stats().Used == 0 {
+	if leader.broker.ResponseMemory().Stats().Used == 0 {
 		t.Fatal("the leader does not keep the answer")
 	}
 	free()

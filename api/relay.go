@@ -131,10 +131,10 @@ func (r *relay) begin(l *loop) {
 	if r.waits {
 		c.beginIdleWait()
 	}
-	r.claim = l.server.broker.Claim(r.x.Scope)
-	r.request.Room, r.request.EventBytes = r.claim, 2*int(l.server.options.HTTP.BodyMax)
+	r.claim = l.server.broker.ClaimMemory(r.x.Scope)
+	r.request.Memory, r.request.EventBytes = r.claim, 2*int(l.server.options.HTTP.BodyMax)
 	r.request.UploadBytes = c.upload.Bytes()
-	r.request.AwaitRoom = func(size int) error { return r.awaitRoom(ctx, size) }
+	r.request.AwaitMemory = func(size int) error { return r.awaitRoom(ctx, size) }
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
 	go func() {
 		defer cancel()
@@ -157,7 +157,7 @@ func (r *relay) awaitRoom(ctx context.Context, size int) error {
 	if r.request.Write {
 		return r.claim.Wait(ctx, size)
 	}
-	ctx, cancel := context.WithTimeout(ctx, broker.RoomWaitMax)
+	ctx, cancel := context.WithTimeout(ctx, broker.MemoryWaitMax)
 	defer cancel()
 	err := r.claim.Wait(ctx, size)
 	if errors.Is(err, context.DeadlineExceeded) {

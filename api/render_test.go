@@ -74,9 +74,9 @@ func TestLargeWarmReadsWaitForARendererAndNotForTheDisk(t *testing.T) {
 		free := f.occupyRenderer()
 		c, r := f.dial()
 		fmt.Fprint(c, get(path))
-		waitFor(t, "the reservation of "+path, func() bool { return f.broker.Room().Stats().Used > 0 })
+		waitFor(t, "the reservation of "+path, func() bool { return f.broker.ResponseMemory().Stats().Used > 0 })
 		f.expect(200, "GET", "/broker/consume/t/g/0?offset=0&limit=10", "") // a small page needs no worker
-		if f.broker.Room().Stats().Used == 0 {
+		if f.broker.ResponseMemory().Stats().Used == 0 {
 			t.Errorf("%s was rendered on the loop", path)
 		}
 		free()
@@ -216,7 +216,7 @@ func TestFloorMovesBeforeAPageIsRendered(t *testing.T) {
 		c, r := f.dial()
 		cursor := string(page.AppendCursor(nil, p.Stream(), p.Floor()))
 		fmt.Fprint(c, get(strings.NewReplacer("FLOOR", fmt.Sprint(p.Floor()), "CURSOR", cursor).Replace(path)))
-		waitFor(t, "the reservation of "+path, func() bool { return f.broker.Room().Stats().Used > 0 })
+		waitFor(t, "the reservation of "+path, func() bool { return f.broker.ResponseMemory().Stats().Used > 0 })
 		f.storeKilobytes(400)
 		free()
 		if status, body := answer(t, r, "GET"); !strings.Contains(body, want) {

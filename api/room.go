@@ -14,7 +14,7 @@ import (
 // errNoRoom makes a request wait for room, and is its answer if that takes too long.
 var errNoRoom = problem.Overloaded.With("too many large responses are waiting for slow readers; try again")
 
-// room is a connection's part of the broker's Room, for the response or the piece of a stream that is being made.
+// room is a connection's part of the broker's ResponseMemory, for the response or the piece of a stream that is being made.
 // Whoever makes that uses it, on any loop or goroutine. The claim ends with the response or with the connection, so no
 // path of a request can leak it.
 type room struct {
@@ -56,7 +56,7 @@ func (r *room) beginPiece() *room {
 	return r
 }
 
-// Fits implements page.Room.
+// Fits implements page.Limiter.
 func (r *room) Fits(size int) bool {
 	if r.pacer != nil {
 		r.pacer.Step()
@@ -94,7 +94,7 @@ func (r *room) Fits(size int) bool {
 func (r *room) reserve(size int, ready func()) bool {
 	claim := r.claim.Load()
 	if claim == nil {
-		claim = r.conn.loop.server.broker.Claim(r.token)
+		claim = r.conn.loop.server.broker.ClaimMemory(r.token)
 		r.claim.Store(claim)
 	}
 	ok := claim.Reserve(size, ready)
@@ -226,7 +226,7 @@ func (r *room) queued(size int) {
 	}
 	l, claim := r.conn.loop, r.claim.Swap(nil)
 	if claim == nil {
-		claim = l.server.broker.Claim(r.token)
+		claim = l.server.broker.ClaimMemory(r.token)
 	}
 	claim.Resize(size)
 	l.broker.ReleaseWhenSent(r.conn.net, claim)

@@ -21,25 +21,25 @@ const (
 
 // fillRoom takes all room but for some bytes, in nobody's name.
 func (f *fixture) fillRoom(left int) (free func()) {
-	claim := f.broker.Room().Claim(new(int))
-	claim.Resize(f.broker.Room().Stats().Limit - left)
+	claim := f.broker.ResponseMemory().Claim(new(int))
+	claim.Resize(f.broker.ResponseMemory().Stats().Limit - left)
 	f.t.Cleanup(claim.Release)
 	return claim.Release
 }
 
-func (f *fixture) awaitRoom(what string, reached func(budget.RoomStats) bool) {
+func (f *fixture) awaitRoom(what string, reached func(budget.SemaphoreStats) bool) {
 	f.t.Helper()
-	waitFor(f.t, what, func() bool { return reached(f.broker.Room().Stats()) })
+	waitFor(f.t, what, func() bool { return reached(f.broker.ResponseMemory().Stats()) })
 }
 
 func (f *fixture) awaitRoomWaiters(n int) {
 	f.t.Helper()
-	f.awaitRoom("those that wait for room", func(s budget.RoomStats) bool { return s.Waiting == n })
+	f.awaitRoom("those that wait for room", func(s budget.SemaphoreStats) bool { return s.Waiting == n })
 }
 
 func (f *fixture) awaitEmptyRoom() {
 	f.t.Helper()
-	f.awaitRoom("all room to come back", func(s budget.RoomStats) bool { return s.Used == 0 && s.Waiting == 0 })
+	f.awaitRoom("all room to come back", func(s budget.SemaphoreStats) bool { return s.Used == 0 && s.Waiting == 0 })
 }
 
 // outwaitRoom ends the patience of the one request that waits for room.
@@ -56,7 +56,7 @@ func (f *fixture) mustHoldNoRoom() {
 	for _, l := range f.server.loops {
 		cutOff = cutOff || l.calls > 0
 	}
-	if s := f.broker.Room().Stats(); !cutOff && (s.Waiting > 0 || s.Used > 0) {
+	if s := f.broker.ResponseMemory().Stats(); !cutOff && (s.Waiting > 0 || s.Used > 0) {
 		f.t.Errorf("room has leaked: %+v", s)
 	}
 }
@@ -166,7 +166,7 @@ func TestFollowersShareALargeMessage(t *testing.T) {
 			_ = first.Close()
 			f.awaitRoomWaiters(1)
 			free()
-			f.awaitRoom("the piece", func(s budget.RoomStats) bool { return s.Used > 0 && s.Waiting == 0 })
+			f.awaitRoom("the piece", func(s budget.SemaphoreStats) bool { return s.Used > 0 && s.Waiting == 0 })
 
 			free = f.fillRoom(0) // a latecomer needs none
 			late, r := f.askSlowly(request)
@@ -194,10 +194,10 @@ func TestRoomComesBackWhenClientsLeaveDuringTheRead(t *testing.T) {
 	free := f.occupyReaders()
 	conns := []net.Conn{}
 	for _, request := range []string{get("/broker/consume/t/g/0?offset=0"), largeStreams["topic"]} {
-		before := f.broker.Room().Stats().Used
+		before := f.broker.ResponseMemory().Stats().Used
 		c, _ := f.askSlowly(request)
 		conns = append(conns, c)
-		f.awaitRoom("a reservation", func(s budget.RoomStats) bool { return s.Used > before })
+		f.awaitRoom("a reservation", func(s budget.SemaphoreStats) bool { return s.Used > before })
 	}
 	for _, c := range conns {
 		_ = c.(*net.TCPConn).SetLinger(0)
@@ -218,15 +218,15 @@ func TestStalledClientsAreCutOffOnlyWhenOthersWait(t *testing.T) {
 		for range 4 {
 			f.broker.AdvanceTimers(broker.StallMax)
 		}
-		if f.broker.Room().Stats().Used < 2*mib {
+		if f.broker.ResponseMemory().Stats().Used < 2*mib {
 			t.Fatal("cut off although nobody waits")
 		}
 		f.fillRoom(mib)
 		_, other := f.askSlowly(largeStreams["durable"])
 		f.awaitRoomWaiters(1)
-		f.awaitRoom("the cut", func(s budget.RoomStats) bool {
+		f.awaitRoom("the cut", func(s budget.SemaphoreStats) bool {
 			f.broker.AdvanceTimers(time.Second)
-			return f.broker.Room().Stats().Waiting == 0
+			return f.broker.ResponseMemory().Stats().Waiting == 0
 		})
 		if _, err := other.Discard(2 * mib); err != nil {
 			t.Error(err)
@@ -327,7 +327,7 @@ func TestSlowFollowersDoNotKeepAnotherTokensRoom(t *testing.T) {
 		f.put(0, strings.Repeat("x", 2*mib), "small")
 		quick.message(i)
 		quick.message(i + 1)
-		if s := f.broker.Room().Stats(); s.Limit-s.Used < left/3 {
+		if s := f.broker.ResponseMemory().Stats(); s.Limit-s.Used < left/3 {
 			t.Fatalf("%d slow followers of one token have left %d of %d bytes", i/2+1, s.Limit-s.Used, left)
 		}
 	}
@@ -347,7 +347,7 @@ func TestMetricsDoNotQueueBehindTheirTokensReaders(t *testing.T) {
 	testkit.Must(t, err)
 	for _, size := range []int{budget.SmallBytes, largeBytes} {
 		for fits := true; fits; {
-			reader := f.broker.Claim(token)
+			reader := f.broker.ClaimMemory(token)
 			t.Cleanup(reader.Release)
 			fits = reader.Reserve(size, func() {})
 		}

@@ -147,7 +147,7 @@ func (sub *subscriber) piece(buf []byte, end uint64) *page.Page {
 func (sub *subscriber) sendOwn(l *loop, end uint64) {
 	pg := sub.piece(l.body, end)
 	room := sub.stream.conn.room.beginPiece()
-	pg.Room = room
+	pg.Limiter = room
 	err := pg.Read(l.broker.Reader(), false)
 	l.body = pg.Out
 	if errors.Is(err, broker.ErrCold) {
@@ -164,7 +164,7 @@ func (sub *subscriber) sendOwn(l *loop, end uint64) {
 // read of the disk may take in more than it needs, so the piece grows with what the client has shown that it takes.
 func (sub *subscriber) sendAside(l *loop, pg *page.Page, warm bool) {
 	room := sub.stream.conn.room.beginPiece()
-	pg.Room, pg.Bytes = room, min(max(sub.behind, pg.Bytes), wire.PageBytes)
+	pg.Limiter, pg.Bytes = room, min(max(sub.behind, pg.Bytes), wire.PageBytes)
 	room.piece, room.aside = pg.Bytes+streamPieceBytes, warm
 	sub.stream.offload(room.pageRendering(pg), func(err error) { sub.send(l, pg, err, sub.stream.give) })
 }
@@ -268,7 +268,7 @@ type tailKey struct {
 	style  page.Style
 }
 
-// Fits implements page.Room. A tail lasts a few turns at most, so it needs no room but for the copies that are sent.
+// Fits implements page.Limiter. A tail lasts a few turns at most, so it needs no room but for the copies that are sent.
 func (*tails) Fits(size int) bool { return size <= ownPieceBytesMax }
 
 // of returns the tail for sub. The tail restarts at sub's offset if sub is past it, or at the end of a long one.
@@ -284,7 +284,7 @@ func (ts *tails) of(sub *subscriber) *page.Page {
 		return old
 	}
 	tail := sub.piece(old.Out, sub.next)
-	tail.Ends, tail.Marked, tail.Room = old.Ends[:0], true, ts
+	tail.Ends, tail.Marked, tail.Limiter = old.Ends[:0], true, ts
 	ts.active[key] = tail
 	return tail
 }

@@ -17,17 +17,17 @@ import (
 
 // Broker is the state shared by all loops. Any goroutine may use it.
 type Broker struct {
-	options Options
-	loops   []*Loop // each loop sets its own; nobody goes on before all have
-	owners  []*Loop // the first of loops: those that own a shard
-	clock   logClock
-	env     eval.Env
-	groups  groupAges
-	claims  claims
-	room    *budget.Room
-	buffers *budget.Buffers
-	seats   *budget.Room // for calls that wait
-	uploads Uploads
+	options        Options
+	loops          []*Loop // each loop sets its own; nobody goes on before all have
+	owners         []*Loop // the first of loops: those that own a shard
+	clock          logClock
+	env            eval.Env
+	groups         groupAges
+	claims         claims
+	responseMemory *budget.Semaphore
+	buffers        *budget.Buffers
+	seats          *budget.Semaphore // for calls that wait
+	uploads        Uploads
 
 	coordinator Coordinator // may be nil
 	supervisor  supervisor
@@ -60,7 +60,7 @@ func New(o Options) *Broker {
 	b := &Broker{options: o, loops: make([]*Loop, max(o.Loops, shards)), started: make(chan struct{})}
 	b.owners = b.loops[:shards]
 	b.lifetime, b.end = context.WithCancel(context.Background())
-	b.room, b.uploads = budget.NewRoom(RoomBytes(o.Memory)), newUploads(o.UploadBytes)
+	b.responseMemory, b.uploads = budget.NewSemaphore(ResponseMemoryBytes(o.Memory)), newUploads(o.UploadBytes)
 	b.buffers = budget.NewBuffers(o.Memory.Share(buffersBytes))
 	b.claims.byGroup = map[string][]*Claim{}
 	b.supervisor.runners = map[[2]string]*Runner{}
@@ -79,7 +79,7 @@ func New(o Options) *Broker {
 		most := max(2, o.Memory.Share(smallWorkersMax))
 		n, readers, queries = min(n, most/2), min(readers, most/2), min(queries, most)
 	}
-	b.parallel, b.seats = n, budget.NewRoom(o.Memory.Share(seatsBytes))
+	b.parallel, b.seats = n, budget.NewSemaphore(o.Memory.Share(seatsBytes))
 	b.readers = eval.NewPool(eval.PoolOptions{
 		Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader,
 	})

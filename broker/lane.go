@@ -9,8 +9,8 @@ import (
 	"ayder/internal/budget"
 )
 
-// RoomWaitMax is how long a call waits for room. By then the clients that stall have been cut off.
-const RoomWaitMax = 2 * StallMax
+// MemoryWaitMax is how long a call waits for room. By then the clients that stall have been cut off.
+const MemoryWaitMax = 2 * StallMax
 
 // SeatsPerToken is about how many calls of one token may wait for room or for a turn.
 const SeatsPerToken = seatsBytes / 2 / budget.SmallBytes
@@ -20,7 +20,7 @@ const (
 	// budget.SmallBytes for its goroutine.
 	seatsBytes = 1 << 30
 
-	turnBytes     = budget.SmallBytes // turns are handed out by a Room, so that tokens alternate; this is one
+	turnBytes     = budget.SmallBytes // turns are handed out by a Semaphore, so that tokens alternate; this is one
 	laneTokensMax = 1024              // a lane forgets all sizes when it has more, since tokens can be replaced
 )
 
@@ -30,7 +30,7 @@ var errNoRoom = problem.Overloaded.With("too many large responses are being made
 // has to say beforehand. In the zero Lane, any number of calls work at a time.
 type Lane struct {
 	Apart bool // its calls do not queue for room behind their token's other requests
-	turns *budget.Room
+	turns *budget.Semaphore
 
 	mu    sync.Mutex
 	sizes map[*auth.Scope]int // only those that need room
@@ -38,7 +38,7 @@ type Lane struct {
 
 // NewLane returns a lane in which few calls work at a time, so that they leave cores to the loops.
 func (b *Broker) NewLane() *Lane {
-	return &Lane{turns: budget.NewRoom((2*b.parallel - 1) * turnBytes)} // one token gets half
+	return &Lane{turns: budget.NewSemaphore((2*b.parallel - 1) * turnBytes)} // one token gets half
 }
 
 // owner is whose room the answers for a token are.
@@ -75,7 +75,7 @@ func (l *Lane) learn(token *auth.Scope, size int) {
 // answer is ever kept without room.
 func Render[T any](c *Call, l *Lane, render func() (answer T, size int)) (T, *budget.Claim, error) {
 	var made, none T
-	claim, size, done := c.broker.room.Claim(l.owner(c.Scope)), 0, false
+	claim, size, done := c.broker.responseMemory.Claim(l.owner(c.Scope)), 0, false
 	c.room = claim
 	covers := func(n int) bool { return n <= claim.Bytes()+claim.Bytes()/4 || claim.Reserve(n, nil) }
 	for !done {
@@ -143,7 +143,7 @@ func (c *Call) await(claim *budget.Claim, n int, waits func()) error {
 	if waits != nil {
 		waits()
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, RoomWaitMax)
+	ctx, cancel := context.WithTimeout(c.ctx, MemoryWaitMax)
 	defer cancel()
 	if claim.Wait(ctx, n) != nil {
 		return errNoRoom

@@ -33,7 +33,7 @@ type Worker struct {
 type Job struct {
 	Delivery
 	Leased time.Time     // when its lease began
-	Room   *budget.Claim // for the worker to release
+	Memory *budget.Claim // for the worker to release
 }
 
 // Settlement is a verdict about one delivery.
@@ -169,7 +169,7 @@ func (w *Worker) Take(want Take, claim func() *budget.Claim) ([]Job, error) {
 	}
 	if err != nil || (len(jobs) == 1 && jobs[0].Large) { // in the second case it has been deleted
 		for i := range jobs {
-			jobs[i].Room.Release()
+			jobs[i].Memory.Release()
 		}
 		w.Wake()
 		return nil, err

@@ -186,5 +186,5 @@ func (b *Broker) Observe(s *metrics.Sample) {
 	e := b.options.Engine
 	s.Keys, s.RocketBytes = e.KVKeys(), e.RocketBytes()
 	s.Ready, s.Queries = b.Unready() == "", b.queryWorkers.Stats()
-	s.Room = metrics.Room(b.room.Stats())
+	s.ResponseMemory = metrics.ResponseMemory(b.responseMemory.Stats())
 }

@@ -14,12 +14,12 @@ const guestsPart = 8
 // Uploads is the memory of large requests, of all protocols, from the arrival of a head until the body is stored. A
 // request that comes slowly keeps its room for long, so those who cannot write have rooms apart.
 type Uploads struct {
-	Writers, Readers, Anonymous *budget.Room
+	Writers, Readers, Anonymous *budget.Semaphore
 }
 
 func newUploads(bytes int64) Uploads {
 	n := cmp.Or(int(bytes), math.MaxInt)
-	return Uploads{budget.NewRoom(n), budget.NewRoom(n / guestsPart), budget.NewRoom(n / guestsPart)}
+	return Uploads{budget.NewSemaphore(n), budget.NewSemaphore(n / guestsPart), budget.NewSemaphore(n / guestsPart)}
 }
 
 // Uploads returns the rooms for large requests.

@@ -23,7 +23,7 @@ func (f *fetch) expectNext(asked *fetch) {
 	c := f.conn
 	a := &ahead{fetch: &fetch{
 		conn: c, header: asked.header, request: asked.request, reads: asked.reads, minBytes: asked.minBytes,
-		maxBytes: asked.maxBytes, room: c.loop.server.broker.Claim(c.scope), rack: asked.rack,
+		maxBytes: asked.maxBytes, room: c.loop.server.broker.ClaimMemory(c.scope), rack: asked.rack,
 	}}
 	for i := range a.reads {
 		a.reads[i].offset = f.reads[i].next

@@ -69,14 +69,14 @@ func TestAnswerMadeAheadIsOnlyForTheExpectedFetch(t *testing.T) {
 		for min(parts[0].FetchOffset, parts[1].FetchOffset) < backlogBatches*backlogBatch {
 			p.fetchOn(req)
 		}
-		testkit.Eventually(t, "all room is back", func() bool { return s.Broker().Room().Stats().Used == 0 })
+		testkit.Eventually(t, "all room is back", func() bool { return s.Broker().ResponseMemory().Stats().Used == 0 })
 	})
 }
 
 func TestAnswerMadeAheadIsDroppedWithItsRecords(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{})
-	p, leaves, room := dial(t, s.kafka), dial(t, s.kafka), s.Broker().Room()
+	p, leaves, room := dial(t, s.kafka), dial(t, s.kafka), s.Broker().ResponseMemory()
 	req := p.withBacklog()
 	parts := req.Topics[0].Partitions
 	for _, client := range []peer{leaves, p} {

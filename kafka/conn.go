@@ -247,7 +247,7 @@ func (c *conn) run(request []byte, u *upload) {
 func (c *conn) answer(h header, resp kmsg.Response) {
 	c.count(h, firstError(resp))
 	if size := c.write(c.net.Buffer(), h, resp); size >= budget.SmallBytes {
-		room := c.loop.server.broker.Claim(c.scope)
+		room := c.loop.server.broker.ClaimMemory(c.scope)
 		if size > overdraftBytesMax && !room.Reserve(size, nil) {
 			c.end("there is no room for an answer of %d bytes", size)
 			c.net.Abort()

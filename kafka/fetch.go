@@ -86,7 +86,7 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	b := c.loop.server.broker
 	f := &fetch{
 		conn: c, header: h, request: broker.Request{Access: broker.Coordinated},
-		minBytes: int(req.MinBytes), room: b.Claim(c.scope),
+		minBytes: int(req.MinBytes), room: b.ClaimMemory(c.scope),
 		maxBytes: min(int(req.MaxBytes), fetchBytesMax, b.Options().Memory.Share(8*fetchBytesMax)),
 		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
 	}

@@ -29,7 +29,7 @@ func TestEachBacklogGetsItsShareOfAFetch(t *testing.T) {
 func TestLargeAnswersWaitForRoom(t *testing.T) {
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
-		p, room, large := dial(t, s.kafka), s.Broker().Room(), strings.Repeat("v", 1<<19)
+		p, room, large := dial(t, s.kafka), s.Broker().ResponseMemory(), strings.Repeat("v", 1<<19)
 		want(t, "creation", p.create("wide", 600), 0)
 		want(t, "creation", p.create("t", 1), 0)
 		p.produce("t", values(large))

@@ -106,9 +106,9 @@ func (l Local) Write(ctx context.Context, pg *Page) error {
 		return err
 	}
 	b := l.call.Broker()
-	room := b.Claim(l.call.Scope)
+	room := b.ClaimMemory(l.call.Scope)
 	defer room.Release()
-	ctx, cancel := context.WithTimeout(ctx, broker.RoomWaitMax)
+	ctx, cancel := context.WithTimeout(ctx, broker.MemoryWaitMax)
 	defer cancel()
 	if room.Wait(ctx, pg.Bytes) != nil {
 		return problem.Overloaded

@@ -44,7 +44,7 @@ type Options struct {
 type Service struct {
 	options  Options
 	public   *http.Transport
-	room     *budget.Room
+	room     *budget.Semaphore
 	key      atomic.Pointer[key] // replaced by Reload; nil without a file
 	senders  sync.Map            // the set of running *sender
 	draining atomic.Bool         // set once; a sender reads it after it has joined senders
@@ -53,7 +53,7 @@ type Service struct {
 
 // New reads the signing key.
 func New(o Options) (*Service, error) {
-	s := &Service{options: o, public: remote.Public(), room: budget.NewRoom(o.Requests * requestBytes)}
+	s := &Service{options: o, public: remote.Public(), room: budget.NewSemaphore(o.Requests * requestBytes)}
 	if o.KeyFile == "" {
 		return s, nil
 	}

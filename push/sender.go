@@ -201,7 +201,7 @@ func (s *sender) send(ctx context.Context, to target, job *broker.Job, secrets [
 		s.count(o, time.Since(began))
 	}
 	job.Message = nil // the other jobs of its take would keep it alive
-	job.Room.Release()
+	job.Memory.Release()
 	s.mu.Lock()
 	wasOpen := s.gate.breakerOpen()
 	verdict := s.gate.end(job.Receipt.QueueRef, o, probe, s.now())

@@ -47,7 +47,7 @@ func (c *testCluster) startStarvedWith(heartbeatTimeout time.Duration) *starved 
 		o.Heartbeat, o.Election = heartbeatTimeout, time.Minute
 	}
 	s.start(false)
-	testkit.Eventually(t, "room", s.log.Room)
+	testkit.Eventually(t, "room", s.log.CanAppend)
 	disk.full.Store(true)
 	s.leader = c.stranger(transport.Hello{NodeID: "leader", Version: transport.Version},
 		transport.Options{

@@ -71,7 +71,7 @@ func whileAwake(d time.Duration) (context.Context, context.CancelFunc) {
 // room tells whether a batch may be proposed: there is a place for it in the log, and the disk is not so far behind
 // that StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
 func (n *Node) room() bool {
-	return n.o.Log.Room() && n.o.Log.LastIndex()-n.o.Log.Durable() < backlogAdmitMax
+	return n.o.Log.CanAppend() && n.o.Log.LastIndex()-n.o.Log.Durable() < backlogAdmitMax
 }
 
 // diskWatch detects a disk that hangs without failing. Nothing else would, because the leader does not wait for its own

@@ -23,7 +23,7 @@ func onFullFS(m *member) { m.fs = &fullFS{FS: m.fs} }
 
 // overflow is a request with more entries than m's disk, which is full from now on, has room for.
 func (m *member) overflow(term uint64) *raft.AppendEntriesRequest {
-	testkit.Eventually(m.t, "room", m.log.Room)
+	testkit.Eventually(m.t, "room", m.log.CanAppend)
 	m.fs.(*fullFS).full.Store(true)
 	index, last, _ := m.node.store.lastEntry()
 	return &raft.AppendEntriesRequest{

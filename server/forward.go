@@ -58,7 +58,7 @@ func (s *secrets) loadRoutes() (err error) {
 		s.router, err = routing.Open(routing.Options{
 			Path: c.RoutesFile, Remotes: s.remotes, Self: c.ClusterName, Listen: c.Listen, Logger: s.logger,
 			ConnsMax: routedConns(c), IdleTimeout: c.IdleTimeout,
-			BodyBytes: c.UploadBytes / routedPart, AnswerBytes: broker.RoomBytes(c.Budget()) / routedPart,
+			BodyBytes: c.UploadBytes / routedPart, AnswerBytes: broker.ResponseMemoryBytes(c.Budget()) / routedPart,
 			Election: api.ElectionRounds * (c.RaftHeartbeat + c.RaftElection),
 		})
 	}

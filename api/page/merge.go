@@ -22,7 +22,7 @@ type Merge struct {
 	Parts []Part
 	From  TopicCursor // of all partitions before the page, for the ids of Events
 	Lost  *Part       // one that lacks a message that should be there
-	Unfit *Part       // the one for whose message Page.Room had no room
+	Unfit *Part       // the one for whose message Page.Limiter had no room
 }
 
 // Part is one partition of a Merge.

@@ -35,7 +35,7 @@ func TestAnEmptyMergeStopsAtTheMessageThatDidNotFit(t *testing.T) {
 		sectionOf(message("mine", 1)), sectionOf(message("other", skippedBytesMax/2), message("mine", 2000)),
 	}}
 	m := Merge{
-		Page:  Page{Limit: 10, Bytes: 1000, Room: roomFor(1000)},
+		Page:  Page{Limit: 10, Bytes: 1000, Limiter: roomFor(1000)},
 		Parts: []Part{{End: 1}, {Stream: record.Stream{Partition: 1}, End: 2}},
 	}
 	m.Page.Filter = &Filter{KeyPrefix: []byte("mine")}

@@ -50,8 +50,8 @@ type Source struct {
 	Filter  *Filter
 }
 
-// Room is asked before each message is rendered whether the text may grow to a size. It may also pause a worker.
-type Room interface{ Fits(size int) bool }
+// Limiter is asked before each message is rendered whether the text may grow to a size. It may also pause a worker.
+type Limiter interface{ Fits(size int) bool }
 
 // Estimate is about how long the text for so many stored bytes is. Only many escapes make it longer.
 func Estimate(stored int) int { return stored + stored/3 + 256 }
@@ -70,17 +70,17 @@ func Grow(b []byte, estimate int) []byte {
 // the messages if they are not in memory.
 type Page struct {
 	Source
-	First, End uint64 // the offsets that may be shown
-	FromFloor  bool   // the client has no position of its own, so First may rise with the floor
-	Since      uint64 // skip to the first message that is not older, in milliseconds; 0 once that is found
-	Limit      int    // messages
-	Bytes      int    // of Out; the first message may exceed it
-	Committed  uint64 // the group's offset, as the client counts
-	NoCommit   bool   // Committed is shown as null
-	Follower   bool   // this node does not lead
-	Query      []byte // what a link to the next page repeats of the request
-	Marked     bool   // stop at a gap, and fill Ends
-	Room       Room   // ends the page, even before its first message; may be nil
+	First, End uint64  // the offsets that may be shown
+	FromFloor  bool    // the client has no position of its own, so First may rise with the floor
+	Since      uint64  // skip to the first message that is not older, in milliseconds; 0 once that is found
+	Limit      int     // messages
+	Bytes      int     // of Out; the first message may exceed it
+	Committed  uint64  // the group's offset, as the client counts
+	NoCommit   bool    // Committed is shown as null
+	Follower   bool    // this node does not lead
+	Query      []byte  // what a link to the next page repeats of the request
+	Marked     bool    // stop at a gap, and fill Ends
+	Limiter    Limiter // ends the page, even before its first message; may be nil
 
 	Out     []byte
 	Next    uint64 // after the last message in Out
@@ -189,7 +189,7 @@ func (pg *Page) append(offset uint64, m *record.Record) bool {
 	return true
 }
 
-func (pg *Page) fits(size int) bool { return pg.Room == nil || pg.Room.Fits(size) }
+func (pg *Page) fits(size int) bool { return pg.Limiter == nil || pg.Limiter.Fits(size) }
 
 // open appends what stands before a message.
 func (pg *Page) open(b []byte, offset uint64) []byte {

@@ -149,7 +149,7 @@ func (h Handler) Serve(r *Request, lane *broker.Lane, read bool) (Response, *bud
 	response, room, err := broker.Render(r.Call, lane, render)
 	if err != nil && served { // a refusal would say that nothing was changed
 		response, _ = render()
-		room, err = r.Server.Broker.Claim(r.Scope), nil
+		room, err = r.Server.Broker.ClaimMemory(r.Scope), nil
 		room.Resize(cap(response.Body))
 	}
 	return response, room, cmp.Or(err, failed)

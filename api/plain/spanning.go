@@ -74,7 +74,7 @@ func (l List) Serve(r *Request) (any, error) {
 	v := r.Server.Router.View()
 	parts, asked := make([]part, len(v.Clusters)), sync.WaitGroup{}
 	for i, c := range v.Sorted() {
-		room := r.Server.Broker.Claim(r.Scope)
+		room := r.Server.Broker.ClaimMemory(r.Scope)
 		defer room.Release()
 		asked.Go(func() {
 			body, err := own.Body, error(nil)
@@ -108,7 +108,7 @@ func (l List) fetch(r *Request, c *routing.Cluster, hash string, room *budget.Cl
 		MethodText: []byte("GET"), Target: []byte("/broker/" + l.Name + "?" + query.Encode()),
 		Fields: []httpparse.Field{{Name: []byte("Authorization"), Value: r.Authorization}},
 	}, to, nil, false, proxy.Client{Routed: routing.Mark(c.Name, hash)})
-	request.AwaitRoom = func(size int) error {
+	request.AwaitMemory = func(size int) error {
 		if !room.Reserve(size, nil) { // it must not wait while its other parts hold room
 			return proxy.ErrFull
 		}

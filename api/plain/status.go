@@ -57,7 +57,7 @@ func Metrics(r *Request) (any, error) {
 	}
 	observeTopics(r, s)
 	r.Server.Broker.Observe(s)
-	s.Room.Used -= r.Reserved() // so that a server at rest shows none
+	s.ResponseMemory.Used -= r.Reserved() // so that a server at rest shows none
 	r.Server.Observe(s)
 	text, err := r.Server.Exposition.Render(s, r.pace.Step)
 	return Response{Status: 200, ContentType: metrics.ContentType, Body: text}, err

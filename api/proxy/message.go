@@ -58,9 +58,9 @@ func (c Client) field() string {
 type Request struct {
 	Write       bool                 // it may change something
 	Waits       bool                 // it is a long poll, even if it is a write
-	AwaitRoom   func(size int) error // has Room hold size bytes; nothing large is read before it returns
-	Room        *budget.Claim
-	Transit     *budget.Claim   // if set, it must hold what Room holds while that is still arriving
+	AwaitMemory func(size int) error // has Memory hold size bytes; nothing large is read before it returns
+	Memory      *budget.Claim
+	Transit     *budget.Claim   // if set, it must hold what Memory holds while that is still arriving
 	TransitMax  int             // but no more than this, so that one huge answer leaves some to other tokens
 	UploadBytes int             // the room for uploads that it holds until it is answered
 	EventBytes  int             // what a large event of a stream is expected to take at most
@@ -78,7 +78,7 @@ func (r *Request) reserve(ctx context.Context, size int) error {
 			return err
 		}
 	}
-	return r.AwaitRoom(size)
+	return r.AwaitMemory(size)
 }
 
 // hopFields describe how a request came to this node, and are not passed on.
@@ -165,8 +165,8 @@ func relay(ctx context.Context, body io.Reader, a *Answer, r *Request, stream fu
 	stream(a)
 	var buf []byte
 	for {
-		// Room for the whole event is reserved at once, or many could each wait with a part of one.
-		if len(buf) > smallBytes && r.Room.Bytes() == 0 {
+		// Memory for the whole event is reserved at once, or many could each wait with a part of one.
+		if len(buf) > smallBytes && r.Memory.Bytes() == 0 {
 			if err := r.reserve(ctx, r.EventBytes); err != nil {
 				return err
 			}
@@ -176,12 +176,12 @@ func relay(ctx context.Context, body io.Reader, a *Answer, r *Request, stream fu
 		n, err := body.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]
 		if a.Body = whole(buf, searched, end); len(a.Body) > 0 {
-			if r.Room.Bytes() > 0 {
-				r.Room.Resize(cap(buf))
+			if r.Memory.Bytes() > 0 {
+				r.Memory.Resize(cap(buf))
 			}
 			r.Transit.Release()
 			stream(a)
-			r.Room.Release()
+			r.Memory.Release()
 			rest := buf[len(a.Body):]
 			a.Body = nil
 			if cap(buf) > smallBytes {

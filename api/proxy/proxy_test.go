@@ -28,7 +28,7 @@ func start(t *testing.T) (*Proxy, *httptest.Server, func(write bool, size int) e
 		to := Target{Addr: leader.Listener.Addr().String()}
 		head := &httpparse.Request{MethodText: []byte("POST"), Target: []byte("/")}
 		r := NewRequest(head, to, make([]byte, size), false, Client{})
-		r.Write, r.AwaitRoom = write, func(int) error { return nil }
+		r.Write, r.AwaitMemory = write, func(int) error { return nil }
 		_, err := p.Do(t.Context(), to, r, nil)
 		return err
 	}
@@ -49,9 +49,9 @@ func TestAClosedConnectionIsNotUsed(t *testing.T) {
 }
 
 func TestLargeEventsWaitForRoom(t *testing.T) {
-	room, event, pieces := budget.NewRoom(1<<20), strings.Repeat("x", 4*smallBytes)+"\n", 0
-	r := &Request{Room: room.Claim(nil), EventBytes: 1 << 20}
-	r.AwaitRoom = func(size int) error { return r.Room.Wait(t.Context(), size) }
+	room, event, pieces := budget.NewSemaphore(1<<20), strings.Repeat("x", 4*smallBytes)+"\n", 0
+	r := &Request{Memory: room.Claim(nil), EventBytes: 1 << 20}
+	r.AwaitMemory = func(size int) error { return r.Memory.Wait(t.Context(), size) }
 	err := relay(t.Context(), strings.NewReader(event), &Answer{ContentType: wire.LinesType}, r, func(a *Answer) {
 		pieces++
 		if room.Stats().Used < len(a.Body) {

@@ -13,19 +13,19 @@ import (
 // Claim.Reserve fails while anybody queues. With a queue at both rooms, requests must not circle between them.
 func TestRequestsGetThroughTwoCrowdedRooms(t *testing.T) {
 	const size, clients, each, triesMax = 1 << 20, 400, 3, 10
-	room, transit := budget.NewRoom(32*size), budget.NewRoom(8*size)
+	room, transit := budget.NewSemaphore(32*size), budget.NewSemaphore(8*size)
 	var tries atomic.Int64
 	var running sync.WaitGroup
 	for range clients {
 		running.Go(func() {
-			r := &Request{Room: room.Claim(nil), Transit: transit.Claim(nil), TransitMax: 1 << 30}
-			r.AwaitRoom = func(size int) error { tries.Add(1); return r.Room.Wait(t.Context(), size) }
+			r := &Request{Memory: room.Claim(nil), Transit: transit.Claim(nil), TransitMax: 1 << 30}
+			r.AwaitMemory = func(size int) error { tries.Add(1); return r.Memory.Wait(t.Context(), size) }
 			for range each {
 				testkit.Must(t, r.reserve(t.Context(), size))
 				time.Sleep(time.Millisecond) // the answer arrives
 				r.Transit.Release()
 				time.Sleep(4 * time.Millisecond) // the client reads it
-				r.Room.Release()
+				r.Memory.Release()
 			}
 		})
 	}

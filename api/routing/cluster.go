@@ -33,7 +33,7 @@ type Cluster struct {
 	remote   *remote.Remote
 	connsMax int
 	proxy    *proxy.Proxy
-	answers  *budget.Room // see proxy.Request.Transit
+	answers  *budget.Semaphore // see proxy.Request.Transit
 	nodes    []*node
 
 	current   atomic.Int32 // index of the node to try first; a hint, so requests may overwrite each other's
@@ -59,7 +59,7 @@ func (r *Router) cluster(name string, connsMax int) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{Name: name, counts: new(counts), options: o, remote: line, connsMax: connsMax}
-	c.answers = budget.NewRoom(2 * o.AnswerBytes) // a token gets half of what is free
+	c.answers = budget.NewSemaphore(2 * o.AnswerBytes) // a token gets half of what is free
 	for _, u := range line.URLs {
 		if strings.Trim(u.Path, "/") != "" || u.Scheme != line.URLs[0].Scheme {
 			return nil, fmt.Errorf("remote %q is a cluster, so its URLs must have the same scheme and no path", name)

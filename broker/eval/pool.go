@@ -12,7 +12,7 @@ import (
 	"ayder/netpoll"
 )
 
-// seatBytes is what a job counts for in a Room: the least that it does not let pass.
+// seatBytes is what a job counts for in a Semaphore: the least that it does not let pass.
 const seatBytes = budget.SmallBytes
 
 // PoolOptions size a Pool.
@@ -31,7 +31,7 @@ type Pool struct {
 	jobs    chan func(*Worker)
 	extra   chan func(*Worker) // see AddAnyway
 	turns   chan struct{}      // holds a token for each job that runs now
-	seats   *budget.Room       // for the jobs of Do, until they end
+	seats   *budget.Semaphore  // for the jobs of Do, until they end
 	quit    chan struct{}
 	once    sync.Once
 	done    sync.WaitGroup
@@ -62,7 +62,7 @@ func NewPool(o PoolOptions) *Pool {
 	return &Pool{
 		options: o, jobs: make(chan func(*Worker), o.Queued), extra: make(chan func(*Worker)),
 		turns: make(chan struct{}, o.Parallel), quit: make(chan struct{}),
-		seats: budget.NewRoom((o.Started + o.Queued) * seatBytes),
+		seats: budget.NewSemaphore((o.Started + o.Queued) * seatBytes),
 	}
 }
 

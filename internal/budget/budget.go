@@ -1,7 +1,7 @@
 // Package budget is the memory that a server may use, and the rule by which its limits follow from that.
 //
 // Each package declares its limits for a large machine, and takes its Share of them. The settings that follow from the
-// budget are in config.Fit. What clients make the server hold for a while is reserved from a Room.
+// budget are in config.Fit. What clients make the server hold for a while is reserved from a Semaphore.
 package budget
 
 // Budget is the memory of the whole process, in bytes. Zero stands for a large machine of unknown size.

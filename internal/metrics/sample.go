@@ -50,13 +50,13 @@ type Sample struct {
 	// PartitionsTotal is how many partitions there are, if that is more than Partitions holds.
 	PartitionsTotal int
 
-	Network Network
-	Log     Log
-	Cleaner Cleaner
-	Push    *Push   // may be nil
-	Backup  *Backup // likewise
-	Queries Queries
-	Room    Room
+	Network        Network
+	Log            Log
+	Cleaner        Cleaner
+	Push           *Push   // may be nil
+	Backup         *Backup // likewise
+	Queries        Queries
+	ResponseMemory ResponseMemory
 
 	Pipelines []Pipeline // those that are shown
 	Runners   []Runner   // likewise; only the leader has any
@@ -112,8 +112,8 @@ type Cleaner struct {
 	Waiting                            uint64 // partitions whose tombstones wait for older messages to go
 }
 
-// Room is the memory for responses. It is budget.RoomStats.
-type Room struct {
+// ResponseMemory is the memory for responses. It is budget.SemaphoreStats.
+type ResponseMemory struct {
 	Limit, Used int // bytes
 	Waiting     int
 	Denied      uint64

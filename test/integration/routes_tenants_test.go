@@ -32,7 +32,7 @@ func TestRoutesKeepAStalledTenantFromDelayingAnother(t *testing.T) {
 		}
 		testkit.Must(t, stalled.Send(requests))
 	}
-	room := c.Machine(c.Nodes[0]).Broker().Room()
+	room := c.Machine(c.Nodes[0]).Broker().ResponseMemory()
 	testkit.Eventually(t, "the tenant to lack room", func() bool { return room.Stats().Waiting > 1 })
 	read := func(namespace string) time.Duration {
 		began := time.Now()

@@ -11,7 +11,7 @@ import (
 
 const mib = 1 << 20
 
-func mustBeEmpty(t *testing.T, r *Room) {
+func mustBeEmpty(t *testing.T, r *Semaphore) {
 	t.Helper()
 	if s := r.Stats(); s.Used != 0 || s.Waiting != 0 || len(r.accounts) != 0 || len(r.queued) != 0 {
 		t.Errorf("%+v, %d accounts, of which %d wait", s, len(r.accounts), len(r.queued))
@@ -19,7 +19,7 @@ func mustBeEmpty(t *testing.T, r *Room) {
 }
 
 func TestSmallThingsTakeNoLock(t *testing.T) {
-	r := NewRoom(0)
+	r := NewSemaphore(0)
 	c := r.Claim("a")
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -35,7 +35,7 @@ func TestSmallThingsTakeNoLock(t *testing.T) {
 }
 
 func TestLoneRequestFits(t *testing.T) {
-	r := NewRoom(mib)
+	r := NewSemaphore(mib)
 	a, b := r.Claim("a"), r.Claim("b")
 	if !a.Reserve(2*mib, nil) || !a.Reserve(8*mib, nil) || b.Reserve(mib, nil) {
 		t.Errorf("%+v", r.Stats())
@@ -45,7 +45,7 @@ func TestLoneRequestFits(t *testing.T) {
 }
 
 func TestOwnerLeavesRoomForOthersAndForItsOwnPages(t *testing.T) {
-	r := NewRoom(32 * mib)
+	r := NewSemaphore(32 * mib)
 	for range 1000 {
 		r.Claim("slow").Reserve(8*mib, func() {})
 	}
@@ -58,7 +58,7 @@ func TestOwnerLeavesRoomForOthersAndForItsOwnPages(t *testing.T) {
 }
 
 func TestFreedRoomWakesOnlyThoseThatFitInTheirTurn(t *testing.T) {
-	r := NewRoom(4 * mib)
+	r := NewSemaphore(4 * mib)
 	all := r.Claim("x")
 	all.Resize(4 * mib)
 	var woken []string
@@ -92,7 +92,7 @@ func TestFreedRoomWakesOnlyThoseThatFitInTheirTurn(t *testing.T) {
 }
 
 func TestThoseThatGrowDoNotDeadlock(t *testing.T) {
-	r := NewRoom(2 * mib)
+	r := NewSemaphore(2 * mib)
 	a, b := r.Claim("a"), r.Claim("b")
 	a.Resize(2 * mib)
 	b.Resize(2 * mib)
@@ -110,7 +110,7 @@ func TestThoseThatGrowDoNotDeadlock(t *testing.T) {
 }
 
 func TestWaitEndsWithItsContext(t *testing.T) {
-	r := NewRoom(mib)
+	r := NewSemaphore(mib)
 	a, b := r.Claim("a"), r.Claim("b")
 	a.Resize(mib)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -124,7 +124,7 @@ func TestWaitEndsWithItsContext(t *testing.T) {
 
 func TestManyGoroutinesStayWithinTheLimit(t *testing.T) {
 	const limit, most = 4 * mib, 2 * mib
-	r := NewRoom(limit)
+	r := NewSemaphore(limit)
 	var wg sync.WaitGroup
 	for i := range 12 {
 		wg.Go(func() {

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// SmallBytes is the size below which nothing needs room, so that it never waits and takes no lock. The number of
+	// SmallBytes is the size below which nothing needs a reservation, so that it never waits and takes no lock. The number of
 	// connections bounds the sum, as long as each keeps only one such thing.
 	SmallBytes = 16 << 10
 
@@ -18,8 +18,8 @@ const (
 	largeBytes = 256 << 10
 )
 
-// Room is memory that clients share. It is reserved through a Claim before anything is read or rendered, and given back
-// when the bytes are gone. Any goroutine may use it.
+// Semaphore is a fair, weighted semaphore for the memory that clients share. Bytes are reserved through a Claim before
+// anything is read or rendered, and given back when they are gone. Any goroutine may use it.
 //
 // An owner gets more only if at least as much stays free as it held before. So it takes about half of what the others
 // leave, and cannot shut them out. An owner that holds nothing gets any size while anything is free: a lone request
@@ -28,7 +28,7 @@ const (
 //
 // A claim that waits holds nothing. Nothing deadlocks, then, as long as nobody waits on one claim before giving up
 // another, other than to a connection that sends it.
-type Room struct {
+type Semaphore struct {
 	limit   int
 	used    atomic.Int64  // written under mu
 	waiting atomic.Int64  // written under mu
@@ -50,36 +50,38 @@ type account struct {
 	queue list.List // of *Claim
 }
 
-// NewRoom returns a room of so many bytes.
-func NewRoom(bytes int) *Room { return &Room{limit: bytes, accounts: map[accountKey]*account{}} }
+// NewSemaphore returns a semaphore of so many bytes.
+func NewSemaphore(bytes int) *Semaphore {
+	return &Semaphore{limit: bytes, accounts: map[accountKey]*account{}}
+}
 
-// RoomStats are the figures of a Room.
-type RoomStats struct {
+// SemaphoreStats are the figures of a Semaphore.
+type SemaphoreStats struct {
 	Limit, Used int    // bytes
 	Waiting     int    // claims
-	Denied      uint64 // how often room was not there at once
+	Denied      uint64 // how often the bytes were not free at once
 }
 
 // Stats takes no lock.
-func (r *Room) Stats() RoomStats {
-	return RoomStats{r.limit, int(r.used.Load()), int(r.waiting.Load()), r.denied.Load()}
+func (s *Semaphore) Stats() SemaphoreStats {
+	return SemaphoreStats{s.limit, int(s.used.Load()), int(s.waiting.Load()), s.denied.Load()}
 }
 
-// Claim is what one request holds of a Room, or waits for. Any goroutine may use it, and it can be used again and
+// Claim is what one request holds of a Semaphore, or waits for. Any goroutine may use it, and it can be used again and
 // again. Whatever happens, Release must be the last call.
 type Claim struct {
-	room  *Room
-	owner any
-	bytes atomic.Int64 // held, or negative while it waits for them; written under Room.mu
+	semaphore *Semaphore
+	owner     any
+	bytes     atomic.Int64 // held, or negative while it waits for them; written under Semaphore.mu
 
-	// Under Room.mu.
+	// Under Semaphore.mu.
 	account *account
 	place   *list.Element
 	ready   func()
 }
 
 // Claim returns a claim that holds nothing. Claims with equal owners count together.
-func (r *Room) Claim(owner any) *Claim { return &Claim{room: r, owner: owner} }
+func (s *Semaphore) Claim(owner any) *Claim { return &Claim{semaphore: s, owner: owner} }
 
 // Bytes is what c holds. A nil claim holds nothing.
 func (c *Claim) Bytes() int {
@@ -91,28 +93,28 @@ func (c *Claim) Bytes() int {
 
 // Reserve makes c hold at least n bytes in all, and reports whether it does. It never blocks.
 //
-// If there is no room and ready is nil, c stays as it was. Otherwise c gives back what it held, and waits. Once it
-// holds n bytes, ready is called on the goroutine that made room, perhaps before Reserve has returned. It must not
+// If they do not fit and ready is nil, c stays as it was. Otherwise c gives back what it held, and waits. Once it
+// holds n bytes, ready is called on the goroutine that freed them, perhaps before Reserve has returned. It must not
 // block: a loop posts to itself. Release ends the wait, but a call of ready may be on its way by then.
 func (c *Claim) Reserve(n int, ready func()) bool {
 	if n < SmallBytes || n <= c.Bytes() {
 		return true
 	}
-	r := c.room
-	r.mu.Lock()
-	defer r.unlock()
-	a, own := r.account(c.owner, n), c.Bytes()
+	s := c.semaphore
+	s.mu.Lock()
+	defer s.unlock()
+	a, own := s.account(c.owner, n), c.Bytes()
 	held := a.held
 	if c.account == a {
 		held -= own
 	}
-	if a.queue.Len() == 0 && fits(n, held, r.free()+own) {
+	if a.queue.Len() == 0 && fits(n, held, s.free()+own) {
 		c.hold(n)
-		r.forget(a)
+		s.forget(a)
 		return true
 	}
-	r.denied.Add(1)
-	r.forget(a)
+	s.denied.Add(1)
+	s.forget(a)
 	if ready != nil {
 		c.hold(0)
 		c.enqueue(n, ready)
@@ -145,8 +147,8 @@ func (c *Claim) Resize(n int) {
 		n = 0
 	}
 	if c.bytes.Load() != int64(n) {
-		c.room.mu.Lock()
-		defer c.room.unlock()
+		c.semaphore.mu.Lock()
+		defer c.semaphore.unlock()
 		c.hold(n)
 	}
 }
@@ -160,77 +162,77 @@ func (c *Claim) Release() {
 
 func fits(n, held, free int) bool { return (held == 0 && free > 0) || held+n <= free }
 
-func (r *Room) free() int { return r.limit - int(r.used.Load()) }
+func (s *Semaphore) free() int { return s.limit - int(s.used.Load()) }
 
 // account returns the account for an owner's claim of n bytes.
-func (r *Room) account(owner any, n int) *account {
+func (s *Semaphore) account(owner any, n int) *account {
 	key := accountKey{owner, n >= largeBytes}
-	if r.accounts[key] == nil {
-		r.accounts[key] = &account{key: key}
+	if s.accounts[key] == nil {
+		s.accounts[key] = &account{key: key}
 	}
-	return r.accounts[key]
+	return s.accounts[key]
 }
 
 // forget drops an account that is not in use.
-func (r *Room) forget(a *account) {
+func (s *Semaphore) forget(a *account) {
 	if a.held == 0 && a.queue.Len() == 0 {
-		delete(r.accounts, a.key)
+		delete(s.accounts, a.key)
 	}
 }
 
 // hold takes c out of its queue, and makes it hold n bytes.
 func (c *Claim) hold(n int) {
-	r, old, own := c.room, c.account, c.Bytes()
+	s, old, own := c.semaphore, c.account, c.Bytes()
 	c.account = nil
 	if n > 0 {
-		c.account = r.account(c.owner, n)
+		c.account = s.account(c.owner, n)
 		c.account.held += n
 	}
 	if c.place != nil {
 		old.queue.Remove(c.place)
 		c.place, c.ready = nil, nil
-		r.waiting.Add(-1)
-		r.queued = slices.DeleteFunc(r.queued, func(a *account) bool { return a == old })
+		s.waiting.Add(-1)
+		s.queued = slices.DeleteFunc(s.queued, func(a *account) bool { return a == old })
 		if old.queue.Len() > 0 {
-			r.queued = append(r.queued, old)
+			s.queued = append(s.queued, old)
 		}
 	}
 	if old != nil {
 		old.held -= own
-		r.forget(old)
+		s.forget(old)
 	}
-	r.used.Add(int64(n - own))
+	s.used.Add(int64(n - own))
 	c.bytes.Store(int64(n))
 }
 
 func (c *Claim) enqueue(n int, ready func()) {
-	r, a := c.room, c.room.account(c.owner, n)
+	s, a := c.semaphore, c.semaphore.account(c.owner, n)
 	if a.queue.Len() == 0 {
-		r.queued = append(r.queued, a)
+		s.queued = append(s.queued, a)
 	}
 	c.account, c.place, c.ready = a, a.queue.PushBack(c), ready
 	c.bytes.Store(int64(-n))
-	r.waiting.Add(1)
+	s.waiting.Add(1)
 }
 
 // unlock hands out what is free, and tells those who got it.
-func (r *Room) unlock() {
+func (s *Semaphore) unlock() {
 	var granted []func()
-	for c := r.next(); c != nil; c = r.next() {
+	for c := s.next(); c != nil; c = s.next() {
 		granted = append(granted, c.ready)
 		c.hold(int(-c.bytes.Load()))
 	}
-	r.mu.Unlock()
+	s.mu.Unlock()
 	for _, ready := range granted {
 		ready()
 	}
 }
 
 // next returns the waiting claim whose turn it is, if any fits.
-func (r *Room) next() (next *Claim) {
-	for _, a := range r.queued {
+func (s *Semaphore) next() (next *Claim) {
+	for _, a := range s.queued {
 		c := a.queue.Front().Value.(*Claim)
-		if fits(int(-c.bytes.Load()), a.held, r.free()) && (next == nil || a.held < next.account.held) {
+		if fits(int(-c.bytes.Load()), a.held, s.free()) && (next == nil || a.held < next.account.held) {
 			next = c
 		}
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// roomBytes is the memory for all answers that are being made or sent: an eighth of a small budget. A large machine
+	// responseMemoryBytes is the memory for all answers that are being made or sent: an eighth of a small budget. A large machine
 	// has 1/32 of its memory if that is more.
-	roomBytes = 512 << 20
+	responseMemoryBytes = 512 << 20
 
 	// buffersBytes is the memory that is kept between large answers.
 	buffersBytes = 128 << 20
@@ -21,17 +21,17 @@ const (
 	StallMax = 30 * time.Second
 )
 
-// RoomBytes is the size of Room.
-func RoomBytes(b budget.Budget) int { return max(b.Share(roomBytes), int(b/32)) }
+// ResponseMemoryBytes is the size of ResponseMemory.
+func ResponseMemoryBytes(b budget.Budget) int { return max(b.Share(responseMemoryBytes), int(b/32)) }
 
-// Room is the memory for the answers of all protocols and loops.
-func (b *Broker) Room() *budget.Room { return b.room }
+// ResponseMemory is the memory for the answers of all protocols and loops.
+func (b *Broker) ResponseMemory() *budget.Semaphore { return b.responseMemory }
 
 // Buffers is the pool for large answers of all protocols and loops.
 func (b *Broker) Buffers() *budget.Buffers { return b.buffers }
 
-// Claim returns an empty claim on Room for a token. All who have no token count as one.
-func (b *Broker) Claim(token *auth.Scope) *budget.Claim { return b.room.Claim(token) }
+// ClaimMemory returns an empty claim on ResponseMemory for a token. All who have no token count as one.
+func (b *Broker) ClaimMemory(token *auth.Scope) *budget.Claim { return b.responseMemory.Claim(token) }
 
 // delivery is room that a connection keeps for its output.
 type delivery struct {
@@ -39,7 +39,7 @@ type delivery struct {
 	conn        *netpoll.Conn
 	timer       Timer
 	undelivered int    // at the last look
-	denied      uint64 // budget.RoomStats.Denied at the last look
+	denied      uint64 // budget.SemaphoreStats.Denied at the last look
 }
 
 // ReleaseWhenSent takes over a claim, and releases it as AfterSent says.
@@ -63,7 +63,7 @@ func (l *Loop) AfterSent(c *netpoll.Conn, release func()) {
 }
 
 func (d *delivery) look(now int64) {
-	room, n := d.loop.broker.room.Stats(), d.conn.Undelivered()
+	room, n := d.loop.broker.responseMemory.Stats(), d.conn.Undelivered()
 	if n == d.undelivered && (room.Waiting > 0 || room.Denied != d.denied) {
 		d.conn.Abort()
 		return
