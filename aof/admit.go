@@ -29,9 +29,9 @@ func (w *Writer) Admit() error {
 	return ErrBusy
 }
 
-// Claim reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns false,
+// ReserveSpace reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns false,
 // the earlier claim stands, and wake is called when it is worth trying again. A log's only writer need not call it.
-func (w *Writer) Claim(bytes int) bool {
+func (w *Writer) ReserveSpace(bytes int) bool {
 	l := w.log
 	want := disk.BlockUp(int64(min(bytes, l.o.FrameBytesMax)))
 	if want <= w.claim {

@@ -21,7 +21,7 @@ func framesOf(t *testing.T, dir string) (l *aof.Log, frames []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err = aof.OpenQuiet(aof.Options{Dir: dir, ReplayAfter: index}, func(f record.Frame) error {
+	l, err = aof.OpenOffline(aof.Options{Dir: dir, ReplayAfter: index}, func(f record.Frame) error {
 		frames = append(frames, fmt.Sprint(f.Index, f.TimeMs, f.Kind, f.Payload))
 		return nil
 	})

@@ -28,8 +28,8 @@ func (b buggyFS) Open(path string, mode aof.Mode) (aof.File, error) {
 	return b.wrap(f, path, mode), nil
 }
 
-func (b buggyFS) Settle(path string) error {
-	return b.FS.(interface{ Settle(string) error }).Settle(path)
+func (b buggyFS) AwaitWrites(path string) error {
+	return b.FS.(interface{ AwaitWrites(string) error }).AwaitWrites(path)
 }
 
 // ackEarly completes commits before they are written.

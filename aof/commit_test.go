@@ -108,7 +108,7 @@ func TestClaimedBatchesAlwaysFit(t *testing.T) {
 		for r.loops[0].w.Admit() == nil {
 			sizes := map[int]int{}
 			for n, l := range r.loops {
-				if size := 200 + rng.IntN(rigFrame-199); l.w.Claim(size) {
+				if size := 200 + rng.IntN(rigFrame-199); l.w.ReserveSpace(size) {
 					sizes[n] = size
 				}
 			}
@@ -123,7 +123,7 @@ func TestClaimedBatchesAlwaysFit(t *testing.T) {
 			r.finishAll()
 		}
 		r.log.Step()
-		if !rolls && r.log.Shortage() == aof.NoRoom {
+		if !rolls && r.log.Shortage() == aof.NoWrites {
 			t.Fatalf("seed %d: data has taken the room of deletions", seed)
 		}
 		r.log.Abandon()
@@ -133,11 +133,11 @@ func TestClaimedBatchesAlwaysFit(t *testing.T) {
 func TestRefusedClaimIsWoken(t *testing.T) {
 	r := rigOfLoops(t, 16, 2)
 	n := 0
-	for r.loops[n].w.Claim(rigFrame) {
+	for r.loops[n].w.ReserveSpace(rigFrame) {
 		n++
 	}
 	r.loops[0].w.Release()
-	mustEqual(t, []any{r.loops[n].wakes, r.loops[n].w.Claim(rigFrame)}, []any{1, true})
+	mustEqual(t, []any{r.loops[n].wakes, r.loops[n].w.ReserveSpace(rigFrame)}, []any{1, true})
 }
 
 // A batch that was opened before the disk was found full takes data, so it must not grow into the room of deletions.
@@ -146,13 +146,13 @@ func TestOpenBatchLeavesTheRoomOfDeletions(t *testing.T) {
 	r.fs.SetSpace(0)
 	r.unasked = true
 	early, other := r.loops[0].w, r.loops[1].w
-	mustEqual(t, early.Claim(200), true)
-	for other.Claim(aof.BlockBytes) {
+	mustEqual(t, early.ReserveSpace(200), true)
+	for other.ReserveSpace(aof.BlockBytes) {
 		r.addOwn(1, aof.BlockBytes)
 		r.finishAll()
 	}
 	r.log.Step()
-	mustEqual(t, []bool{r.log.Full(), early.Claim(rigFrame)}, []bool{true, false})
+	mustEqual(t, []bool{r.log.Full(), early.ReserveSpace(rigFrame)}, []bool{true, false})
 	early.Release()
-	mustEqual(t, early.Claim(rigFrame), true) // for deletions
+	mustEqual(t, early.ReserveSpace(rigFrame), true) // for deletions
 }

@@ -20,15 +20,15 @@ func MarkForCompression(fsys FS, dir string) error {
 	return errors.Join(WriteSynced(fsys, filepath.Join(dir, CompressMarker), nil), fsys.SyncDir(dir))
 }
 
-// Lasting returns how many of a stream's offsets will stay long enough to be worth compressing. timeMs is that of the
+// RetainedFunc returns how many of a stream's offsets will stay long enough to be worth compressing. timeMs is that of the
 // last frame in their segment.
-type Lasting func(s record.Stream, offsets Range, timeMs uint64) uint64
+type RetainedFunc func(s record.Stream, offsets Range, timeMs uint64) uint64
 
 // Compress takes the oldest segment that is due by Options.ColdBefore, and replaces its file with a cold one. It
 // returns false if none was due, and during an erasure. A segment that fails, or most of which will not last, is left
 // for an hour. Like Reclaim, it is deliberately slow, touches only what both checkpoints cover, and is ended by
 // EndReclaim.
-func (l *Log) Compress(lasting Lasting) (bool, error) {
+func (l *Log) Compress(lasting RetainedFunc) (bool, error) {
 	r := &l.reclaimer
 	if r.erasing.Load() > 0 { // or else each segment that is erased would wait for one to be compressed
 		return false, nil
@@ -82,7 +82,7 @@ func (r *reclaimer) nextToCompress() (*segment, error) {
 }
 
 // willLast reports whether at least half of the segment's messages will, by their size.
-func (r *reclaimer) willLast(s *segment, lasting Lasting) bool {
+func (r *reclaimer) willLast(s *segment, lasting RetainedFunc) bool {
 	runs, _ := r.l.table(s) // without it nothing lasts, and the segment is tried again later
 	var all, lasts float64
 	for _, run := range runs {

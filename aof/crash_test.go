@@ -115,7 +115,7 @@ func TestCrashNoticesUnsettledWrites(t *testing.T) {
 	mustNotice(t, func(o *aof.Options) { o.FS = unsettled{o.FS} })
 }
 
-// unsettled hides Settle.
+// unsettled hides AwaitWrites.
 type unsettled struct{ aof.FS }
 
 func mustNotice(t *testing.T, bug func(*aof.Options)) {
@@ -405,7 +405,7 @@ func (r *crashRun) appendBatch(l *crashLoop) error {
 	case err != nil:
 		return fmt.Errorf("admit: %w", err)
 	}
-	if !l.w.Claim(r.frameMax) {
+	if !l.w.ReserveSpace(r.frameMax) {
 		return nil
 	}
 	b := r.fill(l)

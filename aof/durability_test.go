@@ -256,7 +256,7 @@ func TestMisuseIsABug(t *testing.T) {
 	b.AppendCommand(record.SectionTopicCreate, one, 0, make([]byte, rigFrame))
 	mustPanic(t, "the limit is", func() { r.loops[0].w.Append(b) })
 	r = newRig(t)
-	for range 4 + 2 { // with the places for a pledge
+	for range 4 + 2 { // with the places for a reservation
 		r.add(0, one, 200)
 	}
 	mustPanic(t, "in flight", func() { r.add(0, one, 200) })

@@ -93,7 +93,7 @@ func (r *reclaimer) addSmallSpare(live Liveness) error {
 	if l.Full() {
 		_, keep := l.reserve.wanted()
 		keep += disk.BlockUp(r.activeKeptBytes(live))
-		if keep > l.reserve.size() || l.Starved() {
+		if keep > l.reserve.size() || l.BlockedOnSpace() {
 			return syscall.ENOSPC
 		}
 		if err := l.reserve.resize(keep); err != nil {

@@ -71,7 +71,7 @@ func (l *testLoop) produce(t testing.TB, s record.Stream, n, size int) {
 		pump()
 	}
 	pump = func() {
-		for sent < n && l.w.InFlight() < 4 && l.w.Admit() == nil && l.w.Claim(size+aof.BlockBytes) {
+		for sent < n && l.w.InFlight() < 4 && l.w.Admit() == nil && l.w.ReserveSpace(size+aof.BlockBytes) {
 			b := record.NewBatch()
 			b.TimeMs = uint64(sent)
 			value := make([]byte, size)

@@ -46,9 +46,9 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	return l, nil
 }
 
-// OpenQuiet is Open for a read-only tool: it starts no goroutines to prepare for writing. It ignores o's segment size
+// OpenOffline is Open for a read-only tool: it starts no goroutines to prepare for writing. It ignores o's segment size
 // and uses that of the newest segment in the directory.
-func OpenQuiet(o Options, apply func(record.Frame) error) (*Log, error) {
+func OpenOffline(o Options, apply func(record.Frame) error) (*Log, error) {
 	o = o.withDefaults()
 	names, err := o.FS.List(o.Dir)
 	if err != nil {

@@ -170,7 +170,7 @@ func (r *recovery) checkSealed(s *segment, h *format.SidecarHeader) error {
 	if _, followed := slices.BinarySearchFunc(r.files.Segments, h.Last+1, byFirst); followed || s.Rewritten() {
 		return nil
 	}
-	f, err := disk.OpenSettled(r.l.fs, s.Path())
+	f, err := disk.OpenDurable(r.l.fs, s.Path())
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (r *recovery) attachRuns(s *segment) error {
 // scan reads a segment's frames, replays those that are wanted and, where there is no sidecar, indexes them.
 func (r *recovery) scan(s *segment, index bool) (format.ScanEnd, error) {
 	r.scanned++
-	f, err := disk.OpenSettled(r.l.fs, s.Path())
+	f, err := disk.OpenDurable(r.l.fs, s.Path())
 	if err != nil {
 		return format.ScanEnd{}, err
 	}
@@ -315,7 +315,7 @@ func (r *recovery) damage(lost uint64, proof string) *Damage {
 }
 
 func (r *recovery) residueOf(s *format.Segment, pos int64, missing uint64) (format.Residue, error) {
-	f, err := disk.OpenSettled(r.l.fs, s.Path())
+	f, err := disk.OpenDurable(r.l.fs, s.Path())
 	if err != nil {
 		return format.Residue{}, err
 	}

@@ -499,6 +499,6 @@ func TestEndsOfAStreamWithABlindStandIn(t *testing.T) {
 			r.fs.Delete(path)
 		}
 		r.mustOpen()
-		mustEqual(t, r.log.Ends(one), aof.Range{First: want, Next: r.next[one]})
+		mustEqual(t, r.log.OffsetRange(one), aof.Range{First: want, Next: r.next[one]})
 	}
 }

@@ -28,7 +28,7 @@ const (
 )
 
 // wanted is the size that the reserve should have, and the part of it that checkpoints need. The rest is a
-// quarter more than a segment, for Renew, and less while there is little to copy.
+// quarter more than a segment, for RollIntoReserve, and less while there is little to copy.
 func (r *reserve) wanted() (whole, checkpoints int64) {
 	l := r.l
 	step := disk.BlockUp(l.o.SegmentBytes / reserveShare)
@@ -157,10 +157,10 @@ func (r *reserve) lend(write, release func() error) error {
 	return write()
 }
 
-// Renew keeps commands flowing on a full disk. When they have used up the active segment, it is sealed and a new one is
-// made from the reserve; Reclaim then pays the reserve back, since a checkpoint makes commands dead. Renew does nothing
+// RollIntoReserve keeps commands flowing on a full disk. When they have used up the active segment, it is sealed and a new one is
+// made from the reserve; Reclaim then pays the reserve back, since a checkpoint makes commands dead. RollIntoReserve does nothing
 // unless enough space remains for that.
-func (l *Log) Renew(live Liveness) error {
+func (l *Log) RollIntoReserve(live Liveness) error {
 	l.reclaimer.mu.Lock()
 	defer l.reclaimer.mu.Unlock()
 	return l.reserve.renew(live)
@@ -168,7 +168,7 @@ func (l *Log) Renew(live Liveness) error {
 
 func (r *reserve) renew(live Liveness) error {
 	l := r.l
-	if l.o.CheckpointBytes == nil || l.Shortage() < NoCommits || l.Starved() {
+	if l.o.CheckpointBytes == nil || l.Shortage() < NoCommits || l.BlockedOnSpace() {
 		return nil
 	}
 	_, checkpoints := r.wanted()

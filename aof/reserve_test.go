@@ -73,11 +73,11 @@ func TestShortageRisesByLevels(t *testing.T) {
 	t.Parallel()
 	for loops := 1; loops <= 3; loops++ {
 		r := fullRig(t, loops)
-		for level := aof.NoData; level < aof.NoRoom; level++ {
+		for level := aof.NoData; level < aof.NoWrites; level++ {
 			mustEqual(t, r.log.Shortage(), level)
 			for r.log.Shortage() == level {
 				for _, l := range r.loops {
-					if r.log.Shortage() == level && l.w.Claim(rigFrame) {
+					if r.log.Shortage() == level && l.w.ReserveSpace(rigFrame) {
 						r.command(l, rigFrame)
 					}
 				}
@@ -93,7 +93,7 @@ func TestRenewKeepsCommandsFlowing(t *testing.T) {
 		for r.log.Shortage() == aof.NoData {
 			r.command(r.loops[0], 4000)
 		}
-		mustBe(t, r.log.Renew(floors{}.live()), nil)
+		mustBe(t, r.log.RollIntoReserve(floors{}.live()), nil)
 		r.log.Step()
 		r.cover()
 		mustEqual(t, r.reclaim(floors{}.live()).Rewritten, 1)
@@ -109,7 +109,7 @@ func TestIncompleteReserveIsHeld(t *testing.T) {
 	for r.log.Shortage() == aof.NoData {
 		r.command(r.loops[0], 4000)
 	}
-	mustBe(t, r.log.Renew(floors{}.live()), nil)
+	mustBe(t, r.log.RollIntoReserve(floors{}.live()), nil)
 	r.log.Step()
 	r.cover()
 	r.reclaim(floors{}.live())

@@ -40,7 +40,7 @@ type segment struct {
 	replacing atomic.Bool                 // a rewrite or a refill is using the temporary names that follow from First
 	wanted    uint64                      // the index of which the last Refill found no copy; Refill's own
 	attempts  int                         // to refill it; Refill's own
-	sample    sample                      // of its records (weight.go); Reclaim's and Renew's own
+	sample    sample                      // of its records (weight.go); Reclaim's and RollIntoReserve's own
 	malformed bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
 	expiry    expiry                      // under reclaimer.mu
 

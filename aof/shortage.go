@@ -14,7 +14,7 @@ const (
 	NoData                // messages, values, and whatever else makes the store grow
 	NoCommits             // what consumer groups write
 	NoKeyDeletes          // there may be millions of them, each freeing little
-	NoRoom                // even floors and deletions of topics
+	NoWrites              // even floors and deletions of topics
 )
 
 const (
@@ -43,7 +43,7 @@ func (s *space) computeShortage() Shortage {
 	case slack >= 0:
 		return NoKeyDeletes
 	}
-	return NoRoom
+	return NoWrites
 }
 
 // slack is how many bytes can be appended with room still left for the largest frame; negative if there is none now.

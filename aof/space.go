@@ -92,12 +92,12 @@ func (l *Log) Full() bool {
 	return l.space.full
 }
 
-// Starved reports whether a full disk holds up the Thread's owner: an Append waits, or DropSpares was needed.
-func (l *Log) Starved() bool {
+// BlockedOnSpace reports whether a full disk holds up the Thread's owner: an Append waits, or DropSpares was needed.
+func (l *Log) BlockedOnSpace() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.space.full && (l.space.awaited > 0 || l.allocator.sparesDropped())
 }
 
-// Prepared reports whether the spares that the first write needs have been made. It stays true. Any goroutine.
-func (l *Log) Prepared() bool { return l.space.prepared.Load() }
+// ReadyForWrites reports whether the spares that the first write needs have been made. It stays true. Any goroutine.
+func (l *Log) ReadyForWrites() bool { return l.space.prepared.Load() }

@@ -179,8 +179,8 @@ func (l *Log) streamAt(id record.Stream, offset uint64) (*stream, error) {
 	return l.index.get(id), nil
 }
 
-// Ends returns the offsets between which the log may have messages of a stream, counting those that a refill may bring.
-func (l *Log) Ends(id record.Stream) Range {
+// OffsetRange returns the offsets between which the log may have messages of a stream, counting those that a refill may bring.
+func (l *Log) OffsetRange(id record.Stream) Range {
 	u, _ := l.Stream(id)
 	if _, err := l.streamAt(id, 0); err != nil {
 		u.First = 0
@@ -225,7 +225,7 @@ func (r *recovery) splitAtCheckpoint() bool {
 
 // copyTail adds the frames of s from the new file's first index on. It fails unless the damage lies before them alone.
 func (w *rewriter) copyTail(s *format.Segment) error {
-	file, err := disk.OpenSettled(w.l.fs, s.Path())
+	file, err := disk.OpenDurable(w.l.fs, s.Path())
 	if err != nil {
 		return err
 	}

@@ -162,8 +162,8 @@ func (t *Thread) awaitRoom(n int64) error {
 	}
 }
 
-// AwaitsRoom tells whether an Append is waiting for room. Any goroutine.
-func (t *Thread) AwaitsRoom() bool {
+// AppendBlocked tells whether an Append is waiting for room. Any goroutine.
+func (t *Thread) AppendBlocked() bool {
 	t.log.mu.Lock()
 	defer t.log.mu.Unlock()
 	return t.log.space.awaited > 0

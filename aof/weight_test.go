@@ -130,7 +130,7 @@ func TestRenewWeighsTheActiveSegment(t *testing.T) {
 		}
 		segments := r.log.Segments()
 		alive := set(func(offset uint64) bool { return offset < first || ((offset-first)%10 == 0) == largeAlive })
-		mustBe(t, r.log.Renew(alive), nil)
+		mustBe(t, r.log.RollIntoReserve(alive), nil)
 		mustEqual(t, r.log.Segments() > segments, !largeAlive)
 	}
 }

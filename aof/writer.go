@@ -27,7 +27,7 @@ const soloTerm = 1
 
 // A Writer appends batches for one loop; all its methods belong to that loop. The life of a batch:
 //
-//	Admit, Claim ─► (the owner fills the batch) ─► Append: place, seal, copy into the image, index
+//	Admit, ReserveSpace ─► (the owner fills the batch) ─► Append: place, seal, copy into the image, index
 //	                                                   │ one write with the frames of other loops (commit.go)
 //	                                                   ▼
 //	              Done, in log order  ◄── Deliver ◄── the durable prefix grows
@@ -54,7 +54,7 @@ type Writer struct {
 // pendingBatch is one batch from Append to Done.
 type pendingBatch struct {
 	batch *record.Batch
-	// index is 0 if the batch was never placed, because the log had failed. Another loop sets that of a pledged batch.
+	// index is 0 if the batch was never placed, because the log had failed. Another loop sets that of a reserved batch.
 	index atomic.Uint64
 }
 
@@ -75,7 +75,7 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	}
 	w := &Writer{
 		log: l, bit: 1 << l.writerCount, sub: sub, wake: wake,
-		ring: make([]pendingBatch, l.o.InFlightMax+pledgePlaces), writes: make([]write, l.o.InFlightMax),
+		ring: make([]pendingBatch, l.o.InFlightMax+reservedSlots), writes: make([]write, l.o.InFlightMax),
 	}
 	l.writers[l.writerCount] = w
 	l.writerCount++
@@ -100,7 +100,7 @@ func (l *Log) Delivered() bool {
 func (w *Writer) Writing() bool { return w.writing > 0 }
 
 // Append takes the batch; its Done is called later, once, in log order, on this loop. Append never blocks and, after
-// Admit and Claim, never fails for space. It is a bug to overfill the ring: see pledgePlaces.
+// Admit and ReserveSpace, never fails for space. It is a bug to overfill the ring: see reservedSlots.
 func (w *Writer) Append(b *record.Batch) {
 	l := w.log
 	f := w.park(b)
@@ -240,7 +240,7 @@ func (w *Writer) Deliver() {
 	for w.head != w.tail {
 		f := w.at(w.head)
 		index := f.index.Load()
-		if index == pledged { // even after a failure, because another loop may be reading the batch
+		if index == reserved { // even after a failure, because another loop may be reading the batch
 			break
 		}
 		err, known := w.log.outcome(index)

@@ -64,17 +64,17 @@ func (w *repWriter) Admit() error {
 func (w *repWriter) Deliver() {}
 
 func (w *repWriter) Append(b *record.Batch) {
-	w.Pledge(b)
-	w.AppendPledged([]*record.Batch{b})
+	w.ReserveAppend(b)
+	w.AppendReserved([]*record.Batch{b})
 }
 
-func (w *repWriter) Pledge(b *record.Batch) { b.Pledge = w.loop }
+func (w *repWriter) ReserveAppend(b *record.Batch) { b.Reservation = w.loop }
 
-func (w *repWriter) AppendPledged(parts []*record.Batch) {
+func (w *repWriter) AppendReserved(parts []*record.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.accepting {
-		w.CancelPledged(parts)
+		w.CancelReserved(parts)
 		return
 	}
 	w.last++
@@ -86,7 +86,7 @@ func (w *repWriter) AppendPledged(parts []*record.Batch) {
 	w.wakePump()
 }
 
-func (w *repWriter) CancelPledged(parts []*record.Batch) {
+func (w *repWriter) CancelReserved(parts []*record.Batch) {
 	proposalOf(parts, nil).fail(raftlog.ErrNotProposed)
 }
 
@@ -105,7 +105,7 @@ func (p *proposal) each(f func(*record.Batch)) {
 func proposalOf(parts []*record.Batch, frame []byte) *proposal {
 	p := &proposal{batches: parts, frame: frame}
 	for _, b := range parts {
-		p.loops = append(p.loops, b.Pledge.(*netpoll.Loop))
+		p.loops = append(p.loops, b.Reservation.(*netpoll.Loop))
 	}
 	return p
 }

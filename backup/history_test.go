@@ -16,7 +16,7 @@ func TestACopyThatIsLongerThanItsPiece(t *testing.T) {
 	if err := os.CopyFS(data, os.DirFS("../aof/testdata/v1")); err != nil {
 		t.Fatal(err)
 	}
-	log, err := aof.OpenQuiet(aof.Options{Dir: data}, func(record.Frame) error { return nil })
+	log, err := aof.OpenOffline(aof.Options{Dir: data}, func(record.Frame) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}

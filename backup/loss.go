@@ -124,7 +124,7 @@ func (t *lossReport) rebuild(s *repair.Salvage, r repair.RebuildOptions) error {
 // "". Opening cannot detect a lost oldest segment, because it looks like one that was dropped. No loop may be running.
 func Missing(e *engine.Engine, l *aof.Log) string {
 	return e.Missing(func(s record.Stream) engine.Range {
-		held := engine.Range(l.Ends(s))
+		held := engine.Range(l.OffsetRange(s))
 		if t := e.TopicByID(s.Topic); t != nil && t.MayHaveHoles() && l.Begin() <= t.Created() {
 			held.First = 0 // no file is lost, so compaction has removed what is missing
 		}

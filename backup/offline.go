@@ -75,7 +75,7 @@ func (o *Offline) open() error {
 		known := raftlog.NewRecovery(index, apply)
 		apply, o.committed = known.Frame, known.Applied
 	}
-	if o.log, err = aof.OpenQuiet(aof.Options{Dir: o.dir, ReplayAfter: index}, apply); err == nil {
+	if o.log, err = aof.OpenOffline(aof.Options{Dir: o.dir, ReplayAfter: index}, apply); err == nil {
 		o.lock, o.state, o.missing = o.log, e, Missing(e, o.log)
 	}
 	return err

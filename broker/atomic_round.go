@@ -17,7 +17,7 @@ import (
 //
 //	out    each loop submits its open batch, opens its part, and checks. It is held from then on: its writes stall
 //	turn   the last loop decides which requests are written
-//	back   each loop encodes, and pledges its part to the log
+//	back   each loop encodes, and reserves its part to the log
 //	home   the catalogue's loop appends the parts as one frame, and releases the others
 //
 // So the frame follows everything that the checks have seen, and precedes whatever builds on it. No loop is held for
@@ -210,7 +210,7 @@ func (r *round) back(i int) {
 	}
 	if part != nil {
 		r.parts = append(r.parts, part)
-		bs.log.Pledge(part)
+		bs.log.ReserveAppend(part)
 	}
 	if last := l.LastBatch(); last != nil && !r.broken {
 		r.pending.Add(1)
@@ -232,10 +232,10 @@ func (r *round) place(l *Loop) {
 	case len(r.parts) == 0:
 		bs.releaseClaim()
 	case r.broken:
-		bs.log.CancelPledged(r.parts)
+		bs.log.CancelReserved(r.parts)
 		bs.releaseClaim()
 	default:
-		bs.log.AppendPledged(r.parts)
+		bs.log.AppendReserved(r.parts)
 	}
 	r.home = true
 	for _, e := range r.entrants {

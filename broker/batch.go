@@ -64,9 +64,9 @@ func (b brokenLog) Append(*record.Batch) { panic("bug: append to a log that admi
 
 func (b brokenLog) Deliver() {}
 
-func (b brokenLog) Pledge(batch *record.Batch)    { b.Append(batch) }
-func (b brokenLog) AppendPledged([]*record.Batch) { b.Append(nil) }
-func (b brokenLog) CancelPledged([]*record.Batch) { b.Append(nil) }
+func (b brokenLog) ReserveAppend(batch *record.Batch) { b.Append(batch) }
+func (b brokenLog) AppendReserved([]*record.Batch)    { b.Append(nil) }
+func (b brokenLog) CancelReserved([]*record.Batch)    { b.Append(nil) }
 
 // noLog is the log of a loop that owns no shard.
 type noLog struct{ brokenLog }
@@ -174,7 +174,7 @@ func (bs *batcher) openAdmitted(shortage aof.Shortage) *commit {
 // claim makes sure that the log has room for an open batch of size bytes. It asks in steps, so that most requests take
 // no lock.
 func (bs *batcher) claim(size int) bool {
-	return bs.shared == nil || bs.shared.Claim((size/batchOverheadMax+2)*batchOverheadMax)
+	return bs.shared == nil || bs.shared.ReserveSpace((size/batchOverheadMax+2)*batchOverheadMax)
 }
 
 // takes reports whether a request of size bytes may still go into c.
@@ -210,7 +210,7 @@ func (bs *batcher) admit() (aof.Shortage, error) {
 		if l.broker.options.Shortage != nil {
 			return aof.NoShortage, ErrStall // space has just come back
 		}
-		return aof.NoRoom, nil
+		return aof.NoWrites, nil
 	}
 	bs.fail(err)
 	return aof.NoShortage, problem.StorageFailed.With("%v", err)

@@ -12,7 +12,7 @@ import (
 // SetCompaction changes a topic's compaction. change gets the present setting, or the defaults with On unset if there
 // is none. It runs on a loop, perhaps several times. If it changes nothing, nothing is written.
 func (c *Call) SetCompaction(name string, change func(*engine.Compaction) error) error {
-	return c.changeTopic(name, aof.NoRoom, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
+	return c.changeTopic(name, aof.NoWrites, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
 		t, err := c.broker.Topic([]byte(name))
 		if err != nil {
 			return engine.TopicChange{}, err

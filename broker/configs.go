@@ -39,7 +39,7 @@ func (c *Call) ConfigureTopic(
 		if err != nil || trial || (to == t.Spec() && !u.SetTTL && !u.SetMaxBytes) {
 			return command{}, err
 		}
-		open, err := l.batches.room(aof.NoRoom, configureBytes(to))
+		open, err := l.batches.room(aof.NoWrites, configureBytes(to))
 		if err != nil {
 			return command{}, err
 		}

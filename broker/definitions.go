@@ -29,7 +29,7 @@ func (c *Call) Define(kind, name string, decide Redefine) (was, is *engine.Defin
 			return command{}, err
 		}
 		d := &engine.Definition{Kind: kind, Name: name}
-		open := l.batches.opener(aof.NoRoom)
+		open := l.batches.opener(aof.NoWrites)
 		is = nil
 		if to != nil {
 			is, d.Topic, d.Paused, d.Body = d, to.Topic, to.Paused, to.Body

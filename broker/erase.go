@@ -92,7 +92,7 @@ func (l *Loop) forget(add func(*record.Batch)) (command, error) {
 	if err := l.broker.options.require(raftlog.FeatureErase); err != nil {
 		return command{}, err
 	}
-	c, err := l.batches.room(aof.NoRoom, commandBytes)
+	c, err := l.batches.room(aof.NoWrites, commandBytes)
 	if err != nil {
 		return command{}, err
 	}

@@ -109,21 +109,21 @@ type Log interface {
 	// Deliver calls the Done of batches that other loops' commits made durable.
 	Deliver()
 
-	// Pledge takes a batch like Append, but as a part of a frame that several loops share. The loop appends nothing
+	// ReserveAppend takes a batch like Append, but as a part of a frame that several loops share. The loop appends nothing
 	// until that frame was appended or cancelled.
-	Pledge(b *record.Batch)
-	// AppendPledged makes one frame of the parts, which are of different loops, and keeps the slice. This loop has been
+	ReserveAppend(b *record.Batch)
+	// AppendReserved makes one frame of the parts, which are of different loops, and keeps the slice. This loop has been
 	// admitted, and has claimed the room for all of them.
-	AppendPledged(parts []*record.Batch)
-	// CancelPledged fails the parts instead. It is only for a term that has ended, or a log that has stopped.
-	CancelPledged(parts []*record.Batch)
+	AppendReserved(parts []*record.Batch)
+	// CancelReserved fails the parts instead. It is only for a term that has ended, or a log that has stopped.
+	CancelReserved(parts []*record.Batch)
 }
 
 // Shared is a Log whose room and writes the loops share directly, with no goroutine between them and the disk.
 type Shared interface {
-	// Claim reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns
+	// ReserveSpace reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns
 	// false, wake is called later.
-	Claim(bytes int) bool
+	ReserveSpace(bytes int) bool
 	Release()
 	// Flush ends a turn: the loop appends no more for now, and the next write need not wait for it.
 	Flush()

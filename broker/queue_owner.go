@@ -58,7 +58,7 @@ func (c *Call) noteOwner(dead, owner string) error {
 			}
 			return command{}, o.require(raftlog.FeatureQueues) // every node that was heard from has these
 		}
-		open, err := l.batches.room(aof.NoRoom, commandBytes)
+		open, err := l.batches.room(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

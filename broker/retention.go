@@ -54,7 +54,7 @@ func (r *retention) retainSome() (done bool) {
 	if !l.engine.Retains() || !l.mayMaintain() {
 		return true
 	}
-	c, err := l.batches.room(aof.NoRoom, retentionBytes)
+	c, err := l.batches.room(aof.NoWrites, retentionBytes)
 	if err != nil {
 		return err != ErrStall
 	}
@@ -71,7 +71,7 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 		if err := l.broker.options.require(raftlog.FeatureUnfinished); err != nil && u.OnlyUnfinished {
 			return command{}, err
 		}
-		open, err := l.batches.room(aof.NoRoom, commandBytes)
+		open, err := l.batches.room(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}
@@ -191,7 +191,7 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 			bytes = before - p.Bytes()
 			return command{}, nil
 		}
-		open, err := l.batches.room(aof.NoRoom, commandBytes)
+		open, err := l.batches.room(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

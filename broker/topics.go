@@ -121,7 +121,7 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 // DeleteTopic removes a topic, with its messages and what groups committed in it.
 func (c *Call) DeleteTopic(name string) error {
 	return c.keepingOwner(name, func(_, _ string) bool { return true }, func() error {
-		return c.changeTopic(name, aof.NoRoom, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
+		return c.changeTopic(name, aof.NoWrites, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
 			return s.Catalogue().DeleteTopic(b, []byte(name))
 		})
 	})

@@ -57,7 +57,7 @@ func (l *Loop) deleteWriter(p *engine.Partition, name string) (command, error) {
 	if at, inFlight := p.Position(name); at == "" {
 		return command{}, waitFor(inFlight)
 	}
-	c, err := l.batches.room(aof.NoRoom, MoveBytes)
+	c, err := l.batches.room(aof.NoWrites, MoveBytes)
 	if err != nil {
 		return command{}, err
 	}

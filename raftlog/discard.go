@@ -35,7 +35,7 @@ type stuckFollower struct {
 func (s *stuckFollower) check(n *Node) {
 	log := n.o.Log
 	last := log.LastIndex()
-	if n.o.Restart == nil || !log.Starved() || last == 0 || n.space.leaderCommit.Load() <= last {
+	if n.o.Restart == nil || !log.BlockedOnSpace() || last == 0 || n.space.leaderCommit.Load() <= last {
 		*s = stuckFollower{}
 		return
 	}
@@ -68,7 +68,7 @@ func (n *Node) restartIfDeposed() {
 	seen := n.transport.Matches().Term()
 	byHeartbeat := n.raft.State() == raft.Leader && seen > n.raft.CurrentTerm()
 	byEntries := n.Leading() && seen > n.leadership.term.Load() // raft takes their term at once, but tells us later
-	if n.o.Restart == nil || (!byHeartbeat && !byEntries) || !n.thread.AwaitsRoom() || !n.o.Log.Full() {
+	if n.o.Restart == nil || (!byHeartbeat && !byEntries) || !n.thread.AppendBlocked() || !n.o.Log.Full() {
 		return
 	}
 	n.o.Logger.Warn("the disk is full and another node leads now: restarting as a follower", "node", n.o.NodeID)
@@ -84,7 +84,7 @@ func (f *leaderlessFollower) check(n *Node) {
 		*f = leaderlessFollower{heard, n.awake()}
 	}
 	if n.o.Restart == nil || n.awake().Sub(f.since) < n.o.Heartbeat+leaderlessRestart ||
-		n.raft.State() == raft.Leader || !n.thread.AwaitsRoom() || !n.o.Log.Full() || n.failed.Load() {
+		n.raft.State() == raft.Leader || !n.thread.AppendBlocked() || !n.o.Log.Full() || n.failed.Load() {
 		return
 	}
 	n.o.Logger.Warn("the disk is full and no leader is heard: restarting to take part in elections", "node", n.o.NodeID)

@@ -55,7 +55,7 @@ func (c *testCluster) startStarvedWith(heartbeatTimeout time.Duration) *starved 
 			Offer:     func() (int64, int64, uint64) { return 1, 0, s.commit.Load() },
 		})
 	go func() { _, _ = s.send(1, tooMuch(1, 1)) }()
-	testkit.Eventually(t, "a full disk", s.log.Starved)
+	testkit.Eventually(t, "a full disk", s.log.BlockedOnSpace)
 	return s
 }
 

@@ -34,7 +34,7 @@ func (m *member) overflow(term uint64) *raft.AppendEntriesRequest {
 // starve sends another member entries of a term until its raft waits for room.
 func (m *member) starve(to *member, term uint64) {
 	go m.send(to, to.overflow(term))
-	testkit.Eventually(m.t, "a full disk", to.log.Starved)
+	testkit.Eventually(m.t, "a full disk", to.log.BlockedOnSpace)
 }
 
 func meanwhile(do func() bool) <-chan bool {
@@ -143,7 +143,7 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 					old.t.Fatal("it was deposed too early")
 				}
 				old.node.raft.Apply(data, time.Millisecond) // past Admit, like raft's own entries
-				return old.log.Starved()
+				return old.log.BlockedOnSpace()
 			})
 		},
 		"for its successor's": func(old, next *member, term uint64) {

@@ -28,7 +28,7 @@ func (st *store) findLostFronts() {
 		if begin <= st.engine.TopicByID(s.Topic).Created() {
 			continue
 		}
-		held := st.log.Ends(s)
+		held := st.log.OffsetRange(s)
 		if held.Next == 0 {
 			held.First = p.Next()
 		}

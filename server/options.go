@@ -135,7 +135,7 @@ func (s *Server) brokerOptions() broker.Options {
 	c, st, cores := &s.o.Config, s.store, s.cores
 	o := broker.Options{
 		Engine: st.engine, Loops: c.Loops, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
-		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.Prepared,
+		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.ReadyForWrites,
 		LostBelow: st.lostBelow,
 		Shortage:  st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,

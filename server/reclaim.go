@@ -147,7 +147,7 @@ func (r *reclaimer) urgentPass() error {
 	if err != nil || freed {
 		return err
 	}
-	return r.st.log.Renew(r.alive(e.FloorOf))
+	return r.st.log.RollIntoReserve(r.alive(e.FloorOf))
 }
 
 // reclaimAll frees everything that is not live, and makes the checkpoints that this requires.

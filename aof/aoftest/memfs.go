@@ -184,7 +184,7 @@ func (m *MemFS) Crash() {
 }
 
 // Kill ends the process, not the machine: files in use are dead and locks gone, but whatever was written stays, and
-// durable writes in flight land later: when somebody waits for them (Settle), at the latest when the file is next
+// durable writes in flight land later: when somebody waits for them (AwaitWrites), at the latest when the file is next
 // opened for durable writes. They land without their sync.
 func (m *MemFS) Kill() {
 	m.mu.Lock()

@@ -250,7 +250,7 @@ func TestKilledProcessesWritesLand(t *testing.T) {
 		if whole, _ := sectors(t, m, "/d/a", 'x'); whole != 0 {
 			t.Fatal("landed before anybody waited")
 		}
-		if err := m.Settle("/d/a"); err != nil {
+		if err := m.AwaitWrites("/d/a"); err != nil {
 			t.Fatal(err)
 		}
 		if whole, _ := sectors(t, m, "/d/a", 'x'); whole != 8 {

@@ -34,7 +34,7 @@ func (m *MemFS) Mount() aof.FS {
 // everyLife is the life of a mount that survives crashes.
 const everyLife = -1
 
-// mount is a MemFS between two crashes. It implements aof.FS, and Settle.
+// mount is a MemFS between two crashes. It implements aof.FS, and AwaitWrites.
 //
 // Some tests cut the power to one of several machines while its goroutines keep running. Its disk must then take time,
 // so that power can fail in the middle of a write, and those goroutines must not affect the next boot. Files know the
@@ -177,8 +177,8 @@ func (o *mount) SyncDir(string) error {
 	return nil
 }
 
-// Settle waits until no write of an earlier life is in flight to the file.
-func (o *mount) Settle(path string) error {
+// AwaitWrites waits until no write of an earlier life is in flight to the file.
+func (o *mount) AwaitWrites(path string) error {
 	if err := o.lock(); err != nil {
 		return err
 	}
@@ -219,5 +219,5 @@ func (m *MemFS) Space(dir string) (free, size uint64) { return m.always().Space(
 // SyncDir implements aof.FS.
 func (m *MemFS) SyncDir(dir string) error { return m.always().SyncDir(dir) }
 
-// Settle waits until no write of an earlier life is in flight to the file.
-func (m *MemFS) Settle(path string) error { return m.always().Settle(path) }
+// AwaitWrites waits until no write of an earlier life is in flight to the file.
+func (m *MemFS) AwaitWrites(path string) error { return m.always().AwaitWrites(path) }

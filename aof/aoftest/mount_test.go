@@ -21,7 +21,7 @@ func TestMountEndsWithItsLife(t *testing.T) {
 		_, errLock := old.Lock("/d")
 		errs := []error{
 			errOpen, errList, errLock, old.Rename("/d/a", "/d/b"), old.Remove("/d/a"), old.SyncDir("/d"),
-			old.(*mount).Settle("/d/a"),
+			old.(*mount).AwaitWrites("/d/a"),
 		}
 		for i, err := range errs {
 			if !errors.Is(err, ErrCrashed) {

@@ -156,7 +156,7 @@ func (x *diagnosis) covered(first uint64) bool {
 
 // whole reads a segment and tells where it ends, and whether nothing that was acknowledged is missing there.
 func (x *diagnosis) whole(s *format.Segment, behind []*format.Segment) (end uint64, ok bool, err error) {
-	f, err := disk.OpenSettled(x.fs, s.Path())
+	f, err := disk.OpenDurable(x.fs, s.Path())
 	if err != nil {
 		return 0, false, err
 	}
@@ -249,7 +249,7 @@ func (x *diagnosis) endUnknown() bool {
 
 // neverUsed reports whether a spare has the remains of a header, and only zeros after it.
 func (x *diagnosis) neverUsed(path string) bool {
-	f, err := disk.OpenSettled(x.fs, path)
+	f, err := disk.OpenDurable(x.fs, path)
 	if err != nil {
 		return false
 	}
@@ -316,7 +316,7 @@ func (x *diagnosis) list() error {
 // used names the spares that are not empty.
 func (x *diagnosis) used() (names []string, err error) {
 	for _, s := range x.files.Spares {
-		f, err := disk.OpenSettled(x.fs, s.Path())
+		f, err := disk.OpenDurable(x.fs, s.Path())
 		if err != nil {
 			return nil, err
 		}

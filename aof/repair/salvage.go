@@ -124,7 +124,7 @@ func (s *Salvage) add(d BackupFile, own bool) error {
 		return nil
 	}
 	if own {
-		if err := disk.Settle(s.o.FS, d.Path); err != nil {
+		if err := disk.AwaitWrites(s.o.FS, d.Path); err != nil {
 			return err
 		}
 	}

@@ -61,15 +61,15 @@ func (w Writer) Deliver() {}
 
 // Append implements broker.Log.
 func (w Writer) Append(b *record.Batch) {
-	w.Pledge(b)
-	w.AppendPledged([]*record.Batch{b})
+	w.ReserveAppend(b)
+	w.AppendReserved([]*record.Batch{b})
 }
 
-// Pledge implements broker.Log.
-func (w Writer) Pledge(b *record.Batch) { b.Pledge = w.loop }
+// ReserveAppend implements broker.Log.
+func (w Writer) ReserveAppend(b *record.Batch) { b.Reservation = w.loop }
 
-// AppendPledged implements broker.Log.
-func (w Writer) AppendPledged(parts []*record.Batch) {
+// AppendReserved implements broker.Log.
+func (w Writer) AppendReserved(parts []*record.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.Index++
@@ -89,7 +89,7 @@ func (w Writer) AppendPledged(parts []*record.Batch) {
 	}
 	complete := func() {
 		for _, part := range parts {
-			part.Pledge.(*netpoll.Loop).Post(func() { part.Done(part, store()) })
+			part.Reservation.(*netpoll.Loop).Post(func() { part.Done(part, store()) })
 		}
 	}
 	if w.Hold {
@@ -99,10 +99,10 @@ func (w Writer) AppendPledged(parts []*record.Batch) {
 	complete()
 }
 
-// CancelPledged implements broker.Log.
-func (w Writer) CancelPledged(parts []*record.Batch) {
+// CancelReserved implements broker.Log.
+func (w Writer) CancelReserved(parts []*record.Batch) {
 	for _, part := range parts {
-		part.Pledge.(*netpoll.Loop).Post(func() { part.Done(part, aof.ErrFailed) })
+		part.Reservation.(*netpoll.Loop).Post(func() { part.Done(part, aof.ErrFailed) })
 	}
 }
 

@@ -350,7 +350,7 @@ func digest(t *testing.T, dir string) []byte {
 		err = e.Restore(payload)
 	}
 	testkit.Must(t, err)
-	l, err := aof.OpenQuiet(aof.Options{Dir: dir, ReplayAfter: index}, e.ApplyReplay)
+	l, err := aof.OpenOffline(aof.Options{Dir: dir, ReplayAfter: index}, e.ApplyReplay)
 	testkit.Must(t, err)
 	defer l.Close()
 	return e.AppendState(nil)

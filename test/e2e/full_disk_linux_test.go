@@ -205,7 +205,7 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 				Dir: filepath.Join(d.Mount, "data"), Backend: k.backend,
 				Args: []string{"--loops", k.loops, "--shards", k.loops},
 			})
-			u := &tenant.Tenant{TB: t, Addr: s.Addr, Settle: func() { time.Sleep(1250 * time.Millisecond) }}
+			u := &tenant.Tenant{TB: t, Addr: s.Addr, AwaitReclaim: func() { time.Sleep(1250 * time.Millisecond) }}
 			u.FillTopic("a")
 			u.MustBeUnready(s.Addr)
 			takeTheRest(d)

@@ -128,7 +128,7 @@ func TestADamagedCheckpointShowsThatTheLogWasLonger(t *testing.T) {
 	r.stopped()
 	r.rot("b")
 	flipBit(t, filepath.Join(r.server.Dir, "checkpoint-00000000000000000003.ckp"), 70)
-	if _, err := aof.OpenQuiet(aof.Options{Dir: r.server.Dir}, nil); !errors.Is(err, aof.ErrDamaged) {
+	if _, err := aof.OpenOffline(aof.Options{Dir: r.server.Dir}, nil); !errors.Is(err, aof.ErrDamaged) {
 		t.Fatal("a server would start: ", err)
 	}
 	r.tool(3, "ends before its newest checkpoint", "check", r.server.Dir)

@@ -280,7 +280,7 @@ func TestCheckReplaysAsAStartDoes(t *testing.T) {
 	testkit.Must(t, r.server.Kill())
 	index, state, err := aof.LoadCheckpoint(nil, r.server.Dir, nil)
 	testkit.Must(t, err)
-	log, err := aof.OpenQuiet(aof.Options{Dir: r.server.Dir}, nil)
+	log, err := aof.OpenOffline(aof.Options{Dir: r.server.Dir}, nil)
 	testkit.Must(t, err)
 	testkit.Must(t, log.WriteCheckpoint(index+1, state))
 	testkit.Must(t, log.Close())

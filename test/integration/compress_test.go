@@ -143,7 +143,7 @@ func TestWayOutOfAFullFollowerWithColdSegments(t *testing.T) {
 	c.Machine(small).Disk().SetSpace(nodeDisk)
 	c.Start(c.Nodes...)
 	c.Lead(c.Nodes[0])
-	u := &tenant.Tenant{TB: t, Addr: c.Nodes[0].Addr(), Settle: func() { c.Pass(time.Second) }}
+	u := &tenant.Tenant{TB: t, Addr: c.Nodes[0].Addr(), AwaitReclaim: func() { c.Pass(time.Second) }}
 	fill := func(topic string, body []byte) {
 		for range nodeDisk / len(body) {
 			testkit.Eventually(t, "the majority takes a message", func() bool {
@@ -151,7 +151,7 @@ func TestWayOutOfAFullFollowerWithColdSegments(t *testing.T) {
 			})
 		}
 		testkit.Eventually(t, "the majority takes a message", u.Keep)
-		u.Settle()
+		u.AwaitReclaim()
 	}
 	fill("zeros", tenant.Slab)
 	c.MustAllHold("kept", 0, u.Kept)

@@ -29,7 +29,7 @@ func startOnDisk(t *testing.T, o servertest.Options, size int64) (*servertest.Se
 	s := servertest.New(t, o)
 	s.Disk().SetSpace(size)
 	s.Start()
-	return s, &tenant.Tenant{TB: t, Addr: s.Addr, Settle: func() { s.Pass(time.Second) }}
+	return s, &tenant.Tenant{TB: t, Addr: s.Addr, AwaitReclaim: func() { s.Pass(time.Second) }}
 }
 
 // startOnDisks starts three nodes on disks of these sizes. The first one leads.
@@ -42,7 +42,7 @@ func startOnDisks(t *testing.T, sizes ...int64) (testCluster, *tenant.Tenant) {
 	}
 	c.Start(c.Nodes...)
 	c.Lead(c.Nodes[0])
-	return c, &tenant.Tenant{TB: t, Addr: c.Nodes[0].Addr(), Settle: func() { c.Pass(time.Second) }}
+	return c, &tenant.Tenant{TB: t, Addr: c.Nodes[0].Addr(), AwaitReclaim: func() { c.Pass(time.Second) }}
 }
 
 // overfill writes more than a disk of that size holds, which a majority must take.
@@ -89,7 +89,7 @@ func TestWayOutOfADiskFullOfOldValues(t *testing.T) {
 		s.Disk().Delete(older)
 	}
 	s.Start()
-	testkit.Eventually(t, "the value is taken", func() bool { u.Settle(); return put() })
+	testkit.Eventually(t, "the value is taken", func() bool { u.AwaitReclaim(); return put() })
 }
 
 // A pipeline lets go of deleted messages with its next step, and on a full disk there is none.

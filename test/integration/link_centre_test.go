@@ -43,7 +43,7 @@ func TestALinkWaitsWhileItsCentresDiskIsFull(t *testing.T) {
 	r.centre.awaitWords("to", "a")
 	centre := r.centre.machines[0]
 	centre.Disk().SetSpace(0)
-	(&tenant.Tenant{TB: t, Addr: centre.Addr, Settle: func() { centre.Pass(time.Second) }}).FillTopic("filler")
+	(&tenant.Tenant{TB: t, Addr: centre.Addr, AwaitReclaim: func() { centre.Pass(time.Second) }}).FillTopic("filler")
 	r.source.must("POST", "/broker/topics/from/produce?key=b", strings.Repeat("x", 1<<20))
 	r.awaitReason("disk")
 	centre.Disk().SetSpace(noLimit)

@@ -360,7 +360,7 @@ func TestARefusedResumeChangesNothing(t *testing.T) {
 	r.await("diverged")
 	edge := r.edge.machines[0]
 	edge.Disk().SetSpace(0)
-	(&tenant.Tenant{TB: t, Addr: edge.Addr, Settle: func() { edge.Pass(time.Second) }}).FillTopic("filler")
+	(&tenant.Tenant{TB: t, Addr: edge.Addr, AwaitReclaim: func() { edge.Pass(time.Second) }}).FillTopic("filler")
 	if answer := r.edge.ask("POST", linkPath+"/resume", `{"offset":0}`); answer.Status != 507 {
 		t.Fatalf("the resume got %d %s", answer.Status, answer.Body)
 	}

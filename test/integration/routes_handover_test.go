@@ -137,7 +137,7 @@ func TestRoutesBeginOnAFullDisk(t *testing.T) {
 	s := servertest.New(t, servertest.Options{})
 	s.Disk().SetSpace(smallDisk)
 	s.Start()
-	(&tenant.Tenant{TB: t, Addr: s.Addr, Settle: func() { s.Pass(time.Second) }}).FillTopic("a")
+	(&tenant.Tenant{TB: t, Addr: s.Addr, AwaitReclaim: func() { s.Pass(time.Second) }}).FillTopic("a")
 	testkit.Must(t, s.Kill())
 	s.Disk().SetSpace(0) // another program takes the rest
 	s.Addr = main.Nodes[0].Addr()

@@ -154,7 +154,7 @@ func TestScheduleOnAFullDisk(t *testing.T) {
 	n := startNightly(t, "--compress-after=off") // which would free the disk
 	n.must("PUT", "/broker/schedules/other", nightlySpec)
 	n.Disk().SetSpace(smallDisk)
-	(&tenant.Tenant{TB: t, Addr: n.Addr, Settle: func() { n.Pass(time.Second) }}).FillTopic("a")
+	(&tenant.Tenant{TB: t, Addr: n.Addr, AwaitReclaim: func() { n.Pass(time.Second) }}).FillTopic("a")
 	n.Disk().SetSpace(0)
 	n.Pass(2 * oneDay)
 	n.await(nightlyPath, "failing")

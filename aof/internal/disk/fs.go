@@ -78,27 +78,27 @@ type Prefetcher interface {
 // cacheDropper is a File whose pages in the system's cache can be given up.
 type cacheDropper interface{ DropCache() }
 
-// settler is an FS on which a killed process's writes may still be in flight. Settle waits for them.
-type settler interface{ Settle(path string) error }
+// writeAwaiter is an FS on which a killed process's writes may still be in flight. AwaitWrites waits for them.
+type writeAwaiter interface{ AwaitWrites(path string) error }
 
-// Settle ensures that the file's contents will not change after they are read. An io_uring write that was in flight
+// AwaitWrites ensures that the file's contents will not change after they are read. An io_uring write that was in flight
 // when its process was killed completes on its own, after the process and its lock are gone. If the file were read too
 // early, the log would end before a frame that then appears.
-func Settle(fsys FS, path string) error {
-	s, ok := fsys.(settler)
+func AwaitWrites(fsys FS, path string) error {
+	s, ok := fsys.(writeAwaiter)
 	if !ok {
 		return nil
 	}
-	if err := s.Settle(path); err != nil {
-		return fmt.Errorf("settle %s: %w", path, err)
+	if err := s.AwaitWrites(path); err != nil {
+		return fmt.Errorf("wait for the writes to %s: %w", path, err)
 	}
 	return nil
 }
 
-// OpenSettled opens a file for reading and makes all of it durable. Data from such a late write is in the file before
+// OpenDurable opens a file for reading and makes all of it durable. Data from such a late write is in the file before
 // it is synced, and recovery is about to count it as part of the log.
-func OpenSettled(fsys FS, path string) (File, error) {
-	if err := Settle(fsys, path); err != nil {
+func OpenDurable(fsys FS, path string) (File, error) {
+	if err := AwaitWrites(fsys, path); err != nil {
 		return nil, err
 	}
 	f, err := fsys.Open(path, ReadOnly)

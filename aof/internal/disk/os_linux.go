@@ -82,10 +82,10 @@ func (osFS) Prefetch(path string, from, to int64) {
 	_, _ = unix.Sendfile(int(null.Fd()), int(f.Fd()), &from, int(to-from))
 }
 
-// Settle waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before it
+// AwaitWrites waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before it
 // looks at the range, on ext4 and XFS alike, and there is nothing for it to do where every block exists. File systems
 // without fallocate have no asynchronous direct writes either.
-func (osFS) Settle(path string) error {
+func (osFS) AwaitWrites(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err

@@ -31,8 +31,8 @@ func (s *TolerantFS) Open(path string, mode Mode) (File, error) {
 	return &tolerantFile{f, s}, nil
 }
 
-// Settle implements settler.
-func (s *TolerantFS) Settle(path string) error { return Settle(s.FS, path) }
+// AwaitWrites implements writeAwaiter.
+func (s *TolerantFS) AwaitWrites(path string) error { return AwaitWrites(s.FS, path) }
 
 // BadFrom tells whether a block at or after pos was met.
 func (s *TolerantFS) BadFrom(pos int64) bool {

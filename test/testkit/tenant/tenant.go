@@ -16,10 +16,10 @@ var Slab = make([]byte, 800_000)
 
 // Tenant is a client. Between all that it writes, it adds messages to the topic "kept", which it never deletes.
 type Tenant struct {
-	TB     testing.TB
-	Addr   string   // of the server, or of any node
-	Settle func()   // gives the server the time for a pass of reclaiming
-	Kept   [][]byte // the messages of "kept"
+	TB           testing.TB
+	Addr         string   // of the server, or of any node
+	AwaitReclaim func()   // gives the server the time for a pass of reclaiming
+	Kept         [][]byte // the messages of "kept"
 }
 
 // Ask repeats a request while leaders change. A full disk's refusal is final.
@@ -69,7 +69,7 @@ func (u *Tenant) Keep() bool {
 // removed.
 func (u *Tenant) fill(target string) (count int) {
 	u.TB.Helper()
-	for ; u.Keep(); u.Settle() { // space of earlier deletions may still come back
+	for ; u.Keep(); u.AwaitReclaim() { // space of earlier deletions may still come back
 		for u.Write(fmt.Sprint(target, count), Slab) {
 			count++
 			u.Keep()
