@@ -286,7 +286,7 @@ func TestAtomicKeysWaitForAnUpgrade(t *testing.T) {
 		if m := f.expect(503, "POST", "/broker/atomic", withKey("k", body)); m["error"] != "not_upgraded" {
 			t.Error(m)
 		}
-	}, func(o *settings) { o.AllKnow = func(f raftlog.Feature) bool { return f < raftlog.FeatureAtomic } })
+	}, func(o *settings) { o.AllSupport = func(f raftlog.Feature) bool { return f < raftlog.FeatureAtomic } })
 }
 
 // atOnce sends atomic requests while commits are held, so that they meet in one batch or round.

@@ -116,13 +116,13 @@ func (w *repWriter) CommitIndex() uint64 {
 	return w.stored
 }
 
-func (w *repWriter) Everywhere() uint64 {
+func (w *repWriter) IndexOnAllVoters() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.everywhere
 }
 
-func (w *repWriter) Holders(index uint64) int {
+func (w *repWriter) ReplicaCount(index uint64) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if index <= w.everywhere {
@@ -133,7 +133,7 @@ func (w *repWriter) Holders(index uint64) int {
 
 func (w *repWriter) Held() bool { return false }
 
-func (w *repWriter) WantEverywhere(index uint64) {
+func (w *repWriter) WakeWhenOnAllVoters(index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.wanted = index

@@ -23,7 +23,7 @@ func (f *fixture) conflicts(method, path, body, why string) {
 
 func TestCompactionSettings(t *testing.T) {
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllKnow = knownOnce(&upgraded) })
+	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
 	f.create(2)
 	f.refused("POST", compactT, compactOn).want(t, "the gate", 503, "not_upgraded", "")
 	f.expect(503, "POST", "/broker/topics", `{"name":"c","compact":true}`)

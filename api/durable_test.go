@@ -260,7 +260,7 @@ func TestStreamsAreListedAndDescribed(t *testing.T) {
 
 func TestStreamsWaitForTheUpgradeOnce(t *testing.T) {
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllKnow = knownOnce(&upgraded) })
+	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
 	f.onStream(503, "PUT", chat, "")
 	upgraded.Store(true)
 	f.onStream(201, "PUT", chat, "")

@@ -608,7 +608,7 @@ func TestMembersThatShareAnIDAreListedByTopic(t *testing.T) {
 func TestMembersOutlastAnUpgrade(t *testing.T) {
 	var upgraded atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) {
-		o.AllKnow = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureGroups || upgraded.Load() }
+		o.AllSupport = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureGroups || upgraded.Load() }
 		o.Tokens.Swap(mustTokens(t, "dev:p@read/shop.:q@read/bank."))
 	})
 	f.joinWith("p", 200, "w", `"shop.a"`)

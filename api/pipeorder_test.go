@@ -198,7 +198,7 @@ func TestPipelineClosesAWindowInPieces(t *testing.T) {
 	testkit.Bulky(t)
 	const groups = 3000
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax, o.AllKnow = 64<<10, knownOnce(&upgraded) })
+	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax, o.AllSupport = 64<<10, knownOnce(&upgraded) })
 	f.topicsOf(1, "l")
 	for lines := range slices.Chunk(append(timed(0, groups, 1), `{"ts":1e6}`), 1000) {
 		f.produceTo("l", 0, lines...)
@@ -221,7 +221,7 @@ func TestPipelineClosesAWindowInPieces(t *testing.T) {
 
 func TestPipelineWithNewOptionsNeedsUpgradedMembers(t *testing.T) {
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllKnow = knownOnce(&upgraded) })
+	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
 	f.topicsOf(1, "l")
 	const text = `"query":{"source":{"topic":"l","decode":{"time_fields":["at"]}}}`
 	f.refused("POST", "/broker/pipelines", `{"name":"p","into":"out",`+text+`}`).

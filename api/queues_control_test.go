@@ -155,7 +155,7 @@ func TestOneDeadLetterIsRedriven(t *testing.T) {
 
 func TestQueueControlWaitsForEveryMember(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) {
-		o.AllKnow = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureControl }
+		o.AllSupport = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureControl }
 	})
 	f.queueFixture(1, "")
 	f.enqueue("", "v")

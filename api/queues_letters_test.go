@@ -211,7 +211,7 @@ func TestDefaultNameThatATenantIsCreatingIsLeftAlone(t *testing.T) {
 func TestGroupLeavesItsDeadLettersInAMixedCluster(t *testing.T) {
 	var unheard atomic.Bool // of some member, whose version is then unknown
 	f := tenantFixture(t, func(o *settings) {
-		o.AllKnow = func(feature raftlog.Feature) bool { return !unheard.Load() && feature < raftlog.FeatureLetters }
+		o.AllSupport = func(feature raftlog.Feature) bool { return !unheard.Load() && feature < raftlog.FeatureLetters }
 	})
 	f.queueFixture(1, "")
 	f.bury("private", 1)

@@ -7,7 +7,7 @@ import (
 
 func TestSubjectsWaitForTheLastNodesUpgrade(t *testing.T) {
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllKnow = knownOnce(&upgraded) })
+	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
 	f.expect(503, "POST", "/registry/subjects/s/versions", `{"schema":"\"int\""}`)
 	f.expect(503, "PUT", "/registry/config", `{"compatibility":"FULL"}`)
 	f.expect(404, "GET", "/registry/schemas/ids/1", "")

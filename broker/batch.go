@@ -165,7 +165,7 @@ func (bs *batcher) openAdmitted(shortage aof.Shortage) *commit {
 	c.wallMs, c.opened = bs.stamp(), l.net.Now()
 	l.broker.clock.advance(c.batch)
 	if disks := l.broker.options.WriteDisks; disks > 0 && l.replicas != nil {
-		l.concern = concernOf(disks, l.replicas.Holders(0))
+		l.concern = concernOf(disks, l.replicas.ReplicaCount(0))
 	}
 	bs.open = c
 	return c

@@ -56,7 +56,7 @@ func (l *Loop) CommandConcern() Concern { return l.WriteConcern(0, false, true) 
 
 // ConcernFor is CommandConcern for a write that must be on at least so many disks, or on all if there are fewer.
 func (l *Loop) ConcernFor(disks int) Concern {
-	if disks > 1 && l.replicas != nil && concernOf(disks, l.replicas.Holders(0)) == ConcernAll {
+	if disks > 1 && l.replicas != nil && concernOf(disks, l.replicas.ReplicaCount(0)) == ConcernAll {
 		return ConcernAll
 	}
 	return l.CommandConcern()
@@ -76,7 +76,7 @@ type trailing struct {
 // trail keeps w waiting if the commit is not enough for it.
 func (q *waits) trail(w *Waiter, index uint64) bool {
 	need := uint64(0)
-	if l := q.loop; l.WaitsForAll(w.Concern) && l.replicas.Everywhere() < index {
+	if l := q.loop; l.WaitsForAll(w.Concern) && l.replicas.IndexOnAllVoters() < index {
 		need = index
 	}
 	if need == 0 && (w.Order == nil || w.Order.trailing == 0) {
@@ -98,7 +98,7 @@ func (q *waits) addTrailing(t trailing) {
 func (q *waits) want(index uint64) {
 	if index > 0 && (q.wanted == 0 || index < q.wanted) {
 		q.wanted = index
-		q.loop.replicas.WantEverywhere(index)
+		q.loop.replicas.WakeWhenOnAllVoters(index)
 	}
 }
 
@@ -106,7 +106,7 @@ func (q *waits) scanTrailing(at int64) {
 	if len(q.trailing) == 0 {
 		return
 	}
-	everywhere := q.loop.replicas.Everywhere()
+	everywhere := q.loop.replicas.IndexOnAllVoters()
 	q.wanted = 0
 	q.trailing = slices.DeleteFunc(q.trailing, func(t trailing) bool {
 		if q.blocked(&t.Waiter) || (t.need > everywhere && t.Deadline > at) {
@@ -122,7 +122,7 @@ func (q *waits) scanTrailing(at int64) {
 // endTrailing completes all trailing waiters now, because this node will not learn how far their writes get.
 func (q *waits) endTrailing() {
 	for i := range q.trailing {
-		q.tellTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.Everywhere())
+		q.tellTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.IndexOnAllVoters())
 	}
 	q.trailing, q.wanted = nil, 0
 }

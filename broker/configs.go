@@ -11,7 +11,7 @@ func (b *Broker) RequireConfigs() error { return b.options.require(raftlog.Featu
 
 // MemberLacksConfigs reports whether a member is known to be too old for them, and is not just silent.
 func (b *Broker) MemberLacksConfigs() bool {
-	return b.options.AnyLacks != nil && b.options.AnyLacks(raftlog.FeatureConfigs)
+	return b.options.AnyUnsupported != nil && b.options.AnyUnsupported(raftlog.FeatureConfigs)
 }
 
 // ConfigureTopic changes a topic's retention, compaction and configs in one frame. change gets the present settings on

@@ -42,10 +42,10 @@ type Options struct {
 
 	Cluster    Cluster // nil: a single node
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters
-	// AllKnow reports whether every member can apply a feature. Nil means yes.
-	AllKnow func(raftlog.Feature) bool
-	// AnyLacks reports whether a member has said that it cannot. Nil means no.
-	AnyLacks func(raftlog.Feature) bool
+	// AllSupport reports whether every member can apply a feature. Nil means yes.
+	AllSupport func(raftlog.Feature) bool
+	// AnyUnsupported reports whether a member has said that it cannot. Nil means no.
+	AnyUnsupported func(raftlog.Feature) bool
 	// ClockCorrection is added to the clock. It is called often. May be nil.
 	ClockCorrection func() time.Duration
 	ClockNotes      ClockNotes              // of the last run; may be empty
@@ -75,14 +75,14 @@ type Options struct {
 	DefaultMode       engine.Mode
 }
 
-// allKnow is AllKnow, but a kind of entry that came with 0.3.0 proves that every member has all that 0.3.0 has, even
+// allKnow is AllSupport, but a kind of entry that came with 0.3.0 proves that every member has all that 0.3.0 has, even
 // one that the leader has not heard from.
 func (o *Options) allKnow(f raftlog.Feature) bool {
 	e := o.Engine
-	return o.AllKnow == nil ||
+	return o.AllSupport == nil ||
 		(f <= raftlog.FeatureConfigs && (e.ConfigsInUse() || e.WideNamesInUse() || e.KafkaGroups().InUse())) ||
 		(f <= raftlog.FeatureRunners && e.Definitions() != nil) ||
-		o.AllKnow(f)
+		o.AllSupport(f)
 }
 
 // require refuses a write that some member could not apply.
@@ -136,12 +136,12 @@ type Shared interface {
 type Replicated interface {
 	// CommitIndex is at or beyond every write that this node, as the leader, knows to be committed.
 	CommitIndex() uint64
-	// Everywhere is the highest index that is on the disks of all voters.
-	Everywhere() uint64
-	// Holders returns how many voters have index on their disks; for index 0, the number of voters.
-	Holders(index uint64) int
-	// WantEverywhere asks for this loop to be woken once every voter has index. A later call replaces an earlier one.
-	WantEverywhere(index uint64)
+	// IndexOnAllVoters is the highest index that is on the disks of all voters.
+	IndexOnAllVoters() uint64
+	// ReplicaCount returns how many voters have index on their disks; for index 0, the number of voters.
+	ReplicaCount(index uint64) int
+	// WakeWhenOnAllVoters asks for this loop to be woken once every voter has index. A later call replaces an earlier one.
+	WakeWhenOnAllVoters(index uint64)
 	// Held reports that the last batch waits to share an entry with other loops'. The next had better keep filling.
 	Held() bool
 }

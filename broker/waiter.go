@@ -115,7 +115,7 @@ func (q *waits) tellCommitted(w *Waiter, index uint64, at int64, met bool) {
 	if w.Concern == ConcernAll {
 		o.Acked = 1
 		if q.loop.replicas != nil {
-			o.Acked = max(1, q.loop.replicas.Holders(index))
+			o.Acked = max(1, q.loop.replicas.ReplicaCount(index))
 		}
 	}
 	switch {
@@ -140,7 +140,7 @@ func (q *waits) scanBy(deadline int64) {
 
 func (q *waits) scanIfDue() {
 	l := q.loop
-	if (q.deadline != 0 && l.net.Now() >= q.deadline) || (q.wanted != 0 && l.replicas.Everywhere() >= q.wanted) {
+	if (q.deadline != 0 && l.net.Now() >= q.deadline) || (q.wanted != 0 && l.replicas.IndexOnAllVoters() >= q.wanted) {
 		q.scan(netpoll.Now())
 	}
 }

@@ -28,8 +28,8 @@ const (
 	clearedPlacesMax = 30 // that fit into a name
 )
 
-// Place is an offset of a stream.
-type Place struct {
+// StreamOffset is an offset of a stream.
+type StreamOffset struct {
 	Stream record.Stream
 	Offset uint64
 }
@@ -42,7 +42,7 @@ func (n *Node) withCleared(files bulkOpener) bulkOpener {
 		if !asked || err != nil || n.o.Cleared == nil {
 			return files(peer, name, offset)
 		}
-		places := make([]Place, len(b)/binary.Size(Place{}))
+		places := make([]StreamOffset, len(b)/binary.Size(StreamOffset{}))
 		_, _ = binary.Decode(b, binary.LittleEndian, places) // the size is right
 		n.o.Cleared(places)
 		b, err = binary.Append(nil, binary.LittleEndian, places)
@@ -62,7 +62,7 @@ func idsOf(members []raft.Server) (ids []byte) {
 
 // ClearedElsewhere has every other member's Options.Cleared lower the places. It fails unless all answer, and know the
 // same members.
-func (n *Node) ClearedElsewhere(ctx context.Context, places []Place) error {
+func (n *Node) ClearedElsewhere(ctx context.Context, places []StreamOffset) error {
 	members := n.raft.GetConfiguration().Configuration().Servers
 	for _, s := range members {
 		if string(s.ID) == n.o.NodeID {
@@ -77,7 +77,7 @@ func (n *Node) ClearedElsewhere(ctx context.Context, places []Place) error {
 	return nil
 }
 
-func (n *Node) pullCleared(ctx context.Context, from raft.Server, places []Place, ids []byte) error {
+func (n *Node) pullCleared(ctx context.Context, from raft.Server, places []StreamOffset, ids []byte) error {
 	b, _ := binary.Append(nil, binary.LittleEndian, places) // numbers only
 	in, _, err := n.transport.Pull(ctx, from.ID, string(from.Address), clearedPrefix+hex.EncodeToString(b), 0)
 	if err != nil {

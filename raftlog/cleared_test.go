@@ -52,13 +52,13 @@ func TestANodeThatIsAddedAgainRefillsNobodyUntilItHasFiles(t *testing.T) {
 func TestAFollowerThatHasMissedAnAdditionIsNotCleared(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		for _, m := range c.members {
-			m.opts = func(o *Options) { o.Cleared = func([]Place) {} }
+			m.opts = func(o *Options) { o.Cleared = func([]StreamOffset) {} }
 		}
 		c.startAll()
 		c.agree(c.write(0, 1))
 		l := c.leader()
 		behind := c.others(l)[0]
-		cleared := func() bool { return behind.node.ClearedElsewhere(t.Context(), []Place{{payload, 1}}) == nil }
+		cleared := func() bool { return behind.node.ClearedElsewhere(t.Context(), []StreamOffset{{payload, 1}}) == nil }
 		behind.stop()
 		testkit.Must(t, l.node.Add(t.Context(), Peer{ID: "new", RaftAddr: simAddr("new")}))
 		behind.start(false)

@@ -12,27 +12,27 @@ import (
 	"ayder/raftlog/internal/transport"
 )
 
-// Chore is a write that a node needs of the leader in order to erase its own files. It is pulled like a file of that
+// LeaderTask is a write that a node needs of the leader in order to erase its own files. It is pulled like a file of that
 // name, which holds an index of 8 bytes. An older version declines.
-type Chore string
+type LeaderTask string
 
 // The chores.
 const (
-	Purge Chore = "purge"
-	Pad   Chore = "pad"
+	Purge LeaderTask = "purge"
+	Pad   LeaderTask = "pad"
 )
 
 // withChores serves them besides files, to members.
 func (n *Node) withChores(files bulkOpener) bulkOpener {
 	return func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
-		chore := Chore(name)
-		if (chore != Purge && chore != Pad) || n.o.DoChore == nil {
+		chore := LeaderTask(name)
+		if (chore != Purge && chore != Pad) || n.o.RunLeaderTask == nil {
 			return files(peer, name, offset)
 		}
 		if !n.Leading() || !n.members.has(raft.ServerID(peer.NodeID)) {
 			return nil, 0, ErrNotLeader
 		}
-		index, err := n.o.DoChore(chore)
+		index, err := n.o.RunLeaderTask(chore)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -40,10 +40,10 @@ func (n *Node) withChores(files bulkOpener) bulkOpener {
 	}
 }
 
-// AskLeader has the leader's Options.DoChore run, on this node or another, and returns its index.
-func (n *Node) AskLeader(ctx context.Context, chore Chore) (index uint64, err error) {
+// AskLeader has the leader's Options.RunLeaderTask run, on this node or another, and returns its index.
+func (n *Node) AskLeader(ctx context.Context, chore LeaderTask) (index uint64, err error) {
 	if n.Leading() {
-		return n.o.DoChore(chore)
+		return n.o.RunLeaderTask(chore)
 	}
 	addr, id := n.raft.LeaderWithID()
 	if id == "" || string(id) == n.o.NodeID {

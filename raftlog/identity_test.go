@@ -244,9 +244,9 @@ func TestFollowersWithKafkaAddressesGreetEachOther(t *testing.T) {
 		followers := c.others(c.leader())
 		n, other := followers[0].node, followers[1]
 		testkit.Eventually(t, "the other's address and version", func() bool {
-			return n.roster.peer(other.id).KafkaAddr == other.id+":9092" && n.AllKnow(FeatureQueues)
+			return n.roster.peer(other.id).KafkaAddr == other.id+":9092" && n.AllSupport(FeatureQueues)
 		})
-		if n.AllKnow(transport.VersionMinor + 1) {
+		if n.AllSupport(transport.VersionMinor + 1) {
 			t.Error("all know what no version has")
 		}
 	})

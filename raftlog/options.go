@@ -67,13 +67,13 @@ type Options struct {
 	// UnusedGroups is this node's answer to UnusedElsewhere. Any goroutine calls it. Nil: it gives none.
 	UnusedGroups func() []string
 	// Cleared is this node's answer to ClearedElsewhere. Any goroutine calls it. Nil: it gives none.
-	Cleared func([]Place)
+	Cleared func([]StreamOffset)
 	// HolesFrom is the index that created the oldest topic which is or was compacted, or else math.MaxUint64. Any
 	// goroutine calls it. Nil: there is none.
 	HolesFrom func() uint64
-	// DoChore does, on the leader, what a node has given to AskLeader, and returns an index that covers it. It may
+	// RunLeaderTask does, on the leader, what a node has given to AskLeader, and returns an index that covers it. It may
 	// block. Nil: none is done for others.
-	DoChore func(Chore) (index uint64, err error)
+	RunLeaderTask func(LeaderTask) (index uint64, err error)
 	// Relayed serves, on the leader, what a follower has given to Relay. It may block. Nil: nothing is served.
 	Relayed func(request []byte) ([]byte, error)
 	// CheckpointAt makes a checkpoint at an index that is applied, for a refill. It may block. Nil: such a refill waits

@@ -182,19 +182,19 @@ func (p *Proposer) lost(id uint64, err error) {
 	p.wake()
 }
 
-// Everywhere is the highest index that is on the disks of all voters.
-func (p *Proposer) Everywhere() uint64 { return p.node.Everywhere() }
+// IndexOnAllVoters is the highest index that is on the disks of all voters.
+func (p *Proposer) IndexOnAllVoters() uint64 { return p.node.IndexOnAllVoters() }
 
 // CommitIndex is how far the log is known to be committed.
 func (p *Proposer) CommitIndex() uint64 { return p.node.committed() }
 
-// Holders is how many voters have index on their disks.
-func (p *Proposer) Holders(index uint64) int { return p.node.Holders(index) }
+// ReplicaCount is how many voters have index on their disks.
+func (p *Proposer) ReplicaCount(index uint64) int { return p.node.ReplicaCount(index) }
 
-// WantEverywhere has the loop woken once index is on the disks of all voters.
-func (p *Proposer) WantEverywhere(index uint64) {
+// WakeWhenOnAllVoters has the loop woken once index is on the disks of all voters.
+func (p *Proposer) WakeWhenOnAllVoters(index uint64) {
 	p.wantEverywhere.Store(index)
-	if p.Everywhere() >= index {
+	if p.IndexOnAllVoters() >= index {
 		p.wake()
 	}
 }
@@ -205,7 +205,7 @@ func (p *Proposer) progress(durable bool) {
 		p.wake()
 		return
 	}
-	if want := p.wantEverywhere.Load(); want != 0 && p.Everywhere() >= want &&
+	if want := p.wantEverywhere.Load(); want != 0 && p.IndexOnAllVoters() >= want &&
 		p.wantEverywhere.CompareAndSwap(want, 0) {
 		p.wake()
 	}

@@ -24,7 +24,7 @@ func TestANewDiskHoldsNothing(t *testing.T) {
 		c.write(0, 20)
 		l, ctx := c.leader(), context.Background()
 		testkit.Eventually(t, "everything is everywhere", func() bool {
-			return l.node.Everywhere() >= l.log.LastIndex()
+			return l.node.IndexOnAllVoters() >= l.log.LastIndex()
 		})
 		replaced := c.besides(l)
 		term := l.node.Status().Term

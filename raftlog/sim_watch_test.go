@@ -67,8 +67,8 @@ func (m *simMachine) checkHolders(l *simLife, n *Node) {
 	if !n.Leading() || m.s.changing || m.s.rotting.Load() {
 		return
 	}
-	everywhere, durable := n.Everywhere(), n.o.Log.Durable()
-	holders, have := n.Holders(durable), 0
+	everywhere, durable := n.IndexOnAllVoters(), n.o.Log.Durable()
+	holders, have := n.ReplicaCount(durable), 0
 	for _, x := range m.s.machines {
 		if at := x.onDisk(); at < everywhere && !l.over() && !m.s.rotting.Load() {
 			m.s.ledger.reportDanger("%s says that index %d is everywhere, %s has %d", m.name, everywhere, x.name, at)

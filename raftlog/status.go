@@ -126,8 +126,8 @@ func (n *Node) addMembers(s *Status) {
 	}
 }
 
-// Everywhere is the highest index that is on the disks of all voters. Meaningful on the leader.
-func (n *Node) Everywhere() uint64 { return n.transport.Matches().Everywhere() }
+// IndexOnAllVoters is the highest index that is on the disks of all voters. Meaningful on the leader.
+func (n *Node) IndexOnAllVoters() uint64 { return n.transport.Matches().IndexOnAllVoters() }
 
-// Holders is how many voters are known to have index on their disks. Meaningful on the leader.
-func (n *Node) Holders(index uint64) int { return n.transport.Matches().Holders(index) }
+// ReplicaCount is how many voters are known to have index on their disks. Meaningful on the leader.
+func (n *Node) ReplicaCount(index uint64) int { return n.transport.Matches().ReplicaCount(index) }

@@ -38,16 +38,16 @@ const (
 	FeatureCompaction Feature = transport.MinorRecovery
 )
 
-// AllKnow reports whether f may be written: the last hello of every other member said that it knows it.
-func (n *Node) AllKnow(f Feature) bool {
+// AllSupport reports whether f may be written: the last hello of every other member said that it knows it.
+func (n *Node) AllSupport(f Feature) bool {
 	return n.running() && !n.members.any(func(s raft.Server) bool {
 		minor, _ := n.roster.minor(string(s.ID))
 		return string(s.ID) != n.o.NodeID && minor < int(f)
 	})
 }
 
-// AnyLacks reports whether the last hello of a member said that it does not know f. A silent one does not count.
-func (n *Node) AnyLacks(f Feature) bool {
+// AnyUnsupported reports whether the last hello of a member said that it does not know f. A silent one does not count.
+func (n *Node) AnyUnsupported(f Feature) bool {
 	return n.running() && n.members.any(func(s raft.Server) bool {
 		minor, heard := n.roster.minor(string(s.ID))
 		return heard && minor < int(f)

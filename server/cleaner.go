@@ -52,8 +52,8 @@ type cleaner struct {
 	now        time.Time
 	looked     time.Time
 	forced     time.Time
-	asked      time.Time            // the other members
-	answer     chan []raftlog.Place // theirs; nil: no question is open
+	asked      time.Time                   // the other members
+	answer     chan []raftlog.StreamOffset // theirs; nil: no question is open
 	saved      time.Time
 	savedText  string
 	failed     string // the error that was logged last

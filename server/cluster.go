@@ -57,7 +57,7 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial", EntriesInFlight: c.CommitsInFlight,
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
-		UnusedGroups: b.UnusedGroups, DoChore: choresOf(b), Relayed: cl.relayed, Logger: cl.o.Logger,
+		UnusedGroups: b.UnusedGroups, RunLeaderTask: choresOf(b), Relayed: cl.relayed, Logger: cl.o.Logger,
 		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, Cleared: st.cleaner.lower, HolesFrom: st.engine.HolesFrom,
 		CheckpointAt: st.checkpoint, Incomplete: st.incomplete, OfferFailed: func() { st.offerFailed.Store(true) },
 	})

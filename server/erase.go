@@ -146,9 +146,9 @@ func (e *eraser) checkpoint() error {
 	return errors.New("the checkpoints could not be written")
 }
 
-// choresOf is raftlog.Options.DoChore.
-func choresOf(b *broker.Broker) func(raftlog.Chore) (uint64, error) {
-	return func(chore raftlog.Chore) (uint64, error) {
+// choresOf is raftlog.Options.RunLeaderTask.
+func choresOf(b *broker.Broker) func(raftlog.LeaderTask) (uint64, error) {
+	return func(chore raftlog.LeaderTask) (uint64, error) {
 		if chore == raftlog.Purge {
 			return b.Purge()
 		}
@@ -157,7 +157,7 @@ func choresOf(b *broker.Broker) func(raftlog.Chore) (uint64, error) {
 }
 
 // askLeader returns when a chore is done and applied here. It waits out an election.
-func (e *eraser) askLeader(chore raftlog.Chore) (err error) {
+func (e *eraser) askLeader(chore raftlog.LeaderTask) (err error) {
 	cl := e.st.cluster
 	if cl == nil {
 		_, err = choresOf(e.broker)(chore)

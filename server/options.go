@@ -157,8 +157,8 @@ func (s *Server) brokerOptions() broker.Options {
 	if cl := st.cluster; cl != nil { // its node does not exist yet, so no method value may be taken
 		o.Cluster, o.WriteDisks = cl, c.HA.WriteConcern
 		o.ClockCorrection = func() time.Duration { return cl.ClockCorrection() }
-		o.AllKnow = func(f raftlog.Feature) bool { return cl.AllKnow(f) }
-		o.AnyLacks = func(f raftlog.Feature) bool { return cl.AnyLacks(f) }
+		o.AllSupport = func(f raftlog.Feature) bool { return cl.AllSupport(f) }
+		o.AnyUnsupported = func(f raftlog.Feature) bool { return cl.AnyUnsupported(f) }
 		o.UnusedElsewhere = cl.unusedElsewhere
 	}
 	return o

@@ -82,7 +82,7 @@ func (c *clearOffsets) get(log *aof.Log, s record.Stream, wanted uint64) clearOf
 }
 
 // lower is raftlog.Options.Cleared.
-func (c *cleaner) lower(places []raftlog.Place) {
+func (c *cleaner) lower(places []raftlog.StreamOffset) {
 	settled := c.st.log.FinishRemovals() == nil // what a scan has not seen must not come back after a power cut
 	for i, p := range places {
 		places[i].Offset = 0
@@ -123,7 +123,7 @@ func (c *cleaner) agree() {
 		c.answer = nil
 	default:
 	}
-	var places []raftlog.Place
+	var places []raftlog.StreamOffset
 	waiting := uint64(0)
 	for s, p := range c.partitions {
 		if p.Tombstone == compact.None || p.Cleared > p.Horizon {
@@ -131,7 +131,7 @@ func (c *cleaner) agree() {
 		}
 		waiting++
 		if clear := c.clear.get(c.st.log, s, 0).offset; clear > p.Tombstone {
-			places = append(places, raftlog.Place{Stream: s, Offset: clear})
+			places = append(places, raftlog.StreamOffset{Stream: s, Offset: clear})
 		}
 	}
 	c.stats.waiting.Store(waiting)
@@ -143,7 +143,7 @@ func (c *cleaner) agree() {
 		c.noteCleared(places)
 		return
 	}
-	answer := make(chan []raftlog.Place, 1)
+	answer := make(chan []raftlog.StreamOffset, 1)
 	c.answer = answer
 	c.st.tasks.Go(func() { // a member that is down must not hold up the scans
 		defer close(answer)
@@ -155,7 +155,7 @@ func (c *cleaner) agree() {
 	})
 }
 
-func (c *cleaner) noteCleared(places []raftlog.Place) {
+func (c *cleaner) noteCleared(places []raftlog.StreamOffset) {
 	for _, at := range places {
 		if p := c.partitions[at.Stream]; p != nil && at.Offset > p.Tombstone {
 			p.Cleared, p.ClearedMs = at.Offset, c.wallMs()

@@ -189,8 +189,8 @@ func (m *Matches) WaitSafe(index uint64) bool {
 	return true
 }
 
-// Everywhere is the highest index that every voter's disk holds.
-func (m *Matches) Everywhere() uint64 {
+// IndexOnAllVoters is the highest index that every voter's disk holds.
+func (m *Matches) IndexOnAllVoters() uint64 {
 	voters := m.voters()
 	if len(voters) == 0 {
 		return 0
@@ -204,8 +204,8 @@ func (m *Matches) Everywhere() uint64 {
 	return least
 }
 
-// Holders is how many voters' disks hold index.
-func (m *Matches) Holders(index uint64) int {
+// ReplicaCount is how many voters' disks hold index.
+func (m *Matches) ReplicaCount(index uint64) int {
 	voters := m.voters()
 	m.mu.Lock()
 	defer m.mu.Unlock()

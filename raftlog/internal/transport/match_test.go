@@ -66,9 +66,9 @@ func TestSafe(t *testing.T) {
 		for id, index := range c.held {
 			m.answered(id, 2, time.Now(), index)
 		}
-		if m.Safe() != c.safe || m.Everywhere() != c.everywhere {
+		if m.Safe() != c.safe || m.IndexOnAllVoters() != c.everywhere {
 			t.Errorf("%v, here %d, %v: safe %d, everywhere %d, expected %d, %d",
-				c.voters, c.disk, c.held, m.Safe(), m.Everywhere(), c.safe, c.everywhere)
+				c.voters, c.disk, c.held, m.Safe(), m.IndexOnAllVoters(), c.safe, c.everywhere)
 		}
 	}
 }
@@ -85,11 +85,11 @@ func TestSafeAgainstItsDefinition(t *testing.T) {
 		}
 		majority := uint64(0)
 		for index := range uint64(6) {
-			if 2*m.Holders(index) > len(m.list) {
+			if 2*m.ReplicaCount(index) > len(m.list) {
 				majority = index
 			}
-			if (m.Holders(index) == len(m.list)) != (index <= m.Everywhere()) {
-				t.Fatalf("%d holders of %d, everywhere %d", m.Holders(index), index, m.Everywhere())
+			if (m.ReplicaCount(index) == len(m.list)) != (index <= m.IndexOnAllVoters()) {
+				t.Fatalf("%d holders of %d, everywhere %d", m.ReplicaCount(index), index, m.IndexOnAllVoters())
 			}
 		}
 		if want := max(m.disk.Load(), majority); m.Safe() != want {
@@ -112,7 +112,7 @@ func TestMatchOfAnOlderTerm(t *testing.T) {
 		t.Error("the same term emptied the table")
 	}
 	m.observe(3)
-	if m.Safe() != 0 || m.Of("b") != 0 || m.Everywhere() != 0 {
+	if m.Safe() != 0 || m.Of("b") != 0 || m.IndexOnAllVoters() != 0 {
 		t.Errorf("safe %d, b holds %d in a new term", m.Safe(), m.Of("b"))
 	}
 	m.answered("b", 2, time.Now(), 9)
