@@ -29,8 +29,9 @@ func (w *Writer) Admit() error {
 	return ErrBusy
 }
 
-// ReserveSpace reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns false,
-// the earlier claim stands, and wake is called when it is worth trying again. A log's only writer need not call it.
+// ReserveSpace reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns
+// false, the earlier claim stands, and wake is called when it is worth trying again. A log's only writer need not call
+// it.
 func (w *Writer) ReserveSpace(bytes int) bool {
 	l := w.log
 	want := disk.BlockUp(int64(min(bytes, l.o.FrameBytesMax)))

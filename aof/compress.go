@@ -20,8 +20,8 @@ func MarkForCompression(fsys FS, dir string) error {
 	return errors.Join(WriteSynced(fsys, filepath.Join(dir, CompressMarker), nil), fsys.SyncDir(dir))
 }
 
-// RetainedFunc returns how many of a stream's offsets will stay long enough to be worth compressing. timeMs is that of the
-// last frame in their segment.
+// RetainedFunc returns how many of a stream's offsets will stay long enough to be worth compressing. timeMs is that of
+// the last frame in their segment.
 type RetainedFunc func(s record.Stream, offsets Range, timeMs uint64) uint64
 
 // Compress takes the oldest segment that is due by Options.ColdBefore, and replaces its file with a cold one. It

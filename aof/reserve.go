@@ -157,9 +157,9 @@ func (r *reserve) lend(write, release func() error) error {
 	return write()
 }
 
-// RollIntoReserve keeps commands flowing on a full disk. When they have used up the active segment, it is sealed and a new one is
-// made from the reserve; Reclaim then pays the reserve back, since a checkpoint makes commands dead. RollIntoReserve does nothing
-// unless enough space remains for that.
+// RollIntoReserve keeps commands flowing on a full disk. When they have used up the active segment, it is sealed and a
+// new one is made from the reserve; Reclaim then pays the reserve back, since a checkpoint makes commands dead.
+// RollIntoReserve does nothing unless enough space remains for that.
 func (l *Log) RollIntoReserve(live Liveness) error {
 	l.reclaimer.mu.Lock()
 	defer l.reclaimer.mu.Unlock()

@@ -21,15 +21,15 @@ type reservation struct {
 	pending *pendingBatch
 }
 
-// ReserveAppend takes the batch like Append, but leaves it to AppendReserved or CancelReserved on any loop. Until then this
-// writer must append nothing.
+// ReserveAppend takes the batch like Append, but leaves it to AppendReserved or CancelReserved on any loop. Until then
+// this writer must append nothing.
 func (w *Writer) ReserveAppend(b *record.Batch) {
 	f := w.park(b)
 	f.index.Store(reserved)
 	b.Reservation = reservation{w, f}
 }
 
-// AppendReserved makes one frame of batches that several writers have reserved. This writer has claimed room for all.
+// AppendReserved makes one frame of batches that several writers have reserved. This writer has reserved space for all.
 func (w *Writer) AppendReserved(parts []*record.Batch) {
 	l := w.log
 	if l.Err() != nil {

@@ -81,11 +81,12 @@ func (s *space) setFull(full bool) {
 	s.recount()
 }
 
-// CanAppend reports whether one of the largest frames can be given to Append without making it wait. It keeps room for those
-// that are on their way already, and for Raft's own. Any goroutine; cheap.
+// CanAppend reports whether one of the largest frames can be given to Append without making it wait. It keeps room for
+// those that are on their way already, and for Raft's own. Any goroutine; cheap.
 func (l *Log) CanAppend() bool { return l.space.hasRoom() && l.failure.Load() == nil }
 
-// Full reports whether the disk has no space for another segment: then CanAppend will not become true before space is made.
+// Full reports whether the disk has no space for another segment: then CanAppend will not become true before space is
+// made.
 func (l *Log) Full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

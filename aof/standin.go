@@ -179,7 +179,8 @@ func (l *Log) streamAt(id record.Stream, offset uint64) (*stream, error) {
 	return l.index.get(id), nil
 }
 
-// OffsetRange returns the offsets between which the log may have messages of a stream, counting those that a refill may bring.
+// OffsetRange returns the offsets between which the log may have messages of a stream, counting those that a refill may
+// bring.
 func (l *Log) OffsetRange(id record.Stream) Range {
 	u, _ := l.Stream(id)
 	if _, err := l.streamAt(id, 0); err != nil {

@@ -65,7 +65,7 @@ var alreadyDurable = broker.Outcome{Durable: true, Synced: true}
 // A duplicate waits for all voters even without a batch, if that is its concern.
 func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) (reply, error) {
 	l := as.loop
-	if err := l.broker.Vouch(&x.Request, b); err != nil {
+	if err := l.broker.ConfirmLeadership(&x.Request, b); err != nil {
 		return reply{}, err
 	}
 	a.keyed = x.args.has(pIdem)

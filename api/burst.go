@@ -18,10 +18,10 @@ func (b *burst) next(waiting int) {
 // turnOf is the turn for a message of c that has no key.
 func (l *loop) turnOf(c *conn) uint32 {
 	if c.loop != l {
-		return l.broker.Turn()
+		return l.broker.StickyPartition()
 	}
 	if b := &c.burst; !b.hasTurn {
-		b.turn, b.hasTurn = l.broker.Turn(), true
+		b.turn, b.hasTurn = l.broker.StickyPartition(), true
 	}
 	return c.burst.turn
 }

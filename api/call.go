@@ -41,7 +41,8 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query, a schema "+
 			"or a list of offsets, and %d for any other command", n, wire.TextBytesMax, wire.CommandBytesMax)
 	}
-	if err := l.broker.Vouch(&x.Request, nil); err != nil { // beforehand, because a call cannot be run again
+	// This comes first, because a call cannot be run again.
+	if err := l.broker.ConfirmLeadership(&x.Request, nil); err != nil {
 		return reply{}, err
 	}
 	if l.calls >= callsMax {

@@ -117,7 +117,7 @@ func consumeLikeC(l *loop, x *exchange) (reply, error) {
 		x.args.start = startEarliest
 		return consume(l, x)
 	}
-	_, err = l.broker.Verify(&x.Request, err) // an empty page has to be as true as the refusal
+	_, err = l.broker.ConfirmRefusal(&x.Request, err) // an empty page has to be as true as the refusal
 	var committed uint64
 	if errors.Is(err, problem.OffsetOutOfRange) {
 		p, err := l.broker.OpenPartition(&x.Request, x.args.topic, x.args.partition)

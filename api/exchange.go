@@ -173,7 +173,7 @@ func (x *exchange) Try(b *broker.Loop) error {
 	}
 	r, err = x.route.handler(l, x)
 	if err == nil && !r.later && !r.tentative {
-		err = b.Vouch(&x.Request, nil)
+		err = b.ConfirmLeadership(&x.Request, nil)
 	}
 	if err == nil && !r.later {
 		l.responder.finish(x.conn, &x.meta, 0, &r)
@@ -184,7 +184,7 @@ func (x *exchange) Try(b *broker.Loop) error {
 // Refuse implements broker.Task.
 func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 	l := x.on(b)
-	switch there, elsewhere := err.(broker.Elsewhere); {
+	switch there, elsewhere := err.(broker.WrongLoop); {
 	case err == errLater:
 	case elsewhere:
 		l.forward(l.server.loops[there], x)

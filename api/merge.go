@@ -136,7 +136,7 @@ func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Par
 	for i := range m.positions {
 		p := &m.positions[i]
 		_, err := l.broker.OpenPartition(&x.Request, x.args.topic, p.stream.Partition)
-		if _, elsewhere := err.(broker.Elsewhere); err != nil && !elsewhere { // any loop can read it
+		if _, elsewhere := err.(broker.WrongLoop); err != nil && !elsewhere { // any loop can read it
 			return nil, err
 		}
 		at := t.Partition(p.stream.Partition)

@@ -55,7 +55,7 @@ func (x *exchange) readClusterFields() error {
 func (x *exchange) awaitWrites(l *loop) (later bool, err error) {
 	if x.waited.leaderOnly { // so this is the leader
 		later, err = x.awaitCommit(l)
-	} else if reached, epoch := l.server.broker.Reached(max(x.fresh.named, x.fresh.wrote)); !reached {
+	} else if reached, epoch := l.server.broker.HasApplied(max(x.fresh.named, x.fresh.wrote)); !reached {
 		if !l.holds.add(x, epoch, x.complete+l.server.options.CatchUpNs) {
 			k := l.keep(x)
 			k.waited.leaderOnly = true
@@ -77,7 +77,7 @@ func (x *exchange) awaitCommit(l *loop) (later bool, err error) {
 	if x.fresh.wrote <= last { // otherwise it has no number, or a failover has lost it
 		index = max(index, x.fresh.wrote)
 	}
-	switch reached, epoch := b.Reached(index); {
+	switch reached, epoch := b.HasApplied(index); {
 	case reached:
 		return false, nil
 	case index > last:

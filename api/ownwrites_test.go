@@ -97,7 +97,7 @@ func TestAReadWaitsForEveryLoop(t *testing.T) {
 	if len(f.server.loops) > 1 {
 		waitFor(t, "one loop to apply it", func() bool { return f.broker.Applied() == 2 })
 	}
-	reached, epoch := f.broker.Reached(2)
+	reached, epoch := f.broker.HasApplied(2)
 	close(release)
 	<-applied
 	if reached || epoch.Err() == nil {

@@ -259,4 +259,4 @@ func (l *loop) joinConvoy(x *exchange) {
 }
 
 // onward sends a request to the loop of the convoy.
-func (v *convoy) onward() error { return broker.Elsewhere(v.to.index) }
+func (v *convoy) onward() error { return broker.WrongLoop(v.to.index) }

@@ -54,7 +54,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if x.poll == nil {
 		x.poll = (&memberPoll{known: a.generation})
 		if !a.has(pGeneration) {
-			x.poll.known = l.broker.Members().Told(&x.Request, a.group, a.member)
+			x.poll.known = l.broker.Members().LastSentGeneration(&x.Request, a.group, a.member)
 		}
 	}
 	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)

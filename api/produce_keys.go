@@ -65,7 +65,7 @@ func (r *routedLines) checkRepeat(t *engine.Topic, partitions []uint32) error {
 		shares[n]++
 	}
 	for n, lines := range shares {
-		if before := int(t.Partition(n).Remembered(r.x.args.idem, nowMs)); before != 0 && before != lines {
+		if before := int(t.Partition(n).CountForIdempotencyKey(r.x.args.idem, nowMs)); before != 0 && before != lines {
 			return wire.ErrBadParameter.With("the idempotency key was used for another batch: "+
 				"its count in partition %d was %d, not %d", n, before, lines)
 		}
@@ -84,7 +84,7 @@ func (r *routedLines) storedTogether(t *engine.Topic) (partition uint32, ok bool
 		key = a.key
 	}
 	n := b.PartitionOfWrite(t, key, a.idem)
-	return n, int(t.Partition(n).Remembered(a.idem, b.NowMs())) == r.x.lines.Count
+	return n, int(t.Partition(n).CountForIdempotencyKey(a.idem, b.NowMs())) == r.x.lines.Count
 }
 
 func (r *routedLines) message(i int, to broker.Appender) *record.Record {
@@ -99,7 +99,7 @@ func (x *exchange) partitionOfLines(b *broker.Broker, t *engine.Topic) uint32 {
 	if !x.args.has(pIdem) {
 		return broker.PartitionOfKey(key, t.Partitions())
 	}
-	if n := b.PartitionOfWrite(t, idem, idem); t.Partition(n).Remembered(idem, b.NowMs()) > 0 {
+	if n := b.PartitionOfWrite(t, idem, idem); t.Partition(n).CountForIdempotencyKey(idem, b.NowMs()) > 0 {
 		return n
 	}
 	return b.PartitionOfWrite(t, key, idem)

@@ -152,7 +152,7 @@ func (w worker) renderLarge(end []byte) func(broker.Reader) ([]byte, error) {
 // continues as a plain take once the acknowledgement is committed.
 func (w worker) ackAndTake() (reply, error) {
 	x := w.x
-	batch, stale, err := w.queue.Settle([]engine.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
+	batch, stale, err := w.queue.ApplyVerdict([]engine.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
 	if err != nil || len(stale) > 0 {
 		return w.settled(batch, 0, stale, err)
 	}
@@ -180,12 +180,12 @@ func settle(kind engine.VerdictKind) handler {
 		if len(a.reason) > 0 { // cut, not refused: a long text must not keep a worker from giving the message back
 			v.Reason = broker.CutReason(string(a.reason))
 		}
-		batch, stale, err := w.queue.Settle(receipts, v)
+		batch, stale, err := w.queue.ApplyVerdict(receipts, v)
 		return w.settled(batch, len(receipts)-len(stale), stale, err)
 	}
 }
 
-// settled responds with the result of Queue.Settle. Without a batch every receipt was stale.
+// settled responds with the result of Queue.ApplyVerdict. Without a batch every receipt was stale.
 func (w worker) settled(batch *record.Batch, count int, stale []engine.Receipt, err error) (reply, error) {
 	if err != nil {
 		return reply{}, err

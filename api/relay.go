@@ -53,7 +53,7 @@ func (l *loop) refusalOfHead(x *exchange) error {
 	if l.server.options.Router != nil { // it may be for another cluster, which only the body can tell
 		return nil
 	}
-	err := l.broker.Enter(&x.Request)
+	err := l.broker.CheckCanServe(&x.Request)
 	if err == broker.ErrNotLeader && !l.server.forwards(x) {
 		err = l.server.redirect(x)
 	}

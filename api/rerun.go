@@ -85,9 +85,9 @@ func (l *loop) forward(there *loop, x *exchange) {
 }
 
 // Keep implements broker.Task. After a Wait the request continues on its connection's loop.
-func (x *exchange) Keep(b *broker.Loop) broker.Kept {
+func (x *exchange) Keep(b *broker.Loop) broker.ParkedTask {
 	l := x.on(b)
-	k := broker.Kept{Task: l.keep(x).exchange, Home: x.conn.loop.broker}
+	k := broker.ParkedTask{Task: l.keep(x).exchange, Home: x.conn.loop.broker}
 	k.Deadline = x.complete + l.server.broker.Options().CommitTimeoutNs
 	if x.args.timeoutMs > 0 { // A timeout of 0 is for the commit alone: the write must still get into a batch.
 		k.Deadline = x.complete + x.args.timeoutMs*1e6

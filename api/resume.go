@@ -60,7 +60,7 @@ func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, e
 // catchUp returns what x must wait for before a refusal is certain, or nil. The client may have seen a write on another
 // node that this one has yet to apply.
 func (l *loop) catchUp(x *exchange, refusal error) *broker.Wait {
-	_, err := l.broker.Verify(&x.Request, refusal)
+	_, err := l.broker.ConfirmRefusal(&x.Request, refusal)
 	wait, _ := err.(*broker.Wait)
 	return wait
 }

@@ -14,9 +14,9 @@ import (
 // errNoRoom makes a request wait for room, and is its answer if that takes too long.
 var errNoRoom = problem.Overloaded.With("too many large responses are waiting for slow readers; try again")
 
-// room is a connection's part of the broker's ResponseMemory, for the response or the piece of a stream that is being made.
-// Whoever makes that uses it, on any loop or goroutine. The claim ends with the response or with the connection, so no
-// path of a request can leak it.
+// room is a connection's part of the broker's ResponseMemory, for the response or the piece of a stream that is being
+// made. Whoever makes that uses it, on any loop or goroutine. The claim ends with the response or with the connection,
+// so no path of a request can leak it.
 type room struct {
 	conn  *conn
 	token *auth.Scope

@@ -101,7 +101,7 @@ func TestLostWithSeveralBatches(t *testing.T) {
 		fmt.Fprint(clients[i], post("/broker/topics/t/produce", "a"))
 		expect(t, r, "307 redirect_to_leader")
 	}
-	if strings.Contains(f.broker.Unready(), "storage failed") {
+	if strings.Contains(f.broker.NotReadyReason(), "storage failed") {
 		t.Fatal("the loss of leadership counts as a failure of the log")
 	}
 }

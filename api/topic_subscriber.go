@@ -144,7 +144,8 @@ func (sub *topicSubscriber) render(l *loop, parts []page.Part) {
 	s, warm := sub.stream, sub.behind >= streamBehindMin
 	room := s.conn.room.beginPiece()
 	mp := &page.Merge{Parts: parts, From: sub.cursor, Page: page.Page{
-		Source: sub.Source, Since: sub.since, Limit: consumeLimitMax, Bytes: streamPieceBytes, Limiter: room, Out: l.body,
+		Source: sub.Source, Since: sub.since, Limit: consumeLimitMax, Bytes: streamPieceBytes,
+		Limiter: room, Out: l.body,
 	}}
 	pg := &mp.Page
 	if sub.left > 0 {

@@ -119,7 +119,7 @@ func TestCutGivesNoOffsetAgainThatAQueueHasSeen(t *testing.T) {
 	l.decide(q, func(d *engine.Dispatcher) {
 		ref, _, _ := d.Next(0)
 		r, _ = d.Offer(ref, &record.Record{}, 0, 0, 1)
-		d.Settle(r, engine.Verdict{Kind: engine.Reject}, 0)
+		d.ApplyVerdict(r, engine.Verdict{Kind: engine.Reject}, 0)
 		d.BeginMove(dead, false)
 	})
 	l.produce(dead)

@@ -18,10 +18,10 @@ func PartitionOfKey(key []byte, n uint32) uint32 {
 	return (h * 0x85ebca6b >> 8) % n
 }
 
-// Turn, modulo the partition count, selects the partition for keyless messages. It changes with each batch, because
-// spreading messages within a batch would only shrink its sections and every consumer's page. Each loop starts at its
-// own index. One that has no batches goes by its turns, because it hands a turn's writes over together.
-func (l *Loop) Turn() uint32 {
+// StickyPartition, modulo the partition count, selects the partition for keyless messages. It changes with each batch,
+// because spreading messages within a batch would only shrink its sections and every consumer's page. Each loop starts
+// at its own index. One that has no batches goes by its turns, because it hands a turn's writes over together.
+func (l *Loop) StickyPartition() uint32 {
 	bs := &l.batches
 	if now := l.net.Now(); (bs.open == nil || bs.open.batch.Empty()) && (l.OwnsShard() || now != bs.turnAt) {
 		bs.turns, bs.turnAt = bs.turns+1, now

@@ -221,7 +221,7 @@ func (a *Atomic) compareOps() error {
 // inOp adds the index to a refusal, but not to what only directs the request.
 func inOp(index int, err error) error {
 	switch err.(type) {
-	case nil, *Wait, Elsewhere:
+	case nil, *Wait, WrongLoop:
 		return err
 	}
 	if err == ErrStall || err == ErrNotLeader {

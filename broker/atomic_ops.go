@@ -227,7 +227,7 @@ func (op *Op) check(l *Loop, c *commit) error {
 	case op.Options.HasCAS && op.Options.CAS != cas:
 		return problem.CASMismatch.WithCAS(cas)
 	case op.Kind != OpPut:
-	case !kv.HasRoom(op.Key.Bucket, roundChangesMax): // even one that exists may be gone when it is encoded
+	case !kv.HasCapacity(op.Key.Bucket, roundChangesMax): // even one that exists may be gone when it is encoded
 		return kvError(engine.ErrKVLimit, 0)
 	case cas == 0:
 		return l.broker.MayGrow()
@@ -291,7 +291,7 @@ func (op *Op) encode(l *Loop, c *commit) (err error) {
 	case OpAck:
 		q := l.queues.of(op.partition.Queue(op.Group))
 		d, nowMs := q.dispatcher()
-		if !d.Settle(op.Receipt, engine.Verdict{Kind: engine.Ack}, nowMs) {
+		if !d.ApplyVerdict(op.Receipt, engine.Verdict{Kind: engine.Ack}, nowMs) {
 			return problem.StaleReceipt
 		}
 		d.Flush(c.batch)

@@ -45,7 +45,7 @@ type roundEnd struct {
 // entrant is a request that waits for a round, or is in one.
 type entrant struct {
 	*Atomic
-	task   Kept
+	task   ParkedTask
 	waiter Waiter // its To is nil once the request is answered
 }
 
@@ -54,7 +54,7 @@ var errPutOff = &Wait{}
 
 // Enter has a written by a round. w is told of a success; otherwise k is refused, or run again. a must have been routed
 // with the Request that k keeps.
-func (as *Atomics) Enter(a *Atomic, r *Request, k Kept, w Waiter) {
+func (as *Atomics) Enter(a *Atomic, r *Request, k ParkedTask, w Waiter) {
 	l := as.loop
 	if len(as.waiting) >= retriesMax {
 		k.Refuse(l, problem.Overloaded, nil)
@@ -298,7 +298,7 @@ func (as *Atomics) endRound() {
 			e.task.resume(l, nil)
 		case failed != nil:
 			e.task.Refuse(l, failed, nil)
-		case len(r.parts) == 0 && l.Vouch(e.request, nil) != nil: // no commit proves that this node leads
+		case len(r.parts) == 0 && l.ConfirmLeadership(e.request, nil) != nil: // no commit proves that this node leads
 			l.waits.await(&Wait{}, e.task)
 		case e.err != nil:
 			e.task.Refuse(l, e.err, nil)

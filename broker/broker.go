@@ -62,7 +62,7 @@ func New(o Options) *Broker {
 	b.lifetime, b.end = context.WithCancel(context.Background())
 	b.responseMemory, b.uploads = budget.NewSemaphore(ResponseMemoryBytes(o.Memory)), newUploads(o.UploadBytes)
 	b.buffers = budget.NewBuffers(o.Memory.Share(buffersBytes))
-	b.claims.byGroup = map[string][]*Claim{}
+	b.claims.byGroup = map[string][]*GroupClaim{}
 	b.supervisor.runners = map[[2]string]*Runner{}
 	b.LeaderChanged()
 	b.clock.source, b.clock.keep, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger

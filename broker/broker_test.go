@@ -45,7 +45,7 @@ func (f *fixture) appendWaitAndRead(p *engine.Partition) {
 	f.on(Catalogue, func(l *Loop) {
 		var want error
 		if p.Shard() != l.Index() {
-			want = Elsewhere(p.Shard())
+			want = WrongLoop(p.Shard())
 		}
 		if got, err := l.OpenPartition(new(Request), []byte("t"), p.Stream().Partition); got != p || err != want {
 			f.t.Errorf("opening %v: %v, want %v", p.Stream(), err, want)

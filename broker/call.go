@@ -145,15 +145,15 @@ type stepTask struct {
 
 func (t *stepTask) Begin(*Loop) (*Request, error) { return &t.call.Request, nil }
 
-func (t *stepTask) Keep(*Loop) Kept {
+func (t *stepTask) Keep(*Loop) ParkedTask {
 	t.call.turn.Release()
-	return Kept{Task: t}
+	return ParkedTask{Task: t}
 }
 
 func (t *stepTask) Try(l *Loop) error {
 	cmd, err := t.step(l)
 	if err == nil {
-		err = l.Vouch(&t.call.Request, cmd.batch)
+		err = l.ConfirmLeadership(&t.call.Request, cmd.batch)
 	}
 	if err == nil {
 		t.conclude(l, cmd, nil)

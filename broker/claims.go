@@ -10,12 +10,12 @@ import (
 	"ayder/engine"
 )
 
-// Claim is a group's use of some topics by one of Kafka's clients. It covers what the log does not know: a commit, a
-// member before its first generation, and all members while a cluster is half upgraded.
+// GroupClaim is a group's use of some topics by one of Kafka's clients. It covers what the log does not know: a commit,
+// a member before its first generation, and all members while a cluster is half upgraded.
 //
 // A group's use of a topic belongs to Kafka's clients or to HTTP members, never to both. The catalogue's loop admits
 // both, so they cannot race.
-type Claim struct {
+type GroupClaim struct {
 	claims   *claims
 	group    string
 	topics   []string // sorted
@@ -26,26 +26,26 @@ type Claim struct {
 // claims are those of this node's clients. Any goroutine may use them.
 type claims struct {
 	mu      sync.RWMutex
-	byGroup map[string][]*Claim // a list is replaced, never changed, so it may be read without the lock
+	byGroup map[string][]*GroupClaim // a list is replaced, never changed, so it may be read without the lock
 }
 
-func (cs *claims) of(group string) []*Claim {
+func (cs *claims) of(group string) []*GroupClaim {
 	cs.mu.RLock()
 	defer cs.mu.RUnlock()
 	return cs.byGroup[group]
 }
 
-func (cs *claims) all() map[string][]*Claim {
+func (cs *claims) all() map[string][]*GroupClaim {
 	cs.mu.RLock()
 	defer cs.mu.RUnlock()
 	return maps.Clone(cs.byGroup)
 }
 
-// Claim fails with GroupActive if HTTP members read one of the topics, which must be sorted. Otherwise it keeps
+// ClaimGroup fails with GroupActive if HTTP members read one of the topics, which must be sorted. Otherwise it keeps
 // them out until Release. A member's claim also keeps out resets, deletions and the commits of other protocols.
-func (c *Call) Claim(group string, topics []string, isMember bool) (*Claim, error) {
+func (c *Call) ClaimGroup(group string, topics []string, isMember bool) (*GroupClaim, error) {
 	cs := &c.broker.claims
-	claim := &Claim{claims: cs, group: group, topics: topics, isMember: isMember}
+	claim := &GroupClaim{claims: cs, group: group, topics: topics, isMember: isMember}
 	return claim, c.write(Catalogue, func(l *Loop) (command, error) {
 		return command{applied: func() {
 			cs.mu.Lock()
@@ -62,7 +62,7 @@ func hasTopic(sorted []string, topic string) bool {
 
 // claimed reports whether the sorted topics of one of a group's Kafka members match, or those of a commit under way.
 func (b *Broker) claimed(group string, orCommit bool, matches func(topics []string) bool) bool {
-	if slices.ContainsFunc(b.claims.of(group), func(c *Claim) bool {
+	if slices.ContainsFunc(b.claims.of(group), func(c *GroupClaim) bool {
 		return (c.isMember || orCommit) && matches(c.topics)
 	}) {
 		return true
@@ -73,14 +73,14 @@ func (b *Broker) claimed(group string, orCommit bool, matches func(topics []stri
 }
 
 // Show has GroupMembers list the claim's owner as m from now on.
-func (c *Claim) Show(m GroupMember) { c.shown.Store(&m) }
+func (c *GroupClaim) Show(m GroupMember) { c.shown.Store(&m) }
 
 // Release ends the claim.
-func (c *Claim) Release() {
+func (c *GroupClaim) Release() {
 	c.claims.mu.Lock()
 	defer c.claims.mu.Unlock()
 	all := c.claims.byGroup
-	all[c.group] = slices.DeleteFunc(slices.Clone(all[c.group]), func(other *Claim) bool { return other == c })
+	all[c.group] = slices.DeleteFunc(slices.Clone(all[c.group]), func(other *GroupClaim) bool { return other == c })
 	if len(all[c.group]) == 0 {
 		delete(all, c.group)
 	}
@@ -135,7 +135,7 @@ type GroupMember struct {
 // has returned for group, and Kafka's. They may read other topics too.
 func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visit func(GroupMember)) {
 	show := func(m *GroupMember) {
-		if slices.ContainsFunc(m.Topics, c.Reaches) {
+		if slices.ContainsFunc(m.Topics, c.CanAccess) {
 			visit(*m)
 		}
 	}
@@ -147,7 +147,7 @@ func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visi
 		}
 	}
 	b := c.broker
-	claimed, logged := map[string][]*Claim{group: b.claims.of(group)}, b.Engine().KafkaGroups().Of(group)
+	claimed, logged := map[string][]*GroupClaim{group: b.claims.of(group)}, b.Engine().KafkaGroups().Of(group)
 	if group == "" {
 		claimed, logged = b.claims.all(), b.Engine().KafkaGroups().All()
 	}

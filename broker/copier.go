@@ -9,14 +9,11 @@ import (
 	"ayder/internal/record"
 )
 
-// Copier is a call's operations for copying messages from or to another server.
-type Copier struct{ *Call }
-
 // Broker returns the broker of the call.
-func (c Copier) Broker() *Broker { return c.broker }
+func (c *Call) Broker() *Broker { return c.broker }
 
 // SealedTopic finds a topic that is on disk. With create, a missing one is created as by a produce.
-func (c Copier) SealedTopic(name string, create bool) (t *engine.Topic, err error) {
+func (c *Call) SealedTopic(name string, create bool) (t *engine.Topic, err error) {
 	rocket := problem.NeedsSealed.With("a link needs sealed topics; create %q as one", name)
 	if create && c.Engine.Topic([]byte(name)) == nil {
 		err = c.write(Catalogue, func(l *Loop) (command, error) {
@@ -38,9 +35,9 @@ func (c Copier) SealedTopic(name string, create bool) (t *engine.Topic, err erro
 	return t, err
 }
 
-// Await waits until a partition of t goes beyond its offset in ends, and reports whether one does. It also returns
-// when the topic grows or is deleted, the leader changes, or ctx ends. Meanwhile the call holds no room.
-func (c Copier) Await(ctx context.Context, t *engine.Topic, ends []uint64) (more bool) {
+// AwaitMessages waits until a partition of t goes beyond its offset in ends, and reports whether one does. It also
+// returns when the topic grows or is deleted, the leader changes, or ctx ends. Meanwhile the call holds no room.
+func (c *Call) AwaitMessages(ctx context.Context, t *engine.Topic, ends []uint64) (more bool) {
 	c.room.Release()
 	subscriptions, woken := make([]Subscription, len(ends)), make(chan bool, 1)
 	c.home.net.Post(func() {
@@ -79,16 +76,16 @@ type Copy struct {
 	Next          func(int) *record.Record // is called Count times, on a loop
 }
 
-// Append stores copies in t, with one commit for each loop. Their writers must differ. It fails if t has grown, so that
-// a new writer cannot end up in two partitions.
-func (c Copier) Append(t *engine.Topic, copies []Copy) error {
+// AppendCopies stores copies in t, with one commit for each loop. Their writers must differ. It fails if t has grown,
+// so that a new writer cannot end up in two partitions.
+func (c *Call) AppendCopies(t *engine.Topic, copies []Copy) error {
 	for _, l := range c.broker.loops {
 		elsewhere := func(o Copy) bool { return c.broker.owner(o.Into.Stream()) != l }
 		own := slices.DeleteFunc(slices.Clone(copies), elsewhere)
 		if len(own) == 0 {
 			continue
 		}
-		err := c.write(own[0].Into.Stream(), func(l *Loop) (command, error) { return c.append(l, t, own) })
+		err := c.write(own[0].Into.Stream(), func(l *Loop) (command, error) { return c.appendCopies(l, t, own) })
 		if err != nil {
 			return err
 		}
@@ -96,7 +93,7 @@ func (c Copier) Append(t *engine.Topic, copies []Copy) error {
 	return nil
 }
 
-func (c Copier) append(l *Loop, t *engine.Topic, copies []Copy) (cmd command, err error) {
+func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd command, err error) {
 	first, size, null := copies[0].Into, SequenceBytes, false
 	if l.notifier.partitionsOf(first.Stream()) != t.Partitions() {
 		return cmd, problem.PositionMismatch.With("topic %q has just grown, or was deleted", t.Name())

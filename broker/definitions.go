@@ -64,6 +64,6 @@ func (l *Loop) mayDefine(r *Request, d *engine.Definition) error {
 // Definitions returns those whose name and topic the token reaches, by kind and name.
 func (r *Request) Definitions() []*engine.Definition {
 	return slices.DeleteFunc(slices.Clone(r.Engine.Definitions().All()), func(d *engine.Definition) bool {
-		return d.Kind == SiteKind || !r.Reaches(d.Topic) || r.CheckName(d.Kind, []byte(d.Name)) != nil
+		return d.Kind == SiteKind || !r.CanAccess(d.Topic) || r.CheckName(d.Kind, []byte(d.Name)) != nil
 	})
 }

@@ -78,12 +78,12 @@ func (l *Loop) expireSome(nowMs uint64) (some bool, err error) {
 	return true, err
 }
 
-// Pad writes a frame that changes nothing, and returns an index that covers it. A log must go on beyond a segment
+// WriteNoop writes a frame that changes nothing, and returns an index that covers it. A log must go on beyond a segment
 // before that can be rewritten.
-func (b *Broker) Pad() (index uint64, err error) {
+func (b *Broker) WriteNoop() (index uint64, err error) {
 	c, cancel := b.OwnCall()
 	defer cancel()
-	err = c.write(engine.KVStream(0), func(l *Loop) (command, error) { return l.forget(l.shard.KV().Pad) })
+	err = c.write(engine.KVStream(0), func(l *Loop) (command, error) { return l.forget(l.shard.KV().AddNoop) })
 	return b.Applied(), err
 }
 

@@ -11,7 +11,7 @@ func (b *Broker) PartitionOfWrite(t *engine.Topic, key, idem []byte) uint32 {
 	}
 	now := b.NowMs()
 	for size := range b.Engine().FormerSizes(t, now) {
-		if n := PartitionOfKey(key, size); n != current && t.Partition(n).Remembered(idem, now) > 0 {
+		if n := PartitionOfKey(key, size); n != current && t.Partition(n).CountForIdempotencyKey(idem, now) > 0 {
 			return n
 		}
 	}
@@ -29,7 +29,7 @@ func (b *Broker) SizeAtFirstTry(t *engine.Topic, keys [][]byte, idem []byte) uin
 			counts[PartitionOfKey(key, size)]++
 		}
 		for n, count := range counts {
-			if t.Partition(n).Remembered(idem, now) == count {
+			if t.Partition(n).CountForIdempotencyKey(idem, now) == count {
 				messages += count
 			}
 		}

@@ -117,8 +117,8 @@ func (c *Call) InTurn(l *Lane, work func()) error {
 	return nil
 }
 
-// Aside lets others have the call's turn while it waits for something slow, such as another node.
-func (c *Call) Aside(wait func()) {
+// YieldTurn lets others have the call's turn while it waits for something slow, such as another node.
+func (c *Call) YieldTurn(wait func()) {
 	c.turn.Release()
 	wait()
 	c.resumeTurn()

@@ -48,14 +48,14 @@ func (ms *Members) find(r *Request, group, id string) Assignment {
 	for _, prefix := range [...]string{r.Prefix(), ""} {
 		key := []byte(engine.KeyOf(id, prefix))
 		for _, m := range ms.loop.shard.Memberships().Of(group) {
-			if i, member := m.Member(key); member != nil && r.ReachesAll(member.Topics) {
+			if i, member := m.Member(key); member != nil && r.CanAccessAll(member.Topics) {
 				return Assignment{m, i, member}
 			}
 		}
 	}
 	others := sync.OnceValue(func() map[string]bool { return r.tokenKeys(id) })
 	return ms.search(group, id, func(a Assignment) bool {
-		return r.ReachesAll(a.Member.Topics) && !others()[a.Member.ID]
+		return r.CanAccessAll(a.Member.Topics) && !others()[a.Member.ID]
 	})
 }
 
@@ -156,7 +156,7 @@ func newMemberID() string {
 // Leave makes sure that a member is out of its group. An operator may remove a tenant's.
 func (c *Call) Leave(group, member string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		reached := func(a Assignment) bool { return c.ReachesAll(a.Member.Topics) }
+		reached := func(a Assignment) bool { return c.CanAccessAll(a.Member.Topics) }
 		a := l.members.findOr(&c.Request, group, member, reached)
 		if a.Member == nil {
 			return command{}, nil
@@ -186,9 +186,9 @@ func (ms *Members) Heartbeat(r *Request, group, member []byte, generation uint64
 	return a, cmp.Or(memberError(err), waitFor(change.Batch()))
 }
 
-// Told is the generation in the last response to a member's join or poll, which a poll without a generation
-// acknowledges. It is known only on the Catalogue's loop, and a new leader returns 0.
-func (ms *Members) Told(r *Request, group, member []byte) uint64 {
+// LastSentGeneration is the generation in the last response to a member's join or poll, which a poll without a
+// generation acknowledges. It is known only on the Catalogue's loop, and a new leader returns 0.
+func (ms *Members) LastSentGeneration(r *Request, group, member []byte) uint64 {
 	if a := ms.find(r, string(group), string(member)); a.Member != nil {
 		return ms.session(a.Group.Key(), a.Member.ID).told
 	}
@@ -225,7 +225,7 @@ func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, st
 	switch {
 	case slices.ContainsFunc(streams, fenced):
 		return problem.Fenced
-	case !r.ReachesAll(a.Member.Topics):
+	case !r.CanAccessAll(a.Member.Topics):
 		return nil // the token may commit here, but not speak for the member
 	}
 	own := ms.session(a.Group.Key(), a.Member.ID)

@@ -151,7 +151,7 @@ func appendPositions(dst []Position, p *engine.Partition, group string, handling
 // DeleteGroup deletes a group's committed offsets in the topics that the token reaches. If it fails halfway, calling it
 // again finishes the job.
 func (c *Call) DeleteGroup(group string) (found bool, err error) {
-	if err := c.checkNoMembers(group, c.Reaches); err != nil {
+	if err := c.checkNoMembers(group, c.CanAccess); err != nil {
 		return false, err
 	}
 	return c.DeleteOffsets(group, c.allPartitions)

@@ -109,11 +109,11 @@ type Log interface {
 	// Deliver calls the Done of batches that other loops' commits made durable.
 	Deliver()
 
-	// ReserveAppend takes a batch like Append, but as a part of a frame that several loops share. The loop appends nothing
-	// until that frame was appended or cancelled.
+	// ReserveAppend takes a batch like Append, but as a part of a frame that several loops share. The loop appends
+	// nothing until that frame was appended or cancelled.
 	ReserveAppend(b *record.Batch)
-	// AppendReserved makes one frame of the parts, which are of different loops, and keeps the slice. This loop has been
-	// admitted, and has claimed the room for all of them.
+	// AppendReserved makes one frame of the parts, which are of different loops, and keeps the slice. This loop has
+	// been admitted, and has claimed the room for all of them.
 	AppendReserved(parts []*record.Batch)
 	// CancelReserved fails the parts instead. It is only for a term that has ended, or a log that has stopped.
 	CancelReserved(parts []*record.Batch)
@@ -121,8 +121,8 @@ type Log interface {
 
 // Shared is a Log whose room and writes the loops share directly, with no goroutine between them and the disk.
 type Shared interface {
-	// ReserveSpace reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns
-	// false, wake is called later.
+	// ReserveSpace reserves room for the admitted batch to grow to the given size, until Append or Release. If it
+	// returns false, wake is called later.
 	ReserveSpace(bytes int) bool
 	Release()
 	// Flush ends a turn: the loop appends no more for now, and the next write need not wait for it.
@@ -140,7 +140,8 @@ type Replicated interface {
 	IndexOnAllVoters() uint64
 	// ReplicaCount returns how many voters have index on their disks; for index 0, the number of voters.
 	ReplicaCount(index uint64) int
-	// WakeWhenOnAllVoters asks for this loop to be woken once every voter has index. A later call replaces an earlier one.
+	// WakeWhenOnAllVoters asks for this loop to be woken once every voter has index. A later call replaces an earlier
+	// one.
 	WakeWhenOnAllVoters(index uint64)
 	// Held reports that the last batch waits to share an entry with other loops'. The next had better keep filling.
 	Held() bool

@@ -217,9 +217,9 @@ func (r *Request) checkPipeline(name string, p *engine.Pipeline) error {
 }
 
 func (r *Request) reachesPipeline(p *engine.Pipeline) bool {
-	foreign := func(s *query.Source) bool { return !r.Reaches(s.Topic) }
+	foreign := func(s *query.Source) bool { return !r.CanAccess(s.Topic) }
 	plan, err := eval.ReadPlan(p.Spec().Text)
-	return err == nil && r.Reaches(plan.Into) && !slices.ContainsFunc(plan.Sources(), foreign)
+	return err == nil && r.CanAccess(plan.Into) && !slices.ContainsFunc(plan.Sources(), foreign)
 }
 
 // PipelineStatus is a pipeline's status. Every node knows its progress; only the leader knows its state.

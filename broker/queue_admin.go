@@ -26,7 +26,7 @@ func (c *Call) onQueue(topic, group string, s func(l *Loop, t *engine.Topic, q *
 			cmd.target, cmd.concern = t.Partition(0), l.CommandConcern()
 			return cmd, err
 		})
-		if _, madeAnew := err.(Elsewhere); !madeAnew {
+		if _, madeAnew := err.(WrongLoop); !madeAnew {
 			return err
 		}
 	}
@@ -164,7 +164,7 @@ func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, er
 	if err != nil {
 		return nil, 0, err
 	}
-	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return !c.Reaches(s.Topic) || s.Name() <= after })
+	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return !c.CanAccess(s.Topic) || s.Name() <= after })
 	slices.SortFunc(all, func(a, b *QueueStatus) int { return cmp.Compare(a.Name(), b.Name()) })
 	all, more = all[:min(len(all), limit)], max(len(all)-limit, 0)
 	shares := make([][]*QueueStatus, len(c.broker.owners))

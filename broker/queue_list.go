@@ -56,7 +56,7 @@ func (c *Call) Jobs(topic, group, state string, from engine.QueueRef, limit int)
 			page.Jobs = append(page.Jobs, ListedJob{ListedJob: j, Topic: t.Name()})
 		}
 		dead := t.ID() != s.Topic
-		if state == engine.Leased || dead != (state == engine.Dead) || (dead && !c.Reaches(t.Name())) {
+		if state == engine.Leased || dead != (state == engine.Dead) || (dead && !c.CanAccess(t.Name())) {
 			continue
 		}
 		at.Offset = max(at.Offset, b.First)

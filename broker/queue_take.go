@@ -172,7 +172,7 @@ func (q *Queue) offer(
 }
 
 // awaitMessages continues a take once nothing is being read.
-func (q *Queue) awaitMessages(take Kept) {
+func (q *Queue) awaitMessages(take ParkedTask) {
 	q.resumes = append(q.resumes, take)
 	q.markSoon()
 }

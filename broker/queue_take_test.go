@@ -79,7 +79,7 @@ type taking struct {
 
 func (k *taking) Begin(*Loop) (*Request, error)              { return &k.request, nil }
 func (k *taking) Refuse(_ *Loop, err error, _ *record.Batch) { panic(err) }
-func (k *taking) Keep(*Loop) Kept                            { return Kept{Task: k} }
+func (k *taking) Keep(*Loop) ParkedTask                      { return ParkedTask{Task: k} }
 func (k *taking) Abandon(*Loop, bool) bool                   { return false }
 
 func (k *taking) Try(l *Loop) error {

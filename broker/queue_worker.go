@@ -36,8 +36,8 @@ type Job struct {
 	Memory *budget.Claim // for the worker to release
 }
 
-// Settlement is a verdict about one delivery.
-type Settlement struct {
+// JobVerdict is a verdict about one delivery.
+type JobVerdict struct {
 	Receipt engine.Receipt
 	engine.Verdict
 }
@@ -184,9 +184,9 @@ func (d Delivery) clone() Delivery {
 	return d
 }
 
-// Settle commits some verdicts, and ignores those that come too late. One other goroutine may call it beside the
-// runner's, also after the runner was told to stop.
-func (w *Worker) Settle(all []Settlement) error {
+// CommitVerdicts commits some verdicts, and ignores those that come too late. One other goroutine may call it beside
+// the runner's, also after the runner was told to stop.
+func (w *Worker) CommitVerdicts(all []JobVerdict) error {
 	step := len(all)
 	if w.loop.broker.shortage() != aof.NoShortage { // there is room only for small batches
 		step = queueStepChanges / 4
@@ -199,7 +199,7 @@ func (w *Worker) Settle(all []Settlement) error {
 		err := w.write(w.settler, func(q *Queue) (command, error) {
 			b, err := q.change(engine.QueueChangesBytes(len(some), reasonBytes), func(d *engine.Dispatcher, ms uint64) {
 				for _, s := range some {
-					d.Settle(s.Receipt, s.Verdict, ms)
+					d.ApplyVerdict(s.Receipt, s.Verdict, ms)
 				}
 			})
 			return command{batch: b}, err

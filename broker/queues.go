@@ -54,7 +54,7 @@ type Queue struct {
 
 	takers        list.List // of *Taker, longest waiting first
 	subscriptions []Subscription
-	resumes       []Kept // takes that continue once nothing is being read
+	resumes       []ParkedTask // takes that continue once nothing is being read
 	messages      queueMessages
 	move          deadLetterMove
 	worker        *Worker // may be nil
@@ -287,14 +287,14 @@ func (q *Queue) changeUnless(
 	return open.batch, nil
 }
 
-// Settle acts on a worker's verdict about some deliveries, and returns the receipts that came too late. The result
-// is final once the returned batch is committed, or at once if that is nil.
-func (q *Queue) Settle(
+// ApplyVerdict acts on a worker's verdict about some deliveries, and returns the receipts that came too late. The
+// result is final once the returned batch is committed, or at once if that is nil.
+func (q *Queue) ApplyVerdict(
 	receipts []engine.Receipt, v engine.Verdict,
 ) (_ *record.Batch, stale []engine.Receipt, err error) {
 	_, err = q.change(engine.QueueChangesBytes(len(receipts), len(v.Reason)), func(d *engine.Dispatcher, nowMs uint64) {
 		for _, receipt := range receipts {
-			if !d.Settle(receipt, v, nowMs) {
+			if !d.ApplyVerdict(receipt, v, nowMs) {
 				stale = append(stale, receipt)
 			}
 		}

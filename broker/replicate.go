@@ -104,9 +104,9 @@ func (b *Broker) Applied() uint64 {
 	return index
 }
 
-// Reached reports whether all loops have applied the log up to index. If not, it is worth asking again when the epoch
-// ends. Any goroutine may ask once the loops run.
-func (b *Broker) Reached(index uint64) (bool, *Epoch) {
+// HasApplied reports whether all loops have applied the log up to index. If not, it is worth asking again when the
+// epoch ends. Any goroutine may ask once the loops run.
+func (b *Broker) HasApplied(index uint64) (bool, *Epoch) {
 	if b.reached(index) {
 		return true, nil
 	}

@@ -37,7 +37,7 @@ const (
 	Local                      // any member, from what it has
 	Linearizable               // the leader once it is certain to lead; a follower from what it has
 	Coordinated                // only the leader, once it is certain to lead
-	LeaderOnly                 // only the leader; a commit is its proof, if it has one (see Vouch)
+	LeaderOnly                 // only the leader; a commit is its proof, if it has one (see ConfirmLeadership)
 )
 
 // ErrNotLeader means that nothing was done because the request needs the leader. It is never wrapped.
@@ -65,9 +65,9 @@ func (l *Loop) leading() bool {
 	return c == nil || (!l.term.over && c.Leading())
 }
 
-// Enter checks whether this node can serve r at all. It must precede any lookup, on every run of r, because a
+// CheckCanServe checks whether this node can serve r at all. It must precede any lookup, on every run of r, because a
 // follower's state may be stale: a topic that it has not heard of may well exist.
-func (l *Loop) Enter(r *Request) error {
+func (l *Loop) CheckCanServe(r *Request) error {
 	if l.broker.options.Cluster == nil {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (l *Loop) Route(r *Request, s record.Stream) error {
 		}
 	}
 	if owner := l.engine.ShardOf(s); owner != l.index {
-		return Elsewhere(owner)
+		return WrongLoop(owner)
 	}
 	return nil
 }
@@ -122,14 +122,14 @@ func (l *Loop) confirm(r *Request) error {
 	return &Wait{}
 }
 
-// Vouch decides whether r may be answered: once batch is committed, or now if that is nil. Otherwise it returns a
-// *Wait. Every Task passes it before it answers, so operations and handlers need not care.
+// ConfirmLeadership decides whether r may be answered: once batch is committed, or now if that is nil. Otherwise it
+// returns a *Wait. Every Task passes it before it answers, so operations and handlers need not care.
 //
 // A LeaderOnly request runs without proof that this node still leads, because its commit will be that proof. But only
 // the open batch proves anything. One in flight may have reached a majority before r came, and this node may hear of
 // that long after another has taken over. A request that is not in the open batch has written nothing, so its answer
 // is a read: it needs the lease, or runs again after a barrier.
-func (l *Loop) Vouch(r *Request, batch *record.Batch) error {
+func (l *Loop) ConfirmLeadership(r *Request, batch *record.Batch) error {
 	if open := l.batches.open; r.Access != LeaderOnly || (open != nil && open.batch == batch) {
 		return nil
 	}
@@ -138,8 +138,8 @@ func (l *Loop) Vouch(r *Request, batch *record.Batch) error {
 	return err
 }
 
-// Verify decides whether r may be refused with err. It returns the error to use, which may be a *Wait. If it also
-// returns a batch, the refusal is valid only once that batch is committed, and is lost with it.
+// ConfirmRefusal decides whether r may be refused with err. It returns the error to use, which may be a *Wait. If it
+// also returns a batch, the refusal is valid only once that batch is committed, and is lost with it.
 //
 // Like any read, a refusal that reveals state ("the next offset is 7") must be true at some moment between request and
 // response. In a cluster, a leader's state can be wrong in three ways:
@@ -147,9 +147,9 @@ func (l *Loop) Vouch(r *Request, batch *record.Batch) error {
 //   - Not applied yet. The client may have seen a write on another node that this one has yet to apply, and denying it
 //     would suggest that it was lost. The request is rerun once everything that could contain it is applied.
 //   - Too new. The refusal depends on batches that may never be committed, so it waits for the last of them.
-//   - Too old. Another node may lead by now. Vouch rules that out.
-func (l *Loop) Verify(r *Request, err error) (*record.Batch, error) {
-	if _, elsewhere := err.(Elsewhere); elsewhere || l.broker.options.Cluster == nil {
+//   - Too old. Another node may lead by now. ConfirmLeadership rules that out.
+func (l *Loop) ConfirmRefusal(r *Request, err error) (*record.Batch, error) {
+	if _, elsewhere := err.(WrongLoop); elsewhere || l.broker.options.Cluster == nil {
 		return nil, err
 	}
 	owner := l.mayBring(err)
@@ -161,7 +161,7 @@ func (l *Loop) Verify(r *Request, err error) (*record.Batch, error) {
 		return nil, err
 	}
 	last := l.LastBatch()
-	if wait := l.Vouch(r, last); wait != nil {
+	if wait := l.ConfirmLeadership(r, last); wait != nil {
 		return nil, wait
 	}
 	return last, err

@@ -12,11 +12,11 @@ import (
 	"ayder/internal/record"
 )
 
-// Elsewhere says that the request belongs on the loop with this index.
-type Elsewhere int
+// WrongLoop says that the request belongs on the loop with this index.
+type WrongLoop int
 
 // Error implements error.
-func (e Elsewhere) Error() string { return "the request belongs on loop " + strconv.Itoa(int(e)) }
+func (e WrongLoop) Error() string { return "the request belongs on loop " + strconv.Itoa(int(e)) }
 
 // ErrStall says that no batch has room just now. The request is run again at the end of each turn until one has.
 var ErrStall = errors.New("the request must wait for a batch")
@@ -46,8 +46,8 @@ type Task interface {
 	// Begin prepares a run without looking at the broker's state. An error refuses the request.
 	Begin(*Loop) (*Request, error)
 
-	// Try does the work, and asks Loop.Vouch before it answers. It returns nil if it has responded or will, and
-	// otherwise the error of Vouch or of an operation, unwrapped.
+	// Try does the work, and asks Loop.ConfirmLeadership before it answers. It returns nil if it has responded or will,
+	// and otherwise the error of ConfirmLeadership or of an operation, unwrapped.
 	Try(*Loop) error
 
 	// Refuse ends the request with err, or sends it on if that is Elsewhere or ErrNotLeader. If after is not nil, err
@@ -55,14 +55,14 @@ type Task interface {
 	Refuse(l *Loop, err error, after *record.Batch)
 
 	// Keep is called before the request waits, and returns it in a form that outlives the run.
-	Keep(*Loop) Kept
+	Keep(*Loop) ParkedTask
 
 	// Abandon is called after a stall or a Wait. It reports whether it has ended the request, as its client left.
 	Abandon(l *Loop, stalled bool) bool
 }
 
-// Kept is a Task that waits to be run again.
-type Kept struct {
+// ParkedTask is a Task that waits to be run again.
+type ParkedTask struct {
 	Task
 	Home     *Loop         // where it continues after a Wait; nil: where it has waited
 	Timeout  time.Duration // of a Wait, besides the commit timeout; 0: none
@@ -85,13 +85,13 @@ func (l *Loop) attempt(t Task) (stalled bool) {
 		t.Refuse(l, err, nil)
 		return false
 	}
-	if err = l.Enter(r); err == nil {
+	if err = l.CheckCanServe(r); err == nil {
 		err = t.Try(l)
 	}
 	if err == nil || err == ErrStall {
 		return err != nil
 	}
-	after, err := l.Verify(r, err)
+	after, err := l.ConfirmRefusal(r, err)
 	if w, waits := err.(*Wait); waits {
 		l.waits.await(w, t.Keep(l))
 	} else {
@@ -101,7 +101,7 @@ func (l *Loop) attempt(t Task) (stalled bool) {
 }
 
 // resume continues k on l after a Wait that ended with err.
-func (k Kept) resume(l *Loop, err error) {
+func (k ParkedTask) resume(l *Loop, err error) {
 	switch {
 	case k.Abandon(l, false):
 	case err != nil:
@@ -112,7 +112,7 @@ func (k Kept) resume(l *Loop, err error) {
 }
 
 // resumeOn returns a function that has k continue on l. Any goroutine may call it, once.
-func (k Kept) resumeOn(l *Loop) func(error) {
+func (k ParkedTask) resumeOn(l *Loop) func(error) {
 	post := func(err error) { l.net.Post(func() { k.resume(l, err) }) }
 	if k.Timeout == 0 {
 		return post
@@ -128,7 +128,7 @@ func (k Kept) resumeOn(l *Loop) func(error) {
 }
 
 // await continues k when w is over. A take stays on its group's loop, where it goes before the takes that came later.
-func (q *waits) await(w *Wait, k Kept) {
+func (q *waits) await(w *Wait, k ParkedTask) {
 	l := q.loop
 	home := cmp.Or(k.Home, l)
 	switch {
@@ -174,7 +174,7 @@ func (q *waits) awaitBatch(b *record.Batch, then func(error)) {
 }
 
 // stall queues k until a batch has room.
-func (q *waits) stall(k Kept) {
+func (q *waits) stall(k ParkedTask) {
 	if len(q.retries) >= retriesMax {
 		k.Refuse(q.loop, problem.Overloaded, nil)
 		return
@@ -198,7 +198,7 @@ var errDropped = problem.Overloaded.With(
 	"the log accepted no writes before the timeout, so this write was dropped; try again")
 
 func (q *waits) scanRetries(at int64) {
-	q.retries = slices.DeleteFunc(q.retries, func(k Kept) bool {
+	q.retries = slices.DeleteFunc(q.retries, func(k ParkedTask) bool {
 		if k.Deadline > at {
 			q.scanBy(k.Deadline)
 			return false

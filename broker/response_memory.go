@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// responseMemoryBytes is the memory for all answers that are being made or sent: an eighth of a small budget. A large machine
-	// has 1/32 of its memory if that is more.
+	// responseMemoryBytes is the memory for all answers that are being made or sent: an eighth of a small budget. A
+	// large machine has 1/32 of its memory if that is more.
 	responseMemoryBytes = 512 << 20
 
 	// buffersBytes is the memory that is kept between large answers.

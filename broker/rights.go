@@ -49,11 +49,11 @@ func (r *Request) CheckSomeTopic() error {
 	return nil
 }
 
-// Reaches reports whether the token reaches a topic.
-func (r *Request) Reaches(topic string) bool { return r.reaches([]byte(topic)) }
+// CanAccess reports whether the token reaches a topic.
+func (r *Request) CanAccess(topic string) bool { return r.canAccess([]byte(topic)) }
 
-// reaches judges a dead-letter topic whose name is derived by the topic that its letters come from.
-func (r *Request) reaches(topic []byte) bool {
+// canAccess judges a dead-letter topic whose name is derived by the topic that its letters come from.
+func (r *Request) canAccess(topic []byte) bool {
 	return !r.HasPrefix() || (r.Engine != nil && r.Scope.AllowsName(r.Engine.Owner(topic)))
 }
 
@@ -84,9 +84,9 @@ func (r *Request) tokenKeys(name string) map[string]bool {
 	return keys
 }
 
-// ReachesAll reports whether the token reaches each of the topics.
-func (r *Request) ReachesAll(names []string) bool {
-	return !slices.ContainsFunc(names, func(name string) bool { return !r.Reaches(name) })
+// CanAccessAll reports whether the token reaches each of the topics.
+func (r *Request) CanAccessAll(names []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return !r.CanAccess(name) })
 }
 
 // CheckName refuses a name that the token does not reach. kind is what the refusal calls it, such as "topic". The
@@ -105,7 +105,7 @@ func (r *Request) CheckTopic(name []byte) error {
 		return problem.MissingTopic
 	case !engine.ValidName(name):
 		return problem.BadTopic
-	case !r.reaches(name):
+	case !r.canAccess(name):
 		return problem.Forbidden.With("the token has no access to topic %q", name)
 	}
 	return nil

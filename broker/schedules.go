@@ -112,30 +112,27 @@ func (s *schedule) definition() *engine.Definition {
 	return &engine.Definition{Kind: ScheduleKind, Name: s.name, Topic: s.Topic, Paused: s.Paused, Body: body}
 }
 
-// Schedules are a call's operations on schedules. The front end has checked that the token reaches their names.
-type Schedules struct{ *Call }
-
-// Put creates or replaces a schedule. It goes on where it was if its times and its partition stay, so no tick is lost
-// to a deployment that puts it again. Otherwise, or if the clock was set far back, it begins anew.
-func (c Schedules) Put(name string, spec ScheduleSpec) (is *engine.Definition, created bool, err error) {
+// PutSchedule creates or replaces a schedule. It goes on where it was if its times and its partition stay, so no tick
+// is lost to a deployment that puts it again. Otherwise, or if the clock was set far back, it begins anew.
+func (c *Call) PutSchedule(name string, spec ScheduleSpec) (is *engine.Definition, created bool, err error) {
 	s := schedule{ScheduleSpec: spec, name: name}
 	s.Zone = cmp.Or(s.Zone, "UTC")
 	if _, err := cron.Parse(s.Cron, s.Zone); err != nil {
 		return nil, false, problem.BadDefinition.With("%v", err)
 	}
 	seen := readSchedule(c.Engine.Definitions().Find(ScheduleKind, name))
-	at, err := seen.progress(c.Call)
+	at, err := seen.progress(c)
 	if err != nil {
 		return nil, false, err
 	}
 	was, is, err := c.Define(ScheduleKind, name, func(d *engine.Definition) (*engine.Definition, error) {
-		if d != nil && !c.Reaches(d.Topic) {
+		if d != nil && !c.CanAccess(d.Topic) {
 			return nil, errOthersSchedule
 		}
 		if d != nil && s.Paused && d.Topic == s.Topic && c.Engine.Topic([]byte(s.Topic)) == nil {
 			return s.definition(), nil // pausing must not bring a deleted topic back; resuming places it
 		}
-		if err := c.place(&s); err != nil {
+		if err := c.placeSchedule(&s); err != nil {
 			return nil, err
 		}
 		if old := readSchedule(d); old.Cron == s.Cron && old.Zone == s.Zone && old.Into == s.Into &&
@@ -144,14 +141,15 @@ func (c Schedules) Put(name string, spec ScheduleSpec) (is *engine.Definition, c
 		}
 		return s.definition(), nil
 	})
-	c.dropPosition(was)
+	c.dropSchedulePosition(was)
 	return is, was == nil, err
 }
 
 var errOthersSchedule = problem.Forbidden.With("the token has no access to the schedule's topic")
 
-// place begins s in its topic, on the catalogue's loop. A missing one is created as by a produce, unless s is refused.
-func (c Schedules) place(s *schedule) error {
+// placeSchedule begins s in its topic, on the catalogue's loop. A missing one is created as by a produce, unless s is
+// refused.
+func (c *Call) placeSchedule(s *schedule) error {
 	l, name := c.broker.owner(Catalogue), []byte(s.Topic)
 	if err := c.CheckTopic(name); err != nil { // here, because a queue group may take a free name any time
 		return err
@@ -163,19 +161,19 @@ func (c Schedules) place(s *schedule) error {
 	return l.AutoCreate(&c.Request, name, 0, cmp.Or(refusal, l.mayDefine(&c.Request, s.definition())))
 }
 
-// Delete removes a schedule. No tick is appended after it has returned.
-func (c Schedules) Delete(name string) error {
+// DeleteSchedule removes a schedule. No tick is appended after it has returned.
+func (c *Call) DeleteSchedule(name string) error {
 	was, _, err := c.Define(ScheduleKind, name, func(*engine.Definition) (*engine.Definition, error) {
-		_, err := c.Find(name)
+		_, err := c.FindSchedule(name)
 		return nil, err
 	})
-	c.dropPosition(was)
+	c.dropSchedulePosition(was)
 	return err
 }
 
-// dropPosition deletes the writer of a former definition, unless the present one uses it. If that fails, only a few
-// bytes stay behind, so the change as a whole has not failed.
-func (c Schedules) dropPosition(former *engine.Definition) {
+// dropSchedulePosition deletes the writer of a former definition, unless the present one uses it. If that fails, only a
+// few bytes stay behind, so the change as a whole has not failed.
+func (c *Call) dropSchedulePosition(former *engine.Definition) {
 	s := readSchedule(former)
 	if p := c.Engine.Partition(s.Into); p != nil {
 		_ = c.write(s.Into, func(l *Loop) (command, error) {
@@ -187,12 +185,12 @@ func (c Schedules) dropPosition(former *engine.Definition) {
 	}
 }
 
-// Find returns a schedule's definition.
-func (c Schedules) Find(name string) (*engine.Definition, error) {
+// FindSchedule returns a schedule's definition.
+func (c *Call) FindSchedule(name string) (*engine.Definition, error) {
 	switch d := c.Engine.Definitions().Find(ScheduleKind, name); {
 	case d == nil:
 		return nil, problem.UnknownSchedule.With("schedule %q does not exist", name)
-	case !c.Reaches(d.Topic):
+	case !c.CanAccess(d.Topic):
 		return nil, errOthersSchedule
 	default:
 		return d, nil
@@ -208,12 +206,12 @@ type ScheduleStatus struct {
 	NextTick string `json:"next_tick,omitempty"` // in the past while it is owed
 }
 
-// Status describes a schedule.
-func (c Schedules) Status(d *engine.Definition) (ScheduleStatus, error) {
+// ScheduleStatus describes a schedule.
+func (c *Call) ScheduleStatus(d *engine.Definition) (ScheduleStatus, error) {
 	s := readSchedule(d)
 	times, unusable := cron.Parse(s.Cron, s.Zone)
 	status := ScheduleStatus{Name: d.Name, ScheduleSpec: s.ScheduleSpec, RunnerStatus: c.broker.RunnerStatus(d)}
-	at, err := s.progress(c.Call)
+	at, err := s.progress(c)
 	if err != nil || unusable != nil { // of which the runner tells
 		return status, err
 	}

@@ -44,7 +44,7 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 
 func (c *Call) registerSchema(l *Loop, s *engine.Schema) (engine.Registration, error) {
 	open := l.batches.openerToGrow
-	if c.HasPrefix() && l.shard.Schemas().Crowded() { // or one tenant could fill it for ever
+	if c.HasPrefix() && l.shard.Schemas().NearlyFull() { // or one tenant could fill it for ever
 		open = func(int) (*record.Batch, error) {
 			return nil, problem.SchemaLimit.With("the last quarter of the registry is for tokens without a prefix")
 		}

@@ -87,7 +87,7 @@ func TestClaimWaitsForAJoinInFlight(t *testing.T) {
 		}
 	})
 	claimed := f.begin(func(c *Call) error {
-		_, err := c.Claim("g", []string{"t"}, true)
+		_, err := c.ClaimGroup("g", []string{"t"}, true)
 		return err
 	})
 	f.log.Release()

@@ -15,7 +15,7 @@ const RoutesName = "/routes"
 
 // Site returns a random id of this server's or cluster's history, which is written on first use. A backup and a clone
 // keep it, and a wipe does not. Topic ids cannot tell that: after a wipe they are given out again.
-func (c Copier) Site() (id string, err error) {
+func (c *Call) Site() (id string, err error) {
 	site := c.Engine.Definitions().Find(SiteKind, "")
 	if site == nil {
 		own, cancel := c.broker.OwnCall() // the caller may be a reader

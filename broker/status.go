@@ -52,7 +52,7 @@ func (b *Broker) soloStatus() *Status {
 	return &Status{WriteDisks: 1, Status: raftlog.Status{
 		NodeID: soloNode, Role: raftlog.RoleLeader, Term: soloTerm, Leader: soloNode,
 		CommitIndex: index, AppliedIndex: index, LeaderCommit: index, LastIndex: index,
-		CaughtUp: true, FreshQuorum: b.Unready() == "", Members: []raftlog.MemberStatus{self},
+		CaughtUp: true, FreshQuorum: b.NotReadyReason() == "", Members: []raftlog.MemberStatus{self},
 	}}
 }
 
@@ -79,8 +79,8 @@ func (st *Status) removed() bool {
 	return st.Leader == "" && (st.Removed || (len(st.Members) > 0 && !slices.ContainsFunc(st.Members, self)))
 }
 
-// Unready says why writes are not accepted, or nothing.
-func (b *Broker) Unready() string {
+// NotReadyReason says why writes are not accepted, or nothing.
+func (b *Broker) NotReadyReason() string {
 	if !b.allRunning() {
 		return "starting"
 	}
@@ -185,6 +185,6 @@ func (b *Broker) Observe(s *metrics.Sample) {
 	s.Loops, s.Shards = b.Loops(), b.Shards()
 	e := b.options.Engine
 	s.Keys, s.RocketBytes = e.KVKeys(), e.RocketBytes()
-	s.Ready, s.Queries = b.Unready() == "", b.queryWorkers.Stats()
+	s.Ready, s.Queries = b.NotReadyReason() == "", b.queryWorkers.Stats()
 	s.ResponseMemory = metrics.ResponseMemory(b.responseMemory.Stats())
 }

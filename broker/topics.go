@@ -78,7 +78,7 @@ func (c *Call) Topic(name string) (*engine.Topic, error) {
 // Topics yields those that the token reaches, oldest first.
 func (c *Call) Topics(yield func(*engine.Topic) bool) {
 	for t := range c.broker.Engine().AllTopics() {
-		if c.Reaches(t.Name()) && !yield(t) {
+		if c.CanAccess(t.Name()) && !yield(t) {
 			return
 		}
 	}

@@ -52,9 +52,9 @@ type waits struct {
 	loop     *Loop
 	deadline int64 // of the next scan; 0: none
 	scans    uint64
-	trailing []trailing // oldest first
-	wanted   uint64     // the log wakes the loop when this index is everywhere; 0: none
-	retries  []Kept     // for room in a batch, oldest first
+	trailing []trailing   // oldest first
+	wanted   uint64       // the log wakes the loop when this index is everywhere; 0: none
+	retries  []ParkedTask // for room in a batch, oldest first
 	barrier  barrier
 }
 

@@ -36,8 +36,8 @@ func (kv *KV) Forget(b *record.Batch, bucket uint32) {
 	b.AppendCommand(record.SectionForgetKeys, k.stream, k.next, nil)
 }
 
-// Pad adds a command to b that changes nothing. It belongs to the shard of bucket 0.
-func (kv *KV) Pad(b *record.Batch) {
+// AddNoop adds a command to b that changes nothing. It belongs to the shard of bucket 0.
+func (kv *KV) AddNoop(b *record.Batch) {
 	b.AppendCommand(record.SectionForgetKeys, kv.bucket(0).stream, 0, nil)
 }
 

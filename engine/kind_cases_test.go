@@ -258,7 +258,7 @@ var kindCases = map[*stateKind]kindCase{
 	&messageKind: {
 		steps: []func(*world){func(w *world) { w.produce(partitionT(w.e), "v", "key") }},
 		show: func(e *Engine) any {
-			return []any{partitionT(e).Stats(), partitionT(e).Remembered([]byte("key"), 0)}
+			return []any{partitionT(e).Stats(), partitionT(e).CountForIdempotencyKey([]byte("key"), 0)}
 		},
 		live: bothMessages + " 1/0@2",
 		cut:  []string{lostMessages},

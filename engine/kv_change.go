@@ -57,7 +57,7 @@ func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOpti
 	if err := opt.check(&st); err != nil {
 		return KVResult{CAS: st.shown()}, err
 	}
-	if !st.live && !kv.HasRoom(bucket, 1) {
+	if !st.live && !kv.HasCapacity(bucket, 1) {
 		return KVResult{}, ErrKVLimit
 	}
 	expiry := uint64(0)
@@ -67,8 +67,8 @@ func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOpti
 	return KVResult{k.change(b, full, h, kvPut, st.cas, expiry, value), true}, nil
 }
 
-// HasRoom reports whether Put will find room for a new key in a bucket, even as the last of so many more changes.
-func (kv *KV) HasRoom(bucket uint32, changes int) bool {
+// HasCapacity reports whether Put will find room for a new key in a bucket, even as the last of so many more changes.
+func (kv *KV) HasCapacity(bucket uint32, changes int) bool {
 	return kv.bucket(bucket).keys.Load()+int64(len(kv.pending)+changes) <= kvKeysMax
 }
 

@@ -53,9 +53,9 @@ func (ks *idempotencyKeys) find(p *Partition, h dedupe.Hash, nowMs uint64) (Appe
 	return Append{Offset: k.First, Count: k.Count, Duplicate: true}, true
 }
 
-// Remembered is how many messages the partition has, or has in flight, under an idempotency key.
+// CountForIdempotencyKey is how many messages the partition has, or has in flight, under an idempotency key.
 // Any goroutine may ask.
-func (p *Partition) Remembered(key []byte, nowMs uint64) uint32 {
+func (p *Partition) CountForIdempotencyKey(key []byte, nowMs uint64) uint32 {
 	ks, h := &p.owner.keys, dedupe.Sum(key)
 	ks.mu.Lock()
 	defer ks.mu.Unlock()

@@ -242,7 +242,7 @@ func (m *queueModel) settle() {
 		if want && v.Kind == Extend && d.state.job(r.QueueRef).dueMs == heldMs {
 			want = false
 		}
-		if got := d.Settle(r, v, m.now); got != want {
+		if got := d.ApplyVerdict(r, v, m.now); got != want {
 			m.t.Fatalf("at %d %+v about %+v: %v", m.now, v, line, got)
 		}
 	})

@@ -41,7 +41,7 @@ func (w *world) take(q *Queue, key string, dueMs uint64) (r Receipt, leased bool
 }
 
 func (w *world) settle(q *Queue, r Receipt, v Verdict) (ok bool) {
-	w.decide(q, func(d *Dispatcher) { ok = d.Settle(r, v, w.now) })
+	w.decide(q, func(d *Dispatcher) { ok = d.ApplyVerdict(r, v, w.now) })
 	return ok
 }
 

@@ -41,8 +41,8 @@ func (d *Dispatcher) stale(r Receipt, j job) bool {
 	return r.Queue != d.state.ID || j.deliveries != r.Delivery || (j.state != jobLeased && !lapsed)
 }
 
-// Settle acts on a verdict. It returns false, and changes nothing, if the receipt is stale.
-func (d *Dispatcher) Settle(r Receipt, v Verdict, nowMs uint64) bool {
+// ApplyVerdict acts on a verdict. It returns false, and changes nothing, if the receipt is stale.
+func (d *Dispatcher) ApplyVerdict(r Receipt, v Verdict, nowMs uint64) bool {
 	j := d.state.job(r.QueueRef)
 	if d.stale(r, j) {
 		return false

@@ -129,8 +129,8 @@ func (r *Schemas) Register(open Opener, sc *Schema) (Registration, error) {
 	return Registration{ID: id, Made: true, Batch: b}, nil
 }
 
-// Crowded reports whether three quarters of the registry are in use, by number or by size.
-func (r *Schemas) Crowded() bool {
+// NearlyFull reports whether three quarters of the registry are in use, by number or by size.
+func (r *Schemas) NearlyFull() bool {
 	return len(r.all())+len(r.pending.by) >= schemasMax/4*3 || r.bytes+r.pending.bytes >= schemasTotalBytes/4*3
 }
 

@@ -27,7 +27,7 @@ func describeLogDirs(c *call, req *kmsg.DescribeLogDirsRequest, resp *kmsg.Descr
 		topics = slices.Collect(c.Topics)
 	}
 	for _, named := range req.Topics {
-		if t := c.server.broker.Engine().Topic([]byte(named.Topic)); t != nil && c.Reaches(named.Topic) {
+		if t := c.server.broker.Engine().Topic([]byte(named.Topic)); t != nil && c.CanAccess(named.Topic) {
 			topics = append(topics, t)
 		}
 		for _, index := range named.Partitions {

@@ -118,7 +118,7 @@ func topicID(t *engine.Topic) (id [16]byte) {
 // topicByID finds a topic that the token reaches.
 func (c *call) topicByID(id [16]byte) (*engine.Topic, error) {
 	t := c.server.broker.Engine().TopicByID(binary.BigEndian.Uint32(id[12:]))
-	if t == nil || topicID(t) != id || !c.Reaches(t.Name()) {
+	if t == nil || topicID(t) != id || !c.CanAccess(t.Name()) {
 		return nil, refuse(unknownTopicID, "there is no topic with this id")
 	}
 	return t, nil
@@ -175,7 +175,7 @@ func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*eng
 		return c.topicByID(asked.TopicID)
 	}
 	b, name := c.server.broker, *asked.Topic
-	if t := b.Engine().Topic([]byte(name)); t != nil && c.Reaches(name) { // any node may tell
+	if t := b.Engine().Topic([]byte(name)); t != nil && c.CanAccess(name) { // any node may tell
 		return t, nil
 	}
 	t, err := c.topic(name)

@@ -118,7 +118,7 @@ func (f *fetch) run() {
 
 // Begin, Try, Refuse, Keep and Abandon implement broker.Task.
 func (f *fetch) Begin(*broker.Loop) (*broker.Request, error) { return &f.request, nil }
-func (f *fetch) Keep(*broker.Loop) broker.Kept               { return broker.Kept{Task: f} }
+func (f *fetch) Keep(*broker.Loop) broker.ParkedTask         { return broker.ParkedTask{Task: f} }
 
 func (f *fetch) Try(*broker.Loop) error {
 	f.stranded = false
@@ -180,7 +180,8 @@ func (f *fetch) open(r *read) (err error) {
 	case r.offset > r.stats.Next && f.request.Follower:
 		return problem.OffsetOutOfRange
 	case r.offset > r.stats.Next: // acks=1 tells of offsets that are not committed yet
-		_, err = l.broker.Verify(&f.request, &problem.Absent{Err: problem.OffsetOutOfRange, Shard: r.partition.Shard()})
+		absent := &problem.Absent{Err: problem.OffsetOutOfRange, Shard: r.partition.Shard()}
+		_, err = l.broker.ConfirmRefusal(&f.request, absent)
 	}
 	return err
 }

@@ -86,8 +86,8 @@ func eachAssigned(assignment []byte, visit func(topic string, partition uint32, 
 }
 
 // claim is Claim, with the error that a client expects if the group has HTTP members on these topics.
-func (c *call) claim(group string, topics []string, isMember bool, taken error) (*broker.Claim, error) {
-	claim, err := c.Claim(group, topics, isMember)
+func (c *call) claim(group string, topics []string, isMember bool, taken error) (*broker.GroupClaim, error) {
+	claim, err := c.ClaimGroup(group, topics, isMember)
 	if errors.Is(err, problem.GroupActive) {
 		err = taken
 	}
@@ -104,7 +104,7 @@ func awaitGroup[Q, A any](c *call, req *Q, answer <-chan A) A {
 
 func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
 	err, topics, protocolType := c.enterGroup(req.Group), subscribed(req, c.Prefix()), req.ProtocolType
-	if err == nil && !c.ReachesAll(topics) {
+	if err == nil && !c.CanAccessAll(topics) {
 		err = errGroupReach
 	}
 	name, from := req.Group, client{id: c.client, host: c.host, topics: topics}

@@ -22,7 +22,7 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 			break
 		}
 		var err error
-		c.Aside(func() { resp, err = c.forward(epoch, req) })
+		c.YieldTurn(func() { resp, err = c.forward(epoch, req) })
 		if err == nil {
 			return resp, false
 		}
@@ -50,7 +50,7 @@ func (c *call) awaitElection() (*broker.Status, *broker.Epoch) {
 		if st.Leader != "" || left <= 0 {
 			return st, epoch
 		}
-		c.Aside(func() {
+		c.YieldTurn(func() {
 			select {
 			case <-epoch.Done():
 			case <-time.After(left):

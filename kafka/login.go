@@ -131,7 +131,7 @@ func checkTopic(r *broker.Request, topic string, role auth.Role) error {
 	if err := r.CheckRole(role); err != nil {
 		return err
 	}
-	if engine.ValidName(topic) && r.Reaches(topic) {
+	if engine.ValidName(topic) && r.CanAccess(topic) {
 		return nil
 	}
 	return r.CheckTopic([]byte(topic))

@@ -101,10 +101,10 @@ func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *
 
 // beginCommit checks that the commit moves no other member's offsets, and keeps HTTP members out until it is done.
 // recheck must precede each write, since the member's successor may have committed by then.
-func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.Claim, recheck func() error, err error) {
+func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupClaim, recheck func() error, err error) {
 	var topics []string
 	for _, t := range req.Topics {
-		if c.Reaches(t.Topic) {
+		if c.CanAccess(t.Topic) {
 			topics = append(topics, t.Topic)
 		}
 	}
@@ -214,7 +214,7 @@ func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetch
 	seen := map[topicPartition]bool{}
 	for _, t := range asked.Topics {
 		topic, code := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}, g.ErrorCode
-		if code == 0 && !c.Reaches(t.Topic) {
+		if code == 0 && !c.CanAccess(t.Topic) {
 			code = topicAuthorizationFailed
 		}
 		for _, index := range t.Partitions {
@@ -249,7 +249,7 @@ func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (commits, error) {
 	}
 	for _, t := range asked.Topics {
 		for _, index := range t.Partitions {
-			if p, err := c.server.broker.Partition([]byte(t.Topic), uint32(index)); err == nil && c.Reaches(t.Topic) {
+			if p, err := c.server.broker.Partition([]byte(t.Topic), uint32(index)); err == nil && c.CanAccess(t.Topic) {
 				topics[p] = t.Topic
 			}
 		}

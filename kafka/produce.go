@@ -310,13 +310,13 @@ func (w *write) find() *engine.Partition {
 
 // Begin, Try, Refuse, Keep and Abandon implement broker.Task.
 func (w *write) Begin(*broker.Loop) (*broker.Request, error) { return &w.request, w.err }
-func (w *write) Keep(*broker.Loop) broker.Kept               { return broker.Kept{Task: w} }
+func (w *write) Keep(*broker.Loop) broker.ParkedTask         { return broker.ParkedTask{Task: w} }
 func (w *write) Abandon(*broker.Loop, bool) bool             { return false }
 
 func (w *write) Try(l *broker.Loop) (err error) {
 	var batch *record.Batch
 	if batch, w.concern, err = w.append(l); err == nil && !w.partition.Rocket() { // which promises nothing
-		err = l.Vouch(&w.request, batch)
+		err = l.ConfirmLeadership(&w.request, batch)
 	}
 	if err != nil {
 		return err

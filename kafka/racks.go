@@ -177,7 +177,7 @@ func (f *fetch) knowsTopics() bool {
 			f.logged = b.Status().LastIndex
 		}
 	}
-	reached, _ := b.Reached(f.logged)
+	reached, _ := b.HasApplied(f.logged)
 	return reached
 }
 

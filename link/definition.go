@@ -182,7 +182,7 @@ func Find(c *broker.Call, name string) (*engine.Definition, error) {
 	switch d := c.Engine.Definitions().Find(Kind, name); {
 	case d == nil:
 		return nil, problem.UnknownLink.With("link %q does not exist", name)
-	case !c.Reaches(d.Topic):
+	case !c.CanAccess(d.Topic):
 		return nil, problem.Forbidden.With("the token has no access to the link's topic")
 	default:
 		return d, nil

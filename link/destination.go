@@ -81,7 +81,7 @@ func (l Local) Open(_ context.Context, from Sender) (*Opened, error) {
 			return nil, problem.PositionMismatch.With("a client has moved writer %q to %q", from.writer(n), stored[n])
 		}
 	}
-	return o, l.call.Append(t, claims)
+	return o, l.call.AppendCopies(t, claims)
 }
 
 var decoder = sync.OnceValue(func() *zstd.Decoder {
@@ -123,7 +123,7 @@ func (l Local) Write(ctx context.Context, pg *Page) error {
 		copies[i].Into, err = broker.PartitionOf(t, pg.Parts[i].Into)
 	}
 	if err == nil {
-		err = l.call.Append(t, copies)
+		err = l.call.AppendCopies(t, copies)
 	}
 	if err == nil { // after an error a loop may still be reading them
 		b.Buffers().Put(records)

@@ -18,13 +18,13 @@ import (
 // Local is a topic of this server as one end of a link, whether the link runs here or on a client.
 type Local struct {
 	service *Service
-	call    broker.Copier
+	call    *broker.Call
 	topic   string
 }
 
 // Local returns a topic as c sees it.
 func (s *Service) Local(c *broker.Call, topic string) Local {
-	return Local{s, broker.Copier{Call: c}, topic}
+	return Local{s, c, topic}
 }
 
 func rangesOf(t *engine.Topic) (ranges []Range) {
@@ -75,7 +75,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 		if pg.Parts != nil { // what the filter leaves out is not worth a request, nor a wake for each message
 			time.Sleep(gatherTime)
 		}
-		if !l.call.Await(ctx, t, offsetsOf(s.at)) {
+		if !l.call.AwaitMessages(ctx, t, offsetsOf(s.at)) {
 			return pg, nil
 		}
 		pg.Ranges, pg.Parts = rangesOf(t), nil
@@ -112,7 +112,7 @@ var packers = sync.Pool{New: func() any {
 type scan struct {
 	Query
 	*packer
-	call     broker.Copier
+	call     *broker.Call
 	topic    *engine.Topic
 	page     *Page
 	at       []Position

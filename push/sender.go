@@ -30,7 +30,7 @@ type sender struct {
 	runner   *broker.Runner
 	worker   *broker.Worker
 	requests sync.WaitGroup
-	verdicts chan broker.Settlement
+	verdicts chan broker.JobVerdict
 	ended    chan struct{}
 
 	spare       atomic.Pointer[budget.Claim] // room for the next job, which the group's loop replaces in a take
@@ -69,7 +69,7 @@ func (s *sender) run() (err error) {
 		s.gate.interval = time.Duration(float64(time.Second) / s.Rate)
 	}
 	s.handOver()
-	s.verdicts = make(chan broker.Settlement, s.Concurrency)
+	s.verdicts = make(chan broker.JobVerdict, s.Concurrency)
 	var settler sync.WaitGroup
 	settler.Go(s.settle)
 	ctx, abandon := context.WithCancel(context.Background())
@@ -211,7 +211,7 @@ func (s *sender) send(ctx context.Context, to target, job *broker.Job, secrets [
 	s.mustPause = s.mustPause || o.kind == gone
 	s.mu.Unlock()
 	s.worker.Wake()
-	s.verdicts <- broker.Settlement{Receipt: job.Receipt, Verdict: verdict}
+	s.verdicts <- broker.JobVerdict{Receipt: job.Receipt, Verdict: verdict}
 }
 
 func (s *sender) count(o outcome, took time.Duration) {
@@ -234,11 +234,11 @@ func (s *sender) count(o outcome, took time.Duration) {
 // settle commits verdicts. If it cannot, their jobs come again when the leases end.
 func (s *sender) settle() {
 	for first := range s.verdicts {
-		all := []broker.Settlement{first}
+		all := []broker.JobVerdict{first}
 		for len(s.verdicts) > 0 && len(all) < 2*concurrencyMax {
 			all = append(all, <-s.verdicts)
 		}
-		if err := s.worker.Settle(all); err != nil {
+		if err := s.worker.CommitVerdicts(all); err != nil {
 			s.mu.Lock()
 			s.err = err
 			s.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"ayder/raftlog/internal/transport"
 )
 
-// LeaderTask is a write that a node needs of the leader in order to erase its own files. It is pulled like a file of that
-// name, which holds an index of 8 bytes. An older version declines.
+// LeaderTask is a write that a node needs of the leader in order to erase its own files. It is pulled like a file of
+// that name, which holds an index of 8 bytes. An older version declines.
 type LeaderTask string
 
 // The chores.

@@ -225,5 +225,6 @@ func (n *Node) mayOvertake(from raft.ServerID, term uint64) bool {
 		return false
 	}
 	_, leader := n.raft.LeaderWithID()
-	return (n.raft.State() == raft.Follower && leader == from && term == n.raft.CurrentTerm()) || n.thread.AppendBlocked()
+	return (n.raft.State() == raft.Follower && leader == from && term == n.raft.CurrentTerm()) ||
+		n.thread.AppendBlocked()
 }

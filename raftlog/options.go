@@ -71,8 +71,8 @@ type Options struct {
 	// HolesFrom is the index that created the oldest topic which is or was compacted, or else math.MaxUint64. Any
 	// goroutine calls it. Nil: there is none.
 	HolesFrom func() uint64
-	// RunLeaderTask does, on the leader, what a node has given to AskLeader, and returns an index that covers it. It may
-	// block. Nil: none is done for others.
+	// RunLeaderTask does, on the leader, what a node has given to AskLeader, and returns an index that covers it. It
+	// may block. Nil: none is done for others.
 	RunLeaderTask func(LeaderTask) (index uint64, err error)
 	// Relayed serves, on the leader, what a follower has given to Relay. It may block. Nil: nothing is served.
 	Relayed func(request []byte) ([]byte, error)

@@ -8,8 +8,8 @@ type reservation struct {
 	pending  *pendingBatch
 }
 
-// ReserveAppend takes the batch like Append, but leaves it to AppendReserved or CancelReserved on any loop. Until then this
-// loop must append nothing.
+// ReserveAppend takes the batch like Append, but leaves it to AppendReserved or CancelReserved on any loop. Until then
+// this loop must append nothing.
 func (p *Proposer) ReserveAppend(b *record.Batch) { b.Reservation = reservation{p, p.park(b)} }
 
 // AppendReserved proposes batches that several loops have reserved as one entry.

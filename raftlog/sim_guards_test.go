@@ -227,7 +227,8 @@ func (s *sim) awaitLeader(t *testing.T) *simMachine {
 	for range 100 {
 		time.Sleep(100 * time.Millisecond)
 		for _, m := range s.machines {
-			if n := m.node(); n != nil && n.Leading() && n.transport.Matches().IndexOnAllVoters() == n.o.Log.LastIndex() {
+			n := m.node()
+			if n != nil && n.Leading() && n.transport.Matches().IndexOnAllVoters() == n.o.Log.LastIndex() {
 				return m
 			}
 		}

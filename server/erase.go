@@ -152,7 +152,7 @@ func choresOf(b *broker.Broker) func(raftlog.LeaderTask) (uint64, error) {
 		if chore == raftlog.Purge {
 			return b.Purge()
 		}
-		return b.Pad()
+		return b.WriteNoop()
 	}
 }
 

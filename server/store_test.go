@@ -63,7 +63,7 @@ func TestCheckpointsAreRenewedAfterATruncation(t *testing.T) {
 	defer thread.Close()
 	for range 5 {
 		b := record.NewBatch()
-		st.engine.Shard(0).KV().Pad(b)
+		st.engine.Shard(0).KV().AddNoop(b)
 		testkit.Must(t, thread.Append([]*record.Batch{b}))
 	}
 	testkit.Eventually(t, "they are durable", func() bool { return st.log.Durable() == 5 })
@@ -85,7 +85,7 @@ func TestOvertakenCheckpointsChangeNothing(t *testing.T) {
 	defer thread.Close()
 	pad := func() {
 		b, want := record.NewBatch(), st.log.Durable()+1
-		st.engine.Shard(0).KV().Pad(b)
+		st.engine.Shard(0).KV().AddNoop(b)
 		testkit.Must(t, thread.Append([]*record.Batch{b}))
 		testkit.Eventually(t, "it is durable", func() bool { return st.log.Durable() == want })
 	}

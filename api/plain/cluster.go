@@ -127,7 +127,7 @@ func ClusterMetrics(r *Request) (_ any, err error) {
 		return Response{Status: 200, ContentType: "text/plain; version=0.0.4; charset=utf-8", Body: a.text()}, nil
 	}
 	if r.Server.Self != nil {
-		r.Aside(func() { a.selfAndClock, err = r.Server.self() })
+		r.YieldTurn(func() { a.selfAndClock, err = r.Server.self() })
 	}
 	return a, err
 }

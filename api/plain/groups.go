@@ -64,7 +64,7 @@ func ListGroups(r *Request) (any, error) {
 	r.GroupMembers("", memberships, func(m broker.GroupMember) {
 		var s *groupSummary
 		for _, topic := range m.Topics {
-			if r.Reaches(topic) {
+			if r.CanAccess(topic) {
 				s = cmp.Or(found.add(m.Group, topic), s)
 			}
 		}

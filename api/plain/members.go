@@ -26,7 +26,7 @@ type shares struct {
 // lists reports whether an answer has another entry about a member's topic, and counts that against those that are
 // left. A member of Kafka's may name anything, and any number of times.
 func (r *Request) lists(topic string, left *int) bool {
-	if !engine.ValidName(topic) || !r.Reaches(topic) {
+	if !engine.ValidName(topic) || !r.CanAccess(topic) {
 		return false
 	}
 	*left--

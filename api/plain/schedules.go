@@ -13,8 +13,6 @@ import (
 
 const schedulesPerPage = 1000
 
-func (r *Request) schedules() broker.Schedules { return broker.Schedules{Call: r.Call} }
-
 // PutSchedule creates or replaces a schedule.
 func PutSchedule(r *Request) (any, error) {
 	var q struct {
@@ -40,7 +38,7 @@ func PutSchedule(r *Request) (any, error) {
 	if json.Unmarshal(q.Value, &spec.Value) != nil { // as in an envelope, other JSON than a string stands for itself
 		spec.Value = string(q.Value)
 	}
-	d, created, err := r.schedules().Put(r.Path["schedule"], spec)
+	d, created, err := r.PutSchedule(r.Path["schedule"], spec)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +69,7 @@ func checkScheduleHeaders(headers map[string]string) error {
 
 // DescribeSchedule shows a schedule with its status and its next tick.
 func DescribeSchedule(r *Request) (any, error) {
-	d, err := r.schedules().Find(r.Path["schedule"])
+	d, err := r.FindSchedule(r.Path["schedule"])
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +81,7 @@ func describeSchedule(r *Request, d *engine.Definition) (any, error) {
 		OK ok `json:"ok"`
 		broker.ScheduleStatus
 	}
-	status, err := r.schedules().Status(d)
+	status, err := r.ScheduleStatus(d)
 	return answer{ScheduleStatus: status}, err
 }
 
@@ -106,7 +104,7 @@ func ListSchedules(r *Request) (any, error) {
 	page, end := l.page()
 	list := make([]broker.ScheduleStatus, len(page))
 	for i, d := range page {
-		if list[i], err = r.schedules().Status(d); err != nil {
+		if list[i], err = r.ScheduleStatus(d); err != nil {
 			return nil, err
 		}
 	}
@@ -118,5 +116,5 @@ func DeleteSchedule(r *Request) (any, error) {
 	type answer struct {
 		OK ok `json:"ok"`
 	}
-	return answer{}, r.schedules().Delete(r.Path["schedule"])
+	return answer{}, r.DeleteSchedule(r.Path["schedule"])
 }

@@ -89,7 +89,7 @@ func (l List) Serve(r *Request) (any, error) {
 			}
 		})
 	}
-	r.Aside(asked.Wait)
+	r.YieldTurn(asked.Wait)
 	return l.merge(r, parts), nil
 }
 

@@ -19,7 +19,7 @@ func Ready(r *Request) (any, error) {
 		Ready  bool   `json:"ready"`
 		Reason string `json:"reason,omitempty"`
 	}
-	if reason := r.Server.Broker.Unready(); reason != "" {
+	if reason := r.Server.Broker.NotReadyReason(); reason != "" {
 		return Response{Status: 503, Header: "Retry-After: 1\r\n", value: answer{Reason: reason}}, nil
 	}
 	return answer{Ready: true}, nil
@@ -68,7 +68,7 @@ func observeTopics(r *Request, s *metrics.Sample) {
 	series := !r.flag("totals")
 	for t := range r.Server.Broker.Engine().AllTopics() {
 		s.Topics++
-		if series && r.Reaches(t.Name()) {
+		if series && r.CanAccess(t.Name()) {
 			first.add(t)
 			s.PartitionsTotal += int(t.Partitions())
 		}

@@ -65,8 +65,8 @@ func (p *Buffers) Put(b []byte) {
 	p.idle.Reset(buffersIdle)
 }
 
-// Fit returns b, or takes it over and returns a copy if b is loose. A Semaphore counts only the length of what waits for a
-// slow client.
+// Fit returns b, or takes it over and returns a copy if b is loose. A Semaphore counts only the length of what waits
+// for a slow client.
 func (p *Buffers) Fit(b []byte) []byte {
 	const endBytes = 1 << 10 // for what is still appended
 	if !loose(b, len(b)+endBytes) {

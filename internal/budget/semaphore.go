@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// SmallBytes is the size below which nothing needs a reservation, so that it never waits and takes no lock. The number of
-	// connections bounds the sum, as long as each keeps only one such thing.
+	// SmallBytes is the size below which nothing needs a reservation, so that it never waits and takes no lock. The
+	// number of connections bounds the sum, as long as each keeps only one such thing.
 	SmallBytes = 16 << 10
 
 	// largeBytes divides an owner's claims into two accounts, so that its ordinary pages and values do not queue behind

@@ -81,9 +81,9 @@ type cacheDropper interface{ DropCache() }
 // writeAwaiter is an FS on which a killed process's writes may still be in flight. AwaitWrites waits for them.
 type writeAwaiter interface{ AwaitWrites(path string) error }
 
-// AwaitWrites ensures that the file's contents will not change after they are read. An io_uring write that was in flight
-// when its process was killed completes on its own, after the process and its lock are gone. If the file were read too
-// early, the log would end before a frame that then appears.
+// AwaitWrites ensures that the file's contents will not change after they are read. An io_uring write that was in
+// flight when its process was killed completes on its own, after the process and its lock are gone. If the file were
+// read too early, the log would end before a frame that then appears.
 func AwaitWrites(fsys FS, path string) error {
 	s, ok := fsys.(writeAwaiter)
 	if !ok {

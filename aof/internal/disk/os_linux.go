@@ -82,9 +82,9 @@ func (osFS) Prefetch(path string, from, to int64) {
 	_, _ = unix.Sendfile(int(null.Fd()), int(f.Fd()), &from, int(to-from))
 }
 
-// AwaitWrites waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before it
-// looks at the range, on ext4 and XFS alike, and there is nothing for it to do where every block exists. File systems
-// without fallocate have no asynchronous direct writes either.
+// AwaitWrites waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before
+// it looks at the range, on ext4 and XFS alike, and there is nothing for it to do where every block exists. File
+// systems without fallocate have no asynchronous direct writes either.
 func (osFS) AwaitWrites(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
