@@ -29,7 +29,7 @@ ARM64_ALL      ?= ./...
 ARM64_PACKAGES := ./httpparse ./internal/record ./netpoll/internal/mailbox ./internal/timing ./test/testkit/proc ./aof ./aof/internal/... ./engine/... ./internal/codec
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race lint fuzz bench cluster soak release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
+.PHONY: help build test race lint lint-rest cross fuzz bench cluster soak release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1|/p' $(MAKEFILE_LIST) | while IFS='|' read -r name text; do \
@@ -43,26 +43,31 @@ test: ## run the tests of PACKAGES, the slow ones too; with AYDER_TEST_LONG=1 in
 
 race: ## the short tests of RACED under the race detector, with invariants and four loops; needs a C compiler
 race: export AYDER_BUILD_FLAGS = -race -tags invariants
-race: export AYDER_TEST_ALL = 1
 race: export AYDER_TEST_LOOPS = 4
 # Without this every program that a test starts sleeps for a second when it ends.
 race: export GORACE = atexit_sleep_ms=0
 race:
 	$(GO) test -timeout $(TEST_MAX) -short $(AYDER_BUILD_FLAGS) $(TESTFLAGS) $(RACED)
 
-lint: ## vet (also the modules below bench), format, staticcheck, builds for arm64 and darwin, go.mod is tidy
+lint: ## vet, format, staticcheck, and that go.mod is tidy
 	$(GO) vet ./...
-	$(GO) vet -tags giouring,invariants ./...
 	@unformatted=$$($(LINT_TOOL) gofumpt -l .); if [ -n "$$unformatted" ]; then \
 		echo "gofumpt would change:"; echo "$$unformatted"; exit 1; fi
 	$(LINT_TOOL) staticcheck ./...
-	GOOS=linux GOARCH=arm64 $(GO) build ./...
+	$(GO) mod tidy -diff
+
+lint-rest: ## vet what other tags and systems compile, and the nested modules
+	$(GO) vet -tags giouring,invariants ./...
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
+	GOOS=linux GOARCH=arm64 $(GO) build ./...
 	$(GO) -C bench/peers/etcd vet ./...
 	GOOS=linux $(GO) -C bench/slowdisk vet ./...
 	$(GO) -C tools/kafka vet ./...
 	$(GO) -C bench/kafka vet ./...
-	$(GO) mod tidy -diff
+
+cross: ## see that the server compiles for ARM64 and for macOS
+	GOOS=linux GOARCH=arm64 $(GO) build -o /dev/null ./cmd/ayder
+	GOOS=darwin GOARCH=arm64 $(GO) build -o /dev/null ./cmd/ayder
 
 fuzz: ## run every fuzz target for FUZZTIME (10s) each
 	@grep -rEo --include='*_test.go' '^func Fuzz[A-Za-z0-9_]+' . | sort | while IFS=: read -r file fn; do \

@@ -7,7 +7,7 @@
 //
 // These variables choose what is tested:
 //
-//	AYDER_TEST_ALL=1    also run the tests that are too slow for a plain go test, as .ci/run does
+//	AYDER_TEST_ALL=1    also run the tests that are too slow for a plain go test
 //	AYDER_TEST_LONG=1   run all tests in their long form, as .ci/run full does
 //	AYDER_TEST_LOOPS    event loops of servers whose test does not choose a number
 //	AYDER_TEST_SHARDS   how many of their loops own a shard, at most; 3 by default

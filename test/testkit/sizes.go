@@ -19,7 +19,7 @@ func BriefOrLong[T any](brief, long T) T {
 	return brief
 }
 
-// Slow marks a test that a plain go test skips, and that .ci/run runs.
+// Slow marks a test that a plain go test skips, and that .ci/run runs. It finds them by the message of the skip.
 func Slow(tb testing.TB) {
 	tb.Helper()
 	if os.Getenv("AYDER_TEST_ALL") != "1" && !Long() {

@@ -1,0 +1,210 @@
+# The steps of .ci/run, which reads this file and explains the four kinds. Step NAME is the function step_NAME.
+# Budgets are seconds of CPU time with a warm build cache. Two cores have 1,800 in a quarter of an hour, but tests also
+# wait, so the regular steps' budgets must add up to no more than 1,300.
+
+regular lint 60
+regular build 30
+regular test 240
+regular slow 420
+regular race 450
+regular checkers 60
+
+storage='aof backup engine raftlog server internal/record internal/codec :!*_test.go'
+check modules 120 '*.go *go.mod *go.sum'
+check releases 240 "test/compat/* test/testkit/proc netpoll httpparse client clients api broker kafka $storage"
+check minio 60 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go go.sum'
+check routed 180 'api broker'
+check console 180 'api/internal/console api/plain api/routes.go tools/web'
+check clients 180 'client clients examples test/clients tools/clients docs/guide/clients.md docs/guide/workers.md'
+check streams 60 'api/durable* broker/streams* engine/streams* tools/streams docs/guide/streams.md'
+check kafka 480 'kafka broker tools/kafka go.sum :!kafka/*_test.go :!broker/*_test.go'
+check arm64 240 'httpparse aof/internal internal/record netpoll/internal internal/timing internal/uring go.sum'
+check packages 300 'tools/release deploy Dockerfile .dockerignore Makefile docs/guide/install.md go.sum'
+check bench 240 'bench :!bench/results :!bench/pictures :!bench/suite/page.tmpl'
+check planted-faults 360 'tools/histcheck tools/crashtest raftlog :!raftlog/*_test.go server/internal'
+
+extra slow-plain 360
+extra invariants 90
+extra race-rest 900
+
+release long 3600
+release long-race 2400
+release fuzz 900
+
+# Tests that need big tools or old releases belong to checks, and the other steps leave them out.
+readonly checked_packages='^ayder/(api/internal/console|test/clients|tools/streams)$'
+readonly checked_tests='MinIO|OldRelease'
+
+step_lint() {
+	local status=0
+	make lint || status=1
+	if need install_client_tools; then
+		clients/lint.sh || status=1
+	fi
+	return $status
+}
+
+# What is released has giouring, which the other steps do without.
+step_build() { make build && bin/ayder version && CGO_ENABLED=0 make giouring && make cross; }
+
+# This is README's command. Results come from go's cache where nothing that a test has read has changed.
+step_test() { AYDER_TEST_LOOPS=1 go_test test ./...; }
+
+# The slow tests run once, where they find most: with invariants and four loops.
+step_slow() {
+	need install_kubernetes
+	AYDER_TEST_LOOPS=4 slow_tests slow -tags invariants
+}
+
+step_race() { raced -skip "$(exactly "$(resting_tests)")"; }
+
+step_checkers() {
+	AYDER_TEST_ALL=1 RACED='./tools/soak ./tools/histcheck' raced -run 'TestSoak|TestThreeNodes'
+}
+
+step_modules() { make lint-rest; }
+
+step_releases() {
+	need install_client_tools
+	need git cat-file -e 2e756b0
+	# shellcheck disable=SC2046 # one word for each package
+	all_tests -run OldRelease $(packages_with OldRelease)
+}
+
+step_minio() {
+	need install_minio
+	# shellcheck disable=SC2046
+	all_tests -run MinIO $(packages_with MinIO)
+}
+
+step_routed() { AYDER_TEST_ROUTED=1 all_tests ./api; }
+
+step_console() {
+	need install_browser
+	need install_axe
+	all_tests ./api/internal/console
+}
+
+step_clients() {
+	need install_browser
+	need install_client_tools
+	all_tests ./test/clients
+}
+
+step_streams() {
+	need install_browser
+	need install_streams
+	all_tests ./tools/streams
+}
+
+step_kafka() {
+	need install_kafka
+	AYDER_TEST_ALL=1 make kafka
+}
+
+step_arm64() {
+	need debian qemu-aarch64-static:qemu-user-static
+	AYDER_TEST_ALL=1 make arm64
+}
+
+step_packages() {
+	need debian buildah
+	need namespaces
+	AYDER_TEST_LONG=1 all_tests ./tools/release
+}
+
+step_bench() {
+	need namespaces
+	AYDER_TEST_LONG=1 all_tests ./bench/...
+}
+
+step_planted-faults() {
+	need namespaces
+	AYDER_TEST_LONG=1 all_tests -p 1 -run Caught ./tools/histcheck ./tools/crashtest ./test/integration
+}
+
+# Some slow tests measure what invariants would spoil, and a single loop takes other paths than four.
+step_slow-plain() {
+	need install_kubernetes
+	AYDER_TEST_LOOPS=1 slow_tests slow-plain
+}
+
+# The race detector leaves out bulky tests and pure computation, so they get invariants and four loops here.
+step_invariants() {
+	AYDER_TEST_LOOPS=4 go_test invariants -vet=off -tags invariants ./api ./broker/internal/schema ./internal/fileformat
+}
+
+step_race-rest() {
+	local slow
+	slow=$(slow_names) || return
+	AYDER_TEST_ALL=1 raced -run "$(exactly "$slow $(resting_tests)")" -skip "$checked_tests"
+}
+
+step_long() {
+	need debian pg_ctlcluster:postgresql # for Debezium
+	AYDER_TEST_LONG=1 all_tests ./... && AYDER_TEST_LONG=1 make kafka
+}
+
+# Races take time to show, so the soak test runs in its long form.
+step_long-race() { AYDER_TEST_ALL=1 RACED=./... raced && AYDER_TEST_LONG=1 RACED=./tools/soak raced; }
+
+step_fuzz() { make fuzz FUZZTIME=3s; }
+
+gotestsum() { go tool -modfile=tools/lint.mod gotestsum "$@"; }
+
+# go_test NAME ARGUMENT... runs go test, keeps its events under that name, and passes on its summary lines.
+go_test() {
+	gotestsum --format standard-quiet --hide-summary skipped --jsonfile "$scratch/$1.json" --raw-command -- \
+		go test -json -timeout 30m "${@:2}"
+}
+
+# all_tests runs the slow tests too. It asks no cache, which knows nothing of outside tools.
+all_tests() { AYDER_TEST_ALL=1 go_test check -vet=off -count=1 "$@"; }
+
+# slow_tests NAME FLAG... runs only the tests that a plain go test skips as slow.
+slow_tests() {
+	local slow
+	slow=$(slow_names) || return
+	# shellcheck disable=SC2046
+	AYDER_TEST_ALL=1 go_test "$@" -vet=off -run "$(exactly "$slow")" -skip "$checked_tests" \
+		$(slow_skips | cut -d' ' -f1 | sort -u)
+}
+
+# slow_skips lists the package and the name of each test that has called testkit.Slow in a plain go test.
+slow_skips() {
+	if [ ! -s "$scratch/test.json" ]; then
+		AYDER_TEST_LOOPS=1 go test -json -timeout 30m ./... >"$scratch/test.json"
+	fi
+	sed -n 's/.*"Package":"\([^"]*\)","Test":"\([^"/]*\).*slow: AYDER_TEST_ALL=1 runs it.*/\1 \2/p' "$scratch/test.json" |
+		awk -v checked="$checked_packages" '$1 !~ checked'
+}
+
+slow_names() {
+	slow_skips | cut -d' ' -f2 | sort -u | grep . || {
+		echo "go test has skipped no test as slow: has the message of testkit.Slow changed?" >&2
+		return 1
+	}
+}
+
+# resting_tests lists three quarters of the integration tests. The commit chooses the quarter that is raced.
+resting_tests() {
+	local commit
+	commit=$(git rev-parse HEAD 2>/dev/null) || commit=0
+	sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' test/integration/*_test.go |
+		awk -v quarter=$((16#${commit:0:1} % 4)) 'NR % 4 != quarter'
+}
+
+# raced FLAG... runs tests under the race detector.
+raced() {
+	if [ "$(go env CGO_ENABLED)" != 1 ]; then
+		need lacking "the race detector" "a C compiler"
+		return 0
+	fi
+	make --silent race TESTFLAGS="-vet=off ${*@Q}"
+}
+
+# exactly turns a list of tests into a pattern for -run. It ends in \z because make would expand a dollar sign.
+exactly() { printf '^(%s)\\z' "$(xargs <<<"$1" | tr ' ' '|')"; }
+
+# packages_with lists the packages in which the name of a test has this word.
+packages_with() { git grep -l "^func Test[A-Za-z0-9_]*$1" -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|'; }

@@ -1,0 +1,63 @@
+# Installs the outside tools that tests use, where that is allowed (root, apt, npm, pip). A test whose tool is missing
+# skips itself. Each function says what it could not install, and then returns 1. .ci/run reads this file.
+
+# debian installs the packages of the commands that are missing. An argument is COMMAND:PACKAGE, or one word for both.
+debian() {
+	local missing=() pair
+	for pair in "$@"; do
+		command -v "${pair%%:*}" >/dev/null || missing+=("${pair#*:}")
+	done
+	if [ ${#missing[@]} -eq 0 ]; then
+		return
+	fi
+	{ [ "$(id -u)" -eq 0 ] && apt-get -qq update &&
+		DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends "${missing[@]}"; } ||
+		lacking "${missing[*]}" "root and apt-get"
+}
+
+# lacking says that $1 is not there, and what installing it takes.
+lacking() {
+	echo "could not install $1, which takes $2; what needs it is skipped"
+	return 1
+}
+
+install_basics() {
+	debian make cc:build-essential git ip:iproute2 xfs_io:xfsprogs mkfs.ext4:e2fsprogs promtool:prometheus strace \
+		nginx haproxy kcat jq lsof
+}
+
+# install_kubernetes gets what checks the manifests against Kubernetes' schemas, which it includes.
+install_kubernetes() {
+	[ -x bin/kubernetes/bin/kubernetes-validate ] ||
+		{ python3 -m venv bin/kubernetes && bin/kubernetes/bin/pip -q install kubernetes-validate==1.37.0; } ||
+		lacking kubernetes-validate pip
+}
+
+install_browser() { debian chromium chromium-headless-shell; }
+
+# install_axe gets what judges the console's accessibility, and nothing else of what tools/web names.
+install_axe() {
+	npm ci --omit=dev --no-audit --no-fund --loglevel=error --prefix tools/web || lacking axe-core npm
+}
+
+# install_client_tools gets the pinned ruff, mypy, tsc and Biome.
+install_client_tools() {
+	{ python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' && clients/install.sh; } ||
+		lacking "the tools of the client libraries" "npm, and Python 3.11 with venv"
+}
+
+install_streams() { tools/streams/install.sh || lacking "the Durable Streams test suite" "npm and pip"; }
+
+install_minio() {
+	[ -x bin/minio/bin/minio ] ||
+		micromamba create -q -y -p "$PWD/bin/minio" --override-channels -c conda-forge minio-server ||
+		lacking MinIO micromamba
+}
+
+# namespaces checks that tests may make networks of their own.
+namespaces() { unshare --net true || lacking "a network namespace" root; }
+
+install_kafka() {
+	tools/kafka/install.sh
+	ls -d bin/kafka/{python,node,java4,java3,broker} >/dev/null || lacking "Kafka and its clients" "pip, npm and Maven"
+}
