@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/engine"
+	"ayder/server/internal/maintenance"
 )
 
 // A checkpoint is made when a segment is full, on a clean stop, and when it lets the reclaimer free much space. A
@@ -21,12 +22,20 @@ type checkpoints struct {
 	capture atomic.Pointer[func(done func(payload []byte))]
 
 	newest   atomic.Uint64 // its index
-	both     atomic.Uint64 // the index at which checkpointBoth last succeeded
+	both     atomic.Uint64 // the index at which CheckpointBoth last succeeded
 	bytes    atomic.Int64  // of the last one that was encoded, whether or not it could be written
 	segments atomic.Uint64 // how many have been sealed since the start
 	writing  sync.Mutex
 
 	sealedBytes int64 // of the segments that were filled since sealed last made one; only the log's goroutine uses it
+}
+
+// Checkpoints implements maintenance.Node.
+func (st *store) Checkpoints() maintenance.Checkpoints {
+	c := &st.checkpoints
+	return maintenance.Checkpoints{
+		Sealed: c.segments.Load(), Newest: c.newest.Load(), Both: c.both.Load(), Bytes: c.bytes.Load(),
+	}
 }
 
 // sealed is called by the log when a segment is full. It makes a checkpoint, unless that would be more than twice as
@@ -50,20 +59,20 @@ func (st *store) sealed(last uint64) {
 		}
 		index = last
 	}
-	st.checkpoint(index)
+	st.Checkpoint(index)
 }
 
-// checkpoint makes one at index, which the loops have applied, unless there is one as new.
-func (st *store) checkpoint(index uint64) {
+// Checkpoint makes one at index, which the loops have applied, unless there is one as new.
+func (st *store) Checkpoint(index uint64) {
 	if index > st.checkpoints.newest.Load() {
 		st.captureState(func(payload []byte) { st.writeNewer(index, payload) })
 	}
 }
 
-// checkpointBoth replaces both checkpoints with the state as it is now, unless that is what they hold, and reports
+// CheckpointBoth replaces both checkpoints with the state as it is now, unless that is what they hold, and reports
 // whether they do afterwards. The older one decides what may be reclaimed, and no further frame may come. So the same
 // state is also stored under the index before, which is sound because replay skips what a checkpoint includes.
-func (st *store) checkpointBoth() bool {
+func (st *store) CheckpointBoth() bool {
 	c, index := &st.checkpoints, st.Synced()
 	if index > c.both.Load() {
 		st.captureState(func(payload []byte) {
@@ -79,6 +88,19 @@ func (st *store) checkpointBoth() bool {
 		})
 	}
 	return c.both.Load() >= index
+}
+
+// RewriteCheckpoint implements maintenance.Node.
+func (st *store) RewriteCheckpoint(index uint64) {
+	taken := make(chan []byte, 1)
+	(*st.checkpoints.capture.Load())(func(payload []byte) { taken <- payload })
+	select {
+	case payload := <-taken:
+		if err := st.log.WriteCheckpoint(index, payload); err != nil {
+			st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
+		}
+	case <-st.lifetime.Done():
+	}
 }
 
 // captureState gives the loops' state to write, and waits for that.

@@ -12,13 +12,14 @@ import (
 	"ayder/broker"
 	"ayder/raftlog"
 	"ayder/server/config"
+	"ayder/server/internal/maintenance"
 )
 
 // A cluster node has the same engine and log, with Raft between the loops and the log. It starts the log, then raft,
 // then the loops; committed frames wait for the loops. To stop, it transfers leadership, closes the clients, stops
 // raft, writes a last checkpoint (which needs the loops), and then stops the loops and the log.
 
-// cluster is this node's part in its cluster. It implements broker.Cluster.
+// cluster is this node's part in its cluster. It implements broker.Cluster and maintenance.Cluster.
 type cluster struct {
 	*raftlog.Node // set by start
 	o             *Options
@@ -57,9 +58,11 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial", EntriesInFlight: c.CommitsInFlight,
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen,
-		UnusedGroups: b.UnusedGroups, RunLeaderTask: choresOf(b), Relayed: cl.relayed, Logger: cl.o.Logger,
-		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, Cleared: st.cleaner.lower, HolesFrom: st.engine.HolesFrom,
-		CheckpointAt: st.checkpoint, Incomplete: st.incomplete, OfferFailed: func() { st.offerFailed.Store(true) },
+		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger,
+		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, HolesFrom: st.engine.HolesFrom,
+		CheckpointAt: st.Checkpoint, Incomplete: st.incomplete,
+		RunLeaderTask: maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
+		OfferFailed: st.maintenance.OfferFailed,
 	})
 	return err
 }

@@ -16,12 +16,7 @@ func (s *Server) observe(m *metrics.Sample) {
 	m.Log.ColdBytes, m.Log.ColdPlainBytes = log.Compressed()
 	stats := log.Stats()
 	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
-	m.Log.Erasures, m.Log.Unerased = s.store.erasures.done.Load(), s.store.erasures.kept.Load()
-	c := &s.store.cleaner.stats
-	m.Cleaner = metrics.Cleaner{
-		Scans: c.scans.Load(), ReadBytes: c.bytes.Load(), Forced: c.forced.Load(), Failures: c.failures.Load(),
-		DirtyBytes: c.dirtyBytes.Load(), ListBytes: c.listBytes.Load(), Waiting: c.waiting.Load(),
-	}
+	s.store.maintenance.Observe(m)
 	m.Log.FreeBytes, m.Log.SizeBytes = s.o.FS.Space(dir)
 	if _, bytes, err := repair.QuarantineUsage(s.o.FS, dir); err == nil { // a partial sum would mislead
 		m.Log.AsideBytes = uint64(bytes)

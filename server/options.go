@@ -175,9 +175,9 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 	c := &s.o.Config
 	return api.Options{
 		Options: plain.Options{
-			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe, Erase: s.erase,
+			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe,
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
-			Router: s.secrets.router,
+			Router: s.secrets.router, Erase: s.store.erase,
 		},
 		HTTP: httpparse.Limits{
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,

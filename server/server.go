@@ -1,4 +1,4 @@
-// Package server puts a node together: the log and the engine with their checkpoints, the reclaiming of disk space,
+// Package server puts a node together: the log and the engine with their checkpoints, the maintenance of the log,
 // Raft in a cluster, and the front ends on their loops. It reads no flags, handles no signals and never exits, so a
 // test can run whole nodes in its own process (package servertest).
 //
@@ -140,7 +140,7 @@ func (s *Server) Stop() {
 			s.o.Logger.Info("stopping replication with connections still open", "error", err)
 		}
 		cl.stop(timeout)
-		s.store.checkpoint(cl.Applied()) // now, because stopped loops may have missed the last commits
+		s.store.Checkpoint(cl.Applied()) // now, because stopped loops may have missed the last commits
 	}
 	if err := within(timeout, s.listener.Shutdown); err != nil {
 		s.o.Logger.Warn("connections were cut off at shutdown", "error", err)

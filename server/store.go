@@ -10,6 +10,7 @@ import (
 
 	"ayder/aof"
 	"ayder/api"
+	"ayder/api/plain"
 	"ayder/backup"
 	"ayder/backup/archive"
 	"ayder/broker"
@@ -18,6 +19,7 @@ import (
 	"ayder/netpoll"
 	"ayder/raftlog"
 	"ayder/server/config"
+	"ayder/server/internal/maintenance"
 )
 
 // store is the engine and its log, with the checkpoints that connect them. They are opened together, because the log's
@@ -28,8 +30,7 @@ type store struct {
 	log         *aof.Log
 	cluster     *cluster // nil on a single node
 	checkpoints checkpoints
-	erasures    erasures
-	cleaner     *cleaner
+	maintenance *maintenance.Maintainer
 	incomplete  bool   // messages were missing at the start
 	installed   uint64 // the index up to which this start has installed the leader's files, or 0
 
@@ -44,9 +45,6 @@ type store struct {
 	end      context.CancelFunc
 	tasks    sync.WaitGroup
 	pools    []*aof.PoolSubmitter // by loop; each loop sets its own, and close reads them after the loops have ended
-
-	passWanted  atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
-	offerFailed atomic.Bool                   // set by raft, taken by the scrubber
 }
 
 // openStore opens the store. A cluster node that cannot replay its log quarantines what it must, at worst everything,
@@ -122,10 +120,23 @@ func openOnce(o *Options) (*store, error) {
 	} else {
 		st.noteMissing()
 	}
-	st.cleaner = newCleaner(st)
+	st.maintenance = maintenance.New(st.lifetime, st.maintenanceOptions())
 	logger.Info("log opened",
 		"checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
 	return st, nil
+}
+
+func (st *store) maintenanceOptions() maintenance.Options {
+	c := &st.o.Config
+	o := maintenance.Options{
+		Log: st.log, Engine: st.engine, Node: st, FS: st.o.FS, Dir: c.DataDir, ReplaceFile: st.replaceFile,
+		SegmentBytes: c.SegmentBytes, Memory: c.Budget(), CompressAfter: st.compressAfter,
+		Clock: st.o.Clock, Logger: st.o.Logger,
+	}
+	if st.cluster != nil {
+		o.Cluster = st.cluster
+	}
+	return o
 }
 
 // prepareDir checks what the directory was last used for. A cluster node may have started to install the leader's
@@ -200,31 +211,43 @@ func (st *store) memoryFull() bool {
 	return st.o.MemoryFull() || (st.cluster != nil && st.cluster.FollowerMemoryFull())
 }
 
-// applied is an index after which nothing has been applied yet.
-func (st *store) applied() uint64 {
+// Applied implements maintenance.Node.
+func (st *store) Applied() uint64 {
 	if st.cluster != nil {
 		return st.cluster.Applied()
 	}
 	return st.log.Durable()
 }
 
-// startBackground begins checkpoints, reclaiming, cleaning and scrubbing. They need the loops and, in a cluster, the
-// node.
+// Synced implements plain.Storage and maintenance.Node.
+func (st *store) Synced() uint64 { return min(st.log.Durable(), st.Applied()) }
+
+// DiskBytes implements plain.Storage.
+func (st *store) DiskBytes() int64 { return st.log.DiskBytes() }
+
+// Reclaim implements plain.Storage.
+func (st *store) Reclaim() <-chan struct{} { return st.maintenance.Reclaim() }
+
+// erase implements plain.Options.Erase.
+func (st *store) erase() (plain.Erased, error) {
+	erased, err := st.maintenance.Erase()
+	if err != nil {
+		return plain.Erased{}, err
+	}
+	kept := make([]plain.Kept, len(erased.Kept)) // never nil: the response has a list
+	for i, k := range erased.Kept {
+		kept[i] = plain.Kept(k)
+	}
+	return plain.Erased{Segments: erased.Segments, Kept: kept}, nil
+}
+
+// startBackground begins checkpoints and maintenance. They need the loops and, in a cluster, the Raft node.
 func (st *store) startBackground(b *broker.Broker) {
 	st.checkpoints.capture.Store(new(b.Checkpoint))
-	st.cleaner.broker = b
-	r := &reclaimer{st: st, snapshots: b.LiveSnapshots}
 	if st.installed > 0 { // only this start knows that those frames are committed, and reclaiming needs two checkpoints
-		st.tasks.Go(func() { st.checkpoint(st.installed) })
+		st.tasks.Go(func() { st.Checkpoint(st.installed) })
 	}
-	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, reclaimLook, r.tick) })
-	st.tasks.Go(func() {
-		st.o.Clock.Every(st.lifetime, cleanLook, st.cleaner.tick)
-		st.cleaner.mu.Lock()
-		defer st.cleaner.mu.Unlock()
-		_ = st.cleaner.saveNotes() // the next start does without them
-	})
-	st.tasks.Go(func() { st.o.Clock.Every(st.lifetime, scrubLook, (&scrubber{st: st}).tick) })
+	st.maintenance.Start(b)
 	st.tasks.Go(func() {
 		st.o.Clock.Every(st.lifetime, clockLook, func(time.Time) { b.SaveClockNotes() })
 		b.SaveClockNotes()
@@ -234,11 +257,10 @@ func (st *store) startBackground(b *broker.Broker) {
 // close makes a last checkpoint and closes the log, after the loops have stopped.
 func (st *store) close() error {
 	st.end()
-	st.log.EndReclaim()
+	st.maintenance.Stop()
 	st.tasks.Wait()
 	st.flushArchive()
-	st.erasures.running.Lock()
-	defer st.erasures.running.Unlock()
+	st.maintenance.AwaitErase()
 	st.lastCheckpoint()
 	err := st.log.Close()
 	for _, pool := range st.pools {

@@ -48,8 +48,7 @@ func TestNoCheckpointOfWhatHasOne(t *testing.T) {
 		done(nil)
 	}
 	st.checkpoints.capture.Store(&checkpointer)
-	r := &reclaimer{st: st, now: time.Now()}
-	if r.checkpoint() || asked > 0 {
+	if !st.CheckpointBoth() || asked > 0 {
 		t.Errorf("asked %d times", asked)
 	}
 }
@@ -67,9 +66,9 @@ func TestCheckpointsAreRenewedAfterATruncation(t *testing.T) {
 		testkit.Must(t, thread.Append([]*record.Batch{b}))
 	}
 	testkit.Eventually(t, "they are durable", func() bool { return st.log.Durable() == 5 })
-	st.checkpoint(1)
+	st.Checkpoint(1)
 	testkit.Must(t, st.log.Truncate(3))
-	if !st.checkpointBoth() {
+	if !st.CheckpointBoth() {
 		t.Error("the checkpoints stay as they are")
 	}
 	if !st.log.CheckpointAhead() { // the same state, which may as well have come from another node
@@ -92,34 +91,13 @@ func TestOvertakenCheckpointsChangeNothing(t *testing.T) {
 	st.checkpoints.capture.Store(new(func(done func([]byte)) {
 		if st.log.Durable() == 1 {
 			pad()
-			st.checkpointBoth()
+			st.CheckpointBoth()
 		}
 		done(nil)
 	}))
 	pad()
-	if !st.checkpointBoth() || st.checkpoints.both.Load() != 2 {
+	if !st.CheckpointBoth() || st.checkpoints.both.Load() != 2 {
 		t.Errorf("both checkpoints are said to be at %d, not at 2", st.checkpoints.both.Load())
-	}
-}
-
-// An idle node neither lists its keys nor looks at its segments, until something happens.
-func TestReclaimerSettles(t *testing.T) {
-	st := mustOpen(t, storeOptions(t, "--compress-after=off"))
-	defer st.close()
-	lists, now := 0, time.Now()
-	r := &reclaimer{st: st, snapshots: func(done func([]engine.LiveSnapshot)) { lists++; done(nil) }}
-	listsInAnHour := func() int {
-		lists = 0
-		for end := now.Add(time.Hour); now.Before(end); now = now.Add(reclaimLook) {
-			r.tick(now)
-		}
-		return lists
-	}
-	for range 2 {
-		st.sealed(0)
-		if first, second := listsInAnHour(), listsInAnHour(); first != 1 || second != 0 {
-			t.Fatalf("%d lists, and %d in the next hour", first, second)
-		}
 	}
 }
 

@@ -29,6 +29,11 @@ var arrows = map[string][]string{
 		"backup", "backup/archive", "broker", "broker/problem", "engine", "netpoll", "httpparse", "aof", "aof/repair",
 		"raftlog", "internal/...",
 	},
+	// Decides when the log's sealed segments are rewritten, removed or verified.
+	"server/internal/maintenance": {
+		"server/internal/compact", "broker", "broker/problem", "engine", "aof", "raftlog", "internal/budget",
+		"internal/clock", "internal/metrics", "internal/record",
+	},
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
 		"server", "server/config", "broker", "aof", "aof/aoftest", "internal/clock", "internal/uring",

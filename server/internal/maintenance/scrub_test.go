@@ -1,4 +1,4 @@
-package server
+package maintenance
 
 import (
 	"testing"
@@ -13,11 +13,9 @@ import (
 // A start reads the same few segments' worth of a log of any size, and not always the same ones. The rest of the day
 // reads each of the others once.
 func TestScrubbingIsSpreadOverTheDay(t *testing.T) {
-	const segments, segmentBytes, early = 48, 32 << 10, 2
+	const segments, early = 48, 2
 	disk := aoftest.NewMemFS(1)
-	log, err := aof.Open(aof.Options{Dir: "data", FS: disk, SegmentBytes: segmentBytes, FrameBytesMax: 20 << 10}, nil)
-	testkit.Must(t, err)
-	defer log.Close()
+	log := openLog(t, disk)
 	thread := log.NewThread(aof.ThreadOptions{})
 	for offset := range uint64(segments + 1) {
 		b := record.NewBatch()
@@ -25,15 +23,15 @@ func TestScrubbingIsSpreadOverTheDay(t *testing.T) {
 		testkit.Must(t, thread.Append([]*record.Batch{b}))
 	}
 	testkit.Eventually(t, "the sidecars", func() bool { return len(log.Verifiable()) == segments })
-	st := &store{o: storeOptions(t), log: log, lifetime: t.Context()}
-	st.o.Config.SegmentBytes = scrubStartBytes / early
+	m, _ := newMaintainer(t, disk, log)
+	m.SegmentBytes = scrubStartBytes / early
 
 	began := map[uint64]bool{}
 	for range 10 {
-		s, now, before := &scrubber{st: st}, time.Now(), disk.Traffic()
+		s, now, before := &scrubber{m: m}, time.Now(), disk.Traffic()
 		readAfter := func(d time.Duration) int64 {
 			s.tick(now.Add(d))
-			return disk.Traffic().Sub(before).ReadBytes / segmentBytes
+			return disk.Traffic().Sub(before).ReadBytes / testSegmentBytes
 		}
 		readAfter(0)
 		got := [...]int64{readAfter(20 * time.Minute), readAfter(12*time.Hour + time.Minute), readAfter(scrubRound)}

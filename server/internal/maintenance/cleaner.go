@@ -1,4 +1,4 @@
-package server
+package maintenance
 
 import (
 	"cmp"
@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
@@ -35,8 +34,7 @@ const (
 // cleaner works on a goroutine of its own, and for an erasure. Times in milliseconds are the wall's, and the others
 // those of Clock.Every.
 type cleaner struct {
-	st     *store
-	broker *broker.Broker // set before the first look
+	m *Maintainer
 
 	lists    atomic.Pointer[liveLists] // replaced, never changed
 	thorough atomic.Bool               // the next look scans whatever is new
@@ -90,15 +88,15 @@ type cleaned struct {
 	due, force   bool      // in this look
 }
 
-func newCleaner(st *store) *cleaner {
-	c := &cleaner{st: st, partitions: map[record.Stream]*cleaned{}}
+func newCleaner(m *Maintainer) *cleaner {
+	c := &cleaner{m: m, partitions: map[record.Stream]*cleaned{}}
 	c.lists.Store(&liveLists{})
 	c.clear.of = map[record.Stream]clearOffset{}
 	c.loadNotes()
 	return c
 }
 
-func (c *cleaner) wallMs() uint64 { return uint64(max(c.st.o.Clock.Now().UnixMilli(), 0)) }
+func (c *cleaner) wallMs() uint64 { return uint64(max(c.m.Clock.Now().UnixMilli(), 0)) }
 
 // since is how long ago a time was. If the clock has been set back to before it, it starts anew.
 func (c *cleaner) since(ms *uint64) uint64 {
@@ -111,7 +109,7 @@ func (c *cleaner) tick(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.now = now
-	thorough, applied := c.thorough.Swap(false) || c.st.log.Full(), c.st.applied()
+	thorough, applied := c.thorough.Swap(false) || c.m.Log.Full(), c.m.Node.Applied()
 	if !thorough && applied == c.applied && now.Sub(c.looked) < cleanRest {
 		return
 	}
@@ -123,8 +121,8 @@ func (c *cleaner) tick(now time.Time) {
 	if now.Sub(c.saved) >= cleanSave {
 		err = errors.Join(err, c.saveNotes())
 	}
-	if c.st.lifetime.Err() == nil {
-		c.st.warnOnce(&c.failed, "compaction is held up", err)
+	if c.m.lifetime.Err() == nil {
+		c.m.warnOnce(&c.failed, "compaction is held up", err)
 	}
 }
 
@@ -146,7 +144,7 @@ func (c *cleaner) erase(e *eraser) error {
 	e.Segments += c.erased - before
 	names := map[string]bool{}
 	for s, p := range c.partitions {
-		if t := c.st.engine.TopicByID(s.Topic); t != nil && p.Forced < p.next {
+		if t := c.m.Engine.TopicByID(s.Topic); t != nil && p.Forced < p.next {
 			names[t.Name()] = true
 		}
 	}
@@ -158,7 +156,7 @@ func (c *cleaner) erase(e *eraser) error {
 
 // survey brings the partitions in line with the topics.
 func (c *cleaner) survey() {
-	e := c.st.engine
+	e := c.m.Engine
 	for s, p := range c.partitions {
 		if t := e.TopicByID(s.Topic); t == nil || !t.Compacted() {
 			delete(c.partitions, s)
@@ -186,7 +184,7 @@ func (c *cleaner) survey() {
 
 // plan decides which partitions are scanned, and whose dead messages must go at once.
 func (c *cleaner) plan(thorough bool) {
-	log, dirtyBytes := c.st.log, uint64(0)
+	log, dirtyBytes := c.m.Log, uint64(0)
 	mayForce := c.now.Sub(c.forced) >= cleanRest && !c.followerLags()
 	unblock, full := c.worthUnblocking(), log.Full()
 	for s, p := range c.partitions {
@@ -227,11 +225,11 @@ func (c *cleaner) plan(thorough bool) {
 
 // followerLags reports whether a follower is catching up on sealed segments, which a forced rewrite would take from it.
 func (c *cleaner) followerLags() bool {
-	if c.st.cluster == nil || len(c.partitions) == 0 {
+	if c.m.Cluster == nil || len(c.partitions) == 0 {
 		return false
 	}
-	sealed := c.st.log.Verifiable()
-	return len(sealed) > 0 && c.st.cluster.Needed() < sealed[len(sealed)-1]
+	sealed := c.m.Log.Verifiable()
+	return len(sealed) > 0 && c.m.Cluster.Needed() < sealed[len(sealed)-1]
 }
 
 // endOfCleanable is the first offset that is younger than the minimum lag, or else the partition's end.
@@ -240,7 +238,7 @@ func (c *cleaner) endOfCleanable(p *cleaned) (end uint64, err error) {
 	if p.policy.MinLagMs == 0 {
 		return end, nil
 	}
-	r := c.st.log.NewReader()
+	r := c.m.Log.NewReader()
 	defer r.Close()
 	youngMs := c.wallMs() - min(c.wallMs(), p.policy.MinLagMs)
 	_, err = r.ReadSince(p.Stream, 0, end, youngMs, func(sec record.Section) bool {
@@ -254,12 +252,12 @@ func (c *cleaner) endOfCleanable(p *cleaned) (end uint64, err error) {
 
 // cleanDue carries out the plan.
 func (c *cleaner) cleanDue() (err error) {
-	st, published := c.st, time.Now()
+	m, published := c.m, time.Now()
 	due := slices.DeleteFunc(slices.Collect(maps.Values(c.partitions)), func(p *cleaned) bool { return !p.due })
 	// The state may be ahead of this node's disk. Nothing is dead because of a message that a crash could take back.
-	index := st.applied()
-	durable := func() bool { return st.log.Durable() >= index }
-	if len(due) > 0 && (!st.await(durable) || (st.cluster != nil && st.log.CheckpointAhead())) {
+	index := m.Node.Applied()
+	durable := func() bool { return m.Log.Durable() >= index }
+	if len(due) > 0 && (!m.await(durable) || (m.Cluster != nil && m.Log.CheckpointAhead())) {
 		return aof.ErrBusy
 	}
 	slices.SortFunc(due, func(a, b *cleaned) int { return cmp.Compare(a.Stream.Topic, b.Stream.Topic) })
@@ -299,11 +297,11 @@ type scanned struct {
 
 // scan reads as many of the first partitions as fit in memory together.
 func (c *cleaner) scan(partitions []*cleaned) []scanned {
-	log := c.st.log
+	log := c.m.Log
 	scans, stretches := make([]scanned, len(partitions)), make([]compact.Stretch, len(partitions))
 	for i, p := range partitions {
 		end, err := c.endOfCleanable(p)
-		floor, _ := c.st.engine.FloorOf(p.Stream)
+		floor, _ := c.m.Engine.FloorOf(p.Stream)
 		u, _ := log.Stream(p.Stream)
 		stretches[i] = compact.Stretch{Stream: p.Stream, From: floor, To: end, Horizon: p.Horizon}
 		scans[i] = scanned{
@@ -321,9 +319,9 @@ func (c *cleaner) scan(partitions []*cleaned) []scanned {
 }
 
 func (c *cleaner) read(stretches ...compact.Stretch) []compact.Result {
-	memory := c.st.o.Config.Budget()
+	memory := c.m.Memory
 	return compact.Scan(compact.Options{
-		Read:    func(cursors map[record.Stream]*aof.Cursor) { c.st.log.Sweep(cursors, c.hurries()) },
+		Read:    func(cursors map[record.Stream]*aof.Cursor) { c.m.Log.Sweep(cursors, c.hurries()) },
 		Bytes:   &c.stats.bytes,
 		KeysMax: memory.Share(cleanKeysBytes) / compact.KeyBytes, ListBytesMax: memory.Share(cleanListBytes),
 	}, stretches)
@@ -342,7 +340,7 @@ func (c *cleaner) clean(p *cleaned, found scanned, index uint64) error {
 			c.setList(p, &liveList{List: found.List, index: index, made: c.now})
 		}
 		more := found.Dead && found.List.To < found.End
-		if more || c.listBytes > c.st.o.Config.Budget().Share(cleanListBytes) {
+		if more || c.listBytes > c.m.Memory.Share(cleanListBytes) {
 			if err := c.dropLists(); err != nil {
 				return err
 			}
@@ -360,8 +358,8 @@ func (c *cleaner) clean(p *cleaned, found scanned, index uint64) error {
 
 // hurries reports that disk space is short.
 func (c *cleaner) hurries() bool {
-	free, size := c.st.o.FS.Space(c.st.o.Config.DataDir)
-	return (size > 0 && free < 2*c.stats.dirtyBytes.Load()) || c.st.log.Full()
+	free, size := c.m.FS.Space(c.m.Dir)
+	return (size > 0 && free < 2*c.stats.dirtyBytes.Load()) || c.m.Log.Full()
 }
 
 // setList replaces a partition's list, or removes it.
@@ -406,7 +404,7 @@ func (c *cleaner) dropLists() error {
 
 // rewrite removes the dead messages of some partitions from the files, however few they are.
 func (c *cleaner) rewrite(wanted func(*cleaned) bool) error {
-	live := aliveNow{Floors: floorsOf(c.st.engine.NeededFrom), lists: c.publish()}
+	live := aliveNow{Floors: floorsOf(c.m.Engine.NeededFrom), lists: c.publish()}
 	lists := maps.Clone(live.lists)
 	maps.DeleteFunc(lists, func(s record.Stream, _ *liveList) bool { return !wanted(c.partitions[s]) })
 	if len(lists) == 0 {
@@ -414,8 +412,8 @@ func (c *cleaner) rewrite(wanted func(*cleaned) bool) error {
 	}
 	c.forced = c.now
 	c.stats.forced.Add(1)
-	e := &eraser{st: c.st, broker: c.broker}
-	left, err := e.eraseLog(c.st.applied(), aof.Erasure{
+	e := &eraser{m: c.m}
+	left, err := e.eraseLog(c.m.Node.Applied(), aof.Erasure{
 		Live: live,
 		Only: func(s record.Stream, u aof.Usage) bool { return lists[s] != nil && lists[s].MayBeDead(u) },
 	})

@@ -1,4 +1,4 @@
-package server
+package maintenance
 
 import (
 	"context"
@@ -81,13 +81,13 @@ func (c *clearOffsets) get(log *aof.Log, s record.Stream, wanted uint64) clearOf
 	return at
 }
 
-// lower is raftlog.Options.Cleared.
-func (c *cleaner) lower(places []raftlog.StreamOffset) {
-	settled := c.st.log.FinishRemovals() == nil // what a scan has not seen must not come back after a power cut
+// Cleared is raftlog.Options.Cleared: it lowers each offset to where this node is clear.
+func (m *Maintainer) Cleared(places []raftlog.StreamOffset) {
+	settled := m.Log.FinishRemovals() == nil // what a scan has not seen must not come back after a power cut
 	for i, p := range places {
 		places[i].Offset = 0
-		if settled && c.st.engine.Partition(p.Stream) != nil {
-			places[i].Offset = min(p.Offset, c.clear.get(c.st.log, p.Stream, p.Offset).offset)
+		if settled && m.Engine.Partition(p.Stream) != nil {
+			places[i].Offset = min(p.Offset, m.cleaner.clear.get(m.Log, p.Stream, p.Offset).offset)
 		}
 	}
 }
@@ -97,7 +97,7 @@ func (c *cleaner) tombstonesWantScan(p *cleaned, u aof.Usage) bool {
 	if p.Cleared > p.Horizon && c.since(&p.ClearedMs) >= p.policy.TombstoneMs {
 		p.Horizon = p.Cleared
 	}
-	clear, shrunk := c.clear.get(c.st.log, p.Stream, 0), p.Missing != u.Next-u.Messages
+	clear, shrunk := c.clear.get(c.m.Log, p.Stream, 0), p.Missing != u.Next-u.Messages
 	blocked := p.Tombstone != compact.None && clear.offset <= max(p.Tombstone, p.Cleared)
 	wanted := clear.wanted > clear.offset && (shrunk || (clear.offset == 0 && p.blockedBytes == 0) ||
 		(clear.offset == p.Scanned && p.next > p.Scanned))
@@ -111,8 +111,8 @@ func (c *cleaner) worthUnblocking() bool {
 	for _, p := range c.partitions {
 		sum += p.blockedBytes
 	}
-	stored, plain := c.st.log.Compressed() // the tombstones' size and the work both go by the original bytes
-	return sum > 0 && sum*tombstoneShare >= uint64(c.st.log.DiskBytes()-stored+plain)
+	stored, plain := c.m.Log.Compressed() // the tombstones' size and the work both go by the original bytes
+	return sum > 0 && sum*tombstoneShare >= uint64(c.m.Log.DiskBytes()-stored+plain)
 }
 
 // agree finds out how far all members are clear, where tombstones wait for that.
@@ -130,26 +130,26 @@ func (c *cleaner) agree() {
 			continue
 		}
 		waiting++
-		if clear := c.clear.get(c.st.log, s, 0).offset; clear > p.Tombstone {
+		if clear := c.clear.get(c.m.Log, s, 0).offset; clear > p.Tombstone {
 			places = append(places, raftlog.StreamOffset{Stream: s, Offset: clear})
 		}
 	}
 	c.stats.waiting.Store(waiting)
-	if len(places) == 0 || c.answer != nil || c.now.Sub(c.asked) < cleanRest || c.st.log.FinishRemovals() != nil {
+	if len(places) == 0 || c.answer != nil || c.now.Sub(c.asked) < cleanRest || c.m.Log.FinishRemovals() != nil {
 		return
 	}
 	c.asked = c.now
-	if c.st.cluster == nil {
+	if c.m.Cluster == nil {
 		c.noteCleared(places)
 		return
 	}
 	answer := make(chan []raftlog.StreamOffset, 1)
 	c.answer = answer
-	c.st.tasks.Go(func() { // a member that is down must not hold up the scans
+	c.m.tasks.Go(func() { // a member that is down must not hold up the scans
 		defer close(answer)
-		ctx, cancel := context.WithTimeout(c.st.lifetime, eraseWait)
+		ctx, cancel := context.WithTimeout(c.m.lifetime, eraseWait)
 		defer cancel()
-		if c.st.cluster.ClearedElsewhere(ctx, places) == nil {
+		if c.m.Cluster.ClearedElsewhere(ctx, places) == nil {
 			answer <- places
 		}
 	})
@@ -165,14 +165,14 @@ func (c *cleaner) noteCleared(places []raftlog.StreamOffset) {
 
 func (c *cleaner) loadNotes() {
 	var notes []cleanerNote
-	text, err := aof.ReadFile(c.st.o.FS, filepath.Join(c.st.o.Config.DataDir, cleanerFile))
+	text, err := aof.ReadFile(c.m.FS, filepath.Join(c.m.Dir, cleanerFile))
 	c.savedText = "null"
 	if err != nil || json.Unmarshal(text, &notes) != nil {
 		return
 	}
 	c.savedText = string(text)
 	for _, n := range notes {
-		if p := c.st.engine.Partition(n.Stream); p != nil && p.Next() >= n.Scanned {
+		if p := c.m.Engine.Partition(n.Stream); p != nil && p.Next() >= n.Scanned {
 			c.partitions[n.Stream] = &cleaned{cleanerNote: n}
 		}
 	}
@@ -196,7 +196,7 @@ func (c *cleaner) saveNotes() error {
 	if string(text) == c.savedText {
 		return nil
 	}
-	err := c.st.replaceFile(cleanerFile, text)
+	err := c.m.ReplaceFile(cleanerFile, text)
 	if err == nil {
 		c.savedText = string(text)
 	}

@@ -1,4 +1,4 @@
-package server
+package maintenance
 
 import (
 	"errors"
@@ -38,7 +38,7 @@ const (
 
 // reclaimer belongs to one goroutine. Its times are those of Clock.Every.
 type reclaimer struct {
-	st           *store
+	m            *Maintainer
 	now          time.Time // of the current tick
 	asked        bool      // somebody waits for it, so nothing is left for later
 	freed        uint64    // grows when something dies; at the last pass
@@ -50,11 +50,10 @@ type reclaimer struct {
 	compressAt     time.Time // when to look for segments to compress
 	compressFailed string
 
-	snapshots func(done func([]engine.LiveSnapshot))
-	keys      *engine.LiveRecords // nil: there has never been a key or a stream
-	keysAt    uint64              // index of the last frame that may be in keys
-	keysEnd   uint64              // the ends of all buckets' streams when the last list was made, added up
-	keysMade  time.Time
+	keys     *engine.LiveRecords // nil: there has never been a key or a stream
+	keysAt   uint64              // index of the last frame that may be in keys
+	keysEnd  uint64              // the ends of all buckets' streams when the last list was made, added up
+	keysMade time.Time
 
 	lists map[record.Stream]*liveList // the cleaner's, during a tick
 }
@@ -62,20 +61,15 @@ type reclaimer struct {
 // progress is what gives a pass something new to find.
 type progress struct{ freed, applied, sealed, checkpoint uint64 }
 
-// Synced implements plain.Storage.
-func (st *store) Synced() uint64 { return min(st.log.Durable(), st.applied()) }
-
-// DiskBytes implements plain.Storage.
-func (st *store) DiskBytes() int64 { return st.log.DiskBytes() }
-
-// Reclaim implements plain.Storage. Requests made before a pass starts share that pass.
-func (st *store) Reclaim() <-chan struct{} {
-	st.cleaner.thorough.Store(true)
+// Reclaim requests a pass, and returns a channel that is closed when it ends. Requests made before a pass starts share
+// that pass.
+func (m *Maintainer) Reclaim() <-chan struct{} {
+	m.cleaner.thorough.Store(true)
 	for {
-		if done := st.passWanted.Load(); done != nil {
+		if done := m.passWanted.Load(); done != nil {
 			return *done
 		}
-		st.passWanted.CompareAndSwap(nil, new(make(chan struct{})))
+		m.passWanted.CompareAndSwap(nil, new(make(chan struct{})))
 	}
 }
 
@@ -85,22 +79,22 @@ func (r *reclaimer) tick(now time.Time) {
 		r.passed = now
 	}
 	r.now = now
-	if r.asked = r.st.passWanted.Load() != nil; r.asked {
-		defer close(*r.st.passWanted.Swap(nil))
+	if r.asked = r.m.passWanted.Load() != nil; r.asked {
+		defer close(*r.m.passWanted.Swap(nil))
 		r.passed, r.checkpointed, r.keysMade = time.Time{}, time.Time{}, time.Time{} // everything is due
 	}
-	lists := r.st.cleaner.lists.Load()
+	lists := r.m.cleaner.lists.Load()
 	r.lists = lists.of
 	defer func() { r.lists = nil }()
 	if !r.asked {
 		defer r.compress()
 	}
-	if r.st.log.Full() {
+	if r.m.Log.Full() {
 		r.report(r.urgentPass())
 		return
 	}
-	c := &r.st.checkpoints
-	at := progress{r.st.engine.Freed() + lists.version, r.st.applied(), c.segments.Load(), c.newest.Load()}
+	freed, applied, c := r.m.Engine.Freed()+lists.version, r.m.Node.Applied(), r.m.Node.Checkpoints()
+	at := progress{freed, applied, c.Sealed, c.Newest}
 	if !r.passed.IsZero() && (at == r.settled || (at.freed == r.freed && r.now.Sub(r.passed) < reclaimEvery)) {
 		return
 	}
@@ -117,17 +111,17 @@ func (r *reclaimer) tick(now time.Time) {
 
 // usualPass frees what it can, with new checkpoints if they free much. finished: another pass would do nothing.
 func (r *reclaimer) usualPass() (finished bool, err error) {
-	c := &r.st.checkpoints
 	done, err := r.pass(false)
 	postponed := done.Postponed
 	if err == nil && r.awaitsCheckpoint() {
 		done, err = r.pass(true)
 	}
-	heldBack := done.Waiting >= max(r.st.o.Config.SegmentBytes/2, 2*c.bytes.Load())
+	heldBack := done.Waiting >= max(r.m.SegmentBytes/2, 2*r.m.Node.Checkpoints().Bytes)
 	if err == nil && heldBack && r.checkpoint() {
 		done, err = r.pass(false)
 	}
-	return err == nil && !postponed && !done.Postponed && (!heldBack || c.both.Load() == r.st.applied()), err
+	heldBack = heldBack && r.m.Node.Checkpoints().Both != r.m.Node.Applied()
+	return err == nil && !postponed && !done.Postponed && !heldBack, err
 }
 
 // urgentPass is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help,
@@ -136,26 +130,26 @@ func (r *reclaimer) urgentPass() error {
 	r.passed = time.Time{} // a usual pass follows as soon as there is space
 	r.listKeys()
 	if r.awaitsCheckpoint() {
-		r.st.checkpointBoth()
+		r.m.Node.CheckpointBoth()
 	}
-	e := r.st.engine
+	e := r.m.Engine
 	freed, err := r.reclaimAll(e.NeededFrom)
-	if err == nil && !freed && len(e.Pipelines()) > 0 && r.st.log.Full() {
+	if err == nil && !freed && len(e.Pipelines()) > 0 && r.m.Log.Full() {
 		// As a last resort: a pipeline releases deleted messages only with its next step, which needs space.
 		freed, err = r.reclaimAll(e.FloorOf)
 	}
 	if err != nil || freed {
 		return err
 	}
-	return r.st.log.RollIntoReserve(r.alive(e.FloorOf))
+	return r.m.Log.RollIntoReserve(r.alive(e.FloorOf))
 }
 
 // reclaimAll frees everything that is not live, and makes the checkpoints that this requires.
 func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
 	o := aof.ReclaimOptions{SampleBytes: reclaimSample}
-	done, err := r.st.log.Reclaim(r.alive(first), o)
-	if done.Waiting > 0 && r.st.checkpointBoth() {
-		done, err = r.st.log.Reclaim(r.alive(first), o)
+	done, err := r.m.Log.Reclaim(r.alive(first), o)
+	if done.Waiting > 0 && r.m.Node.CheckpointBoth() {
+		done, err = r.m.Log.Reclaim(r.alive(first), o)
 	}
 	return done.Dropped+done.Rewritten > 0, err
 }
@@ -164,7 +158,7 @@ func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
 // answer.
 func (r *reclaimer) listKeys() bool {
 	taken := make(chan []engine.LiveSnapshot, 1)
-	r.snapshots(func(all []engine.LiveSnapshot) { taken <- all })
+	r.m.broker.LiveSnapshots(func(all []engine.LiveSnapshot) { taken <- all })
 	select {
 	case all := <-taken:
 		began := time.Now()
@@ -174,11 +168,11 @@ func (r *reclaimer) listKeys() bool {
 		}
 		if end != r.keysEnd {
 			r.keys = nil // so that there are never two in memory
-			r.keys, r.keysEnd, r.keysAt = engine.NewLiveRecords(all), end, r.st.applied()
+			r.keys, r.keysEnd, r.keysAt = engine.NewLiveRecords(all), end, r.m.Node.Applied()
 		}
 		r.keysMade = r.now.Add(reclaimKeysRest * time.Since(began))
 		return true
-	case <-r.st.lifetime.Done():
+	case <-r.m.lifetime.Done():
 	case <-time.After(reclaimKeysWait):
 	}
 	return false
@@ -186,32 +180,32 @@ func (r *reclaimer) listKeys() bool {
 
 // usable tells whether a list of the state at an index may be used.
 func (r *reclaimer) usable(index uint64) bool {
-	return r.st.cluster == nil || r.st.checkpoints.newest.Load() >= index
+	return r.m.Cluster == nil || r.m.Node.Checkpoints().Newest >= index
 }
 
 // awaitsCheckpoint tells whether there is a list that may not be used yet.
 func (r *reclaimer) awaitsCheckpoint() bool {
-	live := r.alive(r.st.engine.NeededFrom)
+	live := r.alive(r.m.Engine.NeededFrom)
 	return live.keys != r.keys || len(live.lists) < len(r.lists)
 }
 
 // pass has the log free what it can. A dry one only asks what could be freed, by a list that may not be usable yet.
 func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
-	free, _ := r.st.o.FS.Space(r.st.o.Config.DataDir)
+	free, _ := r.m.FS.Space(r.m.Dir)
 	held := int64(min(free, math.MaxInt64) / reclaimHeldShare)
 	o := aof.ReclaimOptions{ExpiringBytes: held, Now: r.now, Dry: dry}
 	if !r.asked {
 		o.Floors, o.SampleBytes = r.firstExpiring, reclaimSample
 	}
-	if cl := r.st.cluster; cl != nil {
-		o.KeepBytes = reclaimLagging * r.st.o.Config.SegmentBytes
+	if cl := r.m.Cluster; cl != nil {
+		o.KeepBytes = reclaimLagging * r.m.SegmentBytes
 		o.Needed, o.NeededBytes = cl.Needed, held
 	}
-	live := r.alive(r.st.engine.NeededFrom)
+	live := r.alive(r.m.Engine.NeededFrom)
 	if dry {
 		live.keys, live.lists = r.keys, r.lists
 	}
-	return r.st.log.Reclaim(live, o)
+	return r.m.Log.Reclaim(live, o)
 }
 
 // firstExpiring is a partition's floor, or what takes its place for keys and durable streams. It only decides what is
@@ -220,7 +214,7 @@ func (r *reclaimer) firstExpiring(s record.Stream) uint64 {
 	if r.keys != nil && engine.IsInternal(s) {
 		return r.keys.FirstExpiring(s)
 	}
-	return floorsOf(r.st.engine.NeededFrom)(s)
+	return floorsOf(r.m.Engine.NeededFrom)(s)
 }
 
 func (r *reclaimer) alive(first firstKept) aliveNow {
@@ -234,11 +228,11 @@ func (r *reclaimer) alive(first firstKept) aliveNow {
 
 // checkpoint renews both if that is not too soon, and something was applied since the last time.
 func (r *reclaimer) checkpoint() bool {
-	if r.now.Sub(r.checkpointed) < reclaimCheckpoint || r.st.Synced() <= r.st.checkpoints.both.Load() {
+	if r.now.Sub(r.checkpointed) < reclaimCheckpoint || r.m.Node.Synced() <= r.m.Node.Checkpoints().Both {
 		return false
 	}
 	r.checkpointed = r.now
-	return r.st.checkpointBoth()
+	return r.m.Node.CheckpointBoth()
 }
 
 // report ends a pass.
@@ -246,17 +240,17 @@ func (r *reclaimer) report(err error) {
 	for _, l := range r.lists {
 		l.used.Store(true)
 	}
-	r.st.warnOnce(&r.failed, "cannot reclaim disk space", err)
+	r.m.warnOnce(&r.failed, "cannot reclaim disk space", err)
 }
 
 // warnOnce logs an error, once for as long as it is the same as the last.
-func (st *store) warnOnce(last *string, message string, err error) {
+func (m *Maintainer) warnOnce(last *string, message string, err error) {
 	text := ""
 	if err != nil && !errors.Is(err, aof.ErrClosed) && !errors.Is(err, aof.ErrFailed) {
 		text = err.Error()
 	}
 	if text != "" && text != *last {
-		st.o.Logger.Warn(message, "error", err)
+		m.Logger.Warn(message, "error", err)
 	}
 	*last = text
 }

@@ -1,4 +1,4 @@
-package server
+package maintenance
 
 import (
 	"errors"
@@ -26,7 +26,7 @@ const (
 
 // scrubber belongs to one goroutine. Its times are those of Clock.Every.
 type scrubber struct {
-	st       *store
+	m        *Maintainer
 	began    time.Time // of the round; zero before the first
 	segments []uint64  // of the round, by first index
 	done     int       // how many of them
@@ -39,18 +39,18 @@ func (s *scrubber) tick(now time.Time) {
 	if s.began.IsZero() {
 		s.rested = now.Add(-scrubLook)
 		s.beginRound(now)
-		s.early = int(max(1, scrubStartBytes/s.st.o.Config.SegmentBytes))
+		s.early = int(max(1, scrubStartBytes/s.m.SegmentBytes))
 	} else if s.done == len(s.segments) && now.Sub(s.began) >= scrubRound {
 		s.beginRound(now)
 	}
-	if s.rested.Before(now) && s.st.offerFailed.Swap(false) {
+	if s.rested.Before(now) && s.m.offerFailed.Swap(false) {
 		began := time.Now()
 		s.verifyOffer()
 		s.rested = s.rested.Add(scrubShare * time.Since(began))
 	}
 	due := s.early + int(float64(len(s.segments))*float64(now.Sub(s.began))/float64(scrubRound))
 	for s.done < min(due, len(s.segments)) {
-		if !s.rested.Before(now) || s.st.lifetime.Err() != nil {
+		if !s.rested.Before(now) || s.m.lifetime.Err() != nil {
 			return
 		}
 		began := time.Now()
@@ -65,9 +65,9 @@ func (s *scrubber) tick(now time.Time) {
 
 // verify reads a segment. If it is damaged, the log tells.
 func (s *scrubber) verify(first uint64) (damaged bool) {
-	err := s.st.log.Verify(first)
+	err := s.m.Log.Verify(first)
 	if damaged = errors.Is(err, aof.ErrDamaged); err != nil && !damaged {
-		s.st.o.Logger.Warn("cannot verify a segment", "error", err)
+		s.m.Logger.Warn("cannot verify a segment", "error", err)
 	}
 	return damaged
 }
@@ -76,21 +76,21 @@ func (s *scrubber) verify(first uint64) (damaged bool) {
 // wait for its time of day, because nothing may be committed until the follower is back. A later checkpoint makes a
 // damaged segment one that the follower can refill.
 func (s *scrubber) verifyOffer() {
-	st := s.st
+	m := s.m
 	s.verifyCheckpoints()
-	for _, first := range slices.Backward(st.log.Verifiable()) {
+	for _, first := range slices.Backward(m.Log.Verifiable()) {
 		if s.verify(first) {
-			st.checkpoint(st.applied())
+			m.Node.Checkpoint(m.Node.Applied())
 			return
 		}
-		if first <= st.checkpoints.newest.Load() {
+		if first <= m.Node.Checkpoints().Newest {
 			return
 		}
 	}
 }
 
 func (s *scrubber) beginRound(now time.Time) {
-	all := s.st.log.Verifiable()
+	all := s.m.Log.Verifiable()
 	at := rand.IntN(len(all) + 1)
 	if len(s.segments) > 0 { // where the last round began, so that each segment keeps its time of day
 		at, _ = slices.BinarySearch(all, s.segments[0])
@@ -102,24 +102,16 @@ func (s *scrubber) beginRound(now time.Time) {
 // verifyCheckpoints replaces the damaged ones. The present state will do for an earlier index, because replay skips
 // what a checkpoint has already.
 func (s *scrubber) verifyCheckpoints() {
-	st := s.st
-	damaged, err := st.log.VerifyCheckpoints()
+	m := s.m
+	damaged, err := m.Log.VerifyCheckpoints()
 	if err != nil {
-		st.o.Logger.Warn("cannot verify the checkpoints", "error", err)
+		m.Logger.Warn("cannot verify the checkpoints", "error", err)
 	}
 	for _, index := range damaged {
-		st.o.Logger.Error("a checkpoint is damaged: writing it again", "index", index)
-		if st.cluster != nil && st.applied() < index {
+		m.Logger.Error("a checkpoint is damaged: writing it again", "index", index)
+		if m.Cluster != nil && m.Node.Applied() < index {
 			continue // the start has skipped it, and later ones will take its place
 		}
-		taken := make(chan []byte, 1)
-		(*st.checkpoints.capture.Load())(func(payload []byte) { taken <- payload })
-		select {
-		case payload := <-taken:
-			if err := st.log.WriteCheckpoint(index, payload); err != nil {
-				st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
-			}
-		case <-st.lifetime.Done():
-		}
+		m.Node.RewriteCheckpoint(index)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package maintenance
 
 import (
 	"context"
@@ -7,12 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"ayder/aof"
-	"ayder/api/plain"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/internal/record"
@@ -35,59 +32,64 @@ const (
 	eraseKeptMax = 100                   // streams that an answer names
 )
 
-// erasures is what a store knows of them.
-type erasures struct {
-	running    sync.Mutex    // held by the one at work, and while the log closes
-	done, kept atomic.Uint64 // for the metrics
+// Erased is the outcome of Erase.
+type Erased struct {
+	Segments int // that were removed or rewritten
+	Kept     []Kept
 }
 
-// eraser is one call.
+// Kept is something that may still hold deleted data.
+type Kept struct {
+	Kind   string // segment, file, topic, stream or pipeline
+	Name   string
+	Reason string // and what to do about it
+}
+
+// eraser is one call of Erase, or one rewrite that the cleaner forces.
 type eraser struct {
-	st     *store
-	broker *broker.Broker
-	plain.Erased
+	m *Maintainer
+	Erased
 }
 
-// erase implements plain.Options.Erase.
-func (s *Server) erase() (plain.Erased, error) {
-	st := s.store
-	st.erasures.running.Lock()
-	defer st.erasures.running.Unlock()
-	began, e := time.Now(), &eraser{st, s.broker, plain.Erased{Kept: []plain.Kept{}}}
+// Erase removes what was deleted from this node's files. It blocks, and calls take turns. Its errors are for a client.
+func (m *Maintainer) Erase() (Erased, error) {
+	m.erasing.Lock()
+	defer m.erasing.Unlock()
+	began, e := time.Now(), &eraser{m: m}
 	if err := e.run(); err != nil {
-		st.o.Logger.Warn("erasing has not finished", "segments", e.Segments, "error", err)
-		return plain.Erased{}, e.refusal(err)
+		m.Logger.Warn("erasing has not finished", "segments", e.Segments, "error", err)
+		return Erased{}, e.refusal(err)
 	}
-	st.erasures.kept.Store(uint64(len(e.Kept)))
-	st.erasures.done.Add(1)
-	st.o.Logger.Info("deleted data erased",
+	m.unerased.Store(uint64(len(e.Kept)))
+	m.erasures.Add(1)
+	m.Logger.Info("deleted data erased",
 		"segments", e.Segments, "kept", len(e.Kept), "took", time.Since(began).Round(time.Millisecond))
 	return e.Erased, nil
 }
 
 func (e *eraser) run() error {
-	st := e.st
-	if err := errors.Join(st.lifetime.Err(), st.log.Err()); err != nil {
+	m := e.m
+	if err := errors.Join(m.lifetime.Err(), m.Log.Err()); err != nil {
 		return err
 	}
 	if err := e.askLeader(raftlog.Purge); err != nil {
 		return err
 	}
-	if err := st.cleaner.erase(e); err != nil {
+	if err := m.cleaner.erase(e); err != nil {
 		return err
 	}
-	last := st.applied()
-	retained, err := e.broker.Retained()
+	last := m.Node.Applied()
+	retained, err := m.broker.Retained()
 	if err != nil {
 		return err
 	}
-	r := &reclaimer{st: st, snapshots: e.broker.LiveSnapshots}
+	r := &reclaimer{m: m}
 	if !r.listKeys() {
 		return aof.ErrBusy
 	}
 	left, err := e.eraseLog(last, aof.Erasure{
-		Live:     aliveNow{Floors: floorsOf(st.engine.NeededFrom), keys: r.keys},
-		Obsolete: func(sec *record.Section) bool { return st.engine.Obsolete(sec, retained.Groups) },
+		Live:     aliveNow{Floors: floorsOf(m.Engine.NeededFrom), keys: r.keys},
+		Obsolete: func(sec *record.Section) bool { return m.Engine.Obsolete(sec, retained.Groups) },
 	})
 	if err != nil {
 		return err
@@ -111,12 +113,12 @@ func (e *eraser) eraseLog(last uint64, what aof.Erasure) (left []aof.Unerased, e
 }
 
 func (e *eraser) round(last uint64, what aof.Erasure) ([]aof.Unerased, error) {
-	st := e.st
-	if !e.st.await(func() bool { return st.log.Durable() >= last }) { // a leader's own disk may be the last
+	m := e.m
+	if !m.await(func() bool { return m.Log.Durable() >= last }) { // a leader's own disk may be the last
 		return nil, aof.ErrBusy
 	}
-	upTo, active, err := st.log.SealForErasure(what, last)
-	for err == nil && upTo > 0 && st.applied() < upTo+2 {
+	upTo, active, err := m.Log.SealForErasure(what, last)
+	for err == nil && upTo > 0 && m.Node.Applied() < upTo+2 {
 		err = e.askLeader(raftlog.Pad)
 	}
 	if err == nil {
@@ -125,53 +127,53 @@ func (e *eraser) round(last uint64, what aof.Erasure) ([]aof.Unerased, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cl := st.cluster; cl != nil { // one that is still behind after that has to fetch files
-		e.st.await(func() bool { return cl.Needed() > upTo })
+	if cl := m.Cluster; cl != nil { // one that is still behind after that has to fetch files
+		e.m.await(func() bool { return cl.Needed() > upTo })
 	}
-	erased, left, err := st.log.Erase(what, upTo)
+	erased, left, err := m.Log.Erase(what, upTo)
 	e.Segments += erased
 	return append(left, active...), err
 }
 
 // checkpoint brings both up to date, which also makes the list of live records safe to use in a cluster.
 func (e *eraser) checkpoint() error {
-	st := e.st
-	index := st.applied()
-	switch synced := e.st.await(func() bool { return st.Synced() >= index }); {
-	case synced && st.checkpointBoth():
+	m := e.m
+	index := m.Node.Applied()
+	switch synced := m.await(func() bool { return m.Node.Synced() >= index }); {
+	case synced && m.Node.CheckpointBoth():
 		return nil
-	case synced && st.log.Full():
+	case synced && m.Log.Full():
 		return problem.DiskFull.With("the disk has no room for the checkpoints that erasing needs")
 	}
 	return errors.New("the checkpoints could not be written")
 }
 
-// choresOf is raftlog.Options.RunLeaderTask.
-func choresOf(b *broker.Broker) func(raftlog.LeaderTask) (uint64, error) {
-	return func(chore raftlog.LeaderTask) (uint64, error) {
-		if chore == raftlog.Purge {
+// LeaderTasks returns raftlog.Options.RunLeaderTask: what the leader does for a node that erases.
+func LeaderTasks(b Broker) func(raftlog.LeaderTask) (uint64, error) {
+	return func(task raftlog.LeaderTask) (uint64, error) {
+		if task == raftlog.Purge {
 			return b.Purge()
 		}
 		return b.WriteNoop()
 	}
 }
 
-// askLeader returns when a chore is done and applied here. It waits out an election.
-func (e *eraser) askLeader(chore raftlog.LeaderTask) (err error) {
-	cl := e.st.cluster
+// askLeader returns when a task is done and applied here. It waits out an election.
+func (e *eraser) askLeader(task raftlog.LeaderTask) (err error) {
+	cl := e.m.Cluster
 	if cl == nil {
-		_, err = choresOf(e.broker)(chore)
+		_, err = LeaderTasks(e.m.broker)(task)
 		return err
 	}
 	var index uint64
-	e.st.await(func() bool {
-		index, err = cl.AskLeader(e.st.lifetime, chore)
+	e.m.await(func() bool {
+		index, err = cl.AskLeader(e.m.lifetime, task)
 		return err == nil || isLasting(err)
 	})
 	if err != nil {
 		return fmt.Errorf("it needs the leader: %w", err)
 	}
-	if !e.st.await(func() bool { return cl.Status().AppliedIndex >= index }) {
+	if !e.m.await(func() bool { return cl.Status().AppliedIndex >= index }) {
 		return errors.New("this node has not caught up with the leader")
 	}
 	return nil
@@ -184,8 +186,8 @@ func isLasting(err error) bool {
 }
 
 // await reports whether ok became true in time.
-func (st *store) await(ok func() bool) bool {
-	ctx, cancel := context.WithTimeout(st.lifetime, eraseWait)
+func (m *Maintainer) await(ok func() bool) bool {
+	ctx, cancel := context.WithTimeout(m.lifetime, eraseWait)
 	defer cancel()
 	for !ok() {
 		select {
@@ -198,7 +200,7 @@ func (st *store) await(ok func() bool) bool {
 }
 
 func (e *eraser) keep(kind, name, reason string) {
-	e.Kept = append(e.Kept, plain.Kept{Kind: kind, Name: name, Reason: reason})
+	e.Kept = append(e.Kept, Kept{Kind: kind, Name: name, Reason: reason})
 }
 
 func (e *eraser) nameSegments(left []aof.Unerased) {
@@ -233,7 +235,7 @@ func (e *eraser) nameRetained(r broker.Retained) {
 // nameFiles names copies of the log's files. Nothing can tell what is dead in them, and they may be the last copy of
 // something that is not.
 func (e *eraser) nameFiles() error {
-	fsys, dir := e.st.o.FS, e.st.o.Config.DataDir
+	fsys, dir := e.m.FS, e.m.Dir
 	names, err := fsys.List(dir)
 	for _, name := range names {
 		if !aof.Owns(name) && (strings.Contains(name, ".aof") || strings.Contains(name, ".ckp")) {
@@ -258,9 +260,9 @@ func (e *eraser) refusal(err error) error {
 	switch {
 	case isLasting(err):
 		return problem.From(err)
-	case e.st.lifetime.Err() != nil:
+	case e.m.lifetime.Err() != nil:
 		return problem.EraseUnfinished.With("the server is stopping; erase again after its start")
-	case e.st.log.Err() != nil:
+	case e.m.Log.Err() != nil:
 		return problem.StorageFailed
 	}
 	return problem.EraseUnfinished.With("erasing has not finished: %v; try again", err)

@@ -1,0 +1,38 @@
+package maintenance
+
+import (
+	"testing"
+	"time"
+
+	"ayder/aof/aoftest"
+)
+
+// While nothing is written, the loops are not asked for their state again and again.
+func TestNoCheckpointOfWhatHasOne(t *testing.T) {
+	disk := aoftest.NewMemFS(1)
+	m, node := newMaintainer(t, disk, openLog(t, disk))
+	r := &reclaimer{m: m, now: time.Now()}
+	if r.checkpoint() || node.checkpoints > 0 {
+		t.Errorf("asked %d times", node.checkpoints)
+	}
+}
+
+// An idle node neither lists its keys nor looks at its segments, until something happens.
+func TestReclaimerGoesIdle(t *testing.T) {
+	disk := aoftest.NewMemFS(1)
+	m, node := newMaintainer(t, disk, openLog(t, disk))
+	r, now := &reclaimer{m: m}, time.Now()
+	listsInAnHour := func() int {
+		node.lists = 0
+		for end := now.Add(time.Hour); now.Before(end); now = now.Add(reclaimLook) {
+			r.tick(now)
+		}
+		return node.lists
+	}
+	for range 2 {
+		node.state.Sealed++
+		if first, second := listsInAnHour(), listsInAnHour(); first != 1 || second != 0 {
+			t.Fatalf("%d lists, and %d in the next hour", first, second)
+		}
+	}
+}
