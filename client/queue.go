@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -28,6 +30,28 @@ type Job struct {
 	Record
 	Attempt        int    // from 1
 	Group, Receipt string // for [AckOp]
+
+	JSON json.RawMessage // the delivery as the server sent it; only with [WorkOptions.KeepJSON]
+}
+
+// WorkOptions are for [Client.WorkWith]. Most programs need none.
+type WorkOptions struct {
+	// Idle ends the work once there has been no job for this long. The default is never.
+	Idle time.Duration
+	// PollWait is how long one request may wait for jobs. The default is 3 seconds.
+	PollWait time.Duration
+	// StopTimeout is how long after a stop the outcomes of jobs are still sent. By default each gets 5 seconds.
+	StopTimeout time.Duration
+	// KeepJSON sets [Job.JSON].
+	KeepJSON bool
+
+	// DoJSON makes the worker's requests in place of [Client.DoJSON]. It is called concurrently.
+	DoJSON func(ctx context.Context, q Request, result any) error
+	// OnError is told of each call that has failed for good: "take", for which job is nil, "extend", "ack", "nack",
+	// "reject" or "release". Such a failure then ends neither the work nor the job's context, but after "extend" the
+	// lease is no longer renewed. The next take follows at once, unless OnError waits or ends the work's context. It
+	// is called concurrently.
+	OnError func(call string, job *Job, err error)
 }
 
 // Work calls run for each job, which may happen more than once. It renews the lease while a job runs. If run returns
@@ -36,105 +60,193 @@ type Job struct {
 // A job's context ends with ctx, or with the cause [ErrStaleReceipt] if the job is cancelled or goes to another worker.
 // Once ctx has ended, a job that fails goes back without using an attempt, and Work returns nil after the last one.
 func (c *Client) Work(ctx context.Context, q Queue, run func(context.Context, Job) error) error {
-	q.Lease = positiveOr(q.Lease, leaseDefault)
-	path := "/broker/queues/" + url.PathEscape(q.Topic) + "/" + url.PathEscape(q.Group) + "/"
-	w := worker{Queue: q, client: c, path: path, run: run, lastTake: make(chan struct{})}
-	working, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	var jobs sync.WaitGroup
-	busy := make(chan struct{}, max(1, q.Concurrency))
-	for working.Err() == nil {
-		select { // Only jobs that can start are taken, so that none waits here while another worker is free.
-		case busy <- struct{}{}:
-			<-busy
-		case <-working.Done():
-			continue
-		}
-		taken, err := w.take(working, cap(busy)-len(busy))
-		if err != nil {
-			stop(fmt.Errorf("take jobs: %w", err))
-		}
-		for i := range taken {
-			busy <- struct{}{}
-			jobs.Go(func() {
-				if err := w.handle(working, &taken[i]); err != nil && !errors.Is(err, ErrStaleReceipt) {
-					stop(fmt.Errorf("settle a job: %w", err))
-				}
-				<-busy
-			})
-		}
+	return c.WorkWith(ctx, q, WorkOptions{}, run)
+}
+
+// WorkWith is [Client.Work] with options.
+func (c *Client) WorkWith(ctx context.Context, q Queue, o WorkOptions, run func(context.Context, Job) error) error {
+	q.Lease, o.PollWait = positiveOr(q.Lease, leaseDefault), positiveOr(o.PollWait, pollWait)
+	if o.DoJSON == nil {
+		o.DoJSON = c.DoJSON
 	}
+	path := "/broker/queues/" + url.PathEscape(q.Topic) + "/" + url.PathEscape(q.Group) + "/"
+	w := &worker{Queue: q, WorkOptions: o, path: path, run: run, lastTake: make(chan struct{})}
+	w.working, w.stop = context.WithCancelCause(ctx)
+	defer w.stop(nil)
+	if o.StopTimeout > 0 {
+		var cancel context.CancelFunc
+		w.reporting, cancel = outlast(w.working, o.StopTimeout)
+		defer cancel()
+	}
+	w.dispatch()
 	close(w.lastTake)
-	jobs.Wait()
+	w.jobs.Wait()
 	if ctx.Err() != nil {
 		return nil
 	}
-	return context.Cause(working)
+	return context.Cause(w.working)
 }
 
 type worker struct {
 	Queue
-	client *Client
-	path   string
-	run    func(context.Context, Job) error
+	WorkOptions
+	path string
+	run  func(context.Context, Job) error
 
-	lastTake chan struct{} // closed when it has ended, so that it cannot get the jobs that are released
+	working   context.Context
+	stop      context.CancelCauseFunc // ends working
+	reporting context.Context         // ends StopTimeout later; nil without one
+	jobs      sync.WaitGroup
+	lastTake  chan struct{} // closed when it has ended, so that it cannot get the jobs that are released
+}
+
+// dispatch starts jobs until the worker stops, or has been idle for too long. It takes only those that can start at
+// once, so that none waits here while another worker is free.
+func (w *worker) dispatch() {
+	busy := make(chan struct{}, max(1, w.Concurrency))
+	idleMax := positiveOr(w.Idle, math.MaxInt64)
+	for idle := time.Duration(0); idle < idleMax; {
+		select {
+		case busy <- struct{}{}:
+			<-busy
+		case <-w.working.Done():
+		}
+		if w.working.Err() != nil {
+			return
+		}
+		free, began := cap(busy)-len(busy), time.Now()
+		taken, err := w.take(free, min(idleMax-idle, w.PollWait))
+		if err != nil {
+			w.failed("take", nil, err)
+		}
+		for i := range taken {
+			busy <- struct{}{}
+			w.jobs.Go(func() {
+				w.handle(&taken[i])
+				<-busy
+			})
+		}
+		idle += time.Since(began)
+		if len(taken) > 0 || free < cap(busy) {
+			idle = 0
+		}
+	}
+}
+
+// failed deals with a call that will not be tried again.
+func (w *worker) failed(call string, job *Job, err error) {
+	switch {
+	case w.OnError != nil:
+		w.OnError(call, job, err)
+	case job == nil:
+		w.stop(fmt.Errorf("take jobs: %w", err))
+	case !errors.Is(err, ErrStaleReceipt):
+		w.stop(fmt.Errorf("settle a job: %w", err))
+	}
 }
 
 // take may be repeated: the jobs of a lost response come back when their lease ends. That uses an attempt, so it
-// does not hang up as soon as ctx ends.
-func (w *worker) take(ctx context.Context, limit int) ([]envelope, error) {
-	ctx, cancel := outlast(ctx, takeGrace)
+// does not hang up as soon as the worker stops.
+func (w *worker) take(limit int, wait time.Duration) ([]Job, error) {
+	ctx, cancel := outlast(w.working, takeGrace)
 	defer cancel()
 	q := pollRequest(w.path + "take")
-	q.Method, q.Idempotent = http.MethodPost, true
+	q.Method, q.Idempotent, q.Wait = http.MethodPost, true, wait
+	q.Query.Set("wait_ms", millis(wait))
 	q.Query.Set("limit", strconv.Itoa(min(limit, pageMessages)))
 	q.Query.Set("lease_ms", millis(w.Lease))
+	if w.KeepJSON {
+		return w.takeWithJSON(ctx, q)
+	}
 	var page struct{ Messages []envelope }
-	err := w.client.DoJSON(ctx, q, &page)
-	return page.Messages, err
+	err := w.DoJSON(ctx, q, &page)
+	jobs := make([]Job, len(page.Messages))
+	for i := range jobs {
+		jobs[i] = w.jobOf(&page.Messages[i], nil)
+	}
+	return jobs, err
+}
+
+func (w *worker) takeWithJSON(ctx context.Context, q Request) (jobs []Job, _ error) {
+	var page struct{ Messages []json.RawMessage }
+	if err := w.DoJSON(ctx, q, &page); err != nil {
+		return nil, err
+	}
+	for _, text := range page.Messages {
+		var e envelope
+		if err := json.Unmarshal(text, &e); err != nil {
+			return jobs, fmt.Errorf("decode a job: %w", err)
+		}
+		jobs = append(jobs, w.jobOf(&e, text))
+	}
+	return jobs, nil
+}
+
+func (w *worker) jobOf(e *envelope, text json.RawMessage) Job {
+	return Job{e.record(w.Topic), e.Attempt, w.Group, e.Receipt, text}
 }
 
 // handle runs a job and reports how it went.
-func (w *worker) handle(ctx context.Context, e *envelope) error {
-	running, lose := context.WithCancelCause(ctx)
+func (w *worker) handle(job *Job) {
+	running, lose := context.WithCancelCause(w.working)
 	defer lose(nil)
-	leased, done := context.WithCancel(context.WithoutCancel(ctx))
-	go w.renew(leased, e.Receipt, lose)
-	err := ctx.Err()
+	leased, done := context.WithCancel(context.WithoutCancel(w.working))
+	var renewing sync.WaitGroup
+	renewing.Go(func() { w.renew(leased, job, lose) })
+	err := w.working.Err()
 	if err == nil {
-		err = w.run(running, Job{e.record(w.Topic), e.Attempt, w.Group, e.Receipt})
+		err = w.run(running, *job)
 	}
 	done()
+	renewing.Wait()
 
-	settling, cancel := outlast(ctx, cleanupTimeout)
-	defer cancel()
-	verdict := "nack"
+	ctx := w.reporting
+	if ctx == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = outlast(w.working, cleanupTimeout)
+		defer cancel()
+	}
+	verdict, query := w.verdict(err)
+	if verdict == "release" {
+		<-w.lastTake
+	}
+	if err := w.send(ctx, verdict, job, query); err != nil {
+		w.failed(verdict, job, err)
+	}
+}
+
+// verdict chooses the call for a job that has ended with err.
+func (w *worker) verdict(err error) (call string, query url.Values) {
 	switch {
 	case err == nil:
-		return w.settle(settling, "ack", e.Receipt, url.Values{})
+		return "ack", url.Values{}
 	case errors.Is(err, ErrReject):
-		verdict = "reject"
-	case ctx.Err() != nil:
-		<-w.lastTake
-		return w.settle(settling, "release", e.Receipt, url.Values{})
+		call = "reject"
+	case w.working.Err() != nil:
+		return "release", url.Values{}
+	default:
+		call = "nack"
 	}
-	return w.settle(settling, verdict, e.Receipt, url.Values{"reason": {fmt.Sprintf("%.*s", reasonMax, err)}})
+	return call, url.Values{"reason": {fmt.Sprintf("%.*s", reasonMax, err)}}
 }
 
 // renew extends a lease until ctx ends. It outlasts an outage, because a late verdict may still count.
-func (w *worker) renew(ctx context.Context, receipt string, lose context.CancelCauseFunc) {
+func (w *worker) renew(ctx context.Context, job *Job, lose context.CancelCauseFunc) {
 	for sleep(ctx, w.Lease/renewals) {
-		err := w.settle(ctx, "extend", receipt, url.Values{"lease_ms": {millis(w.Lease)}})
-		if errors.Is(err, ErrStaleReceipt) {
+		switch err := w.send(ctx, "extend", job, url.Values{"lease_ms": {millis(w.Lease)}}); {
+		case err == nil || ctx.Err() != nil:
+		case w.OnError != nil:
+			w.OnError("extend", job, err)
+			return
+		case errors.Is(err, ErrStaleReceipt):
 			lose(err)
 			return
 		}
 	}
 }
 
-func (w *worker) settle(ctx context.Context, call, receipt string, query url.Values) error {
-	query.Set("receipt", receipt)
-	_, err := w.client.Do(ctx, Request{Method: http.MethodPost, Path: w.path + call, Query: query, Idempotent: true})
-	return err
+// send makes a call about one job.
+func (w *worker) send(ctx context.Context, call string, job *Job, query url.Values) error {
+	query.Set("receipt", job.Receipt)
+	return w.DoJSON(ctx, Request{Method: http.MethodPost, Path: w.path + call, Query: query, Idempotent: true}, nil)
 }

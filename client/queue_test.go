@@ -1,0 +1,88 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"path"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+const delivery = `{"receipt":"r","headers":{"b":"1","a":"2"}}`
+
+// oneJob hands out one job, lets later takes wait in vain, and leaves the calls about the job to others.
+func oneJob(others network) network {
+	var taken atomic.Bool
+	return func(r *http.Request) (*http.Response, error) {
+		switch {
+		case path.Base(r.URL.Path) != "take":
+			return others(r)
+		case !taken.Swap(true):
+			return respond(200, `{"messages":[`+delivery+`]}`)
+		}
+		wait, _ := time.ParseDuration(r.URL.Query().Get("wait_ms") + "ms")
+		return after(wait, r)
+	}
+}
+
+func TestAWorkerIsIdleOnlyWithoutJobs(t *testing.T) {
+	accept := func(*http.Request) (*http.Response, error) { return respond(200, "{}") }
+	simulate(t, "a", Options{}, oneJob(accept), func(t *testing.T, c *Client) {
+		o, began := WorkOptions{Idle: 5 * time.Second, PollWait: 2 * time.Second, KeepJSON: true}, time.Now()
+		err := c.WorkWith(t.Context(), Queue{Concurrency: 2}, o, func(_ context.Context, j Job) error {
+			if string(j.JSON) != delivery || j.Receipt != "r" {
+				t.Errorf("%+v", j)
+			}
+			time.Sleep(7 * time.Second) // it ends during the fourth poll
+			return nil
+		})
+		if took := time.Since(began); err != nil || took != 4*o.PollWait+o.Idle {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+func TestOnErrorTakesOverTheFailuresOfAWorker(t *testing.T) {
+	refuse := func(r *http.Request) (*http.Response, error) {
+		if path.Base(r.URL.Path) == "extend" {
+			return respond(409, `{"error":"stale_receipt"}`)
+		}
+		return respond(403, `{"error":"forbidden"}`)
+	}
+	simulate(t, "a", Options{}, oneJob(refuse), func(t *testing.T, c *Client) {
+		var mu sync.Mutex
+		var failed []string
+		o := WorkOptions{Idle: time.Second, OnError: func(call string, _ *Job, _ error) {
+			mu.Lock()
+			defer mu.Unlock()
+			failed = append(failed, call)
+		}}
+		err := c.WorkWith(t.Context(), Queue{}, o, func(ctx context.Context, _ Job) error {
+			time.Sleep(leaseDefault)
+			return ctx.Err()
+		})
+		if err != nil || !slices.Equal(failed, []string{"extend", "ack"}) {
+			t.Error(failed, err)
+		}
+	})
+}
+
+func TestAStoppedWorkerReportsUntilItsStopTimeout(t *testing.T) {
+	down := func(*http.Request) (*http.Response, error) { return respond(503, `{"error":"no_leader"}`) }
+	simulate(t, "a", Options{RetryFor: time.Hour}, oneJob(down), func(t *testing.T, c *Client) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		began := time.Now()
+		err := c.WorkWith(ctx, Queue{}, WorkOptions{StopTimeout: time.Minute}, func(context.Context, Job) error {
+			stop()
+			return errors.New("interrupted")
+		})
+		if took := time.Since(began); err != nil || took != time.Minute {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
