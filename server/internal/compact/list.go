@@ -124,7 +124,7 @@ func (l *List) Alive(dst []aof.Range, first, next uint64) []aof.Range {
 	return dst
 }
 
-// MayBeDead reports whether some of a stretch of messages may be dead. Holes outside the window leave that open.
+// MayBeDead reports whether some of a range of messages may be dead. Holes outside the window leave that open.
 func (l *List) MayBeDead(u aof.Usage) bool {
 	from, to := l.within(u.First, u.Next)
 	return l.Count(from, to) < to-from && l.Count(u.First, u.Next) < u.Messages+min(

@@ -1,5 +1,5 @@
 // Package compact finds the messages of partitions that compaction keeps, in bounded memory. When to look, and what to
-// do with the result, is the business of the server's cleaner.
+// do with the result, is the business of package maintenance.
 package compact
 
 import (
@@ -30,14 +30,14 @@ type Options struct {
 	ListBytesMax int // beyond it, a list ends before End
 }
 
-// Stretch is what is scanned of a partition.
-type Stretch struct {
+// Range is what is scanned of a partition.
+type Range struct {
 	Stream   record.Stream
 	From, To uint64
 	Horizon  uint64 // tombstones below it have stayed long enough
 }
 
-// Result is what a scan has found in a stretch.
+// Result is what a scan has found in a range.
 type Result struct {
 	Err  error // it could not be read, and the rest means nothing
 	List *List
@@ -59,9 +59,9 @@ type newest struct {
 	hides     bool // there is an older one
 }
 
-// part is a stretch that is being scanned.
+// part is a range that is being scanned.
 type part struct {
-	Stretch
+	Range
 	Result
 	cursor         aof.Cursor
 	live           []uint64 // of this pass's keys
@@ -77,12 +77,12 @@ type scanner struct {
 	first, last uint64 // the hashes of this pass
 }
 
-func newScanner(o Options, stretches []Stretch) *scanner {
+func newScanner(o Options, ranges []Range) *scanner {
 	s := &scanner{Options: o, keys: map[[2]uint64]newest{}, last: math.MaxUint64}
 	s.seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
-	for _, x := range stretches[:min(len(stretches), math.MaxUint16)] {
+	for _, x := range ranges[:min(len(ranges), math.MaxUint16)] {
 		found := Result{List: &List{From: x.From, To: x.To}, End: x.From, Tombstone: None, Clear: None}
-		s.parts = append(s.parts, &part{Stretch: x, Result: found})
+		s.parts = append(s.parts, &part{Range: x, Result: found})
 	}
 	return s
 }
@@ -93,8 +93,8 @@ func newScanner(o Options, stretches []Stretch) *scanner {
 // Live are the newest message of each key, those without a key, and the last one, which readers need in order to reach
 // the end. A tombstone is dead once it is below the horizon and hides nothing: segments are rewritten in no order, so
 // the older message would otherwise come back.
-func Scan(o Options, stretches []Stretch) (results []Result) {
-	s := newScanner(o, stretches)
+func Scan(o Options, ranges []Range) (results []Result) {
+	s := newScanner(o, ranges)
 	for s.pass(); s.last != math.MaxUint64 && s.parts[0].Err == nil; s.pass() {
 		clear(s.keys)
 		s.first, s.last = s.last+1, s.last+1+s.last-s.first

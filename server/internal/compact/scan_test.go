@@ -74,13 +74,13 @@ func TestAScanAgreesWithAMapWithinAnyLimits(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var topic [][]message
-		var rest []Stretch
+		var rest []Range
 		messages, passes := 0, 0
 		for n := range 1 + r.Uint32N(5) {
 			all := partition(r, 1+r.IntN(messagesMax), 1+r.IntN(messagesMax))
 			end := all[len(all)-1].offset + 1
 			topic, messages = append(topic, all), messages+len(all)
-			rest = append(rest, Stretch{Stream: record.Stream{Partition: n}, To: end + 10, Horizon: r.Uint64N(2 * end)})
+			rest = append(rest, Range{Stream: record.Stream{Partition: n}, To: end + 10, Horizon: r.Uint64N(2 * end)})
 		}
 		o := Options{
 			Read: reading(topic, &passes), Bytes: new(atomic.Uint64),
@@ -136,11 +136,11 @@ func mustJudge(t *testing.T, l *List, some []message, live []uint64) {
 }
 
 func TestAScanHoldsNoMoreKeysThanItMay(t *testing.T) {
-	stretches := []Stretch{{To: None}, {Stream: record.Stream{Partition: 1}, To: None}}
-	s := newScanner(Options{KeysMax: 100, Bytes: new(atomic.Uint64)}, stretches)
+	ranges := []Range{{To: None}, {Stream: record.Stream{Partition: 1}, To: None}}
+	s := newScanner(Options{KeysMax: 100, Bytes: new(atomic.Uint64)}, ranges)
 	s.Read = func(cursors map[record.Stream]*aof.Cursor) {
 		for i := range 10_000 {
-			cursors[stretches[i%2].Stream].Visit(message{offset: uint64(i), key: strconv.Itoa(i)}.section())
+			cursors[ranges[i%2].Stream].Visit(message{offset: uint64(i), key: strconv.Itoa(i)}.section())
 			if len(s.keys) == 0 || len(s.keys) > s.KeysMax {
 				t.Fatalf("it holds %d keys", len(s.keys))
 			}

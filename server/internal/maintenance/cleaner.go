@@ -21,45 +21,45 @@ import (
 // is not soon enough, the cleaner has it done as erasing does. When tombstones may go is in tombstones.go.
 
 const (
-	cleanLook       = time.Second
-	cleanRest       = 15 * time.Second // between looks while nothing is written, and between forced rewrites
-	cleanQuiet      = 10 * time.Second // without a message, after which a partition is cleaned sooner:
-	cleanQuietShare = 8                // at the dirty ratio ÷ this
-	cleanRetry      = time.Minute      // after a failure, and between scans for the sake of a full disk
-	cleanLagSteps   = 8                // looks within a minimum lag
-	cleanKeysBytes  = 128 << 20        // for the keys of a scan
-	cleanListBytes  = 32 << 20         // for the lists that are kept, and as much for a new one
+	cleanPollInterval = time.Second
+	cleanBackoff      = 15 * time.Second // between rounds while nothing is written, and between forced rewrites
+	quietAfter        = 10 * time.Second // without a message, after which a partition is cleaned sooner:
+	quietRatioDivisor = 8                // at the dirty ratio ÷ this
+	cleanRetryDelay   = time.Minute      // after a failure, and between scans for the sake of a full disk
+	checksPerMinLag   = 8
+	cleanKeysBytes    = 128 << 20 // for the keys of a scan
+	cleanListBytes    = 32 << 20  // for the lists that are kept, and as much for a new one
 )
 
-// cleaner works on a goroutine of its own, and for an erasure. Times in milliseconds are the wall's, and the others
+// cleaner works in rounds, on a goroutine of its own or for Erase. Times in milliseconds are the wall's, and the others
 // those of Clock.Every.
 type cleaner struct {
 	m *Maintainer
 
 	lists    atomic.Pointer[liveLists] // replaced, never changed
-	thorough atomic.Bool               // the next look scans whatever is new
+	thorough atomic.Bool               // the next round scans whatever is new
 	stats    cleanerStats
 	clear    clearOffsets
 
-	mu         sync.Mutex // held for a look; guards the rest
-	partitions map[record.Stream]*cleaned
+	mu         sync.Mutex // held for a round; guards the rest
+	partitions map[record.Stream]*partitionState
 	listBytes  int
 	erased     int    // segments that forced rewrites have removed or rewritten
 	changed    bool   // a list, since they were published
-	applied    uint64 // at the last look
+	applied    uint64 // at the last round
 	now        time.Time
-	looked     time.Time
-	forced     time.Time
-	asked      time.Time                   // the other members
+	lastRound  time.Time
+	lastForced time.Time
+	lastAsked  time.Time                   // the other members
 	answer     chan []raftlog.StreamOffset // theirs; nil: no question is open
-	saved      time.Time
+	lastSaved  time.Time
 	savedText  string
-	failed     string // the error that was logged last
+	lastError  string // that was logged
 }
 
 type cleanerStats struct {
 	scans, bytes, forced, failures atomic.Uint64
-	dirtyBytes, listBytes, waiting atomic.Uint64 // at the last look
+	dirtyBytes, listBytes, waiting atomic.Uint64 // at the last round
 }
 
 // liveLists has the partitions in which a scan has found something dead.
@@ -75,24 +75,24 @@ type liveList struct {
 	used  atomic.Bool // the reclaimer has made a pass with it
 }
 
-// cleaned is what the cleaner knows of a partition.
-type cleaned struct {
-	cleanerNote
+// partitionState is a partition's compaction progress.
+type partitionState struct {
+	savedProgress
 	policy       engine.Compaction
 	list         *liveList // nil: nothing is known to be dead
 	next         uint64    // the partition's end
 	written      time.Time // when that last moved
 	seen         uint64    // the partition's end at the last scan of this process
-	notBefore    time.Time // for the next look
+	notBefore    time.Time // for the next round
 	blockedBytes uint64    // see compact.Result
-	due, force   bool      // in this look
+	due, force   bool      // in this round
 }
 
 func newCleaner(m *Maintainer) *cleaner {
-	c := &cleaner{m: m, partitions: map[record.Stream]*cleaned{}}
+	c := &cleaner{m: m, partitions: map[record.Stream]*partitionState{}}
 	c.lists.Store(&liveLists{})
 	c.clear.of = map[record.Stream]clearOffset{}
-	c.loadNotes()
+	c.loadProgress()
 	return c
 }
 
@@ -110,19 +110,19 @@ func (c *cleaner) tick(now time.Time) {
 	defer c.mu.Unlock()
 	c.now = now
 	thorough, applied := c.thorough.Swap(false) || c.m.Log.Full(), c.m.Node.Applied()
-	if !thorough && applied == c.applied && now.Sub(c.looked) < cleanRest {
+	if !thorough && applied == c.applied && now.Sub(c.lastRound) < cleanBackoff {
 		return
 	}
-	c.applied, c.looked = applied, now
-	c.survey()
+	c.applied, c.lastRound = applied, now
+	c.refreshPartitions()
 	c.plan(thorough)
 	err := c.cleanDue()
-	c.agree()
-	if now.Sub(c.saved) >= cleanSave {
-		err = errors.Join(err, c.saveNotes())
+	c.advanceCleared()
+	if now.Sub(c.lastSaved) >= progressSaveInterval {
+		err = errors.Join(err, c.saveProgress())
 	}
 	if c.m.lifetime.Err() == nil {
-		c.m.warnOnce(&c.failed, "compaction is held up", err)
+		c.m.warnOnce(&c.lastError, "compaction is delayed; it will be retried", err)
 	}
 }
 
@@ -130,7 +130,7 @@ func (c *cleaner) tick(now time.Time) {
 func (c *cleaner) erase(e *eraser) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.survey()
+	c.refreshPartitions()
 	for _, p := range c.partitions {
 		p.due, p.force = true, true
 	}
@@ -149,13 +149,13 @@ func (c *cleaner) erase(e *eraser) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		e.keep("topic", name, reason)
+		e.reportKept("topic", name, reason)
 	}
 	return nil
 }
 
-// survey brings the partitions in line with the topics.
-func (c *cleaner) survey() {
+// refreshPartitions brings the partitions in line with the topics.
+func (c *cleaner) refreshPartitions() {
 	e := c.m.Engine
 	for s, p := range c.partitions {
 		if t := e.TopicByID(s.Topic); t == nil || !t.Compacted() {
@@ -169,7 +169,8 @@ func (c *cleaner) survey() {
 			s, next := t.Partition(i).Stream(), t.Partition(i).Next()
 			p := c.partitions[s]
 			if p == nil {
-				p = &cleaned{cleanerNote: cleanerNote{Stream: s, Tombstone: compact.None, ForcedMs: c.wallMs()}}
+				p = new(partitionState)
+				p.savedProgress = savedProgress{Stream: s, Tombstone: compact.None, ForcedMs: c.wallMs()}
 				c.partitions[s] = p
 			}
 			if p.policy != t.Compaction() {
@@ -185,7 +186,7 @@ func (c *cleaner) survey() {
 // plan decides which partitions are scanned, and whose dead messages must go at once.
 func (c *cleaner) plan(thorough bool) {
 	log, dirtyBytes := c.m.Log, uint64(0)
-	mayForce := c.now.Sub(c.forced) >= cleanRest && !c.followerLags()
+	mayForce := c.now.Sub(c.lastForced) >= cleanBackoff && !c.followerLags()
 	unblock, full := c.worthUnblocking(), log.Full()
 	for s, p := range c.partitions {
 		u, _ := log.Stream(s)
@@ -196,11 +197,12 @@ func (c *cleaner) plan(thorough bool) {
 		if c.now.Before(p.notBefore) {
 			continue
 		}
-		if p.due = c.tombstonesWantScan(p, u); p.due {
+		p.due = c.tombstonesWantScan(p, u)
+		if p.due {
 			p.Forced = min(p.Forced, p.Tombstone)
 		}
 		// On a full disk, no write comes that would reach the dirty ratio, and a restart has forgotten what is dead.
-		p.due = p.due || (full && p.seen != p.next && c.since(&p.ScannedMs) >= uint64(cleanRetry.Milliseconds()))
+		p.due = p.due || (full && p.seen != p.next && c.since(&p.ScannedMs) >= uint64(cleanRetryDelay.Milliseconds()))
 		period := p.policy.MaxLagMs
 		if period == 0 && unblock && p.blockedBytes > 0 {
 			period = max(p.policy.TombstoneMs, 1)
@@ -208,15 +210,15 @@ func (c *cleaner) plan(thorough bool) {
 		// The periods are the same for all partitions, so that a segment is copied once for all of them.
 		overdue := period > 0 && mayForce && p.Forced < p.next && c.wallMs()/period != p.ForcedMs/period
 		ratio := p.policy.DirtyRatio
-		if thorough || c.now.Sub(p.written) >= cleanQuiet {
-			ratio /= cleanQuietShare
+		if thorough || c.now.Sub(p.written) >= quietAfter {
+			ratio /= quietRatioDivisor
 		}
 		enough := func(dirty uint64) bool { return dirty > 0 && float64(dirty) >= ratio*float64(u.Bytes) }
 		if !overdue && ((p.list != nil && !p.list.used.Load()) || !enough(dirty)) {
 			continue
 		}
 		end, err := c.endOfCleanable(p)
-		p.notBefore = c.now.Add(time.Duration(min(p.policy.MinLagMs/cleanLagSteps, 1<<32)) * time.Millisecond)
+		p.notBefore = c.now.Add(time.Duration(min(p.policy.MinLagMs/checksPerMinLag, 1<<32)) * time.Millisecond)
 		p.force = overdue && end > p.Forced
 		p.due = p.due || p.force || err != nil || enough(dirty-min(dirty, log.BytesFrom(s, end)))
 	}
@@ -233,7 +235,7 @@ func (c *cleaner) followerLags() bool {
 }
 
 // endOfCleanable is the first offset that is younger than the minimum lag, or else the partition's end.
-func (c *cleaner) endOfCleanable(p *cleaned) (end uint64, err error) {
+func (c *cleaner) endOfCleanable(p *partitionState) (end uint64, err error) {
 	end = p.next
 	if p.policy.MinLagMs == 0 {
 		return end, nil
@@ -253,33 +255,33 @@ func (c *cleaner) endOfCleanable(p *cleaned) (end uint64, err error) {
 // cleanDue carries out the plan.
 func (c *cleaner) cleanDue() (err error) {
 	m, published := c.m, time.Now()
-	due := slices.DeleteFunc(slices.Collect(maps.Values(c.partitions)), func(p *cleaned) bool { return !p.due })
+	due := slices.DeleteFunc(slices.Collect(maps.Values(c.partitions)), func(p *partitionState) bool { return !p.due })
 	// The state may be ahead of this node's disk. Nothing is dead because of a message that a crash could take back.
 	index := m.Node.Applied()
 	durable := func() bool { return m.Log.Durable() >= index }
 	if len(due) > 0 && (!m.await(durable) || (m.Cluster != nil && m.Log.CheckpointAhead())) {
 		return aof.ErrBusy
 	}
-	slices.SortFunc(due, func(a, b *cleaned) int { return cmp.Compare(a.Stream.Topic, b.Stream.Topic) })
+	slices.SortFunc(due, func(a, b *partitionState) int { return cmp.Compare(a.Stream.Topic, b.Stream.Topic) })
 	for rest, together := due, len(due); len(rest) > 0; {
 		scans := c.scan(rest[:min(together, len(rest))])
 		for i, p := range rest[:len(scans)] {
-			if failure := c.clean(p, scans[i], index); failure != nil {
+			if failure := c.applyScan(p, scans[i], index); failure != nil {
 				c.stats.failures.Add(1)
-				err, p.force, p.notBefore = failure, false, c.now.Add(cleanRetry)
+				err, p.force, p.notBefore = failure, false, c.now.Add(cleanRetryDelay)
 			}
 		}
 		rest, together = rest[len(scans):], 2*len(scans) // many more would not fit in memory either
 		// Partitions share segments, so each list that is published by itself has them copied once more.
-		if time.Since(published) >= reclaimEvery && c.hurries() {
+		if time.Since(published) >= reclaimInterval && c.lowOnDisk() {
 			c.publish()
 			published = time.Now()
 		}
 	}
-	failure := c.rewrite(func(p *cleaned) bool { return p.force })
+	failure := c.rewrite(func(p *partitionState) bool { return p.force })
 	for _, p := range due {
 		if p.force && failure != nil {
-			p.notBefore = c.now.Add(cleanRetry)
+			p.notBefore = c.now.Add(cleanRetryDelay)
 		} else if p.force {
 			p.Forced, p.ForcedMs, p.blockedBytes = p.Scanned, c.wallMs(), 0
 		}
@@ -287,29 +289,29 @@ func (c *cleaner) cleanDue() (err error) {
 	return cmp.Or(failure, err)
 }
 
-// scanned is what a scan has found in a partition, and how things stood before it.
-type scanned struct {
+// scanResult is what a scan has found in a partition, and how things stood before it.
+type scanResult struct {
 	compact.Result
-	compact.Stretch
-	missing, atMs uint64 // for the cleanerNote
+	compact.Range
+	missing, atMs uint64 // for the savedProgress
 	refills       uint64
 }
 
 // scan reads as many of the first partitions as fit in memory together.
-func (c *cleaner) scan(partitions []*cleaned) []scanned {
+func (c *cleaner) scan(partitions []*partitionState) []scanResult {
 	log := c.m.Log
-	scans, stretches := make([]scanned, len(partitions)), make([]compact.Stretch, len(partitions))
+	scans, ranges := make([]scanResult, len(partitions)), make([]compact.Range, len(partitions))
 	for i, p := range partitions {
 		end, err := c.endOfCleanable(p)
 		floor, _ := c.m.Engine.FloorOf(p.Stream)
 		u, _ := log.Stream(p.Stream)
-		stretches[i] = compact.Stretch{Stream: p.Stream, From: floor, To: end, Horizon: p.Horizon}
-		scans[i] = scanned{
-			Result: compact.Result{Err: err}, Stretch: stretches[i],
+		ranges[i] = compact.Range{Stream: p.Stream, From: floor, To: end, Horizon: p.Horizon}
+		scans[i] = scanResult{
+			Result: compact.Result{Err: err}, Range: ranges[i],
 			missing: u.Next - u.Messages, atMs: c.wallMs(), refills: log.Stats().Refilled.Load(),
 		}
 	}
-	results := c.read(stretches...)
+	results := c.read(ranges...)
 	for i, found := range results {
 		if scans[i].Err == nil {
 			scans[i].Result = found
@@ -318,23 +320,23 @@ func (c *cleaner) scan(partitions []*cleaned) []scanned {
 	return scans[:len(results)]
 }
 
-func (c *cleaner) read(stretches ...compact.Stretch) []compact.Result {
+func (c *cleaner) read(ranges ...compact.Range) []compact.Result {
 	memory := c.m.Memory
 	return compact.Scan(compact.Options{
-		Read:    func(cursors map[record.Stream]*aof.Cursor) { c.m.Log.Sweep(cursors, c.hurries()) },
+		Read:    func(cursors map[record.Stream]*aof.Cursor) { c.m.Log.Sweep(cursors, c.lowOnDisk()) },
 		Bytes:   &c.stats.bytes,
 		KeysMax: memory.Share(cleanKeysBytes) / compact.KeyBytes, ListBytesMax: memory.Share(cleanListBytes),
-	}, stretches)
+	}, ranges)
 }
 
-// clean takes what a scan has found. When the lists fill their memory, it applies them to the files and goes on without
-// them.
-func (c *cleaner) clean(p *cleaned, found scanned, index uint64) error {
-	note, clear := p.cleanerNote, uint64(compact.None)
-	note.Missing, note.ScannedMs, note.Tombstone = found.missing, found.atMs, compact.None
-	for ; found.Err == nil; found.Result = c.read(found.Stretch)[0] {
-		clear, note.Tombstone = min(clear, found.Clear), min(note.Tombstone, found.Tombstone)
-		note.Scanned, p.blockedBytes = max(found.End, found.To), found.BlockedBytes
+// applyScan takes what a scan has found. When the lists fill their memory, it applies them to the files and goes on
+// without them.
+func (c *cleaner) applyScan(p *partitionState, found scanResult, index uint64) error {
+	progress, clear := p.savedProgress, uint64(compact.None)
+	progress.Missing, progress.ScannedMs, progress.Tombstone = found.missing, found.atMs, compact.None
+	for ; found.Err == nil; found.Result = c.read(found.Range)[0] {
+		clear, progress.Tombstone = min(clear, found.Clear), min(progress.Tombstone, found.Tombstone)
+		progress.Scanned, p.blockedBytes = max(found.End, found.To), found.BlockedBytes
 		c.setList(p, nil)
 		if found.Dead {
 			c.setList(p, &liveList{List: found.List, index: index, made: c.now})
@@ -347,7 +349,7 @@ func (c *cleaner) clean(p *cleaned, found scanned, index uint64) error {
 		}
 		if !more {
 			c.stats.scans.Add(1)
-			p.cleanerNote, p.seen = note, p.next
+			p.savedProgress, p.seen = progress, p.next
 			c.clear.set(p.Stream, clear, found.refills)
 			break
 		}
@@ -356,14 +358,13 @@ func (c *cleaner) clean(p *cleaned, found scanned, index uint64) error {
 	return found.Err
 }
 
-// hurries reports that disk space is short.
-func (c *cleaner) hurries() bool {
+func (c *cleaner) lowOnDisk() bool {
 	free, size := c.m.FS.Space(c.m.Dir)
 	return (size > 0 && free < 2*c.stats.dirtyBytes.Load()) || c.m.Log.Full()
 }
 
 // setList replaces a partition's list, or removes it.
-func (c *cleaner) setList(p *cleaned, l *liveList) {
+func (c *cleaner) setList(p *partitionState, l *liveList) {
 	if p.list != nil {
 		c.listBytes -= p.list.Bytes()
 	}
@@ -391,7 +392,7 @@ func (c *cleaner) publish() map[record.Stream]*liveList {
 
 // dropLists applies all lists and frees their memory. After an error, their partitions count as new again.
 func (c *cleaner) dropLists() error {
-	err := c.rewrite(func(*cleaned) bool { return true })
+	err := c.rewrite(func(*partitionState) bool { return true })
 	for _, p := range c.partitions {
 		if err != nil && p.list != nil {
 			p.Scanned, p.force = 0, false
@@ -403,14 +404,14 @@ func (c *cleaner) dropLists() error {
 }
 
 // rewrite removes the dead messages of some partitions from the files, however few they are.
-func (c *cleaner) rewrite(wanted func(*cleaned) bool) error {
-	live := aliveNow{Floors: floorsOf(c.m.Engine.NeededFrom), lists: c.publish()}
+func (c *cleaner) rewrite(wanted func(*partitionState) bool) error {
+	live := liveness{Floors: floorsOf(c.m.Engine.NeededFrom), lists: c.publish()}
 	lists := maps.Clone(live.lists)
 	maps.DeleteFunc(lists, func(s record.Stream, _ *liveList) bool { return !wanted(c.partitions[s]) })
 	if len(lists) == 0 {
 		return nil
 	}
-	c.forced = c.now
+	c.lastForced = c.now
 	c.stats.forced.Add(1)
 	e := &eraser{m: c.m}
 	left, err := e.eraseLog(c.m.Node.Applied(), aof.Erasure{

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	compressLook = time.Minute // at most, between looks for a segment that is due
-	compressTurn = time.Second // after which no further segment is begun, so that reclaiming gets its turn
+	compressPollInterval = time.Minute // or CompressAfter, if that is less
+	compressTimeSlice    = time.Second // after which no further segment is begun, so that reclaiming gets its turn
 )
 
 // compress compresses segments for a while, if some may be due.
@@ -18,18 +18,18 @@ func (r *reclaimer) compress() {
 	if r.m.CompressAfter == 0 || (r.now.Before(r.compressAt) && !r.m.Log.Full()) {
 		return
 	}
-	live := r.alive(r.m.Engine.NeededFrom)
-	lasting := func(s record.Stream, offsets aof.Range, timeMs uint64) uint64 {
+	live := r.liveness(r.m.Engine.NeededFrom)
+	retained := func(s record.Stream, offsets aof.Range, timeMs uint64) uint64 {
 		if r.m.expiresSoon(s, offsets.Next, timeMs) {
 			return 0
 		}
 		return live.Count(s, offsets.First, offsets.Next)
 	}
-	for began := time.Now(); time.Since(began) < compressTurn; {
-		more, err := r.m.Log.Compress(lasting)
-		r.m.warnOnce(&r.compressFailed, "cannot compress a segment", err)
+	for began := time.Now(); time.Since(began) < compressTimeSlice; {
+		more, err := r.m.Log.Compress(retained)
+		r.m.warnOnce(&r.lastCompressError, "cannot compress a segment", err)
 		if !more {
-			r.compressAt = r.now.Add(min(r.m.CompressAfter, compressLook))
+			r.compressAt = r.now.Add(min(r.m.CompressAfter, compressPollInterval))
 			return
 		}
 	}

@@ -26,10 +26,10 @@ import (
 // Each step leaves a sound log and skips what is done already, so after a crash or an error it is just called again.
 
 const (
-	eraseWait    = 10 * time.Second      // for a leader, for its entries, and for followers that lag
-	erasePoll    = 20 * time.Millisecond // meanwhile
-	eraseRounds  = 4                     // while each makes room for the next, or the log is busy
-	eraseKeptMax = 100                   // streams that an answer names
+	awaitTimeout      = 10 * time.Second      // for a leader, for its entries, and for followers that lag
+	awaitPollInterval = 20 * time.Millisecond // meanwhile
+	eraseRoundsMax    = 4                     // while each frees disk space for the next, or the log is busy
+	eraseKeptMax      = 100                   // streams that an answer names
 )
 
 // Erased is the outcome of Erase.
@@ -58,7 +58,7 @@ func (m *Maintainer) Erase() (Erased, error) {
 	began, e := time.Now(), &eraser{m: m}
 	if err := e.run(); err != nil {
 		m.Logger.Warn("erasing has not finished", "segments", e.Segments, "error", err)
-		return Erased{}, e.refusal(err)
+		return Erased{}, e.clientError(err)
 	}
 	m.unerased.Store(uint64(len(e.Kept)))
 	m.erasures.Add(1)
@@ -88,20 +88,20 @@ func (e *eraser) run() error {
 		return aof.ErrBusy
 	}
 	left, err := e.eraseLog(last, aof.Erasure{
-		Live:     aliveNow{Floors: floorsOf(m.Engine.NeededFrom), keys: r.keys},
+		Live:     liveness{Floors: floorsOf(m.Engine.NeededFrom), keys: r.keys},
 		Obsolete: func(sec *record.Section) bool { return m.Engine.Obsolete(sec, retained.Groups) },
 	})
 	if err != nil {
 		return err
 	}
-	e.nameSegments(left)
-	e.nameRetained(retained)
-	return e.nameFiles()
+	e.reportSegments(left)
+	e.reportRetained(retained)
+	return e.reportFiles()
 }
 
 // eraseLog takes steps 2 to 4 for the log up to an index, and again if that may help.
 func (e *eraser) eraseLog(last uint64, what aof.Erasure) (left []aof.Unerased, err error) {
-	for range eraseRounds {
+	for range eraseRoundsMax {
 		before := e.Segments
 		left, err = e.round(last, what)
 		full := slices.ContainsFunc(left, func(u aof.Unerased) bool { return aof.NoSpace(u.Err) })
@@ -143,7 +143,7 @@ func (e *eraser) checkpoint() error {
 	case synced && m.Node.CheckpointBoth():
 		return nil
 	case synced && m.Log.Full():
-		return problem.DiskFull.With("the disk has no room for the checkpoints that erasing needs")
+		return problem.DiskFull.With("there is not enough disk space for the checkpoints that erasing needs")
 	}
 	return errors.New("the checkpoints could not be written")
 }
@@ -168,7 +168,7 @@ func (e *eraser) askLeader(task raftlog.LeaderTask) (err error) {
 	var index uint64
 	e.m.await(func() bool {
 		index, err = cl.AskLeader(e.m.lifetime, task)
-		return err == nil || isLasting(err)
+		return err == nil || isPermanent(err)
 	})
 	if err != nil {
 		return fmt.Errorf("it needs the leader: %w", err)
@@ -179,67 +179,68 @@ func (e *eraser) askLeader(task raftlog.LeaderTask) (err error) {
 	return nil
 }
 
-// isLasting reports whether an error is a refusal that waiting for a moment would not change.
-func isLasting(err error) bool {
+// isPermanent reports whether an error is a refusal that waiting for a moment would not change.
+func isPermanent(err error) bool {
 	return errors.Is(err, problem.DiskFull) || errors.Is(err, problem.StorageFailed) ||
 		errors.Is(err, problem.NotUpgraded)
 }
 
 // await reports whether ok became true in time.
 func (m *Maintainer) await(ok func() bool) bool {
-	ctx, cancel := context.WithTimeout(m.lifetime, eraseWait)
+	ctx, cancel := context.WithTimeout(m.lifetime, awaitTimeout)
 	defer cancel()
 	for !ok() {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(erasePoll):
+		case <-time.After(awaitPollInterval):
 		}
 	}
 	return true
 }
 
-func (e *eraser) keep(kind, name, reason string) {
+func (e *eraser) reportKept(kind, name, reason string) {
 	e.Kept = append(e.Kept, Kept{Kind: kind, Name: name, Reason: reason})
 }
 
-func (e *eraser) nameSegments(left []aof.Unerased) {
+func (e *eraser) reportSegments(left []aof.Unerased) {
 	for _, u := range left {
-		e.keep("segment", u.Name, unerasedReason(u.Err))
+		e.reportKept("segment", u.Name, unerasedReason(u.Err))
 	}
 }
 
 // unerasedReason explains the error of an aof.Unerased.
 func unerasedReason(err error) string {
 	if aof.NoSpace(err) {
-		return "the disk has no room to rewrite it: add space or delete more"
+		return "there is not enough disk space to rewrite it: add space or delete more"
 	}
 	return "it is damaged: wait until it is refilled, or run ayder repair"
 }
 
-func (e *eraser) nameRetained(r broker.Retained) {
+func (e *eraser) reportRetained(r broker.Retained) {
 	for _, name := range r.Pipelines {
-		e.keep("pipeline", name, "its windows or its join may hold parts of deleted messages: delete the pipeline")
+		e.reportKept("pipeline", name,
+			"its windows or its join may hold parts of deleted messages: delete the pipeline")
 	}
 	named := 0
 	for path := range r.Streams {
 		named++
 		if named > eraseKeptMax {
-			e.keep("stream", "", "there are more deleted streams that have forks")
+			e.reportKept("stream", "", "there are more deleted streams that have forks")
 			break
 		}
-		e.keep("stream", path, "it is deleted, but its forks still read it: delete those")
+		e.reportKept("stream", path, "it is deleted, but its forks still read it: delete those")
 	}
 }
 
-// nameFiles names copies of the log's files. Nothing can tell what is dead in them, and they may be the last copy of
+// reportFiles lists copies of the log's files. Nothing can tell what is dead in them, and they may be the last copy of
 // something that is not.
-func (e *eraser) nameFiles() error {
+func (e *eraser) reportFiles() error {
 	fsys, dir := e.m.FS, e.m.Dir
 	names, err := fsys.List(dir)
 	for _, name := range names {
 		if !aof.Owns(name) && (strings.Contains(name, ".aof") || strings.Contains(name, ".ckp")) {
-			e.keep("file", name, "it looks like a copy of one of the log's files: remove it")
+			e.reportKept("file", name, "it looks like a copy of one of the log's files: remove it")
 		}
 	}
 	for _, sub := range []struct{ name, reason string }{
@@ -249,16 +250,17 @@ func (e *eraser) nameFiles() error {
 		files, _, listErr := aof.DirUsage(fsys, filepath.Join(dir, sub.name))
 		err = errors.Join(err, listErr)
 		if files > 0 {
-			e.keep("file", sub.name+"/", sub.reason)
+			e.reportKept("file", sub.name+"/", sub.reason)
 		}
 	}
 	return err
 }
 
-// refusal is what the client is told of an error. It is never problem.NoLeader, which would have the request forwarded.
-func (e *eraser) refusal(err error) error {
+// clientError is what the client is told of an error. It is never problem.NoLeader, which would have the request
+// forwarded.
+func (e *eraser) clientError(err error) error {
 	switch {
-	case isLasting(err):
+	case isPermanent(err):
 		return problem.From(err)
 	case e.m.lifetime.Err() != nil:
 		return problem.EraseUnfinished.With("the server is stopping; erase again after its start")

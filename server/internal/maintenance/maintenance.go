@@ -99,14 +99,14 @@ func New(lifetime context.Context, o Options) *Maintainer {
 // Start begins the goroutines of the reclaimer, the cleaner and the scrubber. It must precede Erase.
 func (m *Maintainer) Start(b Broker) {
 	m.broker = b
-	m.tasks.Go(func() { m.Clock.Every(m.lifetime, reclaimLook, (&reclaimer{m: m}).tick) })
+	m.tasks.Go(func() { m.Clock.Every(m.lifetime, reclaimPollInterval, (&reclaimer{m: m}).tick) })
 	m.tasks.Go(func() {
-		m.Clock.Every(m.lifetime, cleanLook, m.cleaner.tick)
+		m.Clock.Every(m.lifetime, cleanPollInterval, m.cleaner.tick)
 		m.cleaner.mu.Lock()
 		defer m.cleaner.mu.Unlock()
-		_ = m.cleaner.saveNotes() // the next start does without them
+		_ = m.cleaner.saveProgress() // the next start does without them
 	})
-	m.tasks.Go(func() { m.Clock.Every(m.lifetime, scrubLook, (&scrubber{m: m}).tick) })
+	m.tasks.Go(func() { m.Clock.Every(m.lifetime, scrubPollInterval, (&scrubber{m: m}).tick) })
 }
 
 // Stop aborts any rewrite, and waits for the goroutines. The lifetime must have ended.

@@ -25,35 +25,35 @@ import (
 // A pass is deliberately slow (see aof.Reclaim), and later passes pick up what it left.
 
 const (
-	reclaimLook       = time.Second      // between looks at what the engine has freed
-	reclaimEvery      = 10 * time.Second // between passes without a reason
-	reclaimCheckpoint = 20 * time.Second // between checkpoints made for the sake of space
-	reclaimKeys       = 30 * time.Second // between lists of the keys' values
-	reclaimKeysRest   = 50               // in addition, this multiple of the time that the last list took
-	reclaimKeysWait   = time.Minute      // for the loops' snapshots
-	reclaimSample     = 256 << 20        // bytes of segments that a pass reads in order to weigh them
-	reclaimLagging    = 2                // segments that a cluster's node keeps for nodes that lag
-	reclaimHeldShare  = 3                // dead data kept for followers, or until the rest expires: free space ÷ this
+	reclaimPollInterval   = time.Second
+	reclaimInterval       = 10 * time.Second // between passes while nothing new has died
+	checkpointIntervalMin = 20 * time.Second // between checkpoints that are made to free space
+	keyListInterval       = 30 * time.Second // between lists of the live keys
+	keyListPauseFactor    = 50               // Also pause this many times as long as the last list took.
+	snapshotTimeout       = time.Minute      // for the loops' snapshots
+	reclaimSampleBytes    = 256 << 20        // of segments that a pass reads to estimate their dead data
+	segmentsForFollowers  = 2                // the newest ones, which a cluster node leaves alone
+	heldSpaceDivisor      = 3                // free space ÷ this may be dead data that waits for followers or expiry
 )
 
 // reclaimer belongs to one goroutine. Its times are those of Clock.Every.
 type reclaimer struct {
-	m            *Maintainer
-	now          time.Time // of the current tick
-	asked        bool      // somebody waits for it, so nothing is left for later
-	freed        uint64    // grows when something dies; at the last pass
-	settled      progress  // at which a pass has left nothing to do
-	passed       time.Time // when the last pass ended
-	checkpointed time.Time // when the last checkpoint was made for the sake of space
-	failed       string    // the error that was logged last
+	m              *Maintainer
+	now            time.Time // of the current tick
+	requested      bool      // somebody waits for it, so nothing is left for later
+	freed          uint64    // grows when something dies; at the last pass
+	idleAt         progress  // at which a pass has left nothing to do
+	lastPass       time.Time // when the last pass ended
+	lastCheckpoint time.Time // when the last checkpoint was made for the sake of space
+	lastError      string    // that was logged
 
-	compressAt     time.Time // when to look for segments to compress
-	compressFailed string
+	compressAt        time.Time // when to look for segments to compress
+	lastCompressError string
 
-	keys     *engine.LiveRecords // nil: there has never been a key or a stream
-	keysAt   uint64              // index of the last frame that may be in keys
-	keysEnd  uint64              // the ends of all buckets' streams when the last list was made, added up
-	keysMade time.Time
+	keys         *engine.LiveRecords // nil: there has never been a key or a stream
+	keysIndex    uint64              // index of the last frame that may be in keys
+	keysEnd      uint64              // the ends of all buckets' streams when the last list was made, added up
+	keysListedAt time.Time
 
 	lists map[record.Stream]*liveList // the cleaner's, during a tick
 }
@@ -76,41 +76,42 @@ func (m *Maintainer) Reclaim() <-chan struct{} {
 // tick makes a pass if there is a reason for one.
 func (r *reclaimer) tick(now time.Time) {
 	if r.now.IsZero() {
-		r.passed = now
+		r.lastPass = now
 	}
 	r.now = now
-	if r.asked = r.m.passWanted.Load() != nil; r.asked {
+	r.requested = r.m.passWanted.Load() != nil
+	if r.requested {
 		defer close(*r.m.passWanted.Swap(nil))
-		r.passed, r.checkpointed, r.keysMade = time.Time{}, time.Time{}, time.Time{} // everything is due
+		r.lastPass, r.lastCheckpoint, r.keysListedAt = time.Time{}, time.Time{}, time.Time{} // everything is due
 	}
 	lists := r.m.cleaner.lists.Load()
 	r.lists = lists.of
 	defer func() { r.lists = nil }()
-	if !r.asked {
+	if !r.requested {
 		defer r.compress()
 	}
 	if r.m.Log.Full() {
-		r.report(r.urgentPass())
+		r.endPass(r.fullDiskPass())
 		return
 	}
 	freed, applied, c := r.m.Engine.Freed()+lists.version, r.m.Node.Applied(), r.m.Node.Checkpoints()
 	at := progress{freed, applied, c.Sealed, c.Newest}
-	if !r.passed.IsZero() && (at == r.settled || (at.freed == r.freed && r.now.Sub(r.passed) < reclaimEvery)) {
+	if !r.lastPass.IsZero() && (at == r.idleAt || (at.freed == r.freed && r.now.Sub(r.lastPass) < reclaimInterval)) {
 		return
 	}
 	began := time.Now()
-	r.freed, r.settled = at.freed, progress{}
-	listed := r.now.Sub(r.keysMade) >= reclaimKeys && r.listKeys() // if so, the loops have caught up with at
-	finished, err := r.usualPass()
+	r.freed, r.idleAt = at.freed, progress{}
+	listed := r.now.Sub(r.keysListedAt) >= keyListInterval && r.listKeys() // if so, the loops have caught up with at
+	finished, err := r.normalPass()
 	if listed && finished {
-		r.settled = at
+		r.idleAt = at
 	}
-	r.passed = now.Add(time.Since(began))
-	r.report(err)
+	r.lastPass = now.Add(time.Since(began))
+	r.endPass(err)
 }
 
-// usualPass frees what it can, with new checkpoints if they free much. finished: another pass would do nothing.
-func (r *reclaimer) usualPass() (finished bool, err error) {
+// normalPass frees what it can, with new checkpoints if they free much. finished: another pass would do nothing.
+func (r *reclaimer) normalPass() (finished bool, err error) {
 	done, err := r.pass(false)
 	postponed := done.Postponed
 	if err == nil && r.awaitsCheckpoint() {
@@ -124,10 +125,10 @@ func (r *reclaimer) usualPass() (finished bool, err error) {
 	return err == nil && !postponed && !done.Postponed && !heldBack, err
 }
 
-// urgentPass is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help,
+// fullDiskPass is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help,
 // in a cluster too, and nothing is kept for other nodes.
-func (r *reclaimer) urgentPass() error {
-	r.passed = time.Time{} // a usual pass follows as soon as there is space
+func (r *reclaimer) fullDiskPass() error {
+	r.lastPass = time.Time{} // a normal pass follows as soon as there is space
 	r.listKeys()
 	if r.awaitsCheckpoint() {
 		r.m.Node.CheckpointBoth()
@@ -141,15 +142,15 @@ func (r *reclaimer) urgentPass() error {
 	if err != nil || freed {
 		return err
 	}
-	return r.m.Log.RollIntoReserve(r.alive(e.FloorOf))
+	return r.m.Log.RollIntoReserve(r.liveness(e.FloorOf))
 }
 
 // reclaimAll frees everything that is not live, and makes the checkpoints that this requires.
-func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
-	o := aof.ReclaimOptions{SampleBytes: reclaimSample}
-	done, err := r.m.Log.Reclaim(r.alive(first), o)
+func (r *reclaimer) reclaimAll(first floorFunc) (freed bool, err error) {
+	o := aof.ReclaimOptions{SampleBytes: reclaimSampleBytes}
+	done, err := r.m.Log.Reclaim(r.liveness(first), o)
 	if done.Waiting > 0 && r.m.Node.CheckpointBoth() {
-		done, err = r.m.Log.Reclaim(r.alive(first), o)
+		done, err = r.m.Log.Reclaim(r.liveness(first), o)
 	}
 	return done.Dropped+done.Rewritten > 0, err
 }
@@ -168,40 +169,40 @@ func (r *reclaimer) listKeys() bool {
 		}
 		if end != r.keysEnd {
 			r.keys = nil // so that there are never two in memory
-			r.keys, r.keysEnd, r.keysAt = engine.NewLiveRecords(all), end, r.m.Node.Applied()
+			r.keys, r.keysEnd, r.keysIndex = engine.NewLiveRecords(all), end, r.m.Node.Applied()
 		}
-		r.keysMade = r.now.Add(reclaimKeysRest * time.Since(began))
+		r.keysListedAt = r.now.Add(keyListPauseFactor * time.Since(began))
 		return true
 	case <-r.m.lifetime.Done():
-	case <-time.After(reclaimKeysWait):
+	case <-time.After(snapshotTimeout):
 	}
 	return false
 }
 
-// usable tells whether a list of the state at an index may be used.
+// usable reports whether a list of the state at an index may be used.
 func (r *reclaimer) usable(index uint64) bool {
 	return r.m.Cluster == nil || r.m.Node.Checkpoints().Newest >= index
 }
 
-// awaitsCheckpoint tells whether there is a list that may not be used yet.
+// awaitsCheckpoint reports whether there is a list that may not be used yet.
 func (r *reclaimer) awaitsCheckpoint() bool {
-	live := r.alive(r.m.Engine.NeededFrom)
+	live := r.liveness(r.m.Engine.NeededFrom)
 	return live.keys != r.keys || len(live.lists) < len(r.lists)
 }
 
 // pass has the log free what it can. A dry one only asks what could be freed, by a list that may not be usable yet.
 func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
 	free, _ := r.m.FS.Space(r.m.Dir)
-	held := int64(min(free, math.MaxInt64) / reclaimHeldShare)
+	held := int64(min(free, math.MaxInt64) / heldSpaceDivisor)
 	o := aof.ReclaimOptions{ExpiringBytes: held, Now: r.now, Dry: dry}
-	if !r.asked {
-		o.Floors, o.SampleBytes = r.firstExpiring, reclaimSample
+	if !r.requested {
+		o.Floors, o.SampleBytes = r.firstExpiring, reclaimSampleBytes
 	}
 	if cl := r.m.Cluster; cl != nil {
-		o.KeepBytes = reclaimLagging * r.m.SegmentBytes
+		o.KeepBytes = segmentsForFollowers * r.m.SegmentBytes
 		o.Needed, o.NeededBytes = cl.Needed, held
 	}
-	live := r.alive(r.m.Engine.NeededFrom)
+	live := r.liveness(r.m.Engine.NeededFrom)
 	if dry {
 		live.keys, live.lists = r.keys, r.lists
 	}
@@ -217,9 +218,9 @@ func (r *reclaimer) firstExpiring(s record.Stream) uint64 {
 	return floorsOf(r.m.Engine.NeededFrom)(s)
 }
 
-func (r *reclaimer) alive(first firstKept) aliveNow {
-	live := aliveNow{Floors: floorsOf(first), lists: maps.Clone(r.lists)}
-	if r.usable(r.keysAt) {
+func (r *reclaimer) liveness(first floorFunc) liveness {
+	live := liveness{Floors: floorsOf(first), lists: maps.Clone(r.lists)}
+	if r.usable(r.keysIndex) {
 		live.keys = r.keys
 	}
 	maps.DeleteFunc(live.lists, func(_ record.Stream, l *liveList) bool { return !r.usable(l.index) })
@@ -228,19 +229,18 @@ func (r *reclaimer) alive(first firstKept) aliveNow {
 
 // checkpoint renews both if that is not too soon, and something was applied since the last time.
 func (r *reclaimer) checkpoint() bool {
-	if r.now.Sub(r.checkpointed) < reclaimCheckpoint || r.m.Node.Synced() <= r.m.Node.Checkpoints().Both {
+	if r.now.Sub(r.lastCheckpoint) < checkpointIntervalMin || r.m.Node.Synced() <= r.m.Node.Checkpoints().Both {
 		return false
 	}
-	r.checkpointed = r.now
+	r.lastCheckpoint = r.now
 	return r.m.Node.CheckpointBoth()
 }
 
-// report ends a pass.
-func (r *reclaimer) report(err error) {
+func (r *reclaimer) endPass(err error) {
 	for _, l := range r.lists {
 		l.used.Store(true)
 	}
-	r.m.warnOnce(&r.failed, "cannot reclaim disk space", err)
+	r.m.warnOnce(&r.lastError, "cannot reclaim disk space", err)
 }
 
 // warnOnce logs an error, once for as long as it is the same as the last.
@@ -255,15 +255,15 @@ func (m *Maintainer) warnOnce(last *string, message string, err error) {
 	*last = text
 }
 
-// aliveNow is what the engine still wants of the log.
-type aliveNow struct {
+// liveness is what the engine still wants of the log.
+type liveness struct {
 	aof.Floors
 	keys  *engine.LiveRecords         // nil: all of them
 	lists map[record.Stream]*liveList // of compacted partitions
 }
 
 // Count implements aof.Liveness.
-func (a aliveNow) Count(s record.Stream, first, next uint64) uint64 {
+func (a liveness) Count(s record.Stream, first, next uint64) uint64 {
 	if a.keys != nil && engine.IsInternal(s) {
 		return a.keys.Count(s, first, next)
 	}
@@ -274,7 +274,7 @@ func (a aliveNow) Count(s record.Stream, first, next uint64) uint64 {
 }
 
 // Alive implements aof.Liveness.
-func (a aliveNow) Alive(dst []aof.Range, s record.Stream, first, next uint64) []aof.Range {
+func (a liveness) Alive(dst []aof.Range, s record.Stream, first, next uint64) []aof.Range {
 	if l := a.lists[s]; l != nil {
 		return l.Alive(dst, min(max(first, a.Floors(s)), next), next)
 	}
@@ -285,11 +285,11 @@ func (a aliveNow) Alive(dst []aof.Range, s record.Stream, first, next uint64) []
 	return dst
 }
 
-// firstKept is the engine's FloorOf or NeededFrom.
-type firstKept func(record.Stream) (offset uint64, kept bool)
+// floorFunc is the engine's FloorOf or NeededFrom.
+type floorFunc func(record.Stream) (offset uint64, kept bool)
 
 // floorsOf is what is alive of partitions. It reads atomics.
-func floorsOf(first firstKept) aof.Floors {
+func floorsOf(first floorFunc) aof.Floors {
 	return aof.Floors(func(s record.Stream) uint64 {
 		floor, kept := first(s)
 		if !kept {

@@ -24,7 +24,7 @@ func TestReclaimerGoesIdle(t *testing.T) {
 	r, now := &reclaimer{m: m}, time.Now()
 	listsInAnHour := func() int {
 		node.lists = 0
-		for end := now.Add(time.Hour); now.Before(end); now = now.Add(reclaimLook) {
+		for end := now.Add(time.Hour); now.Before(end); now = now.Add(reclaimPollInterval) {
 			r.tick(now)
 		}
 		return node.lists

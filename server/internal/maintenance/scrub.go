@@ -18,64 +18,65 @@ import (
 // remembered.
 
 const (
-	scrubLook       = time.Second
-	scrubRound      = 24 * time.Hour
-	scrubShare      = 10        // reading takes one part of so many of the time
-	scrubStartBytes = 256 << 20 // of segments that a start verifies without spreading them
+	scrubPollInterval = time.Second
+	scrubPeriod       = 24 * time.Hour
+	scrubPauseFactor  = 10        // A read and the pause after it last this many times as long as the read.
+	scrubStartBytes   = 256 << 20 // of segments that a start verifies without spreading them
 )
 
 // scrubber belongs to one goroutine. Its times are those of Clock.Every.
 type scrubber struct {
-	m        *Maintainer
-	began    time.Time // of the round; zero before the first
-	segments []uint64  // of the round, by first index
-	done     int       // how many of them
-	early    int       // how many of them are due at once
-	rested   time.Time // up to when the time has been spent on reading and resting
+	m           *Maintainer
+	began       time.Time // of the round; zero before the first
+	segments    []uint64  // of the round, by first index
+	done        int       // how many of them
+	dueAtOnce   int
+	pausedUntil time.Time // no read begins before
 }
 
 // tick verifies what is due.
 func (s *scrubber) tick(now time.Time) {
 	if s.began.IsZero() {
-		s.rested = now.Add(-scrubLook)
+		s.pausedUntil = now.Add(-scrubPollInterval)
 		s.beginRound(now)
-		s.early = int(max(1, scrubStartBytes/s.m.SegmentBytes))
-	} else if s.done == len(s.segments) && now.Sub(s.began) >= scrubRound {
+		s.dueAtOnce = int(max(1, scrubStartBytes/s.m.SegmentBytes))
+	} else if s.done == len(s.segments) && now.Sub(s.began) >= scrubPeriod {
 		s.beginRound(now)
 	}
-	if s.rested.Before(now) && s.m.offerFailed.Swap(false) {
+	if s.pausedUntil.Before(now) && s.m.offerFailed.Swap(false) {
 		began := time.Now()
-		s.verifyOffer()
-		s.rested = s.rested.Add(scrubShare * time.Since(began))
+		s.verifyCatchUpFiles()
+		s.pausedUntil = s.pausedUntil.Add(scrubPauseFactor * time.Since(began))
 	}
-	due := s.early + int(float64(len(s.segments))*float64(now.Sub(s.began))/float64(scrubRound))
+	due := s.dueAtOnce + int(float64(len(s.segments))*float64(now.Sub(s.began))/float64(scrubPeriod))
 	for s.done < min(due, len(s.segments)) {
-		if !s.rested.Before(now) || s.m.lifetime.Err() != nil {
+		if !s.pausedUntil.Before(now) || s.m.lifetime.Err() != nil {
 			return
 		}
 		began := time.Now()
 		s.verify(s.segments[s.done])
 		s.done++
-		s.rested = s.rested.Add(scrubShare * time.Since(began))
+		s.pausedUntil = s.pausedUntil.Add(scrubPauseFactor * time.Since(began))
 	}
-	if s.rested.Before(now) {
-		s.rested = now // time in which nothing was due is not saved up
+	if s.pausedUntil.Before(now) {
+		s.pausedUntil = now // time in which nothing was due is not saved up
 	}
 }
 
-// verify reads a segment. If it is damaged, the log tells.
+// verify reads a segment. The log itself reports and marks a damaged one.
 func (s *scrubber) verify(first uint64) (damaged bool) {
 	err := s.m.Log.Verify(first)
-	if damaged = errors.Is(err, aof.ErrDamaged); err != nil && !damaged {
+	damaged = errors.Is(err, aof.ErrDamaged)
+	if err != nil && !damaged {
 		s.m.Logger.Warn("cannot verify a segment", "error", err)
 	}
 	return damaged
 }
 
-// verifyOffer reads what a follower cannot start without: the checkpoint, and the segments from there on. That cannot
-// wait for its time of day, because nothing may be committed until the follower is back. A later checkpoint makes a
-// damaged segment one that the follower can refill.
-func (s *scrubber) verifyOffer() {
+// verifyCatchUpFiles reads what a follower cannot start without: the checkpoint, and the segments from there on. That
+// cannot wait for its time of day, because nothing may be committed until the follower is back. A later checkpoint
+// makes a damaged segment one that the follower can refill.
+func (s *scrubber) verifyCatchUpFiles() {
 	m := s.m
 	s.verifyCheckpoints()
 	for _, first := range slices.Backward(m.Log.Verifiable()) {
@@ -95,7 +96,7 @@ func (s *scrubber) beginRound(now time.Time) {
 	if len(s.segments) > 0 { // where the last round began, so that each segment keeps its time of day
 		at, _ = slices.BinarySearch(all, s.segments[0])
 	}
-	s.segments, s.began, s.done, s.early = slices.Concat(all[at:], all[:at]), now, 0, 0
+	s.segments, s.began, s.done, s.dueAtOnce = slices.Concat(all[at:], all[:at]), now, 0, 0
 	s.verifyCheckpoints()
 }
 

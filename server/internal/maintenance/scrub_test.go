@@ -34,7 +34,7 @@ func TestScrubbingIsSpreadOverTheDay(t *testing.T) {
 			return disk.Traffic().Sub(before).ReadBytes / testSegmentBytes
 		}
 		readAfter(0)
-		got := [...]int64{readAfter(20 * time.Minute), readAfter(12*time.Hour + time.Minute), readAfter(scrubRound)}
+		got := [...]int64{readAfter(20 * time.Minute), readAfter(12*time.Hour + time.Minute), readAfter(scrubPeriod)}
 		if got != [...]int64{early, early + segments/2, segments} {
 			t.Fatal("segments read after a start, half a day and a day:", got)
 		}

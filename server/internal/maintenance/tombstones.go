@@ -24,14 +24,14 @@ import (
 // The next scan finds the tombstones below the horizon dead.
 
 const (
-	cleanerFile    = "cleaner.json"
-	cleanSave      = time.Minute // between writes of it, and for the reclaimer to use a list
-	tombstoneLooks = 4           // scans for the sake of tombstones, within their time
-	tombstoneShare = 32          // blocked tombstones force a rewrite when they are one part of so many of the log
+	cleanerFile           = "cleaner.json"
+	progressSaveInterval  = time.Minute // between writes of it, and for the reclaimer to use a list
+	scansPerTombstoneTime = 4           // at most, for the sake of tombstones alone
+	blockedBytesDivisor   = 32          // blocked tombstones force a rewrite at the log's size ÷ this
 )
 
-// cleanerNote is what a restart keeps of a partition. Without it, scans are repeated and tombstones stay longer.
-type cleanerNote struct {
+// savedProgress is what a restart keeps of a partition. Without it, scans are repeated and tombstones stay longer.
+type savedProgress struct {
 	Stream    record.Stream
 	Scanned   uint64 // where the last scan ended
 	ScannedMs uint64
@@ -82,18 +82,18 @@ func (c *clearOffsets) get(log *aof.Log, s record.Stream, wanted uint64) clearOf
 }
 
 // Cleared is raftlog.Options.Cleared: it lowers each offset to where this node is clear.
-func (m *Maintainer) Cleared(places []raftlog.StreamOffset) {
-	settled := m.Log.FinishRemovals() == nil // what a scan has not seen must not come back after a power cut
-	for i, p := range places {
-		places[i].Offset = 0
-		if settled && m.Engine.Partition(p.Stream) != nil {
-			places[i].Offset = min(p.Offset, m.cleaner.clear.get(m.Log, p.Stream, p.Offset).offset)
+func (m *Maintainer) Cleared(offsets []raftlog.StreamOffset) {
+	removalsDurable := m.Log.FinishRemovals() == nil // what a scan has not seen must not come back after a power cut
+	for i, p := range offsets {
+		offsets[i].Offset = 0
+		if removalsDurable && m.Engine.Partition(p.Stream) != nil {
+			offsets[i].Offset = min(p.Offset, m.cleaner.clear.get(m.Log, p.Stream, p.Offset).offset)
 		}
 	}
 }
 
 // tombstonesWantScan moves the horizon, and reports whether a scan would let tombstones take their next step.
-func (c *cleaner) tombstonesWantScan(p *cleaned, u aof.Usage) bool {
+func (c *cleaner) tombstonesWantScan(p *partitionState, u aof.Usage) bool {
 	if p.Cleared > p.Horizon && c.since(&p.ClearedMs) >= p.policy.TombstoneMs {
 		p.Horizon = p.Cleared
 	}
@@ -102,7 +102,7 @@ func (c *cleaner) tombstonesWantScan(p *cleaned, u aof.Usage) bool {
 	wanted := clear.wanted > clear.offset && (shrunk || (clear.offset == 0 && p.blockedBytes == 0) ||
 		(clear.offset == p.Scanned && p.next > p.Scanned))
 	return p.Tombstone < p.Horizon ||
-		(((blocked && shrunk) || wanted) && c.since(&p.ScannedMs) >= p.policy.TombstoneMs/tombstoneLooks)
+		(((blocked && shrunk) || wanted) && c.since(&p.ScannedMs) >= p.policy.TombstoneMs/scansPerTombstoneTime)
 }
 
 // worthUnblocking reports whether so many tombstones wait for older messages to go that those should be forced out.
@@ -112,18 +112,18 @@ func (c *cleaner) worthUnblocking() bool {
 		sum += p.blockedBytes
 	}
 	stored, plain := c.m.Log.Compressed() // the tombstones' size and the work both go by the original bytes
-	return sum > 0 && sum*tombstoneShare >= uint64(c.m.Log.DiskBytes()-stored+plain)
+	return sum > 0 && sum*blockedBytesDivisor >= uint64(c.m.Log.DiskBytes()-stored+plain)
 }
 
-// agree finds out how far all members are clear, where tombstones wait for that.
-func (c *cleaner) agree() {
+// advanceCleared finds out how far all members are clear, where tombstones wait for that.
+func (c *cleaner) advanceCleared() {
 	select {
-	case places := <-c.answer:
-		c.noteCleared(places)
+	case offsets := <-c.answer:
+		c.recordCleared(offsets)
 		c.answer = nil
 	default:
 	}
-	var places []raftlog.StreamOffset
+	var offsets []raftlog.StreamOffset
 	waiting := uint64(0)
 	for s, p := range c.partitions {
 		if p.Tombstone == compact.None || p.Cleared > p.Horizon {
@@ -131,68 +131,69 @@ func (c *cleaner) agree() {
 		}
 		waiting++
 		if clear := c.clear.get(c.m.Log, s, 0).offset; clear > p.Tombstone {
-			places = append(places, raftlog.StreamOffset{Stream: s, Offset: clear})
+			offsets = append(offsets, raftlog.StreamOffset{Stream: s, Offset: clear})
 		}
 	}
 	c.stats.waiting.Store(waiting)
-	if len(places) == 0 || c.answer != nil || c.now.Sub(c.asked) < cleanRest || c.m.Log.FinishRemovals() != nil {
+	if len(offsets) == 0 || c.answer != nil || c.now.Sub(c.lastAsked) < cleanBackoff ||
+		c.m.Log.FinishRemovals() != nil {
 		return
 	}
-	c.asked = c.now
+	c.lastAsked = c.now
 	if c.m.Cluster == nil {
-		c.noteCleared(places)
+		c.recordCleared(offsets)
 		return
 	}
 	answer := make(chan []raftlog.StreamOffset, 1)
 	c.answer = answer
 	c.m.tasks.Go(func() { // a member that is down must not hold up the scans
 		defer close(answer)
-		ctx, cancel := context.WithTimeout(c.m.lifetime, eraseWait)
+		ctx, cancel := context.WithTimeout(c.m.lifetime, awaitTimeout)
 		defer cancel()
-		if c.m.Cluster.ClearedElsewhere(ctx, places) == nil {
-			answer <- places
+		if c.m.Cluster.ClearedElsewhere(ctx, offsets) == nil {
+			answer <- offsets
 		}
 	})
 }
 
-func (c *cleaner) noteCleared(places []raftlog.StreamOffset) {
-	for _, at := range places {
+func (c *cleaner) recordCleared(offsets []raftlog.StreamOffset) {
+	for _, at := range offsets {
 		if p := c.partitions[at.Stream]; p != nil && at.Offset > p.Tombstone {
 			p.Cleared, p.ClearedMs = at.Offset, c.wallMs()
 		}
 	}
 }
 
-func (c *cleaner) loadNotes() {
-	var notes []cleanerNote
+func (c *cleaner) loadProgress() {
+	var all []savedProgress
 	text, err := aof.ReadFile(c.m.FS, filepath.Join(c.m.Dir, cleanerFile))
 	c.savedText = "null"
-	if err != nil || json.Unmarshal(text, &notes) != nil {
+	if err != nil || json.Unmarshal(text, &all) != nil {
 		return
 	}
 	c.savedText = string(text)
-	for _, n := range notes {
+	for _, n := range all {
 		if p := c.m.Engine.Partition(n.Stream); p != nil && p.Next() >= n.Scanned {
-			c.partitions[n.Stream] = &cleaned{cleanerNote: n}
+			c.partitions[n.Stream] = &partitionState{savedProgress: n}
 		}
 	}
 }
 
-// saveNotes writes them if they have changed. A scan counts only once the reclaimer has had time to act on its list.
-func (c *cleaner) saveNotes() error {
-	var notes []cleanerNote
+// saveProgress writes it if it has changed. A scan counts only once the reclaimer has had time to act on its list.
+func (c *cleaner) saveProgress() error {
+	var all []savedProgress
 	order := func(a, b record.Stream) int {
 		return slices.Compare([]uint32{a.Topic, a.Partition}, []uint32{b.Topic, b.Partition})
 	}
 	for _, s := range slices.SortedFunc(maps.Keys(c.partitions), order) {
-		n := c.partitions[s].cleanerNote
-		if l := c.partitions[s].list; l != nil && (!l.used.Load() || c.now.Sub(l.made) < cleanSave) {
+		n := c.partitions[s].savedProgress
+		if l := c.partitions[s].list; l != nil && (!l.used.Load() || c.now.Sub(l.made) < progressSaveInterval) {
 			n.Scanned = 0
 		}
-		notes = append(notes, n)
+		all = append(all, n)
 	}
-	text, _ := json.Marshal(notes) // numbers only
-	c.saved = c.now
+	text, _ := json.Marshal(all) // numbers only
+	c.lastSaved = c.now
 	if string(text) == c.savedText {
 		return nil
 	}
