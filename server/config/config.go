@@ -41,7 +41,7 @@ type Config struct {
 	TailBytes       int64         // newest part of the log kept in memory, bytes
 	CommitsInFlight int           // commits that are at the disk at the same time
 	BusyPoll        time.Duration // how long a loop may poll for a commit before it sleeps; 0: never
-	CommitTimeout   time.Duration // longest wait for a commit before 504, and for room in one before 503
+	CommitTimeout   time.Duration // longest wait for a commit before 504, and for space in a batch before 503
 
 	Backup Backup
 

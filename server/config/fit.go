@@ -39,7 +39,7 @@ func (c *Config) Fit(m Machine) {
 		frames := 2 * int64(api.FrameBytesMax(c.BodyBytesMax, c.HeadBytesMax))
 		segment = max(segment, min(aof.SegmentBytesDefault, (frames/mib+2)*mib))
 	}
-	if c.gave("body-bytes") {
+	if c.isSet("body-bytes") {
 		segment = max(segment, (bodiesPerSegmentMin*c.BodyBytesMax+mib-1)/mib*mib)
 	}
 	adapt(c, "segment-bytes", &c.SegmentBytes, segment)
@@ -47,7 +47,7 @@ func (c *Config) Fit(m Machine) {
 	adapt(c, "body-bytes", &c.BodyBytesMax, min(c.BodyBytesMax, blocks/bodiesPerSegmentMin))
 	adapt(c, "tail-bytes", &c.TailBytes, min(c.TailBytes, eighth))
 	adapt(c, "upload-bytes", &c.UploadBytes, int64(b.Share(int(c.UploadBytes))))
-	adapt(c, "output-bytes", &c.OutputBytesMax, max(b.Share(c.OutputBytesMax), outputBytesLeast))
+	adapt(c, "output-bytes", &c.OutputBytesMax, max(b.Share(c.OutputBytesMax), outputBytesFloor))
 	adapt(c, "conns", &c.ConnsMax, b.Share(c.ConnsMax))
 	if !c.HAEnabled { // the nodes of a cluster must remember the same keys
 		adapt(c, "idempotency-keys", &c.IdempotencyKeys, b.Share(c.IdempotencyKeys))
@@ -62,7 +62,7 @@ func (c *Config) Fit(m Machine) {
 
 // adapt changes a setting, unless it was given.
 func adapt[T any](c *Config, flag string, setting *T, to T) {
-	if !c.gave(flag) {
+	if !c.isSet(flag) {
 		*setting = to
 	}
 }

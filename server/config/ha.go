@@ -70,7 +70,7 @@ func (c *Config) resolveHA() error {
 	return nil
 }
 
-// resolveNodes settles who is in the cluster, and what depends on their number.
+// resolveNodes decides who is in the cluster, and what depends on their number.
 func (c *Config) resolveNodes(h *HA) error {
 	var faults []error
 	if c.HANodeID == "" {
@@ -201,7 +201,7 @@ func (c *Config) resolveHAListen(self *HANode) error {
 	if c.Listen == "" {
 		variable = "AYDER_PORT"
 	}
-	c.checkReached(variable, host, self, self.HTTPPort)
+	c.warnIfUnreachable(variable, host, self, self.HTTPPort)
 	return nil
 }
 
@@ -227,6 +227,6 @@ func (c *Config) resolveHATLSListen(self *HANode) error {
 			"but HTTPS is set to listen on port %s; make them equal, or omit tls-listen", self.ID,
 			self.HTTPSPort, port)
 	}
-	c.checkReached("AYDER_TLS_LISTEN", host, self, self.HTTPSPort)
+	c.warnIfUnreachable("AYDER_TLS_LISTEN", host, self, self.HTTPSPort)
 	return nil
 }

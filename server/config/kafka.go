@@ -47,7 +47,7 @@ func (c *Config) resolveKafka() (err error) {
 	return err
 }
 
-// resolveAdvertised settles the settings prefix-listen and prefix-advertise.
+// resolveAdvertised decides the settings prefix-listen and prefix-advertise.
 func (c *Config) resolveAdvertised(prefix, listen string, advertise *string) error {
 	if listen == "" {
 		if *advertise != "" {

@@ -16,7 +16,7 @@ const (
 	mib = 1 << 20
 	gib = 1 << 30
 
-	// portDefault is the port of the promise.
+	// portDefault is where plain HTTP is served.
 	portDefault = 1109
 
 	// tlsPortDefault is where TLS is served when only a certificate is configured.
@@ -32,7 +32,7 @@ const (
 	headBytesMin = kib
 
 	// bodiesPerSegmentMin relates two limits: a segment must hold a batch made of the longest body,
-	// whose records take more room than their text, and should hold several.
+	// whose records take more bytes than their text, and should hold several.
 	bodiesPerSegmentMin = 4
 
 	// segmentBytesMin holds a body of 1 MiB, and with it the largest value of a key.
@@ -45,8 +45,8 @@ const (
 	memoryMin    = 64 * mib
 	heapBytesMin = 24 * mib
 
-	// outputBytesLeast is as far as the budget reduces a connection's output.
-	outputBytesLeast = 256 * kib
+	// outputBytesFloor is as far as the budget reduces a connection's output.
+	outputBytesFloor = 256 * kib
 
 	// smallLoopsMax, of which a small budget has its share, bounds the loops: each has buffers of its own.
 	smallLoopsMax = 32

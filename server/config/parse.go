@@ -43,10 +43,10 @@ func Parse(args []string, env func(string) string) (Config, error) {
 			}
 		}
 	}
-	if c.Compat == "c" && !c.gave("commit-is") {
+	if c.Compat == "c" && !c.isSet("commit-is") {
 		c.CommitIs = "last"
 	}
-	if !c.gave("listen") && !c.gave("port") && !c.HAEnabled {
+	if !c.isSet("listen") && !c.isSet("port") && !c.HAEnabled {
 		c.takeFallbackPort(env)
 	}
 	c.Backup.takeUsualVariables(env)
@@ -57,8 +57,8 @@ func Parse(args []string, env func(string) string) (Config, error) {
 	return c, nil
 }
 
-// gave reports whether a setting was given, by its flag or by its variable.
-func (c *Config) gave(flag string) bool { return strings.Contains(c.given, " "+flag+" ") }
+// isSet reports whether a setting was given, by its flag or by its variable.
+func (c *Config) isSet(flag string) bool { return strings.Contains(c.given, " "+flag+" ") }
 
 // fill stores the setting's value from the source that wins, and returns the source: a flag, a variable, or ""
 // for the default.
@@ -108,7 +108,7 @@ func (s *setting) isBlank(text string) bool {
 	return text == "\r" && !strings.HasPrefix(s.env, "AYDER_BEARER_TOKENS") && !s.namesFile(text)
 }
 
-// namesFile tells whether the setting is a path, and text one that exists.
+// namesFile reports whether the setting is a path, and text one that exists.
 func (s *setting) namesFile(text string) bool {
 	if _, isPath := s.to.(pathValue); !isPath {
 		return false

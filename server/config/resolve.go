@@ -76,7 +76,7 @@ func (c *Config) checkGroupRetention() error {
 	return nil
 }
 
-// resolveListen settles the address of plain HTTP.
+// resolveListen decides the address of plain HTTP.
 func (c *Config) resolveListen() error {
 	if c.Listen == "" {
 		c.Listen = c.addressOf(portDefault)
@@ -93,7 +93,7 @@ func (c *Config) resolveListen() error {
 	return c.checkExposure("listen", host)
 }
 
-// resolveTLS settles the address of HTTPS, which is served if and only if there is a certificate.
+// resolveTLS decides the address of HTTPS, which is served if and only if there is a certificate.
 func (c *Config) resolveTLS() error {
 	switch {
 	case c.TLSCert == "" && c.TLSKey == "" && c.TLSListen == "":

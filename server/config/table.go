@@ -197,7 +197,7 @@ func storage(c *Config) []setting {
 		},
 		{
 			"commit-timeout", "AYDER_COMMIT_TIMEOUT_MS", "5000", duration(&c.CommitTimeout, millisecond, hour),
-			"how long to wait for a commit (then 504), or for room in one (then 503)",
+			"how long to wait for a commit (then 504), or for space in a batch (then 503)",
 		},
 	}
 }

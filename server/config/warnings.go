@@ -28,7 +28,7 @@ func (c *Config) note(format string, args ...any) { c.notes += fmt.Sprintf(forma
 
 func (c *Config) clusterWarnings() []string {
 	if c.HA == nil {
-		return c.idleWarnings()
+		return c.singleNodeWarnings()
 	}
 	var warnings []string
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
@@ -68,8 +68,8 @@ func (c *Config) withoutHTTPS() string {
 	return idsOf(lacking)
 }
 
-// idleWarnings warns about cluster settings on a single node.
-func (c *Config) idleWarnings() []string {
+// singleNodeWarnings warns about cluster settings on a single node.
+func (c *Config) singleNodeWarnings() []string {
 	if c.clusterGiven == "" || c.HAEnabled {
 		return nil
 	}

@@ -8,13 +8,13 @@ import (
 	"strconv"
 )
 
-// checkReached warns if this node listens on host while clients are sent to a different one; variable names the setting
-// responsible.
+// warnIfUnreachable warns if this node listens on host while clients are sent to a different one; variable names the
+// setting responsible.
 //
 // It is only a warning, because a proxy may forward them. It is called only if AYDER_HA_NODES and the listening address
 // name different hosts. It stays silent if this machine cannot tell: the name does not resolve here, or the address is
 // not local and may be translated on the way.
-func (c *Config) checkReached(variable, host string, self *HANode, port int) {
+func (c *Config) warnIfUnreachable(variable, host string, self *HANode, port int) {
 	if host == "" || host == self.Host || !unreachable(host, self.Host) {
 		return
 	}
@@ -32,7 +32,7 @@ func unreachable(listen, sent string) bool {
 	case slices.ContainsFunc(to, func(a netip.Addr) bool { return slices.Contains(at, a) }):
 		return false
 	}
-	return at[0].IsLoopback() || isLoopback(sent) || slices.ContainsFunc(to, isOwn)
+	return at[0].IsLoopback() || isLoopback(sent) || slices.ContainsFunc(to, isLocalAddress)
 }
 
 // addressesOf is a host's address, or those that its name has on this machine.
@@ -52,9 +52,9 @@ func addressesOf(host string) []netip.Addr {
 	return all
 }
 
-// isOwn tells whether others reach this machine at a. Loopback does not count, because many machines map their own name
-// to it.
-func isOwn(a netip.Addr) bool {
+// isLocalAddress reports whether others reach this machine at a. Loopback does not count, because many machines map
+// their own name to it.
+func isLocalAddress(a netip.Addr) bool {
 	own, err := net.InterfaceAddrs()
 	return err == nil && !a.IsLoopback() && slices.ContainsFunc(own, func(n net.Addr) bool {
 		p, err := netip.ParsePrefix(n.String())
