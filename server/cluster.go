@@ -111,8 +111,8 @@ func (cl *cluster) leading(won bool) {
 	}
 }
 
-// handOver makes another node the leader, if this one is.
-func (cl *cluster) handOver(timeout time.Duration) {
+// transferLeadership makes another node the leader, if this one is.
+func (cl *cluster) transferLeadership(timeout time.Duration) {
 	if !cl.Leading() {
 		return
 	}

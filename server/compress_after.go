@@ -8,7 +8,7 @@ import (
 	"ayder/server/config"
 )
 
-// chooseCompression settles the age from which segments are compressed. Unless the operator has set it, that happens
+// chooseCompression decides the age from which segments are compressed. Unless the operator has set it, that happens
 // only in a directory which no earlier version has used, because those cannot read the result.
 func (st *store) chooseCompression() error {
 	fsys, c := st.o.FS, &st.o.Config

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	forwardConnsMax = 4096
-	routedPart      = 8 // a slow cluster may hold one such part of the rooms for uploads and for answers
+	forwardConnsMax     = 4096
+	routedMemoryDivisor = 8 // a slow cluster may hold the memory for uploads and for responses ÷ this
 )
 
 // forwardConns is how many connections this node may have to the leader; 0 if it does not forward.
@@ -58,8 +58,9 @@ func (s *secrets) loadRoutes() (err error) {
 		s.router, err = routing.Open(routing.Options{
 			Path: c.RoutesFile, Remotes: s.remotes, Self: c.ClusterName, Listen: c.Listen, Logger: s.logger,
 			ConnsMax: routedConns(c), IdleTimeout: c.IdleTimeout,
-			BodyBytes: c.UploadBytes / routedPart, AnswerBytes: broker.ResponseMemoryBytes(c.Budget()) / routedPart,
-			Election: api.ElectionRounds * (c.RaftHeartbeat + c.RaftElection),
+			BodyBytes:   c.UploadBytes / routedMemoryDivisor,
+			AnswerBytes: broker.ResponseMemoryBytes(c.Budget()) / routedMemoryDivisor,
+			Election:    api.ElectionRounds * (c.RaftHeartbeat + c.RaftElection),
 		})
 	}
 	return err

@@ -36,11 +36,11 @@ type Options struct {
 	// Restart ends a cluster node at once and opens it again, because its log must be replaced. If that works, the old
 	// node must never reach its disk or the other nodes again. A program achieves that by not returning.
 	Restart func() error
-	// BeforeReplay is called once the number of loops is settled, before the log is read. It may be nil.
+	// BeforeReplay is called once the number of loops is known, before the log is read. It may be nil.
 	BeforeReplay func(c *config.Config)
 
 	MemoryBytes int64 // see MachineMemory; 0: unknown
-	// MemoryFull reports whether the heap has no room for more state. The loops call it often. Nil: it always has.
+	// MemoryFull reports whether the heap is too full for more state. The loops call it often. Nil: it never is.
 	MemoryFull func() bool
 
 	// The remaining fields are for tests. Their zero values stand for the machine and the usual pauses.
@@ -82,8 +82,8 @@ func (e SettingsError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e SettingsError) Unwrap() error { return e.Err }
 
-// settle checks the settings together, logs any warnings, and loads the tokens.
-func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
+// resolveConfig checks the settings together, logs any warnings, and loads the tokens.
+func resolveConfig(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if err := c.Resolve(); err != nil {
 		return nil, err
 	}
@@ -164,12 +164,12 @@ func (s *Server) brokerOptions() broker.Options {
 	return o
 }
 
-// lastCall is how long idle connections stay open for one more request at shutdown. Most active clients send something
-// within it, and it is short enough for an operator.
-const lastCall = time.Second
+// shutdownLinger is how long idle connections stay open for one more request at shutdown. Most active clients send
+// something within it, and it is short enough for an operator.
+const shutdownLinger = time.Second
 
-// catchUp is how long a follower may need to apply a write, once the leader has told it of the commit.
-const catchUp = 100 * time.Millisecond
+// followerApplyTime is how long a follower may need to apply a write, once the leader has told it of the commit.
+const followerApplyTime = 100 * time.Millisecond
 
 func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 	c := &s.o.Config
@@ -184,9 +184,9 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 			BodyMax: c.BodyBytesMax,
 		},
 		HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
-		LastCallNs:   int64(min(lastCall, c.ShutdownTimeout/4)),
+		LastCallNs:   int64(min(shutdownLinger, c.ShutdownTimeout/4)),
 		ElectionNs:   int64(c.RaftHeartbeat + c.RaftElection),
-		CatchUpNs:    int64(catchUp + 2*c.RaftCommitTimeout),
+		CatchUpNs:    int64(followerApplyTime + 2*c.RaftCommitTimeout),
 		StreamPollNs: int64(c.StreamPollTimeout), OpenStreams: c.OpenStreams(), Proxy: newProxy(c, s.secrets),
 		Tokens: s.secrets.tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",
 	}

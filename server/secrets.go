@@ -57,7 +57,7 @@ func (s *secrets) list() (all []*secret) {
 	files := func(paths ...string) func() []string { return func() []string { return paths } }
 	add := func(used bool, name string, paths func() []string, load func() error) {
 		if used {
-			all = append(all, &secret{name: name, paths: paths, load: load, loaded: look(paths())})
+			all = append(all, &secret{name: name, paths: paths, load: load, loaded: statFiles(paths())})
 		}
 	}
 	c := s.c

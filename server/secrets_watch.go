@@ -9,9 +9,9 @@ import (
 	"ayder/internal/clock"
 )
 
-// watchEvery is how often the files of secrets are looked at. Notifications would miss a symbolic link that is swapped
+// watchInterval is how often the files of secrets are polled. Notifications would miss a symbolic link that is swapped
 // further up the path, and network file systems have none.
-const watchEvery = 2 * time.Second
+const watchInterval = 2 * time.Second
 
 // versions tells by path what files were like at some moment. Nil stands for one that is missing.
 type versions map[string]os.FileInfo
@@ -23,11 +23,12 @@ func (v versions) equal(w versions) bool {
 	})
 }
 
-// look returns nil if one of the files is a pipe, which on a second read would be empty or would block.
-func look(paths []string) versions {
+// statFiles returns nil if one of the files is a pipe, which on a second read would be empty or would block.
+func statFiles(paths []string) versions {
 	found := versions{}
 	for _, path := range paths {
-		if found[path], _ = os.Stat(path); found[path] != nil && !found[path].Mode().IsRegular() {
+		found[path], _ = os.Stat(path)
+		if found[path] != nil && !found[path].Mode().IsRegular() {
 			return nil
 		}
 	}
@@ -40,28 +41,28 @@ type secret struct {
 	paths func() []string
 	load  func() error
 
-	loaded, seen versions // at the last reload, and at the last look
+	loaded, seen versions // at the last reload, and at the last poll
 	err          error    // of the last reload
 }
 
 func (s *secret) reload() error {
-	s.loaded = look(s.paths())
+	s.loaded = statFiles(s.paths())
 	s.err = s.load()
 	return s.err
 }
 
-// settled reports whether this look agrees with the last. Until then a certificate may lack its key, or a token the
+// stable reports whether the files are as at the last call. Until then a certificate may lack its key, or a token the
 // roles that restrict it.
-func (s *secret) settled() bool {
+func (s *secret) stable() bool {
 	before := s.seen
-	s.seen = look(s.paths())
+	s.seen = statFiles(s.paths())
 	return s.seen != nil && s.seen.equal(before)
 }
 
 // watch reloads the files when they change, until ctx ends. It keeps real time, as those who write them do.
 func (s *secrets) watch(ctx context.Context) {
 	if len(s.all) > 0 {
-		clock.System{}.Every(ctx, watchEvery, s.reloadIfChanged)
+		clock.System{}.Every(ctx, watchInterval, s.reloadIfChanged)
 	}
 }
 
@@ -72,7 +73,7 @@ func (s *secrets) reloadIfChanged(time.Time) {
 	defer s.mu.Unlock()
 	for _, one := range s.all {
 		switch {
-		case !one.settled():
+		case !one.stable():
 		case !one.seen.equal(one.loaded):
 			s.logReload(one.name, one.reload())
 			s.warnOfExpiry()

@@ -56,8 +56,8 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 
 func TestOnlyRegularFilesAreWatched(t *testing.T) {
 	s := secret{paths: func() []string { return []string{"secrets.go", os.DevNull} }}
-	for range 2 { // a regular file would have settled by the second look
-		if s.settled() {
+	for range 2 { // a regular file would be stable by the second poll
+		if s.stable() {
 			t.Error("a device would be read again")
 		}
 	}

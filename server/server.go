@@ -46,7 +46,7 @@ func Open(o Options) (*Server, error) {
 	s := &Server{o: o, cores: runtime.GOMAXPROCS(0)}
 	c := &s.o.Config
 	c.Fit(config.Machine{MemoryBytes: o.MemoryBytes, VolumeBytes: volumeBytes(o.FS, c.DataDir)})
-	tokens, err := settle(c, o.Logger)
+	tokens, err := resolveConfig(c, o.Logger)
 	if err != nil {
 		return nil, SettingsError{err}
 	}
@@ -135,7 +135,7 @@ func (s *Server) Stop() {
 	}
 	if cl := s.store.cluster; cl != nil {
 		s.http.BeginStop()
-		cl.handOver(timeout)
+		cl.transferLeadership(timeout)
 		if err := within(timeout/2, s.listener.Drain); err != nil {
 			s.o.Logger.Info("stopping replication with connections still open", "error", err)
 		}

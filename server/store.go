@@ -70,7 +70,7 @@ func openOnce(o *Options) (*store, error) {
 	st.lifetime, st.end = context.WithCancel(context.Background())
 	st.engine = engine.New(engine.Config{
 		Shards: c.Shards, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
-		RocketBytesMax: c.RocketBytes, Memory: &blocks{memory: c.Budget()}, MemoryFull: st.memoryFull,
+		RocketBytesMax: c.RocketBytes, Memory: &blockPool{memory: c.Budget()}, MemoryFull: st.memoryFull,
 		JobBytesMax: c.JobBytes(),
 	})
 	var err error

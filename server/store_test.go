@@ -21,7 +21,7 @@ func storeOptions(t *testing.T, args ...string) *Options {
 	c, err := config.Parse(args, func(string) string { return "" })
 	testkit.Must(t, err)
 	o := &Options{Config: c, Logger: slog.New(slog.DiscardHandler), FS: aoftest.NewMemFS(1)}
-	_, err = settle(&o.Config, o.Logger)
+	_, err = resolveConfig(&o.Config, o.Logger)
 	testkit.Must(t, err)
 	return o
 }

@@ -16,18 +16,18 @@ const (
 	blocksKeptBytes = 32 << 20 // not in use, for use again
 )
 
-// blocks implements engine.Memory.
-type blocks struct {
-	memory   budget.Budget
-	mu       sync.Mutex
-	free     map[int][][]byte // by size
-	kept     int              // bytes in free
-	doomed   [][]byte
-	sweeping bool
+// blockPool implements engine.Memory.
+type blockPool struct {
+	memory    budget.Budget
+	mu        sync.Mutex
+	free      map[int][][]byte // by size
+	kept      int              // bytes in free
+	toUnmap   [][]byte
+	unmapping bool
 }
 
 // Get implements engine.Memory. If mapping fails it falls back to the heap, where the heap's limit applies.
-func (b *blocks) Get(size int) []byte {
+func (b *blockPool) Get(size int) []byte {
 	if size < blockBytesMin {
 		return make([]byte, size)
 	}
@@ -40,7 +40,7 @@ func (b *blocks) Get(size int) []byte {
 	return make([]byte, size)
 }
 
-func (b *blocks) take(size int) []byte {
+func (b *blockPool) take(size int) []byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	of := b.free[size]
@@ -54,7 +54,7 @@ func (b *blocks) take(size int) []byte {
 }
 
 // Put is engine.Memory's.
-func (b *blocks) Put(block []byte) {
+func (b *blockPool) Put(block []byte) {
 	if len(block) < blockBytesMin {
 		return
 	}
@@ -68,24 +68,24 @@ func (b *blocks) Put(block []byte) {
 		b.kept += len(block)
 		return
 	}
-	b.doomed = append(b.doomed, block)
-	if !b.sweeping {
-		b.sweeping = true
-		go b.sweep()
+	b.toUnmap = append(b.toUnmap, block)
+	if !b.unmapping {
+		b.unmapping = true
+		go b.unmapSurplus()
 	}
 }
 
-// sweep unmaps what is too much, until there is none.
-func (b *blocks) sweep() {
+// unmapSurplus unmaps what is too much, until there is none.
+func (b *blockPool) unmapSurplus() {
 	for {
 		b.mu.Lock()
-		doomed := b.doomed
-		b.doomed, b.sweeping = nil, len(doomed) > 0
+		toUnmap := b.toUnmap
+		b.toUnmap, b.unmapping = nil, len(toUnmap) > 0
 		b.mu.Unlock()
-		if len(doomed) == 0 {
+		if len(toUnmap) == 0 {
 			return
 		}
-		for _, block := range doomed {
+		for _, block := range toUnmap {
 			_ = uring.FreeAnon(block) // an error says that it came from the heap: then the collector takes it
 		}
 	}

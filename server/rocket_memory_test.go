@@ -8,7 +8,7 @@ import (
 )
 
 func TestBlocks(t *testing.T) {
-	b := &blocks{}
+	b := &blockPool{}
 	var all [][]byte
 	for _, size := range []int{1, 4096, blockBytesMin, blockBytesMin + 1, 256 << 10, 8 << 20} {
 		for range 3 {
@@ -33,12 +33,12 @@ func TestBlocks(t *testing.T) {
 		if b.kept > blocksKeptBytes {
 			t.Errorf("%d bytes are kept", b.kept)
 		}
-		return !b.sweeping
+		return !b.unmapping
 	})
 }
 
 func TestBlocksFromManyGoroutines(t *testing.T) {
-	b := &blocks{}
+	b := &blockPool{}
 	var loops sync.WaitGroup
 	for g := range byte(4) {
 		loops.Go(func() {
