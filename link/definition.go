@@ -70,7 +70,7 @@ func (b *body) adjusted(stored []Position) []Position {
 func (l *link) boundTo(pg *Page) body {
 	b := body{Spec: l.Spec, Source: pg.Source, Start: make([]Position, len(pg.Ranges))}
 	b.History = fmt.Sprint(pg.Source.Site, "-", pg.Source.Topic)
-	lag, lost := l.figures(l.known())
+	lag, lost := l.lagAndLost(l.known())
 	b.Start[0].Lost = lag + lost // what the old topic still had is gone
 	for i, held := range pg.Ranges {
 		switch l.Source.Site {
@@ -208,7 +208,8 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) error 
 	case !given:
 		return l.redefine(c, b)
 	case l.Diverged == nil && known.blocked == nil:
-		return problem.LinkConflict.With("link %q has not diverged and is not blocked, so it keeps its place", d.Name)
+		return problem.LinkConflict.With(
+			"link %q: the offset can be set only when the link is diverged or blocked", d.Name)
 	}
 	source, _ := l.ends(c)
 	pg, err := source.Read(s.lifetime, Query{TimeMs: from.TimeMs}, 0)

@@ -106,11 +106,11 @@ func (l Local) Write(ctx context.Context, pg *Page) error {
 		return err
 	}
 	b := l.call.Broker()
-	room := b.ClaimMemory(l.call.Scope)
-	defer room.Release()
+	memory := b.ClaimMemory(l.call.Scope)
+	defer memory.Release()
 	ctx, cancel := context.WithTimeout(ctx, broker.MemoryWaitMax)
 	defer cancel()
-	if room.Wait(ctx, pg.Bytes) != nil {
+	if memory.Wait(ctx, pg.Bytes) != nil {
 		return problem.Overloaded
 	}
 	l.call.Scope.Limit().Charge(netpoll.Now(), pg.Bytes-len(pg.records))

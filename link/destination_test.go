@@ -40,7 +40,7 @@ func TestAPageHoldsOnlyWhatAProducerCouldWrite(t *testing.T) {
 	}
 }
 
-// What is appended on a loop must be exactly what room was reserved for.
+// What is appended on a loop must be exactly what memory was reserved for.
 func FuzzPage(f *testing.F) {
 	m := record.Record{Value: []byte("v"), Headers: record.AppendHeader(nil, []byte(hopsHeader), []byte("2"))}
 	f.Add(m.AppendTo(m.AppendTo(pageOf(2).Encode())))

@@ -85,9 +85,9 @@ func (l *link) known() (now progress) {
 func (l *link) ends(c *broker.Call) (from, to end) {
 	here := l.service.Local(c, l.topic())
 	if l.Push != "" {
-		return here, &distant{service: l.service, remote: l.Remote, topic: l.Into, other: here.topic}
+		return here, &remoteEnd{service: l.service, remote: l.Remote, topic: l.Into, other: here.topic}
 	}
-	return &distant{service: l.service, remote: l.Remote, topic: l.Pull, other: here.topic}, here
+	return &remoteEnd{service: l.service, remote: l.Remote, topic: l.Pull, other: here.topic}, here
 }
 
 // linkOf returns the link of a definition. Its progress outlasts a change such as a pause.

@@ -49,7 +49,7 @@ func (p Position) skipTo(offset uint64) Position {
 	return Position{Next: offset, Lost: p.Lost + offset - p.Next}
 }
 
-func sumOf(encoded []byte) uint32 { return max(crc32.ChecksumIEEE(encoded), 1) }
+func checksumOf(encoded []byte) uint32 { return max(crc32.ChecksumIEEE(encoded), 1) }
 
 // Source identifies a topic among all that have had its name, on any server.
 type Source struct {

@@ -17,8 +17,8 @@ import (
 	"ayder/internal/record"
 )
 
-// distant is a topic on a remote, whose routes serve it as a Local. One goroutine may use it at a time.
-type distant struct {
+// remoteEnd is a topic on a remote, whose routes serve it as a Local. One goroutine may use it at a time.
+type remoteEnd struct {
 	service       *Service
 	remote, topic string
 	other         string        // the topic at the link's other end, on this server
@@ -46,7 +46,7 @@ func (r *refusal) Error() string { return fmt.Sprintf("%.300s (%.64s)", r.Messag
 func (r *refusal) Is(target error) bool { return (&problem.Error{Code: r.Code}).Is(target) }
 
 // Read implements end.
-func (d *distant) Read(ctx context.Context, q Query, wait time.Duration) (*Page, error) {
+func (d *remoteEnd) Read(ctx context.Context, q Query, wait time.Duration) (*Page, error) {
 	wait = min(wait, pollMax)
 	post := d.post
 	if q.Bytes == 0 { // it begins a session, or an operator waits for it
@@ -61,38 +61,38 @@ func (d *distant) Read(ctx context.Context, q Query, wait time.Duration) (*Page,
 	if err != nil || len(pg.Ranges) == 0 || len(pg.Ranges) > engine.TopicPartitionsMax ||
 		slices.ContainsFunc(pg.Diverged, unknown) ||
 		slices.ContainsFunc(pg.Parts, func(p Part) bool { return unknown(p.Partition) }) {
-		return nil, d.strange()
+		return nil, d.notAyderError()
 	}
 	return pg, nil
 }
 
 // Open implements end.
-func (d *distant) Open(ctx context.Context, from Sender) (*Opened, error) {
+func (d *remoteEnd) Open(ctx context.Context, from Sender) (*Opened, error) {
 	answer, err := d.post(ctx, "link-open", marshal(from), 0, false)
 	o, n := new(Opened), int(from.Partitions)
 	if err == nil && (json.Unmarshal(answer, o) != nil || len(o.Into) != n || len(o.Positions) != n || o.Bytes <= 0) {
-		err = d.strange()
+		err = d.notAyderError()
 	}
 	return o, err
 }
 
 // Write implements end. The status alone confirms nothing: a captive portal says 200 to everything.
-func (d *distant) Write(ctx context.Context, pg *Page) error {
+func (d *remoteEnd) Write(ctx context.Context, pg *Page) error {
 	answer, err := d.post(ctx, "link-write", pg.Encode(), 0, true)
 	var stored struct{ Parts int }
 	if err == nil && (json.Unmarshal(answer, &stored) != nil || stored.Parts != len(pg.Parts)) {
-		err = d.strange()
+		err = d.notAyderError()
 	}
 	return err
 }
 
-func (d *distant) strange() error {
+func (d *remoteEnd) notAyderError() error {
 	return fmt.Errorf("%s: the answer is not Ayder's; check its URL in --remotes-file", d.remote)
 }
 
 // post repeats a call that has met a rate limit. After an error the link first asks for its positions, which could use
 // up every request that the limit grants.
-func (d *distant) post(ctx context.Context, call string, body []byte, wait time.Duration, page bool) ([]byte, error) {
+func (d *remoteEnd) post(ctx context.Context, call string, body []byte, wait time.Duration, page bool) ([]byte, error) {
 	answer, err := d.try(ctx, call, body, wait, page)
 	if r, ok := errors.AsType[*refusal](err); ok && r.status == http.StatusTooManyRequests {
 		d.service.sleep(ctx, max(r.retryAfter, time.Second))
@@ -104,7 +104,7 @@ func (d *distant) post(ctx context.Context, call string, body []byte, wait time.
 }
 
 // try makes one call, which may take wait besides its timeout.
-func (d *distant) try(ctx context.Context, call string, body []byte, wait time.Duration, page bool) ([]byte, error) {
+func (d *remoteEnd) try(ctx context.Context, call string, body []byte, wait time.Duration, page bool) ([]byte, error) {
 	timeout := timeoutMin
 	if page {
 		timeout = max(timeout, d.timeout)
@@ -126,7 +126,7 @@ func (d *distant) try(ctx context.Context, call string, body []byte, wait time.D
 	return answer, nil
 }
 
-func (d *distant) exchange(ctx context.Context, call string, body []byte) ([]byte, error) {
+func (d *remoteEnd) exchange(ctx context.Context, call string, body []byte) ([]byte, error) {
 	to, err := d.service.Remotes.Find(d.remote)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func (d *distant) exchange(ctx context.Context, call string, body []byte) ([]byt
 		to.Avoid(response.Request.URL)
 	}
 	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
-	retryAfter := min(time.Duration(seconds)*time.Second, retryAskMax)
+	retryAfter := min(time.Duration(seconds)*time.Second, retryAfterMax)
 	r := &refusal{strconv.Itoa(status), http.StatusText(status), status, retryAfter}
 	_ = json.Unmarshal(answer, r)
 	switch { // a proxy's answer has only its status

@@ -30,7 +30,8 @@ type blocked struct {
 
 // Error implements error.
 func (b *blocked) Error() string {
-	return fmt.Sprintf("offset %d of partition %d cannot pass: %v; mend that, or resume the link from offset %d",
+	return fmt.Sprintf(
+		"offset %d of partition %d cannot be copied: %v; fix that, or resume the link from offset %d",
 		b.Offset, b.Partition, b.why, b.Offset+1)
 }
 
@@ -65,7 +66,7 @@ func (r *runner) failed(err error) time.Duration {
 	}
 	most := retryMax
 	if isBlocked {
-		most = retryBlock
+		most = retryBlockedMax
 	}
 	pause := min(retryMin<<min(r.failures, 16), most)
 	if asked, ok := errors.AsType[*refusal](err); ok && asked.retryAfter > pause/2 {
@@ -212,8 +213,8 @@ func (r *runner) confirmed(stored *Opened, pg *Page, took time.Duration) {
 	} else if pg.More && (took < pageTime || r.bytes < pageBytesFirst) {
 		r.bytes = max(r.bytes, 2*pg.Bytes)
 	}
-	if took < pageTimeNear {
-		r.bytes = min(r.bytes, pageBytesNear)
+	if took < pageTimeLowLatency {
+		r.bytes = min(r.bytes, pageBytesLowLatency)
 	}
 }
 
@@ -223,8 +224,8 @@ func (r *runner) shrink(bytes int) { r.bytes = min(r.bytes, max(bytes, pageBytes
 // refused makes pages smaller after a write has failed. If its messages are the reason, that finds the one to blame.
 func (r *runner) refused(pg *Page, err error) error {
 	parts := slices.DeleteFunc(pg.Parts, func(p Part) bool { return p.Count == 0 })
-	lasting := []error{problem.TooLarge, problem.KeyRequired, problem.LinkCycle, problem.BadPage}
-	if len(parts) == 0 || !slices.ContainsFunc(lasting, func(e error) bool { return errors.Is(err, e) }) {
+	permanent := []error{problem.TooLarge, problem.KeyRequired, problem.LinkCycle, problem.BadPage}
+	if len(parts) == 0 || !slices.ContainsFunc(permanent, func(e error) bool { return errors.Is(err, e) }) {
 		r.shrink(r.bytes / 4)
 		return err
 	}

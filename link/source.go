@@ -94,24 +94,24 @@ func offsetsOf(positions []Position) (offsets []uint64) {
 	return offsets
 }
 
-// packer compresses records in small frames, which stay in the processor's cache.
-type packer struct {
+// compressor compresses records in small frames, which stay in the processor's cache.
+type compressor struct {
 	zstd *zstd.Encoder
 	open []byte // records that are not compressed yet
 	last []byte // the last one that was read
 	pace broker.Pacer
 }
 
-var packers = sync.Pool{New: func() any {
+var compressors = sync.Pool{New: func() any {
 	z, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(2*frameBytes), zstd.WithAllLitEntropyCompression(true)) // the options are valid
-	return &packer{zstd: z}
+	return &compressor{zstd: z}
 }}
 
 // scan makes one page.
 type scan struct {
 	Query
-	*packer
+	*compressor
 	call     *broker.Call
 	topic    *engine.Topic
 	page     *Page
@@ -121,7 +121,7 @@ type scan struct {
 }
 
 func (s *scan) fill(r broker.Reader) (err error) {
-	s.packer = packers.Get().(*packer)
+	s.compressor = compressors.Get().(*compressor)
 	for i := uint32(0); i < s.topic.Partitions() && err == nil; i++ {
 		part := Part{Partition: (s.First%s.topic.Partitions() + i) % s.topic.Partitions()}
 		switch at, end := s.at[part.Partition], s.page.Ranges[part.Partition].Next; {
@@ -135,8 +135,8 @@ func (s *scan) fill(r broker.Reader) (err error) {
 		}
 	}
 	s.flush()
-	packers.Put(s.packer)
-	s.packer = nil
+	compressors.Put(s.compressor)
+	s.compressor = nil
 	return err
 }
 
@@ -169,7 +169,7 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 			going = s.take(part, offset, &m)
 		}
 		if at.Next > before {
-			at.Sum = sumOf(s.last)
+			at.Sum = checksumOf(s.last)
 		}
 		return going
 	})
@@ -192,7 +192,7 @@ func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
 	m.HasIdem, m.Idem, m.IsDelay, m.Letter = false, nil, false, false // these mean something only in their own log
 	pg, at := s.page, &s.at[part.Partition]
 	if offset < at.Next {
-		if s.last = m.AppendTo(s.last[:0]); sumOf(s.last) != at.Sum {
+		if s.last = m.AppendTo(s.last[:0]); checksumOf(s.last) != at.Sum {
 			pg.Diverged = append(pg.Diverged, part.Partition)
 			return false
 		}

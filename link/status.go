@@ -22,7 +22,7 @@ func (s *Service) Status(b *broker.Broker, d *engine.Definition) Status {
 	known := l.known()
 	st := Status{State: string(runner.State), Reason: runner.Reason, LastContactMs: runner.LastSuccessMs}
 	st.Name, st.Spec = d.Name, l.Spec
-	st.Lag, st.Lost = l.figures(known)
+	st.Lag, st.Lost = l.lagAndLost(known)
 	switch {
 	case l.Diverged != nil:
 		st.State, st.Reason = "diverged", l.divergence()
@@ -36,9 +36,9 @@ func (s *Service) Status(b *broker.Broker, d *engine.Definition) Status {
 	return st
 }
 
-// figures counts what is left to copy, and what never will be. Until the destination has been heard, all that the
+// lagAndLost counts what is left to copy, and what never will be. Until the destination has been heard, all that the
 // source holds may be left, and what it has deleted may have been copied.
-func (l *link) figures(known progress) (lag, lost uint64) {
+func (l *link) lagAndLost(known progress) (lag, lost uint64) {
 	n := max(len(known.ranges), len(l.Start), len(l.Reached))
 	stored, ranges := make([]Position, n), make([]Range, n)
 	copy(ranges, known.ranges)
