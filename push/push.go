@@ -27,7 +27,7 @@ const (
 	// RequestsMax is how many requests a large server has open, for all endpoints together.
 	RequestsMax = remote.ConnsMax
 
-	// requestBytes is the least room that a request takes, so that one limit bounds both bytes and connections.
+	// requestBytes is the least memory that a request takes, so that one limit bounds both bytes and connections.
 	requestBytes = 64 << 10
 )
 
@@ -44,7 +44,7 @@ type Options struct {
 type Service struct {
 	options  Options
 	public   *http.Transport
-	room     *budget.Semaphore
+	memory   *budget.Semaphore
 	key      atomic.Pointer[key] // replaced by Reload; nil without a file
 	senders  sync.Map            // the set of running *sender
 	draining atomic.Bool         // set once; a sender reads it after it has joined senders
@@ -53,7 +53,7 @@ type Service struct {
 
 // New reads the signing key.
 func New(o Options) (*Service, error) {
-	s := &Service{options: o, public: remote.Public(), room: budget.NewSemaphore(o.Requests * requestBytes)}
+	s := &Service{options: o, public: remote.Public(), memory: budget.NewSemaphore(o.Requests * requestBytes)}
 	if o.KeyFile == "" {
 		return s, nil
 	}
@@ -76,7 +76,7 @@ func (s *Service) wakeSenders() {
 	}
 }
 
-// Drain stops all endpoints on this node for good, and waits until their jobs are settled or given back. Otherwise
+// Drain stops all endpoints on this node for good, and waits until their jobs have their verdicts. Otherwise
 // those would wait for their leases after a shutdown, and be sent twice.
 func (s *Service) Drain(ctx context.Context) error {
 	s.draining.Store(true)

@@ -102,7 +102,7 @@ func TestRetryAfter(t *testing.T) {
 		"": 0, "soon": 0, "-1": 0, "90": 90 * time.Second, "99999999999999999999": time.Hour,
 		now.Add(time.Minute).Format(http.TimeFormat): time.Minute, now.Add(-time.Minute).Format(http.TimeFormat): 0,
 	} {
-		if got := judge(429, text, now).retryAfter; got != want || judge(500, text, now).retryAfter != 0 {
+		if got := outcomeOf(429, text, now).retryAfter; got != want || outcomeOf(500, text, now).retryAfter != 0 {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}

@@ -109,10 +109,10 @@ func (t target) post(ctx context.Context, h http.Header, body []byte, timeout ti
 		defer time.AfterFunc(drainTimeout, cancel).Stop()
 		_, _ = io.CopyN(io.Discard, response.Body, drainBytesMax)
 	}
-	return judge(response.StatusCode, response.Header.Get("Retry-After"), time.Now())
+	return outcomeOf(response.StatusCode, response.Header.Get("Retry-After"), time.Now())
 }
 
-func judge(status int, retryAfter string, now time.Time) outcome {
+func outcomeOf(status int, retryAfter string, now time.Time) outcome {
 	if status/100 == 2 {
 		return outcome{kind: delivered}
 	}

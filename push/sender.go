@@ -33,9 +33,9 @@ type sender struct {
 	verdicts chan broker.JobVerdict
 	ended    chan struct{}
 
-	spare       atomic.Pointer[budget.Claim] // room for the next job, which the group's loop replaces in a take
-	awaitsRoom  atomic.Bool                  // cleared by whoever makes room
-	pauseReason string                       // why this sender has paused the group
+	spare        atomic.Pointer[budget.Claim] // memory for the next job, which the group's loop replaces in a take
+	awaitsMemory atomic.Bool                  // cleared by whoever frees some
+	pauseReason  string                       // why this sender has paused the group
 
 	mu        sync.Mutex
 	gate      gate
@@ -68,10 +68,10 @@ func (s *sender) run() (err error) {
 	if s.Rate > 0 {
 		s.gate.interval = time.Duration(float64(time.Second) / s.Rate)
 	}
-	s.handOver()
+	s.takeClaim()
 	s.verdicts = make(chan broker.JobVerdict, s.Concurrency)
-	var settler sync.WaitGroup
-	settler.Go(s.settle)
+	var committer sync.WaitGroup
+	committer.Go(s.commitVerdicts)
 	ctx, abandon := context.WithCancel(context.Background())
 	defer abandon()
 
@@ -83,7 +83,7 @@ func (s *sender) run() (err error) {
 	defer time.AfterFunc(stopGrace, abandon).Stop()
 	s.requests.Wait()
 	close(s.verdicts)
-	settler.Wait()
+	committer.Wait()
 	return err
 }
 
@@ -103,7 +103,7 @@ func (s *sender) step(ctx context.Context) error {
 	to, unreachable := s.target(&s.Settings)
 	secrets, unsigned := s.secrets(&s.signing)
 	limit, until := g.admit(s.now())
-	awaitsRoom := s.awaitsRoom.Load()
+	awaitsMemory := s.awaitsMemory.Load()
 	switch {
 	case err != nil:
 		return err
@@ -119,7 +119,7 @@ func (s *sender) step(ctx context.Context) error {
 		s.runner.Report(broker.RunnerFailing, unreachable.Error())
 	case unsigned != nil:
 		s.runner.Report(broker.RunnerFailing, unsigned.Error())
-	case limit == 0 || awaitsRoom:
+	case limit == 0 || awaitsMemory:
 		s.report(&g)
 	default:
 		jobs, err := s.take(limit, &g)
@@ -133,9 +133,9 @@ func (s *sender) step(ctx context.Context) error {
 		if len(jobs) > 0 {
 			return nil
 		}
-		awaitsRoom = s.awaitsRoom.Load()
+		awaitsMemory = s.awaitsMemory.Load()
 	}
-	if !awaitsRoom {
+	if !awaitsMemory {
 		s.spare.Load().Release()
 	}
 	s.worker.Sleep(until)
@@ -152,8 +152,8 @@ func (s *sender) report(g *gate) {
 		reason = "the receiver has asked for a pause with Retry-After"
 	case g.breakerOpen():
 		reason += "; one job at a time is tried until one succeeds"
-	case s.awaitsRoom.Load():
-		reason = "it waits, because the node has no room for more open requests"
+	case s.awaitsMemory.Load():
+		reason = "it waits, because the node's memory for open requests is used up"
 	}
 	if held || (g.failures >= breakerJobs && (g.active == 0 || s.runner.Status().State == broker.RunnerFailing)) {
 		state = broker.RunnerFailing
@@ -166,29 +166,29 @@ func (s *sender) take(limit int, g *gate) ([]broker.Job, error) {
 	jobs, err := s.worker.Take(broker.Take{
 		Limit: limit, Bytes: takeBytes, LeaseMs: uint64((s.timeout() + leaseMargin).Milliseconds()),
 		NewFirst: g.prefersNew(), Fits: s.reserve,
-	}, s.handOver)
+	}, s.takeClaim)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.gate.begin(len(jobs), g.breakerOpen(), began)
 	return jobs, err
 }
 
-// reserve makes room for a message, or joins the line for it. A huge one counts as less than half of the room, or its
-// receiver could stop all other endpoints by hanging. Three such messages fill the room.
+// reserve claims memory for a message, or queues for it. A huge one counts as less than half of the limit, or its
+// receiver could stop all other endpoints by hanging. Three such messages reach the limit.
 func (s *sender) reserve(size int) bool {
-	size = min(size, s.room.Stats().Limit*2/5)
-	s.awaitsRoom.Store(true)
+	size = min(size, s.memory.Stats().Limit*2/5)
+	s.awaitsMemory.Store(true)
 	fits := s.spare.Load().Reserve(max(size, requestBytes), func() {
-		s.awaitsRoom.Store(false)
+		s.awaitsMemory.Store(false)
 		s.worker.Wake()
 	})
 	if fits {
-		s.awaitsRoom.Store(false)
+		s.awaitsMemory.Store(false)
 	}
 	return fits
 }
 
-func (s *sender) handOver() *budget.Claim { return s.spare.Swap(s.room.Claim(s)) }
+func (s *sender) takeClaim() *budget.Claim { return s.spare.Swap(s.memory.Claim(s)) }
 
 func (s *sender) send(ctx context.Context, to target, job *broker.Job, secrets []key, probe bool) {
 	o := outcome{kind: abandoned}
@@ -231,8 +231,8 @@ func (s *sender) count(o outcome, took time.Duration) {
 	s.counters.Micros.Add(uint64(took.Microseconds()))
 }
 
-// settle commits verdicts. If it cannot, their jobs come again when the leases end.
-func (s *sender) settle() {
+// commitVerdicts runs until the sender ends. If a commit fails, its jobs come again when the leases end.
+func (s *sender) commitVerdicts() {
 	for first := range s.verdicts {
 		all := []broker.JobVerdict{first}
 		for len(s.verdicts) > 0 && len(all) < 2*concurrencyMax {
