@@ -22,13 +22,13 @@ const (
 	heapPercentMin = 25        // of the live heap, all the same
 
 	// The heap is full when so many sixteenths of its limit are live. The rest is for garbage and for checkpoints,
-	// which copy the state. It has room again somewhat lower, so that it does not alternate with every collection.
+	// which copy the state. It stops being full somewhat lower, so that it does not alternate with every collection.
 	heapFullFrom  = 9
 	heapFullUntil = 8
 
 	// A full heap is collected now and then, because an idle server would not notice that something was deleted.
-	heapFullPause = time.Second
-	heapFullRest  = 20 // in addition, this multiple of the time that the last such collection took
+	heapFullPause       = time.Second
+	heapFullPauseFactor = 20 // in addition, this multiple of the time that the last such collection took
 )
 
 // heap follows the live heap from one collection to the next.
@@ -61,7 +61,7 @@ func (h *heap) watch(logger *slog.Logger) {
 		case <-due:
 			began := time.Now()
 			runtime.GC()
-			rest = heapFullRest * time.Since(began)
+			rest = heapFullPauseFactor * time.Since(began)
 		}
 		metrics.Read(sample)
 		live := sample[0].Value.Uint64()

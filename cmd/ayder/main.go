@@ -105,7 +105,7 @@ func client(args []string) int {
 	})
 }
 
-// isTerminal tells whether somebody may be looking at f.
+// isTerminal reports whether somebody may be looking at f.
 func isTerminal(f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeCharDevice != 0

@@ -119,7 +119,7 @@ func (r remote) Read(ctx context.Context, p *aof.Piece, b []byte, off int64) (in
 		method: http.MethodGet, path: "/admin/backup/" + segment(p.Name+"@"+p.ID), repeat: true,
 		query: url.Values{"offset": {strconv.FormatInt(off, 10)}, "max_bytes": {strconv.Itoa(len(b))}},
 	})
-	var e *answerError
+	var e *responseError
 	if errors.As(err, &e) && e.Status == http.StatusGone {
 		err = fmt.Errorf("%w: %w", backup.ErrGone, err)
 	}

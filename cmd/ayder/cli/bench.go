@@ -80,11 +80,11 @@ func bench(f *pflag.FlagSet) func(*session, []string) error {
 func (b *benchmark) run(tests []benchTest) (err error) {
 	create := call{method: http.MethodPost, path: "/broker/topics", repeat: true}
 	create.body = fmt.Appendf(nil, `{"name":%q,"partitions":%d,"mode":"sealed"}`, b.topic, b.partitions)
-	if _, err := b.s.finish(create); err != nil {
+	if _, err := b.s.doUninterrupted(create); err != nil {
 		return err
 	}
 	defer func() {
-		_, failed := b.s.finish(call{method: http.MethodDelete, path: b.path(), repeat: true})
+		_, failed := b.s.doUninterrupted(call{method: http.MethodDelete, path: b.path(), repeat: true})
 		if failed != nil && refusal(failed).Code != "unknown_topic" {
 			fmt.Fprintf(b.s.Err, "ayder: the topic %s is left behind: %v\n", b.topic, failed)
 			err = cmp.Or(err, failed)

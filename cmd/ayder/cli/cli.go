@@ -115,7 +115,7 @@ func exitCode(err error) int {
 	if errors.Is(err, errIncomplete) {
 		return exitDamaged
 	}
-	var e *answerError
+	var e *responseError
 	if !errors.As(err, &e) {
 		return exitFailed
 	}
@@ -158,7 +158,7 @@ func (s *session) run(args []string) error {
 		return err
 	}
 	if c.nodes && s.cluster != "" {
-		if err := s.enterCluster(); err != nil {
+		if err := s.useClusterNodes(); err != nil {
 			return err
 		}
 	}
@@ -172,7 +172,7 @@ func (s *session) flags(c *command) (*pflag.FlagSet, func(*session, []string) er
 	flags.SortFlags = false
 	flags.Usage = func() {}
 	do := c.build(flags)
-	s.common(flags)
+	s.addCommonFlags(flags)
 	flags.VisitAll(func(flag *pflag.Flag) { useUnits(flag, units.ParseDuration) })
 	return flags, do
 }
@@ -223,8 +223,7 @@ func (s *session) usage(flags *pflag.FlagSet) {
 	fmt.Fprintf(s.Out, "ayder %s %s\n\n%s.\n\n%s", s.command.name, s.command.args, s.command.help, flags.FlagUsages())
 }
 
-// common adds the flags that every command has.
-func (s *session) common(f *pflag.FlagSet) {
+func (s *session) addCommonFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.server, "server", s.env("AYDER_SERVER", serverDefault),
 		"server URL, or a comma-separated list to try in turn [AYDER_SERVER]")
 	f.StringVar(&s.cluster, "cluster", "", "send the command to this one of the clusters that ayder routes shows")

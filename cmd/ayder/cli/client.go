@@ -35,16 +35,16 @@ type call struct {
 
 func (q *call) writes() bool { return q.method != http.MethodGet && !q.asks }
 
-type answerError = ayder.Error
+type responseError = ayder.Error
 
 var errUncertain = ayder.ErrUncertain
 
 // refusal is the answer that err stands for, or an empty one.
-func refusal(err error) answerError {
-	if e, ok := errors.AsType[*answerError](err); ok {
+func refusal(err error) responseError {
+	if e, ok := errors.AsType[*responseError](err); ok {
 		return *e
 	}
-	return answerError{}
+	return responseError{}
 }
 
 // client is package client as the flags set it up. A command may change the settings until its first call.

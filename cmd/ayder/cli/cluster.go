@@ -58,8 +58,8 @@ func clusterPromote(f *pflag.FlagSet) func(*session, []string) error {
 		if !*wait {
 			return promote(s.ctx)
 		}
-		return until(s.ctx, *timeout, promote, func(err error) bool {
-			var answer *answerError
+		return retryUntil(s.ctx, *timeout, promote, func(err error) bool {
+			var answer *responseError
 			return errors.As(err, &answer) && answer.Status == http.StatusConflict && answer.Code == "node_conflict"
 		})
 	}
@@ -86,7 +86,7 @@ func clusterWaitReady(f *pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, _ []string) error {
 		for _, server := range s.client.servers {
 			c := s.client.of(server)
-			err := until(s.ctx, *timeout, func(ctx context.Context) error {
+			err := retryUntil(s.ctx, *timeout, func(ctx context.Context) error {
 				body, _, err := c.do(ctx, call{method: http.MethodGet, path: "/ready"})
 				if err != nil {
 					return err
@@ -101,9 +101,11 @@ func clusterWaitReady(f *pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// until calls try until it succeeds, fails permanently, or times out. An attempt cut short by the timeout is less
+// retryUntil calls try until it succeeds, fails permanently, or times out. An attempt cut short by the timeout is less
 // informative than the one before it.
-func until(ctx context.Context, timeout time.Duration, try func(context.Context) error, passes func(error) bool) error {
+func retryUntil(
+	ctx context.Context, timeout time.Duration, try func(context.Context) error, passes func(error) bool,
+) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var last error

@@ -357,7 +357,7 @@ func TestWaitReadyEndsWithTheLastReason(t *testing.T) {
 		t.Fatal(err)
 	}
 	tried := 0
-	err = until(t.Context(), time.Millisecond, func(ctx context.Context) error {
+	err = retryUntil(t.Context(), time.Millisecond, func(ctx context.Context) error {
 		tried++
 		if tried > 1 {
 			<-ctx.Done()
@@ -376,7 +376,7 @@ func TestWaitingKeepsTheReasonWhenAnAttemptIsCutOff(t *testing.T) {
 	ctx, cutOff := context.WithCancel(t.Context())
 	defer cutOff()
 	behind, tried := errors.New("7 entries behind"), 0
-	err := until(ctx, time.Hour, func(ctx context.Context) error {
+	err := retryUntil(ctx, time.Hour, func(ctx context.Context) error {
 		tried++
 		if tried == 1 {
 			return behind

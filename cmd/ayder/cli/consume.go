@@ -31,18 +31,18 @@ var consumeCommands = []command{
 // a stream because a failed page can simply be requested again, from any node. However the run ends, every reader first
 // commits what it has printed.
 type consumer struct {
-	s      *session
-	p      *progress
-	topic  string
-	group  string
-	query  url.Values
-	follow bool
-	commit bool
-	format printer      // nil: whole pages are printed, for --json-answer
-	only   *uint32      // the partition to read; nil: all
-	tail   uint64       // begin so many messages before the end of each partition
-	left   atomic.Int64 // messages that may still be printed
-	print  sync.Mutex
+	s        *session
+	progress *progress
+	topic    string
+	group    string
+	query    url.Values
+	follow   bool
+	commit   bool
+	format   printer      // nil: whole pages are printed, for --json-answer
+	only     *uint32      // the partition to read; nil: all
+	tail     uint64       // begin so many messages before the end of each partition
+	left     atomic.Int64 // messages that may still be printed
+	print    sync.Mutex
 
 	commitIsNext atomic.Bool // the server is known to want the next offset to read; any reader may find out
 }
@@ -50,8 +50,8 @@ type consumer struct {
 // errLongPage is why a page cannot be printed whole: other partitions have used up some of the limit meanwhile.
 var errLongPage = errors.New("the page exceeds the limit")
 
-// errEnough ends a reader because the limit is reached.
-var errEnough = errors.New("limit reached")
+// errLimitReached ends a reader because the limit is reached.
+var errLimitReached = errors.New("limit reached")
 
 func consume(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "only this partition")
@@ -76,8 +76,8 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 			err = cmp.Or(err, checkJoin(f, *group))
 		}
 		c := consumer{
-			s: s, p: s.progress("read", false), topic: args[0], group: *group, query: url.Values{}, follow: *follow,
-			commit: *commit, format: show,
+			s: s, progress: s.progress("read", false), topic: args[0], group: *group, query: url.Values{},
+			follow: *follow, commit: *commit, format: show,
 		}
 		c.left.Store(*limit)
 		if *limit == 0 {
@@ -93,8 +93,8 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		if f.Changed("partition") {
 			c.only = partition
 		}
-		c.p.hidden = s.OutTerminal
-		defer c.p.end()
+		c.progress.hidden = s.OutTerminal
+		defer c.progress.end()
 		if *join {
 			return c.asMember()
 		}
@@ -169,7 +169,7 @@ func (c *consumer) all() error {
 	var first sync.Once
 	var failure error
 	ended := func(err error) {
-		if enough(err) != nil && !errors.Is(err, context.Canceled) {
+		if ignoreLimit(err) != nil && !errors.Is(err, context.Canceled) {
 			first.Do(func() { failure = err })
 		}
 		if err != nil {
@@ -255,8 +255,8 @@ func (c *consumer) firstQuery(t *topic, partition uint32) url.Values {
 	return query
 }
 
-func enough(err error) error {
-	if errors.Is(err, errEnough) {
+func ignoreLimit(err error) error {
+	if errors.Is(err, errLimitReached) {
 		return nil
 	}
 	return err
@@ -315,23 +315,23 @@ func (c *consumer) show(ctx context.Context, pg *page) error {
 	}
 	printed, err := c.write(ctx, pg)
 	if n := len(printed); n > 0 && c.commit {
-		if err := c.commitBehind(&printed[n-1]); err != nil {
+		if err := c.commitPast(&printed[n-1]); err != nil {
 			return fmt.Errorf("offsets %d to %d were printed; commit: %w", printed[0].Offset, printed[n-1].Offset, err)
 		}
 	}
 	return err
 }
 
-// commitBehind commits the group's offset past m. A server expects either the next offset or, with --commit-is=last,
+// commitPast commits the group's offset past m. A server expects either the next offset or, with --commit-is=last,
 // m's own, and does not say which. Sending the lower one skips nothing in either case, and the resulting position shows
 // whether it was enough.
-func (c *consumer) commitBehind(m *message) error {
+func (c *consumer) commitPast(m *message) error {
 	if !c.commitIsNext.Load() {
 		if err := c.commitOffset(m.Partition, m.Offset); err != nil {
 			return err
 		}
 		var pg page
-		body, err := c.s.finish(c.pageCall(m.Partition, url.Values{"limit": {"1"}, "consistency": {"leader"}}))
+		body, err := c.s.doUninterrupted(c.pageCall(m.Partition, url.Values{"limit": {"1"}, "consistency": {"leader"}}))
 		if err == nil {
 			err = decode(body, &pg)
 		}
@@ -346,7 +346,7 @@ func (c *consumer) commitBehind(m *message) error {
 func (c *consumer) commitOffset(partition uint32, offset uint64) error {
 	q, err := commitCall(c.group, c.topic, partition, offset)
 	if err == nil {
-		_, err = c.s.finish(q)
+		_, err = c.s.doUninterrupted(q)
 	}
 	return err
 }
@@ -365,11 +365,11 @@ func (c *consumer) write(ctx context.Context, pg *page) (printed []message, err 
 	default:
 		if err = c.s.printJSON(pg.body); err == nil {
 			printed = pg.Messages
-			c.p.add(n, len(pg.body))
+			c.progress.add(n, len(pg.body))
 		}
 	}
 	if c.left.Add(-int64(len(printed))) <= 0 {
-		err = errEnough
+		err = errLimitReached
 	}
 	return printed, err
 }
@@ -382,7 +382,7 @@ func (c *consumer) writeEach(ctx context.Context, messages []message) (printed [
 		if err != nil {
 			return messages[:i], err
 		}
-		c.p.add(1, len(m.Value))
+		c.progress.add(1, len(m.Value))
 	}
 	return messages, nil
 }

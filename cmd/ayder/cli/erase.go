@@ -37,7 +37,7 @@ func erase(*pflag.FlagSet) func(*session, []string) error {
 func (s *session) eraseOn(c *client) error {
 	var last []byte
 	var answer struct {
-		answerError
+		responseError
 		OK   bool
 		Kept []struct{ Kind, Name, Reason string }
 	}
@@ -50,7 +50,7 @@ func (s *session) eraseOn(c *client) error {
 		if err != nil {
 			return err
 		}
-		body, answer.answerError = bytes.TrimSpace(body), answerError{}
+		body, answer.responseError = bytes.TrimSpace(body), responseError{}
 		last = body[bytes.LastIndexByte(body, '\n')+1:]
 		if decode(last, &answer) != nil || (!answer.OK && (answer.Code == "" || answer.Code == "erase_unfinished")) {
 			why := cmp.Or(answer.Message, "the server stopped before it had finished")

@@ -35,7 +35,7 @@ func TestEraseGoesByTheLastLine(t *testing.T) {
 		"":       complete,
 		`{"ok":`: complete,
 		`{"ok":false,"error":"erase_unfinished","message":"try again"}`: complete,
-		`{"ok":false,"error":"disk_full","message":"no room"}`:          "no room",
+		`{"ok":false,"error":"disk_full","message":"no space"}`:         "no space",
 	} {
 		answers := make(chan string, 2)
 		answers <- first

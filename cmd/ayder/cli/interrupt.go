@@ -56,8 +56,8 @@ func isPipe(r io.Reader) bool {
 	return err == nil && info.Mode()&fs.ModeNamedPipe != 0
 }
 
-// finish makes a call that an interrupt does not end: it stores what was read, or commits what was printed.
-func (s *session) finish(q call) ([]byte, error) {
+// doUninterrupted makes a call that an interrupt does not end: it stores what was read, or commits what was printed.
+func (s *session) doUninterrupted(q call) ([]byte, error) {
 	body, _, err := s.client.do(context.WithoutCancel(s.ctx), q)
 	return body, err
 }

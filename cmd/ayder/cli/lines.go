@@ -23,7 +23,7 @@ type lineSource struct {
 	kept   []byte
 
 	queuedBytes atomic.Int64  // in lines
-	room        chan struct{} // signals that those have fallen
+	drained     chan struct{} // signals that those have fallen
 
 	options fileformat.Options
 	warn    func(string)
@@ -31,7 +31,7 @@ type lineSource struct {
 
 func newLineSource(options fileformat.Options, warn func(string)) *lineSource {
 	s := &lineSource{options: options, warn: warn}
-	s.lines, s.room = make(chan []byte, batchesAhead*batchLines), make(chan struct{}, 1)
+	s.lines, s.drained = make(chan []byte, batchesAhead*batchLines), make(chan struct{}, 1)
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -62,11 +62,11 @@ func (s *lineSource) readOne(name string, r io.Reader) error {
 	return fmt.Errorf("read %s: %w", name, err)
 }
 
-// put waits until there is room for a line.
+// put waits until the queue can take a line.
 func (s *lineSource) put(_ int, line []byte) error {
 	for s.queuedBytes.Load() > batchesAhead*batchBytes {
 		select {
-		case <-s.room:
+		case <-s.drained:
 		case <-s.ctx.Done():
 			return s.ctx.Err()
 		}
@@ -119,8 +119,8 @@ func (s *lineSource) next(wait bool) ([]byte, bool) {
 	select {
 	case line, ok := <-s.lines:
 		s.queuedBytes.Add(-int64(len(line)))
-		if len(s.room) == 0 {
-			s.room <- struct{}{}
+		if len(s.drained) == 0 {
+			s.drained <- struct{}{}
 		}
 		return line, ok
 	case <-s.ctx.Done():

@@ -47,7 +47,7 @@ var produceCommands = []command{
 // lines land in the same batch. With --resume, writer positions take the place of those keys: see resumer.
 type producer struct {
 	s         *session
-	p         *progress
+	progress  *progress
 	topic     string
 	query     url.Values
 	header    map[string]string
@@ -91,7 +91,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		"rerunning appends only the rest")
 	finished := f.Bool("finished", false, "with --resume: the input will not grow, so its last line needs no line end")
 	return func(s *session, args []string) error {
-		p.s, p.p, p.topic, p.query = s, s.progress("appended", true), args[0], queueQuery(f, "delay")
+		p.s, p.progress, p.topic, p.query = s, s.progress("appended", true), args[0], queueQuery(f, "delay")
 		if f.Changed("partition") {
 			p.query.Set("partition", strconv.FormatUint(uint64(*partition), 10))
 		}
@@ -120,8 +120,8 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 			return err
 		}
 		s.client.failFast.Store(false) // input from a pipe cannot be read again
-		p.p.expect(args[1:])
-		defer p.p.end()
+		p.progress.expect(args[1:])
+		defer p.progress.end()
 		if *null {
 			return p.one(nil, "1", url.Values{"null": {"1"}})
 		}
@@ -210,7 +210,7 @@ func (p *producer) inputs(files []string, use func(name string, r io.Reader) err
 		if err != nil {
 			return err
 		}
-		err = use(name, io.TeeReader(newInterruptible(p.s.ctx, file), p.p))
+		err = use(name, io.TeeReader(newInterruptible(p.s.ctx, file), p.progress))
 		file.Close()
 		if err != nil {
 			return err
@@ -241,7 +241,7 @@ func (p *producer) whole(files []string) error {
 
 // lines sends the inputs line by line.
 func (p *producer) lines(files []string) error {
-	source := newLineSource(p.input, p.p.notice)
+	source := newLineSource(p.input, p.progress.notice)
 	defer source.stop()
 	go source.read(func(use func(string, io.Reader) error) error { return p.inputs(files, use) })
 	if p.resume {
@@ -373,54 +373,54 @@ type produced struct {
 // count adds a message to the totals. Under a random prefix, a duplicate is this run's own retry.
 func (p *producer) count(stored produced, value []byte) {
 	if stored.Duplicate && p.full {
-		p.p.repeat(1)
+		p.progress.repeat(1)
 	} else {
-		p.p.add(1, len(value))
+		p.progress.add(1, len(value))
 	}
 }
 
 // request returns what is stored under id.
 func (p *producer) request(q call, id string) (stored produced, err error) {
-	body, err := p.once(q, id)
+	body, err := p.sendIdempotent(q, id)
 	// The topic was recreated with fewer partitions. Any will do, except for envelopes, which were placed by key.
 	if p.partitions > 0 && !p.envelope && refusal(err).Code == "unknown_partition" {
 		p.counted = time.Time{}
 		q.query.Del("partition")
-		body, err = p.once(q, id)
+		body, err = p.sendIdempotent(q, id)
 	}
 	if err != nil {
 		return stored, err
 	}
-	return p.answered(body)
+	return p.readAppended(body)
 }
 
-// answered reads the response to an append, and prints it if the user wants them.
-func (p *producer) answered(body []byte) (stored produced, err error) {
+// readAppended reads the response to an append, and prints it if the user wants them.
+func (p *producer) readAppended(body []byte) (stored produced, err error) {
 	if err = decode(body, &stored); err == nil && p.s.json {
 		p.print.Lock()
 		defer p.print.Unlock()
 		err = p.s.printJSON(body)
 	}
 	if p.envelope && stored.Warning != "" { // other warnings are about the format, which one batch does not show
-		p.warned.Do(func() { p.p.notice("warning: " + stored.Warning) })
+		p.warned.Do(func() { p.progress.notice("warning: " + stored.Warning) })
 	}
 	stored.Count = max(stored.Count, 1) // the response to a single message has none
 	return stored, err
 }
 
-// once sends q with an idempotency key, or without one to an in-memory topic, which accepts none.
-func (p *producer) once(q call, id string) ([]byte, error) {
+// sendIdempotent sends q with an idempotency key, or without one to an in-memory topic, which accepts none.
+func (p *producer) sendIdempotent(q call, id string) ([]byte, error) {
 	if !p.rocket.Load() {
 		q.query.Set("idempotency_key", p.prefix+"-"+id)
 		q.repeat = true
-		if answer, err := p.s.finish(q); p.full || refusal(err).Code != "needs_sealed" {
+		if answer, err := p.s.doUninterrupted(q); p.full || refusal(err).Code != "needs_sealed" {
 			return answer, err
 		}
 		p.rocket.Store(true)
 		q.query.Del("idempotency_key")
 		q.repeat = false
 	}
-	return p.s.finish(q)
+	return p.s.doUninterrupted(q)
 }
 
 // appendEnvelope wraps any bytes as a line of produce-ndjson with envelope=1.

@@ -93,7 +93,7 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 // evaluate prints the result of a query or join, allowing the server the given time. A terminal shows progress.
 //
 // The request goes to the server unchanged, so what works with curl works here. A query changes nothing, so it is
-// retried when the server has no room for it.
+// retried when the server is too busy for it.
 func (s *session) evaluate(q call, timeout time.Duration) error {
 	q.wait = timeout
 	if s.Terminal && !s.quiet {
@@ -105,7 +105,7 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 		return err
 	})
 	var answer struct {
-		answerError
+		responseError
 		TruncatedBy string `json:"truncated_by"`
 		Stats       unusable
 	}

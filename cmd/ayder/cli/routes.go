@@ -50,8 +50,8 @@ func showRoutes(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// enterCluster replaces the servers with the nodes of --cluster, because no server passes on a call about one node.
-func (s *session) enterCluster() error {
+// useClusterNodes replaces the servers with the nodes of --cluster, because no server passes on a call about one node.
+func (s *session) useClusterNodes() error {
 	var r routing
 	if err := s.client.fetch(s.ctx, getCall("/broker/routes", nil), &r); err != nil {
 		return err

@@ -119,7 +119,7 @@ func (s *session) search(r *searchRequest, limit uint, format string) error {
 	defer s.noteUnusable(unusable{Fields: r.unusable})
 	for left := limit; left > 0; {
 		r.Limit = min(left, pageMessages)
-		found, more, err := s.searchOn(r, format, show)
+		found, more, err := s.searchNextPage(r, format, show)
 		left -= found
 		if err == nil && !more && left == limit {
 			s.notice("no message matches")
@@ -132,8 +132,8 @@ func (s *session) search(r *searchRequest, limit uint, format string) error {
 	return nil
 }
 
-// searchOn prints one response, and moves r past it.
-func (s *session) searchOn(r *searchRequest, format string, show printer) (found uint, more bool, err error) {
+// searchNextPage prints one response, and moves r past it.
+func (s *session) searchNextPage(r *searchRequest, format string, show printer) (found uint, more bool, err error) {
 	q := call{method: http.MethodPost, path: "/broker/search", repeat: true, asks: true, wait: requestTimeout}
 	if q.body, err = json.Marshal(r); err != nil {
 		return 0, false, err

@@ -27,22 +27,22 @@ const (
 // until the input has matched every position.
 type resumer struct {
 	*producer
-	table     *crc64.Table
-	shares    map[uint64]*share
-	unmatched int      // shares that have not been read up to their position
-	waiting   []*share // those with unsent messages, by their first
-	heldBytes int      // of those messages
-	messages  int      // read so far
+	table       *crc64.Table
+	byPartition map[uint64]*partitionInput
+	unmatched   int               // partitions that have not been read up to their position
+	waiting     []*partitionInput // those with unsent messages, by their first
+	heldBytes   int               // of those messages
+	messages    int               // read so far
 }
 
-// share is one partition's part of the input.
-type share struct {
+// partitionInput is one partition's part of the input.
+type partitionInput struct {
 	partition    uint64
 	read, stored mark
 	unsent       []markedLine
 }
 
-// mark stands for the first messages of a share.
+// mark stands for the first messages of a partitionInput.
 type mark struct{ count, sum uint64 }
 
 type markedLine struct {
@@ -57,7 +57,7 @@ func (p *producer) resumed(source *lineSource) error {
 		return err
 	}
 	for number := 0; ; {
-		lines := source.batch(min(p.batch, resumeLinesMax), p.p.size > 0) // a file never keeps a batch waiting
+		lines := source.batch(min(p.batch, resumeLinesMax), p.progress.size > 0) // a file never keeps a batch waiting
 		for _, line := range lines {
 			number++
 			if err := r.take(line, number); err != nil {
@@ -84,24 +84,25 @@ func (r *resumer) begin() error {
 		return err
 	}
 	now := r.partitions
-	if r.shares, r.partitions, err = r.positions(); err == nil && r.partitions == 0 {
+	if r.byPartition, r.partitions, err = r.positions(); err == nil && r.partitions == 0 {
 		return errNoPartitionCount
 	} else if err == nil && r.partitions != now {
-		r.p.notice(fmt.Sprintf("--resume %s keeps to the topic's first %d partitions", r.prefix, r.partitions))
+		r.progress.notice(fmt.Sprintf("--resume %s keeps to the topic's first %d partitions", r.prefix, r.partitions))
 	}
-	r.unmatched = len(r.shares)
+	r.unmatched = len(r.byPartition)
 	return err
 }
 
 // positions asks what is stored, and over how many partitions the input is spread.
-func (r *resumer) positions() (shares map[uint64]*share, partitions uint64, err error) {
+func (r *resumer) positions() (inputs map[uint64]*partitionInput, partitions uint64, err error) {
 	var answer struct {
 		Writers []struct {
 			Partition uint64
 			Position  string
 		}
 	}
-	body, err := r.s.finish(getCall("/broker/topics/"+segment(r.topic)+"/writers", url.Values{"name": {r.prefix}}))
+	q := getCall("/broker/topics/"+segment(r.topic)+"/writers", url.Values{"name": {r.prefix}})
+	body, err := r.s.doUninterrupted(q)
 	if err == nil {
 		err = decode(body, &answer)
 	}
@@ -110,15 +111,15 @@ func (r *resumer) positions() (shares map[uint64]*share, partitions uint64, err 
 	} else if err != nil && code != "unknown_topic" {
 		return nil, 0, fmt.Errorf("read the positions of --resume %s: %w", r.prefix, err)
 	}
-	shares, partitions = map[uint64]*share{}, r.partitions
+	inputs, partitions = map[uint64]*partitionInput{}, r.partitions
 	for _, w := range answer.Writers {
-		s := &share{partition: w.Partition}
+		s := &partitionInput{partition: w.Partition}
 		if _, err := fmt.Sscanf(w.Position, positionForm, &s.stored.count, &s.stored.sum, &partitions); err != nil {
 			return nil, 0, fmt.Errorf("another program writes as %q; give --resume another name", r.prefix)
 		}
-		shares[w.Partition] = s
+		inputs[w.Partition] = s
 	}
-	return shares, partitions, nil
+	return inputs, partitions, nil
 }
 
 // take compares a line with what is stored, or else holds it for flush.
@@ -130,10 +131,10 @@ func (r *resumer) take(line []byte, number int) error {
 	if err != nil {
 		return cmp.Or(r.flush(), fmt.Errorf("%s %d of the input: %w", r.unit(), number, err))
 	}
-	s := r.shares[partition]
+	s := r.byPartition[partition]
 	if s == nil {
-		s = &share{partition: partition}
-		r.shares[partition] = s
+		s = &partitionInput{partition: partition}
+		r.byPartition[partition] = s
 	}
 	r.messages++
 	s.read = mark{s.read.count + 1, crc64.Update(s.read.sum+uint64(len(line)), r.table, line)}
@@ -154,7 +155,7 @@ func (r *resumer) take(line []byte, number int) error {
 	if s.read != s.stored {
 		return r.changed(number)
 	}
-	r.p.repeat(int(s.read.count))
+	r.progress.repeat(int(s.read.count))
 	r.unmatched--
 	return r.flush() // at once, so that no run leaves more than one batch half stored
 }
@@ -203,8 +204,8 @@ func (r *resumer) flush() error {
 	return nil
 }
 
-// send appends the first of a share's unsent messages.
-func (r *resumer) send(s *share, piece []markedLine) error {
+// send appends the first of a partition's unsent messages.
+func (r *resumer) send(s *partitionInput, piece []markedLine) error {
 	body := make([]byte, 0, min(r.heldBytes/len(r.waiting), batchBytes))
 	for _, m := range piece {
 		key, value, _ := bytes.Cut(m.line, []byte(r.separator))
@@ -221,17 +222,17 @@ func (r *resumer) send(s *share, piece []markedLine) error {
 		"from": {r.position(s.stored)}, "to": {r.position(piece[done-1].after)},
 	})
 	q.repeat = true
-	answer, err := r.s.finish(q)
+	answer, err := r.s.doUninterrupted(q)
 	if refusal(err).Code == "position_mismatch" {
 		done, err = r.storedMeanwhile(s, err)
 	} else if err == nil {
-		_, err = r.answered(answer)
+		_, err = r.readAppended(answer)
 	}
 	if err != nil {
 		return err
 	}
 	for _, m := range s.unsent[:done] {
-		r.p.add(1, len(m.line))
+		r.progress.add(1, len(m.line))
 	}
 	s.stored, s.unsent = s.unsent[done-1].after, s.unsent[done:]
 	return nil
@@ -239,12 +240,12 @@ func (r *resumer) send(s *share, piece []markedLine) error {
 
 // storedMeanwhile counts the unsent messages that have been stored after all: by a request whose response was lost, or
 // by the last one of a run that was killed.
-func (r *resumer) storedMeanwhile(s *share, conflict error) (int, error) {
-	shares, _, err := r.positions()
+func (r *resumer) storedMeanwhile(s *partitionInput, conflict error) (int, error) {
+	inputs, _, err := r.positions()
 	if err != nil {
 		return 0, err
 	}
-	if now := shares[s.partition]; now != nil {
+	if now := inputs[s.partition]; now != nil {
 		if i := slices.IndexFunc(s.unsent, func(m markedLine) bool { return m.after == now.stored }); i >= 0 {
 			return i + 1, nil
 		}

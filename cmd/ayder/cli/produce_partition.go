@@ -43,7 +43,7 @@ func (p *producer) countPartitions() error {
 	}
 	q := p.call("/produce", []byte("?"), url.Values{"partition": {strconv.FormatUint(math.MaxUint32, 10)}})
 	q.repeat, q.asks = true, true
-	_, err := p.s.finish(q)
+	_, err := p.s.doUninterrupted(q)
 	refused := refusal(err)
 	if refused.Code != "unknown_partition" {
 		return err

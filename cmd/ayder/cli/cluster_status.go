@@ -52,16 +52,16 @@ type member struct {
 // node is a member and what came of asking it.
 type node struct {
 	member
-	at      *url.URL // nil: nobody knows where
-	failure error    // why there is no answer
-	says    *nodeStatus
-	unready string        // why it is not ready, in its words
-	ahead   time.Duration // its clock's lead over this machine's
-	blur    time.Duration // by which that may be wrong
+	at          *url.URL // nil: nobody knows where
+	failure     error    // why there is no answer
+	status      *nodeStatus
+	notReady    string        // why it is not ready, in its words
+	ahead       time.Duration // its clock's lead over this machine's
+	uncertainty time.Duration // by which that may be wrong
 }
 
 // answered reports that the status came from this node, and not from another one at its address.
-func (n *node) answered() bool { return n.says != nil && n.says.NodeID == n.NodeID }
+func (n *node) answered() bool { return n.status != nil && n.status.NodeID == n.NodeID }
 
 // survey is a cluster as its nodes describe it.
 //
@@ -110,17 +110,17 @@ func (v *survey) begin(ctx context.Context) error {
 
 // ask queries all members. The leader's list is the most recent, so its members are queried too.
 func (v *survey) ask(ctx context.Context) {
-	v.askAll(ctx, v.first.says.Peers)
+	v.askAll(ctx, v.first.status.Peers)
 	for _, n := range v.nodes {
-		if n.answered() && n.says.Role == "leader" && (v.leader == nil || n.says.Term > v.leader.says.Term) {
+		if n.answered() && n.status.Role == "leader" && (v.leader == nil || n.status.Term > v.leader.status.Term) {
 			v.leader = n
 		}
 	}
 	if v.leader != nil {
-		v.askAll(ctx, v.leader.says.Peers)
+		v.askAll(ctx, v.leader.status.Peers)
 	}
-	if !slices.ContainsFunc(v.nodes, func(n *node) bool { return n.NodeID == v.first.says.NodeID }) {
-		v.first.NodeID = v.first.says.NodeID
+	if !slices.ContainsFunc(v.nodes, func(n *node) bool { return n.NodeID == v.first.status.NodeID }) {
+		v.first.NodeID = v.first.status.NodeID
 		v.nodes = append(v.nodes, &v.first)
 	}
 }
@@ -158,7 +158,7 @@ func (v *survey) addressOf(m *member) *url.URL {
 	switch {
 	case host != "":
 		return &url.URL{Scheme: v.first.at.Scheme, Host: host}
-	case len(v.first.says.Peers) == 1 && m.NodeID == v.first.says.NodeID:
+	case len(v.first.status.Peers) == 1 && m.NodeID == v.first.status.NodeID:
 		return v.first.at
 	}
 	return nil
@@ -176,19 +176,19 @@ func (n *node) ask(ctx context.Context, c *client, timeout time.Duration) {
 	began := time.Now()
 	body, _, err := c.do(ctx,
 		call{method: http.MethodGet, path: "/metrics_ha", header: map[string]string{"Accept": "application/json"}})
-	n.blur = time.Since(began) / 2
-	says := &nodeStatus{}
+	n.uncertainty = time.Since(began) / 2
+	status := &nodeStatus{}
 	if err == nil {
-		err = json.Unmarshal(body, says)
+		err = json.Unmarshal(body, status)
 	}
 	if err == nil {
-		n.ahead = time.UnixMilli(says.ClockMs).Sub(began.Add(n.blur))
+		n.ahead = time.UnixMilli(status.ClockMs).Sub(began.Add(n.uncertainty))
 		_, _, err = c.do(ctx, call{method: http.MethodGet, path: "/ready"})
 	}
-	var answer *answerError
+	var answer *responseError
 	switch {
 	case errors.As(err, &answer) && answer.Reason != "":
-		n.unready = answer.Reason
+		n.notReady = answer.Reason
 	case errors.Is(err, context.DeadlineExceeded):
 		n.failure = fmt.Errorf("no response within %v", timeout)
 		return
@@ -196,26 +196,26 @@ func (n *node) ask(ctx context.Context, c *client, timeout time.Duration) {
 		n.failure = err
 		return
 	}
-	n.says = says
+	n.status = status
 }
 
 var errNoAddress = errors.New("its address is unknown")
 
-// clock returns a lower bound on how far a node's clock is ahead of the leader's corrected clock or, without a leader,
-// of this machine's.
-func (v *survey) clock(n *node) (ahead time.Duration, known bool) {
-	if n.says == nil || n.says.ClockMs == 0 || (v.leader != nil && v.leader.says.ClockMs == 0) {
+// clockSkew returns a lower bound on how far a node's clock is ahead of the leader's corrected clock or, without a
+// leader, of this machine's.
+func (v *survey) clockSkew(n *node) (ahead time.Duration, known bool) {
+	if n.status == nil || n.status.ClockMs == 0 || (v.leader != nil && v.leader.status.ClockMs == 0) {
 		return 0, false
 	}
-	ahead, blur := n.ahead, n.blur
+	ahead, uncertainty := n.ahead, n.uncertainty
 	if l := v.leader; l != nil {
-		ahead -= l.ahead + time.Duration(l.says.ClockCorrection)*time.Millisecond
-		blur += l.blur
+		ahead -= l.ahead + time.Duration(l.status.ClockCorrection)*time.Millisecond
+		uncertainty += l.uncertainty
 	}
 	if ahead < 0 {
-		return min(ahead+blur, 0), true
+		return min(ahead+uncertainty, 0), true
 	}
-	return max(ahead-blur, 0), true
+	return max(ahead-uncertainty, 0), true
 }
 
 // lag is how many entries a node is behind, according to the leader or else to the node itself.
@@ -223,8 +223,8 @@ func (v *survey) lag(n *node) (entries uint64, known bool) {
 	switch {
 	case v.leader != nil && n != &v.first:
 		return n.Lag, true
-	case n.says != nil:
-		return n.says.Lag, true
+	case n.status != nil:
+		return n.status.Lag, true
 	}
 	return 0, false
 }
@@ -243,13 +243,13 @@ func (v *survey) show(s *session, wrong []fault) error {
 		if entries, known := v.lag(n); known {
 			lag = fmt.Sprint(entries)
 		}
-		if n.says != nil {
-			role, version = n.says.Role, cmp.Or(n.says.Version, "?")
-			if n.says.knowsDisk() {
-				disk = fmt.Sprintf("%.1f GiB", float64(n.says.DiskFree)/(1<<30))
+		if n.status != nil {
+			role, version = n.status.Role, cmp.Or(n.status.Version, "?")
+			if n.status.knowsDisk() {
+				disk = fmt.Sprintf("%.1f GiB", float64(n.status.DiskFree)/(1<<30))
 			}
 		}
-		if ahead, known := v.clock(n); known {
+		if ahead, known := v.clockSkew(n); known {
 			clock = fmt.Sprintf("%.1f s", ahead.Round(clockShown).Seconds())
 		}
 		rows = append(rows, strings.Join([]string{n.NodeID, address, role, vote, lag, disk, clock, version}, "\t"))
@@ -295,16 +295,16 @@ func (v *survey) showJSON(s *session, wrong []fault) error {
 		if entries, known := v.lag(n); known {
 			line.Lag = &entries
 		}
-		if n.says != nil {
-			line.Role = &n.says.Role
-			if n.says.Version != "" {
-				line.Version = &n.says.Version
+		if n.status != nil {
+			line.Role = &n.status.Role
+			if n.status.Version != "" {
+				line.Version = &n.status.Version
 			}
-			if n.says.knowsDisk() {
-				line.DiskFree = &n.says.DiskFree
+			if n.status.knowsDisk() {
+				line.DiskFree = &n.status.DiskFree
 			}
 		}
-		if ahead, known := v.clock(n); known {
+		if ahead, known := v.clockSkew(n); known {
 			ms := ahead.Milliseconds()
 			line.ClockAheadMs = &ms
 		}

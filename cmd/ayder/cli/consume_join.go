@@ -39,7 +39,7 @@ func (c *consumer) asMember() error {
 		if err != nil {
 			return withHint(err)
 		}
-		c.p.add(1, len(r.Value))
+		c.progress.add(1, len(r.Value))
 		if c.left.Add(-1) <= 0 {
 			stop() // A break would leave this message uncommitted.
 		}

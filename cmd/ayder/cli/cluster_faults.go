@@ -20,32 +20,32 @@ type fault struct {
 // GET /ready, and the advice is derived from its status. A missing leader is reported once rather than per node, and
 // advice that needs a leader is then omitted.
 func (v *survey) faults() (all []fault) {
-	all = v.leaderless()
+	all = v.noLeaderFaults()
 	for _, n := range v.nodes {
 		add := func(wrong, next string) { all = append(all, fault{n.NodeID, n.NodeID + ": " + wrong, next}) }
-		if n.says == nil {
-			add(v.silent(n))
+		if n.status == nil {
+			add(v.noStatusFault(n))
 			continue
 		}
 		if !n.answered() {
-			add(fmt.Sprintf("its address %s is answered by %s", n.at.Host, n.says.NodeID),
+			add(fmt.Sprintf("its address %s is answered by %s", n.at.Host, n.status.NodeID),
 				"correct that address in AYDER_HA_NODES and restart the node")
 			continue
 		}
-		if next := v.next(n); n.unready != "" && next != "" {
-			add(n.unready, next)
+		if next := v.advice(n); n.notReady != "" && next != "" {
+			add(n.notReady, next)
 		}
-		if n.says.DiskFull && n.unready == "" {
+		if n.status.DiskFull && n.notReady == "" {
 			add("the disk is full: there is no space for another segment", makeSpace)
 		}
-		if n.says.Damaged > 0 {
+		if n.status.Damaged > 0 {
 			next := "stop the server and run ayder repair, with a backup if there is one"
 			if len(v.nodes) > 1 {
 				next = "wait: it refills them from any node that has a copy; if this lasts, its log says why"
 			}
-			add(fmt.Sprintf("its log has damaged segments: %d", n.says.Damaged), next)
+			add(fmt.Sprintf("its log has damaged segments: %d", n.status.Damaged), next)
 		}
-		if ahead, _ := v.clock(n); ahead.Abs() >= clockTolerance {
+		if ahead, _ := v.clockSkew(n); ahead.Abs() >= clockTolerance {
 			add("its clock is "+describeSkew(ahead),
 				"correct the clock and keep it in sync (NTP): expiry follows the leader's clock")
 		}
@@ -53,13 +53,13 @@ func (v *survey) faults() (all []fault) {
 	return all
 }
 
-// led tells whether a node knows who leads, even if that one could not be asked.
-func (v *survey) led() bool {
-	return slices.ContainsFunc(v.nodes, func(n *node) bool { return n.says != nil && n.says.Leader != nil })
+// hasLeader reports whether a node knows who leads, even if that one could not be asked.
+func (v *survey) hasLeader() bool {
+	return slices.ContainsFunc(v.nodes, func(n *node) bool { return n.status != nil && n.status.Leader != nil })
 }
 
-// leaderless says why nobody leads, if that is so.
-func (v *survey) leaderless() []fault {
+// noLeaderFaults says why nobody leads, if that is so.
+func (v *survey) noLeaderFaults() []fault {
 	voters, answer := 0, 0
 	for _, n := range v.nodes {
 		if n.Voter {
@@ -71,7 +71,7 @@ func (v *survey) leaderless() []fault {
 	}
 	wrong, next := "", ""
 	switch {
-	case v.led() || voters == 0:
+	case v.hasLeader() || voters == 0:
 		return nil
 	case answer > voters/2:
 		wrong = fmt.Sprintf("no leader is known, although %d of %d voters responded", answer, voters)
@@ -85,9 +85,9 @@ func (v *survey) leaderless() []fault {
 	return []fault{{"", wrong, next}}
 }
 
-// silent is about a node that did not say how it is.
-func (v *survey) silent(n *node) (wrong, next string) {
-	var answer *answerError
+// noStatusFault is about a node that did not say how it is.
+func (v *survey) noStatusFault(n *node) (wrong, next string) {
+	var answer *responseError
 	switch {
 	case errors.Is(n.failure, errNoAddress) && v.first.at.Scheme == "https":
 		return "its TLS address is unknown", "give it an https_port in AYDER_HA_NODES"
@@ -99,7 +99,7 @@ func (v *survey) silent(n *node) (wrong, next string) {
 			"give all nodes the same tokens (AYDER_BEARER_TOKENS)"
 	}
 	next = "restart it; if it exited on its own, its log says why"
-	if v.led() {
+	if v.hasLeader() {
 		next += "; if it will not come back: ayder cluster remove " + n.NodeID
 	}
 	return fmt.Sprintf("it does not respond at %s: %v", n.at.Host, n.failure), next
@@ -107,24 +107,24 @@ func (v *survey) silent(n *node) (wrong, next string) {
 
 const makeSpace = "free some space or reduce retention (ayder topic retention); the node then resumes automatically"
 
-// next is the advice for a node that is not ready, or "" if the advice for the cluster is enough.
-func (v *survey) next(n *node) string {
-	address := cmp.Or(n.says.AdvertiseAddr, n.RaftAddr) // an older version does not say
+// advice is for a node that is not ready, or "" if the advice for the cluster is enough.
+func (v *survey) advice(n *node) string {
+	address := cmp.Or(n.status.AdvertiseAddr, n.RaftAddr) // an older version does not say
 	add := fmt.Sprintf("ayder cluster add %s %s, with --server set to a member", n.NodeID, cmp.Or(address, "RAFT_ADDR"))
 	switch {
-	case n.says.DiskFull:
+	case n.status.DiskFull:
 		return makeSpace
-	case n.says.LostIndex > 0:
+	case n.status.LostIndex > 0:
 		return "wait: it fetches them automatically while a majority is running"
-	case len(n.says.Peers) == 0:
+	case len(n.status.Peers) == 0:
 		return "it is not in a cluster yet: " + add
-	case n == &v.first && n.says.Leader == nil:
+	case n == &v.first && n.status.Leader == nil:
 		return "stop it, or add it again: " + add
 	case address != n.RaftAddr: // no fault by itself: a node may be reached by way of another address
 		return fmt.Sprintf("it is configured at %s, but the cluster has it at %s: the leader should correct this; "+
 			"if it persists, check AYDER_HA_NODES on all nodes",
-			n.says.AdvertiseAddr, n.RaftAddr)
-	case !v.led():
+			n.status.AdvertiseAddr, n.RaftAddr)
+	case !v.hasLeader():
 		return ""
 	case v.leader != nil && v.leader != n && !n.Connected:
 		return fmt.Sprintf("the leader, %s, has no connection to it: check that %s is reachable from there, "+
