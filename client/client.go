@@ -50,7 +50,7 @@ type Client struct {
 	root     *Client                // the one that New has returned
 	cluster  *cluster               // whose calls this one makes; nil in the root
 	routes   atomic.Pointer[routes] // nil until a call has been passed to another cluster; replaced whole
-	learning chore
+	learning backgroundTask
 	closed   atomic.Bool // a hint: Close has come after the last call that asked for routes
 
 	// These are hints, so concurrent calls may overwrite each other's.

@@ -43,7 +43,7 @@ func (c *Client) Consume(ctx context.Context, g Group) iter.Seq2[Record, error] 
 			for err == nil && !m.stopped {
 				err = m.page(ctx, yield)
 			}
-			if !expelled(err) {
+			if !lostPartitions(err) {
 				return err
 			}
 		}
@@ -65,8 +65,8 @@ type topicPartition struct {
 	partition int
 }
 
-// expelled reports whether the member has lost partitions, to another member or with their topic.
-func expelled(err error) bool {
+// lostPartitions reports whether some have gone to another member, or with their topic.
+func lostPartitions(err error) bool {
 	return errors.Is(err, Code("fenced")) || errors.Is(err, Code("unknown_member")) ||
 		errors.Is(err, ErrUnknownTopic) || errors.Is(err, Code("unknown_partition"))
 }

@@ -24,8 +24,8 @@ type server struct {
 	silent   bool
 }
 
-// leave switches to the server after s, unless another call already has.
-func (c *Client) leave(s *server) {
+// failOver switches to the server after s, unless another call already has.
+func (c *Client) failOver(s *server) {
 	s.alive.Store(false)
 	if c.current.CompareAndSwap(s, s.next) {
 		c.checked.Store(nil)
@@ -54,7 +54,7 @@ func (c *Client) recheck(s *server) {
 		if leader, _ := c.successor(s); leader != nil {
 			c.current.CompareAndSwap(s, leader)
 		} else if c.checkHealth(context.Background(), s, c.options.Timeout/healthShare) != nil {
-			c.leave(s)
+			c.failOver(s)
 		}
 	}()
 }

@@ -64,7 +64,7 @@ func (p *Producer) Send(ctx context.Context, m Message) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.err == nil {
-		if p.place(&m) {
+		if p.enqueue(&m) {
 			return nil
 		}
 		if err := p.wait(ctx); err != nil {
@@ -88,8 +88,8 @@ func (p *Producer) Flush(ctx context.Context) error {
 	return p.err
 }
 
-// place reports whether a lane had room for m.
-func (p *Producer) place(m *Message) bool {
+// enqueue reports whether m fitted into a lane's batch.
+func (p *Producer) enqueue(m *Message) bool {
 	if m.Key != nil {
 		return p.add(&p.lanes[crc32.ChecksumIEEE(m.Key)%uint32(len(p.lanes))], m)
 	}

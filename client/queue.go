@@ -141,7 +141,7 @@ func (w *worker) failed(call string, job *Job, err error) {
 	case job == nil:
 		w.stop(fmt.Errorf("take jobs: %w", err))
 	case !errors.Is(err, ErrStaleReceipt):
-		w.stop(fmt.Errorf("settle a job: %w", err))
+		w.stop(fmt.Errorf("report the outcome of a job: %w", err))
 	}
 }
 

@@ -104,7 +104,7 @@ func (r *retrier) backOff(ctx context.Context, s *server, err error) bool {
 	}
 	r.last = err
 	if (temporary || uncertain) && !errors.Is(err, Code("rate_limited")) {
-		r.leave(s)
+		r.failOver(s)
 		if r.cluster != nil {
 			r.cluster.failed(ctx)
 		}

@@ -42,7 +42,7 @@ type cluster struct {
 	own       *Client     // of its nodes
 	relayed   *Client     // of the given servers
 	reachable atomic.Bool // a hint: one of its nodes has answered the last check
-	checking  chore
+	checking  backgroundTask
 }
 
 // clientFor returns the client that is to make a call's next attempt.
@@ -193,8 +193,8 @@ func (s *server) askRoutes(limit time.Duration) (*routes, error) {
 	return r, json.NewDecoder(io.LimitReader(resp.Body, routesBytesMax)).Decode(r)
 }
 
-// chore is work in the background that many calls may ask for.
-type chore struct {
+// backgroundTask is work in the background that many calls may ask for.
+type backgroundTask struct {
 	mu      sync.Mutex
 	running bool
 	endedAt time.Time
@@ -202,7 +202,7 @@ type chore struct {
 }
 
 // start runs work, unless it is running or has ended less than rest ago. The channel closes when the latest run ends.
-func (c *chore) start(rest time.Duration, work func()) <-chan struct{} {
+func (c *backgroundTask) start(rest time.Duration, work func()) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.running && time.Since(c.endedAt) >= rest {
