@@ -6,7 +6,6 @@
 //	peers/etcd/    etcd and its client, a module of its own
 //	peers/kafka/   names the jars of the Kafka broker for Maven
 //	floor/         a C program that does the least that a durable server can
-//	nethttp/       the consume page served the usual way, for comparison
 //	scale/         lists and starts with many topics, groups and keys; slow uploads
 //	streams/       durable streams: appends, many readers, a million streams
 //	queues/        queue groups: rate beside NATS and Redis, and a large backlog
@@ -15,7 +14,7 @@
 //	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process
-//	plot/          .hgrm files to one SVG picture, for the report
+//	plot/          the .hgrm files of ayder-bench -hgrm as one SVG chart
 //	run.sh         builds and runs suite; `make bench` calls it
 //	compare.sh     compares builds of ayder with each other
 //	machines.sh    three nodes at a fixed rate, on four machines

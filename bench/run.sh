@@ -1,14 +1,14 @@
 #!/bin/sh
 # Builds the tools and peers, and measures what BENCHMARKS.md and the report show. `make bench` runs this; bench/publish.sh publishes it.
 #
-#   ROUNDS=3 DUR=5s PARTS="produce open" bench/run.sh
+#   ROUNDS=3 DUR=5s PARTS="produce cluster" bench/run.sh
 #
 # Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it measures.
 #
 #   PARTS     "page": most rates that BENCHMARKS.md shows
-#             one node: produce async open ndjson import consume loops idle restart compaction history kafka iggy
+#             one node: produce import restart compaction history kafka iggy
 #             one node and MinIO, from the PATH or where .ci/run installs it: backup restore
-#             three nodes: cluster fixed3 leader failover rejoin idle3 kafka3
+#             three nodes: cluster fixed3 kafka3
 #             three nodes in network namespaces, as root: pauses catchup
 #             up to three clusters of three, as root with FUSE: routes
 #             against 0.2.0, or COMPARE: compare compare3 tails tails3 collector
@@ -16,17 +16,16 @@
 #             of these), and beside Kafka: batches
 #             other tools: scale neighbours queues push links backlog appends readers streams clients library atomic
 #             only if named: clients3
-#   EXTRAS    if set, adds evio, mTLS, write concerns, more loops and disks
+#   EXTRAS    if set, adds evio, mTLS and write concerns
 #   ROUNDS    rounds (as planned in bench/suite/parts.go), and DUR the length of a measurement (1s; wrk takes whole seconds)
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
-#   MESSAGES  of the parts restart and rejoin (8000000)
-#   LEADER_D  how long the part leader lasts (10s), KILLS of the parts failover and pauses (10)
+#   MESSAGES  of the part restart (8000000)
+#   KILLS     of leaders in the part pauses, and as many cuts (10)
 #   STORE_MIB  the larger store of the part catchup (5120), GAP_MIB what a follower misses there (200)
-#   REJOIN_MESSAGES  that a follower misses in the part rejoin (1000000)
 #   EVENTS    for the part history: https://data.gharchive.org/2015-01-01-15.json.gz, unpacked; without it, that is left out
 #   SHRINK    divides the other tools' numbers of topics, jobs, streams and records, and multiplies the bandwidth in the part routes (1)
-#   OUT       where page.md, report.md, run.json, pictures and logs go, and data while it runs (bench/out)
+#   OUT       where page.md, report.md, run.json, the chart and logs go, and data while it runs (bench/out)
 #   BIN       where tools and peers are built (bench/out/bin); a peer that is there already is used as it is
 #   AYDER     the server (bin/ayder, which `make build` leaves; built here if missing)
 #   COMPARE   builds of ayder to compare with the first of them, separated by blanks; see bench/compare.sh
@@ -104,7 +103,7 @@ get_floor() {
 }
 
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
-go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/nethttp ./bench/plot ./bench/suite \
+go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/suite \
 	./bench/scale ./bench/queues ./bench/links ./bench/streams
 case " ${PARTS:-clients} " in *" clients"* | *" pauses "* | *" library "* | *" atomic "*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
 case " ${PARTS:-pauses} " in *" pauses "*) get_libraries || echo "the Python and TypeScript clients are left out" >&2 ;; esac
@@ -117,11 +116,9 @@ exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$ROUN
 	${EXTRAS:+-extras} ${SHRINK:+-shrink "$SHRINK"} -tools "$BIN" -reference "${REFERENCE:-}" \
 	${WARMUP:+-warmup "$WARMUP"} ${PAUSE:+-pause "$PAUSE"} ${CALM:+-calm "$CALM"} \
 	${MESSAGES:+-messages "$MESSAGES"} ${EVENTS:+-events "$EVENTS"} \
-	${LEADER_D:+-leader-d "$LEADER_D"} ${KILLS:+-kills "$KILLS"} \
+	${KILLS:+-kills "$KILLS"} \
 	${STORE_MIB:+-store-mib "$STORE_MIB"} ${GAP_MIB:+-gap-mib "$GAP_MIB"} \
-	${REJOIN_MESSAGES:+-rejoin-messages "$REJOIN_MESSAGES"} \
 	-ayder "$AYDER" -compare "${COMPARE:-}" -node-flags "${NODE_FLAGS:-}" -bench "$BIN/ayder-bench" -wrk "$WRK" \
-	-nethttp "$BIN/nethttp" -plot "$BIN/plot" \
 	-kafka "${KAFKA:-}" ${KAFKA_WARMUP:+-kafka-warmup "$KAFKA_WARMUP"} \
 	-iggy "${IGGY:-}" \
 	-redis "${REDIS:-}" -nats "${NATS:-}" -floor "${FLOOR:-}" -etcd "${ETCD:-}" -etcd-bench "${ETCD_BENCH:-}"

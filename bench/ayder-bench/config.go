@@ -42,7 +42,6 @@ type config struct {
 	warmup      time.Duration
 	engine      string
 
-	stages      bool
 	json, hgrm  string
 	allowErrors bool
 }
@@ -50,7 +49,7 @@ type config struct {
 const usage = `ayder-bench measures one server with one thread.
 
   ayder-bench -c 64 -d 10s                      closed loop: 64 connections, one request each
-  ayder-bench -c 64 -rate 20000 -stages         open loop: 20 000 requests/s by the clock
+  ayder-bench -c 64 -rate 20000                 open loop: 20 000 requests/s by the clock
   ayder-bench -c 400 -p99 10ms -d 5s            the highest fixed rate at which p99 stays under 10 ms
   ayder-bench -workload consume -prefill 100000 pages of 100 messages
   ayder-bench -target redis -addr 127.0.0.1:6379
@@ -106,7 +105,7 @@ func (c *config) targetFlags(f *flag.FlagSet) {
 	f.StringVar(&c.kafkaConfig, "kafka-config", "",
 		"`settings` of a Kafka topic that is created, separated by blanks; flush.messages=1 syncs every write")
 	f.StringVar(&c.workload, "workload", "produce", "produce, ndjson, consume, atomic or health")
-	f.StringVar(&c.query, "query", "", "added to the query of every call, such as timeout_ms=0")
+	f.StringVar(&c.query, "query", "", "added to the query of every call, such as concern=async")
 	f.StringVar(&c.expect, "expect", "",
 		"`text` that the last 512 bytes of every good answer contain (default by workload; none: the status is enough)")
 }
@@ -132,7 +131,6 @@ func (c *config) loadFlags(f *flag.FlagSet) {
 }
 
 func (c *config) outputFlags(f *flag.FlagSet) {
-	f.BoolVar(&c.stages, "stages", false, "print the server's own stage percentiles")
 	f.StringVar(&c.json, "json", "",
 		"write the result to `file` (- is standard output; the table then goes to standard error)")
 	f.StringVar(&c.hgrm, "hgrm", "", "write the percentile distribution, in ms, to `file`")
@@ -201,9 +199,6 @@ func (c *config) checkWorkload() error {
 	}
 	if strings.ContainsAny(c.topic, "\r\n \"\\") || strings.ContainsAny(c.token+c.query, "\r\n ") {
 		return errors.New("-topic, -token and -query must not hold blanks or line ends")
-	}
-	if c.stages && c.target != "ayder" {
-		return errors.New("-stages: only ayder tells its stages")
 	}
 	return nil
 }

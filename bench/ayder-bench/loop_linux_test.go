@@ -26,10 +26,10 @@ import (
 // broker is a stand-in for the server: enough of its calls for every workload,
 // kept in memory, over net/http.
 type broker struct {
-	produced, pages, resets atomic.Int64
-	stall                   sync.RWMutex // held for writing: nobody is answered
-	refuse                  atomic.Bool
-	stallAt                 int64 // the request that holds all up for stallTime; 0: none
+	produced, pages atomic.Int64
+	stall           sync.RWMutex // held for writing: nobody is answered
+	refuse          atomic.Bool
+	stallAt         int64 // the request that holds all up for stallTime; 0: none
 }
 
 const stallTime = 400 * time.Millisecond
@@ -70,12 +70,6 @@ func (b *broker) handler() http.Handler {
 			strings.Repeat("x", 300_000), r.URL.Query().Get("limit"))
 	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) { answer(w, `{"ok":true}`) })
-	mux.HandleFunc("GET /admin/timing", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Get("reset") == "1" {
-			b.resets.Add(1)
-		}
-		answer(w, `{"routes":[{"route":"POST /p","stages":{"commit":{"count":7,"p50_us":181}}}]}`)
-	})
 	return mux
 }
 
@@ -125,7 +119,7 @@ func TestClosedLoop(t *testing.T) { eachEngine(t, closedLoop) }
 
 func closedLoop(t *testing.T) {
 	b, addr := startBroker(t)
-	r := bench(t, 0, "-addr", addr, "-c", "8", "-n", "2000", "-warmup", "0s", "-stages", "-partitions", "3")
+	r := bench(t, 0, "-addr", addr, "-c", "8", "-n", "2000", "-warmup", "0s", "-partitions", "3")
 	if engine != "auto" && r.Engine != engine {
 		t.Errorf("engine %s, want %s", r.Engine, engine)
 	}
@@ -134,9 +128,6 @@ func closedLoop(t *testing.T) {
 	}
 	if r.BytesSent < 2000*64 || r.BytesRecv < 2000*40 || r.RequestsPerS <= 0 {
 		t.Errorf("%+v", r)
-	}
-	if b.resets.Load() != 1 || len(r.Stages) != 1 || r.Stages[0].Stages["commit"].P50 != 181 {
-		t.Errorf("%d resets, stages %+v", b.resets.Load(), r.Stages)
 	}
 }
 

@@ -4,9 +4,8 @@
 //
 // A run is: set up (topic or stream, optional prefill), warm up, measure. Warming
 // up is a phase of its own, ended by waiting for all answers, so that the measured
-// phase begins with clean counters on both sides: /admin/timing is reset between
-// the two, and the processor times of client and server are read around the second
-// only.
+// phase begins with clean counters: the processor times of client and server are
+// read around it alone.
 //
 // Several addresses are a cluster; the load goes to its leader (cluster.go).
 //
@@ -115,9 +114,6 @@ func tryPrepareTarget(c *config) (dialect, error) {
 
 // measured is the phase that counts.
 func measured(c *config, l *loop) (*measurement, error) {
-	if err := resetStages(c); err != nil {
-		return nil, err
-	}
 	r := newRecorder(c.rate > 0)
 	cpu, err := procfs.Begin(c.pids()...)
 	if err != nil {
@@ -135,8 +131,8 @@ func measured(c *config, l *loop) (*measurement, error) {
 	if err := cpu.End(m.result); err != nil {
 		return nil, err
 	}
-	if m.result.Stages, err = fetchStages(c); err != nil || len(c.nodes) == 1 {
-		return m, err
+	if len(c.nodes) == 1 {
+		return m, nil
 	}
 	m.result.Leader = c.addr
 	m.result.LeaderMoved, err = c.moved()

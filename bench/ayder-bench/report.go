@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -65,7 +64,6 @@ func printTable(w io.Writer, r *result.Result) error {
 	if r.SendLag != nil {
 		row(t, "sent late by", *r.SendLag)
 	}
-	stages(t, r.Stages)
 	if err := t.Flush(); err != nil {
 		return err
 	}
@@ -90,37 +88,6 @@ func row(t io.Writer, name string, p result.Percentiles) {
 		fmt.Fprintf(t, "\t%s", result.FormatMicros(v))
 	}
 	fmt.Fprint(t, "\t\n")
-}
-
-// stageOrder is a request's way through the server; others follow by name.
-var stageOrder = []string{"recv_parse", "queue", "server", "commit", "total"}
-
-// stages prints one line per route and stage that was used.
-func stages(t io.Writer, routes []result.Route) {
-	for _, route := range routes {
-		for _, name := range stageNames(route.Stages) {
-			if p := route.Stages[name]; p.Count > 0 {
-				row(t, route.Route+" "+name, p)
-			}
-		}
-	}
-}
-
-// stageNames sorts by stageOrder, then by name.
-func stageNames(stages map[string]result.Percentiles) []string {
-	var known, other []string
-	for _, name := range stageOrder {
-		if _, ok := stages[name]; ok {
-			known = append(known, name)
-		}
-	}
-	for name := range stages {
-		if !slices.Contains(stageOrder, name) {
-			other = append(other, name)
-		}
-	}
-	slices.Sort(other)
-	return append(known, other...)
 }
 
 // printTotals is everything that is not a percentile.

@@ -31,9 +31,6 @@ func example() *measurement {
 	m.result.Server = &result.Server{PID: 7, RSSBytes: 64 << 20, RSSPeak: 65 << 20}
 	m.result.Followers = []result.Server{{CPU: result.CPU{PerMillionS: 7}}}
 	m.result.Leader, m.result.LeaderMoved = "127.0.0.1:7", true
-	m.result.Stages = []result.Route{{Route: "POST /x", Stages: map[string]result.Percentiles{
-		"commit": {Count: 3, P50: 181}, "queue": {Count: 3, P50: 2}, "idle": {}, "extra": {Count: 1},
-	}}}
 	return m
 }
 
@@ -45,7 +42,7 @@ func TestTable(t *testing.T) {
 	text := out.String()
 	for _, want := range []string{
 		"ayder produce, 64 connections, open loop at 5000/s, pipeline 2, 2.00 s",
-		"p99.999", "latency  ", "sent late by  ", "POST /x queue", "POST /x commit",
+		"p99.999", "latency  ", "sent late by  ",
 		"requests 1000, 500/s", "errors 2; 503: 2", "bytes sent 120000, received 200000",
 		"client CPU 0.10 s user, 0.30 s system, 4.00 s per million requests",
 		"follower CPU 0.00 s user, 0.00 s system, 7.00 s per million requests", "127.0.0.1:7 led in the beginning",
@@ -54,12 +51,6 @@ func TestTable(t *testing.T) {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
-	}
-	if strings.Contains(text, "idle") {
-		t.Error("a stage without values is shown")
-	}
-	if strings.Index(text, "queue") > strings.Index(text, "commit") {
-		t.Error("stages are not in the order of a request's way")
 	}
 }
 
@@ -123,16 +114,5 @@ func TestWriteFails(t *testing.T) {
 		if err := example().write(c, &out, &out); err == nil {
 			t.Errorf("%+v: no error", c)
 		}
-	}
-}
-
-func TestParseStages(t *testing.T) {
-	routes, err := parseStages([]byte(`{"since":"x","routes":[{"route":"GET /health","stages":{"total":{"count":1,"max_us":9}}},
-		{"route":"GET /admin/timing","stages":{"total":{"count":1}}}]}`))
-	if err != nil || len(routes) != 1 || routes[0].Stages["total"].Max != 9 {
-		t.Errorf("%+v, %v", routes, err)
-	}
-	if _, err := parseStages([]byte("<html>")); err == nil {
-		t.Error("HTML was taken")
 	}
 }

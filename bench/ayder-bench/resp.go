@@ -18,14 +18,10 @@ type respDialect struct {
 
 // newRESPDialect formats the one command that the workload repeats.
 func newRESPDialect(c *config) (*respDialect, error) {
-	switch c.workload {
-	case "produce":
-		return &respDialect{command: respCommand("XADD", c.topic, "*", "v", string(payload(c.size)))}, nil
-	case "health":
-		return &respDialect{command: respCommand("PING")}, nil
-	default:
-		return nil, fmt.Errorf("workload %q: the redis target has produce (XADD) and health (PING)", c.workload)
+	if c.workload != "produce" {
+		return nil, fmt.Errorf("workload %q: the redis target has only produce (XADD)", c.workload)
 	}
+	return &respDialect{command: respCommand("XADD", c.topic, "*", "v", string(payload(c.size)))}, nil
 }
 
 // respCommand is an array of bulk strings.

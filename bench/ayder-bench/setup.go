@@ -4,10 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
-	"strings"
 
-	"ayder/bench/result"
 	"ayder/test/testkit"
 )
 
@@ -74,52 +71,6 @@ func prefill(c *config) error {
 		return fmt.Errorf("prefill: %v", r.errors)
 	}
 	return nil
-}
-
-const timingPath = "/admin/timing"
-
-// resetStages starts the server's histograms anew.
-func resetStages(c *config) error {
-	if !c.stages {
-		return nil
-	}
-	status, answer, err := call(c, "GET", timingPath+"?reset=1", nil)
-	if err != nil {
-		return fmt.Errorf("reset stages: %w", err)
-	}
-	if status != http.StatusOK {
-		return fmt.Errorf("reset stages: %d %s", status, answer)
-	}
-	return nil
-}
-
-// fetchStages reads what the server measured itself.
-func fetchStages(c *config) ([]result.Route, error) {
-	if !c.stages {
-		return nil, nil
-	}
-	status, answer, err := call(c, "GET", timingPath, nil)
-	if err != nil {
-		return nil, fmt.Errorf("read stages: %w", err)
-	}
-	if status != http.StatusOK {
-		return nil, fmt.Errorf("read stages: %d %s", status, answer)
-	}
-	return parseStages(answer)
-}
-
-// parseStages reads the answer of GET /admin/timing. What else it tells is passed
-// over, and so is the reset itself, the only call that was not part of the load.
-func parseStages(text []byte) ([]result.Route, error) {
-	var answer struct {
-		Routes []result.Route `json:"routes"`
-	}
-	if err := json.Unmarshal(text, &answer); err != nil {
-		return nil, fmt.Errorf("read stages: %w", err)
-	}
-	return slices.DeleteFunc(answer.Routes, func(r result.Route) bool {
-		return strings.HasSuffix(r.Route, timingPath)
-	}), nil
 }
 
 // call does one request on a connection of its own.

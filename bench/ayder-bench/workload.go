@@ -9,16 +9,15 @@ import (
 )
 
 // newHTTPDialect prepares a workload: a list of preformatted requests that take turns, over partitions or over the
-// pages of a topic. What a good answer must contain is decided here too, since it depends on what was asked: a produce
-// that does not wait cannot promise that it is synced.
+// pages of a topic. What a good answer must contain is decided here too, since it depends on what was asked.
 func newHTTPDialect(c *config) (*httpDialect, error) {
 	d := &httpDialect{messages: 1, sticky: c.spread == "connections", random: c.keys > 0}
 	switch c.workload {
 	case "produce":
-		d.requests, d.expect = produceRequests(c, "produce", c.message()), syncedText(c)
+		d.requests, d.expect = produceRequests(c, "produce", c.message()), []byte(`"synced":true`)
 	case "ndjson":
 		d.messages = c.lines
-		d.requests, d.expect = produceRequests(c, "produce-ndjson", c.ndjson()), syncedText(c)
+		d.requests, d.expect = produceRequests(c, "produce-ndjson", c.ndjson()), []byte(`"synced":true`)
 	case "consume":
 		d.messages = c.limit
 		d.requests, d.expect = consumeRequests(c), fmt.Appendf(nil, `"count":%d,`, c.limit)
@@ -35,15 +34,6 @@ func newHTTPDialect(c *config) (*httpDialect, error) {
 		d.expect = []byte(strings.TrimPrefix(c.expect, "none"))
 	}
 	return d, nil
-}
-
-// syncedText is what a produce answer must contain. Without waiting there is
-// nothing to promise but the append.
-func syncedText(c *config) []byte {
-	if strings.Contains(c.query, "timeout_ms=0") {
-		return []byte(`"ok":true`)
-	}
-	return []byte(`"synced":true`)
 }
 
 // produceRequests has one request per partition, or per key.

@@ -5,16 +5,15 @@ import (
 )
 
 func TestExpect(t *testing.T) {
-	for _, test := range []struct{ workload, query, expect, want string }{
-		{"produce", "", "", `"synced":true`},
-		{"produce", "timeout_ms=0", "", `"ok":true`},
-		{"ndjson", "", "", `"synced":true`},
-		{"consume", "", "", `"count":100,`},
-		{"consume", "", "none", ""},
-		{"health", "", `"status"`, `"status"`},
+	for _, test := range []struct{ workload, expect, want string }{
+		{"produce", "", `"synced":true`},
+		{"ndjson", "", `"synced":true`},
+		{"consume", "", `"count":100,`},
+		{"consume", "none", ""},
+		{"health", `"status"`, `"status"`},
 	} {
 		c := testConfig(test.workload)
-		c.query, c.expect = test.query, test.expect
+		c.expect = test.expect
 		d, err := newHTTPDialect(c)
 		if err != nil {
 			t.Fatal(err)

@@ -24,11 +24,6 @@ func Ayder(name, binary, addr, dir string, flags ...string) Spec {
 	return Spec{Name: name, Addr: addr, Argv: argv, Ready: httpReady}
 }
 
-// NetHTTP is the comparison server for pages.
-func NetHTTP(binary, addr string) Spec {
-	return Spec{Name: "nethttp", Addr: addr, Argv: []string{binary, "-listen", addr}, Ready: httpReady}
-}
-
 // Redis syncs its append-only file before every answer. Rewriting that file in the
 // background is switched off: it would start in the middle of a run and slow it.
 func Redis(binary, addr, dir string) (Spec, error) {

@@ -40,7 +40,6 @@ type Result struct {
 
 	ClientCPU CPU     `json:"client_cpu"`
 	Server    *Server `json:"server,omitempty"`
-	Stages    []Route `json:"stages,omitempty"`
 
 	// Of a cluster: the node that was measured, whether another one led when the run was over, and what the
 	// others used meanwhile.
@@ -78,12 +77,6 @@ type Server struct {
 	// What it has moved to and from disks during the measured interval.
 	WrittenBytes int64 `json:"written_bytes,omitempty"`
 	ReadBytes    int64 `json:"read_bytes,omitempty"`
-}
-
-// Route is one line of the server's own GET /admin/timing.
-type Route struct {
-	Route  string                 `json:"route"`
-	Stages map[string]Percentiles `json:"stages"`
 }
 
 // Percentiles summarises a histogram in µs.

@@ -28,13 +28,11 @@ func TestOf(t *testing.T) {
 	}
 }
 
-// TestJSONShape pins the names: reports of different days are compared by them,
-// and the server's /admin/timing uses the same ones for its percentiles.
+// TestJSONShape pins the names: reports of different days are compared by them.
 func TestJSONShape(t *testing.T) {
 	r := Result{
 		Errors: map[string]int64{"503": 2}, SendLag: &Percentiles{}, RatePerS: 5,
 		Server: &Server{},
-		Stages: []Route{{Stages: map[string]Percentiles{"commit": {}}}},
 	}
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -43,9 +41,9 @@ func TestJSONShape(t *testing.T) {
 	for _, name := range []string{
 		"target", "workload", "connections", "pipeline", "rate_per_s", "elapsed_s", "requests", "messages",
 		"requests_per_s", "messages_per_s", "errors", "bytes_sent", "bytes_received", "latency", "send_lag",
-		"client_cpu", "server", "stages", "p50_us", "p90_us", "p99_us", "p99_9_us", "p99_99_us",
+		"client_cpu", "server", "p50_us", "p90_us", "p99_us", "p99_9_us", "p99_99_us",
 		"p99_999_us", "max_us", "mean_us", "count", "user_s", "system_s", "per_million_s", "pid", "rss_bytes",
-		"rss_peak_bytes", "route",
+		"rss_peak_bytes",
 	} {
 		if !strings.Contains(string(text), `"`+name+`":`) {
 			t.Errorf("no %q in %s", name, text)
@@ -57,22 +55,6 @@ func TestJSONShape(t *testing.T) {
 	}
 	if !reflect.DeepEqual(back, r) {
 		t.Errorf("came back as %+v, was %+v", back, r)
-	}
-}
-
-func TestRouteReadsServersTiming(t *testing.T) {
-	text := `{"routes":[{"route":"POST /broker/topics/{topic}/produce","stages":{
-		"commit":{"count":3,"p50_us":181,"p90_us":190,"p99_us":204,"p99_9_us":204,"p99_99_us":204,"p99_999_us":204,"max_us":205}}}]}`
-	var answer struct {
-		Routes []Route `json:"routes"`
-	}
-	if err := json.Unmarshal([]byte(text), &answer); err != nil {
-		t.Fatal(err)
-	}
-	got := answer.Routes[0].Stages["commit"]
-	want := Percentiles{Count: 3, P50: 181, P90: 190, P99: 204, P999: 204, P9999: 204, P99999: 204, Max: 205}
-	if got != want {
-		t.Errorf("stage %+v, want %+v", got, want)
 	}
 }
 

@@ -100,7 +100,6 @@ const (
 	nats    = "nats"
 	kafka   = "kafka"
 	floor   = "floor"
-	netHTTP = "nethttp"
 	disk    = "disk"
 )
 
@@ -175,8 +174,6 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 		return peers.Iggy(l.iggy, addr, dir, name == iggySynced)
 	case name == floor && l.floor != "":
 		return peers.Floor(l.floor, addr, dir, l.floorMiB)
-	case name == netHTTP && l.nethttp != "":
-		return peers.NetHTTP(l.nethttp, addr), nil
 	}
 	fmt.Fprintf(l.log, "%s is not here and is left out\n", name)
 	return peers.Spec{}, nil
@@ -263,7 +260,7 @@ func (l *lab) interleave(partName string, cells []cell) error {
 
 // once measures one cell and keeps the result.
 func (l *lab) once(partName string, c cell, round int) error {
-	r, err := l.measure(c, round)
+	r, err := l.measure(c)
 	if err != nil {
 		return fmt.Errorf("%s, %s: %w", c.server, c.load, err)
 	}
@@ -280,14 +277,12 @@ func (l *lab) note(partName string, c cell, round int, r *result.Result) {
 }
 
 // measure runs the cell's client once.
-func (l *lab) measure(c cell, round int) (*result.Result, error) {
+func (l *lab) measure(c cell) (*result.Result, error) {
 	if strings.HasSuffix(c.load, byWrk) {
 		return l.measureWithWrk(c)
 	}
 	args := append(l.target(c.server), "-d", l.duration.String(), "-warmup", l.warmup.String())
-	for _, arg := range c.args {
-		args = append(args, expand(arg, round))
-	}
+	args = append(args, c.args...)
 	if c.server == etcdThree {
 		return l.etcdPuts(args)
 	}
@@ -311,13 +306,6 @@ func (l *lab) target(server string) []string {
 		args = append(args, "-target", product)
 	}
 	return args
-}
-
-// roundMark in an argument becomes the number of the round.
-const roundMark = "{round}"
-
-func expand(arg string, round int) string {
-	return string(bytes.ReplaceAll([]byte(arg), []byte(roundMark), []byte(strconv.Itoa(round))))
 }
 
 // generate runs ayder-bench and reads its JSON. Failed requests are no error here:

@@ -8,7 +8,6 @@
 //	group.go    clusters; rest.go waits until they have nothing to do
 //	apart.go    a cluster in network namespaces
 //	fleet.go    several clusters with routes
-//	writers.go  a load that outlives its leaders; audit.go looks for what it wrote
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
 //	fetch.go    a third, for Kafka's fetch; events.go writes real events in that protocol
 //	machine.go  the limits of the disk and of loopback; goals.go holds builds against them
@@ -20,7 +19,7 @@
 //	markdown.go tables and verdicts
 //	host.go     the machine and the programs
 //
-// After each part it writes run.json, report.md and page.md to -out, where pictures and logs go too. A part that fails
+// After each part it writes run.json, report.md and page.md to -out, where logs go too. A part that fails
 // does not stop the others, but the exit code is 1. A later start with the same programs replaces only the parts that
 // it runs.
 package main
@@ -63,26 +62,24 @@ type settings struct {
 	pause    time.Duration
 	out      string
 	events   string // file for the part history
-	messages int64  // of the restart and rejoin parts
+	messages int64  // of the restart part
 
 	calm time.Duration // files at rest for so long before a cluster is measured
 
-	leaderTime       time.Duration // of the leader part
-	kills            int           // of the parts failover and pauses
-	storeMiB, gapMiB int           // of the catchup part
-	rejoinMessages   int64         // that a follower misses
-	nodeFlags        []string      // of every node of a cluster of ayder, and of builds
-	builds           []string      // of ayder, to compare with the first
+	kills            int      // of the part pauses
+	storeMiB, gapMiB int      // of the catchup part
+	nodeFlags        []string // of every node of a cluster of ayder, and of builds
+	builds           []string // of ayder, to compare with the first
 
 	kafka       string        // directory of its jars
 	kafkaWarmup time.Duration // at most
 
 	// Programs; an empty name leaves its part of the comparison out.
-	ayder, bench, nethttp, plot, redis, nats, floor string
-	wrk, iggy                                       string
-	tools, reference                                string
-	etcd, etcdBench                                 string
-	floorMiB                                        int
+	ayder, bench, redis, nats, floor string
+	wrk, iggy                        string
+	tools, reference                 string
+	etcd, etcdBench                  string
+	floorMiB                         int
 }
 
 // parse reads the command line.
@@ -107,13 +104,11 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.StringVar(&s.out, "out", "bench/out", "`directory` for the report; data lies there too while it runs")
 	s.clusterFlags(f)
 	nodeFlags := f.String("node-flags", "", "further `flags` of ayder's clusters and of -compare, separated by blanks")
-	f.Int64Var(&s.messages, "messages", 8_000_000, "of the restart and rejoin parts")
+	f.Int64Var(&s.messages, "messages", 8_000_000, "of the restart part")
 	f.StringVar(&s.events, "events", "", "`file` with a JSON event in each line, for the part history")
 	f.StringVar(&s.ayder, "ayder", "bin/ayder", "server `program`")
 	f.StringVar(&s.bench, "bench", "", "ayder-bench `program`")
 	f.StringVar(&s.wrk, "wrk", "", "wrk `program`")
-	f.StringVar(&s.nethttp, "nethttp", "", "comparison `program` for pages")
-	f.StringVar(&s.plot, "plot", "", "plot `program`")
 	f.StringVar(&s.redis, "redis", "", "redis-server `program`")
 	f.StringVar(&s.nats, "nats", "", "nats-server `program`")
 	f.StringVar(&s.kafka, "kafka", "", "`directory` of Kafka's jars")
@@ -136,11 +131,9 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 func (s *settings) clusterFlags(f *flag.FlagSet) {
 	f.DurationVar(&s.calm, "calm", 200*time.Millisecond,
 		"files are unchanged for so long before a cluster is measured; 0: do not wait")
-	f.DurationVar(&s.leaderTime, "leader-d", 10*time.Second, "of the leader part")
-	f.IntVar(&s.kills, "kills", 10, "of leaders in the parts failover and pauses, and as many cuts")
+	f.IntVar(&s.kills, "kills", 10, "of leaders in the part pauses, and as many cuts")
 	f.IntVar(&s.storeMiB, "store-mib", 5120, "of the larger store in the catchup part; the other has a tenth")
 	f.IntVar(&s.gapMiB, "gap-mib", 200, "that a follower misses there")
-	f.Int64Var(&s.rejoinMessages, "rejoin-messages", 1_000_000, "that a follower misses")
 	f.StringVar(&s.etcd, "etcd", "", "etcd `program`")
 	f.StringVar(&s.etcdBench, "etcd-bench", "", "its load generator, a `program`")
 }
@@ -150,8 +143,8 @@ func (s *settings) check() error {
 	if s.bench == "" && s.from == "" {
 		return errors.New("-bench is missing")
 	}
-	if s.rounds < 0 || s.duration <= 0 || s.leaderTime <= 0 || s.kills < 1 {
-		return fmt.Errorf("%d rounds of %v, %v at the leader, %d kills", s.rounds, s.duration, s.leaderTime, s.kills)
+	if s.rounds < 0 || s.duration <= 0 || s.kills < 1 {
+		return fmt.Errorf("%d rounds of %v, %d kills", s.rounds, s.duration, s.kills)
 	}
 	if s.shrink < 1 {
 		return errors.New("-shrink is at least 1")

@@ -85,22 +85,11 @@ func TestProduceReport(t *testing.T) {
 
 func TestErrorsAreShown(t *testing.T) {
 	l := testLab(t, settings{bench: "x"})
-	l.runs = []sample{{"ndjson", uring, "10 lines", 1, &result.Result{Errors: map[string]int64{"507": 4}}}}
+	l.runs = []sample{{"produce", uring, "64", 1, &result.Result{Errors: map[string]int64{"507": 4}}}}
 	var b strings.Builder
-	reportNDJSON(l, &b)
-	if !strings.Contains(b.String(), "ayder uring, 10 lines, round 2: **4 failed requests** map[507:4]") {
+	reportProduce(l, &b)
+	if !strings.Contains(b.String(), "ayder uring, 64, round 2: **4 failed requests** map[507:4]") {
 		t.Errorf("report\n%s", b.String())
-	}
-}
-
-func TestIdleReport(t *testing.T) {
-	l := testLab(t, settings{bench: "x"})
-	l.fact("idle percent "+uring+" fresh", 0)
-	l.fact("idle rss "+uring+" fresh", 11.5)
-	var b strings.Builder
-	reportIdle(l, &b)
-	if !strings.Contains(b.String(), "| ayder uring, fresh | ≤ 0.20 % | 0.00 % | met |") {
-		t.Errorf("a server that used no time at all:\n%s", b.String())
 	}
 }
 

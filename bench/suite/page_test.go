@@ -14,7 +14,7 @@ import (
 func pageOf(t *testing.T, r *record) string {
 	t.Helper()
 	var b strings.Builder
-	if err := errors.Join(r.render(&b), r.writeReport(&b, t.TempDir())); err != nil {
+	if err := errors.Join(r.render(&b), r.writeReport(&b)); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
@@ -57,14 +57,14 @@ func TestPartsOfAnotherRunAreAdded(t *testing.T) {
 func TestOlderPartsAreKept(t *testing.T) {
 	old := t.TempDir()
 	r := &record{Date: "2001"}
-	r.Parts = map[string]partRecord{"idle": {}, "open": {}, "pauses": {Apart: "2000"}, "tls": {}}
-	newer := &record{Parts: map[string]partRecord{"open": {}}}
+	r.Parts = map[string]partRecord{"restart": {}, "produce": {}, "pauses": {Apart: "2000"}, "tls": {}}
+	newer := &record{Parts: map[string]partRecord{"produce": {}}}
 	if err := errors.Join(r.save(old), newer.add(filepath.Join(old, recordFile), false)); err != nil {
 		t.Fatal(err)
 	}
 	p := newer.Parts
-	if len(p) != 3 || p["open"].Apart != "" || p["pauses"].Apart != "2000" ||
-		!strings.Contains(p["idle"].Apart, "2001") {
+	if len(p) != 3 || p["produce"].Apart != "" || p["pauses"].Apart != "2000" ||
+		!strings.Contains(p["restart"].Apart, "2001") {
 		t.Errorf("%+v", p)
 	}
 }

@@ -71,7 +71,7 @@ func (l *lab) clusterLoads(server string) []cell {
 
 func reportCluster(l *lab, b *strings.Builder) {
 	l.closedTable(b, "cluster", clusterServers)
-	concernTable(l, b)
+	l.concernTable(b)
 	l.errorsNote(b, "cluster")
 	targets(b, l.clusterTargets())
 }
@@ -85,7 +85,7 @@ func (l *lab) clusterTargets() []target {
 }
 
 // concernTable compares what a write may wait for.
-func concernTable(l *lab, b *strings.Builder) {
+func (l *lab) concernTable(b *strings.Builder) {
 	var rows [][]string
 	for _, c := range []struct{ load, about string }{
 		{asyncConcern, "async: the leader's disk"},

@@ -24,6 +24,11 @@ const (
 // baseline is the version that the targets of a comparison refer to.
 const baseline = "0.2.0"
 
+// tailRates are requests per second.
+var tailRates = []int{5_000, 20_000, 50_000}
+
+func rateLoad(rate int) string { return fmt.Sprintf("%d k/s", rate/1000) }
+
 // comparison measures the builds of -compare against the first of them.
 type comparison struct {
 	part   string
@@ -172,7 +177,7 @@ func (c comparison) runTails(l *lab) error {
 		if err := errors.Join(fillOrders(node.Addr), l.settle(l.dirs[server])); err != nil {
 			return err
 		}
-		for _, rate := range openRates {
+		for _, rate := range tailRates {
 			load := cell{server, rateLoad(rate), []string{"-c", "64", "-rate", strconv.Itoa(rate)}}
 			if c != collector {
 				if err := l.once(c.part, load, round); err != nil {
@@ -205,7 +210,7 @@ func (l *lab) collections(node *peers.Process) int {
 func (c comparison) reportTails(l *lab, b *strings.Builder) {
 	servers := c.servers(l)
 	var rows [][]string
-	for _, rate := range openRates {
+	for _, rate := range tailRates {
 		for _, load := range []string{rateLoad(rate), rateLoad(rate) + besideQueries} {
 			for _, server := range servers {
 				s, a := l.find(c.part, server, load), l.find(c.part, servers[0], load).latency
@@ -234,7 +239,7 @@ func (c comparison) tailTargets(l *lab, ours string) (list []target) {
 		if c == collector && beside == "" {
 			continue
 		}
-		for _, rate := range openRates {
+		for _, rate := range tailRates {
 			load := rateLoad(rate) + beside
 			s, a := l.find(c.part, ours, load).latency, l.find(c.part, buildName(0)+c.suffix, load).latency
 			list = append(list, target{

@@ -57,3 +57,11 @@ func reportFixed(l *lab, b *strings.Builder) {
 	table(b, append([]string{"server", "load", "rate", "range"}, result.Columns...), rows)
 	l.errorsNote(b, "fixed3")
 }
+
+func percentileTexts(p result.Percentiles) []string {
+	var texts []string
+	for _, v := range p.Row() {
+		texts = append(texts, result.FormatMicros(v))
+	}
+	return texts
+}

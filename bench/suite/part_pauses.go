@@ -21,9 +21,11 @@ import (
 )
 
 const (
-	pausesMore   = 20                   // acknowledgements from which on a client counts as recovered
-	pausesEvery  = 5 * time.Millisecond // between a client's messages
-	pausesGiveUp = 20 * time.Second     // a fault is undone after so long, even if a client still waits
+	pausesMore         = 20                     // acknowledgements from which on a client counts as recovered
+	pausesEvery        = 5 * time.Millisecond   // between a client's messages
+	pausesGiveUp       = 20 * time.Second       // a fault is undone after so long, even if a client still waits
+	pausesCalm         = 500 * time.Millisecond // under load, between the recovery and undoing the fault
+	pausesMessageBytes = 64
 )
 
 const pausesAbout = "Real clients with their default settings and all three addresses each write one message after " +
@@ -115,14 +117,18 @@ func (c *lineClient) write(ctx context.Context, argv []string) error {
 		return err
 	}
 	for number, acks := 0, bufio.NewScanner(out); ; number++ {
-		begin := time.Now()
-		if _, err := io.WriteString(in, numbered(0, number)+"\n"); err != nil || !acks.Scan() {
+		if _, err := io.WriteString(in, numbered(number)+"\n"); err != nil || !acks.Scan() {
 			return fmt.Errorf("%s has given up: %w\n%s", c.name, errors.Join(err, cmd.Wait()), said)
 		}
-		c.gaps.record(begin, time.Now())
+		c.gaps.record(time.Now())
 		time.Sleep(pausesEvery)
 	}
 }
+
+// numbered returns a message that holds its number.
+func numbered(number int) string { return fmt.Sprintf("%0*d", pausesMessageBytes, number) }
+
+func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // writing returns a function that reports whether every client has written some more messages since.
 func writing(clients []*lineClient) func() bool {
@@ -156,16 +162,29 @@ func (l *lab) pauseTrial(ctx context.Context, a *apart, clients []*lineClient, f
 	}
 	recovered := writing(clients)
 	testkit.Within(pausesGiveUp, func() bool { return recovered() || ctx.Err() != nil })
-	time.Sleep(failoverCalm)
+	time.Sleep(pausesCalm)
 	if err := errors.Join(mend(), await(ctx, "all clients write again", writing(clients))); err != nil {
 		return err
 	}
 	for _, c := range clients {
-		pause, _ := c.gaps.observed()
+		pause := c.gaps.longestGap()
 		l.fact(pauseFact(fault, c.name), ms(pause))
 		fmt.Fprintf(l.log, "%s of %s: %s paused for %.0f ms\n", fault, leader.ID, c.name, ms(pause))
 	}
 	return await(ctx, leader.ID+" is back", func() bool { return testkit.IsReady(a.Ask(leader, "GET", "/ready", nil)) })
+}
+
+// auditCounts is what an audit has found in a node's log.
+type auditCounts struct {
+	messages int64
+	lost     int64 // acknowledged, and not there
+	twice    int64 // copies beyond the first
+}
+
+func (c *auditCounts) add(o auditCounts) {
+	c.messages += o.messages
+	c.lost += o.lost
+	c.twice += o.twice
 }
 
 // auditLines asks every node for the messages that were acknowledged.
@@ -178,7 +197,7 @@ func (l *lab) auditLines(a *apart, clients []*lineClient) error {
 		if err := a.caughtUp(l.ctx, n, last); err != nil {
 			return err
 		}
-		var sum verdict
+		var sum auditCounts
 		for _, c := range clients {
 			v, err := c.audit(a, n)
 			if err != nil {
@@ -193,7 +212,7 @@ func (l *lab) auditLines(a *apart, clients []*lineClient) error {
 	return nil
 }
 
-func (c *lineClient) audit(a *apart, n *cluster.Node) (v verdict, err error) {
+func (c *lineClient) audit(a *apart, n *cluster.Node) (v auditCounts, err error) {
 	reader, err := a.Dial(n.Addr())
 	if err != nil {
 		return v, err
@@ -206,7 +225,7 @@ func (c *lineClient) audit(a *apart, n *cluster.Node) (v verdict, err error) {
 		return nil
 	})
 	for number := range int(c.gaps.count()) {
-		found := copies[numbered(0, number)]
+		found := copies[numbered(number)]
 		v.lost, v.twice = v.lost+max(1-found, 0), v.twice+max(found-1, 0)
 	}
 	return v, err

@@ -17,11 +17,11 @@ import (
 func TestRealCluster(t *testing.T) {
 	testkit.LongOnly(t)
 	bin := t.TempDir()
-	if text, err := exec.Command("go", "build", "-o", bin+"/", "../ayder-bench", "../plot",
+	if text, err := exec.Command("go", "build", "-o", bin+"/", "../ayder-bench",
 		"../../cmd/ayder").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, text)
 	}
-	names := []string{"leader", "failover", "rejoin", "cold", "tails", "writes", "pages", "keyed"}
+	names := []string{"cold", "tails", "writes", "pages", "keyed"}
 	if network, err := netns.New(1); err != nil {
 		t.Log("the parts in network namespaces are left out:", err)
 	} else {
@@ -33,11 +33,10 @@ func TestRealCluster(t *testing.T) {
 		}
 	}
 	l := testLab(t, settings{
-		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), plot: filepath.Join(bin, "plot"),
+		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"),
 		nodeFlags: testkit.SmallLog,
 		shrink:    100, rounds: 1, duration: time.Second,
-		leaderTime: 300 * time.Millisecond, kills: 1,
-		rejoinMessages: 2000, messages: 5000,
+		kills: 1,
 		tools: bin, storeMiB: 10, gapMiB: 20, parts: names,
 		builds: []string{filepath.Join(bin, "ayder")},
 	})
@@ -48,14 +47,11 @@ func TestRealCluster(t *testing.T) {
 		}
 	}
 	wants := map[string][]string{
-		"tails":    {"| 5 k/s, beside queries | ayder A |"},
-		"cold":     {"| cold fetch, 64 partitions | ayder A |", "the disk reads"},
-		"pages":    {"| 5 k/s beside a reader | ayder A |", "loopback carries"},
-		"leader":   {"## A leader at a fixed rate", "| commit |", "leader-5000.svg"},
-		"failover": {"| 1 kills |", "missing on any node | ≤ 0 | 0 | met |"},
-		"pauses":   {"| franz-go | cut | 1 |", "| ayder produce | kill | 1 |"},
-		"catchup":  {"| 10 | missed 20 MiB, ", "| 10 | one bit | "},
-		"rejoin":   {"missed 2000 messages", "| messages still there | ≥ 5000 | 5000 | met |"},
+		"tails":   {"| 5 k/s, beside queries | ayder A |"},
+		"cold":    {"| cold fetch, 64 partitions | ayder A |", "the disk reads"},
+		"pages":   {"| 5 k/s beside a reader | ayder A |", "loopback carries"},
+		"pauses":  {"| franz-go | cut | 1 |", "| ayder produce | kill | 1 |"},
+		"catchup": {"| 10 | missed 20 MiB, ", "| 10 | one bit | "},
 	}
 	if lost, twice := l.most("pauses lost"), l.most("pauses twice"); lost+twice > 0 {
 		t.Errorf("of what real clients wrote, %v messages are lost and %v are there twice", lost, twice)

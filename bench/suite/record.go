@@ -114,7 +114,6 @@ func (r *record) figures() *lab {
 	for i := 0; r.Host[buildName(i)] != ""; i++ {
 		l.builds = append(l.builds, r.Host[buildName(i)])
 	}
-	l.brief = !slices.ContainsFunc(r.Parts["loops"].Runs, func(s sample) bool { return s.Server == loopsServer(2) })
 	for _, name := range partNames() {
 		if p, ok := r.Parts[name]; ok {
 			l.parts, l.runs, l.printed[name] = append(l.parts, name), append(l.runs, p.Runs...), p.Printed
@@ -139,12 +138,12 @@ func (r *record) save(dir string) error {
 		return err
 	}
 	var report, page bytes.Buffer
-	return errors.Join(r.writeReport(&report, dir), write("report.md", append(bytes.TrimSpace(report.Bytes()), '\n')),
+	return errors.Join(r.writeReport(&report), write("report.md", append(bytes.TrimSpace(report.Bytes()), '\n')),
 		r.render(&page), write("page.md", page.Bytes()), write(chartFile, []byte(chart(r.figures()))))
 }
 
-// writeReport writes the scorecard and every table of every part. It shows the pictures that are in dir.
-func (r *record) writeReport(w io.Writer, dir string) error {
+// writeReport writes the scorecard and every table of every part.
+func (r *record) writeReport(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Measured %s\n\n", r.Date)
 	for _, name := range slices.Sorted(maps.Keys(r.Host)) {
@@ -152,7 +151,6 @@ func (r *record) writeReport(w io.Writer, dir string) error {
 	}
 	b.WriteString("\n")
 	l := r.figures()
-	l.out = dir
 	var rows [][]string
 	for _, name := range l.parts {
 		p := r.Parts[name]
@@ -167,7 +165,7 @@ func (r *record) writeReport(w io.Writer, dir string) error {
 	table(&b, []string{"part", "rounds", "seconds a measurement", "seconds in all"}, rows)
 	b.WriteString("## Bytes, TLS, readers and many loops\n\n")
 	goalsTable(l, &b)
-	scorecard(l, &b)
+	l.scorecard(&b)
 	_, err := io.WriteString(w, b.String()+l.report())
 	return err
 }

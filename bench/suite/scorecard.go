@@ -6,7 +6,7 @@ import (
 )
 
 // scorecard is the table of all targets. A row holds related targets, and is missed if one of them is.
-func scorecard(l *lab, b *strings.Builder) {
+func (l *lab) scorecard(b *strings.Builder) {
 	one, three := l.produceTargets(), l.clusterTargets()
 	rows := [][]string{
 		targetRow("One node ÷ floor, wrk", one[:3]...),
@@ -15,16 +15,7 @@ func scorecard(l *lab, b *strings.Builder) {
 		targetRow("Three nodes ÷ floor, wrk", three[:3]...),
 		targetRow("Three nodes ÷ floor, ayder-bench", three[3:6]...),
 		targetRow("Three nodes ÷ NATS", three[6:]...),
-		targetRow("Unsynced produce ÷ health checks", l.asyncTargets()...),
-		targetRow("Reads ÷ net/http", l.consumeTargets()...),
-		targetRow("7 loops ÷ 1, limited disk: 1, 8 partitions", l.loopsTargets()...),
-		targetRow("Steady load: elections, failed requests", l.leaderTargets()...),
-		targetRow("Leader killed: messages lost, duplicated", l.failoverTargets()...),
 		targetRow("Restart: seconds, MiB", l.restartTargets()[:2]...),
-		targetRow("Slowest restart, seconds: follower, cluster", l.rejoinTargets()[:2]...),
-		targetRow("Idle % of a core, io_uring: fresh, used", l.idleTargets()[:2]...),
-		targetRow("The same with evio, the fallback", l.idleTargets()[2:]...),
-		targetRow("The same in a cluster: leader, follower", l.idleClusterTargets()...),
 		targetRow("2, 3 clusters ÷ 1, limited disks", routesTargets(l)[:2]...),
 		targetRow("p99 beside a killed, a frozen cluster ÷ all up: direct, forwarded", routesTargets(l)[2:]...),
 	}
@@ -33,10 +24,10 @@ func scorecard(l *lab, b *strings.Builder) {
 			targetRow("Three nodes ÷ "+baseline, comparison{"compare3", timesThree}.rateTargets(l)...))
 	}
 	b.WriteString("## Targets\n\nThree rates are at 1, 64 and 400 connections. Misses are bold.\n\n")
-	table(b, []string{"target", "wanted", "measured", "result"}, append(rows, toolTargets(l)...))
+	table(b, []string{"target", "wanted", "measured", "result"}, append(rows, l.toolTargets()...))
 }
 
-func toolTargets(l *lab) [][]string {
+func (l *lab) toolTargets() [][]string {
 	atLeast := func(limit float64, a, b string) target {
 		return target{value: ratio(l.median(a), l.median(b)), limit: limit, decimal: 2}
 	}

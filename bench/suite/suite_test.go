@@ -98,7 +98,7 @@ func testLab(t *testing.T, s settings) *lab {
 }
 
 func TestParse(t *testing.T) {
-	s, err := parse([]string{"-bench", "b", "-parts", "open idle", "-rounds", "2", "-d", "1s"}, io.Discard)
+	s, err := parse([]string{"-bench", "b", "-parts", "produce restart", "-rounds", "2", "-d", "1s"}, io.Discard)
 	if err != nil || len(s.parts) != 2 || s.rounds != 2 || s.messages != 8_000_000 {
 		t.Errorf("%+v, %v", s, err)
 	}
@@ -118,7 +118,6 @@ func TestParse(t *testing.T) {
 		{"-bench", "b", "-shrink", "0"},
 		{"-nonsense"},
 		{"-bench", "b", "-kills", "0"},
-		{"-bench", "b", "-leader-d", "0s"},
 	} {
 		if _, err := parse(args, io.Discard); err == nil {
 			t.Errorf("%q was taken", args)
@@ -137,7 +136,7 @@ func TestRoundsAreInterleaved(t *testing.T) {
 		t.Errorf("%d servers, want those whose program is here", len(l.servers))
 	}
 	cells := []cell{
-		{uring, "a", nil}, {evio, "a", []string{"-hgrm", "x-" + roundMark}}, {redis, "a", nil}, {disk, "d", nil},
+		{uring, "a", nil}, {evio, "a", []string{"-c", "7"}}, {redis, "a", nil}, {disk, "d", nil},
 	}
 	if err := l.interleave("produce", cells); err != nil {
 		t.Fatal(err)
@@ -150,7 +149,7 @@ func TestRoundsAreInterleaved(t *testing.T) {
 		t.Errorf("order %s", got)
 	}
 	args := l.runs[4].Result.Workload
-	if !strings.Contains(args, "-hgrm x-1") || !strings.Contains(args, "-d 1s") || !strings.Contains(args, "-pid ") {
+	if !strings.Contains(args, "-c 7") || !strings.Contains(args, "-d 1s") || !strings.Contains(args, "-pid ") {
 		t.Errorf("arguments %q", args)
 	}
 	for name := range l.servers {
@@ -195,18 +194,18 @@ func TestWholeRun(t *testing.T) {
 			}
 		}
 	}
-	if err := start("-parts", "async queues ndjson", "-tools", t.TempDir()); err == nil {
+	if err := start("-parts", "produce queues compare", "-tools", t.TempDir()); err == nil {
 		t.Error("a part without its program did not fail")
 	}
-	check("report.md", true, "## NDJSON", "| ayder uring | timeout_ms=0 | 1.0 k |", "≥ 0.70 ×", "**Failed:**")
+	check("report.md", true, "## Builds compared", "| ayder uring | ayder-bench | 1.0 k |", "≥ 0.95 ×", "**Failed:**")
 	check("page.md", true, "Part `queues` **failed**")
 	if err := start("-parts", "queues", "-tools", tools); err != nil {
 		t.Fatal(err)
 	}
-	check("report.md", true, "## NDJSON", "a table of queues")
-	check("report.md", true, "| ≥ 0.70 | 1.00 | met |", "| ≥ 0.50 | **0.40** | **missed** |")
+	check("report.md", true, "## Builds compared", "a table of queues")
+	check("report.md", true, "| 64 | ayder A | 1.0 k | 1.00 |", "| ≥ 0.50 | **0.40** | **missed** |")
 	check("page.md", false, "**failed**")
-	if err := start("-parts", "ndjson", "-node-flags", "--other"); err != nil {
+	if err := start("-parts", "compare", "-node-flags", "--other"); err != nil {
 		t.Fatal(err)
 	}
 	check("report.md", false, "a table of queues")
@@ -241,8 +240,7 @@ func servePages(t *testing.T, n int64, twist func(*page)) string {
 		p := page{NextOffset: min(offset+limit, n)}
 		for o := offset; o < p.NextOffset; o++ {
 			p.Messages = append(p.Messages, struct {
-				Offset int64  `json:"offset"`
-				Value  string `json:"value"`
+				Offset int64 `json:"offset"`
 			}{Offset: o})
 		}
 		twist(&p)

@@ -99,59 +99,16 @@ func medianPercentiles[T any](list []T, of func(T) result.Percentiles) result.Pe
 	}
 }
 
-// typicalRound is the round whose p99.9 is the median one: the round to draw, since
-// a picture cannot be a median of pictures. −1 if there is none.
-func (l *lab) typicalRound(partName, server, load string) int {
-	type entry struct {
-		round int
-		p999  float64
-	}
-	var list []entry
-	for _, r := range l.runs {
-		if r.Part == partName && r.Server == server && r.Load == load {
-			list = append(list, entry{r.Round, r.Result.Latency.P999})
-		}
-	}
-	if len(list) == 0 {
-		return -1
-	}
-	slices.SortFunc(list, func(a, b entry) int {
-		if a.p999 < b.p999 {
-			return -1
-		}
-		return 1
-	})
-	return list[(len(list)-1)/2].round
-}
+// fact keeps a figure that is not a run of ayder-bench.
+func (l *lab) fact(name string, value float64) { l.facts.Add(name, value) }
 
-// stages takes the median of each stage of the route that did most of the work.
-func (l *lab) stages(partName, server, load string) map[string]result.Percentiles {
-	byStage := map[string][]result.Percentiles{}
-	for _, r := range l.runs {
-		if r.Part != partName || r.Server != server || r.Load != load {
-			continue
-		}
-		for name, p := range busiest(r.Result.Stages) {
-			byStage[name] = append(byStage[name], p)
-		}
-	}
-	medians := map[string]result.Percentiles{}
-	for name, list := range byStage {
-		medians[name] = medianPercentiles(list, func(p result.Percentiles) result.Percentiles { return p })
-	}
-	return medians
-}
+// median is the median of a fact, 0 if there is none.
+func (l *lab) median(name string) float64 { return result.Median(l.facts[name]) }
 
-// busiest is the stages of the route with the most requests.
-func busiest(routes []result.Route) map[string]result.Percentiles {
-	var best map[string]result.Percentiles
-	most := int64(0)
-	for _, route := range routes {
-		for _, p := range route.Stages {
-			if p.Count > most {
-				best, most = route.Stages, p.Count
-			}
-		}
+// most is the largest value of a fact, 0 of none.
+func (l *lab) most(name string) float64 {
+	if len(l.facts[name]) == 0 {
+		return 0
 	}
-	return best
+	return slices.Max(l.facts[name])
 }
