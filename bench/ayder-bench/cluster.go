@@ -61,8 +61,8 @@ func (c *config) pids() []int {
 	return list
 }
 
-// pin makes the leader the address of the run. A single server is its own.
-func (c *config) pin() error {
+// targetLeader makes the leader the address of the run. A single server is its own.
+func (c *config) targetLeader() error {
 	if len(c.nodes) == 1 {
 		return nil
 	}
@@ -79,8 +79,8 @@ func (c *config) pin() error {
 	return nil
 }
 
-// moved tells whether another node leads now.
-func (c *config) moved() (bool, error) {
+// leaderMoved reports whether another node leads now.
+func (c *config) leaderMoved() (bool, error) {
 	addr, err := await(c.leader)
 	if err != nil {
 		return true, fmt.Errorf("find the leader afterwards: %w", err)

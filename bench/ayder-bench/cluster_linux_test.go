@@ -109,14 +109,14 @@ func TestLeadershipThatMovesIsTold(t *testing.T) {
 	for _, addr := range g.addrs {
 		c.nodes = append(c.nodes, node{addr: addr})
 	}
-	if err := c.pin(); err != nil || c.addr != g.addrs[0] {
+	if err := c.targetLeader(); err != nil || c.addr != g.addrs[0] {
 		t.Fatalf("pinned to %s, %v", c.addr, err)
 	}
 	if request := string(newRequest(c, "POST", "/", nil)); !strings.Contains(request, "Ayder-Forward: 0\r\n") {
 		t.Errorf("a deposed leader would forward %q", request)
 	}
 	g.leader.Store(2)
-	if moved, err := c.moved(); !moved || err != nil {
+	if moved, err := c.leaderMoved(); !moved || err != nil {
 		t.Errorf("moved %t, %v", moved, err)
 	}
 	g.fresh.Store(false)
@@ -173,7 +173,7 @@ func TestStreamLeader(t *testing.T) {
 	for i, refusals := range []int{3, 0, 0} {
 		c.nodes = append(c.nodes, node{addr: fakeNATSNode(t, "n"+strconv.Itoa(i+1), &leader, refusals)})
 	}
-	if err := c.pin(); err != nil || c.addr != c.nodes[1].addr {
+	if err := c.targetLeader(); err != nil || c.addr != c.nodes[1].addr {
 		t.Errorf("pinned to %s, %v", c.addr, err)
 	}
 	nobody := ""

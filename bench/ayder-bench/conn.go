@@ -14,13 +14,13 @@ type inFlight struct {
 // Idle it holds its queue and nothing else; input is read into the loop's shared
 // buffer and kept here only if an answer was cut.
 //
-// Invariant: count requests are outstanding, the oldest at shots[first].
+// Invariant: count requests are outstanding, the oldest at pending[first].
 type conn struct {
 	index int // in loop.conns, and what the dialect knows it by
 	fd    int
 	free  bool // stands in loop.free
 
-	shots        []inFlight // a ring of the pipeline's depth
+	pending      []inFlight // a ring of the pipeline's depth
 	first, count int
 
 	in   []byte // unread input of a cut answer
@@ -29,18 +29,18 @@ type conn struct {
 }
 
 func newConn(index, depth int) *conn {
-	return &conn{index: index, fd: -1, shots: make([]inFlight, depth)}
+	return &conn{index: index, fd: -1, pending: make([]inFlight, depth)}
 }
 
-// room says whether one more request may be outstanding.
-func (c *conn) room() bool { return c.count < len(c.shots) }
+// canSend reports whether one more request may be outstanding.
+func (c *conn) canSend() bool { return c.count < len(c.pending) }
 
 // push notes a request that is about to be sent.
 func (c *conn) push(s inFlight) {
-	if !c.room() {
+	if !c.canSend() {
 		panic("bug: more requests outstanding than the pipeline is deep")
 	}
-	c.shots[(c.first+c.count)%len(c.shots)] = s
+	c.pending[(c.first+c.count)%len(c.pending)] = s
 	c.count++
 }
 
@@ -49,8 +49,8 @@ func (c *conn) pop() inFlight {
 	if c.count == 0 {
 		panic("bug: an answer without a request")
 	}
-	s := c.shots[c.first]
-	c.first = (c.first + 1) % len(c.shots)
+	s := c.pending[c.first]
+	c.first = (c.first + 1) % len(c.pending)
 	c.count--
 	return s
 }

@@ -11,13 +11,13 @@ func TestOutstandingQueue(t *testing.T) {
 	c := newConn(0, 3)
 	for round := range int64(5) { // the ring turns more than once
 		for i := range int64(3) {
-			if !c.room() {
-				t.Fatal("no room")
+			if !c.canSend() {
+				t.Fatal("the pipeline is full")
 			}
 			c.push(inFlight{start: round*10 + i})
 		}
-		if c.room() {
-			t.Fatal("room for a fourth")
+		if c.canSend() {
+			t.Fatal("a fourth may be sent")
 		}
 		for i := range int64(3) {
 			if s := c.pop(); s.start != round*10+i {

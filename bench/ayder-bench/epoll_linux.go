@@ -56,7 +56,7 @@ func (m *epollTransport) send(c *conn, p []byte) error {
 	}
 	n, err := unix.Write(c.fd, p)
 	if err != nil {
-		n = 0 // EAGAIN waits for room; the dead connection behind any other error is reported by read
+		n = 0 // EAGAIN waits for buffer space; the dead connection behind any other error is reported by read
 	}
 	if n < len(p) {
 		c.out = append(c.out[:0], p[n:]...)

@@ -30,7 +30,7 @@ type loop struct {
 
 	transport transport
 	conns     []*conn
-	free      []*conn // a ring of connections with room, longest free first
+	free      []*conn // a ring of connections that can send, longest free first
 	freeAt    int
 	freeN     int
 
@@ -184,7 +184,7 @@ func (l *loop) dispatch() error {
 	for l.freeN > 0 {
 		c := l.free[l.freeAt]
 		l.send = l.send[:0]
-		if c.room() { // refill may have used it up
+		if c.canSend() { // refill may have filled its pipeline
 			start, ok := l.pacer.take(l.now)
 			if !ok {
 				return nil
@@ -202,9 +202,9 @@ func (l *loop) dispatch() error {
 	return nil
 }
 
-// release puts a connection with room at the end of the free ring.
+// release puts a connection that can send at the end of the free ring.
 func (l *loop) release(c *conn) {
-	if c.free || !c.room() {
+	if c.free || !c.canSend() {
 		return
 	}
 	c.free = true
@@ -220,15 +220,15 @@ func (l *loop) add(dst []byte, c *conn, start int64) []byte {
 	if l.inFlight == 1 {
 		l.progress = l.now // patience begins with the request
 	}
-	l.recorder.late(l.now - start)
+	l.recorder.recordSendLag(l.now - start)
 	return dst
 }
 
-// refill sends as many requests as are due and the connection has room for, in
+// refill sends as many requests as are due and the pipeline takes, in
 // one go.
 func (l *loop) refill(c *conn) error {
 	l.send = l.send[:0]
-	for c.room() {
+	for c.canSend() {
 		start, ok := l.pacer.take(l.now)
 		if !ok {
 			break
@@ -263,13 +263,13 @@ func (l *loop) input(c *conn, p []byte) error {
 	l.progress = l.clock()
 	l.recorder.received += int64(len(p))
 	if err := l.parse(c, p); err != nil {
-		return l.lose(c, err.Error())
+		return l.reconnect(c, err.Error())
 	}
 	return l.refill(c)
 }
 
 // broken is called by the transport.
-func (l *loop) broken(c *conn) error { return l.lose(c, "connection closed") }
+func (l *loop) broken(c *conn) error { return l.reconnect(c, "connection closed") }
 
 // parse hands input to the connection, joined with what was kept of a cut answer.
 func (l *loop) parse(c *conn, input []byte) error {
@@ -303,8 +303,8 @@ func (l *loop) unsolicited(c *conn, answer []byte) {
 	}
 }
 
-// lose counts what was outstanding on a broken connection and opens it anew.
-func (l *loop) lose(c *conn, cause string) error {
+// reconnect counts what was outstanding on a broken connection as failed, and opens a new one.
+func (l *loop) reconnect(c *conn, cause string) error {
 	for c.count > 0 {
 		c.pop()
 		l.inFlight--

@@ -79,7 +79,7 @@ func measure(c *config) (*measurement, error) {
 	}
 	defer l.close()
 	if c.warmup > 0 {
-		if err := l.run(newClosedOrOpen(c, l.clock(), true), newRecorder(false)); err != nil {
+		if err := l.run(newPacer(c, l.clock(), true), newRecorder(false)); err != nil {
 			return nil, fmt.Errorf("warming up: %w", err)
 		}
 	}
@@ -87,10 +87,10 @@ func measure(c *config) (*measurement, error) {
 		return highestRate(c.p99, func(rate float64) (*measurement, error) {
 			try := *c
 			try.rate = rate
-			return measured(&try, l)
+			return measurePhase(&try, l)
 		})
 	}
-	return measured(c, l)
+	return measurePhase(c, l)
 }
 
 // prepareTarget finds the server, and makes what the load is sent to.
@@ -102,7 +102,7 @@ func prepareTarget(c *config) (dialect, error) {
 }
 
 func tryPrepareTarget(c *config) (dialect, error) {
-	if err := c.pin(); err != nil {
+	if err := c.targetLeader(); err != nil {
 		return nil, err
 	}
 	d, err := c.dialect()
@@ -112,15 +112,15 @@ func tryPrepareTarget(c *config) (dialect, error) {
 	return d, setUp(c, d)
 }
 
-// measured is the phase that counts.
-func measured(c *config, l *loop) (*measurement, error) {
+// measurePhase is the phase that counts.
+func measurePhase(c *config, l *loop) (*measurement, error) {
 	r := newRecorder(c.rate > 0)
 	cpu, err := procfs.Begin(c.pids()...)
 	if err != nil {
 		return nil, err
 	}
 	begin := l.clock()
-	if err := l.run(newClosedOrOpen(c, begin, false), r); err != nil && !errors.Is(err, errUnanswered) {
+	if err := l.run(newPacer(c, begin, false), r); err != nil && !errors.Is(err, errUnanswered) {
 		return nil, err
 	}
 	m := &measurement{total: r.latencies, result: &result.Result{
@@ -135,13 +135,13 @@ func measured(c *config, l *loop) (*measurement, error) {
 		return m, nil
 	}
 	m.result.Leader = c.addr
-	m.result.LeaderMoved, err = c.moved()
+	m.result.LeaderMoved, err = c.leaderMoved()
 	return m, err
 }
 
-// newClosedOrOpen is the pacer of a phase. Warming up lasts for its own time, at
+// newPacer is the pacer of a phase. Warming up lasts for its own time, at
 // the same rate.
-func newClosedOrOpen(c *config, begin int64, warmup bool) pacer {
+func newPacer(c *config, begin int64, warmup bool) pacer {
 	duration, requests := c.duration, c.requests
 	if warmup {
 		duration, requests = c.warmup, 0

@@ -76,8 +76,8 @@ func (r *recorder) unanswered(start, now int64) {
 	r.record(now - start)
 }
 
-// late notes how far behind its schedule a request was sent.
-func (r *recorder) late(ns int64) {
+// recordSendLag notes how far behind its schedule a request was sent.
+func (r *recorder) recordSendLag(ns int64) {
 	if r.lag == nil {
 		return
 	}

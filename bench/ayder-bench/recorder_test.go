@@ -13,8 +13,8 @@ func TestRecorderFill(t *testing.T) {
 	r.answer(1, 1000, 2000)
 	r.answer(100, 1000, 501_000)
 	r.failed("503", 2e9)
-	r.late(7000)
-	r.late(-1) // the clock was read before the request was due
+	r.recordSendLag(7000)
+	r.recordSendLag(-1) // the clock was read before the request was due
 	var out result.Result
 	r.fill(&out, 1e9)
 	if out.Requests != 2 || out.Messages != 101 || out.ElapsedS != 1 || out.RequestsPerS != 2 {
@@ -31,7 +31,7 @@ func TestRecorderFill(t *testing.T) {
 func TestRecorderOfAClosedLoop(t *testing.T) {
 	r := newRecorder(false)
 	r.answer(1, 0, 123_456_789)
-	r.late(1)
+	r.recordSendLag(1)
 	var out result.Result
 	r.fill(&out, 0)
 	if out.SendLag != nil {
@@ -47,7 +47,7 @@ func TestRecorderClamps(t *testing.T) {
 	r := newRecorder(true)
 	r.answer(1, 10, 0) // an answer before its request: a clock that stepped back
 	r.answer(1, 0, latencyNsMax*2)
-	r.late(latencyNsMax * 2)
+	r.recordSendLag(latencyNsMax * 2)
 	if total := r.latencies; total.latency.TotalCount() != 2 || total.maximumNs != latencyNsMax {
 		t.Errorf("%d values up to %d", total.latency.TotalCount(), total.maximumNs)
 	}
@@ -76,7 +76,7 @@ func TestRecordAllocates(t *testing.T) {
 	if n := testing.AllocsPerRun(1000, func() {
 		now += 12_345
 		r.answer(1, now-1000, now)
-		r.late(5)
+		r.recordSendLag(5)
 	}); n != 0 {
 		t.Errorf("%v allocations per answer", n)
 	}

@@ -20,7 +20,7 @@ func example() *measurement {
 	}
 	r.failed("503", 2e9)
 	r.failed("503", 2e9)
-	r.late(1500)
+	r.recordSendLag(1500)
 	r.sent, r.received = 120_000, 200_000
 	m := &measurement{
 		total:  r.latencies,

@@ -52,8 +52,8 @@ func object(size int) []byte {
 		if i%3 == 0 {
 			member = fmt.Sprintf(`"number%d":%d,`, i, i*7919)
 		}
-		if room := size - len(text) - len(emptyObject) + 1; len(member) > room {
-			return fmt.Appendf(text, `"pad":"%s"}`, letters[:room])
+		if left := size - len(text) - len(emptyObject) + 1; len(member) > left {
+			return fmt.Appendf(text, `"pad":"%s"}`, letters[:left])
 		}
 		text = append(text, member...)
 	}

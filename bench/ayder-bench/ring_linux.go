@@ -104,7 +104,7 @@ const (
 	offsetQueues, offsetSQEs = 0, 0x10000000
 )
 
-// errNoRing tells that io_uring cannot be used here; the reason is wrapped with it.
+// errNoRing means that io_uring cannot be used here; the reason is wrapped with it.
 var errNoRing = errors.New("io_uring is not available")
 
 // newRing sets up a ring with a group of buffers. It wants Linux 6.1; on older kernels,
@@ -197,7 +197,7 @@ func (r *ring) openBuffers(count, size uint32) (err error) {
 		return fmt.Errorf("register buffers: %w", errno)
 	}
 	for id := range count {
-		r.giveBack(uint16(id))
+		r.recycleBuffer(uint16(id))
 	}
 	r.publishBuffers()
 	return nil
@@ -216,8 +216,8 @@ func (r *ring) buffer(id uint16) []byte {
 	return r.data[uint32(id)*r.sizes : (uint32(id)+1)*r.sizes]
 }
 
-// giveBack queues a buffer for the kernel. The entry's own tail field is left alone.
-func (r *ring) giveBack(id uint16) {
+// recycleBuffer queues a buffer for the kernel. The entry's own tail field is left alone.
+func (r *ring) recycleBuffer(id uint16) {
 	list := unsafe.Slice((*bufEntry)(unsafe.Pointer(&r.entries[0])), len(r.entries)/16)
 	e := &list[r.bufTail&uint32(len(list)-1)]
 	e.addr, e.size, e.id = uint64(uintptr(unsafe.Pointer(&r.buffer(id)[0]))), r.sizes, id

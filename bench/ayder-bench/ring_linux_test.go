@@ -136,7 +136,7 @@ func TestBuffersGoRound(t *testing.T) {
 		if got := r.buffer(id)[:3]; string(got) != string(text) {
 			t.Fatalf("receive %d: %v, want %v", i, got, text)
 		}
-		r.giveBack(id)
+		r.recycleBuffer(id)
 		r.publishBuffers()
 		if c.flags&cqeMore == 0 {
 			arm()

@@ -160,7 +160,7 @@ func (m *uringTransport) received(at *slot, e cqe, stale bool) error {
 		err = m.to.input(at.c, m.ring.buffer(id)[:e.res])
 		stale = uint32(e.userData>>32)&generationMask != at.generation // input may have replaced it
 	}
-	m.ring.giveBack(id)
+	m.ring.recycleBuffer(id)
 	if err == nil && !stale && e.flags&cqeMore == 0 {
 		return m.receive(at.c)
 	}
