@@ -52,7 +52,7 @@ type system struct {
 type sites struct {
 	*config
 	data      string
-	line      line
+	line      delayProxy
 	processes []*peers.Process
 	target    []string // points ayder-bench at the edge
 }

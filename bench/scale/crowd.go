@@ -34,7 +34,7 @@ type client struct {
 	done bool
 }
 
-func (c *crowd) gather(addr string, n int) error {
+func (c *crowd) connectClients(addr string, n int) error {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return err
@@ -84,8 +84,8 @@ func (c *crowd) send(request func(i int) []byte) error {
 	return nil
 }
 
-// sip has every client read a little now and then.
-func (c *crowd) sip(d time.Duration) {
+// readSlowly has every client read a little now and then.
+func (c *crowd) readSlowly(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(sipEvery) {
 		for _, k := range c.clients {
 			c.read(k, sipBytes)

@@ -84,10 +84,10 @@ func follow(target, write string, size int) func(*scene) error {
 		message := document(size)
 		return s.withCrowd(s.server.Addr, 2*sipBytes, func(c *crowd) error {
 			err := c.send(func(int) []byte { return httpRequest("GET", target, asEvents, "") })
-			c.sip(s.slowFor / 2)
+			c.readSlowly(s.slowFor / 2)
 			return cmp.Or(err, s.measure(func() error {
 				err := s.post(write, message)
-				c.sip(3 * s.slowFor)
+				c.readSlowly(3 * s.slowFor)
 				return err
 			}))
 		})
@@ -114,7 +114,7 @@ func read(prepare reading) func(*scene) error {
 		return s.withCrowd(addr, 1, func(c *crowd) error {
 			return s.measure(func() error {
 				err := c.send(request)
-				c.sip(s.slowFor)
+				c.readSlowly(s.slowFor)
 				return cmp.Or(err, c.drain())
 			})
 		})

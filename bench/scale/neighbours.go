@@ -119,7 +119,7 @@ func (s *scene) do(method, target, body string) error {
 func (s *scene) withCrowd(addr string, least int, work func(*crowd) error) error {
 	c := &crowd{kafka: addr == s.kafka, buf: make([]byte, 256<<10)}
 	defer c.close()
-	if err := c.gather(addr, s.clients); err != nil {
+	if err := c.connectClients(addr, s.clients); err != nil {
 		return err
 	}
 	err := work(c)

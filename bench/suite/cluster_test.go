@@ -81,43 +81,43 @@ func TestCaughtUp(t *testing.T) {
 	defer cancel()
 	g := c.group()
 	follower := g.Nodes[1]
-	if err := g.caughtUp(ctx, follower, 5); err == nil {
+	if err := g.awaitCaughtUp(ctx, follower, 5); err == nil {
 		t.Error("a follower with a lag has caught up")
 	}
 	c.lag.Store(0)
-	if err := g.caughtUp(context.Background(), follower, 10); err != nil {
+	if err := g.awaitCaughtUp(context.Background(), follower, 10); err != nil {
 		t.Error(err)
 	}
 	gone, end := context.WithTimeout(context.Background(), 30*time.Millisecond)
 	defer end()
-	if err := g.caughtUp(gone, follower, 11); err == nil {
+	if err := g.awaitCaughtUp(gone, follower, 11); err == nil {
 		t.Error("an index that nobody has is applied")
 	}
 	c.servers[1].Close()
-	if err := g.caughtUp(gone, follower, 0); err == nil {
+	if err := g.awaitCaughtUp(gone, follower, 0); err == nil {
 		t.Error("nobody has caught up")
 	}
 }
 
-func TestSettle(t *testing.T) {
+func TestAwaitIdleFiles(t *testing.T) {
 	l := testLab(t, settings{bench: "x", calm: 50 * time.Millisecond})
 	dir := t.TempDir()
 	spare := filepath.Join(dir, "spare-1.tmp")
 	if err := os.WriteFile(spare, []byte("0"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	settled := make(chan error, 1)
-	go func() { settled <- l.settle(dir) }()
-	time.Sleep(2 * restStep)
+	idle := make(chan error, 1)
+	go func() { idle <- l.awaitIdleFiles(dir) }()
+	time.Sleep(2 * idlePollInterval)
 	select {
-	case err := <-settled:
+	case err := <-idle:
 		t.Fatalf("a spare is being made: %v", err)
 	default:
 	}
 	if err := os.Rename(spare, filepath.Join(dir, "spare-1.ready")); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-settled; err != nil {
+	if err := <-idle; err != nil {
 		t.Error(err)
 	}
 	before, _, err := filesOf(dir)

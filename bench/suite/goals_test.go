@@ -15,8 +15,8 @@ func TestGoalsJudgeTheLastBuild(t *testing.T) {
 			MessageBytes: 1e6, Messages: rate, MessagesPerS: float64(rate),
 			Server: &result.Server{WrittenBytes: times * rate * 1e6},
 		}
-		l.note("writes", cell{server: build, load: largeLoad}, 0, r)
-		l.note("writes3", cell{server: build + timesThree, load: largeLoad}, 0, r)
+		l.addSample("writes", cell{server: build, load: largeLoad}, 0, r)
+		l.addSample("writes3", cell{server: build + timesThree, load: largeLoad}, 0, r)
 	}
 	l.fact("writes"+diskWrites, 1000)
 	l.fact("writes3"+diskWrites, 3000)

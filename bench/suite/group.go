@@ -86,7 +86,7 @@ func (l *lab) startAyders(name string, o proc.Options) error {
 		return err
 	}
 	if name == threeTLS {
-		if err := l.certify(c, filepath.Join(o.Dir, "certs")); err != nil {
+		if err := l.issueCertificates(c, filepath.Join(o.Dir, "certs")); err != nil {
 			return err
 		}
 	}
@@ -98,8 +98,8 @@ func (l *lab) startAyders(name string, o proc.Options) error {
 	return nil
 }
 
-// certify makes the certificates of a cluster's nodes, and has them use those.
-func (l *lab) certify(c *cluster.Cluster, dir string) error {
+// issueCertificates makes the certificates of a cluster's nodes, and has them use those.
+func (l *lab) issueCertificates(c *cluster.Cluster, dir string) error {
 	args := []string{"certs", "--dir", dir}
 	for _, n := range c.Nodes {
 		args = append(args, n.ID+"="+n.Host)
@@ -166,8 +166,8 @@ func (g *group) leader(ctx context.Context) (n *cluster.Node, s cluster.Status, 
 	return n, s, err
 }
 
-// quiet waits until the leader has nothing in flight and says where its log ends. Nobody may write meanwhile.
-func (g *group) quiet(ctx context.Context) (index uint64, err error) {
+// awaitApplied waits until the leader has nothing in flight and says where its log ends. Nobody may write meanwhile.
+func (g *group) awaitApplied(ctx context.Context) (index uint64, err error) {
 	err = await(ctx, "nothing is in flight", func() bool {
 		_, s := g.FindLeader(time.Second)
 		index = s.Last
@@ -176,14 +176,15 @@ func (g *group) quiet(ctx context.Context) (index uint64, err error) {
 	return index, err
 }
 
-// hasAll reports whether a node is ready, has applied everything up to an index, and knows of nothing that it lacks.
-func (g *group) hasAll(n *cluster.Node, index uint64) bool {
+// isCaughtUp reports whether a node is ready, has applied everything up to an index, and knows of nothing that it
+// lacks.
+func (g *group) isCaughtUp(n *cluster.Node, index uint64) bool {
 	s, err := g.Status(n)
 	return err == nil && s.Lag == 0 && s.Applied >= index && testkit.IsReady(g.Ask(n, "GET", "/ready", nil))
 }
 
-func (g *group) caughtUp(ctx context.Context, n *cluster.Node, index uint64) error {
-	return await(ctx, n.ID+" has caught up", func() bool { return g.hasAll(n, index) })
+func (g *group) awaitCaughtUp(ctx context.Context, n *cluster.Node, index uint64) error {
+	return await(ctx, n.ID+" has caught up", func() bool { return g.isCaughtUp(n, index) })
 }
 
 func await(ctx context.Context, what string, ok func() bool) error {

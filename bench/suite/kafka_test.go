@@ -13,13 +13,13 @@ func TestKafkaReport(t *testing.T) {
 		t.Errorf("without Kafka: %v", err)
 	}
 	ours := closedCell(uring, benchClient, 64)
-	l.note("kafka", ours, 0, &result.Result{MessagesPerS: 20_000})
+	l.addSample("kafka", ours, 0, &result.Result{MessagesPerS: 20_000})
 	for _, c := range kafkaAlone.theirCells(ours) {
 		r := &result.Result{MessagesPerS: 40_000}
 		if strings.Contains(strings.Join(c.args, " "), "flush.messages=1") {
 			r.MessagesPerS = 2000
 		}
-		l.note("kafka", c, 0, r)
+		l.addSample("kafka", c, 0, r)
 	}
 	l.fact("kafka compiler percent", 20)
 	text := l.report()

@@ -187,7 +187,7 @@ func fileName(server string) string {
 // withFresh runs a server on new data for as long as use takes. If it is not installed, nothing happens.
 func (l *lab) withFresh(server string, use func() error) error {
 	err := l.start(server)
-	if err == nil && l.has(server) {
+	if err == nil && l.isRunning(server) {
 		err = errors.Join(use(), l.stop(server))
 	}
 	return errors.Join(err, os.RemoveAll(l.dirs[server]))
@@ -206,7 +206,7 @@ func (l *lab) withKept(server string, round int, fill, use func() error) error {
 	if err := l.startIn(server, l.dirs[server]); err != nil {
 		return err
 	}
-	return errors.Join(l.settle(l.dirs[server]), use(), l.stop(server))
+	return errors.Join(l.awaitIdleFiles(l.dirs[server]), use(), l.stop(server))
 }
 
 // firstAddr is the address of a server, or of a cluster's first node.
@@ -217,8 +217,7 @@ func (l *lab) firstAddr(server string) string {
 	return l.servers[server].Addr
 }
 
-// has tells whether a server runs.
-func (l *lab) has(name string) bool { return l.servers[name] != nil || l.groups[name] != nil }
+func (l *lab) isRunning(name string) bool { return l.servers[name] != nil || l.groups[name] != nil }
 
 // stop ends one server, or all nodes of a cluster.
 func (l *lab) stop(name string) error {
@@ -247,10 +246,10 @@ func newCell(server, load, args string) cell { return cell{server, load, strings
 func (l *lab) interleave(partName string, cells []cell) error {
 	for round := range l.rounds {
 		for _, c := range cells {
-			if c.server != disk && !l.has(c.server) {
+			if c.server != disk && !l.isRunning(c.server) {
 				continue
 			}
-			if err := l.once(partName, c, round); err != nil {
+			if err := l.measureAndRecord(partName, c, round); err != nil {
 				return err
 			}
 		}
@@ -258,19 +257,18 @@ func (l *lab) interleave(partName string, cells []cell) error {
 	return nil
 }
 
-// once measures one cell and keeps the result.
-func (l *lab) once(partName string, c cell, round int) error {
+// measureAndRecord measures one cell and keeps the result.
+func (l *lab) measureAndRecord(partName string, c cell, round int) error {
 	r, err := l.measure(c)
 	if err != nil {
 		return fmt.Errorf("%s, %s: %w", c.server, c.load, err)
 	}
-	l.note(partName, c, round, r)
+	l.addSample(partName, c, round, r)
 	time.Sleep(l.pause)
 	return nil
 }
 
-// note keeps a result.
-func (l *lab) note(partName string, c cell, round int, r *result.Result) {
+func (l *lab) addSample(partName string, c cell, round int, r *result.Result) {
 	l.runs = append(l.runs, sample{partName, c.server, c.load, round, r})
 	fmt.Fprintf(l.log, "round %d  %-14s %-18s %9.0f/s  p50 %s  p99 %s  errors %d\n", round+1, c.server, c.load,
 		r.RequestsPerS, result.FormatMicros(r.Latency.P50), result.FormatMicros(r.Latency.P99), r.ErrorCount())
@@ -286,7 +284,7 @@ func (l *lab) measure(c cell) (*result.Result, error) {
 	if c.server == etcdThree {
 		return l.etcdPuts(args)
 	}
-	return l.generate(args)
+	return l.runBench(args)
 }
 
 // target points ayder-bench at a server.
@@ -308,17 +306,18 @@ func (l *lab) target(server string) []string {
 	return args
 }
 
-// generate runs ayder-bench and reads its JSON. Failed requests are no error here:
+// runBench runs ayder-bench and reads its JSON. Failed requests are no error here:
 // the report shows them.
-func (l *lab) generate(args []string) (*result.Result, error) {
-	return l.load(l.bench, append(args, "-json", "-", "-allow-errors"))
+func (l *lab) runBench(args []string) (*result.Result, error) {
+	return l.runLoadGenerator(l.bench, append(args, "-json", "-", "-allow-errors"))
 }
 
 // etcdPuts is generate for etcd, which has a load generator of its own with fewer flags.
-func (l *lab) etcdPuts(args []string) (*result.Result, error) { return l.load(l.etcdBench, args) }
+func (l *lab) etcdPuts(args []string) (*result.Result, error) {
+	return l.runLoadGenerator(l.etcdBench, args)
+}
 
-// load runs a load generator.
-func (l *lab) load(program string, args []string) (*result.Result, error) {
+func (l *lab) runLoadGenerator(program string, args []string) (*result.Result, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(l.ctx, program, args...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -5,9 +5,10 @@
 //
 //	parts.go    the parts, and the plan of a run
 //	lab.go      starting servers and running the load generator
-//	group.go    clusters; rest.go waits until they have nothing to do
-//	apart.go    a cluster in network namespaces
+//	group.go    clusters; idle.go waits until they have nothing to do
+//	netns.go    a cluster in network namespaces
 //	fleet.go    several clusters with routes
+//	gaps.go     the time between a client's acknowledgements; scrape.go reads a server's metrics
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
 //	fetch.go    a third, for Kafka's fetch; events.go writes real events in that protocol
 //	machine.go  the limits of the disk and of loopback; goals.go holds builds against them

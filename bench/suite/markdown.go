@@ -69,7 +69,6 @@ func (t target) met() bool {
 
 func (t target) number(v float64) string { return fmt.Sprintf("%.*f", t.decimal, v) }
 
-// measured tells whether there is a value at all.
 func (t target) measured() bool { return t.value > 0 || t.zero }
 
 // targets writes the promises of a part.

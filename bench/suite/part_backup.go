@@ -81,10 +81,10 @@ func runBackup(l *lab) error {
 }
 
 func produceBeside(l *lab, server string, round int) error {
-	err := l.settle(l.dirs[server])
+	err := l.awaitIdleFiles(l.dirs[server])
 	for _, load := range backupLoads {
 		args := fmt.Sprint(load[1], " -d ", backupMeasured*l.duration)
-		err = errors.Join(err, l.once("backup", newCell(server, load[0], args), round))
+		err = errors.Join(err, l.measureAndRecord("backup", newCell(server, load[0], args), round))
 	}
 	if server == backedUp {
 		err = errors.Join(err, awaitBackup(l)) // one that fails would cost nothing
@@ -211,7 +211,7 @@ func fillAndRestore(l *lab) error {
 			written += len(body)
 			_, err = c.ProduceLines("t", requests%8, body)
 		}
-		if err = errors.Join(err, awaitBackup(l), l.settle(l.dirs[backedUp])); err != nil {
+		if err = errors.Join(err, awaitBackup(l), l.awaitIdleFiles(l.dirs[backedUp])); err != nil {
 			return err
 		}
 		l.fact("restore GiB, "+size, float64(written)/(1<<30))

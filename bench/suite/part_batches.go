@@ -47,13 +47,13 @@ func (c comparison) runBatches(l *lab) error {
 		// Small batches make the same methods hot far sooner than large ones.
 		for _, small := range kafkaAlone.theirCells(newCell(kafka, "", "-workload ndjson -lines 10 -c 8")) {
 			args := slices.Concat(l.target(kafka), small.args, []string{"-d", (l.kafkaWarmup / 12).String()})
-			if _, err := l.generate(args); err != nil {
+			if _, err := l.runBench(args); err != nil {
 				return err
 			}
 		}
 		writes := func(round int) error {
 			for _, theirs := range kafkaAlone.theirCells(newCell(kafka, batchesLoad, batchArgs)) {
-				if err := errors.Join(l.once(c.part, theirs, round), l.writeDirtyPages()); err != nil {
+				if err := errors.Join(l.measureAndRecord(c.part, theirs, round), l.writeDirtyPages()); err != nil {
 					return err
 				}
 			}
@@ -74,12 +74,13 @@ func (c comparison) ourBatches(l *lab, server, addr string, round int) error {
 	return l.withKept(server, round, func() error { return fillForReaders(l, target) }, func() error {
 		writes := cell{server, batchesLoad, append(strings.Fields(batchArgs), target...)} // the later -addr counts
 		return errors.Join(fetchTopic(l, c.part, server, addr, l.servers[server].Pid(), round),
-			perfTest(l, c.part, server, addr, round), warmForLarge(l, l.target(server)), l.once(c.part, writes, round))
+			perfTest(l, c.part, server, addr, round), warmForLarge(l, l.target(server)),
+			l.measureAndRecord(c.part, writes, round))
 	})
 }
 
 func fillForReaders(l *lab, target []string) error {
-	return l.unmeasured(target, "%s -topic read -n %d", batchArgs, l.perfRecords()/batchRecords)
+	return l.runUnmeasured(target, "%s -topic read -n %d", batchArgs, l.perfRecords()/batchRecords)
 }
 
 func fetchTopic(l *lab, part, server, addr string, pid, round int) error {
@@ -96,7 +97,7 @@ func perfTest(l *lab, part, server, addr string, round int) error {
 	if err = errors.Join(err, unread); err != nil {
 		return fmt.Errorf("%s of %s: %w: %s", perfLoad, server, err, text)
 	}
-	l.note(part, cell{server: server, load: perfLoad}, round, r)
+	l.addSample(part, cell{server: server, load: perfLoad}, round, r)
 	return nil
 }
 

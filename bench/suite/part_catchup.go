@@ -46,14 +46,14 @@ var (
 // catchup is a cluster with a store of one size.
 type catchup struct {
 	*lab
-	a        *apart
+	a        *netnsCluster
 	store    string // one of catchupStores
 	follower *cluster.Node
 }
 
 func runCatchup(l *lab) error {
 	for i, size := range []int{l.storeMiB / 10, l.storeMiB} {
-		err := l.withApart("catchup", func(a *apart) error {
+		err := l.withNetnsCluster("catchup", func(a *netnsCluster) error {
 			c := &catchup{lab: l, a: a, store: catchupStores[i]}
 			for _, step := range []func() error{func() error { return c.prepare(size) }, c.gap, c.bit} {
 				if err := step(); err != nil {
@@ -104,7 +104,8 @@ func (c *catchup) chooseFollower() (*cluster.Node, error) {
 		return nil, err
 	}
 	c.follower = c.a.Others(leader)[1]
-	return leader, errors.Join(c.a.caughtUp(c.ctx, c.follower, status.Commit), c.settle(c.follower.Options.Dir))
+	err = c.a.awaitCaughtUp(c.ctx, c.follower, status.Commit)
+	return leader, errors.Join(err, c.awaitIdleFiles(c.follower.Options.Dir))
 }
 
 func (c *catchup) gap() error {
@@ -127,7 +128,7 @@ func (c *catchup) gap() error {
 	}
 	c.keep("gap MiB", float64(c.gapMiB))
 	c.keep("gap reclaimed MiB", float64(max(reclaimed, 0))/mebibyte)
-	return c.comeBack("gap", func() bool { return true })
+	return c.measureRejoin("gap", func() bool { return true })
 }
 
 // segments are those of a data directory, from the oldest.
@@ -178,17 +179,17 @@ func (c *catchup) bit() error {
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("flip a bit: %w", err)
 	}
-	return c.comeBack("bit", func() bool {
+	return c.measureRejoin("bit", func() bool {
 		r, err := c.a.Ask(c.follower, "GET", "/broker/consume/archive/bench/0?offset=0&limit=1", nil)
 		_, at := findFirst(dir)
 		return err == nil && bytes.Contains(r.Body, []byte(firstMessage)) && at >= 0
 	})
 }
 
-// comeBack starts the follower, and records what it costs until it is whole and has caught up.
-func (c *catchup) comeBack(fault string, whole func() bool) error {
+// measureRejoin starts the follower, and records what it costs until it is whole and has caught up.
+func (c *catchup) measureRejoin(fault string, whole func() bool) error {
 	n, index := c.follower, slices.Index(c.a.Nodes, c.follower)
-	last, err := c.a.quiet(c.ctx)
+	last, err := c.a.awaitApplied(c.ctx)
 	received, countErr := c.a.network.Received(index)
 	diskBefore, began := diskUsed(n.Options.Dir), time.Now()
 	if err := errors.Join(err, countErr, c.a.Launch(n)); err != nil {
@@ -200,7 +201,7 @@ func (c *catchup) comeBack(fault string, whole func() bool) error {
 	go func() { // beside the sampling, because a node that is starting keeps a request waiting
 		defer cancel()
 		for ; ctx.Err() == nil && n.Running(); time.Sleep(catchupSample) {
-			if whole() && c.a.hasAll(n, last) {
+			if whole() && c.a.isCaughtUp(n, last) {
 				back <- time.Since(began)
 				return
 			}

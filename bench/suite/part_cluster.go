@@ -32,7 +32,9 @@ func runCluster(l *lab) error {
 	var faults []error
 	for round := range l.rounds {
 		for _, server := range l.wanted(clusterServers) {
-			err := l.withFresh(server, func() error { return l.atRest("cluster", l.clusterLoads(server), round) })
+			err := l.withFresh(server, func() error {
+				return l.measureWhenIdle("cluster", l.clusterLoads(server), round)
+			})
 			if err != nil {
 				faults = append(faults, fmt.Errorf("round %d, %s: %w", round+1, server, err))
 				fmt.Fprintln(l.log, "suite:", faults[len(faults)-1])

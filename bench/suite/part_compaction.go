@@ -45,18 +45,19 @@ func (l *lab) writeKeys(topic string, writes, round int) error {
 	server, compact := l.servers[uring], topic == compactedTopic
 	create := fmt.Appendf(nil, `{"name":%q,"partitions":8,"compact":%t}`, topic, compact)
 	err := errors.Join(
-		testkit.Succeeded(testkit.Ask(server.Addr, "POST", "/broker/topics", create)), l.settle(l.dirs[uring]))
+		testkit.Succeeded(testkit.Ask(server.Addr, "POST", "/broker/topics", create)), l.awaitIdleFiles(l.dirs[uring]))
 	if err != nil {
 		return err
 	}
 	args := fmt.Sprintf("-topic %s -partitions 8 -spread keys -keys %d -size %d ",
 		topic, compactionKeys, compactionBytes)
-	if err := l.once("compaction", newCell(uring, topic, fmt.Sprint(args, "-c 400 -n ", writes)), round); err != nil {
+	load := newCell(uring, topic, fmt.Sprint(args, "-c 400 -n ", writes))
+	if err := l.measureAndRecord("compaction", load, round); err != nil {
 		return err
 	}
 	for try := range compactionTries {
 		paced := newCell(uring, topic+atFixedRate, fmt.Sprint(args, "-c 64 -rate 5000 -n ", compactionPaced))
-		if err := l.once("compaction", paced, round*compactionTries+try); err != nil {
+		if err := l.measureAndRecord("compaction", paced, round*compactionTries+try); err != nil {
 			return err
 		}
 	}

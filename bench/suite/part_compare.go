@@ -128,7 +128,7 @@ func (c comparison) runRates(l *lab) error {
 		for _, n := range produceConnections {
 			cells = append(cells, closedCell(server, l.compareClient(), n))
 		}
-		return l.atRest(c.part, cells, round)
+		return l.measureWhenIdle(c.part, cells, round)
 	})
 }
 
@@ -174,13 +174,13 @@ func (c comparison) runTails(l *lab) error {
 			}
 			node = process(leader)
 		}
-		if err := errors.Join(fillOrders(node.Addr), l.settle(l.dirs[server])); err != nil {
+		if err := errors.Join(fillOrders(node.Addr), l.awaitIdleFiles(l.dirs[server])); err != nil {
 			return err
 		}
 		for _, rate := range tailRates {
 			load := cell{server, rateLoad(rate), []string{"-c", "64", "-rate", strconv.Itoa(rate)}}
 			if c != collector {
-				if err := l.once(c.part, load, round); err != nil {
+				if err := l.measureAndRecord(c.part, load, round); err != nil {
 					return err
 				}
 			}

@@ -30,9 +30,9 @@ func runFixed(l *lab) (err error) {
 			steady.load, steady.args = steadyLoad, append(steady.args, "-rate", "10000")
 			c.load, c.args = fixedRateLoad, append(c.args, "-p99", "10ms")
 			err = errors.Join(err, l.withFresh(server, func() error {
-				err := l.atRest("fixed3", []cell{steady, c}, round)
+				err := l.measureWhenIdle("fixed3", []cell{steady, c}, round)
 				if err != nil && strings.Contains(err.Error(), result.ErrNoRate.Error()) {
-					l.note("fixed3", c, round, &result.Result{Server: &result.Server{}})
+					l.addSample("fixed3", c, round, &result.Result{Server: &result.Server{}})
 					return nil
 				}
 				return err

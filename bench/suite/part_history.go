@@ -98,14 +98,14 @@ func (a *archive) fillAyder(l *lab, h *history) error {
 	if err := a.restart(l, "off"); err != nil {
 		return err
 	}
-	if err := errors.Join(h.write(a.addr, a.pid), l.settle(l.dirs[a.name])); err != nil {
+	if err := errors.Join(h.write(a.addr, a.pid), l.awaitIdleFiles(l.dirs[a.name])); err != nil {
 		return err
 	}
 	segments, _ := filepath.Glob(filepath.Join(l.dirs[a.name], "*.aof"))
 	for _, name := range segments {
 		a.files = append(a.files, name, strings.TrimSuffix(name, "aof")+"idx")
 	}
-	if err := l.unmeasured(l.target(a.name), "-c 1 -size %d -n %d", mib, fillerMiB); err != nil {
+	if err := l.runUnmeasured(l.target(a.name), "-c 1 -size %d -n %d", mib, fillerMiB); err != nil {
 		return err
 	}
 	if a.name == compressed {
@@ -117,7 +117,7 @@ func (a *archive) fillAyder(l *lab, h *history) error {
 
 // restart starts ayder with an age for compression, which the release does not know.
 func (a *archive) restart(l *lab, compressAfter string) (err error) {
-	if l.has(a.name) {
+	if l.isRunning(a.name) {
 		err = l.stop(a.name)
 	}
 	addr, httpErr := testkit.FreeAddr()
@@ -144,7 +144,7 @@ func (a *archive) compress(l *lab, bytes float64) error {
 	}
 	begin, rounds := time.Now(), 0
 	for done := 0.0; done < bytes; rounds++ {
-		err := l.once(historyPart, newCell(a.name, rewritingLoad, writes), rounds)
+		err := l.measureAndRecord(historyPart, newCell(a.name, rewritingLoad, writes), rounds)
 		metrics, scrapeErr := scrape(l.firstAddr(a.name))
 		done = metrics["ayder_log_compressed_original_bytes"]
 		if err = errors.Join(err, scrapeErr); err != nil || time.Since(begin) > compressedMax {
@@ -155,7 +155,7 @@ func (a *archive) compress(l *lab, bytes float64) error {
 	err := a.restart(l, "off")
 	a.awaitNoReads(scrubPause)
 	for round := 0; round < min(rounds, 10) && err == nil; round++ {
-		err = l.once(historyPart, newCell(a.name, aloneLoad, writes), round)
+		err = l.measureAndRecord(historyPart, newCell(a.name, aloneLoad, writes), round)
 	}
 	return err
 }

@@ -33,7 +33,7 @@ func runIggy(l *lab) error {
 			if err := l.writeDirtyPages(); err != nil {
 				return err
 			}
-			measure := func() error { return l.atRest("iggy", iggyCells(server), round) }
+			measure := func() error { return l.measureWhenIdle("iggy", iggyCells(server), round) }
 			if err := l.withFresh(server, measure); err != nil {
 				return err
 			}

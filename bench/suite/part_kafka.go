@@ -35,13 +35,13 @@ const smallBatches = "16, batches of 100"
 // warmPercent is the share of a warm JVM's processor time that its compilers may still take.
 const warmPercent = 3
 
-// kafkaMatch measures a server of ours beside Kafka. It is a part of its own because the JVMs must run through all
+// kafkaComparison measures a server of ours beside Kafka. It is a part of its own because the JVMs must run through all
 // rounds to stay warm, and would disturb the other peers.
-type kafkaMatch struct{ part, ours, theirs string }
+type kafkaComparison struct{ part, ours, theirs string }
 
 var (
-	kafkaAlone   = kafkaMatch{"kafka", uring, kafka}
-	kafkaCluster = kafkaMatch{"kafka3", threePlain, kafkaThree}
+	kafkaAlone   = kafkaComparison{"kafka", uring, kafka}
+	kafkaCluster = kafkaComparison{"kafka3", threePlain, kafkaThree}
 )
 
 // brokerCells are the loads under which another broker is compared with ours.
@@ -57,7 +57,7 @@ func batchesCell(server string) cell {
 }
 
 // theirCells are the same load on Kafka's two topics.
-func (m kafkaMatch) theirCells(ours cell) []cell {
+func (m kafkaComparison) theirCells(ours cell) []cell {
 	const limited = "retention.bytes=1 file.delete.delay.ms=0" // to one segment, or warming up would fill the disk
 	synced := []string{"-topic", "synced", "-kafka-config", limited + " flush.messages=1"}
 	return []cell{
@@ -66,11 +66,11 @@ func (m kafkaMatch) theirCells(ours cell) []cell {
 	}
 }
 
-func (m kafkaMatch) run(l *lab) error {
+func (m kafkaComparison) run(l *lab) error {
 	theirs := func(round int) error {
 		for _, ours := range brokerCells(m.ours) {
 			for _, c := range m.theirCells(ours) {
-				if err := l.once(m.part, c, round); err != nil {
+				if err := l.measureAndRecord(m.part, c, round); err != nil {
 					return err
 				}
 			}
@@ -81,7 +81,7 @@ func (m kafkaMatch) run(l *lab) error {
 		return nil
 	}
 	ours := func(round int) error {
-		return l.withFresh(m.ours, func() error { return l.atRest(m.part, brokerCells(m.ours), round) })
+		return l.withFresh(m.ours, func() error { return l.measureWhenIdle(m.part, brokerCells(m.ours), round) })
 	}
 	return withKafka(l, m.theirs, func() error { return warmRounds(l, m.part, m.theirs, theirs, ours) })
 }
@@ -152,7 +152,7 @@ func brokerRow(load, server string, s, ours summary) []string {
 	}
 }
 
-func (m kafkaMatch) report(l *lab, b *strings.Builder) {
+func (m kafkaComparison) report(l *lab, b *strings.Builder) {
 	var rows [][]string
 	for _, ours := range brokerCells(m.ours) {
 		for _, c := range append([]cell{ours}, m.theirCells(ours)...) {

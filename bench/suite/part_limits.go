@@ -87,22 +87,22 @@ func (s *settings) listenAlso(flag string) (string, error) {
 	return addr, err
 }
 
-// unmeasured sends a load whose figures nobody wants. Failed requests are an error.
-func (l *lab) unmeasured(target []string, format string, args ...any) error {
+// runUnmeasured sends a load whose figures nobody wants. Failed requests are an error.
+func (l *lab) runUnmeasured(target []string, format string, args ...any) error {
 	more := strings.Fields("-json - -warmup 0s -objects " + fmt.Sprintf(format, args...))
-	_, err := l.load(l.bench, slices.Concat(target, more))
+	_, err := l.runLoadGenerator(l.bench, slices.Concat(target, more))
 	return err
 }
 
 func warmForLarge(l *lab, target []string) error {
-	return l.unmeasured(target, "-c 8 -size %d -n %d", mib, l.bulkBytes()/mib)
+	return l.runUnmeasured(target, "-c 8 -size %d -n %d", mib, l.bulkBytes()/mib)
 }
 
 func (c comparison) runWrites(l *lab) error {
 	return c.turns(l, func(server string, round int) error {
 		return errors.Join(measureDisk(l, c.part), l.withFresh(server, func() error {
 			load := newCell(server, largeLoad, fmt.Sprint("-c 8 -objects -size ", mib))
-			return errors.Join(warmForLarge(l, l.target(server)), l.once(c.part, load, round))
+			return errors.Join(warmForLarge(l, l.target(server)), l.measureAndRecord(c.part, load, round))
 		}))
 	})
 }
@@ -111,20 +111,20 @@ func (c comparison) runPages(l *lab) error {
 	// With their quotes escaped, so many messages nearly fill a page of 1 MiB.
 	const pages = "-topic pages -workload consume -objects -size 1024 -limit 800 -prefill 16000"
 	return c.alternate(l, func(server string, round int) error {
-		if err := errors.Join(l.settle(l.dirs[server]), measureLoopback(l, c.part)); err != nil {
+		if err := errors.Join(l.awaitIdleFiles(l.dirs[server]), measureLoopback(l, c.part)); err != nil {
 			return err
 		}
 		const writes = "-c 64 -rate 5000"
 		cells := []cell{newCell(server, pagesLoad, "-c 4 "+pages), newCell(server, aloneLoad, writes)}
-		if err := l.atRest(c.part, cells, round); err != nil {
+		if err := l.measureWhenIdle(c.part, cells, round); err != nil {
 			return err
 		}
 		// The reader starts with the writers' warm-up, and outlasts them.
 		args := fmt.Sprint(pages, " -prefill 0 -c 1 -warmup 0s -d ", l.duration+2*l.warmup)
 		var reader sync.WaitGroup
 		var readerErr error
-		reader.Go(func() { readerErr = l.unmeasured(l.target(server), "%s", args) })
-		err := l.once(c.part, newCell(server, besideLoad, writes), round)
+		reader.Go(func() { readerErr = l.runUnmeasured(l.target(server), "%s", args) })
+		err := l.measureAndRecord(c.part, newCell(server, besideLoad, writes), round)
 		reader.Wait()
 		return errors.Join(err, readerErr)
 	})
@@ -144,7 +144,7 @@ func (c comparison) runCold(l *lab) error {
 			count := l.bulkBytes() / (16 * kib)
 			const writes = "-topic %s -partitions %d -workload ndjson -size 1024 -lines 16 -n %d"
 			for _, t := range topics {
-				err = errors.Join(err, l.unmeasured(l.target(server), writes, t.name, t.partitions, count))
+				err = errors.Join(err, l.runUnmeasured(l.target(server), writes, t.name, t.partitions, count))
 			}
 			return err
 		}
@@ -163,7 +163,7 @@ func (c comparison) runCold(l *lab) error {
 func (l *lab) fetchOnce(part string, c cell, round int, addr string, pid int, topic string, partitions int) error {
 	r, err := fetchAll(addr, pid, topic, partitions)
 	if err == nil {
-		l.note(part, c, round, r)
+		l.addSample(part, c, round, r)
 	}
 	return err
 }
@@ -184,7 +184,10 @@ func (c comparison) runTLS(l *lab) error {
 		return err
 	}
 	return c.alternate(l, func(server string, round int) error {
-		if err := errors.Join(l.unmeasured(l.target(server), "-n 5000"), l.settle(l.dirs[server])); err != nil {
+		if err := l.runUnmeasured(l.target(server), "-n 5000"); err != nil {
+			return err
+		}
+		if err := l.awaitIdleFiles(l.dirs[server]); err != nil {
 			return err
 		}
 		p := l.servers[server]
@@ -194,7 +197,7 @@ func (c comparison) runTLS(l *lab) error {
 				if err != nil {
 					return err
 				}
-				l.note(c.part, cell{server: server, load: load + []string{"", overTLS}[i]}, round, r)
+				l.addSample(c.part, cell{server: server, load: load + []string{"", overTLS}[i]}, round, r)
 			}
 			return nil
 		}
@@ -244,7 +247,7 @@ func (c comparison) runKeyed(l *lab) error {
 	return c.turns(l, func(server string, round int) error {
 		on := func(loops string, cells ...cell) error {
 			l.nodeFlags = slices.Concat(flags, []string{"--loops", loops})
-			return l.withFresh(server, func() error { return l.atRest(c.part, cells, round) })
+			return l.withFresh(server, func() error { return l.measureWhenIdle(c.part, cells, round) })
 		}
 		seven := []cell{newCell(server, keyedSeven, writes+"keys")}
 		if c.suffix == "" {

@@ -49,7 +49,7 @@ type lineClient struct {
 func pauseFact(fault, client string) string { return "pauses " + fault + " " + client + " ms" }
 
 // pausesCommand is nil for a client that is not installed.
-func (l *lab) pausesCommand(a *apart, c *lineClient) []string {
+func (l *lab) pausesCommand(a *netnsCluster, c *lineClient) []string {
 	brokers, servers := strings.Join(a.kafka, ","), "http://"+strings.Join(a.Addrs(), ",http://")
 	script := func(interpreter, name string) []string {
 		if path := filepath.Join(l.tools, "libraries", name); contents(path) != "" {
@@ -79,7 +79,7 @@ func runPauses(l *lab) error {
 	if err := os.WriteFile(filepath.Join(l.work, "Lines.java"), linesJava, 0o644); err != nil {
 		return err
 	}
-	return l.withApart("pauses", func(a *apart) error {
+	return l.withNetnsCluster("pauses", func(a *netnsCluster) error {
 		ctx, cancel := context.WithCancelCause(l.ctx) // a client that gives up ends the part
 		var running sync.WaitGroup
 		stop := func() { cancel(nil); running.Wait() }
@@ -142,7 +142,7 @@ func writing(clients []*lineClient) func() bool {
 }
 
 // pauseTrial is one fault, from a whole cluster to a whole cluster.
-func (l *lab) pauseTrial(ctx context.Context, a *apart, clients []*lineClient, fault string) error {
+func (l *lab) pauseTrial(ctx context.Context, a *netnsCluster, clients []*lineClient, fault string) error {
 	if err := await(ctx, "all clients write", writing(clients)); err != nil {
 		return err
 	}
@@ -188,13 +188,13 @@ func (c *auditCounts) add(o auditCounts) {
 }
 
 // auditLines asks every node for the messages that were acknowledged.
-func (l *lab) auditLines(a *apart, clients []*lineClient) error {
-	last, err := a.quiet(l.ctx)
+func (l *lab) auditLines(a *netnsCluster, clients []*lineClient) error {
+	last, err := a.awaitApplied(l.ctx)
 	if err != nil {
 		return err
 	}
 	for _, n := range a.Nodes {
-		if err := a.caughtUp(l.ctx, n, last); err != nil {
+		if err := a.awaitCaughtUp(l.ctx, n, last); err != nil {
 			return err
 		}
 		var sum auditCounts
@@ -212,7 +212,7 @@ func (l *lab) auditLines(a *apart, clients []*lineClient) error {
 	return nil
 }
 
-func (c *lineClient) audit(a *apart, n *cluster.Node) (v auditCounts, err error) {
+func (c *lineClient) audit(a *netnsCluster, n *cluster.Node) (v auditCounts, err error) {
 	reader, err := a.Dial(n.Addr())
 	if err != nil {
 		return v, err

@@ -33,7 +33,7 @@ func runRestart(l *lab) error {
 	}
 	dir := filepath.Join(l.work, strconv.Itoa(l.starts))
 	requests := l.messages / restartLines
-	filled, err := l.generate(append(
+	filled, err := l.runBench(append(
 		l.target(uring), "-workload", "ndjson", "-lines", strconv.Itoa(restartLines), "-c", "8", "-warmup", "0s",
 		"-partitions", strconv.Itoa(restartPartitions), "-n", strconv.FormatInt(requests, 10),
 	))

@@ -69,7 +69,7 @@ func together(l *lab, d time.Duration, cells ...cell) ([]*result.Result, error) 
 	results, errs := make([]*result.Result, len(cells)), make([]error, len(cells))
 	var clients sync.WaitGroup
 	for i, c := range cells {
-		clients.Go(func() { results[i], errs[i] = l.generate(append(words("-d", d, "-warmup", 0), c.args...)) })
+		clients.Go(func() { results[i], errs[i] = l.runBench(append(words("-d", d, "-warmup", 0), c.args...)) })
 	}
 	clients.Wait()
 	return results, errors.Join(errs...)
@@ -77,7 +77,7 @@ func together(l *lab, d time.Duration, cells ...cell) ([]*result.Result, error) 
 
 // warmUp waits until the files below dir are at rest, and then runs the cells unmeasured.
 func warmUp(l *lab, dir string, cells ...cell) error {
-	err := l.settle(dir)
+	err := l.awaitIdleFiles(dir)
 	if err == nil && l.warmup > 0 {
 		_, err = together(l, l.warmup, cells...)
 	}
@@ -101,7 +101,7 @@ func watched(l *lab, round int, d time.Duration, processes []*peers.Process, cel
 		return nil, nil, err
 	}
 	for i, c := range cells {
-		l.note("routes", c, round, results[i])
+		l.addSample("routes", c, round, results[i])
 	}
 	return results, cpuS, nil
 }

@@ -65,7 +65,7 @@ func (l *lab) onceBesideQueries(part, addr string, c cell, round int) error {
 		clients.Go(func() { errs[i] = runQueries(ctx, addr, &answered) })
 	}
 	begin := time.Now()
-	err := l.once(part, c, round)
+	err := l.measureAndRecord(part, c, round)
 	stop()
 	clients.Wait()
 	l.fact(part+" queries/s "+c.server+" "+c.load, float64(answered.Load())/time.Since(begin).Seconds())

@@ -35,7 +35,7 @@ var wrkScript []byte
 // answers say "synced". wrk only looks at the status.
 func (l *lab) measureWithWrk(c cell) (*result.Result, error) {
 	warmup := max(l.warmup, 100*time.Millisecond)
-	warm, err := l.generate(slices.Concat(l.target(c.server), c.args, []string{"-warmup", "0s", "-d", warmup.String()}))
+	warm, err := l.runBench(slices.Concat(l.target(c.server), c.args, []string{"-warmup", "0s", "-d", warmup.String()}))
 	if err != nil {
 		return nil, err
 	}

@@ -10,38 +10,38 @@ import (
 )
 
 const (
-	restMax  = 60 * time.Second // then it is measured as it is, and the log says so
-	restStep = 100 * time.Millisecond
+	idleWaitMax      = 60 * time.Second // then it is measured as it is, and the log says so
+	idlePollInterval = 100 * time.Millisecond
 )
 
-// atRest measures each cell once, after its server's files have come to rest.
-func (l *lab) atRest(partName string, cells []cell, round int) error {
+// measureWhenIdle measures each cell once, after its server's files have become idle.
+func (l *lab) measureWhenIdle(partName string, cells []cell, round int) error {
 	for _, c := range cells {
-		if err := l.settle(l.dirs[c.server]); err != nil {
+		if err := l.awaitIdleFiles(l.dirs[c.server]); err != nil {
 			return err
 		}
-		if err := l.once(partName, c, round); err != nil {
+		if err := l.measureAndRecord(partName, c, round); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// settle waits until nothing below dir has changed for a while, and ayder has no spare segment half made.
+// awaitIdleFiles waits until nothing below dir has changed for a while, and ayder has no spare segment half made.
 //
 // A server that has just started, or has just been under load, goes on for a while: ayder fills spare segments with
 // zeros, etcd allocates the next files of its log. On a shared disk that is the next measurement's noise. So each one
-// begins when the server's files are at rest.
-func (l *lab) settle(dir string) error {
+// begins when the server's files are idle.
+func (l *lab) awaitIdleFiles(dir string) error {
 	if l.calm <= 0 {
 		return nil
 	}
 	before, since := "", time.Now()
-	for begin := since; time.Since(begin) < restMax; time.Sleep(restStep) {
+	for begin := since; time.Since(begin) < idleWaitMax; time.Sleep(idlePollInterval) {
 		now, busy, err := filesOf(dir)
 		switch {
 		case err != nil:
-			return fmt.Errorf("wait for rest: %w", err)
+			return fmt.Errorf("wait for idle files: %w", err)
 		case l.ctx.Err() != nil:
 			return l.ctx.Err()
 		case busy || now != before:
@@ -50,11 +50,11 @@ func (l *lab) settle(dir string) error {
 			return nil
 		}
 	}
-	fmt.Fprintf(l.log, "%s does not come to rest within %v\n", dir, restMax)
+	fmt.Fprintf(l.log, "%s is still being written after %v\n", dir, idleWaitMax)
 	return nil
 }
 
-// filesOf tells every file's name, size and time of change, and whether a spare segment is being made.
+// filesOf returns every file's name, size and time of change, and whether a spare segment is being made.
 func filesOf(dir string) (text string, busy bool, err error) {
 	var b strings.Builder
 	err = filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {

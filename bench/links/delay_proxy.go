@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// line is a TCP proxy. Its delay limits neither the bandwidth nor TCP's window.
-type line struct {
+// delayProxy is a TCP proxy. Its delay limits neither the bandwidth nor TCP's window.
+type delayProxy struct {
 	listener  net.Listener
 	roundTrip atomic.Int64 // a time.Duration
 	bytes     atomic.Int64 // in both directions
 }
 
 // open returns an address that leads to another.
-func (l *line) open(to string) (addr string, err error) {
-	if l.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+func (p *delayProxy) open(to string) (addr string, err error) {
+	if p.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		return "", err
 	}
 	go func() {
 		for {
-			edge, err := l.listener.Accept()
+			edge, err := p.listener.Accept()
 			if err != nil {
 				return
 			}
@@ -30,14 +30,14 @@ func (l *line) open(to string) (addr string, err error) {
 				edge.Close()
 				continue
 			}
-			go l.carry(edge, centre)
-			go l.carry(centre, edge)
+			go p.carry(edge, centre)
+			go p.carry(centre, edge)
 		}
 	}()
-	return l.listener.Addr().String(), nil
+	return p.listener.Addr().String(), nil
 }
 
-func (l *line) carry(from, to net.Conn) {
+func (p *delayProxy) carry(from, to net.Conn) {
 	type packet struct {
 		data []byte
 		due  time.Time
@@ -56,13 +56,13 @@ func (l *line) carry(from, to net.Conn) {
 		if err != nil {
 			return
 		}
-		l.bytes.Add(int64(n))
-		underWay <- packet{bytes.Clone(buffer[:n]), time.Now().Add(time.Duration(l.roundTrip.Load() / 2))}
+		p.bytes.Add(int64(n))
+		underWay <- packet{bytes.Clone(buffer[:n]), time.Now().Add(time.Duration(p.roundTrip.Load() / 2))}
 	}
 }
 
-func (l *line) close() {
-	if l.listener != nil {
-		l.listener.Close()
+func (p *delayProxy) close() {
+	if p.listener != nil {
+		p.listener.Close()
 	}
 }

@@ -14,15 +14,15 @@ import (
 	"ayder/test/testkit/proc"
 )
 
-// apart is a cluster whose nodes each have a network namespace, so that their lines can be cut and counted.
-type apart struct {
+// netnsCluster is a cluster whose nodes each have a network namespace, so that their lines can be cut and counted.
+type netnsCluster struct {
 	*group
 	network *netns.Network
 	kafka   []string // the nodes' addresses for Kafka's clients
 }
 
-// withApart runs such a cluster on new data for as long as use takes. Its leader changes only when it must.
-func (l *lab) withApart(name string, use func(*apart) error) (err error) {
+// withNetnsCluster runs such a cluster on new data for as long as use takes. Its leader changes only when it must.
+func (l *lab) withNetnsCluster(name string, use func(*netnsCluster) error) (err error) {
 	network, err := netns.New(clusterNodes)
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func (l *lab) withApart(name string, use func(*apart) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Kill()) }()
-	a := &apart{group: &group{Cluster: c}, network: network}
+	a := &netnsCluster{group: &group{Cluster: c}, network: network}
 	c.Dial = network.Dial
 	for i, n := range c.Nodes {
 		network.Place(i, n)
@@ -54,7 +54,7 @@ func (l *lab) withApart(name string, use func(*apart) error) (err error) {
 }
 
 // isolate cuts a node off from the others, in both directions. Its clients still reach it.
-func (a *apart) isolate(n *cluster.Node) error {
+func (a *netnsCluster) isolate(n *cluster.Node) error {
 	var links []netns.Link
 	for _, other := range a.Others(n) {
 		from, to := slices.Index(a.Nodes, n), slices.Index(a.Nodes, other)
@@ -73,7 +73,7 @@ func (l *lab) post(c *cluster.Client, target string, body []byte) error {
 }
 
 // createTopic makes a topic of one partition. 0 is no limit.
-func (l *lab) createTopic(a *apart, name string, maxBytes int) error {
+func (l *lab) createTopic(a *netnsCluster, name string, maxBytes int) error {
 	settings := fmt.Appendf(nil, `{"name":%q,"partitions":1,"max_bytes":%d}`, name, maxBytes)
 	return l.post(a.NewClient(0), "/broker/topics", settings)
 }
