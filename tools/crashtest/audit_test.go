@@ -102,9 +102,9 @@ func (w *world) place(t *testing.T, ok func(r *request) bool) (index int, r *req
 	return 0, nil
 }
 
-func single(r *request) bool    { return r.Acked && !r.ndjson }
-func batch(r *request) bool     { return r.Acked && r.Lines > 2 }
-func unsettled(r *request) bool { return !r.Acked && r.Lines == 1 }
+func single(r *request) bool  { return r.Acked && !r.ndjson }
+func batch(r *request) bool   { return r.Acked && r.Lines > 2 }
+func unacked(r *request) bool { return !r.Acked && r.Lines == 1 }
 
 func TestAuditFindsNothingWrongInARightLog(t *testing.T) {
 	w := newWorld()
@@ -139,7 +139,7 @@ func TestAuditNotices(t *testing.T) {
 		}},
 		"a whole partition gone": {"LOST", func(_ *testing.T, w *world) { w.log[3] = nil }},
 		"a gap": {"follows", func(t *testing.T, w *world) {
-			i, _ := w.place(t, unsettled)
+			i, _ := w.place(t, unacked)
 			w.log[1] = slices.Delete(w.log[1], i, i+1)
 		}},
 		"a repeated offset": {"follows", func(t *testing.T, w *world) {
@@ -152,7 +152,7 @@ func TestAuditNotices(t *testing.T) {
 			w.number(1)
 		}},
 		"a duplicate of what was not answered": {"duplicate", func(t *testing.T, w *world) {
-			i, _ := w.place(t, unsettled)
+			i, _ := w.place(t, unacked)
 			w.log[1] = append(w.log[1], w.log[1][i])
 			w.number(1)
 		}},
@@ -186,7 +186,7 @@ func TestAuditNotices(t *testing.T) {
 			w.number(1)
 		}},
 		"a message in another partition": {"found in partition 2", func(t *testing.T, w *world) {
-			i, _ := w.place(t, unsettled)
+			i, _ := w.place(t, unacked)
 			w.log[2] = append(w.log[2], w.log[1][i])
 			w.number(2)
 		}},
@@ -199,7 +199,7 @@ func TestAuditNotices(t *testing.T) {
 			w.number(2)
 		}},
 		"requests of one connection out of order": {"before the one sent before it", func(t *testing.T, w *world) {
-			i, r := w.place(t, unsettled)
+			i, r := w.place(t, unacked)
 			m := w.log[1][i]
 			w.log[1] = append(slices.Delete(w.log[1], i, i+1), m)
 			w.number(1)

@@ -67,7 +67,7 @@ func (p *producer) exchange() bool {
 			p.broken(err)
 			return false
 		}
-		if !p.settle(number, number == last, &answer) {
+		if !p.recordAnswer(number, number == last, &answer) {
 			return false
 		}
 		last = number
@@ -120,8 +120,8 @@ func describe(b []byte, seed uint64, keyed bool, p *page, number int) (target st
 	return target, b
 }
 
-// settle notes an answer; false ends the producer.
-func (p *producer) settle(number int, repeated bool, answer *testkit.Response) bool {
+// recordAnswer enters an answer in the ledger; false ends the producer.
+func (p *producer) recordAnswer(number int, repeated bool, answer *testkit.Response) bool {
 	if answer.Status != 200 {
 		if !p.crashed.Load() || answer.ErrorCode() != "storage_failed" {
 			p.faults.Addf("connection %d, request %d: %s", p.page.conn, number, answer.String())
@@ -146,7 +146,7 @@ var (
 	errOtherOffset  = errors.New("the answer to a duplicate has another offset than the first answer")
 )
 
-// accept takes over what an answer promises and tells whether it is one to a duplicate. repeated tells
+// accept takes over what an answer promises and reports whether it is one to a duplicate. repeated means
 // that the request was answered before.
 func (r *request) accept(answer *testkit.Response, repeated bool) (duplicate bool, err error) {
 	var a testkit.Append

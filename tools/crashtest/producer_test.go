@@ -63,35 +63,35 @@ func TestAcceptHoldsDuplicatesToTheFirstAnswer(t *testing.T) {
 }
 
 // Under load a request that was sent once cannot be a duplicate; after a restart it can.
-func TestSettleNoticesADuplicateThatIsNone(t *testing.T) {
+func TestAFalseDuplicateIsAFault(t *testing.T) {
 	p := composed(t, 1)
 	p.page.requests = []request{{Write: audit.Write{Partition: 2, Lines: 1}}}
 	duplicate := answer(strings.Replace(singleAnswer, `"synced":true`, `"duplicate":true,"synced":null`, 1), 41)
-	if p.settle(0, false, duplicate) || p.faults.Count() != 1 {
+	if p.recordAnswer(0, false, duplicate) || p.faults.Count() != 1 {
 		t.Error("not noticed")
 	}
-	if !p.settle(0, true, duplicate) || p.faults.Count() != 1 {
+	if !p.recordAnswer(0, true, duplicate) || p.faults.Count() != 1 {
 		t.Error("a real one is taken for a fault:", p.faults.Err())
 	}
 }
 
-func TestSettleExpectsErrorsOnlyAfterTheBlow(t *testing.T) {
+func TestErrorsAreExpectedOnlyAfterTheCrash(t *testing.T) {
 	failed := &testkit.Response{Status: 500, Body: []byte(`{"ok":false,"error":"storage_failed"}`)}
 	p := composed(t, 1)
-	if p.settle(0, false, failed) || p.faults.Count() != 1 {
+	if p.recordAnswer(0, false, failed) || p.faults.Count() != 1 {
 		t.Error("a failure before the crash is not noticed")
 	}
 	p.crashed.Store(true)
-	if p.settle(0, false, failed) || p.faults.Count() != 1 {
+	if p.recordAnswer(0, false, failed) || p.faults.Count() != 1 {
 		t.Error("a failure after the crash is taken for a fault")
 	}
 	failed.Body = []byte(`{"ok":false,"error":"internal"}`)
-	if p.settle(0, false, failed) || p.faults.Count() != 2 {
+	if p.recordAnswer(0, false, failed) || p.faults.Count() != 2 {
 		t.Error("another failure after the crash is not noticed")
 	}
 }
 
-// The body that settle sends again after a restart must be the one that was sent before.
+// The body that resend sends again after a restart must be the one that was sent before.
 func TestDescribeIsTheSameEveryTime(t *testing.T) {
 	p := composed(t, 200)
 	for i := range p.page.requests {

@@ -15,7 +15,7 @@ import (
 
 const group = "audit"
 
-// trial is a sequence of rounds over one data directory: load, crash, restart, settle, audit. Everything produced since
+// trial is a sequence of rounds over one data directory: load, crash, restart, resend, audit. Everything produced since
 // the first round is audited again and again, so a later recovery cannot hide damage from an earlier one.
 type trial struct {
 	options
@@ -105,7 +105,7 @@ func (t *trial) round(number int) error {
 	up := time.Since(began)
 	sum := t.ledger.count(number)
 	if t.keyed() {
-		if err := t.settle(number); err != nil {
+		if err := t.resend(number); err != nil {
 			return fmt.Errorf("retry: %w", err)
 		}
 	}
@@ -158,9 +158,9 @@ func (t *trial) awaitCrash(number int, p *producer) {
 	}
 }
 
-// settle sends the unanswered requests of a round again, with the same keys, until they are
+// resend sends the unanswered requests of a round again, with the same keys, until they are
 // answered, and some of the answered ones, which must get the same answer.
-func (t *trial) settle(number int) error {
+func (t *trial) resend(number int) error {
 	return t.with(func(c *testkit.Client) error {
 		var body []byte
 		var target string
