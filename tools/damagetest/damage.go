@@ -40,14 +40,14 @@ func tryBadBlocks(dir string) error {
 func (r *round) damage(dir string) *survey {
 	s := surveyOf(r.path(dir))
 	if s.rewritten {
-		r.did("target with rewritten segments", "%s", dir)
+		r.logStep("target with rewritten segments", "%s", dir)
 	}
 	if s.cold {
-		r.did("target with cold segments", "%s", dir)
+		r.logStep("target with cold segments", "%s", dir)
 	}
-	for range 1 + r.rand.IntN(blowsMax) {
+	for range 1 + r.rand.IntN(corruptionsMax) {
 		if f, at, ok := r.pickByte(s); ok {
-			r.strike(dir, f.name, at)
+			r.corrupt(dir, f.name, at)
 			s = surveyOf(r.path(dir))
 		}
 	}
@@ -74,29 +74,29 @@ func (r *round) pickByte(s *survey) (f file, at int, ok bool) {
 	return f, e.at + r.rand.IntN(e.size), true
 }
 
-func (r *round) strike(dir, name string, at int) {
+func (r *round) corrupt(dir, name string, at int) {
 	path := filepath.Join(r.path(dir), name)
 	b, err := os.ReadFile(path)
 	must(err)
 	old, noOld := os.ReadFile(filepath.Join(r.path(dirSnapshot), name))
 	switch n := r.rand.IntN(10); {
 	case n == 0:
-		r.did("damage, lost file", "%s", path)
+		r.logStep("damage, lost file", "%s", path)
 		must(os.Remove(path))
 		return
 	case n == 1:
-		r.did("damage, truncated file", "%s at byte %d", path, at)
+		r.logStep("damage, truncated file", "%s at byte %d", path, at)
 		b = b[:at]
 	case n < 4:
 		at -= at % blockBytes
-		r.did("damage, bad block", "%s at byte %d", path, at)
+		r.logStep("damage, bad block", "%s at byte %d", path, at)
 		copy(b[at:], badBlock)
 		r.badBlocks = append(r.badBlocks, int64(at))
 	case n < 7 && noOld == nil && !bytes.Equal(old, b):
-		r.did("damage, old copy", "%s", path)
+		r.logStep("damage, old copy", "%s", path)
 		b = old
 	default:
-		r.did("damage, flipped bit", "%s at byte %d", path, at)
+		r.logStep("damage, flipped bit", "%s at byte %d", path, at)
 		b[at] ^= 1 << r.rand.IntN(8)
 	}
 	must(os.WriteFile(path, b, 0o600))

@@ -106,7 +106,7 @@ func answer(listener int, positions []int64) error {
 	}
 }
 
-// hits tells whether the read touches the block at a position, and that block is bad in its file.
+// hits reports whether the read touches the block at a position, and that block is bad in its file.
 func (n *notification) hits(at int64) bool {
 	fd, size, from := n.args[0], int64(n.args[2]), int64(n.args[3])
 	if from >= at+blockBytes || from+size <= at {

@@ -11,17 +11,17 @@ import (
 	"ayder/test/testkit"
 )
 
-// live runs a log's workload between two accidents. Requests are sent one at a time, so the ledger is exact at every
-// crash; crashtest covers crashes under load. Small messages and keys stay, while large ones fill segments and are
-// deleted, which gives the server segments to drop and rewrite.
-func (r *round) live() {
+// writeHistory runs a log's workload between two accidents. Requests are sent one at a time, so the ledger is exact at
+// every crash; crashtest covers crashes under load. Small messages and keys stay, while large ones fill segments and
+// are deleted, which gives the server segments to drop and rewrite.
+func (r *round) writeHistory() {
 	steps := []func(){r.write, r.write, r.trim, r.reclaim, r.restart, r.backUp, r.backUp, r.snapshot, r.rollBack}
 	r.write()
 	for range 1 + r.rand.IntN(stepsMax) {
 		steps[r.rand.IntN(len(steps))]()
 	}
 	if r.cold {
-		r.coolDown()
+		r.awaitCompression()
 	}
 	if r.setBack { // only a backup run can notice: a repair would take the other history's frames for good
 		r.backUp()
@@ -59,17 +59,17 @@ func (r *round) write() {
 			index = r.produce("orders", r.value(5000))
 		}
 	}
-	r.did("write", "%d requests, up to index %d", requests, index)
+	r.logStep("write", "%d requests, up to index %d", requests, index)
 }
 
 func (r *round) produce(topic string, values ...[]byte) (index uint64) {
 	partition := r.rand.IntN(partitions)
 	a, err := r.server.ProduceLines(topic, partition, bytes.Join(values, []byte("\n")))
-	r.need(err, "server", "refuses a write")
+	r.abortOn(err, "server", "refuses a write")
 	for i, v := range values {
 		p := place{topic, partition, a.First + uint64(i)}
 		if _, taken := r.ledger.live[p]; taken {
-			r.find("server", "gives out an offset that has a message", p)
+			r.addFinding("server", "gives out an offset that has a message", p)
 		}
 		r.ledger.add(write{p, sumOf(v), a.BatchID})
 	}
@@ -84,7 +84,7 @@ func (r *round) put(key place, value []byte) (index uint64) {
 
 func (r *round) change(method, target string, body []byte) (index uint64) {
 	var a testkit.Append
-	r.need(r.server.Call(method, target, body, &a), "server", "refuses a write")
+	r.abortOn(r.server.Call(method, target, body, &a), "server", "refuses a write")
 	return a.BatchID
 }
 
@@ -95,19 +95,19 @@ func (r *round) trim() {
 			continue
 		}
 		spans, err := r.server.spans(topic)
-		r.need(err, "server", "has lost a topic")
+		r.abortOn(err, "server", "has lost a topic")
 		for i, s := range spans {
 			floor := s.First + r.rand.Uint64N(s.Next-s.First+1)
 			r.change("POST", "/broker/delete-before",
 				fmt.Appendf(nil, `{"topic":%q,"partition":%d,"before_offset":%d}`, topic, i, floor))
 			r.ledger.drop(func(p place) bool { return p.topic == topic && p.partition == i && p.offset < floor })
-			r.did("delete", "before %v", place{topic, i, floor})
+			r.logStep("delete", "before %v", place{topic, i, floor})
 		}
 	}
 	if w, ok := r.ledger.live[place{offset: r.rand.Uint64N(keys)}]; ok {
 		r.change("DELETE", w.String(), nil)
 		delete(r.ledger.live, w.place)
-		r.did("delete", "%v", w)
+		r.logStep("delete", "%v", w)
 	}
 }
 
@@ -121,22 +121,22 @@ func (r *round) reclaim() {
 	r.ledger.drop(func(p place) bool { return p.topic == topic })
 	delete(r.ledger.created, topic)
 	r.bulk++
-	r.did("delete", "topic %s", topic)
+	r.logStep("delete", "topic %s", topic)
 	r.write()
 	time.Sleep(reclaimWait)
 }
 
-// coolDown writes until the server has compressed a segment.
-func (r *round) coolDown() {
+// awaitCompression writes until the server has compressed a segment.
+func (r *round) awaitCompression() {
 	for end := time.Now().Add(testkit.HangGuard); time.Now().Before(end); time.Sleep(reclaimWait / 4) {
 		metrics, err := r.server.Do("GET", "/metrics", nil)
-		r.need(err, "server", "has no metrics")
+		r.abortOn(err, "server", "has no metrics")
 		if !bytes.Contains(metrics.Body, []byte("\nayder_log_compressed_bytes 0\n")) {
 			return
 		}
 		r.write()
 	}
-	r.find("server", "compresses nothing", r.path(dirData))
+	r.addFinding("server", "compresses nothing", r.path(dirData))
 }
 
 func (r *round) restart() {
@@ -149,7 +149,7 @@ func (r *round) snapshot() {
 	r.stop()
 	r.copy(dirData, dirSnapshot)
 	r.snapped = r.ledger.clone()
-	r.did("snapshot", "of the data directory")
+	r.logStep("snapshot", "of the data directory")
 	r.server = r.start("restart", dirData)
 }
 
@@ -163,7 +163,7 @@ func (r *round) rollBack() {
 	r.stop()
 	r.copy(dirSnapshot, dirData)
 	r.ledger, r.forked, r.setBack = r.snapped.clone(), true, true
-	r.did("roll-back", "to the snapshot")
+	r.logStep("roll-back", "to the snapshot")
 	r.server = r.start("roll-back", dirData)
 	r.write()
 	r.write()
@@ -182,7 +182,7 @@ func (r *round) backUp() {
 		}
 	}
 	if o.status != exitFine {
-		r.need(fmt.Errorf("%v", o), who, "fails on a sound log")
+		r.abortOn(fmt.Errorf("%v", o), who, "fails on a sound log")
 	}
 	found := r.findings()
 	r.backedUp, r.forked, r.setBack = r.ledger.clone(), false, false

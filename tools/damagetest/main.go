@@ -5,7 +5,7 @@
 //
 // A round is the life of one log on a real server: writes, deletes, rewriting, crashes, backups and
 // roll-backs (history.go); then flipped bits, lost and truncated files, unreadable blocks and old
-// copies (damage.go); then the tools (rescue.go); then the same again with what they left. The
+// copies (damage.go); then the tools (repair.go); then the same again with what they left. The
 // oracle knows what was acknowledged (ledger.go) and what the damage has spared (survey.go).
 //
 // Round n has the seed N+n, so `-seed S -duration 0` repeats the round of a finding. When the server makes checkpoints

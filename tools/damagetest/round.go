@@ -76,11 +76,11 @@ func (r *round) play() (err error) {
 			err = errors.Join(err, n.Kill())
 		}
 	}()
-	r.did("round", "seed %d", r.seed)
+	r.logStep("round", "seed %d", r.seed)
 	must(os.MkdirAll(r.work, 0o700))
 	r.server = r.start("first start", dirData)
 	for range accidents {
-		r.live()
+		r.writeHistory()
 		r.accident()
 	}
 	r.write()
@@ -113,14 +113,14 @@ func (r *round) tell(format string, args ...any) {
 	fmt.Fprintf(w, format+"\n", args...)
 }
 
-// did counts a step and adds it to the story.
-func (r *round) did(kind, format string, args ...any) {
+// logStep counts a step and adds it to the story.
+func (r *round) logStep(kind, format string, args ...any) {
 	r.done[kind]++
 	r.tell("%s: %s", kind, fmt.Sprintf(format, args...))
 }
 
-// find reports a broken promise. With -keep-going the round goes on.
-func (r *round) find(who, what string, detail any) {
+// addFinding reports a broken promise. With -keep-going the round goes on.
+func (r *round) addFinding(who, what string, detail any) {
 	kind := who + ": " + what
 	r.found[kind]++
 	if r.found[kind] == 1 || r.verbose {
@@ -131,10 +131,10 @@ func (r *round) find(who, what string, detail any) {
 	}
 }
 
-// need makes a finding of an error after which the round cannot go on.
-func (r *round) need(err error, who, what string) {
+// abortOn makes a finding of an error after which the round cannot go on.
+func (r *round) abortOn(err error, who, what string) {
 	if err != nil {
-		r.find(who, what, err)
+		r.addFinding(who, what, err)
 		must(errFound)
 	}
 }
@@ -156,7 +156,7 @@ func (r *round) tryStart(dir string) (*node, error) {
 // start starts a server on a directory that who has left as sound.
 func (r *round) start(who, dir string) *node {
 	n, err := r.tryStart(dir)
-	r.need(err, who, "the server does not start")
+	r.abortOn(err, who, "the server does not start")
 	return n
 }
 
@@ -164,11 +164,11 @@ func (r *round) start(who, dir string) *node {
 func (r *round) stop() {
 	r.server.Close()
 	if r.oneIn(2) {
-		r.did("crash", "SIGKILL")
+		r.logStep("crash", "SIGKILL")
 		must(r.server.Kill())
 		return
 	}
-	r.did("stop", "SIGTERM")
+	r.logStep("stop", "SIGTERM")
 	_, err := r.server.Terminate(testkit.HangGuard)
 	must(err)
 }
@@ -202,7 +202,7 @@ func (r *round) tool(args ...string) outcome {
 	r.done[fmt.Sprintf("ayder %s, status %d", args[0], o.status)]++
 	r.tell("$ ayder %s\n%s%s(status %d)", strings.Join(args, " "), o.stdout, o.stderr, o.status)
 	if !slices.Contains([]int{exitFine, exitRefused, exitDamaged}, o.status) {
-		r.need(errors.New(o.String()), args[0], "ends with a status other than 0, 1 and 3")
+		r.abortOn(errors.New(o.String()), args[0], "ends with a status other than 0, 1 and 3")
 	}
 	return o
 }

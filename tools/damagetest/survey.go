@@ -148,11 +148,11 @@ func (s *survey) gapAfter(index uint64) uint64 {
 	return index
 }
 
-// inUnprovenTail tells that w is in an end of the log that looks as if it had never been acknowledged
+// inUnprovenTail reports whether w is in an end of the log that looks as if it had never been acknowledged
 // (docs/FORMAT.md, "What cannot be told").
 func (s *survey) inUnprovenTail(w write) bool {
 	return w.index > s.proven && w.index >= s.gapAfter(s.proven)
 }
 
-// mustKeep tells that not even a cut may give up w.
+// mustKeep reports whether w has to survive even a repair with --cut.
 func (s *survey) mustKeep(w write) bool { return s.values[w.sum] && !s.inUnprovenTail(w) }

@@ -57,7 +57,7 @@ func (l *ledger) judge(got contents, left *survey, said string) verdict {
 	return v
 }
 
-// named tells whether a "lost:" line covers w. One that has no topic and offsets will do for a key,
+// named reports whether a "lost:" line covers w. One that has no topic and offsets will do for a key,
 // and for a topic whose name may be lost too.
 func (l *ledger) named(w write, left *survey, said string) bool {
 	for line := range strings.Lines(said) {
@@ -86,7 +86,7 @@ func (l *ledger) destroyed(left *survey) (all []write) {
 	return all
 }
 
-// mustKeepAny tells whether there is anything that the tools must keep.
+// mustKeepAny reports whether there is anything that the tools must keep.
 func (l *ledger) mustKeepAny(left *survey) bool {
 	for _, w := range l.live {
 		if left.mustKeep(w) {

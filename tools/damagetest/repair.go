@@ -32,13 +32,13 @@ func (r *round) accident() {
 	said := ""
 	if o.status != exitFine && r.backedUp != nil && !r.oneIn(4) {
 		who = "repair --from"
-		o, left = r.mend(who, left)
+		o, left = r.repairFromBackup(who, left)
 		said = o.stdout
 	}
 	if o.status != exitFine {
 		who = "repair --cut"
 		if o = r.tool("repair", r.path(dirData), "--cut", "--yes"); o.status == exitRefused {
-			r.need(errors.New(o.String()), who, "does nothing")
+			r.abortOn(errors.New(o.String()), who, "does nothing")
 		}
 		said, r.forked = o.stdout, true
 	} else if left.gapAfter(left.proven) < whole.gapAfter(whole.proven) {
@@ -65,7 +65,7 @@ func (r *round) drill() {
 	}
 	o := r.tool(args...)
 	if o.status != exitFine {
-		r.need(errors.New(o.String()), who, "fails")
+		r.abortOn(errors.New(o.String()), who, "fails")
 	}
 	n := r.start(who, dirCopy)
 	r.audit(who, n, r.ledger, left, o.stdout)
@@ -87,11 +87,11 @@ func (r *round) check(left *survey) (o outcome) {
 		}
 		r.report(who, v)
 		if o.status == exitRefused && r.ledger.mustKeepAny(left) {
-			r.find(who, "does nothing", o)
+			r.addFinding(who, "does nothing", o)
 		}
 	}
 	if !sameFiles(left, surveyOf(r.path(dirData))) {
-		r.find("check or repair", "changes files without --yes", dirData)
+		r.addFinding("check or repair", "changes files without --yes", dirData)
 	}
 	return o
 }
@@ -102,19 +102,19 @@ func sameFiles(a, b *survey) bool {
 
 func (r *round) checkSound(who, dir string) {
 	if o := r.tool("check", r.path(dir)); o.status != exitFine {
-		r.need(fmt.Errorf("%v\n%s", o, o.stdout), who, "leaves a log that check does not pass")
+		r.abortOn(fmt.Errorf("%v\n%s", o, o.stdout), who, "leaves a log that check does not pass")
 	}
 }
 
-// mend repairs from the backup. Without --cut nothing readable may go, named or not.
-func (r *round) mend(who string, before *survey) (o outcome, after *survey) {
+// repairFromBackup must lose nothing readable without --cut, whether it names the loss or not.
+func (r *round) repairFromBackup(who string, before *survey) (o outcome, after *survey) {
 	o = r.tool("repair", r.path(dirData), "--from", r.path(dirBackup), "--yes")
 	after = surveyOf(r.path(dirData))
 	if o.status == exitRefused {
 		if !sameFiles(before, after) {
-			r.find(who, "changes files and ends with status 1", o)
+			r.addFinding(who, "changes files and ends with status 1", o)
 		} else if !r.forked {
-			r.find(who, "does nothing", o)
+			r.addFinding(who, "does nothing", o)
 		}
 		return o, after
 	}
@@ -143,7 +143,7 @@ func (r *round) salvage(left *survey) {
 	if r.oneIn(2) {
 		var err error
 		if n, err = r.tryStart(dirCopy); errors.Is(err, proc.ErrBug) {
-			r.need(err, "server", "crashes on a damaged log")
+			r.abortOn(err, "server", "crashes on a damaged log")
 		}
 	}
 	if n != nil {
@@ -154,12 +154,12 @@ func (r *round) salvage(left *survey) {
 	}
 	if o.status == exitRefused {
 		if left.gap() > left.proven && r.ledger.mustKeepAny(left) { // a log that needs a cut may be refused
-			r.find(who, "does nothing", o)
+			r.addFinding(who, "does nothing", o)
 		}
 		return
 	}
 	if destroyed := r.ledger.destroyed(left); o.status == exitFine && len(destroyed) > 0 {
-		r.find(who, "says ok although a message is destroyed", destroyed[0])
+		r.addFinding(who, "says ok although a message is destroyed", destroyed[0])
 	}
 	r.restore(who, dirSalvage, r.ledger, left, o.stdout)
 }
@@ -170,7 +170,7 @@ func (r *round) restore(who, dir string, want *ledger, left *survey, said string
 	o := r.tool("restore", r.path(dir), r.path(dirRestored))
 	if o.status == exitRefused || (o.status == exitDamaged && left == nil) {
 		if left == nil || want.mustKeepAny(left) {
-			r.find(who, "cannot be restored", o)
+			r.addFinding(who, "cannot be restored", o)
 		}
 		return
 	}
@@ -188,7 +188,7 @@ func (r *round) restore(who, dir string, want *ledger, left *survey, said string
 
 func (r *round) audit(who string, n *node, want *ledger, left *survey, said string) contents {
 	got, err := n.contents()
-	r.need(err, who, "leaves a log that cannot be read")
+	r.abortOn(err, who, "leaves a log that cannot be read")
 	r.done["values compared"] += len(got.values)
 	r.report(who, want.judge(got, left, said))
 	return got
@@ -196,6 +196,6 @@ func (r *round) audit(who string, n *node, want *ledger, left *survey, said stri
 
 func (r *round) report(who string, v verdict) {
 	for _, rule := range slices.Sorted(maps.Keys(v)) {
-		r.find(who, rule, fmt.Sprintf("%v, index %d", v[rule].place, v[rule].index))
+		r.addFinding(who, rule, fmt.Sprintf("%v, index %d", v[rule].place, v[rule].index))
 	}
 }
