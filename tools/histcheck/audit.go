@@ -40,7 +40,7 @@ func compare(f *audit.Faults, nameA, nameB string, a, b contents) {
 func (h history) audit(f *audit.Faults, log contents, seed uint64) map[uint64]place {
 	writes := make(map[uint64]*audit.Write)
 	for _, o := range h {
-		if o.kind.writes() {
+		if o.kind.isWrite() {
 			writes[o.id] = &audit.Write{
 				Partition: o.partition, Lines: 1, Offset: o.offset, Acked: o.outcome == outcomeOK,
 				Refused: o.outcome == outcomeRefused || o.outcome == outcomeFailed,
@@ -49,7 +49,7 @@ func (h history) audit(f *audit.Faults, log contents, seed uint64) map[uint64]pl
 	}
 	places := log.index(f, seed, writes)
 	for _, o := range h {
-		if !o.kind.writes() {
+		if !o.kind.isWrite() {
 			continue
 		}
 		if err := writes[o.id].Check(); err != nil {

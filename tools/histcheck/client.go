@@ -78,7 +78,7 @@ func (c *caller) ask(address, method, target string, body []byte) (testkit.Respo
 		if r.Status != 307 {
 			return r, c.judge(address, target, &r)
 		}
-		if address, err = elsewhere(&r, target); err != nil {
+		if address, err = redirectAddr(&r, target); err != nil {
 			c.faults.Addf("redirect of %s: %v", target, err)
 			return r, outcomeRefused
 		}
@@ -105,8 +105,8 @@ func (c *caller) judge(address, target string, r *testkit.Response) outcome {
 	return outcomeUnknown
 }
 
-// elsewhere is the address of the node that a redirect names. It must name the same resource.
-func elsewhere(r *testkit.Response, target string) (string, error) {
+// redirectAddr is the address of the node that a redirect names. It must name the same resource.
+func redirectAddr(r *testkit.Response, target string) (string, error) {
 	location := r.Header.Get("Location")
 	u, err := url.Parse(location)
 	if err != nil || u.Scheme != "http" || u.Host == "" {

@@ -8,20 +8,20 @@ import (
 	"ayder/test/testkit/audit"
 )
 
-// settle waits until all nodes are up and the cluster accepts writes.
-func (r *trial) settle() error {
+// awaitRecovery waits until all nodes are up and the cluster accepts writes.
+func (r *trial) awaitRecovery() error {
 	if err := r.cluster.waitReady(); err != nil {
 		return err
 	}
 	last := newClient(r.world, r.clients, r.network.dial)
 	defer last.caller.close()
 	for p := range r.used() {
-		if !testkit.Within(settleWait, func() bool {
+		if !testkit.Within(recoveryWait, func() bool {
 			o := op{client: last.number, node: last.random.IntN(len(r.cluster.nodes)), partition: p, kind: kindAppend}
 			last.perform(&o)
 			return o.outcome == outcomeOK
 		}) {
-			return fmt.Errorf("partition %d takes no write %v after the last fault", p, settleWait)
+			return fmt.Errorf("partition %d takes no write %v after the last fault", p, recoveryWait)
 		}
 	}
 	r.history = append(r.history, last.ops...)
@@ -57,7 +57,7 @@ func (r *trial) readLeader() (contents, error) {
 		for more := true; more; {
 			var answer testkit.Response
 			var pg testkit.Page
-			if !testkit.Within(settleWait, func() bool {
+			if !testkit.Within(recoveryWait, func() bool {
 				// Leadership may still move to the node with the highest priority.
 				address := r.cluster.nodes[random.IntN(len(r.cluster.nodes))].Addr()
 				var out outcome
@@ -81,10 +81,10 @@ func (r *trial) readLeader() (contents, error) {
 // readNode reads what a node has, once it has as much as the leader had.
 func (r *trial) readNode(node int, leading contents) (log contents, err error) {
 	log = make(contents)
-	return log, r.cluster.with(node, settleWait, func(c *testkit.Client) error {
+	return log, r.cluster.with(node, recoveryWait, func(c *testkit.Client) error {
 		for p := range r.used() {
 			var pageErr error
-			enough := testkit.Within(settleWait, func() bool {
+			enough := testkit.Within(recoveryWait, func() bool {
 				var pg testkit.Page
 				var answer testkit.Response
 				if answer, pageErr = c.Get(consumeTarget(p, len(log[p]))); pageErr != nil {
@@ -101,7 +101,7 @@ func (r *trial) readNode(node int, leading contents) (log contents, err error) {
 			}
 			if !enough {
 				return fmt.Errorf("%s does not catch up: %d of %d messages of partition %d after %v",
-					name(node), len(log[p]), len(leading[p]), p, settleWait)
+					name(node), len(log[p]), len(leading[p]), p, recoveryWait)
 			}
 		}
 		return nil
@@ -148,7 +148,7 @@ func (r *trial) create() error {
 		fmt.Sprintf(`{"name":%q,"partitions":%d}`, topic, partitionsAll),
 		fmt.Sprintf(`{"name":%q,"partitions":1,"max_bytes":%d}`, ballast, ballastKept),
 	} {
-		if err := r.cluster.insist("/broker/topics", body); err != nil {
+		if err := r.cluster.postWithRetries("/broker/topics", body); err != nil {
 			return err
 		}
 	}

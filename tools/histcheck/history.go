@@ -25,8 +25,8 @@ var kindNames = [kindCount]string{
 
 func (k kind) String() string { return kindNames[k] }
 
-// writes tells that an operation appends a message.
-func (k kind) writes() bool { return k <= kindSwap }
+// isWrite reports whether an operation appends a message.
+func (k kind) isWrite() bool { return k <= kindSwap }
 
 // outcome is what a client knows at the end.
 type outcome uint8
@@ -87,12 +87,12 @@ type place struct {
 	offset    uint64
 }
 
-// resolve uses the final log to settle the writes whose outcome is unknown, and drops operations that had no effect and
+// resolve uses the final log to decide the writes whose outcome is unknown, and drops operations that had no effect and
 // returned nothing.
 //
 // An operation whose outcome is unknown (a broken connection, a timeout, 504, leadership_lost) may have taken effect at
 // any time after its call, or never. Most such operations leave a trace: a message has unique bytes, so the log at the
-// end of the run tells whether it is there, and at which offset. resolve uses that:
+// end of the run shows whether it is there, and at which offset. resolve uses that:
 //
 //	found in the final log      it returns "for ever later", with the offset at which it was found
 //	not found                   it never took effect: messages are not removed, so it is left out
@@ -100,7 +100,7 @@ type place struct {
 // That is exact, not an approximation, and it keeps the search short. An acknowledged operation is never changed by it.
 // Commits leave no such trace and stay open.
 func (h history) resolve(final map[uint64]place) history {
-	settled := make(history, 0, len(h))
+	resolved := make(history, 0, len(h))
 	for _, o := range h {
 		switch {
 		case o.outcome == outcomeRefused:
@@ -108,7 +108,7 @@ func (h history) resolve(final map[uint64]place) history {
 		case o.outcome != outcomeUnknown:
 		case o.kind == kindCommit:
 			o.ret = forever
-		case o.kind.writes():
+		case o.kind.isWrite():
 			p, found := final[o.id]
 			if !found || p.partition != o.partition {
 				continue
@@ -117,9 +117,9 @@ func (h history) resolve(final map[uint64]place) history {
 		default:
 			continue // a read that nobody saw
 		}
-		settled = append(settled, o)
+		resolved = append(resolved, o)
 	}
-	return settled
+	return resolved
 }
 
 // tally counts operations by kind and outcome.
@@ -134,7 +134,7 @@ func (h history) tally() (t [kindCount][outcomeCount]int) {
 func (h history) writeGap() (gap, at int64) {
 	var acked []int64
 	for _, o := range h {
-		if o.kind.writes() && o.outcome == outcomeOK {
+		if o.kind.isWrite() && o.outcome == outcomeOK {
 			acked = append(acked, o.ret)
 		}
 	}

@@ -139,7 +139,7 @@ func (c *kvClient) perform() kvOp {
 	o.call = c.now()
 	r, out := c.caller.ask(c.addresses[c.random.IntN(len(c.addresses))], method, target, body)
 	o.ret, o.outcome = c.now(), out
-	c.settle(&o, &r)
+	c.recordAnswer(&o, &r)
 	c.ops = append(c.ops, o)
 	return o
 }
@@ -154,8 +154,8 @@ type kvAnswer struct {
 	Role    string  `json:"role"`
 }
 
-// settle takes over what an answer says.
-func (c *kvClient) settle(o *kvOp, r *testkit.Response) {
+// recordAnswer sets an operation's outcome from its answer.
+func (c *kvClient) recordAnswer(o *kvOp, r *testkit.Response) {
 	if o.outcome != outcomeOK && o.outcome != outcomeFailed {
 		return
 	}

@@ -91,9 +91,9 @@ func kvModel() porcupine.Model {
 	return m.ToModel()
 }
 
-// resolveKV settles what nobody was told by the changes that the log has in the end: a put that is not among them never
-// took effect. Without them such puts may have, at any time.
-func resolveKV(ops []kvOp, changes []kvEvent) (settled []kvOp) {
+// resolveKV decides the unanswered operations by the changes that the log has in the end: a put that is not among them
+// never took effect. Without them such puts may have, at any time.
+func resolveKV(ops []kvOp, changes []kvEvent) (resolved []kvOp) {
 	final := make(map[uint64]uint64)
 	for _, e := range changes {
 		if e.name == "put" {
@@ -112,9 +112,9 @@ func resolveKV(ops []kvOp, changes []kvEvent) (settled []kvOp) {
 				continue
 			}
 		}
-		settled = append(settled, o)
+		resolved = append(resolved, o)
 	}
-	return settled
+	return resolved
 }
 
 // searchKV checks every key's history.

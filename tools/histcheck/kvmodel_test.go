@@ -86,8 +86,8 @@ func TestKVModel(t *testing.T) {
 	}
 }
 
-// What nobody was told is settled by the changes that there are.
-func TestUnansweredPutsAreSettled(t *testing.T) {
+// Unanswered operations are decided by the changes that there are.
+func TestUnansweredPutsAreResolved(t *testing.T) {
 	unknown := kvOp{kind: kvPut, outcome: outcomeUnknown, call: 1, id: 7}
 	there := resolveKV([]kvOp{unknown}, []kvEvent{{name: "put", value: 7, cas: 3}})
 	if len(there) != 1 || there[0].cas != 3 || there[0].ret != forever || there[0].outcome != outcomeOK {
@@ -108,7 +108,7 @@ func TestWatchersAreHeldToTheChanges(t *testing.T) {
 		f := &audit.Faults{}
 		w := &kvWatcher{events: events}
 		w.last.Store(2)
-		w.seen(f, all)
+		w.audit(f, all)
 		if f.Err() == nil {
 			t.Error(name, "is no fault")
 		}
@@ -116,8 +116,8 @@ func TestWatchersAreHeldToTheChanges(t *testing.T) {
 	f := &audit.Faults{}
 	w := &kvWatcher{events: all[:2]}
 	w.last.Store(1)
-	w.seen(f, all)
-	promisedKV(f, []kvOp{putOp(1, 2, 8, 2, 0)}, all)
+	w.audit(f, all)
+	auditAckedKV(f, []kvOp{putOp(1, 2, 8, 2, 0)}, all)
 	if err := f.Err(); err != nil {
 		t.Error(err)
 	}
@@ -126,7 +126,7 @@ func TestWatchersAreHeldToTheChanges(t *testing.T) {
 		"refused and there": {kind: kvPut, outcome: outcomeRefused, id: 8},
 	} {
 		f := &audit.Faults{}
-		promisedKV(f, []kvOp{o}, all)
+		auditAckedKV(f, []kvOp{o}, all)
 		if f.Err() == nil {
 			t.Error(name, "is no fault")
 		}

@@ -176,7 +176,7 @@ func (r *trial) lastChange() (last int64, err error) {
 	var list struct {
 		Last string `json:"last_event_id"`
 	}
-	if !testkit.Within(settleWait, func() bool {
+	if !testkit.Within(recoveryWait, func() bool {
 		answer, out := c.ask(r.cluster.nodes[0].Addr(), "GET", "/kv/"+group+"?consistency=leader", nil)
 		return out == outcomeOK && json.Unmarshal(answer.Body, &list) == nil
 	}) {
@@ -198,7 +198,7 @@ func (r *trial) finalChanges(last int64) (all []kvEvent, err error) {
 	compacted := 0
 	for _, n := range r.cluster.nodes {
 		w := newKVWatcher(r.world, r.network.dial, nil)
-		if !testkit.Within(settleWait, func() bool {
+		if !testkit.Within(recoveryWait, func() bool {
 			err = w.follow(n.Addr(), nil, last)
 			return err == nil || errors.Is(err, errReset)
 		}) {
@@ -227,8 +227,8 @@ func (w *kvWatcher) until(last int64) []kvEvent {
 	return w.events[:n:n]
 }
 
-// seen holds what watchers saw against what there was.
-func (w *kvWatcher) seen(f *audit.Faults, all []kvEvent) {
+// audit holds what watchers saw against what there was.
+func (w *kvWatcher) audit(f *audit.Faults, all []kvEvent) {
 	want := all
 	for len(want) > 0 && want[len(want)-1].id > w.last.Load() {
 		want = want[:len(want)-1]
@@ -247,8 +247,8 @@ func (w *kvWatcher) seen(f *audit.Faults, all []kvEvent) {
 	}
 }
 
-// promisedKV holds the changes that were acknowledged against those that there are.
-func promisedKV(f *audit.Faults, ops []kvOp, all []kvEvent) {
+// auditAckedKV holds the changes that were acknowledged against those that there are.
+func auditAckedKV(f *audit.Faults, ops []kvOp, all []kvEvent) {
 	cas := make(map[uint64]uint64)
 	versions := make(map[string]uint64)
 	for _, e := range all {

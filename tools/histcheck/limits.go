@@ -65,9 +65,9 @@ const (
 	operationWait = 6 * time.Second        // for tries with one idempotency key
 	pauseRefused  = 20 * time.Millisecond  // before the next try after a refusal, half to one and a half
 	shunFor       = 500 * time.Millisecond // a node that did not answer
-	leaderWait    = 500 * time.Millisecond // for a node to tell whether it leads
+	leaderWait    = 500 * time.Millisecond // for a node to answer whether it leads
 	commitTimeout = "1000"                 // RF_COMMIT_TIMEOUT_MS of the servers, so that 504 is met
-	settleWait    = 120 * time.Second      // for the cluster to be whole again at the end
+	recoveryWait  = 120 * time.Second      // for the cluster to be whole again at the end
 	stopWait      = 60 * time.Second       // for a node that was asked to stop
 	searchWait    = 60 * time.Second       // for porcupine, per history; a search cut off is no pass
 	restartGap    = 200 * time.Millisecond // between killing all nodes and starting them again

@@ -29,8 +29,9 @@ type flip struct {
 	node int
 }
 
-// lose ends all faults, takes a minority away, and may restart others. The minority stays away until they have written.
-func (n *nemesis) lose(random *rand.Rand) error {
+// loseMinority ends all faults, takes a minority away, and may restart others. The minority stays away until they have
+// written.
+func (n *nemesis) loseMinority(random *rand.Rand) error {
 	n.whole.Lock()
 	defer n.whole.Unlock()
 	c := n.cluster
@@ -92,16 +93,16 @@ func (n *nemesis) mustWrite() error {
 	return fmt.Errorf("NOT live: no write and no progress for %v%s", n.patience, &states)
 }
 
-// mustMend waits until the nodes have got rid of their damage.
-func (n *nemesis) mustMend() error {
-	if n.await(n.mended) {
+// awaitRepair waits until the nodes have got rid of their damage.
+func (n *nemesis) awaitRepair() error {
+	if n.await(n.isRepaired) {
 		return nil
 	}
 	f := n.damage.flips[0]
 	return fmt.Errorf("%s does not mend %v", name(f.node), f.Flip)
 }
 
-func (n *nemesis) mended() bool {
+func (n *nemesis) isRepaired() bool {
 	n.damage.flips = slices.DeleteFunc(n.damage.flips, func(f flip) bool { return f.Mended(bitrot.OS) })
 	return len(n.damage.flips) == 0
 }
@@ -159,8 +160,8 @@ func (n *nemesis) outrun(node int) error {
 	return nil
 }
 
-// everywhere is an index that all nodes have applied: 0 if one does not say.
-func (n *nemesis) everywhere() uint64 {
+// appliedOnAll is an index that all nodes have applied: 0 if one does not say.
+func (n *nemesis) appliedOnAll() uint64 {
 	applied := make([]uint64, len(n.cluster.nodes))
 	_ = n.cluster.each(func(node int) error {
 		s, err := n.cluster.Status(n.cluster.Nodes[node])
@@ -173,7 +174,7 @@ func (n *nemesis) everywhere() uint64 {
 // rotOld kills a node and some others, and flips a bit in an old segment of each.
 func (n *nemesis) rotOld(node int, random *rand.Rand) (text string, err error) {
 	n.writeBallast() // so that there are old segments
-	upTo, some := n.everywhere(), []int{node}
+	upTo, some := n.appliedOnAll(), []int{node}
 	for _, other := range without(random.Perm(len(n.cluster.nodes)), node) {
 		if random.IntN(2) == 0 {
 			some = append(some, other)
@@ -188,8 +189,8 @@ func (n *nemesis) rotOld(node int, random *rand.Rand) (text string, err error) {
 // rotTail kills a node, and flips a bit in its tail. The node will lose its newest entries, so first the others must
 // have written a later one: then any majority has a node whose log is at least as up to date.
 func (n *nemesis) rotTail(node int, random *rand.Rand) (text string, err error) {
-	upTo := n.everywhere()
-	if err := errors.Join(n.mustMend(), n.cluster.kill(node)); err != nil {
+	upTo := n.appliedOnAll()
+	if err := errors.Join(n.awaitRepair(), n.cluster.kill(node)); err != nil {
 		return "", err
 	}
 	if err := n.mustWrite(); err != nil {
@@ -216,14 +217,14 @@ func (n *nemesis) flip(nodes []int, part bitrot.Part, upTo uint64, random *rand.
 // wipe takes a node's directory away, once the others can do without it, and removes the node from the cluster.
 func (n *nemesis) wipe(node int) error {
 	c := n.cluster
-	if err := errors.Join(n.mustMend(), c.kill(node)); err != nil {
+	if err := errors.Join(n.awaitRepair(), c.kill(node)); err != nil {
 		return err
 	}
 	c.Nodes[node].Bootstrap = false
 	if err := os.RemoveAll(n.dir(node)); err != nil {
 		return err
 	}
-	return c.insist("/ha/membership/remove", fmt.Sprintf(`{"node_id":%q}`, name(node)), 404)
+	return c.postWithRetries("/ha/membership/remove", fmt.Sprintf(`{"node_id":%q}`, name(node)), 404)
 }
 
 // addAgain makes a wiped node a voter, as the guide says.
@@ -232,10 +233,10 @@ func (n *nemesis) addAgain(node int) error {
 	if err := c.start(node); err != nil {
 		return err
 	}
-	err := c.insist("/ha/membership/add", fmt.Sprintf(`{"node_id":%q,"advertise_addr":%q,"http_addr":%q,"priority":%d}`,
-		m.ID, m.RaftAddr(), m.Addr(), m.Priority))
-	if err != nil {
+	body := fmt.Sprintf(`{"node_id":%q,"advertise_addr":%q,"http_addr":%q,"priority":%d}`,
+		m.ID, m.RaftAddr(), m.Addr(), m.Priority)
+	if err := c.postWithRetries("/ha/membership/add", body); err != nil {
 		return err
 	}
-	return c.insist("/ha/membership/promote", fmt.Sprintf(`{"node_id":%q}`, m.ID))
+	return c.postWithRetries("/ha/membership/promote", fmt.Sprintf(`{"node_id":%q}`, m.ID))
 }

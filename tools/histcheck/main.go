@@ -84,7 +84,7 @@ func parse(f *flag.FlagSet, args []string) (o options, err error) {
 	f.DurationVar(&o.duration, "duration", time.Minute, "how long faults are made")
 	f.Uint64Var(&o.seed, "seed", 0, "of the plan and the load; 0: a new one")
 	wanted := f.String("faults", "all", "all, none or a list of "+names(allFaults))
-	f.DurationVar(&o.patience, "patience", settleWait, "how long a majority may neither accept a write nor progress")
+	f.DurationVar(&o.patience, "patience", recoveryWait, "how long a majority may neither accept a write nor progress")
 	f.BoolVar(&o.netns, "netns", true, "nodes in network namespaces; false: on loopback, without network faults")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	o.Flags(f)

@@ -64,7 +64,7 @@ func (e *element) equal(f *element) bool {
 	return true
 }
 
-// holds tells whether ids are the list's elements from an index on.
+// holds reports whether ids are the list's elements from an index on.
 func (e *element) holds(from uint64, ids []uint64) bool {
 	end := from + uint64(len(ids))
 	if end > e.len() {
@@ -107,7 +107,7 @@ func stepCommitted(value uint64, o *op) (bool, uint64) {
 }
 
 // ofLog tells which of the two objects an operation is about.
-func (o *op) ofLog() bool { return o.kind.writes() || o.kind == kindRead }
+func (o *op) ofLog() bool { return o.kind.isWrite() || o.kind == kindRead }
 
 func (o *op) ofCommitted() bool { return o.kind == kindCommit || o.kind == kindCommitted }
 
@@ -152,7 +152,7 @@ func (o *op) describe() string {
 		text = fmt.Sprintf("cas(at %d, %d) → declined, next is %d", o.expect, o.id, o.next)
 	case o.kind == kindSwap:
 		text = fmt.Sprintf("cas(at %d, %d) → offset %d", o.expect, o.id, o.offset)
-	case o.kind.writes():
+	case o.kind.isWrite():
 		text = fmt.Sprintf("%s(%d) → offset %d", o.kind, o.id, o.offset)
 	case o.kind == kindCommit:
 		text = fmt.Sprintf("commit(%d)", o.offset)

@@ -181,7 +181,7 @@ func TestListsAreComparedByWhatIsInThem(t *testing.T) {
 	}
 }
 
-// What nobody was told is settled by the final log, and only that.
+// The final log decides the unanswered operations, and only those.
 func TestResolve(t *testing.T) {
 	h := history{
 		{kind: kindAppend, id: 1, outcome: outcomeUnknown, call: 1, ret: 2},
@@ -195,20 +195,20 @@ func TestResolve(t *testing.T) {
 		{kind: kindCommit, id: 9, outcome: outcomeOK, call: 17, ret: 18},
 		{kind: kindCommit, id: 10, outcome: outcomeRefused, call: 19, ret: 20},
 	}
-	settled := h.resolve(map[uint64]place{1: {0, 4}, 3: {8, 1}})
-	if len(settled) != 5 {
-		t.Fatalf("%d operations are left: %+v", len(settled), settled)
+	resolved := h.resolve(map[uint64]place{1: {0, 4}, 3: {8, 1}})
+	if len(resolved) != 5 {
+		t.Fatalf("%d operations are left: %+v", len(resolved), resolved)
 	}
-	if o := settled[0]; o.id != 1 || o.outcome != outcomeOK || o.offset != 4 || o.ret != forever {
+	if o := resolved[0]; o.id != 1 || o.outcome != outcomeOK || o.offset != 4 || o.ret != forever {
 		t.Errorf("found, but: %+v", o)
 	}
 	for i, want := range map[int]op{1: h[3], 3: h[7], 4: h[8]} {
-		got := settled[i]
+		got := resolved[i]
 		if got.id != want.id || got.ret != want.ret || got.outcome != want.outcome || got.offset != want.offset {
 			t.Errorf("changed: %+v, was %+v", got, want)
 		}
 	}
-	if o := settled[2]; o.id != 7 || o.ret != forever {
+	if o := resolved[2]; o.id != 7 || o.ret != forever {
 		t.Errorf("an unanswered commit stays open: %+v", o)
 	}
 	if h[0].outcome != outcomeUnknown {

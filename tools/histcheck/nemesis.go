@@ -62,7 +62,7 @@ func (n *nemesis) carryOut(s step) error {
 		}
 		time.Sleep(between(random, 0, loseAfterMax))
 	}
-	return n.lose(random)
+	return n.loseMinority(random)
 }
 
 // find chooses the node that a step is about.

@@ -87,7 +87,7 @@ func (p *positions) collect(c *caller, address string) error {
 	defer c.close()
 	p.stored = map[string]int{}
 	next := 0
-	if !testkit.Within(settleWait, func() bool {
+	if !testkit.Within(recoveryWait, func() bool {
 		var page struct{ Messages []struct{ Value string } }
 		target := fmt.Sprintf("/broker/consume/%s/g/0?consistency=leader&limit=1000&offset=%d", positionTopic, next)
 		if r, out := c.ask(address, "GET", target, nil); out != outcomeOK || r.JSON(&page) != nil {
@@ -116,7 +116,7 @@ var positionModel = porcupine.Model{
 	},
 }
 
-// check holds the moves against the log, which settles the unanswered ones, and searches each writer's history.
+// check holds the moves against the log, which decides the unanswered ones, and searches each writer's history.
 func (p *positions) check(f *audit.Faults, dir string) {
 	byWriter := map[int][]porcupine.Operation{}
 	for _, o := range p.ops {

@@ -162,7 +162,7 @@ func (c *testbed) with(number int, wait time.Duration, f func(*testkit.Client) e
 
 // waitReady waits until every node is ready. No fault may be made meanwhile.
 func (c *testbed) waitReady() error {
-	ctx, cancel := context.WithTimeout(context.Background(), settleWait)
+	ctx, cancel := context.WithTimeout(context.Background(), recoveryWait)
 	defer cancel()
 	return c.AwaitReady(ctx, c.Nodes...)
 }
@@ -190,15 +190,16 @@ func (c *testbed) transfer(to int) (answer string) {
 	return answer
 }
 
-// insist posts to the cluster until the answer is a success, or has a status that means that it is done already.
-func (c *testbed) insist(target, body string, done ...int) (err error) {
+// postWithRetries posts to the cluster until the answer is a success, or has a status that means that it is done
+// already.
+func (c *testbed) postWithRetries(target, body string, done ...int) (err error) {
 	client := c.NewClient(0)
-	if !testkit.Within(settleWait, func() bool {
+	if !testkit.Within(recoveryWait, func() bool {
 		r, errTry := client.Try("POST", target, []byte(body))
 		err = testkit.Succeeded(r, errTry)
 		return err == nil || slices.Contains(done, r.Status)
 	}) {
-		return fmt.Errorf("%s %s fails for %v: %w", target, body, settleWait, err)
+		return fmt.Errorf("%s %s fails for %v: %w", target, body, recoveryWait, err)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func (r *trial) transfer(number int, done <-chan struct{}) {
 func (r *trial) inBank(do func(bank.Ask) error) (err error) {
 	ask, _, end := r.teller(tellers)
 	defer end()
-	testkit.Within(settleWait, func() bool { err = do(ask); return err == nil })
+	testkit.Within(recoveryWait, func() bool { err = do(ask); return err == nil })
 	return err
 }
 

@@ -23,7 +23,7 @@ import (
 //	load and faults for a while, recorded
 //	heal everything, wait for all nodes to be up, write once more to every partition
 //	read the leader and every node, stop the nodes, check their directories
-//	audit what is there; settle what nobody was told; search every partition's history
+//	audit what is there; resolve the unanswered operations; search every partition's history
 type trial struct {
 	options
 	out     io.Writer
@@ -124,7 +124,7 @@ func (r *trial) load() error {
 		return err
 	}
 	say(r.out, r.world.began, "all faults are over; made: %v", r.made)
-	return r.settle()
+	return r.awaitRecovery()
 }
 
 // drive runs clients and faults for the time of the run.
@@ -175,7 +175,7 @@ func (r *trial) drive() error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return errors.Join(n.mustWrite(), n.mustMend())
+	return errors.Join(n.mustWrite(), n.awaitRepair())
 }
 
 // watch starts the watchers.
@@ -194,7 +194,7 @@ func (r *trial) collectKV() (err error) {
 		last, err = r.lastChange()
 	}
 	for _, w := range r.watching {
-		if err == nil && !testkit.Within(settleWait, func() bool { return w.last.Load() >= last || w.reset.Load() }) {
+		if err == nil && !testkit.Within(recoveryWait, func() bool { return w.last.Load() >= last || w.reset.Load() }) {
 			err = fmt.Errorf("a watcher is at %d, not at %d", w.last.Load(), last)
 		}
 	}
@@ -214,12 +214,12 @@ func (r *trial) collectKV() (err error) {
 			fmt.Fprintf(r.out, "a watcher fell behind what was reclaimed, at %d\n", w.last.Load())
 		}
 		if r.changes != nil {
-			w.seen(r.faults, r.changes)
+			w.audit(r.faults, r.changes)
 		}
 		broken += w.broken
 	}
 	if r.changes != nil { // the search for an order still finds what is lost
-		promisedKV(r.faults, r.kvOps, r.changes)
+		auditAckedKV(r.faults, r.kvOps, r.changes)
 	}
 	fmt.Fprintf(r.out, "%d changes of keys; %d watchers, whose streams broke %d times\n",
 		len(r.changes), len(r.watching), broken)

@@ -140,7 +140,7 @@ func (c *client) perform(o *op) {
 	}
 }
 
-// record takes a settled operation into the history.
+// record takes a finished operation into the history.
 func (c *client) record(o *op) {
 	o.ret = c.now()
 	c.ops = append(c.ops, *o)
@@ -260,7 +260,7 @@ func (c *client) read(o *op) {
 	case outcomeOK:
 		c.view(o, &r)
 	case outcomeFailed: // 416
-		c.beyond(o, &r)
+		c.recordOutOfRange(o, &r)
 	default:
 		c.record(o)
 	}
@@ -298,9 +298,9 @@ func (c *client) view(o *op, r *testkit.Response) {
 	}
 }
 
-// beyond records a read that began behind the end. What is known to be there is there for the leader, so the model
-// will hardly accept it; a follower may not have it yet.
-func (c *client) beyond(o *op, r *testkit.Response) {
+// recordOutOfRange records a read that began behind the end. What is known to be there is there for the leader, so the
+// model will hardly accept it; a follower may not have it yet.
+func (c *client) recordOutOfRange(o *op, r *testkit.Response) {
 	o.next = c.nextOffset(o, r)
 	o.outcome = outcomeOK
 	if o.kind == kindFollower {
