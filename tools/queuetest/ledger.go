@@ -21,7 +21,7 @@ const (
 	abandoned outcome = iota // it gave none
 	inDoubt                  // no answer came
 	tooLate
-	settled
+	confirmed // the server has accepted the ack or reject
 )
 
 // delivery is a job in the hands of a worker, who alone sets the outcome.
@@ -67,7 +67,7 @@ func (l *ledger) redrive() {
 
 // audit judges every job, once the workers have ended.
 func (l *ledger) audit(out io.Writer) error {
-	var outcomes [settled + 1]int
+	var outcomes [confirmed + 1]int
 	var lastOfKey [keys]int64 // the end of the last lease of the key's job before
 	for job, all := range l.jobs {
 		var first, second []*delivery
@@ -94,8 +94,8 @@ func (l *ledger) audit(out io.Writer) error {
 		}
 		lastOfKey[job%keys] = first[len(first)-1].untilMs
 	}
-	_, err := fmt.Fprintf(out, "deliveries: %d settled, %d without an answer, %d too late, %d abandoned; no fault\n",
-		outcomes[settled], outcomes[inDoubt], outcomes[tooLate], outcomes[abandoned])
+	_, err := fmt.Fprintf(out, "deliveries: %d confirmed, %d without an answer, %d too late, %d abandoned; no fault\n",
+		outcomes[confirmed], outcomes[inDoubt], outcomes[tooLate], outcomes[abandoned])
 	return err
 }
 
@@ -109,12 +109,12 @@ func checkAttempts(all []*delivery) error {
 		switch before := all[i]; {
 		case d.attempt == before.attempt || d.untilMs-leaseMs+clockSlack < before.untilMs:
 			return fmt.Errorf("two workers had it within one lease: %+v and %+v", *before, *d)
-		case before.outcome == settled:
-			return fmt.Errorf("it came again after it was settled: %+v and %+v", *before, *d)
+		case before.outcome == confirmed:
+			return fmt.Errorf("it came again after it was acknowledged or rejected: %+v and %+v", *before, *d)
 		}
 	}
-	if last := all[len(all)-1]; last.outcome != settled && last.outcome != inDoubt {
-		return fmt.Errorf("nobody has settled it: %+v", *last)
+	if last := all[len(all)-1]; last.outcome != confirmed && last.outcome != inDoubt {
+		return fmt.Errorf("nobody has acknowledged or rejected it: %+v", *last)
 	}
 	return nil
 }

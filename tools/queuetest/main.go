@@ -2,8 +2,8 @@
 //
 //	queuetest [-bin PROGRAM] [-jobs 1000000] [-nodes 3] [-ordered] [-- flags of the server]
 //
-// No two workers may hold a job at once, a settled job must not come again, every rejected job must have exactly one
-// dead letter, and an ordered group must keep the order of each key. storm.go makes the load and the faults, and
+// No two workers may hold a job at once, an acknowledged job must not come again, every rejected job must have exactly
+// one dead letter, and an ordered group must keep the order of each key. storm.go makes the load and the faults, and
 // ledger.go judges. The exit status is 1 if anything is wrong.
 package main
 

@@ -36,10 +36,10 @@ func TestAuditFindsFaults(t *testing.T) {
 	} {
 		l := newLedger(keys+2, true)
 		for job := range l.jobs {
-			l.jobs[job] = []*delivery{{attempt: 1, untilMs: int64(job), outcome: settled}}
+			l.jobs[job] = []*delivery{{attempt: 1, untilMs: int64(job), outcome: confirmed}}
 			if job%poisonEvery == 0 {
 				l.letter(job)
-				l.jobs[job] = append(l.jobs[job], &delivery{redriven: true, attempt: 1, outcome: settled})
+				l.jobs[job] = append(l.jobs[job], &delivery{redriven: true, attempt: 1, outcome: confirmed})
 			}
 		}
 		spoil(l)

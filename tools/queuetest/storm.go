@@ -98,8 +98,8 @@ func (s *storm) run() (d description, err error) {
 	settings := fmt.Sprintf(`{"lease_ms":%d,"max_attempts":0,"backoff_ms":10,"max_in_flight":100000,"ordered":%v}`,
 		leaseMs, s.ordered)
 	topic := fmt.Sprintf(`{"name":"jobs","partitions":%d}`, partitions)
-	err = errors.Join(admin.insist("POST", "/broker/topics", topic, nil),
-		admin.insist("PUT", group, settings, nil))
+	err = errors.Join(admin.callWithRetries("POST", "/broker/topics", topic, nil),
+		admin.callWithRetries("PUT", group, settings, nil))
 	if err != nil {
 		return d, err
 	}
@@ -123,7 +123,7 @@ func (s *storm) run() (d description, err error) {
 func (s *storm) finish(admin *caller) (d description, err error) {
 	await := func(done func() bool) error {
 		for before, since := d, time.Now(); !done(); time.Sleep(50 * time.Millisecond) {
-			if err := admin.insist("GET", group+"?consistency=leader", "", &d); err != nil {
+			if err := admin.callWithRetries("GET", group+"?consistency=leader", "", &d); err != nil {
 				return err
 			}
 			if d.Totals.Acked != before.Totals.Acked {
@@ -140,7 +140,7 @@ func (s *storm) finish(admin *caller) (d description, err error) {
 	for page := (testkit.Page{Truncated: true}); page.Truncated; {
 		target := fmt.Sprint("/broker/consume/jobs.g.dead/audit/0?consistency=leader&offset=", page.Next)
 		page = testkit.Page{}
-		if err := admin.insist("GET", target, "", &page); err != nil {
+		if err := admin.callWithRetries("GET", target, "", &page); err != nil {
 			return d, err
 		}
 		for _, m := range page.Messages {
@@ -148,7 +148,7 @@ func (s *storm) finish(admin *caller) (d description, err error) {
 		}
 	}
 	s.ledger.redrive()
-	if err := admin.insist("POST", group+"/redrive", "", nil); err != nil {
+	if err := admin.callWithRetries("POST", group+"/redrive", "", nil); err != nil {
 		return d, err
 	}
 	err = await(func() bool { return d.Totals.Acked >= s.jobs })
@@ -172,7 +172,7 @@ func (s *storm) produce(c *caller) error {
 		}
 		target := fmt.Sprintf("/broker/topics/jobs/produce-ndjson?envelope=1&partition=%d&idempotency_key=%d",
 			from/1000%partitions, from)
-		if err := c.insist("POST", target, lines.String(), nil); err != nil {
+		if err := c.callWithRetries("POST", target, lines.String(), nil); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (s *storm) produce(c *caller) error {
 func (s *storm) work(c *caller, n int) error {
 	for {
 		var got taken
-		if err := c.insist("POST", group+"/take?limit=20&wait_ms=500", "", &got); err != nil {
+		if err := c.callWithRetries("POST", group+"/take?limit=20&wait_ms=500", "", &got); err != nil {
 			return err
 		}
 		jobs := map[string]map[string]*delivery{"ack": {}, "reject": {}} // by verb and receipt
@@ -199,15 +199,15 @@ func (s *storm) work(c *caller, n int) error {
 			continue
 		}
 		for verb, some := range jobs {
-			if err := s.settle(c, verb, some); err != nil {
+			if err := s.sendVerdicts(c, verb, some); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// settle asks once: what is not answered stays in doubt.
-func (s *storm) settle(c *caller, verb string, jobs map[string]*delivery) error {
+// sendVerdicts asks once: what is not answered stays in doubt.
+func (s *storm) sendVerdicts(c *caller, verb string, jobs map[string]*delivery) error {
 	if len(jobs) == 0 {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (s *storm) settle(c *caller, verb string, jobs map[string]*delivery) error 
 	r, err := c.Try("POST", group+"/"+verb, body)
 	result, answer := inDoubt, struct{ Stale []string }{}
 	if err == nil {
-		result = settled
+		result = confirmed
 		if (r.Status != 200 && r.ErrorCode() != "stale_receipt") || r.JSON(&answer) != nil {
 			return fmt.Errorf("%s: %s", verb, &r)
 		}
@@ -282,8 +282,9 @@ func (c *caller) sleep(d time.Duration) (goOn bool) {
 	}
 }
 
-// insist makes a request until it is answered, which must be with success, and decodes that into v unless it is nil.
-func (c *caller) insist(method, target, body string, v any) error {
+// callWithRetries makes a request until it is answered, which must be with success, and decodes that into v unless it
+// is nil.
+func (c *caller) callWithRetries(method, target, body string, v any) error {
 	ctx, cancel := context.WithTimeout(c.ctx, stuckAfter)
 	defer cancel()
 	r, err := c.Do(ctx, method, target, []byte(body))
