@@ -182,8 +182,8 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 		}
 		return n
 	}
-	// settle waits for a stable group, and wants each record that comes then to be read by exactly one member.
-	settle := func(size int) {
+	// awaitRebalance waits for a stable group, and wants each record that comes then to be read by exactly one member.
+	awaitRebalance := func(size int) {
 		t.Helper()
 		testkit.Eventually(t, fmt.Sprint("the group is stable with ", size), func() bool {
 			groups, err := admin.DescribeGroups(t.Context(), name)
@@ -217,11 +217,11 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 	for range 3 {
 		start()
 	}
-	settle(3)
+	awaitRebalance(3)
 	testkit.Must(t, members[0].Kill())
-	settle(2)
+	awaitRebalance(2)
 	start()
-	settle(3)
+	awaitRebalance(3)
 	for value := range rounds * partitions {
 		if n := readers(value); n != 1 {
 			t.Errorf("record %d was read by %d members", value, n)

@@ -30,7 +30,7 @@ func (a *atomicClient) step() error {
 		return a.bank.Open(a.ask)
 	}
 	a.bank.Step(a.ask, a.random)
-	if a.one(50) {
+	if a.oneIn(50) {
 		return a.audit()
 	}
 	return a.failed

@@ -42,18 +42,18 @@ func (c *churner) step() error {
 
 func (c *churner) produce(topic string, partition int) request {
 	c.n++
-	n := note{Topic: topic, Writer: c.name, N: c.n, Key: c.one(2), Pad: c.random.IntN(padMax)}
-	if c.one(50) {
+	n := note{Topic: topic, Writer: c.name, N: c.n, Key: c.oneIn(2), Pad: c.random.IntN(padMax)}
+	if c.oneIn(50) {
 		n.Pad = c.random.IntN(largePad)
 	}
 	target := "/broker/topics/" + topic + "/produce?"
 	if n.Key {
 		target += "key=" + url.QueryEscape(n.id())
-	} else if c.one(2) {
+	} else if c.oneIn(2) {
 		target += fmt.Sprintf("partition=%d", partition)
 	}
 	q := request{method: "POST", target: target, body: n.value()}
-	if c.one(4) {
+	if c.oneIn(4) {
 		q = q.zipped()
 	}
 	return q

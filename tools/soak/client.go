@@ -57,14 +57,13 @@ func (q request) String() string {
 	return fmt.Sprintf("%s %.300s %.200q", q.method, q.target, q.body)
 }
 
-// one tells whether this is one of n times.
-func (c *client) one(n int) bool { return c.random.IntN(n) == 0 }
+func (c *client) oneIn(n int) bool { return c.random.IntN(n) == 0 }
 
 // audit has nothing to compare, unless a kind says otherwise.
 func (c *client) audit() error { return nil }
 
-// did counts a piece of work that the client's kind names.
-func (c *client) did(work string) { c.count(c.kind + " " + work) }
+// countWork counts a piece of work that the client's kind names.
+func (c *client) countWork(work string) { c.count(c.kind + " " + work) }
 
 // steps continues a workload for a moment.
 func (c *client) steps(w workload) (err error) {
@@ -97,7 +96,7 @@ func (c *client) hangUp() {
 
 // send sends requests in one piece and returns their answers.
 func (c *client) send(requests ...request) ([]testkit.Response, error) {
-	if c.one(hangUpEvery) {
+	if c.oneIn(hangUpEvery) {
 		if err := c.abandon(requests[0]); err != nil {
 			return nil, err
 		}
@@ -145,7 +144,7 @@ func (c *client) abandon(q request) error {
 		return err
 	}
 	raw := c.write(nil, q)
-	if q.method != "GET" || c.one(4) {
+	if q.method != "GET" || c.oneIn(4) {
 		raw = raw[:1+c.random.IntN(len(raw)-1)]
 	}
 	if err := c.conn.Send(raw); err != nil {
@@ -231,7 +230,7 @@ func (c *client) page(q request) (page testkit.Page, err error) {
 	return page, nil
 }
 
-// readable tells whether the messages of a page were written to its topic.
+// readable reports whether the messages of a page were written to its topic.
 func (c *client) readable(topic string, r *testkit.Response) error {
 	var page testkit.Page
 	if err := r.JSON(&page); err != nil {

@@ -21,13 +21,13 @@ func (c *compactClient) step() error {
 		c.keys = map[string]int{}
 		return c.create()
 	}
-	if c.one(50) {
+	if c.oneIn(50) {
 		return c.audit()
 	}
 	key := fmt.Sprint("k", c.n/compactKeys+c.random.IntN(compactKeys)) // they move on, so that some stay deleted
 	c.n++
 	q := post("/broker/topics/"+c.name+"/produce?key="+key, "")
-	if c.one(4) {
+	if c.oneIn(4) {
 		q.target += "&null=1"
 		delete(c.keys, key)
 	} else {

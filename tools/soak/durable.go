@@ -94,7 +94,7 @@ func (d *durableClient) create(s *durableStream, header string) error {
 
 // fork keeps the source's offsets up to the fork point, because they are valid in the fork as well.
 func (d *durableClient) fork(source *durableStream, at streamEnd) error {
-	d.did("fork")
+	d.countWork("fork")
 	s := &durableStream{
 		notes: slices.Clone(source.notes[:at.count]), depth: source.depth + 1,
 		ends: slices.Clone(source.ends[:slices.Index(source.ends, at)]),
@@ -104,7 +104,7 @@ func (d *durableClient) fork(source *durableStream, at streamEnd) error {
 
 // delete expects 410 afterwards if the stream still has forks.
 func (d *durableClient) delete(s *durableStream) error {
-	d.did("delete")
+	d.countWork("delete")
 	d.streams = slices.DeleteFunc(d.streams, func(other *durableStream) bool { return other == s })
 	err := d.read(s, streamEnd{offset: "-1"})
 	if err == nil {
@@ -117,7 +117,7 @@ func (d *durableClient) delete(s *durableStream) error {
 }
 
 func (d *durableClient) close(s *durableStream) error {
-	d.did("close")
+	d.countWork("close")
 	s.closed = true
 	_, err := d.do(request{method: "POST", target: s.path, header: "Stream-Closed: true\r\n"}, 204)
 	return err
@@ -139,18 +139,18 @@ func (d *durableClient) asProducer(q request, epoch, seq int) request {
 }
 
 func (d *durableClient) append(s *durableStream) error {
-	d.did("append")
+	d.countWork("append")
 	notes := make([]note, 1+d.random.IntN(4))
 	for i := range notes {
 		d.n++
 		notes[i] = note{Writer: d.name, N: d.n, Pad: d.random.IntN(padMax)}
 	}
-	if d.one(100) {
+	if d.oneIn(100) {
 		notes[0].Pad = d.random.IntN(largePad)
 	}
 	q, status := d.compose(s, notes), 204
-	if d.one(2) {
-		if d.one(8) {
+	if d.oneIn(2) {
+		if d.oneIn(8) {
 			s.epoch, s.seq = s.epoch+1, 0
 		}
 		q, status = d.asProducer(q, s.epoch, s.seq), 200
@@ -171,13 +171,13 @@ func (d *durableClient) repeat(s *durableStream) error {
 	if s.seq == 0 || s.closed {
 		return nil
 	}
-	d.did("repeat")
+	d.countWork("repeat")
 	if _, err := d.do(s.last, 204); err != nil {
 		return err
 	}
-	d.did("refusal")
+	d.countWork("refusal")
 	q, status := d.asProducer(d.compose(s, []note{{}}), s.epoch, s.seq+1), 409
-	if s.epoch > 0 && d.one(2) {
+	if s.epoch > 0 && d.oneIn(2) {
 		q, status = d.asProducer(d.compose(s, []note{{}}), s.epoch-1, s.seq), 403
 	}
 	_, err := d.do(q, status)
@@ -186,7 +186,7 @@ func (d *durableClient) repeat(s *durableStream) error {
 
 // read reads page after page, to the tail.
 func (d *durableClient) read(s *durableStream, from streamEnd) error {
-	d.did("read")
+	d.countWork("read")
 	for {
 		r, err := d.do(get("%s?offset=%s", s.path, from.offset), 200)
 		if err == nil {
@@ -212,7 +212,7 @@ func (d *durableClient) poll(s *durableStream) error {
 	}
 	r, err := reader.Receive("GET")
 	if err == nil && r.Status != 503 {
-		d.did("poll")
+		d.countWork("poll")
 		_, err = s.page(from, &r)
 	}
 	return err
@@ -233,7 +233,7 @@ func (d *durableClient) events(s *durableStream, from streamEnd) error {
 			return false, fmt.Errorf("%s comes after %d of %d messages", data, from.count, len(s.notes))
 		}
 		if appended {
-			d.did("events")
+			d.countWork("events")
 			return true, nil
 		}
 		appended = true

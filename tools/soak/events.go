@@ -30,7 +30,7 @@ func (e *eventClient) step() error {
 	switch n := len(e.places); {
 	case n > eventsMax:
 		return e.next()
-	case n > 0 && e.one(20):
+	case n > 0 && e.oneIn(20):
 		return e.batch()
 	}
 	return e.binary()
@@ -52,7 +52,7 @@ func (e *eventClient) next() error {
 func (e *eventClient) binary() error {
 	e.n++
 	id, pad := e.id(e.n), eventLargePad
-	if e.one(8) {
+	if e.oneIn(8) {
 		pad = 0
 	}
 	q := post("/cloudevents/"+e.topic(), `{"id":%q,"pad":%q}`, id, strings.Repeat("x", pad))
@@ -62,7 +62,7 @@ func (e *eventClient) binary() error {
 		q = q.zipped()
 	}
 	requests := []request{q}
-	if e.one(8) {
+	if e.oneIn(8) {
 		requests = append(requests, q)
 	}
 	for i, q := range requests {

@@ -54,10 +54,10 @@ var people = []string{
 func newQueryClient(c *client) workload { return &queryClient{client: c, topic: c.name} }
 
 func (f *queryClient) step() error {
-	if f.counts == nil || f.one(200) {
+	if f.counts == nil || f.oneIn(200) {
 		return f.fill()
 	}
-	if f.one(8) {
+	if f.oneIn(8) {
 		return f.ask()
 	}
 	return f.add()
@@ -68,7 +68,7 @@ func (f *queryClient) add() error {
 	who := f.random.IntN(len(people))
 	f.counts[who]++
 	q := post("/broker/topics/"+f.topic+"/produce", "%s", f.format.encode(who))
-	if f.format.kind == "json" && f.one(2) {
+	if f.format.kind == "json" && f.oneIn(2) {
 		q = post("/broker/topics/"+f.topic+"/produce-ndjson?format=csv", "number,who\n%d,%q\n", who, people[who])
 	}
 	_, err := f.do(q, 200)
@@ -120,12 +120,12 @@ func (f *queryClient) ask() error {
 	var asked []string
 	want := 0
 	for i, n := range f.counts {
-		if f.one(2) {
+		if f.oneIn(2) {
 			asked, want = append(asked, fmt.Sprintf("%q", people[i])), want+n
 		}
 	}
 	filter := fmt.Sprintf(`{"field":"who","op":"in","value":[%s]}`, strings.Join(asked, ","))
-	if f.one(2) && len(asked) > 0 {
+	if f.oneIn(2) && len(asked) > 0 {
 		filter = `{"field":"who","op":"eq","value":` + strings.Join(asked, `},{"field":"who","op":"eq","value":`) + `}`
 		filter = `{"any":[` + filter + `]}`
 	}

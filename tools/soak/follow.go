@@ -45,27 +45,27 @@ func (f *follower) step() error {
 			return err
 		}
 	}
-	if f.one(3) && f.fed < len(f.parts[0].notes) {
+	if f.oneIn(3) && f.fed < len(f.parts[0].notes) {
 		return f.feed()
 	}
 	q := get("/broker/consume/%s/f/0?encoding=b64", f.topic)
 	switch {
-	case f.resume != "" && f.one(2):
+	case f.resume != "" && f.oneIn(2):
 		q.header = "Last-Event-ID: " + f.resume + "\r\n"
-	case f.read == 0 || f.one(2):
+	case f.read == 0 || f.oneIn(2):
 		q.target += fmt.Sprintf("&offset=%d", f.read)
 	default:
 		q.header = fmt.Sprintf("Last-Event-ID: %d\r\n", f.read-1)
 	}
 	accept := "text/event-stream"
-	if f.one(2) {
+	if f.oneIn(2) {
 		accept = "application/x-ndjson"
 	}
 	q.header += "Accept: " + accept + "\r\n"
 	return f.stream(q, func(line string) (bool, error) {
 		if id, ok := strings.CutPrefix(line, "id:"); ok && strings.Contains(id, "-") {
 			f.resume = id
-			return f.one(10), nil
+			return f.oneIn(10), nil
 		}
 		line = strings.TrimSpace(strings.TrimPrefix(line, "data:"))
 		if !strings.HasPrefix(line, "{") {
@@ -99,14 +99,14 @@ func (f *follower) produce() error {
 	return f.stored([]note{n}, a.Partition, a.Offset, a.Durable)
 }
 
-// receive takes the next message, and tells whether the stream has done enough.
+// receive takes the next message, and reports whether the stream has done enough.
 func (f *follower) receive(m testkit.Message) (done bool, err error) {
 	if err := f.compare(0, f.read, []testkit.Message{m}); err != nil {
 		return false, err
 	}
 	f.resume = ""
 	f.read++
-	if f.one(20) {
+	if f.oneIn(20) {
 		return true, nil
 	}
 	if f.read < len(f.parts[0].notes) {
@@ -131,7 +131,7 @@ func (f *follower) feed() error {
 		}
 		if got.Cursor != "" {
 			f.cursor = got.Cursor
-			return f.fed == len(f.parts[0].notes) || f.one(4), nil
+			return f.fed == len(f.parts[0].notes) || f.oneIn(4), nil
 		}
 		f.fed++
 		return false, f.compare(0, f.fed-1, []testkit.Message{{Offset: uint64(f.fed - 1), ValueB64: got.Data}})

@@ -71,9 +71,9 @@ var pooled = regexp.MustCompile(`(?m)^(ayder_http_connections|go_goroutines) .*$
 func (t *trial) endGateway() (err error) {
 	gateway := t.gateway
 	t.gateway = nil
-	if t.sound() {
-		idle := func(text string) error { return atRest(pooled.ReplaceAllString(text, "")) }
+	if t.mayContinue() {
+		idle := func(text string) error { return checkIdleMetrics(pooled.ReplaceAllString(text, "")) }
 		err = errors.Join(awaitMetrics(gateway, idle), awaitMetrics(t.server, idle))
 	}
-	return errors.Join(err, gateway.Kill(), complaints(gateway))
+	return errors.Join(err, gateway.Kill(), loggedFaults(gateway))
 }

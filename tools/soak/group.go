@@ -48,18 +48,18 @@ func (g *groupClient) step() error {
 	i := g.random.IntN(len(g.members))
 	m := &g.members[i]
 	switch {
-	case g.one(3):
+	case g.oneIn(3):
 		return g.produce(g.random.IntN(len(g.parts)))
 	case !m.joined:
 		return g.callAsMember(m, post("/broker/groups/"+g.name+"/join",
 			`{"member":"m%d","topics":[%q],"session_ms":%d}`, i, g.topic, sessionMs), nil)
-	case g.one(20):
+	case g.oneIn(20):
 		*m = handler{}
 		_, err := g.do(post("/broker/groups/"+g.name+"/leave", `{"member":"m%d"}`, i), 200, 409)
 		return err
-	case g.one(100):
+	case g.oneIn(100):
 		time.Sleep(time.Duration(g.random.IntN(2*sessionMs)) * time.Millisecond)
-	case g.one(4):
+	case g.oneIn(4):
 		return g.callAsMember(m,
 			post("/broker/groups/"+g.name+"/heartbeat", `{"member":"m%d","generation":%d}`, i, m.generation), nil)
 	}
@@ -124,7 +124,7 @@ func (g *groupClient) callAsMember(m *handler, q request, page *testkit.Page) er
 func (g *groupClient) poll(m *handler, i int) error {
 	var page testkit.Page
 	q := get("/broker/groups/%s/poll?member=m%d&encoding=b64&limit=20&wait_ms=%d", g.name, i, g.random.IntN(20))
-	named := g.one(2)
+	named := g.oneIn(2)
 	if named {
 		q.target += fmt.Sprintf("&generation=%d", m.generation)
 	}
@@ -156,7 +156,7 @@ func (g *groupClient) poll(m *handler, i int) error {
 // commit moves the group to the next offsets, with one request for all partitions or with one for each.
 func (g *groupClient) commit(m *handler, i int, next map[int]int) error {
 	member := fmt.Sprintf(`"member":"m%d","generation":%d`, i, m.generation)
-	together := g.one(2)
+	together := g.oneIn(2)
 	var offsets []string
 	for p, offset := range next {
 		place := fmt.Sprintf(`"topic":%q,"partition":%d,"offset":%d`, g.topic, p, offset)

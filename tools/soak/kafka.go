@@ -40,7 +40,7 @@ func newKafkaClient(c *client) workload {
 
 func (k *kafkaClient) step() error {
 	if len(k.parts) == 0 || k.messages() > logMessagesMax {
-		return k.anew()
+		return k.recreate()
 	}
 	partition := k.random.IntN(len(k.parts))
 	switch n := k.random.IntN(100); {
@@ -57,7 +57,7 @@ func (k *kafkaClient) step() error {
 	case n < 78:
 		return k.join()
 	}
-	k.did("http")
+	k.countWork("http")
 	return k.logClient.step()
 }
 
@@ -71,13 +71,13 @@ func (k *kafkaClient) audit() error {
 	return cmp.Or(k.heartbeat(k.member, 0), k.logClient.audit(), k.steps(k), k.logClient.audit())
 }
 
-func (k *kafkaClient) anew() error {
+func (k *kafkaClient) recreate() error {
 	r, err := ask[*kmsg.InitProducerIDResponse](k.client, &kmsg.InitProducerIDRequest{Version: 1})
 	if err != nil {
 		return err
 	}
 	k.producer, k.last = r.ProducerID, map[int]kafkaBatch{}
-	return cmp.Or(wantCode("a producer id", r.ErrorCode, 0), k.logClient.anew())
+	return cmp.Or(wantCode("a producer id", r.ErrorCode, 0), k.logClient.recreate())
 }
 
 func (k *kafkaClient) produce(partition int) error {
@@ -85,15 +85,15 @@ func (k *kafkaClient) produce(partition int) error {
 	for i := range b.notes {
 		k.n++
 		b.notes[i] = note{
-			Topic: k.topic, Writer: k.name, N: k.n, Key: k.one(2), Header: k.one(2), Pad: k.random.IntN(padMax),
+			Topic: k.topic, Writer: k.name, N: k.n, Key: k.oneIn(2), Header: k.oneIn(2), Pad: k.random.IntN(padMax),
 		}
 	}
-	if k.one(20) {
+	if k.oneIn(20) {
 		b.notes[0].Pad = k.random.IntN(largePad)
 	}
-	k.did("produce")
-	if k.one(2) {
-		k.did("idempotent")
+	k.countWork("produce")
+	if k.oneIn(2) {
+		k.countWork("idempotent")
 		b.sequence = k.last[partition].sequence + len(k.last[partition].notes)
 		k.last[partition] = b
 	}
@@ -106,7 +106,7 @@ func (k *kafkaClient) repeat(partition int) error {
 	if !ok {
 		return nil
 	}
-	k.did("repeat")
+	k.countWork("repeat")
 	gap := kafkaBatch{notes: b.notes, sequence: b.sequence + len(b.notes) + 1, offset: -1}
 	return cmp.Or(k.sendBatch(partition, b, 0), k.sendBatch(partition, gap, outOfOrderSequence))
 }
@@ -139,7 +139,7 @@ func (k *kafkaClient) fetch(partition int) error {
 	if err != nil {
 		return err
 	}
-	k.did("fetch")
+	k.countWork("fetch")
 	return k.fetched(partition, at, &r.Topics[0].Partitions[0])
 }
 
@@ -176,7 +176,7 @@ func (k *kafkaClient) commit(partition int) error {
 	if err != nil {
 		return err
 	}
-	k.did("commit")
+	k.countWork("commit")
 	return wantCode("a commit", r.Topics[0].Partitions[0].ErrorCode, 0)
 }
 
@@ -205,7 +205,7 @@ func (k *kafkaClient) join() error {
 		ProtocolType: "soak", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "only"}},
 	}
 	k.member.MemberID = ""
-	if k.one(2) {
+	if k.oneIn(2) {
 		q.MemberID, former.MemberID = former.MemberID, ""
 	}
 	j, err := ask[*kmsg.JoinGroupResponse](k.client, q)
@@ -221,7 +221,7 @@ func (k *kafkaClient) join() error {
 		return fmt.Errorf("%s: errors %d and %d, and generation %d after %d",
 			q.Group, j.ErrorCode, s.ErrorCode, j.Generation, former.Generation)
 	}
-	k.did("join")
+	k.countWork("join")
 	k.member = kmsg.HeartbeatRequest{
 		Version: 3, Group: q.Group, Generation: j.Generation, MemberID: j.MemberID, InstanceID: instance,
 	}
@@ -248,7 +248,7 @@ func wantCode(what string, got, want int16) error {
 
 // ask sends a request and returns the response. Like send, it occasionally hangs up in the middle of the request first.
 func ask[R kmsg.Response](c *client, q kmsg.Request) (r R, err error) {
-	if c.kafkaConn != nil && c.one(hangUpEvery) {
+	if c.kafkaConn != nil && c.oneIn(hangUpEvery) {
 		raw := kafkawire.Encode(q)
 		_, _ = c.kafkaConn.Write(raw[:c.random.IntN(len(raw))])
 		c.hangUp()

@@ -29,7 +29,7 @@ func newLogClient(c *client) workload { return &logClient{client: c, owned: owne
 func (l *logClient) step() error {
 	switch n := l.random.IntN(100); {
 	case len(l.parts) == 0 || l.messages() > logMessagesMax:
-		return l.anew()
+		return l.recreate()
 	case n < 50:
 		return l.produce()
 	case n < 90:
@@ -46,7 +46,7 @@ func (l *logClient) step() error {
 
 func (l *logClient) audit() error { return l.compareAll(l.client) }
 
-func (l *logClient) anew() error {
+func (l *logClient) recreate() error {
 	if l.parts != nil {
 		if err := l.compareAll(l.client); err != nil {
 			return err
@@ -56,7 +56,7 @@ func (l *logClient) anew() error {
 		}
 	}
 	mode := "sealed"
-	if l.rocket = !l.noRockets && l.one(4); l.rocket {
+	if l.rocket = !l.noRockets && l.oneIn(4); l.rocket {
 		mode = "rocket"
 	}
 	l.parts = make([]part, 1+l.random.IntN(12))
@@ -73,7 +73,7 @@ type appending struct {
 }
 
 func (l *logClient) produce() error {
-	if !l.rocket && l.one(8) {
+	if !l.rocket && l.oneIn(8) {
 		return l.route()
 	}
 	var all []appending
@@ -81,7 +81,7 @@ func (l *logClient) produce() error {
 	for range 1 + l.random.IntN(5) {
 		a := l.compose(l.random.IntN(len(l.parts)))
 		all = append(all, a)
-		if strings.Contains(a.target, "idempotency_key") && l.one(2) {
+		if strings.Contains(a.target, "idempotency_key") && l.oneIn(2) {
 			a.repeated = true
 			all = append(all, a)
 		}
@@ -106,7 +106,7 @@ func (l *logClient) route() error {
 	notes := make([]note, 1+l.random.IntN(20))
 	for i := range notes {
 		l.n++
-		notes[i] = note{Topic: l.topic, Writer: l.name, N: l.n, Key: !l.one(4), Pad: l.random.IntN(padMax)}
+		notes[i] = note{Topic: l.topic, Writer: l.name, N: l.n, Key: !l.oneIn(4), Pad: l.random.IntN(padMax)}
 	}
 	q := post("/broker/topics/"+l.topic+"/produce-ndjson?envelope=1&route=key&idempotency_key="+notes[0].id(), "")
 	q.body = envelopes(notes)
@@ -126,11 +126,11 @@ func (l *logClient) route() error {
 }
 
 func (l *logClient) compose(partition int) (a appending) {
-	n := note{Topic: l.topic, Writer: l.name, Key: l.one(2), Header: l.one(2), Pad: l.random.IntN(padMax)}
+	n := note{Topic: l.topic, Writer: l.name, Key: l.oneIn(2), Header: l.oneIn(2), Pad: l.random.IntN(padMax)}
 	call, lines := "produce", 1
-	if l.one(20) {
+	if l.oneIn(20) {
 		n.Pad = l.random.IntN(largePad)
-	} else if l.one(4) {
+	} else if l.oneIn(4) {
 		call, lines = "produce-ndjson", 1+l.random.IntN(20)
 	}
 	for range lines {
@@ -152,14 +152,14 @@ func (l *logClient) compose(partition int) (a appending) {
 		a.body = envelopes(a.notes)
 		query = append(query, "envelope=1", "format="+[]string{"ndjson", "json"}[l.random.IntN(2)])
 	}
-	if l.one(3) {
+	if l.oneIn(3) {
 		return l.finish(a, query)
 	}
 	query = append(query, fmt.Sprintf("partition=%d", partition))
 	switch {
-	case !l.rocket && l.one(4):
+	case !l.rocket && l.oneIn(4):
 		query = append(query, "idempotency_key="+n.id())
-	case l.one(8):
+	case l.oneIn(8):
 		a.misplaced = true
 		query = append(query, fmt.Sprintf("expected_offset=%d", len(l.parts[partition].notes)+logMessagesMax*10))
 	}
@@ -167,11 +167,11 @@ func (l *logClient) compose(partition int) (a appending) {
 }
 
 func (l *logClient) finish(a appending, query []string) appending {
-	if l.one(8) {
+	if l.oneIn(8) {
 		query = append(query, fmt.Sprintf("timeout_ms=%d", l.random.IntN(3)))
 	}
 	a.target += "?" + strings.Join(query, "&")
-	if l.one(4) {
+	if l.oneIn(4) {
 		a.request = a.zipped()
 	}
 	return a

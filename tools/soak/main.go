@@ -17,7 +17,7 @@
 //
 //	main.go     flags          client.go   a connection, and how it is used
 //	trial.go    one run        payload.go  what a message says of itself
-//	rest.go     a server at rest
+//	idle.go     what an idle server may still hold
 //	gateway.go  the other cluster
 //
 // Every other file is a kind of client; kinds.go lists them.

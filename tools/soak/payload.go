@@ -28,7 +28,7 @@ func (n *note) value() []byte {
 		n.Topic, n.Writer, n.N, n.Key, n.Header, n.Pad, strings.Repeat(n.id()+".", n.Pad))
 }
 
-// read takes a message apart that was read from a topic, and tells whether all of it belongs together.
+// read takes a message apart that was read from a topic, and reports whether all of it belongs together.
 func read(topic string, m *testkit.Message) (n note, err error) {
 	if json.Unmarshal(m.ValueB64, &n) != nil || n.Topic != topic || !bytes.Equal(n.value(), m.ValueB64) {
 		return n, fmt.Errorf("%s, offset %d: not a message as it was written there: %.300q",

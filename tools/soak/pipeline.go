@@ -22,7 +22,7 @@ type pipelineClient struct {
 
 func newPipelineClient(c *client) workload { return &pipelineClient{client: c} }
 
-func (p *pipelineClient) called(what string) string {
+func (p *pipelineClient) nameFor(what string) string {
 	return fmt.Sprintf("%s.%s%d", p.name, what, p.life)
 }
 
@@ -30,7 +30,7 @@ func (p *pipelineClient) step() error {
 	switch {
 	case p.n == 0:
 		return p.begin()
-	case p.one(20):
+	case p.oneIn(20):
 		return p.join()
 	case p.n > pipeMessagesMax:
 		if err := p.audit(); err != nil {
@@ -43,7 +43,7 @@ func (p *pipelineClient) step() error {
 
 func (p *pipelineClient) begin() error {
 	for _, what := range []string{"from", "into"} {
-		if _, err := p.do(post("/broker/topics", `{"name":%q,"partitions":1}`, p.called(what)), 201); err != nil {
+		if _, err := p.do(post("/broker/topics", `{"name":%q,"partitions":1}`, p.nameFor(what)), 201); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (p *pipelineClient) begin() error {
 	_, err := p.do(post("/broker/pipelines",
 		`{"name":%q,"into":%q,"query":{"source":{"topic":%q},"filter":[{"field":"who","op":"eq","value":%q}],`+
 			`"transform":{"left_fields":["n"]}}}`,
-		p.called("pipe"), p.called("into"), p.called("from"), people[p.who]), 201)
+		p.nameFor("pipe"), p.nameFor("into"), p.nameFor("from"), people[p.who]), 201)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (p *pipelineClient) produce(lines int) error {
 		}
 		fmt.Fprintf(&body, `{"n":%d,"who":%q}`+"\n", p.n, people[who])
 	}
-	_, err := p.do(post("/broker/topics/"+p.called("from")+"/produce-ndjson?ts_ms=1", "%s", body.String()), 200)
+	_, err := p.do(post("/broker/topics/"+p.nameFor("from")+"/produce-ndjson?ts_ms=1", "%s", body.String()), 200)
 	return err
 }
 
@@ -84,25 +84,25 @@ func (p *pipelineClient) audit() error {
 	var err error
 	done := func() bool { return now.Lag == 0 && now.Rows == len(p.want) }
 	testkit.Within(busyWait, func() bool {
-		err = p.json(get("/broker/pipelines/%s", p.called("pipe")), &now)
+		err = p.json(get("/broker/pipelines/%s", p.nameFor("pipe")), &now)
 		return err != nil || done() || now.State == "failed"
 	})
 	if err != nil || !done() {
-		return cmp.Or(err, fmt.Errorf("%s has to write %d rows: %+v", p.called("pipe"), len(p.want), now))
+		return cmp.Or(err, fmt.Errorf("%s has to write %d rows: %+v", p.nameFor("pipe"), len(p.want), now))
 	}
 	for next := 0; next < len(p.want); {
-		page, err := p.page(get("/broker/consume/%s/p/0?encoding=b64&limit=1000&offset=%d", p.called("into"), next))
+		page, err := p.page(get("/broker/consume/%s/p/0?encoding=b64&limit=1000&offset=%d", p.nameFor("into"), next))
 		if err != nil {
 			return err
 		}
 		if page.Count == 0 {
-			return fmt.Errorf("%s ends at row %d of %d", p.called("into"), next, len(p.want))
+			return fmt.Errorf("%s ends at row %d of %d", p.nameFor("into"), next, len(p.want))
 		}
 		for _, m := range page.Messages {
 			var row struct{ N int }
 			if err := json.Unmarshal(m.ValueB64, &row); err != nil || next >= len(p.want) || row.N != p.want[next] {
 				return fmt.Errorf("%s, row %d: %.100s, not %v",
-					p.called("into"), next, m.ValueB64, p.want[next:min(next+1, len(p.want))])
+					p.nameFor("into"), next, m.ValueB64, p.want[next:min(next+1, len(p.want))])
 			}
 			next++
 		}
@@ -112,8 +112,8 @@ func (p *pipelineClient) audit() error {
 
 func (p *pipelineClient) end() error {
 	for _, what := range []string{
-		"/broker/pipelines/" + p.called("pipe"), "/broker/topics/" + p.called("from"),
-		"/broker/topics/" + p.called("into"),
+		"/broker/pipelines/" + p.nameFor("pipe"), "/broker/topics/" + p.nameFor("from"),
+		"/broker/topics/" + p.nameFor("into"),
 	} {
 		if _, err := p.do(remove(what), 200); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (p *pipelineClient) join() error {
 		Rows      []struct{ Left, Right struct{ N int } }
 		Truncated bool
 	}
-	side := fmt.Sprintf(`{"topic":%q,"limit":100000}`, p.called("from"))
+	side := fmt.Sprintf(`{"topic":%q,"limit":100000}`, p.nameFor("from"))
 	err := p.result(post("/broker/join",
 		`{"left":%s,"right":%s,"on":{"left_key":"n","right_key":"n"},"emit":{"max_rows":100000}}`, side, side), &got)
 	if err != nil {
@@ -139,12 +139,12 @@ func (p *pipelineClient) join() error {
 	seen := map[int]bool{}
 	for _, r := range got.Rows {
 		if r.Left != r.Right || seen[r.Left.N] {
-			return fmt.Errorf("%s joined with itself has the row %+v", p.called("from"), r)
+			return fmt.Errorf("%s joined with itself has the row %+v", p.nameFor("from"), r)
 		}
 		seen[r.Left.N] = true
 	}
 	if len(seen) != p.n || got.Truncated {
-		return fmt.Errorf("%s joined with itself has %d rows, not %d", p.called("from"), len(seen), p.n)
+		return fmt.Errorf("%s joined with itself has %d rows, not %d", p.nameFor("from"), len(seen), p.n)
 	}
 	return nil
 }

@@ -40,10 +40,10 @@ func (p *pushClient) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.wrong = cmp.Or(p.wrong, fmt.Errorf("after job %d came %q with %v", p.arrived, body, r.Header))
 	case n%5 == 0 && r.Header.Get("Ayder-Attempt") == "1":
 		w.WriteHeader(http.StatusInternalServerError)
-		p.did("retry")
+		p.countWork("retry")
 	default:
 		p.arrived = n
-		p.did("arrival")
+		p.countWork("arrival")
 	}
 }
 
@@ -70,16 +70,16 @@ func (p *pushClient) step() error {
 	}
 	p.produced++
 	requests = append(requests, post("/broker/topics/"+p.name+"/produce?key=k", "%d", p.produced))
-	if p.one(5) {
+	if p.oneIn(5) {
 		requests = append(requests, p.put("/push", `{"concurrency":%d,"rotate_secret":true}`, 1+p.random.IntN(8)))
-		p.did("change")
+		p.countWork("change")
 	}
 	for _, r := range requests {
 		if _, err := p.do(r, 200, 201); err != nil {
 			return err
 		}
 	}
-	if p.produced%queueJobsMax == 0 || p.one(5) {
+	if p.produced%queueJobsMax == 0 || p.oneIn(5) {
 		return p.drain()
 	}
 	return nil

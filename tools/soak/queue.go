@@ -69,7 +69,7 @@ func (q *queueClient) group() string { return "/broker/queues/" + q.name + "/g" 
 func (q *queueClient) step() error {
 	switch n := q.random.IntN(100); {
 	case q.jobs == nil || len(q.jobs) >= queueJobsMax:
-		return q.anew()
+		return q.recreate()
 	case n < 20:
 		return q.produce()
 	case n < 40:
@@ -79,7 +79,7 @@ func (q *queueClient) step() error {
 	case n < 58:
 		return q.control()
 	case n < 95:
-		return q.settleAll([]string{"ack", "nack", "nack", "reject", "extend", "release"})
+		return q.sendVerdicts([]string{"ack", "nack", "nack", "reject", "extend", "release"})
 	}
 	return q.redrive()
 }
@@ -92,8 +92,8 @@ func (q *queueClient) audit() error {
 	return cmp.Or(q.compare(), q.steps(q))
 }
 
-// anew finishes all jobs, and replaces the topic and its group.
-func (q *queueClient) anew() error {
+// recreate finishes all jobs, and replaces the topic and its group.
+func (q *queueClient) recreate() error {
 	if q.jobs != nil {
 		if err := q.drain(); err != nil {
 			return err
@@ -120,7 +120,7 @@ func (q *queueClient) drain() error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("only %d of %d jobs have come", q.totals.Acked, len(q.jobs))
 		}
-		if err := cmp.Or(q.redrive(), q.take(longLeaseMs), q.settleAll([]string{"ack"})); err != nil {
+		if err := cmp.Or(q.redrive(), q.take(longLeaseMs), q.sendVerdicts([]string{"ack"})); err != nil {
 			return err
 		}
 	}
@@ -131,10 +131,10 @@ func (q *queueClient) produce() error {
 	q.n++
 	j := &job{note: note{Topic: q.name, Writer: q.name, N: q.n, Key: true, Pad: q.random.IntN(padMax)}}
 	r := post("/broker/topics/"+q.name+"/produce?key="+j.id(), "%s", j.value())
-	if q.one(4) {
+	if q.oneIn(4) {
 		j.dueMs = time.Now().UnixMilli() + q.random.Int64N(queueDelayMsMax)
 		r.target += fmt.Sprint("&deliver_at_ms=", j.dueMs)
-		q.did("delay")
+		q.countWork("delay")
 	}
 	q.jobs[j.N] = j
 	var got struct{ Partition, Offset uint64 }
@@ -173,10 +173,10 @@ func (q *queueClient) taken(all []delivery, nowMs, leaseMs int64) error {
 		}
 		j.state, j.attempts, j.takenMs, j.receipt = leased, d.Attempt, nowMs, d.Receipt
 		q.totals.Delivered++
-		q.did("take")
+		q.countWork("take")
 		if j.lapsed = leaseMs != longLeaseMs; j.lapsed {
 			q.failed(j, leaseMs, "lease_expired")
-			q.did("expiry")
+			q.countWork("expiry")
 		}
 	}
 	return nil
@@ -199,11 +199,11 @@ func (q *queueClient) failed(j *job, delayMs int64, cause string) {
 	}
 }
 
-// settleAll gives each leased job one of the verdicts.
-func (q *queueClient) settleAll(verdicts []string) error {
+// sendVerdicts gives each leased job one of the verdicts.
+func (q *queueClient) sendVerdicts(verdicts []string) error {
 	for _, j := range q.jobs {
 		if j.state == leased {
-			if err := q.settle(j, verdicts[q.random.IntN(len(verdicts))]); err != nil {
+			if err := q.sendVerdict(j, verdicts[q.random.IntN(len(verdicts))]); err != nil {
 				return err
 			}
 		}
@@ -211,7 +211,7 @@ func (q *queueClient) settleAll(verdicts []string) error {
 	return nil
 }
 
-func (q *queueClient) settle(j *job, verdict string) error {
+func (q *queueClient) sendVerdict(j *job, verdict string) error {
 	r := post(q.group()+"/"+verdict+"?receipt="+j.receipt, "")
 	switch verdict {
 	case "ack":
@@ -228,10 +228,10 @@ func (q *queueClient) settle(j *job, verdict string) error {
 	case "extend":
 		r.target += fmt.Sprint("&lease_ms=", longLeaseMs)
 	}
-	q.did(verdict)
+	q.countWork(verdict)
 	_, err := q.do(r, 200)
-	if err == nil && j.state != leased && q.one(4) {
-		q.did("stale")
+	if err == nil && j.state != leased && q.oneIn(4) {
+		q.countWork("stale")
 		_, err = q.do(post(q.group()+"/ack?receipt="+j.receipt, ""), 409)
 	}
 	return err
@@ -267,7 +267,7 @@ func (q *queueClient) redrive() error {
 	if err != nil {
 		return err
 	}
-	if q.one(2) {
+	if q.oneIn(2) {
 		one := page.Messages[q.random.IntN(page.Count)].Offset
 		if _, err := q.do(post(q.group()+"/redrive", `{"offset":%d}`, one), 200); err != nil {
 			return err
@@ -278,7 +278,7 @@ func (q *queueClient) redrive() error {
 	if err := q.json(post(q.group()+"/redrive", ""), &got); err != nil || got.Count != page.Count {
 		return cmp.Or(err, fmt.Errorf("a redrive returned %d of %d dead letters", got.Count, page.Count))
 	}
-	q.did("redrive")
+	q.countWork("redrive")
 	return nil
 }
 
@@ -294,7 +294,7 @@ func (q *queueClient) revive(letters []testkit.Message) error {
 			return fmt.Errorf("%+v has a dead letter with %v", *j, m.Headers)
 		}
 		*j = job{note: j.note, place: fmt.Sprintf(placeFormat, q.name+".g.dead", 0, m.Offset)}
-		q.did("letter")
+		q.countWork("letter")
 	}
 	q.letters += len(letters)
 	if q.letters != q.totals.Dead {

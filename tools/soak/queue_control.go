@@ -12,16 +12,16 @@ func (q *queueClient) control() error {
 	var taken, listed struct{ Count int }
 	err := cmp.Or(q.compare(), q.command("pause", ""), q.json(post(q.group()+"/take", ""), &taken),
 		q.json(get("%s/jobs?state=leased&limit=1000", q.group()), &listed))
-	purge, leases := q.one(8), 0
+	purge, leases := q.oneIn(8), 0
 	for _, j := range q.jobs {
 		if j.state == leased {
 			leases++
 		}
 		switch {
 		case err != nil || j.state > leased:
-		case j.lapsed && q.one(2):
-			err = q.settle(j, "ack")
-		case purge || q.one(8):
+		case j.lapsed && q.oneIn(2):
+			err = q.sendVerdict(j, "ack")
+		case purge || q.oneIn(8):
 			j.state = acked
 			q.totals.Cancelled++
 			if !purge {
@@ -35,7 +35,7 @@ func (q *queueClient) control() error {
 	if err == nil && purge {
 		err = q.command("purge", "")
 	}
-	q.did("control")
+	q.countWork("control")
 	return cmp.Or(err, q.command("resume", ""))
 }
 

@@ -65,14 +65,14 @@ func TestMessagesThatAreMixedUpShow(t *testing.T) {
 	}
 }
 
-func TestAtRest(t *testing.T) {
-	if err := atRest("ayder_http_connections 1\nayder_streams_open 0\nayder_topics 7\n"); err != nil {
+func TestIdleMetrics(t *testing.T) {
+	if err := checkIdleMetrics("ayder_http_connections 1\nayder_streams_open 0\nayder_topics 7\n"); err != nil {
 		t.Error(err)
 	}
 	for _, held := range []string{
 		"ayder_http_connections 2", "ayder_streams_open 1", `ayder_queue_depth{loop="0",queue="parked_replies"} 3`,
 	} {
-		if err := atRest(held + "\n"); err == nil || !strings.Contains(err.Error(), held) {
+		if err := checkIdleMetrics(held + "\n"); err == nil || !strings.Contains(err.Error(), held) {
 			t.Errorf("%s: %v", held, err)
 		}
 	}

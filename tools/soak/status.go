@@ -18,12 +18,12 @@ var sights = []string{
 var gatewaySights = []string{"/broker/routes?check=1", "/broker/topics?clusters=all", "/broker/groups?clusters=all"}
 
 func (l statusClient) step() error {
-	if l.one(10) {
+	if l.oneIn(10) {
 		_, err := metrics(l.server)
 		return err
 	}
 	q := get("%s", sights[l.random.IntN(len(sights))])
-	if l.routed && l.one(2) {
+	if l.routed && l.oneIn(2) {
 		q.target = gatewaySights[l.random.IntN(len(gatewaySights))]
 	}
 	q.header = "Accept: application/json\r\n"

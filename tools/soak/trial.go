@@ -84,7 +84,8 @@ func (t *trial) run() (err error) {
 func (t *trial) load(clients []member) {
 	t.began = time.Now()
 	t.all(clients, func(c *client, p workload) error {
-		for t.sound() && (t.since() < t.duration || (len(t.undone()) > 0 && t.since() < t.duration+t.overtime)) {
+		for t.mayContinue() &&
+			(t.since() < t.duration || (len(t.workNotDone()) > 0 && t.since() < t.duration+t.overtime)) {
 			if err := p.step(); err != nil {
 				return err
 			}
@@ -93,7 +94,7 @@ func (t *trial) load(clients []member) {
 		return nil
 	})
 	fmt.Fprintf(t.out, "%v: %d requests were refused by a busy server; done: %v\n", t.since(), t.refused.Load(), t.work)
-	if undone := t.undone(); len(undone) > 0 {
+	if undone := t.workNotDone(); len(undone) > 0 {
 		t.fault("load", fmt.Errorf("never done: %s", strings.Join(undone, ", ")))
 	}
 }
@@ -104,8 +105,8 @@ func (t *trial) count(work string) {
 	t.work[work]++
 }
 
-// undone lists the work that no client has done yet. A fault excuses it, because its client has stopped.
-func (t *trial) undone() (names []string) {
+// workNotDone lists the work that no client has done yet. A fault excuses it, because its client has stopped.
+func (t *trial) workNotDone() (names []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name, n := range t.work {
@@ -128,7 +129,7 @@ func (t *trial) start(port int) (err error) {
 	return err
 }
 
-func (t *trial) stop() error { return errors.Join(t.server.Stop(), complaints(t.server)) }
+func (t *trial) stop() error { return errors.Join(t.server.Stop(), loggedFaults(t.server)) }
 
 // loseDisk leaves the next start nothing but the continuous backup.
 func (t *trial) loseDisk() error {
@@ -194,10 +195,10 @@ func (t *trial) all(members []member, do func(*client, workload) error) {
 }
 
 func (t *trial) audit(members []member) {
-	if !t.sound() {
+	if !t.mayContinue() {
 		return
 	}
-	if err := awaitMetrics(t.server, atRest); err != nil {
+	if err := awaitMetrics(t.server, checkIdleMetrics); err != nil {
 		t.fault("rest", err)
 	}
 	t.all(members, func(_ *client, p workload) error { return p.audit() })
@@ -217,8 +218,8 @@ func (t *trial) fault(who string, err error) {
 	fmt.Fprintf(t.out, "FAULT after %v: %s: %v\n", t.since(), who, err)
 }
 
-// sound tells whether it is worth going on.
-func (t *trial) sound() bool {
+// mayContinue reports whether the server lives and the limit of faults is not reached.
+func (t *trial) mayContinue() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.faults < faultsMax && t.server.Alive()
@@ -234,14 +235,14 @@ func (t *trial) err() error {
 	if t.faults > 0 {
 		ended = errors.Join(fmt.Errorf("%d clients found faults", t.faults), ended)
 	}
-	return errors.Join(ended, complaints(t.server))
+	return errors.Join(ended, loggedFaults(t.server))
 }
 
 // complaint is how a server begins to speak of its own faults.
 var complaint = regexp.MustCompile(`(?m)^.*(WARNING: DATA RACE|^panic: |^fatal error: |level=ERROR).*$`)
 
-// complaints is what a server said of its own faults, from the first on.
-func complaints(s *proc.Server) error {
+// loggedFaults is what a server said of its own faults, from the first on.
+func loggedFaults(s *proc.Server) error {
 	said := s.Log()
 	at := complaint.FindStringIndex(said)
 	if at == nil {

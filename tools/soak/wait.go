@@ -28,7 +28,7 @@ func (w *waiter) step() error {
 		q = request{method: "POST", target: "/broker/topics/" + topic + "/produce", body: message.value()}
 	default:
 		q = w.wait(topic)
-		if w.one(2) {
+		if w.oneIn(2) {
 			return w.abandon(q)
 		}
 	}
@@ -42,7 +42,7 @@ func (w *waiter) step() error {
 func (w *waiter) wait(topic string) request {
 	q := get("/broker/consume/%s/%s/%d?encoding=b64&offset=latest&wait_ms=%d",
 		topic, w.name, w.random.IntN(2), w.random.IntN(3000))
-	if w.one(4) {
+	if w.oneIn(4) {
 		q.target += "&from_ts_ms=1"
 	}
 	return q

@@ -38,10 +38,10 @@ func (w *wholeReader) step() (err error) {
 	case n > eventsMax:
 		w.parts = nil
 		_, err = w.do(remove("/broker/topics/"+w.topic), 200)
-	case n > 0 && w.one(3):
+	case n > 0 && w.oneIn(3):
 		err = w.readAll(w.filter())
 	default:
-		err = w.produce(note{w.topic, w.name, n + 1, !w.one(4), !w.one(4), w.random.IntN(padMax)})
+		err = w.produce(note{w.topic, w.name, n + 1, !w.oneIn(4), !w.oneIn(4), w.random.IntN(padMax)})
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func (w *wholeReader) readAll(filter string, matches func(note) bool) (err error
 	}
 	q := get("/broker/consume/%s/whole?encoding=b64%s", w.topic, filter)
 	for more := true; more && err == nil; {
-		if len(r.due) > 0 && w.one(2) {
+		if len(r.due) > 0 && w.oneIn(2) {
 			err = w.events(q, &r)
 		} else {
 			more, err = w.nextPage(q, &r)
@@ -117,7 +117,7 @@ func (w *wholeReader) nextPage(q request, r *reading) (more bool, err error) {
 			return false, fmt.Errorf("%v: %w", q, err)
 		}
 	}
-	w.did("page")
+	w.countWork("page")
 	r.cursor = page.Cursor
 	return page.Truncated, nil
 }
@@ -137,10 +137,10 @@ func (w *wholeReader) events(q request, r *reading) error {
 			if err := json.Unmarshal([]byte(value), &m); err != nil {
 				return false, err
 			}
-			w.did("events")
+			w.countWork("events")
 			return false, r.receive(m)
 		}
-		return line == "" && (len(r.due) == 0 || w.one(20)), nil
+		return line == "" && (len(r.due) == 0 || w.oneIn(20)), nil
 	})
 }
 

@@ -22,7 +22,7 @@ func (w *writerClient) move(from, status int) error {
 }
 
 func (w *writerClient) step() error {
-	if w.at > 0 && w.one(3) {
+	if w.at > 0 && w.oneIn(3) {
 		return w.move(w.random.IntN(w.at), 409)
 	}
 	if err := w.move(w.at, 200); err != nil {

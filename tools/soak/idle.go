@@ -54,8 +54,8 @@ func metrics(s *proc.Server) (string, error) {
 	return string(r.Body), err
 }
 
-// atRest returns the metrics that are not those of a server at rest.
-func atRest(text string) error {
+// checkIdleMetrics returns an error with the metrics that an idle server would not show.
+func checkIdleMetrics(text string) error {
 	var held []error
 	for line := range strings.Lines(text) {
 		series, number, _ := strings.Cut(strings.TrimSpace(line), " ")
