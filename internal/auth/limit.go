@@ -51,15 +51,15 @@ func (m *Limit) Take(now int64, size int) (wait time.Duration) {
 	if wait := m.requests.takeOne(&m.state.requests, now); wait > 0 {
 		return wait
 	}
-	m.bytes.put(&m.state.bytes, now, uint64(size))
-	m.daily.put(&m.state.daily, now, 1)
+	m.bytes.charge(&m.state.bytes, now, uint64(size))
+	m.daily.charge(&m.state.daily, now, 1)
 	return 0
 }
 
 // Charge takes the bytes by which a body has grown since Take let it in, because it was decompressed.
 func (m *Limit) Charge(now int64, grown int) {
 	if m != nil && grown > 0 {
-		m.bytes.put(&m.state.bytes, now, uint64(grown))
+		m.bytes.charge(&m.state.bytes, now, uint64(grown))
 	}
 }
 
@@ -72,7 +72,7 @@ func (m *Limit) TakeUpkeep(now int64, size int) (wait time.Duration) {
 	if m == nil || upkeep.wait(&m.state.upkeep, now) > 0 {
 		return m.Take(now, size)
 	}
-	upkeep.put(&m.state.upkeep, now, uint64(1+size/upkeepUnitBytes))
+	upkeep.charge(&m.state.upkeep, now, uint64(1+size/upkeepUnitBytes))
 	return 0
 }
 
@@ -107,8 +107,8 @@ func (r *rate) takeOne(full *atomic.Int64, now int64) (wait time.Duration) {
 	}
 }
 
-// put takes n units whatever is in the bucket.
-func (r *rate) put(full *atomic.Int64, now int64, n uint64) {
+// charge takes n units whatever is in the bucket.
+func (r *rate) charge(full *atomic.Int64, now int64, n uint64) {
 	for r.perPeriod != 0 && n != 0 {
 		at := full.Load()
 		if full.CompareAndSwap(at, max(at, now)+r.cost(n)) {

@@ -18,7 +18,7 @@ import (
 	"ayder/internal/textfile"
 )
 
-// saltBytes leaves room for a 39-byte token in one SHA-256 block (64 bytes, nine of them padding).
+// saltBytes lets a 39-byte token fit in one SHA-256 block (64 bytes, nine of them padding).
 const saltBytes = 16
 
 // Tokens is a set of known tokens. It is immutable and safe for concurrent use. The zero value and nil hold no tokens.

@@ -75,9 +75,9 @@ type Claim struct {
 	bytes     atomic.Int64 // held, or negative while it waits for them; written under Semaphore.mu
 
 	// Under Semaphore.mu.
-	account *account
-	place   *list.Element
-	ready   func()
+	account    *account
+	queueEntry *list.Element
+	ready      func()
 }
 
 // Claim returns a claim that holds nothing. Claims with equal owners count together.
@@ -110,11 +110,11 @@ func (c *Claim) Reserve(n int, ready func()) bool {
 	}
 	if a.queue.Len() == 0 && fits(n, held, s.free()+own) {
 		c.hold(n)
-		s.forget(a)
+		s.dropIfUnused(a)
 		return true
 	}
 	s.denied.Add(1)
-	s.forget(a)
+	s.dropIfUnused(a)
 	if ready != nil {
 		c.hold(0)
 		c.enqueue(n, ready)
@@ -173,8 +173,7 @@ func (s *Semaphore) account(owner any, n int) *account {
 	return s.accounts[key]
 }
 
-// forget drops an account that is not in use.
-func (s *Semaphore) forget(a *account) {
+func (s *Semaphore) dropIfUnused(a *account) {
 	if a.held == 0 && a.queue.Len() == 0 {
 		delete(s.accounts, a.key)
 	}
@@ -188,9 +187,9 @@ func (c *Claim) hold(n int) {
 		c.account = s.account(c.owner, n)
 		c.account.held += n
 	}
-	if c.place != nil {
-		old.queue.Remove(c.place)
-		c.place, c.ready = nil, nil
+	if c.queueEntry != nil {
+		old.queue.Remove(c.queueEntry)
+		c.queueEntry, c.ready = nil, nil
 		s.waiting.Add(-1)
 		s.queued = slices.DeleteFunc(s.queued, func(a *account) bool { return a == old })
 		if old.queue.Len() > 0 {
@@ -199,7 +198,7 @@ func (c *Claim) hold(n int) {
 	}
 	if old != nil {
 		old.held -= own
-		s.forget(old)
+		s.dropIfUnused(old)
 	}
 	s.used.Add(int64(n - own))
 	c.bytes.Store(int64(n))
@@ -210,7 +209,7 @@ func (c *Claim) enqueue(n int, ready func()) {
 	if a.queue.Len() == 0 {
 		s.queued = append(s.queued, a)
 	}
-	c.account, c.place, c.ready = a, a.queue.PushBack(c), ready
+	c.account, c.queueEntry, c.ready = a, a.queue.PushBack(c), ready
 	c.bytes.Store(int64(-n))
 	s.waiting.Add(1)
 }

@@ -44,7 +44,7 @@ func TestLoneRequestFits(t *testing.T) {
 	mustBeEmpty(t, r)
 }
 
-func TestOwnerLeavesRoomForOthersAndForItsOwnPages(t *testing.T) {
+func TestOwnerLeavesMemoryForOthersAndForItsOwnPages(t *testing.T) {
 	r := NewSemaphore(32 * mib)
 	for range 1000 {
 		r.Claim("slow").Reserve(8*mib, func() {})
@@ -57,7 +57,7 @@ func TestOwnerLeavesRoomForOthersAndForItsOwnPages(t *testing.T) {
 	}
 }
 
-func TestFreedRoomWakesOnlyThoseThatFitInTheirTurn(t *testing.T) {
+func TestFreedMemoryWakesOnlyThoseThatFitInTheirTurn(t *testing.T) {
 	r := NewSemaphore(4 * mib)
 	all := r.Claim("x")
 	all.Resize(4 * mib)

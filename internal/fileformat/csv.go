@@ -26,7 +26,7 @@ type table struct {
 
 var errOpenQuote = errors.New("has a quote that is not closed")
 
-func (s *scanner) cutRow(data []byte, atEOF bool) (n int, message []byte, err error) {
+func (s *scanner) splitRow(data []byte, atEOF bool) (n int, message []byte, err error) {
 	t := &s.table
 	if bytes.HasPrefix(data, []byte(textfile.BOM)) {
 		return len(textfile.BOM), nil, nil
@@ -46,7 +46,7 @@ func (s *scanner) cutRow(data []byte, atEOF bool) (n int, message []byte, err er
 		err = textfile.ErrNotUTF8
 	case !slices.ContainsFunc(t.cells, func(cell []byte) bool { return len(cell) > 0 }):
 	case t.columns != nil:
-		s.doubtRow(bytes.TrimRight(row, "\r\n"))
+		s.warnOfOddRow(bytes.TrimRight(row, "\r\n"))
 		message, err = s.object()
 	case bytes.HasPrefix(row, []byte("sep=")) && len(bytes.TrimRight(row, "\r\n")) == len("sep=;"): // as for Excel
 		t.separator = row[len("sep=")]
@@ -57,9 +57,9 @@ func (s *scanner) cutRow(data []byte, atEOF bool) (n int, message []byte, err er
 	return n, message, err
 }
 
-// doubtRow warns of the first row that is valid, but probably not meant as one. Many programs write tabs without any
-// rule for quotes.
-func (s *scanner) doubtRow(row []byte) {
+// warnOfOddRow warns of the first row that is valid, but probably not meant as one. Many programs write tabs without
+// any rule for quotes.
+func (s *scanner) warnOfOddRow(row []byte) {
 	holdsRows := func(cell []byte) bool { return lineEnds(cell) > 0 && bytes.IndexByte(cell, '\t') >= 0 }
 	switch t := &s.table; {
 	case t.doubted:

@@ -61,7 +61,7 @@ func opensDocument(start []byte) bool {
 	}
 	s := scanner{}
 	for rest := start; ; {
-		n, _, err := s.cutJSON(rest, false)
+		n, _, err := s.splitJSON(rest, false)
 		rest = rest[n:]
 		if err != nil || n == 0 { // a single object that goes on may be a long line of NDJSON
 			return err == nil && (len(rest) < len(start) || lineEnds(start) > 0)

@@ -22,7 +22,7 @@ const (
 	afterComma
 )
 
-func (s *scanner) cutJSON(data []byte, atEOF bool) (n int, message []byte, err error) {
+func (s *scanner) splitJSON(data []byte, atEOF bool) (n int, message []byte, err error) {
 	switch space := jsonscan.SkipSpace(data, len(data)-len(textfile.TrimBOM(data))); {
 	case space == len(data) && atEOF && s.array != outsideArray:
 		return 0, nil, errors.New("ends inside an array: the input is cut off")
@@ -45,21 +45,21 @@ func (s *scanner) cutJSON(data []byte, atEOF bool) (n int, message []byte, err e
 	case s.array == afterElement:
 		err = fmt.Errorf("is not valid JSON: want a comma or ] before %.20q", data)
 	default:
-		return s.cutValue(data, atEOF)
+		return s.splitValue(data, atEOF)
 	}
 	return 1, nil, err
 }
 
-func (s *scanner) cutValue(data []byte, atEOF bool) (n int, message []byte, err error) {
+func (s *scanner) splitValue(data []byte, atEOF bool) (n int, message []byte, err error) {
 	if n = s.json.Skip(data, 0); n < 0 {
-		return 0, nil, s.whyNoValue(data, atEOF)
+		return 0, nil, s.valueError(data, atEOF)
 	}
 	switch message = data[:n]; {
 	case !utf8.Valid(message):
 		return 0, nil, textfile.ErrNotUTF8
 	case isClosed(message):
 	case n == len(data) && (!atEOF || s.array != outsideArray): // more digits may follow, or have been lost
-		return 0, nil, s.whyNoValue(data, atEOF)
+		return 0, nil, s.valueError(data, atEOF)
 	case n == len(data) && s.Growing:
 		return 0, nil, ErrUnfinished
 	case n < len(data) && strings.IndexByte(" \t\r\n,]", data[n]) < 0: // or 2026-12-31 would be three numbers
@@ -76,8 +76,8 @@ func (s *scanner) cutValue(data []byte, atEOF bool) (n int, message []byte, err 
 	return n, message, err
 }
 
-// whyNoValue returns nil if more input may yet complete the value.
-func (s *scanner) whyNoValue(data []byte, atEOF bool) error {
+// valueError returns nil if more input may yet complete the value.
+func (s *scanner) valueError(data []byte, atEOF bool) error {
 	if !atEOF && len(data) > guessBytes && len(data) < s.BytesMax { // too slow to repeat for each part of a long value
 		return nil
 	}

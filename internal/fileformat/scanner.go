@@ -98,7 +98,7 @@ func Scan(r io.Reader, o Options, warn func(string), use func(line int, message 
 		if first && !o.Keyed {
 			s.advice = o.Advice(data)
 		}
-		if n, message, err = s.cut(data, atEOF && in.Err() == nil); err != nil {
+		if n, message, err = s.split(data, atEOF && in.Err() == nil); err != nil {
 			return 0, nil, s.refuse(err)
 		} else if n == 0 {
 			return 0, nil, nil
@@ -127,18 +127,18 @@ func Scan(r io.Reader, o Options, warn func(string), use func(line int, message 
 	return in.Err()
 }
 
-// cut takes n bytes from the front of data, which may or may not make a message. It takes none if it has to see more.
+// split takes n bytes from the front of data, which may or may not make a message. It takes none if it has to see more.
 // Its error continues a sentence that begins with the line's number.
-func (s *scanner) cut(data []byte, atEOF bool) (n int, message []byte, err error) {
+func (s *scanner) split(data []byte, atEOF bool) (n int, message []byte, err error) {
 	switch {
 	case s.Format == JSON:
-		return s.cutJSON(data, atEOF)
+		return s.splitJSON(data, atEOF)
 	case len(data) == 0:
 		return 0, nil, nil
 	case s.Format == CSV:
-		return s.cutRow(data, atEOF)
+		return s.splitRow(data, atEOF)
 	}
-	return s.cutLine(data, atEOF)
+	return s.splitLine(data, atEOF)
 }
 
 func (s *scanner) refuse(why error) error {
@@ -155,7 +155,7 @@ func lineEnds(b []byte) int {
 	return bytes.Count(b, []byte("\r"))
 }
 
-func (s *scanner) cutLine(data []byte, atEOF bool) (n int, message []byte, err error) {
+func (s *scanner) splitLine(data []byte, atEOF bool) (n int, message []byte, err error) {
 	line, rest, ended := bytes.Cut(data, []byte("\n"))
 	text := textfile.TrimBOM(bytes.TrimSuffix(line, []byte("\r"))) // in joined files, any line may have a mark
 	if s.Format == NDJSON {

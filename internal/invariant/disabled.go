@@ -2,5 +2,5 @@
 
 package invariant
 
-// Enabled tells whether checks are compiled in.
+// Enabled reports whether checks are compiled in.
 const Enabled = false

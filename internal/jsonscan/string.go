@@ -49,7 +49,7 @@ var escapes = func() (t [256]uint64) {
 	return t
 }()
 
-// escapeWords escapes eight bytes at a time, for as long as src has them and dst has room for the worst case.
+// escapeWords escapes eight bytes at a time, for as long as src has them and dst has capacity for the worst case.
 func escapeWords(dst, src []byte) (written, read int) {
 	for ; len(src)-read >= 8 && len(dst)-written >= 64; read += 8 {
 		out, w := (*[64]byte)(dst[written:]), binary.LittleEndian.Uint64(src[read:])

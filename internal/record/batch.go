@@ -111,13 +111,13 @@ func (b *Batch) Size() int { return len(b.buf) }
 // Sections is how many the batch has, without those that it was joined to.
 func (b *Batch) Sections() uint32 { return b.sections }
 
-// Empty tells that nothing was appended or loaded since Reset.
+// Empty reports whether nothing was appended or loaded since Reset.
 func (b *Batch) Empty() bool { return b.sections == 0 && b.Kind == 0 }
 
 // Bytes is the frame as Seal left it: header and payload.
 func (b *Batch) Bytes() []byte { return b.buf }
 
-// Fits tells whether extra more bytes of records or body keep the frame within max bytes.
+// Fits reports whether extra more bytes of records or body keep the frame within max bytes.
 func (b *Batch) Fits(extra, max int) bool {
 	return len(b.buf)+extra+SectionHeaderBytes+2*align <= max
 }

@@ -54,7 +54,7 @@ func newTransport(dialer net.Dialer, roots *x509.CertPool) *http.Transport {
 // If there is no response, later requests go to the remote's next URL.
 func (r *Remote) RoundTrip(request *http.Request) (*http.Response, error) {
 	n, out := r.current.Load(), *request
-	out.URL = below(r.URLs[n], request.URL)
+	out.URL = joinURL(r.URLs[n], request.URL)
 	if r.Token != "" && out.Header.Get("Authorization") == "" {
 		out.Header = out.Header.Clone()
 		out.Header.Set("Authorization", "Bearer "+r.Token)
@@ -79,7 +79,7 @@ func hasAddress(u *url.URL) bool {
 	return u.Hostname() != "" && err == nil && port != 0
 }
 
-func below(base, path *url.URL) *url.URL {
+func joinURL(base, path *url.URL) *url.URL {
 	u := *base
 	u.RawQuery = path.RawQuery
 	if path.Path != "/" {

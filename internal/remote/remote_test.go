@@ -82,7 +82,7 @@ func TestPathsStayBelowTheRemote(t *testing.T) {
 	} {
 		path, err := ParsePath(c[1])
 		testkit.Must(t, err)
-		if got := below(&url.URL{Scheme: "http", Host: "h", Path: c[0]}, path).String(); got != "http://h"+c[2] {
+		if got := joinURL(&url.URL{Scheme: "http", Host: "h", Path: c[0]}, path).String(); got != "http://h"+c[2] {
 			t.Errorf("%q: %s", c, got)
 		}
 	}

@@ -18,7 +18,7 @@ var threeDigits = func() (table [3000]byte) {
 //	Server-Timing: recv_parse;dur=0.012, queue;dur=0.001, commit;dur=0.412, server;dur=0.020
 //
 // The times are nanoseconds. Commit may be Skip, then it is left out; any other negative time
-// counts as 0. It allocates nothing when dst has enough room.
+// counts as 0. It allocates nothing when dst has enough capacity.
 func AppendServerTiming(dst []byte, recvParseNs, queueNs, commitNs, serverNs int64) []byte {
 	dst = append(dst, "Server-Timing: recv_parse;dur="...)
 	dst = appendMillis(dst, recvParseNs)

@@ -43,7 +43,7 @@ func (r *Recorder) Record(route int, stage Stage, ns int64) {
 	c.longestNs = max(c.longestNs, ns)
 }
 
-// Reset begins anew. What was recorded before is in Past.
+// Reset empties the histograms. What was recorded before is in Past.
 func (r *Recorder) Reset() {
 	r.past = Merge(r.past, r.Snapshot())
 	for i := range r.cells {

@@ -43,7 +43,7 @@ func Merge(snapshots ...*Snapshot) *Snapshot {
 	return sum
 }
 
-// Routes returns how many routes the snapshot has room for.
+// Routes returns how many routes the snapshot can hold.
 func (s *Snapshot) Routes() int { return len(s.cells) / StageCount }
 
 // Stats summarises one stage of one route; all zero when nothing was recorded.

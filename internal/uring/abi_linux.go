@@ -129,7 +129,7 @@ type syncCancelReg struct {
 	_         [3]uint64
 }
 
-// probeReg is struct io_uring_probe with room for every operation number.
+// probeReg is struct io_uring_probe with an entry for every operation number.
 type probeReg struct {
 	LastOp, OpsLen uint8
 	_              uint16

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// lockedShare: a process takes one part in so many of the limit, which leaves room for the user's other servers.
-	lockedShare = 4
+	// memlockDivisor divides RLIMIT_MEMLOCK. A process takes one part, and leaves the rest to the user's other servers.
+	memlockDivisor = 4
 	// fairEntriesMin is how small a ring becomes for the sake of others.
 	fairEntriesMin = 256
 	// entryBytes is what one entry costs: itself, its index and its completions.
@@ -26,7 +26,7 @@ func FairEntries(rings int) uint32 {
 	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) != nil {
 		return entriesDefault
 	}
-	fit := limit.Cur / lockedShare / uint64(rings) / entryBytes
+	fit := limit.Cur / memlockDivisor / uint64(rings) / entryBytes
 	if fit >= entriesDefault || mayLockAnything() {
 		return entriesDefault
 	}

@@ -125,7 +125,8 @@ func Explain(err error) error {
 	if readErr != nil {
 		disabled = nil // before Linux 6.6 there is no such switch
 	}
-	return fmt.Errorf("%w: %s (%w)", ErrUnsupported, explain(err, strings.TrimSpace(string(disabled)), release()), err)
+	reason := explain(err, strings.TrimSpace(string(disabled)), kernelRelease())
+	return fmt.Errorf("%w: %s (%w)", ErrUnsupported, reason, err)
 }
 
 // explain says in words what err means where the switch has this value ("" if there is none) on this kernel.
@@ -153,7 +154,7 @@ func explain(err error, disabled, kernel string) string {
 	return "it does not work on kernel " + kernel
 }
 
-func release() string {
+func kernelRelease() string {
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return "of unknown version"

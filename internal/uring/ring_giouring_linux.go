@@ -32,7 +32,7 @@ type core struct {
 	registered     bool
 	eventsOnSubmit bool // DEFER_TASKRUN: completions appear only on enter with GETEVENTS
 
-	batch   []*giouring.CompletionQueueEvent // room for a full completion queue, filled by peek
+	batch   []*giouring.CompletionQueueEvent // as long as the completion queue, filled by peek
 	ts      *syscall.Timespec                // in scratch
 	scratch []byte                           // off the heap
 }

@@ -200,11 +200,11 @@ func (r *Ring) Wait(timeout time.Duration) error {
 	return submitError(err)
 }
 
-// Ready tells whether there is a completion to dispatch. The kernel may hold some back until Submit or Wait.
+// Ready reports whether there is a completion to dispatch. The kernel may hold some back until Submit or Wait.
 func (r *Ring) Ready() bool { return r.core.ready() > 0 }
 
 // waitRefused tries once more and, when entries are still left and nothing is ready, sleeps a little: the kernel
-// lacks memory or room for completions, and both come back by dispatching, not by asking again at once.
+// lacks memory or space in the completion queue, and both come back by dispatching, not by asking again at once.
 func (r *Ring) waitRefused(timeout time.Duration) error {
 	if err := r.Submit(); err != nil || r.core.ready() > 0 {
 		return err

@@ -161,7 +161,7 @@ func checkSequence(t *testing.T, got []result, n int) {
 	}
 }
 
-// More completions than the queue holds: the kernel keeps the rest, and gives it out as we make room.
+// More completions than the queue holds: the kernel keeps the rest, and gives it out as we empty the queue.
 func TestMoreCompletionsThanPlaces(t *testing.T) {
 	const total = 5000
 	r := newRing(t, Config{Entries: 8, CQEntries: 16})

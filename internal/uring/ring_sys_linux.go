@@ -68,7 +68,7 @@ func openCore(entries uint32, p *params) (*core, error) {
 		c.close()
 		return nil, err
 	}
-	c.point(p)
+	c.setPointers(p)
 	return c, nil
 }
 
@@ -92,8 +92,8 @@ func mapRing(fd int, off int64, size int) ([]byte, error) {
 	return b, nil
 }
 
-// point sets the pointers into the mapped memory.
-func (c *core) point(p *params) {
+// setPointers sets the pointers into the mapped memory.
+func (c *core) setPointers(p *params) {
 	word := func(off uint32) *uint32 { return (*uint32)(unsafe.Pointer(&c.rings[off])) }
 	c.sqHead, c.sqTail, c.sqFlags = word(p.SQ.Head), word(p.SQ.Tail), word(p.SQ.Flags)
 	c.cqHead, c.cqTail = word(p.CQ.Head), word(p.CQ.Tail)
