@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -38,17 +39,17 @@ func TestAProgramThatEndsFails(t *testing.T) {
 }
 
 // faultsHere are the arguments for where nodes can live on this machine.
-func faultsHere(t *testing.T) (args []string, cut bool) {
+func faultsHere(t *testing.T) []string {
 	t.Helper()
 	n, err := newNamespaces(1)
 	if err != nil {
 		t.Log("without network faults: ", err)
-		return []string{"-netns=false"}, false
+		return []string{"-netns=false"}
 	}
 	if err := n.close(); err != nil {
 		t.Error(err)
 	}
-	return nil, true
+	return nil
 }
 
 // histories runs a cluster for a while and shows what was printed.
@@ -63,19 +64,21 @@ func histories(t *testing.T, bin string, args ...string) (output string, code in
 
 func TestThreeNodes(t *testing.T) {
 	testkit.Slow(t)
-	args, _ := faultsHere(t)
-	args = append(args, "-duration", testkit.BriefOrLong("8s", "12s")) // 8 s hold a fault of each track
+	args := append(faultsHere(t), "-duration", testkit.BriefOrLong("8s", "12s")) // 8 s hold a fault of each track
 	if _, code := histories(t, proc.Binary(t), args...); code != 0 {
 		t.Errorf("exit status %d", code)
 	}
 }
 
-// needSplits skips a test that calls splits, unless this is a long run in which a leader can be cut off.
+// needSplits skips a test that calls splits, unless this is a long run on a machine that allows network namespaces.
+// Other programs decide that, so that a fault in making the network fails the test.
 func needSplits(t *testing.T) {
 	t.Helper()
 	testkit.LongOnly(t)
-	if _, cut := faultsHere(t); !cut {
-		t.Skip("a leader must be cut off for this")
+	for _, argv := range [][]string{{"ip", "-V"}, {"nsenter", "-V"}, {"unshare", "--net", "true"}} {
+		if err := exec.Command(argv[0], argv[1:]...).Run(); err != nil {
+			t.Skipf("cutting off a leader needs network namespaces: %s: %v", argv, err)
+		}
 	}
 }
 
@@ -118,7 +121,7 @@ func TestAcknowledgingEarlyIsCaught(t *testing.T) {
 
 // Release 0.2.0 stops for good with a healthy majority: if a leader that has just started must install its files on a
 // follower, and if two nodes find a flipped bit in old segments. Little patience is enough, since it can only help.
-func TestAReleaseThatStopsIsFoundOut(t *testing.T) {
+func TestAnOldReleaseThatStopsIsFoundOut(t *testing.T) {
 	testkit.LongOnly(t)
 	for faults, reason := range map[string]string{
 		"outrun,lose": "about to become leader", "rot,lose": "was damaged",
