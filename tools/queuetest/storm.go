@@ -59,6 +59,7 @@ type storm struct {
 }
 
 func check(c options, out io.Writer) (err error) {
+	fmt.Fprintf(out, "queuetest: seed %d\n", c.seed)
 	s := &storm{options: c, ledger: newLedger(c.jobs, c.ordered)}
 	if s.cluster, err = cluster.New(c.nodes, proc.Options{Bin: c.Bin, Dir: c.Dir, Args: c.flags}); err != nil {
 		return err
@@ -93,7 +94,7 @@ func (s *storm) run() (d description, err error) {
 			err = cause
 		}
 	}()
-	admin := s.newCaller(ctx)
+	admin := s.newCaller(ctx, 0)
 	defer admin.Close()
 	settings := fmt.Sprintf(`{"lease_ms":%d,"max_attempts":0,"backoff_ms":10,"max_in_flight":100000,"ordered":%v}`,
 		leaseMs, s.ordered)
@@ -107,9 +108,9 @@ func (s *storm) run() (d description, err error) {
 	for n := range workers {
 		tasks = append(tasks, func(c *caller) error { return s.work(c, n) })
 	}
-	for _, task := range tasks {
+	for i, task := range tasks {
 		all.Go(func() {
-			c := s.newCaller(ctx)
+			c := s.newCaller(ctx, 1+i)
 			defer c.Close()
 			if err := task(c); err != nil {
 				stop(err)
@@ -189,7 +190,7 @@ func (s *storm) work(c *caller, n int) error {
 		jobs := map[string]map[string]*delivery{"ack": {}, "reject": {}} // by verb and receipt
 		for _, m := range got.Messages {
 			d, verb := s.ledger.delivered(number(m.Value), m.Attempt, got.UntilMs)
-			if n > 0 || rand.IntN(2) == 0 {
+			if n > 0 || c.random.IntN(2) == 0 {
 				jobs[verb][m.Receipt] = d
 			}
 		}
@@ -235,7 +236,7 @@ func (s *storm) sendVerdicts(c *caller, verb string, jobs map[string]*delivery) 
 
 func (s *storm) killWorkers(c *caller) error {
 	for c.sleep(killWorkerEvery) {
-		s.doomed[rand.IntN(workers)].Store(true)
+		s.doomed[c.random.IntN(workers)].Store(true)
 	}
 	return nil
 }
@@ -243,7 +244,7 @@ func (s *storm) killWorkers(c *caller) error {
 // killNodes kills the leader twice, then any node, and so on.
 func (s *storm) killNodes(c *caller) error {
 	for ; c.sleep(killNodeEvery); s.nodeKills++ {
-		n := s.cluster.Nodes[rand.IntN(s.nodes)]
+		n := s.cluster.Nodes[c.random.IntN(s.nodes)]
 		if leader, _ := s.cluster.FindLeader(time.Second); leader != nil && s.nodeKills%3 < 2 {
 			n = leader
 		}
@@ -264,11 +265,13 @@ func (s *storm) killNodes(c *caller) error {
 // caller is a client that ends with the run.
 type caller struct {
 	*cluster.Client
-	ctx context.Context
+	ctx    context.Context
+	random *rand.Rand
 }
 
-func (s *storm) newCaller(ctx context.Context) *caller {
-	c := &caller{s.cluster.NewClient(rand.IntN(s.nodes)), ctx}
+func (s *storm) newCaller(ctx context.Context, stream int) *caller {
+	random := rand.New(rand.NewPCG(s.seed, uint64(stream)))
+	c := &caller{s.cluster.NewClient(random.IntN(s.nodes)), ctx, random}
 	c.KeepAlive = true
 	return c
 }
