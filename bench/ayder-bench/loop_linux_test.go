@@ -438,7 +438,12 @@ func TestDisk(t *testing.T) {
 }
 
 // TestLoopAllocates: a run of many requests allocates no more than one of few.
-func TestLoopAllocates(t *testing.T) { eachEngine(t, loopAllocates) }
+func TestLoopAllocates(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
+	eachEngine(t, loopAllocates)
+}
 
 func loopAllocates(t *testing.T) {
 	addr := serve(t, func(s net.Conn) {

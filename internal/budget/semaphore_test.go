@@ -128,13 +128,13 @@ func TestManyGoroutinesStayWithinTheLimit(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 12 {
 		wg.Go(func() {
-			c := r.Claim(i % 3)
+			c, random := r.Claim(i%3), rand.New(rand.NewPCG(1, uint64(i)))
 			for range 500 {
-				n := rand.IntN(most)
+				n := random.IntN(most)
 				if c.Wait(t.Context(), n/2) != nil || c.Wait(t.Context(), n) != nil || r.Stats().Used > limit+most {
 					t.Errorf("%+v", r.Stats())
 				}
-				c.Resize(rand.IntN(n + 1))
+				c.Resize(random.IntN(n + 1))
 				c.Release()
 			}
 		})

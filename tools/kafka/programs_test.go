@@ -341,9 +341,7 @@ func runPostgres(t *testing.T) (port string, sql func(string)) {
 }
 
 func TestDebeziumFollowsATable(t *testing.T) {
-	if testkit.BriefOrLong(true, false) {
-		t.Skip("it runs only with AYDER_TEST_LONG=1")
-	}
+	testkit.LongOnly(t)
 	plugins := installed(t, "debezium")
 	port, sql := runPostgres(t)
 	sql("create table items (id int primary key, name text); insert into items values (1, 'old')")

@@ -97,13 +97,14 @@ func TestNobodyThere(t *testing.T) {
 	}
 }
 
-// TestRealServer puts into one member, if its program can be built here.
+// TestRealServer puts into one member.
 func TestRealServer(t *testing.T) {
+	testkit.LongOnly(t)
 	dir := t.TempDir()
 	program := filepath.Join(dir, "etcd")
 	text, err := exec.Command("go", "build", "-o", program, "go.etcd.io/etcd/server/v3").CombinedOutput()
 	if err != nil {
-		t.Skipf("no etcd: %v\n%s", err, text)
+		t.Fatalf("build etcd: %v\n%s", err, text)
 	}
 	client, peer := "http://"+testkit.MustFreeAddr(t), "http://"+testkit.MustFreeAddr(t)
 	server := exec.Command(
