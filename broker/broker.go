@@ -70,7 +70,8 @@ func New(o Options) *Broker {
 	b.clock.correction = o.ClockCorrection // only now, because the cluster's node starts after the broker
 	b.env = eval.Env{
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
-		Now: b.clock.now, Stamp: b.clock.stamp, Settled: b.settled, Produced: b.produced, Memory: o.Memory,
+		Now: b.clock.now, Stamp: b.clock.stamp, VisibleBeforeMs: b.settled, Produced: b.produced,
+		Memory: o.Memory,
 	}
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))

@@ -17,13 +17,13 @@ import (
 type Env struct {
 	Engine       *engine.Engine
 	Logger       *slog.Logger
-	StepBytesMax int // room in a batch for one step of a pipeline
+	StepBytesMax int // space in a batch for one step of a pipeline
 	Memory       budget.Budget
 
-	Now      func() uint64 // the log's time, which is at least what any clock has shown
-	Stamp    func() uint64 // the time that a message would get now, in Unix milliseconds
-	Settled  func() uint64 // every message stamped before this time is visible
-	Produced func() uint64 // how many messages producers have brought
+	Now             func() uint64 // the log's time, which is at least what any clock has shown
+	Stamp           func() uint64 // the time that a message would get now, in Unix milliseconds
+	VisibleBeforeMs func() uint64 // every message stamped before this time is visible
+	Produced        func() uint64 // how many messages producers have brought
 }
 
 // Reader finds stored records. One belongs to one goroutine.
@@ -56,12 +56,12 @@ func SchemaOf(sc *engine.Schema) schema.Schema {
 	}
 }
 
-// rest sleeps for ns if anything has been produced since the counter was at produced.
+// pauseForProducers sleeps for ns if anything has been produced since the counter was at produced.
 //
 // These pauses are what protects producers. The workers run at normal priority, because otherwise they would starve
 // beside busy programs (docs/decisions/0015-queries-beside-producers.md).
-func (e *Env) rest(ns int64, produced uint64) {
+func (e *Env) pauseForProducers(ns int64, produced uint64) {
 	if e.Produced() != produced {
-		time.Sleep(min(time.Duration(ns), paceRestMax))
+		time.Sleep(min(time.Duration(ns), pacePauseMax))
 	}
 }

@@ -65,5 +65,5 @@ func (in *Input) appendPlace(b []byte, next map[uint32]uint64) []byte {
 	if in.source.Partition == nil {
 		return in.appendNext(b, next)
 	}
-	return strconv.AppendUint(b, in.extents[0].behind(next), 10)
+	return strconv.AppendUint(b, in.extents[0].resumeOffset(next), 10)
 }

@@ -9,9 +9,9 @@ const (
 	queryStateBytesMax = 64 << 20               // what an evaluation remembers
 	queryOutputMax     = 16 << 20               // bytes of rows, and of aggregates, in an answer
 	paceEvery          = 500 * time.Microsecond // of work, after which an evaluation rests if producers are at work
-	queryRest          = 12                     // times as long as it has worked,
-	pipeRest           = 3                      // or a pipeline, which has to keep up with them,
-	paceRestMax        = 50 * time.Millisecond  // at most
+	queryPauseFactor   = 12                     // times as long as it has worked,
+	pipePauseFactor    = 3                      // or a pipeline, which has to keep up with them,
+	pacePauseMax       = 50 * time.Millisecond  // at most
 )
 
 // Limits of scans.
@@ -35,25 +35,25 @@ const (
 
 // Limits of pipelines.
 const (
-	pipeStepMessages = 2048                   // messages that a step takes
-	pipeStepBytes    = 1 << 20                // of messages after which it takes no further one
-	pipeRowsBytes    = 1 << 20                // of rows, likewise
-	pipeStepRows     = 4 * pipeStepMessages   // rows, likewise
-	pipeMessageRows  = 8 << 20                // bytes of rows that may come of one message
-	pipeArenaKept    = 4 << 20                // memory for rows that a pipeline at work keeps
-	pipeHeldBytes    = 8 << 20                // of messages at hand, shared among the partitions
-	pipeOpenBytesMin = 16 << 20               // of open windows, however small the budget
-	pipePageBytesMin = 16 << 10               // bytes of a partition that are read at a time, at least
-	pipePageEncoded  = 24                     // bytes of a page in a step
-	pipeStateSmall   = 4 << 10                // what a query remembers is logged with every step up to this size
-	pipeStateEvery   = 200 * time.Millisecond // between steps that have to log a large state, unless there is a backlog
-	pipeStatePerStep = 64 << 10               // bytes of such a state for which a step takes as much again
-	pipeSettleEvery  = 2 * time.Millisecond   // between looks at whether older batches have become visible
-	pipeIdleAfter    = 2 * time.Second        // without a message, after which a partition holds no other back
-	pipeHoldMax      = 30 * time.Second       // that one message waits for partitions which are behind
-	strayFutureMs    = 3600e3                 // ahead of the clock, beyond which an event time is suspect
-	strayJumpMs      = 366 * 864e5            // beyond which a jump into the future is never believed
-	rewindSlackMs    = 60e3                   // by which times may differ that are of the same clock
-	strayRun         = 16                     // rising suspect times in a row, after which they are believed
-	strayRunFirst    = 2                      // the same, where there never was another time
+	pipeStepMessages        = 2048                   // messages that a step takes
+	pipeStepBytes           = 1 << 20                // of messages after which it takes no further one
+	pipeRowsBytes           = 1 << 20                // of rows, likewise
+	pipeStepRows            = 4 * pipeStepMessages   // rows, likewise
+	pipeMessageRows         = 8 << 20                // bytes of rows that may come of one message
+	pipeArenaKept           = 4 << 20                // memory for rows that a pipeline at work keeps
+	pipeHeldBytes           = 8 << 20                // of messages at hand, shared among the partitions
+	pipeOpenBytesMin        = 16 << 20               // of open windows, however small the budget
+	pipePageBytesMin        = 16 << 10               // bytes of a partition that are read at a time, at least
+	pipePageEncoded         = 24                     // bytes of a page in a step
+	pipeStateSmall          = 4 << 10                // what a query remembers is logged with every step up to this size
+	pipeStateEvery          = 200 * time.Millisecond // between steps that log a large state, unless there is a backlog
+	pipeStatePerStep        = 64 << 10               // bytes of such a state for which a step takes as much again
+	pipeVisiblePollInterval = 2 * time.Millisecond   // between checks of whether older batches have become visible
+	pipeIdleAfter           = 2 * time.Second        // without a message, after which a partition holds no other back
+	pipeHoldMax             = 30 * time.Second       // that one message waits for partitions which are behind
+	strayFutureMs           = 3600e3                 // ahead of the clock, beyond which an event time is suspect
+	strayJumpMs             = 366 * 864e5            // beyond which a jump into the future is never believed
+	rewindSlackMs           = 60e3                   // by which times may differ that are of the same clock
+	strayRun                = 16                     // rising suspect times in a row, after which they are believed
+	strayRunFirst           = 2                      // the same, where there never was another time
 )

@@ -38,12 +38,12 @@ type pager struct {
 	fill        func(p *scanPage, at *extent, most, bytes int) error
 	clock       query.Clock
 	most, bytes int      // of a page
-	alone       scanPage // a message that was left out of its page
+	oversized   scanPage // a message that was left out of its page
 	peeked      query.Message
 }
 
-// ahead returns the event times of the message at hand and of a few after it; none at the end of the extent.
-func (g *pager) ahead(c *mergeCursor) ([]int64, error) {
+// nextTimes returns the event times of the message at hand and of a few after it; none at the end of the extent.
+func (g *pager) nextTimes(c *mergeCursor) ([]int64, error) {
 	p := &c.page
 	if len(p.messages)-c.i < mergeAheadMessages && c.next < c.end && p.bytesFrom(c.i) < g.bytes {
 		p.drop(c.i)
@@ -85,12 +85,12 @@ func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err er
 		c.page.get(i, m)
 		return true, nil
 	}
-	g.alone.reset()
-	err = g.fill(&g.alone, &extent{stream: c.stream, next: e.offset, end: e.offset + 1, headers: c.headers}, 1, 1)
-	if err != nil || len(g.alone.messages) == 0 {
+	g.oversized.reset()
+	err = g.fill(&g.oversized, &extent{stream: c.stream, next: e.offset, end: e.offset + 1, headers: c.headers}, 1, 1)
+	if err != nil || len(g.oversized.messages) == 0 {
 		return false, err
 	}
-	g.alone.get(0, m)
+	g.oversized.get(0, m)
 	return true, nil
 }
 
@@ -146,7 +146,7 @@ func (s *scan) merge(clock query.Clock, yield func(*query.Message) bool) error {
 // placeEarliest ranks the current message by the earliest time among it and the next few. It returns false if there is
 // none.
 func (g *pager) placeEarliest(c *mergeCursor) (there bool, err error) {
-	times, err := g.ahead(c)
+	times, err := g.nextTimes(c)
 	for i, ms := range times {
 		if i == 0 || (ms != noTime && ms < c.placeMs) {
 			c.placeMs = ms

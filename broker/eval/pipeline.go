@@ -30,29 +30,29 @@ type Run struct {
 	flusher query.Flusher  // of a query
 	headers bool           // its filter reads them
 
-	schemas   uint32                  // how many its formats may know
-	from      engine.PipelineProgress // where it was taken up
-	again     int                     // steps of from.Journal that were read again
-	replaying bool                    // one of them is
-	steps     uint64
-	since     int // steps since it said what it remembers
-	state     int // bytes of that
-	lost      uint64
+	schemas         uint32                  // how many its formats may know
+	from            engine.PipelineProgress // where it was taken up
+	replayed        int                     // steps of from.Journal that were read again
+	replaying       bool                    // one of them is
+	steps           uint64
+	stepsSinceState int // steps since it said what it remembers
+	stateBytes      int // bytes of that
+	lost            uint64
 
-	mustSave           bool   // the step cannot be replayed
-	restUntil          int64  // no step is made before, so that a large state is not logged all the time
-	retryAt            int64  // when to try again without new messages; 0: nothing is held back
-	logMs              uint64 // the log's time
-	settledMs, clockMs uint64 // messages stamped between these may have older ones still to come
+	mustSave                 bool   // the step cannot be replayed
+	pauseUntil               int64  // no step is made before, so that a large state is not logged all the time
+	retryAt                  int64  // when to try again without new messages; 0: nothing is held back
+	logMs                    uint64 // the log's time
+	visibleBeforeMs, clockMs uint64 // messages stamped between these may have older ones still to come
 
 	reader  Reader // of the worker that has the run
 	sources [engine.PipelineInputsMax]pipeSource
 	message query.Message
 
-	arena   []byte // the rows being made
-	rows    []pipeRow
-	room    int // bytes of rows that one message may still make
-	rowsMax int // bytes of rows at which the step is full
+	arena        []byte // the rows being made
+	rows         []pipeRow
+	rowBytesLeft int // bytes of rows that one message may still make
+	rowsMax      int // bytes of rows at which the step is full
 }
 
 // pipeRow is a row in the arena: its key, then its value.
@@ -96,7 +96,7 @@ func (r *Run) Work(w *Worker, done func(Result)) {
 	env, began, produced := r.env, netpoll.Now(), r.env.Produced()
 	step, more, err := r.work(w)
 	done(Result{step, more, r.retryAt, err})
-	env.rest(pipeRest*(netpoll.Now()-began), produced)
+	env.pauseForProducers(pipePauseFactor*(netpoll.Now()-began), produced)
 }
 
 // work does the next piece of work: replaying a step of the journal, or a new step. more reports that there is more to
@@ -115,9 +115,9 @@ func (r *Run) work(w *Worker) (step *Step, more bool, err error) {
 			return nil, false, err
 		}
 	}
-	if r.again < len(r.from.Journal) {
-		err := r.replay(&r.from.Journal[r.again])
-		r.again++
+	if r.replayed < len(r.from.Journal) {
+		err := r.replay(&r.from.Journal[r.replayed])
+		r.replayed++
 		return nil, true, err
 	}
 	step, err = r.next()
@@ -141,8 +141,8 @@ func (r *Run) build() error {
 			return failPipe("its state cannot be restored: %v", err)
 		}
 	}
-	r.op, r.steps, r.state = op, r.from.Steps, len(r.from.State)
-	r.since = len(r.from.Journal)
+	r.op, r.steps, r.stateBytes = op, r.from.Steps, len(r.from.State)
+	r.stepsSinceState = len(r.from.Journal)
 	r.headers = p.query != nil && p.query.Filter.ReadsHeaders()
 	if len(r.pipe.Spec().Inputs) > 1 {
 		r.paced, _ = op.(query.Paced)
@@ -181,7 +181,7 @@ func (r *Run) replay(step *engine.PipelineRead) error {
 		r.lost += page.To - page.From
 		cursors = append(cursors, c)
 	}
-	if err := r.offer(cursors); err != nil {
+	if err := r.queueCursors(cursors); err != nil {
 		return err
 	}
 	for c := r.pick(); c != nil; c = r.pick() {
@@ -208,25 +208,25 @@ func (r *Run) next() (*Step, error) {
 	if r.pending() {
 		return r.finish(nil, 0)
 	}
-	if netpoll.Now() < r.restUntil {
-		r.retryAt = r.restUntil
+	if netpoll.Now() < r.pauseUntil {
+		r.retryAt = r.pauseUntil
 		return nil, nil
 	}
-	r.settledMs = r.env.Settled()
+	r.visibleBeforeMs = r.env.VisibleBeforeMs()
 	cursors, err := r.unread()
 	if err != nil {
 		return nil, err
 	}
 	r.clockMs, r.logMs = r.env.Stamp(), r.env.Now()
-	if err := r.offer(cursors); err != nil {
+	if err := r.queueCursors(cursors); err != nil {
 		return nil, err
 	}
 	taken, size := 0, 0
-	for r.hasRoom(taken, size) {
+	for r.canTakeMore(taken, size) {
 		c := r.pick()
 		if c == nil {
-			if r.mustSave && taken > 0 && r.state > pipeStateSmall {
-				r.restUntil = netpoll.Now() + int64(pipeStateEvery)
+			if r.mustSave && taken > 0 && r.stateBytes > pipeStateSmall {
+				r.pauseUntil = netpoll.Now() + int64(pipeStateEvery)
 			}
 			break
 		}
@@ -242,24 +242,25 @@ func (r *Run) next() (*Step, error) {
 	return r.finish(cursors, taken)
 }
 
-// hasRoom tells whether the step may take another message. One that logs a large state takes more, to be worth it.
-func (r *Run) hasRoom(taken, size int) bool {
+// canTakeMore reports whether the step may take another message. One that logs a large state takes more, to be worth
+// it.
+func (r *Run) canTakeMore(taken, size int) bool {
 	n := 1
 	if r.mustSave {
-		n += r.state / pipeStatePerStep
+		n += r.stateBytes / pipeStatePerStep
 	}
 	return taken < n*pipeStepMessages && size < n*pipeStepBytes && len(r.rows) < pipeStepRows && !r.full()
 }
 
-// full tells whether the step has all the rows that it may have.
+// full reports whether the step has all the rows that it may have.
 func (r *Run) full() bool {
 	return !r.replaying && len(r.arena)+len(r.rows)*record.RecordHeaderBytes >= r.rowsMax
 }
 
-// pending tells whether closed windows have rows that are in no step yet.
+// pending reports whether closed windows have rows that are in no step yet.
 func (r *Run) pending() bool { return r.flusher != nil && r.flusher.Pending() }
 
-// frameBytes is the room that a batch has for rows and state.
+// frameBytes is the space that a batch has for rows and state.
 func (r *Run) frameBytes() int { return r.env.StepBytesMax - engine.PipelinePagesMax*pipePageEncoded }
 
 // begin starts a step.
@@ -270,7 +271,7 @@ func (r *Run) begin() {
 	r.arena, r.rows, r.rowsMax = r.arena[:0], r.rows[:0], min(pipeRowsBytes, r.frameBytes()/8)
 	r.mustSave, r.retryAt = false, 0
 	for i := range r.sources {
-		r.sources[i].pipeTurn = pipeTurn{freeMs: math.MinInt64}
+		r.sources[i].pipeStepState = pipeStepState{freeMs: math.MinInt64}
 	}
 }
 
@@ -302,7 +303,7 @@ func (r *Run) unread() (cursors []*pipeCursor, err error) {
 			c, st := r.cursor(uint8(source), s.Partition), at.Stats()
 			if st.Next > c.end {
 				c.end = st.Next
-				r.grew(c)
+				r.noteGrowth(c)
 			}
 			if c.saved < min(c.read, st.Floor) { // the journal keeps deleted messages on the disk
 				r.mustSave = true
@@ -316,8 +317,8 @@ func (r *Run) unread() (cursors []*pipeCursor, err error) {
 	return cursors, nil
 }
 
-// offer shares the memory among cursors, and puts those that have a message into their heaps.
-func (r *Run) offer(cursors []*pipeCursor) error {
+// queueCursors shares the memory among cursors, and puts those that have a message into their heaps.
+func (r *Run) queueCursors(cursors []*pipeCursor) error {
 	n := len(cursors)
 	for _, c := range cursors {
 		s := &r.sources[c.source]
@@ -344,7 +345,7 @@ func (r *Run) take(c *pipeCursor) (there bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	r.took(c)
+	r.noteTaken(c)
 	c.read = c.head().offset + 1
 	c.i++
 	more, err := r.place(c)
@@ -359,7 +360,7 @@ func (r *Run) take(c *pipeCursor) (there bool, err error) {
 func (r *Run) push(c *pipeCursor) (err error) {
 	m := &r.message
 	r.rewind(c)
-	r.room = pipeMessageRows
+	r.rowBytesLeft = pipeMessageRows
 	if c.stray {
 		err = r.windows.PushStray(int(c.source), m, r.emit)
 	} else {
@@ -368,7 +369,7 @@ func (r *Run) push(c *pipeCursor) (err error) {
 	if err != nil {
 		return failPipe("message at offset %d of partition %d: %v", m.Offset, m.Partition, err)
 	}
-	if r.room < 0 {
+	if r.rowBytesLeft < 0 {
 		return failPipe("message at offset %d of partition %d produces more than %d bytes of rows",
 			m.Offset, m.Partition, pipeMessageRows)
 	}
@@ -377,9 +378,9 @@ func (r *Run) push(c *pipeCursor) (err error) {
 
 // flush adds as many pending rows as fit in a batch next to the state, which can only shrink as a result.
 func (r *Run) flush() error {
-	room := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
-	r.rowsMax = max(1, room-room/8) // the last row goes beyond it
-	r.room, r.mustSave = math.MaxInt, true
+	space := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
+	r.rowsMax = max(1, space-space/8) // the last row goes beyond it
+	r.rowBytesLeft, r.mustSave = math.MaxInt, true
 	if err := r.flusher.Flush(r.emit); err != nil {
 		return failPipe("%v", err)
 	}
@@ -388,8 +389,8 @@ func (r *Run) flush() error {
 
 // emit takes a row.
 func (r *Run) emit(row query.Row) {
-	r.room -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
-	if r.room < 0 {
+	r.rowBytesLeft -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
+	if r.rowBytesLeft < 0 {
 		return
 	}
 	at := pipeRow{key: len(r.arena), timeMs: row.TimeMs}
@@ -407,11 +408,11 @@ func (r *Run) fill(p *scanPage, at *extent, most, bytes int) error {
 	if !r.replaying { // what was read once may be read again for as long as it is there, floor or not
 		at.next = min(max(at.next, r.floor(at)), at.end)
 	}
-	return p.fill(r.reader, at, most, bytes, func() error { return r.pass(at) })
+	return p.fill(r.reader, at, most, bytes, func() error { return r.skipDeleted(at) })
 }
 
-// pass skips ahead to the first retained message if the next ones have been deleted.
-func (r *Run) pass(c *extent) error {
+// skipDeleted skips ahead to the first retained message if the next ones have been deleted.
+func (r *Run) skipDeleted(c *extent) error {
 	if r.env.Engine.TopicByID(c.stream.Topic) == nil {
 		return failPipe("an input topic was deleted")
 	}
@@ -455,14 +456,14 @@ func (r *Run) finish(cursors []*pipeCursor, taken int) (*Step, error) {
 	s.Lost = r.lost + span - uint64(taken)
 	r.lost = 0
 	// A step that lost messages is not replayed, because they would be counted again each time.
-	r.since++
-	if r.mustSave || r.state <= pipeStateSmall || r.since > engine.PipelineJournalMax || s.Lost > 0 {
+	r.stepsSinceState++
+	if r.mustSave || r.stateBytes <= pipeStateSmall || r.stepsSinceState > engine.PipelineJournalMax || s.Lost > 0 {
 		s.HasState, s.State = true, r.op.AppendState(nil)
 		if len(s.State) > engine.PipelineStateMax {
 			return nil, failPipe("state too large: %d bytes, the limit is %d",
 				len(s.State), engine.PipelineStateMax)
 		}
-		r.since, r.state = 0, len(s.State)
+		r.stepsSinceState, r.stateBytes = 0, len(s.State)
 		for i := range r.sources {
 			for _, c := range r.sources[i].cursors {
 				c.saved = c.read
@@ -491,7 +492,7 @@ func (s *Step) take(r *Run) {
 func (r *Run) Shrink() {
 	r.arena, r.rows = nil, nil
 	for i := range r.sources {
-		r.sources[i].alone = scanPage{}
+		r.sources[i].oversized = scanPage{}
 		for _, c := range r.sources[i].cursors {
 			if c.i >= len(c.page.messages) {
 				c.mergeCursor = mergeCursor{extent: c.extent}

@@ -17,19 +17,19 @@ import (
 //   - A stray, a message whose time is probably wrong, is taken at once and does not move the watermark.
 type pipeSource struct {
 	pager
-	pipeTurn
+	pipeStepState
 	index   int
 	cursors map[uint32]*pipeCursor // by partition
 	grewAt  int64                  // when a partition last grew
-	woke    int64                  // when one did after all had been idle
+	wokeAt  int64                  // when one did after all had been idle
 
 	future   int   // rising times ahead of the clock, since the last time that was not
 	futureMs int64 // the last time ahead of the clock; not the highest, or nothing would rise after a wrong one
 	earlyMs  int64 // the last watermark that a message from the future has set, and not the server's clock
 }
 
-// pipeTurn is a source's part in the step being made.
-type pipeTurn struct {
+// pipeStepState is a source's part in the step being made.
+type pipeStepState struct {
 	heap    mergeHeap[*pipeCursor]
 	freeMs  int64       // event time up to which no partition holds messages back, at least
 	last    *pipeCursor // that a message was taken from
@@ -44,19 +44,19 @@ type pipeCursor struct {
 	from   uint64 // where the step began
 	read   uint64 // the first offset that was not taken
 
-	latestMs int64 // event time that the partition has reached
-	grewAt   int64 // when it last grew
-	late     bool  // its last message was behind the watermark: waiting for more of them helps nobody
-	stray    bool  // the message at hand is
-	strays   int   // taken since the last message that was believed and not late
-	held     int64 // since when that waits for other partitions; 0: it does not
+	latestMs  int64 // event time that the partition has reached
+	grewAt    int64 // when it last grew
+	late      bool  // its last message was behind the watermark: waiting for more of them helps nobody
+	stray     bool  // the message at hand is
+	strays    int   // taken since the last message that was believed and not late
+	heldSince int64 // since when that waits for other partitions; 0: it does not
 }
 
-// grew notes that c's partition has grown.
-func (r *Run) grew(c *pipeCursor) {
+// noteGrowth notes that c's partition has grown.
+func (r *Run) noteGrowth(c *pipeCursor) {
 	s := &r.sources[c.source]
 	if c.grewAt = netpoll.Now(); s.grewAt == 0 || c.grewAt-s.grewAt > int64(pipeIdleAfter) {
-		s.woke = c.grewAt // an import may be starting: every partition gets time to show up
+		s.wokeAt = c.grewAt // an import may be starting: every partition gets time to show up
 	}
 	s.grewAt = c.grewAt
 }
@@ -64,14 +64,15 @@ func (r *Run) grew(c *pipeCursor) {
 // place finds where c's message belongs. False: it has none.
 func (r *Run) place(c *pipeCursor) (there bool, err error) {
 	s := &r.sources[c.source]
-	times, err := s.ahead(&c.mergeCursor)
+	times, err := s.nextTimes(&c.mergeCursor)
 	switch {
 	case len(times) == 0:
 		c.read = c.next
 		return false, err
 	case r.replaying || r.windows == nil:
 		c.placeMs = int64(c.head().timeMs)
-	case (r.inFuture(times[0]) && !r.believes(s, times[0])) || (!r.unordered(c) && r.outruns(times[0], times[1:])):
+	case (r.inFuture(times[0]) && !r.trustsFutureTime(s, times[0])) ||
+		(!r.unordered(c) && r.makesNextLate(times[0], times[1:])):
 		c.placeMs, c.stray = noTime, true
 	default:
 		c.placeMs, c.stray = times[0], false
@@ -81,8 +82,8 @@ func (r *Run) place(c *pipeCursor) (there bool, err error) {
 
 func (r *Run) inFuture(ms int64) bool { return ms > int64(r.clockMs)+strayFutureMs }
 
-// believes reports whether future times are normal for this source, as with timetables and simulations.
-func (r *Run) believes(s *pipeSource, ms int64) bool {
+// trustsFutureTime reports whether future times are normal for this source, as with timetables and simulations.
+func (r *Run) trustsFutureTime(s *pipeSource, ms int64) bool {
 	latest, ok := r.windows.Latest(s.index)
 	switch {
 	case !ok:
@@ -116,14 +117,14 @@ func (r *Run) rewind(c *pipeCursor) {
 	}
 }
 
-// unordered tells whether strays are the rule in c's partition, as in a history stored newest first. They close no
+// unordered reports whether strays are the rule in c's partition, as in a history stored newest first. They close no
 // window, so the state would grow until the pipeline fails.
 func (r *Run) unordered(c *pipeCursor) bool {
-	return c.strays >= strayRun && r.state >= pipeStatePerStep
+	return c.strays >= strayRun && r.stateBytes >= pipeStatePerStep
 }
 
-// outruns tells whether a message would make most of the next ones in its partition late.
-func (r *Run) outruns(ms int64, next []int64) bool {
+// makesNextLate reports whether a message would make most of the next ones in its partition late.
+func (r *Run) makesNextLate(ms int64, next []int64) bool {
 	late := 0
 	for _, n := range next {
 		if n < ms && n != noTime && r.windows.Reach(n) < ms {
@@ -186,19 +187,19 @@ func (r *Run) holdUntil(s *pipeSource, c *pipeCursor) (until int64) {
 	ms := c.head().timeMs
 	recent := ms <= r.clockMs && r.clockMs-ms < uint64(pipeIdleAfter.Milliseconds())
 	switch {
-	case ms > r.settledMs && ms <= r.clockMs:
-		return netpoll.Now() + int64(pipeSettleEvery)
-	case c.placeMs <= s.freeMs, s.clock == nil && recent: // the server's own stamps are in order once they are settled
+	case ms > r.visibleBeforeMs && ms <= r.clockMs:
+		return netpoll.Now() + int64(pipeVisiblePollInterval)
+	case c.placeMs <= s.freeMs, s.clock == nil && recent: // the server's own stamps are in order once they are visible
 		return 0
 	}
 	at := netpoll.Now()
 	if s.freeMs, until = r.slowest(s, at); c.placeMs <= s.freeMs {
 		return 0
 	}
-	if c.held == 0 {
-		c.held = at
+	if c.heldSince == 0 {
+		c.heldSince = at
 	}
-	if at-c.held >= int64(pipeHoldMax) {
+	if at-c.heldSince >= int64(pipeHoldMax) {
 		return 0
 	}
 	return until
@@ -213,7 +214,7 @@ func (r *Run) slowest(s *pipeSource, at int64) (freeMs, idleAt int64) {
 	}
 	freeMs = math.MaxInt64
 	for _, c := range s.cursors {
-		idle := max(c.grewAt, s.woke) + int64(pipeIdleAfter)
+		idle := max(c.grewAt, s.wokeAt) + int64(pipeIdleAfter)
 		if c.read < c.end || c.late || idle <= at {
 			continue
 		}
@@ -230,8 +231,8 @@ func (r *Run) slowest(s *pipeSource, at int64) (freeMs, idleAt int64) {
 	return freeMs, idleAt
 }
 
-// took notes that the query was given c's message.
-func (r *Run) took(c *pipeCursor) {
+// noteTaken notes that the query was given c's message.
+func (r *Run) noteTaken(c *pipeCursor) {
 	if r.replaying || r.windows == nil {
 		return
 	}
@@ -241,7 +242,7 @@ func (r *Run) took(c *pipeCursor) {
 		r.mustSave = true
 	}
 	s.last = c
-	c.held = 0
+	c.heldSince = 0
 	if s.highest.before(rank) {
 		s.highest = rank
 	}

@@ -28,7 +28,7 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 	clock := func() uint64 { return uint64(time.Now().UnixMilli()) }
 	f := &store{t: t, env: Env{
 		Engine: engine.New(engine.Config{Shards: 1}), Logger: slog.Default(), StepBytesMax: 1 << 20,
-		Now: clock, Stamp: clock, Settled: func() uint64 { return clock() + 1 },
+		Now: clock, Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
 	}}
 	for _, name := range append(topics, "out") {
 		f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
@@ -109,7 +109,7 @@ func (s *stepper) work(r *Run) *Step {
 // drain makes all the steps that can be made now, and returns the number of messages read so far.
 func (s *stepper) drain() uint64 {
 	for {
-		s.restUntil = 0
+		s.pauseUntil = 0
 		step := s.work(s.Run)
 		if step == nil {
 			counts, _ := s.Counts()
@@ -126,7 +126,7 @@ func (s *stepper) drain() uint64 {
 func (s *stepper) neverIdle() {
 	later := netpoll.Now() + int64(time.Hour)
 	for i := range s.sources {
-		s.sources[i].grewAt, s.sources[i].woke = later, later
+		s.sources[i].grewAt, s.sources[i].wokeAt = later, later
 	}
 }
 

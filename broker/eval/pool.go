@@ -12,8 +12,8 @@ import (
 	"ayder/netpoll"
 )
 
-// seatBytes is what a job counts for in a Semaphore: the least that it does not let pass.
-const seatBytes = budget.SmallBytes
+// slotBytes is what a job counts for in a Semaphore: the least that it does not let pass.
+const slotBytes = budget.SmallBytes
 
 // PoolOptions size a Pool.
 type PoolOptions struct {
@@ -31,7 +31,7 @@ type Pool struct {
 	jobs    chan func(*Worker)
 	extra   chan func(*Worker) // see AddAnyway
 	turns   chan struct{}      // holds a token for each job that runs now
-	seats   *budget.Semaphore  // for the jobs of Do, until they end
+	slots   *budget.Semaphore  // for the jobs of Do, until they end
 	quit    chan struct{}
 	once    sync.Once
 	done    sync.WaitGroup
@@ -62,7 +62,7 @@ func NewPool(o PoolOptions) *Pool {
 	return &Pool{
 		options: o, jobs: make(chan func(*Worker), o.Queued), extra: make(chan func(*Worker)),
 		turns: make(chan struct{}, o.Parallel), quit: make(chan struct{}),
-		seats: budget.NewSemaphore((o.Started + o.Queued) * seatBytes),
+		slots: budget.NewSemaphore((o.Started + o.Queued) * slotBytes),
 	}
 }
 
@@ -109,8 +109,8 @@ func (p *Pool) Do(ctx context.Context, owner any, job func(*Worker) error) error
 	if ctx.Err() != nil {
 		return late
 	}
-	seat := p.seats.Claim(owner)
-	if !seat.Reserve(seatBytes, nil) {
+	seat := p.slots.Claim(owner)
+	if !seat.Reserve(slotBytes, nil) {
 		p.refused.Add(1)
 		return errQueueFull
 	}
@@ -196,7 +196,7 @@ func (w *Worker) yield() {
 	}
 }
 
-// Stats tells what the pool has done so far.
+// Stats returns what the pool has done so far.
 func (p *Pool) Stats() metrics.Queries {
 	return metrics.Queries{
 		Running: p.running.Load(), Waiting: len(p.jobs), Ended: p.ended.Load(), Refused: p.refused.Load(),

@@ -12,7 +12,7 @@ import (
 	"ayder/test/testkit"
 )
 
-// smallPool has one worker, and room for one job to wait.
+// smallPool has one worker, and a queue of one job.
 func smallPool() *Pool {
 	return NewPool(PoolOptions{Parallel: 1, Started: 1, Queued: 1, NewReader: func() Reader { return nil }})
 }
@@ -117,7 +117,7 @@ func TestOneOwnerCannotFillTheQueue(t *testing.T) {
 	}
 	free()
 	callers.Wait()
-	if used := p.seats.Stats().Used; used != 0 {
-		t.Errorf("%d places are still taken", used/seatBytes)
+	if used := p.slots.Stats().Used; used != 0 {
+		t.Errorf("%d places are still taken", used/slotBytes)
 	}
 }

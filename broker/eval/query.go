@@ -71,7 +71,7 @@ func (in *Input) appendSource(b []byte, found *query.Result) []byte {
 	}
 	if in.source.Partition != nil {
 		b = jsonscan.AppendUintMember(b, "partition", uint64(*in.source.Partition))
-		b = jsonscan.AppendUintMember(b, "next_offset", in.extents[0].behind(found.Next))
+		b = jsonscan.AppendUintMember(b, "next_offset", in.extents[0].resumeOffset(found.Next))
 	} else {
 		b = append(b, `,"partition":null,"next_offsets":`...)
 		b = in.appendNext(b, found.Next)
@@ -79,7 +79,7 @@ func (in *Input) appendSource(b []byte, found *query.Result) []byte {
 	var remaining uint64
 	if found.Truncated { // else the offsets that are left have no messages
 		for _, e := range in.extents {
-			remaining += e.end - e.behind(found.Next)
+			remaining += e.end - e.resumeOffset(found.Next)
 		}
 	}
 	b = jsonscan.AppendUintMember(b, "remaining", remaining)
@@ -95,13 +95,13 @@ func (in *Input) appendNext(b []byte, next map[uint32]uint64) []byte {
 		}
 		e := &in.extents[i]
 		b = append(strconv.AppendUint(append(b, '"'), uint64(e.stream.Partition), 10), '"', ':')
-		b = strconv.AppendUint(b, e.behind(next), 10)
+		b = strconv.AppendUint(b, e.resumeOffset(next), 10)
 	}
 	return append(b, '}')
 }
 
-// behind is where to continue: after the last message scanned, or where the read began.
-func (e *extent) behind(next map[uint32]uint64) uint64 {
+// resumeOffset is where to continue: after the last message scanned, or where the read began.
+func (e *extent) resumeOffset(next map[uint32]uint64) uint64 {
 	if n, ok := next[e.stream.Partition]; ok {
 		return n
 	}

@@ -44,7 +44,7 @@ func (s *scan) all() iter.Seq[*query.Message] {
 				if at.next >= at.end {
 					continue
 				}
-				if !s.show(at, &m, yield) {
+				if !s.yieldPage(at, &m, yield) {
 					return
 				}
 				more = more || at.next < at.end
@@ -53,8 +53,8 @@ func (s *scan) all() iter.Seq[*query.Message] {
 	}
 }
 
-// show yields a turn of one partition; false ends the scan.
-func (s *scan) show(at *extent, m *query.Message, yield func(*query.Message) bool) bool {
+// yieldPage yields a turn of one partition; false ends the scan.
+func (s *scan) yieldPage(at *extent, m *query.Message, yield func(*query.Message) bool) bool {
 	p := s.page
 	p.reset()
 	if s.err = s.fill(p, at, s.turn, scanPageBytes); s.err != nil {
@@ -76,11 +76,11 @@ func (s *scan) fill(p *scanPage, at *extent, most, mostBytes int) error {
 	if s.pause != nil {
 		s.pause()
 	}
-	return p.fill(s.reader, at, most, mostBytes, func() error { return s.pass(at) })
+	return p.fill(s.reader, at, most, mostBytes, func() error { return s.skipDeleted(at) })
 }
 
-// pass skips ahead to the first retained message if those at next were deleted after the request arrived.
-func (s *scan) pass(at *extent) error {
+// skipDeleted skips ahead to the first retained message if those at next were deleted after the request arrived.
+func (s *scan) skipDeleted(at *extent) error {
 	if s.engine.TopicByID(at.stream.Topic) == nil {
 		return problem.UnknownTopic.With("topic %q was deleted", s.topic.Name())
 	}

@@ -32,11 +32,11 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 		scan: t.scan(0, w), request: e.request, backward: e.request.Order != "oldest",
 		outputMax: t.env.outputBytesMax(),
 	}
-	if s.judge, err = e.request.Compile(f); err != nil {
+	if s.matcher, err = e.request.Compile(f); err != nil {
 		return nil, err
 	}
 	s.expired = t.limits().Expired
-	s.judge.StopWhen(s.expired)
+	s.matcher.StopWhen(s.expired)
 	if err := s.begin(); err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 type search struct {
 	*scan
 	request   *query.SearchRequest
-	judge     *query.Search
+	matcher   *query.Search
 	backward  bool
 	outputMax int
 	expired   func() bool
@@ -130,7 +130,7 @@ func (s *search) run() (limit string, err error) {
 			return "limit", nil
 		case len(s.out) > s.outputMax:
 			return "output", nil
-		case s.judge.Stopped() || s.expired():
+		case s.matcher.Stopped() || s.expired():
 			return "time", nil
 		case len(c.hits) > 0:
 			err = s.render(c, c.hits[0].offset)
@@ -171,8 +171,8 @@ func (s *search) searchChunk(c *searchCursor) error {
 		at.next = c.high - size
 	}
 	at.end = at.next + size
-	seen, err := s.judgeAll(&at)
-	if err != nil || at.next < at.end || s.judge.Stopped() {
+	seen, err := s.matchAll(&at)
+	if err != nil || at.next < at.end || s.matcher.Stopped() {
 		return err
 	}
 	if s.backward {
@@ -237,22 +237,22 @@ type chunkSeen struct {
 	firstMs, lastMs int64
 }
 
-// judgeAll reads an extent to its end, unless time is up before.
-func (s *search) judgeAll(at *extent) (seen chunkSeen, err error) {
+// matchAll reads an extent to its end, unless time is up before.
+func (s *search) matchAll(at *extent) (seen chunkSeen, err error) {
 	p := s.page
 	for at.next < at.end && (seen.count == 0 || !s.expired()) {
 		p.reset()
 		if err := s.fill(p, at, scanPageMessages, scanPageBytes); err != nil {
 			return seen, err
 		}
-		for i := 0; i < len(p.messages) && !s.judge.Stopped(); i++ {
+		for i := 0; i < len(p.messages) && !s.matcher.Stopped(); i++ {
 			p.get(i, &s.message)
 			seen.lastMs = int64(s.message.TimeMs)
 			seen.count++
 			if seen.count == 1 {
 				seen.firstMs = seen.lastMs
 			}
-			if s.judge.Matches(&s.message) {
+			if s.matcher.Matches(&s.message) {
 				seen.hits = append(seen.hits, hit{s.message.Offset, seen.lastMs})
 			}
 		}

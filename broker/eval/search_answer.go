@@ -48,7 +48,7 @@ func (s *search) appendDecoded(b, value []byte) (_ []byte, whole bool) {
 	if s.request.Decode == nil && !schema.HasHeader(value) {
 		return b, true
 	}
-	text, err := s.judge.Decode(value, min(*s.request.ValueBytes, s.outputMax))
+	text, err := s.matcher.Decode(value, min(*s.request.ValueBytes, s.outputMax))
 	switch {
 	case err != nil:
 		reason := strings.ToValidUTF8(err.Error(), "\uFFFD")
@@ -108,5 +108,5 @@ func (s *search) finish(limit string) []byte {
 	b := strconv.AppendInt(append(s.out, `],"count":`...), int64(s.count), 10)
 	b = fmt.Appendf(b, `,"topic_id":%d,"from_offsets":{%s},"to_offsets":{%s},"older":%d,"newer":%d,"scanned":%d`,
 		s.topic.ID(), froms[1:], tos[1:], older, newer, s.scanned)
-	return appendTruncated(s.judge.Fields.AppendMembers(b, ""), limit != "", limit)
+	return appendTruncated(s.matcher.Fields.AppendMembers(b, ""), limit != "", limit)
 }

@@ -102,10 +102,10 @@ func (t *Task) pause() {
 		t.report()
 	}
 	before := t.env.Produced()
-	t.env.rest(queryRest*(at-t.resumed), t.produced)
+	t.env.pauseForProducers(queryPauseFactor*(at-t.resumed), t.produced)
 	// Producers that were busy during this pause always get the next one too: if they produce nothing while we work, it
 	// may be because we have their processor.
-	if t.produced = t.env.Produced(); t.produced >= before+queryRest {
+	if t.produced = t.env.Produced(); t.produced >= before+queryPauseFactor {
 		t.produced = before
 	}
 	t.worker.yield()
