@@ -41,7 +41,7 @@ type Appender struct {
 // change of leader waits for a commit, while the shard claims a range of offsets through the log.
 func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Appender, error) {
 	if !partitions[0].Rocket() {
-		c, err := l.batches.room(aof.NoData, size)
+		c, err := l.batches.reserve(aof.NoData, size)
 		return Appender{l, c}, err
 	}
 	if err := l.broker.mayAddToRockets(); err != nil {
@@ -52,7 +52,7 @@ func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Append
 		if p.RocketReady(count) {
 			continue
 		}
-		c, err := l.batches.room(aof.NoCommits, 2*record.SectionHeaderBytes)
+		c, err := l.batches.reserve(aof.NoCommits, 2*record.SectionHeaderBytes)
 		if err != nil {
 			return Appender{}, err
 		}

@@ -48,8 +48,8 @@ type Atomics struct {
 	loop *Loop
 
 	// Only the catalogue's loop has these.
-	waiting []*entrant // for a round, oldest first
-	round   *round     // that is not over
+	waiting []*roundRequest // for a round, oldest first
+	round   *round          // that is not over
 }
 
 // Atomics returns the loop's part in atomic requests.
@@ -102,7 +102,7 @@ func (as *Atomics) Write(a *Atomic) (*record.Batch, error) {
 		return nil, nil
 	}
 	l := as.loop
-	c, err := l.batches.room(a.refused, a.bytes)
+	c, err := l.batches.reserve(a.refused, a.bytes)
 	if err != nil {
 		return nil, err
 	}
@@ -171,8 +171,8 @@ func (a *Atomic) findFirst(l *Loop) error {
 	return nil
 }
 
-// measure finds the shards and the room that the request needs. The catalogue's shard is among them if it names a
-// topic, because only that shard knows whether the topic is being deleted.
+// measure finds the shards and the batch space that the request needs. The catalogue's shard is among them if it names
+// a topic, because only that shard knows whether the topic is being deleted.
 func (a *Atomic) measure(e *engine.Engine) {
 	if a.Key != nil {
 		a.concerns(engine.CatalogueShard)
@@ -185,7 +185,7 @@ func (a *Atomic) measure(e *engine.Engine) {
 		if op.partition != nil {
 			a.concerns(engine.CatalogueShard)
 		}
-		bytes, refused := op.room()
+		bytes, refused := op.batchBytes()
 		a.bytes, a.refused = a.bytes+bytes, min(a.refused, refused)
 	}
 	if a.bytes > aof.ShortBatchBytes {

@@ -136,8 +136,8 @@ func (op *Op) refusalInNewTopic(o *Options) error {
 	return nil
 }
 
-// room is the most that the operation takes in a batch, and the shortage from which on it is refused.
-func (op *Op) room() (bytes int, refused aof.Shortage) {
+// batchBytes is the most that the operation takes in a batch, and the shortage from which on it is refused.
+func (op *Op) batchBytes() (bytes int, refused aof.Shortage) {
 	const section = 2 * record.SectionHeaderBytes // with its padding
 	m := &op.Message
 	switch op.Kind {
@@ -295,7 +295,7 @@ func (op *Op) encode(l *Loop, c *commit) (err error) {
 			return problem.StaleReceipt
 		}
 		d.Flush(c.batch)
-		q.mark()
+		q.markDirty()
 	case OpPut:
 		var got Write
 		got, err = l.keys.put(c, op.Key, op.Value, engine.KVOptions{TTLMs: op.Options.TTLMs})

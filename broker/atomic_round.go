@@ -15,21 +15,21 @@ import (
 // round writes the atomic requests that concern several loops as one frame (docs/decisions/0029-atomic-writes.md). It
 // travels from loop to loop by posts, and belongs to the one that has it.
 //
-//	out    each loop submits its open batch, opens its part, and checks. It is held from then on: its writes stall
-//	turn   the last loop decides which requests are written
-//	back   each loop encodes, and reserves its part to the log
-//	home   the catalogue's loop appends the parts as one frame, and releases the others
+//	checkOn          each loop submits its open batch, opens its part, and checks. From then on its writes stall
+//	deferConflicts   the last loop decides which requests are written
+//	encodeOn         each loop encodes, and reserves its part to the log
+//	appendFrame      the catalogue's loop appends the parts as one frame, and releases the others
 //
-// So the frame follows everything that the checks have seen, and precedes whatever builds on it. No loop is held for
+// So the frame follows everything that the checks have seen, and precedes whatever builds on it. No loop stalls for
 // a commit. The round is over when each has applied its last batch, and only then does the next begin.
 type round struct {
-	entrants []*entrant
+	requests []*roundRequest
 	loops    []*Loop // the catalogue's first
 	term     uint32  // term.begun
 	shortage aof.Shortage
 	parts    []*record.Batch
 	broken   bool // a term has ended, or the log has stopped
-	home     bool // it is back; only the catalogue's loop uses this
+	returned bool // appendFrame has run; only the catalogue's loop uses this
 
 	ends    []roundEnd   // each is written by its loop, before that counts down
 	pending atomic.Int32 // loops that have not ended, and the round's own journey
@@ -42,15 +42,15 @@ type roundEnd struct {
 	err   error
 }
 
-// entrant is a request that waits for a round, or is in one.
-type entrant struct {
+// roundRequest is an atomic request that waits for a round, or is in one.
+type roundRequest struct {
 	*Atomic
 	task   ParkedTask
 	waiter Waiter // its To is nil once the request is answered
 }
 
-// errPutOff is the verdict of a request whose conditions an earlier one of its round may have broken.
-var errPutOff = &Wait{}
+// errDeferred is the verdict of a request whose conditions an earlier one of its round may have broken.
+var errDeferred = &Wait{}
 
 // Enter has a written by a round. w is told of a success; otherwise k is refused, or run again. a must have been routed
 // with the Request that k keeps.
@@ -61,7 +61,7 @@ func (as *Atomics) Enter(a *Atomic, r *Request, k ParkedTask, w Waiter) {
 		return
 	}
 	a.request = r
-	as.waiting = append(as.waiting, &entrant{a, k, w})
+	as.waiting = append(as.waiting, &roundRequest{a, k, w})
 	l.broker.inRounds.Store(true)
 	l.waits.scanBy(k.Deadline)
 	l.net.WakeAt(l.net.Now()) // in case this turn has passed beginRound
@@ -82,7 +82,7 @@ func (as *Atomics) beginRound() {
 		if err == nil {
 			as.round = r
 			l.counters.AtomicRounds.Add(1)
-			r.out(0)
+			r.checkOn(0)
 			return
 		}
 		first := as.waiting[0]
@@ -95,7 +95,7 @@ func (as *Atomics) beginRound() {
 	}
 }
 
-// collect opens this loop's part with room for the first waiting request, and adds those that fit behind it.
+// collect opens this loop's part with space for the first waiting request, and adds those that fit behind it.
 func (as *Atomics) collect() (*round, error) {
 	l, bs, first := as.loop, &as.loop.batches, as.waiting[0]
 	switch {
@@ -114,15 +114,15 @@ func (as *Atomics) collect() (*round, error) {
 	n, bytes := 1, first.bytes
 	for ; n < len(as.waiting) && c.shortage == aof.NoShortage; n++ {
 		bytes += as.waiting[n].bytes
-		if bytes > BatchBytes || !bs.claim(bytes) {
+		if bytes > BatchBytes || !bs.reserveLogSpace(bytes) {
 			break
 		}
 	}
-	r := &round{entrants: slices.Clone(as.waiting[:n]), term: l.term.begun, shortage: c.shortage}
+	r := &round{requests: slices.Clone(as.waiting[:n]), term: l.term.begun, shortage: c.shortage}
 	as.waiting = slices.Delete(as.waiting, 0, n)
 	for _, owner := range l.broker.owners {
-		concerned := func(e *entrant) bool { return slices.Contains(e.shards, owner.index) }
-		if owner == l || slices.ContainsFunc(r.entrants, concerned) {
+		concerned := func(e *roundRequest) bool { return slices.Contains(e.shards, owner.index) }
+		if owner == l || slices.ContainsFunc(r.requests, concerned) {
 			r.loops = append(r.loops, owner)
 		}
 	}
@@ -131,47 +131,47 @@ func (as *Atomics) collect() (*round, error) {
 	return r, nil
 }
 
-// goesOn reports whether the round may still change the state of l.
-func (r *round) goesOn(l *Loop) bool {
+// stillValid reports whether the round may still change the state of l.
+func (r *round) stillValid(l *Loop) bool {
 	r.broken = r.broken || l.term.over || l.term.begun != r.term || l.batches.failed != nil
 	return !r.broken
 }
 
-// out runs on the i-th loop.
-func (r *round) out(i int) {
+// checkOn checks the requests on the i-th loop, and passes the round on.
+func (r *round) checkOn(i int) {
 	l := r.loops[i]
 	bs := &l.batches
 	if i > 0 {
 		bs.submitNow()
-		if r.goesOn(l) {
+		if r.stillValid(l) {
 			bs.openAdmitted(r.shortage)
 		}
 	}
 	bs.held = true
 	if !r.broken {
-		for _, e := range r.entrants {
+		for _, e := range r.requests {
 			e.check(l, bs.open)
 		}
 	}
 	if i+1 < len(r.loops) {
-		r.loops[i+1].net.Post(func() { r.out(i + 1) })
+		r.loops[i+1].net.Post(func() { r.checkOn(i + 1) })
 		return
 	}
-	r.decide()
-	r.back(i)
+	r.deferConflicts()
+	r.encodeOn(i)
 }
 
-// decide puts off the requests whose checks do not hold behind the ones before them.
-func (r *round) decide() {
-	if len(r.entrants) == 1 {
+// deferConflicts leaves to a later round the requests whose checks an earlier request of this one may have broken.
+func (r *round) deferConflicts() {
+	if len(r.requests) == 1 {
 		return
 	}
-	changed := make(map[subject]struct{}, 2*len(r.entrants))
+	changed := make(map[subject]struct{}, 2*len(r.requests))
 	var changes []subject
-	for _, e := range r.entrants {
+	for _, e := range r.requests {
 		touch := func(s subject, relies, writes bool) {
 			if _, is := changed[s]; is && relies {
-				e.err = errPutOff
+				e.err = errDeferred
 			}
 			if writes {
 				changes = append(changes, s)
@@ -190,15 +190,15 @@ func (r *round) decide() {
 	}
 }
 
-func (e *entrant) passed() bool { return e.err == nil && e.First == 0 }
+func (e *roundRequest) passed() bool { return e.err == nil && e.First == 0 }
 
-// back runs on the i-th loop.
-func (r *round) back(i int) {
+// encodeOn encodes the requests on the i-th loop, and passes the round back.
+func (r *round) encodeOn(i int) {
 	l := r.loops[i]
 	bs := &l.batches
-	if r.goesOn(l) {
+	if r.stillValid(l) {
 		l.broker.clock.advance(bs.open.batch)
-		for _, e := range r.entrants {
+		for _, e := range r.requests {
 			if e.passed() {
 				e.encode(l, bs.open)
 			}
@@ -218,36 +218,36 @@ func (r *round) back(i int) {
 		l.Park(last, Waiter{To: &r.ends[i], Deadline: math.MaxInt64, Partial: last != part})
 	}
 	if i > 0 {
-		r.loops[i-1].net.Post(func() { r.back(i - 1) })
+		r.loops[i-1].net.Post(func() { r.encodeOn(i - 1) })
 		return
 	}
-	r.place(l)
+	r.appendFrame(l)
 }
 
-// place runs at home. If the round is broken, some loops may lack their operations. Those that have theirs lose their
-// part, which ends their term too and rolls them back.
-func (r *round) place(l *Loop) {
+// appendFrame runs on the catalogue's loop. If the round is broken, some loops may lack their operations. Those that
+// have theirs lose their part, which ends their term too and rolls them back.
+func (r *round) appendFrame(l *Loop) {
 	bs := &l.batches
 	switch {
 	case len(r.parts) == 0:
-		bs.releaseClaim()
+		bs.releaseLogSpace()
 	case r.broken:
 		bs.log.CancelReserved(r.parts)
-		bs.releaseClaim()
+		bs.releaseLogSpace()
 	default:
 		bs.log.AppendReserved(r.parts)
 	}
-	r.home = true
-	for _, e := range r.entrants {
+	r.returned = true
+	for _, e := range r.requests {
 		l.waits.scanBy(e.waiter.Deadline)
 	}
-	postAll(r.loops[1:], (*Loop).release)
-	l.release()
+	postAll(r.loops[1:], (*Loop).releaseWrites)
+	l.releaseWrites()
 	r.countDown()
 }
 
-// release ends a hold. The writes that have stalled go first.
-func (l *Loop) release() {
+// releaseWrites ends a hold. The writes that have stalled go first.
+func (l *Loop) releaseWrites() {
 	l.batches.held = false
 	l.waits.retry()
 }
@@ -288,7 +288,7 @@ func (as *Atomics) endRound() {
 	as.round, as.waiting = nil, nil
 	index, failed := r.outcome(l)
 	at := netpoll.Now()
-	for _, e := range r.entrants {
+	for _, e := range r.requests {
 		_, again := e.err.(*Wait)
 		switch {
 		case e.waiter.To == nil:
@@ -309,7 +309,7 @@ func (as *Atomics) endRound() {
 	as.waiting = append(as.waiting, later...)
 }
 
-func (as *Atomics) succeed(e *entrant, index uint64, at int64) {
+func (as *Atomics) succeed(e *roundRequest, index uint64, at int64) {
 	l, w := as.loop, &e.waiter
 	if e.First == 0 && !e.spread {
 		l.counters.AtomicRequests.Add(1)
@@ -321,12 +321,12 @@ func (as *Atomics) succeed(e *entrant, index uint64, at int64) {
 	switch {
 	case index == 0 && l.WaitsForAll(w.Concern):
 		l.Park(nil, *w)
-	case !l.waits.trail(w, index):
-		l.waits.tellCommitted(w, index, at, true)
+	case !l.waits.addIfTrailing(w, index):
+		l.waits.completeCommitted(w, index, at, true)
 	}
 }
 
-// scan ends the requests that have timed out. One in a round stays until that is home, which needs no disk.
+// scan ends the requests that have timed out. One in a round stays until that has returned, which needs no disk.
 func (as *Atomics) scan(at int64) {
 	l := as.loop
 	waiting := as.waiting
@@ -339,17 +339,17 @@ func (as *Atomics) scan(at int64) {
 			e.task.Refuse(l, errDropped, nil)
 		}
 	}
-	if as.round == nil || !as.round.home {
+	if as.round == nil || !as.round.returned {
 		return
 	}
-	for _, e := range as.round.entrants {
+	for _, e := range as.round.requests {
 		switch w := &e.waiter; {
 		case w.To == nil:
 		case w.Deadline > at || l.waits.blocked(w):
-			l.waits.keep(w, at)
+			l.waits.keepWaiting(w, at)
 		default:
 			l.counters.CommitTimeouts.Add(1)
-			w.tell(Outcome{}, at, problem.CommitTimeout)
+			w.complete(Outcome{}, at, problem.CommitTimeout)
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 // batcher collects a loop's writes in batches, and sees each through the log.
 //
 // Group commit paces itself by the disk. What arrived in one turn is in the open batch at EndTurn. That goes to the log
-// if fewer than Options.CommitsInFlight batches are under way, and else keeps filling (see also gather.go).
+// if fewer than Options.CommitsInFlight batches are under way, and else keeps filling (see also batch_linger.go).
 type batcher struct {
 	loop   *Loop
 	log    Log
@@ -27,15 +27,15 @@ type batcher struct {
 	failed error  // why the log stopped
 	stats  *metrics.CommitStats
 
-	held     bool          // for an atomic request: nobody else adds to the open batch, or submits it
-	open     *commit       // being filled; nil until a request needs it
-	inFlight []*commit     // given to the log, oldest first
-	idle     []*commit     // for reuse
-	turns    uint32        // batches begun, for round robin
-	turnAt   int64         // when the last began, by the loop's clock
-	unseenMs atomic.Uint64 // read by workers: see Broker.settled
+	held            bool          // for an atomic request: nobody else adds to the open batch, or submits it
+	open            *commit       // being filled; nil until a request needs it
+	inFlight        []*commit     // given to the log, oldest first
+	idle            []*commit     // for reuse
+	turns           uint32        // batches begun, for round robin
+	turnAt          int64         // when the last began, by the loop's clock
+	oldestPendingMs atomic.Uint64 // read by workers: see Broker.visibleBeforeMs
 
-	gathering   gathering
+	linger      linger
 	clients     closedLoop
 	slowCommits int // in a row, up to slowCommitsMax, that took longer than Options.BusyPollNs
 }
@@ -100,9 +100,9 @@ type commit struct {
 var errBatchTooLarge = problem.TooLarge.With(
 	"the lines with their keys and headers are too large for one batch; split them")
 
-// room returns the open batch with room for size more bytes, and opens one if need be. On a full disk the log has space
-// for small commands only, so each write names the shortage from which on it is refused.
-func (bs *batcher) room(refused aof.Shortage, size int) (*commit, error) {
+// reserve returns the open batch with space for size more bytes, and opens one if need be. On a full disk the log has
+// space for small commands only, so each write names the shortage from which on it is refused.
+func (bs *batcher) reserve(refused aof.Shortage, size int) (*commit, error) {
 	if size > bs.loop.broker.options.FrameBytesMax-batchOverheadMax {
 		return nil, errBatchTooLarge
 	}
@@ -116,8 +116,8 @@ func (bs *batcher) room(refused aof.Shortage, size int) (*commit, error) {
 	case c == nil:
 	case c.shortage >= refused:
 		return nil, problem.DiskFull
-	case c.takes(size):
-		if !bs.claim(c.batch.Size() + size) {
+	case c.fits(size):
+		if !bs.reserveLogSpace(c.batch.Size() + size) {
 			return nil, ErrStall
 		}
 		return c, nil
@@ -127,10 +127,10 @@ func (bs *batcher) room(refused aof.Shortage, size int) (*commit, error) {
 	return bs.openCommit(refused, size)
 }
 
-// opener is room for the engine's commands, which ask for a batch only if they have something to write.
+// opener is reserve for the engine's commands, which ask for a batch only if they have something to write.
 func (bs *batcher) opener(refused aof.Shortage) engine.Opener {
 	return func(size int) (*record.Batch, error) {
-		c, err := bs.room(refused, size)
+		c, err := bs.reserve(refused, size)
 		if err != nil {
 			return nil, err
 		}
@@ -153,7 +153,7 @@ func (bs *batcher) openCommit(refused aof.Shortage, size int) (*commit, error) {
 		return nil, err
 	case shortage >= refused:
 		return nil, problem.DiskFull
-	case !bs.claim(size):
+	case !bs.reserveLogSpace(size):
 		return nil, ErrStall
 	}
 	return bs.openAdmitted(shortage), nil
@@ -171,14 +171,14 @@ func (bs *batcher) openAdmitted(shortage aof.Shortage) *commit {
 	return c
 }
 
-// claim makes sure that the log has room for an open batch of size bytes. It asks in steps, so that most requests take
-// no lock.
-func (bs *batcher) claim(size int) bool {
+// reserveLogSpace makes sure that the log has space for an open batch of size bytes. It asks in steps, so that most
+// requests take no lock.
+func (bs *batcher) reserveLogSpace(size int) bool {
 	return bs.shared == nil || bs.shared.ReserveSpace((size/batchOverheadMax+2)*batchOverheadMax)
 }
 
-// takes reports whether a request of size bytes may still go into c.
-func (c *commit) takes(size int) bool {
+// fits reports whether a request of size bytes may still go into c.
+func (c *commit) fits(size int) bool {
 	if c.batch.Empty() && len(c.waiters) == 0 {
 		return true
 	}
@@ -254,11 +254,11 @@ func (bs *batcher) submitNow() {
 	if b := bs.closeOpen(); b != nil {
 		bs.log.Append(b)
 	} else {
-		bs.releaseClaim()
+		bs.releaseLogSpace()
 	}
 }
 
-func (bs *batcher) releaseClaim() {
+func (bs *batcher) releaseLogSpace() {
 	if bs.shared != nil {
 		bs.shared.Release()
 	}
@@ -318,7 +318,7 @@ func (bs *batcher) done(b *record.Batch, err error) {
 	at := netpoll.Now()
 	switch {
 	case err == nil:
-		bs.gatherAfter(c, at)
+		bs.lingerAfter(c, at)
 		bs.timeCommit(at - c.submitted)
 		l.apply(c)
 		bs.stats.Observe(at-c.submitted, c.messages, b.Size())
@@ -355,14 +355,14 @@ func (l *Loop) apply(c *commit) {
 // applyForeign applies this shard's sections of a frame that another node made, or this one in a past term.
 func (l *Loop) applyForeign(f record.Frame) {
 	l.applied(&f, l.shard.ApplyCommitted(f))
-	l.broker.clock.follow(&f)
+	l.broker.clock.followStamps(&f)
 }
 
 func (l *Loop) applied(f *record.Frame, err error) {
 	if err != nil {
 		panic("bug: " + err.Error())
 	}
-	l.broker.clock.reached(f.TimeMs)
+	l.broker.clock.observeFrame(f.TimeMs)
 	l.notifier.applied(f)
 }
 

@@ -26,7 +26,7 @@ type Broker struct {
 	claims         claims
 	responseMemory *budget.Semaphore
 	buffers        *budget.Buffers
-	seats          *budget.Semaphore // for calls that wait
+	waitMemory     *budget.Semaphore // for calls that wait
 	uploads        Uploads
 
 	coordinator Coordinator // may be nil
@@ -45,12 +45,12 @@ type Broker struct {
 	lifetime context.Context // ends when all have stopped
 	end      context.CancelFunc
 
-	running   atomic.Int32          // loops
-	failure   atomic.Pointer[error] // why the log stopped; set once, by the loop that saw it first
-	producer  atomic.Uint64         // the last number in a producer's id
-	changing  atomic.Int32          // changes of the cluster under way
-	inRounds  atomic.Bool           // requests wait for a round or are in one, so no loop may exit
-	unapplied int                   // bytes of frames posted since the loops were last waited for; ApplyCommitted's own
+	running        atomic.Int32          // loops
+	failure        atomic.Pointer[error] // why the log stopped; set once, by the loop that saw it first
+	lastProducerID atomic.Uint64         // the last number in a producer's id
+	changing       atomic.Int32          // changes of the cluster under way
+	inRounds       atomic.Bool           // requests wait for a round or are in one, so no loop may exit
+	unapplied      int                   // bytes that ApplyCommitted has posted since it waited for the loops
 }
 
 // New returns a broker whose loops have yet to be started.
@@ -65,12 +65,12 @@ func New(o Options) *Broker {
 	b.claims.byGroup = map[string][]*GroupClaim{}
 	b.supervisor.runners = map[[2]string]*Runner{}
 	b.LeaderChanged()
-	b.clock.source, b.clock.keep, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
+	b.clock.source, b.clock.saveNotes, b.clock.logger = o.Clock, o.KeepClockNotes, o.Logger
 	b.clock.start(o.Engine.Shard(0).TimeMs(), o.ClockNotes, o.Cluster == nil)
 	b.clock.correction = o.ClockCorrection // only now, because the cluster's node starts after the broker
 	b.env = eval.Env{
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
-		Now: b.clock.now, Stamp: b.clock.stamp, VisibleBeforeMs: b.settled, Produced: b.produced,
+		Now: b.clock.now, Stamp: b.clock.stamp, VisibleBeforeMs: b.visibleBeforeMs, Produced: b.producedMessages,
 		Memory: o.Memory,
 	}
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
@@ -80,7 +80,7 @@ func New(o Options) *Broker {
 		most := max(2, o.Memory.Share(smallWorkersMax))
 		n, readers, queries = min(n, most/2), min(readers, most/2), min(queries, most)
 	}
-	b.parallel, b.seats = n, budget.NewSemaphore(o.Memory.Share(seatsBytes))
+	b.parallel, b.waitMemory = n, budget.NewSemaphore(o.Memory.Share(waitMemoryBytes))
 	b.readers = eval.NewPool(eval.PoolOptions{
 		Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader,
 	})
@@ -163,8 +163,9 @@ func (b *Broker) Abandon() { b.end() }
 
 func (b *Broker) allRunning() bool { return int(b.running.Load()) == len(b.loops) }
 
-// produced counts the messages from producers. Pipeline output is excluded, or pipelines would throttle themselves.
-func (b *Broker) produced() (n uint64) {
+// producedMessages counts the messages from producers. Pipeline output is excluded, or pipelines would throttle
+// themselves.
+func (b *Broker) producedMessages() (n uint64) {
 	for _, l := range b.loops {
 		n += l.counters.MessagesAppended.Load() - l.counters.MessagesPiped.Load()
 	}

@@ -22,17 +22,17 @@ type Call struct {
 	CommitNs int64 // how long it has waited for commits
 
 	BodyBytes int    // of the request, which it keeps while it waits
-	Waits     func() // is called when it begins to wait for room; may be nil
+	Waits     func() // is called when it begins to wait for response memory; may be nil
 
 	broker *Broker
 	home   *Loop
 	ctx    context.Context
-	room   *budget.Claim // for its answer, or nil
+	memory *budget.Claim // for its answer, or nil
 	turn   *budget.Claim // in its lane, or nil; given up while a step waits for the log or for other nodes
 }
 
-// NewCall takes over a request that has passed Enter. cancel must be called when the call is over, or earlier if its
-// client has left. That aborts reads and queries, but not a write that has started.
+// NewCall takes over a request that has passed CheckCanServe. cancel must be called when the call is over, or earlier
+// if its client has left. That aborts reads and queries, but not a write that has started.
 func (l *Loop) NewCall(r Request) (c *Call, cancel func()) {
 	ctx, cancel := context.WithCancel(l.broker.lifetime)
 	r.Engine = l.broker.Engine()

@@ -25,7 +25,7 @@ const (
 type logClock struct {
 	source     clock.Clock
 	correction func() time.Duration    // of this machine's clock, if most nodes show another time; may be nil
-	keep       func(*ClockNotes) error // may be nil
+	saveNotes  func(*ClockNotes) error // may be nil
 	logger     *slog.Logger
 
 	ahead   atomic.Int64  // of the steady clock, in milliseconds. Only frames raise it, not a follower's wall clock
@@ -49,7 +49,7 @@ func (c *logClock) start(lastMs uint64, notes ClockNotes, alone bool) {
 		c.ahead.Store(math.MinInt64 / 2) // an empty log has no time to go on from
 	}
 	if alone && wall+notes.LeadMs/2 < lastMs && wall >= clockSetMsMin {
-		c.raise(wall+notes.LeadMs, steady, true)
+		c.advanceTo(wall+notes.LeadMs, steady, true)
 	}
 }
 
@@ -84,7 +84,7 @@ func (c *logClock) nowAndLead() (nowMs, leadMs uint64) {
 // tick is now for something that is being written.
 func (c *logClock) tick() uint64 {
 	wall, steady := c.read()
-	ms := c.raise(wall, steady, true)
+	ms := c.advanceTo(wall, steady, true)
 	if c.firstMs.Load() == 0 {
 		c.firstMs.CompareAndSwap(0, ms)
 	}
@@ -94,25 +94,26 @@ func (c *logClock) tick() uint64 {
 // advance brings the time of an open batch up to now.
 func (c *logClock) advance(b *record.Batch) { b.TimeMs = max(b.TimeMs, c.tick()) }
 
-// reached notes that the log has a frame of this time. The frames with which a cluster begins have none.
-func (c *logClock) reached(ms uint64) {
+// observeFrame notes that the log has a frame of this time. The frames with which a cluster begins have none.
+func (c *logClock) observeFrame(ms uint64) {
 	if ms == 0 {
 		return
 	}
 	wall, steady := c.read()
-	c.raise(ms, steady, false)
+	c.advanceTo(ms, steady, false)
 	if c.firstMs.Load() == 0 && max(ms, wall)-min(ms, wall) < jumpMsMin { // it has caught up
 		c.firstMs.CompareAndSwap(0, ms)
 	}
 }
 
-// raise makes the log's time at least ms, and returns it. A jump is noted and saved first, so that nothing is judged
-// without the note, even after a power cut. Only the pauses in another node's frames are too many to wait for the disk.
-func (c *logClock) raise(ms uint64, steady int64, own bool) uint64 {
+// advanceTo makes the log's time at least ms, and returns it. A jump is noted and saved first, so that nothing is
+// judged without the note, even after a power cut. Only the pauses in another node's frames are too many to wait for
+// the disk.
+func (c *logClock) advanceTo(ms uint64, steady int64, own bool) uint64 {
 	if int64(ms)-steady-c.ahead.Load() >= jumpMsMin {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if lasting := c.noteJump(uint64(max(steady+c.ahead.Load(), 0)), ms); lasting || own {
+		if lasting := c.recordJump(uint64(max(steady+c.ahead.Load(), 0)), ms); lasting || own {
 			c.save()
 		}
 	}
@@ -160,12 +161,12 @@ func (c *logClock) stamp() uint64 {
 	}
 }
 
-// resume has stamps go on from the log's time, after a restart.
-func (c *logClock) resume() { c.stamped.Store(c.now()) }
+// resumeStamps has stamps go on from the log's time, after a restart.
+func (c *logClock) resumeStamps() { c.stamped.Store(c.now()) }
 
-// follow makes stamps continue from those in another leader's frame. The frame's own time is only an upper bound: once
-// a clock has been ahead it stays ahead, long after the stamps have returned to the wall clock.
-func (c *logClock) follow(f *record.Frame) {
+// followStamps makes stamps continue from those in another leader's frame. The frame's own time is only an upper bound:
+// once a clock has been ahead it stays ahead, long after the stamps have returned to the wall clock.
+func (c *logClock) followStamps(f *record.Frame) {
 	last := min(f.TimeMs, c.wall())
 	it := f.Iter()
 	for sec, ok := it.Next(); ok && last < f.TimeMs; sec, ok = it.Next() {
@@ -185,30 +186,30 @@ func (c *logClock) follow(f *record.Frame) {
 
 // stamp is the time for the messages of a batch that is being opened.
 func (bs *batcher) stamp() uint64 {
-	if bs.unseenMs.Load() == 0 { // before the stamp is taken, so that settled is never later than it
-		bs.unseenMs.Store(bs.loop.broker.clock.stamped.Load())
+	if bs.oldestPendingMs.Load() == 0 { // before the stamp is taken, so that visibleBeforeMs is never later than it
+		bs.oldestPendingMs.Store(bs.loop.broker.clock.stamped.Load())
 	}
 	return bs.loop.broker.clock.stamp()
 }
 
-// noteUnseen publishes the stamp of this loop's oldest batch that is not visible yet, 0 if there is none.
-func (bs *batcher) noteUnseen() {
+// publishOldestPending publishes the stamp of this loop's oldest batch that is not visible yet, 0 if there is none.
+func (bs *batcher) publishOldestPending() {
 	switch {
 	case len(bs.inFlight) > 0:
-		bs.unseenMs.Store(bs.inFlight[0].wallMs)
+		bs.oldestPendingMs.Store(bs.inFlight[0].wallMs)
 	case bs.open != nil:
-		bs.unseenMs.Store(bs.open.wallMs)
+		bs.oldestPendingMs.Store(bs.open.wallMs)
 	default:
-		bs.unseenMs.Store(0)
+		bs.oldestPendingMs.Store(0)
 	}
 }
 
-// settled is a time before which every message that the server has stamped is visible. One loop's batch may still wait
-// for the disk when a newer one of another loop can be read.
-func (b *Broker) settled() uint64 {
+// visibleBeforeMs is a time before which every message that the server has stamped is visible. One loop's batch may
+// still wait for the disk when a newer one of another loop can be read.
+func (b *Broker) visibleBeforeMs() uint64 {
 	at := b.clock.stamp()
 	for _, l := range b.owners {
-		if ms := l.batches.unseenMs.Load(); ms != 0 {
+		if ms := l.batches.oldestPendingMs.Load(); ms != 0 {
 			at = min(at, ms)
 		}
 	}

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	jumpMsMin   = 10e3      // smaller changes of the clock are not noted
-	jumpTrialMs = 15 * 60e3 // for which a jump must last before retention believes it
-	jumpsMax    = 32
+	jumpMsMin       = 10e3      // smaller changes of the clock are not noted
+	jumpProbationMs = 15 * 60e3 // for which a jump must last before retention believes it
+	jumpsMax        = 32
 )
 
 // ClockNotes are what a node has seen its clock do. They can only put off what a leader decides, and no state depends
@@ -55,11 +55,11 @@ func (n *ClockNotes) written(frameMs, nowMs, trialMs uint64) uint64 {
 
 // written is the time from which retention counts the age of a frame.
 func (c *logClock) written(frameMs, nowMs uint64) uint64 {
-	return c.notes.Load().written(frameMs, nowMs, jumpTrialMs)
+	return c.notes.Load().written(frameMs, nowMs, jumpProbationMs)
 }
 
-// noteJump reports that it has noted more than a pause. It is called under mu.
-func (c *logClock) noteJump(fromMs, toMs uint64) (lasting bool) {
+// recordJump reports that it has noted more than a pause. It is called under mu.
+func (c *logClock) recordJump(fromMs, toMs uint64) (lasting bool) {
 	n, firstMs := *c.notes.Load(), c.firstMs.Load()
 	if toMs < fromMs+jumpMsMin || fromMs == 0 { // another loop was faster, or the log is empty
 		return false
@@ -69,7 +69,7 @@ func (c *logClock) noteJump(fromMs, toMs uint64) (lasting bool) {
 			"by", time.Duration(toMs-fromMs)*time.Millisecond)
 	}
 	n.Jumps = slices.DeleteFunc(slices.Clone(n.Jumps), func(j ClockJump) bool {
-		return j.pause() && fromMs >= j.ToMs+jumpTrialMs
+		return j.pause() && fromMs >= j.ToMs+jumpProbationMs
 	})
 	if len(n.Jumps) >= jumpsMax { // one that set the clock or was undone may protect a whole archive
 		i := slices.IndexFunc(n.Jumps, ClockJump.pause)
@@ -85,13 +85,13 @@ func (c *logClock) noteJump(fromMs, toMs uint64) (lasting bool) {
 
 // save is called under mu. If it fails, the next call tries again; the log reports a disk that is full or broken.
 func (c *logClock) save() {
-	if n := c.notes.Load(); n != c.saved && c.keep != nil && c.keep(n) == nil {
+	if n := c.notes.Load(); n != c.saved && c.saveNotes != nil && c.saveNotes(n) == nil {
 		c.saved = n
 	}
 }
 
-// review notes a new lead. A clock that has never been set says nothing about the jumps before.
-func (c *logClock) review() {
+// updateLead notes a new lead. A clock that has never been set says nothing about the jumps before.
+func (c *logClock) updateLead() {
 	nowMs, leadMs := c.nowAndLead()
 	was := c.notes.Load()
 	if nowMs-leadMs < clockSetMsMin || max(leadMs, was.LeadMs)-min(leadMs, was.LeadMs) < jumpMsMin {
@@ -104,7 +104,7 @@ func (c *logClock) review() {
 		undone := min(backMs, j.ToMs-j.FromMs-j.UndoneMs)
 		j.UndoneMs, backMs = j.UndoneMs+undone, backMs-undone
 	}
-	if backMs >= jumpTrialMs { // it has gone back further than it ever jumped, so it is the clock of now that is wrong
+	if backMs >= jumpProbationMs { // it has gone back further than it ever jumped, so it is wrong now
 		n.Jumps = was.Jumps
 	}
 	c.mu.Lock()
@@ -114,7 +114,7 @@ func (c *logClock) review() {
 
 // SaveClockNotes calls Options.KeepClockNotes if the notes have changed.
 func (b *Broker) SaveClockNotes() {
-	b.clock.review()
+	b.clock.updateLead()
 	b.clock.mu.Lock()
 	defer b.clock.mu.Unlock()
 	b.clock.save()

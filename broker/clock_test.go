@@ -22,7 +22,7 @@ func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
 	}
 	next := logClock{source: clock.System{}, correction: c.correction}
 	next.start(before, ClockNotes{}, true)
-	next.resume()
+	next.resumeStamps()
 	if next.stamp() < before {
 		t.Error("it fell with a restart")
 	}
@@ -76,7 +76,7 @@ func TestNotesOfJumpsStayFew(t *testing.T) {
 	}})
 	for i := uint64(d + 3); i < d+400; i++ {
 		c.firstMs.Store(i * day)
-		c.noteJump(i*day+1000, i*day+day/2)
+		c.recordJump(i*day+1000, i*day+day/2)
 	}
 	if n := len(c.notes.Load().Jumps); n != jumpsMax {
 		t.Errorf("%d jumps are noted", n)
@@ -97,7 +97,7 @@ func TestCatchingUpKeepsTheNotesThatLast(t *testing.T) {
 	c := logClock{logger: slog.New(slog.DiscardHandler)}
 	c.notes.Store(&ClockNotes{Jumps: []ClockJump{{FirstMs: at, FromMs: at, ToMs: at + hour}}})
 	for ms := uint64(at + hour); ms < at+2*hour; ms += 15_000 {
-		c.noteJump(ms, ms+15_000)
+		c.recordJump(ms, ms+15_000)
 	}
 	if got := c.written(at, at+3*hour); got != at+hour {
 		t.Errorf("the frame counts from %d, want %d", got, at+hour)

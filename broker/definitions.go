@@ -61,7 +61,7 @@ func (l *Loop) mayDefine(r *Request, d *engine.Definition) error {
 	return l.broker.options.require(raftlog.FeatureRunners)
 }
 
-// Definitions returns those whose name and topic the token reaches, by kind and name.
+// Definitions returns those whose name and topic the token can access, by kind and name.
 func (r *Request) Definitions() []*engine.Definition {
 	return slices.DeleteFunc(slices.Clone(r.Engine.Definitions().All()), func(d *engine.Definition) bool {
 		return d.Kind == SiteKind || !r.CanAccess(d.Topic) || r.CheckName(d.Kind, []byte(d.Name)) != nil

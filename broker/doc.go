@@ -12,14 +12,14 @@
 //	wait              Subscribe, SetTimer
 //	commit an offset  Members.Fence, CommitOffset, Park
 //	stay in a group   Members
-//	work queues       OpenQueue, Queue.Take, Queue.Settle, Park
+//	work queues       OpenQueue, Queue.Take, Queue.ApplyVerdict, Park
 //	keys              Keys
 //	durable streams   Streams
 //
 // A front end gives such a request to [Loop.Run] as a [Task]. An operation that cannot complete here and now returns
 // one of these errors, and the request is run again from its start:
 //
-//	Elsewhere   on that loop, by the front end
-//	ErrStall    when a batch has room
+//	WrongLoop   on that loop, by the front end
+//	ErrStall    when a batch has space
 //	*Wait       when what it depends on is certain
 package broker

@@ -11,7 +11,7 @@ import (
 	"ayder/raftlog"
 )
 
-const forgetTurn = 4096 // names of deleted keys at which a commit takes no further bucket
+const tombstonesPerCommit = 4096 // names of deleted keys at which a commit takes no further bucket
 
 // The broker's share of erasing is on the leader, whichever node erases: deleted data must leave the state, and that
 // takes commands. The files are the owner's affair. These methods block, and any goroutine may call them once the loops
@@ -42,20 +42,20 @@ func (c *Call) purge(l *Loop, nowMs uint64) (err error) {
 	for bucket := uint32(0); bucket < engine.KVBuckets && err == nil; {
 		from := bucket
 		err = c.run(l, func(l *Loop) (cmd command, err error) {
-			bucket, cmd, err = l.forgetSome(from)
+			bucket, cmd, err = l.dropSomeTombstones(from)
 			return cmd, err
 		})
 	}
 	return err
 }
 
-// forgetSome has some of the loop's buckets forget their deleted keys, and returns the bucket to go on with.
-func (l *Loop) forgetSome(bucket uint32) (next uint32, cmd command, err error) {
+// dropSomeTombstones has some of the loop's buckets forget their deleted keys, and returns the bucket to go on with.
+func (l *Loop) dropSomeTombstones(bucket uint32) (next uint32, cmd command, err error) {
 	kv := l.shard.KV()
-	for names := 0; bucket < engine.KVBuckets && names < forgetTurn && err == nil; bucket++ {
+	for names := 0; bucket < engine.KVBuckets && names < tombstonesPerCommit && err == nil; bucket++ {
 		if l.broker.owner(engine.KVStream(bucket)) == l && kv.Deleted(bucket) > 0 {
 			names += kv.Deleted(bucket)
-			cmd, err = l.forget(func(b *record.Batch) { kv.Forget(b, bucket) })
+			cmd, err = l.writeForgetKeys(func(b *record.Batch) { kv.Forget(b, bucket) })
 		}
 	}
 	return bucket, cmd, err
@@ -67,7 +67,7 @@ func (l *Loop) expireSome(nowMs uint64) (some bool, err error) {
 	var c *commit
 	switch {
 	case due(l.shard.KV().DueMs()):
-		if c, err = l.batches.room(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes); err == nil {
+		if c, err = l.batches.reserve(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes); err == nil {
 			c.messages += l.shard.KV().ExpireDue(c.batch, nowMs, kvExpireTurn)
 		}
 	case l.shard.OwnsStreams() && len(l.streams.due(nowMs, 1)) > 0:
@@ -83,16 +83,16 @@ func (l *Loop) expireSome(nowMs uint64) (some bool, err error) {
 func (b *Broker) WriteNoop() (index uint64, err error) {
 	c, cancel := b.OwnCall()
 	defer cancel()
-	err = c.write(engine.KVStream(0), func(l *Loop) (command, error) { return l.forget(l.shard.KV().AddNoop) })
+	err = c.write(engine.KVStream(0), func(l *Loop) (command, error) { return l.writeForgetKeys(l.shard.KV().AddNoop) })
 	return b.Applied(), err
 }
 
-// forget has add put a record.SectionForgetKeys into a batch, for which a full disk has room.
-func (l *Loop) forget(add func(*record.Batch)) (command, error) {
+// writeForgetKeys has add put a record.SectionForgetKeys into a batch, for which a full disk has space.
+func (l *Loop) writeForgetKeys(add func(*record.Batch)) (command, error) {
 	if err := l.broker.options.require(raftlog.FeatureErase); err != nil {
 		return command{}, err
 	}
-	c, err := l.batches.room(aof.NoWrites, commandBytes)
+	c, err := l.batches.reserve(aof.NoWrites, commandBytes)
 	if err != nil {
 		return command{}, err
 	}

@@ -99,7 +99,7 @@ func (f *fixture) begin(do func(*Call) error) <-chan error {
 // on runs do on the loop that owns a stream, and waits for it.
 func (f *fixture) on(s record.Stream, do func(*Loop)) { f.onLoops([]*Loop{f.owner(s)}, do) }
 
-// write runs an operation as a front end would, and tells what becomes of its batch.
+// write runs an operation as a front end would, and returns what becomes of its batch.
 func (f *fixture) write(s record.Stream, operation func(*Loop) (*record.Batch, error)) <-chan error {
 	result := make(chan error, 1)
 	task := &stepTask{call: f.call(), done: func(err error) { result <- err }, step: func(l *Loop) (command, error) {

@@ -32,7 +32,7 @@ func (l *Loop) coordinate(method func(Coordinator)) {
 // KeepsKafkaGroups reports whether Kafka's groups may be written to the log. Once one is there, that holds even while a
 // new leader has not heard from every node.
 func (b *Broker) KeepsKafkaGroups() bool {
-	return b.options.allKnow(raftlog.FeatureMembers)
+	return b.options.allSupport(raftlog.FeatureMembers)
 }
 
 // CommandBytesMax is the size of the largest command that fits a frame.

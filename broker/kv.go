@@ -14,7 +14,7 @@ const (
 	kvRecordsBytes = 4 << 10 // what two records of a key take at most, without the value
 	kvExpireTurn   = 200     // keys that expire in one turn, so that a million with one deadline hold up nobody
 	kvExpireEvery  = 5 * time.Millisecond
-	kvExpireIdle   = 100 * time.Millisecond // between looks while keys that may expire are in flight
+	kvExpireIdle   = 100 * time.Millisecond // between checks while keys that may expire are in flight
 )
 
 // Keys is a loop's part of the key-value store: the buckets that it owns, and the expiry of their keys.
@@ -56,7 +56,7 @@ type Write struct {
 
 // Put gives a key a value. It may build on a write in flight without waiting for that.
 func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition) (Write, error) {
-	c, err := ks.room(aof.NoData, k, len(value), condition)
+	c, err := ks.reserve(aof.NoData, k, len(value), condition)
 	if err != nil {
 		return Write{}, err
 	}
@@ -78,9 +78,10 @@ func (ks *Keys) put(c *commit, k Key, value []byte, o engine.KVOptions) (Write, 
 	return Write{c.batch, true, got.CAS}, nil
 }
 
-// Delete removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see Verify).
+// Delete removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see
+// ConfirmRefusal).
 func (ks *Keys) Delete(k Key, o engine.KVOptions, condition Condition) (Write, error) {
-	c, err := ks.room(aof.NoKeyDeletes, k, 0, condition)
+	c, err := ks.reserve(aof.NoKeyDeletes, k, 0, condition)
 	if err != nil {
 		return Write{}, err
 	}
@@ -99,9 +100,9 @@ func (ks *Keys) delete(c *commit, k Key, o engine.KVOptions) (Write, error) {
 	return Write{Batch: l.LastBatch()}, nil
 }
 
-func (ks *Keys) room(refused aof.Shortage, k Key, valueBytes int, condition Condition) (*commit, error) {
+func (ks *Keys) reserve(refused aof.Shortage, k Key, valueBytes int, condition Condition) (*commit, error) {
 	l := ks.loop
-	c, err := l.batches.room(refused, len(k.Full)+valueBytes+kvRecordsBytes)
+	c, err := l.batches.reserve(refused, len(k.Full)+valueBytes+kvRecordsBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +141,7 @@ func (ks *Keys) Get(r *Request, k Key) (engine.KVEntry, error) {
 	case state == engine.KVPresent:
 		return e, nil
 	case state == engine.KVDue && !r.Follower:
-		switch c, err := ks.room(aof.NoKeyDeletes, k, 0, nil); err {
+		switch c, err := ks.reserve(aof.NoKeyDeletes, k, 0, nil); err {
 		case nil:
 			return e, &Wait{batch: l.shard.KV().Expire(c.batch, k.Bucket, k.Full)}
 		case ErrStall, ErrNotLeader:
@@ -185,7 +186,7 @@ func (ks *Keys) expire() {
 }
 
 func (ks *Keys) logExpiries(at int64, now uint64) {
-	c, err := ks.loop.batches.room(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes)
+	c, err := ks.loop.batches.reserve(aof.NoKeyDeletes, kvExpireTurn*kvRecordsBytes)
 	if err != nil {
 		ks.checkBy(at + int64(kvExpireIdle))
 		return

@@ -36,7 +36,7 @@ const (
 	queueSeekStep      = 256       // messages between the positions that a group remembers in a large section
 	queueColdSweeps    = 300       // without a take, for which a group keeps what it has read from the disk
 	deadLettersMax     = 1000      // dead letters that are written at once
-	queueTurnSteps     = 1024      // of all groups of a loop together: see queues.left
+	queueTurnSteps     = 1024      // of all groups of a loop together: see queues.stepsLeft
 	queueWakeSteps     = 16        // of those, what it costs to run a request or to maintain a group
 
 	queueCountWait   = 3 * time.Second // for the messages that the figures of one answer need

@@ -25,7 +25,7 @@ type Loop struct {
 	posted   atomic.Uint64 // index of the last frame that ApplyCommitted has posted here; any goroutine reads it
 	term     term
 	removed  bool    // this node has left the cluster
-	concern  Concern // the default; settled with each batch, as voters come and go
+	concern  Concern // the default; recomputed with each batch, as voters come and go
 
 	batches   batcher
 	waits     waits
@@ -59,7 +59,7 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 	l.batches.start(l)
 	l.replicas, _ = l.batches.log.(Replicated)
 
-	b.clock.resume()
+	b.clock.resumeStamps()
 	l.shard.Floors().SetWritten(b.clock.written)
 	l.shard.Floors().SetNeeds(b.options.Needs)
 	l.checkMembership()
@@ -91,9 +91,9 @@ func (l *Loop) EndTurn() {
 	l.keys.expire()
 	l.queues.endTurn()
 	l.atomics.beginRound()
-	l.batches.submitGathered()
+	l.batches.submitUnlessLingering()
 	l.waits.scanIfDue()
-	l.batches.noteUnseen()
+	l.batches.publishOldestPending()
 	l.members.watch()
 	l.broker.supervisor.reconcile(l)
 	l.fireTimers(l.net.Now())

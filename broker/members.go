@@ -14,8 +14,8 @@ import (
 	"ayder/internal/record"
 )
 
-// heartbeatMovingMs is how soon a member is to ask again while partitions move.
-const heartbeatMovingMs = 100
+// heartbeatRebalancingMs is how soon a member is to ask again while partitions move.
+const heartbeatRebalancingMs = 100
 
 // Assignment is a member's assignment in one generation of its group. It is immutable.
 type Assignment struct {
@@ -27,7 +27,7 @@ type Assignment struct {
 // HeartbeatMs is how long the member may wait until it asks again.
 func (a Assignment) HeartbeatMs() uint64 {
 	if a.Group.Moving() {
-		return heartbeatMovingMs
+		return heartbeatRebalancingMs
 	}
 	return uint64(a.Member.SessionMs) / 3
 }
@@ -85,7 +85,7 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 	c.broker.UseGroup([]byte(group))
 	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
 		var key string
-		if key, m.ID, err = l.members.place(&c.Request, group, id, m.Topics); err != nil {
+		if key, m.ID, err = l.members.chooseMembership(&c.Request, group, id, m.Topics); err != nil {
 			return command{}, err
 		}
 		if !isChosen { // no two tenants can have this id, so its key needs no prefix
@@ -93,11 +93,11 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 		}
 		change, err := l.shard.Memberships().Join(l.batches.opener(aof.NoCommits), []byte(key), m)
 		if accepted(err) { // one that comes back at once must not expire by its silence before it left
-			*l.members.session(key, m.ID) = session{heard: l.net.Now()}
+			*l.members.session(key, m.ID) = session{lastHeard: l.net.Now()}
 		}
 		return command{batch: change.Made, repeatable: true, applied: func() {
 			if a = l.members.find(&c.Request, group, id); a.Member != nil {
-				*l.members.session(key, m.ID) = session{heard: l.net.Now(), told: a.Group.Generation()}
+				*l.members.session(key, m.ID) = session{lastHeard: l.net.Now(), sentGeneration: a.Group.Generation()}
 			}
 		}}, cmp.Or(memberError(err), waitFor(change.Pending))
 	})
@@ -107,15 +107,15 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 	return a, err
 }
 
-// place returns the keys of membership and member for a join. A partition must not get two owners, so the member goes
-// where its topics are read already, and memberships that it links are merged first. Otherwise it goes to the
-// membership of its token's prefix, and so shares neither generations nor limits with other tenants.
-func (ms *Members) place(r *Request, group, id string, topics []string) (key, member string, err error) {
+// chooseMembership returns the keys of membership and member for a join. A partition must not get two owners, so the
+// member goes where its topics are read already, and memberships that it links are merged first. Otherwise it goes to
+// the membership of its token's prefix, and so shares neither generations nor limits with other tenants.
+func (ms *Members) chooseMembership(r *Request, group, id string, topics []string) (key, member string, err error) {
 	l, all := ms.loop, ms.loop.shard.Memberships()
 	overlaps := func(read []string) bool {
 		return slices.ContainsFunc(topics, func(topic string) bool { return hasTopic(read, topic) })
 	}
-	if l.broker.claimed(group, true, overlaps) {
+	if l.broker.usedByKafka(group, true, overlaps) {
 		return "", "", errClaimed
 	}
 	linked, pending := all.Reading(group, func(topic string) bool { return slices.Contains(topics, topic) })
@@ -181,7 +181,7 @@ func (ms *Members) Heartbeat(r *Request, group, member []byte, generation uint64
 	group, member = a.keys()
 	change, err := l.shard.Memberships().Acknowledge(l.batches.opener(aof.NoCommits), group, member, generation)
 	if alive && accepted(err) {
-		ms.session(a.Group.Key(), a.Member.ID).heard = l.net.Now()
+		ms.session(a.Group.Key(), a.Member.ID).lastHeard = l.net.Now()
 	}
 	return a, cmp.Or(memberError(err), waitFor(change.Batch()))
 }
@@ -190,7 +190,7 @@ func (ms *Members) Heartbeat(r *Request, group, member []byte, generation uint64
 // generation acknowledges. It is known only on the Catalogue's loop, and a new leader returns 0.
 func (ms *Members) LastSentGeneration(r *Request, group, member []byte) uint64 {
 	if a := ms.find(r, string(group), string(member)); a.Member != nil {
-		return ms.session(a.Group.Key(), a.Member.ID).told
+		return ms.session(a.Group.Key(), a.Member.ID).sentGeneration
 	}
 	return 0
 }
@@ -199,7 +199,7 @@ func (ms *Members) LastSentGeneration(r *Request, group, member []byte) uint64 {
 // earlier polls.
 func (ms *Members) Polled(a Assignment, implicit bool) uint32 {
 	s := ms.session(a.Group.Key(), a.Member.ID)
-	s.told, s.implicit = a.Group.Generation(), implicit
+	s.sentGeneration, s.implicit = a.Group.Generation(), implicit
 	s.polls++
 	return s.polls - 1
 }
@@ -229,15 +229,15 @@ func (ms *Members) Fence(r *Request, group, member []byte, generation uint64, st
 		return nil // the token may commit here, but not speak for the member
 	}
 	own := ms.session(a.Group.Key(), a.Member.ID)
-	own.heard = l.net.Now()
+	own.lastHeard = l.net.Now()
 	if own.implicit && !slices.ContainsFunc(streams, a.Group.Revoked) { // if this fails, its next poll does it
-		generation = min(generation, own.told)
+		generation = min(generation, own.sentGeneration)
 		_, _ = l.shard.Memberships().Acknowledge(l.batches.opener(aof.NoCommits), group, member, generation)
 	}
 	return nil
 }
 
-// accepted reports whether a request is executed, now or once there is room for it.
+// accepted reports whether a request is executed, now or once a batch has space for it.
 func accepted(err error) bool { return err == nil || err == ErrStall }
 
 func memberError(err error) error {

@@ -21,7 +21,7 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err := l.mayCommit(p, group); err != nil {
 		return Write{}, err
 	}
-	c, err := l.batches.room(aof.NoCommits, commandBytes)
+	c, err := l.batches.reserve(aof.NoCommits, commandBytes)
 	if err != nil {
 		return Write{}, err
 	}
@@ -148,8 +148,8 @@ func appendPositions(dst []Position, p *engine.Partition, group string, handling
 	return dst
 }
 
-// DeleteGroup deletes a group's committed offsets in the topics that the token reaches. If it fails halfway, calling it
-// again finishes the job.
+// DeleteGroup deletes a group's committed offsets in the topics that the token can access. If it fails halfway, calling
+// it again finishes the job.
 func (c *Call) DeleteGroup(group string) (found bool, err error) {
 	if err := c.checkNoMembers(group, c.CanAccess); err != nil {
 		return false, err
@@ -169,7 +169,7 @@ func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition
 		if !p.HasGroup(name) {
 			return nil, 0, nil
 		}
-		open, err := l.batches.room(aof.NoCommits, commandBytes)
+		open, err := l.batches.reserve(aof.NoCommits, commandBytes)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -224,7 +224,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 		return nil, err
 	}
 	c.broker.UseGroup([]byte(to.Group))
-	wanted, err := c.wanted(to, partitions)
+	wanted, err := c.resetTargets(to, partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -236,7 +236,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 		if err := l.broker.mayAddGroup(p, []byte(to.Group)); err != nil {
 			return nil, 0, err
 		}
-		open, err := l.batches.room(aof.NoCommits, commandBytes)
+		open, err := l.batches.reserve(aof.NoCommits, commandBytes)
 		if err != nil {
 			return nil, 0, err
 		}

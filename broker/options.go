@@ -29,7 +29,7 @@ type Options struct {
 	// even in a compacted topic.
 	LostBelow map[record.Stream]uint64
 	LogErr    func() error // why the log has stopped; may be nil
-	Prepared  func() bool  // whether the log has had room for writes since the start; nil: always
+	Prepared  func() bool  // whether the log has had space for writes since the start; nil: always
 	// Shortage says what may still be written while Admit returns aof.ErrNoSpace. It must not block. If it is nil,
 	// nothing may.
 	Shortage        func() aof.Shortage
@@ -57,7 +57,7 @@ type Options struct {
 	CommitsInFlight int   // batches of one loop that are made durable at the same time
 	CommitTimeoutNs int64 // how long a request waits for a commit unless it says otherwise
 	BusyPollNs      int64 // how long a loop may poll for a commit before it sleeps; 0: never
-	RetentionNs     int64 // between looks for messages that are too old or too many; 0: two seconds
+	RetentionNs     int64 // between retention checks; 0: two seconds
 
 	GroupRetention time.Duration // how long the offsets of an unused group are kept; 0: forever
 	// UnusedElsewhere filters groups to those in the UnusedGroups of every other member. It is needed only in a cluster
@@ -75,9 +75,9 @@ type Options struct {
 	DefaultMode       engine.Mode
 }
 
-// allKnow is AllSupport, but a kind of entry that came with 0.3.0 proves that every member has all that 0.3.0 has, even
-// one that the leader has not heard from.
-func (o *Options) allKnow(f raftlog.Feature) bool {
+// allSupport is AllSupport, but a kind of entry that came with 0.3.0 proves that every member has all that 0.3.0 has,
+// even one that the leader has not heard from.
+func (o *Options) allSupport(f raftlog.Feature) bool {
 	e := o.Engine
 	return o.AllSupport == nil ||
 		(f <= raftlog.FeatureConfigs && (e.ConfigsInUse() || e.WideNamesInUse() || e.KafkaGroups().InUse())) ||
@@ -87,7 +87,7 @@ func (o *Options) allKnow(f raftlog.Feature) bool {
 
 // require refuses a write that some member could not apply.
 func (o *Options) require(f raftlog.Feature) error {
-	if !o.allKnow(f) {
+	if !o.allSupport(f) {
 		return problem.NotUpgraded
 	}
 	return nil
@@ -99,8 +99,8 @@ func QueryWorkersFor(cores int) int { return max(1, cores/2) }
 // Log is one loop's access to the log. All methods are called on that loop's thread, and none blocks. A replicated log
 // also implements Replicated.
 type Log interface {
-	// Admit tells whether a batch may be opened now: nil, aof.ErrNoSpace, aof.ErrBusy (wake follows), ErrNotLeader, or
-	// why the log has stopped.
+	// Admit reports whether a batch may be opened now: nil, aof.ErrNoSpace, aof.ErrBusy (wake follows), ErrNotLeader,
+	// or why the log has stopped.
 	Admit() error
 	// Append takes ownership of the batch. Its Done is called later on the same loop, once, in log order: with nil when
 	// the batch is durable (in a cluster, committed), with an error that wraps raftlog.ErrLeadershipLost, or with the
@@ -113,15 +113,15 @@ type Log interface {
 	// nothing until that frame was appended or cancelled.
 	ReserveAppend(b *record.Batch)
 	// AppendReserved makes one frame of the parts, which are of different loops, and keeps the slice. This loop has
-	// been admitted, and has claimed the room for all of them.
+	// been admitted, and has reserved the space for all of them.
 	AppendReserved(parts []*record.Batch)
 	// CancelReserved fails the parts instead. It is only for a term that has ended, or a log that has stopped.
 	CancelReserved(parts []*record.Batch)
 }
 
-// Shared is a Log whose room and writes the loops share directly, with no goroutine between them and the disk.
+// Shared is a Log whose space and writes the loops share directly, with no goroutine between them and the disk.
 type Shared interface {
-	// ReserveSpace reserves room for the admitted batch to grow to the given size, until Append or Release. If it
+	// ReserveSpace reserves space for the admitted batch to grow to the given size, until Append or Release. If it
 	// returns false, wake is called later.
 	ReserveSpace(bytes int) bool
 	Release()

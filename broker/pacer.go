@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	paceSteps = 16      // between two looks at the clock
-	paceNs    = 250_000 // of work between two offers of the core
-	paceShare = 3       // a call is at most so many times as long away from its core as on it
+	paceSteps       = 16      // between two looks at the clock
+	paceNs          = 250_000 // of work between two offers of the core
+	paceYieldFactor = 3       // a call yields for at most this many times as long as it works
 )
 
 // Pacer makes a long computation offer its core to other threads.
@@ -35,6 +35,6 @@ func (p *Pacer) Step() {
 	} else if now >= p.next {
 		netpoll.Yield()
 		back := netpoll.Now()
-		p.next = back + max(every, (back-now)/paceShare) // or a busy machine would starve the call
+		p.next = back + max(every, (back-now)/paceYieldFactor) // or a busy machine would starve the call
 	}
 }

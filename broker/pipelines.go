@@ -35,7 +35,7 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 		if spec.Into, err = c.pipelineOutput(l, spec, &d); err != nil {
 			return command{}, err
 		}
-		if err := l.makeWayFor(spec, d.Into); err != nil {
+		if err := l.prepareForPipeline(spec, d.Into); err != nil {
 			return command{}, err
 		}
 		change, err := l.shard.Pipelines().Create(l.batches.openerToGrow, spec)
@@ -63,10 +63,10 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 		return nil, problem.BadJSON.With("%v", err)
 	case len(text) > engine.PipelineTextMax:
 		return nil, pipelineError(engine.ErrPipelineText, name)
-	case option != "" && !c.broker.options.allKnow(raftlog.FeaturePieces):
+	case option != "" && !c.broker.options.allSupport(raftlog.FeaturePieces):
 		return nil, problem.NodeConflict.With(
 			"to create a pipeline with %s, all nodes must be up and upgraded", option)
-	case plan.IgnoresCase() && !c.broker.options.allKnow(raftlog.FeatureIgnoreCase):
+	case plan.IgnoresCase() && !c.broker.options.allSupport(raftlog.FeatureIgnoreCase):
 		return nil, problem.NodeConflict.With(
 			"to create a pipeline with ignore_case, all nodes must be up and upgraded")
 	}
@@ -132,13 +132,13 @@ func (l *Loop) awaitPipelines() error {
 	return nil
 }
 
-// makeWayFor rejects a cycle, and deletes the failed pipeline that spec replaces.
-func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
+// prepareForPipeline rejects a cycle, and deletes the failed pipeline that spec replaces.
+func (l *Loop) prepareForPipeline(spec *engine.PipelineSpec, into string) error {
 	if err := l.awaitPipelines(); err != nil { // one in flight may be the other half of a cycle
 		return err
 	}
 	switch have := l.engine.Pipeline([]byte(spec.Name)); {
-	case have != nil && !replaces(l.engine, spec, have): // the engine tells whether it is the same
+	case have != nil && !replaces(l.engine, spec, have): // the engine reports whether it is the same
 	case closesCycle(l.engine.Pipelines(), spec):
 		return problem.BadQuery.With("into is %q, which would create a cycle of pipelines", into)
 	case have != nil:
@@ -156,7 +156,7 @@ func replaces(e *engine.Engine, spec *engine.PipelineSpec, have *engine.Pipeline
 		(e.TopicByID(old.Into.Topic) == nil || slices.ContainsFunc(old.Inputs, gone))
 }
 
-// closesCycle tells whether the rows of spec would come back to it through other pipelines.
+// closesCycle reports whether the rows of spec would come back to it through other pipelines.
 func closesCycle(others []*engine.Pipeline, spec *engine.PipelineSpec) bool {
 	seen := map[record.Stream]bool{spec.Into: true}
 	for todo := []record.Stream{spec.Into}; len(todo) > 0; todo = todo[1:] {
@@ -207,16 +207,17 @@ func pipelineError(err error, name string) error {
 	return err
 }
 
-// checkPipeline tells whether the token reaches all topics of the pipeline of that name, which is p. If there is none,
-// a name in another tenant's prefix is refused alike, so that it can be neither taken nor probed.
+// checkPipeline reports whether the token can access all topics of the pipeline of that name, which is p. If there is
+// none, a name in another tenant's prefix is refused alike, so that it can be neither taken nor probed.
 func (r *Request) checkPipeline(name string, p *engine.Pipeline) error {
-	if (p == nil && r.isOthersName([]byte(name), auth.Admin)) || (p != nil && r.HasPrefix() && !r.reachesPipeline(p)) {
+	if (p == nil && r.isOthersName([]byte(name), auth.Admin)) ||
+		(p != nil && r.HasPrefix() && !r.canAccessPipeline(p)) {
 		return problem.Forbidden.With("the token has no access to pipeline %q", name)
 	}
 	return nil
 }
 
-func (r *Request) reachesPipeline(p *engine.Pipeline) bool {
+func (r *Request) canAccessPipeline(p *engine.Pipeline) bool {
 	foreign := func(s *query.Source) bool { return !r.CanAccess(s.Topic) }
 	plan, err := eval.ReadPlan(p.Spec().Text)
 	return err == nil && r.CanAccess(plan.Into) && !slices.ContainsFunc(plan.Sources(), foreign)
@@ -241,7 +242,7 @@ type InputStatus struct {
 	Next, End uint64
 }
 
-// Pipelines are those whose topics the token reaches, by name.
+// Pipelines are those whose topics the token can access, by name.
 func (c *Call) Pipelines() ([]PipelineStatus, error) {
 	var all []PipelineStatus
 	for _, l := range c.broker.owners {
@@ -262,7 +263,7 @@ func (c *Call) Pipelines() ([]PipelineStatus, error) {
 		}
 	}
 	slices.SortFunc(all, func(a, b PipelineStatus) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) })
-	foreign := func(s PipelineStatus) bool { return c.HasPrefix() && !c.reachesPipeline(s.Pipeline) }
+	foreign := func(s PipelineStatus) bool { return c.HasPrefix() && !c.canAccessPipeline(s.Pipeline) }
 	return slices.DeleteFunc(all, foreign), nil
 }
 

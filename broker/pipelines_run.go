@@ -15,7 +15,7 @@ import (
 
 const (
 	stepsInFlightMax  = 2                     // of one pipeline
-	reconcileEvery    = time.Second           // between looks at which pipelines should run
+	reconcileEvery    = time.Second           // between checks of which pipelines should run
 	pipelineLeadEvery = 20 * time.Millisecond // the same, on a node that is about to lead
 )
 
@@ -106,7 +106,7 @@ func (r *pipelines) stop(p *pipeline) {
 	p.release()
 }
 
-// writeSteps puts the steps that are ready into batches, as far as there is room.
+// writeSteps puts the steps that are ready into batches, as far as they fit.
 func (r *pipelines) writeSteps() {
 	switch {
 	case len(r.ready) == 0:
@@ -219,12 +219,12 @@ func (p *pipeline) start() {
 	run := p.run
 	p.notified = false
 	p.busy = l.broker.pipelineWorkers.Add(func(w *eval.Worker) {
-		run.Work(w, func(r eval.Result) { l.net.Post(func() { p.worked(run, r) }) })
+		run.Work(w, func(r eval.Result) { l.net.Post(func() { p.onWorkDone(run, r) }) })
 	})
 }
 
-// worked takes the run back from a worker.
-func (p *pipeline) worked(run *eval.Run, r eval.Result) {
+// onWorkDone takes the run back from a worker.
+func (p *pipeline) onWorkDone(run *eval.Run, r eval.Result) {
 	l := p.loop
 	p.busy = false
 	if counts, known := run.Counts(); known {
@@ -274,12 +274,12 @@ func (p *pipeline) write() (done bool) {
 	if _, inFlight := l.shard.Steps().Count(at, p.ID()); inFlight >= stepsInFlightMax {
 		return false
 	}
-	if step.Piece && !l.broker.options.allKnow(raftlog.FeaturePieces) {
+	if step.Piece && !l.broker.options.allSupport(raftlog.FeaturePieces) {
 		p.state = stateWaiting
 		p.reason = "a window's rows exceed one batch: all nodes must be up and upgraded"
 		return false
 	}
-	c, err := l.batches.room(aof.NoData, step.Size+batchOverheadMax)
+	c, err := l.batches.reserve(aof.NoData, step.Size+batchOverheadMax)
 	switch {
 	case err == ErrStall:
 		return false

@@ -109,7 +109,7 @@ func TestPipelineIsTakenUpAgain(t *testing.T) {
 	if len(got) == 0 || !slices.Equal(got, want) {
 		t.Errorf("%d rows, of one that was left alone %d", len(got), len(want))
 	}
-	if n := f.produced(); n != uint64(produced) { // or pipelines would take themselves for producers, and rest
+	if n := f.producedMessages(); n != uint64(produced) { // or pipelines would take themselves for producers, and rest
 		t.Errorf("producers have brought %d messages, not %d", produced, n)
 	}
 }

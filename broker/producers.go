@@ -25,7 +25,7 @@ func sequenceError(code string, err error) *problem.Error {
 	return &problem.Error{Code: code, Message: err.Error(), FromState: true}
 }
 
-// SequenceBytes is the room that AppendSequenced and AllowNull take together, besides the messages.
+// SequenceBytes is the batch space that AppendSequenced and AllowNull take together, besides the messages.
 const SequenceBytes = 4 * record.SectionHeaderBytes
 
 // producerEpochMs is where the time in producers' ids begins: 2025. Its 41 bits last until 2094.
@@ -39,13 +39,13 @@ func (b *Broker) NewProducerID() uint64 {
 	st := b.Status()
 	node := slices.IndexFunc(st.Members, func(m raftlog.MemberStatus) bool { return m.ID == st.NodeID })
 	for {
-		last := b.producer.Load()
+		last := b.lastProducerID.Load()
 		ms := (max(b.NowMs(), producerEpochMs) - producerEpochMs) % (1 << 41) // the log's time may be far ahead
 		next := last + 1
 		if ms > last>>counterBits {
 			next = ms<<counterBits | rand.Uint64N(1<<counterBits)
 		}
-		if b.producer.CompareAndSwap(last, next) {
+		if b.lastProducerID.CompareAndSwap(last, next) {
 			return (next>>counterBits<<nodeBits|uint64(node)%(1<<nodeBits))<<counterBits | next%(1<<counterBits)
 		}
 	}
@@ -67,7 +67,7 @@ func (a Appender) AppendSequenced(
 		a.loop.counters.Duplicates.Add(1)
 		return dup, nil
 	}
-	if p.AddsProducer(q.Producer, fewPerPartition) {
+	if p.AddsProducer(q.Producer, alwaysAllowedPerPartition) {
 		if err := a.loop.broker.MayGrow(); err != nil {
 			return engine.Append{}, err
 		}

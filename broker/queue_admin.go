@@ -80,7 +80,7 @@ func (c *Call) ConfigureQueue(
 		edit(&edited)
 		return name == group && edited.DeadTopic != dead
 	}
-	err = c.keepingOwner(topic, leaves, func() error { return c.onQueue(topic, group, configure) })
+	err = c.withOwnerRecorded(topic, leaves, func() error { return c.onQueue(topic, group, configure) })
 	return s, created, err
 }
 
@@ -90,15 +90,15 @@ func (c *Call) DeleteQueue(topic, group string) error {
 		if q == nil {
 			return command{}, unknownQueue([]byte(topic), []byte(group))
 		}
-		open, err := l.batches.room(aof.NoCommits, commandBytes)
+		open, err := l.batches.reserve(aof.NoCommits, commandBytes)
 		if err != nil {
 			return command{}, err
 		}
 		q.Delete(open.batch)
-		return command{batch: open.batch, applied: func() { l.queues.of(q).markSoon() }}, nil
+		return command{batch: open.batch, applied: func() { l.queues.of(q).markDirtyAndWake() }}, nil
 	}
 	leaves := func(name, _ string) bool { return name == group }
-	return c.keepingOwner(topic, leaves, func() error { return c.onQueue(topic, group, remove) })
+	return c.withOwnerRecorded(topic, leaves, func() error { return c.onQueue(topic, group, remove) })
 }
 
 // QueueStatus describes a queue group as this node sees it.
@@ -110,9 +110,9 @@ type QueueStatus struct {
 	OldestMs      *uint64 // how long the oldest waiting message has waited; nil if that could not be read
 	DeadLetterErr error   // why dead letters cannot be written; only the leader knows
 
-	queue  *engine.Queue
-	state  *engine.QueueState
-	census *census
+	queue   *engine.Queue
+	state   *engine.QueueState
+	backlog *backlogCache
 }
 
 // Name is "topic/group", by which queue groups are sorted.
@@ -123,7 +123,7 @@ func (s *QueueStatus) capture(l *Loop) {
 	if !s.queue.Exists() {
 		return
 	}
-	s.state, s.census = s.queue.Snapshot(), l.queues.censusOf(s.queue)
+	s.state, s.backlog = s.queue.Snapshot(), l.queues.backlogCacheOf(s.queue)
 	if q := l.queues.active[s.queue]; q != nil {
 		s.DeadLetterErr = q.move.err
 	}
@@ -148,11 +148,11 @@ func (c *Call) Queue(topic, group string) (*QueueStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s, c.count(s)
+	return s, c.fillQueueStats(s)
 }
 
 // Queues describes up to limit queue groups whose Name sorts after the given one, among the topics that the token
-// reaches. more is how many the limit left out.
+// can access. more is how many the limit left out.
 func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, err error) {
 	err = c.OnEachLoop(func(l *Loop) {
 		for q := range l.shard.Queues().All {
@@ -186,5 +186,5 @@ func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, er
 		}
 	}
 	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return s.state == nil })
-	return all, more, c.count(all...)
+	return all, more, c.fillQueueStats(all...)
 }

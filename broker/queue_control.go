@@ -30,8 +30,8 @@ func (c *Call) PauseQueue(topic, group string, paused bool) (s engine.QueueSetti
 // decision makes changes to a queue group of t: one, and one more for each of its dead-letter topics.
 type decision func(t *engine.Topic, d *engine.Dispatcher, nowMs uint64)
 
-// decide is changeQueue for a group by its name. With perPartition, f may make a change for each partition too.
-func (c *Call) decide(topic, group string, perPartition bool, f decision) error {
+// decideOnQueue is changeQueue for a group by its name. With perPartition, f may make a change for each partition too.
+func (c *Call) decideOnQueue(topic, group string, perPartition bool, f decision) error {
 	return c.onQueue(topic, group, func(l *Loop, t *engine.Topic, q *engine.Queue) (command, error) {
 		if q == nil {
 			return command{}, unknownQueue([]byte(topic), []byte(group))
@@ -40,25 +40,27 @@ func (c *Call) decide(topic, group string, perPartition bool, f decision) error 
 		if perPartition {
 			changes += int(t.Partitions())
 		}
-		// A purge may be what makes room on a full disk, and is smaller than a step of retention.
+		// A purge may be what frees space on a full disk, and is smaller than a step of retention.
 		_, err := l.queues.of(q).changeUnless(aof.NoCommits, engine.QueueChangesBytes(changes, 0),
 			func(d *engine.Dispatcher, nowMs uint64) { f(t, d, nowMs) })
 		return command{batch: l.LastBatch()}, err
 	})
 }
 
-// Redrive gives a queue group its dead letters back, and tells how many. Other groups of the topic see nothing of it.
+// Redrive gives a queue group its dead letters back, and returns how many. Other groups of the topic see nothing of it.
 func (c *Call) Redrive(topic, group string) (n uint64, err error) {
-	err = c.decide(topic, group, false, func(_ *engine.Topic, d *engine.Dispatcher, _ uint64) { n = d.Redrive() })
+	err = c.decideOnQueue(topic, group, false, func(_ *engine.Topic, d *engine.Dispatcher, _ uint64) {
+		n = d.Redrive()
+	})
 	return n, err
 }
 
-// PurgeQueue cancels all of a group's jobs in one commit, and tells how many. Its dead letters stay.
+// PurgeQueue cancels all of a group's jobs in one commit, and returns how many. Its dead letters stay.
 func (c *Call) PurgeQueue(topic, group string) (n uint64, err error) {
 	if err := c.broker.options.require(raftlog.FeatureControl); err != nil {
 		return 0, err
 	}
-	err = c.decide(topic, group, true, func(t *engine.Topic, d *engine.Dispatcher, _ uint64) { n = d.Purge(t) })
+	err = c.decideOnQueue(topic, group, true, func(t *engine.Topic, d *engine.Dispatcher, _ uint64) { n = d.Purge(t) })
 	return n, err
 }
 
@@ -103,7 +105,7 @@ func (c *Call) onJob(
 		return err
 	}
 	refusal := engine.ErrNoJob // it may rest on changes in flight, so it too waits for the commit
-	err = c.decide(topic, group, false, func(_ *engine.Topic, d *engine.Dispatcher, nowMs uint64) {
+	err = c.decideOnQueue(topic, group, false, func(_ *engine.Topic, d *engine.Dispatcher, nowMs uint64) {
 		if d.ID() == s.ID {
 			refusal = f(d, &j, nowMs)
 		}
@@ -118,7 +120,7 @@ func (c *Call) onJob(
 	return problem.LimitReached.With("%v", refusal)
 }
 
-// findJob reads a message outside the group's topic, because only that tells whether it is the group's letter.
+// findJob reads a message outside the group's topic, because only that reports whether it is the group's letter.
 func (c *Call) findJob(s *engine.QueueState, at JobPlace) (j foundJob, err error) {
 	p, err := c.broker.Partition([]byte(at.Topic), at.Partition)
 	if err != nil {

@@ -98,7 +98,7 @@ func (q *Queue) moveDeadLetters() {
 			if err != nil {
 				m.after = l.net.Now() + int64(deadLetterRetryAfter)
 			}
-			q.mark()
+			q.markDirty()
 		})
 	}()
 }
@@ -119,7 +119,7 @@ type deadLetterWriter struct {
 	firstOffset, nextOffset uint64 // of the written letters
 }
 
-var errMoveOvertaken = errors.New("the leader or the dead-letter topic has changed")
+var errMoveSuperseded = errors.New("the leader or the dead-letter topic has changed")
 
 func (w *deadLetterWriter) move() error {
 	for _, step := range [...]func() error{w.begin, w.awaitEarlier, w.findWritten, w.list, w.write} {
@@ -149,10 +149,10 @@ func (w *deadLetterWriter) begin() error {
 	}
 	err = w.changeQueue(w.queue, 1, func(d *engine.Dispatcher) {
 		w.id = d.ID()
-		w.from, w.flagged = d.BeginMove(p, w.broker.options.allKnow(raftlog.FeatureLetters))
+		w.from, w.flagged = d.BeginMove(p, w.broker.options.allSupport(raftlog.FeatureLetters))
 	})
 	if w.into = w.broker.Engine().Partition(w.from.Stream); err == nil && w.into == nil {
-		return errMoveOvertaken
+		return errMoveSuperseded
 	}
 	return err
 }
@@ -171,7 +171,7 @@ func (w *deadLetterWriter) awaitEarlier() error {
 
 // whileOpen is changeQueue, unless another leader has ended the move.
 func (w *deadLetterWriter) whileOpen(changes int, decide func(*engine.Dispatcher)) error {
-	overtaken := errMoveOvertaken
+	overtaken := errMoveSuperseded
 	err := w.changeQueue(w.queue, changes, func(d *engine.Dispatcher) {
 		if from, open := d.OpenMove(); open && from == w.from {
 			overtaken = nil
@@ -201,7 +201,7 @@ func (w *deadLetterWriter) findWritten() error {
 			return len(w.written) == 0 // they were written together
 		})
 		if err == nil && next < end && len(w.written) == 0 {
-			return errMoveOvertaken
+			return errMoveSuperseded
 		}
 		return err
 	})
@@ -242,7 +242,7 @@ func (w *deadLetterWriter) write() error {
 	size = min(size, most)
 	return w.Call.write(w.from.Stream, func(l *Loop) (command, error) {
 		if l.term.number != w.term {
-			return command{}, errMoveOvertaken
+			return command{}, errMoveSuperseded
 		}
 		to, err := l.Reserve(len(letters), size, w.into)
 		if err != nil {
@@ -262,11 +262,11 @@ func (w *deadLetterWriter) compose() (letters []record.Record, size int, err err
 		refs[i], exhausted[m.QueueRef] = m.QueueRef, m
 	}
 	err = w.Offload(func(r Reader) error {
-		return readEach(r, refs, true, func(ref engine.QueueRef, found copied) bool {
+		return readEach(r, refs, true, func(ref engine.QueueRef, found copiedRow) bool {
 			if len(letters) > 0 && size+len(found.encoded) > BatchBytes/2 {
 				return false
 			}
-			m := w.letterOf(new(queueMessages).decode(copied{encoded: bytes.Clone(found.encoded)}), exhausted[ref])
+			m := w.letterOf(new(queueMessages).decode(copiedRow{encoded: bytes.Clone(found.encoded)}), exhausted[ref])
 			letters, w.written, size = append(letters, m), append(w.written, exhausted[ref].Receipt), size+m.Size()
 			return true
 		})

@@ -13,10 +13,10 @@ import (
 // queueMessages are the messages that a queue group has read ahead, encoded as in the log. Without them each take of
 // one message would search a section of thousands, or wait for the disk.
 type queueMessages struct {
-	hot     aheadRows                    // from the log's memory
-	buffer  []byte                       // behind hot
-	cold    map[record.Stream]*aheadRows // from the disk; they outlast the turns of other partitions
-	due     map[engine.QueueRef]copied
+	hot     readAheadRows                    // from the log's memory
+	buffer  []byte                           // behind hot
+	cold    map[record.Stream]*readAheadRows // from the disk; they outlast the turns of other partitions
+	due     map[engine.QueueRef]copiedRow
 	loading bool // a worker reads from the disk
 	bytes   int  // of all these
 	reader  seekingReader
@@ -27,15 +27,15 @@ type queueMessages struct {
 	delivery Delivery
 }
 
-// aheadRows are new messages that follow each other.
-type aheadRows struct {
+// readAheadRows are new messages that follow each other.
+type readAheadRows struct {
 	at    engine.QueueRef // of the first
-	rows  []copied
+	rows  []copiedRow
 	bytes int // when they were read
 }
 
-// copied is a row of messages from one frame.
-type copied struct {
+// copiedRow is a row of messages from one frame.
+type copiedRow struct {
 	encoded []byte
 	count   uint64
 	frameMs uint64
@@ -43,7 +43,7 @@ type copied struct {
 }
 
 // own returns a copy of one message that does not alias the log. A large value stays there.
-func (m copied) own() copied {
+func (m copiedRow) own() copiedRow {
 	if len(m.encoded) > queueValueBytesMax {
 		if rec := new(queueMessages).decode(m); rec != nil {
 			m.leftOut, rec.Value = len(rec.Value), nil
@@ -65,11 +65,11 @@ func (q *Queue) countMessages() {
 	for _, m := range c.due {
 		size += len(m.encoded)
 	}
-	qs.kept, c.bytes = qs.kept+size-c.bytes, size
+	qs.readAheadBytes, c.bytes = qs.readAheadBytes+size-c.bytes, size
 }
 
 func (q *Queue) forgetMessages() {
-	q.loop.queues.kept -= q.messages.bytes
+	q.loop.queues.readAheadBytes -= q.messages.bytes
 	q.messages = queueMessages{loading: q.messages.loading}
 }
 
@@ -82,11 +82,11 @@ func (q *Queue) trimMessages() {
 
 func (qs *queues) spareBytes() int {
 	b := qs.loop.broker
-	return b.options.Memory.Share(queueKeptBytesMax)/b.Shards() - qs.kept
+	return b.options.Memory.Share(queueKeptBytesMax)/b.Shards() - qs.readAheadBytes
 }
 
 // decode returns the first message in b, valid until the next call.
-func (c *queueMessages) decode(b copied) *record.Record {
+func (c *queueMessages) decode(b copiedRow) *record.Record {
 	c.frameMs, c.leftOut = b.frameMs, b.leftOut
 	section := record.Section{Type: record.SectionRecords, Body: b.encoded}
 	if it := section.Records(); !it.Read(&c.message) {
@@ -107,7 +107,7 @@ func (c *queueMessages) find(ref engine.QueueRef) *record.Record {
 }
 
 // seek drops the messages before ref, and returns the row that begins with it, or nil.
-func (a *aheadRows) seek(ref engine.QueueRef) *copied {
+func (a *readAheadRows) seek(ref engine.QueueRef) *copiedRow {
 	for ; ref.Stream == a.at.Stream && ref.Offset >= a.at.Offset && len(a.rows) > 0; a.rows = a.rows[1:] {
 		row, n := &a.rows[0], ref.Offset-a.at.Offset
 		if n < row.count {
@@ -129,7 +129,7 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 	case !isNew && c.due[ref].count > 0:
 		return c.decode(c.due[ref]), nil
 	case !isNew:
-		var due map[engine.QueueRef]copied
+		var due map[engine.QueueRef]copiedRow
 		due, err = readSome(r, q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax)), false)
 		if m = c.decode(due[ref]); m != nil {
 			c.due = due
@@ -177,8 +177,8 @@ func (b *Broker) unreadable(ref engine.QueueRef, err error) error {
 // load has a worker read a message from the disk, and with it those that are likely to be taken next.
 func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	c := &q.messages
-	var ahead aheadRows
-	var due map[engine.QueueRef]copied
+	var ahead readAheadRows
+	var due map[engine.QueueRef]copiedRow
 	end, spare := q.end(ref), q.loop.queues.spareBytes()/(2*max(q.group.Lanes(), len(c.cold)+1))
 	job := func(r Reader) (err error) {
 		ahead, err = readAhead(r, ref, end, spare, nil)
@@ -194,11 +194,11 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	}
 	err := q.loop.Offload(job, func(err error) {
 		c.loading = false
-		q.mark()
+		q.markDirty()
 		switch {
 		case len(ahead.rows) > 0:
 			if c.cold == nil {
-				c.cold = map[record.Stream]*aheadRows{}
+				c.cold = map[record.Stream]*readAheadRows{}
 			}
 			c.cold[ref.Stream], err = &ahead, nil
 		case due[ref].count > 0:
@@ -207,7 +207,7 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 			err = q.loop.broker.unreadable(ref, err)
 		}
 		q.countMessages()
-		q.resume(err)
+		q.resumeTakes(err)
 	})
 	c.loading = err == nil
 	return err
@@ -216,7 +216,7 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 // readAhead copies a run of messages from ref to before end, as far as they follow each other and fit queueReadBytes.
 // Within spare bytes it goes on to that size, and then to the end of the section, which the disk gives only as a whole.
 // It overwrites the buffer; without one it may block.
-func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]byte) (a aheadRows, err error) {
+func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]byte) (a readAheadRows, err error) {
 	next, keep := ref.Offset, bytes.Clone
 	a.at = ref
 	if buffer != nil {
@@ -242,7 +242,7 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]b
 			if n > queueValueBytesMax { // it is a row of its own, and the only one
 				end = next
 				if next == ref.Offset {
-					row := copied{encoded: sec.Body[to : to+n], count: 1, frameMs: sec.FrameMs}.own()
+					row := copiedRow{encoded: sec.Body[to : to+n], count: 1, frameMs: sec.FrameMs}.own()
 					a.rows, a.bytes = append(a.rows, row), len(row.encoded)
 				}
 			}
@@ -252,7 +252,7 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]b
 			to, next, a.bytes = to+n, next+1, a.bytes+n
 		}
 		if next > first {
-			a.rows = append(a.rows, copied{keep(sec.Body[from:to]), next - first, sec.FrameMs, 0})
+			a.rows = append(a.rows, copiedRow{keep(sec.Body[from:to]), next - first, sec.FrameMs, 0})
 		}
 		return more() && a.bytes < queueReadBytes
 	})
@@ -260,9 +260,9 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]b
 }
 
 // readSome copies the first of the messages, and as many of the others as fit queueReadBytes.
-func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef]copied, error) {
-	found, size := map[engine.QueueRef]copied{}, 0
-	return found, readEach(r, refs, block, func(ref engine.QueueRef, m copied) bool {
+func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef]copiedRow, error) {
+	found, size := map[engine.QueueRef]copiedRow{}, 0
+	return found, readEach(r, refs, block, func(ref engine.QueueRef, m copiedRow) bool {
 		found[ref] = m.own()
 		size += len(m.encoded)
 		return size < queueReadBytes
@@ -271,7 +271,7 @@ func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef
 
 // readEach visits those of the messages that are there, until visit returns false. Neighbours in refs that lie in one
 // section, in rising order, cost one read.
-func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.QueueRef, copied) bool) error {
+func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.QueueRef, copiedRow) bool) error {
 	for more := true; more && len(refs) > 0; {
 		first, done := refs[0], 0
 		_, err := r.Read(first.Stream, first.Offset, first.Offset+1, block, func(sec record.Section) bool {
@@ -282,7 +282,7 @@ func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.Qu
 				if !ok {
 					break
 				}
-				more = visit(refs[done], copied{body[from : from+size], 1, sec.FrameMs, 0})
+				more = visit(refs[done], copiedRow{body[from : from+size], 1, sec.FrameMs, 0})
 				offset, body = refs[done].Offset+1, body[from+size:]
 			}
 			return false

@@ -38,7 +38,7 @@ type Delivery struct {
 
 // Load reads the whole message, and calls visit with it unless it has been deleted. It blocks.
 func (d Delivery) Load(r Reader, visit func(*Delivery)) error {
-	return readEach(r, []engine.QueueRef{d.at}, true, func(_ engine.QueueRef, m copied) bool {
+	return readEach(r, []engine.QueueRef{d.at}, true, func(_ engine.QueueRef, m copiedRow) bool {
 		d.Message = new(queueMessages).decode(m)
 		d.Large = false
 		if d.Message != nil {
@@ -65,7 +65,7 @@ func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) 
 	if err := q.prepare(); err != nil {
 		return got, err
 	}
-	if l.queues.left > 0 { // else the end of the turn does it
+	if l.queues.stepsLeft > 0 { // else the end of the turn does it
 		if err := q.expire(); err != nil {
 			return got, err
 		}
@@ -74,11 +74,11 @@ func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) 
 	if !q.ready() {
 		return Taken{Limit: d.Limit()}, nil
 	}
-	if l.queues.copied >= queueTurnBytes {
+	if l.queues.copiedBytes >= queueTurnBytes {
 		return got, &Wait{queue: q}
 	}
 	defer q.trimMessages()
-	if l.broker.shortage() != aof.NoShortage { // workers may go on, with the small batches that there is room for
+	if l.broker.shortage() != aof.NoShortage { // workers may go on, with the small batches that the disk has space for
 		want.Limit = min(want.Limit, queueStepChanges/2)
 	}
 	want.LeaseMs = cmp.Or(want.LeaseMs, q.group.Settings().LeaseMs)
@@ -114,12 +114,12 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			got.Limit = d.Limit()
 			break
 		}
-		if passed == queueStepChanges || (passed > 0 && q.loop.queues.left <= 0) {
+		if passed == queueStepChanges || (passed > 0 && q.loop.queues.stepsLeft <= 0) {
 			return got, &Wait{queue: q}
 		}
 		if d.Drop(ref) {
 			passed++
-			q.loop.queues.left--
+			q.loop.queues.stepsLeft--
 			continue
 		}
 		m, err := q.message(ref, isNew, want.Limit-got.Count, nowMs)
@@ -145,7 +145,7 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			}
 		} else {
 			passed++
-			q.loop.queues.left--
+			q.loop.queues.stepsLeft--
 		}
 	}
 	return got, nil
@@ -173,19 +173,20 @@ func (q *Queue) offer(
 
 // awaitMessages continues a take once nothing is being read.
 func (q *Queue) awaitMessages(take ParkedTask) {
-	q.resumes = append(q.resumes, take)
-	q.markSoon()
+	q.parkedTakes = append(q.parkedTakes, take)
+	q.markDirtyAndWake()
 }
 
-// resume continues as many takes as the turn has steps for, or ends all with err.
-func (q *Queue) resume(err error) {
+// resumeTakes continues as many takes as the turn has steps for, or ends all with err.
+func (q *Queue) resumeTakes(err error) {
 	qs, n := &q.loop.queues, 0
-	for due := len(q.resumes); n < due && (n == 0 || qs.left > 0 || err != nil); n++ { // one may join them again
-		qs.left -= queueWakeSteps
-		q.resumes[n].resume(q.loop, err)
+	// A take may park again meanwhile.
+	for due := len(q.parkedTakes); n < due && (n == 0 || qs.stepsLeft > 0 || err != nil); n++ {
+		qs.stepsLeft -= queueWakeSteps
+		q.parkedTakes[n].resume(q.loop, err)
 	}
-	if q.resumes = slices.Delete(q.resumes, 0, n); len(q.resumes) > 0 && n > 0 {
-		q.markSoon()
+	if q.parkedTakes = slices.Delete(q.parkedTakes, 0, n); len(q.parkedTakes) > 0 && n > 0 {
+		q.markDirtyAndWake()
 	}
 }
 
@@ -200,7 +201,7 @@ type Taker struct {
 // and in the order of their coming, so a message does not wake a thousand.
 func (q *Queue) Await(t *Taker, wake func()) {
 	*t = Taker{queue: q, element: q.takers.PushBack(t), wake: wake}
-	q.markSoon()
+	q.markDirtyAndWake()
 }
 
 // Cancel does nothing if t does not wait.
@@ -227,9 +228,9 @@ func (q *Queue) wakeTakers() {
 	}
 	q.subscribe()
 	// While an earlier take has yet to go on, the messages are there for it.
-	for n := 0; q.takers.Len() > 0 && len(q.resumes) == 0 && !q.stalled && q.group.Exists() && q.ready(); n++ {
-		if n == notifyPerTurn || (n > 0 && q.loop.queues.left <= 0) {
-			q.mark()
+	for n := 0; q.takers.Len() > 0 && len(q.parkedTakes) == 0 && !q.stalled && q.group.Exists() && q.ready(); n++ {
+		if n == notifyPerTurn || (n > 0 && q.loop.queues.stepsLeft <= 0) {
+			q.markDirty()
 			return
 		}
 		q.wakeTaker()
@@ -245,7 +246,7 @@ func (q *Queue) subscribe() {
 	q.unsubscribe()
 	q.subscriptions = make([]Subscription, t.Partitions())
 	for i := range t.Partitions() {
-		q.loop.Subscribe(&q.subscriptions[i], t.Partition(i).Stream(), q.markSoon)
+		q.loop.Subscribe(&q.subscriptions[i], t.Partition(i).Stream(), q.markDirtyAndWake)
 	}
 }
 

@@ -38,8 +38,8 @@ func TestManyGroupsOfLargeJobsShareATurnAndMemory(t *testing.T) {
 			if taken*size > queueTurnBytes+size {
 				t.Errorf("%d jobs in one turn", taken)
 			}
-			if most := f.options.Memory.Share(queueKeptBytesMax); l.queues.kept > most {
-				t.Errorf("%d bytes are kept, the limit is %d", l.queues.kept, most)
+			if most := f.options.Memory.Share(queueKeptBytesMax); l.queues.readAheadBytes > most {
+				t.Errorf("%d bytes are kept, the limit is %d", l.queues.readAheadBytes, most)
 			}
 		})
 		return total == groups
@@ -61,8 +61,9 @@ func TestAGroupCountsAllThatItKeepsAfterAReadFromDisk(t *testing.T) {
 				}
 				_, _ = q.Take(Take{Limit: 1, LeaseMs: 600_000}, func(*Delivery) { taken = true })
 				c := &q.messages
-				if cold && taken && l.queues.kept < cap(c.buffer)+len(c.cold[p.Stream()].rows[0].encoded) {
-					t.Errorf("%d bytes are counted, and the unused buffer alone has %d", l.queues.kept, cap(c.buffer))
+				if cold && taken && l.queues.readAheadBytes < cap(c.buffer)+len(c.cold[p.Stream()].rows[0].encoded) {
+					t.Errorf("%d bytes are counted, and the unused buffer alone has %d",
+						l.queues.readAheadBytes, cap(c.buffer))
 				}
 				return nil, nil
 			}))

@@ -15,10 +15,10 @@ import (
 // Worker lets a runner work for a queue group. Its methods block, and belong to the runner's goroutine unless they say
 // otherwise. A group has at most one, besides any number of clients that take.
 type Worker struct {
-	call, settler *Call
-	loop          *Loop
-	group         *engine.Queue
-	woken         chan struct{}
+	call, verdictCall *Call
+	loop              *Loop
+	group             *engine.Queue
+	woken             chan struct{}
 
 	// The loop writes these, and then wakes the worker.
 	gone, paused atomic.Bool
@@ -56,7 +56,7 @@ func (c *Call) FindQueue(topic, group string) (id uint64, s engine.QueueSettings
 
 // NewWorker begins to work for the queue group with that id. Close must follow.
 func (r *Runner) NewWorker(topic, group string, id uint64) (*Worker, error) {
-	w := &Worker{call: r.Call, settler: r.NewCall(), woken: make(chan struct{}, 1)}
+	w := &Worker{call: r.Call, verdictCall: r.NewCall(), woken: make(chan struct{}, 1)}
 	err := r.onQueue(topic, group, func(l *Loop, _ *engine.Topic, q *engine.Queue) (command, error) {
 		if q == nil || q.ID() != id {
 			return command{}, problem.UnknownQueue
@@ -136,8 +136,8 @@ func (w *Worker) write(c *Call, f func(*Queue) (command, error)) error {
 	})
 }
 
-// Take leases the jobs that are at hand, and returns once that is committed. want.Fits must make room for a message, or
-// see to a Wake when there is some. claim hands that room over.
+// Take leases the jobs that are at hand, and returns once that is committed. want.Fits must reserve memory for a
+// message, or see to a Wake when there is some. claim hands that memory over.
 func (w *Worker) Take(want Take, claim func() *budget.Claim) ([]Job, error) {
 	if w.waits.Load() {
 		return nil, nil
@@ -188,7 +188,7 @@ func (d Delivery) clone() Delivery {
 // the runner's, also after the runner was told to stop.
 func (w *Worker) CommitVerdicts(all []JobVerdict) error {
 	step := len(all)
-	if w.loop.broker.shortage() != aof.NoShortage { // there is room only for small batches
+	if w.loop.broker.shortage() != aof.NoShortage { // there is disk space only for small batches
 		step = queueStepChanges / 4
 	}
 	for some := range slices.Chunk(all, step) {
@@ -196,7 +196,7 @@ func (w *Worker) CommitVerdicts(all []JobVerdict) error {
 		for _, s := range some {
 			reasonBytes = max(reasonBytes, len(s.Reason))
 		}
-		err := w.write(w.settler, func(q *Queue) (command, error) {
+		err := w.write(w.verdictCall, func(q *Queue) (command, error) {
 			b, err := q.change(engine.QueueChangesBytes(len(some), reasonBytes), func(d *engine.Dispatcher, ms uint64) {
 				for _, s := range some {
 					d.ApplyVerdict(s.Receipt, s.Verdict, ms)

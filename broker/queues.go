@@ -24,18 +24,18 @@ const (
 type queues struct {
 	loop    *Loop
 	active  map[*engine.Queue]*Queue
-	marked  []*Queue // to be maintained at the end of the turn
+	dirty   []*Queue // to be maintained at the end of the turn
 	sweep   Timer
 	unswept []*engine.Queue // those that the current sweep has not reached
 
-	censuses map[*engine.Queue]*census // of the groups whose figures were asked for
+	backlogCaches map[*engine.Queue]*backlogCache // of the groups whose figures were asked for
 
-	// left is how many steps the groups may still take: for the requests of a turn, and once more at its end. Work
+	// stepsLeft is how many steps the groups may still take: for the requests of a turn, and once more at its end. Work
 	// that is begun is finished, so it may fall a little below zero.
-	left int
+	stepsLeft int
 
-	copied int // bytes of messages, since left was last renewed
-	kept   int // bytes that the groups have read ahead
+	copiedBytes    int // bytes of messages, since stepsLeft was last renewed
+	readAheadBytes int // bytes that the groups have read ahead
 }
 
 // Queue is an active queue group on the leader. The engine decides; Queue reads the messages, sets the timers and wakes
@@ -44,24 +44,24 @@ type Queue struct {
 	loop  *Loop
 	group *engine.Queue
 
-	marked bool
+	dirty  bool
 	swept  bool // there was a sweep since it was last maintained
 	idle   int  // sweeps since the last take
 	timer  Timer
 	leadMs uint64 // of the log's time, as the dispatcher was last told
 
-	stalled bool // the last take waits for room in a batch; a sweep resets this, as that take may have been given up
+	stalled bool // the last take waits for space in a batch; a sweep resets this, as that take may have been given up
 
 	takers        list.List // of *Taker, longest waiting first
 	subscriptions []Subscription
-	resumes       []ParkedTask // takes that continue once nothing is being read
+	parkedTakes   []ParkedTask // takes that continue once nothing is being read
 	messages      queueMessages
 	move          deadLetterMove
 	worker        *Worker // may be nil
 }
 
 func (qs *queues) start(l *Loop) {
-	qs.loop, qs.active, qs.censuses = l, map[*engine.Queue]*Queue{}, map[*engine.Queue]*census{}
+	qs.loop, qs.active, qs.backlogCaches = l, map[*engine.Queue]*Queue{}, map[*engine.Queue]*backlogCache{}
 }
 
 func (qs *queues) endTurn() {
@@ -69,37 +69,37 @@ func (qs *queues) endTurn() {
 	if qs.sweep.slot == 0 && len(qs.unswept) == 0 && (len(qs.active) > 0 || l.shard.Queues().Any()) {
 		l.SetTimer(&qs.sweep, l.net.Now()+int64(queueSweepEvery), qs.sweepAll)
 	}
-	qs.left, qs.copied = queueTurnSteps, 0
+	qs.stepsLeft, qs.copiedBytes = queueTurnSteps, 0
 	qs.sweepSome()
 	n := 0
 	// Those that are marked from here on belong to the next turn.
-	for due := len(qs.marked); n < due && (n == 0 || qs.left > 0); n++ {
-		q := qs.marked[n]
-		q.marked = false
+	for due := len(qs.dirty); n < due && (n == 0 || qs.stepsLeft > 0); n++ {
+		q := qs.dirty[n]
+		q.dirty = false
 		q.maintain()
 	}
-	qs.left, qs.copied = queueTurnSteps, 0
-	if qs.marked = slices.Delete(qs.marked, 0, n); len(qs.marked)+len(qs.unswept) > 0 {
+	qs.stepsLeft, qs.copiedBytes = queueTurnSteps, 0
+	if qs.dirty = slices.Delete(qs.dirty, 0, n); len(qs.dirty)+len(qs.unswept) > 0 {
 		l.net.WakeAt(l.net.Now())
 	}
 }
 
 // spend counts steps that the engine does not see.
 func (qs *queues) spend(steps int) {
-	qs.left -= steps
+	qs.stepsLeft -= steps
 	qs.loop.shard.Work.Add(steps)
 }
 
 // countCopy ends the turn's steps with its bytes. A take or group that was run in vain would lose its place in line.
 func (qs *queues) countCopy(bytes int) {
-	qs.copied += bytes
-	if qs.copied >= queueTurnBytes {
-		qs.left = 0
+	qs.copiedBytes += bytes
+	if qs.copiedBytes >= queueTurnBytes {
+		qs.stepsLeft = 0
 	}
 }
 
 func (qs *queues) sweepAll(now int64) {
-	maps.DeleteFunc(qs.censuses, func(q *engine.Queue, _ *census) bool { return !q.Exists() })
+	maps.DeleteFunc(qs.backlogCaches, func(q *engine.Queue, _ *backlogCache) bool { return !q.Exists() })
 	for group := range qs.active {
 		qs.unswept = append(qs.unswept, group)
 	}
@@ -115,13 +115,13 @@ func (qs *queues) sweepAll(now int64) {
 
 // sweepSome leaves half of the turn's steps to the groups that it marks.
 func (qs *queues) sweepSome() {
-	for ; len(qs.unswept) > 0 && qs.left > queueTurnSteps/2; qs.unswept = qs.unswept[1:] {
+	for ; len(qs.unswept) > 0 && qs.stepsLeft > queueTurnSteps/2; qs.unswept = qs.unswept[1:] {
 		group := qs.unswept[0]
-		qs.left -= 1 + group.Lanes()
+		qs.stepsLeft -= 1 + group.Lanes()
 		if qs.active[group] != nil || (group.Exists() && !group.Idle()) {
 			q := qs.of(group)
 			q.swept, q.stalled = true, false
-			q.mark()
+			q.markDirty()
 		}
 	}
 	if len(qs.unswept) == 0 {
@@ -149,7 +149,7 @@ func (b *Broker) requireQueues() error {
 // ErrRocketDelay refuses a delayed message for a rocket topic.
 var ErrRocketDelay = problem.NeedsSealed.With("a delay is for queue groups, and a rocket topic has none")
 
-// CheckDelay tells whether messages with a time of delivery may be appended to p.
+// CheckDelay reports whether messages with a time of delivery may be appended to p.
 func (b *Broker) CheckDelay(p *engine.Partition) error {
 	if p.Rocket() {
 		return ErrRocketDelay
@@ -214,17 +214,17 @@ func (qs *queues) configure(
 	if err := l.broker.CheckHome("the group's dead_letter_topic", s.DeadTopic); err != nil {
 		return nil, err
 	}
-	if s.Paused && !l.broker.options.allKnow(raftlog.FeatureControl) {
+	if s.Paused && !l.broker.options.allSupport(raftlog.FeatureControl) {
 		return nil, problem.NotUpgraded
 	}
-	refused := aof.NoCommits // on a full disk, resuming a group may be what makes room
+	refused := aof.NoCommits // on a full disk, resuming a group may be what frees space
 	if t.Partition(0).Queue([]byte(group)) == nil {
 		if err := l.broker.MayGrow(); err != nil {
 			return nil, err
 		}
 		refused = aof.NoData
 	}
-	open, err := l.batches.room(refused, 2*commandBytes+10*int(t.Partitions()))
+	open, err := l.batches.reserve(refused, 2*commandBytes+10*int(t.Partitions()))
 	if err != nil {
 		return nil, err
 	}
@@ -250,9 +250,9 @@ func (q *Queue) prepare() error {
 	d, _ := q.dispatcher()
 	qs := &q.loop.queues
 	if !d.Prepared() {
-		qs.left = d.Prepare(qs.left)
+		qs.stepsLeft = d.Prepare(qs.stepsLeft)
 		if !d.Prepared() {
-			q.markSoon()
+			q.markDirtyAndWake()
 			return &Wait{queue: q}
 		}
 	}
@@ -273,7 +273,7 @@ func (q *Queue) changeUnless(
 		return nil, err
 	}
 	l := q.loop
-	open, err := l.batches.room(refused, size)
+	open, err := l.batches.reserve(refused, size)
 	if err != nil {
 		return nil, err
 	}
@@ -283,7 +283,7 @@ func (q *Queue) changeUnless(
 	if !d.Flush(open.batch) {
 		return nil, nil
 	}
-	q.mark()
+	q.markDirty()
 	return open.batch, nil
 }
 
@@ -315,20 +315,20 @@ func (q *Queue) Waiter() Waiter {
 	return Waiter{Target: q.group.Host(), Concern: q.loop.CommandConcern()}
 }
 
-// AfterCommit returns a *Wait for a request that is to be run again once b, which Settle has returned to it, is
+// AfterCommit returns a *Wait for a request that is to be run again once b, which ApplyVerdict has returned to it, is
 // committed. If b is lost, the request fails like any write.
 func (q *Queue) AfterCommit(b *record.Batch) error { return &Wait{batch: b, queue: q} }
 
-func (q *Queue) mark() {
-	if !q.marked {
-		q.marked = true
-		q.loop.queues.marked = append(q.loop.queues.marked, q)
+func (q *Queue) markDirty() {
+	if !q.dirty {
+		q.dirty = true
+		q.loop.queues.dirty = append(q.loop.queues.dirty, q)
 	}
 }
 
-// markSoon is like mark, but also wakes the loop, in case this turn has maintained the queues already.
-func (q *Queue) markSoon() {
-	q.mark()
+// markDirtyAndWake is like markDirty, but also wakes the loop, in case this turn has maintained the queues already.
+func (q *Queue) markDirtyAndWake() {
+	q.markDirty()
 	q.loop.net.WakeAt(q.loop.net.Now())
 }
 
@@ -344,17 +344,17 @@ func (q *Queue) maintain() {
 	}
 	q.swept = false
 	if swept {
-		q.release()
+		q.releaseIfIdle()
 	}
 	if !q.messages.loading {
-		q.resume(nil)
+		q.resumeTakes(nil)
 	}
 	if !q.group.Exists() {
 		for range min(q.takers.Len(), notifyPerTurn) {
 			q.wakeTaker()
 		}
 		if q.takers.Len() > 0 {
-			q.mark()
+			q.markDirty()
 		}
 	}
 	if !q.group.Exists() || !l.mayMaintain() {
@@ -378,11 +378,11 @@ func (q *Queue) maintain() {
 	}
 }
 
-// release frees the messages read ahead if no take came since the last sweep, and the subscriptions if none waits.
-// What came from the disk stays longer while there is room, or slow workers would have it read for each job.
-func (q *Queue) release() {
+// releaseIfIdle frees the messages read ahead if no take came since the last sweep, and the subscriptions if none
+// waits. What came from the disk stays longer while there is memory, or slow workers would have it read for each job.
+func (q *Queue) releaseIfIdle() {
 	qs := &q.loop.queues
-	if q.idle > queueColdSweeps || (q.idle > 0 && (len(q.messages.cold) == 0 || qs.kept > qs.spareBytes())) {
+	if q.idle > queueColdSweeps || (q.idle > 0 && (len(q.messages.cold) == 0 || qs.readAheadBytes > qs.spareBytes())) {
 		q.forgetMessages()
 	}
 	q.idle++
@@ -393,7 +393,7 @@ func (q *Queue) release() {
 
 // close forgets q, unless something still refers to it.
 func (q *Queue) close() {
-	if q.takers.Len() == 0 && len(q.resumes) == 0 && !q.messages.loading && !q.move.running && !q.marked &&
+	if q.takers.Len() == 0 && len(q.parkedTakes) == 0 && !q.messages.loading && !q.move.running && !q.dirty &&
 		q.worker == nil {
 		q.unsubscribe()
 		q.forgetMessages()
@@ -407,7 +407,7 @@ func (q *Queue) expire() (err error) {
 		_, err = q.change(engine.QueueChangesBytes(queueStepChanges, 0), func(d *engine.Dispatcher, nowMs uint64) {
 			d.Expire(nowMs, queueStepChanges)
 		})
-		q.loop.queues.left -= queueStepChanges
+		q.loop.queues.stepsLeft -= queueStepChanges
 	}
 	return err
 }
@@ -415,7 +415,7 @@ func (q *Queue) expire() (err error) {
 // dropGone counts the messages that retention has removed, and forgets them.
 func (q *Queue) dropGone() error {
 	gone := q.group.Dispatcher().Gone(queueStepChanges)
-	q.loop.queues.left -= len(gone) + q.group.Lanes()
+	q.loop.queues.stepsLeft -= len(gone) + q.group.Lanes()
 	if len(gone) == 0 {
 		return nil
 	}
@@ -443,5 +443,5 @@ func (q *Queue) setTimer() {
 }
 
 func (q *Queue) wakeIn(d time.Duration) {
-	q.loop.SetTimer(&q.timer, q.loop.net.Now()+int64(d), func(int64) { q.markSoon() })
+	q.loop.SetTimer(&q.timer, q.loop.net.Now()+int64(d), func(int64) { q.markDirtyAndWake() })
 }

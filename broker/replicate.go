@@ -107,15 +107,15 @@ func (b *Broker) Applied() uint64 {
 // HasApplied reports whether all loops have applied the log up to index. If not, it is worth asking again when the
 // epoch ends. Any goroutine may ask once the loops run.
 func (b *Broker) HasApplied(index uint64) (bool, *Epoch) {
-	if b.reached(index) {
+	if b.hasApplied(index) {
 		return true, nil
 	}
 	epoch := b.progress.current()
-	return b.reached(index), epoch
+	return b.hasApplied(index), epoch
 }
 
-// reached relies on postParts, which notes every loop's share of the frames before any loop can apply one.
-func (b *Broker) reached(index uint64) bool {
+// hasApplied relies on postParts, which notes every loop's share of the frames before any loop can apply one.
+func (b *Broker) hasApplied(index uint64) bool {
 	if b.Applied() < index && b.Status().AppliedIndex < index { // Raft's own entries reach no loop
 		return false
 	}

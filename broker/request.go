@@ -14,7 +14,7 @@ import (
 // Request is the broker's view of a client's request. A front end keeps it for as long as it may rerun the request.
 type Request struct {
 	Scope      *auth.Scope    // what its token may do; nil where none is needed
-	Engine     *engine.Engine // knows who owns topics; without it a token with a prefix reaches none
+	Engine     *engine.Engine // knows who owns topics; without it a token with a prefix can access none
 	Access     Access
 	Consistent bool // the client reads from the leader only
 
@@ -59,7 +59,7 @@ func (r *Request) onFollower() error {
 // on that.
 func (l *Loop) Leads(record.Stream) bool { return l.leading() }
 
-// leading tells whether this node leads any stream.
+// leading reports whether this node leads any stream.
 func (l *Loop) leading() bool {
 	c := l.broker.options.Cluster
 	return c == nil || (!l.term.over && c.Leading())
@@ -100,7 +100,7 @@ func (l *Loop) notLeading(r *Request) error {
 	return &Wait{}
 }
 
-// Route checks whether r, which concerns stream s, can proceed here. It returns nil, ErrNotLeader or Elsewhere.
+// Route checks whether r, which concerns stream s, can proceed here. It returns nil, ErrNotLeader or WrongLoop.
 func (l *Loop) Route(r *Request, s record.Stream) error {
 	r.Stream = s
 	if !l.Leads(s) {
@@ -152,7 +152,7 @@ func (l *Loop) ConfirmRefusal(r *Request, err error) (*record.Batch, error) {
 	if _, elsewhere := err.(WrongLoop); elsewhere || l.broker.options.Cluster == nil {
 		return nil, err
 	}
-	owner := l.mayBring(err)
+	owner := l.loopThatMayCreate(err)
 	if owner != nil && !r.Follower && r.caughtUp&(1<<owner.index) == 0 && (owner != l || l.LastBatch() != nil) {
 		r.caughtUp |= 1 << owner.index
 		return nil, &Wait{loop: owner}
@@ -167,8 +167,9 @@ func (l *Loop) ConfirmRefusal(r *Request, err error) (*record.Batch, error) {
 	return last, err
 }
 
-// mayBring returns the loop whose writes could create what err reports as missing, or nil if err is not of that kind.
-func (l *Loop) mayBring(err error) *Loop {
+// loopThatMayCreate returns the loop whose writes could create what err reports as missing, or nil if err is not of
+// that kind.
+func (l *Loop) loopThatMayCreate(err error) *Loop {
 	switch absent, ok := errors.AsType[*problem.Absent](err); {
 	case ok:
 		return l.broker.loops[absent.Shard]

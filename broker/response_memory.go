@@ -16,7 +16,7 @@ const (
 	// buffersBytes is the memory that is kept between large answers.
 	buffersBytes = 128 << 20
 
-	// StallMax is the longest that a client which holds room can take nothing while others lack room. Half of it is
+	// StallMax is the longest that a client which holds memory can read nothing while others lack memory. Half of it is
 	// always allowed.
 	StallMax = 30 * time.Second
 )
@@ -33,12 +33,12 @@ func (b *Broker) Buffers() *budget.Buffers { return b.buffers }
 // ClaimMemory returns an empty claim on ResponseMemory for a token. All who have no token count as one.
 func (b *Broker) ClaimMemory(token *auth.Scope) *budget.Claim { return b.responseMemory.Claim(token) }
 
-// delivery is room that a connection keeps for its output.
-type delivery struct {
+// pendingOutput is response memory that a connection holds until its output is sent.
+type pendingOutput struct {
 	loop        *Loop
 	conn        *netpoll.Conn
 	timer       Timer
-	undelivered int    // at the last look
+	undelivered int    // at the last check
 	denied      uint64 // budget.SemaphoreStats.Denied at the last look
 }
 
@@ -51,23 +51,24 @@ func (l *Loop) ReleaseWhenSent(c *netpoll.Conn, claim *budget.Claim) {
 	}
 }
 
-// AfterSent is netpoll's for output that holds room: release is called when the kernel has taken all that is queued on
-// c now, or c has ended. Reading slowly costs a client nothing, so one that stalls while others lack room is cut off.
+// AfterSent is netpoll's for output that holds memory: release is called when the kernel has taken all that is queued
+// on c now, or c has ended. Reading slowly costs a client nothing, so one that stalls while others lack memory is cut
+// off.
 func (l *Loop) AfterSent(c *netpoll.Conn, release func()) {
-	d := &delivery{loop: l, conn: c, undelivered: -1}
-	l.SetTimer(&d.timer, l.net.Now()+int64(StallMax/2), d.look)
+	d := &pendingOutput{loop: l, conn: c, undelivered: -1}
+	l.SetTimer(&d.timer, l.net.Now()+int64(StallMax/2), d.abortIfStalled)
 	c.AfterSent(func() {
 		l.StopTimer(&d.timer)
 		release()
 	})
 }
 
-func (d *delivery) look(now int64) {
-	room, n := d.loop.broker.responseMemory.Stats(), d.conn.Undelivered()
-	if n == d.undelivered && (room.Waiting > 0 || room.Denied != d.denied) {
+func (d *pendingOutput) abortIfStalled(now int64) {
+	stats, n := d.loop.broker.responseMemory.Stats(), d.conn.Undelivered()
+	if n == d.undelivered && (stats.Waiting > 0 || stats.Denied != d.denied) {
 		d.conn.Abort()
 		return
 	}
-	d.undelivered, d.denied = n, room.Denied
-	d.loop.SetTimer(&d.timer, now+int64(StallMax/2), d.look)
+	d.undelivered, d.denied = n, stats.Denied
+	d.loop.SetTimer(&d.timer, now+int64(StallMax/2), d.abortIfStalled)
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	retentionEvery    = 2 * time.Second      // between looks for what may go by age or size
-	retentionStep     = 5 * time.Millisecond // where there are so many topics that a look is taken in steps
+	retentionEvery    = 2 * time.Second      // between retention checks
+	retentionStep     = 5 * time.Millisecond // where there are so many topics that a check is taken in steps
 	retentionCommands = 1000                 // floors that one step moves, besides those of one more topic
 	retentionBytes    = 128 << 10            // that the commands of one step take at most
 )
@@ -28,7 +28,7 @@ func (o *Options) retentionEvery() int64 { return cmp.Or(o.RetentionNs, int64(re
 type retention struct {
 	loop   *Loop
 	timer  Timer
-	bucket uint32 // of keys, with which relieveMemory goes on
+	bucket uint32 // of keys, with which freeMemory goes on
 }
 
 func (r *retention) start(l *Loop) {
@@ -39,8 +39,8 @@ func (r *retention) start(l *Loop) {
 func (r *retention) retain(now int64) {
 	l := r.loop
 	l.checkMembership() // this is the one timer that every loop always has
-	relieved := r.relieveMemory()
-	l.broker.clock.review()
+	relieved := r.freeMemory()
+	l.broker.clock.updateLead()
 	pause := l.broker.options.retentionEvery()
 	if !r.retainSome() || !relieved {
 		pause = int64(retentionStep)
@@ -54,7 +54,7 @@ func (r *retention) retainSome() (done bool) {
 	if !l.engine.Retains() || !l.mayMaintain() {
 		return true
 	}
-	c, err := l.batches.room(aof.NoWrites, retentionBytes)
+	c, err := l.batches.reserve(aof.NoWrites, retentionBytes)
 	if err != nil {
 		return err != ErrStall
 	}
@@ -71,7 +71,7 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 		if err := l.broker.options.require(raftlog.FeatureUnfinished); err != nil && u.OnlyUnfinished {
 			return command{}, err
 		}
-		open, err := l.batches.room(aof.NoWrites, commandBytes)
+		open, err := l.batches.reserve(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}
@@ -106,8 +106,8 @@ func policyAfter(e *engine.Engine, u *engine.RetentionUpdate, p *engine.Partitio
 	}
 }
 
-// errOvertaken says that the topic was deleted, or the floor moved, between two steps of DeleteBefore.
-var errOvertaken = errors.New("overtaken")
+// errPartitionChanged says that the topic was deleted, or the floor moved, between two steps of DeleteBefore.
+var errPartitionChanged = errors.New("overtaken")
 
 // DeleteBefore raises a partition's floor to offset, and reports how much was deleted.
 func (c *Call) DeleteBefore(topic string, partition uint32, offset uint64) (messages, bytes uint64, err error) {
@@ -120,7 +120,7 @@ func (c *Call) DeleteBefore(topic string, partition uint32, offset uint64) (mess
 		if err == nil {
 			messages, bytes, err = c.moveFloor(p, floor)
 		}
-		if err != errOvertaken {
+		if err != errPartitionChanged {
 			return messages, bytes, err
 		}
 	}
@@ -153,7 +153,7 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 	err := c.write(p.Stream(), func(l *Loop) (command, error) {
 		switch {
 		case l.engine.Partition(p.Stream()) == nil:
-			return command{}, errOvertaken
+			return command{}, errPartitionChanged
 		case offset > p.Next():
 			return command{}, outOfRange(p)
 		case !p.Rocket():
@@ -173,7 +173,7 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 			at.Bytes += size
 			return nil
 		case p.Floor() > from.Offset || p.GoneAt() != 0:
-			return errOvertaken
+			return errPartitionChanged
 		}
 		return problem.Damaged.With("messages from offset %d on are missing", from.Offset)
 	})
@@ -183,7 +183,7 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes uint64, err error) {
 	err = c.write(p.Stream(), func(l *Loop) (command, error) {
 		if l.engine.Partition(p.Stream()) == nil {
-			return command{}, errOvertaken
+			return command{}, errPartitionChanged
 		}
 		if p.Rocket() {
 			before := p.Bytes()
@@ -191,7 +191,7 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 			bytes = before - p.Bytes()
 			return command{}, nil
 		}
-		open, err := l.batches.room(aof.NoWrites, commandBytes)
+		open, err := l.batches.reserve(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

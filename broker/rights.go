@@ -11,7 +11,7 @@ import (
 // Every protocol decides what a token may do through the methods in this file, and tools/tidy lets no other file ask a
 // scope. A request without a scope needs no token, and may do everything.
 //
-// A name is checked before it is looked up, so that a refusal does not tell whether it exists.
+// A name is checked before it is looked up, so that a refusal does not reveal whether it exists.
 
 // HasRole reports whether the token has every role of a set.
 func (r *Request) HasRole(role auth.Role) bool { return r.Scope == nil || r.Scope.Allows(role) }
@@ -24,10 +24,10 @@ func (r *Request) CheckRole(role auth.Role) error {
 	return problem.Forbidden.With("the token lacks the %s role", role)
 }
 
-// HasPrefix reports whether the token reaches only the names that begin with a prefix.
+// HasPrefix reports whether the token can access only the names that begin with a prefix.
 func (r *Request) HasPrefix() bool { return r.Scope != nil && r.Scope.Restricted() }
 
-// Prefix is what all names that the token reaches begin with.
+// Prefix is what all names that the token can access begin with.
 func (r *Request) Prefix() string {
 	prefix, _ := r.narrow("")
 	return prefix
@@ -49,7 +49,7 @@ func (r *Request) CheckSomeTopic() error {
 	return nil
 }
 
-// CanAccess reports whether the token reaches a topic.
+// CanAccess reports whether the token can access a topic.
 func (r *Request) CanAccess(topic string) bool { return r.canAccess([]byte(topic)) }
 
 // canAccess judges a dead-letter topic whose name is derived by the topic that its letters come from.
@@ -57,8 +57,8 @@ func (r *Request) canAccess(topic []byte) bool {
 	return !r.HasPrefix() || (r.Engine != nil && r.Scope.AllowsName(r.Engine.Owner(topic)))
 }
 
-// tokensSeparate reports whether some token of the server reaches one of two names and not the other.
-func (r *Request) tokensSeparate(a, b string) bool {
+// someTokenSeparates reports whether some token of the server reaches one of two names and not the other.
+func (r *Request) someTokenSeparates(a, b string) bool {
 	return r.Scope != nil && r.Scope.AnyToken(func(s *auth.Scope) bool {
 		return s.AllowsName([]byte(a)) != s.AllowsName([]byte(b))
 	})
@@ -84,12 +84,12 @@ func (r *Request) tokenKeys(name string) map[string]bool {
 	return keys
 }
 
-// CanAccessAll reports whether the token reaches each of the topics.
+// CanAccessAll reports whether the token can access each of the topics.
 func (r *Request) CanAccessAll(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !r.CanAccess(name) })
 }
 
-// CheckName refuses a name that the token does not reach. kind is what the refusal calls it, such as "topic". The
+// CheckName refuses a name that the token cannot access. kind is what the refusal calls it, such as "topic". The
 // refusal quotes the name, so it must be one that the client has sent.
 func (r *Request) CheckName(kind string, name []byte) error {
 	if r.Scope == nil || r.Scope.AllowsName(name) {
@@ -98,7 +98,7 @@ func (r *Request) CheckName(kind string, name []byte) error {
 	return problem.Forbidden.With("the token has no access to %s %q", kind, name)
 }
 
-// CheckTopic checks that name is a valid topic name, and that the token reaches it.
+// CheckTopic checks that name is a valid topic name, and that the token can access it.
 func (r *Request) CheckTopic(name []byte) error {
 	switch {
 	case len(name) == 0:
@@ -120,13 +120,13 @@ func (r *Request) SubjectName(name string) string {
 	return name
 }
 
-// Subjects returns the subjects that the token reaches, by name.
+// Subjects returns the subjects that the token can access, by name.
 func (r *Request) Subjects() []*engine.Subject {
 	foreign := func(s *engine.Subject) bool { return r.SubjectName(s.Name) != s.Name }
 	return slices.DeleteFunc(slices.Clone(r.Engine.Subjects().All()), foreign)
 }
 
-// narrow returns the prefix of the names that begin with prefix and that the token reaches, if there are any.
+// narrow returns the prefix of the names that begin with prefix and that the token can access, if there are any.
 func (r *Request) narrow(prefix string) (string, bool) {
 	if r.Scope == nil {
 		return prefix, true

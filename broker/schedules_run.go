@@ -18,8 +18,8 @@ import (
 // ScheduleHeader begins the names of the ScheduleHeaders headers that a schedule adds to its messages.
 const ScheduleHeader, ScheduleHeaders = "ayder-schedule", 3
 
-// scheduleLookEvery is the longest that a schedule sleeps, because nothing tells it that the clock was set.
-const scheduleLookEvery = 30 * time.Second
+// schedulePollInterval is the longest that a schedule sleeps, because nothing tells it that the clock was set.
+const schedulePollInterval = 30 * time.Second
 
 // RunSchedule is the RunFunc of schedules.
 func RunSchedule(r *Runner) error {
@@ -56,7 +56,7 @@ func (s *schedule) tick(r *Runner, times *cron.Times) error {
 		case next.After(now):
 			r.Report(RunnerRunning, "")
 			sleep, wake := context.WithTimeout(r.ctx, next.Sub(now))
-			r.broker.options.Clock.Every(sleep, scheduleLookEvery, func(time.Time) { wake() })
+			r.broker.options.Clock.Every(sleep, schedulePollInterval, func(time.Time) { wake() })
 			wake()
 		default:
 			tick, missed := times.Due(done, now)

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	soloNode    = "single" // a single node's id
-	soloTerm    = 1        // the term of every frame that it writes
-	readyLagMax = 10_000   // entries behind the leader from which on a node is not ready
+	singleNodeID   = "single" // a single node's id
+	singleNodeTerm = 1        // the term of every frame that it writes
+	readyLagMax    = 10_000   // entries behind the leader from which on a node is not ready
 )
 
 // Status is the cluster as this node sees it at one moment.
@@ -30,7 +30,7 @@ type Status struct {
 func (b *Broker) Status() *Status {
 	c := b.options.Cluster
 	if c == nil {
-		return b.soloStatus()
+		return b.singleNodeStatus()
 	}
 	st := &Status{Status: *c.Status()}
 	if st.Role == raftlog.RoleLeader && !c.Leading() {
@@ -46,11 +46,11 @@ func (b *Broker) Status() *Status {
 	return st
 }
 
-func (b *Broker) soloStatus() *Status {
+func (b *Broker) singleNodeStatus() *Status {
 	index := b.Applied()
-	self := raftlog.MemberStatus{Peer: raftlog.Peer{ID: soloNode}, Voter: true, Connected: true, Match: index}
+	self := raftlog.MemberStatus{Peer: raftlog.Peer{ID: singleNodeID}, Voter: true, Connected: true, Match: index}
 	return &Status{WriteDisks: 1, Status: raftlog.Status{
-		NodeID: soloNode, Role: raftlog.RoleLeader, Term: soloTerm, Leader: soloNode,
+		NodeID: singleNodeID, Role: raftlog.RoleLeader, Term: singleNodeTerm, Leader: singleNodeID,
 		CommitIndex: index, AppliedIndex: index, LeaderCommit: index, LastIndex: index,
 		CaughtUp: true, FreshQuorum: b.NotReadyReason() == "", Members: []raftlog.MemberStatus{self},
 	}}
@@ -73,7 +73,7 @@ func (st *Status) Lag() uint64 {
 	return max(st.LeaderCommit, st.CommitIndex, st.AppliedIndex) - st.AppliedIndex
 }
 
-// removed tells that this node is not among the members. While a leader sends it entries it is being added.
+// removed reports that this node is not among the members. While a leader sends it entries it is being added.
 func (st *Status) removed() bool {
 	self := func(m raftlog.MemberStatus) bool { return m.ID == st.NodeID }
 	return st.Leader == "" && (st.Removed || (len(st.Members) > 0 && !slices.ContainsFunc(st.Members, self)))
@@ -97,16 +97,16 @@ func (b *Broker) NotReadyReason() string {
 	}
 	if b.options.Cluster != nil {
 		st := b.Status()
-		return cmp.Or(st.unready(), b.spaceUnready(st))
+		return cmp.Or(st.notReadyReason(), b.noSpaceReason(st))
 	}
-	return b.spaceUnready(nil)
+	return b.noSpaceReason(nil)
 }
 
-// unready returns the reason that a cluster node should not get clients, or "".
-func (st *Status) unready() string {
+// notReadyReason returns the reason that a cluster node should not get clients, or "".
+func (st *Status) notReadyReason() string {
 	switch {
 	case st.Lost > 0:
-		return st.healing()
+		return st.refetchReason()
 	case st.removed():
 		return "this node was removed from the cluster"
 	case st.Leader == "":
@@ -123,8 +123,8 @@ func (st *Status) unready() string {
 	return ""
 }
 
-// healing says what a node waits for whose log was damaged.
-func (st *Status) healing() string {
+// refetchReason says what a node waits for whose log was damaged.
+func (st *Status) refetchReason() string {
 	until := fmt.Sprintf("up to index %d", st.Lost)
 	if st.Lost == math.MaxUint64 {
 		until = "up to the next term (POST /ha/transfer starts one)"
@@ -145,8 +145,8 @@ func (b *Broker) shortage() aof.Shortage {
 	return b.options.Shortage()
 }
 
-// spaceUnready returns a message if writes are refused for lack of space, or "".
-func (b *Broker) spaceUnready(st *Status) string {
+// noSpaceReason returns a message if writes are refused for lack of space, or "".
+func (b *Broker) noSpaceReason(st *Status) string {
 	switch {
 	case b.shortage() == aof.NoShortage && b.options.Prepared != nil && !b.options.Prepared():
 		return "starting: the log is preparing its first segments"
@@ -160,7 +160,7 @@ func (b *Broker) spaceUnready(st *Status) string {
 	return "the disk is full: writes are refused until data is deleted or space is added"
 }
 
-// Queues tells how many requests wait on this loop, and for what.
+// Queues returns how many requests wait on this loop, and for what.
 func (l *Loop) Queues() []metrics.Queue {
 	parked := len(l.waits.trailing)
 	for c := range l.batches.uncommitted {

@@ -61,7 +61,7 @@ func (s *Streams) Create(spec *engine.StreamSpec, w *engine.StreamWrite) (Stream
 	if err := l.broker.MayGrow(); err != nil {
 		return StreamChange{}, err
 	}
-	c, err := s.room(aof.NoData, w)
+	c, err := s.reserve(aof.NoData, w)
 	if err != nil {
 		return StreamChange{}, err
 	}
@@ -84,7 +84,7 @@ func (s *Streams) Append(w *engine.StreamWrite) (StreamChange, error) {
 	if err := s.loop.broker.MayGrow(); err != nil && len(w.Data) > 0 { // the stream remembers where each append is
 		return StreamChange{}, err
 	}
-	c, err := s.room(aof.NoData, w)
+	c, err := s.reserve(aof.NoData, w)
 	if err != nil {
 		return StreamChange{}, err
 	}
@@ -95,7 +95,7 @@ func (s *Streams) Append(w *engine.StreamWrite) (StreamChange, error) {
 // Delete ends a stream.
 func (s *Streams) Delete(path []byte) (StreamChange, error) {
 	w := &engine.StreamWrite{Path: path}
-	c, err := s.room(aof.NoKeyDeletes, w)
+	c, err := s.reserve(aof.NoKeyDeletes, w)
 	if err != nil {
 		return StreamChange{}, err
 	}
@@ -104,9 +104,9 @@ func (s *Streams) Delete(path []byte) (StreamChange, error) {
 	return s.changed(c, w, engine.StreamResult{Changed: err == nil}, err), nil
 }
 
-// room gives w a time and a batch, and first ends its stream in that batch if the stream has expired.
-func (s *Streams) room(refused aof.Shortage, w *engine.StreamWrite) (*commit, error) {
-	c, err := s.loop.batches.room(refused, len(w.Data)+3*engine.StreamRecordBytes) // two expiries may come first
+// reserve gives w a time and a batch, and first ends its stream in that batch if the stream has expired.
+func (s *Streams) reserve(refused aof.Shortage, w *engine.StreamWrite) (*commit, error) {
+	c, err := s.loop.batches.reserve(refused, len(w.Data)+3*engine.StreamRecordBytes) // two expiries may come first
 	if err == nil {
 		w.NowMs = s.loop.broker.clock.now()
 		s.expireIfDue(c, w.Path, w.NowMs)
@@ -168,7 +168,7 @@ func (s *Streams) expireIfDue(c *commit, path []byte, nowMs uint64) {
 	delete(s.unlogged, string(path))
 }
 
-// inUse tells whether a sliding stream has readers that the log does not know of.
+// inUse reports whether a sliding stream has readers that the log does not know of.
 func (s *Streams) inUse(path []byte, stream *engine.DurableStream, nowMs uint64) bool {
 	waiting := s.loop.notifier.feeds[s.loop.engine.StreamFeed(path)] != nil
 	return stream.TTLMs > 0 && (waiting || s.unlogged[string(path)]+stream.TTLMs > nowMs)
@@ -198,7 +198,7 @@ func (s *Streams) expire(at int64) {
 
 // logExpiries ends one turn's share of the streams that are due.
 func (s *Streams) logExpiries(nowMs uint64) error {
-	c, err := s.loop.batches.room(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64))
+	c, err := s.loop.batches.reserve(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64))
 	if err != nil {
 		return err
 	}

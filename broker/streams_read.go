@@ -37,7 +37,7 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 		}
 		return stream, nil
 	}
-	switch _, err := s.room(aof.NoKeyDeletes, &engine.StreamWrite{Path: path}); err {
+	switch _, err := s.reserve(aof.NoKeyDeletes, &engine.StreamWrite{Path: path}); err {
 	case nil:
 		l.net.WakeAt(l.net.Now()) // this turn's batch may have gone already
 		return nil, &Wait{batch: l.LastBatch()}
@@ -59,7 +59,7 @@ func (s *Streams) Renew(path []byte) {
 	}
 }
 
-// renew extends a sliding expiry without waiting for the commit. On a full disk it leaves the remaining room to
+// renew extends a sliding expiry without waiting for the commit. On a full disk it leaves the remaining space to
 // deletions.
 func (s *Streams) renew(path []byte) {
 	l := s.loop
@@ -67,7 +67,7 @@ func (s *Streams) renew(path []byte) {
 	if stream := l.shard.Streams().Pending(path); stream == nil || !stream.NeedsRenewal(now) || !l.leading() {
 		return
 	}
-	if c, err := l.batches.room(aof.NoCommits, engine.StreamRecordBytes); err != nil {
+	if c, err := l.batches.reserve(aof.NoCommits, engine.StreamRecordBytes); err != nil {
 		s.unlogged[string(path)] = now
 	} else {
 		l.shard.Streams().Renew(c.batch, path, now)
@@ -119,7 +119,7 @@ func (p *StreamPage) Skip() {
 	p.parts, p.End = p.parts[1:], engine.StreamOffset{ID: p.parts[0].ID, Position: p.End.Position + 1}
 }
 
-// AtTail tells that all appends have been read.
+// AtTail reports that all appends have been read.
 func (p *StreamPage) AtTail() bool { return p.End.Position == p.Stream.Length }
 
 // Read visits appends from End on, until visit accepts one and returns false. If an append has a cut, only that many
@@ -166,7 +166,7 @@ func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut
 	return nil
 }
 
-// Outdated tells that the stream of a page is gone, so that its appends may be too.
+// Outdated reports that the stream of a page is gone, so that its appends may be too.
 func (s *Streams) Outdated(path []byte, p *StreamPage) bool {
 	now := s.Peek(path)
 	return now == nil || now.Deleted || now.ID != p.Stream.ID

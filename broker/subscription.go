@@ -89,7 +89,7 @@ func (l *Loop) Unsubscribe(sub *Subscription) {
 	l.notifier.dropIfUnused(f)
 }
 
-// Notifying tells whether subscribers of s on this loop are still due to be notified.
+// Notifying reports whether subscribers of s on this loop are still due to be notified.
 func (l *Loop) Notifying(s record.Stream) bool {
 	f := l.notifier.feeds[s]
 	return f != nil && f.queued

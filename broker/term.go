@@ -73,9 +73,9 @@ func (l *Loop) endTermAt(lost *commit, err error) {
 		}
 		for w := range c.waiting {
 			if proposed || w.Partial {
-				w.tell(Outcome{}, 0, problem.LeadershipLost)
+				w.complete(Outcome{}, 0, problem.LeadershipLost)
 			} else {
-				w.tell(Outcome{}, 0, errNotWritten)
+				w.complete(Outcome{}, 0, errNotWritten)
 			}
 		}
 	}
@@ -92,7 +92,7 @@ func (l *Loop) endTermAt(lost *commit, err error) {
 	}
 }
 
-// Removed tells whether this node is known to have left its cluster.
+// Removed reports whether this node is known to have left its cluster.
 func (l *Loop) Removed() bool { return l.removed }
 
 func (l *Loop) checkMembership() {

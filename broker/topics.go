@@ -57,9 +57,9 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 		return err
 	}
 	if spec.Mode == engine.Rocket {
-		size = 0 // its messages need no room in a batch
+		size = 0 // its messages need no space in a batch
 	}
-	c, err := l.batches.roomToGrow(max(size, commandBytes))
+	c, err := l.batches.reserveToGrow(max(size, commandBytes))
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (c *Call) Topic(name string) (*engine.Topic, error) {
 	return find(c, func() (*engine.Topic, error) { return c.broker.Topic([]byte(name)) })
 }
 
-// Topics yields those that the token reaches, oldest first.
+// Topics yields those that the token can access, oldest first.
 func (c *Call) Topics(yield func(*engine.Topic) bool) {
 	for t := range c.broker.Engine().AllTopics() {
 		if c.CanAccess(t.Name()) && !yield(t) {
@@ -97,7 +97,7 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 				return command{}, err
 			}
 		}
-		open, err := l.batches.room(aof.NoData, configureBytes(spec))
+		open, err := l.batches.reserve(aof.NoData, configureBytes(spec))
 		if err != nil {
 			return command{}, err
 		}
@@ -120,7 +120,7 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 
 // DeleteTopic removes a topic, with its messages and what groups committed in it.
 func (c *Call) DeleteTopic(name string) error {
-	return c.keepingOwner(name, func(_, _ string) bool { return true }, func() error {
+	return c.withOwnerRecorded(name, func(_, _ string) bool { return true }, func() error {
 		return c.changeTopic(name, aof.NoWrites, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
 			return s.Catalogue().DeleteTopic(b, []byte(name))
 		})
@@ -141,7 +141,7 @@ func (c *Call) changeTopic(
 	name string, refused aof.Shortage, change func(*engine.Shard, *record.Batch) (engine.TopicChange, error),
 ) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		open, err := l.batches.room(refused, commandBytes)
+		open, err := l.batches.reserve(refused, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

@@ -49,13 +49,13 @@ type Order struct {
 // Deadlines are found by a scan that runs only when the earliest has passed, by default once in five seconds. A heap
 // would avoid the scan, but slow every request.
 type waits struct {
-	loop     *Loop
-	deadline int64 // of the next scan; 0: none
-	scans    uint64
-	trailing []trailing   // oldest first
-	wanted   uint64       // the log wakes the loop when this index is everywhere; 0: none
-	retries  []ParkedTask // for room in a batch, oldest first
-	barrier  barrier
+	loop      *Loop
+	deadline  int64 // of the next scan; 0: none
+	scans     uint64
+	trailing  []trailing   // oldest first
+	wakeIndex uint64       // the log wakes the loop when this index is everywhere; 0: none
+	retries   []ParkedTask // for space in a batch, oldest first
+	barrier   barrier
 }
 
 // Park makes w wait for b, an uncommitted batch of this loop that an operation has just returned.
@@ -91,11 +91,11 @@ func (c *commit) waiting(yield func(*Waiter) bool) {
 
 func (c *commit) fail(err error) {
 	for w := range c.waiting {
-		w.tell(Outcome{}, 0, err)
+		w.complete(Outcome{}, 0, err)
 	}
 }
 
-func (w *Waiter) tell(o Outcome, at int64, err error) {
+func (w *Waiter) complete(o Outcome, at int64, err error) {
 	to := w.To
 	w.To = nil
 	to.Done(o, at, err)
@@ -103,14 +103,14 @@ func (w *Waiter) tell(o Outcome, at int64, err error) {
 
 func (q *waits) committed(c *commit, at int64) {
 	for w := range c.waiting {
-		if !q.trail(w, c.batch.Index) {
-			q.tellCommitted(w, c.batch.Index, at, true)
+		if !q.addIfTrailing(w, c.batch.Index) {
+			q.completeCommitted(w, c.batch.Index, at, true)
 		}
 	}
 }
 
-// tellCommitted tells w that its batch is committed as number index, and whether its concern is met.
-func (q *waits) tellCommitted(w *Waiter, index uint64, at int64, met bool) {
+// completeCommitted tells w that its batch is committed as number index, and whether its concern is met.
+func (q *waits) completeCommitted(w *Waiter, index uint64, at int64, met bool) {
 	o := Outcome{Index: index, Durable: true, Synced: met}
 	if w.Concern == ConcernAll {
 		o.Acked = 1
@@ -120,14 +120,14 @@ func (q *waits) tellCommitted(w *Waiter, index uint64, at int64, met bool) {
 	}
 	switch {
 	case w.Target != nil && w.Target.GoneAt() != 0 && index > w.Target.GoneAt():
-		w.tell(o, at, problem.UnknownTopic.With("the topic was deleted before this was written"))
+		w.complete(o, at, problem.UnknownTopic.With("the topic was deleted before this was written"))
 	case met || w.Soft:
-		w.tell(o, at, nil)
+		w.complete(o, at, nil)
 	default:
 		q.loop.counters.CommitTimeouts.Add(1)
 		e := problem.CommitTimeout.With("The write is committed, but only %d voters have it so far", o.Acked)
 		e.Acked = o.Acked
-		w.tell(o, at, e)
+		w.complete(o, at, e)
 	}
 }
 
@@ -140,7 +140,8 @@ func (q *waits) scanBy(deadline int64) {
 
 func (q *waits) scanIfDue() {
 	l := q.loop
-	if (q.deadline != 0 && l.net.Now() >= q.deadline) || (q.wanted != 0 && l.replicas.IndexOnAllVoters() >= q.wanted) {
+	if (q.deadline != 0 && l.net.Now() >= q.deadline) ||
+		(q.wakeIndex != 0 && l.replicas.IndexOnAllVoters() >= q.wakeIndex) {
 		q.scan(netpoll.Now())
 	}
 }
@@ -164,22 +165,22 @@ func (q *waits) scanWaiter(c *commit, w *Waiter, at int64) {
 	synced := c.synced && w.Concern == ConcernAsync
 	switch {
 	case q.blocked(w), !synced && w.Deadline > at:
-		q.keep(w, at)
+		q.keepWaiting(w, at)
 	case synced:
-		w.tell(Outcome{Index: c.batch.Index, Synced: true}, at, nil)
+		w.complete(Outcome{Index: c.batch.Index, Synced: true}, at, nil)
 	case w.Soft:
 		q.loop.counters.CommitTimeouts.Add(1)
-		w.tell(Outcome{}, at, nil)
+		w.complete(Outcome{}, at, nil)
 	default:
 		q.loop.counters.CommitTimeouts.Add(1)
-		w.tell(Outcome{}, at, problem.CommitTimeout)
+		w.complete(Outcome{}, at, problem.CommitTimeout)
 	}
 }
 
-// blocked tells whether this scan has kept a waiter that must be told before w.
+// blocked reports whether this scan has kept a waiter that must be told before w.
 func (q *waits) blocked(w *Waiter) bool { return w.Order != nil && w.Order.scan == q.scans }
 
-func (q *waits) keep(w *Waiter, at int64) {
+func (q *waits) keepWaiting(w *Waiter, at int64) {
 	if w.Order != nil {
 		w.Order.scan = q.scans
 	}

@@ -9,9 +9,9 @@ import (
 	"ayder/internal/record"
 )
 
-// count fills in the figures of captured statuses. It gives up on messages that it cannot read in time: a scrape that
-// times out would lose all metrics, just when the disk is in trouble. The next call goes on from there.
-func (c *Call) count(all ...*QueueStatus) error {
+// fillQueueStats fills in the figures of captured statuses. It gives up on messages that it cannot read in time: a
+// scrape that times out would lose all metrics, just when the disk is in trouble. The next call goes on from there.
+func (c *Call) fillQueueStats(all ...*QueueStatus) error {
 	e, delays := c.broker.Engine(), map[record.Stream][]engine.Range{}
 	nowMs, leadMs := c.broker.clock.nowAndLead()
 	var unread []*engine.Partition
@@ -40,7 +40,7 @@ func (c *Call) count(all ...*QueueStatus) error {
 
 // countUnread takes the delayed messages out of Waiting, lowers SinceMs, and reports whether it has seen enough.
 func (c *Call) countUnread(ctx context.Context, s *QueueStatus, delays map[record.Stream][]engine.Range) (whole bool) {
-	cs, clock := s.census, &c.broker.clock
+	cs, clock := s.backlog, &c.broker.clock
 	if !cs.lock(ctx) {
 		return false
 	}

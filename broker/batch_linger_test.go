@@ -17,7 +17,7 @@ func TestGatheringEnds(t *testing.T) {
 		"a turn brought no one": {{1, 1}, {4, 2}, {4, 3}},
 		"its time is up":        {{1, 1}, {2, 99}, {3, 100}},
 	} {
-		g := gathering{expected: 10, until: 100}
+		g := linger{expected: 10, until: 100}
 		for i, turn := range turns {
 			if got := g.continues(turn.waiters, turn.now); got != (i < len(turns)-1) {
 				t.Errorf("%s: turn %d: %v", why, i, got)
@@ -40,7 +40,7 @@ func TestAStragglerWaitsForCompany(t *testing.T) {
 	})
 	second := f.append(p, "b")
 	f.on(p.Stream(), func(l *Loop) {
-		l.batches.submitGathered()
+		l.batches.submitUnlessLingering()
 		if len(l.batches.inFlight) != 1 {
 			t.Error("one write was sent behind a batch of two")
 		}

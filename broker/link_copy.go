@@ -36,9 +36,10 @@ func (c *Call) SealedTopic(name string, create bool) (t *engine.Topic, err error
 }
 
 // AwaitMessages waits until a partition of t goes beyond its offset in ends, and reports whether one does. It also
-// returns when the topic grows or is deleted, the leader changes, or ctx ends. Meanwhile the call holds no room.
+// returns when the topic grows or is deleted, the leader changes, or ctx ends. Meanwhile the call holds no response
+// memory.
 func (c *Call) AwaitMessages(ctx context.Context, t *engine.Topic, ends []uint64) (more bool) {
-	c.room.Release()
+	c.memory.Release()
 	subscriptions, woken := make([]Subscription, len(ends)), make(chan bool, 1)
 	c.home.net.Post(func() {
 		for i := range subscriptions {

@@ -19,8 +19,8 @@ func (c *Call) OffsetsAt(partitions []*engine.Partition, timeMs uint64) (map[*en
 	})
 }
 
-// wanted returns the offset that a reset requests in each partition. It may be out of range.
-func (c *Call) wanted(to *Reset, partitions []*engine.Partition) (map[*engine.Partition]uint64, error) {
+// resetTargets returns the offset that a reset requests in each partition. It may be out of range.
+func (c *Call) resetTargets(to *Reset, partitions []*engine.Partition) (map[*engine.Partition]uint64, error) {
 	if to.TimeMs != nil {
 		return c.OffsetsAt(partitions, *to.TimeMs)
 	}
@@ -37,7 +37,7 @@ func (c *Call) PreviewReset(to Reset) (map[uint32]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := c.wanted(&to, partitions)
+	wanted, err := c.resetTargets(&to, partitions)
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func (c *Call) ConfigureTopic(
 		if err != nil || trial || (to == t.Spec() && !u.SetTTL && !u.SetMaxBytes) {
 			return command{}, err
 		}
-		open, err := l.batches.room(aof.NoWrites, configureBytes(to))
+		open, err := l.batches.reserve(aof.NoWrites, configureBytes(to))
 		if err != nil {
 			return command{}, err
 		}
@@ -57,7 +57,7 @@ func (c *Call) ConfigureTopic(
 	})
 }
 
-// configureBytes is the room for the commands that give a topic these settings.
+// configureBytes is the batch space for the commands that give a topic these settings.
 func configureBytes(spec engine.TopicSpec) int {
 	return 3*commandBytes + len(spec.Configs)
 }

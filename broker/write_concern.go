@@ -73,8 +73,8 @@ type trailing struct {
 	need  uint64 // must be everywhere first; 0: only the waiters before it must be told
 }
 
-// trail keeps w waiting if the commit is not enough for it.
-func (q *waits) trail(w *Waiter, index uint64) bool {
+// addIfTrailing keeps w waiting if the commit is not enough for it.
+func (q *waits) addIfTrailing(w *Waiter, index uint64) bool {
 	need := uint64(0)
 	if l := q.loop; l.WaitsForAll(w.Concern) && l.replicas.IndexOnAllVoters() < index {
 		need = index
@@ -90,14 +90,14 @@ func (q *waits) addTrailing(t trailing) {
 	if t.Order != nil {
 		t.Order.trailing++
 	}
-	q.want(t.need)
+	q.wakeAtIndex(t.need)
 	q.trailing = append(q.trailing, t)
 }
 
-// want asks for the loop to be woken when every voter has index, unless it is waiting for an earlier index.
-func (q *waits) want(index uint64) {
-	if index > 0 && (q.wanted == 0 || index < q.wanted) {
-		q.wanted = index
+// wakeAtIndex asks for the loop to be woken when every voter has index, unless it is waiting for an earlier index.
+func (q *waits) wakeAtIndex(index uint64) {
+	if index > 0 && (q.wakeIndex == 0 || index < q.wakeIndex) {
+		q.wakeIndex = index
 		q.loop.replicas.WakeWhenOnAllVoters(index)
 	}
 }
@@ -107,14 +107,14 @@ func (q *waits) scanTrailing(at int64) {
 		return
 	}
 	everywhere := q.loop.replicas.IndexOnAllVoters()
-	q.wanted = 0
+	q.wakeIndex = 0
 	q.trailing = slices.DeleteFunc(q.trailing, func(t trailing) bool {
 		if q.blocked(&t.Waiter) || (t.need > everywhere && t.Deadline > at) {
-			q.keep(&t.Waiter, at)
-			q.want(t.need)
+			q.keepWaiting(&t.Waiter, at)
+			q.wakeAtIndex(t.need)
 			return false
 		}
-		q.tellTrailing(&t, at, everywhere)
+		q.completeTrailing(&t, at, everywhere)
 		return true
 	})
 }
@@ -122,14 +122,14 @@ func (q *waits) scanTrailing(at int64) {
 // endTrailing completes all trailing waiters now, because this node will not learn how far their writes get.
 func (q *waits) endTrailing() {
 	for i := range q.trailing {
-		q.tellTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.IndexOnAllVoters())
+		q.completeTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.IndexOnAllVoters())
 	}
-	q.trailing, q.wanted = nil, 0
+	q.trailing, q.wakeIndex = nil, 0
 }
 
-func (q *waits) tellTrailing(t *trailing, at int64, everywhere uint64) {
+func (q *waits) completeTrailing(t *trailing, at int64, everywhere uint64) {
 	if t.Order != nil {
 		t.Order.trailing--
 	}
-	q.tellCommitted(&t.Waiter, t.index, at, t.need <= everywhere)
+	q.completeCommitted(&t.Waiter, t.index, at, t.need <= everywhere)
 }

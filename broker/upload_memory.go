@@ -8,21 +8,22 @@ import (
 	"ayder/internal/budget"
 )
 
-// guestsPart is how much smaller than Options.UploadBytes the rooms are of those who cannot write.
-const guestsPart = 8
+// nonWriterDivisor divides Options.UploadBytes into the limit for clients that cannot write.
+const nonWriterDivisor = 8
 
 // Uploads is the memory of large requests, of all protocols, from the arrival of a head until the body is stored. A
-// request that comes slowly keeps its room for long, so those who cannot write have rooms apart.
+// request that comes slowly keeps its memory for long, so clients that cannot write have limits of their own.
 type Uploads struct {
 	Writers, Readers, Anonymous *budget.Semaphore
 }
 
 func newUploads(bytes int64) Uploads {
 	n := cmp.Or(int(bytes), math.MaxInt)
-	return Uploads{budget.NewSemaphore(n), budget.NewSemaphore(n / guestsPart), budget.NewSemaphore(n / guestsPart)}
+	others := n / nonWriterDivisor
+	return Uploads{budget.NewSemaphore(n), budget.NewSemaphore(others), budget.NewSemaphore(others)}
 }
 
-// Uploads returns the rooms for large requests.
+// Uploads returns the memory for large requests.
 func (b *Broker) Uploads() *Uploads { return &b.uploads }
 
 // Claim returns an empty claim for a request whose token was checked, or that may do everything without one.
@@ -30,8 +31,8 @@ func (u *Uploads) Claim(r *Request) *budget.Claim {
 	switch {
 	case !r.HasRole(auth.Write):
 		return u.Readers.Claim(r.Scope)
-	case r.HasPrefix(): // a tenant leaves room for the others
+	case r.HasPrefix(): // a tenant leaves memory for the others
 		return u.Writers.Claim(r.Scope)
 	}
-	return u.Writers.Claim(new(byte)) // each request is an owner, so that one token can use all of the room
+	return u.Writers.Claim(new(byte)) // each request is an owner, so that one token can use all of the memory
 }

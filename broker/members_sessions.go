@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	sessionsEvery = 250 * time.Millisecond // between looks at who was not heard of
-	sessionsLate  = time.Second            // a look so late means that this node stood still
+	sessionsEvery = 250 * time.Millisecond // between checks for expired sessions
+	sessionsLate  = time.Second            // a check this late means that this node was paused
 
 	sessionsPerTurn = 4096 // that are looked at
 	sessionsOfGroup = 8    // what a group counts for besides its members
@@ -32,10 +32,10 @@ const (
 //     its expiry is in flight.
 //   - After the loop has stalled (a paused machine), all sessions restart.
 type Members struct {
-	loop   *Loop
-	groups map[string]map[string]*session // by the keys of membership and member
-	timer  Timer
-	unseen int // groups at the front of Memberships.All that the current look has not reached
+	loop      *Loop
+	groups    map[string]map[string]*session // by the keys of membership and member
+	timer     Timer
+	unchecked int // groups at the front of Memberships.All that the current check has not reached
 }
 
 // Members returns the loop's part of the consumer groups.
@@ -43,11 +43,11 @@ func (l *Loop) Members() *Members { return &l.members }
 
 // session is the leader's local state for a member, apart from the replicated state.
 type session struct {
-	heard int64  // when it was last heard of, monotonic nanoseconds
-	polls uint32 // how many of its polls were answered with messages
+	lastHeard int64  // when it was last heard of, monotonic nanoseconds
+	polls     uint32 // how many of its polls were answered with messages
 
-	told     uint64 // generation of the last response to its join or poll; 0: there was none in this term
-	implicit bool   // its last poll named no generation
+	sentGeneration uint64 // generation of the last response to its join or poll; 0: there was none in this term
+	implicit       bool   // its last poll named no generation
 }
 
 // session returns a member's session, and begins it if need be.
@@ -58,7 +58,7 @@ func (ms *Members) session(group, member string) *session {
 		ms.groups[group] = members
 	}
 	if members[member] == nil {
-		members[member] = &session{heard: ms.loop.net.Now()}
+		members[member] = &session{lastHeard: ms.loop.net.Now()}
 	}
 	return members[member]
 }
@@ -82,18 +82,18 @@ func (ms *Members) expire(now int64) {
 	if late > sessionsLate {
 		for _, members := range ms.groups {
 			for _, one := range members {
-				one.heard = now
+				one.lastHeard = now
 			}
 		}
 	}
 	groups := l.shard.Memberships().All()
-	ms.unseen = min(cmp.Or(ms.unseen, len(groups)), len(groups))
-	for left := sessionsPerTurn; ms.unseen > 0 && left > 0; ms.unseen-- {
-		m := groups[ms.unseen-1]
+	ms.unchecked = min(cmp.Or(ms.unchecked, len(groups)), len(groups))
+	for left := sessionsPerTurn; ms.unchecked > 0 && left > 0; ms.unchecked-- {
+		m := groups[ms.unchecked-1]
 		ms.expireGroup(m, now)
 		left -= sessionsOfGroup + len(m.Members())
 	}
-	if ms.unseen > 0 {
+	if ms.unchecked > 0 {
 		l.SetTimer(&ms.timer, now+nextTurn, ms.expire)
 	} else if len(ms.groups) > len(groups) {
 		maps.DeleteFunc(ms.groups, func(name string, _ map[string]*session) bool {
@@ -107,7 +107,7 @@ func (ms *Members) expire(now int64) {
 func (ms *Members) expireGroup(m *engine.Membership, now int64) {
 	var over []string
 	for _, member := range m.Members() {
-		if now-ms.session(m.Key(), member.ID).heard > int64(member.SessionMs)*1e6 {
+		if now-ms.session(m.Key(), member.ID).lastHeard > int64(member.SessionMs)*1e6 {
 			over = append(over, member.ID)
 		}
 	}

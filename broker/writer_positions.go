@@ -14,7 +14,7 @@ import (
 // Limits of writers.
 const (
 	PositionBytesMax = 64
-	MoveBytes        = 512    // the room that a move takes in a batch
+	MoveBytes        = 512    // the space that a move takes in a batch
 	writersMax       = 10_000 // of one partition
 )
 
@@ -33,7 +33,7 @@ func (l *Loop) CheckMove(p *engine.Partition, m Move) error {
 	case !engine.ValidName(m.Writer):
 	case p.WriterCount() >= writersMax:
 		return problem.LimitReached.With("a partition has at most %d writers", writersMax)
-	case p.WriterCount() >= fewPerPartition:
+	case p.WriterCount() >= alwaysAllowedPerPartition:
 		return l.broker.MayGrow()
 	}
 	return l.broker.options.require(raftlog.FeatureWriters)
@@ -52,12 +52,12 @@ func (c *Call) DeleteWriter(partitions []*engine.Partition, name string) (delete
 	return deleted, err
 }
 
-// deleteWriter forgets a writer's position, if it has one. A full disk has room for that.
+// deleteWriter forgets a writer's position, if it has one. A full disk has space for that.
 func (l *Loop) deleteWriter(p *engine.Partition, name string) (command, error) {
 	if at, inFlight := p.Position(name); at == "" {
 		return command{}, waitFor(inFlight)
 	}
-	c, err := l.batches.room(aof.NoWrites, MoveBytes)
+	c, err := l.batches.reserve(aof.NoWrites, MoveBytes)
 	if err != nil {
 		return command{}, err
 	}

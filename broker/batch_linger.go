@@ -1,19 +1,19 @@
 package broker
 
-// gathering holds the open batch back while the clients that were just answered send their next writes.
+// linger holds the open batch back while the clients that were just answered send their next writes.
 //
 // Ordinary clients take their responses one by one, so the first of their next writes would get a commit nearly to
 // themselves. Nothing sleeps for them: the loop takes more turns at once, and stops at the first that brings no write.
 // Only a closedLoop is waited for beyond that.
-type gathering struct {
+type linger struct {
 	expected int   // waiters in the open batch once all have come back
 	seen     int   // waiters at the end of the last turn
 	until    int64 // a busy loop finds a write in every turn, so this ends after as long as a commit takes
 }
 
-// gatherAfter begins to gather when c has been committed.
-func (bs *batcher) gatherAfter(c *commit, at int64) {
-	bs.gathering = gathering{expected: len(c.waiters) + bs.openWaiters(), until: at + (at - c.submitted)}
+// lingerAfter begins to linger when c has been committed.
+func (bs *batcher) lingerAfter(c *commit, at int64) {
+	bs.linger = linger{expected: len(c.waiters) + bs.openWaiters(), until: at + (at - c.submitted)}
 	bs.observeClients(c, at)
 }
 
@@ -25,22 +25,22 @@ func (bs *batcher) openWaiters() int {
 }
 
 // continues reports whether a batch with that many waiters stays open for another turn.
-func (g *gathering) continues(waiters int, now int64) bool {
+func (g *linger) continues(waiters int, now int64) bool {
 	if waiters == 0 {
 		return false
 	}
 	if waiters <= g.seen || waiters >= g.expected || now >= g.until {
-		*g = gathering{}
+		*g = linger{}
 		return false
 	}
 	g.seen = waiters
 	return true
 }
 
-// submitGathered is the part of a turn's end that gives batches to the log.
-func (bs *batcher) submitGathered() {
+// submitUnlessLingering is the part of a turn's end that gives batches to the log.
+func (bs *batcher) submitUnlessLingering() {
 	l := bs.loop
-	if len(l.waits.retries) == 0 && bs.gathering.continues(bs.openWaiters(), l.net.Now()) {
+	if len(l.waits.retries) == 0 && bs.linger.continues(bs.openWaiters(), l.net.Now()) {
 		l.net.WakeAt(l.net.Now())
 		return
 	}
@@ -70,7 +70,7 @@ func (bs *batcher) submitAndRetry() {
 func (bs *batcher) worthSubmitting() bool {
 	l, n := bs.loop, len(bs.inFlight)
 	switch {
-	case n == 0 || bs.open == nil || !bs.open.takes(0) || bs.open.batch.Synced != nil:
+	case n == 0 || bs.open == nil || !bs.open.fits(0) || bs.open.batch.Synced != nil:
 		return true
 	case l.replicas != nil && l.replicas.Held():
 		return false

@@ -12,7 +12,7 @@ import (
 // gets a spare one: that tenant must neither lose its topic, nor have prepared it for the letters.
 func (r *Request) queueDefaults(e *engine.Engine, topic, group string) engine.QueueSettings {
 	s := engine.DefaultQueueSettings(topic, group)
-	if e.DeadTopicInUse(s.DeadTopic) && r.tokensSeparate(ownerOf(e, s.DeadTopic), ownerOf(e, topic)) {
+	if e.DeadTopicInUse(s.DeadTopic) && r.someTokenSeparates(ownerOf(e, s.DeadTopic), ownerOf(e, topic)) {
 		s.DeadTopic = engine.SpareDeadTopic(topic, group, rand.Uint64())
 	}
 	return s
@@ -20,9 +20,9 @@ func (r *Request) queueDefaults(e *engine.Engine, topic, group string) engine.Qu
 
 func ownerOf(e *engine.Engine, topic string) string { return string(e.Owner([]byte(topic))) }
 
-// keepingOwner runs a change that takes queue groups of a topic from their dead-letter topics; leaves says which. Those
-// topics first note their owner, so that the letters in them stay protected.
-func (c *Call) keepingOwner(topic string, leaves func(group, dead string) bool, change func() error) error {
+// withOwnerRecorded runs a change that takes queue groups of a topic from their dead-letter topics; leaves says which.
+// Those topics first note their owner, so that the letters in them stay protected.
+func (c *Call) withOwnerRecorded(topic string, leaves func(group, dead string) bool, change func() error) error {
 	t := c.broker.Engine().Topic([]byte(topic))
 	if t == nil {
 		return change()
@@ -31,7 +31,7 @@ func (c *Call) keepingOwner(topic string, leaves func(group, dead string) bool, 
 	note := func() (err error) {
 		for group, dead := range owned {
 			if err == nil && leaves(group, dead) {
-				err = c.noteOwner(dead, ownerOf(c.broker.Engine(), topic))
+				err = c.recordOwner(dead, ownerOf(c.broker.Engine(), topic))
 			}
 		}
 		return err
@@ -44,21 +44,21 @@ func (c *Call) keepingOwner(topic string, leaves func(group, dead string) bool, 
 	return err
 }
 
-// noteOwner notes nothing while a node runs 0.2.0, which lets tokens reach the letters by their name anyway. If a
+// recordOwner notes nothing while a node runs 0.2.0, which lets tokens reach the letters by their name anyway. If a
 // node's version is merely unknown, it refuses where some token would gain access.
-func (c *Call) noteOwner(dead, owner string) error {
+func (c *Call) recordOwner(dead, owner string) error {
 	t, o := c.broker.Engine().Topic([]byte(dead)), &c.broker.options
 	if t == nil || t.NotesOwner(owner) {
 		return nil
 	}
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if !o.allKnow(raftlog.FeatureLetters) {
-			if !c.tokensSeparate(dead, owner) {
+		if !o.allSupport(raftlog.FeatureLetters) {
+			if !c.someTokenSeparates(dead, owner) {
 				return command{}, nil
 			}
 			return command{}, o.require(raftlog.FeatureQueues) // every node that was heard from has these
 		}
-		open, err := l.batches.room(aof.NoWrites, commandBytes)
+		open, err := l.batches.reserve(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err
 		}

@@ -18,7 +18,7 @@ type WrongLoop int
 // Error implements error.
 func (e WrongLoop) Error() string { return "the request belongs on loop " + strconv.Itoa(int(e)) }
 
-// ErrStall says that no batch has room just now. The request is run again at the end of each turn until one has.
+// ErrStall says that no batch has space just now. The request is run again at the end of each turn until one has.
 var ErrStall = errors.New("the request must wait for a batch")
 
 // Wait says that the request depends on something that is not certain or not at hand yet, and is to be run again once
@@ -50,7 +50,7 @@ type Task interface {
 	// and otherwise the error of ConfirmLeadership or of an operation, unwrapped.
 	Try(*Loop) error
 
-	// Refuse ends the request with err, or sends it on if that is Elsewhere or ErrNotLeader. If after is not nil, err
+	// Refuse ends the request with err, or sends it on if that is WrongLoop or ErrNotLeader. If after is not nil, err
 	// holds only once that batch is committed, so the response must be parked on it.
 	Refuse(l *Loop, err error, after *record.Batch)
 
@@ -69,9 +69,9 @@ type ParkedTask struct {
 	Deadline int64         // of a stall, by netpoll.Now; 0: the commit timeout from now
 }
 
-// Run runs t, now and after every stall or Wait, until it has responded or is refused. Each run passes Enter, and a
-// refusal passes Verify. Unlike a write that times out waiting for its commit, one that times out in a stall is never
-// stored.
+// Run runs t, now and after every stall or Wait, until it has responded or is refused. Each run passes CheckCanServe,
+// and a refusal passes ConfirmRefusal. Unlike a write that times out waiting for its commit, one that times out in a
+// stall is never stored.
 func (l *Loop) Run(t Task) {
 	if l.attempt(t) {
 		l.waits.stall(t.Keep(l))
@@ -173,7 +173,7 @@ func (q *waits) awaitBatch(b *record.Batch, then func(error)) {
 	})})
 }
 
-// stall queues k until a batch has room.
+// stall queues k until a batch has space.
 func (q *waits) stall(k ParkedTask) {
 	if len(q.retries) >= retriesMax {
 		k.Refuse(q.loop, problem.Overloaded, nil)

@@ -19,7 +19,7 @@ func newCrowdedTopic(t *testing.T) (*fixture, *engine.Topic) {
 	f := newFixture(t, 1, func(o *Options) { o.MemoryFull = full.Load })
 	topic := f.create("t", 2)
 	full.Store(true)
-	for i := range fewPerPartition {
+	for i := range alwaysAllowedPerPartition {
 		_, err := f.call().ResetGroup(Reset{Group: fmt.Sprint("g", i), Topic: "t", Partition: new(uint32)})
 		testkit.Must(t, err)
 	}
@@ -65,7 +65,7 @@ func TestFullMemoryRefusesANewProducerAtAnySequence(t *testing.T) {
 	}
 	testkit.Must(t, produce(100, 0))
 	later.Store(int64(48 * time.Hour))
-	for id := range uint64(fewPerPartition) {
+	for id := range uint64(alwaysAllowedPerPartition) {
 		testkit.Must(t, produce(id, 0))
 	}
 	full.Store(true)

@@ -9,9 +9,9 @@ import (
 	"ayder/internal/record"
 )
 
-// census is what this node has read about the messages that a queue group has not reached, so that the next request
-// for its figures reads only what has changed.
-type census struct {
+// backlogCache is what this node has read about the messages that a queue group has not reached, so that the next
+// request for its figures reads only what has changed.
+type backlogCache struct {
 	busy    chan struct{} // is full while a call uses the other fields
 	tallies map[record.Stream][]tally
 
@@ -19,15 +19,15 @@ type census struct {
 	leadMs uint64      // likewise
 }
 
-func (qs *queues) censusOf(q *engine.Queue) *census {
-	if qs.censuses[q] == nil {
-		qs.censuses[q] = &census{busy: make(chan struct{}, 1)}
+func (qs *queues) backlogCacheOf(q *engine.Queue) *backlogCache {
+	if qs.backlogCaches[q] == nil {
+		qs.backlogCaches[q] = &backlogCache{busy: make(chan struct{}, 1)}
 	}
-	return qs.censuses[q]
+	return qs.backlogCaches[q]
 }
 
 // lock gives up only if it has to wait beyond the end of ctx.
-func (c *census) lock(ctx context.Context) bool {
+func (c *backlogCache) lock(ctx context.Context) bool {
 	select {
 	case c.busy <- struct{}{}:
 		return true
@@ -41,10 +41,10 @@ func (c *census) lock(ctx context.Context) bool {
 	}
 }
 
-func (c *census) unlock() { <-c.busy }
+func (c *backlogCache) unlock() { <-c.busy }
 
-// begin empties the census, and returns its tallies unless the clock was set since they were made.
-func (c *census) begin(notes *ClockNotes, leadMs uint64) (old map[record.Stream][]tally) {
+// begin empties the cache, and returns its tallies unless the clock was set since they were made.
+func (c *backlogCache) begin(notes *ClockNotes, leadMs uint64) (old map[record.Stream][]tally) {
 	old, c.tallies = c.tallies, map[record.Stream][]tally{}
 	if notes != c.notes || max(leadMs, c.leadMs)-min(leadMs, c.leadMs) > tallyLeadSlackMs {
 		old, c.notes, c.leadMs = nil, notes, leadMs

@@ -19,7 +19,7 @@ func Partitions(topics ...*engine.Topic) (all []*engine.Partition) {
 	return all
 }
 
-// allPartitions yields the partitions of the topics that the token reaches.
+// allPartitions yields the partitions of the topics that the token can access.
 func (c *Call) allPartitions(yield func(*engine.Partition) bool) {
 	for t := range c.Topics {
 		for i := range t.Partitions() {
@@ -61,8 +61,8 @@ func (b *Broker) inTurns(all iter.Seq[*engine.Partition], turn func(*Loop, []*en
 	return nil
 }
 
-// visitSome visits as many items as fit into one turn of l, and tells how many. A visit counts as one step, and returns
-// how many more it took.
+// visitSome visits as many items as fit into one turn of l, and returns how many. A visit counts as one step, and
+// returns how many more it took.
 func visitSome[T any](c *Call, l *Loop, items []T, visit func(T) (steps int)) (int, error) {
 	n := 0
 	err := c.on(l, func(*Loop) {

@@ -83,7 +83,7 @@ func (b *Broker) SweepGroups() error {
 				return
 			}
 			var open *commit
-			if open, err = l.batches.room(aof.NoCommits, commandBytes); err == nil {
+			if open, err = l.batches.reserve(aof.NoCommits, commandBytes); err == nil {
 				l.shard.Offsets().Delete(open.batch, p, []byte(name))
 				last, open.expires = open.batch, true
 			}

@@ -20,7 +20,7 @@ type GroupClaim struct {
 	group    string
 	topics   []string // sorted
 	isMember bool     // if not, it lasts for one commit
-	shown    atomic.Pointer[GroupMember]
+	member   atomic.Pointer[GroupMember]
 }
 
 // claims are those of this node's clients. Any goroutine may use them.
@@ -51,7 +51,7 @@ func (c *Call) ClaimGroup(group string, topics []string, isMember bool) (*GroupC
 			cs.mu.Lock()
 			defer cs.mu.Unlock()
 			cs.byGroup[group] = append(slices.Clip(cs.byGroup[group]), claim)
-		}}, l.members.checkUnread(group, func(topic string) bool { return hasTopic(topics, topic) })
+		}}, l.members.checkNotSubscribed(group, func(topic string) bool { return hasTopic(topics, topic) })
 	})
 }
 
@@ -60,8 +60,9 @@ func hasTopic(sorted []string, topic string) bool {
 	return has
 }
 
-// claimed reports whether the sorted topics of one of a group's Kafka members match, or those of a commit under way.
-func (b *Broker) claimed(group string, orCommit bool, matches func(topics []string) bool) bool {
+// usedByKafka reports whether the sorted topics of one of a group's Kafka members match, or those of a commit under
+// way.
+func (b *Broker) usedByKafka(group string, orCommit bool, matches func(topics []string) bool) bool {
 	if slices.ContainsFunc(b.claims.of(group), func(c *GroupClaim) bool {
 		return (c.isMember || orCommit) && matches(c.topics)
 	}) {
@@ -73,7 +74,7 @@ func (b *Broker) claimed(group string, orCommit bool, matches func(topics []stri
 }
 
 // Show has GroupMembers list the claim's owner as m from now on.
-func (c *GroupClaim) Show(m GroupMember) { c.shown.Store(&m) }
+func (c *GroupClaim) Show(m GroupMember) { c.member.Store(&m) }
 
 // Release ends the claim.
 func (c *GroupClaim) Release() {
@@ -90,14 +91,14 @@ var errClaimed = problem.GroupActive.With("Kafka clients read the topic in this 
 
 // CheckUnclaimed refuses a commit in a topic that the group's Kafka members read.
 func (b *Broker) CheckUnclaimed(group, topic string) error {
-	if b.claimed(group, false, func(read []string) bool { return hasTopic(read, topic) }) {
+	if b.usedByKafka(group, false, func(read []string) bool { return hasTopic(read, topic) }) {
 		return errClaimed
 	}
 	return nil
 }
 
-// checkUnread fails if HTTP members read a topic that matches.
-func (ms *Members) checkUnread(group string, matches func(topic string) bool) error {
+// checkNotSubscribed fails if HTTP members read a topic that matches.
+func (ms *Members) checkNotSubscribed(group string, matches func(topic string) bool) error {
 	reading, pending := ms.loop.shard.Memberships().Reading(group, matches)
 	if pending == nil && len(reading) > 0 {
 		return problem.GroupActive.With("the group has live members: they must leave first")
@@ -110,10 +111,10 @@ func (ms *Members) checkUnread(group string, matches func(topic string) bool) er
 // afterwards.
 func (c *Call) checkNoMembers(group string, matches func(topic string) bool) error {
 	err := c.write(Catalogue, func(l *Loop) (command, error) {
-		return command{}, l.members.checkUnread(group, matches)
+		return command{}, l.members.checkNotSubscribed(group, matches)
 	})
 	reads := func(topics []string) bool { return slices.ContainsFunc(topics, matches) }
-	if err == nil && c.broker.claimed(group, false, reads) {
+	if err == nil && c.broker.usedByKafka(group, false, reads) {
 		return errClaimed
 	}
 	return err
@@ -131,7 +132,7 @@ type GroupMember struct {
 	Shares func(visit func(topic string, partition uint32, kept bool))
 }
 
-// GroupMembers visits the members that read a topic which the token reaches: those in the memberships that Positions
+// GroupMembers visits the members that read a topic which the token can access: those in the memberships that Positions
 // has returned for group, and Kafka's. They may read other topics too.
 func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visit func(GroupMember)) {
 	show := func(m *GroupMember) {
@@ -154,7 +155,7 @@ func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visi
 	seen := map[string]bool{} // a claim is ahead of the log
 	for _, list := range claimed {
 		for _, claim := range list {
-			if m := claim.shown.Load(); m != nil {
+			if m := claim.member.Load(); m != nil {
 				seen[m.ID] = true
 				show(m)
 			}

@@ -16,8 +16,9 @@ type Committed struct {
 	Metadata string
 }
 
-// metadataBytesFew is how much metadata a commit may have even while memory is full. Some clients always send their id.
-const metadataBytesFew = 128
+// metadataBytesAlwaysAllowed is how much metadata a commit may have even while memory is full. Some clients always send
+// their id.
+const metadataBytesAlwaysAllowed = 128
 
 // SetOffsets commits a group's offsets and, unlike CommitOffset, also moves them backward. An offset that would move
 // back below the floor becomes the floor. It returns the partitions whose offsets were refused. After an error, some
@@ -38,7 +39,7 @@ func (c *Call) SetOffsets(
 		if ok && (e.FromState || e.Is(problem.LimitReached) || e.Is(problem.MemoryFull)) {
 			refused[p], err = err, nil
 		}
-		return l.LastBatch(), len(offsets[p].Metadata) / metadataBytesFew, err
+		return l.LastBatch(), len(offsets[p].Metadata) / metadataBytesAlwaysAllowed, err
 	})
 }
 
@@ -58,13 +59,13 @@ func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, to Committe
 	if !plain {
 		err = cmp.Or(l.broker.RequireConfigs(), l.broker.mayAddGroup(p, group))
 	}
-	if len(to.Metadata) > max(len(stored), metadataBytesFew) {
+	if len(to.Metadata) > max(len(stored), metadataBytesAlwaysAllowed) {
 		err = cmp.Or(err, l.broker.MayGrow())
 	}
 	if err != nil {
 		return err
 	}
-	open, err := l.batches.room(aof.NoCommits, commandBytes+len(to.Metadata))
+	open, err := l.batches.reserve(aof.NoCommits, commandBytes+len(to.Metadata))
 	switch {
 	case err != nil:
 		return err

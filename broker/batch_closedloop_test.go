@@ -187,7 +187,7 @@ func TestWaitingForClientsEnds(t *testing.T) {
 	expect(3, time.Hour)
 	first, second := f.append(p, "a"), f.append(p, "b")
 	f.on(p.Stream(), func(l *Loop) {
-		l.batches.submitGathered()
+		l.batches.submitUnlessLingering()
 		if l.batches.openWaiters() != 2 {
 			t.Error("the batch went without the third client")
 		}

@@ -19,29 +19,29 @@ func (b *Broker) MayGrow() error {
 	return nil
 }
 
-// fewPerPartition is how many groups, and how many producers, a partition takes even while memory is full. So a group
-// can make its first commit in one more partition, and a producer that has restarted goes on under its new id.
-const fewPerPartition = 16
+// alwaysAllowedPerPartition is how many groups, and how many producers, a partition takes even while memory is full. So
+// a group can make its first commit in one more partition, and a producer that has restarted goes on under its new id.
+const alwaysAllowedPerPartition = 16
 
 // mayAddGroup is MayGrow for an offset of a group in p, on p's loop.
 func (b *Broker) mayAddGroup(p *engine.Partition, group []byte) error {
-	if p.GroupCount() < fewPerPartition || p.HasGroup(group) {
+	if p.GroupCount() < alwaysAllowedPerPartition || p.HasGroup(group) {
 		return nil
 	}
 	return b.MayGrow()
 }
 
-// roomToGrow is room for a write whose effect stays in memory.
-func (bs *batcher) roomToGrow(size int) (*commit, error) {
+// reserveToGrow is reserve for a write whose effect stays in memory.
+func (bs *batcher) reserveToGrow(size int) (*commit, error) {
 	if err := bs.loop.broker.MayGrow(); err != nil {
 		return nil, err
 	}
-	return bs.room(aof.NoData, size)
+	return bs.reserve(aof.NoData, size)
 }
 
-// openerToGrow is roomToGrow as an engine.Opener.
+// openerToGrow is reserveToGrow as an engine.Opener.
 func (bs *batcher) openerToGrow(size int) (*record.Batch, error) {
-	c, err := bs.roomToGrow(size)
+	c, err := bs.reserveToGrow(size)
 	if err != nil {
 		return nil, err
 	}
@@ -62,9 +62,9 @@ func (b *Broker) mayAddToRockets() error {
 	return nil
 }
 
-// relieveMemory frees what otherwise only new writes would push out, since those may all be refused: expired
+// freeMemory frees what otherwise only new writes would push out, since those may all be refused: expired
 // idempotency keys, and the names of deleted keys. It returns false if there are names left.
-func (r *retention) relieveMemory() (done bool) {
+func (r *retention) freeMemory() (done bool) {
 	l := r.loop
 	if l.broker.MayGrow() == nil {
 		return true
@@ -73,7 +73,7 @@ func (r *retention) relieveMemory() (done bool) {
 	if !l.mayMaintain() {
 		return true
 	}
-	next, cmd, err := l.forgetSome(r.bucket)
+	next, cmd, err := l.dropSomeTombstones(r.bucket)
 	if cmd.batch != nil {
 		l.net.WakeAt(l.net.Now()) // the next turn submits it
 	}

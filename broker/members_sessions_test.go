@@ -19,7 +19,7 @@ func TestStandstillExpiresNobody(t *testing.T) {
 	testkit.Must(f.t, joinAs("a")(f.call()))
 	f.on(Catalogue, func(l *Loop) { // which looks five minutes late, and has heard of nobody since
 		const late = int64(301 * time.Second)
-		l.members.session("g", "a").heard -= late
+		l.members.session("g", "a").lastHeard -= late
 		l.StopTimer(&l.members.timer)
 		l.members.timer.at = l.net.Now() - late
 		l.members.expire(l.net.Now())
@@ -35,12 +35,12 @@ func TestSessionBeginsWithTheJoin(t *testing.T) {
 	f := newFixture(t, 1)
 	f.create("t", 1)
 	testkit.Must(f.t, joinAs("other")(f.call()))
-	f.on(Catalogue, func(l *Loop) { l.members.session("g", "a").heard -= int64(time.Hour) })
+	f.on(Catalogue, func(l *Loop) { l.members.session("g", "a").lastHeard -= int64(time.Hour) })
 	f.hold()
 	joined := f.begin(joinAs("a"))
 	f.awaitCommits(1)
 	f.on(Catalogue, func(l *Loop) {
-		if silent := time.Duration(l.net.Now() - l.members.session("g", "a").heard); silent > time.Hour/2 {
+		if silent := time.Duration(l.net.Now() - l.members.session("g", "a").lastHeard); silent > time.Hour/2 {
 			t.Errorf("a member that joins now has been silent for %v", silent)
 		}
 	})
@@ -60,7 +60,7 @@ func TestSessionsOfManyGroupsEndOverSeveralTurns(t *testing.T) {
 	}))
 	f.on(Catalogue, func(l *Loop) {
 		for _, m := range l.shard.Memberships().All() {
-			l.members.session(m.Key(), "a").heard -= int64(time.Hour)
+			l.members.session(m.Key(), "a").lastHeard -= int64(time.Hour)
 		}
 		l.SetTimer(&l.members.timer, l.net.Now(), l.members.expire)
 		l.fireTimers(l.net.Now())
@@ -82,7 +82,7 @@ func TestClaimWaitsForAJoinInFlight(t *testing.T) {
 	joined := f.begin(joinAs("a"))
 	f.awaitCommits(1)
 	f.on(Catalogue, func(l *Loop) {
-		if _, waits := l.members.checkUnread("g", func(string) bool { return true }).(*Wait); !waits {
+		if _, waits := l.members.checkNotSubscribed("g", func(string) bool { return true }).(*Wait); !waits {
 			t.Error("a claim does not wait")
 		}
 	})
