@@ -111,8 +111,8 @@ type section struct {
 	live          bool   // the frame is this shard's own batch, so its changes are in flight
 }
 
-// restored reports whether state that was restored as of the given index already has the section's effect.
-func (s *section) restored(asOf uint64) bool { return !s.live && s.index <= asOf }
+// alreadyRestored reports whether state that was restored as of the given index already has the section's effect.
+func (s *section) alreadyRestored(asOf uint64) bool { return !s.live && s.index <= asOf }
 
 // apply is the only place where state changes, both live and in recovery. It applies a frame section by section. A
 // section of records just advances its partition's end; the records are read only if a flag says that they include an
@@ -145,7 +145,7 @@ func (e *Engine) partitionToChange(sec *section) (*Partition, error) {
 		return nil, fmt.Errorf("section type %d of the key-value store: %w", sec.Type, ErrDiverged)
 	case p == nil:
 		return nil, fmt.Errorf("no such partition: %w", ErrDiverged)
-	case sec.restored(p.skipTo):
+	case sec.alreadyRestored(p.skipTo):
 		return nil, nil
 	}
 	p.beforeChange()

@@ -145,7 +145,7 @@ func (e *Engine) restorePartition(d *codec.Reader) error {
 	stream := record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}
 	asOf, floor, next, size := d.Uint64(), d.Uint64(), d.Uint64(), d.Uint64()
 	groups, keys := d.Uint32(), d.Uint32()
-	p := e.restored(stream)
+	p := e.partitionToRestore(stream)
 	switch {
 	case d.Failed():
 		return errShort
@@ -177,9 +177,9 @@ func (e *Engine) restorePartition(d *codec.Reader) error {
 	return nil
 }
 
-// restored is the partition that a part says something of, one that is thrown away where its topic is known to be
-// deleted, and nil where there never was one.
-func (e *Engine) restored(stream record.Stream) *Partition {
+// partitionToRestore is the partition that a part says something of, one that is thrown away where its topic is known
+// to be deleted, and nil where there never was one.
+func (e *Engine) partitionToRestore(stream record.Stream) *Partition {
 	if p := e.catalogue.partition(stream); p != nil || !e.catalogue.deleted(stream.Topic) {
 		return p
 	}
@@ -231,7 +231,7 @@ func (p *Partition) restoreKeys(d *codec.Reader, keys uint32) error {
 		offset, timeMs = first, timeMs+later
 		read = append(read, dedupe.Entry{Hash: hash, First: first, TimeMs: timeMs, Count: uint32(count)})
 		if len(read) == rememberKeys || i == keys-1 {
-			p.remember(read)
+			p.addToWindow(read)
 			read = read[:0]
 		}
 	}

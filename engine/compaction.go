@@ -115,7 +115,7 @@ func (c *Catalogue) SetCompaction(b *record.Batch, name []byte, to Compaction) (
 
 // TryCompaction returns the conflict that turning compaction on would meet. Configuring must be nil for t.
 func (c *Catalogue) TryCompaction(t *Topic) error {
-	defer c.engine.conflicts.settle(t.id)
+	defer c.engine.conflicts.clearPending(t.id)
 	return c.engine.admitCompaction(t.id, t.Name())
 }
 
@@ -160,7 +160,7 @@ func (e *Engine) applyCompaction(sec section) error {
 		return fmt.Errorf("compaction of %d bytes: %w", len(sec.Body), record.ErrMalformed)
 	}
 	delete(e.catalogue.pending.compacting, sec.Stream.Topic)
-	defer e.conflicts.settle(sec.Stream.Topic) // once the topic shows it
+	defer e.conflicts.clearPending(sec.Stream.Topic) // once the topic shows it
 	return e.setCompaction(sec.Stream.Topic, to, sec.index)
 }
 

@@ -107,8 +107,8 @@ func (e *Engine) admitCompaction(id uint32, name string) error {
 	return nil
 }
 
-// settle forgets the compaction in flight of a topic, or of all topics if id is 0.
-func (c *conflicts) settle(id uint32) {
+// clearPending forgets the compaction in flight of a topic, or of all topics if id is 0.
+func (c *conflicts) clearPending(id uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.compacting, id)

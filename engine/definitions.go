@@ -27,7 +27,7 @@ const (
 	definitionsBytesMax = 4 << 20 // of all bodies together, which are in memory and in every checkpoint
 )
 
-// ErrDefinitionLimit refuses a definition for which there is no room.
+// ErrDefinitionLimit refuses a definition that would exceed a limit.
 var ErrDefinitionLimit = fmt.Errorf("a server has at most %d runners, whose definitions take at most %d MiB; "+
 	"tokens with a prefix may fill three quarters of that", definitionsMax, definitionsBytesMax>>20)
 
@@ -144,7 +144,7 @@ func readDefinition(r *codec.Reader) *Definition {
 
 // applyDefinition depends on no earlier command, so a repair may take any of them out.
 func applyDefinition(e *Engine, sec section) error {
-	if sec.restored(e.definitions.skipTo) {
+	if sec.alreadyRestored(e.definitions.skipTo) {
 		return nil
 	}
 	r := codec.NewReader(sec.Body)

@@ -47,7 +47,7 @@ func applyForget(e *Engine, sec section) error {
 		return record.ErrMalformed
 	}
 	k := &e.kv[sec.Stream.Partition]
-	for !sec.restored(k.skipTo) && k.dead > 0 && k.dropTombstone(sec.Base) {
+	for !sec.alreadyRestored(k.skipTo) && k.dead > 0 && k.dropTombstone(sec.Base) {
 		k.asOf = sec.index
 	}
 	return nil

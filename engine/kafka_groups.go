@@ -130,7 +130,7 @@ func (c *KafkaChange) Write(open Opener) error {
 }
 
 func (e *Engine) applyKafkaChange(sec section) error {
-	if sec.restored(e.kafkaGroups.skipTo) {
+	if sec.alreadyRestored(e.kafkaGroups.skipTo) {
 		return nil
 	}
 	return e.kafkaGroups.apply(sec.Body, sec.index)

@@ -173,7 +173,7 @@ func inPartition(
 	}
 	h.salvage = func(v *Salvager, sec section) error {
 		err := v.preparePartition(&sec)
-		if p := v.Partition(sec.Stream); p != nil && !sec.restored(p.skipTo) {
+		if p := v.Partition(sec.Stream); p != nil && !sec.alreadyRestored(p.skipTo) {
 			err = prepare(v, p, &sec)
 		}
 		if err != nil {

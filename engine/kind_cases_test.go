@@ -129,7 +129,7 @@ func buryInOut(offset uint64) func(*world) {
 	return func(w *world) {
 		q := partitionT(w.e).Queue(groupG)
 		r, _ := w.take(q, "", 0)
-		w.settle(q, r, Verdict{Kind: Reject})
+		w.applyVerdict(q, r, Verdict{Kind: Reject})
 		w.decide(q, func(d *Dispatcher) {
 			d.BeginMove(w.e.TopicByID(2).Partition(0), true)
 			d.EndMove([]Receipt{r}, offset, offset+1)

@@ -38,7 +38,7 @@ func readKVHead(r *record.Record) (h kvHead, ok bool) {
 // missing key, because that change was decided from a different state.
 func (e *Engine) applyKV(sec section) error {
 	k := &e.kv[sec.Stream.Partition]
-	if sec.restored(k.skipTo) {
+	if sec.alreadyRestored(k.skipTo) {
 		return nil
 	}
 	end := k.next + uint64(sec.Count)

@@ -47,7 +47,7 @@ type KVResult struct {
 	Changed bool   // false: there was nothing to delete
 }
 
-// Put gives a key a value with a record in b, which the caller has checked for room. full is AppendKVKey's, and the
+// Put gives a key a value with a record in b, which the caller has checked for space. full is AppendKVKey's, and the
 // value has at most KVValueBytesMax. It keeps neither and does not allocate but for the memory of new keys, later.
 // Errors: ErrCAS, ErrKVLimit.
 func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOptions) (KVResult, error) {
@@ -55,7 +55,7 @@ func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOpti
 	h := dedupe.Sum(full)
 	st := k.current(b, full, h)
 	if err := opt.check(&st); err != nil {
-		return KVResult{CAS: st.shown()}, err
+		return KVResult{CAS: st.clientCAS()}, err
 	}
 	if !st.live && !kv.HasCapacity(bucket, 1) {
 		return KVResult{}, ErrKVLimit
@@ -67,12 +67,13 @@ func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOpti
 	return KVResult{k.change(b, full, h, kvPut, st.cas, expiry, value), true}, nil
 }
 
-// HasCapacity reports whether Put will find room for a new key in a bucket, even as the last of so many more changes.
+// HasCapacity reports whether Put will find capacity for a new key in a bucket, even as the last of so many more
+// changes.
 func (kv *KV) HasCapacity(bucket uint32, changes int) bool {
 	return kv.bucket(bucket).keys.Load()+int64(len(kv.pending)+changes) <= kvKeysMax
 }
 
-// KVChangeBytes is the most room that a Put or Delete takes in a batch, with the expiry that may precede it.
+// KVChangeBytes is the most space that a Put or Delete takes in a batch, with the expiry that may precede it.
 func KVChangeBytes(full, value []byte) int {
 	return 2*(2*record.SectionHeaderBytes+record.RecordHeaderBytes+kvHeadBytes+len(full)) + len(value)
 }
@@ -83,7 +84,7 @@ func (kv *KV) Delete(b *record.Batch, bucket uint32, full []byte, opt KVOptions)
 	h := dedupe.Sum(full)
 	st := k.current(b, full, h)
 	if err := opt.check(&st); err != nil {
-		return KVResult{CAS: st.shown()}, err
+		return KVResult{CAS: st.clientCAS()}, err
 	}
 	if !st.live {
 		return KVResult{}, nil
@@ -95,7 +96,7 @@ func (kv *KV) Delete(b *record.Batch, bucket uint32, full []byte, opt KVOptions)
 // counts what is in flight, and logs the key's expiry in b if that is due.
 func (kv *KV) Current(b *record.Batch, bucket uint32, full []byte) uint64 {
 	st := kv.bucket(bucket).current(b, full, dedupe.Sum(full))
-	return st.shown()
+	return st.clientCAS()
 }
 
 // Expire has a key that Get found due expired in b. It returns the batch whose end decides: b, or one in flight
@@ -134,14 +135,14 @@ func (kv *KV) ExpireDue(b *record.Batch, now uint64, most int) (n int) {
 }
 
 func (o *KVOptions) check(st *kvState) error {
-	if o.HasCAS && o.CAS != st.shown() {
+	if o.HasCAS && o.CAS != st.clientCAS() {
 		return ErrCAS
 	}
 	return nil
 }
 
-// shown is the cas as clients know it: a key that is not there has none.
-func (st *kvState) shown() uint64 {
+// clientCAS is the cas as clients know it: a key that is not there has none.
+func (st *kvState) clientCAS() uint64 {
 	if !st.live {
 		return 0
 	}

@@ -12,7 +12,7 @@ import (
 // salvageKV gives each key of the section the state that its first change there follows from, and then applies it.
 func (v *Salvager) salvageKV(sec section) error {
 	k := &v.kv[sec.Stream.Partition]
-	if sec.restored(k.skipTo) {
+	if sec.alreadyRestored(k.skipTo) {
 		return nil
 	}
 	k.next = max(k.next, sec.Base)
@@ -46,7 +46,8 @@ func (v *Salvager) giveUpKeys() {
 		gone := k.keysNotIn(v.held[k.stream].ranges)
 		for _, full := range slices.Sorted(maps.Keys(gone)) {
 			namespace, key, _ := SplitKVKey([]byte(full))
-			v.lose("key %q of namespace %s, written up to log index %d", key, namespace, cmp.Or(d.Checkpoint, d.End))
+			v.reportLoss("key %q of namespace %s, written up to log index %d",
+				key, namespace, cmp.Or(d.Checkpoint, d.End))
 			k.tree.Put([]byte(full), btree.Item{Offset: gone[full].Offset, CAS: gone[full].CAS + 1, Dead: true})
 			k.keys.Add(-1)
 			k.addTombstone()

@@ -402,7 +402,7 @@ func (m *kvModel) checkKV() {
 	}
 }
 
-// renewing tells whether changes of the key are in flight, and all of them are puts.
+// renewing reports whether changes of the key are in flight, and all of them are puts.
 func (m *kvModel) renewing(key string) bool {
 	changes := slices.DeleteFunc(slices.Clone(m.pending), func(c kvModelChange) bool { return c.key != key })
 	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c kvModelChange) bool { return !c.to.live })

@@ -42,8 +42,8 @@ func (c Change) Batch() *record.Batch {
 	return c.Pending
 }
 
-// Opener returns the open batch with room for a command of size bytes, or an error. It is called only when a command is
-// needed, so a member with nothing to change costs no batch.
+// Opener returns the open batch with space for a command of size bytes, or an error. It is called only when a command
+// is needed, so a member with nothing to change costs no batch.
 type Opener func(size int) (*record.Batch, error)
 
 // The kinds of commands about members, on disk.

@@ -15,7 +15,7 @@ import (
 // the chain is rejected before it changes anything.
 func (e *Engine) applyMembers(sec section) error {
 	g := &e.memberships
-	if sec.restored(g.skipTo) {
+	if sec.alreadyRestored(g.skipTo) {
 		return nil
 	}
 	c, err := readMembers(sec.Body)
@@ -121,7 +121,7 @@ func (m *Membership) apply(c *membersCommand) error {
 
 // prune drops topics that nobody handles.
 func (m *Membership) prune() {
-	handlers, kept := m.handlers(), m.topics[:0]
+	handlers, kept := m.subscribers(), m.topics[:0]
 	for i := range m.topics {
 		if len(handlers[i]) > 0 {
 			kept = append(kept, m.topics[i])

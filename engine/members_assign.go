@@ -22,7 +22,7 @@ type assignment struct {
 // assign gives every share a target, and to those without owner that owner, as of m's generation.
 func (m *Membership) assign() {
 	a := assignment{m: m, load: make([]int, len(m.members))}
-	a.handles = m.handlers()
+	a.handles = m.subscribers()
 	for range m.topics {
 		a.held = append(a.held, make([]int, len(m.members)))
 	}
@@ -34,8 +34,8 @@ func (m *Membership) assign() {
 	m.updateOwners()
 }
 
-// handlers are, topic by topic, the members that handle it, in order.
-func (m *Membership) handlers() [][]int32 {
+// subscribers are, topic by topic, the members that handle it, in order.
+func (m *Membership) subscribers() [][]int32 {
 	all := make([][]int32, len(m.topics))
 	for i := range m.members {
 		at := 0
@@ -89,14 +89,14 @@ func (a *assignment) fill() {
 			case s.owner != nobody && a.mayHandle(t, s.owner):
 				a.give(t, s, s.owner)
 			default:
-				a.give(t, s, a.least(t))
+				a.give(t, s, a.leastLoaded(t))
 			}
 		}
 	}
 }
 
-// least is the least loaded member that handles a topic, the first of several.
-func (a *assignment) least(topic int) int32 {
+// leastLoaded is the least loaded member that handles a topic, the first of several.
+func (a *assignment) leastLoaded(topic int) int32 {
 	best := nobody
 	for _, m := range a.handles[topic] {
 		if best == nobody || a.load[m] < a.load[best] {
@@ -110,7 +110,7 @@ func (a *assignment) least(topic int) int32 {
 // move. It reports whether anything moved, in which case those are worth another try.
 func (a *assignment) balance() (moved bool) {
 	stuck := make([]bool, len(a.load))
-	for m := a.most(stuck); m != nobody && a.load[m] >= slices.Min(a.load)+2; m = a.most(stuck) {
+	for m := a.mostLoaded(stuck); m != nobody && a.load[m] >= slices.Min(a.load)+2; m = a.mostLoaded(stuck) {
 		if a.moveOneFrom(m) {
 			moved = true
 		} else {
@@ -120,8 +120,8 @@ func (a *assignment) balance() (moved bool) {
 	return moved
 }
 
-// most is the most loaded member that is not stuck, the first of several.
-func (a *assignment) most(stuck []bool) int32 {
+// mostLoaded is the most loaded member that is not stuck, the first of several.
+func (a *assignment) mostLoaded(stuck []bool) int32 {
 	best := nobody
 	for m := range a.load {
 		if !stuck[m] && (best == nobody || a.load[m] > a.load[best]) {
@@ -139,7 +139,7 @@ func (a *assignment) moveOneFrom(member int32) bool {
 		if a.held[t][member] == 0 {
 			continue
 		}
-		n := a.least(t)
+		n := a.leastLoaded(t)
 		if a.load[n]+2 > a.load[member] {
 			continue
 		}

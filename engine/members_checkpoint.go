@@ -176,7 +176,7 @@ func (m *Membership) restoreTopic(d *codec.Reader) error {
 	return nil
 }
 
-// check tells what is impossible about a group.
+// check returns what is impossible about a group.
 func (m *Membership) check() error {
 	for i := range m.members {
 		a := &m.members[i]
@@ -192,7 +192,7 @@ func (m *Membership) check() error {
 			return fmt.Errorf("topic %q is out of place", t.name)
 		}
 	}
-	handlers := m.handlers()
+	handlers := m.subscribers()
 	for i := range m.topics {
 		t := &m.topics[i]
 		if len(handlers[i]) == 0 {

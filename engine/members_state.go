@@ -182,7 +182,7 @@ func (m *Membership) Has(id string) bool {
 	return member != nil
 }
 
-// Moving tells that an owner has yet to acknowledge that it lost a partition.
+// Moving reports that an owner has yet to acknowledge that it lost a partition.
 func (m *Membership) Moving() bool {
 	for i := range m.topics {
 		for _, s := range m.topics[i].shares {
@@ -224,7 +224,7 @@ func (m *Membership) TopicIDs(yield func(uint32) bool) {
 	}
 }
 
-// Revoked tells that a partition's owner is to give it up.
+// Revoked reports that a partition's owner is to give it up.
 func (m *Membership) Revoked(s record.Stream) bool {
 	at := m.share(s)
 	return at != nil && at.moved != 0

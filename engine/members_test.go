@@ -37,7 +37,7 @@ func (w *world) leave(group string, ids ...string) {
 	w.commit()
 }
 
-// acknowledge has a member name the present generation, and tells whether that changed anything.
+// acknowledge has a member name the present generation, and reports whether that changed anything.
 func (w *world) acknowledge(group, id string) bool {
 	w.t.Helper()
 	m := w.memberships().Get([]byte(group))
@@ -424,8 +424,8 @@ func (g *groupWalk) restart() {
 	g.w.start(e)
 }
 
-// settle lets the dead expire and the living agree, and tells how the partitions are spread.
-func (g *groupWalk) settle() {
+// converge lets the dead expire and the living agree, and returns how the partitions are spread.
+func (g *groupWalk) converge() {
 	g.t.Helper()
 	m := g.w.memberships().Get([]byte("g"))
 	if m == nil {
@@ -491,7 +491,7 @@ func TestRandomGroups(t *testing.T) {
 			for i := range 600 {
 				g.step()
 				if i%100 == 99 {
-					g.settle()
+					g.converge()
 				}
 			}
 			moves += g.moves

@@ -9,7 +9,7 @@ import (
 
 // The steps of the random walk that concern topics as a whole, and what is kept of them.
 
-// modelCounts tell whether the walks met what they are for.
+// modelCounts report whether the walks met what they are for.
 type modelCounts struct{ deleted, grown, cut, expired, steps, stale, pipesDeleted, pipesOrphaned int }
 
 func (c modelCounts) plus(d modelCounts) modelCounts {

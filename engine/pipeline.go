@@ -305,7 +305,7 @@ func withPending(m map[string]*record.Batch, name string, b *record.Batch) map[s
 // applyPipelineCreate adds a pipeline.
 func (e *Engine) applyPipelineCreate(sec section) error {
 	ps := &e.pipelines
-	if sec.restored(ps.skipTo) {
+	if sec.alreadyRestored(ps.skipTo) {
 		return nil
 	}
 	if sec.Stream != (record.Stream{}) {
@@ -339,7 +339,7 @@ func (ps *Pipelines) add(p *Pipeline) error {
 // applyPipelineDelete takes a pipeline out; the shard that has its state gives that up in dropDeleted.
 func (e *Engine) applyPipelineDelete(sec section) error {
 	ps := &e.pipelines
-	if sec.restored(ps.skipTo) {
+	if sec.alreadyRestored(ps.skipTo) {
 		return nil
 	}
 	list := ps.now()

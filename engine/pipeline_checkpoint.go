@@ -159,7 +159,7 @@ func restoreProgress(e *Engine, d *codec.Reader) error {
 		if err := c.restore(d); err != nil {
 			return fmt.Errorf("pipeline %d: %w", c.id, err)
 		}
-		p := e.restored(c.into)
+		p := e.partitionToRestore(c.into)
 		if p == nil || p.rocket != nil || e.progressOf(c.id) {
 			return fmt.Errorf("pipeline %d into %v: no such partition, or duplicate", c.id, c.into)
 		}

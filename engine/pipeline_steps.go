@@ -182,7 +182,7 @@ func (g *PipelineProgress) capture() PipelineProgress {
 	return c
 }
 
-// Add adds a step and its rows to b, which must have room for both. Rows' sizes must be within the limits of
+// Add adds a step and its rows to b, which must have space for both. Rows' sizes must be within the limits of
 // package record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when the step
 // does not follow; ErrPipelineState when the query remembers too much, errPipelineJournal when this step must say what.
 func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {

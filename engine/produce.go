@@ -37,7 +37,7 @@ type Append struct {
 }
 
 // Produce gives r the partition's next offset and encodes it into b. The caller has checked that b has
-// room, and keeps r's sizes within the limits of package record. It does not allocate, does not keep r, and an
+// space, and keeps r's sizes within the limits of package record. It does not allocate, does not keep r, and an
 // r.Idem counts only with r.HasIdem. Errors, with nothing appended: errIdemKey, ErrOffset.
 func (s *Shard) Produce(b *record.Batch, p *Partition, r *record.Record, opt ProduceOptions) (Append, error) {
 	s.mustOwnSealed(p)

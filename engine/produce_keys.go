@@ -96,21 +96,21 @@ func (p *Partition) applyKeys(sec section) error {
 			}
 			keys = append(keys, dedupe.Entry{Hash: dedupe.Sum(key), First: offset, TimeMs: sec.timeMs, Count: count})
 			if len(keys) == rememberKeys {
-				p.remember(keys)
+				p.addToWindow(keys)
 				keys = keys[:0]
 			}
 		}
 		offset++
 	}
-	p.remember(keys)
+	p.addToWindow(keys)
 	if it.Err() != nil || offset != end {
 		return fmt.Errorf("%d records expected from offset %d: %w", sec.Count, sec.Base, record.ErrMalformed)
 	}
 	return nil
 }
 
-// remember puts keys into the window, and they are no longer in flight.
-func (p *Partition) remember(keys []dedupe.Entry) {
+// addToWindow puts keys into the window, and they are no longer in flight.
+func (p *Partition) addToWindow(keys []dedupe.Entry) {
 	if len(keys) == 0 {
 		return
 	}

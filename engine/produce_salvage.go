@@ -36,26 +36,26 @@ func (v *Salvager) reserve(s record.Stream, next uint64) error {
 // giveUpMessages makes gaps of the messages that are not held, and of those that a hole may have had after them.
 func (v *Salvager) giveUpMessages() {
 	for p := range SealedPartitions(slices.Values(v.Topics())) {
-		sound, doubt := v.soundOffsets(p)
+		sound, doubt := v.intactOffsets(p)
 		for _, g := range p.Except(sound) {
-			v.lose("%s offsets %d to %d%s", p.name(), g.First, g.Next-1, doubt)
+			v.reportLoss("%s offsets %d to %d%s", p.name(), g.First, g.Next-1, doubt)
 			v.addGap(p.stream, Gap(g))
 		}
-		open, room := v.unknownEnd(p)
+		open, lostMax := v.unknownEnd(p)
 		if open || v.damage.EndUnknown {
-			v.lose("%s offsets %d and later", p.name(), p.Next())
+			v.reportLoss("%s offsets %d and later", p.name(), p.Next())
 		}
-		g := (Gap{p.Next(), p.Next() + room})
-		if room > 0 {
+		g := (Gap{p.Next(), p.Next() + lostMax})
+		if lostMax > 0 {
 			v.skip(p, g.Next)
 			v.addGap(p.stream, g)
 		}
 	}
 }
 
-// soundOffsets lists where a partition has lost nothing, and words what is uncertain about the rest. A compacted one
+// intactOffsets lists where a partition has lost nothing, and words what is uncertain about the rest. A compacted one
 // has lost messages only where the log lacks frames that may have held them, or at its end, which is never removed.
-func (v *Salvager) soundOffsets(p *Partition) (sound []Range, doubt string) {
+func (v *Salvager) intactOffsets(p *Partition) (sound []Range, doubt string) {
 	h, t := v.held[p.stream], v.TopicByID(p.stream.Topic)
 	if !t.MayHaveHoles() {
 		return h.ranges, ""
@@ -68,17 +68,17 @@ func (v *Salvager) soundOffsets(p *Partition) (sound []Range, doubt string) {
 
 // unknownEnd reports whether holes may have held a partition's last messages, and how many messages fit into those
 // that are not at the end of the log.
-func (v *Salvager) unknownEnd(p *Partition) (open bool, room uint64) {
+func (v *Salvager) unknownEnd(p *Partition) (open bool, lostMax uint64) {
 	known := max(v.held[p.stream].index, v.TopicByID(p.stream.Topic).created)
 	for _, h := range v.damage.Holes {
 		if h.Last > known && h.Ends == nil {
 			open = true
 			if h.Last < v.damage.End {
-				room += h.BytesMax / record.RecordHeaderBytes
+				lostMax += h.BytesMax / record.RecordHeaderBytes
 			}
 		}
 	}
-	return open, room
+	return open, lostMax
 }
 
 func (e *Engine) missingMessages(held func(record.Stream) Range) string {

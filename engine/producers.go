@@ -41,7 +41,7 @@ const (
 
 	producerBytes     = 20
 	producerBatches   = 5              // remembered of each producer: as many as it may have in flight
-	producersMax      = 10_000         // of one partition; the one that has been silent longest makes room
+	producersMax      = 10_000         // of one partition; the one that has been silent longest is evicted
 	producerSilenceMs = 24 * 3_600_000 // after which a new producer has it forgotten
 	sequenceMask      = 1<<31 - 1      // sequence numbers wrap around
 )
@@ -245,7 +245,7 @@ func (t *producerTable) put(q Sequence, offset, nowMs uint64) {
 	}
 	i, known := t.find(q.Producer)
 	if !known {
-		t.makeRoom(nowMs)
+		t.evict(nowMs)
 		i, _ = t.find(q.Producer)
 		t.list = slices.Insert(t.list, i, producer{})
 	}
@@ -253,8 +253,8 @@ func (t *producerTable) put(q Sequence, offset, nowMs uint64) {
 	t.list[i].timeMs = nowMs
 }
 
-// makeRoom forgets the producers that have been silent for too long, and in a full table the one silent longest.
-func (t *producerTable) makeRoom(nowMs uint64) {
+// evict forgets the producers that have been silent for too long, and in a full table the one silent longest.
+func (t *producerTable) evict(nowMs uint64) {
 	full, oldest := len(t.list) >= producersMax, uint64(0)
 	if full {
 		oldest = slices.MinFunc(t.list, func(a, b producer) int { return cmp.Compare(a.timeMs, b.timeMs) }).id
@@ -311,7 +311,7 @@ func (t *producerTable) appendTo(dst []byte) []byte {
 func restoreProducers(e *Engine, d *codec.Reader) error {
 	for range d.Uint32() {
 		stream := record.Stream{Topic: d.Uint32(), Partition: d.Uint32()}
-		p := e.restored(stream)
+		p := e.partitionToRestore(stream)
 		switch {
 		case d.Failed():
 			return errShort

@@ -75,7 +75,7 @@ func (d *Dispatcher) mayPass(ref QueueRef) error {
 	return nil
 }
 
-// Purge cancels all messages of t, the group's topic, and the redriven letters, and tells how many. However many they
+// Purge cancels all messages of t, the group's topic, and the redriven letters, and returns how many. However many they
 // are, it makes at most one change more than there are partitions and DeadTopics.
 func (d *Dispatcher) Purge(t *Topic) (messages uint64) {
 	s := &d.state

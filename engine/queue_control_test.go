@@ -15,7 +15,7 @@ func TestJobsThatFailTogetherComeBackApart(t *testing.T) {
 		q := w.queueOf("t", 200, func(s *QueueSettings) { s.BackoffMaxMs = most })
 		seen := map[uint64]bool{}
 		for r, ok := w.take(q, "", 0); ok; r, ok = w.take(q, "", 0) {
-			w.settle(q, r, Verdict{Kind: Nack})
+			w.applyVerdict(q, r, Verdict{Kind: Nack})
 			seen[q.dispatcher.state.job(r.QueueRef).atMs-w.now] = true
 		}
 		if all := slices.Sorted(maps.Keys(seen)); len(all) < 100 || all[0] < want[0] || all[len(all)-1] > want[1] {
@@ -40,7 +40,7 @@ func TestDelayedJobLetsOtherPartitionsOfItsKeyGoAhead(t *testing.T) {
 		if _, second := w.take(q, "k", 0); !leased || second || r.Stream.Partition != 1 || r.Offset != offset {
 			t.Fatal(offset, r, leased, second)
 		}
-		w.settle(q, r, Verdict{})
+		w.applyVerdict(q, r, Verdict{})
 		w.commit()
 		if offset == 1 {
 			q.host.owner.Rollback() // a new leader comes to the same result

@@ -51,12 +51,12 @@ func (c *QueueCounts) countDue(t *jobTable, floor, nowMs, leadMs uint64) {
 	if t.first >= floor && ^t.notAtMs > nowMs {
 		return
 	}
-	for i := range t.kids {
-		c.countDue(&t.kids[i], floor, nowMs, leadMs)
+	for i := range t.children {
+		c.countDue(&t.children[i], floor, nowMs, leadMs)
 	}
 	for i := range t.jobs {
 		j := t.at(i)
-		if j.dated() {
+		if j.awaitsFirstAttempt() {
 			j.atMs += leadMs
 		}
 		switch {

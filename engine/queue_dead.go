@@ -46,7 +46,7 @@ func (d *Dispatcher) OpenMove() (QueueRef, bool) {
 
 // BeginMove opens a move in p, unless one is open. allFlag says that every node sets record.FlagLetter. A foreign span
 // proves that too, because 0.2.0 cannot apply one; until then a node may go back to that version at any time. flagged
-// tells whether the move's letters can be known by the flag.
+// reports whether the move's letters can be known by the flag.
 func (d *Dispatcher) BeginMove(p *Partition, allFlag bool) (from QueueRef, flagged bool) {
 	c := queueChange{kind: changeMove, ref: QueueRef{p.stream, p.Next()}}
 	if allFlag || slices.ContainsFunc(d.state.dead, func(l lane) bool { return len(l.foreign) > 0 }) {

@@ -58,7 +58,7 @@ func (d *Dispatcher) engine() *Engine { return d.queue.host.owner.engine }
 
 func (d *Dispatcher) work(steps int) { d.queue.host.owner.Work.Add(steps) }
 
-// QueueChangesBytes is the most room that Flush needs for this many changes, each with a reason of reasonBytes.
+// QueueChangesBytes is the most space that Flush needs for this many changes, each with a reason of reasonBytes.
 func QueueChangesBytes(changes, reasonBytes int) int {
 	return 1 + NameBytesMax + changes*(queueChangeBytes+reasonBytes)
 }
@@ -173,7 +173,7 @@ func (d *Dispatcher) Limit() string {
 		return "max_delayed"
 	case d.state.counts[jobWaiting]+d.state.counts[jobLeased] >= queueJobsFew && d.engine().memoryFull():
 		return "memory_full"
-	case d.queue.crowded(d.state.jobCount()):
+	case d.queue.overMemoryShare(d.state.jobCount()):
 		return "job_memory"
 	}
 	return ""

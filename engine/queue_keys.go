@@ -85,7 +85,7 @@ func (d *Dispatcher) overtake(key uint64) {
 	head := k.first[key]
 	delayed := d.state.job(head)
 	link, others := k.links[head]
-	if !others || !delayed.dated() || delayed.atMs+d.leadMs <= d.nowMs {
+	if !others || !delayed.awaitsFirstAttempt() || delayed.atMs+d.leadMs <= d.nowMs {
 		return
 	}
 	best, bestJob, seen := head, delayed, []record.Stream{head.Stream}

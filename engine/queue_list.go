@@ -59,7 +59,7 @@ func (s *QueueState) Jobs(from QueueRef, state string, nowMs, leadMs uint64) ite
 		}
 		for j := range l.jobs.from(map[string]jobState{Leased: jobLeased, Delayed: jobWaiting}[state], from.Offset) {
 			listed := ListedJob{QueueRef{l.stream, j.offset}, Leased, j.attempts(), j.atMs}
-			if !j.dated() {
+			if !j.awaitsFirstAttempt() {
 				listed.UntilMs -= min(leadMs, j.atMs)
 			}
 			if j.state != jobLeased {

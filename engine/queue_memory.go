@@ -1,6 +1,6 @@
 package engine
 
-// Jobs are counted by what they take on a leader, so that a follower has room for them when it comes to lead. Only
+// Jobs are counted by what they take on a leader, so that a follower has memory for them when it comes to lead. Only
 // the leader stops at a limit: applying a change never fails for lack of memory.
 
 // JobBytes is the memory that the jobs of all queue groups count for. Any goroutine may ask.
@@ -31,11 +31,11 @@ func (q *Queue) charge() {
 	q.charged = size
 }
 
-// crowded reports whether the group may add no jobs, because all groups together have too many.
+// overMemoryShare reports whether the group may add no jobs, because all groups together have too many.
 //
-// A large group stops while a quarter of its own size is still free, so it leaves room for smaller ones. A small group
-// may draw on a reserve when large ones have taken all. One that has next to nothing always goes on.
-func (q *Queue) crowded(jobs int) bool {
+// A large group stops while a quarter of its own size is still free, so it leaves memory for smaller ones. A small
+// group may draw on a reserve when large ones have taken all. One that has next to nothing always goes on.
+func (q *Queue) overMemoryShare(jobs int) bool {
 	e := q.host.owner.engine
 	most := e.config.JobBytesMax
 	if jobs >= queueJobsFew {
@@ -44,7 +44,7 @@ func (q *Queue) crowded(jobs int) bool {
 	return jobs >= queueJobsLeast && e.JobBytes() >= most+most/4
 }
 
-// mayOrder reports whether there is room for the keys of the group's jobs.
+// mayOrder reports whether there is memory for the keys of the group's jobs.
 func (q *Queue) mayOrder() bool {
 	e := q.host.owner.engine
 	return q.state.jobCount() < queueJobsFew || e.JobBytes()+q.state.jobBytes(true)-q.charged <= e.config.JobBytesMax

@@ -176,7 +176,7 @@ func (m *queueModel) full() bool {
 	return m.ahead.count(refLeased)+m.ahead.count(refExhausted) >= uint64(m.settings.MaxInFlight)
 }
 
-// eligible tells whether a message may be handed out, and whether it must. They differ where its key is in two lanes.
+// eligible reports whether a message may be handed out, and whether it must. They differ where its key is in two lanes.
 func (m *queueModel) eligible(line *refMessage) (may, must bool) {
 	if line.state != refWaiting || line.atMs > m.now || m.full() || m.settings.Paused {
 		return false, false
@@ -229,7 +229,7 @@ func (m *queueModel) take() {
 	})
 }
 
-func (m *queueModel) settle() {
+func (m *queueModel) giveVerdict() {
 	if len(m.receipts) == 0 {
 		return
 	}
@@ -468,7 +468,7 @@ func runQueueModel(t *testing.T, seed uint64, steps int) *queueModel {
 	}{
 		{5, m.produceSome},
 		{40, m.take},
-		{45, m.settle},
+		{45, m.giveVerdict},
 		{20, m.propose},
 		{8, func() { m.later(m.random.Uint64N(25)) }},
 		{4, m.move},

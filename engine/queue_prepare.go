@@ -49,7 +49,7 @@ func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
 		afterMs += queueBackoffMsMax
 	}
 	d.walk(jobWaiting, func(ref QueueRef, j job) {
-		if j.dated() && j.dueMs > afterMs {
+		if j.awaitsFirstAttempt() && j.dueMs > afterMs {
 			d.schedule(ref, j, nowMs)
 		}
 	})

@@ -29,7 +29,7 @@ func TestLetterOfAnotherGroupIsSkippedAfterACut(t *testing.T) {
 	q := w.queueOf("t", 2, nil)
 	for range 2 {
 		r, _ := w.take(q, "", 0)
-		w.settle(q, r, Verdict{Kind: Reject})
+		w.applyVerdict(q, r, Verdict{Kind: Reject})
 		w.decide(q, func(d *Dispatcher) { d.BeginMove(dead, false) })
 		w.produce(dead, "own", "")
 		w.produce(dead, "another group's", "")
@@ -87,7 +87,7 @@ func TestRedriveAfterACutHasFinishedALane(t *testing.T) {
 	first, second := w.topic("first", 1).Partition(0), w.topic("second", 1).Partition(0)
 	q := w.queueOf("t", 2, nil)
 	move := func(r Receipt, dead *Partition) {
-		w.settle(q, r, Verdict{Kind: Reject})
+		w.applyVerdict(q, r, Verdict{Kind: Reject})
 		w.decide(q, func(d *Dispatcher) { d.BeginMove(dead, false) })
 		w.produce(dead, "v", "")
 		w.commit()
@@ -104,7 +104,7 @@ func TestRedriveAfterACutHasFinishedALane(t *testing.T) {
 	move(b, second)
 	first.owner.Floors().CutBefore(w.open[0], first, Mark{Offset: 1, Bytes: first.Bytes()})
 	w.commit()
-	w.settle(q, a, Verdict{Kind: Ack})
+	w.applyVerdict(q, a, Verdict{Kind: Ack})
 	w.commit()
 
 	w.decide(w.cutOut(lost), func(d *Dispatcher) {
@@ -131,7 +131,7 @@ func TestCutMakesNoJobsOfALongHistory(t *testing.T) {
 	w.produce(p, "v", "")
 	w.commit()
 	r, _ := w.take(p.Queue([]byte("g")), "", 0)
-	w.settle(p.Queue([]byte("g")), r, Verdict{Kind: Ack})
+	w.applyVerdict(p.Queue([]byte("g")), r, Verdict{Kind: Ack})
 	w.commit()
 
 	q := w.cutOut(lost)

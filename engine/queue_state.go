@@ -287,8 +287,9 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 	return nil
 }
 
-// dated tells that the job waits for its first attempt, so its time is the wall's. All other times are the log's.
-func (j *job) dated() bool { return j.state == jobWaiting && j.deliveries == 0 }
+// awaitsFirstAttempt reports that the job waits for its first attempt, so its time is the wall's. All other times are
+// the log's.
+func (j *job) awaitsFirstAttempt() bool { return j.state == jobWaiting && j.deliveries == 0 }
 
 // deadLetters is how many the lane could give back, from floor on.
 func (l *lane) deadLetters(floor uint64) uint64 {

@@ -76,11 +76,11 @@ type jobTable struct {
 	extras   []jobExtra               // of its jobs; those that are missing at the end are zero
 	reasons  *[queueNodeSize]string   // of its jobs; nil unless one is exhausted
 	marks    *[queueNodeSize]jobMarks // of its jobs; nil unless one has had any
-	kids     []jobTable               // of any other node; none is empty
+	children []jobTable               // of any other node; none is empty
 	shared   bool                     // and so is all below it, whatever that says
 }
 
-func (t *jobTable) size() int   { return len(t.jobs) + len(t.kids) }
+func (t *jobTable) size() int   { return len(t.jobs) + len(t.children) }
 func (t *jobTable) empty() bool { return t.size() == 0 }
 
 func (t *jobTable) clone() jobTable {
@@ -91,9 +91,10 @@ func (t *jobTable) clone() jobTable {
 // own must precede a change of the node.
 func (t *jobTable) own() {
 	if t.shared {
-		t.jobs, t.extras, t.kids, t.shared = slices.Clone(t.jobs), slices.Clone(t.extras), slices.Clone(t.kids), false
-		for i := range t.kids {
-			t.kids[i].shared = true
+		t.jobs, t.extras, t.children = slices.Clone(t.jobs), slices.Clone(t.extras), slices.Clone(t.children)
+		t.shared = false
+		for i := range t.children {
+			t.children[i].shared = true
 		}
 		if t.reasons != nil {
 			t.reasons = new(*t.reasons)
@@ -150,9 +151,9 @@ func (t *jobTable) extra(i int) jobExtra {
 	return jobExtra{}
 }
 
-// kid is the index of the one that would have offset.
-func (t *jobTable) kid(offset uint64) int {
-	return max(sort.Search(len(t.kids), func(i int) bool { return t.kids[i].first > offset })-1, 0)
+// childIndex is the index of the one that would have offset.
+func (t *jobTable) childIndex(offset uint64) int {
+	return max(sort.Search(len(t.children), func(i int) bool { return t.children[i].first > offset })-1, 0)
 }
 
 // search is the index of the leaf's first job that is not below offset.
@@ -162,8 +163,8 @@ func (t *jobTable) search(offset uint64) int {
 
 // get returns the zero job if there is none at offset.
 func (t *jobTable) get(offset uint64) job {
-	for t.kids != nil {
-		t = &t.kids[t.kid(offset)]
+	for t.children != nil {
+		t = &t.children[t.childIndex(offset)]
 	}
 	if i := t.search(offset); i < len(t.jobs) && t.first+uint64(t.jobs[i].place>>2) == offset {
 		return t.at(i)
@@ -177,8 +178,8 @@ func (t *jobTable) dueMs(state jobState) uint64 { return ^t.notDueMs[state-1] }
 // earliest is the offset of the first job that has dueMs. There must be one.
 func (t *jobTable) earliest(state jobState) uint64 {
 	ms := t.dueMs(state)
-	for t.kids != nil {
-		t = &t.kids[slices.IndexFunc(t.kids, func(kid jobTable) bool { return kid.dueMs(state) == ms })]
+	for t.children != nil {
+		t = &t.children[slices.IndexFunc(t.children, func(kid jobTable) bool { return kid.dueMs(state) == ms })]
 	}
 	for i := 0; ; i++ {
 		if j := t.at(i); j.dueMs == ms && j.state == state {
@@ -202,10 +203,10 @@ func (t *jobTable) summarize() {
 	if t.dueMs(jobExhausted) == neverMs {
 		t.reasons = nil
 	}
-	for i := range t.kids {
-		a, b := &t.notDueMs, &t.kids[i].notDueMs
+	for i := range t.children {
+		a, b := &t.notDueMs, &t.children[i].notDueMs
 		a[0], a[1], a[2] = max(a[0], b[0]), max(a[1], b[1]), max(a[2], b[2])
-		t.notAtMs = max(t.notAtMs, t.kids[i].notAtMs)
+		t.notAtMs = max(t.notAtMs, t.children[i].notAtMs)
 	}
 }
 
@@ -214,24 +215,24 @@ func (t *jobTable) push(j job) {
 	if t.empty() {
 		t.first = j.offset
 	}
-	if !t.pushIfRoom(j) {
+	if !t.tryPush(j) {
 		*t = parentOf([]jobTable{*t, t.sibling(j)})
 	}
 }
 
-func (t *jobTable) pushIfRoom(j job) bool {
-	if len(t.jobs) == queueNodeSize || (t.kids == nil && j.offset-t.first >= jobLeafSpan) {
+func (t *jobTable) tryPush(j job) bool {
+	if len(t.jobs) == queueNodeSize || (t.children == nil && j.offset-t.first >= jobLeafSpan) {
 		return false
 	}
 	t.own()
 	switch {
-	case t.kids == nil:
+	case t.children == nil:
 		t.put(len(t.jobs), j)
-	case t.kids[len(t.kids)-1].pushIfRoom(j):
-	case len(t.kids) == queueNodeSize:
+	case t.children[len(t.children)-1].tryPush(j):
+	case len(t.children) == queueNodeSize:
 		return false
 	default:
-		t.kids = append(t.kids, t.kids[0].sibling(j))
+		t.children = append(t.children, t.children[0].sibling(j))
 	}
 	t.note(j.state, j.atMs, j.dueMs)
 	return true
@@ -248,18 +249,18 @@ func (t *jobTable) insert(j job) {
 
 // with returns the nodes that take the place of t once it has j.
 func (t *jobTable) with(j job) (nodes []jobTable) {
-	if t.kids == nil {
+	if t.children == nil {
 		for i, j := range slices.Insert(slices.Collect(t.all), t.search(j.offset), j) {
 			splits := i == queueNodeSize/2 && len(t.jobs) == queueNodeSize
-			if i == 0 || splits || !nodes[len(nodes)-1].pushIfRoom(j) {
+			if i == 0 || splits || !nodes[len(nodes)-1].tryPush(j) {
 				nodes = append(nodes, t.sibling(j))
 			}
 		}
 		return nodes
 	}
 	t.own()
-	i := t.kid(j.offset)
-	kids := slices.Concat(t.kids[:i], t.kids[i].with(j), t.kids[i+1:])
+	i := t.childIndex(j.offset)
+	kids := slices.Concat(t.children[:i], t.children[i].with(j), t.children[i+1:])
 	half := len(kids) / 2
 	if len(kids) > queueNodeSize {
 		return []jobTable{parentOf(kids[:half]), parentOf(kids[half:])}
@@ -268,7 +269,7 @@ func (t *jobTable) with(j job) (nodes []jobTable) {
 }
 
 func parentOf(kids []jobTable) jobTable {
-	t := jobTable{first: kids[0].first, kids: slices.Clone(kids)}
+	t := jobTable{first: kids[0].first, children: slices.Clone(kids)}
 	t.summarize()
 	return t
 }
@@ -292,12 +293,12 @@ func (t *jobTable) recycle() {
 	if cap(t.jobs) == queueNodeSize {
 		spareLeaves.Put((*jobLeaf)(t.jobs[:queueNodeSize]))
 	}
-	for i := range t.kids {
-		t.kids[i].recycle()
+	for i := range t.children {
+		t.children[i].recycle()
 	}
-	clear(t.kids)
-	if cap(t.kids) >= queueNodeSize {
-		spareKids.Put((*jobKids)(t.kids[:queueNodeSize]))
+	clear(t.children)
+	if cap(t.children) >= queueNodeSize {
+		spareKids.Put((*jobKids)(t.children[:queueNodeSize]))
 	}
 }
 
@@ -305,11 +306,11 @@ func (t *jobTable) recycle() {
 func (t *jobTable) sibling(j job) jobTable {
 	s := jobTable{first: j.offset}
 	s.note(j.state, j.atMs, j.dueMs)
-	if t.kids == nil {
+	if t.children == nil {
 		s.jobs = spareLeaves.Get().(*jobLeaf)[:0]
 		s.put(0, j)
 	} else {
-		s.kids = append(spareKids.Get().(*jobKids)[:0], t.kids[0].sibling(j))
+		s.children = append(spareKids.Get().(*jobKids)[:0], t.children[0].sibling(j))
 	}
 	return s
 }
@@ -318,11 +319,11 @@ func (t *jobTable) sibling(j job) jobTable {
 func (t *jobTable) replace(j job) {
 	t.own()
 	switch {
-	case t.kids != nil:
-		i := t.kid(j.offset)
-		t.kids[i].replace(j)
-		if t.kids[i].empty() || (j.state == 0 && i > 0 && t.kids[i-1].absorb(&t.kids[i])) {
-			t.kids = without(t.kids, i)
+	case t.children != nil:
+		i := t.childIndex(j.offset)
+		t.children[i].replace(j)
+		if t.children[i].empty() || (j.state == 0 && i > 0 && t.children[i-1].absorb(&t.children[i])) {
+			t.children = without(t.children, i)
 		}
 	case j.state == 0:
 		i := t.search(j.offset)
@@ -341,9 +342,9 @@ func (t *jobTable) replace(j job) {
 
 // remove takes out a job that is there. Nodes shrink and merge, so that stragglers do not each keep whole ones.
 func (t *jobTable) remove(offset uint64) {
-	for t.replace(job{offset: offset}); len(t.kids) == 1; {
+	for t.replace(job{offset: offset}); len(t.children) == 1; {
 		t.own()
-		*t = t.kids[0]
+		*t = t.children[0]
 	}
 }
 
@@ -357,14 +358,14 @@ func without[T any](s []T, i int) []T {
 // absorb takes over all that the next node has, if both are small.
 func (t *jobTable) absorb(next *jobTable) bool {
 	if t.size()+next.size() > queueNodeSize/2 ||
-		(t.kids == nil && next.at(next.size()-1).offset-t.first >= jobLeafSpan) {
+		(t.children == nil && next.at(next.size()-1).offset-t.first >= jobLeafSpan) {
 		return false
 	}
 	t.own()
 	for i := range next.jobs {
 		t.put(len(t.jobs), next.at(i))
 	}
-	t.kids = append(t.kids, next.kids...)
+	t.children = append(t.children, next.children...)
 	t.summarize()
 	return true
 }
@@ -386,8 +387,8 @@ func (t *jobTable) walk(state jobState, from uint64, yield func(job) bool) bool 
 			return false
 		}
 	}
-	for i := t.kid(from); i < len(t.kids); i++ {
-		if !t.kids[i].walk(state, from, yield) {
+	for i := t.childIndex(from); i < len(t.children); i++ {
+		if !t.children[i].walk(state, from, yield) {
 			return false
 		}
 	}

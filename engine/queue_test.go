@@ -40,7 +40,7 @@ func (w *world) take(q *Queue, key string, dueMs uint64) (r Receipt, leased bool
 	return r, leased
 }
 
-func (w *world) settle(q *Queue, r Receipt, v Verdict) (ok bool) {
+func (w *world) applyVerdict(q *Queue, r Receipt, v Verdict) (ok bool) {
 	w.decide(q, func(d *Dispatcher) { ok = d.ApplyVerdict(r, v, w.now) })
 	return ok
 }
@@ -55,7 +55,7 @@ func sampleQueues(t testing.TB) *world {
 	var receipts []Receipt
 	for _, kind := range []VerdictKind{Nack, Ack, Extend, Reject, Reject, Reject} {
 		r, _ := w.take(q, "k", 0)
-		w.settle(q, r, Verdict{Kind: kind, Reason: "why"})
+		w.applyVerdict(q, r, Verdict{Kind: kind, Reason: "why"})
 		receipts = append(receipts, r)
 	}
 	for _, r := range receipts[3:5] {
@@ -92,7 +92,7 @@ func TestOneStuckMessageCostsOneJob(t *testing.T) {
 	w.commit()
 	before := len(w.checkpoint())
 	for r, ok := w.take(q, "", 0); ok; r, ok = w.take(q, "", 0) {
-		w.settle(q, r, Verdict{})
+		w.applyVerdict(q, r, Verdict{})
 	}
 	w.commit()
 	grown, size := len(w.checkpoint())-before, q.dispatcher.state.lanes[0].jobs.bytes()
@@ -151,7 +151,7 @@ func TestReceiptIsOfOneGroup(t *testing.T) {
 	q = w.configureQueue(topic, "g", s) // in the same frame
 	other, _ := w.take(q.host.Queue([]byte("h")), "", 0)
 	own, _ := w.take(q, "", 0)
-	if w.settle(q, old, Verdict{}) || w.settle(q, other, Verdict{}) || !w.settle(q, own, Verdict{}) {
+	if w.applyVerdict(q, old, Verdict{}) || w.applyVerdict(q, other, Verdict{}) || !w.applyVerdict(q, own, Verdict{}) {
 		t.Error(old, other, own)
 	}
 	if got, ok := ParseReceipt(own.AppendTo(nil)); !ok || got != own {
@@ -208,10 +208,10 @@ func (t *jobTable) bytesOnce(seen map[any]bool) (n int) {
 		seen[&t.jobs[0]], n = true, cap(t.jobs)*int(unsafe.Sizeof(t.jobs[0]))+
 			cap(t.extras)*int(unsafe.Sizeof(jobExtra{}))
 	}
-	if len(t.kids) > 0 && !seen[&t.kids[0]] {
-		seen[&t.kids[0]], n = true, cap(t.kids)*int(unsafe.Sizeof(*t))
-		for i := range t.kids {
-			n += t.kids[i].bytesOnce(seen)
+	if len(t.children) > 0 && !seen[&t.children[0]] {
+		seen[&t.children[0]], n = true, cap(t.children)*int(unsafe.Sizeof(*t))
+		for i := range t.children {
+			n += t.children[i].bytesOnce(seen)
 		}
 	}
 	return n
@@ -361,7 +361,7 @@ func TestJobsOfAllGroupsHaveOneLimit(t *testing.T) {
 	s := groups[0].Settings()
 	s.Ordered = true
 	if err := w.e.Shard(0).Queues().Configure(w.open[0], w.e.TopicByID(1), "g", s, false); err != ErrJobMemory {
-		t.Errorf("keys for which there is no room: %v", err)
+		t.Errorf("keys for which there is no memory: %v", err)
 	}
 	if again := w.recovered(Config{JobBytesMax: 1}, w.checkpoint(), len(w.frames)); again.JobBytes() != w.e.JobBytes() {
 		t.Errorf("a smaller node has %d bytes of %d", again.JobBytes(), w.e.JobBytes())
@@ -491,7 +491,7 @@ func TestReasonsCountAsMemoryOfJobs(t *testing.T) {
 	q := w.queueOf("t", 0, nil)
 	q.host.next.Add(10_000)
 	for r, ok := w.take(q, "", 0); ok; r, ok = w.take(q, "", 0) {
-		w.settle(q, r, Verdict{Kind: Reject, Reason: strings.Repeat("x", QueueReasonMax)})
+		w.applyVerdict(q, r, Verdict{Kind: Reject, Reason: strings.Repeat("x", QueueReasonMax)})
 	}
 	w.commit()
 	if q.state.counts[jobExhausted]*QueueReasonMax > most {
@@ -506,7 +506,7 @@ func TestSnapshotOfAGroupCopiesNothingAndStays(t *testing.T) {
 	reject := func(n int) {
 		for i := range n {
 			r, _ := w.take(q, "", 0)
-			w.settle(q, r, Verdict{Kind: Reject, Reason: fmt.Sprint(i)})
+			w.applyVerdict(q, r, Verdict{Kind: Reject, Reason: fmt.Sprint(i)})
 		}
 		w.commit()
 	}

@@ -112,7 +112,7 @@ func (ks *RequestKeys) sweep(nowMs uint64) {
 
 func applyRequestKey(e *Engine, sec section) error {
 	ks := &e.requestKeys
-	if sec.restored(ks.skipTo) {
+	if sec.alreadyRestored(ks.skipTo) {
 		return nil
 	}
 	d := codec.NewReader(sec.Body)

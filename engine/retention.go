@@ -256,7 +256,7 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 		if t := list.get(fl.cursor); t != nil && (every || t.retaining() > 0) {
 			holders := 0
 			if t.spec.OnlyUnfinished {
-				holders = e.holds.review(fl.shard, t)
+				holders = e.holds.refresh(fl.shard, t)
 			}
 			commands += fl.retainTopic(b, t, now, holders > 0)
 			looked += len(t.partitions) * (1 + holders)

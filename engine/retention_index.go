@@ -60,7 +60,7 @@ func (l *sparseIndex) add(offset, size, timeMs uint64) {
 	if offset > last.offset &&
 		(l.total-last.bytes >= l.bytesApart() || max(l.lastMs, timeMs)-last.timeMs >= l.timeApart()) {
 		if len(l.marks) >= indexMarksMax {
-			l.thin()
+			l.dropCloseMarks()
 		}
 		l.marks = append(l.marks, mark{offset, l.total, l.lastMs})
 	}
@@ -84,8 +84,8 @@ func (l *sparseIndex) timeApart() uint64 {
 	return max(indexTimeMinMs, (l.lastMs-l.floor.timeMs)/indexParts)
 }
 
-// thin leaves out marks whose neighbours are near enough without them.
-func (l *sparseIndex) thin() {
+// dropCloseMarks leaves out marks whose neighbours are near enough without them.
+func (l *sparseIndex) dropCloseMarks() {
 	bytes, time := l.bytesApart(), l.timeApart()
 	kept := make([]mark, 0, indexMarksMax)
 	below := l.floor

@@ -85,9 +85,9 @@ func (hs *holds) remove(topic uint32, who holder) {
 // firstHeld is where a holder that was just added can begin. Another loop may have a floor in flight.
 func (p *Partition) firstHeld() uint64 { return max(p.Floor(), p.finished.Load()) }
 
-// review asks the shard's holders of t what they need, and sets Partition.finished for the shard's partitions. It
+// refresh asks the shard's holders of t what they need, and sets Partition.finished for the shard's partitions. It
 // returns the number of holders, or 0 if none works through t.
-func (hs *holds) review(s *Shard, t *Topic) (holders int) {
+func (hs *holds) refresh(s *Shard, t *Topic) (holders int) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	var all []*hold

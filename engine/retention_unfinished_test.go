@@ -29,7 +29,7 @@ func (w *world) floorsAre(why, topic string, want ...uint64) {
 func (w *world) finishAll(q *Queue) {
 	w.commit()
 	for r, ok := w.take(q, "", 0); ok; r, ok = w.take(q, "", 0) {
-		w.settle(q, r, Verdict{})
+		w.applyVerdict(q, r, Verdict{})
 	}
 	w.commit()
 }
@@ -51,9 +51,9 @@ func TestOnlyWhatAllGroupsHaveFinishedGoes(t *testing.T) {
 	first, _ := w.take(slow, "", 0)
 	second, _ := w.take(slow, "", 0)
 	w.finishAll(slow)
-	w.settle(slow, first, Verdict{})
+	w.applyVerdict(slow, first, Verdict{})
 	w.floorsAre("a lease", "t", 1)
-	w.settle(slow, second, Verdict{Kind: Reject})
+	w.applyVerdict(slow, second, Verdict{Kind: Reject})
 	w.floorsAre("a dead letter that is not written yet", "t", 1)
 
 	w.catalogue().GrowTopic(w.open[CatalogueShard], []byte("t"), 2)
@@ -111,7 +111,7 @@ func TestDeadLettersStayUntilTheirGroupHasFinishedThem(t *testing.T) {
 	w.retention(onlyUnfinished("dead", true))
 	w.retention(onlyUnfinished("t", true))
 	r, _ := w.take(q, "", 0)
-	w.settle(q, r, Verdict{Kind: Reject})
+	w.applyVerdict(q, r, Verdict{Kind: Reject})
 	w.decide(q, func(d *Dispatcher) { d.BeginMove(watcher.host, true) })
 	w.many(watcher.host, "", "letter", "other")
 	w.finishAll(watcher)
@@ -124,7 +124,7 @@ func TestDeadLettersStayUntilTheirGroupHasFinishedThem(t *testing.T) {
 	w.decide(q, func(d *Dispatcher) { d.Redrive() })
 	r, _ = w.take(q, "", 0)
 	w.floorsAre("the letter is leased", "dead", 2)
-	w.settle(q, r, Verdict{})
+	w.applyVerdict(q, r, Verdict{})
 	w.floorsAre("the letter is done", "dead", 4)
 }
 
@@ -183,7 +183,7 @@ func TestFinishedJobsDoNotCountTowardsMaxBytes(t *testing.T) {
 	w.retention(RetentionUpdate{SetMaxBytes: true, Policy: Policy{MaxBytes: q.host.Bytes()}})
 	for range 990 {
 		r, _ := w.take(q, "", 0)
-		w.settle(q, r, Verdict{})
+		w.applyVerdict(q, r, Verdict{})
 	}
 	w.floorsAre("ten jobs are left", "t", 990)
 	w.many(q.host, "", batch[:500]...)

@@ -206,7 +206,7 @@ func (r *rocket) add(p *Partition, m *record.Record, nowMs uint64) {
 }
 
 // mustEvict reports whether the oldest chunk must go before a message of size bytes comes. The last one stays while
-// there is room in it, unless all of it is too old.
+// there is space in it, unless all of it is too old.
 func (r *rocket) mustEvict(p *Partition, size int, nowMs uint64) bool {
 	c := &r.chunks
 	if ms := c.list[0].newestMs; r.ttlMs > 0 && nowMs >= r.ttlMs && // of which the largest means never

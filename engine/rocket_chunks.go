@@ -46,7 +46,7 @@ type chunk struct {
 	newestMs  uint64 // when the last message came
 }
 
-// fits reports whether a message of size bytes finds room.
+// fits reports whether a message of size bytes fits in the chunk.
 func (c *chunk) fits(size int) bool { return len(c.buf)-c.used >= size }
 
 // section is what is in the chunk, as a section of the log would have it.
@@ -106,7 +106,7 @@ func (l *chunks) append(offset uint64, m *record.Record, nowMs, most uint64) {
 	c.published.Store(uint64(c.count)<<32 | uint64(c.used))
 }
 
-// open begins a chunk that has room for a message of size bytes.
+// open begins a chunk that has space for a message of size bytes.
 func (l *chunks) open(offset uint64, size int, most uint64) *chunk {
 	n := chunkBytesMin
 	if l.last != nil {

@@ -132,7 +132,7 @@ func (v *Salvager) Finish(d Damage) (lost []string, err error) {
 
 func (v *Salvager) finish() error {
 	for _, h := range v.damage.Holes {
-		v.lose("log indexes %d to %d, with any commands and changes of keys or streams in them", h.First, h.Last)
+		v.reportLoss("log indexes %d to %d, with any commands and changes of keys or streams in them", h.First, h.Last)
 		for s, next := range h.Ends {
 			if err := v.reserve(s, next); err != nil {
 				return err
@@ -145,10 +145,10 @@ func (v *Salvager) finish() error {
 		}
 	}
 	if v.damage.EndUnknown {
-		v.lose("log indexes %d and later, if there were any", v.damage.End+1)
+		v.reportLoss("log indexes %d and later, if there were any", v.damage.End+1)
 	}
 	for _, index := range slices.Compact(v.dropped) {
-		v.lose("a command at log index %d, which depends on a lost one", index)
+		v.reportLoss("a command at log index %d, which depends on a lost one", index)
 	}
 	for _, k := range kinds {
 		k.repair.giveUp(v)
@@ -156,7 +156,7 @@ func (v *Salvager) finish() error {
 	return nil
 }
 
-func (v *Salvager) lose(format string, args ...any) {
+func (v *Salvager) reportLoss(format string, args ...any) {
 	v.lost = append(v.lost, fmt.Sprintf(format, args...))
 }
 

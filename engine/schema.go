@@ -207,7 +207,7 @@ func readSchema(id uint32, b []byte) (*Schema, error) {
 // applySchema adds a schema.
 func (e *Engine) applySchema(sec section) error {
 	r := &e.schemas
-	if sec.restored(r.skipTo) {
+	if sec.alreadyRestored(r.skipTo) {
 		return nil
 	}
 	if sec.Stream != (record.Stream{}) {
@@ -317,6 +317,6 @@ func (v *Salvager) fillSchemas(below uint64) error {
 
 func (v *Salvager) giveUpSchemas() {
 	for _, id := range v.blank {
-		v.lose("schema %d; its id now refers to a record without fields", id)
+		v.reportLoss("schema %d; its id now refers to a record without fields", id)
 	}
 }

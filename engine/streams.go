@@ -202,7 +202,7 @@ func (st *Streams) Each(from []byte, fn func(path []byte, s *DurableStream) bool
 	st.table.ascend(from, fn)
 }
 
-// Expiring tells whether any stream will expire.
+// Expiring reports whether any stream will expire.
 func (st *Streams) Expiring() bool { return st.table.paths.NextDue() != btree.Never }
 
 // Due lists up to most streams that are due and have no change in flight.

@@ -88,7 +88,7 @@ func (f decidedStreams) remove(path []byte) { f.put(path, nil) }
 // appliedStreams is the streamSet for the change at offset next. After its last change a stream is no longer in flight.
 type appliedStreams struct{ *Streams }
 
-func (a appliedStreams) settle(path []byte) {
+func (a appliedStreams) clearPending(path []byte) {
 	if p, ok := a.pending[string(path)]; ok && p.last <= a.next {
 		delete(a.pending, string(path))
 	}
@@ -97,12 +97,12 @@ func (a appliedStreams) settle(path []byte) {
 func (a appliedStreams) get(path []byte) *DurableStream { return a.table.get(path) }
 
 func (a appliedStreams) edit(path []byte) *DurableStream {
-	a.settle(path)
+	a.clearPending(path)
 	return a.table.edit(path)
 }
 
 func (a appliedStreams) put(path []byte, s *DurableStream) {
-	a.settle(path)
+	a.clearPending(path)
 	a.table.put(path, s)
 }
 
@@ -214,7 +214,7 @@ func (e *Engine) applyStreams(sec section) error { return e.changeStreams(sec, n
 // changeStreams applies a section of StreamLog. A repair gives fit, which brings the state to where a change follows.
 func (e *Engine) changeStreams(sec section, fit func(*streamChange)) error {
 	st := &e.streams
-	if sec.restored(st.skipTo) {
+	if sec.alreadyRestored(st.skipTo) {
 		return nil
 	}
 	end := st.next + uint64(sec.Count)

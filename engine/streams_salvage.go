@@ -15,7 +15,7 @@ type streamLoss struct {
 
 // salvageStreams applies a section of StreamLog, whatever is missing before it.
 func (v *Salvager) salvageStreams(sec section) error {
-	if st := &v.streams; !sec.restored(st.skipTo) {
+	if st := &v.streams; !sec.alreadyRestored(st.skipTo) {
 		st.next = max(st.next, sec.Base)
 	}
 	return v.changeStreams(sec, v.fitStream)
@@ -97,10 +97,10 @@ func (v *Salvager) giveUpAppends() {
 		}
 		loss := v.streamLosses[string(path)]
 		if loss != nil && loss.settings {
-			v.lose("the content type and expiry of stream %s; its appends are kept", path)
+			v.reportLoss("the content type and expiry of stream %s; its appends are kept", path)
 		}
 		if loss != nil && loss.appends > 0 {
-			v.lose("%d of the appends to stream %s", loss.appends, path)
+			v.reportLoss("%d of the appends to stream %s", loss.appends, path)
 		}
 		return true
 	})

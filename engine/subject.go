@@ -136,7 +136,7 @@ func readSubject(d *codec.Reader) *Subject {
 
 func applySubject(e *Engine, sec section) error {
 	r := &e.subjects
-	if sec.restored(r.skipTo) {
+	if sec.alreadyRestored(r.skipTo) {
 		return nil
 	}
 	d := codec.NewReader(sec.Body)

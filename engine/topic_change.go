@@ -71,7 +71,7 @@ func (c *Catalogue) GrowTopic(b *record.Batch, name []byte, partitions uint32) (
 		return TopicChange{}, ErrShrink
 	case partitions == have:
 		return TopicChange{}, nil
-	case !c.roomForPartitions(int(partitions - have)):
+	case !c.withinPartitionLimit(int(partitions - have)):
 		return TopicChange{}, ErrTopicLimit
 	}
 	b.AppendCommand(record.SectionTopicGrow, record.Stream{Topic: t.id}, 0,
@@ -88,8 +88,8 @@ func (c *pendingTopics) grow(t *Topic, g growth) {
 	c.partitions += int(g.partitions - t.Partitions())
 }
 
-// grown notes that t, as it was, has grown or is gone.
-func (c *pendingTopics) grown(t *Topic) {
+// clearGrowth notes that t, as it was, has grown or is gone.
+func (c *pendingTopics) clearGrowth(t *Topic) {
 	if g, ok := c.growing[t.id]; ok {
 		delete(c.growing, t.id)
 		c.partitions -= int(g.partitions - t.Partitions())
@@ -109,7 +109,7 @@ func (e *Engine) applyDelete(sec section) error {
 	}
 	e.deleteTopic(t, sec.index)
 	c := &e.catalogue.pending
-	c.grown(t)
+	c.clearGrowth(t)
 	delete(c.deleting, t.id)
 	return nil
 }
@@ -140,7 +140,7 @@ func (e *Engine) applyGrow(sec section) error {
 	if err := e.growTopic(t, partitions, sec.timeMs); err != nil {
 		return fmt.Errorf("grow topic: %w: %w", err, ErrDiverged)
 	}
-	e.catalogue.pending.grown(t)
+	e.catalogue.pending.clearGrowth(t)
 	return nil
 }
 

@@ -54,7 +54,7 @@ func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, erro
 	if res, known, err := c.knownTopic(&spec); known {
 		return res, err
 	}
-	if !c.roomForTopic(&spec) {
+	if !c.withinTopicLimits(&spec) {
 		return Creation{}, ErrTopicLimit
 	}
 	id := c.topics().last + uint32(len(c.pending.creating)) + 1
@@ -120,14 +120,14 @@ func (t *TopicSpec) satisfies(want *TopicSpec) bool {
 		(want.TTLMs == 0 || want.TTLMs == t.TTLMs) && (want.MaxBytes == 0 || want.MaxBytes == t.MaxBytes)
 }
 
-func (c *Catalogue) roomForTopic(spec *TopicSpec) bool {
+func (c *Catalogue) withinTopicLimits(spec *TopicSpec) bool {
 	known, most := c.topics(), c.engine.config.TopicsMax
 	return known.count+len(c.pending.creating) < most &&
 		known.last+uint32(len(c.pending.creating)) < topicIDMax &&
-		c.roomForPartitions(int(spec.Partitions))
+		c.withinPartitionLimit(int(spec.Partitions))
 }
 
-func (c *Catalogue) roomForPartitions(more int) bool {
+func (c *Catalogue) withinPartitionLimit(more int) bool {
 	return c.partitions+c.pending.partitions+more <= c.engine.config.PartitionsMax
 }
 
@@ -149,7 +149,7 @@ func (c *pendingTopics) created(name string) {
 func (e *Engine) rollbackTopics() {
 	e.catalogue.pending = pendingTopics{}
 	e.deadTopics.coming.Clear()
-	e.conflicts.settle(0)
+	e.conflicts.clearPending(0)
 }
 
 // specVersion is the first byte of an encoded TopicSpec.

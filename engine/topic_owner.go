@@ -32,7 +32,7 @@ const (
 	spareTag   = "-%016x"
 )
 
-// deriveDeadTopic is TOPIC.GROUP, cut to leave room for the tag and the suffix.
+// deriveDeadTopic is TOPIC.GROUP, cut to leave space for the tag and the suffix.
 func deriveDeadTopic(topic, group, tag string) string {
 	dead := topic + "." + group
 	if dead = dead[:min(len(dead), NameBytesMax-len(tag+deadSuffix))] + tag + deadSuffix; dead == topic {
@@ -58,7 +58,7 @@ func mayHaveOwner(name []byte) bool {
 	return len(name) == NameBytesMax-1 || string(name[max(0, len(name)-len(deadSuffix)):]) == deadSuffix
 }
 
-// JointName returns a name that begins with a token's prefix exactly if that token reaches all of the topics.
+// JointName returns a name that begins with a token's prefix exactly if that token can access all of the topics.
 func (e *Engine) JointName(topics []string) (joint string) {
 	for i, name := range topics {
 		name = string(e.Owner([]byte(name)))

@@ -57,7 +57,7 @@ func (v *Salvager) preparePartition(sec *section) error {
 func (v *Salvager) giveUpTopicNames() {
 	for _, id := range v.unnamed {
 		if t := v.TopicByID(id); t != nil {
-			v.lose("the name and settings of a topic; its messages are kept in %s", t.Name())
+			v.reportLoss("the name and settings of a topic; its messages are kept in %s", t.Name())
 		}
 	}
 }

@@ -69,7 +69,7 @@ func (t *Tree) fill(n *node, key []byte, it, old *Item) {
 		} else if c := CommonPrefix(key, n.keys[:n.common]); c < int(n.common) {
 			t.share(n, c)
 		}
-		n.makeRoom(i, key[n.common:])
+		n.openGap(i, key[n.common:])
 		n.items[i] = *it
 		n.items[i].end = n.startOf(i) + uint16(len(key)-int(n.common))
 		n.mins = n.mins.with(it.mins())
@@ -94,8 +94,8 @@ func (n *node) startOf(i int) uint16 {
 	return n.items[i-1].end
 }
 
-// makeRoom opens a gap for item i, whose key's rest is put into its place.
-func (n *node) makeRoom(i int, rest []byte) {
+// openGap opens a gap for item i, whose key's rest is put into its place.
+func (n *node) openGap(i int, rest []byte) {
 	if len(n.items) == cap(n.items) {
 		n.items = append(make([]Item, 0, min(len(n.items)+itemsStep, leafItemsMax+1)), n.items...)
 	}

@@ -16,7 +16,7 @@ const (
 	leafBytesMax = 16 << 10 // of a leaf's keys
 	childrenMax  = 64
 
-	// A Builder leaves room, so that the next insertions split no nodes.
+	// A Builder leaves free slots, so that the next insertions split no nodes.
 	leafFill     = 56
 	childrenFill = 56
 

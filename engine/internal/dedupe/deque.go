@@ -36,7 +36,7 @@ func (q *keyDeque) push(k Entry) uint64 {
 	return q.tail - 1
 }
 
-// openChunk makes room for the entry at tail, the first of its chunk. The first chunk of a window
+// openChunk allocates space for the entry at tail, the first of its chunk. The first chunk of a window
 // starts small: most windows hold a handful of keys.
 func (q *keyDeque) openChunk() {
 	if (q.tail-q.head+chunkKeys-1)>>chunkBits >= uint64(len(q.chunks)) {

@@ -10,7 +10,7 @@ import (
 // bury moves the group's next message to a dead-letter topic, behind so many messages of others.
 func (w *world) bury(q *Queue, dead *Partition, others int, allFlag bool) {
 	r, _ := w.take(q, "", 0)
-	w.settle(q, r, Verdict{Kind: Reject})
+	w.applyVerdict(q, r, Verdict{Kind: Reject})
 	w.decide(q, func(d *Dispatcher) { d.BeginMove(dead, allFlag) })
 	for range others + 1 {
 		w.produce(dead, "v", "")
