@@ -61,7 +61,7 @@ func listReassignments(*call, *kmsg.ListPartitionReassignmentsRequest, *kmsg.Lis
 
 // offsetDelete deletes a group's offsets in the partitions of topics that none of its members reads.
 func offsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) {
-	if resp.ErrorCode = groupCode(c.enterGroup(req.Group)); resp.ErrorCode != 0 {
+	if resp.ErrorCode = groupCode(c.checkCoordinator(req.Group)); resp.ErrorCode != 0 {
 		return
 	}
 	doomed, checked := map[*engine.Partition]bool{}, map[string]error{}
@@ -142,7 +142,7 @@ func describeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kmsg.D
 // quorumTopic is the name by which clients ask for the Raft log of Kafka's controllers. Here that is the only log.
 const quorumTopic = "__cluster_metadata"
 
-// describeQuorum tells how far each node has the log. Only the leader knows.
+// describeQuorum returns how far each node has the log. Only the leader knows.
 func describeQuorum(c *call, _ *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse) {
 	if !c.permitted() {
 		resp.ErrorCode = clusterAuthorizationFailed

@@ -89,9 +89,9 @@ func (a *api) anyNode() bool {
 	return false
 }
 
-// isUpkeep reports whether a member needs a request to stay in its group. Requests are served in order, so that goes
-// for all that clients send on the connection of their heartbeats.
-func isUpkeep(key kmsg.Key) bool {
+// keepsMembership reports whether a member needs a request to stay in its group. Requests are served in order, so that
+// goes for all that clients send on the connection of their heartbeats.
+func keepsMembership(key kmsg.Key) bool {
 	switch key {
 	case kmsg.Heartbeat, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetFetch,
 		kmsg.FindCoordinator, kmsg.Metadata:

@@ -139,25 +139,25 @@ func TestFetchReadsARepeatedPartitionOnce(t *testing.T) {
 	want(t, "partitions in the answer", len(ask[*kmsg.FetchResponse](p, req).Topics[0].Partitions), 1)
 }
 
-func TestBothProtocolsShareTheRoomForUploads(t *testing.T) {
+func TestBothProtocolsShareTheMemoryForUploads(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{Args: []string{"--upload-bytes", "1MiB"}})
 	p, gone, large := dial(t, s.kafka), dial(t, s.kafka), strings.Repeat("v", 1<<17)
 	want(t, "creation", p.create("t", 1), 0)
-	slow, room := s.Connect(t), s.Broker().Uploads().Writers
+	slow, memory := s.Connect(t), s.Broker().Uploads().Writers
 	testkit.Must(t, slow.Send(slow.AppendRequest(nil, "POST", "/broker/topics/t/produce", make([]byte, 1<<20))[:1000]))
-	testkit.Eventually(t, "HTTP has all of the room", func() bool { return room.Stats().Used == 1<<20 })
+	testkit.Eventually(t, "HTTP has all of the memory", func() bool { return memory.Stats().Used == 1<<20 })
 
 	req := producing("t", values(large))
 	_, err := gone.Write(encode(req)[:1000])
 	testkit.Must(t, err)
 	go func() { _, _ = p.Write(encode(req)) }()
-	testkit.Eventually(t, "Kafka's requests wait", func() bool { return room.Stats().Waiting == 2 })
+	testkit.Eventually(t, "Kafka's requests wait", func() bool { return memory.Stats().Waiting == 2 })
 	testkit.Must(t, gone.Close())
 	slow.Close()
 	want(t, "error", receive[*kmsg.ProduceResponse](p, req).Topics[0].Partitions[0].ErrorCode, 0)
-	testkit.Eventually(t, "all room is back", func() bool { return room.Stats().Used == 0 })
-	want(t, "tries in vain", room.Stats().Denied, 2)
+	testkit.Eventually(t, "all memory is back", func() bool { return memory.Stats().Used == 0 })
+	want(t, "tries in vain", memory.Stats().Denied, 2)
 }
 
 // If each request were refused for the sake of the one that waits behind it, two producers would never store anything.
@@ -166,7 +166,7 @@ func TestATenantsUploadIsDecompressedWhileItsNextWaits(t *testing.T) {
 	s := run(t, servertest.Options{
 		Env: []string{"RF_BEARER_TOKENS=tenant@read+write+admin/t"}, Args: []string{"--upload-bytes", "1MiB"},
 	})
-	peers, room := []peer{dial(t, s.kafka), dial(t, s.kafka)}, s.Broker().Uploads().Writers
+	peers, memory := []peer{dial(t, s.kafka), dial(t, s.kafka)}, s.Broker().Uploads().Writers
 	for _, p := range peers {
 		want(t, "login", p.logIn("tenant"), 0)
 	}
@@ -176,8 +176,8 @@ func TestATenantsUploadIsDecompressedWhileItsNextWaits(t *testing.T) {
 	for i, p := range peers {
 		_, err := p.Write(request[:1000])
 		testkit.Must(t, err)
-		testkit.Eventually(t, "the first has room, and the second waits", func() bool {
-			return room.Stats().Used > 0 && room.Stats().Waiting == i
+		testkit.Eventually(t, "the first has memory, and the second waits", func() bool {
+			return memory.Stats().Used > 0 && memory.Stats().Waiting == i
 		})
 	}
 	for _, p := range peers {
@@ -185,5 +185,5 @@ func TestATenantsUploadIsDecompressedWhileItsNextWaits(t *testing.T) {
 		testkit.Must(t, err)
 		want(t, "error", receive[*kmsg.ProduceResponse](p, req).Topics[0].Partitions[0].ErrorCode, 0)
 	}
-	testkit.Eventually(t, "all room is back", func() bool { return room.Stats().Used == 0 })
+	testkit.Eventually(t, "all memory is back", func() bool { return memory.Stats().Used == 0 })
 }

@@ -21,7 +21,7 @@ type call struct {
 	listener listener
 	code     int16  // the first error in its response
 	release  func() // gives back the request's share of the budget for uploads
-	term     uint64 // the coordinator's, as of enterGroup
+	term     uint64 // the coordinator's, as of checkCoordinator
 	dropped  bool   // configs or metadata were left out, because a node could not store them
 }
 
@@ -54,24 +54,24 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 	cancel := c.cancel
 	go func() {
 		defer cancel()
-		answer, room, leave, err := k.answer(a, h, req)
+		answer, memory, leave, err := k.answer(a, h, req)
 		l.net.Post(func() {
 			release()
 			if len(answer) > 0 {
 				c.count(h, k.code)
 			}
-			c.send(answer, room)
+			c.send(answer, memory)
 			if err != nil && !c.net.Closed() {
-				c.end("%s was not answered: %v", h.key.Name(), err)
+				c.disconnect("%s was not answered: %v", h.key.Name(), err)
 			} else if leave {
-				c.leave()
+				c.disconnectSoon()
 			}
 			c.finish()
 		})
 	}()
 }
 
-// answer serves req, and encodes the response within the room for answers.
+// answer serves req, and encodes the response within the memory for answers.
 func (c *call) answer(a *api, h header, req kmsg.Request) (_ []byte, _ *budget.Claim, leave bool, err error) {
 	m, isMetadata := req.(*kmsg.MetadataRequest)
 	lane := c.server.lanes[laneKey{h.key, isMetadata && allTopics(m)}]
@@ -79,17 +79,17 @@ func (c *call) answer(a *api, h header, req kmsg.Request) (_ []byte, _ *budget.C
 		resp, leave = c.serve(a, req)
 		return resp
 	}
-	if lane == nil { // it is served once, and a member does not hold room while it waits for its group
+	if lane == nil { // it is served once, and a member does not hold memory while it waits for its group
 		resp := serve()
 		lane, serve = new(broker.Lane), func() kmsg.Response { return resp }
 	}
-	answer, room, err := broker.Render(c.Call, lane, func() (answer []byte, size int) {
+	answer, memory, err := broker.Render(c.Call, lane, func() (answer []byte, size int) {
 		if resp := serve(); resp != nil {
 			answer, c.code = appendAnswer(nil, h.correlation, resp), firstError(resp)
 		}
 		return answer, cap(answer)
 	})
-	return answer, room, leave, err
+	return answer, memory, leave, err
 }
 
 // permitted reports whether the token has the request's role.

@@ -115,7 +115,7 @@ func topicID(t *engine.Topic) (id [16]byte) {
 	return id
 }
 
-// topicByID finds a topic that the token reaches.
+// topicByID finds a topic that the token can access.
 func (c *call) topicByID(id [16]byte) (*engine.Topic, error) {
 	t := c.server.broker.Engine().TopicByID(binary.BigEndian.Uint32(id[12:]))
 	if t == nil || topicID(t) != id || !c.CanAccess(t.Name()) {

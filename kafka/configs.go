@@ -37,10 +37,10 @@ const longMax = "9223372036854775807"
 
 // config defines a topic config.
 type config struct {
-	kind   kmsg.ConfigType
-	preset string   // the default; without one, it is described only where it is set
-	least  int64    // of a number
-	only   []string // the values that it or its items may have; nil: any
+	kind         kmsg.ConfigType
+	defaultValue string   // the default; without one, it is described only where it is set
+	least        int64    // of a number
+	only         []string // the values that it or its items may have; nil: any
 }
 
 func long(preset string, least int64) config { return config{kmsg.ConfigTypeLong, preset, least, nil} }
@@ -60,7 +60,7 @@ var configs = map[string]config{
 	retentionMs: long("-1", -1), retentionBytes: long("-1", -1),
 	cleanupPolicy: {kmsg.ConfigTypeList, "delete", 0, []string{"compact", "delete"}},
 	tombstoneMs:   long("86400000", 0), minLagMs: long("0", 0), maxLagMs: long(longMax, 1),
-	dirtyRatio:      {kind: kmsg.ConfigTypeDouble, preset: "0.5"},
+	dirtyRatio:      {kind: kmsg.ConfigTypeDouble, defaultValue: "0.5"},
 	maxMessageBytes: short("", 0), minInSync: short("", 1), // the server's settings and size give their defaults
 	timeBeforeMs: long(longMax, 0), timeAfterMs: long(longMax, 0), timeEitherMs: long("", 0),
 
@@ -126,7 +126,7 @@ func checkConfig(name, value string) error {
 // values is the configs that are set for a topic, without those of its retention.
 type values map[string]string
 
-func (v values) get(name string) string { return cmp.Or(v[name], configs[name].preset) }
+func (v values) get(name string) string { return cmp.Or(v[name], configs[name].defaultValue) }
 
 func (v values) number(name string) uint64 {
 	n, _ := strconv.ParseInt(v.get(name), 10, 64)

@@ -77,7 +77,7 @@ func (c *call) brokerSettings() []setting {
 	return []setting{
 		constant("auto.create.topics.enable", strconv.FormatBool(o.AutoCreate), kmsg.ConfigTypeBoolean),
 		constant("default.replication.factor", strconv.Itoa(len(c.cluster().replicas)), kmsg.ConfigTypeInt),
-		constant("log.cleanup.policy", configs[cleanupPolicy].preset, kmsg.ConfigTypeList),
+		constant("log.cleanup.policy", configs[cleanupPolicy].defaultValue, kmsg.ConfigTypeList),
 		constant("log.retention.bytes", limitSetting("", 0, every.MaxBytes).value, kmsg.ConfigTypeLong),
 		constant("log.retention.ms", limitSetting("", 0, every.TTLMs).value, kmsg.ConfigTypeLong),
 		constant("message.max.bytes", strconv.Itoa(c.server.options.BatchBytesMax), kmsg.ConfigTypeInt),

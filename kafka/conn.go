@@ -20,22 +20,22 @@ type conn struct {
 	listener listener
 	login
 
-	arriving bool          // the beginning of a request has come, and the deadline is that for its rest
-	upload   *upload       // a large request on its way
-	room     *budget.Claim // for the next one, while it waits for that
-	pause    broker.Timer  // until its token's limit lets the next request in
+	arriving     bool          // the beginning of a request has come, and the deadline is that for its rest
+	upload       *upload       // a large request on its way
+	uploadMemory *budget.Claim // for the next one, while it waits for that
+	pause        broker.Timer  // until its token's limit lets the next request in
 
-	busy    bool       // a request is under way that no other may overtake
-	pending []*produce // oldest first
-	placing *produce   // the last, while it keeps the connection busy and nobody waits for that to end
-	fetch   *fetch     // while busy with one
-	ahead   *ahead     // after a large answer to a fetch, for a short time
-	cancel  func()     // while busy with a call
+	busy     bool       // a request is under way that no other may overtake
+	pending  []*produce // oldest first
+	placing  *produce   // the last, while it keeps the connection busy and nobody waits for that to end
+	fetch    *fetch     // while busy with one
+	prefetch *prefetch  // after a large answer to a fetch, for a short time
+	cancel   func()     // while busy with a call
 
 	// For a consumer with a rack.
-	turn       uint64 // chooses among the followers; 0: none yet
-	redirected recent // what this node has sent to a follower
-	followed   recent // what it has served as a follower
+	followerPick uint64      // chooses among the followers; 0: none yet
+	redirected   expiringSet // what this node has sent to a follower
+	followed     expiringSet // what it has served as a follower
 
 	refused bool // a batch was refused on it, and those behind that one are out of order
 }
@@ -44,7 +44,7 @@ type conn struct {
 type upload struct {
 	buffer *buffer
 	size   int
-	room   *budget.Claim
+	memory *budget.Claim
 	began  int64
 }
 
@@ -53,7 +53,7 @@ func (c *conn) data(buf []byte) (used int) {
 	for used < len(buf) && !c.net.Full() && !c.net.Closed() {
 		n := 0
 		if c.upload != nil {
-			n = c.gather(buf[used:])
+			n = c.continueUpload(buf[used:])
 		} else {
 			n = c.next(buf[used:])
 		}
@@ -81,25 +81,26 @@ func (c *conn) next(buf []byte) (used int) {
 	size := int(binary.BigEndian.Uint32(buf))
 	switch {
 	case !c.checkToken():
-		return c.end("its token was removed")
+		return c.disconnect("its token was removed")
 	case size > produceBytesMax || (!c.authenticated() && size > anonymousBytesMax):
-		return c.end("a request of %d bytes is too large: is this another protocol, or TLS on a plain port?", size)
+		return c.disconnect(
+			"a request of %d bytes is too large: is this another protocol, or TLS on a plain port?", size)
 	case c.step == awaitingBareToken:
 		return c.bareToken(buf, size)
 	case size < headerBytesMin:
-		return c.end("a request of %d bytes", size)
+		return c.disconnect("a request of %d bytes", size)
 	case len(buf) < sizeBytes+headerBytesMin:
 		return c.await(sizeBytes + headerBytesMin)
 	}
 	h := readHeader(buf[sizeBytes:])
 	switch a := findAPI(h); {
 	case a == nil: // Kafka hangs up too: ApiVersions has said what may be asked
-		return c.end("version %d of request %d (%s) is not supported", h.version, h.key, h.key.Name())
+		return c.disconnect("version %d of request %d (%s) is not supported", h.version, h.key, h.key.Name())
 	case !c.authenticated() && !isLogin(h.key):
 		c.loop.broker.Counters().AuthFailures.Add(1)
-		return c.end("%s without authentication: use SASL/PLAIN with a token as the password", h.key.Name())
+		return c.disconnect("%s without authentication: use SASL/PLAIN with a token as the password", h.key.Name())
 	case h.key != kmsg.Produce && size > requestBytesMax:
-		return c.end("%s of %d bytes", h.key.Name(), size)
+		return c.disconnect("%s of %d bytes", h.key.Name(), size)
 	case h.key != kmsg.Produce && len(c.pending) > 0:
 		c.net.Pause()
 		return 0
@@ -131,7 +132,7 @@ func (c *conn) withinLimit(h header, size int) bool {
 	limit := c.scope.Limit()
 	now := c.loop.net.Now()
 	switch {
-	case isUpkeep(h.key):
+	case keepsMembership(h.key):
 		wait = limit.TakeUpkeep(now, size)
 	case h.key == kmsg.Produce || size > smallRequestBytes:
 		wait = limit.Take(now, size)
@@ -159,35 +160,35 @@ func (c *conn) setIdle() {
 	}
 }
 
-// beginUpload waits for room, and then begins to gather a large request.
+// beginUpload waits for memory, and then begins to collect a large request.
 func (c *conn) beginUpload(h header, size int) (used int) {
 	l, r, need := c.loop, broker.Request{Scope: c.scope}, size
 	if h.key != kmsg.Produce {
 		need *= decodedPerByte
 	} else if !r.HasRole(auth.Write) && size > requestBytesMax+l.server.options.BatchBytesMax {
-		return c.end("a Produce of %d bytes without the write role", size)
+		return c.disconnect("a Produce of %d bytes without the write role", size)
 	}
-	if c.room == nil {
-		c.room = l.server.broker.Uploads().Claim(&r)
-		c.room.Reserve(need, func() { l.net.Post(c.net.Resume) })
+	if c.uploadMemory == nil {
+		c.uploadMemory = l.server.broker.Uploads().Claim(&r)
+		c.uploadMemory.Reserve(need, func() { l.net.Post(c.net.Resume) })
 	}
-	room := c.room
-	if room.Bytes() < need {
+	memory := c.uploadMemory
+	if memory.Bytes() < need {
 		c.net.Pause()
 		c.setIdle()
 		return 0
 	}
-	c.room = nil
+	c.uploadMemory = nil
 	if !c.withinLimit(h, size) {
-		room.Release()
+		memory.Release()
 		return 0
 	}
-	c.upload = &upload{buffer: newBuffer(size), size: size, room: room, began: l.net.Now()}
+	c.upload = &upload{buffer: newBuffer(size), size: size, memory: memory, began: l.net.Now()}
 	return sizeBytes
 }
 
-// gather adds to the upload, and runs it once it is whole.
-func (c *conn) gather(buf []byte) (used int) {
+// continueUpload adds to the upload, and runs it once it is whole.
+func (c *conn) continueUpload(buf []byte) (used int) {
 	u := c.upload
 	used = min(len(buf), u.size-len(u.buffer.b))
 	u.buffer.b = append(u.buffer.b, buf[:used]...)
@@ -212,7 +213,7 @@ func (c *conn) run(request []byte, u *upload) {
 	}
 	release := func() {}
 	if u != nil {
-		release = u.room.Release // a call that waits must not keep the upload's buffer
+		release = u.memory.Release // a call that waits must not keep the upload's buffer
 	}
 	if h.key == kmsg.ApiVersions {
 		c.answer(h, apiVersions(h.version))
@@ -225,7 +226,7 @@ func (c *conn) run(request []byte, u *upload) {
 	req := kmsg.RequestForKey(int16(h.key))
 	client, body, ok := splitRequest(request, req)
 	if !ok || req.ReadFrom(body) != nil {
-		c.end("a malformed %s", h.key.Name())
+		c.disconnect("a malformed %s", h.key.Name())
 		release()
 		return
 	}
@@ -243,18 +244,18 @@ func (c *conn) run(request []byte, u *upload) {
 	release()
 }
 
-// answer sends an answer that is made on the loop. Its size follows from the request's, and it cannot wait for room.
+// answer sends an answer that is made on the loop. Its size follows from the request's, and it cannot wait for memory.
 func (c *conn) answer(h header, resp kmsg.Response) {
 	c.count(h, firstError(resp))
 	if size := c.write(c.net.Buffer(), h, resp); size >= budget.SmallBytes {
-		room := c.loop.server.broker.ClaimMemory(c.scope)
-		if size > overdraftBytesMax && !room.Reserve(size, nil) {
-			c.end("there is no room for an answer of %d bytes", size)
+		memory := c.loop.server.broker.ClaimMemory(c.scope)
+		if size > overdraftBytesMax && !memory.Reserve(size, nil) {
+			c.disconnect("there is not enough response memory for an answer of %d bytes", size)
 			c.net.Abort()
 			return
 		}
-		room.Resize(size)
-		c.loop.broker.ReleaseWhenSent(c.net, room)
+		memory.Resize(size)
+		c.loop.broker.ReleaseWhenSent(c.net, memory)
 	}
 }
 
@@ -267,15 +268,15 @@ func (c *conn) write(out []byte, h header, resp kmsg.Response) (size int) {
 	return len(out) - before
 }
 
-// send takes over an answer that was made off the loop, and its room. Copying a large one would hold up the loop.
-func (c *conn) send(answer []byte, room *budget.Claim) {
+// send takes over an answer that was made off the loop, and its memory. Copying a large one would hold up the loop.
+func (c *conn) send(answer []byte, memory *budget.Claim) {
 	c.loop.stats.BytesSent.Add(uint64(len(answer)))
 	if len(answer) >= budget.SmallBytes {
 		c.net.Lend(answer)
 	} else {
 		c.net.Write(answer)
 	}
-	c.loop.broker.ReleaseWhenSent(c.net, room)
+	c.loop.broker.ReleaseWhenSent(c.net, memory)
 }
 
 // begin and finish enclose a request that is answered later, and that no other may overtake.
@@ -291,12 +292,13 @@ func (c *conn) finish() {
 	c.net.Resume()
 }
 
-// end closes the connection for what the client did. The protocol has no other answer to a request that cannot be read.
-func (c *conn) end(format string, args ...any) (used int) {
+// disconnect closes the connection for what the client did. The protocol has no other answer to a request that cannot
+// be read.
+func (c *conn) disconnect(format string, args ...any) (used int) {
 	c.warn(format, fmt.Sprintf(format, args...))
 	c.loop.stats.Disconnects.Add(1)
 	c.step = rejected
-	c.room.Release()
+	c.uploadMemory.Release()
 	c.net.CloseWhenSent()
 	return 0
 }
@@ -323,13 +325,13 @@ func (c *conn) closed() {
 	delete(l.conns, c)
 	l.stats.Conns[c.listener].Add(-1)
 	l.broker.StopTimer(&c.pause)
-	c.room.Release()
+	c.uploadMemory.Release()
 	if u := c.upload; u != nil {
-		u.room.Release()
+		u.memory.Release()
 		c.upload = nil
 	}
-	if c.fetch != nil && c.fetch.stopWaiting() { // otherwise it is running, and gives its room back itself
-		c.fetch.room.Release()
+	if c.fetch != nil && c.fetch.stopWaiting() { // otherwise it is running, and gives its memory back itself
+		c.fetch.memory.Release()
 	}
 	if c.cancel != nil {
 		c.cancel()

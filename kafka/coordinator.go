@@ -44,11 +44,11 @@ type coordinator struct {
 	count       int                 // of groups
 	bytes       int                 // that members and assignments take
 	term        uint64              // how often the groups were forgotten
-	mark        string              // in the ids of the members that have joined in this term
+	termTag     string              // in the ids of the members that have joined in this term
 	leading     bool
-	lasting     bool // the groups are kept in the log
+	persistent  bool // the groups are kept in the log
 	watching    bool // a check of the deadlines is due
-	saving      bool // saveRest is at work
+	saving      bool // saveInBackground is at work
 	closed      bool
 	graceUntil  time.Time // see checkCommit
 }
@@ -68,7 +68,7 @@ type client struct {
 	claim     claim
 }
 
-// claim is a member's broker.Claim. The coordinator releases it.
+// claim is a member's broker.GroupClaim. The coordinator releases it.
 type claim interface {
 	Show(broker.GroupMember)
 	Release()
@@ -84,10 +84,10 @@ func (co *coordinator) each(yield func(*group) bool) {
 	}
 }
 
-func (co *coordinator) newGroup(name, founder string) *group {
+func (co *coordinator) newGroup(name, creatorPrefix string) *group {
 	return &group{
-		name: name, id: mathrand.Uint64(), founder: founder, state: stateEmpty, promised: map[string]time.Time{},
-		joinDelay: co.joinDelay, generations: co.generations,
+		name: name, id: mathrand.Uint64(), creatorPrefix: creatorPrefix, state: stateEmpty,
+		pendingMembers: map[string]time.Time{}, joinDelay: co.joinDelay, generations: co.generations,
 	}
 }
 
@@ -102,8 +102,8 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 		return answer
 	}
 	home, isNew := co.groupOf(req.Group, m.identity, false), m.id == ""
-	if home != nil && home.withdraw(m.id) { // others may have come to read its topics meanwhile
-		co.settle(home)
+	if home != nil && home.removePending(m.id) { // others may have come to read its topics meanwhile
+		co.updateGroup(home)
 		home, isNew = nil, true
 	}
 	linked := co.linked(req.Group, prefix, home, from.topics)
@@ -119,11 +119,11 @@ func (co *coordinator) join(req *kmsg.JoinGroupRequest, prefix string, from clie
 		answer <- joined{err: err, member: m.id}
 	} else {
 		for _, other := range linked[1:] {
-			co.unite(g, other, time.Now())
+			co.mergeGroups(g, other, time.Now())
 		}
 		g.join(m, req.ProtocolType, answer, time.Now())
 	}
-	co.settle(g)
+	co.updateGroup(g)
 	return answer
 }
 
@@ -140,36 +140,36 @@ func (co *coordinator) checkJoin(home *group, m *member, isNew bool) (err error)
 // admit checks the limits, and gives a new member its id.
 func (co *coordinator) admit(g *group, m, former *member, version int16) error {
 	const idFirst = 4 // the version from which on a new member asks for an id before it joins
-	added, size, grown := 0, m.loggedBytes(nil), m.said
+	added, size, grown := 0, m.loggedBytes(nil), m.joinBytes
 	if former != nil { // whose assignment it takes over
-		size, grown = size+len(former.assignment), grown-former.said
+		size, grown = size+len(former.assignment), grown-former.joinBytes
 	}
-	if g.counted == 0 {
+	if g.countedBytes == 0 {
 		added = 1
 	}
 	switch {
 	case size > co.memberBytesMax:
 		return errMemberSize
-	case !co.hasRoom(m.prefix, added, grown),
-		m.id == "" && former == nil && len(g.members)+len(g.promised) >= groupMembersMax:
+	case !co.withinLimits(m.prefix, added, grown),
+		m.id == "" && former == nil && len(g.members)+len(g.pendingMembers) >= groupMembersMax:
 		return errGroupsFull
 	case m.id != "":
 		return nil
 	}
-	m.id = m.client.id + co.mark + rand.Text()[markChars:]
+	m.id = m.client.id + co.termTag + rand.Text()[termTagChars:]
 	if version < idFirst || m.instance != nil {
 		return nil
 	}
 	// A client that gives up on this request would otherwise leave a member behind with each try.
-	g.promised[m.id] = time.Now().Add(m.session)
+	g.pendingMembers[m.id] = time.Now().Add(m.session)
 	return refuse(memberIDRequired, "join again with this id")
 }
 
-// settle accounts for a group that has changed, and keeps it only as long as there is somebody in it.
-func (co *coordinator) settle(g *group) {
+// updateGroup recounts g's memory, adds g if it is new, and removes g if it is empty.
+func (co *coordinator) updateGroup(g *group) {
 	co.changes.Add(1)
-	size, before := g.size(), g.counted
-	co.bytes, g.counted = co.bytes+size-before, size
+	size, before := g.size(), g.countedBytes
+	co.bytes, g.countedBytes = co.bytes+size-before, size
 	list := co.groups[g.name]
 	switch {
 	case before == 0 && size > 0:
@@ -181,7 +181,7 @@ func (co *coordinator) settle(g *group) {
 			delete(co.groups, g.name)
 		}
 	}
-	g.show()
+	g.publishMembers()
 	co.noteChanges(g)
 	co.watch()
 }
@@ -204,10 +204,10 @@ func (co *coordinator) check(due, now time.Time) {
 			g.postpone(late)
 		}
 		g.check(now)
-		co.settle(g)
+		co.updateGroup(g)
 	}
 	co.startLogging()
-	co.saveRest()
+	co.saveInBackground()
 	co.watch()
 }
 
@@ -221,7 +221,7 @@ func (co *coordinator) member(name string, who identity, generation int32) (*gro
 	case generation != g.generation:
 		return nil, nil, errGeneration
 	}
-	m.heard = time.Now()
+	m.lastHeard = time.Now()
 	return g, m, nil
 }
 
@@ -252,7 +252,7 @@ func (co *coordinator) sync(req *kmsg.SyncGroupRequest, prefix string) <-chan sy
 
 // assign ends a rebalance with the leader's assignments. If they cannot be kept, all who wait learn why.
 func (co *coordinator) assign(g *group, assigned []kmsg.SyncGroupRequestGroupAssignment, prefix string) {
-	defer co.settle(g)
+	defer co.updateGroup(g)
 	byID, size, largest := map[string][]byte{}, 0, 0
 	for _, a := range assigned {
 		byID[a.MemberID] = a.MemberAssignment
@@ -263,7 +263,7 @@ func (co *coordinator) assign(g *group, assigned []kmsg.SyncGroupRequestGroupAss
 	switch {
 	case largest > co.memberBytesMax:
 		g.restart(errMemberSize, time.Now())
-	case !co.hasRoom(prefix, 0, size):
+	case !co.withinLimits(prefix, 0, size):
 		g.restart(errGroupsFull, time.Now())
 	default:
 		g.assign(byID, time.Now())
@@ -296,7 +296,7 @@ func (co *coordinator) checkCommit(name string, who identity, generation int32, 
 	switch {
 	case generation < 0 && len(linked) == 1 && len(linked[0].members) == 0:
 		return nil
-	case generation > 0 && time.Now().Before(co.graceUntil) && !strings.Contains(who.id, co.mark) &&
+	case generation > 0 && time.Now().Before(co.graceUntil) && !strings.Contains(who.id, co.termTag) &&
 		!slices.ContainsFunc(linked, formed):
 		return nil
 	case len(linked) > 1:
@@ -316,7 +316,7 @@ func (co *coordinator) leave(name string, who identity) error {
 	if g == nil {
 		return errUnknownMember
 	}
-	defer co.settle(g)
+	defer co.updateGroup(g)
 	return g.leave(who, time.Now())
 }
 
@@ -349,7 +349,7 @@ func (co *coordinator) list(prefix string) map[string]kmsg.ListGroupsResponseGro
 	defer co.mu.Unlock()
 	all := map[string]kmsg.ListGroupsResponseGroup{}
 	for g := range co.each {
-		if _, has := all[g.name]; g.openTo(prefix) && (!has || g.moving()) {
+		if _, has := all[g.name]; g.openTo(prefix) && (!has || g.rebalancing()) {
 			all[g.name] = kmsg.ListGroupsResponseGroup{Group: g.name, ProtocolType: g.protocolType, GroupState: g.state}
 		}
 	}
@@ -364,7 +364,7 @@ func (co *coordinator) describe(name, prefix string, d *kmsg.DescribeGroupsRespo
 		if !g.openTo(prefix) || (len(d.Members) > 0 && g.protocolType != d.ProtocolType) {
 			continue // a client decodes all members by one type
 		}
-		if len(d.Members) == 0 || g.moving() {
+		if len(d.Members) == 0 || g.rebalancing() {
 			d.State, d.ProtocolType = g.state, g.protocolType
 		}
 		for _, m := range g.members {

@@ -216,7 +216,7 @@ func TestTenantsShareAGroupName(t *testing.T) {
 	want(t, "claims", s.claims, 0)
 }
 
-func TestATenantLeavesRoom(t *testing.T) {
+func TestATenantLeavesCapacityForOthers(t *testing.T) {
 	s := newScene(t)
 	s.bytesMax = 100 * memberBytes
 	for range 100 {

@@ -5,5 +5,5 @@
 // may start once its records have their offsets, so one sync can cover several of a client's requests.
 //
 // Apart from connections, the only state here is consumer group membership (coordinator.go). The leader holds it in
-// memory and writes its changes to the log (lasting.go), so the members outlast a failover.
+// memory and writes its changes to the log (coordinator_log.go), so the members outlast a failover.
 package kafka

@@ -22,7 +22,7 @@ import (
 const emptyBatchVersionMin = 11
 
 // fetch is a Fetch request. It stays on its connection's loop, which can read any partition. While it waits for
-// records or for room, it has a timer, and neither a goroutine nor a buffer.
+// records or for memory, it has a timer, and neither a goroutine nor a buffer.
 type fetch struct {
 	conn     *conn
 	header   header
@@ -32,20 +32,20 @@ type fetch struct {
 	maxBytes int
 	until    int64
 
-	room    *budget.Claim
-	frame   int  // bytes of the answer besides its records
-	crowded bool // it has lacked room
-	first   int  // bytes of a first record for which there was no room
+	memory          *budget.Claim
+	frame           int  // bytes of the answer besides its records
+	waitedForMemory bool // it has lacked memory
+	first           int  // bytes of a first record for which there was no memory
 
-	estimated  bool // its limit follows from the backlog, and the client allows more
-	passedOver bool // a partition with records has got none, so the estimate is not to be trusted
+	estimated        bool // its limit follows from the backlog, and the client allows more
+	skippedPartition bool // a partition with records has got none, so the estimate is not to be trusted
 
 	expected bool // it continues where a large answer has just ended
 
 	rack      string // the client's; empty: only the leader serves it
 	preferred int32  // the node for the partitions that are not served here
 	logged    uint64 // the index that a follower must apply first
-	stranded  bool   // this node has no leader to name, so only a disconnection makes every client look for one
+	noLeader  bool   // this node has no leader to name, so only a disconnection makes every client look for one
 
 	waiting bool
 	missing int // while it waits: how many bytes must come for it to look again
@@ -86,7 +86,7 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	b := c.loop.server.broker
 	f := &fetch{
 		conn: c, header: h, request: broker.Request{Access: broker.Coordinated},
-		minBytes: int(req.MinBytes), room: b.ClaimMemory(c.scope),
+		minBytes: int(req.MinBytes), memory: b.ClaimMemory(c.scope),
 		maxBytes: min(int(req.MaxBytes), fetchBytesMax, b.Options().Memory.Share(8*fetchBytesMax)),
 		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
 	}
@@ -121,7 +121,7 @@ func (f *fetch) Begin(*broker.Loop) (*broker.Request, error) { return &f.request
 func (f *fetch) Keep(*broker.Loop) broker.ParkedTask         { return broker.ParkedTask{Task: f} }
 
 func (f *fetch) Try(*broker.Loop) error {
-	f.stranded = false
+	f.noLeader = false
 	if f.request.Follower {
 		return f.follow()
 	}
@@ -140,7 +140,7 @@ func (f *fetch) Try(*broker.Loop) error {
 }
 
 func (f *fetch) Refuse(_ *broker.Loop, err error, _ *record.Batch) {
-	f.stranded = f.stranded || (f.rack != "" && err == problem.NodeRemoved)
+	f.noLeader = f.noLeader || (f.rack != "" && err == problem.NodeRemoved)
 	for i := range f.reads {
 		f.reads[i].err = err
 	}
@@ -150,13 +150,13 @@ func (f *fetch) Refuse(_ *broker.Loop, err error, _ *record.Batch) {
 func (f *fetch) Abandon(*broker.Loop, bool) bool {
 	c := f.conn
 	if !c.checkToken() {
-		c.end("its token was removed")
+		c.disconnect("its token was removed")
 		c.finish()
 	} else if !c.net.Closed() {
 		f.request.Scope, f.request.Engine = c.scope, c.loop.server.broker.Engine()
 		return false
 	}
-	f.room.Release()
+	f.memory.Release()
 	return true
 }
 
@@ -186,16 +186,16 @@ func (f *fetch) open(r *read) (err error) {
 	return err
 }
 
-// read reserves room and takes the records. A few that are in memory are read on the loop, which is where consumers
+// read reserves memory and takes the records. A few that are in memory are read on the loop, which is where consumers
 // that keep up read.
 func (f *fetch) read() {
 	l := f.conn.loop
-	if a := f.conn.ahead; a != nil && a.take(f) {
+	if a := f.conn.prefetch; a != nil && a.tryServe(f) {
 		return
 	}
 	backlog, least, most := f.measure()
 	limit := most
-	if !f.passedOver {
+	if !f.skippedPartition {
 		limit = min(most, max(2*backlog, fetchBytesShort))
 	}
 	f.estimated = limit < most
@@ -205,8 +205,8 @@ func (f *fetch) read() {
 		f.wait(missing, f.until)
 		return
 	}
-	if limit = max(limit, least); !f.room.Reserve(f.frame+limit, nil) {
-		if limit = max(least, min(limit, fetchBytesShort)); !f.awaitRoom(f.frame + limit) {
+	if limit = max(limit, least); !f.memory.Reserve(f.frame+limit, nil) {
+		if limit = max(least, min(limit, fetchBytesShort)); !f.awaitMemory(f.frame + limit) {
 			return
 		}
 	}
@@ -218,11 +218,11 @@ func (f *fetch) read() {
 	switch {
 	case f.needsMore(limit):
 		f.read()
-	case f.early(f.due()):
+	case f.tooEarly(f.due()):
 		f.wait(f.minBytes, f.until)
 	case len(f.out) >= f.minBytes || f.full || f.due():
 		f.conn.write(f.conn.net.Reserve(f.frame+len(f.out)), f.header, f.response())
-		f.room.Resize(f.frame + len(f.out))
+		f.memory.Resize(f.frame + len(f.out))
 		f.conclude(nil)
 	default:
 		f.wait(f.minBytes-len(f.out), f.until)
@@ -230,11 +230,15 @@ func (f *fetch) read() {
 }
 
 // needsMore reports whether what was collected within limit must be collected again within a larger one.
-func (f *fetch) needsMore(limit int) bool { return f.first > limit || (f.estimated && f.passedOver) }
+func (f *fetch) needsMore(limit int) bool {
+	return f.first > limit || (f.estimated && f.skippedPartition)
+}
 
-// early reports that no record was collected, and that there is time to wait for one. A batch without records is no
+// tooEarly reports that no record was collected, and that there is time to wait for one. A batch without records is no
 // reason to answer: KafkaJS ignores it, and would ask again without a pause.
-func (f *fetch) early(due bool) bool { return f.messages == 0 && f.minBytes > 0 && !due && !f.failed() }
+func (f *fetch) tooEarly(due bool) bool {
+	return f.messages == 0 && f.minBytes > 0 && !due && !f.failed()
+}
 
 // measure estimates the bytes of the backlog and of its first record, by the average sizes in the partitions. It also
 // returns how many the answer may have.
@@ -271,21 +275,21 @@ func (f *fetch) failed() bool {
 	return slices.ContainsFunc(f.reads, func(r read) bool { return r.err != nil })
 }
 
-// awaitRoom reports whether the fetch has room for n bytes. If not, it runs again when it has, or it is answered
+// awaitMemory reports whether the fetch has memory for n bytes. If not, it runs again when it has, or it is answered
 // without records.
-func (f *fetch) awaitRoom(n int) bool {
+func (f *fetch) awaitMemory(n int) bool {
 	l := f.conn.loop
-	if f.room.Reserve(n, func() { l.net.Post(f.wake) }) {
+	if f.memory.Reserve(n, func() { l.net.Post(f.wake) }) {
 		return true
 	}
-	if !f.crowded {
-		f.crowded, f.until = true, max(f.until, l.net.Now()+int64(fetchRoomWaitMin))
+	if !f.waitedForMemory {
+		f.waitedForMemory, f.until = true, max(f.until, l.net.Now()+int64(fetchMemoryWaitMin))
 	}
 	f.out = nil
 	f.messages = 0
 	f.payload = 0
 	if f.due() {
-		f.room.Release()
+		f.memory.Release()
 		f.conn.answer(f.header, f.response())
 		f.conclude(nil)
 	} else {
@@ -300,13 +304,13 @@ func (f *fetch) readOffLoop(limit int) {
 		case early && !f.conn.net.Closed() && !f.due():
 			f.wait(f.minBytes, f.until)
 		case answer != nil:
-			f.room.Resize(cap(answer))
+			f.memory.Resize(cap(answer))
 			f.conclude(answer)
-			f.expectNext(f)
+			f.prefetchNext(f)
 		case err == nil:
 			f.run()
 		default: // the client asks again
-			f.room.Release()
+			f.memory.Release()
 			f.measure()
 			f.conn.answer(f.header, f.response())
 			f.conclude(nil)
@@ -323,12 +327,12 @@ func (f *fetch) render(limit int, due bool, done func(answer []byte, early bool,
 	var answer []byte
 	var early bool
 	job := func(r broker.Reader) error {
-		// The records are collected behind room for all else, so encoding only moves them towards the buffer's start.
+		// The records are collected behind space for all else, so encoding only moves them towards the buffer's start.
 		buffers := l.server.broker.Buffers()
 		b := buffers.Get(f.frame + limit)
 		err := f.collect(r, b[f.frame:f.frame], limit, true)
 		if err == nil && !f.needsMore(limit) {
-			if early = f.early(due); !early {
+			if early = f.tooEarly(due); !early {
 				answer = buffers.Fit(appendAnswer(b, f.header.correlation, f.response()))
 			}
 		}
@@ -370,13 +374,13 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 		share := len(w.Out) + max((limit-len(w.Out))/left, limit-len(w.Out)-later, fetchBytesInline)
 		left--
 		if f.messages > 0 && len(w.Out) >= end {
-			f.full, f.passedOver = true, true
+			f.full, f.skippedPartition = true, true
 			continue
 		}
 		next, full, err := f.collectFrom(reader, &w, r, [...]int{limit, end, min(end, share)}, block)
 		w.Finish()
 		r.to, r.next, f.full = len(w.Out), next, f.full || full
-		f.passedOver = f.passedOver || (full && r.to == r.from && f.messages > 0)
+		f.skippedPartition = f.skippedPartition || (full && r.to == r.from && f.messages > 0)
 		missing := r.to == r.from && !full && next < r.stats.Next
 		switch {
 		case errors.Is(err, broker.ErrCold) || (missing && !block):
@@ -430,14 +434,14 @@ func (f *fetch) collectFrom(
 	return next, full, err
 }
 
-// wait has the fetch run again at a time, or when so many bytes have come. With 0 bytes, it waits for room.
+// wait has the fetch run again at a time, or when so many bytes have come. With 0 bytes, it waits for memory.
 func (f *fetch) wait(missing int, until int64) {
 	l := f.conn.loop.broker
 	f.waiting = true
 	f.missing = missing
 	f.out = nil
 	if missing > 0 {
-		f.room.Release()
+		f.memory.Release()
 	}
 	for i := range f.reads {
 		if r := &f.reads[i]; r.err == nil && missing > 0 {
@@ -471,13 +475,13 @@ func (f *fetch) wake() {
 	if !f.stopWaiting() {
 		return
 	}
-	if f.room.Bytes() == 0 {
-		f.room.Release() // it leaves the queue
+	if f.memory.Bytes() == 0 {
+		f.memory.Release() // it leaves the queue
 	}
 	f.run()
 }
 
-// stopWaiting tells whether the fetch was waiting.
+// stopWaiting reports whether the fetch was waiting.
 func (f *fetch) stopWaiting() bool {
 	if !f.waiting {
 		return false
@@ -527,15 +531,15 @@ func (f *fetch) conclude(answer []byte) {
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))
-	c.send(answer, f.room)
+	c.send(answer, f.memory)
 	if len(answer) >= budget.SmallBytes {
 		c.net.AfterSent(func() { c.loop.server.broker.Buffers().Put(answer) })
 	}
 	if f.rack != "" {
 		f.noteRedirects()
 	}
-	if f.stranded {
-		c.leave()
+	if f.noLeader {
+		c.disconnectSoon()
 	}
 	c.finish()
 }

@@ -22,8 +22,8 @@ import (
 
 var errForwarded = errors.New("a forwarded Kafka request or its response is malformed")
 
-// signed is what a ticket is made for. No HTTP request begins like this.
-func signed(request []byte) string { return "\x00kafka" + string(request) }
+// ticketSubject is what a ticket is made for. No HTTP request begins like this.
+func ticketSubject(request []byte) string { return "\x00kafka" + string(request) }
 
 // forwards reports whether a follower asks the leader about req.
 func (c *call) forwards(req kmsg.Request, st *broker.Status) bool {
@@ -32,15 +32,15 @@ func (c *call) forwards(req kmsg.Request, st *broker.Status) bool {
 		missing := func(t kmsg.MetadataRequestTopic) bool { // it may have to be created, or just has been
 			return t.Topic != nil && c.server.broker.Engine().Topic([]byte(*t.Topic)) == nil
 		}
-		return c.behind(st) || slices.ContainsFunc(req.Topics, missing)
+		return c.mayBeStale(st) || slices.ContainsFunc(req.Topics, missing)
 	case *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest:
 		return false
 	}
 	return true
 }
 
-// behind reports whether this node may lack what a forwarded request has changed or seen.
-func (c *call) behind(st *broker.Status) bool {
+// mayBeStale reports whether this node may lack what a forwarded request has changed or seen.
+func (c *call) mayBeStale(st *broker.Status) bool {
 	index := c.server.forwarded.Load()
 	if index == 0 || !st.CaughtUp {
 		return !st.CaughtUp
@@ -65,7 +65,7 @@ func (c *call) forward(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	}
 	request, head := kmsg.NewRequestFormatter().AppendRequest(nil, req, 0)[sizeBytes:], []byte{byte(c.listener), 0}
 	if c.Scope != nil {
-		head = append(head, c.Scope.Ticket(signed(request), 0)...)
+		head = append(head, c.Scope.Ticket(ticketSubject(request), 0)...)
 		head[1] = byte(len(head) - 2)
 	}
 	answer, err := s.options.Relay(ctx, append(head, request...))
@@ -100,7 +100,7 @@ func (s *Server) ServeRelayed(message []byte) ([]byte, error) {
 	if _, body, ok := splitRequest(r.rest, req); !ok || req.ReadFrom(body) != nil {
 		return nil, errForwarded
 	}
-	scope, _, err := s.options.Tokens.Load().CheckTicket(ticket, signed(r.rest))
+	scope, _, err := s.options.Tokens.Load().CheckTicket(ticket, ticketSubject(r.rest))
 	if err != nil && (len(ticket) > 0 || !s.options.TrustLoopback) {
 		return nil, errors.New("the leader does not know the client's token")
 	}

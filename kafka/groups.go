@@ -24,8 +24,8 @@ var (
 	errGroupReach = refuse(groupAuthorizationFailed, "the token has no access to some of the group's topics")
 )
 
-// enterGroup tells whether this node coordinates a group, and whether the token has the role for it.
-func (c *call) enterGroup(name string) error {
+// checkCoordinator reports whether this node coordinates a group, and whether the token has the role for it.
+func (c *call) checkCoordinator(name string) error {
 	switch {
 	case !c.permitted():
 		return errGroupRole
@@ -39,8 +39,8 @@ func (c *call) enterGroup(name string) error {
 	return err
 }
 
-// saved returns the coordinator's verdict about a group once it would outlast this leader.
-func (c *call) saved(name string, verdict error) error {
+// afterSave returns the coordinator's verdict about a group once it would outlast this leader.
+func (c *call) afterSave(name string, verdict error) error {
 	return cmp.Or(c.server.groups.save(c.Call, name, c.term), verdict)
 }
 
@@ -48,7 +48,7 @@ func (c *call) saved(name string, verdict error) error {
 func (c *call) checkCommit(name string, who identity, generation int32, topics []string) error {
 	err := c.server.groups.checkCommit(name, who, generation, topics)
 	if err != nil || generation < 0 {
-		return c.saved(name, err)
+		return c.afterSave(name, err)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func eachAssigned(assignment []byte, visit func(topic string, partition uint32, 
 	}
 }
 
-// claim is Claim, with the error that a client expects if the group has HTTP members on these topics.
+// claim is ClaimGroup, with the error that a client expects if the group has HTTP members on these topics.
 func (c *call) claim(group string, topics []string, isMember bool, taken error) (*broker.GroupClaim, error) {
 	claim, err := c.ClaimGroup(group, topics, isMember)
 	if errors.Is(err, problem.GroupActive) {
@@ -103,7 +103,7 @@ func awaitGroup[Q, A any](c *call, req *Q, answer <-chan A) A {
 }
 
 func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
-	err, topics, protocolType := c.enterGroup(req.Group), subscribed(req, c.Prefix()), req.ProtocolType
+	err, topics, protocolType := c.checkCoordinator(req.Group), subscribed(req, c.Prefix()), req.ProtocolType
 	if err == nil && !c.CanAccessAll(topics) {
 		err = errGroupReach
 	}
@@ -115,7 +115,7 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 	got := joined{err: err, member: req.MemberID}
 	if err == nil {
 		got = awaitGroup(c, req, c.server.groups.join(req, c.Prefix(), from))
-		got.err = c.saved(name, got.err)
+		got.err = c.afterSave(name, got.err)
 	}
 	resp.ErrorCode, resp.MemberID, resp.Generation = groupCode(got.err), got.member, none
 	if got.err == nil {
@@ -125,10 +125,10 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 }
 
 func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
-	name, got := req.Group, synced{err: c.enterGroup(req.Group)}
+	name, got := req.Group, synced{err: c.checkCoordinator(req.Group)}
 	if got.err == nil {
 		got = awaitGroup(c, req, c.server.groups.sync(req, c.Prefix()))
-		got.err = c.saved(name, got.err)
+		got.err = c.afterSave(name, got.err)
 	}
 	resp.ErrorCode = groupCode(got.err)
 	if got.err == nil {
@@ -137,11 +137,11 @@ func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse
 }
 
 func heartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
-	err := c.enterGroup(req.Group)
+	err := c.checkCoordinator(req.Group)
 	if err == nil {
 		err = c.server.groups.heartbeat(req.Group, identity{req.MemberID, req.InstanceID, c.Prefix()}, req.Generation)
 		if err != nil {
-			err = c.saved(req.Group, err)
+			err = c.afterSave(req.Group, err)
 		}
 	}
 	resp.ErrorCode = groupCode(err)
@@ -149,7 +149,7 @@ func heartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse
 
 func leaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
 	const severalMembers = 3 // the version from which on a request has a list of them
-	err := c.enterGroup(req.Group)
+	err := c.checkCoordinator(req.Group)
 	if err != nil {
 		resp.ErrorCode = groupCode(err)
 		return
@@ -163,12 +163,12 @@ func leaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupRespo
 			ErrorCode: groupCode(c.server.groups.leave(req.Group, identity{m.MemberID, m.InstanceID, c.Prefix()})),
 		})
 	}
-	if resp.ErrorCode = groupCode(c.saved(req.Group, err)); resp.ErrorCode != 0 {
+	if resp.ErrorCode = groupCode(c.afterSave(req.Group, err)); resp.ErrorCode != 0 {
 		resp.Members = nil
 	}
 }
 
-// groupsWithOffsets returns the groups that have committed in a topic which the token reaches.
+// groupsWithOffsets returns the groups that have committed in a topic which the token can access.
 func (c *call) groupsWithOffsets() (map[string]bool, error) {
 	names := map[string]bool{}
 	_, err := c.Positions("", func(at broker.Position) { names[at.Group] = true })
@@ -179,7 +179,7 @@ func describeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Describ
 	var withOffsets map[string]bool // looked for once, and only if a group has no members
 	for _, name := range distinct(req.Groups, itself) {
 		g := kmsg.NewDescribeGroupsResponseGroup()
-		err := c.enterGroup(name)
+		err := c.checkCoordinator(name)
 		if err == nil && !c.server.groups.describe(name, c.Prefix(), &g) {
 			if withOffsets == nil {
 				withOffsets, err = c.groupsWithOffsets()

@@ -59,10 +59,13 @@ func (c *call) awaitElection() (*broker.Status, *broker.Epoch) {
 	}
 }
 
-// leave serves nothing more, and disconnects the client a moment later. librdkafka reads the response on another
-// thread, and must have learned of the other nodes first: otherwise it reports that all are down, at which kcat exits.
-func (c *conn) leave() {
+// disconnectSoon serves nothing more, and disconnects the client a moment later. librdkafka reads the response on
+// another thread, and must have learned of the other nodes first: otherwise it reports that all are down, at which kcat
+// exits.
+func (c *conn) disconnectSoon() {
 	l := c.loop
 	c.step = rejected
-	l.broker.SetTimer(&c.pause, l.net.Now()+int64(leaveAfter), func(int64) { c.end("this node cannot reach a leader") })
+	l.broker.SetTimer(&c.pause, l.net.Now()+int64(disconnectDelay), func(int64) {
+		c.disconnect("this node cannot reach a leader")
+	})
 }

@@ -11,7 +11,7 @@ const (
 	decodedPerByte    = 64        // memory that a byte of a request can become when it is decoded
 	bodyRateMin       = 16 << 10  // bytes a second: a request that comes slower is given up
 	pendingMax        = 64        // Produce requests of one connection that wait for their commits
-	overdraftBytesMax = 256 << 10 // an answer that cannot wait is sent even without room, up to this size
+	overdraftBytesMax = 256 << 10 // an answer that cannot wait is sent even without memory, up to this size
 
 	idleTimeout = 10 * time.Minute // Kafka's, which clients know
 )
@@ -28,14 +28,14 @@ const (
 
 // Limits of Fetch.
 const (
-	fetchBytesMax    = 8 << 20   // of records in an answer, unless the first is larger; at most 1/64 of the memory
-	fetchBytesInline = 128 << 10 // an answer that may be larger is made off the loop
-	fetchBytesShort  = 12 << 10  // of records when there is no room: with a few partitions, that needs none
-	fetchEntryBytes  = 64        // of an answer about a partition, besides its topic and its records
-	fetchWaitMax     = time.Minute
-	fetchRoomWaitMin = time.Second // or a client that asks not to wait would spin, and never get to the queue's front
+	fetchBytesMax      = 8 << 20   // of records in an answer, unless the first is larger; at most 1/64 of the memory
+	fetchBytesInline   = 128 << 10 // an answer that may be larger is made off the loop
+	fetchBytesShort    = 12 << 10  // of records when there is no memory: with a few partitions, that needs none
+	fetchEntryBytes    = 64        // of an answer about a partition, besides its topic and its records
+	fetchWaitMax       = time.Minute
+	fetchMemoryWaitMin = time.Second // or a client that asks not to wait would spin, and never get to the queue's front
 
-	fetchAheadKept = 500 * time.Millisecond // for a client that is decoding the answer before it
+	prefetchKept = 500 * time.Millisecond // for a client that is decoding the answer before it
 )
 
 // Limits of fetches from followers.
@@ -43,7 +43,7 @@ const (
 	followerLagMax    = time.Second            // a follower that is further behind, or silent, loses its consumers
 	followerPollEvery = 5 * time.Millisecond   // while a fetch is ahead of its follower
 	replicasKept      = 100 * time.Millisecond // the cluster's status is too costly to take for every fetch
-	recentKept        = time.Minute            // librdkafka complains if it is redirected more often
+	expiringSetTTL    = time.Minute            // librdkafka complains if it is redirected more often
 )
 
 // Limits of groups. The times are Kafka's defaults.
@@ -54,7 +54,7 @@ const (
 	memberBytes     = 512       // what a member counts for besides
 	headBytesMax    = 8 << 10   // of a command in the log, besides member.loggedBytes
 	protocolNameMax = 1 << 10   // bytes of the name of a protocol, or of its type
-	markChars       = 6         // of the random characters in a member's id, that stand for the term
+	termTagChars    = 6         // of the random characters in a member's id, that stand for the term
 	clientIDMax     = 255       // bytes of a client's id in a member's
 
 	sessionMin       = 6 * time.Second
@@ -71,6 +71,6 @@ const (
 	metadataBytesMax = 4096   // of a commit, for one partition; Kafka's default
 	forwardsMax      = 8      // requests on their way to the leader, each on a connection to its Raft port
 	forwardTimeout   = 15 * time.Second
-	leaveAfter       = 100 * time.Millisecond // from the last response to a client that must leave
+	disconnectDelay  = 100 * time.Millisecond // from the last response to a client that must leave
 	electionWaitMax  = 5 * time.Second        // well within the clients' timeouts for a request
 )

@@ -111,7 +111,7 @@ func (c *call) beginCommit(req *kmsg.OffsetCommitRequest) (claim *broker.GroupCl
 	slices.Sort(topics)
 	co, who := &c.server.groups, identity{req.MemberID, req.InstanceID, c.Prefix()}
 	checked := co.changes.Load()
-	if err = c.enterGroup(req.Group); err == nil {
+	if err = c.checkCoordinator(req.Group); err == nil {
 		err = c.checkCommit(req.Group, who, req.Generation, topics)
 	}
 	if err == nil {
@@ -161,7 +161,7 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 	}
 	refused, err := c.SetOffsets([]byte(req.Group), offsets, recheck)
 	if err == nil && len(refused) > 0 {
-		err = c.saved(req.Group, nil) // a member is told that it is out only once the log has that
+		err = c.afterSave(req.Group, nil) // a member is told that it is out only once the log has that
 	}
 	for code, p := range codes {
 		*code = groupCode(cmp.Or(err, refused[p]))
@@ -197,10 +197,10 @@ func offsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchRe
 	}
 }
 
-// groupOffsets tells what a group has committed: in the partitions that are asked for, or else in all.
+// groupOffsets returns what a group has committed: in the partitions that are asked for, or else in all.
 func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	var committed commits
-	err := c.enterGroup(asked.Group)
+	err := c.checkCoordinator(asked.Group)
 	if err == nil {
 		committed, err = c.committed(asked)
 	}

@@ -30,15 +30,15 @@ const (
 // placed (given its offsets on its partition's loop), and each write is committed. The connection's next request may
 // start once all writes are placed.
 type produce struct {
-	conn   *conn
-	header header
-	unpaid int // the bytes that were decompressed, less those that were sent and charged
-	req    kmsg.ProduceRequest
-	writes []write // one for each partition of req, in order
+	conn           *conn
+	header         header
+	unchargedBytes int // the bytes that were decompressed, less those that were sent and charged
+	req            kmsg.ProduceRequest
+	writes         []write // one for each partition of req, in order
 
 	small          []byte        // the request, unless it is large
 	large, records *buffer       // the request if it is; what was decompressed
-	room           *budget.Claim // for both, or nil
+	memory         *budget.Claim // for both, or nil
 
 	// Counted down by the loops. Both count the writes, and the loops that still look at them. unplaced has one more
 	// until the connection waits for it, and then unfinished has one more until it is zero: see awaitPlaced.
@@ -90,7 +90,7 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p.conn, p.header = c, h
 	switch {
 	case u != nil:
-		p.large, p.room = u.buffer, u.room
+		p.large, p.memory = u.buffer, u.memory
 	case len(request) > produceInlineReuse:
 		p.large = newBuffer(len(request))
 		p.large.b = append(p.large.b, request...)
@@ -99,13 +99,13 @@ func (c *conn) beginProduce(h header, request []byte, u *upload) {
 		p.small = append(p.small[:0], request...)
 		request = p.small
 	}
-	p.unpaid = -len(request)
+	p.unchargedBytes = -len(request)
 	c.begin()
 	c.pending = append(c.pending, p)
 	r := broker.Request{Scope: c.scope, Engine: c.loop.server.broker.Engine(), Access: broker.LeaderOnly}
 	if len(request) > inlineBytes {
 		p.offLoop(func() bool { return p.decode(request, r) && p.check() })
-	} else if ok := p.decode(request, r); ok && p.costly(len(request)) {
+	} else if ok := p.decode(request, r); ok && p.tooCostlyForLoop(len(request)) {
 		p.offLoop(p.check)
 	} else {
 		p.place(ok && p.check())
@@ -165,8 +165,9 @@ func (p *produce) refusal() error {
 	return nil
 }
 
-// costly tells whether the batches of a request of size bytes may hold more than the loop should decompress.
-func (p *produce) costly(size int) bool {
+// tooCostlyForLoop reports whether the batches of a request of size bytes may hold more than the loop should
+// decompress.
+func (p *produce) tooCostlyForLoop(size int) bool {
 	for i := range p.writes {
 		codec := p.writes[i].batch.Codec()
 		if codec != recordbatch.None && (codec != recordbatch.Snappy || size*recordbatch.SnappyRatioMax > inlineBytes) {
@@ -204,9 +205,9 @@ func (p *produce) decompress(w *write) int {
 	}
 	before := len(p.records.b)
 	grown, err := w.batch.Check(p.records.b, s.options.BatchBytesMax)
-	p.unpaid += len(grown) - before
+	p.unchargedBytes += len(grown) - before
 	if w.batch.Codec() != recordbatch.None { // nobody knows how far it got
-		p.unpaid += s.options.BatchBytesMax
+		p.unchargedBytes += s.options.BatchBytesMax
 	}
 	w.err = err
 	if err != nil {
@@ -220,32 +221,32 @@ func (p *produce) decompress(w *write) int {
 	return len(grown) - before
 }
 
-// reserve gets room for the request and for so many bytes that were decompressed.
+// reserve gets memory for the request and for so many bytes that were decompressed.
 //
-// A request that holds room already may exceed a tenant's share while anything is free. Its client can no longer make
+// A request that holds memory already may exceed a tenant's share while anything is free. Its client can no longer make
 // it last, and if it were refused, the tenant's next request would take its place and be refused in the same way.
 func (p *produce) reserve(w *write, size int) bool {
 	uploads := p.conn.loop.server.broker.Uploads()
-	if p.room == nil {
-		p.room = uploads.Claim(&w.request)
+	if p.memory == nil {
+		p.memory = uploads.Claim(&w.request)
 	}
 	if p.large != nil {
 		size += len(p.large.b)
 	}
-	if all := uploads.Writers.Stats(); p.room.Bytes() > 0 && all.Used < all.Limit {
-		p.room.Resize(size)
+	if all := uploads.Writers.Stats(); p.memory.Bytes() > 0 && all.Used < all.Limit {
+		p.memory.Resize(size)
 	}
-	return p.room.Reserve(size, nil)
+	return p.memory.Reserve(size, nil)
 }
 
 // place hands each write to its partition's loop.
 func (p *produce) place(wellFormed bool) {
 	home := p.conn.loop
 	if !wellFormed {
-		p.conn.end("a malformed Produce")
+		p.conn.disconnect("a malformed Produce")
 		p.req.Acks = acksNone
 	}
-	p.conn.scope.Limit().Charge(home.net.Now(), p.unpaid)
+	p.conn.scope.Limit().Charge(home.net.Now(), p.unchargedBytes)
 	p.unplaced.Store(int32(len(p.writes)) + 2)
 	p.unfinished.Store(int32(len(p.writes)) + 1)
 	var others [netpoll.LoopsMax]bool
@@ -434,8 +435,8 @@ func (p *produce) letNextBegin() {
 	c := p.conn
 	p.large.free()
 	p.records.free()
-	p.room.Release()
-	p.large, p.records, p.room = nil, nil, nil
+	p.memory.Release()
+	p.large, p.records, p.memory = nil, nil, nil
 	c.busy = false
 	c.net.Resume()
 	p.committed(c.loop)
@@ -463,7 +464,7 @@ func (p *produce) answer() {
 		for i := range writes {
 			if err := writes[i].err; err != nil { // the only way to have the client ask for metadata
 				c.count(p.header, codeOf(err))
-				c.end("a Produce with acks=0 failed: %v", err)
+				c.disconnect("a Produce with acks=0 failed: %v", err)
 				return
 			}
 		}

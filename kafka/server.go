@@ -49,9 +49,9 @@ type Server struct {
 	checkers chan struct{}            // a slot for each goroutine that checks a large Produce
 	forwards chan struct{}            // and for each request on its way to the leader
 
-	refusals  warn.Refusals
-	forwarded atomic.Uint64 // the leader's commit index after a forwarded request; 0 once it is applied here
-	turns     atomic.Uint64 // connections that a follower was picked for, on any loop
+	refusals      warn.Refusals
+	forwarded     atomic.Uint64 // the leader's commit index after a forwarded request; 0 once it is applied here
+	followerPicks atomic.Uint64 // connections that a follower was picked for, on any loop
 
 	replicas atomic.Pointer[replicas] // never changed, only replaced, by any loop
 }
@@ -85,7 +85,7 @@ func (s *Server) Open(n *netpoll.Conn) {
 	l := s.loops[n.Loop().Index()]
 	c := &conn{net: n, loop: l, listener: listenerOf(n)}
 	n.Context, l.conns[c] = c, struct{}{}
-	n.LimitOutput(budget.SmallBytes) // or pipelined small answers, which need no room, would pile up
+	n.LimitOutput(budget.SmallBytes) // or pipelined small answers, which need no memory, would pile up
 	l.stats.Conns[c.listener].Add(1)
 	c.admit()
 	n.SetDeadline(l.net.Now() + int64(s.options.HeadTimeout))

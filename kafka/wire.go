@@ -55,8 +55,8 @@ func appendAnswer(b []byte, correlation int32, resp kmsg.Response) []byte {
 	return b
 }
 
-// plausibleProduce tells whether the body of a Produce has as many topics and partitions as it says, and not too many.
-// kmsg allocates what a count asks for if there are a few bytes for each: gigabytes, in a request of this size.
+// plausibleProduce reports whether the body of a Produce has as many topics and partitions as it says, and not too
+// many. kmsg allocates what a count asks for if there are a few bytes for each: gigabytes, in a request of this size.
 // The names of its topics are limited too, because the answer repeats them and waits outside the budget for uploads.
 func plausibleProduce(body []byte, flexible bool) bool {
 	r, entries, names := reader{rest: body, flexible: flexible}, 0, 0

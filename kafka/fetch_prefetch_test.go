@@ -69,14 +69,16 @@ func TestAnswerMadeAheadIsOnlyForTheExpectedFetch(t *testing.T) {
 		for min(parts[0].FetchOffset, parts[1].FetchOffset) < backlogBatches*backlogBatch {
 			p.fetchOn(req)
 		}
-		testkit.Eventually(t, "all room is back", func() bool { return s.Broker().ResponseMemory().Stats().Used == 0 })
+		testkit.Eventually(t, "all memory is back", func() bool {
+			return s.Broker().ResponseMemory().Stats().Used == 0
+		})
 	})
 }
 
 func TestAnswerMadeAheadIsDroppedWithItsRecords(t *testing.T) {
 	t.Parallel()
 	s := run(t, servertest.Options{})
-	p, leaves, room := dial(t, s.kafka), dial(t, s.kafka), s.Broker().ResponseMemory()
+	p, leaves, memory := dial(t, s.kafka), dial(t, s.kafka), s.Broker().ResponseMemory()
 	req := p.withBacklog()
 	parts := req.Topics[0].Partitions
 	for _, client := range []peer{leaves, p} {
@@ -84,8 +86,8 @@ func TestAnswerMadeAheadIsDroppedWithItsRecords(t *testing.T) {
 			parts[0].FetchOffset, parts[1].FetchOffset = 0, 0
 			client.fetchOn(req)
 			client.fetchOn(req)
-			client.metadata(false, "t") // by its answer, the room of the last one is back
-			return room.Stats().Used > 0
+			client.metadata(false, "t") // by its answer, the memory of the last one is back
+			return memory.Stats().Used > 0
 		})
 		_ = leaves.Close()
 	}
@@ -93,7 +95,7 @@ func TestAnswerMadeAheadIsDroppedWithItsRecords(t *testing.T) {
 	for _, got := range ask[*kmsg.FetchResponse](p, req).Topics[0].Partitions {
 		want(t, "it is refused", got.ErrorCode != 0 && len(got.RecordBatches) == 0, true)
 	}
-	testkit.Eventually(t, "all room is back", func() bool { return room.Stats().Used == 0 })
+	testkit.Eventually(t, "all memory is back", func() bool { return memory.Stats().Used == 0 })
 }
 
 // Both fetches end with a section, and so neither reads one that the other serves.

@@ -12,12 +12,12 @@ import (
 // openTo reports whether a token with a prefix may use g.
 func (g *group) openTo(prefix string) bool {
 	if len(g.members) == 0 {
-		return g.founder == prefix
+		return g.creatorPrefix == prefix
 	}
 	return prefix == "" || !slices.ContainsFunc(g.members, func(m *member) bool { return !m.client.within(prefix) })
 }
 
-// within reports whether a token with a prefix reaches all of the client's topics.
+// within reports whether a token with a prefix can access all of the client's topics.
 func (c *client) within(prefix string) bool { return strings.HasPrefix(c.jointName, prefix) }
 
 // belongsTo reports whether only tokens with this prefix use g.
@@ -39,7 +39,7 @@ func (g *group) reads(topics []string) bool {
 // tokens of one prefix, or for an operator who names nothing else.
 func (co *coordinator) groupOf(name string, who identity, byOperator bool) (found *group) {
 	for _, g := range co.groups[name] {
-		_, promised := g.promised[who.id]
+		_, promised := g.pendingMembers[who.id]
 		switch i := g.index(who); {
 		case i < 0 && !promised, !g.openTo(who.prefix):
 		case promised || g.members[i].id == who.id || g.members[i].prefix == who.prefix:
@@ -86,27 +86,27 @@ func checkLinked(linked []*group, m *member, protocolType string) error {
 	return nil
 }
 
-// unite moves other's members to g, because a partition must not get two owners. All have to join again, even those who
-// wait: their tokens may not reach what the others read.
-func (co *coordinator) unite(g, other *group, now time.Time) {
+// mergeGroups moves other's members to g, because a partition must not get two owners. All have to join again, even
+// those who wait: their tokens may not reach what the others read.
+func (co *coordinator) mergeGroups(g, other *group, now time.Time) {
 	for _, m := range other.members {
 		m.dirty = true
 	}
 	g.members, g.generation = append(g.members, other.members...), max(g.generation, other.generation)
 	other.members, other.state = nil, stateEmpty
-	co.settle(other)
+	co.updateGroup(other)
 	g.restart(errRebalance, now)
 }
 
-// hasRoom reports whether a token may add groups and bytes. What a tenant uses counts twice, so it gets at most half of
-// what the others have left, and cannot shut them out.
-func (co *coordinator) hasRoom(prefix string, groups, bytes int) bool {
+// withinLimits reports whether a token may add groups and bytes. What a tenant uses counts twice, so it gets at most
+// half of what the others have left, and cannot shut them out.
+func (co *coordinator) withinLimits(prefix string, groups, bytes int) bool {
 	count, used, most := co.count+groups, co.bytes+bytes, co.bytesMax
 	if prefix != "" && (count > groupsMax/2 || used > most/2) {
 		own := func(m *member) bool { return m.prefix == prefix }
 		for g := range co.each {
-			if g.founder == prefix || slices.ContainsFunc(g.members, own) {
-				count, used = count+1, used+g.counted
+			if g.creatorPrefix == prefix || slices.ContainsFunc(g.members, own) {
+				count, used = count+1, used+g.countedBytes
 			}
 		}
 	}

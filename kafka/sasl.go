@@ -80,7 +80,8 @@ func (c *conn) handshake(h header, req *kmsg.SASLHandshakeRequest) {
 	}
 	c.answer(h, resp)
 	if resp.ErrorCode != 0 {
-		c.end("its SASL handshake for %q was refused: use PLAIN, once, with a token as the password", req.Mechanism)
+		c.disconnect("its SASL handshake for %q was refused: use PLAIN, once, with a token as the password",
+			req.Mechanism)
 	}
 }
 
@@ -95,7 +96,7 @@ func (c *conn) authenticate(h header, req *kmsg.SASLAuthenticateRequest) {
 	}
 	c.answer(h, resp)
 	if resp.ErrorCode != 0 {
-		c.end("%s", *resp.ErrorMessage)
+		c.disconnect("%s", *resp.ErrorMessage)
 	}
 }
 
@@ -105,7 +106,7 @@ func (c *conn) bareToken(buf []byte, size int) (used int) {
 		return c.await(used)
 	}
 	if !c.logIn(buf[sizeBytes:used]) {
-		return c.end("its password is not a valid token")
+		return c.disconnect("its password is not a valid token")
 	}
 	c.net.Write(make([]byte, sizeBytes))
 	return used
@@ -126,7 +127,7 @@ func (c *conn) logIn(message []byte) bool {
 	return false
 }
 
-// checkTopic tells whether r may use a topic in a role.
+// checkTopic reports whether r may use a topic in a role.
 func checkTopic(r *broker.Request, topic string, role auth.Role) error {
 	if err := r.CheckRole(role); err != nil {
 		return err

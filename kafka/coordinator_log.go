@@ -49,14 +49,14 @@ func (co *coordinator) BeginTerm() {
 		return
 	}
 	all, now := co.engine.KafkaGroups(), time.Now()
-	co.leading, co.lasting, co.generations, co.graceUntil = true, all.InUse(), all.Generations(), time.Time{}
+	co.leading, co.persistent, co.generations, co.graceUntil = true, all.InUse(), all.Generations(), time.Time{}
 	co.groups, co.unsaved = map[string][]*group{}, map[string][]*group{}
-	co.mark = "-" + rand.Text()[:markChars]
-	if !co.lasting {
+	co.termTag = "-" + rand.Text()[:termTagChars]
+	if !co.persistent {
 		co.graceUntil = now.Add(formerMembersFor)
 	}
 	for _, from := range all.All() {
-		co.settle(co.load(from, now))
+		co.updateGroup(co.load(from, now))
 	}
 }
 
@@ -71,10 +71,10 @@ func (co *coordinator) load(from *engine.KafkaGroup, now time.Time) *group {
 		m := newMember(req, saved.Prefix,
 			client{saved.ClientID, saved.Host, saved.Topics, co.engine.JointName(saved.Topics), noClaim{}})
 		m.offer(saved.Protocols...)
-		m.assignment, m.heard, m.formed, m.written = saved.Assignment, now, true, true
+		m.assignment, m.lastHeard, m.inGeneration, m.written = saved.Assignment, now, true, true
 		g.members = append(g.members, m)
 	}
-	g.lead(func(m *member) bool { return m.id == from.Leader })
+	g.electLeader(func(m *member) bool { return m.id == from.Leader })
 	g.state = stateStable
 	if from.Moving {
 		g.enter(statePreparing, now)
@@ -91,10 +91,10 @@ func (noClaim) Release()                {}
 
 // Show implements broker.Coordinator.
 func (*coordinator) Show(g *engine.KafkaHead, m *engine.KafkaMember) broker.GroupMember {
-	return shown(*g, m)
+	return describeMember(*g, m)
 }
 
-func shown(g engine.KafkaHead, m *engine.KafkaMember) broker.GroupMember {
+func describeMember(g engine.KafkaHead, m *engine.KafkaMember) broker.GroupMember {
 	assignment := m.Assignment
 	return broker.GroupMember{
 		Group: g.Name, ID: m.ID, SessionMs: m.SessionMs, Topics: m.Topics,
@@ -152,7 +152,7 @@ func (g *group) changed() bool {
 		slices.ContainsFunc(g.members, (*member).changed)
 }
 
-func (m *member) changed() bool { return m.formed && m.dirty }
+func (m *member) changed() bool { return m.inGeneration && m.dirty }
 
 // write puts the next changes into a command.
 func (g *group) write(open engine.Opener, bytes int) error {
@@ -189,7 +189,7 @@ func (g *group) write(open engine.Opener, bytes int) error {
 // went meanwhile must leave nothing behind.
 func (co *coordinator) noteChanges(g *group) {
 	switch {
-	case !co.lasting:
+	case !co.persistent:
 	case !slices.Contains(co.unsaved[g.name], g):
 		if g.changed() {
 			co.unsaved[g.name] = append(co.unsaved[g.name], g)
@@ -208,8 +208,8 @@ func (co *coordinator) noteSaved(g *group) {
 
 // startLogging begins to keep the groups in the log, those that exist too, as soon as every node can apply that.
 func (co *coordinator) startLogging() {
-	if co.leading && !co.lasting && co.mayLog() {
-		co.lasting = true
+	if co.leading && !co.persistent && co.mayLog() {
+		co.persistent = true
 		for g := range co.each {
 			co.noteChanges(g)
 		}
@@ -267,9 +267,9 @@ func (co *coordinator) saveGroup(log groupLog, g *group, term uint64) error {
 	return nil
 }
 
-// saveRest saves the changes that no request may be waiting for, such as the end of a session. What fails now is tried
-// again at the next check.
-func (co *coordinator) saveRest() {
+// saveInBackground saves the changes that no request may be waiting for, such as the end of a session. What fails now
+// is tried again at the next check.
+func (co *coordinator) saveInBackground() {
 	if co.saving || len(co.unsaved) == 0 {
 		return
 	}

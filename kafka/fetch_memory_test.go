@@ -25,18 +25,19 @@ func TestEachBacklogGetsItsShareOfAFetch(t *testing.T) {
 	}
 }
 
-// Large answers of both protocols wait for room, small ones do not, and no client takes room with it when it leaves.
-func TestLargeAnswersWaitForRoom(t *testing.T) {
+// Large answers of both protocols wait for memory, small ones do not, and no client takes memory with it when it
+// leaves.
+func TestLargeAnswersWaitForMemory(t *testing.T) {
 	eachSetup(t, func(t *testing.T, o servertest.Options) {
 		s := run(t, o)
-		p, room, large := dial(t, s.kafka), s.Broker().ResponseMemory(), strings.Repeat("v", 1<<19)
+		p, memory, large := dial(t, s.kafka), s.Broker().ResponseMemory(), strings.Repeat("v", 1<<19)
 		want(t, "creation", p.create("wide", 600), 0)
 		want(t, "creation", p.create("t", 1), 0)
 		p.produce("t", values(large))
 		p.produce("wide", values(slices.Repeat([]string{large[:1000]}, 500)...))
 		s.Connect(t).MustDo(t, "PUT", "/v1/stream/log", large)
-		others := room.Claim("others")
-		others.Resize(room.Stats().Limit)
+		others := memory.Claim("others")
+		others.Resize(memory.Stats().Limit)
 
 		few := len(recordsOf(t, p.fetch("wide", 0, 0).RecordBatches))
 		want(t, "a fetch gets a few records", few > 0 && few < 20, true)
@@ -53,8 +54,8 @@ func TestLargeAnswersWaitForRoom(t *testing.T) {
 		for _, c := range []*testkit.Client{stays, leaves} {
 			testkit.Must(t, c.Send(c.AppendRequest(nil, "GET", "/broker/streams/log", nil)))
 		}
-		testkit.Eventually(t, "all wait", func() bool { return room.Stats().Waiting == 6 })
-		want(t, "room in use", room.Stats().Used, room.Stats().Limit)
+		testkit.Eventually(t, "all wait", func() bool { return memory.Stats().Waiting == 6 })
+		want(t, "memory in use", memory.Stats().Used, memory.Stats().Limit)
 		leaves.Close()
 		testkit.Must(t, peers[2].Close())
 		testkit.Must(t, peers[3].Close())
@@ -66,8 +67,8 @@ func TestLargeAnswersWaitForRoom(t *testing.T) {
 		r, err := stays.Receive("GET")
 		testkit.Must(t, err)
 		want(t, "the stream is described", r.Status == 200 && len(r.Body) > len(large), true)
-		testkit.Eventually(t, "all room is back", func() bool {
-			now := room.Stats()
+		testkit.Eventually(t, "all memory is back", func() bool {
+			now := memory.Stats()
 			return now.Used == 0 && now.Waiting == 0
 		})
 	})

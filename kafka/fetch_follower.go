@@ -29,9 +29,9 @@ type replicas struct {
 	at    int64
 
 	// Lag is measured in time: on a quiet cluster, a node that is stuck lacks only a few entries.
-	owed     uint64 // was committed at least followerLagMax ago
-	marked   uint64 // was committed at markedAt, and is owed next
-	markedAt int64
+	requiredIndex  uint64 // was committed at least followerLagMax ago
+	nextRequired   uint64 // was committed at nextRequiredAt, and is owed next
+	nextRequiredAt int64
 }
 
 func (l *loop) currentReplicas() *replicas {
@@ -43,17 +43,18 @@ func (l *loop) currentReplicas() *replicas {
 	v := *old
 	v.Status, v.epoch, v.at = s.broker.Status(), epoch, now
 	v.ids = nodeIDs(v.Status)
-	if v.marked == 0 || now-v.markedAt >= int64(followerLagMax) {
-		v.owed, v.marked, v.markedAt = v.marked, v.LeaderCommit, now
+	if v.nextRequired == 0 || now-v.nextRequiredAt >= int64(followerLagMax) {
+		v.requiredIndex, v.nextRequired, v.nextRequiredAt = v.nextRequired, v.LeaderCommit, now
 	}
 	s.replicas.CompareAndSwap(old, &v)
 	return &v
 }
 
-// fit reports whether a member may be sent consumers. Java takes only a node that Metadata lists as a replica.
-func (v *replicas) fit(member int) bool {
+// eligible reports whether a member may be sent consumers. Java takes only a node that Metadata lists as a replica.
+func (v *replicas) eligible(member int) bool {
 	m := &v.Members[member]
-	return m.ID != v.NodeID && m.Voter && m.Connected && time.Since(m.LastContact) < followerLagMax && m.Match >= v.owed
+	return m.ID != v.NodeID && m.Voter && m.Connected && time.Since(m.LastContact) < followerLagMax &&
+		m.Match >= v.requiredIndex
 }
 
 // otherLeader returns the leader's id, unless that is unknown or this node's.
@@ -66,17 +67,17 @@ func (v *replicas) otherLeader() int32 {
 	return noNode
 }
 
-// recent is a set of partitions that is emptied recentKept after it got its first.
-type recent struct {
+// expiringSet is a set of partitions that is emptied expiringSetTTL after it got its first.
+type expiringSet struct {
 	set   map[topicPartition]bool
 	until int64
 }
 
-func (s *recent) has(p topicPartition, now int64) bool { return now < s.until && s.set[p] }
+func (s *expiringSet) has(p topicPartition, now int64) bool { return now < s.until && s.set[p] }
 
-func (s *recent) add(p topicPartition, now int64) {
+func (s *expiringSet) add(p topicPartition, now int64) {
 	if now >= s.until {
-		s.set, s.until = map[topicPartition]bool{}, now+int64(recentKept)
+		s.set, s.until = map[topicPartition]bool{}, now+int64(expiringSetTTL)
 	}
 	s.set[p] = true
 }
@@ -88,17 +89,17 @@ func (c *conn) pickFollower(v *replicas, rack string) int {
 	var fit []int
 	for i := range v.Members {
 		m := &v.Members[i]
-		if inRack(m.KafkaRack, rack) && v.fit(i) && c.listener.addrAt(&s.options, v.Status, i) != "" {
+		if inRack(m.KafkaRack, rack) && v.eligible(i) && c.listener.addrAt(&s.options, v.Status, i) != "" {
 			fit = append(fit, i)
 		}
 	}
 	if len(fit) == 0 {
 		return -1
 	}
-	if c.turn == 0 {
-		c.turn = s.turns.Add(1)
+	if c.followerPick == 0 {
+		c.followerPick = s.followerPicks.Add(1)
 	}
-	return fit[c.turn%uint64(len(fit))]
+	return fit[c.followerPick%uint64(len(fit))]
 }
 
 // redirect has the leader pass on the partitions that it could serve. One that comes back stays for a while: the client
@@ -143,8 +144,8 @@ func (f *fetch) follow() error {
 	l := f.conn.loop
 	v, now := l.currentReplicas(), l.net.Now()
 	f.preferred = v.otherLeader()
-	f.stranded = v.Leader == "" && time.Duration(now-v.epoch.Began) >= min(l.server.options.Election, electionWaitMax)
-	if f.stranded || !v.CaughtUp || v.AppliedIndex < v.owed || !inRack(l.server.options.Rack, f.rack) {
+	f.noLeader = v.Leader == "" && time.Duration(now-v.epoch.Began) >= min(l.server.options.Election, electionWaitMax)
+	if f.noLeader || !v.CaughtUp || v.AppliedIndex < v.requiredIndex || !inRack(l.server.options.Rack, f.rack) {
 		return broker.ErrNotLeader
 	}
 	current := f.knowsTopics()
@@ -159,7 +160,7 @@ func (f *fetch) follow() error {
 	}
 	// A consumer that comes from the leader is often a few milliseconds ahead.
 	if behind && !l.draining && now-f.header.began < int64(followerLagMax) {
-		f.room.Release()
+		f.memory.Release()
 		f.wait(0, now+int64(followerPollEvery))
 	} else {
 		f.read()

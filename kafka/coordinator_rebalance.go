@@ -29,34 +29,34 @@ const (
 type group struct {
 	name                   string
 	id                     uint64 // in the log
-	founder                string // the prefix of the token that came first
+	creatorPrefix          string // the prefix of the token that came first
 	state                  string
 	generation             int32
 	protocolType, protocol string
 	members                []*member            // the first is the leader
-	promised               map[string]time.Time // ids that were given and have not joined yet, until when they may
+	pendingMembers         map[string]time.Time // ids that were given and have not joined yet, until when they may
 
 	joinDelay           time.Duration
 	generations         *engine.Generations // the coordinator's
 	logged              logged
 	notBefore, deadline time.Time // for the present step of a rebalance to end
-	counted             int       // in coordinator.bytes
+	countedBytes        int       // in coordinator.bytes
 }
 
 type member struct {
 	identity
-	client             client
-	protocols          []engine.KafkaProtocol // best first
-	session, rebalance time.Duration
-	said               int // bytes
-	heard              time.Time
-	assignment         []byte
-	formed             bool   // it has been in a generation, so it belongs in the log
-	written            bool   // a command has added it under this id
-	dirty              bool   // the log does not have it like this
-	skips              bool   // it knows how to lead without assigning (KIP-814)
-	shownState         string // the group's, when the member was last shown to the broker
-	shownGeneration    int32
+	client              client
+	protocols           []engine.KafkaProtocol // best first
+	session, rebalance  time.Duration
+	joinBytes           int // bytes
+	lastHeard           time.Time
+	assignment          []byte
+	inGeneration        bool   // it has been in a generation, so it belongs in the log
+	written             bool   // a command has added it under this id
+	dirty               bool   // the log does not have it like this
+	canSkipAssignment   bool   // it knows how to lead without assigning (KIP-814)
+	publishedState      string // the group's, when the member was last shown to the broker
+	publishedGeneration int32
 
 	// Where it waits for an answer. Meanwhile its session does not end.
 	joining chan<- joined
@@ -82,11 +82,12 @@ func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
 	const skipsFrom, topicBytes = 9, 24 // a version, and what a string takes besides its text
 	from.id = strings.Clone(strings.ToValidUTF8(from.id[:min(len(from.id), clientIDMax)], ""))
 	m := &member{
-		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from, skips: req.Version >= skipsFrom,
+		identity: identity{req.MemberID, req.InstanceID, prefix}, client: from,
 		session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
-		said:      memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType) + topicBytes*len(from.topics),
+		joinBytes: memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType) + topicBytes*len(from.topics),
 	}
+	m.canSkipAssignment = req.Version >= skipsFrom
 	if m.rebalance <= 0 {
 		m.rebalance = m.session
 	}
@@ -99,11 +100,11 @@ func newMember(req *kmsg.JoinGroupRequest, prefix string, from client) *member {
 func (m *member) offer(protocols ...engine.KafkaProtocol) {
 	for _, p := range protocols {
 		m.protocols = append(m.protocols, p)
-		m.said += memberBytes + len(p.Name) + 2*len(p.Metadata)
+		m.joinBytes += memberBytes + len(p.Name) + 2*len(p.Metadata)
 	}
 }
 
-func (m *member) size() int { return m.said + len(m.assignment) }
+func (m *member) size() int { return m.joinBytes + len(m.assignment) }
 
 func (m *member) metadata(protocol string) ([]byte, bool) {
 	for _, p := range m.protocols {
@@ -126,7 +127,7 @@ func (m *member) refuse(err error) {
 }
 
 func (g *group) size() int {
-	size := memberBytes * len(g.promised)
+	size := memberBytes * len(g.pendingMembers)
 	for _, m := range g.members {
 		size += m.size()
 	}
@@ -151,8 +152,8 @@ func (g *group) former(m *member) *member {
 	return g.members[g.index(m.identity)]
 }
 
-// lead makes the first member that matches the leader.
-func (g *group) lead(matches func(*member) bool) {
+// electLeader makes the first member that matches the leader.
+func (g *group) electLeader(matches func(*member) bool) {
 	if i := slices.IndexFunc(g.members, matches); i > 0 {
 		g.members[0], g.members[i] = g.members[i], g.members[0]
 	}
@@ -172,7 +173,7 @@ func (g *group) find(who identity) (*member, error) {
 	}
 }
 
-// accepts tells whether m has a protocol that all others have.
+// accepts reports whether m has a protocol that all others have.
 func (g *group) accepts(m *member, protocolType string) bool {
 	const protocolsMax = 32
 	if protocolType == "" || len(protocolType) > protocolNameMax || len(m.protocols) > protocolsMax ||
@@ -180,12 +181,12 @@ func (g *group) accepts(m *member, protocolType string) bool {
 		return false
 	}
 	own := g.index(m.identity)
-	common := func(p engine.KafkaProtocol) bool { return g.allHave(p.Name, own) }
+	common := func(p engine.KafkaProtocol) bool { return g.allSupport(p.Name, own) }
 	return slices.ContainsFunc(m.protocols, common)
 }
 
-// allHave tells whether all members have a protocol, but for the one at index except.
-func (g *group) allHave(protocol string, except int) bool {
+// allSupport reports whether all members have a protocol, but for the one at index except.
+func (g *group) allSupport(protocol string, except int) bool {
 	for i, m := range g.members {
 		if _, has := m.metadata(protocol); !has && i != except {
 			return false
@@ -196,7 +197,7 @@ func (g *group) allHave(protocol string, except int) bool {
 
 // join adds m, or puts it in the place of its former self. That starts a rebalance unless nothing has changed.
 func (g *group) join(m *member, protocolType string, answer chan<- joined, now time.Time) {
-	g.protocolType, m.heard = protocolType, now
+	g.protocolType, m.lastHeard = protocolType, now
 	for _, other := range g.members {
 		if !m.client.within(other.prefix) { // it could become the leader, and be told of m
 			other.refuse(errGroupReach)
@@ -221,13 +222,13 @@ func (g *group) join(m *member, protocolType string, answer chan<- joined, now t
 	same := slices.EqualFunc(m.protocols, old.protocols, func(a, b engine.KafkaProtocol) bool {
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 	})
-	m.formed, m.written = old.formed, old.written && !restarted
+	m.inGeneration, m.written = old.inGeneration, old.written && !restarted
 	m.dirty = old.dirty || restarted || !same || m.session != old.session
 	switch {
 	case restarted && g.state == stateStable && hasProtocol && slices.Equal(m.client.topics, old.client.topics):
 		got := g.joined(m)
-		got.skip = i == 0 && m.skips
-		if i == 0 && !m.skips { // told that it leads, it would assign anew
+		got.skip = i == 0 && m.canSkipAssignment
+		if i == 0 && !m.canSkipAssignment { // told that it leads, it would assign anew
 			got.leader, got.members = old.id, nil
 		}
 		answer <- got
@@ -249,7 +250,7 @@ func (g *group) rebalance(now time.Time) {
 		for _, m := range g.members {
 			if m.syncing != nil {
 				m.refuse(errRebalance)
-				m.heard = now
+				m.lastHeard = now
 			}
 		}
 		g.enter(statePreparing, now)
@@ -261,7 +262,7 @@ func (g *group) rebalance(now time.Time) {
 func (g *group) restart(err error, now time.Time) {
 	for _, m := range g.members {
 		m.refuse(err)
-		m.heard = now
+		m.lastHeard = now
 	}
 	g.enter(statePreparing, now)
 }
@@ -291,16 +292,16 @@ func (g *group) completeJoin(now time.Time) {
 		g.enter(statePreparing, now)
 		return
 	}
-	g.lead(joins)
+	g.electLeader(joins)
 	g.nextGeneration()
 	g.protocol = g.vote()
 	g.enter(stateCompleting, now)
 	for _, m := range g.members {
-		m.formed = true
+		m.inGeneration = true
 		m.assignment = nil
 		if joins(m) {
 			m.joining <- g.joined(m)
-			m.joining, m.heard = nil, now
+			m.joining, m.lastHeard = nil, now
 		}
 	}
 }
@@ -308,7 +309,7 @@ func (g *group) completeJoin(now time.Time) {
 // nextGeneration goes beyond all that a new member may have seen in an earlier group of this name.
 func (g *group) nextGeneration() {
 	for _, m := range g.members {
-		if !m.formed {
+		if !m.inGeneration {
 			g.generation = max(g.generation, *g.generations.Of(g.name, m.prefix))
 		}
 	}
@@ -323,7 +324,7 @@ func (g *group) nextGeneration() {
 func (g *group) vote() (winner string) {
 	votes := map[string]int{}
 	for _, p := range g.members[0].protocols {
-		if g.allHave(p.Name, -1) {
+		if g.allSupport(p.Name, -1) {
 			votes[p.Name] = 0
 		}
 	}
@@ -363,33 +364,33 @@ func (g *group) assign(byID map[string][]byte, now time.Time) {
 		m.dirty = true
 		if m.syncing != nil {
 			m.syncing <- synced{nil, g.protocolType, g.protocol, m.assignment}
-			m.syncing, m.heard = nil, now
+			m.syncing, m.lastHeard = nil, now
 		}
 	}
 }
 
-func (g *group) moving() bool { return g.state == statePreparing || g.state == stateCompleting }
+func (g *group) rebalancing() bool { return g.state == statePreparing || g.state == stateCompleting }
 
-// show tells the broker what has changed about the members.
-func (g *group) show() {
+// publishMembers tells the broker what has changed about the members.
+func (g *group) publishMembers() {
 	for _, m := range g.members {
-		if m.shownState == g.state && m.shownGeneration == g.generation {
+		if m.publishedState == g.state && m.publishedGeneration == g.generation {
 			continue
 		}
-		m.shownState, m.shownGeneration = g.state, g.generation
-		m.client.claim.Show(shown(g.head(), m.record()))
+		m.publishedState, m.publishedGeneration = g.state, g.generation
+		m.client.claim.Show(describeMember(g.head(), m.record()))
 	}
 }
 
-// withdraw reports whether an id was promised, and takes the promise back.
-func (g *group) withdraw(id string) bool {
-	_, promised := g.promised[id]
-	delete(g.promised, id)
+// removePending reports whether an id was promised, and takes the promise back.
+func (g *group) removePending(id string) bool {
+	_, promised := g.pendingMembers[id]
+	delete(g.pendingMembers, id)
 	return promised
 }
 
 func (g *group) leave(who identity, now time.Time) error {
-	if g.withdraw(who.id) {
+	if g.removePending(who.id) {
 		return nil
 	}
 	if i := g.index(who); i >= 0 && who.id == "" { // an operator removes a static member
@@ -422,18 +423,18 @@ func (g *group) remove(gone func(*member) bool, now time.Time) {
 func (g *group) postpone(by time.Duration) {
 	g.deadline = g.deadline.Add(by)
 	for _, m := range g.members {
-		m.heard = m.heard.Add(by)
+		m.lastHeard = m.lastHeard.Add(by)
 	}
 }
 
 // check removes the members whose sessions are over, and those that a rebalance has waited for in vain. A static
 // member that does not join stays until its session is over.
 func (g *group) check(now time.Time) {
-	maps.DeleteFunc(g.promised, func(_ string, until time.Time) bool { return now.After(until) })
+	maps.DeleteFunc(g.pendingMembers, func(_ string, until time.Time) bool { return now.After(until) })
 	late := g.state != stateStable && now.After(g.deadline)
 	g.remove(func(m *member) bool {
 		tardy := late && (m.instance == nil || g.state == stateCompleting)
-		return m.joining == nil && m.syncing == nil && (tardy || now.Sub(m.heard) > m.session)
+		return m.joining == nil && m.syncing == nil && (tardy || now.Sub(m.lastHeard) > m.session)
 	}, now)
 	if g.state == statePreparing {
 		g.completeJoin(now)
