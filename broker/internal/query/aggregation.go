@@ -37,8 +37,8 @@ type cellName struct {
 // message of a known group allocates nothing. A *cell* is one group in one window; its accumulators, one per measure,
 // are adjacent in one slice. Cells refer to groups by number, so that hopping windows do not repeat long keys.
 //
-// A batch run keeps every cell until it ends. A pipeline closes cells as time passes, using the heap in closeheap.go to
-// find the next one.
+// A batch run keeps every cell until it ends. A pipeline closes cells as time passes, using the heap in window_heap.go
+// to find the next one.
 //
 // Nothing depends on map order: the output is sorted first.
 type aggregation struct {

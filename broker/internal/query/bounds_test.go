@@ -219,7 +219,7 @@ func TestWorkIsCounted(t *testing.T) {
 	}
 }
 
-// TestShownSidesAreBounded: what a join remembers of a message ends where no row has room for it.
+// TestShownSidesAreBounded: what a join remembers of a message ends where no row has space for it.
 func TestShownSidesAreBounded(t *testing.T) {
 	const most = 1000
 	side := joinSide{format: heavy{}, fields: &fieldSet{}, ts: -1}

@@ -60,8 +60,8 @@ func (c *canonicalizer) value(b []byte, i, depth int) int {
 
 // number goes by the digits alone: finding the float64 of one such as 1e-320 takes a hundred times as long.
 func (c *canonicalizer) number(text []byte) {
-	var room digitRoom
-	if d := readDigits(room[:0], text); max(d.point, -d.point) <= exponentMax {
+	var buf digitBuffer
+	if d := readDigits(buf[:0], text); max(d.point, -d.point) <= exponentMax {
 		c.out = d.appendTo(c.out, len(d.text)+canonicalZerosMax)
 	} else {
 		c.out = NumberValue(text).AppendJSON(c.out)

@@ -44,8 +44,8 @@ func NumberValue(text []byte) Value {
 // longNumber is NumberValue for many digits or an exponent.
 func longNumber(text []byte) Value {
 	if len(text) <= decimalBytesMax {
-		var room digitRoom
-		d := readDigits(room[:0], text)
+		var buf digitBuffer
+		d := readDigits(buf[:0], text)
 		if v, ok := d.integer(); ok {
 			return v
 		}
@@ -81,11 +81,11 @@ type digits struct {
 	point int
 }
 
-// digitRoom keeps the digits of all usual numbers on the stack.
-type digitRoom [plainDigitsMax]byte
+// digitBuffer keeps the digits of all usual numbers on the stack.
+type digitBuffer [plainDigitsMax]byte
 
-// readDigits takes a well-formed number apart, into room.
-func readDigits(room, number []byte) digits {
+// readDigits takes a well-formed number apart, into buf.
+func readDigits(buf, number []byte) digits {
 	sign, point, fraction := 1, 0, false
 	for i, c := range number {
 		if c == 'e' || c == 'E' {
@@ -97,8 +97,8 @@ func readDigits(room, number []byte) digits {
 			sign = -1
 		case c == '.':
 			fraction = true
-		case c != '0' || len(room) > 0:
-			room = append(room, c)
+		case c != '0' || len(buf) > 0:
+			buf = append(buf, c)
 			if !fraction {
 				point++
 			}
@@ -106,10 +106,10 @@ func readDigits(room, number []byte) digits {
 			point--
 		}
 	}
-	if len(room) == 0 {
+	if len(buf) == 0 {
 		return digits{}
 	}
-	return digits{sign, bytes.TrimRight(room, "0"), point}
+	return digits{sign, bytes.TrimRight(buf, "0"), point}
 }
 
 func readExponent(text []byte) int {
@@ -125,21 +125,21 @@ func readExponent(text []byte) int {
 	return n
 }
 
-// digits takes any number apart, into room.
-func (v Value) digits(room []byte) digits {
+// digits takes any number apart, into buf.
+func (v Value) digits(buf []byte) digits {
 	var text [32]byte
 	if v.kind == Float {
 		v = wholeFloat(v)
 	}
 	switch v.kind {
 	case Int:
-		return readDigits(room, strconv.AppendInt(text[:0], v.Int(), 10))
+		return readDigits(buf, strconv.AppendInt(text[:0], v.Int(), 10))
 	case Uint:
-		return readDigits(room, strconv.AppendUint(text[:0], v.bits, 10))
+		return readDigits(buf, strconv.AppendUint(text[:0], v.bits, 10))
 	case Float:
-		return readDigits(room, strconv.AppendFloat(text[:0], v.Float(), 'e', -1, 64))
+		return readDigits(buf, strconv.AppendFloat(text[:0], v.Float(), 'e', -1, 64))
 	}
-	return readDigits(room, v.text)
+	return readDigits(buf, v.text)
 }
 
 // at is the i-th digit; there are zeros on both sides of the text.
@@ -188,8 +188,8 @@ func compareDecimals(v, w Value) int {
 	if order := cmp.Compare(v.Float(), w.Float()); order != 0 || bytes.Equal(v.text, w.text) {
 		return order
 	}
-	var room [2]digitRoom
-	a, b := v.digits(room[0][:0]), w.digits(room[1][:0])
+	var buf [2]digitBuffer
+	a, b := v.digits(buf[0][:0]), w.digits(buf[1][:0])
 	if a.sign != b.sign {
 		return cmp.Compare(a.sign, b.sign)
 	}
@@ -198,8 +198,8 @@ func compareDecimals(v, w Value) int {
 
 // appendDigits appends a number with all its digits, and an exponent only where it is very large or small.
 func (v Value) appendDigits(b []byte) []byte {
-	var room digitRoom
-	return v.digits(room[:0]).appendTo(b, plainDigitsMax)
+	var buf digitBuffer
+	return v.digits(buf[:0]).appendTo(b, plainDigitsMax)
 }
 
 // appendTo uses an exponent where zeros would have to fill up more than plainMax digits before the point.

@@ -188,7 +188,7 @@ type matcher struct {
 	folded, unescaped []byte // for reuse
 }
 
-// all tells whether every condition holds.
+// all reports whether every condition holds.
 func (m *matcher) all(list []condition, values []Value) bool {
 	for i := range list {
 		if !m.holds(&list[i], values) {

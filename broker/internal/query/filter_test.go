@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// matches tells whether a filter, the members of an array, takes a message.
+// matches reports whether a filter, the members of an array, takes a message.
 func matches(t *testing.T, filter, message string) bool {
 	t.Helper()
 	return run1(t, `"window":{"size_ms":1,"ts_field":"at"},"filter":[`+filter+`]`, stream(message)).Matched == 1

@@ -30,9 +30,9 @@ type Join struct {
 // Next is just after the last message scanned. Resume is the first message that may still lack a row, and is never past
 // Next; a join that continues from there misses no pair within the allowed lateness, but repeats some rows. If one
 // side's limit ended the run, the other side is read far enough to find all partners of the limited side's messages
-// (join_page.go). The message during which the room for rows ran out counts as not scanned.
+// (join_page.go). The message during which the space for rows ran out counts as not scanned.
 type JoinResult struct {
-	Truncated   bool   // there was a message that was not looked at, or a row that had no room
+	Truncated   bool   // there was a message that was not looked at, or a row that had no space
 	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
 	Resume      string // what going on from the sides' Resume gives; "" if it is not truncated
 	Left, Right JoinSideResult
@@ -82,7 +82,7 @@ func (r *joinRun) run(sides ...iter.Seq[*Message]) (*JoinResult, error) {
 	return r.finish()
 }
 
-// dropped tells whether a message was late.
+// dropped reports whether a message was late.
 func (r *joinRun) dropped() bool { return r.tallies[leftSide].late+r.tallies[rightSide].late > 0 }
 
 // joinRun is a join in progress.
@@ -105,7 +105,7 @@ type joinRun struct {
 	finishing      bool
 
 	disordered bool // a side is out of order by more than the request allows
-	lastDriver int  // highest ordinal of the driver's messages in rows, the row that had no room included
+	lastDriver int  // highest ordinal of the driver's messages in rows, the row that had no space included
 }
 
 // joinFeed is where the messages of a side come from.
@@ -222,12 +222,12 @@ func (p *joinProgress) note(ms int64) {
 	p.ms = slices.Min(p.last[:min(p.count, len(p.last))])
 }
 
-// exhausted tells whether as many messages were looked at as may be, of both sides together.
+// exhausted reports whether as many messages were looked at as may be, of both sides together.
 func (r *joinRun) exhausted() bool {
 	return r.limits.Scanned > 0 && r.tallies[leftSide].scanned+r.tallies[rightSide].scanned >= r.limits.Scanned
 }
 
-// full tells whether the run has to stop before m; then stoppedBy says why.
+// full reports whether the run has to stop before m; then stoppedBy says why.
 func (r *joinRun) full(m *Message) bool {
 	r.unread += len(m.Value) + r.work
 	r.work = 0
@@ -251,7 +251,7 @@ func (r *joinRun) expired() bool {
 	return r.limits.Expired()
 }
 
-// addRow takes a row, if there is room.
+// addRow takes a row, if there is space.
 func (r *joinRun) addRow(p *pair) bool {
 	r.lastDriver = max(r.lastDriver, int(p.sides[r.driver()].ordinal))
 	if r.limits.Rows > 0 && len(r.found.order) >= r.limits.Rows {
@@ -275,7 +275,7 @@ func (r *joinRun) addRow(p *pair) bool {
 	return true
 }
 
-// finish settles what waits and makes the result complete.
+// finish finalizes what waits and makes the result complete.
 func (r *joinRun) finish() (*JoinResult, error) {
 	r.finishing = true // which is not long
 	r.disordered = r.disorderMs > r.latenessMs

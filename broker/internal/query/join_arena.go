@@ -35,7 +35,7 @@ func (a *arena) keep(parts ...[]byte) arenaSpan {
 	for _, p := range parts {
 		n += len(p)
 	}
-	id := a.room(n)
+	id := a.chunkFor(n)
 	c := &a.chunks[id]
 	s := arenaSpan{id, uint32(len(c.data)), uint32(n)}
 	for _, p := range parts {
@@ -61,8 +61,8 @@ func (a *arena) release(s arenaSpan) {
 	}
 }
 
-// room returns a chunk that n bytes fit in.
-func (a *arena) room(n int) int32 {
+// chunkFor returns a chunk that n bytes fit in.
+func (a *arena) chunkFor(n int) int32 {
 	if n > arenaChunkBytes/4 {
 		return a.newChunk(n)
 	}

@@ -30,7 +30,7 @@ type joinGroup struct {
 	root [2]int32
 }
 
-// joinDue is a place in the heap: the message is settled when the horizon has passed dueMs.
+// joinDue is a place in the heap: the message is finalized when the horizon has passed dueMs.
 type joinDue struct {
 	dueMs int64
 	slot  int32
@@ -40,7 +40,7 @@ type joinDue struct {
 //
 //	key --hash--> group: left  messages, a tree by time
 //	                     right messages, a tree by time    (join_tree.go)
-//	due: a heap of all of them, the one that is settled first on top
+//	due: a heap of all of them, the one that is finalized first on top
 //
 // Everything is stored in slices and linked by index ("slot"), with a free list. So the collector has no pointers to
 // follow, and nothing is allocated per message once the slices have grown to the window's size. A group does not store
@@ -238,8 +238,8 @@ func (b *joinBuffer) growBuckets() {
 	}
 }
 
-// earlier tells whether x is settled before y. It is a total order that does not know slots: what is saved and
-// restored is settled in the same order.
+// earlier reports whether x is finalized before y. It is a total order that does not know slots: what is saved and
+// restored is finalized in the same order.
 func (b *joinBuffer) earlier(x, y joinDue) bool {
 	if x.dueMs != y.dueMs {
 		return x.dueMs < y.dueMs

@@ -45,7 +45,7 @@ func checkNext(t *testing.T, all []*joinRecord, result *JoinResult) {
 	}
 }
 
-// resumed tells whether a run that goes on from resume sees r.
+// resumed reports whether a run that goes on from resume sees r.
 func resumed(r *joinRecord, result *JoinResult) bool {
 	from := [2]map[uint32]uint64{result.Left.Resume, result.Right.Resume}[r.side]
 	return r.Offset >= from[r.Partition]
@@ -187,7 +187,7 @@ func TestJoinInPages(t *testing.T) {
 		j := randomJoin(t, rng)
 		j.once, j.outer[1-j.driver()] = false, false
 		all := joinData(rng, 60, rng.Int64N(j.latenessMs+1), 1+rng.Int64N(6))
-		j.rows = 45 // room for the rows of any one message
+		j.rows = 45 // space for the rows of any one message
 		var got []string
 		for rest := slices.Clone(all); ; paged++ {
 			result, err := j.Run(Limits{}, sideOf(rest, leftSide), sideOf(rest, rightSide))

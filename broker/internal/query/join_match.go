@@ -38,10 +38,10 @@ type sideStats struct {
 //	horizon   = watermark - size                                       anything older is late: dropped, counted
 //
 // So every message that is not late is at or after the horizon, and a message can still find a partner as long as
-// horizon <= time + size. After that it is settled: it leaves the buffer and, if it is unmatched and on an outer side,
-// becomes a row of its own. Nothing is dropped sooner. The rows are therefore exactly the join of all messages that
-// were not late, in whatever order they arrived, and the buffer holds only what that requires: three window sizes plus
-// the lateness, around the lagging side.
+// horizon <= time + size. After that it is finalized: it leaves the buffer and, if it is unmatched and on an outer
+// side, becomes a row of its own. Nothing is dropped sooner. The rows are therefore exactly the join of all messages
+// that were not late, in whatever order they arrived, and the buffer holds only what that requires: three window sizes
+// plus the lateness, around the lagging side.
 type joiner struct {
 	*Join
 	readers [2]*sideReader
@@ -59,18 +59,18 @@ type joiner struct {
 
 	roundedKeys bool // messages were restored whose keys an earlier version rounded
 
-	// emit takes a row, which it must copy. False: it has no room, and the row is as good as not made; the joiner stops
-	// where it is and is asked only for unfinished afterwards.
+	// emit takes a row, which it must copy. False: it has no space, and the row is as good as not made; the joiner
+	// stops where it is and is asked only for unfinished afterwards.
 	emit func(*pair) bool
-	// open is told of messages that may lack a row: those that emit had no room for, and those that a message to come
+	// open is told of messages that may lack a row: those that emit had no space for, and those that a message to come
 	// may join. May be nil.
 	open func(side uint8, partition uint32, offset uint64)
-	// enough is asked before each message that is settled: the others can be settled with a later message, nobody joins
-	// them any more. May be nil.
+	// enough is asked before each message that is finalized: the others can be finalized with a later message, nobody
+	// joins them any more. May be nil.
 	enough func() bool
 }
 
-// newJoiner makes a joiner for whom rows of more than rowMax bytes have no room.
+// newJoiner makes a joiner for whom rows of more than rowMax bytes have no space.
 func newJoiner(j *Join, rowMax int) *joiner {
 	return &joiner{
 		Join: j, horizon: math.MinInt64, buf: newJoinBuffer(),
@@ -81,7 +81,7 @@ func newJoiner(j *Join, rowMax int) *joiner {
 	}
 }
 
-// push takes a message. False: emit had no room.
+// push takes a message. False: emit had no space.
 func (j *joiner) push(side uint8, m *Message) bool {
 	t, r := &j.tallies[side], j.readers[side]
 	t.scanned++
@@ -99,7 +99,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 		return true
 	}
 	j.advance(side, r.timeMs)
-	if !j.settle() {
+	if !j.finalizeDue() {
 		return false
 	}
 	e := joinEntry{timeMs: r.timeMs, offset: m.Offset, partition: m.Partition, side: side, ordinal: t.ordinal()}
@@ -148,7 +148,7 @@ func (j *joiner) probeAndInsert(e *joinEntry, r *sideReader) bool {
 		return true
 	}
 	if j.isOpen(e) {
-		j.opened(e)
+		j.reportOpen(e)
 	}
 	return e.matched || !j.outer[e.side] || j.emitUnmatched(e, key, shown)
 }
@@ -172,22 +172,22 @@ func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
 	return true
 }
 
-// wait has a message wait for being settled, where each joins once. If none of the other side will come, that is only
+// wait has a message wait for being finalized, where each joins once. If none of the other side will come, that is only
 // needed for those that have somebody to join.
 func (j *joiner) wait(e *joinEntry, r *sideReader) bool {
 	key, shown := r.key, r.render(j.missingEmpty)
-	if !j.closed[1-e.side] || j.reaches(e, key) {
+	if !j.closed[1-e.side] || j.hasCandidate(e, key) {
 		j.buf.add(*e, key, shown, e.timeMs+j.sizeMs)
 		return true
 	}
 	if j.isOpen(e) {
-		j.opened(e)
+		j.reportOpen(e)
 	}
 	return !j.outer[e.side] || j.emitUnmatched(e, key, shown)
 }
 
-// reaches tells whether somebody waits that e could join.
-func (j *joiner) reaches(e *joinEntry, key []byte) bool {
+// hasCandidate reports whether somebody waits that e could join.
+func (j *joiner) hasCandidate(e *joinEntry, key []byte) bool {
 	g := j.buf.find(j.buf.hash(key), key)
 	if g == none {
 		return false
@@ -196,8 +196,8 @@ func (j *joiner) reaches(e *joinEntry, key []byte) bool {
 	return slot != none && j.buf.entries[slot].timeMs <= e.timeMs+j.sizeMs
 }
 
-// settle deals with the messages that the horizon has left behind. False: emit had no room.
-func (j *joiner) settle() bool {
+// finalizeDue deals with the messages that the horizon has left behind. False: emit had no space.
+func (j *joiner) finalizeDue() bool {
 	for len(j.buf.due) > 0 && j.buf.due[0].dueMs < j.horizon && (j.enough == nil || !j.enough()) {
 		slot := j.buf.due[0].slot
 		e := &j.buf.entries[slot]
@@ -226,12 +226,12 @@ func (j *joiner) settle() bool {
 
 // decide finds the partner of a message that joins at most once, or establishes that it has none; either way the
 // message leaves its tree. If the outcome is not certain yet it returns when to ask again, and otherwise the minimum
-// value. False means that emit had no room.
+// value. False means that emit had no space.
 //
 // With dedupe once, a message appears in at most one row. Of all candidate pairs, the one closest in time is taken
 // first, then the closest of the rest, and so on. Ties go to the lower partition and offset of the left message, then
 // of the right. A pair is taken as soon as it is certain: each is the other's nearest, and no future message (which
-// cannot be older than the horizon) could be nearer to either. To settle a message, follow the chain of nearest
+// cannot be older than the horizon) could be nearer to either. To finalize a message, follow the chain of nearest
 // neighbours, whose pairs get ever closer, until two agree.
 func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 	j.chain = append(j.chain[:0], slot)
@@ -241,7 +241,7 @@ func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 		nearest := j.nearest(last)
 		j.asked++
 		if nearest == none { // only the first has none: the others are somebody's nearest
-			return math.MinInt64, j.settleUnmatched(last)
+			return math.MinInt64, j.finalizeUnmatched(last)
 		}
 		if top == 0 || nearest != j.chain[top-1] {
 			j.chain = append(j.chain, nearest)
@@ -262,8 +262,8 @@ func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 	return math.MinInt64, true
 }
 
-// settleUnmatched settles a message that joins nobody.
-func (j *joiner) settleUnmatched(slot int32) bool {
+// finalizeUnmatched finalizes a message that joins nobody.
+func (j *joiner) finalizeUnmatched(slot int32) bool {
 	e := &j.buf.entries[slot]
 	if j.outer[e.side] && !j.emitUnmatched(e, j.buf.key(slot), j.buf.shown(slot)) {
 		return false
@@ -292,7 +292,7 @@ func (j *joiner) nearest(slot int32) int32 {
 	return best
 }
 
-// closer tells whether e prefers x to y.
+// closer reports whether e prefers x to y.
 func closer(e, x, y *joinEntry) bool {
 	if dx, dy := distance(e, x), distance(e, y); dx != dy {
 		return dx < dy
@@ -327,20 +327,20 @@ func (e *joinEntry) half(shown []byte) half {
 	return half{true, e.timeMs, e.partition, e.offset, shown, e.ordinal}
 }
 
-// finish settles everything: no message will come.
+// finish finalizes everything: no message will come.
 func (j *joiner) finish() bool {
 	j.horizon = math.MaxInt64
-	return j.settle()
+	return j.finalizeDue()
 }
 
-// isOpen tells whether a message could still find a partner if messages of the other side came that are not late by
+// isOpen reports whether a message could still find a partner if messages of the other side came that are not late by
 // more than is allowed.
 func (j *joiner) isOpen(e *joinEntry) bool {
 	other := &j.tallies[1-e.side]
 	return !other.seen || e.timeMs+j.sizeMs >= other.latestMs-j.latenessMs
 }
 
-func (j *joiner) opened(e *joinEntry) {
+func (j *joiner) reportOpen(e *joinEntry) {
 	if j.open != nil {
 		j.open(e.side, e.partition, e.offset)
 	}
@@ -352,7 +352,7 @@ func (j *joiner) unfinished(rowsMissing bool) {
 		e := &j.buf.entries[d.slot]
 		owed := !e.matched && (j.once || j.outer[e.side])
 		if (j.isOpen(e) && !(j.once && e.matched)) || (rowsMissing && owed) {
-			j.opened(e)
+			j.reportOpen(e)
 		}
 	}
 }

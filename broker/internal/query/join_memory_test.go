@@ -51,8 +51,8 @@ func TestLongLivedMessagesHoldTheirOwnMemory(t *testing.T) {
 	}
 }
 
-// TestJoinedMessagesAreForgotten: with dedupe once, pairs are taken as soon as one that is before them is settled, and
-// most of a window before their own time.
+// TestJoinedMessagesAreForgotten: with dedupe once, pairs are taken as soon as one that is before them is finalized,
+// and most of a window before their own time.
 func TestJoinedMessagesAreForgotten(t *testing.T) {
 	const size, pairs = 1000, 20
 	w, push := joinerOf(t, `"window":{"size_ms":1000},"dedupe_once":true`)

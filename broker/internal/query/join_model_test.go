@@ -353,7 +353,7 @@ func TestJoinOperatorIsTheRun(t *testing.T) {
 	})
 }
 
-// operate gives the messages to an operator, and then two of the far future, so that everything is settled.
+// operate gives the messages to an operator, and then two of the far future, so that everything is finalized.
 func operate(t *testing.T, j *Join, all []*joinRecord, putAway func() bool) (rows []string) {
 	t.Helper()
 	o := mustOperator(t, j)

@@ -23,7 +23,7 @@ const (
 var errJoinState = errors.New("the join's state is damaged or belongs to another join")
 
 // joinOperator is a continuous join. The request's message and row limits do not apply. Its state is little endian,
-// with the waiting messages in the order in which they will be settled:
+// with the waiting messages in the order in which they will be finalized:
 //
 //	version u8 | fingerprint of the join u64 |
 //	  twice, left and right: a message was seen u8 | its latest time u64 |
@@ -44,7 +44,7 @@ type joinOperator struct {
 func (j *Join) Operator() (Operator, error) {
 	o := &joinOperator{joiner: newJoiner(j, pushedBytesMax), render: newRowRenderer(j)}
 	o.emit = o.emitRow
-	o.enough = func() bool { return o.bytes >= settledBytesEnough }
+	o.enough = func() bool { return o.bytes >= finalizedBytesEnough }
 	return o, nil
 }
 
@@ -239,7 +239,7 @@ func (o *joinOperator) restoreWaiting(r *codec.Reader) (joinDue, bool) {
 	return joinDue{dueMs, o.buf.add(e, key, shown, dueMs)}, true
 }
 
-// isKey tells whether key is one that messages of the side can have, and notes whether it is rounded.
+// isKey reports whether key is one that messages of the side can have, and notes whether it is rounded.
 func (o *joinOperator) isKey(side uint8, key []byte) bool {
 	values := codec.NewReader(key)
 	var again []byte

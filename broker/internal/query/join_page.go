@@ -66,7 +66,7 @@ func (j *Join) pass(l Limits, left, right iter.Seq[*Message]) (*joinRun, error) 
 
 // page returns a pass that can be resumed exactly, or r if that is unnecessary or impossible.
 //
-// A pass that runs out of room stops with a window full of messages that may lack rows, so resuming before them makes
+// A pass that runs out of space stops with a window full of messages that may lack rows, so resuming before them makes
 // no progress. The result is then recomputed as a page: fewer messages of one side, the driver, each with all its rows.
 func (r *joinRun) page(left, right iter.Seq[*Message]) (*joinRun, error) {
 	j, side := *r.Join, r.driver()

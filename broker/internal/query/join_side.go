@@ -73,7 +73,7 @@ type sideReader struct {
 	keyed  bool   // it can join
 	row    []byte
 
-	rowMax int // bytes of row beyond which it is not finished, because no result has room for it
+	rowMax int // bytes of row beyond which it is not finished, because no result has space for it
 }
 
 func newSideReader(s *joinSide, rowMax int) *sideReader {
@@ -136,7 +136,7 @@ func (r *sideReader) readTime(m *Message) bool {
 	return ok
 }
 
-// joins tells whether a message with v in its key can have a partner: one whose value is equal to it.
+// joins reports whether a message with v in its key can have a partner: one whose value is equal to it.
 func joins(v Value) bool {
 	return v.kind != Missing && v.kind != Null && v.kind != JSON
 }

@@ -457,9 +457,9 @@ func TestJoinOperatorRefuses(t *testing.T) {
 	}
 }
 
-// TestJoinOperatorSettlesInPieces has a jump of time settle more than one message should have to give; the rest comes
-// with those after it.
-func TestJoinOperatorSettlesInPieces(t *testing.T) {
+// TestJoinOperatorFinalizesInPieces has a jump of time finalize more than one message should have to give; the rest
+// comes with those after it.
+func TestJoinOperatorFinalizesInPieces(t *testing.T) {
 	o := mustOperator(t, mustJoin(t,
 		`{`+joinSources+`,"on":{"left_key":"k","right_key":"k"},"join":{"type":"left"},"window":{"size_ms":10}}`))
 	const n = 3000
@@ -470,7 +470,7 @@ func TestJoinOperatorSettlesInPieces(t *testing.T) {
 			rows++
 			bytes += len(r.JSON)
 		})
-		if err != nil || bytes > 2*settledBytesEnough {
+		if err != nil || bytes > 2*finalizedBytesEnough {
 			t.Fatalf("%v, %d bytes of rows", err, bytes)
 		}
 		return rows

@@ -35,14 +35,14 @@ func appendKey(b []byte, v Value) []byte {
 // arrays and objects by their text. A pipeline that was upgraded may still have open windows and waiting messages under
 // such keys. Today no key is a large Float, so one that is rounded cannot be taken for one that is exact.
 func appendFormerKey(b []byte, v Value) []byte {
-	var room [timeBytesMax]byte
+	var buf [timeBytesMax]byte
 	switch _, fits := v.nanoseconds(); {
 	case v.kind == Time && fits:
 		v.variant = 0
 	case v.kind == Time:
-		return appendBytes(b, String, TimeAt(v.Int(), int64(v.nanos)).appendTime(room[:0]))
+		return appendBytes(b, String, TimeAt(v.Int(), int64(v.nanos)).appendTime(buf[:0]))
 	case v.kind == Duration:
-		return appendBytes(b, String, v.appendDuration(room[:0]))
+		return appendBytes(b, String, v.appendDuration(buf[:0]))
 	case v.variant == narrowFloat:
 		return appendValue(b, wholeFloat(FloatValue(float64(float32(v.Float())))))
 	case v.isLarge() && !math.IsInf(v.Float(), 0):
@@ -54,7 +54,7 @@ func appendFormerKey(b []byte, v Value) []byte {
 // hasFormerKey is false where appendFormerKey is sure to give today's key.
 func (v *Value) hasFormerKey() bool { return v.kind >= Float && v.kind != String }
 
-// isLarge tells whether v is a number that is beyond 64-bit integers, even when rounded.
+// isLarge reports whether v is a number that is beyond 64-bit integers, even when rounded.
 func (v Value) isLarge() bool {
 	return (v.kind == Float || v.kind == Decimal) && (v.Float() < -1<<63 || v.Float() >= 1<<64)
 }

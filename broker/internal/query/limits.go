@@ -52,7 +52,7 @@ const (
 	joinDueKept          = 1024                                 // messages that have left but are still in the heap
 	joinArenaKept        = 2 * arenaSparesMax * arenaChunkBytes // bytes that messages may hold besides twice their own
 
-	pushedBytesMax     = 8 << 20  // bytes of rows that one message may give to a continuous join
-	settledBytesEnough = 1 << 20  // bytes of rows after which that join leaves messages to be settled later
-	operatorBytesMax   = 16 << 20 // bytes of what it remembers
+	pushedBytesMax       = 8 << 20  // bytes of rows that one message may give to a continuous join
+	finalizedBytesEnough = 1 << 20  // bytes of rows after which that join leaves messages to be finalized later
+	operatorBytesMax     = 16 << 20 // bytes of what it remembers
 )

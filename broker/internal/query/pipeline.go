@@ -355,7 +355,7 @@ func (o *queryOperator) placeCell(id uint32, start, last int64) (c uint32, ok bo
 	return c, true
 }
 
-// checkKey tells whether b is a group's key.
+// checkKey reports whether b is a group's key.
 func (o *queryOperator) checkKey(b []byte) bool {
 	r := codec.NewReader(b)
 	var again []byte

@@ -181,7 +181,7 @@ func (r *run) take(m *Message) (more bool, err error) {
 	return true, nil
 }
 
-// takeRecord adds a message, or one record of it, to the result, or names the limit that leaves no room for it.
+// takeRecord adds a message, or one record of it, to the result, or names the limit that leaves no space for it.
 func (r *run) takeRecord(m *Message, shown bool) (limit string, err error) {
 	what := r.evaluate(m)
 	if r.matcher.stopped {
@@ -199,7 +199,7 @@ func (r *run) takeRecord(m *Message, shown bool) (limit string, err error) {
 	return "", nil
 }
 
-// full tells which limit is reached, "" if none is.
+// full returns which limit is reached, "" if none is.
 func (r *run) full(m *Message) string {
 	l, found := &r.limits, &r.result
 	switch {

@@ -73,7 +73,7 @@ func (r *SearchRequest) Compile(f Format) (*Search, error) {
 // StopWhen has Matches ask now and then whether time is up.
 func (s *Search) StopWhen(expired func() bool) { s.e.matcher.expired = expired }
 
-// Stopped tells that time was up, so that what Matches said last means nothing.
+// Stopped reports that time was up, so that what Matches said last means nothing.
 func (s *Search) Stopped() bool { return s.e.matcher.stopped }
 
 // Matches judges a message. One that does not decode has no fields, but can still be found by its key, its headers or

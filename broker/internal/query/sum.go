@@ -11,7 +11,7 @@ const (
 	sumDigits   = 38
 	sumPlaces   = 18
 	fractionOne = 1e18
-	highMax     = 9e18 // leaves room for more 64-bit numbers than a stream can have
+	highMax     = 9e18 // leaves space for more 64-bit numbers than a stream can have
 )
 
 // total is a sum. The zero value is 0.
@@ -29,7 +29,7 @@ type total struct {
 	seconds   bool    // it is a duration
 }
 
-// summable tells whether v counts in a sum or an average.
+// summable reports whether v counts in a sum or an average.
 func (v *Value) summable() bool { return natures[v.kind] == natures[Int] || v.kind == Duration }
 
 // addValue adds a value that is summable.
@@ -56,8 +56,8 @@ func (t *total) addValue(v *Value) {
 }
 
 func (t *total) addDigits(v *Value) {
-	var room digitRoom
-	d := v.digits(room[:0])
+	var buf digitBuffer
+	d := v.digits(buf[:0])
 	if d.point > sumDigits || len(d.text)-d.point > sumPlaces {
 		t.addRounded(v.Float())
 		return

@@ -156,15 +156,15 @@ func orderTexts(a, b []byte) int {
 	}
 	s, aIsTime := parseTime(a)
 	t, bIsTime := parseTime(b)
-	var room [timeBytesMax]byte
+	var buf [timeBytesMax]byte
 	order := 0
 	switch {
 	case aIsTime && bIsTime:
 		order, _ = s.compare(t)
 	case aIsTime:
-		order = bytes.Compare(s.sortable(room[:0]), b)
+		order = bytes.Compare(s.sortable(buf[:0]), b)
 	case bIsTime:
-		order = bytes.Compare(a, t.sortable(room[:0]))
+		order = bytes.Compare(a, t.sortable(buf[:0]))
 	}
 	if order == 0 {
 		return bytes.Compare(a, b)

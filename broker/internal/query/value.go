@@ -106,7 +106,7 @@ func BytesValue(b []byte) Value { return Value{kind: Bytes, text: b} }
 // JSONValue is an array or object, as valid JSON text. It keeps b.
 func JSONValue(b []byte) Value { return Value{kind: JSON, text: b} }
 
-// Kind tells what v is.
+// Kind returns what v is.
 func (v Value) Kind() Kind { return v.kind }
 
 // Text is what a String, Bytes or JSON value holds.
@@ -118,7 +118,7 @@ func (v Value) Bool() bool { return v.bits != 0 }
 // Int is what an Int holds.
 func (v Value) Int() int64 { return int64(v.bits) }
 
-// isNumber tells whether v is a number.
+// isNumber reports whether v is a number.
 func (v Value) isNumber() bool { return (v.kind >= Int && v.kind <= Float) || v.kind == Decimal }
 
 // Float is a number as float64, rounded if need be.

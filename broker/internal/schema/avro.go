@@ -103,7 +103,7 @@ type avroField struct {
 	hasDefault   bool
 }
 
-// optional tells whether a writer may lack the field. As in the library, a union with null first needs no default.
+// optional reports whether a writer may lack the field. As in the library, a union with null first needs no default.
 func (f *avroField) optional() bool {
 	return f.hasDefault || (len(f.t.branches) > 0 && f.t.branches[0].kind == avroNull)
 }

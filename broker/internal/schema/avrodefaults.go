@@ -75,7 +75,7 @@ func (m avroTypes) defaults() (all weight) {
 	return all
 }
 
-// setDefaultsAside renames the defaults of fields, and tells whether one has an object. field: v is an item of
+// setDefaultsAside renames the defaults of fields, and reports whether one has an object. field: v is an item of
 // "fields".
 func setDefaultsAside(v any, field bool) (objects bool) {
 	switch v := v.(type) {
@@ -214,7 +214,7 @@ func newAvroAbsent(root *avroType) (a avroAbsent) {
 	return a
 }
 
-// tooMuch tells whether a text with so many objects, which may show so many bytes, may lack more than that.
+// tooMuch reports whether a text with so many objects, which may show so many bytes, may lack more than that.
 func (a *avroAbsent) tooMuch(objects, shown int) bool {
 	return a.once.values+objects*a.each.values > absentValuesMax ||
 		a.once.bytes+objects*a.each.bytes > defaultsMax+shown

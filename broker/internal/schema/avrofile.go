@@ -121,7 +121,7 @@ func fileHeader(file *avroWalk) (schema, codec, sync []byte) {
 
 // unpack adds a block's content to d.unpacked.
 func (d *avroFileDecoder) unpack(codec string, block []byte) error {
-	room := fileBytesMax - d.unpacked.Len()
+	bytesLeft := fileBytesMax - d.unpacked.Len()
 	var r io.Reader = bytes.NewReader(block)
 	switch codec {
 	case "", "null":
@@ -141,7 +141,7 @@ func (d *avroFileDecoder) unpack(codec string, block []byte) error {
 		}
 		r = d.zstd
 	case "snappy":
-		content, err := d.unsnap(block, room)
+		content, err := d.unsnap(block, bytesLeft)
 		if err != nil {
 			return err
 		}
@@ -149,18 +149,18 @@ func (d *avroFileDecoder) unpack(codec string, block []byte) error {
 	default:
 		return fmt.Errorf("its codec is %.40q; want null, deflate, snappy or zstandard", codec)
 	}
-	n, err := d.unpacked.ReadFrom(io.LimitReader(r, int64(room)+1))
-	if n > int64(room) {
+	n, err := d.unpacked.ReadFrom(io.LimitReader(r, int64(bytesLeft)+1))
+	if n > int64(bytesLeft) {
 		return errFileTooLarge
 	}
 	return err
 }
 
 // unsnap unpacks a Snappy block, which ends with the CRC-32 of its content.
-func (d *avroFileDecoder) unsnap(block []byte, room int) ([]byte, error) {
+func (d *avroFileDecoder) unsnap(block []byte, bytesLeft int) ([]byte, error) {
 	end := max(0, len(block)-crc32.Size)
 	size, _ := snappy.DecodedLen(block[:end])
-	if size > room {
+	if size > bytesLeft {
 		return nil, errFileTooLarge
 	}
 	d.work += size // it is allocated even if the block is damaged

@@ -29,7 +29,7 @@ type avroPair struct {
 	start, end int
 }
 
-// full tells whether b has more than it may.
+// full reports whether b has more than it may.
 func (s *avroRenderer) full(b []byte) bool { return len(b)-s.from > s.most }
 
 // render appends the value at pos. maps is how many maps it is inside of.

@@ -6,7 +6,7 @@ import "ayder/broker/internal/query"
 // schema registered under its id; any other is JSON.
 func Detect(lookup Lookup) query.Format { return detectFormat{lookup} }
 
-// HasHeader tells whether a message may begin with Confluent's header.
+// HasHeader reports whether a message may begin with Confluent's header.
 func HasHeader(b []byte) bool { return len(b) >= confluentHeadBytes && b[0] == 0 }
 
 type detectFormat struct{ lookup Lookup }

@@ -54,7 +54,7 @@ type protoMessage struct {
 
 const lowNumbers = 32
 
-// wellKnown tells what a message means. Others may have such a name, but not in such a file.
+// wellKnown returns what a message means. Others may have such a name, but not in such a file.
 func wellKnown(desc protoreflect.MessageDescriptor) protoWellKnown {
 	known := protoWellKnowns[desc.FullName()]
 	if known == ordinary {

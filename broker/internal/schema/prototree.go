@@ -30,7 +30,7 @@ func (t *protoTree) tableOf(desc protoreflect.MessageDescriptor) *protoMessage {
 	return t.packed.of(desc)
 }
 
-// full tells whether b has more than it may. It is not finished then, and of no use.
+// full reports whether b has more than it may. It is not finished then, and of no use.
 func (t *protoTree) full(b []byte) bool { return len(b)-t.from > t.most }
 
 func (t *protoTree) set(paths *query.PathTree, v query.Value) {
@@ -93,7 +93,7 @@ func (t *protoTree) setShown(paths *query.PathTree, v protoreflect.Value, f *pro
 	}
 }
 
-// asked is a text that a path leads to: all of them together have the room that there is for one.
+// asked is a text that a path leads to: all of them together have the space that there is for one.
 func (t *protoTree) asked(text []byte) []byte {
 	t.most -= len(text)
 	return text

@@ -299,7 +299,7 @@ func TestAvroFiles(t *testing.T) {
 		t.Errorf("a page does not end behind its last file: %+v", page)
 	}
 	if _, err := tryQuery(t, d, none, query.Limits{OutputBytes: 2}, allRows, three); err == nil {
-		t.Error("a file without room is answered")
+		t.Error("a file without space is answered")
 	}
 	late, err := tryQuery(t, d, none, query.Limits{Expired: func() bool { return true }}, allRows, three, one)
 	if err != nil || late.TruncatedBy != "time" || late.Matched != 3 {
@@ -322,7 +322,7 @@ func TestAvroFiles(t *testing.T) {
 	}
 }
 
-func TestAFileHasTheSameRoomOnAFullPage(t *testing.T) {
+func TestAFileHasTheSameLimitsOnAFullPage(t *testing.T) {
 	d := query.Decode{Type: Avro, Encoding: "container"}
 	small, large := avroFile(`"null"`, 19, nil), avroFile(`"null"`, 30, nil)
 	for _, files := range [][][]byte{{large, small}, {small, large, small}} {

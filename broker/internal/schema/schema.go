@@ -27,8 +27,8 @@ type Schema struct {
 // Lookup finds registered schemas. Decoders call it on their goroutines, for ids that messages have.
 type Lookup func(id uint32) (Schema, bool)
 
-// Check tells what is wrong with a schema, nil if nothing is. It takes tenths of a second for the largest, and up to a
-// few seconds for one made for that (36,000 options of one field).
+// Check returns what is wrong with a schema, nil if nothing is. It takes tenths of a second for the largest, and up to
+// a few seconds for one made for that (36,000 options of one field).
 func Check(s Schema) error {
 	switch s.Type {
 	case Avro:
@@ -98,7 +98,7 @@ type schemas struct {
 	registered *Schema // by id
 }
 
-// foreign tells that the ids in messages are not to be looked up here, where they would name unrelated schemas.
+// foreign reports that the ids in messages are not to be looked up here, where they would name unrelated schemas.
 func (s schemas) foreign() bool { return s.inline != nil && s.registered == nil }
 
 var errWide = errors.New("the schema " + textfile.WideAdvice)

@@ -51,7 +51,7 @@ func inflatingMessages() []inflating {
 }
 
 // TestShownMessagesAreBounded: what a message is as JSON is not known before it was made, so that ends where there is
-// no room for more.
+// no space for more.
 func TestShownMessagesAreBounded(t *testing.T) {
 	const most = 1 << 20
 	for _, c := range inflatingMessages() {

@@ -322,7 +322,7 @@ func (s *sampleQuery) relation() string {
 		s.size/s.advance+1, s.advance, s.size)
 }
 
-// timed tells whether a message has to have a time.
+// timed reports whether a message has to have a time.
 func (s *sampleQuery) timed() bool { return s.window != "" && len(s.ops) > 0 }
 
 // aggregates asks SQLite for the groups: start, stop, values of the fields, measures.

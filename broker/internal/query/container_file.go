@@ -48,7 +48,7 @@ func (r *run) takeFile(m *Message) error {
 	return nil
 }
 
-// fileLimits are the limits within a file. It has the same room however full the page is.
+// fileLimits are the limits within a file. It has the same space however full the page is.
 func (r *run) fileLimits() Limits {
 	l := r.limits
 	if l.OutputBytes > 0 {

@@ -67,20 +67,20 @@ func (c *condition) forgetTimes() {
 // Filter is a list of conditions that all have to hold.
 type Filter []Condition
 
-// ReadsHeaders tells whether messages have to come with their headers.
+// ReadsHeaders reports whether messages have to come with their headers.
 func (f Filter) ReadsHeaders() bool {
 	return f.has(func(c *Condition) bool { return c.Header != nil })
 }
 
-// ReadsParts tells whether the filter looks at anything but fields.
+// ReadsParts reports whether the filter looks at anything but fields.
 func (f Filter) ReadsParts() bool {
 	return f.has(func(c *Condition) bool { return c.Header != nil || c.Part != nil })
 }
 
-// IgnoresCase tells whether some condition does.
+// IgnoresCase reports whether some condition does.
 func (f Filter) IgnoresCase() bool { return f.has(func(c *Condition) bool { return c.IgnoreCase }) }
 
-// has tells whether a condition at any depth is of some kind.
+// has reports whether a condition at any depth is of some kind.
 func (f Filter) has(is func(*Condition) bool) bool {
 	return slices.ContainsFunc(f, func(c Condition) bool {
 		return is(&c) || c.Any.has(is) || c.All.has(is) || (c.Not != nil && Filter{*c.Not}.has(is))
