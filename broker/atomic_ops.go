@@ -193,7 +193,7 @@ func (op *Op) touch(visit func(s subject, relies, changes bool)) {
 
 // checkCatalogue checks what only the catalogue's loop knows. If the topic is gone or going, the next run decides.
 func (op *Op) checkCatalogue(l *Loop, r *Request) error {
-	if op.partition.GoneAt() != 0 {
+	if op.partition.DeletedAt() != 0 {
 		return &Wait{loop: l}
 	}
 	if b := l.shard.Catalogue().Deleting(op.stream.Topic); b != nil {

@@ -157,12 +157,12 @@ func (c *Call) DeleteGroup(group string) (found bool, err error) {
 	return c.DeleteOffsets(group, c.allPartitions)
 }
 
-// CheckUnread refuses a change of a group's offsets in a topic that one of its members reads.
-func (c *Call) CheckUnread(group, topic string) error {
+// CheckNotSubscribed refuses a change of a group's offsets in a topic that one of its members reads.
+func (c *Call) CheckNotSubscribed(group, topic string) error {
 	return c.checkNoMembers(group, func(read string) bool { return read == topic })
 }
 
-// DeleteOffsets deletes a group's committed offsets in partitions, of which the caller has checked CheckUnread.
+// DeleteOffsets deletes a group's committed offsets in partitions, of which the caller has checked CheckNotSubscribed.
 func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition]) (found bool, err error) {
 	name := []byte(group)
 	err = c.writeEach(partitions, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
@@ -220,7 +220,7 @@ func (to *Reset) partitions(b *Broker) ([]*engine.Partition, error) {
 }
 
 func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint64, error) {
-	if err := c.CheckUnread(to.Group, to.Topic); err != nil {
+	if err := c.CheckNotSubscribed(to.Group, to.Topic); err != nil {
 		return nil, err
 	}
 	c.broker.UseGroup([]byte(to.Group))

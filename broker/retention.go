@@ -172,7 +172,7 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 		case whole:
 			at.Bytes += size
 			return nil
-		case p.Floor() > from.Offset || p.GoneAt() != 0:
+		case p.Floor() > from.Offset || p.DeletedAt() != 0:
 			return errPartitionChanged
 		}
 		return problem.Damaged.With("messages from offset %d on are missing", from.Offset)

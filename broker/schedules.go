@@ -177,7 +177,7 @@ func (c *Call) dropSchedulePosition(former *engine.Definition) {
 	s := readSchedule(former)
 	if p := c.Engine.Partition(s.Into); p != nil {
 		_ = c.write(s.Into, func(l *Loop) (command, error) {
-			if p.GoneAt() != 0 || readSchedule(l.engine.Definitions().Find(ScheduleKind, s.name)).Into == s.Into {
+			if p.DeletedAt() != 0 || readSchedule(l.engine.Definitions().Find(ScheduleKind, s.name)).Into == s.Into {
 				return command{}, nil
 			}
 			return l.deleteWriter(p, s.writer())

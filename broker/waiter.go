@@ -119,7 +119,7 @@ func (q *waits) completeCommitted(w *Waiter, index uint64, at int64, met bool) {
 		}
 	}
 	switch {
-	case w.Target != nil && w.Target.GoneAt() != 0 && index > w.Target.GoneAt():
+	case w.Target != nil && w.Target.DeletedAt() != 0 && index > w.Target.DeletedAt():
 		w.complete(o, at, problem.UnknownTopic.With("the topic was deleted before this was written"))
 	case met || w.Soft:
 		w.complete(o, at, nil)

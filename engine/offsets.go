@@ -128,7 +128,7 @@ func (o *Offsets) rollback() {
 }
 
 func (o *Offsets) dropDeleted() {
-	maps.DeleteFunc(o.pending, func(_ *group, c pendingCommit) bool { return c.partition.GoneAt() != 0 })
+	maps.DeleteFunc(o.pending, func(_ *group, c pendingCommit) bool { return c.partition.DeletedAt() != 0 })
 }
 
 // commit applies a commit; one that would go backward is without effect.

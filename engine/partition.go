@@ -58,9 +58,9 @@ func (p *Partition) Stream() record.Stream { return p.stream }
 // Shard is the number of the shard that owns the partition. Any goroutine may ask.
 func (p *Partition) Shard() int { return p.owner.number }
 
-// GoneAt is the index of the frame that deleted the partition's topic, 0 while it exists. What was written in a later
-// frame is nowhere. Any goroutine may ask.
-func (p *Partition) GoneAt() uint64 { return p.gone.Load() }
+// DeletedAt is the index of the frame that deleted the partition's topic, 0 while it exists. What was written in a
+// later frame is nowhere. Any goroutine may ask.
+func (p *Partition) DeletedAt() uint64 { return p.gone.Load() }
 
 // Floor is the first offset that is kept.
 func (p *Partition) Floor() uint64 { return p.floor.Load() }

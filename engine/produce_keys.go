@@ -178,7 +178,7 @@ func (ks *idempotencyKeys) rollback() {
 }
 
 func (ks *idempotencyKeys) dropDeleted() {
-	ks.windows = slices.DeleteFunc(ks.windows, func(p *Partition) bool { return p.GoneAt() != 0 })
+	ks.windows = slices.DeleteFunc(ks.windows, func(p *Partition) bool { return p.DeletedAt() != 0 })
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
 	maps.DeleteFunc(ks.pending, func(k pendingKey, _ pendingProduce) bool {

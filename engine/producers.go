@@ -271,7 +271,7 @@ func (t *producerTable) evict(nowMs uint64) {
 func (all *producers) rollback() { clear(all.pending) }
 
 func (all *producers) dropDeleted() {
-	maps.DeleteFunc(all.pending, func(k producerKey, _ pendingProducer) bool { return k.partition.GoneAt() != 0 })
+	maps.DeleteFunc(all.pending, func(k producerKey, _ pendingProducer) bool { return k.partition.DeletedAt() != 0 })
 }
 
 func captureProducers(c *Capture) encoder { return c.appendProducers }

@@ -159,7 +159,7 @@ func (e *Engine) QueueCount() int { return int(e.queues.Load()) }
 func (q *Queue) Host() *Partition { return q.host }
 
 // Exists reports whether the group's creation was applied, and neither the group nor its topic was deleted since.
-func (q *Queue) Exists() bool { return q.state.ID != 0 && q.host.GoneAt() == 0 }
+func (q *Queue) Exists() bool { return q.state.ID != 0 && q.host.DeletedAt() == 0 }
 
 // Pending is the uncommitted batch that creates, changes or deletes the group, or nil. The group must not be used until
 // that batch is committed.
@@ -342,7 +342,7 @@ func (qs *Queues) rollback() {
 
 func (qs *Queues) dropDeleted() {
 	for p := range qs.hosts {
-		if p.GoneAt() != 0 {
+		if p.DeletedAt() != 0 {
 			p.beforeChange()
 			for _, q := range p.queues {
 				q.remove()

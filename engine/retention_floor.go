@@ -113,7 +113,7 @@ func (p *Partition) applyFloor(sec section) error {
 func (fl *Floors) rollback() { clear(fl.pending) }
 
 func (fl *Floors) dropDeleted() {
-	maps.DeleteFunc(fl.pending, func(p *Partition, _ pendingFloor) bool { return p.GoneAt() != 0 })
+	maps.DeleteFunc(fl.pending, func(p *Partition, _ pendingFloor) bool { return p.DeletedAt() != 0 })
 }
 
 // prepareFloor corrects the count of bytes below a floor, where the partition's own count lacks missing messages.

@@ -162,7 +162,7 @@ func (rs *Rockets) rollback() {
 
 func (rs *Rockets) dropDeleted() {
 	for p := range rs.open {
-		if p.GoneAt() != 0 {
+		if p.DeletedAt() != 0 {
 			p.rocket.clear(p)
 		}
 	}

@@ -24,7 +24,7 @@ type growth struct {
 // On every node, a topic is gone from the frame that deletes it. Other shards may still have batches for it in flight;
 // Apply skips those sections, because the catalogue knows that the id was once assigned. So shards need not coordinate:
 // whether one applies a section just before the deletion or skips it just after, the resulting state holds nothing of
-// the topic. Only the client's response differs, depending on Partition.GoneAt:
+// the topic. Only the client's response differs, depending on Partition.DeletedAt:
 //
 //	frame before the deletion    written, and then deleted
 //	frame after it               discarded: the topic does not exist

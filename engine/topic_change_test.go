@@ -50,7 +50,7 @@ func TestDeletedTopicLeavesNothingBehind(t *testing.T) {
 			}
 		}
 	}
-	if _, kept := w.e.FloorOf(old.Partition(1).Stream()); kept || old.Partition(1).GoneAt() == 0 || w.e.Freed() == 0 {
+	if _, kept := w.e.FloorOf(old.Partition(1).Stream()); kept || old.Partition(1).DeletedAt() == 0 || w.e.Freed() == 0 {
 		t.Fatal("its messages are still wanted")
 	}
 	if _, kept := w.e.FloorOf(record.Stream{Topic: 9}); !kept {
@@ -106,8 +106,8 @@ func TestDeleteWhileOthersWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.commit()
-			if p.GoneAt() != at {
-				t.Fatalf("gone at %d, not %d", p.GoneAt(), at)
+			if p.DeletedAt() != at {
+				t.Fatalf("gone at %d, not %d", p.DeletedAt(), at)
 			}
 			for i := range 2 {
 				s := w.e.Shard(i)

@@ -145,7 +145,7 @@ func (s *Shard) rollbackWriters() {
 }
 
 func (s *Shard) dropDeletedWriters() {
-	maps.DeleteFunc(s.writers, func(p *Partition, _ *writerTable) bool { return p.GoneAt() != 0 })
+	maps.DeleteFunc(s.writers, func(p *Partition, _ *writerTable) bool { return p.DeletedAt() != 0 })
 }
 
 // appendWriters encodes what was collected with the partitions. Numbers are varints.

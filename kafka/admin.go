@@ -70,7 +70,7 @@ func offsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDelet
 		for _, asked := range t.Partitions {
 			p, err := find(asked.Partition)
 			if _, done := checked[t.Topic]; err == nil && !done {
-				checked[t.Topic] = c.CheckUnread(req.Group, t.Topic)
+				checked[t.Topic] = c.CheckNotSubscribed(req.Group, t.Topic)
 			}
 			r := kmsg.OffsetDeleteResponseTopicPartition{Partition: asked.Partition}
 			switch r.ErrorCode = groupCode(cmp.Or(err, checked[t.Topic])); r.ErrorCode {

@@ -171,7 +171,7 @@ func (f *fetch) open(r *read) (err error) {
 		}
 	}
 	switch r.stats = r.partition.Stats(); {
-	case r.partition.GoneAt() != 0:
+	case r.partition.DeletedAt() != 0:
 		return errUnknownPartition
 	case !l.broker.Leads(r.partition.Stream()) && (!f.request.Follower || r.partition.Rocket()):
 		return broker.ErrNotLeader
@@ -460,7 +460,7 @@ func (f *fetch) wait(missing int, until int64) {
 // It looks at one partition only: each that another loop owns notifies once as soon as it is subscribed to.
 func (f *fetch) notify(r *read) {
 	switch now := r.partition.Stats(); {
-	case r.partition.GoneAt() != 0 || now.Floor != r.stats.Floor:
+	case r.partition.DeletedAt() != 0 || now.Floor != r.stats.Floor:
 		f.missing = 0
 	case now.Next > r.stats.Next:
 		grown := max(int(now.Bytes-r.stats.Bytes), 1)

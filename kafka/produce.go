@@ -357,7 +357,7 @@ var (
 // append puts the records into a batch of the log. It returns what to wait for.
 func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 	p, b := w.partition, &w.batch
-	if p == nil || p.GoneAt() != 0 { // the client asks for metadata and tries again
+	if p == nil || p.DeletedAt() != 0 { // the client asks for metadata and tries again
 		return nil, 0, errUnknownPartition
 	}
 	durable := w.produce.req.Acks == acksAll || b.Producer >= 0
