@@ -12,7 +12,7 @@ import (
 
 var definitionKind = stateKind{
 	name:        "definitions",
-	sections:    []handler{onCatalogueShard(record.SectionDefinition, applyDefinition, needsNothing)},
+	sections:    []handler{onCatalogueShard(record.SectionDefinition, (*Engine).applyDefinition, needsNothing)},
 	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.definitions.pending = nil }),
 	dropDeleted: nothingToDrop,
 	checkpoint:  &extension{definitionsTag, captureDefinitions, restoreDefinitions},
@@ -143,7 +143,7 @@ func readDefinition(r *codec.Reader) *Definition {
 }
 
 // applyDefinition depends on no earlier command, so a repair may take any of them out.
-func applyDefinition(e *Engine, sec section) error {
+func (e *Engine) applyDefinition(sec section) error {
 	if sec.alreadyRestored(e.definitions.skipTo) {
 		return nil
 	}

@@ -42,7 +42,7 @@ func (kv *KV) AddNoop(b *record.Batch) {
 }
 
 // applyForget drops a bucket's deleted keys below an offset.
-func applyForget(e *Engine, sec section) error {
+func (e *Engine) applyForget(sec section) error {
 	if !IsInternal(sec.Stream) || sec.Stream.Partition >= KVBuckets || len(sec.Body) > 0 {
 		return record.ErrMalformed
 	}

@@ -14,8 +14,8 @@ var kvKind = stateKind{
 	sections: []handler{
 		inInternalStreams(0, KVBuckets, (*Engine).applyKV, (*Salvager).salvageKV),
 		{
-			typ: record.SectionForgetKeys, apply: applyForget,
-			salvage: func(v *Salvager, sec section) error { return applyForget(v.Engine, sec) },
+			typ: record.SectionForgetKeys, apply: (*Engine).applyForget,
+			salvage: func(v *Salvager, sec section) error { return v.applyForget(sec) },
 		},
 	},
 	rollback:           func(s *Shard) { s.kv.rollback() },

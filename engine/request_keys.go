@@ -12,7 +12,7 @@ import (
 
 var requestKeyKind = stateKind{
 	name:        "request keys",
-	sections:    []handler{onCatalogueShard(record.SectionRequestKey, applyRequestKey, needsNothing)},
+	sections:    []handler{onCatalogueShard(record.SectionRequestKey, (*Engine).applyRequestKey, needsNothing)},
 	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.requestKeys.pending = nil }),
 	dropDeleted: nothingToDrop,
 	checkpoint:  &extension{requestKeysTag, captureRequestKeys, restoreRequestKeys},
@@ -110,7 +110,7 @@ func (ks *RequestKeys) sweep(nowMs uint64) {
 	}
 }
 
-func applyRequestKey(e *Engine, sec section) error {
+func (e *Engine) applyRequestKey(sec section) error {
 	ks := &e.requestKeys
 	if sec.alreadyRestored(ks.skipTo) {
 		return nil

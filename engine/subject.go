@@ -13,7 +13,7 @@ import (
 var subjectKind = stateKind{
 	name: "subjects",
 	sections: []handler{
-		onCatalogueShard(record.SectionSubject, applySubject, (*Salvager).prepareSubject),
+		onCatalogueShard(record.SectionSubject, (*Engine).applySubject, (*Salvager).prepareSubject),
 	},
 	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.subjects.pending = nil }),
 	dropDeleted: nothingToDrop,
@@ -134,7 +134,7 @@ func readSubject(d *codec.Reader) *Subject {
 	return s
 }
 
-func applySubject(e *Engine, sec section) error {
+func (e *Engine) applySubject(sec section) error {
 	r := &e.subjects
 	if sec.alreadyRestored(r.skipTo) {
 		return nil

@@ -13,7 +13,7 @@ import (
 var configKind = stateKind{
 	name: "topic configs",
 	sections: []handler{
-		inCatalogue(record.SectionTopicConfigs, applyConfigs, (*Salvager).preparePartition),
+		inCatalogue(record.SectionTopicConfigs, (*Engine).applyConfigs, (*Salvager).preparePartition),
 	},
 	rollback:    nothingInFlight, // what is in flight is among the pendingTopics
 	dropDeleted: nothingToDrop,
@@ -68,7 +68,7 @@ func (c *Catalogue) SetConfigs(b *record.Batch, id uint32, to Configs) {
 	c.pending.configuring[id] = b
 }
 
-func applyConfigs(e *Engine, sec section) error {
+func (e *Engine) applyConfigs(sec section) error {
 	delete(e.catalogue.pending.configuring, sec.Stream.Topic)
 	return e.setConfigs(sec.Stream.Topic, sec.Body)
 }
