@@ -34,9 +34,11 @@ func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
 
 // The window of an idempotency key begins with its write, not when the batch was opened.
 func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
-	const window = time.Second
+	const window = time.Hour
+	var passed atomic.Int64
 	f := newFixture(t, 1, func(o *Options) {
 		o.Engine = engine.New(engine.Config{Shards: 1, IdemWindowMs: uint64(window.Milliseconds()), IdemKeysMax: 100})
+		o.ClockCorrection = func() time.Duration { return time.Duration(passed.Load()) }
 	})
 	p := f.create("t", 1).Partition(0)
 	var got engine.Append
@@ -56,14 +58,13 @@ func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
 		f.awaitCommits(i + 1)
 	}
 	f.append(p, "opens the batch")
-	time.Sleep(window)
-	sent := time.Now()
+	passed.Store(int64(window))
 	first := f.write(p.Stream(), produce)
 	f.log.Release()
 	testkit.Must(f.t, <-first)
 	testkit.Must(f.t, <-f.write(p.Stream(), produce))
-	if after := time.Since(sent); !got.Duplicate && after < window {
-		t.Errorf("a retry after %v was stored again; the window is %v", after, window)
+	if !got.Duplicate {
+		t.Error("a retry within the window was stored again")
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 func TestCaptureInTurnsIsOfItsFirstMoment(t *testing.T) {
@@ -63,6 +65,9 @@ func (w *world) changeAtRandom(random *rand.Rand, name string) {
 
 // Bytes allocated stand in for time, which depends on the machine: what makes a start slow is copying the catalogue.
 func TestStartCopiesLittlePerTopic(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	const topics = 10_000
 	w := newWorld(t, Config{})
 	for i := range topics {

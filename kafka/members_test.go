@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/broker"
+	"ayder/engine"
 	"ayder/kafka"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
@@ -64,12 +66,26 @@ func TestMembersOutlastARestart(t *testing.T) {
 	})
 }
 
+// shortenLoggedSession gives the member of "g" a shorter session than a client may ask for, from the next start on.
+func shortenLoggedSession(t *testing.T, b *broker.Broker) {
+	t.Helper()
+	g := b.Engine().KafkaGroups().Of("g")[0]
+	member := *g.Members[0]
+	member.SessionMs = 100
+	var change engine.KafkaChange
+	change.KafkaHead, change.Members = g.KafkaHead, []*engine.KafkaMember{&member}
+	c, cancel := b.OwnCall()
+	defer cancel()
+	testkit.Must(t, c.WriteKafkaGroup(func(open engine.Opener, _ int) error { return change.Write(open) }))
+}
+
 // Otherwise they would keep HTTP members out for ever.
 func TestSessionsEndWithoutAKafkaListener(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	s := run(t, servertest.Options{Args: []string{noJoinDelay}})
-	testkit.Eventually(t, "a member joins", func() bool { _, err := dial(t, s.kafka).enter(6000); return err == nil })
+	_, err := dial(t, s.kafka).enter(600_000)
+	testkit.Must(t, err)
+	shortenLoggedSession(t, s.Broker())
 	testkit.Must(t, s.Stop())
 	s.Options.Args = nil
 	s.Start()

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 // TestOneMessageMakesNoEndlessAnswer: limits are looked at before a message, and this one is the last. It is in a
@@ -237,6 +239,9 @@ func TestShownSidesAreBounded(t *testing.T) {
 
 // TestNamesInRequestsAreBounded: a name is part of the path of each item that is inside.
 func TestNamesInRequestsAreBounded(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	body := `{"source":{"topic":"t","decode":{"field_aliases":{"` + strings.Repeat("n", 100_000) + `":[` +
 		strings.Repeat(`"a",`, 5000) + `"a"]}}}}`
 	var before, after runtime.MemStats

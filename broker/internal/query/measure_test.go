@@ -89,7 +89,7 @@ func TestMeasures(t *testing.T) {
 
 // Sums and averages of random integers and decimals are those of math/big, however they are merged and stored.
 func TestSumsAreExact(t *testing.T) {
-	seed := rand.Uint64()
+	seed := randomSeed(t)
 	for n := range 500 {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
 		sum := new(big.Rat)
@@ -126,7 +126,7 @@ func TestSumsAreExact(t *testing.T) {
 // lose all digits.
 func TestSumsOfFractionsAreCompensated(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := randomSeed(t)
 	for n := range testkit.BriefOrLong(100, 300) {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
 		exactly := new(big.Rat)

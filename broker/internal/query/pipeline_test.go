@@ -121,7 +121,7 @@ func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 // whatever the windows, and wherever it was saved and restored.
 func TestContinuousEqualsBatch(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := randomSeed(t)
 	for n := range testkit.BriefOrLong(50, 300) {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
 		lateness := rng.IntN(300)

@@ -30,6 +30,14 @@ func numberSamples() []Value {
 	return all
 }
 
+// randomSeed logs the seed that it returns, so that a failure can be repeated.
+func randomSeed(t *testing.T) uint64 {
+	t.Helper()
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	return seed
+}
+
 func exact(v Value) *big.Rat {
 	switch v.Kind() {
 	case Int:
@@ -42,10 +50,10 @@ func exact(v Value) *big.Rat {
 
 // Numbers compare as they do without any rounding.
 func TestNumbersCompareExactly(t *testing.T) {
-	samples := numberSamples()
+	samples, rng := numberSamples(), rand.New(rand.NewPCG(randomSeed(t), 0))
 	for range 200 {
-		samples = append(samples, IntValue(rand.Int64()>>rand.IntN(64)), UintValue(rand.Uint64()),
-			FloatValue(math.Float64frombits(rand.Uint64())))
+		samples = append(samples, IntValue(rng.Int64()>>rng.IntN(64)), UintValue(rng.Uint64()),
+			FloatValue(math.Float64frombits(rng.Uint64())))
 	}
 	samples = slices.DeleteFunc(samples, func(v Value) bool { return !v.isNumber() }) // a NaN or an infinity is null
 	var exacts []*big.Rat

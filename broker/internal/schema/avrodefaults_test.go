@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/broker/internal/query"
+	"ayder/test/testkit"
 )
 
 // nestedDefaults is a schema whose record n has two of record n-1, which are there by default. The innermost has text.
@@ -22,6 +23,9 @@ func nestedDefaults(levels int, text string) string {
 
 // TestDefaultsAreBounded: a schema of 100 KB took all memory, and one of 5 KB all time.
 func TestDefaultsAreBounded(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for name, text := range map[string]string{

@@ -5,10 +5,14 @@ import (
 	"testing"
 
 	"ayder/broker/internal/query"
+	"ayder/test/testkit"
 )
 
 // TestLargeExponentsTakeNoMemory: a number of ten bytes may have a billion digits.
 func TestLargeExponentsTakeNoMemory(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	const number = "1e1000000000"
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -17,6 +17,9 @@ import (
 // plan of all fields for each name in a path.
 func TestPlansAreBounded(t *testing.T) {
 	testkit.Slow(t)
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	var avro, proto strings.Builder
 	avro.WriteString(`{"type":"record","name":"R","fields":[{"name":"z","type":["null","R"]}`)
 	proto.WriteString("syntax = \"proto3\";\nmessage R {\n R z = 1;\n")
@@ -82,6 +85,9 @@ func TestPlansOfOtherSchemasAreLeft(t *testing.T) {
 
 // TestPlansOfAllMessagesAreBounded: a schema has thousands of messages, each of which may lead to the widest one.
 func TestPlansOfAllMessagesAreBounded(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	const messages = 60
 	var text strings.Builder
 	text.WriteString("syntax = \"proto3\";\n")

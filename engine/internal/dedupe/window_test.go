@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 // windowModel is a window as one would write it without a thought about memory.
@@ -137,6 +139,9 @@ func TestTableShrinksAsKeysExpire(t *testing.T) {
 }
 
 func TestMemoryPerKey(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	heap := func() uint64 {
 		var m runtime.MemStats
 		runtime.GC()
