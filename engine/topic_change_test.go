@@ -50,7 +50,8 @@ func TestDeletedTopicLeavesNothingBehind(t *testing.T) {
 			}
 		}
 	}
-	if _, kept := w.e.FloorOf(old.Partition(1).Stream()); kept || old.Partition(1).DeletedAt() == 0 || w.e.Freed() == 0 {
+	_, kept := w.e.FloorOf(old.Partition(1).Stream())
+	if kept || old.Partition(1).DeletedAt() == 0 || w.e.Freed() == 0 {
 		t.Fatal("its messages are still wanted")
 	}
 	if _, kept := w.e.FloorOf(record.Stream{Topic: 9}); !kept {
