@@ -54,6 +54,7 @@ func (m load) latency(waits bool) time.Duration {
 	}
 	length := modelCommits * int64(m.commit)
 	due := m.arrivals(random, length)
+	empty := record.NewBatch() // for all commits: the model writes nothing
 	var ends []int64
 	var total, writes, lastEnd int64
 	for now := int64(0); now < length; now += modelStep {
@@ -76,7 +77,7 @@ func (m load) latency(waits bool) time.Duration {
 		}
 		for _, from := range due[now/modelStep] {
 			if bs.open == nil {
-				bs.open = &commit{batch: record.NewBatch(), loop: l}
+				bs.open = &commit{batch: empty, loop: l}
 			}
 			bs.open.waiters, from.sent = append(bs.open.waiters, Waiter{To: from}), now
 			bs.clients.wrote(now)
