@@ -50,7 +50,7 @@ func (c *checkpoints) write(index uint64, payload []byte) error {
 	info.Reach = max(l.Durable(), c.reach())
 	header := info.HeaderOf(payload)
 	defer l.allocator.kick() // the reserve follows the size of checkpoints
-	write := func() error { return disk.WriteAtomically(l.fs, l.dir, path, header, payload) }
+	write := func() error { return disk.WriteAtomically(l.fs, path, header, payload) }
 	if err := l.WithReserve(write); err != nil {
 		return fmt.Errorf("aof: checkpoint: %w", err)
 	}

@@ -80,6 +80,15 @@ func createWith(fsys FS, path string, blocks []byte) error {
 // WriteSynced writes a small file that is no part of a log, and syncs it. The caller syncs the directory.
 func WriteSynced(fsys FS, path string, b []byte) error { return disk.WriteSynced(fsys, path, b) }
 
+// WriteAtomically durably replaces a small file: a crash leaves the old content or the new one, and perhaps a file
+// path.tmp, which the next call replaces. A path must have one writer at a time. Unlike Overwrite, it needs free space.
+func WriteAtomically(fsys FS, path string, b []byte) error {
+	return disk.WriteAtomically(fsys, path, b)
+}
+
+// AtomicFS makes an atomicfile.FS of an FS, for a writer that needs its own temporary names.
+type AtomicFS = disk.AtomicFS
+
 // DirUsage counts the files of a directory that may be in use, and adds up their sizes. A missing directory is empty.
 // With an error, the result is what could be seen.
 func DirUsage(fsys FS, dir string) (files int, bytes int64, err error) {

@@ -111,7 +111,7 @@ func (x *indexer) writeSidecar(s *segment) error {
 	}
 	c := format.EncodeSidecar(s.Segment)
 	path := format.SidecarPath(l.dir, s.First)
-	err := disk.WriteAtomically(l.fs, l.dir, path, c.Data)
+	err := disk.WriteAtomically(l.fs, path, c.Data)
 	if err == nil {
 		var mapped *format.Sidecar
 		if mapped, err = format.ReadSidecar(l.fs, path); err == nil {

@@ -206,7 +206,7 @@ func (sf *segmentFiles) rebuildSidecar(s *segment) (*format.Sidecar, error) {
 		return nil, err
 	}
 	c := format.EncodeSidecar(index.Segment)
-	if err := disk.WriteAtomically(sf.fs, sf.dir, format.SidecarPath(sf.dir, s.First), c.Data); err != nil {
+	if err := disk.WriteAtomically(sf.fs, format.SidecarPath(sf.dir, s.First), c.Data); err != nil {
 		sf.logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
 	}
 	return c, nil

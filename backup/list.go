@@ -20,7 +20,7 @@ import (
 
 const (
 	listName   = "backup.json"
-	tmpSuffix  = ".tmp"
+	tmpSuffix  = ".tmp"  // also that of aof.WriteAtomically
 	partSuffix = ".part" // of a piece that has not come whole
 )
 
@@ -138,14 +138,7 @@ func (l *List) write(dir string) error {
 		return err
 	}
 	b := append(hex.AppendEncode(nil, sumOf(text)), '\n')
-	path := filepath.Join(dir, listName)
-	if err := aof.WriteSynced(aof.OS(), path+tmpSuffix, append(b, text...)); err != nil {
-		return err
-	}
-	if err := os.Rename(path+tmpSuffix, path); err != nil {
-		return err
-	}
-	return aof.OS().SyncDir(dir)
+	return aof.WriteAtomically(aof.OS(), filepath.Join(dir, listName), append(b, text...))
 }
 
 // newest is the last point, nil if there is none.

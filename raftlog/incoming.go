@@ -72,18 +72,14 @@ func (in *incoming) discardLog() error {
 // writeList completes an install. The list gets its name last: one that a crash or a full disk cut short would keep the
 // node from starting.
 func writeList(fsys aof.FS, dir string, list *offer) error {
-	path := filepath.Join(dir, installList)
 	body, err := json.Marshal(list)
 	if err != nil {
 		return err
 	}
-	if err := aof.WriteSynced(fsys, path+".tmp", body); err != nil {
+	if err := aof.WriteAtomically(fsys, filepath.Join(dir, installList), body); err != nil {
 		return err
 	}
-	if err := fsys.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)))
+	return fsys.SyncDir(filepath.Dir(dir)) // dir itself may be new
 }
 
 // cancel gives up an install that entries have overtaken, because another leader has them or a restart did not happen.

@@ -13,7 +13,7 @@ import (
 
 const (
 	clockFile = "clock.json"
-	clockLook = 5 * time.Second // between looks at whether the notes have changed
+	clockLook = 5 * time.Second // how often clockFile is saved, if its content has changed
 )
 
 func (st *store) loadClockNotes() (notes broker.ClockNotes) {
@@ -22,7 +22,7 @@ func (st *store) loadClockNotes() (notes broker.ClockNotes) {
 		err = json.Unmarshal(text, &notes)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		st.o.Logger.Warn("the notes about the clock are lost: retention counts its jumps as time", "error", err)
+		st.o.Logger.Warn("cannot read clock.json; after a clock jump, messages may expire early", "error", err)
 		return broker.ClockNotes{}
 	}
 	return notes
@@ -35,13 +35,5 @@ func (st *store) keepClockNotes(notes *broker.ClockNotes) error {
 
 // replaceFile durably replaces a small file of the data directory.
 func (st *store) replaceFile(name string, text []byte) error {
-	dir := st.o.Config.DataDir
-	path := filepath.Join(dir, name)
-	if err := aof.WriteSynced(st.o.FS, path+".tmp", text); err != nil {
-		return err
-	}
-	if err := st.o.FS.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return st.o.FS.SyncDir(dir)
+	return aof.WriteAtomically(st.o.FS, filepath.Join(st.o.Config.DataDir, name), text)
 }

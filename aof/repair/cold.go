@@ -66,8 +66,8 @@ func expand(fsys aof.FS, s *format.Segment, in aof.File, to string) error {
 	if _, err := s.Scan(s.Walk(in), index.Add); err != nil {
 		return err
 	}
-	dir := filepath.Dir(to)
-	return disk.WriteAtomically(fsys, dir, format.SidecarPath(dir, s.First), format.EncodeSidecar(index.Segment).Data)
+	sidecar := format.SidecarPath(filepath.Dir(to), s.First)
+	return disk.WriteAtomically(fsys, sidecar, format.EncodeSidecar(index.Segment).Data)
 }
 
 // Compress makes a segment cold that Segment has copied, with the indexes from first to last.

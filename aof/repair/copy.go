@@ -102,7 +102,7 @@ func (c *Copier) Checkpoint(from string, index uint64) error {
 		return fmt.Errorf("%s: %w", from, err)
 	}
 	header := format.EncodeCheckpointHeader(index, index, payload, c.id)
-	return disk.WriteAtomically(c.fs, c.dir, format.CheckpointPath(c.dir, index), header, payload)
+	return disk.WriteAtomically(c.fs, format.CheckpointPath(c.dir, index), header, payload)
 }
 
 // firstIndexOf is the index of the first frame in a copy.

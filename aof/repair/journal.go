@@ -46,7 +46,7 @@ func (w *journal) commit(staging error) error {
 		}
 		return fmt.Errorf("aof: repair %s: %w", w.dir, err)
 	}
-	if err := disk.WriteAtomically(w.fs, w.dir, filepath.Join(w.dir, format.JournalName), list); err != nil {
+	if err := disk.WriteAtomically(w.fs, filepath.Join(w.dir, format.JournalName), list); err != nil {
 		return fmt.Errorf("aof: repair %s: %w", w.dir, err)
 	}
 	_, err = Finish(w.fs, w.dir)

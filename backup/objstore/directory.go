@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"ayder/aof"
+	"ayder/internal/atomicfile"
 )
 
 // directory is a Store of files. Like a bucket it is never created, so a disk that is not mounted does not pass for an
@@ -36,27 +37,33 @@ func (d directory) absent(otherwise error) error {
 
 func (d directory) Put(_ context.Context, name string, data []byte, once bool) error {
 	path := d.path(name)
-	folder, tmp := filepath.Dir(path), path+"."+rand.Text()+tmpSuffix
-	err := os.Mkdir(folder, 0o755)
+	tmp := path + "." + rand.Text() + tmpSuffix // two servers may write the same object
+	err := os.Mkdir(filepath.Dir(path), 0o755)
 	if err == nil {
 		err = aof.OS().SyncDir(string(d))
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return d.absent(err)
 	}
-	defer os.Remove(tmp)
-	if err := aof.WriteSynced(aof.OS(), tmp, data); err != nil {
-		return err
+	files := aof.AtomicFS{FS: aof.OS()}
+	if once {
+		return atomicfile.Write(noReplace{files}, path, tmp, data)
 	}
-	if !once {
-		err = os.Rename(tmp, path)
-	} else if err = os.Link(tmp, path); err != nil {
-		if _, err := os.Stat(path); err == nil {
-			return errors.Join(ErrExists, aof.OS().SyncDir(folder)) // its writer may have died before the sync
-		}
-		err = os.Rename(tmp, path) // FAT and some network file systems have no links
+	return atomicfile.Write(files, path, tmp, data)
+}
+
+// noReplace is a file system whose Rename returns ErrExists instead of replacing a file.
+type noReplace struct{ atomicfile.FS }
+
+func (n noReplace) Rename(from, to string) error {
+	if os.Link(from, to) == nil {
+		_ = os.Remove(from) // if it stays, it is like one that a crash has left
+		return nil
 	}
-	return errors.Join(err, aof.OS().SyncDir(folder))
+	if _, err := os.Stat(to); err == nil {
+		return errors.Join(ErrExists, n.SyncDir(filepath.Dir(to))) // its writer may have died before the sync
+	}
+	return n.FS.Rename(from, to) // FAT and some network file systems have no links
 }
 
 func (d directory) Get(_ context.Context, name string) ([]byte, error) {

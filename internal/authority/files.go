@@ -1,8 +1,8 @@
 package authority
 
 import (
-	"bytes"
 	"crypto/ecdsa"
+	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -10,6 +10,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+
+	"ayder/internal/atomicfile"
 )
 
 // name is the base name of the authority's own files.
@@ -37,23 +40,35 @@ func writePair(dir, id string, cert *x509.Certificate, key *ecdsa.PrivateKey, re
 	return writePEM(certFile, "CERTIFICATE", cert.Raw, 0o644)
 }
 
-// writePEM writes one block beside the file and renames it, so that nobody sees a half and an old file stays whole
-// until the new one is.
+// writePEM replaces a file with one block, atomically.
 func writePEM(path, kind string, der []byte, mode fs.FileMode) error {
-	var text bytes.Buffer
-	if err := pem.Encode(&text, &pem.Block{Type: kind, Bytes: der}); err != nil {
-		return fmt.Errorf("encode %s: %w", path, err)
-	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // mode 0600
+	text := pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
+	tmp := filepath.Join(filepath.Dir(path), ".new-"+rand.Text())
+	return atomicfile.Write(modeFS(mode), path, tmp, text)
+}
+
+// modeFS is an atomicfile.FS whose files get exactly this mode, whatever the umask is. Until then they are private.
+type modeFS fs.FileMode
+
+func (m modeFS) WriteSynced(path string, parts ...[]byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // which is gone if it was renamed
-	_, err = f.Write(text.Bytes())
-	if err = errors.Join(err, f.Chmod(mode), f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+	_, err = f.Write(slices.Concat(parts...))
+	return errors.Join(err, f.Chmod(fs.FileMode(m)), f.Sync(), f.Close())
+}
+
+func (modeFS) Rename(from, to string) error { return os.Rename(from, to) }
+
+func (modeFS) Remove(path string) error { return os.Remove(path) }
+
+func (modeFS) SyncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
 	}
-	return os.Rename(f.Name(), path)
+	return errors.Join(d.Sync(), d.Close())
 }
 
 func exists(path string) bool {

@@ -2,11 +2,12 @@ package disk
 
 import (
 	"errors"
-	"fmt"
 	"io"
+
+	"ayder/internal/atomicfile"
 )
 
-const writeBytesMax = 1 << 20 // of one call in writeParts
+const writeBytesMax = 1 << 20 // of one call in WriteSynced
 
 // TmpSuffix marks a file that is still being written.
 const TmpSuffix = ".tmp"
@@ -29,18 +30,17 @@ func ReadFile(fsys FS, path string) ([]byte, error) {
 	return b, nil
 }
 
-// WriteAtomically writes a small file durably under a temporary name and then gives it its own.
-func WriteAtomically(fsys FS, dir, path string, parts ...[]byte) error {
-	tmp := path + TmpSuffix
-	err := WriteSynced(fsys, tmp, parts...)
-	if err == nil {
-		err = fsys.Rename(tmp, path)
-	}
-	if err != nil {
-		_ = fsys.Remove(tmp)
-		return fmt.Errorf("%s: %w", tmp, err)
-	}
-	return fsys.SyncDir(dir)
+// WriteAtomically is atomicfile.Write under a name that ends in TmpSuffix. A path must have one writer at a time.
+func WriteAtomically(fsys FS, path string, parts ...[]byte) error {
+	return atomicfile.Write(AtomicFS{fsys}, path, path+TmpSuffix, parts...)
+}
+
+// AtomicFS makes an atomicfile.FS of an FS.
+type AtomicFS struct{ FS }
+
+// WriteSynced implements atomicfile.FS.
+func (a AtomicFS) WriteSynced(path string, parts ...[]byte) error {
+	return WriteSynced(a.FS, path, parts...)
 }
 
 // WriteSynced creates a file and syncs it. The caller syncs the directory.

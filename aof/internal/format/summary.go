@@ -90,7 +90,7 @@ func (y *Summary) Write(fsys disk.FS, dir string, segs []*Segment) error {
 		}
 		y.Totals[i].sidecar = crc
 	}
-	return disk.WriteAtomically(fsys, dir, SummaryPath(dir, segs[0].First), y.encode())
+	return disk.WriteAtomically(fsys, SummaryPath(dir, segs[0].First), y.encode())
 }
 
 func (y *Summary) encode() []byte {
