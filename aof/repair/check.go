@@ -33,7 +33,7 @@ type Report struct {
 	Warnings         []string      // derived files that will be made again, leftovers
 }
 
-// OK tells that nothing acknowledged is unreadable.
+// OK reports that nothing acknowledged is unreadable.
 func (r *Report) OK() bool { return len(r.Damage) == 0 }
 
 // Print writes the report for people.
@@ -119,7 +119,7 @@ func (a *checker) run() error {
 	}
 	a.r.First = a.expect
 	for _, s := range segments {
-		if err := errors.Join(a.segment(s), a.stored(s)); err != nil {
+		if err := errors.Join(a.segment(s), a.coldFile(s)); err != nil {
 			return err
 		}
 	}
@@ -179,7 +179,7 @@ func (a *checker) finish(newest, named uint64) {
 			Reason: "segments were rewritten, but no valid checkpoint follows them",
 		})
 	}
-	a.prove(newest)
+	a.noteDurable(newest)
 	if a.hole != nil {
 		a.r.Last, a.r.Unacknowledged = a.hole.Index-1, a.tail
 	}
@@ -222,8 +222,8 @@ func (a *checker) segment(s *format.Segment) error {
 	return a.sidecar(s, found.Segment, whole)
 }
 
-// stored checks the bytes of a cold file.
-func (a *checker) stored(s *format.Segment) error {
+// coldFile checks the bytes of a cold file.
+func (a *checker) coldFile(s *format.Segment) error {
 	f, err := a.fs.Open(s.Path(), aof.ReadOnly)
 	if err != nil {
 		return err
@@ -241,8 +241,8 @@ func (a *checker) rewritten(s *format.Segment) error {
 		a.add(&aof.Damage{File: s.Path(), Index: x.First, Reason: fmt.Sprintf("index where %d was expected", a.expect)})
 		return nil
 	case x.First > a.expect:
-		a.gap(s, aof.BlockBytes, a.expect, nil)
-		a.prove(x.Last)
+		a.openHole(s, aof.BlockBytes, a.expect, nil)
+		a.noteDurable(x.Last)
 	}
 	a.expect, a.rewrittenTo = x.Last+1, x.Last
 	f, err := a.fs.Open(s.Path(), aof.ReadOnly)
@@ -287,10 +287,10 @@ func (a *checker) sidecar(s, found *format.Segment, whole bool) error {
 		return err
 	}
 	if c.Last > found.Last {
-		a.gap(s, found.End, found.Last+1, errors.New("the segment ends here"))
+		a.openHole(s, found.End, found.Last+1, errors.New("the segment ends here"))
 		a.expect = max(a.expect, c.Last+1)
 	}
-	a.prove(c.Last)
+	a.noteDurable(c.Last)
 	if c.Last < found.Last {
 		a.warn(s, "%v: its segment was appended to; it will be rebuilt", format.ErrSidecar)
 		return nil
@@ -343,10 +343,10 @@ func (a *checker) frame(s *format.Segment, f *format.Frame, walker *format.Walke
 		return false
 	}
 	if f.Index > a.expect || walker.Jumped {
-		a.gap(s, walker.From, a.expect, walker.Reason)
+		a.openHole(s, walker.From, a.expect, walker.Reason)
 	}
 	a.expect = f.Index + 1
-	a.prove(f.Durable)
+	a.noteDurable(f.Durable)
 	if a.hole != nil {
 		a.tail++
 	}
@@ -374,8 +374,8 @@ func (a *checker) count(s *format.Segment, f *format.Frame) {
 	}
 }
 
-// gap opens a hole at index, if none is open.
-func (a *checker) gap(s *format.Segment, pos int64, index uint64, reason error) {
+// openHole opens a hole at index, if none is open.
+func (a *checker) openHole(s *format.Segment, pos int64, index uint64, reason error) {
 	if a.hole != nil {
 		return
 	}
@@ -386,8 +386,8 @@ func (a *checker) gap(s *format.Segment, pos int64, index uint64, reason error) 
 	a.tail = 0
 }
 
-// prove turns the hole into damage if what is missing is known to have been durable.
-func (a *checker) prove(durable uint64) {
+// noteDurable turns the hole into damage if what is missing is known to have been durable.
+func (a *checker) noteDurable(durable uint64) {
 	if a.hole == nil || durable < a.hole.Index {
 		return
 	}

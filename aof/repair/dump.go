@@ -52,8 +52,8 @@ func (d *dumper) segment(fsys aof.FS, s *format.Segment) error {
 	}
 	defer f.Close()
 	fmt.Fprintf(d.w, "segment %s size %d seed %016x sequence %d log %x\n", s.Path(), s.Size, s.Seed, s.Sequence, s.Log)
-	x := s.Extent
 	if s.Rewritten() {
+		x := s.Extent
 		fmt.Fprintf(d.w, "  rewritten: covers indexes %d to %d, holds %d frames up to byte %d\n",
 			x.First, x.Last, x.Frames, x.End)
 	}

@@ -99,7 +99,8 @@ func (s *Salvage) compare() error {
 	return err
 }
 
-// contradicts tells whether frames that the directory lacks contradict its sidecars, or the places of its later frames.
+// contradicts reports whether frames that the directory lacks contradict its sidecars, or the places of its later
+// frames.
 func (s *Salvage) contradicts(t span, own []span) (bad bool, err error) {
 	other := func(seed uint64) bool { return seed != t.src.Seed || t.src.Rewritten() }
 	own = slices.DeleteFunc(own, func(u span) bool { return other(u.src.Seed) })
@@ -118,7 +119,7 @@ func (s *Salvage) contradicts(t span, own []span) (bad bool, err error) {
 	return bad, err
 }
 
-// Diverge tells whether two copies of the segment that begins at first are of different histories.
+// Diverge reports whether two copies of the segment that begins at first are of different histories.
 func Diverge(fsys aof.FS, first uint64, a, b string) (bool, error) {
 	var both []*source
 	for _, path := range []string{a, b} {
@@ -135,7 +136,7 @@ func Diverge(fsys aof.FS, first uint64, a, b string) (bool, error) {
 	return found.differs, err
 }
 
-// MixesSources tells whether the frame at index is a backup's while the checkpoint is the directory's. Only the owner
+// MixesSources reports whether the frame at index is a backup's while the checkpoint is the directory's. Only the owner
 // of the log can tell whether the two belong together.
 func (s *Salvage) MixesSources(index uint64) bool {
 	return s.stateFrom.own && slices.ContainsFunc(s.chosen, func(t span) bool {

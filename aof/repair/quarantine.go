@@ -72,7 +72,7 @@ func (x *diagnosis) run(everything bool) error {
 	if everything || !base {
 		x.start, x.kept, x.end, x.r.cut = 0, 0, 0, nil
 	}
-	if err := x.measure(); err != nil {
+	if err := x.findFormerEnd(); err != nil {
 		return err
 	}
 	x.r.From = max(x.end, 1)
@@ -140,7 +140,7 @@ func (x *diagnosis) walk(start int) (sound uint64, err error) {
 			x.noteReason("it was compacted, and no later checkpoint can be used", s.Path())
 			break
 		}
-		end, whole, err := x.whole(s, segments[x.kept+1:])
+		end, whole, err := x.scanSegment(s, segments[x.kept+1:])
 		if err != nil || !whole {
 			return end, err
 		}
@@ -154,8 +154,8 @@ func (x *diagnosis) covered(first uint64) bool {
 	return x.end > 0 && first < x.files.Segments[x.start].First
 }
 
-// whole reads a segment and tells where it ends, and whether nothing that was acknowledged is missing there.
-func (x *diagnosis) whole(s *format.Segment, behind []*format.Segment) (end uint64, ok bool, err error) {
+// scanSegment reads a segment and tells where it ends, and whether nothing that was acknowledged is missing there.
+func (x *diagnosis) scanSegment(s *format.Segment, behind []*format.Segment) (end uint64, ok bool, err error) {
 	f, err := disk.OpenDurable(x.fs, s.Path())
 	if err != nil {
 		return 0, false, err
@@ -199,8 +199,8 @@ func (x *diagnosis) whole(s *format.Segment, behind []*format.Segment) (end uint
 	return at.Expect, ok, nil
 }
 
-// measure finds what the log is known to have had.
-func (x *diagnosis) measure() error {
+// findFormerEnd finds what the log is known to have had.
+func (x *diagnosis) findFormerEnd() error {
 	for _, h := range x.files.Orphans {
 		x.r.Index = max(x.r.Index, h.Last)
 	}
@@ -231,7 +231,7 @@ func (x *diagnosis) measure() error {
 	return nil
 }
 
-// endUnknown tells whether a file without a readable header, or blocks that cannot be read, may have had the newest
+// endUnknown reports whether a file without a readable header, or blocks that cannot be read, may have had the newest
 // frames.
 func (x *diagnosis) endUnknown() bool {
 	for _, index := range x.hidden {
@@ -275,7 +275,7 @@ func (x *diagnosis) list() error {
 			front = append(front, format.SidecarPath("", h.First))
 		}
 	}
-	spares, err := x.used()
+	spares, err := x.usedSpares()
 	if err != nil {
 		return err
 	}
@@ -313,8 +313,8 @@ func (x *diagnosis) list() error {
 	return nil
 }
 
-// used names the spares that are not empty.
-func (x *diagnosis) used() (names []string, err error) {
+// usedSpares names the spares that are not empty.
+func (x *diagnosis) usedSpares() (names []string, err error) {
 	for _, s := range x.files.Spares {
 		f, err := disk.OpenDurable(x.fs, s.Path())
 		if err != nil {
@@ -368,7 +368,8 @@ func Quarantine(fsys aof.FS, dir string, r *Loss) error {
 	if err != nil {
 		return fmt.Errorf("aof: %w", err)
 	}
-	// Without room for the copy, the checkpoint is left without its frame, and the next diagnosis does without both.
+	// Without disk space for the copy, the checkpoint is left without its frame, and the next diagnosis does without
+	// both.
 	cut := r.cut != nil && copyFront(fsys, r.cut, r.From) == nil
 	err = moveToQuarantine(fsys, dir, r.Files)
 	if err == nil && cut {

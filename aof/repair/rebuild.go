@@ -30,7 +30,7 @@ func (p part) fromBackup() bool {
 	return slices.ContainsFunc(p, func(t span) bool { return !t.src.own })
 }
 
-// covers tells whether p has every index from first to last.
+// covers reports whether p has every index from first to last.
 func (p part) covers(first, last uint64) bool {
 	for _, t := range p {
 		if t.first <= first {
@@ -57,23 +57,23 @@ func (s *Salvage) replaced(p part) []*source {
 	})
 }
 
-// until is the index before the part that follows p.
-func (s *Salvage) until(p part) uint64 {
+// indexBeforeNext is the index before the part that follows p.
+func (s *Salvage) indexBeforeNext(p part) uint64 {
 	if i := slices.IndexFunc(s.chosen, func(t span) bool { return t.first > p.last() }); i >= 0 {
 		return s.chosen[i].first - 1
 	}
 	return s.End
 }
 
-// exact tells whether p is a whole segment, and no hole follows it.
+// exact reports whether p is a whole segment, and no hole follows it.
 func (s *Salvage) exact(p part) bool {
 	c := p[len(p)-1].src
-	return p[0].pos == aof.BlockBytes && p.covers(p[0].src.first, s.until(p)) &&
+	return p[0].pos == aof.BlockBytes && p.covers(p[0].src.first, s.indexBeforeNext(p)) &&
 		!slices.ContainsFunc(p, func(t span) bool { return !s.replayable(t.src) }) &&
 		p.last() >= max(min(c.last(), s.End), c.Extent.Last) && !(c.guessed && p.last() < s.Checkpoint)
 }
 
-// Exact tells whether every segment can be made as it was, so that Rebuild needs no new state.
+// Exact reports whether every segment can be made as it was, so that Rebuild needs no new state.
 func (s *Salvage) Exact() bool {
 	return len(s.Holes()) == 0 && (len(s.chosen) > 0 || s.End == 0) &&
 		!slices.ContainsFunc(s.parts(), func(p part) bool { return !s.exact(p) })
@@ -131,9 +131,9 @@ func (m *rebuilder) rebuild() error {
 		var err error
 		switch c := p[0].src; {
 		case !m.exact(p):
-			err = m.rewrite(p, m.until(p))
+			err = m.rewrite(p, m.indexBeforeNext(p))
 		case p.fromBackup() || c.faulty || c.last() != p.last() || c.residue:
-			err = m.inPlace(p, c.Size)
+			err = m.writeInPlace(p, c.Size)
 		default:
 			err = m.keep(c)
 		}
@@ -246,8 +246,8 @@ func (m *rebuilder) writeSegment(first uint64, h *format.SegmentHeader, body fun
 	return errors.Join(err, f.Close())
 }
 
-// inPlace writes the frames of p where they were, and zeros up to size.
-func (m *rebuilder) inPlace(p part, size int64) error {
+// writeInPlace writes the frames of p where they were, and zeros up to size.
+func (m *rebuilder) writeInPlace(p part, size int64) error {
 	h := p[0].src.SegmentHeader
 	return m.writeSegment(p[0].src.first, &h, func(out *zeroFiller) error {
 		for _, t := range p {
@@ -306,7 +306,7 @@ func (s *Salvage) Patch() error {
 func (m *rebuilder) patch(parts []part) (err error) {
 	all := slices.Concat(parts...)
 	old, c := m.replaced(all), all[0].src
-	hidesEnd := m.EndUnknown && m.until(all) == m.End
+	hidesEnd := m.EndUnknown && m.indexBeforeNext(all) == m.End
 	first, last := all.first(), all.last()
 	coldFrom := uint64(0)
 	for _, o := range old {
@@ -318,14 +318,14 @@ func (m *rebuilder) patch(parts []part) (err error) {
 	switch {
 	case !all.fromBackup() && (!c.noHeader || c.guessed): // the copies have neither a frame nor the header for it
 		return nil
-	case coldFrom != 0 && !all.covers(coldFrom, m.until(all)):
+	case coldFrom != 0 && !all.covers(coldFrom, m.indexBeforeNext(all)):
 		return nil // the remains of its damaged frames would be gone
-	case len(parts) == 1 && m.alone(all):
+	case len(parts) == 1 && m.isOnlyPart(all):
 		size := c.Size
 		if hidesEnd {
 			size = all[len(all)-1].end // the file stays too short: zeros would say that nothing followed
 		}
-		err = m.inPlace(all, size)
+		err = m.writeInPlace(all, size)
 	case last <= m.Checkpoint && !hidesEnd && all.covers(first, last):
 		for _, p := range parts {
 			err = errors.Join(err, m.rewrite(p, p.last()))
@@ -339,8 +339,8 @@ func (m *rebuilder) patch(parts []part) (err error) {
 	return err
 }
 
-// alone tells whether no other part has indexes of p's segment.
-func (s *Salvage) alone(p part) bool {
+// isOnlyPart reports whether no other part has indexes of p's segment.
+func (s *Salvage) isOnlyPart(p part) bool {
 	c := p[0].src
 	return !slices.ContainsFunc(s.chosen, func(t span) bool {
 		_, overlaps := t.within(c.first, max(c.Extent.Last, p.last()))

@@ -236,7 +236,7 @@ func (s *Salvage) loadState() (err error) {
 	return err
 }
 
-// replayable tells whether a source has all that the checkpoint needs of it. A rewritten one has no commands.
+// replayable reports whether a source has all that the checkpoint needs of it. A rewritten one has no commands.
 func (s *Salvage) replayable(c *source) bool { return c.Extent.Last <= s.Checkpoint && !c.remains }
 
 // choose gives every index to the first source that has it, and to one that cannot be replayed only as a last resort.
@@ -292,7 +292,7 @@ func (s *Salvage) findEnd() {
 	s.EndUnknown = s.endUnknown()
 }
 
-// endUnknown tells whether the directory fails to show that nothing came after End.
+// endUnknown reports whether the directory fails to show that nothing came after End.
 func (s *Salvage) endUnknown() bool {
 	var tail *source // the file in which the log ends
 	for _, c := range s.sources {

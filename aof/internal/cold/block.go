@@ -30,10 +30,10 @@ var (
 	}}
 )
 
-// place is where a block is in the file.
-type place struct{ pos, size uint32 }
+// extent is where a block is in the file.
+type extent struct{ pos, size uint32 }
 
-func (p place) end() uint32 { return p.pos + p.size }
+func (p extent) end() uint32 { return p.pos + p.size }
 
 // blockSum depends on the seed and the position, so a block is valid nowhere else.
 func blockSum(b []byte, seed uint64, pos uint32) uint32 {
@@ -44,7 +44,7 @@ func blockSum(b []byte, seed uint64, pos uint32) uint32 {
 func appendEncoded(b, data []byte, z *zstd.Encoder) []byte {
 	b = le.AppendUint32(le.AppendUint32(b, 0), uint32(len(data)))
 	at := len(b)
-	if b = z.EncodeAll(data, b); len(b)-at >= len(data)-len(data)/gainShare {
+	if b = z.EncodeAll(data, b); len(b)-at >= len(data)-len(data)/gainDivisor {
 		b = append(b[:at], data...)
 	}
 	return b
@@ -83,7 +83,7 @@ func InFile(path string, err error) error {
 }
 
 // read returns bytes of the file, which are valid until the next call.
-func (s *source) read(p place) ([]byte, error) {
+func (s *source) read(p extent) ([]byte, error) {
 	s.stored = slices.Grow(s.stored[:0], int(p.size))[:p.size]
 	n, err := s.file.ReadAt(s.stored, int64(p.pos))
 	if s.onRead != nil {
@@ -96,7 +96,7 @@ func (s *source) read(p place) ([]byte, error) {
 }
 
 // appendBlock verifies a block and appends its content. It never lets dst grow beyond what a stripe can need.
-func (s *source) appendBlock(dst []byte, p place) ([]byte, error) {
+func (s *source) appendBlock(dst []byte, p extent) ([]byte, error) {
 	if p.size < blockHeaderBytes || p.size > s.decodedMax {
 		return dst, damaged(p.pos, "impossible size")
 	}
@@ -113,22 +113,22 @@ func (s *source) appendBlock(dst []byte, p place) ([]byte, error) {
 	case int(size) == len(data):
 		return append(dst, data...), nil
 	}
-	at, room := len(dst), int(size)+decoderSlack
-	dst = slices.Grow(dst, room)
+	at, capacity := len(dst), int(size)+decoderSlack
+	dst = slices.Grow(dst, capacity)
 	decoder := decoders.Get().(*zstd.Decoder)
 	defer decoders.Put(decoder)
-	out, err := decoder.DecodeAll(data, dst[at:at:at+room])
+	out, err := decoder.DecodeAll(data, dst[at:at:at+capacity])
 	if err != nil || len(out) != int(size) {
 		return dst, damaged(p.pos, "it does not decode to its size")
 	}
-	return append(dst, out...), nil // this moves nothing unless the decoder has left its room
+	return append(dst, out...), nil // this moves nothing unless the decoder has outgrown the capacity
 }
 
 // eitherBlock decodes into buf a block that is stored a second time, so many bytes further on.
-func (s *source) eitherBlock(buf []byte, p place, distance uint32) ([]byte, error) {
+func (s *source) eitherBlock(buf []byte, p extent, distance uint32) ([]byte, error) {
 	b, err := s.appendBlock(buf[:0], p)
 	if errors.Is(err, disk.ErrDamaged) {
-		return s.appendBlock(b, place{p.pos + distance, p.size})
+		return s.appendBlock(b, extent{p.pos + distance, p.size})
 	}
 	return b, err
 }

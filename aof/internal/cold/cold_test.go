@@ -148,11 +148,11 @@ func TestAFlippedBitIsFoundAndCostsAtMostItsBlock(t *testing.T) {
 }
 
 // blocks lists those of the sample, without second copies.
-func (x *sample) blocks() []place {
+func (x *sample) blocks() []extent {
 	var r Reader
 	r.Reset(memFile{b: x.cold}, nil)
 	_, _ = r.entryAfter(0, 0)
-	all := []place{r.root, r.leaf.at, r.stripes[0].layout}
+	all := []extent{r.root, r.leaf.at, r.stripes[0].layout}
 	for _, e := range r.leaf.entries {
 		all = append(all, e.block)
 	}
@@ -184,9 +184,9 @@ func FuzzFile(f *testing.F) {
 	f.Add(content(3), seed.Rest(), []byte{}, []byte{})
 	f.Fuzz(func(t *testing.T, runs, frames, page, edits []byte) {
 		file := make([]byte, disk.BlockBytes)
-		add := func(data []byte) place {
+		add := func(data []byte) extent {
 			b := append(le.AppendUint32(make([]byte, 4), uint32(len(data))), data...)
-			at := place{uint32(len(file)), uint32(len(b))}
+			at := extent{uint32(len(file)), uint32(len(b))}
 			le.PutUint32(b, blockSum(b, testSeed, at.pos))
 			file = append(file, b...)
 			return at

@@ -14,7 +14,7 @@ import (
 type entry struct {
 	stream, next uint64 // the key: streamKey, and the offset after the run
 	newestMs     uint64 // no record is later
-	block        place
+	block        extent
 	nth          uint64 // of the block's runs
 }
 
@@ -41,7 +41,7 @@ func encodeEntries(entries []entry) (b []byte) {
 
 // page is a decoded page or root.
 type page struct {
-	at      place
+	at      extent
 	entries []entry
 }
 
@@ -49,14 +49,14 @@ type page struct {
 type Reader struct {
 	source
 	top, leaf   page
-	at          place // of block
+	at          extent // of block
 	block, temp []byte
 }
 
 // Reset turns to a file. onRead, which may be nil, is told the size of each read.
 func (r *Reader) Reset(f disk.File, onRead func(n int)) {
 	r.source = source{file: f, stored: r.stored, onRead: onRead}
-	r.top.at, r.leaf.at, r.at = place{}, place{}, place{}
+	r.top.at, r.leaf.at, r.at = extent{}, extent{}, extent{}
 }
 
 // Found is a run, which is valid until the Reader is used again.
@@ -77,7 +77,7 @@ func (r *Reader) Find(s record.Stream, offset, sinceMs uint64) (Found, error) {
 		return Found{}, err
 	}
 	if r.at != e.block {
-		r.at = place{}
+		r.at = extent{}
 		if r.block, err = r.appendBlock(r.block[:0], e.block); err != nil {
 			return Found{}, err
 		}
@@ -132,17 +132,17 @@ func (r *Reader) entryAfter(stream, offset uint64) (entry, error) {
 	return e, nil
 }
 
-func (r *Reader) readPage(p *page, at place) (err error) {
+func (r *Reader) readPage(p *page, at extent) (err error) {
 	if p.at == at {
 		return nil
 	}
 	if r.temp, err = r.eitherBlock(r.temp, at, r.distance); err != nil {
 		return err
 	}
-	p.at, p.entries = place{}, p.entries[:0]
+	p.at, p.entries = extent{}, p.entries[:0]
 	for in := codec.NewReader(r.temp); !in.Done(); {
 		p.entries = append(p.entries, entry{
-			in.Uvarint(), in.Uvarint(), in.Uvarint(), place{uint32(in.Uvarint()), uint32(in.Uvarint())}, in.Uvarint(),
+			in.Uvarint(), in.Uvarint(), in.Uvarint(), extent{uint32(in.Uvarint()), uint32(in.Uvarint())}, in.Uvarint(),
 		})
 		if in.Failed() {
 			return damaged(at.pos, "invalid directory")

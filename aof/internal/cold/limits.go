@@ -13,16 +13,16 @@ const (
 
 // Sizes before compression.
 const (
-	stripeBytes    = 4 << 20 // at which a stripe ends; the table has room for those of the largest segment
-	stripeBytesMax = stripeBytes + disk.BlockBytes + record.FrameBytesMax
-	blockBytes     = 64 << 10 // at which a block of one stream ends
-	aloneBytes     = 8 << 10  // of a stream in a stripe, from which it shares no block
-	sharedBytes    = 16 << 10 // at which a shared block ends: compressed, it is about a page of the system's cache
-	pageEntries    = 256      // in a page of the directory
+	stripeBytes      = 4 << 20 // at which a stripe ends; the table can list those of the largest segment
+	stripeBytesMax   = stripeBytes + disk.BlockBytes + record.FrameBytesMax
+	blockBytes       = 64 << 10 // at which a block of one stream ends
+	ownBlockBytesMin = 8 << 10  // of a stream in a stripe, from which it shares no block
+	sharedBytes      = 16 << 10 // at which a shared block ends: compressed, it is about a page of the system's cache
+	pageEntries      = 256      // in a page of the directory
 )
 
 const (
-	gainShare    = 16        // a block is compressed only if that saves one part of so many
+	gainDivisor  = 16        // a block is compressed only if that saves 1/n of it
 	windowBytes  = 256 << 10 // of zstd
 	writeBlocks  = 32        // of the disk, in one write: longer ones make commits wait behind them
 	stepBytes    = 128 << 10 // that are decoded or put together between two pauses

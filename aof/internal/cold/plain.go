@@ -103,7 +103,7 @@ func (p *Plain) expand(s stripe) error {
 		return err
 	}
 	l, size := decodeLayout(b), int(s.to-s.from)
-	p.mem, p.decoded = roomFor(p.mem, size)[:size], roomFor(p.decoded, size)
+	p.mem, p.decoded = stripeBuffer(p.mem, size)[:size], stripeBuffer(p.decoded, size)
 	if err := p.readRuns(l, s.layout.end()); err != nil {
 		return err
 	}
@@ -130,8 +130,8 @@ func (p *Plain) expand(s stripe) error {
 	return nil
 }
 
-// roomFor empties a buffer for a stripe. A new one also fits the next stripe, if that is a little larger.
-func roomFor(b []byte, size int) []byte {
+// stripeBuffer empties a buffer for a stripe. A new one also fits the next stripe, if that is a little larger.
+func stripeBuffer(b []byte, size int) []byte {
 	if cap(b) < size {
 		return make([]byte, 0, size+min(size, stripeBytes)/8)
 	}
@@ -151,7 +151,7 @@ func (p *Plain) tolerate(err error) error {
 func (p *Plain) readRuns(l *layout, pos uint32) (err error) {
 	p.runs = slices.Delete(p.runs, 0, len(p.runs))
 	for l.blocks.Len() > 0 {
-		block, from := place{pos, uint32(l.blocks.Uvarint())}, len(p.decoded)
+		block, from := extent{pos, uint32(l.blocks.Uvarint())}, len(p.decoded)
 		if p.decoded, err = p.src.appendBlock(p.decoded, block); err == nil {
 			err = p.src.step(len(p.decoded) - from)
 		}

@@ -15,21 +15,21 @@ const othersKey = math.MaxUint64
 
 // sorter collects the frames of a stripe, and notes where each stream's sections are.
 type sorter struct {
-	mem    []byte // the original bytes
-	sum    uint32 // of mem
-	frames columns
-	lanes  map[uint64]*lane // by streamKey
-	picks  []int32          // see layout
+	mem      []byte // the original bytes
+	sum      uint32 // of mem
+	frames   columns
+	byStream map[uint64]*streamSections // by streamKey
+	picks    []int32                    // see layout
 }
 
-// lane is one stream's share of a stripe.
-type lane struct {
-	pieces []piece
-	bytes  int
+// streamSections is one stream's share of a stripe.
+type streamSections struct {
+	sections []sectionRef
+	bytes    int
 }
 
-// piece is a section, or the payload of a frame that has none.
-type piece struct {
+// sectionRef is a section, or the payload of a frame that has none.
+type sectionRef struct {
 	frame, from, to int32 // in mem
 	nth             int32 // in log order
 }
@@ -38,7 +38,7 @@ type piece struct {
 func (s *sorter) add(f *record.Frame, gap int, seed uint64) error {
 	at := len(s.mem) + gap
 	if at > stepBytes && cap(s.mem) < stripeBytes { // growing in steps would take five times the memory
-		s.mem = append(roomFor(nil, stripeBytes), s.mem...)
+		s.mem = append(stripeBuffer(nil, stripeBytes), s.mem...)
 	}
 	s.mem = append(s.mem, make([]byte, gap+record.AlignedSize(int(f.Size)))...)
 	copy(s.mem[at+record.FrameHeaderBytes:], f.Payload)
@@ -60,22 +60,23 @@ func (s *sorter) add(f *record.Frame, gap int, seed uint64) error {
 }
 
 func (s *sorter) note(key uint64, frame, pos, size int) {
-	l := s.lanes[key]
+	l := s.byStream[key]
 	if l == nil {
-		l = new(lane)
-		s.lanes[key] = l
+		l = new(streamSections)
+		s.byStream[key] = l
 	}
-	l.pieces = append(l.pieces, piece{int32(frame), int32(frame + pos), int32(frame + pos + size), int32(len(s.picks))})
+	ref := sectionRef{int32(frame), int32(frame + pos), int32(frame + pos + size), int32(len(s.picks))}
+	l.sections = append(l.sections, ref)
 	l.bytes, s.picks = l.bytes+size, append(s.picks, 0)
 }
 
-// take removes the sections for a block from a lane, as the run with that number. It leaves no small rest.
+// take removes the sections for a block from a stream, as the run with that number. It leaves no small rest.
 func (s *sorter) take(dst []record.Section, key uint64, run int32) []record.Section {
-	l := s.lanes[key]
-	for had := l.bytes; len(l.pieces) > 0 && (had-l.bytes < blockBytes || l.bytes < blockBytes/2); {
-		p := l.pieces[0]
+	l := s.byStream[key]
+	for had := l.bytes; len(l.sections) > 0 && (had-l.bytes < blockBytes || l.bytes < blockBytes/2); {
+		p := l.sections[0]
 		sec := record.Section{Body: s.mem[p.from:p.to]}
-		l.pieces, l.bytes, s.picks[p.nth] = l.pieces[1:], l.bytes-len(sec.Body), run
+		l.sections, l.bytes, s.picks[p.nth] = l.sections[1:], l.bytes-len(sec.Body), run
 		if key != othersKey {
 			sec, _ = record.ReadSection(sec.Body) // add has read it
 			sec.FrameMs = record.FrameTimeMs(s.mem[p.frame:])
@@ -97,7 +98,7 @@ type packer struct {
 // writeStripe writes what the sorter has, and empties it.
 func (w *Writer) writeStripe() {
 	s, p := &w.sorter, &w.packer
-	w.packLanes()
+	w.packStreams()
 	layout := appendEncoded(nil, encodeLayout(s.sum, p.blocks, s.picks, &s.frames), w.zstd)
 	made := stripe{from: w.end - uint32(len(s.mem)), to: w.end, layout: w.writeBlock(layout)}
 	for _, e := range p.entries {
@@ -109,20 +110,20 @@ func (w *Writer) writeStripe() {
 	}
 	made.end = w.writeBlock(layout).end()
 	w.table.stripes = append(w.table.stripes, made)
-	*s = sorter{mem: s.mem[:0], lanes: map[uint64]*lane{}, picks: s.picks[:0]}
+	*s = sorter{mem: s.mem[:0], byStream: map[uint64]*streamSections{}, picks: s.picks[:0]}
 	*p = packer{open: p.open, packed: p.packed[:0]}
 }
 
-func (w *Writer) packLanes() {
+func (w *Writer) packStreams() {
 	s, p := &w.sorter, &w.packer
 	var secs []record.Section
 	run := int32(0)
-	for _, key := range slices.Sorted(maps.Keys(s.lanes)) {
-		alone := s.lanes[key].bytes >= aloneBytes
+	for _, key := range slices.Sorted(maps.Keys(s.byStream)) {
+		alone := s.byStream[key].bytes >= ownBlockBytesMin
 		if alone {
 			w.packBlock()
 		}
-		for ; len(s.lanes[key].pieces) > 0 && w.err == nil; run++ {
+		for ; len(s.byStream[key].sections) > 0 && w.err == nil; run++ {
 			secs = s.take(secs[:0], key, run)
 			e := entry{stream: key, nth: p.runs}
 			for i := range secs {
@@ -148,7 +149,7 @@ func (w *Writer) packBlock() {
 	}
 	at := len(p.packed)
 	p.packed = appendEncoded(p.packed, p.open, w.zstd)
-	block := place{uint32(at), uint32(len(p.packed) - at)}
+	block := extent{uint32(at), uint32(len(p.packed) - at)}
 	for i := len(p.entries) - 1; i >= 0 && p.entries[i].block.size == 0; i-- {
 		p.entries[i].block = block
 	}

@@ -19,7 +19,7 @@ type table struct {
 	seed     uint64
 	size     uint32 // of the original file
 	sum      uint32 // of all bytes between the two tables' blocks
-	root     place  // of the first directory
+	root     extent // of the first directory
 	distance uint32 // from there to the second
 	stripes  []stripe
 
@@ -29,7 +29,7 @@ type table struct {
 // stripe is a stretch of whole frames.
 type stripe struct {
 	from, to uint32 // in the original file
-	layout   place  // the first copy; the blocks follow it
+	layout   extent // the first copy; the blocks follow it
 	end      uint32 // of the second copy
 }
 
@@ -50,10 +50,10 @@ func decodeTable(b []byte) (t table, ok bool) {
 	r := codec.NewReader(b)
 	r.Require(r.Uint32() == crc32.Checksum(b[4:], castagnoli))
 	t.seed, t.size, t.sum = r.Uint64(), r.Uint32(), r.Uint32()
-	t.root, t.distance = place{r.Uint32(), r.Uint32()}, r.Uint32()
+	t.root, t.distance = extent{r.Uint32(), r.Uint32()}, r.Uint32()
 	s, largest := stripe{to: disk.BlockBytes, end: disk.BlockBytes}, uint32(blockBytes)
 	for n := r.Uint32(); n > 0 && !r.Failed(); n-- {
-		s = stripe{from: s.to, to: r.Uint32(), layout: place{s.end, r.Uint32()}, end: r.Uint32()}
+		s = stripe{from: s.to, to: r.Uint32(), layout: extent{s.end, r.Uint32()}, end: r.Uint32()}
 		r.Require(s.from < s.to && s.to-s.from <= stripeBytesMax && s.to <= t.size)
 		t.stripes, largest = append(t.stripes, s), max(largest, s.to-s.from)
 	}
@@ -79,7 +79,7 @@ func (s *source) load() error {
 }
 
 func (s *source) loadAt(pos uint32) error {
-	b, err := s.read(place{pos, tableBytes})
+	b, err := s.read(extent{pos, tableBytes})
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (s *source) verify(length int64) error {
 		return err
 	}
 	sum, end := uint32(0), uint32(length-tableBytes)
-	for p := (place{pos: disk.BlockBytes}); p.pos < end; p.pos = p.end() {
+	for p := (extent{pos: disk.BlockBytes}); p.pos < end; p.pos = p.end() {
 		p.size = min(writeBlocks*disk.BlockBytes, end-p.pos)
 		b, err := s.read(p)
 		if err = cmp.Or(err, s.step(len(b))); err != nil {
@@ -119,7 +119,7 @@ func (s *source) verify(length int64) error {
 		}
 		sum = crc32.Update(sum, crc32.IEEETable, b)
 	}
-	b, err := s.read(place{end, tableBytes})
+	b, err := s.read(extent{end, tableBytes})
 	if err == nil && (sum != s.sum || !bytes.Equal(b, s.encode())) {
 		err = &disk.Damage{Reason: "checksum mismatch in the compressed file"}
 	}

@@ -40,7 +40,7 @@ type Writer struct {
 // NewWriter creates the file. pause is called between short pieces of work, and its error ends them.
 func NewWriter(fsys disk.FS, path string, seed uint64, pause func() error) (w *Writer, err error) {
 	w = &Writer{fs: fsys, path: path, pause: pause, end: disk.BlockBytes, pos: disk.BlockBytes}
-	w.table.seed, w.sorter.lanes = seed, map[uint64]*lane{}
+	w.table.seed, w.sorter.byStream = seed, map[uint64]*streamSections{}
 	w.zstd, _ = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(windowBytes),
 		zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false)) // the options are valid
 	if w.buf, w.free, err = disk.AnonBlocks(writeBlocks); err != nil {
@@ -110,7 +110,7 @@ func (w *Writer) writeDirectory() {
 	slices.SortFunc(w.entries, compareEntries)
 	var blocks [][]byte
 	var root []entry
-	write := func(entries []entry) place {
+	write := func(entries []entry) extent {
 		blocks = append(blocks, appendEncoded(nil, encodeEntries(entries), w.zstd))
 		return w.writeBlock(blocks[len(blocks)-1])
 	}
@@ -130,8 +130,8 @@ func (w *Writer) writeDirectory() {
 }
 
 // writeBlock gives a block its checksum and adds it to the file.
-func (w *Writer) writeBlock(b []byte) place {
-	at := place{w.pos, uint32(len(b))}
+func (w *Writer) writeBlock(b []byte) extent {
+	at := extent{w.pos, uint32(len(b))}
 	le.PutUint32(b, blockSum(b, w.table.seed, at.pos))
 	for len(b) > 0 {
 		n := min(len(b), cap(w.buf)-len(w.buf))
@@ -171,7 +171,7 @@ func (w *Writer) verify(header []byte) error {
 	defer disk.DropCache(f)
 	p := Plain{strict: true, src: source{file: f, pause: w.pause}, mem: w.sorter.mem}
 	w.packer = packer{}
-	if b, err := p.src.read(place{0, disk.BlockBytes}); err != nil || !bytes.Equal(b, header) {
+	if b, err := p.src.read(extent{0, disk.BlockBytes}); err != nil || !bytes.Equal(b, header) {
 		return cmp.Or(err, damaged(0, "another header"))
 	}
 	if err := p.src.load(); err != nil {

@@ -43,7 +43,7 @@ func (d *Damage) Describe() string {
 // Unwrap makes errors.Is(err, ErrDamaged) true.
 func (d *Damage) Unwrap() error { return ErrDamaged }
 
-// NoSpace tells whether an error means that the disk, or our share of it, is full.
+// NoSpace reports whether an error means that the disk, or our share of it, is full.
 func NoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

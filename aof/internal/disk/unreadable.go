@@ -34,7 +34,7 @@ func (s *TolerantFS) Open(path string, mode Mode) (File, error) {
 // AwaitWrites implements writeAwaiter.
 func (s *TolerantFS) AwaitWrites(path string) error { return AwaitWrites(s.FS, path) }
 
-// BadFrom tells whether a block at or after pos was met.
+// BadFrom reports whether a block at or after pos was met.
 func (s *TolerantFS) BadFrom(pos int64) bool {
 	return slices.ContainsFunc(s.BadBlocks, func(d *Damage) bool { return d.Pos+BlockBytes > pos })
 }

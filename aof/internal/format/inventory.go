@@ -95,7 +95,7 @@ func (v *Inventory) supersede() {
 	})
 }
 
-// Supersedes tells whether there are segments left that s stands for.
+// Supersedes reports whether there are segments left that s stands for.
 func (v *Inventory) Supersedes(s *Segment) bool {
 	return slices.ContainsFunc(v.Superseded, func(o *Segment) bool { return o.First > s.First && o.First <= s.Last })
 }

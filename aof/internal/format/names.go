@@ -78,7 +78,7 @@ func numberIn(name, prefix, suffix string) (uint64, bool) {
 	return n, err == nil
 }
 
-// Owns tells whether a name in a log's directory is one that the log gives.
+// Owns reports whether a name in a log's directory is one that the log gives.
 func Owns(name string) bool {
 	name = strings.TrimSuffix(name, disk.TmpSuffix)
 	for _, n := range [...]struct{ prefix, suffix string }{

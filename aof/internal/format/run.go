@@ -23,7 +23,7 @@ const aheadBit = 1
 // Pos is where the section starts, bytes from the start of the frame.
 func (e Entry) Pos() int { return int(e.Section &^ aheadBit) }
 
-// Ahead tells whether the section may hold records that are newer than their frame.
+// Ahead reports whether the section may hold records that are newer than their frame.
 func (e Entry) Ahead() bool { return e.Section&aheadBit != 0 }
 
 func newEntry(sec *record.Section, frame int64) Entry {

@@ -224,7 +224,7 @@ func decodeSidecar(b []byte) (*Sidecar, error) {
 	return &Sidecar{SidecarHeader: h, Data: b}, nil
 }
 
-// Matches tells whether the sidecar is the one of this segment.
+// Matches reports whether the sidecar is the one of this segment.
 func (h *SidecarHeader) Matches(s *Segment) error {
 	if h.Seed != s.Seed || h.First != s.First || h.Log != s.Log || h.Cold != s.Cold() {
 		return fmt.Errorf("%w: belongs to another segment", ErrSidecar)

@@ -15,8 +15,8 @@ type Sum struct {
 	FrameMs   uint64
 }
 
-// Holds reports whether b is the section.
-func (s Sum) Holds(b []byte) bool {
+// Matches reports whether b is the section.
+func (s Sum) Matches(b []byte) bool {
 	return len(b) == int(s.Size) && crc32.Checksum(b, castagnoli) == s.CRC
 }
 

@@ -18,7 +18,7 @@ type Frame struct {
 // End is where the frame ends, padding included.
 func (f *Frame) End() int64 { return f.Pos + int64(record.AlignedSize(int(f.Size))) }
 
-// Precedes tells whether the next frame may start at pos.
+// Precedes reports whether the next frame may start at pos.
 func (f *Frame) Precedes(pos int64) bool { return pos == f.End() || pos == disk.BlockUp(f.End()) }
 
 // Walker iterates over the frames of a segment in log order. A frame starts where the one before it ends or, if the
