@@ -5,20 +5,20 @@ import "ayder/aof/internal/disk"
 // Admit reports whether a batch may be opened. It returns nil, ErrNoSpace, ErrBusy (wake is called when it is worth
 // trying again), or the log's failure.
 //
-// A batch must never run into a full disk, so its space is reserved before it is filled. Admit keeps room for two
-// maximum-size frames, however many writers there are. Writers share that room: each claims what its open batch needs,
-// until the batch is placed.
+// A batch must never run into a full disk, so its space is reserved before it is filled. Admit keeps capacity for two
+// maximum-size frames, however many writers there are. Writers share that capacity: each claims what its open batch
+// needs, until the batch is placed.
 func (w *Writer) Admit() error {
 	l := w.log
 	if err := l.Err(); err != nil {
 		return err
 	}
-	if l.space.hasRoom() {
+	if l.space.hasCapacity() {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.space.hasRoom() {
+	if l.space.hasCapacity() {
 		return nil
 	}
 	l.space.refused |= w.bit
@@ -29,9 +29,9 @@ func (w *Writer) Admit() error {
 	return ErrBusy
 }
 
-// ReserveSpace reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns
-// false, the earlier claim stands, and wake is called when it is worth trying again. A log's only writer need not call
-// it.
+// ReserveSpace reserves capacity for the admitted batch to grow to the given size, until Append or Release. If it
+// returns false, the earlier claim stands, and wake is called when it is worth trying again. A log's only writer need
+// not call it.
 func (w *Writer) ReserveSpace(bytes int) bool {
 	l := w.log
 	want := disk.BlockUp(int64(min(bytes, l.o.FrameBytesMax)))
@@ -40,12 +40,12 @@ func (w *Writer) ReserveSpace(bytes int) bool {
 	}
 	l.mu.Lock()
 	others, free := l.space.claimed-w.claim, l.space.capacity(l.active, l.ready)
-	// The last room is for deletions on a full disk. Only a new batch may have it: one that is open may still take
+	// The last capacity is for deletions on a full disk. Only a new batch may have it: one that is open may still take
 	// data.
 	if l.space.claimed > 0 || l.Shortage() == NoShortage {
-		free -= l.space.largest()
+		free -= l.space.largestFrameBytes()
 	}
-	ok := others+want <= free || (others == 0 && l.space.hasRoom())
+	ok := others+want <= free || (others == 0 && l.space.hasCapacity())
 	if ok {
 		l.space.claimed, w.claim = others+want, want
 	} else {

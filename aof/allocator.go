@@ -24,8 +24,8 @@ type allocator struct {
 	failing  bool       // the last step could not do its work
 	dropped  bool       // DropSpares was called, and no frame has come since
 
-	surplus   int64 // by how many bytes recent commits have exceeded Options.largeCommitBytes (zeros.go)
-	owesZeros bool  // some were left out, and are due when surplus is 0
+	largeCommitExcess int64 // bytes by which recent commits have exceeded Options.largeCommitBytes
+	zerosPending      bool  // some were left out, and are due when largeCommitExcess is 0
 }
 
 // step does all that is due, and returns when to retry what could not be done.
@@ -37,7 +37,7 @@ func (a *allocator) step() time.Duration {
 	if err := a.nameSegments(); err != nil {
 		return a.failed("name a segment", err)
 	}
-	a.keepUp()
+	a.releaseImages()
 	a.evictImages()
 	a.useHugePages()
 	l.reserve.mu.Lock()
@@ -76,7 +76,7 @@ func (a *allocator) succeeded() {
 
 // failed stops the log if the disk has failed, since a disk that cannot write zeros will not keep data. If space,
 // descriptors or memory are short, it returns the delay until the next attempt. On a full disk Admit refuses before the
-// room runs out (shortage.go).
+// capacity runs out (shortage.go).
 func (a *allocator) failed(op string, err error) time.Duration {
 	l := a.l
 	switch {
@@ -140,7 +140,7 @@ func (a *allocator) nameAll() error {
 	}
 }
 
-// spareWanted tells whether fewer spares are ready than Admit needs besides the active segment, and at least one.
+// spareWanted reports whether fewer spares are ready than Admit needs besides the active segment, and at least one.
 func (a *allocator) spareWanted() bool {
 	l := a.l
 	l.mu.Lock()
@@ -148,12 +148,12 @@ func (a *allocator) spareWanted() bool {
 	if a.sparesDropped() {
 		return false
 	}
-	return (len(l.ready) < a.sparesWanted() || a.oversized() > 0) && l.failure.Load() == nil
+	return (len(l.ready) < a.sparesWanted() || a.oversizedBytes() > 0) && l.failure.Load() == nil
 }
 
 func (a *allocator) sparesWanted() int {
-	perSegment := (a.l.o.SegmentBytes - BlockBytes) / a.l.space.largest()
-	return int(max(1, (a.l.space.need.Load()+perSegment-1)/perSegment))
+	perSegment := (a.l.o.SegmentBytes - BlockBytes) / a.l.space.largestFrameBytes()
+	return int(max(1, (a.l.space.framesNeeded.Load()+perSegment-1)/perSegment))
 }
 
 // addSpare makes a spare and gives it to the writers.
@@ -283,7 +283,7 @@ func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (written in
 	h.Put(chunk)
 	for written < h.Size {
 		part := chunk[:min(int64(len(chunk)), h.Size-written)]
-		if allocated == h.Size && !a.zerosPay() {
+		if allocated == h.Size && !a.zerosWorthwhile() {
 			if written > 0 {
 				break
 			}
@@ -294,23 +294,23 @@ func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (written in
 		}
 		written += int64(len(part))
 		clear(chunk[:BlockBytes])
-		a.keepUp()
+		a.releaseImages()
 	}
 	defer disk.DropCache(f)
 	return written, f.Sync()
 }
 
-// paced runs a write and then pauses for as long as it took, to leave the disk to commits, unless room is short.
+// paced runs a write and then pauses for as long as it took, to leave the disk to commits, unless capacity is short.
 func (a *allocator) paced(write func() error) error {
 	started := time.Now()
 	err := write()
 	if a.l.o.manual || err != nil {
 		return err
 	}
-	if a.stop != nil && a.halting() {
+	if a.stop != nil && a.stopping() {
 		return ErrClosed
 	}
-	if a.l.space.frames.Load() >= 2*a.l.space.need.Load() {
+	if a.l.space.frames.Load() >= 2*a.l.space.framesNeeded.Load() {
 		time.Sleep(time.Since(started))
 	}
 	return nil
@@ -352,7 +352,7 @@ func (a *allocator) reuseImage() {
 // wait for megabytes to be cleared.
 func (a *allocator) useHugePages() {
 	a.l.mu.Lock()
-	s, large := a.l.active, a.surplus > 0
+	s, large := a.l.active, a.largeCommitExcess > 0
 	a.l.mu.Unlock()
 	if s == nil || !large {
 		return

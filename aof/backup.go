@@ -60,7 +60,7 @@ func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 		c, at := l.segmentPieces(committed) // not before the checkpoints: nothing in them is of a later index
 		// Open may have skipped a damaged checkpoint, and then its index is not known to be committed yet.
 		checkpoints = slices.DeleteFunc(checkpoints, func(p Piece) bool { return p.Last > c.Index })
-		if !c.follows(checkpoints) {
+		if !c.consistentWith(checkpoints) {
 			continue
 		}
 		switch err := c.finish(l, at); {
@@ -98,8 +98,8 @@ func (l *Log) segmentPieces(committed func() uint64) (c *Contents, at *segment) 
 	return c, at
 }
 
-// follows reports whether the segments and these checkpoints are consistent, rather than from different moments.
-func (c *Contents) follows(checkpoints []Piece) bool {
+// consistentWith reports whether the segments and these checkpoints are consistent, rather than from different moments.
+func (c *Contents) consistentWith(checkpoints []Piece) bool {
 	newest := uint64(0)
 	for i := range checkpoints {
 		newest = max(newest, checkpoints[i].Last)

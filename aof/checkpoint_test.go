@@ -144,7 +144,7 @@ func TestLargeCheckpoint(t *testing.T) {
 	r.mustLoad(1, string(big))
 }
 
-// holesFS leaves holes where zeros are written, so that a large file of them takes no room.
+// holesFS leaves holes where zeros are written, so that a large file of them takes no disk space.
 type holesFS struct{ aof.FS }
 
 type holesFile struct{ aof.File }

@@ -36,17 +36,17 @@ type commitQueue struct {
 	first   uint64   // number of commits[0]
 	begun   int      // so many of them have gone to the disk
 
-	zeroing     *segment // zeros are being written into it (zeros.go),
+	zeroing     *segment // zeros are being written into it (allocator_zeros.go),
 	zeroingFrom int64    // from here on
 }
 
-// behindZeros tells whether c must wait, or zeros could land on its frames.
+// behindZeros reports whether c must wait, or zeros could land on its frames.
 func (q *commitQueue) behindZeros(c *commit) bool { return c.seg == q.zeroing && c.to > q.zeroingFrom }
 
 func (q *commitQueue) at(number uint64) *commit { return &q.commits[number-q.first] }
 
-// gathering is the commit that a frame ending at end of s can join, nil if there is none.
-func (l *Log) gathering(s *segment, end int64) *commit {
+// openCommit is the commit that a frame ending at end of s can join, nil if there is none.
+func (l *Log) openCommit(s *segment, end int64) *commit {
 	q := &l.queue
 	if len(q.commits) == q.begun {
 		return nil
@@ -66,7 +66,7 @@ func (q *commitQueue) tailWritten() bool {
 // enqueue makes the last frame, which begins at pos, part of a commit. The commit waits until the frame is copied.
 func (l *Log) enqueue(pos int64) *commit {
 	q := &l.queue
-	c := l.gathering(l.active, l.pos)
+	c := l.openCommit(l.active, l.pos)
 	if c == nil {
 		number := q.first + uint64(len(q.commits))
 		q.commits = append(q.commits, commit{number: number, seg: l.active, from: disk.BlockDown(pos)})
@@ -94,8 +94,8 @@ func (q *commitQueue) begin(inFlightMax int) (c commit, ok bool) {
 	return q.commits[q.begun-1], true
 }
 
-// wrote counts a write that has ended, or stops the log if it failed.
-func (l *Log) wrote(c *commit, took time.Duration, err error) {
+// recordWrite counts a write that has ended, or stops the log if it failed.
+func (l *Log) recordWrite(c *commit, took time.Duration, err error) {
 	if err != nil {
 		l.fail(fmt.Sprintf("write up to index %d to %s at byte %d", c.last, c.seg.Path(), c.from), err)
 		return
@@ -107,19 +107,19 @@ func (l *Log) wrote(c *commit, took time.Duration, err error) {
 	}
 }
 
-// committed marks a commit done and extends the durable prefix, unless the log has failed. It returns the writers that
-// have frames in the extension. Under mu.
-func (l *Log) committed(number uint64) (writers uint64) {
+// markCommitDone marks a commit done and extends the durable prefix, unless the log has failed. It returns the writers
+// that have frames in the extension. Under mu.
+func (l *Log) markCommitDone(number uint64) (writers uint64) {
 	if l.failure.Load() != nil {
 		return 0
 	}
 	q := &l.queue
 	c := q.at(number)
 	c.done = true
-	l.allocator.weigh(c.to - c.from)
+	l.allocator.noteCommitSize(c.to - c.from)
 	for len(q.commits) > 0 && q.commits[0].done {
 		writers |= q.commits[0].writers
-		l.expected.Or(writers) // first: a loop that sees its last batch durable may flush once more and end
+		l.awaitedWriters.Or(writers) // first: a loop that sees its last batch durable may flush once more and end
 		l.durable.Store(q.commits[0].last)
 		q.commits = slices.Delete(q.commits, 0, 1)
 		q.first++

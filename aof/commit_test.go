@@ -124,7 +124,7 @@ func TestClaimedBatchesAlwaysFit(t *testing.T) {
 		}
 		r.log.Step()
 		if !rolls && r.log.Shortage() == aof.NoWrites {
-			t.Fatalf("seed %d: data has taken the room of deletions", seed)
+			t.Fatalf("seed %d: data has taken the capacity of deletions", seed)
 		}
 		r.log.Abandon()
 	}
@@ -140,8 +140,9 @@ func TestRefusedClaimIsWoken(t *testing.T) {
 	mustEqual(t, []any{r.loops[n].wakes, r.loops[n].w.ReserveSpace(rigFrame)}, []any{1, true})
 }
 
-// A batch that was opened before the disk was found full takes data, so it must not grow into the room of deletions.
-func TestOpenBatchLeavesTheRoomOfDeletions(t *testing.T) {
+// A batch that was opened before the disk was found full takes data, so it must not grow into the capacity of
+// deletions.
+func TestOpenBatchLeavesTheSpaceForDeletions(t *testing.T) {
 	r := rigOfLoops(t, 2, 2)
 	r.fs.SetSpace(0)
 	r.unasked = true

@@ -40,7 +40,7 @@ func (l *Log) Compress(lasting RetainedFunc) (bool, error) {
 		return false, err
 	}
 	s.plainUntil = l.o.ColdBefore() + compressRetryMs
-	if !r.willLast(s, lasting) || !s.replacing.CompareAndSwap(false, true) {
+	if !r.mostlyRetained(s, lasting) || !s.replacing.CompareAndSwap(false, true) {
 		return true, nil
 	}
 	defer s.replacing.Store(false)
@@ -56,14 +56,14 @@ func (l *Log) Compress(lasting RetainedFunc) (bool, error) {
 	return false, fmt.Errorf("aof: compress %s: %w", s.Path(), err)
 }
 
-// worthCompressing tells whether a plain segment is large enough, and ends before a time.
+// worthCompressing reports whether a plain segment is large enough, and ends before a time.
 func (l *Log) worthCompressing(s *format.Segment, beforeMs uint64) bool {
 	return !s.Cold() && s.End >= l.o.coldBytesMin && s.MaxTime < beforeMs
 }
 
 func (r *reclaimer) nextToCompress() (*segment, error) {
 	l, beforeMs := r.l, r.l.o.ColdBefore()
-	if err := r.ended(); err != nil {
+	if err := r.stopErr(); err != nil {
 		return nil, err
 	}
 	newest := l.checkpoints.newest.Load()
@@ -81,8 +81,8 @@ func (r *reclaimer) nextToCompress() (*segment, error) {
 	return segs[i], nil
 }
 
-// willLast reports whether at least half of the segment's messages will, by their size.
-func (r *reclaimer) willLast(s *segment, lasting RetainedFunc) bool {
+// mostlyRetained reports whether at least half of the segment's messages will, by their size.
+func (r *reclaimer) mostlyRetained(s *segment, lasting RetainedFunc) bool {
 	runs, _ := r.l.table(s) // without it nothing lasts, and the segment is tried again later
 	var all, lasts float64
 	for _, run := range runs {
@@ -100,7 +100,7 @@ func (w *rewriter) compress() error {
 		return l.reportDamage(s, err)
 	}
 	free, size := l.fs.Space(l.dir)
-	w.pace.patient = free >= size/patientShare
+	w.pace.lowPriority = free >= size/lowPriorityFreeDivisor
 	made, err := s.Compress(l.fs, in, w.filePath(), w.pace.pause)
 	_ = in.Close() // it was only read
 	err = l.reportDamage(s, err)

@@ -114,7 +114,7 @@ func TestCompressionShowsOnlyOnTheDisk(t *testing.T) {
 	mustEqual(t, r.fs.Traffic(), traffic)
 	mustEqual(t, r.reclaim(floors{}.live()), aof.Reclaimed{})
 	r.fs.Delete(r.sidecar(1))
-	r.settle(r.everything())
+	r.reopenAndExpect(r.everything())
 
 	r.mustClose()
 	n, err := repair.Decompress(r.fs, rigDir)
@@ -137,7 +137,7 @@ func TestDecompressSurvivesAPowerCut(t *testing.T) {
 		r.o.FS, done = r.fs, err == nil
 		r.fs.Crash()
 		r.mustOpen()
-		r.settle(r.everything())
+		r.reopenAndExpect(r.everything())
 		if done {
 			mustEqual(t, r.coldBytes(), 0)
 		}
@@ -235,12 +235,12 @@ func TestErasingAndReclaimingColdSegments(t *testing.T) {
 	if done := r.reclaim(dead.live()); done.Rewritten != 3 || done.Freed <= 0 || r.coldBytes() >= before {
 		t.Errorf("%+v, %d of %d bytes are left", done, r.coldBytes(), before)
 	}
-	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: {dead[two]}})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one]), two: {dead[two]}})
 }
 
 func TestCompressionGivesWay(t *testing.T) {
 	r := eventLog(t, 1)
-	pace := r.log.PatientPace()
+	pace := r.log.LowPriorityPace()
 	r.events(one)
 	mustEqual(t, []int{pace(), pace()}, "[12 3]")
 	r.events(one)
@@ -295,7 +295,7 @@ func TestTheOriginalStaysUnlessTheColdFileReadsBack(t *testing.T) {
 		}
 		mustEqual(t, fmt.Sprint(r.coldBytes(), r.log.Damaged(), r.fs.Paths()), fmt.Sprint(0, []int{}, paths))
 	}
-	r.settle(r.everything())
+	r.reopenAndExpect(r.everything())
 }
 
 // coldDamage is ways to damage the first file of a compressed eventLog, and how many of its two streams each costs.
@@ -321,8 +321,8 @@ func TestRefillOfAColdSegment(t *testing.T) {
 				r.compress()
 				b, _ := r.fs.Get(r.segment(1))
 				r.fs.Put(r.segment(1), damage.edit(b))
-				blind := strings.HasSuffix(when, "sidecar")
-				if blind {
+				unindexed := strings.HasSuffix(when, "sidecar")
+				if unindexed {
 					r.fs.Delete(r.sidecar(1))
 				}
 				r.o.Refillable = true
@@ -330,16 +330,16 @@ func TestRefillOfAColdSegment(t *testing.T) {
 					r.reopen()
 				}
 				lost := r.mustNotSkip()
-				if !blind {
+				if !unindexed {
 					mustEqual(t, lost, damage.streams*int(r.next[two]-1))
 				}
 				r.verifyAll()
 				mustEqual(t, r.log.Damaged(), "[1]")
 				testkit.Must(t, r.refill(other))
-				if !blind && r.coldBytes() == 0 {
+				if !unindexed && r.coldBytes() == 0 {
 					t.Error("the new file is not compressed")
 				}
-				r.settle(r.everything())
+				r.reopenAndExpect(r.everything())
 			})
 		}
 	}
@@ -378,7 +378,7 @@ func TestRepairOfAColdSegment(t *testing.T) {
 				testkit.Must(t, s.Rebuild(repair.RebuildOptions{NewState: []byte("state"), NewLogID: true}))
 				r.o.ReplayAfter += 2
 				r.mustOpen()
-				r.settle(want)
+				r.reopenAndExpect(want)
 			})
 		}
 	}

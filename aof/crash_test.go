@@ -108,15 +108,15 @@ func TestCrashNoticesStaleBytes(t *testing.T) {
 	mustNotice(t, keepStale)
 }
 
-// TestCrashNoticesUnsettledWrites: without waiting for a killed process's writes, one lands behind the back of
+// TestCrashNoticesWritesThatWereNotAwaited: without waiting for a killed process's writes, one lands behind the back of
 // recovery.
-func TestCrashNoticesUnsettledWrites(t *testing.T) {
+func TestCrashNoticesWritesThatWereNotAwaited(t *testing.T) {
 	t.Parallel()
-	mustNotice(t, func(o *aof.Options) { o.FS = unsettled{o.FS} })
+	mustNotice(t, func(o *aof.Options) { o.FS = noAwaitFS{o.FS} })
 }
 
-// unsettled hides AwaitWrites.
-type unsettled struct{ aof.FS }
+// noAwaitFS hides AwaitWrites.
+type noAwaitFS struct{ aof.FS }
 
 func mustNotice(t *testing.T, bug func(*aof.Options)) {
 	t.Helper()
@@ -370,7 +370,7 @@ type diskFaults struct {
 	full   bool // it was full at some time
 }
 
-// fault makes the disk fail, or fill up, or have room again.
+// fault makes the disk fail, or fill up, or have disk space again.
 func (d *diskFaults) fault(fs *aoftest.MemFS, rng *rand.Rand, segment int64) {
 	switch n := rng.IntN(10); {
 	case n == 0:

@@ -1,18 +1,22 @@
 // Package aof is the log: a directory of segments. Batches are appended in groups, made durable with one write per
 // group, recovered after a crash, and read back. The package knows streams and offsets, not topics.
 //
-//	writer.go      a loop's access: Admit, Append, completion, Deliver
+//	writer.go      a loop's access: Append, completion, Deliver; admit.go: may a batch be opened
 //	thread.go      the same for a replicated log: one goroutine appends, waiting frames share a write
-//	place.go       where each frame goes; commit.go: the durable prefix; space.go: the room that is left
+//	placement.go   where each frame goes; commit.go: group commit and the durable prefix
+//	submit*.go     submitting the durable writes
+//	space.go       the capacity that is left; shortage.go and reserve.go: living with a full disk
 //	truncate.go    truncating the log, for Raft followers; drop.go: removing old segments
 //	segment.go     a file in use; image.go: its copy in memory; segment_files.go: reading it
-//	allocator.go   preallocated spares
+//	allocator*.go  preallocated spares
 //	index.go       stream → segment → section; indexer.go: sidecars, the same on disk for sealed segments
-//	reader.go      reading by offset, from memory or files; frames.go: by index; backup.go: as files
-//	open.go        recovery, with recover.go
+//	summary*.go    one index for many old segments
+//	reader*.go     reading by offset, time or index, from memory or files; sweep.go: many streams at once
+//	backup.go      the files for a backup; offered_files.go: for a follower; splice.go: taking them in
+//	open.go        recovery, with recover.go; log_start.go: telling a lost oldest segment from a dropped one
 //	checkpoint.go  the owner's state, so that recovery replays only the tail
-//	reclaim.go     reclaiming disk space, with rewrite.go
-//	submit*.go     submitting the durable writes
+//	reclaim*.go    reclaiming disk space, with rewrite.go; also compress.go and erase.go
+//	scrub.go       finding damage; placeholder.go: opening despite it; refill.go: repairing it from replicas
 //
 // Package repair checks, dumps, repairs and restores logs that are not running. Both packages build on internal/format
 // (the file formats) and internal/disk (the file system).

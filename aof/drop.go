@@ -23,7 +23,7 @@ func (l *Log) DropBefore(index uint64) error {
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	gone := l.segmentsBefore(min(index, limit))
-	if err = l.detach(gone); err == nil {
+	if err = l.expandSharedSummaries(gone); err == nil {
 		l.unlinkOldest(gone)
 		err = l.removeSegments(gone)
 	}
@@ -67,8 +67,8 @@ func (l *Log) unlinkOldest(gone []*segment) {
 	if len(gone) == 0 {
 		return
 	}
-	l.cuts.Lock()
-	defer l.cuts.Unlock()
+	l.lookupMu.Lock()
+	defer l.lookupMu.Unlock()
 	l.mu.Lock()
 	l.segs, l.wholeFrom = slices.Clone(l.segs[min(len(gone), len(l.segs)):]), l.durable.Load() // Close leaves none
 	l.frames.forgetHints()

@@ -85,13 +85,13 @@ func (r *reclaimer) seal(s *segment, live Liveness) (last uint64, err error) {
 	return s.Last, nil
 }
 
-// addSmallSpare makes a spare with room for commands. On a full disk it takes the space from the reserve, if that
+// addSmallSpare makes a spare with capacity for commands. On a full disk it takes the space from the reserve, if that
 // leaves enough to rewrite the active segment, which pays it back. Under reserve.mu.
 func (r *reclaimer) addSmallSpare(live Liveness) error {
 	l := r.l
 	defer l.allocator.kick()
 	if l.Full() {
-		_, keep := l.reserve.wanted()
+		_, keep := l.reserve.targetBytes()
 		keep += disk.BlockUp(r.activeKeptBytes(live))
 		if keep > l.reserve.size() || l.BlockedOnSpace() {
 			return syscall.ENOSPC
@@ -100,7 +100,7 @@ func (r *reclaimer) addSmallSpare(live Liveness) error {
 			return err
 		}
 	}
-	size := disk.BlockUp(BlockBytes + l.space.largest() + 3*l.o.SegmentBytes/levelShare)
+	size := disk.BlockUp(BlockBytes + l.space.largestFrameBytes() + 3*l.o.SegmentBytes/levelDivisor)
 	spare, err := l.allocator.makeSpare(min(max(size, format.SegmentBytesMin), l.o.SegmentBytes))
 	if err == nil {
 		l.allocator.addReady(spare)
@@ -160,7 +160,7 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 		return nil, nil
 	}
 	limit, err := l.checkpoints.covered(format.CheckpointsKept)
-	if err = errors.Join(err, r.keepFront()); err != nil {
+	if err = errors.Join(err, r.preserveLogStart()); err != nil {
 		return nil, err
 	}
 	if l.sealedAt(s.First) != s || s.Last >= limit { // a new leader has cut it, or a checkpoint is missing
@@ -176,7 +176,7 @@ func (r *reclaimer) eraseFrom(index, upTo uint64, e Erasure, done *Reclaimed) (*
 	}
 	w := countLive(runs, e.Live)
 	switch c := (candidate{s: s, live: w.keptBytes()}); {
-	case s.blind || c.stuck():
+	case s.partlyIndexed || c.unrewritable():
 	case c.live == 0 && l.segmentFrom(0) == s && s.Last < r.keepFrom:
 		_, err = r.dropDead([]candidate{c}, done)
 	default:
@@ -202,10 +202,10 @@ func (l *Log) segmentFrom(index uint64) *segment {
 // segment unless the index can tell.
 func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) {
 	l := r.l
-	if err := r.ended(); err != nil {
+	if err := r.stopErr(); err != nil {
 		return false, err
 	}
-	if s.blind {
+	if s.partlyIndexed {
 		return true, nil
 	}
 	// A summary's gaps count as messages, or those of one member could hide the dead of another.
@@ -234,18 +234,18 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 			}
 			size += run.Bytes
 		}
-		if size == uint64(s.End) { // there is no room for commands
+		if size == uint64(s.End) { // no bytes are left that could be commands
 			return false, nil
 		}
 	}
 	err = l.visitFrames(s, last, func(f *format.Frame) error {
 		it := f.Iter()
 		for sec, ok := it.Next(); ok; sec, ok = it.Next() {
-			if e.kills(&sec) {
+			if e.removesFrom(&sec) {
 				return errDead
 			}
 		}
-		return r.ended()
+		return r.stopErr()
 	})
 	if errors.Is(err, errDead) {
 		return true, nil
@@ -255,12 +255,12 @@ func (r *reclaimer) holdsDead(s *segment, e Erasure, last uint64) (bool, error) 
 
 // These end a scan early.
 var (
-	errDead   = errors.New("a section is dead")
-	errEnough = errors.New("the last frame was visited")
+	errDead      = errors.New("a section is dead")
+	errLastFrame = errors.New("the last frame was visited")
 )
 
-// kills reports whether anything in a section must go.
-func (e *Erasure) kills(sec *record.Section) bool {
+// removesFrom reports whether anything in a section must go.
+func (e *Erasure) removesFrom(sec *record.Section) bool {
 	count := uint64(sec.Count)
 	if e.Only != nil {
 		return sec.Type == record.SectionRecords &&
@@ -302,10 +302,10 @@ func (l *Log) visitFrames(s *segment, last uint64, visit func(*format.Frame) err
 		if err := visit(f); err != nil || f.Index < last {
 			return err
 		}
-		return errEnough // a later frame may be half copied
+		return errLastFrame // a later frame may be half copied
 	})
 	switch {
-	case errors.Is(err, errEnough):
+	case errors.Is(err, errLastFrame):
 		return nil
 	case err == nil && stop.Expect <= last:
 		return &Damage{File: s.Path(), Pos: stop.Pos, Index: stop.Expect, Lost: last, Reason: fmt.Sprint(stop.Reason)}

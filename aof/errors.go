@@ -32,5 +32,5 @@ var (
 // Damage describes what is unreadable and where. It wraps ErrDamaged.
 type Damage = disk.Damage
 
-// NoSpace tells whether an error of the file system means that the disk, or our quota, is full.
+// NoSpace reports whether an error of the file system means that the disk, or our quota, is full.
 func NoSpace(err error) bool { return disk.NoSpace(err) }

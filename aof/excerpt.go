@@ -32,7 +32,7 @@ func (l *Log) Excerpt(from, to uint64) (*Excerpt, error) {
 	}
 	l.mu.Unlock()
 	switch {
-	case from == 0 || from > to, s == nil && l.frontLost():
+	case from == 0 || from > to, s == nil && l.logStartLost():
 		return nil, fmt.Errorf("%w: index %d", ErrNotFound, from)
 	case s == nil || end == BlockBytes: // nothing was alive
 		return &Excerpt{Last: to, Reduced: true}, nil
@@ -65,7 +65,7 @@ func (sf *segmentFiles) positionBefore(s *segment, index uint64) int64 {
 			return m.Pos
 		}
 	}
-	if m := s.excerpted.Load(); m != nil && m.Index <= index {
+	if m := s.excerptMark.Load(); m != nil && m.Index <= index {
 		return m.Pos
 	}
 	return BlockBytes
@@ -82,7 +82,7 @@ func (s *segment) excerpt(w *format.Walker, pos int64, from, to uint64) (*Excerp
 			return nil, err
 		}
 		if ok && f.Index <= x.Last {
-			s.excerpted.Store(&format.Mark{Index: f.Index, Pos: f.Pos})
+			s.excerptMark.Store(&format.Mark{Index: f.Index, Pos: f.Pos})
 			continue
 		}
 		// A rewritten segment skips indexes, but no bytes.

@@ -15,9 +15,9 @@ func (o *Options) Compressing() {
 	o.ColdBefore, o.coldBytesMin = func() uint64 { return 1 << 62 }, BlockBytes+1
 }
 
-// PatientPace returns how long Compress would rest after each piece of work, as a multiple of it.
-func (l *Log) PatientPace() func() int {
-	p := pacer{l: l, patient: true, durable: l.Durable()}
+// LowPriorityPace returns how long Compress would rest after each piece of work, as a multiple of it.
+func (l *Log) LowPriorityPace() func() int {
+	p := pacer{l: l, lowPriority: true, durable: l.Durable()}
 	return func() int { return int(p.factor()) }
 }
 
@@ -48,7 +48,7 @@ func (l *Log) Step() {
 	l.indexer.step()
 }
 
-// Zeroing tells whether zeros are being written ahead of the log's end.
+// Zeroing reports whether zeros are being written ahead of the log's end.
 func (l *Log) Zeroing() bool { return l.queue.zeroing != nil }
 
 // StepIndexer runs a step of the indexer alone.
@@ -72,7 +72,7 @@ func (t *Thread) Current() (f File, p []byte, off int64, ok bool) {
 // Written ends that write.
 func (t *Thread) Written(err error) {
 	g := t.current
-	t.written(&g, 0, err)
+	t.completeWrite(&g, 0, err)
 }
 
 // RewriteAll is Reclaim with a deliberate bug: it also rewrites segments that a restart needs.

@@ -25,7 +25,7 @@ type rig struct {
 	log   *aof.Log
 	loops []*rigLoop
 
-	unasked bool // add does not heed Admit: the test knows that there is room
+	unasked bool // add does not heed Admit: the test knows that there is capacity
 
 	values map[uint64][]byte // by index, as appended last
 	next   map[record.Stream]uint64

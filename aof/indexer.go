@@ -25,7 +25,7 @@ func (x *indexer) kickIfDurable() {
 	if len(x.sealed) > 0 && x.l.durable.Load() >= x.sealed[0].Last {
 		x.kick()
 		if x.l.o.LowMemory {
-			x.l.allocator.kick() // see keepUp
+			x.l.allocator.kick() // see releaseImages
 		}
 	}
 }

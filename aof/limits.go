@@ -27,46 +27,46 @@ const largeCommitBytes = 128 << 10
 
 // Limits of compression.
 const (
-	coldBytesMin    = 8 * BlockBytes // of a segment; a smaller one would gain less than its tables take
-	compressRetryMs = 60 * 60 * 1000 // until a segment that was left plain is looked at again
-	patientFactor   = 12             // in place of pauseFactor beside commits, as for queries
-	patientShare    = 4              // while one part of so many of the disk is free
-	stripesKept     = 2              // in the stripeCache
-	stripeKept      = time.Second
+	coldBytesMin           = 8 * BlockBytes // of a segment; a smaller one would gain less than its tables take
+	compressRetryMs        = 60 * 60 * 1000 // until a segment that was left plain is looked at again
+	lowPriorityPauseFactor = 12             // in place of pauseFactor beside commits, as for queries
+	lowPriorityFreeDivisor = 4              // applies while at least 1/n of the disk is free
+	stripesKept            = 2              // in the stripeCache
+	stripeKept             = time.Second
 )
 
 // Inner limits.
 const (
-	writersRoom      = 2           // room, in largest frames, that Admit keeps for all writers together
-	threadOpenMax    = 8           // default of ThreadOptions.OpenMax
-	threadReserve    = 1           // room, in largest frames, that CanAppend keeps for Raft's own entries
-	commitBytesMax   = 1 << 20     // of frames that are merged into one write, for each writer
-	hintSlots        = 64          // hints kept for readers by index
-	allocatorRetry   = time.Second // between attempts to make a spare while the disk is full
-	zeroChunkBytes   = 128 << 10   // one write of zeros into a spare: longer ones make commits wait behind them
-	readAheadMin     = 64 << 10    // first read of frames by index, bytes
-	readAheadMax     = 1 << 20     // its reads while it goes on in sequence
-	denseAheadMax    = 256 << 10   // one read of small sections, which stays in the CPU's cache
-	denseGapMax      = 4 << 10     // bytes between them that cost less to read than another system call
-	scanBytesMin     = 32 << 10    // that one read of a stream must serve to count towards a replay
-	replayShare      = 4           // a file is fetched ahead when one part of so many is being scanned
-	replayKept       = 5 * time.Second
-	prefetchBytes    = 2 << 20         // the unit of fetching ahead
-	prefetchAheadMax = 12 << 20        // bytes ahead of a replay: more than a fetch of many partitions covers
-	entriesPerLock   = 32              // index entries a reader copies out at once
-	summaryRunsMin   = 1024            // that a summary must replace
-	summarizeEvery   = 16              // segments that a start attaches between two looks for summaries to make
-	sidecarsMax      = 1024            // open at a time
-	imagesKept       = 1               // images kept mapped for the next spare
-	closeWait        = 5 * time.Second // Close waits that long for writes in flight
-	poolQueueLength  = inFlightMaxLimit
-	deadShare        = 4                      // a segment is rewritten when one part of so many is dead
-	smallFilesMax    = 4                      // neighbouring small segments: so many become one
-	gainBytesMin     = 64 << 10               // that rewriting must free
-	pauseFactor      = 3                      // rewriting pauses for this multiple of the time it worked
-	pauseMax         = 100 * time.Millisecond // of one rest while segments are rewritten
-	sweepStepBytes   = 256 << 10              // that a sweep reads between two pauses
-	excerptBytes     = 1 << 20                // of frames, at which an excerpt ends
-	refillPatience   = 4                      // attempts for which a refill waits for frames as they were written
-	quarantineRoom   = 2                      // segments that must fit beside a copy in the quarantine
+	admitFramesMin         = 2           // largest frames for which Admit keeps capacity, for all writers together
+	threadOpenMax          = 8           // default of ThreadOptions.OpenMax
+	raftReservedFrames     = 1           // capacity, in largest frames, that CanAppend keeps for Raft's own entries
+	commitBytesMax         = 1 << 20     // of frames that are merged into one write, for each writer
+	hintSlots              = 64          // hints kept for readers by index
+	allocatorRetry         = time.Second // between attempts to make a spare while the disk is full
+	zeroChunkBytes         = 128 << 10   // one write of zeros into a spare: longer ones make commits wait behind them
+	readAheadMin           = 64 << 10    // first read of frames by index, bytes
+	readAheadMax           = 1 << 20     // its reads while it goes on in sequence
+	denseAheadMax          = 256 << 10   // one read of small sections, which stays in the CPU's cache
+	denseGapMax            = 4 << 10     // bytes between them that cost less to read than another system call
+	scanBytesMin           = 32 << 10    // that one read of a stream must serve to count towards a sequentialScan
+	prefetchDivisor        = 4           // a file is fetched ahead when 1/n of it is being scanned
+	sequentialScanKept     = 5 * time.Second
+	prefetchBytes          = 2 << 20         // the unit of fetching ahead
+	prefetchAheadMax       = 12 << 20        // bytes ahead of a scan: more than a fetch of many partitions covers
+	entriesPerLock         = 32              // index entries a reader copies out at once
+	summaryRunsMin         = 1024            // that a summary must replace
+	summarizeEvery         = 16              // segments that a start attaches between two looks for summaries to make
+	sidecarsMax            = 1024            // open at a time
+	imagesKept             = 1               // images kept mapped for the next spare
+	closeWait              = 5 * time.Second // Close waits that long for writes in flight
+	poolQueueLength        = inFlightMaxLimit
+	deadDivisor            = 4                      // a segment is rewritten when 1/n of it is dead
+	smallFilesMax          = 4                      // neighbouring small segments: so many become one
+	gainBytesMin           = 64 << 10               // that rewriting must free
+	pauseFactor            = 3                      // rewriting pauses for this multiple of the time it worked
+	pauseMax               = 100 * time.Millisecond // of one pause while segments are rewritten
+	sweepStepBytes         = 256 << 10              // that a sweep reads between two pauses
+	excerptBytes           = 1 << 20                // of frames, at which an excerpt ends
+	refillWaitAttempts     = 4                      // attempts for which a refill waits for frames as they were written
+	quarantineFreeSegments = 2                      // segments that must fit beside a copy in the quarantine
 )

@@ -19,15 +19,15 @@ import (
 // One mutex guards placement, the commit queue and the spares. The fields that readers and Admit need on every call are
 // atomic instead.
 type Log struct {
-	o     Options
-	fs    FS
-	dir   string
-	id    format.LogID
-	lock  io.Closer
-	stats Stats
-	pool  imagePool
-	index *index
-	blind []*segment // the blind stand-ins, also those that have been replaced; constant after Open
+	o             Options
+	fs            FS
+	dir           string
+	id            format.LogID
+	lock          io.Closer
+	stats         Stats
+	pool          imagePool
+	index         *index
+	partlyIndexed []*segment // the partly indexed placeholders, also those that have been replaced; constant after Open
 
 	everDamaged atomic.Bool // spares a sound log the search for damaged segments
 
@@ -38,32 +38,32 @@ type Log struct {
 	failure atomic.Pointer[error]
 	// kernelWrites counts writes handed to submitters and not completed: while there are any, images stay mapped.
 	kernelWrites atomic.Int64
-	// expected are the writers, one bit each, whose batches have just become durable. The next commit waits for what
-	// they have gathered meanwhile. Written under mu; Flush reads it without.
-	expected atomic.Uint64
+	// awaitedWriters are the writers, one bit each, whose batches have just become durable. The next commit waits for
+	// what they have gathered meanwhile. Written under mu; Flush reads it without.
+	awaitedWriters atomic.Uint64
 
-	mu          sync.Mutex
-	segs        []*segment // in log order; the last one is active (if it is not sealed)
-	active      *segment   // nil in an empty log
-	pos         int64      // where the last frame of the active segment ends
-	last        uint64     // index of the last frame placed
-	timeMs      uint64     // its time
-	copied      uint64     // a Thread's frames up to this index are in their images: Entry may read them
-	queue       commitQueue
-	ready       []*segment // spares
-	writers     []*Writer  // by id; the first writerCount are set, and constant from then on
-	writerCount int
-	truncations uint64  // how often the end was cut
-	thread      *Thread // instead of writers
-	wholeFrom   uint64  // see Contents.WholeFrom; 0: nothing was ever removed
-	seam        uint64  // the index after the segments that the last Splice has kept
+	mu             sync.Mutex
+	segs           []*segment // in log order; the last one is active (if it is not sealed)
+	active         *segment   // nil in an empty log
+	pos            int64      // where the last frame of the active segment ends
+	last           uint64     // index of the last frame placed
+	timeMs         uint64     // its time
+	copied         uint64     // a Thread's frames up to this index are in their images: Entry may read them
+	queue          commitQueue
+	ready          []*segment // spares
+	writers        []*Writer  // by id; the first writerCount are set, and constant from then on
+	writerCount    int
+	truncations    uint64  // how often the end was cut
+	thread         *Thread // instead of writers
+	wholeFrom      uint64  // see Contents.WholeFrom; 0: nothing was ever removed
+	spliceBoundary uint64  // the index after the segments that the last Splice has kept
 
 	// maintenance is held for any operation on a segment other than appending and reading: renaming, writing its
-	// sidecar, dropping its image, truncating. It is taken before mu and before cuts.
+	// sidecar, dropping its image, truncating. It is taken before mu and before lookupMu.
 	maintenance sync.Mutex
 	unremoved   []*segment // have left the log, but their files are still there; under maintenance
-	// cuts is held by readers during a lookup by index, and by operations that remove frames.
-	cuts sync.RWMutex
+	// lookupMu is held by readers during a lookup by index, and by operations that remove frames.
+	lookupMu sync.RWMutex
 
 	space       space
 	files       segmentFiles
@@ -227,8 +227,8 @@ func (l *Log) segmentOf(index uint64) *segment {
 func (l *Log) Close() error {
 	l.closeThread()
 	l.EndReclaim()
-	l.allocator.halt()
-	l.indexer.halt()
+	l.allocator.stopAndWait()
+	l.indexer.stopAndWait()
 	l.reclaimer.mu.Lock()
 	defer l.reclaimer.mu.Unlock()
 	var errs []error

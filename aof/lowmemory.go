@@ -26,9 +26,9 @@ func (o *Options) imagesKept() int {
 // reusedImageBytes is the memory that is kept for coming segments: the next spare's image, and one in the pool.
 func (o *Options) reusedImageBytes() int64 { return 2 * int64(o.imagesKept()) * o.SegmentBytes }
 
-// keepUp is called in every step, and while a spare is being made. It frees the images of the segments that have been
-// filled meanwhile, because the indexer may be waiting for their names, or for OnSealed.
-func (a *allocator) keepUp() {
+// releaseImages is called in every step, and while a spare is being made. It frees the images of the segments that have
+// been filled meanwhile, because the indexer may be waiting for their names, or for OnSealed.
+func (a *allocator) releaseImages() {
 	l := a.l
 	if !l.o.LowMemory || a.stop == nil {
 		return

@@ -32,7 +32,7 @@ type Options struct {
 	CheckpointBytes func() int64
 
 	// KeepFrom returns the index from which every index must stay in some segment, even if nothing there is alive
-	// (front.go). lost says that the log begins later because a file is missing. Any goroutine. May be nil.
+	// (log_start.go). lost says that the log begins later because a file is missing. Any goroutine. May be nil.
 	KeepFrom func() (index uint64, lost bool)
 
 	// ColdBefore returns the time before which a segment must end to be compressed, by Compress or as it arrives in a

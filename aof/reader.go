@@ -131,7 +131,7 @@ func (r *Reader) visit(
 	sp span, img *image, list []format.Entry, offset, end uint64, fn func(record.Section) bool,
 ) (next uint64, more bool, err error) {
 	for i, e := range list {
-		if e.Base > offset && offset < end && sp.seg.blind { // what is missing may be alive
+		if e.Base > offset && offset < end && sp.seg.partlyIndexed { // what is missing may be alive
 			return offset, false, sp.seg.damage.Load()
 		}
 		if e.Base >= end {
@@ -209,7 +209,7 @@ func (r *Reader) coldSection(s *segment, e format.Entry, sum format.Sum) (sec re
 		return sec, err
 	}
 	if pos := int64(e.Frame); r.at != pos {
-		if sec, ok := r.readAlone(pos+int64(e.Pos()), sum); ok {
+		if sec, ok := r.readBySum(pos+int64(e.Pos()), sum); ok {
 			return sec, nil
 		}
 		if err := r.readFrame(s, pos); err != nil {
@@ -230,34 +230,34 @@ func (r *Reader) coldSection(s *segment, e format.Entry, sum format.Sum) (sec re
 	return sec, nil
 }
 
-// readAlone reads the section at pos and verifies it by its sum.
-func (r *Reader) readAlone(pos int64, sum format.Sum) (sec record.Section, ok bool) {
+// readBySum reads the section at pos and verifies it by its sum.
+func (r *Reader) readBySum(pos int64, sum format.Sum) (sec record.Section, ok bool) {
 	if sum.Size == 0 {
 		return sec, false
 	}
 	r.at = 0
-	r.aim(pos)
+	r.setReadAhead(pos)
 	b, err := r.w.View(pos, int(sum.Size))
-	if err != nil || !sum.Holds(b) {
+	if err != nil || !sum.Matches(b) {
 		return sec, false
 	}
-	r.passed(pos, len(b))
+	r.noteRead(pos, len(b))
 	sec, err = record.ReadSection(b)
 	sec.FrameMs = sum.FrameMs
 	return sec, err == nil
 }
 
-// aim sets the read-ahead for a read at pos to as much as was read before it without a wide gap.
-func (r *Reader) aim(pos int64) {
+// setReadAhead sets the read-ahead for a read at pos to as much as was read before it without a wide gap.
+func (r *Reader) setReadAhead(pos int64) {
 	if pos < r.denseFrom || pos > r.denseTo+denseGapMax {
 		r.denseFrom = pos
 	}
 	r.w.Ahead = int(min(pos-r.denseFrom, denseAheadMax))
 }
 
-// passed notes that n bytes at pos were used. Large pieces are read one by one, since a piece that the window cuts in
+// noteRead notes that n bytes at pos were used. Large pieces are read one by one, since a piece that the window cuts in
 // two is read again.
-func (r *Reader) passed(pos int64, n int) {
+func (r *Reader) noteRead(pos int64, n int) {
 	r.denseTo = pos + int64(n)
 	if n > denseAheadMax/8 {
 		r.denseFrom = r.denseTo
@@ -267,7 +267,7 @@ func (r *Reader) passed(pos int64, n int) {
 // readFrame verifies the frame at pos and keeps it in r.frame.
 func (r *Reader) readFrame(s *segment, pos int64) error {
 	r.at = 0
-	r.aim(pos)
+	r.setReadAhead(pos)
 	f, bad, err := r.w.Frame(pos, s.Seed)
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.Path(), err)
@@ -276,7 +276,7 @@ func (r *Reader) readFrame(s *segment, pos int64) error {
 		return &Damage{File: s.Path(), Pos: pos, Index: f.Index, Reason: bad.Error()}
 	}
 	r.log.stats.FramesRead.Add(1)
-	r.passed(pos, int(f.Size))
+	r.noteRead(pos, int(f.Size))
 	r.frame, r.at = f, pos
 	return nil
 }

@@ -28,7 +28,8 @@ type ReclaimOptions struct {
 	ExpiringBytes int64
 	// Now is compared with that of earlier calls, to tell for how long the floors have stood still.
 	Now time.Time
-	// SampleBytes limits the segments that are read only to learn how much of them is dead (weight.go). 0: no limit.
+	// SampleBytes limits the segments that are read only to learn how much of them is dead (reclaim_estimate.go). 0: no
+	// limit.
 	SampleBytes int64
 	// Dry frees nothing, and reports all that could be freed as Waiting.
 	Dry bool
@@ -59,9 +60,9 @@ type reclaimer struct {
 
 // candidate is a segment and what rewriting it would come to.
 type candidate struct {
-	s    *segment
-	live int64 // bytes of frames that would stay, about
-	seam bool  // it must be the first of its group (Log.atSeam)
+	s                *segment
+	live             int64 // bytes of frames that would stay, about
+	atSpliceBoundary bool  // it must be the first of its group (Log.atSpliceBoundary)
 
 	expiring bool // it is not rewritten yet (awaitsExpiry)
 }
@@ -69,8 +70,10 @@ type candidate struct {
 // gain is what rewriting frees, in bytes.
 func (c *candidate) gain() int64 { return c.s.Size - disk.BlockUp(BlockBytes+c.live) }
 
-// stuck reports that the segment cannot be rewritten, because live data in it may be unreadable.
-func (c *candidate) stuck() bool { return c.live > 0 && (c.s.malformed || c.s.damage.Load() != nil) }
+// unrewritable reports that the segment cannot be rewritten, because live data in it may be unreadable.
+func (c *candidate) unrewritable() bool {
+	return c.live > 0 && (c.s.malformed || c.s.damage.Load() != nil)
+}
 
 // Reclaim frees the disk space of data that live reports as dead, and returns when there is nothing more to gain for
 // now. It is deliberately slow and mostly sleeps. Any goroutine may call it, one at a time. It returns an error if the
@@ -104,7 +107,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	full := l.Full()
 	defer l.allocator.kick() // it may be waiting for the space
 	var cs []candidate
-	if err = r.keepFront(); err == nil {
+	if err = r.preserveLogStart(); err == nil {
 		cs, err = r.candidates(live, &o, full, &done)
 	}
 	spared := o.oldestSpared(cs)
@@ -159,8 +162,8 @@ func (o *ReclaimOptions) oldestSpared(cs []candidate) uint64 {
 // be closed. It does not wait.
 func (l *Log) EndReclaim() { l.reclaimer.stopping.Store(true) }
 
-// ended is nil, or what ends a Reclaim.
-func (r *reclaimer) ended() error {
+// stopErr is nil, or what ends a Reclaim.
+func (r *reclaimer) stopErr() error {
 	if err := r.l.Err(); err != nil {
 		return err
 	}
@@ -172,7 +175,7 @@ func (r *reclaimer) ended() error {
 
 // candidates assesses the segments that may be touched, oldest first, and notes in done what has to wait.
 func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool, done *Reclaimed) ([]candidate, error) {
-	if err := r.ended(); err != nil {
+	if err := r.stopErr(); err != nil {
 		return nil, err
 	}
 	limit, err := r.l.checkpoints.covered(format.CheckpointsKept)
@@ -181,30 +184,30 @@ func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool, done
 	}
 	var cs []candidate
 	segs, covered := r.sealedSegments(limit, o.KeepBytes)
-	if err := r.reweighSummaries(segs, live, o, done); err != nil {
+	if err := r.reestimateSummaries(segs, live, o, done); err != nil {
 		return nil, err
 	}
 	for i, s := range segs {
-		w, weighed, err := r.weightOf(s, live, o)
+		w, complete, err := r.cachedEstimate(s, live, o)
 		if err != nil {
 			return nil, err
 		}
 		c := candidate{s: s, live: w.liveBytes(s)}
 		r.l.mu.Lock()
-		c.seam = r.l.atSeam(s)
+		c.atSpliceBoundary = r.l.atSpliceBoundary(s)
 		r.l.mu.Unlock()
 		if full {
 			c.live = min(c.live, w.keptBytes())
 		}
-		if s.blind {
+		if s.partlyIndexed {
 			c.live = s.Size
 		}
 		c.expiring = r.awaitsExpiry(&c, &w, o)
-		done.Postponed = done.Postponed || !weighed || c.expiring || (c.live > 0 && s.damage.Load() != nil)
+		done.Postponed = done.Postponed || !complete || c.expiring || (c.live > 0 && s.damage.Load() != nil)
 		switch {
 		case i < covered && !o.Dry:
 			cs = append(cs, c)
-		case c.expiring || c.stuck():
+		case c.expiring || c.unrewritable():
 		case c.wasteful(r.l.o.SegmentBytes) || (full && c.worthUrgentRewrite()):
 			done.Waiting += c.gain()
 		}
@@ -246,18 +249,18 @@ func (r *reclaimer) dropDead(cs []candidate, done *Reclaimed) ([]candidate, erro
 }
 
 // rollEarly seals the active segment before it is full. The unused part stays zero until it is rewritten. It returns
-// false if the segment is empty or there is not enough room after it.
+// false if the segment is empty or there is not enough capacity after it.
 func (l *Log) rollEarly() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure.Load() != nil || l.active == nil || l.active.Last == 0 || l.space.awaited > 0 {
+	if l.failure.Load() != nil || l.active == nil || l.active.Last == 0 || l.space.awaitedBytes > 0 {
 		return false
 	}
-	room := int64(0)
+	freeFrames := int64(0)
 	for _, s := range l.ready {
-		room += s.freeFrom(BlockBytes) / l.space.largest()
+		freeFrames += s.freeFrom(BlockBytes) / l.space.largestFrameBytes()
 	}
-	if room == 0 || l.space.capacity(nil, l.ready) < l.space.claimed {
+	if freeFrames == 0 || l.space.capacity(nil, l.ready) < l.space.claimed {
 		return false
 	}
 	l.roll()
@@ -271,10 +274,10 @@ func (l *Log) rollEarly() bool {
 // half of 1 GiB at 50 MiB a second raised the p99 of a producer's synced commits from 0.5 to 0.9 ms and left the median
 // unchanged; with equal work and sleep it was 1.2 ms at twice the speed (BenchmarkCommitBesideReclaim).
 type pacer struct {
-	l       *Log
-	began   time.Time
-	patient bool   // the work can wait, so it rests longer while there are commits
-	durable uint64 // the log's index at the last pause
+	l           *Log
+	began       time.Time
+	lowPriority bool   // the work can wait, so it rests longer while there are commits
+	durable     uint64 // the log's index at the last pause
 }
 
 func newPacer(l *Log) pacer { return pacer{l: l, began: time.Now()} }
@@ -282,15 +285,15 @@ func newPacer(l *Log) pacer { return pacer{l: l, began: time.Now()} }
 // factor is how many times as long as the last piece of work the next rest is.
 func (p *pacer) factor() time.Duration {
 	before := p.durable
-	if p.durable = p.l.Durable(); p.patient && p.durable != before && p.l.reclaimer.erasing.Load() == 0 {
-		return patientFactor
+	if p.durable = p.l.Durable(); p.lowPriority && p.durable != before && p.l.reclaimer.erasing.Load() == 0 {
+		return lowPriorityPauseFactor
 	}
 	return pauseFactor
 }
 
 // pause is called between two pieces of work. It returns an error if the log has stopped.
 func (p *pacer) pause() error {
-	if err := p.l.reclaimer.ended(); err != nil {
+	if err := p.l.reclaimer.stopErr(); err != nil {
 		return err
 	}
 	if !p.l.o.manual && !p.l.Full() {

@@ -12,16 +12,16 @@ import (
 // and of the same survivors again and again.
 
 const (
-	expiringFront = 16 // the oldest part of so many of a stream whose floor moves is about to expire
-	expiringShare = 8  // a segment waits while one part of so many of its live data is about to expire
+	expiringFrontDivisor = 16 // the oldest 1/n of a stream whose floor moves is about to expire
+	expiringDivisor      = 8  // a segment waits while 1/n of its live data is about to expire
 
-	// It waits for the floors' next step for a part of its age. Retention steps by a 64th of what it keeps, but a topic
+	// It waits for the floors' next step for 1/n of its age. Retention steps by a 64th of what it keeps, but a topic
 	// that is written or trimmed once a day steps once a day.
-	patienceShare = 4
-	patienceMin   = 20 * time.Second
-	patienceMax   = 48 * time.Hour
+	expiryWaitDivisor = 4
+	expiryWaitMin     = 20 * time.Second
+	expiryWaitMax     = 48 * time.Hour
 
-	mergeShare = 3 // small files are merged only if none is more than one part of so many of the result
+	mergeDivisor = 3 // small files are merged only if none is more than 1/n of the result
 )
 
 // expiry is what Reclaim has seen of the messages in a segment that are about to expire.
@@ -32,7 +32,7 @@ type expiry struct {
 
 // wasteful reports that enough of the segment is dead to rewrite it.
 func (c *candidate) wasteful(segmentBytes int64) bool {
-	return c.gain() >= max(c.s.Size/deadShare, min(gainBytesMin, segmentBytes/8))
+	return c.gain() >= max(c.s.Size/deadDivisor, min(gainBytesMin, segmentBytes/8))
 }
 
 // small reports that the file may be merged with its neighbours although little of it is dead.
@@ -40,7 +40,7 @@ func (c *candidate) small(segmentBytes int64) bool { return c.s.Size <= segmentB
 
 // awaitsExpiry reports whether c should stay as it is, because much of what would be copied is about to expire. If so,
 // it takes the dead data of c from o.ExpiringBytes.
-func (r *reclaimer) awaitsExpiry(c *candidate, w *weight, o *ReclaimOptions) bool {
+func (r *reclaimer) awaitsExpiry(c *candidate, w *liveEstimate, o *ReclaimOptions) bool {
 	s, segmentBytes := c.s, r.l.o.SegmentBytes
 	if o.Floors == nil || c.live == 0 || (!c.wasteful(segmentBytes) && !c.small(segmentBytes)) {
 		return false
@@ -49,9 +49,9 @@ func (r *reclaimer) awaitsExpiry(c *candidate, w *weight, o *ReclaimOptions) boo
 		s.expiry = expiry{bytes, o.Now}
 	}
 	bornMs := cmp.Or(s.MinTime, s.MaxTime) // a cluster's first frames are Raft's own, which have no time
-	ageMs := min(r.l.LastTimeMs()-bornMs, uint64(patienceShare*patienceMax.Milliseconds()))
-	patience := max(time.Duration(ageMs)*time.Millisecond/patienceShare, patienceMin)
-	if s.expiry.bytes*expiringShare < c.live || o.Now.Sub(s.expiry.since) >= patience || c.gain() > o.ExpiringBytes {
+	ageMs := min(r.l.LastTimeMs()-bornMs, uint64(expiryWaitDivisor*expiryWaitMax.Milliseconds()))
+	waitMax := max(time.Duration(ageMs)*time.Millisecond/expiryWaitDivisor, expiryWaitMin)
+	if s.expiry.bytes*expiringDivisor < c.live || o.Now.Sub(s.expiry.since) >= waitMax || c.gain() > o.ExpiringBytes {
 		return false
 	}
 	o.ExpiringBytes -= max(0, c.gain())
@@ -68,7 +68,7 @@ func (r *reclaimer) expiringBytes(run *format.Run, floors Floors) float64 {
 	if floor == 0 || floor >= run.Next {
 		return 0
 	}
-	if u, ok := r.l.Stream(run.Stream); !ok || run.First > floor+(u.Next-floor)/expiringFront {
+	if u, ok := r.l.Stream(run.Stream); !ok || run.First > floor+(u.Next-floor)/expiringFrontDivisor {
 		return 0
 	}
 	return float64(run.Bytes) * float64(run.Next-max(floor, run.First)) / float64(run.Next-run.First)
@@ -89,11 +89,11 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 	}
 	for _, c := range cs {
 		waste := c.wasteful(segmentBytes)
-		if c.stuck() || c.expiring || (!waste && !c.small(segmentBytes)) {
+		if c.unrewritable() || c.expiring || (!waste && !c.small(segmentBytes)) {
 			end()
 			continue
 		}
-		if c.seam || waste != wasteful || sum+c.live > segmentBytes-BlockBytes {
+		if c.atSpliceBoundary || waste != wasteful || sum+c.live > segmentBytes-BlockBytes {
 			end()
 		}
 		group, sum, wasteful = append(group, c), sum+c.live, waste
@@ -113,7 +113,7 @@ func appendMerges(groups [][]candidate, small []candidate) [][]candidate {
 	for _, c := range small {
 		sum += c.s.Size
 	}
-	if largest.s.Size*mergeShare <= sum {
+	if largest.s.Size*mergeDivisor <= sum {
 		return append(groups, small)
 	}
 	i := slices.Index(small, largest)

@@ -59,7 +59,7 @@ func TestReclaimDoesNotWaitForExpiryForEver(t *testing.T) {
 			mustEqual(t, r.reclaimAt(0, f, math.MaxInt64), aof.Reclaimed{Postponed: true})
 			mustEqual(t, r.reclaimAt(c.waits, f, math.MaxInt64), aof.Reclaimed{Postponed: true})
 			mustEqual(t, r.reclaimAt(c.then, f, c.budget).Rewritten, 1)
-			r.settle(map[record.Stream][]uint64{one: from(8, r.next[one])})
+			r.reopenAndExpect(map[record.Stream][]uint64{one: from(8, r.next[one])})
 		})
 	}
 }

@@ -71,7 +71,7 @@ func TestReclaimCrashNotices(t *testing.T) {
 	}
 }
 
-// isDark tells that the power went in the middle of a step; what was in flight is gone.
+// isDark reports that the power went in the middle of a step; what was in flight is gone.
 func (r *crashRun) isDark() bool {
 	if r.power != nil && r.power.left == 0 {
 		r.power.left = forever

@@ -86,8 +86,8 @@ func from(first, next uint64) (all []uint64) {
 	return all
 }
 
-// settle checks the files, reopens the log, and compares what is in it.
-func (r *rig) settle(want map[record.Stream][]uint64) {
+// reopenAndExpect checks the files, reopens the log, and compares what is in it.
+func (r *rig) reopenAndExpect(want map[record.Stream][]uint64) {
 	r.t.Helper()
 	for range 2 {
 		for s, all := range want {
@@ -128,7 +128,7 @@ func TestReclaimRemovesDeadSegmentsFromTheFront(t *testing.T) {
 	if all[0] > floor || all[0] == 0 {
 		t.Errorf("begins with %d, the floor is %d", all[0], floor)
 	}
-	r.settle(map[record.Stream][]uint64{one: from(all[0], r.next[one])})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(all[0], r.next[one])})
 }
 
 // What is dead in the middle goes, what is alive around it stays, and the log has no gap.
@@ -147,7 +147,7 @@ func TestReclaimRewrites(t *testing.T) {
 	r.add(0, two, 500)
 	r.loops[0].sub.CompleteAll()
 	all := r.offsets(one)
-	r.settle(map[record.Stream][]uint64{two: from(0, two1+1), one: from(all[0], r.next[one])})
+	r.reopenAndExpect(map[record.Stream][]uint64{two: from(0, two1+1), one: from(all[0], r.next[one])})
 	first := r.log.FirstIndex()
 	if _, err := r.log.ReadFrame(first, nil); err != nil || first < 10 {
 		t.Error(first, err)
@@ -177,9 +177,9 @@ func TestReclaimLeavesNoGap(t *testing.T) {
 	if n := r.log.Segments(); n > 4 {
 		t.Errorf("%d segments are left", n)
 	}
-	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: r.offsets(two)})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one]), two: r.offsets(two)})
 	r.put(500)
-	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one])})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one])})
 }
 
 // set is a Liveness by offsets, of stream one; of others everything is alive.
@@ -272,7 +272,7 @@ func TestReclaimCutsSections(t *testing.T) {
 			if again := r.reclaim(alive); again.Rewritten != 0 {
 				t.Errorf("once more: %+v", again)
 			}
-			r.settle(map[record.Stream][]uint64{one: want})
+			r.reopenAndExpect(map[record.Stream][]uint64{one: want})
 		})
 	}
 }
@@ -324,7 +324,7 @@ func TestReclaimEndsAFileThatIsFull(t *testing.T) {
 			t.Fatalf("offset %d is lost", offset)
 		}
 	}
-	r.settle(map[record.Stream][]uint64{one: all})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: all})
 }
 
 // ending has the log told to end when a segment is about to be rewritten.
@@ -482,11 +482,11 @@ func TestReclaimOnABadDisk(t *testing.T) {
 		}
 		r.fs.SetSpace(-1)
 		r.fs.FailOpens(nil)
-		r.settle(map[record.Stream][]uint64{two: from(0, r.next[two]), one: from(0, r.next[one])})
+		r.reopenAndExpect(map[record.Stream][]uint64{two: from(0, r.next[two]), one: from(0, r.next[one])})
 		if r.reclaim(live).Rewritten == 0 {
 			t.Error(what, "then nothing is rewritten")
 		}
-		r.settle(map[record.Stream][]uint64{two: from(0, r.next[two])})
+		r.reopenAndExpect(map[record.Stream][]uint64{two: from(0, r.next[two])})
 	}
 	r := newRig(t, small)
 	r.mixed(8, 2000)
@@ -513,7 +513,7 @@ func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 	}
 	mustEqual(t, countFiles(r.fs, ".aof"), r.log.Segments())
 	fs.noSync = ""
-	r.settle(map[record.Stream][]uint64{two: from(0, r.next[two])})
+	r.reopenAndExpect(map[record.Stream][]uint64{two: from(0, r.next[two])})
 }
 
 // The power goes at every step. What is found is the log before or the log after, or one that has files of both;
@@ -545,7 +545,7 @@ func TestReclaimPowerLoss(t *testing.T) {
 				r.reclaim(f.live())
 				r.add(0, two, 600)
 				r.loops[0].sub.CompleteAll()
-				r.settle(map[record.Stream][]uint64{two: from(0, r.next[two])})
+				r.reopenAndExpect(map[record.Stream][]uint64{two: from(0, r.next[two])})
 			}
 		}
 		if left == 0 {
@@ -705,7 +705,7 @@ func TestRoll(t *testing.T) {
 		r.put(500)
 		r.log.Step()
 	}
-	for r.loops[0].w.Admit() == nil { // what was admitted still has its room
+	for r.loops[0].w.Admit() == nil { // what was admitted still has its capacity
 		r.put(rigFrame)
 	}
 	r.fs.SetSpace(-1)

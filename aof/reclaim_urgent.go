@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-const urgentDeadShare = 16 // on a full disk a segment is rewritten when one part of so many is dead
+const urgentDeadDivisor = 16 // on a full disk a segment is rewritten when 1/n of it is dead
 
-// worthUrgentRewrite tells whether rewriting the segment helps a full disk. An unused end alone is no reason unless it
-// is large: most segments have one.
+// worthUrgentRewrite reports whether rewriting the segment helps a full disk. An unused end alone is no reason unless
+// it is large: most segments have one.
 func (c *candidate) worthUrgentRewrite() bool {
 	dead := c.s.End - BlockBytes - c.live
-	return !c.stuck() && c.gain() > 0 && (dead >= c.s.Size/urgentDeadShare || c.gain() >= c.s.Size/deadShare)
+	return !c.unrewritable() && c.gain() > 0 && (dead >= c.s.Size/urgentDeadDivisor || c.gain() >= c.s.Size/deadDivisor)
 }
 
 // rewriteUrgently rewrites segments one by one, the emptiest first: it needs the least space, and frees some for the
@@ -22,7 +22,7 @@ func (r *reclaimer) rewriteUrgently(cs []candidate, live Liveness, done *Reclaim
 	cs = slices.DeleteFunc(cs, func(c candidate) bool { return !c.worthUrgentRewrite() })
 	slices.SortStableFunc(cs, func(a, b candidate) int { return cmp.Compare(a.live, b.live) })
 	for i, c := range cs {
-		if c.gain() < c.s.Size/deadShare && !r.l.Full() {
+		if c.gain() < c.s.Size/deadDivisor && !r.l.Full() {
 			continue
 		}
 		if _, err := r.rewrite(cs[i:i+1], live, done); err != nil {

@@ -31,7 +31,7 @@ type recovery struct {
 	pastEnd    []*format.Segment // segments after the end
 	residue    format.Residue    // of the last segment
 	empty      map[*format.Segment]bool
-	unreadable map[uint64]*Damage // segments without a header or a file, by first index (standin.go)
+	unreadable map[uint64]*Damage // segments without a header or a file, by first index (placeholder.go)
 	replayed   uint64
 	scanned    int
 }
@@ -53,7 +53,7 @@ func (r *recovery) run() error {
 	if err := r.searchWitness(); err != nil { // 5
 		return err
 	}
-	if err := r.cut(); err != nil { // 6, 7
+	if err := r.truncateTail(); err != nil { // 6, 7
 		return err
 	}
 	for i, s := range r.chain { // 8
@@ -196,13 +196,13 @@ func (r *recovery) scanAlone(s *segment) error {
 
 // attach takes over what the sidecar says of a sealed segment.
 func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.Run) error {
-	r.takeOver(s, h)
+	r.applySidecarHeader(s, h)
 	s.SetRuns(format.Table(runs))
 	return r.attachRuns(s)
 }
 
-// takeOver is attach without the stream table.
-func (r *recovery) takeOver(s *segment, h *format.SidecarHeader) {
+// applySidecarHeader is attach without the stream table.
+func (r *recovery) applySidecarHeader(s *segment, h *format.SidecarHeader) {
 	s.Last, s.End, s.MinTime, s.MaxTime, s.indexed = h.Last, h.End, h.MinTime, h.MaxTime, true
 	s.Marks = nil
 	r.end, r.open = format.ScanEnd{Pos: h.End, Expect: h.Last + 1}, false
@@ -328,8 +328,8 @@ func (r *recovery) residueOf(s *format.Segment, pos int64, missing uint64) (form
 	return rest, nil
 }
 
-// cut removes what lies after the end of the log, and then zeroes the stale bytes in its last segment.
-func (r *recovery) cut() error {
+// truncateTail removes what lies after the end of the log, and then zeroes the stale bytes in its last segment.
+func (r *recovery) truncateTail() error {
 	l := r.l
 	l.segs = r.chain
 	for _, path := range r.files.Leftovers {
@@ -366,7 +366,7 @@ func (r *recovery) cut() error {
 		return nil
 	}
 	s := r.chain[len(r.chain)-1]
-	if !r.outgrown(s) {
+	if !r.tooLargeForMemory(s) {
 		return r.loadActive(s, 0)
 	}
 	r.open = false
@@ -379,9 +379,9 @@ func (r *recovery) cut() error {
 	return f.Close()
 }
 
-// outgrown reports whether the last segment is too large for the memory, and has a successor. On a full disk it must
-// stay active, or nothing could be deleted.
-func (r *recovery) outgrown(s *segment) bool {
+// tooLargeForMemory reports whether the last segment is too large for the memory, and has a successor. On a full disk
+// it must stay active, or nothing could be deleted.
+func (r *recovery) tooLargeForMemory(s *segment) bool {
 	l := r.l
 	return l.o.LowMemory && s.Size > max(l.o.SegmentBytes, l.o.TailBytes) &&
 		(len(l.ready) > 0 || l.allocator.addSpare() == nil)
@@ -470,7 +470,7 @@ func (r *recovery) seal(s *segment) {
 	r.l.index.dropHeapEntries(s)
 }
 
-// resume sets up the log to continue after its end, with a spare ready if nothing else has room.
+// resume sets up the log to continue after its end, with a spare ready if nothing else has capacity.
 func (r *recovery) resume() error {
 	l := r.l
 	l.last, l.timeMs = r.end.Expect-1, r.timeMs

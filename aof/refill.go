@@ -55,10 +55,10 @@ func (l *Log) Refill(first uint64, others []Source, checkpoint func() error) err
 }
 
 func (r *refiller) run(l *Log, checkpoint func() error) error {
-	r.reduced = r.old.Rewritten() && !r.old.standIn
-	r.old.attempts++
-	if r.old.wanted != 0 { // asking is cheaper than copying up to there again
-		if _, err := r.fetch(r.old.wanted); err != nil {
+	r.reduced = r.old.Rewritten() && !r.old.placeholder
+	r.old.refillAttempts++
+	if r.old.missingIndex != 0 { // asking is cheaper than copying up to there again
+		if _, err := r.fetch(r.old.missingIndex); err != nil {
 			return err
 		}
 	}
@@ -81,7 +81,7 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 	}
 	var kept string
 	if err == nil {
-		kept = r.keepOld()
+		kept = r.quarantineOld()
 		err = r.install(side)
 	}
 	if !r.installed {
@@ -102,7 +102,7 @@ func (r *refiller) copyAll() error {
 	for next := r.old.First; next <= r.old.Last; {
 		x, err := r.fetch(next)
 		if err != nil {
-			r.old.wanted = next
+			r.old.missingIndex = next
 			return err
 		}
 		if err := x.each(next, r.old.Last, r.copyWhole); err != nil {
@@ -133,18 +133,19 @@ func (r *refiller) fetch(from uint64) (found *Excerpt, err error) {
 			found = cmp.Or(found, x)
 		}
 	}
-	if found == nil || (silent && r.old.attempts <= refillPatience) {
+	if found == nil || (silent && r.old.refillAttempts <= refillWaitAttempts) {
 		return nil, fmt.Errorf("no copy of index %d can be read: %v", from, errors.Join(errs...))
 	}
 	return found, nil
 }
 
-// keepOld copies the damaged file to the quarantine, for whoever wants to know what the disk did, and says where it is
-// or why not. Moving the file would leave a moment in which the log lacks its sound frames.
-func (r *refiller) keepOld() string {
+// quarantineOld copies the damaged file to the quarantine, for whoever wants to know what the disk did, and says where
+// it is or why not. Moving the file would leave a moment in which the log lacks its sound frames.
+func (r *refiller) quarantineOld() string {
 	l, s := r.l, r.old
-	if free, size := l.fs.Space(l.dir); size > 0 && int64(free) < s.FileBytes()+quarantineRoom*l.o.SegmentBytes {
-		return "no room"
+	needed := s.FileBytes() + quarantineFreeSegments*l.o.SegmentBytes
+	if free, size := l.fs.Space(l.dir); size > 0 && int64(free) < needed {
+		return "no disk space"
 	}
 	in, err := l.files.open(s)
 	if err != nil {

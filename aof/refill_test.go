@@ -70,7 +70,7 @@ func (r *rig) mustBeWhole() {
 		testkit.Must(r.t, err)
 		mustEqual(r.t, valueOf(f), r.values[index])
 	}
-	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
 }
 
 // mustNotSkip reads each offset alone: it is there, or the reader says that it is damaged.
@@ -207,7 +207,7 @@ func TestRefillFromAReplicaThatHasReclaimed(t *testing.T) {
 			mustEqual(t, r.log.FirstIndex(), 16)
 			got := slices.DeleteFunc(r.offsets(one), func(offset uint64) bool { return offset < dead[one] })
 			mustEqual(t, got, from(dead[one], r.next[one]))
-			r.settle(nil)
+			r.reopenAndExpect(nil)
 		})
 	}
 }
@@ -239,7 +239,7 @@ func TestRefillWaitsALittleForAReplica(t *testing.T) {
 	}
 	mustEqual(t, failed, 4)
 	mustEqual(t, r.log.FirstIndex(), 16)
-	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
 }
 
 // A rewritten segment skips indexes, so damage in it must not pass for frames that were dead.
@@ -258,7 +258,7 @@ func TestRefillOfARewrittenSegment(t *testing.T) {
 				t.Fatal("it needs no other replica")
 			}
 			testkit.Must(t, r.refill(other))
-			r.settle(map[record.Stream][]uint64{one: from(0, r.next[one])})
+			r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one])})
 		}
 	}
 }
@@ -309,7 +309,7 @@ func TestRefillInterrupted(t *testing.T) {
 	}
 }
 
-// The damaged file is kept where there is room, and the refill works where there is not.
+// The damaged file is kept where there is disk space, and the refill works where there is not.
 func TestRefillKeepsTheDamagedFile(t *testing.T) {
 	for space, want := range map[int64]int{-1: 1, 2 * rigSegment: 0} {
 		r := replica(t, rigSegment)
@@ -489,13 +489,13 @@ func TestSpliceKeepsWhatIsSoundInADamagedSegment(t *testing.T) {
 	}
 }
 
-// A blind stand-in excuses only the messages that it may hold, and not those of a lost oldest segment.
+// A partly indexed placeholder excuses only the messages that it may hold, and not those of a lost oldest segment.
 func TestEndsOfAStreamWithABlindStandIn(t *testing.T) {
-	for blind, want := range map[int]uint64{6: 0, 11: 3} {
+	for unindexed, want := range map[int]uint64{6: 0, 11: 3} {
 		r := replica(t, rigSegment)
 		r.mustClose()
-		r.edit(r.segment(blind), flip(30))
-		for _, path := range []string{r.segment(1), r.sidecar(1), r.sidecar(blind)} {
+		r.edit(r.segment(unindexed), flip(30))
+		for _, path := range []string{r.segment(1), r.sidecar(1), r.sidecar(unindexed)} {
 			r.fs.Delete(path)
 		}
 		r.mustOpen()

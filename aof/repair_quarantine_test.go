@@ -45,7 +45,7 @@ func TestQuarantine(t *testing.T) {
 		name   string
 		mark   uint64 // checkpoint
 		damage func(r *rig)
-		want   repair.Loss // From, Index, Seen, Term, Blind
+		want   repair.Loss // From, Index, Seen, Term, EndUnknown
 		last   uint64      // of the log that is left
 		reason string
 	}{

@@ -47,7 +47,7 @@ func TestUnreadableBlocks(t *testing.T) {
 		name     string
 		segment  int
 		from, to int64
-		want     repair.Loss // From, Index, Seen, Term, Blind
+		want     repair.Loss // From, Index, Seen, Term, EndUnknown
 		last     uint64
 	}{
 		{

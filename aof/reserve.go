@@ -23,15 +23,15 @@ type reserve struct {
 }
 
 const (
-	reserveName  = "log.reserve"
-	reserveShare = 16 // the reserve grows in steps of this fraction of a segment, and has one step for small files
+	reserveName        = "log.reserve"
+	reserveStepDivisor = 16 // the reserve grows in steps of 1/n of a segment, and has one step for small files
 )
 
-// wanted is the size that the reserve should have, and the part of it that checkpoints need. The rest is a
+// targetBytes is the size that the reserve should have, and the part of it that checkpoints need. The rest is a
 // quarter more than a segment, for RollIntoReserve, and less while there is little to copy.
-func (r *reserve) wanted() (whole, checkpoints int64) {
+func (r *reserve) targetBytes() (whole, checkpoints int64) {
 	l := r.l
-	step := disk.BlockUp(l.o.SegmentBytes / reserveShare)
+	step := disk.BlockUp(l.o.SegmentBytes / reserveStepDivisor)
 	checkpoints = (format.CheckpointsKept*l.o.CheckpointBytes()/step + 2) * step
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,7 +49,7 @@ func (r *reserve) fill() error {
 	if r.l.o.CheckpointBytes == nil {
 		return nil
 	}
-	whole, _ := r.wanted()
+	whole, _ := r.targetBytes()
 	if r.mayKeep(r.size() - whole) {
 		return nil
 	}
@@ -94,16 +94,16 @@ func (r *reserve) resize(size int64) error {
 	if err != nil {
 		return err
 	}
-	end, err := occupy(f, had, size)
+	end, err := growFile(f, had, size)
 	if t, ok := f.(interface{ Truncate(int64) error }); ok && err != nil {
 		_ = t.Truncate(max(had, end-zeroChunkBytes)) // the disk's last blocks are left for small files
 	}
 	return errors.Join(err, f.Close())
 }
 
-// occupy extends a file from end to size, by writing if the file system cannot preallocate, and returns the size
+// growFile extends a file from end to size, by writing if the file system cannot preallocate, and returns the size
 // reached.
-func occupy(f File, end, size int64) (int64, error) {
+func growFile(f File, end, size int64) (int64, error) {
 	zeros, err := uring.Anon(zeroChunkBytes)
 	if err != nil {
 		return end, err
@@ -128,22 +128,22 @@ func occupy(f File, end, size int64) (int64, error) {
 // WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for
 // writes that help to free space. It blocks, and may be called from any goroutine.
 func (l *Log) WithReserve(write func() error) error {
-	return l.reserve.lend(write, func() error { return l.files.removeIfThere(l.reserve.path()) })
+	return l.reserve.retryWithSpace(write, func() error { return l.files.removeIfThere(l.reserve.path()) })
 }
 
 // withSurplus is WithReserve for a write that may free nothing. Another program can take whatever is released, so the
 // part that checkpoints need stays: without them nothing can be deleted.
 func (r *reserve) withSurplus(write func() error) error {
-	return r.lend(write, func() error {
+	return r.retryWithSpace(write, func() error {
 		if r.l.o.CheckpointBytes == nil {
 			return nil
 		}
-		_, checkpoints := r.wanted()
+		_, checkpoints := r.targetBytes()
 		return r.resize(min(checkpoints, disk.BlockDown(r.size())))
 	})
 }
 
-func (r *reserve) lend(write, release func() error) error {
+func (r *reserve) retryWithSpace(write, release func() error) error {
 	err := write()
 	if !NoSpace(err) {
 		return err
@@ -163,15 +163,15 @@ func (r *reserve) lend(write, release func() error) error {
 func (l *Log) RollIntoReserve(live Liveness) error {
 	l.reclaimer.mu.Lock()
 	defer l.reclaimer.mu.Unlock()
-	return l.reserve.renew(live)
+	return l.reserve.rollSegment(live)
 }
 
-func (r *reserve) renew(live Liveness) error {
+func (r *reserve) rollSegment(live Liveness) error {
 	l := r.l
 	if l.o.CheckpointBytes == nil || l.Shortage() < NoCommits || l.BlockedOnSpace() {
 		return nil
 	}
-	_, checkpoints := r.wanted()
+	_, checkpoints := r.targetBytes()
 	keep := checkpoints + disk.BlockUp(l.reclaimer.activeKeptBytes(live))
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -185,6 +185,6 @@ func (r *reserve) renew(live Liveness) error {
 	if err := l.allocator.addSpare(); err != nil {
 		return err
 	}
-	l.rollEarly() // the new spare has the room that is given up
+	l.rollEarly() // the new spare has the capacity that is given up
 	return nil
 }

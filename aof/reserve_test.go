@@ -65,10 +65,10 @@ func TestReserveLetsSpaceComeBack(t *testing.T) {
 	r.reclaim(floors{two: aof.AllDead}.live())
 	r.log.Step()
 	mustBe(t, r.loops[0].w.Admit(), nil)
-	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one])})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one])})
 }
 
-// Each level leaves room for the next, and a batch of any size that was opened before the last one still fits.
+// Each level leaves capacity for the next, and a batch of any size that was opened before the last one still fits.
 func TestShortageRisesByLevels(t *testing.T) {
 	t.Parallel()
 	for loops := 1; loops <= 3; loops++ {
@@ -100,7 +100,7 @@ func TestRenewKeepsCommandsFlowing(t *testing.T) {
 		r.log.Step()
 		mustEqual(t, r.log.Shortage(), aof.NoData)
 	}
-	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
 }
 
 // What stays of a renewed segment is missing from the reserve. The rest must be held all the same.
@@ -121,7 +121,7 @@ func TestIncompleteReserveIsHeld(t *testing.T) {
 }
 
 // Compression runs all the time, and what it borrows may not come back.
-func TestCompressionLeavesRoomForCheckpoints(t *testing.T) {
+func TestCompressionLeavesSpaceForCheckpoints(t *testing.T) {
 	r := newRig(t, (*aof.Options).Compressing, func(o *aof.Options) {
 		o.SegmentBytes, o.CheckpointBytes = 128<<10, func() int64 { return 100 }
 	})
@@ -184,5 +184,5 @@ func TestReserveServesADiskThatIsNearlyFull(t *testing.T) {
 	r.fs.SetSpace(256 << 10)
 	mustEqual(t, r.log.Full(), false)
 	mustEqual(t, r.reclaim(floors{two: aof.AllDead}.live()).Rewritten, 2)
-	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one])})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(0, r.next[one])})
 }

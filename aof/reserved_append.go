@@ -24,7 +24,7 @@ type reservation struct {
 // ReserveAppend takes the batch like Append, but leaves it to AppendReserved or CancelReserved on any loop. Until then
 // this writer must append nothing.
 func (w *Writer) ReserveAppend(b *record.Batch) {
-	f := w.park(b)
+	f := w.enqueueBatch(b)
 	f.index.Store(reserved)
 	b.Reservation = reservation{w, f}
 }
@@ -41,7 +41,7 @@ func (w *Writer) AppendReserved(parts []*record.Batch) {
 		owners |= part.Reservation.(reservation).writer.bit
 	}
 	p, refused := w.place(b, owners)
-	l.fill(b, &p)
+	l.copyFrame(b, &p)
 	for _, part := range parts {
 		part.SealedIn(b.Bytes())
 		part.Reservation.(reservation).pending.index.Store(p.index)
@@ -54,7 +54,7 @@ func (w *Writer) AppendReserved(parts []*record.Batch) {
 
 // CancelReserved fails the batches. That stops the log, since their writers have assigned offsets in them.
 func (w *Writer) CancelReserved(parts []*record.Batch) {
-	w.log.fail("append", errors.New("a frame of several loops was given up"))
+	w.log.fail("append", errors.New("an atomic write across several loops was cancelled"))
 	for _, part := range parts {
 		p := part.Reservation.(reservation)
 		p.pending.index.Store(0)

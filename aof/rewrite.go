@@ -57,7 +57,7 @@ func newRewriter(l *Log, in ...*segment) *rewriter {
 }
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others. It may use the
-// reserve, because a disk can lack the room for a copy long before it counts as full.
+// reserve, because a disk can lack the disk space for a copy long before it counts as full.
 func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
 	err = r.l.WithReserve(func() error {
 		rest, err = r.tryRewrite(group, live, done)
@@ -365,10 +365,10 @@ func (w *rewriter) install(side *format.Sidecar) error {
 	l := w.l
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
-	if err := l.detach(w.in); err != nil {
+	if err := l.expandSharedSummaries(w.in); err != nil {
 		return err
 	}
-	if err := w.exchange(side); err != nil {
+	if err := w.swapIn(side); err != nil {
 		return err
 	}
 	l.files.closeReaders()
@@ -380,13 +380,13 @@ func (w *rewriter) install(side *format.Sidecar) error {
 	return errors.Join(err, l.removeSegments(w.in[1:]))
 }
 
-// exchange makes the new file part of the log, on disk and in memory.
-func (w *rewriter) exchange(side *format.Sidecar) error {
+// swapIn makes the new file part of the log, on disk and in memory.
+func (w *rewriter) swapIn(side *format.Sidecar) error {
 	l, first := w.l, w.in[0].First
-	l.cuts.Lock()
-	defer l.cuts.Unlock()
-	l.files.swaps.Lock()
-	defer l.files.swaps.Unlock()
+	l.lookupMu.Lock()
+	defer l.lookupMu.Unlock()
+	l.files.renameMu.Lock()
+	defer l.files.renameMu.Unlock()
 	if !w.inputIsCurrent() {
 		return format.ErrGone
 	}
@@ -416,7 +416,7 @@ func (w *rewriter) inputIsCurrent() bool {
 	defer l.mu.Unlock()
 	i := slices.Index(l.segs, segs[0])
 	return i >= 0 && len(l.segs)-i >= len(segs) && slices.Equal(l.segs[i:i+len(segs)], segs) &&
-		!slices.ContainsFunc(segs[1:], l.atSeam)
+		!slices.ContainsFunc(segs[1:], l.atSpliceBoundary)
 }
 
 // replaceInList puts the new segment in the place of the old ones.

@@ -92,12 +92,12 @@ func TestRewrittenSegmentsSidecar(t *testing.T) {
 	old, _ := r.fs.Get(r.path(".idx", 0))
 	r.reclaim(floors{one: r.next[one] - 2}.live())
 	want := map[record.Stream][]uint64{two: from(0, r.next[two])}
-	r.settle(want)
+	r.reopenAndExpect(want)
 	path := r.path(".idx", 0)
 	r.fs.Put(path, old)
-	r.settle(want)
+	r.reopenAndExpect(want)
 	r.fs.Delete(path)
-	r.settle(want)
+	r.reopenAndExpect(want)
 	if now, ok := r.fs.Get(path); !ok || bytes.Equal(now, old) {
 		t.Error("not made again")
 	}

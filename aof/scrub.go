@@ -58,7 +58,7 @@ func (l *Log) Verify(first uint64) error {
 	if s == nil {
 		return nil
 	}
-	if s.standIn {
+	if s.placeholder {
 		return fmt.Errorf("aof: %w", s.damage.Load())
 	}
 	err := l.files.verify(s)

@@ -13,11 +13,11 @@ type segment struct {
 	// First is constant once the segment is in use. What else changes is guarded by Log.mu.
 	*format.Segment
 
-	file    File                  // write-through, nil once sealed and durable; used under Log.mu, then by the indexer
-	indexed bool                  // has its sidecar; under Log.mu
-	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
-	side    atomic.Pointer[format.Sidecar]
-	replay  atomic.Pointer[replay] // nil unless the file has lately been scanned
+	file           File                  // write-through; nil once sealed and durable; under Log.mu, then the indexer's
+	indexed        bool                  // has its sidecar; under Log.mu
+	img            atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
+	side           atomic.Pointer[format.Sidecar]
+	sequentialScan atomic.Pointer[sequentialScan] // nil unless the file has lately been scanned
 
 	summary   atomic.Pointer[summary] // nil while the stream table is on the heap; changes under loading
 	tableLost atomic.Pointer[Damage]  // why it has had runs without sections, if ever (boundLostRuns)
@@ -33,16 +33,16 @@ type segment struct {
 	plainUntil  uint64 // Compress leaves it alone until Options.ColdBefore reaches this; under reclaimer.mu
 	uncoveredAt uint64 // the newest checkpoint when Compress found the older one too old; under reclaimer.mu
 
-	damage    atomic.Pointer[Damage]      // the first that was met; nil: none is known
-	standIn   bool                        // Open could not read it (standin.go); constant
-	blind     bool                        // a stand-in whose index may lack messages; constant
-	excerpted atomic.Pointer[format.Mark] // a frame that Excerpt has passed, for when there is no sidecar
-	replacing atomic.Bool                 // a rewrite or a refill is using the temporary names that follow from First
-	wanted    uint64                      // the index of which the last Refill found no copy; Refill's own
-	attempts  int                         // to refill it; Refill's own
-	sample    sample                      // of its records (weight.go); Reclaim's and RollIntoReserve's own
-	malformed bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
-	expiry    expiry                      // under reclaimer.mu
+	damage         atomic.Pointer[Damage]      // the first that was met; nil: none is known
+	placeholder    bool                        // Open could not read it (placeholder.go); constant
+	partlyIndexed  bool                        // a placeholder whose index may lack messages; constant
+	excerptMark    atomic.Pointer[format.Mark] // a frame that Excerpt has passed, for when there is no sidecar
+	replacing      atomic.Bool                 // a rewrite or a refill is using the temporary names made from First
+	missingIndex   uint64                      // the index of which the last Refill found no copy; Refill's own
+	refillAttempts int                         // to refill it; Refill's own
+	sample         sample                      // of its records; Reclaim's and RollIntoReserve's own
+	malformed      bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
+	expiry         expiry                      // under reclaimer.mu
 
 	loading sync.Mutex  // held to load or rebuild the sidecar, and to set gone
 	removed atomic.Bool // no longer part of the log; set once, after it was taken out of the index

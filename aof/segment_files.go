@@ -19,9 +19,9 @@ type segmentFiles struct {
 	dir    string
 	logger *slog.Logger
 
-	// swaps is held while a segment's file is opened by name, and while another file takes over that name. It is taken
-	// before a segment's loading, and after Log.cuts.
-	swaps sync.RWMutex
+	// renameMu is held while a segment's file is opened by name, and while another file takes over that name. It is
+	// taken before a segment's loading, and after Log.lookupMu.
+	renameMu sync.RWMutex
 
 	stripes stripeCache
 
@@ -35,8 +35,8 @@ type segmentFiles struct {
 
 // open opens a segment's file, unless it is not the segment's any more.
 func (sf *segmentFiles) open(s *segment) (File, error) {
-	sf.swaps.RLock()
-	defer sf.swaps.RUnlock()
+	sf.renameMu.RLock()
+	defer sf.renameMu.RUnlock()
 	if s.removed.Load() {
 		return nil, format.ErrGone
 	}
@@ -165,8 +165,8 @@ func (sf *segmentFiles) sidecar(s *segment) (*format.Sidecar, error) {
 	if c := s.side.Load(); c != nil {
 		return c, nil
 	}
-	sf.swaps.RLock()
-	defer sf.swaps.RUnlock()
+	sf.renameMu.RLock()
+	defer sf.renameMu.RUnlock()
 	s.loading.Lock()
 	defer s.loading.Unlock()
 	if c := s.side.Load(); c != nil {

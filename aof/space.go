@@ -6,25 +6,25 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// space accounts for the room in the active segment and the spares, and decides whether a batch may be opened.
+// space accounts for the capacity in the active segment and the spares, and decides whether a batch may be opened.
 type space struct {
 	l *Log
 
 	// These are written under Log.mu, and Admit reads them without it.
-	frames   atomic.Int64  // how many frames of the largest size can still be placed
-	need     atomic.Int64  // how many Admit keeps room for
-	prepared atomic.Bool   // frames has reached need at some time
-	shortage atomic.Uint32 // a Shortage
+	frames         atomic.Int64  // how many frames of the largest size can still be placed
+	framesNeeded   atomic.Int64  // how many Admit keeps capacity for
+	readyForWrites atomic.Bool   // frames has reached need at some time
+	shortage       atomic.Uint32 // a Shortage
 
 	// Under Log.mu.
-	claimed int64  // bytes that open batches may still take
-	refused uint64 // writers that wait for room, one bit each
-	full    bool   // the allocator's last attempt failed for want of space
-	awaited int64  // bytes of the frame for which the Thread waits; 0: it does not
+	claimed      int64  // bytes that open batches may still take
+	refused      uint64 // writers that wait for capacity, one bit each
+	full         bool   // the allocator's last attempt failed for want of space
+	awaitedBytes int64  // bytes of the frame for which the Thread waits; 0: it does not
 }
 
-// largest is the room that the largest frame takes.
-func (s *space) largest() int64 { return disk.BlockUp(int64(s.l.o.FrameBytesMax)) }
+// largestFrameBytes is the capacity that the largest frame takes.
+func (s *space) largestFrameBytes() int64 { return disk.BlockUp(int64(s.l.o.FrameBytesMax)) }
 
 // capacity is how many bytes of frames are certain to fit, in any order, into the active segment (or nil) and these
 // spares. A roll leaves less than the largest frame unused. Under Log.mu.
@@ -34,7 +34,7 @@ func (s *space) capacity(active *segment, spares []*segment) (bytes int64) {
 		last = active.freeFrom(s.l.pos)
 	}
 	for _, spare := range spares {
-		bytes += max(0, last-s.largest())
+		bytes += max(0, last-s.largestFrameBytes())
 		last = spare.freeFrom(BlockBytes)
 	}
 	return bytes + last
@@ -55,7 +55,7 @@ func (s *space) wakeRefused() {
 // its free blocks divided by the largest frame's.
 func (s *space) recount() {
 	l := s.l
-	largest := s.largest()
+	largest := s.largestFrameBytes()
 	n := int64(0)
 	if l.active != nil {
 		n = l.active.freeFrom(l.pos) / largest
@@ -64,15 +64,15 @@ func (s *space) recount() {
 		n += spare.freeFrom(BlockBytes) / largest
 	}
 	s.frames.Store(n)
-	if need := s.need.Load(); need > 0 && n >= need && !s.prepared.Load() {
-		s.prepared.Store(true)
+	if need := s.framesNeeded.Load(); need > 0 && n >= need && !s.readyForWrites.Load() {
+		s.readyForWrites.Store(true)
 	}
 	s.shortage.Store(uint32(s.computeShortage()))
 }
 
-// hasRoom reports whether batches of any kind may be opened.
-func (s *space) hasRoom() bool {
-	return s.frames.Load() >= s.need.Load() && Shortage(s.shortage.Load()) == NoShortage
+// hasCapacity reports whether batches of any kind may be opened.
+func (s *space) hasCapacity() bool {
+	return s.frames.Load() >= s.framesNeeded.Load() && Shortage(s.shortage.Load()) == NoShortage
 }
 
 // setFull notes whether the disk has space for the next spare. Under Log.mu.
@@ -81,9 +81,9 @@ func (s *space) setFull(full bool) {
 	s.recount()
 }
 
-// CanAppend reports whether one of the largest frames can be given to Append without making it wait. It keeps room for
-// those that are on their way already, and for Raft's own. Any goroutine; cheap.
-func (l *Log) CanAppend() bool { return l.space.hasRoom() && l.failure.Load() == nil }
+// CanAppend reports whether one of the largest frames can be given to Append without making it wait. It keeps capacity
+// for those that are on their way already, and for Raft's own. Any goroutine; cheap.
+func (l *Log) CanAppend() bool { return l.space.hasCapacity() && l.failure.Load() == nil }
 
 // Full reports whether the disk has no space for another segment: then CanAppend will not become true before space is
 // made.
@@ -97,8 +97,8 @@ func (l *Log) Full() bool {
 func (l *Log) BlockedOnSpace() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.space.full && (l.space.awaited > 0 || l.allocator.sparesDropped())
+	return l.space.full && (l.space.awaitedBytes > 0 || l.allocator.sparesDropped())
 }
 
 // ReadyForWrites reports whether the spares that the first write needs have been made. It stays true. Any goroutine.
-func (l *Log) ReadyForWrites() bool { return l.space.prepared.Load() }
+func (l *Log) ReadyForWrites() bool { return l.space.readyForWrites.Load() }

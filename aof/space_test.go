@@ -11,7 +11,7 @@ import (
 	"ayder/aof/aoftest"
 )
 
-// fillDisk leaves no room for another spare and appends until Admit refuses.
+// fillDisk leaves no disk space for another spare and appends until Admit refuses.
 func fillDisk(t *testing.T, r *rig) {
 	t.Helper()
 	r.fs.SetSpace(rigSegment / 2)
@@ -195,7 +195,7 @@ func TestEmptyLogOnAFullDisk(t *testing.T) {
 	}
 }
 
-// A sidecar that finds no room lives in memory until the next start makes it again.
+// A sidecar that finds no disk space lives in memory until the next start makes it again.
 func TestSidecarOnAFullDisk(t *testing.T) {
 	r := cooled(t)
 	r.put(5000)
@@ -208,7 +208,7 @@ func TestSidecarOnAFullDisk(t *testing.T) {
 	r.log.Step() // the image goes after the sidecar was made
 	for _, p := range r.fs.Paths() {
 		if strings.HasSuffix(p, ".idx") || strings.HasSuffix(p, ".tmp") {
-			t.Errorf("%s was written without room", p)
+			t.Errorf("%s was written without disk space", p)
 		}
 	}
 	if cold := r.read(one, r.next[one]); cold == 0 {

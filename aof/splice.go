@@ -52,11 +52,11 @@ func (x *splicer) run() error {
 	if err := x.parse(); err != nil {
 		return err
 	}
-	if err := x.keepWhatIsHere(); err != nil {
+	if err := x.keepLocalSegments(); err != nil {
 		return err
 	}
 	// The checkpoint comes first, because the other node keeps only its two newest.
-	if err := x.take(x.Files[len(x.Files)-1], x.adoptCheckpoint); err != nil {
+	if err := x.fetchAndAdopt(x.Files[len(x.Files)-1], x.adoptCheckpoint); err != nil {
 		return err
 	}
 	for i, f := range x.Files[:len(x.Files)-1] {
@@ -64,7 +64,7 @@ func (x *splicer) run() error {
 		if last < x.next {
 			continue
 		}
-		if err := x.take(f, func(path string) error { return x.adoptSegment(path, first, last) }); err != nil {
+		if err := x.fetchAndAdopt(f, func(path string) error { return x.adoptSegment(path, first, last) }); err != nil {
 			return err
 		}
 	}
@@ -79,20 +79,20 @@ func (x *splicer) parse() error {
 			index = x.Last + 1
 		}
 		if !ok || (i > 0 && index <= x.firsts[i-1]) {
-			return fmt.Errorf("the offer names %q", f.Name)
+			return fmt.Errorf("invalid file name %q in the snapshot", f.Name)
 		}
 		x.firsts = append(x.firsts, index)
 	}
 	if len(x.firsts) < 2 || x.checkpoint > x.Last || x.checkpoint < x.firsts[0] {
-		return fmt.Errorf("the offer has no segment with its checkpoint's index, %d", x.checkpoint)
+		return fmt.Errorf("the snapshot has no segment with its checkpoint's index, %d", x.checkpoint)
 	}
 	return nil
 }
 
-// keepWhatIsHere starts the new log with the own segments and those that an earlier call has fetched, and removes the
-// rest from Dir. The other node's segment with the checkpoint's index is always taken whole, because Raft and the
+// keepLocalSegments starts the new log with the own segments and those that an earlier call has fetched, and removes
+// the rest from Dir. The other node's segment with the checkpoint's index is always taken whole, because Raft and the
 // replay need original frames from there on.
-func (x *splicer) keepWhatIsHere() error {
+func (x *splicer) keepLocalSegments() error {
 	at, _ := slices.BinarySearch(x.firsts, x.checkpoint+1)
 	limit := x.firsts[at-1]
 	own := min(x.Committed, limit-1)
@@ -144,8 +144,8 @@ func (x *splicer) copyOwn(to uint64) error {
 // goes on, and may still merge them: the file then has the name of the first, and the other names are ignored.
 func (x *splicer) keepOwn(to uint64) {
 	l := x.l
-	l.cuts.RLock() // no rewrite is between its last look at the seam and its effect
-	defer l.cuts.RUnlock()
+	l.lookupMu.RLock() // no rewrite is between its last look at the splice boundary and its effect
+	defer l.lookupMu.RUnlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.segs {
@@ -154,7 +154,7 @@ func (x *splicer) keepOwn(to uint64) {
 		}
 		x.add(s.First, s.Last)
 	}
-	l.seam = x.next
+	l.spliceBoundary = x.next
 	if len(x.names) == 0 && len(l.segs) > 0 {
 		x.next = min(l.segs[0].First, x.firsts[0])
 	}
@@ -166,18 +166,18 @@ func (x *splicer) keepOwn(to uint64) {
 // startOver gives up the own frames, because a gap would follow them.
 func (x *splicer) startOver() { x.names, x.next = nil, x.firsts[0] }
 
-// atSeam reports whether s must not be merged with the segment before it, because a splice keeps only that one.
-// Under l.mu.
-func (l *Log) atSeam(s *segment) bool { return s.First == l.seam }
+// atSpliceBoundary reports whether s must not be merged with the segment before it, because a splice keeps only that
+// one. Under l.mu.
+func (l *Log) atSpliceBoundary(s *segment) bool { return s.First == l.spliceBoundary }
 
 func (x *splicer) add(first, last uint64) {
 	x.names = append(x.names, format.SegmentPath("", first), format.SidecarPath("", first))
 	x.next = last + 1
 }
 
-// take fetches a file and adopts it. Nothing is left of the fetched file, not even after an error: it is damaged, or a
-// second sync would succeed without writing anything.
-func (x *splicer) take(f FileInfo, adopt func(path string) error) error {
+// fetchAndAdopt fetches a file and adopts it. Nothing is left of the fetched file, not even after an error: it is
+// damaged, or a second sync would succeed without writing anything.
+func (x *splicer) fetchAndAdopt(f FileInfo, adopt func(path string) error) error {
 	path, err := x.Fetch(f)
 	if err != nil {
 		return err
@@ -210,7 +210,7 @@ func (x *splicer) adoptSegment(path string, first, last uint64) error {
 }
 
 // adoptDamaged keeps a damaged file, because the sender may have the only copy, and no majority without this node. For
-// lack of a sidecar, Open reads it and finds the damage (standin.go). The frames from the checkpoint's on must be
+// lack of a sidecar, Open reads it and finds the damage (placeholder.go). The frames from the checkpoint's on must be
 // sound, and get a segment of their own.
 func (x *splicer) adoptDamaged(path string, first, last uint64, damage error) error {
 	end := min(last+1, x.checkpoint)
@@ -296,7 +296,7 @@ func (x *splicer) indexSegment(path string, first, last uint64) (made string, er
 	if s = index.Segment; last < x.checkpoint && x.l.worthCompressing(s, x.l.o.ColdBefore()) {
 		// Files travel uncompressed, and this disk may hold them only as the sender's does.
 		path = format.SegmentPath(x.Dir, first) + disk.TmpSuffix
-		if s, err = s.Compress(x.l.fs, in, path, x.l.reclaimer.ended); err != nil {
+		if s, err = s.Compress(x.l.fs, in, path, x.l.reclaimer.stopErr); err != nil {
 			return "", errors.Join(err, x.l.files.removeIfThere(path))
 		}
 	}
@@ -313,7 +313,7 @@ func (x *splicer) rewrite(source Source, last uint64) (made string, err error) {
 		for next := x.next; next <= last; {
 			part, err := source(next, last)
 			if err == nil && part.Reduced && w.whole {
-				err = fmt.Errorf("%w: the frames from index %d on are not as they were written", ErrDamaged, next)
+				err = fmt.Errorf("%w: the frames from index %d on have been rewritten", ErrDamaged, next)
 			}
 			if err == nil {
 				err = part.each(next, last, w.copyWhole)

@@ -108,7 +108,7 @@ func (x *replicas) install(names []string) {
 		x.opened()
 	}
 	f.put(500)
-	f.settle(map[record.Stream][]uint64{two: from(0, f.next[two])})
+	f.reopenAndExpect(map[record.Stream][]uint64{two: from(0, f.next[two])})
 }
 
 // Wherever the follower's segments end among the leader's, it fetches no more than it has missed and two segments.
@@ -313,7 +313,7 @@ func TestSplicePrefersOwnFramesToDamagedOnes(t *testing.T) {
 		f.mustOpen()
 		mustEqual(t, f.mustNotSkip(), 0)
 		testkit.Must(t, f.refill(l))
-		f.settle(map[record.Stream][]uint64{one: from(0, f.next[one]), two: from(0, f.next[two])})
+		f.reopenAndExpect(map[record.Stream][]uint64{one: from(0, f.next[one]), two: from(0, f.next[two])})
 	}
 }
 

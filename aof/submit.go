@@ -40,7 +40,7 @@ func NewPoolSubmitter(threads int, post func(func())) *PoolSubmitter {
 // Start implements Submitter.
 func (s *PoolSubmitter) Start(complete func(token uint64, n int, err error)) { s.complete = complete }
 
-// Write implements Submitter. The queue has room for every write that a writer may have in flight.
+// Write implements Submitter. The queue can hold every write that a writer may have in flight.
 func (s *PoolSubmitter) Write(token uint64, f File, p []byte, off int64) {
 	w := s.take()
 	w.token, w.file, w.p, w.off = token, f, p, off

@@ -18,12 +18,12 @@ type summary struct {
 	members []*segment
 	proxy   *segment // what the index knows instead of the members; it has the summary's runs, and no file
 
-	weights, dryWeights summaryWeights
+	estimates, dryEstimates summaryEstimates
 }
 
 func newSummary(of *format.Summary, members []*segment) *summary {
-	y := &summary{Summary: of, members: slices.Clone(members), weights: allAlive(of.Totals)}
-	y.dryWeights = allAlive(of.Totals)
+	y := &summary{Summary: of, members: slices.Clone(members), estimates: allAlive(of.Totals)}
+	y.dryEstimates = allAlive(of.Totals)
 	y.proxy = &segment{Segment: format.NewSegment(format.SegmentHeader{}, "", members[0].First), proxyOf: y}
 	y.proxy.SetRuns(format.Table(of.Runs))
 	return y
@@ -58,7 +58,7 @@ func (l *Log) summarizeAmong(segs []*segment) {
 		}
 		// Rewriting merges segments, so summaries would get ever shorter if they were not merged too.
 		before := segs[max(from-1, 0)].summary.Load()
-		if before != nil && len(before.members)+to-from <= l.o.summarySegments && l.expand(before) == nil &&
+		if before != nil && len(before.members)+to-from <= l.o.summarySegments && l.expandSummary(before) == nil &&
 			!slices.ContainsFunc(before.members, func(s *segment) bool { return !s.summarizable() }) {
 			from -= len(before.members)
 		}
@@ -85,8 +85,8 @@ func (l *Log) addSummary(members []*segment) {
 	}
 }
 
-// expand puts the members back into the index. It does not fail because of damage.
-func (l *Log) expand(y *summary) error {
+// expandSummary puts the members back into the index. It does not fail because of damage.
+func (l *Log) expandSummary(y *summary) error {
 	tables := make([][]*format.Run, len(y.members))
 	for i, s := range y.members {
 		var err error
@@ -153,21 +153,21 @@ func (l *Log) clearDamage(s *segment) error {
 	return nil
 }
 
-// detach prepares for neighbours to leave the log, by expanding the summaries that they share with other segments.
-// Under maintenance.
-func (l *Log) detach(segs []*segment) error {
+// expandSharedSummaries prepares for neighbours to leave the log, by expanding the summaries that they share with other
+// segments. Under maintenance.
+func (l *Log) expandSharedSummaries(segs []*segment) error {
 	if !slices.ContainsFunc(segs, func(s *segment) bool { return s.summary.Load() != nil && !s.removed.Load() }) {
 		return nil
 	}
 	l.summarizeAmong(l.checkpointedSegments()) // or else a long pass would expand one after the other
 	first, last := segs[0], segs[len(segs)-1]
 	if y := first.summary.Load(); y != nil && y.members[0] != first && !first.removed.Load() {
-		if err := l.expand(y); err != nil {
+		if err := l.expandSummary(y); err != nil {
 			return err
 		}
 	}
 	if y := last.summary.Load(); y != nil && y.members[len(y.members)-1] != last && !last.removed.Load() {
-		return l.expand(y)
+		return l.expandSummary(y)
 	}
 	return nil
 }
@@ -202,7 +202,7 @@ func (r *recovery) attachSummary(segs []*format.Segment) (n int, err error) {
 	}
 	for i := range heads {
 		s := &segment{Segment: segs[i]}
-		r.takeOver(s, &heads[i])
+		r.applySidecarHeader(s, &heads[i])
 		r.chain = append(r.chain, s)
 	}
 	y := newSummary(of, r.chain[len(r.chain)-n:])

@@ -44,7 +44,7 @@ func (l *Log) table(s *segment) ([]*format.Run, error) {
 		return nil, format.ErrGone
 	}
 	if y := s.summary.Load(); y != nil {
-		if err := l.expand(y); err != nil {
+		if err := l.expandSummary(y); err != nil {
 			return nil, err
 		}
 	}
@@ -53,9 +53,9 @@ func (l *Log) table(s *segment) ([]*format.Run, error) {
 
 // readTable reads a stream table from the head of its sidecar, which is rebuilt if need be.
 func (l *Log) readTable(s *segment) ([]*format.Run, error) {
-	l.files.swaps.RLock()
+	l.files.renameMu.RLock()
 	_, runs, err := format.SidecarOf(l.fs, l.dir, s.Segment)
-	l.files.swaps.RUnlock()
+	l.files.renameMu.RUnlock()
 	if s.removed.Load() { // the name may be its successor's
 		return nil, format.ErrGone
 	}

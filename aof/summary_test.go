@@ -169,7 +169,7 @@ func TestDamageUnderASummaryGoesOnceItIsDead(t *testing.T) {
 	r.fs.Delete(r.sidecar(6))
 	r.fs.Delete(r.segment(6))
 	mustEqual(t, r.reclaim(floors{one: 5, two: 5}.live()).Dropped, 2)
-	r.settle(map[record.Stream][]uint64{one: from(5, r.next[one]), two: from(5, r.next[two])})
+	r.reopenAndExpect(map[record.Stream][]uint64{one: from(5, r.next[one]), two: from(5, r.next[two])})
 }
 
 // Both passes find as many dead bytes in the summary, but not in the same segments.

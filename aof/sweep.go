@@ -62,7 +62,7 @@ func (w *sweep) segment(s *segment) {
 	}
 	if img := s.acquireImage(); img != nil {
 		img.release()
-	} else if bytes > s.End/replayShare && s.damage.Load() == nil {
+	} else if bytes > s.End/prefetchDivisor && s.damage.Load() == nil {
 		w.walk(s)
 	}
 	for _, run := range wanted {
@@ -117,7 +117,7 @@ func (w *sweep) readUpTo(s record.Stream, end uint64) {
 func (w *sweep) step(bytes int) error {
 	w.read += bytes
 	if w.hurry || w.read < sweepStepBytes {
-		return w.reader.log.reclaimer.ended()
+		return w.reader.log.reclaimer.stopErr()
 	}
 	w.read = 0
 	return w.pace.pause()

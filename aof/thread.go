@@ -39,15 +39,15 @@ type Thread struct {
 	o    ThreadOptions
 	done chan struct{} // closed when the goroutine has done its last write
 
-	places []place // of the Append under way, its caller's
+	places []placement // of the Append under way, its caller's
 
 	// Guarded by Log.mu.
-	work    sync.Cond // the goroutine: a commit has begun, or it is the end
-	grown   sync.Cond // everybody else: durable, room, idle or closed
-	current commit    // is being written; seg nil: nothing is
-	inline  bool      // by the Append that began it
-	closing bool
-	closed  bool // the goroutine writes no more
+	work     sync.Cond // the goroutine: a commit has begun, or it is the end
+	progress sync.Cond // everybody else: durable, capacity, idle or closed
+	current  commit    // is being written; seg nil: nothing is
+	inline   bool      // by the Append that began it
+	closing  bool
+	closed   bool // the goroutine writes no more
 }
 
 // NewThread makes the log's Thread and starts its goroutine. A log has either one Thread or Writers.
@@ -56,13 +56,13 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 		o.OpenMax = threadOpenMax
 	}
 	t := &Thread{log: l, o: o, done: make(chan struct{})}
-	t.work.L, t.grown.L = &l.mu, &l.mu
+	t.work.L, t.progress.L = &l.mu, &l.mu
 	l.mu.Lock()
 	if l.writerCount > 0 || l.thread != nil {
 		panic("bug: a Thread beside a Writer or another Thread")
 	}
 	l.thread = t
-	l.space.need.Store(int64(o.OpenMax + threadReserve))
+	l.space.framesNeeded.Store(int64(o.OpenMax + raftReservedFrames))
 	l.space.recount()
 	l.mu.Unlock()
 	l.allocator.kick()
@@ -74,8 +74,8 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 
 // Append places, seals, copies, indexes and queues the batches' frames in order, and sets each batch's Index. When it
 // returns, LastIndex and Entry see the frames and the batches may be reused. The frames become durable later
-// (WaitDurable), and Done is not called. Only one goroutine may call it at a time. If there is no room, it logs that
-// and waits. The error wraps ErrClosed or ErrFailed; some of the batches may then have been appended.
+// (WaitDurable), and Done is not called. Only one goroutine may call it at a time. If there is no capacity, it logs
+// that and waits. The error wraps ErrClosed or ErrFailed; some of the batches may then have been appended.
 func (t *Thread) Append(bs []*record.Batch) error { return t.append(bs, false) }
 
 // AppendInline is like Append, but a write that can start immediately is made on the caller's goroutine. The frames are
@@ -89,7 +89,7 @@ func (t *Thread) append(bs []*record.Batch, wantInline bool) error {
 			return err
 		}
 		for i, b := range bs[:n] {
-			t.log.fill(b, &t.places[i])
+			t.log.copyFrame(b, &t.places[i])
 		}
 		bs = bs[n:]
 		if c, inline := t.publish(wantInline && len(bs) == 0); inline {
@@ -99,12 +99,12 @@ func (t *Thread) append(bs []*record.Batch, wantInline bool) error {
 	return nil
 }
 
-// place reserves places for as many of the batches as there is room for, but at least one.
+// place reserves places for as many of the batches as there is capacity for, but at least one.
 func (t *Thread) place(bs []*record.Batch) (n int, err error) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := t.awaitRoom(t.frameBytes(bs[0])); err != nil {
+	if err := t.awaitCapacity(t.frameBytes(bs[0])); err != nil {
 		return 0, err
 	}
 	t.places = t.places[:0]
@@ -127,7 +127,7 @@ func (t *Thread) frameBytes(b *record.Batch) int64 {
 	return n
 }
 
-// fits tells whether a frame of n bytes can be placed now.
+// fits reports whether a frame of n bytes can be placed now.
 func (t *Thread) fits(n int64) bool {
 	l := t.log
 	if len(l.ready) > 0 && n <= l.ready[0].freeFrom(BlockBytes) {
@@ -136,10 +136,10 @@ func (t *Thread) fits(n int64) bool {
 	return l.active != nil && l.nextPos(n)+n <= l.active.Size
 }
 
-// awaitRoom waits, under the lock, until a frame of n bytes fits.
-func (t *Thread) awaitRoom(n int64) error {
+// awaitCapacity waits, under the lock, until a frame of n bytes fits.
+func (t *Thread) awaitCapacity(n int64) error {
 	l := t.log
-	defer func() { l.space.awaited = 0 }()
+	defer func() { l.space.awaitedBytes = 0 }()
 	for {
 		switch err := l.Err(); {
 		case err != nil:
@@ -149,11 +149,11 @@ func (t *Thread) awaitRoom(n int64) error {
 		case t.fits(n):
 			return nil
 		}
-		if l.space.awaited > 0 {
-			t.grown.Wait()
+		if l.space.awaitedBytes > 0 {
+			t.progress.Wait()
 			continue
 		}
-		l.space.awaited = n
+		l.space.awaitedBytes = n
 		l.allocator.restoreSpares()
 		full := l.space.full
 		l.mu.Unlock()
@@ -162,11 +162,11 @@ func (t *Thread) awaitRoom(n int64) error {
 	}
 }
 
-// AppendBlocked tells whether an Append is waiting for room. Any goroutine.
+// AppendBlocked reports whether an Append is waiting for capacity. Any goroutine.
 func (t *Thread) AppendBlocked() bool {
 	t.log.mu.Lock()
 	defer t.log.mu.Unlock()
-	return t.log.space.awaited > 0
+	return t.log.space.awaitedBytes > 0
 }
 
 // publish makes the copied frames visible, and starts their write if none is in flight: on the thread's goroutine or,
@@ -233,12 +233,12 @@ func (t *Thread) write(c *commit) {
 	l.kernelWrites.Add(1)
 	err := disk.WriteBlocks(c.seg.file, c.blocks(), c.from)
 	l.kernelWrites.Add(-1)
-	t.written(c, time.Since(started), err)
+	t.completeWrite(c, time.Since(started), err)
 }
 
-// written takes the outcome of a write.
-func (t *Thread) written(c *commit, took time.Duration, err error) {
-	t.log.wrote(c, took, err)
+// completeWrite takes the outcome of a write.
+func (t *Thread) completeWrite(c *commit, took time.Duration, err error) {
+	t.log.recordWrite(c, took, err)
 	if t.advance(c) && t.o.OnDurable != nil {
 		t.o.OnDurable(c.last)
 	}
@@ -250,14 +250,14 @@ func (t *Thread) advance(c *commit) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t.current, t.inline = commit{}, false
-	t.grown.Broadcast()
+	t.progress.Broadcast()
 	if t.closing {
 		t.work.Signal()
 	}
 	if l.failure.Load() != nil {
 		return false
 	}
-	l.committed(c.number)
+	l.markCommitDone(c.number)
 	t.begin(false)
 	return true
 }
@@ -267,7 +267,7 @@ func (t *Thread) end() {
 	l := t.log
 	l.mu.Lock()
 	t.closed = true
-	t.grown.Broadcast()
+	t.progress.Broadcast()
 	l.mu.Unlock()
 	close(t.done)
 	if err := l.Err(); err != nil && !errors.Is(err, ErrClosed) && t.o.OnFail != nil {
@@ -278,7 +278,7 @@ func (t *Thread) end() {
 // wake wakes the goroutine and all waiters. The caller holds Log.mu.
 func (t *Thread) wake() {
 	t.work.Broadcast()
-	t.grown.Broadcast()
+	t.progress.Broadcast()
 }
 
 // WaitDurable waits until index is durable. False means that it will not be: the log has failed, the thread was closed,
@@ -296,12 +296,12 @@ func (t *Thread) WaitDurable(index uint64) bool {
 		if !known || t.closed || l.failure.Load() != nil {
 			return false
 		}
-		t.grown.Wait()
+		t.progress.Wait()
 	}
 	return true
 }
 
-// Close writes everything that was appended and stops the goroutine. An Append that is waiting for room, and every
+// Close writes everything that was appended and stops the goroutine. An Append that is waiting for capacity, and every
 // later one, returns ErrClosed.
 func (t *Thread) Close() {
 	l := t.log

@@ -210,7 +210,7 @@ func TestThreadFailure(t *testing.T) {
 	}
 	mustBe(t, x.thread.Append([]*record.Batch{x.batch(300)}), aof.ErrFailed)
 	if x.log.CanAppend() || x.log.Durable() != 1 {
-		t.Error("room, or progress, in a log that has stopped")
+		t.Error("capacity, or progress, in a log that has stopped")
 	}
 	x.thread.Close()
 	if len(failed) != 0 {
@@ -220,21 +220,21 @@ func TestThreadFailure(t *testing.T) {
 }
 
 // A full disk: CanAppend says so before Append has to wait, Append waits, and goes on when there is space.
-func TestThreadWaitsForRoom(t *testing.T) {
+func TestThreadWaitsForCapacity(t *testing.T) {
 	t.Parallel()
 	var lines lockedBuffer
 	x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.Logger = lines.logger() })
-	testkit.Eventually(t, "room", x.log.CanAppend)
+	testkit.Eventually(t, "capacity", x.log.CanAppend)
 	x.fs.SetSpace(0)
 	n := 0
 	for ; x.log.CanAppend(); n++ {
 		x.append(x.batch(rigFrame))
 	}
 	if n == 0 || !x.thread.WaitDurable(uint64(n)) {
-		t.Fatal("no room to begin with")
+		t.Fatal("no capacity to begin with")
 	}
 	testkit.Eventually(t, "a full disk", x.log.Full)
-	// Raft's own entries still have room; then more than fits.
+	// Raft's own entries still have capacity; then more than fits.
 	x.append(raftEntry("configuration"))
 	done := make(chan error)
 	go func() {

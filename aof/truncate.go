@@ -46,16 +46,16 @@ type cutFrame struct {
 // Truncate removes every frame with an index above last, in memory and on disk; the next frame appended has index
 // last+1. It first waits until everything appended is durable. If it is interrupted by a crash, the log ends between
 // last and its old end. It never removes frames that a checkpoint covers, nor the first frame of a log that does not
-// start at index 1, unless a stand-in precedes it. It blocks, and must not run concurrently with Append.
+// start at index 1, unless a placeholder precedes it. It blocks, and must not run concurrently with Append.
 func (l *Log) Truncate(last uint64) error {
 	if err := l.quiesce(); err != nil {
 		return fmt.Errorf("aof: truncate: %w", err)
 	}
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
-	l.cuts.Lock()
-	defer l.cuts.Unlock()
-	c, err := planTruncation(l, last)
+	l.lookupMu.Lock()
+	defer l.lookupMu.Unlock()
+	c, err := l.planTruncation(last)
 	if disk.Failed(err) {
 		l.fail(fmt.Sprintf("truncate after index %d", last), err)
 	}
@@ -86,13 +86,13 @@ func (l *Log) quiesce() error {
 		if l.thread == nil {
 			return fmt.Errorf("index %d is not durable", l.last)
 		}
-		l.thread.grown.Wait()
+		l.thread.progress.Wait()
 	}
 	return l.Err()
 }
 
 // planTruncation works out what has to be done, or returns nil if there is nothing. It changes nothing but file names.
-func planTruncation(l *Log, last uint64) (*truncation, error) {
+func (l *Log) planTruncation(last uint64) (*truncation, error) {
 	if last >= l.LastIndex() {
 		return nil, nil
 	}

@@ -131,7 +131,7 @@ type stepFS struct {
 
 var errDark = errors.New("no power")
 
-// step tells whether there still is power; with it gone for the first time, crash runs.
+// step reports whether there still is power; with it gone for the first time, crash runs.
 func (s *stepFS) step(torn func()) error {
 	if s.left == 0 {
 		return errDark

@@ -43,8 +43,8 @@ func (w *worker) loop(step func() time.Duration) {
 	}
 }
 
-// halt ends the goroutine after the step it is in. It may be called when none was started.
-func (w *worker) halt() {
+// stopAndWait ends the goroutine after the step it is in. It may be called when none was started.
+func (w *worker) stopAndWait() {
 	if w.stop == nil {
 		return
 	}
@@ -53,8 +53,8 @@ func (w *worker) halt() {
 	w.stop = nil
 }
 
-// halting tells a long step to give up.
-func (w *worker) halting() bool {
+// stopping tells a long step to give up.
+func (w *worker) stopping() bool {
 	select {
 	case <-w.stop:
 		return true

@@ -79,7 +79,7 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	}
 	l.writers[l.writerCount] = w
 	l.writerCount++
-	l.space.need.Store(writersRoom)
+	l.space.framesNeeded.Store(admitFramesMin)
 	l.space.recount()
 	sub.Start(w.complete)
 	l.allocator.kick()
@@ -89,33 +89,34 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 // InFlight is how many batches were appended and not delivered.
 func (w *Writer) InFlight() int { return int(w.tail - w.head) }
 
-// Delivered tells whether the writers, whose loops must have ended, have run Done for all their batches.
+// Delivered reports whether the writers, whose loops must have ended, have run Done for all their batches.
 func (l *Log) Delivered() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !slices.ContainsFunc(l.writers[:l.writerCount], func(w *Writer) bool { return w.InFlight() > 0 })
 }
 
-// Writing tells whether a write is at the disk through this writer's submitter. It may hold only other writers' frames.
+// Writing reports whether a write is at the disk through this writer's submitter. It may hold only other writers'
+// frames.
 func (w *Writer) Writing() bool { return w.writing > 0 }
 
 // Append takes the batch; its Done is called later, once, in log order, on this loop. Append never blocks and, after
 // Admit and ReserveSpace, never fails for space. It is a bug to overfill the ring: see reservedSlots.
 func (w *Writer) Append(b *record.Batch) {
 	l := w.log
-	f := w.park(b)
+	f := w.enqueueBatch(b)
 	if l.Err() != nil {
 		w.wake()
 		return
 	}
 	p, refused := w.place(b, w.bit)
 	f.index.Store(p.index)
-	l.fill(b, &p)
+	l.copyFrame(b, &p)
 	w.copied(&p, refused)
 }
 
 // copied lets the commit of a frame that is in the image begin.
-func (w *Writer) copied(p *place, refused uint64) {
+func (w *Writer) copied(p *placement, refused uint64) {
 	l := w.log
 	l.mu.Lock()
 	l.queue.at(p.commit).copying--
@@ -125,7 +126,7 @@ func (w *Writer) copied(p *place, refused uint64) {
 }
 
 // place exchanges w's claim for a place. owners wait for the frame, and refused are the writers to wake now.
-func (w *Writer) place(b *record.Batch, owners uint64) (p place, refused uint64) {
+func (w *Writer) place(b *record.Batch, owners uint64) (p placement, refused uint64) {
 	l := w.log
 	if b.Empty() || b.Size() > l.o.FrameBytesMax {
 		panic(fmt.Sprintf("bug: batch of %d bytes appended, the limit is %d", b.Size(), l.o.FrameBytesMax))
@@ -143,7 +144,7 @@ func (w *Writer) place(b *record.Batch, owners uint64) (p place, refused uint64)
 // Flush signals that the loop appends nothing more for now. It must be called before the loop sleeps, because other
 // writers' frames may be waiting for it.
 func (w *Writer) Flush() {
-	if l := w.log; l.expected.Load()&w.bit != 0 {
+	if l := w.log; l.awaitedWriters.Load()&w.bit != 0 {
 		l.mu.Lock()
 		w.beginWrites()
 		l.mu.Unlock()
@@ -154,8 +155,8 @@ func (w *Writer) Flush() {
 // Log.mu, and lets go of it around each submission.
 func (w *Writer) beginWrites() {
 	l := w.log
-	l.expected.And(^w.bit)
-	for l.expected.Load() == 0 && l.failure.Load() == nil {
+	l.awaitedWriters.And(^w.bit)
+	for l.awaitedWriters.Load() == 0 && l.failure.Load() == nil {
 		c, ok := l.queue.begin(l.o.InFlightMax)
 		if !ok {
 			return
@@ -168,8 +169,8 @@ func (w *Writer) beginWrites() {
 	}
 }
 
-// park puts the batch at the end of the ring.
-func (w *Writer) park(b *record.Batch) *pendingBatch {
+// enqueueBatch puts the batch at the end of the ring.
+func (w *Writer) enqueueBatch(b *record.Batch) *pendingBatch {
 	if w.InFlight() == len(w.ring) {
 		panic(fmt.Sprintf("bug: more than %d batches in flight", len(w.ring)))
 	}
@@ -210,7 +211,7 @@ func (w *Writer) complete(token uint64, n int, err error) {
 	if err == nil && n != left {
 		err = fmt.Errorf("%w: %d of %d bytes", disk.ErrShortWrite, n, left)
 	}
-	l.wrote(&x.commit, time.Since(x.started), err)
+	l.recordWrite(&x.commit, time.Since(x.started), err)
 	w.acknowledge(token)
 }
 
@@ -218,7 +219,7 @@ func (w *Writer) complete(token uint64, n int, err error) {
 func (w *Writer) acknowledge(number uint64) {
 	l := w.log
 	l.mu.Lock()
-	writers := l.committed(number)
+	writers := l.markCommitDone(number)
 	l.mu.Unlock()
 	l.wakeWriters(writers &^ w.bit)
 	w.Deliver()
@@ -255,7 +256,7 @@ func (w *Writer) Deliver() {
 	w.delivering = false
 }
 
-// outcome tells whether index is durable (nil), lost (the failure), or not yet decided.
+// outcome reports whether index is durable (nil), lost (the failure), or not yet decided.
 func (l *Log) outcome(index uint64) (err error, known bool) {
 	if index != 0 && index <= l.durable.Load() {
 		return nil, true

@@ -9,9 +9,9 @@ import (
 	"ayder/internal/record"
 )
 
-// hint is the position of the frame that follows one just read (or the block boundary after it). Raft reads entries in
-// sequence, so the log keeps a few hints for readers at different positions.
-type hint struct {
+// frameHint is the position of the frame that follows one just read (or the block boundary after it). Raft reads
+// entries in sequence, so the log keeps a few hints for readers at different positions.
+type frameHint struct {
 	seg *segment
 	format.Mark
 }
@@ -19,7 +19,7 @@ type hint struct {
 // frameReader reads frames by index.
 type frameReader struct {
 	l     *Log
-	hints [hintSlots]hint // by index modulo their number; under Log.mu
+	hints [hintSlots]frameHint // by index modulo their number; under Log.mu
 
 	mu sync.Mutex
 	r  *Reader // for segments that have no image
@@ -46,8 +46,8 @@ func (l *Log) Entry(index uint64, buf []byte) (record.Header, []byte, error) {
 // headers are walked from there.
 func (x *frameReader) read(index uint64, buf []byte, entry bool) (f format.Frame, err error) {
 	l := x.l
-	l.cuts.RLock()
-	defer l.cuts.RUnlock()
+	l.lookupMu.RLock()
+	defer l.lookupMu.RUnlock()
 	s, from := x.locate(index, entry)
 	if s == nil {
 		return f, fmt.Errorf("%w: index %d", ErrNotFound, index)
@@ -99,7 +99,7 @@ func (x *frameReader) forgetHints() { clear(x.hints[:]) }
 func (x *frameReader) storeHint(s *segment, m format.Mark) {
 	l := x.l
 	l.mu.Lock()
-	x.hints[m.Index%hintSlots] = hint{s, m}
+	x.hints[m.Index%hintSlots] = frameHint{s, m}
 	l.mu.Unlock()
 }
 

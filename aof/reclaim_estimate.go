@@ -18,8 +18,8 @@ import (
 // Rejected: the size of every record in memory (it grows with the store), and reading again whenever some have died.
 
 const (
-	samplePoints = 512
-	sampleShare  = 2 * urgentDeadShare // partly dead runs below one part of so many of a segment cannot tip the scales
+	samplePoints  = 512
+	sampleDivisor = 2 * urgentDeadDivisor // partly dead runs below 1/n of a segment are too small to matter
 )
 
 // sample is records of a segment, each chosen with a chance in proportion to its size.
@@ -35,8 +35,8 @@ type samplePoint struct {
 	offset uint64
 }
 
-// weight is what is alive of some runs.
-type weight struct {
+// liveEstimate is what is alive of some runs.
+type liveEstimate struct {
 	all      uint64  // bytes of sections, dead or alive
 	whole    uint64  // of those, in runs that are all alive
 	mixed    uint64  // and in runs that are partly alive
@@ -47,8 +47,8 @@ type weight struct {
 	partly   map[record.Stream]bool
 }
 
-// countLive weighs runs as far as that is possible without a sample.
-func countLive(runs []*format.Run, live Liveness) (w weight) {
+// countLive estimates the live part of runs as far as that is possible without a sample.
+func countLive(runs []*format.Run, live Liveness) (w liveEstimate) {
 	mixedAlive := 0.0
 	for _, r := range runs {
 		n := min(live.Count(r.Stream, r.First, r.Next), r.Messages)
@@ -68,28 +68,30 @@ func countLive(runs []*format.Run, live Liveness) (w weight) {
 }
 
 // bytes is the size of the live sections. It is 0 only if nothing is alive, because that has a segment dropped.
-func (w *weight) bytes() float64 {
+func (w *liveEstimate) bytes() float64 {
 	return max(float64(w.whole)+w.share*float64(w.mixed), float64(w.alive*record.RecordHeaderBytes))
 }
 
 // liveBytes is the size of the frames of s without their dead data. Bytes outside sections (frame headers, padding,
 // commands) are divided among the sections, up to a block for each. The rest can only be commands, which are dead.
-func (w *weight) liveBytes(s *segment) int64 {
+func (w *liveEstimate) liveBytes(s *segment) int64 {
 	spread := w.bytes() * max(1, float64(s.End-BlockBytes)/float64(max(1, w.all)))
 	return int64(min(spread, w.bytes()+math.Ceil(w.sections)*BlockBytes))
 }
 
 // keptBytes is about what rewriting keeps, if each section has a frame of its own. Unlike liveBytes it counts all
 // commands and padding as dead, which is worth the writing only on a full disk.
-func (w *weight) keptBytes() int64 { return int64(w.bytes() + w.sections*record.FrameHeaderBytes) }
-
-// needsSample reports whether the sizes of the records in s matter.
-func (w *weight) needsSample(s *segment) bool {
-	return int64(w.mixed) >= s.Size/sampleShare && s.damage.Load() == nil
+func (w *liveEstimate) keptBytes() int64 {
+	return int64(w.bytes() + w.sections*record.FrameHeaderBytes)
 }
 
-// correct replaces the share by that of the sample, if that has anything to say.
-func (w *weight) correct(x *sample, live Liveness) {
+// needsSample reports whether the sizes of the records in s matter.
+func (w *liveEstimate) needsSample(s *segment) bool {
+	return int64(w.mixed) >= s.Size/sampleDivisor && s.damage.Load() == nil
+}
+
+// applySample replaces the share by that of the sample, if that has anything to say.
+func (w *liveEstimate) applySample(x *sample, live Liveness) {
 	if x.alive != w.alive {
 		points, alive := uint64(0), uint64(0)
 		for _, p := range x.points {
@@ -105,9 +107,10 @@ func (w *weight) correct(x *sample, live Liveness) {
 	w.share = x.share
 }
 
-// weigh weighs a sealed segment. Reading it for a sample counts towards o.SampleBytes, unless the number of its dead
-// records promises a gain. Once that is used up, what is partly alive counts as alive, and done is false.
-func (r *reclaimer) weigh(s *segment, live Liveness, o *ReclaimOptions) (w weight, done bool, err error) {
+// estimateLive estimates the live part of a sealed segment. Reading it for a sample counts towards o.SampleBytes,
+// unless the number of its dead records promises a gain. Once that is used up, what is partly alive counts as alive,
+// and done is false.
+func (r *reclaimer) estimateLive(s *segment, live Liveness, o *ReclaimOptions) (w liveEstimate, done bool, err error) {
 	runs, err := r.l.table(s)
 	if err != nil {
 		return w, false, err
@@ -117,34 +120,34 @@ func (r *reclaimer) weigh(s *segment, live Liveness, o *ReclaimOptions) (w weigh
 		w.expiring += r.expiringBytes(run, o.Floors)
 	}
 	if !w.needsSample(s) {
-		return w, true, r.ended()
+		return w, true, r.stopErr()
 	}
 	if s.sample.of != w.all {
-		if o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/deadShare {
+		if o.SampleBytes != 0 && w.liveBytes(s) > s.Size-s.Size/deadDivisor {
 			if o.sampled >= o.SampleBytes {
 				w.share = 1
-				return w, false, r.ended()
+				return w, false, r.stopErr()
 			}
 			o.sampled += s.Size
 		}
 		file, err := r.l.files.open(s)
 		if r.l.reportDamage(s, err) != nil {
-			return w, false, r.ended()
+			return w, false, r.stopErr()
 		}
 		defer file.Close()
 		defer disk.DropCache(file)
 		pace := newPacer(r.l)
 		s.sample = takeSample(s, s.WalkPaced(file, pace.pause), s.Last, w.all, pace.pause)
 	}
-	w.correct(&s.sample, live)
-	return w, true, r.ended()
+	w.applySample(&s.sample, live)
+	return w, true, r.stopErr()
 }
 
 // activeKeptBytes is keptBytes for the active segment, whose runs still grow.
 func (r *reclaimer) activeKeptBytes(live Liveness) int64 {
 	l := r.l
-	l.cuts.RLock() // a truncation would clear frames in the image
-	defer l.cuts.RUnlock()
+	l.lookupMu.RLock() // a truncation would clear frames in the image
+	defer l.lookupMu.RUnlock()
 	l.mu.Lock()
 	s, durable := l.active, l.durable.Load()
 	l.mu.Unlock()
@@ -164,9 +167,9 @@ func (r *reclaimer) activeKeptBytes(live Liveness) int64 {
 		defer img.release()
 		if w.needsSample(s) && s.First <= durable {
 			if s.sample.of != w.all {
-				s.sample = takeSample(s, format.ImageWalker(img.mem, s.Seed), durable, w.all, r.ended)
+				s.sample = takeSample(s, format.ImageWalker(img.mem, s.Seed), durable, w.all, r.stopErr)
 			}
-			w.correct(&s.sample, live)
+			w.applySample(&s.sample, live)
 		}
 	}
 	return w.keptBytes()
@@ -181,7 +184,7 @@ func takeSample(s *segment, walker *format.Walker, last, bytes uint64, pause fun
 	_, err := s.Scan(walker, func(f *format.Frame) error {
 		_ = format.IndexSections(&f.Frame, x.add) // add refuses none
 		if f.Index >= last {
-			return errEnough
+			return errLastFrame
 		}
 		if f.Pos-rested < zeroChunkBytes {
 			return nil
@@ -189,7 +192,7 @@ func takeSample(s *segment, walker *format.Walker, last, bytes uint64, pause fun
 		rested = f.Pos
 		return pause()
 	})
-	if !errors.Is(err, errEnough) && x.seen < bytes {
+	if !errors.Is(err, errLastFrame) && x.seen < bytes {
 		x.points = nil
 	}
 	return sample{of: bytes, points: x.points}

@@ -7,8 +7,8 @@ import (
 	"ayder/internal/record"
 )
 
-// place is where a frame goes.
-type place struct {
+// placement is where a frame goes.
+type placement struct {
 	seg     *segment
 	pos     int64  // of the frame
 	commit  uint64 // by number
@@ -20,7 +20,7 @@ type place struct {
 
 // nextPos is where a frame of n bytes would begin in the active segment. Under mu.
 func (l *Log) nextPos(n int64) int64 {
-	if l.queue.tailWritten() || l.gathering(l.active, l.pos+n) != nil {
+	if l.queue.tailWritten() || l.openCommit(l.active, l.pos+n) != nil {
 		return l.pos
 	}
 	return disk.BlockUp(l.pos)
@@ -38,7 +38,7 @@ func (l *Log) nextPos(n int64) int64 {
 //     positions.
 //  3. A frame that does not fit the rest of the segment starts the next one: a prepared spare, so rolling over is just
 //     an assignment. The spare is renamed later, in the background; recovery goes by content, not by name.
-func (l *Log) place(n int64, timeMs uint64) place {
+func (l *Log) place(n int64, timeMs uint64) placement {
 	pos := l.nextPos(n)
 	skipped := pos - l.pos
 	if l.active == nil || pos+n > l.active.Size {
@@ -55,11 +55,11 @@ func (l *Log) place(n int64, timeMs uint64) place {
 	l.space.recount()
 	// under the lock: the next frame may be copied there before this one
 	clear(l.active.img.Load().mem[l.pos:disk.BlockUp(l.pos)])
-	return place{l.active, pos, l.enqueue(pos).number, l.last, l.timeMs, l.durable.Load(), skipped}
+	return placement{l.active, pos, l.enqueue(pos).number, l.last, l.timeMs, l.durable.Load(), skipped}
 }
 
-// fill seals a frame, copies it to its place in the image and indexes it.
-func (l *Log) fill(b *record.Batch, p *place) {
+// copyFrame seals a frame, copies it to its place in the image and indexes it.
+func (l *Log) copyFrame(b *record.Batch, p *placement) {
 	frame := b.Seal(l.header(p, b), p.seg.Seed)
 	size := record.AlignedSize(len(frame))
 	mem := p.seg.img.Load().mem[p.pos:][:size]
@@ -92,7 +92,7 @@ func (l *Log) roll() (unused int64) {
 }
 
 // header is the frame header of b at p; size, sections and flags come from the batch.
-func (l *Log) header(p *place, b *record.Batch) record.Header {
+func (l *Log) header(p *placement, b *record.Batch) record.Header {
 	h := record.Header{
 		Index: p.index, Term: b.Term, TimeMs: p.timeMs, Staged: p.durable, Durable: p.durable, Kind: b.Kind,
 	}

@@ -139,5 +139,5 @@ func (x *segmentPrefix) ReadAt(p []byte, off int64) (int, error) {
 // FileID distinguishes a segment or checkpoint from every other file with the same name.
 func FileID(r io.ReaderAt) (string, error) { return format.FileID(r) }
 
-// Owns tells whether a name is that of a segment, spare, sidecar or checkpoint.
+// Owns reports whether a name is that of a segment, spare, sidecar or checkpoint.
 func Owns(name string) bool { return format.Owns(name) }

@@ -36,7 +36,7 @@ func becomeSmall(r *rig) {
 	}
 }
 
-func settle(l *aof.Log) {
+func runSteps(l *aof.Log) {
 	for range 20 {
 		l.Step()
 	}
@@ -45,17 +45,17 @@ func settle(l *aof.Log) {
 func TestZerosFollowTheSizeOfCommits(t *testing.T) {
 	r := newRig(t, byCommitSize)
 	mustEqual(t, zerosDuring(r, func() { r.fill(5, largeFrame) }), 0)
-	mustEqual(t, zerosDuring(r, func() { r.put(smallFrame); settle(r.log) }), 0)
+	mustEqual(t, zerosDuring(r, func() { r.put(smallFrame); runSteps(r.log) }), 0)
 
 	becomeSmall(r)
-	mustEqual(t, zerosDuring(r, func() { settle(r.log) }), 2) // the rest of the active segment, and the spare
+	mustEqual(t, zerosDuring(r, func() { runSteps(r.log) }), 2) // the rest of the active segment, and the spare
 	mustEqual(t, zerosDuring(r, func() { r.fill(7, 1000) }), 2)
 	r.reopen()
-	mustEqual(t, zerosDuring(r, func() { settle(r.log) }), 0)
+	mustEqual(t, zerosDuring(r, func() { runSteps(r.log) }), 0)
 
 	r.fill(10, largeFrame)
 	r.reopen()
-	mustEqual(t, zerosDuring(r, func() { settle(r.log) }) > 0, true)
+	mustEqual(t, zerosDuring(r, func() { runSteps(r.log) }) > 0, true)
 	r.read(one, r.next[one])
 }
 
@@ -89,7 +89,7 @@ func TestNoZerosAreMadeUpOnAFullDisk(t *testing.T) {
 	r.fill(3, largeFrame)
 	becomeSmall(r)
 	r.fs.SetSpace(0)
-	mustEqual(t, zerosDuring(r, func() { settle(r.log) }), 0)
+	mustEqual(t, zerosDuring(r, func() { runSteps(r.log) }), 0)
 }
 
 // duringZeros runs a step of the log's goroutines, and f in the middle of its write of zeros, if there is one.
@@ -170,7 +170,7 @@ func TestTailDoesNotDependOnSpares(t *testing.T) {
 		r := newRig(t, func(o *aof.Options) { o.TailBytes, o.FrameBytesMax = 4*rigSegment, frame })
 		for range 3 {
 			r.fill(r.log.Segments()+4, 3000)
-			settle(r.log)
+			runSteps(r.log)
 			inUse, reused := r.log.Images()
 			mustEqual(t, inUse, 2)
 			mustEqual(t, reused, append([]bool{true}, make([]bool, r.log.SparesReady()-1)...))

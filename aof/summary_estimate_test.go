@@ -34,7 +34,7 @@ func TestDryAndRealPassesInTurnComeToRest(t *testing.T) {
 	}
 	before := r.fs.Traffic()
 	mustEqual(t, r.usualPass(floors{}.live(), false), aof.Reclaimed{})
-	if done := r.usualPass(newer, true); done.Postponed || done.Waiting < 3*weighedSegment {
+	if done := r.usualPass(newer, true); done.Postponed || done.Waiting < 3*sampledSegment {
 		t.Errorf("%+v", done)
 	}
 	mustEqual(t, r.fs.Traffic().Sub(before).ReadBytes, 0)
@@ -48,7 +48,7 @@ func TestSummariesTakeNoTurnsOnAFullDisk(t *testing.T) {
 		r.finishAll()
 		r.log.Step()
 	}
-	if done := r.usualPass(live, true); done.Waiting < 3*weighedSegment {
+	if done := r.usualPass(live, true); done.Waiting < 3*sampledSegment {
 		t.Errorf("%+v", done)
 	}
 }
@@ -57,7 +57,7 @@ func TestGapsInASummaryDoNotDelayReclaiming(t *testing.T) {
 	r, _ := unevenSummaries(t)
 	_, _, err := r.log.Erase(aof.Erasure{Live: set(isLarge)}, r.log.Verifiable()[3])
 	testkit.Must(t, err)
-	for range 2 { // the first makes the last summary, and the second weighs it
+	for range 2 { // the first makes the last summary, and the second estimates it
 		r.reclaim(set(isLarge))
 	}
 	mustEqual(t, r.usualPass(floors{one: aof.AllDead}.live(), false).Dropped, 4)

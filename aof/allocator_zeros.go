@@ -13,21 +13,21 @@ import (
 // When commits become small again, the zeros that were left out are written after all, into the spares and ahead of the
 // log's end. A commit that catches up with such a write waits for it (commitQueue.begin).
 
-// weigh notes the size of a commit. After many large ones, it takes as many small ones to bring the zeros back as would
-// pay for a segment of them. Under Log.mu.
-func (a *allocator) weigh(bytes int64) {
-	a.surplus = min(max(a.surplus+bytes-a.l.o.largeCommitBytes, 0), a.l.o.SegmentBytes)
-	if a.surplus == 0 && a.owesZeros {
-		a.owesZeros = false
+// noteCommitSize notes the size of a commit. After many large ones, it takes as many small ones to bring the zeros back
+// as would pay for a segment of them. Under Log.mu.
+func (a *allocator) noteCommitSize(bytes int64) {
+	a.largeCommitExcess = min(max(a.largeCommitExcess+bytes-a.l.o.largeCommitBytes, 0), a.l.o.SegmentBytes)
+	if a.largeCommitExcess == 0 && a.zerosPending {
+		a.zerosPending = false
 		a.kick()
 	}
 }
 
-// zerosPay tells whether recent commits were small.
-func (a *allocator) zerosPay() bool {
+// zerosWorthwhile reports whether recent commits were small.
+func (a *allocator) zerosWorthwhile() bool {
 	a.l.mu.Lock()
 	defer a.l.mu.Unlock()
-	return a.surplus == 0
+	return a.largeCommitExcess == 0
 }
 
 // zeroAhead writes one chunk of the zeros that were left out, and returns the pause before the next; 0 if none is due.
@@ -73,7 +73,7 @@ func (a *allocator) beginZeros() (s *segment, from, to int64) {
 		if from >= s.Size {
 			continue
 		}
-		if a.owesZeros = a.surplus > 0; a.owesZeros {
+		if a.zerosPending = a.largeCommitExcess > 0; a.zerosPending {
 			break
 		}
 		l.queue.zeroing, l.queue.zeroingFrom = s, from
@@ -91,7 +91,7 @@ func (a *allocator) endZeros() {
 		writers = q.commits[q.begun].writers
 	}
 	q.zeroing = nil
-	l.expected.Or(writers)
+	l.awaitedWriters.Or(writers)
 	if l.thread != nil && l.failure.Load() == nil {
 		l.thread.begin(false)
 	}

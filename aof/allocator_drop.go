@@ -18,7 +18,7 @@ func (a *allocator) dropSpares() error {
 	return a.removeSpares(gone)
 }
 
-// sparesDropped tells whether DropSpares is in effect. Under Log.mu.
+// sparesDropped reports whether DropSpares is in effect. Under Log.mu.
 func (a *allocator) sparesDropped() bool { return a.dropped && a.l.thread != nil }
 
 // removeSpares removes spares that nobody can take into use any more.

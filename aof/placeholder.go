@@ -14,16 +14,16 @@ import (
 )
 
 // A log that can be refilled (Options.Refillable) opens despite damage before its checkpoint, because nothing there is
-// replayed. What it cannot read is represented by a stand-in: a damaged segment that covers the same indexes, until
+// replayed. What it cannot read is represented by a placeholder: a damaged segment that covers the same indexes, until
 // Refill replaces it.
 //
-// If the sidecar is sound, the stand-in has the segment's index. Otherwise it is blind: it has an index of its sound
-// frames at most, and nobody knows which other messages it held. So every other offset that it may have held reads as
-// damaged, and it is never reclaimed. Without the header it is unknown whether the frames are still Raft's entries, so
-// it counts as rewritten.
+// If the sidecar is sound, the placeholder has the segment's index. Otherwise it is partly indexed: it has an index of
+// its sound frames at most, and nobody knows which other messages it held. So every other offset that it may have held
+// reads as damaged, and it is never reclaimed. Without the header it is unknown whether the frames are still Raft's
+// entries, so it counts as rewritten.
 
 // readInventory lists the directory. Segments before the checkpoint that lack their header or their file are listed as
-// stand-ins.
+// placeholders.
 func (r *recovery) readInventory() (*format.Inventory, error) {
 	l := r.l
 	r.unreadable = make(map[uint64]*Damage)
@@ -65,12 +65,12 @@ func (r *recovery) readInventory() (*format.Inventory, error) {
 	return v, nil
 }
 
-// visitCovered adds a segment to the chain whose successor starts at next, at or before the checkpoint. Stand-ins take
-// the place of whatever cannot be read up to there.
+// visitCovered adds a segment to the chain whose successor starts at next, at or before the checkpoint. Placeholders
+// take the place of whatever cannot be read up to there.
 func (r *recovery) visitCovered(s *segment, next uint64) error {
-	visit := r.visitOrBlind
+	visit := r.visitOrAddPlaceholder
 	if r.unreadable[s.First] != nil {
-		visit = r.standInBySidecar
+		visit = r.placeholderFromSidecar
 	}
 	if err := visit(s, next); err != nil {
 		return err
@@ -78,13 +78,14 @@ func (r *recovery) visitCovered(s *segment, next uint64) error {
 	if first := r.end.Expect; first < next {
 		missing := &Damage{File: format.SegmentPath(r.l.dir, first), Index: first, Reason: "the file is missing"}
 		h := r.unknownHeader(first, next-1, BlockBytes+record.FrameHeaderBytes)
-		r.addBlind(h, first, next-1, cmp.Or(r.unreadable[first], missing))
+		r.addPartlyIndexed(h, first, next-1, cmp.Or(r.unreadable[first], missing))
 	}
 	return nil
 }
 
-// visitOrBlind adds a segment that has its header, or a blind stand-in if it has no sidecar and cannot be read.
-func (r *recovery) visitOrBlind(s *segment, next uint64) error {
+// visitOrAddPlaceholder adds a segment that has its header, or a partly indexed placeholder if it has no sidecar and
+// cannot be read.
+func (r *recovery) visitOrAddPlaceholder(s *segment, next uint64) error {
 	err := r.visit(s)
 	switch {
 	case err != nil:
@@ -92,7 +93,7 @@ func (r *recovery) visitOrBlind(s *segment, next uint64) error {
 			return err
 		}
 	case !s.Rewritten() && r.end.Expect > next: // splitAtCheckpoint has copied its end
-		err = &Damage{File: s.Path(), Index: next, Reason: "the next segment has taken its frames from here on"}
+		err = &Damage{File: s.Path(), Index: next, Reason: "its later frames were moved to the next segment"}
 	case !s.Rewritten() && r.end.Expect < next && !s.indexed:
 		err = &Damage{File: s.Path(), Pos: r.end.Pos, Index: r.end.Expect, Reason: r.end.Reason.Error()}
 	default:
@@ -100,10 +101,10 @@ func (r *recovery) visitOrBlind(s *segment, next uint64) error {
 		return nil
 	}
 	r.l.index.drop(s)
-	return r.indexSoundFrames(r.addBlind(s.SegmentHeader, s.First, cmp.Or(s.Extent.Last, next-1), err))
+	return r.indexSoundFrames(r.addPartlyIndexed(s.SegmentHeader, s.First, cmp.Or(s.Extent.Last, next-1), err))
 }
 
-// indexSoundFrames makes what is left of a blind stand-in readable. Its index stays on the heap.
+// indexSoundFrames makes what is left of a partly indexed placeholder readable. Its index stays on the heap.
 func (r *recovery) indexSoundFrames(s *segment) error {
 	file, err := r.l.files.open(s)
 	if err != nil {
@@ -123,8 +124,8 @@ func (r *recovery) indexSoundFrames(s *segment) error {
 	}
 }
 
-// standInBySidecar adds a stand-in for a segment without a header, if its sidecar is sound.
-func (r *recovery) standInBySidecar(s *segment, next uint64) error {
+// placeholderFromSidecar adds a placeholder for a segment without a header, if its sidecar is sound.
+func (r *recovery) placeholderFromSidecar(s *segment, next uint64) error {
 	first := s.First
 	side, runs, err := format.ReadSidecarHead(r.l.fs, format.SidecarPath(r.l.dir, first))
 	if err != nil || side.First != first || side.Last >= next || side.Log != r.l.id {
@@ -135,7 +136,7 @@ func (r *recovery) standInBySidecar(s *segment, next uint64) error {
 	if side.Cold {
 		h.Stored = format.StoredUnknown
 	}
-	return r.attach(r.addStandIn(h, first, r.unreadable[first]), &side, runs)
+	return r.attach(r.addPlaceholder(h, first, r.unreadable[first]), &side, runs)
 }
 
 // unknownHeader makes up a header. It claims more frames than there can be, so that a copy of the segment is found to
@@ -149,26 +150,26 @@ func (r *recovery) unknownHeader(first, last uint64, end int64) format.SegmentHe
 	return h
 }
 
-func (r *recovery) addStandIn(h format.SegmentHeader, first uint64, damage error) *segment {
+func (r *recovery) addPlaceholder(h format.SegmentHeader, first uint64, damage error) *segment {
 	s := &segment{Segment: format.NewSegment(h, format.SegmentPath(r.l.dir, first), first)}
-	s.Named, s.indexed, s.standIn = true, true, true
+	s.Named, s.indexed, s.placeholder = true, true, true
 	r.chain = append(r.chain, s)
 	_ = r.l.reportDamage(s, damage)
 	return s
 }
 
-func (r *recovery) addBlind(h format.SegmentHeader, first, last uint64, damage error) *segment {
-	s := r.addStandIn(h, first, damage)
-	s.Last, s.End, s.blind = last, cmp.Or(s.End, s.Size), true
-	r.l.blind = append(r.l.blind, s)
+func (r *recovery) addPartlyIndexed(h format.SegmentHeader, first, last uint64, damage error) *segment {
+	s := r.addPlaceholder(h, first, damage)
+	s.Last, s.End, s.partlyIndexed = last, cmp.Or(s.End, s.Size), true
+	r.l.partlyIndexed = append(r.l.partlyIndexed, s)
 	r.end, r.open = format.ScanEnd{Pos: s.End, Expect: last + 1}, false
 	return s
 }
 
-// streamAt returns the stream in which to look for an offset, or nil if there is none. It fails if a blind stand-in may
-// hold the offset, which a reader would otherwise take for a dead one and skip.
+// streamAt returns the stream in which to look for an offset, or nil if there is none. It fails if a partly indexed
+// placeholder may hold the offset, which a reader would otherwise take for a dead one and skip.
 func (l *Log) streamAt(id record.Stream, offset uint64) (*stream, error) {
-	for _, s := range l.blind {
+	for _, s := range l.partlyIndexed {
 		if s.removed.Load() {
 			continue
 		}
@@ -203,7 +204,7 @@ func (st *stream) mayBeIn(s *segment, offset uint64) bool {
 
 // splitAtCheckpoint is for a segment that is damaged before the checkpoint and sound from there on. It copies the
 // frames from the checkpoint's on to a segment of their own, so that the next attempt to open the log can use a
-// stand-in for the others. It reports whether it did.
+// placeholder for the others. It reports whether it did.
 func (r *recovery) splitAtCheckpoint() bool {
 	l, after := r.l, r.l.o.ReplayAfter
 	if !l.o.Refillable || r.files == nil || r.replayed > 0 {

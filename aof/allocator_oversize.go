@@ -6,14 +6,14 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// oversized returns the size of the segment that the Thread is waiting for, or 0 if a normal spare is enough or the
-// segment is ready. The caller holds Log.mu.
+// oversizedBytes returns the size of the segment that the Thread is waiting for, or 0 if a normal spare is enough or
+// the segment is ready. The caller holds Log.mu.
 //
 // A leader with different settings may send a follower a frame that is larger than the follower's segments. The
 // allocator then creates one segment that is large enough.
-func (a *allocator) oversized() int64 {
+func (a *allocator) oversizedBytes() int64 {
 	l := a.l
-	size := BlockBytes + disk.BlockUp(l.space.awaited)
+	size := BlockBytes + disk.BlockUp(l.space.awaitedBytes)
 	if size <= l.o.SegmentBytes || (len(l.ready) > 0 && size <= l.ready[0].Size) {
 		return 0
 	}
@@ -27,7 +27,7 @@ func (a *allocator) nextSpareBytes() (int64, error) {
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	l.mu.Lock()
-	size, s := a.oversized(), l.active
+	size, s := a.oversizedBytes(), l.active
 	var gone []*segment
 	if size > 0 && s != nil && s.Last == 0 {
 		gone = append(gone, s)

@@ -21,17 +21,17 @@ func (l *Log) Begin() uint64 {
 	return 0
 }
 
-// frontLost reports that the indexes before Begin were not all dead.
-func (l *Log) frontLost() (lost bool) {
+// logStartLost reports that the indexes before Begin were not all dead.
+func (l *Log) logStartLost() (lost bool) {
 	if l.o.KeepFrom != nil {
 		_, lost = l.o.KeepFrom()
 	}
 	return lost
 }
 
-// keepFront makes the log begin at or before the index of Options.KeepFrom, unless a file is lost. A bare header then
-// stands for the segments that were dropped earlier. Reclaim and Erase do this before they remove anything.
-func (r *reclaimer) keepFront() error {
+// preserveLogStart makes the log begin at or before the index of Options.KeepFrom, unless a file is lost. A bare header
+// then stands for the segments that were dropped earlier. Reclaim and Erase do this before they remove anything.
+func (r *reclaimer) preserveLogStart() error {
 	l, lost := r.l, false
 	r.keepFrom = math.MaxUint64
 	if l.o.KeepFrom != nil {
@@ -40,14 +40,14 @@ func (r *reclaimer) keepFront() error {
 	if lost || l.Begin() <= r.keepFrom {
 		return nil
 	}
-	if err := l.WithReserve(func() error { return l.prependBare(r.keepFrom) }); err != nil {
+	if err := l.WithReserve(func() error { return l.prependEmptySegment(r.keepFrom) }); err != nil {
 		return fmt.Errorf("write a segment for the indexes that were dropped: %w", err)
 	}
 	return nil
 }
 
-// prependBare adds a rewritten segment without frames, from first up to where the log begins.
-func (l *Log) prependBare(first uint64) error {
+// prependEmptySegment adds a rewritten segment without frames, from first up to where the log begins.
+func (l *Log) prependEmptySegment(first uint64) error {
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	if err := l.removeSegments(nil); err != nil { // one of them may have the same name
@@ -67,8 +67,8 @@ func (l *Log) prependBare(first uint64) error {
 		return err
 	}
 	l.files.keepSidecar(w.out, side)
-	l.cuts.Lock()
-	defer l.cuts.Unlock()
+	l.lookupMu.Lock()
+	defer l.lookupMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.segs = slices.Concat([]*segment{w.out}, l.segs)

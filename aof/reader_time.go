@@ -30,7 +30,7 @@ func (r *Reader) ReadSince(
 		if st == nil || offset >= end {
 			return offset, err
 		}
-		if sp.seg.blind { // the times of what it lacks are unknown
+		if sp.seg.partlyIndexed { // the times of what it lacks are unknown
 			return offset, sp.seg.damage.Load()
 		}
 		last := st.endOf(sp)

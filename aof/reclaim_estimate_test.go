@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	weighedSegment = 1 << 20
+	sampledSegment = 1 << 20
 	largeEvery     = 21 // of so many records the first is large, and has 20 times the bytes of the others together
 )
 
@@ -39,7 +39,7 @@ func (r *rig) unevenly(together bool) {
 
 // unevenRig has four sealed segments of such records, which checkpoints cover.
 func unevenRig(t *testing.T, together bool) *rig {
-	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax = weighedSegment, 64<<10 })
+	r := newRig(t, func(o *aof.Options) { o.SegmentBytes, o.FrameBytesMax = sampledSegment, 64<<10 })
 	for r.log.Segments() < 5 {
 		r.unevenly(together)
 	}
@@ -55,7 +55,7 @@ func TestFewLargeDeadRecordsAreFreed(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		r := unevenRig(t, together)
 		done := r.reclaim(set(func(offset uint64) bool { return !isLarge(offset) }))
-		if done.Rewritten != 4 || done.Freed < 3*weighedSegment {
+		if done.Rewritten != 4 || done.Freed < 3*sampledSegment {
 			t.Errorf("in one section %v: %+v", together, done)
 		}
 		mustEqual(t, slices.DeleteFunc(r.offsets(one), isLarge), slices.DeleteFunc(from(0, r.next[one]), isLarge))
@@ -71,7 +71,7 @@ func TestManySmallDeadRecordsCauseNoRewrite(t *testing.T) {
 			alive := set(func(offset uint64) bool { return isLarge(offset) || offset%largeEvery > dead })
 			mustEqual(t, r.reclaim(alive), aof.Reclaimed{})
 		}
-		if cost := r.fs.Traffic().Sub(before); cost.WrittenBytes > 0 || cost.ReadBytes > 6*weighedSegment {
+		if cost := r.fs.Traffic().Sub(before); cost.WrittenBytes > 0 || cost.ReadBytes > 6*sampledSegment {
 			t.Errorf("in one section %v: %+v", together, cost)
 		}
 	}
@@ -99,11 +99,11 @@ func TestOneMessageDoesNotKeepASegmentOfCommands(t *testing.T) {
 	mustEqual(t, r.offsets(one), from(0, r.next[one]))
 }
 
-func TestWeighingIsSpreadOverPasses(t *testing.T) {
+func TestSamplingIsSpreadOverPasses(t *testing.T) {
 	r := unevenRig(t, true)
 	for range 4 {
 		done, err := r.log.Reclaim(set(func(offset uint64) bool { return !isLarge(offset) }),
-			aof.ReclaimOptions{SampleBytes: weighedSegment})
+			aof.ReclaimOptions{SampleBytes: sampledSegment})
 		if err != nil || done.Rewritten != 1 || !done.Postponed {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -114,11 +114,11 @@ func TestDryPassFreesNothing(t *testing.T) {
 	r := unevenRig(t, true)
 	done, err := r.log.Reclaim(floors{one: aof.AllDead}.live(), aof.ReclaimOptions{Dry: true})
 	mustBe(t, err, nil)
-	mustEqual(t, done, aof.Reclaimed{Waiting: 4 * (weighedSegment - aof.BlockBytes)})
+	mustEqual(t, done, aof.Reclaimed{Waiting: 4 * (sampledSegment - aof.BlockBytes)})
 }
 
 // The reserve pays for a new segment only if what is alive in the active one can be copied afterwards.
-func TestRenewWeighsTheActiveSegment(t *testing.T) {
+func TestRollingIntoTheReserveEstimatesTheActiveSegment(t *testing.T) {
 	for _, largeAlive := range []bool{false, true} {
 		r := fullRig(t, 1)
 		first := r.next[one]

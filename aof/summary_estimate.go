@@ -1,0 +1,107 @@
+package aof
+
+import (
+	"slices"
+
+	"ayder/aof/internal/format"
+)
+
+// summaryEstimates is what Reclaim has last found in the members of a summary. Estimating that again means reading
+// their stream tables, which is done only if the summary's own runs show a change. Under reclaimer.mu.
+type summaryEstimates struct {
+	members    []liveEstimate
+	seen       deadBytes // when they were estimated
+	pass       uint64    // in which they were
+	checked    uint64    // the last pass that has looked for a change
+	incomplete bool      // one of them still lacks its sample, or the pass has ended early
+}
+
+// estimatesFor keeps dry passes apart. They have another Liveness, so each kind would undo what the other has found.
+func (y *summary) estimatesFor(o *ReclaimOptions) *summaryEstimates {
+	if o.Dry {
+		return &y.dryEstimates
+	}
+	return &y.estimates
+}
+
+// deadBytes is about how many bytes of a summary are dead or already gone, and how many are about to expire.
+type deadBytes struct{ dead, expiring float64 }
+
+// allAlive is the estimates of a summary in which nothing has died.
+func allAlive(totals []format.Total) summaryEstimates {
+	members := make([]liveEstimate, len(totals))
+	for i, t := range totals {
+		members[i] = liveEstimate{all: t.Bytes, whole: t.Bytes, alive: t.Messages, sections: float64(t.Sections)}
+	}
+	return summaryEstimates{members: members}
+}
+
+func (r *reclaimer) deadBytesOf(y *summary, live Liveness, floors Floors) (d deadBytes) {
+	for i := range y.Runs {
+		run := &y.Runs[i]
+		dead := run.Next - run.First - live.Count(run.Stream, run.First, run.Next)
+		d.dead += float64(run.Bytes) * float64(dead) / float64(run.Messages)
+		d.expiring += r.expiringBytes(run, floors)
+	}
+	return d
+}
+
+// reestimateSummaries renews the estimates of the summaries in which much has died. A few keys may die in all of them
+// all the time, so those with small changes take turns, one in each pass, unless o sets no limit to reading or the disk
+// is full.
+func (r *reclaimer) reestimateSummaries(segs []*segment, live Liveness, o *ReclaimOptions, done *Reclaimed) error {
+	r.passes++
+	all := o.SampleBytes == 0 || r.l.Full()
+	var next *summary
+	for _, s := range segs {
+		y := s.summary.Load()
+		if y == nil || y.members[0] != s {
+			continue
+		}
+		x, now := y.estimatesFor(o), r.deadBytesOf(y, live, o.Floors)
+		x.checked = r.passes
+		switch died := now.dead - x.seen.dead; {
+		case now == x.seen && !x.incomplete:
+		case all || died < 0 || died >= float64(r.l.o.SegmentBytes/urgentDeadDivisor):
+			if err := r.reestimate(y, live, o); err != nil {
+				return err
+			}
+		case next == nil || x.pass < next.estimatesFor(o).pass:
+			next = y
+		}
+	}
+	if next == nil {
+		return nil
+	}
+	done.Postponed = true
+	return r.reestimate(next, live, o)
+}
+
+func (r *reclaimer) reestimate(y *summary, live Liveness, o *ReclaimOptions) error {
+	x := y.estimatesFor(o)
+	x.seen, x.pass, x.incomplete = r.deadBytesOf(y, live, o.Floors), r.passes, false
+	for i, s := range y.members {
+		w, complete, err := r.estimateLive(s, live, o)
+		x.incomplete = x.incomplete || !complete
+		if err != nil {
+			return err
+		}
+		w.partly = nil
+		x.members[i] = w
+	}
+	return nil
+}
+
+// cachedEstimate is estimateLive, but takes what a summary remembers. That nothing is alive it believes only of this
+// pass: the segment is dropped for it, and an earlier pass may have had another Liveness.
+func (r *reclaimer) cachedEstimate(
+	s *segment, live Liveness, o *ReclaimOptions,
+) (w liveEstimate, done bool, err error) {
+	if y := s.summary.Load(); y != nil && y.estimatesFor(o).checked == r.passes {
+		x := y.estimatesFor(o)
+		if w = x.members[slices.Index(y.members, s)]; w.alive > 0 || w.all == 0 || x.pass == r.passes {
+			return w, !x.incomplete, nil
+		}
+	}
+	return r.estimateLive(s, live, o)
+}
