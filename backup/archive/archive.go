@@ -51,7 +51,7 @@ const (
 	headerBytes = len(magic) + 2
 )
 
-// Archive is a place for one continuous backup.
+// Archive is the destination of one continuous backup.
 type Archive struct {
 	name  string
 	store objstore.Store
@@ -127,7 +127,8 @@ func (a *Archive) unseal(name string, b []byte) (plain []byte, err error) {
 	case encrypted && a.key == nil:
 		return nil, errors.New("the backup is encrypted: give its key with --backup-key-file")
 	case !encrypted && a.key != nil:
-		return nil, errors.New("the backup is not encrypted: leave out --backup-key-file, or choose an empty place")
+		return nil, errors.New(
+			"the backup is not encrypted: leave out --backup-key-file, or choose an empty destination")
 	case encrypted:
 		n := a.key.NonceSize()
 		if len(body) < n {

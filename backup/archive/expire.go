@@ -21,7 +21,7 @@ func (w *Writer) expire(ctx context.Context) error {
 			break
 		}
 	}
-	if len(w.points) == 0 || (old == 0 && w.expiredAt == w.Seq) || now.Sub(w.expired).Abs() < w.period() {
+	if len(w.points) == 0 || (old == 0 && w.expiredAt == w.Seq) || now.Sub(w.expired).Abs() < w.maintenanceInterval() {
 		return nil
 	}
 	w.expired = now // a failure, too, is repeated only after a period
@@ -31,16 +31,16 @@ func (w *Writer) expire(ctx context.Context) error {
 		}
 		w.points = w.points[1:]
 	}
-	if err := w.sweep(ctx); err != nil {
+	if err := w.deleteExpired(ctx); err != nil {
 		return fmt.Errorf("expiry: %w", err)
 	}
 	w.expiredAt = w.Seq
 	return nil
 }
 
-func (w *Writer) sweep(ctx context.Context) error {
+func (w *Writer) deleteExpired(ctx context.Context) error {
 	var oldest state // if it is lost, nothing is deleted, but other losses must still be found
-	err := w.a.follow(ctx, &oldest, w.points[0].seq, w.points[0].seq, never)
+	err := w.a.applySteps(ctx, &oldest, w.points[0].seq, w.points[0].seq, never)
 	if err != nil && !errors.Is(err, errDamaged) {
 		return err
 	}
@@ -54,7 +54,7 @@ func (w *Writer) sweep(ctx context.Context) error {
 					return err
 				}
 			}
-			return w.breathe(ctx)
+			return w.uploadIfDue(ctx)
 		})
 		if err != nil {
 			return err
@@ -66,7 +66,7 @@ func (w *Writer) sweep(ctx context.Context) error {
 		w.Files = slices.DeleteFunc(w.Files, func(f file) bool {
 			return slices.ContainsFunc(f.Chunks, func(c chunk) bool { return unseen[c.object()] })
 		})
-		w.broken, w.spare, w.draft = true, map[string]uint64{}, map[string]file{}
+		w.needsPoint, w.reusableBlobs, w.nextPointFiles = true, map[string]uint64{}, map[string]file{}
 	}
 	return nil
 }

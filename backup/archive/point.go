@@ -31,9 +31,9 @@ func (w *Writer) pointDue(c *aof.Contents, review bool) bool {
 		slices.ContainsFunc(w.Files, func(f file) bool { return f.Damaged || pieces[keyOf(&f.Piece)] == nil })
 }
 
-// makePoint lists the whole log, after uploading what the archive lacks of it. c has been through extend.
+// makePoint lists the whole log, after uploading what the archive lacks of it. c has been through uploadNewFrames.
 func (w *Writer) makePoint(ctx context.Context, c *aof.Contents) error {
-	if err := w.mark(ctx); err != nil { // or the point before would expire at once
+	if err := w.writeMarker(ctx); err != nil { // or the point before would expire at once
 		return err
 	}
 	for try := 1; ; try++ {
@@ -41,7 +41,7 @@ func (w *Writer) makePoint(ctx context.Context, c *aof.Contents) error {
 		if !errors.Is(err, aof.ErrNotFound) || try == pointTries {
 			return err
 		}
-		if c, err = w.extend(ctx); err != nil {
+		if c, err = w.uploadNewFrames(ctx); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents) (err error) {
 	began := w.extended
 	s := step{Index: c.Index, TimeMs: c.TimeMs}
 	s.Point = &point{Log: c.Log, WholeFrom: c.WholeFrom, Incomplete: c.Incomplete}
-	if s.Files, err = w.gather(ctx, c); err != nil {
+	if s.Files, err = w.uploadFiles(ctx, c); err != nil {
 		return err
 	}
 	if w.Seq > 0 && w.Point.Log != c.Log {
@@ -68,20 +68,20 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents) (err error) {
 		}
 	}
 	for i := range s.Files {
-		if s.Files[i].Chunks, err = w.join(ctx, &s.Files[i]); err != nil {
+		if s.Files[i].Chunks, err = w.mergeInlineChunks(ctx, &s.Files[i]); err != nil {
 			return err
 		}
 	}
 	s.Point.MadeMs = w.o.Now().UnixMilli()
 	if err = w.commit(ctx, s, nil); err == nil && began.Equal(w.extended) {
-		w.fresh(began)
+		w.noteFresh(began)
 	}
 	return err
 }
 
-// gather returns the files of one checkpoint and of the segments. It uploads the newest first, because the oldest may
-// leave the log meanwhile.
-func (w *Writer) gather(ctx context.Context, c *aof.Contents) (files []file, err error) {
+// uploadFiles returns the files of one checkpoint and of the segments. It uploads the newest first, because the oldest
+// may leave the log meanwhile.
+func (w *Writer) uploadFiles(ctx context.Context, c *aof.Contents) (files []file, err error) {
 	have := make(map[string]file, len(w.Files))
 	for _, f := range w.Files {
 		if !f.Damaged { // or else it may have been repaired
@@ -105,14 +105,14 @@ func (w *Writer) gather(ctx context.Context, c *aof.Contents) (files []file, err
 	for _, p := range slices.Backward(pieces) {
 		f := have[keyOf(&p)]
 		if f.Size < p.Size {
-			f = w.draft[keyOf(&p)]
+			f = w.nextPointFiles[keyOf(&p)]
 		}
 		if f.Size != p.Size {
 			if f, _, err = w.upload(ctx, &p, 0, p.Size, false); err != nil {
 				return nil, err
 			}
-			w.draft[keyOf(&p)] = f
-			if err := w.breathe(ctx); err != nil {
+			w.nextPointFiles[keyOf(&p)] = f
+			if err := w.uploadIfDue(ctx); err != nil {
 				return nil, err
 			}
 		}
@@ -125,9 +125,9 @@ func (w *Writer) gather(ctx context.Context, c *aof.Contents) (files []file, err
 	return files, nil
 }
 
-// join replaces each run of inline chunks by blobs, or a quiet month would take a quarter of a million requests to
-// restore. A run stays as it is if the log no longer has it intact.
-func (w *Writer) join(ctx context.Context, f *file) (chunks []chunk, err error) {
+// mergeInlineChunks replaces each run of inline chunks by blobs, or a quiet month would take a quarter of a million
+// requests to restore. A run stays as it is if the log no longer has it intact.
+func (w *Writer) mergeInlineChunks(ctx context.Context, f *file) (chunks []chunk, err error) {
 	for i, pos := 0, int64(0); i < len(f.Chunks); {
 		next, end := i+1, pos+f.Chunks[i].Size
 		for ; f.Chunks[i].Inline && next < len(f.Chunks) && f.Chunks[next].Inline; next++ {

@@ -18,7 +18,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Holds tells whether a command's argument names an archive rather than a directory of ayder backup.
+// Holds reports whether a command's argument names an archive rather than a directory of ayder backup.
 func Holds(url string) bool {
 	_, err := os.Stat(filepath.Join(url, steps))
 	return objstore.IsBucket(url) || err == nil
@@ -110,7 +110,7 @@ func (a *Archive) Source(ctx context.Context, t backup.Target) (*Source, error) 
 // load begins at the newest point that is not after the target, or else at the oldest. A point takes time to make, so
 // the frames of a time may come with a later one of the same log.
 func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
-	if s.points, s.head, err = s.a.survey(ctx); err != nil || s.head == 0 {
+	if s.points, s.head, err = s.a.listPoints(ctx); err != nil || s.head == 0 {
 		return cmp.Or(err, ErrEmpty)
 	}
 	from, to := uint64(1), s.head
@@ -125,7 +125,7 @@ func (s *Source) load(ctx context.Context, t backup.Target) (err error) {
 	}
 	var before step
 	late := func() bool { return t.Time != nil && int64(s.TimeMs) > t.Time.UnixMilli() }
-	err = s.a.follow(ctx, &s.state, from, to, func() bool {
+	err = s.a.applySteps(ctx, &s.state, from, to, func() bool {
 		if late() || (t.Index != nil && s.Index >= *t.Index) {
 			return true
 		}

@@ -107,7 +107,7 @@ func (s *state) apply(seq uint64, object []byte) error {
 	}
 	switch {
 	case next.Seq != seq || (s.Seq > 0 && next.Prev != s.sum):
-		return fmt.Errorf("%w: %s belongs to another history than the step before it", errDamaged, stepName(seq))
+		return fmt.Errorf("%w: %s does not continue the step before it", errDamaged, stepName(seq))
 	case next.Point != nil:
 		s.since, s.grown = marker{seq, next.Point.MadeMs, next.Index, next.Point.Log}, 0
 	case s.Seq == 0 || len(s.Files) == 0 || len(next.Files) != 1:
@@ -130,8 +130,8 @@ func (s *state) apply(seq uint64, object []byte) error {
 // last is the newest segment.
 func (s *state) last() *file { return &s.Files[len(s.Files)-1] }
 
-// follow applies the steps from one number to another, until enough says so.
-func (a *Archive) follow(ctx context.Context, s *state, from, to uint64, enough func() bool) error {
+// applySteps applies the steps from one number to another, until enough says so.
+func (a *Archive) applySteps(ctx context.Context, s *state, from, to uint64, enough func() bool) error {
 	objects := readAhead{get: func(i int) ([]byte, error) { return a.get(ctx, stepName(from+uint64(i))) }}
 	objects.count = int(to + 1 - from)
 	for i := 0; i < objects.count && (i == 0 || !enough()); i++ {
@@ -163,9 +163,9 @@ func (m marker) object() string {
 	return fmt.Sprintf("%s/%s-%d-%d-%s", markers, number(m.seq), m.madeMs, m.index, m.log)
 }
 
-// survey lists the points, oldest first, and finds the newest step. The newest point may lack its marker, because that
-// is written second; the first step is always a point.
-func (a *Archive) survey(ctx context.Context) (points []marker, head uint64, err error) {
+// listPoints lists the points, oldest first, and finds the newest step. The newest point may lack its marker, because
+// that is written second; the first step is always a point.
+func (a *Archive) listPoints(ctx context.Context) (points []marker, head uint64, err error) {
 	err = a.store.List(ctx, markers, "", func(name string) error {
 		var m marker
 		_, err := fmt.Sscanf(strings.ReplaceAll(name, "-", " "), "%d %d %d %s", &m.seq, &m.madeMs, &m.index, &m.log)
@@ -193,13 +193,13 @@ func (a *Archive) newest(ctx context.Context, points []marker, head uint64) (s s
 	if len(points) > 0 {
 		from = points[len(points)-1].seq
 	}
-	err = a.follow(ctx, &s, from, head, never)
+	err = a.applySteps(ctx, &s, from, head, never)
 	return s, err
 }
 
-// spareBlobs finds the numbers of the blobs that were uploaded after the point of s, by their sums. Until there is a
-// step, nothing shows that they were written with this key, so then each is read.
-func (a *Archive) spareBlobs(ctx context.Context, s *state) (map[string]uint64, error) {
+// findReusableBlobs finds the numbers of the blobs that were uploaded after the point of s, by their sums. Until there
+// is a step, nothing shows that they were written with this key, so then each is read.
+func (a *Archive) findReusableBlobs(ctx context.Context, s *state) (map[string]uint64, error) {
 	spare := map[string]uint64{}
 	err := a.store.List(ctx, blobs, number(s.since.seq+1), func(name string) error {
 		seq, ok := numberOf(name)

@@ -29,9 +29,9 @@ func (w *Writer) readLog(b []byte, p *aof.Piece, pos, size int64) ([]byte, error
 	return b, nil
 }
 
-// cut reads the chunk of f at pos, and verifies its frames. What is damaged is taken as it is: a restore can save the
-// frames around it.
-func (w *Writer) cut(b []byte, f *file, pos, end int64) (_ []byte, timeMs uint64, err error) {
+// readChunk reads the chunk of f at pos, and verifies its frames. What is damaged is taken as it is: a restore can save
+// the frames around it.
+func (w *Writer) readChunk(b []byte, f *file, pos, end int64) (_ []byte, timeMs uint64, err error) {
 	for size := min(chunkBytes, end-pos); ; {
 		b, err = w.readLog(b, &f.Piece, pos, size)
 		if err != nil || f.IsCheckpoint() || f.Damaged || end <= aof.BlockBytes {
@@ -65,12 +65,12 @@ func (w *Writer) upload(
 	}()
 	for pos < end && putting.Err() == nil {
 		c := chunk{Seq: w.Seq + 1}
-		if b, c.TimeMs, err = w.cut(b, &f, pos, end); err != nil {
+		if b, c.TimeMs, err = w.readChunk(b, &f, pos, end); err != nil {
 			break
 		}
 		c.Sum, c.Size = sumOf(b), int64(len(b))
 		pos += c.Size
-		if seq, there := w.spare[c.Sum]; there {
+		if seq, there := w.reusableBlobs[c.Sum]; there {
 			c.Seq = seq
 		} else if c.Inline = mayInline && pos == end; c.Inline {
 			inline = b
@@ -88,7 +88,7 @@ func (w *Writer) upload(
 	}
 	for _, c := range f.Chunks {
 		if err == nil && !c.Inline {
-			w.spare[c.Sum] = c.Seq
+			w.reusableBlobs[c.Sum] = c.Seq
 		}
 	}
 	return f, inline, err

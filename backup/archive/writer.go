@@ -17,7 +17,7 @@ import (
 )
 
 // errForeign stops a Writer for good.
-var errForeign = errors.New("the place belongs to another history")
+var errForeign = errors.New("the backup destination holds a different log")
 
 // Log is the running log. Its methods may block.
 type Log interface {
@@ -58,19 +58,19 @@ type Writer struct {
 	o   Options
 	id  string
 
-	probed, loaded bool
-	trusted        bool   // the state has been compared with the log
-	before         string // the writer of the newest step at the start
-	contested      bool   // another writer has added steps since
-	stopped        bool
-	failure        string // that was logged last
+	probed, loaded  bool
+	verified        bool   // the state has been compared with the log
+	writerAtStart   string // the writer of the newest step at the start
+	otherWriterSeen bool   // another writer has added steps since
+	stopped         bool
+	lastFailure     string // that was logged last
 
 	state
-	points []marker
-	broken bool              // frames or objects are missing, so only a point can follow
-	spare  map[string]uint64 // the numbers of the blobs since the point, by their sums
-	draft  map[string]file   // uploaded for the next point
-	buffer []byte            // for a chunk; producers make no garbage, so ours alone would wake the collector
+	points         []marker
+	needsPoint     bool              // frames or objects are missing, so only a point can follow
+	reusableBlobs  map[string]uint64 // the numbers of the blobs since the point, by their sums
+	nextPointFiles map[string]file   // uploaded for the next point
+	buffer         []byte            // for a chunk; producers make no garbage, so ours alone would wake the collector
 
 	wrote, extended, reviewed, expired time.Time
 	expiredAt                          uint64 // the newest step then
@@ -79,7 +79,7 @@ type Writer struct {
 // NewWriter begins nothing: the owner calls Round.
 func (a *Archive) NewWriter(log Log, o Options) *Writer {
 	w := &Writer{log: log, o: o, id: rand.Text()}
-	w.a = &Archive{a.name, counted{a.store, &w.Stats}, a.key}
+	w.a = &Archive{a.name, countingStore{a.store, &w.Stats}, a.key}
 	w.Stats.FreshMs.Store(o.Now().UnixMilli())
 	return w
 }
@@ -90,14 +90,14 @@ func (w *Writer) Round(ctx context.Context) { w.run(ctx, true) }
 // Flush only uploads what is new.
 func (w *Writer) Flush(ctx context.Context) { w.run(ctx, false) }
 
-func (w *Writer) run(ctx context.Context, chores bool) {
+func (w *Writer) run(ctx context.Context, maintain bool) {
 	if w.stopped {
 		return
 	}
-	err := w.round(ctx, chores)
+	err := w.round(ctx, maintain)
 	if errors.Is(err, objstore.ErrExists) { // perhaps by a request of ours whose response was lost
 		if err = w.catchUp(ctx); err == nil {
-			err = w.round(ctx, chores)
+			err = w.round(ctx, maintain)
 		}
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
@@ -110,34 +110,34 @@ func (w *Writer) run(ctx context.Context, chores bool) {
 	w.Stats.Failing.Store(err != nil)
 	switch w.stopped = errors.Is(err, errForeign); {
 	case w.stopped:
-		w.o.Logger.Error("the backup has stopped: restore from that place, or give --backup-to an empty one",
+		w.o.Logger.Error("the backup has stopped: restore from that destination, or give --backup-to an empty one",
 			"to", w.a.name, "error", err)
-	case text == w.failure:
+	case text == w.lastFailure:
 	case err != nil:
 		w.o.Logger.Error("cannot back up; trying again", "to", w.a.name, "error", err)
 	default:
 		w.o.Logger.Info("the backup works again", "to", w.a.name)
 	}
-	w.failure = text
+	w.lastFailure = text
 }
 
-func (w *Writer) round(ctx context.Context, chores bool) error {
-	now, news := w.o.Now(), w.log.Committed() != w.Index
+func (w *Writer) round(ctx context.Context, maintain bool) error {
+	now, hasNewFrames := w.o.Now(), w.log.Committed() != w.Index
 	// The number of the next step guards against another writer only until that one's steps expire.
-	if !w.loaded || (news && now.Sub(w.wrote) > w.o.Keep/2) {
+	if !w.loaded || (hasNewFrames && now.Sub(w.wrote) > w.o.Keep/2) {
 		if err := w.load(ctx); err != nil {
 			return err
 		}
 	}
-	if !w.trusted && w.log.Committed() < w.Index && !w.log.Current() {
+	if !w.verified && w.log.Committed() < w.Index && !w.log.Current() {
 		return nil // a node that has just started has yet to learn what is committed
 	}
-	review := chores && now.Sub(w.reviewed).Abs() >= w.period()
-	if !news && w.trusted && !w.broken && !review {
-		w.fresh(now)
-	} else if c, err := w.extend(ctx); err != nil || c.Index == 0 {
+	review := maintain && now.Sub(w.reviewed).Abs() >= w.maintenanceInterval()
+	if !hasNewFrames && w.verified && !w.needsPoint && !review {
+		w.noteFresh(now)
+	} else if c, err := w.uploadNewFrames(ctx); err != nil || c.Index == 0 {
 		return err
-	} else if w.broken || (chores && w.pointDue(c, review)) {
+	} else if w.needsPoint || (maintain && w.pointDue(c, review)) {
 		if err := w.makePoint(ctx, c); err != nil {
 			return err
 		}
@@ -145,15 +145,15 @@ func (w *Writer) round(ctx context.Context, chores bool) error {
 	if review {
 		w.reviewed = now
 	}
-	if err := cmp.Or(w.mark(ctx), w.flaw()); err != nil || !chores {
+	if err := cmp.Or(w.writeMarker(ctx), w.checkRestorable()); err != nil || !maintain {
 		return err // nothing expires, because older points may have what the newest lacks
 	}
 	return w.expire(ctx)
 }
 
-// flaw says why the newest state cannot be restored, although it was uploaded. A cluster node may only seem to lack
-// messages, which entries that it had yet to apply at its start have deleted.
-func (w *Writer) flaw() error {
+// checkRestorable returns the reason why the newest state cannot be restored, although it was uploaded. A cluster node
+// may only seem to lack messages, which entries that it had yet to apply at its start have deleted.
+func (w *Writer) checkRestorable() error {
 	if i := slices.IndexFunc(w.Files, func(f file) bool { return f.Damaged }); i >= 0 {
 		return fmt.Errorf("%s is damaged in the log, and so in the backup; see ayder check", w.Files[i].Name)
 	}
@@ -163,10 +163,10 @@ func (w *Writer) flaw() error {
 	return nil
 }
 
-// period is the time between two looks at what the log has deleted, and between two expiries.
-func (w *Writer) period() time.Duration { return min(w.o.Keep/8, 24*time.Hour) }
+// maintenanceInterval is how often the writer checks what the log has deleted, and expires old points.
+func (w *Writer) maintenanceInterval() time.Duration { return min(w.o.Keep/8, 24*time.Hour) }
 
-func (w *Writer) fresh(at time.Time) {
+func (w *Writer) noteFresh(at time.Time) {
 	w.Stats.Index.Store(w.Index)
 	if w.log.Current() {
 		w.Stats.FreshMs.Store(at.UnixMilli())
@@ -178,7 +178,7 @@ func (w *Writer) load(ctx context.Context) error {
 	if err := w.probe(ctx); err != nil {
 		return err
 	}
-	points, head, err := w.a.survey(ctx)
+	points, head, err := w.a.listPoints(ctx)
 	if err != nil {
 		return err
 	}
@@ -188,27 +188,27 @@ func (w *Writer) load(ctx context.Context) error {
 	}
 	s, err := w.a.newest(ctx, points, head)
 	if errors.Is(err, errDamaged) {
-		return fmt.Errorf("%w; if that cannot be mended, give --backup-to an empty place", err)
+		return fmt.Errorf("%w; if that cannot be fixed, give --backup-to an empty destination", err)
 	} else if err != nil {
 		return err
 	}
-	spare, err := w.a.spareBlobs(ctx, &s)
+	spare, err := w.a.findReusableBlobs(ctx, &s)
 	if err != nil {
 		return err
 	}
 	if !w.loaded {
-		w.before = s.Writer
+		w.writerAtStart = s.Writer
 		w.o.Logger.Info("backing up", "to", w.a.name, "every", w.o.Every, "has_index", s.Index)
 	}
-	w.state, w.points, w.spare, w.draft, w.wrote = s, points, spare, map[string]file{}, w.o.Now()
+	w.state, w.points, w.reusableBlobs, w.nextPointFiles, w.wrote = s, points, spare, map[string]file{}, w.o.Now()
 	w.loaded = true
-	w.distrust()
+	w.markUnverified()
 	return nil
 }
 
-// distrust follows steps that were read from the store: they have yet to be compared with the log.
-func (w *Writer) distrust() {
-	w.contested, w.trusted = w.contested || (w.Writer != w.id && w.Writer != w.before), false
+// markUnverified is called after steps were read from the store: they have yet to be compared with the log.
+func (w *Writer) markUnverified() {
+	w.otherWriterSeen, w.verified = w.otherWriterSeen || (w.Writer != w.id && w.Writer != w.writerAtStart), false
 }
 
 // probe tries every kind of request that a listing does not. If it is cut short, expiry removes its object.
@@ -228,7 +228,7 @@ func (w *Writer) probe(ctx context.Context) error {
 		return cmp.Or(err, errors.New("the store does not return what was written to it"))
 	}
 	if again == nil {
-		w.o.Logger.Warn("the store ignores conditional writes: a second server that backs up to the same place "+
+		w.o.Logger.Warn("the store ignores conditional writes: a second server that backs up to the same destination "+
 			"would overwrite this backup unnoticed", "to", w.a.name)
 	}
 	if err := store.Delete(ctx, name); err != nil {
@@ -246,23 +246,23 @@ func (w *Writer) catchUp(ctx context.Context) error {
 			return nil
 		}
 		if err == nil {
-			err = w.take(b)
+			err = w.applyStep(b)
 		}
 		if err != nil {
 			return err
 		}
-		w.distrust()
+		w.markUnverified()
 	}
 }
 
-// take applies the next step.
-func (w *Writer) take(object []byte) error {
+// applyStep applies the next step.
+func (w *Writer) applyStep(object []byte) error {
 	if err := w.apply(w.Seq+1, object); err != nil {
 		return err
 	}
 	w.wrote = w.o.Now()
 	if w.since.seq == w.Seq {
-		w.broken, w.spare, w.draft = false, map[string]uint64{}, map[string]file{}
+		w.needsPoint, w.reusableBlobs, w.nextPointFiles = false, map[string]uint64{}, map[string]file{}
 	}
 	return nil
 }
@@ -278,11 +278,11 @@ func (w *Writer) commit(ctx context.Context, s step, inline []byte) error {
 	if err := w.a.store.Put(ctx, name, w.a.seal(name, object), true); err != nil {
 		return err
 	}
-	return w.take(object)
+	return w.applyStep(object)
 }
 
-// mark writes the newest point's marker, if it is missing.
-func (w *Writer) mark(ctx context.Context) error {
+// writeMarker writes the newest point's marker, if it is missing.
+func (w *Writer) writeMarker(ctx context.Context) error {
 	if n := len(w.points); w.Seq == 0 || (n > 0 && w.points[n-1] == w.since) {
 		return nil
 	}
@@ -293,9 +293,9 @@ func (w *Writer) mark(ctx context.Context) error {
 	return err
 }
 
-// trust makes sure that the archive holds a prefix of the log, or is where the log was restored from. A cloned or
-// rolled back disk has the same ids, so the bytes of the newest segment that both have are compared.
-func (w *Writer) trust(c *aof.Contents) error {
+// checkDivergence makes sure that the archive holds a prefix of the log, or is where the log was restored from. A
+// cloned or rolled back disk has the same ids, so the bytes of the newest segment that both have are compared.
+func (w *Writer) checkDivergence(c *aof.Contents) error {
 	switch {
 	case w.Seq == 0 || (w.Point.Log != c.Log && w.sum == w.o.Origin):
 		return nil
@@ -304,17 +304,17 @@ func (w *Writer) trust(c *aof.Contents) error {
 			errForeign, w.Point.Log)
 	case w.Point.Log != c.Log:
 		return fmt.Errorf("%w: it holds log %s, and this is log %s", errForeign, w.Point.Log, c.Log)
-	case w.contested:
+	case w.otherWriterSeen:
 		return fmt.Errorf("%w: a clone of this server writes there", errForeign)
 	case c.Index < w.Index && w.o.Replica:
-		return fmt.Errorf("the backup reaches index %d, and this node does not yet", w.Index)
+		return fmt.Errorf("the backup reaches index %d, which this node has not reached yet", w.Index)
 	case c.Index < w.Index:
 		return fmt.Errorf("%w: it reaches index %d, so this log is a clone or was rolled back", errForeign, w.Index)
 	}
 	pieces := byKey(c)
 	for _, f := range slices.Backward(w.Files) {
 		p := pieces[keyOf(&f.Piece)]
-		if f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 || (p == nil && (w.o.Replica || !rivalled(&f, c))) {
+		if f.IsCheckpoint() || f.Damaged || len(f.Chunks) == 0 || (p == nil && (w.o.Replica || !hasDiverged(&f, c))) {
 			continue
 		}
 		last := f.Chunks[len(f.Chunks)-1]
@@ -330,8 +330,8 @@ func (w *Writer) trust(c *aof.Contents) error {
 	return nil
 }
 
-// rivalled reports whether the log has appended frames of f to another file. Rewriting does not explain that.
-func rivalled(f *file, c *aof.Contents) bool {
+// hasDiverged reports whether the log has appended frames of f to another file. Rewriting does not explain that.
+func hasDiverged(f *file, c *aof.Contents) bool {
 	return slices.ContainsFunc(c.Pieces, func(p aof.Piece) bool {
 		return !p.IsCheckpoint() && !p.Rewritten && !f.Rewritten && p.First <= f.Last && f.First <= p.Last
 	})
@@ -345,30 +345,31 @@ func byKey(c *aof.Contents) map[string]*aof.Piece {
 	return pieces
 }
 
-// extend uploads the new frames, with a step for each segment. If the log no longer has them all, it sets broken.
-func (w *Writer) extend(ctx context.Context) (*aof.Contents, error) {
+// uploadNewFrames uploads the new frames, with a step for each segment. If the log no longer has them all, it sets
+// needsPoint.
+func (w *Writer) uploadNewFrames(ctx context.Context) (*aof.Contents, error) {
 	w.extended = w.o.Now()
 	c, err := w.log.Contents()
-	if err == nil && !w.trusted {
-		err = w.trust(c)
+	if err == nil && !w.verified {
+		err = w.checkDivergence(c)
 	}
 	if err != nil {
 		return nil, err
 	}
-	w.trusted = true
-	w.broken = w.broken || (c.Index > 0 && (w.Seq == 0 || w.Point.Log != c.Log))
-	for i := 0; i < len(c.Pieces) && !w.broken; i++ {
+	w.verified = true
+	w.needsPoint = w.needsPoint || (c.Index > 0 && (w.Seq == 0 || w.Point.Log != c.Log))
+	for i := 0; i < len(c.Pieces) && !w.needsPoint; i++ {
 		p, from := &c.Pieces[i], int64(0)
 		if p.IsCheckpoint() || p.Last <= w.Index {
 			continue
 		}
 		if last := w.last(); keyOf(&last.Piece) == keyOf(p) {
 			from = last.Size
-		} else if w.broken = p.Rewritten || p.First != w.Index+1; w.broken {
+		} else if w.needsPoint = p.Rewritten || p.First != w.Index+1; w.needsPoint {
 			break
 		}
 		f, inline, err := w.upload(ctx, p, from, p.Size, p.Size-from <= inlineBytes)
-		if w.broken = errors.Is(err, aof.ErrNotFound); w.broken {
+		if w.needsPoint = errors.Is(err, aof.ErrNotFound); w.needsPoint {
 			break
 		}
 		if err == nil {
@@ -379,43 +380,43 @@ func (w *Writer) extend(ctx context.Context) (*aof.Contents, error) {
 			return nil, err
 		}
 	}
-	if !w.broken {
-		w.fresh(w.extended)
+	if !w.needsPoint {
+		w.noteFresh(w.extended)
 	}
 	return c, nil
 }
 
-// breathe lets new frames pass during long work.
-func (w *Writer) breathe(ctx context.Context) (err error) {
-	if !w.broken && w.o.Now().Sub(w.extended) >= w.o.Every {
-		_, err = w.extend(ctx)
+// uploadIfDue uploads new frames, so that a long job does not delay the backup.
+func (w *Writer) uploadIfDue(ctx context.Context) (err error) {
+	if !w.needsPoint && w.o.Now().Sub(w.extended) >= w.o.Every {
+		_, err = w.uploadNewFrames(ctx)
 	}
 	return err
 }
 
-// counted is a store whose requests are counted.
-type counted struct {
+// countingStore is a store whose requests are counted.
+type countingStore struct {
 	store objstore.Store
 	stats *Stats
 }
 
-func (c counted) Put(ctx context.Context, name string, data []byte, once bool) error {
+func (c countingStore) Put(ctx context.Context, name string, data []byte, once bool) error {
 	c.stats.Requests.Add(1)
 	c.stats.Bytes.Add(uint64(len(data)))
 	return c.store.Put(ctx, name, data, once)
 }
 
-func (c counted) Get(ctx context.Context, name string) ([]byte, error) {
+func (c countingStore) Get(ctx context.Context, name string) ([]byte, error) {
 	c.stats.Requests.Add(1)
 	return c.store.Get(ctx, name)
 }
 
-func (c counted) List(ctx context.Context, folder, after string, visit func(string) error) error {
+func (c countingStore) List(ctx context.Context, folder, after string, visit func(string) error) error {
 	c.stats.Requests.Add(1)
 	return c.store.List(ctx, folder, after, visit)
 }
 
-func (c counted) Delete(ctx context.Context, name string) error {
+func (c countingStore) Delete(ctx context.Context, name string) error {
 	c.stats.Requests.Add(1)
 	return c.store.Delete(ctx, name)
 }

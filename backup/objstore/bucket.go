@@ -51,7 +51,7 @@ func openBucket(l Location) (*bucket, error) {
 		return nil, fmt.Errorf("%s needs --backup-endpoint as http[s]://HOST[:PORT], or for Amazon --backup-region",
 			l.URL)
 	}
-	keys, err := keysOf(l)
+	keys, err := credentialsOf(l)
 	if err != nil {
 		return nil, err
 	}
@@ -62,8 +62,8 @@ func openBucket(l Location) (*bucket, error) {
 	return b, err
 }
 
-// keysOf has no chain of fallbacks, which would end at a metadata service that nobody has asked for.
-func keysOf(l Location) (credentials.Provider, error) {
+// credentialsOf has no chain of fallbacks, which would end at a metadata service that nobody has asked for.
+func credentialsOf(l Location) (credentials.Provider, error) {
 	switch {
 	case l.InstanceRole:
 		return &credentials.IAM{}, nil

@@ -27,8 +27,8 @@ const namesAtOnce = 1024
 
 func (d directory) path(name string) string { return filepath.Join(string(d), name) }
 
-// absent explains why a file or folder does not exist. It returns otherwise if the directory itself is there.
-func (d directory) absent(otherwise error) error {
+// explainMissing explains why a file or folder does not exist. It returns otherwise if the directory itself is there.
+func (d directory) explainMissing(otherwise error) error {
 	if _, err := os.Stat(string(d)); err != nil {
 		return fmt.Errorf("the directory must exist: %w", err)
 	}
@@ -43,7 +43,7 @@ func (d directory) Put(_ context.Context, name string, data []byte, once bool) e
 		err = aof.OS().SyncDir(string(d))
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return d.absent(err)
+		return d.explainMissing(err)
 	}
 	files := aof.AtomicFS{FS: aof.OS()}
 	if once {
@@ -69,7 +69,7 @@ func (n noReplace) Rename(from, to string) error {
 func (d directory) Get(_ context.Context, name string) ([]byte, error) {
 	data, err := os.ReadFile(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
-		err = d.absent(ErrNotFound)
+		err = d.explainMissing(ErrNotFound)
 	}
 	return data, err
 }
@@ -77,7 +77,7 @@ func (d directory) Get(_ context.Context, name string) ([]byte, error) {
 func (d directory) List(ctx context.Context, folder, after string, visit func(string) error) error {
 	f, err := os.Open(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
-		return d.absent(nil)
+		return d.explainMissing(nil)
 	} else if err != nil {
 		return err
 	}

@@ -125,7 +125,7 @@ func TestSettings(t *testing.T) {
 		t.Error(got)
 	}
 	for _, l.InstanceRole = range []bool{false, true} {
-		keys, err := keysOf(l)
+		keys, err := credentialsOf(l)
 		if _, asks := keys.(*credentials.IAM); err != nil || asks != l.InstanceRole {
 			t.Errorf("instance role %t: %T, %v", l.InstanceRole, keys, err)
 		}
