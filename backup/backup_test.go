@@ -17,11 +17,11 @@ func TestFilesStayWhileABackupIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	release := pin(r.dir)
-	if err := r.clean(); err != nil || r.result.Removed != 0 {
+	if err := r.removeUnlisted(); err != nil || r.result.Removed != 0 {
 		t.Error("during a restore:", r.result.Removed, err)
 	}
 	release()
-	if err := r.clean(); err != nil || r.result.Removed != 1 {
+	if err := r.removeUnlisted(); err != nil || r.result.Removed != 1 {
 		t.Error("after it:", r.result.Removed, err)
 	}
 }
@@ -50,7 +50,7 @@ func TestRewrittenSegmentsHideNoTime(t *testing.T) {
 		{Piece: aof.Piece{First: 1, Last: 999, Rewritten: true}, TimeMs: whole.TimeMs},
 		{Piece: aof.Piece{First: 1000, Last: 1999, Rewritten: true}},
 	}}
-	if index, err := l.at(dir, whole.LastMs); index != i.Last || err != nil {
+	if index, err := l.indexAt(dir, whole.LastMs); index != i.Last || err != nil {
 		t.Errorf("index %d, want %d: %v", index, i.Last, err)
 	}
 }
@@ -61,7 +61,7 @@ func TestFramesThatFitAPoint(t *testing.T) {
 		{Index: 4, TimeMs: 40}: true, {Index: 5, TimeMs: 50}: true, {Index: 6, TimeMs: 60}: true,
 		{Index: 4, TimeMs: 51}: false, {Index: 5, TimeMs: 49}: false,
 	} {
-		if p.fits(&record.Frame{Header: h}) != want {
+		if p.consistentWith(&record.Frame{Header: h}) != want {
 			t.Errorf("%+v: want %v", h, want)
 		}
 	}

@@ -21,5 +21,5 @@ var (
 
 	errDamaged = errors.New("damaged backup")
 	errNoPoint = errors.New("no such point in the backup")
-	errNoRoom  = errors.New("no space left; the next run resumes from what was already copied")
+	errNoSpace = errors.New("no space left; the next run resumes from what was already copied")
 )

@@ -55,8 +55,8 @@ type File struct {
 	Damaged bool `json:"damaged,omitempty"` // it came so from the source
 }
 
-// name is the file's name in the backup.
-func name(p *aof.Piece) string { return p.Name + "@" + p.ID }
+// fileNameOf is the file's name in the backup.
+func fileNameOf(p *aof.Piece) string { return p.Name + "@" + p.ID }
 
 // Load reads the list of the backup in dir. ErrNoBackup: there is none.
 func Load(dir string) (*List, error) {
@@ -169,8 +169,8 @@ func (l *List) filesOf(p *Point) (files []*File) {
 	return files
 }
 
-// keep forgets all but the newest n points, and the files that only they have.
-func (l *List) keep(n int) {
+// keepNewest forgets all but the newest n points, and the files that only they have.
+func (l *List) keepNewest(n int) {
 	if n <= 0 || n >= len(l.Points) {
 		return
 	}
@@ -187,7 +187,7 @@ func (l *List) keep(n int) {
 
 // verify compares a file with its checksum.
 func (f *File) verify(dir string) error {
-	path := filepath.Join(dir, name(&f.Piece))
+	path := filepath.Join(dir, fileNameOf(&f.Piece))
 	sum, err := hashFile(path, f.Size)
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):

@@ -66,8 +66,8 @@ func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 	return s, t, err
 }
 
-// lostOf describes what a backup's files lack of the log up to index.
-func lostOf(copies []repair.BackupFile, index uint64) ([]string, error) {
+// describeLoss describes what a backup's files lack of the log up to index.
+func describeLoss(copies []repair.BackupFile, index uint64) ([]string, error) {
 	_, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Backup: copies, End: index})
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) (e
 	return err
 }
 
-// wanted tells whether a section has records that are alive.
+// wanted reports whether a section has records that are alive.
 func (t *lossReport) wanted() func(*record.Section) bool {
 	live := engine.NewLiveRecords(t.state.Shard(0).LiveSnapshots())
 	return func(sec *record.Section) bool {

@@ -61,7 +61,7 @@ func (l *List) rangeOf(p *Point) (r Range, ok bool) {
 		return Range{}, p.Index == 0
 	}
 	r = Range{max(p.WholeFrom, 1), segments[len(segments)-1].Last}
-	if covered := coveredOf(segments); covered > 0 {
+	if covered := missingUpTo(segments); covered > 0 {
 		lowest := uint64(math.MaxUint64)
 		for i := range l.Files {
 			if f := &l.Files[i]; f.IsCheckpoint() && f.Last >= covered {
@@ -102,8 +102,8 @@ func (l *List) segmentAfter(index uint64) *File {
 	return nil
 }
 
-// coveredOf is the index up to which frames are missing, 0: none are.
-func coveredOf(segments []*File) uint64 {
+// missingUpTo is the index up to which frames are missing, 0: none are.
+func missingUpTo(segments []*File) uint64 {
 	covered := segments[0].First - 1
 	for _, f := range segments {
 		if f.Rewritten {
@@ -133,7 +133,7 @@ func (l *List) planFrom(p *Point, index uint64) *plan {
 	if len(w.segments) == 0 {
 		return w
 	}
-	covered := coveredOf(w.segments)
+	covered := missingUpTo(w.segments)
 	for i := range l.Files {
 		f := &l.Files[i]
 		if f.IsCheckpoint() && f.Reach <= index && f.Last >= covered &&
@@ -161,8 +161,8 @@ func (l *List) describe() string {
 	return text
 }
 
-// at finds the last index whose frame is not later than ms.
-func (l *List) at(dir string, ms uint64) (uint64, error) {
+// indexAt finds the last index whose frame is not later than ms.
+func (l *List) indexAt(dir string, ms uint64) (uint64, error) {
 	newest := l.newest()
 	if newest == nil {
 		return 0, fmt.Errorf("%w: it is empty", errNoPoint)
@@ -181,7 +181,7 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 		}
 	}
 	if in == nil {
-		return 0, l.noTime(dir, ms)
+		return 0, l.noSuchTimeError(dir, ms)
 	}
 	index, later := in.First-1, in.Last+1
 	err := repair.SweepPiece(aof.OS(), in.path(dir), in.Size, func(f *record.Frame, _, _ int64) {
@@ -199,13 +199,13 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 			errDamaged, index+1, later-1)
 	}
 	if index < in.First || (index == in.Last && l.segmentAfter(index) == nil) {
-		return 0, l.noTime(dir, ms) // there may have been later frames by then
+		return 0, l.noSuchTimeError(dir, ms) // there may have been later frames by then
 	}
 	return index, nil
 }
 
-// noTime says which times can be restored.
-func (l *List) noTime(dir string, ms uint64) error {
+// noSuchTimeError says which times can be restored.
+func (l *List) noSuchTimeError(dir string, ms uint64) error {
 	text := l.describe()
 	if all := l.Ranges(); len(all) > 0 {
 		text += fmt.Sprintf("; index %d was written at %s, %d at %s",

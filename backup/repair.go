@@ -23,7 +23,7 @@ type Findings struct {
 	Lost   []string // what the damage costs
 }
 
-// OK tells that nothing was found.
+// OK reports that nothing was found.
 func (f *Findings) OK() bool { return len(f.Damage)+len(f.Lost) == 0 }
 
 // note records an error that indicates damage, and returns any other.

@@ -53,7 +53,7 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r, into(dir, func() (err error) {
+	return r, restoreInto(dir, func() (err error) {
 		if r.OK() {
 			stored := func(f *File, use func(path string) error) error { return use(f.path(from)) }
 			err = r.note(r.copy(w, dir, t.Compress, stored))
@@ -65,8 +65,8 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	})
 }
 
-// into has write fill an empty directory, which holds Marker until that has succeeded.
-func into(dir string, write func() error) error {
+// restoreInto has write fill an empty directory, which holds Marker until that has succeeded.
+func restoreInto(dir string, write func() error) error {
 	if err := mustBeEmpty(dir); err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func Verify(dir string) (*Findings, error) {
 		found.Damage = append(found.Damage, incompletePoint)
 	}
 	if p != nil && !found.OK() {
-		found.Lost, err = lostOf(l.backupFiles(dir, nil), p.Index)
+		found.Lost, err = describeLoss(l.backupFiles(dir, nil), p.Index)
 	}
 	return found, err
 }
@@ -156,7 +156,7 @@ func (r *Restored) salvage(copies []repair.BackupFile, index uint64, dir string)
 		return err
 	}
 	r.Lost = t.lost
-	return r.open(dir, s.End)
+	return r.replay(dir, s.End)
 }
 
 // Unfinished reports whether a restore into dir did not finish.
@@ -174,7 +174,7 @@ func (l *List) planTo(from string, t Target) (*plan, error) {
 	case t.Index != nil:
 		return l.planFor(*t.Index)
 	case t.Time != nil:
-		index, err := l.at(from, uint64(max(t.Time.UnixMilli(), 0)))
+		index, err := l.indexAt(from, uint64(max(t.Time.UnixMilli(), 0)))
 		if err != nil {
 			return nil, err
 		}
@@ -187,7 +187,7 @@ func (l *List) planTo(from string, t Target) (*plan, error) {
 }
 
 // path is where the file is.
-func (f *File) path(dir string) string { return filepath.Join(dir, name(&f.Piece)) }
+func (f *File) path(dir string) string { return filepath.Join(dir, fileNameOf(&f.Piece)) }
 
 // files lists what the plan needs.
 func (w *plan) files() []*File {
@@ -241,7 +241,7 @@ func (r *Restored) copy(w *plan, dir string, compress bool, with func(f *File, u
 	if err := aof.OS().SyncDir(dir); err != nil {
 		return err
 	}
-	return r.open(dir, w.index)
+	return r.replay(dir, w.index)
 }
 
 // asSingleNode makes a frame one of a single node's.
@@ -250,8 +250,8 @@ func asSingleNode(f *record.Frame) {
 	raftlog.EraseMembership(f)
 }
 
-// open replays the log, which must reach index, and notes what is in it.
-func (r *Restored) open(dir string, index uint64) (err error) {
+// replay replays the log, which must reach index, and notes what is in it.
+func (r *Restored) replay(dir string, index uint64) (err error) {
 	o := &Offline{dir: dir}
 	if err := o.open(); err != nil {
 		return err

@@ -52,32 +52,32 @@ func Run(ctx context.Context, src Source, dir string, o Options) (*Result, error
 		if errors.Is(err, aof.ErrLocked) {
 			return nil, fmt.Errorf("%s: another backup is being written there", dir)
 		}
-		return nil, noRoom(err)
+		return nil, explainNoSpace(err)
 	}
 	defer lock.Close()
 	r := &run{ctx: ctx, src: src, dir: dir, o: o, result: &Result{}}
 	if r.list, err = Load(dir); errors.Is(err, ErrNoBackup) {
-		r.list, err = &List{Format: 1}, mustBeOurs(dir)
+		r.list, err = &List{Format: 1}, mustBeBackupDir(dir)
 	}
 	if err == nil {
 		err = r.copy()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("backup to %s: %w", dir, noRoom(err))
+		return nil, fmt.Errorf("backup to %s: %w", dir, explainNoSpace(err))
 	}
 	return r.result, nil
 }
 
-// noRoom says of a full disk what that means here.
-func noRoom(err error) error {
+// explainNoSpace adds to the error of a full disk that the next run resumes.
+func explainNoSpace(err error) error {
 	if aof.NoSpace(err) {
-		return fmt.Errorf("%w: %w", errNoRoom, err)
+		return fmt.Errorf("%w: %w", errNoSpace, err)
 	}
 	return err
 }
 
-// mustBeOurs refuses a directory without a list that has anything but the beginning of a backup in it.
-func mustBeOurs(dir string) error {
+// mustBeBackupDir refuses a directory without a list that has anything but the beginning of a backup in it.
+func mustBeBackupDir(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -94,13 +94,13 @@ func mustBeOurs(dir string) error {
 
 // run is the state of one Run.
 type run struct {
-	ctx    context.Context
-	src    Source
-	dir    string
-	o      Options
-	list   *List
-	result *Result
-	fresh  []File // what came in this run
+	ctx     context.Context
+	src     Source
+	dir     string
+	o       Options
+	list    *List
+	result  *Result
+	fetched []File // what came in this run
 }
 
 // copy brings everything of a list, and then makes it a point.
@@ -110,11 +110,11 @@ func (r *run) copy() error {
 		if err != nil {
 			return err
 		}
-		if err := r.accept(c); err != nil {
+		if err := r.checkSource(c); err != nil {
 			return err
 		}
-		if err = r.sameHistory(c); err == nil {
-			err = r.pieces(c)
+		if err = r.checkDivergence(c); err == nil {
+			err = r.copyPieces(c)
 		}
 		if errors.Is(err, ErrGone) {
 			continue
@@ -122,7 +122,7 @@ func (r *run) copy() error {
 		if err != nil {
 			return err
 		}
-		if err := r.assess(c); err != nil {
+		if err := r.assessLoss(c); err != nil {
 			return err
 		}
 		return r.finish(c)
@@ -130,8 +130,8 @@ func (r *run) copy() error {
 	return errors.New("files are rewritten or dropped faster than they can be copied")
 }
 
-// accept judges the source's list.
-func (r *run) accept(c *aof.Contents) error {
+// checkSource refuses the list of another log, or of one that was rolled back.
+func (r *run) checkSource(c *aof.Contents) error {
 	if r.list.Log != "" && c.Log != r.list.Log {
 		return fmt.Errorf("%w (%s, the server's is %s): choose an empty directory", ErrForeign, r.list.Log, c.Log)
 	}
@@ -147,24 +147,24 @@ func (r *run) accept(c *aof.Contents) error {
 	return nil
 }
 
-// pieces copies what is not there.
-func (r *run) pieces(c *aof.Contents) error {
+// copyPieces copies what is not there.
+func (r *run) copyPieces(c *aof.Contents) error {
 	for i := range c.Pieces {
 		p := &c.Pieces[i]
-		if f := r.have(p); f != nil {
+		if f := r.findCopied(p); f != nil {
 			continue
 		}
-		if err := r.piece(c, p); err != nil {
-			return fmt.Errorf("%s: %w", name(p), err)
+		if err := r.copyPiece(c, p); err != nil {
+			return fmt.Errorf("%s: %w", fileNameOf(p), err)
 		}
 	}
 	return nil
 }
 
-// have returns the file of a piece that was fully copied, in this run or an earlier one.
-func (r *run) have(p *aof.Piece) *File {
-	for i := range r.fresh {
-		if f := &r.fresh[i]; f.ID == p.ID && f.Name == p.Name && f.Size >= p.Size {
+// findCopied returns the file of a piece that was fully copied, in this run or an earlier one.
+func (r *run) findCopied(p *aof.Piece) *File {
+	for i := range r.fetched {
+		if f := &r.fetched[i]; f.ID == p.ID && f.Name == p.Name && f.Size >= p.Size {
 			return f
 		}
 	}
@@ -172,24 +172,24 @@ func (r *run) have(p *aof.Piece) *File {
 	if f == nil || f.Size < p.Size || (f.Size == p.Size && f.Damaged) {
 		return nil
 	}
-	if info, err := os.Stat(filepath.Join(r.dir, name(p))); err != nil || info.Size() < f.Size {
+	if info, err := os.Stat(filepath.Join(r.dir, fileNameOf(p))); err != nil || info.Size() < f.Size {
 		return nil // it was lost
 	}
 	return f
 }
 
-// copyOf is the path at which a piece is, or is begun.
-func (r *run) copyOf(p *aof.Piece) string {
-	path := filepath.Join(r.dir, name(p))
+// pathOf is the path at which a piece is, or is begun.
+func (r *run) pathOf(p *aof.Piece) string {
+	path := filepath.Join(r.dir, fileNameOf(p))
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return path + partSuffix
 	}
 	return path
 }
 
-// piece copies what is not there of one.
-func (r *run) piece(c *aof.Contents, p *aof.Piece) error {
-	at := r.copyOf(p)
+// copyPiece copies what is not there of one.
+func (r *run) copyPiece(c *aof.Contents, p *aof.Piece) error {
+	at := r.pathOf(p)
 	_, lacking, err := r.examine(p, at)
 	if err != nil {
 		return err
@@ -210,7 +210,7 @@ func (r *run) piece(c *aof.Contents, p *aof.Piece) error {
 	if err := os.Rename(at, f.path(r.dir)); err != nil {
 		return err
 	}
-	r.fresh = append(r.fresh, f)
+	r.fetched = append(r.fetched, f)
 	r.result.Fetched++
 	r.result.KeptBytes += p.Size
 	for _, e := range lacking {
@@ -220,7 +220,7 @@ func (r *run) piece(c *aof.Contents, p *aof.Piece) error {
 	return nil
 }
 
-// isCopy tells whether a copy has the header of the piece.
+// isCopy reports whether a copy has the header of the piece.
 func isCopy(c *aof.Contents, p *aof.Piece, path string) bool {
 	if p.IsCheckpoint() {
 		return idOf(path) == p.ID
@@ -244,7 +244,7 @@ func (r *run) examine(p *aof.Piece, path string) (f File, lacking []extent, err 
 			if pos != at && (p.Rewritten || frame.Index != next) {
 				lacking = append(lacking, extent{at, pos})
 			}
-			at, next, fits = end, frame.Index+1, fits && r.list.newest().fits(frame)
+			at, next, fits = end, frame.Index+1, fits && r.list.newest().consistentWith(frame)
 			f.TimeMs, f.LastMs = cmp.Or(f.TimeMs, frame.TimeMs), frame.TimeMs
 		})
 	}
@@ -293,7 +293,7 @@ func (r *run) fetch(p *aof.Piece, path string, extents []extent) (err error) {
 			}
 			e.from += int64(n)
 			if r.o.Progress != nil {
-				r.o.Progress(name(p), int64(n))
+				r.o.Progress(fileNameOf(p), int64(n))
 			}
 		}
 	}
@@ -311,15 +311,15 @@ func (r *run) read(p *aof.Piece, b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// assess finds out what the copy of a damaged log lacks.
-func (r *run) assess(c *aof.Contents) (err error) {
+// assessLoss finds out what the copy of a damaged log lacks.
+func (r *run) assessLoss(c *aof.Contents) (err error) {
 	if o, ok := r.src.(*Offline); ok && !o.found.OK() { // it knows more: it has the sidecars and the log's end
 		r.result.Findings = o.found
 		return nil
 	}
 	var files []*File
 	for i := range c.Pieces {
-		f := r.have(&c.Pieces[i])
+		f := r.findCopied(&c.Pieces[i])
 		files = append(files, f)
 		if f.Damaged {
 			r.result.Damage = append(r.result.Damage, f.Name+" is damaged at the source; "+
@@ -327,7 +327,7 @@ func (r *run) assess(c *aof.Contents) (err error) {
 		}
 	}
 	if c.Incomplete || !r.result.OK() {
-		r.result.Lost, err = lostOf(backupFiles(r.dir, files), c.Index)
+		r.result.Lost, err = describeLoss(backupFiles(r.dir, files), c.Index)
 	}
 	return err
 }
@@ -342,8 +342,8 @@ func (r *run) finish(c *aof.Contents) error {
 		r.o.Keep = 0 // older points may have what this one lacks
 	}
 	if last := r.list.newest(); last != nil {
-		if len(r.fresh) == 0 && last.Index == point.Index && last.Incomplete == point.Incomplete {
-			return r.unchanged(c, last)
+		if len(r.fetched) == 0 && last.Index == point.Index && last.Incomplete == point.Incomplete {
+			return r.finishUnchanged(c, last)
 		}
 		point.Seq = last.Seq + 1
 	}
@@ -351,7 +351,7 @@ func (r *run) finish(c *aof.Contents) error {
 	for i := range c.Pieces {
 		p := &c.Pieces[i]
 		f := r.list.find(p)
-		came := r.have(p)
+		came := r.findCopied(p)
 		switch {
 		case f == nil || f.To+1 < point.Seq: // a repair may bring back a file that the points between do not have
 			entry := *came
@@ -369,38 +369,38 @@ func (r *run) finish(c *aof.Contents) error {
 		f.To = point.Seq
 	}
 	r.list.Points = append(r.list.Points, point)
-	r.list.keep(r.o.Keep)
+	r.list.keepNewest(r.o.Keep)
 	if err := r.list.write(r.dir); err != nil {
 		return err
 	}
 	r.result.Point = point
-	return r.clean()
+	return r.removeUnlisted()
 }
 
-// unchanged is finish where nothing has come.
-func (r *run) unchanged(c *aof.Contents, last *Point) error {
+// finishUnchanged is finish for a run that has found nothing new.
+func (r *run) finishUnchanged(c *aof.Contents, last *Point) error {
 	r.result.Point = *last
 	for i := range c.Pieces {
 		r.result.Kept++
 		r.result.KeptBytes += c.Pieces[i].Size
 	}
 	if points := len(r.list.Points); r.o.Keep > 0 && r.o.Keep < points {
-		r.list.keep(r.o.Keep)
+		r.list.keepNewest(r.o.Keep)
 		if err := r.list.write(r.dir); err != nil {
 			return err
 		}
 	}
-	return r.clean()
+	return r.removeUnlisted()
 }
 
-// clean removes pieces that the list does not name.
-func (r *run) clean() error {
+// removeUnlisted removes pieces that the list does not name.
+func (r *run) removeUnlisted() error {
 	if pinned(r.dir) {
 		return nil // the next run does it
 	}
 	named := make(map[string]bool, len(r.list.Files))
 	for i := range r.list.Files {
-		named[name(&r.list.Files[i].Piece)] = true
+		named[fileNameOf(&r.list.Files[i].Piece)] = true
 	}
 	entries, err := os.ReadDir(r.dir)
 	if err != nil {

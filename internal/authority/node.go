@@ -46,7 +46,7 @@ func (a *Authority) Issue(n Node) (expires time.Time, err error) {
 	return cert.NotAfter, writePair(a.dir, n.ID, cert, key, n.Replace)
 }
 
-// Holds tells whether the node has a key and a certificate of this authority, for all its hosts, from now until then.
+// Holds reports whether the node has a key and a certificate of this authority, for all its hosts, from now until then.
 func (a *Authority) Holds(n Node, until time.Time) bool {
 	pair, err := tls.LoadX509KeyPair(CertFile(a.dir, n.ID), KeyFile(a.dir, n.ID))
 	if err != nil {

@@ -19,7 +19,7 @@ var errDiverged = fmt.Errorf(
 // checks keep such a history out of the backup. Before anything is fetched, the newest frame that both sides have in
 // the same file is compared. Because that file may have been rewritten, every fetched frame must also be consistent
 // with the newest point.
-func (r *run) sameHistory(c *aof.Contents) error {
+func (r *run) checkDivergence(c *aof.Contents) error {
 	for _, p := range slices.Backward(c.Pieces) {
 		if p.IsCheckpoint() || p.Rewritten {
 			continue
@@ -27,7 +27,7 @@ func (r *run) sameHistory(c *aof.Contents) error {
 		// The copy may go further than a piece that has lost its end, or whose end is not yet known to be committed.
 		whole := p.Last < c.Index && !c.Incomplete
 		var last extent
-		path := r.copyOf(&p)
+		path := r.pathOf(&p)
 		err := repair.SweepPiece(aof.OS(), path, 0, func(f *record.Frame, pos, end int64) {
 			if whole || f.Index <= p.Last {
 				last = extent{pos, end}
@@ -72,9 +72,9 @@ func (r *run) compare(p *aof.Piece, path string, pos int64) error {
 	return err
 }
 
-// fits reports whether a frame can belong to the same history as the point, which may be nil. Time never decreases in a
-// log.
-func (p *Point) fits(f *record.Frame) bool {
+// consistentWith reports whether a frame can belong to the same history as the point, which may be nil. Time never
+// decreases in a log.
+func (p *Point) consistentWith(f *record.Frame) bool {
 	if p == nil || p.TimeMs == 0 || p.Incomplete || f.Index > p.Index {
 		return true
 	}

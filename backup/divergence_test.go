@@ -27,7 +27,7 @@ func TestACopyThatIsLongerThanItsPiece(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := listed.Pieces[len(listed.Pieces)-1] // its file goes on to index 30
-	if err := os.Link(filepath.Join(data, p.Name), r.copyOf(&p)); err != nil {
+	if err := os.Link(filepath.Join(data, p.Name), r.pathOf(&p)); err != nil {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
@@ -41,7 +41,7 @@ func TestACopyThatIsLongerThanItsPiece(t *testing.T) {
 		"the same indexes in fewer bytes":                {30, 30, false, errDiverged},
 	} {
 		p.Last = c.last
-		err := r.sameHistory(&aof.Contents{Index: c.index, Incomplete: c.incomplete, Pieces: []aof.Piece{p}})
+		err := r.checkDivergence(&aof.Contents{Index: c.index, Incomplete: c.incomplete, Pieces: []aof.Piece{p}})
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}

@@ -44,7 +44,7 @@ func RestoreFrom(
 	fetcher := &run{ctx: ctx, src: src}
 	fetcher.o.Progress = func(_ string, n int64) { done += n; progress(done, total) }
 	r := &Restored{}
-	return r, into(dir, func() error {
+	return r, restoreInto(dir, func() error {
 		err := r.copy(w, dir, t.Compress, func(f *File, use func(path string) error) error {
 			defer os.Remove(f.path(dir))
 			if err := fetcher.fetch(&f.Piece, f.path(dir), []extent{{0, f.Size}}); err != nil {
