@@ -15,7 +15,7 @@ func (n *Node) greet() {
 	for n.pause(greetEvery) {
 		for _, s := range n.raft.GetConfiguration().Configuration().Servers {
 			if _, heard := n.roster.minor(string(s.ID)); !heard && string(s.ID) != n.o.NodeID {
-				n.transport.Greet(s)
+				n.transport.ExchangeHellos(s)
 			}
 		}
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // A node that has heard from a leader helps no other node to serve within its heartbeat timeout: either it does not
-// vote, or the winner waits (transport/promises.go). The leader's lease relies on that: for the length of the lease
-// after a request was sent, no other node accepts a write, so a read needs no round trip.
+// vote, or the winner waits (transport/lease_promises.go). The leader's lease relies on that: for the length of the
+// lease after a request was sent, no other node accepts a write, so a read needs no round trip.
 //
 // Each node's own configuration keeps its lease within its heartbeat timeout. But the lease is the leader's setting and
 // the heartbeat timeout is each follower's, and an operator may set them differently. A lease longer than the

@@ -31,7 +31,7 @@ import (
 // Known defects of hashicorp/raft 1.8.0, and our workarounds: its pipeline can deadlock after a rejected AppendEntries
 // (#612; our transport has its own pipeline); a failed StoreLogs causes endless elections (#614; ours exits the
 // process); a transfer to an unresponsive peer can block forever (#696; we transfer only to a peer that has just
-// responded); its heartbeat handler changes the term behind its main goroutine's back (transport/forward.go).
+// responded); its heartbeat handler changes the term behind its main goroutine's back (transport/dispatch.go).
 type Node struct {
 	o         Options
 	raft      *raft.Raft
@@ -169,8 +169,10 @@ func (n *Node) makeParts() {
 	n.healing.led = func() bool { _, known := n.Leader(); return known }
 	n.identity = &identity{
 		o: o, stable: n.stable, isMember: n.members.has,
-		elsewhere: func(h *transport.Hello) bool { return n.running() && n.transport.Elsewhere(h, o.Heartbeat) },
-		peers:     func() []transport.PeerStatus { return n.transport.Peers() },
+		elsewhere: func(h *transport.Hello) bool {
+			return n.running() && n.transport.ConnectedFromOtherAddress(h, o.Heartbeat)
+		},
+		peers: func() []transport.PeerStatus { return n.transport.Peers() },
 	}
 	n.identity.load()
 	n.outgoing = &outgoing{o: o, space: &n.space, followers: make(map[string]progress)}

@@ -101,7 +101,7 @@ func (l *simLife) rewire(n *Node, w *wiring) {
 	w.transport.Dial = n.o.Dial
 	w.transport.Voters = func() []raft.ServerID { defer l.at("Voters"); return t.Voters() }
 	w.transport.OnProgress = func() { l.at("OnProgress"); t.OnProgress() }
-	w.transport.Leader = func(h *transport.Hello) { l.at("Leader"); t.Leader(h) }
+	w.transport.OnLeaderHeartbeat = func(h *transport.Hello) { l.at("Leader"); t.OnLeaderHeartbeat(h) }
 	w.transport.MayTakeOver = func(id string) error { defer l.at("MayTakeOver"); return t.MayTakeOver(id) }
 	w.transport.MayElect = func(id string, index, term uint64) error {
 		defer l.at("MayElect")

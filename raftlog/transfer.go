@@ -60,10 +60,10 @@ func (h *handover) transfer(ctx context.Context, id string) error {
 func (h *handover) transferTo(ctx context.Context, to *Peer) error {
 	n := h.node
 	id, term := raft.ServerID(to.ID), n.leadership.term.Load()
-	current := func() bool { return n.transport.Matches().Of(id) >= n.raft.LastIndex() }
+	current := func() bool { return n.transport.Matches().MatchIndex(id) >= n.raft.LastIndex() }
 	if !h.pollUntil(ctx, n.timeouts.electionTime(), current) {
 		last := n.raft.LastIndex()
-		missing := last - min(n.transport.Matches().Of(id), last)
+		missing := last - min(n.transport.Matches().MatchIndex(id), last)
 		return errors.Join(ctx.Err(), fmt.Errorf("it is %d entries behind", missing))
 	}
 	if err := n.transport.SendTimeoutNow(id, raft.ServerAddress(to.RaftAddr), term); err != nil {

@@ -26,8 +26,9 @@ func (n *Node) newWiring() *wiring {
 		Voters: n.members.voters, Member: n.members.hasAt, Addresses: n.roster.addressesOf, OnPeerGone: n.peerGone,
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Committed: n.committed, OnProgress: func() { n.proposers.progress(false) },
-		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe, MayOvertake: n.mayOvertake,
-		MayElect: n.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.handover.mayTakeOver,
+		Lease: n.leases.on, OnLeaderHeartbeat: n.onLeaderContact, OnPeerClock: n.clocks.observe,
+		MayOvertake: n.mayOvertake,
+		MayElect:    n.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.handover.mayTakeOver,
 		SyncTerm:   n.stable.syncTerm,
 		Shortage:   n.reportShortage,
 		OnShortage: n.space.reported,
@@ -35,8 +36,8 @@ func (n *Node) newWiring() *wiring {
 		Bulk: withUnusedGroups(o.UnusedGroups,
 			n.withChores(n.withCleared(n.refilling.withExcerpts(n.outgoing.bulk)))),
 		Relayed: n.relayed,
-		Entry:   n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
-		Holds:           func(index, term uint64) bool { return o.Recovery.end == logEnd{index, term} },
+		Entry:   n.contiguousEntry, IsApplied: func(index uint64) bool { return n.Applied() >= index },
+		HasEntry:        func(index, term uint64) bool { return o.Recovery.end == logEnd{index, term} },
 		OnInstallFailed: o.OfferFailed, NeedsFiles: n.needsFiles,
 	}
 	if o.rewire != nil {

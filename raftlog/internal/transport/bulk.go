@@ -26,10 +26,10 @@ import (
 // sendBulk sends size bytes of r. buf is memory for a chunk, given back. Every chunk has timeout to be taken.
 func sendBulk(w *wire, buf []byte, r io.Reader, size int64, timeout time.Duration) ([]byte, error) {
 	for size > 0 {
-		n := int(min(size, pieceBytes))
+		n := int(min(size, sendStepBytes))
 		buf = begin(buf, kindChunk)
 		if cap(buf) < wireHeadBytes+n {
-			buf = append(make([]byte, 0, wireHeadBytes+pieceBytes), buf...)
+			buf = append(make([]byte, 0, wireHeadBytes+sendStepBytes), buf...)
 		}
 		buf = buf[:wireHeadBytes+n]
 		if _, err := io.ReadFull(r, buf[wireHeadBytes:]); err != nil {

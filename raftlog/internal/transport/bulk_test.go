@@ -336,8 +336,8 @@ func TestInstallSnapshot(t *testing.T) {
 			string(seen.Configuration) != "members" || string(seen.ID) != "a" {
 			t.Errorf("%d bytes arrived, %+v", len(got), seen)
 		}
-		if a.match.Of("b") != 50 || !a.match.AgreedSince().IsZero() {
-			t.Errorf("match index %d, lease from %v", a.match.Of("b"), a.match.AgreedSince())
+		if a.match.MatchIndex("b") != 50 || !a.match.AgreedSince().IsZero() {
+			t.Errorf("match index %d, lease from %v", a.match.MatchIndex("b"), a.match.AgreedSince())
 		}
 		time.Sleep(10 * travel)
 		if a.connections() != (connections{}) || b.connections() != (connections{}) {
@@ -353,7 +353,7 @@ func TestInstallOfWhatIsThere(t *testing.T) {
 		a, b := nodes[0], nodes[1]
 		asked := uint64(0)
 		b.restart(func(o *Options) {
-			o.Have = func(index uint64) bool {
+			o.IsApplied = func(index uint64) bool {
 				asked = index
 				return true
 			}
@@ -363,8 +363,8 @@ func TestInstallOfWhatIsThere(t *testing.T) {
 		if err != nil || !resp.Success || resp.Term != 2 || asked != 50 {
 			t.Errorf("%+v, %v, asked for %d", resp, err, asked)
 		}
-		if a.match.Of("b") != 50 || !a.match.AgreedSince().IsZero() {
-			t.Errorf("match index %d, lease from %v", a.match.Of("b"), a.match.AgreedSince())
+		if a.match.MatchIndex("b") != 50 || !a.match.AgreedSince().IsZero() {
+			t.Errorf("match index %d, lease from %v", a.match.MatchIndex("b"), a.match.AgreedSince())
 		}
 		if _, err := a.installs(strings.NewReader("cut"), len(data)); err == nil {
 			t.Error("a stream that was cut is agreed to")
@@ -403,7 +403,7 @@ func TestInstallThatFails(t *testing.T) {
 					(c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) || resp.Success {
 					t.Errorf("%+v, %v", resp, err)
 				}
-				if a.match.Of("b") != 0 {
+				if a.match.MatchIndex("b") != 0 {
 					t.Error("it counted")
 				}
 				b.wantLines()

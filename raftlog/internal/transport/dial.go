@@ -58,7 +58,7 @@ func (t *Transport) dial(
 	return c, nil
 }
 
-// dialAddress is where to dial a node: the first place where it may be, or, after a failure there, the next.
+// dialAddress is where to dial a node: the first of its addresses, or, after a failure there, the next.
 func (t *Transport) dialAddress(id raft.ServerID, addr raft.ServerAddress) string {
 	targets := t.AddressesOf(id, addr)
 	t.mu.Lock()
@@ -75,7 +75,7 @@ func (t *Transport) AddressesOf(id raft.ServerID, addr raft.ServerAddress) []str
 	return slices.Compact(slices.DeleteFunc(all, func(s string) bool { return s == "" }))
 }
 
-// dialFailed has the next attempt go to the next place, unless another one that failed has seen to that.
+// dialFailed has the next attempt go to the next address, unless another one that failed has seen to that.
 func (t *Transport) dialFailed(id raft.ServerID, addr raft.ServerAddress, target string) {
 	targets := t.AddressesOf(id, addr)
 	t.mu.Lock()
@@ -109,7 +109,7 @@ func (t *Transport) register(conn net.Conn, inbound bool) bool {
 		closeNow(conn)
 		return false
 	}
-	if c, ok := plain(conn).(*net.TCPConn); ok {
+	if c, ok := rawConn(conn).(*net.TCPConn); ok {
 		_ = c.SetNoDelay(true) // Go's default; whoever dialed may have thought otherwise
 	}
 	t.open[conn] = struct{}{}
@@ -119,8 +119,8 @@ func (t *Transport) register(conn net.Conn, inbound bool) bool {
 	return true
 }
 
-// plain is the connection below TLS.
-func plain(conn net.Conn) net.Conn {
+// rawConn is the connection below TLS.
+func rawConn(conn net.Conn) net.Conn {
 	if c, ok := conn.(*tls.Conn); ok {
 		return c.NetConn()
 	}
@@ -128,7 +128,7 @@ func plain(conn net.Conn) net.Conn {
 }
 
 // closeNow closes a connection without a word. TLS would say goodbye first, and wait for a peer that does not read.
-func closeNow(conn net.Conn) { _ = plain(conn).Close() }
+func closeNow(conn net.Conn) { _ = rawConn(conn).Close() }
 
 // release closes a connection. It may be called twice.
 func (t *Transport) release(conn net.Conn, inbound bool) {
@@ -192,9 +192,9 @@ func (t *Transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time
 // exchange ends at the deadline, or, if the request is large, when it has made no progress for a timeout.
 func (c *outbound) exchange(x exchange, timeout time.Duration, deadline time.Time) error {
 	c.out = x.request(c.out)
-	large, err := len(c.out) > pieceBytes, error(nil)
+	large, err := len(c.out) > sendStepBytes, error(nil)
 	if large {
-		err = c.wire.push(c.out, timeout)
+		err = c.wire.sendInSteps(c.out, timeout)
 	} else {
 		err = c.wire.send(c.out, deadline)
 	}
@@ -233,16 +233,16 @@ func (t *Transport) takeIdle(id raft.ServerID, addr raft.ServerAddress) *outboun
 	}
 }
 
-// putIdle puts a connection into the pool if there is room.
+// putIdle puts a connection into the pool unless that is full.
 func (t *Transport) putIdle(c *outbound) {
 	c.pooled = time.Now()
 	t.mu.Lock()
-	room := !t.closed && len(t.idle[c.addr]) < idlePerPeer
-	if room {
+	fits := !t.closed && len(t.idle[c.addr]) < idlePerPeer
+	if fits {
 		t.idle[c.addr] = append(t.idle[c.addr], c)
 	}
 	t.mu.Unlock()
-	if !room {
+	if !fits {
 		t.disconnect(c)
 	}
 }
@@ -261,8 +261,8 @@ func (t *Transport) disconnectIdle(addr raft.ServerAddress, after time.Time) {
 	}
 }
 
-// Greet opens a connection for the sake of its hellos. A node that is down says hello itself when it is back.
-func (t *Transport) Greet(s raft.Server) {
+// ExchangeHellos opens a connection for the sake of its hellos. A node that is down says hello itself when it is back.
+func (t *Transport) ExchangeHellos(s raft.Server) {
 	if c, err := t.dial(t.ctx, s.ID, s.Address, time.Now().Add(helloTimeoutMax)); err == nil {
 		t.disconnect(c)
 	}

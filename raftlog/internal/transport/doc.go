@@ -11,7 +11,7 @@
 // for the disk, and sends them. So a follower receives the next entries while the previous ones are being synced.
 //
 // Routine heartbeats wait neither for the disk nor for a leader's entries: they use their own connections, and may
-// overtake the request that raft is in (forward.go). Their deadline is short. A missed deadline closes those
+// overtake the request that raft is in (dispatch.go). Their deadline is short. A missed deadline closes those
 // pipelines to the peer that have received nothing in the meantime, because TCP's backoff would keep them stalled long
 // after the network is back.
 //

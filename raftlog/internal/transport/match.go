@@ -37,11 +37,11 @@ type Matches struct {
 	majority atomic.Uint64 // written under mu, so that it belongs to term
 	seen     atomic.Uint64 // = term
 
-	mu    sync.Mutex
-	term  uint64
-	peers map[raft.ServerID]peerMatch
-	void  bool          // no lease in this term any more
-	wake  chan struct{} // nil: nobody waits
+	mu           sync.Mutex
+	term         uint64
+	peers        map[raft.ServerID]peerMatch
+	leaseRevoked bool          // no lease in this term any more
+	wake         chan struct{} // nil: nobody waits
 }
 
 type peerMatch struct {
@@ -74,7 +74,7 @@ func (m *Matches) Term() uint64 { return m.seen.Load() }
 
 // begin empties the table. Under mu.
 func (m *Matches) begin(term uint64) {
-	m.term, m.void = term, false
+	m.term, m.leaseRevoked = term, false
 	clear(m.peers)
 	m.majority.Store(0)
 	m.seen.Store(term)
@@ -113,7 +113,7 @@ func (m *Matches) NoteLocal() { m.recompute() }
 // recompute raises the majority's index and wakes who waits. The voters are asked outside the lock: whoever knows them
 // may be calling.
 func (m *Matches) recompute() {
-	if m.leads() {
+	if m.hasAcks() {
 		voters := m.voters()
 		m.mu.Lock()
 		if index := m.median(voters); index > m.majority.Load() {
@@ -127,8 +127,8 @@ func (m *Matches) recompute() {
 	}
 }
 
-// leads reports whether somebody acknowledged something in this term; on other nodes the table says nothing.
-func (m *Matches) leads() bool {
+// hasAcks reports whether somebody acknowledged something in this term; on other nodes the table says nothing.
+func (m *Matches) hasAcks() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.peers) > 0
@@ -151,14 +151,14 @@ func (m *Matches) median(voters []raft.ServerID) uint64 {
 	var space [16]uint64
 	held := space[:0]
 	for _, id := range voters {
-		held = append(held, m.disk(id))
+		held = append(held, m.durableIndexOf(id))
 	}
 	slices.Sort(held)
 	return held[(len(held)-1)/2]
 }
 
-// disk is the index up to which a voter's disk holds the log, as far as is known. Under mu.
-func (m *Matches) disk(id raft.ServerID) uint64 {
+// durableIndexOf is the index up to which a voter's disk holds the log, as far as is known. Under mu.
+func (m *Matches) durableIndexOf(id raft.ServerID) uint64 {
 	if id == m.self {
 		return m.local()
 	}
@@ -197,9 +197,9 @@ func (m *Matches) IndexOnAllVoters() uint64 {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	least := m.disk(voters[0])
+	least := m.durableIndexOf(voters[0])
 	for _, id := range voters[1:] {
-		least = min(least, m.disk(id))
+		least = min(least, m.durableIndexOf(id))
 	}
 	return least
 }
@@ -211,15 +211,15 @@ func (m *Matches) ReplicaCount(index uint64) int {
 	defer m.mu.Unlock()
 	n := 0
 	for _, id := range voters {
-		if m.disk(id) >= index {
+		if m.durableIndexOf(id) >= index {
 			n++
 		}
 	}
 	return n
 }
 
-// Of is the match index of one peer in this term.
-func (m *Matches) Of(id raft.ServerID) uint64 {
+// MatchIndex is the match index of one peer in this term.
+func (m *Matches) MatchIndex(id raft.ServerID) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.peers[id].match
@@ -260,7 +260,7 @@ func (m *Matches) LeaseEnd() time.Time {
 	voters := m.voters()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.void || len(voters) == 0 || m.lease == nil {
+	if m.leaseRevoked || len(voters) == 0 || m.lease == nil {
 		return time.Time{}
 	}
 	var space [16]time.Time
@@ -280,10 +280,10 @@ func (m *Matches) LeaseEnd() time.Time {
 	return ends[(len(ends)-1)/2]
 }
 
-// voidLease ends the lease for the rest of the term. The next answer must not bring it back: once somebody was told to
-// stand for election, the others may elect it at any later time, whatever they agreed to.
-func (m *Matches) voidLease() {
+// revokeLease ends the lease for the rest of the term. The next answer must not bring it back: once somebody was told
+// to stand for election, the others may elect it at any later time, whatever they agreed to.
+func (m *Matches) revokeLease() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.void = true
+	m.leaseRevoked = true
 }

@@ -112,8 +112,8 @@ func TestMatchOfAnOlderTerm(t *testing.T) {
 		t.Error("the same term emptied the table")
 	}
 	m.observe(3)
-	if m.Safe() != 0 || m.Of("b") != 0 || m.IndexOnAllVoters() != 0 {
-		t.Errorf("safe %d, b holds %d in a new term", m.Safe(), m.Of("b"))
+	if m.Safe() != 0 || m.MatchIndex("b") != 0 || m.IndexOnAllVoters() != 0 {
+		t.Errorf("safe %d, b holds %d in a new term", m.Safe(), m.MatchIndex("b"))
 	}
 	m.answered("b", 2, time.Now(), 9)
 	m.answered("c", 2, time.Now(), 9)
@@ -123,8 +123,8 @@ func TestMatchOfAnOlderTerm(t *testing.T) {
 	m.answered("b", 3, time.Now(), 4)
 	m.answered("b", 3, time.Now(), 2) // late
 	m.answered("c", 4, time.Now(), 1)
-	if m.Of("b") != 0 || m.Of("c") != 1 {
-		t.Errorf("b holds %d, c %d", m.Of("b"), m.Of("c"))
+	if m.MatchIndex("b") != 0 || m.MatchIndex("c") != 1 {
+		t.Errorf("b holds %d, c %d", m.MatchIndex("b"), m.MatchIndex("c"))
 	}
 }
 
@@ -258,7 +258,7 @@ func TestVoidLease(t *testing.T) {
 	m := newMatchTable("a", "b", "c")
 	m.lease = func(raft.ServerID) time.Duration { return time.Minute }
 	m.answered("b", 2, time.Now(), 0)
-	m.voidLease()
+	m.revokeLease()
 	m.answered("b", 2, time.Now(), 5)
 	if !m.LeaseEnd().IsZero() {
 		t.Error("the lease came back in the same term")
@@ -329,7 +329,7 @@ func TestTheEndOfTheLease(t *testing.T) {
 		if c.want < 0 != got.IsZero() || (c.want >= 0 && !got.Equal(base.Add(c.want))) {
 			t.Errorf("%v %v: %v", c.lengths, c.sent, got.Sub(base))
 		}
-		m.voidLease()
+		m.revokeLease()
 		if !m.LeaseEnd().IsZero() {
 			t.Error("a void lease has an end")
 		}

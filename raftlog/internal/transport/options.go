@@ -50,10 +50,11 @@ type Options struct {
 	// MayOvertake reports whether a heartbeat may be handled while raft's goroutine is inside a leader's request. Must
 	// not block. Nil: the handler takes all heartbeats, whatever that goroutine does.
 	MayOvertake func(from raft.ServerID, term uint64) bool
-	// Leader is told at every heartbeat what the node that leads has said of itself. Must not block. May be nil.
-	Leader func(h *Hello)
-	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.
-	Clock func(id raft.ServerID, ms uint64)
+	// OnLeaderHeartbeat is told at every heartbeat what the node that leads has said of itself. Must not block. May be
+	// nil.
+	OnLeaderHeartbeat func(h *Hello)
+	// OnPeerClock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.
+	OnPeerClock func(id raft.ServerID, ms uint64)
 	// Shortage goes with answers to heartbeats, to the leader's OnShortage. Offer goes with heartbeats, to the
 	// followers' OnOffer: the size of the leader's files, what compression saves of it, and an index that is committed,
 	// even if nothing has been in this term. An older version says nothing, which counts as 0. None may block; each may
@@ -70,10 +71,11 @@ type Options struct {
 	// NeedsFiles reports that a peer's log must not be continued after index last. Raft is then told that it is empty.
 	// After an error, the request is tried again. Must not block. Nil: never.
 	NeedsFiles func(id raft.ServerID, last uint64) (bool, error)
-	// Have reports whether index is applied here: a snapshot up to there is accepted but not installed. Nil: never.
-	Have func(index uint64) bool
-	// Holds vouches for a committed entry of this log that raft may be unable to read. Must not block. May be nil.
-	Holds func(index, term uint64) bool
+	// IsApplied reports whether index is applied here: a snapshot up to there is accepted but not installed. Nil:
+	// never.
+	IsApplied func(index uint64) bool
+	// HasEntry vouches for a committed entry of this log that raft may be unable to read. Must not block. May be nil.
+	HasEntry func(index, term uint64) bool
 	// OnInstallFailed is told that a peer has answered a snapshot with an error. Must not block. May be nil.
 	OnInstallFailed func()
 	// OnPeerGone is told, once per connection, that one broke on which a node had sent AppendEntries. It may block

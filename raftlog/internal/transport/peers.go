@@ -56,8 +56,9 @@ func (b *peerTable) connected(h Hello) *peerRecord {
 	return r
 }
 
-// Elsewhere reports whether a node of that id is connected from another address and was heard from lately.
-func (t *Transport) Elsewhere(h *Hello, lately time.Duration) bool {
+// ConnectedFromOtherAddress reports whether a node of that id is connected from another address and was heard from
+// lately.
+func (t *Transport) ConnectedFromOtherAddress(h *Hello, lately time.Duration) bool {
 	b := &t.peerTable
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -122,7 +123,7 @@ func (t *Transport) Peers() []PeerStatus {
 	}
 	b.mu.Unlock()
 	for i := range list {
-		list[i].Match = t.match.Of(list[i].ID)
+		list[i].Match = t.match.MatchIndex(list[i].ID)
 	}
 	slices.SortFunc(list, func(x, y PeerStatus) int { return strings.Compare(string(x.ID), string(y.ID)) })
 	return list

@@ -104,17 +104,17 @@ func (t *Transport) pipelinesTo(id raft.ServerID) map[*pipeline]int64 {
 	defer t.mu.Unlock()
 	for p := range t.pipes {
 		if p.id == id {
-			found[p] = p.c.wire.arrived()
+			found[p] = p.c.wire.deliveredBytes()
 		}
 	}
 	return found
 }
 
-// breakStuck closes those pipelines by which nothing has arrived since. What moves is slow, not dead: its message would
-// have to begin anew.
-func breakStuck(since map[*pipeline]int64) {
+// closeStalled closes those pipelines by which nothing has arrived since. What moves is slow, not dead: its message
+// would have to begin anew.
+func closeStalled(since map[*pipeline]int64) {
 	for p, before := range since {
-		if p.c.wire.arrived() <= before {
+		if p.c.wire.deliveredBytes() <= before {
 			p.fail()
 		}
 	}
@@ -150,7 +150,7 @@ func (p *pipeline) AppendEntries(
 		return nil, raft.ErrPipelineShutdown
 	}
 	p.c.out = encodeAppend(p.c.out, args, commit)
-	err = p.c.wire.push(p.c.out, p.t.o.Timeout)
+	err = p.c.wire.sendInSteps(p.c.out, p.t.o.Timeout)
 	p.c.out = reusable(p.c.out)
 	if err != nil {
 		p.fail()

@@ -50,8 +50,8 @@ func TestPipeline(t *testing.T) {
 				f.Request().Entries[0].Index != i {
 				t.Fatalf("answer %d: %+v, %v", i, f.Response(), err)
 			}
-			if a.match.Of("b") < i {
-				t.Errorf("match index %d after answer %d", a.match.Of("b"), i)
+			if a.match.MatchIndex("b") < i {
+				t.Errorf("match index %d after answer %d", a.match.MatchIndex("b"), i)
 			}
 		}
 		if took, single := time.Since(start), 200*travel; took > single/2 {
@@ -134,8 +134,8 @@ func TestPipelineWaitsForTheDisk(t *testing.T) {
 			}
 			b.disk.holds(uint64(i + 1))
 			time.Sleep(10 * travel)
-			if !ended() || f.Error() != nil || a.match.Of("b") != uint64(i+1) {
-				t.Errorf("answer %d: %v, match index %d", i+1, f.Error(), a.match.Of("b"))
+			if !ended() || f.Error() != nil || a.match.MatchIndex("b") != uint64(i+1) {
+				t.Errorf("answer %d: %v, match index %d", i+1, f.Error(), a.match.MatchIndex("b"))
 			}
 		}
 	})
@@ -211,7 +211,7 @@ func TestRefusalEndsThePipeline(t *testing.T) {
 		if err := p.Close(); err != nil {
 			t.Error(err)
 		}
-		if a.match.Of("b") != 0 {
+		if a.match.MatchIndex("b") != 0 {
 			t.Error("a refusal counted")
 		}
 	})
@@ -320,7 +320,7 @@ func TestLateHeartbeatBreaksPipelines(t *testing.T) {
 		}
 		start := time.Now()
 		b.host.Pause()
-		if _, err := a.appendTo("b", a.beats()); !isTimeout(err) || time.Since(start) != beatTimeoutMax {
+		if _, err := a.appendTo("b", a.beats()); !isTimeout(err) || time.Since(start) != shortCallTimeoutMax {
 			t.Errorf("the heartbeat: %v after %v", err, time.Since(start))
 		}
 		if !later(func() { _ = f.Error() })() || f.Error() == nil {
@@ -370,8 +370,8 @@ func TestPipelineTrims(t *testing.T) {
 		r := a.request(EntriesPerMessageMax + 10)
 		f, err := p.AppendEntries(r, new(raft.AppendEntriesResponse))
 		if err != nil || f.Error() != nil || len(r.Entries) != EntriesPerMessageMax ||
-			a.match.Of("b") != 10+EntriesPerMessageMax {
-			t.Errorf("%v, %d entries left, match index %d", err, len(r.Entries), a.match.Of("b"))
+			a.match.MatchIndex("b") != 10+EntriesPerMessageMax {
+			t.Errorf("%v, %d entries left, match index %d", err, len(r.Entries), a.match.MatchIndex("b"))
 		}
 		r = a.request(1)
 		r.Entries[0].Data = make([]byte, appendBodyMax)

@@ -27,7 +27,7 @@ func (t *Transport) Relay(
 		return nil, fmt.Errorf("raftlog: relay: a request of %d bytes, the limit is %d", len(request), relayBodyMax)
 	}
 	c := t.takeIdle(id, addr)
-	if c != nil && !c.wire.quiet() { // unlike raft's calls, this one cannot be repeated if the peer has restarted
+	if c != nil && !c.wire.isIdle() { // unlike raft's calls, this one cannot be repeated if the peer has restarted
 		t.disconnect(c)
 		t.disconnectIdle(addr, time.Now())
 		c = nil
@@ -50,14 +50,14 @@ func (t *Transport) Relay(
 	return nil, fmt.Errorf("raftlog: relay to %s: %w", id, errors.Join(ctx.Err(), err))
 }
 
-// quiet reports that nothing has arrived on an idle connection, in particular not its end.
-func (w *wire) quiet() bool {
-	_, _, err := w.receiveBy(time.Now().Add(quietProbe), smallBodyMax)
+// isIdle reports that nothing has arrived on an idle connection, in particular not its end.
+func (w *wire) isIdle() bool {
+	_, _, err := w.receiveBy(time.Now().Add(idleProbeTimeout), smallBodyMax)
 	return isTimeout(err) && w.conn.SetReadDeadline(time.Time{}) == nil
 }
 
 func askRelay(w *wire, request []byte, timeout time.Duration) ([]byte, error) {
-	if err := w.push(append(begin(nil, kindRelay), request...), timeout); err != nil {
+	if err := w.sendInSteps(append(begin(nil, kindRelay), request...), timeout); err != nil {
 		return nil, err
 	}
 	k, body, err := w.receive(smallBodyMax)

@@ -37,12 +37,12 @@ type inbound struct {
 	left   atomic.Bool
 
 	// read's own
-	name     []byte                // the peer's id
-	leads    bool                  // AppendEntries came
-	promise  time.Duration         // that each of them gets
-	heard    time.Duration         // when the last request came, since the peer table's epoch
-	deadline *time.Timer           // of the request that waits for raft
-	response chan raft.RPCResponse // of call
+	name         []byte                // the peer's id
+	leads        bool                  // AppendEntries came
+	leasePromise time.Duration         // that each of them gets
+	heard        time.Duration         // when the last request came, since the peer table's epoch
+	deadline     *time.Timer           // of the request that waits for raft
+	response     chan raft.RPCResponse // of call
 
 	// respond's own
 	out     []byte
@@ -133,7 +133,7 @@ func (c *inbound) handshake() error {
 	deadline, _ := ctx.Deadline()
 	var err error
 	c.peer, err = c.t.serverHello(c.wire, deadline)
-	c.name, c.promise = []byte(c.peer.NodeID), promiseTo(c.peer.Times, c.t.o.Self().Times.HeartbeatTimeout)
+	c.name, c.leasePromise = []byte(c.peer.NodeID), leasePromiseTo(c.peer.Times, c.t.o.Self().Times.HeartbeatTimeout)
 	return err
 }
 
@@ -186,7 +186,7 @@ func (c *inbound) handle(k kind, f *codec.Reader) error {
 	case kindTimeoutNow:
 		r := new(raft.TimeoutNowRequest)
 		decodeTimeoutNow(f, r)
-		c.t.promises.released.Store(readOptional(f))
+		c.t.leasePromises.released.Store(readOptional(f))
 		return c.dispatch(k, f, &r.RPCHeader, r)
 	case kindInstall:
 		r := new(raft.InstallSnapshotRequest)
@@ -211,7 +211,7 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 		return fmt.Errorf("%w: kind %d with %d entries", errMalformed, k, len(a.Entries))
 	}
 	c.leads = true
-	extend(&c.t.promises.own, c.heard+c.promise) // before raft agrees, so that no later vote can miss it
+	raiseTo(&c.t.leasePromises.own, c.heard+c.leasePromise) // before raft agrees, so that no later vote can miss it
 	c.t.match.observe(a.Term)
 	c.t.observeCommit(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
@@ -222,8 +222,8 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 			c.t.o.OnOffer(int64(bytes), int64(saved), max(commit, index))
 		}
 		c.t.commitKnown.Store(true)
-		if c.t.o.Leader != nil {
-			c.t.o.Leader(&c.peer)
+		if c.t.o.OnLeaderHeartbeat != nil {
+			c.t.o.OnLeaderHeartbeat(&c.peer)
 		}
 	}
 	p := pending{kind: kindAppended, response: make(chan raft.RPCResponse, 1)}
@@ -236,7 +236,7 @@ func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 	if n := len(a.Entries); n > 0 {
 		p.last = a.Entries[n-1].Index
 	}
-	if c.t.o.Holds != nil && c.t.o.Holds(a.PrevLogEntry, a.PrevLogTerm) {
+	if c.t.o.HasEntry != nil && c.t.o.HasEntry(a.PrevLogEntry, a.PrevLogTerm) {
 		a.PrevLogEntry, a.PrevLogTerm = 0, 0 // the logs match there, so raft need not look
 	}
 	said, err := c.call(raft.RPC{Command: a})
@@ -277,17 +277,17 @@ func (c *inbound) dispatch(k kind, f *codec.Reader, h *raft.RPCHeader, request a
 		p.response <- raft.RPCResponse{Error: err}
 		return c.enqueue(p)
 	}
-	c.t.passAsVoter(h, request)
-	if _, err := c.forward(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {
+	c.t.treatAsVoter(h, request)
+	if _, err := c.sendToRaft(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {
 		return err
 	}
 	return c.enqueue(p)
 }
 
-// passAsVoter lets a candidate be judged by its log alone, as Raft's paper has it. hashicorp/raft refuses one that is
+// treatAsVoter lets a candidate be judged by its log alone, as Raft's paper has it. hashicorp/raft refuses one that is
 // no voter in its own configuration, although this node may have missed the promotion and that candidate may be the
 // only one who can win. It uses the id for nothing else: the vote goes to the address.
-func (t *Transport) passAsVoter(candidate *raft.RPCHeader, request any) {
+func (t *Transport) treatAsVoter(candidate *raft.RPCHeader, request any) {
 	voters := t.o.Voters()
 	if len(voters) == 0 || slices.Contains(voters, raft.ServerID(candidate.ID)) {
 		return
@@ -339,7 +339,7 @@ func (c *inbound) install(f *codec.Reader, r *raft.InstallSnapshotRequest) error
 	c.leads = true
 	c.t.match.observe(r.Term)
 	data := &bulkTransfer{w: c.wire, left: r.Size, timeout: c.t.o.Timeout}
-	if c.t.o.Have != nil && c.t.o.Have(r.LastLogIndex) {
+	if c.t.o.IsApplied != nil && c.t.o.IsApplied(r.LastLogIndex) {
 		return c.skipSnapshot(r, data)
 	}
 	p := pending{kind: kindInstalled, response: make(chan raft.RPCResponse, 1), busy: true}
@@ -415,7 +415,7 @@ func (c *inbound) answer(p pending) error {
 	}
 	c.out = encodeAnswer(c.out, p.kind, said)
 	if _, voted := said.Response.(*raft.RequestVoteResponse); voted {
-		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(c.t.left(&c.t.promises.own)))
+		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(c.t.timeUntil(&c.t.leasePromises.own)))
 	}
 	if appended && p.last == 0 {
 		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(time.Now().UnixMilli()))

@@ -255,19 +255,19 @@ func TestDeadlines(t *testing.T) {
 			most time.Duration
 		}{
 			"AppendEntries": {func() error { _, err := a.appendTo("b", a.request(1)); return err }, testTimeout},
-			"heartbeat":     {func() error { _, err := a.appendTo("b", a.beats()); return err }, beatTimeoutMax},
+			"heartbeat":     {func() error { _, err := a.appendTo("b", a.beats()); return err }, shortCallTimeoutMax},
 			"vote": {func() error {
 				return a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()},
 					new(raft.RequestVoteResponse))
-			}, beatTimeoutMax + VoteSyncMax},
+			}, shortCallTimeoutMax + VoteSyncMax},
 			"pre-vote": {func() error {
 				return a.RequestPreVote("b", "b:1", &raft.RequestPreVoteRequest{RPCHeader: a.header()},
 					new(raft.RequestPreVoteResponse))
-			}, beatTimeoutMax},
+			}, shortCallTimeoutMax},
 			"timeout now": {func() error {
 				return a.TimeoutNow("b", "b:1", &raft.TimeoutNowRequest{RPCHeader: a.header()},
 					new(raft.TimeoutNowResponse))
-			}, beatTimeoutMax},
+			}, shortCallTimeoutMax},
 		}
 		for _, there := range []func(){func() {}, func() { b.host.PowerOff() }} {
 			there()

@@ -23,17 +23,17 @@ var ErrStopped = errors.New("the node is stopping")
 
 // Transport implements raft.Transport, raft.WithPreVote and raft.WithClose.
 type Transport struct {
-	o         Options
-	match     *Matches
-	promises  promises
-	peerTable peerTable
-	refusals  warn.Refusals
-	consume   chan raft.RPC
-	inside    chan struct{}                  // a token, while raft handles a leader's request (forward.go)
-	beat      atomic.Pointer[func(raft.RPC)] // set by raft when it starts
-	pullSlots chan struct{}                  // one element per pull being served
-	ctx       context.Context                // ends with Close
-	cancel    context.CancelFunc
+	o                Options
+	match            *Matches
+	leasePromises    leasePromises
+	peerTable        peerTable
+	refusals         warn.Refusals
+	consume          chan raft.RPC
+	inLeaderRequest  chan struct{}                  // a token, while raft handles a leader's request (dispatch.go)
+	heartbeatHandler atomic.Pointer[func(raft.RPC)] // set by raft when it starts
+	pullSlots        chan struct{}                  // one element per pull being served
+	ctx              context.Context                // ends with Close
+	cancel           context.CancelFunc
 
 	stored       atomic.Uint64 // the last index that this process has placed in the log
 	leaderCommit atomic.Uint64 // the highest commit index that a leader has told
@@ -46,7 +46,7 @@ type Transport struct {
 	inbound      int // of them
 	idle         map[raft.ServerAddress][]*outbound
 	pipes        map[*pipeline]struct{}
-	dialFailures map[raft.ServerID]int // how often a node was not found: which of its places is next
+	dialFailures map[raft.ServerID]int // how often a node was not found: which of its addresses is next
 }
 
 var (
@@ -59,7 +59,7 @@ var (
 func New(o Options) *Transport {
 	o.complete()
 	t := &Transport{
-		o: o, consume: make(chan raft.RPC), inside: make(chan struct{}),
+		o: o, consume: make(chan raft.RPC), inLeaderRequest: make(chan struct{}),
 		pullSlots: make(chan struct{}, pullsMax),
 		open:      make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound),
 		pipes: make(map[*pipeline]struct{}), dialFailures: make(map[raft.ServerID]int),
@@ -154,7 +154,7 @@ func (t *Transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte 
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
 // SetHeartbeatHandler implements raft.Transport. Before it is called, heartbeats go raft's usual way.
-func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { t.beat.Store(&f) }
+func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { t.heartbeatHandler.Store(&f) }
 
 // AppendEntries implements raft.Transport. It may shorten args.Entries; raft goes by what is left. What does not reach
 // a member is sent again: after an error raft would pause, for up to ten seconds, and a member that comes back would
@@ -195,7 +195,7 @@ func (t *Transport) appendEntries(
 	timeout, beat := t.o.Timeout, isHeartbeat(args)
 	var pipelines map[*pipeline]int64
 	if beat {
-		timeout, pipelines = t.beatTimeout(), t.pipelinesTo(id)
+		timeout, pipelines = t.shortCallTimeout(), t.pipelinesTo(id)
 	} else if t.o.NeedsFiles != nil {
 		if needs, err := t.o.NeedsFiles(id, args.PrevLogEntry); needs || err != nil {
 			*resp = raft.AppendEntriesResponse{Term: args.Term, NoRetryBackoff: true}
@@ -221,8 +221,8 @@ func (t *Transport) appendEntries(
 		answer: kindAppended,
 		decode: func(f *codec.Reader) {
 			decodeAppended(f, resp)
-			if beat && f.Len() >= 8 && t.o.Clock != nil {
-				t.o.Clock(id, f.Uint64())
+			if beat && f.Len() >= 8 && t.o.OnPeerClock != nil {
+				t.o.OnPeerClock(id, f.Uint64())
 				if t.o.OnShortage != nil {
 					t.o.OnShortage(id, readOptional(f))
 				}
@@ -230,7 +230,7 @@ func (t *Transport) appendEntries(
 		},
 	})
 	if beat && isTimeout(err) {
-		breakStuck(pipelines)
+		closeStalled(pipelines)
 	}
 	if err == nil {
 		t.acknowledged(id, args, resp, sent)
@@ -274,7 +274,7 @@ func (t *Transport) mayCampaign() error {
 	return t.o.MayCampaign()
 }
 
-func (t *Transport) beatTimeout() time.Duration { return min(t.o.Timeout, beatTimeoutMax) }
+func (t *Transport) shortCallTimeout() time.Duration { return min(t.o.Timeout, shortCallTimeoutMax) }
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(
@@ -288,7 +288,7 @@ func (t *Transport) RequestVote(
 			return err
 		}
 	}
-	return t.call(id, addr, t.beatTimeout()+VoteSyncMax, exchange{ // the voter writes to its disk first
+	return t.call(id, addr, t.shortCallTimeout()+VoteSyncMax, exchange{ // the voter writes to its disk first
 		request: func(b []byte) []byte { return encodeVote(b, args) },
 		answer:  kindVoted,
 		decode: func(f *codec.Reader) {
@@ -307,7 +307,7 @@ func (t *Transport) RequestPreVote(
 	if err := t.mayCampaign(); err != nil {
 		return err
 	}
-	return t.call(id, addr, t.beatTimeout(), exchange{
+	return t.call(id, addr, t.shortCallTimeout(), exchange{
 		request: func(b []byte) []byte { return encodePreVote(b, args) },
 		answer:  kindPreVoted,
 		decode:  func(f *codec.Reader) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
@@ -352,8 +352,8 @@ func (t *Transport) TimeoutNow(
 func (t *Transport) timeoutNow(
 	id raft.ServerID, addr raft.ServerAddress, r *raft.TimeoutNowRequest, term uint64,
 ) error {
-	t.match.voidLease()
-	return t.call(id, addr, t.beatTimeout(), exchange{
+	t.match.revokeLease()
+	return t.call(id, addr, t.shortCallTimeout(), exchange{
 		request: func(b []byte) []byte { return binary.LittleEndian.AppendUint64(encodeTimeoutNow(b, r), term) },
 		answer:  kindTimedOut,
 	})

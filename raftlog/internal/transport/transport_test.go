@@ -122,13 +122,13 @@ func TestSuccessWaitsForTheDisk(t *testing.T) {
 		if ended() {
 			t.Error("success was answered before the last entry was on the disk")
 		}
-		if a.match.Of("b") != 0 {
-			t.Errorf("match index %d before the answer", a.match.Of("b"))
+		if a.match.MatchIndex("b") != 0 {
+			t.Errorf("match index %d before the answer", a.match.MatchIndex("b"))
 		}
 		b.disk.holds(13)
 		time.Sleep(2 * travel)
-		if !ended() || a.match.Of("b") != 13 {
-			t.Errorf("not answered when the disk held it, or not noted: match index %d", a.match.Of("b"))
+		if !ended() || a.match.MatchIndex("b") != 13 {
+			t.Errorf("not answered when the disk held it, or not noted: match index %d", a.match.MatchIndex("b"))
 		}
 	})
 }
@@ -156,7 +156,7 @@ func TestRefusalDoesNotWaitForTheDisk(t *testing.T) {
 		if resp, err := a.appendTo("b", a.request(3)); err != nil || resp.Success || resp.LastLog != 4 {
 			t.Errorf("got %+v, %v", resp, err)
 		}
-		if a.match.Of("b") != 0 || !a.match.AgreedSince().IsZero() {
+		if a.match.MatchIndex("b") != 0 || !a.match.AgreedSince().IsZero() {
 			t.Error("a refusal counted as a promise")
 		}
 	})
@@ -335,7 +335,7 @@ func TestLeaseBeginsWithTheQuestion(t *testing.T) {
 		if start := a.match.AgreedSince(); !start.Equal(asked) {
 			t.Errorf("the lease begins %v after the question", start.Sub(asked))
 		}
-		a.match.voidLease()
+		a.match.revokeLease()
 		if _, err := a.appendTo("b", a.beats()); err != nil || !a.match.LeaseEnd().IsZero() {
 			t.Error("the lease came back after it was void", err)
 		}
@@ -365,7 +365,7 @@ func TestLeaderOfANewTermIsHeard(t *testing.T) {
 		a.raft(agree)
 		b.raft(agree)
 		b.disk.holds(100)
-		if _, err := a.appendTo("b", a.request(3)); err != nil || a.match.Of("b") != 13 {
+		if _, err := a.appendTo("b", a.request(3)); err != nil || a.match.MatchIndex("b") != 13 {
 			t.Fatal("not noted", err)
 		}
 		r := b.request(0)
@@ -373,7 +373,7 @@ func TestLeaderOfANewTermIsHeard(t *testing.T) {
 		if _, err := b.appendTo("a", r); err != nil {
 			t.Fatal(err)
 		}
-		if a.match.Of("b") != 0 || !a.match.AgreedSince().IsZero() {
+		if a.match.MatchIndex("b") != 0 || !a.match.AgreedSince().IsZero() {
 			t.Error("an acknowledgement of term 2 survived term 5")
 		}
 	})
@@ -393,8 +393,9 @@ func TestMessagesAreTrimmed(t *testing.T) {
 		if _, err := a.appendTo("b", r); err != nil {
 			t.Fatal(err)
 		}
-		if got != EntriesPerMessageMax || len(r.Entries) != got || a.match.Of("b") != 10+EntriesPerMessageMax {
-			t.Errorf("%d entries arrived, raft is told %d, match index %d", got, len(r.Entries), a.match.Of("b"))
+		if got != EntriesPerMessageMax || len(r.Entries) != got || a.match.MatchIndex("b") != 10+EntriesPerMessageMax {
+			t.Errorf("%d entries arrived, raft is told %d, match index %d",
+				got, len(r.Entries), a.match.MatchIndex("b"))
 		}
 	})
 }
@@ -565,9 +566,9 @@ func TestLoopback(t *testing.T) {
 	}
 	w := p.(*pipeline).c.wire
 	testkit.Eventually(t, "the kernel's word that all has arrived", func() bool {
-		return w.arrived() == w.written.Load()
+		return w.deliveredBytes() == w.written.Load()
 	})
-	if got := a.match.Of("b"); got != 64001 {
+	if got := a.match.MatchIndex("b"); got != 64001 {
 		t.Errorf("match index %d", got)
 	}
 	if err := p.Close(); err != nil {

@@ -100,7 +100,7 @@ type wire struct {
 }
 
 func newWire(conn net.Conn) *wire {
-	return &wire{conn: conn, r: bufio.NewReaderSize(conn, receiveBufferBytes), unacked: unackedBytes(plain(conn))}
+	return &wire{conn: conn, r: bufio.NewReaderSize(conn, receiveBufferBytes), unacked: unackedBytes(rawConn(conn))}
 }
 
 // receive waits for a message whose body has at most limit bytes. The body belongs to the caller until the next
@@ -166,13 +166,13 @@ func (w *wire) send(b []byte, deadline time.Time) error {
 	return err
 }
 
-// push sends a message that may be large. Each piece has timeout to be taken, so that a slow link is no failure.
-func (w *wire) push(b []byte, timeout time.Duration) error {
+// sendInSteps sends a message that may be large. Each piece has timeout to be taken, so that a slow link is no failure.
+func (w *wire) sendInSteps(b []byte, timeout time.Duration) error {
 	for rest := seal(b); len(rest) > 0; {
 		if err := w.conn.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 			return err
 		}
-		n, err := w.conn.Write(rest[:min(len(rest), pieceBytes)])
+		n, err := w.conn.Write(rest[:min(len(rest), sendStepBytes)])
 		w.written.Add(int64(n))
 		if err != nil {
 			return err
@@ -182,8 +182,8 @@ func (w *wire) push(b []byte, timeout time.Duration) error {
 	return nil
 }
 
-// arrived is how many bytes of what was pushed have reached the peer's machine. Any goroutine.
-func (w *wire) arrived() int64 { return w.written.Load() - w.unacked() }
+// deliveredBytes is how many bytes of what was pushed have reached the peer's machine. Any goroutine.
+func (w *wire) deliveredBytes() int64 { return w.written.Load() - w.unacked() }
 
 // receiveAnswer receives the answer to a message by the deadline. One to a large message, which another goroutine may
 // still be sending, has a timeout from when the last bytes of it reached the peer's machine.
@@ -191,13 +191,13 @@ func (w *wire) receiveAnswer(large bool, deadline time.Time, timeout time.Durati
 	if !large {
 		return w.receiveBy(deadline, smallBodyMax)
 	}
-	for before := w.arrived(); ; {
+	for before := w.deliveredBytes(); ; {
 		deadline = time.Now().Add(timeout)
 		if err := w.conn.SetReadDeadline(deadline); err != nil {
 			return 0, nil, err
 		}
 		_, err := w.r.Peek(wireHeadBytes)
-		now := w.arrived()
+		now := w.deliveredBytes()
 		if !isTimeout(err) || now <= before {
 			break
 		}

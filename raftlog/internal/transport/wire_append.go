@@ -71,7 +71,7 @@ func isLarge(entries []*raft.Log) bool {
 	size := 0
 	for _, l := range entries {
 		size += len(l.Data) + len(l.Extensions)
-		if size > pieceBytes {
+		if size > sendStepBytes {
 			return true
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"ayder/internal/codec"
 )
 
-// promises tells a new leader how long an earlier one may still count on its lease.
+// leasePromises tells a new leader how long an earlier one may still count on its lease.
 //
 // A node that agrees to a leader's request promises that no other node will serve for the length of that leader's
 // lease. Raft keeps the promise only as a rule: it votes at once for a node that was told to stand, and afterwards for
@@ -19,30 +19,30 @@ import (
 // down to vote, which ends its lease.
 //
 // Times count from the peer table's epoch.
-type promises struct {
+type leasePromises struct {
 	own      atomic.Int64  // when this node's promises end
 	voters   atomic.Int64  // when those of the nodes that have voted for it end
 	released atomic.Uint64 // a term whose leader has given up its lease, after waiting out all earlier ones
 }
 
-// driftShare is the share of a promise that is added to it, because clocks do not run at quite the same rate.
-const driftShare = 32
+// clockDriftDivisor adds 1/n to each promise, because clocks do not run at quite the same rate.
+const clockDriftDivisor = 32
 
-// promiseTo is the longest that a leader counts on a request to a node with that heartbeat timeout.
-func promiseTo(leader Times, heartbeat time.Duration) time.Duration {
+// leasePromiseTo is the longest that a leader counts on a request to a node with that heartbeat timeout.
+func leasePromiseTo(leader Times, heartbeat time.Duration) time.Duration {
 	d := min(cmp.Or(leader.Lease, heartbeat), heartbeat)
-	return d + d/driftShare
+	return d + d/clockDriftDivisor
 }
 
-// extend moves end to a time, unless it is later already.
-func extend(end *atomic.Int64, to time.Duration) {
+// raiseTo moves end to a time, unless it is later already.
+func raiseTo(end *atomic.Int64, to time.Duration) {
 	for old := end.Load(); int64(to) > old && !end.CompareAndSwap(old, int64(to)); {
 		old = end.Load()
 	}
 }
 
-// left is the time until end.
-func (t *Transport) left(end *atomic.Int64) time.Duration {
+// timeUntil is the time until end.
+func (t *Transport) timeUntil(end *atomic.Int64) time.Duration {
 	return max(time.Duration(end.Load())-t.peerTable.now(), 0)
 }
 
@@ -51,20 +51,20 @@ func (t *Transport) left(end *atomic.Int64) time.Duration {
 func (t *Transport) noteVote(id raft.ServerID, rest *codec.Reader) {
 	now := t.peerTable.now()
 	if rest.Len() >= 8 {
-		extend(&t.promises.voters, now+time.Duration(rest.Uint64()))
+		raiseTo(&t.leasePromises.voters, now+time.Duration(rest.Uint64()))
 		return
 	}
 	for _, p := range t.Peers() {
 		if p.ID == id {
-			extend(&t.promises.voters, now+promiseTo(Times{}, p.Hello.Times.HeartbeatTimeout))
+			raiseTo(&t.leasePromises.voters, now+leasePromiseTo(Times{}, p.Hello.Times.HeartbeatTimeout))
 		}
 	}
 }
 
 // LeasesLeft is how long this node, which has won term, must wait until no earlier leader has a lease.
 func (t *Transport) LeasesLeft(term uint64) time.Duration {
-	if released := t.promises.released.Load(); released != 0 && term == released+1 {
+	if released := t.leasePromises.released.Load(); released != 0 && term == released+1 {
 		return 0
 	}
-	return max(t.left(&t.promises.own), t.left(&t.promises.voters))
+	return max(t.timeUntil(&t.leasePromises.own), t.timeUntil(&t.leasePromises.voters))
 }

@@ -13,13 +13,13 @@ import (
 // leave it: there it neither times out nor votes.
 //
 // Raft leaves a request by sending its response. That channel is unbuffered, and call does not receive from it while a
-// heartbeat has the token from Transport.inside.
+// heartbeat has the token from Transport.inLeaderRequest.
 
 // call gives raft a leader's entries or snapshot, and waits for its response.
 func (c *inbound) call(rpc raft.RPC) (raft.RPCResponse, error) {
 	defer c.startDeadline().Stop()
 	rpc.RespChan = c.response
-	if _, err := c.forward(rpc, nil); err != nil {
+	if _, err := c.sendToRaft(rpc, nil); err != nil {
 		return raft.RPCResponse{}, err
 	}
 	if rpc.Reader != nil { // the leader waits for a snapshot as long as it takes
@@ -29,8 +29,8 @@ func (c *inbound) call(rpc raft.RPC) (raft.RPCResponse, error) {
 		select {
 		case said := <-c.response:
 			return said, nil
-		case c.t.inside <- struct{}{}:
-			<-c.t.inside
+		case c.t.inLeaderRequest <- struct{}{}:
+			<-c.t.inLeaderRequest
 		case <-c.deadline.C: // the connection ends, but heartbeats on others still need the token
 			c.end()
 			c.t.peerTable.disconnected(c.record, &c.left)
@@ -44,21 +44,21 @@ func (c *inbound) call(rpc raft.RPC) (raft.RPCResponse, error) {
 // heartbeat gives a heartbeat to raft's goroutine or, if that is inside a leader's request, to the handler.
 func (c *inbound) heartbeat(a *raft.AppendEntriesRequest, response chan<- raft.RPCResponse) error {
 	rpc := raft.RPC{Command: a, RespChan: response}
-	handler, may := c.t.beat.Load(), c.t.o.MayOvertake
+	handler, may := c.t.heartbeatHandler.Load(), c.t.o.MayOvertake
 	if handler != nil && may == nil {
 		(*handler)(rpc)
 		return nil
 	}
 	defer c.startDeadline().Stop()
 	for {
-		if taken, err := c.forward(rpc, c.t.inside); taken || err != nil {
+		if taken, err := c.sendToRaft(rpc, c.t.inLeaderRequest); taken || err != nil {
 			return err
 		}
 		overtakes := handler != nil && may(raft.ServerID(c.peer.NodeID), a.Term)
 		if overtakes {
 			(*handler)(rpc)
 		}
-		c.t.inside <- struct{}{}
+		c.t.inLeaderRequest <- struct{}{}
 		if overtakes {
 			return nil
 		}
@@ -73,8 +73,8 @@ func (c *inbound) startDeadline() *time.Timer {
 	return c.deadline
 }
 
-// forward waits until raft's goroutine has taken a request, or until a token comes instead.
-func (c *inbound) forward(rpc raft.RPC, token <-chan struct{}) (taken bool, _ error) {
+// sendToRaft waits until raft's goroutine has taken a request, or until a token comes instead.
+func (c *inbound) sendToRaft(rpc raft.RPC, token <-chan struct{}) (taken bool, _ error) {
 	select {
 	case c.t.consume <- rpc:
 		return true, nil
