@@ -42,17 +42,17 @@ func (s *stuckFollower) check(n *Node) {
 	_, fetched, _ := aof.DirUsage(n.o.FS, filepath.Join(n.o.Dir, InstallDir)) // as far as it can be seen
 	bytes := log.DiskBytes() + fetched
 	if last != s.last || bytes > s.bytes {
-		*s = stuckFollower{last, bytes, n.awake()}
+		*s = stuckFollower{last, bytes, n.runningTime()}
 	}
 	// The leader's data may shrink less than this node's did, and this node may compress less than the leader does.
 	_, saved := log.CopyBytes()
 	needed := n.space.leaderBytes.Load() - min(saved, n.space.leaderSaved.Load())
 	// A late heartbeat only postpones the decision. If it restarted the wait, a loaded node would wait forever.
 	leaderSilent := time.Since(n.raft.LastContact()) > n.o.Heartbeat
-	if n.awake().Sub(s.since) < discardAfter || leaderSilent || needed <= 0 || needed > bytes {
+	if n.runningTime().Sub(s.since) < discardAfter || leaderSilent || needed <= 0 || needed > bytes {
 		return
 	}
-	if err := n.discard(); err != nil {
+	if err := n.discardLog(); err != nil {
 		n.o.Logger.Warn("cannot discard the log", "error", err)
 	} else {
 		n.o.Logger.Warn(
@@ -81,9 +81,9 @@ type leaderlessFollower struct{ heard, since time.Time }
 
 func (f *leaderlessFollower) check(n *Node) {
 	if heard := n.raft.LastContact(); f.since.IsZero() || !heard.Equal(f.heard) {
-		*f = leaderlessFollower{heard, n.awake()}
+		*f = leaderlessFollower{heard, n.runningTime()}
 	}
-	if n.o.Restart == nil || n.awake().Sub(f.since) < n.o.Heartbeat+leaderlessRestart ||
+	if n.o.Restart == nil || n.runningTime().Sub(f.since) < n.o.Heartbeat+leaderlessRestart ||
 		n.raft.State() == raft.Leader || !n.thread.AppendBlocked() || !n.o.Log.Full() || n.failed.Load() {
 		return
 	}
@@ -91,8 +91,8 @@ func (f *leaderlessFollower) check(n *Node) {
 	n.fatal(n.o.Restart())
 }
 
-// discard has the next start remove the log. The node stores nothing more.
-func (n *Node) discard() error {
+// discardLog has the next start remove the log. The node stores nothing more.
+func (n *Node) discardLog() error {
 	if n.space.storingTerm.Load() != n.raft.CurrentTerm() { // its log may contradict this one (mayTruncate)
 		return errors.New("the leader changed: restarting the node to compare logs first")
 	}

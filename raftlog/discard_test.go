@@ -29,25 +29,25 @@ func (f *fullFS) Open(path string, mode aof.Mode) (aof.File, error) {
 	return f.FS.Open(path, mode)
 }
 
-// starved is a follower whose disk ran full in the middle of a request of term 1. The test plays its leader, which has
-// a tiny log.
-type starved struct {
+// fullFollower is a follower whose disk ran full in the middle of a request of term 1. The test plays its leader, which
+// has a tiny log.
+type fullFollower struct {
 	*member
 	leader *transport.Transport
 	commit atomic.Uint64 // of the leader
 }
 
-func (c *testCluster) startStarved() *starved { return c.startStarvedWith(time.Minute) }
+func (c *testCluster) startFullFollower() *fullFollower { return c.startFullFollowerWith(time.Minute) }
 
-func (c *testCluster) startStarvedWith(heartbeatTimeout time.Duration) *starved {
+func (c *testCluster) startFullFollowerWith(heartbeatTimeout time.Duration) *fullFollower {
 	t := c.t
-	s, disk := &starved{member: c.members[0]}, &fullFS{FS: c.members[0].fs}
+	s, disk := &fullFollower{member: c.members[0]}, &fullFS{FS: c.members[0].fs}
 	s.fs = disk
 	s.opts = func(o *Options) {
 		o.Heartbeat, o.Election = heartbeatTimeout, time.Minute
 	}
 	s.start(false)
-	testkit.Eventually(t, "room", s.log.CanAppend)
+	testkit.Eventually(t, "capacity", s.log.CanAppend)
 	disk.full.Store(true)
 	s.leader = c.stranger(transport.Hello{NodeID: "leader", Version: transport.Version},
 		transport.Options{
@@ -59,7 +59,7 @@ func (c *testCluster) startStarvedWith(heartbeatTimeout time.Duration) *starved 
 	return s
 }
 
-// tooMuch is more entries, from an index on, than a member with a full disk has room for.
+// tooMuch is more entries, from an index on, than a member with a full disk has space for.
 func tooMuch(first, term uint64) (entries []*raft.Log) {
 	data := make([]byte, largeValueBytes)
 	for i := range uint64(transport.EntriesPerMessageMax) {
@@ -68,22 +68,22 @@ func tooMuch(first, term uint64) (entries []*raft.Log) {
 	return entries
 }
 
-func (s *starved) send(term uint64, entries []*raft.Log) (confirmed bool, err error) {
+func (s *fullFollower) send(term uint64, entries []*raft.Log) (confirmed bool, err error) {
 	var r raft.AppendEntriesResponse
 	a := &raft.AppendEntriesRequest{RPCHeader: rpcHeader("leader", "leader"), Term: term, Entries: entries}
 	err = s.leader.AppendEntries(raft.ServerID(s.id), raft.ServerAddress(s.addr), a, &r)
 	return r.Success, err
 }
 
-func (s *starved) heartbeat(term, commit uint64) {
+func (s *fullFollower) heartbeat(term, commit uint64) {
 	s.commit.Store(commit)
 	if _, err := s.send(term, nil); err != nil {
-		s.t.Error("the heartbeat waits for raft's goroutine, which waits for room:", err)
+		s.t.Error("the heartbeat waits for raft's goroutine, which waits for space:", err)
 	}
 }
 
-// nextStart tells whether the log is still there after what every version does at its start.
-func (s *starved) nextStart() (kept bool) {
+// nextStart reports whether the log is still there after what every version does at its start.
+func (s *fullFollower) nextStart() (kept bool) {
 	s.stop()
 	if _, err := FinishInstall(s.fs, s.dir); err != nil {
 		s.t.Fatal(err)
@@ -93,7 +93,7 @@ func (s *starved) nextStart() (kept bool) {
 
 func TestDiscard(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
-		s := c.startStarved()
+		s := c.startFullFollower()
 		s.heartbeat(1, 1000)
 		testkit.Eventually(t, "a restart that fails", s.node.failed.Load)
 		s.node.healing.check()
@@ -113,7 +113,7 @@ func TestDiscard(t *testing.T) {
 // does so only while it hears from the leader.
 func TestDiscardBetweenLateHeartbeats(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
-		s := c.startStarvedWith(discardAfter / 3)
+		s := c.startFullFollowerWith(discardAfter / 3)
 		s.heartbeat(1, 1000)
 		time.Sleep(2 * discardAfter)
 		if s.node.failed.Load() {
@@ -124,10 +124,10 @@ func TestDiscardBetweenLateHeartbeats(t *testing.T) {
 	})
 }
 
-// The others may need this node's vote, which raft cannot give while it waits for room.
-func TestAStarvedFollowerWithoutALeaderRestarts(t *testing.T) {
+// The others may need this node's vote, which raft cannot give while it waits for space.
+func TestAFullFollowerWithoutALeaderRestarts(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
-		s := c.startStarvedWith(time.Second)
+		s := c.startFullFollowerWith(time.Second)
 		s.heartbeat(1, 0)
 		s.awaitRestart()
 		if !s.nextStart() {
@@ -137,9 +137,9 @@ func TestAStarvedFollowerWithoutALeaderRestarts(t *testing.T) {
 }
 
 // A node that stood still could hear no leader meanwhile. The monitor stands still here, where it wakes a loop.
-func TestAStarvedFollowerThatWasPausedDoesNotRestart(t *testing.T) {
+func TestAFullFollowerThatWasPausedDoesNotRestart(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
-		s := c.startStarvedWith(time.Second)
+		s := c.startFullFollowerWith(time.Second)
 		s.heartbeat(1, 0)
 		resumed := make(chan struct{})
 		s.node.NewProposer(func() { time.Sleep(2 * leaderlessRestart); close(resumed) }).refused.Store(true)
@@ -154,7 +154,7 @@ func TestAStarvedFollowerThatWasPausedDoesNotRestart(t *testing.T) {
 // The leader repeats the request of which a part was stored, before the program has started over.
 func TestDiscardWhileEntriesArrive(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
-		s := c.startStarved()
+		s := c.startFullFollower()
 		s.heartbeat(1, 1000)
 		s.awaitRestart()
 		if confirmed, err := s.send(1, tooMuch(1, 1)); confirmed || err != nil {
@@ -169,7 +169,7 @@ func TestNoDiscardForAnotherHistory(t *testing.T) {
 	for name, leader := range map[string]logEnd{"shorter": {Index: 1, Term: 1}, "longer": {Index: 2000, Term: 2}} {
 		t.Run(name, func(t *testing.T) {
 			onCluster(t, 1, func(t *testing.T, c *testCluster) {
-				s := c.startStarved()
+				s := c.startFullFollower()
 				s.heartbeat(1, 1000)
 				s.heartbeat(leader.Term, leader.Index)
 				if leader.Term > 1 {

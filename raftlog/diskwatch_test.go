@@ -21,7 +21,7 @@ func withAWriteUnderWay(t *testing.T, test func(n *Node)) {
 			t.Fatal(err)
 		}
 		thread := log.NewThread(aof.ThreadOptions{})
-		testkit.Eventually(t, "room", log.CanAppend)
+		testkit.Eventually(t, "capacity", log.CanAppend)
 		synctest.Wait() // or a spare segment may be half written, under a lock that stops virtual time
 		fs.Pace(func(int) { <-release })
 		b := record.NewBatch()

@@ -29,5 +29,5 @@ var (
 	ErrStopped = transport.ErrStopped
 )
 
-// isNotFound tells that the log has no such entry.
+// isNotFound reports that the log has no such entry.
 func isNotFound(err error) bool { return errors.Is(err, aof.ErrNotFound) }

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// peerGone is called when a leader's connection breaks. If the leader's machine closed it and refuses a new one, the
+// onPeerGone is called when a leader's connection breaks. If the leader's machine closed it and refuses a new one, the
 // process is most likely dead, and this node starts an election; higher-ranked nodes start sooner. That is a guess: a
 // live leader closes connections too, and a firewall or a proxy refuses them. A wrong guess costs only an election,
 // because the winner waits out the old leader's lease. After a reset this node waits like any follower.
-func (n *Node) peerGone(id raft.ServerID, closed bool) {
+func (n *Node) onPeerGone(id raft.ServerID, closed bool) {
 	if !n.running() || !closed {
 		return
 	}
@@ -21,10 +21,10 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 		return
 	}
 	turn := candidacyStagger + n.timeouts.voteTime() // a candidate may store its own vote before it asks
-	if !n.pause(time.Duration(n.roster.rankWithout(string(id))) * turn) {
+	if !n.sleep(time.Duration(n.peers.rankWithout(string(id))) * turn) {
 		return
 	}
-	if !n.refusedEverywhere(n.transport.AddressesOf(id, raft.ServerAddress(n.roster.peer(string(id)).RaftAddr))) {
+	if !n.refusedEverywhere(n.transport.AddressesOf(id, raft.ServerAddress(n.peers.peer(string(id)).RaftAddr))) {
 		return
 	}
 	if _, now := n.raft.LeaderWithID(); now == id && n.members.votes() && n.healing.lost() == nil {
@@ -33,7 +33,7 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	}
 }
 
-// refusedEverywhere tells whether nobody listens in any of the places where a node may be, although their machines
+// refusedEverywhere reports whether nobody listens in any of the places where a node may be, although their machines
 // answer.
 func (n *Node) refusedEverywhere(targets []string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), n.o.Heartbeat)
@@ -44,12 +44,12 @@ func (n *Node) refusedEverywhere(targets []string) bool {
 			_ = c.Close()
 			return false
 		}
-		if !refused(err) {
+		if !isConnRefused(err) {
 			return false
 		}
 	}
 	return true
 }
 
-// refused tells that nobody listens there although the machine answers.
-func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+// isConnRefused reports that nobody listens there although the machine answers.
+func isConnRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

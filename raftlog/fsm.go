@@ -57,7 +57,7 @@ func (f *fsm) deliver(logs []*raft.Log) {
 		case raft.LogCommand:
 			frames = append(frames, committed(l, n.proposals.commit(l.Index)))
 		case raft.LogConfiguration:
-			if err := n.stable.configured(l.Index, raft.DecodeConfiguration(l.Data)); err != nil {
+			if err := n.stable.saveConfiguration(l.Index, raft.DecodeConfiguration(l.Data)); err != nil {
 				n.fatal(err)
 			}
 		}

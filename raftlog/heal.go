@@ -84,8 +84,8 @@ func Quarantine(fsys aof.FS, dir, node string, damage error, all bool, logger *s
 	return repair.Quarantine(fsys, dir, loss)
 }
 
-// othersVote tells whether the newest configuration that the node knows to be committed names another voter. Others may
-// commit the first one before this node hears of it. Until then it is enough that it has joined a leader or, as the
+// othersVote reports whether the newest configuration that the node knows to be committed names another voter. Others
+// may commit the first one before this node hears of it. Until then it is enough that it has joined a leader or, as the
 // founder, has met others and voted. But a log that it brought along may still be the only copy.
 func (s *state) othersVote(node string) bool {
 	if s.Cluster == "" {

@@ -61,7 +61,7 @@ func (i *identity) check(peer transport.Hello) error {
 	case peer.NodeID == i.o.NodeID:
 		return fmt.Errorf("a peer calls itself %q, which is this node", peer.NodeID)
 	case ours != none && peer.Cluster != none && ours != peer.Cluster:
-		return foreign(&peer)
+		return otherClusterError(&peer)
 	case i.elsewhere(&peer):
 		return fmt.Errorf("node %q responds at an address other than %s: "+
 			"if it runs on a copy of that node's directory, stop it", peer.NodeID, peer.RaftAddr)
@@ -73,7 +73,7 @@ func (i *identity) check(peer transport.Hello) error {
 	return nil
 }
 
-func foreign(peer *transport.Hello) error {
+func otherClusterError(peer *transport.Hello) error {
 	return fmt.Errorf("node %q belongs to another cluster; if its directory was emptied by mistake, remove it here, "+
 		"start it empty without AYDER_HA_BOOTSTRAP_LEADER or AYDER_HA_FOUNDER, and add it again", peer.NodeID)
 }
@@ -85,7 +85,7 @@ func (i *identity) recheck(peer *transport.Hello, entries bool) error {
 	switch {
 	case peer.Cluster == none || peer.Cluster == ours:
 	case ours != none:
-		return foreign(peer)
+		return otherClusterError(peer)
 	case entries:
 		cluster := peer.Cluster
 		i.offered.Store(&cluster)
@@ -197,7 +197,7 @@ func (i *identity) join() error {
 
 // hello is what this node says of itself.
 func (n *Node) hello() transport.Hello {
-	p, s := n.roster.peer(n.o.NodeID), n.stable.get()
+	p, s := n.peers.peer(n.o.NodeID), n.stable.get()
 	h := transport.Hello{
 		Cluster: n.identity.clusterID(), Incarnation: idBytes(s.Incarnation), Founding: s.Founding,
 		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
@@ -218,15 +218,15 @@ func (n *Node) accept(peer transport.Hello) error {
 		return err
 	}
 	n.leases.observe(peer)
-	n.clocks.observe(raft.ServerID(peer.NodeID), peer.ClockMs)
-	n.roster.update(&peer)
+	n.clockSkew.observe(raft.ServerID(peer.NodeID), peer.ClockMs)
+	n.peers.update(&peer)
 	return nil
 }
 
 // mayVote refuses the votes that identity does, and this node's for itself as long as its log lacks what it had. The
 // candidate is an id, or this node's address.
 func (n *Node) mayVote(candidate string) error {
-	if candidate == n.roster.peer(n.o.NodeID).RaftAddr {
+	if candidate == n.peers.peer(n.o.NodeID).RaftAddr {
 		if err := n.healing.mayCampaign(); err != nil {
 			return err
 		}

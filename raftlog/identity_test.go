@@ -204,7 +204,7 @@ func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
 
 // What an older node's hello does not say, the configuration knows; what a node says of itself counts more.
 func TestWhatAHelloTeaches(t *testing.T) {
-	r := newRoster("n1", []Peer{{ID: "n2", HTTPAddr: "a:1", HTTPSAddr: "a:2"}})
+	r := newKnownPeers("n1", []Peer{{ID: "n2", HTTPAddr: "a:1", HTTPSAddr: "a:2"}})
 	h := transport.Hello{NodeID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", Version: transport.VersionMajor << 16}
 	r.update(&h)
 	if p := r.peer("n2"); p != (Peer{ID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", HTTPSAddr: "a:2"}) {
@@ -244,7 +244,7 @@ func TestFollowersWithKafkaAddressesGreetEachOther(t *testing.T) {
 		followers := c.others(c.leader())
 		n, other := followers[0].node, followers[1]
 		testkit.Eventually(t, "the other's address and version", func() bool {
-			return n.roster.peer(other.id).KafkaAddr == other.id+":9092" && n.AllSupport(FeatureQueues)
+			return n.peers.peer(other.id).KafkaAddr == other.id+":9092" && n.AllSupport(FeatureQueues)
 		})
 		if n.AllSupport(transport.VersionMinor + 1) {
 			t.Error("all know what no version has")

@@ -48,10 +48,10 @@ type offer struct {
 	HolesFrom uint64 `json:"holes_from,omitempty"`
 }
 
-// request is how a file is asked for: by its id too, because a leader gives space back by putting another file in the
+// pullName is how a file is asked for: by its id too, because a leader gives space back by putting another file in the
 // place of a segment, and another leader's file of that name is another one. What came of one must not go on with the
 // other.
-func request(f aof.FileInfo) string {
+func pullName(f aof.FileInfo) string {
 	if f.ID == "" {
 		return f.Name
 	}
@@ -75,7 +75,7 @@ func (s snapshots) List() ([]*raft.SnapshotMeta, error) {
 func (s snapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	files, index, err := s.node.o.Log.Files(s.node.Applied)
 	if err != nil {
-		return nil, nil, fmt.Errorf("raftlog: offer: %w", err)
+		return nil, nil, fmt.Errorf("raftlog: snapshot: %w", err)
 	}
 	m, err := s.metaAt(index)
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *sink) Cancel() error { return nil }
 // Write implements raft.SnapshotSink.
 func (s *sink) Write(p []byte) (int, error) {
 	if len(s.body)+len(p) > offerBytesMax {
-		return 0, fmt.Errorf("raftlog: an offer of more than %d bytes", offerBytesMax)
+		return 0, fmt.Errorf("raftlog: the snapshot's list exceeds %d bytes", offerBytesMax)
 	}
 	s.body = append(s.body, p...)
 	return len(p), nil
@@ -135,7 +135,7 @@ func (s *sink) Close() error {
 	n := s.node
 	var o offer
 	if err := json.Unmarshal(s.body, &o); err != nil {
-		return fmt.Errorf("raftlog: offer: %w", err)
+		return fmt.Errorf("raftlog: snapshot: %w", err)
 	}
 	select {
 	case <-n.started: // raft takes offers before Start has it
@@ -144,7 +144,7 @@ func (s *sink) Close() error {
 	}
 	leader, ok := n.Leader()
 	if !ok {
-		return errors.New("raftlog: an offer without a sender")
+		return errors.New("raftlog: a snapshot has arrived, but no leader is known")
 	}
 	n.o.Logger.Info("too far behind: fetching the leader's files",
 		"node", n.o.NodeID, "leader", leader.ID, "has", n.Applied(), "index", o.Index)
@@ -162,7 +162,7 @@ func (s *sink) Close() error {
 	if err := n.identity.adopt(leader.ID, o.Peers, s.configIndex); err != nil {
 		return err
 	}
-	if err := n.stable.configured(s.configIndex, s.configuration); err != nil {
+	if err := n.stable.saveConfiguration(s.configIndex, s.configuration); err != nil {
 		return err
 	}
 	if err := n.incoming.complete(list); err != nil {
@@ -174,10 +174,10 @@ func (s *sink) Close() error {
 	return n.o.Restart()
 }
 
-// fetch is incoming.fetch with the files that the new log may keep. Tombstones wait only for members (cleared.go), so
-// a node that may have been removed meanwhile keeps neither its own nor those that it has fetched under another
-// configuration: their old values would come back. Such a node is not in the offer's configuration, or it is a learner
-// there and has not applied that configuration.
+// fetch is incoming.fetch with the files that the new log may keep. Tombstones wait only for members
+// (ask_tombstones.go), so a node that may have been removed meanwhile keeps neither its own nor those that it has
+// fetched under another configuration: their old values would come back. Such a node is not in the offer's
+// configuration, or it is a learner there and has not applied that configuration.
 //
 // Nor does a node keep its own if it has lost the oldest, or may drop them because it has missed that compaction was
 // turned on. Among holes, the next start could not tell the one from the other.
@@ -238,7 +238,7 @@ func replaceLog(fsys aof.FS, dir, from string, o *offer) error {
 		return err
 	}
 	for _, f := range o.Files {
-		err := fsys.Rename(filepath.Join(from, request(f)), filepath.Join(dir, f.Name))
+		err := fsys.Rename(filepath.Join(from, pullName(f)), filepath.Join(dir, f.Name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node's own, or moved before an interruption
 			return err
 		}

@@ -279,18 +279,18 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 			t.Fatal(files, err)
 		}
 		for _, f := range files {
-			r, size, err := l.node.outgoing.bulk(transport.Hello{}, request(f), 0)
+			r, size, err := l.node.outgoing.serveFile(transport.Hello{}, pullName(f), 0)
 			if err != nil || size != f.Size {
 				t.Fatal(f, size, err)
 			}
 			_ = r.Close()
 			f.ID = "00000000" + f.ID[8:]
-			if _, _, err := l.node.outgoing.bulk(transport.Hello{}, request(f), 0); err == nil {
+			if _, _, err := l.node.outgoing.serveFile(transport.Hello{}, pullName(f), 0); err == nil {
 				t.Error(f.Name, "is given away under another id")
 			}
 		}
 		dir := filepath.Join(t.TempDir(), InstallDir)
-		kept := request(files[0]) + partSuffix
+		kept := pullName(files[0]) + partSuffix
 		for _, name := range []string{installList, files[0].Name + "@00" + partSuffix, kept, "other"} {
 			err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), nil, 0o644))
 			if err != nil {
@@ -313,12 +313,12 @@ func TestOnlyTheLogsFilesTravel(t *testing.T) {
 	for _, name := range []string{
 		stateName, "../x.aof", "/etc/passwd", "tokens", "checkpoint-1.tmp", "", "00000000000000000001.aof@/../../x",
 	} {
-		if _, _, err := sender.bulk(transport.Hello{}, name, 0); err == nil {
+		if _, _, err := sender.serveFile(transport.Hello{}, name, 0); err == nil {
 			t.Error(name, "was given away")
 		}
 		name, id, _ := strings.Cut(name, "@")
 		_, err := receiver.fetch(Peer{}, &offer{Files: []aof.FileInfo{{Name: name, Size: 1, ID: id}}}, 0)
-		if err == nil || !strings.Contains(err.Error(), "the offer names") {
+		if err == nil || !strings.Contains(err.Error(), "invalid file name") {
 			t.Error(name, "was taken:", err)
 		}
 	}
@@ -370,11 +370,11 @@ func TestFilesWithHolesAreKeptWithinOneConfiguration(t *testing.T) {
 		c.agree(c.write(0, 3))
 		path := filepath.Join(m.dir, InstallDir, "00000000000000000001.aof")
 		for i, configIndex := range []uint64{70, 70, 90} {
-			m.node.incoming.cleared = false // as a fetch leaves it
+			m.node.incoming.dirRemoved = false // as a fetch leaves it
 			testkit.Must(t, m.fs.MakeDir(filepath.Dir(path)))
 			testkit.Must(t, aof.WriteSynced(m.fs, path, nil))
 			s := sink{node: m.node, configIndex: configIndex, body: []byte(`{"holes_from":1,"files":[{"name":"x"}]}`)}
-			if err := s.Close(); err == nil || !strings.Contains(err.Error(), "the offer names") {
+			if err := s.Close(); err == nil || !strings.Contains(err.Error(), "invalid file name") {
 				t.Fatal(err)
 			}
 			if _, err := aof.FileSize(m.fs, path); (err == nil) != (i == 1) {
@@ -393,7 +393,7 @@ func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
 		c.agree(want)
 		testkit.Must(t, m.node.incoming.complete(&offer{}))
 		second := sink{node: m.node, body: []byte(`{"files":[{"name":"other"}]}`)}
-		if err := second.Close(); err == nil || !strings.Contains(err.Error(), "the offer names") {
+		if err := second.Close(); err == nil || !strings.Contains(err.Error(), "invalid file name") {
 			t.Fatal(err)
 		}
 		c.agree(append(want, c.write(3, 6)...))

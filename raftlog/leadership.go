@@ -14,27 +14,27 @@ import (
 type leadership struct {
 	node *Node
 
-	// gate is held to propose, so that raft gets proposals in their order, and taken to stop them.
-	gate       sync.Mutex
-	held       *proposal     // not given to raft yet, so that more batches can join it; under gate
-	lastJoined int           // batches in the last proposal that raft was given; under gate
-	accepting  atomic.Bool   // this node leads and admits writes
-	leading    atomic.Bool   // this node leads and has applied everything before its term
-	term       atomic.Uint64 // in which it leads
+	// proposeMu is held to propose, so that raft gets proposals in their order, and taken to stop them.
+	proposeMu     sync.Mutex
+	held          *proposal     // not given to raft yet, so that more batches can join it; under proposeMu
+	lastCoalesced int           // batches in the last proposal that raft was given; under proposeMu
+	accepting     atomic.Bool   // this node leads and admits writes
+	leading       atomic.Bool   // this node leads and has applied everything before its term
+	term          atomic.Uint64 // in which it leads
 
 	notify  chan bool     // raft reports wins and losses here
 	resumed chan struct{} // a transfer has ended, and this node may still lead
 }
 
-// follow acts on raft's word about this node, in order.
-func (l *leadership) follow() {
+// run acts on raft's word about this node, in order.
+func (l *leadership) run() {
 	for {
 		select {
 		case won := <-l.notify:
-			l.change(won)
+			l.onChange(won)
 		case <-l.resumed:
 			if l.leading.Load() && !l.accepting.Load() && l.node.raft.State() == raft.Leader {
-				l.change(true)
+				l.onChange(true)
 			}
 		case <-l.node.stop:
 			return
@@ -42,10 +42,10 @@ func (l *leadership) follow() {
 	}
 }
 
-// change acts on a win or a loss. After a win, the leases of earlier leaders run out, and a barrier brings everything
+// onChange acts on a win or a loss. After a win, the leases of earlier leaders run out, and a barrier brings everything
 // committed earlier to the state machine; only then are reads linearizable and writes admitted. After a loss, proposals
 // under way end with an unknown outcome.
-func (l *leadership) change(won bool) {
+func (l *leadership) onChange(won bool) {
 	n := l.node
 	n.timeouts.adapt()
 	if !won {
@@ -57,7 +57,7 @@ func (l *leadership) change(won bool) {
 		return
 	}
 	term := n.raft.CurrentTerm()
-	if !l.holds(term) || !n.pause(n.transport.LeasesLeft(term)) || !l.awaitBarrier(term) {
+	if !l.leadsIn(term) || !n.sleep(n.transport.LeasesLeft(term)) || !l.awaitBarrier(term) {
 		return
 	}
 	n.o.Leading(true)
@@ -65,7 +65,7 @@ func (l *leadership) change(won bool) {
 	l.term.Store(term)
 	l.leading.Store(true)
 	l.accepting.Store(true)
-	if !l.holds(term) { // the loss is in the channel
+	if !l.leadsIn(term) { // the loss is in the channel
 		l.accepting.Store(false)
 		l.leading.Store(false)
 		return
@@ -74,16 +74,16 @@ func (l *leadership) change(won bool) {
 	n.o.Logger.Info("leader", "node", n.o.NodeID, "term", term)
 }
 
-// holds reports whether raft leads in term. The field leading follows raft only when its goroutine gets to run, and by
-// then raft may have voted for another node, or have lost this term and won a later one.
-func (l *leadership) holds(term uint64) bool {
+// leadsIn reports whether raft leads in term. The field leading follows raft only when its goroutine gets to run, and
+// by then raft may have voted for another node, or have lost this term and won a later one.
+func (l *leadership) leadsIn(term uint64) bool {
 	return l.node.raft.State() == raft.Leader && l.node.raft.CurrentTerm() == term
 }
 
 // awaitBarrier waits until everything before this term has reached the state machine.
 func (l *leadership) awaitBarrier(term uint64) bool {
 	n := l.node
-	for l.holds(term) {
+	for l.leadsIn(term) {
 		done := make(chan error, 1)
 		barrier := n.raft.Barrier(barrierTimeout)
 		go func() { done <- barrier.Error() }()
@@ -115,10 +115,10 @@ func (l *leadership) resume() {
 
 // stopAccepting ends proposing; afterwards every proposal there is has been given to raft.
 func (l *leadership) stopAccepting() {
-	l.gate.Lock()
+	l.proposeMu.Lock()
 	l.accepting.Store(false)
-	l.release()
-	l.gate.Unlock()
+	l.proposeHeld()
+	l.proposeMu.Unlock()
 }
 
 // Leading reports whether this node leads and everything committed before its term has been applied.
@@ -133,7 +133,7 @@ func (n *Node) Leased() bool {
 	// By the wall clock, too: the monotonic one stands still while a machine is suspended. Raft is asked last, so that
 	// end is known to belong to term.
 	now := time.Now()
-	return now.Before(end) && now.UnixNano() < end.UnixNano() && n.leadership.holds(term)
+	return now.Before(end) && now.UnixNano() < end.UnixNano() && n.leadership.leadsIn(term)
 }
 
 // ReadBarrier returns when a read of what is applied then is linearizable. Errors: ErrNotLeader, ErrStopped, ctx's.
@@ -144,11 +144,11 @@ func (n *Node) ReadBarrier(ctx context.Context) error {
 	if !n.Leading() {
 		return ErrNotLeader
 	}
-	term, commit := n.leadership.term.Load(), n.committed()
-	if err := n.leadership.confirm(ctx); err != nil {
+	term, commit := n.leadership.term.Load(), n.commitIndex()
+	if err := n.leadership.confirmQuorum(ctx); err != nil {
 		return err
 	}
-	if !n.leadership.holds(term) { // the majority has agreed to a later term, for which this node is not ready
+	if !n.leadership.leadsIn(term) { // the majority has agreed to a later term, for which this node is not ready
 		return ErrNotLeader
 	}
 	if !n.AwaitApplied(commit, ctx.Done()) {
@@ -157,10 +157,10 @@ func (n *Node) ReadBarrier(ctx context.Context) error {
 	return nil
 }
 
-// confirm returns when a majority has agreed that this node leads to requests that were sent from now on. Raft's
+// confirmQuorum returns when a majority has agreed that this node leads to requests that were sent from now on. Raft's
 // VerifyLeader alone counts answers to requests that were under way: while such an answer is late, another node can be
 // elected.
-func (l *leadership) confirm(ctx context.Context) error {
+func (l *leadership) confirmQuorum(ctx context.Context) error {
 	for asked := time.Now(); ; {
 		if err := l.verify(ctx); err != nil {
 			return err
@@ -173,7 +173,7 @@ func (l *leadership) confirm(ctx context.Context) error {
 
 // verify sends heartbeats and waits until a majority has answered.
 func (l *leadership) verify(ctx context.Context) error {
-	return l.node.wait(ctx, func() error { return l.node.raft.VerifyLeader().Error() })
+	return l.node.awaitRaft(ctx, func() error { return l.node.raft.VerifyLeader().Error() })
 }
 
 // sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the
@@ -194,8 +194,8 @@ func (l *leadership) sendHeartbeats() {
 	}
 }
 
-// wait is what raft answers, or gives up when the node stops or ctx ends.
-func (n *Node) wait(ctx context.Context, ask func() error) error {
+// awaitRaft is what raft answers, or gives up when the node stops or ctx ends.
+func (n *Node) awaitRaft(ctx context.Context, ask func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- ask() }()
 	select {
@@ -214,7 +214,7 @@ func (n *Node) wait(ctx context.Context, ask func() error) error {
 // Leader is the node that leads, as far as this one knows.
 func (n *Node) Leader() (Peer, bool) {
 	_, id := n.raft.LeaderWithID()
-	return n.roster.peer(string(id)), id != ""
+	return n.peers.peer(string(id)), id != ""
 }
 
 // mayOvertake reports whether a heartbeat may be handled while raft's goroutine is inside a leader's request. It may if

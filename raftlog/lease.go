@@ -55,8 +55,8 @@ func leaseFrom(own, peer transport.Times) time.Duration {
 	return time.Duration(float64(own.Lease) * float64(peer.HeartbeatTimeout) / float64(own.HeartbeatTimeout))
 }
 
-// on is how long this node's lease counts on a voter's word, itself included.
-func (l *leases) on(id raft.ServerID) time.Duration {
+// durationFor is how long this node's lease counts on a voter's word, itself included.
+func (l *leases) durationFor(id raft.ServerID) time.Duration {
 	if string(id) == l.o.NodeID {
 		return l.o.Lease
 	}
@@ -98,14 +98,14 @@ func (l *leases) observe(peer transport.Hello) {
 	}
 }
 
-// waitOutOld waits until no lease can count any more on what this node promised before it stopped, and writes
+// awaitOldLeases waits until no lease can count any more on what this node promised before it stopped, and writes
 // down what it promises now.
-func (l *leases) waitOutOld(fresh bool) error {
+func (l *leases) awaitOldLeases(fresh bool) error {
 	before := time.Duration(l.stable.get().HeartbeatTimeoutMs) * time.Millisecond
 	longest := max(l.o.Heartbeat, before)
 	// Written even if it is the same: that repairs a torn copy, and measures the disk before the first election.
 	if err := l.stable.change(func(s *state) { s.HeartbeatTimeoutMs = longest.Milliseconds() }); err != nil {
-		return fmt.Errorf("raftlog: the promise to leaders: %w", err)
+		return fmt.Errorf("raftlog: save the heartbeat timeout: %w", err)
 	}
 	if !fresh {
 		time.Sleep(longest)

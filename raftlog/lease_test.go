@@ -66,7 +66,7 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 			"old": 0, "patient": leaseDefault, "hasty": 60 * ms, "same": leaseDefault,
 			"never met": 0, "n1": leaseDefault,
 		} {
-			if got := m.node.leases.on(id); got != want {
+			if got := m.node.leases.durationFor(id); got != want {
 				t.Errorf("%s is counted on for %v, want %v", id, got, want)
 			}
 		}

@@ -32,7 +32,7 @@ type recentLines struct {
 	at map[string]time.Time
 }
 
-// first tells whether a line like this has not been logged for a while.
+// first reports whether a line like this has not been logged for a while.
 func (r *recentLines) first(msg string, args []any) bool {
 	key := msg
 	for i := 0; i+1 < len(args); i += 2 {

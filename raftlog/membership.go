@@ -15,11 +15,11 @@ import (
 
 // membership reads raft's latest configuration, and changes it.
 type membership struct {
-	node       *Node
-	turn       chan struct{} // held while the members are changed
-	correcting atomic.Bool   // a member's address is being changed
-	asked      atomic.Bool   // a candidate with a shorter log has asked for this node's vote
-	canvassing atomic.Bool   // finishRemoval is asking the voters
+	node              *Node
+	changeLock        chan struct{} // held while the members are changed
+	correcting        atomic.Bool   // a member's address is being changed
+	askedByShorterLog atomic.Bool   // a candidate with a shorter log has asked for this node's vote
+	preVoting         atomic.Bool   // finishRemoval is asking the voters
 }
 
 // has reports whether the latest configuration names a node.
@@ -64,7 +64,7 @@ func (n *Node) mayElect(candidate string, lastIndex, lastTerm uint64) error {
 	if n.running() && !n.members.votes() {
 		index, term, err := n.store.lastEntry()
 		if err == nil && !(logEnd{lastIndex, lastTerm}).reaches(logEnd{index, term}) {
-			n.members.asked.Store(true)
+			n.members.askedByShorterLog.Store(true)
 		}
 	}
 	return n.healing.mayElect(candidate, lastIndex, lastTerm)
@@ -78,11 +78,11 @@ func (n *Node) mayElect(candidate string, lastIndex, lastTerm uint64) error {
 // of a voter that is cut off, which deposes the leader later.
 func (m *membership) finishRemoval() {
 	n := m.node
-	if !m.asked.Swap(false) || !m.mayFinishRemoval() || m.canvassing.Swap(true) {
+	if !m.askedByShorterLog.Swap(false) || !m.mayFinishRemoval() || m.preVoting.Swap(true) {
 		return
 	}
 	n.tasks.Go(func() {
-		defer m.canvassing.Store(false)
+		defer m.preVoting.Store(false)
 		index, term, err := n.store.lastEntry()
 		members := n.raft.GetConfiguration().Configuration().Servers
 		if err == nil && n.transport.WouldElect(members, index, term) && m.mayFinishRemoval() {
@@ -106,12 +106,12 @@ func (m *membership) mayFinishRemoval() bool {
 }
 
 // change runs one membership change at a time, so that its checks still hold when it is applied. A change keeps
-// its turn even if ctx ends, because raft continues with it.
+// the lock even if ctx ends, because raft continues with it.
 func (m *membership) change(ctx context.Context, change func() error) error {
 	select {
-	case m.turn <- struct{}{}:
-		return m.node.wait(ctx, func() error {
-			defer func() { <-m.turn }()
+	case m.changeLock <- struct{}{}:
+		return m.node.awaitRaft(ctx, func() error {
+			defer func() { <-m.changeLock }()
 			return change()
 		})
 	case <-ctx.Done():
@@ -142,7 +142,7 @@ func (m *membership) add(p Peer) error {
 	if err := m.await(added); err != nil {
 		return err
 	}
-	n.roster.add(p)
+	n.peers.add(p)
 	return nil
 }
 
@@ -206,7 +206,7 @@ func (m *membership) correctAddress() {
 		m.correcting.Store(true)
 		n.tasks.Go(func() {
 			defer m.correcting.Store(false)
-			if err := m.correct(member, target, at); err != nil {
+			if err := m.updateAddress(member, target, at); err != nil {
 				n.o.Logger.Warn("cannot update a node's address", "peer", member.ID, "error", err)
 			}
 		})
@@ -214,12 +214,12 @@ func (m *membership) correctAddress() {
 	}
 }
 
-// correct gives a member another address, unless the configuration is another one by then than that at an index: who
-// was removed meanwhile would be added again.
+// updateAddress gives a member another address, unless the configuration is another one by then than that at an index:
+// who was removed meanwhile would be added again.
 //
 // While raft overwrites its record of the member, its replication may read it without the lock (hashicorp/raft issue
 // 681). It uses only the id, which stays the same, and may log a garbled address.
-func (m *membership) correct(member raft.Server, target string, at uint64) error {
+func (m *membership) updateAddress(member raft.Server, target string, at uint64) error {
 	change := m.node.raft.AddVoter
 	if member.Suffrage != raft.Voter {
 		change = m.node.raft.AddNonvoter
@@ -257,7 +257,7 @@ func (m *membership) mayRemove(id string) error {
 }
 
 func (m *membership) await(f raft.IndexFuture) error {
-	return m.node.wait(context.Background(), f.Error)
+	return m.node.awaitRaft(context.Background(), f.Error)
 }
 
 func (m *membership) status(id string) (MemberStatus, error) {

@@ -9,13 +9,13 @@ import (
 	"ayder/aof"
 )
 
-// monitor looks after what time brings: timeouts, room for refused writers, a better leader, a disk that hangs.
+// monitor looks after what time brings: timeouts, capacity for refused writers, a better leader, a disk that hangs.
 func (n *Node) monitor() {
 	tick := time.NewTicker(monitorEvery)
 	defer tick.Stop()
 	var better priorityWatch
 	var disk diskWatch
-	var full fullDisk
+	var full fullDiskWatch
 	var stuck stuckFollower
 	var leaderless leaderlessFollower
 	for i := 0; ; i++ {
@@ -28,7 +28,7 @@ func (n *Node) monitor() {
 		n.ticks.Add(1)
 		n.timeouts.noteStall(time.Since(asleep) - monitorEvery)
 		n.timeouts.adapt()
-		if n.room() || n.Shortage() != aof.NoShortage {
+		if n.hasCapacity() || n.Shortage() != aof.NoShortage {
 			n.proposers.wakeRefused()
 		}
 		n.healing.check()
@@ -49,12 +49,13 @@ func (n *Node) monitor() {
 	}
 }
 
-// awake is the clock of the watchdogs. It counts the monitor's ticks, so it stands still while the process does: a
-// paused machine has had no time to write, or to free space.
-func (n *Node) awake() time.Time { return time.Unix(0, n.ticks.Load()*int64(monitorEvery)) }
+// runningTime is the clock of the watchdogs. It counts the monitor's ticks, so it stands still while the process does:
+// a paused machine has had no time to write, or to free space.
+func (n *Node) runningTime() time.Time { return time.Unix(0, n.ticks.Load()*int64(monitorEvery)) }
 
-// whileAwake returns a context that is cancelled once the process has run for d. The monitor may be waiting for it.
-func whileAwake(d time.Duration) (context.Context, context.CancelFunc) {
+// withRunningTimeout returns a context that is cancelled once the process has run for d. The monitor may be waiting for
+// it.
+func withRunningTimeout(d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer cancel()
@@ -68,9 +69,9 @@ func whileAwake(d time.Duration) (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// room tells whether a batch may be proposed: there is a place for it in the log, and the disk is not so far behind
-// that StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
-func (n *Node) room() bool {
+// hasCapacity reports whether a batch may be proposed: there is a place for it in the log, and the disk is not so far
+// behind that StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
+func (n *Node) hasCapacity() bool {
 	return n.o.Log.CanAppend() && n.o.Log.LastIndex()-n.o.Log.Durable() < backlogAdmitMax
 }
 
@@ -83,7 +84,7 @@ type diskWatch struct {
 }
 
 func (d *diskWatch) check(n *Node) {
-	durable, now := n.o.Log.Durable(), n.awake()
+	durable, now := n.o.Log.Durable(), n.runningTime()
 	if d.since.IsZero() || durable != d.durable || n.o.Log.LastIndex() == durable {
 		*d = diskWatch{durable: durable, since: now}
 		return

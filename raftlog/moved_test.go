@@ -76,7 +76,7 @@ func TestWhoWasRemovedIsNotCorrected(t *testing.T) {
 		s := l.node.stable.get()
 		at := s.newestConfiguration()
 		testkit.Eventually(t, "removal", func() bool { return l.node.Remove(t.Context(), gone.id) == nil })
-		if err := l.node.members.correct(raft.Server{
+		if err := l.node.members.updateAddress(raft.Server{
 			ID: raft.ServerID(gone.id), Suffrage: raft.Voter,
 		}, gone.addr, at); err == nil || l.node.members.has(raft.ServerID(gone.id)) {
 			t.Errorf("it is a member again: %v", err)
@@ -190,7 +190,7 @@ func TestACopyIsRefused(t *testing.T) {
 			err := l.node.accept(copied)
 			return err != nil && strings.Contains(err.Error(), "copy")
 		})
-		if addr := l.node.roster.peer(original.id).RaftAddr; addr != original.addr {
+		if addr := l.node.peers.peer(original.id).RaftAddr; addr != original.addr {
 			t.Errorf("the copy's address %s was believed", addr)
 		}
 	})
@@ -278,7 +278,7 @@ func TestIncarnationsAreToldOn(t *testing.T) {
 // TestTheMiddleClockCounts where a leader's own is far off.
 func TestTheMiddleClockCounts(t *testing.T) {
 	voters := []raft.ServerID{"a", "b", "c"}
-	c := clocks{self: "a", voters: func() []raft.ServerID { return voters }, logger: testLogger(t, "a")}
+	c := clockSkew{self: "a", voters: func() []raft.ServerID { return voters }, logger: testLogger(t, "a")}
 	shows := func(id raft.ServerID, ahead time.Duration) { c.observe(id, uint64(time.Now().Add(ahead).UnixMilli())) }
 	near := func(want time.Duration) {
 		t.Helper()
@@ -306,9 +306,9 @@ func TestTheMiddleClockCounts(t *testing.T) {
 	shows("b", decades)
 	shows("c", decades)
 	near(decades)
-	c.follow(clockOrigin() + decades.Milliseconds())
+	c.rebase(clockOrigin() + decades.Milliseconds())
 	near(0)
-	c.follow(clockOrigin() + (decades + time.Hour).Milliseconds())
+	c.rebase(clockOrigin() + (decades + time.Hour).Milliseconds())
 	near(-time.Hour)
 }
 
@@ -359,11 +359,11 @@ func TestAResetIsNoDeath(t *testing.T) {
 		follower := c.besides(l)
 		testkit.Eventually(t, "connections", func() bool { return l.node.Leased() })
 		refuses.Store(true)
-		follower.node.peerGone(raft.ServerID(l.id), false)
+		follower.node.onPeerGone(raft.ServerID(l.id), false)
 		if state := follower.node.raft.State(); state != raft.Follower {
 			t.Error("after a reset it is a", state)
 		}
-		follower.node.peerGone(raft.ServerID(l.id), true)
+		follower.node.onPeerGone(raft.ServerID(l.id), true)
 		testkit.Eventually(t, "an election after a death", func() bool {
 			return follower.node.raft.State() != raft.Follower || !l.node.Leading()
 		})
@@ -403,7 +403,7 @@ func TestALeaderBehindAProxyLives(t *testing.T) {
 		l, follower := c.startBehindAProxy()
 		c.agree(c.write(0, 5))
 		term := follower.node.raft.CurrentTerm()
-		follower.node.peerGone(raft.ServerID(l.id), true)
+		follower.node.onPeerGone(raft.ServerID(l.id), true)
 		if state := follower.node.raft.State(); state != raft.Follower || follower.node.raft.CurrentTerm() != term {
 			t.Errorf("it stood for election and is a %v in term %d, after %d",
 				state, follower.node.raft.CurrentTerm(), term)

@@ -42,7 +42,7 @@ type Node struct {
 	proposals *proposals
 	proposers proposerList
 
-	roster     *roster
+	peers      *knownPeers
 	members    membership
 	leadership leadership
 	handover   handover
@@ -51,7 +51,7 @@ type Node struct {
 	healing    *healing
 	refilling  refilling
 	leases     *leases
-	clocks     clocks
+	clockSkew  clockSkew
 	timeouts   *timeouts
 	space      space
 	incoming   *incoming
@@ -73,18 +73,18 @@ type Node struct {
 func Start(o Options) (*Node, error) {
 	n := newNode(o)
 	if err := n.prepare(); err != nil {
-		return nil, errors.Join(err, n.release())
+		return nil, errors.Join(err, n.undoStart())
 	}
 	if err := n.startRaft(); err != nil {
-		return nil, errors.Join(err, n.release())
+		return nil, errors.Join(err, n.undoStart())
 	}
 	close(n.started)
 	n.transport.Matches().NoteLocal() // what was missed
-	n.tasks.Go(n.leadership.follow)
+	n.tasks.Go(n.leadership.run)
 	n.tasks.Go(n.monitor)
 	n.tasks.Go(n.leadership.sendHeartbeats)
 	n.tasks.Go(n.refilling.run)
-	n.tasks.Go(n.greet)
+	n.tasks.Go(n.exchangeHellos)
 	return n, nil
 }
 
@@ -92,14 +92,14 @@ func Start(o Options) (*Node, error) {
 func newNode(o Options) *Node {
 	o.setDefaults()
 	n := &Node{
-		o: o, proposals: newProposals(), roster: newRoster(o.NodeID, o.Peers),
+		o: o, proposals: newProposals(), peers: newKnownPeers(o.NodeID, o.Peers),
 		started: make(chan struct{}), stop: make(chan struct{}),
 	}
-	n.members = membership{node: n, turn: make(chan struct{}, 1)}
+	n.members = membership{node: n, changeLock: make(chan struct{}, 1)}
 	n.leadership = leadership{node: n, notify: make(chan bool, 64), resumed: make(chan struct{}, 1)}
 	n.handover = handover{node: n}
 	n.refilling.node = n
-	n.clocks = clocks{self: raft.ServerID(o.NodeID), voters: n.members.voters, logger: o.Logger}
+	n.clockSkew = clockSkew{self: raft.ServerID(o.NodeID), voters: n.members.voters, logger: o.Logger}
 	return n
 }
 
@@ -114,8 +114,8 @@ func (n *Node) running() bool {
 	}
 }
 
-// pause waits; false: the node stops.
-func (n *Node) pause(d time.Duration) bool {
+// sleep waits; false: the node stops.
+func (n *Node) sleep(d time.Duration) bool {
 	select {
 	case <-n.stop:
 		return false
@@ -132,7 +132,7 @@ func (n *Node) prepare() error {
 	if n.stable, fresh, err = openStable(o.FS, o.Dir, o.NodeID); err != nil {
 		return err
 	}
-	n.thread = o.Log.NewThread(aof.ThreadOptions{OnDurable: n.durable, OnFail: n.fatal})
+	n.thread = o.Log.NewThread(aof.ThreadOptions{OnDurable: n.onDurable, OnFail: n.fatal})
 	n.store = &store{
 		log: o.Log, thread: n.thread, proposals: n.proposals,
 		cache:  newEntryCache(cacheEntries, o.Memory.Share(cacheBytes)),
@@ -141,13 +141,13 @@ func (n *Node) prepare() error {
 	}
 	n.makeParts()
 	if index := n.stable.get().Contradicted; index != 0 {
-		return contradicted(index)
+		return contradictionError(index)
 	}
 	if n.stable.get().Founding {
 		o.Recovery.configs = nil // this cluster has committed none yet: they are of an attempt that a crash ended
 	}
 	for _, c := range o.Recovery.configs {
-		if err := n.stable.configured(c.index, c.configuration); err != nil {
+		if err := n.stable.saveConfiguration(c.index, c.configuration); err != nil {
 			return err
 		}
 	}
@@ -157,14 +157,14 @@ func (n *Node) prepare() error {
 	}
 	n.identity.load() // a cluster may have been founded
 	n.stable.mayVote, n.stable.fatal = n.mayVote, n.fatal
-	return n.leases.waitOutOld(fresh)
+	return n.leases.awaitOldLeases(fresh)
 }
 
 // makeParts needs the state to be open. Raft and the transport come later, so parts reach them through functions.
 func (n *Node) makeParts() {
 	o := &n.o
 	n.leases = &leases{o: o, stable: n.stable}
-	n.timeouts = &timeouts{o: o, stable: n.stable, rank: n.roster.rank}
+	n.timeouts = &timeouts{o: o, stable: n.stable, rank: n.peers.rank}
 	n.healing = &healing{o: o, stable: n.stable, failed: n.failed.Load}
 	n.healing.led = func() bool { _, known := n.Leader(); return known }
 	n.identity = &identity{
@@ -175,9 +175,9 @@ func (n *Node) makeParts() {
 		peers: func() []transport.PeerStatus { return n.transport.Peers() },
 	}
 	n.identity.load()
-	n.outgoing = &outgoing{o: o, space: &n.space, followers: make(map[string]progress)}
+	n.outgoing = &outgoing{o: o, space: &n.space, followers: make(map[string]followerProgress)}
 	n.incoming = &incoming{
-		o: o, stop: n.stop, heard: func() time.Time { return n.raft.LastContact() },
+		o: o, stop: n.stop, lastHeartbeat: func() time.Time { return n.raft.LastContact() },
 		pull: func(ctx context.Context, from Peer, name string, offset int64) (io.ReadCloser, int64, error) {
 			return n.transport.Pull(ctx, raft.ServerID(from.ID), from.RaftAddr, name, offset)
 		},
@@ -199,10 +199,10 @@ func (n *Node) mayTruncate(first uint64) error {
 	if first > n.Applied() {
 		return nil
 	}
-	return errors.Join(contradicted(first), n.stable.change(func(s *state) { s.Contradicted = first }))
+	return errors.Join(contradictionError(first), n.stable.change(func(s *state) { s.Contradicted = first }))
 }
 
-func contradicted(index uint64) error {
+func contradictionError(index uint64) error {
 	return fmt.Errorf("raftlog: the leader's log contradicts this node's at committed index %d: another node's "+
 		"directory was rolled back, for example to a machine snapshot. This node may hold the only copy of the "+
 		"newest messages: save its directory. To continue without them, remove the node from the cluster, empty the "+
@@ -260,20 +260,20 @@ func (n *Node) contiguousEntry(index uint64, l *raft.Log) error {
 
 // onLeaderContact is called when the node that leads is heard of.
 func (n *Node) onLeaderContact(h *transport.Hello) {
-	n.roster.update(h)
+	n.peers.update(h)
 	n.identity.noteLeader()
 }
 
-// committed is what others may be told (gate R2).
-func (n *Node) committed() uint64 {
+// commitIndex is what others may be told (gate R2).
+func (n *Node) commitIndex() uint64 {
 	if !n.running() {
 		return 0
 	}
 	return min(n.raft.CommitIndex(), n.transport.Matches().Safe())
 }
 
-// durable is called by the log's thread whenever more is on the disk.
-func (n *Node) durable(uint64) {
+// onDurable is called by the log's thread whenever more is on the disk.
+func (n *Node) onDurable(uint64) {
 	if !n.running() {
 		return
 	}
@@ -311,7 +311,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	closed := n.transport.Close() // first: raft may be waiting for it
 	go func() {
 		stopped := n.raft.Shutdown()
-		n.thread.Close() // raft may wait for room on a full disk
+		n.thread.Close() // raft may wait for space on a full disk
 		done <- stopped.Error()
 	}()
 	var err error
@@ -325,8 +325,8 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	return errors.Join(err, closed)
 }
 
-// release undoes a start that failed.
-func (n *Node) release() error {
+// undoStart undoes a start that failed.
+func (n *Node) undoStart() error {
 	var err error
 	if n.transport != nil {
 		err = n.transport.Close()

@@ -19,7 +19,7 @@ type Peer struct {
 	HTTPAddr string // host:port
 	// HTTPSAddr is where clients go that speak TLS, host:port; empty: nowhere.
 	HTTPSAddr string
-	// These are the same for Kafka's clients, by listener. Only the node itself can tell them (greet.go).
+	// These are the same for Kafka's clients, by listener. Only the node itself can tell them (peers_hello.go).
 	KafkaAddr, KafkaTLSAddr, KafkaInternalAddr string
 	// KafkaRack is the rack whose consumers it serves as a follower; empty: its version serves none.
 	KafkaRack string

@@ -10,7 +10,7 @@ import (
 
 // A Proposer is one loop's way into the replicated log; Append and Deliver belong to that loop. The life of a batch:
 //
-//	Admit ─► (it is filled) ─► Append ─► join ─► raft ─► StoreLogs ─► a majority of disks ─► fsm ─► the loop: Done
+//	Admit ─► (it is filled) ─► Append ─► coalesce ─► raft ─► StoreLogs ─► a majority of disks ─► fsm ─► the loop: Done
 //	                                               └─ leadership lost: Deliver ─► Done with an error
 //
 // Batches end in the order in which they were appended: one that raft refused and one that it lost leave by Deliver,
@@ -22,8 +22,8 @@ type Proposer struct {
 	pending []*pendingBatch // of the loop: appended and not ended, oldest first
 	free    []*pendingBatch
 
-	held           atomic.Bool   // see Held; set and cleared under the gate
-	refused        atomic.Bool   // Admit said no for want of room; the node wakes when there is some
+	held           atomic.Bool   // see Held; set and cleared under proposeMu
+	refused        atomic.Bool   // Admit said no for want of capacity; the node wakes when there is some
 	wantSynced     atomic.Bool   // a batch in flight has Synced
 	wantEverywhere atomic.Uint64 // index that the loop waits for, 0: none
 
@@ -48,8 +48,8 @@ func (n *Node) NewProposer(wake func()) *Proposer {
 	return p
 }
 
-// Admit tells whether a batch may be opened: nil, ErrNotLeader, aof.ErrBusy or aof.ErrNoSpace (wake follows when it is
-// worth asking again), or why the log has stopped.
+// Admit reports whether a batch may be opened: nil, ErrNotLeader, aof.ErrBusy or aof.ErrNoSpace (wake follows when it
+// is worth asking again), or why the log has stopped.
 func (p *Proposer) Admit() error {
 	n := p.node
 	if err := n.o.Log.Err(); err != nil {
@@ -59,7 +59,7 @@ func (p *Proposer) Admit() error {
 		return ErrNotLeader
 	}
 	short := n.Shortage() != aof.NoShortage
-	if !short && n.room() {
+	if !short && n.hasCapacity() {
 		return nil
 	}
 	p.refused.Store(true)
@@ -72,10 +72,10 @@ func (p *Proposer) Admit() error {
 // Append proposes the batch and returns at once. Its Done is called later, once, in order, on this loop: with nil when
 // the batch is committed and to be applied, else with an error that wraps ErrLeadershipLost.
 func (p *Proposer) Append(b *record.Batch) {
-	f := p.park(b)
+	f := p.enqueue(b)
 	n := p.node
-	n.leadership.gate.Lock()
-	defer n.leadership.gate.Unlock()
+	n.leadership.proposeMu.Lock()
+	defer n.leadership.proposeMu.Unlock()
 	if !n.leadership.accepting.Load() {
 		f.id = n.proposals.number()
 		p.lost(f.id, ErrNotProposed)
@@ -84,10 +84,10 @@ func (p *Proposer) Append(b *record.Batch) {
 	if f.synced {
 		p.wantSynced.Store(true)
 	}
-	f.id = n.leadership.join(p, b)
+	f.id = n.leadership.coalesce(p, b)
 }
 
-func (p *Proposer) park(b *record.Batch) *pendingBatch {
+func (p *Proposer) enqueue(b *record.Batch) *pendingBatch {
 	var f *pendingBatch
 	if n := len(p.free); n > 0 {
 		f, p.free = p.free[n-1], p.free[:n-1]
@@ -119,7 +119,7 @@ func (p *Proposer) end(err error) {
 	f := p.pending[0]
 	p.pending = append(p.pending[:0], p.pending[1:]...)
 	p.node.proposals.remove(f.id)
-	p.node.leadership.proceed()
+	p.node.leadership.onProposalEnded()
 	p.mu.Lock()
 	delete(p.losses, f.id)
 	delete(p.indexes, f.id)
@@ -186,7 +186,7 @@ func (p *Proposer) lost(id uint64, err error) {
 func (p *Proposer) IndexOnAllVoters() uint64 { return p.node.IndexOnAllVoters() }
 
 // CommitIndex is how far the log is known to be committed.
-func (p *Proposer) CommitIndex() uint64 { return p.node.committed() }
+func (p *Proposer) CommitIndex() uint64 { return p.node.commitIndex() }
 
 // ReplicaCount is how many voters have index on their disks.
 func (p *Proposer) ReplicaCount(index uint64) int { return p.node.ReplicaCount(index) }
@@ -236,7 +236,7 @@ func (ps *proposerList) progress(durable bool) {
 	}
 }
 
-// wakeRefused wakes the loops that had no room.
+// wakeRefused wakes the loops that had no capacity.
 func (ps *proposerList) wakeRefused() {
 	for _, p := range ps.all() {
 		if p.refused.Swap(false) {

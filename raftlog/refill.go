@@ -140,7 +140,7 @@ func (r *refilling) pull(ctx context.Context, s raft.Server, from, to uint64) (*
 	}
 	last, asOf := binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])
 	if !r.await(func() bool { return n.appliedOf(n.knownCommitted()) >= asOf }) {
-		return nil, fmt.Errorf("%s has reclaimed what is alive here until index %d is applied", s.ID, asOf)
+		return nil, fmt.Errorf("%s has reclaimed data that is needed here until index %d is applied", s.ID, asOf)
 	}
 	return &aof.Excerpt{Last: last, Reduced: asOf > 0, Frames: b[excerptHeadBytes:]}, nil
 }
@@ -157,7 +157,7 @@ func (r *refilling) checkpoint() error {
 		done.Store(true)
 	}()
 	for !done.Load() {
-		if !n.pause(appliedPoll) {
+		if !n.sleep(appliedPoll) {
 			return ErrStopped
 		}
 	}
@@ -167,7 +167,7 @@ func (r *refilling) checkpoint() error {
 // await gives a node that lags a little the time to catch up.
 func (r *refilling) await(ok func() bool) bool {
 	for end := time.Now().Add(rpcTimeout); !ok(); {
-		if time.Now().After(end) || !r.node.pause(appliedPoll) {
+		if time.Now().After(end) || !r.node.sleep(appliedPoll) {
 			return false
 		}
 	}
@@ -175,7 +175,7 @@ func (r *refilling) await(ok func() bool) bool {
 }
 
 // knownCommitted is the highest index that this node knows to be committed, with or without a leader.
-func (n *Node) knownCommitted() uint64 { return max(n.Applied(), n.committed()) }
+func (n *Node) knownCommitted() uint64 { return max(n.Applied(), n.commitIndex()) }
 
 // withExcerpts serves excerpts besides files.
 func (r *refilling) withExcerpts(files bulkOpener) bulkOpener {
@@ -193,7 +193,7 @@ func (r *refilling) withExcerpts(files bulkOpener) bulkOpener {
 		if x.Reduced {
 			asOf = n.knownCommitted()
 			if n.o.Incomplete {
-				return nil, 0, errors.New("messages are missing here, and may have been among these")
+				return nil, 0, errors.New("this log has lost messages, possibly in the requested range")
 			}
 		}
 		head := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, x.Last), asOf)

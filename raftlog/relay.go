@@ -16,7 +16,7 @@ func (n *Node) Relay(ctx context.Context, request []byte) ([]byte, error) {
 	if !ok {
 		return nil, ErrNotLeader
 	}
-	if minor, _ := n.roster.minor(leader.ID); minor < transport.MinorRecovery { // spare it the connection
+	if minor, _ := n.peers.minor(leader.ID); minor < transport.MinorRecovery { // spare it the connection
 		return nil, fmt.Errorf("the leader, %s, is not upgraded", leader.ID)
 	}
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
@@ -27,8 +27,8 @@ func (n *Node) Relay(ctx context.Context, request []byte) ([]byte, error) {
 	return nil, ErrNotLeader
 }
 
-// relayed serves members only, and only once this node has been elected.
-func (n *Node) relayed(peer transport.Hello, request []byte) ([]byte, error) {
+// serveRelay serves members only, and only once this node has been elected.
+func (n *Node) serveRelay(peer transport.Hello, request []byte) ([]byte, error) {
 	switch {
 	case !n.running() || n.raft.State() != raft.Leader:
 		return nil, ErrNotLeader

@@ -159,7 +159,7 @@ func TestARemovedNodeRefusesATransfer(t *testing.T) {
 			t.Error("a transfer that had begun:", err)
 		}
 		time.Sleep(5 * time.Second)
-		if !l.node.leadership.holds(term) || gone.node.raft.CurrentTerm() != term {
+		if !l.node.leadership.leadsIn(term) || gone.node.raft.CurrentTerm() != term {
 			t.Error("an election was held")
 		}
 	})
@@ -179,7 +179,7 @@ func TestARemovedNodeLeavesALeaderAlone(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.net.Heal()
 		time.Sleep(10 * time.Second)
-		if !l.node.leadership.holds(term) || gone.node.raft.State() != raft.Follower {
+		if !l.node.leadership.leadsIn(term) || gone.node.raft.State() != raft.Follower {
 			t.Errorf("term %d became %d, and the removed node is a %v",
 				term, l.node.raft.CurrentTerm(), gone.node.raft.State())
 		}

@@ -10,20 +10,20 @@ type reservation struct {
 
 // ReserveAppend takes the batch like Append, but leaves it to AppendReserved or CancelReserved on any loop. Until then
 // this loop must append nothing.
-func (p *Proposer) ReserveAppend(b *record.Batch) { b.Reservation = reservation{p, p.park(b)} }
+func (p *Proposer) ReserveAppend(b *record.Batch) { b.Reservation = reservation{p, p.enqueue(b)} }
 
 // AppendReserved proposes batches that several loops have reserved as one entry.
 func (p *Proposer) AppendReserved(parts []*record.Batch) {
 	l := &p.node.leadership
-	l.gate.Lock()
-	defer l.gate.Unlock()
+	l.proposeMu.Lock()
+	defer l.proposeMu.Unlock()
 	if !l.accepting.Load() {
 		p.CancelReserved(parts)
 		return
 	}
-	l.release() // it may have earlier batches of these loops
+	l.proposeHeld() // it may have earlier batches of these loops
 	l.held = p.node.proposalOf(parts)
-	l.release()
+	l.proposeHeld()
 }
 
 // CancelReserved ends the batches with ErrNotProposed.

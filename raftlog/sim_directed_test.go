@@ -35,7 +35,7 @@ func directOf(t *testing.T, nodes int, schedule func(s *sim, leader *simMachine)
 		s.heal()
 		time.Sleep(time.Second)
 		stop()
-		s.settle()
+		s.awaitAgreement()
 		s.judge()
 		s.stop()
 		r = s.result(0)
@@ -45,7 +45,7 @@ func directOf(t *testing.T, nodes int, schedule func(s *sim, leader *simMachine)
 	}
 }
 
-// awaitFull waits until a machine's log has no room left, and grows no more.
+// awaitFull waits until a machine's log has no space left, and grows no more.
 func (m *simMachine) awaitFull() {
 	log := m.node().o.Log
 	for last, tries := uint64(0), 0; !log.Full() || log.LastIndex() != last; tries++ {
@@ -119,7 +119,7 @@ func (s *sim) longestGap(during time.Duration) (longest time.Duration) {
 	return longest
 }
 
-// A node whose disk is full waits in the middle of raft for room; it can be stopped all the same.
+// A node whose disk is full waits in the middle of raft for space; it can be stopped all the same.
 func TestSimStopOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
@@ -208,7 +208,7 @@ func TestSimPromotedWhileRemoved(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		n, ctx := leader.node(), context.Background()
-		p := n.roster.peer(s.other(leader).name)
+		p := n.peers.peer(s.other(leader).name)
 		time.Sleep(time.Second)
 		leader.disk.slowDown(20 * time.Millisecond)
 		n.raft.DemoteVoter(raft.ServerID(p.ID), 0, 0)
@@ -235,7 +235,7 @@ func TestSimPromotedBeforeItHasStoredAnything(t *testing.T) {
 		s.rotting.Store(true) // the observer does not know what a majority is
 		time.Sleep(100 * time.Millisecond)
 		m.disk.hang()
-		err := errors.Join(n.Remove(ctx, m.name), n.Add(ctx, n.roster.peer(m.name)))
+		err := errors.Join(n.Remove(ctx, m.name), n.Add(ctx, n.peers.peer(m.name)))
 		time.Sleep(200 * time.Millisecond)
 		if promotion := n.Promote(ctx, m.name); err != nil || !errors.Is(promotion, ErrNotCurrent) {
 			s.ledger.reportHarm("added: %v; promoted: %v", err, promotion)

@@ -127,9 +127,9 @@ func (d *simDisk) breakAt(n int) {
 	d.set(func(d *simDisk) { d.broken = true })
 }
 
-// fill leaves room for a few bytes.
-func (d *simDisk) fill(room int64) {
-	d.fs.SetSpace(room)
+// fill leaves space for a few bytes.
+func (d *simDisk) fill(free int64) {
+	d.fs.SetSpace(free)
 	d.set(func(d *simDisk) { d.full = true })
 }
 
@@ -159,7 +159,7 @@ func (d *simDisk) renaming(path string) {
 	}
 }
 
-// ailing tells whether a fault is on.
+// ailing reports whether a fault is on.
 func (d *simDisk) ailing() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

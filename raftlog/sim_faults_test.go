@@ -170,7 +170,7 @@ func failDisk(s *sim, m *simMachine) {
 	m.breakDisk(1 + s.rng.IntN(20))
 }
 
-// fillDisk leaves less room on the disk than a segment or two need.
+// fillDisk leaves less space on the disk than a segment or two need.
 func fillDisk(s *sim, m *simMachine) {
 	if m == s.damage.replaced.Load() { // no node starts on a disk that is both empty and full
 		return

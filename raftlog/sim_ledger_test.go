@@ -94,7 +94,7 @@ func (l *ledger) applied(node string, index uint64, x fact) {
 	}
 }
 
-// known tells whether some node has applied index.
+// known reports whether some node has applied index.
 func (l *ledger) known(index uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -161,7 +161,7 @@ func (l *ledger) close() {
 	}
 }
 
-// harmed tells whether harm was seen.
+// harmed reports whether harm was seen.
 func (l *ledger) harmed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

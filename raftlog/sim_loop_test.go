@@ -31,7 +31,7 @@ type simShard struct {
 	inFlight int
 }
 
-// simRequest is one client's wish. answer has room for its one answer.
+// simRequest is one client's wish. answer can hold its one answer.
 type simRequest struct {
 	value  string
 	stream record.Stream

@@ -129,7 +129,7 @@ func (l *simLife) close() {
 	}
 }
 
-// over tells that the process is dead.
+// over reports that the process is dead.
 func (l *simLife) over() bool {
 	select {
 	case <-l.dead:
@@ -337,7 +337,7 @@ func (l *simLife) isPaused() bool {
 	return l.resumed != nil
 }
 
-// holds tells whether the machine's disk has the frame. Of a machine that is down only its index is known.
+// holds reports whether the machine's disk has the frame. Of a machine that is down only its index is known.
 func (m *simMachine) holds(index uint64, x *fact) bool {
 	m.mu.Lock()
 	l, durable := m.life, m.durable
@@ -353,8 +353,8 @@ func (m *simMachine) holds(index uint64, x *fact) bool {
 	return (err == nil && y.same(x)) || l.over()
 }
 
-// settled is an index that the machine has applied and on its disk.
-func (m *simMachine) settled() uint64 {
+// durablyApplied is an index that the machine has applied and on its disk.
+func (m *simMachine) durablyApplied() uint64 {
 	m.mu.Lock()
 	l, index := m.life, min(m.durable, m.applied)
 	m.mu.Unlock()

@@ -79,7 +79,7 @@ func (m *simMachine) logEnd() logEnd {
 func (s *sim) elsewhere(than ...*simMachine) (index uint64) {
 	for _, m := range s.machines {
 		if !slices.Contains(than, m) && !m.gone.Load() {
-			index = max(index, m.settled())
+			index = max(index, m.durablyApplied())
 		}
 	}
 	return index

@@ -17,8 +17,8 @@ import (
 	"ayder/test/testkit"
 )
 
-// In virtual time a goroutine that can run always does, so nothing can happen between two of its statements. On a
-// starved machine anything can. Here goroutines stand still where they call out: at every line that they log, raft's
+// In virtual time a goroutine that can run always does, so nothing can happen between two of its statements. On an
+// overloaded machine anything can. Here goroutines stand still where they call out: at every line that they log, raft's
 // included, and in the callbacks of the node and its transport.
 
 // simStalls is where a machine's goroutines stand still, and whose port refuses them.
@@ -140,9 +140,9 @@ func usurp(s *sim, _ *simMachine) {
 	}
 }
 
-// starve has a machine's goroutines stand still here and there for a while.
-func starve(s *sim, m *simMachine) {
-	s.ledger.event("%s is starved", m.name)
+// stallMachine has a machine's goroutines stand still here and there for a while.
+func stallMachine(s *sim, m *simMachine) {
+	s.ledger.event("%s is overloaded", m.name)
 	st, seed := &m.stalls, s.rng.Uint64()
 	st.change(func() { st.odds, st.rng = 50, rand.New(rand.NewPCG(seed, 0)) })
 	time.AfterFunc(s.upTo(simStallMax), func() { st.change(func() { st.odds = 0 }) })
@@ -173,7 +173,7 @@ func takeForDead(s *sim, _ *simMachine) {
 			s.split([]*simMachine{m}, []*simMachine{leader})
 			s.running.Go(func() {
 				time.Sleep(10 * time.Millisecond) // the others get what is under way, so that any can win
-				n.peerGone(raft.ServerID(leader.name), true)
+				n.onPeerGone(raft.ServerID(leader.name), true)
 			})
 			defer s.join([]*simMachine{m}, []*simMachine{leader})
 			defer m.stalls.refused.Store(nil)
@@ -207,7 +207,7 @@ var stallFaults = faults{
 		{8, stallOne},
 		{2, stallSuccessor},
 		{6, usurp},
-		{2, starve},
+		{2, stallMachine},
 		{2, freeze},
 		{2, takeForDead},
 		{5, handOver},
@@ -246,7 +246,7 @@ func watched(t *testing.T, schedule func(s *sim, leader *simMachine)) {
 
 // successorOf waits until another machine serves, and tells for how long it had been elected by then.
 func (s *sim) successorOf(old *simMachine) (next *simMachine, waited time.Duration) {
-	for end := time.Now().Add(simSettle); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(simAgreeTimeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		for _, m := range s.machines {
 			switch n := m.node(); {
 			case m == old || n == nil:

@@ -82,9 +82,9 @@ type simResult struct {
 }
 
 const (
-	simSettle   = 30 * time.Second // virtual; healed nodes agree within that time, or never
-	simClients  = 6
-	simManyRuns = 20 // so many must have seen everything
+	simAgreeTimeout = 30 * time.Second // virtual; healed nodes agree within that time, or never
+	simClients      = 6
+	simManyRuns     = 20 // so many must have seen everything
 )
 
 // newSim makes a cluster of n machines. Those whose number is below up run.
@@ -129,7 +129,8 @@ func (s *sim) peersOf(m *simMachine) []Peer {
 	return s.peers[:s.founders]
 }
 
-// serial tells whether a machine, when it leads, syncs before it replicates: one in five does, and they must get along.
+// serial reports whether a machine, when it leads, syncs before it replicates: one in five does, and they must get
+// along.
 func (s *sim) serial(m *simMachine) bool {
 	return (s.seed+uint64(slices.Index(s.machines, m)))%5 == 0 && s.unsafe == unsafeOptions{}
 }
@@ -184,9 +185,9 @@ func (s *sim) heal() {
 	}
 }
 
-// settle waits until every node has applied everything that any has, and nothing moves.
-func (s *sim) settle() {
-	s.supervise(simSettle, func() bool { return s.agreed() && s.sound() }) // the judge reports if they do not
+// awaitAgreement waits until every node has applied everything that any has, and nothing moves.
+func (s *sim) awaitAgreement() {
+	s.supervise(simAgreeTimeout, func() bool { return s.agreed() && s.sound() }) // the judge reports if they do not
 }
 
 func (s *sim) agreed() bool {
@@ -294,7 +295,7 @@ func simulate(t *testing.T, seed uint64, nodes int, unsafe unsafeOptions, f faul
 		time.Sleep(2 * time.Second)
 		stop()
 		watched()
-		s.settle()
+		s.awaitAgreement()
 		s.judge()
 		s.stop()
 		r = s.result(crashes)

@@ -53,9 +53,9 @@ type server struct {
 type stable struct {
 	file stateFile
 
-	// turn is held by whoever changes the state, sync included; mu only while s is read or set, so that nobody who
-	// asks waits for the disk. turn is a channel because goroutines that wait for it must let virtual time go on.
-	turn chan struct{}
+	// writeLock is held by whoever changes the state, sync included; mu only while s is read or set, so that nobody who
+	// asks waits for the disk. writeLock is a channel because goroutines that wait for it must let virtual time go on.
+	writeLock chan struct{}
 	// fatal ends a node whose state cannot be written: raft would go on with a term or vote that a restart forgets. Nil
 	// in tests.
 	fatal func(error)
@@ -70,7 +70,7 @@ type stable struct {
 
 // openStable reads the state in dir. A directory without one gets a new state, not yet written, and fresh is true.
 func openStable(fsys aof.FS, dir, node string) (st *stable, fresh bool, err error) {
-	st = &stable{file: stateFile{fsys: fsys, dir: dir}, turn: make(chan struct{}, 1)}
+	st = &stable{file: stateFile{fsys: fsys, dir: dir}, writeLock: make(chan struct{}, 1)}
 	st.s, err = st.file.read()
 	if errors.Is(err, fs.ErrNotExist) {
 		st.s = state{Format: 1, Node: node, Incarnation: randomID()}
@@ -87,12 +87,12 @@ func openStable(fsys aof.FS, dir, node string) (st *stable, fresh bool, err erro
 
 // change applies fn to the state and makes it durable; after an error the state is as before.
 func (st *stable) change(fn func(*state)) error {
-	st.turn <- struct{}{}
-	defer func() { <-st.turn }()
-	return st.changeInTurn(fn)
+	st.writeLock <- struct{}{}
+	defer func() { <-st.writeLock }()
+	return st.changeLocked(fn)
 }
 
-func (st *stable) changeInTurn(fn func(*state)) error {
+func (st *stable) changeLocked(fn func(*state)) error {
 	s := st.get()
 	s.Configurations = slices.Clone(s.Configurations)
 	peers := make(map[string]string, len(s.Peers))
@@ -153,8 +153,8 @@ func (st *stable) Get(key []byte) ([]byte, error) {
 func (st *stable) SetUint64(key []byte, v uint64) error {
 	switch string(key) {
 	case keyTerm:
-		st.turn <- struct{}{}
-		defer func() { <-st.turn }()
+		st.writeLock <- struct{}{}
+		defer func() { <-st.writeLock }()
 		st.mu.Lock()
 		defer st.mu.Unlock()
 		st.s.Term, st.termDirty = v, st.termDirty || v != st.s.Term
@@ -183,12 +183,12 @@ func (st *stable) syncTerm() error {
 	if !st.termBehind() {
 		return nil
 	}
-	st.turn <- struct{}{}
-	defer func() { <-st.turn }()
+	st.writeLock <- struct{}{}
+	defer func() { <-st.writeLock }()
 	if !st.termBehind() { // a candidate's own vote, or its request to another voter, has written it meanwhile
 		return nil
 	}
-	return st.changeInTurn(func(*state) {})
+	return st.changeLocked(func(*state) {})
 }
 
 func (st *stable) termBehind() bool {
@@ -197,9 +197,9 @@ func (st *stable) termBehind() bool {
 	return st.termDirty
 }
 
-// configured remembers a committed configuration. The newest few are kept: one of them holds at any index that a
+// saveConfiguration remembers a committed configuration. The newest few are kept: one of them holds at any index that a
 // restart may begin from.
-func (st *stable) configured(index uint64, c raft.Configuration) error {
+func (st *stable) saveConfiguration(index uint64, c raft.Configuration) error {
 	if s := st.get(); index <= s.newestConfiguration() { // 0: a founder's files, from before the first configuration
 		return nil
 	}
@@ -237,12 +237,12 @@ func (s *state) newestConfiguration() uint64 {
 	return s.Configurations[len(s.Configurations)-1].Index
 }
 
-// hasMember tells whether the newest configuration has a node; without one all may be members.
+// hasMember reports whether the newest configuration has a node; without one all may be members.
 func (s *state) hasMember(id string) bool {
 	return len(s.Configurations) == 0 || s.Configurations[len(s.Configurations)-1].hasMember(id)
 }
 
-// hasVoter tells whether the newest configuration has such a voter.
+// hasVoter reports whether the newest configuration has such a voter.
 func (s *state) hasVoter(is func(id string) bool) bool {
 	n, votes := len(s.Configurations), func(m server) bool { return m.Voter && is(m.ID) }
 	return n > 0 && slices.ContainsFunc(s.Configurations[n-1].Members, votes)

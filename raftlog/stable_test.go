@@ -41,8 +41,8 @@ func TestStateSurvivesARestart(t *testing.T) {
 	for _, err := range []error{
 		st.SetUint64([]byte(keyTerm), 7), st.SetUint64([]byte(keyVoteTerm), 6),
 		st.Set([]byte(keyVoteFor), []byte("n2")),
-		st.configured(10, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}}}),
-		st.configured(20, raft.Configuration{
+		st.saveConfiguration(10, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}}}),
+		st.saveConfiguration(20, raft.Configuration{
 			Servers: []raft.Server{{ID: "n1", Address: "a:1"}, {ID: "n2", Address: "b:1", Suffrage: raft.Nonvoter}},
 		}),
 	} {
@@ -77,7 +77,7 @@ func TestConfigurationsGrow(t *testing.T) {
 	st, _ := openState(t, t.TempDir())
 	for i := range uint64(configurationsKept + 10) {
 		for range 2 {
-			if err := st.configured(i+1, raft.Configuration{}); err != nil {
+			if err := st.saveConfiguration(i+1, raft.Configuration{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -243,7 +243,7 @@ func TestAVoteIsWrittenOnce(t *testing.T) {
 	if err := errors.Join(st.SetUint64([]byte(keyTerm), 5), st.syncTerm(), st.syncTerm()); err != nil || fs.count != 2 {
 		t.Errorf("%d writes, %v", fs.count, err)
 	}
-	if settled, _ := openState(t, dir); settled.get().Term != 5 {
-		t.Errorf("%+v", settled.get())
+	if reopened, _ := openState(t, dir); reopened.get().Term != 5 {
+		t.Errorf("%+v", reopened.get())
 	}
 }

@@ -40,7 +40,7 @@ type stateFile struct {
 	took atomic.Int64 // nanoseconds that a write takes; read by whoever sets timeouts
 }
 
-// HasState tells whether dir belongs to a node of a cluster.
+// HasState reports whether dir belongs to a node of a cluster.
 func HasState(fsys aof.FS, dir string) (bool, error) {
 	f, err := fsys.Open(filepath.Join(dir, stateName), aof.ReadOnly)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -56,7 +56,7 @@ func HasState(fsys aof.FS, dir string) (bool, error) {
 func VerifyState(fsys aof.FS, dir string) error {
 	s, err := (&stateFile{fsys: fsys, dir: dir}).read()
 	if err == nil && s.Contradicted != 0 {
-		return contradicted(s.Contradicted)
+		return contradictionError(s.Contradicted)
 	}
 	return err
 }

@@ -62,7 +62,7 @@ type MemberStatus struct {
 // Status is put together from raft, the transport and the log at every call. Any goroutine.
 func (n *Node) Status() *Status {
 	s := &Status{
-		NodeID: n.o.NodeID, Role: n.role(), Term: n.raft.CurrentTerm(), CommitIndex: n.committed(),
+		NodeID: n.o.NodeID, Role: n.role(), Term: n.raft.CurrentTerm(), CommitIndex: n.commitIndex(),
 		DurableIndex: n.o.Log.Durable(), LastIndex: n.o.Log.LastIndex(), LeaderChanges: n.leaders.list(),
 	}
 	s.AppliedIndex = n.appliedOf(s.CommitIndex)
@@ -114,7 +114,7 @@ func (n *Node) addMembers(s *Status) {
 		seen[string(p.ID)] = p
 	}
 	for _, m := range n.raft.GetConfiguration().Configuration().Servers {
-		x := MemberStatus{Peer: n.roster.peer(string(m.ID)), Voter: m.Suffrage == raft.Voter}
+		x := MemberStatus{Peer: n.peers.peer(string(m.ID)), Voter: m.Suffrage == raft.Voter}
 		x.RaftAddr = string(m.Address)
 		if x.ID == n.o.NodeID {
 			x.Match, x.Connected = s.DurableIndex, true

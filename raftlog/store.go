@@ -40,7 +40,7 @@ type store struct {
 	stopped bool            // a call has failed, perhaps halfway: raft does not know where the log ends
 	last    time.Time       // when the newest entries were placed
 	batches []*record.Batch // of the call that is going on
-	loaded  []*record.Batch // hold foreign and joined entries during a call
+	loaded  []*record.Batch // hold foreign and coalesced entries during a call
 }
 
 // IsMonotonic tells raft that entries follow one another without a gap.
@@ -108,7 +108,7 @@ func (s *store) place(ls []*raft.Log) error {
 // append places the batches. A follower to whom little comes has nothing to do but to wait for its disk: it writes on
 // this goroutine, which spares two wake-ups. When much comes, entries gather after a write and share the next one.
 func (s *store) append(first *raft.Log, bs []*record.Batch) error {
-	quiet := len(first.Extensions) == 0 && first.Type == raft.LogCommand && time.Since(s.last) > quietTime
+	quiet := len(first.Extensions) == 0 && first.Type == raft.LogCommand && time.Since(s.last) > inlineWriteGap
 	defer func() { s.last = time.Now() }()
 	if quiet {
 		return s.thread.AppendInline(bs)

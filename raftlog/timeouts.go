@@ -65,7 +65,7 @@ func (t *timeouts) voteTime() time.Duration {
 func (t *timeouts) set(c *raft.Config, stall time.Duration) {
 	o, vote := t.o, t.voteTime()
 	slack := min(vote+stallFactor*stall, slackMax)
-	turn := time.Duration(t.rank()) * (o.Election + vote) / rankShare
+	turn := time.Duration(t.rank()) * (o.Election + vote) / rankDivisor
 	c.HeartbeatTimeout = o.Heartbeat + slack + turn
 	c.ElectionTimeout = o.Election + slack + turn + vote
 	// silence begins when the next answer is due

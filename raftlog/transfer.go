@@ -70,13 +70,13 @@ func (h *handover) transferTo(ctx context.Context, to *Peer) error {
 		return err
 	}
 	ended := func() bool { // the transport hears of a new term even while raft waits for its disk
-		return !n.leadership.holds(term) || n.transport.Matches().Term() > term
+		return !n.leadership.leadsIn(term) || n.transport.Matches().Term() > term
 	}
 	if h.pollUntil(ctx, n.timeouts.electionTime(), ended) {
 		return nil
 	}
 	// If raft waits for its disk, this does not end before ctx.
-	switch err := n.leadership.confirm(ctx); {
+	switch err := n.leadership.confirmQuorum(ctx); {
 	case errors.Is(err, ErrNotLeader):
 		return nil
 	case err != nil:
@@ -151,7 +151,7 @@ func (h *handover) canLead(m *MemberStatus) bool {
 
 // attempt is Transfer for this node's own reasons. Its time runs out only if raft itself is stuck.
 func (h *handover) attempt(id string) error {
-	ctx, cancel := whileAwake(transferTimeout + 4*h.node.timeouts.voteTime())
+	ctx, cancel := withRunningTimeout(transferTimeout + 4*h.node.timeouts.voteTime())
 	defer cancel()
 	err := h.transfer(ctx, id)
 	if err != nil {
@@ -179,10 +179,10 @@ func (b *priorityWatch) check(n *Node) {
 	}
 	s := n.Status()
 	b.updateBackoffs(s, *n.handover.connected.Load())
-	mine, best := n.roster.peer(n.o.NodeID), Peer{}
+	mine, best := n.peers.peer(n.o.NodeID), Peer{}
 	for _, m := range s.Members {
 		if m.Voter && m.Priority > mine.Priority && m.Priority > best.Priority && n.handover.canLead(&m) &&
-			b.backoffUntil[m.ID].IsZero() && n.space.of(m.ID) == aof.NoShortage {
+			b.backoffUntil[m.ID].IsZero() && n.space.shortageOf(m.ID) == aof.NoShortage {
 			best = m.Peer
 		}
 	}
@@ -194,7 +194,7 @@ func (b *priorityWatch) check(n *Node) {
 	case now.Sub(b.since) >= n.o.PriorityHold:
 		b.id = ""
 		if n.handover.attempt(best.ID) != nil {
-			b.backOff(best.ID, refusedHolds*n.o.PriorityHold)
+			b.backOff(best.ID, transferRetryFactor*n.o.PriorityHold)
 		}
 	}
 }

@@ -41,7 +41,7 @@ const (
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.
 func (n *Node) AllSupport(f Feature) bool {
 	return n.running() && !n.members.any(func(s raft.Server) bool {
-		minor, _ := n.roster.minor(string(s.ID))
+		minor, _ := n.peers.minor(string(s.ID))
 		return string(s.ID) != n.o.NodeID && minor < int(f)
 	})
 }
@@ -49,7 +49,7 @@ func (n *Node) AllSupport(f Feature) bool {
 // AnyUnsupported reports whether the last hello of a member said that it does not know f. A silent one does not count.
 func (n *Node) AnyUnsupported(f Feature) bool {
 	return n.running() && n.members.any(func(s raft.Server) bool {
-		minor, heard := n.roster.minor(string(s.ID))
+		minor, heard := n.peers.minor(string(s.ID))
 		return heard && minor < int(f)
 	})
 }

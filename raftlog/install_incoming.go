@@ -22,11 +22,11 @@ type incoming struct {
 	o    *Options
 	stop <-chan struct{}
 	pull func(ctx context.Context, from Peer, name string, offset int64) (io.ReadCloser, int64, error)
-	// heard is when the leader last sent a heartbeat.
-	heard func() time.Time
+	// lastHeartbeat is when the leader last sent a heartbeat.
+	lastHeartbeat func() time.Time
 
 	// These are raft's goroutine's own.
-	cleared     bool   // InstallDir is known not to exist
+	dirRemoved  bool   // InstallDir is known not to exist
 	configIndex uint64 // of the last offer to this process
 
 	mu        sync.Mutex
@@ -51,7 +51,7 @@ func (in *incoming) change(fn func(dir string) error) error {
 
 // complete has the next start install the files of list, which were all fetched.
 func (in *incoming) complete(list *offer) error {
-	in.cleared = false
+	in.dirRemoved = false
 	return in.change(func(dir string) error { return writeList(in.o.FS, dir, list) })
 }
 
@@ -85,7 +85,7 @@ func writeList(fsys aof.FS, dir string, list *offer) error {
 // cancel gives up an install that entries have overtaken, because another leader has them or a restart did not happen.
 // What is stored from now on, and confirmed, is not in those files, and they would take their space for ever.
 func (in *incoming) cancel() error {
-	if in.cleared {
+	if in.dirRemoved {
 		return nil
 	}
 	in.mu.Lock()
@@ -96,14 +96,14 @@ func (in *incoming) cancel() error {
 	if err := removeDir(in.o.FS, filepath.Join(in.o.Dir, InstallDir)); err != nil {
 		return fmt.Errorf("raftlog: abandon an install: %w", err)
 	}
-	in.cleared = true
+	in.dirRemoved = true
 	return nil
 }
 
 // fetch brings what this node lacks of an offer into InstallDir, and returns the list of the new log's files. The own
 // log is known to be committed up to an index.
 func (in *incoming) fetch(from Peer, o *offer, committed uint64) (*offer, error) {
-	in.cleared = false
+	in.dirRemoved = false
 	if err := in.change(func(dir string) error { return prepareFetch(in.o.FS, dir, o) }); err != nil {
 		return nil, err
 	}
@@ -111,8 +111,8 @@ func (in *incoming) fetch(from Peer, o *offer, committed uint64) (*offer, error)
 	names, err := in.o.Log.Splice(aof.SpliceOptions{
 		Files: o.Files, Last: o.Index, Committed: committed, Dir: dir,
 		Fetch: func(f aof.FileInfo) (string, error) {
-			path := filepath.Join(dir, request(f)+partSuffix)
-			return path, in.fetchPatiently(path, from, f)
+			path := filepath.Join(dir, pullName(f)+partSuffix)
+			return path, in.fetchWithRetries(path, from, f)
 		},
 	})
 	if aof.NoSpace(err) {
@@ -131,9 +131,9 @@ func prepareFetch(fsys aof.FS, dir string, o *offer) error {
 	parts := make(map[string]bool, len(o.Files))
 	for _, f := range o.Files {
 		if !aof.Owns(f.Name) || strings.Trim(f.ID, "0123456789abcdef") != "" {
-			return fmt.Errorf("the offer names %q", request(f))
+			return fmt.Errorf("invalid file name %q in the snapshot", pullName(f))
 		}
-		parts[request(f)+partSuffix] = true
+		parts[pullName(f)+partSuffix] = true
 	}
 	if err := removeList(fsys, dir); err != nil {
 		return err
@@ -141,8 +141,8 @@ func prepareFetch(fsys aof.FS, dir string, o *offer) error {
 	return removeFiles(fsys, dir, func(name string) bool { return !aof.Owns(name) && !parts[name] })
 }
 
-// fetchPatiently tries again after an error, as long as the sender leads. This node cannot vote meanwhile.
-func (in *incoming) fetchPatiently(path string, from Peer, f aof.FileInfo) error {
+// fetchWithRetries tries again after an error, as long as the sender leads. This node cannot vote meanwhile.
+func (in *incoming) fetchWithRetries(path string, from Peer, f aof.FileInfo) error {
 	for tries := 0; ; tries++ {
 		err := in.fetchFile(path, from, f)
 		if err == nil || tries == fetchTries || transport.Declined(err) { // the next offer names what there is
@@ -157,14 +157,14 @@ func (in *incoming) fetchPatiently(path string, from Peer, f aof.FileInfo) error
 			return ErrStopped
 		case <-time.After(fetchPause):
 		}
-		if time.Since(in.heard()) > fetchPause {
+		if time.Since(in.lastHeartbeat()) > fetchPause {
 			return err
 		}
 	}
 }
 
-// resume opens a file for the rest of its size bytes, and returns how many it has.
-func resume(fsys aof.FS, path string, size int64) (f aof.File, have int64, err error) {
+// openPartial opens a file for the rest of its size bytes, and returns how many it has.
+func openPartial(fsys aof.FS, path string, size int64) (f aof.File, have int64, err error) {
 	if f, err = fsys.Open(path, aof.Extend); err != nil {
 		return nil, 0, err
 	}
@@ -181,7 +181,7 @@ func resume(fsys aof.FS, path string, size int64) (f aof.File, have int64, err e
 // fetchFile continues a file where it broke off. Its size says how much has arrived, but only to this process: after a
 // power cut there may be holes in it, so FinishInstall removes it.
 func (in *incoming) fetchFile(path string, from Peer, f aof.FileInfo) error {
-	out, have, err := resume(in.o.FS, path, f.Size)
+	out, have, err := openPartial(in.o.FS, path, f.Size)
 	if err != nil {
 		return err
 	}
@@ -194,14 +194,14 @@ func (in *incoming) pullRest(out aof.File, have int64, from Peer, f aof.FileInfo
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
-	body, _, err := in.pull(ctx, from, request(f), have)
+	body, _, err := in.pull(ctx, from, pullName(f), have)
 	if err != nil {
 		return err
 	}
 	defer body.Close()
 	n, err := io.Copy(io.NewOffsetWriter(out, have), io.LimitReader(body, f.Size-have))
 	if err == nil && have+n != f.Size {
-		err = fmt.Errorf("%s does not have the offered size", f.Name)
+		err = fmt.Errorf("%s does not have the size that the snapshot lists", f.Name)
 	}
 	return err
 }

@@ -18,12 +18,12 @@ const unusedGroupsName = "unused-groups"
 type bulkOpener = func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error)
 
 // withUnusedGroups serves that list besides files.
-func withUnusedGroups(unused func() []string, files bulkOpener) bulkOpener {
+func (n *Node) withUnusedGroups(files bulkOpener) bulkOpener {
 	return func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
-		if name != unusedGroupsName || offset != 0 || unused == nil {
+		if name != unusedGroupsName || offset != 0 || n.o.UnusedGroups == nil {
 			return files(peer, name, offset)
 		}
-		list := strings.NewReader(strings.Join(unused(), "\n"))
+		list := strings.NewReader(strings.Join(n.o.UnusedGroups(), "\n"))
 		return io.NopCloser(list), list.Size(), nil
 	}
 }
@@ -34,7 +34,7 @@ func (n *Node) UnusedElsewhere(ctx context.Context, groups []string) ([]string, 
 		if string(s.ID) == n.o.NodeID {
 			continue
 		}
-		unused, err := pullUnusedGroups(ctx, n.transport, s)
+		unused, err := n.pullUnusedGroups(ctx, s)
 		if err != nil {
 			return nil, fmt.Errorf("%s may be down, or not upgraded: %w", s.ID, err)
 		}
@@ -43,8 +43,8 @@ func (n *Node) UnusedElsewhere(ctx context.Context, groups []string) ([]string, 
 	return groups, nil
 }
 
-func pullUnusedGroups(ctx context.Context, t *transport.Transport, from raft.Server) (map[string]bool, error) {
-	in, _, err := t.Pull(ctx, from.ID, string(from.Address), unusedGroupsName, 0)
+func (n *Node) pullUnusedGroups(ctx context.Context, from raft.Server) (map[string]bool, error) {
+	in, _, err := n.transport.Pull(ctx, from.ID, string(from.Address), unusedGroupsName, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -16,23 +16,23 @@ import (
 // that name, which holds an index of 8 bytes. An older version declines.
 type LeaderTask string
 
-// The chores.
+// The tasks.
 const (
 	Purge LeaderTask = "purge"
 	Pad   LeaderTask = "pad"
 )
 
-// withChores serves them besides files, to members.
-func (n *Node) withChores(files bulkOpener) bulkOpener {
+// withLeaderTasks serves them besides files, to members.
+func (n *Node) withLeaderTasks(files bulkOpener) bulkOpener {
 	return func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
-		chore := LeaderTask(name)
-		if (chore != Purge && chore != Pad) || n.o.RunLeaderTask == nil {
+		task := LeaderTask(name)
+		if (task != Purge && task != Pad) || n.o.RunLeaderTask == nil {
 			return files(peer, name, offset)
 		}
 		if !n.Leading() || !n.members.has(raft.ServerID(peer.NodeID)) {
 			return nil, 0, ErrNotLeader
 		}
-		index, err := n.o.RunLeaderTask(chore)
+		index, err := n.o.RunLeaderTask(task)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -41,18 +41,18 @@ func (n *Node) withChores(files bulkOpener) bulkOpener {
 }
 
 // AskLeader has the leader's Options.RunLeaderTask run, on this node or another, and returns its index.
-func (n *Node) AskLeader(ctx context.Context, chore LeaderTask) (index uint64, err error) {
+func (n *Node) AskLeader(ctx context.Context, task LeaderTask) (index uint64, err error) {
 	if n.Leading() {
-		return n.o.RunLeaderTask(chore)
+		return n.o.RunLeaderTask(task)
 	}
 	addr, id := n.raft.LeaderWithID()
 	if id == "" || string(id) == n.o.NodeID {
 		return 0, ErrNotLeader
 	}
-	if minor, _ := n.roster.minor(string(id)); minor < int(FeatureErase) {
+	if minor, _ := n.peers.minor(string(id)); minor < int(FeatureErase) {
 		return 0, fmt.Errorf("the leader, %s, is not upgraded", id)
 	}
-	in, _, err := n.transport.Pull(ctx, id, string(addr), string(chore), 0)
+	in, _, err := n.transport.Pull(ctx, id, string(addr), string(task), 0)
 	if err != nil {
 		return 0, err
 	}

@@ -14,7 +14,7 @@ import (
 // space tracks the free space that the other nodes report.
 //
 // A deletion must be stored by a majority before it frees anything, so the leader has to stop accepting data while a
-// majority still has room for commands. Followers report their shortage in heartbeat responses. A full minority blocks
+// majority still has space for commands. Followers report their shortage in heartbeat responses. A full minority blocks
 // nothing: it falls behind, and recovers separately (discard.go).
 type space struct {
 	majority     atomic.Uint32 // the least aof.Shortage that a majority is within, while this node leads
@@ -40,7 +40,7 @@ func (n *Node) reportShortage() uint64 {
 	return report
 }
 
-func (s *space) reported(id raft.ServerID, report uint64) {
+func (s *space) onShortage(id raft.ServerID, report uint64) {
 	s.observe(id, aof.Shortage(report))
 	if report&memoryFullBit != 0 {
 		s.memoryFull.Store(new(time.Now()))
@@ -71,13 +71,13 @@ func (s *space) observe(id raft.ServerID, level aof.Shortage) {
 	s.peers[id] = level
 }
 
-func (s *space) offered(bytes, saved int64, commit uint64) {
+func (s *space) onOffer(bytes, saved int64, commit uint64) {
 	s.leaderCommit.Store(commit)
 	s.leaderSaved.Store(saved)
 	s.leaderBytes.Store(bytes)
 }
 
-func (s *space) of(id string) aof.Shortage {
+func (s *space) shortageOf(id string) aof.Shortage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.peers[raft.ServerID(id)]
@@ -103,7 +103,7 @@ func (n *Node) majorityShortage() aof.Shortage {
 	var levels []aof.Shortage
 	for _, m := range n.Status().Members {
 		if m.Voter && (m.ID == n.o.NodeID || (m.Connected && time.Since(m.LastContact) < rpcTimeout)) {
-			levels = append(levels, n.space.of(m.ID))
+			levels = append(levels, n.space.shortageOf(m.ID))
 		}
 	}
 	slices.Sort(levels)
@@ -113,27 +113,27 @@ func (n *Node) majorityShortage() aof.Shortage {
 	return aof.NoShortage
 }
 
-// fullDisk is the leader's check of the disks. It transfers leadership if its own disk is the only thing blocking
+// fullDiskWatch is the leader's check of the disks. It transfers leadership if its own disk is the only thing blocking
 // writes.
-type fullDisk struct{ since, tried time.Time }
+type fullDiskWatch struct{ since, tried time.Time }
 
 // fullDiskGrace is the time for space to come back here, and for disks of the same size to report that they are full as
 // well.
 const fullDiskGrace = 500 * time.Millisecond
 
-func (f *fullDisk) check(n *Node) {
+func (f *fullDiskWatch) check(n *Node) {
 	own := n.o.Log.Shortage()
 	n.space.observe(raft.ServerID(n.o.NodeID), own)
 	majority := n.majorityShortage()
 	n.space.majority.Store(uint32(majority))
 	if !n.Leading() || own <= majority {
-		f.since = n.awake()
+		f.since = n.runningTime()
 	}
-	if n.awake().Sub(f.since) < fullDiskGrace || time.Since(f.tried) < fullDiskRetry {
+	if n.runningTime().Sub(f.since) < fullDiskGrace || time.Since(f.tried) < fullDiskRetry {
 		return
 	}
 	for _, m := range n.Status().Members {
-		if m.Voter && n.handover.canLead(&m) && n.space.of(m.ID) <= majority {
+		if m.Voter && n.handover.canLead(&m) && n.space.shortageOf(m.ID) <= majority {
 			f.tried = time.Now()
 			n.o.Logger.Warn("the disk is full: transferring leadership", "node", n.o.NodeID)
 			_ = n.handover.attempt(m.ID)

@@ -92,8 +92,8 @@ func TestBatchesOfSeveralLoopsShareAnEntry(t *testing.T) {
 			s.mustCommitIn(1, 1, 2, 2)
 		},
 		"up to a size": func(s *shards) {
-			s.append(joinedBytesMax/5, nil, 2, 3, 4, 5, 6)
-			s.append(joinedBytesMax*3/4, nil, 0)
+			s.append(coalescedBytesMax/5, nil, 2, 3, 4, 5, 6)
+			s.append(coalescedBytesMax*3/4, nil, 0)
 			s.mustCommitIn(1, 1, 3, 2, 1)
 		},
 		"a write for the leader's disk waits for nothing": func(s *shards) {

@@ -12,23 +12,23 @@ import (
 	"ayder/raftlog/internal/transport"
 )
 
-// clocks tracks the other nodes' clocks, which they report in hellos and heartbeat responses. Expiry follows the
+// clockSkew tracks the other nodes' clocks, which they report in hellos and heartbeat responses. Expiry follows the
 // leader's clock, so a leader that is an hour ahead would delete data too early. A leader whose clock is far from the
 // voters' median uses the median instead, and logs that. Between two clocks the earlier one wins, since deleting late
 // loses nothing.
-type clocks struct {
+type clockSkew struct {
 	self   raft.ServerID
 	voters func() []raft.ServerID
 	logger *slog.Logger
 
 	mu         sync.Mutex
-	seen       map[raft.ServerID]sighting
+	seen       map[raft.ServerID]skewSample
 	origin     atomic.Int64 // of this node's clock, as of which seen is: see clockOrigin
 	correction atomic.Int64 // what is to be added to this node's clock, nanoseconds
 }
 
-// sighting is by how much a node's clock was ahead of this one's.
-type sighting struct {
+// skewSample is by how much a node's clock was ahead of this one's.
+type skewSample struct {
 	ahead time.Duration
 	at    time.Time
 }
@@ -42,9 +42,9 @@ func clockOrigin() int64 {
 	return now.Add(-now.Sub(processBegan)).UnixMilli()
 }
 
-// follow keeps the sightings true when this node's clock is set. Until the next heartbeat, the correction would else
-// be added to a clock that has just been corrected. An old sighting is dropped: its node may have been set too.
-func (c *clocks) follow(origin int64) {
+// rebase keeps the samples true when this node's clock is set. Until the next heartbeat, the correction would else
+// be added to a clock that has just been corrected. An old sample is dropped: its node may have been set too.
+func (c *clockSkew) rebase(origin int64) {
 	if (time.Duration(origin-c.origin.Load()) * time.Millisecond).Abs() < clockTolerance {
 		return
 	}
@@ -53,33 +53,33 @@ func (c *clocks) follow(origin int64) {
 	defer c.mu.Unlock()
 	step := time.Duration(origin-c.origin.Load()) * time.Millisecond
 	for id, s := range c.seen {
-		c.seen[id] = (sighting{s.ahead - step, s.at})
+		c.seen[id] = skewSample{s.ahead - step, s.at}
 		if time.Since(s.at) > rpcTimeout {
 			delete(c.seen, id)
 		}
 	}
-	c.correct(voters)
+	c.updateCorrection(voters)
 	c.origin.Store(origin)
 }
 
 // observe notes what a node's clock shows; 0: it did not say.
-func (c *clocks) observe(id raft.ServerID, ms uint64) {
+func (c *clockSkew) observe(id raft.ServerID, ms uint64) {
 	if ms == 0 {
 		return
 	}
-	c.follow(clockOrigin())
+	c.rebase(clockOrigin())
 	voters, now := c.voters(), time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.seen == nil || len(c.seen) >= transport.PeersKept {
-		c.seen = make(map[raft.ServerID]sighting)
+		c.seen = make(map[raft.ServerID]skewSample)
 	}
-	c.seen[id] = sighting{time.Duration(int64(ms)-now.UnixMilli()) * time.Millisecond, now}
-	c.correct(voters)
+	c.seen[id] = skewSample{time.Duration(int64(ms)-now.UnixMilli()) * time.Millisecond, now}
+	c.updateCorrection(voters)
 }
 
-// correct sets the correction. Under mu.
-func (c *clocks) correct(voters []raft.ServerID) {
+// updateCorrection sets the correction. Under mu.
+func (c *clockSkew) updateCorrection(voters []raft.ServerID) {
 	correction := c.median(voters)
 	if correction.Abs() < clockTolerance {
 		correction = 0
@@ -96,7 +96,7 @@ func (c *clocks) correct(voters []raft.ServerID) {
 }
 
 // median is by how much the middle one of the voters' clocks is ahead of this node's. Under mu.
-func (c *clocks) median(voters []raft.ServerID) time.Duration {
+func (c *clockSkew) median(voters []raft.ServerID) time.Duration {
 	var known []time.Duration
 	for _, id := range voters {
 		if s, ok := c.seen[id]; ok || id == c.self {
@@ -112,6 +112,6 @@ func (c *clocks) median(voters []raft.ServerID) time.Duration {
 
 // ClockCorrection is what a leader adds to its clock, because most others show another time. It is cheap.
 func (n *Node) ClockCorrection() time.Duration {
-	n.clocks.follow(clockOrigin())
-	return time.Duration(n.clocks.correction.Load())
+	n.clockSkew.rebase(clockOrigin())
+	return time.Duration(n.clockSkew.correction.Load())
 }

@@ -21,9 +21,9 @@ func (s *stillCluster) quiet() *stillCluster {
 
 func onFullFS(m *member) { m.fs = &fullFS{FS: m.fs} }
 
-// overflow is a request with more entries than m's disk, which is full from now on, has room for.
+// overflow is a request with more entries than m's disk, which is full from now on, has space for.
 func (m *member) overflow(term uint64) *raft.AppendEntriesRequest {
-	testkit.Eventually(m.t, "room", m.log.CanAppend)
+	testkit.Eventually(m.t, "capacity", m.log.CanAppend)
 	m.fs.(*fullFS).full.Store(true)
 	index, last, _ := m.node.store.lastEntry()
 	return &raft.AppendEntriesRequest{
@@ -31,8 +31,8 @@ func (m *member) overflow(term uint64) *raft.AppendEntriesRequest {
 	}
 }
 
-// starve sends another member entries of a term until its raft waits for room.
-func (m *member) starve(to *member, term uint64) {
+// fillDiskOf sends another member entries of a term until its raft waits for space.
+func (m *member) fillDiskOf(to *member, term uint64) {
 	go m.send(to, to.overflow(term))
 	testkit.Eventually(m.t, "a full disk", to.log.BlockedOnSpace)
 }
@@ -54,20 +54,20 @@ func (s *stillCluster) vote(term uint64) bool {
 
 // A node that was told to stand for election stays a candidate while it takes entries from the winner of that term.
 // Unless it hears heartbeats, it never discards its log (stuckFollower).
-func TestACandidateThatWaitsForRoomHearsItsLeader(t *testing.T) {
+func TestACandidateThatWaitsForSpaceHearsItsLeader(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		s := c.startStill(onFullFS).quiet()
 		s.f.node.transport.InjectTimeoutNow()
 		testkit.Eventually(t, "the candidacy", func() bool { return s.f.node.raft.CurrentTerm() == s.term+1 })
-		s.a.starve(s.f, s.term+1)
+		s.a.fillDiskOf(s.f, s.term+1)
 		testkit.Eventually(t, "an answer to its leader's heartbeat", func() bool { return s.a.beat(s.f, s.term+1) })
 	})
 }
 
-func TestTwoHeartbeatsDoNotLowerTheTermOfAStarvedFollower(t *testing.T) {
+func TestTwoHeartbeatsDoNotLowerTheTermOfAFullFollower(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		s := c.startStill(onFullFS).quiet()
-		s.a.starve(s.f, s.term)
+		s.a.fillDiskOf(s.f, s.term)
 		end := s.f.slowStateWrite()
 		newer := meanwhile(func() bool { return s.b.beat(s.f, s.term+2) })
 		older := meanwhile(func() bool { return s.a.beat(s.f, s.term+1) })
@@ -79,12 +79,12 @@ func TestTwoHeartbeatsDoNotLowerTheTermOfAStarvedFollower(t *testing.T) {
 	})
 }
 
-// The wait for room ends while a heartbeat that was let past is still in raft's handler.
-func TestNoLeaseAndVoteWhenRoomComesBack(t *testing.T) {
+// The wait for space ends while a heartbeat that was let past is still in raft's handler.
+func TestNoLeaseAndVoteWhenSpaceComesBack(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		s := c.startStill(onFullFS).quiet()
 		want := s.f.log.LastIndex() + transport.EntriesPerMessageMax
-		s.a.starve(s.f, s.term)
+		s.a.fillDiskOf(s.f, s.term)
 		end := s.f.slowStateWrite()
 		beat := meanwhile(func() bool { return s.a.beat(s.f, s.term+1) })
 		s.f.fs.(*fullFS).full.Store(false)
@@ -116,10 +116,10 @@ func TestAHeartbeatThatCameEarlyOvertakesLater(t *testing.T) {
 }
 
 // Nobody reads a connection while raft is inside its request, which may be for ever.
-func TestAFollowerThatWaitsForRoomSeesItsLeaderGo(t *testing.T) {
+func TestAFollowerThatWaitsForSpaceSeesItsLeaderGo(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *testCluster) {
 		s := c.startStill(onFullFS).quiet()
-		s.a.starve(s.f, s.term)
+		s.a.fillDiskOf(s.f, s.term)
 		s.a.stop()
 		testkit.Eventually(t, "the end of the leader's connections", func() bool {
 			m, err := s.f.node.members.status(s.a.id)
@@ -128,8 +128,8 @@ func TestAFollowerThatWaitsForRoomSeesItsLeaderGo(t *testing.T) {
 	})
 }
 
-// A leader whose raft waits for room cannot step down. It must start over once it hears of its successor.
-func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
+// A leader whose raft waits for space cannot step down. It must start over once it hears of its successor.
+func TestADeposedLeaderThatWaitsForSpaceStartsOver(t *testing.T) {
 	t.Parallel()
 	for name, fill := range map[string]func(old, next *member, term uint64){
 		"for its own entries": func(old, _ *member, _ uint64) {
@@ -148,7 +148,7 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 		},
 		"for its successor's": func(old, next *member, term uint64) {
 			next.node.raft.Shutdown()
-			next.starve(old, term)
+			next.fillDiskOf(old, term)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -20,12 +20,12 @@ import (
 
 // Installs and refills put a log together from the files of several nodes. So a tombstone of a compacted topic may go
 // only when no member has an older message of its key. The question is pulled like a file: its name is clearedPrefix
-// and some places in hexadecimal, and it holds those places, each lowered to where that member is clear. The
+// and some offsets in hexadecimal, and it holds those offsets, each lowered to where that member is clear. The
 // members that it knows follow, because the asker may have missed a new one, which has fetched the older messages.
 
 const (
-	clearedPrefix    = "cleared-"
-	clearedPlacesMax = 30 // that fit into a name
+	clearedPrefix     = "cleared-"
+	clearedOffsetsMax = 30 // that fit into a name
 )
 
 // StreamOffset is an offset of a stream.
@@ -42,10 +42,10 @@ func (n *Node) withCleared(files bulkOpener) bulkOpener {
 		if !asked || err != nil || n.o.Cleared == nil {
 			return files(peer, name, offset)
 		}
-		places := make([]StreamOffset, len(b)/binary.Size(StreamOffset{}))
-		_, _ = binary.Decode(b, binary.LittleEndian, places) // the size is right
-		n.o.Cleared(places)
-		b, err = binary.Append(nil, binary.LittleEndian, places)
+		offsets := make([]StreamOffset, len(b)/binary.Size(StreamOffset{}))
+		_, _ = binary.Decode(b, binary.LittleEndian, offsets) // the size is right
+		n.o.Cleared(offsets)
+		b, err = binary.Append(nil, binary.LittleEndian, offsets)
 		if n.running() {
 			b = append(b, idsOf(n.raft.GetConfiguration().Configuration().Servers)...)
 		}
@@ -60,15 +60,15 @@ func idsOf(members []raft.Server) (ids []byte) {
 	return ids
 }
 
-// ClearedElsewhere has every other member's Options.Cleared lower the places. It fails unless all answer, and know the
+// ClearedElsewhere has every other member's Options.Cleared lower the offsets. It fails unless all answer, and know the
 // same members.
-func (n *Node) ClearedElsewhere(ctx context.Context, places []StreamOffset) error {
+func (n *Node) ClearedElsewhere(ctx context.Context, offsets []StreamOffset) error {
 	members := n.raft.GetConfiguration().Configuration().Servers
 	for _, s := range members {
 		if string(s.ID) == n.o.NodeID {
 			continue
 		}
-		for some := range slices.Chunk(places, clearedPlacesMax) {
+		for some := range slices.Chunk(offsets, clearedOffsetsMax) {
 			if err := n.pullCleared(ctx, s, some, idsOf(members)); err != nil {
 				return fmt.Errorf("%s does not answer: %w", s.ID, err)
 			}
@@ -77,19 +77,19 @@ func (n *Node) ClearedElsewhere(ctx context.Context, places []StreamOffset) erro
 	return nil
 }
 
-func (n *Node) pullCleared(ctx context.Context, from raft.Server, places []StreamOffset, ids []byte) error {
-	b, _ := binary.Append(nil, binary.LittleEndian, places) // numbers only
+func (n *Node) pullCleared(ctx context.Context, from raft.Server, offsets []StreamOffset, ids []byte) error {
+	b, _ := binary.Append(nil, binary.LittleEndian, offsets) // numbers only
 	in, _, err := n.transport.Pull(ctx, from.ID, string(from.Address), clearedPrefix+hex.EncodeToString(b), 0)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = in.Close() }() // it was read, not written
-	if err := binary.Read(in, binary.LittleEndian, places); err != nil {
+	if err := binary.Read(in, binary.LittleEndian, offsets); err != nil {
 		return err
 	}
 	theirs, err := io.ReadAll(io.LimitReader(in, int64(len(ids))+1))
 	if err == nil && !bytes.Equal(theirs, ids) {
-		return errors.New("it knows other members")
+		return errors.New("its list of members differs")
 	}
 	return err
 }

@@ -8,9 +8,9 @@ import (
 	"ayder/raftlog/internal/transport"
 )
 
-// roster holds the addresses, priorities and versions of all nodes, this one included. It begins with this node's
+// knownPeers holds the addresses, priorities and versions of all nodes, this one included. It begins with this node's
 // settings, and takes over what each node says of itself.
-type roster struct {
+type knownPeers struct {
 	self   string
 	listed []Peer   // in the settings
 	minors sync.Map // node id to the minor version of its last hello
@@ -19,8 +19,8 @@ type roster struct {
 	known map[string]Peer // by id
 }
 
-func newRoster(self string, listed []Peer) *roster {
-	r := &roster{self: self, listed: listed, known: make(map[string]Peer)}
+func newKnownPeers(self string, listed []Peer) *knownPeers {
+	r := &knownPeers{self: self, listed: listed, known: make(map[string]Peer)}
 	for _, p := range listed {
 		r.known[p.ID] = p
 	}
@@ -28,7 +28,7 @@ func newRoster(self string, listed []Peer) *roster {
 }
 
 // peer returns what is known of a node.
-func (r *roster) peer(id string) Peer {
+func (r *knownPeers) peer(id string) Peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.known[id]
@@ -37,7 +37,7 @@ func (r *roster) peer(id string) Peer {
 }
 
 // update takes over what a peer says of itself. If its version reports no HTTPS address, the known one stays.
-func (r *roster) update(h *transport.Hello) {
+func (r *knownPeers) update(h *transport.Hello) {
 	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
 	p.KafkaAddr, p.KafkaTLSAddr, p.KafkaInternalAddr = h.KafkaAddr, h.KafkaTLSAddr, h.KafkaInternalAddr
 	p.KafkaRack = h.KafkaRack
@@ -51,7 +51,7 @@ func (r *roster) update(h *transport.Hello) {
 }
 
 // add enters a new member, unless its addresses are known already.
-func (r *roster) add(p Peer) {
+func (r *knownPeers) add(p Peer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.known[p.ID].HTTPAddr == "" {
@@ -60,14 +60,14 @@ func (r *roster) add(p Peer) {
 }
 
 // minor returns the minor version of a node's last hello; heard is false if there was none.
-func (r *roster) minor(id string) (minor int, heard bool) {
+func (r *knownPeers) minor(id string) (minor int, heard bool) {
 	said, heard := r.minors.Load(id)
 	minor, _ = said.(int)
 	return minor, heard
 }
 
 // addressesOf returns where this node's settings have another node, and where that one says that it is.
-func (r *roster) addressesOf(id raft.ServerID) []string {
+func (r *knownPeers) addressesOf(id raft.ServerID) []string {
 	listed := ""
 	for _, p := range r.listed {
 		if p.ID == string(id) {
@@ -78,7 +78,7 @@ func (r *roster) addressesOf(id raft.ServerID) []string {
 }
 
 // rank returns this node's place in the order of priority, 0 for the best.
-func (r *roster) rank() int {
+func (r *knownPeers) rank() int {
 	mine, rank := r.peer(r.self), 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,7 +91,7 @@ func (r *roster) rank() int {
 }
 
 // rankWithout is rank if the node id does not count.
-func (r *roster) rankWithout(id string) int {
+func (r *knownPeers) rankWithout(id string) int {
 	rank, mine, gone := r.rank(), r.peer(r.self), r.peer(id)
 	if gone.outranks(&mine) {
 		rank--

@@ -18,11 +18,11 @@ type outgoing struct {
 	space *space
 
 	mu        sync.Mutex
-	followers map[string]progress
+	followers map[string]followerProgress
 }
 
-// progress is how a follower is getting on.
-type progress struct {
+// followerProgress is how a follower is getting on.
+type followerProgress struct {
 	match    uint64
 	answered bool
 	moved    time.Time // when it last advanced, was level, or came back
@@ -40,8 +40,8 @@ func (n *Node) heartbeatOffer() (bytes, saved int64, index uint64) {
 	return bytes, saved, n.Applied()
 }
 
-// bulk serves a pull: a file of the log.
-func (out *outgoing) bulk(peer transport.Hello, request string, offset int64) (io.ReadCloser, int64, error) {
+// serveFile serves a pull: a file of the log.
+func (out *outgoing) serveFile(peer transport.Hello, request string, offset int64) (io.ReadCloser, int64, error) {
 	name, id, _ := strings.Cut(request, "@")
 	f, err := out.o.Log.OpenFile(name, id)
 	if err != nil {
@@ -75,7 +75,7 @@ func (n *Node) Needed() uint64 {
 func (out *outgoing) needed(members []MemberStatus, now time.Time) uint64 {
 	out.mu.Lock()
 	defer out.mu.Unlock()
-	oldest, followers := uint64(math.MaxUint64), make(map[string]progress, len(members))
+	oldest, followers := uint64(math.MaxUint64), make(map[string]followerProgress, len(members))
 	for _, m := range members {
 		p, answers := out.followers[m.ID], m.Connected && now.Sub(m.LastContact) < rpcTimeout
 		if m.Match != p.match || m.Lag == 0 || !p.answered {
@@ -87,7 +87,7 @@ func (out *outgoing) needed(members []MemberStatus, now time.Time) uint64 {
 		}
 		followers[m.ID] = p
 		advances := (answers && now.Sub(p.moved) < fetchTimeout) || now.Sub(p.pulled) < fetchTimeout
-		if m.ID != out.o.NodeID && advances && out.space.of(m.ID) == aof.NoShortage {
+		if m.ID != out.o.NodeID && advances && out.space.shortageOf(m.ID) == aof.NoShortage {
 			oldest = min(oldest, max(m.Match, 1)) // 0: it has acknowledged nothing in this term, and may need anything
 		}
 	}

@@ -27,7 +27,7 @@ func TestNeeded(t *testing.T) {
 		after(fetchTimeout/2, true, match, match, "it advances for hours")
 	}
 	after(fetchTimeout, true, 199, nobody, "it answers, but is stuck")
-	out.followers["f"] = progress{pulled: now}
+	out.followers["f"] = followerProgress{pulled: now}
 	after(fetchTimeout/2, false, 199, 199, "it restarts with the files that it has fetched")
 	after(fetchTimeout, false, 199, nobody, "it has not come back")
 	out.space.observe("f", aof.NoData)

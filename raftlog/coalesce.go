@@ -1,0 +1,69 @@
+package raftlog
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"ayder/aof"
+	"ayder/internal/record"
+)
+
+// An entry costs every node far more than a message does. So a node has no more small entries under way than one loop
+// may have batches, and the batches that other loops append meanwhile are coalesced into the next one.
+
+// coalesce adds a batch to the held proposal, and returns its number. Under proposeMu.
+func (l *leadership) coalesce(p *Proposer, b *record.Batch) uint64 {
+	most := coalescedBytesMax
+	if l.node.Shortage() != aof.NoShortage {
+		most = aof.ShortBatchBytes
+	}
+	if x := l.held; x != nil && (x.bytes+b.Size() > most || slices.Contains(x.owners, p)) {
+		l.proposeHeld()
+	}
+	if l.held == nil {
+		l.held = &proposal{id: l.node.proposals.number(), term: l.term.Load()}
+	}
+	x := l.held
+	x.owners, x.batches, x.bytes = append(x.owners, p), append(x.batches, b), x.bytes+b.Size()
+	p.held.Store(true)
+	// A batch with Synced must not wait for the majority of an earlier entry.
+	if b.Synced != nil || x.bytes > most/2 || l.mayProposeHeld() {
+		l.proposeHeld()
+	}
+	return x.id
+}
+
+// mayProposeHeld reports whether there is a slot in flight for the held proposal. The last slot is kept for one as
+// large as the one before it, or the first loop to come back would take it alone. Under proposeMu.
+func (l *leadership) mayProposeHeld() bool {
+	n, most := l.node.proposals.count(), l.node.o.EntriesInFlight
+	return n == 0 || n < most-1 || (n < most && len(l.held.batches) >= l.lastCoalesced)
+}
+
+// onProposalEnded is called when a proposal has ended.
+func (l *leadership) onProposalEnded() {
+	l.proposeMu.Lock()
+	defer l.proposeMu.Unlock()
+	if l.held != nil && l.mayProposeHeld() {
+		l.proposeHeld()
+	}
+}
+
+// proposeHeld gives the held proposal to raft, if there is one. Under proposeMu.
+func (l *leadership) proposeHeld() {
+	x := l.held
+	if x == nil {
+		return
+	}
+	l.held, l.lastCoalesced = nil, len(x.batches)
+	for _, p := range x.owners {
+		p.held.Store(false)
+	}
+	l.node.proposals.add(x)
+	l.node.raft.ApplyLog(raft.Log{Extensions: binary.LittleEndian.AppendUint64(nil, x.id)}, 0)
+}
+
+// Held reports that the loop's last batch waits to share an entry. Another Append would end that wait.
+func (p *Proposer) Held() bool { return p.held.Load() }
