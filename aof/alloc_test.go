@@ -5,11 +5,15 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // Append to Done allocates nothing in steady state, and neither does reading what is in memory. Averages over many runs
 // hide what grows by doubling (index chunks, marks): that is the promise, no more.
 func TestAppendAllocatesNothing(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	r := newRig(t, func(o *aof.Options) {
 		o.SegmentBytes = 16 << 20
 		o.TailBytes = 64 << 20
@@ -51,6 +55,9 @@ func TestAppendAllocatesNothing(t *testing.T) {
 
 // The same for a Thread, per Append of three frames, and for reading entries that are in memory.
 func TestThreadAllocatesNothing(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	x := newFollower(t, func(o *aof.Options) {
 		o.SegmentBytes = 16 << 20
 		o.TailBytes = 64 << 20

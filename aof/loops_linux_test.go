@@ -8,6 +8,7 @@ import (
 	"ayder/aof"
 	"ayder/internal/record"
 	"ayder/internal/uring"
+	"ayder/test/testkit"
 )
 
 // newRingLoop runs a loop as the server's: a locked thread that waits on its ring, where the log's writes and the
@@ -77,6 +78,9 @@ func init() { loopKinds["ring"] = newRingLoop }
 
 // A commit through io_uring allocates nothing either.
 func TestRingCommitAllocatesNothing(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	if err := uring.Probe(); err != nil {
 		t.Skip("no io_uring here: ", err)
 	}

@@ -252,7 +252,7 @@ func TestReadFrameByIndex(t *testing.T) {
 	r.loops[0].sub.CompleteAll()
 	for round := range 2 {
 		buf := make([]byte, 0, 10)
-		for _, index := range rand.Perm(int(last)) {
+		for _, index := range rand.New(rand.NewPCG(uint64(round), 0)).Perm(int(last)) {
 			f, err := r.log.ReadFrame(uint64(index+1), buf)
 			if err != nil || f.Index != uint64(index+1) || string(valueOf(f)) != string(r.values[f.Index]) {
 				t.Fatalf("round %d, index %d: %+v %v", round, index+1, f.Header, err)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/test/testkit"
 )
 
 // matchTable is a table with a local disk and voters that the test sets.
@@ -271,6 +273,9 @@ func TestVoidLease(t *testing.T) {
 
 // TestLeaseCostsNothing: it is asked for by every read.
 func TestLeaseCostsNothing(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	m := newMatchTable("a", "b", "c")
 	m.lease = func(raft.ServerID) time.Duration { return time.Second }
 	m.answered("b", 2, time.Now(), 0)

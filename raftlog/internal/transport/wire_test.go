@@ -354,6 +354,9 @@ func TestEntriesLieInTheMessage(t *testing.T) {
 
 // TestAllocations: nothing per entry when receiving, nothing at all when sending.
 func TestAllocations(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	decode := func(count int) float64 {
 		message := seal(encodeAppend(nil, &raft.AppendEntriesRequest{
 			RPCHeader: testHeader, Entries: entries(1, count),
