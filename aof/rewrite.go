@@ -57,7 +57,7 @@ func newRewriter(l *Log, in ...*segment) *rewriter {
 }
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others. It may use the
-// reserve, because a disk can lack the disk space for a copy long before it counts as full.
+// reserve, because a disk can lack the space for a copy long before it counts as full.
 func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
 	err = r.l.WithReserve(func() error {
 		rest, err = r.tryRewrite(group, live, done)

@@ -41,8 +41,8 @@ type Restored struct {
 
 // Restore creates a data directory from the backup in from.
 //
-// It verifies the files, writes the log, and replays it as the next start will. Until that has succeeded, Marker keeps
-// a server from starting there. From a damaged backup it restores what is readable and reports the rest.
+// It verifies the files, writes the log, and replays it as the next start will. Until that has succeeded, a marker
+// keeps a server from starting there. From a damaged backup it restores what is readable and reports the rest.
 //
 // The result is always a single node's log: terms are 1 and membership entries are erased. Segments and checkpoints
 // hold no identities or votes.
@@ -65,7 +65,7 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	})
 }
 
-// restoreInto has write fill an empty directory, which holds Marker until that has succeeded.
+// restoreInto has write fill an empty directory, which holds the marker until that has succeeded.
 func restoreInto(dir string, write func() error) error {
 	if err := mustBeEmpty(dir); err != nil {
 		return err

@@ -123,7 +123,7 @@ func TestAFailedStepIsReportedAndLeavesNoTemporaryFile(t *testing.T) {
 			want = newText
 		}
 		if !errors.Is(err, errStep) || !holds(disk, want) || len(disk.Paths()) != 1 {
-			t.Errorf("%q fails: error %v, files %v, expected content: %t", failing, err, disk.Paths(), holds(disk, want))
+			t.Errorf("%q fails: error %v, files %v, right content: %t", failing, err, disk.Paths(), holds(disk, want))
 		}
 	}
 }
