@@ -68,7 +68,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	r.BodyBytes = len(r.Body)
 	r.Waits = func() { r.Began = 0 }
 	// The timings are read with GET too, but a second run would find them reset.
-	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET && x.route.params&pReset == 0
+	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET && !x.route.params.has(pReset)
 	read = read || x.route.is(safe)
 	go func() {
 		response, room, err := handler.Serve(r, lane, read)

@@ -44,7 +44,7 @@ func (w *eventWriter) detach(x *exchange, body []byte) splitBatch {
 
 // dedupes reports whether x has events, of which those that are already stored are to be skipped.
 func (x *exchange) dedupes() bool {
-	return x.route.params&pDedupe != 0 && !x.args.has(pIdem) && (!x.args.has(pDedupe) || x.args.dedupe)
+	return x.route.params.has(pDedupe) && !x.args.has(pIdem) && (!x.args.has(pDedupe) || x.args.dedupe)
 }
 
 // place decides where each event goes.
@@ -66,7 +66,7 @@ func (w *eventWriter) place(t *engine.Topic) ([]uint32, error) {
 			partitions[i] = w.partitionOf(a, t, &events[i])
 		}
 		return partitions, nil
-	case a.has(pPartition | pKey):
+	case a.hasAny(pPartition, pKey):
 		n := w.loop.choosePartition(x, t)
 		_, err := broker.PartitionOf(t, n)
 		return slices.Repeat([]uint32{n}, len(events)), err

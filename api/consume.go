@@ -30,7 +30,7 @@ func (x *exchange) nativeSource() page.Source {
 
 // filter copies its conditions, because it may outlive the request.
 func (a *args) filter() *page.Filter {
-	if !a.has(filterParams) {
+	if !a.hasAny(pKey, pKeyPrefix, pHeader) {
 		return nil
 	}
 	f := &page.Filter{HasKey: a.has(pKey), Key: bytes.Clone(a.key), KeyPrefix: bytes.Clone(a.prefix)}
@@ -49,7 +49,7 @@ func consumeCloudEvents(l *loop, x *exchange) (reply, error) {
 
 func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	a, streams := &x.args, source.Form != page.JSON
-	if streams && a.has(pWait|pMaxBytes) {
+	if streams && a.hasAny(pWait, pMaxBytes) {
 		return reply{}, errPagesOnly
 	}
 	p, err := l.broker.OpenPartition(&x.Request, a.topic, a.partition)

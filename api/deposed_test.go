@@ -47,7 +47,7 @@ func requestsOf(r *route) (all []string) {
 	}
 	path := strings.NewReplacer("{topic}", "t", "{partition}", "0", "{", "", "...}", "", "}", "").Replace(r.path)
 	examples := repeats[method+" "+r.path[strings.LastIndexByte(r.path, '/'):]]
-	if r.params&pConsistency != 0 {
+	if r.params.has(pConsistency) {
 		examples = [][2]string{{"?consistency=leader", ""}}
 	} else if examples == nil {
 		examples = [][2]string{{}}
@@ -68,7 +68,7 @@ func requestsOf(r *route) (all []string) {
 func TestADeposedLeaderAnswersNothing(t *testing.T) {
 	f := newLeader(t, readsOn(t), 1)
 	for _, r := range table() {
-		mayBeStale := r.access == broker.Anywhere || (r.access == broker.Local && r.params&pConsistency == 0)
+		mayBeStale := r.access == broker.Anywhere || (r.access == broker.Local && !r.params.has(pConsistency))
 		if mayBeStale && r.path != "/leader" {
 			continue
 		}

@@ -29,7 +29,7 @@ const (
 // the topic grows or is recreated. A page has one cursor, at its end: one per event would add a third to its size.
 func feedAPI(l *loop, x *exchange) (reply, error) {
 	a := &x.args
-	if a.set&(feedParams&^pConsistency) == 0 {
+	if a.set.with(pConsistency) == accepts(pConsistency) {
 		return l.discover(x)
 	}
 	return feedEvents(l, x)
@@ -142,10 +142,10 @@ func feedPositions(x *exchange, t *engine.Topic) (list []position, err error) {
 
 // checkFeed checks that the parameters form a valid request of either version.
 func (a *args) checkFeed() error {
-	switch v1 := a.has(pCount | pCursorOf); {
+	switch v1 := a.hasAny(pCount, pCursorOf); {
 	case a.has(pTypes) && a.has(pSkipTypes):
 		return wire.ErrBadParameter.With("give event-types or skip-event-types, not both")
-	case v1 && a.set&(pToken|pPartition|pCursor|pStream) != 0:
+	case v1 && a.hasAny(pToken, pPartition, pCursor, pStream):
 		return wire.ErrBadParameter.With(
 			"cannot mix protocol version 1 parameters (n, cursorN) with version 2 parameters (token, partition, " +
 				"cursor, stream)")
@@ -163,7 +163,7 @@ func (a *args) checkFeed() error {
 	case !a.has(pCursor):
 		return wire.ErrBadParameter.With("cursor is required: %s, %s or a cursor from a response",
 			firstCursor, lastCursor)
-	case a.has(pStream) && a.set&(pPageSize|pWait) != 0:
+	case a.has(pStream) && a.hasAny(pPageSize, pWait):
 		return wire.ErrBadParameter.With(
 			"pageSizeHint and wait_ms do not apply to a stream")
 	}

@@ -19,6 +19,11 @@ import (
 // FuzzTarget decodes a request target: route, path variables and query.
 func FuzzTarget(f *testing.F) {
 	f.Add("/kv/n/a%2Fb?cas=7&ttl_ms=7&prefix=a&after=b&wait_ms=7&from_ts_ms=7&member=m&generation=7&dedupe=1")
+	var allowed paramSet
+	for p := pUnknown + 1; p < paramCount; p++ {
+		allowed.add(p)
+	}
+	allowed.remove(pCursorOf)
 	f.Fuzz(func(t *testing.T, target string) {
 		var p httpparse.Parser
 		n, err := p.Head([]byte("GET "+target+" HTTP/1.1\r\nHost: x\r\n\r\n"), nil)
@@ -28,7 +33,7 @@ func FuzzTarget(f *testing.F) {
 		l := &loop{}
 		checkFind(t, l, p.Request.Path)
 		a := args{query: map[string]string{}}
-		err = l.parseQuery(&a, p.Request.Query, ^pCursorOf)
+		err = l.parseQuery(&a, p.Request.Query, allowed)
 		want, code := referenceQuery(string(p.Request.Query))
 		if code != codeOf(err) {
 			t.Fatalf("%q: %v, want %q", p.Request.Query, err, code)

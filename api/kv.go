@@ -70,7 +70,7 @@ func (kv *keyValues) changed(x *exchange, got broker.Write, kind ackKind) (reply
 	if got.Changed {
 		w.Concern = kv.loop.broker.WriteConcern(a.concern, a.has(pConcern), a.has(pCAS) || hasPreconditions(x.req))
 	} else {
-		a.set &^= pTimeout // which is for a change of its own: of this one there is nothing to say yet
+		a.set.remove(pTimeout) // which is for a change of its own: of this one there is nothing to say yet
 	}
 	return kv.loop.acks.acknowledge(x, got.Batch, &ack{kind: kind, offset: got.CAS, duplicate: !got.Changed}, w)
 }

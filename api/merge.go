@@ -25,12 +25,13 @@ type merge struct {
 func consumeTopic(l *loop, x *exchange) (reply, error) {
 	a, source := &x.args, x.nativeSource()
 	streams := source.Form != page.JSON
-	if streams && a.has(pWait|pMaxBytes) {
+	if streams && a.hasAny(pWait, pMaxBytes) {
 		return reply{}, errPagesOnly
 	}
 	resumes := streams && len(x.req.LastEventID) > 0
 	if resumes {
-		a.set, a.cursor = a.set|pCursor, x.req.LastEventID
+		a.set.add(pCursor)
+		a.cursor = x.req.LastEventID
 	}
 	resets := resumes && source.Form == page.Events // instead of refusing: see resume
 	t, err := l.server.broker.Topic(a.topic)
@@ -48,7 +49,7 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 			return reply{}, err
 		}
 		group := a.group
-		if a.has(pCursor | pOffset | pSince) {
+		if a.hasAny(pCursor, pOffset, pSince) {
 			group = nil
 		}
 		x.waited.merge = m

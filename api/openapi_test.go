@@ -109,19 +109,10 @@ func TestDocumentAndRouteTableAgree(t *testing.T) {
 	}
 }
 
-func paramNames(set param) (names []string) {
-	for _, name := range []string{
-		"partition", "key", "idempotency_key", "timeout_ms", "timing", "ts_ms", "concern", "expected_offset",
-		"writer", "from", "to", "name", "keep_headers", "sort", "search", "topic", "whole_topics", "totals",
-		"clusters", "check",
-		"envelope", "offset", "limit", "max_bytes", "encoding", "reset", "consistency", "wait_ms", "from_ts_ms", "cas",
-		"event-types", "skip-event-types", "route", "key_prefix", "header", "format", "text_columns",
-		"ttl_ms", "raw", "prefix", "after", "watch", "durable", "linearizable_timeout_ms",
-		"member", "generation", "token", "cursor", "cursor0", "pageSizeHint", "stream", "n", "headers", "dedupe",
-		"delay_ms", "deliver_at_ms", "lease_ms", "receipt", "reason", "ack", "state", "null",
-	} {
-		if set&paramOf([]byte(name)) != 0 {
-			names = append(names, name)
+func paramNames(set paramSet) (names []string) {
+	for p := range paramCount {
+		if set.has(p) {
+			names = append(names, strings.Fields(paramTable[p].names)[0])
 		}
 	}
 	slices.Sort(names)

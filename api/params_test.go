@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -92,5 +93,37 @@ func TestAnUnknownUnitIsExplained(t *testing.T) {
 		if !strings.Contains(got["message"].(string), want) {
 			t.Error(got)
 		}
+	}
+}
+
+func TestEveryParameterHasARowAndARoute(t *testing.T) {
+	for p := pUnknown + 1; p < paramCount; p++ {
+		row := paramTable[p]
+		if row.names == "" || row.form.read == nil || row.form.want == "" {
+			t.Errorf("parameter %d has no complete row", p)
+		}
+		for name := range strings.FieldsSeq(row.names) {
+			if got := paramOf([]byte(name)); got != p {
+				t.Errorf("%s is parameter %d, want %d", name, got, p)
+			}
+		}
+		if !slices.ContainsFunc(routes, func(r route) bool { return r.params.has(p) }) {
+			t.Errorf("no route accepts %s", row.names)
+		}
+	}
+}
+
+func BenchmarkParseQuery(b *testing.B) {
+	for _, query := range []string{"partition=0", "key=user-7&idempotency_key=order-1&timeout_ms=500&concern=async"} {
+		b.Run(fmt.Sprint(strings.Count(query, "=")), func(b *testing.B) {
+			s, a, text := new(scratch), new(args), []byte(query)
+			b.ReportAllocs()
+			for b.Loop() {
+				a.set = noParams
+				if err := s.parseQuery(a, text, produceParams); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }

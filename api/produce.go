@@ -341,7 +341,7 @@ func (l *loop) appended(
 		if x.args.move != nil {
 			to.Move(p, *x.args.move)
 		}
-		conditional := x.args.has(pIdem|pWriter) || x.args.durable
+		conditional := x.args.has(pIdem) || x.args.has(pWriter) || x.args.durable
 		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), conditional)
 		return l.acks.acknowledge(x, to.Batch(), a, broker.Waiter{Target: p, Concern: concern})
 	}

@@ -23,7 +23,7 @@ func (r *routedLines) store() (reply, error) {
 	switch a := &r.x.args; {
 	case !a.envelope:
 		return reply{}, wire.ErrBadParameter.With("route=key needs envelope=1: other lines have no keys of their own")
-	case a.has(pPartition | pExpected):
+	case a.hasAny(pPartition, pExpected):
 		return reply{}, wire.ErrBadParameter.With(
 			"route=key writes to several partitions, so it cannot go with partition or expected_offset")
 	case a.has(pDelay) && a.has(pDeliverAt):
@@ -107,7 +107,7 @@ func (x *exchange) partitionOfLines(b *broker.Broker, t *engine.Topic) uint32 {
 
 // scattersKeys reports whether a batch for p has lines whose keys belong elsewhere, without the client asking for p.
 func (x *exchange) scattersKeys(l *loop, p *engine.Partition) bool {
-	if x.args.has(pPartition|pRoute) || (x.lines.OneKey && !x.args.has(pKey)) {
+	if x.args.hasAny(pPartition, pRoute) || (x.lines.OneKey && !x.args.has(pKey)) {
 		return false
 	}
 	t := l.engine.Topic(x.args.topic)
@@ -137,7 +137,7 @@ func (x *exchange) checkKeys(t *engine.Topic) error {
 			return problem.KeyRequired.With("topic %q is compacted, so a message needs a key", t.Name())
 		case i == 0:
 			first = n
-		case n != first && !a.has(pPartition|pRoute):
+		case n != first && !a.hasAny(pPartition, pRoute):
 			return problem.CompactionConflict.With("a batch goes to one partition, but the keys of messages 1 and %d "+
 				"belong in partitions %d and %d: add route=key", i+1, first, n)
 		}

@@ -28,7 +28,7 @@ func (s *Server) bodyMax(req *httpparse.Request) int64 {
 	large := r.is(linkPage)
 	for name, value, ok := it.Next(); ok; name, value, ok = it.Next() {
 		on, _ := parseBool(value)
-		large = large || (on && paramOf(name)&r.params == pEnvelope)
+		large = large || (on && paramOf(name) == pEnvelope && r.params.has(pEnvelope))
 	}
 	if large {
 		return s.parsing.BodyMax

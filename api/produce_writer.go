@@ -1,44 +1,10 @@
 package api
 
 import (
-	"unicode/utf8"
-
 	"ayder/api/wire"
-	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
 )
-
-func writerParamOf(name []byte) param {
-	switch string(name) {
-	case "writer":
-		return pWriter
-	case "from":
-		return pFrom
-	case "to":
-		return pTo
-	case "name":
-		return pName
-	}
-	return 0
-}
-
-func (a *args) putWriterParam(p param, v []byte) bool {
-	if a.move == nil {
-		a.move = new(broker.Move)
-	}
-	isPosition := len(v) <= broker.PositionBytesMax && utf8.Valid(v)
-	switch p {
-	case pFrom:
-		a.move.From = string(v)
-		return isPosition
-	case pTo:
-		a.move.To = string(v)
-		return isPosition && len(v) > 0
-	}
-	a.move.Writer = string(v)
-	return engine.ValidName(v)
-}
 
 // checkWriter refuses a produce with a writer if a retry of it could store its lines twice.
 func (x *exchange) checkWriter() error {

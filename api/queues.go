@@ -176,7 +176,7 @@ func settle(kind engine.VerdictKind) handler {
 		if err != nil {
 			return reply{}, err
 		}
-		v := engine.Verdict{Kind: kind, Ms: a.delayMs + a.leaseMs, HasMs: a.has(pDelay | pLease)}
+		v := engine.Verdict{Kind: kind, Ms: a.delayMs + a.leaseMs, HasMs: a.hasAny(pDelay, pLease)}
 		if len(a.reason) > 0 { // cut, not refused: a long text must not keep a worker from giving the message back
 			v.Reason = broker.CutReason(string(a.reason))
 		}
@@ -215,7 +215,7 @@ func (x *exchange) receipts(dst []engine.Receipt) ([]engine.Receipt, error) {
 		return nil, err
 	}
 	if q.Reason != nil {
-		if x.route.params&pReason == 0 || a.has(pReason) {
+		if !x.route.params.has(pReason) || a.has(pReason) {
 			return nil, problem.BadJSON.With("only nack and reject take a reason, either in the query or in the body")
 		}
 		a.reason = []byte(*q.Reason)

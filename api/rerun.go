@@ -92,7 +92,7 @@ func (x *exchange) Keep(b *broker.Loop) broker.ParkedTask {
 	if x.args.timeoutMs > 0 { // A timeout of 0 is for the commit alone: the write must still get into a batch.
 		k.Deadline = x.complete + x.args.timeoutMs*1e6
 	}
-	if x.route.params&pReadTimeout != 0 {
+	if x.route.params.has(pReadTimeout) {
 		k.Timeout = time.Duration(cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs)) * time.Millisecond
 	}
 	return k

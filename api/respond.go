@@ -91,7 +91,7 @@ func (w *responder) finishError(c *conn, m *meta, err error) {
 	if m.flags&likeC != 0 {
 		e = errorLikeC(e, m)
 	}
-	if m.flags&inParts != 0 && routes[m.route].params&pRoute != 0 {
+	if m.flags&inParts != 0 && routes[m.route].params.has(pRoute) {
 		e = e.Partly("Some lines may have been stored; resending the batch creates no duplicates " +
 			"if it has an idempotency_key")
 	} else if m.flags&inParts != 0 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,8 @@ func openEnded(t *testing.T, f *fixture) map[string][]string {
 		},
 	}
 	for i := range routes {
-		if r := &routes[i]; r.params&(pWait|pStream|pWatch) != 0 && calls[r.path] == nil {
+		r := &routes[i]
+		if slices.ContainsFunc([]param{pWait, pStream, pWatch}, r.params.has) && calls[r.path] == nil {
 			t.Errorf("%s can wait: this test has to know how", r.path)
 		}
 	}

@@ -17,6 +17,26 @@ func table() []route {
 	return slices.Concat(dataRoutes(), streamRoutes(), queueRoutes(), runnerRoutes(), registryRoutes(), serverRoutes())
 }
 
+// accepts returns the set of these parameters.
+func accepts(params ...param) paramSet { return paramSet{}.with(params...) }
+
+var (
+	noParams      = accepts()
+	produceParams = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pTime, pConcern, pExpected, pDurable,
+		pKeepHeaders, pDelay, pDeliverAt)
+	lineParams    = produceParams.with(pWriter, pFrom, pTo, pEnvelope, pRoute, pFormat, pTextColumns)
+	consumeParams = accepts(pOffset, pLimit, pMaxBytes, pEncoding, pConsistency, pWait, pSince, pTimeout, pReadTimeout,
+		pKey, pKeyPrefix, pHeader)
+	pollParams      = accepts(pMember, pGeneration, pLimit, pMaxBytes, pEncoding, pWait)
+	takeParams      = accepts(pLimit, pMaxBytes, pEncoding, pWait, pLease, pAck)
+	cloudParams     = accepts(pPartition, pKey, pIdem, pTimeout, pTiming, pConcern, pDedupe)
+	cloudReadParams = accepts(pPartition, pOffset, pLimit, pMaxBytes, pConsistency, pWait, pSince)
+	feedParams      = accepts(pToken, pPartition, pCursor, pCursorOf, pPageSize, pStream, pCount, pHeaders, pWait,
+		pConsistency, pTypes, pSkipTypes)
+	kvWriteParams = accepts(pCAS, pTimeout, pTiming, pConcern)
+	listParams    = accepts(pLimit, pAfter, pOffset, pSort, pSearch, pConsistency)
+)
+
 func dataRoutes() []route {
 	const (
 		anybody, read, write, admin = auth.Role(0), auth.Read, auth.Write, auth.Admin
@@ -25,68 +45,72 @@ func dataRoutes() []route {
 		coordinated, leader           = broker.Coordinated, broker.LeaderOnly
 	)
 	return []route{
-		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams|pNull, appending),
+		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams.with(pNull), appending),
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, appending),
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
-		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams|pCursor),
-		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined, namesInBody),
-		hot("POST /broker/atomic", writeAtomic, anybody, leader, pIdem, anyToken, gzipped, namesInBody),
-		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, 0, upkeep),
+		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams.with(pCursor)),
+		hot("POST /broker/commit", commitOffset, read, leader, accepts(pTimeout), pipelined, namesInBody),
+		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),
+		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, noParams, upkeep),
 		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, upkeep),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined, decodes),
-		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, linearizable, cloudReading),
+		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, linearizable, cloudReadParams),
 		hot("GET /feed/{topic}", feedAPI, read, linearizable, feedParams),
 		hot("GET /feed/{topic}/events", feedEvents, read, linearizable, feedParams),
-		hot("POST /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams|pTTL, gzipped, pipelined),
-		hot("PUT /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams|pTTL, gzipped, pipelined),
-		hot("GET /kv/{ns}/{key...}", kvGet, read, linearizable, pRaw|pConsistency),
+		hot("POST /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams.with(pTTL), gzipped, pipelined),
+		hot("PUT /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams.with(pTTL), gzipped, pipelined),
+		hot("GET /kv/{ns}/{key...}", kvGet, read, linearizable, accepts(pRaw, pConsistency)),
 		hot("DELETE /kv/{ns}/{key...}", kvDelete, write, leader, kvWriteParams, pipelined),
-		hot("GET /kv/{ns}/{key...}/meta", kvMeta, read, linearizable, pConsistency),
-		hot("GET /kv/{ns}", kvList, read, linearizable, pPrefix|pLimit|pAfter|pWatch|pConsistency),
-		hot("POST /broker/tickets", issueTicket, anybody, anywhere, 0, anyToken),
-		hot("GET /health", health, anybody, anywhere, 0),
+		hot("GET /kv/{ns}/{key...}/meta", kvMeta, read, linearizable, accepts(pConsistency)),
+		hot("GET /kv/{ns}", kvList, read, linearizable, accepts(pPrefix, pLimit, pAfter, pWatch, pConsistency)),
+		hot("POST /broker/tickets", issueTicket, anybody, anywhere, noParams, anyToken),
+		hot("GET /health", health, anybody, anywhere, noParams),
 
-		offLoop("POST /broker/topics", plain.CreateTopic, admin, leader, 0, namesInBody),
+		offLoop("POST /broker/topics", plain.CreateTopic, admin, leader, noParams, namesInBody),
 		spanning("GET /broker/topics", plain.ListTopics, read, local, listParams, "topic"),
-		offLoop("GET /broker/topics/{topic}", plain.DescribeTopic, read, local, pSince|pConsistency),
-		offLoop("DELETE /broker/topics/{topic}", plain.DeleteTopic, admin, leader, 0),
-		offLoop("POST /broker/topics/{topic}/partitions", plain.GrowTopic, admin, leader, 0),
-		offLoop("POST /broker/topics/{topic}/compaction", plain.SetCompaction, admin, leader, 0),
+		offLoop("GET /broker/topics/{topic}", plain.DescribeTopic, read, local, accepts(pSince, pConsistency)),
+		offLoop("DELETE /broker/topics/{topic}", plain.DeleteTopic, admin, leader, noParams),
+		offLoop("POST /broker/topics/{topic}/partitions", plain.GrowTopic, admin, leader, noParams),
+		offLoop("POST /broker/topics/{topic}/compaction", plain.SetCompaction, admin, leader, noParams),
 		offLoop("GET /broker/topics/{topic}/writers", plain.ListWriters, write, coordinated,
-			pName|pPrefix|pPartition|pLimit|pAfter),
-		offLoop("DELETE /broker/topics/{topic}/writers", plain.DeleteWriter, write, leader, pName|pPartition),
-		offLoop("POST /broker/delete-before", plain.DeleteBefore, admin, leader, 0, namesInBody),
-		offLoop("POST /broker/retention", plain.SetRetention, admin, leader, 0, namesInBody),
-		spanning("GET /broker/groups", plain.ListGroups, read, local, listParams|pTopic|pWholeTopics, "group"),
-		offLoop("GET /broker/groups/{group}", plain.DescribeGroup, read, local, pWholeTopics|pConsistency),
-		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, 0),
-		offLoop("POST /broker/groups/{group}/commit", plain.CommitOffsets, read, leader, 0, namesInBody, anyGroup),
-		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, 0, namesInBody, anyGroup),
-		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, 0, upkeep, namesInBody),
-		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, 0, upkeep),
-		offLoop("POST /broker/query", plain.Query, read, linearizable, pTimeout|pConsistency, safe, namesInBody),
-		offLoop("POST /broker/join", plain.Join, read, linearizable, pTimeout|pConsistency, safe, namesInBody),
-		offLoop("POST /broker/search", plain.Search, read, linearizable, pTimeout|pConsistency, safe, namesInBody),
-		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, 0, anyTopic),
-		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, pConsistency, anyTopic),
-		offLoop("GET /broker/schemas/{schema}", plain.GetSchema, read, local, pConsistency, anyTopic),
-		offLoop("POST /broker/pipelines", plain.CreatePipeline, read|write|admin, leader, 0, namesInBody),
-		spanning("GET /broker/pipelines", plain.ListPipelines, read, local, pConsistency, "name"),
-		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, pConsistency),
-		offLoop("DELETE /broker/pipelines/{pipeline}", plain.DeletePipeline, admin, leader, 0),
+			accepts(pName, pPrefix, pPartition, pLimit, pAfter)),
+		offLoop("DELETE /broker/topics/{topic}/writers", plain.DeleteWriter, write, leader, accepts(pName, pPartition)),
+		offLoop("POST /broker/delete-before", plain.DeleteBefore, admin, leader, noParams, namesInBody),
+		offLoop("POST /broker/retention", plain.SetRetention, admin, leader, noParams, namesInBody),
+		spanning("GET /broker/groups", plain.ListGroups, read, local, listParams.with(pTopic, pWholeTopics), "group"),
+		offLoop("GET /broker/groups/{group}", plain.DescribeGroup, read, local, accepts(pWholeTopics, pConsistency)),
+		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, noParams),
+		offLoop("POST /broker/groups/{group}/commit", plain.CommitOffsets, read, leader,
+			noParams, namesInBody, anyGroup),
+		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, noParams, namesInBody, anyGroup),
+		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, noParams, upkeep, namesInBody),
+		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, noParams, upkeep),
+		offLoop("POST /broker/query", plain.Query, read, linearizable,
+			accepts(pTimeout, pConsistency), safe, namesInBody),
+		offLoop("POST /broker/join", plain.Join, read, linearizable,
+			accepts(pTimeout, pConsistency), safe, namesInBody),
+		offLoop("POST /broker/search", plain.Search, read, linearizable,
+			accepts(pTimeout, pConsistency), safe, namesInBody),
+		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, noParams, anyTopic),
+		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, accepts(pConsistency), anyTopic),
+		offLoop("GET /broker/schemas/{schema}", plain.GetSchema, read, local, accepts(pConsistency), anyTopic),
+		offLoop("POST /broker/pipelines", plain.CreatePipeline, read|write|admin, leader, noParams, namesInBody),
+		spanning("GET /broker/pipelines", plain.ListPipelines, read, local, accepts(pConsistency), "name"),
+		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, accepts(pConsistency)),
+		offLoop("DELETE /broker/pipelines/{pipeline}", plain.DeletePipeline, admin, leader, noParams),
 	}
 }
 
 func streamRoutes() []route {
 	const read, write, coordinated, leader = auth.Read, auth.Write, broker.Coordinated, broker.LeaderOnly
 	return []route{
-		hot("PUT /v1/stream/{stream...}", createStream, write, leader, 0, durableStreams, gzipped),
-		hot("POST /v1/stream/{stream...}", appendStream, write, leader, 0, durableStreams, gzipped, pipelined),
-		hot("GET /v1/stream/{stream...}", readStream, read, coordinated, 0, durableStreams),
-		hot("DELETE /v1/stream/{stream...}", deleteStream, write, leader, 0, durableStreams),
+		hot("PUT /v1/stream/{stream...}", createStream, write, leader, noParams, durableStreams, gzipped),
+		hot("POST /v1/stream/{stream...}", appendStream, write, leader, noParams, durableStreams, gzipped, pipelined),
+		hot("GET /v1/stream/{stream...}", readStream, read, coordinated, noParams, durableStreams),
+		hot("DELETE /v1/stream/{stream...}", deleteStream, write, leader, noParams, durableStreams),
 
-		spanning("GET /broker/streams", plain.ListStreams, read, coordinated, pPrefix|pAfter|pLimit, "path"),
-		offLoop("GET /broker/streams/{stream...}", plain.DescribeStream, read, coordinated, pOffset|pLimit),
+		spanning("GET /broker/streams", plain.ListStreams, read, coordinated, accepts(pPrefix, pAfter, pLimit), "path"),
+		offLoop("GET /broker/streams/{stream...}", plain.DescribeStream, read, coordinated, accepts(pOffset, pLimit)),
 	}
 }
 
@@ -98,22 +122,23 @@ func queueRoutes() []route {
 	)
 	return []route{
 		hot("POST "+queue+"/take", take, read, leader, takeParams),
-		hot("POST "+queue+"/ack", settle(engine.Ack), read, leader, pReceipt, pipelined),
-		hot("POST "+queue+"/nack", settle(engine.Nack), read, leader, pReceipt|pDelay|pReason, pipelined),
-		hot("POST "+queue+"/release", settle(engine.Release), read, leader, pReceipt|pDelay, pipelined),
-		hot("POST "+queue+"/extend", settle(engine.Extend), read, leader, pReceipt|pLease, pipelined, upkeep),
-		hot("POST "+queue+"/reject", settle(engine.Reject), read, leader, pReceipt|pReason, pipelined),
+		hot("POST "+queue+"/ack", settle(engine.Ack), read, leader, accepts(pReceipt), pipelined),
+		hot("POST "+queue+"/nack", settle(engine.Nack), read, leader, accepts(pReceipt, pDelay, pReason), pipelined),
+		hot("POST "+queue+"/release", settle(engine.Release), read, leader, accepts(pReceipt, pDelay), pipelined),
+		hot("POST "+queue+"/extend", settle(engine.Extend), read, leader, accepts(pReceipt, pLease), pipelined, upkeep),
+		hot("POST "+queue+"/reject", settle(engine.Reject), read, leader, accepts(pReceipt, pReason), pipelined),
 
-		spanning("GET /broker/queues", plain.ListQueues, read, local, pLimit|pAfter|pConsistency, "topic", "group"),
-		offLoop("GET "+queue, plain.DescribeQueue, read, local, pConsistency),
-		offLoop("PUT "+queue, plain.ConfigureQueue, admin, leader, 0),
-		offLoop("DELETE "+queue, plain.DeleteQueue, admin, leader, 0),
-		offLoop("POST "+queue+"/redrive", plain.RedriveQueue, admin, leader, 0),
-		offLoop("POST "+queue+"/pause", plain.PauseQueue(true), admin, leader, 0),
-		offLoop("POST "+queue+"/resume", plain.PauseQueue(false), admin, leader, 0),
-		offLoop("POST "+queue+"/purge", plain.PurgeQueue, admin, leader, 0),
-		offLoop("POST "+queue+"/cancel", plain.CancelJob, admin, leader, 0),
-		offLoop("GET "+queue+"/jobs", plain.ListJobs, read, local, pState|pLimit|pAfter|pConsistency),
+		spanning("GET /broker/queues", plain.ListQueues, read, local,
+			accepts(pLimit, pAfter, pConsistency), "topic", "group"),
+		offLoop("GET "+queue, plain.DescribeQueue, read, local, accepts(pConsistency)),
+		offLoop("PUT "+queue, plain.ConfigureQueue, admin, leader, noParams),
+		offLoop("DELETE "+queue, plain.DeleteQueue, admin, leader, noParams),
+		offLoop("POST "+queue+"/redrive", plain.RedriveQueue, admin, leader, noParams),
+		offLoop("POST "+queue+"/pause", plain.PauseQueue(true), admin, leader, noParams),
+		offLoop("POST "+queue+"/resume", plain.PauseQueue(false), admin, leader, noParams),
+		offLoop("POST "+queue+"/purge", plain.PurgeQueue, admin, leader, noParams),
+		offLoop("POST "+queue+"/cancel", plain.CancelJob, admin, leader, noParams),
+		offLoop("GET "+queue+"/jobs", plain.ListJobs, read, local, accepts(pState, pLimit, pAfter, pConsistency)),
 	}
 }
 
@@ -124,23 +149,23 @@ func runnerRoutes() []route {
 		coordinated, leader = broker.Coordinated, broker.LeaderOnly
 	)
 	return []route{
-		spanning("GET /broker/runners", plain.ListRunners, read, coordinated, 0, "kind", "name"),
-		spanning("GET /broker/schedules", plain.ListSchedules, read, coordinated, pLimit|pAfter, "name"),
-		offLoop("GET /broker/schedules/{schedule}", plain.DescribeSchedule, read, coordinated, 0),
-		offLoop("PUT /broker/schedules/{schedule}", plain.PutSchedule, write|admin, leader, 0, namesInBody),
-		offLoop("DELETE /broker/schedules/{schedule}", plain.DeleteSchedule, admin, leader, 0),
-		offLoop("PUT /broker/queues/{topic}/{group}/push", plain.SetPush, read|admin, leader, 0),
-		offLoop("GET /broker/queues/{topic}/{group}/push", plain.DescribePush, admin, coordinated, 0),
-		offLoop("DELETE /broker/queues/{topic}/{group}/push", plain.DeletePush, admin, leader, 0),
-		spanning("GET /broker/links", plain.ListLinks, read, coordinated, 0, "name"),
-		offLoop("GET /broker/links/{link}", plain.DescribeLink, read, coordinated, 0),
+		spanning("GET /broker/runners", plain.ListRunners, read, coordinated, noParams, "kind", "name"),
+		spanning("GET /broker/schedules", plain.ListSchedules, read, coordinated, accepts(pLimit, pAfter), "name"),
+		offLoop("GET /broker/schedules/{schedule}", plain.DescribeSchedule, read, coordinated, noParams),
+		offLoop("PUT /broker/schedules/{schedule}", plain.PutSchedule, write|admin, leader, noParams, namesInBody),
+		offLoop("DELETE /broker/schedules/{schedule}", plain.DeleteSchedule, admin, leader, noParams),
+		offLoop("PUT /broker/queues/{topic}/{group}/push", plain.SetPush, read|admin, leader, noParams),
+		offLoop("GET /broker/queues/{topic}/{group}/push", plain.DescribePush, admin, coordinated, noParams),
+		offLoop("DELETE /broker/queues/{topic}/{group}/push", plain.DeletePush, admin, leader, noParams),
+		spanning("GET /broker/links", plain.ListLinks, read, coordinated, noParams, "name"),
+		offLoop("GET /broker/links/{link}", plain.DescribeLink, read, coordinated, noParams),
 		// A link acts with the operator's token for its remote, which no tenant may borrow.
-		offLoop("PUT /broker/links/{link}", plain.PutLink, read|write|admin, leader, 0, global, namesInBody),
-		offLoop("POST /broker/links/{link}/resume", plain.ResumeLink, admin, leader, 0, global),
-		offLoop("DELETE /broker/links/{link}", plain.DeleteLink, admin, leader, 0, global),
-		offLoop("POST /broker/topics/{topic}/link-read", plain.ReadForLink, read, coordinated, pWait, safe),
-		offLoop("POST /broker/topics/{topic}/link-open", plain.OpenForLink, write, leader, 0),
-		offLoop("POST /broker/topics/{topic}/link-write", plain.WriteForLink, write, leader, 0, linkPage),
+		offLoop("PUT /broker/links/{link}", plain.PutLink, read|write|admin, leader, noParams, global, namesInBody),
+		offLoop("POST /broker/links/{link}/resume", plain.ResumeLink, admin, leader, noParams, global),
+		offLoop("DELETE /broker/links/{link}", plain.DeleteLink, admin, leader, noParams, global),
+		offLoop("POST /broker/topics/{topic}/link-read", plain.ReadForLink, read, coordinated, accepts(pWait), safe),
+		offLoop("POST /broker/topics/{topic}/link-open", plain.OpenForLink, write, leader, noParams),
+		offLoop("POST /broker/topics/{topic}/link-write", plain.WriteForLink, write, leader, noParams, linkPage),
 	}
 }
 
@@ -153,7 +178,7 @@ func registryRoutes() []route {
 			access = broker.Coordinated
 		}
 		traits = append(traits, registry, anyTopic)
-		return offLoop(method+" /registry"+path, plain.Registry(h), role, access, 0, traits...)
+		return offLoop(method+" /registry"+path, plain.Registry(h), role, access, noParams, traits...)
 	}
 	return []route{
 		call("GET", "/schemas/types", plain.SchemaTypes, read),
@@ -186,31 +211,31 @@ func serverRoutes() []route {
 		anywhere, leader     = broker.Anywhere, broker.LeaderOnly
 	)
 	return []route{
-		offLoop("GET /ready", plain.Ready, anybody, anywhere, 0),
-		offLoop("GET /leader", plain.Leader, anybody, anywhere, 0),
-		offLoop("GET /broker/routes", plain.ListRoutes, anybody, anywhere, pCheck, anyToken),
-		offLoop("GET /metrics", plain.Metrics, read, anywhere, pTotals),
-		offLoop("GET /metrics_ha", plain.ClusterMetrics, read, anywhere, 0),
-		offLoop("GET /ha/membership", plain.ListNodes, admin, anywhere, 0, global),
-		offLoop("POST /ha/membership/add", plain.AddNode, admin, leader, 0, global),
-		offLoop("POST /ha/membership/promote", plain.PromoteNode, admin, leader, 0, global),
-		offLoop("POST /ha/membership/remove", plain.RemoveNode, admin, leader, 0, global),
-		offLoop("POST /ha/transfer", plain.Transfer, admin, leader, 0, global),
-		offLoop("GET /admin/timing", plain.Timing, read, anywhere, pReset),
-		offLoop("GET /admin/sealed/status", plain.LogStatus, read, anywhere, 0),
-		offLoop("POST /admin/compact", plain.Compact, admin, anywhere, 0, global),
-		offLoop("POST /admin/sealed/gc", plain.CompactAndWait, admin, anywhere, 0, global),
-		offLoop("POST /admin/erase", plain.Erase, admin, anywhere, 0, global),
-		offLoop("POST /admin/sealed/release", plain.Release, admin, anywhere, 0, global),
-		offLoop("GET /admin/backup", plain.ListFiles, admin, anywhere, 0, global),
-		offLoop("GET /admin/backup/{piece}", plain.ReadFile, admin, anywhere, pOffset|pMaxBytes, global),
-		offLoop("GET /openapi.json", plain.OpenAPI, anybody, anywhere, 0, webPage),
-		offLoop("GET /docs", plain.DocsPage, anybody, anywhere, 0, webPage),
-		offLoop("GET /docs/{page}", plain.DocsPage, anybody, anywhere, 0, webPage),
-		offLoop("GET /docs/errors", plain.DocsErrors, anybody, anywhere, 0, webPage),
-		offLoop("GET /", plain.Home, anybody, anywhere, 0, webPage),
-		offLoop("GET /console", plain.Console, anybody, anywhere, 0, webPage),
-		offLoop("GET /console/{file}", plain.Console, anybody, anywhere, 0, webPage),
+		offLoop("GET /ready", plain.Ready, anybody, anywhere, noParams),
+		offLoop("GET /leader", plain.Leader, anybody, anywhere, noParams),
+		offLoop("GET /broker/routes", plain.ListRoutes, anybody, anywhere, accepts(pCheck), anyToken),
+		offLoop("GET /metrics", plain.Metrics, read, anywhere, accepts(pTotals)),
+		offLoop("GET /metrics_ha", plain.ClusterMetrics, read, anywhere, noParams),
+		offLoop("GET /ha/membership", plain.ListNodes, admin, anywhere, noParams, global),
+		offLoop("POST /ha/membership/add", plain.AddNode, admin, leader, noParams, global),
+		offLoop("POST /ha/membership/promote", plain.PromoteNode, admin, leader, noParams, global),
+		offLoop("POST /ha/membership/remove", plain.RemoveNode, admin, leader, noParams, global),
+		offLoop("POST /ha/transfer", plain.Transfer, admin, leader, noParams, global),
+		offLoop("GET /admin/timing", plain.Timing, read, anywhere, accepts(pReset)),
+		offLoop("GET /admin/sealed/status", plain.LogStatus, read, anywhere, noParams),
+		offLoop("POST /admin/compact", plain.Compact, admin, anywhere, noParams, global),
+		offLoop("POST /admin/sealed/gc", plain.CompactAndWait, admin, anywhere, noParams, global),
+		offLoop("POST /admin/erase", plain.Erase, admin, anywhere, noParams, global),
+		offLoop("POST /admin/sealed/release", plain.Release, admin, anywhere, noParams, global),
+		offLoop("GET /admin/backup", plain.ListFiles, admin, anywhere, noParams, global),
+		offLoop("GET /admin/backup/{piece}", plain.ReadFile, admin, anywhere, accepts(pOffset, pMaxBytes), global),
+		offLoop("GET /openapi.json", plain.OpenAPI, anybody, anywhere, noParams, webPage),
+		offLoop("GET /docs", plain.DocsPage, anybody, anywhere, noParams, webPage),
+		offLoop("GET /docs/{page}", plain.DocsPage, anybody, anywhere, noParams, webPage),
+		offLoop("GET /docs/errors", plain.DocsErrors, anybody, anywhere, noParams, webPage),
+		offLoop("GET /", plain.Home, anybody, anywhere, noParams, webPage),
+		offLoop("GET /console", plain.Console, anybody, anywhere, noParams, webPage),
+		offLoop("GET /console/{file}", plain.Console, anybody, anywhere, noParams, webPage),
 	}
 }
 
@@ -224,14 +249,14 @@ type route struct {
 	handler handler
 	role    auth.Role // 0: no token is needed
 	access  broker.Access
-	params  param // the query parameters that it takes
+	params  paramSet // the query parameters that it takes
 	traits  trait
 
 	id   int      // its index in the table, under which timings are recorded
 	vars []string // the names of the path's variables
 }
 
-type trait uint16
+type trait uint64
 
 const (
 	global         trait = 1 << iota // a token that reaches only names with a prefix does not suffice
@@ -261,7 +286,7 @@ var methods = map[string]httpparse.Method{
 }
 
 // hot is a route that is served on the loop.
-func hot(pattern string, h handler, role auth.Role, a broker.Access, params param, traits ...trait) route {
+func hot(pattern string, h handler, role auth.Role, a broker.Access, params paramSet, traits ...trait) route {
 	method, path, _ := strings.Cut(pattern, " ")
 	r := route{method: methods[method], path: path, handler: h, role: role, access: a, params: params}
 	for _, t := range traits {
@@ -271,13 +296,13 @@ func hot(pattern string, h handler, role auth.Role, a broker.Access, params para
 }
 
 // offLoop is a route that is served on a goroutine.
-func offLoop(pattern string, h plain.Handler, role auth.Role, a broker.Access, params param, traits ...trait) route {
+func offLoop(pattern string, h plain.Handler, role auth.Role, a broker.Access, params paramSet, traits ...trait) route {
 	begin := func(l *loop, x *exchange) (reply, error) { return l.beginCall(x, h) }
 	return hot(pattern, begin, role, a, params, append(traits, plainLane)...)
 }
 
 // spanning is offLoop for a list that can span all clusters. keys are the fields that name an item.
-func spanning(pattern string, h plain.Handler, role auth.Role, a broker.Access, params param, keys ...string) route {
-	list := plain.List{Name: path.Base(pattern), Keys: keys, Paged: params&pLimit != 0, Local: h}
-	return offLoop(pattern, list.Serve, role, a, params|pClusters)
+func spanning(pattern string, h plain.Handler, role auth.Role, a broker.Access, params paramSet, keys ...string) route {
+	list := plain.List{Name: path.Base(pattern), Keys: keys, Paged: params.has(pLimit), Local: h}
+	return offLoop(pattern, list.Serve, role, a, params.with(pClusters))
 }

@@ -1,0 +1,160 @@
+package api
+
+import (
+	"bytes"
+	"slices"
+
+	"ayder/api/durable"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/httpparse"
+	"ayder/internal/fileformat"
+)
+
+// start says where a consumer begins.
+type start uint8
+
+const (
+	startCommitted start = iota // no offset given
+	startOffset
+	startEarliest
+	startLatest
+)
+
+// args are a request's decoded path and query. Slices alias the request or the loop's scratch.
+type args struct {
+	set paramSet // the query parameters that were given
+
+	// Of the path.
+	topic, group, namespace, kvKey []byte
+	partition                      uint32
+
+	// Of writes.
+	key, idem, textColumns       []byte
+	timeoutMs                    int64
+	timeMs, expected, cas, ttlMs uint64
+	concern                      broker.Concern
+	timing, envelope, dedupe     bool
+	format                       fileformat.Format
+	durable, null                bool
+	move                         *broker.Move // it owns its bytes
+
+	// Of reads.
+	start                       start
+	b64, raw, watch             bool
+	offset, sinceMs, generation uint64
+	limit, maxBytes             int
+	streamLimit                 int // limit as it was given: only pages have a maximum
+	waitMs, readTimeoutMs       int64
+	prefix, after, member       []byte
+
+	// Of durable streams.
+	stream []byte
+	read   durable.Query
+
+	// Of queue groups.
+	delayMs, deliverAtMs, leaseMs uint64
+	receipt                       engine.Receipt
+	reason                        []byte
+
+	// Of feeds.
+	token, cursor, headers []byte
+	cursors                map[uint32][]byte // cursorN, by N
+	types                  []byte
+	pageSize               int
+	streamMs               int64 // or streamEndless
+	count                  uint32
+
+	path, query map[string]string // all of them as text, for the plain lane
+}
+
+func (a *args) has(p param) bool { return a.set.has(p) }
+
+func (a *args) hasAny(params ...param) bool { return slices.ContainsFunc(params, a.has) }
+
+// cursorOf is the partition that a parameter cursor0, cursor1 and so on refers to.
+func cursorOf(name []byte) (partition uint32, ok bool) {
+	number, ok := bytes.CutPrefix(name, []byte("cursor"))
+	if !ok {
+		return 0, false
+	}
+	n, ok := parseUint(number, 1<<32-1)
+	return uint32(n), ok
+}
+
+// parseQuery decodes the query into a; only parameters in allowed may occur, each once.
+func (s *scratch) parseQuery(a *args, query []byte, allowed paramSet) error {
+	it := httpparse.Query(query)
+	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
+		name, err := s.unescapeQuery(k)
+		if err != nil {
+			return err
+		}
+		p := paramOf(name)
+		if !allowed.has(p) {
+			return wire.ErrUnknownParam.With("unknown query parameter %q", name)
+		}
+		repeated := a.has(p)
+		a.set.add(p)
+		if p == pCursorOf {
+			a.partition, _ = cursorOf(name)
+			_, repeated = a.cursors[a.partition]
+		}
+		if repeated {
+			return wire.ErrRepeatedParam.With("query parameter %q occurs twice", name)
+		}
+		if v, err = s.unescapeQuery(v); err != nil {
+			return err
+		}
+		form := &paramTable[p].form
+		if !form.read(a, v) {
+			return wire.ErrBadParameter.With("query parameter %s has an invalid value %q: want %s", name, v, form.want)
+		}
+		if a.query != nil {
+			a.query[string(name)] = form.plainText(v)
+		}
+	}
+	return nil
+}
+
+// parseAnyQuery takes every parameter, for the plain lane. Confluent's clients send many that make no difference here.
+func (s *scratch) parseAnyQuery(a *args, query []byte) error {
+	it := httpparse.Query(query)
+	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
+		v, err := s.unescapeQuery(v)
+		if err != nil {
+			return err
+		}
+		a.query[string(k)] = string(v)
+	}
+	return nil
+}
+
+// unescapeQuery decodes v, into the loop's scratch if it has anything to decode.
+func (s *scratch) unescapeQuery(v []byte) ([]byte, error) {
+	if bytes.IndexByte(v, '%') < 0 && bytes.IndexByte(v, '+') < 0 {
+		return v, nil
+	}
+	n := len(s.unescaped)
+	out, err := httpparse.UnescapeQuery(s.unescaped, v)
+	if err != nil {
+		return nil, wire.ErrBadParameter.With("a query parameter has an invalid percent escape")
+	}
+	s.unescaped = out
+	return out[n:], nil
+}
+
+// unescapePath is the same for a path segment.
+func (s *scratch) unescapePath(v []byte) ([]byte, error) {
+	if bytes.IndexByte(v, '%') < 0 {
+		return v, nil
+	}
+	n := len(s.unescaped)
+	out, err := httpparse.UnescapePath(s.unescaped, v)
+	if err != nil {
+		return nil, wire.ErrBadPath
+	}
+	s.unescaped = out
+	return out[n:], nil
+}
