@@ -192,7 +192,8 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 	return reply{}, nil
 }
 
-// namesIn knows every field in which a command names a topic. What is wrong with a body is for its handler to say.
+// namesIn knows every field in which a command names a topic; a test holds it to docs/openapi.yaml. It is lenient,
+// because what is wrong with a body is for the handler in its own cluster to say.
 func namesIn(path string, body []byte) *bodyNames {
 	type sources struct{ Source, Left, Right struct{ Topic string } }
 	var q struct {
