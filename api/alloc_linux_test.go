@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"math"
 	"net"
 	"runtime"
 	"strings"
@@ -20,7 +21,7 @@ import (
 
 // The promise that a produce allocates nothing, kept over the whole way: sockets and log on one
 // io_uring, the real log on a real file system, and a client that makes system calls on memory it
-// has had since before. What is counted is the whole process.
+// has had since before. What is counted is the whole process, so each test has one of its own.
 
 // diskLog gives every loop a writer of a real log on the loop's own ring.
 func diskLog(t *testing.T) func(*settings) {
@@ -121,7 +122,9 @@ func TestForwardedProduceAllocatesNothing(t *testing.T) { allocatesNothing(t, on
 
 func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 	testkit.Bulky(t)
-	serial(t)
+	if !ownProcess(t) {
+		return
+	}
 	tokens, err := auth.Parse("dev@read+write+admin;rate=1M/s;burst=1M;bytes=1G/s") // limits cost nothing either
 	if err != nil {
 		t.Fatal(err)
@@ -184,15 +187,25 @@ func allocatesNothing(t *testing.T, loops func(*settings), objectsMax float64) {
 			// a commit is the machine's business, so a commit for each must pass; an object for each cannot,
 			// however small it is. Something may still grow by chance, and the log writes the zeros that it left
 			// out under the warm-up, but both come to an end.
-			testkit.Eventually(t, "a round without allocations", func() bool {
-				objects, size := c.measure(request, tt.answers, rounds)
+			sizeMax := 20.0
+			if tt.name == "rocket" { // there the message itself is counted
+				sizeMax = 160
+			}
+			var objects, size float64
+			for range measurementsMax {
+				objects, size = c.measure(request, tt.answers, rounds)
 				t.Logf("%.4f objects and %.2f bytes per request", objects, size)
-				// there the message itself is counted
-				return objects < objectsMax && (size < 20 || (tt.name == "rocket" && size < 160))
-			})
+				if objects < objectsMax && size < sizeMax {
+					return
+				}
+			}
+			t.Errorf("a request still allocates %.4f objects and %.2f bytes", objects, size)
 		})
 	}
 }
+
+// measurementsMax is how often a test measures before it takes allocations for more than buffers that still grow.
+const measurementsMax = 20
 
 // measure returns what the process allocated per request.
 func (c *rawClient) measure(request []byte, answers, rounds int) (objects, size float64) {
@@ -209,16 +222,21 @@ func (c *rawClient) measure(request []byte, answers, rounds int) (objects, size 
 // A large body that waits, for a batch or for its check, stays where it was received, and that memory is used again.
 func TestLargeBodiesNeedNoFreshMemory(t *testing.T) {
 	testkit.Bulky(t)
-	serial(t)
+	if !ownProcess(t) {
+		return
+	}
 	const size = 600 << 10
 	f := newFixture(t, readsOn(t), diskLog(t))
 	f.create(1)
 	c := f.rawClient(4)
 	for _, call := range []string{"produce", "produce-ndjson"} {
 		request := []byte(post("/broker/topics/t/"+call, `"`+strings.Repeat("v", size)+`"`))
-		testkit.Eventually(t, call+" reuses its buffers", func() bool {
-			_, allocated := c.measure(request, 1, 2)
-			return allocated < size/16
-		})
+		allocated := math.Inf(1)
+		for i := 0; i < measurementsMax && allocated >= size/16; i++ {
+			_, allocated = c.measure(request, 1, 2)
+		}
+		if allocated >= size/16 {
+			t.Errorf("%s allocates %.0f bytes for a body of %d", call, allocated, size)
+		}
 	}
 }

@@ -562,15 +562,28 @@ func TestDeadlines(t *testing.T) {
 
 // TestParkedAnswersHaveNoDeadlineOfTheirOwn: waiting for a slow disk is neither idle nor slow.
 func TestParkedAnswersHaveNoDeadlineOfTheirOwn(t *testing.T) {
-	f := newFixture(t, "auto", func(o *settings) {
-		o.HeaderNs, o.IdleNs = int64(10*time.Millisecond), int64(time.Second) // so long a client may take to begin
-	})
+	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	fmt.Fprint(c, post("/broker/topics/t/produce", "a"))
 	waitFor(t, "the commit", func() bool { return f.log.Commits() == 1 })
-	time.Sleep(3200 * time.Millisecond) // two sweeps of the deadlines, once it would be over
+	parked := 0
+	f.onLoops(func(l *loop) {
+		for c := range l.conns {
+			if c.pending == 0 {
+				continue
+			}
+			parked++
+			if c.deadline != 0 {
+				t.Error("a connection that waits for its commit has a deadline")
+			}
+			l.server.Timeout(c.net) // not even this may end it
+		}
+	})
+	if parked != 1 {
+		t.Errorf("%d connections wait for a commit", parked)
+	}
 	f.log.Release()
 	if status, body := answer(t, r, "POST"); status != 200 {
 		t.Fatal(status, body)

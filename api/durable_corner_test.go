@@ -12,7 +12,6 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
-	"ayder/test/testkit"
 )
 
 // onChat shows the stream at chat, with the changes in flight, on its loop. It may be nil.
@@ -42,59 +41,47 @@ func TestForkOfAStreamWhoseReplacementFailedIsRefused(t *testing.T) {
 
 // A disk that is too full for renewals still takes deletions.
 func TestStreamThatIsReadOutlivesAFullDisk(t *testing.T) {
-	f := newFixture(t, "auto", func(o *settings) {
+	f := newFixture(t, "auto", stopClock, func(o *settings) {
 		o.Shortage, o.ShortBatchBytes = func() aof.Shortage { return aof.NoCommits }, aof.ShortBatchBytes
 	})
-	began := time.Now()
 	f.onStream(201, "PUT", chat, "1", "Stream-TTL", "2")
 	f.log.Set(func(l *memLog) { l.Refusal = aof.ErrNoSpace })
-	for last := began; time.Since(began) < 3*time.Second; time.Sleep(50 * time.Millisecond) {
-		asked := time.Now()
-		status, body, _ := f.raw("GET", chat, "")
-		if time.Since(last) >= 2*time.Second {
-			t.Skip("the machine stood still for longer than the TTL")
-		}
-		if status != 200 {
-			t.Fatalf("%v after the last read: %d %s", time.Since(last), status, body)
-		}
-		last = asked
+	for range 20 {
+		f.advance(250 * time.Millisecond)
+		f.onStream(200, "GET", chat, "")
 	}
 }
 
 // A log that has stopped refuses writes, and reads go on.
 func TestStreamThatIsReadOutlivesABrokenDisk(t *testing.T) {
-	f := newFixture(t, "auto")
-	last := time.Now()
+	f := newFixture(t, "auto", stopClock)
 	f.onStream(201, "PUT", chat, "1", "Stream-TTL", "2")
 	f.log.Set(func(l *memLog) { l.Failure = errors.New("the disk is broken") })
-	for began := time.Now(); time.Since(began) < 3*time.Second; time.Sleep(50 * time.Millisecond) {
-		asked := time.Now()
-		status, body, _ := f.raw("GET", chat, "")
+	for range 20 {
+		f.advance(250 * time.Millisecond)
+		f.onStream(200, "GET", chat, "")
 		_, list, _ := f.raw("GET", "/broker/streams", "")
-		if time.Since(last) >= 2*time.Second {
-			t.Skip("the machine stood still for longer than the TTL")
+		if !strings.Contains(string(list), strings.TrimPrefix(chat, "/v1/stream/")) {
+			t.Fatalf("after %v the list is %s", time.Duration(f.clock().passed.Load()), list)
 		}
-		if status != 200 || !strings.Contains(string(list), strings.TrimPrefix(chat, "/v1/stream/")) {
-			t.Fatalf("%v after the last read: %d %s, and the list is %s", time.Since(last), status, body, list)
-		}
-		last = asked
 	}
+}
+
+// chatExpiresIn returns the time left until the logged expiry of the stream at chat, or 0 if it is gone.
+func (f *fixture) chatExpiresIn() (left time.Duration) {
+	f.onChat(func(s *engine.DurableStream) {
+		if s != nil {
+			left = time.UnixMilli(int64(s.ExpiryMs)).Sub(f.clock().Now())
+		}
+	})
+	return left
 }
 
 // Or the stream could be gone when the server is back, a moment after it was read.
 func TestReadDuringAShutdownRenewsItsStream(t *testing.T) {
 	const ttl = 10 * time.Second
-	f := newFixture(t, "auto", func(o *settings) { o.Loops, o.LastCallNs = 1, int64(time.Hour) })
-	began := time.Now()
+	f := newFixture(t, "auto", stopClock, func(o *settings) { o.Loops, o.LastCallNs = 1, int64(time.Hour) })
 	f.onStream(201, "PUT", chat, "1", "Stream-TTL", "10")
-	left := func(at time.Time) (d time.Duration) {
-		f.onChat(func(s *engine.DurableStream) {
-			if s != nil {
-				d = time.UnixMilli(int64(s.ExpiryMs)).Sub(at.Truncate(time.Millisecond))
-			}
-		})
-		return d
-	}
 	greeted := func() (net.Conn, *bufio.Reader) {
 		c, r := f.dial()
 		fmt.Fprint(c, get("/health"))
@@ -104,41 +91,26 @@ func TestReadDuringAShutdownRenewsItsStream(t *testing.T) {
 	c, r := greeted()
 	idle, _ := greeted() // keeps the server from ending
 	defer idle.Close()
-	waitFor(t, "a read must be logged", func() bool { return left(time.Now()) < ttl })
+	f.advance(ttl / 2) // so a read must be logged
 	go func() { _ = f.net.Shutdown(context.Background()) }()
 	waitFor(t, "the drain", func() bool { return f.net.Loops()[0].Draining() })
-	asked := time.Now()
 	fmt.Fprint(c, get(chat))
 	status, body := answer(t, r, "GET")
-	if time.Since(began) >= ttl {
-		t.Skip("the machine stood still for longer than the TTL")
-	}
-	if d := left(asked); status != 200 || d < ttl {
+	if d := f.chatExpiresIn(); status != 200 || d < ttl {
 		t.Errorf("%d %s, and the stream expires %v after this read", status, body, d)
 	}
 }
 
 // The log's expiry is all that the next leader, or this node after a restart, knows of a reader that was waiting.
 func TestFollowedStreamHasTimeLeftForAFailOver(t *testing.T) {
-	testkit.Slow(t)
-	f := newFixture(t, "auto")
-	began := time.Now()
+	f := newFixture(t, "auto", stopClock)
 	f.onStream(201, "PUT", chat, "", "Stream-TTL", "5")
 	c, r := f.dial()
 	fmt.Fprint(c, get(chat+"?offset=now&live=sse"))
 	readHead(t, r, "GET")
-	for last := began; time.Since(began) < 6*time.Second; time.Sleep(50 * time.Millisecond) {
-		var left time.Duration
-		f.onChat(func(s *engine.DurableStream) {
-			if s != nil {
-				left = time.Until(time.UnixMilli(int64(s.ExpiryMs)))
-			}
-		})
-		if time.Since(last) >= time.Second {
-			t.Skip("the machine stood still")
-		}
-		last = time.Now()
-		if left < 200*time.Millisecond {
+	for range 120 {
+		f.advance(50 * time.Millisecond)
+		if left := f.chatExpiresIn(); left < 200*time.Millisecond {
 			t.Fatalf("a stream with a reader and a TTL of 5s would not outlive a pause of %v", left)
 		}
 	}

@@ -17,16 +17,18 @@ func (f *fixture) streamsLoop() *loop {
 
 // The poll ends after the TTL has run out, and before the next look for expired streams.
 func TestStreamOutlivesTheLongPollThatWaitsOnIt(t *testing.T) {
-	f := newFixture(t, "auto", func(o *settings) { o.StreamPollNs = int64(1300 * time.Millisecond) })
+	const ttl, wait = 1000 * time.Second, 1300 * time.Second
+	f := newFixture(t, "auto", stopClock, func(o *settings) { o.StreamPollNs = int64(wait) })
 	c, r := f.dial()
-	began := time.Now()
-	f.onStream(201, "PUT", chat, "", "Stream-TTL", "1")
+	f.onStream(201, "PUT", chat, "", "Stream-TTL", "1000")
 	fmt.Fprint(c, get(chat+"?offset=now&live=long-poll"))
-	late := func() bool { return time.Since(began) >= time.Second }
-	waitFor(t, "the poll", func() bool { return f.waiting() == 1 || late() })
-	if late() {
-		t.Skip("the machine stood still for longer than the TTL")
-	}
+	f.awaitWaiting(1)
+	f.advance(ttl)
+	l := f.streamsLoop()
+	l.on(func() { // advance would also look for expired streams
+		f.clock().passed.Add(int64(wait - ttl))
+		l.longPolls.wakeAll(true)
+	})
 	if status, body := answer(t, r, "GET"); status != 204 {
 		t.Errorf("a reader that has waited all the time gets %d %s", status, body)
 	}

@@ -20,12 +20,11 @@ import (
 const chat = "/v1/stream/allowed.chat/1"
 
 // eachStreamSetup has the streams on the connection's loop, and mostly on another.
-func eachStreamSetup(t *testing.T, test func(t *testing.T, f *fixture)) {
+func eachStreamSetup(t *testing.T, test func(t *testing.T, f *fixture), change ...func(*settings)) {
 	for _, loops := range []int{1, 4} {
 		subtest(t, fmt.Sprint(loops, " loops"), func(t *testing.T) {
-			test(t, newFixture(t, "auto", func(o *settings) {
-				o.Loops, o.StreamPollNs = loops, int64(testkit.HangGuard)
-			}))
+			setup := func(o *settings) { o.Loops, o.StreamPollNs = loops, int64(testkit.HangGuard) }
+			test(t, newFixture(t, "auto", append([]func(*settings){setup}, change...)...))
 		})
 	}
 }
@@ -144,22 +143,28 @@ func TestOffsetOfADeletedStreamIsRefused(t *testing.T) {
 }
 
 func TestStreamsExpireByThemselvesUnlessFollowed(t *testing.T) {
-	testkit.Slow(t)
 	eachStreamSetup(t, func(t *testing.T, f *fixture) {
 		f.onStream(201, "PUT", chat, "", "Stream-TTL", "2")
 		c, r := f.dial()
 		fmt.Fprint(c, get(chat+"?offset=now&live=sse"))
 		if head := readHead(t, r, "GET"); !strings.Contains(head, " 200 ") {
-			t.Skip("the machine stood still for longer than the TTL")
+			t.Fatal(head)
 		}
+		f.awaitStreaming(1)
 		f.onStream(201, "PUT", "/v1/stream/idle", "", "Stream-TTL", "3")
 		freed := f.broker.Engine().Freed
+		for range 4 {
+			f.advance(time.Second)
+		}
 		testkit.Eventually(t, "a stream that nobody asks for is deleted", func() bool { return freed() > 0 })
 		f.onStream(404, "HEAD", "/v1/stream/idle", "")
 		f.onStream(200, "HEAD", chat, "")
 		_ = c.Close()
-		testkit.Eventually(t, "the other is deleted once its reader has left", func() bool { return freed() > 1 })
-	})
+		testkit.Eventually(t, "the other is deleted once its reader has left", func() bool {
+			f.advance(time.Second)
+			return freed() > 1
+		})
+	}, stopClock)
 }
 
 func TestStreamsNeedTokens(t *testing.T) {

@@ -26,6 +26,7 @@ import (
 	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/auth"
+	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/internal/uring"
 	"ayder/netpoll"
@@ -95,8 +96,43 @@ func parallel(tb testing.TB) bool {
 	return is.(bool)
 }
 
-// serial keeps other tests from running beside one that measures the process.
+// serial keeps other tests from running beside this one.
 func serial(t *testing.T) { isParallel.Store(t, false) }
+
+// ownProcess is testkit.OwnProcess for a test that may run beside the others.
+func ownProcess(t *testing.T) bool {
+	t.Helper()
+	parallel(t)
+	return testkit.OwnProcess(t)
+}
+
+// stoppedClock stands still until the test advances it, so nothing expires because the machine is slow.
+type stoppedClock struct {
+	clock.System
+	began  time.Time
+	passed atomic.Int64
+}
+
+func (c *stoppedClock) Now() time.Time {
+	wall, _ := c.Read()
+	return wall
+}
+
+func (c *stoppedClock) Read() (time.Time, time.Duration) {
+	passed := time.Duration(c.passed.Load())
+	return c.began.Add(passed), passed
+}
+
+// stopClock gives a fixture a stoppedClock.
+func stopClock(o *settings) { o.Clock = &stoppedClock{began: time.Now().Truncate(time.Millisecond)} }
+
+func (f *fixture) clock() *stoppedClock { return f.broker.Options().Clock.(*stoppedClock) }
+
+// advance lets d pass on a stopped clock, and fires the timers that are due by then.
+func (f *fixture) advance(d time.Duration) {
+	f.clock().passed.Add(int64(d))
+	f.broker.AdvanceTimers(d)
+}
 
 // subtest is t.Run for a subtest that is parallel if its parent is.
 func subtest(t *testing.T, name string, f func(*testing.T)) {

@@ -233,6 +233,9 @@ func TestGzipValues(t *testing.T) {
 }
 
 func TestInflateDoesNotAllocate(t *testing.T) {
+	if !ownProcess(t) {
+		return
+	}
 	f, z := new(inflater), []byte(compress(t, strings.Repeat("some text ", 1000)))
 	var out []byte
 	if n := testing.AllocsPerRun(100, func() {

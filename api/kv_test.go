@@ -403,14 +403,14 @@ func (f *fixture) sendHeld(path string) func() int {
 
 // A lock that was renewed in time has never been free.
 func TestAListDoesNotMissAKeyWhoseRenewalIsInFlight(t *testing.T) {
-	f := newFixture(t, "evio")
+	f := newFixture(t, "evio", stopClock)
 	held := f.expect(200, "POST", "/kv/n/lock?ttl_ms=500", "v")
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	status := f.sendHeld(fmt.Sprintf("/kv/n/lock?ttl_ms=60000&cas=%v", held["cas"]))
-	time.Sleep(600 * time.Millisecond)
+	f.advance(600 * time.Millisecond)
 	time.AfterFunc(500*time.Millisecond, f.log.Release) // a list may wait for the commit
 	code, list, _ := f.raw("GET", "/kv/n", "")
-	if renewed := status(); code != 200 || (renewed == 200 && !strings.Contains(string(list), `"lock"`)) {
+	if renewed := status(); code != 200 || renewed != 200 || !strings.Contains(string(list), `"lock"`) {
 		t.Errorf("the renewal got %d, and meanwhile the list was %d %s", renewed, code, list)
 	}
 }

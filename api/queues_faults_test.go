@@ -245,6 +245,18 @@ func (r headlessReader) Read(
 // One produce may bring a million jobs. If every take walked them from the first, each would hold up its loop for
 // milliseconds.
 func TestTakesWalkALargeSectionOnce(t *testing.T) {
+	const tries = 5
+	for range tries {
+		if takeFromALargeSection(t) {
+			return
+		}
+	}
+	t.Fatalf("in each of %d tries a take has walked the section again, after a pause of a second", tries)
+}
+
+// takeFromALargeSection returns false if it has shown nothing: a group forgets its positions when it has had no take
+// for a second of real time.
+func takeFromALargeSection(t *testing.T) bool {
 	var hide atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) {
 		log := o.NewReader()
@@ -256,12 +268,14 @@ func TestTakesWalkALargeSectionOnce(t *testing.T) {
 		fmt.Fprintln(&lines, i)
 	}
 	f.expect(200, "POST", "/broker/topics/t/produce-ndjson", lines.String())
-	began := time.Now()
+	var previous time.Time
 	take := func(query string) []takenMessage {
+		asked := time.Now()
 		status, text, _ := f.raw("POST", queuePath+"/take?wait_ms=30000&"+query, "")
-		if status == 500 && time.Since(began) >= time.Second {
-			t.Skip("the machine has stalled, and a group that rests for a second forgets its positions")
+		if status == 500 && hide.Load() && time.Since(previous) >= time.Second {
+			return nil
 		}
+		previous = asked
 		var p takenPage
 		if err := json.Unmarshal(text, &p); err != nil || len(p.Messages) == 0 {
 			t.Fatalf("%d %s", status, text)
@@ -272,16 +286,25 @@ func TestTakesWalkALargeSectionOnce(t *testing.T) {
 	hide.Store(true)
 	for _, offset := range []int{999, 300, 512, 511} {
 		f.verdict(200, "nack", taken[offset], "delay_ms=0")
-		if m := take("")[0]; m.Offset != offset || m.Value != fmt.Sprint(offset) {
+		again := take("")
+		if again == nil {
+			return false
+		}
+		if m := again[0]; m.Offset != offset || m.Value != fmt.Sprint(offset) {
 			t.Errorf("%+v instead of offset %d", m, offset)
 		}
 	}
-	for i, m := range take("limit=1000") {
+	rest := take("limit=1000")
+	if rest == nil {
+		return false
+	}
+	for i, m := range rest {
 		if m.Value != fmt.Sprint(1000+i) {
 			t.Fatal(i, m)
 		}
 	}
 	f.awaitQueue(`"waiting":0`)
+	return true
 }
 
 // The loop that leases a job is not the one that has to keep the answer for a slow reader.

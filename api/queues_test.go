@@ -494,24 +494,25 @@ func TestTakeOfDamagedMessageSaysSo(t *testing.T) {
 
 // A delay counts from the request, not from when its batch was opened.
 func TestADelayInAnOldBatchIsNotCutShort(t *testing.T) {
-	f := newFixture(t, "evio")
+	f := newFixture(t, "evio", stopClock)
 	f.queueFixture(1, "")
 	f.createTopic("other", 1)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	for range 3 { // two in flight, and one that opens the batch
 		f.sendHeld("/broker/topics/other/produce")
 	}
-	time.Sleep(time.Second)
-	sent := time.Now()
+	f.advance(time.Second)
 	status := f.sendHeld("/broker/topics/t/produce?delay_ms=1000")
 	f.log.Release()
 	if got := status(); got != 200 {
 		t.Fatal(got)
 	}
-	f.takeOne("")
-	if after := time.Since(sent); after < 990*time.Millisecond {
-		t.Errorf("a job with a delay of 1s was handed out after %v", after)
+	f.advance(990 * time.Millisecond)
+	if early := f.takeNow("").Messages; len(early) > 0 {
+		t.Errorf("a job with a delay of 1s was handed out after 990ms: %v", early)
 	}
+	f.advance(20 * time.Millisecond)
+	f.takeOne("")
 }
 
 func (f *clusterFixture) awaitProposal() {

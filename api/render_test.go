@@ -129,7 +129,9 @@ func TestFullPagesNeedNoFreshMemory(t *testing.T) {
 	if invariant.Enabled {
 		t.Skip("this build copies what it reads")
 	}
-	serial(t)
+	if !ownProcess(t) {
+		return
+	}
 	f := newFixture(t, "auto")
 	f.storeKilobytes(1000)
 	for _, path := range []string{"t/g/0", "t/g"} {
