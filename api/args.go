@@ -87,11 +87,14 @@ func cursorOf(name []byte) (partition uint32, ok bool) {
 func (s *scratch) parseQuery(a *args, query []byte, allowed paramSet) error {
 	it := httpparse.Query(query)
 	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
-		name, err := s.unescapeQuery(k)
-		if err != nil {
-			return err
+		name, p := k, paramOf(k)
+		var err error
+		if p == pUnknown { // it may be escaped, which is too rare to look for first
+			if name, err = s.unescapeQuery(k); err != nil {
+				return err
+			}
+			p = paramOf(name)
 		}
-		p := paramOf(name)
 		if !allowed.has(p) {
 			return wire.ErrUnknownParam.With("unknown query parameter %q", name)
 		}
