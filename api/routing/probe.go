@@ -123,9 +123,9 @@ func (c *Cluster) judge(report, hash string) Status {
 		return Status{State: stateDiffers, Reason: "its URL leads to cluster " + words[0]}
 	case words[1] != hash:
 		return Status{State: stateDiffers, Reason: "its leader has other routes; its log says if it has refused these"}
-	case words[2] == taking:
+	case words[2] == stageTaking:
 		return Status{State: stateChanging, Reason: "it waits for the others to accept the routes", released: true}
-	case words[2] != settled:
+	case words[2] != stageDone:
 		return Status{State: stateChanging, Reason: "it cannot accept the routes yet; its leader's log says why"}
 	}
 	return Status{State: stateOK, released: true}

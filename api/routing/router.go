@@ -1,6 +1,6 @@
 // Package routing divides names among several clusters, by the prefixes in the operator's routes file. It knows which
 // cluster a name belongs to, and forwards requests there. The clusters share nothing else, and have no controller:
-// settle.go keeps two of them from serving one name while their files differ.
+// handover.go keeps two of them from serving one name while their files differ.
 package routing
 
 import (
@@ -116,7 +116,7 @@ func (r *Router) CheckHome(kind string, name []byte) error {
 // Metrics returns how routing is doing.
 func (r *Router) Metrics() *metrics.Routing {
 	v := r.View()
-	m := &metrics.Routing{Settled: r.stage(v) == settled}
+	m := &metrics.Routing{Settled: r.stage(v) == stageDone}
 	for _, c := range v.Sorted() {
 		if c.Name != v.Self {
 			m.Clusters = append(m.Clusters,

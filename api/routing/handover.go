@@ -25,14 +25,14 @@ import (
 
 // The stages of a cluster, which its nodes report to the others.
 const (
-	releasing = "releasing" // before step 1
-	taking    = "taking"    // before step 3
-	settled   = "settled"
+	stageReleasing = "releasing" // before step 1
+	stageTaking    = "taking"    // before step 3
+	stageDone      = "settled"
 )
 
 const (
-	settlePauseMin = 20 * time.Millisecond
-	settlePauseMax = time.Second
+	retryPauseMin = 20 * time.Millisecond
+	retryPauseMax = time.Second
 )
 
 // record is what a cluster has logged about its routes.
@@ -82,27 +82,27 @@ func hasTopic(e *engine.Engine) bool {
 func (r *Router) stage(v *View) string {
 	switch is := r.logged(); {
 	case is.Hash != v.Hash:
-		return releasing
+		return stageReleasing
 	case is.table.Hash != v.Hash:
-		return taking
+		return stageTaking
 	}
-	return settled
+	return stageDone
 }
 
 // Run takes the steps whenever this node leads and they are due, until ctx ends. Otherwise it sleeps.
 func (r *Router) Run(ctx context.Context) {
-	pause, said := settlePauseMin, ""
+	pause, said := retryPauseMin, ""
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		epoch := r.broker.LeaderEpoch()
-		if err := r.settle(ctx); err == nil || errors.Is(err, broker.ErrNotLeader) {
-			pause, said = settlePauseMin, ""
+		if err := r.advanceHandover(ctx); err == nil || errors.Is(err, broker.ErrNotLeader) {
+			pause, said = retryPauseMin, ""
 		} else {
-			if pause == settlePauseMax && err.Error() != said { // a short wait is part of every change
+			if pause == retryPauseMax && err.Error() != said { // a short wait is part of every change
 				said = err.Error()
 				r.options.Logger.Warn("the routes are not settled, so some names are not served", "reason", said)
 			}
-			again, pause = time.After(pause), min(2*pause, settlePauseMax)
+			again, pause = time.After(pause), min(2*pause, retryPauseMax)
 		}
 		select {
 		case <-again:
@@ -113,7 +113,7 @@ func (r *Router) Run(ctx context.Context) {
 	}
 }
 
-func (r *Router) settle(ctx context.Context) error {
+func (r *Router) advanceHandover(ctx context.Context) error {
 	return r.broker.AsLeader(func(c *broker.Call) error {
 		v := r.View()
 		if was := r.logged(); was.Hash != v.Hash {
