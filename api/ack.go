@@ -11,18 +11,18 @@ import (
 // everything that it needs. Acks are reused, so parking one allocates nothing.
 type ack struct {
 	meta
-	loop      *loop
-	conn      *conn // may belong to another loop
-	kind      ackKind
-	duplicate bool // the request has changed nothing
-	keyed     bool // it has an idempotency key
-	scattered bool // it has stored keys outside their partitions
-	inSeconds bool // its time of delivery seems to be in seconds
-	partition uint32
-	count     uint32
-	offset    uint64 // of a key: its cas
-	doubt     string // about the format of its body
-	refusal   error  // the answer, if the batch that it counts on is committed
+	loop          *loop
+	conn          *conn // may belong to another loop
+	kind          ackKind
+	duplicate     bool // the request has changed nothing
+	keyed         bool // it has an idempotency key
+	scattered     bool // it has stored keys outside their partitions
+	inSeconds     bool // its time of delivery seems to be in seconds
+	partition     uint32
+	count         uint32
+	offset        uint64 // of a key: its cas
+	formatWarning string // about the format of its body
+	refusal       error  // the answer, if the batch that it counts on is committed
 
 	// Of ackDurable, whose answer is known beforehand.
 	status              int
@@ -34,8 +34,8 @@ type ack struct {
 
 	atomic *broker.Atomic // of ackAtomic
 
-	stored *placement // of ackSplit
-	rest   kept       // the request, if other loops have yet to store some of its messages
+	stored *placement      // of ackSplit
+	rest   detachedRequest // the request, if other loops have yet to store some of its messages
 }
 
 // acks parks a loop's responses to writes until their batches are committed.
@@ -82,7 +82,7 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	default:
 		w.Deadline = x.started + l.server.broker.Options().CommitTimeoutNs
 	}
-	if x.conn.loop == l { // another loop's connection keeps the order itself: see convoy
+	if x.conn.loop == l { // another loop's connection keeps the order itself: see forwardQueue
 		w.Order = &x.conn.order
 		if a.duplicate && x.conn.pending > 1 {
 			b = l.broker.LastBatch() // the answers before this one may be in later batches than the first try
@@ -103,7 +103,7 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 }
 
 // awaitRound answers x with a when a round has written the request.
-func (as *acks) awaitRound(x kept, request *broker.Atomic, a *ack, w broker.Waiter) reply {
+func (as *acks) awaitRound(x detachedRequest, request *broker.Atomic, a *ack, w broker.Waiter) reply {
 	l := as.loop
 	a.meta, a.loop, a.conn = x.meta, l, x.conn
 	a.appended = now()
@@ -157,7 +157,7 @@ func (a *ack) reply(o broker.Outcome, at int64) reply {
 	if a.kind == ackSplit && !a.allPlaced(&o) {
 		return reply{later: true}
 	}
-	if p := a.parcel; p != nil {
+	if p := a.forwarded; p != nil {
 		p.ack, p.outcome, p.at = *a, o, at
 		return reply{unrendered: true}
 	}

@@ -9,7 +9,7 @@ type affinity struct {
 	loop    *loop
 	writes  int   // in a row that were forwarded there
 	current bool  // the request being executed is the last of them
-	host    *loop // which counts the connection among its guests
+	movedTo *loop // which counts the connection in its movedConns
 }
 
 // next is called when a request begins.
@@ -36,17 +36,17 @@ func (c *conn) followWrites() {
 		return
 	}
 	a.leave()
-	if a.loop.guests.Load() < guestsMax {
-		a.host = a.loop
-		a.host.guests.Add(1)
+	if a.loop.movedConns.Load() < movedConnsMax {
+		a.movedTo = a.loop
+		a.movedTo.movedConns.Add(1)
 		c.net.Move(a.loop.net)
 	}
 }
 
-// leave gives up the connection's place as a guest.
+// leave takes the connection out of that count.
 func (a *affinity) leave() {
-	if a.host != nil {
-		a.host.guests.Add(-1)
-		a.host = nil
+	if a.movedTo != nil {
+		a.movedTo.movedConns.Add(-1)
+		a.movedTo = nil
 	}
 }

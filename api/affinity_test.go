@@ -58,13 +58,13 @@ func TestOnlyAFewConnectionsMove(t *testing.T) {
 			fmt.Fprint(c, post("/broker/topics/t/produce", body))
 			expect(t, r, "200 ")
 		}
-		return f.home(c).index == 0
+		return f.connLoop(c).index == 0
 	}
 	if c, r := f.dialAfar(); write(c, r, strings.Repeat("x", moveBodyBytesMax+1)) {
 		t.Error("large writes have moved to the owner")
 	}
 	var guest net.Conn
-	for n := range guestsMax {
+	for n := range movedConnsMax {
 		c, r := f.dialAfar()
 		waitFor(t, fmt.Sprint("connection ", n, " to move"), func() bool { return write(c, r, "x") })
 		guest = c

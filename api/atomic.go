@@ -17,7 +17,7 @@ func (l *loop) readAtomic(x *exchange) (_ reply, err error) {
 	switch {
 	case x.atomic != nil:
 	case len(x.body) > inlineLinesBytes:
-		return l.prepare(x, func(k kept) (err error) {
+		return l.prepare(x, func(k detachedRequest) (err error) {
 			k.atomic, err = ops.Read(k.body, last)
 			return err
 		})
@@ -42,7 +42,7 @@ func writeAtomic(l *loop, x *exchange) (reply, error) {
 	}
 	answer, w := &ack{kind: ackAtomic, atomic: a}, broker.Waiter{Concern: l.broker.CommandConcern()}
 	if needsRound {
-		return l.acks.awaitRound(l.keep(x), a, answer, w), nil
+		return l.acks.awaitRound(l.detach(x), a, answer, w), nil
 	}
 	batch, err := atomics.Write(a)
 	if err != nil {
@@ -67,7 +67,7 @@ func (l *loop) completeAtomic(x *exchange, a *broker.Atomic) error {
 	case a.Key != nil:
 		a.Turn = broker.PartitionOfKey(a.Key, math.MaxUint32)
 	default:
-		a.Turn = l.turnOf(x.conn)
+		a.Turn = l.stickyPartition(x.conn)
 	}
 	x.hasTurn = true
 	return nil

@@ -74,7 +74,7 @@ func (g *gate) limitRate(x *exchange) error {
 	switch limit := x.Scope.Limit(); {
 	case limit == nil:
 		return nil
-	case x.route.is(upkeep):
+	case x.route.is(keepsAlive):
 		return g.refuseFor(limit.TakeUpkeep(x.started, len(x.body)))
 	default:
 		return g.refuseFor(limit.Take(x.started, len(x.body)))

@@ -13,12 +13,12 @@ import (
 
 // call is a request in the plain lane, as its connection's loop sees it.
 type call struct {
-	x         kept
-	cancel    func()
-	waits     bool        // it is a long poll
-	lines     bool        // the client accepts lines of progress
-	streaming bool        // some have been sent
-	crowded   atomic.Bool // the leader's answer waits for room
+	x            detachedRequest
+	cancel       func()
+	waits        bool        // it is a long poll
+	lines        bool        // the client accepts lines of progress
+	streaming    bool        // some have been sent
+	awaitsMemory atomic.Bool // the leader's answer waits for memory
 }
 
 // newLanes makes a lane for each route. The reads of stored data take turns. Writes mostly wait for their commits,
@@ -28,7 +28,7 @@ func newLanes(b *broker.Broker) (lanes []*broker.Lane) {
 		lane := new(broker.Lane)
 		if r := &routes[i]; r.method == httpparse.GET && r.role != 0 {
 			lane = b.NewLane()
-			lane.Apart = r.path == "/metrics" // they must tell of a lack of room, also on a server with one token
+			lane.Apart = r.path == "/metrics" // they must tell of a lack of memory, also on a server with one token
 		}
 		lanes = append(lanes, lane)
 	}
@@ -48,7 +48,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if l.calls >= callsMax {
 		return reply{}, problem.Overloaded
 	}
-	c := &call{x: l.keep(x), waits: x.args.waitMs > 0, lines: wire.Preferred(x.req.Accept) == wire.LinesType}
+	c := &call{x: l.detach(x), waits: x.args.waitMs > 0, lines: wire.Preferred(x.req.Accept) == wire.LinesType}
 	r := &plain.Request{
 		Server: l.server.plain, Began: x.complete, Path: x.args.path, Query: x.args.query, Body: c.x.body,
 		Accept: bytes.Clone(x.req.Accept), IfNoneMatch: bytes.Clone(x.req.IfNoneMatch),
@@ -71,11 +71,11 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET && !x.route.params.has(pReset)
 	read = read || x.route.is(safe)
 	go func() {
-		response, room, err := handler.Serve(r, lane, read)
+		response, claim, err := handler.Serve(r, lane, read)
 		c.cancel()
 		l.net.Post(func() {
 			l.calls--
-			c.x.conn.room.adopt(room) // which gives it back when the response is sent
+			c.x.conn.memory.adopt(claim) // which gives it back when the response is sent
 			c.x.conn.call, c.x.Stream = nil, r.Stream
 			c.finish(l, &response, r.CommitNs, err)
 		})
@@ -100,7 +100,7 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 		s.write(body)
 		s.end()
 	case err != nil:
-		l.refuseKept(x, err)
+		l.refuseDetached(x, err)
 	case commitNs > 0:
 		x.appended = x.started
 		l.responder.finish(x.conn, &x.meta, x.appended+commitNs, &r)

@@ -27,7 +27,7 @@ func produceCloudEvents(l *loop, x *exchange) (reply, error) {
 	if call == nil {
 		if len(x.body) > inlineLinesBytes && cloudMode(x.req.ContentType) > 0 {
 			mode := cloudMode(x.req.ContentType)
-			return l.prepare(x, func(k kept) (err error) {
+			return l.prepare(x, func(k detachedRequest) (err error) {
 				k.cloud, err = readBody(new(cloudevent.Reader), mode, k.body)
 				return err
 			})
@@ -42,8 +42,8 @@ func produceCloudEvents(l *loop, x *exchange) (reply, error) {
 			return reply{}, err
 		}
 	}
-	if x.follows(l) {
-		return reply{}, x.conn.convoy.onward()
+	if x.behindForwardedWrites(l) {
+		return reply{}, x.conn.forwardQueue.sendBehind()
 	}
 	if len(call.events) == 0 {
 		l.body = append(l.body[:0], `{"ok":true,"count":0}`...)

@@ -159,9 +159,9 @@ func TestCloudEventsApart(t *testing.T) {
 	}
 	for _, query := range []string{"", "?dedupe=0", "?idempotency_key=all"} {
 		m := f.sendBatch("keyed"+query, keyed, 200)
-		_, home := f.call("POST", "/broker/topics/keyed/produce?key=k", "")
-		if at := m["partitions"].([]any); at[30] != home["partition"] || at[49] != home["partition"] {
-			t.Errorf("%s: %v, not %v", query, at, home)
+		_, ofKey := f.call("POST", "/broker/topics/keyed/produce?key=k", "")
+		if at := m["partitions"].([]any); at[30] != ofKey["partition"] || at[49] != ofKey["partition"] {
+			t.Errorf("%s: %v, not %v", query, at, ofKey)
 		}
 	}
 	if m := f.sendBatch("keyed?idempotency_key=all", keyed, 200); m["duplicate"] != true {
@@ -186,7 +186,7 @@ func TestCloudEventsInTime(t *testing.T) {
 	f.storedOnce("t", 8, 100)
 }
 
-// TestCloudEventsHeldBack: a part that the log has no room for is given up when the client's time is up, counted once
+// TestCloudEventsHeldBack: a part that the log has no space for is given up when the client's time is up, counted once
 // from when its request came.
 func TestCloudEventsHeldBack(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
@@ -194,7 +194,7 @@ func TestCloudEventsHeldBack(t *testing.T) {
 	f.log.Set(func(m *memLog) { m.Hold, m.Busy = true, 2 })
 	first, second := f.server.loops[0], f.server.loops[1]
 	c, _ := f.dial()
-	for f.home(c) != first {
+	for f.connLoop(c) != first {
 		c, _ = f.dial()
 	}
 	sent := now()
@@ -258,9 +258,9 @@ func TestCloudEventsTooLate(t *testing.T) {
 	}
 }
 
-// TestCloudEventsHaveRoom: what a batch is expected to take in the log is no less than what it takes, or a frame could
-// be larger than the log takes.
-func TestCloudEventsHaveRoom(t *testing.T) {
+// TestCloudEventsFitTheirReservation: what a batch is expected to take in the log is no less than what it takes, or a
+// frame could be larger than the log takes.
+func TestCloudEventsFitTheirReservation(t *testing.T) {
 	testkit.Bulky(t)
 	f := newFixture(t, "evio")
 	keyed := strings.ReplaceAll(batchOf(0, 2000), `"type":"t"`, `"type":"t","partitionkey":"k"`)
@@ -283,15 +283,15 @@ func TestCloudEventsHaveRoom(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := splitter{x: x, batch: &eventWriter{x: x, events: events.events}, count: len(events.events)}
-			if room := s.size(8); frame > room+record.FrameHeaderBytes {
-				t.Errorf("%s %s: %d bytes, expected were %d", query, topic, frame, room)
+			if reserved := s.size(8); frame > reserved+record.FrameHeaderBytes {
+				t.Errorf("%s %s: %d bytes, expected were %d", query, topic, frame, reserved)
 			}
 		}
 	}
 }
 
 // TestLargeBatchesLeaveNoTopic: what is too large for a batch of the log as it is stored, though not as it came, is
-// refused before its topic is made. In memory there is room for it.
+// refused before its topic is made. In memory there is space for it.
 func TestLargeBatchesLeaveNoTopic(t *testing.T) {
 	testkit.Bulky(t)
 	key := "?key=" + strings.Repeat("k", 7000)

@@ -214,14 +214,14 @@ func TestCloudEventsPlaces(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.createTopic("t", 8)
 	_, m := f.call("POST", "/broker/topics/t/produce?key=k", "")
-	home := m["partition"]
+	want := m["partition"]
 	for _, path := range []string{"t?key=k", "t?key=k&dedupe=0"} {
-		if m := f.send(path, cloudEvent("1", `,"partitionkey":"other"`), 200); m["partition"] != home {
+		if m := f.send(path, cloudEvent("1", `,"partitionkey":"other"`), 200); m["partition"] != want {
 			t.Error(m)
 		}
 	}
 	for i := range 4 {
-		if m := f.send("t", cloudEvent("by key "+strconv.Itoa(i), `,"partitionkey":"k"`), 200); m["partition"] != home {
+		if m := f.send("t", cloudEvent("by key "+strconv.Itoa(i), `,"partitionkey":"k"`), 200); m["partition"] != want {
 			t.Error(m)
 		}
 	}
@@ -233,7 +233,7 @@ func TestCloudEventsPlaces(t *testing.T) {
 		}
 		return "[" + b.String()[1:] + "]"
 	}
-	if m := f.sendBatch("t?dedupe=0", keyed("", "k", "", "k"), 200); m["partition"] != home || m["count"] != 4.0 {
+	if m := f.sendBatch("t?dedupe=0", keyed("", "k", "", "k"), 200); m["partition"] != want || m["count"] != 4.0 {
 		t.Error(m)
 	}
 	for _, where := range []string{"partition=2", "key=k"} {

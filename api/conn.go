@@ -17,31 +17,31 @@ import (
 // earlier ones. It belongs to one loop.
 //
 // Responses are sent in request order. Hot writes may be pipelined, because the broker completes their waiters in
-// order, and a convoy orders those of another loop. Every other request runs only when no earlier response is pending.
-// A response that is ready early (a duplicate, a refusal) is held until the earlier ones are sent, and nothing else
-// runs until then.
+// order, and a forwardQueue orders those of another loop. Every other request runs only when no earlier response is
+// pending. A response that is ready early (a duplicate, a refusal) is held until the earlier ones are sent, and nothing
+// else runs until then.
 type conn struct {
-	net      *netpoll.Conn
-	loop     *loop
-	affinity affinity
-	burst    burst
-	convoy   convoy
-	room     room
-	closed   atomic.Bool   // tells other loops that it is gone, by the end of the turn
-	wrote    atomic.Uint64 // index of a write that its reads must wait for; set by the loop that has its request
+	net          *netpoll.Conn
+	loop         *loop
+	affinity     affinity
+	burst        burst
+	forwardQueue forwardQueue
+	memory       responseMemory
+	closed       atomic.Bool   // tells other loops that it is gone, by the end of the turn
+	wrote        atomic.Uint64 // index of a write that its reads must wait for; set by the loop that has its request
 
-	pending   int // responses not yet given to net
-	order     broker.Order
-	held      []byte // an answer that waits for those before it
-	holding   bool
-	exclusive bool // the request being executed must be answered before the next one is looked at
-	closing   bool // nothing more is read: the answer to the last request closes the connection
-	paused    bool // net shows no input
-	served    bool // a request has been executed
-	continued bool // the interim answer to Expect has been sent for the request coming in
+	pending      int // responses not yet given to net
+	order        broker.Order
+	heldResponse []byte // an answer that waits for those before it
+	holding      bool
+	exclusive    bool // the request being executed must be answered before the next one is looked at
+	closing      bool // nothing more is read: the answer to the last request closes the connection
+	paused       bool // net shows no input
+	served       bool // a request has been executed
+	continued    bool // the interim answer to Expect has been sent for the request coming in
 
 	needed   int                // size of the request coming in, once its head has told it
-	upload   *budget.Claim      // its room, if it is large
+	upload   *budget.Claim      // its memory, if it is large
 	firstAt  int64              // when the first byte of the request coming in was read; 0: none yet
 	progress httpparse.Progress // of its head
 	chunked  *chunkedBody
@@ -236,7 +236,7 @@ func (c *conn) nextChunk(buf []byte) int {
 	return used
 }
 
-// reserveChunks gets room for what has come of a large chunked body. The first time, it finds out whose that is, and
+// reserveChunks gets memory for what has come of a large chunked body. The first time, it finds out whose that is, and
 // refuses what the head alone is grounds for.
 func (c *conn) reserveChunks() error {
 	l := c.loop
@@ -263,7 +263,7 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 		return 0
 	}
 	if c.pending == 0 && c.net.Queued() > 0 && !mayPipeline(req) {
-		c.net.LimitOutput(budget.SmallBytes) // or small responses to pipelined reads would pile up without room
+		c.net.LimitOutput(budget.SmallBytes) // or small responses to pipelined reads would pile up without memory
 	}
 	x := c.exchange(req, head, body)
 	c.firstAt, c.needed, c.continued, c.served = 0, 0, false, true
@@ -345,12 +345,12 @@ func (c *conn) answered(closes bool) {
 	if c.holding && c.pending == 1 {
 		c.holding = false
 		c.pending = 0
-		c.net.Write(c.held)
-		c.held = c.held[:0]
+		c.net.Write(c.heldResponse)
+		c.heldResponse = c.heldResponse[:0]
 		closes = c.closing
 	}
 	if c.pending == 0 {
-		if c.exclusive && c.needed == 0 { // else a convoy has halted, and the room is that of the next request
+		if c.exclusive && c.needed == 0 { // else its forwardQueue has halted, and the claim is the next request's
 			c.release()
 		}
 		c.exclusive = false
@@ -373,8 +373,8 @@ func (c *conn) answered(closes bool) {
 	}
 }
 
-// hold keeps the response in held until the earlier ones are sent; nothing else is executed until then.
-func (c *conn) hold(closes bool) {
+// holdResponse keeps heldResponse until the earlier ones are sent; nothing else is executed until then.
+func (c *conn) holdResponse(closes bool) {
 	c.holding = true
 	c.closing = c.closing || closes
 }
@@ -388,8 +388,8 @@ func (c *conn) deliver(inOrder, closes bool, pooled []byte, parts ...[]byte) {
 		return
 	}
 	if c.pending > 1 && !inOrder {
-		c.held = append(c.held, bytes.Join(parts, nil)...)
-		c.hold(closes)
+		c.heldResponse = append(c.heldResponse, bytes.Join(parts, nil)...)
+		c.holdResponse(closes)
 		return
 	}
 	c.endIdleWait()
@@ -403,9 +403,9 @@ func (c *conn) deliver(inOrder, closes bool, pooled []byte, parts ...[]byte) {
 		}
 	}
 	if pooled != nil {
-		c.give(pooled)
+		c.writePooled(pooled)
 	}
-	c.room.queued(size)
+	c.memory.queued(size)
 	c.answered(closes)
 }
 

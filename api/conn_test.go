@@ -49,7 +49,7 @@ func TestRequestsSplitAnywhere(t *testing.T) {
 		for _, request := range requests {
 			for cut := 1; cut < len(request.text); cut++ {
 				fmt.Fprint(c, request.text[:cut])
-				f.settled(cut)
+				f.letServerRead(cut)
 				fmt.Fprint(c, request.text[cut:])
 				if _, body := answer(t, r, "POST"); !strings.Contains(body, request.want) {
 					t.Fatalf("cut at %d of %q: %s", cut, request.text, body)
@@ -57,7 +57,7 @@ func TestRequestsSplitAnywhere(t *testing.T) {
 			}
 			for i := range len(request.text) {
 				fmt.Fprint(c, request.text[i:i+1])
-				f.settled(i)
+				f.letServerRead(i)
 			}
 			if _, body := answer(t, r, "POST"); !strings.Contains(body, request.want) {
 				t.Fatalf("byte by byte %q: %s", request.text, body)
@@ -92,7 +92,7 @@ func TestInterleavedConnections(t *testing.T) {
 					fmt.Fprint(conns[i], text[at:at+1])
 				}
 			}
-			f.settled(at)
+			f.letServerRead(at)
 		}
 		for i, r := range readers {
 			if _, body := answer(t, r, "POST"); !strings.Contains(body, want[i]) {
@@ -108,9 +108,9 @@ func TestInterleavedConnections(t *testing.T) {
 	})
 }
 
-// settled lets the server read what was sent, now and then: mostly the loop is as fast as the
+// letServerRead lets the server read what was sent, now and then: mostly the loop is as fast as the
 // client anyway, and a pause for each of thousands of cuts would take minutes.
-func (f *fixture) settled(i int) {
+func (f *fixture) letServerRead(i int) {
 	if i%16 == 0 {
 		time.Sleep(200 * time.Microsecond)
 	}

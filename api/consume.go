@@ -115,38 +115,38 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 			return l.longPolls.begin(x, cursor{pg.Stream, first}), nil
 		}
 	}
-	return l.atHome(x, func(l *loop, x *exchange) (reply, error) { return l.makePage(x, pg) })
+	return l.onConnLoop(x, func(l *loop, x *exchange) (reply, error) { return l.makePage(x, pg) })
 }
 
 // makePage renders on the loop if the page is small and in memory, as it is for consumers that keep up.
 func (l *loop) makePage(x *exchange, pg *page.Page) (reply, error) {
-	room := x.conn.room.begin(l)
-	pg.Limiter, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
-	err := room.readPage(pg, l.broker.Reader(), false)
-	l.body, err = pg.Out, room.check(pg.Count, err)
+	memory := x.conn.memory.begin(l)
+	pg.Limiter, pg.Bytes, pg.Out = memory, l.pageBytes(pg.Bytes), l.body
+	err := memory.readPage(pg, l.broker.Reader(), false)
+	l.body, err = pg.Out, memory.check(pg.Count, err)
 	switch {
 	case err == broker.ErrCold:
-		return l.makePageAside(x, pg)
+		return l.makePageOffLoop(x, pg)
 	case err != nil:
 		return reply{}, err
 	case pg.Count == 0 && pg.Next > pg.First && l.longPolls.mayWait(x):
-		l.searchOn(l.keep(x), pg)
+		l.searchOn(l.detach(x), pg)
 		return reply{later: true}, nil
 	}
 	return l.pageReply(pg, x.req.IfNoneMatch), nil
 }
 
-func (l *loop) makePageAside(x *exchange, pg *page.Page) (reply, error) {
-	k, known := l.keep(x), bytes.Clone(x.req.IfNoneMatch)
-	return reply{later: true}, k.conn.room.offload(l, k.conn.room.pageRendering(pg), func(err error) {
-		if err = k.conn.room.check(pg.Count, err); err == nil && pg.Missing() {
+func (l *loop) makePageOffLoop(x *exchange, pg *page.Page) (reply, error) {
+	k, known := l.detach(x), bytes.Clone(x.req.IfNoneMatch)
+	return reply{later: true}, k.conn.memory.offload(l, k.conn.memory.pageRendering(pg), func(err error) {
+		if err = k.conn.memory.check(pg.Count, err); err == nil && pg.Missing() {
 			err = l.server.broker.WhyMissing(pg.Stream, pg.Next)
 		}
 		switch {
 		case errors.Is(err, problem.OffsetGone): // each dialect has its own way to say so
 			l.rerun(k)
 		case err != nil:
-			l.refuseKept(k, err)
+			l.refuseDetached(k, err)
 		case pg.Count == 0 && l.longPolls.mayWait(k.exchange):
 			l.searchOn(k, pg)
 		default:
@@ -156,13 +156,13 @@ func (l *loop) makePageAside(x *exchange, pg *page.Page) (reply, error) {
 }
 
 // searchOn continues a long poll after a page whose messages were all too old or filtered out.
-func (l *loop) searchOn(k kept, pg *page.Page) {
+func (l *loop) searchOn(k detachedRequest, pg *page.Page) {
 	k.waited.at = cursor{pg.Stream, pg.Next}
 	l.rerun(k)
 }
 
 // readPage makes pg from its beginning. Only a read that may block can tell that a message is missing.
-func (r *room) readPage(pg *page.Page, reader broker.Reader, block bool) error {
+func (r *responseMemory) readPage(pg *page.Page, reader broker.Reader, block bool) error {
 	for {
 		pg.Reset(pg.Out)
 		if err := pg.Read(reader, block); err != nil || r.need > 0 || !pg.Missing() {
@@ -180,7 +180,7 @@ func (r *room) readPage(pg *page.Page, reader broker.Reader, block bool) error {
 	}
 }
 
-func (r *room) pageRendering(pg *page.Page) rendering {
+func (r *responseMemory) pageRendering(pg *page.Page) rendering {
 	return rendering{&pg.Out, pg.Bytes, func(in broker.Reader, block bool) error { return r.readPage(pg, in, block) }}
 }
 
@@ -193,7 +193,7 @@ func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 		r.contentType = wire.LinesType
 	case pg.Dialect == page.FeedV1:
 		r.contentType = feedV1Type
-	case pg.Dialect == page.CloudEvents: // a batch has room for events only, so the head says where to go on
+	case pg.Dialect == page.CloudEvents: // a batch holds events only, so the head says where to go on
 		r.contentType = cloudBatchType
 		if pg.Since != 0 { // the search is not over
 			pg.Query = fmt.Appendf(pg.Query, "&from_ts_ms=%d", pg.Since)

@@ -256,7 +256,7 @@ func TestAnyBytesComeBack(t *testing.T) {
 	}
 }
 
-// headerText tells whether HTTP lets s be a header's value.
+// headerText reports whether HTTP lets s be a header's value.
 func headerText(s string) bool {
 	for i := range len(s) {
 		if (s[i] < ' ' && s[i] != '\t') || s[i] == 0x7f {
@@ -325,7 +325,7 @@ func TestReadersQueueIsBounded(t *testing.T) {
 	if status != 503 || !strings.Contains(string(text), `"overloaded"`) || h.Get("Retry-After") == "" {
 		t.Errorf("%d %s", status, text)
 	}
-	waitFor(t, "room in the queue", func() bool {
+	waitFor(t, "a place in the queue", func() bool {
 		status, _ := f.call("GET", "/broker/consume/t/g/0", "")
 		return status == 200
 	})

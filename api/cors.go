@@ -85,7 +85,7 @@ func (c *corsLines) preflight(n *node, req *httpparse.Request) string {
 		"\r\nAccess-Control-Max-Age: 600\r\n"
 }
 
-// isToken tells whether name can be a field's name (RFC 9110 section 5.6.2).
+// isToken reports whether name can be a field's name (RFC 9110 section 5.6.2).
 func isToken(name []byte) bool {
 	for _, c := range name {
 		if c <= ' ' || c > '~' || strings.IndexByte(`"(),/:;<=>?@[\]{}`, c) >= 0 {

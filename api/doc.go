@@ -13,5 +13,6 @@
 // Every other call is in package plain, as sequential code on a goroutine (call.go).
 //
 // A request that needs the leader but reached a follower is forwarded (relay.go, package proxy) or redirected
-// (redirect.go).
+// (redirect.go), or waits for an election (wait_leader.go). One for another loop or cluster is forwarded there
+// (forward_loop.go, forward_cluster.go).
 package api

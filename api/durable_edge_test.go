@@ -72,7 +72,7 @@ func TestForkHasTheSettingsOfTheSourceThatItReads(t *testing.T) {
 	await(source, true)
 	fmt.Fprint(c, request("PUT", fork, "Stream-Forked-From: "+chat+"\r\n", ""))
 	waitFor(t, "the fork's request", func() (owed bool) {
-		l := f.home(c)
+		l := f.connLoop(c)
 		l.on(func() {
 			for x := range l.conns {
 				owed = owed || (x.net.RemoteAddr() == c.LocalAddr().String() && x.pending > 0)
@@ -131,13 +131,13 @@ func TestUnreadPagesOfStreamsAreBoundedOnEveryLoop(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 3 })
 	f.onStream(201, "PUT", chat, strings.Repeat("x", 3<<20), "Content-Type", "text/plain")
 	c, r := f.dial()
-	for f.home(c) == f.streamsLoop() {
+	for f.connLoop(c) == f.streamsLoop() {
 		c, r = f.dial()
 	}
-	f.fillRoom(0)
+	f.fillMemory(0)
 	fmt.Fprint(c, get(chat))
-	f.outwaitRoom()
+	f.outwaitMemory()
 	if status, body := answer(t, r, "GET"); status != 503 {
-		t.Errorf("a loop without room took an answer of %d bytes: %d", len(body), status)
+		t.Errorf("a loop without memory took an answer of %d bytes: %d", len(body), status)
 	}
 }

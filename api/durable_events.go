@@ -17,46 +17,46 @@ import (
 const eventsLast = time.Minute
 
 // durableSubscriber sends a durable stream to one client as server-sent events. The connection's loop asks for one
-// piece at a time, whenever the client has room. The loop that owns the streams waits for data and finds the piece.
+// chunk at a time, as the client takes them. The loop that owns the streams waits for data and finds the chunk.
 type durableSubscriber struct {
-	home, owner *loop
-	cursor      uint64
+	connLoop, owner *loop
+	cursor          uint64
 
 	// Of the connection's loop.
 	stream  *eventStream
 	timer   broker.Timer
 	next    engine.StreamOffset // what the client has
 	greeted bool                // it has had a control event
-	seam    durable.Seam        // at next
+	carry   durable.Carry       // at next
 
 	// Of the owner.
 	wait         durableWait
 	subscription broker.Subscription
-	waiting      bool // for data, to make the piece that was asked for
-	lookBack     bool // the seam at the start is not known yet
+	waiting      bool // for data, to make the chunk that was asked for
+	lookBack     bool // the carry at the start is not known yet
 }
 
-// streamPiece is a data event, if there was data, and a control event.
-type streamPiece struct {
+// durableChunk is a data event, if there was data, and a control event.
+type durableChunk struct {
 	events         []byte // nil: there are none, and will be none
 	end            engine.StreamOffset
-	seam           durable.Seam
+	carry          durable.Carry
 	err            error
 	appends, bytes int
 	last           bool
-	lacking        *broker.StreamPage // instead of all that: its next append has no room
+	awaitsMemory   *broker.StreamPage // instead of all that: its next append has no memory
 }
 
 // followStream starts the events for x at the position in x.waited. It runs on the loop that owns the streams.
 func (l *loop) followStream(x *exchange, contentType string) reply {
 	sub := &durableSubscriber{
-		home: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
+		connLoop: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
 	}
-	sub.next, sub.lookBack = sub.wait.at, durable.HasSeams(contentType) && sub.wait.at.Position > 0
+	sub.next, sub.lookBack = sub.wait.at, durable.HasCarry(contentType) && sub.wait.at.Position > 0
 	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader
 	r := reply{contentType: wire.EventsType, header: durable.EventsHeader(contentType)}
-	k := l.keep(x)
-	l.at(sub.home, func() { sub.home.beginStreamWith(k.exchange, r, sub) })
+	k := l.detach(x)
+	l.at(sub.connLoop, func() { sub.connLoop.beginStreamWith(k.exchange, r, sub) })
 	return reply{later: true}
 }
 
@@ -99,143 +99,144 @@ func (sub *durableSubscriber) notify() {
 	}
 }
 
-// read makes the next piece. If the stream is gone the events end, and the client's next request learns why.
+// read makes the next chunk. If the stream is gone the events end, and the client's next request learns why.
 func (sub *durableSubscriber) read() {
 	w := &sub.wait
 	s := w.streams.Peek(w.path)
 	if s == nil || s.Deleted || s.ID != w.id {
-		sub.send(streamPiece{})
+		sub.send(durableChunk{})
 		return
 	}
 	if sub.lookBack {
-		sub.findSeam(w.streams.PageBefore(s, w.at.Position, durable.SeamBytesMax))
+		sub.findCarry(w.streams.PageBefore(s, w.at.Position, durable.CarryBytesMax))
 		return
 	}
 	p, _ := w.streams.Page(s, w.at) // the offset is this stream's own
-	sub.owner.at(sub.home, func() { sub.make(p) })
+	sub.owner.at(sub.connLoop, func() { sub.make(p) })
 }
 
-// findSeam reads the appends before the client's offset, and then the first piece. If they are damaged, that costs one
+// findCarry reads the appends before the client's offset, and then the first chunk. If they are damaged, that costs one
 // character at most, which is no reason to withhold the rest.
-func (sub *durableSubscriber) findSeam(before *broker.StreamPage) {
-	var seam durable.Seam
+func (sub *durableSubscriber) findCarry(before *broker.StreamPage) {
+	var carry durable.Carry
 	sub.owner.broker.OffloadAnyway(func(r broker.Reader) error {
 		return before.Read(r, true, func(m *record.Record, cut uint64) bool {
 			data, _ := durable.Cut(m.Value, false, cut)
-			seam = seam.After(data)
+			carry = carry.After(data)
 			return true
 		})
 	}, func(error) {
-		sub.owner.at(sub.home, func() { sub.seam = seam })
+		sub.owner.at(sub.connLoop, func() { sub.carry = carry })
 		sub.lookBack = false
 		sub.read()
 	})
 }
 
-// make renders a piece on the connection's loop, or off it if the disk is needed.
+// make renders a chunk on the connection's loop, or off it if the disk is needed.
 func (sub *durableSubscriber) make(p *broker.StreamPage) {
-	l := sub.home
-	room, body := sub.stream.conn.room.beginPiece(), sub.seam.NewBody(l.body, p.Stream.ContentType(), streamPieceBytes)
-	p.Fits = func(size int) bool { return room.Fits(page.Estimate(len(body.Out) + size)) }
+	l := sub.connLoop
+	memory := sub.stream.conn.memory.beginChunk()
+	body := sub.carry.NewBody(l.body, p.Stream.ContentType(), streamChunkBytes)
+	p.Fits = func(size int) bool { return memory.Fits(page.Estimate(len(body.Out) + size)) }
 	if p.Read(l.broker.Reader(), false, body.Add) == nil {
 		sub.take(sub.render(p, body))
 		return
 	}
 	body.Out = bytes.Clone(body.Out)
-	var piece streamPiece
+	var chunk durableChunk
 	l.broker.OffloadAnyway(func(r broker.Reader) error {
 		err := p.Read(r, true, body.Add)
 		if err == nil {
-			piece = sub.render(p, body)
+			chunk = sub.render(p, body)
 		}
 		return err
 	}, func(err error) {
 		if err != nil {
 			l.at(sub.owner, func() { sub.send(sub.failure(p, err)) })
 		} else {
-			sub.take(piece)
+			sub.take(chunk)
 		}
 	})
 }
 
-// failure is the piece for a page that could not be read.
-func (sub *durableSubscriber) failure(p *broker.StreamPage, err error) streamPiece {
+// failure is the chunk for a page that could not be read.
+func (sub *durableSubscriber) failure(p *broker.StreamPage, err error) durableChunk {
 	if sub.wait.streams.Outdated(sub.wait.path, p) {
-		return streamPiece{}
+		return durableChunk{}
 	}
-	return streamPiece{err: err}
+	return durableChunk{err: err}
 }
 
-func (sub *durableSubscriber) render(p *broker.StreamPage, body *durable.Body) streamPiece {
-	if body.Appends == 0 && sub.stream.conn.room.need > 0 {
-		return streamPiece{lacking: p}
+func (sub *durableSubscriber) render(p *broker.StreamPage, body *durable.Body) durableChunk {
+	if body.Appends == 0 && sub.stream.conn.memory.need > 0 {
+		return durableChunk{awaitsMemory: p}
 	}
 	const controlBytes = 192
 	data := body.Finish()
-	events, seam := make([]byte, 0, len(data)+controlBytes), sub.seam
+	events, carry := make([]byte, 0, len(data)+controlBytes), sub.carry
 	if body.Appends > 0 {
-		events, seam = seam.AppendEvent(events, data, p.Stream.ContentType())
+		events, carry = carry.AppendEvent(events, data, p.Stream.ContentType())
 	}
-	return sub.control(p, streamPiece{events: events, seam: seam, appends: body.Appends, bytes: len(data)})
+	return sub.control(p, durableChunk{events: events, carry: carry, appends: body.Appends, bytes: len(data)})
 }
 
-// control ends a piece where p stands.
-func (sub *durableSubscriber) control(p *broker.StreamPage, piece streamPiece) streamPiece {
-	piece.end, piece.last = p.End, durable.Ended(p)
-	if piece.last {
-		piece.events = piece.seam.AppendRest(piece.events, p.Stream.ContentType())
+// control ends a chunk where p stands.
+func (sub *durableSubscriber) control(p *broker.StreamPage, chunk durableChunk) durableChunk {
+	chunk.end, chunk.last = p.End, durable.Ended(p)
+	if chunk.last {
+		chunk.events = chunk.carry.AppendRest(chunk.events, p.Stream.ContentType())
 	}
-	piece.events = durable.AppendControlEvent(piece.events, p, sub.cursor)
-	return piece
+	chunk.events = durable.AppendControlEvent(chunk.events, p, sub.cursor)
+	return chunk
 }
 
-// send takes a piece from the owner to the client.
-func (sub *durableSubscriber) send(piece streamPiece) {
-	sub.owner.at(sub.home, func() { sub.take(piece) })
+// send takes a chunk from the owner to the client.
+func (sub *durableSubscriber) send(chunk durableChunk) {
+	sub.owner.at(sub.connLoop, func() { sub.take(chunk) })
 }
 
-func (sub *durableSubscriber) take(piece streamPiece) {
+func (sub *durableSubscriber) take(chunk durableChunk) {
 	s := sub.stream
 	s.busy = false
-	if piece.lacking == nil || s.over {
-		sub.write(piece)
-	} else if !s.awaitRoom() {
-		sub.sendLarge(piece.lacking)
+	if chunk.awaitsMemory == nil || s.over {
+		sub.write(chunk)
+	} else if !s.awaitMemory() {
+		sub.sendLarge(chunk.awaitsMemory)
 	}
 	s.resume()
 }
 
-func (sub *durableSubscriber) write(piece streamPiece) {
+func (sub *durableSubscriber) write(chunk durableChunk) {
 	s := sub.stream
-	sub.home.consumed(piece.appends, piece.bytes)
-	s.write(piece.events)
-	if piece.err != nil {
-		s.fail(piece.err)
-	} else if piece.events == nil || piece.last {
+	sub.connLoop.consumed(chunk.appends, chunk.bytes)
+	s.write(chunk.events)
+	if chunk.err != nil {
+		s.fail(chunk.err)
+	} else if chunk.events == nil || chunk.last {
 		s.end()
 	}
-	sub.greeted, sub.next, sub.seam = true, piece.end, piece.seam
+	sub.greeted, sub.next, sub.carry = true, chunk.end, chunk.carry
 }
 
-// sendLarge sends the next append of p as a shared piece.
+// sendLarge sends the next append of p as a shared chunk.
 func (sub *durableSubscriber) sendLarge(p *broker.StreamPage) {
-	after, contentType, seam := *p, p.Stream.ContentType(), sub.seam
+	after, contentType, carry := *p, p.Stream.ContentType(), sub.carry
 	after.Skip()
-	key := pieceKey{stream: engine.StreamLog, id: p.Stream.ID, offset: p.End.Position}
-	sub.stream.share(key, func(shared *piece, r broker.Reader) error {
-		body := seam.NewBody(nil, contentType, 0)
+	key := sharedChunkKey{stream: engine.StreamLog, id: p.Stream.ID, offset: p.End.Position}
+	sub.stream.share(key, func(shared *sharedChunk, r broker.Reader) error {
+		body := carry.NewBody(nil, contentType, 0)
 		p.Fits = nil
 		err := p.Read(r, true, body.Add)
 		data := body.Finish()
-		shared.text, shared.seam = seam.AppendEvent(page.Grow(nil, page.Estimate(len(data))), data, contentType)
+		shared.text, shared.carry = carry.AppendEvent(page.Grow(nil, page.Estimate(len(data))), data, contentType)
 		shared.payload = len(data)
 		return err
-	}, func(shared *piece) {
+	}, func(shared *sharedChunk) {
 		if shared.err == nil {
-			sub.write(sub.control(&after, streamPiece{seam: shared.seam, appends: 1, bytes: shared.payload}))
+			sub.write(sub.control(&after, durableChunk{carry: shared.carry, appends: 1, bytes: shared.payload}))
 			return
 		}
 		sub.stream.busy = true
-		sub.home.at(sub.owner, func() { sub.send(sub.failure(&after, shared.err)) })
+		sub.connLoop.at(sub.owner, func() { sub.send(sub.failure(&after, shared.err)) })
 	})
 }

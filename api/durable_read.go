@@ -21,7 +21,7 @@ type durableWait struct {
 	renewal broker.Timer
 }
 
-// ready tells whether there is anything to send to the reader. It must run on the loop that owns the streams.
+// ready reports whether there is anything to send to the reader. It must run on the loop that owns the streams.
 func (w *durableWait) ready() bool {
 	s := w.streams.Peek(w.path)
 	return s == nil || s.ID != w.id || s.Deleted || s.Closed || s.Length > w.at.Position
@@ -88,41 +88,43 @@ func readStream(l *loop, x *exchange) (reply, error) {
 		return l.longPolls.begin(x, cursor{stream: l.engine.StreamFeed(x.args.stream)}), nil
 	}
 	path, query := bytes.Clone(x.args.stream), *q
-	failed := func(k kept, err error) { // on this loop, where a wait for room must also renew the stream
+	failed := func(k detachedRequest, err error) { // on this loop, where a wait for memory must also renew the stream
 		if streams.Outdated(path, p) {
 			l.rerun(k)
 		} else {
-			l.refuseKept(k, err)
+			l.refuseDetached(k, err)
 		}
 	}
-	return l.atHome(x, func(home *loop, x *exchange) (reply, error) {
-		return home.makeStreamPage(x, p, &query, func(k kept, err error) { home.at(l, func() { failed(k, err) }) })
+	return l.onConnLoop(x, func(connLoop *loop, x *exchange) (reply, error) {
+		return connLoop.makeStreamPage(x, p, &query, func(k detachedRequest, err error) {
+			connLoop.at(l, func() { failed(k, err) })
+		})
 	})
 }
 
 // makeStreamPage reads a page on the loop if it is small and in memory, as it is for readers that keep up.
 func (l *loop) makeStreamPage(
-	x *exchange, p *broker.StreamPage, q *durable.Query, failed func(kept, error),
+	x *exchange, p *broker.StreamPage, q *durable.Query, failed func(detachedRequest, error),
 ) (reply, error) {
-	room, body := x.conn.room.begin(l), &durable.Body{Out: l.body}
-	p.Fits = func(size int) bool { return room.Fits(len(body.Out) + size) }
+	memory, body := x.conn.memory.begin(l), &durable.Body{Out: l.body}
+	p.Fits = func(size int) bool { return memory.Fits(len(body.Out) + size) }
 	start := *p
 	read := func(r broker.Reader, block bool) error {
 		*p, *body = start, *durable.NewBody(body.Out, p.Stream.ContentType(), wire.PageBytes)
 		return p.Read(r, block, body.Add)
 	}
 	err := read(l.broker.Reader(), false)
-	l.body, err = body.Out, room.check(body.Appends, err)
+	l.body, err = body.Out, memory.check(body.Appends, err)
 	switch err {
 	case nil:
 		return l.streamPageReply(p, q, x.req.IfNoneMatch, body.Finish(), body.Appends), nil
-	case errNoRoom:
-		failed(l.keep(x), err)
+	case errNoMemory:
+		failed(l.detach(x), err)
 		return reply{later: true}, nil
 	}
-	k, known := l.keep(x), bytes.Clone(x.req.IfNoneMatch)
-	return reply{later: true}, room.offload(l, rendering{&body.Out, wire.PageBytes, read}, func(err error) {
-		if err = cmp.Or(err, room.check(body.Appends, nil)); err != nil {
+	k, known := l.detach(x), bytes.Clone(x.req.IfNoneMatch)
+	return reply{later: true}, memory.offload(l, rendering{&body.Out, wire.PageBytes, read}, func(err error) {
+		if err = cmp.Or(err, memory.check(body.Appends, nil)); err != nil {
 			failed(k, err)
 		} else {
 			l.finishRendered(k, l.streamPageReply(p, q, known, body.Finish(), body.Appends))

@@ -76,7 +76,7 @@ func (l *loop) checkCut(
 	if err != nil {
 		return reply{}, tooFar
 	}
-	k, path, wanted, fits := l.keep(x), spec.Source, spec.Cut, false
+	k, path, wanted, fits := l.detach(x), spec.Source, spec.Cut, false
 	read := func(r broker.Reader) error {
 		return p.Read(r, true, func(m *record.Record, cut uint64) bool {
 			_, fits = durable.Cut(m.Value, durable.IsJSON(p.Stream.ContentType()), wanted)
@@ -104,7 +104,7 @@ func (l *loop) takeMessages(x *exchange, contentType string, w *engine.StreamWri
 		return reply{}, nil
 	case x.durable.validJSON:
 	case len(w.Data) > inlineLinesBytes:
-		return l.prepare(x, func(k kept) error {
+		return l.prepare(x, func(k detachedRequest) error {
 			k.durable.validJSON = true // or it is not run again
 			return durable.CheckJSON(k.body)
 		})

@@ -13,7 +13,7 @@ import (
 // must not block.
 type streamSource interface {
 	// more is called at the start and whenever the stream is ready again. It writes whole events or lines, about
-	// streamPieceBytes at a time, while s.ready() and there are any.
+	// streamChunkBytes at a time, while s.ready() and there are any.
 	more(l *loop, s *eventStream)
 	// gone is called once, when the stream is over for whatever reason. Work that comes back later must check s.over.
 	gone(l *loop)
@@ -39,13 +39,13 @@ type eventStream struct {
 	conn       *conn
 	head       []byte // of its request, to be checked again when tokens change
 	source     streamSource
-	awaited    *piece // that it has joined, and has yet to be given
+	awaited    *sharedChunk // that it has joined, and has yet to be given
 	of         record.Stream
 	consistent bool // the client reads only from the leader
 	sse        bool // events; else lines
 	chunked    bool
 	padded     bool // the last line has only spaces so far
-	busy       bool // the next piece waits for room, or is being made elsewhere
+	busy       bool // the next chunk waits for memory, or is being made elsewhere
 	over       bool
 
 	wroteAt int64  // when something was last written, or a heartbeat was due
@@ -120,10 +120,10 @@ var (
 	lastChunk  = []byte("0\r\n\r\n")
 )
 
-// full reports that nothing more should be written now. Once there is room again, more is called.
+// full reports that nothing more should be written now. Once the output has drained, more is called.
 func (s *eventStream) full() bool { return s.over || s.conn.net.Full() }
 
-// ready reports that the source should make its next piece.
+// ready reports that the source should make its next chunk.
 func (s *eventStream) ready() bool { return !s.busy && !s.full() }
 
 // write sends p, whole events or lines, as one chunk.
@@ -133,16 +133,16 @@ func (s *eventStream) write(p []byte) {
 	}
 	s.conn.net.Reserve(len(p) + chunkBytesMax)
 	s.writeChunk(p, s.conn.net.Write)
-	if !s.busy { // else p is a heartbeat, and the room is for the next piece
-		s.conn.room.queued(len(p))
+	if !s.busy { // else p is a heartbeat, and the memory is for the next chunk
+		s.conn.memory.queued(len(p))
 	}
 }
 
-// give is write for a buffer of the pool.
-func (s *eventStream) give(p []byte) {
+// writePooled is write for a buffer of the pool.
+func (s *eventStream) writePooled(p []byte) {
 	if !s.over && len(p) > 0 {
-		s.writeChunk(p, s.conn.give)
-		s.conn.room.queued(len(p))
+		s.writeChunk(p, s.conn.writePooled)
+		s.conn.memory.queued(len(p))
 	}
 }
 
@@ -167,10 +167,11 @@ func (s *eventStream) pad() { s.write(padding) }
 // chunkBytesMax is what a chunk has besides its data.
 const chunkBytesMax = len("ffffffff\r\n\r\n")
 
-// offload is room.offload for a piece, which is never refused. done is not called if the stream is over by then.
+// offload is responseMemory.offload for a chunk, which is never refused. done is not called if the stream is over by
+// then.
 func (s *eventStream) offload(text rendering, done func(error)) {
 	s.busy = true
-	_ = s.conn.room.offload(s.conn.loop, text, func(err error) {
+	_ = s.conn.memory.offload(s.conn.loop, text, func(err error) {
 		s.busy = false
 		if !s.over {
 			done(err)
@@ -179,24 +180,25 @@ func (s *eventStream) offload(text rendering, done func(error)) {
 	})
 }
 
-// awaitRoom is for a piece that has not even had room for its first message. It returns false if that is one to share.
-func (s *eventStream) awaitRoom() bool {
-	if s.conn.room.need > ownPieceBytesMax {
+// awaitMemory is for a chunk that has not even had memory for its first message. It returns false if that is one to
+// share.
+func (s *eventStream) awaitMemory() bool {
+	if s.conn.memory.need > ownChunkBytesMax {
 		return false
 	}
 	s.busy = true
-	s.conn.room.await(s.conn.loop, func() {
+	s.conn.memory.await(s.conn.loop, func() {
 		s.busy = false
 		s.resume()
 	})
 	return true
 }
 
-// resume goes on after a wait, and gives back the room that is of no use by now.
+// resume goes on after a wait, and gives back the memory that is of no use by now.
 func (s *eventStream) resume() {
 	s.notify()
 	if !s.busy {
-		s.conn.room.release()
+		s.conn.memory.release()
 	}
 }
 
@@ -249,7 +251,7 @@ func (s *eventStream) close(l *loop) {
 	s.conn.stream = nil
 	if p := s.awaited; p != nil {
 		s.awaited = nil
-		s.conn.room.release()
+		s.conn.memory.release()
 		p.leave(s)
 	}
 	s.source.gone(l)

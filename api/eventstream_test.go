@@ -354,7 +354,7 @@ func TestSlowFollower(t *testing.T) {
 				f.put(2, strings.Repeat("x", size))
 				fast.skip(first + i)
 			}
-			if queued := f.queuedMost(); queued > streamQueuedMax+streamPieceBytes+size {
+			if queued := f.queuedMost(); queued > streamQueuedMax+streamChunkBytes+size {
 				t.Errorf("%d bytes are queued for a reader that does not read", queued)
 			}
 			for i := range messages {

@@ -22,17 +22,17 @@ type exchange struct {
 	conn    *conn
 	head    []byte // as it came, so that it can be decoded again
 	body    []byte
-	owned   bool // it is a kept one, or in a parcel
+	owned   bool // it is detached, or in a forwardedRequest
 	checked bool // it is a produce that its connection's loop has checked: its next run has args, but no req
 
-	buffer []byte // that a kept one has taken from the connection, with a large body in it
+	buffer []byte // that a detached one has taken from the connection, with a large body in it
 
 	// Decoded anew for each run.
 	req   *httpparse.Request
-	route *route // a kept one has it from the start, because it may be refused without a run
+	route *route // a detached one has it from the start, because it may be refused without a run
 	args  args   // and of these its time limits, for the same reason
 
-	unsettled error // the routes give this cluster a name that it may not serve yet
+	handoverErr error // the routes give this cluster a name that it may not serve yet
 }
 
 // progress is the state that a request keeps across reruns.
@@ -53,14 +53,14 @@ type progress struct {
 
 // meta is the request data needed to render a response.
 type meta struct {
-	first    int64   // stamps, monotonic nanoseconds: first byte read,
-	complete int64   // last byte read,
-	started  int64   // handler began,
-	appended int64   // handler done
-	parcel   *parcel // which takes the response to the connection's loop, if there is one
-	route    uint16
-	flags    metaFlags
-	origin   uint8 // which of the configured origins it comes from (cors.go)
+	first     int64             // stamps, monotonic nanoseconds: first byte read,
+	complete  int64             // last byte read,
+	started   int64             // handler began,
+	appended  int64             // handler done
+	forwarded *forwardedRequest // which takes the response to the connection's loop, if there is one
+	route     uint16
+	flags     metaFlags
+	origin    uint8 // which of the configured origins it comes from (cors.go)
 }
 
 type metaFlags uint8
@@ -90,8 +90,8 @@ func (l *loop) execute(x *exchange) {
 
 // serve runs a request on this loop.
 func (l *loop) serve(x *exchange) {
-	if x.follows(l) {
-		l.joinConvoy(x)
+	if x.behindForwardedWrites(l) {
+		l.joinForwardQueue(x)
 	} else {
 		l.broker.Run(x)
 	}
@@ -118,7 +118,7 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		return nil, err
 	}
 	if !x.owned {
-		x.conn.room.token = x.Scope
+		x.conn.memory.token = x.Scope
 		if err := l.gate.limitRate(x); err != nil {
 			return nil, err
 		}
@@ -138,10 +138,10 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		}
 	}
 	x.Consistent = x.args.has(pConsistency) || x.waited.leaderOnly
-	if x.waited.stays {
+	if x.waited.answerLocally {
 		x.Access, x.Consistent = broker.Local, false
 	}
-	return &x.Request, l.findHome(x)
+	return &x.Request, l.routeToCluster(x)
 }
 
 // Try implements broker.Task. It calls the handler.
@@ -151,10 +151,10 @@ func (x *exchange) Try(b *broker.Loop) error {
 		l.responder.finish(x.conn, &x.meta, 0, &reply{status: 204, header: x.conn.preflight})
 		return nil
 	}
-	if x.unsettled != nil && x.Follower { // it may only be behind
+	if x.handoverErr != nil && x.Follower { // it may only be behind
 		return broker.ErrNotLeader
-	} else if x.unsettled != nil {
-		return l.holds.forRoutes(x)
+	} else if x.handoverErr != nil {
+		return l.held.forRoutes(x)
 	}
 	if x.fresh != (freshness{}) {
 		if later, err := x.awaitWrites(l); later || err != nil {
@@ -164,12 +164,12 @@ func (x *exchange) Try(b *broker.Loop) error {
 	if x.Access == broker.LeaderOnly || x.Access == broker.Coordinated || x.Consistent {
 		x.flags |= hasBatch
 	}
-	r, err := l.inflate(x) // always on the connection's loop, which has the room for uploads
+	r, err := l.inflate(x) // always on the connection's loop, which has the memory for uploads
 	if err != nil || r.later {
 		return err
 	}
-	if !x.route.is(decodes) && x.follows(l) {
-		return x.conn.convoy.onward()
+	if !x.route.is(decodes) && x.behindForwardedWrites(l) {
+		return x.conn.forwardQueue.sendBehind()
 	}
 	r, err = x.route.handler(l, x)
 	if err == nil && !r.later && !r.tentative {
@@ -191,7 +191,7 @@ func (x *exchange) Refuse(b *broker.Loop, err error, after *record.Batch) {
 	case after != nil:
 		_, _ = l.acks.acknowledge(x, after, &ack{refusal: err}, broker.Waiter{}) // Verify has vouched for it
 	case x.owned:
-		l.refuseKept(kept{x}, err)
+		l.refuseDetached(detachedRequest{x}, err)
 	default:
 		l.refuse(x, err)
 	}
@@ -207,9 +207,9 @@ func (l *loop) refuse(x *exchange, err error) {
 		return
 	case x.flags&inParts != 0: // a client that follows a redirect does not learn that some may be stored
 		err = problem.LeadershipLost
-	case x.beganAtEnd() && !x.waited.stays:
-		x.waited.stays, x.waited.finished = true, true
-		l.rerun(l.keep(x))
+	case x.beganAtEnd() && !x.waited.answerLocally:
+		x.waited.answerLocally, x.waited.finished = true, true
+		l.rerun(l.detach(x))
 		return
 	default:
 		if err = l.toLeader(x, err); err == nil {
@@ -221,8 +221,8 @@ func (l *loop) refuse(x *exchange, err error) {
 
 // fail answers x with an error.
 func (l *loop) fail(x *exchange, err error) {
-	if err == errNoRoom && !x.waited.late && !l.draining {
-		l.longPolls.awaitRoom(x)
+	if err == errNoMemory && !x.waited.memoryTimedOut && !l.draining {
+		l.longPolls.awaitMemory(x)
 	} else if !l.outlastElection(x, err) {
 		l.responder.finishError(x.conn, &x.meta, err)
 	}
@@ -242,7 +242,7 @@ func (l *loop) decodeQuery(x *exchange) error {
 	return l.parseQuery(&x.args, query, x.route.params)
 }
 
-// decode reparses the head of a kept request; the result is valid until the loop's next request.
+// decode reparses the head of a detached request; the result is valid until the loop's next request.
 func (l *loop) decode(x *exchange) {
 	if n, err := l.parser.Head(x.head, &l.server.parsing); err != nil || n == 0 {
 		panic("bug: a head that was parsed before does not parse again")

@@ -130,7 +130,7 @@ func referenceQuery(query string) (values map[string]string, code string) {
 	return values, ""
 }
 
-// referenceValue tells whether v is a value that the contract lets that parameter have.
+// referenceValue reports whether v is a value that the contract lets that parameter have.
 func referenceValue(name, v string) bool {
 	number := func(least, most uint64) bool {
 		n, err := strconv.ParseUint(v, 10, 64)

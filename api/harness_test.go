@@ -260,7 +260,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 		if err := f.stop(); err != nil {
 			t.Error(err)
 		}
-		f.mustHoldNoRoom()
+		f.mustHoldNoMemory()
 	})
 	f.addr, f.url = f.net.Addr().String(), "http://"+f.net.Addr().String()
 	f.awaitLoops() // tests look at the loops

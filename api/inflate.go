@@ -118,7 +118,7 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 		}
 	}
 	most := int(l.server.bodyMax(x.req))
-	return l.prepare(x, func(k kept) (err error) {
+	return l.prepare(x, func(k detachedRequest) (err error) {
 		f := inflaters.Get().(*inflater)
 		defer inflaters.Put(f)
 		sent, inflate, coding := len(k.body), f.inflate, "gzip"

@@ -233,7 +233,7 @@ func TestGzipValues(t *testing.T) {
 }
 
 func TestInflateDoesNotAllocate(t *testing.T) {
-	if !ownProcess(t) {
+	if !testkit.OwnProcess(t) { // AllocsPerRun refuses a parallel test
 		return
 	}
 	f, z := new(inflater), []byte(compress(t, strings.Repeat("some text ", 1000)))

@@ -55,13 +55,13 @@ func (f *fixture) trailing() (n int) {
 	return n
 }
 
-// heldBack is how many requests wait for room in a batch.
+// heldBack is how many requests wait for space in a batch.
 func (f *fixture) heldBack() (n int) {
 	f.onLoops(func(l *loop) { n += l.depth("held_back") })
 	return n
 }
 
-// busy tells whether any loop has writes under way.
+// busy reports whether any loop has writes under way.
 func (f *fixture) busy() (busy bool) {
 	f.onLoops(func(l *loop) { busy = busy || l.broker.Busy() })
 	return busy

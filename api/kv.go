@@ -121,16 +121,16 @@ func (kv *keyValues) appendTTL(b []byte, x *exchange, expiry uint64) []byte {
 // kvGet answers with a key's value.
 func kvGet(l *loop, x *exchange) (reply, error) {
 	key, e, err := l.kv.find(x)
-	switch room := x.conn.room.begin(l); {
+	switch memory := x.conn.memory.begin(l); {
 	case err != nil:
 		return reply{}, err
 	case x.args.raw && x.req.IfNoneMatch != nil && wire.NotModified(x.req.IfNoneMatch, kvTag(e.CAS)):
 		return reply{status: 304, header: etag(e.CAS)}, nil
-	case room.Fits(page.Estimate(int(e.Size))):
-	case room.aside:
+	case memory.Fits(page.Estimate(int(e.Size))):
+	case memory.offLoop:
 		return l.kv.getCold(x, key, e)
 	default:
-		return reply{}, errNoRoom
+		return reply{}, errNoMemory
 	}
 	v := &l.kv.value
 	v.begin(&key, e, x.args.raw)
@@ -148,11 +148,11 @@ func kvGet(l *loop, x *exchange) (reply, error) {
 // getCold reads a value off the loop. If the key changes meanwhile and its old value is reclaimed, x is rerun.
 func (kv *keyValues) getCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, error) {
 	l := kv.loop
-	k, v := l.keep(x), new(kvValue)
+	k, v := l.detach(x), new(kvValue)
 	key.Full = bytes.Clone(key.Full)
 	v.begin(&key, e, x.args.raw)
 	text := rendering{&v.out, page.Estimate(int(e.Size)), v.find}
-	return reply{later: true}, k.conn.room.offload(l, text, func(err error) {
+	return reply{later: true}, k.conn.memory.offload(l, text, func(err error) {
 		switch again, state := l.broker.Shard().KV().Get(key.Full, key.Bucket, 0); {
 		case err == nil && v.found:
 			l.finishRendered(k, v.reply(v.finish(k.Follower)))

@@ -9,7 +9,7 @@ import (
 )
 
 // kvList lists the keys of a namespace in byte order, or watches them. A page also ends after scanning kvScanMax keys,
-// including expired ones, so that it cannot stall the loop; or when it has no room, or the turn has no time.
+// including expired ones, so that it cannot stall the loop; or when it has no memory, or the turn has no time.
 func kvList(l *loop, x *exchange) (reply, error) {
 	if x.args.watch {
 		return l.kv.watch(x)
@@ -23,7 +23,7 @@ func kvList(l *loop, x *exchange) (reply, error) {
 	if !a.has(pAfter) {
 		after = nil
 	}
-	x.conn.room.beginOnLoop(l)
+	x.conn.memory.beginOnLoop(l)
 	pg := kvPage{loop: l, x: x, out: append(l.body[:0], `{"keys":[`...)}
 	l.broker.Shard().KV().List(a.namespace, a.prefix, after, l.broker.Keys().TimeMs(&x.Request), pg.add)
 	l.body = pg.finish(int64(l.engine.KVEnd(at.Bucket)) - 1)
@@ -44,7 +44,7 @@ type kvPage struct {
 // add renders a key; false when the page is full.
 func (pg *kvPage) add(key []byte, e engine.KVEntry, live bool) bool {
 	size := len(pg.out) + page.Estimate(len(key))
-	if pg.count >= pg.x.args.limit || pg.seen >= kvScanMax || !pg.x.conn.room.Fits(size) {
+	if pg.count >= pg.x.args.limit || pg.seen >= kvScanMax || !pg.x.conn.memory.Fits(size) {
 		pg.more = true
 		return false
 	}

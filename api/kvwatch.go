@@ -89,16 +89,16 @@ func (w *kvWatcher) more(l *loop, s *eventStream) {
 		if w.state == nil && w.next >= end {
 			return
 		}
-		w.piece(l, end)
+		w.sendChunk(l, end)
 	}
 }
 
 // gone forgets the stream.
 func (w *kvWatcher) gone(l *loop) { l.broker.Unsubscribe(&w.subscription) }
 
-// piece sends a piece if its data is in memory, or has it built off the loop.
-func (w *kvWatcher) piece(l *loop, end uint64) {
-	p := &kvPiece{w: w, room: w.stream.conn.room.beginPiece(), next: w.next, end: end}
+// sendChunk sends a chunk if its data is in memory, or has it built off the loop.
+func (w *kvWatcher) sendChunk(l *loop, end uint64) {
+	p := &kvChunk{w: w, memory: w.stream.conn.memory.beginChunk(), next: w.next, end: end}
 	read := func(r broker.Reader, _ bool) error { return p.readState(r) }
 	if w.state == nil {
 		p.out = l.body[:0]
@@ -110,11 +110,13 @@ func (w *kvWatcher) piece(l *loop, end uint64) {
 		}
 		read = p.read
 	}
-	w.stream.offload(rendering{&p.out, streamPieceBytes, read}, func(err error) { w.take(l, p, err, w.stream.give) })
+	w.stream.offload(rendering{&p.out, streamChunkBytes, read}, func(err error) {
+		w.take(l, p, err, w.stream.writePooled)
+	})
 }
 
-// take sends a piece.
-func (w *kvWatcher) take(l *loop, p *kvPiece, err error, write func([]byte)) {
+// take sends a chunk.
+func (w *kvWatcher) take(l *loop, p *kvChunk, err error, write func([]byte)) {
 	switch {
 	case err != nil && !errors.Is(err, broker.ErrCold):
 		w.stream.fail(problem.Damaged.With("%v", err))
@@ -130,20 +132,20 @@ func (w *kvWatcher) take(l *loop, p *kvPiece, err error, write func([]byte)) {
 	default:
 		w.next = p.next
 	}
-	if len(p.out) == 0 && p.room.need > 0 && !w.stream.awaitRoom() {
+	if len(p.out) == 0 && p.memory.need > 0 && !w.stream.awaitMemory() {
 		w.sendLarge(l, p.large)
 	}
 	write(p.out)
 }
 
-// sendLarge sends the next change, or the next key of the state, as a shared piece.
+// sendLarge sends the next change, or the next key of the state, as a shared chunk.
 func (w *kvWatcher) sendLarge(l *loop, e engine.KVEntry) {
-	key, state := pieceKey{stream: engine.KVStream(w.bucket), offset: w.next}, w.state
+	key, state := sharedChunkKey{stream: engine.KVStream(w.bucket), offset: w.next}, w.state
 	if state != nil {
 		key.offset, key.style = e.Offset, "state"
 	}
-	w.stream.share(key, func(shared *piece, r broker.Reader) (err error) {
-		p := kvPiece{w: w, next: key.offset, end: key.offset + 1}
+	w.stream.share(key, func(shared *sharedChunk, r broker.Reader) (err error) {
+		p := kvChunk{w: w, next: key.offset, end: key.offset + 1}
 		if state != nil {
 			err = p.present(r, state.from, e)
 		} else {
@@ -151,7 +153,7 @@ func (w *kvWatcher) sendLarge(l *loop, e engine.KVEntry) {
 		}
 		shared.text = p.out
 		return err
-	}, func(shared *piece) {
+	}, func(shared *sharedChunk) {
 		switch {
 		case shared.err != nil:
 			w.stream.fail(problem.Damaged.With("%v", shared.err))
@@ -179,27 +181,27 @@ func (w *kvWatcher) reset(l *loop, reason string) {
 	})
 }
 
-// kvPiece is a piece of a watch while it is being made, by any goroutine.
-type kvPiece struct {
-	w    *kvWatcher // which is not changed meanwhile
-	room *room      // nil: it is shared
-	out  []byte
-	next uint64 // behind the last change looked at
-	end  uint64
-	hole bool // the change at next is not there any more
+// kvChunk is a chunk of a watch while it is being made, by any goroutine.
+type kvChunk struct {
+	w      *kvWatcher      // which is not changed meanwhile
+	memory *responseMemory // nil: it is shared
+	out    []byte
+	next   uint64 // behind the last change looked at
+	end    uint64
+	hole   bool // the change at next is not there any more
 
 	state *kvState       // of the state, not of changes: where it goes on,
 	done  bool           // or it is complete, as of next
 	large engine.KVEntry // of the key that it goes on with
 }
 
-// fits reports whether there is room for a key and value of that size.
-func (p *kvPiece) fits(size int) bool {
-	return p.room == nil || (len(p.out) < streamPieceBytes && p.room.Fits(len(p.out)+page.Estimate(size)))
+// fits reports whether there is memory for a key and value of that size.
+func (p *kvChunk) fits(size int) bool {
+	return p.memory == nil || (len(p.out) < streamChunkBytes && p.memory.Fits(len(p.out)+page.Estimate(size)))
 }
 
-// read renders changes until the piece is large enough, or the end or a hole is reached.
-func (p *kvPiece) read(r broker.Reader, block bool) error {
+// read renders changes until the chunk is large enough, or the end or a hole is reached.
+func (p *kvChunk) read(r broker.Reader, block bool) error {
 	full := false
 	_, err := r.Read(engine.KVStream(p.w.bucket), p.next, p.end, block, func(s record.Section) bool {
 		if s.Base > p.next {
@@ -215,8 +217,8 @@ func (p *kvPiece) read(r broker.Reader, block bool) error {
 	return err
 }
 
-// section returns false when the piece is full.
-func (p *kvPiece) section(s *record.Section) bool {
+// section returns false when the chunk is full.
+func (p *kvChunk) section(s *record.Section) bool {
 	it := s.Records()
 	offset := s.Base
 	if offset < p.next {
@@ -237,7 +239,7 @@ func (p *kvPiece) section(s *record.Section) bool {
 		offset++
 		p.next = offset
 	}
-	return len(p.out) < streamPieceBytes
+	return len(p.out) < streamChunkBytes
 }
 
 // appendEvent renders a change, but for its id.
@@ -265,7 +267,7 @@ func (w *kvWatcher) appendEvent(b []byte, c *engine.KVChange) []byte {
 }
 
 // readState renders the next keys of the state. It leaves the watcher's state unchanged, and produces its successor.
-func (p *kvPiece) readState(r broker.Reader) (err error) {
+func (p *kvChunk) readState(r broker.Reader) (err error) {
 	w, s := p.w, p.w.state
 	p.state, p.done, p.next = &kvState{snapshot: s.snapshot}, true, s.snapshot.Next()
 	now := w.stream.conn.loop.server.broker.NowMs()
@@ -291,7 +293,7 @@ func (p *kvPiece) readState(r broker.Reader) (err error) {
 }
 
 // present renders a key of the state. A missing value has since been overwritten, which the later changes will show.
-func (p *kvPiece) present(r broker.Reader, full []byte, e engine.KVEntry) error {
+func (p *kvChunk) present(r broker.Reader, full []byte, e engine.KVEntry) error {
 	_, err := r.Read(engine.KVStream(p.w.bucket), e.Offset, e.Offset+1, true, func(s record.Section) bool {
 		it := s.Records()
 		var m record.Record

@@ -122,7 +122,7 @@ func TestKVWatchOverLoops(t *testing.T) {
 func TestKVWatchOfCompactedHistory(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
-		large := strings.Repeat("v", streamPieceBytes)
+		large := strings.Repeat("v", streamChunkBytes)
 		for i := range 10 {
 			f.kv("PUT", fmt.Sprint("ns/k", i%5), fmt.Sprint(large, i), 200)
 		}

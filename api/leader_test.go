@@ -413,24 +413,26 @@ func TestRemovedBeforeTheStream(t *testing.T) {
 		waitFor(t, "the topic", func() bool { return f.broker.Engine().Topic([]byte("t")) != nil })
 		owner := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
 		c, r := f.dial()
-		for f.home(c) == owner {
+		for f.connLoop(c) == owner {
 			c, r = f.dial()
 		}
-		home := f.home(c)
-		forwarded := home.counters.ForwardedOut.Load()
+		connLoop := f.connLoop(c)
+		forwarded := connLoop.counters.ForwardedOut.Load()
 		held := make(chan struct{})
 		owner.net.Post(func() { <-held })
 		fmt.Fprint(c, withHeader(get("/broker/consume/t/g/0"), "Accept: "+wire.LinesType))
-		waitFor(t, "the request to be forwarded", func() bool { return home.counters.ForwardedOut.Load() > forwarded })
+		waitFor(t, "the request to be forwarded", func() bool {
+			return connLoop.counters.ForwardedOut.Load() > forwarded
+		})
 		f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.Removed = "", true })
 		waitFor(t, "the loop to notice", func() (removed bool) {
-			home.on(func() { removed = home.broker.Removed() })
+			connLoop.on(func() { removed = connLoop.broker.Removed() })
 			return removed
 		})
 		close(held)
 		head := readHead(t, r, "GET")
-		home.on(func() {
-			if home.counters.Streams.Load() != 0 {
+		connLoop.on(func() {
+			if connLoop.counters.Streams.Load() != 0 {
 				t.Error("the stream stays open, though nothing will ever come")
 			}
 		})

@@ -13,25 +13,25 @@ const (
 	bodyRateMin       = 8 << 10     // bytes a second: a body that comes slower is given up
 	closeIdleEvery    = time.Second // while draining
 	dateEvery         = int64(250 * time.Millisecond)
-	headBytesTypical  = 384       // room for an answer's head; a longer one grows the buffer
+	headBytesTypical  = 384       // capacity for an answer's head; a longer one grows the buffer
 	lendBytesMin      = 128 << 10 // of an answer that is sent from where it was rendered
 	answerBytesKept   = 1 << 20   // scratch memory a loop keeps
 	acksKept          = 64 << 10  // for reuse, per loop
 )
 
-// Limits of forwarding between loops (parcel.go, affinity.go).
+// Limits of forwarding between loops (forward_loop.go, affinity.go).
 const (
-	parcelBytesMax   = 64 << 20        // of all loops' pipelined writes that are away, and as much for reuse
-	parcelsIdleAfter = 5 * time.Second // without a parcel, after which those for reuse are freed
-	moveAfterWrites  = 8               // in a row for one other loop, after which a connection moves there,
-	moveBodyBytesMax = 16 << 10        // unless they are larger
-	guestsMax        = 8               // or so many have moved there already
+	forwardedBytesMax    = 64 << 20        // of all loops' pipelined writes in flight, and as much for reuse
+	forwardPoolIdleAfter = 5 * time.Second // without forwarding, after which the pool is freed
+	moveAfterWrites      = 8               // in a row for one other loop, after which a connection moves there,
+	moveBodyBytesMax     = 16 << 10        // unless they are larger
+	movedConnsMax        = 8               // or so many have moved there already
 )
 
 // callsMax is how many plain calls may be under way per loop. Those of one token that wait cannot shut out the others.
 const callsMax = broker.SeatsPerToken + 16<<10
 
-// Limits of held requests (hold.go), for all loops together.
+// Limits of held requests (wait_leader.go), for all loops together.
 const (
 	heldBytesMax      = 16 << 20 // unless one request by itself is larger
 	heldOverheadBytes = 2 << 10  // counted for each besides its head and body, which also bounds their number
@@ -41,11 +41,11 @@ const (
 // its timeouts by up to as much again, and a split vote needs a second round.
 const ElectionRounds = 3
 
-// Limits of finding a request's cluster (home.go).
+// Limits of finding a request's cluster (forward_cluster.go).
 const (
-	inlineNamesBytes = 4 << 10                 // a larger body is searched for names off the loop
-	settleWait       = 1500 * time.Millisecond // for this cluster to take over a name
-	settleLookEvery  = 100 * time.Millisecond
+	inlineNamesBytes     = 4 << 10                 // a larger body is searched for names off the loop
+	handoverWaitMax      = 1500 * time.Millisecond // for this cluster to take over a name
+	handoverPollInterval = 100 * time.Millisecond
 )
 
 // Limits of writes.
@@ -70,10 +70,10 @@ const (
 	kvFindTries     = 10       // how often a value is looked for that should be there
 )
 
-// Limits of rendering (room.go).
+// Limits of rendering (wait_memory.go).
 const (
-	roomStepBytes   = 64 << 10         // reserved ahead as a page grows
-	roomWaitMax     = 10 * time.Second // then a request gets 503
+	memoryStepBytes = 64 << 10         // reserved ahead as a page grows
+	memoryWaitMax   = 10 * time.Second // then a request gets 503
 	renderPaceNs    = 25_000           // of a worker's rendering, between two offers of its core
 	loopRenderBytes = 64 << 10         // a larger response is rendered off the loop
 	turnRenderBytes = 256 << 10        // so is what follows that much in a turn; a take or a list of keys ends there
@@ -81,15 +81,15 @@ const (
 
 // Limits of streams.
 const (
-	streamPieceBytes = 64 << 10             // of a stream, rendered and written at once, unless one message is larger
-	ownPieceBytesMax = 2 * streamPieceBytes // a message that needs more is shared (pieces.go)
-	streamBehindMin  = 512 << 10            // sent without catching up: further pieces are made off the loop
+	streamChunkBytes = 64 << 10             // of a stream, rendered and written at once, unless one message is larger
+	ownChunkBytesMax = 2 * streamChunkBytes // a message that needs more is shared (shared_render.go)
+	streamBehindMin  = 512 << 10            // sent without catching up: further chunks are made off the loop
 	streamQueuedMax  = budget.SmallBytes    // queued on a stream's connection before its source pauses
 	heartbeatEvery   = 15 * time.Second     // of a stream that sends nothing else
 	streamStallMin   = heartbeatEvery       // a client that takes nothing is given this long at least
 	streamMsMax      = 1 << 40              // how long a stream of a feed may be asked to last: 35 years
-	streamPartsMax   = 64                   // partitions merged into one piece, each of which costs a read
-	tailsKept        = 8                    // buffers of shared pieces that a loop keeps for reuse
+	streamPartsMax   = 64                   // partitions merged into one chunk, each of which costs a read
+	tailsKept        = 8                    // buffers of shared chunks that a loop keeps for reuse
 )
 
 // FrameBytesMax returns the size of the largest frame that a request within these limits can produce. The first request

@@ -42,20 +42,20 @@ type longPolls struct {
 
 // waited is what a request remembers of waiting for messages.
 type waited struct {
-	since    int64        // when it came to the first node
-	until    int64        // when it is answered anyhow; 0: it has not asked to wait
-	at       cursor       // where it stood; zero: it has not waited yet
-	merge    *merge       // where it stands, if it reads several partitions
-	durable  *durableWait // where it stands, if it reads a durable stream
-	finished bool         // it must not wait again
-	late     bool         // nor for room
-	acked    bool         // it is a take, and runs again only once its acknowledgement is committed
-	created  bool         // it is a take, and has created its group
-	unproven bool         // it is a take, and this node has yet to prove that it leads
+	since          int64        // when it came to the first node
+	until          int64        // when it is answered anyhow; 0: it has not asked to wait
+	at             cursor       // where it stood; zero: it has not waited yet
+	merge          *merge       // where it stands, if it reads several partitions
+	durable        *durableWait // where it stands, if it reads a durable stream
+	finished       bool         // it must not wait again
+	memoryTimedOut bool         // nor for memory
+	acked          bool         // it is a take, and runs again only once its acknowledgement is committed
+	created        bool         // it is a take, and has created its group
+	unconfirmed    bool         // it is a take, and this node has yet to prove that it leads
 
-	leaderOnly bool // a follower has passed it on, or was too far behind for it
-	fromEnd    bool // it has named no position, and asks for whatever comes next
-	stays      bool // it is answered here, although this node does not lead any more: see beganAtEnd
+	leaderOnly    bool // a follower has passed it on, or was too far behind for it
+	fromEnd       bool // it has named no position, and asks for whatever comes next
+	answerLocally bool // it is answered here, although this node does not lead any more: see beganAtEnd
 }
 
 // mayWait reports whether x has time left to wait for messages.
@@ -99,11 +99,11 @@ func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64
 func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 	l := ps.loop
 	l.exclude(x.conn)
-	x.conn.room.release()
+	x.conn.memory.release()
 	lp := &longPoll{
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), waited: x.waited, poll: x.poll,
 	}
-	lp.waited.at, lp.waited.unproven = at, x.Access == broker.LeaderOnly && !x.Confirmed
+	lp.waited.at, lp.waited.unconfirmed = at, x.Access == broker.LeaderOnly && !x.Confirmed
 	if x.waited.until != 0 {
 		l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
 	}
@@ -135,20 +135,20 @@ func (ps *longPolls) begin(x *exchange, at cursor) reply {
 	return reply{later: true}
 }
 
-// awaitRoom reruns x when it has the room that it lacked, or has waited too long for that. A read has not asked to
+// awaitMemory reruns x when it has the memory that it lacked, or has waited too long for that. A read has not asked to
 // wait, so it is answered after a half-close too. A take is not, because a client that has left would cost its jobs an
 // attempt.
-func (ps *longPolls) awaitRoom(x *exchange) {
-	l, lp, patience := ps.loop, ps.add(x, x.waited.at, x.Access == broker.LeaderOnly), int64(roomWaitMax)
+func (ps *longPolls) awaitMemory(x *exchange) {
+	l, lp, patience := ps.loop, ps.add(x, x.waited.at, x.Access == broker.LeaderOnly), int64(memoryWaitMax)
 	if x.poll != nil {
 		patience = min(patience, x.poll.patienceMs*1e6)
 	}
 	wake := func() { lp.wake(lp.waited.finished) }
 	l.broker.SetTimer(&lp.timer, now()+patience, func(int64) {
-		lp.waited.late = true
+		lp.waited.memoryTimedOut = true
 		wake()
 	})
-	x.conn.room.await(l, wake)
+	x.conn.memory.await(l, wake)
 }
 
 // attach runs on the connection's loop, so that a disconnect ends the wait.
@@ -209,8 +209,8 @@ func (lp *longPoll) wake(finished bool) {
 	if !lp.end() {
 		return
 	}
-	x := kept{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}}
-	x.Confirmed, x.waited = !lp.waited.unproven, lp.waited
+	x := detachedRequest{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}}
+	x.Confirmed, x.waited = !lp.waited.unconfirmed, lp.waited
 	x.waited.finished = finished
 	if lp.poll != nil {
 		x.poll = &memberPoll{known: lp.poll.known, woken: true}

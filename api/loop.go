@@ -24,19 +24,19 @@ type loop struct {
 	counters *metrics.Counters
 	scratch
 
-	conns     map[*conn]struct{}
-	calls     int // plain ones under way
-	gate      gate
-	responder responder
-	acks      acks
-	parcels   parcels
-	guests    atomic.Int32 // connections that have moved here; their loops count them, so guestsMax is not exact
-	rendered  int          // bytes of large responses in this turn
-	longPolls longPolls
-	holds     holds
-	tails     tails
-	events    eventWriter
-	kv        keyValues
+	conns      map[*conn]struct{}
+	calls      int // plain ones under way
+	gate       gate
+	responder  responder
+	acks       acks
+	forwarder  loopForwarder
+	movedConns atomic.Int32 // connections that have moved here; their loops count them, so the limit is not exact
+	rendered   int          // bytes of large responses in this turn
+	longPolls  longPolls
+	held       heldRequests
+	tails      tails
+	events     eventWriter
+	kv         keyValues
 
 	draining bool
 	drainAt  int64
@@ -73,8 +73,9 @@ func newLoop(s *Server, index int) *loop {
 		conns: map[*conn]struct{}{}, tails: tails{active: map[tailKey]*page.Page{}},
 	}
 	l.gate.loop, l.acks.loop, l.events.loop, l.kv.loop = l, l, l, l
-	l.parcels = parcels{loop: l, most: s.broker.Options().Memory.Share(parcelBytesMax) / s.broker.Loops()}
-	l.holds = holds{loop: l, waiting: map[*hold]struct{}{}}
+	share := s.broker.Options().Memory.Share(forwardedBytesMax) / s.broker.Loops()
+	l.forwarder = loopForwarder{loop: l, bytesMax: share}
+	l.held = heldRequests{loop: l, waiting: map[*heldRequest]struct{}{}}
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
 	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}
 	return l
@@ -127,7 +128,7 @@ func (l *loop) drain() {
 		return
 	}
 	l.drainAt = at + int64(closeIdleEvery)
-	l.holds.endAll()
+	l.held.endAll()
 	for c := range l.conns {
 		if c.idle() {
 			c.net.CloseWhenSent()

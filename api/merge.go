@@ -170,7 +170,7 @@ func (m *merge) cursorGone(lost *engine.Partition) error {
 	return e
 }
 
-// ready tells whether there is something for a request that waits.
+// ready reports whether there is something for a request that waits.
 func (m *merge) ready(e *engine.Engine) bool {
 	t := e.TopicByID(m.topic)
 	return t == nil || t.Partitions() != m.partitions || hasMessages(e, m.positions)
@@ -187,13 +187,13 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 		mp.Parts = append(mp.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
 	}
 	pg := &mp.Page
-	room := x.conn.room.begin(l)
-	pg.Limiter, pg.Bytes, pg.Out = room, l.pageBytes(pg.Bytes), l.body
+	memory := x.conn.memory.begin(l)
+	pg.Limiter, pg.Bytes, pg.Out = memory, l.pageBytes(pg.Bytes), l.body
 	read := func(r broker.Reader, block bool) error { return mp.Read(l.server.broker.Buffers(), r, block) }
 	err := read(l.broker.Reader(), false)
-	l.body, err = pg.Out, room.check(pg.Count, err)
+	l.body, err = pg.Out, memory.check(pg.Count, err)
 	switch {
-	case err == errNoRoom:
+	case err == errNoMemory:
 		return reply{}, err
 	case err == nil && pg.Count == 0 && mayWait:
 		m.advance(mp)
@@ -201,14 +201,14 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 	case err == nil:
 		return l.mergeReply(mp), nil
 	}
-	k := l.keep(x)
-	return reply{later: true}, room.offload(l, rendering{&pg.Out, pg.Bytes, read}, func(err error) {
-		if err = room.check(pg.Count, err); err == nil && mp.Lost != nil {
+	k := l.detach(x)
+	return reply{later: true}, memory.offload(l, rendering{&pg.Out, pg.Bytes, read}, func(err error) {
+		if err = memory.check(pg.Count, err); err == nil && mp.Lost != nil {
 			err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
 		}
 		switch overtaken := errors.Is(err, problem.OffsetGone); { // the next run, or request, deals with that
 		case err != nil && !overtaken:
-			l.refuseKept(k, err)
+			l.refuseDetached(k, err)
 		case pg.Count == 0 && (overtaken || mayWait):
 			m.advance(mp)
 			l.rerun(k)

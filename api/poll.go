@@ -58,7 +58,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 		}
 	}
 	mine, err := l.broker.Members().Heartbeat(&x.Request, a.group, a.member, x.poll.known, !x.poll.woken)
-	if err == nil && !x.poll.charged { // It has come in as upkeep, but reading counts against the token's limits.
+	if err == nil && !x.poll.charged { // Its route is keepsAlive, but reading counts against the token's limits.
 		x.poll.charged, err = true, l.gate.refuseFor(x.Scope.Limit().Take(x.started, 0))
 	}
 	if err != nil {
@@ -73,7 +73,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if some := x.poll.refresh(l.engine); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
-	pp := &pollPage{x: l.keep(x), assignment: mine, limit: a.limit, bytes: l.pageBytes(a.maxBytes)}
+	pp := &pollPage{x: l.detach(x), assignment: mine, limit: a.limit, bytes: l.pageBytes(a.maxBytes)}
 	pp.page.Base64 = a.b64
 	polls := l.broker.Members().Polled(mine, !a.has(pGeneration))
 	list := x.poll.positions
@@ -120,7 +120,7 @@ func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool
 	if len(shares) == 0 {
 		return false
 	}
-	k, left := l.keep(x), len(shares)
+	k, left := l.detach(x), len(shares)
 	for there, share := range shares {
 		there.net.Post(func() {
 			ask(share)
@@ -148,7 +148,7 @@ func (mp *memberPoll) refresh(e *engine.Engine) (some bool) {
 	return some
 }
 
-// ready tells whether there is something for a poll that waits.
+// ready reports whether there is something for a poll that waits.
 func (mp *memberPoll) ready(l *loop) bool {
 	m := l.broker.Shard().Memberships().Get([]byte(mp.group.Key()))
 	return m == nil || m.Generation() != mp.known || hasMessages(l.engine, mp.positions)
@@ -163,7 +163,7 @@ func hasMessages(e *engine.Engine, list []position) bool {
 
 // pollPage is the response to a poll under construction, on or off the connection's loop.
 type pollPage struct {
-	x            kept
+	x            detachedRequest
 	assignment   broker.Assignment
 	page         page.Page
 	list         []position // in the order in which they are read
@@ -172,14 +172,14 @@ type pollPage struct {
 
 func (pp *pollPage) make() {
 	l := pp.x.conn.loop
-	room := pp.x.conn.room.begin(l)
-	pp.page.Limiter, pp.page.Out = room, l.body
+	memory := pp.x.conn.memory.begin(l)
+	pp.page.Limiter, pp.page.Out = memory, l.body
 	err := pp.read(l.broker.Reader(), false)
-	l.body, err = pp.page.Out, room.check(pp.page.Count, err)
+	l.body, err = pp.page.Out, memory.check(pp.page.Count, err)
 	if err == broker.ErrCold {
-		err = room.offload(l, rendering{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
-			if err = cmp.Or(room.check(pp.page.Count, err), pp.damage(l)); err != nil {
-				l.refuseKept(pp.x, err)
+		err = memory.offload(l, rendering{&pp.page.Out, pp.bytes, pp.read}, func(err error) {
+			if err = cmp.Or(memory.check(pp.page.Count, err), pp.damage(l)); err != nil {
+				l.refuseDetached(pp.x, err)
 			} else {
 				l.finishRendered(pp.x, reply{status: 200, body: pp.finish(l)})
 			}
@@ -189,7 +189,7 @@ func (pp *pollPage) make() {
 		l.responder.finish(pp.x.conn, &pp.x.meta, 0, &reply{status: 200, body: l.body})
 	}
 	if err != nil {
-		l.refuseKept(pp.x, err)
+		l.refuseDetached(pp.x, err)
 	}
 }
 
@@ -218,7 +218,7 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 		p.next = pg.Next
 	}
 	pg.Bytes = pp.bytes
-	if !block && pp.x.conn.room.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
+	if !block && pp.x.conn.memory.need == 0 && slices.ContainsFunc(pp.list, pp.stuck) {
 		return broker.ErrCold // only a read that may block can tell that a message is missing
 	}
 	return nil

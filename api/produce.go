@@ -53,7 +53,7 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	case x.args.converts():
 		return l.convert(x)
 	case len(x.body) > inlineLinesBytes:
-		return l.prepare(x, func(k kept) (err error) {
+		return l.prepare(x, func(k detachedRequest) (err error) {
 			k.lines, err = ndjson.Read(k.body, envelope, most)
 			return err
 		})
@@ -106,17 +106,17 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 
 var errTwoDelays = wire.ErrBadParameter.With("give delay_ms or deliver_at_ms, not both")
 
-// reserve finds the partition of a produce, and reserves room for count messages totalling size bytes.
+// reserve finds the partition of a produce, and reserves batch space for count messages totalling size bytes.
 func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to broker.Appender, err error) {
 	if x.args.has(pDelay) && x.args.has(pDeliverAt) {
 		return nil, to, errTwoDelays
 	}
 	t := l.engine.Topic(x.args.topic)
-	if x.follows(l) {
+	if x.behindForwardedWrites(l) {
 		if t != nil {
 			l.choosePartition(x, t) // here, so that a burst stays together
 		}
-		return nil, to, x.conn.convoy.onward()
+		return nil, to, x.conn.forwardQueue.sendBehind()
 	}
 	if t == nil {
 		return nil, to, l.autoCreate(x, size)
@@ -133,7 +133,7 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 	return p, to, err
 }
 
-// reserveIn reserves room in partitions of one topic, if x can write its messages to them here.
+// reserveIn reserves batch space for partitions of one topic, if x can write its messages to them here.
 func (l *loop) reserveIn(x *exchange, count, size int, in ...*engine.Partition) (to broker.Appender, err error) {
 	for _, p := range in {
 		if err = l.broker.Route(&x.Request, p.Stream()); err != nil {
@@ -193,7 +193,7 @@ func (l *loop) choosePartition(x *exchange, t *engine.Topic) (n uint32) {
 	case a.has(pIdem):
 		n = l.server.broker.PartitionOfWrite(t, a.idem, a.idem)
 	default:
-		n = l.turnOf(x.conn) % t.Partitions()
+		n = l.stickyPartition(x.conn) % t.Partitions()
 	}
 	x.pin = record.Stream{Topic: t.ID(), Partition: n}
 	return n
@@ -248,7 +248,7 @@ func (a *args) eventTime(to broker.Appender) uint64 {
 	return to.TimeMs()
 }
 
-// delayed tells whether some message of a produce has a time of delivery.
+// delayed reports whether some message of a produce has a time of delivery.
 func (x *exchange) delayed() bool { return x.args.delayMs+x.args.deliverAtMs > 0 || x.lines.Delayed }
 
 // setTimes gives m the request's time and its time of delivery. A delay is stored as the distance between the two, so
@@ -266,7 +266,7 @@ const headerPrefix = "x-ayder-h-"
 // field that keep_headers names, and the trace context.
 func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 	if x.req == nil {
-		s.message = record.Record{HasKey: x.args.has(pKey), Key: x.args.key, Headers: x.parcel.headers}
+		s.message = record.Record{HasKey: x.args.has(pKey), Key: x.args.key, Headers: x.forwarded.headers}
 		return &s.message, nil
 	}
 	s.headers = s.headers[:0]
@@ -333,7 +333,7 @@ func (l *loop) appended(
 ) (reply, error) {
 	a.duplicate, a.partition, a.offset, a.count = got.Duplicate, p.Stream().Partition, got.Offset, got.Count
 	a.scattered = x.args.envelope && x.scattersKeys(l, p)
-	a.noteDoubts(x)
+	a.noteWarnings(x)
 	switch {
 	case p.Rocket():
 		return l.acks.acknowledgeNow(x, a, broker.Outcome{Rocket: true}), nil
@@ -353,8 +353,8 @@ func (l *loop) appended(
 	return r, err
 }
 
-func (a *ack) noteDoubts(x *exchange) {
-	a.doubt, a.inSeconds = x.lines.Warning, x.lines.InSeconds || wire.LooksLikeSeconds(x.args.deliverAtMs)
+func (a *ack) noteWarnings(x *exchange) {
+	a.formatWarning, a.inSeconds = x.lines.Warning, x.lines.InSeconds || wire.LooksLikeSeconds(x.args.deliverAtMs)
 }
 
 // appendProduce renders the answer to a produce.
@@ -386,5 +386,5 @@ func (a *ack) warning() string {
 	case a.inSeconds:
 		return "deliver_at_ms is in 1970, so the message is due at once: give milliseconds, not seconds"
 	}
-	return a.doubt
+	return a.formatWarning
 }

@@ -14,7 +14,7 @@ func (l *loop) convert(x *exchange) (reply, error) {
 	if err := o.Check(envelope); err != nil {
 		return reply{}, wire.ErrBadParameter.With("%v", err)
 	}
-	return l.prepare(x, func(k kept) (err error) {
+	return l.prepare(x, func(k detachedRequest) (err error) {
 		k.lines, err = ndjson.Convert(k.body, o, envelope, most)
 		k.Scope.Limit().Charge(now(), max(0, len(k.lines.Converted)-len(k.body)))
 		return err

@@ -101,11 +101,11 @@ func TestProduceWarns(t *testing.T) {
 func TestBatchOfOneKeyKeepsWhatItMeant(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.create(8)
-	home := broker.PartitionOfKey([]byte("z"), 8)
+	ofKey := broker.PartitionOfKey([]byte("z"), 8)
 	f.expect(200, "POST", envelopesPath+"&expected_offset=0", keyedLines("zz", 0))
 	f.expect(412, "POST", envelopesPath+"&expected_offset=0", keyedLines("z", 1))
 	for key := range strings.SplitSeq("abcd", "") {
-		if m := f.expect(200, "POST", envelopesPath+"&key=z", keyedLines(key, 0)); m["partition"] != float64(home) {
+		if m := f.expect(200, "POST", envelopesPath+"&key=z", keyedLines(key, 0)); m["partition"] != float64(ofKey) {
 			t.Errorf("the request's key does not decide: %v", m)
 		}
 		path := envelopesPath + "&idempotency_key=" + key

@@ -5,7 +5,7 @@ import (
 	"ayder/httpparse"
 )
 
-// addedHeaderBytes is room for the headers that the server gives a message, as it does to a dead letter.
+// addedHeaderBytes allows for the headers that the server gives a message, as it does to a dead letter.
 const addedHeaderBytes = 16 << 10
 
 // MessageBytesMax is the size of the largest message that a producer can cause, with its key and headers.

@@ -305,13 +305,13 @@ func TestQueryWhoseClientGoesEarly(t *testing.T) {
 	f.createTopic("t", 2)
 	f.put(0, "a")
 	c, _ := f.dial()
-	home := f.home(c)
+	connLoop := f.connLoop(c)
 	free := make(chan struct{})
-	f.server.loops[1-home.index].net.Post(func() { <-free })
+	f.server.loops[1-connLoop.index].net.Post(func() { <-free })
 	fmt.Fprint(c, post("/broker/query", `{"source":{"topic":"t","group":"g"}}`))
 	waitFor(t, "the query", func() (asked bool) {
-		home.on(func() {
-			for x := range home.conns {
+		connLoop.on(func() {
+			for x := range connLoop.conns {
 				asked = x.exclusive
 			}
 		})
@@ -320,7 +320,7 @@ func TestQueryWhoseClientGoesEarly(t *testing.T) {
 	_ = c.(*net.TCPConn).SetLinger(0)
 	_ = c.Close()
 	waitFor(t, "the end of the connection", func() (gone bool) {
-		home.on(func() { gone = len(home.conns) == 0 })
+		connLoop.on(func() { gone = len(connLoop.conns) == 0 })
 		return gone
 	})
 	close(free)

@@ -58,8 +58,8 @@ func take(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	case got.Count > 0:
 		return w.handOut(got.Batch, x.waited.acked)
-	case x.conn.room.need > 0:
-		return reply{}, errNoRoom
+	case x.conn.memory.need > 0:
+		return reply{}, errNoMemory
 	case l.longPolls.mayWait(x):
 		lp := l.longPolls.add(x, cursor{}, true)
 		w.queue.Await(&lp.taker, func() { lp.wake(false) })
@@ -87,18 +87,18 @@ func awaitTopic(l *loop, x *exchange, err error) (reply, error) {
 	return reply{later: true}, nil
 }
 
-// lease takes what the worker asks for and has room for, and renders the response into the loop's body. Dropping the
+// lease takes what the worker asks for and has memory for, and renders the response into the loop's body. Dropping the
 // response later would cost its jobs an attempt.
 func (w *worker) lease() (broker.Taken, error) {
-	l, a, room := w.loop, &w.x.args, w.x.conn.room.beginOnLoop(nil) // the first message needs no turn
+	l, a, memory := w.loop, &w.x.args, w.x.conn.memory.beginOnLoop(nil) // the first message needs no turn
 	want := broker.Take{Limit: 1, Bytes: a.maxBytes, LeaseMs: a.leaseMs}
 	if a.has(pLimit) {
 		want.Limit = a.limit
 	}
 	b := append(l.body[:0], takenStart...)
-	want.Fits = func(size int) bool { return room.Fits(len(b) + page.Estimate(size)) }
+	want.Fits = func(size int) bool { return memory.Fits(len(b) + page.Estimate(size)) }
 	got, err := w.queue.Take(want, func(d *broker.Delivery) {
-		room.loop = l
+		memory.loop = l
 		if d.Large {
 			large := *d
 			w.large = &large
@@ -138,7 +138,7 @@ func (w worker) handOut(b *record.Batch, partial bool) (reply, error) {
 
 // renderLarge returns a function that renders the response around the large message, off the loop.
 func (w worker) renderLarge(end []byte) func(broker.Reader) ([]byte, error) {
-	d, b64, size := *w.large, w.x.args.b64, w.x.conn.room.allowed
+	d, b64, size := *w.large, w.x.args.b64, w.x.conn.memory.allowed
 	return func(r broker.Reader) ([]byte, error) {
 		body := nothingTaken // if it has been deleted since
 		err := d.Load(r, func(d *broker.Delivery) {
@@ -154,7 +154,7 @@ func (w worker) ackAndTake() (reply, error) {
 	x := w.x
 	batch, stale, err := w.queue.ApplyVerdict([]engine.Receipt{x.args.receipt}, engine.Verdict{Kind: engine.Ack})
 	if err != nil || len(stale) > 0 {
-		return w.settled(batch, 0, stale, err)
+		return w.answerVerdict(batch, 0, stale, err)
 	}
 	if got, _ := w.lease(); got.Count > 0 { // the plain take meets an error again
 		return w.handOut(got.Batch, got.Batch != batch)
@@ -163,8 +163,8 @@ func (w worker) ackAndTake() (reply, error) {
 	return reply{}, w.queue.AfterCommit(batch)
 }
 
-// settle is the handler that passes a worker's verdict on.
-func settle(kind engine.VerdictKind) handler {
+// verdict is the handler that passes a worker's verdict on.
+func verdict(kind engine.VerdictKind) handler {
 	return func(l *loop, x *exchange) (reply, error) {
 		a := &x.args
 		var one [1]engine.Receipt
@@ -181,12 +181,12 @@ func settle(kind engine.VerdictKind) handler {
 			v.Reason = broker.CutReason(string(a.reason))
 		}
 		batch, stale, err := w.queue.ApplyVerdict(receipts, v)
-		return w.settled(batch, len(receipts)-len(stale), stale, err)
+		return w.answerVerdict(batch, len(receipts)-len(stale), stale, err)
 	}
 }
 
-// settled responds with the result of Queue.ApplyVerdict. Without a batch every receipt was stale.
-func (w worker) settled(batch *record.Batch, count int, stale []engine.Receipt, err error) (reply, error) {
+// answerVerdict responds with the result of Queue.ApplyVerdict. Without a batch every receipt was stale.
+func (w worker) answerVerdict(batch *record.Batch, count int, stale []engine.Receipt, err error) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}

@@ -99,13 +99,13 @@ func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
 	f.queueFixture(1, "")
 	f.enqueue("", "small")
 	f.enqueue("", strings.Repeat("x", largeBytes))
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	if got := f.takeNow("limit=2").Messages; len(got) != 1 {
 		t.Fatal(len(got), "messages")
 	}
 	c, r := f.dial()
 	fmt.Fprint(c, post(queuePath+"/take", ""))
-	f.outwaitRoom()
+	f.outwaitMemory()
 	expect(t, r, "503 slow readers")
 	free()
 
@@ -118,7 +118,7 @@ func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
 	if parked < largeBytes {
 		t.Errorf("%d bytes count before the commit", parked)
 	}
-	f.awaitEmptyRoom()
+	f.awaitMemoryReleased()
 }
 
 func TestOneTakerIsWokenWhileTheLogIsBusy(t *testing.T) {
@@ -315,27 +315,27 @@ func TestTakesFromAnotherLoopAreBounded(t *testing.T) {
 	f.enqueue("", strings.Repeat("x", largeBytes))
 	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
 	c, r := f.dial()
-	for f.home(c) == host {
+	for f.connLoop(c) == host {
 		c, r = f.dial()
 	}
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	fmt.Fprint(c, post(queuePath+"/take?limit=2", ""))
 	if status, body := answer(t, r, "POST"); !strings.Contains(body, `"count":1`) {
 		t.Fatal(status, len(body), "bytes")
 	}
 	fmt.Fprint(c, post(queuePath+"/take", ""))
-	f.outwaitRoom()
+	f.outwaitMemory()
 	expect(t, r, "503 slow readers")
 	free()
 	fmt.Fprint(c, post(queuePath+"/take", ""))
 	expect(t, r, `200 "attempt":1`)
 }
 
-func TestFollowerWithoutRoomRedirectsATake(t *testing.T) {
+func TestFollowerWithoutMemoryRedirectsATake(t *testing.T) {
 	leader := newLeader(t, "auto", 1)
 	leader.enqueue("", "v")
 	f := newForwarder(t, "auto", leader.addr)
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	if status, text, _ := f.rawNoFollow("POST", queuePath+"/take", ""); status != 307 {
 		t.Errorf("a take: %d %s", status, text)
 	}
@@ -344,7 +344,7 @@ func TestFollowerWithoutRoomRedirectsATake(t *testing.T) {
 	}
 	free()
 	if _, text, _ := f.rawNoFollow("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"offset":0`) {
-		t.Errorf("with room: %s", text)
+		t.Errorf("with memory: %s", text)
 	}
 }
 

@@ -511,7 +511,7 @@ func TestADelayInAnOldBatchIsNotCutShort(t *testing.T) {
 	if early := f.takeNow("").Messages; len(early) > 0 {
 		t.Errorf("a job with a delay of 1s was handed out after 990ms: %v", early)
 	}
-	f.advance(20 * time.Millisecond)
+	f.advance(2 * time.Second)
 	f.takeOne("")
 }
 

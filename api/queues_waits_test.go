@@ -55,20 +55,20 @@ func TestWaitingTakesFromAnotherLoopAreBounded(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.queueFixture(1, "")
 	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
-	home := f.server.loops[1-host.index]
+	connLoop := f.server.loops[1-host.index]
 	var answers []func() (int, string)
 	for len(answers) < 2 {
-		if c, r := f.dial(); f.home(c) == home {
+		if c, r := f.dial(); f.connLoop(c) == connLoop {
 			fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000&encoding=b64", ""))
 			answers = append(answers, func() (int, string) { return answer(t, r, "POST") })
 			f.awaitWaiting(len(answers))
 		}
 	}
-	f.fillRoom(mib)
+	f.fillMemory(mib)
 	f.enqueue("", strings.Repeat("x", 7<<20))
-	f.awaitRoom("an answer that is not read", func(s budget.SemaphoreStats) bool { return s.Used > s.Limit })
+	f.awaitMemory("an answer that is not read", func(s budget.SemaphoreStats) bool { return s.Used > s.Limit })
 	f.enqueue("", strings.Repeat("x", largeBytes))
-	f.outwaitRoom()
+	f.outwaitMemory()
 	if status, body := answers[1](); status != 503 {
 		t.Fatal(status, len(body), "bytes")
 	}
@@ -87,12 +87,12 @@ func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
 	c, r := f.dial()
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000&encoding=b64", ""))
 	leader.awaitWaiting(1)
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	leader.enqueue("", strings.Repeat("x", 7<<20))
 	waitFor(t, "the answer", func() (left bool) {
 		l.on(func() {
 			for c := range l.conns {
-				left = left || (c.call != nil && c.call.crowded.Load())
+				left = left || (c.call != nil && c.call.awaitsMemory.Load())
 			}
 		})
 		return left
@@ -104,22 +104,22 @@ func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
 	if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, `"attempt":1`) {
 		t.Error(status, len(body), "bytes")
 	}
-	f.awaitEmptyRoom()
+	f.awaitMemoryReleased()
 }
 
-func TestWaitingTakeLearnsThatThereIsRoomAgain(t *testing.T) {
+func TestWaitingTakeLearnsThatThereIsMemoryAgain(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.queueFixture(1, "")
 	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
 	c, r := f.dial()
-	for f.home(c) == host {
+	for f.connLoop(c) == host {
 		c, r = f.dial()
 	}
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 	f.awaitWaiting(1)
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	f.enqueue("", strings.Repeat("x", largeBytes))
-	f.awaitRoomWaiters(1)
+	f.awaitMemoryWaiters(1)
 	free()
 	if status, body := answer(t, r, "POST"); status != 200 {
 		t.Error(status, body)

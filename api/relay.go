@@ -19,7 +19,7 @@ import (
 const (
 	relayCheckEvery = 250 * time.Millisecond // whether an answer is still worth waiting for
 	relayGrace      = time.Second            // for a node that does not lead any more to report a request's outcome
-	relayHurriedMax = 3 * time.Second        // for a long poll that was told not to wait, which older leaders ignore
+	relayNoWaitMax  = 3 * time.Second        // for a long poll that was told not to wait, which older leaders ignore
 )
 
 // These two codes tell clients whether a request is safe to resend.
@@ -37,10 +37,10 @@ type relay struct {
 	epoch      *broker.Epoch    // in which to was the leader
 	cluster    *routing.Cluster // instead of epoch, for another cluster
 	request    *proxy.Request
-	hurried    bool // this node stops, so the leader was told not to wait
+	noWait     bool // this node stops, so the leader was told not to wait
 	timer      broker.Timer
 	replacedAt int64         // since when to is seen not to lead any more; 0: it leads
-	room       chan struct{} // tells the goroutine that the client has taken a piece of a stream
+	chunkTaken chan struct{} // tells the goroutine that the client has taken a chunk of a stream
 	blocked    bool          // it waits for the stream
 	claim      *budget.Claim // for the answer, or for a large event of a stream
 }
@@ -81,17 +81,17 @@ func (l *loop) toLeader(x *exchange, why error) error {
 	return nil
 }
 
-// leasesFit is false for a take whose leases would run out while its answer waits for room here.
+// leasesFit is false for a take whose leases would run out while its answer waits for memory here.
 func (x *exchange) leasesFit() bool {
-	return x.route.params != takeParams || x.conn.room.begin(nil).Fits(wire.PageBytes)
+	return x.route.params != takeParams || x.conn.memory.begin(nil).Fits(wire.PageBytes)
 }
 
 // relay forwards x to where r says.
 func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
-	x.conn.room.release() // nothing is held while the leader works
-	r.x, r.waits, r.room = l.keep(x), x.args.waitMs > 0, make(chan struct{}, 1)
+	x.conn.memory.release() // nothing is held while the leader works
+	r.x, r.waits, r.chunkTaken = l.detach(x), x.args.waitMs > 0, make(chan struct{}, 1)
 	client.Waited = time.Duration(now() - x.waited.since)
-	if r.hurried = l.server.stopping.Load() || l.net.Draining(); r.hurried {
+	if r.noWait = l.server.stopping.Load() || l.net.Draining(); r.noWait {
 		client.Waited = proxy.WaitedMax
 	}
 	r.request = proxy.NewRequest(x.req, r.to, r.x.body, x.inflated, client)
@@ -100,8 +100,8 @@ func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
 	if r.epoch != nil {
 		r.request.Leadership = r.epoch
 	}
-	home := x.conn.loop
-	l.at(home, func() { r.begin(home) })
+	connLoop := x.conn.loop
+	l.at(connLoop, func() { r.begin(connLoop) })
 }
 
 // withoutLeader is toLeader while no other node is known to lead.
@@ -113,7 +113,7 @@ func (l *loop) withoutLeader(x *exchange, epoch *broker.Epoch, why error) error 
 		}
 	}
 	switch {
-	case l.holds.forLeader(x, epoch, epoch.Began):
+	case l.held.forLeader(x, epoch, epoch.Began):
 		return nil
 	case why == broker.ErrNotLeader:
 		return problem.NoLeader
@@ -134,26 +134,26 @@ func (r *relay) begin(l *loop) {
 	r.claim = l.server.broker.ClaimMemory(r.x.Scope)
 	r.request.Memory, r.request.EventBytes = r.claim, 2*int(l.server.options.HTTP.BodyMax)
 	r.request.UploadBytes = c.upload.Bytes()
-	r.request.AwaitMemory = func(size int) error { return r.awaitRoom(ctx, size) }
+	r.request.AwaitMemory = func(size int) error { return r.awaitMemory(ctx, size) }
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
 	go func() {
 		defer cancel()
-		a, err := r.send(ctx, l.server, func(piece *proxy.Answer) {
-			l.net.Post(func() { r.show(l, piece) })
-			<-r.room
+		a, err := r.send(ctx, l.server, func(chunk *proxy.Answer) {
+			l.net.Post(func() { r.show(l, chunk) })
+			<-r.chunkTaken
 		})
 		l.net.Post(func() { r.finish(l, a, err) })
 	}()
 }
 
-// awaitRoom runs on the goroutine. Until there is room the answer stays with the leader, which bounds what it keeps for
-// slow readers. That of a write cannot be dropped, so it waits for as long as it takes.
-func (r *relay) awaitRoom(ctx context.Context, size int) error {
+// awaitMemory runs on the goroutine. Until there is memory the answer stays with the leader, which bounds what it keeps
+// for slow readers. That of a write cannot be dropped, so it waits for as long as it takes.
+func (r *relay) awaitMemory(ctx context.Context, size int) error {
 	if r.claim.Reserve(size, nil) {
 		return nil
 	}
-	r.crowded.Store(true)
-	defer r.crowded.Store(false)
+	r.awaitsMemory.Store(true)
+	defer r.awaitsMemory.Store(false)
 	if r.request.Write {
 		return r.claim.Wait(ctx, size)
 	}
@@ -169,7 +169,7 @@ func (r *relay) awaitRoom(ctx context.Context, size int) error {
 // check gives up on a node that is no longer the leader and is silent, and on a long poll that holds up a stop.
 func (r *relay) check(at int64) {
 	l := r.x.conn.loop
-	silent := !r.crowded.Load() // or else it has answered, and this node is the one that waits
+	silent := !r.awaitsMemory.Load() // or else it has answered, and this node is the one that waits
 	if r.cluster != nil {
 		r.cluster.Watch()
 	} else if !silent || !r.replaced(l) {
@@ -180,7 +180,7 @@ func (r *relay) check(at int64) {
 		(r.x.route.is(pipelined) && l.server.broker.Status().Leader != "") {
 		r.cancel() // the answer to a plain write is small and comes at once, and its client could go on by now
 	}
-	if silent && r.waits && l.draining && (!r.hurried || at-r.x.started >= int64(relayHurriedMax)) {
+	if silent && r.waits && l.draining && (!r.noWait || at-r.x.started >= int64(relayNoWaitMax)) {
 		r.cancel()
 	}
 	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
@@ -231,13 +231,13 @@ func (r *relay) retry(l *loop, err error) bool {
 	switch {
 	case errors.Is(err, proxy.ErrFull), err != nil && !unsent && once:
 		return false
-	case r.epoch.Err() != nil, r.waits && l.draining && !r.hurried:
+	case r.epoch.Err() != nil, r.waits && l.draining && !r.noWait:
 		l.rerun(r.x)
 		return true
 	case unsent && !proxy.Unreachable(err): // an election would not help
 		return false
 	}
-	return l.holds.afterFailure(r.x.exchange, r.epoch)
+	return l.held.afterFailure(r.x.exchange, r.epoch)
 }
 
 func (r *relay) failure(l *loop, err error) error {
@@ -269,28 +269,28 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 	}
 	if r.cluster == nil { // another cluster has its own log, and its leader serves the reads too
 		r.noteBatch(a)
-		l.holds.failingIn = nil
+		l.held.failingIn = nil
 	}
 	x.flags &^= hasBatch // the leader's is in a.Header
-	x.conn.room.adopt(r.claim)
+	x.conn.memory.adopt(r.claim)
 	r.claim = nil
 	l.responder.finish(x.conn, &x.meta, at, &reply{
 		status: a.Status, contentType: a.ContentType, header: r.header(a), body: a.Body, exact: true, owned: true,
 	})
 }
 
-// show writes a piece of a stream. The next is not read before the client has room, so a slow one slows the leader.
-func (r *relay) show(l *loop, piece *proxy.Answer) {
+// show writes a chunk of a stream. The next is not read before the client has taken it, so a slow one slows the leader.
+func (r *relay) show(l *loop, chunk *proxy.Answer) {
 	if !r.streaming {
 		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
 		if r.cluster == nil {
-			l.holds.failingIn = nil
+			l.held.failingIn = nil
 		}
-		l.beginStreamWith(r.x.exchange, reply{contentType: piece.ContentType, header: r.header(piece)}, r)
+		l.beginStreamWith(r.x.exchange, reply{contentType: chunk.ContentType, header: r.header(chunk)}, r)
 	}
 	s := r.x.conn.stream
 	if s != nil {
-		s.write(piece.Body)
+		s.write(chunk.Body)
 	}
 	r.blocked = true
 	if s == nil || !s.full() {
@@ -302,7 +302,7 @@ func (r *relay) show(l *loop, piece *proxy.Answer) {
 func (r *relay) more(*loop, *eventStream) {
 	if r.blocked {
 		r.blocked = false
-		r.room <- struct{}{}
+		r.chunkTaken <- struct{}{}
 	}
 }
 

@@ -52,7 +52,7 @@ func (r *relay) header(a *proxy.Answer) string {
 // clusterFailed ends a request that the other cluster has not answered, although all its nodes were tried.
 func (r *relay) clusterFailed(l *loop, err error) {
 	x := r.x
-	if r.waits && l.draining && !r.hurried && !r.request.Write { // check has broken it off
+	if r.waits && l.draining && !r.noWait && !r.request.Write { // check has broken it off
 		l.rerun(x)
 		return
 	}

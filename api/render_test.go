@@ -83,7 +83,7 @@ func TestLargeWarmReadsWaitForARendererAndNotForTheDisk(t *testing.T) {
 		if status, body := answer(t, r, "GET"); status != 200 || len(body) < 100_000 {
 			t.Errorf("%s: %d with %d bytes", path, status, len(body))
 		}
-		f.awaitEmptyRoom()
+		f.awaitMemoryReleased()
 	}
 }
 
@@ -151,7 +151,7 @@ func TestFullPagesNeedNoFreshMemory(t *testing.T) {
 	}
 }
 
-func TestStreamThatIsFarBehindGetsLargePieces(t *testing.T) {
+func TestStreamThatIsFarBehindGetsLargeChunks(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.QueryWorkers = 1 })
 	const messages = 3000
 	f.storeKilobytes(messages)
@@ -160,7 +160,7 @@ func TestStreamThatIsFarBehindGetsLargePieces(t *testing.T) {
 		free, s := f.occupyRenderer(), f.follow("/broker/consume/t/g/0?offset=0", wire.EventsType)
 		for i := range messages {
 			if i == 500 && !cold {
-				waitFor(t, "a piece that waits for the renderer", func() (busy bool) {
+				waitFor(t, "a chunk that waits for the renderer", func() (busy bool) {
 					f.onLoops(func(l *loop) {
 						for c := range l.conns {
 							busy = busy || (c.stream != nil && c.stream.busy)
@@ -178,19 +178,19 @@ func TestStreamThatIsFarBehindGetsLargePieces(t *testing.T) {
 		}
 		_ = s.conn.Close()
 	}
-	if n := f.blocked(); n > 15 { // pieces of the usual size would take 60
+	if n := f.blocked(); n > 15 { // chunks of the usual size would take 60
 		t.Errorf("%d reads of the disk", n)
 	}
 }
 
 // The end of a wait renews the stream, which only its owner may do.
-func TestReaderOfADurableStreamWaitsForRoomAtItsOwner(t *testing.T) {
+func TestReaderOfADurableStreamWaitsForMemoryAtItsOwner(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops, o.Shards = 2, 1 })
 	f.onStream(201, "PUT", chat, strings.Repeat("x", 100<<10), "Content-Type", "text/plain")
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	_, first := f.askSlowly(get(chat))
 	_, second := f.askSlowly(get(chat)) // on the other loop
-	f.awaitRoomWaiters(2)
+	f.awaitMemoryWaiters(2)
 	other, waiting := f.server.loops[1], 0
 	other.on(func() { waiting = len(other.longPolls.waiting) })
 	if waiting > 0 {
@@ -224,7 +224,7 @@ func TestFloorMovesBeforeAPageIsRendered(t *testing.T) {
 		if status, body := answer(t, r, "GET"); !strings.Contains(body, want) {
 			t.Errorf("%s: %d %.200s, want %s", path, status, body, want)
 		}
-		f.awaitEmptyRoom()
+		f.awaitMemoryReleased()
 	}
 }
 
@@ -234,7 +234,7 @@ func TestStreamsThatAreFarBehindShareALargeMessage(t *testing.T) {
 	f.storeKilobytes(small)
 	large := strings.Repeat("x", 300<<10)
 	f.put(0, large)
-	free := f.occupyReaders() // which make the shared pieces
+	free := f.occupyReaders() // which make the shared chunks
 	defer free()
 	var streams []*live
 	for range 2 {
@@ -244,7 +244,7 @@ func TestStreamsThatAreFarBehindShareALargeMessage(t *testing.T) {
 		}
 		streams = append(streams, s)
 	}
-	waitFor(t, "a piece for both", func() bool { return slices.Equal(f.sharedPieces(), []int{2}) })
+	waitFor(t, "a chunk for both", func() bool { return slices.Equal(f.sharedChunks(), []int{2}) })
 	free()
 	for _, s := range streams {
 		if m := s.message(small); m["value"] != large {

@@ -8,44 +8,44 @@ import (
 	"ayder/broker"
 )
 
-// kept is a request that owns its bytes, and is decoded again wherever it runs. Any code that holds a request after its
-// handler returns takes this type.
-type kept struct{ *exchange }
+// detachedRequest is a request that owns its bytes, and is decoded again wherever it runs. Any code that holds a
+// request after its handler returns takes this type.
+type detachedRequest struct{ *exchange }
 
-// keep returns a request that outlives its handler. Its connection runs nothing else until it is answered.
-func (l *loop) keep(x *exchange) kept {
+// detach returns a request that outlives its handler. Its connection runs nothing else until it is answered.
+func (l *loop) detach(x *exchange) detachedRequest {
 	l.exclude(x.conn)
 	if x.owned {
-		return kept{x}
+		return detachedRequest{x}
 	}
 	body, buffer := x.body, x.conn.net.Take(x.body)
 	if buffer == nil {
 		body = bytes.Clone(body)
 	}
-	return kept{&exchange{
+	return detachedRequest{&exchange{
 		meta: x.meta, Request: x.Request, progress: x.progress, conn: x.conn, owned: true, route: x.route,
 		head: bytes.Clone(x.head), body: body, buffer: buffer,
 		args: args{timeoutMs: x.args.timeoutMs, readTimeoutMs: x.args.readTimeoutMs, waitMs: x.args.waitMs},
 	}}
 }
 
-// recycle gives back the buffer of a kept produce if r says that it is in a batch, and so will not run again. After any
-// other end a goroutine may still read the body, which is then left to the collector.
+// recycle gives back the buffer of a detached produce if r says that it is in a batch, and so will not run again. After
+// any other end a goroutine may still read the body, which is then left to the collector.
 func (l *loop) recycle(x *exchange, r reply) reply {
-	home := x.conn.loop
+	connLoop := x.conn.loop
 	buffer := x.buffer
 	if buffer != nil && r.later {
 		x.buffer = nil
-		l.at(home, func() { home.net.Return(buffer) })
+		l.at(connLoop, func() { connLoop.net.Return(buffer) })
 	}
 	return r
 }
 
 // exclude keeps c from executing anything else until it has its response. Another loop's connection is already
-// excluded, unless its request has come in a convoy.
+// excluded, unless its request has come through its forwardQueue.
 func (l *loop) exclude(c *conn) {
-	if p := l.parcels.running; p != nil && p.x.conn == c {
-		p.keep()
+	if p := l.forwarder.running; p != nil && p.x.conn == c {
+		p.detach()
 	}
 	if c.loop == l {
 		c.exclusive = true
@@ -53,32 +53,32 @@ func (l *loop) exclude(c *conn) {
 }
 
 // rerun runs a request on this loop from the start.
-func (l *loop) rerun(x kept) { l.serve(x.exchange) }
+func (l *loop) rerun(x detachedRequest) { l.serve(x.exchange) }
 
 // rerunUnless reruns x, or answers it with the error that ended its wait.
-func (l *loop) rerunUnless(x kept, err error) {
+func (l *loop) rerunUnless(x detachedRequest, err error) {
 	if err != nil {
-		l.refuseKept(x, err)
+		l.refuseDetached(x, err)
 		return
 	}
 	l.rerun(x)
 }
 
-// refuseKept is refuse for a request that is not being run.
-func (l *loop) refuseKept(x kept, err error) {
+// refuseDetached is refuse for a request that is not being run.
+func (l *loop) refuseDetached(x detachedRequest, err error) {
 	l.decode(x.exchange)
 	l.refuse(x.exchange, err)
 }
 
 // forward reruns x on another loop. The response is routed back automatically.
 func (l *loop) forward(there *loop, x *exchange) {
-	if c := x.conn; c.loop == l && x.parcel == nil {
+	if c := x.conn; c.loop == l && x.forwarded == nil {
 		if x.Access == broker.LeaderOnly && c.pending == 1 && len(x.body) <= moveBodyBytesMax {
 			c.affinity.forwarded(there)
 		}
-		l.parcels.send(x, there)
-	} else { // it has left its home before
-		k := l.keep(x)
+		l.forwarder.send(x, there)
+	} else { // it has left its connection's loop before
+		k := l.detach(x)
 		l.net.Send(there.net, func() { there.rerun(k) })
 	}
 	l.counters.ForwardedOut.Add(1)
@@ -87,7 +87,7 @@ func (l *loop) forward(there *loop, x *exchange) {
 // Keep implements broker.Task. After a Wait the request continues on its connection's loop.
 func (x *exchange) Keep(b *broker.Loop) broker.ParkedTask {
 	l := x.on(b)
-	k := broker.ParkedTask{Task: l.keep(x).exchange, Home: x.conn.loop.broker}
+	k := broker.ParkedTask{Task: l.detach(x).exchange, Home: x.conn.loop.broker}
 	k.Deadline = x.complete + l.server.broker.Options().CommitTimeoutNs
 	if x.args.timeoutMs > 0 { // A timeout of 0 is for the commit alone: the write must still get into a batch.
 		k.Deadline = x.complete + x.args.timeoutMs*1e6
@@ -104,9 +104,9 @@ func (x *exchange) Abandon(b *broker.Loop, stalled bool) bool {
 }
 
 // prepare does work on a body that would stall the loop, and reruns x afterwards. A body that was inflated or
-// decoded needs more room for uploads.
-func (l *loop) prepare(x *exchange, work func(kept) error) (reply, error) {
-	k := l.keep(x)
+// decoded needs more memory for uploads.
+func (l *loop) prepare(x *exchange, work func(detachedRequest) error) (reply, error) {
+	k := l.detach(x)
 	done := func(err error) {
 		if c := k.conn; err == nil && c.loop == l && !c.gone() && !c.reserve(k.exchange, k.bodyBytes()) {
 			err = errUploads

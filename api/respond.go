@@ -21,7 +21,7 @@ type reply struct {
 	endless     bool   // the head of a stream (eventstream.go)
 	tentative   bool   // it says that the write is not durable, which any node may say
 	later       bool   // an ack, another goroutine or another loop will respond
-	unrendered  bool   // the request's parcel has its ack, which the connection's loop renders
+	unrendered  bool   // the forwardedRequest has its ack, which the connection's loop renders
 }
 
 // ending follows the body. JSON ends with a newline, so that the shell prompt starts on a new line.
@@ -45,15 +45,15 @@ type responder struct {
 // finish sends a response, or takes it to the loop that owns the connection.
 // durable is when its batch became durable, 0 if it waited for none.
 func (w *responder) finish(c *conn, m *meta, durable int64, r *reply) {
-	if m.parcel != nil {
-		m.parcel.answer(w.loop, m, durable, r)
+	if m.forwarded != nil {
+		m.forwarded.answer(w.loop, m, durable, r)
 		return
 	}
 	// The broker completes writes in their order, so whatever else is pending then came later.
 	w.send(c, m, durable, r, c.loop == w.loop && m.appended != 0)
 }
 
-// send is finish without a parcel. inOrder says that no earlier response is pending.
+// send is finish for a request that was not forwarded. inOrder says that no earlier response is pending.
 func (w *responder) send(c *conn, m *meta, durable int64, r *reply, inOrder bool) {
 	closes := m.flags&wantsClose != 0
 	if r.owned && len(r.body) >= lendBytesMin && m.flags&isHead == 0 { // a copy takes a millisecond per megabyte
@@ -67,13 +67,13 @@ func (w *responder) send(c *conn, m *meta, durable int64, r *reply, inOrder bool
 			return
 		}
 		if c.pending > 1 && !inOrder { // Earlier responses are pending, so keep it until they are out.
-			c.held = w.render(c.held, m, durable, r)
-			c.hold(closes)
+			c.heldResponse = w.render(c.heldResponse, m, durable, r)
+			c.holdResponse(closes)
 			return
 		}
 		c.endIdleWait()
 		c.net.SetBuffer(w.render(c.net.Reserve(headBytesTypical+len(r.body)), m, durable, r))
-		c.room.queued(len(r.body))
+		c.memory.queued(len(r.body))
 		c.answered(closes)
 		return
 	}

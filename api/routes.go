@@ -51,8 +51,8 @@ func dataRoutes() []route {
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams.with(pCursor)),
 		hot("POST /broker/commit", commitOffset, read, leader, accepts(pTimeout), pipelined, namesInBody),
 		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),
-		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, noParams, upkeep),
-		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, upkeep),
+		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, noParams, keepsAlive),
+		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams, keepsAlive),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined, decodes),
 		hot("GET /cloudevents/{topic}", consumeCloudEvents, read, linearizable, cloudReadParams),
 		hot("GET /feed/{topic}", feedAPI, read, linearizable, feedParams),
@@ -83,8 +83,9 @@ func dataRoutes() []route {
 		offLoop("POST /broker/groups/{group}/commit", plain.CommitOffsets, read, leader,
 			noParams, namesInBody, anyGroup),
 		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, noParams, namesInBody, anyGroup),
-		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, noParams, upkeep, namesInBody),
-		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, noParams, upkeep),
+		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, noParams,
+			keepsAlive, namesInBody),
+		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, noParams, keepsAlive),
 		offLoop("POST /broker/query", plain.Query, read, linearizable,
 			accepts(pTimeout, pConsistency), safe, namesInBody),
 		offLoop("POST /broker/join", plain.Join, read, linearizable,
@@ -122,11 +123,12 @@ func queueRoutes() []route {
 	)
 	return []route{
 		hot("POST "+queue+"/take", take, read, leader, takeParams),
-		hot("POST "+queue+"/ack", settle(engine.Ack), read, leader, accepts(pReceipt), pipelined),
-		hot("POST "+queue+"/nack", settle(engine.Nack), read, leader, accepts(pReceipt, pDelay, pReason), pipelined),
-		hot("POST "+queue+"/release", settle(engine.Release), read, leader, accepts(pReceipt, pDelay), pipelined),
-		hot("POST "+queue+"/extend", settle(engine.Extend), read, leader, accepts(pReceipt, pLease), pipelined, upkeep),
-		hot("POST "+queue+"/reject", settle(engine.Reject), read, leader, accepts(pReceipt, pReason), pipelined),
+		hot("POST "+queue+"/ack", verdict(engine.Ack), read, leader, accepts(pReceipt), pipelined),
+		hot("POST "+queue+"/nack", verdict(engine.Nack), read, leader, accepts(pReceipt, pDelay, pReason), pipelined),
+		hot("POST "+queue+"/release", verdict(engine.Release), read, leader, accepts(pReceipt, pDelay), pipelined),
+		hot("POST "+queue+"/extend", verdict(engine.Extend), read, leader, accepts(pReceipt, pLease),
+			pipelined, keepsAlive),
+		hot("POST "+queue+"/reject", verdict(engine.Reject), read, leader, accepts(pReceipt, pReason), pipelined),
 
 		spanning("GET /broker/queues", plain.ListQueues, read, local,
 			accepts(pLimit, pAfter, pConsistency), "topic", "group"),
@@ -259,24 +261,24 @@ type route struct {
 type trait uint64
 
 const (
-	global         trait = 1 << iota // a token that reaches only names with a prefix does not suffice
-	anyTopic                         // nor does one that reaches no topic
-	gzipped                          // the body may be compressed
-	safe                             // a POST that changes nothing, so the method QUERY works too
-	pipelined                        // it may run while its connection has responses pending; every hot write is
-	anyToken                         // it needs a token, though no role
-	durableStreams                   // of the Durable Streams protocol, which has its own rules for the query
-	upkeep                           // it keeps a membership or a lease alive, whatever else the token has used
-	decodes                          // its handler decodes the body, which takes room, before it joins a convoy
-	checkedAtHome                    // of the head, its handler needs only args and message headers (parcel.go)
-	registry                         // of Confluent's Schema Registry, with its own rules for the query and for errors
-	linkPage                         // its body may hold the largest message
-	webPage                          // it ignores its query, to which mail programs and login proxies add
-	namesInBody                      // its body names topics, which decide its cluster (home.go)
-	anyGroup                         // the name of its group has no say in that
+	global            trait = 1 << iota // a token that reaches only names with a prefix does not suffice
+	anyTopic                            // nor does one that reaches no topic
+	gzipped                             // the body may be compressed
+	safe                                // a POST that changes nothing, so the method QUERY works too
+	pipelined                           // it may run while its connection has responses pending; every hot write is
+	anyToken                            // it needs a token, though no role
+	durableStreams                      // of the Durable Streams protocol, which has its own rules for the query
+	keepsAlive                          // it keeps a membership or a lease alive, whatever else the token has used
+	decodes                             // its handler decodes the body, which takes memory, before it is forwarded
+	checkedOnConnLoop                   // of the head it needs only args and message headers (forward_loop.go)
+	registry                            // of Confluent's Schema Registry, with its own rules for query and errors
+	linkPage                            // its body may hold the largest message
+	webPage                             // it ignores its query, to which mail programs and login proxies add
+	namesInBody                         // its body names topics, which decide its cluster (forward_cluster.go)
+	anyGroup                            // the name of its group has no say in that
 	plainLane
 
-	appending = gzipped | pipelined | decodes | checkedAtHome
+	appending = gzipped | pipelined | decodes | checkedOnConnLoop
 )
 
 func (r *route) is(t trait) bool { return r.traits&t != 0 }

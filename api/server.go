@@ -34,14 +34,14 @@ type Options struct {
 
 // Server is a netpoll.Handler that speaks HTTP, and runs a broker on the same loops.
 type Server struct {
-	options Options
-	parsing httpparse.Limits // options.HTTP with the largest body of any request; see bodyMax
-	broker  *broker.Broker
-	plain   *plain.Server
-	loops   []*loop
-	lanes   []*broker.Lane // by route
-	cors    corsLines
-	pieces  pieces
+	options      Options
+	parsing      httpparse.Limits // options.HTTP with the largest body of any request; see bodyMax
+	broker       *broker.Broker
+	plain        *plain.Server
+	loops        []*loop
+	lanes        []*broker.Lane // by route
+	cors         corsLines
+	sharedChunks sharedChunks
 
 	refusals   warn.Refusals
 	afterBurst *time.Timer  // returns the memory of uploads to the system
@@ -56,7 +56,7 @@ func NewServer(b *broker.Broker, o Options) *Server {
 	s.parsing.BodyMax = EnvelopeBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax)
 	s.afterBurst = time.AfterFunc(freeAfterBurst, debug.FreeOSMemory)
 	s.afterBurst.Stop()
-	s.pieces.all = map[pieceKey]*piece{}
+	s.sharedChunks.all = map[sharedChunkKey]*sharedChunk{}
 	s.plain = &plain.Server{Options: o.Options, Broker: b, Routes: Routes()}
 	s.lanes = newLanes(b)
 	for i := range b.Loops() {
@@ -85,9 +85,9 @@ func (s *Server) Start(n *netpoll.Loop) {
 func (s *Server) Open(n *netpoll.Conn) {
 	l := n.Loop().Context.(*loop)
 	c := &conn{net: n, loop: l}
-	c.room.conn = c
+	c.memory.conn = c
 	if old, moved := n.Context.(*conn); moved {
-		c.served, c.burst, c.affinity.host = true, old.burst, old.affinity.host
+		c.served, c.burst, c.affinity.movedTo = true, old.burst, old.affinity.movedTo
 		c.wrote.Store(old.wrote.Load())
 	}
 	if l.draining { // it was waiting to be accepted
@@ -114,11 +114,11 @@ func (s *Server) Close(n *netpoll.Conn, err error) {
 	if err != netpoll.ErrMoved {
 		c.affinity.leave()
 	}
-	c.loop.parcels.count(c, -c.convoy.bytes)
+	c.loop.forwarder.count(c, -c.forwardQueue.bytes)
 	c.closed.Store(true)
 	delete(c.loop.conns, c)
-	c.room.release()
-	c.held, c.chunked = nil, nil
+	c.memory.release()
+	c.heldResponse, c.chunked = nil, nil
 	c.release()
 	if c.stream != nil {
 		c.stream.close(c.loop)

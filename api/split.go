@@ -55,8 +55,8 @@ func (s splitter) store() (_ reply, err error) {
 	l, x := s.loop, s.x
 	t, at := l.engine.Topic(x.args.topic), x.stored
 	switch {
-	case x.follows(l):
-		return reply{}, x.conn.convoy.onward()
+	case x.behindForwardedWrites(l):
+		return reply{}, x.conn.forwardQueue.sendBehind()
 	case at != nil && (t == nil || t.ID() != at.topic):
 		return reply{}, problem.UnknownTopic.With("the topic was deleted before all messages were written")
 	case at != nil:
@@ -77,7 +77,8 @@ func (s splitter) store() (_ reply, err error) {
 	if len(partitions) == 0 {
 		return reply{}, l.broker.Route(&x.Request, at.nextStream())
 	}
-	// The room is for the messages of other loops too, so a request that cannot fit is refused before any is stored.
+	// The batch space is for the messages of other loops too, so a request that cannot fit is refused before any is
+	// stored.
 	to, err := l.reserveIn(x, s.count, s.size(t.Partitions()), partitions...)
 	if err != nil {
 		return reply{}, err
@@ -93,7 +94,7 @@ func (s splitter) store() (_ reply, err error) {
 	}
 	if at.left > 0 {
 		x.flags |= inParts
-		a.rest = l.keep(x)
+		a.rest = l.detach(x)
 	}
 	if s.kind == ackNDJSON && (at.apart() || (at.known > 0 && x.dedupes())) {
 		a.kind = ackSplit
@@ -125,12 +126,12 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 	if err != nil {
 		return reply{}, err
 	}
-	k := l.keep(x)
+	k := l.detach(x)
 	s.x = &exchange{route: x.route, args: x.args, progress: progress{lines: x.lines, cloud: x.cloud, stored: at}}
 	s.x.args.key, s.x.args.idem = bytes.Clone(x.args.key), bytes.Clone(x.args.idem)
 	s.batch = s.batch.detach(s.x, k.body)
 	a := &ack{kind: ackSplit, stored: at, keyed: x.args.has(pIdem)}
-	a.noteDoubts(x)
+	a.noteWarnings(x)
 	return l.acks.awaitRound(k, request, a, broker.Waiter{Concern: concern}), nil
 }
 

@@ -12,8 +12,8 @@ import (
 	"ayder/internal/record"
 )
 
-// subscriber streams one partition to one client. When there are new messages, or its connection has room again, it
-// takes the next piece: from a tail that it shares with others, or rendered separately if it is behind them.
+// subscriber streams one partition to one client. When there are new messages, or its connection has drained, it
+// takes the next chunk: from a tail that it shares with others, or rendered separately if it is behind them.
 type subscriber struct {
 	page.Source
 	stream       *eventStream
@@ -49,12 +49,12 @@ func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
 	if sub.Form == page.Events && (sub.since == 0 || x.args.start == startLatest) {
 		sub.opening = sub.AppendEventID(sub.opening, sub.next)
 	}
-	home := x.conn.loop
-	if home == l {
+	connLoop := x.conn.loop
+	if connLoop == l {
 		return l.beginStream(x, sub.Form == page.Events, sub)
 	}
-	k := l.keep(x)
-	home.net.Post(func() { home.beginStream(k.exchange, sub.Form == page.Events, sub) })
+	k := l.detach(x)
+	connLoop.net.Post(func() { connLoop.beginStream(k.exchange, sub.Form == page.Events, sub) })
 	return reply{later: true}
 }
 
@@ -88,7 +88,7 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 			sub.behind = 0
 			return
 		case sub.behind >= streamBehindMin:
-			sub.sendAside(l, sub.piece(nil, end), true)
+			sub.sendOffLoop(l, sub.newChunk(nil, end), true)
 		case !sub.sendTail(l, end):
 			sub.sendOwn(l, end)
 		}
@@ -131,50 +131,50 @@ func (sub *subscriber) fail(err error) {
 	}
 }
 
-// piece is an empty page at the subscriber's offset.
-func (sub *subscriber) piece(buf []byte, end uint64) *page.Page {
+// newChunk is an empty page at the subscriber's offset.
+func (sub *subscriber) newChunk(buf []byte, end uint64) *page.Page {
 	pg := &page.Page{
-		Source: sub.Source, First: sub.next, End: end, Since: sub.since, Limit: sub.left, Bytes: streamPieceBytes,
+		Source: sub.Source, First: sub.next, End: end, Since: sub.since, Limit: sub.left, Bytes: streamChunkBytes,
 	}
 	if sub.left < 0 {
-		pg.Limit = streamPieceBytes
+		pg.Limit = streamChunkBytes
 	}
 	pg.Reset(buf)
 	return pg
 }
 
-// sendOwn renders a piece for sub alone, now or later.
+// sendOwn renders a chunk for sub alone, now or later.
 func (sub *subscriber) sendOwn(l *loop, end uint64) {
-	pg := sub.piece(l.body, end)
-	room := sub.stream.conn.room.beginPiece()
-	pg.Limiter = room
+	pg := sub.newChunk(l.body, end)
+	memory := sub.stream.conn.memory.beginChunk()
+	pg.Limiter = memory
 	err := pg.Read(l.broker.Reader(), false)
 	l.body = pg.Out
 	if errors.Is(err, broker.ErrCold) {
 		err = nil
 	}
-	if err != nil || pg.Next != sub.next || room.need > 0 {
+	if err != nil || pg.Next != sub.next || memory.need > 0 {
 		sub.send(l, pg, err, sub.stream.write)
 	} else {
-		sub.sendAside(l, pg, false)
+		sub.sendOffLoop(l, pg, false)
 	}
 }
 
-// sendAside has a piece rendered off the loop; warm says that it may be in memory. A trip to a worker is dear, and a
-// read of the disk may take in more than it needs, so the piece grows with what the client has shown that it takes.
-func (sub *subscriber) sendAside(l *loop, pg *page.Page, warm bool) {
-	room := sub.stream.conn.room.beginPiece()
-	pg.Limiter, pg.Bytes = room, min(max(sub.behind, pg.Bytes), wire.PageBytes)
-	room.piece, room.aside = pg.Bytes+streamPieceBytes, warm
-	sub.stream.offload(room.pageRendering(pg), func(err error) { sub.send(l, pg, err, sub.stream.give) })
+// sendOffLoop has a chunk rendered off the loop; warm says that it may be in memory. A trip to a worker is dear, and a
+// read of the disk may take in more than it needs, so the chunk grows with what the client has shown that it takes.
+func (sub *subscriber) sendOffLoop(l *loop, pg *page.Page, warm bool) {
+	memory := sub.stream.conn.memory.beginChunk()
+	pg.Limiter, pg.Bytes = memory, min(max(sub.behind, pg.Bytes), wire.PageBytes)
+	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
+	sub.stream.offload(memory.pageRendering(pg), func(err error) { sub.send(l, pg, err, sub.stream.writePooled) })
 }
 
-// send writes a piece whose read ended with err.
+// send writes a chunk whose read ended with err.
 func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte)) {
-	switch err = sub.stream.conn.room.check(pg.Count, err); {
-	case err == errNoRoom:
+	switch err = sub.stream.conn.memory.check(pg.Count, err); {
+	case err == errNoMemory:
 		sub.next, sub.since = pg.Next, pg.Since
-		if !sub.stream.awaitRoom() {
+		if !sub.stream.awaitMemory() {
 			sub.sendLarge(l)
 		}
 	case err != nil:
@@ -188,15 +188,15 @@ func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte
 	}
 }
 
-// sendLarge sends the next message as a shared piece.
+// sendLarge sends the next message as a shared chunk.
 func (sub *subscriber) sendLarge(l *loop) {
-	pg := sub.piece(nil, sub.next+1)
-	key := pieceKey{stream: sub.Stream, offset: sub.next, style: fmt.Sprint(sub.Style, sub.Headers)}
-	sub.stream.share(key, func(p *piece, r broker.Reader) error {
+	pg := sub.newChunk(nil, sub.next+1)
+	key := sharedChunkKey{stream: sub.Stream, offset: sub.next, style: fmt.Sprint(sub.Style, sub.Headers)}
+	sub.stream.share(key, func(p *sharedChunk, r broker.Reader) error {
 		err := pg.Read(r, true)
 		p.text, p.payload = pg.Out, pg.Payload
 		return err
-	}, func(p *piece) {
+	}, func(p *sharedChunk) {
 		if p.err != nil {
 			sub.fail(problem.Damaged.With("%v", p.err))
 		} else if len(p.text) > 0 { // or it has gone meanwhile, and the next read finds out why
@@ -247,7 +247,7 @@ func (sub *subscriber) sendTail(l *loop, end uint64) bool {
 	if n := sub.next - tail.First; n > 0 {
 		from = tail.Ends[n-1]
 	}
-	if !sub.stream.conn.room.beginPiece().Fits(len(tail.Out) - from.End) {
+	if !sub.stream.conn.memory.beginChunk().Fits(len(tail.Out) - from.End) {
 		return false
 	}
 	sub.stream.write(tail.Out[from.End:])
@@ -268,8 +268,9 @@ type tailKey struct {
 	style  page.Style
 }
 
-// Fits implements page.Limiter. A tail lasts a few turns at most, so it needs no room but for the copies that are sent.
-func (*tails) Fits(size int) bool { return size <= ownPieceBytesMax }
+// Fits implements page.Limiter. A tail lasts a few turns at most, so it needs no memory but for the copies that are
+// sent.
+func (*tails) Fits(size int) bool { return size <= ownChunkBytesMax }
 
 // of returns the tail for sub. The tail restarts at sub's offset if sub is past it, or at the end of a long one.
 func (ts *tails) of(sub *subscriber) *page.Page {
@@ -280,10 +281,10 @@ func (ts *tails) of(sub *subscriber) *page.Page {
 		old = new(page.Page)
 	case old == nil:
 		old, ts.idle = ts.idle[n], ts.idle[:n]
-	case sub.next < old.Next, sub.next == old.Next && len(old.Out) < streamPieceBytes/2:
+	case sub.next < old.Next, sub.next == old.Next && len(old.Out) < streamChunkBytes/2:
 		return old
 	}
-	tail := sub.piece(old.Out, sub.next)
+	tail := sub.newChunk(old.Out, sub.next)
 	tail.Ends, tail.Marked, tail.Limiter = old.Ends[:0], true, ts
 	ts.active[key] = tail
 	return tail
@@ -299,7 +300,7 @@ func (ts *tails) release(b *broker.Loop) {
 			continue
 		}
 		delete(ts.active, key)
-		if len(ts.idle) < tailsKept && cap(tail.Out) <= 2*streamPieceBytes {
+		if len(ts.idle) < tailsKept && cap(tail.Out) <= 2*streamChunkBytes {
 			ts.idle = append(ts.idle, tail)
 		}
 	}

@@ -267,7 +267,7 @@ func TestBeginTermForgets(t *testing.T) {
 	}
 }
 
-// TestHeldBackRequestsAreRedirected: they waited for room in the log, and now for somebody else's.
+// TestHeldBackRequestsAreRedirected: they waited for space in the log, and now for somebody else's.
 func TestHeldBackRequestsAreRedirected(t *testing.T) {
 	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrBusy })

@@ -10,8 +10,8 @@ import (
 	"ayder/engine"
 )
 
-// topicSubscriber streams all partitions of a topic to one client. Each piece is a page.Merge of the partitions that
-// have news, so quiet ones are not looked at. Between pieces it holds only positions.
+// topicSubscriber streams all partitions of a topic to one client. Each chunk is a page.Merge of the partitions that
+// have news, so quiet ones are not looked at. Between chunks it holds only positions.
 type topicSubscriber struct {
 	page.Source
 	stream  *eventStream
@@ -121,7 +121,7 @@ func (sub *topicSubscriber) markDue(n uint32) {
 	}
 }
 
-// takeDue returns the partitions for the next piece. A search by time takes them all, because the first id ends it.
+// takeDue returns the partitions for the next chunk. A search by time takes them all, because the first id ends it.
 func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part, err error) {
 	for len(sub.due) > 0 && (len(parts) < streamPartsMax || sub.since != 0) {
 		n := sub.due[0]
@@ -138,14 +138,14 @@ func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part
 	return parts, nil
 }
 
-// render makes a piece and sends it: at once if it is in memory and the client keeps up, or else like
-// subscriber.sendAside.
+// render makes a chunk and sends it: at once if it is in memory and the client keeps up, or else like
+// subscriber.sendOffLoop.
 func (sub *topicSubscriber) render(l *loop, parts []page.Part) {
 	s, warm := sub.stream, sub.behind >= streamBehindMin
-	room := s.conn.room.beginPiece()
+	memory := s.conn.memory.beginChunk()
 	mp := &page.Merge{Parts: parts, From: sub.cursor, Page: page.Page{
-		Source: sub.Source, Since: sub.since, Limit: consumeLimitMax, Bytes: streamPieceBytes,
-		Limiter: room, Out: l.body,
+		Source: sub.Source, Since: sub.since, Limit: consumeLimitMax, Bytes: streamChunkBytes,
+		Limiter: memory, Out: l.body,
 	}}
 	pg := &mp.Page
 	if sub.left > 0 {
@@ -161,17 +161,17 @@ func (sub *topicSubscriber) render(l *loop, parts []page.Part) {
 		}
 	}
 	pg.Bytes = min(max(sub.behind, pg.Bytes), wire.PageBytes)
-	room.piece, room.aside = pg.Bytes+streamPieceBytes, warm
-	s.offload(rendering{&pg.Out, pg.Bytes, read}, func(err error) { sub.send(l, mp, err, s.give) })
+	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
+	s.offload(rendering{&pg.Out, pg.Bytes, read}, func(err error) { sub.send(l, mp, err, s.writePooled) })
 }
 
-// send writes a piece whose read ended with err.
+// send writes a chunk whose read ended with err.
 func (sub *topicSubscriber) send(l *loop, mp *page.Merge, err error, write func([]byte)) {
 	s, pg := sub.stream, &mp.Page
-	if err = s.conn.room.check(pg.Count, err); mp.Lost != nil && (err == nil || err == errNoRoom) {
+	if err = s.conn.memory.check(pg.Count, err); mp.Lost != nil && (err == nil || err == errNoMemory) {
 		err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
 	}
-	if err != nil && err != errNoRoom {
+	if err != nil && err != errNoMemory {
 		s.fail(err)
 		return
 	}
@@ -186,12 +186,12 @@ func (sub *topicSubscriber) send(l *loop, mp *page.Merge, err error, write func(
 		sub.behind += len(pg.Out)
 		write(pg.Out)
 		sub.sent(l, pg.Count, pg.Payload)
-	} else if !s.awaitRoom() {
+	} else if !s.awaitMemory() {
 		sub.sendLarge(l, mp.Unfit)
 	}
 }
 
-// sendLarge sends the next message of part as a shared piece. Only the id that follows it is this client's own.
+// sendLarge sends the next message of part as a shared chunk. Only the id that follows it is this client's own.
 func (sub *topicSubscriber) sendLarge(l *loop, part *page.Part) {
 	s, pg := sub.stream, &page.Page{First: part.Next, End: part.Next + 1, Limit: 1}
 	pg.Stream, pg.Form, pg.Base64 = part.Stream, page.Lines, sub.Base64
@@ -199,14 +199,14 @@ func (sub *topicSubscriber) sendLarge(l *loop, part *page.Part) {
 	if s.sse {
 		pg.Out = append(pg.Out, "data: "...)
 	}
-	key := pieceKey{stream: pg.Stream, offset: pg.First, style: fmt.Sprint("topic", sub.Style)}
-	s.share(key, func(p *piece, r broker.Reader) error {
+	key := sharedChunkKey{stream: pg.Stream, offset: pg.First, style: fmt.Sprint("topic", sub.Style)}
+	s.share(key, func(p *sharedChunk, r broker.Reader) error {
 		err := pg.Read(r, true)
 		if pg.Count > 0 { // or it has gone meanwhile, and the next read finds out why
 			p.text, p.payload = pg.Out, pg.Payload
 		}
 		return err
-	}, func(p *piece) {
+	}, func(p *sharedChunk) {
 		if p.err != nil {
 			s.fail(problem.Damaged.With("%v", p.err))
 		} else if len(p.text) > 0 {

@@ -34,7 +34,7 @@ func (f *fixture) resumeTopic(id string) *live {
 func TestTopicStreamResumesAfterEveryEvent(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(3)
-		all := []string{"a", "b", strings.Repeat("c", ownPieceBytesMax), "d", "e"}
+		all := []string{"a", "b", strings.Repeat("c", ownChunkBytesMax), "d", "e"}
 		for i, value := range all {
 			f.putTimed(i*2%3, i+1, value)
 		}
@@ -124,7 +124,7 @@ func TestConsumeFilters(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(2)
 		const produce = "/broker/topics/t/produce?partition=1"
-		f.call("POST", produce, strings.Repeat("x", ownPieceBytesMax))
+		f.call("POST", produce, strings.Repeat("x", ownChunkBytesMax))
 		f.call("POST", produce+"&key=u/1", "a")
 		f.call("POST", produce+"&key=u/12", "b", "X-Ayder-H-At", "1:2")
 		f.call("POST", produce+"&key=", "c", "X-Ayder-H-At", "1")
@@ -208,9 +208,9 @@ func TestTopicStreamCrossesHoles(t *testing.T) {
 	f.put(0, strings.Repeat("gone", mib), "a")
 	f.put(1, "gone", "b")
 	f.expect(200, "POST", compactT, compactOn)
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	s := f.follow(wholeTopic, wire.EventsType)
-	f.awaitRoomWaiters(1)
+	f.awaitMemoryWaiters(1)
 	f.compactAway("gone")
 	free()
 	id := s.values("a", "b")

@@ -27,7 +27,7 @@ func (l *loop) claimUpload(x *exchange) *budget.Claim {
 	return u.Claim(&x.Request)
 }
 
-// reserve tells whether x, which is coming in or being decoded, may take size bytes.
+// reserve reports whether x, which is coming in or being decoded, may take size bytes.
 func (c *conn) reserve(x *exchange, size int) bool {
 	if size <= smallRequestBytes {
 		return true

@@ -30,7 +30,7 @@ func TestUploadsShareABudget(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := uploadFixture(t, backend)
 		admitted := func() (c net.Conn, r *bufio.Reader) {
-			waitFor(t, "room", func() bool {
+			waitFor(t, "memory", func() bool {
 				var head string
 				if c, r, head = f.announce(t, produceStart); strings.Contains(head, " 100 ") {
 					return true
@@ -66,7 +66,7 @@ func TestUploadsShareABudget(t *testing.T) {
 	})
 }
 
-func TestUploadsWithoutATokenLeaveRoom(t *testing.T) {
+func TestUploadsWithoutATokenLeaveMemory(t *testing.T) {
 	f := uploadFixture(t, "auto")
 	for range 3 {
 		f.announce(t, "GET /health HTTP/1.1\r\n")
@@ -103,7 +103,7 @@ func TestUploadsCountAsInflatedAndDecoded(t *testing.T) {
 			t.Fatal("operations:", status)
 		}
 	}
-	waitFor(t, "all room is back", func() bool { return f.broker.Uploads().Writers.Stats().Used == 0 })
+	waitFor(t, "all memory is back", func() bool { return f.broker.Uploads().Writers.Stats().Used == 0 })
 }
 
 func TestChunkedUploadsOfTicketsAreNotAnonymous(t *testing.T) {

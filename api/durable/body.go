@@ -14,10 +14,10 @@ import (
 	"ayder/internal/record"
 )
 
-// IsJSON tells whether streams of this content type hold messages rather than bytes.
+// IsJSON reports whether streams of this content type hold messages rather than bytes.
 func IsJSON(contentType string) bool { return engine.SameMediaType(contentType, engine.JSONType) }
 
-// isText tells whether events can carry such a stream as it is.
+// isText reports whether events can carry such a stream as it is.
 func isText(contentType string) bool {
 	return IsJSON(contentType) || (len(contentType) > 5 && strings.EqualFold(contentType[:5], "text/"))
 }

@@ -23,7 +23,7 @@ const (
 	offsetDigits  = 16
 )
 
-// Reserved tells that a path belongs to the protocol's subscriptions.
+// Reserved reports that a path belongs to the protocol's subscriptions.
 func Reserved(path []byte) bool {
 	first, _, _ := bytes.Cut(path, []byte("/"))
 	return string(first) == "__ds"
@@ -131,7 +131,7 @@ func checkText(name string, v []byte) error {
 	return nil
 }
 
-// Closes tells whether a write asks to close the stream.
+// Closes reports whether a write asks to close the stream.
 func Closes(r *httpparse.Request) bool { return httpparse.EqualFold(r.Lookup("stream-closed"), "true") }
 
 // ParseAppend fills in w from the head of a POST. w must already have its Data, and afterwards aliases the head.

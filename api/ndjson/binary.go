@@ -39,8 +39,8 @@ func readBinary(body []byte) (l Lines, ok bool) {
 }
 
 type binaryReader struct {
-	rest []byte // of the body
-	room []byte // for all keys and values that are still to come
+	rest  []byte // of the body
+	spare []byte // for all keys and values that are still to come
 }
 
 // field decodes the string that follows prefix. If that fails, it consumes nothing.
@@ -50,11 +50,11 @@ func (r *binaryReader) field(prefix string) ([]byte, bool) {
 		return nil, false
 	}
 	text, rest, ok := bytes.Cut(text, []byte(`"`))
-	n, err := base64.StdEncoding.Decode(r.room, text)
+	n, err := base64.StdEncoding.Decode(r.spare, text)
 	if !ok || err != nil {
 		return nil, false
 	}
-	decoded := r.room[:n:n]
-	r.rest, r.room = rest, r.room[n:]
+	decoded := r.spare[:n:n]
+	r.rest, r.spare = rest, r.spare[n:]
 	return decoded, true
 }

@@ -22,7 +22,7 @@ func Convert(body []byte, o fileformat.Options, envelope bool, bytesMax int) (fo
 	if err = refuseContainer(body); err != nil {
 		return Lines{}, err
 	}
-	if textfile.IsUTF16(body) && envelope { // they would be larger than the body, by which their room is reserved
+	if textfile.IsUTF16(body) && envelope { // they would be larger than the body, by which their memory is reserved
 		return Lines{}, wire.ErrBadNDJSON.With("the body %s", textfile.WideAdvice)
 	} else if textfile.IsUTF16(body) { // in small parts, a long value would be scanned again and again
 		if body, err = textfile.ToUTF8(body); err != nil {

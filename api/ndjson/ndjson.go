@@ -137,7 +137,7 @@ func checkLines(body []byte) (n int, err error) {
 	return n, nil
 }
 
-// allocateEnvelopes makes room for those that were counted. Small ones take ten times their text, so a small server
+// allocateEnvelopes allocates those that were counted. Small ones take ten times their text, so a small server
 // can afford neither to grow the slice nor to decode a body that it will refuse.
 func (l *Lines) allocateEnvelopes(body []byte, bytesMax int) error {
 	if l.Count > 1 && len(body) > bytesMax {

@@ -64,7 +64,7 @@ func FuzzNDJSON(f *testing.F) {
 }
 
 // FuzzEnvelope decodes a line. What it yields must be what the standard library finds in it, must not take
-// more room than the line (on which the size of a batch is reckoned), and must survive being
+// more space than the line (on which the size of a batch is reckoned), and must survive being
 // written as an envelope again.
 func FuzzEnvelope(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line []byte) {

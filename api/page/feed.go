@@ -31,7 +31,7 @@ func (pg *Page) appendFeedEvent(b []byte, m *record.Record) []byte {
 	return append(b, '}')
 }
 
-// isObject tells whether v is a JSON object in UTF-8, which can be put into another JSON text as it is.
+// isObject reports whether v is a JSON object in UTF-8, which can be put into another JSON text as it is.
 func (pg *Page) isObject(v []byte) bool {
 	i := jsonscan.SkipSpace(v, 0)
 	return i < len(v) && v[i] == '{' && pg.scan().Valid(v) && utf8.Valid(v)

@@ -22,7 +22,7 @@ type Merge struct {
 	Parts []Part
 	From  TopicCursor // of all partitions before the page, for the ids of Events
 	Lost  *Part       // one that lacks a message that should be there
-	Unfit *Part       // the one for whose message Page.Limiter had no room
+	Unfit *Part       // the one for whose message Page.Limiter had no memory
 }
 
 // Part is one partition of a Merge.
@@ -184,7 +184,7 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 			return len(left) > 0
 		}
 		e := &left[0]
-		pg.fits(0) // it has had room since it was chosen
+		pg.fits(0) // it has had memory since it was chosen
 		e.from = len(texts)
 		if !e.skipped {
 			texts = pg.appendOne(Grow(texts, Estimate(e.size)), offset, rec)

@@ -22,11 +22,11 @@ func (r compacting) Read(s record.Stream, _, end uint64, _ bool, visit func(reco
 	return end, nil
 }
 
-type roomFor int
+type memoryFor int
 
-func (r roomFor) Fits(size int) bool { return size <= int(r) }
+func (r memoryFor) Fits(size int) bool { return size <= int(r) }
 
-// A stream sends the message at Unfit.Next as a shared piece, which no filter looks at.
+// A stream sends the message at Unfit.Next as a shared chunk, which no filter looks at.
 func TestAnEmptyMergeStopsAtTheMessageThatDidNotFit(t *testing.T) {
 	message := func(key string, size int) record.Record {
 		return record.Record{HasKey: true, Key: []byte(key), Value: make([]byte, size)}
@@ -35,7 +35,7 @@ func TestAnEmptyMergeStopsAtTheMessageThatDidNotFit(t *testing.T) {
 		sectionOf(message("mine", 1)), sectionOf(message("other", skippedBytesMax/2), message("mine", 2000)),
 	}}
 	m := Merge{
-		Page:  Page{Limit: 10, Bytes: 1000, Limiter: roomFor(1000)},
+		Page:  Page{Limit: 10, Bytes: 1000, Limiter: memoryFor(1000)},
 		Parts: []Part{{End: 1}, {Stream: record.Stream{Partition: 1}, End: 2}},
 	}
 	m.Page.Filter = &Filter{KeyPrefix: []byte("mine")}

@@ -1,4 +1,4 @@
-// Package page renders stored messages for consumers: as one response or as a piece of a stream, in Ayder's own JSON,
+// Package page renders stored messages for consumers: as one response or as a chunk of a stream, in Ayder's own JSON,
 // as CloudEvents or for FeedAPI. It appends bytes by hand, because encoding/json is five to ten times slower.
 package page
 
@@ -56,7 +56,7 @@ type Limiter interface{ Fits(size int) bool }
 // Estimate is about how long the text for so many stored bytes is. Only many escapes make it longer.
 func Estimate(stored int) int { return stored + stored/3 + 256 }
 
-// Grow makes room in b for a message of that estimate, and for the end of the page. Otherwise a large one is copied
+// Grow adds capacity to b for a message of that estimate, and for the end of the page. Otherwise a large one is copied
 // again and again as it grows, the last time on a loop.
 func Grow(b []byte, estimate int) []byte {
 	const large = 64 << 10
@@ -137,7 +137,7 @@ func (pg *Page) namePartition() {
 	pg.partitionText = append(jsonscan.AppendUintMember(text, "partition", uint64(pg.Stream.Partition)), ',')
 }
 
-// Missing tells that a page was read and lacks a message that should be there.
+// Missing reports that a page was read and lacks a message that should be there.
 func (pg *Page) Missing() bool { return pg.Count == 0 && pg.skipped == 0 && pg.Next < pg.End }
 
 // section appends the section's messages from pg.Next on; false when the page is full.
@@ -164,7 +164,7 @@ func (pg *Page) section(s record.Section) bool {
 	return true
 }
 
-// append renders a message. It returns false if that makes the page too large or there is no room.
+// append renders a message. It returns false if that makes the page too large or there is no memory.
 func (pg *Page) append(offset uint64, m *record.Record) bool {
 	if !pg.Filter.passes(m) {
 		return pg.skip(m)

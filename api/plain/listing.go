@@ -57,7 +57,7 @@ func newListing[T any](r *Request, limit int, name func(T) string, figures map[s
 	return l, nil
 }
 
-// takes tells whether a name belongs in the list.
+// takes reports whether a name belongs in the list.
 func (l *listing[T]) takes(name string) bool {
 	return name > l.after && (l.search == "" || strings.Contains(strings.ToLower(name), l.search))
 }

@@ -134,7 +134,7 @@ func validNodeID(id string) bool {
 	return id != "" && len(id) <= nodeIDBytesMax && utf8.ValidString(id)
 }
 
-// validAddr tells whether a is a host and a port that can be dialled.
+// validAddr reports whether a is a host and a port that can be dialled.
 func validAddr(a string) bool {
 	host, port, err := net.SplitHostPort(a)
 	if err != nil || host == "" || len(a) > nodeAddrBytesMax {

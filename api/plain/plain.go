@@ -54,7 +54,7 @@ type Server struct {
 type Request struct {
 	*broker.Call
 	Server *Server
-	Began  int64 // netpoll.Now when its last byte came; 0 after a wait for room, which uses up no timeout
+	Began  int64 // netpoll.Now when its last byte came; 0 after a wait for memory, which uses up no timeout
 
 	Path  map[string]string // variables, by their names in the route
 	Query map[string]string // parameters that were given
@@ -127,8 +127,8 @@ func createdIf(created bool, value any) Response {
 	return Response{Status: 200, value: value}
 }
 
-// Serve calls h and renders its answer, within room that is reserved first. The claim is the caller's to release.
-// A read may be repeated, so that no large answer is ever kept without room.
+// Serve calls h and renders its answer, within memory that is reserved first. The claim is the caller's to release.
+// A read may be repeated, so that no large answer is ever kept without memory.
 func (h Handler) Serve(r *Request, lane *broker.Lane, read bool) (Response, *budget.Claim, error) {
 	var value any
 	var failed error
@@ -146,13 +146,13 @@ func (h Handler) Serve(r *Request, lane *broker.Lane, read bool) (Response, *bud
 		}
 		return response, cap(response.Body)
 	}
-	response, room, err := broker.Render(r.Call, lane, render)
+	response, claim, err := broker.Render(r.Call, lane, render)
 	if err != nil && served { // a refusal would say that nothing was changed
 		response, _ = render()
-		room, err = r.Server.Broker.ClaimMemory(r.Scope), nil
-		room.Resize(cap(response.Body))
+		claim, err = r.Server.Broker.ClaimMemory(r.Scope), nil
+		claim.Resize(cap(response.Body))
 	}
-	return response, room, cmp.Or(err, failed)
+	return response, claim, cmp.Or(err, failed)
 }
 
 // encode makes the body of what a handler has returned.

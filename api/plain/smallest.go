@@ -15,7 +15,7 @@ type smallest[T any] struct {
 	total   int // of values added
 }
 
-// add tells whether v was kept.
+// add reports whether v was kept.
 func (s *smallest[T]) add(v T) bool {
 	s.pace.Step()
 	trimmed := s.total > len(s.kept)

@@ -74,13 +74,13 @@ func (l List) Serve(r *Request) (any, error) {
 	v := r.Server.Router.View()
 	parts, asked := make([]part, len(v.Clusters)), sync.WaitGroup{}
 	for i, c := range v.Sorted() {
-		room := r.Server.Broker.ClaimMemory(r.Scope)
-		defer room.Release()
+		claim := r.Server.Broker.ClaimMemory(r.Scope)
+		defer claim.Release()
 		asked.Go(func() {
 			body, err := own.Body, error(nil)
 			parts[i].Cluster = c.Name
 			if c.Name != v.Self {
-				body, err = l.fetch(r, c, v.Hash, room)
+				body, err = l.fetch(r, c, v.Hash, claim)
 			}
 			if err != nil {
 				parts[i].Reason = wire.From(err).Message
@@ -94,7 +94,7 @@ func (l List) Serve(r *Request) (any, error) {
 }
 
 // fetch asks another cluster, with the client's token.
-func (l List) fetch(r *Request, c *routing.Cluster, hash string, room *budget.Claim) ([]byte, error) {
+func (l List) fetch(r *Request, c *routing.Cluster, hash string, claim *budget.Claim) ([]byte, error) {
 	to, err := c.Leader(r.Secure)
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (l List) fetch(r *Request, c *routing.Cluster, hash string, room *budget.Cl
 		Fields: []httpparse.Field{{Name: []byte("Authorization"), Value: r.Authorization}},
 	}, to, nil, false, proxy.Client{Routed: routing.Mark(c.Name, hash)})
 	request.AwaitMemory = func(size int) error {
-		if !room.Reserve(size, nil) { // it must not wait while its other parts hold room
+		if !claim.Reserve(size, nil) { // it must not wait while its other parts hold memory
 			return proxy.ErrFull
 		}
 		return nil

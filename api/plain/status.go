@@ -13,7 +13,7 @@ import (
 	"ayder/raftlog"
 )
 
-// Ready tells whether writes are accepted.
+// Ready reports whether writes are accepted.
 func Ready(r *Request) (any, error) {
 	type answer struct {
 		Ready  bool   `json:"ready"`

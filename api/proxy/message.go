@@ -62,7 +62,7 @@ type Request struct {
 	Memory      *budget.Claim
 	Transit     *budget.Claim   // if set, it must hold what Memory holds while that is still arriving
 	TransitMax  int             // but no more than this, so that one huge answer leaves some to other tokens
-	UploadBytes int             // the room for uploads that it holds until it is answered
+	UploadBytes int             // the memory for uploads that it holds until it is answered
 	EventBytes  int             // what a large event of a stream is expected to take at most
 	Leadership  context.Context // if set, its end stops an attempt to connect: a dead machine does not refuse
 	client      Client
@@ -71,7 +71,7 @@ type Request struct {
 	head, body  []byte
 }
 
-// reserve gets room for what is about to be read. Transit keeps a slow sender from holding all of it.
+// reserve gets memory for what is about to be read. Transit keeps a slow sender from holding all of it.
 func (r *Request) reserve(ctx context.Context, size int) error {
 	if r.Transit != nil {
 		if err := r.Transit.Wait(ctx, min(size, r.TransitMax)); err != nil {
@@ -87,7 +87,7 @@ var hopFields = []string{
 	"content-length", "expect", "ayder-forward", "ayder-forwarded",
 }
 
-// IsHopField tells that the leader would not see this field as the client sent it.
+// IsHopField reports that the leader would not see this field as the client sent it.
 func IsHopField(name []byte) bool {
 	return slices.ContainsFunc(hopFields, func(hop string) bool { return httpparse.EqualFold(name, hop) })
 }

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	smallBytes  = 64 << 10 // of a stream, that are buffered without room
+	smallBytes  = 64 << 10 // of a stream, that are buffered without a claim
 	dialTimeout = 2 * time.Second
 	shunFor     = 10 * time.Second // a leader that could not be reached in dialTimeout
 	warnEvery   = time.Minute
@@ -31,7 +31,7 @@ var (
 	ErrNotSent = errors.New("no connection to the leader")
 	// ErrBusy is a reason for ErrNotSent.
 	ErrBusy = errors.New("all connections are in use")
-	// ErrFull says that there was no room for the answer to a read. Nothing was changed.
+	// ErrFull says that there was no memory for the answer to a read. Nothing was changed.
 	ErrFull = errors.New("too much data is in transit from the leader")
 )
 

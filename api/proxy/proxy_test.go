@@ -48,18 +48,18 @@ func TestAClosedConnectionIsNotUsed(t *testing.T) {
 	}
 }
 
-func TestLargeEventsWaitForRoom(t *testing.T) {
-	room, event, pieces := budget.NewSemaphore(1<<20), strings.Repeat("x", 4*smallBytes)+"\n", 0
-	r := &Request{Memory: room.Claim(nil), EventBytes: 1 << 20}
+func TestLargeEventsWaitForMemory(t *testing.T) {
+	memory, event, pieces := budget.NewSemaphore(1<<20), strings.Repeat("x", 4*smallBytes)+"\n", 0
+	r := &Request{Memory: memory.Claim(nil), EventBytes: 1 << 20}
 	r.AwaitMemory = func(size int) error { return r.Memory.Wait(t.Context(), size) }
 	err := relay(t.Context(), strings.NewReader(event), &Answer{ContentType: wire.LinesType}, r, func(a *Answer) {
 		pieces++
-		if room.Stats().Used < len(a.Body) {
-			t.Errorf("%d bytes in %d of room", len(a.Body), room.Stats().Used)
+		if memory.Stats().Used < len(a.Body) {
+			t.Errorf("%d bytes in %d of memory", len(a.Body), memory.Stats().Used)
 		}
 	})
-	if err != nil || pieces != 2 || room.Stats().Used != 0 {
-		t.Errorf("%d pieces, %d bytes not given back, %v", pieces, room.Stats().Used, err)
+	if err != nil || pieces != 2 || memory.Stats().Used != 0 {
+		t.Errorf("%d pieces, %d bytes not given back, %v", pieces, memory.Stats().Used, err)
 	}
 }
 

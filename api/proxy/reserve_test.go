@@ -10,15 +10,15 @@ import (
 	"ayder/test/testkit"
 )
 
-// Claim.Reserve fails while anybody queues. With a queue at both rooms, requests must not circle between them.
-func TestRequestsGetThroughTwoCrowdedRooms(t *testing.T) {
+// Claim.Reserve fails while anybody queues. With a queue at both semaphores, requests must not circle between them.
+func TestRequestsGetThroughTwoContendedSemaphores(t *testing.T) {
 	const size, clients, each, triesMax = 1 << 20, 400, 3, 10
-	room, transit := budget.NewSemaphore(32*size), budget.NewSemaphore(8*size)
+	memory, transit := budget.NewSemaphore(32*size), budget.NewSemaphore(8*size)
 	var tries atomic.Int64
 	var running sync.WaitGroup
 	for range clients {
 		running.Go(func() {
-			r := &Request{Memory: room.Claim(nil), Transit: transit.Claim(nil), TransitMax: 1 << 30}
+			r := &Request{Memory: memory.Claim(nil), Transit: transit.Claim(nil), TransitMax: 1 << 30}
 			r.AwaitMemory = func(size int) error { tries.Add(1); return r.Memory.Wait(t.Context(), size) }
 			for range each {
 				testkit.Must(t, r.reserve(t.Context(), size))
@@ -30,7 +30,7 @@ func TestRequestsGetThroughTwoCrowdedRooms(t *testing.T) {
 		})
 	}
 	running.Wait()
-	if used := room.Stats().Used + transit.Stats().Used; used != 0 {
+	if used := memory.Stats().Used + transit.Stats().Used; used != 0 {
 		t.Errorf("%d bytes are still held", used)
 	}
 	if n := tries.Load() / (clients * each); n > triesMax {

@@ -41,7 +41,7 @@ func Preferred(accept []byte) string {
 	return best
 }
 
-// AcceptsJSON tells whether an Accept field names JSON without forbidding it.
+// AcceptsJSON reports whether an Accept field names JSON without forbidding it.
 func AcceptsJSON(accept []byte) bool {
 	for name, q := range weighted(accept) {
 		if httpparse.EqualFold(name, JSONType) {
@@ -51,7 +51,7 @@ func AcceptsJSON(accept []byte) bool {
 	return false
 }
 
-// AcceptsGzip tells whether an Accept-Encoding field allows gzip (RFC 9110 section 12.5.3).
+// AcceptsGzip reports whether an Accept-Encoding field allows gzip (RFC 9110 section 12.5.3).
 func AcceptsGzip(field []byte) (all bool) {
 	for coding, q := range weighted(field) {
 		switch {
@@ -64,7 +64,7 @@ func AcceptsGzip(field []byte) (all bool) {
 	return all
 }
 
-// IsGzip tells whether a content coding is one of gzip's names.
+// IsGzip reports whether a content coding is one of gzip's names.
 func IsGzip(coding []byte) bool {
 	return httpparse.EqualFold(coding, "gzip") || httpparse.EqualFold(coding, "x-gzip")
 }

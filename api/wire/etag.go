@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// MatchTag tells whether an If-Match or If-None-Match field names tag, which is in quotes and has no comma, and whether
-// the field is well formed. With weak, tags marked W/ count too (RFC 9110 section 8.8.3.2).
+// MatchTag reports whether an If-Match or If-None-Match field names tag, which is in quotes and has no comma, and
+// whether the field is well formed. With weak, tags marked W/ count too (RFC 9110 section 8.8.3.2).
 func MatchTag(field []byte, tag string, weak bool) (matches, valid bool) {
 	valid = true
 	for element := range bytes.SplitSeq(field, []byte(",")) {
@@ -24,7 +24,7 @@ func MatchTag(field []byte, tag string, weak bool) (matches, valid bool) {
 	return matches, valid
 }
 
-// NotModified tells whether a read with this If-None-Match field is to be answered 304.
+// NotModified reports whether a read with this If-None-Match field is to be answered 304.
 func NotModified(field []byte, tag string) bool {
 	matches, _ := MatchTag(field, strings.TrimPrefix(tag, "W/"), true)
 	return matches

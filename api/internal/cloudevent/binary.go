@@ -74,7 +74,7 @@ func unescape(b, v []byte) []byte {
 	return b
 }
 
-// isEscape tells whether v begins with a percent escape.
+// isEscape reports whether v begins with a percent escape.
 func isEscape(v []byte) bool {
 	return len(v) > 2 && v[0] == '%' && unhex(v[1]) >= 0 && unhex(v[2]) >= 0
 }

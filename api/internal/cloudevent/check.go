@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// check tells whether an attribute may have that name and value.
+// check reports whether an attribute may have that name and value.
 //
 // Values are checked as the canonical strings that are stored, so every input mode follows the same rules. Rejected:
 // net/url and mime, which accept many invalid URI-references and media types.
@@ -55,7 +55,7 @@ func validName(name []byte) bool {
 	return len(name) > 0 && len(name) <= nameBytesMax && string(name) != dataName
 }
 
-// validText tells whether a string has none of the characters that the type String leaves out.
+// validText reports whether a string has none of the characters that the type String leaves out.
 func validText(v []byte) bool {
 	for len(v) > 0 {
 		r, n := utf8.DecodeRune(v)
@@ -85,7 +85,7 @@ func validReference(v []byte) bool {
 	return true
 }
 
-// hasScheme tells whether a URI-reference is absolute.
+// hasScheme reports whether a URI-reference is absolute.
 func hasScheme(v []byte) bool {
 	for i, c := range v {
 		switch {
@@ -134,14 +134,14 @@ func parseTime(v []byte) (t time.Time, err error) {
 	return t, err
 }
 
-// isJSONMedia tells whether a media type declares JSON: */json or */*+json.
+// isJSONMedia reports whether a media type declares JSON: */json or */*+json.
 func isJSONMedia(v []byte) bool {
 	v, _, _ = bytes.Cut(v, []byte(";"))
 	_, sub, _ := bytes.Cut(bytes.TrimSpace(v), []byte("/"))
 	return bytes.EqualFold(sub, []byte("json")) || (len(sub) > 5 && bytes.EqualFold(sub[len(sub)-5:], []byte("+json")))
 }
 
-// isTextMedia tells whether a media type declares text, which in UTF-8 may stand in a JSON string.
+// isTextMedia reports whether a media type declares text, which in UTF-8 may stand in a JSON string.
 func isTextMedia(v []byte) bool {
 	v, _, _ = bytes.Cut(v, []byte(";"))
 	main, sub, _ := bytes.Cut(bytes.ToLower(bytes.TrimSpace(v)), []byte("/"))

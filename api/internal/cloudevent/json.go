@@ -159,7 +159,7 @@ func (r *Reader) canonical(name, value []byte) ([]byte, *Error) {
 	return nil, invalid(name, "a value must be a string, an integer, a boolean or null")
 }
 
-// isCore tells whether an attribute is one that the specification defines, all of which are strings.
+// isCore reports whether an attribute is one that the specification defines, all of which are strings.
 func isCore(name []byte) bool {
 	switch string(name) {
 	case "specversion", "id", "source", "type", dataTypeName, "dataschema", "subject", "time":

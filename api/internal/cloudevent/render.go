@@ -54,7 +54,7 @@ func Type(m *record.Record) []byte {
 	return []byte(messageType)
 }
 
-// isEvent tells whether headers have all that an event must have.
+// isEvent reports whether headers have all that an event must have.
 func isEvent(headers []byte) bool {
 	for _, name := range required {
 		if check([]byte(name), find(headers, headerPrefix+name)) != nil {
@@ -97,7 +97,7 @@ func appendAttributes(b, headers []byte) []byte {
 	return b
 }
 
-// isRepeated tells whether a header has the name of one before it, which counts.
+// isRepeated reports whether a header has the name of one before it, which counts.
 func isRepeated(headers, name []byte) bool {
 	for n, _, rest, ok := record.NextHeader(headers); ok; n, _, rest, ok = record.NextHeader(rest) {
 		if bytes.EqualFold(n, name) {

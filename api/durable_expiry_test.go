@@ -116,7 +116,7 @@ func TestFollowedStreamHasTimeLeftForAFailOver(t *testing.T) {
 	}
 }
 
-// Without room pages become small, and only a message that is large by itself waits.
+// Without memory pages become small, and only a message that is large by itself waits.
 func TestPagesBecomeSmallOnEveryLoop(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 3 })
 	f.createTopic("t", 1)
@@ -126,16 +126,16 @@ func TestPagesBecomeSmallOnEveryLoop(t *testing.T) {
 		f.onStream(204, "POST", chat, small, "Content-Type", "text/plain")
 		f.put(0, small)
 	}
-	f.fillRoom(0)
-	for _, home := range f.server.loops {
+	f.fillMemory(0)
+	for _, connLoop := range f.server.loops {
 		c, r := f.dial()
-		for f.home(c) != home {
+		for f.connLoop(c) != connLoop {
 			c, r = f.dial()
 		}
 		for _, path := range []string{chat, "/broker/consume/t/g/0?offset=0"} {
 			fmt.Fprint(c, get(path))
 			if status, body := answer(t, r, "GET"); status != 200 {
-				t.Errorf("%s on loop %d: %d %s", path, home.index, status, body)
+				t.Errorf("%s on loop %d: %d %s", path, connLoop.index, status, body)
 			}
 		}
 	}

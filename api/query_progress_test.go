@@ -140,13 +140,13 @@ func TestQueryProgressEndsWithItsClient(t *testing.T) {
 	}
 }
 
-// A result that is larger than expected is made again once there is room, and its stream has begun by then.
-func TestQueryWaitsForRoomAfterItsProgress(t *testing.T) {
+// A result that is larger than expected is made again once there is memory, and its stream has begun by then.
+func TestQueryWaitsForMemoryAfterItsProgress(t *testing.T) {
 	f := slowFixture(t, "auto")
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	s := f.watchProgress("/broker/query", `{"transform":{"emit_rows":5000},`+countOfT[1:], slowMessages)
 	f.log.Set(func(m *memLog) { m.Gate = nil })
-	f.awaitRoomWaiters(1)
+	f.awaitMemoryWaiters(1)
 	free()
 	wantAt(t, s.result(), fmt.Sprint(slowMessages), "stats", "matched")
 }

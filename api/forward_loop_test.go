@@ -21,15 +21,15 @@ func oneOwner(o *settings) { o.Loops, o.Shards = 4, 1 }
 func (f *fixture) dialAfar() (net.Conn, *bufio.Reader) {
 	f.t.Helper()
 	for {
-		if c, r := f.dial(); f.home(c).index != 0 {
+		if c, r := f.dial(); f.connLoop(c).index != 0 {
 			return c, r
 		}
 	}
 }
 
-// away is the bytes of all convoys.
+// away is the bytes of all forwarded writes in flight.
 func (f *fixture) away() (n int) {
-	f.onLoops(func(l *loop) { n += l.parcels.away })
+	f.onLoops(func(l *loop) { n += l.forwarder.inFlightBytes })
 	return n
 }
 
@@ -40,7 +40,7 @@ func TestPipelinedWritesTravelTogether(t *testing.T) {
 		f := newFixture(t, readsOn(t)+tls, oneOwner)
 		f.create(1)
 		c, r := f.dialAfar()
-		home := f.home(c)
+		connLoop := f.connLoop(c)
 		f.holdCommits()
 		const each = 50
 		pair := post("/broker/topics/t/produce", "x") + post("/kv/ns/key", "x")
@@ -52,7 +52,7 @@ func TestPipelinedWritesTravelTogether(t *testing.T) {
 			expect(t, r, fmt.Sprintf(`200 "offset":%d,`, i), `200 "cas":`)
 		}
 		expect(t, r, "412 unexpected_offset", fmt.Sprintf(`200 "count":%d`, each))
-		if f.home(c) != home || f.away() != 0 {
+		if f.connLoop(c) != connLoop || f.away() != 0 {
 			t.Errorf("the connection has moved, or %d bytes are still away", f.away())
 		}
 	}
@@ -81,9 +81,9 @@ func TestForwardedProduceKeepsItsParameters(t *testing.T) {
 	}
 }
 
-// haltedConvoy returns a connection with three writes that wait for their commits, one that waits for room, and two
-// small ones behind it, which would fit.
-func (f *fixture) haltedConvoy() *bufio.Reader {
+// haltedForwardQueue returns a connection with three writes that wait for their commits, one that waits for a batch,
+// and two small ones behind it, which would fit.
+func (f *fixture) haltedForwardQueue() *bufio.Reader {
 	t := f.t
 	f.create(1)
 	c, r := f.dialAfar()
@@ -104,24 +104,24 @@ func (f *fixture) haltedConvoy() *bufio.Reader {
 	return r
 }
 
-func TestStalledWriteHaltsItsConvoy(t *testing.T) {
+func TestStalledWriteHaltsItsForwardQueue(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner)
-	r := f.haltedConvoy()
+	r := f.haltedForwardQueue()
 	f.log.Release()
 	for i := range 6 {
 		expect(t, r, fmt.Sprintf(`200 "offset":%d,`, i))
 	}
 }
 
-func TestTokenIsRevokedWhileItsConvoyIsHalted(t *testing.T) {
+func TestTokenIsRevokedWhileItsForwardQueueIsHalted(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner)
-	r := f.haltedConvoy()
+	r := f.haltedForwardQueue()
 	f.server.options.Tokens.Swap(mustTokens(t, "other"))
 	f.log.Release()
 	expect(t, r, "200 ", "200 ", "200 ", "401 ", "401 ", "401 ")
 }
 
-func TestBodyThatGrowsInAConvoyNeedsRoom(t *testing.T) {
+func TestBodyThatGrowsInAForwardQueueNeedsMemory(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner, func(s *settings) { s.UploadBytes = uploadBytes })
 	f.broker.Uploads().Writers.Claim(nil).Resize(uploadBytes)
 	c, r := f.dialAfar()
@@ -141,21 +141,21 @@ func TestBodyThatGrowsInAConvoyNeedsRoom(t *testing.T) {
 	expect(t, r, "200 ", "503 --upload-bytes")
 }
 
-// A convoy halts only after the next request has begun to come in.
-func TestUploadBehindAHaltedConvoyKeepsItsRoom(t *testing.T) {
+// A forwardQueue halts only after the next request has begun to come in.
+func TestUploadBehindAHaltedForwardQueueKeepsItsMemory(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner)
 	c, r := f.dialAfar()
 	const path = "/broker/topics/new/produce"
 	large := post(path, strings.Repeat("x", uploadBytes))
 	fmt.Fprint(c, post(path, "x")+post(path, "x")+large[:1000])
 	expect(t, r, "200 ", "200 ")
-	waitFor(t, "the upload's room", func() bool { return f.broker.Uploads().Writers.Stats().Used >= uploadBytes })
+	waitFor(t, "the upload's memory", func() bool { return f.broker.Uploads().Writers.Stats().Used >= uploadBytes })
 	fmt.Fprint(c, large[1000:])
 	expect(t, r, "200 ")
-	waitFor(t, "all room is back", func() bool { return f.broker.Uploads().Writers.Stats().Used == 0 })
+	waitFor(t, "all memory is back", func() bool { return f.broker.Uploads().Writers.Stats().Used == 0 })
 }
 
-func TestParcelsCountTheirEnvelopes(t *testing.T) {
+func TestForwardedRequestsCountTheirEnvelopes(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner)
 	f.create(1)
 	c, _ := f.dialAfar()
@@ -193,7 +193,7 @@ func TestSecondHopToABusyLoop(t *testing.T) {
 
 // Writes of every kind in one stream of bytes: some for the connection's own loop, some that wait for a topic or a
 // worker, some that are refused at home or by the owner. Each expects the offset that the order gives it.
-func TestConvoysKeepTheOrder(t *testing.T) {
+func TestForwardQueuesKeepTheOrder(t *testing.T) {
 	for _, shards := range []int{1, 2, 4} {
 		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops, o.Shards, o.DefaultPartitions = 4, shards, 3 })
 		random := rand.New(rand.NewPCG(uint64(shards), 1))
@@ -232,7 +232,7 @@ func TestConvoysKeepTheOrder(t *testing.T) {
 	}
 }
 
-func TestConvoyOfADeposedLeader(t *testing.T) {
+func TestForwardQueueOfADeposedLeader(t *testing.T) {
 	f := newLeader(t, readsOn(t), 1, oneOwner)
 	c, r := f.dialAfar()
 	f.manual()
@@ -244,19 +244,19 @@ func TestConvoyOfADeposedLeader(t *testing.T) {
 	expect(t, r, lostEitherWay, lostEitherWay, "307 redirect_to_leader", "307 redirect_to_leader")
 }
 
-func TestTopicIsDeletedWhileAParcelIsAway(t *testing.T) {
+func TestTopicIsDeletedWhileARequestIsForwarded(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner, func(o *settings) { o.AutoCreate = false })
 	f.create(1)
 	c, r := f.dialAfar()
-	home := f.home(c)
+	connLoop := f.connLoop(c)
 	deleter, deleted := f.dial()
-	for f.home(deleter) == home {
+	for f.connLoop(deleter) == connLoop {
 		deleter, deleted = f.dial()
 	}
 	// The loop stops with the write in its outbox.
 	packed, free := make(chan struct{}), make(chan struct{})
-	home.net.Post(func() {
-		for hc := range home.conns {
+	connLoop.net.Post(func() {
+		for hc := range connLoop.conns {
 			if hc.net.RemoteAddr() == c.LocalAddr().String() {
 				hc.data([]byte(post("/broker/topics/t/produce", "x")))
 			}
@@ -271,11 +271,11 @@ func TestTopicIsDeletedWhileAParcelIsAway(t *testing.T) {
 	expect(t, r, "404 unknown_topic")
 }
 
-func TestParcelsAreBounded(t *testing.T) {
+func TestForwardedRequestsAreBounded(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner)
 	f.create(1)
 	const most, size, writes = 100 << 10, 30 << 10, 10
-	f.onLoops(func(l *loop) { l.parcels.most = most })
+	f.onLoops(func(l *loop) { l.forwarder.bytesMax = most })
 	requests := strings.Repeat(post("/broker/topics/t/produce", strings.Repeat("x", size)), writes)
 	stopped := func() net.Conn {
 		c, _ := f.dialAfar()
@@ -301,19 +301,19 @@ func TestParcelsAreBounded(t *testing.T) {
 	expect(t, r, slices.Repeat([]string{"200 "}, writes)...)
 
 	idle := func() (n int) {
-		f.onLoops(func(l *loop) { n = max(n, l.parcels.idleBytes) })
+		f.onLoops(func(l *loop) { n = max(n, l.forwarder.idleBytes) })
 		return n
 	}
 	if n := idle(); n == 0 || n > most || f.away() != 0 {
 		t.Errorf("%d bytes are kept for reuse, and %d away", n, f.away())
 	}
-	waitFor(t, "the parcels to be freed", func() bool {
-		f.broker.AdvanceTimers(parcelsIdleAfter + time.Second)
+	waitFor(t, "the forwarded requests to be freed", func() bool {
+		f.broker.AdvanceTimers(forwardPoolIdleAfter + time.Second)
 		return idle() == 0
 	})
 }
 
-func TestStopAnswersParcelsThatAreAway(t *testing.T) {
+func TestStopAnswersForwardedRequests(t *testing.T) {
 	f := newFixture(t, readsOn(t), oneOwner)
 	f.create(1)
 	c, r := f.dialAfar()

@@ -167,7 +167,7 @@ func TestALeaderThatStaysUnreachableIsNotWaitedFor(t *testing.T) {
 	fmt.Fprint(c, post(relayedWrite+"&timeout_ms=1", "a"))
 	expect(t, r, "307")
 	l := f.server.loops[0]
-	runOn(l.net, func() { l.holds.failingSince -= ElectionRounds * int64(time.Hour) })
+	runOn(l.net, func() { l.held.failingSince -= ElectionRounds * int64(time.Hour) })
 	fmt.Fprint(c, post(relayedWrite, "b"))
 	expect(t, r, "307")
 }
@@ -275,8 +275,8 @@ func TestAClientThatLeavesIsNoFailureOfTheLeader(t *testing.T) {
 		return ended
 	})
 	runOn(l.net, func() {
-		if held := l.counters.Held.Load(); held != 0 || l.holds.failingIn != nil {
-			t.Errorf("%d requests are held, and forwarding has failed: %v", held, l.holds.failingIn != nil)
+		if held := l.counters.Held.Load(); held != 0 || l.held.failingIn != nil {
+			t.Errorf("%d requests are held, and forwarding has failed: %v", held, l.held.failingIn != nil)
 		}
 	})
 }

@@ -19,51 +19,51 @@ const (
 	largeBytes = 512 << 10
 )
 
-// fillRoom takes all room but for some bytes, in nobody's name.
-func (f *fixture) fillRoom(left int) (free func()) {
+// fillMemory takes all memory but for some bytes, in nobody's name.
+func (f *fixture) fillMemory(left int) (free func()) {
 	claim := f.broker.ResponseMemory().Claim(new(int))
 	claim.Resize(f.broker.ResponseMemory().Stats().Limit - left)
 	f.t.Cleanup(claim.Release)
 	return claim.Release
 }
 
-func (f *fixture) awaitRoom(what string, reached func(budget.SemaphoreStats) bool) {
+func (f *fixture) awaitMemory(what string, reached func(budget.SemaphoreStats) bool) {
 	f.t.Helper()
 	waitFor(f.t, what, func() bool { return reached(f.broker.ResponseMemory().Stats()) })
 }
 
-func (f *fixture) awaitRoomWaiters(n int) {
+func (f *fixture) awaitMemoryWaiters(n int) {
 	f.t.Helper()
-	f.awaitRoom("those that wait for room", func(s budget.SemaphoreStats) bool { return s.Waiting == n })
+	f.awaitMemory("those that wait for memory", func(s budget.SemaphoreStats) bool { return s.Waiting == n })
 }
 
-func (f *fixture) awaitEmptyRoom() {
+func (f *fixture) awaitMemoryReleased() {
 	f.t.Helper()
-	f.awaitRoom("all room to come back", func(s budget.SemaphoreStats) bool { return s.Used == 0 && s.Waiting == 0 })
+	f.awaitMemory("all memory to be free", func(s budget.SemaphoreStats) bool { return s.Used == 0 && s.Waiting == 0 })
 }
 
-// outwaitRoom ends the patience of the one request that waits for room.
-func (f *fixture) outwaitRoom() {
+// outwaitMemory ends the patience of the one request that waits for memory.
+func (f *fixture) outwaitMemory() {
 	f.t.Helper()
-	f.awaitRoomWaiters(1)
-	f.broker.AdvanceTimers(roomWaitMax)
+	f.awaitMemoryWaiters(1)
+	f.broker.AdvanceTimers(memoryWaitMax)
 }
 
-// mustHoldNoRoom is for a server that has stopped. Only work on other goroutines, which could no longer report to its
+// mustHoldNoMemory is for a server that has stopped. Only work on other goroutines, which could no longer report to its
 // loop, may have kept some.
-func (f *fixture) mustHoldNoRoom() {
-	cutOff := len(f.sharedPieces()) > 0 || f.server.options.Proxy != nil
+func (f *fixture) mustHoldNoMemory() {
+	cutOff := len(f.sharedChunks()) > 0 || f.server.options.Proxy != nil
 	for _, l := range f.server.loops {
 		cutOff = cutOff || l.calls > 0
 	}
 	if s := f.broker.ResponseMemory().Stats(); !cutOff && (s.Waiting > 0 || s.Used > 0) {
-		f.t.Errorf("room has leaked: %+v", s)
+		f.t.Errorf("memory has leaked: %+v", s)
 	}
 }
 
-// sharedPieces returns the number of members of each.
-func (f *fixture) sharedPieces() (members []int) {
-	ps := &f.server.pieces
+// sharedChunks returns the number of members of each.
+func (f *fixture) sharedChunks() (members []int) {
+	ps := &f.server.sharedChunks
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.all {
@@ -100,7 +100,7 @@ var largeStreams = map[string]string{
 	"state":       getEvents("/kv/n?watch=1", "Last-Event-ID: 99\r\n"),
 }
 
-func TestLargeReadsWaitForRoomAndGiveItBack(t *testing.T) {
+func TestLargeReadsWaitForMemoryAndGiveItBack(t *testing.T) {
 	for _, cold := range []bool{false, true} {
 		f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 		f.storeLarge(2 * mib)
@@ -111,37 +111,37 @@ func TestLargeReadsWaitForRoomAndGiveItBack(t *testing.T) {
 			get("/cloudevents/t?partition=0&offset=0"), get("/feed/t?n=1&cursor0=_first"),
 			get(fmt.Sprint("/broker/groups/members/poll?member=", joined["member"])), post(queuePath+"/take", ""),
 		} {
-			free := f.fillRoom(0)
+			free := f.fillMemory(0)
 			leaves, _ := f.askSlowly(request)
-			f.awaitRoomWaiters(1)
+			f.awaitMemoryWaiters(1)
 			_ = leaves.(*net.TCPConn).SetLinger(0)
 			_ = leaves.Close()
 			if strings.HasPrefix(request, "POST") { // evio sees no other client go while it waits
-				f.awaitRoomWaiters(0)
+				f.awaitMemoryWaiters(0)
 			}
 			free()
-			f.awaitEmptyRoom()
+			f.awaitMemoryReleased()
 
-			free = f.fillRoom(0)
+			free = f.fillMemory(0)
 			_, r := f.askSlowly(request)
-			f.awaitRoomWaiters(1)
+			f.awaitMemoryWaiters(1)
 			free()
 			if status, body := answer(t, r, "GET"); status != 200 || len(body) < mib {
 				t.Errorf("%.40s: %d with %d bytes", request, status, len(body))
 			}
-			f.awaitEmptyRoom()
+			f.awaitMemoryReleased()
 		}
 	}
 }
 
-func TestWithoutRoomPagesShrink(t *testing.T) {
+func TestWithoutMemoryPagesShrink(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.createTopic("t", 1)
 	for i := range 40 {
 		f.put(0, strings.Repeat("x", 1000))
 		f.call("PUT", fmt.Sprint("/kv/n/", strings.Repeat("k", 1000), i), "v")
 	}
-	f.fillRoom(0)
+	f.fillMemory(0)
 	for _, path := range []string{"/broker/consume/t/g/0?offset=0", "/broker/consume/t/g?offset=0", "/kv/n"} {
 		status, text, _ := f.raw("GET", path, "")
 		if status != 200 || len(text) > 2*budget.SmallBytes || !strings.Contains(string(text), `"truncated":true`) {
@@ -159,16 +159,16 @@ func TestFollowersShareALargeMessage(t *testing.T) {
 		f := newFixture(t, backend)
 		f.storeLarge(2 * mib)
 		for name, request := range largeStreams {
-			free := f.fillRoom(0)
+			free := f.fillMemory(0)
 			first, _ := f.askSlowly(request)
 			second, _ := f.askSlowly(request)
-			f.awaitRoomWaiters(2)
+			f.awaitMemoryWaiters(2)
 			_ = first.Close()
-			f.awaitRoomWaiters(1)
+			f.awaitMemoryWaiters(1)
 			free()
-			f.awaitRoom("the piece", func(s budget.SemaphoreStats) bool { return s.Used > 0 && s.Waiting == 0 })
+			f.awaitMemory("the chunk", func(s budget.SemaphoreStats) bool { return s.Used > 0 && s.Waiting == 0 })
 
-			free = f.fillRoom(0) // a latecomer needs none
+			free = f.fillMemory(0) // a latecomer needs none
 			late, r := f.askSlowly(request)
 			for got := 0; got < mib; {
 				line, err := r.ReadString('\n')
@@ -178,17 +178,17 @@ func TestFollowersShareALargeMessage(t *testing.T) {
 				}
 			}
 			free()
-			if len(f.sharedPieces()) != 1 {
-				t.Errorf("%s: members of pieces: %v", name, f.sharedPieces())
+			if len(f.sharedChunks()) != 1 {
+				t.Errorf("%s: members of chunks: %v", name, f.sharedChunks())
 			}
 			_, _ = second.Close(), late.Close()
-			f.awaitEmptyRoom()
-			waitFor(t, "the end of the piece", func() bool { return len(f.sharedPieces()) == 0 })
+			f.awaitMemoryReleased()
+			waitFor(t, "the end of the chunk", func() bool { return len(f.sharedChunks()) == 0 })
 		}
 	})
 }
 
-func TestRoomComesBackWhenClientsLeaveDuringTheRead(t *testing.T) {
+func TestMemoryComesBackWhenClientsLeaveDuringTheRead(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.storeLarge(2 * mib)
 	free := f.occupyReaders()
@@ -197,14 +197,14 @@ func TestRoomComesBackWhenClientsLeaveDuringTheRead(t *testing.T) {
 		before := f.broker.ResponseMemory().Stats().Used
 		c, _ := f.askSlowly(request)
 		conns = append(conns, c)
-		f.awaitRoom("a reservation", func(s budget.SemaphoreStats) bool { return s.Used > before })
+		f.awaitMemory("a reservation", func(s budget.SemaphoreStats) bool { return s.Used > before })
 	}
 	for _, c := range conns {
 		_ = c.(*net.TCPConn).SetLinger(0)
 		_ = c.Close()
 	}
 	free()
-	f.awaitEmptyRoom()
+	f.awaitMemoryReleased()
 }
 
 func TestStalledClientsAreCutOffOnlyWhenOthersWait(t *testing.T) {
@@ -221,10 +221,10 @@ func TestStalledClientsAreCutOffOnlyWhenOthersWait(t *testing.T) {
 		if f.broker.ResponseMemory().Stats().Used < 2*mib {
 			t.Fatal("cut off although nobody waits")
 		}
-		f.fillRoom(mib)
+		f.fillMemory(mib)
 		_, other := f.askSlowly(largeStreams["durable"])
-		f.awaitRoomWaiters(1)
-		f.awaitRoom("the cut", func(s budget.SemaphoreStats) bool {
+		f.awaitMemoryWaiters(1)
+		f.awaitMemory("the cut", func(s budget.SemaphoreStats) bool {
 			f.broker.AdvanceTimers(time.Second)
 			return f.broker.ResponseMemory().Stats().Waiting == 0
 		})
@@ -252,9 +252,9 @@ func TestSmallAnswersDoNotPileUp(t *testing.T) {
 	f.call("PUT", "/kv/n/k", strings.Repeat("x", 8<<10))
 	c, r := f.askSlowly(strings.Repeat(get("/kv/n/k"), 200))
 	for range 200 {
-		home := f.home(c)
-		home.on(func() {
-			for c := range home.conns {
+		connLoop := f.connLoop(c)
+		connLoop.on(func() {
+			for c := range connLoop.conns {
 				if n := c.net.Queued(); n > 3*budget.SmallBytes {
 					t.Errorf("%d bytes are queued", n)
 				}
@@ -264,15 +264,15 @@ func TestSmallAnswersDoNotPileUp(t *testing.T) {
 	}
 }
 
-// A stream whose next message has no room may wait for minutes, in which its client has to hear something.
-func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
+// A stream whose next message has no memory may wait for minutes, in which its client has to hear something.
+func TestStreamsWithoutMemoryShowThatTheyLive(t *testing.T) {
 	for _, size := range []int{2 * budget.SmallBytes, largeBytes} {
 		f := newFixture(t, "auto")
 		f.createTopic("t", 1)
 		s := f.follow("/broker/consume/t/g/0?offset=latest", wire.EventsType)
-		free := f.fillRoom(0)
+		free := f.fillMemory(0)
 		f.put(0, strings.Repeat("x", size))
-		f.awaitRoomWaiters(1)
+		f.awaitMemoryWaiters(1)
 		f.onLoops(func(l *loop) {
 			for c := range l.conns {
 				if c.stream != nil {
@@ -310,12 +310,12 @@ func TestPollReachesALargeMessageBesideABusyPartition(t *testing.T) {
 	}
 }
 
-// Slow followers keep a shared piece for as long as they like. That must cost their token, not the one that made it.
-func TestSlowFollowersDoNotKeepAnotherTokensRoom(t *testing.T) {
+// Slow followers keep a shared chunk for as long as they like. That must cost their token, not the one that made it.
+func TestSlowFollowersDoNotKeepAnotherTokensMemory(t *testing.T) {
 	const path, left = "/broker/consume/t/g/0?offset=", 8 * mib
 	f := newFixture(t, "auto")
 	f.createTopic("t", 1)
-	free := f.fillRoom(left)
+	free := f.fillMemory(left)
 	var slows []*bufio.Reader
 	quick := f.follow(path+"0", wire.EventsType)
 	for i := 0; i < 8; i += 2 {
@@ -332,14 +332,14 @@ func TestSlowFollowersDoNotKeepAnotherTokensRoom(t *testing.T) {
 		}
 	}
 	free()
-	for _, slow := range slows { // also those that have missed their piece
+	for _, slow := range slows { // also those that have missed their chunk
 		if _, err := slow.Discard(2 * mib); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// Metrics are how an operator sees that room is lacking, and many servers have only one token.
+// Metrics are how an operator sees that memory is lacking, and many servers have only one token.
 func TestMetricsDoNotQueueBehindTheirTokensReaders(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.createTopic("t", 200)
@@ -357,18 +357,18 @@ func TestMetricsDoNotQueueBehindTheirTokensReaders(t *testing.T) {
 	}
 }
 
-func TestTimingsAreResetOnceWhileTheyWaitForRoom(t *testing.T) {
+func TestTimingsAreResetOnceWhileTheyWaitForMemory(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.direct()
 	for _, r := range routes {
-		if r.access != broker.Anywhere && !r.is(global) { // enough for an answer that needs room
+		if r.access != broker.Anywhere && !r.is(global) { // enough for an answer that needs memory
 			method, _, _ := strings.Cut(Routes()[r.id], " ")
 			f.raw(method, strings.NewReplacer("{", "", "}", "", "...", "").Replace(r.path), "")
 		}
 	}
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	_, r := f.askSlowly(get("/admin/timing?reset=1"))
-	f.awaitRoomWaiters(1)
+	f.awaitMemoryWaiters(1)
 	free()
 	if status, body := answer(t, r, "GET"); status != 200 || !strings.Contains(string(body), "/broker/commit") {
 		t.Errorf("%d: the timings before the reset are lost: %.200s", status, body)
@@ -376,17 +376,17 @@ func TestTimingsAreResetOnceWhileTheyWaitForRoom(t *testing.T) {
 }
 
 // Clients such as nc close their end after the request, and cannot know that it will wait.
-func TestHalfClosedClientIsAnsweredAfterAWaitForRoom(t *testing.T) {
+func TestHalfClosedClientIsAnsweredAfterAWaitForMemory(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.storeLarge(largeBytes)
 		for _, request := range []string{
 			get("/broker/consume/t/g/0?offset=0"), get("/kv/n/k"), get("/openapi.json"),
 		} {
-			free := f.fillRoom(0)
+			free := f.fillMemory(0)
 			c, r := f.dial()
 			fmt.Fprint(c, request)
-			f.awaitRoomWaiters(1)
+			f.awaitMemoryWaiters(1)
 			_ = c.(*net.TCPConn).CloseWrite()
 			f.call("GET", "/health", "") // by now the loop has seen that
 			free()

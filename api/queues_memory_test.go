@@ -14,7 +14,7 @@ import (
 )
 
 // The leader has committed the leases and answered. It is not silent, so a new leader is no reason to give up on it.
-func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
+func TestAnswerThatWaitsForMemoryOutlastsItsLeader(t *testing.T) {
 	testkit.Slow(t)
 	leader := newLeader(t, "auto", 1)
 	leader.queueFixture(1, "")
@@ -23,12 +23,12 @@ func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
 	c, r := f.dial()
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 	leader.awaitWaiting(1)
-	free := f.fillRoom(0)
+	free := f.fillMemory(0)
 	leader.enqueue("", strings.Repeat("x", largeBytes))
 	waitFor(t, "the answer", func() (left bool) {
 		l.on(func() {
 			for c := range l.conns {
-				left = left || (c.call != nil && c.call.crowded.Load())
+				left = left || (c.call != nil && c.call.awaitsMemory.Load())
 			}
 		})
 		return left
@@ -50,10 +50,10 @@ func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 			f.queueFixture(1, "")
 			host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
 			c, _ := f.dial()
-			for (f.home(c) != host) != elsewhere {
+			for (f.connLoop(c) != host) != elsewhere {
 				c, _ = f.dial()
 			}
-			home := f.home(c)
+			connLoop := f.connLoop(c)
 			fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 			f.awaitWaiting(1)
 			var worker *conn
@@ -65,7 +65,7 @@ func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 			release := f.enqueueAndHoldRead(t)
 			_ = c.Close()
 			waitFor(t, "the close", func() (gone bool) {
-				home.on(func() { gone = worker.gone() })
+				connLoop.on(func() { gone = worker.gone() })
 				return gone
 			})
 			release()
@@ -77,14 +77,14 @@ func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 	}
 }
 
-// Room is about the bytes of the answer, which may be six times those of its messages.
-func TestTakeWithoutRoomIsSmallAsItIsSent(t *testing.T) {
+// Memory is about the bytes of the answer, which may be six times those of its messages.
+func TestTakeWithoutMemoryIsSmallAsItIsSent(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	for range 5 {
 		f.enqueue("", strings.Repeat("\x01", 4<<10))
 	}
-	f.fillRoom(0)
+	f.fillMemory(0)
 	_, page, _ := f.raw("GET", "/broker/consume/t/g/0?offset=0", "")
 	status, text, _ := f.raw("POST", queuePath+"/take?limit=5", "")
 	if status != 200 || len(text) > 2*budget.SmallBytes {
@@ -93,12 +93,12 @@ func TestTakeWithoutRoomIsSmallAsItIsSent(t *testing.T) {
 }
 
 // A message that is not due is part of no answer, so its size is no reason to refuse one.
-func TestLargeDelayedMessageNeedsNoRoom(t *testing.T) {
+func TestLargeDelayedMessageNeedsNoMemory(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.queueFixture(1, "")
 	f.enqueue("delay_ms=3600000", strings.Repeat("x", largeBytes))
 	f.enqueue("", "small")
-	f.fillRoom(0)
+	f.fillMemory(0)
 	if status, text, _ := f.raw("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"small"`) {
 		t.Errorf("%d %s", status, text)
 	}

@@ -17,14 +17,19 @@ type bodySchema struct {
 	AnyOf      []*bodySchema          `yaml:"anyOf"`
 	Properties map[string]*bodySchema `yaml:"properties"`
 	Items      *bodySchema            `yaml:"items"`
+
+	visiting bool // a filter may contain itself
 }
 
 // topicBodies returns a value of s for each field in it that names a topic, with "probe" there and nothing else.
 func (s *bodySchema) topicBodies(field string, schemas map[string]*bodySchema) (bodies []string) {
-	if s == nil {
+	if s == nil || s.visiting {
 		return nil
 	}
-	if s.Items == nil && (strings.Contains(field, "topic") || slices.Contains([]string{"push", "pull", "into"}, field)) {
+	s.visiting = true
+	defer func() { s.visiting = false }()
+	isTopic := strings.Contains(field, "topic") || slices.Contains([]string{"push", "pull", "into"}, field)
+	if isTopic && s.Items == nil {
 		return []string{`"probe"`}
 	}
 	parts := slices.Concat(s.AllOf, s.OneOf, s.AnyOf)

@@ -32,7 +32,7 @@ func TestResetOfManyPartitionsOnAFullDisk(t *testing.T) {
 	}
 }
 
-// Where only unfinished jobs are retained, it is the workers or a purge that make room.
+// Where only unfinished jobs are retained, it is the workers or a purge that free space.
 func TestPausedQueueResumesOnAFullDisk(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) {
 		o.Shortage, o.ShortBatchBytes = func() aof.Shortage { return aof.NoData }, aof.ShortBatchBytes

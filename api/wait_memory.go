@@ -11,13 +11,13 @@ import (
 	"ayder/internal/budget"
 )
 
-// errNoRoom makes a request wait for room, and is its answer if that takes too long.
-var errNoRoom = problem.Overloaded.With("too many large responses are waiting for slow readers; try again")
+// errNoMemory makes a request wait for memory, and is its answer if that takes too long.
+var errNoMemory = problem.Overloaded.With("too many large responses are waiting for slow readers; try again")
 
-// room is a connection's part of the broker's ResponseMemory, for the response or the piece of a stream that is being
-// made. Whoever makes that uses it, on any loop or goroutine. The claim ends with the response or with the connection,
-// so no path of a request can leak it.
-type room struct {
+// responseMemory is a connection's part of the broker's ResponseMemory, for the response or the chunk of a stream that
+// is being made. Whoever makes that uses it, on any loop or goroutine. The claim ends with the response or with the
+// connection, so no path of a request can leak it.
+type responseMemory struct {
 	conn  *conn
 	token *auth.Scope
 	claim atomic.Pointer[budget.Claim] // nil while all is small; the connection's loop may release it at any time
@@ -25,18 +25,18 @@ type room struct {
 	last int // size of the last text that was made off the loop; the next is probably alike
 
 	// Of one attempt at rendering.
-	loop    *loop         // whose turn it takes; nil if that need not be counted
-	inline  int           // bytes that may be rendered in that turn
-	piece   int           // bytes that a piece of a stream may have; 0: it is no stream
-	allowed int           // bytes that fit
-	need    int           // bytes that did not fit; 0: all did
-	aside   bool          // they would, but not on the loop
-	pacer   *broker.Pacer // of the worker that makes it, if any
+	loop       *loop         // whose turn it takes; nil if that need not be counted
+	inline     int           // bytes that may be rendered in that turn
+	chunkBytes int           // bytes that a chunk of a stream may have; 0: it is no stream
+	allowed    int           // bytes that fit
+	need       int           // bytes that did not fit; 0: all did
+	offLoop    bool          // they would, but not on the loop
+	pacer      *broker.Pacer // of the worker that makes it, if any
 }
 
 // begin starts an attempt at a response, on l or, if that is nil, off the loops.
-func (r *room) begin(l *loop) *room {
-	r.loop, r.piece, r.allowed, r.need, r.aside = l, 0, budget.SmallBytes-1, 0, false
+func (r *responseMemory) begin(l *loop) *responseMemory {
+	r.loop, r.chunkBytes, r.allowed, r.need, r.offLoop = l, 0, budget.SmallBytes-1, 0, false
 	r.inline = loopRenderBytes
 	if r.last > loopRenderBytes { // the loop's work would be done again
 		r.inline = 0
@@ -45,30 +45,31 @@ func (r *room) begin(l *loop) *room {
 }
 
 // beginOnLoop is begin for a response that only the owner of its state can make. It ends early instead.
-func (r *room) beginOnLoop(l *loop) *room {
+func (r *responseMemory) beginOnLoop(l *loop) *responseMemory {
 	r.begin(l).inline = turnRenderBytes
 	return r
 }
 
-// beginPiece is begin for a stream. Pieces are short, and only some streams get a turn at a time.
-func (r *room) beginPiece() *room {
-	r.begin(nil).piece = ownPieceBytesMax
+// beginChunk is begin for a stream. Chunks are short, and only some streams get a turn at a time.
+func (r *responseMemory) beginChunk() *responseMemory {
+	r.begin(nil).chunkBytes = ownChunkBytesMax
 	return r
 }
 
 // Fits implements page.Limiter.
-func (r *room) Fits(size int) bool {
+func (r *responseMemory) Fits(size int) bool {
 	if r.pacer != nil {
 		r.pacer.Step()
 	}
 	if size <= r.allowed {
 		return true
 	}
-	if r.aside { // a poll goes on to its other partitions, whose smaller messages must not undo that
+	if r.offLoop { // a poll goes on to its other partitions, whose smaller messages must not undo that
 		return false
 	}
-	allowed := size + roomStepBytes
-	if r.piece > 0 && size > min(r.piece, r.allowed+ownPieceBytesMax) { // a large piece shares large messages too
+	allowed := size + memoryStepBytes
+	if r.chunkBytes > 0 && size > min(r.chunkBytes, r.allowed+ownChunkBytesMax) {
+		// A large chunk shares large messages too.
 		allowed = 0
 	} else if !r.reserve(allowed, nil) {
 		allowed = size
@@ -77,13 +78,13 @@ func (r *room) Fits(size int) bool {
 		}
 	}
 	if l := r.loop; l != nil && allowed > 0 {
-		r.aside = size > r.inline || (r.allowed < budget.SmallBytes && l.rendered >= turnRenderBytes)
-		if !r.aside {
+		r.offLoop = size > r.inline || (r.allowed < budget.SmallBytes && l.rendered >= turnRenderBytes)
+		if !r.offLoop {
 			allowed = min(allowed, r.inline)
 			l.rendered += allowed - r.allowed
 		}
 	}
-	if allowed == 0 || r.aside {
+	if allowed == 0 || r.offLoop {
 		r.need = size
 		return false
 	}
@@ -91,7 +92,7 @@ func (r *room) Fits(size int) bool {
 	return true
 }
 
-func (r *room) reserve(size int, ready func()) bool {
+func (r *responseMemory) reserve(size int, ready func()) bool {
 	claim := r.claim.Load()
 	if claim == nil {
 		claim = r.conn.loop.server.broker.ClaimMemory(r.token)
@@ -107,14 +108,14 @@ func (r *room) reserve(size int, ready func()) bool {
 
 // check tells how an attempt has ended that has rendered so many messages. broker.ErrCold says that it must be made
 // again off the loop.
-func (r *room) check(count int, err error) error {
+func (r *responseMemory) check(count int, err error) error {
 	switch {
-	case r.aside || errors.Is(err, broker.ErrCold):
+	case r.offLoop || errors.Is(err, broker.ErrCold):
 		return broker.ErrCold
 	case err != nil:
 		return problem.Damaged.With("%v", err)
 	case count == 0 && r.need > 0:
-		return errNoRoom
+		return errNoMemory
 	}
 	return nil
 }
@@ -128,11 +129,11 @@ type rendering struct {
 }
 
 // offload makes another attempt off the loop, in a buffer of the pool, and calls done on l. It waits for the disk
-// unless the last attempt was only set aside. Jobs that hold room are bounded by it, and not refused.
-func (r *room) offload(l *loop, text rendering, done func(error)) error {
-	buffers, block, piece := l.server.broker.Buffers(), !r.aside, r.piece
-	size := max(min(text.size, max(r.last, wire.PageBytes)), r.need) + roomStepBytes
-	r.begin(nil).piece = piece
+// unless the last attempt only had to leave the loop. Jobs that hold memory are bounded by it, and not refused.
+func (r *responseMemory) offload(l *loop, text rendering, done func(error)) error {
+	buffers, block, chunk := l.server.broker.Buffers(), !r.offLoop, r.chunkBytes
+	size := max(min(text.size, max(r.last, wire.PageBytes)), r.need) + memoryStepBytes
+	r.begin(nil).chunkBytes = chunk
 	job := func(reader broker.Reader) error {
 		*text.out = buffers.Get(size)
 		r.pacer = &broker.Pacer{EveryNs: renderPaceNs}
@@ -148,11 +149,11 @@ func (r *room) offload(l *loop, text rendering, done func(error)) error {
 				done(err)
 				return
 			}
-			r.begin(nil).piece, block = piece, true
+			r.begin(nil).chunkBytes, block = chunk, true
 			buffers.Put(*text.out)
 			l.broker.OffloadAnyway(job, done)
 		})
-	case piece > 0 || r.claim.Load().Bytes() > 0:
+	case chunk > 0 || r.claim.Load().Bytes() > 0:
 		l.broker.OffloadAnyway(job, done)
 	default:
 		return l.broker.Offload(job, done)
@@ -161,7 +162,7 @@ func (r *room) offload(l *loop, text rendering, done func(error)) error {
 }
 
 // finishRendered answers x with a body that offload has made.
-func (l *loop) finishRendered(x kept, r reply) {
+func (l *loop) finishRendered(x detachedRequest, r reply) {
 	c, closes, body := x.conn, x.flags&wantsClose != 0, append(r.body, r.ending()...)
 	if x.flags&isHead != 0 {
 		body = body[:0]
@@ -170,8 +171,8 @@ func (l *loop) finishRendered(x kept, r reply) {
 	l.at(c.loop, func() { c.deliver(true, closes, body, head) })
 }
 
-// give queues a buffer of the pool, and returns it there when it is not needed any more.
-func (c *conn) give(p []byte) {
+// writePooled queues a buffer of the pool, and returns it there when it is not needed any more.
+func (c *conn) writePooled(p []byte) {
 	buffers := c.loop.server.broker.Buffers()
 	if len(p) < lendBytesMin {
 		c.net.Write(p)
@@ -182,27 +183,27 @@ func (c *conn) give(p []byte) {
 	c.net.AfterSent(func() { buffers.Put(p) })
 }
 
-// atHome runs the rest of a handler on the connection's loop. All connections share the loop that owns the state, so
-// that only decides what a response holds. rest must not use the slices of x.args.
-func (l *loop) atHome(x *exchange, rest handler) (reply, error) {
-	home := x.conn.loop
-	if home == l {
+// onConnLoop runs the rest of a handler on the connection's loop. All connections share the loop that owns the state,
+// so that only decides what a response holds. rest must not use the slices of x.args.
+func (l *loop) onConnLoop(x *exchange, rest handler) (reply, error) {
+	connLoop := x.conn.loop
+	if connLoop == l {
 		return rest(l, x)
 	}
-	k := l.keep(x)
-	l.net.Send(home.net, func() {
-		home.decode(k.exchange)
-		if r, err := rest(home, k.exchange); err != nil {
-			home.refuse(k.exchange, err)
+	k := l.detach(x)
+	l.net.Send(connLoop.net, func() {
+		connLoop.decode(k.exchange)
+		if r, err := rest(connLoop, k.exchange); err != nil {
+			connLoop.refuse(k.exchange, err)
 		} else if !r.later {
-			home.responder.finish(k.conn, &k.meta, 0, &r)
+			connLoop.responder.finish(k.conn, &k.meta, 0, &r)
 		}
 	})
 	return reply{later: true}, nil
 }
 
 // await posts then to l once it holds what the last attempt lacked.
-func (r *room) await(l *loop, then func()) {
+func (r *responseMemory) await(l *loop, then func()) {
 	if ready := func() { l.net.Post(then) }; r.reserve(r.need, ready) {
 		ready()
 	}
@@ -210,17 +211,18 @@ func (r *room) await(l *loop, then func()) {
 
 // adopt takes over a claim that was made elsewhere for the response that is about to be queued, which would otherwise
 // count twice. It runs on the connection's loop.
-func (r *room) adopt(claim *budget.Claim) {
+func (r *responseMemory) adopt(claim *budget.Claim) {
 	r.claim.Swap(claim).Release()
 	if r.conn.closed.Load() {
 		claim.Release()
 	}
 }
 
-func (r *room) release() { r.claim.Load().Release() }
+func (r *responseMemory) release() { r.claim.Load().Release() }
 
-// queued is called on the connection's loop, which has just been given size bytes. They hold room until they are sent.
-func (r *room) queued(size int) {
+// queued is called on the connection's loop, which has just been given size bytes. They hold memory until they are
+// sent.
+func (r *responseMemory) queued(size int) {
 	if size < budget.SmallBytes && r.claim.Load() == nil {
 		return
 	}

@@ -10,12 +10,12 @@ import (
 	"ayder/broker"
 )
 
-// holds keeps a loop's requests that cannot go on until something changes in the cluster: there is no leader to serve
-// them, or this node lacks a write that they must see (ownwrites.go). Nothing of a held request has been done, and its
-// connection runs nothing else, so it can be run again from the start.
-type holds struct {
+// heldRequests keeps a loop's requests that cannot go on until something changes in the cluster: there is no leader to
+// serve them, or this node lacks a write that they must see (ownwrites.go). Nothing of a held request has been done,
+// and its connection runs nothing else, so it can be run again from the start.
+type heldRequests struct {
 	loop    *loop
-	waiting map[*hold]struct{} // those of this loop's connections
+	waiting map[*heldRequest]struct{} // those of this loop's connections
 
 	failingIn    *broker.Epoch // in which forwarding last failed; nil once it has worked again
 	failingSince int64
@@ -23,7 +23,7 @@ type holds struct {
 
 // add reruns x when the epoch ends, or at the latest at until. It returns false if that time has passed, too much is
 // held already, or the server stops and has made its last call.
-func (hs *holds) add(x *exchange, epoch *broker.Epoch, until int64) bool {
+func (hs *heldRequests) add(x *exchange, epoch *broker.Epoch, until int64) bool {
 	l, size := hs.loop, int64(heldOverheadBytes+len(x.head)+len(x.body))
 	if at := now(); until <= at || (l.draining && l.lastCall <= at) {
 		return false
@@ -33,38 +33,38 @@ func (hs *holds) add(x *exchange, epoch *broker.Epoch, until int64) bool {
 		l.server.heldBytes.Add(-size)
 		return false
 	}
-	h := &hold{x: l.keep(x), size: size}
-	home := x.conn.loop
-	l.at(home, func() {
-		home.holds.waiting[h] = struct{}{}
-		home.counters.Held.Add(1)
-		home.broker.SetTimer(&h.timer, until, func(int64) { h.end(home) })
-		h.forget = context.AfterFunc(epoch, func() { home.net.Post(func() { h.end(home) }) })
+	h := &heldRequest{x: l.detach(x), size: size}
+	connLoop := x.conn.loop
+	l.at(connLoop, func() {
+		connLoop.held.waiting[h] = struct{}{}
+		connLoop.counters.Held.Add(1)
+		connLoop.broker.SetTimer(&h.timer, until, func(int64) { h.end(connLoop) })
+		h.forget = context.AfterFunc(epoch, func() { connLoop.net.Post(func() { h.end(connLoop) }) })
 	})
 	return true
 }
 
 // endAll reruns the held requests now.
-func (hs *holds) endAll() {
+func (hs *heldRequests) endAll() {
 	for _, h := range slices.Collect(maps.Keys(hs.waiting)) {
 		h.end(hs.loop)
 	}
 }
 
-// hold is one held request. It belongs to its connection's loop.
-type hold struct {
-	x      kept
+// heldRequest is one held request. It belongs to its connection's loop.
+type heldRequest struct {
+	x      detachedRequest
 	size   int64 // its share of heldBytesMax
 	timer  broker.Timer
 	forget func() bool
 }
 
 // end reruns the request, unless its connection is gone. A client that has only closed its end may still be reading.
-func (h *hold) end(l *loop) {
-	if _, waiting := l.holds.waiting[h]; !waiting {
+func (h *heldRequest) end(l *loop) {
+	if _, waiting := l.held.waiting[h]; !waiting {
 		return
 	}
-	delete(l.holds.waiting, h)
+	delete(l.held.waiting, h)
 	l.server.heldBytes.Add(-h.size)
 	l.counters.Held.Add(-1)
 	l.broker.StopTimer(&h.timer)
@@ -77,7 +77,7 @@ func (h *hold) end(l *loop) {
 // forLeader holds x for the rest of the election that began at since. So a node that has long been without a leader
 // holds nothing. One that hears from nobody gives up after one round: it may be cut off, and its client could be using
 // the next leader by then.
-func (hs *holds) forLeader(x *exchange, epoch *broker.Epoch, since int64) bool {
+func (hs *heldRequests) forLeader(x *exchange, epoch *broker.Epoch, since int64) bool {
 	s, heard := hs.loop.server, since
 	for _, m := range s.broker.Status().Members {
 		if !m.LastContact.IsZero() {
@@ -93,7 +93,7 @@ func (hs *holds) forLeader(x *exchange, epoch *broker.Epoch, since int64) bool {
 
 // afterFailure is forLeader for a request that could not be forwarded. The leader has probably died, and Raft has yet
 // to notice. If it is only its HTTP port that cannot be reached, the failures outlast an election.
-func (hs *holds) afterFailure(x *exchange, epoch *broker.Epoch) bool {
+func (hs *heldRequests) afterFailure(x *exchange, epoch *broker.Epoch) bool {
 	if hs.failingIn != epoch {
 		hs.failingIn, hs.failingSince = epoch, now()
 	}
@@ -101,9 +101,10 @@ func (hs *holds) afterFailure(x *exchange, epoch *broker.Epoch) bool {
 }
 
 // forRoutes holds x while this cluster takes over its name, which is quick once all clusters have the routes.
-func (hs *holds) forRoutes(x *exchange) error {
-	if hs.add(x, hs.loop.server.broker.LeaderEpoch(), min(now()+int64(settleLookEvery), x.complete+int64(settleWait))) {
+func (hs *heldRequests) forRoutes(x *exchange) error {
+	until := min(now()+int64(handoverPollInterval), x.complete+int64(handoverWaitMax))
+	if hs.add(x, hs.loop.server.broker.LeaderEpoch(), until) {
 		return nil
 	}
-	return x.unsettled
+	return x.handoverErr
 }

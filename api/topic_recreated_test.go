@@ -102,19 +102,19 @@ func TestLeavingATopicMadeAnew(t *testing.T) {
 }
 
 // home is the loop of c, once one has accepted it.
-func (f *fixture) home(c net.Conn) (home *loop) {
+func (f *fixture) connLoop(c net.Conn) (connLoop *loop) {
 	f.t.Helper()
 	waitFor(f.t, "the connection", func() bool {
 		f.onLoops(func(l *loop) {
 			for x := range l.conns {
 				if x.net.RemoteAddr() == c.LocalAddr().String() {
-					home = l
+					connLoop = l
 				}
 			}
 		})
-		return home != nil
+		return connLoop != nil
 	})
-	return home
+	return connLoop
 }
 
 // TestLeavingBeforeTheWait: a client goes while its request looks for messages that are young enough. There are none,
@@ -147,7 +147,7 @@ func (f *fixture) leaveWhileReading(p, before int) {
 	c, r := f.dial()
 	fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?offset=latest&wait_ms=1", before)))
 	answer(f.t, r, "GET")
-	home, free := f.home(c), make(chan struct{})
+	connLoop, free := f.connLoop(c), make(chan struct{})
 	reading, goOn := make(chan struct{}), make(chan struct{})
 	f.log.Set(func(m *memLog) { m.Gate = func() { reading <- struct{}{}; <-goOn } })
 	fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?from_ts_ms=%d&wait_ms=30000", p,
@@ -155,20 +155,20 @@ func (f *fixture) leaveWhileReading(p, before int) {
 	<-reading
 	f.log.Set(func(m *memLog) { m.Gate = nil })
 	for _, l := range f.server.loops {
-		if l != home {
+		if l != connLoop {
 			l.net.Post(func() { <-free })
 		}
 	}
 	_ = c.(*net.TCPConn).SetLinger(0)
 	_ = c.Close()
 	waitFor(f.t, "the end of the connection", func() (gone bool) {
-		home.on(func() { gone = len(home.conns) == 0 })
+		connLoop.on(func() { gone = len(connLoop.conns) == 0 })
 		return gone
 	})
 	goOn <- struct{}{}
 	done := make(chan struct{}) // the other readers are occupied, so this job follows that read
-	home.on(func() {
-		home.broker.OffloadAnyway(func(broker.Reader) error { return nil }, func(error) { close(done) })
+	connLoop.on(func() {
+		connLoop.broker.OffloadAnyway(func(broker.Reader) error { return nil }, func(error) { close(done) })
 	})
 	<-done
 	close(free)
@@ -182,19 +182,21 @@ func TestLeadershipEndsBeforeTheStream(t *testing.T) {
 	c, r := f.dial()
 	fmt.Fprint(c, get("/health"))
 	answer(t, r, "GET")
-	home, p := f.home(c), 0
-	for topic.Partition(uint32(p)).Shard() == home.index {
+	connLoop, p := f.connLoop(c), 0
+	for topic.Partition(uint32(p)).Shard() == connLoop.index {
 		p++
 	}
-	own := slices.IndexFunc(broker.Partitions(topic), func(p *engine.Partition) bool { return p.Shard() == home.index })
+	own := slices.IndexFunc(broker.Partitions(topic), func(p *engine.Partition) bool {
+		return p.Shard() == connLoop.index
+	})
 	f.manual()
 	f.must("POST", fmt.Sprint("/broker/topics/t/produce?timeout_ms=0&partition=", own), "to be lost")
 	f.await(1)
-	free, forwarded := make(chan struct{}), home.counters.ForwardedOut.Load()
+	free, forwarded := make(chan struct{}), connLoop.counters.ForwardedOut.Load()
 	f.server.loops[topic.Partition(uint32(p)).Shard()].net.Post(func() { <-free })
 	fmt.Fprint(c, strings.Replace(get(fmt.Sprintf("/broker/consume/t/g/%d?consistency=leader", p)), "Host:",
 		"Accept: application/x-ndjson\r\nHost:", 1))
-	waitFor(t, "the other loop's turn", func() bool { return home.counters.ForwardedOut.Load() > forwarded })
+	waitFor(t, "the other loop's turn", func() bool { return connLoop.counters.ForwardedOut.Load() > forwarded })
 	f.lose()
 	close(free)
 	if status, text := answer(t, r, "GET"); status != 200 || text != "" {

@@ -18,15 +18,15 @@ import (
 // errLater ends a run of a request that goes on elsewhere: in another cluster, or once its body has been read.
 var errLater = errors.New("the request is answered later")
 
-// findHome returns nil if x belongs in this cluster, and otherwise sends it on or refuses it. It comes before anything
-// that depends on this cluster's state, so a request for another does not wait for an election here.
-func (l *loop) findHome(x *exchange) error {
+// routeToCluster returns nil if x belongs in this cluster, and otherwise sends it on or refuses it. It comes before
+// anything that depends on this cluster's state, so a request for another does not wait for an election here.
+func (l *loop) routeToCluster(x *exchange) error {
 	router := l.server.options.Router
-	x.unsettled = nil
+	x.handoverErr = nil
 	if x.route.role == 0 && x.Access == broker.Anywhere { // every node answers these alike, or for itself
 		return nil
 	}
-	mark, chosen := x.req.Lookup("ayder-routed"), x.steering("ayder-cluster")
+	mark, chosen := x.req.Lookup("ayder-routed"), x.routingHeader("ayder-cluster")
 	switch {
 	case router == nil && mark != nil:
 		return problem.RoutesDiffer.With("another cluster has forwarded this request to a node without --routes-file")
@@ -35,7 +35,7 @@ func (l *loop) findHome(x *exchange) error {
 	case router == nil:
 		return nil
 	}
-	h := home{router: router, view: router.View()}
+	h := clusterResolver{router: router, view: router.View()}
 	if mark != nil && !x.owned && string(mark) != routing.Mark(h.view.Self, h.view.Hash) {
 		return problem.RoutesDiffer.With("the request was forwarded to the cluster and routes %q, but this node has "+
 			"%q; all nodes need the same routes and remotes", mark, routing.Mark(h.view.Self, h.view.Hash))
@@ -54,7 +54,7 @@ func (l *loop) findHome(x *exchange) error {
 		h.addNamesOf(x)
 	}
 	if h.err != nil || h.cluster == nil || h.cluster.Name == h.view.Self {
-		x.unsettled = h.unsettled
+		x.handoverErr = h.handoverErr
 		return h.err
 	}
 	if _, forwarded := proxy.Forwarded(x.req); forwarded || mark != nil { // so a request is routed only once
@@ -64,8 +64,9 @@ func (l *loop) findHome(x *exchange) error {
 	return l.toCluster(x, h.cluster, h.view.Hash)
 }
 
-// steering returns a header field that chooses the cluster. A ticket does not cover it, so its holder has no such say.
-func (x *exchange) steering(field string) []byte {
+// routingHeader returns a header field that chooses the cluster. A ticket does not cover it, so its holder has no such
+// say.
+func (x *exchange) routingHeader(field string) []byte {
 	value := x.req.Lookup(field)
 	if value != nil {
 		if _, ticket := x.splitTicket(); ticket != nil {
@@ -94,18 +95,18 @@ type name struct {
 	text []byte
 }
 
-// home finds the one cluster of a request's names.
-type home struct {
-	router    *routing.Router
-	view      *routing.View
-	cluster   *routing.Cluster // nil while nothing has decided
-	first     name             // that has decided; none if the client has
-	err       error
-	unsettled error // this cluster does not serve one of the names yet
+// clusterResolver finds the one cluster of a request's names.
+type clusterResolver struct {
+	router      *routing.Router
+	view        *routing.View
+	cluster     *routing.Cluster // nil while nothing has decided
+	first       name             // that has decided; none if the client has
+	err         error
+	handoverErr error // this cluster does not serve one of the names yet
 }
 
-func (h *home) addNamesOf(x *exchange) {
-	h.add(name{"topic", x.steering("ayder-topic")}, "")
+func (h *clusterResolver) addNamesOf(x *exchange) {
+	h.add(name{"topic", x.routingHeader("ayder-topic")}, "")
 	told := h.cluster != nil
 	h.addStored(name{"topic", x.args.topic})
 	h.addStored(name{"namespace", x.args.namespace})
@@ -126,14 +127,14 @@ func (h *home) addNamesOf(x *exchange) {
 }
 
 // addStored is add for a name that has data.
-func (h *home) addStored(n name) {
-	if h.add(n, "") == h.view.Self && h.unsettled == nil {
-		h.unsettled = h.router.CheckHome(n.kind, n.text)
+func (h *clusterResolver) addStored(n name) {
+	if h.add(n, "") == h.view.Self && h.handoverErr == nil {
+		h.handoverErr = h.router.CheckHome(n.kind, n.text)
 	}
 }
 
 // add returns the cluster of n, unless n is empty.
-func (h *home) add(n name, advice string) (owner string) {
+func (h *clusterResolver) add(n name, advice string) (owner string) {
 	if len(n.text) == 0 || h.err != nil {
 		return ""
 	}
@@ -184,7 +185,7 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 	case len(x.body) <= inlineNamesBytes:
 		x.named = namesIn(path, x.body)
 	case len(x.body) <= wire.TextBytesMax: // every cluster refuses a larger one
-		return l.prepare(x, func(k kept) error {
+		return l.prepare(x, func(k detachedRequest) error {
 			k.named = namesIn(path, k.body)
 			return nil
 		})

@@ -33,7 +33,7 @@ func (f *fixture) followChat(offset string) func() string {
 func TestEventsKeepCharactersWhole(t *testing.T) {
 	eachStreamSetup(t, func(t *testing.T, f *fixture) {
 		_, h := f.onStream(201, "PUT", chat, "", "Content-Type", "text/plain")
-		live, shared := f.followChat("-1"), strings.Repeat("x", 2*ownPieceBytesMax)
+		live, shared := f.followChat("-1"), strings.Repeat("x", 2*ownChunkBytesMax)
 		live()
 		for i, step := range [][2]string{
 			{"Gr\xc3", "Gr"},
