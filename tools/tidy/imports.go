@@ -48,7 +48,7 @@ var arrows = map[string][]string{
 		"backup", "backup/objstore", "aof", "aof/repair", "internal/record", "internal/textfile",
 	},
 	"backup/archive/archivetest": {"aof", "test/testkit"},
-	"backup/objstore":            {"aof"},
+	"backup/objstore":            {"aof", "internal/atomicfile"},
 
 	// The HTTP face. It writes only through the broker.
 	"api": {
@@ -131,7 +131,7 @@ var arrows = map[string][]string{
 	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
 	"aof/internal/cold":   {"aof/internal/disk", "internal/record", "internal/codec"},
 	"aof/internal/format": {"aof/internal/cold", "aof/internal/disk", "internal/codec", "internal/record"},
-	"aof/internal/disk":   {"internal/uring"},
+	"aof/internal/disk":   {"internal/atomicfile", "internal/uring"},
 	// Raft around the same log.
 	"raftlog": {
 		"aof", "aof/repair", "raftlog/internal/transport", "internal/record", "internal/budget",

@@ -42,13 +42,13 @@
 //	checkpoints.mu      while a checkpoint is written or verified, or asked what it covers
 //	reserve.mu          while a write that has found the disk full uses the reserved space
 //	Log.maintenance     while a new file is put in place, or a segment is removed or truncated
-//	Log.cuts            against lookups by index, and a splice's choice of segments
-//	segmentFiles.swaps  against readers that open the file by its name
+//	Log.lookupMu        against lookups by index, and a splice's choice of segments
+//	files.renameMu      against readers that open the file by its name
 //	Log.mu              for the list of segments
 //
 // So at most one of the first four writes a segment at any time. A refill does not take reclaimer.mu. It and a rewrite
 // both claim the flag segment.replacing, which stands for the temporary names, and the loser gives up. Only the first
-// segment of a merge is claimed, so every writer checks under Log.cuts, just before its rename, that its input is still
+// segment of a merge is claimed, so every writer checks under lookupMu, just before its rename, that its input is still
 // the log's, and else discards its copy. The same check keeps a merge from crossing the end of what a splice has kept.
 //
 // Sweep and Verify hold none of aof's locks above while they read frames. Like a consumer, they go on with the file
