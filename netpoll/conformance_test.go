@@ -490,6 +490,9 @@ func TestShutdownDrains(t *testing.T) {
 			t.Error("the port is still open")
 		}
 		s.Loops()[0].Post(func() { t.Error("ran after the end") })
+		if s.Loops()[0].TryPost(func() {}) {
+			t.Error("TryPost accepts after the end")
+		}
 	})
 }
 

@@ -90,6 +90,30 @@ func newTestConn(l *Loop) *Conn {
 	return c
 }
 
+func TestTryPostRefusesWhileTheQueueIsFull(t *testing.T) {
+	l, sys := newTestLoop(t, &funcs{}, Options{})
+	ran := 0
+	count := func() { ran++ }
+	l.Post(count)
+	for waiting := 1; waiting < LoopPostsMax; waiting++ {
+		if !l.TryPost(count) {
+			t.Fatalf("refused while %d functions wait", waiting)
+		}
+	}
+	if l.TryPost(func() { t.Error("a refused function ran") }) {
+		t.Error("TryPost has no limit")
+	}
+	l.Post(count)
+	l.endTurn()
+	if ran != LoopPostsMax+1 {
+		t.Errorf("%d functions ran, want %d", ran, LoopPostsMax+1)
+	}
+	sys.wakes = 0
+	if !l.TryPost(count) || sys.wakes != 1 {
+		t.Error("an empty queue refuses, or the loop is not woken")
+	}
+}
+
 func TestPauseCostsNothingUntilMuchHasCome(t *testing.T) {
 	var shown int
 	h := &funcs{data: func(_ *Conn, b []byte) int { shown += len(b); return len(b) }}

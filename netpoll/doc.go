@@ -1,7 +1,7 @@
 // Package netpoll moves bytes between sockets and a Handler. It knows nothing about HTTP.
 //
 // A Server has one or more Loops. A loop is a thread that owns its connections and runs every Handler callback for
-// them. Other goroutines reach a loop only through Post. A turn of the loop is the same on both backends:
+// them. Other goroutines reach a loop only through Post or TryPost. A turn is the same on both backends:
 //
 //	completions ──▶ Handler.Data … ──▶ posted functions ──▶ resumed connections ──▶ deadlines
 //	     ▲                                                                             │

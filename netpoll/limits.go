@@ -13,6 +13,8 @@ const (
 	InputMaxDefault = 8<<20 + 64<<10
 	// LoopsMax is how many loops a server may have.
 	LoopsMax = 64
+	// LoopPostsMax is how many functions may wait in a loop's queue before TryPost refuses.
+	LoopPostsMax = 16384
 	// PausedInputBytes is how much a paused connection goes on gathering before its receiving is cancelled. Below
 	// it a pause costs nothing, which is right for the usual pause of one commit.
 	PausedInputBytes = 64 << 10

@@ -101,6 +101,16 @@ func (l *Loop) Post(fn func()) {
 	l.sys.wake()
 }
 
+// TryPost is Post with a limit. It returns false, and drops fn, if LoopPostsMax functions wait already or the loop has
+// ended. Concurrent callers may each pass the limit by one. For any goroutine.
+func (l *Loop) TryPost(fn func()) bool {
+	if l.posts.Len() >= LoopPostsMax || l.finished.Load() {
+		return false
+	}
+	l.Post(fn)
+	return true
+}
+
 // Send is Post to a loop of the same server, put off until BeforeWait has returned. All that a turn has for one loop
 // then costs one lock and one wake-up. Functions that were sent keep their order, but a later Post may overtake them.
 func (l *Loop) Send(to *Loop, fn func()) {
