@@ -330,6 +330,9 @@ func TestTLSRequestAllocatesNothing(t *testing.T) {
 	if testkit.Race {
 		t.Skip("the race detector allocates")
 	}
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	l, f := newTestLoop(t, echoing(), Options{})
 	p := newTLSPeer(t, l, serverTLS(t), tls.VersionTLS13)
 	var requests [][]byte
@@ -350,16 +353,12 @@ func TestTLSRequestAllocatesNothing(t *testing.T) {
 
 func TestIdleTLSConnectionKeepsNoRecord(t *testing.T) {
 	needsKnownTLS(t)
-	// What earlier tests have left may be freed during a measurement. A record that is kept shows in all.
-	var each []int
-	for range 10 {
-		n := idleTLSBytes(t)
-		if n > 0 && n <= 12<<10 {
-			return
-		}
-		each = append(each, n)
+	if !testkit.OwnProcess(t) {
+		return
 	}
-	t.Errorf("%d bytes for each connection", each)
+	if n := idleTLSBytes(t); n <= 0 || n > 12<<10 {
+		t.Errorf("%d bytes for each connection", n)
+	}
 }
 
 // idleTLSBytes is the heap of a connection that has received large records.

@@ -227,6 +227,9 @@ func TestTurnAllocatesNothing(t *testing.T) {
 	if testkit.Race {
 		t.Skip("the race detector allocates")
 	}
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	h := &parking{}
 	s, err := listen(t, Options{Backend: BackendUring}, h)
 	if err != nil {

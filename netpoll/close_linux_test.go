@@ -1,13 +1,14 @@
 package netpoll
 
 import (
+	"bytes"
+	"crypto/tls"
 	"errors"
+	"io"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"ayder/test/testkit"
 )
 
 // closingConn is a connection on a loop without sockets that was closed with so many bytes to send.
@@ -68,28 +69,24 @@ func TestRefusedUploadIsWaitedFor(t *testing.T) {
 }
 
 func TestRefusedUploadOverTLS(t *testing.T) {
-	testkit.Slow(t)
-	if testing.Short() {
-		t.Skip("takes five seconds")
+	l, _ := newTestLoop(t, &funcs{}, Options{})
+	p := newTLSPeer(t, l, serverTLS(t), tls.VersionTLS13)
+	p.c.Write(pattern(10))
+	p.c.CloseWhenSent()
+	if got, err := p.read(); !bytes.Equal(got, pattern(10)) || err != io.EOF {
+		t.Fatalf("the peer got %q, %v", got, err)
 	}
-	t.Parallel()
-	_, connect := startTLS(t, Options{}, &script{})
-	c := connect()
-	began := Now()
-	sendText(t, c, "bye 10\n")
-	for last := began; last < began+ms(2*DrainMs+500); {
-		time.Sleep(20 * time.Millisecond)
-		_, err := c.Write([]byte("more"))
-		now := Now()
-		if now-last > ms(DrainMs/4) {
-			t.Skip("the machine is too busy for a steady upload")
-		}
-		last = now
-		if err != nil {
-			t.Fatal(err)
+	for step := range 8 {
+		l.received(p.c, p.records([]byte("more")))
+		l.pass(DrainMs / 2)
+		if p.c.ended {
+			t.Fatalf("a steady upload was cut off at step %d: %v", step, p.c.err)
 		}
 	}
-	wantText(t, c, string(pattern(10)))
+	l.pass(DrainMs)
+	if !p.c.ended || p.c.err != nil {
+		t.Errorf("an upload that has stopped: ended %t, %v", p.c.ended, p.c.err)
+	}
 }
 
 // Only keepalive finds a peer that vanished while nothing was being sent to it.
