@@ -169,7 +169,7 @@ func (a *acceptor) accepted(u *uringLoop, fd int) {
 		u.refuse(fd, false)
 		return
 	}
-	to, from := u.engine.inTurn(a.next), u.l.srv.opts.originAt(int(a.index))
+	to, from := u.engine.roundRobin(a.next), u.l.srv.opts.originAt(int(a.index))
 	a.next++
 	if to == u {
 		u.begin(fd, from)

@@ -6,7 +6,7 @@ func (l *Loop) closeIfDone(c *Conn) {
 	case c.ended || c.Queued() > 0 || c.moving():
 	case c.closing && c.holds == 0:
 		l.hangUp(c)
-	case !c.eof || c.closing || c.owed() || c.resumed:
+	case !c.eof || c.closing || c.owesOutput() || c.resumed:
 	case c.tls != nil:
 		c.CloseWhenSent() // for close_notify
 	default:

@@ -346,7 +346,7 @@ func TestConnsMax(t *testing.T) {
 			t.Errorf("the log has %q", log.String())
 		}
 		_ = open[0].Close()
-		testkit.Eventually(t, "room", func() bool { return s.Conns() == 2 })
+		testkit.Eventually(t, "a connection has gone", func() bool { return s.Conns() == 2 })
 		c := dial(t, s)
 		c.send("hello\n")
 		c.want("hello\n")

@@ -109,7 +109,7 @@ func (c *Conn) Buffer() []byte {
 	return c.out
 }
 
-// Reserve is Buffer with room for n more bytes, so that appending them does not allocate.
+// Reserve is Buffer with capacity for n more bytes, so that appending them does not allocate.
 func (c *Conn) Reserve(n int) []byte {
 	if !c.ended {
 		c.out = c.loop.pool.grow(c.Buffer(), n)
@@ -318,8 +318,8 @@ func (c *Conn) held() int { return len(c.in) - c.inStart }
 // blocked reports that Data must not be called.
 func (c *Conn) blocked() bool { return c.paused || c.full || c.moving() }
 
-// owed reports that the peer waits for something.
-func (c *Conn) owed() bool { return c.holds > 0 || c.paused || c.Queued() > 0 }
+// owesOutput reports that the peer waits for something.
+func (c *Conn) owesOutput() bool { return c.holds > 0 || c.paused || c.Queued() > 0 }
 
 // keep copies p behind the bytes kept already.
 func (c *Conn) keep(p []byte) {
@@ -327,15 +327,15 @@ func (c *Conn) keep(p []byte) {
 		return
 	}
 	if cap(c.in)-len(c.in) < len(p) {
-		c.makeRoom(len(p))
+		c.growInput(len(p))
 	}
 	c.in = append(c.in, p...)
 }
 
-// makeRoom makes c.in take n more bytes, and for what Need asked for. A buffer as large as that is taken at once,
-// with room for the segment that carries the last byte, so that a large body is copied once; otherwise the size
+// growInput makes c.in take n more bytes, and for what Need asked for. A buffer as large as that is taken at once,
+// with capacity for the segment that carries the last byte, so that a large body is copied once; otherwise the size
 // doubles, so that a body that grows unannounced is copied twice on average.
-func (c *Conn) makeRoom(n int) {
+func (c *Conn) growInput(n int) {
 	held := c.held()
 	want := max(held+n, c.need)
 	if want <= cap(c.in) && c.inStart >= held {

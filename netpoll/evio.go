@@ -67,7 +67,7 @@ type evioEngine struct {
 	timerAt int64
 
 	writable *writePoll
-	full     map[int]*Conn // connections that wait for room in their socket, by descriptor
+	full     map[int]*Conn // connections that wait for their socket to be writable, by descriptor
 
 	bound   chan error    // Listen waits for it: nil when evio has bound its addresses
 	stopped chan struct{} // evio was asked to end
@@ -444,11 +444,11 @@ func (e *evioEngine) send(c *Conn) {
 		switch {
 		case err == nil:
 			if e.l.sent(c, n, nil) {
-				e.awaitRoom(c)
+				e.awaitWritable(c)
 			}
 			return
 		case err == unix.EAGAIN:
-			e.awaitRoom(c)
+			e.awaitWritable(c)
 			return
 		case err != unix.EINTR:
 			e.l.sent(c, 0, fmt.Errorf("netpoll: send: %w", err))
@@ -457,9 +457,9 @@ func (e *evioEngine) send(c *Conn) {
 	}
 }
 
-// awaitRoom has the rest sent when the socket has room. The connection is off evio's poll meanwhile, because
+// awaitWritable has the rest sent when the socket is writable. The connection is off evio's poll meanwhile, because
 // something is owed.
-func (e *evioEngine) awaitRoom(c *Conn) {
+func (e *evioEngine) awaitWritable(c *Conn) {
 	if err := e.writable.watch(c.fd); err != nil {
 		e.l.sent(c, 0, fmt.Errorf("netpoll: wait for a slow reader: %w", err))
 		return
@@ -468,7 +468,7 @@ func (e *evioEngine) awaitRoom(c *Conn) {
 }
 
 // onWritable is called on the goroutine of the write poll. A descriptor may be another connection's by the time the
-// loop hears of it; that costs one write that finds no room.
+// loop hears of it; that costs one write that finds the socket full.
 func (e *evioEngine) onWritable(fds []int) {
 	e.l.Post(func() {
 		for _, fd := range fds {

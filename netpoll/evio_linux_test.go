@@ -34,7 +34,7 @@ func TestEvioAdoptsFewConnectionsAtATime(t *testing.T) {
 	limitDescriptors(t, 2*descriptorsReserved)
 	s := start(t, Options{Backend: BackendEvio + overTLS}, &script{})
 	if s.opts.ConnsMax < descriptorsReserved*3/4 {
-		t.Errorf("room for %d connections", s.opts.ConnsMax)
+		t.Errorf("%d connections are allowed", s.opts.ConnsMax)
 	}
 	busy, resume := make(chan struct{}), make(chan struct{})
 	s.loops[0].Post(func() { close(busy); <-resume })

@@ -74,7 +74,7 @@ func (e *evioEngine) replaceListener() error {
 	return nil
 }
 
-// hasBacklog tells whether a connection waits to be accepted.
+// hasBacklog reports whether a connection waits to be accepted.
 func hasBacklog(listener int) bool {
 	p := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
 	n, err := unix.Poll(p, 0)

@@ -37,7 +37,7 @@ func (p *writePoll) open(stopped int) (err error) {
 	return err
 }
 
-// watch has fd reported once, when it has room or has failed.
+// watch has fd reported once, when it is writable or has failed.
 func (p *writePoll) watch(fd int) error {
 	event := unix.EpollEvent{Fd: int32(fd), Events: unix.EPOLLOUT | unix.EPOLLONESHOT}
 	if err := unix.EpollCtl(p.fd, unix.EPOLL_CTL_MOD, fd, &event); err != unix.ENOENT {

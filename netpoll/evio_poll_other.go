@@ -47,7 +47,7 @@ func (p *writePoll) open(stopped int) (err error) {
 	return err
 }
 
-// watch has fd reported once, when it has room or has failed.
+// watch has fd reported once, when it is writable or has failed.
 func (p *writePoll) watch(fd int) error {
 	return changeFilter(p.fd, fd, unix.EVFILT_WRITE, unix.EV_ADD|unix.EV_ONESHOT)
 }

@@ -13,7 +13,8 @@ func privateDir() (string, error) { return "@ayder-" + rand.Text(), nil }
 
 func removePrivateDir(string) {}
 
-// sameUser tells whether the peer of fd runs as this user. It stands in for the permissions that abstract sockets lack.
+// sameUser reports whether the peer of fd runs as this user. It stands in for the permissions that abstract sockets
+// lack.
 func sameUser(fd int) bool {
 	peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
 	return err == nil && int(peer.Uid) == os.Geteuid()

@@ -15,7 +15,7 @@ type writePoll struct {
 	done chan struct{}
 }
 
-// newWritePoll starts the goroutine, which calls ready with the descriptors that have room.
+// newWritePoll starts the goroutine, which calls ready with the descriptors that are writable.
 func newWritePoll(ready func(fds []int)) (*writePoll, error) {
 	r, w, err := os.Pipe()
 	if err != nil {

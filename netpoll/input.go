@@ -70,7 +70,7 @@ func (l *Loop) Return(b []byte) {
 	}
 }
 
-// inputBuffer returns an empty buffer with room for n bytes.
+// inputBuffer returns an empty buffer with capacity for n bytes.
 func (l *Loop) inputBuffer(n int) []byte {
 	if n > largeInputBytes {
 		return l.srv.uploads.Get(n)
@@ -121,10 +121,10 @@ func (l *Loop) receivedEOF(c *Conn) {
 func (l *Loop) shouldReceive(c *Conn) bool {
 	switch {
 	case c.closing:
-		return c.discarded <= l.discardMax() && !(l.closesOnEOF && c.owed())
+		return c.discarded <= l.discardMax() && !(l.closesOnEOF && c.owesOutput())
 	case c.moving():
 		return false
-	case l.closesOnEOF && (c.owed() || c.resumed): // which has bytes to be shown
+	case l.closesOnEOF && (c.owesOutput() || c.resumed): // which has bytes to be shown
 		return false
 	case c.blocked():
 		return c.held() < min(PausedInputBytes, l.inputMax)

@@ -68,7 +68,7 @@ const (
 	largeInputBytes = 128 << 10
 	// PoolBytesDefault is how much free buffer memory a loop keeps for reuse.
 	PoolBytesDefault = 32 << 20
-	// writableMax is how many sockets with room one wait reports (evio only).
+	// writableMax is how many writable sockets one wait reports (evio only).
 	writableMax = 128
 	// descriptorsReserved stay free for files when ConnsMax is fitted to the process's limit.
 	descriptorsReserved = 128

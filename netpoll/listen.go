@@ -60,7 +60,7 @@ func (p *Prepared) Listen(h Handler) (*Server, error) {
 		err = s.engine.listen()
 	}
 	if err != nil {
-		s.eachFront((*tlsFront).close)
+		s.eachTLSListener((*tlsListener).close)
 		p.Close()
 		return nil, err
 	}

@@ -29,7 +29,7 @@ type Loop struct {
 
 	slots    slotTable
 	pool     bufPool
-	plain    []byte  // empty; has room for the plaintext of one receive
+	plain    []byte  // empty; has capacity for the plaintext of one receive
 	dirty    []*Conn // have output, or their state is to be looked at
 	resumed  []*Conn // unblocked, may have bytes to show
 	writable []*Conn // full no more, Writable is to be called

@@ -26,7 +26,7 @@ type bufPool struct {
 	held, most int
 }
 
-// get returns an empty slice with room for n bytes.
+// get returns an empty slice with capacity for n bytes.
 func (p *bufPool) get(n int) []byte {
 	class := classAbove(n)
 	if class >= len(p.free) {
@@ -43,7 +43,7 @@ func (p *bufPool) get(n int) []byte {
 	return b
 }
 
-// grow returns b with room for n more bytes. If that takes another buffer, b is taken back.
+// grow returns b with capacity for n more bytes. If that takes another buffer, b is taken back.
 func (p *bufPool) grow(b []byte, n int) []byte {
 	if cap(b)-len(b) >= n {
 		return b

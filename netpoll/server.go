@@ -29,15 +29,15 @@ const (
 // nothing stops them from outside. A graceful shutdown therefore loses no pending reply, and Handler.Stop finds the
 // loop idle.
 type Server struct {
-	opts    Options
-	log     *slog.Logger
-	backend string
-	reason  string
-	addrs   []net.Addr // of Options.plainAddrs
-	loops   []*Loop
-	engine  engine
-	fronts  []*tlsFront
-	uploads *budget.Buffers // for input of more than largeInputBytes
+	opts         Options
+	log          *slog.Logger
+	backend      string
+	reason       string
+	addrs        []net.Addr // of Options.plainAddrs
+	loops        []*Loop
+	engine       engine
+	tlsListeners []*tlsListener
+	uploads      *budget.Buffers // for input of more than largeInputBytes
 
 	phase         atomic.Int32 // only ever grows; written by Drain and Shutdown, read by the loops
 	refusals      warn.Refusals
@@ -59,11 +59,11 @@ type Server struct {
 func (s *Server) Serve() error {
 	if s.gated.CompareAndSwap(false, true) {
 		s.served = true
-		s.eachFront((*tlsFront).serve)
+		s.eachTLSListener((*tlsListener).serve)
 		close(s.gate)
 	}
 	<-s.done
-	s.eachFront((*tlsFront).close)
+	s.eachTLSListener((*tlsListener).close)
 	return s.err
 }
 
@@ -86,7 +86,7 @@ func (s *Server) Drain(ctx context.Context) error {
 
 func (s *Server) beginDrain() {
 	if s.phase.CompareAndSwap(phaseServing, phaseDraining) {
-		s.eachFront((*tlsFront).drain)
+		s.eachTLSListener((*tlsListener).drain)
 		s.engine.drain()
 		s.wakeAll()
 	}
@@ -123,7 +123,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	s.abortAt.CompareAndSwap(0, Now())
 	s.phase.Store(phaseAborting)
-	s.eachFront((*tlsFront).abort)
+	s.eachTLSListener((*tlsListener).abort)
 	s.wakeAll()
 	<-s.done
 	return fmt.Errorf("netpoll: connections aborted by shutdown: %w", ctx.Err())
@@ -135,9 +135,9 @@ func (s *Server) graceOver(now int64) bool {
 	return at != 0 && now > at+ms(StopGraceMs)
 }
 
-func (s *Server) eachFront(do func(*tlsFront)) {
-	for _, f := range s.fronts {
-		do(f)
+func (s *Server) eachTLSListener(do func(*tlsListener)) {
+	for _, l := range s.tlsListeners {
+		do(l)
 	}
 }
 
@@ -175,7 +175,7 @@ func (s *Server) TLSAddr() net.Addr {
 	if s.opts.TLSAddr == "" {
 		return nil
 	}
-	return s.fronts[0].listener.Addr()
+	return s.tlsListeners[0].listener.Addr()
 }
 
 // Backend is the backend in use, BackendUring or BackendEvio.

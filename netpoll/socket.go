@@ -51,15 +51,15 @@ func openFilesMax() int {
 	return int(limit.Cur)
 }
 
-// fitConnsMax leaves room below the process's limit of descriptors for the loops and for files: a log that cannot open
+// fitConnsMax keeps descriptors below the process's limit free for the loops and for files: a log that cannot open
 // its next file stops. Under a very low limit connections still get an eighth.
 func (s *Server) fitConnsMax() {
 	open := openFilesMax()
-	room := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved-s.opts.OwnFiles, open/8, 1)
-	if room < s.opts.ConnsMax {
+	allowed := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved-s.opts.OwnFiles, open/8, 1)
+	if allowed < s.opts.ConnsMax {
 		s.log.Warn(
 			"the open file limit caps the number of connections", "open_files", open, "asked_for", s.opts.ConnsMax,
-			"connections", room)
-		s.opts.ConnsMax = room
+			"connections", allowed)
+		s.opts.ConnsMax = allowed
 	}
 }

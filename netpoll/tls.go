@@ -16,11 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tlsFront is a TLS listener with its handshakes.
+// tlsListener accepts TLS connections and runs their handshakes.
 //
 // A handshake has a goroutine, because crypto/tls cannot suspend one, and because its public-key work would stall a
 // loop. When it is done, a loop takes over the socket and the session.
-type tlsFront struct {
+type tlsListener struct {
 	srv      *Server
 	listener *net.TCPListener
 	alt      bool
@@ -40,29 +40,29 @@ func (s *Server) listenTLS(addr string, alt bool) error {
 	if err != nil {
 		return fmt.Errorf("netpoll: TLS: %w", err)
 	}
-	s.fronts = append(s.fronts, &tlsFront{
+	s.tlsListeners = append(s.tlsListeners, &tlsListener{
 		srv: s, listener: ln.(*net.TCPListener), alt: alt, conns: make(map[net.Conn]bool),
 	})
 	return nil
 }
 
 // serve accepts until the listener is closed, or drain's deadline.
-func (f *tlsFront) serve() {
-	f.srv.openListeners.Add(1)
-	f.wg.Go(func() {
-		defer f.srv.listenerClosed()
+func (l *tlsListener) serve() {
+	l.srv.openListeners.Add(1)
+	l.wg.Go(func() {
+		defer l.srv.listenerClosed()
 		for {
-			c, err := f.listener.Accept()
+			c, err := l.listener.Accept()
 			switch {
 			case err == nil:
-				f.begin(c)
+				l.begin(c)
 			case errors.Is(err, net.ErrClosed):
 				return
 			case errors.Is(err, os.ErrDeadlineExceeded):
-				_ = f.listener.Close()
+				_ = l.listener.Close()
 				return
 			default:
-				f.srv.log.Warn("TLS accept failed", "error", err)
+				l.srv.log.Warn("TLS accept failed", "error", err)
 				time.Sleep(AcceptPauseMs * time.Millisecond)
 			}
 		}
@@ -70,58 +70,58 @@ func (f *tlsFront) serve() {
 }
 
 // begin counts a new connection and gives it a goroutine.
-func (f *tlsFront) begin(c net.Conn) {
-	if !f.srv.admit() {
-		f.srv.refused.Add(1)
+func (l *tlsListener) begin(c net.Conn) {
+	if !l.srv.admit() {
+		l.srv.refused.Add(1)
 		_ = c.Close()
 		return
 	}
-	if !f.track(c) {
+	if !l.track(c) {
 		_ = c.Close()
-		f.srv.release()
+		l.srv.release()
 		return
 	}
-	f.wg.Go(func() {
-		if err := f.run(c); err != nil {
-			f.srv.refused.Add(1)
-			f.warn(c, err)
-			f.srv.release()
+	l.wg.Go(func() {
+		if err := l.run(c); err != nil {
+			l.srv.refused.Add(1)
+			l.warn(c, err)
+			l.srv.release()
 		}
 	})
 }
 
 // warn logs why a connection did not begin. Health checks hang up without a word, which is no fault.
-func (f *tlsFront) warn(c net.Conn, err error) {
-	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && f.srv.phase.Load() == phaseServing {
-		f.srv.refusals.Log(f.srv.log, "TLS connection refused", c.RemoteAddr().String(), "handshake", err.Error())
+func (l *tlsListener) warn(c net.Conn, err error) {
+	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && l.srv.phase.Load() == phaseServing {
+		l.srv.refusals.Log(l.srv.log, "TLS connection refused", c.RemoteAddr().String(), "handshake", err.Error())
 	}
 }
 
 // run shakes hands and gives the connection to a loop, which then releases it.
-func (f *tlsFront) run(c net.Conn) error {
+func (l *tlsListener) run(c net.Conn) error {
 	defer c.Close()
-	s := newSession(c, f.srv.opts.TLSConfig)
+	s := newSession(c, l.srv.opts.TLSConfig)
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeMs*time.Millisecond)
 	defer cancel()
 	err := s.tls.HandshakeContext(ctx)
 	if err != nil {
-		f.turnAway(c.(*net.TCPConn), err)
+		l.reject(c.(*net.TCPConn), err)
 	}
-	if inTime := f.untrack(c); err != nil || !inTime {
+	if inTime := l.untrack(c); err != nil || !inTime {
 		return cmp.Or(err, ErrShutdown)
 	}
 	fd, err := detach(c.(*net.TCPConn))
 	if err != nil {
 		return fmt.Errorf("netpoll: take over the socket: %w", err)
 	}
-	return f.srv.engine.adopt(fd, origin{remote: c.RemoteAddr().String(), tls: s, alt: f.alt})
+	return l.srv.engine.adopt(fd, origin{remote: c.RemoteAddr().String(), tls: s, alt: l.alt})
 }
 
-// turnAway lets the peer learn why its handshake failed. Closing a socket with unread input would reset it.
-func (f *tlsFront) turnAway(c *net.TCPConn, why error) {
+// reject lets the peer learn why its handshake failed. Closing a socket with unread input would reset it.
+func (l *tlsListener) reject(c *net.TCPConn, why error) {
 	_ = c.SetDeadline(time.Now().Add(DrainLastMs * time.Millisecond))
-	if e, ok := errors.AsType[tls.RecordHeaderError](why); ok && e.Conn != nil && !f.alt {
-		_, _ = io.WriteString(c, f.srv.opts.NotTLS)
+	if e, ok := errors.AsType[tls.RecordHeaderError](why); ok && e.Conn != nil && !l.alt {
+		_, _ = io.WriteString(c, l.srv.opts.NotTLS)
 	}
 	_ = c.CloseWrite()
 	_, _ = io.CopyN(io.Discard, c, DrainBytes)
@@ -138,43 +138,43 @@ func detach(c *net.TCPConn) (fd int, err error) {
 	return fd, cmp.Or(closed, err)
 }
 
-func (f *tlsFront) track(c net.Conn) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.closed {
+func (l *tlsListener) track(c net.Conn) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
 		return false
 	}
-	f.conns[c] = true
+	l.conns[c] = true
 	return true
 }
 
 // untrack notes the end of a handshake; false: too late, the server drains.
-func (f *tlsFront) untrack(c net.Conn) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.conns, c)
-	return !f.closed
+func (l *tlsListener) untrack(c net.Conn) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.conns, c)
+	return !l.closed
 }
 
 // drain stops accepting, and after a while ends handshakes; established connections go on.
-func (f *tlsFront) drain() {
-	_ = f.listener.SetDeadline(time.Now().Add(LastAcceptMs * time.Millisecond))
-	time.AfterFunc(LastHandshakeMs*time.Millisecond, f.abort)
+func (l *tlsListener) drain() {
+	_ = l.listener.SetDeadline(time.Now().Add(LastAcceptMs * time.Millisecond))
+	time.AfterFunc(LastHandshakeMs*time.Millisecond, l.abort)
 }
 
 // close is abort, and waits for the goroutines.
-func (f *tlsFront) close() {
-	f.abort()
-	f.wg.Wait()
+func (l *tlsListener) close() {
+	l.abort()
+	l.wg.Wait()
 }
 
 // abort closes the listener and ends the handshakes.
-func (f *tlsFront) abort() {
-	_ = f.listener.Close()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.closed = true
-	for c := range f.conns {
+func (l *tlsListener) abort() {
+	_ = l.listener.Close()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	for c := range l.conns {
 		_ = c.Close()
 	}
 }

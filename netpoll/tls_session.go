@@ -92,8 +92,8 @@ func recordBytes(b []byte) int {
 	return recordHeaderBytes
 }
 
-// decrypt appends the plaintext of the records that p completes to plain, which has room for it, and keeps the rest of
-// p. It overwrites p. The error is io.EOF for close_notify.
+// decrypt appends the plaintext of the records that p completes to plain, which has capacity for it, and keeps the rest
+// of p. It overwrites p. The error is io.EOF for close_notify.
 func (s *session) decrypt(plain, p []byte) (_ []byte, err error) {
 	for len(p) > 0 && err == nil {
 		n := min(len(p), recordBytes(s.part)-len(s.part))
@@ -143,7 +143,7 @@ func (l *Loop) receivedRecords(c *Conn, p []byte) {
 	}
 }
 
-// endSession ends the TLS of a connection that has ended. If the socket has room, the peer gets the alert that says
+// endSession ends the TLS of a connection that has ended. If the socket is writable, the peer gets the alert that says
 // why, or close_notify unless output is lost.
 func (c *Conn) endSession() {
 	s := c.tls

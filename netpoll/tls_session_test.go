@@ -303,7 +303,7 @@ func TestSharedOutputIsEncryptedAsItIsSent(t *testing.T) {
 	}
 }
 
-func TestCloseNotifyWaitsForRoomAndIsLast(t *testing.T) {
+func TestCloseNotifyWaitsForAWritableSocketAndIsLast(t *testing.T) {
 	l, f := newTestLoop(t, &funcs{}, Options{})
 	p := newTLSPeer(t, l, serverTLS(t), tls.VersionTLS13)
 	p.c.CloseWhenSent()

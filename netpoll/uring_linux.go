@@ -277,12 +277,12 @@ func (u *uringLoop) onRecv(id uint64, res int32, flags uint32) {
 		u.bufs.Put(buf)
 	}
 	if c != nil && !uring.More(flags) {
-		u.recvOver(c, res)
+		u.recvEnded(c, res)
 	}
 }
 
-// recvOver is called when a multishot receive has made its last completion.
-func (u *uringLoop) recvOver(c *Conn, res int32) {
+// recvEnded is called when a multishot receive has made its last completion.
+func (u *uringLoop) recvEnded(c *Conn, res int32) {
 	c.io.armed, c.io.cancelling = false, false
 	c.io.outstanding--
 	switch errno := syscall.Errno(-res); {
@@ -425,14 +425,14 @@ func (u *uringLoop) adopt(fd int, from origin) {
 	u.l.Post(func() { u.begin(fd, from) })
 }
 
-// inTurn is the loop for the nth new connection.
-func (e *uringEngine) inTurn(n int) *uringLoop {
+// roundRobin is the loop for the nth new connection.
+func (e *uringEngine) roundRobin(n int) *uringLoop {
 	loops := e.loops[min(e.srv.opts.Spared, len(e.loops)-1):]
 	return loops[n%len(loops)]
 }
 
 func (e *uringEngine) adopt(fd int, from origin) error {
-	e.inTurn(int(e.next.Add(1))).adopt(fd, from)
+	e.roundRobin(int(e.next.Add(1))).adopt(fd, from)
 	return nil
 }
 
