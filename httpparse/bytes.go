@@ -127,7 +127,7 @@ func firstOutside(b []byte, i int, marks uint64, bit uint8) int {
 	return -1
 }
 
-// isBlank tells whether c is white space that may stand around a field value.
+// isBlank reports whether c is white space that may stand around a field value.
 func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
 // trim takes the white space off both ends of a value.
@@ -141,7 +141,7 @@ func trim(b []byte) []byte {
 	return b
 }
 
-// EqualFold tells whether name is lower, disregarding the case of ASCII letters in name.
+// EqualFold reports whether name is lower, disregarding the case of ASCII letters in name.
 // lower must be in lower case.
 func EqualFold(name []byte, lower string) bool {
 	return len(name) == len(lower) && HasPrefixFold(name, lower)
@@ -166,7 +166,7 @@ func isName(name []byte, lower string) bool {
 	return true
 }
 
-// HasPrefixFold tells whether name starts with lower, disregarding the case of ASCII letters
+// HasPrefixFold reports whether name starts with lower, disregarding the case of ASCII letters
 // in name. lower must be in lower case.
 func HasPrefixFold(name []byte, lower string) bool {
 	if len(name) < len(lower) {

@@ -64,7 +64,7 @@ func (r *Request) known(name, value []byte, s *seen) *Error {
 		}
 	case 12:
 		if isName(name, "content-type") {
-			return once(&r.ContentType, value)
+			return setOnce(&r.ContentType, value)
 		}
 	case 13:
 		return r.knownOf13(name, value)
@@ -74,7 +74,7 @@ func (r *Request) known(name, value []byte, s *seen) *Error {
 		}
 	case 16:
 		if isName(name, "content-encoding") {
-			return once(&r.ContentEncoding, value)
+			return setOnce(&r.ContentEncoding, value)
 		}
 	case 17:
 		if isName(name, "transfer-encoding") {
@@ -87,9 +87,9 @@ func (r *Request) known(name, value []byte, s *seen) *Error {
 func (r *Request) knownOf6(name, value []byte, s *seen) *Error {
 	switch {
 	case isName(name, "accept"):
-		first(&r.Accept, value)
+		setFirst(&r.Accept, value)
 	case isName(name, "origin"):
-		return once(&r.Origin, value)
+		return setOnce(&r.Origin, value)
 	case isName(name, "expect"):
 		r.expectField(value, s)
 	}
@@ -99,18 +99,18 @@ func (r *Request) knownOf6(name, value []byte, s *seen) *Error {
 func (r *Request) knownOf13(name, value []byte) *Error {
 	switch {
 	case isName(name, "authorization"):
-		return once(&r.Authorization, value)
+		return setOnce(&r.Authorization, value)
 	case isName(name, "if-none-match"):
-		first(&r.IfNoneMatch, value)
+		setFirst(&r.IfNoneMatch, value)
 	case isName(name, "last-event-id"):
-		return once(&r.LastEventID, value)
+		return setOnce(&r.LastEventID, value)
 	}
 	return nil
 }
 
-// once stores the value of a field that has one. Log shippers repeat such fields, which is harmless; but two different
-// credentials or types would be judged by one component and used by another.
-func once(at *[]byte, value []byte) *Error {
+// setOnce stores the value of a field that has one. Log shippers repeat such fields, which is harmless; but two
+// different credentials or types would be judged by one component and used by another.
+func setOnce(at *[]byte, value []byte) *Error {
 	if *at != nil && string(*at) != string(value) {
 		return ErrFieldRepeated
 	}
@@ -118,8 +118,8 @@ func once(at *[]byte, value []byte) *Error {
 	return nil
 }
 
-// first stores the value of a list field's first line.
-func first(at *[]byte, value []byte) {
+// setFirst stores the value of a list field's first line.
+func setFirst(at *[]byte, value []byte) {
 	if *at == nil {
 		*at = value
 	}
@@ -133,7 +133,7 @@ func (r *Request) hostField(value []byte, s *seen) *Error {
 		return ErrHost
 	}
 	s.host = true
-	first(&r.Host, value)
+	setFirst(&r.Host, value)
 	return nil
 }
 

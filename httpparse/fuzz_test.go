@@ -85,7 +85,7 @@ func checkRequest(t *testing.T, in []byte, r *Request) {
 	}
 }
 
-// within tells whether s is a slice of b's memory.
+// within reports whether s is a slice of b's memory.
 func within(s, b []byte) bool {
 	for i := range b {
 		if &b[i] == &s[0] {

@@ -60,7 +60,7 @@ var defaultLimits = DefaultLimits()
 // × 32 KiB, rather than the square of its size. Rejected: keeping the whole parser state between calls, which needs
 // offsets for every field in every connection and was slower for heads that arrive whole.
 func (p *Parser) Resume(buf []byte, at *Progress, lim *Limits) (n int, err error) {
-	if at.harmless(buf) {
+	if at.onlyContinues(buf) {
 		return 0, nil
 	}
 	n, err = p.Head(buf, lim)
@@ -68,9 +68,9 @@ func (p *Parser) Resume(buf []byte, at *Progress, lim *Limits) (n int, err error
 	return n, err
 }
 
-// harmless tells whether everything from at.next on continues the part that was cut, and
+// onlyContinues reports whether everything from at.next on continues the part that was cut, and
 // notes that it has been looked at.
-func (at *Progress) harmless(buf []byte) bool {
+func (at *Progress) onlyContinues(buf []byte) bool {
 	if at.part == partUnknown || len(buf) >= int(at.end) || len(buf) < int(at.next) {
 		return false
 	}

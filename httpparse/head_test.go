@@ -430,7 +430,7 @@ func TestResumeIsNotQuadratic(t *testing.T) {
 	var at Progress
 	looks := 0
 	for size := range len(in) {
-		if before := at; !before.harmless(in[:size]) {
+		if before := at; !before.onlyContinues(in[:size]) {
 			looks++
 		}
 		if n, err := p.Resume(in[:size], &at, nil); n != 0 || err != nil {

@@ -47,7 +47,7 @@ func literalSize(b []byte) int {
 	return end + 1
 }
 
-// allDigits tells whether b holds nothing but decimal digits; it may be empty.
+// allDigits reports whether b holds nothing but decimal digits; it may be empty.
 func allDigits(b []byte) bool {
 	for _, c := range b {
 		if c < '0' || c > '9' {

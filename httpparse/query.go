@@ -41,10 +41,10 @@ func escapedByte(b []byte) (c byte, ok bool) {
 	return hi<<4 | lo, hi < 16 && lo < 16
 }
 
-// PathNeedsUnescape tells whether UnescapePath would change b.
+// PathNeedsUnescape reports whether UnescapePath would change b.
 func PathNeedsUnescape(b []byte) bool { return bytes.IndexByte(b, '%') >= 0 }
 
-// QueryNeedsUnescape tells whether UnescapeQuery would change b.
+// QueryNeedsUnescape reports whether UnescapeQuery would change b.
 func QueryNeedsUnescape(b []byte) bool {
 	for _, c := range b {
 		if c == '%' || c == '+' {

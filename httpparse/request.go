@@ -90,7 +90,7 @@ type Request struct {
 	HeadSize int     // bytes, leading blank lines included: what Head returned
 }
 
-// HasBody tells whether any content follows the head.
+// HasBody reports whether any content follows the head.
 func (r *Request) HasBody() bool { return r.Chunked || r.ContentLength > 0 }
 
 // Lookup returns the value of the first field called name, which must be in lower case, or nil.
