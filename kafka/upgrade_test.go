@@ -15,7 +15,7 @@ import (
 )
 
 // While a member runs 0.1.0, the log gets nothing that it could not apply, and all else is served.
-func TestClusterWithAReleasedMember(t *testing.T) {
+func TestClusterWithAMemberOfAnOldRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds two programs")
 	}
@@ -66,7 +66,7 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 
 // A leader of 0.2.0 takes no forwarded requests, so a follower sends its clients on. In the other direction the
 // follower still forwards to the advertised address.
-func TestForwardingDuringAnUpgrade(t *testing.T) {
+func TestForwardingToAndFromAnOldRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds two programs")
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,29 +18,63 @@ import (
 // soon is when all questions are still asked, and the brief leases and expiries of a set have ended.
 func (s *set) soon() time.Time { return s.Written.Add(time.Hour) }
 
-// settings returns what a node needs for a set's data, and its address for Kafka's clients.
-func (s *set) settings(t *testing.T) (args, env []string, kafka string) {
-	kafka = testkit.MustFreeAddr(t)
-	return append([]string{"--kafka-listen", kafka}, s.Args...), []string{"RF_BEARER_TOKENS=dev"}, kafka
+// settings returns the flags and variables for a node at addr that opens the set's data, and the way to ask that node.
+func (s *set) settings(t *testing.T, addr string) (args, env []string, n node) {
+	n = node{t: t, addr: addr, kafka: testkit.MustFreeAddr(t), receiver: startReceiver(t)}
+	dir := t.TempDir()
+	fill := strings.NewReplacer("{files}", dir, "{port}", portOf(addr), "{raft}", portOf(testkit.MustFreeAddr(t)),
+		"{receiver}", portOf(n.receiver.addr)).Replace
+	for name, text := range s.Files {
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(fill(text)), 0o600))
+	}
+	args = []string{"--kafka-listen", n.kafka}
+	for _, arg := range s.Args {
+		args = append(args, fill(arg))
+	}
+	if s.Files["tokens"] == "" {
+		env = []string{"RF_BEARER_TOKENS=dev"}
+	}
+	return args, env, n
 }
+
+func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
 
 // open starts a node on a copy of a data directory, with its clock set to now.
 func (s *set) open(t *testing.T, dir fs.FS, now time.Time) (*servertest.Server, node) {
 	t.Helper()
-	args, env, kafka := s.settings(t)
-	server := servertest.New(t, servertest.Options{Args: args, Env: env})
+	server := servertest.New(t, servertest.Options{})
+	args, env, n := s.settings(t, server.Addr)
+	server.Args, server.Env, n.now = args, env, now
 	server.LoadDir(dir)
 	server.SetClock(now)
 	server.Start()
-	return server, node{t: t, addr: server.Addr, kafka: kafka, now: now}
+	return server, n
+}
+
+// run starts the program itself on a data directory, with this machine's disk and clock.
+func (s *set) run(t *testing.T, dir string, flags ...string) (*proc.Server, node) {
+	t.Helper()
+	if time.Now().Before(s.soon()) {
+		t.Skip("by this machine's clock, the data is too new")
+	}
+	port, err := testkit.FreePort()
+	testkit.Must(t, err)
+	args, env, n := s.settings(t, fmt.Sprintf("%s:%d", testkit.Loopback, port))
+	n.now = time.Now()
+	return proc.Run(t, proc.Options{Dir: dir, Port: port, Args: append(args, flags...), Env: env}), n
 }
 
 func only(all []question, keep func(question) bool) []question {
 	return slices.DeleteFunc(slices.Clone(all), func(q question) bool { return !keep(q) })
 }
 
+func lasting(q question) bool { return q.Lasting }
+
 func TestDataGivesItsAnswers(t *testing.T) {
-	eachSet(t, func(t *testing.T, s *set) {
+	eachSet(t, "set.json", func(t *testing.T, s *set) {
+		if newest := proc.Releases[len(proc.Releases)-1]; s.name != newest.Version {
+			testkit.Slow(t)
+		}
 		questions := s.questions(t, "answers.json.zst")
 		server, n := s.open(t, s.archive(t, "data.tar.zst"), s.soon())
 		n.mustAnswer(questions)
@@ -47,12 +82,13 @@ func TestDataGivesItsAnswers(t *testing.T) {
 		t.Log("After a restart, from a checkpoint of this version:")
 		testkit.Must(t, server.Stop())
 		server.Start()
-		n.mustAnswer(only(questions, func(q question) bool { return q.Lasting }))
+		n.mustAnswer(only(questions, lasting))
 	})
 }
 
 func TestDataGivesItsAnswersInTenYears(t *testing.T) {
-	eachSet(t, func(t *testing.T, s *set) {
+	testkit.Slow(t)
+	eachSet(t, "set.json", func(t *testing.T, s *set) {
 		_, n := s.open(t, s.archive(t, "data.tar.zst"), s.Written.AddDate(10, 0, 0))
 		n.mustAnswer(s.questions(t, "answers.json.zst"))
 	})
@@ -61,7 +97,7 @@ func TestDataGivesItsAnswersInTenYears(t *testing.T) {
 // A node starts shortly before and shortly after the end of each lease and delay.
 func TestJobsComeWhenTheyAreDue(t *testing.T) {
 	testkit.Slow(t)
-	eachSet(t, func(t *testing.T, s *set) {
+	eachSet(t, "set.json", func(t *testing.T, s *set) {
 		data, moments := s.archive(t, "data.tar.zst"), map[time.Time]bool{}
 		takes := only(s.questions(t, "answers.json.zst"), func(q question) bool { return q.DueMs != nil })
 		for _, q := range takes {
@@ -83,45 +119,12 @@ func TestJobsComeWhenTheyAreDue(t *testing.T) {
 // An operator's upgrade: the program itself, on a real disk and today.
 func TestProgramOpensTheData(t *testing.T) {
 	testkit.Slow(t)
-	eachSet(t, func(t *testing.T, s *set) {
+	eachSet(t, "set.json", func(t *testing.T, s *set) {
 		dir := s.unpack(t, "data.tar.zst")
 		mustAyder(t, "check", dir)
-		if time.Now().Before(s.soon()) {
-			t.Skip("by this machine's clock, the data is too new")
-		}
-		args, env, kafka := s.settings(t)
-		server := proc.Run(t, proc.Options{Dir: dir, Args: args, Env: env})
-		node{t: t, addr: server.Addr, kafka: kafka, now: time.Now()}.mustAnswer(s.questions(t, "answers.json.zst"))
+		server, n := s.run(t, dir)
+		n.mustAnswer(s.questions(t, "answers.json.zst"))
 		testkit.Must(t, server.Stop())
 		mustAyder(t, "check", dir)
-	})
-}
-
-func TestBackupIsRestoredAndContinued(t *testing.T) {
-	testkit.Slow(t)
-	eachSet(t, func(t *testing.T, s *set) {
-		if !s.has("backup.tar.zst") {
-			t.Skip("the set has no backup")
-		}
-		backup := s.unpack(t, "backup.tar.zst")
-		mustAyder(t, "check", backup)
-		restored := func(flags ...string) node {
-			dir := filepath.Join(t.TempDir(), "data")
-			mustAyder(t, append([]string{"restore", backup, dir}, flags...)...)
-			_, n := s.open(t, os.DirFS(dir), s.soon())
-			return n
-		}
-		questions := s.questions(t, "answers.json.zst")
-		restored().mustAnswer(questions)
-
-		t.Log("Restored to the earlier index:")
-		restored("--index", fmt.Sprint(s.EarlierIndex)).mustAnswer(s.questions(t, "earlier.json.zst"))
-
-		t.Log("Continued by this version, and restored again:")
-		_, n := s.open(t, s.archive(t, "data.tar.zst"), s.soon())
-		n.mustAnswer(questions)
-		mustAyder(t, "backup", backup, "--server", "http://"+n.addr)
-		mustAyder(t, "check", backup)
-		restored().mustAnswer(only(questions, func(q question) bool { return q.Lasting }))
 	})
 }

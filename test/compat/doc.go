@@ -1,19 +1,36 @@
 // Package compat tests that what a release wrote, and what was written for it, keeps working: its data and backups,
-// programs that use netpoll and httpparse, every name that a user may rely on, and a cluster that is upgraded. When a
-// test here fails, mend the product and not the files.
+// programs that use its libraries, every name that a user may rely on, and a cluster that is upgraded. When a test here
+// fails, mend the product and not the files.
 //
-// Each of proc.Releases has a set of files in testdata/VERSION. The last three are optional.
+// Each of proc.Releases has a set of files in testdata/VERSION. All but the first four are optional.
 //
-//	set.json          when the data was written, the flags that it needs, and earlier_index
-//	data.tar.zst      a single node's directory after kill -9, with 4 MiB segments and the token "dev"
+//	set.json          when the data was written, and the flags and files that it needs; see type set
+//	data.tar.zst      a node's directory after kill -9, with 4 MiB segments and the token "dev"
 //	answers.json.zst  questions, and what the release answered on that directory; see type question
-//	program.go        uses what the release added to netpoll and httpparse; all of these files are one program
+//	exports/          a package that uses every exported Go name with its type; exports_test.go imports it
 //	backup.tar.zst    a backup of the same log
-//	earlier.json.zst  questions and answers for a restore of that backup to earlier_index
+//	vault.tar.zst     a continuous backup of the same log
+//	earlier.json.zst  questions and answers for a restore of either backup to earlier_index
 //	names.json.zst    commands, flags, variables, routes, parameters, fields, error codes, metrics and Kafka calls
+//	program.go        uses what the release added to netpoll and httpparse; all of these files are one program
+//	program/          an application's tests, which use netpoll, client and servertest
+//	clients/          a program for each of the client libraries
+//
+// A directory below it that has a set.json is a further set, with data that the main one cannot hold. In 0.3.0:
+//
+//	routes-a, routes-b  a cluster's record of its routes, in a checkpoint and only in the log
+//	clock               a clock.json that keeps messages from expiring; the log's time is in 2126
+//	member              the only node of a cluster, with raft.state
+//	restored            an encrypted continuous backup with two histories, and a directory restored from it
+//	long                over 64 cold segments, and their summary
+//
+// No set has a replayed section of type 23, the gaps of a repair, or a half-done transfer, repair or restore.
+//
+// A plain go test compiles the exports and opens the newest release's main set. The other tests are slow. Those that
+// build a release have OldRelease in their names, and those that need Python or Node have Libraries.
 //
 // To add a release, add it to proc.Releases and make its set with its own program. Write some of every kind of state,
-// both before and after a checkpoint, take the backup, and kill the server. Then record the answers on a copy of the
+// both before and after a checkpoint, take the backups, and kill the server. Then record the answers on a copy of the
 // directory. On the release's commit, this command writes the names:
 //
 //	AYDER_TEST_ALL=1 go test ./test/compat -run TestNames -record VERSION

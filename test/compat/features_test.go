@@ -12,7 +12,7 @@ import (
 
 // Pipelines go back and forth between release 0.1.0 and this program. A window that takes several steps waits until
 // every node can apply them.
-func TestPipelinesInAMixedCluster(t *testing.T) {
+func TestPipelinesBesideAnOldRelease(t *testing.T) {
 	newer, older := proc.Binary(t), proc.V01.Binary(t)
 	t.Parallel()
 	g := cluster.Prepare(t, 3, proc.Options{
@@ -51,7 +51,7 @@ func TestPipelinesInAMixedCluster(t *testing.T) {
 	}
 }
 
-func TestStreamsWaitForTheLastNodesUpgrade(t *testing.T) {
+func TestStreamsWaitForTheLastOldRelease(t *testing.T) {
 	t.Parallel()
 	g := cluster.Prepare(t, 3, proc.Options{Env: []string{cluster.Redirecting}})
 	last, current := g.Nodes[2], g.Nodes[2].Options.Bin

@@ -21,6 +21,10 @@ type kafkaArgs struct {
 	Epoch        int16
 	Sequence     int32
 	Records      []kafkaRecord
+	Names        []string // of configs
+	Generation   int32
+	Member       string
+	Instance     *string
 }
 
 // kafkaRecord is [key, value, headers] in a file, and each header [name, value].
@@ -53,10 +57,10 @@ func askKafka[R kmsg.Response](n node, req kmsg.Request) R {
 	return resp
 }
 
-// kafkaCall makes a call about one partition, in a fixed and old version of its request.
-func (n node) kafkaCall(call, args string) map[string]any {
-	a := kafkaArgs{Producer: -1, Epoch: -1, Sequence: -1}
-	testkit.Must(n.t, json.Unmarshal([]byte(args), &a))
+// kafkaCall makes a call about one partition, topic or group, in a fixed and old version of its request.
+func (n node) kafkaCall(call string, args []byte) map[string]any {
+	a := kafkaArgs{Producer: -1, Epoch: -1, Sequence: -1, Generation: -1}
+	testkit.Must(n.t, unmarshalStrictly(args, &a))
 	switch call {
 	case "produce":
 		return n.produce(a)
@@ -75,10 +79,71 @@ func (n node) kafkaCall(call, args string) map[string]any {
 			Version: 1, Group: a.Group,
 			Topics: []kmsg.OffsetFetchRequestTopic{{Topic: a.Topic, Partitions: []int32{a.Partition}}},
 		}).Topics[0].Partitions[0]
-		return map[string]any{"error": r.ErrorCode, "offset": r.Offset}
+		return map[string]any{"error": r.ErrorCode, "offset": r.Offset, "metadata": orEmpty(r.Metadata)}
+	case "commit":
+		r := askKafka[*kmsg.OffsetCommitResponse](n, &kmsg.OffsetCommitRequest{
+			Version: 2, Group: a.Group, Generation: a.Generation, MemberID: a.Member, RetentionTimeMillis: -1,
+			Topics: []kmsg.OffsetCommitRequestTopic{{
+				Topic: a.Topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{
+					{Partition: a.Partition, Offset: a.Offset, Metadata: new(string)},
+				},
+			}},
+		}).Topics[0].Partitions[0]
+		return map[string]any{"error": r.ErrorCode}
+	case "heartbeat":
+		r := askKafka[*kmsg.HeartbeatResponse](n, &kmsg.HeartbeatRequest{
+			Version: 3, Group: a.Group, Generation: a.Generation, MemberID: a.Member, InstanceID: a.Instance,
+		})
+		return map[string]any{"error": r.ErrorCode}
+	case "sync":
+		r := askKafka[*kmsg.SyncGroupResponse](n, &kmsg.SyncGroupRequest{
+			Version: 3, Group: a.Group, Generation: a.Generation, MemberID: a.Member, InstanceID: a.Instance,
+		})
+		return map[string]any{"error": r.ErrorCode, "assignment": append(latin1{}, r.MemberAssignment...)}
+	case "describe":
+		return n.describeGroup(a)
+	case "configs":
+		return n.topicConfigs(a)
 	}
 	n.t.Fatalf("unknown call %q", call)
 	return nil
+}
+
+func orEmpty(text *string) string {
+	if text == nil {
+		return ""
+	}
+	return *text
+}
+
+// describeGroup lists each member as [id, instance, client, metadata, assignment].
+func (n node) describeGroup(a kafkaArgs) map[string]any {
+	req := &kmsg.DescribeGroupsRequest{Version: 4, Groups: []string{a.Group}}
+	g := askKafka[*kmsg.DescribeGroupsResponse](n, req).Groups[0]
+	members := []any{}
+	for _, m := range g.Members {
+		members = append(members, []any{
+			m.MemberID, orEmpty(m.InstanceID), m.ClientID,
+			append(latin1{}, m.ProtocolMetadata...), append(latin1{}, m.MemberAssignment...),
+		})
+	}
+	sortBy(members, func(m any) string { return list(m)[0].(string) })
+	return map[string]any{
+		"error": g.ErrorCode, "state": g.State, "kind": g.ProtocolType, "protocol": g.Protocol, "members": members,
+	}
+}
+
+func (n node) topicConfigs(a kafkaArgs) map[string]any {
+	r := askKafka[*kmsg.DescribeConfigsResponse](n, &kmsg.DescribeConfigsRequest{
+		Resources: []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: a.Topic, ConfigNames: a.Names},
+		},
+	}).Resources[0]
+	configs := map[string]string{}
+	for _, c := range r.Configs {
+		configs[c.Name] = orEmpty(c.Value)
+	}
+	return map[string]any{"error": r.ErrorCode, "configs": configs}
 }
 
 func (n node) produce(a kafkaArgs) map[string]any {

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,7 +23,6 @@ import (
 	"ayder/test/testkit"
 	"ayder/test/testkit/certstest"
 	"ayder/test/testkit/cluster"
-	"ayder/test/testkit/proc"
 )
 
 var record = flag.String("record", "", "write this tree's names into the set of this `version`")
@@ -55,13 +56,11 @@ func TestNames(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	promised, have := names{}, names{}
-	for _, r := range proc.Releases {
-		if s := setOf(t, r); s.has("names.json.zst") {
-			var its names
-			s.decode(t, "names.json.zst", &its)
-			for kind, all := range its {
-				promised.add(kind, all...)
-			}
+	for _, s := range setsWith(t, "names.json.zst") {
+		var its names
+		s.decode(t, "names.json.zst", &its)
+		for kind, all := range its {
+			promised.add(kind, all...)
 		}
 	}
 	if runtime.GOOS != "linux" { // Prometheus's library has other metrics of the process there
@@ -69,20 +68,21 @@ func TestNames(t *testing.T) {
 	}
 	have.addCommands(t, promised)
 	have.addVariables(t)
+	have.addDefaults(t)
 
-	args, env, kafka := new(set).settings(t)
-	single := servertest.Start(t, servertest.Options{Args: args, Env: env})
-	have.addAPI(t, single.Connect(t))
-	versions := askKafka[*kmsg.ApiVersionsResponse](node{t: t, kafka: kafka}, &kmsg.ApiVersionsRequest{})
+	single := busySingle(t)
+	have.addAPI(t, testkit.Connect(t, single.addr))
+	versions := askKafka[*kmsg.ApiVersionsResponse](single, &kmsg.ApiVersionsRequest{})
 	for _, k := range versions.ApiKeys {
 		for v := k.MinVersion; v <= k.MaxVersion; v++ {
 			have.add("kafka", fmt.Sprintf("key %d version %d", k.ApiKey, v))
 		}
 	}
 
-	pair, series := busyCluster(t), names{"metrics": promised["metrics"], "metric labels": promised["metric labels"]}
+	addrs := append(busyCluster(t).Addrs(), single.addr, routedSingle(t).addr)
+	series := names{"metrics": promised["metrics"], "metric labels": promised["metric labels"]}
 	testkit.Within(testkit.HangGuard, func() bool { // some series appear a moment later
-		for _, addr := range append(pair.Addrs(), single.Addr) {
+		for _, addr := range addrs {
 			have.addMetrics(t, addr)
 		}
 		return len(series.without(have)) == 0
@@ -150,17 +150,58 @@ func (n names) addVariables(t *testing.T) {
 	testkit.Must(t, err)
 }
 
-// busyCluster has certificates and something of every kind, so that every metric has a series.
+// addDefaults adds the defaults that the server's help shows.
+func (n names) addDefaults(t *testing.T) {
+	line := regexp.MustCompile(`(?m)^  (--[\w-]+) .*\(default (.*)\)$`)
+	for _, m := range line.FindAllStringSubmatch(mustAyder(t, "serve", "--help"), -1) {
+		n.add("defaults", "serve "+m[1]+"="+m[2])
+	}
+}
+
+// The servers below have something of every kind between them, so that every metric has a series.
+
+// commonCalls are [method, target, body].
+var commonCalls = [][3]string{
+	{"POST", "/broker/topics/t/produce?partition=0", `{"n":1}`},
+	{"POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`},
+	{"POST", "/broker/queues/t/q/take"},
+	{"POST", "/broker/pipelines", `{"name":"p","into":"rows","query":{"source":{"topic":"t"}}}`},
+}
+
+// startWithRemotes starts an empty node whose remotes are itself, as "main", and a receiver, as "far".
+func startWithRemotes(t *testing.T, args ...string) node {
+	s := &set{Args: append(args, "--remotes-file={files}/remotes"), Files: map[string]string{
+		"remotes": "main http://127.0.0.1:{port} token-file={files}/token\nfar http://127.0.0.1:{receiver}\n",
+		"token":   "dev", "key": strings.Repeat("k", 32), "routes": "far. far\n",
+	}}
+	_, n := s.open(t, fstest.MapFS{}, time.Now())
+	return n
+}
+
+func busySingle(t *testing.T) node {
+	n := startWithRemotes(t, "--signing-key-file={files}/key", "--backup-to", t.TempDir())
+	c := testkit.Connect(t, n.addr)
+	for _, call := range slices.Concat(commonCalls, [][3]string{
+		{"PUT", "/broker/links/l", `{"remote":"main","push":"t","into":"copy"}`},
+		{"PUT", "/broker/queues/t/hook/push", `{"remote":"far","path":"hooks/t"}`},
+		{"PUT", "/broker/schedules/s", `{"cron":"@every 1s","topic":"ticks"}`},
+	}) {
+		c.MustDo(t, call[0], call[1], call[2])
+	}
+	n.fetch(kafkaArgs{Topic: "t"})
+	n.fetch(kafkaArgs{Topic: "no-such-topic"})
+	return n
+}
+
+func routedSingle(t *testing.T) node {
+	return startWithRemotes(t, "--routes-file={files}/routes", "--cluster-name=main")
+}
+
 func busyCluster(t *testing.T) *cluster.Fixture {
 	c := servertest.NewCluster(t, 2, servertest.Options{})
 	certstest.New(t).Secure(c.Nodes...)
 	c.Start(c.Nodes...)
-	for _, call := range [][3]string{
-		{"POST", "/broker/topics/t/produce?partition=0", `{"n":1}`},
-		{"POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`},
-		{"POST", "/broker/queues/t/q/take"},
-		{"POST", "/broker/pipelines", `{"name":"p","into":"rows","query":{"source":{"topic":"t"}}}`},
-	} {
+	for _, call := range commonCalls {
 		c.Do(call[0], call[1], []byte(call[2]))
 	}
 	return c.Fixture

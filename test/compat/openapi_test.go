@@ -1,7 +1,8 @@
 package compat
 
 import (
-	"bytes"
+	"cmp"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -22,8 +23,11 @@ func (n names) addAPI(t *testing.T, c *testkit.Client) {
 		testkit.Must(t, err)
 		return &r
 	}
-	n.add("error codes", matches(`id="([a-z]+(?:_[a-z0-9]+)*)"><`, string(do("GET", "/docs/errors").Body))...)
-	doc, nowhere := document{parse(do("GET", "/openapi.json").Body)}, do("GET", "/no/such/route")
+	errorsPage := string(do("GET", "/docs/errors").Body)
+	n.add("error codes", matches(`id="([a-z]+(?:_[a-z0-9]+)*)"><`, errorsPage)...)
+	n.add("error statuses", matches(`>(\d{3} [a-z0-9_]+)<`, errorsPage)...)
+	doc := document{parse(do("GET", "/openapi.json").Body)}
+	noRoute := []string{string(do("GET", "/no/such/route").Body), string(do("GET", "/registry/no/such/route").Body)}
 	for path, item := range object(member(doc.root, "paths")) {
 		path = regexp.MustCompile(`\{\w+\}`).ReplaceAllString(path, "{}")
 		for method, op := range object(item) {
@@ -32,11 +36,12 @@ func (n names) addAPI(t *testing.T, c *testkit.Client) {
 			}
 			method = strings.ToUpper(method)
 			r := do(method, path+"?no_such_parameter=1") // which keeps most calls from doing anything
-			if r.Status == 405 || (bytes.Equal(r.Body, nowhere.Body) && !slices.Contains(fileRoutes, path)) {
+			if r.Status == 405 || (slices.Contains(noRoute, string(r.Body)) && !slices.Contains(fileRoutes, path)) {
 				continue
 			}
 			route := method + " " + path
 			n.add("routes", route)
+			n.add("roles", fmt.Sprint(route, " ", cmp.Or(member(op, "x-role"), any("None"))))
 			for _, p := range slices.Concat(list(member(item, "parameters")), list(member(op, "parameters"))) {
 				p = doc.resolve(p)
 				in, name := member(p, "in").(string), member(p, "name").(string)
@@ -76,7 +81,11 @@ func (d document) resolve(value any) any {
 }
 
 func (d document) bodySchema(message any) any {
-	return member(d.resolve(message), "content", "application/json", "schema")
+	content := member(d.resolve(message), "content")
+	return map[string]any{"anyOf": []any{
+		member(content, "application/json", "schema"),
+		member(content, "application/vnd.schemaregistry.v1+json", "schema"),
+	}}
 }
 
 // fields lists a schema's members as at.member, and the strings that it enumerates as at=string. It does not enter the

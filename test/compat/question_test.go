@@ -3,6 +3,7 @@ package compat
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -10,31 +11,35 @@ import (
 	"testing"
 	"time"
 
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/test/testkit"
 )
 
 // question is a request and a release's answer. In a file it is [method, target, body, status, answer, options].
-// Questions are asked in order, because some of them write. Two methods are not HTTP's:
+// Questions are asked in order, because some of them write. These methods are not HTTP's:
 //
 //   - TAKE takes from the queue group at target until it is empty. The answer lists the jobs by partition and offset.
 //   - KAFKA makes the call that target names, with the arguments in body; see kafkaCall.
+//   - PUSHED lists what the receiver has got at target, and whether it is signed with the secret in body.
+//   - AYDER runs the command line with the words of target, and body as its input. The status is its exit code.
 type question struct {
-	method, target, body string
-	status               int
-	answer               latin1
+	method, target string
+	status         int
+	body, answer   latin1
 	options
 }
 
 type options struct {
-	Send      map[string]string // request headers
-	Anonymous bool              // no token is sent
-	Headers   map[string]string // of the response; null means absent
-	Raw       bool              // the bytes must be the same, even if they are JSON
-	Varies    []string          // members that may differ here
-	Exact     []string          // members of mayDiffer that may not differ here
-	Unordered bool              // a pipeline's rows, whose order depends on which input it reads first
-	Wait      bool              // the answer comes only a moment after the start
-	Lasting   bool              // no later question changes the answer
+	Send      map[string]string  // request headers
+	Anonymous bool               // no token is sent
+	Headers   map[string]*string // of the response; null means absent
+	Raw       bool               // the bytes must be the same, even if they are JSON
+	Varies    []string           // members that may differ here
+	Exact     []string           // members of mayDiffer that may not differ here
+	Unordered bool               // a pipeline's rows, whose order depends on which input it reads first
+	Wait      bool               // the answer comes only a moment after the start
+	Lasting   bool               // no later question changes the answer
+	Cleaned   bool               // the answer lacks what compaction has just removed; a continuous backup may have it
 
 	DueMs   []int64 `json:"due"`      // for each job of the answer, when its lease or delay ends
 	UntilMs int64   `json:"until_ms"` // from then on, a server may have forgotten the idempotency key or producer
@@ -50,7 +55,7 @@ var mayDiffer = []string{
 const margin = 10 * time.Minute
 
 func (q *question) UnmarshalJSON(text []byte) error {
-	return json.Unmarshal(text, &[]any{&q.method, &q.target, &q.body, &q.status, &q.answer, &q.options})
+	return unmarshalStrictly(text, &[]any{&q.method, &q.target, &q.body, &q.status, &q.answer, &q.options})
 }
 
 // latin1 is bytes, which JSON holds as a string with one character for each. Nil is null.
@@ -79,6 +84,7 @@ func (l latin1) MarshalJSON() ([]byte, error) {
 type node struct {
 	t           *testing.T
 	addr, kafka string
+	receiver    *receiver
 	now         time.Time // on its clock, when it started
 }
 
@@ -91,7 +97,10 @@ func (n node) mustAnswer(questions []question) {
 	}
 	for _, q := range questions {
 		var err error
-		testkit.Within(testkit.HangGuard, func() bool { err = n.check(&q); return err == nil || !q.Wait })
+		testkit.Within(testkit.HangGuard, func() bool {
+			err = n.check(&q)
+			return err == nil || !q.Wait
+		})
 		if err != nil {
 			n.t.Fatalf("%s %s %.80s: %v", q.method, q.target, q.body, err)
 		}
@@ -108,8 +117,16 @@ func (n node) check(q *question) error {
 	was := parse(q.answer)
 	switch q.method {
 	case "KAFKA":
-		answer, err := json.Marshal(n.kafkaCall(q.target, q.body))
-		return cmp.Or(err, q.compare("answer", was, parse(answer)))
+		return q.compareEncoded(was, n.kafkaCall(q.target, q.body))
+	case "PUSHED":
+		secret, err := base64.StdEncoding.DecodeString(string(q.body))
+		return cmp.Or(err, q.compareEncoded(was, n.receiver.pushedTo(q.target, secret)))
+	case "AYDER":
+		out, code := clitest.Run(n.t, "http://"+n.addr, string(q.body), strings.Fields(q.target)...)
+		if code != q.status {
+			return fmt.Errorf("exit status %d, was %d: %s", code, q.status, out)
+		}
+		return nil
 	case "TAKE":
 		var due []any
 		for i, job := range list(was) {
@@ -119,16 +136,23 @@ func (n node) check(q *question) error {
 		}
 		return q.compare("jobs", due, n.takeAll(q.target, len(due)))
 	}
-	r := n.send(q)
+	return q.compareResponse(n.send(q))
+}
+
+func (q *question) compareResponse(r testkit.Response) error {
 	if r.Status != q.status || (q.Raw && !bytes.Equal(r.Body, q.answer)) {
 		return fmt.Errorf("%s, was %d %.300s", &r, q.status, q.answer)
 	}
-	for name, value := range q.Headers {
-		if is := r.Header.Get(name); is != value {
-			return fmt.Errorf("header %s is %q, was %q", name, is, value)
+	for name, was := range q.Headers {
+		is := r.Header.Values(name)
+		switch {
+		case was == nil && len(is) > 0:
+			return fmt.Errorf("header %s is %q, was absent", name, is)
+		case was != nil && !slices.Equal(is, []string{*was}):
+			return fmt.Errorf("header %s is %q, was %q", name, is, *was)
 		}
 	}
-	is := parse(r.Body)
+	was, is := parse(q.answer), parse(r.Body)
 	if q.Unordered {
 		sortRows(was)
 		sortRows(is)
@@ -140,16 +164,16 @@ func (n node) send(q *question) testkit.Response {
 	c, err := testkit.Dial(n.addr)
 	testkit.Must(n.t, err)
 	defer c.Close()
-	if q.Anonymous {
+	if q.Anonymous || q.Send["Authorization"] != "" {
 		c.Header = strings.Replace(c.Header, testkit.DevToken, "", 1)
 	}
-	if strings.HasPrefix(q.body, "{") && q.Send["Content-Type"] == "" {
+	if bytes.HasPrefix(q.body, []byte("{")) && q.Send["Content-Type"] == "" {
 		c.Header += "Content-Type: application/json\r\n"
 	}
 	for name, value := range q.Send {
 		c.Header += name + ": " + value + "\r\n"
 	}
-	r, err := c.Do(q.method, q.target, []byte(q.body))
+	r, err := c.Do(q.method, q.target, q.body)
 	testkit.Must(n.t, err)
 	return r
 }
@@ -199,9 +223,17 @@ func parse(text []byte) (value any) {
 	return value
 }
 
-// object returns a JSON value if it is an object, and list if it is an array.
-func object(value any) map[string]any { o, _ := value.(map[string]any); return o }
-func list(value any) []any            { l, _ := value.([]any); return l }
+// object returns a JSON value if it is an object.
+func object(value any) map[string]any {
+	o, _ := value.(map[string]any)
+	return o
+}
+
+// list returns a JSON value if it is an array.
+func list(value any) []any {
+	l, _ := value.([]any)
+	return l
+}
 
 // member follows a path of names through JSON objects, and returns nil if one is missing.
 func member(value any, path ...string) any {
@@ -209,6 +241,12 @@ func member(value any, path ...string) any {
 		value = object(value)[name]
 	}
 	return value
+}
+
+// compareEncoded is compare for an answer that has yet to become JSON.
+func (o *options) compareEncoded(was, is any) error {
+	text, err := json.Marshal(is)
+	return cmp.Or(err, o.compare("answer", was, parse(text)))
 }
 
 // compare returns a difference between two JSON values. Objects may have gained members.

@@ -11,7 +11,7 @@ import (
 
 // Delays are not new, so what a checkpoint notes about them must not end the way back. Retaining only unfinished
 // messages is new.
-func TestDelaysRollBackAndRetainWaits(t *testing.T) {
+func TestDelaysRollBackToAnOldReleaseAndRetainWaits(t *testing.T) {
 	older := proc.V02.Binary(t)
 	t.Parallel()
 	g := cluster.Prepare(t, 3, proc.Options{

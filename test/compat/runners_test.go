@@ -8,7 +8,7 @@ import (
 	"ayder/test/testkit/proc"
 )
 
-func TestSchedulesWaitForTheLastNodesUpgrade(t *testing.T) {
+func TestSchedulesWaitForTheLastOldRelease(t *testing.T) {
 	older := proc.V02.Binary(t)
 	t.Parallel()
 	g := cluster.Prepare(t, 3, proc.Options{Env: []string{cluster.Redirecting}})

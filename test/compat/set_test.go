@@ -25,41 +25,64 @@ func TestMain(m *testing.M) {
 	os.Exit(proc.Main(m))
 }
 
-// set is the files of one release.
+// set is a data directory of a release, with the files that belong to it.
 type set struct {
-	Written      time.Time `json:"written"`
-	Args         []string  `json:"args"`
-	EarlierIndex uint64    `json:"earlier_index"`
+	Written time.Time `json:"written"`
+	// Args are the server's flags, and Files what they name, by name. In both, {files} stands for the directory of
+	// those files, {port} for the server's port, {raft} for a free one, and {receiver} for that of a receiver. The
+	// tokens and keys protect nothing.
+	Args         []string          `json:"args"`
+	Files        map[string]string `json:"files"`
+	VaultKey     string            `json:"vault_key"` // with which the continuous backup is encrypted
+	EarlierIndex uint64            `json:"earlier_index"`
+	Holds        map[string]string `json:"holds"` // for the reader: the formats that the directory has
 
-	dir string
+	name    string // its path below testdata
+	release *proc.Release
 }
 
-func setOf(t *testing.T, r *proc.Release) *set {
-	s := &set{dir: filepath.Join("testdata", r.Version)}
-	s.decode(t, "set.json", s)
-	return s
-}
-
-// eachSet runs a test for every release, side by side.
-func eachSet(t *testing.T, test func(*testing.T, *set)) {
-	t.Parallel()
+// setsWith returns the sets of all releases that have a file. There must be some.
+func setsWith(t *testing.T, file string) (sets []*set) {
+	t.Helper()
 	for _, r := range proc.Releases {
-		t.Run(r.Version, func(t *testing.T) {
+		further, err := fs.Glob(os.DirFS("testdata"), r.Version+"/*/set.json")
+		testkit.Must(t, err)
+		for _, description := range append([]string{r.Version + "/set.json"}, further...) {
+			s := &set{name: path.Dir(description), release: r}
+			s.decode(t, "set.json", s)
+			if _, err := os.Stat(s.path(t, file)); err == nil {
+				sets = append(sets, s)
+			}
+		}
+	}
+	if len(sets) == 0 {
+		t.Fatalf("no set has %s", file)
+	}
+	return sets
+}
+
+// eachSet runs a test for every set that has a file, side by side.
+func eachSet(t *testing.T, file string, test func(*testing.T, *set)) {
+	t.Parallel()
+	for _, s := range setsWith(t, file) {
+		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			test(t, setOf(t, r))
+			test(t, s)
 		})
 	}
 }
 
-func (s *set) has(name string) bool {
-	_, err := os.Stat(filepath.Join(s.dir, name))
-	return err == nil
+// path is the absolute path of one of the set's files.
+func (s *set) path(t *testing.T, name string) string {
+	file, err := filepath.Abs(filepath.Join("testdata", s.name, name))
+	testkit.Must(t, err)
+	return file
 }
 
 // read returns a file's content, decompressed.
 func (s *set) read(t *testing.T, name string) []byte {
 	t.Helper()
-	content, err := os.ReadFile(filepath.Join(s.dir, name))
+	content, err := os.ReadFile(s.path(t, name))
 	if err == nil && path.Ext(name) == ".zst" {
 		content, err = zstd.DecodeTo(nil, content)
 	}
@@ -69,7 +92,14 @@ func (s *set) read(t *testing.T, name string) []byte {
 
 func (s *set) decode(t *testing.T, name string, to any) {
 	t.Helper()
-	testkit.Must(t, json.Unmarshal(s.read(t, name), to))
+	testkit.Must(t, unmarshalStrictly(s.read(t, name), to))
+}
+
+// unmarshalStrictly refuses unknown members, so that no option in a file goes unchecked.
+func unmarshalStrictly(text []byte, to any) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	return d.Decode(to)
 }
 
 func (s *set) questions(t *testing.T, name string) (all []question) {

@@ -14,8 +14,8 @@ import (
 // A cluster is upgraded node by node under load, and in a long run taken back again. In every mixture each node leads
 // once, the status finds nothing wrong, and a killed leader is replaced. Nothing is lost. For a longer run:
 //
-//	AYDER_TEST_LONG=1 go test ./test/compat -run TestUpgradeNodeByNode -count 20 -timeout 1h
-func TestUpgradeNodeByNode(t *testing.T) {
+//	AYDER_TEST_LONG=1 go test ./test/compat -run TestOldReleaseIsUpgradedNodeByNode -count 20 -timeout 1h
+func TestOldReleaseIsUpgradedNodeByNode(t *testing.T) {
 	testkit.Slow(t)
 	for _, r := range proc.Releases {
 		r.Binary(t) // before any test runs in parallel, because a build would starve its cluster
@@ -62,7 +62,7 @@ func replaceProgram(t *testing.T, c *cluster.Fixture, load *cluster.Load, n *clu
 }
 
 // During an upgrade, a node that is too far behind takes the files of a leader of another version, newer or older.
-func TestFilesTravelBetweenVersions(t *testing.T) {
+func TestFilesTravelToAndFromAnOldRelease(t *testing.T) {
 	testkit.Slow(t)
 	for _, r := range proc.Releases {
 		r.Binary(t)

@@ -16,35 +16,50 @@ import (
 type Release struct {
 	Version, Commit string
 
+	source, binary made
+}
+
+// made is a file or directory that is made once.
+type made struct {
 	once sync.Once
-	bin  string
+	path string
 	err  error
+}
+
+func (m *made) get(tb testing.TB, create func() (string, error)) string {
+	tb.Helper()
+	m.once.Do(func() { m.path, m.err = create() })
+	testkit.Must(tb, m.err)
+	return m.path
 }
 
 // The releases, and all of them from the oldest.
 var (
 	V01 = &Release{Version: "0.1.0", Commit: "2e756b032f31c5b2e4392f1acbce275c024b9ef2"}
 	V02 = &Release{Version: "0.2.0", Commit: "eede8f584ca1ad6147afdbdf3376323f613fb533"}
+	V03 = &Release{Version: "0.3.0", Commit: "6448af8ea3612495a11a80c85a7c48e033de8d8f"}
 
-	Releases = []*Release{V01, V02}
+	Releases = []*Release{V01, V02, V03}
 )
 
-// Binary is the release's program, built from the repository's history. That is slow, so a plain go test skips the
-// test.
-func (r *Release) Binary(tb testing.TB) string {
+// Source is a directory with the release's tree, from the repository's history. Tests share it, and must not change it.
+//
+// Building a release is slow, so a plain go test skips the test, and CI runs such tests apart. It selects them by
+// name: that of the top-level test must contain "OldRelease".
+func (r *Release) Source(tb testing.TB) string {
 	tb.Helper()
+	if top, _, _ := strings.Cut(tb.Name(), "/"); !strings.Contains(top, "OldRelease") {
+		tb.Fatalf(`%s needs release %s, so its name must contain "OldRelease": CI selects by that`, top, r.Version)
+	}
 	testkit.Slow(tb)
 	NotEmulated(tb, "the test runs what it builds itself")
 	if out, err := exec.Command("git", "cat-file", "-e", r.Commit).CombinedOutput(); err != nil {
 		tb.Skipf("needs git and a clone that has release %s, commit %.7s: %v %s", r.Version, r.Commit, err, out)
 	}
-	r.once.Do(func() { r.bin, r.err = r.build() })
-	testkit.Must(tb, r.err)
-	return r.bin
+	return r.source.get(tb, r.extract)
 }
 
-// build ignores AYDER_BUILD_FLAGS: what the race detector finds in a release cannot be mended.
-func (r *Release) build() (string, error) {
+func (r *Release) extract() (string, error) {
 	root, err := ModuleRoot()
 	if err != nil {
 		return "", err
@@ -53,19 +68,28 @@ func (r *Release) build() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	source, ldflags := filepath.Join(dir, r.Version), "-s -w -X main.version="+r.Version
-	for _, words := range [][]string{
-		{"git", "-C", root, "archive", "--prefix", r.Version + "/", "-o", source + ".tar", r.Commit},
-		{"tar", "-C", dir, "-xf", source + ".tar"},
-		{"go", "-C", source, "run", "-exec", copyProgram, "-ldflags", ldflags, "./cmd/ayder", "ayder"},
-	} {
-		cmd := exec.Command(words[0], words[1:]...)
+	source := filepath.Join(dir, r.Version)
+	err = command("git", "-C", root, "archive", "--prefix", r.Version+"/", "-o", source+".tar", r.Commit)
+	if err != nil {
+		return "", err
+	}
+	return source, command("tar", "-C", dir, "-xf", source+".tar")
+}
+
+// Binary is the release's program, built from its Source. It ignores AYDER_BUILD_FLAGS: what the race detector finds in
+// a release cannot be mended.
+func (r *Release) Binary(tb testing.TB) string {
+	tb.Helper()
+	source := r.Source(tb)
+	return r.binary.get(tb, func() (string, error) {
+		bin, ldflags := source+"-ayder", "-s -w -X main.version="+r.Version
+		cmd := exec.Command("go", "-C", source, "run", "-exec", copyProgram, "-ldflags", ldflags, "./cmd/ayder", bin)
 		cmd.Env = append(cmd.Environ(), BuildEnv()...)
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, out)
+			return "", fmt.Errorf("build release %s: %w\n%s", r.Version, err, out)
 		}
-	}
-	return filepath.Join(source, "ayder"), nil
+		return bin, nil
+	})
 }
 
 // BuildEnv has the go command compile as "make build" does. Paths are then no part of the build cache's keys, so a copy

@@ -1,0 +1,26 @@
+package compat
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	// If one of these does not compile, a name that a release exports has gone or has changed its type.
+	_ "ayder/test/compat/testdata/0.1.0/exports"
+	_ "ayder/test/compat/testdata/0.2.0/exports"
+	_ "ayder/test/compat/testdata/0.3.0/exports"
+	"ayder/test/testkit"
+	"ayder/test/testkit/proc"
+)
+
+// The compiler does the checking. A go build that a test starts would cost more, and would not keep go test from
+// reusing a cached result: the linker drops a method that nothing calls, so its removal leaves this binary the same.
+func TestExportsOfEveryReleaseCompile(t *testing.T) {
+	source, err := os.ReadFile("exports_test.go")
+	testkit.Must(t, err)
+	for _, r := range proc.Releases {
+		if !strings.Contains(string(source), `_ "ayder/test/compat/testdata/`+r.Version+`/exports"`) {
+			t.Errorf("this file does not import the exports of %s", r.Version)
+		}
+	}
+}
