@@ -13,8 +13,7 @@ import (
 	"ayder/test/testkit/proc"
 )
 
-// The compiler does the checking. A go build that a test starts would cost more, and would not keep go test from
-// reusing a cached result: the linker drops a method that nothing calls, so its removal leaves this binary the same.
+// The compiler does the checking, of what this file imports. That costs less than a go build which a test starts.
 func TestExportsOfEveryReleaseCompile(t *testing.T) {
 	source, err := os.ReadFile("exports_test.go")
 	testkit.Must(t, err)
