@@ -57,6 +57,7 @@ type evioEngine struct {
 	far     atomic.Pointer[net.UnixConn]
 	woken   atomic.Bool // a wake-up is under way; set by anybody, cleared by the loop
 	wakerID token       // written before evio's loop begins
+	waker   evio.Conn   // the near end, once it has identified itself
 
 	mu     sync.Mutex
 	expect map[token]adoption // connections that were dialled, by token; under mu
@@ -157,6 +158,7 @@ func (e *evioEngine) socketPath() string { return filepath.Join(e.dir, "s") }
 
 func (e *evioEngine) cleanUp() {
 	e.decoys.close()
+	e.decoys.unlock()
 	e.timer.Stop()
 	if far := e.far.Load(); far != nil {
 		_ = far.Close()
@@ -171,6 +173,7 @@ func (e *evioEngine) onServing(server evio.Server) evio.Action {
 	for _, addr := range e.srv.addrs {
 		e.listeners = append(e.listeners, listenerFds(addr)...)
 	}
+	e.decoys.unlock()
 	e.bound <- nil
 	<-e.srv.gate
 	if !e.srv.served {
@@ -348,6 +351,7 @@ func (e *evioEngine) identify(ec evio.Conn, p *privateConn, in []byte) evio.Acti
 	case !ok:
 		return evio.Close
 	case id == e.wakerID:
+		e.waker = ec
 		ec.SetContext(nil)
 		return e.turn()
 	}
@@ -406,7 +410,7 @@ func (e *evioEngine) sleep(d int64) {
 
 // onClosed is called after evio has closed the descriptor, for whatever reason.
 func (e *evioEngine) onClosed(ec evio.Conn, err error) evio.Action {
-	if e.stopping && ec.Context() == nil {
+	if e.stopping && ec == e.waker {
 		e.decoys.close() // evio closes the waker on its way out, just before the listeners
 	}
 	c, ok := ec.Context().(*Conn)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -19,6 +20,21 @@ func TestEvioNeedsNoTemporaryDirectory(t *testing.T) {
 	c := connect()
 	sendText(t, c, "hello\n")
 	wantText(t, c, "hello\n")
+}
+
+// The one that starts would get the descriptor that evio, in the one that stops, is about to close a second time.
+func TestEvioDoesNotStartWhileAnotherServerStops(t *testing.T) {
+	var stopping decoys
+	var stopped atomic.Bool
+	stopping.close()
+	time.AfterFunc(50*time.Millisecond, func() {
+		stopped.Store(true)
+		stopping.unlock()
+	})
+	start(t, Options{Backend: BackendEvio}, &script{})
+	if !stopped.Load() {
+		t.Error("it has opened its listener meanwhile")
+	}
 }
 
 func TestEvioServesUnderAVeryLowLimitOfDescriptors(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -84,20 +85,43 @@ func hasBacklog(listener int) bool {
 // decoys are descriptors that are opened just before evio's listeners, and closed just before those. The kernel always
 // hands out the lowest free number. So whoever opens a file between evio's two closes of a listener gets a decoy's
 // number, and not the one that is about to be closed again.
-type decoys []int
+type decoys struct {
+	fds    []int
+	locked bool // it holds decoysMu
+}
 
-// open takes few or none under a low limit, where the log and the connections need every descriptor.
+// decoysMu keeps one server of a process from starting while another stops. It would take all the numbers of the
+// other's decoys for its own, and then the number that is about to be closed again for its listener.
+var decoysMu sync.Mutex
+
+// open takes few or none under a low limit, where the log and the connections need every descriptor. Call unlock once
+// the listeners are open.
 func (d *decoys) open() {
+	d.lock()
 	for range min(decoysMax, openFilesMax()/64) {
 		if fd, err := unix.Open(os.DevNull, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
-			*d = append(*d, fd)
+			d.fds = append(d.fds, fd)
 		}
 	}
 }
 
+// close may be repeated. Call unlock once the listeners are closed.
 func (d *decoys) close() {
-	for _, fd := range *d {
+	d.lock()
+	for _, fd := range d.fds {
 		_ = unix.Close(fd)
 	}
-	*d = nil
+	d.fds = nil
+}
+
+func (d *decoys) lock() {
+	if !d.locked {
+		decoysMu.Lock()
+		d.locked = true
+	}
+}
+
+func (d *decoys) unlock() {
+	d.locked = false
+	decoysMu.Unlock()
 }
