@@ -20,6 +20,7 @@ type clockSkew struct {
 	self   raft.ServerID
 	voters func() []raft.ServerID
 	logger *slog.Logger
+	added  func() time.Duration // Options.ClockSkew
 
 	mu         sync.Mutex
 	seen       map[raft.ServerID]skewSample
@@ -41,6 +42,17 @@ func clockOrigin() int64 {
 	now := time.Now()
 	return now.Add(-now.Sub(processBegan)).UnixMilli()
 }
+
+// addedMs is what a test adds to this node's clock.
+func (c *clockSkew) addedMs() int64 {
+	if c.added == nil {
+		return 0
+	}
+	return c.added().Milliseconds()
+}
+
+// nowMs is this node's clock as the others are told it, in Unix milliseconds.
+func (c *clockSkew) nowMs() uint64 { return uint64(time.Now().UnixMilli() + c.addedMs()) }
 
 // rebase keeps the samples true when this node's clock is set. Until the next heartbeat, the correction would else
 // be added to a clock that has just been corrected. An old sample is dropped: its node may have been set too.
@@ -67,14 +79,15 @@ func (c *clockSkew) observe(id raft.ServerID, ms uint64) {
 	if ms == 0 {
 		return
 	}
-	c.rebase(clockOrigin())
+	addedMs := c.addedMs()
+	c.rebase(clockOrigin() + addedMs)
 	voters, now := c.voters(), time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.seen == nil || len(c.seen) >= transport.PeersKept {
 		c.seen = make(map[raft.ServerID]skewSample)
 	}
-	c.seen[id] = skewSample{time.Duration(int64(ms)-now.UnixMilli()) * time.Millisecond, now}
+	c.seen[id] = skewSample{time.Duration(int64(ms)-now.UnixMilli()-addedMs) * time.Millisecond, now}
 	c.updateCorrection(voters)
 }
 
@@ -112,6 +125,6 @@ func (c *clockSkew) median(voters []raft.ServerID) time.Duration {
 
 // ClockCorrection is what a leader adds to its clock, because most others show another time. It is cheap.
 func (n *Node) ClockCorrection() time.Duration {
-	n.clockSkew.rebase(clockOrigin())
+	n.clockSkew.rebase(clockOrigin() + n.clockSkew.addedMs())
 	return time.Duration(n.clockSkew.correction.Load())
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -204,7 +203,7 @@ func (n *Node) hello() transport.Hello {
 		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: transport.Version,
 		KafkaAddr: p.KafkaAddr, KafkaTLSAddr: p.KafkaTLSAddr, KafkaInternalAddr: p.KafkaInternalAddr,
 		KafkaRack: p.KafkaRack,
-		Times:     n.leases.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
+		Times:     n.leases.times(), ClockMs: n.clockSkew.nowMs(), Configuration: s.newestConfiguration(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {
 		h.Members = append(h.Members, transport.Incarnation{ID: id, Dir: idBytes(s.Peers[id])})

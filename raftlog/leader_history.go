@@ -23,6 +23,9 @@ type LeaderChange struct {
 // observeLeader is the filter of an observer without a channel. Raft calls it in place, so it can miss no change.
 func (n *Node) observeLeader(o *raft.Observation) bool {
 	if _, is := o.Data.(raft.LeaderObservation); is {
+		if n.o.ExtraTimeout != nil {
+			n.timeouts.adapt() // before raft sets its next timer
+		}
 		n.o.LeaderChanged()
 	}
 	return false

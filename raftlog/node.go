@@ -99,7 +99,9 @@ func newNode(o Options) *Node {
 	n.leadership = leadership{node: n, notify: make(chan bool, 64), resumed: make(chan struct{}, 1)}
 	n.handover = handover{node: n}
 	n.refilling.node = n
-	n.clockSkew = clockSkew{self: raft.ServerID(o.NodeID), voters: n.members.voters, logger: o.Logger}
+	n.clockSkew = clockSkew{
+		self: raft.ServerID(o.NodeID), voters: n.members.voters, logger: o.Logger, added: o.ClockSkew,
+	}
 	return n
 }
 

@@ -89,6 +89,12 @@ type Options struct {
 
 	Logger *slog.Logger
 
+	// ExtraTimeout is for tests. It is added to raft's timeouts while the node knows that leader, which is empty if it
+	// knows none. Any goroutine calls it, raft's too, so it must not block. May be nil.
+	ExtraTimeout func(leader string) time.Duration
+	// ClockSkew is for tests: how far this node's wall clock is ahead of the process's. May be nil.
+	ClockSkew func() time.Duration
+
 	rewire func(*Node, *wiring)
 }
 

@@ -28,6 +28,7 @@ type timeouts struct {
 	stalls [2]time.Duration // the longest of this period and of the one before
 	period time.Time        // when this one began
 	led    bool             // config has a leader's timeouts
+	extra  time.Duration    // of Options.ExtraTimeout, in config
 }
 
 // attach must be called before adapt.
@@ -64,7 +65,7 @@ func (t *timeouts) voteTime() time.Duration {
 // becomes a candidate.
 func (t *timeouts) set(c *raft.Config, stall time.Duration) {
 	o, vote := t.o, t.voteTime()
-	slack := min(vote+stallFactor*stall, slackMax)
+	slack := min(vote+stallFactor*stall, slackMax) + t.extra
 	turn := time.Duration(t.rank()) * (o.Election + vote) / rankDivisor
 	c.HeartbeatTimeout = o.Heartbeat + slack + turn
 	c.ElectionTimeout = o.Election + slack + turn + vote
@@ -76,6 +77,7 @@ func (t *timeouts) set(c *raft.Config, stall time.Duration) {
 func (t *timeouts) adapt() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	shortened := t.updateExtra()
 	c := t.config.Load().(raft.Config)
 	t.set(&c, max(t.stalls[0], t.stalls[1]))
 	leads := t.raft.State() == raft.Leader
@@ -84,15 +86,32 @@ func (t *timeouts) adapt() {
 		// late. It is also the node's heartbeat timeout just after it has stepped down, so it is never less than was
 		// promised.
 		c.HeartbeatTimeout = max(11*t.heartbeatInterval(), t.o.Heartbeat)
-	} else if t.led {
-		// Raft has set the follower's timer by the leader's long timeout. ReloadConfig sets it anew; if it refuses, one
-		// wait is longer.
+	} else if t.led || shortened {
+		// Raft has set the follower's timer by a longer timeout. ReloadConfig sets it anew; if it refuses, one wait is
+		// longer.
 		rc := t.raft.ReloadableConfig()
 		rc.HeartbeatTimeout, rc.ElectionTimeout = c.HeartbeatTimeout, c.ElectionTimeout
 		_ = t.raft.ReloadConfig(rc)
 	}
 	t.led = leads
 	t.config.Store(c)
+}
+
+// updateExtra asks Options.ExtraTimeout, and reports whether that has shrunk. Under mu.
+func (t *timeouts) updateExtra() bool {
+	if t.o.ExtraTimeout == nil {
+		return false
+	}
+	_, leader := t.raft.LeaderWithID()
+	before := t.extra
+	t.extra = t.o.ExtraTimeout(string(leader))
+	if t.extra >= before {
+		return false
+	}
+	c := t.config.Load().(raft.Config)
+	c.LeaderLeaseTimeout = t.o.Lease // ReloadConfig refuses a heartbeat timeout below it
+	t.config.Store(c)
+	return true
 }
 
 // electionTime is how long an election may take that a hand-over waits for. Stalls do not count: writes wait meanwhile.

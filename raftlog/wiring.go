@@ -27,6 +27,7 @@ func (n *Node) newWiring() *wiring {
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Committed: n.commitIndex, OnProgress: func() { n.proposers.progress(false) },
 		Lease: n.leases.durationFor, OnLeaderHeartbeat: n.onLeaderContact, OnPeerClock: n.clockSkew.observe,
+		NowMs:       n.clockSkew.nowMs,
 		MayOvertake: n.mayOvertake,
 		MayElect:    n.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.handover.mayTakeOver,
 		SyncTerm:   n.stable.syncTerm,

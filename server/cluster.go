@@ -62,7 +62,8 @@ func (cl *cluster) start(st *store, b *broker.Broker) error {
 		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, HolesFrom: st.engine.HolesFrom,
 		CheckpointAt: st.Checkpoint, Incomplete: st.incomplete,
 		RunLeaderTask: maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
-		OfferFailed: st.maintenance.OfferFailed,
+		OfferFailed:  st.maintenance.OfferFailed,
+		ExtraTimeout: cl.o.RaftExtraTimeout, ClockSkew: cl.o.ClockSkew,
 	})
 	return err
 }

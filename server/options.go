@@ -10,6 +10,7 @@ import (
 	"ayder/aof"
 	"ayder/api"
 	"ayder/api/plain"
+	"ayder/backup/objstore"
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/httpparse"
@@ -47,7 +48,11 @@ type Options struct {
 	FS             aof.FS
 	Clock          clock.Clock
 	Peers          Network
-	RetentionPause time.Duration // between checks of the retention policies
+	RetentionPause time.Duration  // between checks of the retention policies
+	BackupStore    objstore.Store // in place of the one that the settings name
+	// See raftlog.Options for these two.
+	RaftExtraTimeout func(leader string) time.Duration
+	ClockSkew        func() time.Duration
 }
 
 // Network carries Raft's connections between nodes.

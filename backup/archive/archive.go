@@ -80,6 +80,9 @@ func Open(l objstore.Location, keyFile string) (*Archive, error) {
 	return &Archive{name: l.URL, store: store, key: key}, err
 }
 
+// On is the archive with another store, for tests.
+func (a *Archive) On(store objstore.Store) *Archive { return &Archive{a.name, store, a.key} }
+
 // The coders' options are constant and valid.
 var (
 	encoder = sync.OnceValue(func() *zstd.Encoder {

@@ -27,7 +27,7 @@ var arrows = map[string][]string{
 	"server": {
 		"server/config", "server/internal/...", "api", "api/plain", "api/proxy", "api/routing", "kafka", "push", "link",
 		"backup", "backup/archive", "broker", "broker/problem", "engine", "netpoll", "httpparse", "aof", "aof/repair",
-		"raftlog", "internal/...",
+		"backup/objstore", "raftlog", "internal/...",
 	},
 	// Decides when the log's sealed segments are rewritten, removed or verified.
 	"server/internal/maintenance": {
@@ -37,7 +37,7 @@ var arrows = map[string][]string{
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
 		"server", "server/config", "broker", "aof", "aof/aoftest", "internal/clock", "internal/uring",
-		"test/testkit/...",
+		"backup/archive", "backup/objstore", "test/testkit/...",
 	},
 	// Reads each limit and default from the package that enforces it.
 	"server/config": {"api", "backup/objstore", "engine", "raftlog", "aof", "netpoll", "httpparse", "internal/..."},

@@ -55,6 +55,8 @@ type Options struct {
 	OnLeaderHeartbeat func(h *Hello)
 	// OnPeerClock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.
 	OnPeerClock func(id raft.ServerID, ms uint64)
+	// NowMs is what this node's clock shows, in Unix milliseconds. Nil: the process's clock.
+	NowMs func() uint64
 	// Shortage goes with answers to heartbeats, to the leader's OnShortage. Offer goes with heartbeats, to the
 	// followers' OnOffer: the size of the leader's files, what compression saves of it, and an index that is committed,
 	// even if nothing has been in this term. An older version says nothing, which counts as 0. None may block; each may

@@ -418,7 +418,7 @@ func (c *inbound) answer(p pending) error {
 		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(c.t.timeUntil(&c.t.leasePromises.own)))
 	}
 	if appended && p.last == 0 {
-		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(time.Now().UnixMilli()))
+		c.out = binary.LittleEndian.AppendUint64(c.out, c.t.nowMs())
 		if c.t.o.Shortage != nil {
 			c.out = binary.LittleEndian.AppendUint64(c.out, c.t.o.Shortage())
 		}
@@ -449,4 +449,11 @@ func (c *inbound) await(p pending) (raft.RPCResponse, error) {
 			return raft.RPCResponse{}, ErrStopped
 		}
 	}
+}
+
+func (t *Transport) nowMs() uint64 {
+	if t.o.NowMs == nil {
+		return uint64(time.Now().UnixMilli())
+	}
+	return t.o.NowMs()
 }
