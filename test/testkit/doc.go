@@ -11,5 +11,6 @@
 //	AYDER_TEST_LONG=1   run all tests in their long form, as .ci/run full does
 //	AYDER_TEST_LOOPS    event loops of servers whose test does not choose a number
 //	AYDER_TEST_SHARDS   how many of their loops own a shard, at most; 3 by default
+//	AYDER_TEST_SEED     the seed of a test's random choices, as it has logged it
 //	AYDER_SERVER_LOG=1  copy the servers' output to standard error
 package testkit

@@ -20,3 +20,17 @@ func TestOutputKeepsTheNewestPart(t *testing.T) {
 		t.Errorf("%d bytes kept, ending in %q", len(s), s[max(0, len(s)-20):])
 	}
 }
+
+func TestAnExcerptShowsWhatMatters(t *testing.T) {
+	noise := strings.Repeat("noise\n", 1000)
+	for log, want := range map[string]string{
+		noise + "last words\n":                        "last words",
+		noise + "last words\nSIGQUIT: quit\n" + noise: "last words",
+		noise + "panic: the cause\n" + noise:          "panic: the cause",
+		"long" + strings.Repeat("x", 1<<20):           "long",
+	} {
+		if got := Excerpt(log); !strings.Contains(got, want) || len(got) > 1000 {
+			t.Errorf("want a little, with %q: %.2000s", want, got)
+		}
+	}
+}

@@ -96,6 +96,26 @@ func (c *Client) MustDo(tb testing.TB, method, target, body string) Response {
 	return r
 }
 
+// MustDoMany is MustDo for many small requests, which it pipelines: beside busy tests, every round trip takes long.
+func (c *Client) MustDoMany(tb testing.TB, count int, method string, request func(i int) (target, body string)) {
+	tb.Helper()
+	const atOnce = 100
+	for first := 0; first < count; first += atOnce {
+		end := min(first+atOnce, count)
+		var requests []byte
+		for i := first; i < end; i++ {
+			target, body := request(i)
+			requests = c.AppendRequest(requests, method, target, []byte(body))
+		}
+		Must(tb, c.Send(requests))
+		for i := first; i < end; i++ {
+			if r, err := c.Receive(method); err != nil || r.Status/100 != 2 {
+				tb.Fatalf("%s, request %d: %s, %v", method, i, &r, err)
+			}
+		}
+	}
+}
+
 // MustProduce appends a message and insists that it is durable.
 func (c *Client) MustProduce(tb testing.TB, topic string, partition int, body []byte) Append {
 	tb.Helper()

@@ -42,3 +42,22 @@ func Eventually(tb testing.TB, what string, ok func() bool) {
 		tb.Fatalf("waited %v in vain: %s", HangGuard, what)
 	}
 }
+
+// attemptsMax is how often Retry tries.
+const attemptsMax = 4
+
+// Retry is for a check that a busy machine can spoil in a way that looks like the fault it is about. It repeats an
+// attempt that returns an error, and fails the test if several in a row do.
+func Retry(tb testing.TB, attempt func() error) {
+	tb.Helper()
+	for i := 1; ; i++ {
+		err := attempt()
+		if err == nil {
+			return
+		}
+		if i == attemptsMax {
+			tb.Fatalf("in the last of %d attempts: %v", i, err)
+		}
+		tb.Logf("once more: %v", err)
+	}
+}

@@ -2,8 +2,8 @@
 // addresses and settings, starts them and finds the leader; a Client follows that leader through failovers; and a
 // Fixture does both for a test. The nodes are processes, unless servertest has replaced Cluster.Launcher.
 //
-// Elections happen when they happen, and on a loaded machine also when nobody meant them to. So everything here that
-// writes goes to any node, follows redirects, and tries again with an idempotency key until it is answered.
+// Among processes on a loaded machine, elections also happen when nobody meant them to. So everything here that writes
+// goes to any node, follows redirects, and tries again with an idempotency key until it is answered.
 package cluster
 
 import (
@@ -181,7 +181,7 @@ func (c *Cluster) AwaitReady(ctx context.Context, nodes ...*Node) error {
 			err = proc.ErrEnded
 		}
 		if err != nil {
-			return fmt.Errorf("%s is not ready: %w\n%s", n.ID, err, n.Server.Log())
+			return fmt.Errorf("%s is not ready: %w\n%s", n.ID, err, testkit.Excerpt(n.Server.Log()))
 		}
 	}
 	return nil

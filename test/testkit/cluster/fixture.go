@@ -20,6 +20,10 @@ const (
 	Redirecting = "RF_HA_FORWARD=0"
 )
 
+// LongTimeouts are the flags for processes that must keep their leader on a busy machine. Each start and each failover
+// then takes seconds. The nodes of servertest do not need them.
+var LongTimeouts = []string{"--raft-heartbeat-ms=2s", "--raft-election-ms=2s", "--raft-lease-ms=2s"}
+
 // Fixture is a Cluster for a test: its methods fail the test instead of returning errors, and wait up to
 // testkit.HangGuard. They are for the test's own goroutine.
 type Fixture struct {

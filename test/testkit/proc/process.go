@@ -117,11 +117,11 @@ func (p *Process) Exit(timeout time.Duration) (code int, err error) {
 	select {
 	case <-p.done:
 		if p.said.HasBug() {
-			err = fmt.Errorf("%w:\n%s", ErrBug, p.Log())
+			err = fmt.Errorf("%w:\n%s", ErrBug, testkit.Excerpt(p.Log()))
 		}
 		return p.cmd.ProcessState.ExitCode(), err
 	case <-time.After(timeout):
-		return 0, fmt.Errorf("the server still runs after %v\n%s", timeout, p.Log())
+		return 0, fmt.Errorf("the server still runs after %v\n%s", timeout, testkit.Excerpt(p.Log()))
 	}
 }
 

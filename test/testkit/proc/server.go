@@ -113,7 +113,7 @@ func (s *Server) poll(timeout time.Duration, what string, ok func() bool) error 
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := s.Await(ctx, ok); err != nil {
-		return fmt.Errorf("the server %s (limit %v): %w\n%s", what, timeout, err, s.Log())
+		return fmt.Errorf("the server %s (limit %v): %w\n%s", what, timeout, err, testkit.Excerpt(s.Log()))
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (s *Server) poll(timeout time.Duration, what string, ok func() bool) error 
 func (s *Server) Stop() error {
 	code, err := s.Terminate(testkit.HangGuard)
 	if err == nil && code != 0 {
-		err = fmt.Errorf("SIGTERM: exit status %d\n%s", code, s.Log())
+		err = fmt.Errorf("SIGTERM: exit status %d\n%s", code, testkit.Excerpt(s.Log()))
 	}
 	return err
 }
@@ -188,7 +188,7 @@ func end(tb testing.TB, s *Server) {
 		tb.Error(err)
 	}
 	if tb.Failed() {
-		tb.Logf("the server on %s said:\n%s", s.Addr, s.Log())
+		testkit.ShowLog(tb, "the server on "+s.Addr, s.Log())
 	}
 }
 
