@@ -29,6 +29,9 @@ func openArchive(o *Options) (*archive.Archive, error) {
 	if err != nil {
 		return nil, SettingsError{err}
 	}
+	if o.BackupStore != nil {
+		a = a.On(o.BackupStore)
+	}
 	if !b.RestoreIfEmpty || (backup.MustHoldLog(dir) == nil && !backup.Unfinished(o.FS, dir)) {
 		return a, nil
 	}

@@ -25,6 +25,29 @@ type testClock struct {
 	jobs []*job
 }
 
+// machineClock is one machine's view of the clock that its cluster shares.
+type machineClock struct {
+	*testClock
+	ahead atomic.Int64 // nanoseconds; see Server.SkewClock
+}
+
+func (c *machineClock) skew() time.Duration { return time.Duration(c.ahead.Load()) }
+
+func (c *machineClock) Now() time.Time {
+	now, _ := c.Read()
+	return now
+}
+
+func (c *machineClock) Read() (time.Time, time.Duration) {
+	now, steady := c.testClock.Read()
+	return now.Add(c.skew()), steady
+}
+
+func (c *machineClock) Every(ctx context.Context, period time.Duration, f func(now time.Time)) {
+	skew := c.skew() // a job's time only advances
+	c.testClock.Every(ctx, period, func(now time.Time) { f(now.Add(skew)) })
+}
+
 // job is one call of Every.
 type job struct {
 	ctx    context.Context

@@ -3,7 +3,6 @@ package servertest
 import (
 	"context"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"testing"
@@ -15,15 +14,16 @@ import (
 	"ayder/test/testkit/simnet"
 )
 
-// quickRaft makes Raft's timeouts a third of the usual ones, unless a test sets its own.
-var quickRaft = []string{"--raft-heartbeat-ms=100", "--raft-election-ms=100", "--raft-lease-ms=70"}
-
-// Cluster is a cluster.Fixture whose nodes run in this process. They share one clock.
+// Cluster is a cluster.Fixture whose nodes run in this process. They share one clock, from which
+// Server.SkewClock sets one apart.
 type Cluster struct {
 	*cluster.Fixture
 	clock    *testClock
 	net      *simnet.Network
+	health   *health
 	machines map[*cluster.Node]*Server
+
+	shortTimeouts bool
 }
 
 // NewCluster prepares nodes with empty disks, and starts none.
@@ -35,7 +35,8 @@ func NewCluster(tb testing.TB, nodes int, o Options) *Cluster {
 	}
 	c := &Cluster{
 		Fixture: &cluster.Fixture{Cluster: prepared, TB: tb},
-		clock:   &testClock{}, net: simnet.New(rand.Uint64()), machines: map[*cluster.Node]*Server{},
+		clock:   &testClock{}, net: simnet.New(testkit.Random(tb).Uint64()), health: newHealth(),
+		machines: map[*cluster.Node]*Server{}, shortTimeouts: o.ShortTimeouts,
 	}
 	for _, n := range c.Nodes {
 		c.net.Boot(machineOf(n.RaftAddr())) // a machine that has power refuses connections, instead of ignoring them
@@ -57,7 +58,11 @@ func (c *Cluster) launch(n *cluster.Node) (cluster.Server, error) {
 	s, o := c.Machine(n), n.Settings()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.Options, s.Addr, s.raftAddr = Options{o.Backend, slices.Concat(quickRaft, o.Args), o.Env}, n.Addr(), n.RaftAddr()
+	s.Options = Options{
+		Backend: o.Backend, Args: slices.Concat(shortRaft, o.Args), Env: o.Env, ShortTimeouts: c.shortTimeouts,
+	}
+	s.Addr, s.raftAddr = n.Addr(), n.RaftAddr()
+	s.member = member{id: n.ID, machine: machineOf(s.raftAddr), clusterSize: len(n.Members)}
 	s.log.Reset()
 	return s, s.launch()
 }
@@ -65,7 +70,7 @@ func (c *Cluster) launch(n *cluster.Node) (cluster.Server, error) {
 // Machine is what a node runs on. Start nodes through the Cluster, which knows their settings.
 func (c *Cluster) Machine(n *cluster.Node) *Server {
 	if c.machines[n] == nil {
-		c.machines[n] = newServer(c.TB, c.clock, c.net)
+		c.machines[n] = newServer(c.TB, c.clock, c.net, c.health)
 	}
 	return c.machines[n]
 }
@@ -76,6 +81,7 @@ func (c *Cluster) Pass(d time.Duration) { pass(d, c.clock, slices.Collect(maps.V
 // Block stops Raft's traffic from one node to another, in that direction only.
 func (c *Cluster) Block(from, to *cluster.Node) {
 	c.net.Block(machineOf(from.RaftAddr()), machineOf(to.RaftAddr()))
+	c.health.block(machineOf(from.RaftAddr()), machineOf(to.RaftAddr()))
 }
 
 // Isolate stops Raft's traffic between a node and all others. Its clients still reach it.
@@ -87,7 +93,10 @@ func (c *Cluster) Isolate(n *cluster.Node) {
 }
 
 // Heal undoes Block and Isolate.
-func (c *Cluster) Heal() { c.net.Heal() }
+func (c *Cluster) Heal() {
+	c.net.Heal()
+	c.health.heal()
+}
 
 // Delay sets how long Raft's messages travel, one way. At first they take no time.
 func (c *Cluster) Delay(d time.Duration) { c.net.SetDelay(d, d) }

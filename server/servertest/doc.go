@@ -5,6 +5,9 @@
 //   - Its wall clock runs as usual until the test lets time pass (Server.Pass), which takes microseconds. Meanwhile
 //     its background work, such as reclaiming space, runs a hundred times as often as in the product.
 //   - Raft's connections run over a simnet.Network, which the test can cut and slow down.
+//   - Raft's timeouts are two seconds longer while a leader runs and reaches a majority, so a busy machine causes no
+//     election. Starts, and failovers after the test has ended a leader or cut it off, take a fraction of a second.
+//   - Its continuous backup can go to a second disk in memory (BackupDir).
 //
 // Clients use real loopback sockets and the real backends. So do requests that a follower forwards to the leader, which
 // a cut therefore does not stop. A process's own affairs need package proc: signals, exit codes, limits, memory, and
@@ -31,4 +34,7 @@
 //
 // Nodes have small segments and take only small bodies (testkit.SmallLog), unless Options.Args says otherwise. Clients
 // send the token "dev". After a node has started again, connect again.
+//
+// A test that fails shows the last lines of each node's log, names a file with the rest, and shows the seed of its
+// disks and network. Set AYDER_TEST_SEED to use that seed again.
 package servertest

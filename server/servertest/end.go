@@ -33,7 +33,8 @@ func (s *Server) Stop() error {
 	return errors.Join(err, n.err)
 }
 
-// Kill does what kill -9 does: everything that was written stays. Killing a node that has ended is fine.
+// Kill does what kill -9 does: everything that was written stays, and nothing more reaches the backup. Killing a node
+// that has ended is fine.
 func (s *Server) Kill() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,6 +60,8 @@ func (s *Server) end(cut func(*simnet.Host), lose func(*aoftest.MemFS)) error {
 		lose(disk)
 		return nil
 	}
+	n.killed.Store(true)
+	s.health.remove(n)
 	disk.Pace(func(int) { <-n.isolated })
 	if n.host != nil {
 		cut(n.host)

@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -36,6 +37,11 @@ type Options struct {
 	Backend string   // "uring", "evio" or empty for the server's own choice
 	Args    []string // flags
 	Env     []string // variables, NAME=value; the last value counts
+
+	// ShortTimeouts keeps Raft's timeouts short even while a leader is healthy. It is for a test that waits for a
+	// leader without a majority to step down, or for an election after a fault such as a disk that hangs. On a busy
+	// machine it also brings elections that the test has not caused.
+	ShortTimeouts bool
 }
 
 // Server is a machine: its disk, its address, and the node that runs on it, which can be started again after it has
@@ -45,8 +51,12 @@ type Server struct {
 	Addr    string // host:port of HTTP
 
 	tb       testing.TB
-	clock    *testClock
+	random   *rand.Rand // seeds its disks
+	clock    *machineClock
+	backup   *memStore
 	net      *simnet.Network // nil unless it is part of a cluster
+	health   *health
+	member   member // what health is told of the next node
 	raftAddr string
 	log      testkit.Output
 	full     atomic.Bool // see SetMemoryFull
@@ -65,6 +75,7 @@ type node struct {
 	host     *simnet.Host // nil unless it is part of a cluster
 	stopping bool         // the test has asked it to stop; under Server.mu
 	leaving  atomic.Bool  // it has asked to exit or to restart
+	killed   atomic.Bool  // its end has begun
 
 	isolated chan struct{} // closed when it has been killed, and nothing that it does can be noticed any more
 	done     chan struct{} // closed when Serve has returned
@@ -96,15 +107,20 @@ func closed(c <-chan struct{}) bool {
 // New prepares a machine with an empty disk, and starts nothing. Whatever runs on it is killed when the test ends.
 func New(tb testing.TB, o Options) *Server {
 	tb.Helper()
-	s := newServer(tb, &testClock{}, nil)
+	s := newServer(tb, &testClock{}, nil, newHealth())
 	addr, err := testkit.FreeAddr()
 	testkit.Must(tb, err)
 	s.Options, s.Addr = o, addr
 	return s
 }
 
-func newServer(tb testing.TB, clock *testClock, network *simnet.Network) *Server {
-	s := &Server{tb: tb, clock: clock, net: network, disk: aoftest.NewMemFS(rand.Uint64())}
+func newServer(tb testing.TB, clock *testClock, network *simnet.Network, h *health) *Server {
+	tb.Helper()
+	random := testkit.Random(tb)
+	s := &Server{
+		tb: tb, random: random, clock: &machineClock{testClock: clock}, net: network, health: h,
+		disk: aoftest.NewMemFS(random.Uint64()), backup: &memStore{disk: aoftest.NewMemFS(random.Uint64())},
+	}
 	tb.Cleanup(func() {
 		s.mu.Lock()
 		s.over = true
@@ -113,12 +129,13 @@ func newServer(tb testing.TB, clock *testClock, network *simnet.Network) *Server
 			tb.Error(err)
 		}
 		if tb.Failed() {
-			tb.Logf("the server on %s said:\n%s", s.Addr, s.Log())
+			testkit.ShowLog(tb, cmp.Or(s.member.id, "the server")+" on "+s.Addr, s.Log())
 		}
 		// Package testing keeps this function until the last parallel test has ended, and with it the server.
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.node, s.disk = nil, aoftest.NewMemFS(0)
+		s.backup = &memStore{disk: s.disk}
 		s.log.Reset()
 	})
 	return s
@@ -172,18 +189,31 @@ func (s *Server) launch() error {
 	o := server.Options{
 		Config: c, Logger: n.logger, Version: "test", FS: s.disk, Clock: s.clock, RetentionPause: retentionPause,
 		Fatal: func(err error) { s.exit(n, err) }, Restart: func() error { return s.restart(n) },
-		MemoryFull: s.full.Load,
+		MemoryFull: s.full.Load, ClockSkew: s.clock.skew,
+	}
+	if c.Backup.To != "" {
+		store, err := s.backupStore(&c.Backup)
+		if err != nil {
+			return server.SettingsError{Err: err}
+		}
+		o.BackupStore = nodeStore{store, n}
+	}
+	if !s.ShortTimeouts {
+		o.RaftExtraTimeout = func(leader string) time.Duration { return s.health.extraTimeout(n, leader) }
 	}
 	if s.net != nil {
 		n.host = s.net.Boot(machineOf(s.raftAddr))
 		o.Peers = peers{n.host}
 	}
+	s.health.add(n, s.member)
 	if n.Server, err = server.Open(o); err != nil {
+		s.health.remove(n)
 		return err
 	}
 	s.node = n
 	go func() {
 		defer close(n.done)
+		defer s.health.remove(n)
 		n.err = n.Serve()
 	}()
 	return nil
@@ -246,7 +276,7 @@ func (s *Server) SetDisk(disk *aoftest.MemFS) {
 // LoadDir gives a machine on which nothing runs a new disk, with a copy of a data directory.
 func (s *Server) LoadDir(dir fs.FS) {
 	s.tb.Helper()
-	disk := aoftest.NewMemFS(rand.Uint64())
+	disk := aoftest.NewMemFS(s.random.Uint64())
 	files, err := fs.ReadDir(dir, ".")
 	testkit.Must(s.tb, err)
 	for _, f := range files {
@@ -263,12 +293,16 @@ func (s *Server) SetMemoryFull(full bool) { s.full.Store(full) }
 // Now is the time on the machine's wall clock.
 func (s *Server) Now() time.Time { return s.clock.Now() }
 
-// SetClock sets the wall clock, forwards or back, and does nothing else, as a time server would.
+// SetClock sets the wall clock, forwards or back, and does nothing else, as a time server would. In a cluster, the
+// other machines' clocks move by as much.
 func (s *Server) SetClock(t time.Time) { s.clock.set.Add(int64(t.Sub(s.Now().Round(0)))) }
+
+// SkewClock puts this machine's wall clock ahead of those of its cluster by d, or behind them if d is negative.
+func (s *Server) SkewClock(d time.Duration) { s.clock.ahead.Store(int64(d)) }
 
 // Pass lets time pass at once. It sets the wall clock forward, and returns when the timers and the background work
 // that were due meanwhile have run. What those have begun to write may still be on its way to the disk.
-func (s *Server) Pass(d time.Duration) { pass(d, s.clock, s) }
+func (s *Server) Pass(d time.Duration) { pass(d, s.clock.testClock, s) }
 
 // HoldBackground has the background work run only within Pass from now on, on all nodes that share the clock. A run
 // that has begun is finished first.
@@ -300,5 +334,5 @@ func (s *Server) running() *node {
 // Reload does what SIGHUP does, and returns when it is done.
 func (s *Server) Reload() { s.running().Reload() }
 
-// Broker is that of the running node, for a look at what it holds, such as room.
+// Broker is that of the running node, for a look at what it holds, such as memory.
 func (s *Server) Broker() *broker.Broker { return s.running().Broker() }

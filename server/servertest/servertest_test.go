@@ -3,6 +3,8 @@ package servertest
 import (
 	"bytes"
 	"fmt"
+	"os"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -12,6 +14,7 @@ import (
 
 	"ayder/aof"
 	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
 
 // These tests show that the harness has teeth. What the product does in it is tested in test/integration.
@@ -158,4 +161,75 @@ func TestAServerKeepsNothingOfAnEndedNode(t *testing.T) {
 	testkit.Must(t, s.Kill())
 	s.Start()
 	testkit.Eventually(t, "the first node's disk is freed", func() bool { runtime.GC(); return disk.Value() == nil })
+}
+
+func TestOneMachinesClockCanBeWrong(t *testing.T) {
+	t.Parallel()
+	const skew = 100 * time.Hour
+	c := StartCluster(t, 3, Options{Args: []string{cluster.IgnorePriorities}})
+	leader := c.Leader()
+	wrong, right := c.Machine(leader), c.Machine(c.Follower())
+	wrong.SkewClock(skew)
+	if ahead := wrong.Now().Sub(right.Now()); ahead.Round(time.Hour) != skew {
+		t.Errorf("the clock is %v ahead", ahead)
+	}
+	c.WaitLog(leader, "clock differs from the others'")
+	c.Produce("t", 0, []byte("x"))
+	p, err := wrong.Connect(t).Consume("t", 0, 0, "&consistency=leader")
+	testkit.Must(t, err)
+	if off := right.Now().Sub(time.UnixMilli(int64(p.Messages[0].TimeMs))); off.Abs() > time.Hour {
+		t.Errorf("the leader has not used the others' time: it is off by %v", off)
+	}
+}
+
+func TestASeedRepeatsTheDisksChoices(t *testing.T) {
+	afterPowerCuts := func(seed string) (left []byte) {
+		t.Setenv("AYDER_TEST_SEED", seed)
+		t.Run(seed, func(t *testing.T) {
+			s := New(t, Options{})
+			for range 10 {
+				s.Disk().Put("file", make([]byte, 64<<10))
+				f, err := s.Disk().Open("file", aof.Extend)
+				testkit.Must(t, err)
+				_, err = f.WriteAt(bytes.Repeat([]byte("x"), 64<<10), 0)
+				testkit.Must(t, err)
+				testkit.Must(t, s.PowerCut())
+				content, _ := s.Disk().Get("file")
+				left = append(left, content...)
+			}
+		})
+		return left
+	}
+	first := afterPowerCuts("1")
+	if !bytes.Equal(first, afterPowerCuts("1")) || bytes.Equal(first, afterPowerCuts("2")) {
+		t.Error("what a power cut leaves does not follow from the seed")
+	}
+}
+
+// failedTest is a test that has failed, and keeps what is logged.
+type failedTest struct {
+	testing.TB
+	logged strings.Builder
+}
+
+func (f *failedTest) Failed() bool { return true }
+
+func (f *failedTest) Logf(format string, args ...any) { fmt.Fprintf(&f.logged, format+"\n", args...) }
+
+func TestAFailurePrintsAScreen(t *testing.T) {
+	t.Parallel()
+	failed, said := &failedTest{}, strings.Repeat("routine\n", 100_000)+"last words\n"
+	t.Run("failing", func(t *testing.T) {
+		failed.TB = t
+		fmt.Fprint(&New(failed, Options{}).log, said)
+	})
+	shown := failed.logged.String()
+	file := regexp.MustCompile(`all is in (.*)\):`).FindStringSubmatch(shown)
+	if file == nil || len(shown) > 2000 || !strings.Contains(shown, "last words") || !strings.Contains(shown, "SEED=") {
+		t.Fatalf("%.2000s", shown)
+	}
+	defer os.Remove(file[1])
+	if all, err := os.ReadFile(file[1]); string(all) != said {
+		t.Errorf("the file has %d of %d bytes: %v", len(all), len(said), err)
+	}
 }
