@@ -342,9 +342,7 @@ func TestBackupOfAClustersFollower(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	// The test keeps its connection to the first leader, which must not lose its place on a busy machine.
-	g := cluster.Run(t, 3, proc.Options{Args: []string{
-		cluster.IgnorePriorities, "--raft-heartbeat-ms=2s", "--raft-election-ms=2s", "--raft-lease-ms=2s",
-	}})
+	g := cluster.Run(t, 3, proc.Options{Args: append([]string{cluster.IgnorePriorities}, cluster.LongTimeouts...)})
 	b := onServer(t, g.Leader().Process())
 	b.fill()
 	b.change(1)

@@ -3,7 +3,6 @@ package integration
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,7 +37,7 @@ func startTellers(t *testing.T, n int, connect func(int) bank.Ask) *tellers {
 	ts := &tellers{t: t, bank: bank.New("bank")}
 	testkit.Eventually(t, "the bank", func() bool { return ts.bank.Open(connect(0)) == nil })
 	for i := range n {
-		ask, random := connect(i), rand.New(rand.NewPCG(rand.Uint64(), 0))
+		ask, random := connect(i), testkit.Random(t)
 		counting := func(method, target, body string) (testkit.Response, error) {
 			r, err := ask(method, target, body)
 			if r.Status == 200 && strings.Contains(body, `"ack"`) {

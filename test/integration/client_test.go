@@ -188,9 +188,9 @@ func TestClientKeepsKeysAndValues(t *testing.T) {
 	}
 	u.pipe("", "kv put n many/\xff0000 v --cas 0")
 	c := testkit.Connect(t, u.addr)
-	for i := 1; i < 1500; i++ { // more than a page
-		c.MustDo(t, "PUT", fmt.Sprintf("/kv/n/many/%%FF%04d", i), "v")
-	}
+	c.MustDoMany(t, 1499, "PUT", func(i int) (string, string) { // more than a page
+		return fmt.Sprintf("/kv/n/many/%%FF%04d", i+1), "v"
+	})
 	got := u.pipe("", "kv list n --prefix many/")
 	if strings.Count(got, "\n") != 1500 || !strings.HasPrefix(got, "1\tmany/\xff0000\n1\tmany/\xff0001\n") {
 		t.Errorf("%d keys: %.100q", strings.Count(got, "\n"), got)

@@ -387,6 +387,26 @@ func TestWindowsAfterTheClockWasWrong(t *testing.T) {
 	})
 }
 
+// Only the leader's clock is wrong, so it goes by the others'.
+func TestALeaderWhoseClockIsAheadExpiresNothing(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, keepingTheLeader)
+	wrong := c.Nodes[2]
+	c.Machine(wrong).SkewClock(oneDecade)
+	c.Start(c.Nodes[:2]...)
+	c.MustDo("POST", "/broker/topics", `{"name":"t","partitions":1,"ttl_ms":36000000}`)
+	c.MustDo("PUT", "/kv/n/k?ttl_ms=36000000", "v")
+	want := c.ProduceCounted("t", 0, 1, 10)
+	c.Start(wrong)
+	c.Lead(wrong)
+	for range 2 {
+		c.Pass(time.Hour)
+		c.Produce("other", 0, []byte("x"))
+	}
+	c.MustAllHold("t", 0, want)
+	c.MustDo("GET", "/kv/n/k", "")
+}
+
 // All clocks are wrong at once, as with a bad time server, so the others cannot correct the leader's. Then all lose
 // power.
 func TestANewLeaderKnowsThatTheClockWasAhead(t *testing.T) {

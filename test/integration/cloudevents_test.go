@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"testing"
 
@@ -55,9 +54,9 @@ func (s *eventSender) batch(first, count int) {
 // through sends events, most of them several times.
 func (s *eventSender) through(events int, happens func()) {
 	s.Helper()
-	sent := 0
+	sent, random := 0, testkit.Random(s.T)
 	for round := 0; sent < events; round++ {
-		from, count := max(0, sent-rand.IntN(60)), 1+rand.IntN(80)
+		from, count := max(0, sent-random.IntN(60)), 1+random.IntN(80)
 		s.batch(from, count)
 		sent = max(sent, from+count)
 		if round%30 == 29 {

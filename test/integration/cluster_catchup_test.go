@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -191,9 +192,13 @@ func TestTheLeaderKeepsEntriesForASlowFollower(t *testing.T) {
 	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
+	testkit.Retry(t, func() error { return keepEntriesForASlowFollower(t) })
+}
+
+// keepEntriesForASlowFollower returns an error if the leader has changed meanwhile.
+func keepEntriesForASlowFollower(t *testing.T) error {
 	const reclaimed = "disk space reclaimed"
-	patient := []string{cluster.IgnorePriorities, "--raft-heartbeat-ms=1000", "--raft-election-ms=1000"}
-	a := &archive{testCluster: startThree(t, servertest.Options{Args: patient})}
+	a := &archive{testCluster: startThree(t, keepingTheLeader)}
 	leader := a.Leader()
 	quick, slow := a.Others(leader)[0], a.Others(leader)[1]
 	began, _ := a.Status(leader)
@@ -212,7 +217,8 @@ func TestTheLeaderKeepsEntriesForASlowFollower(t *testing.T) {
 	behind, _ := a.Status(slow)
 	close(release)
 	if now.Term != began.Term {
-		t.Skip("this machine is so slow that the leader has changed")
+		a.Crash(a.Nodes...)
+		return fmt.Errorf("the term has changed from %d to %d", began.Term, now.Term)
 	}
 	for _, line := range early {
 		if first, _ := strconv.ParseUint(line[1], 10, 64); first > behind.Last+1 {
@@ -221,6 +227,7 @@ func TestTheLeaderKeepsEntriesForASlowFollower(t *testing.T) {
 	}
 	a.mustHaveAll(slow)
 	a.WaitLog(leader, reclaimed)
+	return nil
 }
 
 // A follower cannot use the files that it is offered. The leader cannot commit without it, so no later checkpoint comes

@@ -2,7 +2,6 @@ package integration
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,15 +19,9 @@ import (
 // slowToElect lets a transfer take its time on a loaded machine, and makes requests wait long for a leader.
 var slowToElect = servertest.Options{Args: []string{cluster.IgnorePriorities, "--raft-election-ms=3000"}}
 
-// slowToStepDown is slowToElect for a test that an unplanned election would fail: that loses a rocket topic's messages,
-// and may keep requests waiting for too long. On a loaded machine, the usual lease of tests runs out in any stall.
-var slowToStepDown = servertest.Options{
-	Args: slices.Concat(slowToElect.Args, []string{"--raft-heartbeat-ms=1000", "--raft-lease-ms=900"}),
-}
-
 func TestAClientOfAFollowerSeesItsOwnWrites(t *testing.T) {
 	t.Parallel()
-	c := startThree(t, slowToStepDown)
+	c := startThree(t, slowToElect)
 	followers := c.Others(c.Leader())
 	own, other := c.Machine(followers[0]).Connect(t), c.Machine(followers[1]).Connect(t)
 	header := other.Header
@@ -83,17 +76,21 @@ func TestABatchIsKnownAfterARestart(t *testing.T) {
 func TestWritesWaitForTheNextLeader(t *testing.T) {
 	t.Parallel()
 	c := startThree(t, slowToElect)
-	old := c.Leader()
-	client := c.Machine(c.Follower()).Connect(t)
-	c.Crash(old)
-	began := time.Now()
-	r, err := client.Do("PUT", "/kv/n/k", []byte("v"))
-	if r.Status == 503 && time.Since(began) >= 2*time.Second {
-		t.Skip("the write has waited, but the vote was split, as it may be on a loaded machine")
-	}
-	if err != nil || r.Status != 200 {
-		t.Error(&r, err)
-	}
+	testkit.Retry(t, func() error {
+		old := c.Leader()
+		client := c.Machine(c.Follower()).Connect(t)
+		c.Crash(old)
+		began := time.Now()
+		r, err := client.Do("PUT", "/kv/n/k", []byte("v"))
+		if waited := time.Since(began); r.Status == 503 && waited >= 2*time.Second { // the vote may have been split
+			c.Start(old)
+			return fmt.Errorf("after %v: %s", waited, &r)
+		}
+		if err != nil || r.Status != 200 {
+			t.Error(&r, err)
+		}
+		return nil
+	})
 }
 
 // waiters starts every kind of long poll on each of the nodes, and returns their connections once all wait.
@@ -133,24 +130,28 @@ func (c testCluster) wakeWaiters() {
 
 func TestATransferFailsNoWaiter(t *testing.T) {
 	t.Parallel()
-	c := startThree(t, slowToStepDown)
-	old, began := c.Leader(), time.Now()
-	all := c.waiters(old, c.Nodes...)
-	c.Lead(c.Others(old)[0])
-	c.wakeWaiters()
-	if time.Since(began) > 15*time.Second {
-		t.Skip("this machine is so slow that a poll may have timed out")
-	}
-	for i, client := range all {
-		if r, err := client.Receive("GET"); err != nil || r.Status != 200 || !bodyHas(r, "news") {
-			t.Errorf("waiter %d: %s, %v", i, &r, err)
+	testkit.Retry(t, func() error {
+		c := startThree(t, slowToElect)
+		old, began := c.Leader(), time.Now()
+		all := c.waiters(old, c.Nodes...)
+		c.Lead(c.Others(old)[0])
+		c.wakeWaiters()
+		if took := time.Since(began); took > 15*time.Second {
+			c.Crash(c.Nodes...)
+			return fmt.Errorf("the transfer took %v, so a poll may have timed out", took)
 		}
-	}
+		for i, client := range all {
+			if r, err := client.Receive("GET"); err != nil || r.Status != 200 || !bodyHas(r, "news") {
+				t.Errorf("waiter %d: %s, %v", i, &r, err)
+			}
+		}
+		return nil
+	})
 }
 
 func TestAStoppingLeaderFailsNoWaiter(t *testing.T) {
 	t.Parallel()
-	c := startThree(t, slowToStepDown)
+	c := startThree(t, slowToElect)
 	old := c.Leader()
 	all := c.waiters(old, old, c.Others(old)[0])
 	c.Stop(old)

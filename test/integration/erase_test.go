@@ -15,7 +15,6 @@ import (
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
-	"ayder/test/testkit/cluster"
 	"ayder/test/testkit/tenant"
 )
 
@@ -373,23 +372,18 @@ func TestEraseOnAFullDisk(t *testing.T) {
 	mustHaveTheRest(t, s)
 }
 
-// startPatientThree starts nodes of which the first leads, even if the machine stalls.
-func startPatientThree(t *testing.T) testCluster {
+// startLedByFirst starts three nodes, of which the first leads.
+func startLedByFirst(t *testing.T) testCluster {
 	t.Helper()
 	t.Parallel()
-	c := newThree(t, servertest.Options{
-		Args: []string{
-			cluster.IgnorePriorities, "--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=1500",
-		},
-	})
-	c.Start(c.Nodes...)
+	c := startThree(t, keepingTheLeader)
 	c.Lead(c.Nodes[0])
 	return c
 }
 
 func TestEraseOnEachNode(t *testing.T) {
 	testkit.Slow(t)
-	c := startPatientThree(t)
+	c := startLedByFirst(t)
 	leader, first, late := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[1]), c.Machine(c.Nodes[2])
 	plantSecrets(t, leader.Connect(t))
 	fillSegments(t, leader.Connect(t), 1)
@@ -419,7 +413,7 @@ func TestEraseOnEachNode(t *testing.T) {
 func TestEraseIsNeverForwarded(t *testing.T) {
 	testkit.Slow(t)
 	testkit.Bulky(t)
-	c := startPatientThree(t)
+	c := startLedByFirst(t)
 	doAll(t, c.Machine(c.Nodes[0]).Connect(t), "PUT /kv/people/secret secret", "DELETE /kv/people/secret")
 	for _, n := range c.Nodes {
 		testkit.Must(t, c.Machine(n).Kill())
@@ -437,7 +431,7 @@ func TestEraseIsNeverForwarded(t *testing.T) {
 func TestEraseAfterAnInstall(t *testing.T) {
 	testkit.Slow(t)
 	testkit.Bulky(t)
-	c := startPatientThree(t)
+	c := startLedByFirst(t)
 	leader, late := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[2])
 	plantSecrets(t, leader.Connect(t))
 	fillSegments(t, leader.Connect(t), 1)

@@ -20,6 +20,7 @@ import (
 type feedReader struct {
 	*testing.T
 	ask     func(method, target string, body []byte) testkit.Response // retries until it is answered
+	random  *rand.Rand
 	topic   string
 	token   string
 	cursors []string // by partition
@@ -53,7 +54,7 @@ func (f *feedReader) discover() {
 func (f *feedReader) page(partition int) bool {
 	f.Helper()
 	target := fmt.Sprintf("/feed/%s?token=%s&partition=%d&cursor=%s&pageSizeHint=%d",
-		f.topic, f.token, partition, f.cursors[partition], 1+rand.IntN(500))
+		f.topic, f.token, partition, f.cursors[partition], 1+f.random.IntN(500))
 	r := f.ask("GET", target, nil)
 	if r.Status == 409 {
 		f.stale++
@@ -118,7 +119,7 @@ func (f *feedReader) through(events int, happens func()) {
 	rounds := events / batch
 	for round := range rounds {
 		f.produce(round%partitions, batch)
-		f.page(rand.IntN(len(f.cursors)))
+		f.page(f.random.IntN(len(f.cursors)))
 		if round == rounds/2 {
 			partitions = 6
 			r := f.ask("POST", "/broker/topics/"+f.topic+"/partitions", []byte(`{"partitions":6}`))
@@ -146,7 +147,7 @@ func (f *feedReader) through(events int, happens func()) {
 func TestFeedSurvivesPowerCuts(t *testing.T) {
 	t.Parallel()
 	s := startSingle(t, servertest.Options{})
-	f := &feedReader{T: t, topic: "numbers", ask: s.do}
+	f := &feedReader{T: t, random: testkit.Random(t), topic: "numbers", ask: s.do}
 	f.through(testkit.BriefOrLong(2000, 10_000), s.crash)
 }
 
@@ -154,7 +155,8 @@ func TestFeedSurvivesPowerCuts(t *testing.T) {
 func TestFeedSurvivesFailOver(t *testing.T) {
 	t.Parallel()
 	g := servertest.StartCluster(t, 3, servertest.Options{})
-	f := &feedReader{T: t, topic: "numbers", ask: func(method, target string, body []byte) testkit.Response {
+	f := &feedReader{T: t, random: testkit.Random(t), topic: "numbers"}
+	f.ask = func(method, target string, body []byte) testkit.Response {
 		if method == "GET" {
 			target += "&consistency=leader"
 			if target == "/feed/numbers&consistency=leader" {
@@ -162,7 +164,7 @@ func TestFeedSurvivesFailOver(t *testing.T) {
 			}
 		}
 		return g.Do(method, target, body)
-	}}
+	}
 	f.through(testkit.BriefOrLong(1000, 4000), func() {
 		leader := g.Leader()
 		g.Crash(leader)
@@ -172,7 +174,7 @@ func TestFeedSurvivesFailOver(t *testing.T) {
 		g.Start(leader)
 	})
 	f.ask = func(method, target string, body []byte) testkit.Response { // everywhere, also where one may be behind
-		r, err := g.Ask(g.Nodes[rand.IntN(3)], method, target, body)
+		r, err := g.Ask(g.Nodes[f.random.IntN(3)], method, target, body)
 		testkit.Must(t, err)
 		return r
 	}

@@ -43,6 +43,7 @@ func TestLinksThroughFaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			x := &linkTrial{linkRig: startLinkRig(t, []string{pushLink, pullLink}[i%2], 1+i/2*2)}
+			t.Logf("-link-seed=%d", *linkSeed)
 			x.random, x.line.random = rand.New(rand.NewPCG(*linkSeed, uint64(i))), rand.New(rand.NewPCG(*linkSeed, 9))
 			x.batch, x.laneOf = testkit.BriefOrLong(200, 2000), []int{0}
 			x.line.faulty.Store(true)
@@ -70,8 +71,8 @@ func TestLinksThroughFaults(t *testing.T) {
 			x.settle()
 			x.line.mu.Lock()
 			defer x.line.mu.Unlock()
-			t.Logf("seed %d: %d messages, %d faults of servers, %d stops; of the line: %v",
-				*linkSeed, len(x.laneOf)-1, done, x.stops, x.line.faults)
+			t.Logf("%d messages, %d faults of servers, %d stops; of the line: %v",
+				len(x.laneOf)-1, done, x.stops, x.line.faults)
 		})
 	}
 }

@@ -17,8 +17,8 @@ import (
 // Costs follow the work: a month of each of these workloads stays within a budget of bytes written, bytes on the disk,
 // and heap. The brief forms live through a few days.
 //
-// The months do not run in parallel with other tests. The heap would not be their own, and each of their thousands of
-// round trips would queue behind the other tests' goroutines.
+// Each month has a process of its own. Otherwise it would count the other tests' heap, and each of its thousands of
+// round trips would queue behind their goroutines.
 
 const (
 	day          = 24 * time.Hour
@@ -38,12 +38,17 @@ type month struct {
 	writtenFirst int64 // by the first start
 }
 
-func startMonth(t *testing.T) *month {
+// runMonth runs a workload against a new server, in a process of its own.
+func runMonth(t *testing.T, workload func(m *month)) {
 	testkit.Bulky(t)
+	t.Parallel()
+	if !testkit.OwnProcess(t) {
+		return
+	}
 	m := &month{t: t, heapBefore: liveHeap(), s: servertest.Start(t, servertest.Options{})}
 	m.s.HoldBackground()
 	m.c, m.writtenFirst = m.s.Connect(t), m.s.Disk().Traffic().WrittenBytes
-	return m
+	workload(m)
 }
 
 func liveHeap() int64 {
@@ -106,8 +111,12 @@ func (m *month) mustKeepToBudget(alive int64) {
 	if written > mostWritten {
 		t.Errorf("%d bytes were written, want at most %d", written, mostWritten)
 	}
-	heap, mostHeap := int64(0), min(m.heapEarly+2<<20, 16<<20)
-	if !testkit.Within(testkit.HangGuard, func() bool { heap = m.heap(); return heap <= mostHeap }) {
+	heap, mostHeap := m.heap(), min(m.heapEarly+2<<20, 16<<20)
+	for i := 0; i < 20 && heap > mostHeap; i++ { // background work may still hold a file that is gone
+		m.s.Pass(time.Minute)
+		heap = m.heap()
+	}
+	if heap > mostHeap {
 		t.Errorf("%d bytes are on the heap, want at most %d", heap, mostHeap)
 	}
 	t.Logf("%d KiB in %d requests: %d of %d KiB written, %d of %d on the disk, %d of %d on the heap", m.payload>>10,
@@ -120,31 +129,35 @@ func (m *month) mustKeepToBudget(alive int64) {
 // A sensor sends one message a minute to a topic that keeps a day.
 func TestAMonthOfASensor(t *testing.T) {
 	const size, daily = 64, 24 * 60
-	m := startMonth(t)
-	m.post("/broker/topics", []byte(`{"name":"sensor","partitions":1,"ttl_ms":86400000}`))
-	count := m.live(2, time.Minute, func(i int) { m.post("/broker/topics/sensor/produce", testkit.Counted(i, size)) })
-	m.mustKeepToBudget(daily * size)
-	m.c.MustFind(t, "sensor", 0, uint64(count-daily/2), testkit.Counted(count-daily/2, size))
-	if p, err := m.c.Consume("sensor", 0, uint64(count-daily-daily/4), ""); err == nil {
-		t.Errorf("%d messages that are older than a day are still there", p.Count)
-	}
+	runMonth(t, func(m *month) {
+		m.post("/broker/topics", []byte(`{"name":"sensor","partitions":1,"ttl_ms":86400000}`))
+		count := m.live(2, time.Minute, func(i int) {
+			m.post("/broker/topics/sensor/produce", testkit.Counted(i, size))
+		})
+		m.mustKeepToBudget(daily * size)
+		m.c.MustFind(t, "sensor", 0, uint64(count-daily/2), testkit.Counted(count-daily/2, size))
+		if p, err := m.c.Consume("sensor", 0, uint64(count-daily-daily/4), ""); err == nil {
+			t.Errorf("%d messages that are older than a day are still there", p.Count)
+		}
+	})
 }
 
 // Every hour a job takes a lock, overwrites its keys, and leaves a report that expires after a day.
 func TestAMonthOfACronJob(t *testing.T) {
 	const keys, size = 8, 48 << 10
-	m := startMonth(t)
-	count := m.live(4, time.Hour, func(i int) {
-		m.post("/kv/cron/lock?ttl_ms=600000", []byte("mine"))
-		for key := range keys {
-			m.post(fmt.Sprintf("/kv/state/%d", key), testkit.Counted(i, size))
+	runMonth(t, func(m *month) {
+		count := m.live(4, time.Hour, func(i int) {
+			m.post("/kv/cron/lock?ttl_ms=600000", []byte("mine"))
+			for key := range keys {
+				m.post(fmt.Sprintf("/kv/state/%d", key), testkit.Counted(i, size))
+			}
+			m.post(fmt.Sprintf("/kv/reports/%d?ttl_ms=86400000", i), testkit.Counted(i, size/8))
+		})
+		m.mustKeepToBudget(keys*size + 24*size/8)
+		if r := m.c.MustDo(t, "GET", "/kv/state/0?raw=1", ""); !bytes.Equal(r.Body, testkit.Counted(count-1, size)) {
+			t.Error("the last value is lost:", &r)
 		}
-		m.post(fmt.Sprintf("/kv/reports/%d?ttl_ms=86400000", i), testkit.Counted(i, size/8))
 	})
-	m.mustKeepToBudget(keys*size + 24*size/8)
-	if r := m.c.MustDo(t, "GET", "/kv/state/0?raw=1", ""); !bytes.Equal(r.Body, testkit.Counted(count-1, size)) {
-		t.Error("the last value is lost:", &r)
-	}
 }
 
 // Keys, or streams, that all expire after a day cost no more than a topic with retention.
@@ -152,14 +165,15 @@ func TestAMonthOfACache(t *testing.T) {
 	const hourly, size = 4, 64 << 10
 	for what, target := range map[string]string{"keys": "/kv/cache/%d?ttl_ms=86400000", "streams": "/v1/stream/%d"} {
 		t.Run(what, func(t *testing.T) {
-			m := startMonth(t)
-			m.c.Header += "Stream-TTL: 86400\r\n"
-			m.live(4, time.Hour, func(i int) {
-				for n := i * hourly; n < (i+1)*hourly; n++ {
-					m.send("PUT", fmt.Sprintf(target, n), testkit.Counted(n, size))
-				}
+			runMonth(t, func(m *month) {
+				m.c.Header += "Stream-TTL: 86400\r\n"
+				m.live(4, time.Hour, func(i int) {
+					for n := i * hourly; n < (i+1)*hourly; n++ {
+						m.send("PUT", fmt.Sprintf(target, n), testkit.Counted(n, size))
+					}
+				})
+				m.mustKeepToBudget(27 * hourly * size)
 			})
-			m.mustKeepToBudget(27 * hourly * size)
 		})
 	}
 }
@@ -167,48 +181,50 @@ func TestAMonthOfACache(t *testing.T) {
 // Every half hour a worker finishes the jobs that have come. The topic keeps them for a day.
 func TestAMonthOfAQueue(t *testing.T) {
 	const jobs, size = 100, 2 << 10
-	m := startMonth(t)
-	m.post("/broker/topics", []byte(`{"name":"jobs","partitions":2,"ttl_ms":86400000}`))
-	batch := []byte(strings.Repeat(strings.Repeat("1", size-1)+"\n", jobs))
-	m.live(3, 30*time.Minute, func(i int) {
-		m.post(fmt.Sprintf("/broker/topics/jobs/produce-ndjson?partition=%d", i%2), batch)
-		for left := jobs; left > 0; {
-			var taken struct{ Messages []struct{ Receipt string } }
-			r := m.post("/broker/queues/jobs/mail/take?limit=1000&wait_ms=30000&lease_ms=3600000", nil)
-			testkit.Must(t, r.JSON(&taken))
-			if len(taken.Messages) == 0 {
-				t.Fatal(left, "jobs were not handed out")
+	runMonth(t, func(m *month) {
+		m.post("/broker/topics", []byte(`{"name":"jobs","partitions":2,"ttl_ms":86400000}`))
+		batch := []byte(strings.Repeat(strings.Repeat("1", size-1)+"\n", jobs))
+		m.live(3, 30*time.Minute, func(i int) {
+			m.post(fmt.Sprintf("/broker/topics/jobs/produce-ndjson?partition=%d", i%2), batch)
+			for left := jobs; left > 0; {
+				var taken struct{ Messages []struct{ Receipt string } }
+				r := m.post("/broker/queues/jobs/mail/take?limit=1000&wait_ms=30000&lease_ms=3600000", nil)
+				testkit.Must(t, r.JSON(&taken))
+				if len(taken.Messages) == 0 {
+					t.Fatal(left, "jobs were not handed out")
+				}
+				var receipts []string
+				for _, job := range taken.Messages {
+					receipts = append(receipts, job.Receipt)
+				}
+				body, _ := json.Marshal(map[string]any{"receipts": receipts})
+				m.post("/broker/queues/jobs/mail/ack", body)
+				left -= len(receipts)
 			}
-			var receipts []string
-			for _, job := range taken.Messages {
-				receipts = append(receipts, job.Receipt)
-			}
-			body, _ := json.Marshal(map[string]any{"receipts": receipts})
-			m.post("/broker/queues/jobs/mail/ack", body)
-			left -= len(receipts)
+		})
+		m.mustKeepToBudget(48 * jobs * size)
+		if r := m.post("/broker/queues/jobs/mail/take", nil); bytes.Contains(r.Body, []byte("receipt")) {
+			t.Error("a finished job is handed out again:", &r)
 		}
 	})
-	m.mustKeepToBudget(48 * jobs * size)
-	if r := m.post("/broker/queues/jobs/mail/take", nil); bytes.Contains(r.Body, []byte("receipt")) {
-		t.Error("a finished job is handed out again:", &r)
-	}
 }
 
 // A busy topic keeps a day, and shares its segments with one that keeps everything.
 func TestAMonthOfRetentionBesideAnArchive(t *testing.T) {
 	const partitions, busy, archived = 4, 128 << 10, 8 << 10
-	m := startMonth(t)
-	m.post("/broker/topics", fmt.Appendf(nil, `{"name":"busy","partitions":%d,"ttl_ms":86400000}`, partitions))
-	count := m.live(7, time.Hour, func(i int) {
-		for p := range partitions {
-			m.post(fmt.Sprintf("/broker/topics/busy/produce?partition=%d", p), testkit.Counted(i, busy))
+	runMonth(t, func(m *month) {
+		m.post("/broker/topics", fmt.Appendf(nil, `{"name":"busy","partitions":%d,"ttl_ms":86400000}`, partitions))
+		count := m.live(7, time.Hour, func(i int) {
+			for p := range partitions {
+				m.post(fmt.Sprintf("/broker/topics/busy/produce?partition=%d", p), testkit.Counted(i, busy))
+			}
+			m.post("/broker/topics/archive/produce?partition=0", testkit.Counted(i, archived))
+		})
+		m.mustKeepToBudget(int64(24*partitions*busy + count*archived))
+		for i := range count {
+			m.c.MustFind(t, "archive", 0, uint64(i), testkit.Counted(i, archived))
 		}
-		m.post("/broker/topics/archive/produce?partition=0", testkit.Counted(i, archived))
 	})
-	m.mustKeepToBudget(int64(24*partitions*busy + count*archived))
-	for i := range count {
-		m.c.MustFind(t, "archive", 0, uint64(i), testkit.Counted(i, archived))
-	}
 }
 
 // written adds up what the servers have written.

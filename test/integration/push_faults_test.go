@@ -23,6 +23,7 @@ import (
 type rudeReceiver struct {
 	t        *testing.T
 	keys     int
+	random   *rand.Rand
 	verifier atomic.Pointer[webhooks.Webhook]
 
 	mu                        sync.Mutex
@@ -39,7 +40,7 @@ func (r *rudeReceiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		r.t.Errorf("%s %s: %v", request.URL, body, err)
 	}
 	job, _ := strconv.Atoi(string(body))
-	fault := rand.IntN(200)
+	fault := r.random.IntN(200)
 	r.note(job, fault > 4)
 	switch fault {
 	case 0:
@@ -54,7 +55,7 @@ func (r *rudeReceiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		fallthrough
 	case 5:
-		for chunk := make([]byte, 1+rand.IntN(2)<<14); err == nil; time.Sleep(5 * time.Millisecond) {
+		for chunk := make([]byte, 1+r.random.IntN(2)<<14); err == nil; time.Sleep(5 * time.Millisecond) {
 			_, _ = w.Write(chunk)
 			err = http.NewResponseController(w).Flush()
 		}
@@ -88,7 +89,7 @@ func TestPushToARudeReceiverThroughFailovers(t *testing.T) {
 	testkit.Slow(t)
 	const kills, partitions = 5, 4
 	jobs := testkit.BriefOrLong(3000, 100_000)
-	r := &rudeReceiver{t: t, keys: 1000, accepted: map[int]bool{}}
+	r := &rudeReceiver{t: t, keys: 1000, random: testkit.Random(t), accepted: map[int]bool{}}
 	receiver := httptest.NewServer(r)
 	t.Cleanup(receiver.Close)
 	c := servertest.StartCluster(t, 3, servertest.Options{Args: testkit.MustPushFlags(t, "r "+receiver.URL)})

@@ -12,7 +12,7 @@ import (
 func TestAQueueIsControlledThroughAFollower(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	c := startThree(t, slowToStepDown)
+	c := startThree(t, slowToElect)
 	followers := c.Others(c.Leader())
 	addr := followers[0].Addr()
 	queue := func(want, verb string, args ...string) (receipt string) {

@@ -111,9 +111,7 @@ func TestRegistry(t *testing.T) {
 // Of schemas that cannot read each other only one may get into a subject, through whichever nodes they come.
 func TestConcurrentRegistrationsAreCheckedAgainstEachOther(t *testing.T) {
 	t.Parallel()
-	c := servertest.StartCluster(t, 3, servertest.Options{
-		Args: []string{"--loops=4", "--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=1500"},
-	})
+	c := servertest.StartCluster(t, 3, servertest.Options{Args: []string{"--loops=4"}})
 	leader := c.Leader()
 	const subjects, rivals = 5, 6
 	var all sync.WaitGroup

@@ -48,11 +48,7 @@ func TestRightsOfEveryCall(t *testing.T) {
 func TestRightsOfEveryCallAtAFollower(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	c := servertest.NewCluster(t, 2, servertest.Options{
-		Env: []string{tokensOfTheWalk()},
-		Args: slices.Concat(remotesOfTheWalk(t),
-			[]string{"--raft-heartbeat-ms=1000", "--raft-election-ms=1000", "--raft-lease-ms=900"}),
-	})
+	c := servertest.NewCluster(t, 2, servertest.Options{Env: []string{tokensOfTheWalk()}, Args: remotesOfTheWalk(t)})
 	at := map[*cluster.Node]ports{}
 	for _, n := range c.Nodes {
 		at[n] = ports{n.Addr(), listenForKafka(t, &n.Options.Args)}

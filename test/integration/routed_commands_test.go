@@ -110,11 +110,15 @@ func TestCommandsThroughTheWrongCluster(t *testing.T) {
 	} {
 		expect(0, step[0], step[1], step[2])
 	}
-	for i := range 1100 { // more than a page
-		name := []string{"a", "b"}[i%2]
-		r.Clusters[name].MustDo("PUT", fmt.Sprintf("/v1/stream/%s.s/%d", name, i), "")
-		r.Clusters[name].MustDo("POST", "/broker/commit",
-			fmt.Sprintf(`{"topic":%q,"group":"g%d","partition":0,"offset":0}`, []string{"a.new", "b.t"}[i%2], i/2))
+	for name, topic := range map[string]string{"a": "a.new", "b": "b.t"} {
+		const each = 550 // together more than a page
+		c := testkit.Connect(t, r.Clusters[name].Leader().Addr())
+		c.MustDoMany(t, each, "PUT", func(i int) (string, string) {
+			return fmt.Sprintf("/v1/stream/%s.s/%d", name, i), ""
+		})
+		c.MustDoMany(t, each, "POST", func(i int) (string, string) {
+			return "/broker/commit", fmt.Sprintf(`{"topic":%q,"group":"g%d","partition":0,"offset":0}`, topic, i)
+		})
 	}
 	expect(0, "stream list --all-clusters", "", `"count":1100`)
 	expect(0, "group list --all-clusters", "", `"count":1100`)

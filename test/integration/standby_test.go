@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"ayder/backup"
-	continuous "ayder/backup/archive"
-	"ayder/backup/objstore"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
@@ -110,12 +108,7 @@ func (c testCluster) backupGauge(n *cluster.Node, name string) float64 {
 func TestEachNodeBacksUpToItsOwnPlace(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	c, places := testCluster{servertest.NewCluster(t, 3, servertest.Options{}), t}, map[*cluster.Node]string{}
-	for _, n := range c.Nodes {
-		places[n] = t.TempDir()
-		n.Options.Args = []string{"--backup-to", places[n]}
-	}
-	c.Start(c.Nodes...)
+	c := startThree(t, servertest.Options{Args: []string{"--backup-to", servertest.BackupDir}})
 	want := c.more("t", nil, 20)
 
 	cut := c.Leader() // it must not look fresh, nor upload what only it has
@@ -133,14 +126,12 @@ func TestEachNodeBacksUpToItsOwnPlace(t *testing.T) {
 	last := c.Machine(c.Leader()).Connect(t).MustProduce(t, "t", 0, []byte("last"))
 	want = append(want, []byte("last"))
 
-	for n, path := range places {
+	for _, n := range c.Nodes {
 		testkit.Eventually(t, fmt.Sprint("the backup of ", n.ID), func() bool {
 			return c.backupGauge(n, "index") >= float64(last.BatchID) && c.backupGauge(n, "age_seconds") < 60
 		})
-		place, err := continuous.Open(objstore.Location{URL: path}, "")
-		testkit.Must(t, err)
 		dir := t.TempDir()
-		_, err = place.Restore(t.Context(), dir, backup.Target{}, func(done, total int64) {})
+		_, err := c.Machine(n).Backup().Restore(t.Context(), dir, backup.Target{}, func(done, total int64) {})
 		testkit.Must(t, err)
 		mustHoldPrefix(t, serveDir(t, dir), want, len(want))
 	}
