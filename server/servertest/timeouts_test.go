@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -9,10 +10,10 @@ import (
 	"ayder/test/testkit/cluster"
 )
 
-// The nodes hear nothing of each other, as when the machine stalls.
-func TestALeaderOutlastsASilence(t *testing.T) {
-	t.Parallel()
-	c := StartCluster(t, 3, Options{Args: []string{cluster.IgnorePriorities}})
+// silenceBorne keeps the followers from hearing their leader, as a stall of the machine would. It returns how long it
+// takes until a node gives up on that leader.
+func silenceBorne(t *testing.T, shortTimeouts bool) time.Duration {
+	c := StartCluster(t, 3, Options{Args: []string{cluster.IgnorePriorities}, ShortTimeouts: shortTimeouts})
 	leader := c.Leader()
 	began := time.Now()
 	for _, other := range c.Others(leader) { // c.health is not told
@@ -24,9 +25,27 @@ func TestALeaderOutlastsASilence(t *testing.T) {
 			return err != nil || s.Leader == nil || s.Leader.NodeID != leader.ID
 		})
 	})
-	if took := time.Since(began); took < extraTimeout/2 {
-		t.Errorf("that took only %v", took)
-	}
+	return time.Since(began)
+}
+
+func TestALeaderOutlastsASilence(t *testing.T) {
+	t.Parallel()
+	testkit.Retry(t, func() error { // its last heartbeat may have been long before
+		if took := silenceBorne(t, false); took < extraTimeout*3/4 {
+			return fmt.Errorf("it lasted only %v", took)
+		}
+		return nil
+	})
+}
+
+func TestWithShortTimeoutsNoLeaderOutlastsASilence(t *testing.T) {
+	t.Parallel()
+	testkit.Retry(t, func() error { // the product lengthens its timeouts after a stall
+		if took := silenceBorne(t, true); took >= extraTimeout {
+			return fmt.Errorf("it lasted %v", took)
+		}
+		return nil
+	})
 }
 
 func TestTimeoutsAreLongOnlyUnderAHealthyLeader(t *testing.T) {
