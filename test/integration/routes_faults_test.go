@@ -16,6 +16,7 @@ import (
 // Every producer asks the wrong cluster. Half of them retry with an idempotency key. The others never send a message
 // twice, and so would show a node that does, or that refuses a message which it has passed on.
 func TestRoutesThroughLeaderKills(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{})
 	type producer struct {

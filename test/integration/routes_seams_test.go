@@ -56,7 +56,7 @@ func TestRoutesLeaveUploadRoomWhileAtomicsWaitForASlowCluster(t *testing.T) {
 func TestRoutesWaitThroughAnElectionAfterAnEarlierOutage(t *testing.T) {
 	t.Parallel()
 	const election = 600 * time.Millisecond // three rounds of servertest's timeouts
-	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{})
+	r := servertest.StartRouted(t, 3, "shop. a", servertest.Options{ShortTimeouts: true})
 	main, a := firstOf(t, r, "main"), r.Clusters["a"]
 	a.Crash(a.Nodes...)
 	main.want(503, "PUT /kv/shop.n/k v", "cluster_unreachable")
