@@ -33,7 +33,7 @@ release fuzz 900
 
 # Tests that need big tools or old releases belong to checks, and the other steps leave them out.
 readonly checked_packages='^ayder/(api/internal/console|test/clients|tools/streams)$'
-readonly checked_tests='MinIO|OldRelease'
+readonly checked_tests='MinIO|OldRelease|TestLibrariesRunPrograms'
 
 step_lint() {
 	local status=0
@@ -68,7 +68,7 @@ step_releases() {
 	need install_client_tools
 	need git cat-file -e 2e756b0
 	# shellcheck disable=SC2046 # one word for each package
-	all_tests -run OldRelease $(packages_with OldRelease)
+	all_tests -run 'OldRelease|TestLibrariesRunPrograms' $(packages_with OldRelease)
 }
 
 step_minio() {

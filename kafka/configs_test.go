@@ -350,7 +350,7 @@ func TestATrialOfCompactionMeetsItsConflicts(t *testing.T) {
 }
 
 // What 0.2.0 accepted keeps working, and the log gets nothing that it could not apply.
-func TestConfigsAndMetadataDuringAnUpgrade(t *testing.T) {
+func TestConfigsAndMetadataBesideAnOldRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds two programs")
 	}

@@ -48,7 +48,7 @@ func try[A kmsg.Response](p peer, req kmsg.Request) (none A, err error) {
 
 func TestClientsLeaveANodeThatIsCutOff(t *testing.T) {
 	t.Parallel()
-	c := runBehindNAT(t, servertest.Options{})
+	c := runBehindNAT(t, servertest.Options{ShortTimeouts: true})
 	c.Produce("t", 0, []byte("x"))
 	old := c.Leader()
 	consumer, member := c.dial(old), c.dial(old)

@@ -54,7 +54,9 @@ func TestScenario(t *testing.T) {
 
 func TestLeaderThatOnlyClientsReach(t *testing.T) {
 	begin(t)
-	c := servertest.StartCluster(t, 3, servertest.Options{Args: []string{cluster.IgnorePriorities}})
+	c := servertest.StartCluster(t, 3, servertest.Options{
+		Args: []string{cluster.IgnorePriorities}, ShortTimeouts: true,
+	})
 	s := startScenario(t, c.Fixture, nil)
 	s.survive("isolated", func() {
 		c.Isolate(c.Leader())

@@ -58,7 +58,7 @@ func TestForwardingOverTLS(t *testing.T) {
 	}
 }
 
-func TestForwardingToTheReleasedProgram(t *testing.T) {
+func TestForwardingToAnOldRelease(t *testing.T) {
 	t.Parallel()
 	released := proc.V01.Binary(t)
 	c := cluster.Prepare(t, 3, forwarding)

@@ -250,7 +250,7 @@ func TestATombstoneThatGoesEarlyIsCaught(t *testing.T) {
 		"TestCompactionAgreesWithAMapOnEveryNode": proc.Plant(t,
 			"server/internal/compact/scan.go", "m.Null, hides}", "m.Null, false}"),
 		"TestAKeyStaysDeletedOnAFollowerThatWasAwayPastItsTombstone": proc.Plant(t,
-			"server/tombstones.go", "c.st.cluster == nil", "true"),
+			"server/internal/maintenance/tombstones.go", "c.m.Cluster == nil", "true"),
 	} {
 		var out []byte
 		for try := 0; !bytes.Contains(out, []byte("keys; wrong are")); try++ {

@@ -25,18 +25,47 @@ import (
 
 // The client when things go wrong: lost responses, interrupts, a lost leader. Every line must come out exactly once.
 
-// eachRelease runs a test against this server and the released ones, because clients are upgraded before their servers.
-// Those are processes, but the client, which is what is tested, runs in this one.
-func eachRelease(t *testing.T, flags string, test func(t *testing.T, addr string)) {
+// onAnyServer are the tests that also run against the releases, because clients are upgraded before their servers.
+var onAnyServer = []struct {
+	name, flags string
+	run         func(t *testing.T, addr string)
+}{
+	{"lost answers", "", clientOutlivesLostAnswers},
+	{"partitions in turn", "--partitions 7", clientSendsBatchesToPartitionsInTurn},
+	{"a run that ended early", "", clientCompletesARunThatEndedEarly},
+	{"commits the next offset", "--commit-is next", clientCommitsWhatItPrinted},
+	{"commits the last offset", "--commit-is last", clientCommitsWhatItPrinted},
+	{"an interrupt", "", clientStoresWhatItReadBeforeAnInterrupt},
+}
+
+// runOnServers runs each of those tests against a server of its own, which start makes from its flags.
+func runOnServers(t *testing.T, start func(t *testing.T, args []string) (addr string)) {
 	t.Parallel()
-	args := strings.Fields("--body-bytes 64KiB " + flags)
-	t.Run("this", func(t *testing.T) { test(t, servertest.Start(t, servertest.Options{Args: args}).Addr) })
+	for _, test := range onAnyServer {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			test.run(t, start(t, strings.Fields("--body-bytes 64KiB "+test.flags)))
+		})
+	}
+}
+
+func TestClientWithThisServer(t *testing.T) {
+	runOnServers(t, func(t *testing.T, args []string) string {
+		return servertest.Start(t, servertest.Options{Args: args}).Addr
+	})
+}
+
+// The releases are processes, but the client, which is what is tested, runs in this one.
+func TestClientWithOldReleases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the releases")
+	}
+	t.Parallel()
 	for _, r := range proc.Releases {
 		t.Run(r.Version, func(t *testing.T) {
-			if testing.Short() {
-				t.Skip("builds a release")
-			}
-			test(t, proc.Run(t, proc.Options{Bin: r.Binary(t), Args: args}).Addr)
+			runOnServers(t, func(t *testing.T, args []string) string {
+				return proc.Run(t, proc.Options{Bin: r.Binary(t), Args: args}).Addr
+			})
 		})
 	}
 }
@@ -111,32 +140,28 @@ func (c *clientRun) rest() string {
 	return string(rest)
 }
 
-func TestClientOutlivesLostAnswers(t *testing.T) {
-	eachRelease(t, "", func(t *testing.T, addr string) {
-		way := losingAnswers(t, addr)
-		clitest.Must(t, way, countedLines(0, 2500), "produce", "t")
-		clitest.Must(t, way, "2500", "produce", "t", "--whole")
-		clitest.Must(t, way, "a:2501\nb:2502\n", "produce", "t", "--key-separator", ":")
-		clitest.Must(t, way, "", "topic", "create", "u")
-		clitest.Must(t, way, "", "topic", "grow", "t", "9")
-		clitest.Must(t, way, `{"source":{"topic":"u"}}`, "query", "-")
-		mustBeSameLines(t, clitest.Must(t, way, "", "consume", "t", "--group", "g", "--commit"), countedLines(0, 2503))
-		mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t", "--group", "g"), "")
-	})
+func clientOutlivesLostAnswers(t *testing.T, addr string) {
+	way := losingAnswers(t, addr)
+	clitest.Must(t, way, countedLines(0, 2500), "produce", "t")
+	clitest.Must(t, way, "2500", "produce", "t", "--whole")
+	clitest.Must(t, way, "a:2501\nb:2502\n", "produce", "t", "--key-separator", ":")
+	clitest.Must(t, way, "", "topic", "create", "u")
+	clitest.Must(t, way, "", "topic", "grow", "t", "9")
+	clitest.Must(t, way, `{"source":{"topic":"u"}}`, "query", "-")
+	mustBeSameLines(t, clitest.Must(t, way, "", "consume", "t", "--group", "g", "--commit"), countedLines(0, 2503))
+	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t", "--group", "g"), "")
 }
 
 // produce reads the number of partitions from two of the server's error messages: this pins their wording.
-func TestClientSendsBatchesToPartitionsInTurn(t *testing.T) {
-	eachRelease(t, "--partitions 7", func(t *testing.T, addr string) {
-		for _, topic := range []string{"new", "existing"} {
-			out := clitest.Must(t, addr, countedLines(0, 14), "produce", "t", "--batch", "1", "--json-answer")
-			for p := range 7 {
-				if strings.Count(out, fmt.Sprintf(`"partition":%d,`, p)) != 2 {
-					t.Fatalf("%s topic: partition %d did not get two batches:\n%s", topic, p, out)
-				}
+func clientSendsBatchesToPartitionsInTurn(t *testing.T, addr string) {
+	for _, topic := range []string{"new", "existing"} {
+		out := clitest.Must(t, addr, countedLines(0, 14), "produce", "t", "--batch", "1", "--json-answer")
+		for p := range 7 {
+			if strings.Count(out, fmt.Sprintf(`"partition":%d,`, p)) != 2 {
+				t.Fatalf("%s topic: partition %d did not get two batches:\n%s", topic, p, out)
 			}
 		}
-	})
+	}
 }
 
 func TestClientProducesToATopicThatIsMadeAnew(t *testing.T) {
@@ -157,56 +182,45 @@ func TestClientProducesToATopicThatIsMadeAnew(t *testing.T) {
 }
 
 // The first runs end within a batch, and the later ones have to split it.
-func TestClientCompletesARunThatEndedEarly(t *testing.T) {
-	eachRelease(t, "", func(t *testing.T, addr string) {
-		var input string
-		for _, n := range []int{3, 700, 2100, 2100} {
-			input = strings.ReplaceAll(countedLines(0, n), "\n", strings.Repeat("x", 100)+"\r\n")
-			clitest.Must(t, addr, input, "produce", "t", "--idempotency-prefix", "run")
-		}
-		escaped := strings.Repeat("<", 60_000) + "\n"
-		clitest.Must(t, addr, escaped, "produce", "t")
-		mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), input+escaped)
-		out, code := clitest.Run(t, addr, "1\n\n\r\n\n2\n\n{\n", "produce", "t", "--json", "--batch=2",
-			"--idempotency-prefix=j")
-		if code != 1 || !strings.Contains(out, "appended 2 messages") || !strings.Contains(out, "lines 1 to 6 were") {
-			t.Errorf("blank lines: exit status %d: %s", code, out)
-		}
-	})
-}
-
-func TestClientCommitsWhatItPrinted(t *testing.T) {
-	t.Parallel()
-	for _, is := range []string{"next", "last"} {
-		t.Run(is, func(t *testing.T) {
-			eachRelease(t, "--commit-is "+is, func(t *testing.T, addr string) {
-				clitest.Must(t, addr, countedLines(0, 200), "produce", "t", "--batch", "25")
-				const command = "consume t --group g --commit"
-				c := startClient(t, addr, command+" --follow")
-				got := c.line()
-				c.interrupt()
-				got += c.rest()
-				for _, limit := range []string{"1", "2", "60", "60", "0", "0"} {
-					got += clitest.Must(t, addr, "", strings.Fields(command+" --limit "+limit)...)
-				}
-				mustBeSameLines(t, got, countedLines(0, 200))
-			})
-		})
+func clientCompletesARunThatEndedEarly(t *testing.T, addr string) {
+	var input string
+	for _, n := range []int{3, 700, 2100, 2100} {
+		input = strings.ReplaceAll(countedLines(0, n), "\n", strings.Repeat("x", 100)+"\r\n")
+		clitest.Must(t, addr, input, "produce", "t", "--idempotency-prefix", "run")
+	}
+	escaped := strings.Repeat("<", 60_000) + "\n"
+	clitest.Must(t, addr, escaped, "produce", "t")
+	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), input+escaped)
+	out, code := clitest.Run(t, addr, "1\n\n\r\n\n2\n\n{\n", "produce", "t", "--json", "--batch=2",
+		"--idempotency-prefix=j")
+	if code != 1 || !strings.Contains(out, "appended 2 messages") || !strings.Contains(out, "lines 1 to 6 were") {
+		t.Errorf("blank lines: exit status %d: %s", code, out)
 	}
 }
 
-func TestClientStoresWhatItReadBeforeAnInterrupt(t *testing.T) {
-	eachRelease(t, "", func(t *testing.T, addr string) {
-		c := startClient(t, losingAnswers(t, addr), "produce t")
-		fmt.Fprint(c.in, countedLines(0, 1500))
-		fmt.Fprint(c.in, "half a li")
-		c.interrupt()
-		c.rest()
-		if c.code != 1 || !strings.Contains(c.said.String(), "lines 1 to 1500 were appended") {
-			t.Errorf("exit status %d: %s", c.code, &c.said)
-		}
-		mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), countedLines(0, 1500))
-	})
+func clientCommitsWhatItPrinted(t *testing.T, addr string) {
+	clitest.Must(t, addr, countedLines(0, 200), "produce", "t", "--batch", "25")
+	const command = "consume t --group g --commit"
+	c := startClient(t, addr, command+" --follow")
+	got := c.line()
+	c.interrupt()
+	got += c.rest()
+	for _, limit := range []string{"1", "2", "60", "60", "0", "0"} {
+		got += clitest.Must(t, addr, "", strings.Fields(command+" --limit "+limit)...)
+	}
+	mustBeSameLines(t, got, countedLines(0, 200))
+}
+
+func clientStoresWhatItReadBeforeAnInterrupt(t *testing.T, addr string) {
+	c := startClient(t, losingAnswers(t, addr), "produce t")
+	fmt.Fprint(c.in, countedLines(0, 1500))
+	fmt.Fprint(c.in, "half a li")
+	c.interrupt()
+	c.rest()
+	if c.code != 1 || !strings.Contains(c.said.String(), "lines 1 to 1500 were appended") {
+		t.Errorf("exit status %d: %s", c.code, &c.said)
+	}
+	mustBeSameLines(t, clitest.Must(t, addr, "", "consume", "t"), countedLines(0, 1500))
 }
 
 func TestClientFollowsNewPartitions(t *testing.T) {

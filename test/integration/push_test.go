@@ -319,7 +319,7 @@ func TestPushThatHangsLeavesRoomForOthers(t *testing.T) {
 	r.produce(200, "1")
 	r.do("PUT", pushEndpoint, `{"remote":"r","path":"hang","concurrency":256,"timeout_ms":900000}`)
 	r.await(pushGroup, `"in_flight":32,`)
-	r.await(pushEndpoint, "no room")
+	r.await(pushEndpoint, "memory for open requests")
 	r.do("PUT", pushGroup+"2/push", `{"remote":"r","path":"hang","concurrency":3,"timeout_ms":900000}`)
 	r.do("PUT", pushGroup+"3/push", `{"remote":"r","concurrency":256}`)
 	r.await(pushGroup+"3", `"acked":200`)

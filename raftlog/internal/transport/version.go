@@ -2,7 +2,7 @@ package transport
 
 // The version of the protocol between nodes. Nodes with the same major version can form a cluster; a minor version only
 // adds things that older nodes can ignore. So a cluster is upgraded by restarting its nodes one at a time.
-// TestUpgradeNodeByNode in test/compat upgrades from each release and downgrades again.
+// TestOldReleaseIsUpgradedNodeByNode in test/compat upgrades from each release and downgrades again.
 
 // The minor versions, by what each has added.
 const (
