@@ -111,7 +111,7 @@ func (as *acks) awaitRound(x detachedRequest, request *broker.Atomic, a *ack, w 
 	if x.conn.loop == l {
 		w.Order = &x.conn.order
 	}
-	l.broker.Atomics().Enter(request, &x.Request, x.Keep(l.broker), w)
+	l.broker.Atomics().JoinRound(request, &x.Request, x.Keep(l.broker), w)
 	return reply{later: true}
 }
 

@@ -28,7 +28,7 @@ func newLanes(b *broker.Broker) (lanes []*broker.Lane) {
 		lane := new(broker.Lane)
 		if r := &routes[i]; r.method == httpparse.GET && r.role != 0 {
 			lane = b.NewLane()
-			lane.Apart = r.path == "/metrics" // they must tell of a lack of memory, also on a server with one token
+			lane.OwnMemory = r.path == "/metrics" // they must tell of a lack of memory, also on a server with one token
 		}
 		lanes = append(lanes, lane)
 	}

@@ -360,7 +360,7 @@ func TestOnlyTheLeaderRetains(t *testing.T) {
 	last := uint64(0)
 	f.rep.with(func() { last = f.rep.stored })
 	f.foreign(b.Seal(record.Header{Index: last + 1, Term: 7, TimeMs: uint64(time.Now().UnixMilli())}, 1))
-	waitFor(t, "the policy", f.broker.Engine().Retains)
+	waitFor(t, "the policy", f.broker.Engine().HasRetention)
 	time.Sleep(50 * time.Millisecond)
 	if p := f.broker.Engine().Topic([]byte("t")).Partition(0); p.Stats().Floor != 0 {
 		t.Fatal("a follower has moved a floor")

@@ -122,7 +122,7 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 		s.append(to, partitions[i:i+1], messages[i:i+1])
 		l.counters.Duplicates.Add(uint64(at.known - known))
 	}
-	request, err := l.broker.Atomics().Spread(&x.Request, partitions, s.size(t.Partitions()), x.lines.HasNull, write)
+	request, err := l.broker.Atomics().RouteAll(&x.Request, partitions, s.size(t.Partitions()), x.lines.HasNull, write)
 	if err != nil {
 		return reply{}, err
 	}

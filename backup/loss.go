@@ -49,7 +49,7 @@ func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 	for _, r := range s.Lacking() {
 		lacking = append(lacking, engine.Range(r))
 	}
-	t.state.Lack(lacking)
+	t.state.NoteMissing(lacking)
 	stateMs := t.state.Shard(0).TimeMs()
 	err = s.Frames(func(f record.Frame) error {
 		if f.Index == s.Reach && f.TimeMs < stateMs && s.MixesSources(f.Index) {
@@ -76,7 +76,7 @@ func describeLoss(copies []repair.BackupFile, index uint64) ([]string, error) {
 }
 
 func (t *lossReport) frame(f record.Frame) error {
-	if err := t.state.Hold(f); err != nil || f.Index <= t.after {
+	if err := t.state.NotePresent(f); err != nil || f.Index <= t.after {
 		return err
 	}
 	if t.strict {

@@ -33,7 +33,7 @@ type Offline struct {
 // MustHoldLog keeps a mistyped path, or a disk that is not mounted, from being mistaken for a healthy log.
 func MustHoldLog(dir string) error {
 	names, err := aof.OS().List(dir)
-	if err == nil && !Unfinished(aof.OS(), dir) && !slices.ContainsFunc(names, func(name string) bool {
+	if err == nil && !RestoreUnfinished(aof.OS(), dir) && !slices.ContainsFunc(names, func(name string) bool {
 		return aof.Owns(name) || name == "log.reserve" || name == "quarantine"
 	}) {
 		return fmt.Errorf("%s holds no log", dir)
@@ -46,7 +46,7 @@ func OpenOffline(dir string) (*Offline, error) {
 	if err := MustHoldLog(dir); err != nil {
 		return nil, err
 	}
-	if Unfinished(aof.OS(), dir) {
+	if RestoreUnfinished(aof.OS(), dir) {
 		return nil, fmt.Errorf("%s: a restore into it did not finish", dir)
 	}
 	o := &Offline{dir: dir}

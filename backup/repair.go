@@ -80,7 +80,7 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 		defer pin(r.From)()
 	}
 	w := &repairRun{Repair: r, dir: dir, out: out}
-	if Unfinished(aof.OS(), dir) {
+	if RestoreUnfinished(aof.OS(), dir) {
 		return false, w.printf("damage: a restore into %s was interrupted: empty it and restore again", dir)
 	}
 	if w.member, err = raftlog.HasState(r.FS, dir); err != nil {
@@ -175,12 +175,12 @@ func (w *repairRun) audit() (*repair.Report, error) {
 		report.Damage = []*aof.Damage{{File: w.dir, Reason: replay.Error()}}
 		return report, nil
 	}
-	t.state.Lack([]engine.Range{{First: 1, Next: report.First}})
+	t.state.NoteMissing([]engine.Range{{First: 1, Next: report.First}})
 	err = cmp.Or(replay, t.finish(nil, report.Last, false))
 	if len(t.lost) > 0 {
 		report.Damage = []*aof.Damage{{File: w.dir, Reason: "a file is missing: some messages are in no segment"}}
 	}
-	report.Damage = append(report.Damage, report.PassedOver...)
+	report.Damage = append(report.Damage, report.SkippedCheckpoints...)
 	return report, err
 }
 

@@ -16,8 +16,8 @@ import (
 	"ayder/raftlog"
 )
 
-// Marker is the name of the file that exists in a directory while a restore into it is in progress.
-const Marker = "RESTORING"
+// RestoreMarker is the name of the file that exists in a directory while a restore into it is in progress.
+const RestoreMarker = "RESTORING"
 
 // Target is the point to restore; the zero value means the newest.
 type Target struct {
@@ -70,7 +70,7 @@ func restoreInto(dir string, write func() error) error {
 	if err := mustBeEmpty(dir); err != nil {
 		return err
 	}
-	marker := filepath.Join(dir, Marker)
+	marker := filepath.Join(dir, RestoreMarker)
 	const text = "A log is being restored into this directory. If the restore was interrupted, " +
 		"empty it and start again.\n"
 	if err := aof.WriteSynced(aof.OS(), marker, []byte(text)); err != nil {
@@ -159,10 +159,10 @@ func (r *Restored) salvage(copies []repair.BackupFile, index uint64, dir string)
 	return r.replay(dir, s.End)
 }
 
-// Unfinished reports whether a restore into dir did not finish.
-func Unfinished(fsys aof.FS, dir string) bool {
+// RestoreUnfinished reports whether a restore into dir did not finish.
+func RestoreUnfinished(fsys aof.FS, dir string) bool {
 	names, _ := fsys.List(dir) // whoever opens the log reports a directory that cannot be read
-	return slices.Contains(names, Marker)
+	return slices.Contains(names, RestoreMarker)
 }
 
 // planTo finds what is to be restored.

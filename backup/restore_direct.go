@@ -78,7 +78,7 @@ func planOf(ctx context.Context, src Source, t Target) (*plan, error) {
 // clearUnfinished removes what an interrupted restore has left, and its marker last.
 func clearUnfinished(dir string) error {
 	names, err := aof.OS().List(dir)
-	if err != nil || !slices.Contains(names, Marker) {
+	if err != nil || !slices.Contains(names, RestoreMarker) {
 		return err
 	}
 	for _, name := range names {
@@ -90,5 +90,5 @@ func clearUnfinished(dir string) error {
 	if err = errors.Join(err, aof.OS().SyncDir(dir)); err != nil {
 		return err
 	}
-	return os.Remove(filepath.Join(dir, Marker))
+	return os.Remove(filepath.Join(dir, RestoreMarker))
 }

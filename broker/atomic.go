@@ -55,7 +55,7 @@ type Atomics struct {
 // Atomics returns the loop's part in atomic requests.
 func (l *Loop) Atomics() *Atomics { return &l.atomics }
 
-// Route checks the rights of r, finds what a names, and routes r. If it reports that a needs a round, Enter must
+// Route checks the rights of r, finds what a names, and routes r. If it reports that a needs a round, JoinRound must
 // follow, and otherwise Write.
 func (as *Atomics) Route(r *Request, a *Atomic) (needsRound bool, _ error) {
 	l := as.loop
@@ -71,9 +71,9 @@ func (as *Atomics) Route(r *Request, a *Atomic) (needsRound bool, _ error) {
 	return false, l.Route(r, a.Ops[0].stream)
 }
 
-// Spread is Route for messages without conditions, in sealed partitions of several loops. They take up to size bytes,
+// RouteAll is Route for messages without conditions, in sealed partitions of several loops. They take up to size bytes,
 // and null says whether one has no value. write appends those of the i-th partition, on its loop, and cannot fail.
-func (as *Atomics) Spread(
+func (as *Atomics) RouteAll(
 	r *Request, partitions []*engine.Partition, size int, null bool, write func(i int, to Appender),
 ) (*Atomic, error) {
 	l := as.loop

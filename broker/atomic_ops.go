@@ -22,7 +22,7 @@ const (
 	OpCheck
 	OpCommit
 	OpAck
-	opMessages // see Spread
+	opMessages // see RouteAll
 )
 
 // Op is one operation of an atomic request. The front end has checked the form of its names and values.

@@ -52,9 +52,9 @@ type roundRequest struct {
 // errDeferred is the verdict of a request whose conditions an earlier one of its round may have broken.
 var errDeferred = &Wait{}
 
-// Enter has a written by a round. w is told of a success; otherwise k is refused, or run again. a must have been routed
-// with the Request that k keeps.
-func (as *Atomics) Enter(a *Atomic, r *Request, k ParkedTask, w Waiter) {
+// JoinRound has a written by a round. w is told of a success; otherwise k is refused, or run again. a must have been
+// routed with the Request that k keeps.
+func (as *Atomics) JoinRound(a *Atomic, r *Request, k ParkedTask, w Waiter) {
 	l := as.loop
 	if len(as.waiting) >= retriesMax {
 		k.Refuse(l, problem.Overloaded, nil)

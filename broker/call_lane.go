@@ -30,8 +30,8 @@ var errNoResponseMemory = problem.Overloaded.With(
 // Lane is one kind of call, such as a route. It knows how large each token's answers have lately been, so no handler
 // has to say beforehand. In the zero Lane, any number of calls work at a time.
 type Lane struct {
-	Apart bool // its calls do not queue for memory behind their token's other requests
-	turns *budget.Semaphore
+	OwnMemory bool // its calls do not queue for memory behind their token's other requests
+	turns     *budget.Semaphore
 
 	mu    sync.Mutex
 	sizes map[*auth.Scope]int // only those that need a reservation
@@ -44,7 +44,7 @@ func (b *Broker) NewLane() *Lane {
 
 // owner returns whose share of the response memory a token's answers count against.
 func (l *Lane) owner(token *auth.Scope) any {
-	if l.Apart {
+	if l.OwnMemory {
 		return [2]any{l, token}
 	}
 	return token

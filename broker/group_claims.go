@@ -122,11 +122,11 @@ func (c *Call) checkNoMembers(group string, matches func(topic string) bool) err
 
 // GroupMember is a member of either protocol, as lists and descriptions show it.
 type GroupMember struct {
-	Group, ID  string
-	SessionMs  uint32
-	Topics     []string // sorted; a name that is not valid only says who may see the member
-	Generation uint64
-	Moving     bool // it and those that it shares partitions with are rebalancing
+	Group, ID   string
+	SessionMs   uint32
+	Topics      []string // sorted; a name that is not valid only says who may see the member
+	Generation  uint64
+	Rebalancing bool // it and those that it shares partitions with are rebalancing
 
 	// Shares visits its partitions. It is to give up those that are not kept.
 	Shares func(visit func(topic string, partition uint32, kept bool))
@@ -141,7 +141,7 @@ func (c *Call) GroupMembers(group string, memberships []*engine.Membership, visi
 		}
 	}
 	for _, m := range memberships {
-		moving := m.Moving()
+		moving := m.Rebalancing()
 		for i, member := range m.Members() {
 			shares := Assignment{m, i, &member}.Shares
 			show(&GroupMember{m.Name(), member.Name(), member.SessionMs, member.Topics, m.Generation(), moving, shares})

@@ -26,7 +26,7 @@ type Assignment struct {
 
 // HeartbeatMs is how long the member may wait until it asks again.
 func (a Assignment) HeartbeatMs() uint64 {
-	if a.Group.Moving() {
+	if a.Group.Rebalancing() {
 		return heartbeatRebalancingMs
 	}
 	return uint64(a.Member.SessionMs) / 3

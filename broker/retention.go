@@ -51,7 +51,7 @@ func (r *retention) retain(now int64) {
 // retainSome moves some floors. It returns false if there are topics left to check.
 func (r *retention) retainSome() (done bool) {
 	l := r.loop
-	if !l.engine.Retains() || !l.mayMaintain() {
+	if !l.engine.HasRetention() || !l.mayMaintain() {
 		return true
 	}
 	c, err := l.batches.reserve(aof.NoWrites, retentionBytes)
@@ -94,13 +94,13 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 // policyAfter returns the policy at the level that u changed. p is a partition of its topic.
 func policyAfter(e *engine.Engine, u *engine.RetentionUpdate, p *engine.Partition) engine.Policy {
 	if u.Scope == engine.EveryTopic {
-		return e.EveryPolicy()
+		return e.DefaultPolicy()
 	}
 	switch t := e.TopicByID(p.Stream().Topic); {
 	case t == nil:
 		return u.Policy
 	case u.Scope == engine.OnePartition:
-		return t.OwnPolicy(u.Partition)
+		return t.PartitionPolicy(u.Partition)
 	default:
 		return t.Policy()
 	}

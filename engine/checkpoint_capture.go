@@ -71,7 +71,7 @@ func (s *Shard) BeginCapture() *Capture {
 func (e *Engine) beginCapture(owner *Shard, timeMs uint64) *Capture {
 	c := &Capture{
 		engine: e, owner: owner, timeMs: timeMs, windowMs: e.config.IdemWindowMs, topics: e.catalogue.topics(),
-		every: e.EveryPolicy(), next: record.Stream{Topic: 1}, early: map[*Partition]captured{},
+		every: e.DefaultPolicy(), next: record.Stream{Topic: 1}, early: map[*Partition]captured{},
 	}
 	for _, x := range extensions {
 		c.extensions = append(c.extensions, x.capture(c))

@@ -297,7 +297,7 @@ var kindCases = map[*stateKind]kindCase{
 			func(w *world) { w.catalogue().SetRetention(w.open[CatalogueShard], new(onlyUnfinished("t", false))) },
 		},
 		show: func(e *Engine) any {
-			return []bool{e.TopicByID(1).spec.OnlyUnfinished, e.Retains(), e.TopicByID(3) != nil}
+			return []bool{e.TopicByID(1).spec.OnlyUnfinished, e.HasRetention(), e.TopicByID(3) != nil}
 		},
 		live: bothMessages,
 	},

@@ -314,7 +314,7 @@ func (w *world) repaired(h Hole) (lost []string) {
 	for index := uint64(1); index <= end; index++ {
 		f := w.frame(int(index))
 		if index < h.First || index > h.Last {
-			if err := errors.Join(v.Hold(f), v.Apply(f)); err != nil {
+			if err := errors.Join(v.NotePresent(f), v.Apply(f)); err != nil {
 				w.t.Fatalf("%+v: %v", h, err)
 			}
 		}

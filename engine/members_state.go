@@ -182,8 +182,8 @@ func (m *Membership) Has(id string) bool {
 	return member != nil
 }
 
-// Moving reports that an owner has yet to acknowledge that it lost a partition.
-func (m *Membership) Moving() bool {
+// Rebalancing reports that an owner has yet to acknowledge that it lost a partition.
+func (m *Membership) Rebalancing() bool {
 	for i := range m.topics {
 		for _, s := range m.topics[i].shares {
 			if s.moved != 0 {

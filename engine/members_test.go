@@ -54,7 +54,7 @@ func (w *world) rest(group string) {
 	w.t.Helper()
 	for range 100 {
 		m := w.memberships().Get([]byte(group))
-		if m == nil || !m.Moving() {
+		if m == nil || !m.Rebalancing() {
 			return
 		}
 		for _, a := range m.Members() {
@@ -445,7 +445,7 @@ func (g *groupWalk) converge() {
 		g.t.Fatal(err)
 	}
 	g.w.commit()
-	for m = g.w.memberships().Get([]byte("g")); m.Moving(); m = g.w.memberships().Get([]byte("g")) {
+	for m = g.w.memberships().Get([]byte("g")); m.Rebalancing(); m = g.w.memberships().Get([]byte("g")) {
 		for _, c := range g.clients {
 			g.heartbeat(c)
 			g.check()

@@ -15,8 +15,8 @@ func TestALogWithoutTheCreationOfACompactedTopicHasLostItsFront(t *testing.T) {
 	end := uint64(len(w.frames))
 	for begin, want := range map[uint64]int{topic.Created(): 0, topic.Created() + 1: 1} {
 		v := NewSalvager(w.recovered(Config{}, w.checkpoint(), len(w.frames)))
-		v.Lack([]Range{{1, begin}})
-		if err := v.Hold(w.frame(len(w.frames))); err != nil {
+		v.NoteMissing([]Range{{1, begin}})
+		if err := v.NotePresent(w.frame(len(w.frames))); err != nil {
 			t.Fatal(err)
 		}
 		if lost, err := v.Finish(Damage{Checkpoint: end, End: end}); err != nil || len(lost) != want {

@@ -39,8 +39,8 @@ func (p Policy) or(q Policy) Policy {
 	return p
 }
 
-// EveryPolicy is the one of all topics. Any goroutine may ask.
-func (e *Engine) EveryPolicy() Policy {
+// DefaultPolicy is the one of all topics. Any goroutine may ask.
+func (e *Engine) DefaultPolicy() Policy {
 	if p := e.catalogue.every.Load(); p != nil {
 		return *p
 	}
@@ -50,8 +50,8 @@ func (e *Engine) EveryPolicy() Policy {
 // Policy is the topic's own.
 func (t *Topic) Policy() Policy { return Policy{t.spec.TTLMs, t.spec.MaxBytes} }
 
-// OwnPolicy is the one of a single partition.
-func (t *Topic) OwnPolicy(partition uint32) Policy { return t.own[partition] }
+// PartitionPolicy is the one of a single partition.
+func (t *Topic) PartitionPolicy(partition uint32) Policy { return t.own[partition] }
 
 // Retention returns the effective policy for a partition of t. Any goroutine may call it.
 //
@@ -65,7 +65,7 @@ func (e *Engine) Retention(t *Topic, partition uint32) Policy {
 	if c := t.Compaction(); c.On && !c.Retention {
 		return Policy{}
 	}
-	return t.own[partition].or(t.Policy()).or(e.EveryPolicy())
+	return t.own[partition].or(t.Policy()).or(e.DefaultPolicy())
 }
 
 // retaining is 1 for a topic that has any policy, or memory that is bounded by one.
@@ -76,9 +76,9 @@ func (t *Topic) retaining() int64 {
 	return 0
 }
 
-// Retains reports whether there is any policy. Any goroutine may ask.
-func (e *Engine) Retains() bool {
-	return e.EveryPolicy() != (Policy{}) || e.catalogue.retaining.Load() > 0
+// HasRetention reports whether there is any policy. Any goroutine may ask.
+func (e *Engine) HasRetention() bool {
+	return e.DefaultPolicy() != (Policy{}) || e.catalogue.retaining.Load() > 0
 }
 
 // RetentionScope says what a policy is for. The values are part of the disk format.
@@ -181,7 +181,7 @@ func (e *Engine) applyRetention(sec section) error {
 		return err
 	}
 	if u.Scope == EveryTopic {
-		p := u.change(e.EveryPolicy())
+		p := u.change(e.DefaultPolicy())
 		e.catalogue.every.Store(&p)
 		return nil
 	}
@@ -246,7 +246,7 @@ func (fl *Floors) SetLead(ms uint64) { fl.leadMs = ms }
 // the time that the client set; that of a delayed one from when it is due.
 func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := fl.shard.engine, fl.shard.now(b)
-	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})
+	list, every := e.catalogue.topics(), e.DefaultPolicy() != (Policy{})
 	for looked := 0; looked < retainStepsMax && commands < commandsMax; looked++ {
 		fl.cursor++
 		if fl.cursor > list.last {

@@ -49,8 +49,8 @@ func TestClosestPolicyCounts(t *testing.T) {
 		if a, b := w.e.Retention(topic, 0), w.e.Retention(topic, 1); a != zero || b != one {
 			t.Fatalf("%+v %+v, want %+v %+v", a, b, zero, one)
 		}
-		if w.e.Retains() != (zero != Policy{} || one != Policy{}) {
-			t.Fatal("retains", w.e.Retains())
+		if w.e.HasRetention() != (zero != Policy{} || one != Policy{}) {
+			t.Fatal("retains", w.e.HasRetention())
 		}
 		sameState(t, w.e, w.recovered(Config{}, w.checkpoint(), len(w.frames)))
 	}

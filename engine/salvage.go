@@ -21,7 +21,7 @@ type Salvager struct {
 	*Engine
 	index   uint64 // of the frame being applied; in Finish, one above the log's end
 	held    map[record.Stream]heldRecords
-	lacking []Range  // see Lack
+	lacking []Range  // see NoteMissing
 	dropped []uint64 // indexes of frames with a command that depended on a missing one
 	damage  Damage
 	lost    []string
@@ -66,9 +66,9 @@ func NewSalvager(e *Engine) *Salvager {
 	}
 }
 
-// Lack says for which indexes no file stands, whether they are lost or were dropped. The ranges are in order. Hold
-// must know those that lie between frames.
-func (v *Salvager) Lack(indexes []Range) { v.lacking = indexes }
+// NoteMissing says for which indexes no file stands, whether they are lost or were dropped. The ranges are in order.
+// NotePresent must know those that lie between frames.
+func (v *Salvager) NoteMissing(indexes []Range) { v.lacking = indexes }
 
 // lacksBetween reports whether an index between two others is lacking.
 func (v *Salvager) lacksBetween(after, before uint64) bool {
@@ -76,9 +76,9 @@ func (v *Salvager) lacksBetween(after, before uint64) bool {
 	return i < len(v.lacking) && v.lacking[i].First < before
 }
 
-// Hold notes that the log still has the records of f. It must be given every frame that is left, in order, including
-// those that the checkpoint covers.
-func (v *Salvager) Hold(f record.Frame) error {
+// NotePresent notes that the log still has the records of f. It must be given every frame that is left, in order,
+// including those that the checkpoint covers.
+func (v *Salvager) NotePresent(f record.Frame) error {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		if sec.Type != record.SectionRecords {

@@ -249,7 +249,7 @@ func TestSalvagedStreamsKeepWhatIsLeft(t *testing.T) {
 		for i, frame := range w.frames {
 			if random.IntN(8) > 0 {
 				left.frames = append(left.frames, frame)
-				if err := errors.Join(v.Hold(w.frame(i+1)), v.Apply(w.frame(i+1))); err != nil {
+				if err := errors.Join(v.NotePresent(w.frame(i+1)), v.Apply(w.frame(i+1))); err != nil {
 					t.Fatalf("seed %d: %v", seed, err)
 				}
 			}

@@ -313,7 +313,7 @@ func TestRocketTopicsAreDeletedAndBounded(t *testing.T) {
 		}
 	}
 	fill()
-	if !w.e.Retains() {
+	if !w.e.HasRetention() {
 		t.Fatal("nobody looks after it")
 	}
 	w.retention(RetentionUpdate{Scope: EveryTopic, SetMaxBytes: true, Policy: Policy{MaxBytes: 100_000}})

@@ -40,7 +40,7 @@ func limitSetting(name string, own, every uint64) setting {
 func (c *call) majority() string { return strconv.Itoa(len(c.cluster().replicas)/2 + 1) }
 
 func (c *call) topicSettings(spec engine.TopicSpec) (all []setting) {
-	own, every := valuesOf(spec), c.server.broker.Engine().EveryPolicy()
+	own, every := valuesOf(spec), c.server.broker.Engine().DefaultPolicy()
 	presets := values{maxMessageBytes: strconv.Itoa(c.server.options.BatchBytesMax), minInSync: c.majority()}
 	for _, name := range configNames {
 		kind := configs[name].kind
@@ -73,7 +73,7 @@ func (d descriptions[T]) of(c *call, spec engine.TopicSpec, describe func(settin
 }
 
 func (c *call) brokerSettings() []setting {
-	o, every := c.server.broker.Options(), c.server.broker.Engine().EveryPolicy()
+	o, every := c.server.broker.Options(), c.server.broker.Engine().DefaultPolicy()
 	return []setting{
 		constant("auto.create.topics.enable", strconv.FormatBool(o.AutoCreate), kmsg.ConfigTypeBoolean),
 		constant("default.replication.factor", strconv.Itoa(len(c.cluster().replicas)), kmsg.ConfigTypeInt),

@@ -98,7 +98,7 @@ func describeMember(g engine.KafkaHead, m *engine.KafkaMember) broker.GroupMembe
 	assignment := m.Assignment
 	return broker.GroupMember{
 		Group: g.Name, ID: m.ID, SessionMs: m.SessionMs, Topics: m.Topics,
-		Generation: uint64(g.Generation), Moving: g.Moving,
+		Generation: uint64(g.Generation), Rebalancing: g.Moving,
 		Shares: func(visit func(string, uint32, bool)) {
 			if g.ProtocolType == consumerProtocol {
 				eachAssigned(assignment, visit)

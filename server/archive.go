@@ -32,7 +32,7 @@ func openArchive(o *Options) (*archive.Archive, error) {
 	if o.BackupStore != nil {
 		a = a.On(o.BackupStore)
 	}
-	if !b.RestoreIfEmpty || (backup.MustHoldLog(dir) == nil && !backup.Unfinished(o.FS, dir)) {
+	if !b.RestoreIfEmpty || (backup.MustHoldLog(dir) == nil && !backup.RestoreUnfinished(o.FS, dir)) {
 		return a, nil
 	}
 	var shown time.Time
@@ -54,7 +54,7 @@ func openArchive(o *Options) (*archive.Archive, error) {
 	return a, nil
 }
 
-// startArchiving begins the continuous backup. A place that cannot be reached must not keep the server from starting.
+// startArchiving begins the continuous backup. An unreachable destination must not keep the server from starting.
 func (st *store) startArchiving(a *archive.Archive) {
 	c := &st.o.Config
 	origin, _ := os.ReadFile(filepath.Join(c.DataDir, backup.OriginName)) // only a restored log has one

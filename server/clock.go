@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	clockFile = "clock.json"
-	clockLook = 5 * time.Second // how often clockFile is saved, if its content has changed
+	clockFile         = "clock.json"
+	clockSaveInterval = 5 * time.Second // how often clockFile is saved, if its content has changed
 )
 
 func (st *store) loadClockNotes() (notes broker.ClockNotes) {

@@ -143,7 +143,7 @@ func (st *store) maintenanceOptions() maintenance.Options {
 // files: installed is the index at which they end.
 func prepareDir(o *Options) (installed uint64, err error) {
 	c := &o.Config
-	if backup.Unfinished(o.FS, c.DataDir) {
+	if backup.RestoreUnfinished(o.FS, c.DataDir) {
 		return 0, fmt.Errorf("%s: a restore into it did not finish: empty it and restore again", c.DataDir)
 	}
 	if c.HA != nil {
@@ -249,7 +249,7 @@ func (st *store) startBackground(b *broker.Broker) {
 	}
 	st.maintenance.Start(b)
 	st.tasks.Go(func() {
-		st.o.Clock.Every(st.lifetime, clockLook, func(time.Time) { b.SaveClockNotes() })
+		st.o.Clock.Every(st.lifetime, clockSaveInterval, func(time.Time) { b.SaveClockNotes() })
 		b.SaveClockNotes()
 	})
 }

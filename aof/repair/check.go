@@ -17,20 +17,20 @@ import (
 
 // Report is what Check found.
 type Report struct {
-	Segments, Spares int
-	Frames           uint64 // with good checksums
-	Sections         uint64
-	Messages         uint64
-	Bytes            uint64 // of frames
-	First, Last      uint64 // indexes; Last is that of the frames which Open would keep, were there no damage
-	Unacknowledged   uint64 // frames after a hole, which Open cuts
-	Sidecars         int    // good ones
-	Checkpoints      []uint64
-	Quarantined      int   // files in quarantine, which nothing reads
-	QuarantinedBytes int64 //
-	Damage           []*aof.Damage
-	PassedOver       []*aof.Damage // checkpoints; the log opens without them unless Damage says otherwise
-	Warnings         []string      // derived files that will be made again, leftovers
+	Segments, Spares   int
+	Frames             uint64 // with good checksums
+	Sections           uint64
+	Messages           uint64
+	Bytes              uint64 // of frames
+	First, Last        uint64 // indexes; Last is that of the frames which Open would keep, were there no damage
+	Unacknowledged     uint64 // frames after a hole, which Open cuts
+	Sidecars           int    // good ones
+	Checkpoints        []uint64
+	Quarantined        int   // files in quarantine, which nothing reads
+	QuarantinedBytes   int64 //
+	Damage             []*aof.Damage
+	SkippedCheckpoints []*aof.Damage // the log opens without them unless Damage says otherwise
+	Warnings           []string      // derived files that will be made again, leftovers
 }
 
 // OK reports that nothing acknowledged is unreadable.
@@ -403,7 +403,8 @@ func (a *checker) checkpoints(all []uint64) (newest uint64, err error) {
 		_, err := format.VerifyCheckpoint(a.fs, path, index)
 		if errors.Is(err, aof.ErrDamaged) {
 			a.r.Warnings = append(a.r.Warnings, fmt.Sprintf("%s: %v; recovery will skip it", path, err))
-			a.r.PassedOver = append(a.r.PassedOver, &aof.Damage{File: path, Reason: "the checkpoint cannot be used"})
+			damage := &aof.Damage{File: path, Reason: "the checkpoint cannot be used"}
+			a.r.SkippedCheckpoints = append(a.r.SkippedCheckpoints, damage)
 			continue
 		}
 		if err != nil {

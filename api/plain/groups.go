@@ -145,7 +145,7 @@ const stateEmpty, stateStable, stateRebalancing = "empty", "stable", "rebalancin
 
 // stateWith is the state of a group once m is counted too.
 func stateWith(state string, m broker.GroupMember) string {
-	if m.Moving || state == stateRebalancing {
+	if m.Rebalancing || state == stateRebalancing {
 		return stateRebalancing
 	}
 	return stateStable

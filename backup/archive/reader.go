@@ -18,8 +18,8 @@ import (
 	"ayder/internal/record"
 )
 
-// Holds reports whether a command's argument names an archive rather than a directory of ayder backup.
-func Holds(url string) bool {
+// IsArchive reports whether a command's argument names an archive rather than a directory of ayder backup.
+func IsArchive(url string) bool {
 	_, err := os.Stat(filepath.Join(url, steps))
 	return objstore.IsBucket(url) || err == nil
 }

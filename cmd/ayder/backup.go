@@ -23,7 +23,7 @@ func restoreTool() *dirTool {
 	access := config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
 		var place *archive.Archive
-		if len(args) > 0 && archive.Holds(args[0]) {
+		if len(args) > 0 && archive.IsArchive(args[0]) {
 			b, err := access(os.Getenv)
 			if err == nil {
 				place, err = archive.Open(b.Location(args[0]), b.KeyFile)

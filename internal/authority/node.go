@@ -46,8 +46,9 @@ func (a *Authority) Issue(n Node) (expires time.Time, err error) {
 	return cert.NotAfter, writePair(a.dir, n.ID, cert, key, n.Replace)
 }
 
-// Holds reports whether the node has a key and a certificate of this authority, for all its hosts, from now until then.
-func (a *Authority) Holds(n Node, until time.Time) bool {
+// HasValidCertificate reports whether the node has a key and a certificate of this authority, for all its hosts, from
+// now until then.
+func (a *Authority) HasValidCertificate(n Node, until time.Time) bool {
 	pair, err := tls.LoadX509KeyPair(CertFile(a.dir, n.ID), KeyFile(a.dir, n.ID))
 	if err != nil {
 		return false

@@ -382,7 +382,7 @@ func TestBackupOfADirectory(t *testing.T) {
 	same(t, "restored", b.restored(), want)
 
 	// An interrupted restore is no directory to start from.
-	testkit.Must(t, os.WriteFile(filepath.Join(dir, backup.Marker), nil, 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, backup.RestoreMarker), nil, 0o600))
 	if said := refused(t, proc.Options{Dir: dir}); !strings.Contains(said, "restore again") {
 		t.Error(said)
 	}

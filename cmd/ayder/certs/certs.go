@@ -118,7 +118,7 @@ func (o *options) make(stdout io.Writer) error {
 	}
 	fmt.Fprintf(stdout, "%s %q, %s\n", verb, a.Name(), authority.CAFile(o.dir))
 	for _, n := range o.nodes {
-		if o.keep && !o.renew && a.Holds(n, time.Now().Add(30*day)) {
+		if o.keep && !o.renew && a.HasValidCertificate(n, time.Now().Add(30*day)) {
 			fmt.Fprintf(stdout, "%s: %s is kept\n", n.ID, authority.CertFile(o.dir, n.ID))
 			continue
 		}
