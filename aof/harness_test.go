@@ -119,7 +119,7 @@ func (r *rig) addLoop() *rigLoop {
 	return l
 }
 
-// close ends the log well, and reopens it.
+// reopen closes the log cleanly, and opens it again.
 func (r *rig) reopen() {
 	r.t.Helper()
 	if err := r.log.Close(); err != nil {

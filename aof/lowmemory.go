@@ -11,7 +11,7 @@ import (
 //   - Images are not reused. A spare's image is then a new mapping, which takes no memory until it is written to.
 //   - A full segment loses its image as soon as it is durable, however long spares and checkpoints take.
 //   - Readers do not hold on to the memory of a large frame.
-//   - Open seals a segment that was made for a larger machine, instead of loading it (recovery.outgrown).
+//   - Open seals a segment that was made for a larger machine, instead of loading it (recovery.tooLargeForMemory).
 
 // largeFrameKept is how long a reader keeps a large frame, so that paging through it does not read it every time.
 const largeFrameKept = 250 * time.Millisecond

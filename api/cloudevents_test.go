@@ -14,7 +14,7 @@ import (
 	"ayder/api/wire"
 )
 
-// event is a JSON event with this id and more.
+// cloudEvent is a JSON event with this id and more.
 func cloudEvent(id, more string) string {
 	return `{"specversion":"1.0","id":"` + id + `","type":"t","source":"/s"` + more + `}`
 }

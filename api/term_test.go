@@ -28,7 +28,7 @@ func (f *clusterFixture) await(n int) {
 	waitFor(f.t, "proposals", func() bool { return f.rep.proposed() == n })
 }
 
-// leader is a fixture that leads, with a topic t.
+// newLeader returns a fixture that leads, with a topic t.
 func newLeader(t *testing.T, backend string, partitions int, change ...func(*settings)) *clusterFixture {
 	t.Helper()
 	f := newClusterFixture(t, backend, change...)

@@ -101,7 +101,7 @@ func TestLeavingATopicMadeAnew(t *testing.T) {
 	})
 }
 
-// home is the loop of c, once one has accepted it.
+// connLoop is the loop of c, once one has accepted it.
 func (f *fixture) connLoop(c net.Conn) (connLoop *loop) {
 	f.t.Helper()
 	waitFor(f.t, "the connection", func() bool {

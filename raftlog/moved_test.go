@@ -22,7 +22,7 @@ import (
 // Nodes that move, come back empty, or are there twice.
 
 // skipUnderRace is for tests in which a member's address changes. The race detector would now and then report raft's
-// own race (see correct), and a report cannot be suppressed.
+// own race (see membership.updateAddress), and a report cannot be suppressed.
 func skipUnderRace(t *testing.T) {
 	t.Helper()
 	if testkit.Race {

@@ -121,7 +121,7 @@ func (d *simDisk) recover() {
 	d.set(func(d *simDisk) { d.slow, d.hung, d.stuck, d.broken, d.full, d.fuse = 0, false, false, false, false, 0 })
 }
 
-// break makes the n-th durable write from now fail. The process must end; its successor finds a good disk.
+// breakAt makes the n-th durable write from now fail. The process must end; its successor finds a good disk.
 func (d *simDisk) breakAt(n int) {
 	d.fs.FailWrite(n)
 	d.set(func(d *simDisk) { d.broken = true })

@@ -10,7 +10,7 @@ import (
 type kind struct {
 	name string
 	open func(c *client) workload
-	work []string // what its clients must have done besides taking steps; see client.did
+	work []string // what its clients must have done besides taking steps; see client.countWork
 }
 
 // workload is what a client does.

@@ -20,7 +20,7 @@ type treeModel struct {
 	want map[string]Item
 }
 
-// same holds the tree against want: order, items, minimum of every node, and looking every key up.
+// sameTree holds the tree against want: order, items, minimum of every node, and looking every key up.
 func sameTree(t *testing.T, tree *Tree, want map[string]Item) {
 	t.Helper()
 	keys := slices.Sorted(maps.Keys(want))

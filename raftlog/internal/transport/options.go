@@ -83,7 +83,7 @@ type Options struct {
 	// OnPeerGone is told, once per connection, that one broke on which a node had sent AppendEntries. It may block
 	// until the node is stopped. closed: the peer's machine said so, as it does when a process ends. May be nil.
 	OnPeerGone func(id raft.ServerID, closed bool)
-	// OnProgress is told that Safe or Everywhere may have grown. Must not block. May be nil.
+	// OnProgress is told that Safe or IndexOnAllVoters may have grown. Must not block. May be nil.
 	OnProgress func()
 	// Relayed serves what another node has given to Relay. It may block. Nil: nothing is served.
 	Relayed func(peer Hello, request []byte) ([]byte, error)
