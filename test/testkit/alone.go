@@ -12,6 +12,9 @@ import (
 // ownProcessVariable holds the name of the test that a process was started for.
 const ownProcessVariable = "AYDER_TEST_OWN_PROCESS"
 
+// switches are the variables that choose what is tested.
+var switches = []string{"AYDER_TEST_ALL", "AYDER_TEST_LONG", "AYDER_TEST_LOOPS", "AYDER_TEST_SHARDS", seedVariable}
+
 // OwnProcess is for a test that counts the allocations, heap or goroutines of the whole process, to which the leftovers
 // of other tests would add. It runs the test in a new process, takes over the result, and returns false. In that
 // process it returns true:
@@ -23,6 +26,9 @@ func OwnProcess(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(ownProcessVariable) == t.Name() {
 		return true
+	}
+	for _, name := range switches {
+		_ = os.Getenv(name) // go test's cache does not see what the other process reads
 	}
 	self, err := os.Executable()
 	Must(t, err)
