@@ -9,9 +9,8 @@ regular slow 420
 regular race 450
 regular checkers 60
 
-storage='aof backup engine raftlog server internal/record internal/codec :!*_test.go'
 check modules 120 '*.go *go.mod *go.sum'
-check releases 240 "test/compat/* test/testkit/proc netpoll httpparse client clients api broker kafka $storage"
+check releases 240 'aof api backup broker client clients cmd engine internal kafka netpoll raftlog server test'
 check minio 60 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go go.sum'
 check routed 180 'api broker'
 check console 180 'api/internal/console api/plain api/routes.go tools/web'
@@ -25,6 +24,7 @@ check planted-faults 360 'tools/histcheck tools/crashtest raftlog :!raftlog/*_te
 
 extra slow-plain 360
 extra invariants 90
+extra giouring 60
 extra race-rest 900
 
 release long 3600
@@ -33,13 +33,13 @@ release fuzz 900
 
 # Tests that need big tools or old releases belong to checks, and the other steps leave them out.
 readonly checked_packages='^ayder/(api/internal/console|test/clients|tools/streams)$'
-readonly checked_tests='MinIO|OldRelease|TestLibrariesRunPrograms'
+readonly checked_tests='MinIO|OldRelease|LibrariesRunPrograms'
 
 step_lint() {
 	local status=0
 	make lint || status=1
-	if need install_client_tools; then
-		clients/lint.sh || status=1
+	if need client_languages; then
+		{ clients/install.sh && clients/lint.sh; } || status=1
 	fi
 	return $status
 }
@@ -66,15 +66,13 @@ step_modules() { make lint-rest; }
 
 step_releases() {
 	need install_client_tools
-	need git cat-file -e 2e756b0
-	# shellcheck disable=SC2046 # one word for each package
-	all_tests -run 'OldRelease|TestLibrariesRunPrograms' $(packages_with OldRelease)
+	need whole_history
+	tests_named 'OldRelease|LibrariesRunPrograms'
 }
 
 step_minio() {
 	need install_minio
-	# shellcheck disable=SC2046
-	all_tests -run MinIO $(packages_with MinIO)
+	tests_named MinIO
 }
 
 step_routed() { AYDER_TEST_ROUTED=1 all_tests ./api; }
@@ -134,6 +132,8 @@ step_invariants() {
 	AYDER_TEST_LOOPS=4 go_test invariants -vet=off -tags invariants ./api ./broker/internal/schema ./internal/fileformat
 }
 
+step_giouring() { AYDER_TEST_ALL=1 CGO_ENABLED=0 make giouring; }
+
 step_race-rest() {
 	local slow
 	slow=$(slow_names) || return
@@ -152,14 +152,24 @@ step_fuzz() { make fuzz FUZZTIME=3s; }
 
 gotestsum() { go tool -modfile=tools/lint.mod gotestsum "$@"; }
 
-# go_test NAME ARGUMENT... runs go test, keeps its events under that name, and passes on its summary lines.
+# go_test NAME ARGUMENT... runs go test, keeps its events under that name, and passes on its summary lines. It leaves
+# out the hundreds of tests that a panic has ended without a result.
 go_test() {
 	gotestsum --format standard-quiet --hide-summary skipped --jsonfile "$scratch/$1.json" --raw-command -- \
-		go test -json -timeout 30m "${@:2}"
+		go test -json -timeout 30m "${@:2}" | grep --line-buffered -Ev '^$|^=== FAIL: .* \(unknown\)$|\[no test files\]$'
 }
 
 # all_tests runs the slow tests too. It asks no cache, which knows nothing of outside tools.
 all_tests() { AYDER_TEST_ALL=1 go_test check -vet=off -count=1 "$@"; }
+
+# tests_named runs the tests whose names match a pattern, and compiles only the packages that have one.
+tests_named() {
+	local packages
+	packages=$(grep -rlE --include='*_test.go' --exclude-dir={testdata,node_modules,bin} "^func Test[[:alnum:]]*($1)" . |
+		xargs dirname | sort -u) || return
+	# shellcheck disable=SC2086 # one word for each package
+	all_tests -run "$1" $packages
+}
 
 # slow_tests NAME FLAG... runs only the tests that a plain go test skips as slow.
 slow_tests() {
@@ -173,7 +183,7 @@ slow_tests() {
 # slow_skips lists the package and the name of each test that has called testkit.Slow in a plain go test.
 slow_skips() {
 	if [ ! -s "$scratch/test.json" ]; then
-		AYDER_TEST_LOOPS=1 go test -json -timeout 30m ./... >"$scratch/test.json"
+		step_test >&2 || return
 	fi
 	sed -n 's/.*"Package":"\([^"]*\)","Test":"\([^"/]*\).*slow: AYDER_TEST_ALL=1 runs it.*/\1 \2/p' "$scratch/test.json" |
 		awk -v checked="$checked_packages" '$1 !~ checked'
@@ -181,7 +191,7 @@ slow_skips() {
 
 slow_names() {
 	slow_skips | cut -d' ' -f2 | sort -u | grep . || {
-		echo "go test has skipped no test as slow: has the message of testkit.Slow changed?" >&2
+		echo "a plain go test has failed, or has skipped no test with the message of testkit.Slow" >&2
 		return 1
 	}
 }
@@ -205,6 +215,3 @@ raced() {
 
 # exactly turns a list of tests into a pattern for -run. It ends in \z because make would expand a dollar sign.
 exactly() { printf '^(%s)\\z' "$(xargs <<<"$1" | tr ' ' '|')"; }
-
-# packages_with lists the packages in which the name of a test has this word.
-packages_with() { git grep -l "^func Test[A-Za-z0-9_]*$1" -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|'; }

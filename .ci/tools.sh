@@ -40,11 +40,16 @@ install_axe() {
 	npm ci --omit=dev --no-audit --no-fund --loglevel=error --prefix tools/web || lacking axe-core npm
 }
 
-# install_client_tools gets the pinned ruff, mypy, tsc and Biome.
-install_client_tools() {
-	{ python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' && clients/install.sh; } ||
+# client_languages checks that clients/install.sh can get the pinned ruff, mypy, tsc and Biome.
+client_languages() {
+	{ command -v npm >/dev/null && python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))'; } ||
 		lacking "the tools of the client libraries" "npm, and Python 3.11 with venv"
 }
+
+install_client_tools() { client_languages && clients/install.sh; }
+
+# whole_history checks that the releases can be built. The first is an ancestor of the others.
+whole_history() { git cat-file -e 2e756b0 || lacking "the old releases" "a clone with the whole history"; }
 
 install_streams() { tools/streams/install.sh || lacking "the Durable Streams test suite" "npm and pip"; }
 
