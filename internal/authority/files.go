@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"ayder/internal/atomicfile"
 )
@@ -63,12 +64,17 @@ func (modeFS) Rename(from, to string) error { return os.Rename(from, to) }
 
 func (modeFS) Remove(path string) error { return os.Remove(path) }
 
+// SyncDir does without the sync where there can be none: in a directory that may only be written to, and on some shared
+// folders. A failure would leave a key without its certificate.
 func (modeFS) SyncDir(dir string) error {
 	d, err := os.Open(dir)
-	if err != nil {
-		return err
+	if err == nil {
+		err = errors.Join(d.Sync(), d.Close())
 	}
-	return errors.Join(d.Sync(), d.Close())
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return err
 }
 
 func exists(path string) bool {
