@@ -146,7 +146,7 @@ func TestSyncAllWaitsForEveryVoter(t *testing.T) {
 			})
 		}
 		f.onLoops(func(l *loop) {
-			if l.depth("parked_replies") != 0 || l.peek("waits", "wanted").Uint() != 0 {
+			if l.depth("parked_replies") != 0 || l.peek("waits", "wakeIndex").Uint() != 0 {
 				t.Error("something trails")
 			}
 		})

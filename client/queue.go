@@ -31,7 +31,8 @@ type Job struct {
 	Attempt        int    // from 1
 	Group, Receipt string // for [AckOp]
 
-	JSON json.RawMessage // the delivery as the server sent it; only with [WorkOptions.KeepJSON]
+	// JSON is the delivery as the server sent it, if [WorkOptions.KeepJSON] is set.
+	JSON json.RawMessage `json:",omitempty"`
 }
 
 // WorkOptions are for [Client.WorkWith]. Most programs need none.

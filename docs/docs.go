@@ -40,7 +40,7 @@ func Page(name string) *Article {
 	return nil
 }
 
-// Has tells whether there is a page under a name, without making it.
+// Has reports whether there is a page under a name, without making it.
 func Has(name string) bool { return find(name) != nil }
 
 // Framed is a page that another package makes, under the name that the list of pages has for it. Its text is HTML.

@@ -117,7 +117,7 @@ func (f *memFile) Unwritten(from int64) int64 {
 	return from
 }
 
-// aligned tells whether a direct write would be taken by a disk with 4 KiB blocks.
+// aligned reports whether a direct write would be taken by a disk with 4 KiB blocks.
 func aligned(p []byte, off int64) bool {
 	return off%aof.BlockBytes == 0 && len(p)%aof.BlockBytes == 0 &&
 		uintptr(unsafe.Pointer(unsafe.SliceData(p)))%aof.BlockBytes == 0

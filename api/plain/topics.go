@@ -195,8 +195,8 @@ func DescribeTopic(r *Request) (any, error) {
 	a := answer{topicSettings: settingsOf(t), Default: policy(r.Server.Broker.Engine().DefaultPolicy()), role: r.role()}
 	for i := range t.Partitions() {
 		s, retention := t.Partition(i).Stats(), r.Server.Broker.Engine().Retention(t, i)
-		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention),
-			policy(t.PartitionPolicy(i)), nil}
+		own := policy(t.PartitionPolicy(i))
+		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention), own, nil}
 		if offset, found := atTime[t.Partition(i)]; found {
 			p.AtTime = new(max(offset, s.Floor))
 		}

@@ -13,7 +13,7 @@ import (
 	"ayder/test/testkit/tenant"
 )
 
-// isCold tells whether the oldest segment is compressed.
+// isCold reports whether the oldest segment is compressed.
 func isCold(s *servertest.Server) bool {
 	const versionAt, cold = 8, 3
 	data, _ := s.Disk().Get(filesLike(s, "0*.aof")[0])

@@ -50,7 +50,7 @@ func TestLinksThroughFaults(t *testing.T) {
 			x.newSource()
 			x.newDestination()
 			x.define("")
-			x.settle()
+			x.awaitCopied()
 			faults := []func(){
 				func() { x.kill(x.source) }, func() { x.kill(x.destination) },
 				x.growSource, x.growDestination, x.overtake,
@@ -68,7 +68,7 @@ func TestLinksThroughFaults(t *testing.T) {
 					faults[n]()
 				}
 			}
-			x.settle()
+			x.awaitCopied()
 			x.line.mu.Lock()
 			defer x.line.mu.Unlock()
 			t.Logf("%d messages, %d faults of servers, %d stops; of the line: %v",
@@ -146,8 +146,8 @@ func (x *linkTrial) resume(edge *linkSite) {
 	}
 }
 
-// settle waits until exactly those messages are missing that the link counts as lost.
-func (x *linkTrial) settle() {
+// awaitCopied waits until exactly those messages are missing that the link counts as lost.
+func (x *linkTrial) awaitCopied() {
 	x.t.Helper()
 	if !testkit.Within(testkit.HangGuard, func() bool {
 		x.resume(x.edge)
@@ -214,26 +214,26 @@ func (x *linkTrial) restoreSource() {
 	disks, history := x.source.backup(), slices.Clone(x.history)
 	x.produce()
 	if x.random.IntN(3) > 0 {
-		x.settle()
+		x.awaitCopied()
 	}
 	x.offline(func() {
 		x.source.restore(disks)
 		x.history = history
 		x.fork()
 	})
-	x.settle()
+	x.awaitCopied()
 }
 
 func (x *linkTrial) restoreDestination() {
 	disks := x.destination.backup()
 	x.produce()
-	x.settle()
+	x.awaitCopied()
 	x.destination.restore(disks)
 	x.reread()
 }
 
 func (x *linkTrial) wipeSource() {
-	x.settle()
+	x.awaitCopied()
 	x.offline(func() {
 		x.source.wipe()
 		x.newSource()
@@ -244,11 +244,11 @@ func (x *linkTrial) wipeSource() {
 	if x.source == x.centre {
 		x.excused = x.await("diverged").Lost
 	}
-	x.settle()
+	x.awaitCopied()
 }
 
 func (x *linkTrial) wipeDestination() {
-	x.settle()
+	x.awaitCopied()
 	x.offline(func() {
 		x.destination.wipe()
 		x.newDestination()
@@ -260,7 +260,7 @@ func (x *linkTrial) wipeDestination() {
 			clear(x.history[p][:floor])
 		}
 	}
-	x.settle()
+	x.awaitCopied()
 }
 
 // clone has two edges send the same backlog, and then each its own messages.
@@ -270,7 +270,7 @@ func (x *linkTrial) clone() {
 		x.produce()
 		twin.restore(x.edge.backup())
 	})
-	x.settle()
+	x.awaitCopied()
 	var own []int
 	x.offline(func() {
 		x.fork()
@@ -282,5 +282,5 @@ func (x *linkTrial) clone() {
 		return x.missing(own) == 0
 	})
 	testkit.Must(x.t, twin.machines[0].Kill())
-	x.settle()
+	x.awaitCopied()
 }

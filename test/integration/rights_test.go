@@ -283,7 +283,7 @@ func (w *walk) try(token string, e expectation, other map[string]string) answer 
 		w.own.get(kind)
 	}
 	if w.state == "" || len(w.own.made) > had {
-		w.settle()
+		w.awaitWritten()
 	}
 	got := w.send(token, e, w.with(other))
 	before := w.state
@@ -300,7 +300,7 @@ func (w *walk) try(token string, e expectation, other map[string]string) answer 
 	case foreignText.MatchString(told) && (!unlimited || got.outcome != served):
 		fail("the answer names %q: %s", foreignText.FindString(told), got)
 	case got.changed:
-		w.settle()
+		w.awaitWritten()
 		if len(other) > 0 {
 			w.checkForeign(got)
 		}
@@ -336,8 +336,8 @@ func (w *walk) position(at ports) string {
 
 var unfinished = regexp.MustCompile(`"(lag|dead_pending)":[1-9]`)
 
-// settle waits until the own tenant's pipelines and dead letters have been written.
-func (w *walk) settle() {
+// awaitWritten waits until the own tenant's pipelines and dead letters have been written.
+func (w *walk) awaitWritten() {
 	for _, list := range []string{"pipelines", "queues"} {
 		if !testkit.Within(testkit.HangGuard, func() bool {
 			got := w.sendHTTP(w.leader, w.own.token(), route("", "GET /broker/"+list), nil)
@@ -371,7 +371,7 @@ func (w *walk) begin() {
 				w.own.get(kind)
 			}
 		}
-		w.settle()
+		w.awaitWritten()
 	}
 	for _, what := range []string{
 		"/broker/schedules/{schedule}", "/broker/links/{link}",

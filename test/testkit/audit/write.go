@@ -51,7 +51,7 @@ func (w *Write) Check() error {
 	return nil
 }
 
-// Found tells whether the request's first message was seen, and where.
+// Found reports whether the request's first message was seen, and where.
 func (w *Write) Found() (offset uint64, ok bool) { return w.at, w.found > 0 }
 
 // Reset forgets what was seen, before the log is read again.

@@ -125,7 +125,7 @@ func (p *Process) Exit(timeout time.Duration) (code int, err error) {
 	}
 }
 
-// Alive tells whether the process has not ended yet.
+// Alive reports whether the process has not ended yet.
 func (p *Process) Alive() bool {
 	select {
 	case <-p.done:

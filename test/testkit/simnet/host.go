@@ -156,7 +156,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// syn tells whether the machine answers, and how long that, or the next attempt, takes.
+// syn reports whether the machine answers, and how long that, or the next attempt, takes.
 func (h *Host) syn(name, addr string) (answered bool, wait time.Duration, err error) {
 	n := h.net
 	n.mu.Lock()

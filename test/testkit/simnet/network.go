@@ -146,7 +146,7 @@ func (n *Network) open(d direction) {
 	}
 }
 
-// reachable tells whether both directions between two machines are open. Under the lock.
+// reachable reports whether both directions between two machines are open. Under the lock.
 func (n *Network) reachable(a, b string) bool {
 	return !n.blocked[direction{a, b}] && !n.blocked[direction{b, a}]
 }

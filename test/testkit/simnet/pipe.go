@@ -113,7 +113,7 @@ func (p *pipe) wakeAt(at time.Time) *time.Timer {
 	})
 }
 
-// arrived tells whether something due at that time can have been delivered by now.
+// arrived reports whether something due at that time can have been delivered by now.
 func (p *pipe) arrived(at time.Time) bool { return !at.After(time.Now()) && !p.held() }
 
 // held tells that nothing gets through at the moment.
