@@ -196,11 +196,12 @@ slow_names() {
 	}
 }
 
-# resting_tests lists three quarters of the integration tests. The commit chooses the quarter that is raced.
+# resting_tests lists three quarters of the tests of the packages that take longest under the race detector. The commit
+# chooses the quarter that is raced.
 resting_tests() {
 	local commit
 	commit=$(git rev-parse HEAD 2>/dev/null) || commit=0
-	sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' test/integration/*_test.go |
+	sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' {aof,api,engine,broker/internal/query,test/integration}/*_test.go |
 		awk -v quarter=$((16#${commit:0:1} % 4)) 'NR % 4 != quarter'
 }
 

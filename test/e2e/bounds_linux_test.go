@@ -249,7 +249,9 @@ func TestTenThousandConnections(t *testing.T) {
 	count := min(10_000, int64(files)*3/4-500)
 	for _, backend := range proc.Backends(t) {
 		t.Run(backend, func(t *testing.T) {
-			idleAndWait(t, proc.Run(t, proc.Options{Backend: backend, DefaultSizes: true}), count)
+			// The bounds are for one loop. A long poll that waits on another loop keeps its forwarded request too.
+			o := proc.Options{Backend: backend, DefaultSizes: true, Args: []string{"--loops=1"}}
+			idleAndWait(t, proc.Run(t, o), count)
 		})
 	}
 }
