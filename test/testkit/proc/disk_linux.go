@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 
 	"ayder/test/testkit"
 )
@@ -121,12 +120,4 @@ func (d *Disk) Remove() error {
 		err = errors.Join(err, os.Remove(d.image))
 	}
 	return err
-}
-
-func command(words ...string) error {
-	out, err := exec.Command(words[0], words[1:]...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%s: %w: %s", strings.Join(words, " "), err, strings.TrimSpace(string(out)))
-	}
-	return nil
 }
