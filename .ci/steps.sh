@@ -1,38 +1,44 @@
 # The steps of .ci/run, which reads this file and explains the four kinds. Step NAME is the function step_NAME.
 # Budgets are seconds of CPU time with a warm build cache. Two cores have 1,800 in a quarter of an hour, but tests also
-# wait, so the regular steps' budgets must add up to no more than 1,300.
+# wait, so the regular steps' budgets must add up to no more than 1,300. A check's budget also covers its waiting,
+# because it decides whether the check still fits.
 
 regular lint 60
-regular build 30
-regular test 240
-regular slow 420
-regular race 450
-regular checkers 60
+regular build 50
+regular test 260
+regular slow 460
+regular race 360
+regular checkers 110
 
-check modules 120 '*.go *go.mod *go.sum'
-check releases 240 'aof api backup broker client clients cmd engine internal kafka netpoll raftlog server test'
-check minio 60 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go go.sum'
-check routed 180 'api broker'
-check console 180 'api/internal/console api/plain api/routes.go tools/web'
-check clients 180 'client clients examples test/clients tools/clients docs/guide/clients.md docs/guide/workers.md'
-check streams 60 'api/durable* broker/streams* engine/streams* tools/streams docs/guide/streams.md'
-check kafka 480 'kafka broker tools/kafka go.sum :!kafka/*_test.go :!broker/*_test.go'
-check arm64 240 'httpparse aof/internal internal/record netpoll/internal internal/timing internal/uring go.sum'
-check packages 300 'tools/release deploy Dockerfile .dockerignore Makefile docs/guide/install.md go.sum'
-check bench 240 'bench :!bench/results :!bench/pictures :!bench/suite/page.tmpl'
-check planted-faults 360 'tools/histcheck tools/crashtest raftlog :!raftlog/*_test.go server/internal'
+product='aof api backup broker client cmd engine httpparse internal kafka link netpoll push raftlog server'
+check modules 60 '*.go *go.mod *go.sum'
+check compat 70 "$product test/compat"
+check manual 100 "$product test/manual README.md docs deploy examples Dockerfile docker-compose.yml"
+check damage 60 'aof backup engine server tools/damagetest'
+check releases 100 "$product clients test"
+check minio 30 'backup server/archive.go server/backup.go test/e2e/backup_s3_linux_test.go go.sum'
+check routed 150 'api broker'
+check console 70 'api/internal/console api/plain api/routes.go tools/web'
+check clients 70 'client clients examples test/clients tools/clients docs/guide/clients.md docs/guide/workers.md'
+check streams 50 'api/durable* broker/streams* engine/streams* tools/streams docs/guide/streams.md'
+check kafka 170 'kafka broker tools/kafka go.sum :!kafka/*_test.go :!broker/*_test.go'
+check arm64 200 'httpparse aof/internal internal/record netpoll/internal internal/timing internal/uring go.sum'
+check packages 160 'tools/release deploy Dockerfile .dockerignore Makefile docs/guide/install.md go.sum'
+check bench 180 'bench :!bench/results :!bench/pictures :!bench/suite/page.tmpl'
+check planted-faults 120 'tools/histcheck tools/crashtest raftlog :!raftlog/*_test.go server/internal'
 
-extra slow-plain 360
-extra invariants 90
+extra slow-plain 420
+extra invariants 60
 extra giouring 60
-extra race-rest 900
+extra race-rest 1350
 
 release long 3600
 release long-race 2400
 release fuzz 900
 
-# Tests that need big tools or old releases belong to checks, and the other steps leave them out.
-readonly checked_packages='^ayder/(api/internal/console|test/clients|tools/streams)$'
+# The slow tests of these packages, and those with these words in their names, belong to checks. The other steps leave
+# them out.
+readonly checked_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|streams))$'
 readonly checked_tests='MinIO|OldRelease|LibrariesRunPrograms'
 
 step_lint() {
@@ -51,10 +57,7 @@ step_build() { make build && bin/ayder version && CGO_ENABLED=0 make giouring &&
 step_test() { AYDER_TEST_LOOPS=1 go_test test ./...; }
 
 # The slow tests run once, where they find most: with invariants and four loops.
-step_slow() {
-	need install_kubernetes
-	AYDER_TEST_LOOPS=4 slow_tests slow -tags invariants
-}
+step_slow() { AYDER_TEST_LOOPS=4 slow_tests slow -tags invariants; }
 
 step_race() { raced -skip "$(exactly "$(resting_tests)")"; }
 
@@ -63,6 +66,15 @@ step_checkers() {
 }
 
 step_modules() { make lint-rest; }
+
+step_compat() { all_tests -skip "$checked_tests" ./test/compat; }
+
+step_manual() {
+	need install_kubernetes
+	all_tests ./test/manual
+}
+
+step_damage() { all_tests ./tools/damagetest; }
 
 step_releases() {
 	need install_client_tools
@@ -122,10 +134,7 @@ step_planted-faults() {
 }
 
 # Some slow tests measure what invariants would spoil, and a single loop takes other paths than four.
-step_slow-plain() {
-	need install_kubernetes
-	AYDER_TEST_LOOPS=1 slow_tests slow-plain
-}
+step_slow-plain() { AYDER_TEST_LOOPS=1 slow_tests slow-plain; }
 
 # The race detector leaves out bulky tests and pure computation, so they get invariants and four loops here.
 step_invariants() {
@@ -201,7 +210,8 @@ slow_names() {
 resting_tests() {
 	local commit
 	commit=$(git rev-parse HEAD 2>/dev/null) || commit=0
-	sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' {aof,api,engine,broker/internal/query,test/integration}/*_test.go |
+	sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' \
+		{aof,api,backup/archive,broker/internal/query,engine,kafka,netpoll,raftlog,test/integration}/*_test.go |
 		awk -v quarter=$((16#${commit:0:1} % 4)) 'NR % 4 != quarter'
 }
 
