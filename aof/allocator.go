@@ -8,6 +8,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/internal/slow"
 	"ayder/internal/uring"
 )
 
@@ -216,6 +217,7 @@ func (a *allocator) addReady(s *segment) {
 // may be what is filling the disk.
 func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 	l := a.l
+	defer l.o.Slow.Begin(slow.NewSegment).End()
 	img, err := l.pool.fresh(size)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ayder/aof/internal/disk"
+	"ayder/internal/slow"
 )
 
 // The first write to a block that is merely allocated also changes the file's metadata, which doubles the time of a
@@ -41,6 +42,7 @@ func (a *allocator) zeroAhead() time.Duration {
 		return 0
 	}
 	defer a.endZeros()
+	defer l.o.Slow.Begin(slow.NewSegment).End()
 	if free, size := l.fs.Space(l.dir); size > 0 && free < uint64(l.o.SegmentBytes) {
 		return 0 // with copy-on-write, zeros could find the disk full
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"ayder/aof/internal/format"
+	"ayder/internal/slow"
 )
 
 // Contents lists the pieces of a running log that form a consistent backup: the checkpoints, every segment from the
@@ -143,6 +144,7 @@ func (c *Contents) finish(l *Log, at *segment) error {
 //
 // It verifies nothing: the copier has to check the checksums anyway.
 func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int, error) {
+	defer l.o.Slow.Begin(slow.Backup).End()
 	if index, ok := format.ParseCheckpointName(name); ok {
 		return l.checkpoints.readPiece(index, id, p, off)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/internal/slow"
 )
 
 // checkpoints writes and removes the log's checkpoint files, and knows how much of the log they cover.
@@ -32,6 +33,7 @@ func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 	if index > l.Durable() {
 		return fmt.Errorf("aof: checkpoint at index %d: only %d is durable", index, l.Durable())
 	}
+	defer l.o.Slow.Begin(slow.Checkpoint).End()
 	return l.checkpoints.write(index, payload)
 }
 

@@ -9,6 +9,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // CompressMarker is an empty file. It says that the directory was made by a version that can read cold segments, and
@@ -44,6 +45,7 @@ func (l *Log) Compress(lasting RetainedFunc) (bool, error) {
 		return true, nil
 	}
 	defer s.replacing.Store(false)
+	defer l.o.Slow.Begin(slow.Compression).End()
 	defer l.allocator.kick() // it may be waiting for the space
 	err = l.reserve.withSurplus(func() error { return newRewriter(l, s).compress() })
 	if disk.Failed(err) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ayder/aof/internal/disk"
+	"ayder/internal/slow"
 )
 
 // DropBefore removes every segment whose frames are all below index, except those that a restart could need. A segment
@@ -42,6 +43,7 @@ func (l *Log) removeSegments(gone []*segment) error {
 	if l.unremoved = append(l.unremoved, gone...); len(l.unremoved) == 0 {
 		return nil
 	}
+	defer l.o.Slow.Begin(slow.Delete).End()
 	for ; len(l.unremoved) > 0; l.unremoved = l.unremoved[1:] {
 		if err := l.files.remove(l.unremoved[0]); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/internal/slow"
 )
 
 // indexer finishes full segments. When a segment's last frame is durable, it writes the sidecar, closes the file and
@@ -77,6 +78,7 @@ func (x *indexer) indexNext() *segment {
 	if s == nil {
 		return nil
 	}
+	defer l.o.Slow.Begin(slow.Index).End()
 	if err := x.writeSidecar(s); err != nil {
 		// The sidecar is derived: until the next Open makes it again it lives in memory.
 		l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)

@@ -78,6 +78,9 @@ type Log struct {
 // Durable is the highest index for which it and all before it are on disk.
 func (l *Log) Durable() uint64 { return l.durable.Load() }
 
+// Writing reports whether a commit is at the disk.
+func (l *Log) Writing() bool { return l.kernelWrites.Load() > 0 }
+
 // LastIndex is the index of the last batch appended, durable or not; 0 in an empty log.
 func (l *Log) LastIndex() uint64 {
 	l.mu.Lock()

@@ -9,6 +9,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/internal/slow"
 )
 
 // FileInfo is a file that one node offers to another.
@@ -56,10 +57,12 @@ func offeredSize(end int64, rewritten bool) int64 {
 type OfferedFile struct {
 	*io.SectionReader
 	file File // nil: it is missing
+	task slow.Running
 }
 
 // Close also takes the file out of the system's cache, where it would displace what readers need.
 func (f *OfferedFile) Close() error {
+	f.task.End()
 	if f.file == nil {
 		return nil
 	}
@@ -91,7 +94,7 @@ func (l *Log) OpenFile(name, id string) (*OfferedFile, error) {
 		return nil, fmt.Errorf("%w: %s: %w", ErrNotFound, name, err)
 	}
 	prefix := &segmentPrefix{s, s.Plain(file), header.Block(), end}
-	return &OfferedFile{io.NewSectionReader(prefix, 0, header.Size), file}, nil
+	return &OfferedFile{io.NewSectionReader(prefix, 0, header.Size), file, l.o.Slow.Begin(slow.CatchUp)}, nil
 }
 
 func (c *checkpoints) open(index uint64, id string) (*OfferedFile, error) {
@@ -104,7 +107,7 @@ func (c *checkpoints) open(index uint64, id string) (*OfferedFile, error) {
 		_ = f.Close() // it was only read
 		return nil, fmt.Errorf("%w: checkpoint at index %d was replaced", ErrNotFound, index)
 	}
-	return &OfferedFile{io.NewSectionReader(f, 0, h.FileBytes()), f}, nil
+	return &OfferedFile{io.NewSectionReader(f, 0, h.FileBytes()), f, c.l.o.Slow.Begin(slow.CatchUp)}, nil
 }
 
 // segmentPrefix reads as a segment with another header, the frames up to end, and zeros after them.

@@ -7,6 +7,7 @@ import (
 
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // Options configure a log. A zero field means its default. Sizes may change between starts, because every segment
@@ -44,6 +45,8 @@ type Options struct {
 	OnSealed func(lastIndex uint64)
 	// OnCommit is called on the writer's loop, or the Thread's goroutine, when one of its writes succeeds.
 	OnCommit func(ns int64, bytes int)
+	// Slow is told which housekeeping is at work. May be nil.
+	Slow *slow.Log
 
 	// OnDamage is called when a segment is first found to be damaged: by Open, Verify, a reader or a rewrite. The error
 	// wraps ErrDamaged. Any goroutine; must not block. May be nil.

@@ -10,6 +10,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // QuarantineDir is the directory beside the log in which damaged files are kept.
@@ -46,6 +47,7 @@ func (l *Log) Refill(first uint64, others []Source, checkpoint func() error) err
 		return fmt.Errorf("aof: refill %s: it is being rewritten", s.Path())
 	}
 	defer s.replacing.Store(false)
+	defer l.o.Slow.Begin(slow.CatchUp).End()
 	r := &refiller{old: s, sources: append([]Source{l.Excerpt}, others...)}
 	err := r.run(l, checkpoint)
 	if err != nil && !errors.Is(err, format.ErrGone) {

@@ -11,6 +11,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 	"ayder/internal/uring"
 )
 
@@ -59,6 +60,7 @@ func newRewriter(l *Log, in ...*segment) *rewriter {
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others. It may use the
 // reserve, because a disk can lack the space for a copy long before it counts as full.
 func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
+	defer r.l.o.Slow.Begin(slow.Rewrite).End()
 	err = r.l.WithReserve(func() error {
 		rest, err = r.tryRewrite(group, live, done)
 		return err

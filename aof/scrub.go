@@ -9,6 +9,7 @@ import (
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
+	"ayder/internal/slow"
 )
 
 // Verifiable lists the first indexes of the sealed segments, oldest first.
@@ -61,6 +62,7 @@ func (l *Log) Verify(first uint64) error {
 	if s.placeholder {
 		return fmt.Errorf("aof: %w", s.damage.Load())
 	}
+	defer l.o.Slow.Begin(slow.Scrub).End()
 	err := l.files.verify(s)
 	if err == nil {
 		return l.clearDamage(s) // a read error may pass
@@ -106,6 +108,7 @@ func (sf *segmentFiles) verify(s *segment) error {
 // VerifyCheckpoints reads the checkpoints, and returns the indexes of the damaged ones. Those no longer count when
 // space is reclaimed, until WriteCheckpoint replaces them. It blocks, and may be called from any goroutine.
 func (l *Log) VerifyCheckpoints() (damaged []uint64, err error) {
+	defer l.o.Slow.Begin(slow.Scrub).End()
 	c := &l.checkpoints
 	c.mu.Lock()
 	defer c.mu.Unlock()

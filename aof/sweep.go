@@ -6,6 +6,7 @@ import (
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // Cursor is a stream's place in a Sweep.
@@ -19,6 +20,7 @@ type Cursor struct {
 // segment which they share comes from the disk once, and not once for each. Unless it is in a hurry, it pauses as
 // Reclaim does. EndReclaim ends it.
 func (l *Log) Sweep(cursors map[record.Stream]*Cursor, hurry bool) {
+	defer l.o.Slow.Begin(slow.Compaction).End()
 	w := sweep{cursors: cursors, hurry: hurry, reader: &Reader{log: l, paced: !hurry}, pace: newPacer(l)}
 	defer w.reader.Close()
 	sealed, _ := l.reclaimer.sealedSegments(0, 0)

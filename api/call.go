@@ -114,7 +114,7 @@ func (c *call) leaveOutWait() {
 	x := c.x
 	at := now()
 	if c.waits {
-		x.first, x.complete, x.started = x.first+at-x.started, x.complete+at-x.started, at
+		x.leaveOutWait(at)
 	}
 }
 

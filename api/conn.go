@@ -40,12 +40,13 @@ type conn struct {
 	served       bool // a request has been executed
 	continued    bool // the interim answer to Expect has been sent for the request coming in
 
-	needed   int                // size of the request coming in, once its head has told it
-	upload   *budget.Claim      // its memory, if it is large
-	firstAt  int64              // when the first byte of the request coming in was read; 0: none yet
-	progress httpparse.Progress // of its head
-	chunked  *chunkedBody
-	deadline int64
+	needed    int                // size of the request coming in, once its head has told it
+	upload    *budget.Claim      // its memory, if it is large
+	firstAt   int64              // when the first byte of the request coming in was read; 0: none yet
+	arrivedAt int64              // when that byte arrived
+	progress  httpparse.Progress // of its head
+	chunked   *chunkedBody
+	deadline  int64
 
 	call     *call // under way in the plain lane, or at the leader
 	stream   *eventStream
@@ -108,7 +109,7 @@ func (c *conn) next(buf []byte) int {
 				return n
 			}
 		}
-		c.firstAt = l.net.Now()
+		c.firstAt, c.arrivedAt = l.net.Now(), c.net.ArrivedAt()
 	}
 	if c.chunked != nil {
 		return c.nextChunk(buf)
@@ -259,6 +260,7 @@ func (c *conn) reserveChunks() error {
 func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have int) int {
 	l := c.loop
 	if c.pending > 0 && !mayPipeline(req) {
+		c.firstAt = 0 // its wait is not the time that it took to come
 		c.pause()
 		return 0
 	}
@@ -297,7 +299,7 @@ func (c *conn) exchange(req *httpparse.Request, head, body []byte) *exchange {
 	x := &l.x
 	at := now()
 	*x = exchange{
-		meta: meta{first: c.firstAt, complete: at, started: at, origin: l.server.cors.of(req)},
+		meta: meta{arrived: c.arrivedAt, first: c.firstAt, complete: at, started: at, origin: l.server.cors.of(req)},
 		conn: c, head: head, body: body, req: req,
 	}
 	if req.Method == httpparse.HEAD {
@@ -320,7 +322,7 @@ func (c *conn) refuse(err error, head bool, have int) int {
 	if first == 0 {
 		first = at
 	}
-	m := meta{first: first, complete: at, started: at, route: uint16(routeOther), flags: wantsClose}
+	m := meta{arrived: first, first: first, complete: at, started: at, route: uint16(routeOther), flags: wantsClose}
 	if head {
 		m.flags |= isHead
 	}
@@ -336,6 +338,7 @@ func (c *conn) addPending() {
 	c.pending++
 	if c.pending == 1 {
 		c.net.Hold(1)
+		c.net.Watch(true)
 	}
 }
 
@@ -355,6 +358,7 @@ func (c *conn) answered(closes bool) {
 		}
 		c.exclusive = false
 		c.net.Hold(-1)
+		c.net.Watch(false)
 	}
 	if closes {
 		c.closing = true
@@ -415,6 +419,7 @@ func (c *conn) beginIdleWait() {
 	if !c.gone() && !c.idleWait {
 		c.idleWait = true
 		c.net.Hold(-1)
+		c.net.Watch(false)
 	}
 }
 
@@ -424,6 +429,7 @@ func (c *conn) endIdleWait() {
 	if c.idleWait {
 		c.idleWait = false
 		c.net.Hold(1)
+		c.net.RestartClock()
 	}
 }
 

@@ -91,6 +91,7 @@ func (l *loop) openStream(s *eventStream, x *exchange, r *reply) {
 	c.net.LimitOutput(streamQueuedMax)
 	c.net.SetBuffer(l.responder.render(c.net.Reserve(headBytesTypical), &m, 0, r))
 	c.net.Hold(-1) // the client's end of stream is the end of this one
+	c.net.Watch(false)
 	if c.paused {
 		c.paused = false
 		c.net.Resume()

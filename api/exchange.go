@@ -11,6 +11,7 @@ import (
 	"ayder/httpparse"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // exchange is one request being served. Each loop has one for its current request, whose slices alias the connection's
@@ -53,14 +54,16 @@ type progress struct {
 
 // meta is the request data needed to render a response.
 type meta struct {
-	first     int64             // stamps, monotonic nanoseconds: first byte read,
+	arrived   int64             // stamps, monotonic nanoseconds: first byte arrived,
+	first     int64             // first byte read,
 	complete  int64             // last byte read,
 	started   int64             // handler began,
 	appended  int64             // handler done
 	forwarded *forwardedRequest // which takes the response to the connection's loop, if there is one
 	route     uint16
 	flags     metaFlags
-	origin    uint8 // which of the configured origins it comes from (cors.go)
+	queued    slow.Wait // what it last waited for before it started
+	origin    uint8     // which of the configured origins it comes from (cors.go)
 }
 
 type metaFlags uint8
@@ -73,6 +76,7 @@ const (
 	inParts  // it is written in several commits (split.go)
 	likeC    // it is answered as by the C program (compat.go)
 	hasBatch // its response has Ayder-Batch-Id (ownwrites.go)
+	relayed  // another node serves it (relay.go)
 )
 
 // execute runs a request for the first time; from here on its response is pending.
@@ -112,12 +116,16 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		l.spoil()
 		l.decode(x)
 		x.started = now()
+		x.flags &^= relayed
 	}
 	l.used = invariant.Enabled
 	if err := l.resolve(x); err != nil {
 		return nil, err
 	}
 	if !x.owned {
+		if x.abandoned(x.complete) {
+			return nil, wire.ErrAbandoned
+		}
 		x.conn.memory.token = x.Scope
 		if err := l.gate.limitRate(x); err != nil {
 			return nil, err
@@ -142,6 +150,13 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		x.Access, x.Consistent = broker.Local, false
 	}
 	return &x.Request, l.routeToCluster(x)
+}
+
+// abandoned reports that x would change something, although its client has given up on it during a stall of the server.
+// The client may have written something newer since. It runs on the connection's loop.
+func (x *exchange) abandoned(at int64) bool {
+	r := x.route
+	return r != nil && r.method != httpparse.GET && !r.is(safe) && x.conn.net.Abandoned(x.arrived, at)
 }
 
 // Try implements broker.Task. It calls the handler.

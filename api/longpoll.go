@@ -8,6 +8,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 )
 
 // cursor is a reader's position. It identifies the topic by id, because another topic may take over the name while the
@@ -32,6 +33,7 @@ type longPoll struct {
 	timer         broker.Timer
 	subscriptions []broker.Subscription
 	taker         broker.Taker // instead of those, of a take
+	forMemory     bool         // it has not asked for this wait
 }
 
 // longPolls are those that wait on one loop.
@@ -143,6 +145,7 @@ func (ps *longPolls) awaitMemory(x *exchange) {
 	if x.poll != nil {
 		patience = min(patience, x.poll.patienceMs*1e6)
 	}
+	lp.forMemory, lp.meta.queued = true, slow.ForTurn
 	wake := func() { lp.wake(lp.waited.finished) }
 	l.broker.SetTimer(&lp.timer, now()+patience, func(int64) {
 		lp.waited.memoryTimedOut = true
@@ -215,8 +218,9 @@ func (lp *longPoll) wake(finished bool) {
 	if lp.poll != nil {
 		x.poll = &memberPoll{known: lp.poll.known, woken: true}
 	}
-	took := now() - lp.meta.started // which is not what the stages of a request are measured for
-	x.first, x.complete = x.first+took, x.complete+took
+	if !lp.forMemory {
+		x.leaveOutWait(now())
+	}
 	if lp.loop.draining {
 		x.flags |= wantsClose
 	}

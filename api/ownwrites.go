@@ -8,6 +8,7 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/slow"
 )
 
 // A client reads its own writes on any node. Each response that only the leader can give has Ayder-Batch-Id, a log
@@ -56,7 +57,7 @@ func (x *exchange) awaitWrites(l *loop) (later bool, err error) {
 	if x.waited.leaderOnly { // so this is the leader
 		later, err = x.awaitCommit(l)
 	} else if reached, epoch := l.server.broker.HasApplied(max(x.fresh.named, x.fresh.wrote)); !reached {
-		if !l.held.add(x, epoch, x.complete+l.server.options.CatchUpNs) {
+		if !l.held.add(x, epoch, x.complete+l.server.options.CatchUpNs, slow.ForCatchUp) {
 			k := l.detach(x)
 			k.waited.leaderOnly = true
 			l.rerun(k)
@@ -83,7 +84,7 @@ func (x *exchange) awaitCommit(l *loop) (later bool, err error) {
 	case index > last:
 		return false, wire.ErrUnknownBatch.With("Ayder-Min-Batch-Id is %d, but the log ends at %d: the batch belongs "+
 			"to another server, or was lost to a restore, or to a failover before its commit", index, last)
-	case l.held.add(x, epoch, x.complete+b.Options().CommitTimeoutNs):
+	case l.held.add(x, epoch, x.complete+b.Options().CommitTimeoutNs, slow.ForLog):
 		return true, nil
 	}
 	return false, problem.CommitTimeout.With("batch %d was not committed in time", index)

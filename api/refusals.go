@@ -12,7 +12,7 @@ import (
 // to the ordinary work of a program, such as a key that does not exist.
 func turnsAway(err error, e *wire.Error) bool {
 	switch e.Code {
-	case wire.ErrUnauthorized.Code, wire.ErrRateLimited.Code, wire.ErrHeadTimeout.Code:
+	case wire.ErrUnauthorized.Code, wire.ErrRateLimited.Code, wire.ErrHeadTimeout.Code, wire.ErrAbandoned.Code:
 		return true
 	}
 	_, malformed := errors.AsType[*httpparse.Error](err)

@@ -90,6 +90,7 @@ func (x *exchange) leasesFit() bool {
 func (l *loop) relay(x *exchange, r *relay, client proxy.Client) {
 	x.conn.memory.release() // nothing is held while the leader works
 	r.x, r.waits, r.chunkTaken = l.detach(x), x.args.waitMs > 0, make(chan struct{}, 1)
+	r.x.flags |= relayed
 	client.Waited = time.Duration(now() - x.waited.since)
 	if r.noWait = l.server.stopping.Load() || l.net.Draining(); r.noWait {
 		client.Waited = proxy.WaitedMax

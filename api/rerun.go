@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/broker"
+	"ayder/internal/slow"
 )
 
 // detachedRequest is a request that owns its bytes, and is decoded again wherever it runs. Any code that holds a
@@ -87,6 +88,7 @@ func (l *loop) forward(there *loop, x *exchange) {
 // Keep implements broker.Task. After a Wait the request continues on its connection's loop.
 func (x *exchange) Keep(b *broker.Loop) broker.ParkedTask {
 	l := x.on(b)
+	x.queued = slow.ForLog
 	k := broker.ParkedTask{Task: l.detach(x).exchange, Home: x.conn.loop.broker}
 	k.Deadline = x.complete + l.server.broker.Options().CommitTimeoutNs
 	if x.args.timeoutMs > 0 { // A timeout of 0 is for the commit alone: the write must still get into a batch.
@@ -107,6 +109,7 @@ func (x *exchange) Abandon(b *broker.Loop, stalled bool) bool {
 // decoded needs more memory for uploads.
 func (l *loop) prepare(x *exchange, work func(detachedRequest) error) (reply, error) {
 	k := l.detach(x)
+	k.queued = slow.ForWorker
 	done := func(err error) {
 		if c := k.conn; err == nil && c.loop == l && !c.gone() && !c.reserve(k.exchange, k.bodyBytes()) {
 			err = errUploads

@@ -196,27 +196,6 @@ func appendEndless(dst []byte, m *meta, r *reply) []byte {
 	return dst
 }
 
-// appendTimings records how long each stage took and appends the Server-Timing field, so that the two agree.
-func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64) []byte {
-	recv, queue := m.complete-m.first, m.started-m.complete
-	server, commit := at-m.started, timing.Skip
-	if durable != 0 && m.appended != 0 {
-		commit = durable - m.appended
-		server -= commit
-		w.recorder.Record(int(m.route), timing.Commit, commit)
-	}
-	route := int(m.route)
-	w.recorder.Record(route, timing.RecvParse, recv)
-	w.recorder.Record(route, timing.Queue, queue)
-	w.recorder.Record(route, timing.Server, server)
-	w.recorder.Record(route, timing.Total, at-m.first)
-	if !w.loop.server.options.ServerTiming {
-		return dst
-	}
-	dst = timing.AppendServerTiming(dst, recv, queue, commit, server)
-	return append(dst, '\r', '\n')
-}
-
 // statusLine is the first line of a response, with its CRLF.
 func statusLine(status int) string {
 	switch status {

@@ -224,6 +224,7 @@ func serverRoutes() []route {
 		offLoop("POST /ha/membership/remove", plain.RemoveNode, admin, leader, noParams, global),
 		offLoop("POST /ha/transfer", plain.Transfer, admin, leader, noParams, global),
 		offLoop("GET /admin/timing", plain.Timing, read, anywhere, accepts(pReset)),
+		offLoop("GET /admin/slow", plain.SlowLog, read, anywhere, noParams),
 		offLoop("GET /admin/sealed/status", plain.LogStatus, read, anywhere, noParams),
 		offLoop("POST /admin/compact", plain.Compact, admin, anywhere, noParams, global),
 		offLoop("POST /admin/sealed/gc", plain.CompactAndWait, admin, anywhere, noParams, global),

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/internal/slow"
 )
 
 // heldRequests keeps a loop's requests that cannot go on until something changes in the cluster: there is no leader to
@@ -23,7 +25,7 @@ type heldRequests struct {
 
 // add reruns x when the epoch ends, or at the latest at until. It returns false if that time has passed, too much is
 // held already, or the server stops and has made its last call.
-func (hs *heldRequests) add(x *exchange, epoch *broker.Epoch, until int64) bool {
+func (hs *heldRequests) add(x *exchange, epoch *broker.Epoch, until int64, why slow.Wait) bool {
 	l, size := hs.loop, int64(heldOverheadBytes+len(x.head)+len(x.body))
 	if at := now(); until <= at || (l.draining && l.lastCall <= at) {
 		return false
@@ -34,6 +36,7 @@ func (hs *heldRequests) add(x *exchange, epoch *broker.Epoch, until int64) bool 
 		return false
 	}
 	h := &heldRequest{x: l.detach(x), size: size}
+	h.x.queued = why
 	connLoop := x.conn.loop
 	l.at(connLoop, func() {
 		connLoop.held.waiting[h] = struct{}{}
@@ -69,8 +72,12 @@ func (h *heldRequest) end(l *loop) {
 	l.counters.Held.Add(-1)
 	l.broker.StopTimer(&h.timer)
 	h.forget()
-	if !h.x.conn.gone() {
-		l.rerun(h.x)
+	switch x := h.x; {
+	case x.conn.gone():
+	case x.abandoned(now()):
+		l.responder.finishError(x.conn, &x.meta, wire.ErrAbandoned)
+	default:
+		l.rerun(x)
 	}
 }
 
@@ -88,7 +95,7 @@ func (hs *heldRequests) forLeader(x *exchange, epoch *broker.Epoch, since int64)
 	if ms := cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs); ms > 0 {
 		until = min(until, x.complete+ms*1e6)
 	}
-	return hs.add(x, epoch, until)
+	return hs.add(x, epoch, until, slow.ForLeader)
 }
 
 // afterFailure is forLeader for a request that could not be forwarded. The leader has probably died, and Raft has yet
@@ -103,7 +110,7 @@ func (hs *heldRequests) afterFailure(x *exchange, epoch *broker.Epoch) bool {
 // forRoutes holds x while this cluster takes over its name, which is quick once all clusters have the routes.
 func (hs *heldRequests) forRoutes(x *exchange) error {
 	until := min(now()+int64(handoverPollInterval), x.complete+int64(handoverWaitMax))
-	if hs.add(x, hs.loop.server.broker.LeaderEpoch(), until) {
+	if hs.add(x, hs.loop.server.broker.LeaderEpoch(), until, slow.ForLeader) {
 		return nil
 	}
 	return x.handoverErr

@@ -12,6 +12,7 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
+	"ayder/internal/slow"
 	"ayder/netpoll"
 )
 
@@ -56,6 +57,9 @@ type Broker struct {
 // New returns a broker whose loops have yet to be started.
 func New(o Options) *Broker {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
+	if o.Slow == nil {
+		o.Slow = slow.New(slow.Options{After: slow.AfterDefault, Now: netpoll.Now, Logger: o.Logger})
+	}
 	shards := o.Engine.Config().Shards
 	b := &Broker{options: o, loops: make([]*Loop, max(o.Loops, shards)), started: make(chan struct{})}
 	b.owners = b.loops[:shards]

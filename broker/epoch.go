@@ -49,4 +49,7 @@ func (es *epochs) advance(next *Epoch) {
 func (b *Broker) LeaderEpoch() *Epoch { return b.leaders.current() }
 
 // LeaderChanged ends the LeaderEpoch. It does not block.
-func (b *Broker) LeaderChanged() { b.leaders.advance(newEpoch()) }
+func (b *Broker) LeaderChanged() {
+	b.options.Slow.LeaderChanged()
+	b.leaders.advance(newEpoch())
+}

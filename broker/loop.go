@@ -6,6 +6,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/metrics"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 	"ayder/netpoll"
 )
 
@@ -20,6 +21,7 @@ type Loop struct {
 	shard     *engine.Shard
 	reader    Reader
 	counters  *metrics.Counters
+	slow      *slow.Recorder
 
 	replicas Replicated    // the log, if it is one; nil: what is durable here is durable everywhere
 	posted   atomic.Uint64 // index of the last frame that ApplyCommitted has posted here; any goroutine reads it
@@ -44,7 +46,7 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 	o := &b.options
 	l := &Loop{
 		broker: b, engine: o.Engine, net: n, frontends: []Frontend{frontend}, index: n.Index(),
-		shard: o.Engine.EmptyShard(), reader: b.newReader(), counters: counters,
+		shard: o.Engine.EmptyShard(), reader: b.newReader(), counters: counters, slow: o.Slow.NewRecorder(),
 		term: term{over: o.Cluster != nil}, // until BeginTerm
 	}
 	if l.OwnsShard() {
@@ -81,6 +83,9 @@ func (l *Loop) OwnsShard() bool { return l.index < len(l.broker.owners) }
 // Counters are the loop's, for all front ends.
 func (l *Loop) Counters() *metrics.Counters { return l.counters }
 
+// Slow takes the loop's slow requests, of all front ends.
+func (l *Loop) Slow() *slow.Recorder { return l.slow }
+
 // Shard gives access to what only this loop may read. Changes go through the loop's operations.
 func (l *Loop) Shard() *engine.Shard { return l.shard }
 
@@ -99,6 +104,7 @@ func (l *Loop) EndTurn() {
 	l.fireTimers(l.net.Now())
 	l.notifier.flush()
 	l.waits.beginBarrier()
+	l.slow.EndTurn()
 	l.shard.Work.EndTurn()
 	l.net.PollUntil(l.batches.pollDeadline())
 	for _, at := range [...]int64{l.waits.deadline, l.keys.checkAt} { // netpoll remembers only the earliest wish

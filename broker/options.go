@@ -11,6 +11,7 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 	"ayder/netpoll"
 	"ayder/raftlog"
 )
@@ -22,6 +23,7 @@ type Options struct {
 	Recovered uint64         // index of the checkpoint that Engine was restored from; 0: none
 	Logger    *slog.Logger
 	Clock     clock.Clock // nil: the machine's
+	Slow      *slow.Log   // nil: one that nobody runs
 
 	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop that owns a shard
 	NewReader func() Reader

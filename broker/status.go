@@ -182,7 +182,7 @@ func (b *Broker) Observe(s *metrics.Sample) {
 		s.Counters = append(s.Counters, l.counters)
 		s.Commits = append(s.Commits, l.batches.stats)
 	}
-	s.Loops, s.Shards = b.Loops(), b.Shards()
+	s.Loops, s.Shards, s.Slow = b.Loops(), b.Shards(), b.options.Slow.Counts()
 	e := b.options.Engine
 	s.Keys, s.RocketBytes = e.KVKeys(), e.RocketBytes()
 	s.Ready, s.Queries = b.NotReadyReason() == "", b.queryWorkers.Stats()

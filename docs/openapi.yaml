@@ -2442,6 +2442,15 @@ paths:
       responses:
         '200': {description: Percentiles, content: {application/json: {schema: {$ref: '#/components/schemas/Timing'}}}}
         default: {$ref: '#/components/responses/Error'}
+  /admin/slow:
+    get:
+      operationId: getSlowLog
+      summary: The last slow requests, and their causes
+      description: Each node reports its own. `/docs/latency` explains the causes and the stages.
+      x-role: read
+      responses:
+        '200': {description: The slow log, content: {application/json: {schema: {$ref: '#/components/schemas/SlowLog'}}}}
+        default: {$ref: '#/components/responses/Error'}
   /admin/sealed/status:
     get:
       operationId: getLogStatus
@@ -2830,6 +2839,51 @@ components:
             properties:
               route: {type: string}
               stages: {type: object, additionalProperties: {$ref: '#/components/schemas/Percentiles'}}
+    SlowLog:
+      type: object
+      required: [slow_after_us, now_ms, causes, slow]
+      properties:
+        slow_after_us: {type: integer, format: int64, description: the value of `--slow-after`}
+        now_ms: {type: integer, format: int64, description: the node's clock}
+        causes:
+          type: array
+          items:
+            type: object
+            required: [cause, count, meaning, advice]
+            properties:
+              cause: {$ref: '#/components/schemas/SlowCause'}
+              count: {type: integer, format: int64, description: slow requests since the node started}
+              meaning: {type: string}
+              advice: {type: string}
+        slow: {type: array, description: the newest first, maxItems: 512, items: {$ref: '#/components/schemas/SlowEntry'}}
+    SlowCause: {type: string, enum: [unknown, paused, cpu, gc, busy_loop, overload, disk, follower, election, leader, client, work]}
+    SlowEntry:
+      type: object
+      description: The requests of one route that one stall held up. The times are those of the slowest.
+      required: [at_ms, route, total_us, count, stages, cause]
+      properties:
+        at_ms: {type: integer, format: int64, description: when it arrived}
+        route: {type: string, description: 'such as `GET /health` or `Kafka Produce`'}
+        total_us: {type: integer, format: int64}
+        count: {type: integer, format: int64}
+        cause: {$ref: '#/components/schemas/SlowCause'}
+        housekeeping:
+          type: array
+          description: what the node was doing meanwhile
+          items: {type: string, enum: [new_segment, index, checkpoint, delete, rewrite, compaction, compression, scrub, backup, catch_up]}
+        stages:
+          type: object
+          description: The last three divide `commit_us` on a cluster's leader. They are absent if many more writes came before the response.
+          required: [unread_us, recv_parse_us, queue_us, server_us, commit_us]
+          properties:
+            unread_us: {type: integer, format: int64}
+            recv_parse_us: {type: integer, format: int64}
+            queue_us: {type: integer, format: int64}
+            server_us: {type: integer, format: int64}
+            commit_us: {type: integer, format: int64}
+            batching_us: {type: integer, format: int64}
+            own_disk_us: {type: integer, format: int64}
+            followers_us: {type: integer, format: int64}
     Percentiles:
       type: object
       description: microseconds
@@ -3643,6 +3697,7 @@ components:
             - unknown_partition # 404
             - unknown_node # 404
             - method_not_allowed # 405
+            - request_abandoned # 408
             - request_timeout # 408
             - redirect_to_leader # 307
             - topic_exists # 409

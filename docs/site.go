@@ -85,6 +85,7 @@ func table() []section {
 			guide("files", "Importing files"),
 			guide("streams", "Durable Streams"),
 			guide("operations", "Operations"),
+			guide("latency", "Slow requests"),
 			guide("console", "Console"),
 			guide("cluster", "Running a cluster"),
 			guide("compression", "Compression"),

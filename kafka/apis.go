@@ -89,6 +89,12 @@ func (a *api) anyNode() bool {
 	return false
 }
 
+// changesState reports whether a request that is served on a goroutine could undo a later one.
+func (a *api) changesState() bool { return a.role == auth.Admin || a.key == kmsg.OffsetCommit }
+
+// waitsForGroup reports whether the response to a request comes when the group's other members have asked too.
+func waitsForGroup(key kmsg.Key) bool { return key == kmsg.JoinGroup || key == kmsg.SyncGroup }
+
 // keepsMembership reports whether a member needs a request to stay in its group. Requests are served in order, so that
 // goes for all that clients send on the connection of their heartbeats.
 func keepsMembership(key kmsg.Key) bool {

@@ -9,12 +9,14 @@ import (
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/budget"
+	"ayder/internal/slow"
 )
 
 // call is a request that is served on a goroutine.
 type call struct {
 	*broker.Call
 	server   *Server
+	life     slow.Request
 	role     auth.Role // that the table requires. Each response has its own place for a refusal: see permitted
 	client   string    // the id that the client gives itself
 	host     string
@@ -46,9 +48,10 @@ func newLanes(b *broker.Broker) map[laneKey]*broker.Lane {
 // beginCall serves req on a goroutine, and calls release when it is done with it.
 func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, release func()) {
 	l, a := c.loop, findAPI(h)
-	k := &call{server: l.server, role: a.role, client: client, listener: c.listener, release: release}
+	k := &call{server: l.server, life: h.life(), role: a.role, client: client, listener: c.listener, release: release}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
+	c.net.Watch(!waitsForGroup(h.key))
 	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})
 	k.BodyBytes = size
 	cancel := c.cancel
@@ -60,6 +63,7 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 			if len(answer) > 0 {
 				c.count(h, k.code)
 			}
+			k.endTiming(c, h.key)
 			c.send(answer, memory)
 			if err != nil && !c.net.Closed() {
 				c.disconnect("%s was not answered: %v", h.key.Name(), err)
@@ -69,6 +73,18 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, size int, re
 			c.finish()
 		})
 	}()
+}
+
+// endTiming runs on the loop when the call is over.
+func (c *call) endTiming(on *conn, key kmsg.Key) {
+	if waitsForGroup(key) {
+		on.net.RestartClock()
+		return
+	}
+	if c.CommitNs > 0 {
+		c.life.Appended, c.life.Committed = c.life.Started, c.life.Started+c.CommitNs
+	}
+	on.recordIfSlow(key, &c.life)
 }
 
 // answer serves req, and encodes the response within the memory for answers.

@@ -20,6 +20,7 @@ type conn struct {
 	listener listener
 	login
 
+	arrival      arrival       // of the request coming in; zero until it is looked at
 	arriving     bool          // the beginning of a request has come, and the deadline is that for its rest
 	upload       *upload       // a large request on its way
 	uploadMemory *budget.Claim // for the next one, while it waits for that
@@ -68,9 +69,12 @@ func (c *conn) data(buf []byte) (used int) {
 
 // next begins the request at the start of buf. It returns 0 if that has to wait.
 func (c *conn) next(buf []byte) (used int) {
+	if c.arrival == (arrival{}) {
+		c.arrival = arrival{arrived: c.net.ArrivedAt(), read: c.loop.net.Now()}
+	}
 	switch {
 	case c.busy || len(c.pending) == pendingMax:
-		c.net.Pause()
+		c.leaveUnread()
 		c.awaitPlaced()
 		return 0
 	case c.step == rejected:
@@ -102,7 +106,7 @@ func (c *conn) next(buf []byte) (used int) {
 	case h.key != kmsg.Produce && size > requestBytesMax:
 		return c.disconnect("%s of %d bytes", h.key.Name(), size)
 	case h.key != kmsg.Produce && len(c.pending) > 0:
-		c.net.Pause()
+		c.leaveUnread()
 		return 0
 	case size > smallRequestBytes:
 		return c.beginUpload(h, size)
@@ -113,6 +117,12 @@ func (c *conn) next(buf []byte) (used int) {
 	}
 	c.run(buf[sizeBytes:sizeBytes+size], nil)
 	return sizeBytes + size
+}
+
+// leaveUnread pauses the connection before the request coming in.
+func (c *conn) leaveUnread() {
+	c.net.Pause()
+	c.arrival = arrival{}
 }
 
 // await waits until n bytes are there.
@@ -148,9 +158,12 @@ func (c *conn) withinLimit(h header, size int) bool {
 }
 
 func (c *conn) pauseFor(d time.Duration) {
-	c.net.Pause()
+	c.leaveUnread()
 	c.setIdle()
-	c.loop.broker.SetTimer(&c.pause, c.loop.net.Now()+int64(d), func(int64) { c.net.Resume() })
+	c.loop.broker.SetTimer(&c.pause, c.loop.net.Now()+int64(d), func(int64) {
+		c.net.RestartClock()
+		c.net.Resume()
+	})
 }
 
 func (c *conn) setIdle() {
@@ -174,7 +187,7 @@ func (c *conn) beginUpload(h header, size int) (used int) {
 	}
 	memory := c.uploadMemory
 	if memory.Bytes() < need {
-		c.net.Pause()
+		c.leaveUnread()
 		c.setIdle()
 		return 0
 	}
@@ -206,7 +219,7 @@ func (c *conn) continueUpload(buf []byte) (used int) {
 func (c *conn) run(request []byte, u *upload) {
 	c.setIdle()
 	h := readHeader(request)
-	h.began = c.loop.net.Now()
+	h.arrival, h.began, c.arrival = c.arrival, c.loop.net.Now(), arrival{}
 	if h.key == kmsg.Produce {
 		c.beginProduce(h, request, u)
 		return
@@ -238,11 +251,20 @@ func (c *conn) run(request []byte, u *upload) {
 	case *kmsg.FetchRequest:
 		c.beginFetch(h, req)
 	default:
+		if findAPI(h).changesState() && c.abandoned(h) {
+			c.disconnect(abandonedReason, h.key.Name())
+			break
+		}
 		c.beginCall(h, req, string(client), len(request), release)
 		return
 	}
 	release()
 }
+
+const abandonedReason = "a %s was not carried out, because the server stalled for seconds and the client hung up"
+
+// abandoned reports that the client has given up on a request during a stall. It may have sent a newer one elsewhere.
+func (c *conn) abandoned(h header) bool { return c.net.Abandoned(h.arrived, netpoll.Now()) }
 
 // answer sends an answer that is made on the loop. Its size follows from the request's, and it cannot wait for memory.
 func (c *conn) answer(h header, resp kmsg.Response) {
@@ -283,12 +305,14 @@ func (c *conn) send(answer []byte, memory *budget.Claim) {
 func (c *conn) begin() {
 	c.busy = true
 	c.net.Hold(1)
+	c.net.Watch(true)
 }
 
 func (c *conn) finish() {
 	c.busy, c.fetch, c.cancel = false, nil, nil
 	c.setIdle()
 	c.net.Hold(-1)
+	c.net.Watch(false)
 	c.net.Resume()
 }
 

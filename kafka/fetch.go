@@ -14,6 +14,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 	"ayder/kafka/recordbatch"
 )
 
@@ -26,6 +27,7 @@ const emptyBatchVersionMin = 11
 type fetch struct {
 	conn     *conn
 	header   header
+	life     slow.Request
 	request  broker.Request
 	reads    []read
 	minBytes int
@@ -48,7 +50,8 @@ type fetch struct {
 	noLeader  bool   // this node has no leader to name, so only a disconnection makes every client look for one
 
 	waiting bool
-	missing int // while it waits: how many bytes must come for it to look again
+	idle    bool // it waits for records, as the client has asked
+	missing int  // while it waits: how many bytes must come for it to look again
 	timer   broker.Timer
 
 	// What was read.
@@ -85,7 +88,7 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	}
 	b := c.loop.server.broker
 	f := &fetch{
-		conn: c, header: h, request: broker.Request{Access: broker.Coordinated},
+		conn: c, header: h, life: h.life(), request: broker.Request{Access: broker.Coordinated},
 		minBytes: int(req.MinBytes), memory: b.ClaimMemory(c.scope),
 		maxBytes: min(int(req.MaxBytes), fetchBytesMax, b.Options().Memory.Share(8*fetchBytesMax)),
 		until:    c.loop.net.Now() + int64(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, fetchWaitMax)),
@@ -117,8 +120,15 @@ func (f *fetch) run() {
 }
 
 // Begin, Try, Refuse, Keep and Abandon implement broker.Task.
-func (f *fetch) Begin(*broker.Loop) (*broker.Request, error) { return &f.request, nil }
-func (f *fetch) Keep(*broker.Loop) broker.ParkedTask         { return broker.ParkedTask{Task: f} }
+func (f *fetch) Begin(*broker.Loop) (*broker.Request, error) {
+	f.life.Started = f.conn.loop.net.Now()
+	return &f.request, nil
+}
+
+func (f *fetch) Keep(*broker.Loop) broker.ParkedTask {
+	f.life.Queued = slow.ForLog
+	return broker.ParkedTask{Task: f}
+}
 
 func (f *fetch) Try(*broker.Loop) error {
 	f.noLeader = false
@@ -440,8 +450,10 @@ func (f *fetch) wait(missing int, until int64) {
 	f.waiting = true
 	f.missing = missing
 	f.out = nil
-	if missing > 0 {
+	f.idle, f.life.Queued = missing > 0, slow.ForTurn
+	if f.idle {
 		f.memory.Release()
+		f.conn.net.Watch(false)
 	}
 	for i := range f.reads {
 		if r := &f.reads[i]; r.err == nil && missing > 0 {
@@ -477,6 +489,12 @@ func (f *fetch) wake() {
 	}
 	if f.memory.Bytes() == 0 {
 		f.memory.Release() // it leaves the queue
+	}
+	if f.idle {
+		c := f.conn
+		f.life.Arrived = c.loop.net.Now()
+		c.net.RestartClock()
+		c.net.Watch(true)
 	}
 	f.run()
 }
@@ -528,6 +546,7 @@ func (f *fetch) conclude(answer []byte) {
 		_, failed = f.verdict(f.reads[i].err)
 	}
 	c.count(f.header, codeOf(failed))
+	c.recordIfSlow(kmsg.Fetch, &f.life)
 	counters := c.loop.broker.Counters()
 	counters.MessagesConsumed.Add(uint64(f.messages))
 	counters.BytesConsumed.Add(uint64(f.payload))

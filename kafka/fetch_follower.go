@@ -6,6 +6,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/slow"
 )
 
 // The leader redirects a consumer that names a rack to a follower in it (KIP-392). A follower has a committed prefix of
@@ -162,6 +163,7 @@ func (f *fetch) follow() error {
 	if behind && !l.draining && now-f.header.began < int64(followerLagMax) {
 		f.memory.Release()
 		f.wait(0, now+int64(followerPollEvery))
+		f.life.Queued = slow.ForCatchUp
 	} else {
 		f.read()
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/internal/slow"
 	"ayder/netpoll"
 )
 
@@ -22,6 +23,7 @@ func (c *call) serve(a *api, req kmsg.Request) (resp kmsg.Response, leave bool) 
 			break
 		}
 		var err error
+		c.life.Forwarded = true
 		c.YieldTurn(func() { resp, err = c.forward(epoch, req) })
 		if err == nil {
 			return resp, false
@@ -56,6 +58,7 @@ func (c *call) awaitElection() (*broker.Status, *broker.Epoch) {
 			case <-time.After(left):
 			}
 		})
+		c.life.Queued, c.life.Started = slow.ForLeader, netpoll.Now()
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 	"ayder/kafka/recordbatch"
 	"ayder/netpoll"
 )
@@ -32,6 +33,7 @@ const (
 type produce struct {
 	conn           *conn
 	header         header
+	life           slow.Request
 	unchargedBytes int // the bytes that were decompressed, less those that were sent and charged
 	req            kmsg.ProduceRequest
 	writes         []write // one for each partition of req, in order
@@ -87,7 +89,7 @@ func (b *buffer) free() {
 
 func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p := c.loop.newProduce()
-	p.conn, p.header = c, h
+	p.conn, p.header, p.life = c, h, h.life()
 	switch {
 	case u != nil:
 		p.large, p.memory = u.buffer, u.memory
@@ -246,6 +248,11 @@ func (p *produce) place(wellFormed bool) {
 		p.conn.disconnect("a malformed Produce")
 		p.req.Acks = acksNone
 	}
+	if p.req.Acks != acksNone && p.conn.abandoned(p.header) { // with acks=0, hanging up is no sign of giving up
+		p.conn.disconnect(abandonedReason, "Produce")
+		p.req.Acks, p.writes = acksNone, p.writes[:0]
+	}
+	p.life.Appended = home.net.Now()
 	p.conn.scope.Limit().Charge(home.net.Now(), p.unchargedBytes)
 	p.unplaced.Store(int32(len(p.writes)) + 2)
 	p.unfinished.Store(int32(len(p.writes)) + 1)
@@ -451,10 +458,12 @@ func (p *produce) finish() {
 	}
 	for ; n < len(c.pending) && c.pending[n].finished; n++ {
 		c.pending[n].answer()
+		c.recordIfSlow(kmsg.Produce, &c.pending[n].life)
 		c.pending[n].recycle()
 		c.net.Hold(-1)
 	}
 	c.pending = slices.Delete(c.pending, 0, n)
+	c.net.Watch(len(c.pending) > 0)
 	c.net.Resume()
 }
 

@@ -22,7 +22,8 @@ type header struct {
 	key         kmsg.Key
 	version     int16
 	correlation int32
-	began       int64 // the loop's time when the whole request was there
+	arrival
+	began int64 // the loop's time when the whole request was there
 }
 
 // readHeader wants headerBytesMin bytes.

@@ -77,6 +77,7 @@ func (l *Loop) reap() {
 		if c.tls != nil {
 			c.endSession()
 		}
+		c.Watch(false)
 		c.dropInput()
 		c.dropOutput()
 		l.slots.setDeadline(c, 0)

@@ -43,7 +43,14 @@ type Conn struct {
 	undelivered int
 	giveUpAt    int64
 
+	// See arrival.go.
+	arrivedAt      int64 // of the newest input
+	clockFrom      int64 // see RestartClock
+	listeningSince int64 // when receiving was last resumed: until then, input was no reason for the loop to wake
+	mayBeStale     bool  // the input is old if the peer has hung up, whatever its age seems to be
+
 	delivering bool // Data is running
+	watched    bool // by Watch
 	taken      bool // by Take: in is no longer the connection's once Data returns
 	paused     bool // by the handler
 	full       bool // too much output queued

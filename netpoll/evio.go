@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -268,6 +269,7 @@ var wakeByte = []byte{0}
 func (e *evioEngine) start() {
 	if !e.started {
 		e.started = true
+		runtime.LockOSThread() // never unlocked: the thread ends with evio's loop
 		e.l.start()
 	}
 }
@@ -306,7 +308,7 @@ func (e *evioEngine) open(ec evio.Conn, from origin) {
 	c.receiving = true
 	c.io.evio = &evioConn{poll: poll}
 	ec.SetContext(c)
-	e.l.now = Now()
+	e.l.awake()
 	e.l.handler.Open(c)
 	e.wake()
 }
@@ -330,7 +332,7 @@ func (e *evioEngine) data(c *Conn, in []byte) evio.Action {
 	if c.ended {
 		return evio.None
 	}
-	e.l.now = Now()
+	e.l.awake()
 	e.l.received(c, in)
 	// Written at once, so that a connection which was answered need not be taken off the poll.
 	e.l.flushConn(c)
@@ -373,7 +375,7 @@ func (e *evioEngine) turn() evio.Action {
 	}
 	e.woken.Store(false)
 	l := e.l
-	l.now = Now()
+	l.awake()
 	l.endTurn()
 	if l.Draining() && !e.listenerClosed && e.closeListener() {
 		e.listenerClosed = true
@@ -399,10 +401,11 @@ func (e *evioEngine) sleep(d int64) {
 			d = limit(d, ms(1))
 		}
 	}
+	e.l.stalls.beforeWait(d)
 	switch at := e.l.now + d; {
 	case d == 0:
 		e.wake()
-	case d > 0 && at != e.timerAt:
+	case d > 0 && (at < e.timerAt || e.timerAt <= e.l.now): // a timer that is too early only costs a turn
 		e.timerAt = at
 		e.timer.Reset(time.Duration(d))
 	}

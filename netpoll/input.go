@@ -5,6 +5,7 @@ import "ayder/internal/invariant"
 // received handles newly arrived bytes. p is valid only during the call.
 func (l *Loop) received(c *Conn, p []byte) {
 	l.stats.BytesIn += int64(len(p))
+	l.noteArrival(c)
 	switch {
 	case c.tls == nil || c.mute: // which only counts what it throws away
 		l.receivedPlain(c, p)
@@ -143,6 +144,9 @@ func (l *Loop) updateReceiving(c *Conn) {
 	}
 	if want := l.shouldReceive(c); want != c.receiving {
 		c.receiving = want
+		if c.arrivedAt != 0 { // a new connection's input was a reason to accept it
+			c.listeningSince = l.now
+		}
 		l.sys.receive(c, want)
 	}
 }

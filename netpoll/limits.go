@@ -41,6 +41,22 @@ const (
 	StopGraceMs = 10_000
 	// HandshakeMs bounds a TLS handshake.
 	HandshakeMs = 10_000
+	// AbandonedMs is the stall after which a peer that has hung up is taken to have given up, see Conn.Abandoned.
+	AbandonedMs = 2000
+	// closeNotifyAgeMs is how long a peer's last TLS record must have lain unread to show such a stall.
+	closeNotifyAgeMs = 100
+	// StallNsDefault is the shortest time that counts as a Stall when Options does not say.
+	StallNsDefault = 2_500_000
+	// meterEveryNs is how long a loop may be active before it reads the kernel's accounts, and so the error in what
+	// they say of a stall. A reading takes a few microseconds.
+	meterEveryNs = 2_000_000
+	// meterStalledNs is the length of a reading in which the thread has lost its core.
+	meterStalledNs = 500_000
+	// waitWorkNsMax is how much of a wait counts as activity, because the kernel also sends and submits in it.
+	waitWorkNsMax = 100_000
+	// crowdedNsMax is the time per receive up to which a long turn is due to their number.
+	crowdedNsMax = 100_000
+
 	// ReceiveBuffers of ReceiveBufferBytes each are shared by the connections of one io_uring loop. Both are what
 	// was measured best with small requests; a flood that finds them all taken is continued in the next turn.
 	ReceiveBuffers     = 1024
@@ -72,8 +88,8 @@ const (
 	writableMax = 128
 	// descriptorsReserved stay free for files when ConnsMax is fitted to the process's limit.
 	descriptorsReserved = 128
-	// descriptorsPerLoop are set aside as well: a loop's ring and waker, and the segments that a log keeps ready for
-	// it.
+	// descriptorsPerLoop are set aside as well: a loop's ring, waker and meter, and the segments that a log keeps ready
+	// for it.
 	descriptorsPerLoop = 6
 	// bindRetryMs is how long Listen waits for a port that the kernel is still taking from a killed server (uring).
 	bindRetryMs = 500

@@ -48,6 +48,7 @@ type Loop struct {
 	pollUntil int64 // asked for in this turn, 0: sleep at once
 	sweepAt   int64 // next look at the deadlines, 0: none is set
 	again     bool  // something is ready: do not sleep
+	stalls    stallWatch
 	stats     LoopStats
 	published sharedStats
 	finished  atomic.Bool // the loop has ended; set by the loop, read by posters
@@ -58,6 +59,7 @@ func newLoop(s *Server, index int) *Loop {
 		srv: s, index: index,
 		outputMax: s.opts.OutputMax, inputMax: s.opts.InputMax, pool: bufPool{most: s.opts.PoolBytes},
 		posts: mailbox.New[func()](math.MaxInt32), now: Now(),
+		stalls: stallWatch{minNs: s.opts.StallNs, report: s.opts.OnStall},
 	}
 }
 
@@ -179,7 +181,7 @@ func (l *Loop) sleepFor() int64 {
 		len(l.addressees) > 0 {
 		return 0
 	}
-	return l.untilTimer()
+	return l.stalls.limitSleep(l.untilTimer())
 }
 
 // origin is how a connection came.
@@ -215,15 +217,17 @@ func (l *Loop) done() bool {
 	return l.Busy == nil || !l.Busy() || l.srv.graceOver(Now())
 }
 
-// start is the beginning of a loop, which may have been prepared long ago.
+// start is the beginning of a loop, which may have been prepared long ago. It must be locked to its thread.
 func (l *Loop) start() {
 	l.now = Now()
 	l.handler.Start(l)
+	l.stalls.start()
 }
 
 // stop is the end of a loop.
 func (l *Loop) stop() {
 	l.handler.Stop(l)
+	l.stalls.stop()
 	l.finished.Store(true)
 	l.published.publish(&l.stats)
 }

@@ -39,6 +39,7 @@ func (l *Loop) depart(c *Conn) {
 func (l *Loop) arrive(c *Conn, with *handover) {
 	l.stats.Accepted-- // it was counted there
 	c.Context, c.in, c.inStart, c.eof = with.context, with.in, with.inStart, with.eof
+	c.arrivedAt = l.now
 	c.SetBuffer(with.out)
 	l.markDirty(c) // a key update may be unanswered
 	l.handler.Open(c)

@@ -38,6 +38,10 @@ type Options struct {
 
 	Logger *slog.Logger // default slog.Default()
 
+	// OnStall is called on a loop after each Stall of at least StallNs. It must not block, and may be nil.
+	OnStall func(Stall)
+	StallNs int64
+
 	OwnFiles int // descriptors that the handler needs, left free when ConnsMax is fitted to the limit of open files
 }
 
@@ -49,6 +53,7 @@ func (o *Options) complete() error {
 	o.InputMax = cmp.Or(o.InputMax, InputMaxDefault)
 	o.PoolBytes = cmp.Or(o.PoolBytes, PoolBytesDefault)
 	o.ReceiveBuffers = cmp.Or(o.ReceiveBuffers, ReceiveBuffers)
+	o.StallNs = cmp.Or(o.StallNs, StallNsDefault)
 	o.Backend = cmp.Or(o.Backend, BackendAuto)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	switch {

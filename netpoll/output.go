@@ -109,6 +109,7 @@ func (l *Loop) sent(c *Conn, n int, err error) (again bool) {
 func (l *Loop) checkWritable(c *Conn) {
 	if c.full && c.Queued() < max(c.outMax/2, 1) {
 		c.full = false
+		c.RestartClock() // the peer was slow to read
 		l.unblocked(c)
 		if !c.writable {
 			c.writable = true

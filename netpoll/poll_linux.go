@@ -8,7 +8,11 @@ import (
 
 // wait ends a turn: it submits the turn's work and returns when there is more.
 func (u *uringLoop) wait() error {
+	if u.l.stalls.meterDue() {
+		_ = u.ring.Submit() // an error comes again with the wait
+	}
 	timeout := u.sleep()
+	u.l.stalls.beforeWait(int64(timeout))
 	if timeout == 0 || u.l.pollUntil <= u.l.now || !u.backoff.over(u.l.now) || u.engine.polling.Swap(true) {
 		return u.ring.Wait(timeout)
 	}

@@ -7,3 +7,7 @@ package netpoll
 func socketQueued(int) int { return 0 }
 
 func limitUnsent(_, _ int) {}
+
+func inputAgeNs(int) int64 { return 0 }
+
+func peerHungUp(int) bool { return false }

@@ -193,7 +193,8 @@ func (u *uringLoop) serve() error {
 			return fmt.Errorf("netpoll: loop %d: %w", l.index, err)
 		}
 		before := l.now
-		if l.now = Now(); l.now-before >= int64(yieldEvery) { // an idle loop has no need to
+		l.awake()
+		if l.now-before >= int64(yieldEvery) { // an idle loop has no need to
 			u.yieldedAt = l.now
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/engine"
+	"ayder/internal/slow"
 	"ayder/server/internal/maintenance"
 )
 
@@ -109,6 +110,7 @@ func (st *store) captureState(write func(payload []byte)) {
 	if capture == nil {
 		return
 	}
+	defer st.slow.Begin(slow.Checkpoint).End()
 	written := make(chan struct{})
 	(*capture)(func(payload []byte) {
 		write(payload)

@@ -17,6 +17,7 @@ import (
 	"ayder/internal/auth"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
+	"ayder/internal/slow"
 	"ayder/kafka"
 	"ayder/link"
 	"ayder/netpoll"
@@ -129,6 +130,7 @@ func (s *Server) networkOptions() netpoll.Options {
 		Spared:         sparedLoops(c, s.cores),
 		PoolBytes:      c.Budget().Share(netpoll.PoolBytesDefault),
 		ReceiveBuffers: max(c.Budget().Share(netpoll.ReceiveBuffers), receiveBuffersMin),
+		OnStall:        s.onStall, StallNs: slow.StallNs(c.SlowAfter),
 	}
 	if s.secrets.https != nil {
 		o.TLSAddr, o.TLSConfig, o.NotTLS = c.TLSListen, s.secrets.https.config(), api.NotTLS()
@@ -141,8 +143,8 @@ func (s *Server) brokerOptions() broker.Options {
 	o := broker.Options{
 		Engine: st.engine, Loops: c.Loops, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
 		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.ReadyForWrites,
-		LostBelow: st.lostBelow,
-		Shortage:  st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
+		LostBelow: st.lostBelow, Slow: s.slow,
+		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
 		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,

@@ -19,6 +19,7 @@ import (
 	"ayder/broker"
 	"ayder/internal/auth"
 	"ayder/internal/metrics"
+	"ayder/internal/slow"
 	"ayder/internal/uring"
 	"ayder/kafka"
 	"ayder/netpoll"
@@ -30,6 +31,7 @@ type Server struct {
 	o        Options
 	cores    int // that the process may use
 	secrets  *secrets
+	slow     *slow.Log
 	store    *store
 	broker   *broker.Broker
 	http     *api.Server
@@ -59,6 +61,7 @@ func Open(o Options) (*Server, error) {
 	if s.secrets, err = loadSecrets(&s.o, auth.NewHolder(tokens)); err != nil {
 		return nil, err
 	}
+	s.slow = s.newSlowLog()
 	network, err := netpoll.Prepare(s.networkOptions())
 	if err != nil {
 		return nil, err
@@ -69,7 +72,7 @@ func Open(o Options) (*Server, error) {
 	}
 	place, err := openArchive(&s.o)
 	if err == nil {
-		s.store, err = openStore(&s.o)
+		s.store, err = openStore(&s.o, s.slow)
 	}
 	if err != nil {
 		network.Close()
@@ -109,6 +112,7 @@ func (s *Server) Serve() error {
 		"data", c.DataDir, "console", consoleURL(l.Addr()))
 	serving, stop := context.WithCancel(context.Background())
 	go s.secrets.watch(serving)
+	go s.slow.Run(serving)
 	if router := s.secrets.router; router != nil {
 		go router.Run(serving)
 	}

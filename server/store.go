@@ -16,6 +16,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/slow"
 	"ayder/netpoll"
 	"ayder/raftlog"
 	"ayder/server/config"
@@ -26,6 +27,7 @@ import (
 // tail completes the state that the newest checkpoint holds.
 type store struct {
 	o           *Options
+	slow        *slow.Log
 	engine      *engine.Engine
 	log         *aof.Log
 	cluster     *cluster // nil on a single node
@@ -49,9 +51,9 @@ type store struct {
 
 // openStore opens the store. A cluster node that cannot replay its log quarantines what it must, at worst everything,
 // and fetches it again from the other nodes.
-func openStore(o *Options) (*store, error) {
+func openStore(o *Options, slowLog *slow.Log) (*store, error) {
 	c := &o.Config
-	st, err := openOnce(o)
+	st, err := openOnce(o, slowLog)
 	for _, all := range []bool{false, true} {
 		if c.HA == nil || !errors.Is(err, aof.ErrDamaged) {
 			break
@@ -59,14 +61,14 @@ func openStore(o *Options) (*store, error) {
 		if err := raftlog.Quarantine(o.FS, c.DataDir, c.HA.NodeID, err, all, o.Logger); err != nil {
 			return nil, err
 		}
-		st, err = openOnce(o)
+		st, err = openOnce(o, slowLog)
 	}
 	return st, err
 }
 
-func openOnce(o *Options) (*store, error) {
+func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	began, c, logger := time.Now(), &o.Config, o.Logger
-	st := &store{o: o, pools: make([]*aof.PoolSubmitter, c.Shards)}
+	st := &store{o: o, slow: slowLog, pools: make([]*aof.PoolSubmitter, c.Shards)}
 	st.lifetime, st.end = context.WithCancel(context.Background())
 	st.engine = engine.New(engine.Config{
 		Shards: c.Shards, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
@@ -93,6 +95,7 @@ func openOnce(o *Options) (*store, error) {
 		WritersMax: c.Shards, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
 		CheckpointBytes: st.checkpoints.bytes.Load, ReplayAfter: index, Refillable: c.HA != nil,
 		LowMemory: c.Budget().Small(), KeepFrom: st.keepFrom, ColdBefore: st.coldBefore,
+		Slow: slowLog, OnCommit: func(ns int64, _ int) { slowLog.Wrote(ns) },
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {

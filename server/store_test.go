@@ -29,7 +29,7 @@ func storeOptions(t *testing.T, args ...string) *Options {
 // mustOpen opens a store without loops.
 func mustOpen(t *testing.T, o *Options) *store {
 	t.Helper()
-	st, err := openStore(o)
+	st, err := openStore(o, nil)
 	testkit.Must(t, err)
 	return st
 }

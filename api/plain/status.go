@@ -10,6 +10,7 @@ import (
 	"ayder/internal/auth"
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
+	"ayder/netpoll"
 	"ayder/raftlog"
 )
 
@@ -151,4 +152,15 @@ func Timing(r *Request) (any, error) {
 		}
 	})
 	return Response{Status: 200, Body: timing.Merge(timings...).AppendJSON(nil, r.Server.Routes)}, err
+}
+
+// SlowLog returns the last slow requests and their causes, with all that were answered before the call.
+func SlowLog(r *Request) (any, error) {
+	called := netpoll.Now()
+	for range 2 { // a loop reports its requests and stalls when its turn ends, so after it has run the first
+		if err := r.OnEachLoop(func(*broker.Loop) {}); err != nil {
+			return nil, err
+		}
+	}
+	return r.Server.Broker.Options().Slow.Report(called), nil
 }

@@ -70,7 +70,9 @@ var (
 	ErrNotFound      = define(404, "not_found", "There is nothing at this path")
 	ErrMethod        = define(405, "method_not_allowed", "The path does not support this method")
 	ErrHeadTimeout   = define(408, "request_timeout", "The request took too long to arrive")
-	ErrStaleToken    = define(409, "stale_token",
+	ErrAbandoned     = define(408, "request_abandoned",
+		"The server stalled for seconds, and the client hung up meanwhile, so the request was not carried out")
+	ErrStaleToken = define(409, "stale_token",
 		"The feed's partitions no longer match the token; request the path without parameters to get the current ones")
 	ErrNotRegistered = define(404, "not_registered", "The registry has no such subject, version, schema or setting")
 	ErrIncompatible  = define(409, "incompatible_schema", "The schema is incompatible with a version of the subject")

@@ -32,6 +32,8 @@ var families = []family{
 	labelled("http_requests_total", "Responses by route and status.", collectRequests, "route", "status"),
 	labelled("http_stage_duration_seconds", "Time that requests spent in each stage.", collectStages,
 		"route", "stage"),
+	labelled("slow_requests_total", "Requests of HTTP and Kafka that took longer than --slow-after.", collectSlow,
+		"cause"),
 	counter("http_received_bytes_total", "Bytes received from clients.",
 		func(s *Sample) float64 { return float64(s.Network.BytesReceived) }),
 	counter("http_sent_bytes_total", "Bytes sent to clients.",

@@ -3,6 +3,7 @@ package metrics
 import (
 	"time"
 
+	"ayder/internal/slow"
 	"ayder/internal/timing"
 )
 
@@ -25,6 +26,8 @@ type Sample struct {
 	Counters []*Counters
 	Commits  []*CommitStats
 	Kafka    []*KafkaStats // none without a Kafka listener
+
+	Slow [slow.CauseCount]uint64 // requests, by cause
 
 	// Copies made on the loops.
 	Timing     *timing.Snapshot // merged over the loops

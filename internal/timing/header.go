@@ -17,9 +17,9 @@ var threeDigits = func() (table [3000]byte) {
 //
 //	Server-Timing: recv_parse;dur=0.012, queue;dur=0.001, commit;dur=0.412, server;dur=0.020
 //
-// The times are nanoseconds. Commit may be Skip, then it is left out; any other negative time
-// counts as 0. It allocates nothing when dst has enough capacity.
-func AppendServerTiming(dst []byte, recvParseNs, queueNs, commitNs, serverNs int64) []byte {
+// The times are nanoseconds. Commit and unread may be Skip, and are then left out; any other negative time counts as 0.
+// Unread comes last, so that the others keep their places. It allocates nothing when dst has enough capacity.
+func AppendServerTiming(dst []byte, recvParseNs, queueNs, commitNs, serverNs, unreadNs int64) []byte {
 	dst = append(dst, "Server-Timing: recv_parse;dur="...)
 	dst = appendMillis(dst, recvParseNs)
 	dst = append(dst, ", queue;dur="...)
@@ -29,7 +29,12 @@ func AppendServerTiming(dst []byte, recvParseNs, queueNs, commitNs, serverNs int
 		dst = appendMillis(dst, commitNs)
 	}
 	dst = append(dst, ", server;dur="...)
-	return appendMillis(dst, serverNs)
+	dst = appendMillis(dst, serverNs)
+	if unreadNs != Skip {
+		dst = append(dst, ", unread;dur="...)
+		dst = appendMillis(dst, unreadNs)
+	}
+	return dst
 }
 
 // appendMillis appends ns as milliseconds with exactly three decimals, rounded to the nearest

@@ -22,7 +22,7 @@ func TestServerTiming(t *testing.T) {
 		{-7, math.MinInt64, -2, 999_499, "recv_parse;dur=0.000, queue;dur=0.000, commit;dur=0.000, server;dur=0.999"},
 	}
 	for _, tt := range tests {
-		got := string(AppendServerTiming([]byte("x: y\r\n"), tt.recvParse, tt.queue, tt.commit, tt.server))
+		got := string(AppendServerTiming([]byte("x: y\r\n"), tt.recvParse, tt.queue, tt.commit, tt.server, Skip))
 		if want := "x: y\r\nServer-Timing: " + tt.want; got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
@@ -43,13 +43,13 @@ func TestMillisAgreesWithExactArithmetic(t *testing.T) {
 }
 
 func TestServerTimingFitsItsLimit(t *testing.T) {
-	longest := AppendServerTiming(nil, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64)
+	longest := AppendServerTiming(nil, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64)
 	if len(longest) != serverTimingBytesMax {
 		t.Errorf("the longest field has %d bytes, the limit is %d", len(longest), serverTimingBytesMax)
 	}
 	dst := make([]byte, 0, serverTimingBytesMax)
 	n := testing.AllocsPerRun(1000, func() {
-		dst = AppendServerTiming(dst[:0], math.MaxInt64, 12_000, 412_345, 20_000)
+		dst = AppendServerTiming(dst[:0], math.MaxInt64, 12_000, 412_345, 20_000, 1_000_000)
 	})
 	if n != 0 {
 		t.Errorf("allocates %v times", n)
@@ -59,16 +59,18 @@ func TestServerTimingFitsItsLimit(t *testing.T) {
 func BenchmarkServerTiming(b *testing.B) {
 	dst := make([]byte, 0, serverTimingBytesMax)
 	for ns := int64(0); b.Loop(); ns++ {
-		dst = AppendServerTiming(dst[:0], 12_000+ns, 1_000, 412_000+ns, 20_000)
+		dst = AppendServerTiming(dst[:0], 12_000+ns, 1_000, 412_000+ns, 20_000, Skip)
 	}
 }
 
 func ExampleAppendServerTiming() {
-	fmt.Println(string(AppendServerTiming(nil, 12_000, 1_000, 412_000, 20_000)))
-	// Output: Server-Timing: recv_parse;dur=0.012, queue;dur=0.001, commit;dur=0.412, server;dur=0.020
+	fmt.Println(string(AppendServerTiming(nil, 12_000, 1_000, 412_000, 20_000, 8_000_000)))
+	// Output:
+	// Server-Timing: recv_parse;dur=0.012, queue;dur=0.001, commit;dur=0.412, server;dur=0.020, unread;dur=8.000
 }
 
 // serverTimingBytesMax is the longest field that AppendServerTiming can produce: its words, and
-// four times of up to 13 digits, a point and three digits (an int64 of nanoseconds in
+// five times of up to 13 digits, a point and three digits (an int64 of nanoseconds in
 // milliseconds).
-const serverTimingBytesMax = len("Server-Timing: recv_parse;dur=, queue;dur=, commit;dur=, server;dur=") + 4*17
+const serverTimingBytesMax = len("Server-Timing: recv_parse;dur=, queue;dur=, commit;dur=, server;dur=, unread;dur=") +
+	5*17

@@ -1,6 +1,9 @@
 package timing
 
 const (
+	// UnreadNsMin is the shortest Unread stage that is shown. The kernel tells a socket's age in milliseconds.
+	UnreadNsMin = 1_000_000
+
 	// valueNsMax is the longest time a histogram tells apart (60 s, in nanoseconds); longer ones
 	// count as this long. Commit timeouts and long polls both end well before it.
 	valueNsMax = 60_000_000_000

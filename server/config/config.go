@@ -95,6 +95,7 @@ type Config struct {
 
 	// Operation.
 
+	SlowAfter       time.Duration // a request that takes longer goes into the slow log
 	ServerTiming    bool          // every answer carries Server-Timing
 	LogLevel        string        // "debug", "info", "warn" or "error"
 	LogFormat       string        // "text" or "json"

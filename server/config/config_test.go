@@ -53,7 +53,7 @@ func TestDefaults(t *testing.T) {
 		HAForward:    true,
 		BodyBytesMax: 8 << 20, UploadBytes: 256 << 20,
 		HeadTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnsMax: 65536, OutputBytesMax: 1 << 20,
-		ServerTiming: true, StreamPollTimeout: 20 * time.Second,
+		ServerTiming: true, SlowAfter: 10 * time.Millisecond, StreamPollTimeout: 20 * time.Second,
 		LogLevel: "info", LogFormat: "text", ShutdownTimeout: 10 * time.Second, GCPercent: 400,
 		RaftLeaderSync: "parallel", RaftHeartbeat: 300 * time.Millisecond, RaftElection: 300 * time.Millisecond,
 		RaftLease: 200 * time.Millisecond, RaftCommitTimeout: 5 * time.Millisecond, RaftPriorityHold: 10 * time.Second,

@@ -7,6 +7,7 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/httpparse"
+	"ayder/internal/slow"
 	"ayder/internal/units"
 	"ayder/netpoll"
 	"ayder/raftlog"
@@ -357,6 +358,11 @@ func operation(c *Config) []setting {
 		{
 			"server-timing", "AYDER_SERVER_TIMING", "true", boolean(&c.ServerTiming),
 			"add a Server-Timing header to every response",
+		},
+		{
+			"slow-after", "AYDER_SLOW_AFTER_MS", strconv.FormatInt(slow.AfterDefault.Milliseconds(), 10),
+			duration(&c.SlowAfter, millisecond, hour),
+			"a request that takes longer goes into the slow log, GET /admin/slow",
 		},
 		{
 			"log-level", "AYDER_LOG_LEVEL", "info", choice(&c.LogLevel, "debug", "info", "warn", "error"),

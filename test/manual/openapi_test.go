@@ -280,6 +280,7 @@ var singleCalls = []documentCall{
 	{409, "POST", "/ha/membership/remove", `{"node_id":"n"}`, ""},
 	{409, "POST", "/ha/transfer", `{"node_id":"n"}`, ""},
 	{200, "GET", "/admin/timing?reset=0", "", ""},
+	{200, "GET", "/admin/slow", "", ""},
 	{200, "POST", "/broker/topics/c/produce?partition=0&durable=1&keep_headers=a", "1", ""},
 	{200, "POST", "/broker/topics/c/produce-ndjson?durable=1&keep_headers=a", "1", ""},
 	{200, "GET", "/broker/consume/c/g/0?offset=-1&timeout_ms=1&linearizable_timeout_ms=1", "", ""},

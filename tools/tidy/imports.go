@@ -54,7 +54,8 @@ var arrows = map[string][]string{
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
-		"internal/budget", "internal/warn", "internal/units", "internal/fileformat", "internal/textfile",
+		"internal/slow", "internal/budget", "internal/warn", "internal/units",
+		"internal/fileformat", "internal/textfile",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
@@ -86,7 +87,7 @@ var arrows = map[string][]string{
 	"api/wire":                {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// The face for Kafka's clients. It writes only through the broker.
 	"kafka": {
-		"internal/warn",
+		"internal/slow", "internal/warn",
 		"kafka/...", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
 		"internal/budget", "internal/metrics",
 	},
@@ -104,7 +105,7 @@ var arrows = map[string][]string{
 	// What every face asks for; knows no HTTP.
 	"broker": {
 		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
-		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record",
+		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record", "internal/slow",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson",
@@ -127,7 +128,7 @@ var arrows = map[string][]string{
 	// The documents that the server shows.
 	"docs": {},
 	// Segments, group commit, recovery, reading; knows no topics.
-	"aof":                 {"aof/internal/...", "internal/record", "internal/uring"},
+	"aof":                 {"aof/internal/...", "internal/record", "internal/slow", "internal/uring"},
 	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
 	"aof/internal/cold":   {"aof/internal/disk", "internal/record", "internal/codec"},
 	"aof/internal/format": {"aof/internal/cold", "aof/internal/disk", "internal/codec", "internal/record"},

@@ -1,0 +1,57 @@
+package api
+
+import (
+	"cmp"
+
+	"ayder/internal/slow"
+	"ayder/internal/timing"
+)
+
+// appendTimings records how long each stage took and appends the Server-Timing field, so that the two agree.
+func (w *responder) appendTimings(dst []byte, m *meta, durable, at int64) []byte {
+	route := int(m.route)
+	unread, recv, queue := m.first-m.arrived, m.complete-m.first, m.started-m.complete
+	server, commit, total := at-m.started, timing.Skip, at-m.first
+	if unread >= timing.UnreadNsMin {
+		total += unread
+		w.recorder.Record(route, timing.Unread, unread)
+	} else {
+		unread = timing.Skip
+	}
+	if durable != 0 && m.appended != 0 {
+		commit = durable - m.appended
+		server -= commit
+		w.recorder.Record(route, timing.Commit, commit)
+	}
+	w.recorder.Record(route, timing.RecvParse, recv)
+	w.recorder.Record(route, timing.Queue, queue)
+	w.recorder.Record(route, timing.Server, server)
+	w.recorder.Record(route, timing.Total, total)
+	if slowLog := w.loop.broker.Slow(); slowLog.IsSlow(at - m.arrived) {
+		r := m.slowRequest(durable, at)
+		slowLog.Record(&r)
+	}
+	if !w.loop.server.options.ServerTiming {
+		return dst
+	}
+	dst = timing.AppendServerTiming(dst, recv, queue, commit, server, unread)
+	return append(dst, '\r', '\n')
+}
+
+func (m *meta) slowRequest(durable, at int64) slow.Request {
+	r := slow.Request{
+		Route: routeNames[m.route], Queued: m.queued, Forwarded: m.flags&relayed != 0,
+		Arrived: m.arrived, Read: m.first, Complete: m.complete, Started: m.started, Done: at,
+	}
+	if m.appended != 0 { // a commit that has failed was waited for too
+		r.Appended, r.Committed = m.appended, cmp.Or(durable, at)
+	}
+	return r
+}
+
+// leaveOutWait keeps a wait that the client has asked for, and that ends at a time, out of the timings. For the slow
+// log the request begins anew, because what came before the wait has not delayed the response.
+func (m *meta) leaveOutWait(at int64) {
+	waited := at - m.started
+	m.arrived, m.first, m.complete, m.started = at, m.first+waited, m.complete+waited, at
+}

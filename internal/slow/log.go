@@ -1,0 +1,187 @@
+package slow
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Options are a log's settings, and what it may ask. No function may block for long.
+type Options struct {
+	After      time.Duration // a request that takes longer is slow
+	Replicated bool          // commits wait for other nodes
+	Now        func() int64  // the monotonic clock
+	Logger     *slog.Logger
+
+	Writing   func() bool          // reports that a write is at the disk; nil: never
+	Throttled func() time.Duration // for how long a CPU quota has stopped the process so far; nil: never
+}
+
+// Log is one node's slow log. Any goroutine may use it.
+type Log struct {
+	o            Options
+	stallNs      int64
+	housekeeping housekeeping
+	counts       [CauseCount]atomic.Uint64 // of the requests that were judged
+	lastWriteAt  atomic.Int64
+	kick         chan struct{} // there are pending requests
+
+	// mu is held only to copy, because the loops take it.
+	mu      sync.Mutex
+	pending []group
+	events  ring[event]
+	writes  ring[span]
+
+	// judging is held while requests are judged, and guards the rest. It is taken before mu.
+	judging     sync.Mutex
+	entries     ring[entry]
+	logged      [CauseCount]logged
+	collections func(from, now int64) []collection
+	throttledNs int64
+	throttledAt int64
+}
+
+// entry is the requests of one route that one stall has held up. The slowest stands for all.
+type entry struct {
+	group
+	cause        Cause
+	housekeeping taskSet
+	arrived      time.Time
+	shared       span // the time for which all of them were under way
+}
+
+// logged is the last line about a cause in the server's log.
+type logged struct {
+	at, tookNs int64
+	count      uint64 // of the cause, by then
+}
+
+// New returns an empty log, which needs Run.
+func New(o Options) *Log {
+	if o.Writing == nil {
+		o.Writing = func() bool { return false }
+	}
+	if o.Throttled == nil {
+		o.Throttled = func() time.Duration { return 0 }
+	}
+	return &Log{
+		o: o, stallNs: StallNs(o.After), kick: make(chan struct{}, 1), collections: new(collector).since,
+		throttledNs: int64(o.Throttled()), throttledAt: o.Now(),
+	}
+}
+
+// submit takes a loop's slow requests, and does not keep the slice.
+func (l *Log) submit(groups []group) {
+	l.mu.Lock()
+	for _, g := range groups {
+		if len(l.pending) == pendingMax {
+			l.counts[Unknown].Add(g.count)
+			continue
+		}
+		if l.o.Replicated && g.Appended != 0 && !g.Forwarded {
+			g.write = l.writeAfter(g.Appended, g.Done)
+		}
+		l.pending = append(l.pending, g)
+	}
+	l.mu.Unlock()
+	select {
+	case l.kick <- struct{}{}:
+	default:
+	}
+}
+
+// Run judges the slow requests until ctx ends.
+func (l *Log) Run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.kick:
+		}
+		for more := true; more && ctx.Err() == nil; time.Sleep(judgeEvery) {
+			more = l.judge(l.o.Now() - judgeDelayNs)
+		}
+	}
+}
+
+// judge enters the requests that had ended by a time, and reports whether later ones are pending.
+func (l *Log) judge(endedBy int64) (more bool) {
+	l.judging.Lock()
+	defer l.judging.Unlock()
+	l.noteThrottling()
+	due, more := l.takePending(endedBy)
+	if len(due) == 0 {
+		return more
+	}
+	from := due[0].Arrived
+	for i := range due {
+		from = min(from, due[i].Arrived)
+	}
+	timeline := l.timeline(from)
+	for _, g := range due {
+		l.enter(entry{
+			group: g, cause: l.causeOf(&g.Request, timeline), housekeeping: l.housekeeping.during(g.life()),
+			arrived: time.Now().Add(time.Duration(g.Arrived - l.o.Now())), shared: g.life(),
+		})
+	}
+	return more
+}
+
+func (l *Log) takePending(endedBy int64) (due []group, more bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.pending = slices.DeleteFunc(l.pending, func(g group) bool {
+		if g.Done <= endedBy {
+			due = append(due, g)
+		}
+		return g.Done <= endedBy
+	})
+	return due, len(l.pending) > 0
+}
+
+// enter adds e to the entry of the same stall, or else as a new one.
+func (l *Log) enter(e entry) {
+	l.counts[e.cause].Add(e.count)
+	l.logAtLimitedRate(&e)
+	for old := range l.entries.newestFirst {
+		if old.Route != e.Route || old.cause != e.cause || !old.shared.overlaps(e.shared) {
+			continue
+		}
+		count, tasks, shared := old.count+e.count, old.housekeeping|e.housekeeping, old.shared.within(e.shared)
+		if e.life().length() > old.life().length() {
+			*old = e
+		}
+		old.count, old.housekeeping, old.shared = count, tasks, shared
+		return
+	}
+	l.entries.add(e, entriesMax)
+}
+
+func (l *Log) logAtLimitedRate(e *entry) {
+	last, tookNs := &l.logged[e.cause], e.life().length()
+	if last.at != 0 && e.Done-last.at < logEveryNs && tookNs < logWorseFactor*last.tookNs {
+		return
+	}
+	count := l.counts[e.cause].Load()
+	fields := []any{
+		"cause", e.cause.String(), "route", e.Route, "took", time.Duration(tookNs).Round(time.Microsecond),
+		"requests", count - last.count,
+	}
+	if e.housekeeping != 0 {
+		fields = append(fields, "housekeeping", strings.Join(e.housekeeping.names(), ","))
+	}
+	l.o.Logger.Info("slow requests", fields...)
+	*last = logged{at: e.Done, tookNs: tookNs, count: count}
+}
+
+// Counts returns how many slow requests each cause has had since the start.
+func (l *Log) Counts() (counts [CauseCount]uint64) {
+	for i := range counts {
+		counts[i] = l.counts[i].Load()
+	}
+	return counts
+}

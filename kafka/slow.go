@@ -1,0 +1,38 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/slow"
+	"ayder/netpoll"
+)
+
+// arrival is when the first byte of a request reached the machine, and when the loop read it.
+type arrival struct{ arrived, read int64 }
+
+// routes name the requests in the slow log.
+var routes = map[kmsg.Key]string{}
+
+func init() {
+	for _, a := range apis {
+		routes[a.key] = "Kafka " + a.key.Name()
+	}
+}
+
+// life is the request as the slow log sees it, so far.
+func (h *header) life() slow.Request {
+	return slow.Request{Arrived: h.arrived, Read: h.read, Complete: h.began, Started: h.began}
+}
+
+// recordIfSlow is called when a request is answered. A commit that r has begun and not ended ends now.
+func (c *conn) recordIfSlow(key kmsg.Key, r *slow.Request) {
+	now, slowLog := netpoll.Now(), c.loop.broker.Slow()
+	if !slowLog.IsSlow(now - r.Arrived) {
+		return
+	}
+	r.Route, r.Done = routes[key], now
+	if r.Appended != 0 && r.Committed == 0 {
+		r.Committed = now
+	}
+	slowLog.Record(r)
+}
