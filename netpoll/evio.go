@@ -34,8 +34,7 @@ type token [tokenBytes]byte
 //     three: writing a byte to its far end makes evio call us. (evio's own Wake can stall for 100 ms on Linux, because
 //     it resets the eventfd after taking its notes and so loses any wake-up in between.)
 //   - Its loop exits when accept runs out of descriptors, so ConnsMax is capped by the process's limit.
-//   - When it stops, it closes its listeners' descriptors twice, which could close one that another goroutine has
-//     opened in between. See decoys.
+//   - It closes its listeners too late, and twice. So they are ours (evio_listener.go).
 //   - It serves only sockets that it has accepted. So for a TLS connection we dial it, and put the TLS socket in the
 //     place of the one that it accepts. See adopt.
 //
@@ -49,16 +48,14 @@ type evioEngine struct {
 	started  bool   // Handler.Start was called
 	stopping bool   // Handler.Stop was called, evio is to end; until it does, it goes on with what it has read
 
-	decoys          decoys
-	listeners       []int // descriptors of the listeners, until they are closed (evio_listener.go)
-	listenerClosed  bool  // it is closed, as far as that can be done
-	closeListenerBy int64 // when it is closed in any case, 0: not draining yet
+	listeners       []*evioListener // the last is the private one
+	listenerClosed  bool            // the others are closed
+	closeListenerBy int64           // when they are closed in any case, 0: not draining yet
 
 	// far is the other end of the waker; nil before Serve, closed after the end. Set once, used by anybody.
 	far     atomic.Pointer[net.UnixConn]
 	woken   atomic.Bool // a wake-up is under way; set by anybody, cleared by the loop
 	wakerID token       // written before evio's loop begins
-	waker   evio.Conn   // the near end, once it has identified itself
 
 	mu     sync.Mutex
 	expect map[token]adoption // connections that were dialled, by token; under mu
@@ -71,7 +68,6 @@ type evioEngine struct {
 	writable *writePoll
 	full     map[int]*Conn // connections that wait for their socket to be writable, by descriptor
 
-	bound   chan error    // Listen waits for it: nil when evio has bound its addresses
 	stopped chan struct{} // evio was asked to end
 	ended   chan struct{} // evio has returned
 	err     error         // why, if it was not asked to; written before ended is closed
@@ -99,7 +95,7 @@ func newEvioEngine(s *Server) engine {
 	}
 	e := &evioEngine{
 		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]adoption),
-		bound: make(chan error, 1), stopped: make(chan struct{}), ended: make(chan struct{}),
+		stopped: make(chan struct{}), ended: make(chan struct{}),
 		adopting: make(chan struct{}, min(adoptionsMax, 1+openFilesMax()/descriptorsReserved)),
 	}
 	e.l.sys, e.l.closesOnEOF = e, true
@@ -116,12 +112,27 @@ func (e *evioEngine) listen() (err error) {
 		return err
 	}
 	e.timer = time.AfterFunc(time.Hour, e.wake)
-	go e.run()
-	if err := <-e.bound; err != nil {
-		<-e.ended
+	if err := e.bind(); err != nil {
+		e.cleanUp()
 		return fmt.Errorf("netpoll: %w", err)
 	}
+	go e.run()
 	return nil
+}
+
+func (e *evioEngine) bind() error {
+	for _, addr := range e.srv.opts.plainAddrs() {
+		l, err := listenForEvio("tcp", addr)
+		if err != nil {
+			return err
+		}
+		e.listeners, e.srv.addrs = append(e.listeners, l), append(e.srv.addrs, l.addr)
+	}
+	private, err := listenForEvio("unix", e.socketPath())
+	if err == nil {
+		e.listeners = append(e.listeners, private)
+	}
+	return err
 }
 
 // abandon has nothing to do: the engine holds nothing before it listens.
@@ -130,23 +141,11 @@ func (e *evioEngine) abandon() {}
 // run is the goroutine in which evio is set up and torn down; its loop is another one.
 func (e *evioEngine) run() {
 	defer close(e.ended)
-	var addrs []string
-	for _, addr := range e.srv.opts.plainAddrs() {
-		addrs = append(addrs, "tcp://"+addr)
+	<-e.srv.gate
+	if e.srv.served {
+		e.err = e.serve()
 	}
-	e.decoys.open()
-	err := evio.Serve(evio.Events{
-		NumLoops: 1,
-		Serving:  e.onServing,
-		Opened:   e.onOpened,
-		Data:     e.onData,
-		Closed:   e.onClosed,
-	}, append(addrs, "unix://"+e.socketPath())...)
 	e.cleanUp()
-	if err != nil {
-		e.bound <- err
-		return
-	}
 	if e.started && !e.stopping {
 		e.err = errors.New("netpoll: evio stopped unexpectedly, probably because accept ran out of file descriptors")
 		e.l.killAll(e.err)
@@ -155,41 +154,28 @@ func (e *evioEngine) run() {
 	}
 }
 
+func (e *evioEngine) serve() error {
+	far, id, err := e.dial(adoption{})
+	if err != nil {
+		return err
+	}
+	e.wakerID = id
+	e.far.Store(far)
+	return evioServe(evio.Events{NumLoops: 1, Opened: e.onOpened, Data: e.onData, Closed: e.onClosed}, e.listeners)
+}
+
 func (e *evioEngine) socketPath() string { return filepath.Join(e.dir, "s") }
 
 func (e *evioEngine) cleanUp() {
-	e.decoys.close()
-	e.decoys.unlock()
+	for _, l := range e.listeners {
+		l.close()
+	}
 	e.timer.Stop()
 	if far := e.far.Load(); far != nil {
 		_ = far.Close()
 	}
 	e.writable.close()
 	removePrivateDir(e.dir)
-}
-
-// onServing is called when the addresses are bound, before the loop exists. It holds evio until Serve.
-func (e *evioEngine) onServing(server evio.Server) evio.Action {
-	e.srv.addrs = server.Addrs[:len(server.Addrs)-1] // the last is the private one
-	for _, addr := range e.srv.addrs {
-		e.listeners = append(e.listeners, listenerFds(addr)...)
-	}
-	e.decoys.unlock()
-	e.bound <- nil
-	<-e.srv.gate
-	if !e.srv.served {
-		e.decoys.close()
-		return evio.Shutdown
-	}
-	far, id, err := e.dial(adoption{})
-	if err != nil {
-		e.err = err
-		e.decoys.close()
-		return evio.Shutdown
-	}
-	e.wakerID = id
-	e.far.Store(far)
-	return evio.None
 }
 
 // dial makes a connection of the private listener.
@@ -353,7 +339,6 @@ func (e *evioEngine) identify(ec evio.Conn, p *privateConn, in []byte) evio.Acti
 	case !ok:
 		return evio.Close
 	case id == e.wakerID:
-		e.waker = ec
 		ec.SetContext(nil)
 		return e.turn()
 	}
@@ -377,7 +362,7 @@ func (e *evioEngine) turn() evio.Action {
 	l := e.l
 	l.awake()
 	l.endTurn()
-	if l.Draining() && !e.listenerClosed && e.closeListener() {
+	if l.Draining() && !e.listenerClosed && e.closeListeners() {
 		e.listenerClosed = true
 		for range e.srv.addrs {
 			e.srv.listenerClosed()
@@ -413,9 +398,6 @@ func (e *evioEngine) sleep(d int64) {
 
 // onClosed is called after evio has closed the descriptor, for whatever reason.
 func (e *evioEngine) onClosed(ec evio.Conn, err error) evio.Action {
-	if e.stopping && ec == e.waker {
-		e.decoys.close() // evio closes the waker on its way out, just before the listeners
-	}
 	c, ok := ec.Context().(*Conn)
 	if !ok {
 		return evio.None

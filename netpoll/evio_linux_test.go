@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -20,21 +19,6 @@ func TestEvioNeedsNoTemporaryDirectory(t *testing.T) {
 	c := connect()
 	sendText(t, c, "hello\n")
 	wantText(t, c, "hello\n")
-}
-
-// The one that starts would get the descriptor that evio, in the one that stops, is about to close a second time.
-func TestEvioDoesNotStartWhileAnotherServerStops(t *testing.T) {
-	var stopping decoys
-	var stopped atomic.Bool
-	stopping.close()
-	time.AfterFunc(50*time.Millisecond, func() {
-		stopped.Store(true)
-		stopping.unlock()
-	})
-	start(t, Options{Backend: BackendEvio}, &script{})
-	if !stopped.Load() {
-		t.Error("it has opened its listener meanwhile")
-	}
 }
 
 func TestEvioServesUnderAVeryLowLimitOfDescriptors(t *testing.T) {
@@ -97,7 +81,7 @@ func TestManySlowReaders(t *testing.T) {
 	})
 }
 
-// evio closes the descriptors of its listeners twice. Nobody may get their numbers in between.
+// evio.Serve closes the descriptors of its listeners twice, and another goroutine may get their numbers in between.
 func TestEvioClosesNoDescriptorOfOthers(t *testing.T) {
 	for range testkit.BriefOrLong(200, 2000) {
 		s, err := Listen(Options{Addr: "127.0.0.1:0", Backend: BackendEvio, Logger: slog.New(slog.DiscardHandler)}, nil)
@@ -106,7 +90,7 @@ func TestEvioClosesNoDescriptorOfOthers(t *testing.T) {
 		var other sync.WaitGroup
 		other.Go(func() {
 			for !ended.Load() {
-				var held [4]int
+				var held [32]int // more than could be kept free below a listener's
 				for i := range held {
 					held[i], _ = unix.Dup(0)
 				}

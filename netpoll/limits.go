@@ -99,10 +99,6 @@ const (
 	// lastAcceptsMax bounds what is accepted in one go when the server begins to drain: a backlog as long as kernels
 	// have.
 	lastAcceptsMax = 4096
-	// listenerFdsMax is up to where the descriptors of the listener are looked for (evio only).
-	listenerFdsMax = 4096
-	// decoysMax is how many descriptors others may open while evio closes its listeners, without risk to them.
-	decoysMax = 16
 	// adoptionsMax is how many TLS connections evio takes over at a time. Each has two more descriptors meanwhile.
 	adoptionsMax = 4
 	// evioEndMs bounds the wait for evio's own end.

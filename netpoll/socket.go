@@ -16,15 +16,6 @@ func peerName(fd int) string {
 	return addressText(sa)
 }
 
-// boundName is the address of this end of the socket fd, "" if it has none.
-func boundName(fd int) string {
-	sa, err := unix.Getsockname(fd)
-	if err != nil {
-		return ""
-	}
-	return addressText(sa)
-}
-
 func addressText(sa unix.Sockaddr) string {
 	switch sa := sa.(type) {
 	case *unix.SockaddrInet4:
@@ -39,6 +30,13 @@ func addressText(sa unix.Sockaddr) string {
 		return sa.Name
 	}
 	return ""
+}
+
+// hasBacklog reports whether a connection waits to be accepted.
+func hasBacklog(listener int) bool {
+	p := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
+	n, err := unix.Poll(p, 0)
+	return err == nil && n > 0 && p[0].Revents&unix.POLLIN != 0
 }
 
 // openFilesMax is the process's limit of descriptors.
