@@ -18,9 +18,7 @@ func (l *Loop) noteArrival(c *Conn) {
 	w.missed(unreadSince)
 	w.noteFrozen(unreadSince, l.now)
 	// A peer that hangs up on TLS first says so, which hides the age of what it has sent before.
-	if wait := &w.longWait; c.secure && age >= ms(closeNotifyAgeMs) && wait.to-wait.from >= ms(AbandonedMs) {
-		c.mayBeStale = c.arrivedAt < wait.to
-	}
+	c.mayBeStale = c.secure && age >= ms(closeNotifyAgeMs) && c.arrivedAt < w.absentUntil
 }
 
 // ArrivedAt is when the newest input of c reached this machine, by Now, but no earlier than the last RestartClock. It

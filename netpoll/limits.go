@@ -54,6 +54,8 @@ const (
 	meterStalledNs = 500_000
 	// waitWorkNsMax is how much of a wait counts as activity, because the kernel also sends and submits in it.
 	waitWorkNsMax = 100_000
+	// longWorkFactor is how many times Options.StallNs a loop must work for its wait for a core to count as work.
+	longWorkFactor = 16
 	// crowdedNsMax is the time per receive up to which a long turn is due to their number.
 	crowdedNsMax = 100_000
 

@@ -38,6 +38,7 @@ type stallWatch struct {
 	receives       int64 // in this turn
 
 	gapEndedAt  int64 // of the last long wait or turn: input that came before may have lain unread
+	absentUntil int64 // the end of the last such gap of at least AbandonedMs, be it only an idle sleep
 	frozenUntil int64 // the end of the last stall of at least AbandonedMs
 
 	longWait struct { // the last one
@@ -66,6 +67,9 @@ func (l *Loop) awake() {
 	w, now := &l.stalls, Now()
 	if now-l.now >= w.minNs {
 		w.gapEndedAt = now
+	}
+	if now-l.now >= ms(AbandonedMs) {
+		w.absentUntil = now
 	}
 	l.now = now
 	if !w.asleep {
@@ -145,6 +149,9 @@ func (w *stallWatch) stall(from, to int64, used usage) Stall {
 	s, length := Stall{From: from, To: to}, to-from
 	worked, runnable := min(max(used.threadNs, 0), length), min(used.runnableNs, length)
 	asleep := length - worked - runnable
+	if worked >= longWorkFactor*w.minNs { // that would have been a long stall on an idle machine too
+		worked, runnable = worked+runnable, 0
+	}
 	switch {
 	case worked >= max(runnable, asleep) && w.receives*crowdedNsMax >= length:
 		s.Kind = StallCrowded
@@ -152,7 +159,7 @@ func (w *stallWatch) stall(from, to int64, used usage) Stall {
 		s.Kind = StallWorking
 	case runnable >= asleep:
 		s.Kind = StallRunnable
-	case used.pagedIn || used.othersNs-(used.periodNs-length) >= length/2: // they may have run in the rest of it
+	case used.pagedIn || used.othersNs-(used.periodNs-length) >= length/4: // they may have run in the rest of it
 		s.Kind = StallBlocked
 	default:
 		s.Kind = StallStopped

@@ -6,19 +6,26 @@ import "slices"
 type shares [CauseCount]int64
 
 // causeOf lays a request over the timeline, and returns the cause with the largest share.
-func (l *Log) causeOf(r *Request, timeline []event) Cause {
+func (l *Log) causeOf(g *group, timeline []event) Cause {
 	var all shares
-	for i, s := range r.stages() {
+	for i, s := range g.stages() {
 		if s.length() > 0 {
-			l.explain(r, stage(i), s, timeline, &all)
+			l.explain(g, stage(i), s, timeline, &all)
 		}
 	}
 	return Cause(slices.Index(all[:], slices.Max(all[:])))
 }
 
 // explain divides one stage among the causes.
-func (l *Log) explain(r *Request, st stage, s span, timeline []event, all *shares) {
-	otherwise, waitsForDisk := l.waitsFor(r, st)
+func (l *Log) explain(g *group, st stage, s span, timeline []event, all *shares) {
+	otherwise, waitsForDisk := l.waitsFor(&g.Request, st)
+	var onDisk span // the part of the stage in which a slow write delays it
+	if waitsForDisk {
+		onDisk = s
+	}
+	if st == commit && g.write != (span{}) {
+		onDisk.to = min(onDisk.to, g.write.to)
+	}
 	rest := []span{s}
 	for _, e := range timeline {
 		switch {
@@ -28,13 +35,15 @@ func (l *Log) explain(r *Request, st stage, s span, timeline []event, all *share
 			if st == queue || otherwise == Leader {
 				otherwise = Election
 			}
-		case e.cause != Disk || waitsForDisk:
+		case e.cause == Disk:
+			rest = cut(rest, e.within(onDisk), &all[Disk])
+		default:
 			rest = cut(rest, e.span, &all[e.cause])
 		}
 	}
 	// A write that still hangs is not on the timeline.
-	if last := l.lastWriteAt.Load(); waitsForDisk && last < s.to && l.o.Writing() {
-		rest = cut(rest, span{last, s.to}, &all[Disk])
+	if last := l.lastWriteAt.Load(); last < s.to && l.o.Writing() {
+		rest = cut(rest, span{last, s.to}.within(onDisk), &all[Disk])
 	}
 	for _, part := range rest {
 		all[otherwise] += part.length()

@@ -124,7 +124,7 @@ func (l *Log) judge(endedBy int64) (more bool) {
 	timeline := l.timeline(from)
 	for _, g := range due {
 		l.enter(entry{
-			group: g, cause: l.causeOf(&g.Request, timeline), housekeeping: l.housekeeping.during(g.life()),
+			group: g, cause: l.causeOf(&g, timeline), housekeeping: l.housekeeping.during(g.life()),
 			arrived: time.Now().Add(time.Duration(g.Arrived - l.o.Now())), shared: g.life(),
 		})
 	}

@@ -176,6 +176,7 @@ func TestJSONShape(t *testing.T) {
 	r.Record(1, Total, 999_000)
 	text := r.Snapshot().AppendJSON(nil, []string{"GET /a", "POST /broker/topics/{topic}/produce", "GET /c"})
 	want := `{"routes":[{"route":"POST /broker/topics/{topic}/produce","stages":{` +
+		`"unread":{"count":0,"p50_us":0,"p90_us":0,"p99_us":0,"p99_9_us":0,"p99_99_us":0,"p99_999_us":0,"max_us":0},` +
 		`"recv_parse":{"count":1,"p50_us":2,"p90_us":2,"p99_us":2,"p99_9_us":2,"p99_99_us":2,` +
 		`"p99_999_us":2,"max_us":2},` +
 		`"queue":{"count":0,"p50_us":0,"p90_us":0,"p99_us":0,"p99_9_us":0,"p99_99_us":0,"p99_999_us":0,"max_us":0},` +
@@ -227,7 +228,7 @@ func TestScrapesWhileRecording(t *testing.T) {
 		running.Go(func() {
 			r := NewRecorder(2)
 			for reply := range requests[i] {
-				for n := range int64(100) {
+				for n := range int64(20 * StageCount) {
 					r.Record(i%2, Stage(n%int64(StageCount)), n)
 				}
 				reply <- r.Snapshot()
@@ -252,7 +253,7 @@ func TestScrapesWhileRecording(t *testing.T) {
 }
 
 func TestStageNames(t *testing.T) {
-	want := []string{"recv_parse", "queue", "server", "commit", "total", "unknown"}
+	want := []string{"unread", "recv_parse", "queue", "server", "commit", "total", "unknown"}
 	for i, name := range want {
 		if got := Stage(i).String(); got != name {
 			t.Errorf("stage %d is called %q, want %q", i, got, name)

@@ -24,19 +24,16 @@ import (
 
 // Servers in control groups, with no flag about sizes. The kernel kills one that takes more than its group allows.
 
-// inGroup makes a control group below this process's own, and returns the options of a server that runs in it.
-func inGroup(t *testing.T, o proc.Options, limit int) proc.Options {
+// newGroup makes a control group below this process's own, of version 1 if that has the controller.
+func newGroup(t *testing.T, controller string) (group string, v1 bool) {
 	t.Helper()
-	proc.NotEmulated(t, "the emulator takes memory itself")
-	if os.Getenv("AYDER_BUILD_FLAGS") != "" {
-		t.Skip("the race detector takes memory itself")
-	}
 	own, _ := os.ReadFile("/proc/self/cgroup")
-	parent, file := "", "memory.limit_in_bytes"
-	if v1 := regexp.MustCompile(`(?m)^\d+:memory:(.*)`).FindSubmatch(own); v1 != nil {
-		parent = "/sys/fs/cgroup/memory" + string(v1[1])
-	} else if v2 := regexp.MustCompile(`(?m)^0::(.*)`).FindSubmatch(own); v2 != nil {
-		parent, file = "/sys/fs/cgroup"+string(v2[1]), "memory.max"
+	parent := ""
+	ofV1 := regexp.MustCompile(`(?m)^\d+:((?:\w+,)*` + controller + `(?:,\w+)*):(.*)`)
+	if found := ofV1.FindSubmatch(own); found != nil {
+		parent, v1 = "/sys/fs/cgroup/"+string(found[1])+string(found[2]), true
+	} else if found := regexp.MustCompile(`(?m)^0::(.*)`).FindSubmatch(own); found != nil {
+		parent = "/sys/fs/cgroup" + string(found[1])
 	} else {
 		t.Skip("no control groups")
 	}
@@ -47,6 +44,21 @@ func inGroup(t *testing.T, o proc.Options, limit int) proc.Options {
 	t.Cleanup(func() { // after those that end the servers
 		testkit.Eventually(t, "the control group is removed", func() bool { return os.Remove(group) == nil })
 	})
+	return group, v1
+}
+
+// inGroup returns the options of a server that runs in a control group with a limit of memory.
+func inGroup(t *testing.T, o proc.Options, limit int) proc.Options {
+	t.Helper()
+	proc.NotEmulated(t, "the emulator takes memory itself")
+	if os.Getenv("AYDER_BUILD_FLAGS") != "" {
+		t.Skip("the race detector takes memory itself")
+	}
+	group, v1 := newGroup(t, "memory")
+	file := "memory.max"
+	if v1 {
+		file = "memory.limit_in_bytes"
+	}
 	if err := os.WriteFile(filepath.Join(group, file), []byte(strconv.Itoa(limit)), 0); err != nil {
 		t.Skip("the control group takes no limit: ", err)
 	}

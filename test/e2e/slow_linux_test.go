@@ -1,0 +1,145 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"ayder/internal/slow"
+	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
+	"ayder/test/testkit/proc"
+)
+
+// Real stalls of the real binary. The other causes are planted in test/integration.
+
+const (
+	plantedStall = 120 * time.Millisecond
+	stallsOfEach = 6
+)
+
+// mustNameStalls has some clients write while stall is repeated. Nine in ten slow requests must get the cause.
+func mustNameStalls(t *testing.T, s *proc.Server, cause slow.Cause, stall func()) {
+	t.Helper()
+	testkit.Retry(t, func() error { // a busy machine adds stalls of its own
+		var over atomic.Bool
+		var answers atomic.Int64
+		var writers sync.WaitGroup
+		for range 4 {
+			c := s.Connect(t)
+			writers.Go(func() {
+				for ; !over.Load(); time.Sleep(2 * time.Millisecond) {
+					_, _ = c.Produce("t", 0, []byte("x")) // a refusal is a slow request too
+					answers.Add(1)
+				}
+			})
+		}
+		var from int64
+		for i := range stallsOfEach {
+			before := answers.Load()
+			testkit.Eventually(t, "writes between the stalls", func() bool { return answers.Load() > before+20 })
+			if i == 0 {
+				from = time.Now().Add(-10 * time.Millisecond).UnixMilli()
+			}
+			stall()
+		}
+		over.Store(true)
+		writers.Wait()
+		var report slow.Report
+		testkit.Must(t, s.Connect(t).Call("GET", "/admin/slow", nil, &report))
+		causes, all := map[string]uint64{}, uint64(0)
+		for _, e := range report.Slow {
+			if e.AtMs >= from {
+				causes[e.Cause] += e.Count
+				all += e.Count
+			}
+		}
+		t.Logf("%s: %v", cause, causes)
+		if right := causes[cause.String()]; right < stallsOfEach || 10*right < 9*all {
+			return fmt.Errorf("want %s, got %v", cause, causes)
+		}
+		return nil
+	})
+}
+
+func stopping(t *testing.T, servers ...*proc.Server) func() {
+	signal := func(sig syscall.Signal) {
+		for _, s := range servers {
+			testkit.Must(t, s.Signal(sig))
+		}
+	}
+	return func() {
+		signal(syscall.SIGSTOP)
+		time.Sleep(plantedStall)
+		signal(syscall.SIGCONT)
+	}
+}
+
+func freezing(t *testing.T, d *proc.Disk) func() {
+	return func() {
+		testkit.Must(t, exec.Command("fsfreeze", "--freeze", d.Mount).Run())
+		time.Sleep(plantedStall)
+		testkit.Must(t, exec.Command("fsfreeze", "--unfreeze", d.Mount).Run())
+	}
+}
+
+// throttling moves a server into a control group, whose quota is used up a few times in each stall.
+func throttling(t *testing.T, s *proc.Server) func() {
+	group, v1 := newGroup(t, "cpu")
+	set := func(file, value string) error { return os.WriteFile(filepath.Join(group, file), []byte(value), 0) }
+	file, limited, unlimited := "cpu.max", "1000 150000", "max"
+	if v1 {
+		file, limited, unlimited = "cpu.cfs_quota_us", "1000", "-1"
+		_ = set("cpu.cfs_period_us", "150000")
+	}
+	if err := set(file, unlimited); err != nil {
+		t.Skip("the control group takes no quota: ", err)
+	}
+	testkit.Must(t, set("cgroup.procs", strconv.Itoa(s.Pid())))
+	t.Cleanup(func() { testkit.Must(t, set("../cgroup.procs", strconv.Itoa(s.Pid()))) })
+	return func() {
+		testkit.Must(t, set(file, limited))
+		time.Sleep(3 * plantedStall)
+		testkit.Must(t, set(file, unlimited))
+	}
+}
+
+func plantStalls(t *testing.T, s *proc.Server, d *proc.Disk) {
+	mustNameStalls(t, s, slow.Paused, stopping(t, s))
+	mustNameStalls(t, s, slow.Disk, freezing(t, d))
+	t.Run("quota", func(t *testing.T) { mustNameStalls(t, s, slow.CPU, throttling(t, s)) })
+}
+
+func TestRealStallsAreNamed(t *testing.T) {
+	testkit.Slow(t)
+	proc.NotEmulated(t, "the emulator's threads are not the server's")
+	const slowAfter = "--slow-after=60ms"
+	for _, backend := range proc.Backends(t) {
+		t.Run(backend, func(t *testing.T) {
+			d := mount(t, proc.NewDisk, 256<<20, "fsfreeze")
+			o := proc.Options{Backend: backend, Dir: filepath.Join(d.Mount, "data"), Args: []string{slowAfter}}
+			plantStalls(t, proc.Run(t, o), d)
+		})
+	}
+	t.Run("cluster", func(t *testing.T) {
+		d := mount(t, proc.NewDisk, 768<<20, "fsfreeze")
+		c := cluster.Prepare(t, 3, proc.Options{
+			Args: []string{slowAfter, "--raft-heartbeat-ms=2000", "--raft-election-ms=2000", "--raft-lease-ms=2000"},
+		})
+		for _, n := range c.Nodes {
+			n.Options.Dir = filepath.Join(d.Mount, n.ID)
+		}
+		c.Start(c.Nodes...)
+		leader := c.Leader()
+		others := c.Others(leader)
+		mustNameStalls(t, leader.Process(), slow.Follower, stopping(t, others[0].Process(), others[1].Process()))
+		plantStalls(t, leader.Process(), d)
+	})
+}

@@ -1,0 +1,342 @@
+package integration
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
+
+	"ayder/broker"
+	"ayder/internal/slow"
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/test/testkit/kafkawire"
+)
+
+const (
+	produceRoute = "POST /broker/topics/{topic}/produce"
+	produceTo    = "/broker/topics/t/produce?partition=0"
+	plantedStall = 100 * time.Millisecond
+)
+
+// slowNode is a node at which causes are planted.
+type slowNode struct {
+	*testing.T
+	server *servertest.Server
+	client *testkit.Client
+}
+
+func newSlowNode(t *testing.T, s *servertest.Server) slowNode {
+	n := slowNode{t, s, s.Connect(t)}
+	n.produce()
+	return n
+}
+
+func (n slowNode) report() (r slow.Report) {
+	testkit.Must(n, n.client.Call("GET", "/admin/slow", nil, &r))
+	return r
+}
+
+// names has plant make a request to a route slow, and returns its entry, which must have the cause. A busy machine may
+// add a longer stall of its own.
+func (n slowNode) names(cause slow.Cause, route string, plant func()) (found slow.Entry) {
+	n.Helper()
+	testkit.Retry(n, func() error {
+		time.Sleep(2 * time.Millisecond) // the last attempt's requests arrived in an earlier millisecond
+		from := time.Now().UnixMilli()
+		plant()
+		found = slow.Entry{}
+		for _, e := range n.report().Slow {
+			if e.Route == route && e.AtMs >= from-1 && e.TotalUs > found.TotalUs {
+				found = e
+			}
+		}
+		if found.Cause != cause.String() {
+			return fmt.Errorf("%s: want %s, got %+v", route, cause, found)
+		}
+		return nil
+	})
+	return found
+}
+
+func (n slowNode) produce() { n.client.MustDo(n, "POST", produceTo, "x") }
+
+func (n slowNode) send(method, target, body string) {
+	testkit.Must(n, n.client.Send(n.client.AppendRequest(nil, method, target, []byte(body))))
+}
+
+func (n slowNode) receive() testkit.Response {
+	r, err := n.client.Receive("POST")
+	testkit.Must(n, err)
+	return r
+}
+
+// onLoops has every loop do something, one after the other.
+func (n slowNode) onLoops(do func()) {
+	call, cancel := n.server.Broker().OwnCall()
+	defer cancel()
+	testkit.Must(n, call.OnEachLoop(func(*broker.Loop) { do() }))
+}
+
+// produceWhileLoopDoes sends a write when the loop that stores it has begun to do something.
+func (n slowNode) produceWhileLoopDoes(do func()) testkit.Response {
+	n.onLoops(sync.OnceFunc(func() {
+		n.send("POST", produceTo, "x")
+		do()
+	}))
+	return n.receive()
+}
+
+// withSlowDisks makes the writes take long while do runs.
+func withSlowDisks(do func(), servers ...*servertest.Server) {
+	for _, s := range servers {
+		s.Disk().Pace(func(int) { time.Sleep(plantedStall) })
+		defer s.Disk().Pace(nil)
+	}
+	do()
+}
+
+func threadTime() time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t)
+	return time.Duration(t.Nano())
+}
+
+// plantLocalCauses plants those that a node can have by itself. The quota and the stopped process are in test/e2e.
+func (n slowNode) plantLocalCauses(disks ...*servertest.Server) {
+	n.names(slow.Disk, produceRoute, func() { withSlowDisks(n.produce, disks...) })
+	n.names(slow.Client, produceRoute, func() {
+		request := n.client.AppendRequest(nil, "POST", produceTo, []byte("xy"))
+		testkit.Must(n, n.client.Send(request[:len(request)-1]))
+		time.Sleep(plantedStall)
+		testkit.Must(n, n.client.Send(request[len(request)-1:]))
+		n.receive()
+	})
+	n.names(slow.BusyLoop, produceRoute, func() {
+		n.produceWhileLoopDoes(func() {
+			for until := threadTime() + plantedStall; threadTime() < until; {
+			}
+		})
+	})
+	n.names(slow.Paused, produceRoute, func() { n.produceWhileLoopDoes(func() { time.Sleep(plantedStall) }) })
+	n.names(slow.Unknown, produceRoute, func() {
+		var over atomic.Bool
+		n.produceWhileLoopDoes(func() { // it waits for another thread, as it would for a lock
+			go func() {
+				for !over.Load() {
+				}
+			}()
+			time.Sleep(5 * plantedStall)
+			over.Store(true)
+		})
+	})
+	n.plantCollection()
+
+	lines := strings.Repeat(`{"a":1}`+"\n", 5000)
+	n.client.MustDoMany(n, 60, "POST", func(int) (string, string) { return "/broker/topics/q/produce-ndjson", lines })
+	const query = `{"source":{"topic":"q"},"aggregate":{"measures":[{"op":"sum","field":"a"}]}}`
+	n.names(slow.Work, "POST /broker/query", func() { n.client.MustDo(n, "POST", "/broker/query", query) })
+	n.names(slow.Overload, produceRoute, func() {
+		both := n.client.AppendRequest(nil, "POST", "/broker/query", []byte(query))
+		testkit.Must(n, n.client.Send(n.client.AppendRequest(both, "POST", produceTo, []byte("x"))))
+		n.receive()
+		n.receive()
+	})
+}
+
+// plantCollection has the loop wait while the collector follows a long chain.
+func (n slowNode) plantCollection() {
+	type link struct{ next *link }
+	var chain *link
+	for range 3_000_000 {
+		chain = &link{chain}
+	}
+	plant := func() { n.produceWhileLoopDoes(runtime.GC) }
+	plant() // the length of a collection is judged by those since the last stall
+	n.report()
+	n.names(slow.GC, produceRoute, plant)
+	runtime.KeepAlive(chain)
+}
+
+// goFirst gives this process's threads the cores before other tests, if it may. Otherwise the cause is often theirs.
+func goFirst() {
+	threads, _ := os.ReadDir("/proc/self/task")
+	for _, thread := range threads {
+		id, _ := strconv.Atoi(thread.Name())
+		_ = unix.Setpriority(unix.PRIO_PROCESS, id, -20)
+	}
+}
+
+// The causes are those of a whole process, so this one does nothing else.
+func TestEachCauseIsNamed(t *testing.T) {
+	testkit.Slow(t)
+	if !testkit.OwnProcess(t) {
+		return
+	}
+	goFirst()
+	for _, backend := range servertest.Backends() {
+		t.Run(backend, func(t *testing.T) {
+			s := servertest.Start(t, servertest.Options{Backend: backend, Args: []string{"--slow-after=5ms"}})
+			newSlowNode(t, s).plantLocalCauses(s)
+		})
+	}
+	t.Run("cluster", func(t *testing.T) {
+		c := servertest.StartCluster(t, 3, servertest.Options{Args: []string{"--slow-after=5ms"}})
+		first := c.Leader()
+		others := c.Others(first)
+		leader, follower := newSlowNode(t, c.Machine(first)), newSlowNode(t, c.Machine(others[0]))
+		leader.plantLocalCauses(leader.server, follower.server, c.Machine(others[1]))
+
+		slowFollowers := func(n slowNode) func() {
+			return func() { withSlowDisks(n.produce, follower.server, c.Machine(others[1])) }
+		}
+		stages := leader.names(slow.Follower, produceRoute, slowFollowers(leader)).Stages
+		if stages.Replication == nil || 2*stages.FollowersUs < stages.CommitUs {
+			t.Errorf("the commit of %d µs is split into %+v", stages.CommitUs, stages.Replication)
+		}
+		follower.names(slow.Leader, produceRoute, slowFollowers(follower))
+		follower.names(slow.Election, produceRoute, func() {
+			c.Lead(first)
+			c.Crash(first)
+			defer c.Start(first)
+			follower.send("POST", produceTo, "x")
+			follower.receive()
+		})
+	})
+}
+
+func TestTimeBeforeReadingCounts(t *testing.T) {
+	t.Parallel()
+	eachBackend(t, func(t *testing.T, o servertest.Options) {
+		o.Args = []string{"--loops=1", "--shards=1"}
+		n := newSlowNode(t, servertest.Start(t, o))
+		r := n.produceWhileLoopDoes(func() { time.Sleep(plantedStall) })
+		var ms float64
+		_, unread, _ := strings.Cut(r.Header.Get("Server-Timing"), "unread;dur=")
+		if _, err := fmt.Sscan(unread, &ms); err != nil || ms < 70 {
+			t.Errorf("Server-Timing: %s", r.Header.Get("Server-Timing"))
+		}
+		n.report()
+		metrics := string(n.client.MustDo(t, "GET", "/metrics", "").Body)
+		for _, want := range []string{
+			`ayder_http_stage_duration_seconds_count{route="` + produceRoute + `",stage="unread"}`,
+			`ayder_slow_requests_total{cause="disk"}`, `msg="slow requests"`,
+		} {
+			if !strings.Contains(metrics+n.server.Log(), want) {
+				t.Errorf("neither the metrics nor the log have %s", want)
+			}
+		}
+	})
+}
+
+func fetchAt(offset int64, wait time.Duration) kmsg.Request {
+	partitions := []kmsg.FetchRequestTopicPartition{
+		{CurrentLeaderEpoch: -1, FetchOffset: offset, PartitionMaxBytes: 1 << 20},
+	}
+	return &kmsg.FetchRequest{
+		Version: 11, ReplicaID: -1, MaxBytes: 1 << 20, MinBytes: 1, MaxWaitMillis: int32(wait.Milliseconds()),
+		SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{Topic: "t", Partitions: partitions}},
+	}
+}
+
+func dialKafka(t *testing.T, addr string) *net.TCPConn {
+	conn, err := net.Dial("tcp", addr)
+	testkit.Must(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn.(*net.TCPConn)
+}
+
+func kafkaProduce(acks int16) kmsg.Request {
+	r := produceRequest("t", "-1", -1).(*kmsg.ProduceRequest)
+	r.Version, r.Acks = 7, acks
+	return r
+}
+
+// Neither a wait that a client has asked for is slow, nor the request behind it.
+func TestSlowLogOfKafkaAndOfWaits(t *testing.T) {
+	t.Parallel()
+	o := servertest.Options{Args: []string{"--slow-after=80ms"}}
+	addr := listenForKafka(t, &o.Args)
+	n, conn := newSlowNode(t, servertest.Start(t, o)), dialKafka(t, addr)
+	testkit.Retry(t, func() error {
+		before := len(n.report().Slow)
+		fetch, versions := fetchAt(1, 2*plantedStall), &kmsg.ApiVersionsRequest{}
+		_, err := conn.Write(append(kafkawire.Encode(fetch), kafkawire.Encode(versions)...))
+		testkit.Must(t, err)
+		poll := n.client.AppendRequest(nil, "GET", "/broker/consume/t/g/0?offset=0&wait_ms=200", nil)
+		testkit.Must(t, n.client.Send(n.client.AppendRequest(poll, "GET", "/health", nil)))
+		n.receive()
+		n.receive()
+		_, err = kafkawire.Receive[*kmsg.FetchResponse](conn, fetch)
+		testkit.Must(t, err)
+		_, err = kafkawire.Receive[*kmsg.ApiVersionsResponse](conn, versions)
+		testkit.Must(t, err)
+		if entries := n.report().Slow; len(entries) > before {
+			return fmt.Errorf("slow: %+v", entries)
+		}
+		return nil
+	})
+	n.names(slow.Disk, "Kafka Produce", func() {
+		withSlowDisks(func() {
+			_, err := kafkawire.Ask[*kmsg.ProduceResponse](conn, kafkaProduce(-1))
+			testkit.Must(t, err)
+		}, n.server)
+	})
+}
+
+// Of the writes that wait through a stall of seconds, those whose clients have hung up are not carried out.
+func TestAbandonedWritesAreNotCarriedOut(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	eachBackend(t, func(t *testing.T, o servertest.Options) {
+		o.Args = []string{"--loops=1", "--shards=1"}
+		addr := listenForKafka(t, &o.Args)
+		n := newSlowNode(t, servertest.Start(t, o))
+		write, deletion, read := newSlowNode(t, n.server), newSlowNode(t, n.server), newSlowNode(t, n.server)
+		kafka := map[int16]*net.TCPConn{-1: dialKafka(t, addr), 0: dialKafka(t, addr)}
+		waited := n.produceWhileLoopDoes(func() {
+			write.send("POST", produceTo, "given up")
+			deletion.send("DELETE", "/broker/topics/t", "")
+			read.send("GET", "/broker/topics/t", "")
+			for acks, conn := range kafka {
+				_, _ = conn.Write(kafkawire.Encode(kafkaProduce(acks)))
+				_ = conn.CloseWrite()
+			}
+			for _, gone := range []slowNode{write, deletion, read} {
+				_ = gone.client.Conn.CloseWrite()
+			}
+			time.Sleep(2100 * time.Millisecond)
+		})
+		for _, gone := range []slowNode{write, deletion} {
+			if r := gone.receive(); r.Status != 408 || r.ErrorCode() != "request_abandoned" {
+				t.Errorf("after hanging up: %s", &r)
+			}
+		}
+		if r := read.receive(); waited.Status != 200 || r.Status != 200 {
+			t.Errorf("a client that has waited: %s; a read: %s", &waited, &r)
+		}
+		for _, conn := range kafka {
+			if got, _ := conn.Read(make([]byte, 1)); got > 0 {
+				t.Error("a Kafka client was answered")
+			}
+		}
+		const stored = 4 + 2 // one for each newSlowNode, the one that has waited, and that with acks=0
+		if got := n.client.MustProduce(t, "t", 0, []byte("x")); got.Offset != stored {
+			t.Errorf("%d messages were stored, want %d", got.Offset, stored)
+		}
+		for _, want := range []string{"HTTP client turned away", "a Produce was not carried out"} {
+			if !strings.Contains(n.server.Log(), want) {
+				t.Errorf("the log lacks %q", want)
+			}
+		}
+	})
+}
