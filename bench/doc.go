@@ -11,7 +11,6 @@
 //	queues/        queue groups: rate beside NATS and Redis, and a large backlog
 //	links/         an edge's backlog on its way to a centre, beside NATS
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
-//	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process
 //	plot/          the .hgrm files of ayder-bench -hgrm as one SVG chart

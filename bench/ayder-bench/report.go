@@ -8,8 +8,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"ayder/bench/hgrm"
 	"ayder/bench/result"
+	"ayder/internal/hgrm"
 )
 
 // write puts the measurement where the flags say. With JSON on standard output the table moves to standard error, so

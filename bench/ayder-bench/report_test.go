@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/bench/hgrm"
 	"ayder/bench/result"
+	"ayder/internal/hgrm"
 )
 
 // example is a measurement with everything in it.

@@ -22,7 +22,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"ayder/bench/hgrm"
+	"ayder/internal/hgrm"
 )
 
 // linesMax is how many colours can be told apart.

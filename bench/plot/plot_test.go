@@ -15,7 +15,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"ayder/bench/hgrm"
+	"ayder/internal/hgrm"
 )
 
 // distribution writes a file of n values between low and high ns.

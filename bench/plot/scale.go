@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ayder/bench/hgrm"
+	"ayder/internal/hgrm"
 )
 
 // nines is a point's place on the horizontal axis: 0 at 0 %, 1 at 90 %, 2 at 99 %.

@@ -32,7 +32,7 @@ const ticksPerHalf = 5
 
 // Point is one line: so much of all values is at or below Value.
 type Point struct {
-	Value      float64 // in the file's own unit; ayder-bench writes milliseconds
+	Value      float64 // in the file's own unit; ours are in milliseconds
 	Percentile float64 // 0 … 1
 	Count      int64   // values at or below
 }
