@@ -25,11 +25,12 @@ var benchCommands = []command{{
 	help: "Measure how fast a server writes and reads, in a topic that is deleted afterwards",
 }}
 
-// benchmark is one run of bench: a few tests, one after the other, in one topic.
+// benchmark is one run of bench, in one topic: a few tests, one after the other, or writes at a fixed rate.
 type benchmark struct {
 	s          *session
 	api        *ayder.Client
 	topic      string
+	cluster    string // that has the topic, if the server has passed it on
 	partitions int
 	value      []byte
 	duration   time.Duration
@@ -58,9 +59,17 @@ func bench(f *pflag.FlagSet) func(*session, []string) error {
 	writers := f.Uint16("writers", 64, "connections that write at the same time")
 	partitions := f.Uint16("partitions", 4, "of the topic")
 	prefix := f.String("prefix", "bench-", "of the topic's name")
+	rate := f.Int("rate", 0, "only write, this many messages a second by the clock, and show the latency's tail")
+	file := f.String("hgrm", "", "with --rate, write the percentiles to this `file` for HdrHistogram's plotter")
 	return func(s *session, _ []string) (err error) {
 		if size < 1 || size > min(budget, batchBytes) || b.duration <= 0 || *writers == 0 || *partitions == 0 {
 			return usagef("every number must be above 0, and --size at most 1MiB and --max-bytes")
+		}
+		if f.Changed("rate") && (*rate < 1 || *rate > benchRateMax) {
+			return usagef("--rate must be from 1 to %d", benchRateMax)
+		}
+		if *file != "" && *rate == 0 {
+			return usagef("--hgrm needs --rate")
 		}
 		b.s, b.topic, b.partitions, b.most = s, *prefix+rand.Text()[:12], int(*partitions), int64(budget/size)
 		b.value = make([]byte, size)
@@ -68,21 +77,29 @@ func bench(f *pflag.FlagSet) func(*session, []string) error {
 		if b.api, err = s.client.library(); err != nil {
 			return err
 		}
-		return b.run([]benchTest{
-			{"write", 1, b.writeEach},
-			{"write", int(*writers), b.writeEach},
-			{"batches", b.partitions, b.writeBatches},
-			{"read", b.partitions, b.read},
+		return b.inTopic(func() error {
+			if *rate > 0 {
+				return b.runAtRate(*rate, int(*writers), *file)
+			}
+			return b.run([]benchTest{
+				{"write", 1, b.writeEach},
+				{"write", int(*writers), b.writeEach},
+				{"batches", b.partitions, b.writeBatches},
+				{"read", b.partitions, b.read},
+			})
 		})
 	}
 }
 
-func (b *benchmark) run(tests []benchTest) (err error) {
+// inTopic creates the topic for the time of work.
+func (b *benchmark) inTopic(work func() error) (err error) {
 	create := call{method: http.MethodPost, path: "/broker/topics", repeat: true}
 	create.body = fmt.Appendf(nil, `{"name":%q,"partitions":%d,"mode":"sealed"}`, b.topic, b.partitions)
-	if _, err := b.s.doUninterrupted(create); err != nil {
+	_, header, err := b.s.client.do(context.WithoutCancel(b.s.ctx), create)
+	if err != nil {
 		return err
 	}
+	b.cluster = header.Get(clusterHeader)
 	defer func() {
 		_, failed := b.s.doUninterrupted(call{method: http.MethodDelete, path: b.path(), repeat: true})
 		if failed != nil && refusal(failed).Code != "unknown_topic" {
@@ -90,6 +107,10 @@ func (b *benchmark) run(tests []benchTest) (err error) {
 			err = cmp.Or(err, failed)
 		}
 	}()
+	return work()
+}
+
+func (b *benchmark) run(tests []benchTest) error {
 	b.s.notice("%d tests of up to %v with messages of %s, in the topic %s",
 		len(tests), b.duration, readableSize(float64(len(b.value))), b.topic)
 	var results []map[string]any
@@ -141,9 +162,13 @@ func (b *benchmark) count(ctx context.Context) bool {
 	return b.messages.Add(1) < b.most && ctx.Err() == nil
 }
 
-// writeEach sends no idempotency keys, because so many would push those of real producers out of the server's memory.
+// produce has no idempotency key, because so many would push those of real producers out of the server's memory.
+func (b *benchmark) produce() ayder.Request {
+	return ayder.Request{Method: http.MethodPost, Path: b.path() + "/produce", Body: b.value, Idempotent: true}
+}
+
 func (b *benchmark) writeEach(ctx context.Context, _ int) (err error) {
-	q := ayder.Request{Method: http.MethodPost, Path: b.path() + "/produce", Body: b.value, Idempotent: true}
+	q := b.produce()
 	for more := true; more && err == nil; more = b.count(ctx) {
 		began := time.Now()
 		_, err = b.api.Do(context.WithoutCancel(ctx), q)

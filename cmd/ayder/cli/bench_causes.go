@@ -1,0 +1,195 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// benchNode is what one node says about its slow requests during a run, those of other clients included.
+type benchNode struct {
+	Node        string       `json:"node,omitempty"`
+	Role        string       `json:"role,omitempty"` // before the run; a single node has none
+	SlowAfterUs int64        `json:"slow_after_us,omitempty"`
+	Causes      []benchCause `json:"causes,omitzero"`
+	Unknown     string       `json:"unknown,omitempty"` // why there are no causes
+
+	client *client
+	before benchSlowLog
+}
+
+type benchCause struct {
+	Cause     string `json:"cause"`
+	Count     int64  `json:"count"`
+	LongestUs int64  `json:"longest_us,omitempty"` // of the entries that the node still has
+	Meaning   string `json:"meaning"`
+	Advice    string `json:"advice"`
+}
+
+// benchSlowLog is the response of /admin/slow.
+type benchSlowLog struct {
+	SlowAfterUs int64 `json:"slow_after_us"`
+	NowMs       int64 `json:"now_ms"`
+	Causes      []benchCause
+	Slow        []struct {
+		AtMs    int64 `json:"at_ms"`
+		TotalUs int64 `json:"total_us"`
+		Cause   string
+	}
+}
+
+type benchNodes []*benchNode
+
+// watchNodes notes the counts of every node of the topic's cluster, since any may come to serve the writes or to lead.
+func (b *benchmark) watchNodes() benchNodes {
+	nodes, err := b.findNodes()
+	if err != nil {
+		return benchNodes{{Unknown: whyNoCauses(err)}}
+	}
+	nodes.each(func(n *benchNode) { n.before = n.read(b.s.ctx) })
+	return nodes
+}
+
+func (b *benchmark) findNodes() (nodes benchNodes, _ error) {
+	s := *b.s
+	if s.cluster = b.cluster; s.cluster != "" {
+		if err := s.useClusterNodes(); err != nil {
+			return nil, err
+		}
+	}
+	v := &survey{client: s.client, timeout: nodeTimeout}
+	if err := v.begin(s.ctx); err != nil {
+		return nil, err
+	}
+	v.ask(s.ctx)
+	for _, member := range v.nodes {
+		n := &benchNode{Node: member.NodeID}
+		nodes = append(nodes, n)
+		if !member.answered() && n.Node == v.first.status.NodeID { // Behind NAT, only the given address leads to it.
+			member = &v.first
+		} else if !member.answered() {
+			n.Role, n.Unknown = "unreachable", whyNoCauses(cmp.Or(member.failure, errNoAddress))
+			continue
+		}
+		n.client = s.client.of(member.at)
+		if len(v.nodes) > 1 {
+			n.Role = member.status.Role
+		}
+	}
+	return nodes, nil
+}
+
+// each runs f at once for all nodes that have answered so far.
+func (nodes benchNodes) each(f func(*benchNode)) {
+	var asked sync.WaitGroup
+	for _, n := range nodes {
+		if n.Unknown == "" {
+			asked.Go(func() { f(n) })
+		}
+	}
+	asked.Wait()
+}
+
+func (n *benchNode) read(ctx context.Context) (log benchSlowLog) {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	if err := n.client.fetch(ctx, getCall("/admin/slow", nil), &log); err != nil {
+		n.Unknown = whyNoCauses(err)
+	}
+	return log
+}
+
+func whyNoCauses(err error) string {
+	switch refusal(err).Status {
+	case http.StatusNotFound:
+		return "its version has no slow log"
+	case http.StatusForbidden:
+		return "the token may not read /admin/slow"
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Sprintf("no response within %v", nodeTimeout)
+	}
+	return err.Error()
+}
+
+// finish finds what has been added since watchNodes.
+func (nodes benchNodes) finish(ctx context.Context) {
+	nodes.each(func(n *benchNode) {
+		if after := n.read(ctx); n.Unknown == "" {
+			n.subtract(after)
+		}
+	})
+}
+
+func (n *benchNode) subtract(after benchSlowLog) {
+	causes := []benchCause{}
+	for _, c := range after.Causes {
+		if i := slices.IndexFunc(n.before.Causes, func(old benchCause) bool { return old.Cause == c.Cause }); i >= 0 {
+			c.Count -= n.before.Causes[i].Count
+		}
+		for _, entry := range after.Slow {
+			if entry.Cause == c.Cause && entry.AtMs >= n.before.NowMs {
+				c.LongestUs = max(c.LongestUs, entry.TotalUs)
+			}
+		}
+		if c.Count < 0 {
+			n.Unknown = "it has restarted during the run"
+			return
+		} else if c.Count > 0 {
+			causes = append(causes, c)
+		}
+	}
+	slices.SortStableFunc(causes, func(a, b benchCause) int { return cmp.Compare(b.Count, a.Count) })
+	n.SlowAfterUs, n.Causes = after.SlowAfterUs, causes
+}
+
+// show explains each cause once, below the nodes.
+func (nodes benchNodes) show(s *session) error {
+	var explained []string
+	for _, n := range nodes {
+		fmt.Fprintln(s.Out)
+		if err := n.show(s); err != nil {
+			return err
+		}
+		for _, c := range n.Causes {
+			if text := printable(c.Cause + ": " + c.Meaning + " " + c.Advice); !slices.Contains(explained, text) {
+				explained = append(explained, text)
+			}
+		}
+	}
+	if len(explained) > 0 {
+		fmt.Fprintln(s.Out, "\n"+strings.Join(explained, "\n"))
+	}
+	return nil
+}
+
+func (n *benchNode) show(s *session) error {
+	name, threshold := "the server", time.Duration(n.SlowAfterUs)*time.Microsecond
+	if n.Role != "" {
+		name = printable(n.Node + " (" + n.Role + ")")
+	}
+	if n.Unknown != "" {
+		_, err := fmt.Fprintf(s.Out, "Slow requests on %s: unknown, %s.\n", name, printable(n.Unknown))
+		return err
+	}
+	if len(n.Causes) == 0 {
+		_, err := fmt.Fprintf(s.Out, "Requests over %v on %s: none.\n", threshold, name)
+		return err
+	}
+	fmt.Fprintf(s.Out, "Requests over %v on %s:\n", threshold, name)
+	var rows []string
+	for _, c := range n.Causes {
+		longest := "-"
+		if c.LongestUs > 0 {
+			longest = benchMillis(c.LongestUs)
+		}
+		rows = append(rows, fmt.Sprintf("%s\t%d\t%s", printable(c.Cause), c.Count, longest))
+	}
+	return s.table("CAUSE\tREQUESTS\tLONGEST", rows)
+}

@@ -1,0 +1,13 @@
+//go:build !linux
+
+package cli
+
+import (
+	"context"
+	"time"
+)
+
+// exactSleep returns Go's own sleep, since kqueue does not round it to milliseconds.
+func exactSleep(ctx context.Context) (func(time.Duration), error) {
+	return func(d time.Duration) { sleep(ctx, d) }, nil
+}
