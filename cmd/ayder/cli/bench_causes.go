@@ -121,7 +121,8 @@ func whyNoCauses(err error) string {
 // finish finds what has been added since watchNodes.
 func (nodes benchNodes) finish(ctx context.Context) {
 	nodes.each(func(n *benchNode) {
-		if after := n.read(ctx); n.Unknown == "" {
+		after := n.read(ctx)
+		if n.Unknown == "" {
 			n.subtract(after)
 		}
 	})

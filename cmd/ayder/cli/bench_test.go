@@ -61,7 +61,8 @@ func TestBenchAtRateCountsAllThatAStallHeldUp(t *testing.T) {
 	for who, note := range map[string]string{"server": "one of the 4 --writers", "client": "itself late for 499"} {
 		synctest.Test(t, func(t *testing.T) {
 			l := simulatedLoad()
-			if send := l.send; who == "server" {
+			send := l.send
+			if who == "server" {
 				l.send = func() error {
 					l.pastStall()
 					return send()
@@ -165,7 +166,8 @@ func TestExactSleep(t *testing.T) {
 func benchCluster(slowLog func(w http.ResponseWriter, node string, after bool)) handling {
 	var asked sync.Map
 	return func(w http.ResponseWriter, r *http.Request) {
-		switch node := r.URL.Hostname(); r.URL.Path {
+		node := r.URL.Hostname()
+		switch r.URL.Path {
 		case "/metrics_ha":
 			role := map[bool]string{true: "leader", false: "follower"}[node == "n1"]
 			fmt.Fprintf(w, `{"node_id":%q,"role":%q,"peers":[{"node_id":"n1","http_addr":"n1"},`+
