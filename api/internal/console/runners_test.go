@@ -27,6 +27,27 @@ func TestRunners(t *testing.T) {
 	p.sees("There is no link, push or schedule yet.")
 }
 
+func TestALongReasonBreaksNoOtherColumn(t *testing.T) {
+	p, s := newTab(t), server(t)
+	s.Connect(t).MustDo(t, "PUT", "/broker/schedules/nightly", `{"cron":"@daily","topic":"orders"}`)
+	p.open(s.Addr, "dev", "#/runners")
+	p.sees("nightly")
+	p.change("/broker/runners", `data.runners[0].reason = "it was refused, and told why at length; ".repeat(9)`)
+	p.sees("at length")
+	for _, width := range []int64{1360, 1240, 900, 700, 320} {
+		p.size(width, 800)
+		broken := p.ask(`[...document.querySelector("tbody tr").cells].slice(0, -1).filter((cell) => {
+			const range = new Range();
+			range.selectNodeContents(cell.firstChild);
+			return range.getBoundingClientRect().height > 30;
+		}).map((cell) => cell.innerText)`)
+		cut := p.ask(`document.querySelector("table").offsetWidth > document.querySelector(".table").offsetWidth`)
+		if broken != "" || cut == "true" {
+			t.Errorf("at %d the table is cut off, or has broken %q", width, broken)
+		}
+	}
+}
+
 func TestLinks(t *testing.T) {
 	p, s := newTab(t), server(t)
 	s.Connect(t).MustDo(t, "PUT", "/broker/links/plant-7", `{"remote":"centre","push":"readings","paused":true}`)

@@ -68,6 +68,16 @@ function roundStep(least) {
   return [1, 2, 5, 10].find((n) => n * power >= least) * power;
 }
 
+// timeTicks are round times, as [ms, name], that have room on an axis.
+function timeTicks(first, last, width) {
+  const apart = (last - first) / Math.max(2, width / 120), zone = new Date(first).getTimezoneOffset() * 6e4;
+  const every = timeSteps.find((ms) => ms >= apart) ?? roundStep(apart / 864e5) * 864e5;
+  const [from, to] = every >= 864e5 ? [0, 10] : last - first > 864e5 ? [5, 16] : [11, every < 6e4 ? 19 : 16];
+  const ticks = [];
+  for (let ms = Math.ceil((first - zone) / every) * every + zone; ms <= last; ms += every) ticks.push([ms, dateTime(ms).slice(from, to)]);
+  return ticks;
+}
+
 function timePlot(width, height, series, label) {
   const all = series.flatMap((line) => line.points);
   const range = (i, start) => all.reduce(([low, high], p) => [Math.min(low, p[i]), Math.max(high, p[i])], start);
@@ -82,17 +92,37 @@ function timePlot(width, height, series, label) {
     node.append(s('line', { class: 'grid', x1: margin.left, x2: width - margin.right, y1: y(i * step), y2: y(i * step) }),
       s('text', { class: 'tick', x: margin.left - 8, y: y(i * step) + 4, 'text-anchor': 'end' }, compact(i * step)));
   }
-  const apart = (last - first) / Math.max(2, width / 120), zone = new Date(first).getTimezoneOffset() * 6e4;
-  const every = timeSteps.find((ms) => ms >= apart) ?? roundStep(apart / 864e5) * 864e5;
-  const [from, to] = every >= 864e5 ? [0, 10] : last - first > 864e5 ? [5, 16] : [11, every < 6e4 ? 19 : 16];
-  for (let ms = Math.ceil((first - zone) / every) * every + zone; ms <= last && x(ms) < width - 34; ms += every) {
-    node.append(s('text', { class: 'tick', x: x(ms), y: height - margin.bottom + 20, 'text-anchor': 'middle' }, dateTime(ms).slice(from, to)));
+  for (const [ms, name] of timeTicks(first, last, width).filter(([ms]) => x(ms) < width - 34)) {
+    node.append(s('text', { class: 'tick', x: x(ms), y: height - margin.bottom + 20, 'text-anchor': 'middle' }, name));
   }
   series.forEach(({ points }, i) => {
     const places = points.map(([ms, v]) => `${x(ms).toFixed(1)},${y(v).toFixed(1)}`).join(' ');
     if (series.length === 1) node.append(s('polygon', { class: 'area', points: `${x(points[0][0])},${y(0)} ${places} ${x(last)},${y(0)}` }));
     node.append(s('polyline', { class: `line s${i}`, points: places }));
     if (points.length) node.append(s('circle', { class: `point s${i}`, cx: x(points.at(-1)[0]), cy: y(points.at(-1)[1]), r: 3 }));
+  });
+  return node;
+}
+
+const lane = { height: 68, gap: 6, name: 17, barLeast: 5, barMost: 38 };
+
+// lanePlot draws lanes of {name, note, points: [[ms, value], …]} over time, each point as a bar on a logarithmic scale
+// that begins at low. Names tell the lanes apart, so it needs no colours. All bars of a lane are one element.
+export function lanePlot({ width, first, last, low, lanes, label }) {
+  const high = Math.max(low * 10, ...lanes.flatMap(({ points }) => points.map(([, v]) => v)));
+  const bottom = lanes.length * lane.height, height = bottom + 22;
+  const x = (ms) => 8 + (width - 16) * (ms - first) / (last - first);
+  const tall = (v) => lane.barLeast + (lane.barMost - lane.barLeast) * Math.log(Math.max(1, v / low)) / Math.log(high / low);
+  const node = s('svg', { class: 'plot lanes', width, height, viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': label },
+    lanes.map((_, i) => s('rect', { class: 'lane', y: i * lane.height + lane.gap, width, height: lane.height - lane.gap, rx: 4 })));
+  for (const [ms, name] of timeTicks(first, last, width).filter(([ms, name]) => Math.min(x(ms), width - x(ms)) > name.length * 4)) {
+    node.append(s('line', { class: 'grid', x1: x(ms), x2: x(ms), y1: lane.gap, y2: bottom + 4 }),
+      s('text', { class: 'tick', x: x(ms), y: bottom + 18, 'text-anchor': 'middle' }, name));
+  }
+  lanes.forEach(({ name, note, points }, i) => {
+    const top = i * lane.height + lane.gap, base = (i + 1) * lane.height;
+    node.append(s('text', { class: 'tick note', x: 8, y: top + lane.name }, s('tspan', { class: 'name' }, name), ` ${note}`),
+      s('path', { class: 'bars', d: points.map(([ms, v]) => `M${x(ms).toFixed(1)} ${base}v-${tall(v).toFixed(1)}`).join('') }));
   });
   return node;
 }

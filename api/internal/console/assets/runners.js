@@ -31,6 +31,7 @@ function showList({ main, signal }) {
     { name: 'Last success', text: (r) => (r.last_success_ms ? moment(r.last_success_ms) : 'none') },
     { name: 'Reason', text: (r) => r.reason ?? '' },
   ], (r) => `${r.kind} ${r.name} ${r.topic}`, 'There is no link, push or schedule yet.');
+  table.node.classList.add('broad');
   main.append(head('Runners'), notice.node, h('p', {}, 'Links, pushes and schedules. Their figures begin anew after a restart or with a new leader.'), table.node, more);
   poll(signal, notice, async () => {
     const { runners } = await get('/broker/runners', { signal });
