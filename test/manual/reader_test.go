@@ -243,9 +243,11 @@ func (r *pageReader) follow(steps []*step, then func(context.Context)) {
 
 // do does one step. A block that starts servers is taken line by line, any other in one piece.
 func (r *pageReader) do(ctx context.Context, s *step) {
-	if _, err := exec.LookPath("python3"); err != nil && strings.HasPrefix(s.script, "python3 ") {
-		r.t.Logf("%s:%d is skipped: %v", s.page, s.line, err)
-		return
+	for _, optional := range []string{"python3", "wrk2"} {
+		if _, err := exec.LookPath(optional); err != nil && strings.HasPrefix(s.script, optional+" ") {
+			r.t.Logf("%s:%d is skipped: %v", s.page, s.line, err)
+			return
+		}
 	}
 	lines := strings.Split(s.script, "\n")
 	if !slices.ContainsFunc(lines, special) {

@@ -148,7 +148,7 @@ var arrows = map[string][]string{
 	"test/testkit/...":       {"test/testkit/..."},
 	"test/testkit/bitrot":    {"aof", "aof/repair", "internal/record"},
 	"test/testkit/certstest": {"internal/authority", "test/testkit/..."},
-	"bench/...":              {"test/testkit/...", "bench/..."},
+	"bench/...":              {"test/testkit/...", "bench/...", "internal/hgrm"},
 	"bench/suite": { // simulates days of a continuous backup
 		"test/testkit/...", "bench/...", "backup/archive/...", "backup/objstore",
 	},
@@ -164,7 +164,7 @@ var modules = map[string][]string{
 	"github.com/hashicorp/raft":               {"raftlog/..."},
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
-	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "cmd/ayder/cli", "bench/..."},
+	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "internal/hgrm", "cmd/ayder/cli", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder", "cmd/ayder/cli", "server/config"},
 	"github.com/robfig/cron/v3":               {"broker/internal/cron"},
 	"github.com/segmentio/asm":                {"api/page", "api/ndjson"},
@@ -182,6 +182,7 @@ var modules = map[string][]string{
 	"golang.org/x/sync":            {"backup/archive"},
 	"golang.org/x/sys": {
 		"internal/jsonscan", // asks for the processor's features
+		"cmd/ayder/cli",     // for a timer that is exact
 		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",
 		"test/testkit/netns",
 	},
