@@ -33,7 +33,6 @@ type longPoll struct {
 	timer         broker.Timer
 	subscriptions []broker.Subscription
 	taker         broker.Taker // instead of those, of a take
-	forMemory     bool         // it has not asked for this wait
 }
 
 // longPolls are those that wait on one loop.
@@ -105,6 +104,7 @@ func (ps *longPolls) add(x *exchange, at cursor, idle bool) *longPoll {
 	lp := &longPoll{
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), waited: x.waited, poll: x.poll,
 	}
+	lp.meta.queued = slow.ForTurn
 	lp.waited.at, lp.waited.unconfirmed = at, x.Access == broker.LeaderOnly && !x.Confirmed
 	if x.waited.until != 0 {
 		l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
@@ -145,7 +145,7 @@ func (ps *longPolls) awaitMemory(x *exchange) {
 	if x.poll != nil {
 		patience = min(patience, x.poll.patienceMs*1e6)
 	}
-	lp.forMemory, lp.meta.queued = true, slow.ForTurn
+	lp.meta.queued = slow.ForMemory
 	wake := func() { lp.wake(lp.waited.finished) }
 	l.broker.SetTimer(&lp.timer, now()+patience, func(int64) {
 		lp.waited.memoryTimedOut = true
@@ -218,7 +218,7 @@ func (lp *longPoll) wake(finished bool) {
 	if lp.poll != nil {
 		x.poll = &memberPoll{known: lp.poll.known, woken: true}
 	}
-	if !lp.forMemory {
+	if x.queued != slow.ForMemory { // which it has not asked for
 		x.leaveOutWait(now())
 	}
 	if lp.loop.draining {

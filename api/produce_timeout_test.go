@@ -146,7 +146,7 @@ func TestTimingFields(t *testing.T) {
 
 func TestServerTimingAndDate(t *testing.T) {
 	line := regexp.MustCompile(`^recv_parse;dur=\d+\.\d{3}, queue;dur=\d+\.\d{3}(, commit;dur=\d+\.\d{3})?, ` +
-		`server;dur=\d+\.\d{3}$`)
+		`server;dur=\d+\.\d{3}(, unread;dur=\d+\.\d{3})?$`)
 	for _, on := range []bool{true, false} {
 		f := newFixture(t, "auto", func(o *settings) { o.ServerTiming = on })
 		for _, call := range [][3]string{

@@ -450,7 +450,7 @@ func (f *fetch) wait(missing int, until int64) {
 	f.waiting = true
 	f.missing = missing
 	f.out = nil
-	f.idle, f.life.Queued = missing > 0, slow.ForTurn
+	f.idle, f.life.Queued = missing > 0, slow.ForMemory
 	if f.idle {
 		f.memory.Release()
 		f.conn.net.Watch(false)

@@ -10,6 +10,8 @@ import (
 	"ayder/aof/aoftest"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/slow"
+	"ayder/netpoll"
 	"ayder/server/config"
 	"ayder/test/testkit"
 )
@@ -29,7 +31,7 @@ func storeOptions(t *testing.T, args ...string) *Options {
 // mustOpen opens a store without loops.
 func mustOpen(t *testing.T, o *Options) *store {
 	t.Helper()
-	st, err := openStore(o, nil)
+	st, err := openStore(o, slow.New(slow.Options{Now: netpoll.Now}))
 	testkit.Must(t, err)
 	return st
 }

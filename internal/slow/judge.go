@@ -62,7 +62,10 @@ func (l *Log) waitsFor(r *Request, st stage) (_ Cause, disk bool) {
 	case st == recvParse:
 		return Client, false
 	case st == queue:
-		causes := [...]Cause{ForTurn: Overload, ForLog: log, ForLeader: Election, ForCatchUp: Follower, ForWorker: Work}
+		causes := [...]Cause{
+			ForTurn: Overload, ForMemory: Overload, ForLog: log, ForLeader: Election, ForCatchUp: Follower,
+			ForWorker: Work,
+		}
 		return causes[r.Queued], r.Queued == ForLog || r.Queued == ForCatchUp
 	case r.Forwarded:
 		return Leader, false

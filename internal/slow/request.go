@@ -22,7 +22,8 @@ type Wait uint8
 
 // The kinds of waiting.
 const (
-	ForTurn    Wait = iota // behind other requests, or for memory
+	ForTurn    Wait = iota // behind other requests
+	ForMemory              // for that of its response
 	ForLog                 // for earlier commits, or for the followers to confirm their leader
 	ForLeader              // for there to be one
 	ForCatchUp             // for this node to apply a write

@@ -131,7 +131,7 @@ func TestCauses(t *testing.T) {
 		}, Disk, Disk},
 		{"behind its connection's requests", in(unread), func(*rig) {}, Overload, Overload},
 		{"no space in a batch", queued(ForLog), func(r *rig) { r.wrote(50, 200) }, Disk, Disk},
-		{"no memory", queued(ForTurn), func(r *rig) { r.wrote(50, 200) }, Overload, Overload},
+		{"no memory", queued(ForMemory), func(r *rig) { r.wrote(50, 200) }, Overload, Overload},
 		{"no leader", queued(ForLeader), func(*rig) {}, Election, Election},
 		{"forwarded", forwarded, func(r *rig) { r.wrote(100, 200) }, Leader, Leader},
 		{"forwarded to a leader that is replaced", forwarded, func(r *rig) { r.elected(190) }, Election, Election},
