@@ -91,7 +91,7 @@ kafka: ## Kafka's clients and tools against the server, and the server against K
 	$(GO) test -C tools/kafka -count=1 -timeout $(TEST_MAX) -parallel 16 .
 
 giouring: ## run the tests of everything that touches a ring, over giouring
-	$(GO) test -tags giouring -ldflags=-checklinkname=0 ./internal/uring ./netpoll ./aof
+	$(GO) test -tags giouring -ldflags=-checklinkname=0 $(TESTFLAGS) ./internal/uring ./netpoll ./aof
 
 arm64: ## run the portable packages' tests for arm64 under qemu-user
 	@command -v qemu-aarch64-static >/dev/null || { echo "skipped: there is no qemu-aarch64-static"; exit 0; }; \

@@ -41,12 +41,17 @@ release fuzz 900
 readonly checked_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|streams))$'
 readonly checked_tests='MinIO|OldRelease|LibrariesRunPrograms'
 
+# client_tools installs the tools of the client libraries, and then runs its arguments. Only a machine that lacks their
+# languages goes without: on any other, an installation that fails is a fault.
+client_tools() {
+	need client_languages || return 0
+	clients/install.sh && "$@"
+}
+
 step_lint() {
 	local status=0
 	make lint || status=1
-	if need client_languages; then
-		{ clients/install.sh && clients/lint.sh; } || status=1
-	fi
+	client_tools clients/lint.sh || status=1
 	return $status
 }
 
@@ -77,7 +82,7 @@ step_manual() {
 step_damage() { all_tests ./tools/damagetest; }
 
 step_releases() {
-	need install_client_tools
+	client_tools || return
 	need whole_history
 	tests_named 'OldRelease|LibrariesRunPrograms'
 }
@@ -97,7 +102,7 @@ step_console() {
 
 step_clients() {
 	need install_browser
-	need install_client_tools
+	client_tools || return
 	all_tests ./test/clients
 }
 
@@ -141,7 +146,12 @@ step_invariants() {
 	AYDER_TEST_LOOPS=4 go_test invariants -vet=off -tags invariants ./api ./broker/internal/schema ./internal/fileformat
 }
 
-step_giouring() { AYDER_TEST_ALL=1 CGO_ENABLED=0 make giouring; }
+# The step build has run the quick tests.
+step_giouring() {
+	local slow
+	slow=$(slow_names) || return
+	AYDER_TEST_ALL=1 CGO_ENABLED=0 make giouring TESTFLAGS="-run '$(exactly "$slow")'"
+}
 
 step_race-rest() {
 	local slow

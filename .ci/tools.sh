@@ -46,8 +46,6 @@ client_languages() {
 		lacking "the tools of the client libraries" "npm, and Python 3.11 with venv"
 }
 
-install_client_tools() { client_languages && clients/install.sh; }
-
 # whole_history checks that the releases can be built. The first is an ancestor of the others.
 whole_history() { git cat-file -e 2e756b0 || lacking "the old releases" "a clone with the whole history"; }
 
