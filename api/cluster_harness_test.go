@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -30,7 +31,8 @@ type repLog struct {
 	stored     uint64 // index of the last frame that is committed
 	pending    []*proposal
 	everywhere uint64
-	behind     bool // everywhere does not follow the commits by itself
+	behind     bool   // everywhere does not follow the commits by itself
+	ownDisk    uint64 // if set, this node's disk has nothing beyond it
 	holders    int
 	voters     int
 	writers    []*repWriter
@@ -129,6 +131,18 @@ func (w *repWriter) ReplicaCount(index uint64) int {
 		return w.voters
 	}
 	return w.holders
+}
+
+func (w *repWriter) DurableIndex() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return cmp.Or(w.ownDisk, w.last)
+}
+
+func (w *repWriter) WakeWhenDurable(index uint64) {
+	if w.DurableIndex() >= index {
+		w.wake()
+	}
 }
 
 func (w *repWriter) Held() bool { return false }

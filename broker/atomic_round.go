@@ -319,7 +319,7 @@ func (as *Atomics) succeed(e *roundRequest, index uint64, at int64) {
 	}
 	l.waits.scanBy(w.Deadline)
 	switch {
-	case index == 0 && l.WaitsForAll(w.Concern):
+	case index == 0 && l.Trails(w):
 		l.Park(nil, *w)
 	case !l.waits.addIfTrailing(w, index):
 		l.waits.completeCommitted(w, index, at, true)

@@ -145,6 +145,10 @@ type Replicated interface {
 	// WakeWhenOnAllVoters asks for this loop to be woken once every voter has index. A later call replaces an earlier
 	// one.
 	WakeWhenOnAllVoters(index uint64)
+	// DurableIndex is the highest index that is on this node's disk. A majority of others may be ahead of it.
+	DurableIndex() uint64
+	// WakeWhenDurable is like WakeWhenOnAllVoters, for this node's disk.
+	WakeWhenDurable(index uint64)
 	// Held reports that the last batch waits to share an entry with other loops'. The next had better keep filling.
 	Held() bool
 }

@@ -16,6 +16,7 @@ type Waiter struct {
 	Concern  Concern
 	Soft     bool // at the deadline report how far the write has come, instead of problem.CommitTimeout
 	Partial  bool // some of the request may be in an earlier batch, so "it was not stored" cannot be promised
+	Receipt  bool // in a cluster only: wait for this node's disk too, until the deadline, and say which disks have it
 }
 
 // Receiver is notified of a write's outcome once, on the waiter's loop. at is the time by netpoll.Now.
@@ -35,6 +36,10 @@ type Outcome struct {
 	Synced  bool   // its concern is met
 	Rocket  bool   // it is in memory only
 	Acked   int    // voters that have it; 0: not asked for
+
+	// For a Waiter with Receipt.
+	OwnDisk  bool // this node's disk has it
+	TwoDisks bool // the disks of two voters have it
 }
 
 // Order makes the waiters that share it complete in batch order, whatever their concerns and deadlines, because a
@@ -52,21 +57,25 @@ type waits struct {
 	loop      *Loop
 	deadline  int64 // of the next scan; 0: none
 	scans     uint64
-	trailing  []trailing   // oldest first
-	wakeIndex uint64       // the log wakes the loop when this index is everywhere; 0: none
+	trailing  []trailing // oldest first
+	wakeIndex uint64     // the log wakes the loop when this index is everywhere; 0: none
+	receipts  receipts
 	retries   []ParkedTask // for space in a batch, oldest first
 	barrier   barrier
 }
 
 // Park makes w wait for b, an uncommitted batch of this loop that an operation has just returned.
 //
-// If WaitsForAll, b may be nil for the repeat of a committed write. Nobody remembers that write's index, so w waits
-// until all voters have everything that is committed now.
+// If Trails, b may be nil for the repeat of a committed write. Nobody remembers that write's index, so w waits until
+// the disks that it asks for have everything that is committed now.
 func (l *Loop) Park(b *record.Batch, w Waiter) {
 	l.waits.scanBy(w.Deadline)
 	if b == nil {
-		index := l.replicas.CommitIndex()
-		l.waits.addTrailing(trailing{w, index, index})
+		t := trailing{Waiter: w, index: l.replicas.CommitIndex()}
+		if l.WaitsForAll(w.Concern) {
+			t.need = t.index
+		}
+		l.waits.addTrailing(t)
 		return
 	}
 	c := b.Tag.(*commit)
@@ -118,6 +127,9 @@ func (q *waits) completeCommitted(w *Waiter, index uint64, at int64, met bool) {
 			o.Acked = max(1, q.loop.replicas.ReplicaCount(index))
 		}
 	}
+	if w.Receipt {
+		o.OwnDisk, o.TwoDisks = !q.lacksOwnDisk(w, index), q.onTwoDisks(index)
+	}
 	switch {
 	case w.Target != nil && w.Target.DeletedAt() != 0 && index > w.Target.DeletedAt():
 		w.complete(o, at, problem.UnknownTopic.With("the topic was deleted before this was written"))
@@ -140,7 +152,7 @@ func (q *waits) scanBy(deadline int64) {
 
 func (q *waits) scanIfDue() {
 	l := q.loop
-	if (q.deadline != 0 && l.net.Now() >= q.deadline) ||
+	if (q.deadline != 0 && l.net.Now() >= q.deadline) || q.ownDiskReached() ||
 		(q.wakeIndex != 0 && l.replicas.IndexOnAllVoters() >= q.wakeIndex) {
 		q.scan(netpoll.Now())
 	}
@@ -162,12 +174,12 @@ func (q *waits) scan(at int64) {
 }
 
 func (q *waits) scanWaiter(c *commit, w *Waiter, at int64) {
-	synced := c.synced && w.Concern == ConcernAsync
+	synced := c.synced && w.Concern == ConcernAsync && !q.lacksOwnDisk(w, c.batch.Index) // a commit also sets synced
 	switch {
 	case q.blocked(w), !synced && w.Deadline > at:
 		q.keepWaiting(w, at)
 	case synced:
-		w.complete(Outcome{Index: c.batch.Index, Synced: true}, at, nil)
+		w.complete(Outcome{Index: c.batch.Index, Synced: true, OwnDisk: w.Receipt}, at, nil)
 	case w.Soft:
 		q.loop.counters.CommitTimeouts.Add(1)
 		w.complete(Outcome{}, at, nil)

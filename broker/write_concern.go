@@ -66,7 +66,10 @@ func (l *Loop) ConcernFor(disks int) Concern {
 // because the first try may have timed out for want of a voter.
 func (l *Loop) WaitsForAll(c Concern) bool { return c == ConcernAll && l.replicas != nil }
 
-// trailing is a waiter whose batch is committed. It still waits for the other voters, or behind one that does.
+// Trails reports whether w may have to wait beyond a commit.
+func (l *Loop) Trails(w *Waiter) bool { return w.Receipt || l.WaitsForAll(w.Concern) }
+
+// trailing is a waiter whose batch is committed. It still waits for more disks, or behind one that does.
 type trailing struct {
 	Waiter
 	index uint64
@@ -79,7 +82,7 @@ func (q *waits) addIfTrailing(w *Waiter, index uint64) bool {
 	if l := q.loop; l.WaitsForAll(w.Concern) && l.replicas.IndexOnAllVoters() < index {
 		need = index
 	}
-	if need == 0 && (w.Order == nil || w.Order.trailing == 0) {
+	if need == 0 && !q.lacksOwnDisk(w, index) && (w.Order == nil || w.Order.trailing == 0) {
 		return false
 	}
 	q.addTrailing(trailing{*w, index, need})
@@ -91,6 +94,9 @@ func (q *waits) addTrailing(t trailing) {
 		t.Order.trailing++
 	}
 	q.wakeAtIndex(t.need)
+	if t.Receipt {
+		q.wakeAtOwnDisk(t.index)
+	}
 	q.trailing = append(q.trailing, t)
 }
 
@@ -107,11 +113,15 @@ func (q *waits) scanTrailing(at int64) {
 		return
 	}
 	everywhere := q.loop.replicas.IndexOnAllVoters()
-	q.wakeIndex = 0
+	q.wakeIndex, q.receipts.wakeIndex = 0, 0
 	q.trailing = slices.DeleteFunc(q.trailing, func(t trailing) bool {
-		if q.blocked(&t.Waiter) || (t.need > everywhere && t.Deadline > at) {
+		lacksOwn := q.lacksOwnDisk(&t.Waiter, t.index)
+		if q.blocked(&t.Waiter) || ((t.need > everywhere || lacksOwn) && t.Deadline > at) {
 			q.keepWaiting(&t.Waiter, at)
 			q.wakeAtIndex(t.need)
+			if lacksOwn {
+				q.wakeAtOwnDisk(t.index)
+			}
 			return false
 		}
 		q.completeTrailing(&t, at, everywhere)
@@ -124,7 +134,7 @@ func (q *waits) endTrailing() {
 	for i := range q.trailing {
 		q.completeTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.IndexOnAllVoters())
 	}
-	q.trailing, q.wakeIndex = nil, 0
+	q.trailing, q.wakeIndex, q.receipts.wakeIndex = nil, 0, 0
 }
 
 func (q *waits) completeTrailing(t *trailing, at int64, everywhere uint64) {

@@ -26,6 +26,7 @@ type Proposer struct {
 	refused        atomic.Bool   // Admit said no for want of capacity; the node wakes when there is some
 	wantSynced     atomic.Bool   // a batch in flight has Synced
 	wantEverywhere atomic.Uint64 // index that the loop waits for, 0: none
+	wantDurable    atomic.Uint64 // likewise, on this node's disk
 
 	mu      sync.Mutex
 	losses  map[uint64]error  // by number of the proposal; not yet delivered
@@ -199,11 +200,25 @@ func (p *Proposer) WakeWhenOnAllVoters(index uint64) {
 	}
 }
 
+// DurableIndex is the highest index that is on this node's disk.
+func (p *Proposer) DurableIndex() uint64 { return p.node.o.Log.Durable() }
+
+// WakeWhenDurable has the loop woken once index is on this node's disk.
+func (p *Proposer) WakeWhenDurable(index uint64) {
+	p.wantDurable.Store(index)
+	if p.DurableIndex() >= index {
+		p.wake()
+	}
+}
+
 // progress wakes the loop if something came true that it waits for. Any goroutine.
 func (p *Proposer) progress(durable bool) {
 	if durable && p.wantSynced.Load() {
 		p.wake()
 		return
+	}
+	if want := p.wantDurable.Load(); want != 0 && p.DurableIndex() >= want && p.wantDurable.CompareAndSwap(want, 0) {
+		p.wake()
 	}
 	if want := p.wantEverywhere.Load(); want != 0 && p.IndexOnAllVoters() >= want &&
 		p.wantEverywhere.CompareAndSwap(want, 0) {
