@@ -59,10 +59,10 @@ const (
 )
 
 // alreadyDurable is the outcome of a request that had nothing to write.
-var alreadyDurable = broker.Outcome{Durable: true, Synced: true}
+var alreadyDurable = broker.Outcome{Durable: true, Synced: true, OwnDisk: true, TwoDisks: true}
 
 // acknowledge answers x with a when b is committed, or now if there is no batch or the client does not wait for it.
-// A duplicate waits for all voters even without a batch, if that is its concern.
+// A duplicate waits even without a batch, if a commit is not enough for it.
 func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) (reply, error) {
 	l := as.loop
 	if err := l.broker.ConfirmLeadership(&x.Request, b); err != nil {
@@ -70,10 +70,11 @@ func (as *acks) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waite
 	}
 	a.keyed = x.args.has(pIdem)
 	w.Soft = x.args.has(pTimeout) && a.refusal == nil && a.kind != ackCommit // whose answer cannot say "not yet"
+	w.Receipt = a.awaitsReceipt(x, l)
 	switch {
 	case b == nil && a.refusal != nil:
 		return reply{}, a.refusal
-	case b == nil && !(a.duplicate && l.broker.WaitsForAll(w.Concern)):
+	case b == nil && !(a.duplicate && l.broker.Trails(&w)):
 		return as.acknowledgeNow(x, a, alreadyDurable), nil
 	case w.Soft && x.args.timeoutMs == 0 && !a.duplicate:
 		return as.acknowledgeNow(x, a, broker.Outcome{}), nil
@@ -108,6 +109,7 @@ func (as *acks) awaitRound(x detachedRequest, request *broker.Atomic, a *ack, w 
 	a.meta, a.loop, a.conn = x.meta, l, x.conn
 	a.appended = now()
 	w.To, w.Deadline = a, x.started+l.server.broker.Options().CommitTimeoutNs
+	w.Receipt = a.awaitsReceipt(x.exchange, l)
 	if x.conn.loop == l {
 		w.Order = &x.conn.order
 	}
@@ -190,6 +192,9 @@ func (a *ack) render(o broker.Outcome, at int64) reply {
 		if a.keyed && !a.duplicate {
 			b = append(b, `,"duplicate":false`...)
 		}
+	}
+	if a.hasReceipt(&a.meta) {
+		b = appendReceipt(b, o, a.loop.clustered())
 	}
 	if o.Acked > 0 {
 		b = jsonscan.AppendUintMember(b, "acked_nodes", uint64(o.Acked))

@@ -2,17 +2,21 @@ package api
 
 import (
 	"errors"
+	"strconv"
 
 	"ayder/api/ndjson"
 	"ayder/api/page"
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/jsonscan"
 )
 
 // cRoute is a route as it behaves with --compat=c.
 type cRoute struct {
 	route
 	softErrors map[string]string // our codes that are answered with 200, and the C program's names for them
+	receipts   bool              // its writes are answered with one (appendReceipt)
 }
 
 // cRoutes are indexed like routes.
@@ -29,12 +33,16 @@ func compileLikeC(routes []route) []cRoute {
 			c.handler = healthLikeC
 		case "/metrics", "/metrics_ha":
 			c.role = 0
+		case "/broker/topics/{topic}/produce", "/broker/commit":
+			c.receipts = true
 		case "/broker/topics/{topic}/produce-ndjson":
-			c.handler = produceLinesLikeC
+			c.handler, c.receipts = produceLinesLikeC, true
+		case "/broker/consume/{topic}/{group}":
+			c.handler = linearizableLikeC(c.handler)
 		case "/broker/consume/{topic}/{group}/{partition}":
-			c.handler = consumeLikeC
+			c.handler = linearizableLikeC(consumeLikeC)
 		case "/kv/{ns}/{key...}", "/kv/{ns}/{key...}/meta":
-			c.handler = kvLikeC(c.handler)
+			c.handler, c.receipts = kvLikeC(c.handler), true
 			c.softErrors = map[string]string{
 				problem.UnknownKey.Code: "not_found", problem.CASMismatch.Code: "cas_mismatch",
 				problem.TooLarge.Code: "payload_too_large",
@@ -105,6 +113,20 @@ func withoutQuotes(line []byte) []byte {
 	return line[1:end]
 }
 
+// linearizableLikeC takes a limit on the time for making a read linearizable as a request to make it so.
+func linearizableLikeC(h handler) handler {
+	return func(l *loop, x *exchange) (reply, error) {
+		if x.args.hasAny(pReadTimeout, pTimeout) && !x.Consistent && !x.waited.answerLocally {
+			x.Consistent = true
+			x.flags |= hasBatch
+			if err := l.broker.CheckCanServe(&x.Request); err != nil {
+				return reply{}, err
+			}
+		}
+		return h(l, x)
+	}
+}
+
 // consumeLikeC continues at the floor, and returns an empty page for offsets that do not exist yet. Streams and long
 // polls, which the C program lacks, keep their errors, or their clients would retry in a tight loop.
 func consumeLikeC(l *loop, x *exchange) (reply, error) {
@@ -134,4 +156,36 @@ func consumeLikeC(l *loop, x *exchange) (reply, error) {
 	}
 	pg.Reset(l.body)
 	return l.pageReply(&pg, nil), nil
+}
+
+// hasReceipt reports whether a, the answer to the request of m, has one. Deleting a missing key is no write.
+func (a *ack) hasReceipt(m *meta) bool {
+	return m.flags&likeC != 0 && cRoutes[m.route].receipts && a.refusal == nil &&
+		!(a.kind == ackKVDelete && a.duplicate)
+}
+
+// awaitsReceipt reports whether a commit may be too little for a's receipt. The followers can commit a write before the
+// leader's disk has it, and the C program's checkers count a write without local_fsync as one that never happened.
+func (a *ack) awaitsReceipt(x *exchange, l *loop) bool { return a.hasReceipt(&x.meta) && l.clustered() }
+
+func (l *loop) clustered() bool { return l.server.broker.Options().Cluster != nil }
+
+// appendReceipt renders how far a write has come, in the C program's terms. All loops read a partition or a key from
+// its owner, which applies a commit before it answers, so a write that is applied there is applied for all.
+func appendReceipt(b []byte, o broker.Outcome, clustered bool) []byte {
+	synced, quorum, scope := o.Durable, false, `"memory"`
+	if clustered {
+		synced, quorum = o.OwnDisk, o.Durable
+		b = jsonscan.AppendUintMember(b, "raft_index", o.Index)
+	}
+	if quorum {
+		scope = `"quorum"`
+	} else if synced {
+		scope = `"local"`
+	}
+	b = append(append(b, `,"durability_scope":`...), scope...)
+	b = strconv.AppendBool(append(b, `,"local_fsync":`...), synced)
+	b = strconv.AppendBool(append(b, `,"quorum_committed":`...), quorum)
+	b = strconv.AppendBool(append(b, `,"failover_safe":`...), quorum && o.TwoDisks)
+	return strconv.AppendBool(append(b, `,"applied_all_workers":`...), o.Durable || o.Rocket)
 }

@@ -27,12 +27,12 @@ const (
 )
 
 // newForwarder starts a follower that forwards to addr, over four connections at most.
-func newForwarder(t *testing.T, backend, addr string) *clusterFixture {
-	f := newClusterFixture(t, backend, func(o *settings) {
+func newForwarder(t *testing.T, backend, addr string, change ...func(*settings)) *clusterFixture {
+	f := newClusterFixture(t, backend, append(change, func(o *settings) {
 		o.Proxy = proxy.New(proxy.Options{
 			ConnsMax: 4, IdleTimeout: 100 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 		})
-	})
+	})...)
 	f.believeIn(addr)
 	return f
 }

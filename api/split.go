@@ -256,6 +256,7 @@ func (a *ack) allPlaced(o *broker.Outcome) bool {
 	at, all := a.stored, &a.stored.outcome
 	all.Index, all.Rocket = max(all.Index, o.Index), o.Rocket
 	all.Durable, all.Synced = all.Durable && o.Durable, all.Synced && o.Synced
+	all.OwnDisk, all.TwoDisks = all.OwnDisk && o.OwnDisk, all.TwoDisks && o.TwoDisks
 	if all.Acked == 0 || (o.Acked > 0 && o.Acked < all.Acked) {
 		all.Acked = o.Acked
 	}

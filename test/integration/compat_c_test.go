@@ -1,7 +1,10 @@
 package integration
 
 import (
+	"errors"
+	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"ayder/cmd/ayder/cli/clitest"
@@ -37,6 +40,40 @@ func TestServerLikeC(t *testing.T) {
 	if got.Batch == 0 || got.Synced != got.Batch || got.Bytes == 0 || got.Count != 1 {
 		t.Errorf("%+v", got)
 	}
+}
+
+// The followers commit a write while the leader's disk is stalled.
+func TestReceiptLikeCWaitsForTheLeadersDisk(t *testing.T) {
+	t.Parallel()
+	testkit.Retry(t, func() error { // a leader whose disk stalls for seconds hands over, and answers without it
+		c := servertest.StartCluster(t, 3, servertest.Options{Env: []string{"RF_COMPAT=c"}})
+		leader := c.Leader()
+		follower := c.Machine(c.Others(leader)[0])
+		writer, reader := follower.Connect(t), follower.Connect(t)
+		writer.MustProduce(t, "t", 0, []byte("first"))
+
+		stall, answer := make(chan struct{}), make(chan string, 1)
+		resume := sync.OnceFunc(func() { close(stall) })
+		defer resume()
+		c.Machine(leader).Disk().Pace(func(int) { <-stall })
+		go func() {
+			r, err := writer.Do("POST", "/broker/topics/t/produce?partition=0&timeout_ms=600000", []byte("second"))
+			answer <- fmt.Sprint(string(r.Body), err)
+		}()
+		testkit.Eventually(t, "the commit", func() bool {
+			r, _ := reader.Get("/broker/consume/t/g/0?linearizable_timeout_ms=600000")
+			return strings.Contains(string(r.Body), "second") || len(answer) > 0
+		})
+		if len(answer) > 0 {
+			return fmt.Errorf("answered before the leader's disk has it: %s", <-answer)
+		}
+		resume()
+		const want = `"durability_scope":"quorum","local_fsync":true,"quorum_committed":true,"failover_safe":true`
+		if got := <-answer; !strings.Contains(got, want) {
+			return errors.New(got)
+		}
+		return nil
+	})
 }
 
 func TestClientIsNotMisledByCompat(t *testing.T) {
