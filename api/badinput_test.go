@@ -142,13 +142,14 @@ func pathOf(r *route, topic, group, partition string) string {
 	if pipeline == "g" {
 		pipeline = "p"
 	}
-	file, piece := group, group
+	file, piece, profile := group, group, group
 	if group == "g" {
-		file, piece = "console.css", "file@1"
+		file, piece, profile = "console.css", "file@1", "threadcreate"
 	}
 	return strings.NewReplacer("{file}", file, "{piece}", piece, "{pipeline}", pipeline, "{topic}", topic, "{ns}",
 		topic, "{key...}", "k", "{group}", group, "{partition}", partition, "{schema}", schema, "{page}",
-		"concepts", "{stream...}", topic, "{schedule}", topic+"-daily", "{link}", topic+"-up").Replace(r.path)
+		"concepts", "{stream...}", topic, "{schedule}", topic+"-daily", "{link}", topic+"-up", "{profile}",
+		profile).Replace(r.path)
 }
 
 // withQuery adds what a call cannot do without.
@@ -239,6 +240,9 @@ var badValues = map[string][]string{
 	"max_bytes":       {"", "0", "16777217", "1G"},
 	"encoding":        {"", "base64", "B64", "hex"},
 	"reset":           {"", "yes"},
+	"seconds":         {"", "0", "-1", "301", "1s", "NaN", "Inf"},
+	"debug":           {"", "3", "-1"},
+	"gc":              {"", "2"},
 	"from_ts_ms":      {"", "-1", "9223372036854775808", "yesterday", "1,5"},
 	"wait_ms":         {"", "-1", "30001", "1y", "18446744073709551616"},
 	"consistency":     {"", "local", "LEADER", "1"},

@@ -1,8 +1,10 @@
 package api
 
 import (
+	"fmt"
 	"strings"
 
+	"ayder/api/plain"
 	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/internal/fileformat"
@@ -85,6 +87,9 @@ const (
 	pReset
 	pCheck
 	pClusters
+	pSeconds
+	pDebug
+	pGC
 
 	paramCount
 )
@@ -181,6 +186,9 @@ var paramTable = [paramCount]struct {
 	pReset:       {"reset", asBool(nil)},
 	pCheck:       {"check", asBool(nil)},
 	pClusters:    {"clusters", asWord("all", nil)},
+	pSeconds:     {"seconds", as(fmt.Sprint("a number above 0, at most ", plain.ProfileSecondsMax), isSeconds)},
+	pDebug:       {"debug", asNumber(2, func(*args, uint64) {}).wanting("0, 1 or 2")},
+	pGC:          {"gc", asBool(nil)},
 }
 
 // paramName is one spelling of a parameter.

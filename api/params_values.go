@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"ayder/api/plain"
 	"ayder/api/proxy"
 	"ayder/api/wire"
 	"ayder/broker"
@@ -170,6 +171,11 @@ func asReceipt() paramForm {
 
 func isJobState(_ *args, v []byte) bool {
 	return string(v) == engine.Leased || string(v) == engine.Delayed || string(v) == engine.Dead
+}
+
+func isSeconds(_ *args, v []byte) bool {
+	n, err := strconv.ParseFloat(string(v), 64)
+	return err == nil && n > 0 && n <= plain.ProfileSecondsMax
 }
 
 func (a *args) putConcern(v []byte) bool {

@@ -44,6 +44,9 @@ var (
 	errCancelled = problem.Overloaded.With("the request was cancelled")
 )
 
+// Cancelled is closed when the call is cancelled, or the loops have stopped.
+func (c *Call) Cancelled() <-chan struct{} { return c.ctx.Done() }
+
 // OnEachLoop runs f on one loop after the other.
 func (c *Call) OnEachLoop(f func(*Loop)) error {
 	for _, l := range c.broker.loops {

@@ -121,6 +121,7 @@ func init() {
 
 		"partition": constant("0"), "page": constant("concepts"), "file": constant("console.css"),
 		"schema":   field(ownOnly, `POST /broker/schemas {"type":"avro","schema_text":"\"string\""}`, `"id":(\d+)`),
+		"profile":  constant("threadcreate"),
 		"piece":    {ownOnly, makePiece},
 		"leader":   {ownOnly, func(t *party, _ string) string { return t.leaderID }},
 		"raftAddr": {ownOnly, func(t *party, _ string) string { return t.raftAddr }},

@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/textproto"
 	"net/url"
+	"runtime/trace"
 	"slices"
 	"strings"
 	"testing"
@@ -361,6 +363,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.queues()
 	d.push()
 	d.backup()
+	d.profiles()
 	d.refusals()
 	d.routes()
 	d.complete()
@@ -384,6 +387,19 @@ func (d *documentTest) skips() {
 		d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
 		d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
 	}
+}
+
+// profiles meets a trace that is under way by starting one itself: the server runs in this process.
+func (d *documentTest) profiles() {
+	d.call(documentCall{200, "GET", "/debug/pprof", "", ""})
+	d.call(documentCall{200, "GET", "/debug/pprof/heap?gc=1", "", ""})
+	d.call(documentCall{200, "GET", "/debug/pprof/threadcreate?debug=1", "", ""})
+	d.call(documentCall{400, "GET", "/debug/pprof/heap?seconds=1", "", ""})
+	d.call(documentCall{400, "GET", "/debug/pprof/heap?seconds=0", "", ""})
+	if trace.Start(io.Discard) == nil {
+		defer trace.Stop()
+	}
+	d.call(documentCall{409, "GET", "/debug/pprof/trace", "", ""})
 }
 
 // backup asks for a file of the log, whose name only the server knows.
