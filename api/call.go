@@ -16,6 +16,7 @@ type call struct {
 	x            detachedRequest
 	cancel       func()
 	waits        bool        // it is a long poll
+	profiles     bool        // it records the process, so it must not run twice, nor hold up a shutdown
 	lines        bool        // the client accepts lines of progress
 	streaming    bool        // some have been sent
 	awaitsMemory atomic.Bool // the leader's answer waits for memory
@@ -49,6 +50,9 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		return reply{}, problem.Overloaded
 	}
 	c := &call{x: l.detach(x), waits: x.args.waitMs > 0, lines: wire.Preferred(x.req.Accept) == wire.LinesType}
+	if x.route.params.has(pSeconds) {
+		c.waits, c.profiles = true, true
+	}
 	r := &plain.Request{
 		Server: l.server.plain, Began: x.complete, Path: x.args.path, Query: x.args.query, Body: c.x.body,
 		Accept: bytes.Clone(x.req.Accept), IfNoneMatch: bytes.Clone(x.req.IfNoneMatch),
@@ -69,7 +73,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	r.Waits = func() { r.Began = 0 }
 	// The timings are read with GET too, but a second run would find them reset.
 	lane, read := l.server.lanes[x.route.id], x.route.method == httpparse.GET && !x.route.params.has(pReset)
-	read = read || x.route.is(safe)
+	read = (read || x.route.is(safe)) && !c.profiles
 	go func() {
 		response, claim, err := handler.Serve(r, lane, read)
 		c.cancel()

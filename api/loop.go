@@ -118,6 +118,11 @@ func (l *loop) Removed() {
 // may send one more, whose response announces the close (RFC 9112 section 9.6).
 func (l *loop) drain() {
 	at := l.net.Now()
+	for c := range l.conns {
+		if c.call != nil && c.call.profiles {
+			c.call.cancel() // it answers with what it has
+		}
+	}
 	if !l.draining {
 		l.draining, l.lastCall = true, at+l.server.options.LastCallNs
 		l.endStreams(everyStream)

@@ -232,6 +232,8 @@ func serverRoutes() []route {
 		offLoop("POST /admin/sealed/release", plain.Release, admin, anywhere, noParams, global),
 		offLoop("GET /admin/backup", plain.ListFiles, admin, anywhere, noParams, global),
 		offLoop("GET /admin/backup/{piece}", plain.ReadFile, admin, anywhere, accepts(pOffset, pMaxBytes), global),
+		offLoop("GET /debug/pprof", plain.ListProfiles, admin, anywhere, noParams, global),
+		offLoop("GET /debug/pprof/{profile}", plain.Profile, admin, anywhere, accepts(pSeconds, pDebug, pGC), global),
 		offLoop("GET /openapi.json", plain.OpenAPI, anybody, anywhere, noParams, webPage),
 		offLoop("GET /docs", plain.DocsPage, anybody, anywhere, noParams, webPage),
 		offLoop("GET /docs/{page}", plain.DocsPage, anybody, anywhere, noParams, webPage),

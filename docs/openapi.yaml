@@ -12,6 +12,9 @@ info:
     ignored, except in keys and in place of a name. A request that breaks HTTP's framing or limits gets 400, 408, 413, 414, 431,
     501 or 505, and its connection is closed.
 
+    With `AYDER_COMPAT=c` some answers differ, as `/docs/moving` explains. Those to writes then also have `durability_scope`,
+    `local_fsync`, `quorum_committed`, `failover_safe`, `applied_all_workers` and, in a cluster, `raft_index`.
+
     The response to a write, or to a read that only the leader serves, has the header `Ayder-Batch-Id`: a log index that covers
     what the request wrote or saw. Streams, 307, 5xx and writes that `timeout_ms` ended early have none. Any read accepts it as
     `Ayder-Min-Batch-Id`. A connection sees its own writes without that, on any node.
@@ -2592,6 +2595,34 @@ paths:
       responses:
         '200': {description: The bytes, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
         default: {$ref: '#/components/responses/Error'}
+  /debug/pprof:
+    get:
+      operationId: listProfiles
+      summary: A page of links to Go's profiles of this node
+      description: Needs a token without a prefix.
+      x-role: admin
+      responses:
+        '200': {description: A page, content: {text/html: {}}}
+        default: {$ref: '#/components/responses/Error'}
+  /debug/pprof/{profile}:
+    get:
+      operationId: getProfile
+      summary: A profile of this node, for `go tool pprof` or `go tool trace`
+      description: |
+        A recording ends early if the client leaves or the server stops, and a trace also when it reaches the size that
+        `/debug/pprof/` names. `block` and `mutex` are sampled only during `seconds`, and show all samples since the start.
+        There is no `cmdline` or `symbol`. Needs a token without a prefix.
+      x-role: admin
+      parameters:
+        - {name: profile, in: path, required: true, schema: {enum: [profile, trace, heap, allocs, goroutine, block, mutex, threadcreate]}}
+        - {name: seconds, in: query, description: 'how long to record `profile` (default 30), `trace` (default 1), `block` or `mutex`; above 0', schema: {type: number, maximum: 300}}
+        - {name: debug, in: query, description: '1 for text, except of `profile` and `trace`; 2 lists each goroutine, if there are at most 4,096', schema: {type: integer, format: int64, minimum: 0, maximum: 2, default: 0}}
+        - {name: gc, in: query, description: collect garbage first, schema: {type: boolean, default: false}}
+      responses:
+        '200': {description: The profile, content: {application/octet-stream: {schema: {type: string, format: binary}}, text/plain: {}}}
+        '400': {description: 'A bad parameter; as text, which `go tool pprof` shows, if it is bad only for this profile', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}, text/plain: {}}}
+        '409': {description: Another request is recording this profile, content: {text/plain: {}}}
+        default: {$ref: '#/components/responses/Error'}
   /openapi.json:
     get:
       operationId: getSpecification
@@ -2691,7 +2722,7 @@ components:
     queue_group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/GroupName'}}
     topic: {name: topic, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
-    linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long the leader may take to confirm that it is up to date, before 503; 0 means the default', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
+    linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long the leader may take to confirm that it is up to date, before 503; 0 means the default. With `AYDER_COMPAT=c` it implies `consistency=leader`', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
     read_timeout_ms: {name: timeout_ms, in: query, description: 'the same as `linearizable_timeout_ms`, if that is omitted', schema: {type: integer, format: int64, minimum: 0, maximum: 600000}}
     partition: {name: partition, in: query, description: 'Default: the hash of `key`, or else of `idempotency_key`, or else round robin by group commit', schema: {type: integer, format: int64, minimum: 0}}
     key: {name: key, in: query, description: URL-encoded bytes, schema: {type: string}}
@@ -2855,7 +2886,7 @@ components:
               count: {type: integer, format: int64, description: slow requests since the node started}
               meaning: {type: string}
               advice: {type: string}
-        slow: {type: array, description: the newest first, maxItems: 512, items: {$ref: '#/components/schemas/SlowEntry'}}
+        slow: {type: array, description: the newest 512 first, items: {$ref: '#/components/schemas/SlowEntry'}}
     SlowCause: {type: string, enum: [unknown, paused, cpu, gc, busy_loop, overload, disk, follower, election, leader, client, work]}
     SlowEntry:
       type: object

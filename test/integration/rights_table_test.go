@@ -226,6 +226,8 @@ var httpRights = []expectation{
 	route("admin", `POST /admin/sealed/release`, wholeServer),
 	route("admin", `GET /admin/backup`, wholeServer),
 	route("admin", `GET /admin/backup/{piece}?max_bytes=100`, wholeServer),
+	route("admin", `GET /debug/pprof`, wholeServer),
+	route("admin", `GET /debug/pprof/{profile}`, wholeServer),
 	route("admin", `GET /ha/membership`, wholeServer, clustered),
 	route("admin", `POST /ha/membership/add {"node_id":"{leader}","advertise_addr":"{raftAddr}"}`,
 		wholeServer, clustered),

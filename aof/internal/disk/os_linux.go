@@ -112,6 +112,9 @@ func (f *osFile) Unwritten(from int64) int64 {
 
 func allocate(f *os.File, off, size int64) error {
 	err := unix.Fallocate(int(f.Fd()), 0, off, size)
+	for err == unix.EINTR { // on tmpfs, older kernels give up at any signal, such as that of a CPU profile
+		err = unix.Fallocate(int(f.Fd()), 0, off, size)
+	}
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
 		return nil
 	}
