@@ -13,8 +13,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/aof"
+	"ayder/internal/slow"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -282,7 +284,6 @@ var singleCalls = []documentCall{
 	{409, "POST", "/ha/membership/remove", `{"node_id":"n"}`, ""},
 	{409, "POST", "/ha/transfer", `{"node_id":"n"}`, ""},
 	{200, "GET", "/admin/timing?reset=0", "", ""},
-	{200, "GET", "/admin/slow", "", ""},
 	{200, "POST", "/broker/topics/c/produce?partition=0&durable=1&keep_headers=a", "1", ""},
 	{200, "POST", "/broker/topics/c/produce-ndjson?durable=1&keep_headers=a", "1", ""},
 	{200, "GET", "/broker/consume/c/g/0?offset=-1&timeout_ms=1&linearizable_timeout_ms=1", "", ""},
@@ -364,6 +365,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.push()
 	d.backup()
 	d.profiles()
+	d.slowLog(s)
 	d.refusals()
 	d.routes()
 	d.complete()
@@ -387,6 +389,21 @@ func (d *documentTest) skips() {
 		d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
 		d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
 	}
+}
+
+// slowLog has a write arrive slowly, beside housekeeping.
+func (d *documentTest) slowLog(s *servertest.Server) {
+	defer s.Broker().Options().Slow.Begin(slow.Scrub).End()
+	request := d.c.AppendRequest(nil, "POST", "/broker/topics/slow/produce", []byte("xy"))
+	testkit.Eventually(d, "a slow write", func() bool {
+		testkit.Must(d, d.c.Send(request[:len(request)-1]))
+		time.Sleep(2 * slow.AfterDefault)
+		testkit.Must(d, d.c.Send(request[len(request)-1:]))
+		_, err := d.c.Receive("POST")
+		testkit.Must(d, err)
+		return strings.Contains(string(d.send("GET", "/admin/slow", "", "").Body), `"scrub"`)
+	})
+	d.call(documentCall{200, "GET", "/admin/slow", "", ""})
 }
 
 // profiles meets a trace that is under way by starting one itself: the server runs in this process.
@@ -485,6 +502,7 @@ func TestOpenAPIDocumentOfACluster(t *testing.T) {
 	for _, call := range slices.Concat(leaderCalls, memberCalls(testkit.MustFreeAddr(t))) {
 		d.call(call)
 	}
+	d.slowLog(c.Machine(leader))
 	follower := c.Others(leader)[0]
 	testkit.Eventually(t, "the follower has what the leader has", func() bool {
 		s, err := c.Status(leader)
@@ -499,7 +517,7 @@ func TestOpenAPIDocumentOfACluster(t *testing.T) {
 	for _, member := range []string{
 		"Page.role", "QueryResult.role", "JoinResult.role", "KVValue.role", "Produced.acked_nodes",
 		"ProducedMany.acked_nodes", "KVChanged.acked_nodes", "Error.leader", "Peer.match_index",
-		"ClusterStatus.leader_changes",
+		"ClusterStatus.leader_changes", "SlowEntry.stages.followers_us",
 	} {
 		if !d.doc.seen[member] {
 			t.Errorf("the member %s was never seen", member)
@@ -736,6 +754,7 @@ var clusterOnly = []string{
 	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed",
 	"Error.leader", "Page.role", ".role", "Readiness.reason", "GET /leader 503",
 	"BackupList.incomplete", "ClusterStatus.leader_changes", "Error.uncertain",
+	".batching_us", ".own_disk_us", ".followers_us",
 	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
 }
 
